@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
@@ -82,8 +83,8 @@ func (p *process) createLocalSecrets(context.Context) error {
 	}
 
 	if c.TokenKeys == "" {
-		c.TokenKeys = filepath.Join(data, app.SecretsDir, tokenKeysDir)
-		if err := app.ClaimFolders(p.Settings, app.SecretsDir); err != nil {
+		c.TokenKeys = filepath.Join(data, datadir.Secrets, tokenKeysDir)
+		if err := datadir.Claim(p.Settings, datadir.Secrets); err != nil {
 			return err
 		}
 
@@ -93,8 +94,8 @@ func (p *process) createLocalSecrets(context.Context) error {
 	}
 
 	if c.Outbox == "" && c.SMTPAddr == "" {
-		c.Outbox = filepath.Join(data, app.OutboxDir)
-		return app.ClaimFolders(p.Settings, app.OutboxDir)
+		c.Outbox = filepath.Join(data, datadir.Outbox)
+		return datadir.Claim(p.Settings, datadir.Outbox)
 	}
 
 	return nil

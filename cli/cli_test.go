@@ -14,13 +14,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/cli/recovery"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
 	"github.com/cqrsflow/cqrsflow/producer/processor"
-
-	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -284,7 +283,7 @@ func TestTopology(t *testing.T) {
 		t.Errorf("recover: %d\n%s", code, out)
 	}
 
-	var done app.Recovered
+	var done recovery.Result
 	code, out, _ = runCLI(t, "", kafka, "recover", "--json")
 	if err := json.Unmarshal([]byte(out), &done); code != 0 || err != nil || done.Lost == nil || len(done.Lost) > 0 {
 		t.Errorf("recover --json: %d, %v\n%s", code, err, out)

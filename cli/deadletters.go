@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
@@ -49,7 +49,9 @@ func (c *parkedListCmd) Run(e *subcommand.Env) error {
 		return err
 	}
 
-	list, err := parked(e, api, func(p app.Parked) bool { return c.Projection == "" || c.Projection == p.Projection })
+	list, err := parked(e, api, func(p consumeradmin.DeadLetter) bool {
+		return c.Projection == "" || c.Projection == p.Projection
+	})
 	if err != nil {
 		return err
 	}
@@ -69,18 +71,22 @@ func (c *parkedListCmd) Run(e *subcommand.Env) error {
 
 			fmt.Fprintf(w, "%s\t%s\t%d@%d\t%d\t%s\t%s\n", p.Projection, p.Stream.In(p.Aggregate), p.Partition,
 				p.Offset, p.Attempts,
-				p.ParkedAt.Format("2006-01-02T15:04:05Z"), strings.ReplaceAll(reason, "\n", " "))
+				p.DeadLetteredAt.Format("2006-01-02T15:04:05Z"), strings.ReplaceAll(reason, "\n", " "))
 		}
 	})
 }
 
-func parked(e *subcommand.Env, api subcommand.Client, keep func(app.Parked) bool) ([]app.Parked, error) {
-	var all []app.Parked
+func parked(
+	e *subcommand.Env,
+	api subcommand.Client,
+	keep func(consumeradmin.DeadLetter) bool,
+) ([]consumeradmin.DeadLetter, error) {
+	var all []consumeradmin.DeadLetter
 	if err := api.Call(e.Ctx, http.MethodGet, "/dead-letters", nil, nil, &all); err != nil {
 		return nil, err
 	}
 
-	list := []app.Parked{}
+	list := []consumeradmin.DeadLetter{}
 	for _, p := range all {
 		if keep(p) {
 			list = append(list, p)
@@ -92,7 +98,7 @@ func parked(e *subcommand.Env, api subcommand.Client, keep func(app.Parked) bool
 
 // parkedEvent is a parked event with its content in the log.
 type parkedEvent struct {
-	app.Parked
+	consumeradmin.DeadLetter
 	ID   string          `json:"id,omitempty"`
 	Type string          `json:"type,omitempty"`
 	Time string          `json:"time,omitempty"`
@@ -120,7 +126,7 @@ func (c *parkedShowCmd) Run(e *subcommand.Env) error {
 	}
 
 	api := subcommand.Ops(s)
-	list, err := parked(e, api, func(p app.Parked) bool {
+	list, err := parked(e, api, func(p consumeradmin.DeadLetter) bool {
 		return p.Projection == c.Projection && p.Stream.In(p.Aggregate) == id
 	})
 	if err != nil {
@@ -174,7 +180,8 @@ func (c *parkedShowCmd) Run(e *subcommand.Env) error {
 	return c.Print(e, out, func(w io.Writer) {
 		for _, p := range out {
 			fmt.Fprintf(w, "%s\t%s\t%s\n", p.ID, p.Type, p.Time)
-			fmt.Fprintf(w, "  parked\t%s, %d attempts: %s\n", p.ParkedAt.Format("2006-01-02T15:04:05Z"), p.Attempts,
+			fmt.Fprintf(w, "  parked\t%s, %d attempts: %s\n", p.DeadLetteredAt.Format("2006-01-02T15:04:05Z"),
+				p.Attempts,
 				p.Reason)
 			switch {
 			case p.Problem != "":
@@ -186,8 +193,8 @@ func (c *parkedShowCmd) Run(e *subcommand.Env) error {
 	})
 }
 
-func withEvent(e *subcommand.Env, p app.Parked, env event.Envelope, err error) parkedEvent {
-	out := parkedEvent{Parked: p}
+func withEvent(e *subcommand.Env, p consumeradmin.DeadLetter, env event.Envelope, err error) parkedEvent {
+	out := parkedEvent{DeadLetter: p}
 	if err != nil {
 		out.Problem = err.Error()
 		return out
@@ -217,7 +224,7 @@ type parkedRetryCmd struct {
 }
 
 func (c *parkedRetryCmd) Run(e *subcommand.Env) error {
-	r := app.ParkedRequest{Projection: c.Projection}
+	r := consumeradmin.DeadLetterRequest{Projection: c.Projection}
 	if c.Stream != "" {
 		t, id, err := e.Target(c.Stream)
 		if err != nil {
@@ -252,7 +259,7 @@ func (c *parkedDropCmd) Run(e *subcommand.Env) error {
 		return err
 	}
 
-	return act(c.OpsFlags, e, api, "/dead-letters/drop", app.ParkedRequest{
+	return act(c.OpsFlags, e, api, "/dead-letters/drop", consumeradmin.DeadLetterRequest{
 		Projection: c.Projection,
 		Aggregate:  t.Log(),
 		Stream:     id.Key(),
@@ -264,10 +271,10 @@ func act(
 	e *subcommand.Env,
 	api subcommand.Client,
 	path string,
-	r app.ParkedRequest,
+	r consumeradmin.DeadLetterRequest,
 	done string,
 ) error {
-	var result app.ParkedResult
+	var result consumeradmin.DeadLetterResult
 	if err := api.Post(e.Ctx, path, r, &result); err != nil {
 		return err
 	}

@@ -162,7 +162,7 @@ func (d *dev) importAll(ctx context.Context, p *app.Process) (*importer.Report, 
 	var published atomic.Bool
 	following, ctx := errgroup.WithContext(ctx)
 	following.Go(func() error {
-		return consumerlag.Wait(ctx, p.Client, app.Groups(p.Settings, p.Program, kadm.NewClient(p.Client)),
+		return consumerlag.Wait(ctx, p.Client, consumerGroups(p.Settings, p.Program, kadm.NewClient(p.Client)),
 			func() bool {
 				return !published.Load()
 			}, catching.Set)

@@ -22,7 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/embedded/postgres"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/cli/recovery"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
@@ -588,7 +588,7 @@ func TestDevRecovers(t *testing.T) {
 		t.Fatalf("dev ended with %d\n%s", code, d.stderr)
 	}
 
-	var done app.Recovered
+	var done recovery.Result
 	if out := d.client(0, "recover", "--json"); json.Unmarshal([]byte(out), &done) != nil || len(done.Lost) != 1 ||
 		done.Lost[0].Topic != "cqrsflow.order.events" {
 		t.Errorf("recover: %s", out)

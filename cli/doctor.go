@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/cli/doctor"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -30,7 +31,7 @@ func (c *doctorCmd) Run(e *subcommand.Env) error {
 		}
 	}
 
-	all := app.Doctor(e.Ctx, e.Program, s)
+	all := doctor.Run(e.Ctx, e.Program, s)
 	if err := e.Ctx.Err(); err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 )
 
 // rebuildAndHeal corrupts the read models and repairs them, by healing and by rebuilding.
@@ -79,7 +79,7 @@ func TestDevKilledWhileRebuilding(t *testing.T) {
 
 	for _, projection := range []string{"orders", "customers", "daily_sales", "history"} {
 		for deadline := time.Now().Add(time.Minute); !slices.ContainsFunc(versionsOf(t, d),
-			func(v app.ProjectionVersion) bool {
+			func(v consumeradmin.ProjectionVersion) bool {
 				return v.Projection == projection && v.Version == 2 && v.State == rebuild.Active
 			}); {
 			if time.Now().After(deadline) {
@@ -107,7 +107,7 @@ func TestDevKilledWhileRebuilding(t *testing.T) {
 }
 
 // versionsOf lists the versions of read models. Even during many writes, done and lag must add up to the total.
-func versionsOf(t *testing.T, d *running) (versions []app.ProjectionVersion) {
+func versionsOf(t *testing.T, d *running) (versions []consumeradmin.ProjectionVersion) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(d.client(0, "projection", "list", "--json")), &versions); err != nil {
 		t.Fatal(err)

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/cli/importer"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
@@ -75,7 +74,7 @@ func waitForAll(e *subcommand.Env, s *config.Settings) error {
 	defer client.Close()
 	bar := progress.New(e.Stderr).Bar("projections", 0)
 	defer bar.Abandon()
-	if err := consumerlag.Wait(e.Ctx, client, app.Groups(s, e.Program, kadm.NewClient(client)), nil,
+	if err := consumerlag.Wait(e.Ctx, client, consumerGroups(s, e.Program, kadm.NewClient(client)), nil,
 		bar.Set); err != nil {
 		return err
 	}

@@ -12,7 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
@@ -79,9 +80,12 @@ func (c *projectionListCmd) Run(e *subcommand.Env) error {
 	})
 }
 
-func percent(v app.ProjectionVersion) int64 { return v.Done * 100 / max(v.Total, 1) }
+func percent(v consumeradmin.ProjectionVersion) int64 { return v.Done * 100 / max(v.Total, 1) }
 
-func projectionVersions(ctx context.Context, api subcommand.Client) (list []app.ProjectionVersion, err error) {
+func projectionVersions(
+	ctx context.Context,
+	api subcommand.Client,
+) (list []consumeradmin.ProjectionVersion, err error) {
 	return list, api.Call(ctx, http.MethodGet, "/projections", nil, nil, &list)
 }
 
@@ -96,7 +100,7 @@ func (c *projectionCancelCmd) Run(e *subcommand.Env) error {
 		return err
 	}
 
-	return ask(c.OpsFlags, e, api, "/projections/cancel", app.VersionRequest{Projection: c.Projection},
+	return ask(c.OpsFlags, e, api, "/projections/cancel", consumeradmin.VersionRequest{Projection: c.Projection},
 		"%s: the rebuild of version %d is cancelled; readers keep seeing the active version\n")
 }
 
@@ -117,7 +121,7 @@ func (c *projectionDropCmd) Run(e *subcommand.Env) error {
 		done = "%[1]s: its tables, views and checkpoints are removed\n"
 	}
 
-	return ask(c.OpsFlags, e, api, "/projections/drop", app.VersionRequest{
+	return ask(c.OpsFlags, e, api, "/projections/drop", consumeradmin.VersionRequest{
 		Projection: c.Projection,
 		Version:    c.Version,
 	}, done)
@@ -128,10 +132,10 @@ func ask(
 	e *subcommand.Env,
 	api subcommand.Client,
 	path string,
-	r app.VersionRequest,
+	r consumeradmin.VersionRequest,
 	done string,
 ) error {
-	var result app.VersionResult
+	var result consumeradmin.VersionResult
 	if err := api.Post(e.Ctx, path, r, &result); err != nil {
 		return err
 	}
@@ -238,7 +242,7 @@ func (c *projectionVerifyCmd) Run(e *subcommand.Env) error {
 // verifyAll compares projections with the log, one after the other.
 func verifyAll(e *subcommand.Env, s *config.Settings, chosen []pgmodel.Projection) ([]pgstore.Comparison, error) {
 	quiet := slog.New(slog.DiscardHandler)
-	store, err := pgstore.Open(e.Ctx, app.StoreConfig(s, quiet))
+	store, err := pgstore.Open(e.Ctx, deployment.StoreConfig(s, quiet))
 	if err != nil {
 		return nil, err
 	}

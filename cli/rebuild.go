@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
@@ -76,8 +76,9 @@ func (c *rebuildCmd) Run(e *subcommand.Env) error {
 
 	asked := make([]*rebuilt, len(names))
 	for i, name := range names {
-		var r app.VersionResult
-		if err := api.Post(e.Ctx, "/projections/rebuild", app.VersionRequest{Projection: name}, &r); err != nil {
+		var r consumeradmin.VersionResult
+		if err := api.Post(e.Ctx, "/projections/rebuild", consumeradmin.VersionRequest{Projection: name},
+			&r); err != nil {
 			return fmt.Errorf("rebuild %s: %w", name, err)
 		}
 
@@ -101,8 +102,10 @@ func (c *rollbackCmd) Run(e *subcommand.Env) error {
 		return err
 	}
 
-	var r app.VersionResult
-	if err := api.Post(e.Ctx, "/projections/rollback", app.VersionRequest{Projection: c.Projection}, &r); err != nil {
+	var r consumeradmin.VersionResult
+	if err := api.Post(e.Ctx, "/projections/rollback", consumeradmin.VersionRequest{
+		Projection: c.Projection,
+	}, &r); err != nil {
 		return fmt.Errorf("roll back %s: %w", c.Projection, err)
 	}
 
@@ -123,7 +126,7 @@ func report(f subcommand.OpsFlags, e *subcommand.Env, api subcommand.Client, ask
 			return err
 		}
 
-		parked, err := parked(e, api, func(app.Parked) bool { return true })
+		parked, err := parked(e, api, func(consumeradmin.DeadLetter) bool { return true })
 		if err != nil {
 			return err
 		}
@@ -137,7 +140,7 @@ func report(f subcommand.OpsFlags, e *subcommand.Env, api subcommand.Client, ask
 		}
 
 		for _, r := range asked {
-			if err := api.Post(e.Ctx, "/projections/count", app.VersionRequest{Projection: r.Projection},
+			if err := api.Post(e.Ctx, "/projections/count", consumeradmin.VersionRequest{Projection: r.Projection},
 				&r.Tables); err != nil {
 				fmt.Fprintf(e.Stderr, "%s: its rows could not be counted: %v\n", r.Projection, err)
 			}
@@ -273,12 +276,12 @@ func watch(e *subcommand.Env, api subcommand.Client, asked []*rebuilt) error {
 	}
 }
 
-func find(list []app.ProjectionVersion, r *rebuilt) (app.ProjectionVersion, bool) {
-	i := slices.IndexFunc(list, func(v app.ProjectionVersion) bool {
+func find(list []consumeradmin.ProjectionVersion, r *rebuilt) (consumeradmin.ProjectionVersion, bool) {
+	i := slices.IndexFunc(list, func(v consumeradmin.ProjectionVersion) bool {
 		return v.Projection == r.Projection && v.Version == r.Version
 	})
 	if i < 0 {
-		return app.ProjectionVersion{}, false
+		return consumeradmin.ProjectionVersion{}, false
 	}
 
 	return list[i], true

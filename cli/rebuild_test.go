@@ -10,14 +10,14 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
 // operations implements the parts of the operations port that a rebuild uses.
 type operations struct {
 	mu       sync.Mutex
-	versions []app.ProjectionVersion
+	versions []consumeradmin.ProjectionVersion
 	asked    []string
 	// onList, if not nil, is called before each list, with its number. It can answer the request itself.
 	onList func(n int, w http.ResponseWriter) (answered bool)
@@ -38,14 +38,14 @@ func (o *operations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 		_ = json.NewEncoder(w).Encode(o.versions)
 	case "/projections/rebuild":
-		var in app.VersionRequest
+		var in consumeradmin.VersionRequest
 		_ = json.NewDecoder(r.Body).Decode(&in)
 		o.asked = append(o.asked, in.Projection)
-		_ = json.NewEncoder(w).Encode(app.VersionResult{Projection: in.Projection, Version: 2, Began: true})
+		_ = json.NewEncoder(w).Encode(consumeradmin.VersionResult{Projection: in.Projection, Version: 2, Began: true})
 	case "/projections/count":
 		_ = json.NewEncoder(w).Encode(o.counts)
 	case "/dead-letters":
-		_ = json.NewEncoder(w).Encode([]app.Parked{
+		_ = json.NewEncoder(w).Encode([]consumeradmin.DeadLetter{
 			{Projection: "orders", Version: 1},
 			{Projection: "orders", Version: 2},
 		})
@@ -69,8 +69,8 @@ func (o *operations) run(ctx context.Context, t *testing.T, args ...string) (cod
 	return code, out.String(), errs.String()
 }
 
-func two() []app.ProjectionVersion {
-	return []app.ProjectionVersion{
+func two() []consumeradmin.ProjectionVersion {
+	return []consumeradmin.ProjectionVersion{
 		{Projection: "orders", Version: 1, State: "active"},
 		{Projection: "orders", Version: 2, State: "building", Members: 1, Done: 43, Total: 100},
 	}
@@ -132,7 +132,9 @@ func TestRebuildCancelledMeanwhile(t *testing.T) {
 }
 
 func TestRebuildAllWithoutWaiting(t *testing.T) {
-	o := &operations{versions: append(two(), app.ProjectionVersion{Projection: "history", Version: 1, State: "active"})}
+	o := &operations{
+		versions: append(two(), consumeradmin.ProjectionVersion{Projection: "history", Version: 1, State: "active"}),
+	}
 	code, out, errs := o.run(t.Context(), t, "projection", "rebuild", "--all", "--no-wait", "--json")
 	if code != 0 || strings.Join(o.asked, " ") != "orders history" || strings.Count(out, `"state": "building"`) != 2 ||
 		o.lists != 1 {

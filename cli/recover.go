@@ -7,6 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
+	"github.com/cqrsflow/cqrsflow/internal/cli/recovery"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -60,11 +61,11 @@ func (c *recoverCmd) Run(e *subcommand.Env) (err error) {
 		return err
 	}
 	defer client.Close()
-	var done *app.Recovered
+	var done *recovery.Result
 	if c.Copied {
-		done, err = app.RecoverCopy(e.Ctx, s, e.Program, client, log)
+		done, err = recovery.RecoverCopy(e.Ctx, s, e.Program, client, log)
 	} else {
-		done, err = app.Recover(e.Ctx, s, e.Program, client, c.Lost...)
+		done, err = recovery.Recover(e.Ctx, s, e.Program, client, c.Lost...)
 	}
 
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/cli/jsondiff"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/streamcheck"
@@ -274,7 +274,7 @@ func (c *streamVerifyCmd) Run(e *subcommand.Env) error {
 		return err
 	}
 
-	store, err := pgstore.Open(e.Ctx, app.StoreConfig(s, slog.New(slog.DiscardHandler)))
+	store, err := pgstore.Open(e.Ctx, deployment.StoreConfig(s, slog.New(slog.DiscardHandler)))
 	if err != nil {
 		return err
 	}

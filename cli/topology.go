@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -57,7 +57,7 @@ func (c *planCmd) Run(e *subcommand.Env) error {
 		return err
 	}
 	defer done()
-	p, err := app.PlanTopology(e.Ctx, s, t, e.Program.Logs)
+	p, err := deployment.PlanTopology(e.Ctx, s, t, e.Program.Logs)
 	if err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (c *applyCmd) Run(e *subcommand.Env) error {
 		return err
 	}
 	defer done()
-	p, err := app.ApplyTopology(e.Ctx, s, t, e.Program.Logs)
+	p, err := deployment.ApplyTopology(e.Ctx, s, t, e.Program.Logs)
 	if errors.Is(err, event.ErrConfig) && !errors.Is(err, event.ErrUnavailable) {
 		return subcommand.UsageError{Err: err} // retrying does not help, which this exit code tells the chart's Job
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
@@ -104,13 +105,13 @@ func (s *servers) start(ctx context.Context) error {
 
 	if s.Local {
 		starting.Go(func() (err error) {
-			if err := app.ClaimFolders(cfg, app.KafkaDir); err != nil {
+			if err := datadir.Claim(cfg, datadir.Kafka); err != nil {
 				return err
 			}
 
 			broker, err = kafka.Start(ctx, kafka.Config{
 				Listener: s.kafkaListener,
-				DataDir:  filepath.Join(cfg.General.Data, app.KafkaDir),
+				DataDir:  filepath.Join(cfg.General.Data, datadir.Kafka),
 				Logger:   s.Log,
 			})
 			return err
@@ -133,7 +134,7 @@ func (s *servers) start(ctx context.Context) error {
 }
 
 func (s *servers) startPostgres(ctx context.Context) (*postgres.Server, error) {
-	if err := app.ClaimFolders(s.Settings, app.PostgresDir); err != nil {
+	if err := datadir.Claim(s.Settings, datadir.Postgres); err != nil {
 		return nil, err
 	}
 
@@ -144,7 +145,7 @@ func (s *servers) startPostgres(ctx context.Context) (*postgres.Server, error) {
 	}
 
 	return postgres.Start(ctx, postgres.Config{
-		DataDir: filepath.Join(s.Settings.General.Data, app.PostgresDir),
+		DataDir: filepath.Join(s.Settings.General.Data, datadir.Postgres),
 		Logger:  s.Log,
 	})
 }
@@ -157,14 +158,14 @@ func (s *servers) watch(database *postgres.Server) {
 			return nil
 		case <-database.Done():
 			return errors.New("the embedded server has ended unexpectedly; its log is " +
-				filepath.Join(s.Settings.General.Data, app.PostgresDir, "postgres.log"))
+				filepath.Join(s.Settings.General.Data, datadir.Postgres, "postgres.log"))
 		}
 	})
 }
 
 // reset deletes the data of earlier runs.
 func (s *servers) reset(ctx context.Context) error {
-	if found, _ := app.Contents(s.Settings, app.PostgresDir); len(found) > 0 { // ResetData reports the error
+	if found, _ := datadir.Contents(s.Settings, datadir.Postgres); len(found) > 0 { // datadir.Reset reports the error
 		// A PostgreSQL that outlived its process still has the files open. Starting a new server stops the old one.
 		database, err := s.startPostgres(ctx)
 		if err == nil {
@@ -175,7 +176,7 @@ func (s *servers) reset(ctx context.Context) error {
 		}
 	}
 
-	return s.ResetData()
+	return datadir.Reset(s.Settings)
 }
 
 // checkPrefix returns an error if all topics have another prefix. The read models in the same data directory were
@@ -223,8 +224,8 @@ func checkPrefix(ctx context.Context, cfg *config.Settings) error {
 // startOfflineKafka starts the Kafka of a `cqrsflow dev` that is not running, sets its address in the settings, and
 // returns a function that stops it. If the settings name brokers, or the data directory has no Kafka, it does nothing.
 func startOfflineKafka(ctx context.Context, cfg *config.Settings, log *slog.Logger) (stop func() error, err error) {
-	dir := filepath.Join(cfg.General.Data, app.KafkaDir)
-	if found, _ := app.Contents(cfg, app.KafkaDir); len(cfg.Kafka.Brokers) > 0 || len(found) == 0 {
+	dir := filepath.Join(cfg.General.Data, datadir.Kafka)
+	if found, _ := datadir.Contents(cfg, datadir.Kafka); len(cfg.Kafka.Brokers) > 0 || len(found) == 0 {
 		return func() error { return nil }, nil
 	}
 

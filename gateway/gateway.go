@@ -20,6 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/telemetry/metrics"
 )
 
 // Config configures the gateway. A field with the zero value is read from its environment variable or from
@@ -65,7 +66,7 @@ func serve(p *app.Process) error {
 	requests := prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name:    "cqrsflow_gateway_request_seconds",
 		Help:    "Duration of requests at the gateway, by route, method and status.",
-		Buckets: app.Seconds,
+		Buckets: metrics.DurationBuckets,
 	}, []string{"route", "method", "status"})
 	proxyConfig := proxy.Config{
 		Table:    routes(p.Program).WithBodies(int64(p.Settings.Roles.MaxBody)),

@@ -19,7 +19,12 @@ var metricName = regexp.MustCompile(`\bcqrsflow_[a-z_]+`)
 func metrics(t *testing.T) map[string]bool {
 	t.Helper()
 	out := map[string]bool{}
-	for _, file := range []string{"internal/app/metrics.go", "gateway/gateway.go", "internal/http/ops/health.go"} {
+	for _, file := range []string{
+		"internal/telemetry/metrics/metrics.go",
+		"internal/telemetry/metrics/consumers.go",
+		"gateway/gateway.go",
+		"internal/http/ops/health.go",
+	} {
 		b, err := os.ReadFile(filepath.Join("../..", file))
 		if err != nil {
 			t.Fatal(err)

@@ -19,7 +19,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -172,13 +172,13 @@ func (l *long) applied(ctx context.Context, projections ...string) error {
 		return err
 	}
 
-	var list []app.ProjectionVersion
+	var list []consumeradmin.ProjectionVersion
 	if err := json.Unmarshal(a.Body, &list); err != nil {
 		return fmt.Errorf("%w: %s", err, a)
 	}
 
 	for _, name := range projections {
-		i := slices.IndexFunc(list, func(v app.ProjectionVersion) bool { return v.Projection == name })
+		i := slices.IndexFunc(list, func(v consumeradmin.ProjectionVersion) bool { return v.Projection == name })
 		if i < 0 || list[i].Total == 0 || list[i].Lag > 2*partitions {
 			return fmt.Errorf("%s has not applied everything: %+v", name, list)
 		}

@@ -65,9 +65,8 @@ func (p *Process) startAPI(context.Context) error {
 	}
 
 	c.Reactions = p.reactions
-	c.Pipeline = p.flow
-	p.flow.progress = c.Progress
-	p.Group.Go(lifecycle.Last, "pipeline", p.flow.run)
+	c.Pipeline = p.monitor
+	p.Group.Go(lifecycle.Last, "pipeline", func(ctx context.Context) error { return p.monitor.Run(ctx, c.Progress) })
 	made, err := api.New(c)
 	if err != nil {
 		return err
@@ -143,7 +142,7 @@ func (p *Process) keepDeadlines(pool pgschema.DB) {
 // derived from the event, so nothing has to be looked up. It covers the first eight commands of each reaction; most
 // have only one.
 func (p *Process) reactions(e *event.Envelope) (ids []string) {
-	for _, r := range p.reactors {
+	for _, r := range p.consumers.Reactors {
 		for n := range 8 {
 			ids = append(ids, reactors.CommandID(r.Name(), e, n))
 		}

@@ -131,7 +131,7 @@ func (a *App) Ready(ctx context.Context) error {
 			return err
 		}
 
-		if err := backoff.Sleep(ctx, lookEvery); err != nil {
+		if err := backoff.Sleep(ctx, readinessInterval); err != nil {
 			return err
 		}
 	}

@@ -9,22 +9,19 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/subscribers"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 )
 
-// Kind is what a consumer does with events. The API shows it.
-type Kind string
+// Kind is what a consumer does with events.
+type Kind = consumeradmin.Kind
 
-// The kinds of consumers.
+// The kinds of consumers. Package consumeradmin describes them.
 const (
-	// Rows is a read model in PostgreSQL.
-	Rows Kind = "rows"
-	// Index is a search index that mirrors rows. A process is ready without it, because PostgreSQL can search
-	// meanwhile.
-	Index Kind = "index"
-	// Subscriber calls functions. It is never rebuilt, because it would repeat what it has done.
-	Subscriber Kind = "subscriber"
+	Rows       = consumeradmin.Rows
+	Index      = consumeradmin.Index
+	Subscriber = consumeradmin.Subscriber
 )
 
 // Consumer is a consumer group of the role project. Its versions, offsets and parked events are in PostgreSQL, under
@@ -89,8 +86,8 @@ func (p *Program) Verifiable(s *config.Settings) (out []pgmodel.Projection) {
 	return out
 }
 
-// consumerNames returns the names of all consumers that the program can have.
-func (p *Program) consumerNames(s *config.Settings) (names []string) {
+// ConsumerNames returns the names of all consumers that the program can have.
+func (p *Program) ConsumerNames(s *config.Settings) (names []string) {
 	for _, c := range p.Consumers(s) {
 		names = append(names, c.Model.Name())
 	}
@@ -98,7 +95,8 @@ func (p *Program) consumerNames(s *config.Settings) (names []string) {
 	return names
 }
 
-func models(consumers []Consumer) (out []pgmodel.ReadModel) {
+// ModelsOf returns the read models of consumers.
+func ModelsOf(consumers []Consumer) (out []pgmodel.ReadModel) {
 	for _, c := range consumers {
 		out = append(out, c.Model)
 	}

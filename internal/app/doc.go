@@ -1,6 +1,11 @@
-// Package app assembles a program from its parts, and runs it. There is one start sequence (Process.start), for
-// `cqrsflow serve`, for `cqrsflow dev`, and inside another program. Everything stops in the reverse order, in the
-// stages of package lifecycle.
+// Package app assembles a program from its parts, and runs it. `cqrsflow serve`, `cqrsflow dev` and applications that
+// embed cqrsflow all use one start sequence, Process.start. Everything stops in the reverse order, in the stages of
+// package lifecycle.
 //
-// The core knows no feature. A feature describes itself in a Feature, and joins the start through Process.At.
+// The core does not import any feature. A feature describes itself in a Feature, and adds steps to the start sequence
+// with Process.At.
+//
+// This package only connects components. Its subpackages contain the logic around them: program checks the
+// application's parts, deployment verifies the topics and the database, datadir manages the data directory, and
+// consumeradmin carries out the requests of operators.
 package app

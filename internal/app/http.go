@@ -78,23 +78,15 @@ func (p *Process) startHTTP(context.Context) error {
 		p.Handler = origins.Protect(auth.Trust(p.Keys, p.Log, http.HandlerFunc(p.route)))
 	}
 
-	if p.public == nil { // the program serves it
-		return nil
-	}
-	if p.certificate != nil {
-		p.Group.Go(lifecycle.Last, "TLS certificate", p.certificate.Run)
+	if p.public.server != nil { // Otherwise the application serves the handler.
+		p.public.start(p.Group)
 	}
 
-	p.serving.Add(1)
-	p.Group.Go(lifecycle.Intake, "HTTP API", func(ctx context.Context) error {
-		defer p.serving.Done()
-		return p.public.Run(ctx)
-	})
 	return nil
 }
 
 // AwaitRequests returns when the public port has answered its last request. Call it while the process stops.
-func (p *Process) AwaitRequests() { p.serving.Wait() }
+func (p *Process) AwaitRequests() { p.public.serving.Wait() }
 
 // Authenticator returns what authenticates requests on the public port: the Verifiers, and the program's login or else
 // the operator's token.

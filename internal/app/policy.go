@@ -124,7 +124,7 @@ func (p *Process) readPolicies() (err error) {
 		Dir:        c.Dir,
 		BuiltIn:    BuiltInPolicies(p.Program),
 		Anonymous:  c.AnonymousRoles,
-		Reloaded:   p.metrics.reloaded,
+		Reloaded:   p.metrics.ObservePolicyReload,
 		Logger:     p.Log,
 	})
 	if err != nil {
@@ -138,15 +138,6 @@ func (p *Process) readPolicies() (err error) {
 
 	p.Group.Go(lifecycle.Last, "policies", p.Policies.Run) // it watches their files
 	return nil
-}
-
-// authorizer returns the processor's authorizer, or nil if policies are off.
-func (p *Process) authorizer() processor.Authorizer {
-	if p.Policies == nil {
-		return nil
-	}
-
-	return Authorizer{p.Policies}
 }
 
 // Authorizer lets policies decide for a command processor.

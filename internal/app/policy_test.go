@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/telemetry/metrics"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 )
 
@@ -27,7 +28,7 @@ func TestPoliciesAreEnforcedUnlessTurnedOff(t *testing.T) {
 			Group:    lifecycle.New(lifecycle.Config{}),
 			Program:  orders(t),
 			Log:      slog.New(slog.NewTextHandler(&log, nil)),
-			metrics:  newMetrics(),
+			metrics:  metrics.New(),
 		}
 		p.Settings.Roles.Roles = []string{config.RoleAPI}
 		p.Settings.Policies.Mode = tc.mode

@@ -1,12 +1,14 @@
 package app
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -47,19 +49,41 @@ func (p *Process) Listen(key, addr string) (net.Listener, error) {
 	return l, nil
 }
 
+// publicPort is the HTTP server of the public port. server is nil if the application serves the App itself.
+type publicPort struct {
+	server *httpserver.Server
+	// certificate is nil if the port does not use TLS.
+	certificate *httpserver.Certificate
+	// serving is done when the server has finished its last request.
+	serving sync.WaitGroup
+}
+
+// start serves the port until the group stops.
+func (p *publicPort) start(group *lifecycle.Group) {
+	if p.certificate != nil {
+		group.Go(lifecycle.Last, "TLS certificate", p.certificate.Run)
+	}
+
+	p.serving.Add(1)
+	group.Go(lifecycle.Intake, "HTTP API", func(ctx context.Context) error {
+		defer p.serving.Done()
+		return p.server.Run(ctx)
+	})
+}
+
 // listenPublic opens the public port. It is served at the end of the start.
 func (p *Process) listenPublic() (err error) {
 	s := &p.Settings.Roles
 	c := httpserver.Config{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { p.Handler.ServeHTTP(w, r) }),
-		Grace:   lifecycle.DefaultStopTimeout * 4 / 5,
+		Grace:   drainTimeout,
 	}
 	if s.TLSCert != "" {
-		if p.certificate, err = httpserver.OpenCertificate(s.TLSCert, s.TLSKey, 0, p.Log); err != nil {
+		if p.public.certificate, err = httpserver.OpenCertificate(s.TLSCert, s.TLSKey, 0, p.Log); err != nil {
 			return err
 		}
 
-		c.Certificate = p.certificate.Get
+		c.Certificate = p.public.certificate.Get
 	}
 
 	if c.Listener, err = p.Listen("http.addr", s.HTTP); err != nil {
@@ -67,11 +91,11 @@ func (p *Process) listenPublic() (err error) {
 	}
 
 	p.URL = baseURL(c.Listener.Addr().String())
-	if p.certificate != nil {
+	if p.public.certificate != nil {
 		p.URL = "https" + strings.TrimPrefix(p.URL, "http")
 	}
 
-	p.public, err = httpserver.New(c)
+	p.public.server, err = httpserver.New(c)
 	return err
 }
 

@@ -16,25 +16,28 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/telemetry/metrics"
+	"github.com/cqrsflow/cqrsflow/internal/telemetry/monitor"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// Process is a running program. Its exported fields are for features, which use them only in the steps of the start.
+// Process is a running program. Its exported fields are for features, which may use them only in their start steps.
 type Process struct {
 	Program  *Program
 	Settings *config.Settings
@@ -44,66 +47,72 @@ type Process struct {
 	Local bool
 	Log   *slog.Logger
 	Group *lifecycle.Group
-	// URL is that of the public port, for clients on this machine; empty if the program serves the App.
+	// URL is the address of the public port for clients on this machine. It is empty if the application serves the App.
 	URL string
 
-	// These exist from the phase Configure on. Keys verify and sign principals, and Policies decide; either may be nil.
-	Ops      *ops.Server
-	Kafka    []kgo.Opt
-	Keys     *principal.Keyring
+	// The following fields are set from the phase Configure on.
+
+	Ops   *ops.Server
+	Kafka []kgo.Opt
+	// Keys sign and verify principals. The field is nil if no keys are configured.
+	Keys *principal.Keyring
+	// Policies authorize requests. The field is nil if policies are turned off.
 	Policies *policy.Engine
 	// Verifiers check access tokens.
 	Verifiers []auth.Verifier
-	// Searcher replaces PostgreSQL's full-text search; nil if nothing does.
+	// Searcher replaces PostgreSQL's full-text search, unless it is nil.
 	Searcher Searcher
 
-	// These exist from the phase Serve on, if a role needs them.
+	// The following fields are set from the phase Serve on, if a role needs them.
+
 	Client *kgo.Client
 	Store  *pgstore.Store
 	// Streams are the open live queries.
 	Streams *sse.Streams
-	// API has what features add to the role api.
+	// API contains the additions of features to the role api.
 	API api.Extensions
-	// Backends are the handlers behind the gateway by name, and Handler is that of the public port.
+	// Backends are the handlers behind the gateway, by name.
 	Backends map[string]http.Handler
-	Handler  http.Handler
-	// Notes are lines for the first screen of `cqrsflow dev`, from the phase Ready.
+	// Handler serves the public port.
+	Handler http.Handler
+	// Notes are lines for the first screen of `cqrsflow dev`. Steps of the phase Ready add them.
 	Notes []string
 
 	app   *App
 	steps [phases][]func(context.Context) error
-	// public is nil unless the process serves the public port itself. serving counts it while it does.
-	public      *httpserver.Server
-	certificate *httpserver.Certificate
-	serving     sync.WaitGroup
-	opsPort     net.Listener
-	// mounted are the handlers by path, where there is no gateway.
+
+	public  publicPort
+	opsPort net.Listener
+	// mounted are the handlers by path, for a process without a gateway.
 	mounted map[string]http.Handler
-	metrics *metrics
-	// flow measures the pipeline for the role api.
-	flow *pipeline
-	// projections are those whose store is open. drivers are those that this process feeds.
-	projections []projection
-	drivers     []*rebuild.Driver
-	admin       *kadm.Client
-	// members removes dead processes from the consumer groups that this one is in.
+
+	metrics *metrics.Metrics
+	monitor *monitor.Monitor
+	// consumers contains the projections and reactors. The start steps fill it in.
+	consumers *consumeradmin.Admin
+
+	admin *kadm.Client
+	// members removes dead processes from the consumer groups of this process.
 	members *deadmembers.Watcher
-	// reactors run in the role react. The role api has them to manage their parked events.
-	reactors []*reactors.Reactor
-	// publisher is nil until something publishes commands. connecting guards it.
-	publisher  *producer.Publisher
-	connecting sync.Mutex
-	// commandKeys are those for commands: Keys, or principal.Unkeyed.
-	commandKeys *principal.Keyring
-	// topicIDs are the recorded IDs of the topics.
+	// topicIDs are the recorded IDs of the topics, by name.
 	topicIDs map[string][16]byte
+
+	// publisher is nil until a role or the application publishes commands. publisherMu guards its creation.
+	publisher   *producer.Publisher
+	publisherMu sync.Mutex
+	// commandKeys sign and verify commands. They are Keys, or principal.Unkeyed.
+	commandKeys *principal.Keyring
 	// reads returns the API for queries from Go.
 	reads func() (*queryservice.Service, error)
 }
 
-// Has reports whether the process has one of these roles.
+// drainTimeout is how long requests and batches may continue when the process stops. It leaves time to close the
+// remaining components.
+const drainTimeout = lifecycle.DefaultStopTimeout * 4 / 5
+
+// Has reports whether the process has at least one of the roles.
 func (p *Process) Has(roles ...string) bool {
-	return slices.ContainsFunc(p.Settings.Roles.Roles, func(role string) bool { return slices.Contains(roles, role) })
+	return deployment.HasRole(p.Settings, roles...)
 }
 
 // Public reports whether a role of the process is served on the public port.
@@ -111,17 +120,7 @@ func (p *Process) Public() bool {
 	return slices.ContainsFunc(p.Settings.Running(), func(r config.Role) bool { return r.Public })
 }
 
-// needs reports whether a role of the process needs a setting.
-func (p *Process) needs(key string) bool {
-	return slices.ContainsFunc(p.Settings.Running(), func(r config.Role) bool { return slices.Contains(r.Needs, key) })
-}
-
-// publishes reports whether a role of the process sends its callers' commands.
-func (p *Process) publishes() bool {
-	return slices.ContainsFunc(p.Settings.Running(), func(r config.Role) bool { return r.Public && r.Signs })
-}
-
-// start is the start sequence. The caller must wait for the group, even after an error.
+// start runs the start sequence. The caller must wait for p.Group, even after an error.
 func (p *Process) start(ctx context.Context) error {
 	type step = func(context.Context) error
 	when := func(needed bool, steps ...step) []step {
@@ -131,57 +130,69 @@ func (p *Process) start(ctx context.Context) error {
 
 		return nil
 	}
-	// The ports come first, so that one in use is reported before anything has started.
+
+	// The ports come first, so that a port that is in use is reported before anything has started.
 	if err := p.open(); err != nil {
 		return err
 	}
 
-	for _, step := range slices.Concat(
+	sequence := slices.Concat(
 		p.steps[Servers],
 		[]step{p.configure},
 		p.steps[Configure],
-		when(p.needs("kafka.brokers"), p.checkTopics, p.checkSchemas),
+		when(deployment.NeedsSetting(p.Settings, "kafka.brokers"), p.connectKafka, p.checkTopics, p.checkSchemas),
 		p.steps[Connect],
 		when(p.Has(config.RoleProject, config.RoleAPI), p.openStore),
 		when(p.Has(config.RoleCommand), p.startProcessor),
 		when(p.Has(config.RoleProject), p.startProjections),
 		when(p.Has(config.RoleReact, config.RoleAPI), p.openReactors),
 		when(p.Has(config.RoleReact), p.startReactors),
-		when(p.publishes(), p.startPublisher),
+		[]step{p.createMonitor},
+		when(deployment.PublishesCommands(p.Settings), p.startPublisher),
 		[]step{p.openStreams},
 		p.steps[Serve],
 		[]step{p.startAPI},
 		p.steps[Front],
 		[]step{p.startHTTP},
-		when(p.Local, p.announce),
-	) {
+		when(p.Local, p.writeDevFile),
+	)
+	for _, step := range sequence {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 
-		if err := p.await(ctx, step); err != nil {
+		if err := retryStep(ctx, step, p.Settings.Roles.StartWait, p.Ops, p.Log); err != nil {
 			return err
 		}
 	}
 
-	p.handleParked()
-	p.handleVersions()
+	p.consumers.AddRoutes(p.Ops)
 	p.Ops.Started()
+
 	attrs := []any{"roles", strings.Join(p.Settings.Roles.Roles, ",")}
-	if p.public != nil {
-		attrs = append(attrs, "http", p.public.Addr())
+	if p.public.server != nil {
+		attrs = append(attrs, "http", p.public.server.Addr())
 	}
 
 	p.Log.Info("started", attrs...)
-	p.afterStart()
+	p.Group.Task(lifecycle.Intake, "after the start", p.afterStart)
 	return nil
 }
 
-// open takes the data directory and the ports, and lets the features register their steps. Its error has the reason and
-// the setting for each port that it cannot open, because often several are in use.
+// open locks the data directory, opens the ports, and lets the features register their steps. Its error names every
+// port that cannot be opened, because often several ports are in use.
 func (p *Process) open() error {
-	if p.Embed && (p.Local || !p.Settings.Has("postgres.url")) {
-		if err := p.lockData(); err != nil {
+	embedsServers := p.Embed && (p.Local || !p.Settings.Has("postgres.url"))
+	if embedsServers {
+		lock, err := datadir.LockServers(p.Settings)
+		if err != nil {
+			return err
+		}
+
+		p.Group.OnClose("data directory", lock.Release)
+
+		// A killed process may have left the file, and client commands would use it.
+		if err := devfile.Remove(p.Settings.General.Data); err != nil {
 			return err
 		}
 	}
@@ -194,20 +205,21 @@ func (p *Process) open() error {
 	var err error
 	p.opsPort, err = p.Listen("ops.addr", p.Settings.Roles.Ops)
 	errs = append(errs, err)
-	for _, f := range p.Program.Features {
-		if f.Start != nil {
-			errs = append(errs, f.Start(p))
+
+	for _, feature := range p.Program.Features {
+		if feature.Start != nil {
+			errs = append(errs, feature.Start(p))
 		}
 	}
 
 	return errors.Join(errs...)
 }
 
-// configure makes what all roles share, once the servers' addresses are known.
+// configure creates the components that all roles share. It runs when the addresses of the servers are known.
 func (p *Process) configure(context.Context) error {
-	s := p.Settings
+	settings := p.Settings
 	if p.Has(config.RoleCommand, config.RoleReact) {
-		lock, err := takeInstance(s)
+		lock, err := datadir.LockInstance(settings)
 		if err != nil {
 			return err
 		}
@@ -215,73 +227,72 @@ func (p *Process) configure(context.Context) error {
 		p.Group.OnClose("name of the process", lock.Release)
 	}
 
-	if err := errors.Join(p.Secret(&s.Principals.Keys, principalFile, "dev:"),
-		p.Secret(&s.Client.Token, "token", "")); err != nil {
+	keysErr := p.Secret(&settings.Principals.Keys, principalFile, "dev:")
+	tokenErr := p.Secret(&settings.Client.Token, "token", "")
+	if err := errors.Join(keysErr, tokenErr); err != nil {
 		return err
 	}
 
-	opts, err := s.Kafka.Options()
+	kafkaOptions, err := settings.Kafka.Options()
 	if err != nil {
 		return err
 	}
 
-	self := deadmembers.New(s.General.System, s.Processor.Instance, p.opsPort.Addr().String())
+	self := deadmembers.New(settings.General.System, settings.Processor.Instance, p.opsPort.Addr().String())
 	p.members = deadmembers.NewWatcher(self, p.Log)
-	if p.needs("kafka.brokers") && !p.Local {
-		brokers, err := kafkaclient.NewWatcher(opts, p.Log)
+	if deployment.NeedsSetting(settings, "kafka.brokers") && !p.Local {
+		brokers, err := kafkaclient.NewWatcher(kafkaOptions, p.Log)
 		if err != nil {
-			return s.Wrong("kafka.brokers", err)
+			return settings.Wrong("kafka.brokers", err)
 		}
 
 		p.Group.Go(lifecycle.Last, "dropped brokers", brokers.Run)
-		opts = slices.Concat(opts, brokers.Options())
+		kafkaOptions = slices.Concat(kafkaOptions, brokers.Options())
 	}
 
-	p.Kafka = slices.Clip(slices.Concat([]kgo.Opt{kgo.WithLogger(&kafkaLog{log: p.Log})}, opts,
-		[]kgo.Opt{kgo.ClientID(self.ClientID()), kgo.WithHooks(p.members)}))
-	p.Ops = ops.New(ops.Config{Logger: p.Log, Token: s.Client.Token, Nonce: self.Nonce})
-	p.metrics, p.flow = newMetrics(), newPipeline(p)
-	if err := errors.Join(p.Register(p.metrics.collectors()...), p.readPolicies()); err != nil {
+	// Clip makes every user that appends to the options get a copy.
+	p.Kafka = slices.Clip(slices.Concat(
+		[]kgo.Opt{kgo.WithLogger(&kafkaLog{log: p.Log})},
+		kafkaOptions,
+		[]kgo.Opt{kgo.ClientID(self.ClientID()), kgo.WithHooks(p.members)},
+	))
+	p.Ops = ops.New(ops.Config{Logger: p.Log, Token: settings.Client.Token, Nonce: self.Nonce})
+	p.consumers = &consumeradmin.Admin{Prefix: settings.General.Prefix, Log: p.Log}
+	p.metrics = metrics.New()
+
+	metricsErr := p.Register(p.metrics.Collectors()...)
+	policiesErr := p.readPolicies()
+	if err := errors.Join(metricsErr, policiesErr); err != nil {
 		return err
 	}
 
 	p.Group.Go(lifecycle.Last, "operations port", func(ctx context.Context) error {
 		return p.Ops.Serve(ctx, p.opsPort)
 	})
-	p.Group.OnClose("publisher", p.closePublisher) // after everything that publishes has ended
-	p.Log.Info("starting", "roles", strings.Join(s.Roles.Roles, ","), "ops", p.opsPort.Addr().String())
+	p.Group.OnClose("publisher", p.closePublisher) // This runs after all users of the publisher have ended.
+	p.Log.Info("starting", "roles", strings.Join(settings.Roles.Roles, ","), "ops", p.opsPort.Addr().String())
 	return nil
 }
 
-// Register adds metrics to the operations port, and to the program's registry while the process runs.
+// Register adds metrics to the operations port. It also adds them to the application's registry, if there is one, until
+// the process stops.
 func (p *Process) Register(collectors ...prometheus.Collector) error {
-	for _, c := range collectors {
-		p.Ops.Registry().MustRegister(c)
+	for _, collector := range collectors {
+		p.Ops.Registry().MustRegister(collector)
 		if p.Metrics == nil {
 			continue
 		}
 
-		if err := p.Metrics.Register(c); err != nil {
-			return fmt.Errorf("%w: cqrsflow.Config.Metrics: %w; give each App a registry or a label of its own "+
+		if err := p.Metrics.Register(collector); err != nil {
+			return fmt.Errorf("%w: cqrsflow.Config.Metrics: %w; give each App a separate registry or label "+
 				"(prometheus.WrapRegistererWith)", event.ErrConfig, err)
 		}
 
-		p.Group.OnClose("metrics", func() error { p.Metrics.Unregister(c); return nil })
+		p.Group.OnClose("metrics", func() error {
+			p.Metrics.Unregister(collector)
+			return nil
+		})
 	}
 
 	return nil
-}
-
-// afterStart runs Options.Started or, without one, the phase Ready.
-func (p *Process) afterStart() {
-	p.Group.Task(lifecycle.Intake, "after the start", func(ctx context.Context) error {
-		if p.Started != nil {
-			return p.Started(ctx, p)
-		}
-		if len(p.steps[Ready]) == 0 {
-			return nil
-		}
-
-		return p.AwaitReady(ctx, func(int64, int64) {})
-	})
 }

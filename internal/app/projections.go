@@ -2,7 +2,6 @@ package app
 
 import (
 	"context"
-	"log/slog"
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
@@ -10,122 +9,135 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/telemetry/monitor"
 )
 
-// projection is a consumer whose store this process has, to feed or only to read it.
-type projection struct {
-	kind          Kind
-	schemaVersion int
-	store         rebuild.Store
-	// runner is the configuration of its runners, without version and sink.
-	runner runner.Config
-}
-
-// StoreConfig returns the settings of the database with the read models.
-func StoreConfig(c *config.Settings, log *slog.Logger) pgstore.Config {
-	return pgstore.Config{URL: c.Postgres.URL, Own: c.Postgres.Own, Prefix: c.General.Prefix, Logger: log}
-}
-
-// openStore connects to PostgreSQL and migrates its tables, also those with the progress of subscribers and search
-// indexes. Several processes can do that at the same time.
+// openStore connects to PostgreSQL and migrates the tables, including the tables with the progress of subscribers and
+// search indexes. Several processes can do that at the same time.
 func (p *Process) openStore(ctx context.Context) error {
-	db := StoreConfig(p.Settings, p.Log)
-	consumers := slices.DeleteFunc(p.Program.Consumers(p.Settings), func(c Consumer) bool { return c.Off })
-	if err := pgstore.Migrate(ctx, db, models(consumers)...); err != nil {
+	database := deployment.StoreConfig(p.Settings, p.Log)
+	enabled := slices.DeleteFunc(p.Program.Consumers(p.Settings), func(c Consumer) bool { return c.Off })
+	if err := pgstore.Migrate(ctx, database, ModelsOf(enabled)...); err != nil {
 		return err
 	}
 
-	store, err := pgstore.Open(ctx, db)
+	store, err := pgstore.Open(ctx, database)
 	if err != nil {
 		return err
 	}
 
-	if err := p.ownDatabase(ctx, store); err != nil {
+	check := deployment.DatabaseCheck{
+		Settings:     p.Settings,
+		Client:       p.Client,
+		KafkaOptions: p.Kafka,
+		TopicIDs:     p.topicIDs,
+	}
+	if err := check.Run(ctx, store); err != nil {
 		store.Close()
 		return err
 	}
 
-	p.Store, p.projections = store, nil // an attempt may have failed half-way
-	p.Group.OnClose("PostgreSQL connections", func() error { store.Close(); return nil })
+	p.Store = store
+	p.Group.OnClose("PostgreSQL connections", func() error {
+		store.Close()
+		return nil
+	})
 	p.Group.Go(lifecycle.Last, "checkpoint notifications", store.Run)
-	base := p.runnerConfig()
-	for _, c := range consumers {
-		x := projection{kind: c.Kind, schemaVersion: c.Model.SchemaVersion()}
-		versions, err := store.Versions(c.Model)
-		if err != nil {
-			return err
-		}
 
-		if x.runner, err = c.Config(base); err != nil {
-			return err
-		}
-
-		x.store = versions
-		if c.Sink != nil {
-			x.store = c.Sink(p, versions, &x.runner)
-		}
-
-		p.projections = append(p.projections, x)
-	}
-
-	return nil
-}
-
-// startProjections starts the role project, which feeds all read models.
-func (p *Process) startProjections(context.Context) error {
-	for i := range p.projections {
-		x := &p.projections[i]
-		d, err := rebuild.New(rebuild.Config{
-			Runner:        x.runner,
-			SchemaVersion: x.schemaVersion,
-			Store:         x.store,
-			Admin:         p.admin,
-		})
-		if err != nil {
-			return err
-		}
-
-		p.drivers = append(p.drivers, d)
-		p.metrics.watch(d)
-		p.Group.Go(lifecycle.Checkpoint, "projection "+d.Name(), d.Run)
-		part := config.RoleProject + "/" + d.Name()
-		switch x.kind {
-		case Rows:
-			p.Ops.RegisterConsumer(part, d.Ready, d.Waiting, d.Degraded)
-		case Subscriber:
-			// No request reads from a subscriber, so its backlog does not matter. But a new one starts at the log's
-			// end, and would miss the events of commands that were accepted before its partitions were open.
-			p.Ops.RegisterConsumer(part, d.Ready, d.Waiting, d.Opened)
-		case Index: // PostgreSQL searches meanwhile
-		}
-	}
-
-	p.Group.Task(lifecycle.Intake, "removed read models", p.withdrawRemoved)
-	return nil
-}
-
-// runnerConfig returns the configuration that all projections share. If a slow store does not finish a batch before a
-// process must stop, the batch is abandoned, and applied by the partition's next owner.
-func (p *Process) runnerConfig() runner.Config {
-	return runner.Config{
+	shared := runner.Config{
 		Prefix:         p.Settings.General.Prefix,
 		Client:         p.Kafka,
 		SharedFeed:     runner.NewFeed(p.Kafka, p.Log),
 		Aggregates:     p.Program.ByName(),
 		Logger:         p.Log,
 		SessionTimeout: p.Settings.Processor.SessionTimeout,
-		RevokeTimeout:  lifecycle.DefaultStopTimeout * 4 / 5,
-		OnBatch:        p.metrics.onBatch,
-		Tracer:         p.Tracer,
+		// If a slow store does not finish a batch in time, the partition's next owner applies the batch.
+		RevokeTimeout: drainTimeout,
+		OnBatch:       p.metrics.ObserveBatch,
+		Tracer:        p.Tracer,
 	}
+	var projections []consumeradmin.Projection
+	for _, consumer := range enabled {
+		projection, err := consumer.open(p, shared)
+		if err != nil {
+			return err
+		}
+
+		projections = append(projections, projection)
+	}
+
+	p.consumers.Store = store
+	p.consumers.Names = p.Program.ConsumerNames(p.Settings)
+	p.consumers.Projections = projections
+	return nil
 }
 
-// openReactors creates the reactors. They run only in the role react, but their parked events are in Kafka, where the
-// role api can access them, too.
+// open connects a consumer to the store of a process. shared is the configuration that all runners have in common.
+func (c Consumer) open(p *Process, shared runner.Config) (consumeradmin.Projection, error) {
+	versions, err := p.Store.Versions(c.Model)
+	if err != nil {
+		return consumeradmin.Projection{}, err
+	}
+
+	runnerConfig, err := c.Config(shared)
+	if err != nil {
+		return consumeradmin.Projection{}, err
+	}
+
+	var store rebuild.Store = versions
+	if c.Sink != nil {
+		store = c.Sink(p, versions, &runnerConfig)
+	}
+
+	return consumeradmin.Projection{
+		Kind:          c.Kind,
+		SchemaVersion: c.Model.SchemaVersion(),
+		Store:         store,
+		Runner:        runnerConfig,
+	}, nil
+}
+
+// startProjections starts the role project, which writes all read models.
+func (p *Process) startProjections(context.Context) error {
+	for _, projection := range p.consumers.Projections {
+		driver, err := rebuild.New(rebuild.Config{
+			Runner:        projection.Runner,
+			SchemaVersion: projection.SchemaVersion,
+			Store:         projection.Store,
+			Admin:         p.admin,
+		})
+		if err != nil {
+			return err
+		}
+
+		p.consumers.Drivers = append(p.consumers.Drivers, driver)
+		p.metrics.WatchProjection(driver)
+		p.Group.Go(lifecycle.Checkpoint, "projection "+driver.Name(), driver.Run)
+
+		checkName := config.RoleProject + "/" + driver.Name()
+		switch projection.Kind {
+		case Rows:
+			p.Ops.RegisterConsumer(checkName, driver.Ready, driver.Waiting, driver.Degraded)
+		case Subscriber:
+			// No request reads from a subscriber, so its backlog does not matter. But a new subscriber starts at the
+			// end of the log, and would miss the events of commands that were accepted before its partitions were open.
+			p.Ops.RegisterConsumer(checkName, driver.Ready, driver.Waiting, driver.Opened)
+		case Index: // Readiness does not depend on an index, because PostgreSQL can search in the meantime.
+		}
+	}
+
+	p.Group.Task(lifecycle.Intake, "removed read models", p.consumers.WithdrawRemoved)
+	return nil
+}
+
+// openReactors creates the reactors. They run only in the role react. The role api creates them to manage their dead
+// letters, which are in Kafka.
 func (p *Process) openReactors(context.Context) error {
-	base := reactors.Config{
+	shared := reactors.Config{
 		Prefix:         p.Settings.General.Prefix,
 		Client:         p.Kafka,
 		Instance:       p.Settings.Processor.Instance,
@@ -135,19 +147,19 @@ func (p *Process) openReactors(context.Context) error {
 		Sign:           p.signer(reactors.ServiceName).Sign,
 		Logger:         p.Log,
 	}
-	for _, x := range p.Program.Reactors {
-		c := x.Configure(base)
-		if p.Local && c.First == reactor.Unspecified {
-			c.First = reactor.Start
+	for _, definition := range p.Program.Reactors {
+		cfg := definition.Configure(shared)
+		if p.Local && cfg.First == reactor.Unspecified {
+			cfg.First = reactor.Start
 		}
 
-		c.OnDeadLetters = func(n int) { p.metrics.onParked(c.Name, n) }
-		r, err := reactors.New(c)
+		cfg.OnDeadLetters = func(events int) { p.metrics.ObserveDeadLetters(cfg.Name, events) }
+		created, err := reactors.New(cfg)
 		if err != nil {
 			return err
 		}
 
-		p.reactors = append(p.reactors, r)
+		p.consumers.Reactors = append(p.consumers.Reactors, created)
 	}
 
 	return nil
@@ -155,11 +167,22 @@ func (p *Process) openReactors(context.Context) error {
 
 // startReactors starts the role react.
 func (p *Process) startReactors(context.Context) error {
-	for _, r := range p.reactors {
+	for _, r := range p.consumers.Reactors {
 		p.Group.Go(lifecycle.Drain, "reactor "+r.Name(), r.Run)
-		p.metrics.watchReactor(r)
+		p.metrics.WatchReactor(r)
 		p.Ops.RegisterConsumer(config.RoleReact+"/"+r.Name(), r.Ready, r.Waiting, r.Degraded)
 	}
 
+	return nil
+}
+
+// createMonitor creates the monitor. The publisher passes outcomes to it, and the role api serves its status.
+func (p *Process) createMonitor(context.Context) error {
+	p.monitor = monitor.New(monitor.Config{
+		Consumers:    p.consumers,
+		Logs:         p.Program.Logs,
+		CommandGroup: deployment.CommandGroup(p.Settings),
+		Client:       p.Client,
+	})
 	return nil
 }

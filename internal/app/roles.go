@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/producer"
@@ -18,7 +20,7 @@ import (
 // startProcessor starts the role command.
 func (p *Process) startProcessor(ctx context.Context) error {
 	c := &p.Settings.Processor
-	format, err := RecordFormat(ctx, p.Settings, p.Program.Logs)
+	format, err := deployment.RecordFormat(ctx, p.Settings, p.Program.Logs)
 	if err != nil {
 		return err
 	}
@@ -28,7 +30,7 @@ func (p *Process) startProcessor(ctx context.Context) error {
 		Prefix:          p.Settings.General.Prefix,
 		Types:           p.Program.Logs,
 		TopicIDs:        p.topicIDs,
-		Dir:             filepath.Join(p.Settings.General.Data, storesDir, p.Settings.General.Prefix),
+		Dir:             filepath.Join(p.Settings.General.Data, datadir.Stores, p.Settings.General.Prefix),
 		Instance:        c.Instance,
 		SessionTimeout:  c.SessionTimeout,
 		Workers:         c.Workers,
@@ -39,14 +41,17 @@ func (p *Process) startProcessor(ctx context.Context) error {
 		RoundEvents:     c.RoundEvents,
 		CacheBytes:      int(c.CacheBytes / 2),
 		StoreCacheBytes: int64(c.CacheBytes / 2),
-		Authorize:       p.authorizer(),
 		Principals:      p.commandKeys,
 		Reject:          c.Reject,
 		Format:          format,
 		Tracer:          p.Tracer,
 		Logger:          p.Log,
-		Hooks:           p.metrics.hooks(p.Program.Names()),
+		Hooks:           p.metrics.ProcessorHooks(p.Program.Names()),
 	}
+	if p.Policies != nil {
+		cfg.Authorize = Authorizer{Policies: p.Policies}
+	}
+
 	proc, err := processor.NewProcessor(cfg)
 	if err != nil {
 		return err
@@ -87,18 +92,10 @@ func processorReady(parts []processor.Partition, joined bool, why error) (bool, 
 	return true, fmt.Sprintf("%d partitions", len(parts))
 }
 
-// answered is called when a command of this process has an outcome, or its caller stops waiting.
-func (p *Process) answered(aggregate string, took time.Duration, err error) {
-	p.metrics.answered(aggregate, took, err)
-	if err == nil {
-		p.flow.decided.Took(aggregate, took)
-	}
-}
-
 // startPublisher starts the publisher of commands. It is ready when outcomes are being read.
 func (p *Process) startPublisher(ctx context.Context) error {
-	p.connecting.Lock()
-	defer p.connecting.Unlock()
+	p.publisherMu.Lock()
+	defer p.publisherMu.Unlock()
 	if p.publisher != nil {
 		return nil
 	}
@@ -107,10 +104,15 @@ func (p *Process) startPublisher(ctx context.Context) error {
 		Kafka:      p.Kafka,
 		Prefix:     p.Settings.General.Prefix,
 		Aggregates: p.Program.Names(),
-		OnWaitEnd:  p.answered,
-		OnOutcome:  p.flow.seen,
-		Tracer:     p.Tracer,
-		Logger:     p.Log,
+		OnWaitEnd: func(aggregate string, took time.Duration, err error) {
+			p.metrics.ObserveCommand(aggregate, took, err)
+			if err == nil {
+				p.monitor.ObserveLatency(aggregate, took)
+			}
+		},
+		OnOutcome: p.monitor.ObserveOutcome,
+		Tracer:    p.Tracer,
+		Logger:    p.Log,
 	})
 	if err != nil {
 		return err
@@ -129,8 +131,8 @@ func (p *Process) startPublisher(ctx context.Context) error {
 }
 
 func (p *Process) closePublisher() error {
-	p.connecting.Lock()
-	defer p.connecting.Unlock()
+	p.publisherMu.Lock()
+	defer p.publisherMu.Unlock()
 	if p.publisher != nil {
 		p.publisher.Close()
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
@@ -221,7 +221,7 @@ func (w *writer) verifyPartition(ctx context.Context, log string, partition int3
 // system, resumeSubscriber only removes its old checkpoints and dead letters.
 func (w *writer) resumeSubscriber(ctx context.Context, subscriber program.Subscriber, ends offsets) error {
 	model := subscriber.Projection.Model
-	if err := pgstore.Migrate(ctx, app.StoreConfig(w.Settings, w.Logger), model); err != nil {
+	if err := pgstore.Migrate(ctx, deployment.StoreConfig(w.Settings, w.Logger), model); err != nil {
 		return err
 	}
 

@@ -22,7 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -102,8 +102,8 @@ func newMails(t *testing.T, server *postgres.Server, name string, partitions int
 
 func (m *mails) subscribe() (store *pgstore.Store, stop func()) {
 	ctx, s := m.t.Context(), m.Program.Subscribers[0]
-	m.must(pgstore.Migrate(ctx, app.StoreConfig(m.Settings, m.Logger), s.Projection.Model))
-	store, err := pgstore.Open(ctx, app.StoreConfig(m.Settings, m.Logger))
+	m.must(pgstore.Migrate(ctx, deployment.StoreConfig(m.Settings, m.Logger), s.Projection.Model))
+	store, err := pgstore.Open(ctx, deployment.StoreConfig(m.Settings, m.Logger))
 	m.must(err)
 	m.t.Cleanup(store.Close)
 	versions, err := store.Versions(s.Projection.Model)

@@ -21,6 +21,7 @@ import (
 	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
@@ -108,7 +109,7 @@ func (l *lab) run(what interface{ Run(context.Context) error }, err error) (stop
 // process creates the topics if necessary, and runs a processor with the stores in dir.
 func (l *lab) process(dir string) (stop func()) {
 	l.t.Helper()
-	_, err := app.ApplyTopology(l.t.Context(), l.Settings, l.topology, l.Program.Logs)
+	_, err := deployment.ApplyTopology(l.t.Context(), l.Settings, l.topology, l.Program.Logs)
 	l.must(err)
 	_, err = l.topology.Check(l.t.Context())
 	l.must(err)

@@ -11,8 +11,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/cli/recovery"
 )
 
 // Options configures a restore.
@@ -217,7 +218,7 @@ func (r *Restorer) checkEmpty(ctx context.Context) error {
 		return nil
 	}
 
-	if err := pgstore.Migrate(ctx, app.StoreConfig(r.Settings, r.Logger)); err != nil {
+	if err := pgstore.Migrate(ctx, deployment.StoreConfig(r.Settings, r.Logger)); err != nil {
 		return err
 	}
 
@@ -407,7 +408,7 @@ func (r *Restorer) begin(ctx context.Context) error {
 	}
 
 	if r.EmptyReadModels && r.Settings.Has("postgres.url") {
-		if _, err := app.EmptyReadModels(ctx, r.Settings, r.Program, r.Logger); err != nil {
+		if _, err := recovery.EmptyReadModels(ctx, r.Settings, r.Program, r.Logger); err != nil {
 			return err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -107,7 +108,7 @@ func (s *system) dedupWindowStart() time.Time { return time.Now().Add(-s.Setting
 
 // withStore opens the PostgreSQL store, calls f, and closes the store.
 func (s *system) withStore(ctx context.Context, f func(*pgstore.Store) error) error {
-	store, err := pgstore.Open(ctx, app.StoreConfig(s.Settings, s.Logger))
+	store, err := pgstore.Open(ctx, deployment.StoreConfig(s.Settings, s.Logger))
 	if err != nil {
 		return err
 	}

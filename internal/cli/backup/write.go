@@ -15,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -167,7 +167,7 @@ type batchEvent struct {
 
 // writeAll creates the topics, writes the commands that have not been written yet, and finishes the restore.
 func (r *Restorer) writeAll(ctx context.Context) error {
-	if _, err := app.ApplyTopology(ctx, r.Settings, r.topology, r.Program.Logs); err != nil {
+	if _, err := deployment.ApplyTopology(ctx, r.Settings, r.topology, r.Program.Logs); err != nil {
 		return err
 	}
 
@@ -175,14 +175,14 @@ func (r *Restorer) writeAll(ctx context.Context) error {
 		return err
 	}
 
-	if _, err := app.SchemaHistory(r.client, r.Settings).Record(ctx, r.Program.Types); err != nil {
+	if _, err := deployment.SchemaHistory(r.client, r.Settings).Record(ctx, r.Program.Types); err != nil {
 		return err
 	}
 
 	w := &writer{Restorer: r}
 	w.reactors, _ = r.consumerProgresses()
 	var err error
-	if w.enc.Format, err = app.RecordFormat(ctx, r.Settings, r.Program.Logs); err != nil {
+	if w.enc.Format, err = deployment.RecordFormat(ctx, r.Settings, r.Program.Logs); err != nil {
 		return err
 	}
 

@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/producer"
@@ -173,7 +173,7 @@ func (e *Env) past(s *config.Settings) func(context.Context, event.Outcome, []st
 			return nil, err
 		}
 
-		store, err := pgstore.Open(ctx, app.StoreConfig(s, slog.New(slog.DiscardHandler)))
+		store, err := pgstore.Open(ctx, deployment.StoreConfig(s, slog.New(slog.DiscardHandler)))
 		if err != nil {
 			return nil, err
 		}

@@ -1,4 +1,4 @@
-package app
+package datadir
 
 import (
 	"errors"
@@ -12,12 +12,12 @@ import (
 // Two processes with the same name in one data directory would fence each other. The second one does not start.
 func TestInstanceNamedTwice(t *testing.T) {
 	cfg := &config.Settings{General: config.General{Data: t.TempDir()}, Processor: config.Processor{Instance: "pod-0"}}
-	lock, err := takeInstance(cfg)
+	lock, err := LockInstance(cfg)
 	if err != nil || cfg.Processor.Instance != "pod-0" {
 		t.Fatalf("%s, %v", cfg.Processor.Instance, err)
 	}
 
-	if _, err := takeInstance(cfg); !errors.Is(err, event.ErrConfig) ||
+	if _, err := LockInstance(cfg); !errors.Is(err, event.ErrConfig) ||
 		!strings.Contains(err.Error(), config.Name("processor.instance")) {
 		t.Errorf("the second process with the name: %v", err)
 	}
@@ -26,7 +26,7 @@ func TestInstanceNamedTwice(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if lock, err = takeInstance(cfg); err != nil {
+	if lock, err = LockInstance(cfg); err != nil {
 		t.Fatalf("after the first has ended: %v", err)
 	}
 

@@ -1,8 +1,9 @@
-package app
+package deployment
 
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -17,7 +18,7 @@ import (
 )
 
 // If a named system decides the commands of a prefix, no other system starts with it.
-func TestOwnPrefix(t *testing.T) {
+func TestCheckPrefix(t *testing.T) {
 	const topic = "cqrsflow.order.commands"
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, topic))
 	if err != nil {
@@ -50,8 +51,7 @@ func TestOwnPrefix(t *testing.T) {
 	}
 	defer client.Close()
 	for system, refused := range map[string]bool{"shop.prod": false, "shop.staging": true, "shop": true, "": true} {
-		p := &Process{Settings: named(system), admin: kadm.NewClient(client)}
-		switch err := p.ownPrefix(ctx); {
+		switch err := CheckPrefix(ctx, named(system), kadm.NewClient(client), slog.Default()); {
 		case refused != errors.Is(err, event.ErrUnavailable):
 			t.Errorf("%q: %v", system, err)
 		case refused && !strings.Contains(err.Error(), "belongs to the running system shop.prod"):
@@ -61,7 +61,7 @@ func TestOwnPrefix(t *testing.T) {
 
 	other := named("")
 	other.General.Prefix = "elsewhere"
-	if err := (&Process{Settings: other, admin: kadm.NewClient(client)}).ownPrefix(ctx); err != nil {
+	if err := CheckPrefix(ctx, other, kadm.NewClient(client), slog.Default()); err != nil {
 		t.Errorf("another prefix: %v", err)
 	}
 }

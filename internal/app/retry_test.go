@@ -12,7 +12,7 @@ import (
 )
 
 // Temporary errors are retried, wherever they occur in a step. Errors that only another setting can correct are not.
-func TestMayCome(t *testing.T) {
+func TestIsTemporary(t *testing.T) {
 	_, refused := pgx.Connect(t.Context(), "postgres://127.0.0.1:1/none")
 	said := func(code string) error {
 		return fmt.Errorf("migrate schema orders_v1: %w", &pgconn.PgError{Code: code})
@@ -32,7 +32,7 @@ func TestMayCome(t *testing.T) {
 		{"a bad setting", fmt.Errorf("%w: no", event.ErrConfig), false},
 		{"another error", errors.New("no"), false},
 	} {
-		if got := mayCome(c.err); got != c.want {
+		if got := isTemporary(c.err); got != c.want {
 			t.Errorf("%s: %v", c.what, got)
 		}
 	}

@@ -1,4 +1,4 @@
-package app
+package metrics
 
 import (
 	"testing"
@@ -9,9 +9,9 @@ import (
 // The alert about slow restores uses increases. The first restore counts as one only if a 0 was scraped before.
 func TestRestoresBeginAtZero(t *testing.T) {
 	r := prometheus.NewRegistry()
-	m := newMetrics()
-	r.MustRegister(m.collectors()...)
-	m.hooks([]string{"order", "customer"})
+	m := New()
+	r.MustRegister(m.Collectors()...)
+	m.ProcessorHooks([]string{"order", "customer"})
 	families, err := r.Gather()
 	if err != nil {
 		t.Fatal(err)

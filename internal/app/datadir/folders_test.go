@@ -1,4 +1,4 @@
-package app
+package datadir
 
 import (
 	"errors"
@@ -15,13 +15,13 @@ func TestFoldersOfOthersAreLeftAlone(t *testing.T) {
 	s := &config.Settings{General: config.General{Data: data}}
 	ours := filepath.Join(data, "kafka", "log")
 	theirs := filepath.Join(data, "postgres", "schema.sql")
-	if err := errors.Join(ClaimFolders(s, "kafka"), os.Mkdir(filepath.Dir(theirs), 0o700),
+	if err := errors.Join(Claim(s, "kafka"), os.Mkdir(filepath.Dir(theirs), 0o700),
 		os.WriteFile(ours, nil, 0o600), os.WriteFile(theirs, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 
 	exists := func(path string) bool { _, err := os.Stat(path); return err == nil }
-	if err := ClaimFolders(s, "postgres"); !errors.Is(err, event.ErrConfig) {
+	if err := Claim(s, "postgres"); !errors.Is(err, event.ErrConfig) {
 		t.Errorf("claiming the folder of somebody else: %v", err)
 	}
 

@@ -1,4 +1,4 @@
-package app
+package doctor
 
 import (
 	"fmt"
@@ -20,7 +20,7 @@ func TestDoctorCountsTheSchemasTopic(t *testing.T) {
 	defer client.Close()
 	orders := topology.New(client, topology.Config{Prefix: "shop", Partitions: 1, Replication: 1}, []string{"order"})
 
-	err = diagnoseTopics(t.Context(), orders, "ANONYMOUS", &Diagnosis{})
+	err = checkTopics(t.Context(), orders, "ANONYMOUS", &Diagnosis{})
 
 	missing := append(topology.TopicsOf("shop", "order").All(), topology.SchemasTopic("shop"))
 	require.ErrorContains(t, err, fmt.Sprint(len(missing), " topics do not exist"))

@@ -1,4 +1,4 @@
-package app
+package monitor
 
 import (
 	"testing"
@@ -31,10 +31,10 @@ func TestMarkersAreNotLeft(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	f := newPipeline(&Process{Client: client})
+	lags := newLagCounter(client)
 	for next, want := range []int64{2, 0} { // the record is at 0, the marker at 1
-		at := spot{topic: "t", group: string(rune('a' + next))}
-		if got := f.left(t.Context(), at, int64(next), 2); got != want {
+		at := groupPartition{topic: "t", group: string(rune('a' + next))}
+		if got := lags.count(t.Context(), at, int64(next), 2); got != want {
 			t.Errorf("from %d on, %d are left, not %d", next, got, want)
 		}
 	}

@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+)
+
+// consumerGroups returns a function that lists the IDs of the consumer groups of all roles: the command processor, the
+// reactors, and the versions of projections that exist in Kafka.
+func consumerGroups(
+	settings *config.Settings,
+	program *app.Program,
+	admin *kadm.Client,
+) func(context.Context) ([]string, error) {
+	prefix := settings.General.Prefix
+	names := program.ConsumerNames(settings)
+	return func(ctx context.Context) ([]string, error) {
+		existing, err := admin.ListGroups(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("%w: list the consumer groups: %w", event.ErrUnavailable, err)
+		}
+
+		groups := []string{deployment.CommandGroup(settings)}
+		for _, r := range program.Reactors {
+			groups = append(groups, runner.GroupID(prefix, r.Name, consumeradmin.ReactorVersion))
+		}
+
+		for _, id := range existing.Groups() {
+			if isProjectionGroup(id, prefix, names) {
+				groups = append(groups, id)
+			}
+		}
+
+		return groups, nil
+	}
+}
+
+// isProjectionGroup reports whether a consumer group belongs to any version of the named projections and subscribers.
+func isProjectionGroup(id, prefix string, names []string) bool {
+	for _, name := range names {
+		withoutVersion := strings.TrimSuffix(runner.GroupID(prefix, name, 1), "1")
+		version, ok := strings.CutPrefix(id, withoutVersion)
+		if !ok {
+			continue
+		}
+
+		if _, err := strconv.Atoi(version); err == nil {
+			return true
+		}
+	}
+
+	return false
+}

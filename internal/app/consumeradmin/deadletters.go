@@ -1,0 +1,160 @@
+package consumeradmin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// DeadLetter is a dead-lettered event in the API of the operations port.
+type DeadLetter struct {
+	// Projection is the name of the projection or reactor that could not handle the event.
+	Projection string          `json:"projection"`
+	Version    int             `json:"version"`
+	Aggregate  string          `json:"aggregate"`
+	Stream     event.StreamKey `json:"stream"`
+	Source     runner.Source   `json:"source"`
+	Partition  int32           `json:"partition"`
+	Offset     int64           `json:"offset"`
+	Reason     string          `json:"reason"`
+	Attempts   int             `json:"attempts"`
+	// Retry is true if the event is marked, so that the worker of its partition will retry it.
+	Retry          bool      `json:"retry"`
+	DeadLetteredAt time.Time `json:"parkedAt"`
+}
+
+// DeadLetterRequest selects the dead letters of one stream, or of the whole projection if Stream is empty.
+type DeadLetterRequest struct {
+	Projection string          `json:"projection"`
+	Aggregate  string          `json:"aggregate"`
+	Stream     event.StreamKey `json:"stream"`
+}
+
+// DeadLetterResult contains the number of events that were marked for a retry or dropped.
+type DeadLetterResult struct {
+	Events int `json:"events"`
+}
+
+func (a *Admin) listDeadLetters(ctx context.Context) ([]DeadLetter, error) {
+	list := []DeadLetter{}
+	if a.Store != nil {
+		rows, err := a.Store.DeadLetters(ctx, pgstore.Selection{})
+		if err != nil {
+			return nil, err
+		}
+
+		for _, row := range rows {
+			letter := newDeadLetter(row.DeadLetter, row.Aggregate, row.Source, row.Partition)
+			letter.Projection = row.Projection
+			letter.Version = row.Version
+			list = append(list, letter)
+		}
+	}
+
+	for _, reactor := range a.Reactors {
+		rows, err := reactor.DeadLetters(ctx)
+		if err != nil {
+			return nil, err
+		}
+
+		for _, row := range rows {
+			if row.Dropped {
+				continue
+			}
+
+			letter := newDeadLetter(row.DeadLetter, row.Aggregate, row.Source, row.Partition)
+			letter.Projection = reactor.Name()
+			letter.Version = ReactorVersion
+			list = append(list, letter)
+		}
+	}
+
+	return list, nil
+}
+
+// newDeadLetter converts a stored dead letter. The caller sets Projection and Version.
+func newDeadLetter(stored runner.DeadLetter, aggregate string, source runner.Source, partition int32) DeadLetter {
+	return DeadLetter{
+		Aggregate:      aggregate,
+		Stream:         stored.Stream,
+		Source:         source,
+		Partition:      partition,
+		Offset:         stored.Offset,
+		Reason:         stored.Reason,
+		Attempts:       stored.Attempts,
+		Retry:          stored.Retry,
+		DeadLetteredAt: stored.DeadLetteredAt.UTC(),
+	}
+}
+
+// RetryDeadLetters marks the selected dead letters for a retry. The error wraps event.ErrNotFound if there are none.
+func (a *Admin) RetryDeadLetters(ctx context.Context, request DeadLetterRequest) (DeadLetterResult, error) {
+	if request.Projection == "" {
+		return DeadLetterResult{}, errNoProjectionName
+	}
+
+	if reactor := a.findReactor(request.Projection); reactor != nil {
+		return newDeadLetterResult(reactor.Retry(ctx, request.Aggregate, request.Stream))
+	}
+
+	selection, err := a.selectInStore(request)
+	if err != nil {
+		return DeadLetterResult{}, err
+	}
+
+	return newDeadLetterResult(a.Store.Retry(ctx, selection))
+}
+
+func (a *Admin) dropDeadLetters(ctx context.Context, request DeadLetterRequest) (DeadLetterResult, error) {
+	if request.Projection == "" || request.Stream == "" {
+		return DeadLetterResult{}, fmt.Errorf("%w: projection and stream are required", event.ErrInvalid)
+	}
+
+	if reactor := a.findReactor(request.Projection); reactor != nil {
+		return newDeadLetterResult(reactor.Drop(ctx, request.Aggregate, request.Stream))
+	}
+
+	selection, err := a.selectInStore(request)
+	if err != nil {
+		return DeadLetterResult{}, err
+	}
+
+	return newDeadLetterResult(a.Store.Drop(ctx, selection))
+}
+
+// newDeadLetterResult returns the result of a retry or a drop. It is an error if no event was affected.
+func newDeadLetterResult(events int, err error) (DeadLetterResult, error) {
+	if err == nil && events == 0 {
+		return DeadLetterResult{}, fmt.Errorf("%w: there are no such dead letters", event.ErrNotFound)
+	}
+
+	return DeadLetterResult{Events: events}, err
+}
+
+// findReactor returns the reactor with the given name, or nil.
+func (a *Admin) findReactor(name string) *reactors.Reactor {
+	for _, reactor := range a.Reactors {
+		if reactor.Name() == name {
+			return reactor
+		}
+	}
+
+	return nil
+}
+
+// selectInStore converts a request for the dead letters of a projection, which are in PostgreSQL.
+func (a *Admin) selectInStore(request DeadLetterRequest) (pgstore.Selection, error) {
+	known := slices.ContainsFunc(a.Projections, func(p Projection) bool { return p.Runner.Name == request.Projection })
+	if !known || a.Store == nil {
+		return pgstore.Selection{}, fmt.Errorf("%w: this process has no projection or reactor %q",
+			event.ErrNotFound, request.Projection)
+	}
+
+	return pgstore.Selection{Projection: request.Projection, Aggregate: request.Aggregate, Stream: request.Stream}, nil
+}

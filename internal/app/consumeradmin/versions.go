@@ -1,0 +1,252 @@
+package consumeradmin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// ProjectionVersion is a version of a projection in the API of the operations port.
+type ProjectionVersion struct {
+	Projection string `json:"projection"`
+	Version    int    `json:"version"`
+	// SchemaVersion is the schema version of the program that writes this version.
+	SchemaVersion int           `json:"schemaVersion"`
+	State         rebuild.State `json:"state"`
+	// Done and Total count records in the log, including transaction markers, and Lag is their difference. Done comes
+	// from the store's checkpoints. The committed offsets of the consumer group are from a different moment, and would
+	// not match under a high write load.
+	Done  int64 `json:"done"`
+	Total int64 `json:"total"`
+	Lag   int64 `json:"lag"`
+	// Group is the consumer group that writes this version. GroupState and Members describe that group.
+	Group      string     `json:"group"`
+	GroupState string     `json:"groupState"`
+	Members    int        `json:"members"`
+	Began      time.Time  `json:"beganAt"`
+	Switched   *time.Time `json:"switchedAt,omitempty"`
+	// Subscriber is true for a subscriber, which cannot be rebuilt.
+	Subscriber bool `json:"subscriber,omitempty"`
+	// Removed is true if the program no longer contains the projection. Then only Projection, Version and State are
+	// set.
+	Removed bool `json:"removed,omitempty"`
+}
+
+// VersionRequest names a projection. Version is the version to drop; it is zero to drop all versions of a projection
+// that the program no longer contains.
+type VersionRequest struct {
+	Projection string `json:"projection"`
+	Version    int    `json:"version,omitempty"`
+}
+
+// VersionResult names the version that was requested, cancelled or dropped.
+type VersionResult struct {
+	Projection string `json:"projection"`
+	Version    int    `json:"version"`
+	// Began is false if the version was already being built.
+	Began bool `json:"began,omitempty"`
+}
+
+func (a *Admin) listVersions(ctx context.Context) ([]ProjectionVersion, error) {
+	list := []ProjectionVersion{}
+	for i := range a.Projections {
+		versions, err := a.versionsOf(ctx, &a.Projections[i])
+		if err != nil {
+			return nil, err
+		}
+
+		list = append(list, versions...)
+	}
+
+	if err := a.addGroupStates(ctx, list); err != nil {
+		return nil, err
+	}
+
+	if a.Store == nil {
+		return list, nil
+	}
+
+	removed, err := a.Store.Others(ctx, a.Names)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, version := range removed {
+		list = append(list, ProjectionVersion{
+			Projection: version.Projection,
+			Version:    version.Version,
+			State:      version.State,
+			Removed:    true,
+		})
+	}
+
+	return list, nil
+}
+
+// versionsOf returns the versions of one projection, without the states of their consumer groups.
+func (a *Admin) versionsOf(ctx context.Context, projection *Projection) ([]ProjectionVersion, error) {
+	versions, err := projection.Store.Versions(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	ends, err := projection.Runner.Ends(ctx, a.Kafka)
+	if err != nil {
+		return nil, err
+	}
+
+	var list []ProjectionVersion
+	for _, version := range versions {
+		// A version that is being created or dropped may have no checkpoints.
+		checkpoints, err := projection.Store.Checkpoints(ctx, version.Number)
+		if err != nil && version.State == rebuild.Active {
+			return nil, err
+		}
+
+		done, total := rebuild.Progress(ends, checkpoints)
+		item := ProjectionVersion{
+			Projection:    projection.Runner.Name,
+			Version:       version.Number,
+			SchemaVersion: version.SchemaVersion,
+			State:         version.State,
+			Done:          done,
+			Total:         total,
+			Lag:           total - done,
+			Group:         runner.GroupID(projection.Runner.Prefix, projection.Runner.Name, version.Number),
+			Began:         version.Began.UTC(),
+			Subscriber:    projection.Kind == Subscriber,
+		}
+		if !version.Switched.IsZero() {
+			item.Switched = new(version.Switched.UTC())
+		}
+
+		list = append(list, item)
+	}
+
+	return list, nil
+}
+
+// addGroupStates sets GroupState and Members of each version.
+func (a *Admin) addGroupStates(ctx context.Context, versions []ProjectionVersion) error {
+	var ids []string
+	for _, version := range versions {
+		ids = append(ids, version.Group)
+	}
+
+	described, err := a.Kafka.DescribeGroups(ctx, ids...)
+	if err != nil {
+		return fmt.Errorf("%w: describe the consumer groups: %w", event.ErrUnavailable, err)
+	}
+
+	for i, id := range ids {
+		group := described[id]
+		if GroupUnavailable(group.Err) {
+			return fmt.Errorf("%w: describe the consumer group %s: %w", event.ErrUnavailable, id, group.Err)
+		}
+
+		versions[i].GroupState = cmp.Or(group.State, "Dead")
+		versions[i].Members = len(group.Members)
+	}
+
+	return nil
+}
+
+// Rebuild requests a new version of a projection, unless a version is already being built.
+func (a *Admin) Rebuild(ctx context.Context, request VersionRequest) (VersionResult, error) {
+	projection, err := a.Projection(request.Projection)
+	if err != nil {
+		return VersionResult{}, err
+	}
+
+	version, began, err := projection.Store.Begin(ctx)
+	a.wakeDriver(request.Projection)
+	return VersionResult{Projection: request.Projection, Version: version.Number, Began: began}, err
+}
+
+func (a *Admin) rollBack(ctx context.Context, request VersionRequest) (VersionResult, error) {
+	projection, err := a.Projection(request.Projection)
+	if err != nil {
+		return VersionResult{}, err
+	}
+
+	version, err := projection.Store.Rollback(ctx)
+	a.wakeDriver(request.Projection)
+	return VersionResult{Projection: request.Projection, Version: version, Began: true}, err
+}
+
+func (a *Admin) cancelRebuild(ctx context.Context, request VersionRequest) (VersionResult, error) {
+	projection, err := a.Projection(request.Projection)
+	if err != nil {
+		return VersionResult{}, err
+	}
+
+	version, err := projection.Store.Cancel(ctx)
+	a.wakeDriver(request.Projection)
+	return VersionResult{Projection: request.Projection, Version: version}, err
+}
+
+func (a *Admin) countRows(ctx context.Context, request VersionRequest) ([]pgstore.Count, error) {
+	projection, err := a.Projection(request.Projection)
+	if err != nil {
+		return nil, err
+	}
+
+	if projection.Kind == Index { // The table of a search index contains only the name of the index.
+		return nil, nil
+	}
+
+	return a.Store.Counts(ctx, request.Projection)
+}
+
+func (a *Admin) dropVersion(ctx context.Context, request VersionRequest) (VersionResult, error) {
+	projection, lookupErr := a.Projection(request.Projection)
+	if lookupErr != nil && request.Version == 0 {
+		found, err := a.dropRemoved(ctx, request.Projection)
+		if found || err != nil {
+			return VersionResult{Projection: request.Projection}, err
+		}
+	}
+
+	if lookupErr != nil {
+		return VersionResult{}, fmt.Errorf("%w; to drop a projection that was removed from the program, omit --version",
+			lookupErr)
+	}
+
+	if request.Version == 0 {
+		return VersionResult{}, fmt.Errorf(
+			"%w: %s is part of the program, so only a retired version can be dropped: name it with --version",
+			event.ErrInvalid, request.Projection)
+	}
+
+	if err := projection.Store.Drop(ctx, request.Version); err != nil {
+		return VersionResult{}, err
+	}
+
+	a.deleteGroup(ctx, request.Projection, request.Version)
+	return VersionResult{Projection: request.Projection, Version: request.Version}, nil
+}
+
+// deleteGroup deletes the consumer group of a dropped version. If that fails, Kafka removes the group after a while.
+func (a *Admin) deleteGroup(ctx context.Context, projection string, version int) {
+	group := runner.GroupID(a.Prefix, projection, version)
+	if _, err := a.Kafka.DeleteGroup(ctx, group); err != nil {
+		a.Log.Debug("cannot delete the consumer group of a dropped version", "group", group, "error", err)
+	}
+}
+
+// wakeDriver makes the projection's driver in this process check for requests immediately. Other processes check
+// periodically.
+func (a *Admin) wakeDriver(projection string) {
+	for _, driver := range a.Drivers {
+		if driver.Name() == projection {
+			driver.Wake()
+			return
+		}
+	}
+}

@@ -1,0 +1,55 @@
+package datadir
+
+import (
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+)
+
+// EnsureSecret returns the content of the file at path. If the file does not exist, EnsureSecret creates it with mode
+// 0600, and fills it with prefix and a random key. Calls for the same path must not be concurrent; in `cqrsflow dev`,
+// the lock of the data directory ensures that.
+func EnsureSecret(path, prefix string) (string, error) {
+	content, err := os.ReadFile(path)
+	if err == nil {
+		return string(content), nil
+	}
+
+	if !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+
+	key := make([]byte, secret.MinKey)
+	_, _ = rand.Read(key) // Read never fails.
+	text := prefix + base64.StdEncoding.EncodeToString(key)
+
+	file, err := os.CreateTemp(filepath.Dir(path), ".key-*")
+	if err != nil {
+		return "", err
+	}
+
+	if err := writeAndRename(file, text, path); err != nil {
+		_ = os.Remove(file.Name())
+		return "", fmt.Errorf("write %s: %w", path, err)
+	}
+
+	return text, nil
+}
+
+// writeAndRename writes text to a temporary file, closes the file and moves it to path.
+func writeAndRename(file *os.File, text, path string) error {
+	_, writeErr := file.WriteString(text)
+	syncErr := file.Sync()
+	closeErr := file.Close()
+	if err := errors.Join(writeErr, syncErr, closeErr); err != nil {
+		return err
+	}
+
+	return os.Rename(file.Name(), path)
+}

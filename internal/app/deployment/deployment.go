@@ -1,0 +1,41 @@
+// Package deployment derives the resources of a system from its settings: the topics, the schemas and the database. It
+// also verifies that those resources fit the program. The start of a process and the command line both use it.
+package deployment
+
+import (
+	"log/slog"
+	"slices"
+
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+)
+
+// HasRole reports whether the settings select at least one of the roles.
+func HasRole(settings *config.Settings, roles ...string) bool {
+	return slices.ContainsFunc(settings.Roles.Roles, func(role string) bool { return slices.Contains(roles, role) })
+}
+
+// NeedsSetting reports whether a selected role needs the setting with the given key.
+func NeedsSetting(settings *config.Settings, key string) bool {
+	return slices.ContainsFunc(settings.Running(), func(r config.Role) bool { return slices.Contains(r.Needs, key) })
+}
+
+// PublishesCommands reports whether a selected role publishes the commands of its callers.
+func PublishesCommands(settings *config.Settings) bool {
+	return slices.ContainsFunc(settings.Running(), func(r config.Role) bool { return r.Public && r.Signs })
+}
+
+// CommandGroup returns the ID of the command processor's consumer group.
+func CommandGroup(settings *config.Settings) string {
+	return settings.General.Prefix + ".processor"
+}
+
+// StoreConfig returns the configuration of the database that contains the read models.
+func StoreConfig(settings *config.Settings, log *slog.Logger) pgstore.Config {
+	return pgstore.Config{
+		URL:    settings.Postgres.URL,
+		Own:    settings.Postgres.Own,
+		Prefix: settings.General.Prefix,
+		Logger: log,
+	}
+}

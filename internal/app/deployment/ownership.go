@@ -1,0 +1,126 @@
+package deployment
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// A new broker needs a moment until it has a group coordinator.
+const (
+	coordinatorTimeout       = 30 * time.Second
+	coordinatorRetryInterval = 250 * time.Millisecond
+)
+
+// describeGroup describes a consumer group. It retries until the group has a coordinator.
+func describeGroup(ctx context.Context, admin *kadm.Client, id string) (kadm.DescribedGroup, error) {
+	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
+	defer cancel()
+
+	for {
+		described, err := admin.DescribeGroups(ctx, id)
+		if err == nil {
+			return described[id], nil
+		}
+
+		temporary := errors.Is(err, kerr.CoordinatorNotAvailable) || errors.Is(err, kerr.CoordinatorLoadInProgress)
+		if !temporary || backoff.Sleep(ctx, coordinatorRetryInterval) != nil {
+			return kadm.DescribedGroup{}, describeGroupError(id, err)
+		}
+	}
+}
+
+func describeGroupError(id string, err error) error {
+	return fmt.Errorf("%w: describe the group %s: %w", event.ErrUnavailable, id, err)
+}
+
+// CheckPrefix returns an error if another system with the same prefix is running. Otherwise the processors of both
+// systems would share the commands but decide them with different policies, and the read models of each system would
+// receive only some of the events.
+func CheckPrefix(ctx context.Context, settings *config.Settings, admin *kadm.Client, log *slog.Logger) error {
+	id := CommandGroup(settings)
+	group, err := describeGroup(ctx, admin, id)
+	if err != nil {
+		return err
+	}
+
+	if errors.Is(group.Err, kerr.GroupIDNotFound) {
+		return nil
+	}
+
+	if group.Err != nil {
+		log.Warn("cannot check whether another system has the same prefix", "group", id, "error", group.Err)
+		return nil
+	}
+
+	for _, member := range group.Members {
+		other, _ := deadmembers.Parse(member.ClientID)
+		if other.System != "" && other.System != settings.General.System {
+			return fmt.Errorf("%w: the prefix %s belongs to the running system %s: choose another with %s, or, if "+
+				"this process is part of that system, set %s",
+				event.ErrUnavailable, settings.General.Prefix, other.System, settings.Name("prefix"),
+				settings.Name("system"))
+		}
+	}
+
+	return nil
+}
+
+// DatabaseCheck verifies that a database belongs to the same system as a Kafka cluster.
+type DatabaseCheck struct {
+	Settings *config.Settings
+	Client   *kgo.Client
+	// KafkaOptions are the options with which Client was created.
+	KafkaOptions []kgo.Opt
+	// TopicIDs are the recorded IDs of the topics, by name.
+	TopicIDs map[string][16]byte
+}
+
+// Run returns an error if the read models in store were built from the topics of another Kafka cluster. Without this
+// check, a second system with the same prefix would serve the rows of the first system. After a recovery of the log,
+// the topic IDs are expected to differ.
+func (c DatabaseCheck) Run(ctx context.Context, store *pgstore.Store) error {
+	sourceIDs, err := store.Topics(ctx)
+	if err != nil {
+		return err
+	}
+
+	prefix := c.Settings.General.Prefix
+	for aggregate, ids := range sourceIDs {
+		topic := topology.TopicsOf(prefix, aggregate).Events
+		currentID, exists := c.TopicIDs[topic]
+		if !exists || slices.Contains(ids, currentID) {
+			continue
+		}
+
+		recoveries, err := topology.ReadRecoveries(ctx, c.Client, c.KafkaOptions, prefix)
+		if err != nil {
+			return err
+		}
+
+		if len(recoveries) > 0 {
+			return nil
+		}
+
+		return fmt.Errorf("%w: the read models in the PostgreSQL schemas %s were made from a topic %s in another "+
+			"Kafka: if they are another system's, choose another %s or %s; "+
+			"if this Kafka replaces that one, run `cqrsflow recover --copied`",
+			event.ErrConfig, store.Of("*"), topic, c.Settings.Name("prefix"), c.Settings.Name("postgres.url"))
+	}
+
+	return nil
+}

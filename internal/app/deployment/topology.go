@@ -1,0 +1,187 @@
+package deployment
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// TopologyConfig returns the configuration of the topics.
+func TopologyConfig(settings *config.Settings) topology.Config {
+	return topology.Config{
+		Prefix:           settings.General.Prefix,
+		Partitions:       int32(settings.Topology.Partitions),
+		Replication:      int16(settings.Topology.Replication),
+		CommandRetention: settings.Topology.CommandRetention,
+	}
+}
+
+// PlanTopology returns the changes that the topics need, and the changes in the schema registry if there is one.
+func PlanTopology(
+	ctx context.Context,
+	settings *config.Settings,
+	topics *topology.Topology,
+	types []*aggregates.Type,
+) (topology.Plan, error) {
+	registry, err := newSchemaRegistry(settings, types)
+	if err != nil {
+		return topology.Plan{}, err
+	}
+
+	plan, err := topics.Plan(ctx)
+	if err != nil {
+		return plan, err
+	}
+
+	if err := topics.PlanSchemasTopic(ctx, &plan); err != nil {
+		return plan, err
+	}
+
+	err = registry.Plan(ctx, &plan)
+	return plan, err
+}
+
+// ApplyTopology makes the changes of PlanTopology, and returns them.
+func ApplyTopology(
+	ctx context.Context,
+	settings *config.Settings,
+	topics *topology.Topology,
+	types []*aggregates.Type,
+) (topology.Plan, error) {
+	plan, err := PlanTopology(ctx, settings, topics, types)
+	if err != nil {
+		return plan, err
+	}
+
+	if err := topics.Apply(ctx, &plan); err != nil {
+		return plan, err
+	}
+
+	registry, err := newSchemaRegistry(settings, types)
+	if err != nil {
+		return plan, err
+	}
+
+	err = registry.Apply(ctx, plan)
+	return plan, err
+}
+
+// TopicCheck verifies the topics when a process starts.
+type TopicCheck struct {
+	Settings *config.Settings
+	Program  *program.Set
+	Topics   *topology.Topology
+	Admin    *kadm.Client
+	// Local is true if Kafka is embedded in the process.
+	Local bool
+	Log   *slog.Logger
+}
+
+// Run verifies the topics, and returns their recorded IDs by name.
+//
+// A local process creates its topics first. It also starts if the topics have lost data, because the loss can be
+// accepted only while the embedded Kafka runs. Consumers that had read beyond the loss stop by themselves.
+func (c TopicCheck) Run(ctx context.Context) (map[string][16]byte, error) {
+	if c.Local {
+		if err := c.createTopics(ctx); err != nil {
+			return nil, err
+		}
+	}
+
+	err := c.verify(ctx)
+	if c.Local && errors.Is(err, event.ErrCorrupt) {
+		c.Log.Error("starting anyway", "error", err)
+	} else if err != nil {
+		return nil, err
+	}
+
+	// This comes after verify, whose error names the relevant settings if Kafka is unavailable.
+	if !c.Local {
+		if err := CheckPrefix(ctx, c.Settings, c.Admin, c.Log); err != nil {
+			return nil, err
+		}
+	}
+
+	ids, err := c.Topics.RecordedTopicIDs(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	usesTransactions := HasRole(c.Settings, config.RoleCommand, config.RoleReact)
+	if !c.Local && usesTransactions && !c.Topics.CanEndHangingTransactions(ctx) {
+		c.Log.Info(topology.HangingTransactionsNote)
+	}
+
+	return ids, nil
+}
+
+func (c TopicCheck) createTopics(ctx context.Context) error {
+	plan, err := ApplyTopology(ctx, c.Settings, c.Topics, c.Program.Logs)
+	if err != nil {
+		return err
+	}
+
+	for _, finding := range plan.Problems {
+		reportedByVerify := finding.Level == topology.Note && finding.Setting == "partitions"
+		if !reportedByVerify {
+			c.Log.Error("a topic cannot be as configured", "topic", finding.Topic, "problem", finding.Message)
+		}
+	}
+
+	return nil
+}
+
+// verify checks the topics. It logs warnings about differences that do not prevent the start, even if the check fails.
+func (c TopicCheck) verify(ctx context.Context) error {
+	found, err := c.Topics.Check(ctx)
+	names := c.Program.Names()
+	configured := c.Settings.Topology.Partitions
+	for _, name := range names {
+		if actual := found[name].Partitions; actual != 0 && int(actual) != configured {
+			c.Log.Warn("the topics have another number of partitions than configured; the topics are not changed, "+
+				"and their number of partitions limits how many processes of a role can work",
+				"aggregate", name, "has", actual, "configured", configured, "setting", c.Settings.Name("partitions"))
+			break // Usually all aggregate types have the same number.
+		}
+	}
+
+	if slices.ContainsFunc(names, func(name string) bool { return found[name].SettingsUnchecked }) {
+		c.Log.Warn("this user may not see the settings of the topics, so cqrsflow cannot detect if Kafka lets events " +
+			"expire; `cqrsflow doctor` prints the missing ACL")
+	}
+
+	return err
+}
+
+// retentionCheckInterval is how often the settings of the topics are checked after the start.
+const retentionCheckInterval = 30 * time.Second
+
+// WatchRetention periodically looks for topic settings that would make Kafka delete the log. It logs them as errors,
+// and passes the result of each check to report. The process keeps running, because stopping it would not save any
+// data. WatchRetention returns nil when ctx ends.
+func (c TopicCheck) WatchRetention(ctx context.Context, report func([]topology.Finding)) error {
+	for backoff.Sleep(ctx, retentionCheckInterval) == nil {
+		findings, err := c.Topics.FindExpiring(ctx)
+		if err != nil { // Other components report that Kafka is unavailable.
+			continue
+		}
+
+		report(findings)
+		for _, finding := range findings {
+			c.Log.Error(finding.Message, "topic", finding.Topic, "setting", finding.Setting)
+		}
+	}
+
+	return nil
+}

@@ -1,0 +1,97 @@
+package app
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// Topology returns the program's topics. See topology.New.
+func (p *Program) Topology(client *kgo.Client, settings *config.Settings) *topology.Topology {
+	cfg := deployment.TopologyConfig(settings)
+	cfg.Layouts = p.Layouts()
+	return topology.New(client, cfg, p.Names())
+}
+
+// connectKafka creates the Kafka client that the roles share for administrative requests.
+func (p *Process) connectKafka(context.Context) error {
+	client, err := kafkaclient.New(p.Kafka...)
+	if err != nil {
+		return err
+	}
+
+	p.Group.OnClose("Kafka connections", func() error {
+		client.Close()
+		return nil
+	})
+	p.Client = client
+	p.admin = kadm.NewClient(client)
+	p.consumers.Kafka = p.admin
+	p.Group.Go(lifecycle.Last, "members of consumer groups", func(ctx context.Context) error {
+		return p.members.Run(ctx, client)
+	})
+	return nil
+}
+
+// checkTopics verifies the topics before any role starts. The role command then keeps watching their retention.
+func (p *Process) checkTopics(ctx context.Context) error {
+	check := deployment.TopicCheck{
+		Settings: p.Settings,
+		Program:  p.Program.Set,
+		Topics:   p.Program.Topology(p.Client, p.Settings),
+		Admin:    p.admin,
+		Local:    p.Local,
+		Log:      p.Log,
+	}
+	if p.Restore != nil {
+		if err := p.Restore(ctx); err != nil {
+			return err
+		}
+	}
+
+	ids, err := check.Run(ctx)
+	if err != nil {
+		return err
+	}
+
+	p.topicIDs = ids
+	if p.Has(config.RoleCommand) {
+		p.Group.Go(lifecycle.Last, "retention of topics", func(ctx context.Context) error {
+			return check.WatchRetention(ctx, p.metrics.SetExpiringTopics)
+		})
+	}
+
+	return nil
+}
+
+// checkSchemas fails the start if the process would misread recorded events. The role command, which is about to
+// append events, also records the program's schemas.
+func (p *Process) checkSchemas(ctx context.Context) error {
+	recorded := deployment.SchemaHistory(p.Client, p.Settings)
+	if p.Local { // No other process uses an embedded Kafka.
+		recorded.Writing = nil
+	}
+
+	check := recorded.Check
+	if p.Has(config.RoleCommand) {
+		if err := p.Program.Topology(p.Client, p.Settings).CheckSchemasTopic(ctx); err != nil {
+			return err
+		}
+
+		check = recorded.Record
+	}
+
+	warnings, err := check(ctx, p.Program.Types)
+	for _, warning := range warnings {
+		p.Log.Warn(deployment.RollbackWarning, "difference", warning)
+	}
+
+	return err
+}

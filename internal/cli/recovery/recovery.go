@@ -1,0 +1,112 @@
+// Package recovery implements `cqrsflow recover`. It prepares a stopped system to continue after its log has lost data,
+// or on a copy of the log.
+package recovery
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// Result is the result of Recover and RecoverCopy.
+type Result struct {
+	// Lost are the topics and partitions that are no longer complete from their start.
+	Lost []topology.Loss `json:"lost"`
+	// Emptied are the versions of read models that will be rebuilt, such as "orders version 1".
+	Emptied []string `json:"emptied"`
+}
+
+// Recover lets the roles continue with the remaining log after it has lost data. See topology.Topology.Recover.
+func Recover(
+	ctx context.Context,
+	settings *config.Settings,
+	program *app.Program,
+	client *kgo.Client,
+	named ...string,
+) (*Result, error) {
+	lost, err := program.Topology(client, settings).Recover(ctx, named...)
+	return &Result{Lost: lost, Emptied: []string{}}, err
+}
+
+// RecoverCopy prepares logs that a mirror has copied, so that all other data is rebuilt from them. See
+// topology.Topology.RecoverCopy. No role may be running. Stores that the settings do not name are not changed.
+//
+// RecoverCopy empties the read models first, so that no role can start if that step fails.
+func RecoverCopy(
+	ctx context.Context,
+	settings *config.Settings,
+	program *app.Program,
+	client *kgo.Client,
+	log *slog.Logger,
+) (*Result, error) {
+	topics := program.Topology(client, settings)
+	if err := topics.CheckIdle(ctx); err != nil {
+		return nil, err
+	}
+
+	emptied := []string{}
+	if settings.Has("postgres.url") {
+		var err error
+		if emptied, err = EmptyReadModels(ctx, settings, program, log); err != nil {
+			return nil, err
+		}
+	}
+
+	lost, err := topics.RecoverCopy(ctx)
+	return &Result{Lost: lost, Emptied: emptied}, err
+}
+
+// EmptyReadModels empties all versions of all read models in PostgreSQL, and returns their names. It keeps the keys of
+// users, which are not built from the log.
+func EmptyReadModels(
+	ctx context.Context,
+	settings *config.Settings,
+	program *app.Program,
+	log *slog.Logger,
+) ([]string, error) {
+	consumers := slices.DeleteFunc(program.Consumers(settings), func(c app.Consumer) bool {
+		return c.Off || c.Kind == app.Subscriber
+	})
+	database := deployment.StoreConfig(settings, log)
+	if err := pgstore.Migrate(ctx, database, app.ModelsOf(consumers)...); err != nil {
+		return nil, err
+	}
+
+	store, err := pgstore.Open(ctx, database)
+	if err != nil {
+		return nil, err
+	}
+	defer store.Close()
+
+	var emptied []string
+	for _, consumer := range consumers {
+		versionStore, err := store.Versions(consumer.Model)
+		if err != nil {
+			return nil, err
+		}
+
+		versions, err := versionStore.Versions(ctx)
+		if err != nil {
+			return nil, err
+		}
+
+		for _, version := range versions {
+			if err := store.Reset(ctx, consumer.Model, version.Number); err != nil {
+				return nil, err
+			}
+
+			emptied = append(emptied, fmt.Sprintf("%s version %d", consumer.Model.Name(), version.Number))
+		}
+	}
+
+	return emptied, nil
+}
