@@ -11,59 +11,74 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Until is what the caller of Publisher.Await waits for.
+// Until describes what [Publisher.Await] waits for.
 type Until struct {
-	// Events are types of events, such as "ticket.v1.Closed". The first one that follows from the command, in whatever
-	// stream, ends the wait. So does a command that follows from it and that its aggregate rejects. One that is parked
-	// does not, because it is sent again. Required.
+	// Events are the wire names of the awaited event types, such as "ticket.v1.Closed". Required.
+	//
+	// The wait ends at the first such event that results from the command, in any stream. It also ends if a resulting
+	// command is rejected by its aggregate. A dead-lettered command does not end the wait, because it will be sent
+	// again.
 	Events []string
-	// Visible reports whether the caller may know of an outcome; the wait goes on after others. If nil, all count. It
-	// may block.
+	// Visible reports whether the caller may see an outcome. Await ignores other outcomes. If Visible is nil, all
+	// outcomes are visible. The function may block. It is a hook for cqrsflow's server and not part of the supported
+	// API.
 	Visible func(context.Context, event.Outcome) bool
-	// History returns what has followed from a command before, possibly without states. It is asked repeatedly if the
-	// command turns out to be a repeat, with the repeat's outcome. Without it, only what follows during the wait is
-	// noticed.
+	// History returns the outcomes that have already resulted from a command, possibly without states. If the command
+	// is a repetition, Await polls History with the repetition's outcome. If History is nil, Await notices only
+	// outcomes that arrive while it waits. It is a hook for cqrsflow's server and not part of the supported API.
 	History func(ctx context.Context, repeat event.Outcome, events []string) ([]event.Outcome, error)
 }
 
-// sees reports whether an outcome has one of the events in a stream that the caller may know of, and returns it as that
-// stream has it.
-func (u *Until) sees(ctx context.Context, o event.Outcome) (event.Outcome, bool) {
+// findEvent reports whether o contains an awaited event in a visible stream. If so, it returns the outcome for that
+// stream.
+func (u *Until) findEvent(ctx context.Context, o event.Outcome) (event.Outcome, bool) {
 	for _, r := range o.Events {
-		if slices.Contains(u.Events, r.Type) {
-			if about := o.ForStream(o.AddressOf(r)); u.Visible == nil || u.Visible(ctx, about) {
-				return about, true
-			}
+		if !slices.Contains(u.Events, r.Type) {
+			continue
+		}
+
+		streamOutcome := o.ForStream(o.AddressOf(r))
+		if u.isVisible(ctx, streamOutcome) {
+			return streamOutcome, true
 		}
 	}
 
 	return event.Outcome{}, false
 }
 
-// ends returns the first of some outcomes that ends the wait for what follows from the events of first.
-func (u *Until) ends(ctx context.Context, first event.Outcome, outcomes []event.Outcome) (event.Outcome, bool) {
+func (u *Until) isVisible(ctx context.Context, o event.Outcome) bool {
+	return u.Visible == nil || u.Visible(ctx, o)
+}
+
+// findEnd returns the first of the outcomes that results from the events of first and ends the wait.
+func (u *Until) findEnd(ctx context.Context, first event.Outcome, outcomes []event.Outcome) (event.Outcome, bool) {
 	origins := first.Origins()
 	for _, o := range outcomes {
 		if !slices.Contains(origins, o.Origin) {
 			continue
 		}
-		if o.Kind != event.Accepted && !o.DeadLettered && (u.Visible == nil || u.Visible(ctx, o)) {
+		if o.Kind != event.Accepted && !o.DeadLettered && u.isVisible(ctx, o) {
 			return o, true
 		}
 
-		if about, ok := u.sees(ctx, o); ok {
-			return about, true
+		if streamOutcome, ok := u.findEvent(ctx, o); ok {
+			return streamOutcome, true
 		}
 	}
 
 	return event.Outcome{}, false
 }
 
-// Await is Do, but if the command is accepted, it goes on waiting for one of the events that u names. It returns the
-// outcomes of the command and of the one that ended the wait, which can be the same; of a transaction, the second is
-// about the stream of the awaited event (event.Outcome.About). What follows from the command is what reactors have done
-// because of its events (event.Command.Origin), whatever IDs other callers use. If ctx ends after the command was
-// accepted, the error is event.ErrOutcomeUnknown, and first is set: the same command can be sent again to wait on.
+// Await is like [Publisher.Do], but after the command is accepted, it continues to wait for one of the events in u.
+// Only the command's own events, and events that reactors cause in response to them, end the wait. Await identifies
+// these events by [event.Command.Origin], which other clients cannot forge.
+//
+// The result first is the command's outcome, and last is the outcome that ended the wait. They are the same if the
+// command itself appended an awaited event. If last belongs to a transaction, it describes the stream of the awaited
+// event (see [event.Outcome.ForStream]).
+//
+// If ctx ends after the command was accepted, first is set and the error wraps [event.ErrOutcomeUnknown]. Send the same
+// command again to continue waiting.
 func (p *Publisher) Await(
 	ctx context.Context,
 	c event.Command,
@@ -75,21 +90,25 @@ func (p *Publisher) Await(
 		c.ID = NewCommandID()
 	}
 
-	c.Awaited, c.Aggregate = true, aggregate
-	// What follows can arrive before the command's own outcome, which has the versions of its events.
-	f := &follower{more: make(chan struct{}, 1)}
+	c.Awaited = true
+	c.Aggregate = aggregate
+
+	// Start following before the command is sent, because the outcomes of reactions can arrive before the command's
+	// own outcome.
+	reactions := &follower{notify: make(chan struct{}, 1)}
 	if c.Boundary == "" {
-		p.wait.follow(f, c.Address().String())
+		p.waiters.follow(reactions, c.Address().String())
 	} else {
-		p.wait.follow(f, anyStream)
+		p.waiters.follow(reactions, anyStream)
 	}
-	defer p.wait.follow(f)
+	defer p.waiters.follow(reactions) // without streams, this unregisters the follower
+
 	first, err = p.Do(ctx, c, aggregate, contentType, body)
 	if err != nil || first.Kind != event.Accepted {
 		return first, last, err
 	}
 
-	if own, ends := u.sees(ctx, first); ends {
+	if own, found := u.findEvent(ctx, first); found {
 		return first, own, nil
 	}
 
@@ -98,57 +117,59 @@ func (p *Publisher) Await(
 		streams = append(streams, first.AddressOf(r).String())
 	}
 
-	p.wait.follow(f, slices.Compact(slices.Sorted(slices.Values(streams)))...)
-	look := &time.Timer{}
+	slices.Sort(streams)
+	p.waiters.follow(reactions, slices.Compact(streams)...)
+
+	historyTimer := &time.Timer{} // never fires
 	if first.Replayed && u.History != nil {
-		look = time.NewTimer(0)
-		defer look.Stop()
+		historyTimer = time.NewTimer(0)
+		defer historyTimer.Stop()
 	}
 
-	var unread error
+	var historyErr error
 	for {
 		var outcomes []event.Outcome
 		select {
-		case <-f.more:
-			outcomes = p.wait.take(f)
-		case <-look.C:
-			outcomes, unread = u.History(ctx, first, u.Events)
-			look.Reset(lookEvery)
+		case <-reactions.notify:
+			outcomes = p.waiters.take(reactions)
+		case <-historyTimer.C:
+			outcomes, historyErr = u.History(ctx, first, u.Events)
+			historyTimer.Reset(historyPollInterval)
 		case <-ctx.Done():
 			err = fmt.Errorf("%w: command %s was accepted, but %s did not follow in time: %w",
 				event.ErrOutcomeUnknown, c.ID, strings.Join(u.Events, " or "),
-				errors.Join(ctx.Err(), unread))
-			// unread may be ErrUnavailable, which means that nothing was accepted
+				errors.Join(ctx.Err(), historyErr))
+			// historyErr may wrap ErrUnavailable, which would wrongly suggest that the command was not accepted.
 			return first, last, event.OneCategory(err)
-		case <-p.open.Done():
+		case <-p.lifetime.Done():
 			return first, last, fmt.Errorf("%w: command %s was accepted: %w",
-				event.ErrOutcomeUnknown, c.ID, context.Cause(p.open))
+				event.ErrOutcomeUnknown, c.ID, context.Cause(p.lifetime))
 		}
 
-		if o, ended := u.ends(ctx, first, outcomes); ended {
+		if o, ended := u.findEnd(ctx, first, outcomes); ended {
 			return first, o, nil
 		}
 	}
 }
 
-// lookEvery is how often Await looks for what followed before, because read models can be behind.
-const lookEvery = 250 * time.Millisecond
+// historyPollInterval is how often Await calls Until.History. One call is not enough, because read models can lag.
+const historyPollInterval = 250 * time.Millisecond
 
-// anyStream is followed until the outcome of a transaction tells which streams it has changed.
+// anyStream matches all streams. Await follows it until a transaction's outcome shows which streams have changed.
 const anyStream = ""
 
-// follower gets all outcomes whose origin is an event of some streams.
+// follower collects the outcomes whose origin is an event in one of its streams.
 type follower struct {
 	streams  []string        // guarded by waiters.mu
-	outcomes []event.Outcome // likewise
-	// more has a value if there are outcomes.
-	more chan struct{}
+	outcomes []event.Outcome // guarded by waiters.mu
+	// notify receives a value when an outcome is added.
+	notify chan struct{}
 }
 
 func (f *follower) add(o event.Outcome) {
 	f.outcomes = append(f.outcomes, o)
 	select {
-	case f.more <- struct{}{}:
+	case f.notify <- struct{}{}:
 	default:
 	}
 }

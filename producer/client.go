@@ -13,13 +13,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// Commands publishes commands and returns their outcomes. *Publisher implements it.
+// Commands is the transport that a [Client] uses to send commands. [*Publisher] implements it.
 type Commands interface {
-	// Partitions returns the number of partitions of an aggregate type, or 0 if it cannot be sent commands.
+	// Partitions returns the number of partitions of an aggregate type, or 0 if commands cannot be sent to the type.
 	Partitions(aggregate string) int32
 	// Do publishes a command and waits for its outcome: see Publisher.Do.
 	Do(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error)
-	// Await also waits for what follows from the command: see Publisher.Await.
+	// Await also waits for an event that results from the command: see Publisher.Await.
 	Await(
 		ctx context.Context,
 		c event.Command,
@@ -40,8 +40,8 @@ type Client[S proto.Message] struct {
 	typ       *aggregates.Type
 }
 
-// NewClient returns a client for an aggregate type, which, or whose boundary, must be among the publisher's Aggregates.
-// Errors wrap event.ErrConfig.
+// NewClient returns a client for an aggregate type. [PublisherConfig.Aggregates] must contain the type's name, or the
+// name of its boundary if it has one. Errors wrap [event.ErrConfig].
 func NewClient[S proto.Message](p Commands, a *decider.Aggregate[S]) (*Client[S], error) {
 	typ, err := aggregates.TypeOf(a)
 	if err != nil {
@@ -56,33 +56,39 @@ func NewClient[S proto.Message](p Commands, a *decider.Aggregate[S]) (*Client[S]
 	return &Client[S]{publisher: p, typ: typ}, nil
 }
 
-// Result is the result of a command. Its State is decoded; that of the embedded Outcome is encoded.
+// Result is the outcome of a command, together with the decoded state.
 type Result[S any] struct {
 	event.Outcome
-	// State is the aggregate's state after the command. If the command was rejected or had a conflict, it is the state
-	// that caused that; if the stream does not exist, the decider's Initial. It is the zero value for other kinds of
-	// outcomes, if the stream or the state cannot be read, if the sender may not read it, and if the state is too large
-	// for the outcome (see event.Outcome.State).
+	// State is the stream's state after the command. After a rejection or a conflict, it is the state on which the
+	// command was decided. If the stream does not exist, it is the empty state.
+	//
+	// State is the zero value for other kinds of outcomes, if the stream or the state cannot be decoded, if the sender
+	// may not read the state, and if the state is too large for the outcome (see event.Outcome.State).
 	State S
 }
 
 // CommandOption modifies a command before it is published.
 type CommandOption func(*event.Command)
 
-// WithID sets the command's ID, which is the idempotency key. An accepted command that is repeated with the same ID
-// within a day is not carried out again. Without WithID, each call of Do is a new command.
+// WithID sets the command's ID, which is its idempotency key. If an accepted command is repeated with the same ID
+// within a day, it is not executed again. Without WithID, each call generates a new ID.
 func WithID(id string) CommandOption { return func(c *event.Command) { c.ID = id } }
 
-// IfVersion sets the version that the stream must have for the command to be decided; 0 means that it must not exist.
+// IfVersion makes the command fail with [CodeVersionConflict] unless the stream has version v. Version 0 requires that
+// the stream does not exist.
 func IfVersion(v event.Version) CommandOption {
 	return func(c *event.Command) { c.ExpectedVersion = &v }
 }
 
-// Do sends a command or a transaction, in the tenant of ctx if it has one (principal.Tenant), and waits for its outcome
-// until ctx ends. If the command was not accepted, the error is an *event.Rejection. Its Code is one of the domain's,
-// such as "ticket_not_open", or of the processor's, such as CodeVersionConflict, and the Result has the state that
-// caused it. Other errors are those of Publisher.Do. After event.ErrOutcomeUnknown, retry with the same ID, which is in
-// the Result.
+// Do sends a command or a transaction to a stream, and waits for the outcome until ctx ends. If ctx has a tenant (see
+// [principal.Tenant]), the command is sent in that tenant.
+//
+// If the command is not accepted, the error wraps an [*event.Rejection], and the Result contains the state on which the
+// command was decided. The rejection's code comes from the handler, such as "ticket_not_open", or from the processor,
+// such as [CodeVersionConflict].
+//
+// Other errors are the same as for [Publisher.Do]. After [event.ErrOutcomeUnknown], retry with the same ID, which is in
+// the Result's CommandID.
 func (c *Client[S]) Do(
 	ctx context.Context,
 	stream event.StreamID,
@@ -93,14 +99,17 @@ func (c *Client[S]) Do(
 	return r, err
 }
 
-// Await is Do, but goes on waiting until one of the given types of events, such as "loan.v1.Granted", has followed from
-// the command, in whatever stream. It returns that event's outcome, too, whose state and events the client of its
-// aggregate type decodes (State, Events). If a command that followed was refused, the outcome is that one, and the
-// error its *event.Rejection. If ctx ends after the command was accepted, the error is event.ErrOutcomeUnknown: repeat
-// the command with the same ID to wait on.
+// Await is like [Client.Do], but continues to wait until the command has resulted in an event of one of the given
+// types, such as "loan.v1.Granted", in any stream. It also returns the outcome that contains the event. To decode that
+// outcome, use [Client.State] and [Client.Events] of a client for the event's aggregate type.
 //
-// A client of the App, or of a test, also finds what followed before a repeated command. With a Publisher of its own,
-// the aggregate types of the events must be among its Aggregates, and a repeat only notices what follows later.
+// If a resulting command is not accepted, Await returns that command's outcome, and the error wraps its
+// [*event.Rejection]. If ctx ends after the first command was accepted, the error wraps [event.ErrOutcomeUnknown].
+// Repeat the command with the same ID to continue waiting.
+//
+// For a repeated command, a client of a cqrsflow.App or of a test also finds events that happened before the
+// repetition. A client that uses a [Publisher] notices only later events, and [PublisherConfig.Aggregates] must contain
+// the aggregate types of the awaited events.
 func (c *Client[S]) Await(
 	ctx context.Context,
 	stream event.StreamID,
@@ -111,27 +120,35 @@ func (c *Client[S]) Await(
 	return c.send(ctx, stream, body, events, options)
 }
 
-// State returns the state in an outcome of this client's aggregate type, as in Result.
-func (c *Client[S]) State(o event.Outcome) (s S, err error) {
-	var state any
-	switch {
-	case o.Aggregate != c.typ.Name:
-		return s, fmt.Errorf("%w: the outcome is of %s/%s, not of one of the %s",
+// State decodes the state in an outcome, which must belong to this client's aggregate type. It returns the zero value
+// if the outcome contains no state (see [Result.State]).
+func (c *Client[S]) State(o event.Outcome) (S, error) {
+	var zero S
+	if o.Aggregate != c.typ.Name {
+		return zero, fmt.Errorf("%w: the outcome is of %s/%s, not of one of the %s",
 			event.ErrInvalid, o.Aggregate, o.Stream, c.typ.Plural)
-	case o.Kind != event.Accepted && o.Kind != event.Rejected && o.Kind != event.Conflict,
-		o.Code == CodeStreamUndecodable:
-	case o.Version == 0:
-		state = c.typ.Initial()
-	case o.State != nil:
-		state, err = c.typ.Codec.DecodeState(o.State)
 	}
 
-	s, _ = state.(S)
-	return s, event.OneCategory(err)
+	kindHasState := o.Kind == event.Accepted || o.Kind == event.Rejected || o.Kind == event.Conflict
+	if !kindHasState || o.Code == CodeStreamUndecodable {
+		return zero, nil
+	}
+
+	var erased any
+	var err error
+	if o.Version == 0 {
+		erased = c.typ.Initial()
+	} else if o.State != nil {
+		erased, err = c.typ.Codec.DecodeState(o.State)
+	}
+
+	state, _ := erased.(S)
+	return state, event.OneCategory(err)
 }
 
-// States returns the states of this client's aggregate type among the other streams that a transaction has commanded,
-// by their IDs. Those that the sender may not read, or that were too large for the outcome, are missing.
+// States decodes the states of the other streams on which a transaction ran a step. It returns the streams of this
+// client's aggregate type, by stream ID. It omits states that the sender may not read, and states that were too large
+// for the outcome.
 func (c *Client[S]) States(o event.Outcome) (map[event.StreamID]S, error) {
 	states := map[event.StreamID]S{}
 	for _, s := range o.Streams {
@@ -148,8 +165,9 @@ func (c *Client[S]) States(o event.Outcome) (map[event.StreamID]S, error) {
 	return states, nil
 }
 
-// Events returns the bodies of the events in an outcome of Await that is of this client's aggregate type, without those
-// of a transaction's other streams. It returns nil if the outcome has none: see event.Outcome.Bodies.
+// Events decodes the events in an outcome of [Client.Await], which must belong to this client's aggregate type. It
+// omits the events of a transaction's other streams. It returns nil if the outcome contains no bodies (see
+// [event.Outcome.Bodies]).
 func (c *Client[S]) Events(o event.Outcome) (bodies []any, err error) {
 	if o.Aggregate != c.typ.Name {
 		return nil, fmt.Errorf("%w: the outcome is of %s/%s, not of one of the %s",
@@ -179,9 +197,9 @@ func (c *Client[S]) send(
 	body proto.Message,
 	events []string,
 	options []CommandOption,
-) (r Result[S], last event.Outcome, err error) {
+) (result Result[S], last event.Outcome, err error) {
 	typ := schemas.Name(body)
-	doing := func(err error) error {
+	wrap := func(err error) error {
 		return fmt.Errorf("%s of %s/%s: %w", typ, c.typ.Name, stream, event.OneCategory(err))
 	}
 	cmd := event.Command{
@@ -196,11 +214,11 @@ func (c *Client[S]) send(
 		cmd.Tenant = principal.Tenant(ctx)
 	}
 
-	for _, o := range options {
-		o(&cmd)
+	for _, option := range options {
+		option(&cmd)
 	}
 
-	r.Outcome = event.Outcome{
+	result.Outcome = event.Outcome{
 		Tenant:    cmd.Tenant,
 		Boundary:  cmd.Boundary,
 		Aggregate: c.typ.Name,
@@ -209,34 +227,35 @@ func (c *Client[S]) send(
 	}
 	data, err := schemas.Marshal(body)
 	if err != nil {
-		return r, last, doing(err)
+		return result, last, wrap(err)
 	}
 
-	var o event.Outcome
+	var outcome event.Outcome
 	if events == nil {
-		o, err = c.publisher.Do(ctx, cmd, c.typ.Name, schemas.ContentTypeProtobuf, data)
+		outcome, err = c.publisher.Do(ctx, cmd, c.typ.Name, schemas.ContentTypeProtobuf, data)
 	} else {
-		o, last, err = c.publisher.Await(ctx, cmd, c.typ.Name, schemas.ContentTypeProtobuf, data, Until{Events: events})
+		outcome, last, err = c.publisher.Await(ctx, cmd, c.typ.Name, schemas.ContentTypeProtobuf, data,
+			Until{Events: events})
 	}
 
-	if o.Kind == 0 {
-		return r, last, doing(err)
+	if outcome.Kind == 0 { // no outcome was received
+		return result, last, wrap(err)
 	}
 
-	r.Outcome = o
-	r.State, _ = c.State(o) // an error would make an accepted command look like a failed one
+	result.Outcome = outcome
+	result.State, _ = c.State(outcome) // returning this error would make an accepted command appear to have failed
 	switch {
-	case o.Kind != event.Accepted:
-		return r, last, doing(rejection(o))
+	case outcome.Kind != event.Accepted:
+		return result, last, wrap(rejectionOf(outcome))
 	case err != nil:
-		return r, last, doing(err)
+		return result, last, wrap(err)
 	case events != nil && last.Kind != event.Accepted:
-		return r, last, doing(fmt.Errorf("it was accepted, but not a command that followed: %w", rejection(last)))
+		return result, last, wrap(fmt.Errorf("it was accepted, but not a command that followed: %w", rejectionOf(last)))
 	}
 
-	return r, last, nil
+	return result, last, nil
 }
 
-func rejection(o event.Outcome) *event.Rejection {
+func rejectionOf(o event.Outcome) *event.Rejection {
 	return &event.Rejection{Code: o.Code, Message: o.Explanation(), Fields: o.Fields}
 }

@@ -1,34 +1,45 @@
 package producer
 
-import "github.com/cqrsflow/cqrsflow/internal/aggregates"
-
-// The codes of the processor's own outcomes. Domains have others.
+// The codes of the unsuccessful outcomes that the command processor produces. Command handlers define further codes.
 const (
-	CodeInvalid           = aggregates.CodeInvalid
-	CodeMalformed         = "malformed_command"
-	CodeUnknownCommand    = "unknown_command"
-	CodeWrongPartition    = "wrong_partition"
-	CodeCommandIDReused   = "command_id_reused"
-	CodeVersionConflict   = "version_conflict"
-	CodeEventTooLarge     = "event_too_large"
-	CodeInternal          = "internal"
+	// CodeInvalid means that the command violates a rule, such as a validation rule of its schema.
+	CodeInvalid = "invalid_command"
+	// CodeMalformed means that the command's record or body cannot be parsed.
+	CodeMalformed = "malformed_command"
+	// CodeUnknownCommand means that the aggregate has no handler for the command's type.
+	CodeUnknownCommand = "unknown_command"
+	// CodeWrongPartition means that the command was published to a partition that does not contain its stream.
+	CodeWrongPartition = "wrong_partition"
+	// CodeCommandIDReused means that a different command with the same ID has already been accepted.
+	CodeCommandIDReused = "command_id_reused"
+	// CodeVersionConflict means that the stream does not have the expected version (see [IfVersion]).
+	CodeVersionConflict = "version_conflict"
+	// CodeEventTooLarge means that the command's events exceed the processor's size limit.
+	CodeEventTooLarge = "event_too_large"
+	// CodeInternal means that the application has a bug, such as a handler that panics.
+	CodeInternal = "internal"
+	// CodeStreamUndecodable means that the stream contains an event that cannot be decoded.
 	CodeStreamUndecodable = "stream_undecodable"
-	CodePermissionDenied  = "permission_denied"
-	CodePrincipalInvalid  = "principal_invalid"
-	// The signature had expired when the command reached the log. The same command can be sent again.
+	// CodePermissionDenied means that the authorization policies do not allow the command.
+	CodePermissionDenied = "permission_denied"
+	// CodePrincipalInvalid means that the command's signature could not be verified.
+	CodePrincipalInvalid = "principal_invalid"
+	// CodePrincipalExpired means that the signature had expired when the command reached the log. The same command can
+	// be sent again.
 	CodePrincipalExpired = "principal_expired"
-	// Another stream has the value of a unique field, which the outcome names (decider.Unique).
-	CodeNotUnique = aggregates.CodeNotUnique
-	// A transaction has used an aggregate type that is not in its boundary, or has exceeded a limit
-	// (decider.Transaction).
-	CodeOutsideBoundary     = aggregates.CodeOutsideBoundary
-	CodeTransactionTooLarge = aggregates.CodeTransactionTooLarge
-	// The command is only for transactions (decider.Step).
+	// CodeNotUnique means that another stream has the same value in a unique field (see decider.Unique). The outcome
+	// names the field.
+	CodeNotUnique = "not_unique"
+	// CodeOutsideBoundary means that a transaction used an aggregate type that is not in its boundary.
+	CodeOutsideBoundary = "outside_boundary"
+	// CodeTransactionTooLarge means that a transaction exceeded a limit (see decider.Transaction).
+	CodeTransactionTooLarge = "transaction_too_large"
+	// CodeStepOnly means that only transactions may use the command (see decider.Step).
 	CodeStepOnly = "step_only"
-	// The streams belong to tenants, but the command names none.
+	// CodeTenantRequired means that the aggregate's streams belong to tenants, but the command has no tenant.
 	CodeTenantRequired = "tenant_required"
-	// A deadline has sent the command, but the stream's current state is not due: the time was moved or cleared.
+	// CodeNotDue means that a deadline sent the command, but the deadline has since been moved or cleared.
 	CodeNotDue = "not_due"
-	// An operator has named the command in the setting processor.reject.
+	// CodeRejectedByOperator means that an operator has listed the command in the setting processor.reject.
 	CodeRejectedByOperator = "rejected_by_operator"
 )

@@ -1,6 +1,23 @@
-// Package producer sends commands. A Publisher writes them to their topics and receives the outcomes; a Client does
-// that in the types of one aggregate. A program that only sends commands needs no other part of cqrsflow, and links
-// none of the command processor (producer/processor), which decides them.
+// Package producer sends commands to cqrsflow through Kafka and receives their outcomes.
 //
-// docs/format/records.md describes the records.
+// A [Publisher] manages the Kafka connections and sends encoded commands. A [Client] wraps a Publisher and uses the Go
+// types of one aggregate. Most programs create one Publisher, and one Client for each aggregate type. Inside a cqrsflow
+// application, use cqrsflow.Client instead, which needs no Publisher.
+//
+// A program that only sends commands does not link the command processor or any database driver.
+//
+// # Results and retries
+//
+// [Client.Do] has three kinds of results:
+//
+//   - The error is nil: the command was accepted.
+//   - The error is an [*event.Rejection]: the command was not accepted. Its code comes from the aggregate's handler, or
+//     is one of this package's constants, such as [CodeVersionConflict].
+//   - Any other error means that no outcome was received. After [event.ErrUnavailable], the command was not stored.
+//     After [event.ErrOutcomeUnknown], it may have been stored.
+//
+// It is safe to send a command again with the same ID (see [WithID]). The processor recognizes the repetition, and does
+// not append the events again.
+//
+// See docs/format/records.md for the format of the Kafka records.
 package producer

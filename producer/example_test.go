@@ -15,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// A program sends commands to a running cqrsflow over Kafka, in the aggregate's own types. Inside an App, use
+// A separate program sends commands to a running application through Kafka. Inside the application, use
 // cqrsflow.Client instead.
 func ExampleClient() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
@@ -33,10 +33,10 @@ func ExampleClient() {
 		log.Fatal(err)
 	}
 
-	// With the same ID, a repeated payment is not carried out twice.
+	// With the same ID, a repeated payment is not executed twice.
 	paid, err := orders.Do(ctx, "o-1", &orderv1.PayOrder{}, producer.WithID("pay-o-1"))
 	if r, ok := errors.AsType[*event.Rejection](err); ok {
-		fmt.Println("refused:", r.Code, "the order is", paid.State.GetStatus())
+		fmt.Println("rejected:", r.Code, "the order is", paid.State.GetStatus())
 		return
 	}
 

@@ -9,27 +9,28 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Import reads commands from files of one format, such as what another system exports.
+// Import converts files of one format, such as the export of another system, to commands. Register it with
+// cqrsflow.Import.
 type Import struct {
-	// Name is lower case, such as "cdnow".
+	// Name identifies the format. It is in lower case, such as "cdnow".
 	Name string
-	// Read returns all commands of a file. Those of one stream are carried out in this order. Errors should wrap
-	// event.ErrMalformed and name the line.
+	// Read returns all commands in a file. Commands for the same stream are executed in the returned order. Errors
+	// should wrap event.ErrMalformed and include the line number.
 	Read func(r io.Reader) ([]Imported, error)
 }
 
-// Imported is a command of an Import.
+// Imported is a command that an [Import] has read.
 type Imported struct {
 	// ID is the idempotency key. It must be the same each time the file is read, so that nothing is imported twice.
 	ID string
 	// Tenant is required if the stream's aggregate type has tenants.
 	Tenant string
 	Stream event.StreamID
-	// Time is when it happened. Zero means now.
+	// Time is when the action happened. Zero means the time at which the command is decided.
 	Time time.Time
-	// Body is a message that one of the program's aggregate types accepts as a command.
+	// Body is a command of one of the application's aggregate types.
 	Body proto.Message
-	// DuplicateCode is the code with which the command is rejected if it has been carried out so long ago that its ID
-	// is forgotten. Such a rejection is no mistake. Optional.
+	// DuplicateCode is the code with which the handler rejects the command if it was already executed, but so long ago
+	// that the processor no longer recognizes its ID. The import does not count that rejection as a failure. Optional.
 	DuplicateCode string
 }

@@ -18,40 +18,40 @@ import (
 // run reads the outcomes topics, from their current ends, until the publisher closes. Then it closes the connections
 // and ends all remaining waits with event.ErrOutcomeUnknown.
 func (p *Publisher) run() {
-	ctx := p.open
+	ctx := p.lifetime
 	defer close(p.closed)
-	defer p.wait.all(fmt.Errorf("%w: shutting down", event.ErrOutcomeUnknown)) // last, when nothing more is sent
-	defer p.cl.Close()
+	defer p.waiters.failAll(fmt.Errorf("%w: shutting down", event.ErrOutcomeUnknown)) // runs after the client is closed
+	defer p.client.Close()
 	from, byTopic, err := p.outcomeEnds(ctx)
-	if err != nil { // only if the publisher closes
+	if err != nil { // outcomeEnds fails only if the publisher is closed
 		return
 	}
 
-	cl, err := kafkaclient.NewReader(p.cfg.Kafka,
+	reader, err := kafkaclient.NewReader(p.cfg.Kafka,
 		kgo.ConsumePartitions(from),
-		kgo.FetchMaxWait(time.Second), // a partition with a new leader waits for the fetch in flight
+		kgo.FetchMaxWait(time.Second), // after a leader change, a partition waits until the current fetch returns
 	)
 	if err != nil {
 		p.cfg.Logger.Error("publisher: outcomes cannot be read", "error", err)
 		p.stop(fmt.Errorf("publisher: outcomes cannot be read: %w", err))
 		return
 	}
-	defer cl.Close()
+	defer reader.Close()
 	close(p.ready)
 	var names record.Names
 	for {
-		fetches := cl.PollFetches(ctx)
+		fetches := reader.PollFetches(ctx)
 		if ctx.Err() != nil {
 			return
 		}
 
-		fetches.EachError(func(topic string, n int32, err error) {
-			p.cfg.Logger.Warn("cannot read outcomes", "topic", topic, "partition", n, "error", err)
+		fetches.EachError(func(topic string, partition int32, err error) {
+			p.cfg.Logger.Warn("cannot read outcomes", "topic", topic, "partition", partition, "error", err)
 		})
 		for it := fetches.RecordIter(); !it.Done(); {
 			r := it.Next()
 			aggregate := byTopic[r.Topic]
-			o, err := record.ParseOutcome(r, aggregate, &names)
+			outcome, err := record.ParseOutcome(r, aggregate, &names)
 			if err != nil {
 				if !errors.Is(err, event.ErrForeign) {
 					p.cfg.Logger.Error("cannot read an outcome", "error", err)
@@ -60,39 +60,28 @@ func (p *Publisher) run() {
 				continue
 			}
 
-			p.wait.arrived(o)
+			p.waiters.deliver(outcome)
 			if p.cfg.OnOutcome != nil {
-				p.cfg.OnOutcome(o)
+				p.cfg.OnOutcome(outcome)
 			}
 		}
 	}
 }
 
-// outcomeEnds returns the ends of the outcomes topics, and their aggregate types. It retries until the brokers answer.
+// outcomeEnds returns the end offsets of the outcomes topics, and the aggregate type of each topic. It retries until it
+// succeeds or ctx ends.
 func (p *Publisher) outcomeEnds(ctx context.Context) (map[string]map[int32]kgo.Offset, map[string]string, error) {
 	byTopic := map[string]string{}
 	var topics []string
-	for a, t := range p.types {
-		byTopic[t.topics.Outcomes] = a
+	for aggregate, t := range p.targets {
+		byTopic[t.topics.Outcomes] = aggregate
 		topics = append(topics, t.topics.Outcomes)
 	}
 
 	for attempt := 0; ; attempt++ {
-		listed, err := kadm.NewClient(p.cl).ListEndOffsets(ctx, topics...)
+		ends, err := p.listEndOffsets(ctx, topics)
 		if err == nil {
-			err = listed.Error()
-		}
-
-		if err == nil {
-			from := map[string]map[int32]kgo.Offset{}
-			listed.Each(func(o kadm.ListedOffset) {
-				if from[o.Topic] == nil {
-					from[o.Topic] = map[int32]kgo.Offset{}
-				}
-
-				from[o.Topic][o.Partition] = kgo.NewOffset().At(o.Offset)
-			})
-			return from, byTopic, nil
+			return ends, byTopic, nil
 		}
 
 		p.cfg.Logger.Warn("publisher: cannot list the ends of the outcomes topics; trying again", "error", err)
@@ -100,4 +89,25 @@ func (p *Publisher) outcomeEnds(ctx context.Context) (map[string]map[int32]kgo.O
 			return nil, nil, err
 		}
 	}
+}
+
+func (p *Publisher) listEndOffsets(ctx context.Context, topics []string) (map[string]map[int32]kgo.Offset, error) {
+	listed, err := kadm.NewClient(p.client).ListEndOffsets(ctx, topics...)
+	if err != nil {
+		return nil, err
+	}
+
+	if err := listed.Error(); err != nil {
+		return nil, err
+	}
+
+	ends := map[string]map[int32]kgo.Offset{}
+	listed.Each(func(o kadm.ListedOffset) {
+		if ends[o.Topic] == nil {
+			ends[o.Topic] = map[int32]kgo.Offset{}
+		}
+
+		ends[o.Topic][o.Partition] = kgo.NewOffset().At(o.Offset)
+	})
+	return ends, nil
 }

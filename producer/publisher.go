@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -29,41 +30,44 @@ type PublisherConfig struct {
 	Kafka []kgo.Opt
 	// Prefix is the prefix of the topics' names. Default "cqrsflow".
 	Prefix string
-	// Aggregates are the names of the aggregate types to publish to; for those in a consistency boundary, the
-	// boundary's. Required.
+	// Aggregates are the names of the aggregate types to publish to. For a type in a consistency boundary, use the name
+	// of the boundary. Required.
 	Aggregates []string
-	// InFlight is the maximum number of commands that Enqueue has accepted and that have no answer yet. Default 10,000.
+	// InFlight is the maximum number of commands from Enqueue that can wait for their outcomes at once. Default 10,000.
 	InFlight int
 	// Sign sets a command's Auth just before it is published, as principal.Signer does. It is not called if Auth is
 	// already set. If nil, commands are not signed. It is called concurrently.
 	Sign func(c *event.Command, contentType string, body []byte) error
-	// OnWaitEnd, if set, is called for every command of Do and Enqueue, with the time that its caller has waited, and
-	// an error if there was no outcome. It is called concurrently and must return soon.
+	// OnWaitEnd, if set, is called when Do or Enqueue stops waiting for an outcome. It receives the duration of the
+	// wait, and an error if no outcome arrived. It is called concurrently and must return quickly. It is a hook for
+	// cqrsflow's server and not part of the supported API.
 	OnWaitEnd func(aggregate string, took time.Duration, err error)
-	// OnOutcome, if set, is called for every outcome in the log, whoever sent the command, in the order in which they
-	// are read. It must return soon.
+	// OnOutcome, if set, is called for every outcome that the publisher reads, in order, including the outcomes of
+	// other senders. It must return quickly. It is a hook for cqrsflow's server and not part of the supported API.
 	OnOutcome func(event.Outcome)
-	// Tracer creates a span for every command whose trace is sampled. The span ends when the broker has the command.
-	// Optional.
+	// Tracer creates a span for every command whose trace is sampled. The span ends when the broker acknowledges the
+	// command. Optional.
 	Tracer trace.Tracer
 	// Logger defaults to slog.Default().
 	Logger *slog.Logger
 }
 
-// Publisher sends commands to their topics and receives their outcomes, from NewPublisher until Close. It is safe for
-// concurrent use.
+// Publisher sends commands to their topics and receives their outcomes. Create it with [NewPublisher], and call
+// [Publisher.Close] when it is no longer needed. It is safe for concurrent use.
 type Publisher struct {
-	cfg   PublisherConfig
-	cl    *kgo.Client // produces
-	nagle nagle
-	types map[string]*target
-	slots chan struct{}
-	wait  waiters
-	ready chan struct{}
-	// open ends when the publisher closes, and its cause is why. closed is closed when that is done.
-	open   context.Context
-	stop   context.CancelCauseFunc
-	closed chan struct{}
+	cfg     PublisherConfig
+	client  *kgo.Client // used only to produce
+	batcher batcher
+	targets map[string]*target
+	// slots is a semaphore that enforces InFlight.
+	slots   chan struct{}
+	waiters waiters
+	ready   chan struct{}
+	// lifetime is canceled, with the reason as its cause, when the publisher starts to close. The channel closed is
+	// closed when the publisher has finished closing.
+	lifetime context.Context
+	stop     context.CancelCauseFunc
+	closed   chan struct{}
 }
 
 // target is the destination for commands of an aggregate type.
@@ -72,10 +76,11 @@ type target struct {
 	partitions int32
 }
 
-// ErrPending is the event.ErrOutcomeUnknown for a command that the broker has, so it will be decided.
+// ErrPending means that the broker has stored a command, but its outcome did not arrive in time. The command will still
+// be decided. ErrPending wraps [event.ErrOutcomeUnknown].
 var ErrPending = fmt.Errorf("%w: the command is in the log but not decided yet", event.ErrOutcomeUnknown)
 
-// Receipt is a command's position in the log.
+// Receipt confirms that a command was stored, and locates it in its commands topic.
 type Receipt struct {
 	CommandID string
 	Partition int32
@@ -94,7 +99,7 @@ func NewPublisher(ctx context.Context, cfg PublisherConfig) (*Publisher, error) 
 		return nil, fmt.Errorf("%w: publisher: Kafka and Aggregates are required", event.ErrConfig)
 	}
 
-	cl, err := kafkaclient.New(append(cfg.Kafka[:len(cfg.Kafka):len(cfg.Kafka)],
+	client, err := kafkaclient.New(append(slices.Clip(cfg.Kafka),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(0),
 		kgo.MaxBufferedRecords(max(cfg.InFlight, 1)*2),
@@ -105,70 +110,70 @@ func NewPublisher(ctx context.Context, cfg PublisherConfig) (*Publisher, error) 
 	}
 
 	p := &Publisher{
-		cfg:    cfg,
-		cl:     cl,
-		types:  map[string]*target{},
-		slots:  make(chan struct{}, cfg.InFlight),
-		ready:  make(chan struct{}),
-		closed: make(chan struct{}),
+		cfg:     cfg,
+		client:  client,
+		targets: map[string]*target{},
+		slots:   make(chan struct{}, cfg.InFlight),
+		ready:   make(chan struct{}),
+		closed:  make(chan struct{}),
 	}
-	p.wait.ended = cfg.OnWaitEnd
-	p.wait.mu.byID = map[waitKey][]*waiter{}
-	p.wait.mu.followers = map[string][]*follower{}
+	p.waiters.onEnd = cfg.OnWaitEnd
+	p.waiters.mu.byID = map[waitKey][]*waiter{}
+	p.waiters.mu.followers = map[string][]*follower{}
 	names := make([]string, 0, len(cfg.Aggregates))
-	for _, a := range cfg.Aggregates {
-		p.types[a] = &target{topics: topology.TopicsOf(cfg.Prefix, a)}
-		names = append(names, p.types[a].topics.Commands)
+	for _, aggregate := range cfg.Aggregates {
+		p.targets[aggregate] = &target{topics: topology.TopicsOf(cfg.Prefix, aggregate)}
+		names = append(names, p.targets[aggregate].topics.Commands)
 	}
 
-	details, err := kadm.NewClient(cl).ListTopics(ctx, names...)
+	details, err := kadm.NewClient(client).ListTopics(ctx, names...)
 	if err != nil {
-		cl.Close()
+		client.Close()
 		return nil, fmt.Errorf("%w: publisher: topics: %w", event.ErrUnavailable, err)
 	}
 
-	for _, t := range p.types {
-		d := details[t.topics.Commands]
-		if d.Err == nil && len(d.Partitions) == 0 {
-			d.Err = kerr.UnknownTopicOrPartition
+	for _, t := range p.targets {
+		detail := details[t.topics.Commands]
+		if detail.Err == nil && len(detail.Partitions) == 0 {
+			detail.Err = kerr.UnknownTopicOrPartition
 		}
 
-		if d.Err != nil {
-			cl.Close()
+		if detail.Err != nil {
+			client.Close()
 			return nil, fmt.Errorf("%w: publisher: topic %s: %w; `cqrsflow topology apply` creates missing topics",
-				event.ErrUnavailable, t.topics.Commands, d.Err)
+				event.ErrUnavailable, t.topics.Commands, detail.Err)
 		}
 
-		t.partitions = int32(len(d.Partitions))
+		t.partitions = int32(len(detail.Partitions))
 	}
 
-	p.open, p.stop = context.WithCancelCause(context.WithoutCancel(ctx))
+	p.lifetime, p.stop = context.WithCancelCause(context.WithoutCancel(ctx))
 	go p.run()
 	return p, nil
 }
 
 var errClosed = errors.New("the publisher is closed")
 
-// Close closes the connections and stops reading outcomes. Call it when nothing more is published and all outcomes have
-// arrived: commands that still wait for theirs end with event.ErrOutcomeUnknown. Later ones are not accepted. It can be
-// called repeatedly, but not from a callback of Enqueue.
+// Close closes the connections and stops reading outcomes. Call it after all outcomes have arrived: calls that are
+// still waiting fail with [event.ErrOutcomeUnknown], and later calls fail with [event.ErrUnavailable]. Close can be
+// called more than once, but must not be called from a callback of [Publisher.Enqueue].
 func (p *Publisher) Close() {
 	p.stop(errClosed)
 	<-p.closed
 }
 
-// usable returns an error that wraps event.ErrUnavailable if the publisher is closed.
-func (p *Publisher) usable() error {
-	if p.open.Err() != nil {
-		return fmt.Errorf("%w: %w", event.ErrUnavailable, context.Cause(p.open))
+// checkOpen returns an error that wraps event.ErrUnavailable if the publisher is closed.
+func (p *Publisher) checkOpen() error {
+	if p.lifetime.Err() != nil {
+		return fmt.Errorf("%w: %w", event.ErrUnavailable, context.Cause(p.lifetime))
 	}
 
 	return nil
 }
 
-// Partitions returns the number of partitions of one of the Aggregates; 0 for any other name.
+// Partitions returns the number of partitions for a name in [PublisherConfig.Aggregates], or 0 for any other name.
 func (p *Publisher) Partitions(aggregate string) int32 {
-	if t := p.types[aggregate]; t != nil {
+	if t := p.targets[aggregate]; t != nil {
 		return t.partitions
 	}
 
@@ -185,31 +190,35 @@ func NewCommandID() string {
 	return id.String()
 }
 
-// Publish sends a command to its topic and waits until the broker has it, but not until it is decided. It does not
-// check the body. A command without an ID gets one. c.Tenant and c.Boundary must be set if the stream has them.
+// Publish sends a command and waits until the broker has stored it. It does not wait for the outcome, and does not
+// validate the body. If c.ID is empty, Publish generates an ID. The caller must set c.Tenant and c.Boundary if the
+// stream has a tenant or a boundary.
 //
-// The error is event.ErrInvalid for an invalid command or stream ID, or a record that is too large for the broker. It
-// is event.ErrUnknownType for an aggregate type that is not configured, event.ErrUnavailable if the command was not
-// accepted, and event.ErrOutcomeUnknown if it may have been.
+// Errors wrap one of these categories:
+//
+//   - [event.ErrInvalid]: the command ID or the stream ID is invalid, or the record is too large for the broker.
+//   - [event.ErrUnknownType]: the aggregate type is not in [PublisherConfig.Aggregates].
+//   - [event.ErrUnavailable]: the command was not stored.
+//   - [event.ErrOutcomeUnknown]: the command may have been stored.
 func (p *Publisher) Publish(
 	ctx context.Context,
 	c event.Command,
 	aggregate, contentType string,
 	body []byte,
 ) (Receipt, error) {
-	if err := p.usable(); err != nil {
+	if err := p.checkOpen(); err != nil {
 		return Receipt{CommandID: c.ID}, err
 	}
 
-	rec, span, err := p.record(&c, aggregate, contentType, body)
+	rec, span, err := p.newRecord(&c, aggregate, contentType, body)
 	if err != nil {
 		return Receipt{CommandID: c.ID}, err
 	}
 
 	done := make(chan error, 1)
-	p.nagle.send(func() { p.cl.TryProduce(ctx, rec, func(_ *kgo.Record, err error) { done <- err }) })
+	p.batcher.send(func() { p.client.TryProduce(ctx, rec, func(_ *kgo.Record, err error) { done <- err }) })
 	err = <-done
-	sent(span, rec, err)
+	endSpan(span, rec, err)
 	if err != nil {
 		return Receipt{CommandID: c.ID}, produceError(aggregate, err)
 	}
@@ -217,40 +226,45 @@ func (p *Publisher) Publish(
 	return Receipt{CommandID: c.ID, Partition: rec.Partition, Offset: rec.Offset}, nil
 }
 
-// Do publishes a command and waits for its outcome until ctx ends. In addition to the errors of Publish, it returns
-// event.ErrOutcomeUnknown if no outcome arrived in time, or ErrPending, which wraps it, if the broker has the command.
+// Do publishes a command and waits for its outcome until ctx ends. A rejection is not an error: check the outcome's
+// Kind.
+//
+// The errors are the same as for [Publisher.Publish]. In addition, if no outcome arrives in time, the error wraps
+// [event.ErrOutcomeUnknown]. If the broker has acknowledged the command by then, the error also wraps [ErrPending].
 func (p *Publisher) Do(
 	ctx context.Context,
 	c event.Command,
 	aggregate, contentType string,
 	body []byte,
 ) (event.Outcome, error) {
-	type answer struct {
+	type result struct {
 		o   event.Outcome
 		err error
 	}
-	got := make(chan answer, 1)
-	w, err := p.send(ctx, &c, aggregate, contentType, body, func(o event.Outcome, err error) { got <- answer{o, err} })
+	results := make(chan result, 1)
+	w, err := p.send(ctx, &c, aggregate, contentType, body, func(o event.Outcome, err error) {
+		results <- result{o, err}
+	})
 	if err != nil {
 		return event.Outcome{CommandID: c.ID}, err
 	}
 
 	select {
-	case a := <-got:
-		return a.o, a.err
+	case r := <-results:
+		return r.o, r.err
 	case <-ctx.Done():
-		p.wait.give(w, event.Outcome{},
-			fmt.Errorf("%w: command %s: no outcome in time: %w", p.late(w), c.ID, ctx.Err()))
-		a := <-got
-		return a.o, a.err
+		p.waiters.finish(w, event.Outcome{},
+			fmt.Errorf("%w: command %s: no outcome in time: %w", p.timeoutError(w), c.ID, ctx.Err()))
+		r := <-results
+		return r.o, r.err
 	}
 }
 
-// late returns the error for a missing outcome: ErrPending if the broker has the command, otherwise
-// event.ErrOutcomeUnknown.
-func (p *Publisher) late(w *waiter) error {
-	p.wait.mu.Lock()
-	defer p.wait.mu.Unlock()
+// timeoutError returns the category for an outcome that did not arrive in time: ErrPending if the broker has
+// acknowledged the command, and otherwise event.ErrOutcomeUnknown.
+func (p *Publisher) timeoutError(w *waiter) error {
+	p.waiters.mu.Lock()
+	defer p.waiters.mu.Unlock()
 	if w.offset >= 0 {
 		return ErrPending
 	}
@@ -258,10 +272,12 @@ func (p *Publisher) late(w *waiter) error {
 	return event.ErrOutcomeUnknown
 }
 
-// Enqueue publishes a command without waiting for its outcome. It blocks while InFlight other commands have no answer.
-// If it returns an error, the command was not published, and done is not called. Otherwise done is called exactly once,
-// from another goroutine, with the outcome or the error that Do would have returned. It must not block. When ctx ends,
-// the wait for the outcome ends, too.
+// Enqueue publishes a command without waiting for its outcome. It blocks while [PublisherConfig.InFlight] other
+// commands are waiting for their outcomes.
+//
+// If Enqueue returns an error, the command was not published and done is not called. Otherwise done is called exactly
+// once, from another goroutine, with the outcome or the error that [Publisher.Do] would have returned. The function
+// done must not block. If ctx ends before the outcome arrives, done receives an error.
 func (p *Publisher) Enqueue(
 	ctx context.Context,
 	c event.Command,
@@ -272,14 +288,15 @@ func (p *Publisher) Enqueue(
 	select {
 	case p.slots <- struct{}{}:
 	case <-ctx.Done():
-		return fmt.Errorf("%w: too many commands have no answer yet: %w", event.ErrUnavailable, ctx.Err())
+		return fmt.Errorf("%w: too many commands are waiting for their outcomes: %w", event.ErrUnavailable, ctx.Err())
 	}
 
 	var w *waiter
 	var stop func() bool
-	ready := make(chan struct{})
+	// The callback can run before send returns, so it waits until stop is set.
+	stopIsSet := make(chan struct{})
 	w, err := p.send(ctx, &c, aggregate, contentType, body, func(o event.Outcome, err error) {
-		<-ready
+		<-stopIsSet
 		if stop != nil {
 			stop()
 		}
@@ -293,58 +310,60 @@ func (p *Publisher) Enqueue(
 	}
 
 	stop = context.AfterFunc(ctx, func() {
-		p.wait.give(w, event.Outcome{}, fmt.Errorf("%w: command %s: %w", event.ErrOutcomeUnknown, c.ID, ctx.Err()))
+		p.waiters.finish(w, event.Outcome{}, fmt.Errorf("%w: command %s: %w", event.ErrOutcomeUnknown, c.ID, ctx.Err()))
 	})
-	close(ready)
+	close(stopIsSet)
 	return nil
 }
 
-// Ready returns a channel that is closed when outcomes are being read. Do and Enqueue wait for it.
+// Ready returns a channel that is closed once the publisher has started to read outcomes. Do and Enqueue wait for this
+// automatically.
 func (p *Publisher) Ready() <-chan struct{} { return p.ready }
 
-func (p *Publisher) record(
+// newRecord completes, validates and signs c, and returns its Kafka record and its tracing span.
+func (p *Publisher) newRecord(
 	c *event.Command,
 	aggregate, contentType string,
 	body []byte,
 ) (*kgo.Record, tracing.Span, error) {
-	none := tracing.Span{}
+	noSpan := tracing.Span{}
 	c.Aggregate = aggregate
-	t := p.types[c.Address().Log()]
-	if t == nil {
-		return nil, none, fmt.Errorf("%w: aggregate %q", event.ErrUnknownType, c.Address().Log())
+	destination := p.targets[c.Address().Log()]
+	if destination == nil {
+		return nil, noSpan, fmt.Errorf("%w: aggregate %q", event.ErrUnknownType, c.Address().Log())
 	}
 	if c.ID == "" {
 		c.ID = NewCommandID()
 	}
 
 	if err := event.CheckCommandID(c.ID); err != nil {
-		return nil, none, err
+		return nil, noSpan, err
 	}
 
 	if err := c.Address().Check(); err != nil {
-		return nil, none, err
+		return nil, noSpan, err
 	}
 
 	if p.cfg.Sign != nil && c.Auth == "" {
 		if err := p.cfg.Sign(c, contentType, body); err != nil {
-			return nil, none, fmt.Errorf("command %s of %s/%s: %w", c.ID, aggregate, c.Stream, err)
+			return nil, noSpan, fmt.Errorf("command %s of %s/%s: %w", c.ID, aggregate, c.Stream, err)
 		}
 	}
 
-	partition := topology.PartitionOf(c.Address().RecordKey(), t.partitions)
+	partition := topology.PartitionOf(c.Address().RecordKey(), destination.partitions)
 	var span tracing.Span
 	if tracing.Wanted(p.cfg.Tracer, c.TraceParent) {
-		span = tracing.Start(p.cfg.Tracer, c.TraceParent, tracing.Send(t.topics.Commands, partition,
+		span = tracing.Start(p.cfg.Tracer, c.TraceParent, tracing.Send(destination.topics.Commands, partition,
 			attribute.String("cqrsflow.command", c.Type), attribute.String("messaging.message.id", c.ID)))
 		c.TraceParent = span.Parent()
 	}
 
 	var enc record.Encoder
-	return enc.Command(c, t.topics.Commands, partition, contentType, body), span, nil
+	return enc.Command(c, destination.topics.Commands, partition, contentType, body), span, nil
 }
 
-// sent ends a command's span after the broker has answered.
-func sent(span tracing.Span, r *kgo.Record, err error) {
+// endSpan ends a command's span with the broker's response.
+func endSpan(span tracing.Span, r *kgo.Record, err error) {
 	if err != nil {
 		span.Fail(err.Error())
 	} else {
@@ -354,6 +373,7 @@ func sent(span tracing.Span, r *kgo.Record, err error) {
 	span.End()
 }
 
+// send publishes a command and registers done for its outcome. If send returns an error, done is not called.
 func (p *Publisher) send(
 	ctx context.Context,
 	c *event.Command,
@@ -367,39 +387,39 @@ func (p *Publisher) send(
 
 	select {
 	case <-p.ready:
-	case <-p.open.Done():
+	case <-p.lifetime.Done():
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: outcomes are not being read: %w", event.ErrUnavailable, ctx.Err())
 	}
 
-	if err := p.usable(); err != nil {
+	if err := p.checkOpen(); err != nil {
 		return nil, err
 	}
 
-	rec, span, err := p.record(c, aggregate, contentType, body)
+	rec, span, err := p.newRecord(c, aggregate, contentType, body)
 	if err != nil {
 		return nil, err
 	}
 
-	w := p.wait.add(waitKey{c.Address(), c.ID}, rec.Partition, done)
-	// The broker may receive the command even if the caller no longer waits, so the caller's context must not cancel
-	// this.
-	p.nagle.send(func() {
-		p.cl.TryProduce(context.WithoutCancel(ctx), rec, func(r *kgo.Record, err error) {
-			sent(span, r, err)
+	w := p.waiters.add(waitKey{c.Address(), c.ID}, rec.Partition, done)
+	// The broker may receive the command even after the caller has stopped waiting, so the caller's context must not
+	// cancel the request.
+	p.batcher.send(func() {
+		p.client.TryProduce(context.WithoutCancel(ctx), rec, func(r *kgo.Record, err error) {
+			endSpan(span, r, err)
 			if err != nil {
-				p.wait.give(w, event.Outcome{}, produceError(aggregate, err))
+				p.waiters.finish(w, event.Outcome{}, produceError(aggregate, err))
 				return
 			}
 
-			p.wait.placed(w, r.Offset)
+			p.waiters.setOffset(w, r.Offset)
 		})
 	})
 	return w, nil
 }
 
-// produceError distinguishes "not accepted" from "may have been accepted". The client reports a timeout only if no
-// attempt to send the record can have succeeded (kgo.RecordDeliveryTimeout).
+// produceError categorizes an error of the Kafka client by whether the record may have been stored. The client reports
+// a timeout only if no attempt to send the record can have succeeded (see kgo.RecordDeliveryTimeout).
 func produceError(aggregate string, err error) error {
 	category := event.ErrOutcomeUnknown
 	switch {

@@ -12,22 +12,25 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
-// Sent is a command as it is in the log.
+// Sent is a command as it is stored in the log. It exists for cqrsflow's server and is not part of the supported API.
 type Sent struct {
 	event.Command
 	ContentType string
 	Data        []byte
-	// At is when it was published.
+	// At is when the command was published.
 	At time.Time
 }
 
-// Sent reads the command that an outcome belongs to from its topic. Errors wrap event.ErrNotFound if the log no longer
-// has the command, event.ErrUnknownType for an unknown aggregate type, event.ErrMalformed, or event.ErrUnavailable.
+// Sent reads the command of an outcome from the commands topic. It exists for cqrsflow's server and is not part of the
+// supported API.
+//
+// Errors wrap [event.ErrNotFound] if the topic no longer contains the command, [event.ErrUnknownType] for an unknown
+// aggregate type, [event.ErrMalformed], or [event.ErrUnavailable].
 func (p *Publisher) Sent(ctx context.Context, o event.Outcome) (*Sent, error) {
 	aggregate := o.Address().Log()
 	partition := o.Partition
 	offset := o.CommandOffset
-	t := p.types[aggregate]
+	t := p.targets[aggregate]
 	if t == nil {
 		return nil, fmt.Errorf("%w: aggregate type %q", event.ErrUnknownType, aggregate)
 	}

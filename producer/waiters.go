@@ -8,16 +8,18 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// waiters are the commands whose callers wait for an outcome. An outcome belongs to the command at its offset. It can
-// arrive before the broker has acknowledged the command, and thereby told us the offset. Until then, all outcomes with
-// the right ID are kept.
+// waiters matches outcomes to the callers that wait for them.
+//
+// An outcome identifies its command by offset, but the publisher learns that offset only from the broker's
+// acknowledgment, which can arrive after the outcome. Until the offset is known, a waiter keeps every outcome that has
+// its command ID.
 type waiters struct {
-	// ended, if set, reports how long each wait took, and its error.
-	ended func(aggregate string, took time.Duration, err error)
+	// onEnd, if set, receives the duration and the error of each wait.
+	onEnd func(aggregate string, took time.Duration, err error)
 	mu    struct {
 		sync.Mutex
 		byID map[waitKey][]*waiter
-		// followers are by the text of an event.Address, or anyStream.
+		// followers is indexed by event.Address.String, or by anyStream.
 		followers map[string][]*follower
 	}
 }
@@ -29,32 +31,33 @@ type waitKey struct {
 
 type waiter struct {
 	key       waitKey
-	began     time.Time
+	start     time.Time
 	partition int32
 	done      func(event.Outcome, error)
-	// offset is the command's offset, or -1 until it is known. early are the outcomes that arrived before that.
-	offset int64
-	early  []event.Outcome
-	gone   bool
+	// offset is the command's offset, or -1 until the broker acknowledges the command. early contains the outcomes that
+	// arrived before the acknowledgment.
+	offset   int64
+	early    []event.Outcome
+	finished bool
 }
 
 func (ws *waiters) add(key waitKey, partition int32, done func(event.Outcome, error)) *waiter {
-	w := &waiter{key: key, began: time.Now(), partition: partition, done: done, offset: -1}
+	w := &waiter{key: key, start: time.Now(), partition: partition, done: done, offset: -1}
 	ws.mu.Lock()
 	ws.mu.byID[key] = append(ws.mu.byID[key], w)
 	ws.mu.Unlock()
 	return w
 }
 
-// give ends the wait, unless it has already ended.
-func (ws *waiters) give(w *waiter, o event.Outcome, err error) {
+// finish ends the wait, unless it has already ended.
+func (ws *waiters) finish(w *waiter, o event.Outcome, err error) {
 	ws.mu.Lock()
-	if w.gone {
+	if w.finished {
 		ws.mu.Unlock()
 		return
 	}
 
-	w.gone = true
+	w.finished = true
 	rest := ws.mu.byID[w.key][:0]
 	for _, other := range ws.mu.byID[w.key] {
 		if other != w {
@@ -68,15 +71,15 @@ func (ws *waiters) give(w *waiter, o event.Outcome, err error) {
 		ws.mu.byID[w.key] = rest
 	}
 	ws.mu.Unlock()
-	if ws.ended != nil {
-		ws.ended(w.key.stream.Log(), time.Since(w.began), err)
+	if ws.onEnd != nil {
+		ws.onEnd(w.key.stream.Log(), time.Since(w.start), err)
 	}
 
 	w.done(o, err)
 }
 
-// placed records the command's offset.
-func (ws *waiters) placed(w *waiter, offset int64) {
+// setOffset records the command's offset, and ends the wait if the command's outcome has already arrived.
+func (ws *waiters) setOffset(w *waiter, offset int64) {
 	ws.mu.Lock()
 	w.offset = offset
 	var found *event.Outcome
@@ -89,12 +92,12 @@ func (ws *waiters) placed(w *waiter, offset int64) {
 	w.early = nil
 	ws.mu.Unlock()
 	if found != nil {
-		ws.give(w, *found, nil)
+		ws.finish(w, *found, nil)
 	}
 }
 
-// arrived passes an outcome to its waiter.
-func (ws *waiters) arrived(o event.Outcome) {
+// deliver passes an outcome to its waiter, and to the followers of the stream in which it originated.
+func (ws *waiters) deliver(o event.Outcome) {
 	var found *waiter
 	ws.mu.Lock()
 	if end := strings.LastIndexByte(o.Origin, '/'); end > 0 {
@@ -106,8 +109,11 @@ func (ws *waiters) arrived(o event.Outcome) {
 	}
 
 	for _, w := range ws.mu.byID[waitKey{o.Address(), o.CommandID}] {
+		if w.partition != o.Partition {
+			continue
+		}
+
 		switch {
-		case w.partition != o.Partition:
 		case w.offset < 0:
 			w.early = append(w.early, o)
 		case w.offset == o.CommandOffset:
@@ -116,19 +122,19 @@ func (ws *waiters) arrived(o event.Outcome) {
 	}
 	ws.mu.Unlock()
 	if found != nil {
-		ws.give(found, o, nil)
+		ws.finish(found, o, nil)
 	}
 }
 
-// all ends every wait with err.
-func (ws *waiters) all(err error) {
+// failAll ends every wait with err.
+func (ws *waiters) failAll(err error) {
 	ws.mu.Lock()
-	var left []*waiter
-	for _, l := range ws.mu.byID {
-		left = append(left, l...)
+	var remaining []*waiter
+	for _, sameKey := range ws.mu.byID {
+		remaining = append(remaining, sameKey...)
 	}
 	ws.mu.Unlock()
-	for _, w := range left {
-		ws.give(w, event.Outcome{}, err)
+	for _, w := range remaining {
+		ws.finish(w, event.Outcome{}, err)
 	}
 }

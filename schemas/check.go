@@ -15,30 +15,33 @@ import (
 )
 
 const (
-	// MaxDepth is how many messages of an event or a state may be nested in each other. It is the default limit of the
-	// protobuf libraries for C++, Java and Python, which could not read more.
+	// MaxDepth is the maximum nesting depth of the messages in an event or a state. It is the default limit of the
+	// protobuf libraries for C++, Java and Python, which could not read deeper messages.
 	MaxDepth = 100
-	// MaxCommandDepth is the same for commands. It leaves room for an event or a state that wraps a part of one.
+	// MaxCommandDepth is the maximum nesting depth of a command. It is lower than MaxDepth, so that an event or a state
+	// can wrap a part of a command.
 	MaxCommandDepth = 64
 )
 
-// Check returns an error that wraps event.ErrInvalid if protobuf can encode a message, but readers could not use it: it
-// is nested deeper than MaxDepth, or has a well-known type without a JSON form, such as a Timestamp after the year
-// 9999. It visits only the fields that can lead to these.
+// Check finds messages that protobuf can encode, but that readers could not use. It returns an error that wraps
+// [event.ErrInvalid] if m is nested deeper than [MaxDepth], or contains a well-known type that has no JSON form, such
+// as a Timestamp after the year 9999.
+//
+// Check is fast, because it visits only the fields whose types can cause these problems.
 func Check(m proto.Message) error {
-	if f := unfit(m.ProtoReflect(), MaxDepth); f != nil {
+	if f := findUnusable(m.ProtoReflect(), MaxDepth); f != nil {
 		return fmt.Errorf("%w: %s: %s %s", event.ErrInvalid, Name(m), f.Field, f.Message)
 	}
 
 	return nil
 }
 
-// tooDeep is the message of unfit for too many levels. Its path is only the outermost field, because the whole would be
-// long.
+// tooDeep is the message that findUnusable reports for excessive nesting. The error names only the outermost field,
+// because the full path would be very long.
 const tooDeep = "has too many levels of nested messages"
 
-// unfit returns the first field that Check objects to, if m may have that many levels, its own included.
-func unfit(m protoreflect.Message, levels int) (found *event.FieldError) {
+// findUnusable returns the first field that fails Check, or nil. levels is the remaining nesting depth, including m.
+func findUnusable(m protoreflect.Message, levels int) (found *event.FieldError) {
 	if levels == 0 {
 		return &event.FieldError{Message: tooDeep}
 	}
@@ -53,7 +56,7 @@ func unfit(m protoreflect.Message, levels int) (found *event.FieldError) {
 		return nil
 	}
 
-	for _, field := range risky(m.Descriptor()) {
+	for _, field := range fieldsToCheck(m.Descriptor()) {
 		if !m.Has(field) {
 			continue
 		}
@@ -61,15 +64,15 @@ func unfit(m protoreflect.Message, levels int) (found *event.FieldError) {
 		switch v := m.Get(field); {
 		case field.IsMap():
 			v.Map().Range(func(_ protoreflect.MapKey, v protoreflect.Value) bool {
-				found = unfit(v.Message(), levels-1)
+				found = findUnusable(v.Message(), levels-1)
 				return found == nil
 			})
 		case field.IsList():
 			for i := 0; found == nil && i < v.List().Len(); i++ {
-				found = unfit(v.List().Get(i).Message(), levels-1)
+				found = findUnusable(v.List().Get(i).Message(), levels-1)
 			}
 		default:
-			found = unfit(v.Message(), levels-1)
+			found = findUnusable(v.Message(), levels-1)
 		}
 
 		if found == nil {
@@ -83,56 +86,59 @@ func unfit(m protoreflect.Message, levels int) (found *event.FieldError) {
 		return found
 	}
 
-	return withoutJSON(m, levels)
+	return checkWellKnown(m, levels)
 }
 
-// withoutJSON is unfit for the rules of the other well-known types.
-func withoutJSON(m protoreflect.Message, levels int) *event.FieldError {
+// checkWellKnown returns an error if m is a well-known type, other than Timestamp, that has no JSON form.
+func checkWellKnown(m protoreflect.Message, levels int) *event.FieldError {
 	switch m.Descriptor().FullName() {
 	case "google.protobuf.Any":
 		if packed, ok := m.Interface().(interface{ UnmarshalNew() (proto.Message, error) }); ok {
 			if inner, err := packed.UnmarshalNew(); err == nil {
-				return unfit(inner.ProtoReflect(), levels-1)
+				return findUnusable(inner.ProtoReflect(), levels-1)
 			}
 		}
 	case "google.protobuf.Value":
-		// its parts have been checked
+		// findUnusable has already checked the elements of a list or struct.
 		if set := m.WhichOneof(m.Descriptor().Oneofs().Get(0)); set != nil && set.Message() != nil {
 			return nil
 		}
 	case "google.protobuf.Duration", "google.protobuf.FieldMask":
+		// These types are checked below.
 	default:
 		return nil
 	}
 
 	if _, err := protojson.Marshal(m.Interface()); err != nil {
-		return &event.FieldError{Message: "is not valid: " + reason(err).Error()}
+		return &event.FieldError{Message: "is not valid: " + withoutProtoPrefix(err).Error()}
 	}
 
 	return nil
 }
 
-// riskyFields has the results of risky by descriptor.
-var riskyFields sync.Map
+// fieldsToCheckCache maps a message descriptor to the result of fieldsToCheck.
+var fieldsToCheckCache sync.Map
 
-// risky returns the fields of a message that can lead to a well-known type, or to a message that contains itself.
-func risky(d protoreflect.MessageDescriptor) []protoreflect.FieldDescriptor {
-	if known, ok := riskyFields.Load(d); ok {
+// fieldsToCheck returns the fields of a message that can contain a well-known type or a recursive message.
+func fieldsToCheck(d protoreflect.MessageDescriptor) []protoreflect.FieldDescriptor {
+	if known, ok := fieldsToCheckCache.Load(d); ok {
 		return known.([]protoreflect.FieldDescriptor)
 	}
 
 	var out []protoreflect.FieldDescriptor
 	for i := range d.Fields().Len() {
-		if f := d.Fields().Get(i); leadsToRisk(f, []protoreflect.MessageDescriptor{d}) {
+		if f := d.Fields().Get(i); needsCheck(f, []protoreflect.MessageDescriptor{d}) {
 			out = append(out, f)
 		}
 	}
 
-	riskyFields.Store(d, out)
+	fieldsToCheckCache.Store(d, out)
 	return out
 }
 
-func leadsToRisk(f protoreflect.FieldDescriptor, within []protoreflect.MessageDescriptor) bool {
+// needsCheck reports whether f can contain a well-known type or a recursive message. within lists the messages that
+// enclose f.
+func needsCheck(f protoreflect.FieldDescriptor, within []protoreflect.MessageDescriptor) bool {
 	if f.IsMap() {
 		f = f.MapValue()
 	}
@@ -146,7 +152,7 @@ func leadsToRisk(f protoreflect.FieldDescriptor, within []protoreflect.MessageDe
 	}
 
 	for i := range d.Fields().Len() {
-		if leadsToRisk(d.Fields().Get(i), append(within, d)) {
+		if needsCheck(d.Fields().Get(i), append(within, d)) {
 			return true
 		}
 	}

@@ -19,11 +19,13 @@ const (
 	ContentTypeJSON     = "application/json"
 )
 
-// Unmarshal resets m and decodes data into it. The content type is application/protobuf or application/json; empty
-// means JSON, and parameters such as charset are ignored. Zero bytes decode to an empty message. Unknown and repeated
-// fields are errors in JSON; in protobuf, unknown fields are kept. Text must be valid UTF-8. In JSON, an enum
-// value can be its word (see Word) as well as its name or number. Errors wrap
-// event.ErrMalformed and describe the mistake and its location in the caller's terms.
+// Unmarshal resets m and decodes data into it. Empty data decodes to an empty message. Text must be valid UTF-8.
+//
+// The content type is [ContentTypeProtobuf] or [ContentTypeJSON]. An empty content type means JSON, and parameters such
+// as charset are ignored. In protobuf, unknown fields are preserved. In JSON, unknown and duplicate fields are errors,
+// and an enum value can be given by its word (see [Word]), its name or its number.
+//
+// Errors wrap [event.ErrMalformed]. They describe the problem and its location in terms that a client understands.
 func Unmarshal(contentType string, data []byte, m proto.Message) error {
 	if err := unmarshal(contentType, data, m); err != nil {
 		return fmt.Errorf("%w: %s: %w", event.ErrMalformed, m.ProtoReflect().Descriptor().FullName(), err)
@@ -43,21 +45,32 @@ func unmarshal(contentType string, data []byte, m proto.Message) error {
 		proto.Reset(m)
 		return nil
 	case json:
-		// Looking for words only after an error keeps that work from messages without enums.
-		if err = protojson.Unmarshal(data, m); err != nil && strings.Contains(err.Error(), "enum") {
-			if named := withNames(data, m.ProtoReflect().Descriptor()); named != nil {
-				err = protojson.Unmarshal(named, m)
-			}
-		}
+		err = unmarshalJSON(data, m)
 	default:
 		err = proto.Unmarshal(data, m)
 	}
 
 	if err != nil {
-		return reason(err)
+		return withoutProtoPrefix(err)
 	}
 
 	return nil
+}
+
+// unmarshalJSON decodes protobuf JSON in which enum values may be words. It searches for words only after an error, so
+// that other messages are parsed only once.
+func unmarshalJSON(data []byte, m proto.Message) error {
+	err := protojson.Unmarshal(data, m)
+	if err == nil || !strings.Contains(err.Error(), "enum") {
+		return err
+	}
+
+	replaced := replaceEnumWords(data, m.ProtoReflect().Descriptor())
+	if replaced == nil {
+		return err
+	}
+
+	return protojson.Unmarshal(replaced, m)
 }
 
 func isJSON(contentType string) (bool, error) {
@@ -80,25 +93,26 @@ func isJSON(contentType string) (bool, error) {
 		contentType, ContentTypeJSON, ContentTypeProtobuf)
 }
 
-// reason returns an error of the protobuf library without its prefix, which varies on purpose.
-func reason(err error) error {
+// withoutProtoPrefix removes the prefix "proto:" from an error of the protobuf library. The library deliberately varies
+// the space after the prefix.
+func withoutProtoPrefix(err error) error {
 	text := strings.TrimPrefix(err.Error(), "proto:")
 	return errors.New(strings.TrimLeft(text, " \u00a0"))
 }
 
-// Marshal encodes m as protobuf. Within one build of the program, equal messages produce equal bytes. An empty message
-// has zero bytes, but is never nil, which Kafka would take for a null value. Text that is not valid UTF-8 fails with
-// event.ErrInvalid.
+// Marshal encodes m as protobuf. Within one build of a program, equal messages produce equal bytes. An empty message
+// produces an empty slice rather than nil, because Kafka treats nil as a null value. If m contains text that is not
+// valid UTF-8, the error wraps [event.ErrInvalid].
 func Marshal(m proto.Message) ([]byte, error) {
 	return AppendMarshal(nil, m)
 }
 
-// AppendMarshal is Marshal, but appends to buf.
+// AppendMarshal is like [Marshal], but appends to buf.
 func AppendMarshal(buf []byte, m proto.Message) ([]byte, error) {
 	out, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(buf, m)
 	if err != nil {
 		return buf, fmt.Errorf("%w: encode %s: %w", event.ErrInvalid, m.ProtoReflect().Descriptor().FullName(),
-			reason(err))
+			withoutProtoPrefix(err))
 	}
 
 	if out == nil {

@@ -10,12 +10,13 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// Word returns an enum value as in JSON, such as "placed" for ORDER_STATUS_PLACED. Use it for attributes, so that
-// policies compare the words that callers see. A value that the schema does not define becomes its number.
+// Word returns the form of an enum value that cqrsflow uses in JSON, such as "placed" for ORDER_STATUS_PLACED. Use it
+// in decider.Attributes, so that policies use the same words as clients. For a value that the schema does not define,
+// Word returns the number as text.
 func Word(value protoreflect.Enum) string { return WordOf(value.Descriptor(), value.Number()) }
 
-// WordOf is Word for a number: the value's name in lower case, without the prefix that the schemas' lint rules require
-// of all values.
+// WordOf is like [Word], but takes a descriptor and a number. The word is the value's name in lower case, without the
+// prefix that all values of the enum share.
 func WordOf(enum protoreflect.EnumDescriptor, number protoreflect.EnumNumber) string {
 	value := enum.Values().ByNumber(number)
 	if value == nil {
@@ -25,8 +26,8 @@ func WordOf(enum protoreflect.EnumDescriptor, number protoreflect.EnumNumber) st
 	return strings.ToLower(strings.TrimPrefix(string(value.Name()), prefixOf(enum)))
 }
 
-// prefixOf returns what precedes UNSPECIFIED in the name of the first value, or else the enum's name in upper snake
-// case.
+// prefixOf returns the common prefix of the values of an enum. It is the text before UNSPECIFIED in the name of the
+// first value, or otherwise the name of the enum in upper snake case.
 func prefixOf(enum protoreflect.EnumDescriptor) string {
 	if prefix, ok := strings.CutSuffix(string(enum.Values().Get(0).Name()), "UNSPECIFIED"); ok {
 		return prefix
@@ -44,7 +45,7 @@ func prefixOf(enum protoreflect.EnumDescriptor) string {
 	return b.String() + "_"
 }
 
-// ValueOf returns the value of an enum that has a word, or nil.
+// ValueOf returns the enum value with the given [Word], or nil if there is none.
 func ValueOf(enum protoreflect.EnumDescriptor, word string) protoreflect.EnumValueDescriptor {
 	for i := range enum.Values().Len() {
 		if v := enum.Values().Get(i); WordOf(enum, v.Number()) == word {
@@ -55,55 +56,83 @@ func ValueOf(enum protoreflect.EnumDescriptor, word string) protoreflect.EnumVal
 	return nil
 }
 
-// withNames returns a message in JSON with the names of enum values, which protobuf JSON requires, in place of their
-// words. It returns nil if there are none.
-func withNames(data []byte, d protoreflect.MessageDescriptor) []byte {
+// replaceEnumWords replaces the enum words in a JSON message with the value names that protobuf JSON requires. It
+// returns nil if data is not valid JSON or contains no enum words.
+func replaceEnumWords(data []byte, d protoreflect.MessageDescriptor) []byte {
 	if !json.Valid(data) {
 		return nil
 	}
 
-	var out []byte
-	copied := 0
-	var value func(v gjson.Result, f protoreflect.FieldDescriptor, levels int)
-	message := func(v gjson.Result, d protoreflect.MessageDescriptor, levels int) {
-		if levels == 0 || !v.IsObject() || d.ParentFile().Package() == "google.protobuf" {
-			return
-		}
-
-		v.ForEach(func(key, v gjson.Result) bool {
-			f := d.Fields().ByJSONName(key.Str)
-			if f == nil {
-				f = d.Fields().ByTextName(key.Str)
-			}
-
-			switch {
-			case f == nil:
-			case f.IsMap():
-				v.ForEach(func(_, v gjson.Result) bool { value(v, f.MapValue(), levels); return true })
-			case f.IsList():
-				v.ForEach(func(_, v gjson.Result) bool { value(v, f, levels); return true })
-			default:
-				value(v, f, levels)
-			}
-
-			return true
-		})
-	}
-	value = func(v gjson.Result, f protoreflect.FieldDescriptor, levels int) {
-		if f.Message() != nil {
-			message(v, f.Message(), levels-1)
-		} else if enum := f.Enum(); enum != nil && v.Type == gjson.String &&
-			enum.Values().ByName(protoreflect.Name(v.Str)) == nil {
-			if named := ValueOf(enum, v.Str); named != nil {
-				out = strconv.AppendQuote(append(out, data[copied:v.Index]...), string(named.Name()))
-				copied = v.Index + len(v.Raw)
-			}
-		}
-	}
-	message(gjson.ParseBytes(data), d, MaxDepth)
-	if out == nil {
+	r := wordReplacer{data: data}
+	r.visitMessage(gjson.ParseBytes(data), d, MaxDepth)
+	if r.out == nil {
 		return nil
 	}
 
-	return append(out, data[copied:]...)
+	return append(r.out, data[r.copied:]...)
+}
+
+// wordReplacer holds the progress of replaceEnumWords. out is the result for data[:copied].
+type wordReplacer struct {
+	data   []byte
+	out    []byte
+	copied int
+}
+
+func (r *wordReplacer) visitMessage(object gjson.Result, d protoreflect.MessageDescriptor, levels int) {
+	if levels == 0 || !object.IsObject() || d.ParentFile().Package() == "google.protobuf" {
+		return
+	}
+
+	object.ForEach(func(key, value gjson.Result) bool {
+		field := d.Fields().ByJSONName(key.Str)
+		if field == nil {
+			field = d.Fields().ByTextName(key.Str)
+		}
+		if field == nil {
+			return true
+		}
+
+		switch {
+		case field.IsMap():
+			r.visitElements(value, field.MapValue(), levels)
+		case field.IsList():
+			r.visitElements(value, field, levels)
+		default:
+			r.visitValue(value, field, levels)
+		}
+
+		return true
+	})
+}
+
+func (r *wordReplacer) visitElements(container gjson.Result, field protoreflect.FieldDescriptor, levels int) {
+	container.ForEach(func(_, element gjson.Result) bool {
+		r.visitValue(element, field, levels)
+		return true
+	})
+}
+
+func (r *wordReplacer) visitValue(value gjson.Result, field protoreflect.FieldDescriptor, levels int) {
+	if field.Message() != nil {
+		r.visitMessage(value, field.Message(), levels-1)
+		return
+	}
+
+	enum := field.Enum()
+	if enum == nil || value.Type != gjson.String {
+		return
+	}
+	if enum.Values().ByName(protoreflect.Name(value.Str)) != nil {
+		return // already a name
+	}
+
+	enumValue := ValueOf(enum, value.Str)
+	if enumValue == nil {
+		return
+	}
+
+	r.out = append(r.out, r.data[r.copied:value.Index]...)
+	r.out = strconv.AppendQuote(r.out, string(enumValue.Name()))
+	r.copied = value.Index + len(value.Raw)
 }

@@ -20,13 +20,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// JSON renders m for readers: as protobuf JSON without spaces, with the fields in the order of the schema, and without
-// unset fields. There are two differences from protobuf JSON: enum values are words ("placed" for ORDER_STATUS_PLACED),
-// and a field with the option jstype = JS_NUMBER is a number. Other 64-bit integers are strings, because JavaScript and
-// jq would round them. Equal messages always produce equal bytes. Text that is not valid UTF-8 and whatever Check
-// objects to fail with event.ErrInvalid.
+// JSON encodes m as clients receive it: compact protobuf JSON, with fields in schema order and without unset fields.
+// Equal messages always produce equal bytes. The format differs from protobuf JSON in two ways:
+//
+//   - Enum values are words, such as "placed" for ORDER_STATUS_PLACED (see [Word]).
+//   - A 64-bit integer with the option jstype = JS_NUMBER is a number. Other 64-bit integers remain strings, because
+//     JavaScript and jq would round them.
+//
+// If m contains text that is not valid UTF-8, or fails [Check], the error wraps [event.ErrInvalid].
 func JSON(m proto.Message) ([]byte, error) {
-	if f := unfit(m.ProtoReflect(), MaxDepth); f != nil && f.Message == tooDeep { // Go and PostgreSQL have limits, too
+	// The JSON parsers of Go and PostgreSQL also limit the nesting depth.
+	if f := findUnusable(m.ProtoReflect(), MaxDepth); f != nil && f.Message == tooDeep {
 		return nil, Check(m)
 	}
 
@@ -45,7 +49,8 @@ func appendMessage(buf []byte, m protoreflect.Message) ([]byte, error) {
 
 	buf = append(buf, '{')
 	fields := m.Descriptor().Fields()
-	for i, first := 0, true; i < fields.Len(); i++ {
+	first := true
+	for i := range fields.Len() {
 		field := fields.Get(i)
 		if !m.Has(field) {
 			continue
@@ -76,10 +81,10 @@ func appendMessage(buf []byte, m protoreflect.Message) ([]byte, error) {
 	return append(buf, '}'), nil
 }
 
-// appendTime appends a time as protobuf JSON has it: in UTC, with 0, 3, 6 or 9 digits after the point.
+// appendTime appends a time in the format of protobuf JSON: in UTC, with 0, 3, 6 or 9 fractional digits.
 func appendTime(buf []byte, t *timestamppb.Timestamp) ([]byte, error) {
 	if err := t.CheckValid(); err != nil {
-		return buf, reason(err)
+		return buf, withoutProtoPrefix(err)
 	}
 
 	layout := "2006-01-02T15:04:05"
@@ -97,15 +102,16 @@ func appendTime(buf []byte, t *timestamppb.Timestamp) ([]byte, error) {
 	return append(buf, 'Z', '"'), nil
 }
 
-// appendWellKnown leaves durations and similar types to the protobuf library, and removes its spaces, which vary.
+// appendWellKnown appends a well-known type, such as Duration. It uses the protobuf library, and removes the random
+// spaces that the library adds.
 func appendWellKnown(buf []byte, m protoreflect.Message) ([]byte, error) {
-	if t, ok := m.Interface().(*timestamppb.Timestamp); ok { // they are frequent, and the library is slow
+	if t, ok := m.Interface().(*timestamppb.Timestamp); ok { // fast path: timestamps are common
 		return appendTime(buf, t)
 	}
 
 	text, err := protojson.Marshal(m.Interface())
 	if err != nil {
-		return buf, reason(err)
+		return buf, withoutProtoPrefix(err)
 	}
 
 	out := bytes.NewBuffer(buf)
@@ -195,7 +201,8 @@ func appendValue(buf []byte, field protoreflect.FieldDescriptor, value protorefl
 	return buf, fmt.Errorf("cannot render a field of kind %s", field.Kind())
 }
 
-// IsNumber reports whether the 64-bit integers of a field are numbers in JSON: if the option jstype says so.
+// IsNumber reports whether a 64-bit integer field is encoded as a JSON number rather than a string, that is, whether
+// the field has the option jstype = JS_NUMBER.
 func IsNumber(field protoreflect.FieldDescriptor) bool {
 	o, _ := field.Options().(*descriptorpb.FieldOptions)
 	return o.GetJstype() == descriptorpb.FieldOptions_JS_NUMBER

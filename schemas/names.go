@@ -2,7 +2,7 @@ package schemas
 
 import "google.golang.org/protobuf/proto"
 
-// Name returns the wire name of a message's type.
+// Name returns the wire name of a message's type. It is the full protobuf name, such as "order.v1.OrderPlaced".
 func Name(m proto.Message) string { return string(m.ProtoReflect().Descriptor().FullName()) }
 
 // NameOf returns the wire name of a generated type, such as *orderv1.OrderPlaced. It panics for the interface

@@ -26,22 +26,23 @@ const (
 // validator is shared, because it caches compiled rules for the lifetime of the program.
 var validator = sync.OnceValues(func() (protovalidate.Validator, error) { return protovalidate.New() })
 
-// Validate applies the rules in the schema of m, and those of Check with MaxCommandDepth.
-// It returns at most 100 errors, in the order of the schema, or nil if
-// there are none. An error's Field is a JSON path such as "lines[0].total.amount", or empty if the rule concerns the
-// whole message.
+// Validate checks a command against the protovalidate rules in its schema. It also applies the rules of [Check], with
+// [MaxCommandDepth] as the maximum depth.
+//
+// It returns nil if m is valid, and otherwise at most 100 errors, in schema order. The Field of an error is a JSON path
+// such as "lines[0].total.amount", or is empty if the rule applies to the whole message.
 func Validate(m proto.Message) []event.FieldError {
-	if f := unfit(m.ProtoReflect(), MaxCommandDepth); f != nil {
+	if f := findUnusable(m.ProtoReflect(), MaxCommandDepth); f != nil {
 		return []event.FieldError{*f}
 	}
 
 	v, err := validator()
 	if err != nil {
-		return broken(err)
+		return validatorFailure(err)
 	}
 
-	// Most commands are valid, so a quick pass stops at the first error. Only then does a second one collect all
-	// errors. It is limited, because the command may be hostile.
+	// Most commands are valid, so the first pass stops at the first error. If it finds one, a second pass collects all
+	// errors. The second pass is limited, because the command may come from an attacker.
 	err = v.Validate(m, protovalidate.WithFailFast())
 	if err == nil {
 		return nil
@@ -58,7 +59,7 @@ func Validate(m proto.Message) []event.FieldError {
 
 	var invalid *protovalidate.ValidationError
 	if !errors.As(err, &invalid) {
-		return broken(err)
+		return validatorFailure(err)
 	}
 
 	found := make([]event.FieldError, 0, min(len(invalid.Violations), maxFieldErrors))
@@ -68,8 +69,8 @@ func Validate(m proto.Message) []event.FieldError {
 		}
 
 		found = append(found, event.FieldError{
-			Field:   path(m.ProtoReflect().Descriptor(), violation.Proto.GetField()),
-			Message: message(violation),
+			Field:   jsonPath(m.ProtoReflect().Descriptor(), violation.Proto.GetField()),
+			Message: violationMessage(violation),
 		})
 	}
 
@@ -115,30 +116,31 @@ func checkRules(m protoreflect.Message, checked map[protoreflect.FullName]bool) 
 	return nil
 }
 
-// broken rejects a message whose rules could not be applied. Accepting it would be worse.
-func broken(err error) []event.FieldError {
+// validatorFailure returns the errors for a message whose rules could not be evaluated. Rejecting such a message is
+// safer than accepting it.
+func validatorFailure(err error) []event.FieldError {
 	return []event.FieldError{{Message: "the rules cannot be applied: " + err.Error()}}
 }
 
-// path returns a field path with the names used in JSON.
-func path(d protoreflect.MessageDescriptor, p *validate.FieldPath) string {
+// jsonPath returns a field path with the names used in JSON.
+func jsonPath(descriptor protoreflect.MessageDescriptor, fieldPath *validate.FieldPath) string {
 	var b strings.Builder
-	for i, element := range p.GetElements() {
+	for i, element := range fieldPath.GetElements() {
 		if i > 0 {
 			b.WriteByte('.')
 		}
 
 		name := element.GetFieldName()
-		if d != nil {
-			field := d.Fields().ByNumber(protoreflect.FieldNumber(element.GetFieldNumber()))
-			d = nil
+		if descriptor != nil {
+			field := descriptor.Fields().ByNumber(protoreflect.FieldNumber(element.GetFieldNumber()))
+			descriptor = nil
 			if field != nil {
 				name = field.JSONName()
 				if field.IsMap() {
 					field = field.MapValue()
 				}
 
-				d = field.Message()
+				descriptor = field.Message()
 			}
 		}
 
@@ -160,7 +162,7 @@ func path(d protoreflect.MessageDescriptor, p *validate.FieldPath) string {
 	return b.String()
 }
 
-var plainer = strings.NewReplacer(
+var simplerWording = strings.NewReplacer(
 	"greater than or equal to", "at least",
 	"less than or equal to", "at most",
 	"must contain at least", "must have at least",
@@ -168,8 +170,8 @@ var plainer = strings.NewReplacer(
 	"item(s)", "items",
 )
 
-// message returns the rule's message, with simpler wording for the standard rules.
-func message(v *protovalidate.Violation) string {
+// violationMessage returns the rule's message, with simpler wording for the standard rules.
+func violationMessage(v *protovalidate.Violation) string {
 	switch id := v.Proto.GetRuleId(); {
 	case id == "required":
 		return "is required"
@@ -181,5 +183,5 @@ func message(v *protovalidate.Violation) string {
 		return v.Proto.GetMessage()
 	}
 
-	return plainer.Replace(v.Proto.GetMessage())
+	return simplerWording.Replace(v.Proto.GetMessage())
 }

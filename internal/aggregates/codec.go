@@ -10,16 +10,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// Codec converts an aggregate's commands, events and states to bytes and back. It is safe for concurrent use. Programs
-// have Protobuf; tests of the engines inject faults with others.
+// Codec encodes and decodes an aggregate's commands, events and states. It is safe for concurrent use. Applications
+// always use Protobuf. Tests of the engines use other implementations to inject faults.
 type Codec interface {
 	// DecodeCommand fails with event.ErrUnknownType or event.ErrMalformed.
 	DecodeCommand(typ, contentType string, data []byte) (any, error)
-	// ValidateCommand checks the schema's rules. It returns nil if none is broken.
+	// ValidateCommand checks the schema's validation rules. It returns nil if the command is valid.
 	ValidateCommand(body any) []event.FieldError
 	// EncodeEvent appends the encoded body to buf and returns its type and content type.
 	EncodeEvent(buf []byte, body any) (typ, contentType string, data []byte, err error)
-	// DecodeEvent returns the body in its current type, upcasting old ones; nil for a retired event. It fails with
+	// DecodeEvent returns the body, upcast to its current type, or nil for a retired event. It fails with
 	// event.ErrUnknownType or event.ErrUndecodable.
 	DecodeEvent(e *event.Envelope) (any, error)
 	// EncodeState appends the encoded state to buf.
@@ -67,7 +67,8 @@ func (c Protobuf) ValidateCommand(body any) []event.FieldError {
 }
 
 // EncodeEvent appends the encoded event to buf. It fails with event.ErrUnknownType if the event's type is not
-// registered, because no reader could decode it, and with event.ErrInvalid if Check objects to it.
+// registered, because no reader could decode the event. It fails with event.ErrInvalid if the event fails
+// schemas.Check.
 func (c Protobuf) EncodeEvent(buf []byte, body any) (typ, contentType string, data []byte, err error) {
 	m, ok := body.(proto.Message)
 	if !ok {
@@ -113,19 +114,19 @@ func (c Protobuf) DecodeState(data []byte) (any, error) {
 	return m, nil
 }
 
-// JSON renders a command, an event or a state like the function JSON.
+// JSON encodes a command, an event or a state with schemas.JSON.
 func (c Protobuf) JSON(body any) ([]byte, error) {
 	m, ok := body.(proto.Message)
 	if !ok {
-		// a retired event, or a state without a view
+		// The body is a retired event, or the view of a hidden stream.
 		return nil, fmt.Errorf("%w: there is nothing to show", event.ErrInvalid)
 	}
 
 	return schemas.JSON(m)
 }
 
-// unmarshal decodes what cqrsflow has written itself, so an error is not the sender's: it wraps event.ErrUndecodable
-// instead of event.ErrMalformed.
+// unmarshal decodes data that cqrsflow itself has written. A failure is not caused by a client, so the error wraps
+// event.ErrUndecodable instead of event.ErrMalformed.
 func unmarshal(contentType string, data []byte, m proto.Message) error {
 	if err := schemas.Unmarshal(contentType, data, m); err != nil {
 		return fmt.Errorf("%w%s", event.ErrUndecodable, strings.TrimPrefix(err.Error(), event.ErrMalformed.Error()))

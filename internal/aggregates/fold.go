@@ -7,7 +7,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Evolve returns the state after events, and modifies neither. It copies the state once, however many events there are.
+// Evolve applies events to a copy of state and returns the copy. It does not modify its arguments.
 func (t *Type) Evolve(state any, events ...any) any {
 	state = t.Funcs.Copy(state)
 	for _, e := range events {
@@ -17,10 +17,12 @@ func (t *Type) Evolve(state any, events ...any) any {
 	return state
 }
 
-// Update is Evolve for a state that nobody else has, which it modifies. nil, a retired event, changes nothing.
+// Update applies an event to state in place, so the caller must own the state exclusively. A nil event is a retired
+// event and changes nothing.
 //
-// The event is copied, because handlers keep parts of it in the state and may modify them later. Those parts can belong
-// to the command or to an earlier state, or occur twice, and then the result would differ from that of a replay.
+// Update copies the event, because handlers store parts of it in the state and may modify those parts later. Without
+// the copy, such a part could be shared with the command, an earlier state or another field, and the result would
+// differ from a replay.
 func (t *Type) Update(state, e any) any {
 	if e == nil {
 		return state
@@ -29,8 +31,8 @@ func (t *Type) Update(state, e any) any {
 	return t.Funcs.Apply(state, t.Funcs.Copy(e))
 }
 
-// Replay is Update for an event from the log, which needs no copy. It does not check that versions are contiguous;
-// Extend does.
+// Replay is like Update, but decodes an event from the log, which needs no copy. Unlike Extend, it does not check that
+// versions are contiguous.
 func (t *Type) Replay(state any, e *event.Envelope) (any, error) {
 	body, err := t.Codec.DecodeEvent(e)
 	if err != nil {
@@ -43,7 +45,7 @@ func (t *Type) Replay(state any, e *event.Envelope) (any, error) {
 	return t.Funcs.Apply(state, body), nil
 }
 
-// Snapshot is a state of a stream at a version.
+// Snapshot is the state of a stream at a version.
 type Snapshot struct {
 	State        any
 	Version      event.Version
@@ -53,8 +55,8 @@ type Snapshot struct {
 // EmptySnapshot returns the snapshot of a stream without events.
 func (t *Type) EmptySnapshot() Snapshot { return Snapshot{State: t.Initial()} }
 
-// Extend replays the next event of a stream, which modifies the state of s. It returns event.ErrCorrupt if e has
-// another version than the next.
+// Extend replays the next event of a stream, and modifies the state of s in place. If e does not have the next version,
+// the error wraps event.ErrCorrupt.
 func (t *Type) Extend(s Snapshot, e *event.Envelope) (Snapshot, error) {
 	if e.Version != s.Version+1 {
 		return s, fmt.Errorf("%w: stream %s/%s has version %d after %d",

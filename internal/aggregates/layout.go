@@ -15,9 +15,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
-// A log is a set of topics: those of an aggregate type, or those that the types of a consistency boundary share.
-// Engines that work on topics get a boundary as one Type with Members, because to them it is one aggregate: it has one
-// order and one writer for each tenant.
+// A log is a set of topics. It belongs either to one aggregate type, or to all types of a consistency boundary. Engines
+// that work on topics receive a boundary as one Type with Members. They can treat the boundary like a single aggregate,
+// because it has one order of events and one writer for each tenant.
 
 // Logs returns a Type for each log, in the order of the aggregate types. Errors wrap event.ErrConfig.
 func Logs(types []*Type) (logs []*Type, err error) {
@@ -42,11 +42,12 @@ func Logs(types []*Type) (logs []*Type, err error) {
 
 	for _, l := range logs {
 		if l.Members != nil {
-			l.unite()
+			l.mergeMembers()
 		}
 
 		step := slices.IndexFunc(l.Commands, func(c Command) bool { return c.Step })
-		if step >= 0 && !slices.ContainsFunc(l.Commands, func(c Command) bool { return c.Transaction }) {
+		hasTransaction := slices.ContainsFunc(l.Commands, func(c Command) bool { return c.Transaction })
+		if step >= 0 && !hasTransaction {
 			return nil, fmt.Errorf("%w: %s is a decider.Step, but %q has no transaction: check the name in "+
 				"decider.Boundary, and that the program gets the result of With(decider.Transaction(…))",
 				event.ErrConfig, l.Commands[step].Type, l.Name)
@@ -56,22 +57,22 @@ func Logs(types []*Type) (logs []*Type, err error) {
 	return logs, nil
 }
 
-// unite fills a boundary from its members. Its version changes with theirs and with their unique fields, so that its
-// stores are rebuilt.
-func (t *Type) unite() {
+// mergeMembers computes the fields of a boundary from its members. The boundary's Version is a checksum of the members'
+// versions and unique fields, so that a change to either rebuilds the boundary's stores.
+func (t *Type) mergeMembers() {
 	slices.SortFunc(t.Members, func(a, b *Type) int { return strings.Compare(a.Name, b.Name) })
 	t.Messages = map[string]protoreflect.MessageType{}
 	sum := crc32.NewIEEE()
-	for _, m := range t.Members {
-		t.Commands = append(t.Commands, m.Commands...)
-		t.Events = append(t.Events, m.Events...)
-		t.Appended = append(t.Appended, m.Appended...)
-		maps.Copy(t.Messages, m.Messages)
-		fmt.Fprintln(sum, m.Name, m.Version)
-		for _, u := range m.Unique {
+	for _, member := range t.Members {
+		t.Commands = append(t.Commands, member.Commands...)
+		t.Events = append(t.Events, member.Events...)
+		t.Appended = append(t.Appended, member.Appended...)
+		maps.Copy(t.Messages, member.Messages)
+		fmt.Fprintln(sum, member.Name, member.Version)
+		for _, u := range member.Unique {
 			fmt.Fprintln(sum, u.Field, u.IgnoreCase)
 			if u.IgnoreCase {
-				// Stores with another form of the values must be rebuilt.
+				// This text names the normalization in Caseless. Changing it rebuilds the stores.
 				fmt.Fprintln(sum, "NFKC_Casefold without controls and U+2800")
 			}
 		}
@@ -82,7 +83,8 @@ func (t *Type) unite() {
 	t.Appended = slices.Compact(slices.Sorted(slices.Values(t.Appended)))
 }
 
-// LogOf returns the log with a name, or the one that has an aggregate type of that name, or nil.
+// LogOf returns the log that has the given name, or that contains an aggregate type with that name. It returns nil if
+// there is no such log.
 func LogOf(logs []*Type, name string) *Type {
 	for _, l := range logs {
 		if l.Name == name || l.Member(name) != nil {
@@ -93,10 +95,10 @@ func LogOf(logs []*Type, name string) *Type {
 	return nil
 }
 
-// Log returns the name of the log that has the type's streams.
+// Log returns the name of the log that contains the type's streams.
 func (t *Type) Log() string { return cmp.Or(t.Boundary, t.Name) }
 
-// Member returns the aggregate type with a name that has its streams in this log, or nil.
+// Member returns the named aggregate type if its streams are in this log, and otherwise nil.
 func (t *Type) Member(name string) *Type {
 	if t.Members == nil && name == t.Name {
 		return t
@@ -111,7 +113,7 @@ func (t *Type) Member(name string) *Type {
 	return nil
 }
 
-// RequireMember returns the aggregate type of a stream in this log. Its error wraps event.ErrUnknownType.
+// RequireMember is like Member, but returns an error that wraps event.ErrUnknownType instead of nil.
 func (t *Type) RequireMember(aggregate string) (*Type, error) {
 	if m := t.Member(aggregate); m != nil {
 		return m, nil
@@ -120,7 +122,7 @@ func (t *Type) RequireMember(aggregate string) (*Type, error) {
 	return nil, fmt.Errorf("%w: the boundary %s has no aggregate type %.60q", event.ErrUnknownType, t.Name, aggregate)
 }
 
-// DecodeEvent is Codec.DecodeEvent for any event in this log.
+// DecodeEvent decodes any event in this log with the Codec of the event's aggregate type.
 func (t *Type) DecodeEvent(e *event.Envelope) (any, error) {
 	m, err := t.RequireMember(e.Aggregate)
 	if err != nil {
@@ -130,7 +132,7 @@ func (t *Type) DecodeEvent(e *event.Envelope) (any, error) {
 	return m.Codec.DecodeEvent(e)
 }
 
-// At returns the address of a stream in a tenant, which is ignored unless the type has tenants.
+// At returns the address of a stream of this type. It ignores tenant unless the type has tenants.
 func (t *Type) At(tenant string, id event.StreamID) event.Address {
 	if !t.Tenanted {
 		tenant = ""
@@ -139,9 +141,9 @@ func (t *Type) At(tenant string, id event.StreamID) event.Address {
 	return event.Address{Tenant: tenant, Boundary: t.Boundary, Aggregate: t.Name, Stream: id}
 }
 
-// Tenant returns the tenant whose streams of this type the caller in ctx means; empty if the type has no tenants.
-// Everything that acts for a caller gets the tenant here, so that it fails with event.ErrNoTenant instead of reaching
-// all tenants.
+// Tenant returns the tenant that the caller in ctx acts for, or "" if the type has no tenants. All code that acts for a
+// caller must obtain the tenant here. A caller without a tenant then gets event.ErrNoTenant instead of access to all
+// tenants.
 func (t *Type) Tenant(ctx context.Context) (string, error) {
 	if !t.Tenanted {
 		return "", nil
@@ -150,18 +152,19 @@ func (t *Type) Tenant(ctx context.Context) (string, error) {
 	return TenantOf(ctx, t.Plural)
 }
 
-// TenantOf returns the tenant of the caller in ctx, or an error that says that what belongs to tenants.
-func TenantOf(ctx context.Context, what string) (string, error) {
+// TenantOf returns the tenant of the caller in ctx. If there is none, the error wraps event.ErrNoTenant and mentions
+// resources, a plural noun such as "orders".
+func TenantOf(ctx context.Context, resources string) (string, error) {
 	tenant := principal.Tenant(ctx)
 	if tenant == "" {
 		return "", fmt.Errorf("%w: %s belong to tenants: a user needs Principal.Tenant, and a service names one "+
-			"with principal.WithTenant", event.ErrNoTenant, what)
+			"with principal.WithTenant", event.ErrNoTenant, resources)
 	}
 
 	return tenant, event.CheckTenant(tenant)
 }
 
-// Caller returns a principal as it counts for streams of this type.
+// Caller returns the form of a principal that applies to streams of this type (see principal.Principal.OutsideTenant).
 func (t *Type) Caller(p principal.Principal) principal.Principal {
 	if t.Tenanted {
 		return p

@@ -13,9 +13,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// Upcaster converts a message of an old type to the next one. at is the time at which the event happened, or zero if
-// unknown. It may modify m. It must be pure, because the event is upcast on every read. An error or a panic makes the
-// event undecodable. To retire the event, return nil, nil: it keeps its version, but no function gets it any more.
+// Upcaster converts a message of an old type to the next type. at is when the event happened, or zero if that is
+// unknown. An Upcaster may modify m, but must otherwise be pure, because the event is upcast on every read. An error or
+// a panic makes the event undecodable. To retire the event, return nil, nil. The event then keeps its version, but is
+// not passed to any handler.
 type Upcaster func(m proto.Message, at time.Time) (proto.Message, error)
 
 // Entry is one message type of a Registry. Create it with Current or Old.
@@ -35,8 +36,8 @@ func Old(m proto.Message, upcast Upcaster) Entry {
 	return Entry{message: m.ProtoReflect().Type(), upcast: upcast}
 }
 
-// Retired registers the type of m as one whose events mean nothing any more. They stay in the log and keep their
-// versions, but Evolve, read models, reactors and subscribers do not get them.
+// Retired registers the type of m as obsolete. Its events stay in the log and keep their versions, but are not passed
+// to Evolve, projections, reactors or subscribers.
 func Retired(m proto.Message) Entry {
 	return Old(m, func(proto.Message, time.Time) (proto.Message, error) { return nil, nil })
 }
@@ -47,7 +48,7 @@ type Registry struct {
 	entries map[string]Entry
 }
 
-// NewRegistry returns a registry. Package decider sees to it that no type is there twice.
+// NewRegistry returns a registry of the entries. Package decider ensures that no type appears twice.
 func NewRegistry(entries ...Entry) *Registry {
 	r := &Registry{entries: make(map[string]Entry, len(entries))}
 	for _, e := range entries {
@@ -72,9 +73,8 @@ func (r *Registry) New(typ string) (proto.Message, error) {
 	return e.message.New().Interface(), nil
 }
 
-// DecodeAt decodes a message like Unmarshal, and upcasts it to its current type. at is the time at which it happened.
-// If the type is not registered, the error is event.ErrUnknownType, otherwise event.ErrUndecodable. A retired event is
-// nil.
+// DecodeAt decodes a message and upcasts it to its current type. at is when the event happened. The result is nil for a
+// retired event. Errors wrap event.ErrUnknownType if the type is not registered, and otherwise event.ErrUndecodable.
 func (r *Registry) DecodeAt(typ, contentType string, data []byte, at time.Time) (proto.Message, error) {
 	m, err := r.New(typ)
 	if err != nil {
@@ -85,7 +85,7 @@ func (r *Registry) DecodeAt(typ, contentType string, data []byte, at time.Time) 
 		return nil, err
 	}
 
-	// Each step leaves one type behind, so more steps than types mean a cycle.
+	// Without a cycle, each type is visited at most once.
 	for range len(r.entries) {
 		e, registered := r.entries[schemas.Name(m)]
 		if !registered {

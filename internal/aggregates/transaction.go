@@ -26,27 +26,30 @@ const (
 	MaxTxEvents  = 1000
 )
 
-// Tx is a transaction while it is decided. It only collects events and states, and changes nothing, so whoever runs it
-// can append all of it or drop it. The processor, `compare` and package decidertest run the same Tx, and differ in
-// Load. It is not safe for concurrent use.
+// Tx is a transaction that is being decided. It only collects events and states, so its caller can either append all
+// events or discard them. The processor, `cqrsflow compare` and package decidertest all use Tx, with different Load
+// functions. It is not safe for concurrent use.
 type Tx struct {
-	// Command is the transaction's own. Its stream is the subject.
+	// Command is the transaction's command. Its stream is the subject.
 	Command event.Command
-	// Member returns the program's own aggregate type with a name, or nil if the boundary has none.
+	// Member returns the aggregate type that the application has registered under a name, or nil if the boundary has no
+	// such type.
 	Member func(name string) *Type
 	// Load returns a stream as it was before the transaction. The state is not modified. An error fails the
 	// transaction.
 	Load func(t *Type, id event.StreamID) (Snapshot, error)
-	// Variants names the variants that decide, by aggregate type. For the others, the default does.
+	// Variants maps an aggregate type to the name of the variant that decides its commands. Other types use their
+	// default variant.
 	Variants map[string]string
 
-	// Streams are those that have been used, in order, the subject first. Events are in the order of the steps.
+	// Streams are the streams that the transaction has used, in order, beginning with the subject. Events are in the
+	// order of the steps.
 	Streams []*TxStream
 	Events  []TxEvent
 
 	byID map[txKey]*TxStream
-	// failed ends the transaction even if its function ignores the error. An aggregate's rejection does not, so that a
-	// function can try something else.
+	// failed is an error that ends the transaction even if its handler ignores the error. The rejection of a step is
+	// not recorded here, so that the handler can try a different step.
 	failed error
 }
 
@@ -55,12 +58,12 @@ type txKey struct {
 	id        event.StreamID
 }
 
-// TxStream is a stream as a transaction has left it so far.
+// TxStream is a stream with the changes that a transaction has made so far.
 type TxStream struct {
 	Type *Type
 	ID   event.StreamID
 	Snapshot
-	// Before is what Load has returned. Commanded reports whether a step was tried on it.
+	// Before is the result of Load. Commanded is true if the stream is the subject, or a step was attempted on it.
 	Before    Snapshot
 	Commanded bool
 }
@@ -75,8 +78,8 @@ type TxEvent struct {
 	Body    any
 }
 
-// Run decides the transaction. After an error, Events must be dropped. A rejection is an *event.Rejection; any other
-// error is that of Load, or a bug in the program. Panics are passed on.
+// Run decides the transaction. After an error, the caller must discard Events. A rejection is an *event.Rejection. Any
+// other error comes from Load or indicates a bug in the application. Run does not recover from panics.
 func (tx *Tx) Run(body any) error {
 	subject, err := tx.Read(tx.Command.Aggregate, tx.Command.Stream)
 	if err != nil {
@@ -100,7 +103,7 @@ func (tx *Tx) variant(t *Type) Variant {
 	return t.Funcs.Variants[0]
 }
 
-// Fail makes the transaction fail, whatever its function returns. It returns the first such error.
+// Fail makes the transaction fail regardless of what its handler returns. It returns the first error that it received.
 func (tx *Tx) Fail(err error) error {
 	if tx.failed == nil {
 		tx.failed = err
@@ -115,13 +118,13 @@ func (tx *Tx) Read(aggregate string, id event.StreamID) (*TxStream, error) {
 		return nil, tx.failed
 	}
 
-	if s := tx.byID[txKey{aggregate, id}]; s != nil {
-		return s, nil
+	if stream := tx.byID[txKey{aggregate, id}]; stream != nil {
+		return stream, nil
 	}
 
-	t := tx.Member(aggregate)
+	typ := tx.Member(aggregate)
 	switch {
-	case t == nil:
+	case typ == nil:
 		return nil, tx.Fail(event.Reject(CodeOutsideBoundary,
 			"the transaction %s uses the aggregate type %s, which this program does not have in the boundary %s",
 			tx.Command.Type, aggregate, tx.Command.Boundary))
@@ -134,7 +137,7 @@ func (tx *Tx) Read(aggregate string, id event.StreamID) (*TxStream, error) {
 			MaxTxStreams))
 	}
 
-	before, err := tx.Load(t, id)
+	before, err := tx.Load(typ, id)
 	if err != nil {
 		return nil, tx.Fail(err)
 	}
@@ -142,46 +145,46 @@ func (tx *Tx) Read(aggregate string, id event.StreamID) (*TxStream, error) {
 		tx.byID = map[txKey]*TxStream{}
 	}
 
-	s := &TxStream{Type: t, ID: id, Snapshot: before, Before: before}
-	tx.byID[txKey{aggregate, id}] = s
-	tx.Streams = append(tx.Streams, s)
-	return s, nil
+	stream := &TxStream{Type: typ, ID: id, Snapshot: before, Before: before}
+	tx.byID[txKey{aggregate, id}] = stream
+	tx.Streams = append(tx.Streams, stream)
+	return stream, nil
 }
 
-// Do decides a step: a command of an aggregate, on the stream as earlier steps have left it. If the aggregate rejects
-// it, the step has no effect, and the stream is returned with the error.
+// Do decides one step: a command on a stream that includes the effects of earlier steps. If the aggregate rejects the
+// command, the step has no effect, and Do returns both the stream and the rejection.
 func (tx *Tx) Do(aggregate string, id event.StreamID, body proto.Message) (*TxStream, error) {
-	s, err := tx.Read(aggregate, id)
+	stream, err := tx.Read(aggregate, id)
 	if err != nil {
 		return nil, err
 	}
 
-	c := tx.Command
-	c.Type = schemas.Name(body)
-	c.Aggregate = aggregate
-	c.Stream = id
-	c.Version = s.Version
-	c.ExpectedVersion = nil
-	if known, ok := s.Type.CommandOf(c.Type); !ok || known.Transaction {
+	step := tx.Command
+	step.Type = schemas.Name(body)
+	step.Aggregate = aggregate
+	step.Stream = id
+	step.Version = stream.Version
+	step.ExpectedVersion = nil
+	if known, ok := stream.Type.CommandOf(step.Type); !ok || known.Transaction {
 		return nil, tx.Fail(fmt.Errorf("%w: the step %s must be a command that %s has added with decider.Handle",
-			event.ErrUnknownType, c.Type, aggregate))
+			event.ErrUnknownType, step.Type, aggregate))
 	}
 
-	if fields := s.Type.Codec.ValidateCommand(body); len(fields) > 0 {
+	if fields := stream.Type.Codec.ValidateCommand(body); len(fields) > 0 {
 		return nil, tx.Fail(&event.Rejection{
 			Code:    CodeInvalid,
-			Message: "the step " + c.Type + " breaks the rules of its schema",
+			Message: "the step " + step.Type + " breaks the rules of its schema",
 			Fields:  fields,
 		})
 	}
 
-	s.Commanded = true
-	bodies, err := tx.variant(s.Type).Decide(c, body, s.State)
+	stream.Commanded = true
+	bodies, err := tx.variant(stream.Type).Decide(step, body, stream.State)
 	if _, rejected := errors.AsType[*event.Rejection](err); err != nil && !rejected {
-		return nil, tx.Fail(fmt.Errorf("the step %s: %w", c.Type, err))
+		return nil, tx.Fail(fmt.Errorf("the step %s: %w", step.Type, err))
 	}
 	if err != nil || len(bodies) == 0 {
-		return s, err
+		return stream, err
 	}
 
 	if len(tx.Events)+len(bodies) > MaxTxEvents {
@@ -189,19 +192,19 @@ func (tx *Tx) Do(aggregate string, id event.StreamID, body proto.Message) (*TxSt
 			MaxTxEvents))
 	}
 
-	state := s.Type.Funcs.Copy(s.State)
-	for _, b := range bodies {
-		if m, ok := b.(proto.Message); !ok || !slices.Contains(s.Type.Appended, schemas.Name(m)) {
-			return nil, tx.Fail(Unhandled(b))
+	state := stream.Type.Funcs.Copy(stream.State)
+	for _, eventBody := range bodies {
+		if m, ok := eventBody.(proto.Message); !ok || !slices.Contains(stream.Type.Appended, schemas.Name(m)) {
+			return nil, tx.Fail(Unhandled(eventBody))
 		}
 
-		// The event may share memory with the step's command, which the function may use again for the next step.
-		b = s.Type.Funcs.Copy(b)
-		state = s.Type.Update(state, b)
-		s.Version = s.Version + 1
-		tx.Events = append(tx.Events, TxEvent{Stream: s, Version: s.Version, Body: b})
+		// The event may share memory with the step's command, which the handler may reuse for the next step.
+		eventBody = stream.Type.Funcs.Copy(eventBody)
+		state = stream.Type.Update(state, eventBody)
+		stream.Version++
+		tx.Events = append(tx.Events, TxEvent{Stream: stream, Version: stream.Version, Body: eventBody})
 	}
 
-	s.State = state
-	return s, nil
+	stream.State = state
+	return stream, nil
 }

@@ -1,5 +1,9 @@
-// Package aggregates has aggregate types as the engines use them: with their Go types erased, and with a codec. Package
-// decider makes them from a program's typed handlers.
+// Package aggregates represents aggregate types in the form that the engines use.
+//
+// Package decider builds a [Type] from an application's typed handlers, and [TypeOf] retrieves it. In a Type, commands,
+// events and states have the Go type any, so that one engine can serve all aggregates. The package also contains the
+// logic that the processor, `cqrsflow compare` and package decidertest share: folding events, running transactions, and
+// extracting unique values.
 package aggregates
 
 import (
@@ -17,25 +21,25 @@ import (
 type Type struct {
 	// Name is in the singular, such as "order"; topics are named after it. Plural appears in HTTP paths.
 	Name, Plural string
-	// Version is raised when the same events lead to another state. Snapshots of other versions are discarded.
+	// Version is raised when the same events produce a different state. Snapshots of other versions are discarded.
 	Version  uint32
 	Codec    Codec
 	Commands []Command
-	// Events are the wire names of all events that a stream may contain, sorted. Appended are those that commands can
-	// append: without old types, which are only read.
+	// Events are the sorted wire names of all events that a stream may contain. Appended is the subset that commands
+	// can append. It excludes old types, which are only read.
 	Events, Appended []string
 	// Retired are the wire names of the events that decider.Retire has registered, sorted.
 	Retired []string
-	// Messages has the protobuf types of all commands and events, by wire name.
+	// Messages contains the protobuf types of all commands and events, by wire name.
 	Messages map[string]protoreflect.MessageType
-	// AnyFirst and OwnedByID are the options of package decider.
+	// AnyFirst and OwnedByID are set by the options with the same names in package decider.
 	AnyFirst, OwnedByID bool
-	// Boundary, Shared and Unique are, too. Tenanted is set by the program, if it has tenants and the type is not
-	// Shared.
+	// Boundary, Shared and Unique are also set by options of package decider. The application sets Tenanted if it has
+	// tenants and the type is not Shared.
 	Boundary         string
 	Shared, Tenanted bool
 	Unique           []Unique
-	// Members are set if this stands for a consistency boundary (see Logs). It has neither Codec nor Funcs then.
+	// Members is set if this Type represents a consistency boundary (see Logs). Such a Type has no Codec and no Funcs.
 	Members []*Type
 	Funcs   Funcs
 }
@@ -46,21 +50,21 @@ type Command struct {
 	Type string
 	// Name is the last part of the HTTP path and the command's name on the command line, such as "place" or "add-line".
 	Name string
-	// Public commands have an HTTP endpoint. All others come from reactors and services.
+	// Public is true if the command has an HTTP endpoint. Only reactors and services send other commands.
 	Public bool
-	// Transaction marks a command that Variant.Transact decides, Step one that is only for transactions.
+	// Transaction is true if Variant.Transact decides the command. Step is true if only transactions may use it.
 	Transaction, Step bool
 	// Example is a body in JSON, for the API's documentation. If empty, one is generated from the schema.
 	Example string
 }
 
-// Funcs are the pure functions of a Type. They panic on a value that is not of the aggregate.
+// Funcs are the pure functions of a Type. They panic if an argument does not belong to the aggregate.
 type Funcs struct {
-	// Initial returns a new state without events.
+	// Initial returns a new, empty state.
 	Initial func() any
 	// Copy returns a deep copy of a state or an event.
 	Copy func(any) any
-	// Apply returns the state after an event. It may modify and keep both.
+	// Apply returns the state after an event. It may modify and retain both arguments.
 	Apply func(state, e any) any
 	// Variants decide commands. The first is the default.
 	Variants []Variant
@@ -71,7 +75,7 @@ type Funcs struct {
 	Viewed     proto.Message
 }
 
-// Variant is one version of an aggregate's decisions.
+// Variant is one set of an aggregate's command handlers.
 type Variant struct {
 	Name string
 	// Decide returns the events that a command causes. A rejection is an *event.Rejection. Any other error, and a
@@ -89,7 +93,7 @@ func (t *Type) Decide(c event.Command, body, state any) ([]any, error) {
 	return t.Funcs.Variants[0].Decide(c, body, state)
 }
 
-// Variant returns the variant with the given name. The empty name is the default's.
+// Variant returns the variant with the given name. An empty name selects the default variant.
 func (t *Type) Variant(name string) (Variant, bool) {
 	for _, v := range t.Funcs.Variants {
 		if v.Name == name || name == "" {
@@ -109,7 +113,7 @@ func (t *Type) Variants() (names []string) {
 	return names
 }
 
-// Attributes returns what policies may know about a state; nil if there is nothing.
+// Attributes returns the facts about a state that policies can use, or nil if the type defines none.
 func (t *Type) Attributes(state any) map[string]any {
 	if t.Funcs.Attributes == nil {
 		return nil
@@ -133,7 +137,7 @@ func (t *Type) Owned() bool {
 	return ok || t.OwnedByID
 }
 
-// OwnerOf returns the ID of the user that owns a stream in a state, or "" if nobody does.
+// OwnerOf returns the ID of the user who owns a stream with the given state, or "" if the stream has no owner.
 func (t *Type) OwnerOf(id event.StreamID, state any) string {
 	if t.OwnedByID {
 		return string(id)
@@ -143,8 +147,8 @@ func (t *Type) OwnerOf(id event.StreamID, state any) string {
 	return owner
 }
 
-// View returns what the outside sees of a state: its view, or the state itself. It is nil for a stream that is not
-// shown.
+// View returns the form of a state that clients receive: its decider.View, or the state itself if the type has no view.
+// It returns nil for a hidden stream.
 func (t *Type) View(state any) any {
 	if t.Funcs.View == nil {
 		return state
@@ -178,8 +182,8 @@ func (t *Type) CommandOf(typ string) (Command, bool) {
 	return Command{}, false
 }
 
-// FindAppender returns the aggregate type whose commands can append an event of this type. If there is none, the error
-// wraps event.ErrUnknownType and lists the events that there are.
+// FindAppender returns the aggregate type whose commands can append the named event. If there is none, the error wraps
+// event.ErrUnknownType and lists the available events.
 func FindAppender(types []*Type, name string) (*Type, error) {
 	var all []string
 	for _, t := range types {

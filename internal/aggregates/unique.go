@@ -29,57 +29,60 @@ var uniqueKinds = []protoreflect.Kind{
 
 // NewUnique finds a field by its path, in the names of the schema or of JSON. Any part of the path may be repeated.
 func NewUnique(state protoreflect.MessageDescriptor, field string) (Unique, error) {
-	var u Unique
+	var unique Unique
 	var names []string
-	in := state
+	parent := state
 	for name := range strings.SplitSeq(field, ".") {
 		var f protoreflect.FieldDescriptor
-		if in != nil {
-			f = in.Fields().ByName(protoreflect.Name(name))
+		if parent != nil {
+			f = parent.Fields().ByName(protoreflect.Name(name))
 			if f == nil {
-				f = in.Fields().ByJSONName(name)
+				f = parent.Fields().ByJSONName(name)
 			}
 		}
 
 		if f == nil || f.IsMap() {
-			return u, fmt.Errorf("%s has no field %q outside of maps", state.FullName(), field)
+			return unique, fmt.Errorf("%s has no field %q outside of maps", state.FullName(), field)
 		}
 
-		u.path = append(u.path, f)
+		unique.path = append(unique.path, f)
 		names = append(names, f.JSONName())
-		in = f.Message()
+		parent = f.Message()
 	}
 
-	if kind := u.path[len(u.path)-1].Kind(); !slices.Contains(uniqueKinds, kind) {
-		return u, fmt.Errorf("the field %q has the type %s, but must be a string or an integer", field, kind)
+	if kind := unique.path[len(unique.path)-1].Kind(); !slices.Contains(uniqueKinds, kind) {
+		return unique, fmt.Errorf("the field %q has the type %s, but must be a string or an integer", field, kind)
 	}
 
-	u.Field = strings.Join(names, ".")
-	return u, nil
+	unique.Field = strings.Join(names, ".")
+	return unique, nil
 }
 
 // Claim is a value that a stream has in a unique field, in the form in which it is compared.
 type Claim struct{ Field, Value string }
 
-// Claims returns the unique values in a state. An empty string and 0 claim nothing.
+// Claims returns the values of the unique fields in a state. It omits empty strings and zeros.
 func (t *Type) Claims(state any) map[Claim]bool {
 	if len(t.Unique) == 0 {
 		return nil
 	}
 
+	root := protoreflect.ValueOfMessage(state.(proto.Message).ProtoReflect())
 	claims := map[Claim]bool{}
 	for i := range t.Unique {
-		t.Unique[i].collect(protoreflect.ValueOfMessage(state.(proto.Message).ProtoReflect()), t.Unique[i].path, claims)
+		unique := &t.Unique[i]
+		unique.collect(root, unique.path, claims)
 	}
 
 	return claims
 }
 
+// collect follows path from v, and adds the values at its end to into.
 func (u *Unique) collect(v protoreflect.Value, path []protoreflect.FieldDescriptor, into map[Claim]bool) {
 	if len(path) == 0 {
 		text, isText := v.Interface().(string)
 		if !isText {
-			text = strings.TrimPrefix(v.String(), "0") // no other number begins with it
+			text = strings.TrimPrefix(v.String(), "0") // turns 0 into ""; no other number begins with a zero
 		} else if u.IgnoreCase {
 			text = Caseless(text)
 		}
@@ -102,8 +105,8 @@ func (u *Unique) collect(v protoreflect.Value, path []protoreflect.FieldDescript
 	}
 }
 
-// Duplicate returns the rejection for a value that another stream has. It does not name that stream, which the caller
-// may not know of.
+// Duplicate returns the rejection for a value that another stream already has. The rejection does not name that stream,
+// because the caller may not be allowed to see it.
 func (t *Type) Duplicate(c Claim) *event.Rejection {
 	return &event.Rejection{
 		Code: CodeNotUnique, Message: "another " + t.Name + " has the same " + c.Field,
@@ -117,8 +120,9 @@ var Invisible = []*unicode.RangeTable{
 	{R16: []unicode.Range16{{Lo: 0x2800, Hi: 0x2800, Stride: 1}}}, // the blank Braille pattern
 }
 
-// Caseless returns the form in which IgnoreCase compares a text: without case, compatibility forms, and invisible or
-// control characters. Local stores have hashes of this form, so a change also needs a new checksum in Type.unite.
+// Caseless returns the form in which IgnoreCase compares text: case-folded, NFKC-normalized, and without invisible or
+// control characters. Local stores contain hashes of this form, so a change here also requires a new checksum in
+// Type.mergeMembers.
 func Caseless(text string) string {
 	visible := strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) || unicode.In(r, Invisible...) {

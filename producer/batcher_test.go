@@ -9,7 +9,7 @@ import (
 
 func TestCommandsAreSentAtOnceOrInGroups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var n nagle
+		var n batcher
 		began := time.Now()
 		var sent []time.Duration
 		var order []int

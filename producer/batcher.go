@@ -1,0 +1,48 @@
+package producer
+
+import (
+	"sync"
+	"time"
+)
+
+// batcher sends commands immediately under low load, and in batches otherwise, like Nagle's algorithm (RFC 896).
+// Batching saves work, because a produce request has a fixed cost on the brokers, and so does the processor's fetch
+// that it triggers.
+type batcher struct {
+	mu      sync.Mutex
+	next    time.Time // when the next batch may be sent
+	pending []func()
+}
+
+// batchInterval is the minimum time between two batches.
+const batchInterval = 5 * time.Millisecond
+
+// send calls f immediately or with the next batch. Functions are called in the order in which they were passed, and
+// must not block.
+func (b *batcher) send(f func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	wait := time.Until(b.next)
+	if len(b.pending) == 0 && wait <= 0 {
+		b.next = time.Now().Add(batchInterval)
+		f()
+		return
+	}
+
+	b.pending = append(b.pending, f)
+	if len(b.pending) == 1 {
+		time.AfterFunc(wait, b.flush)
+	}
+}
+
+func (b *batcher) flush() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, f := range b.pending {
+		f()
+	}
+
+	clear(b.pending)
+	b.pending = b.pending[:0]
+	b.next = time.Now().Add(batchInterval)
+}
