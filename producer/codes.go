@@ -14,9 +14,9 @@ const (
 	CodeCommandIDReused = "command_id_reused"
 	// CodeVersionConflict means that the stream does not have the expected version (see [IfVersion]).
 	CodeVersionConflict = "version_conflict"
-	// CodeEventTooLarge means that the command's events exceed the processor's size limit.
+	// CodeEventTooLarge means that the command's events exceed the processor's limits on size or count.
 	CodeEventTooLarge = "event_too_large"
-	// CodeInternal means that the application has a bug, such as a handler that panics.
+	// CodeInternal means that the command could not be decided, usually because a handler failed or panicked.
 	CodeInternal = "internal"
 	// CodeStreamUndecodable means that the stream contains an event that cannot be decoded.
 	CodeStreamUndecodable = "stream_undecodable"
