@@ -1,9 +1,11 @@
-// Package accounts adds user authentication: the role identity, where users register, log in with a password and a
-// second factor (MFA, by TOTP), get JWTs and sessions, and have roles. Failed attempts are tracked and throttled, and
-// users can be erased (GDPR). It also adds the aggregate "user", which tells reactors who there is, and the subcommand
-// `user`. docs/identity.md and docs/users.md describe it.
+// Package accounts adds user authentication to an application. In the role identity, users register, log in with a
+// password and a second factor (MFA, by TOTP), and receive sessions and JWTs that carry their roles. Failed attempts
+// are tracked and throttled, and users can be erased (GDPR).
 //
-// Leave it out if another login tells who sends a request: see package oidc and cqrsflow.Config.Authenticate.
+// The package also adds the subcommand `user`, and the aggregate "user", whose events let reactors follow
+// registrations, role changes and erasures. See docs/identity.md and docs/users.md.
+//
+// Omit this package if another system authenticates requests: see package oidc and cqrsflow.Config.Authenticate.
 package accounts
 
 import (
@@ -31,8 +33,10 @@ var (
 
 const (
 	role = "identity"
-	// The files of keys, named like the settings that use them.
-	tokenKeysDir, keysFile = "token-keys", "identity-keys"
+
+	// The key directory and the key file are named after the settings that use them.
+	tokenKeysDir = "token-keys"
+	keysFile     = "identity-keys"
 )
 
 // Part adds the accounts, with the default configuration.
@@ -78,6 +82,7 @@ func (c Config) Part() cqrsflow.Part {
 	})
 }
 
+// createKeys creates the keys of the role identity in dir, and returns their paths.
 func createKeys(dir, id string) ([]string, error) {
 	tokens := filepath.Join(dir, tokenKeysDir)
 	if err := token.EnsureKey(tokens, id); err != nil {

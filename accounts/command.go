@@ -14,9 +14,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
-// userCmd has the commands about users. They use the operations port of a process with the role identity.
+// userCmd groups the subcommands that manage users. They call the operations port of a process with the role identity.
 type userCmd struct {
-	Create      userCreateCmd      `cmd:"" help:"Create a user, such as the first administrator, whose e-mail address need not be confirmed."`
+	Create      userCreateCmd      `cmd:"" help:"Create a user, such as the first administrator. The e-mail address does not have to be confirmed."`
 	List        userListCmd        `cmd:"" help:"List users, latest first."`
 	Roles       userRolesCmd       `cmd:"" help:"Replace the roles of a user, effective immediately."`
 	Lock        userLockCmd        `cmd:"" help:"Lock a user and end all sessions of the user."`
@@ -26,18 +26,18 @@ type userCmd struct {
 }
 
 func newUserCmd() userCmd {
-	f := func() subcommand.OpsFlags {
+	opsFlags := func() subcommand.OpsFlags {
 		return subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}
 	}
-	one := func() oneUserFlags { return oneUserFlags{OpsFlags: f()} }
+	userFlags := func() oneUserFlags { return oneUserFlags{OpsFlags: opsFlags()} }
 	return userCmd{
-		Create:      userCreateCmd{OpsFlags: f()},
-		List:        userListCmd{OpsFlags: f()},
-		Roles:       userRolesCmd{oneUserFlags: one()},
-		Lock:        userLockCmd{oneUserFlags: one()},
-		Unlock:      userUnlockCmd{oneUserFlags: one()},
-		ResetFactor: userResetFactorCmd{oneUserFlags: one()},
-		Forget:      userForgetCmd{oneUserFlags: one()},
+		Create:      userCreateCmd{OpsFlags: opsFlags()},
+		List:        userListCmd{OpsFlags: opsFlags()},
+		Roles:       userRolesCmd{oneUserFlags: userFlags()},
+		Lock:        userLockCmd{oneUserFlags: userFlags()},
+		Unlock:      userUnlockCmd{oneUserFlags: userFlags()},
+		ResetFactor: userResetFactorCmd{oneUserFlags: userFlags()},
+		Forget:      userForgetCmd{oneUserFlags: userFlags()},
 	}
 }
 
@@ -47,8 +47,9 @@ type oneUserFlags struct {
 	User string `arg:"" help:"The user's ID, as in 'user list', or e-mail address."`
 }
 
-// postAction sends a request about the user, whom it looks up first if an address is given.
-func (f *oneUserFlags) postAction(e *subcommand.Env, what string, in, out any) error {
+// postAction requests an action, such as "lock", on the user. If the user is given by e-mail address, it looks up the
+// ID first. If out is nil, it prints a confirmation. Otherwise it decodes the response into out.
+func (f *oneUserFlags) postAction(env *subcommand.Env, action string, in, out any) error {
 	byAddress := strings.Contains(f.User, "@")
 	if _, err := event.ParseStreamID(f.User); err != nil && !byAddress {
 		return subcommand.UsageError{
@@ -56,14 +57,14 @@ func (f *oneUserFlags) postAction(e *subcommand.Env, what string, in, out any) e
 		}
 	}
 
-	api, err := f.Ops(e, "user "+what)
+	api, err := f.Ops(env, "user "+action)
 	if err != nil {
 		return err
 	}
 
 	if byAddress {
 		var found identity.Users
-		if err := api.Call(e.Ctx, http.MethodGet, "/users", url.Values{"email": {f.User}}, nil, &found); err != nil {
+		if err := api.Call(env.Ctx, http.MethodGet, "/users", url.Values{"email": {f.User}}, nil, &found); err != nil {
 			return err
 		}
 		if len(found.Items) == 0 {
@@ -73,14 +74,20 @@ func (f *oneUserFlags) postAction(e *subcommand.Env, what string, in, out any) e
 		f.User = found.Items[0].ID
 	}
 
-	if err := api.Post(e.Ctx, "/users/"+url.PathEscape(f.User)+"/"+what, in, out); err != nil || out != nil {
+	if err := api.Post(env.Ctx, "/users/"+url.PathEscape(f.User)+"/"+action, in, out); err != nil {
 		return err
 	}
+	if out != nil {
+		return nil
+	}
 
-	return f.Print(e, map[string]string{"user": f.User, "done": what}, func(w io.Writer) {
+	return f.Print(env, map[string]string{"user": f.User, "done": action}, func(w io.Writer) {
 		fmt.Fprintf(w, "%s: done\n", f.User)
 	})
 }
+
+// maxStdinPassword is the maximum number of bytes that --password-stdin reads.
+const maxStdinPassword = 64 << 10
 
 type userCreateCmd struct {
 	subcommand.OpsFlags
@@ -90,39 +97,39 @@ type userCreateCmd struct {
 	PasswordStdin bool     `name:"password-stdin" help:"Read the password from standard input. Otherwise a password is generated and printed."`
 }
 
-func (c *userCreateCmd) Run(e *subcommand.Env) error {
-	api, err := c.Ops(e, "user create")
+func (c *userCreateCmd) Run(env *subcommand.Env) error {
+	api, err := c.Ops(env, "user create")
 	if err != nil {
 		return err
 	}
 
-	made := struct {
+	created := struct {
 		ID       string `json:"id"`
 		Password string `json:"password,omitempty"`
 	}{Password: rand.Text()}
-	plain := made.Password
+	password := created.Password
 	if c.PasswordStdin {
-		b, err := io.ReadAll(io.LimitReader(e.Stdin, 64<<10))
+		input, err := io.ReadAll(io.LimitReader(env.Stdin, maxStdinPassword))
 		if err != nil {
 			return fmt.Errorf("read the password: %w", err)
 		}
 
-		plain = strings.TrimRight(string(b), "\r\n")
-		made.Password = ""
-		if plain == "" {
+		password = strings.TrimRight(string(input), "\r\n")
+		created.Password = ""
+		if password == "" {
 			return subcommand.UsageError{Err: errors.New("no password on standard input")}
 		}
 	}
 
-	in := map[string]any{"email": c.Email, "name": c.Name, "password": plain, "roles": c.Roles}
-	if err := api.Post(e.Ctx, "/users", in, &made); err != nil {
+	in := map[string]any{"email": c.Email, "name": c.Name, "password": password, "roles": c.Roles}
+	if err := api.Post(env.Ctx, "/users", in, &created); err != nil {
 		return err
 	}
 
-	return c.Print(e, made, func(w io.Writer) {
-		fmt.Fprintf(w, "user\t%s\n", made.ID)
-		if made.Password != "" {
-			fmt.Fprintf(w, "password\t%s\n", made.Password)
+	return c.Print(env, created, func(w io.Writer) {
+		fmt.Fprintf(w, "user\t%s\n", created.ID)
+		if created.Password != "" {
+			fmt.Fprintf(w, "password\t%s\n", created.Password)
 		}
 	})
 }

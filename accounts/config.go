@@ -10,22 +10,22 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
-// Config configures the accounts. A field that is zero is read from its variable or the file: see
-// docs/configuration.md. With the embedded Kafka, keys are generated in the data directory, and mails are written to
-// its folder "outbox".
+// Config configures the accounts. A field with the zero value is read from its environment variable or from the
+// configuration file: see docs/configuration.md. With the embedded Kafka, keys are generated in the data directory, and
+// mails are written to its folder "outbox".
 type Config struct {
-	Issuer         string        `key:"identity.issuer" dev:"https://dev.cqrsflow.invalid" format:"http" help:"Issuer (iss) of access tokens, a URL such as https://shop.example. It never changes."`
+	Issuer         string        `key:"identity.issuer" dev:"https://dev.cqrsflow.invalid" format:"http" help:"Issuer (iss) of access tokens, a URL such as https://shop.example. Do not change it later."`
 	PublicURL      string        `key:"identity.public_url" format:"http" help:"Base URL of the links in mails, such as https://shop.example. In dev it is the HTTP address."`
 	Product        string        `key:"identity.product" default:"cqrsflow" help:"Name of the service in mails and authenticator apps."`
 	TokenKeys      string        `key:"identity.token_keys" format:"path" help:"Folder of the Ed25519 keys for access tokens, as PEM files. The key with the greatest name signs; <name>.next.pem only verifies. Read again every 10s."`
 	JWKS           string        `key:"identity.jwks_url" format:"http" help:"URL from which the roles gateway and api fetch the public keys for access tokens, such as https://shop.example/.well-known/jwks.json. Not needed in a process with the role identity."`
-	JWKSPlainHTTP  bool          `key:"identity.jwks_plain_http" default:"false" help:"Allow plain HTTP for identity.jwks_url to another host, such as http://identity:8080/.well-known/jwks.json in a cluster. Use it only in a network that you trust: anyone who can answer in its place can log in as any user."`
-	Keys           string        `key:"identity.keys" secret:"true" format:"keys" help:"Keys that encrypt the seeds of second factors and sign links and refresh tokens, as <id>:<base64 of 32 bytes>, … The first one is used for new ones."`
-	Hashing        int           `key:"identity.hashing" default:"2" min:"1" max:"64" help:"Number of passwords hashed at the same time. Each takes one core and 19 MiB. Sixteen times as many can wait; more are refused."`
+	JWKSPlainHTTP  bool          `key:"identity.jwks_plain_http" default:"false" help:"Allow plain HTTP for identity.jwks_url to another host, such as http://identity:8080/.well-known/jwks.json in a cluster. Use it only in a network that you trust: an attacker who can impersonate that host can log in as any user."`
+	Keys           string        `key:"identity.keys" secret:"true" format:"keys" help:"Keys that encrypt the seeds of second factors and sign links and refresh tokens, as <id>:<base64 of 32 bytes>, … The first key is used for new values."`
+	Hashing        int           `key:"identity.hashing" default:"2" min:"1" max:"64" help:"Number of passwords hashed at the same time. Each takes one core and 19 MiB. Sixteen times as many requests can wait; further requests are rejected."`
 	Lifetime       time.Duration `key:"identity.session_lifetime" default:"24h" min:"1m" max:"24h" help:"Maximum duration of a session."`
 	Idle           time.Duration `key:"identity.session_idle" default:"1h" min:"1m" max:"1h" help:"Maximum time between two refreshes of a session."`
 	SecondFactor   *bool         `key:"identity.second_factor" default:"true" dev:"false" help:"Whether roles that require a second factor are granted only in sessions that have used one."`
-	Roles          []string      `key:"identity.roles" format:"role" help:"Your own roles for users, such as warehouse, in addition to admin, auditor, clerk and customer. Policies decide what they may do."`
+	Roles          []string      `key:"identity.roles" format:"role" help:"Custom roles for users, such as warehouse, in addition to admin, auditor, clerk and customer. Policies decide what these roles permit."`
 	MailFrom       string        `key:"identity.mail_from" dev:"cqrsflow dev <dev@example.com>" help:"Sender of mails, such as Shop <shop@example.com>."`
 	Outbox         string        `key:"identity.outbox" format:"path" help:"Folder to which mails are written instead of being sent, one file per mail."`
 	SMTPAddr       string        `key:"identity.smtp.addr" format:"hostport" help:"SMTP server, host:port."`
@@ -35,7 +35,7 @@ type Config struct {
 	SamplePassword string        `key:"dev.password" secret:"true" help:"Password for the sample users admin@example.com, clerk@…, auditor@… and customer@… when they are created. Without it, 'cqrsflow dev' generates one and prints it once, and an App creates none."`
 }
 
-// Check reports settings that contradict each other. cqrsflow.New and the command line call it.
+// Check returns an error if settings contradict each other. cqrsflow.New and the command line call it.
 func (c *Config) Check() error {
 	if c.Outbox != "" && c.SMTPAddr != "" {
 		return errors.New("both identity.outbox and identity.smtp.addr are given; set only one of them")
@@ -44,34 +44,34 @@ func (c *Config) Check() error {
 	return nil
 }
 
-// checkSettings reports what the roles of a process need, but do not have. A local process makes its own keys and
-// outbox.
-func checkSettings(s *config.Settings, local bool) error {
-	c := config.Of[Config](s)
-	has := func(role string) bool { return slices.Contains(s.Roles.Roles, role) }
+// checkSettings reports the settings that the roles of a process require but that are missing. A local process creates
+// its keys and its outbox itself, so it requires fewer settings.
+func checkSettings(settings *config.Settings, local bool) error {
+	cfg := config.Of[Config](settings)
+	hasRole := func(role string) bool { return slices.Contains(settings.Roles.Roles, role) }
 	var errs []error
-	if has(role) {
+	if hasRole(role) {
 		keys := []string{"identity.issuer", "identity.mail_from"}
 		if !local {
 			keys = append(keys, "identity.public_url", "identity.token_keys", "identity.keys")
 		}
 
-		errs = append(errs, s.RequireKeys("the role "+role, keys...))
-		if c.Outbox == "" && c.SMTPAddr == "" && !local {
+		errs = append(errs, settings.RequireKeys("the role "+role, keys...))
+		if cfg.Outbox == "" && cfg.SMTPAddr == "" && !local {
 			errs = append(errs,
 				fmt.Errorf("%w: the role %s needs %s, or, to write mails into a folder, %s",
-					event.ErrConfig, role, s.Name("identity.smtp.addr"), s.Name("identity.outbox")))
+					event.ErrConfig, role, settings.Name("identity.smtp.addr"), settings.Name("identity.outbox")))
 		}
 	}
 
-	if has("gateway") && !local {
-		errs = append(errs, s.RequireKeys("the role gateway", "postgres.url"))
+	if hasRole("gateway") && !local {
+		errs = append(errs, settings.RequireKeys("the role gateway", "postgres.url"))
 	}
 
-	if has("gateway") && s.Has("gateway.identity") && c.JWKS == "" && c.TokenKeys == "" {
+	if hasRole("gateway") && settings.Has("gateway.identity") && cfg.JWKS == "" && cfg.TokenKeys == "" {
 		errs = append(errs,
 			fmt.Errorf("%w: the role gateway with gateway.identity needs %s: without the public keys it would "+
-				"refuse every access token", event.ErrConfig, s.Name("identity.jwks_url")))
+				"reject every access token", event.ErrConfig, settings.Name("identity.jwks_url")))
 	}
 
 	return errors.Join(errs...)

@@ -11,19 +11,20 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
-// doctor checks the accounts' schema. The core checks whether roles may write to the database; the role gateway only
-// reads two tables.
+// doctor checks the schema of the accounts. It returns the subject of the check, or "" if there is nothing to report.
+// The core checks whether the roles that migrate can write to the database. The role gateway only reads two tables.
 func doctor(ctx context.Context, p *app.Process) (string, error) {
 	const subject = "accounts in PostgreSQL"
 	migrates := p.Has(config.RoleProject, config.RoleAPI, role)
-	if !p.Settings.Has("postgres.url") || !migrates && !p.Public() {
+	if !p.Settings.Has("postgres.url") || (!migrates && !p.Public()) {
 		return "", nil
 	}
 
 	conn, err := p.Settings.Postgres.Database().Connect(ctx)
 	if err != nil && migrates {
-		return "", nil // the core says so
-	} else if err != nil {
+		return "", nil // The core reports this error.
+	}
+	if err != nil {
 		return subject, err
 	}
 	defer func() { _ = conn.Close(ctx) }()
@@ -31,7 +32,8 @@ func doctor(ctx context.Context, p *app.Process) (string, error) {
 	_, exists, err := names.Note(ctx, conn, names.Accounts())
 	if err != nil {
 		return subject, err
-	} else if migrates {
+	}
+	if migrates {
 		return "", nil
 	}
 
@@ -40,9 +42,10 @@ func doctor(ctx context.Context, p *app.Process) (string, error) {
 	}
 
 	if _, err := conn.Exec(ctx, names.SQL("SELECT FROM {accounts}.users, {accounts}.sessions LIMIT 0")); err != nil {
-		return subject, fmt.Errorf("%w: %w; ask for:\n%s", event.ErrConfig, err,
-			fmt.Sprintf(names.SQL("GRANT USAGE ON SCHEMA {accounts} TO %[1]q;\nGRANT SELECT ON {accounts}.users, "+
-				"{accounts}.sessions TO %[1]q;"), conn.Config().User))
+		grantsFormat := names.SQL("GRANT USAGE ON SCHEMA {accounts} TO %[1]q;\n" +
+			"GRANT SELECT ON {accounts}.users, {accounts}.sessions TO %[1]q;")
+		grants := fmt.Sprintf(grantsFormat, conn.Config().User)
+		return subject, fmt.Errorf("%w: %w; a database administrator must run:\n%s", event.ErrConfig, err, grants)
 	}
 
 	return subject, nil

@@ -1,4 +1,4 @@
-# Routes at the gateway, which continue its built-in list. docs/gateway.md explains the keys.
+# These routes are appended to the gateway's built-in list. docs/gateway.md explains the keys.
 
   - {get: /.well-known/jwks.json, backend: identity, auth: open, limits: [requests]}
 
@@ -27,7 +27,7 @@
   - {post: /v1/auth/mfa/recovery-codes, backend: identity, limits: [requests], max_body: 32KiB, audit: true}
   - {post: /v1/auth/password, backend: identity, limits: [requests, guesses], max_body: 32KiB, audit: true}
 
-  # Users' names and addresses, for those whom the policies permit to see them.
+  # Users' names and addresses, for callers that the policies permit to see them.
   - {get: /v1/users, backend: identity, limits: [requests], audit: true}
   - {get: "/v1/users/{id}", backend: identity, limits: [requests], audit: true}
 

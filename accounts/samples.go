@@ -18,12 +18,12 @@ import (
 // sampleUserRoles are the roles of the users that dev creates, one for each role.
 var sampleUserRoles = []string{"admin", "clerk", "auditor", "customer"}
 
-// addSampleUsers creates them once the process is ready. Until then, /readyz says so.
+// addSampleUsers creates the sample users when the process is ready. Until they exist, /readyz reports them as pending.
 func (p *process) addSampleUsers() {
 	var done atomic.Bool
 	p.At(app.Serve, func(context.Context) error {
 		p.Ops.Register(app.Finishing+"sample users", func() (bool, string) {
-			return done.Load(), "they are created at the end of the start"
+			return done.Load(), "the sample users are created at the end of startup"
 		})
 		return nil
 	})
@@ -40,7 +40,7 @@ func (p *process) addSampleUsers() {
 }
 
 // createSampleUsers creates the sample users that do not exist. It returns their password if it has generated one.
-func (p *process) createSampleUsers(ctx context.Context) (made string, err error) {
+func (p *process) createSampleUsers(ctx context.Context) (generated string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	plain := p.cfg.SamplePassword
@@ -49,28 +49,28 @@ func (p *process) createSampleUsers(ctx context.Context) (made string, err error
 	}
 
 	for _, role := range sampleUserRoles {
-		r := identity.Registration{
+		registration := identity.Registration{
 			Email:    role + "@example.com",
 			Name:     "Sample " + role,
 			Password: secret.Of(plain),
 			Roles:    []string{role},
 		}
-		_, existed, err := p.service.CreateUser(ctx, r)
-		// the start may be slow on a busy machine
+		_, existed, err := p.service.CreateUser(ctx, registration)
+		// Startup can be slow on a busy machine, so retry while a server is unavailable.
 		for attempt := 0; errors.Is(err, event.ErrUnavailable) && ctx.Err() == nil; attempt++ {
 			_ = backoff.Wait(ctx, 100*time.Millisecond, 2*time.Second, attempt)
-			_, existed, err = p.service.CreateUser(ctx, r)
+			_, existed, err = p.service.CreateUser(ctx, registration)
 		}
 
 		if err != nil {
-			return made, err
+			return generated, err
 		}
 		if !existed && p.cfg.SamplePassword == "" {
-			made = plain
+			generated = plain
 		}
 	}
 
-	return made, nil
+	return generated, nil
 }
 
 // sampleUsersNote explains how to log in. password is empty unless it has just been generated.

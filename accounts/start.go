@@ -27,14 +27,14 @@ import (
 // audience is the claim aud of access tokens.
 const audience = "cqrsflow"
 
-// process has the accounts of a running process.
+// process holds the state of the accounts feature in a running process.
 type process struct {
 	*app.Process
 	cfg *Config
-	// tokenKeys are those for access tokens; nil if there is no folder of them.
+	// tokenKeys sign and verify access tokens. The field is nil if no key folder is configured.
 	tokenKeys *token.Folder
 	db        *accountdb.Store
-	// identityConfig is the configuration of service, which exists in the role identity.
+	// identityConfig is the configuration of service. service is nil unless the process has the role identity.
 	identityConfig identity.Config
 	service        *identity.Service
 }
@@ -69,41 +69,42 @@ func start(running *app.Process) error {
 	return nil
 }
 
-// createLocalSecrets fills what a local process does not have: keys, and a folder for mails.
+// createLocalSecrets creates the keys and the mail folder of a local process, unless they are configured.
 func (p *process) createLocalSecrets(context.Context) error {
-	c, data := p.cfg, p.Settings.General.Data
-	if c.PublicURL == "" && p.URL == "" {
+	cfg := p.cfg
+	root := p.Settings.General.Data
+	if cfg.PublicURL == "" && p.URL == "" {
 		p.Log.Warn(
 			"links in mails lead to http://localhost: set accounts.Config.PublicURL to the address of your server")
 	}
 
-	c.PublicURL = cmp.Or(c.PublicURL, p.URL, "http://localhost")
-	if err := p.Secret(&c.Keys, keysFile, "dev:"); err != nil {
+	cfg.PublicURL = cmp.Or(cfg.PublicURL, p.URL, "http://localhost")
+	if err := p.Secret(&cfg.Keys, keysFile, "dev:"); err != nil {
 		return err
 	}
 
-	if c.TokenKeys == "" {
-		c.TokenKeys = filepath.Join(data, datadir.Secrets, tokenKeysDir)
+	if cfg.TokenKeys == "" {
+		cfg.TokenKeys = filepath.Join(root, datadir.Secrets, tokenKeysDir)
 		if err := datadir.Claim(p.Settings, datadir.Secrets); err != nil {
 			return err
 		}
 
-		if err := token.EnsureKey(c.TokenKeys, "dev"); err != nil {
+		if err := token.EnsureKey(cfg.TokenKeys, "dev"); err != nil {
 			return err
 		}
 	}
 
-	if c.Outbox == "" && c.SMTPAddr == "" {
-		c.Outbox = filepath.Join(data, datadir.Outbox)
+	if cfg.Outbox == "" && cfg.SMTPAddr == "" {
+		cfg.Outbox = filepath.Join(root, datadir.Outbox)
 		return datadir.Claim(p.Settings, datadir.Outbox)
 	}
 
 	return nil
 }
 
-// openAccounts opens the accounts, for roles that authenticate users. Their connections are separate from those for
-// read models. It does not connect yet, and needs only to read, so that the role gateway can have a database user that
-// cannot write.
+// openAccounts creates the connection pool for the accounts, for roles that authenticate users. The pool is separate
+// from the pool for read models. openAccounts does not connect yet and requires no write access, so the role gateway
+// can use a read-only database user.
 func (p *process) openAccounts(ctx context.Context) error {
 	cfg, err := accountdb.PoolConfig(p.Settings.Postgres.Database())
 	if err != nil {
@@ -116,12 +117,15 @@ func (p *process) openAccounts(ctx context.Context) error {
 		return fmt.Errorf("%w: PostgreSQL pool: %w", event.ErrConfig, err)
 	}
 
-	p.Group.OnClose("PostgreSQL connections for accounts", func() error { pool.Close(); return nil })
+	p.Group.OnClose("PostgreSQL connections for accounts", func() error {
+		pool.Close()
+		return nil
+	})
 	p.db = accountdb.New(pool, p.Settings.General.Prefix, nil)
 	return nil
 }
 
-// addTokenVerifier makes the process accept access tokens, if it has their keys or can fetch them.
+// addTokenVerifier makes the process accept access tokens, if the process has the token keys or can fetch them.
 func (p *process) addTokenVerifier(context.Context) (err error) {
 	var keys token.Source
 	switch s := p.Settings; {
@@ -146,11 +150,12 @@ func (p *process) addTokenVerifier(context.Context) (err error) {
 		return nil
 	}
 
-	if p.identityConfig.Verifier, err = token.NewVerifier(token.VerifierConfig{
+	p.identityConfig.Verifier, err = token.NewVerifier(token.VerifierConfig{
 		Issuer:   p.cfg.Issuer,
 		Audience: audience,
 		Keys:     keys,
-	}); err != nil {
+	})
+	if err != nil {
 		return p.Settings.Wrong("identity.issuer", err)
 	}
 
@@ -160,94 +165,96 @@ func (p *process) addTokenVerifier(context.Context) (err error) {
 
 // prepareIdentity reads the settings of the role identity.
 func (p *process) prepareIdentity(context.Context) (err error) {
-	c := p.cfg
+	cfg := p.cfg
 	attempts := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "cqrsflow_authentication_attempts_total",
 		Help: "Authentication attempts, by factor and result: succeeded, failed, refused, or withdrawn if nothing " +
 			"could be verified.",
 	}, []string{"factor", "result"})
-	made := identity.Config{
+	serviceConfig := identity.Config{
 		Keys:                p.tokenKeys.Keys,
 		Verifier:            p.identityConfig.Verifier,
-		Product:             c.Product,
-		PublicURL:           c.PublicURL,
-		Roles:               c.Roles,
+		Product:             cfg.Product,
+		PublicURL:           cfg.PublicURL,
+		Roles:               cfg.Roles,
 		Proxies:             p.Proxies(),
-		SessionLifetime:     c.Lifetime,
-		SessionIdle:         c.Idle,
-		WithoutSecondFactor: !*c.SecondFactor,
+		SessionLifetime:     cfg.Lifetime,
+		SessionIdle:         cfg.Idle,
+		WithoutSecondFactor: !*cfg.SecondFactor,
 		Logger:              p.Log,
 		OnAttempt:           func(factor, result string) { attempts.WithLabelValues(factor, result).Inc() },
 	}
-	if made.Secrets, err = secret.ParseKeys(c.Keys); err != nil {
+	if serviceConfig.Secrets, err = secret.ParseKeys(cfg.Keys); err != nil {
 		return p.Settings.Wrong("identity.keys", err)
 	}
 
-	if made.Passwords, err = password.NewPool(password.Config{Concurrent: c.Hashing}); err != nil {
+	if serviceConfig.Passwords, err = password.NewPool(password.Config{Concurrent: cfg.Hashing}); err != nil {
 		return err
 	}
 
-	if made.Issuer, err = token.NewIssuer(token.IssuerConfig{
-		Issuer:   c.Issuer,
+	serviceConfig.Issuer, err = token.NewIssuer(token.IssuerConfig{
+		Issuer:   cfg.Issuer,
 		Audience: audience,
 		Keys:     p.tokenKeys.Keys,
-	}); err != nil {
+	})
+	if err != nil {
 		return p.Settings.Wrong("identity.issuer", err)
 	}
 
-	if made.Mailer, err = p.newMailer(); err != nil {
+	if serviceConfig.Mailer, err = p.newMailer(); err != nil {
 		return err
 	}
 
-	p.identityConfig = made
+	p.identityConfig = serviceConfig
 	return p.Register(attempts)
 }
 
-func (p *process) newMailer() (m mail.Mailer, err error) {
-	c, key := p.cfg, "identity.outbox"
-	if c.Outbox != "" {
-		m, err = mail.NewOutbox(c.Outbox, c.MailFrom)
+func (p *process) newMailer() (mailer mail.Mailer, err error) {
+	cfg := p.cfg
+	settingKey := "identity.outbox"
+	if cfg.Outbox != "" {
+		mailer, err = mail.NewOutbox(cfg.Outbox, cfg.MailFrom)
 	} else {
-		key = "identity.smtp.addr"
-		m, err = mail.NewSMTP(mail.SMTPConfig{
-			Addr:       c.SMTPAddr,
-			From:       c.MailFrom,
-			Username:   c.SMTPUsername,
-			Password:   secret.Of(c.SMTPPassword),
-			Encryption: mail.Encryption(c.SMTPEncryption),
+		settingKey = "identity.smtp.addr"
+		mailer, err = mail.NewSMTP(mail.SMTPConfig{
+			Addr:       cfg.SMTPAddr,
+			From:       cfg.MailFrom,
+			Username:   cfg.SMTPUsername,
+			Password:   secret.Of(cfg.SMTPPassword),
+			Encryption: mail.Encryption(cfg.SMTPEncryption),
 		})
 	}
 
 	if err != nil {
-		return nil, fmt.Errorf("%w: %s, with %s: %w", event.ErrConfig, p.Settings.Name(key),
+		return nil, fmt.Errorf("%w: %s, with %s: %w", event.ErrConfig, p.Settings.Name(settingKey),
 			p.Settings.Name("identity.mail_from"), err)
 	}
 
-	return m, nil
+	return mailer, nil
 }
 
 // serveIdentity starts the role identity, where users register and log in.
 func (p *process) serveIdentity(context.Context) (err error) {
-	made := p.identityConfig
-	made.Accounts = p.db
-	made.Commands = p.As(identity.ServiceName)
+	serviceConfig := p.identityConfig
+	serviceConfig.Accounts = p.db
+	serviceConfig.Commands = p.As(identity.ServiceName)
 	if p.Policies != nil {
-		made.Access = p.Policies
+		serviceConfig.Access = p.Policies
 	}
 
-	if made.Authenticate, err = p.Authenticate(); err != nil {
+	if serviceConfig.Authenticate, err = p.Authenticate(); err != nil {
 		return err
 	}
 
-	if p.service, err = identity.New(made); err != nil {
+	if p.service, err = identity.New(serviceConfig); err != nil {
 		return err
 	}
 
 	p.Group.Go(lifecycle.Intake, role, func(ctx context.Context) error {
 		err := p.service.Run(ctx)
 		if ctx.Err() != nil {
-			// The last requests may have begun tasks, such as mails. Some publish commands, so they must end before the
-			// publisher and the processor.
+			// The last requests may have started background tasks, such as mails. Some tasks publish commands, so
+			// they must end before the publisher and the processor stop.
 			p.AwaitRequests()
 			p.service.Wait()
 		}

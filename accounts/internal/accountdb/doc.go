@@ -1,9 +1,10 @@
-// Package accountdb keeps users, their sessions and the sources of their logins as rows in PostgreSQL, and lets the
-// deciders of accounts/internal/domain decide about them. One command is one transaction on one row: lock it, read the
-// clock, decide, store. Nothing else may happen inside, above all no hashing of passwords.
+// Package accountdb stores users, their sessions and the sources of their logins as rows in PostgreSQL, and runs the
+// deciders of accounts/internal/domain on these rows. Each command is one transaction on one row: lock the row, read
+// the clock, decide, and store the result. Nothing else may run inside the transaction, especially not password
+// hashing.
 //
-// Other tables are written in the same transactions: audit has who changed what, and outbox the changes that Kafka does
-// not know yet.
+// The same transaction writes two other tables. The table audit records each change and its actor. The table outbox
+// holds the changes that have not been published to Kafka yet.
 //
-// All reads are from the primary server, and nothing is cached, so a change counts from the next request on.
+// All reads go to the primary server and nothing is cached, so a change takes effect with the next request.
 package accountdb

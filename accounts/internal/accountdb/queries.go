@@ -21,25 +21,26 @@ func (s *Store) ByEmail(ctx context.Context, email string) (Row[*userv1.UserStat
 	return s.Users.queryFirst(ctx, "", "WHERE email = $1", email)
 }
 
-// List returns at most limit users, the latest first. If after is not empty, they are those who registered before that
-// user.
+// List returns at most limit users, newest first. If after is not empty, List returns only the users who registered
+// before the user with that ID.
 func (s *Store) List(ctx context.Context, limit int, after string) ([]Row[*userv1.UserState], error) {
-	// IDs begin with the time
+	// IDs start with a timestamp, so they sort by registration time.
 	return s.Users.queryRows(ctx, "WHERE $1 = '' OR id < $1 ORDER BY id DESC LIMIT $2", after, limit)
 }
 
 // SessionsOf returns at most 1,000 sessions of a user that have not ended, the latest first.
 func (s *Store) SessionsOf(
 	ctx context.Context,
-	id string,
-	u *userv1.UserState,
+	userID string,
+	userState *userv1.UserState,
 ) ([]Row[*sessionv1.SessionState], error) {
 	rows, err := s.Sessions.queryRows(ctx,
-		`WHERE user_id = $1 AND state->>'status' = 'SESSION_STATUS_ACTIVE' AND (state->>'idleExpiresAt')::timestamptz > $2
-		ORDER BY id DESC LIMIT 1000`, id, s.decisionTime(time.Now(), time.Time{}))
+		`WHERE user_id = $1 AND state->>'status' = 'SESSION_STATUS_ACTIVE'
+			AND (state->>'idleExpiresAt')::timestamptz > $2
+		ORDER BY id DESC LIMIT 1000`, userID, s.decisionTime(time.Now(), time.Time{}))
 	live := rows[:0]
 	for _, row := range rows {
-		if checkSessionValid(u, row.ID, row.State, row.At) == nil {
+		if checkSessionValid(userState, row.ID, row.State, row.At) == nil {
 			live = append(live, row)
 		}
 	}
@@ -48,74 +49,92 @@ func (s *Store) SessionsOf(
 }
 
 // EndOtherSessions ends all sessions of a user except one, however many there are.
-func (s *Store) EndOtherSessions(ctx context.Context, id, except string) error {
-	by, _ := ctx.Value(actorKey{}).(string)
+func (s *Store) EndOtherSessions(ctx context.Context, userID, keptSessionID string) error {
+	actor, _ := ctx.Value(actorKey{}).(string)
 	_, err := s.exec(ctx, `WITH ended AS (
-			DELETE FROM {accounts}.sessions WHERE user_id = $1 AND id <> $2 AND state->>'status' = 'SESSION_STATUS_ACTIVE' RETURNING id, user_id)
-		INSERT INTO {accounts}.audit (at, user_id, session_id, event, changed_by) SELECT clock_timestamp(), user_id, id, 'SessionRevoked', $3::text FROM ended`,
-		id, except, by)
+			DELETE FROM {accounts}.sessions
+			WHERE user_id = $1 AND id <> $2 AND state->>'status' = 'SESSION_STATUS_ACTIVE'
+			RETURNING id, user_id)
+		INSERT INTO {accounts}.audit (at, user_id, session_id, event, changed_by)
+		SELECT clock_timestamp(), user_id, id, 'SessionRevoked', $3::text FROM ended`,
+		userID, keptSessionID, actor)
 	return classifyError(err)
 }
 
-// callerTimeout is how long the database may take to answer Caller, for which every request waits.
+// callerTimeout limits the query of Caller, which every authenticated request waits for.
 const callerTimeout = 5 * time.Second
 
-// Caller returns the current states of a session and its user, with one query. If either does not count any more, the
-// error wraps event.ErrNotFound. If the database does not answer within five seconds, it is context.DeadlineExceeded.
-func (s *Store) Caller(ctx context.Context, id, in string) (*userv1.UserState, *sessionv1.SessionState, error) {
+// Caller returns the current states of a session and its user, with one query. If the session or the user is no longer
+// valid, the error wraps event.ErrNotFound. If the database does not respond within five seconds, the error is
+// context.DeadlineExceeded.
+func (s *Store) Caller(
+	ctx context.Context,
+	userID, sessionID string,
+) (*userv1.UserState, *sessionv1.SessionState, error) {
 	ctx, cancel := context.WithTimeout(ctx, callerTimeout)
 	defer cancel()
-	u := &userv1.UserState{}
-	state := &sessionv1.SessionState{}
-	var now time.Time
+
+	// ForEachRow returns the error of Query.
 	rows, _ := s.pool.Query(ctx,
-		`SELECT u.state, s.state, clock_timestamp() FROM {accounts}.sessions s JOIN {accounts}.users u ON u.id = s.user_id
-		WHERE s.id = $1 AND s.user_id = $2`, in, id) // ForEachRow returns its error
-	var ofUser, ofSession []byte
-	_, err := pgx.ForEachRow(rows, []any{&ofUser, &ofSession, &now}, func() error {
-		if err := decodeState(ofUser, u); err != nil {
+		`SELECT u.state, s.state, clock_timestamp()
+		FROM {accounts}.sessions s JOIN {accounts}.users u ON u.id = s.user_id
+		WHERE s.id = $1 AND s.user_id = $2`, sessionID, userID)
+
+	userState := &userv1.UserState{}
+	sessionState := &sessionv1.SessionState{}
+	var userJSON, sessionJSON []byte
+	var now time.Time
+	_, err := pgx.ForEachRow(rows, []any{&userJSON, &sessionJSON, &now}, func() error {
+		if err := decodeState(userJSON, userState); err != nil {
 			return err
 		}
 
-		return decodeState(ofSession, state)
+		return decodeState(sessionJSON, sessionState)
 	})
-	if err == nil {
-		err = checkSessionValid(u, in, state, s.decisionTime(now, time.Time{}))
+	if err != nil {
+		return userState, sessionState, classifyError(err)
 	}
 
-	if r, ok := errors.AsType[*event.Rejection](err); ok {
-		return nil, nil, fmt.Errorf("%w: user %s, session %s: %s", event.ErrNotFound, id, in, r.Code)
+	// If there was no row, both states are empty, and the check rejects the session as not found.
+	err = checkSessionValid(userState, sessionID, sessionState, s.decisionTime(now, time.Time{}))
+	if rejection, ok := errors.AsType[*event.Rejection](err); ok {
+		return nil, nil, fmt.Errorf("%w: user %s, session %s: %s", event.ErrNotFound, userID, sessionID, rejection.Code)
 	}
 
-	return u, state, classifyError(err)
+	return userState, sessionState, classifyError(err)
 }
 
-// Roles returns the current roles of a user in a session. If either does not count any more, the error wraps
+// Roles returns the current roles of a session's user. If the session or the user is no longer valid, the error wraps
 // event.ErrNotFound.
-func (s *Store) Roles(ctx context.Context, id, in string) ([]string, error) {
-	u, _, err := s.Caller(ctx, id, in)
+func (s *Store) Roles(ctx context.Context, userID, sessionID string) ([]string, error) {
+	u, _, err := s.Caller(ctx, userID, sessionID)
 	return u.GetRoles(), err
 }
 
-// checkSessionValid rejects a session that has ended, by itself or with all sessions of its user, or whose user is
-// locked.
-func checkSessionValid(u *userv1.UserState, id string, s *sessionv1.SessionState, now time.Time) error {
-	if _, err := session.Aggregate.Decide(decider.Command{
-		Stream:       event.StreamID(id),
-		RecordedTime: now,
-	}, s, &sessionv1.CheckSession{}); err != nil {
+// checkSessionValid rejects a session that has ended, either individually or together with all sessions of its user. It
+// also rejects a session whose user is locked.
+func checkSessionValid(
+	userState *userv1.UserState,
+	sessionID string,
+	sessionState *sessionv1.SessionState,
+	now time.Time,
+) error {
+	sessionCommand := decider.Command{Stream: event.StreamID(sessionID), RecordedTime: now}
+	if _, err := session.Aggregate.Decide(sessionCommand, sessionState, &sessionv1.CheckSession{}); err != nil {
 		return err
 	}
 
-	if _, err := user.Aggregate.Decide(decider.Command{
-		Stream:       event.StreamID(s.GetUser()),
-		RecordedTime: now,
-	}, u, &userv1.CheckUser{}); err != nil {
+	userCommand := decider.Command{Stream: event.StreamID(sessionState.GetUser()), RecordedTime: now}
+	if _, err := user.Aggregate.Decide(userCommand, userState, &userv1.CheckUser{}); err != nil {
 		return err
 	}
 
-	if u.GetSessionsEndedAt() != nil && u.GetSessionKept() != id &&
-		!s.GetAuthenticatedAt().AsTime().After(u.GetSessionsEndedAt().AsTime()) {
+	endedAt := userState.GetSessionsEndedAt()
+	if endedAt == nil || userState.GetSessionKept() == sessionID {
+		return nil
+	}
+
+	if !sessionState.GetAuthenticatedAt().AsTime().After(endedAt.AsTime()) {
 		return event.Reject(session.CodeRevoked, "all sessions of the user were ended")
 	}
 

@@ -15,50 +15,57 @@ import (
 
 type actorKey struct{}
 
-// WithActor returns a context whose changes the audit attributes to who: a user's ID, or "operator".
-func WithActor(ctx context.Context, who string) context.Context {
-	return context.WithValue(ctx, actorKey{}, who)
+// WithActor returns a context whose changes are attributed to actor in the audit table. The actor is a user's ID, or
+// "operator".
+func WithActor(ctx context.Context, actor string) context.Context {
+	return context.WithValue(ctx, actorKey{}, actor)
 }
 
-// queueAuditAndOutbox adds the statements that record a change for the audit, and for Kafka. Attempts and refreshes are
-// no changes, and only in the program's log: anybody on the internet can cause any number of them.
+// queueAuditAndOutbox queues the statements that record a change in the tables audit and outbox. Attempts and refreshes
+// appear only in the application's log output, because any client on the internet can cause an unlimited number of
+// them.
 func queueAuditAndOutbox(
 	ctx context.Context,
-	b *pgx.Batch,
+	batch *pgx.Batch,
 	id string,
 	version int64,
 	at time.Time,
 	state proto.Message,
 	events []proto.Message,
 ) {
-	by, _ := ctx.Value(actorKey{}).(string)
+	actor, _ := ctx.Value(actorKey{}).(string)
 	for _, e := range events {
-		userID, session := id, ""
+		userID, sessionID := id, ""
 		switch e := e.(type) {
 		case *userv1.UserRegistered, *userv1.RolesSet, *userv1.UserErased:
 			_, erased := e.(*userv1.UserErased)
-			b.Queue(`INSERT INTO {accounts}.outbox (user_id, version, roles, erased) VALUES ($1, $2, $3, $4)
-				ON CONFLICT (user_id) DO UPDATE SET version = excluded.version, roles = excluded.roles, erased = excluded.erased`,
+			batch.Queue(`INSERT INTO {accounts}.outbox (user_id, version, roles, erased) VALUES ($1, $2, $3, $4)
+				ON CONFLICT (user_id) DO UPDATE
+				SET version = excluded.version, roles = excluded.roles, erased = excluded.erased`,
 				id, version, append([]string{}, state.(*userv1.UserState).GetRoles()...), erased)
 		case *userv1.PasswordRehashed, *userv1.PasswordChanged, *userv1.PasswordResetRequested, *userv1.PasswordReset,
 			*userv1.TotpEnrolmentBegun,
 			*userv1.TotpActivated, *userv1.TotpRemoved, *userv1.RecoveryCodesReplaced, *userv1.DeviceRemembered,
 			*userv1.UserLocked, *userv1.UserUnlocked,
 			*userv1.UserRenamed, *userv1.EmailChangeRequested, *userv1.EmailChanged:
+			// These events are audited, but not published.
 		case *sessionv1.SessionStarted:
-			userID, session = e.GetUser(), id
+			userID = e.GetUser()
+			sessionID = id
 		case *sessionv1.SessionRevoked:
-			userID, session = e.GetUser(), id
+			userID = e.GetUser()
+			sessionID = id
 		default:
 			continue
 		}
 
-		b.Queue(`INSERT INTO {accounts}.audit (at, user_id, session_id, event, changed_by) VALUES ($1, $2, nullif($3, ''), $4, $5)`,
-			at, userID, session, string(e.ProtoReflect().Descriptor().Name()), by)
+		batch.Queue(`INSERT INTO {accounts}.audit (at, user_id, session_id, event, changed_by)
+			VALUES ($1, $2, nullif($3, ''), $4, $5)`,
+			at, userID, sessionID, string(e.ProtoReflect().Descriptor().Name()), actor)
 	}
 }
 
-// Change is a change of a user that Kafka does not know yet.
+// Change is a change of a user that has not been published to Kafka yet.
 type Change struct {
 	User    string
 	Version int64
@@ -66,16 +73,16 @@ type Change struct {
 	Erased  bool
 }
 
-// Pending returns at most 100 changes that Kafka does not know yet, of one user or, if the ID is empty, of all.
+// Pending returns at most 100 unpublished changes of one user or, if id is empty, of all users.
 func (s *Store) Pending(ctx context.Context, id string) ([]Change, error) {
-	// CollectRows returns its error
+	// CollectRows returns the error of Query.
 	rows, _ := s.pool.Query(ctx,
 		`SELECT user_id, version, roles, erased FROM {accounts}.outbox WHERE $1 IN ('', user_id) LIMIT 100`, id)
 	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Change])
 	return out, classifyError(err)
 }
 
-// MarkSent removes a change that Kafka knows, unless there has been another one since.
+// MarkSent removes a published change from the outbox, unless the user has changed again in the meantime.
 func (s *Store) MarkSent(ctx context.Context, c Change) error {
 	_, err := s.exec(ctx, `DELETE FROM {accounts}.outbox WHERE user_id = $1 AND version = $2`, c.User, c.Version)
 	return classifyError(err)
@@ -83,7 +90,7 @@ func (s *Store) MarkSent(ctx context.Context, c Change) error {
 
 // ErasedAt returns when a user was erased, or event.ErrNotFound.
 func (s *Store) ErasedAt(ctx context.Context, id string) (at time.Time, err error) {
-	// CollectRows returns its error
+	// CollectRows returns the error of Query.
 	rows, _ := s.pool.Query(ctx, `SELECT at FROM {accounts}.audit WHERE user_id = $1 AND event = 'UserErased'`, id)
 	found, err := pgx.CollectRows(rows, pgx.RowTo[time.Time])
 	switch {

@@ -31,12 +31,12 @@ func Migrate(ctx context.Context, db pgschema.Database, prefix string) error {
 	return pgmigrate.Schema{Names: names, Name: names.Accounts(), For: "the accounts", Files: migrations}.Up(ctx, db)
 }
 
-// Store has the tables. It is safe for concurrent use.
+// Store gives access to the tables of the accounts. It is safe for concurrent use.
 type Store struct {
 	Users    Table[*userv1.UserState]
 	Sessions Table[*sessionv1.SessionState]
-	// Sources are network addresses, and Unknown e-mail addresses without an account. Both have IDs from which the
-	// address cannot be read.
+	// Sources holds network addresses, and Unknown holds e-mail addresses without an account. In both tables, the
+	// address cannot be recovered from the row's ID.
 	Sources Table[*sourcev1.SourceState]
 	Unknown Table[*userv1.UserState]
 
@@ -44,14 +44,19 @@ type Store struct {
 	clock func() time.Time
 }
 
-// transactionSettings begin every transaction that writes. It is on disk when it returns, also where the server's
-// default is another, because there is no log to repeat it from. It waits at most a second for a row that another one
-// has locked.
-const transactionSettings = `SELECT set_config('synchronous_commit', 'on', true), set_config('lock_timeout', '1s', true), set_config('idle_in_transaction_session_timeout', '10s', true)`
+// transactionSettings runs at the start of every transaction that writes. It makes the commit durable even if the
+// server's default is asynchronous, because there is no log from which a lost change could be replayed. It also limits
+// the wait for a locked row to one second.
+const transactionSettings = `SELECT set_config('synchronous_commit', 'on', true),
+	set_config('lock_timeout', '1s', true),
+	set_config('idle_in_transaction_session_timeout', '10s', true)`
 
-// pingTimeout is how long an idle connection may take to prove that it still works, and connecting how long a new one
-// may take to open, unless the URL sets connect_timeout.
-const pingTimeout, connectTimeout = time.Second, 5 * time.Second
+const (
+	// pingTimeout limits the check of whether an idle connection still works.
+	pingTimeout = time.Second
+	// connectTimeout limits the time to open a connection, unless the URL sets connect_timeout.
+	connectTimeout = 5 * time.Second
+)
 
 // PoolConfig returns the configuration of the pool that New takes. Errors wrap event.ErrConfig.
 func PoolConfig(db pgschema.Database) (*pgxpool.Config, error) {
@@ -66,8 +71,8 @@ func PoolConfig(db pgschema.Database) (*pgxpool.Config, error) {
 	return cfg, nil
 }
 
-// New returns a store that uses the pool, on a database that Migrate was called on. A clock replaces that of the
-// database, for tests; it is otherwise nil.
+// New returns a Store that uses the pool. Migrate must have been called on the database. clock replaces the database's
+// clock in tests, and is otherwise nil.
 func New(pool *pgxpool.Pool, prefix string, clock func() time.Time) *Store {
 	s := &Store{pool: pgschema.DB{Pool: pool, Names: pgschema.Names{Prefix: prefix}}, clock: clock}
 	s.Users = Table[*userv1.UserState]{s, "users", user.Aggregate}
@@ -77,7 +82,7 @@ func New(pool *pgxpool.Pool, prefix string, clock func() time.Time) *Store {
 	return s
 }
 
-// exec runs a statement that writes, in a transaction of its own, and returns the number of rows.
+// exec runs a writing statement in a separate transaction, and returns the number of affected rows.
 func (s *Store) exec(ctx context.Context, statement string, args ...any) (rows int64, err error) {
 	var b pgx.Batch
 	b.Queue(transactionSettings)
@@ -89,7 +94,8 @@ func (s *Store) exec(ctx context.Context, statement string, args ...any) (rows i
 	return rows, err
 }
 
-// decisionTime returns the time of a decision: now, but never before the last one on the same row.
+// decisionTime returns the time of a decision: the current time, but never earlier than last, the time of the previous
+// decision on the same row.
 func (s *Store) decisionTime(now, last time.Time) time.Time {
 	if s.clock != nil {
 		now = s.clock()

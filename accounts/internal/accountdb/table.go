@@ -18,10 +18,22 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// CodeEmailTaken rejects a user whose e-mail address belongs to another one (RegisterUser, ChangeEmail).
+// CodeEmailTaken is the rejection code for an e-mail address that belongs to another user (RegisterUser, ChangeEmail).
 const CodeEmailTaken = "email_claimed"
 
-// Table has the rows of one kind, and the decider that changes them.
+// PostgreSQL error codes (SQLSTATE).
+const (
+	notNullViolation    = "23502"
+	foreignKeyViolation = "23503"
+	uniqueViolation     = "23505"
+	// syntaxOrAccessClass is the prefix of errors such as a missing table or a missing privilege.
+	syntaxOrAccessClass = "42"
+)
+
+// txStatusIdle is the status of a connection that is not in a transaction.
+const txStatusIdle = 'I'
+
+// Table holds the rows of one kind, and the decider that changes them.
 type Table[S proto.Message] struct {
 	store   *Store
 	name    string
@@ -38,24 +50,28 @@ type Row[S proto.Message] struct {
 	State S
 }
 
-// errConcurrentInsert means that another transaction has inserted the row that this one found missing.
-var errConcurrentInsert = errors.New("another transaction was faster")
+// errConcurrentInsert means that the row was missing when this transaction read it, and that another transaction has
+// inserted it since.
+var errConcurrentInsert = errors.New("another transaction inserted the row first")
 
-// Do decides a command. It returns the state after it, or after a rejection the current one; the error is then an
-// *event.Rejection. Other errors wrap event.ErrInvalid if the command breaks the schema's rules, event.ErrUnavailable
-// if the server does not answer or the row stays locked for a second, or the context's. After these, the command may
-// have been carried out.
-func (t *Table[S]) Do(ctx context.Context, id string, command proto.Message) (row Row[S], err error) {
-	if wrong := schemas.Validate(command); wrong != nil {
-		return row, fmt.Errorf("%w: %s: %v", event.ErrInvalid, schemas.Name(command), wrong)
+// Do decides a command and returns the resulting row. After a rejection, it returns the current row and an
+// *event.Rejection.
+//
+// Other errors wrap event.ErrInvalid if the command violates the schema's rules, event.ErrUnavailable if the server
+// does not respond or the row stays locked for a second, or the context's error. After these errors, the command may
+// still have been applied.
+func (t *Table[S]) Do(ctx context.Context, id string, command proto.Message) (Row[S], error) {
+	if err := schemas.Validate(command); err != nil {
+		return Row[S]{}, fmt.Errorf("%w: %s: %v", event.ErrInvalid, schemas.Name(command), err)
 	}
 
-	for err = errConcurrentInsert; errors.Is(err, errConcurrentInsert); {
+	row, err := t.doOnce(ctx, id, command)
+	for errors.Is(err, errConcurrentInsert) {
 		row, err = t.doOnce(ctx, id, command)
 	}
 
 	if _, rejected := errors.AsType[*event.Rejection](err); err != nil && !rejected {
-		err = fmt.Errorf("%s: %w", schemas.Name(command), err)
+		return row, fmt.Errorf("%s: %w", schemas.Name(command), err)
 	}
 
 	return row, err
@@ -68,7 +84,7 @@ func (t *Table[S]) doOnce(ctx context.Context, id string, command proto.Message)
 		return row, classifyError(err)
 	}
 	defer func() {
-		if c := conn.Conn(); !c.IsClosed() && c.PgConn().TxStatus() != 'I' {
+		if c := conn.Conn(); !c.IsClosed() && c.PgConn().TxStatus() != txStatusIdle {
 			_, _ = conn.Exec(ctx, "ROLLBACK") // if this fails, Release closes the connection
 		}
 
@@ -77,16 +93,15 @@ func (t *Table[S]) doOnce(ctx context.Context, id string, command proto.Message)
 	var read pgx.Batch
 	read.Queue("BEGIN")
 	read.Queue(transactionSettings)
-	read.Queue(t.store.pool.SQL(
-		"SELECT version, changed_at, state FROM {accounts}."+t.name+" WHERE id = $1 FOR NO KEY UPDATE"), id).
-		Query(func(rows pgx.Rows) error {
-			var state []byte
-			_, err := pgx.ForEachRow(rows, []any{&row.Version, &row.At, &state}, func() error {
-				return decodeState(state, row.State)
-			})
-			return err
+	lockRow := "SELECT version, changed_at, state FROM {accounts}." + t.name + " WHERE id = $1 FOR NO KEY UPDATE"
+	read.Queue(t.store.pool.SQL(lockRow), id).Query(func(rows pgx.Rows) error {
+		var state []byte
+		_, err := pgx.ForEachRow(rows, []any{&row.Version, &row.At, &state}, func() error {
+			return decodeState(state, row.State)
 		})
-	// The clock has a statement of its own, because the one above reads it before it waits for the lock.
+		return err
+	})
+	// Read the clock in a separate statement, because the statement above would read it before waiting for the lock.
 	read.Queue("SELECT clock_timestamp()").QueryRow(func(r pgx.Row) error {
 		var now time.Time
 		err := r.Scan(&now)
@@ -97,10 +112,8 @@ func (t *Table[S]) doOnce(ctx context.Context, id string, command proto.Message)
 		return row, classifyError(err)
 	}
 
-	events, err := t.decider.Decide(decider.Command{
-		Stream:       event.StreamID(id),
-		RecordedTime: row.At,
-	}, row.State, command)
+	envelope := decider.Command{Stream: event.StreamID(id), RecordedTime: row.At}
+	events, err := t.decider.Decide(envelope, row.State, command)
 	if err != nil || len(events) == 0 {
 		return row, err
 	}
@@ -125,7 +138,7 @@ func (t *Table[S]) doOnce(ctx context.Context, id string, command proto.Message)
 	return next, nil
 }
 
-// queueWrite adds the statements that store a changed row. A state that is empty again needs no row.
+// queueWrite queues the statements that store a changed row. If the state has become empty, the row is deleted.
 func (t *Table[S]) queueWrite(ctx context.Context, b *pgx.Batch, row Row[S], events []proto.Message) error {
 	state, err := protojson.Marshal(row.State)
 	switch {
@@ -160,7 +173,7 @@ func (t *Table[S]) queryFirst(ctx context.Context, id, where string, args ...any
 }
 
 func (t *Table[S]) queryRows(ctx context.Context, where string, args ...any) ([]Row[S], error) {
-	// CollectRows returns its error
+	// CollectRows returns the error of Query.
 	found, _ := t.store.pool.Query(ctx,
 		"SELECT id, version, state, clock_timestamp() FROM {accounts}."+t.name+" "+where, args...)
 	rows, err := pgx.CollectRows(found, func(r pgx.CollectableRow) (Row[S], error) {
@@ -176,7 +189,7 @@ func (t *Table[S]) queryRows(ctx context.Context, where string, args ...any) ([]
 	return rows, classifyError(err)
 }
 
-// decodeState reads a state. Fields that a later version of the program has added are ignored.
+// decodeState decodes a stored state. It ignores fields that a later version of the application has added.
 func decodeState(state []byte, into proto.Message) error {
 	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(state, into); err != nil {
 		return fmt.Errorf("%w: the row of an account: %w", event.ErrUndecodable, err)
@@ -185,23 +198,30 @@ func decodeState(state []byte, into proto.Message) error {
 	return nil
 }
 
-// classifyError returns the category of an error. Constraints decide what needs more than one row: who has an address,
-// and whether the user of a session still exists.
+// classifyError converts a database error to a rejection or wraps it in an error category. Constraints enforce the
+// rules that span several rows: an address belongs to one user, and the user of a session must exist.
 func classifyError(err error) error {
-	var refused *pgconn.PgError
-	switch {
-	case err == nil, errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded), errors.Is(err,
-		event.ErrUndecodable):
+	if err == nil {
+		return nil
+	}
+
+	isContextError := errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+	if isContextError || errors.Is(err, event.ErrUndecodable) {
 		return err
-	case !errors.As(err, &refused):
-	case refused.ConstraintName == "users_email_key":
-		return event.Reject(CodeEmailTaken, "the address belongs to another user")
-	case refused.Code == "23505":
-		return errConcurrentInsert
-	case refused.Code == "23503", refused.Code == "23502": // a session without its user, or a user without an address
-		return event.Reject(user.CodeNotFound, "the user does not exist")
-	case strings.HasPrefix(refused.Code, "42"):
-		return fmt.Errorf("%w: the tables of accounts: %w", event.ErrConfig, err)
+	}
+
+	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok {
+		switch {
+		case pgErr.ConstraintName == "users_email_key":
+			return event.Reject(CodeEmailTaken, "the address belongs to another user")
+		case pgErr.Code == uniqueViolation:
+			return errConcurrentInsert
+		case pgErr.Code == foreignKeyViolation, pgErr.Code == notNullViolation:
+			// The row is a session without a user, or a user without an address.
+			return event.Reject(user.CodeNotFound, "the user does not exist")
+		case strings.HasPrefix(pgErr.Code, syntaxOrAccessClass):
+			return fmt.Errorf("%w: the tables of accounts: %w", event.ErrConfig, err)
+		}
 	}
 
 	return fmt.Errorf("%w: the tables of accounts: %w", event.ErrUnavailable, err)

@@ -1,7 +1,9 @@
-// Package erasures repeats the erasures of users that the log has. An account is deleted before its event is recorded,
-// so one that is still there comes from a backup, or from a standby that had missed the end. Then sessions have come
-// back, too, that had been ended, so all of them end. The read model's checkpoint is in the same database, and returns
-// with it.
+// Package erasures applies the user erasures in the log to the database again.
+//
+// An account is deleted before its erasure event is recorded. If the account still exists when the event arrives, the
+// database was restored from a backup, or a standby that had missed the latest changes took over. In that case, ended
+// sessions may have reappeared too, so the projection ends all sessions. The projection's checkpoint is in the same
+// database, so a restore also moves the checkpoint back.
 package erasures
 
 import (
@@ -35,14 +37,15 @@ func Spec(names pgschema.Names) postgres.Spec {
 		postgres.On(func(q *pgx.Batch, e *event.Recorded, body *userv1.UserErased) {
 			q.Queue(`INSERT INTO erasures (user_id, recorded_at) VALUES ($1, $2)`,
 				string(e.Stream), body.GetRecordedAt().AsTime())
-			q.Queue(names.SQL(`WITH back AS (DELETE FROM {accounts}.users WHERE id = $1 RETURNING id) DELETE FROM {accounts}.sessions WHERE EXISTS (SELECT FROM back)`), string(e.Stream))
+			q.Queue(names.SQL(`WITH back AS (DELETE FROM {accounts}.users WHERE id = $1 RETURNING id)
+				DELETE FROM {accounts}.sessions WHERE EXISTS (SELECT FROM back)`), string(e.Stream))
 		}),
 	}}
 }
 
 // Projection returns [Spec] together with the events that it reads.
 func Projection(names pgschema.Names) pgmodel.Projection {
-	// Systems that had users before accounts were rows have events of types that are gone.
+	// Read only UserErased: logs from before accounts were stored as rows contain event types that no longer exist.
 	return pgmodel.Projection{
 		Model:      pgmodel.FromSpec(Spec(names)),
 		Aggregates: []string{"user"},

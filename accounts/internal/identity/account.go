@@ -13,34 +13,35 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-// account is the subject of an attempt: a user, or an address without one, whose attempts are counted in the same way.
+// account is the target of an authentication attempt: either a user, or an e-mail address that belongs to no user.
+// Attempts are counted in the same way for both.
 type account struct {
 	id     string
 	exists bool
-	// state is the user's when they were looked up.
+	// state is the user's state at the time of the lookup.
 	state *userv1.UserState
 }
 
-// findAccount returns the account with a normalised address.
+// findAccount returns the account for a normalised e-mail address.
 func (s *Service) findAccount(ctx context.Context, email string) (account, error) {
 	row, err := s.cfg.Accounts.ByEmail(ctx, email)
 	switch {
 	case err != nil:
 		return account{}, err
 	case row.Version > 0:
-		return account{row.ID, true, row.State}, nil
+		return account{id: row.ID, exists: true, state: row.State}, nil
 	}
 
 	return s.unknownAccount(email), nil
 }
 
-// unknownAccount returns the account that stands for an address without a user.
+// unknownAccount returns the placeholder account for an e-mail address that belongs to no user.
 func (s *Service) unknownAccount(email string) account {
 	return account{id: base64.RawURLEncoding.EncodeToString(s.pseudonym("email " + email))}
 }
 
-// pseudonym returns a name for an address from which it cannot be read, not even by trying. Names change with the key,
-// and what is counted under them begins again.
+// pseudonym returns a keyed hash of an address, so that the address cannot be recovered, not even by guessing.
+// Pseudonyms change when the key is rotated, and the counters that are stored under them then start again.
 func (s *Service) pseudonym(address string) []byte {
 	_, key := s.keys.addresses.Current()
 	mac := hmac.New(sha256.New, key)
@@ -57,7 +58,7 @@ func (s *Service) attemptTable(a account) *accountdb.Table[*userv1.UserState] {
 	return &s.cfg.Accounts.Unknown
 }
 
-// isKnownDevice reports whether the user has logged in from a device before.
+// isKnownDevice reports whether the user has logged in from the device before.
 func isKnownDevice(u *userv1.UserState, device []byte) bool {
 	return len(device) > 0 && slices.ContainsFunc(u.GetDevices(), func(d *userv1.Device) bool {
 		return bytes.Equal(d.GetDevice(), device)
@@ -74,7 +75,7 @@ func (s *Service) effectiveRoles(u *userv1.UserState, methods []string) []string
 	return u.GetRoles()
 }
 
-// parseEmailField returns the normalised address.
+// parseEmailField returns the normalised address, or a problem that marks the request field "email" as invalid.
 func parseEmailField(email string) (string, error) {
 	normal, err := normaliseEmail(email)
 	if err != nil {

@@ -30,8 +30,9 @@ func (s *Service) changeName(c *call) error {
 	return c.writeNoContent()
 }
 
-// requestAddress handles POST /v1/me/email. The address only changes once the mail has been read. Whether somebody else
-// has it is checked after the answer, and only its owner learns.
+// requestAddress handles POST /v1/me/email. The address changes only after the user follows the link in the mail.
+// Whether the address belongs to another user is checked after the response, and only the owner of the address is
+// notified of the result.
 func (s *Service) requestAddress(c *call) error {
 	var in EmailForm
 	if err := c.readJSON(&in); err != nil {
@@ -46,10 +47,10 @@ func (s *Service) requestAddress(c *call) error {
 		return invalidRequest(event.FieldError{Field: "email", Message: "is already your address"})
 	}
 
-	t := newMailToken(c.caller.User)
+	token := newMailToken(c.caller.User)
 	_, err = s.cfg.Accounts.Users.Do(c.ctx, c.caller.User, &userv1.RequestEmailChange{
 		Email:          email,
-		Token:          t.hash(),
+		Token:          token.hash(),
 		ValidFor:       durationpb.New(confirmationLifetime),
 		Authentication: c.caller.authentication(),
 		Origin:         s.origin(c),
@@ -60,48 +61,56 @@ func (s *Service) requestAddress(c *call) error {
 
 	s.sendMailLater("confirm another address", func(ctx context.Context) (mail.Message, error) {
 		holder, err := s.findAccount(ctx, email)
-		switch {
-		case err != nil || holder.exists && !s.mailLimiter.allow(email, s.cfg.Now()):
+		if err != nil {
 			return mail.Message{}, err
-		case holder.exists:
+		}
+
+		if holder.exists {
+			if !s.mailLimiter.allow(email, s.cfg.Now()) {
+				return mail.Message{}, nil
+			}
+
 			return s.mails.AddressTaken(email)
 		}
 
-		return s.mails.ConfirmAddress(email, t.link(s.cfg.PublicURL+"/account/email"), confirmationLifetime)
+		return s.mails.ConfirmAddress(email, token.link(s.cfg.PublicURL+"/account/email"), confirmationLifetime)
 	})
 	return c.writeAccepted()
 }
 
-// confirmAddress handles POST /v1/auth/email/confirm. It needs the session of the user who has requested the change, so
-// that nobody adds somebody else's address to an account of their own by sending its owner a link.
+// confirmAddress handles POST /v1/auth/email/confirm. It requires a session of the user who requested the change.
+// Otherwise an attacker could add a victim's address to the attacker's account by sending the victim a link.
 func (s *Service) confirmAddress(c *call) error {
 	var in TokenForm
 	if err := c.readJSON(&in); err != nil {
 		return err
 	}
 
-	t, ok := parseMailToken(in.Token)
-	if !ok || t.user != c.caller.User {
+	token, ok := parseMailToken(in.Token)
+	if !ok || token.user != c.caller.User {
 		return publicRejections["token_invalid"]
 	}
 
-	row, err := s.cfg.Accounts.Users.Do(c.ctx, t.user, &userv1.ChangeEmail{Token: t.hash(), Origin: s.origin(c)})
+	row, err := s.cfg.Accounts.Users.Do(c.ctx, token.user, &userv1.ChangeEmail{
+		Token:  token.hash(),
+		Origin: s.origin(c),
+	})
 	switch {
 	case rejectionCode(err) == codeEmailClaimed:
 		return addressTaken()
 	case err != nil:
 		return err
 	case row.State.GetEmail() != c.caller.user.GetEmail():
-		s.cfg.Logger.Info("address changed", "user", t.user)
+		s.cfg.Logger.Info("address changed", "user", token.user)
 		s.notifyFormerAddress(c.caller.user.GetEmail(), mail.AddressChanged)
 	}
 
 	return c.writeNoContent()
 }
 
-// notifyFormerAddress notifies the owner of an address that no longer has an account.
-func (s *Service) notifyFormerAddress(email string, why mail.RemovalReason) {
+// notifyFormerAddress notifies the owner of an e-mail address that the address no longer belongs to an account.
+func (s *Service) notifyFormerAddress(email string, reason mail.RemovalReason) {
 	s.sendMailLater("notify the owner of a former address", func(context.Context) (mail.Message, error) {
-		return s.mails.AddressRemoved(email, why)
+		return s.mails.AddressRemoved(email, reason)
 	})
 }

@@ -21,8 +21,9 @@ import (
 // OperatorPaths are the prefixes and paths that Operator serves.
 var OperatorPaths = []string{"/users", "/users/"}
 
-// Operator returns a handler with which operators manage users as administrators do, but without being users
-// themselves. This is how the first user is created. It does not authenticate requests; whoever mounts it must do so.
+// Operator returns a handler that lets operators manage users as administrators do, but without having an account. This
+// is how the first user is created. The handler does not authenticate requests, so the code that mounts it must do
+// that.
 func (s *Service) Operator() http.Handler {
 	routes := []route{
 		{method: http.MethodGet, path: "/users", handle: s.listUsers},
@@ -57,7 +58,7 @@ type User struct {
 // Users is a page of users.
 type Users struct {
 	Items []User `json:"items"`
-	// Cursor requests the next page. It is empty on the last one.
+	// Cursor requests the next page. It is empty on the last page.
 	Cursor string `json:"cursor,omitempty"`
 	// Roles are the roles that users can have.
 	Roles []string `json:"roles"`
@@ -70,8 +71,8 @@ const (
 
 // listUsers handles GET /v1/users. The latest users come first.
 func (s *Service) listUsers(c *call) error {
-	limit, q := defaultPageSize, c.r.URL.Query()
-	for name := range q {
+	query := c.r.URL.Query()
+	for name := range query {
 		if name != "limit" && name != "cursor" && name != "email" {
 			return httpproblem.Malformed("The request has an unknown parameter.", event.FieldError{
 				Field:   name,
@@ -80,11 +81,12 @@ func (s *Service) listUsers(c *call) error {
 		}
 	}
 
-	if q.Has("email") {
-		return s.findUser(c, q.Get("email"))
+	if query.Has("email") {
+		return s.findUser(c, query.Get("email"))
 	}
 
-	if text := q.Get("limit"); text != "" {
+	limit := defaultPageSize
+	if text := query.Get("limit"); text != "" {
 		n, err := strconv.Atoi(text)
 		if err != nil || n < 1 || n > maxPageSize {
 			return httpproblem.Malformed("The limit is invalid.", event.FieldError{
@@ -96,11 +98,11 @@ func (s *Service) listUsers(c *call) error {
 		limit = n
 	}
 
-	cursor := q.Get("cursor")
+	cursor := query.Get("cursor")
 	if cursor != "" && uuid.Validate(cursor) != nil {
 		return httpproblem.Malformed("The cursor does not belong to this list.", event.FieldError{
 			Field:   "cursor",
-			Message: "must be that of the previous page",
+			Message: "must be the cursor of the previous page",
 		})
 	}
 
@@ -109,37 +111,38 @@ func (s *Service) listUsers(c *call) error {
 		return err
 	}
 
-	out := Users{Items: []User{}, Roles: s.cfg.Roles}
+	page := Users{Items: []User{}, Roles: s.cfg.Roles}
 	if len(rows) > limit {
 		rows = rows[:limit]
-		out.Cursor = rows[limit-1].ID
+		page.Cursor = rows[limit-1].ID
 	}
 
 	for _, row := range rows {
-		out.Items = append(out.Items, newUserResponse(row.ID, row.State))
+		page.Items = append(page.Items, newUserResponse(row.ID, row.State))
 	}
 
-	return c.writeJSON(http.StatusOK, out)
+	return c.writeJSON(http.StatusOK, page)
 }
 
-// findUser answers with the user who has the address. People who call for help know their address, but not their ID.
+// findUser responds with the user who has the e-mail address. Users who contact support know their address, but not
+// their ID.
 func (s *Service) findUser(c *call, text string) error {
 	email, err := normaliseEmail(text)
 	if err != nil {
 		return httpproblem.Malformed("The address is invalid.", invalidEmailField)
 	}
 
-	who, err := s.findAccount(c.ctx, email)
+	acct, err := s.findAccount(c.ctx, email)
 	if err != nil {
 		return err
 	}
 
-	out := Users{Items: []User{}, Roles: s.cfg.Roles}
-	if who.exists {
-		out.Items = append(out.Items, newUserResponse(who.id, who.state))
+	page := Users{Items: []User{}, Roles: s.cfg.Roles}
+	if acct.exists {
+		page.Items = append(page.Items, newUserResponse(acct.id, acct.state))
 	}
 
-	return c.writeJSON(http.StatusOK, out)
+	return c.writeJSON(http.StatusOK, page)
 }
 
 // getUser handles GET /v1/users/{id}.
@@ -189,21 +192,21 @@ func (s *Service) createUser(c *call) error {
 		return err
 	}
 
-	r := Registration{
+	registration := Registration{
 		Email:    in.Email,
 		Name:     strings.TrimSpace(in.Name),
 		Password: secret.Of(in.Password),
 		Roles:    in.Roles,
 	}
-	if err := s.checkRegistration(&r); err != nil {
+	if err := s.checkRegistration(&registration); err != nil {
 		return err
 	}
 
-	if err := s.checkRoles(r.Roles); err != nil {
+	if err := s.checkRoles(registration.Roles); err != nil {
 		return err
 	}
 
-	id, existed, err := s.CreateUser(c.ctx, r)
+	id, existed, err := s.CreateUser(c.ctx, registration)
 	switch {
 	case err != nil:
 		return err
@@ -212,7 +215,7 @@ func (s *Service) createUser(c *call) error {
 			"The address belongs to user "+id+".")
 	}
 
-	s.logAdminAction(c, "created", id, "roles", r.Roles)
+	s.logAdminAction(c, "created", id, "roles", registration.Roles)
 	return c.writeJSON(http.StatusCreated, map[string]string{"id": id})
 }
 
@@ -223,7 +226,7 @@ func (s *Service) setRoles(c *call) error {
 		return err
 	}
 
-	if in.Roles == nil { // probably left out by mistake
+	if in.Roles == nil { // The field was probably omitted by mistake.
 		return invalidRequest(event.FieldError{
 			Field:   "roles",
 			Message: "must be a list; an empty one removes all roles",
@@ -259,8 +262,11 @@ func (s *Service) lockUser(c *call) error {
 	return s.administer(c, "locked", &userv1.LockUser{Reason: in.Reason}, "reason", in.Reason)
 }
 
+// maxWordLength is the maximum length, in bytes, of a word such as the reason for a lock.
+const maxWordLength = 64
+
 func isWord(s string) bool {
-	return s != "" && len(s) <= 64 && strings.Trim(s, "abcdefghijklmnopqrstuvwxyz0123456789_") == ""
+	return s != "" && len(s) <= maxWordLength && strings.Trim(s, "abcdefghijklmnopqrstuvwxyz0123456789_") == ""
 }
 
 // unlockUser handles POST /v1/users/{id}/unlock. It also clears failed attempts.
@@ -268,32 +274,32 @@ func (s *Service) unlockUser(c *call) error {
 	return s.administer(c, "unlocked", &userv1.UnlockUser{})
 }
 
-// administer sends a command to a user.
-func (s *Service) administer(c *call, what string, body proto.Message, more ...any) error {
+// administer runs a command on the user in the request path, logs the action, and writes the response.
+func (s *Service) administer(c *call, action string, command proto.Message, logArgs ...any) error {
 	id := c.r.PathValue("id")
 	if event.CheckStreamID(id) != nil {
 		return userNotFound()
 	}
 
-	if _, err := s.cfg.Accounts.Users.Do(c.ctx, id, body); err != nil {
+	if _, err := s.cfg.Accounts.Users.Do(c.ctx, id, command); err != nil {
 		return adminError(err)
 	}
 
-	s.logAdminAction(c, what, id, more...)
+	s.logAdminAction(c, action, id, logArgs...)
 	return c.writeNoContent()
 }
 
-// logAdminAction logs who has done what to which user.
-func (s *Service) logAdminAction(c *call, what, user string, more ...any) {
-	by := []any{"by", "operator"}
+// logAdminAction logs an administrative action, the affected user, and the administrator or operator.
+func (s *Service) logAdminAction(c *call, action, user string, logArgs ...any) {
+	actor := []any{"by", "operator"}
 	if c.caller != nil {
-		by = []any{"by", c.caller.User, "session", c.caller.Session}
+		actor = []any{"by", c.caller.User, "session", c.caller.Session}
 	}
 
-	s.cfg.Logger.Info("user administered", slices.Concat([]any{"what", what, "user", user}, by, more)...)
+	s.cfg.Logger.Info("user administered", slices.Concat([]any{"what", action, "user", user}, actor, logArgs)...)
 }
 
-// adminError reveals errors to administrators that others do not see.
+// adminError converts an error for administrators, who, unlike other callers, may learn that a user does not exist.
 func adminError(err error) error {
 	if rejectionCode(err) == codeUserNotFound {
 		return userNotFound()

@@ -37,101 +37,103 @@ type attempt struct {
 	account account
 	source  string
 	origin  *typev1.Origin
-	// traceID is the request's trace ID. Other log lines with it contain the network address.
+	// traceID identifies the request. Other log lines with this ID contain the network address.
 	traceID string
-	// state is the user's state after the attempt began, and at the time of that.
+	// state is the user's state just after the attempt began.
 	state   *userv1.UserState
 	begunAt time.Time
 }
 
-// beginAttempt asks the account and the source, in parallel, whether an attempt is allowed. The error is a rejection
-// with too_many_attempts, or wraps event.ErrUnavailable. In both cases, no attempt stays open (see the package
-// documentation).
-func (s *Service) beginAttempt(c *call, who account, factor string) (*attempt, error) {
+// beginAttempt begins an attempt at the account and at the source in parallel. Either of them can reject the attempt.
+// The error is a rejection with too_many_attempts, or wraps event.ErrUnavailable. In both cases, no attempt stays open
+// (see the package documentation).
+func (s *Service) beginAttempt(c *call, acct account, factor string) (*attempt, error) {
 	origin := s.origin(c)
 	a := &attempt{
 		service: s,
 		id:      uuid.NewString(),
 		factor:  factor,
-		account: who,
+		account: acct,
 		origin:  origin,
 		traceID: c.traceID,
 		state:   &userv1.UserState{},
 		source:  sourceID(origin),
 	}
-	var atUser, atSource error
+	var userErr, sourceErr error
 	runInParallel(func() {
 		var row accountdb.Row[*userv1.UserState]
-		row, atUser = s.attemptTable(who).Do(c.ctx, who.id, &userv1.BeginAttempt{
+		row, userErr = s.attemptTable(acct).Do(c.ctx, acct.id, &userv1.BeginAttempt{
 			Attempt: a.id,
 			Factor:  factor,
 			Origin:  origin,
 		})
-		a.state, a.begunAt = row.State, row.At
+		a.state = row.State
+		a.begunAt = row.At
 	}, func() {
-		_, atSource = s.cfg.Accounts.Sources.Do(c.ctx, a.source, &sourcev1.BeginAttempt{Attempt: a.id})
+		_, sourceErr = s.cfg.Accounts.Sources.Do(c.ctx, a.source, &sourcev1.BeginAttempt{Attempt: a.id})
 	})
-	userSaidNo := rejectionCode(atUser) != ""
-	sourceSaidNo := rejectionCode(atSource) != ""
+	userRejected := rejectionCode(userErr) != ""
+	sourceRejected := rejectionCode(sourceErr) != ""
 	switch {
-	case atUser == nil && atSource == nil:
+	case userErr == nil && sourceErr == nil:
 		return a, nil
-	case userSaidNo && atSource == nil:
+	case userRejected && sourceErr == nil:
 		s.runLater("end an attempt", func(ctx context.Context) error { return a.endAtSource(ctx, failed) })
-		if rejectionCode(atUser) != codeTooManyAttempts { // the user has changed since the lookup
+		if rejectionCode(userErr) != codeTooManyAttempts { // the user has changed since the lookup
 			s.cfg.OnAttempt(factor, "refused")
-			return nil, atUser
+			return nil, userErr
 		}
 	default:
-		// One of them did not answer, or the source refused. If the other half has begun, or may have, it is withdrawn.
-		if !userSaidNo {
+		// The database was unavailable for one half, or the source rejected the attempt. Withdraw each half that has
+		// begun or may have begun.
+		if !userRejected {
 			a.withdrawAtUser()
 		}
-		if !sourceSaidNo {
+		if !sourceRejected {
 			s.runLater("withdraw an attempt", func(ctx context.Context) error { return a.endAtSource(ctx, withdrawn) })
 		}
 	}
 
 	s.cfg.OnAttempt(factor, "refused")
 	a.log("refused")
-	for _, err := range []error{atUser, atSource} { // a refusal outweighs a server that does not answer
-		if rejectionCode(err) != "" {
-			return nil, err
-		}
+	// A rejection takes precedence over an unavailable server.
+	switch {
+	case userRejected:
+		return nil, userErr
+	case sourceRejected:
+		return nil, sourceErr
+	case userErr != nil:
+		return nil, userErr
 	}
 
-	if atUser != nil {
-		return nil, atUser
-	}
-
-	return nil, atSource
+	return nil, sourceErr
 }
 
-// succeed completes the attempt as successful, and returns when. version is the one that was verified against. The
-// source is notified after the answer. Until then, the attempt is open there, which only delays others who fail in the
-// meantime.
+// succeed completes the attempt as successful, and returns the time of completion. version is the credential version
+// that was verified. The source is updated after the response. Until then, the attempt stays open at the source, which
+// only delays other clients there that fail in the meantime.
 func (a *attempt) succeed(ctx context.Context, version int64, proof func(*userv1.CompleteAttempt)) (time.Time, error) {
 	a.service.runLater("end an attempt", func(ctx context.Context) error {
-		if err := a.endAtSource(ctx, succeeded); err == nil {
-			return nil
+		if err := a.endAtSource(ctx, succeeded); err != nil {
+			return a.endAtSource(ctx, succeeded) // Retry once.
 		}
 
-		return a.endAtSource(ctx, succeeded)
+		return nil
 	})
-	row, atUser := a.complete(ctx, succeeded, version, proof)
+	row, userErr := a.complete(ctx, succeeded, version, proof)
 	at := row.At
-	if atUser != nil {
-		if rejectionCode(atUser) == "" {
-			// It is not known whether the attempt succeeded, so nobody is let in. If it is still open, it is withdrawn:
-			// the secret was right, so it must not count as a failure.
+	if userErr != nil {
+		if rejectionCode(userErr) == "" {
+			// The result is unknown, so the login fails. If the attempt is still open, withdraw it: the secret was
+			// correct, so the attempt must not count as a failure.
 			a.service.runLater("withdraw an attempt", retryWhileUnavailable(func(ctx context.Context) error {
 				return a.endAtUser(ctx, withdrawn, 0, nil)
 			}))
 		}
 
-		a.log("refused", "code", rejectionCode(atUser))
+		a.log("refused", "code", rejectionCode(userErr))
 		a.service.cfg.OnAttempt(a.factor, "refused")
-		return at, atUser
+		return at, userErr
 	}
 
 	a.log(succeeded)
@@ -139,14 +141,15 @@ func (a *attempt) succeed(ctx context.Context, version int64, proof func(*userv1
 	return at, nil
 }
 
-// fail completes the attempt as failed. Errors are only logged. The attempt then stays open, which counts as well, and
-// the next one at the account or the source records that it has expired.
+// fail completes the attempt as failed. Errors are only logged. After an error the attempt stays open, which also
+// counts as a failure, and the next attempt at the account or the source records it as expired.
 func (a *attempt) fail(ctx context.Context, version int64) {
-	var atUser, atSource error
-	runInParallel(func() {
-		atUser = a.endAtUser(ctx, failed, version, nil)
-	}, func() { atSource = a.endAtSource(ctx, failed) })
-	for _, err := range []error{atUser, atSource} {
+	var userErr, sourceErr error
+	runInParallel(
+		func() { userErr = a.endAtUser(ctx, failed, version, nil) },
+		func() { sourceErr = a.endAtSource(ctx, failed) },
+	)
+	for _, err := range []error{userErr, sourceErr} {
 		if err != nil && rejectionCode(err) == "" {
 			a.service.cfg.Logger.Warn("a failed attempt stays open", "error", err)
 		}
@@ -190,7 +193,7 @@ func (a *attempt) complete(
 	return a.service.attemptTable(a.account).Do(ctx, a.account.id, c)
 }
 
-// endAtUser is complete, but ignores rejections, because the attempt may not have begun.
+// endAtUser calls complete and ignores rejections, because the attempt may not have begun.
 func (a *attempt) endAtUser(
 	ctx context.Context,
 	result string,
@@ -214,20 +217,28 @@ func (a *attempt) endAtSource(ctx context.Context, result string) error {
 	return err
 }
 
-// log records how the attempt ended. It contains neither the secret nor an address. Unknown accounts have no ID of
-// their own.
-func (a *attempt) log(result string, more ...any) {
-	a.service.cfg.Logger.Info(
-		"authentication", append([]any{
-			"result", result, "factor", a.factor, "user", a.account.id, "source", a.source,
-			"attempt", a.id, "traceId", a.traceID,
-		}, more...)...)
+// log records how the attempt ended. The log line contains neither the secret nor an address. An unknown account has no
+// user ID, so its pseudonym is logged.
+func (a *attempt) log(result string, extraArgs ...any) {
+	args := []any{
+		"result", result,
+		"factor", a.factor,
+		"user", a.account.id,
+		"source", a.source,
+		"attempt", a.id,
+		"traceId", a.traceID,
+	}
+	a.service.cfg.Logger.Info("authentication", append(args, extraArgs...)...)
 }
 
-// runInParallel runs two functions in parallel.
-func runInParallel(a, b func()) {
+// runInParallel runs two functions concurrently and waits for both.
+func runInParallel(first, second func()) {
 	done := make(chan struct{})
-	go func() { defer close(done); b() }()
-	a()
+	go func() {
+		defer close(done)
+		second()
+	}()
+
+	first()
 	<-done
 }

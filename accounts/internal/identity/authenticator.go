@@ -18,7 +18,7 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-// caller is the user and the session that a request comes from. Both are in their current state, not that of the token.
+// caller is the user and the session that sent a request. Both states are current, and do not come from the token.
 type caller struct {
 	User, Session string
 
@@ -26,8 +26,8 @@ type caller struct {
 	session *sessionv1.SessionState
 }
 
-// authenticate verifies the access token of a request, and then reads the session and the user. So anything that was
-// revoked, locked or erased a moment ago no longer counts.
+// authenticate verifies the access token of a request, and then reads the session and the user from the database. A
+// revocation, lock or erasure therefore takes effect immediately.
 func (s *Service) authenticate(ctx context.Context, r *http.Request) (*caller, error) {
 	scheme, value, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") || len(r.Header.Values("Authorization")) != 1 {
@@ -37,6 +37,7 @@ func (s *Service) authenticate(ctx context.Context, r *http.Request) (*caller, e
 	claims, err := s.cfg.Verifier.Verify(ctx, secret.Of(strings.TrimSpace(value)))
 	switch {
 	case errors.Is(err, token.ErrRefused):
+		// The caller may be authenticated in another way, for example as a service, and then has no account.
 		if ctx, err := s.cfg.Authenticate(r); err == nil && principal.FromContext(ctx).Session == "" {
 			return nil, accountRequired()
 		}
@@ -55,7 +56,7 @@ func (s *Service) authenticate(ctx context.Context, r *http.Request) (*caller, e
 	return c, err
 }
 
-// authentication returns the authentication that changes of factors are checked against.
+// authentication returns the caller's login, which commands that change a factor must present.
 func (c *caller) authentication() *typev1.Authentication {
 	return &typev1.Authentication{
 		Session:         c.Session,
@@ -64,8 +65,8 @@ func (c *caller) authentication() *typev1.Authentication {
 	}
 }
 
-// authorizeRead refuses callers who may not see the user in the path or, if there is none, all users. The policies
-// decide, and the caller can also be a service, such as one that writes mails.
+// authorizeRead rejects a caller who may not see the user in the request path or, if the path names no user, all users.
+// The policies decide. The caller can also be a service, for example a service that sends mails.
 func (s *Service) authorizeRead(c *call) error {
 	ctx, err := s.cfg.Authenticate(c.r)
 	switch {
@@ -77,20 +78,21 @@ func (s *Service) authorizeRead(c *call) error {
 		return httpproblem.Unauthenticated()
 	}
 
-	p := principal.FromContext(ctx).OutsideTenant()
-	scope := policy.None // a tenant's admin is not that of all users
+	reader := principal.FromContext(ctx).OutsideTenant()
+	scope := policy.None // The admin of a tenant does not administer all users.
 	switch {
 	case s.cfg.Access != nil:
-		scope = s.cfg.Access.Scope(p, "users.read")
-	case p.Has(roleAdmin) || principal.FromContext(ctx).MayChooseTenant():
+		scope = s.cfg.Access.Scope(reader, "users.read")
+	case reader.Has(roleAdmin) || principal.FromContext(ctx).MayChooseTenant():
 		scope = policy.All
 	}
 
-	if scope == policy.All || scope == policy.Own && c.r.PathValue("id") == p.ID {
+	readsOwnUser := scope == policy.Own && c.r.PathValue("id") == reader.ID
+	if scope == policy.All || readsOwnUser {
 		return nil
 	}
 
-	s.cfg.Logger.Warn("denied", "principal", p.String(), "method", c.r.Method, "path", c.r.URL.Path)
+	s.cfg.Logger.Warn("denied", "principal", reader.String(), "method", c.r.Method, "path", c.r.URL.Path)
 	return permissionDenied()
 }
 

@@ -1,6 +1,6 @@
 package identity
 
-// The bodies of requests. The types of answers are next to their handlers.
+// This file contains the request bodies and small response bodies. Other response types are next to their handlers.
 
 // NewUserForm creates an account with the token from a registration's mail.
 type NewUserForm struct {
@@ -17,18 +17,18 @@ type LoginForm struct {
 
 // MFAForm is the second factor of a login.
 type MFAForm struct {
-	Challenge string `json:"challenge" doc:"The challenge from the login's answer. It is valid for five minutes."`
+	Challenge string `json:"challenge" doc:"The challenge from the login response. It is valid for five minutes."`
 	Code      string `json:"code" doc:"A code from the authenticator app, or a recovery code. Each works once."`
 }
 
-// Challenge is the answer to a correct password if the user has a second factor.
+// Challenge is the response to a correct password if the user has a second factor.
 type Challenge struct {
 	MFARequired bool     `json:"mfaRequired"`
 	Challenge   string   `json:"challenge"`
 	Methods     []string `json:"methods" nullable:"false"`
 }
 
-// LoginResponse documents the answer to a login, which is either Tokens or a Challenge.
+// LoginResponse documents the response to a login, which is either Tokens or a Challenge.
 type LoginResponse struct {
 	AccessToken  string   `json:"accessToken,omitempty"`
 	TokenType    string   `json:"tokenType,omitempty"`
@@ -77,7 +77,7 @@ type NewPasswordForm struct {
 	New   string `json:"new"`
 }
 
-// RolesForm has the roles that a user is to have.
+// RolesForm contains the new roles of a user.
 type RolesForm struct {
 	Roles []string `json:"roles" nullable:"false" doc:"admin, auditor, clerk, customer, and those of the setting identity.roles. An empty list removes all roles."`
 }
@@ -93,7 +93,7 @@ type Enrolment struct {
 	Secret string `json:"secret" doc:"The secret alone, for typing."`
 }
 
-// RecoveryCodes can replace the second factor, once each.
+// RecoveryCodes are single-use codes that can replace the second factor.
 type RecoveryCodes struct {
 	RecoveryCodes []string `json:"recoveryCodes" nullable:"false"`
 }

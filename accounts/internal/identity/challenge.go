@@ -8,8 +8,9 @@ import (
 // challengeLifetime is the maximum time between the first and the second factor.
 const challengeLifetime = 5 * time.Minute
 
-// challenge proves that somebody gave the password of a user at a certain time, and that the second factor is missing.
-// Version is that of the password; changing the password invalidates the challenge. It is encrypted, and not stored.
+// challenge proves that a client presented a user's password at a certain time, and that the second factor is still
+// missing. Version is the version of the password, so changing the password invalidates the challenge. A challenge is
+// encrypted and given to the client. It is not stored.
 type challenge struct {
 	User    string    `json:"u"`
 	Version int64     `json:"v"`
@@ -25,5 +26,13 @@ func (s *Service) sealChallenge(c challenge) string {
 
 func (s *Service) openChallenge(sealed string) (c challenge, ok bool) {
 	plain, ok := s.keys.challenges.Open(sealed)
-	return c, ok && json.Unmarshal(plain, &c) == nil && s.cfg.Now().Before(c.Expires)
+	if !ok {
+		return c, false
+	}
+
+	if err := json.Unmarshal(plain, &c); err != nil {
+		return c, false
+	}
+
+	return c, s.cfg.Now().Before(c.Expires)
 }

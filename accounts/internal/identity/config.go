@@ -35,7 +35,7 @@ type Access interface {
 
 // Passwords hashes and verifies a limited number of passwords at a time. *password.Pool implements it.
 type Passwords interface {
-	// Enter waits for a place, which Hash and Verify need.
+	// Enter waits for a slot in the pool. Callers must hold a slot while they call Hash or Verify.
 	Enter(ctx context.Context, lane password.Lane, source string) (leave func(), err error)
 	Hash(ctx context.Context, plain secret.Text) (phc string, err error)
 	Verify(ctx context.Context, plain secret.Text, phc string) (bool, error)
@@ -47,7 +47,7 @@ type Passwords interface {
 // Config configures a Service. Fields without a default are required.
 type Config struct {
 	Accounts *accountdb.Store
-	// Commands tells Kafka which users there are, by their IDs and roles.
+	// Commands publishes the IDs and roles of users to Kafka.
 	Commands  Commands
 	Passwords Passwords
 	Mailer    mail.Mailer
@@ -56,8 +56,8 @@ type Config struct {
 	Issuer   *token.Issuer
 	Verifier *token.Verifier
 	Keys     func() *token.KeySet
-	// Secrets encrypt the seeds of second factors, and sign what clients keep for the service. The first key is used
-	// for new ones. All processes must have the same.
+	// Secrets encrypt the seeds of second factors, and sign the tokens that clients hold. The first key is used for new
+	// values. All processes must have the same keys.
 	Secrets secret.Keys
 
 	// Authenticate returns the request's context with its principal, which may be a service. Access decides whether the
@@ -72,7 +72,7 @@ type Config struct {
 	Product string
 	// PublicURL is the base of links in mails, such as https://shop.example.
 	PublicURL string
-	// Proxies are those in front of the service.
+	// Proxies are the trusted proxies in front of the service.
 	Proxies httpserver.Proxies
 	// SessionLifetime is the maximum duration of a session (default and at most 24 h). SessionIdle is the maximum time
 	// between refreshes (default and at most 1 h).
@@ -90,8 +90,9 @@ type Config struct {
 	Now func() time.Time
 }
 
+// validate applies the defaults and checks the configuration. Its error wraps event.ErrConfig.
 func (c *Config) validate() error {
-	bad := func(format string, args ...any) error {
+	configError := func(format string, args ...any) error {
 		return fmt.Errorf("%w: identity: "+format, append([]any{event.ErrConfig}, args...)...)
 	}
 	c.Product = cmp.Or(c.Product, "cqrsflow")
@@ -120,32 +121,44 @@ func (c *Config) validate() error {
 		"Authenticate": c.Authenticate == nil,
 	} {
 		if missing {
-			return bad("%s is missing", name)
+			return configError("%s is missing", name)
 		}
 	}
 
 	for _, role := range c.Roles {
 		if !isRole(role) {
-			return bad("Roles contains %q; a role must be a word of 1 to 32 of the characters a-z 0-9 _", role)
+			return configError("Roles contains %q; a role must be a word of 1 to 32 of the characters a-z 0-9 _", role)
 		}
 	}
 
-	c.Roles = slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(builtInRoles), c.Roles...))))
-	u, err := url.Parse(c.PublicURL)
+	allRoles := slices.Concat(builtInRoles, c.Roles)
+	slices.Sort(allRoles)
+	c.Roles = slices.Compact(allRoles)
+
 	switch {
-	case err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" || u.RawQuery != "" ||
-		u.Fragment != "":
-		return bad("PublicURL is %q; it must be a URL such as https://shop.example", c.PublicURL)
+	case !isBaseURL(c.PublicURL):
+		return configError("PublicURL is %q; it must be a URL such as https://shop.example", c.PublicURL)
 	case strings.ContainsAny(c.Product, ":\r\n"):
-		return bad("Product is %q; it must not contain a colon or a line break", c.Product)
+		return configError("Product is %q; it must not contain a colon or a line break", c.Product)
 	case c.SessionLifetime < time.Minute || c.SessionLifetime > 24*time.Hour:
-		return bad("SessionLifetime is %v; it must be 1m to 24h", c.SessionLifetime)
+		return configError("SessionLifetime is %v; it must be 1m to 24h", c.SessionLifetime)
 	case c.SessionIdle < time.Minute || c.SessionIdle > time.Hour:
-		return bad("SessionIdle is %v; it must be 1m to 1h", c.SessionIdle)
+		return configError("SessionIdle is %v; it must be 1m to 1h", c.SessionIdle)
 	case c.Timeout < time.Second || c.Timeout > time.Minute:
-		return bad("Timeout is %v; it must be 1s to 1m", c.Timeout)
+		return configError("Timeout is %v; it must be 1s to 1m", c.Timeout)
 	}
 
 	c.PublicURL = strings.TrimSuffix(c.PublicURL, "/")
 	return nil
+}
+
+// isBaseURL reports whether text is an HTTP or HTTPS URL with a host, and without a query or fragment.
+func isBaseURL(text string) bool {
+	u, err := url.Parse(text)
+	if err != nil {
+		return false
+	}
+
+	isHTTP := u.Scheme == "https" || u.Scheme == "http"
+	return isHTTP && u.Host != "" && u.RawQuery == "" && u.Fragment == ""
 }

@@ -1,28 +1,30 @@
 // Package identity lets users register, log in with one or two factors, and manage their account and sessions.
 // Administrators manage users. Its Service is an http.Handler for the paths in Paths, to be mounted beside the API.
+// Users, sessions and login sources (network addresses) are rows in PostgreSQL (accounts/internal/accountdb). Their
+// deciders make every decision that must be serialized. This package verifies passwords.
 //
-// Users, sessions and the sources of logins are rows in PostgreSQL (accounts/internal/accountdb), and their deciders
-// make every decision that must be made once. Passwords are verified here. An attempt to authenticate has four steps:
+// An authentication attempt has two halves, one at the user and one at the source, and takes four steps:
 //
-//	take a place for hashing                  so that strangers write no faster than passwords are hashed
-//	begin at the user ∥ begin at the source   may be refused: locked, delayed, out of attempts
-//	verify                                    against the user's state after the attempt began
-//	complete at the user ∥ at the source      names the version that was verified against
+//  1. Wait for a hashing slot, so that unauthenticated clients cannot cause writes faster than passwords are hashed.
+//  2. Begin the attempt at the user and at the source, in parallel. Either can reject the attempt, because of a lock, a
+//     delay, or too many failures.
+//  3. Verify the secret against the user's state from step 2.
+//  4. Complete the attempt at the user and at the source, in parallel, naming the credential version that was verified.
 //
-// A successful attempt is completed at the source after the answer. A session without a second factor starts in
+// A successful attempt is completed at the source after the response. A session without a second factor starts in
 // parallel with the completion at the user.
 //
-// If only one of the two allows an attempt, the other half ends immediately. An attempt that the account refuses has
-// failed for the source. One that the source refuses is withdrawn at the user, so nobody can slow down an owner from an
-// address that is itself blocked. If PostgreSQL does not answer, both halves are withdrawn: nothing was verified, and
-// an outage must not lock anybody out. Once begun, an attempt continues even if the client goes away.
+// If only one half is allowed to begin, that half ends immediately. An attempt that the account rejects counts as a
+// failure of the source. An attempt that the source rejects is withdrawn at the user, so that a blocked address cannot
+// slow down the owner of an account. If PostgreSQL is unavailable, both halves are withdrawn: nothing was verified, and
+// an outage must not lock users out. Once begun, an attempt continues even if the client disconnects.
 //
-// Attempts at addresses without an account take the same path, with a row of their own, and a hash that no password
-// matches.
+// Attempts for e-mail addresses without an account take the same code path. They use a separate row, and a hash that no
+// password matches.
 //
-// A registration stores nothing until its link has been followed. Nobody can prepare an account for somebody else's
-// address.
+// A registration stores nothing until its link has been followed, so an attacker cannot prepare an account for another
+// person's address.
 //
-// Of an access token, only the signature is trusted. Every request of a user reads the current state of the session and
-// of the user.
+// A valid signature does not make an access token sufficient. Every request of a user also reads the current state of
+// the session and of the user.
 package identity

@@ -18,55 +18,60 @@ const (
 	maxAddress = 254
 )
 
+// maxLabel is the maximum length of a label in a domain name, in bytes.
+const maxLabel = 63
+
 // normaliseEmail returns the canonical spelling of an address: without surrounding spaces, in NFC and lower case, with
 // the domain in ASCII (IDNA). Dots and +tags are kept, because only the provider knows their meaning. Its error wraps
 // event.ErrInvalid and does not quote the address.
 func normaliseEmail(address string) (string, error) {
-	bad := func(why string) (string, error) {
-		return "", fmt.Errorf("%w: the e-mail address %s", event.ErrInvalid, why)
+	reject := func(reason string) (string, error) {
+		return "", fmt.Errorf("%w: the e-mail address %s", event.ErrInvalid, reason)
 	}
 	if !utf8.ValidString(address) {
-		return bad("is not valid UTF-8")
+		return reject("is not valid UTF-8")
 	}
 
 	address = strings.TrimSpace(address)
 	if len(address) > 4*maxAddress {
-		return bad(fmt.Sprintf("is longer than %d bytes", maxAddress))
+		return reject(fmt.Sprintf("is longer than %d bytes", maxAddress))
 	}
 
 	at := strings.LastIndexByte(address, '@')
 	if at < 1 || at == len(address)-1 {
-		return bad("is not <name>@<domain>")
+		return reject("is not <name>@<domain>")
 	}
 
 	local := norm.NFC.String(strings.ToLower(norm.NFC.String(address[:at])))
-	if strings.ContainsFunc(local, func(r rune) bool {
-		return unicode.IsSpace(r) || !unicode.IsGraphic(r) || strings.ContainsRune(`@"(),:;<>[\]`, r)
-	}) {
-		return bad(`has a space, a control character or one of @"(),:;<>[\] before the last @`)
+	if strings.ContainsFunc(local, isForbiddenInLocalPart) {
+		return reject(`has a space, a control character or one of @"(),:;<>[\] before the last @`)
 	}
 
 	if strings.HasPrefix(local, ".") || strings.HasSuffix(local, ".") || strings.Contains(local, "..") {
-		return bad("has a misplaced dot")
+		return reject("has a misplaced dot")
 	}
 
 	domain, err := idna.Lookup.ToASCII(strings.TrimSuffix(address[at+1:], "."))
 	if err != nil || !strings.Contains(domain, ".") || strings.HasSuffix(domain, ".") || hasBadLabel(domain) {
-		return bad("has no domain name after the @, such as example.org")
+		return reject("has no domain name after the @, such as example.org")
 	}
 
 	normal := local + "@" + strings.ToLower(domain)
 	if len(local) > maxLocal || len(normal) > maxAddress {
-		return bad(fmt.Sprintf("is longer than %d bytes, or than %d before the @", maxAddress, maxLocal))
+		return reject(fmt.Sprintf("is longer than %d bytes, or than %d before the @", maxAddress, maxLocal))
 	}
 
 	return normal, nil
 }
 
+func isForbiddenInLocalPart(r rune) bool {
+	return unicode.IsSpace(r) || !unicode.IsGraphic(r) || strings.ContainsRune(`@"(),:;<>[\]`, r)
+}
+
 // hasBadLabel reports whether a label of the domain is empty or too long.
 func hasBadLabel(domain string) bool {
 	for label := range strings.SplitSeq(domain, ".") {
-		if label == "" || len(label) > 63 {
+		if label == "" || len(label) > maxLabel {
 			return true
 		}
 	}

@@ -15,10 +15,10 @@ func Routes() (out []string) {
 	return out
 }
 
-// CleanUp calls tidy, as Run does at its start and every hour.
+// CleanUp calls cleanUp, as Run does at its start and every hour.
 func (s *Service) CleanUp(ctx context.Context) error { return s.cleanUp(ctx) }
 
-// PublishChanges tells Kafka about all changes, as Run does every ten seconds.
+// PublishChanges publishes all pending changes, as Run does every ten seconds.
 func (s *Service) PublishChanges(ctx context.Context) error { return s.publishChanges(ctx, "") }
 
 // Reset returns the mail of a password reset that was requested for an address before then was called.

@@ -34,23 +34,23 @@ func (s *Service) enrolTotp(c *call) error {
 	return c.writeJSON(http.StatusOK, Enrolment{URI: uri.Reveal(), Secret: seed.Base32()})
 }
 
-// activateTotp handles POST /v1/auth/mfa/totp/activate. It ends the user's other sessions, which the password alone has
-// begun.
+// activateTotp handles POST /v1/auth/mfa/totp/activate. It ends the user's other sessions, because they were
+// authenticated with the password alone.
 func (s *Service) activateTotp(c *call) error {
 	var in CodeForm
 	if err := c.readJSON(&in); err != nil {
 		return err
 	}
 
-	u := c.caller.user
+	user := c.caller.user
 	switch {
-	case u.GetTotp() == nil:
+	case user.GetTotp() == nil:
 		return publicRejections["totp_not_enrolled"]
-	case u.GetTotp().GetActive():
+	case user.GetTotp().GetActive():
 		return publicRejections["totp_already_active"]
 	}
 
-	step, ok, err := s.checkTotp(c.caller.User, u, secret.Of(in.Code))
+	step, ok, err := s.checkTotp(c.caller.User, user, secret.Of(in.Code))
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (s *Service) activateTotp(c *call) error {
 	}
 
 	_, err = s.cfg.Accounts.Users.Do(c.ctx, c.caller.User, &userv1.ActivateTotp{
-		SecondFactorVersion: u.GetSecondFactorVersion(),
+		SecondFactorVersion: user.GetSecondFactorVersion(),
 		TotpStep:            step,
 		RecoveryCodes:       hashes,
 		Authentication:      c.caller.authentication(),
@@ -75,7 +75,7 @@ func (s *Service) activateTotp(c *call) error {
 	}
 
 	s.logCredentialChange(c, "totp_activated")
-	s.notifyOwner(u, mail.SecondFactorSetUp)
+	s.notifyOwner(user, mail.SecondFactorSetUp)
 	return c.writeJSON(http.StatusOK, RecoveryCodes{codes})
 }
 
@@ -133,14 +133,14 @@ func (s *Service) replaceRecoveryCodes(c *call) error {
 	return c.writeJSON(http.StatusOK, RecoveryCodes{codes})
 }
 
-// logCredentialChange logs a change of how a user authenticates.
-func (s *Service) logCredentialChange(c *call, what string) {
-	s.cfg.Logger.Info("credentials changed", "what", what, "user", c.caller.User, "session", c.caller.Session)
+// logCredentialChange logs a change to the caller's credentials.
+func (s *Service) logCredentialChange(c *call, change string) {
+	s.cfg.Logger.Info("credentials changed", "what", change, "user", c.caller.User, "session", c.caller.Session)
 }
 
-// notifyOwner notifies a user by mail that their credentials have changed.
-func (s *Service) notifyOwner(u *userv1.UserState, what mail.Change) {
+// notifyOwner mails a user that their credentials have changed.
+func (s *Service) notifyOwner(u *userv1.UserState, change mail.Change) {
 	s.sendMailLater("notify an owner of a change", func(context.Context) (mail.Message, error) {
-		return s.mails.Changed(u.GetEmail(), what)
+		return s.mails.Changed(u.GetEmail(), change)
 	})
 }

@@ -11,7 +11,7 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-// Receipt proves that, and when, a user was erased. Only the ID remains, in the log and in the audit.
+// Receipt confirms that a user was erased, and when. Only the user's ID remains, in the log and in the audit table.
 type Receipt struct {
 	User     string    `json:"user"`
 	ErasedAt time.Time `json:"erasedAt"`
@@ -26,13 +26,13 @@ func (s *Service) forgetUser(c *call) error {
 		return userNotFound()
 	}
 
-	r, err := s.Forget(c.ctx, id)
+	receipt, err := s.Forget(c.ctx, id)
 	if err != nil {
 		return adminError(err)
 	}
 
 	s.logAdminAction(c, "forgotten", id)
-	return c.writeJSON(http.StatusOK, r)
+	return c.writeJSON(http.StatusOK, receipt)
 }
 
 // forgetMe handles DELETE /v1/me.
@@ -45,36 +45,44 @@ func (s *Service) forgetMe(c *call) error {
 
 	s.cfg.Logger.Info("user erased at their own request", "user", user, "session", c.caller.Session)
 	s.notifyFormerAddress(c.caller.user.GetEmail(), mail.AccountDeleted)
-	// nobody could repeat the request, because the account is gone; Run tells Kafka later
+	// The account is gone, so the client could not retry after an error. Run publishes the erasure later.
 	if err := s.publishChanges(c.ctx, user); err != nil {
-		s.cfg.Logger.Warn("an erasure has no receipt yet, because Kafka does not know it", "user", user, "error", err)
+		s.cfg.Logger.Warn("an erasure has no receipt yet, because it has not reached Kafka", "user", user, "error", err)
 		return c.writeAccepted()
 	}
 
 	return c.writeJSON(http.StatusOK, Receipt{User: user, ErasedAt: row.At})
 }
 
-// Forget erases a user, with all sessions. It returns when Kafka knows it, too, from where it is repeated if a backup
-// is restored. After an error that wraps event.ErrUnavailable, call it again. If there never was such a user, the error
-// is an *event.Rejection with user_not_found.
+// Forget erases a user and all sessions of the user. It returns after the erasure has also reached Kafka, from where it
+// is applied again if a backup is restored. After an error that wraps event.ErrUnavailable, call Forget again. If the
+// user never existed, the error is an *event.Rejection with user_not_found.
 func (s *Service) Forget(ctx context.Context, user string) (Receipt, error) {
-	row, err := s.cfg.Accounts.Users.Do(ctx, user, &userv1.ForgetUser{})
-	r := Receipt{User: user, ErasedAt: row.At}
-	if rejectionCode(err) == codeUserNotFound {
-		at, unknown := s.cfg.Accounts.ErasedAt(ctx, user)
-		switch {
-		case unknown == nil:
-			r.ErasedAt = at
-			r.Again = true
-			err = nil
-		case !errors.Is(unknown, event.ErrNotFound):
-			err = unknown
-		}
-	}
-
+	receipt, err := s.erase(ctx, user)
 	if err != nil {
 		return Receipt{}, err
 	}
 
-	return r, s.publishChanges(ctx, user)
+	return receipt, s.publishChanges(ctx, user)
+}
+
+// erase deletes a user from the database. If the user was erased earlier, it returns the receipt of that erasure.
+func (s *Service) erase(ctx context.Context, user string) (Receipt, error) {
+	row, err := s.cfg.Accounts.Users.Do(ctx, user, &userv1.ForgetUser{})
+	if err == nil {
+		return Receipt{User: user, ErasedAt: row.At}, nil
+	}
+	if rejectionCode(err) != codeUserNotFound {
+		return Receipt{}, err
+	}
+
+	erasedAt, lookupErr := s.cfg.Accounts.ErasedAt(ctx, user)
+	if errors.Is(lookupErr, event.ErrNotFound) {
+		return Receipt{}, err // The user never existed.
+	}
+	if lookupErr != nil {
+		return Receipt{}, lookupErr
+	}
+
+	return Receipt{User: user, ErasedAt: erasedAt, Again: true}, nil
 }

@@ -26,11 +26,14 @@ import (
 // maxBody is the maximum size of a request's body, in bytes.
 const maxBody = 32 << 10
 
+// maxQuotedField is the maximum length, in bytes, of an unknown field name that an error quotes.
+const maxQuotedField = 64
+
 // call is a request that is being handled.
 type call struct {
 	w http.ResponseWriter
 	r *http.Request
-	// ctx continues when the client goes away, so that what has begun is completed.
+	// ctx is not canceled when the client disconnects, so that work that has begun is completed.
 	ctx    context.Context
 	source netip.Addr
 	// traceID is the ID of the request in log lines.
@@ -42,10 +45,10 @@ type call struct {
 type route struct {
 	method, path string
 	handle       func(*call) error
-	// private routes need an access token and, unless role is empty, that role.
+	// private marks routes that require an access token. If role is not empty, the caller must also have that role.
 	private bool
 	role    string
-	// readsUsers routes show users to whoever may see them.
+	// readsUsers marks routes that return users. The policies decide who may call them.
 	readsUsers bool
 }
 
@@ -83,24 +86,24 @@ func (s *Service) routeTable() []route {
 	}
 }
 
-// ServeHTTP answers a request.
+// ServeHTTP implements http.Handler.
 func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.handler.ServeHTTP(w, r) }
 
-// newHandler returns the handler. It refuses changes that a browser sends from another site.
+// newHandler returns the HTTP handler. The handler rejects modifying requests that a browser sends from another site.
 func (s *Service) newHandler() http.Handler {
-	sites := http.NewCrossOriginProtection()
-	sites.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	crossOrigin := http.NewCrossOriginProtection()
+	crossOrigin.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.serveRoute(w, r, &route{handle: func(*call) error {
 			return httpproblem.CrossOrigin()
 		}})
 	}))
-	return sites.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return crossOrigin.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.serveRoute(w, r, matchRoute(s.routes, r))
 	}))
 }
 
-// matchRoute returns the route of a request, or one that answers that there is none. http.ServeMux is not used, because
-// it answers errors in plain text and redirects paths that are not in canonical form.
+// matchRoute returns the route for a request. If no route matches, it returns a route that responds with an error.
+// http.ServeMux is not used, because it writes errors as plain text and redirects paths that are not in canonical form.
 func matchRoute(routes []route, r *http.Request) *route {
 	method := r.Method
 	if method == http.MethodHead {
@@ -118,42 +121,42 @@ func matchRoute(routes []route, r *http.Request) *route {
 
 // serveRoute runs a route's handler and turns errors and panics into problems.
 func (s *Service) serveRoute(w http.ResponseWriter, r *http.Request, rt *route) {
-	id := trace.Of(r.Header).TraceID
-	h := w.Header()
-	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set("Cache-Control", "no-store")
-	h.Set("Cqrs-Trace-Id", id)
+	traceID := trace.Of(r.Header).TraceID
+	header := w.Header()
+	header.Set("X-Content-Type-Options", "nosniff")
+	header.Set("Cache-Control", "no-store")
+	header.Set("Cqrs-Trace-Id", traceID)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), s.cfg.Timeout)
 	defer cancel()
-	c := &call{w: w, r: r, ctx: ctx, source: s.cfg.Proxies.SourceOf(r), traceID: id}
+	c := &call{w: w, r: r, ctx: ctx, source: s.cfg.Proxies.SourceOf(r), traceID: traceID}
 	err := s.authorizeAndHandle(c, rt)
 	if err == nil {
 		return
 	}
 
-	p := problemOf(err)
-	if p.Status >= http.StatusInternalServerError {
+	problem := problemOf(err)
+	if problem.Status >= http.StatusInternalServerError {
 		level := slog.LevelWarn
-		if p.Code == "internal" {
+		if problem.Code == "internal" {
 			level = slog.LevelError
 		}
 
 		s.cfg.Logger.LogAttrs(ctx, level, "request failed", slog.String("method", r.Method),
-			slog.String("path", r.URL.Path), slog.String("code", p.Code),
-			slog.String("traceId", id), slog.Any("error", err))
+			slog.String("path", r.URL.Path), slog.String("code", problem.Code),
+			slog.String("traceId", traceID), slog.Any("error", err))
 	}
 
-	p.Write(w, r, id)
+	problem.Write(w, r, traceID)
 }
 
 func (s *Service) authorizeAndHandle(c *call, rt *route) (err error) {
 	defer func() {
-		if p := recover(); p != nil {
-			if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
-				panic(p)
+		if recovered := recover(); recovered != nil {
+			if err, ok := recovered.(error); ok && errors.Is(err, http.ErrAbortHandler) {
+				panic(recovered)
 			}
 
-			s.cfg.Logger.Error("request panicked", "method", c.r.Method, "path", c.r.URL.Path, "panic", p,
+			s.cfg.Logger.Error("request panicked", "method", c.r.Method, "path", c.r.URL.Path, "panic", recovered,
 				"stack", string(debug.Stack()))
 			err = errors.New("panicked")
 		}
@@ -164,7 +167,8 @@ func (s *Service) authorizeAndHandle(c *call, rt *route) (err error) {
 		}
 
 		c.ctx = accountdb.WithActor(c.ctx, c.caller.User)
-		if rt.role != "" && !slices.Contains(s.effectiveRoles(c.caller.user, c.caller.session.GetMethods()), rt.role) {
+		roles := s.effectiveRoles(c.caller.user, c.caller.session.GetMethods())
+		if rt.role != "" && !slices.Contains(roles, rt.role) {
 			s.cfg.Logger.Warn("denied", "user", c.caller.User, "session", c.caller.Session, "method", c.r.Method,
 				"path", c.r.URL.Path)
 			return permissionDenied()
@@ -189,7 +193,7 @@ func noRoute(routes []route, c *call) error {
 	}
 
 	switch {
-	// the streams of users are not available like others
+	// Unlike other aggregates, users have no generic command and query routes.
 	case len(allowed) == 0 && strings.HasPrefix(c.r.URL.Path, "/v1/users/"):
 		return newProblem(http.StatusNotFound, "unknown_aggregate", "Unknown aggregate",
 			"There is no aggregate type \"users\" that accepts commands or queries.")
@@ -203,33 +207,42 @@ func noRoute(routes []route, c *call) error {
 		"The path supports "+allow+".").With("Allow", allow)
 }
 
-// matchPath reports whether the path matches the pattern, and sets the values of names in braces.
+// matchPath reports whether the request path matches the pattern. If so, it sets the path values of the pattern's
+// wildcards, such as {id}.
 func matchPath(pattern string, r *http.Request) bool {
-	want := strings.Split(pattern, "/")
-	have := strings.Split(r.URL.Path, "/")
-	same := slices.EqualFunc(want, have, func(w, h string) bool {
-		return w == h || strings.HasPrefix(w, "{") && h != ""
-	})
-	for i := range want {
-		if same && strings.HasPrefix(want[i], "{") {
-			r.SetPathValue(strings.Trim(want[i], "{}"), have[i])
+	patternSegments := strings.Split(pattern, "/")
+	pathSegments := strings.Split(r.URL.Path, "/")
+	if !slices.EqualFunc(patternSegments, pathSegments, matchSegment) {
+		return false
+	}
+
+	for i, segment := range patternSegments {
+		if isWildcard(segment) {
+			r.SetPathValue(strings.Trim(segment, "{}"), pathSegments[i])
 		}
 	}
 
-	return same
+	return true
 }
+
+func matchSegment(pattern, segment string) bool {
+	return pattern == segment || (isWildcard(pattern) && segment != "")
+}
+
+func isWildcard(segment string) bool { return strings.HasPrefix(segment, "{") }
 
 // readJSON decodes the body: one JSON object without unknown fields.
 func (c *call) readJSON(into any) error {
-	if t, _, err := mime.ParseMediaType(c.r.Header.Get("Content-Type")); err != nil || t != "application/json" {
+	mediaType, _, err := mime.ParseMediaType(c.r.Header.Get("Content-Type"))
+	if err != nil || mediaType != "application/json" {
 		return newProblem(http.StatusUnsupportedMediaType, "unsupported_media_type", "Unsupported media type",
 			"The body must be application/json.")
 	}
 
 	body, err := io.ReadAll(http.MaxBytesReader(c.w, c.r.Body, maxBody))
-	var large *http.MaxBytesError
+	var tooLarge *http.MaxBytesError
 	switch {
-	case errors.As(err, &large):
+	case errors.As(err, &tooLarge):
 		return newProblem(http.StatusRequestEntityTooLarge, "request_too_large", "Request too large",
 			fmt.Sprintf("The body is larger than %d bytes.", maxBody))
 	case err != nil:
@@ -246,21 +259,20 @@ func (c *call) readJSON(into any) error {
 	return nil
 }
 
-// decodeProblem describes why a body could not be decoded into a form. It quotes nothing from the body but the name of
-// a field.
+// decodeProblem describes why a body could not be decoded into a form. The only text that it quotes from the body is a
+// field name.
 func decodeProblem(err error, into any) *problem {
-	if twice, ok := errors.AsType[*strictjson.DuplicateError](err); ok {
+	if duplicate, ok := errors.AsType[*strictjson.DuplicateError](err); ok {
 		return httpproblem.Malformed("The body has a field twice.", event.FieldError{
-			Field:   twice.Key,
+			Field:   duplicate.Key,
 			Message: "it may be given only once",
 		})
 	}
 
-	var typ *json.UnmarshalTypeError
 	if _, name, ok := strings.Cut(err.Error(), "unknown field "); ok {
 		field := strings.Trim(name, `"`)
-		if len(field) > 64 {
-			field = field[:64]
+		if len(field) > maxQuotedField {
+			field = field[:maxQuotedField]
 		}
 
 		field = strings.ToValidUTF8(field, "")
@@ -270,10 +282,11 @@ func decodeProblem(err error, into any) *problem {
 		})
 	}
 
-	if errors.As(err, &typ) && typ.Field != "" {
+	var typeErr *json.UnmarshalTypeError
+	if errors.As(err, &typeErr) && typeErr.Field != "" {
 		return httpproblem.Malformed("A field has a value of the wrong type.", event.FieldError{
-			Field:   typ.Field,
-			Message: "must be " + describeJSONType(typ.Type),
+			Field:   typeErr.Field,
+			Message: "must be " + describeJSONType(typeErr.Type),
 		})
 	}
 
@@ -291,7 +304,7 @@ func jsonFieldNames(form any) (names []string) {
 	return names
 }
 
-// describeJSONType returns the name of a type in terms of JSON.
+// describeJSONType describes the JSON values that decode into t.
 func describeJSONType(t reflect.Type) string {
 	switch t.Kind() {
 	case reflect.String:
@@ -305,7 +318,7 @@ func describeJSONType(t reflect.Type) string {
 	return "an object"
 }
 
-// writeJSON answers with JSON.
+// writeJSON writes a JSON response.
 func (c *call) writeJSON(status int, body any) error {
 	b, err := json.Marshal(body)
 	if err != nil {
@@ -314,17 +327,17 @@ func (c *call) writeJSON(status int, body any) error {
 
 	c.w.Header().Set("Content-Type", "application/json")
 	c.w.WriteHeader(status)
-	_, _ = c.w.Write(append(b, '\n')) // fails if the caller has gone
+	_, _ = c.w.Write(append(b, '\n')) // This fails only if the client has disconnected.
 	return nil
 }
 
-// writeNoContent answers without a body.
+// writeNoContent writes a 204 response.
 func (c *call) writeNoContent() error {
 	c.w.WriteHeader(http.StatusNoContent)
 	return nil
 }
 
-// writeAccepted answers that the request was accepted, and reveals nothing else.
+// writeAccepted writes a 202 response, which reveals nothing about the result of the request.
 func (c *call) writeAccepted() error {
 	return c.writeJSON(http.StatusAccepted, Nothing{})
 }
@@ -338,6 +351,6 @@ func (s *Service) jwks(c *call) error {
 	h := c.w.Header()
 	h.Set("Content-Type", "application/jwk-set+json")
 	h.Set("Cache-Control", "public, max-age=60")
-	_, _ = c.w.Write(doc) // fails if the caller has gone
+	_, _ = c.w.Write(doc) // This fails only if the client has disconnected.
 	return nil
 }

@@ -35,16 +35,16 @@ func (s *Service) login(c *call) error {
 	return s.continueLogin(c, a, secret.Of(in.Password))
 }
 
-// attemptPassword begins an attempt at the account with an address, and checks whether the password is the account's.
+// attemptPassword begins an attempt at the account with the e-mail address, and verifies the password.
 func (s *Service) attemptPassword(c *call, email string, plain secret.Text) (*attempt, error) {
-	who, err := s.findAccount(c.ctx, email)
+	acct, err := s.findAccount(c.ctx, email)
 	if err != nil {
 		return nil, err
 	}
 
 	lane := password.UnknownDevice
 	origin := s.origin(c)
-	if isKnownDevice(who.state, origin.GetDevice()) {
+	if isKnownDevice(acct.state, origin.GetDevice()) {
 		lane = password.KnownDevice
 	}
 
@@ -53,19 +53,19 @@ func (s *Service) attemptPassword(c *call, email string, plain secret.Text) (*at
 		return nil, err
 	}
 	defer leave()
-	a, err := s.beginAttempt(c, who, factorPassword)
-	if rejectionCode(err) == codeUserNotFound { // erased a moment ago
-		a, err = s.beginAttempt(c, s.unknownAccount(email), factorPassword)
+	attempt, err := s.beginAttempt(c, acct, factorPassword)
+	if rejectionCode(err) == codeUserNotFound { // The user was erased after the lookup.
+		attempt, err = s.beginAttempt(c, s.unknownAccount(email), factorPassword)
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	return a, s.verifyPassword(c.ctx, a, plain)
+	return attempt, s.verifyPassword(c.ctx, attempt, plain)
 }
 
-// verifyPassword checks whether the password is the account's. If not, it completes the attempt as failed. For an
-// unknown account, it does the same work.
+// verifyPassword checks the password against the account's hash, and completes the attempt as failed if the password is
+// wrong. It does the same amount of work for an unknown account.
 func (s *Service) verifyPassword(ctx context.Context, a *attempt, plain secret.Text) error {
 	phc := a.state.GetCredential()
 	if phc == "" {
@@ -85,7 +85,7 @@ func (s *Service) verifyPassword(ctx context.Context, a *attempt, plain secret.T
 	return nil
 }
 
-// continueLogin continues a login after the correct password.
+// continueLogin continues a login after the password was verified.
 func (s *Service) continueLogin(c *call, a *attempt, plain secret.Text) error {
 	version := a.state.GetCredentialVersion()
 	if a.state.GetTotp().GetActive() {
@@ -102,28 +102,30 @@ func (s *Service) continueLogin(c *call, a *attempt, plain secret.Text) error {
 		})
 	}
 
-	// The session starts while the attempt is being completed, which saves a round trip. If the attempt is refused,
-	// nobody gets the session's tokens.
+	// The session starts while the attempt is being completed, which saves a round trip. If the completion
+	// fails, the session's tokens are never returned.
 	var session newSession
-	var completed, opened error
-	runInParallel(func() {
-		_, completed = a.succeed(c.ctx, version, nil)
-	}, func() { session, opened = s.startSession(c, a, []string{factorPassword}, a.begunAt) })
-	if completed != nil {
+	var completeErr, sessionErr error
+	runInParallel(
+		func() { _, completeErr = a.succeed(c.ctx, version, nil) },
+		func() { session, sessionErr = s.startSession(c, a, []string{factorPassword}, a.begunAt) },
+	)
+	if completeErr != nil {
 		s.revokeLater(a.account.id, session.id)
-		return hideRejection(completed)
+		return hideRejection(completeErr)
 	}
 
 	s.rehashLater(a, plain)
-	if opened != nil {
-		return hideRejection(opened)
+	if sessionErr != nil {
+		return hideRejection(sessionErr)
 	}
 
 	return s.finishLogin(c, a, session)
 }
 
-// hideRejection returns the answer to a correct password whose attempt could not be completed: either the account has
-// changed in the meantime, or a server did not answer.
+// hideRejection returns the error for a login that had the correct password but could not be completed. A rejection
+// means that the account has changed in the meantime, and is reported as invalid credentials. Other errors, such as an
+// unavailable server, are returned unchanged.
 func hideRejection(err error) error {
 	if rejectionCode(err) != "" {
 		return invalidCredentials()
@@ -132,7 +134,8 @@ func hideRejection(err error) error {
 	return err
 }
 
-// rehashLater replaces a hash with outdated parameters, now that the password is known.
+// rehashLater replaces a hash that has outdated parameters. This is only possible at login, when the plain password is
+// available.
 func (s *Service) rehashLater(a *attempt, plain secret.Text) {
 	if !s.cfg.Passwords.NeedsRehash(a.state.GetCredential()) {
 		return
@@ -152,7 +155,7 @@ func (s *Service) rehashLater(a *attempt, plain secret.Text) {
 	})
 }
 
-// hashPassword hashes the password of somebody who has proved who they are.
+// hashPassword hashes a password for a caller whose identity has been verified.
 func (s *Service) hashPassword(ctx context.Context, origin *typev1.Origin, plain secret.Text) (phc string, err error) {
 	leave, err := s.cfg.Passwords.Enter(ctx, password.NewPassword, sourceID(origin))
 	if err != nil {
@@ -162,5 +165,5 @@ func (s *Service) hashPassword(ctx context.Context, origin *typev1.Origin, plain
 	return s.cfg.Passwords.Hash(ctx, plain)
 }
 
-// sourceID returns the ID of the row of a source.
+// sourceID returns the row ID of the origin's source.
 func sourceID(o *typev1.Origin) string { return base64.RawURLEncoding.EncodeToString(o.GetSource()) }

@@ -7,20 +7,21 @@ import (
 )
 
 const (
-	// mailInterval is the minimum time between two mails to an address that strangers can enter as often as they like.
+	// mailInterval is the minimum time between two mails to the same address, for mails that any client can trigger
+	// repeatedly.
 	mailInterval = 15 * time.Minute
 	// maxTrackedAddresses is the maximum number of addresses that are remembered.
 	maxTrackedAddresses = 10_000
 )
 
-// mailLimiter remembers for mailInterval which addresses got a mail from this process. The zero value is ready to use.
-// It is safe for concurrent use.
+// mailLimiter limits this process to one mail per address in each mailInterval. The zero value is ready to use. It is
+// safe for concurrent use.
 type mailLimiter struct {
 	mu       sync.Mutex
 	lastSent map[string]time.Time
 }
 
-// allow reports whether nothing was sent to that address within the interval, and records that something is sent now.
+// allow reports whether a mail may be sent to the address now. If so, it records the mail as sent.
 func (r *mailLimiter) allow(to string, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -38,7 +39,7 @@ func (r *mailLimiter) allow(to string, now time.Time) bool {
 	return true
 }
 
-// makeRoom removes entries that are no longer needed or, if that is not enough, arbitrary ones.
+// makeRoom removes expired entries and, if that is not enough, arbitrary entries.
 func (r *mailLimiter) makeRoom(now time.Time) {
 	maps.DeleteFunc(r.lastSent, func(_ string, last time.Time) bool { return now.Sub(last) >= mailInterval })
 	for to := range r.lastSent {

@@ -11,14 +11,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
+// mailTokenBytes is the length of the random part of a mailToken.
+const mailTokenBytes = 32
+
 // mailToken is a token that is sent by mail: 256 random bits, a dot, and the user's ID. Only its hash is stored.
 type mailToken struct {
 	user  string
-	value secret.Value[[32]byte]
+	value secret.Value[[mailTokenBytes]byte]
 }
 
 func newMailToken(user string) mailToken {
-	var b [32]byte
+	var b [mailTokenBytes]byte
 	_, _ = rand.Read(b[:]) // never fails
 	return mailToken{user, secret.Of(b)}
 }
@@ -27,11 +30,11 @@ func newMailToken(user string) mailToken {
 func parseMailToken(s string) (t mailToken, ok bool) {
 	text, user, _ := strings.Cut(s, ".")
 	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
-	if err != nil || len(b) != 32 || event.CheckStreamID(user) != nil {
+	if err != nil || len(b) != mailTokenBytes || event.CheckStreamID(user) != nil {
 		return mailToken{}, false
 	}
 
-	return mailToken{user, secret.Of([32]byte(b))}, true
+	return mailToken{user, secret.Of([mailTokenBytes]byte(b))}, true
 }
 
 func (t mailToken) hash() []byte {
@@ -40,7 +43,7 @@ func (t mailToken) hash() []byte {
 	return sum[:]
 }
 
-// matches reports whether hash is that of the token.
+// matches reports, in constant time, whether hash is the hash of the token.
 func (t mailToken) matches(hash []byte) bool { return subtle.ConstantTimeCompare(t.hash(), hash) == 1 }
 
 // link returns a link to a page. The token follows the #, which browsers do not send to servers.

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Me is a user as shown to themselves.
+// Me is the response to GET /v1/me: the caller's account and session.
 type Me struct {
 	ID    string `json:"id"`
 	Email string `json:"email"`
@@ -28,24 +28,25 @@ type Me struct {
 
 // me handles GET /v1/me.
 func (s *Service) me(c *call) error {
-	u, session := c.caller.user, c.caller.session
-	m := Me{
+	user := c.caller.user
+	session := c.caller.session
+	response := Me{
 		ID:           c.caller.User,
-		Email:        u.GetEmail(),
-		Name:         u.GetName(),
-		Roles:        s.effectiveRoles(u, session.GetMethods()),
-		RegisteredAt: u.GetRegisteredAt().AsTime(),
+		Email:        user.GetEmail(),
+		Name:         user.GetName(),
+		Roles:        s.effectiveRoles(user, session.GetMethods()),
+		RegisteredAt: user.GetRegisteredAt().AsTime(),
 	}
-	if m.Roles == nil {
-		m.Roles = []string{}
+	if response.Roles == nil {
+		response.Roles = []string{}
 	}
 
-	m.MFA.Required = u.GetMfaRequired()
-	m.MFA.TOTP = u.GetTotp().GetActive()
-	m.MFA.RecoveryCodesLeft = len(u.GetRecoveryCodes())
-	m.Session.ID = c.caller.Session
-	m.Session.Methods = session.GetMethods()
-	m.Session.AuthenticatedAt = session.GetAuthenticatedAt().AsTime()
-	m.Session.ExpiresAt = session.GetIdleExpiresAt().AsTime()
-	return c.writeJSON(http.StatusOK, m)
+	response.MFA.Required = user.GetMfaRequired()
+	response.MFA.TOTP = user.GetTotp().GetActive()
+	response.MFA.RecoveryCodesLeft = len(user.GetRecoveryCodes())
+	response.Session.ID = c.caller.Session
+	response.Session.Methods = session.GetMethods()
+	response.Session.AuthenticatedAt = session.GetAuthenticatedAt().AsTime()
+	response.Session.ExpiresAt = session.GetIdleExpiresAt().AsTime()
+	return c.writeJSON(http.StatusOK, response)
 }

@@ -11,6 +11,9 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
+// maxCodeLength is the maximum length of a submitted TOTP code or recovery code, in bytes.
+const maxCodeLength = 64
+
 // mfa handles POST /v1/auth/mfa, the second factor of a login.
 func (s *Service) mfa(c *call) error {
 	var in MFAForm
@@ -18,13 +21,13 @@ func (s *Service) mfa(c *call) error {
 		return err
 	}
 
-	ch, ok := s.openChallenge(in.Challenge)
+	challenge, ok := s.openChallenge(in.Challenge)
 	if !ok {
 		return invalidChallenge()
 	}
 
 	code := strings.TrimSpace(in.Code)
-	if code == "" || len(code) > 64 {
+	if code == "" || len(code) > maxCodeLength {
 		return invalidRequest(event.FieldError{
 			Field:   "code",
 			Message: "must be a code from the authenticator app, or a recovery code",
@@ -32,53 +35,59 @@ func (s *Service) mfa(c *call) error {
 	}
 
 	factor := factorOf(code)
-	a, err := s.beginAttempt(c, account{id: ch.User, exists: true}, factor)
-	switch {
-	case rejectionCode(err) != "" && rejectionCode(err) != codeTooManyAttempts: // the factor or the user is gone
-		return invalidChallenge()
-	case err != nil:
-		return err
-	case a.state.GetCredentialVersion() != ch.Version, a.state.GetSessionsEndedAt().AsTime().After(ch.At):
-		// The password has changed, or the user was locked and unlocked, since the first factor.
-		a.withdraw()
+	attempt, err := s.beginAttempt(c, account{id: challenge.User, exists: true}, factor)
+	if rejection := rejectionCode(err); rejection != "" && rejection != codeTooManyAttempts {
+		// The second factor or the user no longer exists.
 		return invalidChallenge()
 	}
 
-	proof, err := s.verifyCode(a, secret.Of(code))
 	if err != nil {
-		a.withdraw()
 		return err
 	}
 
-	version := a.state.GetSecondFactorVersion()
+	passwordChanged := attempt.state.GetCredentialVersion() != challenge.Version
+	sessionsEnded := attempt.state.GetSessionsEndedAt().AsTime().After(challenge.At)
+	if passwordChanged || sessionsEnded {
+		// The password has changed, or the user was locked and unlocked, since the first factor.
+		attempt.withdraw()
+		return invalidChallenge()
+	}
+
+	proof, err := s.verifyCode(attempt, secret.Of(code))
+	if err != nil {
+		attempt.withdraw()
+		return err
+	}
+
+	version := attempt.state.GetSecondFactorVersion()
 	if proof == nil {
-		a.fail(c.ctx, version)
+		attempt.fail(c.ctx, version)
 		return invalidCode()
 	}
 
-	at, err := a.succeed(c.ctx, version, proof)
+	at, err := attempt.succeed(c.ctx, version, proof)
 	switch {
 	case rejectionCode(err) != "": // a parallel login has just used the code
-		a.fail(c.ctx, version)
+		attempt.fail(c.ctx, version)
 		return invalidCode()
 	case err != nil:
 		return err
 	}
 
 	if factor == factorRecovery {
-		s.notifyOwner(a.state, mail.RecoveryCodeUsed)
+		s.notifyOwner(attempt.state, mail.RecoveryCodeUsed)
 	}
 
 	// The session only starts now, so a code that is sent many times in parallel starts at most one.
-	session, err := s.startSession(c, a, []string{factorPassword, factor}, at)
+	session, err := s.startSession(c, attempt, []string{factorPassword, factor}, at)
 	if err != nil {
 		return hideRejection(err)
 	}
 
-	return s.finishLogin(c, a, session)
+	return s.finishLogin(c, attempt, session)
 }
 
-// factorOf distinguishes a code from an app from a recovery code, which has letters or is longer.
+// factorOf returns the factor that a code belongs to. Unlike a TOTP code, a recovery code has letters or is longer.
 func factorOf(code string) string {
 	digits := strings.ReplaceAll(code, " ", "")
 	if len(digits) == totp.Digits && strings.Trim(digits, "0123456789") == "" {
@@ -108,8 +117,8 @@ func (s *Service) verifyCode(a *attempt, code secret.Text) (func(*userv1.Complet
 	return func(c *userv1.CompleteAttempt) { c.TotpStep = step }, nil
 }
 
-// checkTotp checks whether a code is currently valid for the user's seed, and later than the last one. The server's
-// clock counts.
+// checkTotp reports whether a code is currently valid for the user's seed, and newer than the last accepted code. It
+// uses the server's clock.
 func (s *Service) checkTotp(user string, u *userv1.UserState, code secret.Text) (step int64, ok bool, err error) {
 	seed, ok := s.openSeed(user, u.GetTotp().GetSeed())
 	if !ok {
@@ -122,7 +131,7 @@ func (s *Service) checkTotp(user string, u *userv1.UserState, code secret.Text) 
 	return step, ok, nil
 }
 
-// sealSeed encrypts a seed for a user. It cannot be used for another one.
+// sealSeed encrypts a seed together with the user's ID, so that the result cannot be used for another user.
 func (s *Service) sealSeed(user string, seed totp.Seed) string {
 	return s.keys.seeds.Seal(append(seed.Bytes(), user...))
 }

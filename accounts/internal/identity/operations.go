@@ -41,7 +41,7 @@ const (
 	exampleChallenge = "a.c2VhbGVk"
 )
 
-// passwordProblems are the reasons for refusing a new password.
+// passwordProblems are the reasons for rejecting a new password.
 var passwordProblems = []string{
 	"password_too_short", "password_too_long", "password_common", "password_context",
 	"password_not_text",
@@ -52,8 +52,8 @@ const (
 	tagUsers = "users"
 )
 
-// operationDocs returns what table does not contain about each route, in the order and with the names of the API
-// document.
+// operationDocs returns the documentation of each route, with the order and the names of the API document. Operations
+// adds the details that come from routeTable.
 func operationDocs() []apidoc.Operation {
 	const get, post, del = http.MethodGet, http.MethodPost, http.MethodDelete
 	me := Me{ID: "7b46d1e2", Email: exampleEmail, Name: "Ada", Roles: []string{roleCustomer}, RegisteredAt: exampleTime}
@@ -63,11 +63,12 @@ func operationDocs() []apidoc.Operation {
 	me.Session.ExpiresAt = exampleTime.Add(time.Hour)
 	return []apidoc.Operation{
 		{
-			Method:   post,
-			Path:     "/v1/auth/register",
-			ID:       "register",
-			Summary:  "Register",
-			About:    "Mails a link to the address. The answer is the same whether or not there already is an account.",
+			Method:  post,
+			Path:    "/v1/auth/register",
+			ID:      "register",
+			Summary: "Register",
+			About: "Mails a link to the address. The response is the same whether or not there already is an " +
+				"account.",
 			Body:     EmailForm{exampleEmail},
 			Status:   202,
 			Response: Nothing{},
@@ -88,8 +89,8 @@ func operationDocs() []apidoc.Operation {
 			Path:    "/v1/auth/login",
 			ID:      "login",
 			Summary: "Log in",
-			About: "Answers with tokens, or with a challenge if the user has a second factor. An unknown user " +
-				"gets the same answer as a wrong password.",
+			About: "Responds with tokens, or with a challenge if the user has a second factor. An unknown user " +
+				"gets the same response as a wrong password.",
 			Body:   LoginForm{exampleEmail, examplePassword},
 			Status: 200,
 			Response: LoginResponse{
@@ -115,7 +116,7 @@ func operationDocs() []apidoc.Operation {
 			Path:    "/v1/auth/refresh",
 			ID:      "refreshTokens",
 			Summary: "Refresh tokens",
-			About: "A refresh token works once. A retry within ten seconds gets the same answer. Using an older " +
+			About: "A refresh token works once. A retry within ten seconds gets the same response. Using an older " +
 				"token ends the session.",
 			Body:     RefreshForm{exampleTokens.RefreshToken},
 			Status:   200,
@@ -173,7 +174,7 @@ func operationDocs() []apidoc.Operation {
 			Path:    "/v1/me/email",
 			ID:      "requestEmailChange",
 			Summary: "Request a change of your address",
-			About: "The address changes once the mail sent to the new one has been read. The answer is the same " +
+			About: "The address changes once the mail sent to the new one has been read. The response is the same " +
 				"whether or not somebody else has that address.",
 			Body:     EmailForm{"ada@example.net"},
 			Status:   202,
@@ -196,7 +197,7 @@ func operationDocs() []apidoc.Operation {
 			Path:     "/v1/me",
 			ID:       "deleteMe",
 			Summary:  "Delete your account",
-			About:    "This is permanent. If the receipt would take too long, the answer is 202 without one.",
+			About:    "This is permanent. If the receipt would take too long, the response is 202 without one.",
 			Status:   200,
 			Response: Receipt{User: "7b46d1e2", ErasedAt: exampleTime},
 			Problems: []string{"reauthentication_required"},
@@ -259,7 +260,7 @@ func operationDocs() []apidoc.Operation {
 			Path:     "/v1/auth/password/reset",
 			ID:       "requestPasswordReset",
 			Summary:  "Request a password reset",
-			About:    "The answer is the same whether or not the account exists. Its owner gets a mail.",
+			About:    "The response is the same whether or not the account exists. Its owner gets a mail.",
 			Body:     EmailForm{exampleEmail},
 			Status:   202,
 			Response: Nothing{},
@@ -316,7 +317,7 @@ func operationDocs() []apidoc.Operation {
 			ID:       "getUser",
 			Tag:      tagUsers,
 			Summary:  "Get a user",
-			About:    "Needs a policy that permits users.read, for services such as one that writes mails, too.",
+			About:    "Needs a policy that permits users.read. This also applies to services.",
 			Status:   200,
 			Response: exampleUser,
 			Problems: []string{"not_found"},
@@ -376,17 +377,17 @@ func Operations() []apidoc.Operation {
 			op.Tag = tagAuth
 		}
 
-		at := slices.IndexFunc(routes, func(r route) bool { return r.method == op.Method && r.path == op.Path })
-		if at < 0 { // a test ensures that this does not happen
+		routeIndex := slices.IndexFunc(routes, func(r route) bool { return r.method == op.Method && r.path == op.Path })
+		if routeIndex < 0 { // a test ensures that this does not happen
 			continue
 		}
 
-		op.Private = routes[at].private || routes[at].readsUsers
-		op.Role = routes[at].role
+		op.Private = routes[routeIndex].private || routes[routeIndex].readsUsers
+		op.Role = routes[routeIndex].role
 		if op.Private {
 			op.Problems = append(op.Problems, "unauthenticated")
 		}
-		if op.Role != "" || routes[at].readsUsers {
+		if op.Role != "" || routes[routeIndex].readsUsers {
 			op.Problems = append(op.Problems, "permission_denied")
 		}
 		if op.Method != http.MethodGet {
@@ -400,7 +401,7 @@ func Operations() []apidoc.Operation {
 	return ops
 }
 
-// Problems returns the kinds of problems that only identity answers with.
+// Problems returns the problem types that only this service returns, for the API document.
 func Problems() []apidoc.Problem {
 	kinds := []*problem{
 		invalidCredentials(), invalidChallenge(), invalidRefresh(), httpproblem.Unauthenticated(),
@@ -420,8 +421,8 @@ func Problems() []apidoc.Problem {
 		out = append(out, apidoc.Problem{
 			Code:   code,
 			Status: http.StatusUnprocessableEntity,
-			Title:  "Password refused",
-			Text: "The new password was refused: " +
+			Title:  "Password rejected",
+			Text: "The new password was rejected: " +
 				strings.ReplaceAll(strings.TrimPrefix(code, "password_"), "_", " ") + ".",
 		})
 	}

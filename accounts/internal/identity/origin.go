@@ -18,65 +18,70 @@ import (
 // down.
 const deviceCookie = "__Host-cqrsflow-device"
 
+// deviceTokenBytes is the length of the random token in the cookie.
+const deviceTokenBytes = 32
+
 // deviceCookieLifetime is how long a browser keeps the cookie.
 const deviceCookieLifetime = 365 * 24 * time.Hour
 
-// origin returns where a request came from. An IPv6 address stands for its /64 network, all of which belongs to one
-// subscriber.
+// origin returns where a request came from. An IPv6 address is reduced to its /64 network, because the whole network
+// belongs to one customer of a provider.
 func (s *Service) origin(c *call) *typev1.Origin {
-	o := &typev1.Origin{
+	origin := &typev1.Origin{
 		Source:      s.pseudonym("source " + httpserver.Network(c.source).String()),
 		DeviceLabel: deviceLabel(c.r.UserAgent()),
 	}
 	if cookie, err := c.r.Cookie(deviceCookie); err == nil {
-		if b, err := base64.RawURLEncoding.Strict().DecodeString(cookie.Value); err == nil && len(b) == 32 {
-			sum := sha256.Sum256(b)
-			o.Device = sum[:]
+		token, err := base64.RawURLEncoding.Strict().DecodeString(cookie.Value)
+		if err == nil && len(token) == deviceTokenBytes {
+			sum := sha256.Sum256(token)
+			origin.Device = sum[:]
 		}
 	}
 
 	if c.caller != nil {
-		o.Session = c.caller.Session
+		origin.Session = c.caller.Session
 	}
 
-	return o
+	return origin
 }
 
 // deviceLabel returns the client's User-Agent, shortened and printable.
 func deviceLabel(agent string) string {
-	const most = 200
+	const maxBytes = 200
+	agent = strings.ToValidUTF8(agent, "")
 	agent = strings.Map(func(r rune) rune {
-		if r < ' ' || r == 0x7f {
+		if r < ' ' || r == 0x7f { // ASCII control characters
 			return -1
 		}
 
 		return r
-	}, strings.ToValidUTF8(agent, ""))
-	if len(agent) > most {
-		agent = strings.ToValidUTF8(agent[:most], "")
+	}, agent)
+	if len(agent) > maxBytes {
+		agent = strings.ToValidUTF8(agent[:maxBytes], "")
 	}
 
 	return agent
 }
 
-// rememberDevice remembers the device that has just logged in, and sends a cookie to a new one. u is the user at the
-// beginning of the attempt.
-func (s *Service) rememberDevice(c *call, user string, u *userv1.UserState, o *typev1.Origin) {
-	device := o.GetDevice()
-	for _, known := range u.GetDevices() {
-		if string(known.GetDevice()) == string(device) && known.GetLabel() == o.GetDeviceLabel() {
+// rememberDevice records the device that has just logged in, and sets a cookie if the device is new. state is the
+// user's state at the beginning of the attempt.
+func (s *Service) rememberDevice(c *call, user string, state *userv1.UserState, origin *typev1.Origin) {
+	device := origin.GetDevice()
+	for _, known := range state.GetDevices() {
+		if string(known.GetDevice()) == string(device) && known.GetLabel() == origin.GetDeviceLabel() {
 			return
 		}
 	}
 
 	if device == nil {
-		var b [32]byte
-		_, _ = rand.Read(b[:]) // never fails
-		sum := sha256.Sum256(b[:])
+		var token [deviceTokenBytes]byte
+		_, _ = rand.Read(token[:]) // never fails
+		sum := sha256.Sum256(token[:])
 		device = sum[:]
 		http.SetCookie(c.w, &http.Cookie{
 			Name:     deviceCookie,
-			Value:    base64.RawURLEncoding.EncodeToString(b[:]),
+			Value:    base64.RawURLEncoding.EncodeToString(token[:]),
 			Path:     "/",
 			MaxAge:   int(deviceCookieLifetime.Seconds()),
 			Secure:   true,
@@ -86,7 +91,10 @@ func (s *Service) rememberDevice(c *call, user string, u *userv1.UserState, o *t
 	}
 
 	s.runLater("remember a device", func(ctx context.Context) error {
-		_, err := s.cfg.Accounts.Users.Do(ctx, user, &userv1.RememberDevice{Device: device, Label: o.GetDeviceLabel()})
+		_, err := s.cfg.Accounts.Users.Do(ctx, user, &userv1.RememberDevice{
+			Device: device,
+			Label:  origin.GetDeviceLabel(),
+		})
 		return err
 	})
 }

@@ -38,42 +38,42 @@ func (s *Service) changePassword(c *call) error {
 		return err
 	}
 	defer leave()
-	a, err := s.beginAttempt(c, account{id: user, exists: true}, factorPassword)
+	attempt, err := s.beginAttempt(c, account{id: user, exists: true}, factorPassword)
 	if err != nil {
 		return err
 	}
 
-	if err := s.verifyPassword(c.ctx, a, secret.Of(in.Current)); err != nil {
+	if err := s.verifyPassword(c.ctx, attempt, secret.Of(in.Current)); err != nil {
 		return err
 	}
 
 	phc, err := s.cfg.Passwords.Hash(c.ctx, secret.Of(in.New))
 	if err != nil {
-		a.withdraw()
+		attempt.withdraw()
 		return err
 	}
 
 	_, err = s.cfg.Accounts.Users.Do(c.ctx, user, &userv1.ChangePassword{
-		Attempt:           a.id,
-		CredentialVersion: a.state.GetCredentialVersion(),
+		Attempt:           attempt.id,
+		CredentialVersion: attempt.state.GetCredentialVersion(),
 		Credential:        phc,
 		EndOtherSessions:  in.EndOtherSessions,
 		Authentication:    c.caller.authentication(),
-		Origin:            a.origin,
+		Origin:            attempt.origin,
 	})
 	switch {
-	case rejectionCode(err) == codeCredentialChanged: // since the attempt began
-		a.fail(c.ctx, a.state.GetCredentialVersion())
+	case rejectionCode(err) == codeCredentialChanged: // The password has changed since the attempt began.
+		attempt.fail(c.ctx, attempt.state.GetCredentialVersion())
 		return invalidCredentials()
 	case err != nil:
-		a.withdraw()
+		attempt.withdraw()
 		return err
 	}
 
-	a.log(succeeded)
-	s.cfg.OnAttempt(a.factor, succeeded)
+	attempt.log(succeeded)
+	s.cfg.OnAttempt(attempt.factor, succeeded)
 	s.runLater("complete an attempt at its source", func(ctx context.Context) error {
-		return a.endAtSource(ctx, succeeded)
+		return attempt.endAtSource(ctx, succeeded)
 	})
 	s.logCredentialChange(c, "password_changed")
 	s.notifyOwner(c.caller.user, mail.PasswordChanged)
@@ -82,21 +82,21 @@ func (s *Service) changePassword(c *call) error {
 
 // checkNewPassword checks a new password of a user.
 func (s *Service) checkNewPassword(u *userv1.UserState, plain secret.Text) error {
-	// A role that requires a second factor is not enough. Until one is set up, the password is the only factor.
-	p := password.Policy{
+	// A role that requires a second factor is not enough. Until that factor is set up, the password is the only factor.
+	policy := password.Policy{
 		SecondFactor: u.GetMfaRequired() && u.GetTotp().GetActive() && !s.cfg.WithoutSecondFactor,
 		Context:      []string{u.GetEmail(), u.GetName(), s.cfg.Product},
 	}
-	var refused *password.Rejection
-	if err := p.Check(plain); errors.As(err, &refused) {
-		return passwordRejected("new", refused)
+	var rejection *password.Rejection
+	if err := policy.Check(plain); errors.As(err, &rejection) {
+		return passwordRejected("new", rejection)
 	}
 
 	return nil
 }
 
-// requestReset handles POST /v1/auth/password/reset. Only the owner learns whether there is an account. What an
-// existing account needs in addition happens after the answer.
+// requestReset handles POST /v1/auth/password/reset. Only the owner of the address learns whether an account exists.
+// The additional work for an existing account happens after the response.
 func (s *Service) requestReset(c *call) error {
 	var in EmailForm
 	if err := c.readJSON(&in); err != nil {
@@ -108,51 +108,55 @@ func (s *Service) requestReset(c *call) error {
 		return err
 	}
 
-	who, err := s.findAccount(c.ctx, email)
+	acct, err := s.findAccount(c.ctx, email)
 	if err != nil {
 		return err
 	}
 
 	origin := s.origin(c)
 	s.sendMailLater("mail a password reset", func(ctx context.Context) (mail.Message, error) {
-		return s.prepareResetMail(ctx, who, origin)
+		return s.prepareResetMail(ctx, acct, origin)
 	})
 	return c.writeAccepted()
 }
 
-// prepareResetMail records a token for an account, and returns the mail that contains it. The mail is empty if there is
-// no account, or none that may get one now.
+// prepareResetMail records a reset token for an account, and returns the mail that contains the token. The mail is
+// empty if the account does not exist, or may not receive a reset mail now.
 func (s *Service) prepareResetMail(
 	ctx context.Context,
-	who account,
+	acct account,
 	origin *typev1.Origin,
-) (m mail.Message, err error) {
-	if !who.exists {
-		return m, nil
+) (mail.Message, error) {
+	if !acct.exists {
+		return mail.Message{}, nil
 	}
 
-	// If there is no answer in time, the token may have been recorded, and no other can replace it for a while. So the
-	// same one is sent again.
-	t := newMailToken(who.id)
+	// After a timeout, the token may have been recorded, and then no other token can replace it for a while. Retries
+	// therefore send the same token.
+	token := newMailToken(acct.id)
 	request := &userv1.RequestPasswordReset{
-		Token:    t.hash(),
+		Token:    token.hash(),
 		ValidFor: durationpb.New(resetTokenLifetime),
 		Origin:   origin,
 	}
-	var email string // the one that the token belongs to; the user may have changed it since the request
-	err = retryWhileUnavailable(func(ctx context.Context) error {
-		row, err := s.cfg.Accounts.Users.Do(ctx, who.id, request)
+
+	// The token belongs to the user's current address, which may have changed since the request.
+	var email string
+	recordToken := retryWhileUnavailable(func(ctx context.Context) error {
+		row, err := s.cfg.Accounts.Users.Do(ctx, acct.id, request)
 		email = row.State.GetEmail()
 		return err
-	})(ctx)
+	})
+	err := recordToken(ctx)
 	switch {
-	case rejectionCode(err) != "": // locked, or requested a moment ago; the caller must not learn it
-		return m, nil
+	case rejectionCode(err) != "":
+		// The user is locked, or has just requested a reset. The caller must not learn that.
+		return mail.Message{}, nil
 	case err != nil:
-		return m, err
+		return mail.Message{}, err
 	}
 
-	return s.mails.Reset(email, t.link(s.cfg.PublicURL+"/account/reset"), resetTokenLifetime)
+	return s.mails.Reset(email, token.link(s.cfg.PublicURL+"/account/reset"), resetTokenLifetime)
 }
 
 // confirmReset handles POST /v1/auth/password/reset/confirm. It ends all sessions and starts none, so a second factor
@@ -163,19 +167,19 @@ func (s *Service) confirmReset(c *call) error {
 		return err
 	}
 
-	t, ok := parseMailToken(in.Token)
+	token, ok := parseMailToken(in.Token)
 	if !ok {
 		return publicRejections["token_invalid"]
 	}
 
-	row, err := s.cfg.Accounts.Users.Get(c.ctx, t.user)
+	row, err := s.cfg.Accounts.Users.Get(c.ctx, token.user)
 	if err != nil {
 		return err
 	}
 
-	// This comes first, because a refusal of the password reveals parts of the user's name and address.
+	// Check the token first, because a rejection of the password reveals parts of the user's name and address.
 	switch pending := row.State.GetPasswordReset(); {
-	case !t.matches(pending.GetToken()) || row.State.GetStatus() != userv1.UserStatus_USER_STATUS_ACTIVE:
+	case !token.matches(pending.GetToken()) || row.State.GetStatus() != userv1.UserStatus_USER_STATUS_ACTIVE:
 		return publicRejections["token_invalid"]
 	case !s.cfg.Now().Before(pending.GetExpiresAt().AsTime()):
 		return publicRejections["token_expired"]
@@ -191,8 +195,8 @@ func (s *Service) confirmReset(c *call) error {
 		return err
 	}
 
-	_, err = s.cfg.Accounts.Users.Do(c.ctx, t.user, &userv1.ResetPassword{
-		Token:      t.hash(),
+	_, err = s.cfg.Accounts.Users.Do(c.ctx, token.user, &userv1.ResetPassword{
+		Token:      token.hash(),
 		Credential: phc,
 		Origin:     origin,
 	})
@@ -203,7 +207,7 @@ func (s *Service) confirmReset(c *call) error {
 		return err
 	}
 
-	s.cfg.Logger.Info("credentials changed", "what", "password_reset", "user", t.user)
+	s.cfg.Logger.Info("credentials changed", "what", "password_reset", "user", token.user)
 	s.notifyOwner(row.State, mail.PasswordReset)
 	return c.writeNoContent()
 }

@@ -12,23 +12,23 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 )
 
-// problem is an error as callers see it.
+// problem is an error in the form that is sent to clients.
 type problem = httpproblem.Problem
 
 var newProblem = httpproblem.New
 
-// invalidRequest reports fields that are readable, but invalid.
+// invalidRequest reports fields that were decoded but have invalid values.
 func invalidRequest(errs ...event.FieldError) *problem {
 	return newProblem(http.StatusUnprocessableEntity, "invalid_request", "Invalid request",
 		"Fields of the request are invalid; errors lists them.", errs...)
 }
 
 func passwordRejected(field string, r *password.Rejection) *problem {
-	return newProblem(http.StatusUnprocessableEntity, r.Code, "Password refused",
-		"The password was refused: "+r.Message+".", event.FieldError{Field: field, Message: r.Message})
+	return newProblem(http.StatusUnprocessableEntity, r.Code, "Password rejected",
+		"The password was rejected: "+r.Message+".", event.FieldError{Field: field, Message: r.Message})
 }
 
-// invalidCredentials reveals nothing else about a failed login.
+// invalidCredentials reports a failed login without revealing why it failed.
 func invalidCredentials() *problem {
 	return newProblem(http.StatusUnauthorized, "invalid_credentials", "Invalid credentials",
 		"The e-mail address or the password is wrong.")
@@ -53,7 +53,7 @@ func permissionDenied() *problem {
 	return newProblem(http.StatusForbidden, "permission_denied", "Permission denied", "You may not do this.")
 }
 
-// accountRequired is for callers who are authenticated, but not by an account here.
+// accountRequired rejects a caller who is authenticated, but not with an account of this service.
 func accountRequired() *problem {
 	return newProblem(http.StatusForbidden, "permission_denied", "Permission denied",
 		"This is only for users who have an account here and have logged in with it.")
@@ -76,7 +76,7 @@ func tooManyAttempts(wait time.Duration) *problem {
 		"Too many attempts have failed; try again later.").With("Retry-After", seconds)
 }
 
-// publicRejections are the rejections that callers may learn about, because they concern their own account.
+// publicRejections are the rejections that callers may see, by code. They concern only the caller's own account.
 var publicRejections = map[string]*problem{
 	"token_invalid": newProblem(http.StatusUnprocessableEntity, "token_invalid", "Token invalid",
 		"The token is not the last one that was sent, or has already been used."),
@@ -101,26 +101,28 @@ var publicRejections = map[string]*problem{
 		"One of your roles requires the second factor."),
 }
 
-// problemOf returns what a caller may learn about an error: only texts that were written for callers.
+// problemOf converts an error to the problem that is sent to the caller. The result contains only text that was written
+// for callers.
 func problemOf(err error) *problem {
-	var p *problem
-	var r *password.Rejection
+	var known *problem
+	var passwordErr *password.Rejection
 	switch code := rejectionCode(err); {
-	case errors.As(err, &p):
-		c := *p
-		return &c
-	case errors.As(err, &r):
-		return passwordRejected("password", r)
+	case errors.As(err, &known):
+		clone := *known
+		return &clone
+	case errors.As(err, &passwordErr):
+		return passwordRejected("password", passwordErr)
 	case code == codeTooManyAttempts:
 		return tooManyAttempts(retryAfter(err))
 	case publicRejections[code] != nil:
-		c := *publicRejections[code]
-		return &c
+		clone := *publicRejections[code]
+		return &clone
 	case code == codeUserNotFound, code == codeUserLocked, code == codeSessionNotFound:
 		return httpproblem.Unauthenticated()
-	case errors.Is(err, event.ErrUnavailable), errors.Is(err, context.DeadlineExceeded), errors.Is(err,
-		context.Canceled):
-		return httpproblem.Unavailable("A server that this one depends on does not answer; try again.")
+	case errors.Is(err, event.ErrUnavailable),
+		errors.Is(err, context.DeadlineExceeded),
+		errors.Is(err, context.Canceled):
+		return httpproblem.Unavailable("A server that this service depends on is unavailable; try again.")
 	}
 
 	return httpproblem.Internal()

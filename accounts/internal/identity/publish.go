@@ -17,42 +17,45 @@ import (
 const ServiceName = "identity"
 
 const (
-	// publishInterval is how often changes are sent that could not be sent at once, tidyEvery how often rows are
-	// deleted that are no longer needed.
-	publishInterval, cleanupInterval = 10 * time.Second, time.Hour
-	// maxPublishFailures is how many changes may fail to be sent before the others wait, too.
+	// publishInterval is the time between retries of changes that could not be published immediately.
+	publishInterval = 10 * time.Second
+	// cleanupInterval is the time between deletions of obsolete rows.
+	cleanupInterval = time.Hour
+	// maxPublishFailures is the number of failed changes after which the remaining changes wait for the next retry.
 	maxPublishFailures = 10
 )
 
-// publishChanges tells Kafka about a user's changes, or about those of all users if the ID is empty. The error wraps
-// event.ErrUnavailable if Kafka may not know all of them.
+// publishChanges publishes the pending changes of a user to Kafka, or the changes of all users if the ID is empty. The
+// error wraps event.ErrUnavailable if some changes may not have reached Kafka.
 func (s *Service) publishChanges(ctx context.Context, user string) error {
 	pending, err := s.cfg.Accounts.Pending(ctx, user)
 	if err != nil {
 		return err
 	}
 
-	var missed []error
-	for _, c := range pending {
-		if err := s.publishChange(ctx, c); err != nil {
-			missed = append(missed, err)
-			if len(missed) == maxPublishFailures {
+	var failures []error
+	for _, change := range pending {
+		if err := s.publishChange(ctx, change); err != nil {
+			failures = append(failures, err)
+			if len(failures) == maxPublishFailures {
 				break
 			}
 		}
 	}
 
-	return errors.Join(missed...)
+	return errors.Join(failures...)
 }
 
-// publishChangesLater is announce after the answer. If it fails, Run tries again.
+// publishChangesLater calls publishChanges after the response. If that fails, Run retries.
 func (s *Service) publishChangesLater(user string) {
-	s.runLater("tell Kafka about user "+user, func(ctx context.Context) error { return s.publishChanges(ctx, user) })
+	s.runLater("publish the changes of user "+user, func(ctx context.Context) error {
+		return s.publishChanges(ctx, user)
+	})
 }
 
-// publishChange sends a change as a command whose ID is always the same. So it counts once, however often it is sent.
-func (s *Service) publishChange(ctx context.Context, c accountdb.Change) error {
-	body := &userv1.RecordUser{AccountVersion: c.Version, Roles: c.Roles, Erased: c.Erased}
+// publishChange sends a change as a command with a deterministic ID, so that repeated sends are deduplicated.
+func (s *Service) publishChange(ctx context.Context, change accountdb.Change) error {
+	body := &userv1.RecordUser{AccountVersion: change.Version, Roles: change.Roles, Erased: change.Erased}
 	data, err := schemas.Marshal(body)
 	if err != nil {
 		return err
@@ -60,41 +63,43 @@ func (s *Service) publishChange(ctx context.Context, c accountdb.Change) error {
 
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout/2)
 	defer cancel()
-	id := fmt.Sprintf("%s-%d", c.User, c.Version)
-	if c.Erased { // after a restore of the accounts, another change may have had this version
+	id := fmt.Sprintf("%s-%d", change.User, change.Version)
+	if change.Erased {
+		// After the accounts were restored from a backup, another change may already have used this version.
 		id += "-erased"
 	}
 
-	command := event.Command{ID: id, Type: schemas.Name(body), Stream: event.StreamID(c.User)}
-	switch o, err := s.cfg.Commands.Do(ctx, command, "user", schemas.ContentTypeProtobuf, data); {
+	command := event.Command{ID: id, Type: schemas.Name(body), Stream: event.StreamID(change.User)}
+	outcome, err := s.cfg.Commands.Do(ctx, command, "user", schemas.ContentTypeProtobuf, data)
+	switch {
 	case err != nil:
-		return fmt.Errorf("%w: record user %s: %w", event.ErrUnavailable, c.User, err)
-	case o.Kind != event.Accepted:
+		return fmt.Errorf("%w: record user %s: %w", event.ErrUnavailable, change.User, err)
+	case outcome.Kind != event.Accepted:
 		return fmt.Errorf("%w: record user %s: the outcome is %s: %s: %s; it needs identity's signing keys, and a "+
 			"policy that permits %s to Service::%q",
-			event.ErrConfig, c.User, o.Kind, o.Code, o.Message, command.Type, ServiceName)
+			event.ErrConfig, change.User, outcome.Kind, outcome.Code, outcome.Message, command.Type, ServiceName)
 	}
 
-	return s.cfg.Accounts.MarkSent(ctx, c)
+	return s.cfg.Accounts.MarkSent(ctx, change)
 }
 
-// runMaintenance announces changes and tidies up until the context ends.
+// runMaintenance publishes pending changes and cleans up the tables until ctx ends.
 func (s *Service) runMaintenance(ctx context.Context) {
-	var tidied time.Time
+	var lastCleanup time.Time
 	for ctx.Err() == nil {
 		if err := s.publishChanges(ctx, ""); err != nil && ctx.Err() == nil {
-			s.cfg.Logger.Warn("Kafka does not know all changes of users; they will be sent again", "error", err)
+			s.cfg.Logger.Warn("cannot publish all user changes to Kafka; this will be retried", "error", err)
 		}
 
-		if time.Since(tidied) >= cleanupInterval {
+		if time.Since(lastCleanup) >= cleanupInterval {
 			if err := s.cleanUp(ctx); err != nil && ctx.Err() == nil {
-				s.cfg.Logger.Warn("cannot tidy up the accounts; this will be retried", "error", err)
+				s.cfg.Logger.Warn("cannot clean up the accounts; this will be retried", "error", err)
 			} else {
-				tidied = time.Now()
+				lastCleanup = time.Now()
 			}
 		}
 
-		_ = backoff.Sleep(ctx, publishInterval) // the loop sees the end of ctx
+		_ = backoff.Sleep(ctx, publishInterval) // The loop condition handles the end of ctx.
 	}
 }
 
@@ -104,8 +109,8 @@ func (s *Service) cleanUp(ctx context.Context) error {
 		return err
 	}
 
-	ids := s.keys.seeds.IDs()
-	n, err := s.cfg.Accounts.ReencryptSeeds(ctx, ids[0], func(user, sealed string) string {
+	keyIDs := s.keys.seeds.IDs()
+	reencrypted, err := s.cfg.Accounts.ReencryptSeeds(ctx, keyIDs[0], func(user, sealed string) string {
 		seed, ok := s.openSeed(user, sealed)
 		if !ok {
 			s.cfg.Logger.Error("the key of a second factor is not configured, so its user cannot log in; cqrsflow "+
@@ -115,9 +120,9 @@ func (s *Service) cleanUp(ctx context.Context) error {
 
 		return s.sealSeed(user, seed)
 	})
-	if n > 0 || len(ids) > 1 && err == nil {
+	if reencrypted > 0 || (len(keyIDs) > 1 && err == nil) {
 		s.cfg.Logger.Info("the current key encrypts all second factors",
-			"current", ids[0], "unused", ids[1:], "changed", n)
+			"current", keyIDs[0], "unused", keyIDs[1:], "changed", reencrypted)
 	}
 
 	return err

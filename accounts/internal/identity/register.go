@@ -33,15 +33,16 @@ type Registration struct {
 	Roles       []string
 }
 
-// invitation is what the link of a registration proves: that its mail was read. It is encrypted, and not stored.
+// invitation is the content of a registration link. Presenting it proves that the mail was read. It is encrypted, and
+// not stored.
 type invitation struct {
 	Email   string    `json:"m"`
 	Expires time.Time `json:"e"`
 }
 
-// register handles POST /v1/auth/register. It only mails a link. The name and the password are chosen by whoever
-// follows it, so nobody can prepare an account for somebody else. Only the owner of the address learns whether it has
-// an account.
+// register handles POST /v1/auth/register. It only mails a link. The person who follows the link chooses the name and
+// the password, so an attacker cannot prepare an account for another person. Only the owner of the address learns
+// whether the address has an account.
 func (s *Service) register(c *call) error {
 	var in EmailForm
 	if err := c.readJSON(&in); err != nil {
@@ -53,27 +54,27 @@ func (s *Service) register(c *call) error {
 		return err
 	}
 
-	who, err := s.findAccount(c.ctx, email)
+	acct, err := s.findAccount(c.ctx, email)
 	if err != nil {
 		return err
 	}
 
 	now := s.cfg.Now()
-	s.sendMailLater("answer a registration", func(context.Context) (mail.Message, error) {
+	s.sendMailLater("send a registration mail", func(context.Context) (mail.Message, error) {
 		if !s.mailLimiter.allow(email, now) {
 			return mail.Message{}, nil
 		}
-		if who.exists {
+		if acct.exists {
 			return s.mails.AddressTaken(email)
 		}
 
-		plain, err := json.Marshal(invitation{email, now.Add(confirmationLifetime)})
+		plain, err := json.Marshal(invitation{Email: email, Expires: now.Add(confirmationLifetime)})
 		if err != nil {
 			return mail.Message{}, err
 		}
 
-		return s.mails.Confirm(email,
-			secret.Of(s.cfg.PublicURL+"/account/confirm#token="+s.keys.registrations.Seal(plain)), confirmationLifetime)
+		link := secret.Of(s.cfg.PublicURL + "/account/confirm#token=" + s.keys.registrations.Seal(plain))
+		return s.mails.Confirm(email, link, confirmationLifetime)
 	})
 	return c.writeAccepted()
 }
@@ -94,27 +95,27 @@ func (s *Service) confirm(c *call) error {
 		return publicRejections["token_expired"]
 	}
 
-	who, err := s.findAccount(c.ctx, invited.Email)
+	acct, err := s.findAccount(c.ctx, invited.Email)
 	switch {
 	case err != nil:
 		return err
-	case who.exists: // the link has been used
+	case acct.exists: // the link has been used
 		return publicRejections["token_invalid"]
 	}
 
-	r := Registration{
+	registration := Registration{
 		Email:    invited.Email,
 		Name:     strings.TrimSpace(in.Name),
 		Password: secret.Of(in.Password),
 		Roles:    []string{roleCustomer},
 	}
-	if err := s.checkRegistration(&r); err != nil {
+	if err := s.checkRegistration(&registration); err != nil {
 		return err
 	}
 
-	user, err := s.registerUser(c.ctx, r, s.origin(c))
+	user, err := s.registerUser(c.ctx, registration, s.origin(c))
 	switch {
-	case rejectionCode(err) == codeEmailClaimed: // a moment ago
+	case rejectionCode(err) == codeEmailClaimed: // A concurrent request has just registered the address.
 		return publicRejections["token_invalid"]
 	case err != nil:
 		return err
@@ -131,15 +132,15 @@ func (s *Service) CreateUser(ctx context.Context, r Registration) (user string, 
 		return "", false, err
 	}
 
-	who, err := s.findAccount(ctx, r.Email)
-	if err != nil || who.exists {
-		return who.id, who.exists, err
+	acct, err := s.findAccount(ctx, r.Email)
+	if err != nil || acct.exists {
+		return acct.id, acct.exists, err
 	}
 
 	user, err = s.registerUser(ctx, r, nil)
-	if rejectionCode(err) == codeEmailClaimed { // by a parallel call
-		who, err = s.findAccount(ctx, r.Email)
-		return who.id, err == nil, err
+	if rejectionCode(err) == codeEmailClaimed { // A concurrent call has just registered the address.
+		acct, err = s.findAccount(ctx, r.Email)
+		return acct.id, err == nil, err
 	}
 
 	return user, false, err
@@ -153,14 +154,15 @@ func (s *Service) registerUser(ctx context.Context, r Registration, origin *type
 		return "", err
 	}
 
-	user = uuid.Must(uuid.NewV7()).String() // lists are in the order of IDs
-	if _, err := s.cfg.Accounts.Users.Do(ctx, user, &userv1.RegisterUser{
+	user = uuid.Must(uuid.NewV7()).String() // Version 7 IDs sort by time, and users are listed by ID.
+	_, err = s.cfg.Accounts.Users.Do(ctx, user, &userv1.RegisterUser{
 		Email:      r.Email,
 		Name:       r.Name,
 		Credential: phc,
 		Roles:      r.Roles,
 		Origin:     origin,
-	}); err != nil {
+	})
+	if err != nil {
 		return "", err
 	}
 
@@ -170,16 +172,16 @@ func (s *Service) registerUser(ctx context.Context, r Registration, origin *type
 
 // checkRegistration validates a registration, and normalises its address.
 func (s *Service) checkRegistration(r *Registration) error {
-	var wrong []event.FieldError
+	var fieldErrors []event.FieldError
 	email, err := normaliseEmail(r.Email)
 	if err != nil {
-		wrong = append(wrong, invalidEmailField)
+		fieldErrors = append(fieldErrors, invalidEmailField)
 	}
 	if !isName(r.Name) {
-		wrong = append(wrong, invalidNameField)
+		fieldErrors = append(fieldErrors, invalidNameField)
 	}
-	if len(wrong) > 0 {
-		return invalidRequest(wrong...)
+	if len(fieldErrors) > 0 {
+		return invalidRequest(fieldErrors...)
 	}
 
 	r.Email = email
@@ -197,24 +199,25 @@ var invalidNameField = event.FieldError{
 	Message: "must have 1 to 200 characters, without control characters",
 }
 
-// sendMailLater sends a mail after the answer, so that the answer's timing reveals nothing. It retries if a server does
-// not answer. If too many mails are already waiting, the mail is dropped before anything is done for it, so it can be
-// requested again.
-func (s *Service) sendMailLater(what string, write func(context.Context) (mail.Message, error)) {
+// sendMailLater composes and sends a mail after the response, so that the response time reveals nothing. A mail without
+// a recipient is skipped. Sending is retried while a server is unavailable. If too many mails are already waiting, the
+// mail is dropped before compose is called, so that the user can request it again.
+func (s *Service) sendMailLater(taskName string, compose func(context.Context) (mail.Message, error)) {
 	select {
 	case s.mailSlots <- struct{}{}:
 	case <-time.After(mailSlotTimeout):
 		s.cfg.Logger.Error("mail dropped: too many are waiting for the mail server",
-			"what", what, "waiting", cap(s.mailSlots))
+			"what", taskName, "waiting", cap(s.mailSlots))
 		return
 	}
 
-	s.startTask(s.mailSlots, what, func(ctx context.Context) error {
-		m, err := write(ctx)
-		if err != nil || m.To == "" {
+	s.startTask(s.mailSlots, taskName, func(ctx context.Context) error {
+		message, err := compose(ctx)
+		if err != nil || message.To == "" {
 			return err
 		}
 
-		return retryWhileUnavailable(func(ctx context.Context) error { return s.cfg.Mailer.Send(ctx, m) })(ctx)
+		send := retryWhileUnavailable(func(ctx context.Context) error { return s.cfg.Mailer.Send(ctx, message) })
+		return send(ctx)
 	})
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// The codes of rejections that are handled here. The packages below accounts/internal/domain document them, and
-// accounts/internal/accountdb.
+// The rejection codes that this package handles. They are documented in accounts/internal/accountdb and in the packages
+// below accounts/internal/domain.
 const (
 	codeTooManyAttempts   = "too_many_attempts"
 	codeUserNotFound      = "user_not_found"
@@ -29,14 +29,18 @@ func rejectionCode(err error) string {
 	return ""
 }
 
-// retryAfter returns the waiting time in the rejection's message.
+// retryAfter returns the delay that the message of a too_many_attempts rejection states. The default is one second.
 func retryAfter(err error) time.Duration {
-	var seconds int64
-	if r, ok := errors.AsType[*event.Rejection](err); ok {
-		if n, _ := fmt.Sscanf(r.Message, "too many attempts; try again in %d s", &seconds); n == 1 && seconds > 0 {
-			return time.Duration(seconds) * time.Second
-		}
+	rejection, ok := errors.AsType[*event.Rejection](err)
+	if !ok {
+		return time.Second
 	}
 
-	return time.Second
+	var seconds int64
+	parsed, _ := fmt.Sscanf(rejection.Message, "too many attempts; try again in %d s", &seconds)
+	if parsed != 1 || seconds <= 0 {
+		return time.Second
+	}
+
+	return time.Duration(seconds) * time.Second
 }

@@ -12,14 +12,21 @@ import (
 // roleAdmin is the role that may manage users.
 const roleAdmin = "admin"
 
+const (
+	// maxRolesPerUser is the maximum number of roles that a user can have.
+	maxRolesPerUser = 16
+	// maxRoleLength is the maximum length of a role name, in bytes.
+	maxRoleLength = 32
+)
+
 // builtInRoles are the roles that the built-in policies use.
 var builtInRoles = []string{roleAdmin, "auditor", "clerk", roleCustomer}
 
-// checkRoles refuses malformed and unknown roles. A misspelt role would otherwise silently permit nothing.
+// checkRoles rejects malformed and unknown roles. A misspelt role would otherwise silently permit nothing.
 func (s *Service) checkRoles(roles []string) error {
 	seen := map[string]bool{}
 	for _, role := range roles {
-		if !isRole(role) || seen[role] || len(roles) > 16 {
+		if !isRole(role) || seen[role] || len(roles) > maxRolesPerUser {
 			return invalidRequest(event.FieldError{
 				Field:   "roles",
 				Message: "must be at most 16 words of 1 to 32 of the characters a-z 0-9 _, each once",
@@ -38,7 +45,7 @@ func (s *Service) checkRoles(roles []string) error {
 	return nil
 }
 
-func isRole(s string) bool { return isWord(s) && len(s) <= 32 }
+func isRole(s string) bool { return isWord(s) && len(s) <= maxRoleLength }
 
 func unknownRole(role string, roles []string) *problem {
 	last := len(roles) - 1

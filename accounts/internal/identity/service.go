@@ -15,8 +15,8 @@ import (
 // Paths are the prefixes and paths that the Service serves.
 var Paths = []string{"/v1/auth/", "/v1/me", "/v1/users", "/v1/users/", "/.well-known/jwks.json"}
 
-// Service is the http.Handler for users. It is safe for concurrent use. Run must be running. Call Wait after the last
-// request.
+// Service is the http.Handler of the accounts API. It is safe for concurrent use. Run must be running while the Service
+// handles requests. Call Wait after the last request.
 type Service struct {
 	cfg     Config
 	keys    keys
@@ -24,23 +24,24 @@ type Service struct {
 	handler http.Handler
 	routes  []route
 
-	// backgroundSlots limits the tasks that continue after an answer. Mails have a limit of their own, because a mail
-	// server that does not answer occupies each of them for as long as it may take, and logins must not wait for that.
+	// backgroundSlots limits the tasks that continue after a response. mailSlots is a separate limit for mails: an
+	// unresponsive mail server blocks each mail task until its timeout, and logins must not wait for that.
 	backgroundSlots, mailSlots taskSlots
-	// mailLimiter are the addresses that recently got a mail because somebody entered them.
+	// mailLimiter limits the mails that clients can trigger by entering an address.
 	mailLimiter mailLimiter
 }
 
-// keys are derived from the configured ones, each for one purpose.
+// keys are derived from the configured keys, one for each purpose.
 type keys struct{ seeds, challenges, registrations, refresh, addresses secret.Keys }
 
 const (
-	// maxBackgroundTasks is the maximum number of tasks, and also of mails, that may continue after their answers.
-	// Requests beyond it wait for one to end.
+	// maxBackgroundTasks is the maximum number of tasks that run after their responses, and separately the maximum
+	// number of mails. Further requests wait for a free slot.
 	maxBackgroundTasks = 256
-	// mailSlotTimeout is how long a request waits for one of the mails to end.
+	// mailSlotTimeout is how long a request waits for a free mail slot.
 	mailSlotTimeout = time.Second
-	// backgroundTimeout is the maximum duration of such a task, and so of Wait for those that have begun.
+	// backgroundTimeout is the maximum duration of a background task. It also limits how long Wait waits for tasks that
+	// have started.
 	backgroundTimeout = 40 * time.Second
 )
 
@@ -50,16 +51,16 @@ func New(cfg Config) (*Service, error) {
 		return nil, err
 	}
 
-	k := cfg.Secrets
+	secrets := cfg.Secrets
 	s := &Service{
 		cfg:   cfg,
 		mails: mail.Templates{Product: cfg.Product},
 		keys: keys{
-			seeds:         k.Derive("totp seed"),
-			challenges:    k.Derive("mfa challenge"),
-			registrations: k.Derive("registration"),
-			refresh:       k.Derive("refresh token"),
-			addresses:     k.Derive("address"),
+			seeds:         secrets.Derive("totp seed"),
+			challenges:    secrets.Derive("mfa challenge"),
+			registrations: secrets.Derive("registration"),
+			refresh:       secrets.Derive("refresh token"),
+			addresses:     secrets.Derive("address"),
 		},
 	}
 	s.backgroundSlots = make(taskSlots, maxBackgroundTasks)
@@ -69,28 +70,27 @@ func New(cfg Config) (*Service, error) {
 	return s, nil
 }
 
-// Run tells Kafka about changes that it does not know yet, and deletes what is no longer needed, until the context
-// ends.
+// Run publishes pending changes to Kafka and deletes obsolete rows until ctx ends.
 func (s *Service) Run(ctx context.Context) error {
 	s.runMaintenance(ctx)
 	return nil
 }
 
-// Wait waits for tasks that continue after answers, most of which are mails. They take at most about 40 s. Only one
-// call may run at a time.
+// Wait waits for the tasks that continue after responses, most of which send mails. They take at most about 40 s. Wait
+// must not be called concurrently.
 func (s *Service) Wait() {
-	// Tasks may send mails, whose tasks may start others, which send none.
+	// A task may start a mail, and a mail may start further tasks. Those further tasks start no mails.
 	s.backgroundSlots.waitIdle()
 	s.mailSlots.waitIdle()
 	s.backgroundSlots.waitIdle()
 }
 
-// taskSlots limits the number of parallel tasks. It contains one token for each.
+// taskSlots is a semaphore that limits concurrent tasks. It holds one element for each running task.
 type taskSlots chan struct{}
 
 // waitIdle waits until no task is running.
 func (t taskSlots) waitIdle() {
-	for range cap(t) { // holding all tokens means that nobody else has one
+	for range cap(t) { // Once this loop holds all slots, no task holds one.
 		t <- struct{}{}
 	}
 
@@ -99,37 +99,41 @@ func (t taskSlots) waitIdle() {
 	}
 }
 
-// runLater runs a task after the answer, even if the client goes away. Failures are only logged.
-func (s *Service) runLater(what string, do func(context.Context) error) {
+// runLater runs a task after the response, even if the client disconnects. Failures are only logged.
+func (s *Service) runLater(taskName string, task func(context.Context) error) {
 	s.backgroundSlots <- struct{}{}
-	s.startTask(s.backgroundSlots, what, do)
+	s.startTask(s.backgroundSlots, taskName, task)
 }
 
-// responseHeadStart is the head start of an answer. What follows takes longer for existing accounts than for unknown
-// ones. Running in parallel, it would slow the answer down by a measurable 50 µs, and so reveal whether the account
-// exists.
+// responseHeadStart delays background tasks so that the response is written first. The tasks do more work for existing
+// accounts than for unknown accounts. Running in parallel, they would slow the response by a measurable 50 µs, and so
+// reveal whether the account exists.
 const responseHeadStart = 5 * time.Millisecond
 
-// startTask runs a task. The caller has put its token into t.
-func (s *Service) startTask(t taskSlots, what string, do func(context.Context) error) {
+// startTask runs a task in a new goroutine. The caller must have taken one of the slots, which startTask releases when
+// the task ends.
+func (s *Service) startTask(slots taskSlots, taskName string, task func(context.Context) error) {
 	go func() {
-		defer func() { <-t }()
+		defer func() { <-slots }()
 		ctx, cancel := context.WithTimeout(context.Background(), backgroundTimeout)
 		defer cancel()
-		_ = backoff.Sleep(ctx, responseHeadStart) // do notices if ctx has ended
-		if err := do(ctx); err != nil {
-			s.cfg.Logger.Error("a task after an answer failed ("+what+")", "error", err)
+		_ = backoff.Sleep(ctx, responseHeadStart) // The task handles the end of ctx.
+		if err := task(ctx); err != nil {
+			s.cfg.Logger.Error("a background task failed ("+taskName+")", "error", err)
 		}
 	}()
 }
 
-// retryWhileUnavailable returns a task that is repeated, with growing pauses, while a server does not answer.
-func retryWhileUnavailable(do func(context.Context) error) func(context.Context) error {
+// retryWhileUnavailable returns a function that repeats task, with backoff, while task fails with event.ErrUnavailable.
+func retryWhileUnavailable(task func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		for attempt := 0; ; attempt++ {
-			err := do(ctx)
-			if err == nil || !errors.Is(err, event.ErrUnavailable) ||
-				backoff.Wait(ctx, time.Second, backgroundTimeout, attempt) != nil {
+			err := task(ctx)
+			if !errors.Is(err, event.ErrUnavailable) {
+				return err
+			}
+
+			if waitErr := backoff.Wait(ctx, time.Second, backgroundTimeout, attempt); waitErr != nil {
 				return err
 			}
 		}

@@ -29,7 +29,7 @@ type Tokens struct {
 	RefreshToken string `json:"refreshToken"`
 }
 
-// newSession is a session that has started, but whose tokens have not been handed out yet.
+// newSession is a session that has started, but whose tokens have not been returned to the client yet.
 type newSession struct {
 	id      string
 	refresh token.Refresh
@@ -37,34 +37,34 @@ type newSession struct {
 	origin  *typev1.Origin
 }
 
-// startSession starts a session for a user who has given all factors. at is when they did.
-func (s *Service) startSession(c *call, a *attempt, methods []string, at time.Time) (newSession, error) {
-	o := newSession{
+// startSession starts a session for a user who has presented all factors.
+func (s *Service) startSession(c *call, a *attempt, methods []string, authenticatedAt time.Time) (newSession, error) {
+	session := newSession{
 		id:      uuid.Must(uuid.NewV7()).String(),
 		refresh: token.NewRefresh(),
 		methods: methods,
 		origin:  a.origin,
 	}
-	hash := o.refresh.Hash()
-	_, err := s.cfg.Accounts.Sessions.Do(c.ctx, o.id, &sessionv1.StartSession{
+	hash := session.refresh.Hash()
+	_, err := s.cfg.Accounts.Sessions.Do(c.ctx, session.id, &sessionv1.StartSession{
 		User:            a.account.id,
 		Methods:         methods,
-		AuthenticatedAt: timestamppb.New(at),
+		AuthenticatedAt: timestamppb.New(authenticatedAt),
 		Token:           hash[:],
 		Lifetime:        durationpb.New(s.cfg.SessionLifetime),
 		Idle:            durationpb.New(s.cfg.SessionIdle),
-		Origin:          o.origin,
+		Origin:          session.origin,
 	})
-	return o, err
+	return session, err
 }
 
-// finishLogin hands out the tokens of a session.
-func (s *Service) finishLogin(c *call, a *attempt, o newSession) error {
-	s.rememberDevice(c, a.account.id, a.state, o.origin)
-	return s.writeTokens(c, a.state, a.account.id, o.id, o.methods, o.refresh)
+// finishLogin remembers the device and responds with the tokens of the new session.
+func (s *Service) finishLogin(c *call, a *attempt, session newSession) error {
+	s.rememberDevice(c, a.account.id, a.state, session.origin)
+	return s.writeTokens(c, a.state, a.account.id, session.id, session.methods, session.refresh)
 }
 
-// writeTokens answers with the tokens of a session that was authenticated with these methods.
+// writeTokens responds with the tokens of a session that was authenticated with the given methods.
 func (s *Service) writeTokens(
 	c *call,
 	u *userv1.UserState,
@@ -86,16 +86,19 @@ func (s *Service) writeTokens(
 	})
 }
 
-// parseRefresh parses a refresh token as clients have it: the token itself, the session's ID, and the proof that the
-// service has issued it, with dots in between. Nothing else gets any further.
+// parseRefresh parses and verifies a refresh token from a client. The text has three parts, separated by dots: the
+// token itself, the session's ID, and the proof that this service issued the token. Any other text is rejected here,
+// before the database is used.
 func (s *Service) parseRefresh(text string) (refresh token.Refresh, session string, ok bool) {
 	parts := strings.Split(text, ".")
 	if len(parts) != 3 || event.CheckStreamID(parts[1]) != nil {
 		return refresh, "", false
 	}
 
+	session = parts[1]
+	mark := parts[2]
 	refresh, err := token.ParseRefresh(secret.Of(parts[0]))
-	return refresh, parts[1], err == nil && refresh.Marked(s.keys.refresh, parts[1], parts[2])
+	return refresh, session, err == nil && refresh.Marked(s.keys.refresh, session, mark)
 }
 
 // refresh handles POST /v1/auth/refresh.
@@ -105,16 +108,21 @@ func (s *Service) refresh(c *call) error {
 		return err
 	}
 
-	presented, id, ok := s.parseRefresh(in.RefreshToken)
+	presented, sessionID, ok := s.parseRefresh(in.RefreshToken)
 	if !ok {
 		return invalidRefresh()
 	}
 
-	next, old := token.NewRefresh(), presented.Hash()
-	hash := next.Hash()
-	row, err := s.cfg.Accounts.Sessions.Do(c.ctx, id, &sessionv1.RefreshSession{
-		Origin:   s.origin(c),
-		Rotation: &sessionv1.Rotation{Presented: old[:], Successor: hash[:], SuccessorCiphertext: presented.Seal(next)},
+	presentedHash := presented.Hash()
+	next := token.NewRefresh()
+	nextHash := next.Hash()
+	row, err := s.cfg.Accounts.Sessions.Do(c.ctx, sessionID, &sessionv1.RefreshSession{
+		Origin: s.origin(c),
+		Rotation: &sessionv1.Rotation{
+			Presented:           presentedHash[:],
+			Successor:           nextHash[:],
+			SuccessorCiphertext: presented.Seal(next),
+		},
 	})
 	session := row.State
 	switch {
@@ -122,20 +130,21 @@ func (s *Service) refresh(c *call) error {
 		return invalidRefresh()
 	case err != nil:
 		return err
-	// an older token, which has revoked the session
+	// The client presented an older token, so the command has revoked the session.
 	case session.GetStatus() != sessionv1.SessionStatus_SESSION_STATUS_ACTIVE:
 		s.cfg.Logger.Warn("a refresh token was reused; its session is revoked",
-			"user", session.GetUser(), "session", id)
+			"user", session.GetUser(), "session", sessionID)
 		return invalidRefresh()
 	}
 
-	if token.RefreshHash(session.GetToken()) != hash { // a retry, so the successor is that of the first request
+	if token.RefreshHash(session.GetToken()) != nextHash {
+		// This request is a retry, so return the token that the first request created.
 		if next, err = presented.Open(session.GetTokenCiphertext()); err != nil {
 			return err
 		}
 	}
 
-	u, _, err := s.cfg.Accounts.Caller(c.ctx, session.GetUser(), id)
+	user, _, err := s.cfg.Accounts.Caller(c.ctx, session.GetUser(), sessionID)
 	switch {
 	case errors.Is(err, event.ErrNotFound):
 		return invalidRefresh()
@@ -143,10 +152,11 @@ func (s *Service) refresh(c *call) error {
 		return err
 	}
 
-	return s.writeTokens(c, u, session.GetUser(), id, session.GetMethods(), next)
+	return s.writeTokens(c, user, session.GetUser(), sessionID, session.GetMethods(), next)
 }
 
-// revokeLater ends a session after the answer, if it has started. Nobody has its tokens.
+// revokeLater revokes a session after the response, if the session has started. Its tokens were never returned to a
+// client.
 func (s *Service) revokeLater(user, session string) {
 	s.runLater("revoke a session", func(ctx context.Context) error {
 		err := s.revoke(ctx, user, session, "login_refused", nil)
@@ -181,7 +191,7 @@ func (s *Service) logout(c *call) error {
 type Session struct {
 	ID      string `json:"id"`
 	Current bool   `json:"current"`
-	// Device is the client's name for itself at login.
+	// Device is the User-Agent that the client sent at login.
 	Device    string    `json:"device,omitempty"`
 	Methods   []string  `json:"methods"`
 	StartedAt time.Time `json:"startedAt"`

@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// CurrentRoles knows which users and sessions there are, as *accountdb.Store does.
+// CurrentRoles looks up the current state of users and sessions. *accountdb.Store implements it.
 type CurrentRoles interface {
 	// Roles returns the current roles of the user of a session. Its error wraps event.ErrNotFound if the session has
 	// ended, or its user has been locked or erased. Any other error means that this cannot be checked at the moment.
@@ -27,8 +27,8 @@ type Verifier struct {
 	Sessions CurrentRoles
 }
 
-// Verify also refuses a token whose session has ended, or that has roles which its user has lost since; a new token has
-// the remaining ones.
+// Verify checks an access token. It also rejects a token whose session has ended, and a token with a role that the user
+// has since lost. A refreshed token contains only the remaining roles.
 func (v Verifier) Verify(ctx context.Context, t secret.Text) (auth.Caller, error) {
 	caller, err := v.Tokens.Caller(ctx, t)
 	if err != nil {

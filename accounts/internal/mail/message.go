@@ -18,9 +18,9 @@ import (
 
 // Mailer sends mail. Implementations are safe for concurrent use.
 type Mailer interface {
-	// Send returns once somebody has accepted the mail who will deliver it or report a failure. An error wraps
-	// event.ErrInvalid if this mail will never be accepted, and event.ErrUnavailable if it is worth trying again later.
-	// In the latter case, the mail may have been sent all the same.
+	// Send returns when the mail has been accepted by a system that will deliver it or report a failure. The error
+	// wraps event.ErrInvalid if this mail will never be accepted, and event.ErrUnavailable if a later retry may
+	// succeed. After event.ErrUnavailable, the mail may still have been sent.
 	Send(ctx context.Context, m Message) error
 }
 
@@ -29,7 +29,8 @@ type Message struct {
 	// To is an address without a name, such as ada@example.org.
 	To      string
 	Subject string
-	// Text has lines that end in \n. It is masked wherever it is printed, because it contains links that let people in.
+	// Text has lines that end in \n. It is masked wherever it is printed, because it contains links that grant access
+	// to an account.
 	Text secret.Text
 }
 
@@ -60,7 +61,7 @@ func (m *Message) compose(from mail.Address, now time.Time) (*gomail.Msg, error)
 	msg.ToMailAddress(&to)
 	msg.Subject(m.Subject)
 	msg.SetDateWithValue(now.UTC())
-	msg.SetMessageIDWithValue(rand.Text() + "@" + domain) // the default would name this host
+	msg.SetMessageIDWithValue(rand.Text() + "@" + domain) // The default ID would reveal the host name.
 	msg.SetGenHeader("Auto-Submitted", "auto-generated")  // prevents out-of-office replies
 	msg.SetBodyString(gomail.TypeTextPlain, m.Text.Reveal())
 	return msg, nil
@@ -69,9 +70,8 @@ func (m *Message) compose(from mail.Address, now time.Time) (*gomail.Msg, error)
 // parseAddress parses an address without a name. Its error wraps event.ErrInvalid and does not quote the address.
 func parseAddress(s string) (mail.Address, error) {
 	a, err := mail.ParseAddress(s)
-	if err != nil || a.Name != "" || a.Address != s || strings.ContainsFunc(s, func(r rune) bool {
-		return unicode.IsControl(r) || unicode.IsSpace(r)
-	}) {
+	isControlOrSpace := func(r rune) bool { return unicode.IsControl(r) || unicode.IsSpace(r) }
+	if err != nil || a.Name != "" || a.Address != s || strings.ContainsFunc(s, isControlOrSpace) {
 		return mail.Address{}, fmt.Errorf(
 			"%w: it must be an address such as ada@example.org, without a name or spaces", event.ErrInvalid)
 	}

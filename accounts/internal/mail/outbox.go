@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"net/mail"
 	"os"
 	"path/filepath"
@@ -13,8 +14,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Outbox writes each mail to a file of its own, for development. The files are named <time>-<random>.eml, and mail
-// programs can open them. Only their owner can read them (0600). They are complete as soon as they have that name.
+// Outbox writes each mail to a separate file, for development. The files are named <time>-<random>.eml, and mail
+// programs can open them. Only their owner can read them (mode 0600). A file gets its final name only when it is
+// complete.
 type Outbox struct {
 	dir  string
 	from mail.Address
@@ -54,16 +56,22 @@ func (o *Outbox) Send(ctx context.Context, m Message) error {
 		return fmt.Errorf("write a mail: %w: %w", event.ErrUnavailable, err)
 	}
 
-	_, err = msg.WriteTo(tmp)
-	if err = errors.Join(err, tmp.Close()); err == nil {
-		err = os.Rename(tmp.Name(),
-			filepath.Join(o.dir, now.UTC().Format("20060102T150405.000000000Z")+"-"+rand.Text()[:6]+".eml"))
-	}
-
-	if err != nil {
+	name := now.UTC().Format("20060102T150405.000000000Z") + "-" + rand.Text()[:6] + ".eml"
+	if err := writeAndRename(tmp, msg, filepath.Join(o.dir, name)); err != nil {
 		_ = os.Remove(tmp.Name())
 		return fmt.Errorf("write a mail: %w: %w", event.ErrUnavailable, err)
 	}
 
 	return nil
+}
+
+// writeAndRename writes content to tmp, closes tmp, and renames the file to path.
+func writeAndRename(tmp *os.File, content io.WriterTo, path string) error {
+	_, writeErr := content.WriteTo(tmp)
+	closeErr := tmp.Close()
+	if err := errors.Join(writeErr, closeErr); err != nil {
+		return err
+	}
+
+	return os.Rename(tmp.Name(), path)
 }

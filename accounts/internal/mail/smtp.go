@@ -19,7 +19,7 @@ import (
 // Encryption is how the connection to the SMTP server is protected.
 type Encryption string
 
-// The kinds of encryption. StartTLS is the default, and refuses servers that do not support it.
+// The kinds of encryption. StartTLS is the default, and rejects servers that do not support it.
 const (
 	StartTLS Encryption = "starttls"
 	// ImplicitTLS starts with the TLS handshake (port 465).
@@ -79,8 +79,8 @@ func NewSMTP(cfg SMTPConfig) (*SMTP, error) {
 		return nil, fmt.Errorf("%w: the timeout of a mail is %v; it must be positive", event.ErrConfig, cfg.Timeout)
 	case cfg.Encryption == Plain && host != "localhost" && !isLoopback(host):
 		return nil, fmt.Errorf(
-			"%w: mails contain links that let people in; without encryption they are only sent to this host, "+
-				"not to %s", event.ErrConfig, host)
+			"%w: mails contain links that grant access to accounts; without encryption they are only sent to "+
+				"this host, not to %s", event.ErrConfig, host)
 	case cfg.Encryption != Plain && cfg.Encryption != StartTLS && cfg.Encryption != ImplicitTLS:
 		return nil, fmt.Errorf("%w: the encryption of SMTP is %q; it must be starttls, tls or none",
 			event.ErrConfig, cfg.Encryption)
@@ -89,7 +89,10 @@ func NewSMTP(cfg SMTPConfig) (*SMTP, error) {
 	return &SMTP{cfg: cfg, host: host, from: *from, now: time.Now}, nil
 }
 
-func isLoopback(host string) bool { ip := net.ParseIP(host); return ip != nil && ip.IsLoopback() }
+func isLoopback(host string) bool {
+	ip := net.ParseIP(host)
+	return ip != nil && ip.IsLoopback()
+}
 
 // Send sends the mail to the server. If the server rejects it permanently (5xx for the recipient or the text), the
 // error wraps event.ErrInvalid. Otherwise, it wraps event.ErrUnavailable or the context's error.
@@ -130,7 +133,8 @@ func (s *SMTP) send(ctx context.Context, msg *gomail.Msg) error {
 				return nil, err
 			}
 
-			context.AfterFunc(ctx, func() { _ = conn.Close() }) // the library heeds the context only while it connects
+			// The library observes the context only while it connects.
+			context.AfterFunc(ctx, func() { _ = conn.Close() })
 			if s.cfg.Encryption == ImplicitTLS {
 				return tls.Client(conn, config), nil
 			}
@@ -148,18 +152,20 @@ func (s *SMTP) send(ctx context.Context, msg *gomail.Msg) error {
 	}
 
 	client, err := gomail.NewClient(s.host, options...)
-	if err == nil {
-		err = client.DialAndSendWithContext(ctx, msg)
+	if err != nil {
+		return err
 	}
-	if msg.IsDelivered() { // whatever has failed afterwards
+
+	err = client.DialAndSendWithContext(ctx, msg)
+	if msg.IsDelivered() { // An error after the delivery does not matter.
 		return nil
 	}
 
 	return err
 }
 
-// isPermanentRejection reports whether the server has refused the recipient or the text permanently.
+// isPermanentRejection reports whether the server has rejected the recipient or the text permanently.
 func isPermanentRejection(err error) bool {
-	refusal, ok := errors.AsType[*gomail.SendError](err)
-	return ok && refusal.Reason != gomail.ErrSMTPMailFrom && refusal.ErrorCode() >= 500
+	sendErr, ok := errors.AsType[*gomail.SendError](err)
+	return ok && sendErr.Reason != gomail.ErrSMTPMailFrom && sendErr.ErrorCode() >= 500
 }

@@ -18,30 +18,31 @@ var files embed.FS
 
 var templates = template.Must(template.New("").Option("missingkey=error").ParseFS(files, "templates/*.txt"))
 
-// Templates writes the mails. They contain nothing that a user has typed. Otherwise, anyone could send messages to
-// other people by registering with their addresses.
+// Templates composes the mails. The mails contain no text that a user has entered. Otherwise, an attacker could send
+// messages to other people by registering with their addresses.
 type Templates struct {
 	// Product is the name of the service, on one line. Required.
 	Product string
 }
 
-// Confirm asks a new user to confirm the address.
+// Confirm returns the mail with which a new user confirms the address.
 func (t Templates) Confirm(to string, link secret.Text, validFor time.Duration) (Message, error) {
 	return t.renderWithLink("confirm.txt", to, link, validFor)
 }
 
-// Reset lets a user choose a new password.
+// Reset returns the mail with which a user chooses a new password.
 func (t Templates) Reset(to string, link secret.Text, validFor time.Duration) (Message, error) {
 	return t.renderWithLink("reset.txt", to, link, validFor)
 }
 
-// ConfirmAddress asks a user to confirm a new address.
+// ConfirmAddress returns the mail with which an existing user confirms a new address.
 func (t Templates) ConfirmAddress(to string, link secret.Text, validFor time.Duration) (Message, error) {
 	return t.renderWithLink("address.txt", to, link, validFor)
 }
 
-// AddressTaken notifies the owner of an account that somebody tried to register its address. It replaces Confirm, so
-// whoever tried cannot tell the difference. It contains no link that lets anybody in.
+// AddressTaken returns the mail that notifies the owner of an account of an attempt to register the account's address.
+// It is sent instead of Confirm, so the person who made the attempt sees no difference. It contains no link that grants
+// access.
 func (t Templates) AddressTaken(to string) (Message, error) {
 	return t.render("taken.txt", to, nil)
 }
@@ -59,8 +60,8 @@ const (
 	RecoveryCodeUsed      Change = "somebody logged in with a recovery code"
 )
 
-// Changed notifies the owner of an account of a change to how they log in, because only they can know whether it was
-// somebody else. It contains no link that lets anybody in.
+// Changed returns the mail that notifies the owner of an account of changed credentials, because only the owner can
+// recognise an unauthorised change. It contains no link that grants access.
 func (t Templates) Changed(to string, what Change) (Message, error) {
 	return t.render("changed.txt", to, map[string]string{"What": string(what)})
 }
@@ -69,24 +70,22 @@ func (t Templates) Changed(to string, what Change) (Message, error) {
 // …".
 type RemovalReason string
 
-// The reasons for parting.
+// The reasons why an address is removed.
 const (
 	AddressChanged RemovalReason = "it has another address now"
 	AccountDeleted RemovalReason = "it was deleted"
 )
 
-// AddressRemoved notifies the owner of an address that it no longer belongs to an account, because only they can know
-// whether somebody else is responsible.
+// AddressRemoved returns the mail that notifies the owner of an address that the address no longer belongs to an
+// account, because only the owner can recognise an unauthorised change.
 func (t Templates) AddressRemoved(to string, why RemovalReason) (Message, error) {
 	return t.render("left.txt", to, map[string]string{"Why": string(why)})
 }
 
-// renderWithLink writes a mail with a link that lets somebody in for a limited time.
+// renderWithLink composes a mail with a link that grants access for a limited time.
 func (t Templates) renderWithLink(name, to string, link secret.Text, validFor time.Duration) (Message, error) {
-	u, err := url.Parse(link.Reveal())
-	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" ||
-		strings.ContainsAny(link.Reveal(), " \r\n\t<>") {
-		// not quoted, because the link lets people in
+	if !isValidLink(link.Reveal()) {
+		// The error does not quote the link, because the link grants access to an account.
 		return Message{}, fmt.Errorf("%w: the link of a mail must be a URL with a host", event.ErrInvalid)
 	}
 
@@ -96,6 +95,16 @@ func (t Templates) renderWithLink(name, to string, link secret.Text, validFor ti
 	}
 
 	return t.render(name, to, map[string]string{"Link": link.Reveal(), "ValidFor": formatDuration(validFor)})
+}
+
+func isValidLink(link string) bool {
+	u, err := url.Parse(link)
+	if err != nil {
+		return false
+	}
+
+	isHTTP := u.Scheme == "https" || u.Scheme == "http"
+	return isHTTP && u.Host != "" && !strings.ContainsAny(link, " \r\n\t<>")
 }
 
 // render executes a template, whose first line is the subject. Errors wrap event.ErrInvalid.

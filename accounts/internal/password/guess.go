@@ -10,8 +10,8 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// maxGuessablePieces is the number of pieces that are not enough for a password. Attackers try those of one or two
-// pieces first.
+// maxGuessablePieces is the largest number of pieces (see countPieces) at which a password is still too easy to guess.
+// Attackers try passwords of one or two pieces first.
 const maxGuessablePieces = 2
 
 // commonText contains the words that common passwords consist of, compiled by hand from lists of the most frequently
@@ -20,7 +20,7 @@ const maxGuessablePieces = 2
 //go:embed common.txt
 var commonText string
 
-// commonWords contains the words, folded like passwords. longest is the length of the longest one in bytes.
+// commonWords contains the words, folded like passwords. longestCommonWord is the length of the longest word in bytes.
 var commonWords, longestCommonWord = func() (map[string]bool, int) {
 	words, longest := map[string]bool{}, 0
 	for _, line := range strings.Split(commonText, "\n") {
@@ -43,8 +43,8 @@ var unleet = strings.NewReplacer("0", "o", "1", "i", "3", "e", "4", "a", "5", "s
 	"s", "!", "i", "|", "i", "l", "i")
 
 // fold returns a password in the forms that a guesser would try. plain is lower case without accents. In words, digits
-// and signs that commonly replace letters are replaced as well. Both have the same length. They are only for judging a
-// password, not for hashing it.
+// and signs that commonly replace letters are replaced as well. Both have the same length. They are only for checking
+// the strength of a password, not for hashing it.
 func fold(s string) (plain, words string) {
 	plain = strings.Map(func(r rune) rune {
 		if unicode.Is(unicode.Mn, r) {
@@ -88,15 +88,16 @@ const (
 // digits, or any other character. Signs between words, a number of up to four digits at either end, and an immediate
 // repetition cost nothing.
 func countPieces(plain, words string, limit int) int {
-	// least[i] is the minimum for the first i bytes.
-	least := make([]int, len(plain)+1)
-	for i := 1; i < len(least); i++ {
-		least[i] = len(least)
+	// minPieces[i] is the minimum number of pieces for the first i bytes.
+	minPieces := make([]int, len(plain)+1)
+	for i := 1; i < len(minPieces); i++ {
+		minPieces[i] = len(minPieces)
 	}
 
 	for i := range plain {
-		reach := func(n, cost int) { least[i+n] = min(least[i+n], least[i]+cost) }
-		rest := len(plain) - i
+		// reach records that the next n bytes can be covered at the given cost.
+		reach := func(n, cost int) { minPieces[i+n] = min(minPieces[i+n], minPieces[i]+cost) }
+		remaining := len(plain) - i
 		_, size := utf8.DecodeRuneInString(plain[i:])
 		if isSeparator(plain[i]) {
 			reach(size, 0)
@@ -104,32 +105,32 @@ func countPieces(plain, words string, limit int) int {
 			reach(size, 1)
 		}
 
-		for n := 1; n <= min(rest, longestCommonWord); n++ {
+		for n := 1; n <= min(remaining, longestCommonWord); n++ {
 			if commonWords[words[i:i+n]] {
 				reach(n, 1)
 			}
 		}
 
-		for n := 1; n <= min(rest, maxNumber) && plain[i+n-1] >= '0' && plain[i+n-1] <= '9'; n++ {
-			if n <= maxYear && (i == 0 || n == rest) {
+		for n := 1; n <= min(remaining, maxNumber) && plain[i+n-1] >= '0' && plain[i+n-1] <= '9'; n++ {
+			if n <= maxYear && (i == 0 || n == remaining) {
 				reach(n, 0)
 			} else {
 				reach(n, 1)
 			}
 		}
 
-		for n := minRun; n <= rest && isRun(plain[i:i+n]); n++ {
+		for n := minRun; n <= remaining && isRun(plain[i:i+n]); n++ {
 			reach(n, 1)
 		}
 
-		for n := 1; n <= min(rest, i, maxRepeat); n++ {
+		for n := 1; n <= min(remaining, i, maxRepeat); n++ {
 			if words[i-n:i] == words[i:i+n] {
 				reach(n, 0)
 			}
 		}
 	}
 
-	return min(least[len(plain)], limit)
+	return min(minPieces[len(plain)], limit)
 }
 
 // isSeparator reports whether c is a sign that people put between or after words.

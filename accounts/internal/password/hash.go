@@ -17,6 +17,14 @@ const (
 	keyLen  = 32
 )
 
+// The lengths that are accepted in a stored hash, in bytes.
+const (
+	minSaltLen = 8
+	maxSaltLen = 64
+	minKeyLen  = 16
+	maxKeyLen  = 64
+)
+
 // parsedHash is a parsed password hash.
 type parsedHash struct {
 	params Params
@@ -31,16 +39,16 @@ func argon2id(password, salt []byte, p Params, n uint32) []byte {
 	return argon2.IDKey(password, salt, p.Time, p.Memory, p.Threads, n)
 }
 
-func newHash(password string, p Params, d deriveFunc) parsedHash {
+func newHash(password string, p Params, derive deriveFunc) parsedHash {
 	h := parsedHash{params: p, salt: make([]byte, saltLen)}
 	_, _ = rand.Read(h.salt) // never fails
-	h.key = d([]byte(normalise(password)), h.salt, p, keyLen)
+	h.key = derive([]byte(normalise(password)), h.salt, p, keyLen)
 	return h
 }
 
 // matches reports whether the password matches. It compares in constant time.
-func (h parsedHash) matches(password string, d deriveFunc) bool {
-	key := d([]byte(normalise(password)), h.salt, h.params, uint32(len(h.key)))
+func (h parsedHash) matches(password string, derive deriveFunc) bool {
+	key := derive([]byte(normalise(password)), h.salt, h.params, uint32(len(h.key)))
 	return subtle.ConstantTimeCompare(key, h.key) == 1
 }
 
@@ -53,41 +61,41 @@ func (h parsedHash) String() string {
 
 // parse parses the result of String. Its error wraps event.ErrUndecodable and does not quote the hash.
 func parse(phc string) (parsedHash, error) {
-	bad := func(what string) (parsedHash, error) {
-		return parsedHash{}, fmt.Errorf("%w: the stored password hash: %s", event.ErrUndecodable, what)
+	malformed := func(reason string) (parsedHash, error) {
+		return parsedHash{}, fmt.Errorf("%w: the stored password hash: %s", event.ErrUndecodable, reason)
 	}
 	parts := strings.Split(phc, "$")
 	if len(parts) != 6 || parts[0] != "" || parts[1] != "argon2id" {
-		return bad("it is not $argon2id$v=…$m=…,t=…,p=…$salt$hash")
+		return malformed("it is not $argon2id$v=…$m=…,t=…,p=…$salt$hash")
 	}
 
-	var h parsedHash
+	var hash parsedHash
 	var version int
-	if n, err := fmt.Sscanf(parts[2], "v=%d", &version); n != 1 || err != nil || version != argon2.Version {
-		return bad(fmt.Sprintf("its version is not %d", argon2.Version))
+	n, err := fmt.Sscanf(parts[2], "v=%d", &version)
+	if n != 1 || err != nil || version != argon2.Version {
+		return malformed(fmt.Sprintf("its version is not %d", argon2.Version))
 	}
 
-	if n, err := fmt.Sscanf(parts[3], "m=%d,t=%d,p=%d", &h.params.Memory, &h.params.Time, &h.params.Threads); n != 3 ||
-		err != nil || !h.params.withinBounds() {
-		return bad("its parameters are out of bounds")
+	n, err = fmt.Sscanf(parts[3], "m=%d,t=%d,p=%d", &hash.params.Memory, &hash.params.Time, &hash.params.Threads)
+	if n != 3 || err != nil || !hash.params.withinBounds() {
+		return malformed("its parameters are out of bounds")
 	}
 
-	var err error
-	if h.salt, err = base64.RawStdEncoding.Strict().DecodeString(parts[4]); err != nil || len(h.salt) < 8 ||
-		len(h.salt) > 64 {
-		return bad("its salt is not 8 to 64 bytes in base64")
+	hash.salt, err = base64.RawStdEncoding.Strict().DecodeString(parts[4])
+	if err != nil || len(hash.salt) < minSaltLen || len(hash.salt) > maxSaltLen {
+		return malformed("its salt is not 8 to 64 bytes in base64")
 	}
 
-	if h.key, err = base64.RawStdEncoding.Strict().DecodeString(parts[5]); err != nil || len(h.key) < 16 ||
-		len(h.key) > 64 {
-		return bad("its key is not 16 to 64 bytes in base64")
+	hash.key, err = base64.RawStdEncoding.Strict().DecodeString(parts[5])
+	if err != nil || len(hash.key) < minKeyLen || len(hash.key) > maxKeyLen {
+		return malformed("its key is not 16 to 64 bytes in base64")
 	}
 
-	if h.String() != phc {
-		return bad("it is not in its canonical form")
+	if hash.String() != phc {
+		return malformed("it is not in its canonical form")
 	}
 
-	return h, nil
+	return hash, nil
 }
 
 // NeedsRehash reports whether a stored hash has other parameters than p or outdated lengths, so that the next

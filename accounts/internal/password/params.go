@@ -20,7 +20,7 @@ type Params struct {
 // A hash takes about 30 ms of one core.
 var Default = Params{Time: 2, Memory: 19 << 10, Threads: 1}
 
-// The maximum cost of a stored hash. A damaged or malicious one must not take all memory, or minutes.
+// The maximum cost of a stored hash. A damaged or malicious hash must not use all memory or run for minutes.
 const (
 	maxTime    = 64
 	maxMemory  = 1 << 20 // KiB: 1 GiB

@@ -26,13 +26,14 @@ type Config struct {
 }
 
 // Pool hashes and verifies a limited number of passwords in parallel. Whatever the load, it needs memory for Concurrent
-// times Params.Memory, and about as much again that the garbage collector has not yet reclaimed. It has no goroutines
-// of its own, and is safe for concurrent use.
+// times Params.Memory, and about as much again that the garbage collector has not yet reclaimed. It starts no
+// goroutines, and is safe for concurrent use.
 type Pool struct {
 	params Params
 	derive deriveFunc
 	dummy  string
-	// running limits the hashes that are computed, and queue the callers, of whom half may be waiting for a database.
+	// running limits the hashes that are being computed. queue limits the callers that hold a slot. There are twice as
+	// many slots as parallel hashes, because half of these callers may be waiting for the database.
 	running chan struct{}
 	queue   queue
 }
@@ -63,18 +64,21 @@ func NewPool(cfg Config) (*Pool, error) {
 	_, _ = rand.Read(dummy.salt)
 	_, _ = rand.Read(dummy.key) // no known password has this hash
 	return &Pool{
-		params: cfg.Params, derive: argon2id, dummy: dummy.String(),
-		running: make(chan struct{}, cfg.Concurrent), queue: queue{free: 2 * cfg.Concurrent, maxWaiting: cfg.Queue},
+		params:  cfg.Params,
+		derive:  argon2id,
+		dummy:   dummy.String(),
+		running: make(chan struct{}, cfg.Concurrent),
+		queue:   queue{free: 2 * cfg.Concurrent, maxWaiting: cfg.Queue},
 	}, nil
 }
 
-// Enter waits for a place, which Hash and Verify need. Take it before anything is written for a login, so that
-// strangers cause no more writes than hashes. Call leave when the passwords have been hashed; more calls do nothing. A
-// source is any name for where the caller is; sources have equal shares of a lane. Errors are ErrOverloaded or the
-// context's.
+// Enter waits for a slot, which callers must hold while they call Hash or Verify. Take the slot before writing anything
+// for a login, so that unauthenticated clients cannot cause more writes than hashes. Call leave after hashing. Further
+// calls of leave do nothing. source is any name for the caller's network location, and all sources get equal shares of
+// a lane. The error wraps ErrOverloaded or the context's error.
 func (p *Pool) Enter(ctx context.Context, lane Lane, source string) (leave func(), err error) {
 	if err := p.queue.enter(ctx, lane, source); err != nil {
-		return nil, fmt.Errorf("wait for a place to hash a password: %w", err)
+		return nil, fmt.Errorf("wait for a slot to hash a password: %w", err)
 	}
 
 	return sync.OnceFunc(p.queue.leave), nil
@@ -112,7 +116,7 @@ func (p *Pool) Verify(ctx context.Context, password secret.Text, phc string) (bo
 func (p *Pool) NeedsRehash(phc string) bool { return NeedsRehash(phc, p.params) }
 
 // Dummy returns a PHC string that no password matches, and that costs as much to verify as any other. Verify passwords
-// of unknown users against it, so that the answer takes as long.
+// of unknown users against it, so that the response takes as long as for a known user.
 func (p *Pool) Dummy() string { return p.dummy }
 
 func (p *Pool) runLimited(ctx context.Context, compute func()) error {

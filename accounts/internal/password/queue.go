@@ -6,41 +6,46 @@ import (
 	"sync"
 )
 
-// Lane is a group of callers with places of its own, so that no group keeps the others out.
+// Lane is a class of callers with a separate waiting list, so that one class cannot block the others.
 type Lane int
 
 // The lanes.
 const (
-	// UnknownDevice log in from a device that the account does not know. Anybody can cause any number of them.
+	// UnknownDevice is for logins from a device that has not logged in to the account before. Any client can cause an
+	// unlimited number of them.
 	UnknownDevice Lane = iota
-	// KnownDevice are logins from a device that has logged in to the account before.
+	// KnownDevice is for logins from a device that has logged in to the account before.
 	KnownDevice
-	// NewPassword are people who choose a new password, after they have proved who they are.
+	// NewPassword is for callers who choose a new password after their identity was verified.
 	NewPassword
 	laneCount
 )
 
-// queue lets a limited number of callers in. The others wait, and the lanes take turns. If a lane is full, a caller
-// still gets a place there if another source has two more than its own.
+// queue admits a limited number of callers. The other callers wait, and the lanes are served in round-robin order. If a
+// lane is full, a new caller can still wait there if another source has at least two more waiters than the caller's
+// source.
 type queue struct {
 	mu sync.Mutex
-	// free is how many more callers may come in, most how many may wait in each lane.
-	free, maxWaiting int
-	waiting          [laneCount][]*waiter // in the order of arrival
-	lastLane         Lane
+	// free is the number of unused slots.
+	free int
+	// maxWaiting is the maximum number of waiters in each lane.
+	maxWaiting int
+	waiting    [laneCount][]*waiter // in the order of arrival
+	lastLane   Lane
 }
 
-// waiter is a caller who waits.
+// waiter is a caller that waits for a slot.
 type waiter struct {
 	source string
-	// admitted gets true when the caller may come in, or false if it has to make room for another.
+	// admitted receives true when the caller gets a slot, or false when the caller is evicted to make room for another
+	// caller.
 	admitted chan bool
 }
 
-// enter waits until the caller may come in, and must then leave. The error is ErrOverloaded or the context's.
+// enter waits for a slot. After success, the caller must call leave. The error is ErrOverloaded or the context's error.
 func (q *queue) enter(ctx context.Context, lane Lane, source string) error {
 	q.mu.Lock()
-	if q.free > 0 { // then nobody waits
+	if q.free > 0 { // A free slot implies that no caller is waiting.
 		q.free--
 		q.mu.Unlock()
 		return nil
@@ -51,12 +56,12 @@ func (q *queue) enter(ctx context.Context, lane Lane, source string) error {
 		return ErrOverloaded
 	}
 
-	w := &waiter{source, make(chan bool, 1)}
+	w := &waiter{source: source, admitted: make(chan bool, 1)}
 	q.waiting[lane] = append(q.waiting[lane], w)
 	q.mu.Unlock()
 	select {
-	case in := <-w.admitted:
-		if !in {
+	case isAdmitted := <-w.admitted:
+		if !isAdmitted {
 			return ErrOverloaded
 		}
 
@@ -70,35 +75,37 @@ func (q *queue) enter(ctx context.Context, lane Lane, source string) error {
 		q.waiting[lane] = slices.Delete(q.waiting[lane], i, i+1)
 	}
 	q.mu.Unlock()
-	if i < 0 && <-w.admitted { // let in at the same moment
+	if i < 0 && <-w.admitted { // The caller was admitted just as ctx ended.
 		q.leave()
 	}
 
 	return ctx.Err()
 }
 
-// makeRoom reports whether a caller may wait in a lane. It may send the last caller of the greediest source away.
+// makeRoom reports whether a caller may wait in a lane. If the lane is full, it may evict the newest waiter of the
+// source that has the most waiters.
 func (q *queue) makeRoom(lane Lane, source string) bool {
-	all := q.waiting[lane]
-	if len(all) < q.maxWaiting {
+	waiters := q.waiting[lane]
+	if len(waiters) < q.maxWaiting {
 		return true
 	}
 
-	count, greediest := map[string]int{}, source
-	for _, w := range all {
+	count := map[string]int{}
+	busiestSource := source
+	for _, w := range waiters {
 		count[w.source]++
-		if count[w.source] > count[greediest] {
-			greediest = w.source
+		if count[w.source] > count[busiestSource] {
+			busiestSource = w.source
 		}
 	}
 
-	if count[greediest] < count[source]+2 {
+	if count[busiestSource] < count[source]+2 {
 		return false
 	}
 
-	for i, w := range slices.Backward(all) {
-		if w.source == greediest {
-			q.waiting[lane] = slices.Delete(all, i, i+1)
+	for i, w := range slices.Backward(waiters) {
+		if w.source == busiestSource {
+			q.waiting[lane] = slices.Delete(waiters, i, i+1)
 			w.admitted <- false
 			break
 		}
@@ -107,15 +114,15 @@ func (q *queue) makeRoom(lane Lane, source string) bool {
 	return true
 }
 
-// leave lets the next caller in: the first of the next lane in which somebody waits.
+// leave passes the slot to the first waiter of the next lane that has waiters, or frees the slot.
 func (q *queue) leave() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for range laneCount {
 		q.lastLane = (q.lastLane + 1) % laneCount
-		if all := q.waiting[q.lastLane]; len(all) > 0 {
-			q.waiting[q.lastLane] = all[1:]
-			all[0].admitted <- true
+		if waiters := q.waiting[q.lastLane]; len(waiters) > 0 {
+			q.waiting[q.lastLane] = waiters[1:]
+			waiters[0].admitted <- true
 			return
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// RFC 6238: HMAC-SHA-1 is what apps know, and SHA-1's collisions do not break it
+// Codes use HMAC-SHA-1 (RFC 6238), because authenticator apps support it. Collisions in SHA-1 do not break HMAC-SHA-1.
 
 const (
 	// SeedBytes is the length of a seed: 160 bits, as RFC 4226 recommends.
@@ -39,7 +39,7 @@ func NewSeed() Seed {
 	return Seed{secret.Of(b)}
 }
 
-// ParseSeed returns the seed from which Bytes returned b. Its error wraps event.ErrUndecodable.
+// ParseSeed is the inverse of Seed.Bytes. Its error wraps event.ErrUndecodable.
 func ParseSeed(b []byte) (Seed, error) {
 	if len(b) != SeedBytes {
 		return Seed{}, fmt.Errorf("%w: a TOTP seed has %d bytes; it must have %d",
@@ -66,10 +66,11 @@ func (s Seed) Base32() string {
 // URI returns the contents of the QR code: otpauth://totp/<issuer>:<account>?secret=…. It is a secret. An issuer or an
 // account with a colon would be ambiguous, and fails with event.ErrInvalid.
 func (s Seed) URI(issuer, account string) (secret.Text, error) {
-	for what, v := range map[string]string{"issuer": issuer, "account": account} {
-		if v == "" || strings.Contains(v, ":") {
+	for field, value := range map[string]string{"issuer": issuer, "account": account} {
+		if value == "" || strings.Contains(value, ":") {
 			return secret.Text{}, fmt.Errorf(
-				"%w: the %s of a TOTP key is %q; it must not be empty or contain a colon", event.ErrInvalid, what, v)
+				"%w: the %s of a TOTP key is %q; it must not be empty or contain a colon",
+				event.ErrInvalid, field, value)
 		}
 	}
 
@@ -84,15 +85,16 @@ func (s Seed) URI(issuer, account string) (secret.Text, error) {
 func Step(t time.Time) int64 { return t.Unix() / int64(Period.Seconds()) }
 
 // Verify reports whether code belongs to a step that is later than lastStep and at most Skew steps away from now, and
-// returns that step. Callers must record the step of an accepted code and pass it as lastStep from then on. So a code
-// works once, and no earlier one works afterwards. lastStep is 0 before the first code. Spaces in the code are ignored.
+// returns that step. Callers must record the step of an accepted code and pass it as lastStep from then on. A code then
+// works only once, and earlier codes stop working. lastStep is 0 before the first code. Spaces in the code are ignored.
 // All steps are computed and compared in constant time.
 func Verify(seed Seed, code string, now time.Time, lastStep int64) (step int64, ok bool) {
 	code = strings.ReplaceAll(code, " ", "")
-	// The latest step comes first, so if two steps have the same code, the earlier one counts, and the later one can
-	// still be used.
+	// Check the latest step first. If two steps have the same code, the earlier step is returned, and the later step
+	// can still be used.
 	for s := Step(now) + Skew; s >= Step(now)-Skew; s-- {
-		same := subtle.ConstantTimeCompare([]byte(hotpCode(seed.bytes.Reveal(), s, Digits)), []byte(code)) == 1
+		expected := hotpCode(seed.bytes.Reveal(), s, Digits)
+		same := subtle.ConstantTimeCompare([]byte(expected), []byte(code)) == 1
 		if same && s > lastStep {
 			step, ok = s, true
 		}
@@ -106,7 +108,7 @@ func Code(seed Seed, t time.Time) string { return hotpCode(seed.bytes.Reveal(), 
 
 // hotpCode returns the HOTP value (RFC 4226, 5.3).
 func hotpCode(seed []byte, counter int64, digits int) string {
-	// it fails only for invalid base32
+	// GenerateCodeCustom fails only for invalid base32.
 	code, _ := hotp.GenerateCodeCustom(base32.StdEncoding.EncodeToString(seed), uint64(counter),
 		hotp.ValidateOpts{Digits: otp.Digits(digits)})
 	return code

@@ -1,14 +1,15 @@
-// Package user is the aggregate of users as Kafka knows them: their IDs and roles, never personal data, so that
-// reactors and read models can follow who registers, gets other roles, or is erased. The accounts are rows in
-// PostgreSQL, decided by accounts/internal/domain/user; the role identity records their changes here.
+// Package user is the aggregate that represents users in Kafka. It contains their IDs and roles, and never personal
+// data. Its events let reactors and projections follow registrations, role changes and erasures. The accounts
+// themselves are rows in PostgreSQL, decided by accounts/internal/domain/user. The role identity records their changes
+// here.
 //
 //	                     no user         registered                              erased
 //	RecordUser           UserRegistered  UserChanged; − with the same roles      −
 //	  an older version                   −                                       −
 //	  erased             UserErased      UserErased, also with an older version  −
 //
-// "−" means that the command is accepted and changes nothing. Versions of an account are lower again after PostgreSQL
-// was restored from a backup. An erasure must not be lost then.
+// "−" means that the command is accepted and changes nothing. After PostgreSQL is restored from a backup, the
+// versions of an account can be lower than before. An erasure is accepted with any version, so that it is not lost.
 package user
 
 import (
@@ -28,7 +29,8 @@ const (
 	erased     = userv1.UserStatus_USER_STATUS_ERASED
 )
 
-// Aggregate is the aggregate. Its command is internal, because only the role identity knows the accounts.
+// Aggregate is the decider for the aggregate "user". Its command is internal, because only the role identity manages
+// the accounts.
 var Aggregate = decider.New[*userv1.UserState](Name,
 	decider.Handle(record, decider.Internal),
 	decider.Apply(func(s *userv1.UserState, e *userv1.UserRegistered) {

@@ -28,7 +28,8 @@ type decision struct {
 	timestamp *timestamppb.Timestamp
 }
 
-// commandHandlers decide the commands, which satisfy the schema's rules. Rejections have the codes of this package.
+// commandHandlers decide the commands. Each command has already been validated against its schema. Rejections use the
+// codes of this package.
 var commandHandlers = []decider.Option{
 	handle(decision.start),
 	handle(decision.refresh),
@@ -36,18 +37,15 @@ var commandHandlers = []decider.Option{
 	handle(func(d decision, _ *sessionv1.CheckSession) (decider.Events, error) { return nil, d.checkActive() }),
 }
 
-// handle adds a method of decision as the handler of its command.
+// handle registers a method of decision as the handler of its command.
 func handle[C proto.Message](f func(decision, C) (decider.Events, error)) decider.Option {
 	return decider.Handle(func(c decider.Command, s *sessionv1.SessionState, command C) (decider.Events, error) {
-		return f(decision{
-			id:        c.Stream,
-			state:     s,
-			now:       c.RecordedTime,
-			timestamp: timestamppb.New(c.RecordedTime),
-		}, command)
+		d := decision{id: c.Stream, state: s, now: c.RecordedTime, timestamp: timestamppb.New(c.RecordedTime)}
+		return f(d, command)
 	})
 }
 
+// emit accepts a command with a single event.
 func emit(e proto.Message) (decider.Events, error) { return decider.Events{e}, nil }
 
 func (d decision) start(c *sessionv1.StartSession) (decider.Events, error) {
@@ -81,7 +79,7 @@ func (d decision) refresh(c *sessionv1.RefreshSession) (decider.Events, error) {
 			RefreshedAt: d.timestamp,
 		})
 	case bytes.Equal(token, d.state.GetPresented()) && d.now.Sub(d.state.GetRotatedAt().AsTime()) <= RetryWindow:
-		return nil, nil // the client has missed the answer
+		return nil, nil // The client missed the response and is retrying.
 	}
 
 	return d.revokeForReuse(c.GetOrigin())
@@ -104,8 +102,8 @@ func (d decision) revoke(c *sessionv1.RevokeSession) (decider.Events, error) {
 	})
 }
 
-// revokeForReuse revokes the session and accepts the command, because it changes the session. The caller sees in the
-// state that there is no new token.
+// revokeForReuse revokes the session. The command is accepted, not rejected, because it changes the session. The caller
+// sees from the state that there is no new token.
 func (d decision) revokeForReuse(origin *typev1.Origin) (decider.Events, error) {
 	return emit(&sessionv1.SessionRevoked{
 		Reason:    ReasonReuse,
@@ -115,7 +113,7 @@ func (d decision) revokeForReuse(origin *typev1.Origin) (decider.Events, error) 
 	})
 }
 
-// checkActive rejects commands that need a session that has not ended.
+// checkActive returns a rejection if the session does not exist or has ended.
 func (d decision) checkActive() error {
 	switch {
 	case d.state.GetStatus() == absent:
@@ -129,7 +127,7 @@ func (d decision) checkActive() error {
 	return nil
 }
 
-// clampToNow limits a time from another row to the present.
+// clampToNow returns t, which comes from another row, or the current time if t is in the future.
 func (d decision) clampToNow(t *timestamppb.Timestamp) *timestamppb.Timestamp {
 	if t.AsTime().After(d.now) {
 		return d.timestamp

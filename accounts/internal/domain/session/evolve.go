@@ -42,7 +42,7 @@ var eventHandlers = []decider.Option{
 	}),
 }
 
-// extendIdleExpiry restarts the idle time, which never extends beyond the session's end.
+// extendIdleExpiry restarts the idle timeout. The idle expiry is never later than the end of the session.
 func extendIdleExpiry(s *sessionv1.SessionState, at *timestamppb.Timestamp) {
 	s.IdleExpiresAt = timestamppb.New(at.AsTime().Add(s.GetIdle().AsDuration()))
 	if s.IdleExpiresAt.AsTime().After(s.GetExpiresAt().AsTime()) {

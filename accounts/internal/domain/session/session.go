@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// RetryWindow is how long the last presented refresh token may be presented again, by a client that has missed the
-	// answer.
+	// RetryWindow is how long the last presented refresh token may be presented again, by a client that missed the
+	// response.
 	RetryWindow = 10 * time.Second
 	// ReasonReuse is the reason for revoking a session when an older refresh token is presented: two parties have the
 	// token, and one of them should not.
@@ -29,6 +29,6 @@ const (
 	CodeExpired = "session_expired"
 )
 
-// Aggregate decides about a session. The state of a session that does
-// not exist has no status. Decisions use the recorded time as the current time, because clients cannot choose it.
+// Aggregate is the decider for a session. The state of a session that does not exist has no status. Decisions use the
+// recorded time as the current time, because clients cannot choose the recorded time.
 var Aggregate = decider.New[*sessionv1.SessionState]("session", slices.Concat(commandHandlers, eventHandlers)...)

@@ -12,55 +12,58 @@ import (
 	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
 )
 
-func beginAttempt(cmd decider.Command, s *sourcev1.SourceState, c *sourcev1.BeginAttempt) (decider.Events, error) {
+func beginAttempt(cmd decider.Command, state *sourcev1.SourceState, c *sourcev1.BeginAttempt) (decider.Events, error) {
 	now := cmd.RecordedTime
-	if openAttemptIndex(s, c.GetAttempt()) >= 0 {
+	if openAttemptIndex(state, c.GetAttempt()) >= 0 {
 		return nil, event.Reject(CodeAttemptExists, "attempt %s is already open", c.GetAttempt())
 	}
 
-	at := timestamppb.New(now)
-	var last time.Time
-	if s.GetCountedAt() != nil {
-		last = s.GetCountedAt().AsTime()
+	timestamp := timestamppb.New(now)
+	var lastCountedAt time.Time
+	if state.GetCountedAt() != nil {
+		lastCountedAt = state.GetCountedAt().AsTime()
 	}
 
-	// By then, all open attempts have expired, too.
-	forgotten := failureCount(s) > 0 && now.Sub(last) >= FailureRetention
+	// After FailureRetention, all open attempts have expired as well.
+	forgotten := failureCount(state) > 0 && now.Sub(lastCountedAt) >= FailureRetention
 	if !forgotten {
-		if err := Attempts.Check(failureCount(s), last, now, false); err != nil {
+		if err := Attempts.Check(failureCount(state), lastCountedAt, now, false); err != nil {
 			return nil, err
 		}
 	}
 
 	var events decider.Events
-	for _, o := range s.GetOpen() {
+	for _, o := range state.GetOpen() {
 		if !now.Before(o.GetExpiresAt().AsTime()) {
-			events = append(events, &sourcev1.AttemptExpired{Attempt: o.GetAttempt(), NoticedAt: at})
+			events = append(events, &sourcev1.AttemptExpired{Attempt: o.GetAttempt(), NoticedAt: timestamp})
 		}
 	}
 
 	if forgotten {
-		events = append(events, &sourcev1.FailuresForgotten{Failures: int32(failureCount(s)), ForgottenAt: at})
+		events = append(events, &sourcev1.FailuresForgotten{
+			Failures:    int32(failureCount(state)),
+			ForgottenAt: timestamp,
+		})
 	}
 
 	return append(events, &sourcev1.AttemptBegun{
 		Attempt:   c.GetAttempt(),
-		BegunAt:   at,
+		BegunAt:   timestamp,
 		ExpiresAt: timestamppb.New(now.Add(throttle.AttemptTimeout)),
 	}), nil
 }
 
 func completeAttempt(
 	cmd decider.Command,
-	s *sourcev1.SourceState,
+	state *sourcev1.SourceState,
 	c *sourcev1.CompleteAttempt,
 ) (decider.Events, error) {
 	now := cmd.RecordedTime
-	i := openAttemptIndex(s, c.GetAttempt())
+	i := openAttemptIndex(state, c.GetAttempt())
 	switch {
 	case i < 0:
 		return nil, event.Reject(CodeAttemptNotFound, "no attempt %s is open", c.GetAttempt())
-	case !now.Before(s.GetOpen()[i].GetExpiresAt().AsTime()):
+	case !now.Before(state.GetOpen()[i].GetExpiresAt().AsTime()):
 		return nil, event.Reject(CodeAttemptExpired, "attempt %s took longer than %v",
 			c.GetAttempt(), throttle.AttemptTimeout)
 	case c.GetResult() == "withdrawn":
@@ -80,5 +83,5 @@ func openAttemptIndex(s *sourcev1.SourceState, attempt string) int {
 	return slices.IndexFunc(s.GetOpen(), func(o *sourcev1.OpenAttempt) bool { return o.GetAttempt() == attempt })
 }
 
-// failureCount returns how many attempts count as failed. Open ones do until they have succeeded.
+// failureCount returns the number of attempts that count as failed. An open attempt counts as failed until it succeeds.
 func failureCount(s *sourcev1.SourceState) int { return int(s.GetFailures()) + len(s.GetOpen()) }

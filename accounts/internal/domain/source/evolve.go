@@ -21,7 +21,7 @@ var eventHandlers = []decider.Option{
 	}),
 	apply(func(s *sourcev1.SourceState, e *sourcev1.AttemptWithdrawn) { closeAttempt(s, e.GetAttempt()) }),
 	apply(func(s *sourcev1.SourceState, e *sourcev1.AttemptExpired) {
-		// It has counted since it began; noticing that it expired does not start another delay.
+		// The attempt has counted since it began, so its expiry does not start another delay.
 		closeAttempt(s, e.GetAttempt())
 		s.Failures++
 	}),
@@ -32,7 +32,8 @@ var eventHandlers = []decider.Option{
 	apply(func(s *sourcev1.SourceState, _ *sourcev1.FailuresForgotten) { s.Failures = 0 }),
 }
 
-// apply adds the handler of an event, after which it sets when the next attempt may begin.
+// apply registers the handler of an event. After the handler has run, it updates the time at which the next attempt may
+// begin.
 func apply[E proto.Message](f func(*sourcev1.SourceState, E)) decider.Option {
 	return decider.Apply(func(s *sourcev1.SourceState, e E) {
 		f(s, e)

@@ -9,7 +9,7 @@ import (
 )
 
 // FailureRetention is the time after the last attempt at which earlier failures stop counting, because network
-// addresses change hands.
+// addresses are reassigned.
 const FailureRetention = 24 * time.Hour
 
 // Attempts defines how failures slow a source down. It has no ceiling, because many users may share an address.
@@ -27,8 +27,9 @@ const (
 	CodeAttemptExpired = "attempt_expired"
 )
 
-// Aggregate decides about a source. Decisions use the recorded time as
-// the current time, because clients cannot choose it.
-var Aggregate = decider.New[*sourcev1.SourceState]("source", decider.Handle(beginAttempt),
-	decider.Handle(completeAttempt)).
-	With(eventHandlers...)
+// Aggregate is the decider for a source. Decisions use the recorded time as the current time, because clients cannot
+// choose the recorded time.
+var Aggregate = decider.New[*sourcev1.SourceState]("source",
+	decider.Handle(beginAttempt),
+	decider.Handle(completeAttempt),
+).With(eventHandlers...)

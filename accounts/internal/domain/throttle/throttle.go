@@ -12,7 +12,7 @@ import (
 // changes.
 const CodeTooManyAttempts = "too_many_attempts"
 
-// AttemptTimeout is how long an attempt may take. One that is not completed by then counts as failed.
+// AttemptTimeout is how long an attempt may take. An attempt that is not completed in time counts as failed.
 const AttemptTimeout = 60 * time.Second
 
 // Policy defines how failures slow attempts down. Open attempts must be counted as failures. Otherwise, any number of
@@ -20,7 +20,7 @@ const AttemptTimeout = 60 * time.Second
 type Policy struct {
 	// DelayAfter is the number of consecutive failures after which the first delay applies.
 	DelayAfter int
-	// InitialDelay is the first delay. Each further failure doubles it, up to Longest.
+	// InitialDelay is the first delay. Each further failure doubles it, up to MaxDelay.
 	InitialDelay, MaxDelay time.Duration
 	// Ceiling is the number of consecutive failures after which no more attempts are possible; 0 means no ceiling.
 	Ceiling int
@@ -28,7 +28,8 @@ type Policy struct {
 	Reserved int
 }
 
-// Delay returns the time that must pass between the last of these consecutive failures and the next attempt.
+// Delay returns the time that must pass between the last failure and the next attempt, after the given number of
+// consecutive failures.
 func (p Policy) Delay(failures int) time.Duration {
 	if failures < p.DelayAfter {
 		return 0
@@ -45,8 +46,8 @@ func (p Policy) Delay(failures int) time.Duration {
 	return min(delay, p.MaxDelay)
 }
 
-// Check rejects an attempt at now with CodeTooManyAttempts if there have been too many failures, the last of them at
-// last. Exempt attempts are not delayed, and only the ceiling applies to them.
+// Check rejects an attempt at the time now with CodeTooManyAttempts if there have been too many failures. last is the
+// time of the most recent failure. Exempt attempts are never delayed, and only the ceiling applies to them.
 func (p Policy) Check(failures int, last, now time.Time, exempt bool) error {
 	ceiling := p.Ceiling
 	if !exempt {
@@ -63,9 +64,9 @@ func (p Policy) Check(failures int, last, now time.Time, exempt bool) error {
 	return nil
 }
 
-// Reject rejects an attempt, and states in whole seconds when to try again. It reveals nothing else: callers must not
-// be able to distinguish an account that is locked, slowed down or unknown.
+// Reject returns the rejection of an attempt, which states in whole seconds when to try again. The rejection reveals
+// nothing else, because clients must not be able to distinguish between locked, slowed-down and unknown accounts.
 func Reject(wait time.Duration) error {
-	return event.Reject(CodeTooManyAttempts, "too many attempts; try again in %d s",
-		int64((wait+time.Second-1)/time.Second))
+	seconds := int64((wait + time.Second - 1) / time.Second) // rounded up
+	return event.Reject(CodeTooManyAttempts, "too many attempts; try again in %d s", seconds)
 }

@@ -19,7 +19,7 @@ func (d decision) rememberDevice(c *userv1.RememberDevice) (decider.Events, erro
 	return emit(&userv1.DeviceRemembered{Device: c.GetDevice(), Label: c.GetLabel(), RememberedAt: d.timestamp})
 }
 
-// setRoles also works on locked users, so that an administrator can take roles away before unlocking somebody.
+// setRoles also accepts a locked user, so that an administrator can remove roles before unlocking the user.
 func (d decision) setRoles(c *userv1.SetRoles) (decider.Events, error) {
 	if err := d.checkExists(); err != nil {
 		return nil, err
@@ -60,14 +60,14 @@ func (d decision) unlock(*userv1.UnlockUser) (decider.Events, error) {
 	return emit(&userv1.UserUnlocked{UnlockedAt: d.timestamp})
 }
 
-// forget serves administrators, and users themselves if they have just logged in.
+// forget erases a user. An administrator can request this, and so can the user after a recent login.
 func (d decision) forget(c *userv1.ForgetUser) (decider.Events, error) {
 	if err := d.checkExists(); err != nil {
 		return nil, err
 	}
 
-	if own := c.GetAuthentication(); own != nil {
-		if err := d.checkRecentAuthentication(own); err != nil {
+	if authentication := c.GetAuthentication(); authentication != nil {
+		if err := d.checkRecentAuthentication(authentication); err != nil {
 			return nil, err
 		}
 	}

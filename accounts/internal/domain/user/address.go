@@ -17,7 +17,7 @@ func (d decision) rename(c *userv1.RenameUser) (decider.Events, error) {
 	return emit(&userv1.UserRenamed{Name: c.GetName(), RenamedAt: d.timestamp})
 }
 
-// requestEmailChange needs a recent authentication, because whoever has the address can replace the password.
+// requestEmailChange requires a recent authentication, because the owner of the address can reset the password.
 func (d decision) requestEmailChange(c *userv1.RequestEmailChange) (decider.Events, error) {
 	if err := d.checkRecentAuthentication(c.GetAuthentication()); err != nil {
 		return nil, err
@@ -36,24 +36,25 @@ func (d decision) requestEmailChange(c *userv1.RequestEmailChange) (decider.Even
 	})
 }
 
-// changeEmail also accepts the token that has already changed the address, and changes nothing. This serves clients
-// that missed the answer.
+// changeEmail also accepts the token that has already changed the address, and then changes nothing. This lets a client
+// retry after it missed the response.
 func (d decision) changeEmail(c *userv1.ChangeEmail) (decider.Events, error) {
 	if err := d.checkActive(); err != nil {
 		return nil, err
 	}
 
-	next := d.state.GetEmailChange()
-	if next != nil && next.GetEmail() == d.state.GetEmail() && bytes.Equal(next.GetPending().GetToken(), c.GetToken()) {
+	change := d.state.GetEmailChange()
+	if change != nil && change.GetEmail() == d.state.GetEmail() &&
+		bytes.Equal(change.GetPending().GetToken(), c.GetToken()) {
 		return nil, nil
 	}
 
-	if err := d.checkToken(next.GetPending(), c.GetToken()); err != nil {
+	if err := d.checkToken(change.GetPending(), c.GetToken()); err != nil {
 		return nil, err
 	}
 
 	return emit(&userv1.EmailChanged{
-		Email:     next.GetEmail(),
+		Email:     change.GetEmail(),
 		Origin:    proto.CloneOf(c.GetOrigin()),
 		ChangedAt: d.timestamp,
 	})

@@ -21,33 +21,39 @@ const (
 )
 
 func (d decision) beginAttempt(c *userv1.BeginAttempt) (decider.Events, error) {
-	switch s := d.state.GetStatus(); {
-	case s == locked:
+	if d.state.GetStatus() == locked {
 		return nil, throttle.Reject(Attempts.MaxDelay)
-	case c.GetFactor() == password:
-	case s == absent:
-		return nil, d.checkExists()
-	case !d.state.GetTotp().GetActive():
-		return nil, d.rejectTotpNotActive()
 	}
 
-	g := guardOf(d.state, c.GetFactor())
-	if slices.ContainsFunc(g.GetOpen(), func(o *userv1.OpenAttempt) bool { return o.GetAttempt() == c.GetAttempt() }) {
+	// A password attempt may begin even if the user does not exist, so that unknown accounts behave like known
+	// accounts.
+	if c.GetFactor() != password {
+		if err := d.checkExists(); err != nil {
+			return nil, err
+		}
+		if !d.state.GetTotp().GetActive() {
+			return nil, d.rejectTotpNotActive()
+		}
+	}
+
+	guard := guardOf(d.state, c.GetFactor())
+	hasSameID := func(o *userv1.OpenAttempt) bool { return o.GetAttempt() == c.GetAttempt() }
+	if slices.ContainsFunc(guard.GetOpen(), hasSameID) {
 		return nil, event.Reject(CodeAttemptExists, "attempt %s is already open", c.GetAttempt())
 	}
 
-	device := c.GetFactor() == password && d.isKnownDevice(c.GetOrigin().GetDevice())
-	var last time.Time
-	if g.GetCountedAt() != nil {
-		last = g.GetCountedAt().AsTime()
+	fromKnownDevice := c.GetFactor() == password && d.isKnownDevice(c.GetOrigin().GetDevice())
+	var lastCountedAt time.Time
+	if guard.GetCountedAt() != nil {
+		lastCountedAt = guard.GetCountedAt().AsTime()
 	}
 
-	if err := Attempts.Check(failureCount(g), last, d.now, device); err != nil {
+	if err := Attempts.Check(failureCount(guard), lastCountedAt, d.now, fromKnownDevice); err != nil {
 		return nil, err
 	}
 
 	var events decider.Events
-	for _, o := range g.GetOpen() {
+	for _, o := range guard.GetOpen() {
 		if d.hasPassed(o.GetExpiresAt()) {
 			events = append(events, &userv1.AttemptExpired{
 				Attempt:   o.GetAttempt(),
@@ -58,8 +64,12 @@ func (d decision) beginAttempt(c *userv1.BeginAttempt) (decider.Events, error) {
 	}
 
 	return append(events, &userv1.AttemptBegun{
-		Attempt: c.GetAttempt(), Factor: c.GetFactor(), KnownDevice: device,
-		Origin: proto.CloneOf(c.GetOrigin()), BegunAt: d.timestamp, ExpiresAt: d.fromNow(throttle.AttemptTimeout),
+		Attempt:     c.GetAttempt(),
+		Factor:      c.GetFactor(),
+		KnownDevice: fromKnownDevice,
+		Origin:      proto.CloneOf(c.GetOrigin()),
+		BegunAt:     d.timestamp,
+		ExpiresAt:   d.fromNow(throttle.AttemptTimeout),
 	}), nil
 }
 
@@ -69,7 +79,8 @@ func (d decision) completeAttempt(c *userv1.CompleteAttempt) (decider.Events, er
 	}
 
 	succeeded := c.GetResult() == "succeeded"
-	if d.state.GetStatus() != absent || c.GetFactor() != password {
+	isUnknownAccount := d.state.GetStatus() == absent && c.GetFactor() == password
+	if !isUnknownAccount {
 		if err := d.checkActive(); err != nil {
 			return nil, err
 		}
@@ -81,23 +92,19 @@ func (d decision) completeAttempt(c *userv1.CompleteAttempt) (decider.Events, er
 
 	if !succeeded {
 		return emit(&userv1.AttemptFailed{
-			Attempt: c.GetAttempt(), Factor: c.GetFactor(),
-			Origin: proto.CloneOf(c.GetOrigin()), FailedAt: d.timestamp,
+			Attempt:  c.GetAttempt(),
+			Factor:   c.GetFactor(),
+			Origin:   proto.CloneOf(c.GetOrigin()),
+			FailedAt: d.timestamp,
 		})
 	}
 
-	err := d.checkActive()
-	switch {
-	case err != nil:
-	case c.GetFactor() == totp:
-		err = d.checkTotpStep(c.GetTotpStep())
-	case c.GetFactor() == recoveryCode && !slices.ContainsFunc(d.state.GetRecoveryCodes(), func(code []byte) bool {
-		return bytes.Equal(code, c.GetRecoveryCode())
-	}):
-		err = event.Reject(CodeRecoveryCodeInvalid, "user %s has no such recovery code, or it was used", d.id)
+	// An attempt at an unknown account can fail, but it cannot succeed.
+	if err := d.checkActive(); err != nil {
+		return nil, err
 	}
 
-	if err != nil {
+	if err := d.checkSecondFactorProof(c); err != nil {
 		return nil, err
 	}
 
@@ -111,7 +118,23 @@ func (d decision) completeAttempt(c *userv1.CompleteAttempt) (decider.Events, er
 	})
 }
 
-// checkResultCurrent rejects a result that comes too late: it concerns an older version, or its attempt is not open.
+// checkSecondFactorProof rejects a TOTP step or a recovery code that cannot be used. A password needs no proof.
+func (d decision) checkSecondFactorProof(c *userv1.CompleteAttempt) error {
+	switch c.GetFactor() {
+	case totp:
+		return d.checkTotpStep(c.GetTotpStep())
+	case recoveryCode:
+		isPresented := func(code []byte) bool { return bytes.Equal(code, c.GetRecoveryCode()) }
+		if !slices.ContainsFunc(d.state.GetRecoveryCodes(), isPresented) {
+			return event.Reject(CodeRecoveryCodeInvalid, "user %s has no such recovery code, or it was used", d.id)
+		}
+	}
+
+	return nil
+}
+
+// checkResultCurrent rejects a result that arrives too late: the secret was verified against an older version, or the
+// attempt is no longer open.
 func (d decision) checkResultCurrent(attempt, factor string, version int64) error {
 	current := d.state.GetCredentialVersion()
 	if factor != password {
@@ -126,7 +149,8 @@ func (d decision) checkResultCurrent(attempt, factor string, version int64) erro
 	return d.checkAttemptOpen(attempt, factor)
 }
 
-// withdraw ends an attempt in which nothing could be verified, so it is no failure. This works in every status.
+// withdraw ends an attempt in which nothing could be verified. The attempt does not count as a failure. This works in
+// every status.
 func (d decision) withdraw(c *userv1.CompleteAttempt) (decider.Events, error) {
 	if err := d.checkAttemptOpen(c.GetAttempt(), c.GetFactor()); err != nil {
 		return nil, err
@@ -164,7 +188,7 @@ func guardOf(s *userv1.UserState, factor string) *userv1.Guard {
 	return s.GetSecondFactor()
 }
 
-// failureCount returns how many attempts count as failed. Open ones do until they have succeeded.
+// failureCount returns the number of attempts that count as failed. An open attempt counts as failed until it succeeds.
 func failureCount(g *userv1.Guard) int { return int(g.GetFailures()) + len(g.GetOpen()) }
 
 func deviceIndex(s *userv1.UserState, device []byte) int {

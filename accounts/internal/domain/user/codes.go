@@ -42,7 +42,7 @@ const (
 	CodeTotpNotActive = "totp_not_active"
 	// CodeTotpNotEnrolled: there is no seed to activate (ActivateTotp).
 	CodeTotpNotEnrolled = "totp_not_enrolled"
-	// CodeTotpEnrolmentExpired: the seed was not activated within EnrolmentOpen (ActivateTotp).
+	// CodeTotpEnrolmentExpired: the seed was not activated within EnrolmentTimeout (ActivateTotp).
 	CodeTotpEnrolmentExpired = "totp_enrolment_expired"
 	// CodeTotpCodeUsed: a code of that time step or a later one was already accepted (CompleteAttempt, ActivateTotp).
 	CodeTotpCodeUsed = "totp_code_used"

@@ -27,7 +27,8 @@ type decision struct {
 	timestamp *timestamppb.Timestamp
 }
 
-// commandHandlers decide the commands, which satisfy the schema's rules. Rejections have the codes of this package.
+// commandHandlers decide the commands. Each command has already been validated against its schema. Rejections use the
+// codes of this package.
 var commandHandlers = []decider.Option{
 	handle(decision.register),
 	handle(decision.beginAttempt),
@@ -51,21 +52,18 @@ var commandHandlers = []decider.Option{
 	handle(func(d decision, _ *userv1.CheckUser) (decider.Events, error) { return nil, d.checkActive() }),
 }
 
-// handle adds a method of decision as the handler of its command.
+// handle registers a method of decision as the handler of its command.
 func handle[C proto.Message](f func(decision, C) (decider.Events, error)) decider.Option {
 	return decider.Handle(func(c decider.Command, s *userv1.UserState, command C) (decider.Events, error) {
-		return f(decision{
-			id:        c.Stream,
-			state:     s,
-			now:       c.RecordedTime,
-			timestamp: timestamppb.New(c.RecordedTime),
-		}, command)
+		d := decision{id: c.Stream, state: s, now: c.RecordedTime, timestamp: timestamppb.New(c.RecordedTime)}
+		return f(d, command)
 	})
 }
 
+// emit accepts a command with a single event.
 func emit(e proto.Message) (decider.Events, error) { return decider.Events{e}, nil }
 
-// fromNow returns the time that much later.
+// fromNow returns the time of the decision plus a duration.
 func (d decision) fromNow(after time.Duration) *timestamppb.Timestamp {
 	return timestamppb.New(d.now.Add(after))
 }
@@ -74,10 +72,10 @@ func (d decision) expiryAfter(valid *durationpb.Duration) *timestamppb.Timestamp
 	return d.fromNow(valid.AsDuration())
 }
 
-// hasPassed reports whether end has been reached. A missing end has.
+// hasPassed reports whether end has been reached. It returns true if end is nil.
 func (d decision) hasPassed(end *timestamppb.Timestamp) bool { return !d.now.Before(end.AsTime()) }
 
-// checkExists rejects commands that need a user.
+// checkExists returns a rejection if the user does not exist.
 func (d decision) checkExists() error {
 	if d.state.GetStatus() == absent {
 		return event.Reject(CodeNotFound, "user %s does not exist", d.id)
@@ -86,7 +84,7 @@ func (d decision) checkExists() error {
 	return nil
 }
 
-// checkActive rejects commands that need a user who is not locked.
+// checkActive returns a rejection if the user is locked or does not exist.
 func (d decision) checkActive() error {
 	if d.state.GetStatus() == locked {
 		return event.Reject(CodeLocked, "user %s is locked", d.id)
@@ -95,7 +93,7 @@ func (d decision) checkActive() error {
 	return d.checkExists()
 }
 
-// checkToken rejects a token that is not the pending one, or has expired.
+// checkToken rejects a token that differs from the pending token or has expired.
 func (d decision) checkToken(pending *userv1.PendingToken, token []byte) error {
 	switch {
 	case pending == nil || !bytes.Equal(pending.GetToken(), token):
@@ -107,9 +105,14 @@ func (d decision) checkToken(pending *userv1.PendingToken, token []byte) error {
 	return nil
 }
 
-// checkMailInterval rejects a mail that would follow the last one too soon.
+// checkMailInterval rejects a mail that would follow the previous mail too soon.
 func (d decision) checkMailInterval(last *userv1.PendingToken) error {
-	if last != nil && !d.hasPassed(timestamppb.New(last.GetSentAt().AsTime().Add(MailInterval))) {
+	if last == nil {
+		return nil
+	}
+
+	nextAllowed := last.GetSentAt().AsTime().Add(MailInterval)
+	if d.now.Before(nextAllowed) {
 		return event.Reject(CodeMailSentRecently, "a mail was sent less than %v ago", MailInterval)
 	}
 

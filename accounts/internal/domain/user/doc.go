@@ -1,10 +1,10 @@
-// Package user decides about the accounts of users. It holds who they are, and everything about proving it that needs
-// one decision under concurrency: attempts, passwords, second factors, locks and erasure. Each user is a row in
-// PostgreSQL, which accounts/internal/accountdb locks for a decision. Passwords are verified, and secrets made, by a
-// service; here are only hashes, ciphertext and results.
+// Package user contains the decider for user accounts. The state holds the user's personal data, and every part of
+// authentication whose decisions must be serialized: attempts, passwords, second factors, locks and erasure. Each user
+// is a row in PostgreSQL, which accounts/internal/accountdb locks during a decision. The identity service verifies
+// passwords and creates secrets. This package sees only hashes, ciphertext and results.
 //
-// Below are the events and rejections of each command, by status. "−" means that it is accepted and changes nothing.
-// Unless stated otherwise, every command is rejected with user_not_found if the user does not exist, and with
+// Below are the events and rejections of each command, by status. "−" means that the command is accepted and changes
+// nothing. Unless stated otherwise, every command is rejected with user_not_found if the user does not exist, and with
 // user_locked if the user is locked.
 //
 //	RegisterUser          UserRegistered if the user does not exist; user_already_registered
@@ -18,8 +18,8 @@
 //	RehashPassword        PasswordRehashed; credential_changed
 //	ChangePassword        AttemptSucceeded, PasswordChanged; rejected like CompleteAttempt;
 //	                      reauthentication_required in a session without the second factor that the user has
-//	RequestPasswordReset  PasswordResetRequested; mail_sent_recently for half of the lifetime of the previous token, or
-//	                      for a minute from a known device; − with the pending token
+//	RequestPasswordReset  PasswordResetRequested; mail_sent_recently for half of the lifetime of the previous token,
+//	                      or for a minute from a known device; − with the pending token
 //	ResetPassword         PasswordReset; token_invalid, token_expired
 //	BeginTotpEnrolment    TotpEnrolmentBegun; reauthentication_required, totp_already_active
 //	ActivateTotp          TotpActivated; reauthentication_required, totp_not_enrolled, totp_already_active,
@@ -47,13 +47,13 @@
 // factor. An attempt is withdrawn if nothing could be verified, and then does not count.
 //
 // The time of the next possible attempt is in the guard's retry_at and, as seconds from now, at the end of the
-// rejection's message. If the user is locked or out of attempts, the message says 900 even when retry_at has passed.
-// UnlockUser makes new attempts possible; a password reset does so for the password.
+// rejection's message. If the user is locked or out of attempts, the message states 900 s even when retry_at has
+// passed. UnlockUser makes new attempts possible; a password reset does so for the password.
 //
 // The version of a credential identifies a password, not its encoding. RehashPassword keeps it.
 //
 // # Unknown accounts
 //
 // Attempts at an account that does not exist are counted in a state without a status, with the same delays and the same
-// ceiling. So unknown accounts answer like known ones.
+// ceiling. Responses therefore do not reveal whether an account exists.
 package user

@@ -15,7 +15,8 @@ import (
 var eventHandlers = []decider.Option{
 	decider.Apply(func(s *userv1.UserState, e *userv1.UserRegistered) {
 		setStatus(s, active, "", e.GetRegisteredAt())
-		s.Email, s.Name = e.GetEmail(), e.GetName()
+		s.Email = e.GetEmail()
+		s.Name = e.GetName()
 		s.Credential = e.GetCredential()
 		s.CredentialVersion = 1
 		s.Roles = e.GetRoles()
@@ -48,8 +49,8 @@ var eventHandlers = []decider.Option{
 	decider.Apply(func(s *userv1.UserState, e *userv1.TotpActivated) {
 		s.Totp = &userv1.Totp{Seed: s.GetTotp().GetSeed(), Active: true, LastStep: e.GetTotpStep()}
 		s.RecoveryCodes = e.GetRecoveryCodes()
-		s.EmailChange = nil // perhaps requested by somebody who only knew the password
-		// So may the other sessions have been.
+		// An attacker who knew only the password may have requested the e-mail change or started the other sessions.
+		s.EmailChange = nil
 		endSessions(s, e.GetActivatedAt(), e.GetOrigin().GetSession())
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.TotpRemoved) {
@@ -96,7 +97,7 @@ var eventHandlers = []decider.Option{
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.EmailChanged) {
 		s.Email = e.GetEmail()
-		s.PasswordReset = nil // it was sent to the old address
+		s.PasswordReset = nil // The reset token was sent to the old address.
 	}),
 	decider.Apply(func(s *userv1.UserState, _ *userv1.UserErased) { proto.Reset(s) }),
 }
@@ -112,14 +113,17 @@ func replacePassword(s *userv1.UserState, credential string, version int64, at *
 	s.Credential = credential
 	s.CredentialVersion = version
 	s.PasswordChangedAt = at
-	s.Password, s.PasswordReset = nil, nil
-	s.EmailChange = nil // perhaps requested by somebody who knew the old password
+	s.Password = nil
+	s.PasswordReset = nil
+	s.EmailChange = nil // An attacker who knew the old password may have requested the change.
 }
 
-// endSessions ends all sessions that were authenticated until now, except the one given. They are not listed here,
-// and a login that is under way may just be starting another one.
-func endSessions(s *userv1.UserState, at *timestamppb.Timestamp, but string) {
-	s.SessionsEndedAt, s.SessionKept = at, but
+// endSessions ends all sessions that were authenticated up to the given time, except keptSession. It records a time
+// instead of session IDs, because the state does not list the sessions, and a login in progress may be about to start
+// another session.
+func endSessions(s *userv1.UserState, at *timestamppb.Timestamp, keptSession string) {
+	s.SessionsEndedAt = at
+	s.SessionKept = keptSession
 }
 
 func forgetDevice(s *userv1.UserState, device []byte) {

@@ -35,7 +35,7 @@ var attemptEventHandlers = []decider.Option{
 		updateRetryAt(g)
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.AttemptExpired) {
-		// It has counted since it began; noticing that it expired does not start another delay.
+		// The attempt has counted since it began, so its expiry does not start another delay.
 		g := ensureGuard(s, e.GetFactor())
 		closeAttempt(g, e.GetAttempt())
 		g.Failures++
@@ -59,7 +59,8 @@ var attemptEventHandlers = []decider.Option{
 	}),
 }
 
-// ensureGuard returns the counter for attempts with a factor, which the caller may modify.
+// ensureGuard returns the attempt counter of a factor, and creates the counter if it is missing. The caller may modify
+// it.
 func ensureGuard(s *userv1.UserState, factor string) *userv1.Guard {
 	if factor == password {
 		s.Password = guardOrNew(s.Password)

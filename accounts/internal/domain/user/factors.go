@@ -58,7 +58,8 @@ func (d decision) activateTotp(c *userv1.ActivateTotp) (decider.Events, error) {
 	})
 }
 
-// removeTotp serves owners, and operators who help a user that has lost the second factor.
+// removeTotp removes the second factor. The user can request this, and so can an operator who helps a user who has lost
+// the factor.
 func (d decision) removeTotp(c *userv1.RemoveTotp) (decider.Events, error) {
 	if c.GetAuthentication() == nil {
 		return d.resetFactor(c)
@@ -78,11 +79,11 @@ func (d decision) removeTotp(c *userv1.RemoveTotp) (decider.Events, error) {
 	return emit(d.totpRemoved(c))
 }
 
-// reasonFactorReset is the reason of the lock that resetFactor sets and lifts.
+// reasonFactorReset is the reason of the lock that resetFactor sets and removes again.
 const reasonFactorReset = "second_factor_reset"
 
-// resetFactor also ends the user's sessions, because whoever has the lost factor may have one. It locks and unlocks the
-// user in one step.
+// resetFactor removes the second factor for an operator. It also ends the user's sessions, because the person who has
+// the lost factor may have a session. To end the sessions, it locks and unlocks the user in one step.
 func (d decision) resetFactor(c *userv1.RemoveTotp) (decider.Events, error) {
 	if err := d.checkExists(); err != nil {
 		return nil, err
@@ -126,40 +127,40 @@ func (d decision) replaceRecoveryCodes(c *userv1.ReplaceRecoveryCodes) (decider.
 
 // checkRecentAuthentication rejects changes of factors without a recent authentication that used all factors of the
 // user. An authentication from before the last change of the password does not count.
-func (d decision) checkRecentAuthentication(a *typev1.Authentication) error {
+func (d decision) checkRecentAuthentication(authentication *typev1.Authentication) error {
 	if err := d.checkActive(); err != nil {
 		return err
 	}
 
-	at := a.GetAuthenticatedAt().AsTime()
-	has := func(method string) bool { return slices.Contains(a.GetMethods(), method) }
-	changed := d.state.GetPasswordChangedAt()
+	authenticatedAt := authentication.GetAuthenticatedAt().AsTime()
+	usedMethod := func(method string) bool { return slices.Contains(authentication.GetMethods(), method) }
+	passwordChangedAt := d.state.GetPasswordChangedAt()
 	switch {
-	case d.now.Sub(at) > MaxAuthenticationAge, at.Sub(d.now) > ClockSkew:
+	case d.now.Sub(authenticatedAt) > MaxAuthenticationAge, authenticatedAt.Sub(d.now) > ClockSkew:
 		return event.Reject(CodeReauthenticationRequired, "this requires an authentication within the last %v",
 			MaxAuthenticationAge)
-	case changed != nil && at.Before(changed.AsTime()):
+	case passwordChangedAt != nil && authenticatedAt.Before(passwordChangedAt.AsTime()):
 		return event.Reject(CodeReauthenticationRequired, "the password was replaced after this authentication")
-	case !has(password):
+	case !usedMethod(password):
 		return event.Reject(CodeReauthenticationRequired, "this requires an authentication with the password")
 	}
 
-	return d.checkAllFactors(a)
+	return d.checkAllFactors(authentication)
 }
 
-// checkAllFactors rejects an authentication without the second factor if the user has one. So a session from before it
-// was set up cannot change how the user logs in.
+// checkAllFactors rejects an authentication that lacks the second factor, if the user has a second factor. A session
+// that is older than the factor therefore cannot change how the user logs in.
 func (d decision) checkAllFactors(a *typev1.Authentication) error {
-	if d.state.GetTotp().GetActive() && !slices.Contains(a.GetMethods(), totp) &&
-		!slices.Contains(a.GetMethods(), recoveryCode) {
+	usedSecondFactor := slices.Contains(a.GetMethods(), totp) || slices.Contains(a.GetMethods(), recoveryCode)
+	if d.state.GetTotp().GetActive() && !usedSecondFactor {
 		return event.Reject(CodeReauthenticationRequired, "this also requires an authentication with the second factor")
 	}
 
 	return nil
 }
 
-// checkTotpStep rejects a time step of which a code was already accepted, or one too far from the current time.
-// Accepting a future one by mistake would lock the owner out.
+// checkTotpStep rejects a time step that is not later than the last accepted step, or that is too far from the current
+// time. Accepting a future step by mistake would lock the owner out.
 func (d decision) checkTotpStep(step int64) error {
 	current := d.now.Unix() / int64(TotpPeriod.Seconds())
 	switch {

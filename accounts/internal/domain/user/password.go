@@ -25,7 +25,7 @@ func (d decision) rehashPassword(c *userv1.RehashPassword) (decider.Events, erro
 	return emit(&userv1.PasswordRehashed{Credential: c.GetCredential(), RehashedAt: d.timestamp})
 }
 
-// changePassword also completes the attempt, so it permits only one change.
+// changePassword also completes the attempt, so that one attempt permits only one change.
 func (d decision) changePassword(c *userv1.ChangePassword) (decider.Events, error) {
 	if err := d.checkActive(); err != nil {
 		return nil, err
@@ -56,8 +56,8 @@ func (d decision) changePassword(c *userv1.ChangePassword) (decider.Events, erro
 	}, nil
 }
 
-// requestPasswordReset accepts the pending token again, because whoever got no answer in time must know whether to mail
-// it.
+// requestPasswordReset accepts the pending token again, because a caller that retries after a timeout must learn
+// whether to mail the token.
 func (d decision) requestPasswordReset(c *userv1.RequestPasswordReset) (decider.Events, error) {
 	if err := d.checkActive(); err != nil {
 		return nil, err
@@ -83,15 +83,18 @@ func (d decision) requestPasswordReset(c *userv1.RequestPasswordReset) (decider.
 // enough: the mail may have been lost.
 func (d decision) checkResetReplaceable(device []byte) error {
 	pending := d.state.GetPasswordReset()
-	if err := d.checkMailInterval(pending); err != nil || pending == nil || deviceIndex(d.state, device) >= 0 {
+	if err := d.checkMailInterval(pending); err != nil {
 		return err
+	}
+	if pending == nil || deviceIndex(d.state, device) >= 0 {
+		return nil
 	}
 
 	sent := pending.GetSentAt().AsTime()
 	expires := pending.GetExpiresAt().AsTime()
-	if half := sent.Add(expires.Sub(sent) / 2); d.now.Before(half) {
+	if halfway := sent.Add(expires.Sub(sent) / 2); d.now.Before(halfway) {
 		return event.Reject(CodeMailSentRecently, "the last token that was mailed cannot be replaced before %s",
-			half.UTC().Format(time.RFC3339))
+			halfway.UTC().Format(time.RFC3339))
 	}
 
 	return nil

@@ -2,7 +2,8 @@ package user
 
 import "slices"
 
-// The service that assigns roles defines which ones exist, and policies define what they permit. A stream accepts any.
+// The service that assigns roles defines which ones exist, and policies define what they permit. The decider accepts
+// any role.
 
 // sortedRoles returns the roles in the order in which events list them.
 func sortedRoles(roles []string) []string { return slices.Sorted(slices.Values(roles)) }

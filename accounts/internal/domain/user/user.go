@@ -12,7 +12,7 @@ import (
 // Limits for decisions.
 const (
 	// MailInterval is the minimum time between two mails of the same kind. The token of a password reset is protected
-	// for longer: see mayReplaceReset.
+	// for longer: see checkResetReplaceable.
 	MailInterval = time.Minute
 	// EnrolmentTimeout is how long a new seed can be activated.
 	EnrolmentTimeout = 15 * time.Minute
@@ -28,8 +28,8 @@ const (
 	MaxDevices = 10
 )
 
-// Attempts defines how failures slow an account down. Each factor is counted separately. Strangers cannot use up the
-// last failures before the ceiling, which are left to devices that the user has logged in from.
+// Attempts defines how failures slow an account down. Each factor is counted separately. The last failures before the
+// ceiling are reserved for devices that the user has logged in from.
 var Attempts = throttle.Policy{
 	DelayAfter:   4,
 	InitialDelay: time.Second,
@@ -38,7 +38,7 @@ var Attempts = throttle.Policy{
 	Reserved:     20,
 }
 
-// Aggregate decides about a user. The state of a user who does not
-// exist has no status. Decisions use the recorded time as the current time, because clients cannot choose it.
+// Aggregate is the decider for a user. The state of a user who does not exist has no status. Decisions use the recorded
+// time as the current time, because clients cannot choose the recorded time.
 var Aggregate = decider.New[*userv1.UserState]("user",
 	slices.Concat(commandHandlers, eventHandlers, attemptEventHandlers)...)
