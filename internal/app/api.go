@@ -18,8 +18,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// startAPI is the role api: the HTTP API, for commands and queries. Without it, queries from Go get a query service
-// when they first need it.
+const (
+	// minBatchBodyLimit is the lowest size limit, in bytes, for a request with a batch of commands.
+	minBatchBodyLimit = 16 << 20
+	// maxTracedCommands is how many commands of one reaction can be traced. Most reactions send only one command.
+	maxTracedCommands = 8
+)
+
+// startAPI starts the role api: the HTTP API for commands and queries. In a process without that role, the first query
+// from Go creates a query service.
 func (p *Process) startAPI(context.Context) error {
 	p.reads = sync.OnceValues(func() (*queryservice.Service, error) {
 		if p.Store == nil {
@@ -27,36 +34,36 @@ func (p *Process) startAPI(context.Context) error {
 				event.ErrConfig, p.Settings.Name("roles"))
 		}
 
-		c, err := p.queries()
+		cfg, err := p.queryConfig()
 		if err != nil {
 			return nil, err
 		}
 
-		return api.NewQueryService(c)
+		return api.NewQueryService(cfg)
 	})
 	if !p.Has(config.RoleAPI) {
 		return nil
 	}
 
-	c, err := p.queries()
+	cfg, err := p.queryConfig()
 	if err != nil {
 		return err
 	}
 
-	if c.Authenticate, err = p.Authenticate(); err != nil {
+	if cfg.Authenticate, err = p.Authenticate(); err != nil {
 		return err
 	}
 
-	c.Commands = p.publisher
-	c.Partitions = p.publisher.Partitions
-	c.Signer = p.signer("")
-	c.ForeignLogin = p.Login != nil
-	c.MaxBody = int64(p.Settings.Roles.MaxBody)
-	c.Live.Streams = p.Streams
-	c.MaxBatchBody = max(16<<20, c.MaxBody)
+	cfg.Commands = p.publisher
+	cfg.Partitions = p.publisher.Partitions
+	cfg.Signer = p.signer("")
+	cfg.ForeignLogin = p.Login != nil
+	cfg.MaxBody = int64(p.Settings.Roles.MaxBody)
+	cfg.Live.Streams = p.Streams
+	cfg.MaxBatchBody = max(minBatchBodyLimit, cfg.MaxBody)
 	for _, t := range p.Program.Logs {
 		names := topology.TopicsOf(p.Settings.General.Prefix, t.Name)
-		c.Topics = append(c.Topics, api.Topics{
+		cfg.Topics = append(cfg.Topics, api.Topics{
 			Type:     t,
 			Commands: names.Commands,
 			Events:   names.Events,
@@ -64,50 +71,52 @@ func (p *Process) startAPI(context.Context) error {
 		})
 	}
 
-	c.Reactions = p.reactions
-	c.Pipeline = p.monitor
-	p.Group.Go(lifecycle.Last, "pipeline", func(ctx context.Context) error { return p.monitor.Run(ctx, c.Progress) })
-	made, err := api.New(c)
+	cfg.Reactions = p.reactionIDs
+	cfg.Pipeline = p.monitor
+	p.Group.Go(lifecycle.Last, "pipeline", func(ctx context.Context) error { return p.monitor.Run(ctx, cfg.Progress) })
+	handler, err := api.New(cfg)
 	if err != nil {
 		return err
 	}
 
-	p.Backends[config.RoleAPI] = made
-	p.reads = func() (*queryservice.Service, error) { return made.Queries(), nil }
-	p.keepDeadlines(p.Store.Pool())
+	p.Backends[config.RoleAPI] = handler
+	p.reads = func() (*queryservice.Service, error) { return handler.Queries(), nil }
+	p.startDeadlines(p.Store.Pool())
 	return nil
 }
 
-// queries returns the configuration of an API that answers all queries.
-func (p *Process) queries() (api.Config, error) {
-	all, pool := p.Program, p.Store.Pool()
-	c := api.Config{
-		Aggregates: all.Open(),
-		Models:     all.Models(),
-		Comments:   all.Comments,
-		Composites: all.Composites,
+// queryConfig returns the configuration of an API that serves all queries.
+func (p *Process) queryConfig() (api.Config, error) {
+	pool := p.Store.Pool()
+	cfg := api.Config{
+		Aggregates: p.Program.Open(),
+		Models:     p.Program.Models(),
+		Comments:   p.Program.Comments,
+		Composites: p.Program.Composites,
 		Extensions: p.API,
 		Tracer:     p.Tracer,
 		Logger:     p.Log,
 	}
 	if p.Policies != nil {
-		c.Access = p.Policies
+		cfg.Access = p.Policies
 	}
 
-	for _, l := range all.Lists {
-		rows := readstore.NewStates(pool, l)
-		listed := api.Listed{Collection: l, States: rows}
-		if p.Searcher != nil && len(l.Texts) > 0 {
+	for _, list := range p.Program.Lists {
+		rows := readstore.NewStates(pool, list)
+		listed := api.Listed{Collection: list, States: rows}
+		if p.Searcher != nil && len(list.Texts) > 0 {
 			listed.States = p.Searcher.Search(rows)
 		}
 
-		c.Lists = append(c.Lists, listed)
+		cfg.Lists = append(cfg.Lists, listed)
 	}
 
-	for _, q := range all.Queries {
-		c.Own = append(c.Own, api.Own{
-			Operation: q.Operation, Reads: q.Reads, Action: q.Action,
-			Handle: func(ctx context.Context, r *query.Request) (any, error) { return q.Run(ctx, pool, r) },
+	for _, custom := range p.Program.Queries {
+		cfg.Own = append(cfg.Own, api.Own{
+			Operation: custom.Operation,
+			Reads:     custom.Reads,
+			Action:    custom.Action,
+			Handle:    func(ctx context.Context, r *query.Request) (any, error) { return custom.Run(ctx, pool, r) },
 		})
 	}
 
@@ -116,34 +125,34 @@ func (p *Process) queries() (api.Config, error) {
 		Direct: p.Settings.Postgres.Direct(),
 		Logger: p.Log,
 	})
-	if err == nil {
-		p.Group.Go(lifecycle.Last, "checkpoint waiter", waiter.Run)
-		c.ReadPostgres(pool, waiter)
+	if err != nil {
+		return cfg, err
 	}
 
-	return c, err
+	p.Group.Go(lifecycle.Last, "checkpoint waiter", waiter.Run)
+	cfg.ReadPostgres(pool, waiter)
+	return cfg, nil
 }
 
-// keepDeadlines sends the commands of deadlines. It is part of the role api because that has the lists, a publisher
-// and the keys.
-func (p *Process) keepDeadlines(pool pgschema.DB) {
+// startDeadlines starts sending the commands of deadlines. It belongs to the role api because that role has the lists,
+// a publisher and the keys.
+func (p *Process) startDeadlines(pool pgschema.DB) {
 	for _, d := range p.Program.Deadlines {
-		k := &deadline.Keeper{
+		keeper := &deadline.Keeper{
 			Deadline: d,
 			States:   readstore.NewStates(pool, d.List),
 			Do:       p.As(reactors.ServiceName).Do,
 			Logger:   p.Log,
 		}
-		p.Group.Go(lifecycle.Drain, "deadline "+d.Name(), k.Run)
+		p.Group.Go(lifecycle.Drain, "deadline "+d.Name(), keeper.Run)
 	}
 }
 
-// reactions returns the IDs of commands that reactors and deadlines may have sent because of an event. The IDs are
-// derived from the event, so nothing has to be looked up. It covers the first eight commands of each reaction; most
-// have only one.
-func (p *Process) reactions(e *event.Envelope) (ids []string) {
+// reactionIDs returns the IDs of commands that reactors and deadlines may have sent because of an event. The IDs are
+// derived from the event, so nothing has to be looked up.
+func (p *Process) reactionIDs(e *event.Envelope) (ids []string) {
 	for _, r := range p.consumers.Reactors {
-		for n := range 8 {
+		for n := range maxTracedCommands {
 			ids = append(ids, reactors.CommandID(r.Name(), e, n))
 		}
 	}

@@ -20,64 +20,67 @@ import (
 	httptrace "github.com/cqrsflow/cqrsflow/internal/http/trace"
 )
 
-// Options are what a process gets from its program, besides the settings.
+// Options are the inputs of a process that do not come from the settings.
 type Options struct {
-	// Standalone means that cqrsflow has the process to itself, and opens the public port. Otherwise, the program
-	// serves the App.
+	// Standalone means that cqrsflow has the process to itself, and opens the public port. Otherwise, the application
+	// serves the App as an http.Handler.
 	Standalone bool
 	// Embed lets the part embedded run the servers that the settings do not name. Reset deletes their data first.
 	Embed, Reset bool
-	// Login is the program's own authentication, or nil.
+	// Login is the application's custom authentication. It may be nil.
 	Login  func(*http.Request) (principal.Principal, error)
 	Logger *slog.Logger
 	// Tracer and Metrics may be nil.
 	Tracer  trace.Tracer
 	Metrics prometheus.Registerer
-	// Started runs beside the process once that has started. It may be nil.
+	// Started runs in a separate goroutine after the process has started. It may be nil.
 	Started func(context.Context, *Process) error
-	// Restore runs once the embedded servers have started, and the settings have their addresses, before there are
-	// topics. It may be nil.
+	// Restore runs after the embedded servers have started and their addresses are in the settings, but before the
+	// topics are created. It may be nil.
 	Restore func(context.Context) error
 }
 
-// local reports whether Kafka is embedded. Then the process is the whole system: it creates its topics and its secrets.
+// local reports whether Kafka is embedded. The process is then the whole system, and creates its own topics and
+// secrets.
 func (o Options) local(s *config.Settings) bool { return o.Embed && !s.Has("kafka.brokers") }
 
 // App runs the roles of a program. It is the http.Handler of the public port, and safe for concurrent use.
 type App struct {
 	process *Process
-	ran     atomic.Bool
-	// started is closed when the roles have started, ended when Run returns.
+	hasRun  atomic.Bool
+	// started is closed when the roles have started. ended is closed when Run returns.
 	started, ended chan struct{}
 }
 
-// New returns an App, which starts nothing yet. It owns the settings. Errors are those of Program.Check.
-func New(program *Program, s *config.Settings, o Options) (*App, error) {
-	if err := program.Check(s, o); err != nil {
+// New returns an App without starting it. The App takes ownership of the settings and may change them. New returns the
+// errors of Program.Check.
+func New(program *Program, settings *config.Settings, options Options) (*App, error) {
+	if err := program.Check(settings, options); err != nil {
 		return nil, err
 	}
 
 	a := &App{started: make(chan struct{}), ended: make(chan struct{})}
 	a.process = &Process{
 		Program:  program,
-		Settings: s,
-		Options:  o,
-		Local:    o.local(s),
-		Log:      o.Logger,
+		Settings: settings,
+		Options:  options,
+		Local:    options.local(settings),
+		Log:      options.Logger,
 		app:      a,
-		Group:    lifecycle.New(lifecycle.Config{Logger: o.Logger}),
+		Group:    lifecycle.New(lifecycle.Config{Logger: options.Logger}),
 		Backends: map[string]http.Handler{},
 		mounted:  map[string]http.Handler{},
 	}
 	return a, nil
 }
 
-// Run runs the roles until ctx ends. It can be called once.
+// Run runs the roles until ctx ends. It must be called only once.
 func (a *App) Run(ctx context.Context) error {
-	if a.ran.Swap(true) {
+	if a.hasRun.Swap(true) {
 		return errors.New("cqrsflow: Run was called twice")
 	}
 	defer close(a.ended)
+
 	p := a.process
 	err := p.start(ctx)
 	if err == nil {
@@ -85,30 +88,34 @@ func (a *App) Run(ctx context.Context) error {
 		return p.Group.Wait(ctx)
 	}
 
-	ended, cancel := context.WithCancel(context.Background())
+	// Waiting with a canceled context stops the components that have already started.
+	canceled, cancel := context.WithCancel(context.Background())
 	cancel()
-	if stopped := p.Group.Wait(ended); stopped != nil {
-		p.Log.Error("while stopping", "error", stopped)
+	if stopErr := p.Group.Wait(canceled); stopErr != nil {
+		p.Log.Error("while stopping", "error", stopErr)
 	}
-	if !p.Standalone && ctx.Err() != nil && errors.Is(err, context.Canceled) { // it was stopped while it started
+
+	stoppedDuringStart := ctx.Err() != nil && errors.Is(err, context.Canceled)
+	if stoppedDuringStart && !p.Standalone {
 		return nil
 	}
 
 	return err
 }
 
-// ServeHTTP answers requests to the public port; with 503 before it has started.
+// ServeHTTP serves requests to the public port. It responds with 503 until the App has started.
 func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	select {
 	case <-a.started:
 		a.process.Handler.ServeHTTP(w, r)
 	default:
-		httpproblem.Unavailable("This has not started yet.").Write(w, r, httptrace.Of(r.Header).TraceID)
+		httpproblem.Unavailable("The service has not started yet.").Write(w, r, httptrace.Of(r.Header).TraceID)
 	}
 }
 
-// begun waits until the roles have started. Its errors are that of ctx, or event.ErrUnavailable if Run has returned.
-func (a *App) begun(ctx context.Context) error {
+// awaitStart waits until the roles have started. It returns the error of ctx, or an error that wraps
+// event.ErrUnavailable if Run has returned.
+func (a *App) awaitStart(ctx context.Context) error {
 	select {
 	case <-a.started:
 	case <-a.ended:
@@ -124,11 +131,16 @@ func (a *App) begun(ctx context.Context) error {
 	}
 }
 
-// Ready returns when the process is ready. Its errors are that of ctx, or event.ErrUnavailable if Run has returned.
+// Ready waits until the process is ready. It returns the error of ctx, or an error that wraps event.ErrUnavailable if
+// Run has returned.
 func (a *App) Ready(ctx context.Context) error {
 	for {
-		if err := a.begun(ctx); err != nil || a.process.Ops.Readiness().Ready {
+		if err := a.awaitStart(ctx); err != nil {
 			return err
+		}
+
+		if a.process.Ops.Readiness().Ready {
+			return nil
 		}
 
 		if err := backoff.Sleep(ctx, readinessInterval); err != nil {

@@ -16,154 +16,186 @@ import (
 
 var _ producer.Commands = (*App)(nil)
 
-// errNoTenants keeps a program from mixing the streams of callers who believe that they are apart.
+// errNoTenants prevents a program without tenants from mixing the streams of callers that expect to be separated.
 var errNoTenants = fmt.Errorf("%w: the caller has a tenant, but the program lacks the part cqrsflow.Tenants",
 	event.ErrConfig)
 
-// ownService sends the commands of the program itself: "service:app".
-const ownService = "app"
+// appService is the service that sends the application's commands and queries if their context has no principal:
+// "service:app".
+const appService = "app"
 
-// Do implements producer.Commands. It waits for the start. It sends the command as the principal in ctx, or, without
-// one, as the service app.
+// Do implements producer.Commands. It waits until the App has started. It sends the command as the principal in ctx,
+// or as the service app if ctx has no principal.
 func (a *App) Do(
 	ctx context.Context,
-	c event.Command,
+	command event.Command,
 	aggregate, contentType string,
 	body []byte,
 ) (event.Outcome, error) {
-	as, err := a.as(ctx, &c, aggregate)
+	sender, err := a.prepareCommand(ctx, &command, aggregate)
 	if err != nil {
 		return event.Outcome{}, err
 	}
 
-	o, err := as.Do(ctx, c, aggregate, contentType, body)
-	return a.shown(ctx, o), err
+	outcome, err := sender.Do(ctx, command, aggregate, contentType, body)
+	return a.redact(ctx, outcome), err
 }
 
-// Await implements producer.Commands, like Do. It passes over streams that the principal may not read. An event type
-// that nothing appends is event.ErrUnknownType.
+// Await implements producer.Commands, like Do. It skips streams that the principal may not read. The error wraps
+// event.ErrUnknownType if no aggregate appends one of the awaited event types.
 func (a *App) Await(
 	ctx context.Context,
-	c event.Command,
+	command event.Command,
 	aggregate, contentType string,
 	body []byte,
-	u producer.Until,
+	until producer.Until,
 ) (first, last event.Outcome, err error) {
-	for _, name := range u.Events {
+	for _, name := range until.Events {
 		if _, err := aggregates.FindAppender(a.process.Program.Types, name); err != nil {
 			return first, last, err
 		}
 	}
 
-	as, err := a.as(ctx, &c, aggregate)
+	sender, err := a.prepareCommand(ctx, &command, aggregate)
 	if err != nil {
 		return first, last, err
 	}
+
 	if a.process.Store != nil {
-		u.History = readstore.NewHistory(a.process.Store.Pool(), a.process.Program.Types...).Followed
+		until.History = readstore.NewHistory(a.process.Store.Pool(), a.process.Program.Types...).Followed
 	}
 
-	u.Visible = func(ctx context.Context, o event.Outcome) bool {
-		return o.Kind != event.Accepted || a.sees(ctx, o, "read")
+	until.Visible = func(ctx context.Context, o event.Outcome) bool {
+		return o.Kind != event.Accepted || a.maySee(ctx, o, actionRead)
 	}
-	first, last, err = as.Await(ctx, c, aggregate, contentType, body, u)
-	if last.Kind > event.Accepted && !a.sees(ctx, last, "read") {
-		last = event.Outcome{Kind: last.Kind, Code: "rejected", Message: "a command that followed was refused"}
+	first, last, err = sender.Await(ctx, command, aggregate, contentType, body, until)
+	if last.Kind > event.Accepted && !a.maySee(ctx, last, actionRead) {
+		last = event.Outcome{Kind: last.Kind, Code: "rejected", Message: "a command that followed was rejected"}
 	}
 
-	return a.shown(ctx, first), a.shown(ctx, last), err
+	return a.redact(ctx, first), a.redact(ctx, last), err
 }
 
-// shown returns an outcome without what the principal in ctx may not see, as the HTTP API does.
-func (a *App) shown(ctx context.Context, o event.Outcome) event.Outcome {
-	if o.Bodies != nil && slices.ContainsFunc(o.Events, func(r event.Ref) bool {
-		return !a.sees(ctx, o.ForStream(o.AddressOf(r)), "history")
-	}) {
-		o.Bodies = nil
+// redact removes from an outcome the data that the principal in ctx may not see, as the HTTP API does.
+func (a *App) redact(ctx context.Context, full event.Outcome) event.Outcome {
+	historyHidden := func(ref event.Ref) bool {
+		return !a.maySee(ctx, full.ForStream(full.AddressOf(ref)), actionHistory)
+	}
+	streamHidden := func(stream event.StreamState) bool {
+		address := full.AddressOf(event.Ref{Aggregate: stream.Aggregate, Stream: stream.Stream})
+		return !a.maySee(ctx, full.ForStream(address), actionRead)
+	}
+	eventHidden := func(ref event.Ref) bool {
+		address := full.AddressOf(ref)
+		return address != full.Address() && !a.maySee(ctx, full.ForStream(address), actionRead)
 	}
 
-	whole := o
-	o.Streams = slices.DeleteFunc(slices.Clone(o.Streams), func(s event.StreamState) bool {
-		return !a.sees(ctx, whole.ForStream(whole.AddressOf(event.Ref{
-			Aggregate: s.Aggregate,
-			Stream:    s.Stream,
-		})), "read")
-	})
-	o.Events = slices.DeleteFunc(slices.Clone(o.Events), func(r event.Ref) bool {
-		address := whole.AddressOf(r)
-		return address != whole.Address() && !a.sees(ctx, whole.ForStream(address), "read")
-	})
-	if len(o.Events) < len(whole.Events) { // Bodies are matched with Events by their index
-		o.Bodies = nil
-	}
-	if o.State != nil && !a.sees(ctx, o, "read") {
-		o.State = nil
+	redacted := full
+	if full.Bodies != nil && slices.ContainsFunc(full.Events, historyHidden) {
+		redacted.Bodies = nil
 	}
 
-	return o
+	redacted.Streams = slices.DeleteFunc(slices.Clone(full.Streams), streamHidden)
+	redacted.Events = slices.DeleteFunc(slices.Clone(full.Events), eventHidden)
+	if len(redacted.Events) < len(full.Events) { // Bodies are matched with Events by their index.
+		redacted.Bodies = nil
+	}
+
+	if redacted.State != nil && !a.maySee(ctx, redacted, actionRead) {
+		redacted.State = nil
+	}
+
+	return redacted
 }
 
-// sees reports whether the principal in ctx may see the stream of an outcome: what is "read", or "history" for its
-// events.
-func (a *App) sees(ctx context.Context, o event.Outcome, what string) bool {
-	t, known := a.process.Program.Lookup(o.Aggregate)
-	who, given := principal.Lookup(ctx)
-	if !known || !given || a.process.Policies == nil {
-		return known
+// The actions of policies that permit a caller to see the state of a stream, and its events.
+const (
+	actionRead    = "read"
+	actionHistory = "history"
+)
+
+// maySee reports whether the principal in ctx may perform the action on the stream of an outcome.
+func (a *App) maySee(ctx context.Context, outcome event.Outcome, action string) bool {
+	aggregateType, known := a.process.Program.Lookup(outcome.Aggregate)
+	if !known {
+		return false
 	}
 
-	who = t.Caller(who)
-	scope := a.process.Policies.Scope(who, t.Plural+"."+what)
-	if scope != policy.Own || who.ID == "" {
+	caller, hasCaller := principal.Lookup(ctx)
+	if !hasCaller || a.process.Policies == nil {
+		return true
+	}
+
+	caller = aggregateType.Caller(caller)
+	scope := a.process.Policies.Scope(caller, aggregateType.Plural+"."+action)
+	if scope != policy.Own || caller.ID == "" {
 		return scope == policy.All
 	}
 
-	state, err := t.Initial(), error(nil)
-	switch {
-	case o.State != nil:
-		state, err = t.Codec.DecodeState(o.State)
-	case o.Version > 0 && a.process.Store != nil: // it is large, or from before a repeat
-		var past aggregates.Snapshot
-		past, err = readstore.NewHistory(a.process.Store.Pool(), t).State(ctx, t.Name, o.Stream, readstore.At{})
-		state = past.State
-	}
-
-	return err == nil && t.OwnerOf(o.Stream, state) == who.ID
+	owner, err := a.ownerOf(ctx, aggregateType, outcome)
+	return err == nil && owner == caller.ID
 }
 
-// as sets the address of a command for the caller, and returns what publishes as them.
-func (a *App) as(ctx context.Context, c *event.Command, aggregate string) (Signing, error) {
-	t, known := a.process.Program.Lookup(aggregate)
+// ownerOf returns the ID of the owner of an outcome's stream.
+func (a *App) ownerOf(ctx context.Context, t *aggregates.Type, outcome event.Outcome) (string, error) {
+	switch {
+	case outcome.State != nil:
+		state, err := t.Codec.DecodeState(outcome.State)
+		if err != nil {
+			return "", err
+		}
+
+		return t.OwnerOf(outcome.Stream, state), nil
+	case outcome.Version > 0 && a.process.Store != nil:
+		// An outcome has no state if the state is large, or if the command was a duplicate.
+		history := readstore.NewHistory(a.process.Store.Pool(), t)
+		snapshot, err := history.State(ctx, t.Name, outcome.Stream, readstore.At{})
+		if err != nil {
+			return "", err
+		}
+
+		return t.OwnerOf(outcome.Stream, snapshot.State), nil
+	default:
+		return t.OwnerOf(outcome.Stream, t.Initial()), nil
+	}
+}
+
+// prepareCommand sets the address of a command for the caller in ctx, and returns a publisher that signs as that
+// caller.
+func (a *App) prepareCommand(ctx context.Context, command *event.Command, aggregate string) (Signing, error) {
+	aggregateType, known := a.process.Program.Lookup(aggregate)
 	if !known {
 		return Signing{}, fmt.Errorf("%w: the program has no aggregate %q", event.ErrUnknownType, aggregate)
 	}
+
 	if !a.process.Program.Tenants && principal.Tenant(ctx) != "" {
 		return Signing{}, errNoTenants
 	}
 
-	tenant, err := t.Tenant(ctx)
+	tenant, err := aggregateType.Tenant(ctx)
 	if err != nil {
 		return Signing{}, err
 	}
 
-	c.SendTo(t.At(tenant, c.Stream))
-	if err := a.begun(ctx); err != nil {
+	command.SendTo(aggregateType.At(tenant, command.Stream))
+	if err := a.awaitStart(ctx); err != nil {
 		return Signing{}, fmt.Errorf("%w: cqrsflow is not running: %w", event.ErrUnavailable, err)
 	}
 
-	if err := a.process.startPublisher(ctx); err != nil { // whatever the roles are
+	// The application can send commands even if no role of the process needs a publisher.
+	if err := a.process.startPublisher(ctx); err != nil {
 		return Signing{}, err
 	}
 
-	as := a.process.As(ownService)
-	if who, known := principal.Lookup(ctx); known && as.signer != nil {
-		as.signer.As = who
-		if who.Kind == principal.Anonymous {
-			as.signer = nil
+	sender := a.process.As(appService)
+	if caller, ok := principal.Lookup(ctx); ok && sender.signer != nil {
+		sender.signer.As = caller
+		if caller.Kind == principal.Anonymous {
+			sender.signer = nil
 		}
 	}
 
-	return as, nil
+	return sender, nil
 }
 
 // Partitions implements producer.Commands.
@@ -175,18 +207,19 @@ func (a *App) Partitions(aggregate string) int32 {
 	return int32(a.process.Settings.Topology.Partitions)
 }
 
-// Reads returns what answers queries from Go, and ctx with the principal that asks: its own, or the service app. It
-// waits for the start.
+// Reads returns the service that runs queries from Go, and the context for those queries. If ctx has no principal, the
+// returned context has the service app. Reads waits until the App has started.
 func (a *App) Reads(ctx context.Context) (*queryservice.Service, context.Context, error) {
-	if err := a.begun(ctx); err != nil {
+	if err := a.awaitStart(ctx); err != nil {
 		return nil, ctx, err
 	}
+
 	if !a.process.Program.Tenants && principal.Tenant(ctx) != "" {
 		return nil, ctx, errNoTenants
 	}
 
 	if _, known := principal.Lookup(ctx); !known {
-		ctx = principal.NewContext(ctx, principal.Principal{Kind: principal.Service, ID: ownService})
+		ctx = principal.NewContext(ctx, principal.Principal{Kind: principal.Service, ID: appService})
 		ctx = queryservice.WithoutQuota(ctx)
 	}
 

@@ -24,57 +24,58 @@ const (
 	Subscriber = consumeradmin.Subscriber
 )
 
-// Consumer is a consumer group of the role project. Its versions, offsets and parked events are in PostgreSQL, under
+// Consumer is a consumer group of the role project. Its versions, offsets and dead letters are in PostgreSQL, under
 // the name of its Model.
 type Consumer struct {
 	pgmodel.Projection
 	Kind Kind
-	// Unverifiable rows do not depend on the events alone, so they cannot be compared with the log.
+	// Unverifiable means that the rows depend on more than the events, so they cannot be compared with the log.
 	Unverifiable bool
-	// Off means that the settings do not ask for it. Its name stays taken.
+	// Off means that the settings disable the consumer. Its name stays reserved.
 	Off bool
-	// Sink returns where events go, if not only into the tables of the Model. It may change the configuration of the
-	// runners.
+	// Sink returns the store that receives the events. It is nil if the events go only into the tables of the Model.
+	// Sink may change the configuration of the runners.
 	Sink func(p *Process, recorded *pgstore.Versions, runners *runner.Config) rebuild.Store
 }
 
-// Consumers returns those of the features, the history, and those of the program.
-func (p *Program) Consumers(s *config.Settings) (all []Consumer) {
-	for _, f := range p.Features {
-		if f.Consumers != nil {
-			all = append(all, f.Consumers(p.Open(), p.Lists, s)...)
+// Consumers returns the consumers of the features, the history, and the application's projections and subscribers.
+func (p *Program) Consumers(settings *config.Settings) (all []Consumer) {
+	for _, feature := range p.Features {
+		if feature.Consumers != nil {
+			all = append(all, feature.Consumers(p.Open(), p.Lists, settings)...)
 		}
 	}
 
-	for _, x := range append([]pgmodel.Projection{history.Projection()}, p.ReadModels()...) {
-		all = append(all, Consumer{Projection: x, Kind: Rows})
+	all = append(all, Consumer{Projection: history.Projection(), Kind: Rows})
+	for _, projection := range p.ReadModels() {
+		all = append(all, Consumer{Projection: projection, Kind: Rows})
 	}
 
-	for _, x := range p.Subscribers {
+	for _, subscriber := range p.Subscribers {
 		all = append(all, Consumer{
-			Projection: x.Projection,
+			Projection: subscriber.Projection,
 			Kind:       Subscriber,
-			Sink: func(p *Process, recorded *pgstore.Versions, runners *runner.Config) rebuild.Store {
+			Sink: func(process *Process, recorded *pgstore.Versions, runners *runner.Config) rebuild.Store {
 				runners.Once = true
-				runners.FromEnd = !x.FromStart
+				runners.FromEnd = !subscriber.FromStart
 				runners.BatchRecords = subscribers.BatchRecords
-				return subscribers.NewVersions(recorded, x.Spec, func(ctx context.Context) context.Context {
-					return context.WithValue(ctx, appKey{}, p.app)
+				return subscribers.NewVersions(recorded, subscriber.Spec, func(ctx context.Context) context.Context {
+					return context.WithValue(ctx, appKey{}, process.app)
 				})
 			},
 		})
 	}
 
-	// An index comes after the rows that it mirrors.
 	slices.SortStableFunc(all, func(a, b Consumer) int {
-		return slices.Index(order, a.Kind) - slices.Index(order, b.Kind)
+		return slices.Index(kindOrder, a.Kind) - slices.Index(kindOrder, b.Kind)
 	})
 	return all
 }
 
-var order = []Kind{Rows, Subscriber, Index}
+// kindOrder is the order of consumers. An index comes after the rows that it mirrors.
+var kindOrder = []Kind{Rows, Subscriber, Index}
 
-// Verifiable returns the projections whose rows depend on nothing but the events, so that they can be compared with the
+// Verifiable returns the projections whose rows depend only on the events, so that they can be compared with the
 // log.
 func (p *Program) Verifiable(s *config.Settings) (out []pgmodel.Projection) {
 	for _, c := range p.Consumers(s) {

@@ -12,41 +12,42 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
-// Feature is the one interface through which a package adds to cqrsflow. All fields but Name are optional. It has no
-// state, because several Apps may share it.
+// Feature describes an extension of cqrsflow. It is the only way in which a package can extend the core. All fields
+// except Name are optional. A Feature must not have state, because several Apps may share it.
 type Feature struct {
-	// Name is that of its package.
+	// Name is the name of the feature's package.
 	Name string
-	// Settings is its section of the settings, without a Name. config.Of returns the values.
+	// Settings is the feature's section of the settings. Leave its Name empty. config.Of returns the values.
 	Settings config.Section
-	// Role is the role that it adds.
+	// Role is the role that the feature adds.
 	Role config.Role
-	// Check returns what is missing in the settings for the roles of a process. local means that secrets will be
-	// generated.
+	// Check returns an error if the settings are incomplete for the roles of a process. local is true if missing
+	// secrets will be generated.
 	Check func(s *config.Settings, local bool) error
-	// Aggregates are served by the HTTP API like those of the program; Closed ones are not.
+	// Aggregates are served by the HTTP API like the application's aggregates. Closed aggregates are not served.
 	Aggregates, Closed []*aggregates.Type
-	// Consumers returns its consumers of the log. open are the aggregate types that the HTTP API serves.
+	// Consumers returns the feature's consumers of the log. open are the aggregate types that the HTTP API serves.
 	Consumers func(open []*aggregates.Type, lists []*listing.Collection, s *config.Settings) []Consumer
 	Policies  []policy.Source
-	// Routes are its routes at the gateway, in YAML. No part of the program can have their paths.
+	// Routes are the feature's routes at the gateway, in YAML. Other parts cannot use the same paths.
 	Routes string
-	// Commands returns its subcommands, for package cli. See package command.
+	// Commands returns the feature's subcommands, for package cli. See package subcommand.
 	Commands func(*Program) []Command
-	// Keys creates the keys that it needs in a folder, unless they exist, and returns their paths. New ones get the ID.
+	// Keys creates the feature's keys in dir, unless they exist, and returns their paths. New keys get the given ID.
 	Keys func(dir, id string) ([]string, error)
-	// Doctor tries what the feature needs for the roles of a process that does not run, and changes nothing. It returns
-	// the name of what it has tried, or none. Only the process's Program and Settings are set.
+	// Doctor checks the feature's dependencies for the roles of a process, without changing anything. It returns the
+	// name of the checked dependency, or "" if there is nothing to check. The process is not running: only its Program,
+	// Settings and Log are set.
 	Doctor func(context.Context, *Process) (subject string, problem error)
 	// Start is called before a process starts anything. It registers steps with Process.At.
 	Start func(*Process) error
-	// Offline starts the Kafka of a process that is not running, for `cqrsflow recover`, and sets its address.
+	// Offline starts the embedded Kafka of a process that is not running, for `cqrsflow recover`, and sets its address.
 	Offline func(context.Context, *config.Settings, *slog.Logger) (stop func() error, err error)
 }
 
 // Searcher is a search index.
 type Searcher interface {
-	// Search returns a list whose words it finds.
+	// Search returns a list that reads from rows, but uses the index for full-text search.
 	Search(rows *readstore.States) api.States
 }
 
@@ -65,21 +66,24 @@ type Phase int
 const (
 	// Servers starts embedded servers, and sets their addresses in the settings.
 	Servers Phase = iota
-	// Configure reads files, so that nothing starts if they have a mistake, and sets Tracer, Verifiers and Searcher.
+	// Configure reads files, so that nothing starts if a file contains a mistake. It also sets Tracer, Verifiers and
+	// Searcher.
 	Configure
-	// Connect prepares what consumers need in the database. The topics exist.
+	// Connect prepares the database for consumers. The topics exist by then.
 	Connect
-	// Serve adds to API and Backends. The core's roles run, and there is a publisher if a role needs one.
+	// Serve adds to API and Backends. The core's roles are running by then, and the publisher exists if a role needs
+	// it.
 	Serve
-	// Front may replace Handler. All Backends exist.
+	// Front may replace Handler. All Backends exist by then.
 	Front
-	// Ready comes when everything is ready, and runs beside it. An error ends the process.
+	// Ready runs when all components are ready, while the process is already serving. An error stops the process.
 	Ready
+	// phases is the number of phases.
 	phases
 )
 
-// At registers a step. A step that fails because a server is unavailable is repeated for the setting start_wait, so it
-// must leave nothing behind then.
+// At registers a step. A step that fails because a server is unavailable is repeated for the duration of the setting
+// start_wait, so it must clean up after itself when it fails.
 func (p *Process) At(phase Phase, step func(context.Context) error) {
 	p.steps[phase] = append(p.steps[phase], step)
 }

@@ -21,8 +21,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// Mount adds a backend: a handler behind the gateway, which without one serves these paths, and those below a path that
-// ends in a slash.
+// Mount adds a backend: a handler behind the gateway. In a process without a gateway, the handler serves the given
+// paths. A path that ends in a slash includes all paths below it.
 func (p *Process) Mount(name string, h http.Handler, paths ...string) {
 	p.Backends[name] = h
 	for _, path := range paths {
@@ -34,7 +34,8 @@ func (p *Process) Mount(name string, h http.Handler, paths ...string) {
 // does not normalize paths.
 func (p *Process) route(w http.ResponseWriter, r *http.Request) {
 	for path, handler := range p.mounted {
-		if r.URL.Path == path || strings.HasSuffix(path, "/") && strings.HasPrefix(r.URL.Path, path) {
+		isBelow := strings.HasSuffix(path, "/") && strings.HasPrefix(r.URL.Path, path)
+		if r.URL.Path == path || isBelow {
 			handler.ServeHTTP(w, r)
 			return
 		}
@@ -48,7 +49,8 @@ func (p *Process) route(w http.ResponseWriter, r *http.Request) {
 	p.Backends[config.RoleAPI].ServeHTTP(w, r)
 }
 
-// openStreams prepares live queries. They end first when the process stops, and their clients connect to another.
+// openStreams prepares live queries. When the process stops, they end first, and their clients connect to another
+// process.
 func (p *Process) openStreams(context.Context) error {
 	p.Streams = sse.New(sse.Config{
 		Max:       p.Settings.Roles.Live,
@@ -60,14 +62,16 @@ func (p *Process) openStreams(context.Context) error {
 		p.Streams.Close()
 		return nil
 	})
-	return p.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+
+	opts := prometheus.GaugeOpts{
 		Name: "cqrsflow_live_queries",
 		Help: "Open live queries, and other server-sent events through the gateway.",
-	},
-		func() float64 { return float64(p.Streams.Len()) }))
+	}
+	return p.Register(prometheus.NewGaugeFunc(opts, func() float64 { return float64(p.Streams.Len()) }))
 }
 
-// startHTTP starts to serve the backends on the public port, through this process's gateway or for one on another host.
+// startHTTP starts serving the backends on the public port. The gateway is either in this process, where it has set
+// Handler, or on another host.
 func (p *Process) startHTTP(context.Context) error {
 	if p.Handler == nil {
 		origins, err := auth.NewOrigins(p.Settings.Roles.Origins)
@@ -75,7 +79,8 @@ func (p *Process) startHTTP(context.Context) error {
 			return p.Settings.Wrong("http.origins", err)
 		}
 
-		p.Handler = origins.Protect(auth.Trust(p.Keys, p.Log, http.HandlerFunc(p.route)))
+		backends := auth.Trust(p.Keys, p.Log, http.HandlerFunc(p.route))
+		p.Handler = origins.Protect(backends)
 	}
 
 	if p.public.server != nil { // Otherwise the application serves the handler.
@@ -85,60 +90,65 @@ func (p *Process) startHTTP(context.Context) error {
 	return nil
 }
 
-// AwaitRequests returns when the public port has answered its last request. Call it while the process stops.
+// AwaitRequests waits until the public port has finished its last request. Call it while the process is stopping.
 func (p *Process) AwaitRequests() { p.public.serving.Wait() }
 
-// Authenticator returns what authenticates requests on the public port: the Verifiers, and the program's login or else
-// the operator's token.
+// Authenticator returns the authenticator for requests on the public port. It uses the Verifiers, and either the
+// application's login or, if there is none, the operator's token.
 func (p *Process) Authenticator() (auth.Authenticator, error) {
-	s := p.Settings
-	c := auth.Config{Verifiers: p.Verifiers, Login: p.Login}
+	settings := p.Settings
+	cfg := auth.Config{Verifiers: p.Verifiers, Login: p.Login}
 	if p.Login == nil {
-		c.Operator = secret.Of(s.Client.Token)
-		c.Service = CommandLine
+		cfg.Operator = secret.Of(settings.Client.Token)
+		cfg.Service = CommandLine
 	}
 
-	if p.Login == nil && s.Client.Token == "" && len(p.Verifiers) == 0 {
-		var ways []string
+	if p.Login == nil && settings.Client.Token == "" && len(p.Verifiers) == 0 {
+		var alternatives []string
 		if !p.Standalone {
-			ways = append(ways, "cqrsflow.Config.Authenticate")
+			alternatives = append(alternatives, "cqrsflow.Config.Authenticate")
 		}
 
 		for _, key := range []string{"oidc.providers", "identity.jwks_url", "identity.token_keys"} {
-			if s.Exists(key) {
-				ways = append(ways, s.Name(key))
+			if settings.Exists(key) {
+				alternatives = append(alternatives, settings.Name(key))
 			}
 		}
 
+		alternatives = append(alternatives, settings.Name("token"))
 		return nil, fmt.Errorf("%w: callers cannot be authenticated: the public roles need %s",
-			event.ErrConfig, strings.Join(append(ways, s.Name("token")), ", or "))
+			event.ErrConfig, strings.Join(alternatives, ", or "))
 	}
 
-	a, err := auth.New(c)
+	authenticator, err := auth.New(cfg)
 	if err != nil {
-		return nil, s.Wrong("token", err)
+		return nil, settings.Wrong("token", err)
 	}
 
-	return a, nil
+	return authenticator, nil
 }
 
-// Authenticate returns the Authenticator in the form that backends take.
+// Authenticate returns the Authenticator as the function type that backends use.
 func (p *Process) Authenticate() (api.Authenticate, error) {
-	a, err := p.Authenticator()
+	authenticator, err := p.Authenticator()
+	if err != nil {
+		return nil, err
+	}
+
 	return func(r *http.Request) (context.Context, error) {
-		caller, err := a.Authenticate(r.Context(), r)
+		caller, err := authenticator.Authenticate(r.Context(), r)
 		return principal.NewContext(r.Context(), caller.Principal), err
-	}, err
+	}, nil
 }
 
-// Proxies returns those in front of this process.
+// Proxies returns the trusted proxies in front of this process.
 func (p *Process) Proxies() httpserver.Proxies {
-	var out httpserver.Proxies
+	var proxies httpserver.Proxies
 	for _, text := range p.Settings.Roles.Proxies {
-		if n, err := config.ParseNetwork(text); err == nil { // the setting has been checked
-			out = append(out, n)
+		if network, err := config.ParseNetwork(text); err == nil { // The setting was validated when it was loaded.
+			proxies = append(proxies, network)
 		}
 	}
 
-	return out
+	return proxies
 }

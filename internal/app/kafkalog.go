@@ -9,18 +9,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// kafkaLog logs the messages of Kafka clients. Their warnings are about connections that they retry, and are logged at
-// the level debug, because the parts themselves report problems that last. An error that is repeated with every retry
-// is logged at most every 10 s.
+// kafkaLog passes the messages of Kafka clients to a slog.Logger. The clients' warnings are about connections that the
+// clients retry. They are logged at the level debug, because the components report lasting problems themselves. The
+// clients' errors are logged as warnings, but each message at most once per warningInterval.
 type kafkaLog struct {
 	log *slog.Logger
-	mu  sync.Mutex
-	// said is the time when each message was last logged.
-	said map[string]time.Time
+
+	mu sync.Mutex
+	// lastWarning is the time at which each message was last logged as a warning.
+	lastWarning map[string]time.Time
 }
 
-const sayAgain = 10 * time.Second
+const warningInterval = 10 * time.Second
 
+// groupLoopError is the message for an error that the client also returns from a poll, where it is handled.
+const groupLoopError = "group manage loop errored"
+
+// Level implements kgo.Logger.
 func (l *kafkaLog) Level() kgo.LogLevel {
 	if l.log.Enabled(context.Background(), slog.LevelDebug) {
 		return kgo.LogLevelInfo
@@ -29,27 +34,30 @@ func (l *kafkaLog) Level() kgo.LogLevel {
 	return kgo.LogLevelError
 }
 
-func (l *kafkaLog) Log(level kgo.LogLevel, msg string, keyvals ...any) {
-	to := slog.LevelDebug
-	if level == kgo.LogLevelError && msg != "group manage loop errored" && l.news(msg) { // poll returns that error, too
-		to = slog.LevelWarn
+// Log implements kgo.Logger.
+func (l *kafkaLog) Log(kafkaLevel kgo.LogLevel, msg string, keyvals ...any) {
+	level := slog.LevelDebug
+	if kafkaLevel == kgo.LogLevelError && msg != groupLoopError && l.allowWarning(msg) {
+		level = slog.LevelWarn
 	}
 
-	l.log.Log(context.Background(), to, "kafka: "+msg, keyvals...)
+	l.log.Log(context.Background(), level, "kafka: "+msg, keyvals...)
 }
 
-// news reports whether the message has not been logged recently.
-func (l *kafkaLog) news(msg string) bool {
+// allowWarning reports whether msg may be logged as a warning now. If so, it records the time.
+func (l *kafkaLog) allowWarning(msg string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	now := time.Now()
-	if now.Sub(l.said[msg]) < sayAgain {
+	if now.Sub(l.lastWarning[msg]) < warningInterval {
 		return false
 	}
-	if l.said == nil {
-		l.said = map[string]time.Time{}
+
+	if l.lastWarning == nil {
+		l.lastWarning = map[string]time.Time{}
 	}
 
-	l.said[msg] = now
+	l.lastWarning[msg] = now
 	return true
 }

@@ -23,12 +23,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// CommandLine is the service that publishes from the command line: "service:cli".
+// CommandLine is the name of the service that publishes commands from the command line: "service:cli".
 const CommandLine = "cli"
 
-// Vocabulary returns everything that a program's policies can refer to.
+// Vocabulary returns all names that a program's policies can refer to.
 func Vocabulary(s *program.Set) (*policy.Vocabulary, error) {
-	var names []string // read models that do not show a single aggregate
+	var names []string // Custom projections do not belong to a single aggregate, so policies name them separately.
 	for _, p := range s.Projections {
 		names = append(names, p.Model.Name())
 	}
@@ -36,31 +36,35 @@ func Vocabulary(s *program.Set) (*policy.Vocabulary, error) {
 	return policy.NewVocabulary(s.Types, names...)
 }
 
-// BuiltInPolicies returns the policies that apply without a folder of policies: those of cqrsflow and of the program,
-// and one for each reactor and deadline of the program, which permits the commands that it sends.
-func BuiltInPolicies(s *Program) []policy.Source {
-	out := policy.Defaults()
-	for _, f := range s.Features {
-		out = append(out, f.Policies...)
+// BuiltInPolicies returns the policies that apply even without a folder of policies: the policies of cqrsflow, of the
+// features and of the application. Each reactor and deadline also gets a policy that permits its commands.
+func BuiltInPolicies(p *Program) []policy.Source {
+	sources := policy.Defaults()
+	for _, f := range p.Features {
+		sources = append(sources, f.Policies...)
 	}
 
-	for _, r := range s.Reactors {
-		out = append(out, permitting("reactor", r.Name, slices.Sorted(maps.Keys(r.Targets))...))
+	for _, r := range p.Reactors {
+		commands := slices.Sorted(maps.Keys(r.Targets))
+		sources = append(sources, permitCommands("reactor", r.Name, commands...))
 	}
 
-	for _, d := range s.Deadlines {
-		out = append(out, permitting("deadline", d.Name(), schemas.Name(d.Command)))
+	for _, d := range p.Deadlines {
+		sources = append(sources, permitCommands("deadline", d.Name(), schemas.Name(d.Command)))
 	}
 
-	for i, text := range s.Policies {
-		out = append(out, policy.Source{Name: fmt.Sprintf("cqrsflow.Policies (call %d)", i+1), Text: []byte(text)})
+	for i, text := range p.Policies {
+		sources = append(sources, policy.Source{
+			Name: fmt.Sprintf("cqrsflow.Policies (call %d)", i+1),
+			Text: []byte(text),
+		})
 	}
 
-	return out
+	return sources
 }
 
-// permitting returns the policy that lets a reactor or a deadline of the program send its commands.
-func permitting(kind, name string, commands ...string) policy.Source {
+// permitCommands returns the policy that lets a reactor or a deadline of the program send its commands.
+func permitCommands(kind, name string, commands ...string) policy.Source {
 	var actions []string
 	for _, command := range commands {
 		actions = append(actions, fmt.Sprintf("Action::%q", command))
@@ -73,7 +77,8 @@ func permitting(kind, name string, commands ...string) policy.Source {
 	}
 }
 
-// policyID makes a valid policy ID of any name: order.remindAt becomes order-remind-at. A long one ends with a hash.
+// policyID converts any name to a valid policy ID: order.remindAt becomes order-remind-at. An ID that would be too long
+// is shortened and ends with a hash of the name.
 func policyID(name string) string {
 	var id strings.Builder
 	for _, r := range name {
@@ -87,24 +92,26 @@ func policyID(name string) string {
 		}
 	}
 
-	const most = 64
-	if id.Len() <= most {
+	const maxLength = 64
+	if id.Len() <= maxLength {
 		return id.String()
 	}
 
-	hash := fmt.Sprintf("-%x", sha256.Sum256([]byte(name)))[:9]
-	return id.String()[:most-len(hash)] + hash
+	hash := sha256.Sum256([]byte(name))
+	suffix := fmt.Sprintf("-%x", hash[:4])
+	return id.String()[:maxLength-len(suffix)] + suffix
 }
 
-// readPolicies reads the policies. That happens first, because nothing may start if they contain a mistake.
+// readPolicies reads the principal keys and the policies. It runs early, because no role may start if a policy contains
+// a mistake.
 func (p *Process) readPolicies() (err error) {
 	if p.Keys, err = p.Settings.Principals.Keyring(); err != nil {
 		return err
 	}
 
-	c := &p.Settings.Policies
+	settings := &p.Settings.Policies
 	p.commandKeys = p.Keys
-	if c.Mode == "off" {
+	if settings.Mode == "off" {
 		p.commandKeys = cmp.Or(p.Keys, principal.Unkeyed())
 		if p.Public() {
 			p.Log.Warn("no policies are enforced: anyone who has a token may do and see everything",
@@ -114,16 +121,16 @@ func (p *Process) readPolicies() (err error) {
 		return nil
 	}
 
-	words, err := Vocabulary(p.Program.Set)
+	vocabulary, err := Vocabulary(p.Program.Set)
 	if err != nil {
 		return err
 	}
 
 	p.Policies, err = policy.New(policy.Config{
-		Vocabulary: words,
-		Dir:        c.Dir,
+		Vocabulary: vocabulary,
+		Dir:        settings.Dir,
 		BuiltIn:    BuiltInPolicies(p.Program),
-		Anonymous:  c.AnonymousRoles,
+		Anonymous:  settings.AnonymousRoles,
 		Reloaded:   p.metrics.ObservePolicyReload,
 		Logger:     p.Log,
 	})
@@ -133,35 +140,36 @@ func (p *Process) readPolicies() (err error) {
 
 	if p.Has(config.RoleAPI) && p.Policies.PermitsAnonymous() {
 		p.Log.Warn("the policies permit anonymous callers, so the HTTP API accepts some requests without a token",
-			"anonymousRoles", c.AnonymousRoles)
+			"anonymousRoles", settings.AnonymousRoles)
 	}
 
-	p.Group.Go(lifecycle.Last, "policies", p.Policies.Run) // it watches their files
+	p.Group.Go(lifecycle.Last, "policies", p.Policies.Run) // Run reloads the policies when their files change.
 	return nil
 }
 
-// Authorizer lets policies decide for a command processor.
+// Authorizer authorizes the commands of a command processor with policies.
 type Authorizer struct{ Policies *policy.Engine }
 
-// Authorize implements producer.Authorizer.
-func (a Authorizer) Authorize(q *processor.AuthorizationRequest) processor.Decision {
-	d := a.Policies.Command(&policy.Request{
-		Principal:  q.Principal,
-		Command:    q.Command,
-		Stream:     q.Stream,
-		Exists:     q.Exists,
-		Attributes: q.Attributes,
-		Owner:      q.Owner,
-		Backdated:  q.Backdated,
+// Authorize implements processor.Authorizer.
+func (a Authorizer) Authorize(request *processor.AuthorizationRequest) processor.Decision {
+	decision := a.Policies.Command(&policy.Request{
+		Principal:  request.Principal,
+		Command:    request.Command,
+		Stream:     request.Stream,
+		Exists:     request.Exists,
+		Attributes: request.Attributes,
+		Owner:      request.Owner,
+		Backdated:  request.Backdated,
 	})
-	return processor.Decision{Allowed: d.Allowed, Policy: d.Policy}
+	return processor.Decision{Allowed: decision.Allowed, Policy: decision.Policy}
 }
 
-// devValid is how long signatures are valid in dev. Its Kafka keeps no time, so a command would expire while dev is
-// off.
-const devValid = 24 * time.Hour
+// devSignatureValidity is how long signatures are valid in `cqrsflow dev`. The embedded Kafka does not record when it
+// received a command, so with the normal validity a command would expire while dev is stopped.
+const devSignatureValidity = 24 * time.Hour
 
-// signer returns what signs as a service, or nil if there are no keys, in a role that needs none.
+// signer returns a signer for the service. It returns nil if there are no keys, which happens only in roles that do not
+// need them.
 func (p *Process) signer(service string) *principal.Signer {
 	if p.commandKeys == nil {
 		return nil
@@ -173,20 +181,23 @@ func (p *Process) signer(service string) *principal.Signer {
 		Clock: kafkaclient.Now,
 	}
 	if p.Local {
-		s.Valid = devValid
+		s.Valid = devSignatureValidity
 	}
 
 	return s
 }
 
-// Signing publishes commands that are signed as a service. The publisher itself, which the API uses too, does not sign.
+// Signing publishes commands that are signed as a service. The underlying publisher, which the API also uses, does not
+// sign.
 type Signing struct {
 	publisher *producer.Publisher
 	signer    *principal.Signer
 }
 
 // As returns a publisher that signs as the service.
-func (p *Process) As(service string) Signing { return Signing{p.publisher, p.signer(service)} }
+func (p *Process) As(service string) Signing {
+	return Signing{publisher: p.publisher, signer: p.signer(service)}
+}
 
 // Enqueue signs a command and passes it to the publisher.
 func (s Signing) Enqueue(
@@ -232,7 +243,7 @@ func (s Signing) Await(
 	return s.publisher.Await(ctx, c, aggregate, contentType, body, u)
 }
 
-// sign signs a command. The signature includes its ID, so a command without one gets it here.
+// sign signs a command. The signature covers the command ID, so sign generates an ID if there is none.
 func (s Signing) sign(c *event.Command, aggregate, contentType string, body []byte) error {
 	c.Aggregate = aggregate
 	if c.ID == "" {

@@ -17,36 +17,47 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
-// Listen opens the port at addr, the value of the setting key. If another process uses the default port, it takes the
-// next that is free. An address that was set is never changed.
+// Listen opens the port at addr, which is the value of the setting key. If addr is the default and is in use, Listen
+// takes the next free port. It never changes an address that was set explicitly.
 func (p *Process) Listen(key, addr string) (net.Listener, error) {
-	cfg, log := p.Settings, p.Log
-	l, err := net.Listen("tcp", addr)
-	if errors.Is(err, syscall.EADDRINUSE) && cfg.Source(key) == config.FromDefault {
-		host, port, _ := net.SplitHostPort(addr) // a default is valid
-		for n, _ := strconv.Atoi(port); errors.Is(err, syscall.EADDRINUSE); {
-			n++
-			l, err = net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(n)))
-		}
-
+	setting := p.Settings.Name(key)
+	listener, err := net.Listen("tcp", addr)
+	if errors.Is(err, syscall.EADDRINUSE) && p.Settings.Source(key) == config.FromDefault {
+		listener, err = listenOnNextFreePort(addr)
 		if err == nil {
-			log.Info("another process uses the default port: taking the next that is free",
-				"setting", cfg.Name(key), "default", addr, "address", l.Addr())
+			p.Log.Info("another process uses the default port: taking the next that is free",
+				"setting", setting, "default", addr, "address", listener.Addr())
 		}
 	}
 
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return nil, fmt.Errorf("%w: address %s is in use: stop the program that uses it, or choose another with %s",
-			event.ErrConfig, addr, cfg.Name(key))
+			event.ErrConfig, addr, setting)
 	}
 
 	if err != nil {
-		return nil, fmt.Errorf("%w: listen on %s, from %s: %w", event.ErrConfig, addr, cfg.Name(key), err)
+		return nil, fmt.Errorf("%w: listen on %s, from %s: %w", event.ErrConfig, addr, setting, err)
 	}
 
-	// it is still open if the start has failed
-	p.Group.OnClose("port "+addr, func() error { _ = l.Close(); return nil })
-	return l, nil
+	// Normally the server closes the listener, but not if the start fails before the server runs.
+	p.Group.OnClose("port "+addr, func() error {
+		_ = listener.Close()
+		return nil
+	})
+	return listener, nil
+}
+
+// listenOnNextFreePort opens the first free port above the port of addr. addr is a default, so it is valid.
+func listenOnNextFreePort(addr string) (net.Listener, error) {
+	host, portText, _ := net.SplitHostPort(addr)
+	port, _ := strconv.Atoi(portText)
+	for {
+		port++
+		listener, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(port)))
+		if !errors.Is(err, syscall.EADDRINUSE) {
+			return listener, err
+		}
+	}
 }
 
 // publicPort is the HTTP server of the public port. server is nil if the application serves the App itself.
@@ -71,31 +82,32 @@ func (p *publicPort) start(group *lifecycle.Group) {
 	})
 }
 
-// listenPublic opens the public port. It is served at the end of the start.
+// listenPublic opens the public port. The last step of the start begins serving it.
 func (p *Process) listenPublic() (err error) {
-	s := &p.Settings.Roles
-	c := httpserver.Config{
+	settings := &p.Settings.Roles
+	cfg := httpserver.Config{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { p.Handler.ServeHTTP(w, r) }),
 		Grace:   drainTimeout,
 	}
-	if s.TLSCert != "" {
-		if p.public.certificate, err = httpserver.OpenCertificate(s.TLSCert, s.TLSKey, 0, p.Log); err != nil {
+	if settings.TLSCert != "" {
+		p.public.certificate, err = httpserver.OpenCertificate(settings.TLSCert, settings.TLSKey, 0, p.Log)
+		if err != nil {
 			return err
 		}
 
-		c.Certificate = p.public.certificate.Get
+		cfg.Certificate = p.public.certificate.Get
 	}
 
-	if c.Listener, err = p.Listen("http.addr", s.HTTP); err != nil {
+	if cfg.Listener, err = p.Listen("http.addr", settings.HTTP); err != nil {
 		return err
 	}
 
-	p.URL = baseURL(c.Listener.Addr().String())
+	p.URL = baseURL(cfg.Listener.Addr().String())
 	if p.public.certificate != nil {
 		p.URL = "https" + strings.TrimPrefix(p.URL, "http")
 	}
 
-	p.public.server, err = httpserver.New(c)
+	p.public.server, err = httpserver.New(cfg)
 	return err
 }
 
@@ -105,6 +117,7 @@ func baseURL(addr string) string {
 	if err != nil {
 		return "http://" + addr
 	}
+
 	if host == "" || net.ParseIP(host).IsUnspecified() {
 		host = "127.0.0.1"
 	}

@@ -11,26 +11,26 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
-// Program is a whole program: its own parts and its features. It never changes.
+// Program consists of the application's parts and its features. It is immutable.
 type Program struct {
 	*program.Set
 	Features []*Feature
-	// Schema has the settings of the core and of the features.
+	// Schema describes the settings of the core and of the features.
 	Schema *config.Schema
 }
 
-// apiPaths are the paths of the core's API that begin with a word of their own; v1Paths finds those in the routes of a
-// feature.
 var (
+	// apiPaths are the fixed path prefixes of the core's API. The application's parts cannot use them.
 	apiPaths = []string{"/v1/commands", "/v1/events", "/v1/pipeline", "/v1/principal"}
-	v1Paths  = regexp.MustCompile(`/v1/[a-z-]+`)
+	// v1Paths finds such prefixes in the routes of a feature.
+	v1Paths = regexp.MustCompile(`/v1/[a-z-]+`)
 )
 
 // NewProgram checks the parts, and connects them. Errors wrap event.ErrConfig.
 func NewProgram[P AnyPart](parts ...P) (*Program, error) {
 	p := &Program{}
-	b := program.Built{Others: []string{"processor"}, Paths: slices.Clone(apiPaths)}
-	var own []program.Part
+	builtIn := program.Built{Others: []string{"processor"}, Paths: slices.Clone(apiPaths)}
+	var domainParts []program.Part
 	var sections []config.Section
 	var roles []config.Role
 	for i, wrapped := range parts {
@@ -40,25 +40,26 @@ func NewProgram[P AnyPart](parts ...P) (*Program, error) {
 				"cqrsflow.Aggregate", event.ErrConfig, i+1)
 		}
 
-		f := part.feature
-		if f == nil {
-			own = append(own, *part.domain)
+		feature := part.feature
+		if feature == nil {
+			domainParts = append(domainParts, *part.domain)
 			continue
 		}
 
-		if p.Feature(f.Name) != nil {
-			return nil, fmt.Errorf("%w: the program has the part %s twice", event.ErrConfig, f.Name)
+		if p.Feature(feature.Name) != nil {
+			return nil, fmt.Errorf("%w: the program has the part %s twice", event.ErrConfig, feature.Name)
 		}
 
-		p.Features = append(p.Features, f)
-		b.Types = slices.Concat(b.Types, f.Closed, f.Aggregates)
-		b.Closed = append(b.Closed, f.Closed...)
-		b.Paths = append(b.Paths, v1Paths.FindAllString(f.Routes, -1)...)
-		if f.Settings.Struct != nil {
-			sections = append(sections, f.Settings)
+		p.Features = append(p.Features, feature)
+		builtIn.Types = slices.Concat(builtIn.Types, feature.Closed, feature.Aggregates)
+		builtIn.Closed = append(builtIn.Closed, feature.Closed...)
+		builtIn.Paths = append(builtIn.Paths, v1Paths.FindAllString(feature.Routes, -1)...)
+		if feature.Settings.Struct != nil {
+			sections = append(sections, feature.Settings)
 		}
-		if f.Role.Name != "" {
-			roles = append(roles, f.Role)
+
+		if feature.Role.Name != "" {
+			roles = append(roles, feature.Role)
 		}
 	}
 
@@ -68,14 +69,16 @@ func NewProgram[P AnyPart](parts ...P) (*Program, error) {
 		return nil, err
 	}
 
-	p.Set = &program.Set{Types: b.Types, Closed: b.Closed} // to reserve the names of the built-in consumers
+	// A preliminary set without the application's parts yields the built-in consumers, whose names are reserved.
+	p.Set = &program.Set{Types: builtIn.Types, Closed: builtIn.Closed}
 	for _, c := range p.Consumers(defaults) {
-		b.Projections = append(b.Projections, c.Projection)
+		builtIn.Projections = append(builtIn.Projections, c.Projection)
 	}
 
-	if p.Set, err = program.New(b, own...); err != nil {
+	if p.Set, err = program.New(builtIn, domainParts...); err != nil {
 		return nil, err
 	}
+
 	if len(p.Open()) == 0 {
 		return nil, fmt.Errorf("%w: this program has no aggregates: add cqrsflow.Aggregate", event.ErrConfig)
 	}
@@ -83,7 +86,7 @@ func NewProgram[P AnyPart](parts ...P) (*Program, error) {
 	return p, nil
 }
 
-// Feature returns the feature with a name, or nil.
+// Feature returns the feature with the given name, or nil.
 func (p *Program) Feature(name string) *Feature {
 	for _, f := range p.Features {
 		if f.Name == name {
@@ -94,21 +97,22 @@ func (p *Program) Feature(name string) *Feature {
 	return nil
 }
 
-// Check returns the settings that the roles of a process need, but do not have, and the validation rules that do not
-// compile. Errors wrap event.ErrConfig.
-func (p *Program) Check(s *config.Settings, o Options) error {
-	var later []string
-	if o.Embed {
-		later = []string{"kafka.brokers", "postgres.url"}
-	}
-	if o.local(s) {
-		later = append(later, "principal.keys")
+// Check returns an error that lists the settings that the roles of a process need but lack, and the validation rules
+// that do not compile. The error wraps event.ErrConfig.
+func (p *Program) Check(settings *config.Settings, options Options) error {
+	var setDuringStart []string
+	if options.Embed {
+		setDuringStart = []string{"kafka.brokers", "postgres.url"}
 	}
 
-	errs := []error{s.Require(later...), p.CheckRules()}
-	for _, f := range p.Features {
-		if f.Check != nil {
-			errs = append(errs, f.Check(s, o.local(s)))
+	if options.local(settings) {
+		setDuringStart = append(setDuringStart, "principal.keys")
+	}
+
+	errs := []error{settings.Require(setDuringStart...), p.CheckRules()}
+	for _, feature := range p.Features {
+		if feature.Check != nil {
+			errs = append(errs, feature.Check(settings, options.local(settings)))
 		}
 	}
 

@@ -19,7 +19,7 @@ import (
 
 // startProcessor starts the role command.
 func (p *Process) startProcessor(ctx context.Context) error {
-	c := &p.Settings.Processor
+	settings := &p.Settings.Processor
 	format, err := deployment.RecordFormat(ctx, p.Settings, p.Program.Logs)
 	if err != nil {
 		return err
@@ -31,18 +31,18 @@ func (p *Process) startProcessor(ctx context.Context) error {
 		Types:           p.Program.Logs,
 		TopicIDs:        p.topicIDs,
 		Dir:             filepath.Join(p.Settings.General.Data, datadir.Stores, p.Settings.General.Prefix),
-		Instance:        c.Instance,
-		SessionTimeout:  c.SessionTimeout,
-		Workers:         c.Workers,
-		BatchRecords:    c.BatchRecords,
-		WindowCount:     c.WindowCount,
-		WindowAge:       c.WindowAge,
-		EventBytes:      int(c.EventBytes),
-		RoundEvents:     c.RoundEvents,
-		CacheBytes:      int(c.CacheBytes / 2),
-		StoreCacheBytes: int64(c.CacheBytes / 2),
+		Instance:        settings.Instance,
+		SessionTimeout:  settings.SessionTimeout,
+		Workers:         settings.Workers,
+		BatchRecords:    settings.BatchRecords,
+		WindowCount:     settings.WindowCount,
+		WindowAge:       settings.WindowAge,
+		EventBytes:      int(settings.EventBytes),
+		RoundEvents:     settings.RoundEvents,
+		CacheBytes:      int(settings.CacheBytes / 2),
+		StoreCacheBytes: int64(settings.CacheBytes / 2),
 		Principals:      p.commandKeys,
-		Reject:          c.Reject,
+		Reject:          settings.Reject,
 		Format:          format,
 		Tracer:          p.Tracer,
 		Logger:          p.Log,
@@ -58,49 +58,54 @@ func (p *Process) startProcessor(ctx context.Context) error {
 	}
 
 	p.Group.Go(lifecycle.Drain, "command processor", proc.Run)
-	p.Ops.RegisterDependent(config.RoleCommand, func() (bool, string) {
-		return processorReady(proc.Status())
-	}, func() bool {
-		parts, _, _ := proc.Status()
-		return !slices.ContainsFunc(parts, func(part processor.Partition) bool {
-			return part.Err != nil && !errors.Is(part.Err, event.ErrUnavailable)
+
+	isReady := func() (bool, string) { return processorReady(proc.Status()) }
+	onlyWaitsForServers := func() bool {
+		partitions, _, _ := proc.Status()
+		return !slices.ContainsFunc(partitions, func(partition processor.Partition) bool {
+			return partition.Err != nil && !errors.Is(partition.Err, event.ErrUnavailable)
 		})
-	})
+	}
+	p.Ops.RegisterDependent(config.RoleCommand, isReady, onlyWaitsForServers)
 	return nil
 }
 
-// processorReady reports whether every worker has joined the group and all assigned partitions serve.
-func processorReady(parts []processor.Partition, joined bool, why error) (bool, string) {
-	if !joined && why != nil {
-		return false, "not in the group: " + why.Error()
+// processorReady reports whether every worker has joined the group and all assigned partitions are serving. It also
+// returns a description for /readyz.
+func processorReady(partitions []processor.Partition, joined bool, joinErr error) (bool, string) {
+	if !joined && joinErr != nil {
+		return false, "not in the group: " + joinErr.Error()
 	}
+
 	if !joined {
 		return false, "waiting for the group to assign partitions"
 	}
 
-	for _, part := range parts {
-		if part.State != "serving" {
-			why := fmt.Sprintf("%s/%d is %s", part.Aggregate, part.Number, part.State)
-			if part.Err != nil {
-				why += ": " + part.Err.Error()
+	for _, partition := range partitions {
+		if partition.State != "serving" {
+			reason := fmt.Sprintf("%s/%d is %s", partition.Aggregate, partition.Number, partition.State)
+			if partition.Err != nil {
+				reason += ": " + partition.Err.Error()
 			}
 
-			return false, why
+			return false, reason
 		}
 	}
 
-	return true, fmt.Sprintf("%d partitions", len(parts))
+	return true, fmt.Sprintf("%d partitions", len(partitions))
 }
 
-// startPublisher starts the publisher of commands. It is ready when outcomes are being read.
+// startPublisher starts the publisher of commands, unless it is already running. The publisher is ready when it has
+// begun to read outcomes.
 func (p *Process) startPublisher(ctx context.Context) error {
 	p.publisherMu.Lock()
 	defer p.publisherMu.Unlock()
+
 	if p.publisher != nil {
 		return nil
 	}
 
-	pub, err := producer.NewPublisher(ctx, producer.PublisherConfig{
+	publisher, err := producer.NewPublisher(ctx, producer.PublisherConfig{
 		Kafka:      p.Kafka,
 		Prefix:     p.Settings.General.Prefix,
 		Aggregates: p.Program.Names(),
@@ -118,10 +123,10 @@ func (p *Process) startPublisher(ctx context.Context) error {
 		return err
 	}
 
-	p.publisher = pub
+	p.publisher = publisher
 	p.Ops.Register("publisher", func() (bool, string) {
 		select {
-		case <-pub.Ready():
+		case <-publisher.Ready():
 			return true, ""
 		default:
 			return false, "outcomes are not being read yet"
@@ -133,6 +138,7 @@ func (p *Process) startPublisher(ctx context.Context) error {
 func (p *Process) closePublisher() error {
 	p.publisherMu.Lock()
 	defer p.publisherMu.Unlock()
+
 	if p.publisher != nil {
 		p.publisher.Close()
 	}
