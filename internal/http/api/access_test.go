@@ -79,12 +79,12 @@ func (f *fixture) as(who, method, path, body string) reply {
 
 func TestEveryOperationNeedsAToken(t *testing.T) {
 	f := guarded(t)
-	for i := range f.api.routes {
-		rt := &f.api.routes[i]
+	for i := range f.api.operations {
+		rt := &f.api.operations[i].Route
 		path := strings.NewReplacer("{aggregates}", "orders", "{id}", "o1", "{command}", "pay", "{commandId}", "c-1").
-			Replace(rt.path)
-		r := f.do(rt.method, path, "")
-		if rt.open {
+			Replace(rt.Path)
+		r := f.do(rt.Method, path, "")
+		if rt.Open {
 			if r.status == 401 {
 				t.Errorf("%s asks for a token", path)
 			}
@@ -96,7 +96,7 @@ func TestEveryOperationNeedsAToken(t *testing.T) {
 			t.Errorf("%s: %s", path, r.body)
 		}
 
-		if p := f.as("down", rt.method, path, "").want(503).problem(); p.Code != "unavailable" ||
+		if p := f.as("down", rt.Method, path, "").want(503).problem(); p.Code != "unavailable" ||
 			strings.Contains(p.Detail, "10.0.0.7") {
 			t.Errorf("%s: %+v", path, p)
 		}

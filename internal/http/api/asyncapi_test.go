@@ -18,13 +18,14 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/documents"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shopparts"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-func described(prefix string) (out []Topics) {
+func Described(prefix string) (out []Topics) {
 	for _, t := range shoptest.Types() {
 		names := topology.TopicsOf(prefix, t.Name)
 		out = append(out, Topics{t, names.Commands, names.Events, names.Outcomes})
@@ -36,7 +37,7 @@ func described(prefix string) (out []Topics) {
 // TestAsyncAPI checks what readers of the document rely on: it has every topic with every message, and its references
 // resolve.
 func TestAsyncAPI(t *testing.T) {
-	data, err := asyncAPI(described("mine"), shopparts.Comments())
+	data, err := documents.AsyncAPI(Described("mine"), shopparts.Comments())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +100,7 @@ func TestAsyncAPI(t *testing.T) {
 // TestAsyncAPIProtoFilesCompile reads an event with nothing but the document: it compiles the .proto files in it, and
 // decodes an event that this program encoded.
 func TestAsyncAPIProtoFilesCompile(t *testing.T) {
-	data, err := asyncAPI(described(""), shopparts.Comments())
+	data, err := documents.AsyncAPI(Described(""), shopparts.Comments())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -152,7 +153,7 @@ func TestAsyncAPIProtoFilesCompile(t *testing.T) {
 	read := map[string]protoreflect.MessageDescriptor{}
 	for _, m := range doc.Components.Messages {
 		file := compiled.FindFileByPath(doc.Components.Schemas[strings.TrimPrefix(m.Protobuf.File.Ref,
-			schemaPrefix)].File)
+			documents.SchemaPrefix)].File)
 		short := m.Protobuf.Message[strings.LastIndex(m.Protobuf.Message, ".")+1:]
 		d := file.Messages().ByName(protoreflect.Name(short))
 		if d == nil || string(d.FullName()) != m.Protobuf.Message {

@@ -2,10 +2,8 @@ package api
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 
 	oteltrace "go.opentelemetry.io/otel/trace"
@@ -13,51 +11,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/producer"
 )
-
-// Commands publishes commands and returns their outcomes; *producer.Publisher implements it.
-type Commands interface {
-	// Publish returns once the command is durable.
-	Publish(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (producer.Receipt, error)
-	// Do publishes a command and waits for its outcome until the context's deadline. event.ErrUnavailable means that
-	// the command was not published, producer.ErrPending that it was and has no outcome yet. After any other
-	// event.ErrOutcomeUnknown it may have been published.
-	Do(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error)
-	// Await also waits for what follows from the command: see producer.Publisher.
-	Await(
-		ctx context.Context,
-		c event.Command,
-		aggregate, contentType string,
-		body []byte,
-		u producer.Until,
-	) (first, last event.Outcome, err error)
-	// Enqueue returns before the command is durable; commands of one stream keep their order. Unless it fails, it calls
-	// done once, from another goroutine, with what Do would have returned.
-	Enqueue(
-		ctx context.Context,
-		c event.Command,
-		aggregate, contentType string,
-		body []byte,
-		done func(event.Outcome, error),
-	) error
-	// Sent returns the command that an outcome belongs to, or event.ErrNotFound.
-	Sent(ctx context.Context, o event.Outcome) (*producer.Sent, error)
-}
 
 // Progress reports how far a read model is.
 type Progress = readstore.Progress
-
-// Topics names the topics of an aggregate type or a boundary.
-type Topics struct {
-	Type                       *aggregates.Type
-	Commands, Events, Outcomes string
-}
 
 // Config configures an API. Parts that are nil have no endpoints; at least one must be set.
 type Config struct {
@@ -204,20 +167,6 @@ func (c *Config) validate() error {
 	return nil
 }
 
-func (a *API) waitNames() []string {
-	return slices.Sorted(maps.Keys(a.cfg.WaitFor))
-}
-
-// Types of the query service that a Config contains.
-type (
-	Access  = queryservice.Access
-	History = queryservice.History
-	Parked  = queryservice.DeadLetters
-	States  = queryservice.States
-	Listed  = queryservice.List
-	Own     = queryservice.CustomQuery
-)
-
 // NewQueryService returns the query service of a configuration, for a process that serves no HTTP API. Its errors wrap
 // event.ErrConfig.
 func NewQueryService(cfg Config) (*queryservice.Service, error) {
@@ -242,4 +191,19 @@ func (c *Config) newQueryService() *queryservice.Service {
 		HasLogin:      c.Authenticate != nil,
 		Logger:        c.Logger,
 	})
+}
+
+// Extensions are what features add to the API. The zero value adds nothing.
+type Extensions struct {
+	// Endpoints are further queries, and MoreModels the read models behind them.
+	Endpoints  []Endpoint
+	MoreModels []readstore.Model
+	// Check refuses a decoded command before it is published.
+	Check func(t *aggregates.Type, command any) *event.FieldError
+	// Assigner chooses the variants that decide commands.
+	Assigner Assigner
+	// Described are operations that other services serve at the same address, and Problems those that only they answer
+	// with. Both are for the document.
+	Described []apidoc.Operation
+	Problems  []apidoc.Problem
 }

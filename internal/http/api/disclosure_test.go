@@ -9,6 +9,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
@@ -42,7 +45,7 @@ func (f *fixture) logAnnotation(stream event.StreamID) {
 func TestCommandsWithoutEventsAreForTheirSenders(t *testing.T) {
 	f := ownedByAda(t)
 	f.logAnnotation("o1")
-	for _, kind := range outcomeKinds {
+	for _, kind := range commandapi.OutcomeKinds {
 		t.Run(kind.String(), func(t *testing.T) {
 			f.history.outcome = event.Outcome{
 				Aggregate: "order", Stream: "o1", CommandID: "key-of-bea", Kind: kind, Principal: "user:bea",
@@ -107,20 +110,21 @@ func TestTransactionsHideUnreadableStreams(t *testing.T) {
 		return transaction, nil
 	}
 
-	for name, send := range map[string]func(who string) []EventRef{
-		"response": func(who string) []EventRef {
-			return decode[Accepted](t, f.as(who, http.MethodPost, "/v1/orders/o1/pay", "{}").body).Events
+	for name, send := range map[string]func(who string) []apicore.EventRef{
+		"response": func(who string) []apicore.EventRef {
+			return decode[apicore.Accepted](t, f.as(who, http.MethodPost, "/v1/orders/o1/pay", "{}").body).Events
 		},
-		"batch": func(who string) []EventRef {
+		"batch": func(who string) []apicore.EventRef {
 			r := f.do(http.MethodPost, "/v1/commands", `{"aggregate":"order","id":"o1","command":"pay"}`,
 				"Content-Type", ndjson, "Authorization", "Bearer "+who)
-			return decode[Accepted](t, r.body).Events
+			return decode[apicore.Accepted](t, r.body).Events
 		},
-		"recorded outcome": func(who string) []EventRef {
-			return decode[Accepted](t, f.as(who, http.MethodGet, "/v1/orders/o1/commands/k", "").body).Events
+		"recorded outcome": func(who string) []apicore.EventRef {
+			return decode[apicore.Accepted](t, f.as(who, http.MethodGet, "/v1/orders/o1/commands/k", "").body).Events
 		},
-		"list of commands": func(who string) []EventRef {
-			return decode[CommandList](t, f.as(who, http.MethodGet, "/v1/orders/o1/commands", "").body).Items[0].Events
+		"list of commands": func(who string) []apicore.EventRef {
+			return decode[commandapi.CommandList](t,
+				f.as(who, http.MethodGet, "/v1/orders/o1/commands", "").body).Items[0].Events
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -164,7 +168,7 @@ func TestTransactionsOfOthers(t *testing.T) {
 		e.Transaction.Stream = "bea"
 		f.history.events = []readstore.Event{{Recorded: event.Recorded{Envelope: e}}}
 		for who, want := range map[string]string{"ada/customer": "", "ann/auditor": "bea"} {
-			list := decode[EventList](t, f.as(who, http.MethodGet, "/v1/orders/o1/events", "").body)
+			list := decode[queryapi.EventList](t, f.as(who, http.MethodGet, "/v1/orders/o1/events", "").body)
 			if got := list.Items[0].Transaction.Stream; got != want {
 				t.Errorf("%s sees the subject %q, want %q", who, got, want)
 			}

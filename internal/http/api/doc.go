@@ -1,11 +1,15 @@
-// Package api is the HTTP API for commands and queries. Its contract is the OpenAPI document that it serves at
-// /openapi.json; /docs shows the same to people.
+// Package api assembles the HTTP API for commands and queries. Its contract is the OpenAPI document that it serves at
+// /openapi.json. The page /docs shows the same information to people.
 //
-// The command endpoints, list, history and documentation of an aggregate follow from its registration and the
-// descriptors of its messages. Features add others through Extensions. JSON answers have types of their own, most of
-// them in dto.go; wire messages and rows are never exposed.
+// The operations of an aggregate follow from its registration and from the descriptors of its messages. Features add
+// other operations through Extensions. routes.go lists all operations, and these packages implement them:
 //
-// Handlers return errors, and problemOf alone decides what callers learn of them. The bodies of commands are parsed
-// here, so that unreadable ones are refused immediately. Validating them is left to the processor, which has to do it
-// anyway for commands that were published directly to the topic.
+//   - apicore: the router, authentication, request parsing and problems.
+//   - commandapi: commands and their outcomes.
+//   - queryapi: queries and live queries.
+//   - pipelineapi: the status and repair of the pipeline.
+//   - documents: OpenAPI, AsyncAPI and /docs.
+//
+// Package queryservice checks all permissions. JSON responses have dedicated types, so wire messages and rows are never
+// exposed.
 package api

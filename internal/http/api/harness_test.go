@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"io"
 	"log/slog"
 	"net/http"
@@ -21,6 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -554,13 +556,13 @@ func (r reply) masked() string {
 }
 
 // problem checks that the answer is a complete problem, and returns it.
-func (r reply) problem() Problem {
+func (r reply) problem() apicore.Problem {
 	r.t.Helper()
 	if got := r.header.Get("Content-Type"); got != "application/problem+json" {
 		r.t.Errorf("the content type of a %d is %q", r.status, got)
 	}
 
-	var p Problem
+	var p apicore.Problem
 	d := json.NewDecoder(strings.NewReader(r.body))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&p); err != nil {
@@ -585,3 +587,5 @@ func (r reply) want(status int) reply {
 }
 
 const placeBody = `{"customer":"c1","lines":[{"sku":"cd","name":"A CD","quantity":2,"price":{"amount":"5.5","currency":"USD"}}],"notes":"Wrap it."}`
+
+var update = flag.Bool("update", false, "rewrite golden responses")

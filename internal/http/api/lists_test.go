@@ -253,7 +253,7 @@ func TestOwnPartsAreDocumented(t *testing.T) {
 		`"/v1/trials"`, `"/v1/trials/{id}"`, `"minNumber"`, `"measuredFrom"`, `"createdAt"`,
 		`"/v1/busy/{who}"`, "A comment of theirs.",
 	} {
-		if !strings.Contains(string(f.api.openapi), want) {
+		if !strings.Contains(string(f.api.documents.OpenAPI), want) {
 			t.Errorf("the document lacks %s", want)
 		}
 	}

@@ -15,6 +15,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
@@ -147,7 +149,7 @@ func TestALiveQuerySendsWhatHasChanged(t *testing.T) {
 			t.Fatalf("a change during the first run is lost: %v", w.Header())
 		}
 
-		if runs := m.set(1, liveRefresh-time.Second); runs != 1 || w.text() != strings.Repeat(":\n\n", 5) {
+		if runs := m.set(1, queryapi.LiveRefresh-time.Second); runs != 1 || w.text() != strings.Repeat(":\n\n", 5) {
 			t.Errorf("the same result, and then nothing: %d runs, or more than heartbeats", runs)
 		}
 
@@ -162,19 +164,20 @@ func TestALiveQuerySendsWhatHasChanged(t *testing.T) {
 		}
 
 		m.change(func() { m.value = 7 }) // as by a rebuild
-		<-time.After(liveRefresh)
+		<-time.After(queryapi.LiveRefresh)
 		if messages(w) != "7;" {
 			t.Error("a change without a move is lost")
 		}
 
 		m.forbidden.Store(true)
 		m.set(8, time.Second)
-		if got := messages(w); !strings.HasPrefix(got, "event: problem\n") || !strings.Contains(got, codeDenied) ||
+		if got := messages(w); !strings.HasPrefix(got, "event: problem\n") ||
+			!strings.Contains(got, apicore.CodeDenied) ||
 			m.api.cfg.Live.Streams.Len() != 0 {
 			t.Errorf("once it is forbidden: %s", got)
 		}
 
-		if w := m.open(t, "ada"); !strings.Contains(messages(w), codeDenied) || w.Code != 403 {
+		if w := m.open(t, "ada"); !strings.Contains(messages(w), apicore.CodeDenied) || w.Code != 403 {
 			t.Errorf("a new one: %d", w.Code)
 		}
 	})

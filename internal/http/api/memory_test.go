@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
 )
 
 // There is room for a few large bodies at a time, however slowly they arrive. Others wait; small bodies are not
@@ -20,7 +22,7 @@ func TestLargeBodiesWaitForRoom(t *testing.T) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	var bodies []*io.PipeWriter
-	for range largeBodies {
+	for range commandapi.LargeBodies {
 		out, in := io.Pipe()
 		bodies = append(bodies, in)
 		r := httptest.NewRequest(http.MethodPost, "/v1/commands", out)

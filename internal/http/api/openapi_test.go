@@ -12,6 +12,9 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/documents"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
 )
 
@@ -37,7 +40,7 @@ func TestOpenAPI(t *testing.T) {
 
 	schemas := doc["components"].(map[string]any)["schemas"].(map[string]any)
 	for _, ref := range refs(doc) {
-		name, ok := strings.CutPrefix(ref, schemaPrefix)
+		name, ok := strings.CutPrefix(ref, documents.SchemaPrefix)
 		if !ok || schemas[name] == nil {
 			t.Errorf("the reference %s leads nowhere", ref)
 		}
@@ -89,9 +92,9 @@ var (
 			ID:       "login",
 			Tag:      "auth",
 			Summary:  "Log in",
-			Body:     Principal{ID: "ada"},
+			Body:     queryapi.Principal{ID: "ada"},
 			Status:   200,
-			Response: Principal{ID: "ada"},
+			Response: queryapi.Principal{ID: "ada"},
 			Problems: []string{"login_failed"},
 		},
 		{
@@ -122,13 +125,13 @@ func TestOthersAreDescribed(t *testing.T) {
 	doc := f.do(http.MethodGet, "/openapi.json", "").want(200).json()
 	components := doc["components"].(map[string]any)
 	for _, ref := range refs(doc) {
-		if name, ok := strings.CutPrefix(ref, schemaPrefix); !ok ||
+		if name, ok := strings.CutPrefix(ref, documents.SchemaPrefix); !ok ||
 			components["schemas"].(map[string]any)[name] == nil {
 			t.Errorf("the reference %s leads nowhere", ref)
 		}
 	}
 
-	if components["securitySchemes"].(map[string]any)[bearer] == nil {
+	if components["securitySchemes"].(map[string]any)[documents.SecurityScheme] == nil {
 		t.Error("the access token is not described")
 	}
 
@@ -271,7 +274,7 @@ func TestDocs(t *testing.T) {
 		}
 	}
 
-	for _, k := range problemKinds {
+	for _, k := range apicore.ProblemKinds {
 		if !strings.Contains(r.body, `id="problem-`+k.Code+`"`) {
 			t.Errorf("the problem %s is not described", k.Code)
 		}
@@ -279,7 +282,7 @@ func TestDocs(t *testing.T) {
 
 	if named := f.do(http.MethodGet, "/docs", "", "X-Forwarded-Host", "shop.example", "X-Forwarded-Proto",
 		"https"); !strings.Contains(named.body, "curl https://shop.example/v1/orders") ||
-		strings.Contains(named.body, exampleHost) {
+		strings.Contains(named.body, documents.ExampleHost) {
 		t.Error("the examples do not name this server")
 	}
 

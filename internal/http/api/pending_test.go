@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -27,7 +28,7 @@ func TestAcceptedOnceKafkaHasIt(t *testing.T) {
 	}
 
 	leaderless.Store(true)
-	if p := place("o2").want(504).problem(); p.Code != codeUnknownOutcome || p.CommandID == "" {
+	if p := place("o2").want(504).problem(); p.Code != apicore.CodeUnknownOutcome || p.CommandID == "" {
 		t.Errorf("the problem is %+v", p)
 	}
 }

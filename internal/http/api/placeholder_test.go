@@ -6,9 +6,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
 // An event that has reached the log with milliseconds as seconds keeps its place in a history, without its data.
@@ -19,8 +19,9 @@ func TestABadEventIsAPlaceholder(t *testing.T) {
 			Body:     &orderv1.OrderPaid{PaidAt: &timestamppb.Timestamp{Seconds: 1_700_000_000_000}},
 		},
 	}
-	got := eventOf(newFixture(t).processor.types["order"], &bad)
-	if got.Sequence != 2 || string(got.Data) != "null" || got.Problem == nil || got.Problem.Code != codeUndecodable {
+	got := apicore.EventOf(newFixture(t).processor.types["order"], &bad)
+	if got.Sequence != 2 || string(got.Data) != "null" || got.Problem == nil ||
+		got.Problem.Code != apicore.CodeUndecodable {
 		t.Errorf("%+v", got)
 	}
 }

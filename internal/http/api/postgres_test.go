@@ -19,6 +19,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -106,7 +109,7 @@ func (l *live) get(path string, headers ...string) reply {
 func (l *live) sameShape(path string, o event.Outcome) {
 	l.t.Helper()
 	typ, _ := shoptest.Lookup(o.Aggregate)
-	text := (&API{service: queryservice.New(queryservice.Config{})}).stateOf(l.t.Context(), typ, o)
+	text := commandapi.New(commandapi.Config{}, queryservice.New(queryservice.Config{})).StateOf(l.t.Context(), typ, o)
 	state := decode[map[string]any](l.t, string(text))
 	r := l.get(path, "Cqrs-After", o.Position.String()).want(200)
 	row := decode[map[string]any](l.t, r.body)
@@ -250,19 +253,19 @@ func TestReading(t *testing.T) {
 		t.Errorf("sales: %s", sales.body)
 	}
 
-	events := decode[EventList](t,
+	events := decode[queryapi.EventList](t,
 		l.get("/v1/orders/o1/events?limit=1", "Cqrs-After", last.Position.String()).want(200).body)
 	if len(events.Items) != 1 || events.Cursor != "1" || events.Items[0].Type != "order.v1.OrderPlaced" {
 		t.Errorf("events: %+v", events)
 	}
 
-	events = decode[EventList](t, l.get("/v1/orders/o1/events?limit=1&cursor="+events.Cursor).want(200).body)
+	events = decode[queryapi.EventList](t, l.get("/v1/orders/o1/events?limit=1&cursor="+events.Cursor).want(200).body)
 	if len(events.Items) != 1 || events.Cursor != "" || events.Items[0].Sequence != 2 {
 		t.Errorf("more events: %+v", events)
 	}
 
 	r := l.get("/v1/orders/o1/commands/" + rejected.CommandID).want(200)
-	if got := decode[Problem](t, r.body); got.Code != "order_not_shipped" || *got.Version != 2 ||
+	if got := decode[apicore.Problem](t, r.body); got.Code != "order_not_shipped" || *got.Version != 2 ||
 		decode[struct{ Status string }](t, string(got.State)).Status != "paid" {
 		t.Errorf("the rejected command: %s", r.body)
 	}

@@ -9,6 +9,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -19,8 +21,9 @@ func TestPreview(t *testing.T) {
 		State:   &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_SHIPPED, Customer: "ada"},
 		Version: 4,
 	}
-	got := map[string]Preview{}
-	for _, p := range decode[PreviewList](t, f.do(http.MethodGet, "/v1/orders/o1/preview", "").want(200).body).Items {
+	got := map[string]queryapi.Preview{}
+	for _, p := range decode[queryapi.PreviewList](t,
+		f.do(http.MethodGet, "/v1/orders/o1/preview", "").want(200).body).Items {
 		got[p.Command] = p
 	}
 
@@ -98,7 +101,7 @@ func TestTheCommandItself(t *testing.T) {
 		return f.do(http.MethodGet, "/v1/orders/o1/commands/c?content=true", "", "Authorization", "Bearer "+who).
 			want(200)
 	}
-	if got := decode[Problem](t, ask("eve/auditor").body).Sent; got == nil ||
+	if got := decode[apicore.Problem](t, ask("eve/auditor").body).Sent; got == nil ||
 		string(got.Data) != `{"text":"ring twice"}` || got.Principal != "user:ada" ||
 		got.Time != start.Format(time.RFC3339Nano) {
 		t.Errorf("%+v", got)

@@ -10,12 +10,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -83,7 +83,7 @@ func TestOrderCalledSearch(t *testing.T) {
 // Events from other programs may have nanoseconds, which rows do not keep.
 func TestStamp(t *testing.T) {
 	at := time.Date(2026, 1, 31, 12, 0, 0, 123456789, time.FixedZone("", 3600))
-	if got := stamp(at); got != "2026-01-31T11:00:00.123456Z" {
+	if got := apicore.FormatTime(at); got != "2026-01-31T11:00:00.123456Z" {
 		t.Errorf("stamp is %s", got)
 	}
 }
@@ -282,7 +282,7 @@ func TestCommandsOfAStream(t *testing.T) {
 		Principal:     "user:u1",
 		Variant:       "shipping=v2",
 	}
-	list := decode[CommandList](t,
+	list := decode[commandapi.CommandList](t,
 		f.do(http.MethodGet, "/v1/orders/o1/commands?outcome=rejected&limit=1", "").want(200).body)
 	if len(list.Items) != 1 || list.Cursor != "41" {
 		t.Fatalf("%+v", list)
@@ -290,7 +290,7 @@ func TestCommandsOfAStream(t *testing.T) {
 
 	if got := list.Items[0]; got.CommandID != "x" || got.Outcome != "rejected" || got.Code != "order_not_paid" ||
 		got.Detail != "it is placed" || got.Principal != "user:u1" || got.Events == nil ||
-		got.Assignment == nil || *got.Assignment != (Assignment{Experiment: "shipping", Variant: "v2"}) {
+		got.Assignment == nil || *got.Assignment != (apicore.Assignment{Experiment: "shipping", Variant: "v2"}) {
 		t.Errorf("%+v", got)
 	}
 
@@ -301,7 +301,7 @@ func TestCommandsOfAStream(t *testing.T) {
 		"?cursor=41":        0,
 		"?cursor=42":        1,
 	} {
-		if list := decode[CommandList](t,
+		if list := decode[commandapi.CommandList](t,
 			f.do(http.MethodGet, "/v1/orders/o1/commands"+query, "").want(200).body); len(list.Items) != n {
 			t.Errorf("%s: %+v", query, list)
 		}
@@ -367,7 +367,7 @@ func TestOutcome(t *testing.T) {
 
 func TestTheOutermostCategoryDecidesTheStatus(t *testing.T) {
 	err := fmt.Errorf("%w: %w", event.ErrUnavailable, event.ErrNotFound)
-	if got := problemOf(err).Status; got != http.StatusServiceUnavailable {
+	if got := apicore.ProblemOf(err).Status; got != http.StatusServiceUnavailable {
 		t.Errorf("the status is %d, want 503", got)
 	}
 }

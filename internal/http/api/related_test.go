@@ -7,11 +7,10 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
-
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
 // Related events name their streams, and the event that a reactor sent their command for.
@@ -25,7 +24,8 @@ func TestRelated(t *testing.T) {
 	purchase.CausationID = "to o1/2"
 	// listed after its effect, because of a clock that is slow
 	f.history.events = []readstore.Event{purchase, recorded(2, "order.v1.OrderPaid", &orderv1.OrderPaid{})}
-	list := decode[RelatedList](t, f.do(http.MethodGet, "/v1/events?correlation=a%2Fb&cursor=x", "").want(200).body)
+	list := decode[queryapi.RelatedList](t,
+		f.do(http.MethodGet, "/v1/events?correlation=a%2Fb&cursor=x", "").want(200).body)
 	if len(list.Items) != 2 || list.Cursor != "next" {
 		t.Fatalf("%+v", list)
 	}
@@ -46,7 +46,7 @@ func TestRelated(t *testing.T) {
 		Kind:      event.Rejected,
 		Code:      "no",
 	}
-	if got := decode[RelatedList](t,
+	if got := decode[queryapi.RelatedList](t,
 		f.do(http.MethodGet, "/v1/events?correlation=c", "").want(200).body).Refused; len(got) != 1 ||
 		got[0].Aggregate != "order" || got[0].Stream != "o1" || got[0].Code != "no" {
 		t.Errorf("refused: %+v", got)

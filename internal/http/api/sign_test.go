@@ -9,6 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
@@ -61,8 +62,8 @@ func TestGatewayIsDocumented(t *testing.T) {
 		}
 	}
 
-	for _, code := range gatewayCodes {
-		if problem(code, "").Code != code {
+	for _, code := range apicore.GatewayCodes {
+		if apicore.NewProblem(code, "").Code != code {
 			t.Errorf("the problem %s is not described", code)
 		}
 	}

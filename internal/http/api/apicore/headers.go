@@ -1,0 +1,111 @@
+package apicore
+
+import (
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+)
+
+// SingleHeader returns the value of a header that may be given only once.
+func SingleHeader(h http.Header, name string) (string, bool, error) {
+	values := h.Values(name)
+	switch len(values) {
+	case 0:
+		return "", false, nil
+	case 1:
+		return strings.TrimSpace(values[0]), true, nil
+	}
+
+	return "", false, Malformed(name, "it may be given only once")
+}
+
+// Preferences are those of the header Prefer (RFC 7240) that the API supports. Others are ignored, as the RFC requires.
+type Preferences struct {
+	wait  time.Duration
+	Async bool
+	// HasWait distinguishes "wait=10" from the default.
+	HasWait bool
+	// Minimal leaves the state out of the answer.
+	Minimal bool
+}
+
+func ParsePreferences(h http.Header) (Preferences, error) {
+	p := Preferences{wait: queryservice.DefaultWait}
+	returns := ""
+	for _, part := range SplitList(h.Values("Prefer")) {
+		part, _, _ = strings.Cut(part, ";")
+		name, value, _ := strings.Cut(part, "=")
+		switch strings.ToLower(strings.TrimSpace(name)) {
+		case "respond-async":
+			p.Async = true
+		case "return":
+			if returns == "" { // the first one counts
+				returns = strings.Trim(strings.TrimSpace(value), `"`)
+				p.Minimal = strings.EqualFold(returns, "minimal")
+			}
+		case "wait":
+			if p.HasWait {
+				continue // the first one counts
+			}
+
+			value = strings.Trim(strings.TrimSpace(value), `"`)
+			seconds, err := strconv.ParseUint(value, 10, 31)
+			if err != nil {
+				return p, Malformed("Prefer",
+					fmt.Sprintf("wait is %s; it must be a whole number of seconds, 0 to %d",
+						queryservice.Quote(value), queryservice.MaxWait/time.Second))
+			}
+
+			p.HasWait = true
+			p.wait = min(time.Duration(seconds)*time.Second, queryservice.MaxWait)
+		}
+	}
+
+	return p, nil
+}
+
+// Timeout returns how long to wait, which is at least queryservice.MinWait.
+func (p Preferences) Timeout() time.Duration { return max(p.wait, queryservice.MinWait) }
+
+// ParseNatural parses a whole number without a sign.
+func ParseNatural(s string) (int64, bool) {
+	if s == "" || strings.Trim(s, "0123456789") != "" {
+		return 0, false
+	}
+
+	n, err := strconv.ParseInt(s, 10, 64)
+	return n, err == nil
+}
+
+// SplitList splits headers whose values are comma-separated lists.
+func SplitList(values []string) []string {
+	var out []string
+	for _, v := range values {
+		for part := range strings.SplitSeq(v, ",") {
+			part = strings.TrimSpace(part)
+			if part != "" {
+				out = append(out, part)
+			}
+		}
+	}
+
+	return out
+}
+
+// notModified reports whether If-None-Match names the entity tag; it compares weakly (RFC 9110, 13.1.2).
+func notModified(h http.Header, etag string) bool {
+	for _, tag := range SplitList(h.Values("If-None-Match")) {
+		if tag == "*" || strings.TrimPrefix(tag, "W/") == etag {
+			return true
+		}
+	}
+
+	return false
+}
+
+func VersionTag(v event.Version) string { return `"` + strconv.FormatInt(int64(v), 10) + `"` }

@@ -1,0 +1,195 @@
+package apicore
+
+import (
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+)
+
+const (
+	// DefaultLimit is the default number of items on a page.
+	DefaultLimit = 50
+	// maxParams limits the number of values in a query string.
+	maxParams = 1000
+)
+
+// Params are the query parameters of a request. The methods that read them remember the first malformed one, for err.
+type Params struct {
+	Values url.Values
+	bad    error
+}
+
+// parseParams refuses unknown and empty parameters, and repeated ones that are no arrays. A filter that is empty by
+// mistake, such as an unset variable of a shell, would select everything. Only q may be empty, because a search form
+// sends it, and the cursor, for the first page.
+func parseParams(raw string, known []QueryParam) (*Params, error) {
+	if n := strings.Count(raw, "&") + 1; n > maxParams { // first, because url.ParseQuery has a limit, too
+		return nil, NewProblem(CodeMalformed,
+			fmt.Sprintf("The query has %d parameters; at most %d are allowed, and %d values for one filter.",
+				n, maxParams, queryservice.MaxValues))
+	}
+
+	values, err := url.ParseQuery(raw)
+	if err != nil {
+		return nil, NewProblem(CodeMalformed,
+			"The query string cannot be parsed: it has a broken percent-encoding or a semicolon.")
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		switch i, n := slices.IndexFunc(known, func(p QueryParam) bool { return p.Name == name }), len(values[name]); {
+		case i < 0:
+			return nil, unknownParam(name, known)
+		case n > 1 && known[i].Schema.Type != huma.TypeArray:
+			return nil, Malformed(name, "it may be given only once")
+		case n > queryservice.MaxValues:
+			return nil, Malformed(name,
+				fmt.Sprintf("it has %d values; at most %d are allowed", n, queryservice.MaxValues))
+		case slices.Contains(values[name], "") && !queryservice.MayBeEmpty(name):
+			return nil, Malformed(name, "it is empty; give it a value, or leave it out")
+		}
+	}
+
+	return &Params{Values: values}, nil
+}
+
+func unknownParam(name string, known []QueryParam) *Problem {
+	message := "there is no such parameter"
+	before := "; there are "
+	for _, p := range known {
+		message, before = message+before+p.Name, ", "
+	}
+
+	return Malformed(strings.ToValidUTF8(name[:min(len(name), 64)], "?"), message)
+}
+
+func (p *Params) Fail(name, message string) {
+	if p.bad == nil {
+		p.bad = Malformed(name, message)
+	}
+}
+
+func (p *Params) Err() error { return p.bad }
+
+func (p *Params) Has(name string) bool { return p.Values.Get(name) != "" }
+
+// Text returns a text that queryservice.CheckText accepts.
+func (p *Params) Text(name string) string {
+	s := p.Values.Get(name)
+	if err := queryservice.CheckText(s); err != nil {
+		p.Fail(name, err.Error())
+		return ""
+	}
+
+	return s
+}
+
+// Stream returns a stream ID, or "" if the parameter is absent.
+func (p *Params) Stream(name string) string {
+	s := p.Values.Get(name)
+	if s == "" {
+		return ""
+	}
+
+	if err := event.CheckStreamID(s); err != nil {
+		p.Fail(name, ValidationMessage(err))
+		return ""
+	}
+
+	return s
+}
+
+func ValidationMessage(err error) string {
+	return strings.TrimPrefix(err.Error(), event.ErrInvalid.Error()+": ")
+}
+
+func (p *Params) OneOf(name string, allowed ...string) string {
+	s := p.Values.Get(name)
+	if s != "" && !slices.Contains(allowed, s) {
+		p.Fail(name, fmt.Sprintf("%s is not one of %s", queryservice.Quote(s), strings.Join(allowed, ", ")))
+		return ""
+	}
+
+	return s
+}
+
+// ManyOf returns the values of a parameter that is repeated, or has commas, without duplicates.
+func (p *Params) ManyOf(name string, allowed ...string) []string {
+	var out []string
+	for part := range strings.SplitSeq(strings.Join(p.Values[name], ","), ",") {
+		part = strings.TrimSpace(part)
+		switch {
+		case part == "" || slices.Contains(out, part):
+		case !slices.Contains(allowed, part):
+			p.Fail(name, fmt.Sprintf("%s is not one of %s", queryservice.Quote(part), strings.Join(allowed, ", ")))
+		default:
+			out = append(out, part)
+		}
+	}
+
+	return out
+}
+
+func (p *Params) Limit() int {
+	if !p.Values.Has("limit") {
+		return DefaultLimit
+	}
+
+	n, err := strconv.Atoi(p.Values.Get("limit"))
+	if err != nil || n < 1 || n > queryservice.MaxLimit {
+		p.Fail("limit",
+			fmt.Sprintf("%s is not a number from 1 to %d", queryservice.Quote(p.Values.Get("limit")),
+				queryservice.MaxLimit))
+		return DefaultLimit
+	}
+
+	return n
+}
+
+func (p *Params) Version(name string, least int64) event.Version {
+	s := p.Values.Get(name)
+	if s == "" {
+		return 0
+	}
+
+	n, ok := ParseNatural(s)
+	if !ok || n < least {
+		p.Fail(name, fmt.Sprintf("%s is not a version; it must be a whole number of at least %d",
+			queryservice.Quote(s), least))
+		return 0
+	}
+
+	return event.Version(n)
+}
+
+// Time returns an RFC 3339 time.
+func (p *Params) Time(name string) time.Time {
+	s := p.Values.Get(name)
+	if s == "" {
+		return time.Time{}
+	}
+
+	t, ok := queryservice.ParseTime(s)
+	if !ok {
+		p.Fail(name, fmt.Sprintf("%s is not a time such as 1997-01-31T12:00:00Z%s", queryservice.Quote(s), PlusHint(s)))
+	}
+
+	return t
+}
+
+// PlusHint explains the most common mistake in times: in a query string, "+" means a space.
+func PlusHint(s string) string {
+	if strings.Contains(s, " ") {
+		return "; write + as %2B"
+	}
+
+	return ""
+}

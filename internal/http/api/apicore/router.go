@@ -1,0 +1,185 @@
+package apicore
+
+import (
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/http/trace"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
+)
+
+// Route is an operation: its path, its parameters and its handler. http.ServeMux could do the matching, but it answers
+// errors in plain text and redirects paths that are not clean.
+type Route struct {
+	Method string
+	// Path has variables as segments in braces. {aggregates} is the plural of a registered aggregate type and {id} a
+	// stream ID; both are checked before the handler is called.
+	Path     string
+	segments []string
+	Query    []QueryParam
+	// Open operations need no token.
+	Open bool
+	// Anonymous reports whether a request without credentials may reach the handler. If nil, it may, and the handler
+	// must check the policies.
+	Anonymous func() bool
+	// Live operations can be live queries. They read one model, after one call of queryservice.Service.BeginRead.
+	Live   bool
+	Handle func(*Call) error
+}
+
+// Call is a request on its way through a handler.
+type Call struct {
+	// NoStore keeps the response out of caches, because its entity tag, a version, means another state in each tenant.
+	NoStore bool
+	// NoCredentials is set if the request is anonymous because it has no credentials.
+	NoCredentials bool
+	// anonymous is set in that case, too, and if Authenticate has returned the anonymous principal.
+	anonymous bool
+
+	Writer http.ResponseWriter
+	// Conn is the server's own ResponseWriter, which http.MaxBytesReader needs to close the connection after a body
+	// that is too large.
+	Conn    http.ResponseWriter
+	Request *http.Request
+	Trace   trace.Context
+	span    tracing.Span
+	// pattern is the route's path; empty if no route matches.
+	pattern string
+	Vars    map[string]string
+	Params  *Params
+	// Aggregate is set if the path has {aggregates}, stream if it has {id}.
+	Aggregate *aggregates.Type
+	Stream    event.StreamID
+	// Live is nil unless this is a run of a live query.
+	Live queryservice.LiveRun
+	// ReleaseMemory releases the memory that the body took; nil if it took none.
+	ReleaseMemory func()
+}
+
+func (rt *Route) match(segments []string) bool {
+	if len(segments) != len(rt.segments) {
+		return false
+	}
+
+	for i, want := range rt.segments {
+		if want[0] != '{' && want != segments[i] {
+			return false
+		}
+	}
+
+	return true
+}
+
+// find returns the first route, in order of registration, that matches the path and the method.
+func (s *Server) find(method, escaped string) (*Route, []string, error) {
+	segments := strings.Split(strings.TrimPrefix(escaped, "/"), "/")
+	for i, segment := range segments {
+		plain, err := url.PathUnescape(segment)
+		if err != nil {
+			return nil, nil, NewProblem(CodeMalformed, "The path has a broken percent-encoding.")
+		}
+
+		segments[i] = plain
+	}
+
+	if method == http.MethodHead {
+		method = http.MethodGet
+	}
+
+	var allowed []string
+	for i := range s.routes {
+		rt := &s.routes[i]
+		if !rt.match(segments) {
+			continue
+		}
+		if rt.Method == method {
+			return rt, segments, nil
+		}
+
+		allowed = append(allowed, rt.Method)
+		if rt.Method == http.MethodGet {
+			allowed = append(allowed, http.MethodHead)
+		}
+	}
+
+	if len(allowed) > 0 {
+		slices.Sort(allowed)
+		allow := strings.Join(slices.Compact(allowed), ", ")
+		return nil, nil, NewProblem(CodeMethod, "The path supports only "+allow+".").WithHeader("Allow", allow)
+	}
+
+	if len(segments) > 1 && segments[0] == "v1" && !s.collections[segments[1]] {
+		return nil, nil, NewProblem(CodeUnknownAggregate,
+			"There is no aggregate type "+queryservice.Quote(segments[1])+"; there are "+
+				strings.Join(s.plurals(), ", ")+".")
+	}
+
+	return nil, nil, NewProblem(CodeNotFound, "There is no such path; see /docs.")
+}
+
+// Bind parses the path's variables and the query parameters.
+func (s *Server) Bind(c *Call, rt *Route, segments []string) error {
+	c.Vars = map[string]string{}
+	for i, name := range rt.segments {
+		if name[0] != '{' {
+			continue
+		}
+
+		name = strings.Trim(name, "{}")
+		c.Vars[name] = segments[i]
+		switch name {
+		case "aggregates":
+			c.Aggregate = s.plural(segments[i])
+			if c.Aggregate == nil {
+				return NewProblem(CodeUnknownAggregate,
+					"There is no aggregate type "+queryservice.Quote(segments[i])+"; there are "+
+						strings.Join(s.plurals(), ", ")+".")
+			}
+		case "id":
+			id, err := event.ParseStreamID(segments[i])
+			if err != nil {
+				return Malformed("id", ValidationMessage(err))
+			}
+
+			c.Stream = id
+		}
+	}
+
+	var err error
+	c.Params, err = parseParams(c.Request.URL.RawQuery, rt.Query)
+	return err
+}
+
+func (s *Server) plural(name string) *aggregates.Type {
+	for _, t := range s.cfg.Aggregates {
+		if t.Plural == name {
+			return t
+		}
+	}
+
+	return nil
+}
+
+func (s *Server) plurals() []string {
+	names := make([]string, len(s.cfg.Aggregates))
+	for i, t := range s.cfg.Aggregates {
+		names[i] = t.Plural
+	}
+
+	return names
+}
+
+// Origin identifies the request in the audit log.
+func (c *Call) Origin() queryservice.Origin {
+	return queryservice.Origin{Method: c.Request.Method, Path: c.Request.URL.Path, TraceID: c.Trace.TraceID}
+}
+
+// PathStream returns the stream that the request's path names.
+func (c *Call) PathStream() queryservice.Stream {
+	return queryservice.Stream{Type: c.Aggregate, ID: c.Stream}
+}

@@ -1,0 +1,63 @@
+// Package apicore contains what all operations of the HTTP API share: the router, authentication, the parsing of
+// requests, problems, and the response types that problems refer to.
+//
+// Handlers return errors. Only ProblemOf decides how much of an error a caller sees.
+package apicore
+
+import (
+	"log/slog"
+	"net/http"
+	"strings"
+
+	oteltrace "go.opentelemetry.io/otel/trace"
+
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+)
+
+// Config configures a Server. The fields are documented in api.Config.
+type Config struct {
+	Aggregates   []*aggregates.Type
+	Authenticate Authenticate
+	ForeignLogin bool
+	Tracer       oteltrace.Tracer
+	Logger       *slog.Logger
+}
+
+// LiveHandler serves a request as a live query. segments are the parts of its path, and unauthenticated is the request
+// as it was before authentication.
+type LiveHandler func(c *Call, rt *Route, segments []string, unauthenticated *http.Request) error
+
+// Server is an http.Handler that authenticates requests and passes them to routes. Call Add and HandleLive before the
+// first request. After that, a Server is safe for concurrent use.
+type Server struct {
+	cfg     Config
+	service *queryservice.Service
+	routes  []Route
+	// collections contains the path segments that can follow /v1/.
+	collections map[string]bool
+	serveLive   LiveHandler
+}
+
+// NewServer returns a Server without routes. The service checks tenants and logs denials.
+func NewServer(cfg Config, service *queryservice.Service) *Server {
+	s := &Server{cfg: cfg, service: service, collections: map[string]bool{}}
+	for _, typ := range cfg.Aggregates {
+		s.collections[typ.Plural] = true
+	}
+
+	return s
+}
+
+// Add adds a route. If two routes match a request, the one that was added first is used.
+func (s *Server) Add(rt Route) {
+	rt.segments = strings.Split(strings.TrimPrefix(rt.Path, "/"), "/")
+	if len(rt.segments) > 1 && rt.segments[0] == "v1" && rt.segments[1][0] != '{' {
+		s.collections[rt.segments[1]] = true
+	}
+
+	s.routes = append(s.routes, rt)
+}
+
+// HandleLive sets the handler of all requests that accept server-sent events.
+func (s *Server) HandleLive(handler LiveHandler) { s.serveLive = handler }

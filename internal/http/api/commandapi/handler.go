@@ -1,0 +1,80 @@
+// Package commandapi contains the HTTP operations that send commands and read their outcomes.
+//
+// The body of a command is parsed here, so that an unreadable body is rejected immediately. The processor validates the
+// body, because it must do that anyway for commands that are published directly to the topic.
+package commandapi
+
+import (
+	"context"
+	"log/slog"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/producer"
+)
+
+// Config configures a Handler. The fields are documented in api.Config.
+type Config struct {
+	Aggregates   []*aggregates.Type
+	Commands     Commands
+	History      queryservice.History
+	Progress     map[string]readstore.Progress
+	WaitFor      map[string][]string
+	Check        func(t *aggregates.Type, command any) *event.FieldError
+	Assigner     Assigner
+	Signer       *principal.Signer
+	MaxBody      int64
+	MaxBatchBody int64
+	Logger       *slog.Logger
+}
+
+// Handler has one method for each operation. It is safe for concurrent use.
+type Handler struct {
+	cfg     Config
+	service *queryservice.Service
+	// bodyMemory limits the memory of large request bodies, in bytes.
+	bodyMemory *semaphore.Weighted
+}
+
+// New returns a Handler that uses the service for permissions and reads.
+func New(cfg Config, service *queryservice.Service) *Handler {
+	return &Handler{
+		cfg:        cfg,
+		service:    service,
+		bodyMemory: semaphore.NewWeighted(LargeBodies * cfg.MaxBatchBody),
+	}
+}
+
+// Commands publishes commands and returns their outcomes; *producer.Publisher implements it.
+type Commands interface {
+	// Publish returns once the command is durable.
+	Publish(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (producer.Receipt, error)
+	// Do publishes a command and waits for its outcome until the context's deadline. event.ErrUnavailable means that
+	// the command was not published, producer.ErrPending that it was and has no outcome yet. After any other
+	// event.ErrOutcomeUnknown it may have been published.
+	Do(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error)
+	// Await also waits for what follows from the command: see producer.Publisher.
+	Await(
+		ctx context.Context,
+		c event.Command,
+		aggregate, contentType string,
+		body []byte,
+		u producer.Until,
+	) (first, last event.Outcome, err error)
+	// Enqueue returns before the command is durable; commands of one stream keep their order. Unless it fails, it calls
+	// done once, from another goroutine, with what Do would have returned.
+	Enqueue(
+		ctx context.Context,
+		c event.Command,
+		aggregate, contentType string,
+		body []byte,
+		done func(event.Outcome, error),
+	) error
+	// Sent returns the command that an outcome belongs to, or event.ErrNotFound.
+	Sent(ctx context.Context, o event.Outcome) (*producer.Sent, error)
+}

@@ -1,0 +1,44 @@
+package commandapi
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+)
+
+const (
+	// smallBody is the size up to which a body is not counted, in bytes. Nearly all commands are smaller.
+	smallBody = 64 << 10
+	// LargeBodies is how many bodies of the largest size fit into the memory limit.
+	LargeBodies = 4
+	// memoryWait is how long a large body waits for memory.
+	memoryWait = 10 * time.Second
+)
+
+// reserveMemory limits the memory that large bodies take together, however many callers send them, and however slowly.
+// It waits until there is enough, which is released when the request has been answered. A size of -1 is unknown, and
+// counts as most.
+func (h *Handler) reserveMemory(c *apicore.Call, size, most int64) error {
+	if size < 0 {
+		size = most
+	}
+	if size <= smallBody {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(c.Request.Context(), memoryWait)
+	defer cancel()
+	if err := h.bodyMemory.Acquire(ctx, size); err != nil {
+		return &apicore.CausedProblem{
+			Problem: apicore.NewProblem(apicore.CodeUnavailable,
+				"Too many large requests are in progress; nothing was done.").WithHeader("Retry-After",
+				"1"),
+			Cause: fmt.Errorf("memory for %d bytes: %w", size, err),
+		}
+	}
+
+	c.ReleaseMemory = func() { h.bodyMemory.Release(size) }
+	return nil
+}

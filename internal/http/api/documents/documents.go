@@ -1,0 +1,78 @@
+// Package documents builds and serves the documents of the HTTP API: the OpenAPI document, the AsyncAPI document, and
+// the page /docs. They are derived from the routes and from the descriptors of the aggregates' messages.
+package documents
+
+import (
+	"bytes"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
+)
+
+// Config is the input of Build. Most fields are documented in api.Config.
+type Config struct {
+	// Operations are the operations of the API, in the order in which /docs lists them.
+	Operations []Operation
+	// HasTenants reports whether operations accept the header Cqrs-Tenant.
+	HasTenants bool
+
+	Aggregates   []*aggregates.Type
+	Topics       []Topics
+	Comments     map[string]string
+	ForeignLogin bool
+	Described    []apidoc.Operation
+	Problems     []apidoc.Problem
+}
+
+// Operation is a route together with its description.
+type Operation struct {
+	Route apicore.Route
+	// Describe adds the route to the OpenAPI document. It is one of the Describe functions of this package, or nil for
+	// a route that is not documented.
+	Describe func(*Builder, *apicore.Route)
+}
+
+// Documents contains the finished documents.
+type Documents struct {
+	// OpenAPI and AsyncAPI are JSON.
+	OpenAPI, AsyncAPI []byte
+	// Page is the HTML of /docs.
+	Page []byte
+}
+
+// ServeOpenAPI is GET /openapi.json.
+func (d *Documents) ServeOpenAPI(c *apicore.Call) error {
+	return c.WriteStatic("application/json", d.OpenAPI)
+}
+
+// ServeAsyncAPI is GET /asyncapi.json.
+func (d *Documents) ServeAsyncAPI(c *apicore.Call) error {
+	return c.WriteStatic("application/json", d.AsyncAPI)
+}
+
+// pagePolicy forbids pages to load anything or to run scripts: everything that they need is in them.
+const pagePolicy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'; base-uri 'none'; " +
+	"form-action 'none'"
+
+// ServePage is GET /docs. It puts the address that the browser uses into the examples.
+func (d *Documents) ServePage(c *apicore.Call) error {
+	c.Writer.Header().Set("Content-Security-Policy", pagePolicy)
+	host := c.Request.Host
+	secure := c.Request.TLS != nil
+	// a gateway on another host, which passes on none of the client's own
+	if h := c.Request.Header.Get("X-Forwarded-Host"); h != "" {
+		host = h
+		secure = c.Request.Header.Get("X-Forwarded-Proto") == "https"
+	}
+
+	if strings.Trim(host, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-:[]") != "" {
+		host = ExampleHost
+	}
+	if secure {
+		host = "https://" + host
+	}
+
+	return c.WriteStatic("text/html; charset=utf-8", bytes.ReplaceAll(d.Page, []byte(ExampleHost), []byte(host)))
+}

@@ -1,0 +1,517 @@
+package documents
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/sse"
+)
+
+// Builder is the OpenAPI document while it is built from the routes.
+type Builder struct {
+	cfg        Config
+	openapi    *huma.OpenAPI
+	registry   huma.Registry
+	comments   map[string]string
+	operations []*huma.Operation     // in the order of registration, for /docs
+	kinds      []apicore.ProblemKind // of problems: problemKinds and those of other services
+}
+
+const about = `Commands change aggregates; queries read the results.
+
+The answer to a command has the aggregate's state, whether the command was accepted or rejected. If it was accepted, the answer also has a position. Send it with a query, as ` + "`Cqrs-After`" + `, and the result includes what the command did. If the read model does not get that far in time, the query fails.
+
+With ` + "`Accept: text/event-stream`" +
+	`, a list, a state or a query of the program is a live query: its result comes as a server-sent event, and again whenever it has changed. An event of the type ` + "`problem`" + ` says why it ends.
+
+Times are UTC in RFC 3339, dates YYYY-MM-DD. Names are camelCase. Unknown fields and parameters are errors. Every error is an RFC 9457 problem with a stable ` + "`code`" + `. A ` + "`traceparent`" + ` in the request is continued. An ` + "`X-Request-Id`" + ` becomes the correlation ID of the command, of its events and of everything that follows from them; ` + "`GET /v1/events?correlation=`" + ` lists these events.`
+
+// Build creates the documents. An error about the configuration wraps event.ErrConfig.
+func Build(cfg Config) (*Documents, error) {
+	texts, err := comments(cfg.Comments)
+	if err != nil {
+		return nil, fmt.Errorf("comments of the schemas: %w", err)
+	}
+
+	d := &Builder{cfg: cfg, comments: texts, registry: huma.NewMapRegistry(SchemaPrefix, schemaNamer())}
+	d.openapi = &huma.OpenAPI{
+		OpenAPI: "3.1.0", Info: &huma.Info{Title: "cqrsflow", Version: "v1", Description: about},
+		Components: &huma.Components{Schemas: d.registry},
+	}
+	if !cfg.ForeignLogin { // nothing is known about that of another program
+		d.openapi.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
+			SecurityScheme: {
+				Type:   "http",
+				Scheme: "bearer",
+				Description: "An access token from POST /v1/auth/login or from a provider of OpenID Connect, or the " +
+					"operator's token.",
+			},
+		}
+	}
+
+	d.narrow()
+	d.kinds = slices.Clone(apicore.ProblemKinds)
+	for _, p := range cfg.Problems {
+		if !slices.ContainsFunc(d.kinds, func(k apicore.ProblemKind) bool { return k.Code == p.Code }) {
+			d.kinds = append(d.kinds, apicore.ProblemKind{Code: p.Code, Status: p.Status, Title: p.Title, Text: p.Text})
+		}
+	}
+
+	for i := range cfg.Operations {
+		if op := &cfg.Operations[i]; op.Describe != nil {
+			op.Describe(d, &op.Route)
+		}
+	}
+
+	for i := range cfg.Described {
+		if err := d.others(&cfg.Described[i]); err != nil {
+			return nil, err
+		}
+	}
+
+	for _, s := range d.registry.Map() {
+		s.AdditionalProperties = dropFalse(s.AdditionalProperties)
+		for _, p := range s.Properties {
+			neverNull(p)
+		}
+	}
+
+	openAPIJSON, err := json.MarshalIndent(d.openapi, "", "  ")
+	if err != nil {
+		return nil, fmt.Errorf("OpenAPI document: %w", err)
+	}
+
+	asyncAPIJSON, err := AsyncAPI(cfg.Topics, cfg.Comments)
+	if err != nil {
+		return nil, err
+	}
+
+	page, err := d.page()
+	if err != nil {
+		return nil, err
+	}
+
+	return &Documents{OpenAPI: openAPIJSON, AsyncAPI: asyncAPIJSON, Page: page}, nil
+}
+
+// dropFalse removes "additionalProperties": false, because answers may gain fields. The schemas of maps stay.
+func dropFalse(additional any) any {
+	if forbidden, ok := additional.(bool); ok && !forbidden {
+		return nil
+	}
+
+	return additional
+}
+
+// neverNull corrects the schemas of Go's slices, which huma takes to be nullable. Here, an empty list is [] or absent.
+func neverNull(s *huma.Schema) {
+	if s.Type == huma.TypeArray {
+		s.Nullable = false
+	}
+
+	if of, ok := s.AdditionalProperties.(*huma.Schema); ok {
+		neverNull(of)
+	}
+}
+
+func header(name, about string) *huma.Param {
+	return &huma.Param{Name: name, In: "header", Description: about, Schema: &huma.Schema{Type: huma.TypeString}}
+}
+
+func pathParam(name, about string) *huma.Param {
+	return &huma.Param{
+		Name:        name,
+		In:          "path",
+		Required:    true,
+		Description: about,
+		Schema:      &huma.Schema{Type: huma.TypeString},
+	}
+}
+
+var (
+	idParam    = pathParam("id", "The stream ID: 1 to 128 of the characters A-Z a-z 0-9 . _ : -")
+	preferTxt  = "`wait=N`: wait for at most N seconds. The default is 10, the maximum 60."
+	minimalTxt = " `return=minimal`: omit `state`, so that neither Kafka nor the network has to carry it."
+
+	queryHeaders = []*huma.Param{
+		header("Cqrs-After",
+			"Positions, separated by commas. The query waits until the read model has reached them, and fails with "+
+				"503 `projection_behind` if it does not in time."),
+		header("Prefer", preferTxt),
+		header("If-None-Match", "Entity tags. If one of them is still current, the answer is 304, without a body."),
+	}
+	waitForHeader = header("Cqrs-Wait-For",
+		"Read models that must apply the command before it is answered: `sql`, `search`, `history`, separated by "+
+			"commas. `behind` names those that did not in time.")
+	awaitHeader = header("Cqrs-Await",
+		"Types of events, separated by commas. If the command is accepted, the answer comes when the first of them "+
+			"has followed from it, in any stream, and has it in `awaited`. If none has followed in time, the answer "+
+			"is 202; send the command again with the same Idempotency-Key to wait on. If a command that followed "+
+			"was refused, the answer is that problem, with `accepted`.")
+	commandHeaders = []*huma.Param{
+		header("Idempotency-Key",
+			"The command's ID, 1 to 64 printable ASCII characters. An accepted command that is repeated with the "+
+				"same ID within a day is not carried out again; the answer has its events and the current state. If "+
+				"absent, an ID is generated and returned."),
+		header("If-Match", "The version that the aggregate must have, in quotes."),
+		header("If-None-Match", "`*`: the aggregate must not exist."),
+		header("Prefer",
+			preferTxt+
+				" `respond-async`: answer 202 without waiting for the outcome; with `wait`, only if there is no "+
+				"outcome by then."+minimalTxt),
+		waitForHeader,
+		awaitHeader,
+		unitParam,
+	}
+	tenantParam = header(apicore.TenantHeader,
+		"The tenant that a service acts for. That of anybody else comes from their login.")
+	unitParam = header(commandapi.UnitHeader,
+		"The customer that the command is for, if its body does not name one. Experiments whose unit is the "+
+			"customer need it.")
+)
+
+// operation adds an operation. problems are the codes that it can answer with, in addition to those that every
+// operation can.
+func (d *Builder) operation(op *huma.Operation, problems ...string) {
+	always := []string{apicore.CodeMalformed, apicore.CodeInternal, apicore.CodeUnavailable}
+	if op.Security == nil { // an empty list means that no token is needed
+		always = append(always, apicore.CodeUnauthenticated, apicore.CodeDenied)
+		if d.cfg.HasTenants {
+			always = append(always, apicore.CodeNoTenant)
+			op.Parameters = append(slices.Clip(op.Parameters), tenantParam)
+		}
+
+		if !d.cfg.ForeignLogin {
+			op.Security = []map[string][]string{{SecurityScheme: {}}}
+		}
+	}
+
+	byStatus := map[int][]string{}
+	problems = slices.Concat(problems, apicore.GatewayCodes)
+	for _, k := range d.kinds {
+		if slices.Contains(problems, k.Code) || slices.Contains(always, k.Code) {
+			byStatus[k.Status] = append(byStatus[k.Status], "`"+k.Code+"`: "+k.Text)
+		}
+	}
+
+	for status, lines := range byStatus {
+		op.Responses[strconv.Itoa(status)] = &huma.Response{
+			Description: strings.Join(lines, "\n\n"),
+			Content:     map[string]*huma.MediaType{"application/problem+json": {Schema: dtoOf[apicore.Problem](d)}},
+		}
+	}
+
+	d.examples(op)
+	d.openapi.AddOperation(op)
+	d.operations = append(d.operations, op)
+	if !slices.ContainsFunc(d.openapi.Tags, func(t *huma.Tag) bool { return t.Name == op.Tags[0] }) {
+		d.openapi.Tags = append(d.openapi.Tags, &huma.Tag{Name: op.Tags[0]})
+	}
+}
+
+// exampleOf returns the example that a command was registered with; nil if there is none.
+func exampleOf(ct aggregates.Command) any {
+	if ct.Example == "" {
+		return nil
+	}
+
+	return json.RawMessage(ct.Example)
+}
+
+// examples adds the missing examples to an operation's request bodies and successful answers.
+func (d *Builder) examples(op *huma.Operation) {
+	contents := []map[string]*huma.MediaType{}
+	if op.RequestBody != nil {
+		contents = append(contents, op.RequestBody.Content)
+	}
+
+	for status, r := range op.Responses {
+		if strings.HasPrefix(status, "2") {
+			contents = append(contents, r.Content)
+		}
+	}
+
+	for _, content := range contents {
+		for media, m := range content {
+			if media != sse.ContentType && m.Schema != nil && m.Example == nil && len(m.Examples) == 0 {
+				m.Example = d.example(m.Schema, "", 0)
+			}
+		}
+	}
+}
+
+func responseHeaders(names ...string) map[string]*huma.Param {
+	all := map[string]string{
+		"ETag": "The aggregate's version, or a hash of the answer.",
+		"Cqrs-Position": "After a command, what to send as Cqrs-After. After a query, how far the read model " +
+			"is, with one position per partition.",
+		"Cqrs-Stale": "`parked`: the projection has parked the stream's latest events, so the answer does " +
+			"not include them.",
+		"Location":            "The path of the command's outcome.",
+		"Idempotent-Replayed": "`true`: the command had already been accepted, and was not carried out again.",
+	}
+	out := map[string]*huma.Param{}
+	for _, n := range names {
+		out[n] = &huma.Param{Description: all[n], Schema: &huma.Schema{Type: huma.TypeString}}
+	}
+
+	return out
+}
+
+func jsonBody(s *huma.Schema) map[string]*huma.MediaType {
+	return map[string]*huma.MediaType{"application/json": {Schema: s}}
+}
+
+// queryOp adds a query. vars are the variables of its path.
+func (d *Builder) queryOp(
+	rt *apicore.Route,
+	path, id, tag, summary, about string,
+	body *huma.Schema,
+	vars []*huma.Param,
+	problems ...string,
+) {
+	op := &huma.Operation{
+		Method:      rt.Method,
+		Path:        path,
+		OperationID: id,
+		Tags:        []string{tag},
+		Summary:     summary,
+		Description: about,
+		Parameters:  slices.Clone(vars),
+	}
+	for _, p := range rt.Query {
+		op.Parameters = append(op.Parameters, &huma.Param{
+			Name:        p.Name,
+			In:          "query",
+			Description: p.Description,
+			Schema:      p.SchemaOf(),
+		})
+	}
+
+	op.Parameters = append(op.Parameters, queryHeaders...)
+	op.Responses = map[string]*huma.Response{
+		"200": {
+			Description: "OK",
+			Content:     jsonBody(body),
+			Headers:     responseHeaders("ETag", "Cqrs-Position", "Cqrs-Stale"),
+		},
+		"304": {Description: "An entity tag in If-None-Match is still current."},
+	}
+	if rt.Live { // the same schema, so that generated clients have one type for both
+		op.Responses["200"].Content[sse.ContentType] = &huma.MediaType{Schema: body}
+		op.Responses["200"].Description = "OK. With `Accept: text/event-stream`, this is a live query: the response " +
+			"is the data of each server-sent event."
+	}
+
+	d.operation(op, append(problems, apicore.CodeBehind)...)
+}
+
+func DescribePrincipal(d *Builder, rt *apicore.Route) {
+	op := &huma.Operation{
+		Method:      rt.Method,
+		Path:        rt.Path,
+		OperationID: "getPrincipal",
+		Tags:        []string{"principal"},
+		Summary:     "Get the caller",
+		Description: "Who the caller is, and the roles that count. It does not matter who has authenticated them.",
+	}
+	op.Responses = map[string]*huma.Response{
+		"200": {Description: "OK", Content: jsonBody(dtoOf[queryapi.Principal](d))},
+	}
+	d.operation(op)
+}
+
+func DescribeEvents(d *Builder, rt *apicore.Route) {
+	for _, t := range d.cfg.Aggregates {
+		list := d.extend(t.Name+".Events", dtoOf[queryapi.EventList](d), "items", &huma.Schema{
+			Type:  huma.TypeArray,
+			Items: d.union(t.Name+".Event", dtoOf[apicore.Event](d), d.events(t)),
+		})
+		d.queryOp(rt, pathOf(rt, t), "listEventsOf_"+t.Name, t.Plural, "List the stream's events", "Oldest first.",
+			list, []*huma.Param{idParam}, apicore.CodeNotFound)
+	}
+}
+
+func DescribeState(d *Builder, rt *apicore.Route) {
+	for _, t := range d.cfg.Aggregates {
+		state := d.extend(t.Name+".StateAt", dtoOf[queryapi.StateAt](d), "state", d.state(t))
+		d.queryOp(rt, pathOf(rt, t), "stateOf_"+t.Name, t.Plural, "Get the state, now or in the past",
+			"At most one of `version`, `recordedAt` and `effectiveAt` can be given.", state, []*huma.Param{idParam},
+			apicore.CodeNotFound, apicore.CodeNotYet, apicore.CodeUndecodable, apicore.CodeIncomplete)
+	}
+}
+
+func DescribeOutcomes(d *Builder, rt *apicore.Route) {
+	for _, t := range d.cfg.Aggregates {
+		d.queryOp(rt, pathOf(rt, t), "listCommandsOf_"+t.Name, t.Plural, "List the commands to the stream",
+			"The commands with their outcomes, latest first. Those of others that appended no events need the "+
+				"permission for the history of all streams. Get a single outcome to see the state that refused the "+
+				"command.",
+			dtoOf[commandapi.CommandList](d), []*huma.Param{idParam})
+	}
+}
+
+func DescribeOutcome(d *Builder, rt *apicore.Route) {
+	for _, t := range d.cfg.Aggregates {
+		either := &huma.Schema{AnyOf: []*huma.Schema{d.accepted(t), dtoOf[apicore.Problem](d)}}
+		d.queryOp(rt, pathOf(rt, t), "outcomeOf_"+t.Name, t.Plural, "Get the outcome of a command",
+			"The body is that of the command's own answer. The status is 200, whatever the outcome was.", either,
+			[]*huma.Param{idParam, pathParam("commandId", "The command's ID.")}, apicore.CodeCommandNotFound,
+			apicore.CodeUndecodable,
+			apicore.CodeIncomplete)
+	}
+}
+
+func DescribeCommands(d *Builder, rt *apicore.Route) {
+	for _, t := range d.cfg.Aggregates {
+		for _, ct := range t.Commands {
+			if ct.Public {
+				d.command(t, ct)
+			}
+		}
+	}
+}
+
+func (d *Builder) command(t *aggregates.Type, ct aggregates.Command) {
+	body := d.message(t.Messages[ct.Type].Descriptor(), sent)
+	about := d.comments[ct.Type]
+	op := &huma.Operation{
+		Method:      http.MethodPost,
+		Path:        "/v1/" + t.Plural + "/{id}/" + ct.Name,
+		OperationID: strings.ReplaceAll(ct.Name, "-", "_") + "_" + t.Name,
+		Tags:        []string{t.Plural},
+		Summary:     summaryOf(ct, about),
+		Description: about,
+		Parameters:  append([]*huma.Param{idParam}, commandHeaders...),
+		RequestBody: &huma.RequestBody{
+			Content: map[string]*huma.MediaType{"application/json": {Schema: body, Example: exampleOf(ct)}},
+		},
+		Responses: map[string]*huma.Response{
+			"200": {
+				Description: "The command was accepted: its events have been appended, or there was nothing to do.",
+				Content:     jsonBody(d.accepted(t)),
+				Headers:     responseHeaders("ETag", "Cqrs-Position", "Idempotent-Replayed"),
+			},
+			"202": {
+				Description: "The command was published, and Location has the path of its outcome. Or it was " +
+					"accepted, but the events in Cqrs-Await have not followed yet.",
+				Content: jsonBody(&huma.Schema{AnyOf: []*huma.Schema{dtoOf[commandapi.Pending](d), d.accepted(t)}}),
+				Headers: responseHeaders("Location"),
+			},
+		},
+	}
+	problems := []string{
+		apicore.CodeRejected, apicore.CodeConflict, apicore.CodeTooLarge, apicore.CodeMediaType, apicore.CodeInvalid,
+		apicore.CodeReused,
+		apicore.CodeUnknownOutcome,
+	}
+	if ct.Transaction {
+		op.Description = strings.TrimSpace(about +
+			"\n\nThis is a transaction: it changes several streams, or none. `events` names their streams, and " +
+			"`streams` has their states.")
+		problems = append(problems, apicore.CodeOutsideBoundary)
+	}
+
+	d.operation(op, problems...)
+}
+
+// summaryOf returns the first sentence of a command's comment, without the message's name at its beginning: "PayOrder
+// marks the order as paid. …" becomes "Marks the order as paid". Without a comment, it is the command's name.
+func summaryOf(c aggregates.Command, comment string) string {
+	sentence, _, _ := strings.Cut(comment+" ", ". ")
+	sentence = strings.TrimSpace(sentence)
+	if first, rest, _ := strings.Cut(sentence, " "); strings.HasSuffix(c.Type, "."+strings.TrimSuffix(first, ":")) {
+		sentence = rest
+	}
+
+	sentence = cmp.Or(sentence, strings.ReplaceAll(c.Name, "-", " "))
+	first, size := utf8.DecodeRuneInString(sentence)
+	return string(unicode.ToUpper(first)) + sentence[size:]
+}
+
+func DescribeBatch(d *Builder, rt *apicore.Route) {
+	line := dtoOf[commandapi.BatchLine](d)
+	zero := 0.0
+	d.registry.Map()["BatchLine"].Properties["expectedVersion"] = &huma.Schema{
+		Type:        huma.TypeInteger,
+		Format:      "int64",
+		Minimum:     &zero,
+		Description: "The version that the aggregate must have; 0 if it must not exist.",
+	}
+	d.operation(&huma.Operation{
+		Method:      rt.Method,
+		Path:        rt.Path,
+		OperationID: "publishCommands",
+		Tags:        []string{"batches"},
+		Summary:     "Publish up to 1,000 commands",
+		Description: "One command per line. The answer has one line per command, in the same order: the body that a " +
+			"single command gets, with `status`. Commands to the same aggregate are decided in the order of " +
+			"their lines.",
+		Parameters: []*huma.Param{header("Prefer", preferTxt+minimalTxt), waitForHeader},
+		RequestBody: &huma.RequestBody{
+			Required: true,
+			Content:  map[string]*huma.MediaType{"application/x-ndjson": {Schema: line}},
+		},
+		Responses: map[string]*huma.Response{
+			"200": {
+				Description: "One line per command.",
+				Content: map[string]*huma.MediaType{
+					"application/x-ndjson": {
+						Schema: &huma.Schema{
+							AnyOf: []*huma.Schema{dtoOf[apicore.Accepted](d), dtoOf[apicore.Problem](d)},
+						},
+					},
+				},
+			},
+		},
+	}, apicore.CodeTooLarge, apicore.CodeMediaType)
+}
+
+// pathOf returns a route's path for an aggregate type.
+func pathOf(rt *apicore.Route, t *aggregates.Type) string {
+	return strings.Replace(rt.Path, "{aggregates}", t.Plural, 1)
+}
+
+// state returns the schema of an aggregate's state.
+func (d *Builder) state(t *aggregates.Type) *huma.Schema {
+	return &huma.Schema{
+		AllOf: []*huma.Schema{
+			d.message(t.Viewed().ProtoReflect().Descriptor(), received),
+			{Type: huma.TypeObject, Required: []string{"id", "version"}, Properties: map[string]*huma.Schema{
+				"id": {Type: huma.TypeString}, "version": {Type: huma.TypeInteger, Format: "int64"},
+			}},
+		},
+	}
+}
+
+func (d *Builder) accepted(t *aggregates.Type) *huma.Schema {
+	return d.extend(t.Name+".Accepted", dtoOf[apicore.Accepted](d), "state", d.state(t))
+}
+
+// extend adds a schema that equals base except for one property, and returns a reference to it.
+func (d *Builder) extend(name string, base *huma.Schema, property string, s *huma.Schema) *huma.Schema {
+	from := d.registry.SchemaFromRef(base.Ref)
+	narrowed := *from
+	narrowed.Properties = maps.Clone(from.Properties)
+	if old := from.Properties[property]; old != nil && s.Ref == "" {
+		s.Description = old.Description
+	}
+
+	narrowed.Properties[property] = s
+	d.registry.Map()[name] = &narrowed
+	return &huma.Schema{Ref: SchemaPrefix + name}
+}

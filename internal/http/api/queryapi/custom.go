@@ -1,0 +1,55 @@
+package queryapi
+
+import (
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+)
+
+// RunCustomQuery responds with the result of a custom query.
+func (h *Handler) RunCustomQuery(c *apicore.Call, custom queryservice.CustomQuery) error {
+	req, err := apicore.QueryRequest(c)
+	if err != nil {
+		return err
+	}
+
+	args := queryservice.Arguments{Path: c.Vars, Params: map[string]string{}}
+	for name := range c.Params.Values {
+		args.Params[name] = c.Params.Values.Get(name)
+	}
+
+	result, err := h.service.RunCustomQuery(c.Request.Context(), req, custom, args)
+	if err != nil {
+		return customQueryError(event.OneCategory(err))
+	}
+
+	return c.WriteTagged("", result)
+}
+
+// customQueryError turns a custom query's error about its input into a 400 with the error's text, which the query's
+// author has written for callers.
+func customQueryError(err error) error {
+	_, isFromService := errors.AsType[*queryservice.ArgumentError](err)
+	if isFromService || errors.Is(err, event.ErrNoTenant) {
+		return err
+	}
+	if errors.Is(err, event.ErrMalformed) || errors.Is(err, event.ErrInvalid) {
+		return apicore.NewProblem(apicore.CodeMalformed, err.Error())
+	}
+
+	return err
+}
+
+// CustomQueryParams returns the query parameters that a custom query accepts.
+func CustomQueryParams(custom queryservice.CustomQuery) []apicore.QueryParam {
+	var out []apicore.QueryParam
+	for _, name := range slices.Sorted(maps.Keys(custom.Params)) {
+		out = append(out, apicore.TextParam(name, custom.Params[name]))
+	}
+
+	return out
+}

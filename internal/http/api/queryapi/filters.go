@@ -1,0 +1,128 @@
+package queryapi
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/query"
+)
+
+// filterParam is a query parameter that filters a list by a field.
+type filterParam struct {
+	name     string
+	operator query.Operator
+	negated  bool
+}
+
+// filterParams returns the parameters that filter by a field. The suffixes .not and .all cannot collide with the name
+// of another field, because a field that can be filtered has no fields that can be filtered.
+func filterParams(field listing.Field) []filterParam {
+	var out []filterParam
+	for _, p := range field.Params() {
+		switch p.Compare {
+		case ">=":
+			out = append(out, filterParam{name: p.Name, operator: query.OpAtLeast})
+		case "<=":
+			out = append(out, filterParam{name: p.Name, operator: query.OpAtMost})
+		default:
+			out = append(out, filterParam{name: p.Name, operator: query.OpIn})
+			out = append(out, filterParam{name: p.Name + ".not", operator: query.OpIn, negated: true})
+		}
+	}
+
+	if field.Repeated {
+		out = append(out, filterParam{name: field.Name + ".all", operator: query.OpAllOf})
+	}
+
+	return out
+}
+
+// takesSeveralValues reports whether the parameter may be repeated.
+func (f filterParam) takesSeveralValues() bool {
+	return f.operator == query.OpIn || f.operator == query.OpAllOf
+}
+
+// readConditions reads the parameters that filter a list.
+func readConditions(list queryservice.List, p *apicore.Params) []readstore.Condition {
+	var conditions []readstore.Condition
+	for _, field := range list.Fields {
+		for _, filter := range filterParams(field) {
+			if !p.Has(filter.name) {
+				continue
+			}
+
+			condition, err := filter.condition(field, p.Values[filter.name])
+			if err != nil {
+				p.Fail(filter.name, err.Error())
+				return nil
+			}
+
+			conditions = append(conditions, condition)
+		}
+	}
+
+	return conditions
+}
+
+// condition converts the values of the parameter. Its errors explain mistakes that are common in query strings.
+func (f filterParam) condition(field listing.Field, values []string) (readstore.Condition, error) {
+	hasComma := slices.ContainsFunc(values, func(value string) bool { return strings.Contains(value, ",") })
+	if hasComma && field.Kind != listing.Text && f.takesSeveralValues() {
+		return readstore.Condition{}, fmt.Errorf(
+			"it has a comma; for several values, repeat the parameter: %[1]s=…&%[1]s=…", f.name)
+	}
+
+	filter := query.Filter{Field: field.Name, Operator: f.operator, Values: values, Negated: f.negated}
+	condition, err := queryservice.NewCondition(field, filter)
+	if err != nil && field.Kind == listing.Time {
+		return condition, fmt.Errorf("%w%s", err, apicore.PlusHint(values[0]))
+	}
+
+	return condition, err
+}
+
+// describe returns the parameter as the route accepts it and as the OpenAPI document describes it.
+func (f filterParam) describe(field listing.Field) apicore.QueryParam {
+	var comparison string
+	switch {
+	case f.negated:
+		comparison = "has none of these values. Repeat the parameter for each."
+	case f.operator == query.OpAllOf:
+		comparison = "has all of these values. Repeat the parameter for each."
+	case f.operator == query.OpAtLeast:
+		comparison = "is at least this."
+	case f.operator == query.OpAtMost:
+		comparison = "is at most this."
+	default:
+		comparison = "has one of these values. Repeat the parameter for each."
+	}
+
+	out := apicore.TextParam(f.name, "Only those whose `"+field.Name+"` "+comparison)
+	switch field.Kind {
+	case listing.Enum:
+		out = apicore.ChoiceParam(out.Name, out.Description, queryservice.EnumWords(field.Schema.Enum())...)
+	case listing.Bool:
+		out.Schema = huma.Schema{Type: huma.TypeBoolean}
+	case listing.Integer:
+		out.Schema = huma.Schema{Type: huma.TypeInteger, Format: "int64"}
+	case listing.Float:
+		out.Schema = huma.Schema{Type: huma.TypeNumber}
+	case listing.Money:
+		out.Description += " An amount, such as 11.77; currencies are not converted."
+	case listing.Time:
+		out.Description += " A date or a time; a date includes the whole day."
+	}
+
+	if f.takesSeveralValues() {
+		return out.Repeated()
+	}
+
+	return out
+}

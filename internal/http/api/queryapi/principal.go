@@ -1,0 +1,27 @@
+package queryapi
+
+import (
+	"net/http"
+
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+)
+
+// GetPrincipal is GET /v1/principal.
+func (h *Handler) GetPrincipal(c *apicore.Call) error {
+	p := principal.FromContext(c.Request.Context())
+	return c.WriteJSON(http.StatusOK, Principal{
+		Kind:   string(p.Kind),
+		ID:     p.ID,
+		Roles:  append([]string{}, p.Roles...),
+		Tenant: principal.Tenant(c.Request.Context()),
+	})
+}
+
+// Principal is the sender of a request.
+type Principal struct {
+	Kind   string   `json:"kind" doc:"user or service; empty if callers are not authenticated." example:"user"`
+	ID     string   `json:"id" doc:"The user's ID, which is the owner of what belongs to them."`
+	Roles  []string `json:"roles" nullable:"false"`
+	Tenant string   `json:"tenant,omitempty" doc:"The tenant in which the request is carried out; absent if there is none."`
+}

@@ -1,0 +1,199 @@
+package api
+
+import (
+	"net/http"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/documents"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
+)
+
+// addRoutes adds the operations of everything that is configured. The order matters: if two routes match a request, the
+// first one is used. /docs lists the operations in the same order.
+func (a *API) addRoutes(commands *commandapi.Handler, queries *queryapi.Handler) {
+	if a.cfg.Pipeline != nil {
+		a.addPipelineRoutes()
+	}
+
+	if a.cfg.Commands != nil {
+		a.add(documents.DescribeCommands, apicore.Route{
+			Method: http.MethodPost,
+			Path:   "/v1/{aggregates}/{id}/{command}",
+			Handle: commands.Send,
+		})
+	}
+
+	a.addConfiguredQueries(queries)
+	if a.cfg.History != nil {
+		a.addHistoryRoutes(commands, queries)
+	}
+
+	if a.cfg.Commands != nil {
+		a.add(documents.DescribeBatch, apicore.Route{
+			Method:    http.MethodPost,
+			Path:      "/v1/commands",
+			Anonymous: commands.AnonymousMaySend,
+			Handle:    commands.SendBatch,
+		})
+	}
+
+	a.add(documents.DescribePrincipal, apicore.Route{
+		Method:    http.MethodGet,
+		Path:      "/v1/principal",
+		Anonymous: noAnonymous,
+		Handle:    queries.GetPrincipal,
+	})
+	a.addDocumentRoutes()
+}
+
+// add adds a route. describe is nil for a route that the OpenAPI document omits.
+func (a *API) add(describe func(*documents.Builder, *apicore.Route), route apicore.Route) {
+	a.server.Add(route)
+	a.operations = append(a.operations, documents.Operation{Route: route, Describe: describe})
+}
+
+// noAnonymous is Route.Anonymous for operations that no policy restricts.
+func noAnonymous() bool { return false }
+
+func (a *API) addPipelineRoutes() {
+	pipeline := pipelineapi.New(pipelineapi.Config{Aggregates: a.cfg.Aggregates, Pipeline: a.cfg.Pipeline}, a.service)
+	a.add(documents.DescribePipeline, apicore.Route{
+		Method: http.MethodGet,
+		Path:   "/v1/pipeline",
+		Handle: pipeline.Status,
+	})
+
+	describeRetry := documents.DescribeRepair("retryParked", "Retry parked events",
+		"Tries the events again that a consumer could not apply, and those behind them.")
+	a.add(describeRetry, apicore.Route{
+		Method: http.MethodPost,
+		Path:   "/v1/pipeline/{consumer}/retry",
+		Query:  pipelineapi.RetryParams,
+		Handle: pipeline.Retry,
+	})
+
+	describeRebuild := documents.DescribeRepair("rebuildReadModel", "Rebuild a read model",
+		"Builds a read model again from the log. Queries read the old one until the new one has caught up.")
+	a.add(describeRebuild, apicore.Route{
+		Method: http.MethodPost,
+		Path:   "/v1/pipeline/{consumer}/rebuild",
+		Handle: pipeline.Rebuild,
+	})
+}
+
+// addConfiguredQueries adds the endpoints of features, the lists, the custom queries and the composite routes.
+func (a *API) addConfiguredQueries(queries *queryapi.Handler) {
+	for _, endpoint := range a.cfg.Endpoints {
+		a.add(documents.DescribeEndpoint(endpoint), apicore.Route{
+			Method: http.MethodGet,
+			Path:   endpoint.Path,
+			Query:  endpoint.QueryParams(),
+			Handle: func(c *apicore.Call) error { return queries.ServeEndpoint(c, endpoint) },
+		})
+	}
+
+	for _, list := range a.cfg.Lists {
+		path := "/v1/" + list.Type.Plural
+		a.add(documents.DescribeList(list), apicore.Route{
+			Method: http.MethodGet,
+			Path:   path,
+			Query:  queryapi.ListParams(list),
+			Live:   true,
+			Handle: func(c *apicore.Call) error { return queries.ListRows(c, list) },
+		})
+		a.add(documents.DescribeListItem(list), apicore.Route{
+			Method: http.MethodGet,
+			Path:   path + "/{id}",
+			Live:   true,
+			Handle: func(c *apicore.Call) error { return queries.GetRow(c, list) },
+		})
+	}
+
+	for _, custom := range a.cfg.Own {
+		a.add(documents.DescribeCustomQuery(custom), apicore.Route{
+			Method: http.MethodGet,
+			Path:   custom.Path,
+			Query:  queryapi.CustomQueryParams(custom),
+			Live:   true,
+			Handle: func(c *apicore.Call) error { return queries.RunCustomQuery(c, custom) },
+		})
+	}
+
+	// A gateway in front of the API composes these responses itself, so that parts can come from its other backends.
+	for _, composite := range a.cfg.Composites {
+		a.add(documents.DescribeComposite(composite), apicore.Route{
+			Method: http.MethodGet,
+			Path:   composite.Path,
+			Handle: func(c *apicore.Call) error { return queries.ServeComposite(c, composite) },
+		})
+	}
+}
+
+func (a *API) addHistoryRoutes(commands *commandapi.Handler, queries *queryapi.Handler) {
+	a.add(documents.DescribeRelated, apicore.Route{
+		Method: http.MethodGet,
+		Path:   "/v1/events",
+		Query:  queryapi.RelatedParams,
+		Handle: queries.ListRelated,
+	})
+	a.add(documents.DescribeEvents, apicore.Route{
+		Method: http.MethodGet,
+		Path:   "/v1/{aggregates}/{id}/events",
+		Query:  queryapi.EventParams,
+		Live:   true,
+		Handle: queries.ListEvents,
+	})
+	a.add(documents.DescribeState, apicore.Route{
+		Method: http.MethodGet,
+		Path:   "/v1/{aggregates}/{id}/state",
+		Query:  queryapi.StateParams,
+		Live:   true,
+		Handle: queries.GetState,
+	})
+	a.add(documents.DescribePreview, apicore.Route{
+		Method: http.MethodGet,
+		Path:   "/v1/{aggregates}/{id}/preview",
+		Handle: queries.Preview,
+	})
+	a.add(documents.DescribeOutcomes, apicore.Route{
+		Method: http.MethodGet,
+		Path:   "/v1/{aggregates}/{id}/commands",
+		Query:  commandapi.OutcomeParams,
+		Live:   true,
+		Handle: commands.ListOutcomes,
+	})
+
+	content := apicore.ChoiceParam("content", "With `true`, the answer has the command itself, too.", "true")
+	a.add(documents.DescribeOutcome, apicore.Route{
+		Method: http.MethodGet,
+		Path:   "/v1/{aggregates}/{id}/commands/{commandId}",
+		Query:  []apicore.QueryParam{content},
+		Handle: commands.GetOutcome,
+	})
+}
+
+func (a *API) addDocumentRoutes() {
+	a.add(nil, apicore.Route{
+		Method: http.MethodGet,
+		Path:   "/openapi.json",
+		Open:   true,
+		Handle: a.documents.ServeOpenAPI,
+	})
+	if len(a.cfg.Topics) > 0 {
+		a.add(nil, apicore.Route{
+			Method:    http.MethodGet,
+			Path:      "/asyncapi.json",
+			Anonymous: noAnonymous,
+			Handle:    a.documents.ServeAsyncAPI,
+		})
+	}
+
+	a.add(nil, apicore.Route{
+		Method: http.MethodGet,
+		Path:   "/docs",
+		Open:   true,
+		Handle: a.documents.ServePage,
+	})
+}
