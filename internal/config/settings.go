@@ -133,9 +133,9 @@ type Processor struct {
 	SessionTimeout time.Duration `key:"processor.session_timeout" default:"10s" min:"1s" max:"30m" help:"How long a process can be silent before others take over its partitions."`
 	Workers        int           `key:"processor.workers" flag:"workers" default:"2" min:"1" max:"64" help:"Number of concurrent transactions, each with its own partitions."`
 	BatchRecords   int           `key:"processor.batch_records" default:"5000" min:"1" max:"100000" help:"Maximum number of commands per transaction."`
-	WindowCount    int           `key:"processor.dedup_count" default:"1000000" min:"1000" max:"100000000" help:"Number of accepted commands that each partition remembers, so that a repeated one is not carried out again; 4 bytes of memory for each."`
-	WindowAge      time.Duration `key:"processor.dedup_age" default:"24h" min:"1m" max:"720h" help:"How long it remembers them at most."`
-	RoundEvents    int           `key:"processor.snapshot_events" default:"100000" min:"1" help:"Number of events of a partition after which the changed streams are written to the snapshots topic; after ten minutes they are in any case."`
+	DedupCount     int           `key:"processor.dedup_count" default:"1000000" min:"1000" max:"100000000" help:"Number of accepted commands that each partition remembers, so that a repeated one is not carried out again; 4 bytes of memory for each."`
+	DedupAge       time.Duration `key:"processor.dedup_age" default:"24h" min:"1m" max:"720h" help:"How long it remembers them at most."`
+	SnapshotEvents int           `key:"processor.snapshot_events" default:"100000" min:"1" help:"Number of events of a partition after which the changed streams are written to the snapshots topic; after ten minutes they are in any case."`
 	Reject         []string      `key:"processor.reject" help:"Commands to reject without deciding them, because the aggregate loops or crashes on them: positions as the log names them (order/3@17), streams (order/o-1) or types (order.v1.PayOrder)."`
 	EventBytes     Size          `key:"processor.event_bytes" default:"900KiB" min:"1KiB" max:"100MiB" help:"Maximum size of an event; the brokers' message.max.bytes must be larger."`
 	CacheBytes     Size          `key:"processor.cache_bytes" default:"128MiB" min:"2MiB" max:"1024GiB" help:"Memory for caches: half for decoded states, and half for what is read from the local stores of all partitions. What they have not written to disk yet takes 16 MiB more for each partition that has been busy, and up to 32 while the disk is behind."`

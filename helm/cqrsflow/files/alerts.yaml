@@ -51,7 +51,7 @@ CqrsflowDeadLetters:
   expr: sum by (namespace, projection) (cqrsflow_projection_dead_letter_streams) > 0
   for: 5m
   severity: warning
-  summary: '{{ "{{ $labels.projection }} has parked {{ $value }} streams" }}'
+  summary: '{{ "{{ $labels.projection }} has dead letters in {{ $value }} streams" }}'
   runbook: dead-letters
 CqrsflowForeignRecords:
   expr: sum by (namespace, projection) (cqrsflow_projection_foreign_records) > 0

@@ -104,7 +104,7 @@ func requireAll[T interface{ Error() error }](responses T, err error) (T, error)
 
 // dedupWindowStart returns the start of the deduplication window. Processors do not recognize repeats of earlier
 // commands.
-func (s *system) dedupWindowStart() time.Time { return time.Now().Add(-s.Settings.Processor.WindowAge) }
+func (s *system) dedupWindowStart() time.Time { return time.Now().Add(-s.Settings.Processor.DedupAge) }
 
 // withStore opens the PostgreSQL store, calls f, and closes the store.
 func (s *system) withStore(ctx context.Context, f func(*pgstore.Store) error) error {
