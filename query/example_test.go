@@ -8,7 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
-// GET /v1/open-orders?customer=ada answers {"orders":["o-1"]}. cqrsflow.Query adds the query to a program.
+// GET /v1/open-orders?customer=ada returns {"orders":["o-1"]}. cqrsflow.Query adds the query to an application.
 func ExampleSpec() {
 	type Orders struct {
 		Orders []string `json:"orders" doc:"IDs of the orders."`

@@ -34,6 +34,7 @@ type Preferences struct {
 	Minimal bool
 }
 
+// ParsePreferences parses the header Prefer.
 func ParsePreferences(h http.Header) (Preferences, error) {
 	p := Preferences{wait: queryservice.DefaultWait}
 	returns := ""
@@ -108,4 +109,5 @@ func notModified(h http.Header, etag string) bool {
 	return false
 }
 
+// VersionTag returns the entity tag of a stream's version.
 func VersionTag(v event.Version) string { return `"` + strconv.FormatInt(int64(v), 10) + `"` }

@@ -12,6 +12,7 @@ type QueryParam struct {
 	Schema            huma.Schema
 }
 
+// SchemaOf returns a pointer to a copy of the parameter's schema.
 func (p QueryParam) SchemaOf() *huma.Schema { return &p.Schema }
 
 // Repeated returns the parameter as one that may be given several times.
@@ -23,14 +24,17 @@ func (p QueryParam) Repeated() QueryParam {
 	}
 }
 
+// TextParam returns a parameter that accepts any text.
 func TextParam(name, about string) QueryParam {
 	return QueryParam{name, about, huma.Schema{Type: huma.TypeString}}
 }
 
+// FormattedParam returns a parameter that accepts a text in a JSON Schema format, such as "date-time".
 func FormattedParam(name, about, format string) QueryParam {
 	return QueryParam{name, about, huma.Schema{Type: huma.TypeString, Format: format}}
 }
 
+// ChoiceParam returns a parameter that accepts one of the values.
 func ChoiceParam(name, about string, values ...string) QueryParam {
 	s := huma.Schema{Type: huma.TypeString}
 	for _, v := range values {
@@ -40,6 +44,7 @@ func ChoiceParam(name, about string, values ...string) QueryParam {
 	return QueryParam{name, about, s}
 }
 
+// NumberParam returns an integer parameter. Zero for most or preset means no maximum or no default.
 func NumberParam(name, about string, least, most, preset int) QueryParam {
 	s := huma.Schema{Type: huma.TypeInteger}
 	low := float64(least)

@@ -71,14 +71,17 @@ func unknownParam(name string, known []QueryParam) *Problem {
 	return Malformed(strings.ToValidUTF8(name[:min(len(name), 64)], "?"), message)
 }
 
+// Fail records that a parameter is malformed, unless an error has already been recorded.
 func (p *Params) Fail(name, message string) {
 	if p.bad == nil {
 		p.bad = Malformed(name, message)
 	}
 }
 
+// Err returns the problem for the first malformed parameter, or nil.
 func (p *Params) Err() error { return p.bad }
 
+// Has reports whether a parameter is present and not empty.
 func (p *Params) Has(name string) bool { return p.Values.Get(name) != "" }
 
 // Text returns a text that queryservice.CheckText accepts.
@@ -107,10 +110,12 @@ func (p *Params) Stream(name string) string {
 	return s
 }
 
+// ValidationMessage returns the text of an error that wraps event.ErrInvalid, without the category.
 func ValidationMessage(err error) string {
 	return strings.TrimPrefix(err.Error(), event.ErrInvalid.Error()+": ")
 }
 
+// OneOf returns the value of a parameter that must be one of the allowed values, or "" if it is absent.
 func (p *Params) OneOf(name string, allowed ...string) string {
 	s := p.Values.Get(name)
 	if s != "" && !slices.Contains(allowed, s) {
@@ -138,6 +143,7 @@ func (p *Params) ManyOf(name string, allowed ...string) []string {
 	return out
 }
 
+// Limit returns the page size in the parameter limit, or DefaultLimit.
 func (p *Params) Limit() int {
 	if !p.Values.Has("limit") {
 		return DefaultLimit
@@ -154,6 +160,7 @@ func (p *Params) Limit() int {
 	return n
 }
 
+// Version returns a version of at least least, or 0 if the parameter is absent.
 func (p *Params) Version(name string, least int64) event.Version {
 	s := p.Values.Get(name)
 	if s == "" {

@@ -246,6 +246,7 @@ func Malformed(where, message string) *Problem {
 	return NewProblem(CodeMalformed, where+": "+message, event.FieldError{Field: where, Message: message})
 }
 
+// WithHeader sets a header of the problem's response, and returns the problem.
 func (p *Problem) WithHeader(header, value string) *Problem {
 	if p.header == nil {
 		p.header = http.Header{}
@@ -325,6 +326,7 @@ func Unreadable(err error) *Problem {
 	return p
 }
 
+// TooLarge returns the 413 for a body that exceeds a limit in bytes.
 func TooLarge(most int64) *Problem {
 	return NewProblem(CodeTooLarge, fmt.Sprintf("The body is larger than the limit of %d bytes.", most))
 }
@@ -335,6 +337,8 @@ type CausedProblem struct {
 	Cause error
 }
 
+// Error returns the texts of the problem and its cause.
 func (p *CausedProblem) Error() string { return p.Problem.Error() + ": " + p.Cause.Error() }
 
+// Unwrap returns the problem and its cause.
 func (p *CausedProblem) Unwrap() []error { return []error{p.Problem, p.Cause} }

@@ -33,10 +33,12 @@ func QueryRequest(c *Call) (queryservice.Request, error) {
 // FreshnessHeaders is a queryservice.Observer that sets the headers Cqrs-Position and Cqrs-Stale of a response.
 type FreshnessHeaders http.Header
 
+// Reached sets Cqrs-Position, unless there are no positions.
 func (h FreshnessHeaders) Reached(positions []event.Position) {
 	if len(positions) > 0 {
 		http.Header(h).Set("Cqrs-Position", event.FormatPositions(positions))
 	}
 }
 
+// Stale sets Cqrs-Stale.
 func (h FreshnessHeaders) Stale() { http.Header(h).Set("Cqrs-Stale", "parked") }

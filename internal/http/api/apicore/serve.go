@@ -242,6 +242,7 @@ func (c *Call) WriteTagged(etag string, body any) error {
 	return nil
 }
 
+// Encode returns a body as one line of JSON, without escaping HTML.
 func Encode(body any) ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)

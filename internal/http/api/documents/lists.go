@@ -24,6 +24,7 @@ func listItemSchema(d *Builder, l queryservice.List) *huma.Schema {
 	return &huma.Schema{AllOf: []*huma.Schema{d.state(l.Type), {Type: huma.TypeObject, Properties: times}}}
 }
 
+// DescribeList describes the operation that returns a page of a list.
 func DescribeList(l queryservice.List) func(*Builder, *apicore.Route) {
 	return func(d *Builder, rt *apicore.Route) {
 		list := d.extend(l.Type.Name+".List", dtoOf[queryapi.StateList](d), "items", &huma.Schema{
@@ -34,6 +35,7 @@ func DescribeList(l queryservice.List) func(*Builder, *apicore.Route) {
 	}
 }
 
+// DescribeListItem describes the operation that returns one row of a list.
 func DescribeListItem(l queryservice.List) func(*Builder, *apicore.Route) {
 	return func(d *Builder, rt *apicore.Route) {
 		d.queryOp(rt, rt.Path, "get_"+l.Type.Name, l.Type.Plural, "Get one of the "+l.Type.Plural,

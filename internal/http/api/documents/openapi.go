@@ -320,6 +320,7 @@ func (d *Builder) queryOp(
 	d.operation(op, append(problems, apicore.CodeBehind)...)
 }
 
+// DescribePrincipal describes the operation that returns the caller.
 func DescribePrincipal(d *Builder, rt *apicore.Route) {
 	op := &huma.Operation{
 		Method:      rt.Method,
@@ -335,6 +336,7 @@ func DescribePrincipal(d *Builder, rt *apicore.Route) {
 	d.operation(op)
 }
 
+// DescribeEvents describes, for each aggregate type, the operation that lists a stream's events.
 func DescribeEvents(d *Builder, rt *apicore.Route) {
 	for _, t := range d.cfg.Aggregates {
 		list := d.extend(t.Name+".Events", dtoOf[queryapi.EventList](d), "items", &huma.Schema{
@@ -346,6 +348,7 @@ func DescribeEvents(d *Builder, rt *apicore.Route) {
 	}
 }
 
+// DescribeState describes, for each aggregate type, the operation that returns a stream's state.
 func DescribeState(d *Builder, rt *apicore.Route) {
 	for _, t := range d.cfg.Aggregates {
 		state := d.extend(t.Name+".StateAt", dtoOf[queryapi.StateAt](d), "state", d.state(t))
@@ -355,6 +358,7 @@ func DescribeState(d *Builder, rt *apicore.Route) {
 	}
 }
 
+// DescribeOutcomes describes, for each aggregate type, the operation that lists a stream's commands.
 func DescribeOutcomes(d *Builder, rt *apicore.Route) {
 	for _, t := range d.cfg.Aggregates {
 		d.queryOp(rt, pathOf(rt, t), "listCommandsOf_"+t.Name, t.Plural, "List the commands to the stream",
@@ -365,6 +369,7 @@ func DescribeOutcomes(d *Builder, rt *apicore.Route) {
 	}
 }
 
+// DescribeOutcome describes, for each aggregate type, the operation that returns a command's outcome.
 func DescribeOutcome(d *Builder, rt *apicore.Route) {
 	for _, t := range d.cfg.Aggregates {
 		either := &huma.Schema{AnyOf: []*huma.Schema{d.accepted(t), dtoOf[apicore.Problem](d)}}
@@ -376,6 +381,7 @@ func DescribeOutcome(d *Builder, rt *apicore.Route) {
 	}
 }
 
+// DescribeCommands describes one operation for each public command.
 func DescribeCommands(d *Builder, rt *apicore.Route) {
 	for _, t := range d.cfg.Aggregates {
 		for _, ct := range t.Commands {
@@ -443,6 +449,7 @@ func summaryOf(c aggregates.Command, comment string) string {
 	return string(unicode.ToUpper(first)) + sentence[size:]
 }
 
+// DescribeBatch describes the operation that sends a batch of commands.
 func DescribeBatch(d *Builder, rt *apicore.Route) {
 	line := dtoOf[commandapi.BatchLine](d)
 	zero := 0.0

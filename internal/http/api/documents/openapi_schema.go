@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
+// SchemaPrefix is the prefix of references to named schemas.
 const SchemaPrefix = "#/components/schemas/"
 
 //go:embed comments.json

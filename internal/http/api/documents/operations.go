@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
+// DescribeRelated describes the operation that lists the events with one correlation ID.
 func DescribeRelated(d *Builder, rt *apicore.Route) {
 	d.queryOp(rt, rt.Path, "listRelatedEvents", "events", "List events that belong together",
 		"Everything that followed from a request, in all streams: the events of its command, and those of the "+
@@ -27,6 +28,7 @@ func DescribeRelated(d *Builder, rt *apicore.Route) {
 	}
 }
 
+// DescribePreview describes, for each aggregate type, the operation that previews its commands.
 func DescribePreview(d *Builder, rt *apicore.Route) {
 	for _, t := range d.cfg.Aggregates {
 		d.queryOp(rt, pathOf(rt, t), "preview_"+t.Name, t.Plural, "Preview the commands",
@@ -37,6 +39,7 @@ func DescribePreview(d *Builder, rt *apicore.Route) {
 	}
 }
 
+// DescribeCustomQuery describes a custom query.
 func DescribeCustomQuery(custom queryservice.CustomQuery) func(*Builder, *apicore.Route) {
 	return func(d *Builder, rt *apicore.Route) {
 		tag := strings.Split(custom.Path, "/")[2]
@@ -63,6 +66,7 @@ func operationID(path string) string {
 	return strings.NewReplacer("/v1/", "", "/", "_", "-", "_", "{", "", "}", "").Replace(path)
 }
 
+// DescribeComposite describes a route whose response combines other responses.
 func DescribeComposite(r compose.Route) func(*Builder, *apicore.Route) {
 	return func(d *Builder, rt *apicore.Route) {
 		about := "The response has a member for each of these requests, which are sent in parallel, as the caller. " +
@@ -80,6 +84,7 @@ func DescribeComposite(r compose.Route) func(*Builder, *apicore.Route) {
 	}
 }
 
+// DescribePipeline describes the operation that returns the status of the pipeline.
 func DescribePipeline(d *Builder, rt *apicore.Route) {
 	op := &huma.Operation{
 		Method:      rt.Method,
@@ -95,6 +100,7 @@ func DescribePipeline(d *Builder, rt *apicore.Route) {
 	d.operation(op, apicore.CodeUnavailable)
 }
 
+// DescribeRepair describes an operation that repairs a consumer.
 func DescribeRepair(id, summary, about string) func(*Builder, *apicore.Route) {
 	return func(d *Builder, rt *apicore.Route) {
 		op := &huma.Operation{

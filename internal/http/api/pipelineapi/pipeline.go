@@ -86,6 +86,7 @@ type Parking struct {
 	Retry     bool      `json:"retry" doc:"Whether it is about to be tried again."`
 }
 
+// Rebuild is POST /v1/pipeline/{consumer}/rebuild.
 // Rebuild is a version of a read model that is being built.
 type Rebuild struct {
 	Version int   `json:"version"`
@@ -99,12 +100,14 @@ type Repair struct {
 	Version int `json:"version,omitempty" doc:"The version that is being built."`
 }
 
+// RetryParams are the query parameters of Handler.Retry.
 var RetryParams = []apicore.QueryParam{
 	apicore.TextParam("aggregate", "Only events of this aggregate type."),
 	apicore.TextParam("stream",
 		"Only events of this stream, as the status of the pipeline names it. It needs the aggregate type."),
 }
 
+// Status is GET /v1/pipeline.
 func (h *Handler) Status(c *apicore.Call) error {
 	if err := h.service.CheckOperator(c.Request.Context(), c.Origin(), "pipeline.read"); err != nil {
 		return err
@@ -160,6 +163,7 @@ func (h *Handler) visible(c *apicore.Call, s *PipelineStatus) *PipelineStatus {
 	return &out
 }
 
+// Retry is POST /v1/pipeline/{consumer}/retry.
 func (h *Handler) Retry(c *apicore.Call) error {
 	aggregate := c.Params.Text("aggregate")
 	stream := c.Params.Text("stream")

@@ -59,6 +59,7 @@ type StatePage struct {
 	Cursor string            `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
 }
 
+// ServeEndpoint serves an endpoint of a feature.
 func (h *Handler) ServeEndpoint(c *apicore.Call, e Endpoint) error {
 	r := Request{
 		Stream: c.Stream,

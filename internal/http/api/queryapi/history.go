@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
+// ListEvents is GET /v1/{aggregates}/{id}/events.
 func (h *Handler) ListEvents(c *apicore.Call) error {
 	p := c.Params
 	after, limit := p.Version("after", 0), p.Limit()
@@ -63,6 +64,7 @@ func (h *Handler) ListEvents(c *apicore.Call) error {
 	return c.WriteTagged("", list)
 }
 
+// GetState is GET /v1/{aggregates}/{id}/state.
 func (h *Handler) GetState(c *apicore.Call) error {
 	at := readstore.At{
 		Version:     c.Params.Version("version", 1),

@@ -22,6 +22,7 @@ type StateList struct {
 	Cursor     string                         `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
 }
 
+// GetRow is GET /v1/{aggregates}/{id}.
 func (h *Handler) GetRow(c *apicore.Call, l queryservice.List) error {
 	req, err := apicore.QueryRequest(c)
 	if err != nil {
@@ -37,6 +38,7 @@ func (h *Handler) GetRow(c *apicore.Call, l queryservice.List) error {
 	return c.WriteTagged(apicore.VersionTag(row.Version), listItem(l, row))
 }
 
+// ListRows is GET /v1/{aggregates}.
 func (h *Handler) ListRows(c *apicore.Call, l queryservice.List) error {
 	q := queryservice.ListQuery{
 		Where:  readConditions(l, c.Params),
