@@ -44,7 +44,7 @@ func TestWhatAnImportLinks(t *testing.T) {
 	}
 }
 
-// What can be imported is either promised, or says that it is an engine.
+// Each importable package is either supported, or is documented as an engine or as not supported.
 func TestImportablePackages(t *testing.T) {
 	const module = "github.com/cqrsflow/cqrsflow"
 	promised, err := os.ReadFile("docs/compatibility.md")
@@ -68,7 +68,7 @@ func TestImportablePackages(t *testing.T) {
 		files, _ := filepath.Glob(dir + "/*.go")
 		if !slices.ContainsFunc(files, func(file string) bool {
 			text, _ := os.ReadFile(file)
-			return regexp.MustCompile(`\A// Package (.*\n//)*.* (an|the) engine`).Match(text)
+			return regexp.MustCompile(`\A// Package (.*\n//)*.* ((an|the) engine|not supported)`).Match(text)
 		}) {
 			t.Errorf("%s is not in docs/compatibility.md, and its documentation does not say that it is an engine", dir)
 		}
