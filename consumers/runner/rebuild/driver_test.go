@@ -729,7 +729,7 @@ func TestQueriesFollowASwitch(t *testing.T) {
 	}()
 	parked := readstore.NewHistory(b.store.Pool(), shoptest.Order)
 	isParked := func() bool {
-		ok, err := parked.ParkedStream(t.Context(), "orders", "order", "o-1")
+		ok, err := parked.IsDeadLettered(t.Context(), "orders", "order", "o-1")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -74,7 +74,7 @@ func TestStates(t *testing.T) {
 	b.Apply(ev("a", 2, 2, &samplev1.Sample{Owner: "no"}),
 		ev("a", 3, 3, &samplev1.Sample{Owner: "cleo\x00", Note: `\u0000`}))
 	got, err := b.States.Get(t.Context(), "a", "")
-	if err != nil || got.Version != 3 || !got.Created.Equal(at(1)) || !got.Updated.Equal(at(3)) || got.Parked ||
+	if err != nil || got.Version != 3 || !got.Created.Equal(at(1)) || !got.Updated.Equal(at(3)) || got.DeadLettered ||
 		strings.ReplaceAll(string(got.JSON), " ", "") != `{"note":"\\u0000","owner":"cleo`+"\uFFFD"+`"}` {
 		t.Errorf("the row is %+v, %s", got, got.JSON)
 	}

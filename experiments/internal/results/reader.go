@@ -47,7 +47,7 @@ func latest(where, value string) readstore.Latest[readstore.State] {
 		Key:    func(s readstore.State) (time.Time, string) { return s.Created, s.ID },
 		Scan: func(row pgx.CollectableRow) (s readstore.State, err error) {
 			var document string
-			err = row.Scan(&s.ID, &s.Version, &document, &s.Created, &s.Parked)
+			err = row.Scan(&s.ID, &s.Version, &document, &s.Created, &s.DeadLettered)
 			s.JSON = []byte(document)
 			return s, err
 		},

@@ -329,7 +329,7 @@ var salesModel = readstore.Model{Name: "daily_sales", Aggregates: []string{"orde
 
 type parked map[event.StreamID]bool
 
-func (p parked) ParkedStream(_ context.Context, _, _ string, stream event.StreamID) (bool, error) {
+func (p parked) IsDeadLettered(_ context.Context, _, _ string, stream event.StreamID) (bool, error) {
 	return p[stream], nil
 }
 

@@ -38,12 +38,12 @@ func listed(t *testing.T) (*fixture, *rows) {
 		Search: []string{},
 	}, trials)
 	trials.one["t-1"] = readstore.State{
-		ID:      "t-1",
-		Version: 7,
-		JSON:    []byte(`{"status": "running"}`),
-		Created: start,
-		Updated: start.Add(time.Second),
-		Parked:  true,
+		ID:           "t-1",
+		Version:      7,
+		JSON:         []byte(`{"status": "running"}`),
+		Created:      start,
+		Updated:      start.Add(time.Second),
+		DeadLettered: true,
 	}
 	trials.found = readstore.Found{
 		Total:  1000,
@@ -260,5 +260,36 @@ func TestOwnPartsAreDocumented(t *testing.T) {
 
 	if got := f.api.cfg.WaitFor["sql"]; !strings.Contains(strings.Join(got, " "), "trials busy") {
 		t.Errorf("sql is %v", got)
+	}
+}
+
+func TestNotAndAllOfParameters(t *testing.T) {
+	typ, trials := trial(t), &rows{}
+	f := newFixture(t, func(c *Config) {
+		c.Aggregates = append(c.Aggregates, typ)
+		c.Lists = []Listed{listOf(t, typ, listing.Options{List: []string{"number", "tags"}}, trials)}
+		c.Progress["trials"] = &readModel{}
+	})
+
+	f.do(http.MethodGet, "/v1/trials?number.not=07&tags.not=old&tags.all=red&tags.all=blue", "").want(200)
+	var got []string
+	for _, c := range trials.filter.Where {
+		got = append(got, fmt.Sprintf("%s %v all=%t negated=%t", c.Field.Name, c.Values, c.All, c.Negated))
+	}
+
+	want := []string{
+		"number [7] all=false negated=true",
+		"tags [old] all=false negated=true",
+		"tags [blue red] all=true negated=false",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("the conditions differ (-want +got):\n%s", diff)
+	}
+
+	for _, param := range []string{"number.all=1", "number.not=x", "tags.not="} {
+		name, _, _ := strings.Cut(param, "=")
+		if p := f.do(http.MethodGet, "/v1/trials?"+param, "").want(400).problem(); p.Errors[0].Field != name {
+			t.Errorf("%s: the problem names %q, want %q", param, p.Errors[0].Field, name)
+		}
 	}
 }

@@ -161,10 +161,10 @@ func TestWaits(t *testing.T) {
 func TestStale(t *testing.T) {
 	f := newFixture(t)
 	o := someOrder()
-	o.Parked = true
+	o.DeadLettered = true
 	f.orders.one["o1"], f.parked["o1"], f.parked["o2"] = o, true, true
 	f.orders.found.Items = []readstore.State{someOrder(), o, someOrder()}
-	f.customers.one["c1"] = readstore.State{ID: "c1", JSON: []byte("{}"), Parked: true}
+	f.customers.one["c1"] = readstore.State{ID: "c1", JSON: []byte("{}"), DeadLettered: true}
 	f.history.snapshot = aggregates.Snapshot{State: &orderv1.OrderState{}, Version: 1}
 	for path, status := range map[string]int{
 		"/v1/orders/o1":        200,

@@ -304,7 +304,7 @@ func (s *Service) reportStale(ctx context.Context, req Request, projection strin
 		return nil
 	}
 
-	isDeadLettered, err := s.cfg.DeadLetters.ParkedStream(ctx, projection, stream.Type.Name, stream.ID)
+	isDeadLettered, err := s.cfg.DeadLetters.IsDeadLettered(ctx, projection, stream.Type.Name, stream.ID)
 	if isDeadLettered {
 		req.Observer.Stale()
 	}

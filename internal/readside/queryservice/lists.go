@@ -82,7 +82,7 @@ func (s *Service) Row(ctx context.Context, req Request, list List, id event.Stre
 		return readstore.State{}, event.ErrNotFound
 	}
 
-	if row.Parked {
+	if row.DeadLettered {
 		req.markStale()
 	}
 
@@ -138,7 +138,7 @@ func (s *Service) Rows(ctx context.Context, req Request, list List, q ListQuery)
 		return readstore.Found{}, err
 	}
 
-	if slices.ContainsFunc(found.Items, func(row readstore.State) bool { return row.Parked }) {
+	if slices.ContainsFunc(found.Items, func(row readstore.State) bool { return row.DeadLettered }) {
 		req.markStale()
 	}
 

@@ -220,7 +220,7 @@ func (s *Service) RecordedState(ctx context.Context, req Request, stream Stream,
 		return nil, nil
 	}
 
-	isDeadLettered, err := s.cfg.DeadLetters.ParkedStream(ctx, readstore.HistoryModel.Name, outcome.Aggregate,
+	isDeadLettered, err := s.cfg.DeadLetters.IsDeadLettered(ctx, readstore.HistoryModel.Name, outcome.Aggregate,
 		outcome.Stream)
 	if err != nil {
 		return nil, err

@@ -67,7 +67,7 @@ type Config struct {
 
 // DeadLetters reports which streams a projection has dead-lettered. *readstore.History implements it.
 type DeadLetters interface {
-	ParkedStream(ctx context.Context, projection, aggregate string, stream event.StreamID) (bool, error)
+	IsDeadLettered(ctx context.Context, projection, aggregate string, stream event.StreamID) (bool, error)
 }
 
 // Service runs queries. It is safe for concurrent use.

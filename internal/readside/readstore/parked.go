@@ -16,9 +16,13 @@ const ParkedIn = `EXISTS (
 
 var parkedStreamSQL = "SELECT " + fmt.Sprintf(ParkedIn, "$1", "$2", "$3")
 
-// ParkedStream reports whether a projection has parked the stream because of an event that it could not apply, so that
-// its rows are stale.
-func (h *History) ParkedStream(ctx context.Context, projection, aggregate string, stream event.StreamID) (bool, error) {
+// IsDeadLettered reports whether a projection has parked the stream because of an event that it could not apply, so
+// that its rows are stale.
+func (h *History) IsDeadLettered(
+	ctx context.Context,
+	projection, aggregate string,
+	stream event.StreamID,
+) (bool, error) {
 	_, at, err := h.find(ctx, aggregate, stream)
 	if err != nil {
 		return false, err

@@ -30,8 +30,8 @@ type State struct {
 	JSON json.RawMessage
 	// Created and Updated are when the first and the latest event were recorded, in UTC.
 	Created, Updated time.Time
-	// Parked reports whether the stream is parked, so that the row is stale.
-	Parked bool
+	// DeadLettered reports whether the stream is parked, so that the row is stale.
+	DeadLettered bool
 	// OtherSchema reports whether the row was written for another version of the aggregate type, as during a rebuild.
 	OtherSchema bool
 	// Highlights are the passages in which words were found: see listing.Collection.Highlights.
@@ -401,7 +401,7 @@ func (s *States) rowsSQL(by sortKey, rest string) string {
 func collectStates(rows pgx.Rows, by sortKey) ([]stateRow, error) {
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (stateRow, error) {
 		var r stateRow
-		err := row.Scan(&r.ID, &r.Tenant, &r.Version, &r.JSON, &r.Created, &r.Updated, &r.key, &r.Parked,
+		err := row.Scan(&r.ID, &r.Tenant, &r.Version, &r.JSON, &r.Created, &r.Updated, &r.key, &r.DeadLettered,
 			&r.OtherSchema)
 		r.Created, r.Updated = r.Created.UTC(), r.Updated.UTC()
 		switch by.column {

@@ -120,7 +120,7 @@ func (h *Handler) ServeEndpoint(c *apicore.Call, e Endpoint) error {
 	page := StatePage{Items: []json.RawMessage{}, Cursor: answer.Cursor}
 	for _, s := range answer.States {
 		page.Items = append(page.Items, apicore.WithIdentity(event.StreamID(s.ID), s.Version, s.JSON))
-		if s.Parked {
+		if s.DeadLettered {
 			apicore.FreshnessHeaders(c.Writer.Header()).Stale()
 		}
 	}
