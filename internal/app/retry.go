@@ -68,6 +68,6 @@ func isTemporary(err error) bool {
 	case errors.Is(err, event.ErrConfig):
 		return false
 	default:
-		return pgerror.Unreachable(err) || pgerror.Passing(pgerror.Code(err))
+		return pgerror.Unreachable(err) || pgerror.Transient(pgerror.Code(err))
 	}
 }

@@ -5,7 +5,9 @@ import (
 )
 
 // Database returns how to connect to PostgreSQL.
-func (p *Postgres) Database() pgschema.Database { return pgschema.Database{URL: p.URL, Own: p.Own} }
+func (p *Postgres) Database() pgschema.Database {
+	return pgschema.Database{URL: p.URL, PoolConfig: p.Own}
+}
 
 // Direct returns how to connect past a pooler. Its URL is empty if that is not set.
 func (p *Postgres) Direct() pgschema.Database {

@@ -28,7 +28,12 @@ var migrations embed.FS
 // Errors wrap event.ErrConfig if the URL is invalid, and event.ErrUnavailable if the server cannot be reached.
 func Migrate(ctx context.Context, db pgschema.Database, prefix string) error {
 	names := pgschema.Names{Prefix: prefix}
-	return pgmigrate.Schema{Names: names, Name: names.Accounts(), For: "the accounts", Files: migrations}.Up(ctx, db)
+	return pgmigrate.Schema{
+		Names:   names,
+		Name:    names.Accounts(),
+		Purpose: "the accounts",
+		Files:   migrations,
+	}.Up(ctx, db)
 }
 
 // Store gives access to the tables of the accounts. It is safe for concurrent use.

@@ -28,7 +28,7 @@ func (s *Store) EventCheckpoints(ctx context.Context, projection string, version
 		return nil, nil
 	}
 	if err != nil {
-		return nil, s.failed("read the checkpoints of "+projection, err)
+		return nil, s.wrapError("read the checkpoints of "+projection, err)
 	}
 
 	return checkpoints, nil

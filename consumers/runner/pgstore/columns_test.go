@@ -11,7 +11,7 @@ func TestDifferencesOfColumnsAreVisible(t *testing.T) {
 		{"normalization", "e\u0301", "\u00e9", `note is "e\u0301", not "\u00e9"`},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			got := columns(`{"note": "`+tc.seen+`"}`, `{"note": "`+tc.expected+`"}`)
+			got := describeColumns(`{"note": "`+tc.seen+`"}`, `{"note": "`+tc.expected+`"}`)
 			if got != tc.want {
 				t.Errorf("got %+q, want %+q", got, tc.want)
 			}

@@ -177,7 +177,8 @@ func TestRemovedReadModel(t *testing.T) {
 		t.Errorf("its stale rows are read: %v", err)
 	}
 
-	if others, err := store.Others(t.Context(), nil); err != nil || fmt.Sprint(others) != "[{words 1 active true}]" {
+	if others, err := store.OtherVersions(t.Context(), nil); err != nil ||
+		fmt.Sprint(others) != "[{words 1 active true}]" {
 		t.Errorf("%+v, %v", others, err)
 	}
 

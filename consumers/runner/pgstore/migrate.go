@@ -29,7 +29,7 @@ var migrations embed.FS
 // until then, readers continue to see the active one. Errors wrap event.ErrUnavailable if the server cannot be reached,
 // and event.ErrConfig if a schema or view that is needed belongs to somebody else.
 func Migrate(ctx context.Context, cfg Config, models ...pgmodel.ReadModel) error {
-	pool, err := pgschema.Database{URL: cfg.URL, Own: cfg.Own}.Config()
+	pool, err := pgschema.Database{URL: cfg.URL, PoolConfig: cfg.PoolConfig}.Config()
 	if err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func Migrate(ctx context.Context, cfg Config, models ...pgmodel.ReadModel) error
 }
 
 func (s catalog) migrate(ctx context.Context, cfg *pgxpool.Config, models ...pgmodel.ReadModel) error {
-	return pgmigrate.Alone(ctx, cfg, s.Meta(), func(_ pgx.Tx, conn *pgx.Conn) error {
+	return pgmigrate.WithLock(ctx, cfg, s.Meta(), func(_ pgx.Tx, conn *pgx.Conn) error {
 		sub, err := fs.Sub(migrations, "migrations")
 		if err != nil {
 			return err
@@ -81,9 +81,9 @@ func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.
 			continue
 		}
 
-		changed, err := s.makeTables(ctx, conn, cfg, m, v.Number)
+		changed, err := s.createTables(ctx, conn, cfg, m, v.Number)
 		if err == nil {
-			err = s.unchanged(ctx, conn, m, v.Number)
+			err = s.checkUnchanged(ctx, conn, m, v.Number)
 		}
 		if err != nil {
 			return err
@@ -99,7 +99,7 @@ func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.
 
 // prepare creates the tables of a requested version.
 func (s catalog) prepare(ctx context.Context, cfg *pgxpool.Config, m pgmodel.ReadModel, version int) error {
-	return pgmigrate.Alone(ctx, cfg, s.Meta(), func(lock pgx.Tx, conn *pgx.Conn) error {
+	return pgmigrate.WithLock(ctx, cfg, s.Meta(), func(lock pgx.Tx, conn *pgx.Conn) error {
 		// Hold the version's row until the tables exist, so that a concurrent drop waits and then drops them, too.
 		var there bool
 		err := lock.QueryRow(ctx,
@@ -112,11 +112,11 @@ func (s catalog) prepare(ctx context.Context, cfg *pgxpool.Config, m pgmodel.Rea
 			return err
 		}
 
-		if _, err = s.makeTables(ctx, conn, cfg, m, version); err != nil {
+		if _, err = s.createTables(ctx, conn, cfg, m, version); err != nil {
 			return err
 		}
 
-		return s.unchanged(ctx, conn, m, version)
+		return s.checkUnchanged(ctx, conn, m, version)
 	})
 }
 
@@ -136,7 +136,7 @@ func (s catalog) index(ctx context.Context, conn *pgx.Conn, m pgmodel.Indexed, v
 		}
 
 		err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, inside, schema); err != nil {
+			if _, err := tx.Exec(ctx, setSearchPath, schema); err != nil {
 				return err
 			}
 
@@ -194,7 +194,7 @@ func (s catalog) register(
 			}
 		}
 
-		if _, err := s.begun(ctx, tx, m.Name(), m.SchemaVersion(), rebuild.Building); err != nil {
+		if _, err := s.insertVersion(ctx, tx, m.Name(), m.SchemaVersion(), rebuild.Building); err != nil {
 			return err
 		}
 
@@ -220,7 +220,7 @@ func (s catalog) publish(ctx context.Context, conn *pgx.Conn, m pgmodel.ReadMode
 			}
 		}
 
-		return s.showPatiently(ctx, tx, m, version)
+		return s.createViewsWithRetry(ctx, tx, m, version)
 	})
 }
 
@@ -229,7 +229,7 @@ func (s catalog) publish(ctx context.Context, conn *pgx.Conn, m pgmodel.ReadMode
 func (s catalog) missingViews(ctx context.Context, tx pgx.Tx, m pgmodel.ReadModel) (bool, error) {
 	names := viewNames(m)
 	columns := []string{}
-	for _, c := range computed(m) {
+	for _, c := range computedColumns(m) {
 		columns = append(columns, c[strings.LastIndexByte(c, ' ')+1:])
 	}
 

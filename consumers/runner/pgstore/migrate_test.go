@@ -107,7 +107,7 @@ func TestMigrationWithoutTransaction(t *testing.T) {
 	}
 
 	pooled.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec // as programs behind one have it
-	if err := pgstore.Migrate(t.Context(), pgstore.Config{Own: pooled},
+	if err := pgstore.Migrate(t.Context(), pgstore.Config{PoolConfig: pooled},
 		pgmodel.FromSpec(m)); !errors.Is(err, event.ErrConfig) ||
 		!strings.Contains(err.Error(), "through a pooler") {
 		t.Errorf("through a pooler: %v", err)
@@ -116,7 +116,7 @@ func TestMigrationWithoutTransaction(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if err := errors.Join(pgstore.Migrate(ctx, pgstore.Config{URL: url}, pgmodel.FromSpec(m)),
-		pgstore.Migrate(ctx, pgstore.Config{Own: pooled}, pgmodel.FromSpec(m))); err != nil {
+		pgstore.Migrate(ctx, pgstore.Config{PoolConfig: pooled}, pgmodel.FromSpec(m))); err != nil {
 		t.Error(err)
 	}
 }

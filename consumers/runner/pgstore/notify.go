@@ -15,8 +15,8 @@ import (
 // Channel is the channel on which sinks announce that checkpoints have moved.
 const Channel = "cqrsflow_checkpoints"
 
-// quiet is the minimum time between two announcements.
-const quiet = 10 * time.Millisecond
+// minNotifyInterval is the minimum time between two announcements.
+const minNotifyInterval = 10 * time.Millisecond
 
 // notifier announces the checkpoints of transactions that are not shared. It combines announcements, and sends them on
 // a separate connection, because a transaction with NOTIFY takes a server-wide lock when it commits, and these run in
@@ -31,8 +31,8 @@ func newNotifier(cfg *pgxpool.Config, log *slog.Logger) *notifier {
 	return &notifier{cfg: cfg.Copy(), log: log, wake: make(chan struct{}, 1)}
 }
 
-// moved records that a checkpoint has been committed.
-func (n *notifier) moved() {
+// signal records that a checkpoint has been committed.
+func (n *notifier) signal() {
 	select {
 	case n.wake <- struct{}{}:
 	default:
@@ -50,7 +50,7 @@ func (n *notifier) run(ctx context.Context) error {
 		}
 	}
 	defer hangUp()
-	pause := quiet
+	pause := minNotifyInterval
 	for {
 		select {
 		case <-ctx.Done():
@@ -70,15 +70,15 @@ func (n *notifier) run(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return nil
 		case err != nil:
-			if pause == quiet {
+			if pause == minNotifyInterval {
 				n.log.Warn("announcing checkpoints failed; readers poll for them meanwhile", "error", err)
 			}
 
 			hangUp()
 			pause = min(max(2*pause, 100*time.Millisecond), 5*time.Second)
-			n.moved()
+			n.signal()
 		default:
-			pause = quiet
+			pause = minNotifyInterval
 		}
 
 		_ = backoff.Sleep(ctx, pause) // the loop ends with ctx

@@ -31,7 +31,7 @@ func (s *Store) Progress(ctx context.Context) ([]Progress, error) {
 		WHERE v.state IN ('active', 'building')`)
 	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Progress])
 	if err != nil {
-		return nil, s.failed("read the progress of projections", err)
+		return nil, s.wrapError("read the progress of projections", err)
 	}
 
 	return out, nil
@@ -62,7 +62,7 @@ func (s *Store) DeadLetteredStreams(ctx context.Context, limit int) ([]DeadLette
 		) placed WHERE place <= $1 ORDER BY projection, place`, limit)
 	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[DeadLetteredStream])
 	if err != nil {
-		return nil, s.failed("list parked streams", err)
+		return nil, s.wrapError("list parked streams", err)
 	}
 
 	return out, nil

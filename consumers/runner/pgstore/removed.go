@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 )
 
-// Recorded is a version of a projection in the database, whichever program has made it.
-type Recorded struct {
+// StoredVersion is a version of a projection in the database, whichever program has made it.
+type StoredVersion struct {
 	Projection string
 	Version    int
 	State      rebuild.State
@@ -19,14 +19,14 @@ type Recorded struct {
 	Withdrawn bool
 }
 
-// Others returns the versions of all projections except the named ones, by name and number.
-func (s *Store) Others(ctx context.Context, known []string) ([]Recorded, error) {
+// OtherVersions returns the versions of all projections except the named ones, by name and number.
+func (s *Store) OtherVersions(ctx context.Context, known []string) ([]StoredVersion, error) {
 	rows, _ := s.pool.Query(ctx,
 		`SELECT projection, version, state, withdrawn FROM {meta}.versions JOIN {meta}.projections USING (projection)
 		WHERE projection <> ALL($1) ORDER BY 1, 2`, append([]string{}, known...))
-	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Recorded])
+	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[StoredVersion])
 	if err != nil {
-		return nil, s.failed("list the projections", err)
+		return nil, s.wrapError("list the projections", err)
 	}
 
 	return out, nil
@@ -77,7 +77,7 @@ type view struct{ Name, Definition string }
 // withViews calls f in a transaction that has locked a projection, with the views that are marked as the projection's.
 func (s *Store) withViews(ctx context.Context, doing, projection string, f func(pgx.Tx, []view) error) error {
 	err := pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
-		if err := lockTimeout(ctx, tx, dropTimeout); err != nil {
+		if err := setLockTimeout(ctx, tx, dropTimeout); err != nil {
 			return err
 		}
 
@@ -96,7 +96,7 @@ func (s *Store) withViews(ctx context.Context, doing, projection string, f func(
 		return f(tx, views)
 	})
 	if err != nil {
-		return s.failed(doing+" the read model "+projection, err)
+		return s.wrapError(doing+" the read model "+projection, err)
 	}
 
 	return nil
@@ -114,7 +114,7 @@ func (s *Store) Topics(ctx context.Context) (map[string][][16]byte, error) {
 		out[aggregate] = append(out[aggregate], id)
 		return nil
 	}); err != nil {
-		return nil, s.failed("read the checkpoints", err)
+		return nil, s.wrapError("read the checkpoints", err)
 	}
 
 	return out, nil

@@ -14,7 +14,7 @@ import (
 // again from the log's start.
 func (s *Store) Reset(ctx context.Context, m pgmodel.ReadModel, version int) error {
 	err := pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
-		if err := s.forget(ctx, tx, m.Name(), version); err != nil {
+		if err := s.deleteProgress(ctx, tx, m.Name(), version); err != nil {
 			return err
 		}
 
@@ -29,7 +29,7 @@ func (s *Store) Reset(ctx context.Context, m pgmodel.ReadModel, version int) err
 		return err
 	})
 	if err != nil {
-		return s.failed(fmt.Sprintf("empty projection %s version %d", m.Name(), version), err)
+		return s.wrapError(fmt.Sprintf("empty projection %s version %d", m.Name(), version), err)
 	}
 
 	return nil

@@ -16,14 +16,14 @@ import (
 
 // Restore implements rebuild.Store.
 func (v *Versions) Restore(ctx context.Context) error {
-	v.store.making.Lock()
-	defer v.store.making.Unlock()
+	v.store.migrateMu.Lock()
+	defer v.store.migrateMu.Unlock()
 	return v.store.migrate(ctx, v.store.cfg, v.model)
 }
 
-// tables returns the tables without which a version must be recreated: those that readers see, and the record of its
-// migrations.
-func tables(m pgmodel.ReadModel) []string {
+// requiredTables returns the tables without which a version must be recreated: those that readers see, and the record
+// of its migrations.
+func requiredTables(m pgmodel.ReadModel) []string {
 	names := []string{"migrations"}
 	for _, table := range m.Views() {
 		names = append(names, table)
@@ -33,10 +33,10 @@ func tables(m pgmodel.ReadModel) []string {
 	return slices.Compact(names)
 }
 
-// makeTables creates or updates a version's tables, and reports whether it changed anything. If some tables were
+// createTables creates or updates a version's tables, and reports whether it changed anything. If some tables were
 // deleted, it deletes the others and the checkpoints as well, so that the version is filled again from the log's
 // start.
-func (s catalog) makeTables(
+func (s catalog) createTables(
 	ctx context.Context,
 	conn *pgx.Conn,
 	cfg *pgxpool.Config,
@@ -44,7 +44,7 @@ func (s catalog) makeTables(
 	version int,
 ) (bool, error) {
 	schema := s.Version(m.Name(), version)
-	if whole, err := has(ctx, conn, schema, "migrations"); err != nil {
+	if whole, err := hasTables(ctx, conn, schema, "migrations"); err != nil {
 		return false, err
 	} else if !whole {
 		if err := s.clearVersion(ctx, conn, m, version); err != nil {
@@ -58,11 +58,11 @@ func (s catalog) makeTables(
 	}
 
 	// Check this only now, because a migration may have added a table.
-	if whole, err := has(ctx, conn, schema, tables(m)...); err != nil || whole {
+	if whole, err := hasTables(ctx, conn, schema, requiredTables(m)...); err != nil || whole {
 		return changed, err
 	}
 
-	if err := s.unchanged(ctx, conn, m, version); err != nil { // the table was not deleted, but never created
+	if err := s.checkUnchanged(ctx, conn, m, version); err != nil { // the table was not deleted, but never created
 		return false, err
 	}
 
@@ -86,7 +86,7 @@ func (s catalog) applyMigrations(
 	return changed, err
 }
 
-func has(ctx context.Context, conn *pgx.Conn, schema string, names ...string) (whole bool, err error) {
+func hasTables(ctx context.Context, conn *pgx.Conn, schema string, names ...string) (whole bool, err error) {
 	err = conn.QueryRow(ctx,
 		`SELECT NOT EXISTS (SELECT FROM unnest($2::text[]) AS t WHERE to_regclass(format('%I.%I', $1::text, t)) IS NULL)`, schema, names).Scan(&whole)
 	if err != nil {
@@ -101,7 +101,7 @@ func has(ctx context.Context, conn *pgx.Conn, schema string, names ...string) (w
 func (s catalog) clearVersion(ctx context.Context, conn *pgx.Conn, m pgmodel.ReadModel, version int) error {
 	schema := s.Version(m.Name(), version)
 	err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-		if err := s.forget(ctx, tx, m.Name(), version); err != nil {
+		if err := s.deleteProgress(ctx, tx, m.Name(), version); err != nil {
 			return err
 		}
 

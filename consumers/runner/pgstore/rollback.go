@@ -21,7 +21,7 @@ func (v *Versions) Rollback(ctx context.Context) (version int, err error) {
 		}
 
 		building, busy := rebuild.Of(all, rebuild.Building)
-		old, kept := replaced(all)
+		old, kept := lastRetired(all)
 		switch {
 		case busy && !building.Switched.IsZero(): // this very request, repeated
 			version = building.Number
@@ -45,14 +45,14 @@ func (v *Versions) Rollback(ctx context.Context) (version int, err error) {
 		return v.setState(ctx, tx, version, rebuild.Building)
 	})
 	if err != nil {
-		return 0, v.failed("go back to a version", err)
+		return 0, v.wrapError("go back to a version", err)
 	}
 
 	return version, nil
 }
 
-// replaced returns the retired version that readers saw last.
-func replaced(all []rebuild.Version) (last rebuild.Version, found bool) {
+// lastRetired returns the retired version that readers saw last.
+func lastRetired(all []rebuild.Version) (last rebuild.Version, found bool) {
 	for _, v := range all {
 		if v.State == rebuild.Retired && (!found || v.Switched.After(last.Switched)) {
 			last, found = v, true
@@ -87,7 +87,7 @@ func (s *Store) Counts(ctx context.Context, projection string) ([]Count, error) 
 		ORDER BY state, switched_at DESC LIMIT 2`, projection)
 	versions, err := pgx.CollectRows(rows, pgx.RowTo[int])
 	if err != nil {
-		return nil, s.failed("list the versions of "+projection, err)
+		return nil, s.wrapError("list the versions of "+projection, err)
 	}
 	if len(versions) < 2 {
 		return nil, nil
@@ -99,7 +99,7 @@ func (s *Store) Counts(ctx context.Context, projection string) ([]Count, error) 
 		`SELECT tablename FROM pg_tables WHERE schemaname IN ($1, $2) AND tablename <> 'migrations' GROUP BY 1 HAVING count(*) = 2`, now, former)
 	tables, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	if err != nil {
-		return nil, s.failed("list the tables of "+now, err)
+		return nil, s.wrapError("list the tables of "+now, err)
 	}
 
 	slices.Sort(tables)
@@ -109,7 +109,7 @@ func (s *Store) Counts(ctx context.Context, projection string) ([]Count, error) 
 		both := fmt.Sprintf("SELECT (SELECT count(*) FROM %s), (SELECT count(*) FROM %s)",
 			pgx.Identifier{now, table}.Sanitize(), pgx.Identifier{former, table}.Sanitize())
 		if err := s.pool.QueryRow(ctx, both).Scan(&c.Rows, &c.Former); err != nil {
-			return nil, s.failed("count the rows of "+table, err)
+			return nil, s.wrapError("count the rows of "+table, err)
 		}
 
 		out = append(out, c)

@@ -17,27 +17,27 @@ import (
 const (
 	// maxShared is the most events and outcomes of a batch in a shared transaction. A larger one is worth its own.
 	maxShared = 100
-	// gather is how long a batch with changes waits for those that other read models make from the same poll. One that
-	// only moves checkpoints waits for patience, and so needs no transaction of its own as long as any read model wants
-	// its events.
-	gather   = 500 * time.Microsecond
-	patience = 10 * time.Millisecond
-	// slow is how long a read model's statements may take before it has to leave. The server ends a statement after
-	// statementTimeout, the client the whole transaction after sharedTimeout.
-	slow             = 50 * time.Millisecond
+	// gatherDelay is how long a batch with changes waits for those that other read models make from the same poll. One
+	// that only moves checkpoints waits for patience, and so needs no transaction of its own as long as any read model
+	// wants its events.
+	gatherDelay         = 500 * time.Microsecond
+	checkpointOnlyDelay = 10 * time.Millisecond
+	// slowThreshold is how long a read model's statements may take before it has to leave. The server ends a statement
+	// after statementTimeout, the client the whole transaction after sharedTimeout.
+	slowThreshold    = 50 * time.Millisecond
 	statementTimeout = "250ms"
 	sharedTimeout    = 2 * time.Second
 	// A read model that was slow or has failed stays out for barLeast, and twice as long each further time, up to
 	// barMost.
-	barLeast, barMost = time.Second, time.Minute
+	minExclusion, maxExclusion = time.Second, time.Minute
 )
 
-// shared is a group commit: it stores the small batches of all read models of a process in one transaction, with one
-// round trip. It is only a shortcut. If anything goes wrong, nothing is stored, and each batch is applied in its own
-// transaction, where errors are handled.
+// groupCommit is a group commit: it stores the small batches of all read models of a process in one transaction, with
+// one round trip. It is only a shortcut. If anything goes wrong, nothing is stored, and each batch is applied in its
+// own transaction, where errors are handled.
 //
 // No code of a read model runs while others wait: it has queued its statements before.
-type shared struct {
+type groupCommit struct {
 	store *Store
 	// turn is held by the caller that sends the next transaction, for all who wait.
 	turn chan struct{}
@@ -57,11 +57,12 @@ type share struct {
 	result chan bool
 }
 
-// share returns the sink's share of the next transaction; nil if the steps need their own.
-func (s *Sink) share(ctx context.Context, steps []runner.Step, all *runner.Batch) *share {
+// newShare returns the sink's share of the next transaction; nil if the steps need their own.
+func (s *Sink) newShare(ctx context.Context, steps []runner.Step, all *runner.Batch) *share {
 	size := len(all.Events) + len(all.Outcomes)
 	special := func(st runner.Step) bool { return len(st.Batch.AddDeadLetters)+len(st.Batch.RemoveDeadLetters) > 0 }
-	if size > maxShared || s.bar.holds() || s.durable(steps) || slices.ContainsFunc(steps, special) {
+	if size > maxShared || s.exclusion.isActive() || s.needsDurableCommit(steps) ||
+		slices.ContainsFunc(steps, special) {
 		return nil
 	}
 
@@ -99,13 +100,13 @@ func (s *Sink) share(ctx context.Context, steps []runner.Step, all *runner.Batch
 
 // commit reports whether the share has been committed. If not, that may also be unknown. It takes no context, because
 // others depend on the same transaction; sharedTimeout limits each.
-func (g *shared) commit(own *share) bool {
+func (g *groupCommit) commit(own *share) bool {
 	g.mu.Lock()
 	g.mu.waiting = append(g.mu.waiting, own)
 	g.mu.Unlock()
-	wait := gather
+	wait := gatherDelay
 	if len(own.changes) == 0 {
-		wait = patience
+		wait = checkpointOnlyDelay
 	}
 
 	select {
@@ -135,7 +136,7 @@ func (g *shared) commit(own *share) bool {
 }
 
 // send stores shares in one transaction. A batch without BEGIN is one: it ends with the protocol's Sync message.
-func (g *shared) send(all []*share) (err error) {
+func (g *groupCommit) send(all []*share) (err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), sharedTimeout)
 	defer cancel()
 	conn, err := g.store.pool.Acquire(ctx)
@@ -145,7 +146,7 @@ func (g *shared) send(all []*share) (err error) {
 	defer conn.Release()
 	defer func() {
 		if v := recover(); v != nil { // an argument's own encoding has panicked, in the middle of the batch
-			err = errors.Join(&panicked{v}, conn.Conn().Close(ctx))
+			err = errors.Join(&panicError{v}, conn.Conn().Close(ctx))
 		}
 	}()
 	// all processes lock rows in this order
@@ -157,8 +158,9 @@ func (g *shared) send(all []*share) (err error) {
 			senders = append(senders, s)
 		}
 	}
-	q.Queue(settings+`, set_config('statement_timeout', '`+statementTimeout+`', true), pg_notify('`+Channel+`', '')`,
-		g.store.commit(false))
+	q.Queue(setTransactionOptions+`, set_config('statement_timeout', '`+statementTimeout+`', true), pg_notify('`+
+		Channel+`', '')`,
+		g.store.synchronousCommit(false))
 	from(nil)
 	for _, s := range all {
 		s.sink.queueAdvance(&q, s.steps)
@@ -170,20 +172,20 @@ func (g *shared) send(all []*share) (err error) {
 			continue
 		}
 
-		if err := prepare(ctx, conn.Conn(), s); err != nil {
-			s.sink.bar.extend()
+		if err := prepareStatements(ctx, conn.Conn(), s); err != nil {
+			s.sink.exclusion.extend()
 			return err
 		}
 
 		var began time.Time
-		q.Queue(inside+`, clock_timestamp()`, s.sink.schema).QueryRow(func(row pgx.Row) error {
+		q.Queue(setSearchPath+`, clock_timestamp()`, s.sink.schema).QueryRow(func(row pgx.Row) error {
 			return row.Scan(nil, &began)
 		})
 		q.QueuedQueries = append(q.QueuedQueries, s.changes...)
 		q.Queue(`SELECT clock_timestamp()`).QueryRow(func(row pgx.Row) error {
 			var ended time.Time
 			err := row.Scan(&ended)
-			s.sink.bar.judge(ended.Sub(began) <= slow)
+			s.sink.exclusion.recordSpeed(ended.Sub(began) <= slowThreshold)
 			return err
 		})
 		from(s.sink)
@@ -199,7 +201,7 @@ func (g *shared) send(all []*share) (err error) {
 
 		if err != nil {
 			if senders[i] != nil {
-				senders[i].bar.extend()
+				senders[i].exclusion.extend()
 			}
 
 			break
@@ -213,9 +215,9 @@ func (g *shared) send(all []*share) (err error) {
 // values into them.
 const maxPrepared = 256
 
-// prepare prepares the statements that the connection does not know yet. pgx would do that before the search path is
-// set.
-func prepare(ctx context.Context, conn *pgx.Conn, s *share) error {
+// prepareStatements prepares the statements that the connection does not know yet. pgx would do that before the search
+// path is set.
+func prepareStatements(ctx context.Context, conn *pgx.Conn, s *share) error {
 	known, _ := conn.PgConn().CustomData()[Channel].(map[string]bool)
 	if known == nil {
 		known = map[string]bool{}
@@ -230,7 +232,8 @@ func prepare(ctx context.Context, conn *pgx.Conn, s *share) error {
 	}
 
 	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-		_, err := tx.Exec(ctx, inside+`, set_config('statement_timeout', '`+statementTimeout+`', true)`, s.sink.schema)
+		_, err := tx.Exec(ctx, setSearchPath+`, set_config('statement_timeout', '`+statementTimeout+`', true)`,
+			s.sink.schema)
 		for i := 0; err == nil && i < len(s.changes); i++ {
 			sql := s.changes[i].SQL
 			_, err = tx.Prepare(ctx, sql, sql)
@@ -241,31 +244,31 @@ func prepare(ctx context.Context, conn *pgx.Conn, s *share) error {
 	})
 }
 
-// bar keeps a sink out of shared transactions for a while. It is safe for concurrent use.
-type bar struct {
+// exclusion keeps a sink out of shared transactions for a while. It is safe for concurrent use.
+type exclusion struct {
 	mu    sync.Mutex
 	until time.Time
 	span  time.Duration
 }
 
-func (b *bar) holds() bool {
+func (b *exclusion) isActive() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return time.Now().Before(b.until)
 }
 
 // extend bars the sink, unless it is barred already.
-func (b *bar) extend() {
+func (b *exclusion) extend() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if now := time.Now(); !now.Before(b.until) {
-		b.span = min(max(2*b.span, barLeast), barMost)
+		b.span = min(max(2*b.span, minExclusion), maxExclusion)
 		b.until = now.Add(b.span)
 	}
 }
 
-// judge bars a sink that was slow, and forgives one that was quick.
-func (b *bar) judge(quick bool) {
+// recordSpeed bars a sink that was slow, and forgives one that was quick.
+func (b *exclusion) recordSpeed(quick bool) {
 	if !quick {
 		b.extend()
 		return

@@ -29,8 +29,8 @@ type Sink struct {
 	model   pgmodel.ReadModel
 	version int
 	// schema has the version's tables.
-	schema string
-	bar    bar
+	schema    string
+	exclusion exclusion
 }
 
 var _ runner.JointSink = (*Sink)(nil)
@@ -47,7 +47,7 @@ func (s *Store) Sink(m pgmodel.ReadModel, version int) (*Sink, error) {
 // Open takes over a partition by reading its checkpoint. If the version was retired or dropped, the error wraps
 // event.ErrUnavailable, because the driver will soon stop its runner.
 func (s *Sink) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
-	session := &session{sink: s, p: p}
+	session := &session{sink: s, partition: p}
 	var state string
 	var topic *[16]byte
 	var next, command *int64
@@ -59,7 +59,7 @@ func (s *Sink) Open(ctx context.Context, p runner.Partition) (runner.Session, er
 	case errors.Is(err, pgx.ErrNoRows):
 		return nil, fmt.Errorf("%w: there is no version %d of %s", event.ErrUnavailable, s.version, s.model.Name())
 	case err != nil:
-		return nil, s.failed(ctx, "read the checkpoint", err)
+		return nil, s.wrapError(ctx, "read the checkpoint", err)
 	case state == string(rebuild.Retired):
 		return nil, fmt.Errorf("%w: version %d of %s is retired", event.ErrUnavailable, s.version, s.model.Name())
 	}
@@ -72,13 +72,13 @@ func (s *Sink) Open(ctx context.Context, p runner.Partition) (runner.Session, er
 	return session, nil
 }
 
-// failed wraps an error in one of the categories that the runner handles.
-func (s *Sink) failed(ctx context.Context, doing string, err error) error {
+// wrapError wraps an error in one of the categories that the runner handles.
+func (s *Sink) wrapError(ctx context.Context, doing string, err error) error {
 	if cause := ctx.Err(); cause != nil {
 		return cause
 	}
 
-	if c := classify(err); c == unavailable || c == again {
+	if c := classify(err); c == classUnavailable || c == classConflict {
 		return fmt.Errorf("%w: PostgreSQL: %s: %w", event.ErrUnavailable, doing, err)
 	}
 
@@ -88,14 +88,15 @@ func (s *Sink) failed(ctx context.Context, doing string, err error) error {
 // session is the session for an owned partition.
 type session struct {
 	sink       *Sink
-	p          runner.Partition
+	partition  runner.Partition
 	checkpoint runner.Checkpoint
 	found      bool
 }
 
 // key returns the primary key of the partition's checkpoint.
 func (s *session) key() []any {
-	return []any{s.sink.model.Name(), s.sink.version, s.p.Aggregate, string(s.p.Source), s.p.Number}
+	return []any{s.sink.model.Name(), s.sink.version, s.partition.Aggregate, string(s.partition.Source),
+		s.partition.Number}
 }
 
 // Checkpoint implements runner.Session.
@@ -119,7 +120,7 @@ func (s *session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) 
 		return p, err
 	})
 	if err != nil {
-		return nil, s.sink.failed(ctx, "read the parked events", err)
+		return nil, s.sink.wrapError(ctx, "read the parked events", err)
 	}
 
 	return out, nil
@@ -134,13 +135,13 @@ func (s *session) Apply(ctx context.Context, b *runner.Batch) error {
 // other sinks may share.
 func (s *Sink) ApplyAll(ctx context.Context, steps []runner.Step) error {
 	all := runner.Merge(steps)
-	if own := s.share(ctx, steps, all); own == nil || !s.store.shared.commit(own) {
-		if err := s.alone(ctx, steps, all); err != nil {
-			s.bar.extend()
+	if own := s.newShare(ctx, steps, all); own == nil || !s.store.groupCommit.commit(own) {
+		if err := s.applyAlone(ctx, steps, all); err != nil {
+			s.exclusion.extend()
 			return err
 		}
 
-		s.store.notify.moved()
+		s.store.notify.signal()
 	}
 
 	for _, st := range steps {
@@ -151,44 +152,45 @@ func (s *Sink) ApplyAll(ctx context.Context, steps []runner.Step) error {
 	return nil
 }
 
-// collisions is how often a batch that collided with other transactions is retried before Apply returns an error.
-const collisions = 10
+// maxConflictRetries is how often a batch that collided with other transactions is retried before Apply returns an
+// error.
+const maxConflictRetries = 10
 
-// alone applies the steps in their own transaction. It updates the checkpoints first. The locks on their rows make
+// applyAlone applies the steps in their own transaction. It updates the checkpoints first. The locks on their rows make
 // another owner's batch wait, and then fail as a whole.
-func (s *Sink) alone(ctx context.Context, steps []runner.Step, all *runner.Batch) error {
+func (s *Sink) applyAlone(ctx context.Context, steps []runner.Step, all *runner.Batch) error {
 	for attempt := 0; ; attempt++ {
 		err := pgx.BeginFunc(ctx, s.store.pool, func(tx pgx.Tx) error {
 			if err := s.advance(ctx, tx, steps); err != nil {
 				return err
 			}
 
-			return s.change(ctx, tx, all)
+			return s.applyToModel(ctx, tx, all)
 		})
 		switch class := classify(err); {
-		case err == nil, ctx.Err() == nil && isVerdict(err):
+		case err == nil, ctx.Err() == nil && isHandledByRunner(err):
 			return err
-		case class == again && attempt < collisions:
+		case class == classConflict && attempt < maxConflictRetries:
 			if err := backoff.Sleep(ctx, rand.N(time.Duration(attempt+1)*5*time.Millisecond)); err != nil {
 				return err
 			}
-		case class == data:
-			return s.blame(ctx, all, err)
+		case class == classData:
+			return s.findFailingEvent(ctx, all, err)
 		default:
-			return s.failed(ctx, "apply a batch", err)
+			return s.wrapError(ctx, "apply a batch", err)
 		}
 	}
 }
 
-// isVerdict reports whether an error tells the runner what to do.
-func isVerdict(err error) bool {
+// isHandledByRunner reports whether an error tells the runner what to do.
+func isHandledByRunner(err error) bool {
 	return errors.As(err, new(*runner.RejectionError)) || errors.Is(err, event.ErrFenced) ||
 		errors.Is(err, event.ErrCorrupt) ||
 		errors.Is(err, runner.ErrHeld)
 }
 
-// change makes the read model apply the batch, unless it only moves checkpoints.
-func (s *Sink) change(ctx context.Context, tx pgx.Tx, b *runner.Batch) (err error) {
+// applyToModel makes the read model apply the batch, unless it only moves checkpoints.
+func (s *Sink) applyToModel(ctx context.Context, tx pgx.Tx, b *runner.Batch) (err error) {
 	if len(b.Events)+len(b.Outcomes) == 0 {
 		return nil
 	}
@@ -196,24 +198,24 @@ func (s *Sink) change(ctx context.Context, tx pgx.Tx, b *runner.Batch) (err erro
 		if v := recover(); v != nil {
 			s.store.log.Error("the read model panicked", "projection", s.model.Name(), "panic", v,
 				"stack", string(debug.Stack()))
-			err = &panicked{v}
+			err = &panicError{v}
 		}
 	}()
 	return s.model.Apply(ctx, tx, b)
 }
 
-// settings begins a transaction. It disables sequential scans. A connection caches the plans of prepared
+// setTransactionOptions begins a transaction. It disables sequential scans. A connection caches the plans of prepared
 // statements, and a plan made while a table was nearly empty would compare each of a batch's keys with every row, for
 // a minute or more while the table fills.
-const settings = `SELECT set_config('enable_seqscan', 'off', true), set_config('synchronous_commit', $1::text, true)`
+const setTransactionOptions = `SELECT set_config('enable_seqscan', 'off', true), set_config('synchronous_commit', $1::text, true)`
 
-// inside sets the search path to the version's schema, for the read model. It comes after the sink's own statements,
-// so that they always have the same search path. Otherwise, PostgreSQL would plan them again.
-const inside = `SELECT set_config('search_path', quote_ident($1), true)`
+// setSearchPath sets the search path to the version's schema, for the read model. It comes after the sink's own
+// statements, so that they always have the same search path. Otherwise, PostgreSQL would plan them again.
+const setSearchPath = `SELECT set_config('search_path', quote_ident($1), true)`
 
-// durable reports whether the steps must be on disk when they have been applied. If a checkpoint stays where it was, it
-// would not show that a crash has undone its batch.
-func (s *Sink) durable(steps []runner.Step) bool {
+// needsDurableCommit reports whether the steps must be on disk when they have been applied. If a checkpoint stays where
+// it was, it would not show that a crash has undone its batch.
+func (s *Sink) needsDurableCommit(steps []runner.Step) bool {
 	_, once := s.model.(pgmodel.Durable)
 	return slices.ContainsFunc(steps, func(st runner.Step) bool {
 		return st.Batch.From == st.Batch.To && !st.Batch.CompareOnly ||
@@ -221,8 +223,8 @@ func (s *Sink) durable(steps []runner.Step) bool {
 	})
 }
 
-// commit returns the value of synchronous_commit for a transaction.
-func (s *Store) commit(durable bool) string {
+// synchronousCommit returns the value of synchronous_commit for a transaction.
+func (s *Store) synchronousCommit(durable bool) string {
 	commit := cmp.Or(s.cfg.ConnConfig.RuntimeParams["synchronous_commit"], "off")
 	if commit == "off" && durable {
 		return "on"
@@ -251,9 +253,9 @@ func (s *Sink) queueAdvance(q *pgx.Batch, steps []runner.Step) {
 			from.Next = -1
 		}
 
-		aggregates[i] = of.p.Aggregate
-		sources[i] = string(of.p.Source)
-		numbers[i] = of.p.Number
+		aggregates[i] = of.partition.Aggregate
+		sources[i] = string(of.partition.Source)
+		numbers[i] = of.partition.Number
 		topics[i] = pgtype.UUID{Bytes: to.TopicID, Valid: true}
 		offsets = append(offsets, from.Next, from.CommandOffset, to.Next, to.CommandOffset)
 	}
@@ -266,7 +268,7 @@ func (s *Sink) queueAdvance(q *pgx.Batch, steps []runner.Step) {
 // advance updates the checkpoints and the pointers, if they still are as the steps expect, and sets the search path.
 func (s *Sink) advance(ctx context.Context, tx pgx.Tx, steps []runner.Step) error {
 	var q pgx.Batch
-	q.Queue(settings, s.store.commit(s.durable(steps)))
+	q.Queue(setTransactionOptions, s.store.synchronousCommit(s.needsDurableCommit(steps)))
 	s.queueAdvance(&q, steps)
 	for _, st := range steps {
 		of, b := st.Session.(*session), st.Batch
@@ -289,11 +291,11 @@ func (s *Sink) advance(ctx context.Context, tx pgx.Tx, steps []runner.Step) erro
 		}
 
 		if len(b.AddDeadLetters) > 0 {
-			s.store.queuePark(&q, of.key(), b.AddDeadLetters)
+			s.store.queueDeadLetters(&q, of.key(), b.AddDeadLetters)
 		}
 	}
 
-	q.Queue(inside, s.schema)
+	q.Queue(setSearchPath, s.schema)
 	switch err := tx.SendBatch(ctx, &q).Close(); pgerror.Code(err) {
 	case codeHeld:
 		return runner.ErrHeld
@@ -304,7 +306,7 @@ func (s *Sink) advance(ctx context.Context, tx pgx.Tx, steps []runner.Step) erro
 	}
 }
 
-func (s catalog) queuePark(q *pgx.Batch, key []any, pointers []runner.DeadLetter) {
+func (s catalog) queueDeadLetters(q *pgx.Batch, key []any, pointers []runner.DeadLetter) {
 	n := len(pointers)
 	offsets := make([]int64, n)
 	streams := make([]string, n)

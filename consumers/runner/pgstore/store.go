@@ -20,8 +20,8 @@ type Config struct {
 	// connections, and so of batches that are applied concurrently. If it has synchronous_commit, that also counts for
 	// batches (see Durable).
 	URL string
-	// Own is a program's own configuration, which replaces the URL.
-	Own *pgxpool.Config
+	// PoolConfig is a program's own configuration, which replaces the URL.
+	PoolConfig *pgxpool.Config
 	// Prefix begins the names of all schemas; default "cqrsflow". Systems with different prefixes can share a database.
 	Prefix string
 	// Logger defaults to slog.Default().
@@ -31,23 +31,23 @@ type Config struct {
 // Store is a database with read models. It is safe for concurrent use.
 type Store struct {
 	catalog
-	pool   pgschema.DB
-	pooled bool // see pgschema.Pooled
-	cfg    *pgxpool.Config
-	notify *notifier
-	shared shared
-	log    *slog.Logger
-	// making is held while tables are created or migrated. Without it, concurrent calls would wait for the lock in the
-	// server, each with a connection.
-	making sync.Mutex
+	pool        pgschema.DB
+	pooled      bool // see pgschema.Pooled
+	cfg         *pgxpool.Config
+	notify      *notifier
+	groupCommit groupCommit
+	log         *slog.Logger
+	// migrateMu is held while tables are created or migrated. Without it, concurrent calls would wait for the lock in
+	// the server, each with a connection.
+	migrateMu sync.Mutex
 }
 
 // catalog creates, finds and removes the schemas, views and records of versions of one system.
 type catalog struct{ pgschema.Names }
 
-// impatient makes the server end a transaction that is idle for long. Without it, a process that hangs in one would
-// block the new owner of its partition.
-const impatient = "SET LOCAL idle_in_transaction_session_timeout = '20s'"
+// setIdleTimeout makes the server end a transaction that is idle for long. Without it, a process that hangs in one
+// would block the new owner of its partition.
+const setIdleTimeout = "SET LOCAL idle_in_transaction_session_timeout = '20s'"
 
 // ReleaseIdle makes a pool close idle connections within about a minute, because all pods share the server's limited
 // number of them. By default, pgx keeps them for half an hour. If the URL sets pool_max_conn_idle_time, that remains
@@ -64,7 +64,7 @@ func ReleaseIdle(c *pgxpool.Config) {
 
 // Open connects to the database. Errors wrap event.ErrConfig, or event.ErrUnavailable, and then name the server.
 func Open(ctx context.Context, cfg Config) (*Store, error) {
-	pc, err := pgschema.Database{URL: cfg.URL, Own: cfg.Own}.Config()
+	pc, err := pgschema.Database{URL: cfg.URL, PoolConfig: cfg.PoolConfig}.Config()
 	if err != nil {
 		return nil, err
 	}
@@ -97,14 +97,14 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	names := pgschema.Names{Prefix: cfg.Prefix}
 	s := &Store{
 		catalog: catalog{names},
-		pool:    pgschema.DB{Pool: pool, Names: names, Local: impatient},
+		pool:    pgschema.DB{Pool: pool, Names: names, Local: setIdleTimeout},
 		pooled:  pooled,
 		cfg:     pc.Copy(),
 		log:     log,
 		notify:  newNotifier(pc, log),
 	}
-	s.shared.store = s
-	s.shared.turn = make(chan struct{}, 1)
+	s.groupCommit.store = s
+	s.groupCommit.turn = make(chan struct{}, 1)
 	return s, nil
 }
 

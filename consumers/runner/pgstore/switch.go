@@ -22,7 +22,7 @@ var errBehind = errors.New("not caught up")
 // Switch implements rebuild.Store. The old version's writers wait during the comparison, for at most
 // rebuild.SwitchTimeout. Readers wait while the views are replaced.
 func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (switched bool, err error) {
-	near, active, err := v.near(ctx, version, ends)
+	near, active, err := v.isNearlyCaughtUp(ctx, version, ends)
 	if err != nil || active || !near {
 		return active, err
 	}
@@ -42,11 +42,11 @@ func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (
 			return errBehind
 		}
 
-		if err := lockTimeout(ctx, tx, rebuild.SwitchTimeout); err != nil {
+		if err := setLockTimeout(ctx, tx, rebuild.SwitchTimeout); err != nil {
 			return err
 		}
 
-		if _, err := tx.Exec(ctx, still, v.store.Of(v.model.Name()), old.Number); err != nil {
+		if _, err := tx.Exec(ctx, blockWriters, v.store.Of(v.model.Name()), old.Number); err != nil {
 			return err
 		}
 
@@ -74,18 +74,23 @@ func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (
 		return v.activate(ctx, tx, old.Number, version)
 	})
 	switch {
-	case errors.Is(err, errBehind), timedOut(err):
+	case errors.Is(err, errBehind), isLockTimeout(err):
 		return switched, nil
 	case err != nil:
-		return false, v.failed(fmt.Sprintf("switch readers to version %d", version), err)
+		return false, v.wrapError(fmt.Sprintf("switch readers to version %d", version), err)
 	}
 
-	v.store.notify.moved() // so that waiting readers check the new version's checkpoints
+	v.store.notify.signal() // so that waiting readers check the new version's checkpoints
 	return true, nil
 }
 
-// near reports whether the version is close enough to hold the old one still, and whether it is already active.
-func (v *Versions) near(ctx context.Context, version int, ends rebuild.Ends) (near, active bool, err error) {
+// isNearlyCaughtUp reports whether the version is close enough to hold the old one still, and whether it is already
+// active.
+func (v *Versions) isNearlyCaughtUp(
+	ctx context.Context,
+	version int,
+	ends rebuild.Ends,
+) (near, active bool, err error) {
 	all, err := v.Versions(ctx)
 	if err != nil {
 		return false, false, err
@@ -111,7 +116,7 @@ func (v *Versions) near(ctx context.Context, version int, ends rebuild.Ends) (ne
 }
 
 func (v *Versions) inherit(ctx context.Context, tx pgx.Tx, m pgmodel.Retained, old, version int) error {
-	if _, err := tx.Exec(ctx, inside, v.store.Version(m.Name(), version)); err != nil {
+	if _, err := tx.Exec(ctx, setSearchPath, v.store.Version(m.Name(), version)); err != nil {
 		return err
 	}
 
@@ -142,7 +147,7 @@ func (v *Versions) activate(ctx context.Context, tx pgx.Tx, old, version int) er
 		return err
 	}
 
-	return v.store.showPatiently(ctx, tx, v.model, version)
+	return v.store.createViewsWithRetry(ctx, tx, v.model, version)
 }
 
 // renewMirror requests a new version of the read model that mirrors this one, if there is one. One that is being built
@@ -182,7 +187,7 @@ func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, old, version int)
 		}
 	}
 
-	_, err = v.store.begun(ctx, tx, mirror, schemaVersion, rebuild.Building)
+	_, err = v.store.insertVersion(ctx, tx, mirror, schemaVersion, rebuild.Building)
 	return err
 }
 
@@ -194,14 +199,15 @@ const (
 	viewTimeout  = 100 * time.Millisecond
 )
 
-func (s catalog) showPatiently(ctx context.Context, tx pgx.Tx, m pgmodel.ReadModel, version int) error {
-	if err := lockTimeout(ctx, tx, viewTimeout); err != nil {
+func (s catalog) createViewsWithRetry(ctx context.Context, tx pgx.Tx, m pgmodel.ReadModel, version int) error {
+	if err := setLockTimeout(ctx, tx, viewTimeout); err != nil {
 		return err
 	}
 
 	for attempt := 1; ; attempt++ {
-		err := pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error { return s.show(ctx, tx, m, version) }) // a savepoint
-		if !timedOut(err) || attempt == viewAttempts {
+		// a savepoint
+		err := pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error { return s.createViews(ctx, tx, m, version) })
+		if !isLockTimeout(err) || attempt == viewAttempts {
 			return err
 		}
 
@@ -211,12 +217,12 @@ func (s catalog) showPatiently(ctx context.Context, tx pgx.Tx, m pgmodel.ReadMod
 	}
 }
 
-// show creates the model's views, or replaces those of another version. It all happens in one transaction, so readers
-// see one version or the other. If the columns are the same, views are replaced in place, which keeps the privileges
-// granted on them, and views based on them. If the columns change, the views are dropped and created again.
-func (s catalog) show(ctx context.Context, tx pgx.Tx, m pgmodel.ReadModel, version int) error {
+// createViews creates the model's views, or replaces those of another version. It all happens in one transaction, so
+// readers see one version or the other. If the columns are the same, views are replaced in place, which keeps the
+// privileges granted on them, and views based on them. If the columns change, the views are dropped and created again.
+func (s catalog) createViews(ctx context.Context, tx pgx.Tx, m pgmodel.ReadModel, version int) error {
 	schema := quote(s.Version(m.Name(), version))
-	columns := append([]string{"*"}, computed(m)...)
+	columns := append([]string{"*"}, computedColumns(m)...)
 	for _, view := range viewNames(m) {
 		name := pgx.Identifier{s.Views(), view}.Sanitize()
 		var foreign bool
@@ -226,7 +232,7 @@ func (s catalog) show(ctx context.Context, tx pgx.Tx, m pgmodel.ReadModel, versi
 			return fmt.Errorf("view %s: %w", view, err)
 		}
 		if foreign {
-			return s.Clash("the table or view " + s.Views() + "." + view)
+			return s.NameConflict("the table or view " + s.Views() + "." + view)
 		}
 
 		of := fmt.Sprintf("VIEW %s AS SELECT %s FROM %s.%s", name, strings.Join(columns, ", "), schema,
@@ -255,8 +261,8 @@ func (s catalog) show(ctx context.Context, tx pgx.Tx, m pgmodel.ReadModel, versi
 	return nil
 }
 
-// computed returns the columns that the views have besides those of the tables.
-func computed(m pgmodel.ReadModel) []string {
+// computedColumns returns the columns that the views have besides those of the tables.
+func computedColumns(m pgmodel.ReadModel) []string {
 	if t, ok := m.(pgmodel.Typed); ok {
 		return t.Columns()
 	}
@@ -264,4 +270,4 @@ func computed(m pgmodel.ReadModel) []string {
 	return nil
 }
 
-func timedOut(err error) bool { return pgerror.Code(err) == "55P03" } // lock_not_available
+func isLockTimeout(err error) bool { return pgerror.Code(err) == "55P03" } // lock_not_available

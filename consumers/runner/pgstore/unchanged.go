@@ -15,11 +15,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 )
 
-// unchanged returns an error if a migration file of a Spec, or what a model declares, has changed since the version was
-// created with it. The
-// file is not run again, so the change would silently have no effect. The files' checksums are stored in the comment
-// on the version's schema.
-func (s catalog) unchanged(ctx context.Context, conn *pgx.Conn, m pgmodel.ReadModel, version int) error {
+// checkUnchanged returns an error if a migration file of a Spec, or what a model declares, has changed since the
+// version was created with it. The file is not run again, so the change would silently have no effect. The files'
+// checksums are stored in the comment on the version's schema.
+func (s catalog) checkUnchanged(ctx context.Context, conn *pgx.Conn, m pgmodel.ReadModel, version int) error {
 	declared, declares := m.(pgmodel.Declared)
 	if !declares {
 		return nil
@@ -38,7 +37,7 @@ func (s catalog) unchanged(ctx context.Context, conn *pgx.Conn, m pgmodel.ReadMo
 		}
 	}
 
-	now, err := sums(m.Migrations())
+	now, err := checksumMigrations(m.Migrations())
 	if err != nil {
 		return fmt.Errorf("migrations of %s: %w", m.Name(), err)
 	}
@@ -46,7 +45,7 @@ func (s catalog) unchanged(ctx context.Context, conn *pgx.Conn, m pgmodel.ReadMo
 	declares = declared.Declares() != ""
 	if declares {
 		sum := sha256.Sum256([]byte(declared.Declares()))
-		now = map[string]file{"declared": {"", fmt.Sprintf("%x", sum[:8])}}
+		now = map[string]migrationFile{"declared": {"", fmt.Sprintf("%x", sum[:8])}}
 	}
 
 	for number, file := range now {
@@ -78,17 +77,17 @@ func (s catalog) unchanged(ctx context.Context, conn *pgx.Conn, m pgmodel.ReadMo
 	return nil
 }
 
-// file is a migration file. sum is the checksum of its statements, without comments and extra spaces.
-type file struct{ name, sum string }
+// migrationFile is a migration file. sum is the checksum of its statements, without comments and extra spaces.
+type migrationFile struct{ name, sum string }
 
-// sums returns the migration files by number.
-func sums(files fs.FS) (map[string]file, error) {
+// checksumMigrations returns the migration files by number.
+func checksumMigrations(files fs.FS) (map[string]migrationFile, error) {
 	names, err := fs.Glob(files, "*.sql")
 	if err != nil {
 		return nil, err
 	}
 
-	out := map[string]file{}
+	out := map[string]migrationFile{}
 	for _, name := range names {
 		text, err := fs.ReadFile(files, name)
 		if err != nil {
@@ -104,7 +103,7 @@ func sums(files fs.FS) (map[string]file, error) {
 		}
 
 		number := name[:len(name)-len(strings.TrimLeft(name, "0123456789"))]
-		out[number] = file{name, fmt.Sprintf("%x", h.Sum(nil)[:8])}
+		out[number] = migrationFile{name, fmt.Sprintf("%x", h.Sum(nil)[:8])}
 	}
 
 	return out, nil

@@ -76,12 +76,12 @@ func (s *Store) Verify(
 			"idle_in_transaction_session_timeout = 0",
 	})
 	if err != nil {
-		return out, s.failed("verify "+out.Projection, err)
+		return out, s.wrapError("verify "+out.Projection, err)
 	}
 
 	all, err := s.versionsOf(ctx, now, p.Model)
 	if err != nil {
-		return out, s.failed("list the versions of "+out.Projection, err)
+		return out, s.wrapError("list the versions of "+out.Projection, err)
 	}
 
 	active, _ := rebuild.Of(all, rebuild.Active)
@@ -93,7 +93,7 @@ func (s *Store) Verify(
 
 	ends, err := s.checkpointsOf(ctx, now, out.Projection, active.Number)
 	if err != nil {
-		return out, s.failed("read the checkpoints of "+out.Projection, err)
+		return out, s.wrapError("read the checkpoints of "+out.Projection, err)
 	}
 
 	ends = slices.DeleteFunc(ends, func(c rebuild.Checkpoint) bool { return c.Source != runner.Events })
@@ -128,12 +128,12 @@ func (v *Versions) beginVerifying(ctx context.Context) (version int, err error) 
 			}
 		}
 
-		next, err := v.store.begun(ctx, tx, v.model.Name(), v.model.SchemaVersion(), rebuild.Verifying)
+		next, err := v.store.insertVersion(ctx, tx, v.model.Name(), v.model.SchemaVersion(), rebuild.Verifying)
 		version = next.Number
 		return err
 	})
 	if err != nil {
-		return 0, v.failed("begin a verification", err)
+		return 0, v.wrapError("begin a verification", err)
 	}
 
 	return version, nil
@@ -155,7 +155,7 @@ func (v *Versions) fill(
 
 	running, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	until := newUntil(sink.(runner.JointSink), ends, progress, func() { stop(nil) })
+	until := newBoundedSink(sink.(runner.JointSink), ends, progress, func() { stop(nil) })
 	if until == nil {
 		return nil
 	}
@@ -222,7 +222,7 @@ func (c *Comparison) compare(ctx context.Context, now pgx.Tx, s *Store, m pgmode
 	}
 	tables, err := pgx.CollectRows(found, pgx.RowToStructByPos[table])
 	if err != nil {
-		return s.failed("list the tables of "+one, err)
+		return s.wrapError("list the tables of "+one, err)
 	}
 
 	for _, t := range tables {
@@ -241,7 +241,7 @@ func (c *Comparison) compare(ctx context.Context, now pgx.Tx, s *Store, m pgmode
 		}
 		seen, err := now.Query(ctx, of(one))
 		if err != nil {
-			return s.failed("read "+one, err)
+			return s.wrapError("read "+one, err)
 		}
 
 		expected, err := s.pool.Query(ctx, of(other))
@@ -252,7 +252,7 @@ func (c *Comparison) compare(ctx context.Context, now pgx.Tx, s *Store, m pgmode
 
 		seen.Close()
 		if err != nil {
-			return s.failed(fmt.Sprintf("compare the table %s of %s", t.Name, c.Projection), err)
+			return s.wrapError(fmt.Sprintf("compare the table %s of %s", t.Name, c.Projection), err)
 		}
 	}
 
@@ -282,17 +282,17 @@ func (c *Comparison) merge(table string, seen, expected *cursor) error {
 		switch {
 		case !expected.more || seen.more && seen.key < expected.key:
 			c.Seen++
-			c.differ(table, seen.key, "the log has no such row")
+			c.addDifference(table, seen.key, "the log has no such row")
 			err = seen.next()
 		case !seen.more || expected.key < seen.key:
 			c.Rows++
-			c.differ(table, expected.key, "it is missing")
+			c.addDifference(table, expected.key, "it is missing")
 			err = expected.next()
 		default:
 			c.Rows++
 			c.Seen++
 			if seen.row != expected.row {
-				c.differ(table, seen.key, columns(seen.row, expected.row))
+				c.addDifference(table, seen.key, describeColumns(seen.row, expected.row))
 			}
 
 			err = errors.Join(seen.next(), expected.next())
@@ -302,15 +302,15 @@ func (c *Comparison) merge(table string, seen, expected *cursor) error {
 	return err
 }
 
-func (c *Comparison) differ(table, key, detail string) {
+func (c *Comparison) addDifference(table, key, detail string) {
 	c.Drift++
 	if len(c.Differences) < MaxListed {
 		c.Differences = append(c.Differences, Difference{table, key, detail})
 	}
 }
 
-// columns describes the columns in which two rows differ.
-func columns(seen, expected string) string {
+// describeColumns describes the columns in which two rows differ.
+func describeColumns(seen, expected string) string {
 	var is, should map[string]json.RawMessage
 	if err := errors.Join(json.Unmarshal([]byte(seen), &is), json.Unmarshal([]byte(expected), &should)); err != nil {
 		return err.Error() // PostgreSQL wrote them, so this does not happen

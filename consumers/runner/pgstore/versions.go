@@ -44,7 +44,7 @@ func (v *Versions) Versions(ctx context.Context) ([]rebuild.Version, error) {
 		return nil, fmt.Errorf("%w: PostgreSQL: %w", rebuild.ErrGone, err)
 	}
 	if err != nil {
-		return nil, v.store.failed("list the versions of "+v.model.Name(), err)
+		return nil, v.store.wrapError("list the versions of "+v.model.Name(), err)
 	}
 
 	return out, nil
@@ -58,7 +58,7 @@ func (v *Versions) Index(ctx context.Context, version int) error {
 	}
 
 	// Other processes that want to create them wait. Migrations have another lock, because this can take long.
-	return pgmigrate.Alone(ctx, v.store.cfg, "the indexes of "+v.store.Version(m.Name(), version),
+	return pgmigrate.WithLock(ctx, v.store.cfg, "the indexes of "+v.store.Version(m.Name(), version),
 		func(_ pgx.Tx, conn *pgx.Conn) error {
 			return v.store.index(ctx, conn, m, version)
 		})
@@ -71,7 +71,7 @@ type querier interface {
 func (s catalog) versionsOf(ctx context.Context, q querier, m pgmodel.ReadModel) ([]rebuild.Version, error) {
 	rows, _ := q.Query(ctx,
 		s.SQL(`SELECT `+versionColumns+` FROM {meta}.versions v WHERE v.projection = $1 ORDER BY v.version`),
-		m.Name(), tables(m), s.Of(m.Name()))
+		m.Name(), requiredTables(m), s.Of(m.Name()))
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[rebuild.Version])
 }
 
@@ -98,18 +98,18 @@ func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bo
 		}
 
 		began = true
-		version, err = v.store.begun(ctx, tx, v.model.Name(), v.model.SchemaVersion(), rebuild.Building)
+		version, err = v.store.insertVersion(ctx, tx, v.model.Name(), v.model.SchemaVersion(), rebuild.Building)
 		return err
 	})
 	if err != nil {
-		return version, false, v.failed("begin a version", err)
+		return version, false, v.wrapError("begin a version", err)
 	}
 
 	return version, began, nil
 }
 
-// begun records the request for a version. The projection's row must be locked.
-func (s catalog) begun(
+// insertVersion records the request for a version. The projection's row must be locked.
+func (s catalog) insertVersion(
 	ctx context.Context,
 	tx pgx.Tx,
 	projection string,
@@ -151,7 +151,7 @@ func (v *Versions) Cancel(ctx context.Context) (version int, err error) {
 		return v.store.drop(ctx, tx, v.model.Name(), version)
 	})
 	if err != nil {
-		return 0, v.failed("cancel a version", err)
+		return 0, v.wrapError("cancel a version", err)
 	}
 
 	return version, nil
@@ -172,7 +172,7 @@ func (v *Versions) Drop(ctx context.Context, version int) error {
 		return v.store.drop(ctx, tx, v.model.Name(), version)
 	})
 	if err != nil {
-		return v.failed("drop a version", err)
+		return v.wrapError("drop a version", err)
 	}
 
 	return nil
@@ -189,7 +189,7 @@ func (s catalog) lock(
 	m pgmodel.ReadModel,
 	wait time.Duration,
 ) ([]rebuild.Version, error) {
-	if err := lockTimeout(ctx, tx, wait); err != nil {
+	if err := setLockTimeout(ctx, tx, wait); err != nil {
 		return nil, err
 	}
 
@@ -206,13 +206,13 @@ func (s catalog) lock(
 	return s.versionsOf(ctx, tx, m)
 }
 
-func lockTimeout(ctx context.Context, tx pgx.Tx, d time.Duration) error {
+func setLockTimeout(ctx context.Context, tx pgx.Tx, d time.Duration) error {
 	_, err := tx.Exec(ctx, `SELECT set_config('lock_timeout', $1::text, true)`, fmt.Sprint(d.Milliseconds()))
 	return err
 }
 
-// still waits until nobody writes to a version, and blocks new writers until the transaction ends.
-const still = `SELECT pg_advisory_xact_lock(hashtext($1::text), $2::int)`
+// blockWriters waits until nobody writes to a version, and blocks new writers until the transaction ends.
+const blockWriters = `SELECT pg_advisory_xact_lock(hashtext($1::text), $2::int)`
 
 // drop removes a version: its tables, checkpoints and pointers. It locks the version's row first, as prepare
 // does. In another order, they could deadlock, and PostgreSQL would not detect it, because prepare uses two
@@ -223,16 +223,16 @@ func (s catalog) drop(ctx context.Context, tx pgx.Tx, projection string, version
 		return err
 	}
 
-	if err := s.forget(ctx, tx, projection, version); err != nil {
+	if err := s.deleteProgress(ctx, tx, projection, version); err != nil {
 		return err
 	}
 
 	return s.Names.Drop(ctx, tx, s.Version(projection, version))
 }
 
-// forget deletes a version's checkpoints and pointers, and blocks its writers until the transaction ends.
-func (s catalog) forget(ctx context.Context, tx pgx.Tx, projection string, version int) error {
-	if _, err := tx.Exec(ctx, still, s.Of(projection), version); err != nil {
+// deleteProgress deletes a version's checkpoints and pointers, and blocks its writers until the transaction ends.
+func (s catalog) deleteProgress(ctx context.Context, tx pgx.Tx, projection string, version int) error {
+	if _, err := tx.Exec(ctx, blockWriters, s.Of(projection), version); err != nil {
 		return err
 	}
 
@@ -248,8 +248,8 @@ func (s catalog) forget(ctx context.Context, tx pgx.Tx, projection string, versi
 
 // Prepare implements rebuild.Store.
 func (v *Versions) Prepare(ctx context.Context, version int) (runner.Sink, error) {
-	v.store.making.Lock()
-	defer v.store.making.Unlock()
+	v.store.migrateMu.Lock()
+	defer v.store.migrateMu.Unlock()
 	if err := v.store.prepare(ctx, v.store.cfg, v.model, version); err != nil {
 		return nil, err
 	}
@@ -261,7 +261,7 @@ func (v *Versions) Prepare(ctx context.Context, version int) (runner.Sink, error
 func (v *Versions) Checkpoints(ctx context.Context, version int) ([]rebuild.Checkpoint, error) {
 	out, err := v.store.checkpointsOf(ctx, v.store.pool, v.model.Name(), version)
 	if err != nil {
-		return nil, v.store.failed("read the checkpoints of "+v.model.Name(), err)
+		return nil, v.store.wrapError("read the checkpoints of "+v.model.Name(), err)
 	}
 
 	return out, nil
@@ -278,11 +278,11 @@ func (s catalog) checkpointsOf(
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[rebuild.Checkpoint])
 }
 
-// failed wraps an error, except for those of the categories that concern the request.
-func (v *Versions) failed(doing string, err error) error {
+// wrapError wraps an error, except for those of the categories that concern the request.
+func (v *Versions) wrapError(doing string, err error) error {
 	if errors.Is(err, event.ErrNotFound) || errors.Is(err, event.ErrInvalid) || errors.Is(err, event.ErrConfig) {
 		return err
 	}
 
-	return v.store.failed(doing+" of "+v.model.Name(), err)
+	return v.store.wrapError(doing+" of "+v.model.Name(), err)
 }

@@ -18,15 +18,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// maxCommand is the maximum size of a command's body in bytes: what Kafka's clients and brokers accept by default,
+// maxCommandBytes is the maximum size of a command's body in bytes: what Kafka's clients and brokers accept by default,
 // less headers.
-const maxCommand = 900 << 10
+const maxCommandBytes = 900 << 10
 
-// step has the state of one transaction: what it has sent, and how it changes the parked events once it is committed.
-type step struct {
-	changes          map[*stand]*change
+// transaction has the state of one transaction: what it has sent, and how it changes the parked events once it is
+// committed.
+type transaction struct {
+	changes          map[*assignment]*change
 	events, commands int
-	parked           int
+	deadLettered     int
 
 	sent   sync.WaitGroup
 	failed struct {
@@ -40,28 +41,28 @@ type change struct {
 	put    []pointer
 	remove []int64
 	unmark []event.StreamKey
-	// fresh are the streams that this transaction parks, with the offset from which they are parked.
-	fresh map[event.StreamKey]int64
+	// newlyBlocked are the streams that this transaction parks, with the offset from which they are parked.
+	newlyBlocked map[event.StreamKey]int64
 }
 
-func newStep() *step { return &step{changes: map[*stand]*change{}} }
+func newTransaction() *transaction { return &transaction{changes: map[*assignment]*change{}} }
 
-func (s *step) change(st *stand) *change {
+func (s *transaction) change(st *assignment) *change {
 	c := s.changes[st]
 	if c == nil {
-		c = &change{fresh: map[event.StreamKey]int64{}}
+		c = &change{newlyBlocked: map[event.StreamKey]int64{}}
 		s.changes[st] = c
 	}
 
 	return c
 }
 
-// batch processes the polled events in one transaction.
-func (t *transactor) batch(ctx context.Context, fetches kgo.Fetches) error {
+// processBatch processes the polled events in one transaction.
+func (t *transactor) processBatch(ctx context.Context, fetches kgo.Fetches) error {
 	gone := false
 	var err error
 	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
-		st := t.r.stands.get(topicPartition{f.Topic, f.Partition})
+		st := t.reactor.assignments.get(topicPartition{f.Topic, f.Partition})
 		gone = gone || st == nil
 		if !gone && st.stale && err == nil {
 			err = t.catchUp(ctx, st, nil)
@@ -71,19 +72,19 @@ func (t *transactor) batch(ctx context.Context, fetches kgo.Fetches) error {
 		return err
 	}
 
-	if err := t.gate.Begin(ctx, t.s); err != nil {
+	if err := t.gate.Begin(ctx, t.session); err != nil {
 		return fmt.Errorf("%w: begin a transaction: %w", event.ErrUnavailable, err)
 	}
 
-	s := newStep()
+	s := newTransaction()
 	if gone { // a partition was revoked after it was polled
 		return t.end(ctx, s, fmt.Errorf("%w: a partition was revoked", event.ErrFenced))
 	}
 
 	for it := fetches.RecordIter(); !it.Done(); {
 		rec := it.Next()
-		if st := t.r.stands.get(topicPartition{rec.Topic, rec.Partition}); st != nil {
-			if err := t.event(s, st, rec); err != nil {
+		if st := t.reactor.assignments.get(topicPartition{rec.Topic, rec.Partition}); st != nil {
+			if err := t.processEvent(s, st, rec); err != nil {
 				return t.end(ctx, s, err)
 			}
 
@@ -96,21 +97,21 @@ func (t *transactor) batch(ctx context.Context, fetches kgo.Fetches) error {
 	return t.end(ctx, s, t.flush(ctx, s))
 }
 
-// event reacts to an event, or parks it. An error aborts the transaction.
-func (t *transactor) event(s *step, st *stand, rec *kgo.Record) error {
+// processEvent reacts to an event, or parks it. An error aborts the transaction.
+func (t *transactor) processEvent(s *transaction, st *assignment, rec *kgo.Record) error {
 	var e event.Recorded
-	if wanted, err := t.wanted(st, rec, &e); err != nil || !wanted {
+	if wanted, err := t.parseIfWanted(st, rec, &e); err != nil || !wanted {
 		return err
 	}
 
 	t.awaited = t.awaited || e.Awaited
 	c := s.change(st)
-	ptr, known := st.parking.at(rec.Offset)
+	ptr, known := st.deadLetters.at(rec.Offset)
 	switch {
 	case known && ptr.Stream == e.Key() && ptr.version == e.Version:
 		return nil // parked by a transaction that seemed to be aborted
 	case known: // the pointer is from a lost log, and would hide this event if it stayed
-		st.parking.remove(rec.Offset)
+		st.deadLetters.remove(rec.Offset)
 		defer func() {
 			if len(c.put) == 0 || c.put[len(c.put)-1].Offset != rec.Offset {
 				c.remove = append(c.remove, rec.Offset)
@@ -118,23 +119,23 @@ func (t *transactor) event(s *step, st *stand, rec *kgo.Record) error {
 		}()
 	}
 
-	first, held := c.fresh[e.Key()]
+	first, held := c.newlyBlocked[e.Key()]
 	if !held {
-		first, held = st.parking.holds(e.Key())
+		first, held = st.deadLetters.firstOffset(e.Key())
 	}
 
 	if held {
-		c.put = append(c.put, behind(e.Key(), e.Offset, e.Version, first))
-		s.parked++
+		c.put = append(c.put, blockedPointer(e.Key(), e.Offset, e.Version, first))
+		s.deadLettered++
 		return nil
 	}
 
-	recs, err := t.commands(&e, nil)
+	recs, err := t.commandRecords(&e, nil)
 	if err != nil {
-		c.fresh[e.Key()] = e.Offset
-		c.put = append(c.put, refused(e.Key(), e.Offset, e.Version, err, 1))
-		s.parked++
-		t.r.cfg.Logger.Error("reacting to an event failed; its stream is parked",
+		c.newlyBlocked[e.Key()] = e.Offset
+		c.put = append(c.put, failedPointer(e.Key(), e.Offset, e.Version, err, 1))
+		s.deadLettered++
+		t.reactor.cfg.Logger.Error("reacting to an event failed; its stream is parked",
 			"aggregate", st.aggregate, "stream", e.Key(),
 			"partition", st.partition, "offset", e.Offset, "error", err)
 		return nil
@@ -144,28 +145,28 @@ func (t *transactor) event(s *step, st *stand, rec *kgo.Record) error {
 	return nil
 }
 
-// wanted parses an event's headers, and reports whether the reactor wants the event. An event of an unknown type is
-// an error and not skipped, because the next version of the program, which is probably being deployed, may react to
+// parseIfWanted parses an event's headers, and reports whether the reactor wants the event. An event of an unknown type
+// is an error and not skipped, because the next version of the program, which is probably being deployed, may react to
 // it.
-func (t *transactor) wanted(st *stand, rec *kgo.Record, e *event.Recorded) (bool, error) {
+func (t *transactor) parseIfWanted(st *assignment, rec *kgo.Record, e *event.Recorded) (bool, error) {
 	if rec.Attrs.IsControl() {
 		return false, nil
 	}
 
 	if err := record.ParseEvent(rec, st.aggregate, &t.names, &e.Envelope); err != nil {
-		t.r.mu.Lock()
-		t.r.mu.status.Foreign++
-		t.r.mu.Unlock()
+		t.reactor.mu.Lock()
+		t.reactor.mu.status.Foreign++
+		t.reactor.mu.Unlock()
 		return false, nil
 	}
 
-	if !t.r.knows[st.aggregate][e.Type] {
+	if !t.reactor.knownTypes[st.aggregate][e.Type] {
 		return false, fmt.Errorf(
 			"%w: event %s of %s at offset %d has type %s; the reactor waits for a program that has the type",
 			event.ErrUnknownType, e.ID(), st.aggregate, e.Offset, e.Type)
 	}
 
-	return t.r.wants[st.aggregate][e.Type], nil
+	return t.reactor.wants[st.aggregate][e.Type], nil
 }
 
 // outgoing is a signed command with its body.
@@ -180,20 +181,20 @@ func (o *outgoing) record(enc *record.Encoder, prefix string, partitions map[str
 		topology.PartitionOf(o.body.To.RecordKey(), partitions[o.body.To.Log()]), o.body.ContentType, o.body.Data)
 }
 
-// commands returns the records of the commands that an event causes; unless only is nil, of those with these IDs.
-func (t *transactor) commands(e *event.Recorded, only []string) ([]*kgo.Record, error) {
-	caused, err := t.r.caused(e)
+// commandRecords returns the records of the commands that an event causes; unless only is nil, of those with these IDs.
+func (t *transactor) commandRecords(e *event.Recorded, only []string) ([]*kgo.Record, error) {
+	caused, err := t.reactor.deriveCommands(e)
 	caused = slices.DeleteFunc(caused, func(o outgoing) bool { return only != nil && !slices.Contains(only, o.ID) })
 	out := make([]*kgo.Record, len(caused))
 	for i := range caused {
-		out[i] = caused[i].record(&t.enc, t.r.cfg.Prefix, t.r.partitions)
+		out[i] = caused[i].record(&t.enc, t.reactor.cfg.Prefix, t.reactor.partitions)
 	}
 
 	return out, err
 }
 
-// caused returns the commands that an event causes.
-func (r *Reactor) caused(e *event.Recorded) ([]outgoing, error) {
+// deriveCommands returns the commands that an event causes.
+func (r *Reactor) deriveCommands(e *event.Recorded) ([]outgoing, error) {
 	caused, err := r.react(e)
 	if err != nil {
 		return nil, err
@@ -211,9 +212,9 @@ func (r *Reactor) caused(e *event.Recorded) ([]outgoing, error) {
 		case !slices.Contains(r.cfg.Targets, c.To.Log()):
 			return nil, fmt.Errorf("%w: it caused a command for %q, which is not one of the targets",
 				event.ErrConfig, c.To.Log())
-		case len(c.Data) > maxCommand:
+		case len(c.Data) > maxCommandBytes:
 			return nil, fmt.Errorf("%w: it caused a %s of %d bytes; at most %d are allowed",
-				event.ErrInvalid, c.Type, len(c.Data), maxCommand)
+				event.ErrInvalid, c.Type, len(c.Data), maxCommandBytes)
 		}
 
 		if err := c.To.Check(); err != nil {
@@ -259,7 +260,7 @@ func (r *Reactor) react(e *event.Recorded) (caused []Command, err error) {
 		why := fmt.Sprintf("the reaction to event %s (%s) does not return, and all other events wait",
 			stream.Origin(version), typ)
 		r.cfg.Logger.Error(why)
-		r.fail(errors.New(why))
+		r.recordFailure(errors.New(why))
 	}).Stop()
 	defer func() {
 		if why := recover(); why != nil {
@@ -278,7 +279,7 @@ func (r *Reactor) react(e *event.Recorded) (caused []Command, err error) {
 }
 
 // send produces the commands of an event.
-func (t *transactor) send(s *step, recs []*kgo.Record) {
+func (t *transactor) send(s *transaction, recs []*kgo.Record) {
 	if len(recs) > 0 {
 		s.events++
 	}
@@ -289,8 +290,8 @@ func (t *transactor) send(s *step, recs []*kgo.Record) {
 	}
 }
 
-// settle waits until the result of every record is known. After an error, the records are still in use.
-func (s *step) settle(ctx context.Context) error {
+// awaitRecords waits until the result of every record is known. After an error, the records are still in use.
+func (s *transaction) awaitRecords(ctx context.Context) error {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -305,9 +306,9 @@ func (s *step) settle(ctx context.Context) error {
 	}
 }
 
-func (t *transactor) produce(s *step, rec *kgo.Record) {
+func (t *transactor) produce(s *transaction, rec *kgo.Record) {
 	s.sent.Add(1)
-	t.s.Produce(context.Background(), rec, func(_ *kgo.Record, err error) {
+	t.session.Produce(context.Background(), rec, func(_ *kgo.Record, err error) {
 		defer s.sent.Done()
 		if err != nil {
 			s.failed.Lock()
@@ -319,11 +320,11 @@ func (t *transactor) produce(s *step, rec *kgo.Record) {
 
 // flush sends the changes of parked events, and waits for the result of every record, because a commit would include
 // the records that succeeded even if others failed.
-func (t *transactor) flush(ctx context.Context, s *step) error {
+func (t *transactor) flush(ctx context.Context, s *transaction) error {
 	var err error
 	for st, c := range s.changes {
 		for i := range c.put {
-			rec, perr := st.parked.put(t.r.cfg.Name, &c.put[i])
+			rec, perr := st.deadLetterPartition.put(t.reactor.cfg.Name, &c.put[i])
 			if perr != nil {
 				err = errors.Join(err, perr)
 				continue
@@ -333,17 +334,17 @@ func (t *transactor) flush(ctx context.Context, s *step) error {
 		}
 
 		for _, offset := range c.remove {
-			t.produce(s, st.parked.record(pointerKey(t.r.cfg.Name, offset), nil))
+			t.produce(s, st.deadLetterPartition.record(pointerKey(t.reactor.cfg.Name, offset), nil))
 		}
 
 		for _, stream := range c.unmark {
-			t.produce(s, st.parked.record(markKey(t.r.cfg.Name, stream), nil))
+			t.produce(s, st.deadLetterPartition.record(markKey(t.reactor.cfg.Name, stream), nil))
 		}
 	}
 
 	ending, cancel := txn.Grace(ctx, endGrace)
 	defer cancel()
-	if serr := s.settle(ending); serr != nil {
+	if serr := s.awaitRecords(ending); serr != nil {
 		return serr
 	}
 	if s.failed.err != nil {
@@ -355,31 +356,31 @@ func (t *transactor) flush(ctx context.Context, s *step) error {
 
 // end commits the transaction, or aborts it if err is not nil. After a commit, it updates the parked events in
 // memory. An error ends the session.
-func (t *transactor) end(ctx context.Context, s *step, err error) error {
+func (t *transactor) end(ctx context.Context, s *transaction, err error) error {
 	// A canceled end would leave the outcome unknown, so the end of ctx does not cancel it immediately.
 	ending, cancel := txn.Grace(ctx, endGrace)
 	defer cancel()
-	if err := s.settle(ending); err != nil {
+	if err := s.awaitRecords(ending); err != nil {
 		return err
 	}
 	if err != nil && !errors.Is(err, event.ErrFenced) {
-		t.r.cfg.Logger.Warn("a transaction is aborted", "error", err)
+		t.reactor.cfg.Logger.Warn("a transaction is aborted", "error", err)
 	}
 
 	// then the brokers have aborted it, but the client would retry forever
 	ending, late := context.WithTimeout(ending, transactionTimeout)
 	defer late()
-	committed, endErr := t.s.End(ending, kgo.TransactionEndTry(err == nil))
+	committed, endErr := t.session.End(ending, kgo.TransactionEndTry(err == nil))
 	t.enc.Reset()
 	t.committed = committed && endErr == nil
-	t.passed = time.Time{}
+	t.skippedSince = time.Time{}
 	switch {
 	case endErr != nil:
 		return fmt.Errorf("%w: end a transaction: %w", event.ErrOutcomeUnknown, endErr)
 	case err != nil && !errors.Is(err, event.ErrFenced):
 		return err
 	case !committed: // as far as is known, because of a rebalance; the events are read again
-		for _, st := range t.r.stands.all() {
+		for _, st := range t.reactor.assignments.all() {
 			st.stale = true
 		}
 
@@ -388,26 +389,26 @@ func (t *transactor) end(ctx context.Context, s *step, err error) error {
 
 	for st, c := range s.changes {
 		for _, ptr := range c.put {
-			st.parking.put(ptr)
+			st.deadLetters.put(ptr)
 		}
 
 		for _, offset := range c.remove {
-			st.parking.remove(offset)
+			st.deadLetters.remove(offset)
 		}
 
 		for _, stream := range c.unmark {
-			delete(st.parking.marks, stream)
+			delete(st.deadLetters.marks, stream)
 		}
 
-		st.changed()
+		st.updateStreamCount()
 	}
 
-	t.r.done(s)
+	t.reactor.recordCommit(s)
 	return nil
 }
 
-// idle is called when a poll returned nothing to react to. It clears the last error.
-func (r *Reactor) idle() {
+// clearFailure is called when a poll returned nothing to react to. It clears the last error.
+func (r *Reactor) clearFailure() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.status.Joined {
@@ -415,15 +416,15 @@ func (r *Reactor) idle() {
 	}
 }
 
-func (r *Reactor) done(s *step) {
+func (r *Reactor) recordCommit(s *transaction) {
 	r.mu.Lock()
 	r.mu.status.Events += int64(s.events)
 	r.mu.status.Commands += int64(s.commands)
-	r.mu.status.DeadLetteredEvents += int64(s.parked)
+	r.mu.status.DeadLetteredEvents += int64(s.deadLettered)
 	r.mu.status.Transactions++
 	r.mu.status.Reason, r.mu.failing = "", time.Time{}
 	r.mu.Unlock()
-	if s.parked > 0 && r.cfg.OnDeadLetters != nil {
-		r.cfg.OnDeadLetters(s.parked)
+	if s.deadLettered > 0 && r.cfg.OnDeadLetters != nil {
+		r.cfg.OnDeadLetters(s.deadLettered)
 	}
 }

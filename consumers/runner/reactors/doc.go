@@ -7,13 +7,13 @@
 // commands, checks every record's result, ends the transaction, and only then polls again. If ending a transaction
 // fails, its outcome is unknown. The session is then closed, and a new one starts from the committed offsets. This
 // may send a command twice, which does no harm: its ID is derived from the event, and the processor answers a
-// repeated command as it did the first time. A batch without a wanted event needs no transaction (pass.go).
+// repeated command as it did the first time. A batch without a wanted event needs no transaction (skip.go).
 //
 // # Parked events
 //
 // If an event cannot be decoded, or the reaction returns an error or panics, the event and all later ones of its
 // stream are parked. Pointers to them are written to the parked topic of the aggregate type, to the partition with
-// the same number, in the transaction that commits the offset past the event (parking.go, pointer.go). The parked
+// the same number, in the transaction that commits the offset past the event (deadletters.go, pointer.go). The parked
 // events of a partition are restored from that topic's partition when the partition is assigned, behind the same
 // barrier as the processor's restore (restore.go).
 //

@@ -19,7 +19,7 @@ const drainLimit = 500
 
 // drain retries the parked events that operators marked, in separate transactions between those for polled events.
 func (t *transactor) drain(ctx context.Context) error {
-	for _, st := range t.r.stands.all() {
+	for _, st := range t.reactor.assignments.all() {
 		for ctx.Err() == nil {
 			if st.stale {
 				if err := t.catchUp(ctx, st, nil); err != nil {
@@ -27,7 +27,7 @@ func (t *transactor) drain(ctx context.Context) error {
 				}
 			}
 
-			due := st.parking.due(drainLimit)
+			due := st.deadLetters.due(drainLimit)
 			if len(due) == 0 {
 				break
 			}
@@ -35,13 +35,13 @@ func (t *transactor) drain(ctx context.Context) error {
 			recs, err := t.reread(ctx, st, due)
 			if err != nil && !errors.Is(err, event.ErrCorrupt) {
 				if ctx.Err() == nil {
-					t.r.cfg.Logger.Warn("reading parked events again failed; retrying", "error", err)
+					t.reactor.cfg.Logger.Warn("reading parked events again failed; retrying", "error", err)
 				}
 
 				break
 			}
 
-			if err := t.revisit(ctx, st, due, recs, err); err != nil {
+			if err := t.retryEvents(ctx, st, due, recs, err); err != nil {
 				return err
 			}
 			if !t.committed {
@@ -54,7 +54,7 @@ func (t *transactor) drain(ctx context.Context) error {
 }
 
 // reread reads the events that are to be retried.
-func (t *transactor) reread(ctx context.Context, st *stand, due []pointer) (map[int64]*kgo.Record, error) {
+func (t *transactor) reread(ctx context.Context, st *assignment, due []pointer) (map[int64]*kgo.Record, error) {
 	var offsets []int64
 	for _, ptr := range due {
 		if !ptr.Dropped {
@@ -62,7 +62,7 @@ func (t *transactor) reread(ctx context.Context, st *stand, due []pointer) (map[
 		}
 	}
 
-	recs, err := partitionlog.At(ctx, t.r.cfg.Client, st.topic, st.partition, offsets)
+	recs, err := partitionlog.At(ctx, t.reactor.cfg.Client, st.topic, st.partition, offsets)
 	out := map[int64]*kgo.Record{}
 	for _, rec := range recs {
 		out[rec.Offset] = rec
@@ -71,47 +71,47 @@ func (t *transactor) reread(ctx context.Context, st *stand, due []pointer) (map[
 	return out, err
 }
 
-// revisit retries parked events in one transaction. lost is not nil if the log no longer has all of them.
-func (t *transactor) revisit(
+// retryEvents retries parked events in one transaction. lost is not nil if the log no longer has all of them.
+func (t *transactor) retryEvents(
 	ctx context.Context,
-	st *stand,
+	st *assignment,
 	due []pointer,
 	recs map[int64]*kgo.Record,
 	lost error,
 ) error {
-	if err := t.gate.Begin(ctx, t.s); err != nil {
+	if err := t.gate.Begin(ctx, t.session); err != nil {
 		return fmt.Errorf("%w: begin a transaction: %w", event.ErrUnavailable, err)
 	}
 
-	s := newStep()
+	s := newTransaction()
 	c := s.change(st)
 	last := map[event.StreamKey]int64{}
 	for _, ptr := range due {
 		last[ptr.Stream] = ptr.Offset
-		if first, fresh := c.fresh[ptr.Stream]; fresh {
-			again := behind(ptr.Stream, ptr.Offset, ptr.version, first)
+		if first, fresh := c.newlyBlocked[ptr.Stream]; fresh {
+			again := blockedPointer(ptr.Stream, ptr.Offset, ptr.version, first)
 			again.Attempts = ptr.Attempts
 			again.DeadLetteredAt = ptr.DeadLetteredAt
-			again.only = ptr.only
+			again.commandIDs = ptr.commandIDs
 			c.put = append(c.put, again)
 			continue
 		}
 
 		if ptr.Dropped {
 			c.remove = append(c.remove, ptr.Offset)
-			t.r.cfg.Logger.Warn("a parked event was dropped by an operator",
+			t.reactor.cfg.Logger.Warn("a parked event was dropped by an operator",
 				"aggregate", st.aggregate, "stream", ptr.Stream, "offset", ptr.Offset)
 			continue
 		}
 
-		cmds, err := t.again(st, &ptr, recs[ptr.Offset], lost)
+		cmds, err := t.reactAgain(st, &ptr, recs[ptr.Offset], lost)
 		if err != nil {
-			c.fresh[ptr.Stream] = ptr.Offset
-			refusal := refused(ptr.Stream, ptr.Offset, ptr.version, err, ptr.Attempts+1)
+			c.newlyBlocked[ptr.Stream] = ptr.Offset
+			refusal := failedPointer(ptr.Stream, ptr.Offset, ptr.version, err, ptr.Attempts+1)
 			refusal.DeadLetteredAt = ptr.DeadLetteredAt
-			refusal.only = ptr.only
+			refusal.commandIDs = ptr.commandIDs
 			c.put = append(c.put, refusal)
-			t.r.cfg.Logger.Error("reacting to a parked event failed again",
+			t.reactor.cfg.Logger.Error("reacting to a parked event failed again",
 				"aggregate", st.aggregate, "stream", ptr.Stream, "offset", ptr.Offset, "error", err)
 			continue
 		}
@@ -121,7 +121,7 @@ func (t *transactor) revisit(
 	}
 
 	for stream, offset := range last {
-		c.carry(st.parking, stream, offset)
+		c.continueRetry(st.deadLetters, stream, offset)
 	}
 
 	err := t.flush(ctx, s)
@@ -130,13 +130,13 @@ func (t *transactor) revisit(
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), transactionTimeout)
 		defer cancel()
 		f := txn.Fence{
-			Session:         t.s.Client(),
+			Session:         t.session.Client(),
 			Admin:           t.admin,
-			Group:           t.r.group,
-			TransactionalID: t.r.transactionalID(),
+			Group:           t.reactor.group,
+			TransactionalID: t.reactor.transactionalID(),
 			Late:            &t.gate.Late,
 		}
-		if at, ok := t.s.Client().CommittedOffsets()[st.topic][st.partition]; ok {
+		if at, ok := t.session.Client().CommittedOffsets()[st.topic][st.partition]; ok {
 			err = f.Commit(ctx, st.topic, st.partition, at.Offset)
 		} else {
 			err = fmt.Errorf("%w: %s/%d is no longer assigned", event.ErrFenced, st.topic, st.partition)
@@ -146,8 +146,8 @@ func (t *transactor) revisit(
 	return t.end(ctx, s, err)
 }
 
-// again reacts to a parked event with the current code. If its type is no longer wanted, it causes nothing.
-func (t *transactor) again(st *stand, ptr *pointer, rec *kgo.Record, lost error) ([]*kgo.Record, error) {
+// reactAgain reacts to a parked event with the current code. If its type is no longer wanted, it causes nothing.
+func (t *transactor) reactAgain(st *assignment, ptr *pointer, rec *kgo.Record, lost error) ([]*kgo.Record, error) {
 	if lost != nil {
 		return nil, lost
 	}
@@ -161,23 +161,23 @@ func (t *transactor) again(st *stand, ptr *pointer, rec *kgo.Record, lost error)
 		return nil, fmt.Errorf("%w: %s/%d@%d is now event %s, not %s/%d: the topic was recreated",
 			event.ErrCorrupt, st.topic, st.partition, ptr.Offset,
 			e.ID(), ptr.Stream, ptr.version)
-	case !t.r.wants[st.aggregate][e.Type]:
+	case !t.reactor.wants[st.aggregate][e.Type]:
 		return nil, nil
 	}
 
-	return t.commands(&e, ptr.only)
+	return t.commandRecords(&e, ptr.commandIDs)
 }
 
-// carry removes the operator's mark from a stream that was retried up to an offset. If the stream has more parked
-// events than fit into one transaction, the next one is marked, so that the retry continues there, even after a
+// continueRetry removes the operator's mark from a stream that was retried up to an offset. If the stream has more
+// parked events than fit into one transaction, the next one is marked, so that the retry continues there, even after a
 // restart. If the stream was parked again, it is not, so that a stream is retried once per mark and not forever.
-func (c *change) carry(p *parking, stream event.StreamKey, tried int64) {
+func (c *change) continueRetry(p *deadLetterIndex, stream event.StreamKey, tried int64) {
 	if _, marked := p.marks[stream]; marked {
 		c.unmark = append(c.unmark, stream)
 	}
 
-	_, fresh := c.fresh[stream]
-	rest := *p.lots[stream]
+	_, fresh := c.newlyBlocked[stream]
+	rest := *p.queues[stream]
 	i := slices.IndexFunc(rest, func(q pointer) bool { return q.Offset > tried })
 	if i < 0 {
 		return

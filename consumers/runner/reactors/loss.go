@@ -19,12 +19,13 @@ type logState struct {
 	ends kadm.ListedOffsets
 	// recovered reports whether the log was ever recovered from a loss.
 	recovered bool
-	// cut are partitions that were truncated before the committed offset, even if they have grown past it since.
-	cut kadm.Offsets
+	// truncated are partitions that were truncated before the committed offset, even if they have grown past it since.
+	truncated kadm.Offsets
 }
 
-// look returns the logState of the topics, except for cut. It also checks that the topics have not been recreated.
-func (r *Reactor) look(ctx context.Context, cl *kgo.Client, topics []string) (p logState, err error) {
+// readLogState returns the logState of the topics, except for cut. It also checks that the topics have not been
+// recreated.
+func (r *Reactor) readLogState(ctx context.Context, cl *kgo.Client, topics []string) (p logState, err error) {
 	adm := kadm.NewClient(cl)
 	recoveries, err := topology.ReadRecoveries(ctx, cl, r.cfg.Client, r.cfg.Prefix)
 	if err != nil {
@@ -52,34 +53,35 @@ func (r *Reactor) look(ctx context.Context, cl *kgo.Client, topics []string) (p 
 
 	for _, topic := range topics {
 		id := [16]byte(details[topic].ID)
-		switch known, ok := r.ids[topic]; {
+		switch known, ok := r.topicIDs[topic]; {
 		case !ok:
-			r.ids[topic] = id // the process has compared it with the recorded one at its start
+			r.topicIDs[topic] = id // the process has compared it with the recorded one at its start
 		case known != id:
-			return p, r.lost(topic, topic, "it was deleted and recreated")
+			return p, r.dataLossError(topic, topic, "it was deleted and recreated")
 		}
 	}
 
 	return p, nil
 }
 
-// check returns an error that wraps event.ErrCorrupt if the log no longer has what was read up to a committed offset.
-func (r *Reactor) check(p logState, topic string, n int32, committed kadm.Offset) error {
+// checkCommittedOffset returns an error that wraps event.ErrCorrupt if the log no longer has what was read up to a
+// committed offset.
+func (r *Reactor) checkCommittedOffset(p logState, topic string, n int32, committed kadm.Offset) error {
 	at := fmt.Sprintf("%s/%d", topic, n)
-	if cut, ok := p.cut.Lookup(topic, n); ok {
-		return r.lost(at, at,
+	if cut, ok := p.truncated.Lookup(topic, n); ok {
+		return r.dataLossError(at, at,
 			fmt.Sprintf("it was cut off at offset %d, but events up to %d were reacted to", cut.At, committed.At))
 	}
 
 	if end, ok := p.ends.Lookup(topic, n); ok && committed.At > end.Offset {
-		return r.lost(at, at,
+		return r.dataLossError(at, at,
 			fmt.Sprintf("it ends at offset %d, but events up to %d were reacted to", end.Offset, committed.At))
 	}
 
 	return nil
 }
 
-func (r *Reactor) lost(place, named, why string) error {
+func (r *Reactor) dataLossError(place, named, why string) error {
 	return fmt.Errorf("%w: reactor %s: the log lost data: %s: %s; check the brokers first, because the data may "+
 		"come back; to continue without it, "+
 		"stop every role, run `cqrsflow recover --lost %s`, and set where to continue with "+

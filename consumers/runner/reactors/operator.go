@@ -37,11 +37,12 @@ func (r *Reactor) Name() string { return r.cfg.Name }
 // or event.ErrCorrupt.
 func (r *Reactor) DeadLetters(ctx context.Context) ([]DeadLetter, error) {
 	var out []DeadLetter
-	err := r.read(ctx, (*kadm.Client).ListCommittedOffsets, func(aggregate string, place topicPartition, p *parking) {
-		for _, ptr := range p.list() {
-			out = append(out, DeadLetter{aggregate, place.partition, runner.Events, ptr.DeadLetter})
-		}
-	})
+	err := r.readDeadLetters(ctx, (*kadm.Client).ListCommittedOffsets,
+		func(aggregate string, place topicPartition, p *deadLetterIndex) {
+			for _, ptr := range p.list() {
+				out = append(out, DeadLetter{aggregate, place.partition, runner.Events, ptr.DeadLetter})
+			}
+		})
 	if err == nil {
 		err = r.withCommands(ctx, "", "", func(_ *kgo.Client, all []record.DeadLetter) error {
 			for _, c := range all {
@@ -71,7 +72,7 @@ func (r *Reactor) DeadLetters(ctx context.Context) ([]DeadLetter, error) {
 // partition then retries them in order. It returns the number of events to be retried, without dropped ones.
 // It also sends the parked commands to the stream again, and counts them.
 func (r *Reactor) Retry(ctx context.Context, aggregate string, stream event.StreamKey) (int, error) {
-	n, err := r.mark(ctx, retry, aggregate, stream)
+	n, err := r.writeMarks(ctx, retry, aggregate, stream)
 	if err != nil {
 		return n, err
 	}
@@ -91,7 +92,7 @@ func (r *Reactor) Drop(ctx context.Context, aggregate string, stream event.Strea
 		return 0, fmt.Errorf("%w: dropping a parked event needs an aggregate type and a stream", event.ErrInvalid)
 	}
 
-	n, err := r.mark(ctx, drop, aggregate, stream)
+	n, err := r.writeMarks(ctx, drop, aggregate, stream)
 	if err != nil || n > 0 {
 		return n, err
 	}
@@ -107,41 +108,42 @@ func (r *Reactor) Drop(ctx context.Context, aggregate string, stream event.Strea
 	return n, err
 }
 
-// mark writes marks, outside any transaction. Only the partition's owner changes pointers.
-func (r *Reactor) mark(ctx context.Context, a action, aggregate string, stream event.StreamKey) (int, error) {
+// writeMarks writes marks, outside any transaction. Only the partition's owner changes pointers.
+func (r *Reactor) writeMarks(ctx context.Context, a action, aggregate string, stream event.StreamKey) (int, error) {
 	var recs []*kgo.Record
 	var failed error
 	n := 0
-	err := r.read(ctx, (*kadm.Client).ListCommittedOffsets, func(of string, at topicPartition, p *parking) {
-		if aggregate != "" && of != aggregate {
-			return
-		}
-
-		for s, l := range p.lots {
-			if stream != "" && s != stream {
-				continue
+	err := r.readDeadLetters(ctx, (*kadm.Client).ListCommittedOffsets,
+		func(of string, at topicPartition, p *deadLetterIndex) {
+			if aggregate != "" && of != aggregate {
+				return
 			}
 
-			// the first event stays dropped, and those behind it are retried anyway
-			if a == retry && p.wish(s) == drop {
-				n += len(*l) - 1
-				continue
-			}
+			for s, l := range p.queues {
+				if stream != "" && s != stream {
+					continue
+				}
 
-			first := (*l)[0]
-			rec, err := at.mark(r.cfg.Name, s, mark{a, first.Offset, first.Attempts})
-			if err != nil {
-				failed = err
-				continue
-			}
+				// the first event stays dropped, and those behind it are retried anyway
+				if a == retry && p.requestedAction(s) == drop {
+					n += len(*l) - 1
+					continue
+				}
 
-			recs = append(recs, rec)
-			n += len(*l)
-			if a == drop {
-				n -= len(*l) - 1
+				first := (*l)[0]
+				rec, err := at.mark(r.cfg.Name, s, mark{a, first.Offset, first.Attempts})
+				if err != nil {
+					failed = err
+					continue
+				}
+
+				recs = append(recs, rec)
+				n += len(*l)
+				if a == drop {
+					n -= len(*l) - 1
+				}
 			}
-		}
-	})
+		})
 	if err = cmp.Or(err, failed); err != nil {
 		return 0, err
 	}
@@ -149,7 +151,7 @@ func (r *Reactor) mark(ctx context.Context, a action, aggregate string, stream e
 		return n, nil
 	}
 
-	cl, err := r.writer()
+	cl, err := r.newWriter()
 	if err != nil {
 		return 0, err
 	}
@@ -161,8 +163,8 @@ func (r *Reactor) mark(ctx context.Context, a action, aggregate string, stream e
 	return n, nil
 }
 
-// writer returns a client that writes outside transactions.
-func (r *Reactor) writer() (*kgo.Client, error) {
+// newWriter returns a client that writes outside transactions.
+func (r *Reactor) newWriter() (*kgo.Client, error) {
 	cl, err := kafkaclient.New(append(slices.Clip(r.cfg.Client), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
 		return nil, fmt.Errorf("%w: reactor %s: Kafka client: %w", event.ErrConfig, r.cfg.Name, err)
@@ -182,11 +184,12 @@ func (r *Reactor) write(ctx context.Context, cl *kgo.Client, recs ...*kgo.Record
 // lister lists the offsets up to which topics are read. With ListEndOffsets, reading waits for open transactions.
 type lister func(*kadm.Client, context.Context, ...string) (kadm.ListedOffsets, error)
 
-// read reads the committed records of the parked topics, and calls f with the parked events of each partition.
-func (r *Reactor) read(
+// readDeadLetters reads the committed records of the parked topics, and calls f with the parked events of each
+// partition.
+func (r *Reactor) readDeadLetters(
 	ctx context.Context,
 	upTo lister,
-	f func(aggregate string, at topicPartition, p *parking),
+	f func(aggregate string, at topicPartition, p *deadLetterIndex),
 ) error {
 	fail := func(err error) error {
 		return fmt.Errorf("%w: reactor %s: parked events: %w", event.ErrUnavailable, r.cfg.Name, err)
@@ -210,17 +213,17 @@ func (r *Reactor) read(
 		reading, ctx := errgroup.WithContext(ctx)
 		var found []struct {
 			at topicPartition
-			p  *parking
+			p  *deadLetterIndex
 		}
 		ends.Each(func(end kadm.ListedOffset) {
 			at := topicPartition{topic, end.Partition}
-			p := newParking(r.cfg.Name)
+			p := newDeadLetterIndex(r.cfg.Name)
 			found = append(found, struct {
 				at topicPartition
-				p  *parking
+				p  *deadLetterIndex
 			}{at, p})
 			span := partitionlog.Span{Topic: topic, Partition: end.Partition, To: end.Offset}
-			reading.Go(func() error { return partitionlog.Read(ctx, r.cfg.Client, span, nil, p.fold) })
+			reading.Go(func() error { return partitionlog.Read(ctx, r.cfg.Client, span, nil, p.apply) })
 		})
 		if err := reading.Wait(); err != nil {
 			return fmt.Errorf("reactor %s: parked events: %w", r.cfg.Name, err)

@@ -19,8 +19,8 @@ type pointer struct {
 	// version is the event's version. It distinguishes the event from another one at the same offset of a recreated
 	// topic.
 	version event.Version
-	// only has the IDs of the commands to send, if the others have been decided before a backup; nil for all.
-	only []string
+	// commandIDs has the IDs of the commands to send, if the others have been decided before a backup; nil for all.
+	commandIDs []string
 }
 
 // action is what an operator requests for a parked stream.
@@ -44,14 +44,14 @@ const format = 1
 
 // pointerValue and markValue are the JSON of the records.
 type pointerValue struct {
-	Format   int             `json:"format"`
-	Stream   event.StreamKey `json:"stream"`
-	Version  event.Version   `json:"version"`
-	Reason   string          `json:"reason"`
-	Attempts int             `json:"attempts"`
-	Retry    bool            `json:"retry,omitempty"`
-	ParkedAt time.Time       `json:"parkedAt"`
-	Commands []string        `json:"commands,omitempty"`
+	Format         int             `json:"format"`
+	Stream         event.StreamKey `json:"stream"`
+	Version        event.Version   `json:"version"`
+	Reason         string          `json:"reason"`
+	Attempts       int             `json:"attempts"`
+	Retry          bool            `json:"retry,omitempty"`
+	DeadLetteredAt time.Time       `json:"parkedAt"`
+	Commands       []string        `json:"commands,omitempty"`
 }
 
 type markValue struct {
@@ -64,16 +64,16 @@ type markValue struct {
 // The separators after the reactor's name in a record's key. Reactors share the topic, and their names cannot contain
 // either.
 const (
-	pointerSign = "@"
-	markSign    = "!"
+	pointerSeparator = "@"
+	markSeparator    = "!"
 )
 
 func pointerKey(reactor string, offset int64) []byte {
-	return strconv.AppendInt([]byte(reactor+pointerSign), offset, 10)
+	return strconv.AppendInt([]byte(reactor+pointerSeparator), offset, 10)
 }
 
 func markKey(reactor string, stream event.StreamKey) []byte {
-	return []byte(reactor + markSign + string(stream))
+	return []byte(reactor + markSeparator + string(stream))
 }
 
 // topicPartition is a partition of a topic.
@@ -95,7 +95,7 @@ func (p topicPartition) record(key, value []byte) *kgo.Record {
 func (p topicPartition) put(reactor string, ptr *pointer) (*kgo.Record, error) {
 	v, err := json.Marshal(pointerValue{
 		format, ptr.Stream, ptr.version, ptr.Reason, ptr.Attempts, ptr.Retry,
-		ptr.DeadLetteredAt.UTC(), ptr.only,
+		ptr.DeadLetteredAt.UTC(), ptr.commandIDs,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("encode the pointer to offset %d: %w", ptr.Offset, err)
@@ -122,11 +122,11 @@ func parsePointer(at int64, value []byte) (pointer, error) {
 	}
 
 	return pointer{
-		version: v.Version,
-		only:    v.Commands,
+		version:    v.Version,
+		commandIDs: v.Commands,
 		DeadLetter: runner.DeadLetter{
 			Stream: v.Stream, Offset: at, Reason: v.Reason, Attempts: v.Attempts,
-			Retry: v.Retry, DeadLetteredAt: v.ParkedAt,
+			Retry: v.Retry, DeadLetteredAt: v.DeadLetteredAt,
 		},
 	}, err
 }
@@ -152,13 +152,13 @@ func parse(value []byte, v any, got *int) error {
 	return nil
 }
 
-// maxReason is the maximum length in bytes of the stored reason for parking an event.
-const maxReason = 1000
+// maxReasonBytes is the maximum length in bytes of the stored reason for parking an event.
+const maxReasonBytes = 1000
 
-func refused(stream event.StreamKey, offset int64, version event.Version, err error, attempts int) pointer {
+func failedPointer(stream event.StreamKey, offset int64, version event.Version, err error, attempts int) pointer {
 	reason := err.Error()
-	if len(reason) > maxReason {
-		reason = strings.ToValidUTF8(reason[:maxReason], "")
+	if len(reason) > maxReasonBytes {
+		reason = strings.ToValidUTF8(reason[:maxReasonBytes], "")
 	}
 
 	return pointer{
@@ -173,7 +173,7 @@ func refused(stream event.StreamKey, offset int64, version event.Version, err er
 	}
 }
 
-func behind(stream event.StreamKey, offset int64, version event.Version, first int64) pointer {
+func blockedPointer(stream event.StreamKey, offset int64, version event.Version, first int64) pointer {
 	return pointer{version: version, DeadLetter: runner.DeadLetter{
 		Stream: stream, Offset: offset, DeadLetteredAt: time.Now(),
 		Reason: fmt.Sprintf("behind the event at offset %d", first),

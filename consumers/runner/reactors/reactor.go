@@ -29,13 +29,13 @@ type Reactor struct {
 	group  string
 	topics map[string]string // aggregate by events topic
 	// wants are the event types to react to, by aggregate. knows are all registered ones.
-	wants, knows map[string]map[string]bool
+	wants, knownTypes map[string]map[string]bool
 	// partitions has the number of partitions of each target's commands topic. It is set before the first session.
 	partitions map[string]int32
-	// ids are the topics' IDs when they were first seen.
-	ids map[string][16]byte
-	// begins has the start offsets of partitions without a committed one, if prepare could not commit them.
-	begins kadm.Offsets
+	// topicIDs are the topics' IDs when they were first seen.
+	topicIDs map[string][16]byte
+	// uncommittedStarts has the start offsets of partitions without a committed one, if prepare could not commit them.
+	uncommittedStarts kadm.Offsets
 
 	mu struct {
 		sync.Mutex
@@ -44,9 +44,9 @@ type Reactor struct {
 		// waits is set if the last error is that of a server.
 		waits bool
 	}
-	stands stands
-	// failed counts the parked commands for events of the assigned partitions.
-	failed atomic.Int64
+	assignments assignments
+	// commandDeadLetters counts the parked commands for events of the assigned partitions.
+	commandDeadLetters atomic.Int64
 }
 
 // Status is the status of a reactor in this process.
@@ -80,17 +80,17 @@ func New(cfg Config) (*Reactor, error) {
 	}
 
 	r := &Reactor{
-		cfg:    cfg,
-		group:  fmt.Sprintf("%s.%s.v1", cfg.Prefix, cfg.Name),
-		topics: map[string]string{},
-		wants:  map[string]map[string]bool{},
-		knows:  map[string]map[string]bool{},
-		ids:    map[string][16]byte{},
+		cfg:        cfg,
+		group:      fmt.Sprintf("%s.%s.v1", cfg.Prefix, cfg.Name),
+		topics:     map[string]string{},
+		wants:      map[string]map[string]bool{},
+		knownTypes: map[string]map[string]bool{},
+		topicIDs:   map[string][16]byte{},
 	}
 	for aggregate, types := range cfg.Wants {
 		r.topics[topology.TopicsOf(cfg.Prefix, aggregate).Events] = aggregate
 		r.wants[aggregate] = setOf(types)
-		r.knows[aggregate] = setOf(cfg.Aggregates[aggregate].Events)
+		r.knownTypes[aggregate] = setOf(cfg.Aggregates[aggregate].Events)
 	}
 
 	r.mu.status.Name = cfg.Name
@@ -126,7 +126,7 @@ func (r *Reactor) Run(ctx context.Context) error {
 		err := r.prepare(ctx)
 		if err == nil {
 			began = true
-			err = r.session(ctx)
+			err = r.runSession(ctx)
 		} else if errors.Is(err, event.ErrConfig) && !began {
 			return err // later, it is only reported by Status, and does not end the process
 		}
@@ -156,14 +156,14 @@ func (r *Reactor) pause(ctx context.Context, attempt int, err error) error {
 		return ctx.Err()
 	}
 
-	r.fail(err)
+	r.recordFailure(err)
 	r.cfg.Logger.Log(ctx, topology.GroupErrorLevel(err), "the reactor failed; restarting from the committed offsets",
 		"error", err, "attempt", attempt+1)
 	return backoff.Wait(ctx, r.cfg.RetryMin, r.cfg.RetryMax, attempt)
 }
 
-// fail records why the reactor does not work.
-func (r *Reactor) fail(why error) {
+// recordFailure records why the reactor does not work.
+func (r *Reactor) recordFailure(why error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.failing.IsZero() {
@@ -184,7 +184,7 @@ func (r *Reactor) prepare(ctx context.Context) error {
 	}
 	defer cl.Close()
 	adm := kadm.NewClient(cl)
-	if r.partitions, err = r.count(ctx, adm); err != nil {
+	if r.partitions, err = r.countTargetPartitions(ctx, adm); err != nil {
 		return err
 	}
 
@@ -199,13 +199,13 @@ func (r *Reactor) prepare(ctx context.Context) error {
 			event.ErrUnavailable, r.cfg.Name, r.group, err)
 	}
 
-	there, err := r.look(ctx, cl, topics)
+	there, err := r.readLogState(ctx, cl, topics)
 	if err != nil {
 		return err
 	}
 
-	r.begins = nil
-	if there.cut, err = topology.TruncatedOffsets(ctx, adm, committed.Offsets()); err != nil {
+	r.uncommittedStarts = nil
+	if there.truncated, err = topology.TruncatedOffsets(ctx, adm, committed.Offsets()); err != nil {
 		return fmt.Errorf("reactor %s: %w", r.cfg.Name, err)
 	}
 
@@ -236,7 +236,7 @@ func (r *Reactor) prepare(ctx context.Context) error {
 	starts.Each(func(o kadm.ListedOffset) {
 		c, ok := committed.Lookup(o.Topic, o.Partition)
 		if ok && c.At >= 0 {
-			err = errors.Join(err, r.check(there, o.Topic, o.Partition, c.Offset))
+			err = errors.Join(err, r.checkCommittedOffset(there, o.Topic, o.Partition, c.Offset))
 		} else {
 			where := from(o.Topic)
 			if where == reactor.End {
@@ -262,7 +262,7 @@ func (r *Reactor) prepare(ctx context.Context) error {
 	err = adm.CommitAllOffsets(ctx, r.group, absent)
 	// the group has members, of an older version without this topic, so only members may commit
 	if errors.Is(err, kerr.UnknownMemberID) {
-		r.begins = absent
+		r.uncommittedStarts = absent
 		return nil
 	}
 
@@ -274,7 +274,7 @@ func (r *Reactor) prepare(ctx context.Context) error {
 	return nil
 }
 
-func (r *Reactor) count(ctx context.Context, adm *kadm.Client) (map[string]int32, error) {
+func (r *Reactor) countTargetPartitions(ctx context.Context, adm *kadm.Client) (map[string]int32, error) {
 	counts := map[string]int32{}
 	for _, target := range r.cfg.Targets {
 		topic := topology.TopicsOf(r.cfg.Prefix, target).Commands
@@ -300,7 +300,7 @@ func (r *Reactor) Status() Status {
 	defer r.mu.Unlock()
 	s := r.mu.status
 	s.Failing = r.mu.failing
-	s.DeadLettered = r.stands.parked() + int(r.failed.Load())
+	s.DeadLettered = r.assignments.deadLetteredStreams() + int(r.commandDeadLetters.Load())
 	return s
 }
 

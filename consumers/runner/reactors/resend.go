@@ -23,29 +23,30 @@ import (
 // Commands is the Source of a parked command.
 const Commands runner.Source = "commands"
 
-// retries is how often a parked command is sent again without an operator: by default, for about an hour and a half.
-const retries = 10
+// maxAutomaticResends is how often a parked command is sent again without an operator: by default, for about an hour
+// and a half.
+const maxAutomaticResends = 10
 
-// deadLetters has the reactor's parked commands. It is the fold of the parked topics of its targets. It is not safe for
-// concurrent use.
-type deadLetters struct {
+// deadLetteredCommands has the reactor's parked commands. It is the fold of the parked topics of its targets. It is not
+// safe for concurrent use.
+type deadLetteredCommands struct {
 	r        *Reactor
-	commands map[letterKey]record.DeadLetter
+	commands map[commandKey]record.DeadLetter
 	// next is how far each partition has been read, exclusive.
 	next map[topicPartition]int64
 }
 
-type letterKey struct {
+type commandKey struct {
 	topicPartition
 	key string
 }
 
-func (r *Reactor) deadLetters() *deadLetters {
-	return &deadLetters{r: r, commands: map[letterKey]record.DeadLetter{}, next: map[topicPartition]int64{}}
+func (r *Reactor) newDeadLetteredCommands() *deadLetteredCommands {
+	return &deadLetteredCommands{r: r, commands: map[commandKey]record.DeadLetter{}, next: map[topicPartition]int64{}}
 }
 
 // read reads what has been committed since the last call. Usually there is nothing, and it takes one request.
-func (d *deadLetters) read(ctx context.Context, cl *kgo.Client, upTo lister) error {
+func (d *deadLetteredCommands) read(ctx context.Context, cl *kgo.Client, upTo lister) error {
 	targets := map[string]string{}
 	for _, aggregate := range d.r.cfg.Targets {
 		targets[topology.TopicsOf(d.r.cfg.Prefix, aggregate).DeadLetters] = aggregate
@@ -68,7 +69,7 @@ func (d *deadLetters) read(ctx context.Context, cl *kgo.Client, upTo lister) err
 		}
 
 		err = partitionlog.Read(ctx, d.r.cfg.Client, span, nil, func(rec *kgo.Record) (err error) {
-			switch key := (letterKey{at, string(rec.Key)}); {
+			switch key := (commandKey{at, string(rec.Key)}); {
 			case !record.IsDeadLetter(rec, d.r.cfg.Name):
 			case rec.Value == nil:
 				delete(d.commands, key)
@@ -86,7 +87,7 @@ func (d *deadLetters) read(ctx context.Context, cl *kgo.Client, upTo lister) err
 }
 
 // list returns the commands for which keep is true, in the order in which they were sent.
-func (d *deadLetters) list(keep func(record.DeadLetter) bool) (out []record.DeadLetter) {
+func (d *deadLetteredCommands) list(keep func(record.DeadLetter) bool) (out []record.DeadLetter) {
 	for _, c := range d.commands {
 		if keep(c) {
 			out = append(out, c)
@@ -107,12 +108,12 @@ func (r *Reactor) withCommands(
 	stream event.StreamKey,
 	f func(*kgo.Client, []record.DeadLetter) error,
 ) error {
-	cl, err := r.writer()
+	cl, err := r.newWriter()
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
-	d := r.deadLetters()
+	d := r.newDeadLetteredCommands()
 	if err := d.read(ctx, cl, (*kadm.Client).ListCommittedOffsets); err != nil {
 		return err
 	}
@@ -125,12 +126,12 @@ func (r *Reactor) withCommands(
 // retryCommands sends parked commands again when they are due, until ctx ends. The member that has the event's
 // partition does that. If two do, the processor recognises the repeat by its ID.
 func (r *Reactor) retryCommands(ctx context.Context) {
-	cl, err := r.writer()
+	cl, err := r.newWriter()
 	if err != nil { // Run fails for the same reason
 		return
 	}
 	defer cl.Close()
-	d := r.deadLetters()
+	d := r.newDeadLetteredCommands()
 	sent := map[record.DeadLetter]bool{} // a command stays parked until the processor has decided its retry
 	for backoff.Sleep(ctx, r.cfg.ResendAfter) == nil {
 		if err := d.read(ctx, cl, (*kadm.Client).ListCommittedOffsets); err != nil {
@@ -140,17 +141,17 @@ func (r *Reactor) retryCommands(ctx context.Context) {
 
 		own := d.list(func(c record.DeadLetter) bool {
 			from := c.Cause.Event
-			return r.stands.get(topicPartition{
+			return r.assignments.get(topicPartition{
 				topology.TopicsOf(r.cfg.Prefix, from.Aggregate).Events,
 				from.Partition,
 			}) != nil
 		})
-		r.failed.Store(int64(len(own)))
+		r.commandDeadLetters.Store(int64(len(own)))
 		var due []record.DeadLetter
 		still := map[record.DeadLetter]bool{}
 		for _, c := range own {
 			still[c] = sent[c]
-			if !sent[c] && r.due(c) {
+			if !sent[c] && r.isResendDue(c) {
 				due = append(due, c)
 			}
 		}
@@ -167,10 +168,10 @@ func (r *Reactor) retryCommands(ctx context.Context) {
 	}
 }
 
-// due reports whether a parked command is to be sent again without an operator.
-func (r *Reactor) due(c record.DeadLetter) bool {
+// isResendDue reports whether a parked command is to be sent again without an operator.
+func (r *Reactor) isResendDue(c record.DeadLetter) bool {
 	n := c.Cause.Failures
-	return c.Automatic && n >= 1 && n <= retries && time.Since(c.DeadLetteredAt) >= r.cfg.ResendAfter<<(n-1)
+	return c.Automatic && n >= 1 && n <= maxAutomaticResends && time.Since(c.DeadLetteredAt) >= r.cfg.ResendAfter<<(n-1)
 }
 
 // resend derives commands from their events again, with this program's code, and sends them in order. It sends all that
@@ -180,13 +181,13 @@ func (r *Reactor) resend(ctx context.Context, cl *kgo.Client, parked []record.De
 		return nil
 	}
 
-	partitions, err := r.count(ctx, kadm.NewClient(cl))
+	partitions, err := r.countTargetPartitions(ctx, kadm.NewClient(cl))
 	if err != nil {
 		return err
 	}
 
 	for some := range slices.Chunk(parked, drainLimit) {
-		events, err := r.causes(ctx, some)
+		events, err := r.readCauses(ctx, some)
 		if err != nil {
 			return err
 		}
@@ -194,7 +195,7 @@ func (r *Reactor) resend(ctx context.Context, cl *kgo.Client, parked []record.De
 		var enc record.Encoder
 		var commands, moved []*kgo.Record
 		for _, c := range some {
-			again, err := r.derive(c, events[c.Cause.Event])
+			again, err := r.deriveAgain(c, events[c.Cause.Event])
 			if err != nil {
 				failed = cmp.Or(failed,
 					fmt.Errorf("%w: the parked command %s to %s cannot be sent again: %w",
@@ -220,8 +221,8 @@ func (r *Reactor) resend(ctx context.Context, cl *kgo.Client, parked []record.De
 	return failed
 }
 
-// causes reads the events that caused parked commands. Those that the log does not have are left out.
-func (r *Reactor) causes(ctx context.Context, parked []record.DeadLetter) (map[event.Position]*kgo.Record, error) {
+// readCauses reads the events that caused parked commands. Those that the log does not have are left out.
+func (r *Reactor) readCauses(ctx context.Context, parked []record.DeadLetter) (map[event.Position]*kgo.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute) // a forged offset at the log's end would be waited for
 	defer cancel()
 	offsets := map[event.Position][]int64{} // by partition
@@ -250,8 +251,8 @@ func (r *Reactor) causes(ctx context.Context, parked []record.DeadLetter) (map[e
 	return out, nil
 }
 
-// derive returns a parked command as its event causes it now. rec is nil if the event was not found.
-func (r *Reactor) derive(c record.DeadLetter, rec *kgo.Record) (*outgoing, error) {
+// deriveAgain returns a parked command as its event causes it now. rec is nil if the event was not found.
+func (r *Reactor) deriveAgain(c record.DeadLetter, rec *kgo.Record) (*outgoing, error) {
 	if rec == nil {
 		return nil, fmt.Errorf("the log has no event at %s; drop the command", c.Cause.Event)
 	}
@@ -261,7 +262,7 @@ func (r *Reactor) derive(c record.DeadLetter, rec *kgo.Record) (*outgoing, error
 		return nil, err
 	}
 
-	caused, err := r.caused(&e)
+	caused, err := r.deriveCommands(&e)
 	if err != nil {
 		return nil, err
 	}

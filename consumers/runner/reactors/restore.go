@@ -18,40 +18,40 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// stand is an assigned partition of an events topic, with its parked events. Once it has been added to stands, only
-// the session's goroutine may use it, except for the field streams.
-type stand struct {
+// assignment is an assigned partition of an events topic, with its parked events. Once it has been added to stands,
+// only the session's goroutine may use it, except for the field streams.
+type assignment struct {
 	topicPartition
 	aggregate string
-	// parked is the partition with the pointers.
-	parked  topicPartition
-	parking *parking
+	// deadLetterPartition is the partition with the pointers.
+	deadLetterPartition topicPartition
+	deadLetters         *deadLetterIndex
 	// stale means that the parked events must be read again, because it is not certain that the last transaction was
 	// aborted.
 	stale   bool
 	streams atomic.Int64
 }
 
-// changed updates the number of streams for Status.
-func (s *stand) changed() { s.streams.Store(int64(len(s.parking.lots))) }
+// updateStreamCount updates the number of streams for Status.
+func (s *assignment) updateStreamCount() { s.streams.Store(int64(len(s.deadLetters.queues))) }
 
-// stands has the assigned partitions. It is safe for concurrent use, because the client's callbacks change it.
-type stands struct {
+// assignments has the assigned partitions. It is safe for concurrent use, because the client's callbacks change it.
+type assignments struct {
 	mu sync.Mutex
-	m  map[topicPartition]*stand
+	m  map[topicPartition]*assignment
 }
 
-func (s *stands) get(p topicPartition) *stand {
+func (s *assignments) get(p topicPartition) *assignment {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.m[p]
 }
 
-func (s *stands) add(all []*stand) {
+func (s *assignments) add(all []*assignment) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.m == nil {
-		s.m = map[topicPartition]*stand{}
+		s.m = map[topicPartition]*assignment{}
 	}
 
 	for _, st := range all {
@@ -60,7 +60,7 @@ func (s *stands) add(all []*stand) {
 }
 
 // keep removes the partitions that are no longer assigned.
-func (s *stands) keep(assigned map[string][]int32) {
+func (s *assignments) keep(assigned map[string][]int32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for p := range s.m {
@@ -70,10 +70,10 @@ func (s *stands) keep(assigned map[string][]int32) {
 	}
 }
 
-func (s *stands) all() []*stand {
+func (s *assignments) all() []*assignment {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := make([]*stand, 0, len(s.m))
+	out := make([]*assignment, 0, len(s.m))
 	for _, st := range s.m {
 		out = append(out, st)
 	}
@@ -81,8 +81,8 @@ func (s *stands) all() []*stand {
 	return out
 }
 
-// parked returns the number of parked streams.
-func (s *stands) parked() int {
+// deadLetteredStreams returns the number of parked streams.
+func (s *assignments) deadLetteredStreams() int {
 	n := int64(0)
 	for _, st := range s.all() {
 		n += st.streams.Load()
@@ -91,27 +91,31 @@ func (s *stands) parked() int {
 	return int(n)
 }
 
-// take restores the parked events of newly assigned partitions. Their committed offsets are stable by now, so no
-// former owner can commit any more. So the parked topic, read up to its end including open transactions, is complete.
-func (t *transactor) take(ctx context.Context, offsets map[string]map[int32]kgo.Offset) error {
-	var all []*stand
+// restoreAssigned restores the parked events of newly assigned partitions. Their committed offsets are stable by now,
+// so no former owner can commit any more. So the parked topic, read up to its end including open transactions, is
+// complete.
+func (t *transactor) restoreAssigned(ctx context.Context, offsets map[string]map[int32]kgo.Offset) error {
+	var all []*assignment
 	reading, ctx := errgroup.WithContext(ctx)
 	for topic, partitions := range offsets {
-		aggregate := t.r.topics[topic]
+		aggregate := t.reactor.topics[topic]
 		for n, o := range partitions {
 			if o.EpochOffset().Offset < 0 {
 				return fmt.Errorf("%w: reactor %s no longer has a committed offset on %s/%d",
-					event.ErrConfig, t.r.cfg.Name, topic, n)
+					event.ErrConfig, t.reactor.cfg.Name, topic, n)
 			}
 
-			st := &stand{
+			st := &assignment{
 				topicPartition: topicPartition{topic, n},
 				aggregate:      aggregate,
-				parked:         topicPartition{topology.TopicsOf(t.r.cfg.Prefix, aggregate).DeadLetters, n},
-				parking:        newParking(t.r.cfg.Name),
+				deadLetterPartition: topicPartition{
+					topology.TopicsOf(t.reactor.cfg.Prefix, aggregate).DeadLetters,
+					n,
+				},
+				deadLetters: newDeadLetterIndex(t.reactor.cfg.Name),
 			}
 			all = append(all, st)
-			reading.Go(func() error { return t.catchUp(ctx, st, t.unblock(st.parked)) })
+			reading.Go(func() error { return t.catchUp(ctx, st, t.unblock(st.deadLetterPartition)) })
 		}
 	}
 
@@ -119,44 +123,44 @@ func (t *transactor) take(ctx context.Context, offsets map[string]map[int32]kgo.
 		return err
 	}
 
-	t.r.stands.add(all)
+	t.reactor.assignments.add(all)
 	return nil
 }
 
 // catchUp reads the new records of the partition's parked topic. If it has to wait for an open transaction, it calls
 // stuck.
-func (t *transactor) catchUp(ctx context.Context, st *stand, stuck func(context.Context) error) error {
-	span, err := t.ahead(ctx, st)
+func (t *transactor) catchUp(ctx context.Context, st *assignment, stuck func(context.Context) error) error {
+	span, err := t.unreadSpan(ctx, st)
 	if err != nil {
 		return err
 	}
 
 	if span.To > span.From {
-		if err := partitionlog.Read(ctx, t.r.cfg.Client, span, stuck, st.parking.fold); err != nil {
-			return fmt.Errorf("reactor %s: parked events: %w", t.r.cfg.Name, err)
+		if err := partitionlog.Read(ctx, t.reactor.cfg.Client, span, stuck, st.deadLetters.apply); err != nil {
+			return fmt.Errorf("reactor %s: parked events: %w", t.reactor.cfg.Name, err)
 		}
 
-		st.parking.next = span.To
+		st.deadLetters.next = span.To
 	}
 
 	st.stale = false
-	st.changed()
+	st.updateStreamCount()
 	return nil
 }
 
-// ahead returns the unread part of the partition's parked topic, including open transactions.
-func (t *transactor) ahead(ctx context.Context, st *stand) (partitionlog.Span, error) {
-	p := st.parked
+// unreadSpan returns the unread part of the partition's parked topic, including open transactions.
+func (t *transactor) unreadSpan(ctx context.Context, st *assignment) (partitionlog.Span, error) {
+	p := st.deadLetterPartition
 	end, err := partitionlog.Ends(ctx, kadm.NewClient(t.admin), p.partition, p.topic)
 	if err != nil {
-		return partitionlog.Span{}, fmt.Errorf("reactor %s: parked events: %w", t.r.cfg.Name, err)
+		return partitionlog.Span{}, fmt.Errorf("reactor %s: parked events: %w", t.reactor.cfg.Name, err)
 	}
 
-	span := partitionlog.Span{Topic: p.topic, Partition: p.partition, From: st.parking.next, To: end[p.topic]}
+	span := partitionlog.Span{Topic: p.topic, Partition: p.partition, From: st.deadLetters.next, To: end[p.topic]}
 	if span.To < span.From {
 		return span, fmt.Errorf("%w: reactor %s: %s/%d ends at offset %d, but was read up to %d: it lost pointers "+
 			"to parked events; check the brokers first",
-			event.ErrCorrupt, t.r.cfg.Name, p.topic, p.partition, span.To, span.From)
+			event.ErrCorrupt, t.reactor.cfg.Name, p.topic, p.partition, span.To, span.From)
 	}
 
 	return span, nil
@@ -165,8 +169,8 @@ func (t *transactor) ahead(ctx context.Context, st *stand) (partitionlog.Span, e
 // unblock ends transactions that departed members left open in the partition, instead of waiting until they time out.
 func (t *transactor) unblock(p topicPartition) func(context.Context) error {
 	return func(ctx context.Context) error {
-		if err := t.r.hanging(t.admin).Unblock(ctx, p.topic, p.partition); err != nil && ctx.Err() == nil {
-			t.r.cfg.Logger.Warn("cannot end a departed member's transaction; waiting until it times out",
+		if err := t.reactor.hanging(t.admin).Unblock(ctx, p.topic, p.partition); err != nil && ctx.Err() == nil {
+			t.reactor.cfg.Logger.Warn("cannot end a departed member's transaction; waiting until it times out",
 				"topic", p.topic, "partition", p.partition, "error", err)
 		}
 
@@ -174,16 +178,16 @@ func (t *transactor) unblock(p topicPartition) func(context.Context) error {
 	}
 }
 
-// look reads operators' marks for partitions with parked events. If there is an open transaction, which may be
+// readMarks reads operators' marks for partitions with parked events. If there is an open transaction, which may be
 // another reactor's, it does not wait for its end, but leaves the partition to the next call.
-func (t *transactor) look(ctx context.Context) error {
-	t.lookedAt = time.Now()
-	for _, st := range t.r.stands.all() {
-		if len(st.parking.lots) == 0 {
+func (t *transactor) readMarks(ctx context.Context) error {
+	t.marksReadAt = time.Now()
+	for _, st := range t.reactor.assignments.all() {
+		if len(st.deadLetters.queues) == 0 {
 			continue
 		}
 
-		span, err := t.ahead(ctx, st)
+		span, err := t.unreadSpan(ctx, st)
 		if err == nil && span.To > span.From {
 			var settled bool
 			if settled, err = partitionlog.Settled(ctx, kadm.NewClient(t.admin), span); err == nil && settled {
@@ -195,7 +199,7 @@ func (t *transactor) look(ctx context.Context) error {
 			return err
 		}
 		if err != nil && ctx.Err() == nil {
-			t.r.cfg.Logger.Warn("reading the marks of parked events failed; retrying", "error", err)
+			t.reactor.cfg.Logger.Warn("reading the marks of parked events failed; retrying", "error", err)
 		}
 	}
 

@@ -28,14 +28,14 @@ const transactionTimeout = 10 * time.Second
 const (
 	// endGrace is how long a transaction may take to end after the reactor was stopped.
 	endGrace = 6 * time.Second
-	// leaveWithin is how long a session may take to leave the group in the normal way.
-	leaveWithin = 2 * time.Second
+	// leaveTimeout is how long a session may take to leave the group in the normal way.
+	leaveTimeout = 2 * time.Second
 )
 
 func (r *Reactor) transactionalID() string { return r.group + "-" + r.cfg.Instance }
 
-// session runs one transactional member of the group until ctx ends or an error occurs.
-func (r *Reactor) session(ctx context.Context) error {
+// runSession runs one transactional member of the group until ctx ends or an error occurs.
+func (r *Reactor) runSession(ctx context.Context) error {
 	topics := slices.Collect(maps.Keys(r.topics))
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -45,15 +45,15 @@ func (r *Reactor) session(ctx context.Context) error {
 	}
 	defer admin.Close()
 	// Hanging transactions in commands topics would stay forever, because nobody else writes transactions there.
-	wrote, err := r.wrote(ctx, kadm.NewClient(admin))
+	wrote, err := r.writtenPartitions(ctx, kadm.NewClient(admin))
 	if err != nil {
 		return err
 	}
 
 	t := transactor{
-		r:     r,
-		admin: admin,
-		gate:  &txn.Gate{Hanging: r.hanging(admin), Committed: func() kadm.TopicsSet { return wrote }},
+		reactor: r,
+		admin:   admin,
+		gate:    &txn.Gate{Hanging: r.hanging(admin), Committed: func() kadm.TopicsSet { return wrote }},
 	}
 	alive, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
@@ -63,7 +63,7 @@ func (r *Reactor) session(ctx context.Context) error {
 		kgo.ConsumeTopics(topics...),
 		kgo.SessionTimeout(r.cfg.SessionTimeout),
 		kgo.HeartbeatInterval(min(time.Second, r.cfg.SessionTimeout/3)),
-		kgo.Balancers(txn.Watched{GroupBalancer: kgo.CooperativeStickyBalancer(), Assigned: r.stands.keep}),
+		kgo.Balancers(txn.Watched{GroupBalancer: kgo.CooperativeStickyBalancer(), Assigned: r.assignments.keep}),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
 		kgo.FetchMaxWait(time.Second), // a newly assigned partition waits for the fetch in flight
@@ -80,14 +80,14 @@ func (r *Reactor) session(ctx context.Context) error {
 			defer r.mu.Unlock()
 			r.mu.status.Joined = true
 		}),
-		kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) { r.stands.keep(nil) }),
+		kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) { r.assignments.keep(nil) }),
 		kgo.AdjustFetchOffsetsFn(func(
 			ctx context.Context,
 			offsets map[string]map[int32]kgo.Offset,
 		) (map[string]map[int32]kgo.Offset, error) {
-			err := t.begin(ctx, offsets)
+			err := t.commitStartOffsets(ctx, offsets)
 			if err == nil {
-				err = t.take(ctx, offsets)
+				err = t.restoreAssigned(ctx, offsets)
 			}
 			if err != nil && ctx.Err() == nil { // after a rebalance, which ends ctx, the client calls it again
 				cancel(err)
@@ -99,9 +99,9 @@ func (r *Reactor) session(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: reactor %s: Kafka client: %w", event.ErrConfig, r.cfg.Name, err)
 	}
-	defer r.stands.keep(nil)
+	defer r.assignments.keep(nil)
 	defer func() {
-		m := txn.Member{Client: s.Client(), Kill: kill, Kafka: r.cfg.Client, Group: r.group, Within: leaveWithin}
+		m := txn.Member{Client: s.Client(), Kill: kill, Kafka: r.cfg.Client, Group: r.group, Within: leaveTimeout}
 		if err := m.Leave(); err != nil {
 			r.cfg.Logger.Info(
 				"leaving the consumer group failed; its other members wait until this one's session times out",
@@ -114,9 +114,9 @@ func (r *Reactor) session(ctx context.Context) error {
 		return fmt.Errorf("%w: reactor %s: take over its transactional ID: %w", event.ErrUnavailable, r.cfg.Name, err)
 	}
 
-	t.s = s
+	t.session = s
 	for ctx.Err() == nil {
-		if err := cmp.Or(t.once(ctx), t.gate.Check()); err != nil {
+		if err := cmp.Or(t.pollOnce(ctx), t.gate.Check()); err != nil {
 			return err
 		}
 	}
@@ -124,13 +124,13 @@ func (r *Reactor) session(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// begin commits the start offsets of newly assigned partitions that prepare could not commit, now as a member of the
-// group, and sets them in offsets.
-func (t *transactor) begin(ctx context.Context, offsets map[string]map[int32]kgo.Offset) error {
+// commitStartOffsets commits the start offsets of newly assigned partitions that prepare could not commit, now as a
+// member of the group, and sets them in offsets.
+func (t *transactor) commitStartOffsets(ctx context.Context, offsets map[string]map[int32]kgo.Offset) error {
 	begins := kadm.Offsets{}
 	for topic, partitions := range offsets {
 		for n, o := range partitions {
-			if at, ok := t.r.begins.Lookup(topic, n); ok && o.EpochOffset().Offset < 0 {
+			if at, ok := t.reactor.uncommittedStarts.Lookup(topic, n); ok && o.EpochOffset().Offset < 0 {
 				begins.Add(at)
 				partitions[n] = kgo.NewOffset().At(at.At)
 			}
@@ -142,7 +142,7 @@ func (t *transactor) begin(ctx context.Context, offsets map[string]map[int32]kgo
 	}
 
 	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group = t.r.group
+	req.Group = t.reactor.group
 	req.MemberID = t.member.id
 	req.Generation = t.member.generation
 	for topic, partitions := range begins {
@@ -169,10 +169,10 @@ func (t *transactor) begin(ctx context.Context, offsets map[string]map[int32]kgo
 	}
 
 	if err != nil {
-		return fmt.Errorf("%w: reactor %s: commit the start offsets: %w", event.ErrUnavailable, t.r.cfg.Name, err)
+		return fmt.Errorf("%w: reactor %s: commit the start offsets: %w", event.ErrUnavailable, t.reactor.cfg.Name, err)
 	}
 
-	t.r.cfg.Logger.Info("start offsets were committed", "partitions", len(begins.Sorted()))
+	t.reactor.cfg.Logger.Info("start offsets were committed", "partitions", len(begins.Sorted()))
 	return nil
 }
 
@@ -180,8 +180,8 @@ func (r *Reactor) hanging(admin *kgo.Client) txn.Hanging {
 	return txn.Hanging{Admin: admin, Kafka: r.cfg.Client, Prefix: r.group + "-", Log: r.cfg.Logger}
 }
 
-// wrote returns the partitions to which the reactor's transactions may have written.
-func (r *Reactor) wrote(ctx context.Context, adm *kadm.Client) (kadm.TopicsSet, error) {
+// writtenPartitions returns the partitions to which the reactor's transactions may have written.
+func (r *Reactor) writtenPartitions(ctx context.Context, adm *kadm.Client) (kadm.TopicsSet, error) {
 	in, err := txn.OffsetsOf(ctx, adm, r.group)
 	if err != nil {
 		return nil, fmt.Errorf("%w: reactor %s: %w", event.ErrUnavailable, r.cfg.Name, err)
@@ -199,34 +199,34 @@ func (r *Reactor) wrote(ctx context.Context, adm *kadm.Client) (kadm.TopicsSet, 
 // transactor runs the transactions of one session. Only one goroutine uses it, except for begin and take, which the
 // client calls.
 type transactor struct {
-	r     *Reactor
-	s     *kgo.GroupTransactSession
-	admin *kgo.Client
-	gate  *txn.Gate
-	enc   record.Encoder
-	names record.Names
+	reactor *Reactor
+	session *kgo.GroupTransactSession
+	admin   *kgo.Client
+	gate    *txn.Gate
+	enc     record.Encoder
+	names   record.Names
 	// member is its identity in the group. It is only used by the client's callbacks.
 	member struct {
 		id         string
 		generation int32
 	}
-	// lookedAt is when operators' marks were last read.
-	lookedAt time.Time
+	// marksReadAt is when operators' marks were last read.
+	marksReadAt time.Time
 	// committed reports whether the last transaction was committed.
 	committed bool
 	// ended is when the last transaction for polled events ended. awaited means that somebody waits for what follows
 	// from them.
 	ended   time.Time
 	awaited bool
-	// passed is since when offsets of unwanted events have been waiting to be committed; zero if there are none.
-	passed time.Time
+	// skippedSince is since when offsets of unwanted events have been waiting to be committed; zero if there are none.
+	skippedSince time.Time
 }
 
-// once polls a batch and processes it in one transaction. Then it retries parked events that operators have marked.
-func (t *transactor) once(ctx context.Context) error {
+// pollOnce polls a batch and processes it in one transaction. Then it retries parked events that operators have marked.
+func (t *transactor) pollOnce(ctx context.Context) error {
 	// The timeout applies even if nothing is parked, because partitions with parked events may be assigned meanwhile.
-	waiting, cancel := context.WithTimeout(ctx, t.r.cfg.DeadLetterPollInterval)
-	fetches := t.s.PollRecords(waiting, t.r.cfg.BatchRecords)
+	waiting, cancel := context.WithTimeout(ctx, t.reactor.cfg.DeadLetterPollInterval)
+	fetches := t.session.PollRecords(waiting, t.reactor.cfg.BatchRecords)
 	cancel()
 	if ctx.Err() != nil || fetches.IsClientClosed() {
 		return context.Cause(ctx)
@@ -239,18 +239,19 @@ func (t *transactor) once(ctx context.Context) error {
 	}
 
 	if t.wantsNone(fetches) {
-		t.pass(ctx, fetches.NumRecords())
-	} else if err := t.batch(ctx, fetches); err != nil || !t.committed {
+		t.skipUnwanted(ctx, fetches.NumRecords())
+	} else if err := t.processBatch(ctx, fetches); err != nil || !t.committed {
 		return err
 	} else {
-		t.gather(ctx, fetches.NumRecords())
+		t.pauseIfBusy(ctx, fetches.NumRecords())
 	}
 
-	if t.r.stands.parked() == 0 || time.Since(t.lookedAt) < t.r.cfg.DeadLetterPollInterval {
+	if t.reactor.assignments.deadLetteredStreams() == 0 ||
+		time.Since(t.marksReadAt) < t.reactor.cfg.DeadLetterPollInterval {
 		return nil
 	}
 
-	if err := t.look(ctx); err != nil {
+	if err := t.readMarks(ctx); err != nil {
 		return err
 	}
 
@@ -260,18 +261,18 @@ func (t *transactor) once(ctx context.Context) error {
 const (
 	// A reactor is busy if two transactions end within busyWithin. It then pauses for gatherFor, unless the second had
 	// gatherBelow records.
-	busyWithin  = 100 * time.Millisecond
-	gatherFor   = 40 * time.Millisecond
-	gatherBelow = 100
+	busyInterval = 100 * time.Millisecond
+	busyPause    = 40 * time.Millisecond
+	largeBatch   = 100
 )
 
-// gather lets the next batch of a busy reactor grow. Each of its transactions causes one of a processor, and one of the
-// read models, and they cost the same for one command as for a hundred. It does not pause while a caller awaits
+// pauseIfBusy lets the next batch of a busy reactor grow. Each of its transactions causes one of a processor, and one
+// of the read models, and they cost the same for one command as for a hundred. It does not pause while a caller awaits
 // reactions.
-func (t *transactor) gather(ctx context.Context, records int) {
-	busy := time.Since(t.ended) < busyWithin && records < gatherBelow && !t.awaited
+func (t *transactor) pauseIfBusy(ctx context.Context, records int) {
+	busy := time.Since(t.ended) < busyInterval && records < largeBatch && !t.awaited
 	t.ended, t.awaited = time.Now(), false
 	if busy {
-		_ = backoff.Sleep(ctx, gatherFor) // the next poll notices if ctx has ended
+		_ = backoff.Sleep(ctx, busyPause) // the next poll notices if ctx has ended
 	}
 }

@@ -18,8 +18,10 @@ const removedCheckInterval = 5 * time.Second
 // findRemoved returns the versions of the projections and subscribers that are in the database, but not in this
 // program. running has an entry for each of their names. The entry is true if a process of another release still runs
 // the consumer, as during a rolling update.
-func (a *Admin) findRemoved(ctx context.Context) (versions []pgstore.Recorded, running map[string]bool, err error) {
-	versions, err = a.Store.Others(ctx, a.Names)
+func (a *Admin) findRemoved(
+	ctx context.Context,
+) (versions []pgstore.StoredVersion, running map[string]bool, err error) {
+	versions, err = a.Store.OtherVersions(ctx, a.Names)
 	if err != nil || len(versions) == 0 {
 		return nil, nil, err
 	}
@@ -56,12 +58,12 @@ func (a *Admin) WithdrawRemoved(ctx context.Context) error {
 	var runningBefore map[string]bool
 	for {
 		versions, running, err := a.findRemoved(ctx)
-		versions = slices.DeleteFunc(versions, func(v pgstore.Recorded) bool { return v.Withdrawn })
+		versions = slices.DeleteFunc(versions, func(v pgstore.StoredVersion) bool { return v.Withdrawn })
 		if err == nil && len(versions) == 0 {
 			return nil
 		}
 
-		onePerProjection := slices.CompactFunc(versions, func(a, b pgstore.Recorded) bool {
+		onePerProjection := slices.CompactFunc(versions, func(a, b pgstore.StoredVersion) bool {
 			return a.Projection == b.Projection
 		})
 		for _, version := range onePerProjection {

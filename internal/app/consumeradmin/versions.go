@@ -72,7 +72,7 @@ func (a *Admin) listVersions(ctx context.Context) ([]ProjectionVersion, error) {
 		return list, nil
 	}
 
-	removed, err := a.Store.Others(ctx, a.Names)
+	removed, err := a.Store.OtherVersions(ctx, a.Names)
 	if err != nil {
 		return nil, err
 	}

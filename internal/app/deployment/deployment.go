@@ -33,9 +33,9 @@ func CommandGroup(settings *config.Settings) string {
 // StoreConfig returns the configuration of the database that contains the read models.
 func StoreConfig(settings *config.Settings, log *slog.Logger) pgstore.Config {
 	return pgstore.Config{
-		URL:    settings.Postgres.URL,
-		Own:    settings.Postgres.Own,
-		Prefix: settings.General.Prefix,
-		Logger: log,
+		URL:        settings.Postgres.URL,
+		PoolConfig: settings.Postgres.Own,
+		Prefix:     settings.General.Prefix,
+		Logger:     log,
 	}
 }

@@ -267,7 +267,7 @@ func (c *checker) checkPostgres(ctx context.Context, d *Diagnosis) error {
 		schemas = append(schemas, names.Version(consumer, 1))
 	}
 
-	for _, err := range names.Writable(ctx, conn, schemas...) {
+	for _, err := range names.CheckWritable(ctx, conn, schemas...) {
 		d.addProblem(err)
 	}
 
@@ -278,7 +278,7 @@ func (c *checker) checkPostgres(ctx context.Context, d *Diagnosis) error {
 
 	switch {
 	case c.settings.Postgres.DirectURL != "":
-		direct, err := c.settings.Postgres.Direct().Bypass(ctx, conn)
+		direct, err := c.settings.Postgres.Direct().ConnectDirectly(ctx, conn)
 		if err != nil {
 			return err
 		}

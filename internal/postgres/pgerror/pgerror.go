@@ -41,15 +41,15 @@ func Unreachable(err error) bool {
 	return pgconn.SafeToRetry(err)
 }
 
-// Passing reports whether a SQLSTATE is of a temporary failure: a connection exception (class 08), insufficient
+// Transient reports whether a SQLSTATE is of a temporary failure: a connection exception (class 08), insufficient
 // resources (53), or an operator's intervention, which includes a server that starts up or shuts down (57).
-func Passing(code string) bool {
+func Transient(code string) bool {
 	return strings.HasPrefix(code, "08") || strings.HasPrefix(code, "53") || strings.HasPrefix(code, "57")
 }
 
-// Collided reports whether a transaction failed because of another one, and can be retried immediately:
+// Conflict reports whether a transaction failed because of another one, and can be retried immediately:
 // serialization_failure and deadlock_detected.
-func Collided(code string) bool { return code == "40001" || code == "40P01" }
+func Conflict(code string) bool { return code == "40001" || code == "40P01" }
 
 // Missing reports whether a table, its schema or the database does not exist: undefined_table, invalid_schema_name and
 // invalid_catalog_name.

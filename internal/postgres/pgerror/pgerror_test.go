@@ -51,7 +51,7 @@ func TestCodes(t *testing.T) {
 		"42P16": {},
 		"23505": {},
 	} {
-		if got := [3]bool{Passing(code), Collided(code), Missing(code)}; got != want {
+		if got := [3]bool{Transient(code), Conflict(code), Missing(code)}; got != want {
 			t.Errorf("%s: %v, not %v", code, got, want)
 		}
 	}

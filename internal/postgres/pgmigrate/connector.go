@@ -21,7 +21,7 @@ type connector struct {
 	path string
 }
 
-func inSchema(cfg *pgxpool.Config, schema string) connector {
+func newConnector(cfg *pgxpool.Config, schema string) connector {
 	return connector{
 		stdlib.GetConnector(*cfg.ConnConfig.Copy(), stdlib.OptionBeforeConnect(cfg.BeforeConnect),
 			stdlib.OptionAfterConnect(cfg.AfterConnect)),
@@ -38,7 +38,7 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 
 	conn := opened.(*stdlib.Conn)
 	if pgschema.Pooled(conn.Conn()) {
-		return pooled{conn, c.path}, nil
+		return pooledConn{conn, c.path}, nil
 	}
 
 	if _, err := conn.Conn().Exec(ctx, "SET "+c.path); err != nil {
@@ -48,14 +48,14 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	return conn, nil
 }
 
-// pooled is a connection through a pooler. A search path that it set for the session would go to somebody else.
-type pooled struct {
+// pooledConn is a connection through a pooler. A search path that it set for the session would go to somebody else.
+type pooledConn struct {
 	*stdlib.Conn
 	path string
 }
 
 // BeginTx implements driver.ConnBeginTx.
-func (c pooled) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, error) {
+func (c pooledConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, error) {
 	tx, err := c.Conn.BeginTx(ctx, o)
 	if err != nil {
 		return nil, err
@@ -69,7 +69,11 @@ func (c pooled) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, err
 }
 
 // ExecContext implements driver.ExecerContext. It refuses a statement that would end up in another schema.
-func (c pooled) ExecContext(ctx context.Context, statement string, args []driver.NamedValue) (driver.Result, error) {
+func (c pooledConn) ExecContext(
+	ctx context.Context,
+	statement string,
+	args []driver.NamedValue,
+) (driver.Result, error) {
 	if c.Conn.Conn().PgConn().TxStatus() == 'I' {
 		return nil, fmt.Errorf("%w: a migration with NO TRANSACTION cannot run through a pooler: remove that line, "+
 			"or start one process with the server's own URL in CQRSFLOW_POSTGRES_URL", event.ErrConfig)
@@ -78,11 +82,11 @@ func (c pooled) ExecContext(ctx context.Context, statement string, args []driver
 	return c.Conn.ExecContext(ctx, statement, args)
 }
 
-// versions is goose's table in a schema. goose itself cannot look for one whose name is quoted.
-type versions struct{ database.Store }
+// versionStore is goose's table in a schema. goose itself cannot look for one whose name is quoted.
+type versionStore struct{ database.Store }
 
 // TableExists implements database.StoreExtender.
-func (v versions) TableExists(ctx context.Context, db database.DBTxConn) (exists bool, err error) {
+func (v versionStore) TableExists(ctx context.Context, db database.DBTxConn) (exists bool, err error) {
 	err = db.QueryRowContext(ctx, "SELECT to_regclass($1) IS NOT NULL", v.Tablename()).Scan(&exists)
 	return exists, err
 }

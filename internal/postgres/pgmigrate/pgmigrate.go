@@ -23,7 +23,7 @@ type Schema struct {
 	// Names are those of the system.
 	Names pgschema.Names
 	// Name is the schema's name. For is what errors say that it is for, such as "the keys".
-	Name, For string
+	Name, Purpose string
 	// Files contains the directory "migrations", with goose's files.
 	Files fs.FS
 }
@@ -41,20 +41,20 @@ func (s Schema) Up(ctx context.Context, db pgschema.Database) error {
 		return err
 	}
 
-	err = Alone(ctx, cfg, s.Name, func(_ pgx.Tx, conn *pgx.Conn) error {
+	err = WithLock(ctx, cfg, s.Name, func(_ pgx.Tx, conn *pgx.Conn) error {
 		_, err := Apply(ctx, conn, cfg, s.Names, s.Name, files)
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("%s: %w", s.For, err)
+		return fmt.Errorf("%s: %w", s.Purpose, err)
 	}
 
 	return nil
 }
 
-// Alone is pgschema.Exclusively with a second connection, for the changes.
-func Alone(ctx context.Context, cfg *pgxpool.Config, name string, f func(lock pgx.Tx, conn *pgx.Conn) error) error {
-	return pgschema.Exclusively(ctx, cfg, name, func(lock pgx.Tx) error {
+// WithLock is pgschema.Exclusively with a second connection, for the changes.
+func WithLock(ctx context.Context, cfg *pgxpool.Config, name string, f func(lock pgx.Tx, conn *pgx.Conn) error) error {
+	return pgschema.WithLock(ctx, cfg, name, func(lock pgx.Tx) error {
 		conn, err := pgschema.Connect(ctx, cfg)
 		if err != nil {
 			return pgschema.Unreachable(cfg, err)
@@ -79,14 +79,14 @@ func Apply(
 		return false, err
 	}
 
-	db := sql.OpenDB(inSchema(cfg, schema))
+	db := sql.OpenDB(newConnector(cfg, schema))
 	defer func() { _ = db.Close() }()
 	store, err := database.NewStore(database.DialectPostgres, pgx.Identifier{schema, pgschema.Migrations}.Sanitize())
 	if err != nil {
 		return false, err
 	}
 
-	p, err := goose.NewProvider(goose.DialectCustom, db, files, goose.WithStore(versions{store}),
+	p, err := goose.NewProvider(goose.DialectCustom, db, files, goose.WithStore(versionStore{store}),
 		goose.WithDisableGlobalRegistry(true))
 	if errors.Is(err, goose.ErrNoMigrations) {
 		err = fmt.Errorf("%w; their names must begin with a number, such as 00001_create.sql", err)
@@ -96,7 +96,7 @@ func Apply(
 	}
 
 	if changed, err = p.HasPending(ctx); err == nil && changed { // HasPending creates goose's table
-		err = pgschema.Inventory(ctx, conn, schema, func() error { _, err := p.Up(ctx); return err })
+		err = pgschema.UpdateInventory(ctx, conn, schema, func() error { _, err := p.Up(ctx); return err })
 	}
 	if err != nil {
 		return false, fmt.Errorf("migrate schema %s: %w", schema, err)

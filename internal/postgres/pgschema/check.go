@@ -10,13 +10,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// oldest is the oldest supported release, as in server_version_num.
-const oldest = 150000
+// minServerVersion is the oldest supported release, as in server_version_num.
+const minServerVersion = 150000
 
-// Writable returns what keeps a connection's user from creating and changing the system's schemas, with the statement
-// that an administrator has to run. wanted are schemas that the system will need. It changes nothing. Errors of a
-// failed check wrap event.ErrConfig.
-func (n Names) Writable(ctx context.Context, conn *pgx.Conn, wanted ...string) (problems []error) {
+// CheckWritable returns what keeps a connection's user from creating and changing the system's schemas, with the
+// statement that an administrator has to run. wanted are schemas that the system will need. It changes nothing. Errors
+// of a failed check wrap event.ErrConfig.
+func (n Names) CheckWritable(ctx context.Context, conn *pgx.Conn, wanted ...string) (problems []error) {
 	wrong := func(format string, args ...any) {
 		problems = append(problems, fmt.Errorf("%w: "+format, append([]any{event.ErrConfig}, args...)...))
 	}
@@ -32,8 +32,8 @@ func (n Names) Writable(ctx context.Context, conn *pgx.Conn, wanted ...string) (
 	if err != nil {
 		return []error{fmt.Errorf("ask for the user's privileges: %w", err)}
 	}
-	if version < oldest {
-		wrong("this is PostgreSQL %d; at least %d is needed", version/10000, oldest/10000)
+	if version < minServerVersion {
+		wrong("this is PostgreSQL %d; at least %d is needed", version/10000, minServerVersion/10000)
 	}
 	if readOnly {
 		wrong("the database %s is read-only, as on a standby: connect to the primary", database)
@@ -58,9 +58,9 @@ func (n Names) Writable(ctx context.Context, conn *pgx.Conn, wanted ...string) (
 	return problems
 }
 
-// Bypass opens a connection that leads to the same database as another one, but not through a pooler. If it would not,
-// the error wraps event.ErrConfig.
-func (d Database) Bypass(ctx context.Context, other Querier) (*pgx.Conn, error) {
+// ConnectDirectly opens a connection that leads to the same database as another one, but not through a pooler. If it
+// would not, the error wraps event.ErrConfig.
+func (d Database) ConnectDirectly(ctx context.Context, other Querier) (*pgx.Conn, error) {
 	conn, err := d.Connect(ctx)
 	if err != nil {
 		return nil, err

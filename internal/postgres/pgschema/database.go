@@ -20,8 +20,8 @@ import (
 type Database struct {
 	// URL is in libpq's format. Its parameter pool_max_conns, 16 by default, limits the connections of a pool.
 	URL string
-	// Own is a program's own configuration, which replaces the URL.
-	Own *pgxpool.Config
+	// PoolConfig is a program's own configuration, which replaces the URL.
+	PoolConfig *pgxpool.Config
 	// Variable is where the URL comes from, for errors; CQRSFLOW_POSTGRES_URL by default.
 	Variable string
 }
@@ -30,13 +30,13 @@ func (d Database) variable() string { return cmp.Or(d.Variable, "CQRSFLOW_POSTGR
 
 // Config returns a configuration that the caller may change. Errors wrap event.ErrConfig.
 func (d Database) Config() (*pgxpool.Config, error) {
-	if d.Own != nil {
-		cfg := d.Own.Copy()
+	if d.PoolConfig != nil {
+		cfg := d.PoolConfig.Copy()
 		if hasStrayPassword(cfg) {
 			return nil, fmt.Errorf("%w: the program's configuration of PostgreSQL: %s", event.ErrConfig, malformedURL)
 		}
 
-		adapt(cfg)
+		adaptToPooler(cfg)
 		return cfg, nil
 	}
 
@@ -52,7 +52,7 @@ func (d Database) Config() (*pgxpool.Config, error) {
 	}
 
 	hideUnknownParameters(&cfg.ConnConfig.Config, d.URL)
-	adapt(cfg)
+	adaptToPooler(cfg)
 	return cfg, nil
 }
 
@@ -114,7 +114,7 @@ func (d Database) Connect(ctx context.Context) (*pgx.Conn, error) {
 
 	conn, err := Connect(ctx, cfg)
 	// without the attempts before it
-	if refused, ok := errors.AsType[*pgconn.PgError](err); ok && !pgerror.Passing(refused.Code) {
+	if refused, ok := errors.AsType[*pgconn.PgError](err); ok && !pgerror.Transient(refused.Code) {
 		return nil, fmt.Errorf("%w: PostgreSQL at %s refuses the user %s (%s): %w",
 			event.ErrConfig, cfg.ConnConfig.Host, cfg.ConnConfig.User, d.variable(), refused)
 	} else if err != nil {

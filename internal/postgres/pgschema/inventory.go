@@ -15,8 +15,9 @@ const Migrations = "migrations"
 // relations selects the tables and views of the schema $1. Partitions belong to their table, whoever has created them.
 const relations = `FROM pg_class WHERE relnamespace = to_regnamespace(quote_ident($1)) AND relkind IN ('r', 'p', 'v', 'm', 'f') AND NOT relispartition`
 
-// Strays returns the tables and views of a schema that are not in its inventory. A schema without one has none.
-func Strays(ctx context.Context, q Querier, schema string) (names []string, err error) {
+// ForeignRelations returns the tables and views of a schema that are not in its inventory. A schema without one has
+// none.
+func ForeignRelations(ctx context.Context, q Querier, schema string) (names []string, err error) {
 	err = q.QueryRow(ctx, `SELECT coalesce(array_agg(relname::text ORDER BY relname), '{}') `+relations+`
 		AND NOT obj_description(to_regclass(format('%I.%I', $1::text, $2::text)), 'pg_class')::jsonb ? relname::text`,
 		schema, Migrations).Scan(&names)
@@ -27,10 +28,10 @@ func Strays(ctx context.Context, q Querier, schema string) (names []string, err 
 	return names, nil
 }
 
-// Inventory runs migrate, and adds what that has created to the schema's inventory. Meanwhile the schema has none, so
-// that after a crash the new tables do not count as somebody else's.
-func Inventory(ctx context.Context, conn *pgx.Conn, schema string, migrate func() error) error {
-	strays, err := Strays(ctx, conn, schema)
+// UpdateInventory runs migrate, and adds what that has created to the schema's inventory. Meanwhile the schema has
+// none, so that after a crash the new tables do not count as somebody else's.
+func UpdateInventory(ctx context.Context, conn *pgx.Conn, schema string, migrate func() error) error {
+	strays, err := ForeignRelations(ctx, conn, schema)
 	if err != nil {
 		return err
 	}

@@ -15,8 +15,9 @@ import (
 // has the exact prefix, because several prefixes can lead to the same name.
 func (n Names) Mark() string { return "owned by cqrsflow, prefix " + n.prefix() + ";" }
 
-// maxName is the longest identifier in bytes. PostgreSQL truncates longer ones, so two versions would share a schema.
-const maxName = 63
+// maxNameBytes is the longest identifier in bytes. PostgreSQL truncates longer ones, so two versions would share a
+// schema.
+const maxNameBytes = 63
 
 // Querier is a connection, a pool or a transaction.
 type Querier interface {
@@ -26,11 +27,11 @@ type Querier interface {
 // Note returns what follows the mark in a schema's comment, and whether the schema exists. If it exists without the
 // mark, the error wraps event.ErrConfig.
 func (n Names) Note(ctx context.Context, q Querier, schema string) (note string, exists bool, err error) {
-	if len(schema) > maxName {
+	if len(schema) > maxNameBytes {
 		return "", false,
 			fmt.Errorf("%w: the name of the PostgreSQL schema %s has %d characters, and at most %d are possible: "+
 				"shorten the prefix (CQRSFLOW_PREFIX) or the name of the read model",
-				event.ErrConfig, schema, len(schema), maxName)
+				event.ErrConfig, schema, len(schema), maxNameBytes)
 	}
 
 	err = q.QueryRow(ctx,
@@ -45,15 +46,15 @@ func (n Names) Note(ctx context.Context, q Querier, schema string) (note string,
 
 	note, ours := strings.CutPrefix(note, n.Mark())
 	if !ours {
-		return "", true, n.Clash("the schema " + schema)
+		return "", true, n.NameConflict("the schema " + schema)
 	}
 
 	return strings.TrimSpace(note), true, nil
 }
 
-// Clash returns the error for something that has a name which this system needs, but not its mark. It wraps
+// NameConflict returns the error for something that has a name which this system needs, but not its mark. It wraps
 // event.ErrConfig.
-func (n Names) Clash(what string) error {
+func (n Names) NameConflict(what string) error {
 	return fmt.Errorf("%w: PostgreSQL has %s, which does not belong to this system (its comment does not begin with "+
 		"%q), so it is left alone: "+
 		"rename it, or use another prefix (CQRSFLOW_PREFIX) or database", event.ErrConfig, what, n.Mark())
@@ -111,7 +112,7 @@ func (n Names) Drop(ctx context.Context, tx pgx.Tx, schema string) error {
 			event.ErrConfig, schema, others, n.Views())
 	}
 
-	strays, err := Strays(ctx, tx, schema)
+	strays, err := ForeignRelations(ctx, tx, schema)
 	if err != nil {
 		return err
 	}

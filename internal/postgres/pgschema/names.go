@@ -25,13 +25,13 @@ type Names struct {
 
 func (n Names) prefix() string { return cmp.Or(n.Prefix, "cqrsflow") }
 
-var plain = strings.NewReplacer(".", "_", "-", "_")
+var separatorReplacer = strings.NewReplacer(".", "_", "-", "_")
 
 // Of returns the name of a schema: "shop_eu_views" for the prefix "shop.eu" and the suffix "views". No schema has the
 // name of the prefix alone. Often the database's user has it, and PostgreSQL would then search that schema before
 // public.
 func (n Names) Of(suffix string) string {
-	return strings.ToLower(plain.Replace(n.prefix())) + "_" + suffix
+	return strings.ToLower(separatorReplacer.Replace(n.prefix())) + "_" + suffix
 }
 
 // Views returns the schema with the views through which readers see the read models.

@@ -25,13 +25,13 @@ func Pooled(conn *pgx.Conn) bool {
 
 const pooledKey = "cqrsflow.pooled"
 
-// cached is how many statements a connection remembers, as by pgx's default.
-const cached = 512
+// descriptionCacheSize is how many statements a connection remembers, as by pgx's default.
+const descriptionCacheSize = 512
 
-// adapt makes all connections of a configuration fit what is at the other end. It finds that out before the first one,
-// because pgx cannot change the mode of an open connection. A program that has turned prepared statements off is taken
-// to know better.
-func adapt(cfg *pgxpool.Config) {
+// adaptToPooler makes all connections of a configuration fit what is at the other end. It finds that out before the
+// first one, because pgx cannot change the mode of an open connection. A program that has turned prepared statements
+// off is taken to know better.
+func adaptToPooler(cfg *pgxpool.Config) {
 	var known atomic.Pointer[bool]
 	if cfg.ConnConfig.DefaultQueryExecMode != pgx.QueryExecModeCacheStatement {
 		known.Store(new(true))
@@ -57,7 +57,7 @@ func adapt(cfg *pgxpool.Config) {
 
 		if *known.Load() {
 			c.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
-			c.DescriptionCacheCapacity = cmp.Or(c.DescriptionCacheCapacity, cached)
+			c.DescriptionCacheCapacity = cmp.Or(c.DescriptionCacheCapacity, descriptionCacheSize)
 		}
 
 		return nil
@@ -88,10 +88,10 @@ func behindPooler(ctx context.Context, cfg *pgconn.Config) (bool, error) {
 	return string(results[0].Rows[0][0]) != strconv.FormatUint(uint64(conn.PID()), 10), nil
 }
 
-// Exclusively runs f while no other process does so with the same name. The lock belongs to the transaction that f
+// WithLock runs f while no other process does so with the same name. The lock belongs to the transaction that f
 // gets, which is rolled back afterwards; f changes things on other connections. Errors wrap event.ErrUnavailable if the
 // server cannot be reached.
-func Exclusively(ctx context.Context, cfg *pgxpool.Config, name string, f func(lock pgx.Tx) error) error {
+func WithLock(ctx context.Context, cfg *pgxpool.Config, name string, f func(lock pgx.Tx) error) error {
 	conn, err := Connect(ctx, cfg)
 	if err != nil {
 		return Unreachable(cfg, err)

@@ -24,8 +24,8 @@ import (
 //go:embed tenants.sql
 var migration []byte
 
-// last is the name of that migration. Its number is higher than any time stamp in seconds.
-const last = "999999999999999_tenants.sql"
+// tenantsName is the name of that migration. Its number is higher than any time stamp in seconds.
+const tenantsName = "999999999999999_tenants.sql"
 
 //go:embed check.sql
 var check []byte
@@ -73,11 +73,11 @@ func (parallelQueued) Parallel() {}
 func (m model) Migrations() fs.FS {
 	own := m.ReadModel.Migrations()
 	names, _ := fs.Glob(own, "*.sql") // pgmodel.CheckModel has found them
-	all := fstest.MapFS{last: {Data: migration}, checkName: {Data: check}}
+	all := fstest.MapFS{tenantsName: {Data: migration}, checkName: {Data: check}}
 	for _, name := range names {
 		text, err := fs.ReadFile(own, name)
 		if err != nil {
-			return unreadable{err}
+			return unreadableFS{err}
 		}
 
 		all[name] = &fstest.MapFile{Data: text}
@@ -86,9 +86,9 @@ func (m model) Migrations() fs.FS {
 	return all
 }
 
-type unreadable struct{ err error }
+type unreadableFS struct{ err error }
 
-func (u unreadable) Open(string) (fs.File, error) { return nil, u.err }
+func (u unreadableFS) Open(string) (fs.File, error) { return nil, u.err }
 
 func (m model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	for tenant, part := range byTenant(b) {
@@ -118,7 +118,7 @@ func (m queued) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, curren
 	db := current.DB
 	for tenant, part := range byTenant(b) {
 		q.Queue(Enter, tenant)
-		current.DB = within{db, tenant}
+		current.DB = tenantDB{db, tenant}
 		if err := m.ReadModel.(pgmodel.Queued).Queue(ctx, q, part, current); err != nil {
 			return err
 		}
@@ -127,15 +127,15 @@ func (m queued) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, curren
 	return nil
 }
 
-// within reads the tables of a Queued model in a tenant.
-type within struct {
+// tenantDB reads the tables of a Queued model in a tenant.
+type tenantDB struct {
 	db interface {
 		SendBatch(context.Context, *pgx.Batch) pgx.BatchResults
 	}
 	tenant string
 }
 
-func (w within) SendBatch(ctx context.Context, q *pgx.Batch) pgx.BatchResults {
+func (w tenantDB) SendBatch(ctx context.Context, q *pgx.Batch) pgx.BatchResults {
 	all := &pgx.Batch{}
 	all.Queue(Enter, w.tenant)
 	all.QueuedQueries = append(all.QueuedQueries, q.QueuedQueries...)

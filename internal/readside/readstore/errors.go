@@ -30,7 +30,7 @@ func StoreError(ctx context.Context, doing string, err error) error {
 	}
 
 	// Missing tables, or a missing database, may exist at the next attempt.
-	if code := pgerror.Code(err); pgerror.Unreachable(err) || pgerror.Passing(code) || pgerror.Collided(code) ||
+	if code := pgerror.Code(err); pgerror.Unreachable(err) || pgerror.Transient(code) || pgerror.Conflict(code) ||
 		pgerror.Missing(code) {
 		return fmt.Errorf("%s: %w: %w", doing, event.ErrUnavailable, err)
 	}

@@ -287,7 +287,7 @@ func (w *Waiter) listenOnce(ctx context.Context) (connected bool, err error) {
 	defer cancel()
 	var conn *pgx.Conn
 	if w.cfg.Direct.URL != "" {
-		conn, err = w.cfg.Direct.Bypass(dial, w.cfg.Pool)
+		conn, err = w.cfg.Direct.ConnectDirectly(dial, w.cfg.Pool)
 	} else {
 		conn, err = pgschema.Connect(dial, w.cfg.Pool.Config())
 	}

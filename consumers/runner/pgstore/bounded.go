@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// until is a sink that takes each partition up to a given offset, and ignores what comes later.
-type until struct {
+// boundedSink is a sink that takes each partition up to a given offset, and ignores what comes later.
+type boundedSink struct {
 	runner.JointSink
 	progress func(done, total int64)
 	reached  func()
@@ -19,32 +19,32 @@ type until struct {
 	mu struct {
 		sync.Mutex
 		// ends are the offsets, left those of partitions that have not reached them.
-		ends, left  map[place]int64
+		ends, left  map[partitionKey]int64
 		done, total int64
 	}
 }
 
-// place is a partition.
-type place struct {
+// partitionKey is a partition.
+type partitionKey struct {
 	aggregate string
 	source    runner.Source
 	number    int32
 }
 
-// newUntil returns a sink that calls reached when all partitions are at their checkpoints. It returns nil if they have
-// been from the start.
-func newUntil(
+// newBoundedSink returns a sink that calls reached when all partitions are at their checkpoints. It returns nil if they
+// have been from the start.
+func newBoundedSink(
 	s runner.JointSink,
 	checkpoints []rebuild.Checkpoint,
 	progress func(done, total int64),
 	reached func(),
-) *until {
-	u := &until{JointSink: s, progress: progress, reached: reached}
-	u.mu.ends = map[place]int64{}
-	u.mu.left = map[place]int64{}
+) *boundedSink {
+	u := &boundedSink{JointSink: s, progress: progress, reached: reached}
+	u.mu.ends = map[partitionKey]int64{}
+	u.mu.left = map[partitionKey]int64{}
 	for _, c := range checkpoints {
 		if c.Next > 0 {
-			at := place{c.Aggregate, c.Source, c.Partition}
+			at := partitionKey{c.Aggregate, c.Source, c.Partition}
 			u.mu.ends[at], u.mu.left[at] = c.Next, c.Next
 			u.mu.total += c.Next
 		}
@@ -58,13 +58,13 @@ func newUntil(
 }
 
 // Open implements runner.Sink.
-func (u *until) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
+func (u *boundedSink) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
 	s, err := u.JointSink.Open(ctx, p)
 	if err != nil {
 		return nil, err
 	}
 
-	at := place{p.Aggregate, p.Source, p.Number}
+	at := partitionKey{p.Aggregate, p.Source, p.Number}
 	u.mu.Lock()
 	end := u.mu.ends[at]
 	u.mu.Unlock()
@@ -72,29 +72,29 @@ func (u *until) Open(ctx context.Context, p runner.Partition) (runner.Session, e
 		u.advance(at, 0, true)
 	}
 
-	return &untilSession{Session: s, until: u, at: at, end: end}, nil
+	return &boundedSession{Session: s, until: u, at: at, end: end}, nil
 }
 
-type untilSession struct {
+type boundedSession struct {
 	runner.Session
-	until *until
-	at    place
+	until *boundedSink
+	at    partitionKey
 	end   int64
 }
 
 // Apply implements runner.Session.
-func (s *untilSession) Apply(ctx context.Context, b *runner.Batch) error {
+func (s *boundedSession) Apply(ctx context.Context, b *runner.Batch) error {
 	return s.until.ApplyAll(ctx, []runner.Step{{Session: s, Batch: b}})
 }
 
 // ApplyAll implements runner.Joint. It applies the parts of the batches before the ends.
-func (u *until) ApplyAll(ctx context.Context, steps []runner.Step) error {
+func (u *boundedSink) ApplyAll(ctx context.Context, steps []runner.Step) error {
 	var parts []runner.Step
-	var of []*untilSession
+	var of []*boundedSession
 	for _, st := range steps {
 		// A batch after the end is ignored. If it were held, it would take the memory of partitions that are behind.
-		if s := st.Session.(*untilSession); st.Batch.From.Next < s.end {
-			parts = append(parts, runner.Step{Session: s.Session, Batch: before(*st.Batch, s.end)})
+		if s := st.Session.(*boundedSession); st.Batch.From.Next < s.end {
+			parts = append(parts, runner.Step{Session: s.Session, Batch: truncateBatch(*st.Batch, s.end)})
 			of = append(of, s)
 		}
 	}
@@ -115,8 +115,8 @@ func (u *until) ApplyAll(ctx context.Context, steps []runner.Step) error {
 	return nil
 }
 
-// before returns the part of a batch before an offset.
-func before(b runner.Batch, end int64) *runner.Batch {
+// truncateBatch returns the part of a batch before an offset.
+func truncateBatch(b runner.Batch, end int64) *runner.Batch {
 	b.To.Next = min(b.To.Next, end)
 	if i := slices.IndexFunc(b.Events, func(e event.Recorded) bool { return e.Offset >= end }); i >= 0 {
 		b.Events = b.Events[:i]
@@ -132,7 +132,7 @@ func before(b runner.Batch, end int64) *runner.Batch {
 	return &b
 }
 
-func (u *until) advance(at place, by int64, reached bool) {
+func (u *boundedSink) advance(at partitionKey, by int64, reached bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.mu.done += by

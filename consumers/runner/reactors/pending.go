@@ -26,7 +26,7 @@ import (
 // Work moves from the events to the parked topics, and from both to the commands. Owed looks in that order, so it
 // misses nothing that moves meanwhile. It never looks at outcomes, which expire.
 func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64) (d runner.Pending, err error) {
-	cl, err := r.writer()
+	cl, err := r.newWriter()
 	if err != nil {
 		return d, err
 	}
@@ -53,13 +53,18 @@ func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64)
 	}
 
 	owed := map[event.Position][]string{}
-	err = r.read(ctx, (*kadm.Client).ListEndOffsets, func(aggregate string, in topicPartition, p *parking) {
-		for _, ptr := range p.list() {
-			if !ptr.Dropped { // by an operator
-				owed[event.Position{Aggregate: aggregate, Partition: in.partition, Offset: ptr.Offset}] = ptr.only
+	err = r.readDeadLetters(ctx, (*kadm.Client).ListEndOffsets,
+		func(aggregate string, in topicPartition, p *deadLetterIndex) {
+			for _, ptr := range p.list() {
+				if !ptr.Dropped { // by an operator
+					owed[event.Position{
+						Aggregate: aggregate,
+						Partition: in.partition,
+						Offset:    ptr.Offset,
+					}] = ptr.commandIDs
+				}
 			}
-		}
-	})
+		})
 	if err != nil {
 		return d, err
 	}
@@ -70,7 +75,7 @@ func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64)
 			owed[cause.Event] = append(ids, id)
 		}
 	}
-	letters := r.deadLetters()
+	letters := r.newDeadLetteredCommands()
 	if err := letters.read(ctx, cl, (*kadm.Client).ListEndOffsets); err != nil {
 		return d, err
 	}
@@ -132,8 +137,8 @@ const maxCaused = 100_000
 // must be written in a transaction. was is the event in the backup, and commands those of its runner.PendingEvent.
 func PendingRecord(prefix, reactor string, was, restored *event.Envelope, commands []string) *kgo.Record {
 	ptr := pointer{
-		version: restored.Version,
-		only:    commands,
+		version:    restored.Version,
+		commandIDs: commands,
 		DeadLetter: runner.DeadLetter{
 			Stream:         restored.Key(),
 			Offset:         restored.Offset,
@@ -143,10 +148,10 @@ func PendingRecord(prefix, reactor string, was, restored *event.Envelope, comman
 		},
 	}
 	if commands != nil && was.Tenant != restored.Tenant { // IDs are derived from it
-		ptr.only = slices.Clone(commands)
+		ptr.commandIDs = slices.Clone(commands)
 		for n, left := 0, len(commands); n < maxCaused && left > 0; n++ {
 			if i := slices.Index(commands, CommandID(reactor, was, n)); i >= 0 {
-				ptr.only[i] = CommandID(reactor, restored, n)
+				ptr.commandIDs[i] = CommandID(reactor, restored, n)
 				left = left - 1
 			}
 		}

@@ -28,7 +28,7 @@ type DeadLetter struct {
 	runner.DeadLetter
 }
 
-const selected = ` WHERE ($1 = '' OR projection = $1) AND ($2 = 0 OR version = $2) AND ($3 = '' OR aggregate = $3) AND ($4 = '' OR stream = $4)`
+const whereSelected = ` WHERE ($1 = '' OR projection = $1) AND ($2 = 0 OR version = $2) AND ($3 = '' OR aggregate = $3) AND ($4 = '' OR stream = $4)`
 
 func (s Selection) args() []any {
 	return []any{s.Projection, s.Version, s.Aggregate, string(s.Stream)}
@@ -38,7 +38,8 @@ func (s Selection) args() []any {
 func (s *Store) DeadLetters(ctx context.Context, sel Selection) ([]DeadLetter, error) {
 	rows, _ := s.pool.Query(ctx,
 		`SELECT projection, version, aggregate, source, partition, stream, "offset", reason, attempts, retry, parked_at
-		FROM {meta}.parked`+selected+` ORDER BY projection, version, aggregate, source, partition, stream, "offset"`,
+		FROM {meta}.parked`+whereSelected+
+			` ORDER BY projection, version, aggregate, source, partition, stream, "offset"`,
 		sel.args()...)
 	out, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (DeadLetter, error) {
 		var p DeadLetter
@@ -47,7 +48,7 @@ func (s *Store) DeadLetters(ctx context.Context, sel Selection) ([]DeadLetter, e
 		return p, err
 	})
 	if err != nil {
-		return nil, s.failed("list parked events", err)
+		return nil, s.wrapError("list parked events", err)
 	}
 
 	return out, nil
@@ -56,9 +57,9 @@ func (s *Store) DeadLetters(ctx context.Context, sel Selection) ([]DeadLetter, e
 // Retry marks parked events, so that the workers of their partitions retry them in order. It returns the number of
 // marked events.
 func (s *Store) Retry(ctx context.Context, sel Selection) (int, error) {
-	tag, err := s.pool.Exec(ctx, `UPDATE {meta}.parked SET retry = true`+selected, sel.args()...)
+	tag, err := s.pool.Exec(ctx, `UPDATE {meta}.parked SET retry = true`+whereSelected, sel.args()...)
 	if err != nil {
-		return 0, s.failed("mark parked events", err)
+		return 0, s.wrapError("mark parked events", err)
 	}
 
 	return int(tag.RowsAffected()), nil
@@ -76,7 +77,7 @@ func (s *Store) Drop(ctx context.Context, sel Selection) (int, error) {
 	err := pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
 		tag, err := tx.Exec(ctx, s.SQL(`WITH first AS (
 				SELECT DISTINCT ON (projection, version, aggregate, source, partition, stream) *
-				FROM {meta}.parked`+selected+`
+				FROM {meta}.parked`+whereSelected+`
 				ORDER BY projection, version, aggregate, source, partition, stream, "offset"
 			), gone AS (
 				DELETE FROM {meta}.parked p USING first f
@@ -92,18 +93,18 @@ func (s *Store) Drop(ctx context.Context, sel Selection) (int, error) {
 		}
 
 		dropped = int(tag.RowsAffected())
-		_, err = tx.Exec(ctx, s.SQL(`UPDATE {meta}.parked SET retry = true`+selected), sel.args()...)
+		_, err = tx.Exec(ctx, s.SQL(`UPDATE {meta}.parked SET retry = true`+whereSelected), sel.args()...)
 		return err
 	})
 	if err != nil {
-		return 0, s.failed("drop parked events", err)
+		return 0, s.wrapError("drop parked events", err)
 	}
 
 	return dropped, nil
 }
 
-func (s *Store) failed(doing string, err error) error {
-	if c := classify(err); c == unavailable || c == again {
+func (s *Store) wrapError(doing string, err error) error {
+	if c := classify(err); c == classUnavailable || c == classConflict {
 		return fmt.Errorf("%w: PostgreSQL: %s: %w", event.ErrUnavailable, doing, err)
 	}
 

@@ -8,10 +8,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 )
 
-// rehearsal applies prefixes of a batch in a transaction that is never committed. A prefix counts the batch's events
+// prefixSearch applies prefixes of a batch in a transaction that is never committed. A prefix counts the batch's events
 // and then its outcomes. The longest prefix that has passed stays in the transaction, and only the rest of a longer one
 // is applied, after a savepoint. So a search costs a few times the batch's size.
-type rehearsal struct {
+type prefixSearch struct {
 	sink  *Sink
 	batch *runner.Batch
 
@@ -26,7 +26,7 @@ type rehearsal struct {
 }
 
 // search tries prefixes until good and bad have none of the given lengths between them. The lengths must ascend.
-func (r *rehearsal) search(ctx context.Context, lengths []int) error {
+func (r *prefixSearch) search(ctx context.Context, lengths []int) error {
 	// Short prefixes come first: if a read model has a bug, most events fail.
 	for step := 1; len(lengths) > 0; step = min(2*step, len(lengths)) {
 		i := min(step-1, len(lengths)/2)
@@ -35,13 +35,13 @@ func (r *rehearsal) search(ctx context.Context, lengths []int) error {
 		case err == nil:
 			r.good = lengths[i]
 			lengths = lengths[i+1:]
-		case isData(err):
+		case isDataError(err):
 			r.bad, r.fault = lengths[i], err
 			lengths = lengths[:i]
-		case isVerdict(err):
+		case isHandledByRunner(err):
 			return err
 		default:
-			return r.sink.failed(ctx, "find the event at fault", err)
+			return r.sink.wrapError(ctx, "find the event at fault", err)
 		}
 	}
 
@@ -49,10 +49,10 @@ func (r *rehearsal) search(ctx context.Context, lengths []int) error {
 }
 
 // try returns the error of the prefix of length n.
-func (r *rehearsal) try(ctx context.Context, n int) error {
+func (r *prefixSearch) try(ctx context.Context, n int) error {
 	continued := r.applied > 0
 	err := r.extend(ctx, n)
-	if err == nil || isData(err) || !continued {
+	if err == nil || isDataError(err) || !continued {
 		return err
 	}
 
@@ -65,7 +65,7 @@ func (r *rehearsal) try(ctx context.Context, n int) error {
 const checkDeferred = `SAVEPOINT deferred; SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK TO SAVEPOINT deferred`
 
 // extend adds to the transaction until it contains the prefix of length n. After an error, it has added nothing.
-func (r *rehearsal) extend(ctx context.Context, n int) error {
+func (r *prefixSearch) extend(ctx context.Context, n int) error {
 	if err := r.begin(ctx); err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (r *rehearsal) extend(ctx context.Context, n int) error {
 		return err
 	}
 
-	err := r.sink.change(ctx, r.tx, slice(r.batch, r.applied, n))
+	err := r.sink.applyToModel(ctx, r.tx, sliceBatch(r.batch, r.applied, n))
 	if err == nil {
 		_, err = r.tx.Exec(ctx, checkDeferred+`; RELEASE SAVEPOINT part`)
 	}
@@ -92,7 +92,7 @@ func (r *rehearsal) extend(ctx context.Context, n int) error {
 }
 
 // begin begins the transaction, unless it is open.
-func (r *rehearsal) begin(ctx context.Context) error {
+func (r *prefixSearch) begin(ctx context.Context) error {
 	if r.tx != nil {
 		return nil
 	}
@@ -107,7 +107,7 @@ func (r *rehearsal) begin(ctx context.Context) error {
 }
 
 // rollback ends the transaction, if it is open.
-func (r *rehearsal) rollback(ctx context.Context) {
+func (r *prefixSearch) rollback(ctx context.Context) {
 	if r.tx == nil {
 		return
 	}
@@ -116,8 +116,8 @@ func (r *rehearsal) rollback(ctx context.Context) {
 	r.tx, r.applied = nil, 0
 }
 
-// slice returns a batch with the events and outcomes between two prefix lengths.
-func slice(b *runner.Batch, from, to int) *runner.Batch {
+// sliceBatch returns a batch with the events and outcomes between two prefix lengths.
+func sliceBatch(b *runner.Batch, from, to int) *runner.Batch {
 	events := len(b.Events)
 	part := *b
 	part.Events = b.Events[min(from, events):min(to, events)]

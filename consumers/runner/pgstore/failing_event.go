@@ -9,11 +9,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// blame finds the event that made a batch fail, and returns a *runner.RejectionError for it. That is the last event of
-// the shortest prefix of the batch that fails, too. Only prefixes are tried, because an event may depend on any earlier
-// one. cause is the batch's error, which is returned if it does not fail again.
-func (s *Sink) blame(ctx context.Context, b *runner.Batch, cause error) error {
-	r := &rehearsal{sink: s, batch: b}
+// findFailingEvent finds the event that made a batch fail, and returns a *runner.RejectionError for it. That is the
+// last event of the shortest prefix of the batch that fails, too. Only prefixes are tried, because an event may depend
+// on any earlier one. cause is the batch's error, which is returned if it does not fail again.
+func (s *Sink) findFailingEvent(ctx context.Context, b *runner.Batch, cause error) error {
+	r := &prefixSearch{sink: s, batch: b}
 	defer r.rollback(ctx)
 
 	// Whole commands come first, because a deferred constraint may hold only after all events of a command.
@@ -21,7 +21,7 @@ func (s *Sink) blame(ctx context.Context, b *runner.Batch, cause error) error {
 		return err
 	}
 	if r.fault == nil {
-		return s.failed(ctx, "apply a batch, although none of its events fails again", cause)
+		return s.wrapError(ctx, "apply a batch, although none of its events fails again", cause)
 	}
 
 	var withinCommand []int
@@ -34,7 +34,7 @@ func (s *Sink) blame(ctx context.Context, b *runner.Batch, cause error) error {
 	}
 
 	if r.good < len(b.Events) {
-		return runner.Reject(&b.Events[r.good], explain(r.fault))
+		return runner.Reject(&b.Events[r.good], withPanicValue(r.fault))
 	}
 
 	o := &b.Outcomes[r.good-len(b.Events)]
@@ -43,7 +43,7 @@ func (s *Sink) blame(ctx context.Context, b *runner.Batch, cause error) error {
 		Stream:    o.Address().Key(),
 		Offset:    o.Offset,
 		Outcome:   true,
-		Err:       explain(r.fault),
+		Err:       withPanicValue(r.fault),
 	}
 }
 
@@ -63,13 +63,13 @@ func sameCommand(a, b *event.Recorded) bool {
 	return a.CommandOffset == b.CommandOffset && a.Partition == b.Partition && a.Address().Log() == b.Address().Log()
 }
 
-func isData(err error) bool {
-	return errors.As(err, new(*runner.RejectionError)) || classify(err) == data
+func isDataError(err error) bool {
+	return errors.As(err, new(*runner.RejectionError)) || classify(err) == classData
 }
 
-// explain adds the value of a panic to the error.
-func explain(err error) error {
-	if p, ok := errors.AsType[*panicked](err); ok {
+// withPanicValue adds the value of a panic to the error.
+func withPanicValue(err error) error {
+	if p, ok := errors.AsType[*panicError](err); ok {
 		return fmt.Errorf("%w: %v", p, p.value)
 	}
 

@@ -12,40 +12,40 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// parking has the parked events of a partition. It is the fold of the reactor's records in that partition of the
-// parked topic. It is not safe for concurrent use.
-type parking struct {
+// deadLetterIndex has the parked events of a partition. It is the fold of the reactor's records in that partition of
+// the parked topic. It is not safe for concurrent use.
+type deadLetterIndex struct {
 	reactor string
-	lots    map[event.StreamKey]*lot
+	queues  map[event.StreamKey]*streamQueue
 	streams map[int64]event.StreamKey // by offset of a pointer
 	marks   map[event.StreamKey]mark
 	// next is the offset in the parked topic up to which it has been read, exclusive.
 	next int64
 }
 
-// lot has the parked events of a stream, in offset order. It is never empty.
-type lot []pointer
+// streamQueue has the parked events of a stream, in offset order. It is never empty.
+type streamQueue []pointer
 
-func newParking(reactor string) *parking {
-	return &parking{
+func newDeadLetterIndex(reactor string) *deadLetterIndex {
+	return &deadLetterIndex{
 		reactor: reactor,
-		lots:    map[event.StreamKey]*lot{},
+		queues:  map[event.StreamKey]*streamQueue{},
 		streams: map[int64]event.StreamKey{},
 		marks:   map[event.StreamKey]mark{},
 	}
 }
 
-// fold applies a record of the parked topic. Pointers are only valid in transactions, and marks only outside of them,
+// apply applies a record of the parked topic. Pointers are only valid in transactions, and marks only outside of them,
 // except that a transaction may remove a mark. Records of other reactors and unreadable marks are ignored. An
 // unreadable pointer is event.ErrCorrupt, because ignoring it would lose the event.
-func (p *parking) fold(r *kgo.Record) error {
+func (p *deadLetterIndex) apply(r *kgo.Record) error {
 	p.next = max(p.next, r.Offset+1)
 	rest, ok := strings.CutPrefix(string(r.Key), p.reactor)
 	if !ok {
 		return nil
 	}
 
-	if stream, ok := strings.CutPrefix(rest, markSign); ok {
+	if stream, ok := strings.CutPrefix(rest, markSeparator); ok {
 		m, err := parseMark(r.Value)
 		switch {
 		case r.Value == nil:
@@ -57,7 +57,7 @@ func (p *parking) fold(r *kgo.Record) error {
 		return nil
 	}
 
-	offset, ok := strings.CutPrefix(rest, pointerSign)
+	offset, ok := strings.CutPrefix(rest, pointerSeparator)
 	if !ok || !r.Attrs.IsTransactional() {
 		return nil
 	}
@@ -81,15 +81,15 @@ func (p *parking) fold(r *kgo.Record) error {
 	return nil
 }
 
-func (p *parking) put(ptr pointer) {
+func (p *deadLetterIndex) put(ptr pointer) {
 	if s, ok := p.streams[ptr.Offset]; ok && s != ptr.Stream { // from a lost log
 		p.remove(ptr.Offset)
 	}
 
-	l := p.lots[ptr.Stream]
+	l := p.queues[ptr.Stream]
 	if l == nil {
-		l = &lot{}
-		p.lots[ptr.Stream] = l
+		l = &streamQueue{}
+		p.queues[ptr.Stream] = l
 	}
 
 	p.streams[ptr.Offset] = ptr.Stream
@@ -104,23 +104,23 @@ func (p *parking) put(ptr pointer) {
 	*l = slices.Insert(*l, at, ptr)
 }
 
-func (p *parking) remove(offset int64) {
+func (p *deadLetterIndex) remove(offset int64) {
 	stream, ok := p.streams[offset]
 	if !ok {
 		return
 	}
 
 	delete(p.streams, offset)
-	l := p.lots[stream]
+	l := p.queues[stream]
 	*l = slices.DeleteFunc(*l, func(q pointer) bool { return q.Offset == offset })
 	if len(*l) == 0 {
-		delete(p.lots, stream)
+		delete(p.queues, stream)
 	}
 }
 
 // at returns the pointer to an offset.
-func (p *parking) at(offset int64) (pointer, bool) {
-	l := p.lots[p.streams[offset]]
+func (p *deadLetterIndex) at(offset int64) (pointer, bool) {
+	l := p.queues[p.streams[offset]]
 	if l == nil {
 		return pointer{}, false
 	}
@@ -133,19 +133,19 @@ func (p *parking) at(offset int64) (pointer, bool) {
 	return (*l)[i], true
 }
 
-// holds reports whether the stream is parked, and returns the offset of its first parked event.
-func (p *parking) holds(stream event.StreamKey) (first int64, held bool) {
-	if l := p.lots[stream]; l != nil {
+// firstOffset reports whether the stream is parked, and returns the offset of its first parked event.
+func (p *deadLetterIndex) firstOffset(stream event.StreamKey) (first int64, held bool) {
+	if l := p.queues[stream]; l != nil {
 		return (*l)[0].Offset, true
 	}
 
 	return 0, false
 }
 
-// wish returns the action that an operator has requested for the stream; empty if there is none. A mark is only valid
-// for the event that it was made for, and until the next attempt.
-func (p *parking) wish(stream event.StreamKey) action {
-	l := p.lots[stream]
+// requestedAction returns the action that an operator has requested for the stream; empty if there is none. A mark is
+// only valid for the event that it was made for, and until the next attempt.
+func (p *deadLetterIndex) requestedAction(stream event.StreamKey) action {
+	l := p.queues[stream]
 	if l == nil {
 		return ""
 	}
@@ -164,10 +164,10 @@ func (p *parking) wish(stream event.StreamKey) action {
 // due returns up to limit pointers, in offset order, of the streams for which an operator has requested an action. To
 // keep the order, it returns the first pointers of each stream. If the action is drop, the very first one has Dropped
 // set.
-func (p *parking) due(limit int) []pointer {
+func (p *deadLetterIndex) due(limit int) []pointer {
 	var out []pointer
-	for stream, l := range p.lots {
-		if a := p.wish(stream); a != "" {
+	for stream, l := range p.queues {
+		if a := p.requestedAction(stream); a != "" {
 			at := len(out)
 			out = append(out, *l...)
 			out[at].Dropped = a == drop
@@ -179,10 +179,10 @@ func (p *parking) due(limit int) []pointer {
 }
 
 // list returns all pointers for operators, in offset order, with Retry or Dropped set as requested.
-func (p *parking) list() []pointer {
+func (p *deadLetterIndex) list() []pointer {
 	var out []pointer
-	for stream, l := range p.lots {
-		a := p.wish(stream)
+	for stream, l := range p.queues {
+		a := p.requestedAction(stream)
 		for i, ptr := range *l {
 			ptr.Retry = a == retry || a == drop && i > 0
 			ptr.Dropped = a == drop && i == 0

@@ -1,0 +1,49 @@
+package reactors
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+)
+
+// skippedCommitDelay is how long the offsets of events that the reactor does not want wait for a transaction that
+// commits them, too.
+const skippedCommitDelay = time.Second
+
+// wantsNone reports whether all records are markers, or events of known types to which the reactor does not react.
+func (t *transactor) wantsNone(fetches kgo.Fetches) bool {
+	for rec := range fetches.RecordsAll() {
+		typ, _, _ := record.PeekEvent(rec, &t.names)
+		if aggregate := t.reactor.topics[rec.Topic]; !rec.Attrs.IsControl() &&
+			(!t.reactor.knownTypes[aggregate][typ] || t.reactor.wants[aggregate][typ]) {
+			return false
+		}
+	}
+
+	return true
+}
+
+// skipUnwanted handles a poll that has nothing to react to. It needs no transaction: its offsets are committed with the
+// next one, or else on their own. If that fails, the events are at worst read again.
+func (t *transactor) skipUnwanted(ctx context.Context, records int) {
+	t.reactor.clearFailure()
+	if records > 0 && t.skippedSince.IsZero() {
+		t.skippedSince = time.Now()
+	}
+	if t.skippedSince.IsZero() || time.Since(t.skippedSince) < skippedCommitDelay {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, transactionTimeout)
+	defer cancel()
+	if err := t.session.Client().CommitUncommittedOffsets(ctx); err != nil {
+		t.reactor.cfg.Logger.Debug("committing the offsets of unwanted events failed", "error", err)
+		t.skippedSince = time.Now()
+		return
+	}
+
+	t.skippedSince = time.Time{}
+}
