@@ -120,10 +120,15 @@ func (s *Service) cleanUp(ctx context.Context) error {
 
 		return s.sealSeed(user, seed)
 	})
-	if reencrypted > 0 || (len(keyIDs) > 1 && err == nil) {
+	if err != nil {
+		return err
+	}
+
+	// Operators wait for this message before they remove an old key.
+	if reencrypted > 0 || len(keyIDs) > 1 {
 		s.cfg.Logger.Info("the current key encrypts all second factors",
 			"current", keyIDs[0], "unused", keyIDs[1:], "changed", reencrypted)
 	}
 
-	return err
+	return nil
 }
