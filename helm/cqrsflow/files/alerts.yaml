@@ -22,12 +22,12 @@ CqrsflowNoPods:
   summary: '{{ "Prometheus sees no pods of the role {{ $labels.app_kubernetes_io_component }}" }}'
   runbook: no-pods
 {{- end }}
-CqrsflowCommandsUnanswered:
-  expr: sum by (namespace, aggregate) (increase(cqrsflow_commands_unanswered_total[5m]) > 0 or (cqrsflow_commands_unanswered_total unless cqrsflow_commands_unanswered_total offset 5m)) > 0
+CqrsflowCommandsTimedOut:
+  expr: sum by (namespace, aggregate) (increase(cqrsflow_commands_timed_out_total[5m]) > 0 or (cqrsflow_commands_timed_out_total unless cqrsflow_commands_timed_out_total offset 5m)) > 0
   for: 2m
   severity: critical
   summary: '{{ "commands to {{ $labels.aggregate }} get no answer" }}'
-  runbook: commands-unanswered
+  runbook: commands-timed-out
 # Every pod of a reactor reports all of its partitions, so each partition is counted once.
 CqrsflowProjectionBehind:
   expr: sum by (namespace, projection, version) (max by (namespace, projection, version, aggregate, source, partition) (cqrsflow_projection_lag_records)) > {{ int .Values.monitoring.rules.lag }}
@@ -75,11 +75,11 @@ CqrsflowTransactionsAbort:
   severity: warning
   summary: '{{ "{{ $value | humanizePercentage }} of the transactions of {{ $labels.pod }} are aborted" }}'
   runbook: transactions-abort
-CqrsflowCausedCommandsRefused:
-  expr: sum by (namespace, aggregate, code) (increase(cqrsflow_caused_commands_refused_total[15m]) > 0 or (cqrsflow_caused_commands_refused_total unless cqrsflow_caused_commands_refused_total offset 15m)) > 0
+CqrsflowCausedCommandsRejected:
+  expr: sum by (namespace, aggregate, code) (increase(cqrsflow_caused_commands_rejected_total[15m]) > 0 or (cqrsflow_caused_commands_rejected_total unless cqrsflow_caused_commands_rejected_total offset 15m)) > 0
   severity: warning
   summary: '{{ "commands that a reactor sent to {{ $labels.aggregate }} were refused: {{ $labels.code }}" }}'
-  runbook: caused-commands-refused
+  runbook: caused-commands-rejected
 # Many fast restores would hide a slow one in the average. The quantile is the upper bound of the slowest one's bucket.
 CqrsflowRestoresSlow:
   expr: sum by (namespace, aggregate) (increase(cqrsflow_restore_seconds_sum[30m])) / sum by (namespace, aggregate) (increase(cqrsflow_restore_seconds_count[30m])) > 60 or histogram_quantile(1, sum by (namespace, aggregate, le) (increase(cqrsflow_restore_seconds_bucket[30m]))) > 82

@@ -64,7 +64,7 @@ func New() *Metrics {
 			prometheus.ExponentialBuckets(0.01, 2, 16), "aggregate"),
 		restoredEvents: newCounter("cqrsflow_restored_events_total",
 			"Events read to restore partitions.", "aggregate"),
-		rejectedReactions: newCounter("cqrsflow_caused_commands_refused_total",
+		rejectedReactions: newCounter("cqrsflow_caused_commands_rejected_total",
 			"Commands with a cause, such as an event that a reactor handled, that were not accepted.",
 			"aggregate", "code"),
 		panics: newCounter("cqrsflow_decider_panics_total",
@@ -84,7 +84,7 @@ func New() *Metrics {
 			"Duration of applying a batch to a read model.", DurationBuckets, "projection"),
 		commandSeconds: newHistogram("cqrsflow_command_seconds",
 			"Time from publishing a command until its outcome is received.", DurationBuckets, "aggregate"),
-		timedOutCommands: newCounter("cqrsflow_commands_unanswered_total",
+		timedOutCommands: newCounter("cqrsflow_commands_timed_out_total",
 			"Commands that had no outcome when their caller stopped waiting, after at least 5 s.", "aggregate"),
 		expiringTopics: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "cqrsflow_topic_expiring",
