@@ -197,11 +197,11 @@ func (r *Runner) leaveGroup(cancelClient context.CancelFunc) {
 	}
 
 	member := txn.Member{
-		Client: r.client,
-		Kill:   cancelClient,
-		Kafka:  r.cfg.Client,
-		Group:  r.cfg.group(),
-		Within: r.cfg.RevokeTimeout,
+		Client:  r.client,
+		Kill:    cancelClient,
+		Kafka:   r.cfg.Client,
+		Group:   r.cfg.group(),
+		Timeout: r.cfg.RevokeTimeout,
 	}
 	if err := member.Leave(); err != nil {
 		r.cfg.Logger.Info(

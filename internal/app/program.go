@@ -29,7 +29,7 @@ var (
 // NewProgram checks the parts, and connects them. Errors wrap event.ErrConfig.
 func NewProgram[P AnyPart](parts ...P) (*Program, error) {
 	p := &Program{}
-	builtIn := program.Built{Others: []string{"processor"}, Paths: slices.Clone(apiPaths)}
+	builtIn := program.Builtins{ReservedNames: []string{"processor"}, Paths: slices.Clone(apiPaths)}
 	var domainParts []program.Part
 	var sections []config.Section
 	var roles []config.Role

@@ -81,9 +81,9 @@ func (p *Processor) restoreUntilFirstIsFree(
 	var polling sync.WaitGroup
 	polling.Go(func() {
 		defer stop()
-		freed = dirlock.Free(lockOf(first))
+		freed = dirlock.IsFree(lockOf(first))
 		for !freed && backoff.Sleep(ctx, lockPollInterval) == nil {
-			freed = dirlock.Free(lockOf(first))
+			freed = dirlock.IsFree(lockOf(first))
 		}
 	})
 	err = restore(ctx)

@@ -376,7 +376,7 @@ func (l *lab) logged(topic string) []*kgo.Record {
 			Partition: n,
 			To:        end.Offset,
 		}, nil, func(r *kgo.Record) error {
-			out = append(out, kafkaclient.Own(r))
+			out = append(out, kafkaclient.CloneRecord(r))
 			return nil
 		})
 		if err != nil {

@@ -86,11 +86,11 @@ func (w *worker) session(ctx context.Context) error {
 		watching.Wait()
 		w.formerMemberID, _ = sess.Client().GroupMetadata()
 		member := txn.Member{
-			Client: sess.Client(),
-			Kill:   kill,
-			Kafka:  cfg.Kafka,
-			Group:  cfg.group,
-			Within: leaveTimeout,
+			Client:  sess.Client(),
+			Kill:    kill,
+			Kafka:   cfg.Kafka,
+			Group:   cfg.group,
+			Timeout: leaveTimeout,
 		}
 		if err := member.Leave(); err != nil {
 			w.log.Warn("the other members wait for this worker until its session times out",
@@ -138,7 +138,7 @@ func (w *worker) options(alive, life context.Context) []kgo.Opt {
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.FetchMaxWait(fetchWait),
 		kgo.FetchMaxBytes(int32(cfg.BatchBytes)),
-		kgo.Balancers(txn.Watched{GroupBalancer: kgo.CooperativeStickyBalancer(), Assigned: w.setAssignment}),
+		kgo.Balancers(txn.ReportingBalancer{GroupBalancer: kgo.CooperativeStickyBalancer(), Assigned: w.setAssignment}),
 		kgo.SessionTimeout(cfg.SessionTimeout),
 		kgo.HeartbeatInterval(min(heartbeatInterval, cfg.SessionTimeout/3)),
 		kgo.RebalanceTimeout(cfg.TransactionTimeout+rejoinTimeout),

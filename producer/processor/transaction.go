@@ -63,7 +63,7 @@ func (w *worker) transaction(
 
 	// If End is cancelled, the client can no longer be used. So when ctx ends, the transaction may still end, within a
 	// limit in case the brokers do not respond.
-	graceCtx, cancel := txn.Grace(ctx, endGrace)
+	graceCtx, cancel := txn.WithGracePeriod(ctx, endGrace)
 	defer cancel()
 	t := &transaction{w: w, sess: sess, now: w.p.cfg.Clock()}
 	written := t.write(graceCtx, func() {
@@ -318,7 +318,7 @@ func (w *worker) runSnapshotTransaction(
 		return fmt.Errorf("begin a transaction: %w", err)
 	}
 
-	graceCtx, cancel := txn.Grace(ctx, endGrace)
+	graceCtx, cancel := txn.WithGracePeriod(ctx, endGrace)
 	defer cancel()
 	t := &transaction{w: w, sess: sess, now: w.p.cfg.Clock()}
 	owned.part.begin()

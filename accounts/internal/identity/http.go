@@ -250,7 +250,7 @@ func (c *call) readJSON(into any) error {
 	}
 
 	switch err := strictjson.Decode(body, into); {
-	case errors.Is(err, strictjson.ErrMore):
+	case errors.Is(err, strictjson.ErrTrailingData):
 		return httpproblem.Malformed("The body contains more than one JSON value.")
 	case err != nil:
 		return decodeProblem(err, into)

@@ -342,7 +342,7 @@ func (t *transactor) flush(ctx context.Context, s *transaction) error {
 		}
 	}
 
-	ending, cancel := txn.Grace(ctx, endGrace)
+	ending, cancel := txn.WithGracePeriod(ctx, endGrace)
 	defer cancel()
 	if serr := s.awaitRecords(ending); serr != nil {
 		return serr
@@ -358,7 +358,7 @@ func (t *transactor) flush(ctx context.Context, s *transaction) error {
 // memory. An error ends the session.
 func (t *transactor) end(ctx context.Context, s *transaction, err error) error {
 	// A canceled end would leave the outcome unknown, so the end of ctx does not cancel it immediately.
-	ending, cancel := txn.Grace(ctx, endGrace)
+	ending, cancel := txn.WithGracePeriod(ctx, endGrace)
 	defer cancel()
 	if err := s.awaitRecords(ending); err != nil {
 		return err

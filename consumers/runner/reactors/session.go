@@ -63,7 +63,7 @@ func (r *Reactor) runSession(ctx context.Context) error {
 		kgo.ConsumeTopics(topics...),
 		kgo.SessionTimeout(r.cfg.SessionTimeout),
 		kgo.HeartbeatInterval(min(time.Second, r.cfg.SessionTimeout/3)),
-		kgo.Balancers(txn.Watched{GroupBalancer: kgo.CooperativeStickyBalancer(), Assigned: r.assignments.keep}),
+		kgo.Balancers(txn.ReportingBalancer{GroupBalancer: kgo.CooperativeStickyBalancer(), Assigned: r.assignments.keep}),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
 		kgo.FetchMaxWait(time.Second), // a newly assigned partition waits for the fetch in flight
@@ -101,7 +101,7 @@ func (r *Reactor) runSession(ctx context.Context) error {
 	}
 	defer r.assignments.keep(nil)
 	defer func() {
-		m := txn.Member{Client: s.Client(), Kill: kill, Kafka: r.cfg.Client, Group: r.group, Within: leaveTimeout}
+		m := txn.Member{Client: s.Client(), Kill: kill, Kafka: r.cfg.Client, Group: r.group, Timeout: leaveTimeout}
 		if err := m.Leave(); err != nil {
 			r.cfg.Logger.Info(
 				"leaving the consumer group failed; its other members wait until this one's session times out",

@@ -49,7 +49,7 @@ func readFile(name string, text []byte, into map[string]string) error {
 		}
 	}
 
-	r := comments{file, into}
+	r := commentReader{file, into}
 	for _, d := range file.Decls {
 		r.read(d, scope)
 	}
@@ -57,32 +57,32 @@ func readFile(name string, text []byte, into map[string]string) error {
 	return checkGenerated(name, scope, text)
 }
 
-type comments struct {
+type commentReader struct {
 	file *ast.FileNode
 	into map[string]string
 }
 
-func (r comments) read(n ast.Node, scope string) {
+func (r commentReader) read(n ast.Node, scope string) {
 	switch n := n.(type) {
 	case *ast.MessageNode:
 		for _, d := range n.Decls {
-			r.read(d, r.note(n, scope, n.Name.Val))
+			r.read(d, r.recordComment(n, scope, n.Name.Val))
 		}
 	case *ast.OneofNode:
 		for _, d := range n.Decls {
 			r.read(d, scope)
 		}
 	case *ast.EnumNode:
-		r.note(n, scope, n.Name.Val)
+		r.recordComment(n, scope, n.Name.Val)
 	case *ast.FieldNode:
-		r.note(n, scope, n.Name.Val)
+		r.recordComment(n, scope, n.Name.Val)
 	case *ast.MapFieldNode:
-		r.note(n, scope, n.Name.Val)
+		r.recordComment(n, scope, n.Name.Val)
 	}
 }
 
-// note records the comment above a node as one line, and returns the node's full name.
-func (r comments) note(n ast.Node, scope, name string) string {
+// recordComment records the comment above a node as one line, and returns the node's full name.
+func (r commentReader) recordComment(n ast.Node, scope, name string) string {
 	full := strings.TrimPrefix(scope+"."+name, ".")
 	var lines []string
 	above := r.file.NodeInfo(n).LeadingComments()

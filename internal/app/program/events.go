@@ -22,7 +22,7 @@ func sources(types []*aggregates.Type, events []string) (out map[string][]string
 	for _, t := range types {
 		var wanted, unclear []string
 		for _, recorded := range t.Events {
-			current := decoded(t, recorded)
+			current := decodedType(t, recorded)
 			if i := slices.Index(events, cmp.Or(current, recorded)); i >= 0 {
 				found[events[i]] = true
 				wanted = append(wanted, recorded)
@@ -38,27 +38,27 @@ func sources(types []*aggregates.Type, events []string) (out map[string][]string
 
 	for _, name := range events {
 		if !found[name] {
-			return nil, name + ", " + absent(types, name)
+			return nil, name + ", " + explainMissing(types, name)
 		}
 	}
 
 	return out, ""
 }
 
-// absent explains why no event is decoded to the type with that name.
-func absent(types []*aggregates.Type, name string) string {
+// explainMissing explains why no event is decoded to the type with that name.
+func explainMissing(types []*aggregates.Type, name string) string {
 	for _, t := range types {
 		if slices.Contains(t.Events, name) {
-			return "an old type that functions receive as " + cmp.Or(decoded(t, name), "another one, or not at all")
+			return "an old type that functions receive as " + cmp.Or(decodedType(t, name), "another one, or not at all")
 		}
 	}
 
 	return "which no aggregate registers"
 }
 
-// decoded returns the type to which the codec decodes an empty event of a recorded type, or "" if it cannot decode
+// decodedType returns the type to which the codec decodes an empty event of a recorded type, or "" if it cannot decode
 // that, as when an upcaster requires a field.
-func decoded(t *aggregates.Type, recorded string) string {
+func decodedType(t *aggregates.Type, recorded string) string {
 	body, err := t.Codec.DecodeEvent(&event.Envelope{
 		Aggregate:   t.Name,
 		Stream:      "s",

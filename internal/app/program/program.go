@@ -70,7 +70,7 @@ type Query struct {
 func (s *Set) Models() []readstore.Model {
 	var out []readstore.Model
 	for _, p := range s.ReadModels() {
-		m := readstore.Model{Name: p.Model.Name(), Tenanted: s.tenanted(p.Aggregates)}
+		m := readstore.Model{Name: p.Model.Name(), Tenanted: s.hasTenants(p.Aggregates)}
 		for _, name := range p.Aggregates {
 			m.Aggregates = append(m.Aggregates, aggregates.LogOf(s.Logs, name).Name)
 		}
@@ -81,8 +81,8 @@ func (s *Set) Models() []readstore.Model {
 	return out
 }
 
-// tenanted reports whether any of these aggregate types or boundaries has tenants. None stands for all.
-func (s *Set) tenanted(names []string) bool {
+// hasTenants reports whether any of these aggregate types or boundaries has tenants. None stands for all.
+func (s *Set) hasTenants(names []string) bool {
 	return slices.ContainsFunc(s.Logs, func(log *aggregates.Type) bool {
 		return log.Tenanted && (len(names) == 0 || slices.ContainsFunc(names, func(name string) bool {
 			return aggregates.LogOf(s.Logs, name) == log
@@ -141,7 +141,7 @@ func (s *Set) CheckRules() error {
 	for _, t := range s.Types {
 		for _, c := range t.Commands {
 			if err := schemas.CheckRules(t.Messages[c.Type].New().Interface()); err != nil {
-				return bad("aggregate %q: %v", t.Name, err)
+				return configErrorf("aggregate %q: %v", t.Name, err)
 			}
 		}
 	}
@@ -184,17 +184,17 @@ func (s *Set) Lookup(name string) (*aggregates.Type, bool) {
 	return nil, false
 }
 
-// Built describes what cqrsflow has without additions.
-type Built struct {
+// Builtins describes what cqrsflow has without additions.
+type Builtins struct {
 	Types, Closed []*aggregates.Type
 	Projections   []pgmodel.Projection
-	// Others are further names of consumer groups. Paths are the paths of the HTTP API. Both are taken.
-	Others, Paths []string
+	// ReservedNames are further names of consumer groups. Paths are the paths of the HTTP API. Both are taken.
+	ReservedNames, Paths []string
 }
 
 // New returns the program with the parts that it adds. Their order does not matter. Errors wrap event.ErrConfig, and
 // explain which part is wrong and how to correct it.
-func New(b Built, parts ...Part) (*Set, error) {
+func New(b Builtins, parts ...Part) (*Set, error) {
 	types := slices.Clone(b.Types)
 	parts = slices.Clone(parts)
 	tenants := slices.ContainsFunc(parts, func(p Part) bool { return p.Tenants })
@@ -206,12 +206,12 @@ func New(b Built, parts ...Part) (*Set, error) {
 			continue
 		}
 
-		if err := free(types, p.Type); err != nil {
+		if err := checkNamesUnused(types, p.Type); err != nil {
 			return nil, err
 		}
 
-		if usedBy(b.Paths, p.Type.Plural) {
-			return nil, bad("the aggregate type %s needs another plural than %q: cqrsflow already uses /v1/%s",
+		if anyPathStartsWith(b.Paths, p.Type.Plural) {
+			return nil, configErrorf("the aggregate type %s needs another plural than %q: cqrsflow already uses /v1/%s",
 				p.Type.Name, p.Type.Plural, p.Type.Plural)
 		}
 
@@ -241,7 +241,7 @@ func New(b Built, parts ...Part) (*Set, error) {
 func checkFields(view protoreflect.MessageDescriptor) error {
 	for _, name := range []string{"id", "version"} {
 		if view.Fields().ByJSONName(name) != nil {
-			return bad("%s has a field %q, but answers have the stream's %s under this name: give the field another "+
+			return configErrorf("%s has a field %q, but answers have the stream's %s under this name: give the field another "+
 				"one in JSON, such as [json_name = \"own%s\"], or leave it out with decider.View",
 				view.FullName(), name, name, strings.ToUpper(name[:1])+name[1:])
 		}
@@ -250,12 +250,12 @@ func checkFields(view protoreflect.MessageDescriptor) error {
 	return nil
 }
 
-// free returns an error if one of the type's names is taken.
-func free(types []*aggregates.Type, t *aggregates.Type) error {
+// checkNamesUnused returns an error if one of the type's names is taken.
+func checkNamesUnused(types []*aggregates.Type, t *aggregates.Type) error {
 	for _, other := range types {
 		for _, name := range []string{t.Name, t.Plural} {
 			if name == other.Name || name == other.Plural {
-				return bad(
+				return configErrorf(
 					"the aggregate types %s (%s) and %s (%s) cannot both be called %q: rename the one that you add",
 					other.Name, other.Plural, t.Name, t.Plural, name)
 			}

@@ -70,7 +70,7 @@ func TestResolve(t *testing.T) {
 	react := shipping()
 	q := ask("/v1/notes/{order}", "notes")
 	listed := ask("/v1/latest", "orders")
-	s, err := resolve(Built{}, shoptest.Types(), []Part{
+	s, err := resolve(Builtins{}, shoptest.Types(), []Part{
 		{Query: &q},
 		{Query: &listed},
 		{Projection: &model},
@@ -267,13 +267,13 @@ func TestMistakes(t *testing.T) {
 			{Schema: fstest.MapFS{"b.proto": {Data: []byte("message {")}}},
 		},
 	} {
-		_, err := resolve(Built{
+		_, err := resolve(Builtins{
 			Projections: []pgmodel.Projection{
 				{Model: pgmodel.FromSpec(sales.Daily)},
 				{Model: claims{pgmodel.FromSpec(sales.Daily)}},
 			},
-			Others: []string{"purchases"},
-			Paths:  []string{"/v1/users/{id}"},
+			ReservedNames: []string{"purchases"},
+			Paths:         []string{"/v1/users/{id}"},
 		}, shoptest.Types(), parts)
 		if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v\nlacks %s", err, want)
@@ -312,7 +312,7 @@ func TestPartsThatCannotWorkFailAtTheStart(t *testing.T) {
 		"both order and twin handle":       {{Type: order}, {Type: &twin}, {Reactor: new(shipping())}},
 	} {
 		t.Run(want, func(t *testing.T) {
-			_, err := New(Built{}, parts...)
+			_, err := New(Builtins{}, parts...)
 			if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
 				t.Errorf("got the error %v, want one that contains %q", err, want)
 			}
@@ -337,7 +337,7 @@ func named(name, plural string) *aggregates.Type {
 
 // Added types are like the others, but none of their names may be taken.
 func TestTypesAreAdded(t *testing.T) {
-	b := Built{Types: shoptest.Types(), Paths: []string{"/v1/{aggregates}/{id}", "/v1/events"}}
+	b := Builtins{Types: shoptest.Types(), Paths: []string{"/v1/{aggregates}/{id}", "/v1/events"}}
 	for _, types := range [][]*aggregates.Type{
 		{named("order", "bookings")},
 		{named("booking", "orders")},

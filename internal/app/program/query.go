@@ -10,36 +10,36 @@ import (
 )
 
 var (
-	segment = regexp.MustCompile(`^[a-z0-9][a-z0-9-]*$`)
-	hole    = regexp.MustCompile(`^\{[a-z][A-Za-z0-9]*\}$`)
+	pathWord = regexp.MustCompile(`^[a-z0-9][a-z0-9-]*$`)
+	pathParameter    = regexp.MustCompile(`^\{[a-z][A-Za-z0-9]*\}$`)
 )
 
-func (r *resolver) query(p Part) error {
+func (r *resolver) addQuery(p Part) error {
 	if p.Query == nil {
 		return nil
 	}
 
 	q := Query{Operation: *p.Query}
-	segments, err := segmentsOf(q.Path, "query")
+	segments, err := splitPath(q.Path, "query")
 	if err != nil {
 		return err
 	}
 
-	if usedBy(r.answered, segments[2]) || slices.ContainsFunc(r.set.Types, func(t *aggregates.Type) bool {
+	if anyPathStartsWith(r.builtinPaths, segments[2]) || slices.ContainsFunc(r.set.Types, func(t *aggregates.Type) bool {
 		return t.Plural == segments[2]
 	}) {
-		return bad("the path %q of a query needs another first word: cqrsflow already uses /v1/%s", q.Path, segments[2])
+		return configErrorf("the path %q of a query needs another first word: cqrsflow already uses /v1/%s", q.Path, segments[2])
 	}
 
 	for _, other := range r.set.Queries {
 		if overlap(strings.Split(other.Path, "/"), segments) {
-			return bad("the queries %s and %s could both answer the same request: change one of the paths",
+			return configErrorf("the queries %s and %s could both answer the same request: change one of the paths",
 				other.Path, q.Path)
 		}
 	}
 
 	if !q.HasHandler() {
-		return bad("the query %s has no Handle", q.Path)
+		return configErrorf("the query %s has no Handle", q.Path)
 	}
 
 	var there []string
@@ -52,7 +52,7 @@ func (r *resolver) query(p Part) error {
 	}
 
 	if q.Reads.Name == "" {
-		return bad("the query %s reads the read model %q, which this program does not add; it adds %s",
+		return configErrorf("the query %s reads the read model %q, which this program does not add; it adds %s",
 			q.Path, q.Model, cmp.Or(strings.Join(there, ", "), "none"))
 	}
 
@@ -66,29 +66,29 @@ func (r *resolver) query(p Part) error {
 	return nil
 }
 
-// usedBy reports whether one of the API's own paths begins with the word.
-func usedBy(paths []string, word string) bool {
+// anyPathStartsWith reports whether one of the API's own paths begins with the word.
+func anyPathStartsWith(paths []string, word string) bool {
 	return slices.ContainsFunc(paths, func(path string) bool { return strings.HasPrefix(path+"/", "/v1/"+word+"/") })
 }
 
 // overlap reports whether a request can match the paths of two queries.
 func overlap(a, b []string) bool {
 	return slices.EqualFunc(a, b, func(a, b string) bool {
-		return a == b || hole.MatchString(a) || hole.MatchString(b)
+		return a == b || pathParameter.MatchString(a) || pathParameter.MatchString(b)
 	})
 }
 
-// segmentsOf checks and splits a path that the program adds. kind is what has the path, for errors.
-func segmentsOf(path, kind string) ([]string, error) {
+// splitPath checks and splits a path that the program adds. kind is what has the path, for errors.
+func splitPath(path, kind string) ([]string, error) {
 	segments := strings.Split(path, "/")
-	if len(segments) < 3 || segments[0] != "" || segments[1] != "v1" || !segment.MatchString(segments[2]) {
-		return nil, bad("the path %q of a %s must begin with /v1/ and a word of lowercase letters, digits and "+
+	if len(segments) < 3 || segments[0] != "" || segments[1] != "v1" || !pathWord.MatchString(segments[2]) {
+		return nil, configErrorf("the path %q of a %s must begin with /v1/ and a word of lowercase letters, digits and "+
 			"dashes, such as /v1/open-tickets", path, kind)
 	}
 
 	for _, s := range segments[1:] {
-		if (!hole.MatchString(s) || s == "{aggregates}") && !segment.MatchString(s) {
-			return nil, bad("the path %q of a %s has the segment %q, which is neither a word of lowercase letters, "+
+		if (!pathParameter.MatchString(s) || s == "{aggregates}") && !pathWord.MatchString(s) {
+			return nil, configErrorf("the path %q of a %s has the segment %q, which is neither a word of lowercase letters, "+
 				"digits and dashes nor a name in braces", path, kind, s)
 		}
 	}

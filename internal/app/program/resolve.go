@@ -23,15 +23,15 @@ type resolver struct {
 	// names maps the names of consumer groups to what has them, such as "a read model of cqrsflow", and views maps
 	// views to read models.
 	names, views map[string]string
-	// answered are the paths of cqrsflow's own API.
-	answered []string
+	// builtinPaths are the paths of cqrsflow's own API.
+	builtinPaths []string
 	set      Set
 }
 
 // resolve checks the parts and returns them as a Set. Errors wrap event.ErrConfig.
-func resolve(b Built, types []*aggregates.Type, parts []Part) (Set, error) {
+func resolve(b Builtins, types []*aggregates.Type, parts []Part) (Set, error) {
 	r := &resolver{
-		answered: b.Paths,
+		builtinPaths: b.Paths,
 		names:    map[string]string{},
 		views:    map[string]string{},
 		set:      Set{Types: types, Closed: b.Closed, Comments: map[string]string{}},
@@ -41,17 +41,17 @@ func resolve(b Built, types []*aggregates.Type, parts []Part) (Set, error) {
 		return Set{}, err
 	}
 
-	for _, name := range b.Others {
+	for _, name := range b.ReservedNames {
 		r.names[name] = "cqrsflow"
 	}
 
 	for _, p := range b.Projections {
-		if err := r.take("cqrsflow", p.Model); err != nil {
+		if err := r.reserveModel("cqrsflow", p.Model); err != nil {
 			return Set{}, err
 		}
 	}
 
-	for _, step := range []func(Part) error{r.list, r.readModel, r.reactor, r.subscriber, r.query, r.composite} {
+	for _, step := range []func(Part) error{r.addList, r.addProjection, r.addReactor, r.addSubscriber, r.addQuery, r.addComposite} {
 		for _, p := range parts {
 			if err := step(p); err != nil {
 				return Set{}, err
@@ -77,19 +77,19 @@ func resolve(b Built, types []*aggregates.Type, parts []Part) (Set, error) {
 	return r.set, nil
 }
 
-func bad(format string, args ...any) error {
+func configErrorf(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{event.ErrConfig}, args...)...)
 }
 
-// take reserves a read model's name and views.
-func (r *resolver) take(who string, m pgmodel.ReadModel) error {
-	if err := r.name(who, "read model", m.Name()); err != nil {
+// reserveModel reserves a read model's name and views.
+func (r *resolver) reserveModel(who string, m pgmodel.ReadModel) error {
+	if err := r.reserveName(who, "read model", m.Name()); err != nil {
 		return err
 	}
 
 	for _, view := range slices.Sorted(maps.Keys(m.Views())) {
 		if by, taken := r.views[view]; taken {
-			return bad("the read models %s and %s cannot both have the view %q: rename one", by, m.Name(), view)
+			return configErrorf("the read models %s and %s cannot both have the view %q: rename one", by, m.Name(), view)
 		}
 
 		r.views[view] = m.Name()
@@ -98,19 +98,19 @@ func (r *resolver) take(who string, m pgmodel.ReadModel) error {
 	return nil
 }
 
-func (r *resolver) name(who, kind, name string) error {
+func (r *resolver) reserveName(who, kind, name string) error {
 	if by, taken := r.names[name]; taken {
-		return bad("the %s %q needs another name: %s has this one", kind, name, by)
+		return configErrorf("the %s %q needs another name: %s has this one", kind, name, by)
 	}
 
 	r.names[name] = fmt.Sprintf("a %s of %s", kind, who)
 	return nil
 }
 
-func (r *resolver) list(p Part) error {
+func (r *resolver) addList(p Part) error {
 	if p.List == nil {
 		if len(p.Deadlines) > 0 {
-			return bad("the deadline %s of %s needs a list of the aggregate's streams: add cqrsflow.List(%q)",
+			return configErrorf("the deadline %s of %s needs a list of the aggregate's streams: add cqrsflow.List(%q)",
 				p.Deadlines[0].Field, p.Type.Plural, p.Deadlines[0].Field)
 		}
 
@@ -130,7 +130,7 @@ func (r *resolver) list(p Part) error {
 
 		sameField := func(other deadline.Deadline) bool { return other.Name() == made.Name() }
 		if slices.ContainsFunc(r.set.Deadlines, sameField) { // both commands would get the same ID
-			return bad("the deadline %s of %s is defined twice: a field can have only one command",
+			return configErrorf("the deadline %s of %s is defined twice: a field can have only one command",
 				d.Field, l.Type.Plural)
 		}
 
@@ -139,18 +139,18 @@ func (r *resolver) list(p Part) error {
 
 	r.set.Lists = append(r.set.Lists, l)
 	if len(l.Texts) > 0 {
-		if err := r.name("this program", "read model", l.Name()+pgmodel.MirrorSuffix); err != nil {
+		if err := r.reserveName("this program", "read model", l.Name()+pgmodel.MirrorSuffix); err != nil {
 			return err
 		}
 	}
 
-	return r.take("this program", states.Model{List: l})
+	return r.reserveModel("this program", states.Model{List: l})
 }
 
 func resolveDeadline(l *listing.Collection, d Deadline) (deadline.Deadline, error) {
 	made := deadline.Deadline{List: l, Command: d.Command}
 	if d.Command == nil {
-		return made, bad("the deadline %s of %s has no command", d.Field, l.Type.Plural)
+		return made, configErrorf("the deadline %s of %s has no command", d.Field, l.Type.Plural)
 	}
 
 	for _, f := range l.Fields {
@@ -161,27 +161,27 @@ func resolveDeadline(l *listing.Collection, d Deadline) (deadline.Deadline, erro
 
 	switch c, known := l.Type.CommandOf(schemas.Name(d.Command)); {
 	case made.Field.Name == "":
-		return made, bad("the deadline %s of %s must be a field of their list: cqrsflow.List(%q, …)",
+		return made, configErrorf("the deadline %s of %s must be a field of their list: cqrsflow.List(%q, …)",
 			d.Field, l.Type.Plural, d.Field)
 	case made.Field.Kind != listing.Time:
-		return made, bad("the deadline %s of %s must be a google.protobuf.Timestamp", d.Field, l.Type.Plural)
+		return made, configErrorf("the deadline %s of %s must be a google.protobuf.Timestamp", d.Field, l.Type.Plural)
 	case !known:
-		return made, bad("the deadline %s of %s sends %s, which is not one of their commands",
+		return made, configErrorf("the deadline %s of %s sends %s, which is not one of their commands",
 			d.Field, l.Type.Plural, schemas.Name(d.Command))
 	case c.Step:
-		return made, bad("the deadline %s of %s sends %s, which is only a decider.Step: send a transaction",
+		return made, configErrorf("the deadline %s of %s sends %s, which is only a decider.Step: send a transaction",
 			d.Field, l.Type.Plural, c.Type)
 	}
 
 	if broken := l.Type.Codec.ValidateCommand(d.Command); len(broken) > 0 {
-		return made, bad("the deadline %s of %s sends a command that violates the rules of its schema: %s %s",
+		return made, configErrorf("the deadline %s of %s sends a command that violates the rules of its schema: %s %s",
 			d.Field, l.Type.Plural, broken[0].Field, broken[0].Message)
 	}
 
 	return made, nil
 }
 
-func (r *resolver) readModel(p Part) error {
+func (r *resolver) addProjection(p Part) error {
 	spec := p.Projection
 	if spec == nil {
 		return nil
@@ -201,20 +201,20 @@ func (r *resolver) readModel(p Part) error {
 		var events []string
 		for _, h := range spec.On {
 			if !h.HasFunc() {
-				return bad("the read model %s has no function for %s: pass one to postgres.On", name, h.Event)
+				return configErrorf("the read model %s has no function for %s: pass one to postgres.On", name, h.Event)
 			}
 
 			events = append(events, h.Event)
 		}
 
 		if len(events) == 0 {
-			return bad("the read model %s reads no events: On is empty", name)
+			return configErrorf("the read model %s reads no events: On is empty", name)
 		}
 
 		var missing string
 		made.Wants, missing = sources(r.set.Types, events)
 		if missing != "" {
-			return bad(
+			return configErrorf(
 				"the read model %s reads events of the type %s; is their aggregate among the parts of the program?",
 				name, missing)
 		}
@@ -224,26 +224,26 @@ func (r *resolver) readModel(p Part) error {
 
 	for _, a := range made.Aggregates {
 		if aggregates.LogOf(r.set.Logs, a) == nil {
-			return bad("the read model %s reads the aggregate type %q, which is not registered; registered are %s",
+			return configErrorf("the read model %s reads the aggregate type %q, which is not registered; registered are %s",
 				name, a, strings.Join(r.set.TypeNames(), ", "))
 		}
 	}
 
 	for _, t := range r.set.Types { // in policies, the name would be ambiguous
 		if t.Plural == name {
-			return bad("the read model %q needs another name: it is the plural of %s", name, t.Name)
+			return configErrorf("the read model %q needs another name: it is the plural of %s", name, t.Name)
 		}
 	}
 
-	if r.set.tenanted(made.Aggregates) {
+	if r.set.hasTenants(made.Aggregates) {
 		made.Model = tenancy.Model(made.Model)
 	}
 
 	r.set.Projections = append(r.set.Projections, made)
-	return r.take("this program", made.Model)
+	return r.reserveModel("this program", made.Model)
 }
 
-func (r *resolver) subscriber(p Part) error {
+func (r *resolver) addSubscriber(p Part) error {
 	if p.Subscriber == nil {
 		return nil
 	}
@@ -256,33 +256,33 @@ func (r *resolver) subscriber(p Part) error {
 	var events []string
 	for _, h := range made.On {
 		if h.Call == nil {
-			return bad("the subscriber %s has no function for %s: pass one to subscribe.On", made.Name, h.Event)
+			return configErrorf("the subscriber %s has no function for %s: pass one to subscribe.On", made.Name, h.Event)
 		}
 
 		events = append(events, h.Event)
 	}
 
 	if made.Timeout < 0 {
-		return bad("the Timeout of the subscriber %s is %v; it must be positive, or 0 for the default",
+		return configErrorf("the Timeout of the subscriber %s is %v; it must be positive, or 0 for the default",
 			made.Name, made.Timeout)
 	}
 
 	if len(events) == 0 {
-		return bad("the subscriber %s gets no events: On is empty", made.Name)
+		return configErrorf("the subscriber %s gets no events: On is empty", made.Name)
 	}
 
 	var missing string
 	made.Projection.Wants, missing = sources(r.set.Types, events)
 	if missing != "" {
-		return bad("the subscriber %s gets events of the type %s", made.Name, missing)
+		return configErrorf("the subscriber %s gets events of the type %s", made.Name, missing)
 	}
 
 	made.Projection.Aggregates = slices.Sorted(maps.Keys(made.Projection.Wants))
 	r.set.Subscribers = append(r.set.Subscribers, made)
-	return r.name("this program", "subscriber", made.Name)
+	return r.reserveName("this program", "subscriber", made.Name)
 }
 
-func (r *resolver) reactor(p Part) error {
+func (r *resolver) addReactor(p Part) error {
 	if p.Reactor == nil {
 		return nil
 	}
@@ -291,7 +291,7 @@ func (r *resolver) reactor(p Part) error {
 	var events []string
 	for _, h := range made.On {
 		if !h.HasFunc() {
-			return bad("the reactor %s has no function for %s: pass one to reactor.On", made.Name, h.Event)
+			return configErrorf("the reactor %s has no function for %s: pass one to reactor.On", made.Name, h.Event)
 		}
 
 		events = append(events, h.Event)
@@ -302,12 +302,12 @@ func (r *resolver) reactor(p Part) error {
 			}
 
 			if c.Step {
-				return bad("the reactor %s sends %s, which is only a decider.Step: send a transaction",
+				return configErrorf("the reactor %s sends %s, which is only a decider.Step: send a transaction",
 					made.Name, h.Command)
 			}
 
 			if other := made.Targets[h.Command]; other != nil && other != t {
-				return bad("the reactor %s sends %s, which both %s and %s handle: give each aggregate its own command",
+				return configErrorf("the reactor %s sends %s, which both %s and %s handle: give each aggregate its own command",
 					made.Name, h.Command, other.Name, t.Name)
 			}
 
@@ -316,12 +316,12 @@ func (r *resolver) reactor(p Part) error {
 
 		target := made.Targets[h.Command]
 		if target == nil {
-			return bad("the reactor %s sends %s, a command that no aggregate registers", made.Name, h.Command)
+			return configErrorf("the reactor %s sends %s, a command that no aggregate registers", made.Name, h.Command)
 		}
 
 		if source, err := aggregates.FindAppender(r.set.Types, h.Event); err == nil && !source.Tenanted &&
 			target.Tenanted {
-			return bad("the reactor %s cannot send %s for %s: %s belong to tenants, but %s do not; use a subscriber "+
+			return configErrorf("the reactor %s cannot send %s for %s: %s belong to tenants, but %s do not; use a subscriber "+
 				"with principal.WithTenant",
 				made.Name, h.Command, h.Event, target.Plural, source.Plural)
 		}
@@ -330,7 +330,7 @@ func (r *resolver) reactor(p Part) error {
 	var missing string
 	made.Wants, missing = sources(r.set.Types, events)
 	if missing != "" {
-		return bad("the reactor %s reacts to events of the type %s", made.Name, missing)
+		return configErrorf("the reactor %s reacts to events of the type %s", made.Name, missing)
 	}
 
 	if _, err := reactors.New(made.Configure(reactors.Config{Aggregates: r.set.ByName()})); err != nil {
@@ -338,7 +338,7 @@ func (r *resolver) reactor(p Part) error {
 	}
 
 	r.set.Reactors = append(r.set.Reactors, made)
-	return r.name("this program", "reactor", made.Name)
+	return r.reserveName("this program", "reactor", made.Name)
 }
 
 // Configure returns base with the reactor's own fields set. base has everything else, such as how to reach Kafka.

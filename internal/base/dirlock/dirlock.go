@@ -62,8 +62,8 @@ func readOwner(path string) []byte {
 	return owner
 }
 
-// Free reports whether the lock was held at some time, and is not held now. It returns false if it cannot find out.
-func Free(dir, name string) bool {
+// IsFree reports whether the lock was held at some time, and is not held now. It returns false if it cannot find out.
+func IsFree(dir, name string) bool {
 	f := flock.New(filepath.Join(dir, name), flock.SetFlag(os.O_RDONLY|nofollow.Flags))
 	defer func() { _ = f.Unlock() }()
 	free, _ := f.TryRLock()

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// moment is the time within which a repeated signal counts as the same one.
-const moment = 300 * time.Millisecond
+// repeatWindow is the time within which a repeated signal counts as the same one.
+const repeatWindow = 300 * time.Millisecond
 
 // Signals returns a context that ends at the first SIGINT, SIGTERM or SIGHUP, with the signal as its cause. A second
 // signal calls exit, for users who do not want to wait. Some supervisors signal both a process and its process group,
@@ -34,7 +34,7 @@ func Signals(parent context.Context, exit func()) (ctx context.Context, stop fun
 				case first.IsZero():
 					first = time.Now()
 					cancel(fmt.Errorf("signal: %v", s))
-				case time.Since(first) > moment:
+				case time.Since(first) > repeatWindow:
 					exit()
 					return
 				}

@@ -27,7 +27,7 @@ func TestSignals(t *testing.T) {
 		send()
 		wait(ctx.Done(), "the context did not end")
 		send() // an echo
-		again := time.NewTicker(moment / 4)
+		again := time.NewTicker(repeatWindow / 4)
 		deadline := time.After(10 * time.Second)
 		began := time.Now()
 		for exiting := false; !exiting; {
@@ -42,7 +42,7 @@ func TestSignals(t *testing.T) {
 		}
 
 		again.Stop()
-		if took := time.Since(began); took < moment/2 {
+		if took := time.Since(began); took < repeatWindow/2 {
 			t.Errorf("%v: it exited after %v, by an echo of the first", s, took)
 		}
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// ErrMore reports that something follows the JSON value.
-var ErrMore = errors.New("there is more after the value")
+// ErrTrailingData reports that something follows the JSON value.
+var ErrTrailingData = errors.New("there is more after the value")
 
 // Decode decodes one JSON value into the value that into points to. Unknown fields of structs are errors, as are
 // anything but white space after the value, and a key that an object has twice: a proxy that inspects the request could
@@ -24,16 +24,16 @@ func Decode(data []byte, into any) error {
 	}
 
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return ErrMore
+		return ErrTrailingData
 	}
 
-	return unique(json.NewDecoder(bytes.NewReader(data)), true)
+	return checkUniqueKeys(json.NewDecoder(bytes.NewReader(data)), true)
 }
 
-// unique reads a valid value, and returns an error if one of its objects has a key twice. encoding/json matches the
+// checkUniqueKeys reads a valid value, and returns an error if one of its objects has a key twice. encoding/json matches the
 // fields of structs without regard to case, so that does not count in the outermost object. Further in, objects can be
 // maps.
-func unique(d *json.Decoder, outermost bool) error {
+func checkUniqueKeys(d *json.Decoder, outermost bool) error {
 	d.UseNumber()
 	open, err := d.Token()
 	if _, nested := open.(json.Delim); err != nil || !nested {
@@ -59,7 +59,7 @@ func unique(d *json.Decoder, outermost bool) error {
 			seen[key] = true
 		}
 
-		if err := unique(d, false); err != nil {
+		if err := checkUniqueKeys(d, false); err != nil {
 			return err
 		}
 	}

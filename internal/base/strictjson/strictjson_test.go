@@ -10,7 +10,7 @@ func TestDecode(t *testing.T) {
 	for text, want := range map[string]string{
 		` {"name": "ada"} ` + "\n":       "",
 		`{"named": "ada"}`:               "unknown field",
-		`{"name": "ada"} {}`:             ErrMore.Error(),
+		`{"name": "ada"} {}`:             ErrTrailingData.Error(),
 		`{"name": "ada"`:                 "unexpected EOF",
 		``:                               "EOF",
 		`{"name": "ada", "name": "bea"}`: `duplicate field "name"`,
@@ -25,7 +25,7 @@ func TestDecode(t *testing.T) {
 		}
 	}
 
-	if err := Decode([]byte(`1 2`), new(int)); !errors.Is(err, ErrMore) {
+	if err := Decode([]byte(`1 2`), new(int)); !errors.Is(err, ErrTrailingData) {
 		t.Error(err)
 	}
 }

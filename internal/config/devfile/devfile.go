@@ -120,7 +120,7 @@ func Find(dir string) (*File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	if dirlock.Free(dir, Lock) { // another directory's dev may answer at that port
+	if dirlock.IsFree(dir, Lock) { // another directory's dev may answer at that port
 		return nil, nil
 	}
 

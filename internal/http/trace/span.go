@@ -22,7 +22,7 @@ func (t *Context) Begin(tracer oteltrace.Tracer, r *http.Request, service string
 		return tracing.Span{}
 	}
 
-	span := tracing.Start(tracer, above, tracing.Begin{
+	span := tracing.Start(tracer, above, tracing.SpanConfig{
 		Name: r.Method,
 		Kind: oteltrace.SpanKindServer,
 		Attributes: []attribute.KeyValue{

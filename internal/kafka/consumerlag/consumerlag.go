@@ -20,7 +20,7 @@ import (
 type lag struct {
 	// done and total are the sums of offsets over all partitions. The markers of transactions count, so a group that
 	// has processed everything can be a few offsets behind. left ignores partitions in which only markers are left.
-	done, total, left int64
+	done, total, remaining int64
 }
 
 // measure returns how far all groups with members are behind. Its error wraps event.ErrUnavailable.
@@ -50,13 +50,13 @@ func measure(ctx context.Context, client *kgo.Client, groups []string) (all lag,
 					continue
 				}
 
-				if there, err := Unread(ctx, client, partitionlog.Span{
+				if there, err := HasRecords(ctx, client, partitionlog.Span{
 					Topic:     p.Topic,
 					Partition: p.Partition,
 					From:      p.End.Offset - p.Lag,
 					To:        p.End.Offset,
 				}); there || err != nil {
-					all.left += p.Lag
+					all.remaining += p.Lag
 				}
 			}
 		}
@@ -65,12 +65,12 @@ func measure(ctx context.Context, client *kgo.Client, groups []string) (all lag,
 	return all, nil
 }
 
-// errRecord ends the search of Unread.
-var errRecord = errors.New("there is a record")
+// errRecordFound ends the search of Unread.
+var errRecordFound = errors.New("there is a record")
 
-// Unread reports whether the span has any record, not only markers. Each process that writes to a partition can leave a
-// marker at its end.
-func Unread(ctx context.Context, client *kgo.Client, s partitionlog.Span) (bool, error) {
+// HasRecords reports whether the span has any record, not only markers. Each process that writes to a partition can
+// leave a marker at its end.
+func HasRecords(ctx context.Context, client *kgo.Client, s partitionlog.Span) (bool, error) {
 	const markers, patience = 100, time.Second // more offsets than that are not only markers
 	if s.To-s.From > markers {
 		return true, nil
@@ -78,18 +78,18 @@ func Unread(ctx context.Context, client *kgo.Client, s partitionlog.Span) (bool,
 
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	err := partitionlog.Read(ctx, client.Opts(), s, nil, func(*kgo.Record) error { return errRecord })
-	if errors.Is(err, errRecord) {
+	err := partitionlog.Read(ctx, client.Opts(), s, nil, func(*kgo.Record) error { return errRecordFound })
+	if errors.Is(err, errRecordFound) {
 		return true, nil
 	}
 
 	return false, err
 }
 
-// lookEvery is how often Wait measures; settled is how many times in a row there must be no lag and no new records.
+// pollInterval is how often Wait measures; settled is how many times in a row there must be no lag and no new records.
 const (
-	lookEvery = 250 * time.Millisecond
-	settled   = 3
+	pollInterval = 250 * time.Millisecond
+	quietPolls   = 3
 )
 
 // Wait blocks until all groups with members have caught up and no new records arrive, because what one group writes
@@ -103,7 +103,7 @@ func Wait(
 	show func(done, total int64),
 ) error {
 	var last int64
-	for calm := 0; calm < settled; {
+	for calm := 0; calm < quietPolls; {
 		now, err := groups(ctx)
 		if err != nil {
 			return err
@@ -118,11 +118,11 @@ func Wait(
 		}
 
 		calm++
-		if all.left > 0 || all.total != last || busy != nil && busy() {
+		if all.remaining > 0 || all.total != last || busy != nil && busy() {
 			calm, last = 0, all.total
 		}
 
-		if err := backoff.Sleep(ctx, lookEvery); err != nil {
+		if err := backoff.Sleep(ctx, pollInterval); err != nil {
 			return err
 		}
 	}

@@ -59,9 +59,9 @@ func TestMeasureAndWait(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	is(lag{done: 1, total: 10, left: 9})
+	is(lag{done: 1, total: 10, remaining: 9})
 
-	short, stop := context.WithTimeout(ctx, 2*lookEvery)
+	short, stop := context.WithTimeout(ctx, 2*pollInterval)
 	defer stop()
 	if err := Wait(short, plain, now, nil, nil); err == nil {
 		t.Error("it did not wait for the group")
@@ -77,7 +77,7 @@ func TestMeasureAndWait(t *testing.T) {
 	busy := func() bool { looks++; return looks < 3 }
 	if err := Wait(ctx, plain, now, busy, func(d, n int64) {
 		done, total = d, n
-	}); err != nil || done != 10 || total != 10 || looks < 3+settled-1 {
+	}); err != nil || done != 10 || total != 10 || looks < 3+quietPolls-1 {
 		t.Errorf("%d of %d, %v after %d looks", done, total, err, looks)
 	}
 
@@ -102,7 +102,7 @@ func TestMeasureAndWait(t *testing.T) {
 		}
 	}
 
-	is(lag{done: 10, total: 14, left: 4})
+	is(lag{done: 10, total: 14, remaining: 4})
 	for left := 2; left > 0; {
 		fetches := consumer.PollFetches(ctx)
 		if err := errors.Join(fetches.Err(), consumer.CommitRecords(ctx, fetches.Records()...)); err != nil {

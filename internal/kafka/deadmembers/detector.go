@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// proof is how many refused connections in a row prove that a process has died.
-	proof = 2
-	// careful is how long nobody is removed after a proof was wrong.
-	careful = 10 * time.Minute
+	// refusalsForProof is how many refused connections in a row prove that a process has died.
+	refusalsForProof = 2
+	// removalPause is how long nobody is removed after a proof was wrong.
+	removalPause = 10 * time.Minute
 )
 
 // member is a member of a consumer group.
@@ -30,14 +30,14 @@ type peer struct {
 	addr string
 }
 
-// answer is what came from a peer's address. The zero value is a timeout, or anything else that proves nothing.
-type answer struct {
+// probeResult is what came from a peer's address. The zero value is a timeout, or anything else that proves nothing.
+type probeResult struct {
 	nonce   string
 	refused bool
 }
 
-// seat is the place of the process with a nonce in a consumer group.
-type seat struct{ group, nonce string }
+// membership is the place of the process with a nonce in a consumer group.
+type membership struct{ group, nonce string }
 
 // detector decides whom to ask, and who has died. It does no I/O.
 type detector struct {
@@ -45,16 +45,16 @@ type detector struct {
 	// refusals counts the latest refusals in a row of each peer that has answered with its nonce.
 	refusals map[peer]int
 	// removed has the IDs of removed members.
-	removed map[seat][]string
-	// spared has the nonces of processes that were removed although they lived. What seemed to prove their death may
+	removed map[membership][]string
+	// wronglyRemoved has the nonces of processes that were removed although they lived. What seemed to prove their death may
 	// still be so, such as an operations port that nobody reaches.
-	spared map[string]bool
-	// trusted is when proofs count again.
-	trusted time.Time
+	wronglyRemoved map[string]bool
+	// pausedUntil is when proofs count again.
+	pausedUntil time.Time
 }
 
 func newDetector(self Process) *detector {
-	return &detector{self: self, refusals: map[peer]int{}, removed: map[seat][]string{}, spared: map[string]bool{}}
+	return &detector{self: self, refusals: map[peer]int{}, removed: map[membership][]string{}, wronglyRemoved: map[string]bool{}}
 }
 
 // peers returns whom to ask: the next process of each group, and forgets everything about others. While nobody is
@@ -62,7 +62,7 @@ func newDetector(self Process) *detector {
 func (d *detector) peers(groups map[string][]member, now time.Time) []peer {
 	next := map[peer]bool{}
 	for _, members := range groups {
-		if p, ok := d.next(members); ok && !d.spared[p.Nonce] && !now.Before(d.trusted) {
+		if p, ok := d.next(members); ok && !d.wronglyRemoved[p.Nonce] && !now.Before(d.pausedUntil) {
 			next[p] = true
 		}
 	}
@@ -108,8 +108,8 @@ func address(m member, self netip.Addr) (string, bool) {
 	return net.JoinHostPort(ip.String(), port), ip.IsValid() && (!ip.IsLoopback() || m.host == self)
 }
 
-// died records an answer, and reports whether it proves that the peer has died.
-func (d *detector) died(p peer, a answer) bool {
+// recordProbe records an answer, and reports whether it proves that the peer has died.
+func (d *detector) recordProbe(p peer, a probeResult) bool {
 	refusals, answered := d.refusals[p]
 	switch {
 	case a.nonce == p.Nonce:
@@ -117,7 +117,7 @@ func (d *detector) died(p peer, a answer) bool {
 	case !answered: // it may never have been reachable there
 	case a.refused:
 		d.refusals[p] = refusals + 1
-		return refusals+1 >= proof
+		return refusals+1 >= refusalsForProof
 	case a.nonce != "": // another process has its address
 		return true
 	default:
@@ -127,8 +127,8 @@ func (d *detector) died(p peer, a answer) bool {
 	return false
 }
 
-// doubtful reports whether a peer has refused a connection, so that it should soon be asked again.
-func (d *detector) doubtful() bool {
+// hasSuspect reports whether a peer has refused a connection, so that it should soon be asked again.
+func (d *detector) hasSuspect() bool {
 	for _, n := range d.refusals {
 		if n > 0 {
 			return true
@@ -138,22 +138,22 @@ func (d *detector) doubtful() bool {
 	return false
 }
 
-// replaced reports whether this process is a later one with the same instance name, which two never have at a time.
-func (d *detector) replaced(p Process) bool {
-	return !d.spared[p.Nonce] && p.Instance != "" && p.Instance == d.self.Instance && p.System == d.self.System &&
+// replaces reports whether this process is a later one with the same instance name, which two never have at a time.
+func (d *detector) replaces(p Process) bool {
+	return !d.wronglyRemoved[p.Nonce] && p.Instance != "" && p.Instance == d.self.Instance && p.System == d.self.System &&
 		p.Nonce < d.self.Nonce
 }
 
 // toRemove returns the IDs of a group's members that belong to the dead, and remembers them.
 func (d *detector) toRemove(group string, members []member, dead []Process, now time.Time) (ids []string) {
-	if now.Before(d.trusted) {
+	if now.Before(d.pausedUntil) {
 		return nil
 	}
 
 	for _, m := range members {
 		if slices.Contains(dead, m.Process) {
 			ids = append(ids, m.id)
-			at := seat{group, m.Nonce}
+			at := membership{group, m.Nonce}
 			d.removed[at] = append(d.removed[at], m.id)
 		}
 	}
@@ -161,13 +161,13 @@ func (d *detector) toRemove(group string, members []member, dead []Process, now 
 	return ids
 }
 
-// returned returns a removed process that has joined the group again. So it was alive. It is not removed again, and
+// findRejoined returns a removed process that has joined the group again. So it was alive. It is not removed again, and
 // nobody else is for a while.
-func (d *detector) returned(group string, members []member, now time.Time) (Process, bool) {
+func (d *detector) findRejoined(group string, members []member, now time.Time) (Process, bool) {
 	for _, m := range members {
-		if ids, ok := d.removed[seat{group, m.Nonce}]; ok && !slices.Contains(ids, m.id) && !d.spared[m.Nonce] {
-			d.spared[m.Nonce] = true
-			d.trusted = now.Add(careful)
+		if ids, ok := d.removed[membership{group, m.Nonce}]; ok && !slices.Contains(ids, m.id) && !d.wronglyRemoved[m.Nonce] {
+			d.wronglyRemoved[m.Nonce] = true
+			d.pausedUntil = now.Add(removalPause)
 			return m.Process, true
 		}
 	}

@@ -116,29 +116,29 @@ func TestHostOf(t *testing.T) {
 
 func TestProof(t *testing.T) {
 	p := peer{at(2), "10.0.0.2:9080"}
-	hello := answer{nonce: p.Nonce}
-	refused := answer{refused: true}
-	other := answer{nonce: "nonce-3"}
-	timeout := answer{}
+	hello := probeResult{nonce: p.Nonce}
+	refused := probeResult{refused: true}
+	other := probeResult{nonce: "nonce-3"}
+	timeout := probeResult{}
 	for name, c := range map[string]struct {
-		answers []answer
+		answers []probeResult
 		dead    bool
 	}{
-		"it lives":                            {[]answer{hello, hello}, false},
-		"one refusal":                         {[]answer{hello, refused}, false},
-		"two refusals":                        {[]answer{hello, refused, refused}, true},
-		"two refusals, an answer between":     {[]answer{hello, refused, hello, refused}, false},
-		"two refusals, a timeout between":     {[]answer{hello, refused, timeout, refused}, false},
-		"timeouts, as of a frozen process":    {[]answer{hello, timeout, timeout, timeout, timeout}, false},
-		"another process has its address":     {[]answer{hello, other}, true},
-		"it never answered, and refuses":      {[]answer{refused, refused, refused}, false},
-		"it never answered, and another does": {[]answer{other, other}, false},
+		"it lives":                            {[]probeResult{hello, hello}, false},
+		"one refusal":                         {[]probeResult{hello, refused}, false},
+		"two refusals":                        {[]probeResult{hello, refused, refused}, true},
+		"two refusals, an answer between":     {[]probeResult{hello, refused, hello, refused}, false},
+		"two refusals, a timeout between":     {[]probeResult{hello, refused, timeout, refused}, false},
+		"timeouts, as of a frozen process":    {[]probeResult{hello, timeout, timeout, timeout, timeout}, false},
+		"another process has its address":     {[]probeResult{hello, other}, true},
+		"it never answered, and refuses":      {[]probeResult{refused, refused, refused}, false},
+		"it never answered, and another does": {[]probeResult{other, other}, false},
 	} {
 		d := newDetector(at(1))
 		d.peers(map[string][]member{"g": {on(1, "a"), on(2, "b")}}, time.Now())
 		dead := false
 		for _, a := range c.answers {
-			dead = d.died(p, a)
+			dead = d.recordProbe(p, a)
 		}
 
 		if dead != c.dead {
@@ -151,14 +151,14 @@ func TestProof(t *testing.T) {
 func TestProofIsForgotten(t *testing.T) {
 	d := newDetector(at(1))
 	p := peer{at(2), "10.0.0.2:9080"}
-	d.died(p, answer{nonce: p.Nonce})
-	d.died(p, answer{refused: true})
-	if !d.doubtful() {
+	d.recordProbe(p, probeResult{nonce: p.Nonce})
+	d.recordProbe(p, probeResult{refused: true})
+	if !d.hasSuspect() {
 		t.Error("a refusal is not followed up")
 	}
 
 	d.peers(map[string][]member{"g": {on(1, "a"), on(3, "c")}}, time.Now())
-	if d.doubtful() || d.died(p, answer{refused: true}) {
+	if d.hasSuspect() || d.recordProbe(p, probeResult{refused: true}) {
 		t.Error("it is removed for what it answered long ago")
 	}
 }
@@ -177,12 +177,12 @@ func TestReplaced(t *testing.T) {
 	} {
 		p := self
 		c.change(&p)
-		if got := newDetector(self).replaced(p); got != c.want {
+		if got := newDetector(self).replaces(p); got != c.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
 
-	if newDetector(Process{Nonce: "nonce-2"}).replaced(Process{Nonce: "nonce-1"}) {
+	if newDetector(Process{Nonce: "nonce-2"}).replaces(Process{Nonce: "nonce-1"}) {
 		t.Error("a process without a name was replaced by another one")
 	}
 }
@@ -196,24 +196,24 @@ func TestRemoveAndReturn(t *testing.T) {
 		t.Fatalf("removes %v", ids)
 	}
 
-	if p, ok := d.returned("g", group, now); ok { // they are still listed
+	if p, ok := d.findRejoined("g", group, now); ok { // they are still listed
 		t.Fatalf("%+v has returned", p)
 	}
 
-	if p, ok := d.returned("another", []member{on(1, "f"), on(2, "g")}, now); ok { // it has not been removed there yet
+	if p, ok := d.findRejoined("another", []member{on(1, "f"), on(2, "g")}, now); ok { // it has not been removed there yet
 		t.Fatalf("%+v has returned", p)
 	}
 
 	group = []member{on(1, "a"), on(2, "e"), on(3, "d")}
-	if p, ok := d.returned("g", group, now); !ok || p != at(2) {
+	if p, ok := d.findRejoined("g", group, now); !ok || p != at(2) {
 		t.Fatalf("%+v has returned, %v", p, ok)
 	}
 
-	if _, ok := d.returned("g", group, now); ok {
+	if _, ok := d.findRejoined("g", group, now); ok {
 		t.Error("it is reported twice")
 	}
 
-	for after, want := range map[time.Duration]int{0: 0, careful - 1: 0, careful: 1} {
+	for after, want := range map[time.Duration]int{0: 0, removalPause - 1: 0, removalPause: 1} {
 		if ids := d.toRemove("g", group, []Process{at(3)}, now.Add(after)); len(ids) != want {
 			t.Errorf("%v later, it removes %v", after, ids)
 		}
@@ -243,27 +243,27 @@ func TestLivingProcessIsRemovedOnce(t *testing.T) {
 	}
 
 	dead := false
-	for _, a := range []answer{{nonce: other.Nonce}, {refused: true}, {refused: true}} {
-		dead = d.died(asked[0], a)
+	for _, a := range []probeResult{{nonce: other.Nonce}, {refused: true}, {refused: true}} {
+		dead = d.recordProbe(asked[0], a)
 	}
 
-	if !dead || !d.replaced(other) || len(d.toRemove("g", before["g"], []Process{other}, now)) != 1 {
+	if !dead || !d.replaces(other) || len(d.toRemove("g", before["g"], []Process{other}, now)) != 1 {
 		t.Fatal("it is not removed")
 	}
 
 	after := lives("c")
-	if _, ok := d.returned("g", after["g"], now); !ok {
+	if _, ok := d.findRejoined("g", after["g"], now); !ok {
 		t.Fatal("nobody notices that it lives")
 	}
 
-	for _, later := range []time.Duration{0, careful - 1, careful, 2 * careful} {
-		if asked := d.peers(after, now.Add(later)); len(asked) > 0 || d.doubtful() || d.replaced(other) {
+	for _, later := range []time.Duration{0, removalPause - 1, removalPause, 2 * removalPause} {
+		if asked := d.peers(after, now.Add(later)); len(asked) > 0 || d.hasSuspect() || d.replaces(other) {
 			t.Errorf("%v later, it asks %+v, or suspects the other one", later, asked)
 		}
 	}
 
 	third := map[string][]member{"g": {{Process: self, id: "a"}, on(3, "d")}}
-	for later, want := range map[time.Duration]int{careful - 1: 0, careful: 1} {
+	for later, want := range map[time.Duration]int{removalPause - 1: 0, removalPause: 1} {
 		if asked := d.peers(third, now.Add(later)); len(asked) != want {
 			t.Errorf("%v later, it asks %+v, want %d others", later, asked, want)
 		}

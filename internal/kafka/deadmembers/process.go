@@ -36,18 +36,18 @@ func New(system, instance, ops string) Process {
 	return Process{System: system, Instance: instance, Ops: ops, Nonce: uuid.Must(uuid.NewV7()).String()}
 }
 
-// clientIDs is the beginning of all client IDs.
-const clientIDs = "cqrsflow"
+// clientIDPrefix is the beginning of all client IDs.
+const clientIDPrefix = "cqrsflow"
 
 // ClientID returns the client ID for the process's Kafka clients.
 func (p Process) ClientID() string {
-	return strings.Join([]string{clientIDs, p.System, p.Instance, p.Ops, p.Nonce}, "/")
+	return strings.Join([]string{clientIDPrefix, p.System, p.Instance, p.Ops, p.Nonce}, "/")
 }
 
 // Parse returns the process that has the client ID. It returns false for clients that are not processes of cqrsflow.
 func Parse(clientID string) (Process, bool) {
 	parts := strings.Split(clientID, "/")
-	if len(parts) != 5 || parts[0] != clientIDs || uuid.Validate(parts[4]) != nil {
+	if len(parts) != 5 || parts[0] != clientIDPrefix || uuid.Validate(parts[4]) != nil {
 		return Process{}, false
 	}
 

@@ -23,10 +23,10 @@ import (
 )
 
 const (
-	// every is how often the next members are asked, soon how long after a refusal.
-	every, soon = time.Second, 200 * time.Millisecond
-	// within is how long a peer has to answer, requesting how long the brokers have.
-	within, requesting = time.Second, 5 * time.Second
+	// probeInterval is how often the next members are asked, soon how long after a refusal.
+	probeInterval, suspectProbeInterval = time.Second, 200 * time.Millisecond
+	// probeTimeout is how long a peer has to answer, requesting how long the brokers have.
+	probeTimeout, brokerTimeout = time.Second, 5 * time.Second
 )
 
 // Watcher watches the other members of the groups that this process is in, and removes those that have died. It is a
@@ -56,7 +56,7 @@ func NewWatcher(self Process, log *slog.Logger) *Watcher {
 		groups:    map[string][]member{},
 		described: map[string]int32{},
 		// Each request needs a connection of its own, because only a new one can be refused.
-		client: &http.Client{Timeout: within, Transport: &http.Transport{DisableKeepAlives: true}},
+		client: &http.Client{Timeout: probeTimeout, Transport: &http.Transport{DisableKeepAlives: true}},
 	}
 }
 
@@ -80,15 +80,15 @@ func (w *Watcher) OnClientClosed(cl *kgo.Client) {
 // again a second later.
 func (w *Watcher) Run(ctx context.Context, kafka *kgo.Client) error {
 	w.kafka = kafka
-	for wait := every; ; wait = every {
-		if w.detector.doubtful() {
-			wait = soon
+	for wait := probeInterval; ; wait = probeInterval {
+		if w.detector.hasSuspect() {
+			wait = suspectProbeInterval
 		}
 		if backoff.Sleep(ctx, wait) != nil {
 			return nil
 		}
 
-		if err := w.round(ctx); err != nil && ctx.Err() == nil {
+		if err := w.checkMembers(ctx); err != nil && ctx.Err() == nil {
 			w.log.Debug("cannot look for dead members of the consumer groups", "error", err)
 		}
 	}
@@ -109,7 +109,7 @@ func (w *Watcher) generations() map[string]int32 {
 	return out
 }
 
-func (w *Watcher) round(ctx context.Context) error {
+func (w *Watcher) checkMembers(ctx context.Context) error {
 	now := w.generations()
 	maps.DeleteFunc(w.groups, func(group string, _ []member) bool { _, in := now[group]; return !in })
 	var changed []string
@@ -129,22 +129,22 @@ func (w *Watcher) round(ctx context.Context) error {
 	var dead []Process
 	for _, members := range w.groups {
 		for _, m := range members {
-			if w.detector.replaced(m.Process) {
+			if w.detector.replaces(m.Process) {
 				dead = append(dead, m.Process)
 			}
 		}
 	}
 
 	peers := w.detector.peers(w.groups, time.Now())
-	answers := make([]answer, len(peers))
+	answers := make([]probeResult, len(peers))
 	var asking sync.WaitGroup
 	for i, p := range peers {
-		asking.Go(func() { answers[i] = w.ask(ctx, p.addr) })
+		asking.Go(func() { answers[i] = w.probe(ctx, p.addr) })
 	}
 
 	asking.Wait()
 	for i, p := range peers {
-		if w.detector.died(p, answers[i]) {
+		if w.detector.recordProbe(p, answers[i]) {
 			dead = append(dead, p.Process)
 		}
 	}
@@ -162,7 +162,7 @@ func (w *Watcher) describe(ctx context.Context, groups []string) error {
 		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, requesting)
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	described, err := kadm.NewClient(w.kafka).DescribeGroups(ctx, groups...)
 	if err != nil {
@@ -183,10 +183,10 @@ func (w *Watcher) describe(ctx context.Context, groups []string) error {
 		}
 
 		w.groups[group] = members
-		if p, ok := w.detector.returned(group, members, time.Now()); ok {
+		if p, ok := w.detector.findRejoined(group, members, time.Now()); ok {
 			w.log.Warn("a process was removed from a consumer group although it lives; for a while, only session "+
 				"timeouts remove members",
-				"group", group, "instance", p.Instance, "ops", p.Ops, "for", careful)
+				"group", group, "instance", p.Instance, "ops", p.Ops, "for", removalPause)
 		}
 	}
 
@@ -204,24 +204,24 @@ func hostOf(text string) netip.Addr {
 	return addr.Unmap()
 }
 
-// ask asks for the nonce of the process at addr.
-func (w *Watcher) ask(ctx context.Context, addr string) answer {
+// probe asks for the nonce of the process at addr.
+func (w *Watcher) probe(ctx context.Context, addr string) probeResult {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/nonce", nil)
 	if err != nil {
-		return answer{}
+		return probeResult{}
 	}
 
 	resp, err := w.client.Do(req)
 	if err != nil {
-		return answer{refused: errors.Is(err, syscall.ECONNREFUSED)}
+		return probeResult{refused: errors.Is(err, syscall.ECONNREFUSED)}
 	}
 	defer resp.Body.Close()
 	nonce, err := io.ReadAll(io.LimitReader(resp.Body, 100))
 	if err != nil || resp.StatusCode != http.StatusOK || uuid.Validate(string(nonce)) != nil {
-		return answer{}
+		return probeResult{}
 	}
 
-	return answer{nonce: string(nonce)}
+	return probeResult{nonce: string(nonce)}
 }
 
 // remove removes the dead from all groups. It reads the members again, because some may have left or joined meanwhile.
@@ -230,7 +230,7 @@ func (w *Watcher) remove(ctx context.Context, dead []Process) error {
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, requesting)
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	var errs []error
 	for group, members := range w.groups {

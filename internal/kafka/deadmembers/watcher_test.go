@@ -145,16 +145,16 @@ func TestAsk(t *testing.T) {
 	defer client.Close()
 	for name, c := range map[string]struct {
 		addr string
-		want answer
+		want probeResult
 	}{
-		"a process":             {says(200, nonce), answer{nonce: nonce}},
-		"something else":        {says(200, "welcome"), answer{}},
-		"something that fails":  {says(500, nonce), answer{}},
-		"a frozen process":      {frozen.Addr().String(), answer{}},
-		"nobody":                {client.LocalAddr().String(), answer{refused: true}},
-		"an address without IP": {"nobody.invalid:1", answer{}},
+		"a process":             {says(200, nonce), probeResult{nonce: nonce}},
+		"something else":        {says(200, "welcome"), probeResult{}},
+		"something that fails":  {says(500, nonce), probeResult{}},
+		"a frozen process":      {frozen.Addr().String(), probeResult{}},
+		"nobody":                {client.LocalAddr().String(), probeResult{refused: true}},
+		"an address without IP": {"nobody.invalid:1", probeResult{}},
 	} {
-		if got := w.ask(t.Context(), c.addr); got != c.want {
+		if got := w.probe(t.Context(), c.addr); got != c.want {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
 		}
 	}

@@ -12,8 +12,8 @@ const (
 	budget = 64 << 20
 	// minShare and maxShare limit what one fetch becomes in memory, in bytes.
 	minShare, maxShare = 1 << 20, 8 << 20
-	// held is how many fetches of each broker a client holds: one that is being processed, and one that was read ahead.
-	held = 2
+	// heldFetches is how many fetches of each broker a client holds: one that is being processed, and one that was read ahead.
+	heldFetches = 2
 	// firstFetch is the size of the first fetch, in bytes. It shows how much memory a fetched byte becomes.
 	firstFetch = 4 << 10
 	// window is how many fetched bytes determine the size of the next fetch.
@@ -28,8 +28,8 @@ const (
 // consumers counts the open clients that consume.
 var consumers atomic.Int64
 
-// bound is a hook that sets the size of a client's fetches, so that each becomes a share of the budget in memory.
-type bound struct {
+// fetchLimiter is a hook that sets the size of a client's fetches, so that each becomes a share of the budget in memory.
+type fetchLimiter struct {
 	client *kgo.Client
 	// limit and partitionLimit are kgo.FetchMaxBytes and kgo.FetchMaxPartitionBytes of the client's options.
 	limit, partitionLimit int32
@@ -41,7 +41,7 @@ type bound struct {
 }
 
 // OnNewClient implements kgo.HookNewClient.
-func (b *bound) OnNewClient(cl *kgo.Client) {
+func (b *fetchLimiter) OnNewClient(cl *kgo.Client) {
 	if b.client != nil {
 		return // another client was created from this one's options, and has a bound of its own
 	}
@@ -59,7 +59,7 @@ func (b *bound) OnNewClient(cl *kgo.Client) {
 }
 
 // OnClientClosed implements kgo.HookClientClosed. A client may be closed more than once.
-func (b *bound) OnClientClosed(cl *kgo.Client) {
+func (b *fetchLimiter) OnClientClosed(cl *kgo.Client) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if cl == b.client && b.consumes {
@@ -69,7 +69,7 @@ func (b *bound) OnClientClosed(cl *kgo.Client) {
 }
 
 // OnFetchBatchRead implements kgo.HookFetchBatchRead. The client calls it before it prepares the broker's next fetch.
-func (b *bound) OnFetchBatchRead(broker kgo.BrokerMetadata, _ string, _ int32, m kgo.FetchBatchMetrics) {
+func (b *fetchLimiter) OnFetchBatchRead(broker kgo.BrokerMetadata, _ string, _ int32, m kgo.FetchBatchMetrics) {
 	memory := m.UncompressedBytes + m.NumRecords*recordOverhead
 	if m.CompressionType != 0 {
 		memory = max(memory, m.CompressedBytes*minRatio)
@@ -80,7 +80,7 @@ func (b *bound) OnFetchBatchRead(broker kgo.BrokerMetadata, _ string, _ int32, m
 	b.brokers[broker.NodeID] = true
 	b.fetched += m.CompressedBytes + batchOverhead
 	b.memory += memory + batchOverhead
-	share := budget / (held * len(b.brokers) * int(max(consumers.Load(), 1)))
+	share := budget / (heldFetches * len(b.brokers) * int(max(consumers.Load(), 1)))
 	share = min(max(share, minShare), maxShare)
 	b.set(share * b.fetched / b.memory)
 	if b.fetched > window {
@@ -89,6 +89,6 @@ func (b *bound) OnFetchBatchRead(broker kgo.BrokerMetadata, _ string, _ int32, m
 }
 
 // set sets the size of the next fetches, in bytes.
-func (b *bound) set(size int) {
+func (b *fetchLimiter) set(size int) {
 	b.client.UpdateFetchMaxBytes(int32(max(1, min(size, int(b.limit)))), b.partitionLimit)
 }

@@ -19,29 +19,29 @@ const maxBatch = 128 << 20
 
 // New returns a client with the options. kgo.FetchMaxBytes remains an upper limit.
 func New(options ...kgo.Opt) (*kgo.Client, error) {
-	return kgo.NewClient(bounded(options)...)
+	return kgo.NewClient(withDefaults(options)...)
 }
 
 // NewSession is New for a client that consumes in a group and produces in transactions.
 func NewSession(options ...kgo.Opt) (*kgo.GroupTransactSession, error) {
-	return kgo.NewGroupTransactSession(bounded(options)...)
+	return kgo.NewGroupTransactSession(withDefaults(options)...)
 }
 
-func bounded(options []kgo.Opt) []kgo.Opt {
+func withDefaults(options []kgo.Opt) []kgo.Opt {
 	return append([]kgo.Opt{
-		kgo.MaxDecompressBatchBytes(maxBatch), kgo.WithHooks(new(bound)),
-		kgo.MetadataMinAge(askAgain), kgo.RetryBackoffFn(retry),
+		kgo.MaxDecompressBatchBytes(maxBatch), kgo.WithHooks(new(fetchLimiter)),
+		kgo.MetadataMinAge(metadataMinAge), kgo.RetryBackoffFn(retryBackoff),
 	}, options...)
 }
 
-// askAgain is how soon a client may ask for metadata again. After most errors, it waits for that before it writes or
+// metadataMinAge is how soon a client may ask for metadata again. After most errors, it waits for that before it writes or
 // reads a partition again, also after CONCURRENT_TRANSACTIONS, which busy brokers answer all the time. Its default is 5
 // s.
-const askAgain = 100 * time.Millisecond
+const metadataMinAge = 100 * time.Millisecond
 
-// retry returns the pause after some failures, with jitter. The client's own grows to 5 s, for which a new leader would
+// retryBackoff returns the pause after some failures, with jitter. The client's own grows to 5 s, for which a new leader would
 // then wait.
-func retry(failures int) time.Duration {
+func retryBackoff(failures int) time.Duration {
 	pause := time.Duration(min(max(failures, 1), 4)) * 250 * time.Millisecond
 	return pause - rand.N(pause/4)
 }

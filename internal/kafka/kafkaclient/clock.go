@@ -7,15 +7,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// newest is the newest time that a broker has stamped on a record which this process has read, in nanoseconds since
+// newestBrokerTime is the newest time that a broker has stamped on a record which this process has read, in nanoseconds since
 // 1970.
-var newest atomic.Int64
+var newestBrokerTime atomic.Int64
 
 // Now returns the current time, or the newest time that a broker has stamped on a record read by this process, if that
 // is later. Signatures that brokers' clocks outdate are made with it, so that a slow clock here does not matter.
 func Now() time.Time {
 	now := time.Now()
-	if stamped := time.Unix(0, newest.Load()); stamped.After(now) {
+	if stamped := time.Unix(0, newestBrokerTime.Load()); stamped.After(now) {
 		return stamped
 	}
 
@@ -23,13 +23,13 @@ func Now() time.Time {
 }
 
 // OnFetchRecordBuffered implements kgo.HookFetchRecordBuffered.
-func (*bound) OnFetchRecordBuffered(r *kgo.Record) {
+func (*fetchLimiter) OnFetchRecordBuffered(r *kgo.Record) {
 	const logAppendTime = 1
 	if r.Attrs.TimestampType() != logAppendTime {
 		return
 	}
 
 	at := r.Timestamp.UnixNano()
-	for seen := newest.Load(); at > seen && !newest.CompareAndSwap(seen, at); seen = newest.Load() {
+	for seen := newestBrokerTime.Load(); at > seen && !newestBrokerTime.CompareAndSwap(seen, at); seen = newestBrokerTime.Load() {
 	}
 }

@@ -9,12 +9,12 @@ import (
 
 // A broker's clock counts if it is ahead of this machine's. Producers' timestamps prove nothing.
 func TestNowIsNotBehindTheBrokers(t *testing.T) {
-	t.Cleanup(func() { newest.Store(0) })
+	t.Cleanup(func() { newestBrokerTime.Store(0) })
 	const producers, brokers = 0, 1
 	ahead := time.Now().Add(time.Hour)
 	read := func(at time.Time, timestampType int8) {
 		r := &kgo.Record{Timestamp: at, Attrs: kgo.NewRecordAttrs(kgo.RecordAttrsOpts{TimestampType: timestampType})}
-		new(bound).OnFetchRecordBuffered(r)
+		new(fetchLimiter).OnFetchRecordBuffered(r)
 	}
 	read(ahead.Add(time.Hour), producers)
 	if now := Now(); now.After(ahead) {

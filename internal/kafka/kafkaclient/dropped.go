@@ -19,13 +19,13 @@ import (
 )
 
 const (
-	// lookEvery is how often the cluster is asked for its brokers, and how long it may take. With one broker, lookAlone
+	// pollInterval is how often the cluster is asked for its brokers, and how long it may take. With one broker, lookAlone
 	// is enough.
-	lookEvery, lookAlone = time.Second, 10 * time.Second
-	// blind is the number of failed looks after which no broker counts as dropped.
-	blind = 5
-	// remembered is how long a broker counts as dropped at most. Its address may have become that of others.
-	remembered = time.Minute
+	pollInterval, singleBrokerPollInterval = time.Second, 10 * time.Second
+	// maxFailedPolls is the number of failed looks after which no broker counts as dropped.
+	maxFailedPolls = 5
+	// droppedExpiry is how long a broker counts as dropped at most. Its address may have become that of others.
+	droppedExpiry = time.Minute
 )
 
 // Watcher ends the connections to brokers that the cluster has dropped (ADR 38).
@@ -35,8 +35,8 @@ const (
 // Shorter timeouts would fail requests to brokers that are only busy. It is safe for concurrent use.
 type Watcher struct {
 	log *slog.Logger
-	// own asks the cluster. It can reach every broker. dial is how it connects.
-	own  *kgo.Client
+	// metadataClient asks the cluster. It can reach every broker. dial is how it connects.
+	metadataClient  *kgo.Client
 	dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
 	mu      sync.Mutex
@@ -48,10 +48,10 @@ type Watcher struct {
 type address struct {
 	// alive ends its connections.
 	alive context.Context
-	cut   context.CancelFunc
+	disconnect   context.CancelFunc
 	// member is set if the cluster has listed it, last at the time listed. It is dropped if the cluster no longer does.
 	member, dropped bool
-	listed          time.Time
+	listedAt          time.Time
 }
 
 // NewWatcher returns a Watcher for clients with the options. Run must be called.
@@ -62,7 +62,7 @@ func NewWatcher(options []kgo.Opt, log *slog.Logger) (*Watcher, error) {
 	}
 
 	dial := own.OptValue(kgo.Dialer).(func(context.Context, string, string) (net.Conn, error))
-	return &Watcher{log: log, own: own, dial: dial, clients: map[*kgo.Client]bool{}, addrs: map[string]*address{}}, nil
+	return &Watcher{log: log, metadataClient: own, dial: dial, clients: map[*kgo.Client]bool{}, addrs: map[string]*address{}}, nil
 }
 
 // Options returns what has to follow the options that NewWatcher got, in each client.
@@ -89,7 +89,7 @@ var errDropped = errors.New("the cluster has dropped this broker")
 // connect dials. The failure of a dial is what makes a client look for another coordinator.
 func (w *Watcher) connect(ctx context.Context, network, addr string) (net.Conn, error) {
 	w.mu.Lock()
-	a := *w.atLocked(addr)
+	a := *w.addressLocked(addr)
 	w.mu.Unlock()
 	refused := &net.OpError{Op: "dial", Net: network, Err: errDropped}
 	if a.dropped {
@@ -102,7 +102,7 @@ func (w *Watcher) connect(ctx context.Context, network, addr string) (net.Conn, 
 	conn, err := w.dial(ctx, network, addr)
 	switch {
 	case err == nil:
-		return watched{conn, context.AfterFunc(a.alive, func() { _ = conn.Close() })}, nil
+		return watchedConn{conn, context.AfterFunc(a.alive, func() { _ = conn.Close() })}, nil
 	case a.alive.Err() != nil:
 		return nil, refused
 	}
@@ -110,7 +110,7 @@ func (w *Watcher) connect(ctx context.Context, network, addr string) (net.Conn, 
 	return nil, err
 }
 
-func (w *Watcher) atLocked(addr string) *address {
+func (w *Watcher) addressLocked(addr string) *address {
 	a := w.addrs[addr]
 	if a == nil {
 		a = &address{}
@@ -118,39 +118,39 @@ func (w *Watcher) atLocked(addr string) *address {
 	}
 
 	if a.alive == nil || a.alive.Err() != nil {
-		a.alive, a.cut = context.WithCancel(context.Background())
+		a.alive, a.disconnect = context.WithCancel(context.Background())
 	}
 
 	return a
 }
 
-// watched is a connection that can be cut.
-type watched struct {
+// watchedConn is a connection that can be cut.
+type watchedConn struct {
 	net.Conn
-	forget func() bool
+	stopWatching func() bool
 }
 
 // Close implements net.Conn.
-func (c watched) Close() error {
-	c.forget()
+func (c watchedConn) Close() error {
+	c.stopWatching()
 	return c.Conn.Close()
 }
 
 // Run watches until ctx ends, and then returns nil.
 func (w *Watcher) Run(ctx context.Context) error {
-	defer w.own.Close()
-	var asked kmsg.Requestor = w.own
+	defer w.metadataClient.Close()
+	var asked kmsg.Requestor = w.metadataClient
 	for failures, pause := 0, time.Duration(0); backoff.Sleep(ctx, pause) == nil; {
 		req := kmsg.NewPtrMetadataRequest()
 		req.Topics = []kmsg.MetadataRequestTopic{} // nil means all
-		within, cancel := context.WithTimeout(ctx, lookEvery)
+		within, cancel := context.WithTimeout(ctx, pollInterval)
 		resp, err := req.RequestWith(within, asked)
 		cancel()
-		pause = lookEvery
+		pause = pollInterval
 		if err != nil || len(resp.Brokers) == 0 {
-			asked, pause = w.own, lookEvery/4
-			if failures == blind { // the client takes the brokers in turn
-				w.forget()
+			asked, pause = w.metadataClient, pollInterval/4
+			if failures == maxFailedPolls { // the client takes the brokers in turn
+				w.clearDropped()
 			}
 
 			failures++
@@ -158,32 +158,32 @@ func (w *Watcher) Run(ctx context.Context) error {
 		}
 
 		failures = 0
-		if asked == kmsg.Requestor(w.own) { // stay with one, which takes one connection
-			asked = w.own.Broker(int(resp.Brokers[rand.N(len(resp.Brokers))].NodeID))
+		if asked == kmsg.Requestor(w.metadataClient) { // stay with one, which takes one connection
+			asked = w.metadataClient.Broker(int(resp.Brokers[rand.N(len(resp.Brokers))].NodeID))
 		}
-		if w.learn(resp.Brokers) == 1 {
-			pause = lookAlone
+		if w.updateBrokers(resp.Brokers) == 1 {
+			pause = singleBrokerPollInterval
 		}
 	}
 
 	return nil
 }
 
-// learn cuts off the brokers that are no longer listed. It returns how many are, or have lately been.
-func (w *Watcher) learn(brokers []kmsg.MetadataResponseBroker) (members int) {
+// updateBrokers cuts off the brokers that are no longer listed. It returns how many are, or have lately been.
+func (w *Watcher) updateBrokers(brokers []kmsg.MetadataResponseBroker) (members int) {
 	w.mu.Lock()
 	listed := map[*address]bool{}
 	for _, b := range brokers {
-		a := w.atLocked(net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))))
+		a := w.addressLocked(net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))))
 		a.member = true
 		a.dropped = false
-		a.listed = time.Now()
+		a.listedAt = time.Now()
 		listed[a] = true
 	}
 
 	var gone []string
 	for addr, a := range w.addrs {
-		if a.dropped && time.Since(a.listed) > remembered {
+		if a.dropped && time.Since(a.listedAt) > droppedExpiry {
 			a.member, a.dropped = false, false
 		}
 		if a.member {
@@ -197,7 +197,7 @@ func (w *Watcher) learn(brokers []kmsg.MetadataResponseBroker) (members int) {
 	clients := slices.Collect(maps.Keys(w.clients))
 	for _, a := range w.addrs {
 		if len(gone) > 0 && !listed[a] {
-			a.cut()
+			a.disconnect()
 		}
 	}
 	w.mu.Unlock()
@@ -211,8 +211,8 @@ func (w *Watcher) learn(brokers []kmsg.MetadataResponseBroker) (members int) {
 	return members
 }
 
-// forget lets clients try every broker again.
-func (w *Watcher) forget() {
+// clearDropped lets clients try every broker again.
+func (w *Watcher) clearDropped() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, a := range w.addrs {

@@ -23,9 +23,9 @@ func TestDroppedBroker(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer w.own.Close()
+	defer w.metadataClient.Close()
 	both := []kmsg.MetadataResponseBroker{{Host: "stays", Port: 1}, {Host: "freezes", Port: 1}}
-	w.learn(both)
+	w.updateBrokers(both)
 	conns := map[string]net.Conn{}
 	for _, addr := range []string{"stays:1", "freezes:1", "seed:1"} {
 		if conns[addr], err = w.connect(t.Context(), "tcp", addr); err != nil {
@@ -34,14 +34,14 @@ func TestDroppedBroker(t *testing.T) {
 		defer conns[addr].Close()
 	}
 
-	w.learn(both[:1])
+	w.updateBrokers(both[:1])
 	for _, addr := range []string{"freezes:1", "seed:1"} {
 		if _, err := conns[addr].Read(make([]byte, 1)); err == nil { // it would block
 			t.Errorf("%s has answered", addr)
 		}
 	}
 
-	if !conns["stays:1"].(watched).forget() {
+	if !conns["stays:1"].(watchedConn).stopWatching() {
 		t.Error("the connection to a healthy broker was cut")
 	}
 
@@ -57,14 +57,14 @@ func TestDroppedBroker(t *testing.T) {
 		t.Errorf("while it is away: %v, %v", err, dial("freezes:1"))
 	}
 
-	w.learn(both)
+	w.updateBrokers(both)
 	if dial("freezes:1") != nil {
 		t.Error("it is back, but cannot be dialed")
 	}
 
-	w.learn(both[:1])
-	w.addrs["freezes:1"].listed = time.Now().Add(-2 * remembered)
-	w.learn(both[:1])
+	w.updateBrokers(both[:1])
+	w.addrs["freezes:1"].listedAt = time.Now().Add(-2 * droppedExpiry)
+	w.updateBrokers(both[:1])
 	if dial("freezes:1") != nil {
 		t.Error("its address can never be used again")
 	}

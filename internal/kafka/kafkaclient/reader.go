@@ -41,8 +41,9 @@ func (r *Reader) Close() {
 	r.Client.Close()
 }
 
-// Own returns a copy of a record, to be kept. A record itself keeps everything in memory that was fetched with it.
-func Own(r *kgo.Record) *kgo.Record {
+// CloneRecord returns a copy of a record, to be kept. A record itself keeps everything in memory that was fetched with
+// it.
+func CloneRecord(r *kgo.Record) *kgo.Record {
 	own := *r
 	own.Key = bytes.Clone(r.Key)
 	own.Value = bytes.Clone(r.Value)

@@ -66,7 +66,7 @@ func At(ctx context.Context, opts []kgo.Opt, topic string, partition int32, offs
 					event.ErrCorrupt, topic, partition, want)
 			}
 
-			out = append(out, kafkaclient.Own(rec))
+			out = append(out, kafkaclient.CloneRecord(rec))
 		}
 
 		if len(out) < len(offsets) && last >= 0 && offsets[len(out)] > last+near {

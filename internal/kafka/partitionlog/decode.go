@@ -14,10 +14,10 @@ import (
 // batchOverhead is the size of a batch up to its length, which does not count it.
 const batchOverhead = 8 + 4
 
-// end returns the offset after the last complete batch.
-func end(batches []byte, next int64) (int64, error) {
+// nextOffset returns the offset after the last complete batch.
+func nextOffset(batches []byte, next int64) (int64, error) {
 	for {
-		b, rest, err := first(batches)
+		b, rest, err := firstBatch(batches)
 		if b == nil || err != nil {
 			return next, err
 		}
@@ -30,8 +30,8 @@ func end(batches []byte, next int64) (int64, error) {
 	}
 }
 
-// first returns the first complete batch; nil if there is none. The broker may cut the last one off.
-func first(batches []byte) (batch, rest []byte, err error) {
+// firstBatch returns the first complete batch; nil if there is none. The broker may cut the last one off.
+func firstBatch(batches []byte) (batch, rest []byte, err error) {
 	const headerBytes = 61
 	if len(batches) < headerBytes {
 		return nil, nil, nil
@@ -55,12 +55,12 @@ type decoder struct {
 	buf        []byte
 	record     kgo.Record
 	batch      kmsg.RecordBatch
-	// open are the producers whose current transaction is aborted.
-	open map[int64]bool
+	// aborting are the producers whose current transaction is aborted.
+	aborting map[int64]bool
 }
 
 func newDecoder(s Span) *decoder {
-	d := &decoder{record: kgo.Record{Topic: s.Topic, Partition: s.Partition}, open: map[int64]bool{}}
+	d := &decoder{record: kgo.Record{Topic: s.Topic, Partition: s.Partition}, aborting: map[int64]bool{}}
 	d.decompress = kgo.DefaultDecompressor(d)
 	return d
 }
@@ -73,11 +73,11 @@ func (d *decoder) PutDecompressBytes([]byte) {}
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// each calls f with the committed records of a response, in order. The record is valid only during the call.
-func (d *decoder) each(r response, f func(*kgo.Record) error) error {
-	clear(d.open)
+// decodeResponse calls f with the committed records of a response, in order. The record is valid only during the call.
+func (d *decoder) decodeResponse(r response, f func(*kgo.Record) error) error {
+	clear(d.aborting)
 	for batches := r.batches; ; {
-		raw, rest, err := first(batches)
+		raw, rest, err := firstBatch(batches)
 		if raw == nil || err != nil {
 			return err
 		}
@@ -94,18 +94,18 @@ func (d *decoder) each(r response, f func(*kgo.Record) error) error {
 		}
 
 		for len(r.aborted) > 0 && r.aborted[0].FirstOffset <= b.FirstOffset+int64(b.LastOffsetDelta) {
-			d.open[r.aborted[0].ProducerID] = true
+			d.aborting[r.aborted[0].ProducerID] = true
 			r.aborted = r.aborted[1:]
 		}
 
 		attrs := uint16(b.Attributes)
 		if control := attrs&(1<<5) != 0; control {
-			delete(d.open, b.ProducerID) // whether it commits or aborts, the transaction has ended
+			delete(d.aborting, b.ProducerID) // whether it commits or aborts, the transaction has ended
 			continue
 		}
 
 		transactional := attrs&(1<<4) != 0
-		if transactional && d.open[b.ProducerID] {
+		if transactional && d.aborting[b.ProducerID] {
 			continue
 		}
 
@@ -113,14 +113,14 @@ func (d *decoder) each(r response, f func(*kgo.Record) error) error {
 			Transactional: transactional,
 			TimestampType: int8(attrs >> 3 & 1),
 		})
-		if err := d.records(f); err != nil {
+		if err := d.decodeBatch(f); err != nil {
 			return err
 		}
 	}
 }
 
-// records decodes the current batch (KIP-98, "RecordBatch" and "Record").
-func (d *decoder) records(f func(*kgo.Record) error) error {
+// decodeBatch decodes the current batch (KIP-98, "RecordBatch" and "Record").
+func (d *decoder) decodeBatch(f func(*kgo.Record) error) error {
 	b, rec := &d.batch, &d.record
 	data := b.Records
 	if codec := kgo.CompressionCodecType(b.Attributes & 7); codec != kgo.CodecNone {

@@ -20,10 +20,10 @@ import (
 // record and every header before it returns them. Rebuilding a state from millions of records takes half the time this
 // way, and no more memory than two responses and one decompressed batch.
 type fetcher struct {
-	cl        *kgo.Client
+	client        *kgo.Client
 	topic     string
 	partition int32
-	id        [16]byte
+	topicID        [16]byte
 	leader    int32 // -1 while it is not known
 }
 
@@ -32,8 +32,8 @@ const (
 	fetchBytes = 1 << 20
 	// fetchWait is how long the broker waits for records.
 	fetchWait = 250 * time.Millisecond
-	// fetchPatience is how long a fetch is retried before the error is reported.
-	fetchPatience = 10 * time.Second
+	// fetchRetryTimeout is how long a fetch is retried before the error is reported.
+	fetchRetryTimeout = 10 * time.Second
 )
 
 // response has the batches of one fetch.
@@ -67,13 +67,13 @@ func (f *fetcher) run(ctx context.Context, from, to int64, out chan<- response) 
 func (f *fetcher) fetch(ctx context.Context, offset int64) response {
 	began := time.Now()
 	for attempt := 0; ; attempt++ {
-		r, err := f.try(ctx, offset)
+		r, err := f.fetchOnce(ctx, offset)
 		if err == nil {
 			return r
 		}
 
 		known := new(kerr.Error)
-		if errors.As(err, &known) && !known.Retriable || time.Since(began) > fetchPatience ||
+		if errors.As(err, &known) && !known.Retriable || time.Since(began) > fetchRetryTimeout ||
 			backoff.Wait(ctx, 10*time.Millisecond, time.Second, attempt) != nil {
 			return response{next: offset, err: fmt.Errorf("%w: %w", event.ErrUnavailable, err)}
 		}
@@ -82,9 +82,9 @@ func (f *fetcher) fetch(ctx context.Context, offset int64) response {
 	}
 }
 
-func (f *fetcher) try(ctx context.Context, offset int64) (r response, err error) {
+func (f *fetcher) fetchOnce(ctx context.Context, offset int64) (r response, err error) {
 	if f.leader < 0 {
-		if err := f.locate(ctx); err != nil {
+		if err := f.findLeader(ctx); err != nil {
 			return r, err
 		}
 	}
@@ -101,10 +101,10 @@ func (f *fetcher) try(ctx context.Context, offset int64) (r response, err error)
 	part.FetchOffset = offset
 	part.PartitionMaxBytes = fetchBytes
 	topic.Topic = f.topic
-	topic.TopicID = f.id
+	topic.TopicID = f.topicID
 	topic.Partitions = append(topic.Partitions, part)
 	req.Topics = append(req.Topics, topic)
-	resp, err := req.RequestWith(ctx, f.cl.Broker(int(f.leader)))
+	resp, err := req.RequestWith(ctx, f.client.Broker(int(f.leader)))
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
@@ -117,7 +117,7 @@ func (f *fetcher) try(ctx context.Context, offset int64) (r response, err error)
 
 	p := &resp.Topics[0].Partitions[0]
 	if err := kerr.ErrorForCode(p.ErrorCode); errors.Is(err, kerr.OffsetOutOfRange) {
-		return f.skip(ctx, offset, err)
+		return f.skipDeleted(ctx, offset, err)
 	} else if err != nil {
 		return r, err
 	}
@@ -126,13 +126,13 @@ func (f *fetcher) try(ctx context.Context, offset int64) (r response, err error)
 	slices.SortFunc(r.aborted, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return int(a.FirstOffset - b.FirstOffset)
 	})
-	r.next, err = end(r.batches, offset)
+	r.next, err = nextOffset(r.batches, offset)
 	return r, err
 }
 
-// skip continues at the beginning of the log if that is after the offset, because retention has deleted records.
-func (f *fetcher) skip(ctx context.Context, offset int64, refused error) (response, error) {
-	starts, err := Starts(ctx, kadm.NewClient(f.cl), f.partition, f.topic)
+// skipDeleted continues at the beginning of the log if that is after the offset, because retention has deleted records.
+func (f *fetcher) skipDeleted(ctx context.Context, offset int64, refused error) (response, error) {
+	starts, err := Starts(ctx, kadm.NewClient(f.client), f.partition, f.topic)
 	if err != nil {
 		return response{}, err
 	}
@@ -143,9 +143,9 @@ func (f *fetcher) skip(ctx context.Context, offset int64, refused error) (respon
 	return response{next: starts[f.topic]}, nil
 }
 
-// locate asks for the partition's leader and the topic's ID.
-func (f *fetcher) locate(ctx context.Context) error {
-	topics, err := kadm.NewClient(f.cl).ListTopics(ctx, f.topic)
+// findLeader asks for the partition's leader and the topic's ID.
+func (f *fetcher) findLeader(ctx context.Context) error {
+	topics, err := kadm.NewClient(f.client).ListTopics(ctx, f.topic)
 	if err != nil {
 		return err
 	}
@@ -163,6 +163,6 @@ func (f *fetcher) locate(ctx context.Context) error {
 		return p.Err
 	}
 
-	f.id, f.leader = t.ID, p.Leader
+	f.topicID, f.leader = t.ID, p.Leader
 	return nil
 }

@@ -16,13 +16,13 @@ import (
 // Ends returns the end offset of the partition in each topic, including open transactions.
 func Ends(ctx context.Context, adm *kadm.Client, partition int32, topics ...string) (map[string]int64, error) {
 	listed, err := adm.ListEndOffsets(ctx, topics...)
-	return offsets(listed, err, partition, topics)
+	return partitionOffsets(listed, err, partition, topics)
 }
 
 // Starts returns the first offset of the partition in each topic.
 func Starts(ctx context.Context, adm *kadm.Client, partition int32, topics ...string) (map[string]int64, error) {
 	listed, err := adm.ListStartOffsets(ctx, topics...)
-	return offsets(listed, err, partition, topics)
+	return partitionOffsets(listed, err, partition, topics)
 }
 
 // Since returns the offset of the first record in each topic that is not older than ms, in milliseconds since 1970.
@@ -34,19 +34,19 @@ func Since(
 	topics ...string,
 ) (map[string]int64, error) {
 	listed, err := adm.ListOffsetsAfterMilli(ctx, ms, topics...)
-	return offsets(listed, err, partition, topics)
+	return partitionOffsets(listed, err, partition, topics)
 }
 
 // Settled reports whether no transaction is open before the end of the span.
 func Settled(ctx context.Context, adm *kadm.Client, s Span) (bool, error) {
 	listed, err := adm.ListCommittedOffsets(ctx, s.Topic)
-	stable, err := offsets(listed, err, s.Partition, []string{s.Topic})
+	stable, err := partitionOffsets(listed, err, s.Partition, []string{s.Topic})
 	return err == nil && stable[s.Topic] >= s.To, err
 }
 
-// offsets returns the offsets of one partition. It ignores err if the partition has an answer, because err may be about
+// partitionOffsets returns the offsets of one partition. It ignores err if the partition has an answer, because err may be about
 // others, such as partitions without a leader.
-func offsets(listed kadm.ListedOffsets, err error, partition int32, topics []string) (map[string]int64, error) {
+func partitionOffsets(listed kadm.ListedOffsets, err error, partition int32, topics []string) (map[string]int64, error) {
 	out := make(map[string]int64, len(topics))
 	for _, t := range topics {
 		o, ok := listed.Lookup(t, partition)

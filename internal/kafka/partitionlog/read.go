@@ -63,7 +63,7 @@ func Read(
 	defer cancel()
 	responses := make(chan response)
 	fetching.Go(func() {
-		(&fetcher{cl: cl, topic: s.Topic, partition: s.Partition, leader: -1}).run(ctx, s.From, s.To, responses)
+		(&fetcher{client: cl, topic: s.Topic, partition: s.Partition, leader: -1}).run(ctx, s.From, s.To, responses)
 	})
 	d := newDecoder(s)
 	next := s.From
@@ -76,7 +76,7 @@ func Read(
 
 		if r.next > next {
 			var failed error
-			err := d.each(r, func(rec *kgo.Record) error {
+			err := d.decodeResponse(r, func(rec *kgo.Record) error {
 				if rec.Offset < next || rec.Offset >= s.To {
 					return nil
 				}

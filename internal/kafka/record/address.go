@@ -10,15 +10,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// subject adds the header ce_subject of a stream in a boundary: "student/s-1".
-func (e *Encoder) subject(a *event.Address) {
+// addSubject adds the header ce_subject of a stream in a boundary: "student/s-1".
+func (e *Encoder) addSubject(a *event.Address) {
 	if a.Boundary != "" {
-		e.joined(hSubject, a.Aggregate, "/", string(a.Stream))
+		e.addJoined(hSubject, a.Aggregate, "/", string(a.Stream))
 	}
 }
 
-// joined adds a header whose value is the concatenation of parts.
-func (e *Encoder) joined(key string, parts ...string) {
+// addJoined adds a header whose value is the concatenation of parts.
+func (e *Encoder) addJoined(key string, parts ...string) {
 	size := 0
 	for _, p := range parts {
 		size += len(p)
@@ -30,7 +30,7 @@ func (e *Encoder) joined(key string, parts ...string) {
 		e.bytes.cur = append(e.bytes.cur, p...)
 	}
 
-	e.made(key, from)
+	e.addAppended(key, from)
 }
 
 // addressOf returns the address that a record of a log has by its key and, in a boundary, its subject. If it is
@@ -51,7 +51,7 @@ func addressOf(log string, boundary bool, key, subject []byte, names *Names) (a 
 		}
 
 		tenant = key
-		hasTenant = view(key) != event.NoTenant
+		hasTenant = unsafeString(key) != event.NoTenant
 	} else if at := bytes.IndexByte(key, '/'); at >= 0 {
 		tenant = key[:at]
 		id = key[at+1:]
@@ -61,7 +61,7 @@ func addressOf(log string, boundary bool, key, subject []byte, names *Names) (a 
 	if hasTenant {
 		a.Tenant = printable(tenant, event.MaxTenant)
 		if err == nil {
-			err = event.CheckTenant(view(tenant))
+			err = event.CheckTenant(unsafeString(tenant))
 		}
 	}
 
@@ -111,11 +111,11 @@ func header(r *kgo.Record, key string) []byte {
 	return nil
 }
 
-// transaction adds the header ce_transaction of a transaction's event: its type and its subject,
+// addTransaction adds the header ce_transaction of a transaction's event: its type and its subject,
 // "school.v1.Enrol;student/s-1".
-func (e *Encoder) transaction(t *event.Transaction) {
+func (e *Encoder) addTransaction(t *event.Transaction) {
 	if t.Type != "" {
-		e.joined(hTransaction, t.Type, ";", t.Aggregate, "/", string(t.Stream))
+		e.addJoined(hTransaction, t.Type, ";", t.Aggregate, "/", string(t.Stream))
 	}
 }
 

@@ -14,32 +14,32 @@ import (
 func (e *Encoder) Command(c *event.Command, topic string, partition int32, content string, data []byte) *kgo.Record {
 	e.reserve(21, 2*maxNumber+2*maxTime)
 	from := len(e.headers.cur)
-	e.text(hID, c.ID)
-	e.text(hType, c.Type)
+	e.addText(hID, c.ID)
+	e.addText(hType, c.Type)
 	e.add(hContentType, contentType(content))
 	if !c.Time.IsZero() {
-		e.time(hTime, c.Time)
+		e.addTime(hTime, c.Time)
 	}
 	if c.ExpectedVersion != nil {
-		e.number(hExpectedVersion, int64(*c.ExpectedVersion))
+		e.addNumber(hExpectedVersion, int64(*c.ExpectedVersion))
 	}
 
-	e.text(hDeadline, c.Deadline)
-	e.text(hCausationID, c.CausationID)
-	e.text(hCorrelationID, c.CorrelationID)
-	e.text(hTraceParent, c.TraceParent)
-	e.text(hAuth, c.Auth)
-	e.text(hVariant, c.Variant)
+	e.addText(hDeadline, c.Deadline)
+	e.addText(hCausationID, c.CausationID)
+	e.addText(hCorrelationID, c.CorrelationID)
+	e.addText(hTraceParent, c.TraceParent)
+	e.addText(hAuth, c.Auth)
+	e.addText(hVariant, c.Variant)
 	if c.Reactions > 0 {
-		e.number(hReactions, int64(c.Reactions))
+		e.addNumber(hReactions, int64(c.Reactions))
 	}
 
-	e.text(hOrigin, c.Origin)
+	e.addText(hOrigin, c.Origin)
 	if c.Cause.Reactor != "" {
-		e.text(hCause, causeText(c.Cause))
+		e.addText(hCause, causeText(c.Cause))
 	}
 	if !c.After.IsZero() {
-		e.time(hAfter, c.After)
+		e.addTime(hAfter, c.After)
 	}
 	if c.ReturnState {
 		e.add(hReturn, returnState)
@@ -69,7 +69,7 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 		h := &r.Headers[i]
 		switch h.Key {
 		case hID:
-			if event.CheckCommandID(view(h.Value)) != nil {
+			if event.CheckCommandID(unsafeString(h.Value)) != nil {
 				bad(hID, h.Value, "1 to 64 printable ASCII characters")
 				continue
 			}
@@ -97,7 +97,7 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 
 			content = names.intern(h.Value)
 		case hTime:
-			t, perr := time.Parse(time.RFC3339Nano, view(h.Value))
+			t, perr := time.Parse(time.RFC3339Nano, unsafeString(h.Value))
 			t = t.UTC()
 			// Events have only microseconds, in which it must not be the zero time.
 			if perr != nil || t.Truncate(time.Microsecond).IsZero() || t.Year() < 1 || t.Year() > 9999 {
@@ -107,7 +107,7 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 
 			c.Time = t
 		case hExpectedVersion:
-			v, ok := isDigits(h.Value)
+			v, ok := parseDigits(h.Value)
 			if !ok {
 				bad(hExpectedVersion, h.Value, "a version, 0 or more")
 				continue
@@ -151,7 +151,7 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 			// variant. Overlong values are cut to a length that is still too long for an assignment.
 			c.Variant = string(h.Value[:min(len(h.Value), event.MaxAssignment+1)])
 		case hReactions:
-			n, ok := isDigits(h.Value)
+			n, ok := parseDigits(h.Value)
 			if !ok {
 				bad(hReactions, h.Value, "a number, 0 or more")
 				continue
@@ -159,11 +159,11 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 
 			c.Reactions = int(n)
 		case hReturn:
-			c.ReturnState = view(h.Value) == "state"
+			c.ReturnState = unsafeString(h.Value) == "state"
 		case hAwaited:
-			c.Awaited = view(h.Value) == "1"
+			c.Awaited = unsafeString(h.Value) == "1"
 		case hSpecVersion:
-			if view(h.Value) != "1.0" {
+			if unsafeString(h.Value) != "1.0" {
 				bad(hSpecVersion, h.Value, "1.0")
 			}
 		}

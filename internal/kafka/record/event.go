@@ -14,35 +14,35 @@ func (e *Encoder) Event(env *event.Envelope, topic string) *kgo.Record {
 	e.reserve(22, len(env.Stream)+4*maxNumber+2*maxTime)
 	from := len(e.headers.cur)
 	e.add(hSpecVersion, specVersion)
-	e.eventSource(env, topic)
+	e.addEventSource(env, topic)
 	at := len(e.bytes.cur)
 	e.bytes.cur = event.AppendEventID(e.bytes.cur, env.Stream, env.Version)
-	e.made(hID, at)
-	e.text(hType, env.Type)
-	e.time(hTime, env.Time)
-	e.time(hRecordedTime, env.RecordedTime)
-	e.number(hStreamVersion, int64(env.Version))
-	e.number(hCommandOffset, env.CommandOffset)
+	e.addAppended(hID, at)
+	e.addText(hType, env.Type)
+	e.addTime(hTime, env.Time)
+	e.addTime(hRecordedTime, env.RecordedTime)
+	e.addNumber(hStreamVersion, int64(env.Version))
+	e.addNumber(hCommandOffset, env.CommandOffset)
 	if env.LastOfCommand {
 		e.add(hLastOfCommand, one)
 	}
 
-	e.text(hCausationID, env.CausationID)
-	e.text(hCorrelationID, env.CorrelationID)
-	e.text(hTraceParent, env.TraceParent)
-	e.text(hAuth, env.Principal)
-	e.text(hVariant, env.Variant)
+	e.addText(hCausationID, env.CausationID)
+	e.addText(hCorrelationID, env.CorrelationID)
+	e.addText(hTraceParent, env.TraceParent)
+	e.addText(hAuth, env.Principal)
+	e.addText(hVariant, env.Variant)
 	if env.Reactions > 0 {
-		e.number(hReactions, int64(env.Reactions))
+		e.addNumber(hReactions, int64(env.Reactions))
 	}
 
-	e.text(hOrigin, env.Origin)
+	e.addText(hOrigin, env.Origin)
 	if env.Awaited {
 		e.add(hAwaited, one)
 	}
 
-	e.transaction(&env.Transaction)
-	return e.record(topic, env.Partition, env.Address(), e.body(env.Type, env.ContentType, env.Data), from)
+	e.addTransaction(&env.Transaction)
+	return e.record(topic, env.Partition, env.Address(), e.addBodyHeaders(env.Type, env.ContentType, env.Data), from)
 }
 
 // PeekEvent returns the type and the recorded time of an event, which is much quicker than ParseEvent. It returns false
@@ -94,12 +94,12 @@ func ParseEvent(r *kgo.Record, log string, names *Names, env *event.Envelope) er
 			env.RecordedTime, ok = names.recordedTime(h.Value)
 		case hStreamVersion:
 			var v int64
-			v, ok = isDigits(h.Value)
+			v, ok = parseDigits(h.Value)
 			env.Version = event.Version(v)
 		case hCommandOffset:
-			env.CommandOffset, ok = isDigits(h.Value)
+			env.CommandOffset, ok = parseDigits(h.Value)
 		case hLastOfCommand:
-			env.LastOfCommand = view(h.Value) == "1"
+			env.LastOfCommand = unsafeString(h.Value) == "1"
 		case hCausationID:
 			env.CausationID = string(h.Value)
 		case hCorrelationID:
@@ -112,12 +112,12 @@ func ParseEvent(r *kgo.Record, log string, names *Names, env *event.Envelope) er
 			env.Variant = string(h.Value) // not interned: it contains a unit, and rarely repeats
 		case hReactions:
 			var n int64
-			n, ok = isDigits(h.Value)
+			n, ok = parseDigits(h.Value)
 			env.Reactions = int(n)
 		case hOrigin:
 			env.Origin = string(h.Value)
 		case hAwaited:
-			env.Awaited = view(h.Value) == "1"
+			env.Awaited = unsafeString(h.Value) == "1"
 		}
 
 		if !ok {
@@ -141,7 +141,7 @@ func ParseEvent(r *kgo.Record, log string, names *Names, env *event.Envelope) er
 	env.Stream = a.Stream
 	env.Data = r.Value
 	var buf [event.MaxStreamID + maxNumber + 1]byte
-	if want := event.AppendEventID(buf[:0], env.Stream, env.Version); string(want) != view(id) {
+	if want := event.AppendEventID(buf[:0], env.Stream, env.Version); string(want) != unsafeString(id) {
 		return foreign(fmt.Sprintf("header ce_id is %q", clip(id)))
 	}
 	if env.Time.IsZero() {

@@ -40,8 +40,8 @@ const Framed = "application/protobuf; framing=confluent"
 
 var framed = []byte(Framed)
 
-// body adds the headers content-type and those of the schema, and returns the value for the body.
-func (e *Encoder) body(typ, content string, data []byte) []byte {
+// addBodyHeaders adds the headers content-type and those of the schema, and returns the value for the body.
+func (e *Encoder) addBodyHeaders(typ, content string, data []byte) []byte {
 	if data == nil {
 		data = []byte{} // a null value would be a deletion on a compacted topic
 	}
@@ -99,20 +99,20 @@ func unframe(r *kgo.Record, content *kgo.RecordHeader) bool {
 	return true
 }
 
-// eventSource adds ce_source of an event, which identifies it together with ce_id. So it has the aggregate type, not
+// addEventSource adds ce_source of an event, which identifies it together with ce_id. So it has the aggregate type, not
 // the boundary, and the tenant: /<prefix>/tenants/<tenant>/<aggregate>.
-func (e *Encoder) eventSource(env *event.Envelope, topic string) {
+func (e *Encoder) addEventSource(env *event.Envelope, topic string) {
 	source := e.source(topic)
 	if env.Boundary == "" && env.Tenant == "" {
 		e.add(hSource, source)
 		return
 	}
 
-	base := view(source[:bytes.LastIndexByte(source, '/')+1])
+	base := unsafeString(source[:bytes.LastIndexByte(source, '/')+1])
 	if env.Tenant == "" {
-		e.joined(hSource, base, env.Aggregate)
+		e.addJoined(hSource, base, env.Aggregate)
 	} else {
-		e.joined(hSource, base, "tenants/", env.Tenant, "/", env.Aggregate)
+		e.addJoined(hSource, base, "tenants/", env.Tenant, "/", env.Aggregate)
 	}
 }
 

@@ -115,7 +115,7 @@ func (e *Encoder) Body(size int, encode func([]byte) ([]byte, error)) ([]byte, e
 
 // record returns a record with the headers that start at index from.
 func (e *Encoder) record(topic string, partition int32, a event.Address, value []byte, from int) *kgo.Record {
-	e.subject(&a)
+	e.addSubject(&a)
 	e.records.reserve(1, maxRecordSlab)
 	h := e.headers.cur
 	e.records.cur = append(e.records.cur, kgo.Record{
@@ -132,7 +132,7 @@ func (e *Encoder) add(key string, value []byte) {
 	e.headers.cur = append(e.headers.cur, kgo.RecordHeader{Key: key, Value: value})
 }
 
-func (e *Encoder) text(key, value string) {
+func (e *Encoder) addText(key, value string) {
 	if value == "" {
 		return
 	}
@@ -140,17 +140,17 @@ func (e *Encoder) text(key, value string) {
 	e.add(key, unsafe.Slice(unsafe.StringData(value), len(value))) // safe, because kgo never writes to values
 }
 
-func (e *Encoder) made(key string, from int) {
+func (e *Encoder) addAppended(key string, from int) {
 	e.add(key, e.bytes.cur[from:len(e.bytes.cur):len(e.bytes.cur)])
 }
 
-func (e *Encoder) number(key string, n int64) {
+func (e *Encoder) addNumber(key string, n int64) {
 	from := len(e.bytes.cur)
 	e.bytes.cur = strconv.AppendInt(e.bytes.cur, n, 10)
-	e.made(key, from)
+	e.addAppended(key, from)
 }
 
-func (e *Encoder) time(key string, t time.Time) {
+func (e *Encoder) addTime(key string, t time.Time) {
 	if e.lastText != nil && t.Equal(e.last) {
 		e.add(key, e.lastText)
 		return
@@ -158,7 +158,7 @@ func (e *Encoder) time(key string, t time.Time) {
 
 	from := len(e.bytes.cur)
 	e.bytes.cur = t.UTC().AppendFormat(e.bytes.cur, time.RFC3339Nano)
-	e.made(key, from)
+	e.addAppended(key, from)
 	e.last = t
 	e.lastText = e.bytes.cur[from:len(e.bytes.cur):len(e.bytes.cur)]
 }
@@ -180,7 +180,7 @@ func contentType(s string) []byte {
 	return []byte(s)
 }
 
-func isDigits(b []byte) (int64, bool) {
+func parseDigits(b []byte) (int64, bool) {
 	if len(b) == 0 || len(b) > 19 {
 		return 0, false
 	}
@@ -197,7 +197,7 @@ func isDigits(b []byte) (int64, bool) {
 	return n, n >= 0
 }
 
-// view returns b as a string without copying. The string must not outlive b.
-func view(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+// unsafeString returns b as a string without copying. The string must not outlive b.
+func unsafeString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
 func keyBytes(key string) []byte { return unsafe.Slice(unsafe.StringData(key), len(key)) }

@@ -5,7 +5,7 @@ import "time"
 // Names interns strings that repeat in every record: types, content types and times. The zero value is ready to use. It
 // is not safe for concurrent use. A nil *Names interns nothing.
 type Names struct {
-	m map[string]string
+	interned map[string]string
 	// recorded and effective are the last times read. Many consecutive records have the same ones.
 	recorded, effective lastTime
 }
@@ -39,7 +39,7 @@ func (l *lastTime) parse(b []byte) (time.Time, bool) {
 		return l.at, true
 	}
 
-	t, err := time.Parse(time.RFC3339Nano, view(b))
+	t, err := time.Parse(time.RFC3339Nano, unsafeString(b))
 	if err != nil {
 		return time.Time{}, false
 	}
@@ -60,16 +60,16 @@ func (n *Names) intern(b []byte) string {
 		return string(b)
 	}
 
-	if s, ok := n.m[string(b)]; ok {
+	if s, ok := n.interned[string(b)]; ok {
 		return s
 	}
 
 	s := string(b)
-	if n.m == nil {
-		n.m = map[string]string{}
+	if n.interned == nil {
+		n.interned = map[string]string{}
 	}
-	if len(n.m) < internLimit {
-		n.m[s] = s
+	if len(n.interned) < internLimit {
+		n.interned[s] = s
 	}
 
 	return s

@@ -21,17 +21,17 @@ func (e *Encoder) Outcome(o *event.Outcome, topic string) *kgo.Record {
 	e.bytes.cur = strconv.AppendInt(e.bytes.cur, int64(o.Partition), 10)
 	e.bytes.cur = append(e.bytes.cur, '-')
 	e.bytes.cur = strconv.AppendInt(e.bytes.cur, o.CommandOffset, 10)
-	e.made(hID, at)
+	e.addAppended(hID, at)
 	e.add(hType, outcomeType)
-	e.time(hRecordedTime, o.RecordedTime)
-	e.number(hStreamVersion, int64(o.Version))
-	e.number(hCommandOffset, o.CommandOffset)
-	e.text(hCausationID, o.CommandID)
-	e.text(hCorrelationID, o.CorrelationID)
-	e.text(hTraceParent, o.TraceParent)
-	e.text(hAuth, o.Principal)
-	e.text(hVariant, o.Variant)
-	e.text(hOrigin, o.Origin)
+	e.addTime(hRecordedTime, o.RecordedTime)
+	e.addNumber(hStreamVersion, int64(o.Version))
+	e.addNumber(hCommandOffset, o.CommandOffset)
+	e.addText(hCausationID, o.CommandID)
+	e.addText(hCorrelationID, o.CorrelationID)
+	e.addText(hTraceParent, o.TraceParent)
+	e.addText(hAuth, o.Principal)
+	e.addText(hVariant, o.Variant)
+	e.addText(hOrigin, o.Origin)
 	size := 64 + len(o.Code) + len(o.Message) + len(o.State) + len(o.Digest) + len(o.Command) + len(o.Signature)
 	for _, f := range o.Fields {
 		size += len(f.Field) + len(f.Message) + 12
@@ -50,7 +50,7 @@ func (e *Encoder) Outcome(o *event.Outcome, topic string) *kgo.Record {
 	}
 
 	value, _ := e.Body(size, func(b []byte) ([]byte, error) { return appendOutcome(b, o), nil })
-	return e.record(topic, o.Partition, o.Address(), e.body(OutcomeType, Protobuf, value), from)
+	return e.record(topic, o.Partition, o.Address(), e.addBodyHeaders(OutcomeType, Protobuf, value), from)
 }
 
 // appendOutcome appends the protobuf encoding of cqrsflow.v1.Outcome. It is written by hand because there is one for
@@ -149,13 +149,13 @@ func ParseOutcome(r *kgo.Record, log string, names *Names) (event.Outcome, error
 		ok := true
 		switch h.Key {
 		case hType:
-			ours = view(h.Value) == OutcomeType
+			ours = unsafeString(h.Value) == OutcomeType
 		case hContentType:
 			ok = unframe(r, h)
 		case hRecordedTime:
 			o.RecordedTime, ok = names.recordedTime(h.Value)
 		case hCommandOffset:
-			o.CommandOffset, ok = isDigits(h.Value)
+			o.CommandOffset, ok = parseDigits(h.Value)
 		case hCausationID:
 			o.CommandID = string(h.Value)
 		case hCorrelationID:
@@ -191,7 +191,7 @@ func ParseOutcome(r *kgo.Record, log string, names *Names) (event.Outcome, error
 
 // parseOutcome is the counterpart of appendOutcome. A test compares it with the generated code, too.
 func parseOutcome(b []byte, names *Names, o *event.Outcome) error {
-	return fields(b, func(field protowire.Number, n uint64, v []byte) (err error) {
+	return forEachField(b, func(field protowire.Number, n uint64, v []byte) (err error) {
 		switch field {
 		case 1:
 			o.Kind = event.Kind(n)
@@ -201,7 +201,7 @@ func parseOutcome(b []byte, names *Names, o *event.Outcome) error {
 			o.Message = string(v)
 		case 4:
 			var f event.FieldError
-			err = fields(v, func(field protowire.Number, _ uint64, v []byte) error {
+			err = forEachField(v, func(field protowire.Number, _ uint64, v []byte) error {
 				switch field {
 				case 1:
 					f.Field = string(v)
@@ -216,7 +216,7 @@ func parseOutcome(b []byte, names *Names, o *event.Outcome) error {
 			o.Version = event.Version(n)
 		case 6:
 			var ref event.Ref
-			err = fields(v, func(field protowire.Number, n uint64, v []byte) error {
+			err = forEachField(v, func(field protowire.Number, n uint64, v []byte) error {
 				switch field {
 				case 1:
 					ref.Type = names.intern(v)
@@ -243,7 +243,7 @@ func parseOutcome(b []byte, names *Names, o *event.Outcome) error {
 			o.Command = names.intern(v)
 		case 12:
 			var body event.Body
-			err = fields(v, func(field protowire.Number, _ uint64, v []byte) error {
+			err = forEachField(v, func(field protowire.Number, _ uint64, v []byte) error {
 				switch field {
 				case 1:
 					body.ContentType = names.intern(v)
@@ -269,7 +269,7 @@ func parseOutcome(b []byte, names *Names, o *event.Outcome) error {
 }
 
 func parseStreamState(b []byte, names *Names) (s event.StreamState, err error) {
-	err = fields(b, func(field protowire.Number, n uint64, v []byte) error {
+	err = forEachField(b, func(field protowire.Number, n uint64, v []byte) error {
 		switch field {
 		case 1:
 			s.Aggregate = names.intern(v)
@@ -286,8 +286,8 @@ func parseStreamState(b []byte, names *Names) (s event.StreamState, err error) {
 	return s, err
 }
 
-// fields calls f with each field of a protobuf message: n for numbers, v for bytes.
-func fields(b []byte, f func(field protowire.Number, n uint64, v []byte) error) error {
+// forEachField calls f with each field of a protobuf message: n for numbers, v for bytes.
+func forEachField(b []byte, f func(field protowire.Number, n uint64, v []byte) error) error {
 	for len(b) > 0 {
 		field, typ, size := protowire.ConsumeTag(b)
 		if size < 0 {

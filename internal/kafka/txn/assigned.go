@@ -2,16 +2,17 @@ package txn
 
 import "github.com/twmb/franz-go/pkg/kgo"
 
-// Watched is a balancer that reports every assignment as the group sends it, before any partition is revoked because of
-// it. A transactional session does not do that: it reports only the first revocation until its transaction has ended.
-type Watched struct {
+// ReportingBalancer is a balancer that reports every assignment as the group sends it, before any partition is revoked
+// because of it. A transactional session does not do that: it reports only the first revocation until its transaction
+// has ended.
+type ReportingBalancer struct {
 	kgo.GroupBalancer
 	// Assigned is called with the whole assignment, from the client's goroutine.
 	Assigned func(map[string][]int32)
 }
 
 // ParseSyncAssignment implements kgo.GroupBalancer.
-func (b Watched) ParseSyncAssignment(data []byte) (map[string][]int32, error) {
+func (b ReportingBalancer) ParseSyncAssignment(data []byte) (map[string][]int32, error) {
 	m, err := b.GroupBalancer.ParseSyncAssignment(data)
 	if err == nil {
 		b.Assigned(m)

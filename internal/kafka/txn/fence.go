@@ -54,7 +54,7 @@ func (f Fence) Commit(ctx context.Context, topic string, partition int32, offset
 		return fail(err)
 	}
 
-	if f.Late.old.Load() {
+	if f.Late.usesVersion1.Load() {
 		add := kmsg.NewPtrAddOffsetsToTxnRequest()
 		add.TransactionalID = f.TransactionalID
 		add.Group = f.Group

@@ -21,8 +21,8 @@ type Gate struct {
 	// Committed returns the partitions of the last committed transaction; empty if there was none. It is called from
 	// the client's goroutines.
 	Committed func() kadm.TopicsSet
-	// broken is set if a connection has ended since the last transaction began.
-	broken atomic.Bool
+	// disconnected is set if a connection has ended since the last transaction began.
+	disconnected atomic.Bool
 }
 
 // Begin begins a transaction, or returns an error if the client must not, such as ErrLate. With transactions of version
@@ -33,8 +33,8 @@ func (g *Gate) Begin(ctx context.Context, sess *kgo.GroupTransactSession) error 
 		return err
 	}
 
-	if g.broken.Swap(false) && g.old.Load() {
-		if err := g.look(ctx); err != nil {
+	if g.disconnected.Swap(false) && g.usesVersion1.Load() {
+		if err := g.endLastIfHanging(ctx); err != nil {
 			return err
 		}
 	}
@@ -43,21 +43,21 @@ func (g *Gate) Begin(ctx context.Context, sess *kgo.GroupTransactSession) error 
 }
 
 // OnBrokerDisconnect implements kgo.HookBrokerDisconnect.
-func (g *Gate) OnBrokerDisconnect(kgo.BrokerMetadata, net.Conn) { g.broken.Store(true) }
+func (g *Gate) OnBrokerDisconnect(kgo.BrokerMetadata, net.Conn) { g.disconnected.Store(true) }
 
-// gateTime is how long a connection may wait. After that it is closed, and the client tries again.
-const gateTime = 10 * time.Second
+// gateTimeout is how long a connection may wait. After that it is closed, and the client tries again.
+const gateTimeout = 10 * time.Second
 
 // OnBrokerConnect implements kgo.HookBrokerConnect. It runs before anything is sent.
 func (g *Gate) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, conn net.Conn, err error) {
-	if err == nil && g.look(context.Background()) != nil {
+	if err == nil && g.endLastIfHanging(context.Background()) != nil {
 		_ = conn.Close()
 	}
 }
 
-// look ends the last transaction if it hangs. An error means that some brokers are not available yet.
-func (g *Gate) look(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, gateTime)
+// endLastIfHanging ends the last transaction if it hangs. An error means that some brokers are not available yet.
+func (g *Gate) endLastIfHanging(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, gateTimeout)
 	defer cancel()
 	err := g.End(ctx, g.Committed())
 	if NeedsAdministrator(err) {

@@ -50,7 +50,7 @@ func (h Hanging) End(ctx context.Context, in kadm.TopicsSet) error {
 	}
 
 	adm := kadm.NewClient(h.Admin)
-	open, ours, err := h.ours(ctx, adm, in, nil)
+	open, ours, err := h.listOpen(ctx, adm, in, nil)
 	if err != nil {
 		return err
 	}
@@ -78,17 +78,17 @@ func (h Hanging) End(ctx context.Context, in kadm.TopicsSet) error {
 		}
 
 		// A transaction that was open before, and was then decided, has its marker by now unless it hangs.
-		still, err := openIn(ctx, adm, in)
+		still, err := openProducers(ctx, adm, in)
 		if err != nil {
 			return err
 		}
 
 		for _, p := range over {
-			if !slices.ContainsFunc(still, func(s kadm.DescribedProducer) bool { return same(s, p) }) {
+			if !slices.ContainsFunc(still, func(s kadm.DescribedProducer) bool { return sameTransaction(s, p) }) {
 				continue
 			}
 
-			if err := h.end(ctx, adm, txn.TxnID, p, p.ProducerEpoch == now.ProducerEpoch); err != nil {
+			if err := h.writeMarkers(ctx, adm, txn.TxnID, p, p.ProducerEpoch == now.ProducerEpoch); err != nil {
 				return fmt.Errorf("end the hanging transaction of %s at offset %d of %s/%d: %w",
 					txn.TxnID, p.CurrentTxnStartOffset, p.Topic, p.Partition, err)
 			}
@@ -98,15 +98,15 @@ func (h Hanging) End(ctx context.Context, in kadm.TopicsSet) error {
 	return nil
 }
 
-// ours returns the producers with an open transaction in the partitions, and those of our transactions that are in one
+// listOpen returns the producers with an open transaction in the partitions, and those of our transactions that are in one
 // of the states, or in any if states is empty.
-func (h Hanging) ours(
+func (h Hanging) listOpen(
 	ctx context.Context,
 	adm *kadm.Client,
 	in kadm.TopicsSet,
 	states []string,
 ) (open []kadm.DescribedProducer, ours []kadm.ListedTransaction, err error) {
-	open, err = openIn(ctx, adm, in)
+	open, err = openProducers(ctx, adm, in)
 	if err != nil || len(open) == 0 {
 		return nil, nil, err
 	}
@@ -127,10 +127,10 @@ func (h Hanging) ours(
 	return open, ours, nil
 }
 
-// end writes the markers of a transaction to all partitions that lack them. If its producer still has the same epoch,
+// writeMarkers writes the markers of a transaction to all partitions that lack them. If its producer still has the same epoch,
 // it is fenced first: the markers would also end a part of its next transaction.
-func (h Hanging) end(ctx context.Context, adm *kadm.Client, id string, p kadm.DescribedProducer, current bool) error {
-	v, err := h.verdict(ctx, adm, id, p)
+func (h Hanging) writeMarkers(ctx context.Context, adm *kadm.Client, id string, p kadm.DescribedProducer, current bool) error {
+	v, err := h.readDecision(ctx, adm, id, p)
 	if err == nil && current {
 		// That took long. If the producer has gone on meanwhile, fencing would abort both transactions.
 		var now kadm.DescribedTransactions
@@ -139,7 +139,7 @@ func (h Hanging) end(ctx context.Context, adm *kadm.Client, id string, p kadm.De
 		}
 
 		if err = h.fence(ctx, id); err == nil {
-			v, err = h.verdict(ctx, adm, id, p)
+			v, err = h.readDecision(ctx, adm, id, p)
 		}
 	}
 
@@ -147,8 +147,8 @@ func (h Hanging) end(ctx context.Context, adm *kadm.Client, id string, p kadm.De
 		return err
 	}
 
-	v.in.Add(p.Topic, p.Partition)
-	open, err := openIn(ctx, adm, v.in)
+	v.partitions.Add(p.Topic, p.Partition)
+	open, err := openProducers(ctx, adm, v.partitions)
 	if err != nil {
 		return err
 	}
@@ -181,39 +181,39 @@ func (h Hanging) end(ctx context.Context, adm *kadm.Client, id string, p kadm.De
 	return nil
 }
 
-// same reports whether a and b are the same transaction in the same partition.
-func same(a, b kadm.DescribedProducer) bool {
+// sameTransaction reports whether a and b are the same transaction in the same partition.
+func sameTransaction(a, b kadm.DescribedProducer) bool {
 	return a.Topic == b.Topic && a.Partition == b.Partition && a.ProducerID == b.ProducerID &&
 		a.ProducerEpoch == b.ProducerEpoch &&
 		a.CurrentTxnStartOffset == b.CurrentTxnStartOffset
 }
 
-// verdict is a coordinator's decision, and the partitions that it is about.
-type verdict struct {
+// decision is a coordinator's decision, and the partitions that it is about.
+type decision struct {
 	commit bool
-	in     kadm.TopicsSet
+	partitions     kadm.TopicsSet
 }
 
-// verdict reads the decision from the transaction log. Compaction removes the oldest records of an ID first. If the log
+// readDecision reads the decision from the transaction log. Compaction removes the oldest records of an ID first. If the log
 // still has a record from before the decision, but no decision, there was none, and the transaction has to be aborted.
-func (h Hanging) verdict(ctx context.Context, adm *kadm.Client, id string, p kadm.DescribedProducer) (verdict, error) {
+func (h Hanging) readDecision(ctx context.Context, adm *kadm.Client, id string, p kadm.DescribedProducer) (decision, error) {
 	details, err := adm.ListTopics(ctx, transactionLog)
 	if err == nil {
 		err = details[transactionLog].Err
 	}
 	if err != nil {
-		return verdict{}, fmt.Errorf("describe %s: %w", transactionLog, err)
+		return decision{}, fmt.Errorf("describe %s: %w", transactionLog, err)
 	}
 
-	s := partitionlog.Span{Topic: transactionLog, Partition: coordinating(id, len(details[transactionLog].Partitions))}
+	s := partitionlog.Span{Topic: transactionLog, Partition: coordinatorPartition(id, len(details[transactionLog].Partitions))}
 	starts, err := partitionlog.Starts(ctx, adm, s.Partition, transactionLog)
 	if err != nil {
-		return verdict{}, err
+		return decision{}, err
 	}
 
 	ends, err := partitionlog.Ends(ctx, adm, s.Partition, transactionLog)
 	if err != nil {
-		return verdict{}, err
+		return decision{}, err
 	}
 
 	s.From = starts[transactionLog]
@@ -229,16 +229,16 @@ func (h Hanging) verdict(ctx context.Context, adm *kadm.Client, id string, p kad
 		return nil
 	})
 	if err != nil {
-		return verdict{}, err
+		return decision{}, err
 	}
 
-	return decided(states, p)
+	return findDecision(states, p)
 }
 
-// decided finds the decision about the producer's transaction among the states of its ID, which are in order. With
+// findDecision finds the decision about the producer's transaction among the states of its ID, which are in order. With
 // transactions of version 1, an epoch has many. It is then the last one about the partition, because a later one would
 // have left a marker.
-func decided(states []kmsg.TxnMetadataValue, p kadm.DescribedProducer) (verdict, error) {
+func findDecision(states []kmsg.TxnMetadataValue, p kadm.DescribedProducer) (decision, error) {
 	whole := false
 	for _, s := range slices.Backward(states) {
 		if s.ProducerID != p.ProducerID {
@@ -267,19 +267,19 @@ func decided(states []kmsg.TxnMetadataValue, p kadm.DescribedProducer) (verdict,
 		}
 
 		if in.Lookup(p.Topic, p.Partition) {
-			return verdict{commit, in}, nil
+			return decision{commit, in}, nil
 		}
 	}
 
 	if !whole {
-		return verdict{}, fmt.Errorf("%w; an administrator can end it with kafka-transactions.sh", errUndecided)
+		return decision{}, fmt.Errorf("%w; an administrator can end it with kafka-transactions.sh", errUndecided)
 	}
 
-	return verdict{in: kadm.TopicsSet{}}, nil
+	return decision{partitions: kadm.TopicsSet{}}, nil
 }
 
-// openIn returns the producers that have an open transaction in the partitions.
-func openIn(ctx context.Context, adm *kadm.Client, in kadm.TopicsSet) ([]kadm.DescribedProducer, error) {
+// openProducers returns the producers that have an open transaction in the partitions.
+func openProducers(ctx context.Context, adm *kadm.Client, in kadm.TopicsSet) ([]kadm.DescribedProducer, error) {
 	described, err := adm.DescribeProducers(ctx, in)
 	if err != nil {
 		return nil, fmt.Errorf("describe producers: %w", err)
@@ -312,8 +312,8 @@ func OffsetsOf(ctx context.Context, adm *kadm.Client, group string) (kadm.Topics
 	case err != nil:
 		return nil, fmt.Errorf("describe %s: %w", offsetsLog, err)
 	default:
-		in.Add(offsetsLog, coordinating(group, len(details[offsetsLog].Partitions)))
-		if _, err := openIn(ctx, adm, in); errors.Is(err, kerr.TopicAuthorizationFailed) {
+		in.Add(offsetsLog, coordinatorPartition(group, len(details[offsetsLog].Partitions)))
+		if _, err := openProducers(ctx, adm, in); errors.Is(err, kerr.TopicAuthorizationFailed) {
 			clear(in)
 		}
 	}
@@ -321,9 +321,9 @@ func OffsetsOf(ctx context.Context, adm *kadm.Client, group string) (kadm.Topics
 	return in, nil
 }
 
-// coordinating returns the partition of an internal topic that a group or a transactional ID belongs to: the absolute
+// coordinatorPartition returns the partition of an internal topic that a group or a transactional ID belongs to: the absolute
 // value of Java's String.hashCode, modulo the number of partitions (org.apache.kafka.common.utils.Utils.abs).
-func coordinating(name string, partitions int) int32 {
+func coordinatorPartition(name string, partitions int) int32 {
 	var hash int32
 	for _, unit := range utf16.Encode([]rune(name)) {
 		hash = 31*hash + int32(unit)

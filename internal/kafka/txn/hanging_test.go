@@ -95,7 +95,7 @@ func TestDecided(t *testing.T) {
 		},
 		"nothing": {undecided: true},
 	} {
-		v, err := decided(c.states, kadm.DescribedProducer{
+		v, err := findDecision(c.states, kadm.DescribedProducer{
 			Topic:         "events",
 			Partition:     1,
 			ProducerID:    7,
@@ -115,7 +115,7 @@ func TestCoordinating(t *testing.T) {
 		"polygenelubricants": 0,
 		"grüße":              98768023 % 50,
 	} {
-		if got := coordinating(name, 50); got != want {
+		if got := coordinatorPartition(name, 50); got != want {
 			t.Errorf("%q is on partition %d, want %d", name, got, want)
 		}
 	}

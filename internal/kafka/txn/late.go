@@ -22,13 +22,13 @@ var ErrLate = errors.New("a transactional request got no response, and must not 
 //
 // The zero value is ready for use.
 type Late struct {
-	unanswered atomic.Int64
-	old        atomic.Bool
+	outstanding atomic.Int64
+	usesVersion1        atomic.Bool
 }
 
 // Check returns ErrLate if the client needs a new epoch. Call it between transactions, when no request is outstanding.
 func (l *Late) Check() error {
-	if l.old.Load() && l.unanswered.Load() != 0 {
+	if l.usesVersion1.Load() && l.outstanding.Load() != 0 {
 		return ErrLate
 	}
 
@@ -38,21 +38,21 @@ func (l *Late) Check() error {
 // OnBrokerWrite implements kgo.HookBrokerWrite. A write that has failed counts, too: all of it may have left.
 func (l *Late) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
 	if k := kmsg.Key(key); k == kmsg.AddPartitionsToTxn || k == kmsg.AddOffsetsToTxn { // version 2 needs neither
-		l.old.Store(true)
+		l.usesVersion1.Store(true)
 	}
-	if transactional(key) {
-		l.unanswered.Add(1)
+	if isTransactional(key) {
+		l.outstanding.Add(1)
 	}
 }
 
 // OnBrokerRead implements kgo.HookBrokerRead.
 func (l *Late) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, err error) {
-	if transactional(key) && err == nil {
-		l.unanswered.Add(-1)
+	if isTransactional(key) && err == nil {
+		l.outstanding.Add(-1)
 	}
 }
 
-func transactional(key int16) bool {
+func isTransactional(key int16) bool {
 	k := kmsg.Key(key)
 	return k == kmsg.Produce || k == kmsg.AddPartitionsToTxn || k == kmsg.AddOffsetsToTxn ||
 		k == kmsg.TxnOffsetCommit || k == kmsg.EndTxn

@@ -14,8 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
-// leaving is the timeout of the request that removes a killed member from its group.
-const leaving = time.Second
+// leaveTimeout is the timeout of the request that removes a killed member from its group.
+const leaveTimeout = time.Second
 
 // Member is a client in a consumer group.
 type Member struct {
@@ -25,8 +25,8 @@ type Member struct {
 	// Kafka are the options that the client shares with others: seed brokers, TLS, SASL.
 	Kafka []kgo.Opt
 	Group string
-	// Within is how long the client may take to leave the group itself, including its callback for revoked partitions.
-	Within time.Duration
+	// Timeout is how long the client may take to leave the group itself, including its callback for revoked partitions.
+	Timeout time.Duration
 }
 
 // Leave revokes all partitions, leaves the group and closes the client. While the group rebalances, the client would
@@ -35,7 +35,7 @@ type Member struct {
 // session times out.
 func (m Member) Leave() error {
 	id, _ := m.Client.GroupMetadata()
-	late := time.AfterFunc(m.Within, m.Kill)
+	late := time.AfterFunc(m.Timeout, m.Kill)
 	m.Client.CloseAllowingRebalance()
 	if late.Stop() || id == "" {
 		return nil
@@ -46,7 +46,7 @@ func (m Member) Leave() error {
 		return fmt.Errorf("%w: leave the group %s: %w", event.ErrConfig, m.Group, err)
 	}
 	defer cl.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), leaving)
+	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
 	return Remove(ctx, cl, m.Group, "it has ended", id)
 }

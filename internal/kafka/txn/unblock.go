@@ -17,7 +17,7 @@ func (h Hanging) Unblock(ctx context.Context, topic string, partition int32) err
 	adm := kadm.NewClient(h.Admin)
 	in := kadm.TopicsSet{}
 	in.Add(topic, partition)
-	open, ours, err := h.ours(ctx, adm, in, []string{"Ongoing"})
+	open, ours, err := h.listOpen(ctx, adm, in, []string{"Ongoing"})
 	if err != nil || len(open) == 0 {
 		return err
 	}

@@ -67,7 +67,7 @@ func (c *comparison) compareTypes(recordedName, currentName string) {
 		_, hadNumber := before.byNumber(member.Number)
 		_, hadName := before.byName(member.Name)
 		if !hadNumber && !hadName && !member.isEnumValue() {
-			c.conflict(fmt.Sprintf("%s.%s was added", currentName, member.Name), "")
+			c.reportConflict(fmt.Sprintf("%s.%s was added", currentName, member.Name), "")
 		}
 	}
 }
@@ -75,7 +75,7 @@ func (c *comparison) compareTypes(recordedName, currentName string) {
 func (c *comparison) compareMember(path string, old Member, before, after Type) {
 	now, found := after.byName(old.Name)
 	if found && now.Number != old.Number {
-		c.conflict(fmt.Sprintf("%s has the number %d, but was recorded with %d", path, now.Number, old.Number),
+		c.reportConflict(fmt.Sprintf("%s has the number %d, but was recorded with %d", path, now.Number, old.Number),
 			"restore the number")
 		return
 	}
@@ -85,7 +85,7 @@ func (c *comparison) compareMember(path string, old Member, before, after Type) 
 	}
 
 	if !found {
-		c.removed(path, old, after)
+		c.reportRemoved(path, old, after)
 		return
 	}
 
@@ -93,33 +93,33 @@ func (c *comparison) compareMember(path string, old Member, before, after Type) 
 	// The recorded schema has that declaration if the program is a rollback.
 	declared := after.reservesName(old.Name) || before.reservesName(now.Name)
 	if now.Name != old.Name && (c.exact || !declared) {
-		c.conflict(fmt.Sprintf("%s was recorded with the number %d, which is now %s", path, old.Number, now.Name),
+		c.reportConflict(fmt.Sprintf("%s was recorded with the number %d, which is now %s", path, old.Number, now.Name),
 			fmt.Sprintf("give %s an unused number or, if only the name has changed, add `reserved %q;`",
 				now.Name, old.Name))
 		return
 	}
 
 	if !sameType(old, now) {
-		c.conflict(fmt.Sprintf("%s has the type %s, but was recorded as %s", path, now.typeText(), old.typeText()),
+		c.reportConflict(fmt.Sprintf("%s has the type %s, but was recorded as %s", path, now.typeText(), old.typeText()),
 			"restore the type, and add a field with an unused number")
 		return
 	}
 
 	if c.exact && now.JSONName != old.JSONName {
-		c.conflict(fmt.Sprintf("%s has the JSON name %s, but had %s", path, now.JSONName, old.JSONName), "")
+		c.reportConflict(fmt.Sprintf("%s has the JSON name %s, but had %s", path, now.JSONName, old.JSONName), "")
 	}
 	if old.TypeName != "" {
 		c.compareTypes(old.TypeName, now.TypeName)
 	}
 }
 
-// removed reports a member that the current schema lacks, unless the schema reserves its number. Without that
+// reportRemoved reports a member that the current schema lacks, unless the schema reserves its number. Without that
 // declaration, a field that got both a new name and a new number would silently be read as empty.
-func (c *comparison) removed(path string, old Member, after Type) {
+func (c *comparison) reportRemoved(path string, old Member, after Type) {
 	switch {
 	case c.exact && old.isEnumValue(): // the counterpart of a new value, in a rollback
 	case c.exact:
-		c.conflict(path+" was removed", "")
+		c.reportConflict(path+" was removed", "")
 	case !after.reservesNumber(old.Number):
 		message := fmt.Sprintf("%s = %d is missing: restore it or, to ignore its recorded values, add `reserved %d;`",
 			path, old.Number, old.Number)
@@ -136,14 +136,14 @@ func (c *comparison) compareOneofs(name string, before, after Type) {
 			firstNow, hasFirst := after.byNumber(first.Number)
 			secondNow, hasSecond := after.byNumber(second.Number)
 			if hasFirst && hasSecond && exclusive(first, second) != exclusive(firstNow, secondNow) {
-				c.conflict(fmt.Sprintf("%s.%s and %s were moved into or out of a oneof", name, first.Name, second.Name),
+				c.reportConflict(fmt.Sprintf("%s.%s and %s were moved into or out of a oneof", name, first.Name, second.Name),
 					"move them back")
 			}
 		}
 	}
 }
 
-func (c *comparison) conflict(problem, remedy string) {
+func (c *comparison) reportConflict(problem, remedy string) {
 	if !c.exact {
 		problem += ": " + remedy
 	}

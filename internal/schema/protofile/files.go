@@ -33,11 +33,11 @@ func isRules(path string) bool  { return strings.HasPrefix(path, "buf/validate/"
 
 // Add adds the file of a message and what it imports, and returns its path.
 func (f *Files) Add(m protoreflect.MessageDescriptor) string {
-	f.file(m.ParentFile())
+	f.addFile(m.ParentFile())
 	return m.ParentFile().Path()
 }
 
-func (f *Files) file(fd protoreflect.FileDescriptor) {
+func (f *Files) addFile(fd protoreflect.FileDescriptor) {
 	if isCommon(fd.Path()) {
 		f.common[fd.Path()] = fd
 	}
@@ -49,37 +49,37 @@ func (f *Files) file(fd protoreflect.FileDescriptor) {
 	p := protodesc.ToFileDescriptorProto(fd)
 	f.byPath[fd.Path()] = p
 	for i := range fd.Imports().Len() {
-		f.file(fd.Imports().Get(i).FileDescriptor)
+		f.addFile(fd.Imports().Get(i).FileDescriptor)
 	}
 
 	p.Options = nil
 	p.Dependency = slices.DeleteFunc(p.Dependency, isRules)
 	p.SourceCodeInfo = &descriptorpb.SourceCodeInfo{}
 	for i, m := range p.MessageType {
-		f.message(p, m, p.GetPackage(), []int32{4, int32(i)})
+		f.prepareMessage(p, m, p.GetPackage(), []int32{4, int32(i)})
 	}
 
 	for i, e := range p.EnumType {
-		f.enum(p, e, p.GetPackage(), []int32{5, int32(i)})
+		f.prepareEnum(p, e, p.GetPackage(), []int32{5, int32(i)})
 	}
 }
 
-// message removes the options and adds the comments. path is that of a Location in descriptor.proto.
-func (f *Files) message(
+// prepareMessage removes the options and adds the comments. path is that of a Location in descriptor.proto.
+func (f *Files) prepareMessage(
 	in *descriptorpb.FileDescriptorProto,
 	m *descriptorpb.DescriptorProto,
 	scope string,
 	path []int32,
 ) {
 	name := scope + "." + m.GetName()
-	f.comment(in, name, path)
+	f.addComment(in, name, path)
 	if !m.GetOptions().GetMapEntry() {
 		m.Options = nil
 	}
 
 	for i, field := range m.Field {
 		field.Options = nil
-		f.comment(in, name+"."+field.GetName(), append(slices.Clone(path), 2, int32(i)))
+		f.addComment(in, name+"."+field.GetName(), append(slices.Clone(path), 2, int32(i)))
 	}
 
 	for _, o := range m.OneofDecl {
@@ -87,28 +87,28 @@ func (f *Files) message(
 	}
 
 	for i, nested := range m.NestedType {
-		f.message(in, nested, name, append(slices.Clone(path), 3, int32(i)))
+		f.prepareMessage(in, nested, name, append(slices.Clone(path), 3, int32(i)))
 	}
 
 	for i, e := range m.EnumType {
-		f.enum(in, e, name, append(slices.Clone(path), 4, int32(i)))
+		f.prepareEnum(in, e, name, append(slices.Clone(path), 4, int32(i)))
 	}
 }
 
-func (f *Files) enum(
+func (f *Files) prepareEnum(
 	in *descriptorpb.FileDescriptorProto,
 	e *descriptorpb.EnumDescriptorProto,
 	scope string,
 	path []int32,
 ) {
-	f.comment(in, scope+"."+e.GetName(), path)
+	f.addComment(in, scope+"."+e.GetName(), path)
 	e.Options = nil
 	for _, v := range e.Value {
 		v.Options = nil
 	}
 }
 
-func (f *Files) comment(in *descriptorpb.FileDescriptorProto, name string, path []int32) {
+func (f *Files) addComment(in *descriptorpb.FileDescriptorProto, name string, path []int32) {
 	if text := f.comments[name]; text != "" {
 		in.SourceCodeInfo.Location = append(in.SourceCodeInfo.Location, &descriptorpb.SourceCodeInfo_Location{
 			Path: path, Span: []int32{0, 0, 0}, LeadingComments: proto.String(" " + text + "\n"),

@@ -15,8 +15,8 @@ import (
 // google/protobuf, so it can be read alone, and it changes only if m does: types of other packages are in it, under
 // names such as shop_type_v1_Money. It has no comments.
 func Single(m protoreflect.MessageDescriptor) (string, error) {
-	u := uses{
-		in:     m.ParentFile(),
+	u := typeCollector{
+		file:     m.ParentFile(),
 		common: map[string]protoreflect.FileDescriptor{},
 		names:  map[protoreflect.FullName]string{},
 	}
@@ -25,7 +25,7 @@ func Single(m protoreflect.MessageDescriptor) (string, error) {
 		return strings.Compare(string(a.FullName()), string(b.FullName()))
 	})
 
-	of := protodesc.ToFileDescriptorProto(u.in)
+	of := protodesc.ToFileDescriptorProto(u.file)
 	p := &descriptorpb.FileDescriptorProto{
 		Name:       of.Name,
 		Package:    of.Package,
@@ -38,13 +38,13 @@ func Single(m protoreflect.MessageDescriptor) (string, error) {
 		switch d := d.(type) {
 		case protoreflect.MessageDescriptor:
 			text := protodesc.ToDescriptorProto(d)
-			files.message(p, text, "", nil)
+			files.prepareMessage(p, text, "", nil)
 			text.Name = proto.String(u.names[d.FullName()])
 			u.rename(text)
 			p.MessageType = append(p.MessageType, text)
 		case protoreflect.EnumDescriptor:
 			text := protodesc.ToEnumDescriptorProto(d)
-			files.enum(p, text, "", nil)
+			files.prepareEnum(p, text, "", nil)
 			text.Name = proto.String(u.names[d.FullName()])
 			p.EnumType = append(p.EnumType, text)
 		}
@@ -54,9 +54,9 @@ func Single(m protoreflect.MessageDescriptor) (string, error) {
 	return texts[p.GetName()], err
 }
 
-// uses collects the types that a message needs.
-type uses struct {
-	in protoreflect.FileDescriptor
+// typeCollector collects the types that a message needs.
+type typeCollector struct {
+	file protoreflect.FileDescriptor
 	// types are messages and enums that are not inside others. names are their new names.
 	types []protoreflect.Descriptor
 	names map[protoreflect.FullName]string
@@ -64,7 +64,7 @@ type uses struct {
 	common map[string]protoreflect.FileDescriptor
 }
 
-func (u *uses) add(d protoreflect.Descriptor) {
+func (u *typeCollector) add(d protoreflect.Descriptor) {
 	d = outermost(d) // a nested type comes with the one around it
 	file := d.ParentFile()
 	if isCommon(file.Path()) {
@@ -77,13 +77,13 @@ func (u *uses) add(d protoreflect.Descriptor) {
 	}
 
 	u.names[d.FullName()] = string(d.Name())
-	if file.Package() != u.in.Package() {
+	if file.Package() != u.file.Package() {
 		u.names[d.FullName()] = strings.ReplaceAll(string(d.FullName()), ".", "_")
 	}
 
 	u.types = append(u.types, d)
 	if m, ok := d.(protoreflect.MessageDescriptor); ok {
-		u.fields(m)
+		u.addFieldTypes(m)
 	}
 }
 
@@ -95,7 +95,7 @@ func outermost(d protoreflect.Descriptor) protoreflect.Descriptor {
 	return d
 }
 
-func (u *uses) fields(m protoreflect.MessageDescriptor) {
+func (u *typeCollector) addFieldTypes(m protoreflect.MessageDescriptor) {
 	for i := range m.Fields().Len() {
 		f := m.Fields().Get(i)
 		if f.Message() != nil {
@@ -107,17 +107,17 @@ func (u *uses) fields(m protoreflect.MessageDescriptor) {
 	}
 
 	for i := range m.Messages().Len() {
-		u.fields(m.Messages().Get(i))
+		u.addFieldTypes(m.Messages().Get(i))
 	}
 }
 
 // rename corrects the names of the fields' types.
-func (u *uses) rename(m *descriptorpb.DescriptorProto) {
+func (u *typeCollector) rename(m *descriptorpb.DescriptorProto) {
 	for _, f := range m.Field {
 		for from, to := range u.names {
 			rest, ok := strings.CutPrefix(f.GetTypeName(), "."+string(from))
 			if ok && (rest == "" || rest[0] == '.') {
-				f.TypeName = proto.String("." + string(u.in.Package().Append(protoreflect.Name(to))) + rest)
+				f.TypeName = proto.String("." + string(u.file.Package().Append(protoreflect.Name(to))) + rest)
 				break
 			}
 		}

@@ -76,8 +76,8 @@ func (r *Registry) topics() []topic {
 			commands[i] = c.Type
 		}
 
-		all = append(all, topic{t.Name, names.Commands, messages(commands)},
-			topic{t.Name, names.Events, messages(t.Events)},
+		all = append(all, topic{t.Name, names.Commands, findMessages(commands)},
+			topic{t.Name, names.Events, findMessages(t.Events)},
 			topic{
 				t.Name,
 				names.Outcomes,
@@ -88,8 +88,8 @@ func (r *Registry) topics() []topic {
 	return all
 }
 
-// messages returns the messages with these names.
-func messages(names []string) []protoreflect.MessageDescriptor {
+// findMessages returns the messages with these names.
+func findMessages(names []string) []protoreflect.MessageDescriptor {
 	var all []protoreflect.MessageDescriptor
 	for _, name := range names {
 		if m, err := protoregistry.GlobalTypes.FindMessageByName(protoreflect.FullName(name)); err == nil {
@@ -110,7 +110,7 @@ func (r *Registry) Plan(ctx context.Context, p *topology.Plan) error {
 	for _, t := range r.topics() {
 		change := topology.Change{Action: topology.RegisterSchemas, Aggregate: t.aggregate, Topic: t.name}
 		for _, m := range t.types {
-			subject, schema, err := schema(t.name, m)
+			subject, schema, err := subjectAndSchema(t.name, m)
 			if err != nil {
 				return err
 			}
@@ -120,19 +120,19 @@ func (r *Registry) Plan(ctx context.Context, p *topology.Plan) error {
 			}
 
 			var compatible sr.CheckCompatibilityResult
-			if missing(err) {
+			if isNotFound(err) {
 				compatible, err = r.client.CheckCompatibility(ctx, subject, -1, schema)
 			}
 
 			switch {
-			case err != nil && !missing(err):
-				return r.wrap(err)
+			case err != nil && !isNotFound(err):
+				return r.categorize(err)
 			case err == nil && !compatible.Is:
 				p.Problems = append(p.Problems, topology.Finding{
 					Level:     topology.Problem,
 					Aggregate: t.aggregate,
 					Topic:     t.name,
-					Message:   incompatible(subject),
+					Message:   incompatibleMessage(subject),
 				})
 			default:
 				change.Schemas = append(change.Schemas, string(m.FullName()))
@@ -158,16 +158,16 @@ func (r *Registry) Apply(ctx context.Context, p topology.Plan) error {
 			continue
 		}
 
-		for _, m := range messages(c.Schemas) {
-			subject, schema, err := schema(c.Topic, m)
+		for _, m := range findMessages(c.Schemas) {
+			subject, schema, err := subjectAndSchema(c.Topic, m)
 			if err != nil {
 				return err
 			}
 
-			if _, err := r.client.RegisterSchema(ctx, subject, schema, -1, -1); status(err) == http.StatusConflict {
-				return fmt.Errorf("%w: %s", event.ErrConfig, incompatible(subject))
+			if _, err := r.client.RegisterSchema(ctx, subject, schema, -1, -1); statusCode(err) == http.StatusConflict {
+				return fmt.Errorf("%w: %s", event.ErrConfig, incompatibleMessage(subject))
 			} else if err != nil {
-				return r.wrap(err)
+				return r.categorize(err)
 			}
 		}
 	}
@@ -189,19 +189,19 @@ func (r *Registry) Schemas(ctx context.Context) (map[string]record.Schema, error
 		}
 
 		for _, m := range t.types {
-			subject, schema, err := schema(t.name, m)
+			subject, schema, err := subjectAndSchema(t.name, m)
 			if err != nil {
 				return nil, err
 			}
 
 			found, err := r.client.LookupSchema(ctx, subject, schema)
-			if missing(err) {
+			if isNotFound(err) {
 				return nil, fmt.Errorf("%w: the schema %s is not in the registry %s",
 					topology.ErrNotApplied, subject, r.cfg.URL)
 			}
 
 			if err != nil {
-				return nil, r.wrap(err)
+				return nil, r.categorize(err)
 			}
 
 			out[string(m.FullName())] = record.NewSchema(r.cfg.URL, found.ID)
@@ -211,21 +211,21 @@ func (r *Registry) Schemas(ctx context.Context) (map[string]record.Schema, error
 	return out, nil
 }
 
-// schema returns the subject of a type in a topic, and its schema.
-func schema(topic string, m protoreflect.MessageDescriptor) (subject string, s sr.Schema, err error) {
+// subjectAndSchema returns the subject of a type in a topic, and its schema.
+func subjectAndSchema(topic string, m protoreflect.MessageDescriptor) (subject string, s sr.Schema, err error) {
 	text, err := protofile.Single(m)
 	return topic + "-" + string(m.FullName()), sr.Schema{Schema: text, Type: sr.TypeProtobuf}, err
 }
 
-func incompatible(subject string) string {
+func incompatibleMessage(subject string) string {
 	return fmt.Sprintf("the schema %s is not compatible with the version in the registry; add fields instead of "+
 		"changing them, or make it a new type that old events are converted to", subject)
 }
 
-// missing reports whether the registry has no such subject or schema.
-func missing(err error) bool { return status(err) == http.StatusNotFound }
+// isNotFound reports whether the registry has no such subject or schema.
+func isNotFound(err error) bool { return statusCode(err) == http.StatusNotFound }
 
-func status(err error) int {
+func statusCode(err error) int {
 	if r, ok := errors.AsType[*sr.ResponseError](err); ok {
 		return r.StatusCode
 	}
@@ -233,10 +233,10 @@ func status(err error) int {
 	return 0
 }
 
-// wrap sorts the error into a category: another configuration can correct what the registry refuses.
-func (r *Registry) wrap(err error) error {
+// categorize sorts the error into a category: another configuration can correct what the registry refuses.
+func (r *Registry) categorize(err error) error {
 	category := event.ErrUnavailable
-	if code := status(err); code >= 400 && code < 500 &&
+	if code := statusCode(err); code >= 400 && code < 500 &&
 		!slices.Contains([]int{http.StatusRequestTimeout, http.StatusTooManyRequests}, code) {
 		category = event.ErrConfig
 	}

@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// kept is how many durations and refusals a name has at most; only the latest count.
-	kept, refusals = 512, 5
-	// within is the time over which rates are averaged. It is short, so that they follow what happens.
-	within = 10
+	// maxSamples is how many durations and refusals a name has at most; only the latest count.
+	maxSamples, maxUnsuccessful = 512, 5
+	// rateSeconds is the time over which rates are averaged. It is short, so that they follow what happens.
+	rateSeconds = 10
 )
 
 // Meter measures by name. The zero value is ready to use. It is safe for concurrent use.
@@ -23,19 +23,19 @@ type Meter struct {
 	Now func() time.Time
 
 	mu sync.Mutex
-	of map[string]*minute
+	byName map[string]*minute
 }
 
 type minute struct {
 	seconds [60]second
-	took    []sample // a ring that begins at next
+	samples    []sample // a ring that begins at next
 	next    int
-	refused []event.Outcome // the latest first
+	unsuccessful []event.Outcome // the latest first
 }
 
 type second struct {
 	unix                      int64
-	commands, events, refused int
+	commands, events, unsuccessful int
 }
 
 type sample struct {
@@ -49,10 +49,10 @@ type Numbers struct {
 	Commands, Events float64
 	// Minute has the events of each of the last 59 seconds, the oldest first, without the current one.
 	Minute []int
-	// Refused is how many commands were refused during the last minute. Refusals are the latest ones of any time,
+	// Unsuccessful is how many commands were refused during the last minute. Refusals are the latest ones of any time,
 	// without their states.
-	Refused  int
-	Refusals []event.Outcome
+	Unsuccessful       int
+	LatestUnsuccessful []event.Outcome
 	// P50 and P99 are percentiles of the last minute, or of its latest 512 durations; 0 if there were none.
 	P50, P99 time.Duration
 }
@@ -65,16 +65,16 @@ func (m *Meter) now() time.Time {
 	return time.Now()
 }
 
-// minute returns that of a name. The caller holds the lock.
-func (m *Meter) minute(name string) *minute {
-	if m.of == nil {
-		m.of = map[string]*minute{}
+// minuteLocked returns that of a name. The caller holds the lock.
+func (m *Meter) minuteLocked(name string) *minute {
+	if m.byName == nil {
+		m.byName = map[string]*minute{}
 	}
-	if m.of[name] == nil {
-		m.of[name] = &minute{}
+	if m.byName[name] == nil {
+		m.byName[name] = &minute{}
 	}
 
-	return m.of[name]
+	return m.byName[name]
 }
 
 // Decided counts an outcome for its aggregate type.
@@ -82,7 +82,7 @@ func (m *Meter) Decided(o event.Outcome) {
 	unix := m.now().Unix()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	w := m.minute(o.Address().Log())
+	w := m.minuteLocked(o.Address().Log())
 	s := &w.seconds[unix%int64(len(w.seconds))]
 	if s.unix != unix {
 		*s = second{unix: unix}
@@ -94,9 +94,9 @@ func (m *Meter) Decided(o event.Outcome) {
 	}
 
 	if o.Kind != event.Accepted {
-		s.refused++
+		s.unsuccessful++
 		o.State, o.Digest = nil, nil
-		w.refused = append([]event.Outcome{o}, w.refused[:min(len(w.refused), refusals-1)]...)
+		w.unsuccessful = append([]event.Outcome{o}, w.unsuccessful[:min(len(w.unsuccessful), maxUnsuccessful-1)]...)
 	}
 }
 
@@ -105,14 +105,14 @@ func (m *Meter) Took(name string, took time.Duration) {
 	s := sample{m.now(), took}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	w := m.minute(name)
-	if len(w.took) < kept {
-		w.took = append(w.took, s)
+	w := m.minuteLocked(name)
+	if len(w.samples) < maxSamples {
+		w.samples = append(w.samples, s)
 		return
 	}
 
-	w.took[w.next] = s
-	w.next = (w.next + 1) % kept
+	w.samples[w.next] = s
+	w.next = (w.next + 1) % maxSamples
 }
 
 // Of returns the numbers of a name.
@@ -120,7 +120,7 @@ func (m *Meter) Of(name string) (n Numbers) {
 	now := m.now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	w := m.of[name]
+	w := m.byName[name]
 	n.Minute = make([]int, len(minute{}.seconds)-1)
 	if w == nil {
 		return n
@@ -129,21 +129,21 @@ func (m *Meter) Of(name string) (n Numbers) {
 	for _, s := range w.seconds {
 		age := now.Unix() - s.unix
 		if age >= 0 && age < int64(len(w.seconds)) {
-			n.Refused += s.refused
+			n.Unsuccessful += s.unsuccessful
 		}
 		if age >= 1 && age <= int64(len(n.Minute)) {
 			n.Minute[len(n.Minute)-int(age)] = s.events
 		}
 
-		if age >= 1 && age <= within { // without the current second, which is not over
-			n.Commands += float64(s.commands) / within
-			n.Events += float64(s.events) / within
+		if age >= 1 && age <= rateSeconds { // without the current second, which is not over
+			n.Commands += float64(s.commands) / rateSeconds
+			n.Events += float64(s.events) / rateSeconds
 		}
 	}
 
-	n.Refusals = slices.Clone(w.refused)
+	n.LatestUnsuccessful = slices.Clone(w.unsuccessful)
 	var took []time.Duration
-	for _, s := range w.took {
+	for _, s := range w.samples {
 		if now.Sub(s.at) < time.Minute {
 			took = append(took, s.took)
 		}

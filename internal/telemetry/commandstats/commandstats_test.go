@@ -34,7 +34,7 @@ func TestTheLastMinute(t *testing.T) {
 
 	now = now.Add(time.Second)
 	n := m.Of("order")
-	if n.Commands != 10 || n.Events < 17.9 || n.Events > 18.1 || n.Refused != 10 || n.P50 != 51*time.Millisecond ||
+	if n.Commands != 10 || n.Events < 17.9 || n.Events > 18.1 || n.Unsuccessful != 10 || n.P50 != 51*time.Millisecond ||
 		n.P99 != 100*time.Millisecond {
 		t.Errorf("%+v", n)
 	}
@@ -42,8 +42,10 @@ func TestTheLastMinute(t *testing.T) {
 	if last := n.Minute[len(n.Minute)-10:]; n.Minute[0] != 0 || last[0] != 18 || last[9] != 18 {
 		t.Errorf("by second: %v", n.Minute)
 	}
-	if len(n.Refusals) != refusals || n.Refusals[0].CommandID != "90" || n.Refusals[0].State != nil {
-		t.Errorf("refusals: %+v", n.Refusals)
+
+	if len(n.LatestUnsuccessful) != maxUnsuccessful || n.LatestUnsuccessful[0].CommandID != "90" ||
+		n.LatestUnsuccessful[0].State != nil {
+		t.Errorf("refusals: %+v", n.LatestUnsuccessful)
 	}
 
 	if n := m.Of("customer"); n.Commands != 0 {
@@ -51,7 +53,8 @@ func TestTheLastMinute(t *testing.T) {
 	}
 
 	now = now.Add(2 * time.Minute)
-	if n := m.Of("order"); n.Commands != 0 || n.Refused != 0 || n.P99 != 0 || len(n.Refusals) != refusals {
+	if n := m.Of("order"); n.Commands != 0 || n.Unsuccessful != 0 || n.P99 != 0 ||
+		len(n.LatestUnsuccessful) != maxUnsuccessful {
 		t.Errorf("two minutes later: %+v", n)
 	}
 }
@@ -59,15 +62,15 @@ func TestTheLastMinute(t *testing.T) {
 // Memory does not grow with the traffic, and the latest durations count.
 func TestOnlyTheLatestAreKept(t *testing.T) {
 	var m Meter
-	for range 3 * kept {
+	for range 3 * maxSamples {
 		m.Took("x", time.Hour)
 	}
 
-	for range kept {
+	for range maxSamples {
 		m.Took("x", time.Second)
 	}
 
-	if n := m.Of("x"); n.P99 != time.Second || len(m.of["x"].took) != kept {
-		t.Errorf("%+v of %d", n, len(m.of["x"].took))
+	if n := m.Of("x"); n.P99 != time.Second || len(m.byName["x"].samples) != maxSamples {
+		t.Errorf("%+v of %d", n, len(m.byName["x"].samples))
 	}
 }

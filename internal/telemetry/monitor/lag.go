@@ -131,7 +131,7 @@ func (c *lagCounter) count(ctx context.Context, key groupPartition, next, end in
 	sample := lagSample{next: next, end: end, lag: max(0, end-next)}
 	if !changed && sample.lag > 0 {
 		span := partitionlog.Span{Topic: key.topic, Partition: key.partition, From: next, To: end}
-		hasRecords, err := consumerlag.Unread(ctx, c.client, span)
+		hasRecords, err := consumerlag.HasRecords(ctx, c.client, span)
 		sample.verified = err == nil
 		if sample.verified && !hasRecords {
 			sample.lag = 0

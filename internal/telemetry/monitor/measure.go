@@ -141,13 +141,13 @@ func (m *Monitor) aggregateStatus(ctx context.Context, data *readings, aggregate
 		Minute:     stats.Minute,
 		P50:        stats.P50.Seconds(),
 		P99:        stats.P99.Seconds(),
-		Refused:    stats.Refused,
+		Refused:    stats.Unsuccessful,
 		Refusals:   []api.Refusal{},
 		Partitions: partitions,
 		Waiting:    totalLag(partitions),
 	}
-	for i := range stats.Refusals {
-		outcome := &stats.Refusals[i]
+	for i := range stats.LatestUnsuccessful {
+		outcome := &stats.LatestUnsuccessful[i]
 		rejection := api.RefusalOf(outcome)
 		rejection.Stream = string(outcome.Address().Key()) // The status names a stream by its key in this log.
 		status.Refusals = append(status.Refusals, rejection)

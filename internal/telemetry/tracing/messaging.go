@@ -9,8 +9,8 @@ import (
 
 // Send describes the span for a record that is sent to a topic. The attributes follow OpenTelemetry's conventions for
 // messaging.
-func Send(topic string, partition int32, more ...attribute.KeyValue) Begin {
-	return Begin{Name: "send " + topic, Kind: trace.SpanKindProducer, Attributes: append([]attribute.KeyValue{
+func Send(topic string, partition int32, more ...attribute.KeyValue) SpanConfig {
+	return SpanConfig{Name: "send " + topic, Kind: trace.SpanKindProducer, Attributes: append([]attribute.KeyValue{
 		attribute.String("messaging.system", "kafka"),
 		attribute.String("messaging.operation.type", "send"),
 		attribute.String("messaging.destination.name", topic),
@@ -26,8 +26,8 @@ func Process(
 	group string,
 	at time.Time,
 	more ...attribute.KeyValue,
-) Begin {
-	return Begin{
+) SpanConfig {
+	return SpanConfig{
 		Name: "process " + topic,
 		Kind: trace.SpanKindConsumer,
 		At:   at,

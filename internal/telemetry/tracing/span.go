@@ -16,8 +16,8 @@ type Span struct {
 	parent string
 }
 
-// Begin describes a new span.
-type Begin struct {
+// SpanConfig describes a new span.
+type SpanConfig struct {
 	// Name is "{operation} {destination}" for records, as in OpenTelemetry's semantic conventions.
 	Name string
 	Kind trace.SpanKind
@@ -30,7 +30,7 @@ type Begin struct {
 // Start begins a span as a child of the traceparent parent. If parent is empty or invalid, it begins a new trace,
 // subject to the tracer's sampler. If tracer is nil or the trace is not sampled, there is no span, and the Span's
 // Parent is the given one.
-func Start(tracer trace.Tracer, parent string, begin Begin) Span {
+func Start(tracer trace.Tracer, parent string, begin SpanConfig) Span {
 	if tracer == nil {
 		return Span{parent: parent}
 	}
@@ -51,7 +51,7 @@ func Start(tracer trace.Tracer, parent string, begin Begin) Span {
 	}
 
 	_, span := tracer.Start(ctx, begin.Name, opts...)
-	return Span{span: span, parent: format(span.SpanContext())}
+	return Span{span: span, parent: formatTraceparent(span.SpanContext())}
 }
 
 // Wanted reports whether Start would create a span with this parent. Call it to save the cost of describing a span that
@@ -124,7 +124,7 @@ func (h header) Get(key string) string {
 func (header) Set(string, string) {}
 func (header) Keys() []string     { return []string{"traceparent"} }
 
-func format(c trace.SpanContext) string {
+func formatTraceparent(c trace.SpanContext) string {
 	if !c.IsValid() {
 		return ""
 	}

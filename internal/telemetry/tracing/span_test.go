@@ -39,7 +39,10 @@ func TestNoSpan(t *testing.T) {
 	seen := tracetest.NewSpanRecorder()
 	tracer := sdk.NewTracerProvider(sdk.WithSpanProcessor(seen)).Tracer("test")
 	unsampled := sampled[:53] + "00"
-	for _, s := range []Span{Start(nil, sampled, Begin{Name: "x"}), Start(tracer, unsampled, Begin{Name: "x"})} {
+	for _, s := range []Span{
+		Start(nil, sampled, SpanConfig{Name: "x"}),
+		Start(tracer, unsampled, SpanConfig{Name: "x"}),
+	} {
 		s.Rename("y")
 		s.Set()
 		s.Fail("z")
@@ -69,7 +72,7 @@ func TestParseTraceParent(t *testing.T) {
 	}
 
 	for _, s := range []string{sampled, "01" + sampled[2:] + "-later"} {
-		if c, ok := Parse(s); !ok || format(c) != sampled {
+		if c, ok := Parse(s); !ok || formatTraceparent(c) != sampled {
 			t.Errorf("%q: %v %v", s, c, ok)
 		}
 	}

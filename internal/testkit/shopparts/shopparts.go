@@ -26,7 +26,7 @@ var Sales = pgmodel.Projection{
 
 // Comments returns the comments of the shop's schemas.
 func Comments() map[string]string {
-	s, err := program.New(program.Built{}, program.Part{Schema: order.Schema}, program.Part{Schema: customer.Schema})
+	s, err := program.New(program.Builtins{}, program.Part{Schema: order.Schema}, program.Part{Schema: customer.Schema})
 	if err != nil {
 		panic(err) // they are compiled in
 	}

@@ -199,7 +199,7 @@ func (h *Handler) readLine(c *apicore.Call, line []byte, prefer apicore.Preferen
 	}
 
 	switch err := strictjson.Decode(line, &in); {
-	case errors.Is(err, strictjson.ErrMore):
+	case errors.Is(err, strictjson.ErrTrailingData):
 		return submission{}, apicore.NewProblem(apicore.CodeMalformed,
 			"The line cannot be read: there is more after the object.")
 	case err != nil:

@@ -31,7 +31,7 @@ func parseCause(text []byte) (event.Cause, bool) {
 		return event.Cause{}, false
 	}
 
-	failures, _ := isDigits(parts[3])
+	failures, _ := parseDigits(parts[3])
 	return event.Cause{Reactor: string(parts[1]), Event: at, Failures: int(failures)}, true
 }
 
@@ -56,18 +56,18 @@ type DeadLetter struct {
 	DeadLetteredAt time.Time `json:"parkedAt"`
 }
 
-// parkedValue is the record's JSON.
-type parkedValue struct {
+// deadLetterValue is the record's JSON.
+type deadLetterValue struct {
 	Format   int `json:"format"`
 	Attempts int `json:"attempts"`
 	*DeadLetter
 }
 
 const (
-	parkedFormat = 1
-	// commandSign separates the parts of a key. The other records of the topic have another sign after the reactor's
+	deadLetterFormat = 1
+	// keySeparator separates the parts of a key. The other records of the topic have another sign after the reactor's
 	// name.
-	commandSign = "#"
+	keySeparator = "#"
 )
 
 // Tombstone returns the record that removes the command from the topic.
@@ -75,7 +75,7 @@ func (p *DeadLetter) Tombstone(topic string) *kgo.Record {
 	return &kgo.Record{
 		Topic:     topic,
 		Partition: p.Partition,
-		Key:       []byte(p.Cause.Reactor + commandSign + p.Cause.Event.String() + commandSign + p.CommandID),
+		Key:       []byte(p.Cause.Reactor + keySeparator + p.Cause.Event.String() + keySeparator + p.CommandID),
 	}
 }
 
@@ -83,7 +83,7 @@ func (p *DeadLetter) Tombstone(topic string) *kgo.Record {
 func (p *DeadLetter) Record(topic string) *kgo.Record {
 	r := p.Tombstone(topic)
 	// cannot fail: the time is that of a clock
-	r.Value, _ = stdjson.Marshal(parkedValue{parkedFormat, p.Cause.Failures, p})
+	r.Value, _ = stdjson.Marshal(deadLetterValue{deadLetterFormat, p.Cause.Failures, p})
 	r.Headers = []kgo.RecordHeader{{Key: hContentType, Value: json}}
 	return r
 }
@@ -91,21 +91,21 @@ func (p *DeadLetter) Record(topic string) *kgo.Record {
 // IsDeadLetter reports whether a record of a parked topic parks a command of the reactor, or removes one. Only the
 // processor parks, and it does so in transactions.
 func IsDeadLetter(r *kgo.Record, reactor string) bool {
-	return strings.HasPrefix(view(r.Key), reactor+commandSign) && (r.Value == nil || r.Attrs.IsTransactional())
+	return strings.HasPrefix(unsafeString(r.Key), reactor+keySeparator) && (r.Value == nil || r.Attrs.IsTransactional())
 }
 
 // ParseDeadLetter reads a record that parks a command. Its error wraps event.ErrCorrupt.
 func ParseDeadLetter(r *kgo.Record, aggregate string) (DeadLetter, error) {
 	p := DeadLetter{Aggregate: aggregate, Partition: r.Partition}
-	v := parkedValue{DeadLetter: &p}
+	v := deadLetterValue{DeadLetter: &p}
 	err := stdjson.Unmarshal(r.Value, &v)
-	if err == nil && v.Format != parkedFormat {
-		err = fmt.Errorf("it has format %d; this program reads %d", v.Format, parkedFormat)
+	if err == nil && v.Format != deadLetterFormat {
+		err = fmt.Errorf("it has format %d; this program reads %d", v.Format, deadLetterFormat)
 	}
 
 	var rest, at string
-	p.Cause.Reactor, rest, _ = strings.Cut(string(r.Key), commandSign)
-	at, p.CommandID, _ = strings.Cut(rest, commandSign)
+	p.Cause.Reactor, rest, _ = strings.Cut(string(r.Key), keySeparator)
+	at, p.CommandID, _ = strings.Cut(rest, keySeparator)
 	p.Cause.Failures = v.Attempts
 	if err == nil {
 		p.Cause.Event, err = event.ParsePosition(at)
