@@ -119,11 +119,11 @@ type explained struct {
 	Action    string   `json:"action"`
 	Resource  string   `json:"resource"`
 	// Decision is "allow" or "deny". For a query, "allow" means at least some rows, and Scope which ones.
-	Decision string              `json:"decision"`
-	Scope    string              `json:"scope,omitempty"`
-	Policy   string              `json:"policy"`
-	Error    string              `json:"error,omitempty"`
-	Policies []policy.Considered `json:"policies"`
+	Decision string                    `json:"decision"`
+	Scope    string                    `json:"scope,omitempty"`
+	Policy   string                    `json:"policy"`
+	Error    string                    `json:"error,omitempty"`
+	Policies []policy.ConsideredPolicy `json:"policies"`
 }
 
 func (c *policyExplainCmd) Run(e *subcommand.Env) error {
@@ -181,7 +181,7 @@ func (c *policyExplainCmd) Run(e *subcommand.Env) error {
 
 	out.Policy, out.Policies = x.Policy, x.Policies
 	if out.Policies == nil {
-		out.Policies = []policy.Considered{}
+		out.Policies = []policy.ConsideredPolicy{}
 	}
 	if x.Err != nil {
 		out.Error = x.Err.Error()

@@ -42,5 +42,5 @@ func (l *listener) Addr() net.Addr { return l.advertised }
 
 func (l *listener) port() int { return l.advertised.Port }
 
-// hand is kfake's listen function. It returns the existing socket, because kfake would always bind to 127.0.0.1.
-func (l *listener) hand(_, _ string) (net.Listener, error) { return l, nil }
+// listen is kfake's listen function. It returns the existing socket, because kfake would always bind to 127.0.0.1.
+func (l *listener) listen(_, _ string) (net.Listener, error) { return l, nil }

@@ -19,10 +19,10 @@ import (
 const (
 	// formatVersion is the version of the files.
 	formatVersion = 1
-	// indexEntry is the size of the entry that a segment's index (.idx) gets after each batch (.dat).
-	indexEntry = 15
-	// exhausted is an epoch at which kfake replaces the producer ID, as Kafka does.
-	exhausted = math.MaxInt16 - 1
+	// indexEntrySize is the size of the entry that a segment's index (.idx) gets after each batch (.dat).
+	indexEntrySize = 15
+	// exhaustedEpoch is an epoch at which kfake replaces the producer ID, as Kafka does.
+	exhaustedEpoch = math.MaxInt16 - 1
 )
 
 // recoverDir prepares dir, the files of a broker that was killed, for the next one. It removes what the broker was
@@ -68,7 +68,7 @@ func recoverDir(dir, journal string) error {
 
 	var producers []byte
 	for _, p := range latest {
-		p.Type, p.Epoch = "init", exhausted
+		p.Type, p.Epoch = "init", exhaustedEpoch
 		if producers, err = appendEntry(producers, p); err != nil {
 			return err
 		}
@@ -80,7 +80,7 @@ func recoverDir(dir, journal string) error {
 	}
 
 	for _, p := range partitions {
-		if err := cutPartition(p, last); err != nil {
+		if err := truncatePartition(p, last); err != nil {
 			return fmt.Errorf("partition %s: %w", filepath.Base(p), err)
 		}
 	}
@@ -97,9 +97,9 @@ func recoverDir(dir, journal string) error {
 	return ignoreMissing(replaceFile(filepath.Join(dir, "pids.log"), producers))
 }
 
-// cutPartition removes the last batch of a partition if it has no index entry, or if it is the marker of the commit. It
-// also removes the summary of the last Close, in which transactions may be open that nobody will end.
-func cutPartition(dir string, c *commit) error {
+// truncatePartition removes the last batch of a partition if it has no index entry, or if it is the marker of the
+// commit. It also removes the summary of the last Close, in which transactions may be open that nobody will end.
+func truncatePartition(dir string, c *commit) error {
 	if err := ignoreMissing(os.Remove(filepath.Join(dir, "snapshot.json"))); err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func cutPartition(dir string, c *commit) error {
 	path := filepath.Join(dir, strconv.FormatInt(segment, 10))
 	batches := int64(0)
 	if index, err := os.Stat(path + ".idx"); err == nil {
-		batches = index.Size() / indexEntry
+		batches = index.Size() / indexEntrySize
 	} else if !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
@@ -144,7 +144,7 @@ func cutPartition(dir string, c *commit) error {
 		if _, err := f.ReadAt(head[:], end); err != nil {
 			return err
 		}
-		if n == batches-1 && c != nil && c.marker(head) {
+		if n == batches-1 && c != nil && c.isMarker(head) {
 			break
 		}
 
@@ -154,8 +154,8 @@ func cutPartition(dir string, c *commit) error {
 	return f.Truncate(end) // kfake itself removes index entries without a batch
 }
 
-// marker reports whether a record batch, whose header is given, is the commit's marker (KIP-98).
-func (c *commit) marker(header [61]byte) bool {
+// isMarker reports whether a record batch, whose header is given, is the commit's marker (KIP-98).
+func (c *commit) isMarker(header [61]byte) bool {
 	const control = 0x20
 	id := binary.BigEndian.Uint64(header[43:])
 	epoch := binary.BigEndian.Uint16(header[51:])

@@ -289,7 +289,7 @@ func TestFormat(t *testing.T) {
 		return raw
 	}
 	require.Contains(t, string(read("meta.json")), fmt.Sprintf(`"version":%d`, formatVersion))
-	require.Len(t, read(filepath.Join("partitions", topic+"-0", "0.idx")), 2*indexEntry,
+	require.Len(t, read(filepath.Join("partitions", topic+"-0", "0.idx")), 2*indexEntrySize,
 		"for the record and the marker")
 	entries, size, err := readLog(filepath.Join(dir, brokerDir, "pids.log"))
 	require.NoError(t, err)

@@ -126,7 +126,7 @@ func open(cfg Config, lock *dirlock.Lock) (_ *Server, err error) {
 	}
 
 	journalCommits(cluster, journal, filepath.Join(dir, "groups.log"))
-	wantNoMetrics(cluster)
+	declineClientMetrics(cluster)
 	LimitByPartition(cluster)
 	ln.open()
 
@@ -165,7 +165,7 @@ func brokerOptions(ln *listener, dir string, log *logger) []kfake.Opt {
 	const never = "3153600000000" // 100 years, in milliseconds
 	return []kfake.Opt{
 		kfake.Ports(ln.port()), // one port means one broker
-		kfake.ListenFn(ln.hand),
+		kfake.ListenFn(ln.listen),
 		kfake.DataDir(dir),
 		kfake.ClusterID(newClusterID()), // only for a new directory; an existing one keeps its ID
 		kfake.WithLogger(log),
@@ -179,9 +179,9 @@ func brokerOptions(ln *listener, dir string, log *logger) []kfake.Opt {
 	}
 }
 
-// wantNoMetrics makes the broker decline the metrics that clients offer (KIP-714). kfake would request all of them
-// every 30 s, and discard them.
-func wantNoMetrics(c *kfake.Cluster) {
+// declineClientMetrics makes the broker decline the metrics that clients offer (KIP-714). kfake would request all of
+// them every 30 s, and discard them.
+func declineClientMetrics(c *kfake.Cluster) {
 	c.ControlKey(kmsg.GetTelemetrySubscriptions.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		answer := r.ResponseKind().(*kmsg.GetTelemetrySubscriptionsResponse)

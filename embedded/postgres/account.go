@@ -28,7 +28,7 @@ func chooseAccount(pgdata string) (*account, error) {
 
 	if os.Geteuid() != 0 {
 		if exists && info.Sys().(*syscall.Stat_t).Uid != uint32(os.Geteuid()) {
-			return nil, fmt.Errorf("%s belongs to user %d: run as that user, or "+removing,
+			return nil, fmt.Errorf("%s belongs to user %d: run as that user, or "+removalHint,
 				pgdata, info.Sys().(*syscall.Stat_t).Uid)
 		}
 
@@ -40,7 +40,7 @@ func chooseAccount(pgdata string) (*account, error) {
 			return &account{name: strconv.Itoa(int(st.Uid)), uid: st.Uid, gid: st.Gid}, nil
 		}
 
-		return nil, fmt.Errorf("%s belongs to root, but PostgreSQL cannot run as root: "+removing, pgdata)
+		return nil, fmt.Errorf("%s belongs to root, but PostgreSQL cannot run as root: "+removalHint, pgdata)
 	}
 
 	for _, name := range []string{"postgres", "nobody"} {
@@ -70,8 +70,8 @@ func (a *account) credential() *syscall.Credential {
 	return &syscall.Credential{Uid: a.uid, Gid: a.gid}
 }
 
-// own makes the account the owner of path.
-func (a *account) own(path string) error {
+// chown makes the account the owner of path.
+func (a *account) chown(path string) error {
 	if a == nil {
 		return nil
 	}

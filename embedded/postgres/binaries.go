@@ -27,8 +27,8 @@ type binaries struct {
 
 func (b *binaries) path(program string) string { return filepath.Join(b.dir, program) }
 
-// places are the usual directories of installations, one per version, which are searched in addition to PATH.
-var places = []string{
+// installPatterns are the usual directories of installations, one per version, which are searched in addition to PATH.
+var installPatterns = []string{
 	"/usr/lib/postgresql/*/bin",                          // Debian, Ubuntu
 	"/usr/pgsql-*/bin",                                   // PostgreSQL's own packages for Red Hat and others
 	"/usr/libexec/postgresql*",                           // Alpine
@@ -74,7 +74,7 @@ func findBinaries(ctx context.Context, cfg Config, cl *cluster, logger *slog.Log
 			return b, nil
 		}
 
-		return nil, cl.noBinaries(rejected, nil)
+		return nil, cl.noBinariesError(rejected, nil)
 	}
 
 	for _, dir := range localDirs() {
@@ -87,27 +87,27 @@ func findBinaries(ctx context.Context, cfg Config, cl *cluster, logger *slog.Log
 		return nil, err
 	}
 	if cl.exists() && cl.major != downloadMajor {
-		return nil, cl.noBinaries(rejected, nil)
+		return nil, cl.noBinariesError(rejected, nil)
 	}
 
-	dir, err := fetched(ctx, cfg.CacheDir, cl.account, logger)
+	dir, err := ensureDownloaded(ctx, cfg.CacheDir, cl.account, logger)
 	if err != nil {
-		return nil, cl.noBinaries(rejected, err)
+		return nil, cl.noBinariesError(rejected, err)
 	}
 
 	if b := fits(dir); b != nil {
 		return b, nil
 	}
 
-	return nil, cl.noBinaries(rejected, nil)
+	return nil, cl.noBinariesError(rejected, nil)
 }
 
-// removing is the last resort: read models can be rebuilt from the log, but the users' keys are nowhere else.
-const removing = "remove the directory (read models are rebuilt from the log, but registered users can no longer " +
+// removalHint is the last resort: read models can be rebuilt from the log, but the users' keys are nowhere else.
+const removalHint = "remove the directory (read models are rebuilt from the log, but registered users can no longer " +
 	"log in)"
 
-// noBinaries returns an error that lists what was tried and what helps.
-func (cl *cluster) noBinaries(rejected []string, fetchErr error) error {
+// noBinariesError returns an error that lists what was tried and what helps.
+func (cl *cluster) noBinariesError(rejected []string, fetchErr error) error {
 	var msg strings.Builder
 	for _, r := range rejected {
 		fmt.Fprintf(&msg, "\n  %s", r)
@@ -118,7 +118,7 @@ func (cl *cluster) noBinaries(rejected []string, fetchErr error) error {
 	}
 
 	if cl.exists() {
-		return fmt.Errorf("%w: %s was created by version %d. Install that version, or "+removing+", "+
+		return fmt.Errorf("%w: %s was created by version %d. Install that version, or "+removalHint+", "+
 			"or use your own server with CQRSFLOW_POSTGRES_URL.%s", ErrOtherVersion, cl.pgdata, cl.major, msg.String())
 	}
 
@@ -139,7 +139,7 @@ func localDirs() []string {
 	}
 
 	var found []string
-	for _, pattern := range places {
+	for _, pattern := range installPatterns {
 		matches, _ := filepath.Glob(pattern) // fails only for a bad pattern
 		for _, dir := range matches {
 			if _, err := os.Stat(filepath.Join(dir, "postgres")); err == nil {

@@ -37,9 +37,9 @@ func fakeInstallation(t *testing.T, version string) string {
 // noLocal hides what is installed on this machine, except dirs.
 func noLocal(t *testing.T, dirs ...string) {
 	t.Helper()
-	before := places
-	t.Cleanup(func() { places = before })
-	places = dirs
+	before := installPatterns
+	t.Cleanup(func() { installPatterns = before })
+	installPatterns = dirs
 	t.Setenv("PATH", t.TempDir())
 }
 

@@ -59,7 +59,7 @@ func (cl *cluster) init(ctx context.Context, bin *binaries) error {
 		return err
 	}
 
-	if err := cl.account.own(fresh); err != nil {
+	if err := cl.account.chown(fresh); err != nil {
 		return err
 	}
 

@@ -28,8 +28,8 @@ const (
 	downloadMajor   = 18
 )
 
-// fetched returns the directory of the downloaded binaries. It downloads them if they are not in the cache.
-func fetched(ctx context.Context, cache string, acc *account, logger *slog.Logger) (string, error) {
+// ensureDownloaded returns the directory of the downloaded binaries. It downloads them if they are not in the cache.
+func ensureDownloaded(ctx context.Context, cache string, acc *account, logger *slog.Logger) (string, error) {
 	if cache == "" {
 		var err error
 		if cache, err = defaultCache(acc); err != nil {

@@ -47,7 +47,7 @@ func TestMain(m *testing.M) {
 	code := m.Run()
 	if commonDir.path != "" { // a failed test may have left a server
 		if cl, err := openCluster(commonDir.path); err == nil {
-			_ = cl.endEarlier(context.Background(), quiet)
+			_ = cl.stopOrphanedServer(context.Background(), quiet)
 		}
 
 		_ = os.RemoveAll(commonDir.path)

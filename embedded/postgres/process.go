@@ -77,7 +77,7 @@ func (cl *cluster) run(bin *binaries, socket string) (*process, error) {
 	setDeathSignal(cmd.SysProcAttr)
 
 	started := make(chan error, 1)
-	go p.attend(cmd, started)
+	go p.startAndWait(cmd, started)
 	if err := <-started; err != nil {
 		return nil, fmt.Errorf("start %s as %s: %w", cmd.Path, cl.account, err)
 	}
@@ -85,9 +85,9 @@ func (cl *cluster) run(bin *binaries, socket string) (*process, error) {
 	return p, nil
 }
 
-// attend starts the process and waits for its end on the same thread, because the kernel sends the death signal when
-// the thread that started the process ends.
-func (p *process) attend(cmd *exec.Cmd, started chan<- error) {
+// startAndWait starts the process and waits for its end on the same thread, because the kernel sends the death signal
+// when the thread that started the process ends.
+func (p *process) startAndWait(cmd *exec.Cmd, started chan<- error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	if err := cmd.Start(); err != nil {
@@ -104,7 +104,7 @@ func (p *process) attend(cmd *exec.Cmd, started chan<- error) {
 // stop ends the server and waits for it.
 func (p *process) stop(logger *slog.Logger) error {
 	if p.hasEnded() {
-		return fmt.Errorf("the server had already ended: %w", p.ended())
+		return fmt.Errorf("the server had already ended: %w", p.exitError())
 	}
 
 	for _, try := range []struct {
@@ -122,7 +122,7 @@ func (p *process) stop(logger *slog.Logger) error {
 		select {
 		case <-p.done:
 			if try.signal == syscall.SIGINT && p.err != nil {
-				return p.ended()
+				return p.exitError()
 			}
 
 			return nil
@@ -142,8 +142,8 @@ func (p *process) hasEnded() bool {
 	}
 }
 
-// ended returns an error with the server's exit status and the end of its log.
-func (p *process) ended() error {
+// exitError returns an error with the server's exit status and the end of its log.
+func (p *process) exitError() error {
 	err := p.err
 	if err == nil {
 		err = errors.New("exit status 0")
@@ -164,7 +164,7 @@ func waitReady(ctx context.Context, p *process, socket string) error {
 		select {
 		case <-time.After(pause):
 		case <-p.done:
-			return p.ended()
+			return p.exitError()
 		case <-ctx.Done():
 			return fmt.Errorf("wait until the server answers: %w (last error: %w)", ctx.Err(), err)
 		}

@@ -83,7 +83,7 @@ func start(ctx context.Context, cfg Config, logger *slog.Logger) (_ *Server, err
 		return nil, err
 	}
 
-	if err := cl.endEarlier(ctx, logger); err != nil {
+	if err := cl.stopOrphanedServer(ctx, logger); err != nil {
 		return nil, fmt.Errorf("end the server that an earlier process left running: %w", err)
 	}
 

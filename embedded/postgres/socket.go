@@ -35,7 +35,7 @@ func (cl *cluster) makeSocketDir() (string, error) {
 			continue
 		}
 
-		if cl.account != nil && !walkable(parent) {
+		if cl.account != nil && !isWorldAccessible(parent) {
 			errs = append(errs, fmt.Errorf("%s: not accessible for %s", parent, cl.account))
 			continue
 		}
@@ -46,7 +46,7 @@ func (cl *cluster) makeSocketDir() (string, error) {
 			continue
 		}
 
-		err = errors.Join(cl.account.own(dir), nofollow.WriteFile(filepath.Join(cl.dir, socketName), []byte(dir)))
+		err = errors.Join(cl.account.chown(dir), nofollow.WriteFile(filepath.Join(cl.dir, socketName), []byte(dir)))
 		if err != nil {
 			return "", errors.Join(err, os.Remove(dir))
 		}
@@ -72,8 +72,8 @@ func (cl *cluster) removeSocketDir() {
 	_ = os.Remove(note)
 }
 
-// walkable reports whether all users can access dir.
-func walkable(dir string) bool {
+// isWorldAccessible reports whether all users can access dir.
+func isWorldAccessible(dir string) bool {
 	for {
 		info, err := os.Stat(dir)
 		if err != nil || info.Mode().Perm()&0o001 == 0 {

@@ -36,7 +36,7 @@ func (s *Service) authenticate(ctx context.Context, r *http.Request) (*caller, e
 
 	claims, err := s.cfg.Verifier.Verify(ctx, secret.Of(strings.TrimSpace(value)))
 	switch {
-	case errors.Is(err, token.ErrRefused):
+	case errors.Is(err, token.ErrRejected):
 		// The caller may be authenticated in another way, for example as a service, and then has no account.
 		if ctx, err := s.cfg.Authenticate(r); err == nil && principal.FromContext(ctx).Session == "" {
 			return nil, accountRequired()

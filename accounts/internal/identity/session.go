@@ -98,7 +98,7 @@ func (s *Service) parseRefresh(text string) (refresh token.Refresh, session stri
 	session = parts[1]
 	mark := parts[2]
 	refresh, err := token.ParseRefresh(secret.Of(parts[0]))
-	return refresh, session, err == nil && refresh.Marked(s.keys.refresh, session, mark)
+	return refresh, session, err == nil && refresh.VerifyMark(s.keys.refresh, session, mark)
 }
 
 // refresh handles POST /v1/auth/refresh.

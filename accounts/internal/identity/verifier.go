@@ -38,7 +38,7 @@ func (v Verifier) Verify(ctx context.Context, t secret.Text) (auth.Caller, error
 	roles, err := v.Sessions.Roles(ctx, caller.ID, caller.Session)
 	switch {
 	case errors.Is(err, event.ErrNotFound):
-		return auth.Caller{}, auth.Refuse("user %s, session %s: %w", caller.ID, caller.Session, err)
+		return auth.Caller{}, auth.Reject("user %s, session %s: %w", caller.ID, caller.Session, err)
 	case err != nil:
 		return auth.Caller{}, fmt.Errorf("%w: user %s, session %s: %w",
 			event.ErrUnavailable, caller.ID, caller.Session, err)
@@ -46,7 +46,7 @@ func (v Verifier) Verify(ctx context.Context, t secret.Text) (auth.Caller, error
 
 	for _, role := range caller.Roles {
 		if !slices.Contains(roles, role) {
-			return auth.Caller{}, auth.Refuse(
+			return auth.Caller{}, auth.Reject(
 				"user %s, session %s: the token has the role %s, which the user has lost",
 				caller.ID, caller.Session, role)
 		}

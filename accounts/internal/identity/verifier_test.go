@@ -36,7 +36,7 @@ type provider struct{}
 
 func (provider) Verify(_ context.Context, t secret.Text) (auth.Caller, error) {
 	if !strings.HasPrefix(t.Reveal(), "idp-") {
-		return auth.Caller{}, auth.Refuse("it is not the provider's")
+		return auth.Caller{}, auth.Reject("it is not the provider's")
 	}
 
 	return auth.Caller{

@@ -117,7 +117,7 @@ func (c *call) ask(method, path string, in, out any, header ...string) (http.Hea
 
 	c.introduce(r)
 	if c.session != nil && c.session.Own != nil {
-		r = r.WithContext(auth.Vouch(r.Context(), *c.session.Own))
+		r = r.WithContext(auth.WithAuthenticated(r.Context(), *c.session.Own))
 	}
 
 	resp, err := c.client.Do(r)
@@ -215,8 +215,8 @@ func (t inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 	defer cancel()
 	defer context.AfterFunc(r.Context(), cancel)()
 	in := r.Clone(ctx)
-	if who, ok := auth.Vouched(r.Context()); ok {
-		in = in.WithContext(auth.Vouch(ctx, who))
+	if who, ok := auth.Authenticated(r.Context()); ok {
+		in = in.WithContext(auth.WithAuthenticated(ctx, who))
 	}
 
 	in.RequestURI = r.URL.RequestURI()

@@ -53,7 +53,8 @@ func (g *Gateway) forward(c *call, w http.ResponseWriter) {
 // inside returns the request for a handler in this process. Its RemoteAddr is the client's address, and its context has
 // the caller.
 func (c *call) inside() *http.Request {
-	r := c.r.WithContext(auth.Vouch(principal.NewContext(c.r.Context(), c.caller.Principal), c.caller.Principal))
+	r := c.r.WithContext(auth.WithAuthenticated(principal.NewContext(c.r.Context(), c.caller.Principal),
+		c.caller.Principal))
 	if c.source.IsValid() {
 		r.RemoteAddr = netip.AddrPortFrom(c.source, 0).String()
 	}

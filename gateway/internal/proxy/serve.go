@@ -60,7 +60,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		trace:  trace.Of(r.Header),
 		source: g.cfg.Proxies.SourceOf(r),
 		began:  g.cfg.Now(),
-		stream: sse.Wanted(r),
+		stream: sse.Requested(r),
 	}
 	c.span = c.trace.Begin(g.cfg.Tracer, r, "gateway")
 	h := c.w.Header()
@@ -263,7 +263,7 @@ func (g *Gateway) fail(c *call, w http.ResponseWriter, err error) {
 		panic(http.ErrAbortHandler) // the answer has begun, and only a broken connection shows that it is incomplete
 	}
 
-	if (c.route == nil || c.route.Pages) && httpproblem.ForPeople(c.r) {
+	if (c.route == nil || c.route.Pages) && httpproblem.AcceptsHTML(c.r) {
 		p.WritePage(w, c.r, c.trace.TraceID)
 		return
 	}

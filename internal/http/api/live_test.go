@@ -62,7 +62,7 @@ func (m *counter) Scope(principal.Principal, string) policy.Scope {
 	return policy.All
 }
 
-func (*counter) Refusal(principal.Principal, string, bool) string { return "" }
+func (*counter) DeniedBy(principal.Principal, string, bool) string { return "" }
 
 func (*counter) Wait(context.Context, []event.Position) ([]event.Position, error) { return nil, nil }
 

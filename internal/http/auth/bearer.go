@@ -60,7 +60,7 @@ func New(cfg Config) (*Chain, error) {
 
 // Authenticate implements Authenticator.
 func (c *Chain) Authenticate(ctx context.Context, r *http.Request) (Caller, error) {
-	if who, ok := Vouched(r.Context()); ok {
+	if who, ok := Authenticated(r.Context()); ok {
 		return Caller{Principal: who}, nil
 	}
 
@@ -81,14 +81,14 @@ func (c *Chain) Authenticate(ctx context.Context, r *http.Request) (Caller, erro
 		return Caller{}, tokenErr // the client must learn that its token has expired, and not get an anonymous response
 	case who.Kind != principal.Anonymous:
 		if err := event.CheckStreamID(who.ID); err != nil {
-			return Caller{}, Refuse(
+			return Caller{}, Reject(
 				"the user's ID from Config.Authenticate must be valid as a stream ID; use a key or a hash: %w", err)
 		}
 	}
 
 	if who.Tenant != "" {
 		if err := event.CheckTenant(who.Tenant); err != nil {
-			return Caller{}, Refuse("Config.Authenticate: %w", err)
+			return Caller{}, Reject("Config.Authenticate: %w", err)
 		}
 	}
 
@@ -101,19 +101,19 @@ func (c *Chain) bearer(ctx context.Context, r *http.Request) (Caller, error) {
 		return Caller{}, ErrNoCredentials
 	}
 	if len(values) > 1 {
-		return Caller{}, Refuse("the request has %d headers Authorization", len(values))
+		return Caller{}, Reject("the request has %d headers Authorization", len(values))
 	}
 
 	value := bearerToken(r)
 	if value == "" {
-		return Caller{}, Refuse("the header Authorization has no bearer token")
+		return Caller{}, Reject("the header Authorization has no bearer token")
 	}
 
 	if given := sha256.Sum256([]byte(value)); subtle.ConstantTimeCompare(given[:], c.operator[:]) == 1 {
 		return Caller{Principal: principal.Principal{Kind: principal.Service, ID: c.cfg.Service}}, nil
 	}
 	if len(c.cfg.Verifiers) == 0 {
-		return Caller{}, Refuse("the token is not the operator's")
+		return Caller{}, Reject("the token is not the operator's")
 	}
 
 	var refusals []error
@@ -139,7 +139,7 @@ func bearerToken(r *http.Request) string {
 	return strings.TrimSpace(value)
 }
 
-// Refuse returns an error that wraps ErrUnauthenticated.
-func Refuse(format string, args ...any) error {
+// Reject returns an error that wraps ErrUnauthenticated.
+func Reject(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{ErrUnauthenticated}, args...)...)
 }

@@ -14,7 +14,7 @@ import (
 type refuseAll struct{}
 
 func (refuseAll) Verify(context.Context, secret.Text) (Caller, error) {
-	return Caller{}, Refuse("expired")
+	return Caller{}, Reject("expired")
 }
 
 func TestInvalidCredentialsAreNotMissingOnes(t *testing.T) {

@@ -31,21 +31,21 @@ type Caller struct {
 	Factors []string
 }
 
-type vouchedKey struct{}
+type authenticatedKey struct{}
 
-// Vouch returns a context with a principal that cqrsflow has already authenticated in this request, in the gateway for
-// example. principal.NewContext alone does not count, because a program's own middleware uses that, too. For an
-// anonymous one, it returns ctx.
-func Vouch(ctx context.Context, p principal.Principal) context.Context {
+// WithAuthenticated returns a context with a principal that cqrsflow has already authenticated in this request, in the
+// gateway for example. principal.NewContext alone does not count, because a program's own middleware uses that, too.
+// For an anonymous one, it returns ctx.
+func WithAuthenticated(ctx context.Context, p principal.Principal) context.Context {
 	if p.Kind == principal.Anonymous {
 		return ctx
 	}
 
-	return context.WithValue(principal.NewContext(ctx, p), vouchedKey{}, p)
+	return context.WithValue(principal.NewContext(ctx, p), authenticatedKey{}, p)
 }
 
-// Vouched returns the principal of Vouch.
-func Vouched(ctx context.Context) (principal.Principal, bool) {
-	p, ok := ctx.Value(vouchedKey{}).(principal.Principal)
+// Authenticated returns the principal of Vouch.
+func Authenticated(ctx context.Context) (principal.Principal, bool) {
+	p, ok := ctx.Value(authenticatedKey{}).(principal.Principal)
 	return p, ok
 }

@@ -19,7 +19,7 @@ import (
 // keys, no signature is accepted.
 func Trust(keys *principal.Keyring, log *slog.Logger, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		p, from, err := introduced(keys, r)
+		p, from, err := verifySignedHeaders(keys, r)
 		if err != nil {
 			t := trace.Of(r.Header)
 			log.Warn("a request names its principal or source without a valid signature",
@@ -28,7 +28,7 @@ func Trust(keys *principal.Keyring, log *slog.Logger, next http.Handler) http.Ha
 			return
 		}
 
-		r = r.WithContext(Vouch(r.Context(), p))
+		r = r.WithContext(WithAuthenticated(r.Context(), p))
 		if from.IsValid() {
 			r.RemoteAddr = netip.AddrPortFrom(from, 0).String()
 		}
@@ -39,8 +39,8 @@ func Trust(keys *principal.Keyring, log *slog.Logger, next http.Handler) http.Ha
 	})
 }
 
-// introduced returns what a gateway has signed for a request.
-func introduced(keys *principal.Keyring, r *http.Request) (p principal.Principal, from netip.Addr, err error) {
+// verifySignedHeaders returns what a gateway has signed for a request.
+func verifySignedHeaders(keys *principal.Keyring, r *http.Request) (p principal.Principal, from netip.Addr, err error) {
 	who := r.Header.Values(principal.RequestHeader)
 	where := r.Header.Values(principal.SourceHeader)
 	if keys == nil {

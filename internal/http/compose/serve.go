@@ -17,8 +17,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 )
 
-// maxPart is the largest response of a part, in bytes.
-const maxPart = 4 << 20
+// maxPartBytes is the largest response of a part, in bytes.
+const maxPartBytes = 4 << 20
 
 // result is what has become of a part. Its fields are set when done is closed.
 type result struct {
@@ -28,19 +28,19 @@ type result struct {
 	header  http.Header
 }
 
-// composing is the context key that marks the requests of parts.
-type composing struct{}
+// partKey is the context key that marks the requests of parts.
+type partKey struct{}
 
 // Serve answers a request whose path matches the route, which Check has accepted. It sends the parts to next, each as
 // soon as the parts that it refers to have answered. If a required part fails, Serve writes nothing and returns its
 // problem.
 func (r Route) Serve(w http.ResponseWriter, req *http.Request, next http.Handler) *httpproblem.Problem {
-	if req.Context().Value(composing{}) != nil {
+	if req.Context().Value(partKey{}) != nil {
 		return httpproblem.Internal().Because(
 			fmt.Errorf("the composite route %s is a part of another one, or of itself", r.Path))
 	}
 
-	ctx, cancel := context.WithCancel(context.WithValue(req.Context(), composing{}, true))
+	ctx, cancel := context.WithCancel(context.WithValue(req.Context(), partKey{}, true))
 	defer cancel()
 	results := make(map[string]*result, len(r.Parts))
 	for _, p := range r.Parts {
@@ -129,7 +129,7 @@ func (r Route) fetch(ctx context.Context, p Part, req *http.Request, next http.H
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
-		defer func() { w.broken = recover() != nil || w.broken }() // a proxy aborts a response like this
+		defer func() { w.incomplete = recover() != nil || w.incomplete }() // a proxy aborts a response like this
 		next.ServeHTTP(w, sub)
 	}()
 	select {
@@ -138,15 +138,15 @@ func (r Route) fetch(ctx context.Context, p Part, req *http.Request, next http.H
 		got.header = w.header
 		got.problem = w.problem(p)
 	case <-ctx.Done():
-		got.problem = late(p)
+		got.problem = timeoutProblem(p)
 	}
 
 	if got.problem != nil && ctx.Err() != nil {
-		got.problem = late(p)
+		got.problem = timeoutProblem(p)
 	}
 }
 
-func late(p Part) *httpproblem.Problem {
+func timeoutProblem(p Part) *httpproblem.Problem {
 	return httpproblem.New(http.StatusGatewayTimeout, "gateway_timeout", "Gateway timeout",
 		"The part "+p.Name+" did not answer in time.")
 }
@@ -206,7 +206,7 @@ func (r Route) value(
 	select {
 	case <-from.done:
 	case <-ctx.Done():
-		return "", late(p)
+		return "", timeoutProblem(p)
 	}
 
 	if v := gjson.GetBytes(from.body, field); from.problem == nil && v.Type != gjson.JSON {
@@ -221,8 +221,8 @@ type recorder struct {
 	header http.Header
 	status int
 	body   bytes.Buffer
-	// broken means that the response is incomplete.
-	broken bool
+	// incomplete means that the response is incomplete.
+	incomplete bool
 }
 
 func (w *recorder) Header() http.Header { return w.header }
@@ -237,8 +237,8 @@ var errTooLarge = errors.New("the response of a part is too large")
 
 func (w *recorder) Write(b []byte) (int, error) {
 	w.WriteHeader(http.StatusOK)
-	w.broken = w.broken || w.body.Len()+len(b) > maxPart
-	if w.broken {
+	w.incomplete = w.incomplete || w.body.Len()+len(b) > maxPartBytes
+	if w.incomplete {
 		return 0, errTooLarge
 	}
 
@@ -248,7 +248,7 @@ func (w *recorder) Write(b []byte) (int, error) {
 // problem returns what is wrong with the response, or nil.
 func (w *recorder) problem(p Part) *httpproblem.Problem {
 	switch {
-	case w.broken:
+	case w.incomplete:
 	case w.status/100 == 2 && json.Valid(w.body.Bytes()):
 		return nil
 	case w.status >= http.StatusBadRequest:

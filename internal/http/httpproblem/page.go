@@ -36,9 +36,9 @@ small { opacity: .7 }
 </html>
 `))
 
-// ForPeople reports whether a request accepts a page of HTML. Browsers ask for one when they are going to show the
+// AcceptsHTML reports whether a request accepts a page of HTML. Browsers ask for one when they are going to show the
 // answer; programs do not.
-func ForPeople(r *http.Request) bool {
+func AcceptsHTML(r *http.Request) bool {
 	for accepted := range strings.SplitSeq(r.Header.Get("Accept"), ",") {
 		if t, params, err := mime.ParseMediaType(accepted); err == nil && t == "text/html" && params["q"] != "0" {
 			return true
@@ -68,6 +68,6 @@ func (p Problem) WritePage(w http.ResponseWriter, r *http.Request, traceID strin
 	}
 
 	w.Header().Set("Content-Security-Policy", pagePolicy)
-	p.begin(w, "text/html; charset=utf-8")
+	p.writeHeader(w, "text/html; charset=utf-8")
 	_, _ = body.WriteTo(w) // fails only if the caller has gone
 }

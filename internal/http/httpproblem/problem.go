@@ -80,12 +80,12 @@ func (p Problem) Write(w http.ResponseWriter, r *http.Request, traceID string) {
 		body = []byte(`{"code":"internal"}`)
 	}
 
-	p.begin(w, ContentType)
+	p.writeHeader(w, ContentType)
 	_, _ = w.Write(append(body, '\n')) // fails only if the caller has gone
 }
 
-// begin writes everything but the body.
-func (p *Problem) begin(w http.ResponseWriter, contentType string) {
+// writeHeader writes everything but the body.
+func (p *Problem) writeHeader(w http.ResponseWriter, contentType string) {
 	h := w.Header()
 	for name, values := range p.header {
 		h[name] = values

@@ -64,7 +64,7 @@ func TestPage(t *testing.T) {
 	} {
 		r := httptest.NewRequest(http.MethodGet, "/", nil)
 		r.Header.Set("Accept", accept)
-		if ForPeople(r) != want {
+		if AcceptsHTML(r) != want {
 			t.Errorf("%q: %v", accept, !want)
 		}
 	}

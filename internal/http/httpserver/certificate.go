@@ -18,7 +18,7 @@ import (
 // concurrent use.
 type Certificate struct {
 	certFile, keyFile string
-	every             time.Duration
+	interval          time.Duration
 	log               *slog.Logger
 	current           atomic.Pointer[tls.Certificate]
 	certPEM, keyPEM   []byte // what current was read from
@@ -31,7 +31,7 @@ func OpenCertificate(certFile, keyFile string, every time.Duration, log *slog.Lo
 		every = 10 * time.Second
 	}
 
-	c := &Certificate{certFile: certFile, keyFile: keyFile, every: every, log: log}
+	c := &Certificate{certFile: certFile, keyFile: keyFile, interval: every, log: log}
 	if _, err := c.read(); err != nil {
 		return nil, fmt.Errorf("%w: TLS certificate: %w", event.ErrConfig, err)
 	}
@@ -47,7 +47,7 @@ func (c *Certificate) Get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 // Run reads the files again whenever they have changed, until the context ends. If they cannot be used, for example
 // because only one of them has been replaced yet, the last certificate stays in use.
 func (c *Certificate) Run(ctx context.Context) error {
-	for backoff.Sleep(ctx, c.every) == nil {
+	for backoff.Sleep(ctx, c.interval) == nil {
 		switch changed, err := c.read(); {
 		case err != nil:
 			c.log.Warn("the TLS certificate has changed and cannot be used; the last one stays", "error", err)

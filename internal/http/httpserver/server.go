@@ -39,12 +39,12 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// stalled closes a connection of HTTP/2 that accepts no bytes. Write deadlines do not end its handlers, because they
-// only queue a frame.
-const stalled = 8 * time.Second
+// stalledWriteTimeout closes a connection of HTTP/2 that accepts no bytes. Write deadlines do not end its handlers,
+// because they only queue a frame.
+const stalledWriteTimeout = 8 * time.Second
 
-// lastWords is how long requests may still answer after their contexts have ended.
-const lastWords = 2 * time.Second
+// finalResponseTimeout is how long requests may still answer after their contexts have ended.
+const finalResponseTimeout = 2 * time.Second
 
 func (c *Config) validate() error {
 	if c.Handler == nil || c.Listener == nil {
@@ -109,7 +109,7 @@ func (s *Server) Run(ctx context.Context) error {
 		MaxHeaderBytes:    readHead,
 		ConnContext:       withConn,
 		BaseContext:       func(net.Listener) context.Context { return base },
-		HTTP2:             &http.HTTP2Config{WriteByteTimeout: stalled},
+		HTTP2:             &http.HTTP2Config{WriteByteTimeout: stalledWriteTimeout},
 		// mostly mistakes of clients, which they are told about
 		ErrorLog: slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug),
 	}
@@ -135,7 +135,7 @@ func (s *Server) Run(ctx context.Context) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		s.cfg.Logger.Warn("requests have run longer than the grace period, and are ended", "grace", s.cfg.Grace)
 		end()
-		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWords)
+		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalResponseTimeout)
 		defer cancel()
 		if err = srv.Shutdown(last); err != nil {
 			err = srv.Close()

@@ -50,7 +50,7 @@ func (s *Server) Started() { s.started.Store(true) }
 
 // Starting sets what the start is waiting for, which /readyz reports until Started. It is empty for nothing in
 // particular.
-func (s *Server) Starting(reason string) { s.waiting.Store(&reason) }
+func (s *Server) Starting(reason string) { s.startReason.Store(&reason) }
 
 // startPart is the name of the part that stands for the start of the process.
 const startPart = "start"
@@ -78,7 +78,7 @@ func (s *Server) Readiness() Readiness {
 	out := Readiness{Ready: s.started.Load(), Parts: []Part{}}
 	if !out.Ready {
 		start := Part{Name: startPart, Reason: "starting"}
-		if why := s.waiting.Load(); why != nil && *why != "" {
+		if why := s.startReason.Load(); why != nil && *why != "" {
 			start.Reason = "waiting: " + *why
 		}
 
@@ -104,13 +104,13 @@ func (s *Server) Readiness() Readiness {
 // can quote data, such as the address that a mail was for.
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	readiness := s.Readiness()
-	if !s.knows(r) {
+	if !s.hasToken(r) {
 		for i, part := range readiness.Parts {
 			readiness.Parts[i].Reason = publicReason(part, r)
 		}
 	}
 
-	answer(w, readiness.Ready, readiness)
+	writeProbeResponse(w, readiness.Ready, readiness)
 }
 
 // publicReason returns as much of a part's reason as a request without the token may see.
@@ -130,15 +130,15 @@ func publicReason(part Part, r *http.Request) string {
 // livez only shows that the process answers. A process must not be restarted because a server that it depends on is
 // down.
 func (s *Server) livez(w http.ResponseWriter, _ *http.Request) {
-	answer(w, true, map[string]bool{"alive": true})
+	writeProbeResponse(w, true, map[string]bool{"alive": true})
 }
 
 func (s *Server) startupz(w http.ResponseWriter, _ *http.Request) {
 	started := s.started.Load()
-	answer(w, started, map[string]bool{"started": started})
+	writeProbeResponse(w, started, map[string]bool{"started": started})
 }
 
-func answer(w http.ResponseWriter, ok bool, body any) {
+func writeProbeResponse(w http.ResponseWriter, ok bool, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	if !ok {
@@ -148,15 +148,15 @@ func answer(w http.ResponseWriter, ok bool, body any) {
 	_ = json.NewEncoder(w).Encode(body)
 }
 
-// readiness collects cqrsflow_ready.
-type readiness struct{ s *Server }
+// readyCollector collects cqrsflow_ready.
+type readyCollector struct{ s *Server }
 
 var readyDesc = prometheus.NewDesc("cqrsflow_ready", "1 if the part of the process is ready, as reported by /readyz.",
 	[]string{"part"}, nil)
 
-func (r readiness) Describe(c chan<- *prometheus.Desc) { c <- readyDesc }
+func (r readyCollector) Describe(c chan<- *prometheus.Desc) { c <- readyDesc }
 
-func (r readiness) Collect(c chan<- prometheus.Metric) {
+func (r readyCollector) Collect(c chan<- prometheus.Metric) {
 	for _, p := range r.s.Readiness().Parts {
 		v := 0.0
 		if p.Ready {

@@ -48,8 +48,8 @@ type Server struct {
 	mux      *http.ServeMux
 	started  atomic.Bool
 	wasReady atomic.Bool
-	// waiting is what the start is waiting for.
-	waiting atomic.Pointer[string]
+	// startReason is what the start is waiting for.
+	startReason atomic.Pointer[string]
 
 	mu struct {
 		sync.RWMutex
@@ -71,24 +71,25 @@ func New(cfg Config) *Server {
 
 	s := &Server{cfg: cfg, registry: cfg.Registry, mux: http.NewServeMux()}
 	s.mu.checks = map[string]probe{}
-	cfg.Registry.MustRegister(readiness{s})
+	cfg.Registry.MustRegister(readyCollector{s})
 	s.mux.Handle("GET /metrics", promhttp.HandlerFor(cfg.Registry, promhttp.HandlerOpts{Registry: cfg.Registry}))
 	s.mux.HandleFunc("GET /nonce", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, cfg.Nonce) })
 	s.mux.HandleFunc("GET /livez", s.livez)
 	s.mux.HandleFunc("GET /readyz", s.readyz)
 	s.mux.HandleFunc("GET /startupz", s.startupz)
-	s.mux.HandleFunc("GET /debug/pprof/{name...}", s.direct(profile))
+	s.mux.HandleFunc("GET /debug/pprof/{name...}", s.guardAgainstRebinding(profile))
 	return s
 }
 
 // Registry returns the registry for the metrics of all parts.
 func (s *Server) Registry() *prometheus.Registry { return s.registry }
 
-// direct lets only requests without a domain name through, or those with the token. Otherwise a website could point its
-// own name here, and read profiles through the browser of somebody who can reach this port (DNS rebinding).
-func (s *Server) direct(h http.HandlerFunc) http.HandlerFunc {
+// guardAgainstRebinding lets only requests without a domain name through, or those with the token. Otherwise a website
+// could point its own name here, and read profiles through the browser of somebody who can reach this port (DNS
+// rebinding).
+func (s *Server) guardAgainstRebinding(h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if hasDomainName(r) && !s.knows(r) {
+		if hasDomainName(r) && !s.hasToken(r) {
 			Problem(w, http.StatusForbidden, "permission_denied", "ask for profiles by IP address, or with the token")
 			return
 		}
@@ -107,8 +108,8 @@ func hasDomainName(r *http.Request) bool {
 	return strings.Contains(host, ".") && net.ParseIP(host) == nil
 }
 
-// knows reports whether a request has the token.
-func (s *Server) knows(r *http.Request) bool {
+// hasToken reports whether a request has the token.
+func (s *Server) hasToken(r *http.Request) bool {
 	return s.cfg.Token != "" &&
 		subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), []byte("Bearer "+s.cfg.Token)) == 1
 }
@@ -119,7 +120,7 @@ func (s *Server) Handle(pattern string, h http.Handler) {
 		switch {
 		case s.cfg.Token == "":
 			Problem(w, http.StatusForbidden, "permission_denied", "no token is configured; set CQRSFLOW_TOKEN")
-		case !s.knows(r):
+		case !s.hasToken(r):
 			w.Header().Set("WWW-Authenticate", "Bearer")
 			Problem(w, http.StatusUnauthorized, "unauthenticated", "this needs the token of the operations port")
 		default:

@@ -16,9 +16,9 @@ const ContentType = "text/event-stream"
 // which browsers dispatch for broken connections.
 const Problem = "problem"
 
-// Wanted reports whether a request asks for a stream: it is a GET whose Accept prefers that to JSON, by weight or else
-// by order.
-func Wanted(r *http.Request) bool {
+// Requested reports whether a request asks for a stream: it is a GET whose Accept prefers that to JSON, by weight or
+// else by order.
+func Requested(r *http.Request) bool {
 	if r.Method != http.MethodGet {
 		return false
 	}

@@ -35,7 +35,7 @@ func TestWanted(t *testing.T) {
 	} {
 		r := httptest.NewRequest(http.MethodGet, "/", nil)
 		r.Header.Set("Accept", accept)
-		if Wanted(r) != want {
+		if Requested(r) != want {
 			t.Errorf("%q: want %v", accept, want)
 		}
 	}
@@ -166,7 +166,7 @@ func TestLimits(t *testing.T) {
 			t.Errorf("the silent one is not replaced: %d are open", s.Len())
 		}
 
-		<-time.After(lifetime - time.Second)
+		<-time.After(maxLifetime - time.Second)
 		if s.Len() != 1 {
 			t.Errorf("%d are open, want only the last", s.Len())
 		}
@@ -289,7 +289,7 @@ func TestAStalledConnectionOfHTTP2IsDropped(t *testing.T) {
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			_ = New(Config{}).Serve(w, Request{Request: r}, func(_ context.Context, w http.ResponseWriter) {
 				Begin(w)
-				for <-stalled; Send(w, "", make([]byte, chunk)) == nil; {
+				for <-stalled; Send(w, "", make([]byte, chunkSize)) == nil; {
 				}
 
 				dropped <- r.ProtoMajor

@@ -20,9 +20,9 @@ import (
 const (
 	// A client is dropped if sendBuffer is full, and it does not read a chunk within patience. That also limits
 	// authenticating it.
-	sendBuffer = 64 << 10
-	chunk      = 32 << 10
-	patience   = 5 * time.Second
+	sendBuffer    = 64 << 10
+	chunkSize     = 32 << 10
+	clientTimeout = 5 * time.Second
 	// maxSilence ends a stream whose handler does not even write heartbeats, such as a backend that is frozen.
 	maxSilence = time.Minute
 )
@@ -31,20 +31,20 @@ const (
 type stream struct {
 	http.ResponseWriter
 	tenant  string
-	of      *Streams
+	streams *Streams
 	request Request
 	caller  string
 	server  *http.Server
 	ctx     context.Context
-	end     context.CancelFunc
+	cancel  context.CancelFunc
 
 	wroteHeader bool
 	// silence is nil unless the response is a stream.
 	silence *time.Timer
-	// within is set if the last write has not ended a message.
-	within bool
-	// refused is why the caller gets no more messages.
-	refused *httpproblem.Problem
+	// midMessage is set if the last write has not ended a message.
+	midMessage bool
+	// rejection is why the caller gets no more messages.
+	rejection *httpproblem.Problem
 }
 
 func (s *stream) WriteHeader(status int) {
@@ -56,7 +56,7 @@ func (s *stream) WriteHeader(status int) {
 		return
 	}
 
-	s.silence = time.AfterFunc(maxSilence, s.end)
+	s.silence = time.AfterFunc(maxSilence, s.cancel)
 	if s.request.Began != nil {
 		s.request.Began()
 	}
@@ -68,7 +68,7 @@ func (s *stream) WriteHeader(status int) {
 
 	s.ResponseWriter.WriteHeader(status)
 	if s.send(nil) != nil {
-		s.end()
+		s.cancel()
 	}
 }
 
@@ -82,19 +82,19 @@ func (s *stream) Write(b []byte) (n int, err error) {
 	}
 
 	s.silence.Reset(maxSilence)
-	if !s.within || bytes.ContainsAny(b, "\r\n") { // only the middle of a line needs no check of its own
-		err = s.check()
+	if !s.midMessage || bytes.ContainsAny(b, "\r\n") { // only the middle of a line needs no check of its own
+		err = s.reauthenticate()
 	}
 
-	for part := range slices.Chunk(b, chunk) {
+	for part := range slices.Chunk(b, chunkSize) {
 		if err = cmp.Or(err, s.ctx.Err()); err == nil {
-			s.within = !bytes.HasSuffix(part, []byte("\n\n")) && !bytes.HasSuffix(part, []byte("\r\n\r\n"))
+			s.midMessage = !bytes.HasSuffix(part, []byte("\n\n")) && !bytes.HasSuffix(part, []byte("\r\n\r\n"))
 			err = s.send(part)
 		}
 	}
 
 	if err != nil {
-		s.end()
+		s.cancel()
 		return 0, err
 	}
 
@@ -108,7 +108,7 @@ func (*stream) Flush() {}
 // errors do not matter.
 func (s *stream) send(b []byte) error {
 	conn := http.NewResponseController(s.ResponseWriter)
-	_ = conn.SetWriteDeadline(time.Now().Add(patience))
+	_ = conn.SetWriteDeadline(time.Now().Add(clientTimeout))
 	_, err := s.ResponseWriter.Write(b)
 	if err == nil {
 		err = conn.Flush()
@@ -120,38 +120,38 @@ func (s *stream) send(b []byte) error {
 	return err
 }
 
-// check returns an error unless the request's credentials still identify the same caller, with the same roles and
-// tenant.
-func (s *stream) check() error {
+// reauthenticate returns an error unless the request's credentials still identify the same caller, with the same roles
+// and tenant.
+func (s *stream) reauthenticate() error {
 	if s.request.Authenticate == nil {
 		return nil
 	}
 
 	select {
-	case s.of.checks <- struct{}{}:
-		defer func() { <-s.of.checks }()
+	case s.streams.checks <- struct{}{}:
+		defer func() { <-s.streams.checks }()
 	case <-s.ctx.Done():
 		return s.ctx.Err()
 	}
 
-	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	ctx, cancel := context.WithTimeout(s.ctx, clientTimeout)
 	defer cancel()
 	switch now, err := s.request.Authenticate(ctx); {
 	case s.ctx.Err() != nil:
 		return s.ctx.Err()
 	case errors.Is(err, event.ErrUnavailable) || ctx.Err() != nil:
-		s.refused = httpproblem.Unavailable("The caller cannot be authenticated at present.")
-	case err != nil || !same(now, s.request.Caller):
-		s.refused = httpproblem.Unauthenticated()
-		s.refused.Detail = "The token or the session has ended, or the caller's roles have changed."
+		s.rejection = httpproblem.Unavailable("The caller cannot be authenticated at present.")
+	case err != nil || !samePrincipal(now, s.request.Caller):
+		s.rejection = httpproblem.Unauthenticated()
+		s.rejection.Detail = "The token or the session has ended, or the caller's roles have changed."
 	default:
 		return nil
 	}
 
-	return s.refused
+	return s.rejection
 }
 
-func same(a, b principal.Principal) bool {
+func samePrincipal(a, b principal.Principal) bool {
 	return a.Kind == b.Kind && a.ID == b.ID && a.Session == b.Session && a.Tenant == b.Tenant &&
 		slices.Equal(slices.Sorted(slices.Values(a.Roles)), slices.Sorted(slices.Values(b.Roles)))
 }
@@ -165,8 +165,8 @@ func (s *stream) finish() {
 
 	s.silence.Stop()
 	// also for what the server writes at the end
-	_ = http.NewResponseController(s.ResponseWriter).SetWriteDeadline(time.Now().Add(patience))
-	if p := s.refused; p != nil && !s.within {
+	_ = http.NewResponseController(s.ResponseWriter).SetWriteDeadline(time.Now().Add(clientTimeout))
+	if p := s.rejection; p != nil && !s.midMessage {
 		p.Instance = s.request.URL.EscapedPath()
 		p.TraceID = s.request.TraceID
 		text, _ := json.Marshal(p)                // it has only texts and numbers

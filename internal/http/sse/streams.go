@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	// lifetime ends every stream. It is for logins that cannot be checked again, such as one that a program's
+	// maxLifetime ends every stream. It is for logins that cannot be checked again, such as one that a program's
 	// middleware has put into the context.
-	lifetime = time.Hour
-	// checksAtOnce limits the callers that are authenticated again at the same time. That may take a connection to
-	// PostgreSQL, and new requests need them, too.
-	checksAtOnce = 4
+	maxLifetime = time.Hour
+	// maxConcurrentChecks limits the callers that are authenticated again at the same time. That may take a connection
+	// to PostgreSQL, and new requests need them, too.
+	maxConcurrentChecks = 4
 )
 
 // Config configures Streams. The zero value is valid.
@@ -50,7 +50,7 @@ func New(cfg Config) *Streams {
 	cfg.Max = cmp.Or(cfg.Max, 5000)
 	cfg.PerCaller = cmp.Or(cfg.PerCaller, 32)
 	return &Streams{
-		cfg: cfg, checks: make(chan struct{}, checksAtOnce), open: map[*stream]struct{}{},
+		cfg: cfg, checks: make(chan struct{}, maxConcurrentChecks), open: map[*stream]struct{}{},
 		byCaller: map[string]int{}, byTenant: map[string]int{}, closed: map[*http.Server]bool{},
 	}
 }
@@ -68,8 +68,8 @@ type Request struct {
 	TraceID string
 }
 
-// served is the context key of the stream within Serve.
-type served struct{}
+// streamKey is the context key of the stream within Serve.
+type streamKey struct{}
 
 // Serve calls handle, which must return when its context ends. If handle responds with a stream, each of its writes is
 // checked and flushed; another response is passed on. If the request is refused, Serve writes nothing and returns why.
@@ -78,7 +78,7 @@ func (s *Streams) Serve(
 	r Request,
 	handle func(context.Context, http.ResponseWriter),
 ) *httpproblem.Problem {
-	if outer, ok := r.Context().Value(served{}).(*stream); ok { // by a gateway in this process
+	if outer, ok := r.Context().Value(streamKey{}).(*stream); ok { // by a gateway in this process
 		if outer.request.Authenticate == nil { // its route is open, but the backend has a caller
 			outer.request.Caller = r.Caller
 			outer.request.Authenticate = r.Authenticate
@@ -93,10 +93,10 @@ func (s *Streams) Serve(
 			fmt.Errorf("a stream needs Flush, which %T lacks: give the middleware's ResponseWriter a method Unwrap", w))
 	}
 
-	one := &stream{ResponseWriter: w, of: s, request: r, caller: r.Caller.OutsideTenant().String()}
+	one := &stream{ResponseWriter: w, streams: s, request: r, caller: r.Caller.OutsideTenant().String()}
 	one.tenant = r.Caller.Tenant
-	one.ctx, one.end = context.WithTimeout(context.WithValue(r.Context(), served{}, one), lifetime)
-	defer one.end()
+	one.ctx, one.cancel = context.WithTimeout(context.WithValue(r.Context(), streamKey{}, one), maxLifetime)
+	defer one.cancel()
 	if r.Caller.Kind == principal.Anonymous {
 		one.caller = httpserver.Network(s.cfg.Proxies.SourceOf(r.Request)).String()
 	}
@@ -191,7 +191,7 @@ func (s *Streams) close(server *http.Server) {
 	s.closed[server] = true
 	for one := range s.open {
 		if server == nil || one.server == server {
-			one.end()
+			one.cancel()
 		}
 	}
 }

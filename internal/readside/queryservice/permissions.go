@@ -22,9 +22,9 @@ type Access interface {
 	// Scope returns which rows of a read model a principal may see. An example of a query is "orders.read", or
 	// "orders.history" for events and earlier states.
 	Scope(p principal.Principal, query string) policy.Scope
-	// Refusal returns, for the audit log, the ID of the policy that denies a principal their own rows or those of
+	// DeniedBy returns, for the audit log, the ID of the policy that denies a principal their own rows or those of
 	// other owners.
-	Refusal(p principal.Principal, query string, own bool) string
+	DeniedBy(p principal.Principal, query string, own bool) string
 	// PermitsAnonymous reports whether the anonymous principal may do anything at all.
 	PermitsAnonymous() bool
 }
@@ -161,7 +161,7 @@ func (s *Service) visibleOwner(ctx context.Context, origin Origin, action string
 		return caller.ID, nil
 	}
 
-	policyID := s.cfg.Access.Refusal(caller, action, caller.Kind == principal.User)
+	policyID := s.cfg.Access.DeniedBy(caller, action, caller.Kind == principal.User)
 	return "", s.denyRead(ctx, origin, action, policyID)
 }
 
@@ -286,7 +286,7 @@ func (s *Service) visibleHistories(ctx context.Context, origin Origin) ([]string
 
 // denyAllRows logs and returns the denial of an action that needs the rows of all owners.
 func (s *Service) denyAllRows(ctx context.Context, origin Origin, action string) error {
-	policyID := s.cfg.Access.Refusal(s.callerFor(ctx, action), action, false)
+	policyID := s.cfg.Access.DeniedBy(s.callerFor(ctx, action), action, false)
 	return s.denyRead(ctx, origin, action, policyID)
 }
 

@@ -23,8 +23,8 @@ type Config struct {
 	BuiltIn []Source
 	// Anonymous are the roles of principals who have not signed. The default is none.
 	Anonymous []string
-	// Every is the interval at which the files are checked, at least 10 ms. The default is 5 s.
-	Every time.Duration
+	// ReloadInterval is the interval at which the files are checked, at least 10 ms. The default is 5 s.
+	ReloadInterval time.Duration
 	// Reloaded is called after the files have changed, and is told whether the new policies are used. Optional.
 	Reloaded func(used bool)
 	// Logger defaults to slog.Default().
@@ -36,30 +36,30 @@ type Config struct {
 type Engine struct {
 	cfg Config
 	set atomic.Pointer[Set]
-	// seen has the policies that were last read, whether they are used or not.
-	seen []Source
+	// lastRead has the policies that were last read, whether they are used or not.
+	lastRead []Source
 }
 
 // New returns an Engine with the policies that it reads. It fails if one is not valid. Errors wrap event.ErrConfig, and
 // name the file and the line.
 func New(cfg Config) (*Engine, error) {
-	if cfg.Every == 0 {
-		cfg.Every = 5 * time.Second
+	if cfg.ReloadInterval == 0 {
+		cfg.ReloadInterval = 5 * time.Second
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}
-	if cfg.Vocabulary == nil || cfg.Every < 10*time.Millisecond {
+	if cfg.Vocabulary == nil || cfg.ReloadInterval < 10*time.Millisecond {
 		return nil, fmt.Errorf("%w: policies: Vocabulary is required, and Every must be at least 10ms", event.ErrConfig)
 	}
 
 	e := &Engine{cfg: cfg}
 	var err error
-	if e.seen, err = e.read(); err != nil {
+	if e.lastRead, err = e.read(); err != nil {
 		return nil, err
 	}
 
-	if err := e.use(e.seen); err != nil {
+	if err := e.activate(e.lastRead); err != nil {
 		return nil, err
 	}
 
@@ -77,7 +77,7 @@ func (e *Engine) read() ([]Source, error) {
 	return ReadDir(e.cfg.Dir)
 }
 
-func (e *Engine) use(sources []Source) error {
+func (e *Engine) activate(sources []Source) error {
 	s, err := Parse(e.cfg.Vocabulary, sources)
 	if err == nil {
 		s, err = s.WithAnonymous(e.cfg.Anonymous)
@@ -99,32 +99,32 @@ func (e *Engine) Run(ctx context.Context) error {
 	}
 
 	failing := false
-	for backoff.Sleep(ctx, e.cfg.Every) == nil {
+	for backoff.Sleep(ctx, e.cfg.ReloadInterval) == nil {
 		sources, err := e.read()
 		if err != nil { // logged once, however long it lasts
 			if !failing {
-				e.changed(err)
+				e.reportReload(err)
 			}
 
 			failing = true
 			continue
 		}
 
-		if !failing && slices.EqualFunc(sources, e.seen, func(a, b Source) bool {
+		if !failing && slices.EqualFunc(sources, e.lastRead, func(a, b Source) bool {
 			return a.Name == b.Name && bytes.Equal(a.Text, b.Text)
 		}) {
 			continue
 		}
 
-		failing, e.seen = false, sources
-		e.changed(e.use(sources))
+		failing, e.lastRead = false, sources
+		e.reportReload(e.activate(sources))
 	}
 
 	return nil
 }
 
-// changed reports whether a change is used.
-func (e *Engine) changed(err error) {
+// reportReload reports whether a change is used.
+func (e *Engine) reportReload(err error) {
 	if err != nil {
 		e.cfg.Logger.Error("the policies have changed and cannot be used; the previous ones stay in use",
 			"dir", e.cfg.Dir, "error", err)
@@ -153,9 +153,9 @@ func (e *Engine) Possible(p principal.Principal, command string) Decision {
 	return e.set.Load().Possible(p, command)
 }
 
-// Refusal is Set.Refusal with the current policies.
-func (e *Engine) Refusal(p principal.Principal, query string, own bool) string {
-	return e.set.Load().Refusal(p, query, own)
+// DeniedBy is Set.Refusal with the current policies.
+func (e *Engine) DeniedBy(p principal.Principal, query string, own bool) string {
+	return e.set.Load().DeniedBy(p, query, own)
 }
 
 // Scope is Set.Scope with the current policies.

@@ -50,11 +50,11 @@ func TestPoliciesAreReloaded(t *testing.T) {
 	reloads := make(chan bool)
 	var log buffer
 	e, err := New(Config{
-		Vocabulary: vocabulary(t),
-		Dir:        dir,
-		Every:      10 * time.Millisecond,
-		Reloaded:   func(used bool) { reloads <- used },
-		Logger:     slog.New(slog.NewTextHandler(&log, nil)),
+		Vocabulary:     vocabulary(t),
+		Dir:            dir,
+		ReloadInterval: 10 * time.Millisecond,
+		Reloaded:       func(used bool) { reloads <- used },
+		Logger:         slog.New(slog.NewTextHandler(&log, nil)),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -123,7 +123,7 @@ func TestEngineRefusesToStart(t *testing.T) {
 		"no folder":     {Config{Vocabulary: vocabulary(t), Dir: filepath.Join(dir, "none")}, "no such file"},
 		"no file":       {Config{Vocabulary: vocabulary(t), Dir: dir}, "has no file *.cedar"},
 		"a bad role":    {Config{Vocabulary: vocabulary(t), Anonymous: []string{"Ad min"}}, `the role "Ad min"`},
-		"too often":     {Config{Vocabulary: vocabulary(t), Every: time.Millisecond}, "at least 10ms"},
+		"too often":     {Config{Vocabulary: vocabulary(t), ReloadInterval: time.Millisecond}, "at least 10ms"},
 	} {
 		if _, err := New(c.cfg); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", name, err)

@@ -13,11 +13,11 @@ import (
 // Explanation is a decision with the policies that were considered for it.
 type Explanation struct {
 	Decision
-	Policies []Considered
+	Policies []ConsideredPolicy
 }
 
-// Considered is a policy that covers the action.
-type Considered struct {
+// ConsideredPolicy is a policy that covers the action.
+type ConsideredPolicy struct {
 	ID   string `json:"policy"`
 	File string `json:"file"`
 	Line int    `json:"line"`
@@ -31,7 +31,7 @@ type Considered struct {
 // ExplainCommand is like Command, but also explains the decision. It fails if the command is unknown, or if the
 // attributes are not as declared.
 func (s *Set) ExplainCommand(r *Request) (Explanation, error) {
-	w, err := s.vocabulary.commandWorld(r, s.anonymous)
+	w, err := s.vocabulary.commandEvaluation(r, s.anonymous)
 	if err != nil {
 		return Explanation{}, err
 	}
@@ -42,7 +42,7 @@ func (s *Set) ExplainCommand(r *Request) (Explanation, error) {
 // ExplainQuery decides whether p may see rows of a query, their own or those of others, and explains the decision. It
 // fails if the query is unknown.
 func (s *Set) ExplainQuery(p principal.Principal, query string, own bool) (Explanation, error) {
-	w, err := s.vocabulary.queryWorld(p, s.anonymous, query, own)
+	w, err := s.vocabulary.queryEvaluation(p, s.anonymous, query, own)
 	if err != nil {
 		return Explanation{}, err
 	}
@@ -50,15 +50,15 @@ func (s *Set) ExplainQuery(p principal.Principal, query string, own bool) (Expla
 	return s.explain(w), nil
 }
 
-func (s *Set) explain(w *world) Explanation {
+func (s *Set) explain(w *evaluation) Explanation {
 	x := Explanation{Decision: s.decide(w)}
 	for _, n := range s.policies {
 		p := *(*ast.Policy)(n.policy.AST())
-		if !holds(w, ast.Policy{Principal: ast.ScopeTypeAll{}, Action: p.Action, Resource: ast.ScopeTypeAll{}}) {
+		if !matches(w, ast.Policy{Principal: ast.ScopeTypeAll{}, Action: p.Action, Resource: ast.ScopeTypeAll{}}) {
 			continue
 		}
 
-		c := Considered{
+		c := ConsideredPolicy{
 			ID:     string(n.id),
 			File:   n.policy.Position().Filename,
 			Line:   n.policy.Position().Line,
@@ -69,11 +69,11 @@ func (s *Set) explain(w *world) Explanation {
 		}
 
 		switch {
-		case !holds(w, ast.Policy{Principal: p.Principal, Action: ast.ScopeTypeAll{}, Resource: ast.ScopeTypeAll{}}):
-			c.Why = "the principal is not " + scope(p.Principal)
-		case !holds(w, ast.Policy{Principal: ast.ScopeTypeAll{}, Action: ast.ScopeTypeAll{}, Resource: p.Resource}):
-			c.Why = "the resource is not " + scope(p.Resource)
-		case !holds(w, p):
+		case !matches(w, ast.Policy{Principal: p.Principal, Action: ast.ScopeTypeAll{}, Resource: ast.ScopeTypeAll{}}):
+			c.Why = "the principal is not " + describeScope(p.Principal)
+		case !matches(w, ast.Policy{Principal: ast.ScopeTypeAll{}, Action: ast.ScopeTypeAll{}, Resource: p.Resource}):
+			c.Why = "the resource is not " + describeScope(p.Resource)
+		case !matches(w, p):
 			c.Why = "its conditions do not hold"
 		default:
 			c.Applies = true
@@ -85,16 +85,16 @@ func (s *Set) explain(w *world) Explanation {
 	return x
 }
 
-// holds reports whether a part of a policy matches.
-func holds(w *world, part ast.Policy) bool {
+// matches reports whether a part of a policy matches.
+func matches(w *evaluation, part ast.Policy) bool {
 	part.Effect = ast.EffectPermit
 	p := cedar.NewPolicyFromAST((*publicast.Policy)(&part))
 	d, _ := cedar.Authorize(cedar.PolicyMap{"part": p}, w, w.request)
 	return d == cedar.Allow
 }
 
-// scope describes a scope so that it can follow "is not".
-func scope(s ast.IsScopeNode) string {
+// describeScope describes a scope so that it can follow "is not".
+func describeScope(s ast.IsScopeNode) string {
 	switch x := s.(type) {
 	case ast.ScopeTypeEq:
 		return x.Entity.String()

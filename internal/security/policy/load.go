@@ -143,7 +143,7 @@ func Parse(v *Vocabulary, sources []Source) (*Set, error) {
 	for _, src := range sources {
 		list, err := cedar.NewPolicyListFromBytes(src.Name, src.Text)
 		if err != nil {
-			problems = append(problems, unread(src, err))
+			problems = append(problems, syntaxProblem(src, err))
 			continue
 		}
 
@@ -179,9 +179,9 @@ func Parse(v *Vocabulary, sources []Source) (*Set, error) {
 				continue
 			}
 
-			s.policies = append(s.policies, named{cedar.PolicyID(id), p})
-			if may := permits(p); may != nil {
-				s.possible = append(s.possible, named{cedar.PolicyID(id), may})
+			s.policies = append(s.policies, namedPolicy{cedar.PolicyID(id), p})
+			if may := withoutConditions(p); may != nil {
+				s.possible = append(s.possible, namedPolicy{cedar.PolicyID(id), may})
 			}
 		}
 	}
@@ -201,20 +201,20 @@ func Parse(v *Vocabulary, sources []Source) (*Set, error) {
 	return s.WithAnonymous(nil)
 }
 
-var parsedUntil = regexp.MustCompile(`<input>:(\d+):(\d+)`)
+var errorPosition = regexp.MustCompile(`<input>:(\d+):(\d+)`)
 
-// expected matches the message of Cedar's parser about a missing token: the token that it got, and the one that it
+// missingToken matches the message of Cedar's parser about a missing token: the token that it got, and the one that it
 // wants.
-var expected = regexp.MustCompile(`: exact got (.*) want (\S+)$`)
+var missingToken = regexp.MustCompile(`: exact got (.*) want (\S+)$`)
 
-// unread turns an error of Cedar's parser into a Problem with its place in the file.
-func unread(src Source, err error) *Problem {
+// syntaxProblem turns an error of Cedar's parser into a Problem with its place in the file.
+func syntaxProblem(src Source, err error) *Problem {
 	p := &Problem{File: src.Name, Line: 1, Reason: strings.TrimPrefix(err.Error(), "parser error: ")}
-	if at := parsedUntil.FindStringSubmatchIndex(p.Reason); at != nil {
+	if at := errorPosition.FindStringSubmatchIndex(p.Reason); at != nil {
 		p.Line, _ = strconv.Atoi(p.Reason[at[2]:at[3]])
 		p.Column, _ = strconv.Atoi(p.Reason[at[4]:at[5]])
 		p.Reason = "it cannot be parsed:" + p.Reason[at[1]:]
-		if found := expected.FindStringSubmatch(p.Reason); found != nil {
+		if found := missingToken.FindStringSubmatch(p.Reason); found != nil {
 			if found[1] == "" {
 				found[1] = "the end"
 			}

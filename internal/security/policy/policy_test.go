@@ -466,11 +466,11 @@ func TestWhatIsPossible(t *testing.T) {
 
 	forbids := parse(t,
 		`@id("reads") permit (principal, action, resource); @id("not-eve") forbid (principal == User::"eve", action in Action::"queries", resource);`)
-	if got := forbids.Refusal(nobody, "orders.read", true); got != "not-eve" {
+	if got := forbids.DeniedBy(nobody, "orders.read", true); got != "not-eve" {
 		t.Errorf("refused by %s", got)
 	}
 
-	if got := s.Refusal(clerk, "orders.history", false); got != DefaultDeny {
+	if got := s.DeniedBy(clerk, "orders.history", false); got != DefaultDeny {
 		t.Errorf("refused by %s", got)
 	}
 

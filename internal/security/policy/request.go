@@ -26,8 +26,8 @@ type Request struct {
 	Backdated bool
 }
 
-// world is a request with its entities, as Cedar evaluates it.
-type world struct {
+// evaluation is a request with its entities, as Cedar evaluates it.
+type evaluation struct {
 	request cedar.Request
 	who     cedar.Entity
 	what    cedar.Entity
@@ -35,7 +35,7 @@ type world struct {
 }
 
 // Get finds an entity. Roles are not found, and need not be: they have neither attributes nor parents.
-func (w *world) Get(id cedar.EntityUID) (cedar.Entity, bool) {
+func (w *evaluation) Get(id cedar.EntityUID) (cedar.Entity, bool) {
 	switch id {
 	case w.who.UID:
 		return w.who, true
@@ -47,9 +47,9 @@ func (w *world) Get(id cedar.EntityUID) (cedar.Entity, bool) {
 	return e, ok
 }
 
-// commandWorld returns the world of a command. It fails if the vocabulary does not have the command, or if the
+// commandEvaluation returns the world of a command. It fails if the vocabulary does not have the command, or if the
 // attributes are not as declared, because the policies were checked for the declared ones.
-func (v *Vocabulary) commandWorld(r *Request, anonymous []string) (*world, error) {
+func (v *Vocabulary) commandEvaluation(r *Request, anonymous []string) (*evaluation, error) {
 	aggregate, ok := v.commands[r.Command]
 	if !ok {
 		return nil, fmt.Errorf("%w: there is no command %q", event.ErrUnknownType, r.Command)
@@ -68,7 +68,7 @@ func (v *Vocabulary) commandWorld(r *Request, anonymous []string) (*world, error
 	}
 
 	owner, _ := r.Attributes[attrOwner].(string)
-	if res.byID {
+	if res.ownedByID {
 		owner = string(r.Stream)
 	}
 	if res.owned && owner != "" {
@@ -80,30 +80,35 @@ func (v *Vocabulary) commandWorld(r *Request, anonymous []string) (*world, error
 		context[attrOwner] = uid(typeUser, r.Owner)
 	}
 
-	return v.world(r.Principal, anonymous, r.Command, cedar.Entity{
+	return v.newEvaluation(r.Principal, anonymous, r.Command, cedar.Entity{
 		UID:        uid(res.typ, string(r.Stream)),
 		Attributes: cedar.NewRecord(attributes),
 	}, context), nil
 }
 
-// queryWorld returns the world of a query for the principal's own rows, or for those of others.
-func (v *Vocabulary) queryWorld(p principal.Principal, anonymous []string, query string, own bool) (*world, error) {
+// queryEvaluation returns the world of a query for the principal's own rows, or for those of others.
+func (v *Vocabulary) queryEvaluation(
+	p principal.Principal,
+	anonymous []string,
+	query string,
+	own bool,
+) (*evaluation, error) {
 	model, ok := v.queries[query]
 	if !ok {
 		return nil, fmt.Errorf("%w: there is no query %q", event.ErrUnknownType, query)
 	}
 
-	return v.world(p, anonymous, query, cedar.Entity{UID: uid(typeReadModel, model)},
+	return v.newEvaluation(p, anonymous, query, cedar.Entity{UID: uid(typeReadModel, model)},
 		cedar.RecordMap{attrOwn: cedar.Boolean(own)}), nil
 }
 
-func (v *Vocabulary) world(
+func (v *Vocabulary) newEvaluation(
 	p principal.Principal,
 	anonymous []string,
 	action string,
 	what cedar.Entity,
 	context cedar.RecordMap,
-) *world {
+) *evaluation {
 	id := uid(typeAnonymous, "anonymous")
 	roles := anonymous
 	switch p.Kind {
@@ -118,7 +123,7 @@ func (v *Vocabulary) world(
 		parents[i] = uid(typeRole, r)
 	}
 
-	return &world{
+	return &evaluation{
 		request: cedar.Request{
 			Principal: id,
 			Action:    uid(typeAction, action),

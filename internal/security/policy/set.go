@@ -20,16 +20,16 @@ const DefaultDeny = "default-deny"
 // Set is a checked set of policies. It is immutable, and safe for concurrent use.
 type Set struct {
 	vocabulary *Vocabulary
-	policies   []named
+	policies   []namedPolicy
 	// possible has the permitting policies without their conditions, and for any resource.
-	possible []named
+	possible []namedPolicy
 	// anonymous has the roles of principals who have not signed.
 	anonymous []string
 	// permitsAnonymous is computed once, because every request without credentials needs it.
 	permitsAnonymous bool
 }
 
-type named struct {
+type namedPolicy struct {
 	id     cedar.PolicyID
 	policy *cedar.Policy
 }
@@ -45,14 +45,14 @@ func (s *Set) Possible(p principal.Principal, command string) Decision {
 		}
 	}
 
-	w := s.vocabulary.world(p, s.anonymous, command, cedar.Entity{
+	w := s.vocabulary.newEvaluation(p, s.anonymous, command, cedar.Entity{
 		UID: uid(s.vocabulary.resources[aggregate].typ, ""),
 	}, nil)
 	return (&Set{policies: s.possible}).decide(w)
 }
 
-// permits returns the policy with which Possible replaces p; nil if p forbids.
-func permits(p *cedar.Policy) *cedar.Policy {
+// withoutConditions returns the policy with which Possible replaces p; nil if p forbids.
+func withoutConditions(p *cedar.Policy) *cedar.Policy {
 	of := (*ast.Policy)(p.AST())
 	if of.Effect != ast.EffectPermit {
 		return nil
@@ -92,7 +92,7 @@ type Decision struct {
 
 // Command decides about a command.
 func (s *Set) Command(r *Request) Decision {
-	w, err := s.vocabulary.commandWorld(r, s.anonymous)
+	w, err := s.vocabulary.commandEvaluation(r, s.anonymous)
 	if err != nil {
 		return Decision{Policy: DefaultDeny, Err: err}
 	}
@@ -100,7 +100,7 @@ func (s *Set) Command(r *Request) Decision {
 	return s.decide(w)
 }
 
-func (s *Set) decide(w *world) Decision {
+func (s *Set) decide(w *evaluation) Decision {
 	decision, why := cedar.Authorize(s, w, w.request)
 	switch {
 	case len(why.Errors) > 0:
@@ -132,7 +132,7 @@ const (
 // model>.history". Own rows are those of the user p.ID; only users have any. The scope of an unknown query is None.
 func (s *Set) Scope(p principal.Principal, query string) Scope {
 	may := func(own bool) bool {
-		w, err := s.vocabulary.queryWorld(p, s.anonymous, query, own)
+		w, err := s.vocabulary.queryEvaluation(p, s.anonymous, query, own)
 		return err == nil && s.decide(w).Allowed
 	}
 	switch {
@@ -151,10 +151,10 @@ func (s *Set) Scope(p principal.Principal, query string) Scope {
 	return None
 }
 
-// Refusal returns the ID of the policy that keeps p from rows of a query's read model, their own or those of others,
+// DeniedBy returns the ID of the policy that keeps p from rows of a query's read model, their own or those of others,
 // for the audit.
-func (s *Set) Refusal(p principal.Principal, query string, own bool) string {
-	w, err := s.vocabulary.queryWorld(p, s.anonymous, query, own)
+func (s *Set) DeniedBy(p principal.Principal, query string, own bool) string {
+	w, err := s.vocabulary.queryEvaluation(p, s.anonymous, query, own)
 	if err != nil {
 		return DefaultDeny
 	}

@@ -57,7 +57,7 @@ type resource struct {
 	// attributes has the Cedar types of the registered attributes by name, without the owner.
 	attributes map[string]string
 	// owned reports whether streams have owners, byID that the owner has the stream's ID.
-	owned, byID bool
+	owned, ownedByID bool
 }
 
 // NewVocabulary returns the vocabulary for the aggregates. It has one entity type per aggregate and one action per
@@ -74,10 +74,10 @@ func NewVocabulary(types []*aggregates.Type, readModels ...string) (*Vocabulary,
 	fmt.Fprintf(&b, "// Principals.\nentity %s;\nentity %s, %s, %s in [%[1]s];\n\n",
 		typeRole, typeUser, typeService, typeAnonymous)
 	fmt.Fprintf(&b, "// What queries read.\nentity %s;\n\n", typeReadModel)
-	v.group(&b, groupCommands)
-	v.group(&b, groupQueries)
-	v.group(&b, groupRead, groupQueries)
-	v.group(&b, groupHistory, groupQueries)
+	v.declareGroup(&b, groupCommands)
+	v.declareGroup(&b, groupQueries)
+	v.declareGroup(&b, groupRead, groupQueries)
+	v.declareGroup(&b, groupHistory, groupQueries)
 	for _, t := range types {
 		r, err := resourceOf(t)
 		if err != nil {
@@ -85,18 +85,18 @@ func NewVocabulary(types []*aggregates.Type, readModels ...string) (*Vocabulary,
 		}
 
 		v.resources[t.Name] = r
-		v.aggregate(&b, t, r)
+		v.declareAggregate(&b, t, r)
 	}
 
 	for _, name := range readModels {
 		fmt.Fprintln(&b)
-		v.query(&b, name, groupRead)
+		v.declareQuery(&b, name, groupRead)
 	}
 
 	fmt.Fprint(&b, "\n// What happens between commands and read models. Repairing is retrying and rebuilding.\n")
-	v.group(&b, groupRepair)
-	v.query(&b, pipeline, groupRead)
-	v.query(&b, pipeline, groupRepair)
+	v.declareGroup(&b, groupRepair)
+	v.declareQuery(&b, pipeline, groupRead)
+	v.declareQuery(&b, pipeline, groupRepair)
 	v.text = b.String()
 	var s schema.Schema
 	if err := s.UnmarshalCedar([]byte(v.text)); err != nil {
@@ -121,7 +121,7 @@ func (v *Vocabulary) Queries() []string { return slices.Sorted(maps.Keys(v.queri
 // Commands returns the command types, sorted.
 func (v *Vocabulary) Commands() []string { return slices.Sorted(maps.Keys(v.commands)) }
 
-func (v *Vocabulary) aggregate(b *strings.Builder, t *aggregates.Type, r resource) {
+func (v *Vocabulary) declareAggregate(b *strings.Builder, t *aggregates.Type, r resource) {
 	fmt.Fprintf(b, "\n// The aggregate %s.\nentity %s = {\n  %s: Bool,\n", t.Name, r.typ, attrExists)
 	if r.owned {
 		fmt.Fprintf(b, "  %s?: %s,\n", attrOwner, typeUser)
@@ -133,33 +133,33 @@ func (v *Vocabulary) aggregate(b *strings.Builder, t *aggregates.Type, r resourc
 
 	b.WriteString("};\n")
 	all := t.Name + "." + groupCommands
-	v.group(b, all, groupCommands)
+	v.declareGroup(b, all, groupCommands)
 	for _, c := range t.Commands {
 		v.commands[c.Type] = t.Name
-		v.action(b, c.Type, all)
+		v.declareAction(b, c.Type, all)
 		fmt.Fprintf(b, " appliesTo {\n  principal: [%s, %s, %s], resource: [%s], context: {%s?: %s, %s: Bool}\n};\n",
 			typeUser, typeService, typeAnonymous, r.typ, attrOwner, typeUser, attrBackdated)
 	}
 
-	v.query(b, t.Plural, groupRead)
-	v.query(b, t.Plural, groupHistory)
+	v.declareQuery(b, t.Plural, groupRead)
+	v.declareQuery(b, t.Plural, groupHistory)
 }
 
-// query declares the action of reading a read model. Its context tells whether the rows are the principal's own.
-func (v *Vocabulary) query(b *strings.Builder, model, group string) {
+// declareQuery declares the action of reading a read model. Its context tells whether the rows are the principal's own.
+func (v *Vocabulary) declareQuery(b *strings.Builder, model, group string) {
 	id := model + "." + group
 	v.queries[id] = model
-	v.action(b, id, group)
+	v.declareAction(b, id, group)
 	fmt.Fprintf(b, " appliesTo {\n  principal: [%s, %s, %s], resource: [%s], context: {%s: Bool}\n};\n",
 		typeUser, typeService, typeAnonymous, typeReadModel, attrOwn)
 }
 
-func (v *Vocabulary) group(b *strings.Builder, id string, in ...string) {
-	v.action(b, id, in...)
+func (v *Vocabulary) declareGroup(b *strings.Builder, id string, in ...string) {
+	v.declareAction(b, id, in...)
 	b.WriteString(";\n")
 }
 
-func (v *Vocabulary) action(b *strings.Builder, id string, in ...string) {
+func (v *Vocabulary) declareAction(b *strings.Builder, id string, in ...string) {
 	parents := make([]cedar.EntityUID, len(in))
 	quoted := make([]string, len(in))
 	for i, p := range in {
@@ -177,7 +177,7 @@ func (v *Vocabulary) action(b *strings.Builder, id string, in ...string) {
 
 // resourceOf derives an aggregate's attributes and their types from its initial state.
 func resourceOf(t *aggregates.Type) (resource, error) {
-	r := resource{typ: entityType(t.Name), attributes: map[string]string{}, owned: t.OwnedByID, byID: t.OwnedByID}
+	r := resource{typ: entityType(t.Name), attributes: map[string]string{}, owned: t.OwnedByID, ownedByID: t.OwnedByID}
 	for name, value := range t.Attributes(t.Initial()) {
 		typ := ""
 		switch value.(type) {

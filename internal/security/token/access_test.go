@@ -193,7 +193,7 @@ func TestForgedTokensAreRefused(t *testing.T) {
 	} {
 		token := forge(t, tc.header, tc.claims, tc.sign)
 		c, err := s.verifier.Verify(t.Context(), token)
-		if !errors.Is(err, ErrRefused) || !errors.Is(err, event.ErrInvalid) || !cmp.Equal(c, Claims{}) {
+		if !errors.Is(err, ErrRejected) || !errors.Is(err, event.ErrInvalid) || !cmp.Equal(c, Claims{}) {
 			t.Errorf("%s: %+v, %v", tc.name, c, err)
 		}
 	}
@@ -212,7 +212,7 @@ func TestWhatIsNoToken(t *testing.T) {
 		`{"payload":"` + parts[1] + `","signature":"` + parts[2] + `","protected":"` + parts[0] + `"}`,
 	} {
 		_, err := s.verifier.Verify(t.Context(), secret.Of(raw))
-		if !errors.Is(err, ErrRefused) {
+		if !errors.Is(err, ErrRejected) {
 			t.Errorf("%.80q: %v", raw, err)
 		}
 		if err != nil && strings.Contains(err.Error(), parts[2][:20]) {
@@ -232,7 +232,7 @@ func TestWhatIsNoToken(t *testing.T) {
 		}
 
 		if _, err := s.verifier.Verify(t.Context(), secret.Of(good[:i]+string(c)+good[i+1:])); !errors.Is(err,
-			ErrRefused) {
+			ErrRejected) {
 			t.Errorf("character %d changed: %v", i, err)
 		}
 	}

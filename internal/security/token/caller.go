@@ -16,8 +16,8 @@ import (
 func (v *Verifier) Caller(ctx context.Context, token secret.Text) (auth.Caller, error) {
 	c, err := v.Verify(ctx, token)
 	switch {
-	case errors.Is(err, ErrRefused):
-		return auth.Caller{}, auth.Refuse("%w", err)
+	case errors.Is(err, ErrRejected):
+		return auth.Caller{}, auth.Reject("%w", err)
 	case err != nil:
 		return auth.Caller{}, fmt.Errorf("%w: verify a token: %w", event.ErrUnavailable, err)
 	}

@@ -38,10 +38,10 @@ type Folder struct {
 }
 
 const (
-	suffix = ".pem"
-	next   = ".next"
-	// reload is how often the folder is read.
-	reload = 10 * time.Second
+	keySuffix  = ".pem"
+	nextSuffix = ".next"
+	// reloadInterval is how often the folder is read.
+	reloadInterval = 10 * time.Second
 )
 
 // OpenFolder reads the keys. Errors wrap event.ErrConfig and name the file. A nil logger means slog.Default.
@@ -80,7 +80,7 @@ func (f *Folder) Reload() error {
 
 // Run reloads every ten seconds until ctx ends. It logs an error once, until it changes.
 func (f *Folder) Run(ctx context.Context) error {
-	tick := time.NewTicker(reload)
+	tick := time.NewTicker(reloadInterval)
 	defer tick.Stop()
 	f.run(ctx, tick.C)
 	return nil
@@ -115,12 +115,12 @@ func readFolder(dir string) (*KeySet, error) {
 
 	set := &KeySet{public: map[string]ed25519.PublicKey{}}
 	for _, e := range entries {
-		name, ok := strings.CutSuffix(e.Name(), suffix)
+		name, ok := strings.CutSuffix(e.Name(), keySuffix)
 		if !ok || strings.HasPrefix(name, ".") {
 			continue
 		}
 
-		id, waits := strings.CutSuffix(name, next)
+		id, waits := strings.CutSuffix(name, nextSuffix)
 		private, public, err := readKey(filepath.Join(dir, e.Name()))
 		if err != nil {
 			return nil, err
@@ -145,7 +145,7 @@ func readFolder(dir string) (*KeySet, error) {
 	if set.signer == "" {
 		return nil, fmt.Errorf(
 			"%w: %s has no private key that may sign; create one with: openssl genpkey -algorithm ed25519 -out %s",
-			event.ErrConfig, dir, filepath.Join(dir, time.Now().UTC().Format("2006-01")+suffix))
+			event.ErrConfig, dir, filepath.Join(dir, time.Now().UTC().Format("2006-01")+keySuffix))
 	}
 
 	return set, nil
@@ -209,7 +209,7 @@ func EnsureKey(dir, id string) error {
 		return fmt.Errorf("folder of signing keys: %w", err)
 	}
 
-	have, err := filepath.Glob(filepath.Join(dir, "*"+suffix))
+	have, err := filepath.Glob(filepath.Join(dir, "*"+keySuffix))
 	if err != nil || len(have) > 0 {
 		return err
 	}
@@ -235,7 +235,7 @@ func EnsureKey(dir, id string) error {
 	}
 
 	// Unlike a rename, a link does not replace a key that another process has just created.
-	if err := os.Link(tmp.Name(), filepath.Join(dir, id+suffix)); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := os.Link(tmp.Name(), filepath.Join(dir, id+keySuffix)); err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("write a signing key: %w", err)
 	}
 

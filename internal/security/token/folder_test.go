@@ -62,7 +62,7 @@ func TestKeysChangeWithAnOverlap(t *testing.T) {
 	}
 	verify := func(token secret.Text, ok bool) {
 		t.Helper()
-		if _, err := v.Verify(t.Context(), token); (err == nil) != ok || err != nil && !errors.Is(err, ErrRefused) {
+		if _, err := v.Verify(t.Context(), token); (err == nil) != ok || err != nil && !errors.Is(err, ErrRejected) {
 			t.Errorf("%v", err)
 		}
 	}

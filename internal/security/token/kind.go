@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// notAccess returns why a token of the provider is not a bearer access token, or "" if it is one.
+// rejectionReason returns why a token of the provider is not a bearer access token, or "" if it is one.
 //
 // Few providers declare the type of a token. Without that, a token needs a claim that ID tokens lack. The claim azp
 // does not count, because ID tokens with several audiences have it, too (OpenID Connect Core, 2).
-func (p *Provider) notAccess(h header, claims map[string]any) string {
+func (p *Provider) rejectionReason(h header, claims map[string]any) string {
 	const idToken = "it is an ID token, or another one that is no access token"
 	headerType := strings.TrimPrefix(strings.ToLower(h.Type), "application/")
 	has := func(names ...string) bool {

@@ -45,8 +45,8 @@ func TestOnlyAccessTokensAreAccepted(t *testing.T) {
 			if tc.accepted && err != nil {
 				t.Errorf("it is refused: %v", err)
 			}
-			if !tc.accepted && !errors.Is(err, ErrRefused) {
-				t.Errorf("want ErrRefused, got %v", err)
+			if !tc.accepted && !errors.Is(err, ErrRejected) {
+				t.Errorf("want ErrRejected, got %v", err)
 			}
 		})
 	}

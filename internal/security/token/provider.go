@@ -138,14 +138,14 @@ func unique(s []string) []string {
 	return slices.Compact(s)
 }
 
-// complete replaces the subject by the user's ID, and adds the roles. Its errors wrap ErrRefused.
+// complete replaces the subject by the user's ID, and adds the roles. Its errors wrap ErrRejected.
 func (p *Provider) complete(c *Claims, h header, said map[string]any) error {
-	if why := p.notAccess(h, said); why != "" {
-		return refuse("%s", why)
+	if why := p.rejectionReason(h, said); why != "" {
+		return reject("%s", why)
 	}
 
 	c.Subject = p.userID(c.Subject)
-	for _, name := range p.names(find(said, p.RolesClaim)) {
+	for _, name := range p.roleNames(findClaim(said, p.RolesClaim)) {
 		if role, ok := p.Roles[name]; ok {
 			c.Roles = append(c.Roles, role)
 		}
@@ -153,14 +153,14 @@ func (p *Provider) complete(c *Claims, h header, said map[string]any) error {
 
 	c.Roles = unique(c.Roles)
 	if p.TenantClaim != "" {
-		c.Tenant = tenantIn(find(said, p.TenantClaim))
+		c.Tenant = tenantIn(findClaim(said, p.TenantClaim))
 		if event.CheckTenant(c.Tenant) != nil {
-			return refuse("its claim %s must have one tenant: 1 to %d characters of A-Z a-z 0-9 . _ : -",
+			return reject("its claim %s must have one tenant: 1 to %d characters of A-Z a-z 0-9 . _ : -",
 				p.TenantClaim, event.MaxTenant)
 		}
 	}
 
-	return livesAtMost(c, p.MaxLifetime)
+	return checkLifetime(c, p.MaxLifetime)
 }
 
 // tenantIn returns the tenant in a claim, or "". Keycloak's claim organization is a list.
@@ -182,15 +182,15 @@ func (p *Provider) userID(subject string) string {
 // Metadata returns what the provider says about itself. Errors wrap event.ErrUnavailable.
 func (p *Provider) Metadata(ctx context.Context) (Metadata, error) { return p.remote.Metadata(ctx) }
 
-// find returns a claim, or one within others if path has dots. Names can have dots themselves.
-func find(claims map[string]any, path string) any {
+// findClaim returns a claim, or one within others if path has dots. Names can have dots themselves.
+func findClaim(claims map[string]any, path string) any {
 	if v, ok := claims[path]; ok {
 		return v
 	}
 
 	for i, c := range path {
 		if inner, ok := claims[path[:i]].(map[string]any); ok && c == '.' {
-			if v := find(inner, path[i+1:]); v != nil {
+			if v := findClaim(inner, path[i+1:]); v != nil {
 				return v
 			}
 		}
@@ -199,9 +199,9 @@ func find(claims map[string]any, path string) any {
 	return nil
 }
 
-// names returns the names in the claim of the roles: a list of them, or a single one. Spaces only separate scopes (RFC
-// 6749, 3.3). A role "former clerk" is not the role "clerk".
-func (p *Provider) names(claim any) (out []string) {
+// roleNames returns the names in the claim of the roles: a list of them, or a single one. Spaces only separate scopes
+// (RFC 6749, 3.3). A role "former clerk" is not the role "clerk".
+func (p *Provider) roleNames(claim any) (out []string) {
 	switch v := claim.(type) {
 	case string:
 		if p.RolesClaim == "scope" || p.RolesClaim == "scp" {

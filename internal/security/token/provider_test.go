@@ -383,7 +383,7 @@ func TestTokensOfProviders(t *testing.T) {
 		}
 
 		if c, err := v.Verify(t.Context(),
-			sign(t, "RS256", tc.header, with(tc.id, "iss", tc.issuer))); !errors.Is(err, ErrRefused) ||
+			sign(t, "RS256", tc.header, with(tc.id, "iss", tc.issuer))); !errors.Is(err, ErrRejected) ||
 			!strings.Contains(fmt.Sprint(err), "ID token") {
 			t.Errorf("%s: its ID token is %+v, %v", name, c, err)
 		}
@@ -415,14 +415,14 @@ func TestAlgorithmsOfProviders(t *testing.T) {
 		for _, other := range []string{"RS256", "ES256", "EdDSA"} {
 			if id := "sig" + other; id != "sig"+strings.Replace(alg, "PS", "RS", 1) {
 				if _, err := v.Verify(t.Context(), sign(t, alg, object{"kid": id}, claims)); !errors.Is(err,
-					ErrRefused) {
+					ErrRejected) {
 					t.Errorf("%s with the key for %s: %v", alg, other, err)
 				}
 			}
 		}
 
 		if _, err := v.Verify(t.Context(), sign(t, alg, object{"kid": "enc" + alg}, claims)); !errors.Is(err,
-			ErrRefused) {
+			ErrRejected) {
 			t.Errorf("%s with a key for encryption: %v", alg, err)
 		}
 	}
@@ -439,7 +439,7 @@ func TestAlgorithmsOfProviders(t *testing.T) {
 		"crit": []string{"exp"},
 	}) {
 		if _, err := v.Verify(t.Context(),
-			sign(t, "RS256", object{name: value}, claims)); !errors.Is(err, ErrRefused) ||
+			sign(t, "RS256", object{name: value}, claims)); !errors.Is(err, ErrRejected) ||
 			!strings.Contains(err.Error(), name) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -527,7 +527,7 @@ func TestReasonsForRefusals(t *testing.T) {
 		raw := sign(t, "ES256", tc.header, tc.claims)
 		_, err := v.Verify(t.Context(), raw)
 		if tc.want == "" && err != nil ||
-			tc.want != "" && (!errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), tc.want)) {
+			tc.want != "" && (!errors.Is(err, ErrRejected) || !strings.Contains(err.Error(), tc.want)) {
 			t.Errorf("%s: %v", name, err)
 		}
 

@@ -71,8 +71,8 @@ func (r Refresh) Mark(keys secret.Keys, session string) string {
 	return base64.RawURLEncoding.EncodeToString(r.mac(key, session))
 }
 
-// Marked reports whether mark is the proof for the session, with any of the keys.
-func (r Refresh) Marked(keys secret.Keys, session, mark string) bool {
+// VerifyMark reports whether mark is the proof for the session, with any of the keys.
+func (r Refresh) VerifyMark(keys secret.Keys, session, mark string) bool {
 	given, err := base64.RawURLEncoding.Strict().DecodeString(mark)
 	return err == nil && slices.ContainsFunc(keys.IDs(), func(id string) bool {
 		key, _ := keys.Get(id)

@@ -103,8 +103,8 @@ func TestMarks(t *testing.T) {
 	now := secret.Generate("new")
 	r := NewRefresh()
 	mark := r.Mark(old, "s-1")
-	if !r.Marked(old, "s-1", mark) || r.Marked(old, "s-2", mark) || NewRefresh().Marked(old, "s-1", mark) ||
-		r.Marked(now, "s-1", mark) || r.Marked(old, "s-1", "") {
+	if !r.VerifyMark(old, "s-1", mark) || r.VerifyMark(old, "s-2", mark) || NewRefresh().VerifyMark(old, "s-1", mark) ||
+		r.VerifyMark(now, "s-1", mark) || r.VerifyMark(old, "s-1", "") {
 		t.Error("a mark fits another token, session or key, or not its own")
 	}
 }

@@ -38,8 +38,8 @@ const (
 	freshFor = 5 * time.Minute
 	// staleAfter is how long keys are used if they cannot be fetched. After that, nobody is let in.
 	staleAfter = time.Hour
-	// fetchEvery is the minimum time between two fetches, whatever keys are requested.
-	fetchEvery = 10 * time.Second
+	// minFetchInterval is the minimum time between two fetches, whatever keys are requested.
+	minFetchInterval = 10 * time.Second
 	// fetchTimeout is that of a fetch.
 	fetchTimeout = 5 * time.Second
 )
@@ -59,12 +59,12 @@ type Remote struct {
 	// fetching contains a token while somebody fetches.
 	fetching chan struct{}
 
-	mu      sync.Mutex
-	about   Metadata
-	keys    map[string]crypto.PublicKey
-	fetched time.Time // when keys were fetched
-	tried   time.Time // when fetching them was last tried
-	failure error     // the result of the last try
+	mu       sync.Mutex
+	metadata Metadata
+	keys     map[string]crypto.PublicKey
+	fetched  time.Time // when keys were fetched
+	tried    time.Time // when fetching them was last tried
+	failure  error     // the result of the last try
 }
 
 // Metadata is what a provider says about itself (OpenID Connect Discovery 1.0, section 3).
@@ -110,21 +110,22 @@ func (cfg *RemoteConfig) check(text string) (*url.URL, error) {
 	if err != nil || u.Host == "" || u.User != nil || u.Scheme != "https" && u.Scheme != "http" {
 		return nil, fmt.Errorf("%w: the URL of the keys or of their issuer must be https://<host>/…", event.ErrConfig)
 	}
-	if u.Scheme == "http" && !cfg.PlainHTTP && !isThisHost(u.Hostname()) {
+	if u.Scheme == "http" && !cfg.PlainHTTP && !isLoopback(u.Hostname()) {
 		return nil, fmt.Errorf("%w: %w: %s", event.ErrConfig, ErrPlainHTTP, secret.RedactURL(text))
 	}
 
 	return u, nil
 }
 
-func isThisHost(host string) bool { return host == "localhost" || host == "127.0.0.1" || host == "::1" }
+func isLoopback(host string) bool { return host == "localhost" || host == "127.0.0.1" || host == "::1" }
 
 // Key returns a key, from the cache if it is fresh and contains the key. The error wraps event.ErrNotFound if the
 // issuer is not known to have such a key, and event.ErrUnavailable if no document is recent enough to tell.
 func (r *Remote) Key(ctx context.Context, id string) (crypto.PublicKey, error) {
 	key, err := r.find(ctx, id)
 	if err == nil && key == nil {
-		err = fmt.Errorf("%w: no key %q at %s", event.ErrNotFound, clip(id), secret.RedactURL(r.cfg.URL+r.cfg.Issuer))
+		err = fmt.Errorf("%w: no key %q at %s", event.ErrNotFound, truncate(id),
+			secret.RedactURL(r.cfg.URL+r.cfg.Issuer))
 	}
 
 	return key, err
@@ -135,18 +136,18 @@ func (r *Remote) Metadata(ctx context.Context) (Metadata, error) {
 	_, err := r.find(ctx, "")
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.about, err
+	return r.metadata, err
 }
 
 // find returns a key, or nil if there is none. An empty id stands for none.
 func (r *Remote) find(ctx context.Context, id string) (crypto.PublicKey, error) {
-	key, must, may := r.look(id)
+	key, must, may := r.lookup(id)
 	if must || may {
 		if err := r.fetch(ctx, id, must); err != nil {
 			return nil, err
 		}
 
-		key, must, _ = r.look(id)
+		key, must, _ = r.lookup(id)
 	}
 
 	if must { // still
@@ -159,14 +160,14 @@ func (r *Remote) find(ctx context.Context, id string) (crypto.PublicKey, error) 
 	return key, nil
 }
 
-// look returns the cached key. must reports that a fetch is required to say anything, and may that one could bring more
-// keys.
-func (r *Remote) look(id string) (key crypto.PublicKey, must, may bool) {
+// lookup returns the cached key. must reports that a fetch is required to say anything, and may that one could bring
+// more keys.
+func (r *Remote) lookup(id string) (key crypto.PublicKey, must, may bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.cfg.Now()
 	key = r.keys[id]
-	throttled := !r.tried.IsZero() && now.Sub(r.tried) < fetchEvery
+	throttled := !r.tried.IsZero() && now.Sub(r.tried) < minFetchInterval
 	must = r.fetched.IsZero() || now.Sub(r.fetched) > staleAfter
 	if must {
 		return nil, true, false
@@ -181,7 +182,7 @@ func (r *Remote) fetch(ctx context.Context, id string, must bool) error {
 	select {
 	case r.fetching <- struct{}{}:
 	default:
-		if key, _, _ := r.look(id); (key != nil || id == "") && !must {
+		if key, _, _ := r.lookup(id); (key != nil || id == "") && !must {
 			return nil
 		}
 
@@ -195,7 +196,7 @@ func (r *Remote) fetch(ctx context.Context, id string, must bool) error {
 	// Another caller may have fetched it in the meantime.
 	r.mu.Lock()
 	now := r.cfg.Now()
-	throttled := !r.tried.IsZero() && now.Sub(r.tried) < fetchEvery
+	throttled := !r.tried.IsZero() && now.Sub(r.tried) < minFetchInterval
 	if !throttled {
 		r.tried = now
 	}
@@ -208,12 +209,12 @@ func (r *Remote) fetch(ctx context.Context, id string, must bool) error {
 	// only try.
 	fetching, cancel := context.WithTimeout(context.WithoutCancel(ctx), fetchTimeout)
 	defer cancel()
-	about, keys, err := r.get(fetching)
+	about, keys, err := r.downloadKeys(fetching)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.failure = err
 	if err == nil {
-		r.about = about
+		r.metadata = about
 		r.keys = keys
 		r.fetched = now
 	}
@@ -221,8 +222,8 @@ func (r *Remote) fetch(ctx context.Context, id string, must bool) error {
 	return nil
 }
 
-// get fetches the keys, after the document that says where they are.
-func (r *Remote) get(ctx context.Context) (about Metadata, keys map[string]crypto.PublicKey, err error) {
+// downloadKeys fetches the keys, after the document that says where they are.
+func (r *Remote) downloadKeys(ctx context.Context) (about Metadata, keys map[string]crypto.PublicKey, err error) {
 	about.KeysURL = r.cfg.URL
 	if r.cfg.Issuer != "" {
 		doc, err := r.download(ctx, strings.TrimSuffix(r.cfg.Issuer, "/")+"/.well-known/openid-configuration")
@@ -234,7 +235,7 @@ func (r *Remote) get(ctx context.Context) (about Metadata, keys map[string]crypt
 			return about, nil, fmt.Errorf("its metadata are not JSON: %w", err)
 		}
 		if about.Issuer != r.cfg.Issuer { // somebody else's keys, or a wrong setting
-			return about, nil, fmt.Errorf("its metadata say that the issuer is %q", clip(about.Issuer))
+			return about, nil, fmt.Errorf("its metadata say that the issuer is %q", truncate(about.Issuer))
 		}
 
 		for _, u := range []string{

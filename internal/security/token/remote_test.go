@@ -149,7 +149,7 @@ func TestIssuerThatIsDown(t *testing.T) {
 	}
 
 	if _, err := v.Verify(t.Context(), newSide(t).issue(t)); !errors.Is(err, event.ErrUnavailable) ||
-		errors.Is(err, ErrRefused) {
+		errors.Is(err, ErrRejected) {
 		t.Error(err)
 	}
 }

@@ -18,9 +18,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// ErrRefused means that a token is not a valid access token here and now. It wraps event.ErrInvalid. The details in its
-// message are for logs, and never quote the token. A client only learns that the token is invalid.
-var ErrRefused = fmt.Errorf("%w: access token", event.ErrInvalid)
+// ErrRejected means that a token is not a valid access token here and now. It wraps event.ErrInvalid. The details in
+// its message are for logs, and never quote the token. A client only learns that the token is invalid.
+var ErrRejected = fmt.Errorf("%w: access token", event.ErrInvalid)
 
 // maxToken is the maximum length of an access token, in bytes.
 const maxToken = 8 << 10
@@ -37,7 +37,7 @@ func (s *KeySet) Key(_ context.Context, id string) (crypto.PublicKey, error) {
 		return key, nil
 	}
 
-	return nil, fmt.Errorf("%w: no key %q", event.ErrNotFound, clip(id))
+	return nil, fmt.Errorf("%w: no key %q", event.ErrNotFound, truncate(id))
 }
 
 // Key implements Source.
@@ -58,12 +58,12 @@ type VerifierConfig struct {
 
 // Verifier checks access tokens. It is safe for concurrent use.
 type Verifier struct {
-	issuers map[string]trusted
+	issuers map[string]trustedIssuer
 	now     func() time.Time
 }
 
-// trusted is an issuer whose tokens are valid.
-type trusted struct {
+// trustedIssuer is an issuer whose tokens are valid.
+type trustedIssuer struct {
 	audience string
 	keys     Source
 	provider *Provider // nil for an Issuer
@@ -71,7 +71,7 @@ type trusted struct {
 
 // NewVerifier checks the configuration. Errors wrap event.ErrConfig.
 func NewVerifier(cfg VerifierConfig) (*Verifier, error) {
-	v := &Verifier{issuers: map[string]trusted{}, now: cfg.Now}
+	v := &Verifier{issuers: map[string]trustedIssuer{}, now: cfg.Now}
 	if v.now == nil {
 		v.now = time.Now
 	}
@@ -80,7 +80,7 @@ func NewVerifier(cfg VerifierConfig) (*Verifier, error) {
 	case own && (cfg.Issuer == "" || cfg.Audience == "" || cfg.Keys == nil), !own && len(cfg.Providers) == 0:
 		return nil, fmt.Errorf("%w: verifying access tokens requires an issuer, an audience and keys", event.ErrConfig)
 	case own:
-		v.issuers[cfg.Issuer] = trusted{audience: cfg.Audience, keys: cfg.Keys}
+		v.issuers[cfg.Issuer] = trustedIssuer{audience: cfg.Audience, keys: cfg.Keys}
 	}
 
 	for _, p := range cfg.Providers {
@@ -88,17 +88,17 @@ func NewVerifier(cfg VerifierConfig) (*Verifier, error) {
 			return nil, fmt.Errorf("%w: there are two issuers %s", event.ErrConfig, p.Issuer)
 		}
 
-		v.issuers[p.Issuer] = trusted{audience: p.Audience, keys: p.remote, provider: p}
+		v.issuers[p.Issuer] = trustedIssuer{audience: p.Audience, keys: p.remote, provider: p}
 	}
 
 	return v, nil
 }
 
-// Verify returns the claims of a token. The error wraps ErrRefused if the token is invalid, and event.ErrUnavailable if
-// the keys are not available. In both cases, access must be denied. Verify does not check whether the session still
+// Verify returns the claims of a token. The error wraps ErrRejected if the token is invalid, and event.ErrUnavailable
+// if the keys are not available. In both cases, access must be denied. Verify does not check whether the session still
 // exists.
 func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error) {
-	h, said, err := split(token.Reveal())
+	h, said, err := decodeUnverified(token.Reveal())
 	if err != nil {
 		return Claims{}, err
 	}
@@ -106,17 +106,17 @@ func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error
 	iss, _ := said["iss"].(string) // it only determines whose keys are used
 	by, ok := v.issuers[iss]
 	if !ok {
-		return Claims{}, refuse("its issuer is %q, which is not configured", clip(iss))
+		return Claims{}, reject("its issuer is %q, which is not configured", truncate(iss))
 	}
 
 	key, err := by.keys.Key(ctx, h.KeyID)
 	switch {
 	case errors.Is(err, event.ErrNotFound):
-		return Claims{}, refuse("%s has no key %q", iss, clip(h.KeyID))
+		return Claims{}, reject("%s has no key %q", iss, truncate(h.KeyID))
 	case err != nil:
 		return Claims{}, fmt.Errorf("key of an access token: %w", err)
 	case !slices.Contains(algorithms(key), h.Algorithm):
-		return Claims{}, refuse("it is signed with %.20q, which does not fit its key", h.Algorithm)
+		return Claims{}, reject("it is signed with %.20q, which does not fit its key", h.Algorithm)
 	}
 
 	alg, _ := jwa.LookupSignatureAlgorithm(h.Algorithm)
@@ -127,9 +127,9 @@ func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error
 		jwt.WithRequiredClaim(jwt.SubjectKey))
 	switch {
 	case errors.Is(err, jwt.InvalidAudienceError()):
-		return Claims{}, refuse("its audience is %.200q, not %q", said["aud"], by.audience)
+		return Claims{}, reject("its audience is %.200q, not %q", said["aud"], by.audience)
 	case err != nil:
-		return Claims{}, fmt.Errorf("%w: %w", ErrRefused, err)
+		return Claims{}, fmt.Errorf("%w: %w", ErrRejected, err)
 	}
 
 	var c Claims
@@ -139,7 +139,7 @@ func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error
 	c.IssuedAt, _ = t.IssuedAt()
 	c.Expires, _ = t.Expiration()
 	if strings.TrimSpace(c.Subject) == "" { // all such tokens of a provider would be the same user
-		return Claims{}, refuse("its subject is empty")
+		return Claims{}, reject("its subject is empty")
 	}
 
 	if by.provider != nil {
@@ -155,22 +155,22 @@ func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error
 	return c, nil
 }
 
-// complete adds what only the tokens of an Issuer have. Its errors wrap ErrRefused.
+// complete adds what only the tokens of an Issuer have. Its errors wrap ErrRejected.
 func (c *Claims) complete(h header, said map[string]any) error {
 	if h.Type != mediaType {
-		return refuse("it is a %.20q", h.Type)
+		return reject("it is a %.20q", h.Type)
 	}
 
 	c.Session, _ = said[claimSession].(string)
 	roles, ok := said[claimRoles].([]any)
 	if !ok || said["nbf"] == nil || c.ID == "" {
-		return refuse("it lacks roles, nbf or jti")
+		return reject("it lacks roles, nbf or jti")
 	}
 
 	for _, r := range roles {
 		role, ok := r.(string)
 		if !ok {
-			return refuse("a role is not a string")
+			return reject("a role is not a string")
 		}
 
 		c.Roles = append(c.Roles, role)
@@ -185,15 +185,15 @@ func (c *Claims) complete(h header, said map[string]any) error {
 	}
 
 	if err := c.check(); err != nil {
-		return fmt.Errorf("%w: %w", ErrRefused, err)
+		return fmt.Errorf("%w: %w", ErrRejected, err)
 	}
 
-	return livesAtMost(c, MaxLifetime)
+	return checkLifetime(c, MaxLifetime)
 }
 
-func livesAtMost(c *Claims, most time.Duration) error {
+func checkLifetime(c *Claims, most time.Duration) error {
 	if lives := c.Expires.Sub(c.IssuedAt); lives > most {
-		return refuse("it is valid for %v; at most %v is allowed", lives, most)
+		return reject("it is valid for %v; at most %v is allowed", lives, most)
 	}
 
 	return nil
@@ -206,31 +206,31 @@ type header struct {
 	KeyID     string
 }
 
-// dangerous are the members of a header that supply a key, or change what the signature covers.
-var dangerous = []string{"crit", "jwk", "jku", "x5u", "x5c", "b64", "zip"}
+// forbiddenHeaders are the members of a header that supply a key, or change what the signature covers.
+var forbiddenHeaders = []string{"crit", "jwk", "jku", "x5u", "x5c", "b64", "zip"}
 
-// split returns the header and the claims of a token, which have not been verified yet. It checks the token's form
-// before any library reads it.
-func split(raw string) (h header, claims map[string]any, err error) {
+// decodeUnverified returns the header and the claims of a token, which have not been verified yet. It checks the
+// token's form before any library reads it.
+func decodeUnverified(raw string) (h header, claims map[string]any, err error) {
 	parts := strings.Split(raw, ".")
 	if len(raw) > maxToken || len(parts) != 3 {
-		return h, nil, refuse("it is no JWT, or longer than %d bytes", maxToken)
+		return h, nil, reject("it is no JWT, or longer than %d bytes", maxToken)
 	}
-	if strings.ContainsFunc(raw, isForeign) { // libraries trim spaces
-		return h, nil, refuse("it is not base64url")
+	if strings.ContainsFunc(raw, isInvalidTokenChar) { // libraries trim spaces
+		return h, nil, reject("it is not base64url")
 	}
 
 	var members map[string]any
 	for i, into := range []any{&members, &claims} {
 		plain, err := base64.RawURLEncoding.Strict().DecodeString(parts[i])
 		if err != nil || json.Unmarshal(plain, into) != nil {
-			return h, nil, refuse("it is no JWT")
+			return h, nil, reject("it is no JWT")
 		}
 	}
 
-	for _, name := range dangerous {
+	for _, name := range forbiddenHeaders {
 		if _, has := members[name]; has {
-			return h, nil, refuse("its header contains %q", name)
+			return h, nil, reject("its header contains %q", name)
 		}
 	}
 
@@ -238,21 +238,21 @@ func split(raw string) (h header, claims map[string]any, err error) {
 	h.Type, _ = members["typ"].(string)
 	h.KeyID, _ = members["kid"].(string)
 	if h.KeyID == "" {
-		return h, nil, refuse("it names no key")
+		return h, nil, reject("it names no key")
 	}
 
 	return h, claims, nil
 }
 
-func isForeign(r rune) bool {
+func isInvalidTokenChar(r rune) bool {
 	return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '-' && r != '_' && r != '.'
 }
 
-func refuse(format string, args ...any) error {
-	return fmt.Errorf("%w: "+format, append([]any{ErrRefused}, args...)...)
+func reject(format string, args ...any) error {
+	return fmt.Errorf("%w: "+format, append([]any{ErrRejected}, args...)...)
 }
 
-func clip(s string) string {
+func truncate(s string) string {
 	if len(s) > 64 {
 		return s[:64] + "…"
 	}

@@ -78,7 +78,7 @@ func (s *Server) serve(c *Call) error {
 	if err := s.Bind(c, rt, segments); err != nil {
 		return err
 	}
-	if sse.Wanted(c.Request) {
+	if sse.Requested(c.Request) {
 		return s.serveLive(c, rt, segments, unauthenticated)
 	}
 

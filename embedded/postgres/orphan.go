@@ -24,17 +24,17 @@ import (
 // orphanTimeout is how long an orphaned server may take to end without a checkpoint.
 const orphanTimeout = 2 * time.Second
 
-// endEarlier ends the processes of an earlier server that still use the directory. The caller must hold the directory's
-// lock, which means that their parent is gone. It also removes that server's socket directory, and its pid file if
-// another process has that number by now, since PostgreSQL would not start then.
-func (cl *cluster) endEarlier(ctx context.Context, logger *slog.Logger) error {
+// stopOrphanedServer ends the processes of an earlier server that still use the directory. The caller must hold the
+// directory's lock, which means that their parent is gone. It also removes that server's socket directory, and its pid
+// file if another process has that number by now, since PostgreSQL would not start then.
+func (cl *cluster) stopOrphanedServer(ctx context.Context, logger *slog.Logger) error {
 	pid := cl.postmaster()
-	if err := cl.endProcesses(ctx, pid, logger); err != nil {
+	if err := cl.stopProcesses(ctx, pid, logger); err != nil {
 		return err
 	}
 
 	cl.removeSocketDir()
-	if pid != 0 && alive(pid) {
+	if pid != 0 && isAlive(pid) {
 		logger.Info("removing a stale postmaster.pid", "pid", pid)
 		if err := os.Remove(filepath.Join(cl.pgdata, "postmaster.pid")); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
@@ -44,9 +44,9 @@ func (cl *cluster) endEarlier(ctx context.Context, logger *slog.Logger) error {
 	return nil
 }
 
-// endProcesses ends the server like Close, and uses stronger signals for processes that do not end. Children normally
+// stopProcesses ends the server like Close, and uses stronger signals for processes that do not end. Children normally
 // end on their own when the server is gone, so those that remain are stuck.
-func (cl *cluster) endProcesses(ctx context.Context, postmaster int, logger *slog.Logger) error {
+func (cl *cluster) stopProcesses(ctx context.Context, postmaster int, logger *slog.Logger) error {
 	for _, try := range []struct {
 		signal  syscall.Signal
 		timeout time.Duration
@@ -75,7 +75,7 @@ func (cl *cluster) endProcesses(ctx context.Context, postmaster int, logger *slo
 			}
 		}
 
-		if err := cl.awaitEnd(ctx, postmaster, try.timeout); err != nil {
+		if err := cl.waitForExit(ctx, postmaster, try.timeout); err != nil {
 			return err
 		}
 	}
@@ -88,8 +88,8 @@ func (cl *cluster) endProcesses(ctx context.Context, postmaster int, logger *slo
 	return err
 }
 
-// awaitEnd returns when no process is left, or after the timeout.
-func (cl *cluster) awaitEnd(ctx context.Context, postmaster int, timeout time.Duration) error {
+// waitForExit returns when no process is left, or after the timeout.
+func (cl *cluster) waitForExit(ctx context.Context, postmaster int, timeout time.Duration) error {
 	for began := time.Now(); time.Since(began) < timeout; {
 		pids, err := cl.processes(ctx, postmaster)
 		if err != nil || len(pids) == 0 {
@@ -111,7 +111,7 @@ func (cl *cluster) awaitEnd(ctx context.Context, postmaster int, timeout time.Du
 // are never included.
 func (cl *cluster) processes(ctx context.Context, postmaster int) ([]int, error) {
 	if runtime.GOOS != "linux" {
-		if postmaster == 0 || !alive(postmaster) {
+		if postmaster == 0 || !isAlive(postmaster) {
 			return nil, nil
 		}
 
@@ -170,7 +170,7 @@ func (cl *cluster) postmaster() int {
 	return pid
 }
 
-func alive(pid int) bool {
+func isAlive(pid int) bool {
 	err := syscall.Kill(pid, 0)
 	return err == nil || errors.Is(err, syscall.EPERM)
 }
