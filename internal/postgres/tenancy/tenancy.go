@@ -43,7 +43,9 @@ func Model(m pgmodel.ReadModel) pgmodel.ReadModel {
 	_, isQueued := m.(pgmodel.Queued)
 	_, isDurable := m.(pgmodel.Durable)
 	switch base := (model{m}); {
-	case isDurable:
+	case isDurable && isParallel:
+		return parallelDurable{durable{base}}
+	case isDurable: // not Queued, because shared transactions are not durable
 		return durable{base}
 	case isQueued && isParallel:
 		return parallelQueued{queued{base}}
@@ -58,16 +60,18 @@ func Model(m pgmodel.ReadModel) pgmodel.ReadModel {
 
 // model has those optional methods of a read model whose zero results mean nothing. The other types add the rest.
 type (
-	model          struct{ pgmodel.ReadModel }
-	queued         struct{ model }
-	durable        struct{ model }
-	parallel       struct{ model }
-	parallelQueued struct{ queued }
+	model           struct{ pgmodel.ReadModel }
+	queued          struct{ model }
+	durable         struct{ model }
+	parallel        struct{ model }
+	parallelQueued  struct{ queued }
+	parallelDurable struct{ durable }
 )
 
-func (durable) Durable()         {}
-func (parallel) Parallel()       {}
-func (parallelQueued) Parallel() {}
+func (durable) Durable()          {}
+func (parallel) Parallel()        {}
+func (parallelQueued) Parallel()  {}
+func (parallelDurable) Parallel() {}
 
 // Migrations returns those of the program, followed by one that restricts their tables and one that checks the result.
 func (m model) Migrations() fs.FS {
