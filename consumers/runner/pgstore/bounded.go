@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// boundedSink is a sink that takes each partition up to a given offset, and ignores what comes later.
+// boundedSink is a sink that applies each partition up to an end offset, and ignores later records.
 type boundedSink struct {
 	runner.JointSink
 	progress func(done, total int64)
@@ -18,84 +18,86 @@ type boundedSink struct {
 
 	mu struct {
 		sync.Mutex
-		// ends are the offsets, left those of partitions that have not reached them.
+		// ends contains the end offsets of all partitions, and left those of the partitions that have not reached them.
 		ends, left  map[partitionKey]int64
 		done, total int64
 	}
 }
 
-// partitionKey is a partition.
+// partitionKey identifies a partition.
 type partitionKey struct {
 	aggregate string
 	source    runner.Source
 	number    int32
 }
 
-// newBoundedSink returns a sink that calls reached when all partitions are at their checkpoints. It returns nil if they
-// have been from the start.
+// newBoundedSink returns a sink that calls reached when all partitions have reached their checkpoints. It returns nil
+// if there is nothing to apply.
 func newBoundedSink(
 	s runner.JointSink,
 	checkpoints []rebuild.Checkpoint,
 	progress func(done, total int64),
 	reached func(),
 ) *boundedSink {
-	u := &boundedSink{JointSink: s, progress: progress, reached: reached}
-	u.mu.ends = map[partitionKey]int64{}
-	u.mu.left = map[partitionKey]int64{}
+	bs := &boundedSink{JointSink: s, progress: progress, reached: reached}
+	bs.mu.ends = map[partitionKey]int64{}
+	bs.mu.left = map[partitionKey]int64{}
 	for _, c := range checkpoints {
 		if c.Next > 0 {
 			at := partitionKey{c.Aggregate, c.Source, c.Partition}
-			u.mu.ends[at], u.mu.left[at] = c.Next, c.Next
-			u.mu.total += c.Next
+			bs.mu.ends[at] = c.Next
+			bs.mu.left[at] = c.Next
+			bs.mu.total += c.Next
 		}
 	}
 
-	if len(u.mu.left) == 0 {
+	if len(bs.mu.left) == 0 {
 		return nil
 	}
 
-	return u
+	return bs
 }
 
 // Open implements runner.Sink.
-func (u *boundedSink) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
-	s, err := u.JointSink.Open(ctx, p)
+func (bs *boundedSink) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
+	s, err := bs.JointSink.Open(ctx, p)
 	if err != nil {
 		return nil, err
 	}
 
 	at := partitionKey{p.Aggregate, p.Source, p.Number}
-	u.mu.Lock()
-	end := u.mu.ends[at]
-	u.mu.Unlock()
-	if c, _ := s.Checkpoint(); end > 0 && c.Next >= end { // the last batch was committed, but its answer was lost
-		u.advance(at, 0, true)
+	bs.mu.Lock()
+	end := bs.mu.ends[at]
+	bs.mu.Unlock()
+	if c, _ := s.Checkpoint(); end > 0 && c.Next >= end { // the last batch was committed, but the response was lost
+		bs.advance(at, 0, true)
 	}
 
-	return &boundedSession{Session: s, until: u, at: at, end: end}, nil
+	return &boundedSession{Session: s, sink: bs, at: at, end: end}, nil
 }
 
 type boundedSession struct {
 	runner.Session
-	until *boundedSink
-	at    partitionKey
-	end   int64
+	sink *boundedSink
+	at   partitionKey
+	end  int64
 }
 
 // Apply implements runner.Session.
 func (s *boundedSession) Apply(ctx context.Context, b *runner.Batch) error {
-	return s.until.ApplyAll(ctx, []runner.Step{{Session: s, Batch: b}})
+	return s.sink.ApplyAll(ctx, []runner.Step{{Session: s, Batch: b}})
 }
 
-// ApplyAll implements runner.Joint. It applies the parts of the batches before the ends.
-func (u *boundedSink) ApplyAll(ctx context.Context, steps []runner.Step) error {
+// ApplyAll implements runner.JointSink. It applies the parts of the batches before the ends.
+func (bs *boundedSink) ApplyAll(ctx context.Context, steps []runner.Step) error {
 	var parts []runner.Step
-	var of []*boundedSession
+	var sessions []*boundedSession
 	for _, st := range steps {
-		// A batch after the end is ignored. If it were held, it would take the memory of partitions that are behind.
-		if s := st.Session.(*boundedSession); st.Batch.From.Next < s.end {
+		// A batch after the end is ignored. Holding it would use memory that slower partitions need.
+		s := st.Session.(*boundedSession)
+		if st.Batch.From.Next < s.end {
 			parts = append(parts, runner.Step{Session: s.Session, Batch: truncateBatch(*st.Batch, s.end)})
-			of = append(of, s)
+			sessions = append(sessions, s)
 		}
 	}
 
@@ -103,13 +105,13 @@ func (u *boundedSink) ApplyAll(ctx context.Context, steps []runner.Step) error {
 		return nil
 	}
 
-	if err := u.JointSink.ApplyAll(ctx, parts); err != nil {
+	if err := bs.JointSink.ApplyAll(ctx, parts); err != nil {
 		return err
 	}
 
-	for i, s := range of {
+	for i, s := range sessions {
 		b := parts[i].Batch
-		u.advance(s.at, b.To.Next-b.From.Next, b.To.Next == s.end)
+		bs.advance(s.at, b.To.Next-b.From.Next, b.To.Next == s.end)
 	}
 
 	return nil
@@ -132,18 +134,18 @@ func truncateBatch(b runner.Batch, end int64) *runner.Batch {
 	return &b
 }
 
-func (u *boundedSink) advance(at partitionKey, by int64, reached bool) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.mu.done += by
-	if u.progress != nil {
-		u.progress(u.mu.done, u.mu.total)
+func (bs *boundedSink) advance(at partitionKey, by int64, reached bool) {
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	bs.mu.done += by
+	if bs.progress != nil {
+		bs.progress(bs.mu.done, bs.mu.total)
 	}
 
-	if _, left := u.mu.left[at]; left && reached {
-		delete(u.mu.left, at)
-		if len(u.mu.left) == 0 {
-			u.reached()
+	if _, left := bs.mu.left[at]; left && reached {
+		delete(bs.mu.left, at)
+		if len(bs.mu.left) == 0 {
+			bs.reached()
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Selection selects parked events. Fields with the zero value match everything.
+// Selection selects dead letters. Fields with the zero value match everything.
 type Selection struct {
 	Projection string
 	Version    int
@@ -18,7 +18,7 @@ type Selection struct {
 	Stream     event.StreamKey
 }
 
-// DeadLetter is an event that a projection has parked.
+// DeadLetter is an event that a projection has dead-lettered.
 type DeadLetter struct {
 	Projection string
 	Version    int
@@ -28,13 +28,15 @@ type DeadLetter struct {
 	runner.DeadLetter
 }
 
-const whereSelected = ` WHERE ($1 = '' OR projection = $1) AND ($2 = 0 OR version = $2) AND ($3 = '' OR aggregate = $3) AND ($4 = '' OR stream = $4)`
+const whereSelected = ` WHERE ($1 = '' OR projection = $1) AND ($2 = 0 OR version = $2)
+	AND ($3 = '' OR aggregate = $3) AND ($4 = '' OR stream = $4)`
 
 func (s Selection) args() []any {
 	return []any{s.Projection, s.Version, s.Aggregate, string(s.Stream)}
 }
 
-// DeadLetters returns parked events, including those that wait behind a refused one, ordered by stream and offset.
+// DeadLetters returns the selected dead letters, ordered by stream and offset. They include the events that wait behind
+// a rejected event.
 func (s *Store) DeadLetters(ctx context.Context, sel Selection) ([]DeadLetter, error) {
 	rows, _ := s.pool.Query(ctx,
 		`SELECT projection, version, aggregate, source, partition, stream, "offset", reason, attempts, retry, parked_at
@@ -48,29 +50,28 @@ func (s *Store) DeadLetters(ctx context.Context, sel Selection) ([]DeadLetter, e
 		return p, err
 	})
 	if err != nil {
-		return nil, s.wrapError("list parked events", err)
+		return nil, s.wrapError("list dead letters", err)
 	}
 
 	return out, nil
 }
 
-// Retry marks parked events, so that the workers of their partitions retry them in order. It returns the number of
+// Retry marks dead letters, so that the workers of their partitions retry them in order. It returns the number of
 // marked events.
 func (s *Store) Retry(ctx context.Context, sel Selection) (int, error) {
 	tag, err := s.pool.Exec(ctx, `UPDATE {meta}.parked SET retry = true`+whereSelected, sel.args()...)
 	if err != nil {
-		return 0, s.wrapError("mark parked events", err)
+		return 0, s.wrapError("mark dead letters", err)
 	}
 
 	return int(tag.RowsAffected()), nil
 }
 
-// Drop drops the first parked event of each selected stream, which is the one that was refused, and marks the events
-// behind it to be retried. The selection must have a projection and a stream. Drop returns the number of dropped
-// events.
+// Drop drops the first dead letter of each selected stream, which is the rejected event, and marks the events behind it
+// to be retried. The selection must have a projection and a stream. Drop returns the number of dropped events.
 func (s *Store) Drop(ctx context.Context, sel Selection) (int, error) {
 	if sel.Projection == "" || sel.Stream == "" {
-		return 0, fmt.Errorf("%w: dropping parked events needs a projection and a stream", event.ErrInvalid)
+		return 0, fmt.Errorf("%w: dropping dead letters needs a projection and a stream", event.ErrInvalid)
 	}
 
 	var dropped int
@@ -85,7 +86,8 @@ func (s *Store) Drop(ctx context.Context, sel Selection) (int, error) {
 					= (f.projection, f.version, f.aggregate, f.source, f.partition, f."offset")
 				RETURNING p.*
 			)
-			INSERT INTO {meta}.dropped (projection, version, aggregate, source, partition, "offset", stream, reason, attempts)
+			INSERT INTO {meta}.dropped
+				(projection, version, aggregate, source, partition, "offset", stream, reason, attempts)
 			SELECT projection, version, aggregate, source, partition, "offset", stream, reason, attempts FROM gone`),
 			sel.args()...)
 		if err != nil {
@@ -97,16 +99,17 @@ func (s *Store) Drop(ctx context.Context, sel Selection) (int, error) {
 		return err
 	})
 	if err != nil {
-		return 0, s.wrapError("drop parked events", err)
+		return 0, s.wrapError("drop dead letters", err)
 	}
 
 	return dropped, nil
 }
 
-func (s *Store) wrapError(doing string, err error) error {
+// wrapError adds the operation to an error. Temporary failures wrap event.ErrUnavailable.
+func (s *Store) wrapError(operation string, err error) error {
 	if c := classify(err); c == classUnavailable || c == classConflict {
-		return fmt.Errorf("%w: PostgreSQL: %s: %w", event.ErrUnavailable, doing, err)
+		return fmt.Errorf("%w: PostgreSQL: %s: %w", event.ErrUnavailable, operation, err)
 	}
 
-	return fmt.Errorf("PostgreSQL: %s: %w", doing, err)
+	return fmt.Errorf("PostgreSQL: %s: %w", operation, err)
 }

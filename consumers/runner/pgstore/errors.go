@@ -13,14 +13,14 @@ import (
 type errorClass int
 
 const (
-	// classUnknown: the cause is unknown, so the runner retries the batch with growing pauses.
+	// classUnknown means that the cause is unknown, so the runner retries the batch with growing pauses.
 	classUnknown errorClass = iota
-	// classConflict: the transaction collided with another one (40001, 40P01), so the whole batch is retried
+	// classConflict means that the transaction collided with another one (40001, 40P01), so the whole batch is retried
 	// immediately.
 	classConflict
-	// classUnavailable: the server cannot be reached, or cannot work now, so the batch waits.
+	// classUnavailable means that the server cannot be reached, or cannot work now, so the batch waits.
 	classUnavailable
-	// classData: the server refuses the data of an event.
+	// classData means that the server rejects the data of an event.
 	classData
 )
 
@@ -30,9 +30,10 @@ type panicError struct{ value any }
 func (p *panicError) Error() string { return "the read model panicked" }
 
 func classify(err error) errorClass {
-	var pan *panicError
-	switch code := pgerror.Code(err); {
-	case errors.As(err, &pan):
+	var panicErr *panicError
+	code := pgerror.Code(err)
+	switch {
+	case errors.As(err, &panicErr):
 		return classData
 	case code != "":
 		return classOf(code)

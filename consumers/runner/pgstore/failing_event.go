@@ -9,41 +9,41 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// findFailingEvent finds the event that made a batch fail, and returns a *runner.RejectionError for it. That is the
-// last event of the shortest prefix of the batch that fails, too. Only prefixes are tried, because an event may depend
-// on any earlier one. cause is the batch's error, which is returned if it does not fail again.
+// findFailingEvent returns a *runner.RejectionError for the event that made a batch fail. It is the last event of the
+// shortest prefix of the batch that also fails. Only prefixes are tried, because an event may depend on any earlier
+// event. cause is the batch's error, which is returned if the batch does not fail again.
 func (s *Sink) findFailingEvent(ctx context.Context, b *runner.Batch, cause error) error {
-	r := &prefixSearch{sink: s, batch: b}
-	defer r.rollback(ctx)
+	prefixes := &prefixSearch{sink: s, batch: b}
+	defer prefixes.rollback(ctx)
 
 	// Whole commands come first, because a deferred constraint may hold only after all events of a command.
-	if err := r.search(ctx, commandEnds(b)); err != nil {
+	if err := prefixes.search(ctx, commandEnds(b)); err != nil {
 		return err
 	}
-	if r.fault == nil {
+	if prefixes.fault == nil {
 		return s.wrapError(ctx, "apply a batch, although none of its events fails again", cause)
 	}
 
 	var withinCommand []int
-	for n := r.good + 1; n < r.bad; n++ {
+	for n := prefixes.good + 1; n < prefixes.bad; n++ {
 		withinCommand = append(withinCommand, n)
 	}
 
-	if err := r.search(ctx, withinCommand); err != nil {
+	if err := prefixes.search(ctx, withinCommand); err != nil {
 		return err
 	}
 
-	if r.good < len(b.Events) {
-		return runner.Reject(&b.Events[r.good], withPanicValue(r.fault))
+	if prefixes.good < len(b.Events) {
+		return runner.Reject(&b.Events[prefixes.good], withPanicValue(prefixes.fault))
 	}
 
-	o := &b.Outcomes[r.good-len(b.Events)]
+	o := &b.Outcomes[prefixes.good-len(b.Events)]
 	return &runner.RejectionError{
 		Aggregate: o.Address().Log(),
 		Stream:    o.Address().Key(),
 		Offset:    o.Offset,
 		Outcome:   true,
-		Err:       withPanicValue(r.fault),
+		Err:       withPanicValue(prefixes.fault),
 	}
 }
 

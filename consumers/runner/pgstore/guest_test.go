@@ -144,11 +144,13 @@ func TestRollback(t *testing.T) {
 		t.Errorf("after the rollback: %s", states(t, v))
 	}
 
-	// What somebody has built on or in the retired version does not go with it.
+	// External objects on or in the retired version are not dropped with it.
+	const notes = "TABLE notes (stream text, version bigint, " +
+		"FOREIGN KEY (stream, version) REFERENCES cqrsflow_words_v2.words)"
 	for made, name := range map[string]string{
-		"VIEW report AS SELECT * FROM cqrsflow_words_v2.words":                                                        "view public.report",
-		"TABLE notes (stream text, version bigint, FOREIGN KEY (stream, version) REFERENCES cqrsflow_words_v2.words)": "on public.notes",
-		"TABLE cqrsflow_words_v2.invoices (number int)":                                                               "no migration has created: invoices",
+		"VIEW report AS SELECT * FROM cqrsflow_words_v2.words": "view public.report",
+		notes: "on public.notes",
+		"TABLE cqrsflow_words_v2.invoices (number int)": "no migration has created: invoices",
 	} {
 		exec(t, store, "CREATE "+made)
 		if err := v.Drop(t.Context(), 2); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), name) {

@@ -24,10 +24,13 @@ import (
 var migrations embed.FS
 
 // Migrate creates or updates the tables of the sinks and of the read models, and the views that readers use. If another
-// process is migrating, Migrate waits for it. A projection's first version is active immediately. If the active
-// version's schema version is older than this program's, Migrate requests a new version, which a rebuild.Driver fills;
-// until then, readers continue to see the active one. Errors wrap event.ErrUnavailable if the server cannot be reached,
-// and event.ErrConfig if a schema or view that is needed belongs to somebody else.
+// process is migrating, Migrate waits for that process.
+//
+// A projection's first version is active immediately. If the active version has an older schema version than the model,
+// Migrate requests a new version, which a rebuild.Driver fills. Until then, readers continue to see the active version.
+//
+// Errors wrap event.ErrUnavailable if the server cannot be reached, and event.ErrConfig if a required schema or view
+// does not belong to this system.
 func Migrate(ctx context.Context, cfg Config, models ...pgmodel.ReadModel) error {
 	pool, err := pgschema.Database{URL: cfg.URL, PoolConfig: cfg.PoolConfig}.Config()
 	if err != nil {
@@ -68,8 +71,8 @@ func (s catalog) migrate(ctx context.Context, cfg *pgxpool.Config, models ...pgm
 	})
 }
 
-// migrateModel updates the tables and views of the active version, if it has this program's schema version. For a
-// version that is being built, Versions.Prepare does so.
+// migrateModel updates the tables and views of the active version, if that version has the model's schema version.
+// Versions.Prepare updates a version that is being built.
 func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, m pgmodel.ReadModel) error {
 	versions, err := s.register(ctx, conn, m)
 	if err != nil {
@@ -82,10 +85,11 @@ func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.
 		}
 
 		changed, err := s.createTables(ctx, conn, cfg, m, v.Number)
-		if err == nil {
-			err = s.checkUnchanged(ctx, conn, m, v.Number)
-		}
 		if err != nil {
+			return err
+		}
+
+		if err := s.checkUnchanged(ctx, conn, m, v.Number); err != nil {
 			return err
 		}
 
@@ -101,10 +105,10 @@ func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.
 func (s catalog) prepare(ctx context.Context, cfg *pgxpool.Config, m pgmodel.ReadModel, version int) error {
 	return pgmigrate.WithLock(ctx, cfg, s.Meta(), func(lock pgx.Tx, conn *pgx.Conn) error {
 		// Hold the version's row until the tables exist, so that a concurrent drop waits and then drops them, too.
-		var there bool
+		var exists bool
 		err := lock.QueryRow(ctx,
 			s.SQL(`SELECT true FROM {meta}.versions WHERE projection = $1 AND version = $2 FOR SHARE`),
-			pgx.QueryExecModeSimpleProtocol, m.Name(), version).Scan(&there)
+			pgx.QueryExecModeSimpleProtocol, m.Name(), version).Scan(&exists)
 		if errors.Is(err, pgx.ErrNoRows) {
 			return fmt.Errorf("%w: there is no version %d of %s", event.ErrNotFound, version, m.Name())
 		}
@@ -124,14 +128,14 @@ func (s catalog) prepare(ctx context.Context, cfg *pgxpool.Config, m pgmodel.Rea
 func (s catalog) index(ctx context.Context, conn *pgx.Conn, m pgmodel.Indexed, version int) error {
 	schema := s.Version(m.Name(), version)
 	rows, _ := conn.Query(ctx, `SELECT indexname FROM pg_indexes WHERE schemaname = $1`, schema)
-	there, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	existing, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	if err != nil {
 		return fmt.Errorf("indexes of %s: %w", schema, err)
 	}
 
 	wanted := m.Indexes()
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
-		if slices.Contains(there, name) {
+		if slices.Contains(existing, name) {
 			continue
 		}
 
@@ -151,8 +155,8 @@ func (s catalog) index(ctx context.Context, conn *pgx.Conn, m pgmodel.Indexed, v
 	return nil
 }
 
-// register records a projection's first version as the active one. If this program has a later schema version, register
-// requests a version of that schema version, and drops one of an earlier schema version that is still being built.
+// register records a projection's first version as active. If the model has a later schema version than the active
+// version, register requests a new version, and drops any version of an earlier schema version that is being built.
 func (s catalog) register(
 	ctx context.Context,
 	conn *pgx.Conn,
@@ -183,12 +187,13 @@ func (s catalog) register(
 		}
 
 		active, _ := rebuild.Of(versions, rebuild.Active)
-		building, there := rebuild.Of(versions, rebuild.Building)
-		if active.SchemaVersion >= m.SchemaVersion() || there && building.SchemaVersion >= m.SchemaVersion() {
+		building, isBuilding := rebuild.Of(versions, rebuild.Building)
+		alreadyRequested := isBuilding && building.SchemaVersion >= m.SchemaVersion()
+		if active.SchemaVersion >= m.SchemaVersion() || alreadyRequested {
 			return nil
 		}
 
-		if there {
+		if isBuilding {
 			if err := s.drop(ctx, tx, m.Name(), building.Number); err != nil {
 				return err
 			}
@@ -207,13 +212,13 @@ func (s catalog) register(
 // publish creates the views of the active version if one is missing or withdrawn, or the tables have changed.
 func (s catalog) publish(ctx context.Context, conn *pgx.Conn, m pgmodel.ReadModel, version int, changed bool) error {
 	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-		back, err := tx.Exec(ctx,
+		restored, err := tx.Exec(ctx,
 			s.SQL(`UPDATE {meta}.projections SET withdrawn = false WHERE projection = $1 AND withdrawn`), m.Name())
 		if err != nil {
 			return err
 		}
 
-		if !changed && back.RowsAffected() == 0 {
+		if !changed && restored.RowsAffected() == 0 {
 			missing, err := s.missingViews(ctx, tx, m)
 			if err != nil || !missing {
 				return err
@@ -224,23 +229,25 @@ func (s catalog) publish(ctx context.Context, conn *pgx.Conn, m pgmodel.ReadMode
 	})
 }
 
-// missingViews reports whether a view does not exist, is not the read model's, or has other computed columns than this
-// program's.
+// missingViews reports whether a view does not exist, does not belong to the read model, or lacks one of the model's
+// computed columns.
 func (s catalog) missingViews(ctx context.Context, tx pgx.Tx, m pgmodel.ReadModel) (bool, error) {
 	names := viewNames(m)
 	columns := []string{}
 	for _, c := range computedColumns(m) {
-		columns = append(columns, c[strings.LastIndexByte(c, ' ')+1:])
+		alias := c[strings.LastIndexByte(c, ' ')+1:]
+		columns = append(columns, alias)
 	}
 
-	var whole bool
+	var complete bool
 	err := tx.QueryRow(ctx,
-		`SELECT (SELECT count(*) FROM pg_class WHERE relnamespace = to_regnamespace(quote_ident($3)) AND relname = ANY($1)
+		`SELECT (SELECT count(*) FROM pg_class
+			WHERE relnamespace = to_regnamespace(quote_ident($3)) AND relname = ANY($1)
 			AND obj_description(oid, 'pg_class') = $4) = cardinality($1)
 		AND NOT EXISTS (SELECT FROM unnest($1) AS v, unnest($2::text[]) AS c WHERE NOT EXISTS (
 			SELECT FROM information_schema.columns WHERE table_schema = $3 AND table_name = v AND column_name = c))`,
-		names, columns, s.Views(), s.markOf(m.Name())).Scan(&whole)
-	return !whole, err
+		names, columns, s.Views(), s.markOf(m.Name())).Scan(&complete)
+	return !complete, err
 }
 
 // markOf returns the comment on the views of a read model.

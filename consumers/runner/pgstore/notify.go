@@ -18,9 +18,14 @@ const Channel = "cqrsflow_checkpoints"
 // minNotifyInterval is the minimum time between two announcements.
 const minNotifyInterval = 10 * time.Millisecond
 
-// notifier announces the checkpoints of transactions that are not shared. It combines announcements, and sends them on
-// a separate connection, because a transaction with NOTIFY takes a server-wide lock when it commits, and these run in
-// parallel.
+// minNotifyBackoff and maxNotifyBackoff limit the pause after a failed announcement.
+const (
+	minNotifyBackoff = 100 * time.Millisecond
+	maxNotifyBackoff = 5 * time.Second
+)
+
+// notifier announces the checkpoints of transactions that are not shared. It combines announcements and sends them on a
+// separate connection. These transactions run in parallel, and with NOTIFY each commit would take a server-wide lock.
 type notifier struct {
 	cfg  *pgxpool.Config
 	log  *slog.Logger
@@ -41,15 +46,30 @@ func (n *notifier) signal() {
 
 func (n *notifier) run(ctx context.Context) error {
 	var conn *pgx.Conn
-	hangUp := func() {
+	disconnect := func() {
 		if conn != nil {
-			bye, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+			closeCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 			defer cancel()
-			_ = conn.Close(bye)
+			_ = conn.Close(closeCtx)
 			conn = nil
 		}
 	}
-	defer hangUp()
+	defer disconnect()
+
+	notify := func() error {
+		if conn == nil {
+			opened, err := pgschema.Connect(ctx, n.cfg)
+			if err != nil {
+				return err
+			}
+
+			conn = opened
+		}
+
+		_, err := conn.Exec(ctx, "NOTIFY "+Channel)
+		return err
+	}
+
 	pause := minNotifyInterval
 	for {
 		select {
@@ -58,14 +78,7 @@ func (n *notifier) run(ctx context.Context) error {
 		case <-n.wake:
 		}
 
-		var err error
-		if conn == nil {
-			conn, err = pgschema.Connect(ctx, n.cfg)
-		}
-		if err == nil {
-			_, err = conn.Exec(ctx, "NOTIFY "+Channel)
-		}
-
+		err := notify()
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -74,8 +87,8 @@ func (n *notifier) run(ctx context.Context) error {
 				n.log.Warn("announcing checkpoints failed; readers poll for them meanwhile", "error", err)
 			}
 
-			hangUp()
-			pause = min(max(2*pause, 100*time.Millisecond), 5*time.Second)
+			disconnect()
+			pause = min(max(2*pause, minNotifyBackoff), maxNotifyBackoff)
 			n.signal()
 		default:
 			pause = minNotifyInterval

@@ -9,14 +9,14 @@ import (
 )
 
 // prefixSearch applies prefixes of a batch in a transaction that is never committed. A prefix counts the batch's events
-// and then its outcomes. The longest prefix that has passed stays in the transaction, and only the rest of a longer one
-// is applied, after a savepoint. So a search costs a few times the batch's size.
+// and then its outcomes. The longest prefix that has succeeded stays in the transaction. To try a longer prefix, only
+// the remainder is applied, after a savepoint. So a search costs a few times the batch's size.
 type prefixSearch struct {
 	sink  *Sink
 	batch *runner.Batch
 
-	// good is the length of the longest prefix that has passed. bad is that of the shortest one that has failed, and
-	// fault is its error; nil if none has failed.
+	// good is the length of the longest prefix that has succeeded. bad is the length of the shortest prefix that has
+	// failed, and fault is its error. fault is nil if no prefix has failed.
 	good, bad int
 	fault     error
 
@@ -36,7 +36,8 @@ func (r *prefixSearch) search(ctx context.Context, lengths []int) error {
 			r.good = lengths[i]
 			lengths = lengths[i+1:]
 		case isDataError(err):
-			r.bad, r.fault = lengths[i], err
+			r.bad = lengths[i]
+			r.fault = err
 			lengths = lengths[:i]
 		case isHandledByRunner(err):
 			return err
@@ -74,11 +75,7 @@ func (r *prefixSearch) extend(ctx context.Context, n int) error {
 		return err
 	}
 
-	err := r.sink.applyToModel(ctx, r.tx, sliceBatch(r.batch, r.applied, n))
-	if err == nil {
-		_, err = r.tx.Exec(ctx, checkDeferred+`; RELEASE SAVEPOINT part`)
-	}
-
+	err := r.applyUpTo(ctx, n)
 	if err == nil {
 		r.applied = n
 		return nil
@@ -88,6 +85,16 @@ func (r *prefixSearch) extend(ctx context.Context, n int) error {
 		r.rollback(ctx) // a panic in the middle of a statement leaves the connection unusable
 	}
 
+	return err
+}
+
+// applyUpTo applies the rest of the prefix of length n, checks the constraints, and releases the savepoint.
+func (r *prefixSearch) applyUpTo(ctx context.Context, n int) error {
+	if err := r.sink.applyToModel(ctx, r.tx, sliceBatch(r.batch, r.applied, n)); err != nil {
+		return err
+	}
+
+	_, err := r.tx.Exec(ctx, checkDeferred+`; RELEASE SAVEPOINT part`)
 	return err
 }
 
@@ -113,7 +120,8 @@ func (r *prefixSearch) rollback(ctx context.Context) {
 	}
 
 	_ = r.tx.Rollback(ctx) // if this fails, pgx closes the connection
-	r.tx, r.applied = nil, 0
+	r.tx = nil
+	r.applied = 0
 }
 
 // sliceBatch returns a batch with the events and outcomes between two prefix lengths.

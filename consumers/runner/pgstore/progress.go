@@ -12,7 +12,7 @@ import (
 )
 
 // Progress is how far a version of a projection has processed a partition. Next is the next offset to read. A version
-// that has processed nothing yet has one without an Aggregate.
+// that has processed nothing yet has a single Progress without an Aggregate.
 type Progress struct {
 	Projection string
 	Version    int
@@ -26,7 +26,8 @@ type Progress struct {
 // Progress returns the progress of all projections, in the versions that are active or being built.
 func (s *Store) Progress(ctx context.Context) ([]Progress, error) {
 	rows, _ := s.pool.Query(ctx,
-		`SELECT v.projection, v.version, v.state, coalesce(c.aggregate, ''), coalesce(c.source, ''), coalesce(c.partition, 0), coalesce(c.next_offset, 0)
+		`SELECT v.projection, v.version, v.state, coalesce(c.aggregate, ''), coalesce(c.source, ''),
+			coalesce(c.partition, 0), coalesce(c.next_offset, 0)
 		FROM {meta}.versions v LEFT JOIN {meta}.checkpoints c ON c.projection = v.projection AND c.version = v.version
 		WHERE v.state IN ('active', 'building')`)
 	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Progress])
@@ -37,32 +38,40 @@ func (s *Store) Progress(ctx context.Context) ([]Progress, error) {
 	return out, nil
 }
 
-// DeadLetteredStream is a stream that a projection has parked.
+// DeadLetteredStream is a stream that a projection has dead-lettered.
 type DeadLetteredStream struct {
 	Projection, Aggregate string
 	Stream                event.StreamKey
-	// Events counts the refused event and those behind it. Reason is why it was refused, Since when. Retry is true if
-	// it is about to be tried again.
+	// Events counts the rejected event and the events behind it.
 	Events int
+	// Reason is why the first event was rejected.
 	Reason string
-	Since  time.Time
-	Retry  bool
-	// All is how many streams the projection has parked.
+	// Since is when the stream was dead-lettered.
+	Since time.Time
+	// Retry reports whether the stream is marked to be retried.
+	Retry bool
+	// All is how many streams the projection has dead-lettered.
 	All int
 }
 
-// DeadLetteredStreams returns the first streams that each active version has parked, at most limit for each projection.
+// DeadLetteredStreams returns the first streams that each active version has dead-lettered, at most limit for each
+// projection.
 func (s *Store) DeadLetteredStreams(ctx context.Context, limit int) ([]DeadLetteredStream, error) {
 	rows, _ := s.pool.Query(ctx, `SELECT projection, aggregate, stream, events, reason, since, retry, of FROM (
-			SELECT *, count(*) OVER (PARTITION BY projection) AS of, row_number() OVER (PARTITION BY projection ORDER BY since, stream) AS place FROM (
-				SELECT k.projection, k.aggregate, k.stream, count(*) AS events, (array_agg(k.reason ORDER BY k."offset"))[1] AS reason, min(k.parked_at) AS since, bool_or(k.retry) AS retry
-				FROM {meta}.parked k JOIN {meta}.projections p ON p.projection = k.projection AND p.active_version = k.version
+			SELECT *, count(*) OVER (PARTITION BY projection) AS of,
+				row_number() OVER (PARTITION BY projection ORDER BY since, stream) AS place
+			FROM (
+				SELECT k.projection, k.aggregate, k.stream, count(*) AS events,
+					(array_agg(k.reason ORDER BY k."offset"))[1] AS reason,
+					min(k.parked_at) AS since, bool_or(k.retry) AS retry
+				FROM {meta}.parked k
+					JOIN {meta}.projections p ON p.projection = k.projection AND p.active_version = k.version
 				GROUP BY k.projection, k.aggregate, k.stream
 			) streams
 		) placed WHERE place <= $1 ORDER BY projection, place`, limit)
 	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[DeadLetteredStream])
 	if err != nil {
-		return nil, s.wrapError("list parked streams", err)
+		return nil, s.wrapError("list dead-lettered streams", err)
 	}
 
 	return out, nil

@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 )
 
-// StoredVersion is a version of a projection in the database, whichever program has made it.
+// StoredVersion is a version of a projection in the database, regardless of which application created it.
 type StoredVersion struct {
 	Projection string
 	Version    int
@@ -32,41 +32,52 @@ func (s *Store) OtherVersions(ctx context.Context, known []string) ([]StoredVers
 	return out, nil
 }
 
-// Withdraw makes the views of a projection that nobody feeds any more fail with an error that says so, instead of
-// showing stale rows. Its tables stay, as do privileges and other people's views. A program that has the projection
-// undoes this.
+// Withdraw makes the views of a projection that is no longer updated fail with an explanatory error, instead of showing
+// stale rows. The projection's tables, the privileges and external views remain. Starting an application that has the
+// projection restores the views.
 func (s *Store) Withdraw(ctx context.Context, projection string) error {
 	return s.withViews(ctx, "withdraw", projection, func(tx pgx.Tx, views []view) error {
 		tag, err := tx.Exec(ctx,
 			s.SQL(`UPDATE {meta}.projections SET withdrawn = true WHERE projection = $1 AND NOT withdrawn`), projection)
+		if err != nil {
+			return err
+		}
+		if tag.RowsAffected() == 0 {
+			return nil // already withdrawn
+		}
+
 		for _, v := range views {
-			if err == nil && tag.RowsAffected() > 0 {
-				_, err = tx.Exec(ctx,
-					fmt.Sprintf("CREATE OR REPLACE VIEW %s AS SELECT * FROM (%s) AS stale WHERE %s.withdrawn('%s')",
-						v.Name, strings.TrimSuffix(v.Definition, ";"), quote(s.Meta()), projection)) // see identifier
+			// The projection's name needs no escaping, because pgmodel.CheckModel allows only identifiers.
+			statement := fmt.Sprintf(
+				"CREATE OR REPLACE VIEW %s AS SELECT * FROM (%s) AS stale WHERE %s.withdrawn('%s')",
+				v.Name, strings.TrimSuffix(v.Definition, ";"), quote(s.Meta()), projection)
+			if _, err := tx.Exec(ctx, statement); err != nil {
+				return err
 			}
 		}
 
-		return err
+		return nil
 	})
 }
 
-// Remove drops a projection with all its views and versions. If something of somebody else depends on them, nothing is
+// Remove drops a projection with all its views and versions. If an external object depends on them, nothing is
 // dropped.
 func (s *Store) Remove(ctx context.Context, projection string) error {
 	return s.withViews(ctx, "drop", projection, func(tx pgx.Tx, _ []view) error {
 		rows, _ := tx.Query(ctx, s.SQL(`SELECT version FROM {meta}.versions WHERE projection = $1`), projection)
 		versions, err := pgx.CollectRows(rows, pgx.RowTo[int])
+		if err != nil {
+			return err
+		}
+
+		// Dropping the tables also drops the views.
 		for _, version := range versions {
-			if err == nil {
-				err = s.drop(ctx, tx, projection, version) // the views go with the tables
+			if err := s.drop(ctx, tx, projection, version); err != nil {
+				return err
 			}
 		}
 
-		if err == nil {
-			_, err = tx.Exec(ctx, s.SQL(`DELETE FROM {meta}.projections WHERE projection = $1`), projection)
-		}
-
+		_, err = tx.Exec(ctx, s.SQL(`DELETE FROM {meta}.projections WHERE projection = $1`), projection)
 		return err
 	})
 }
@@ -75,7 +86,7 @@ func (s *Store) Remove(ctx context.Context, projection string) error {
 type view struct{ Name, Definition string }
 
 // withViews calls f in a transaction that has locked a projection, with the views that are marked as the projection's.
-func (s *Store) withViews(ctx context.Context, doing, projection string, f func(pgx.Tx, []view) error) error {
+func (s *Store) withViews(ctx context.Context, operation, projection string, f func(pgx.Tx, []view) error) error {
 	err := pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
 		if err := setLockTimeout(ctx, tx, dropTimeout); err != nil {
 			return err
@@ -87,7 +98,8 @@ func (s *Store) withViews(ctx context.Context, doing, projection string, f func(
 		}
 
 		rows, _ := tx.Query(ctx, `SELECT oid::regclass::text, pg_get_viewdef(oid) FROM pg_class
-			WHERE relnamespace = to_regnamespace(quote_ident($1)) AND relkind = 'v' AND obj_description(oid, 'pg_class') = $2`, s.Views(), s.markOf(projection))
+			WHERE relnamespace = to_regnamespace(quote_ident($1)) AND relkind = 'v'
+				AND obj_description(oid, 'pg_class') = $2`, s.Views(), s.markOf(projection))
 		views, err := pgx.CollectRows(rows, pgx.RowToStructByPos[view])
 		if err != nil {
 			return err
@@ -96,7 +108,7 @@ func (s *Store) withViews(ctx context.Context, doing, projection string, f func(
 		return f(tx, views)
 	})
 	if err != nil {
-		return s.wrapError(doing+" the read model "+projection, err)
+		return s.wrapError(operation+" the read model "+projection, err)
 	}
 
 	return nil
@@ -110,10 +122,11 @@ func (s *Store) Topics(ctx context.Context) (map[string][][16]byte, error) {
 	out := map[string][][16]byte{}
 	var aggregate string
 	var id [16]byte
-	if _, err := pgx.ForEachRow(rows, []any{&aggregate, &id}, func() error {
+	_, err := pgx.ForEachRow(rows, []any{&aggregate, &id}, func() error {
 		out[aggregate] = append(out[aggregate], id)
 		return nil
-	}); err != nil {
+	})
+	if err != nil {
 		return nil, s.wrapError("read the checkpoints", err)
 	}
 

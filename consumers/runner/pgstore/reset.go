@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 )
 
-// Reset empties a version of a projection: its tables, checkpoints and pointers. A runner of that version then starts
-// again from the log's start.
+// Reset empties a version of a projection: its tables, checkpoints and dead letters. A runner of that version then
+// starts again from the log's start.
 func (s *Store) Reset(ctx context.Context, m pgmodel.ReadModel, version int) error {
 	err := pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
 		if err := s.deleteProgress(ctx, tx, m.Name(), version); err != nil {

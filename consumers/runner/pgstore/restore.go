@@ -21,8 +21,8 @@ func (v *Versions) Restore(ctx context.Context) error {
 	return v.store.migrate(ctx, v.store.cfg, v.model)
 }
 
-// requiredTables returns the tables without which a version must be recreated: those that readers see, and the record
-// of its migrations.
+// requiredTables returns the tables that readers see, and the table of applied migrations. If one of them is missing,
+// the version must be recreated.
 func requiredTables(m pgmodel.ReadModel) []string {
 	names := []string{"migrations"}
 	for _, table := range m.Views() {
@@ -44,9 +44,12 @@ func (s catalog) createTables(
 	version int,
 ) (bool, error) {
 	schema := s.Version(m.Name(), version)
-	if whole, err := hasTables(ctx, conn, schema, "migrations"); err != nil {
+	hasMigrations, err := hasTables(ctx, conn, schema, "migrations")
+	if err != nil {
 		return false, err
-	} else if !whole {
+	}
+
+	if !hasMigrations {
 		if err := s.clearVersion(ctx, conn, m, version); err != nil {
 			return false, err
 		}
@@ -58,11 +61,13 @@ func (s catalog) createTables(
 	}
 
 	// Check this only now, because a migration may have added a table.
-	if whole, err := hasTables(ctx, conn, schema, requiredTables(m)...); err != nil || whole {
+	complete, err := hasTables(ctx, conn, schema, requiredTables(m)...)
+	if err != nil || complete {
 		return changed, err
 	}
 
-	if err := s.checkUnchanged(ctx, conn, m, version); err != nil { // the table was not deleted, but never created
+	// If a migration was edited, the missing table was never created, so the version must not be cleared.
+	if err := s.checkUnchanged(ctx, conn, m, version); err != nil {
 		return false, err
 	}
 
@@ -73,8 +78,8 @@ func (s catalog) createTables(
 	return s.applyMigrations(ctx, conn, cfg, m, schema)
 }
 
-// applyMigrations reports whether it has applied any. An exception that a migration raises, as the check of tenants
-// does, wraps event.ErrConfig.
+// applyMigrations applies the missing migrations, and reports whether there were any. If a migration raises an
+// exception, as the tenant check does, the error wraps event.ErrConfig.
 func (s catalog) applyMigrations(
 	ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, m pgmodel.ReadModel, schema string,
 ) (bool, error) {
@@ -86,18 +91,19 @@ func (s catalog) applyMigrations(
 	return changed, err
 }
 
-func hasTables(ctx context.Context, conn *pgx.Conn, schema string, names ...string) (whole bool, err error) {
+func hasTables(ctx context.Context, conn *pgx.Conn, schema string, names ...string) (complete bool, err error) {
 	err = conn.QueryRow(ctx,
-		`SELECT NOT EXISTS (SELECT FROM unnest($2::text[]) AS t WHERE to_regclass(format('%I.%I', $1::text, t)) IS NULL)`, schema, names).Scan(&whole)
+		`SELECT NOT EXISTS (SELECT FROM unnest($2::text[]) AS t
+			WHERE to_regclass(format('%I.%I', $1::text, t)) IS NULL)`, schema, names).Scan(&complete)
 	if err != nil {
 		return false, fmt.Errorf("find the tables of schema %s: %w", schema, err)
 	}
 
-	return whole, nil
+	return complete, nil
 }
 
 // clearVersion deletes a version's remaining tables and its checkpoints. This must happen before the tables are
-// created again, or a runner would continue in the new ones at the old checkpoints.
+// created again, or a runner would continue in the new tables at the old checkpoints.
 func (s catalog) clearVersion(ctx context.Context, conn *pgx.Conn, m pgmodel.ReadModel, version int) error {
 	schema := s.Version(m.Name(), version)
 	err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {

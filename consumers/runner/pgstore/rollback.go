@@ -20,17 +20,17 @@ func (v *Versions) Rollback(ctx context.Context) (version int, err error) {
 			return err
 		}
 
-		building, busy := rebuild.Of(all, rebuild.Building)
-		old, kept := lastRetired(all)
+		building, isBuilding := rebuild.Of(all, rebuild.Building)
+		old, hasRetired := lastRetired(all)
 		switch {
-		case busy && !building.Switched.IsZero(): // this very request, repeated
+		case isBuilding && !building.Switched.IsZero(): // this rollback was already requested
 			version = building.Number
 			return nil
-		case busy:
+		case isBuilding:
 			return fmt.Errorf(
 				"%w: version %d of %s is being built; to cancel it, run `cqrsflow projection cancel %s`",
 				event.ErrInvalid, building.Number, name, name)
-		case !kept:
+		case !hasRetired:
 			return fmt.Errorf("%w: %s has no retired version to go back to; one is kept until it is dropped, or the "+
 				"next rebuild begins", event.ErrNotFound, name)
 		case old.SchemaVersion != v.model.SchemaVersion():
@@ -55,7 +55,8 @@ func (v *Versions) Rollback(ctx context.Context) (version int, err error) {
 func lastRetired(all []rebuild.Version) (last rebuild.Version, found bool) {
 	for _, v := range all {
 		if v.State == rebuild.Retired && (!found || v.Switched.After(last.Switched)) {
-			last, found = v, true
+			last = v
+			found = true
 		}
 	}
 
@@ -74,13 +75,14 @@ func (v *Versions) setState(ctx context.Context, tx pgx.Tx, version int, to rebu
 type Count struct {
 	Table string `json:"table"`
 	Rows  int64  `json:"rows"`
-	// Former is the number in FormerVersion, which is no longer fed, and so lacks the rows of later events.
+	// Former is the number of rows in FormerVersion. That version is no longer updated, so it lacks the rows of later
+	// events.
 	Former        int64 `json:"formerRows"`
 	FormerVersion int   `json:"formerVersion"`
 }
 
-// Counts counts the rows of the tables that the active version of a projection has in common with the one that it has
-// replaced. It returns nothing if that one is gone. It reads the whole tables.
+// Counts counts the rows of the tables that exist both in the active version of a projection and in the version that it
+// replaced. The result is empty if the replaced version was dropped. Counts reads the whole tables.
 func (s *Store) Counts(ctx context.Context, projection string) ([]Count, error) {
 	rows, _ := s.pool.Query(ctx,
 		`SELECT version FROM {meta}.versions WHERE projection = $1 AND state IN ('active', 'retired')
@@ -93,13 +95,14 @@ func (s *Store) Counts(ctx context.Context, projection string) ([]Count, error) 
 		return nil, nil
 	}
 
-	now := s.Version(projection, versions[0])
+	active := s.Version(projection, versions[0])
 	former := s.Version(projection, versions[1])
 	rows, _ = s.pool.Query(ctx,
-		`SELECT tablename FROM pg_tables WHERE schemaname IN ($1, $2) AND tablename <> 'migrations' GROUP BY 1 HAVING count(*) = 2`, now, former)
+		`SELECT tablename FROM pg_tables WHERE schemaname IN ($1, $2) AND tablename <> 'migrations'
+		GROUP BY 1 HAVING count(*) = 2`, active, former)
 	tables, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	if err != nil {
-		return nil, s.wrapError("list the tables of "+now, err)
+		return nil, s.wrapError("list the tables of "+active, err)
 	}
 
 	slices.Sort(tables)
@@ -107,7 +110,7 @@ func (s *Store) Counts(ctx context.Context, projection string) ([]Count, error) 
 	for _, table := range tables {
 		c := Count{Table: table, FormerVersion: versions[1]}
 		both := fmt.Sprintf("SELECT (SELECT count(*) FROM %s), (SELECT count(*) FROM %s)",
-			pgx.Identifier{now, table}.Sanitize(), pgx.Identifier{former, table}.Sanitize())
+			pgx.Identifier{active, table}.Sanitize(), pgx.Identifier{former, table}.Sanitize())
 		if err := s.pool.QueryRow(ctx, both).Scan(&c.Rows, &c.Former); err != nil {
 			return nil, s.wrapError("count the rows of "+table, err)
 		}

@@ -15,8 +15,8 @@ func Models(projections ...pgmodel.Projection) []pgmodel.ReadModel {
 	return out
 }
 
-// Runner returns a runner for a version of a projection. The version's tables must exist: Migrate creates those of
-// the active version, Versions.Prepare those of later ones. base is that of Projection.Config.
+// Runner returns a runner for a version of a projection. The version's tables must exist: Migrate creates them for the
+// active version, and Versions.Prepare for later versions. base is passed to pgmodel.Projection.Config.
 func (s *Store) Runner(p pgmodel.Projection, version int, base runner.Config) (*runner.Runner, error) {
 	sink, err := s.Sink(p.Model, version)
 	if err != nil {
@@ -28,6 +28,7 @@ func (s *Store) Runner(p pgmodel.Projection, version int, base runner.Config) (*
 		return nil, err
 	}
 
-	c.Version, c.Sink = version, sink
+	c.Version = version
+	c.Sink = sink
 	return runner.New(c)
 }

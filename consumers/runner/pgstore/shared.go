@@ -15,31 +15,34 @@ import (
 )
 
 const (
-	// maxShared is the most events and outcomes of a batch in a shared transaction. A larger one is worth its own.
+	// maxShared is the maximum number of events and outcomes of a batch in a shared transaction. A larger batch gets
+	// a separate transaction.
 	maxShared = 100
-	// gatherDelay is how long a batch with changes waits for those that other read models make from the same poll. One
-	// that only moves checkpoints waits for patience, and so needs no transaction of its own as long as any read model
-	// wants its events.
-	gatherDelay         = 500 * time.Microsecond
+	// gatherDelay is how long a batch with changes waits for the batches that other read models create from the same
+	// poll.
+	gatherDelay = 500 * time.Microsecond
+	// checkpointOnlyDelay is how long a batch waits that only moves checkpoints. The delay is longer, so that the batch
+	// can join the transaction of any read model that wants its events.
 	checkpointOnlyDelay = 10 * time.Millisecond
-	// slowThreshold is how long a read model's statements may take before it has to leave. The server ends a statement
-	// after statementTimeout, the client the whole transaction after sharedTimeout.
-	slowThreshold    = 50 * time.Millisecond
+	// slowThreshold is how long a read model's statements may take before it is excluded from shared transactions.
+	slowThreshold = 50 * time.Millisecond
+	// The server ends a statement after statementTimeout. The client ends the whole transaction after sharedTimeout.
 	statementTimeout = "250ms"
 	sharedTimeout    = 2 * time.Second
-	// A read model that was slow or has failed stays out for barLeast, and twice as long each further time, up to
-	// barMost.
-	minExclusion, maxExclusion = time.Second, time.Minute
+	// A read model that was slow or has failed is excluded for minExclusion. The time doubles with each further
+	// exclusion, up to maxExclusion.
+	minExclusion = time.Second
+	maxExclusion = time.Minute
 )
 
-// groupCommit is a group commit: it stores the small batches of all read models of a process in one transaction, with
-// one round trip. It is only a shortcut. If anything goes wrong, nothing is stored, and each batch is applied in its
-// own transaction, where errors are handled.
+// groupCommit stores the small batches of all read models of a process in one transaction, with one round trip. It is
+// only an optimization. If anything fails, nothing is stored, and each batch is applied in a separate transaction,
+// where errors are handled.
 //
-// No code of a read model runs while others wait: it has queued its statements before.
+// No code of a read model runs while other read models wait, because each has queued its statements in advance.
 type groupCommit struct {
 	store *Store
-	// turn is held by the caller that sends the next transaction, for all who wait.
+	// turn is held by the caller that sends the next transaction, on behalf of all waiting callers.
 	turn chan struct{}
 
 	mu struct {
@@ -48,21 +51,24 @@ type groupCommit struct {
 	}
 }
 
-// share is what one sink contributes.
+// share is one sink's part of a shared transaction.
 type share struct {
 	sink    *Sink
 	steps   []runner.Step
 	changes []*pgx.QueuedQuery
-	// result receives whether it was committed.
+	// result receives whether the share was committed.
 	result chan bool
 }
 
-// newShare returns the sink's share of the next transaction; nil if the steps need their own.
+// newShare returns the sink's share of the next transaction, or nil if the steps need a separate transaction.
 func (s *Sink) newShare(ctx context.Context, steps []runner.Step, all *runner.Batch) *share {
 	size := len(all.Events) + len(all.Outcomes)
-	special := func(st runner.Step) bool { return len(st.Batch.AddDeadLetters)+len(st.Batch.RemoveDeadLetters) > 0 }
+	changesDeadLetters := func(st runner.Step) bool {
+		return len(st.Batch.AddDeadLetters)+len(st.Batch.RemoveDeadLetters) > 0
+	}
 	if size > maxShared || s.exclusion.isActive() || s.needsDurableCommit(steps) ||
-		slices.ContainsFunc(steps, special) {
+
+		slices.ContainsFunc(steps, changesDeadLetters) {
 		return nil
 	}
 
@@ -72,10 +78,10 @@ func (s *Sink) newShare(ctx context.Context, steps []runner.Step, all *runner.Ba
 	}
 
 	m, ok := s.model.(pgmodel.Queued)
-	if !ok || s.store.pooled { // its statements would have to be prepared
+	if !ok || s.store.pooled { // sharing needs prepared statements, which a pooler does not keep
 		return nil
 	}
-	defer func() { _ = recover() }() // the result is then nil, and its own transaction reports the panic
+	defer func() { _ = recover() }() // the result is then nil, and the separate transaction reports the panic
 	var q pgx.Batch
 	if m.Queue(ctx, &q, all, pgmodel.Tables{DB: s.store.pool, Schema: s.schema}) != nil {
 		return nil
@@ -83,10 +89,7 @@ func (s *Sink) newShare(ctx context.Context, steps []runner.Step, all *runner.Ba
 
 	for _, statement := range q.QueuedQueries {
 		// A callback's error would come after the commit, and named arguments change the text that has to be prepared.
-		if statement.Fn != nil || slices.ContainsFunc(statement.Arguments, func(a any) bool {
-			_, ok := a.(pgx.QueryRewriter)
-			return ok
-		}) {
+		if statement.Fn != nil || slices.ContainsFunc(statement.Arguments, isQueryRewriter) {
 			return nil
 		}
 
@@ -98,8 +101,14 @@ func (s *Sink) newShare(ctx context.Context, steps []runner.Step, all *runner.Ba
 	return out
 }
 
-// commit reports whether the share has been committed. If not, that may also be unknown. It takes no context, because
-// others depend on the same transaction; sharedTimeout limits each.
+func isQueryRewriter(argument any) bool {
+	_, ok := argument.(pgx.QueryRewriter)
+	return ok
+}
+
+// commit adds a share to the next transaction, and reports whether it was committed. false may also mean that the
+// result is unknown. commit takes no context, because other callers depend on the same transaction. sharedTimeout
+// limits each transaction.
 func (g *groupCommit) commit(own *share) bool {
 	g.mu.Lock()
 	g.mu.waiting = append(g.mu.waiting, own)
@@ -121,6 +130,8 @@ func (g *groupCommit) commit(own *share) bool {
 	case g.turn <- struct{}{}:
 	}
 	defer func() { <-g.turn }()
+
+	// The previous holder of the turn may have sent this share already.
 	if len(own.result) == 0 {
 		g.mu.Lock()
 		all := g.mu.waiting
@@ -135,7 +146,8 @@ func (g *groupCommit) commit(own *share) bool {
 	return <-own.result
 }
 
-// send stores shares in one transaction. A batch without BEGIN is one: it ends with the protocol's Sync message.
+// send stores shares in one transaction. A pgx.Batch without BEGIN is an implicit transaction, which ends with the
+// protocol's Sync message.
 func (g *groupCommit) send(all []*share) (err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), sharedTimeout)
 	defer cancel()
@@ -145,15 +157,16 @@ func (g *groupCommit) send(all []*share) (err error) {
 	}
 	defer conn.Release()
 	defer func() {
-		if v := recover(); v != nil { // an argument's own encoding has panicked, in the middle of the batch
+		if v := recover(); v != nil { // the custom encoding of an argument has panicked, in the middle of the batch
 			err = errors.Join(&panicError{v}, conn.Conn().Close(ctx))
 		}
 	}()
-	// all processes lock rows in this order
+
+	// All processes lock rows in this order, which prevents deadlocks.
 	slices.SortFunc(all, func(a, b *share) int { return cmp.Compare(a.sink.schema, b.sink.schema) })
 	var q pgx.Batch
-	var senders []*Sink // of each statement
-	from := func(s *Sink) {
+	var senders []*Sink // the sink of each queued statement
+	recordSender := func(s *Sink) {
 		for len(senders) < q.Len() {
 			senders = append(senders, s)
 		}
@@ -161,10 +174,10 @@ func (g *groupCommit) send(all []*share) (err error) {
 	q.Queue(setTransactionOptions+`, set_config('statement_timeout', '`+statementTimeout+`', true), pg_notify('`+
 		Channel+`', '')`,
 		g.store.synchronousCommit(false))
-	from(nil)
+	recordSender(nil)
 	for _, s := range all {
 		s.sink.queueAdvance(&q, s.steps)
-		from(s.sink)
+		recordSender(s.sink)
 	}
 
 	for _, s := range all {
@@ -188,7 +201,7 @@ func (g *groupCommit) send(all []*share) (err error) {
 			s.sink.exclusion.recordSpeed(ended.Sub(began) <= slowThreshold)
 			return err
 		})
-		from(s.sink)
+		recordSender(s.sink)
 	}
 
 	results := conn.SendBatch(ctx, &q)
@@ -211,36 +224,41 @@ func (g *groupCommit) send(all []*share) (err error) {
 	return errors.Join(err, results.Close())
 }
 
-// maxPrepared is how many statements of read models a connection keeps. Their number has no limit if a read model puts
-// values into them.
+// maxPrepared is how many statements of read models a connection keeps. Without a limit, their number would grow
+// forever if a read model puts values into the SQL text.
 const maxPrepared = 256
 
-// prepareStatements prepares the statements that the connection does not know yet. pgx would do that before the search
-// path is set.
+// prepareStatements prepares the statements that the connection has not prepared yet. pgx would do that before the
+// search path is set.
 func prepareStatements(ctx context.Context, conn *pgx.Conn, s *share) error {
-	known, _ := conn.PgConn().CustomData()[Channel].(map[string]bool)
-	if known == nil {
-		known = map[string]bool{}
-		conn.PgConn().CustomData()[Channel] = known
+	prepared, _ := conn.PgConn().CustomData()[Channel].(map[string]bool)
+	if prepared == nil {
+		prepared = map[string]bool{}
+		conn.PgConn().CustomData()[Channel] = prepared
 	}
 
-	if !slices.ContainsFunc(s.changes, func(q *pgx.QueuedQuery) bool { return !known[q.SQL] }) {
+	if !slices.ContainsFunc(s.changes, func(q *pgx.QueuedQuery) bool { return !prepared[q.SQL] }) {
 		return nil
 	}
-	if len(known) > maxPrepared {
+	if len(prepared) > maxPrepared {
 		return errors.Join(errors.New("too many prepared statements"), conn.Close(ctx))
 	}
 
 	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-		_, err := tx.Exec(ctx, setSearchPath+`, set_config('statement_timeout', '`+statementTimeout+`', true)`,
-			s.sink.schema)
-		for i := 0; err == nil && i < len(s.changes); i++ {
-			sql := s.changes[i].SQL
-			_, err = tx.Prepare(ctx, sql, sql)
-			known[sql] = err == nil
+		const setup = setSearchPath + `, set_config('statement_timeout', '` + statementTimeout + `', true)`
+		if _, err := tx.Exec(ctx, setup, s.sink.schema); err != nil {
+			return err
 		}
 
-		return err
+		for _, change := range s.changes {
+			_, err := tx.Prepare(ctx, change.SQL, change.SQL)
+			prepared[change.SQL] = err == nil
+			if err != nil {
+				return err
+			}
+		}
+
+		return nil
 	})
 }
 
@@ -251,30 +269,30 @@ type exclusion struct {
 	span  time.Duration
 }
 
-func (b *exclusion) isActive() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return time.Now().Before(b.until)
+func (e *exclusion) isActive() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return time.Now().Before(e.until)
 }
 
-// extend bars the sink, unless it is barred already.
-func (b *exclusion) extend() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if now := time.Now(); !now.Before(b.until) {
-		b.span = min(max(2*b.span, minExclusion), maxExclusion)
-		b.until = now.Add(b.span)
+// extend excludes the sink for twice as long as last time, unless it is already excluded.
+func (e *exclusion) extend() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if now := time.Now(); !now.Before(e.until) {
+		e.span = min(max(2*e.span, minExclusion), maxExclusion)
+		e.until = now.Add(e.span)
 	}
 }
 
-// recordSpeed bars a sink that was slow, and forgives one that was quick.
-func (b *exclusion) recordSpeed(quick bool) {
+// recordSpeed excludes a sink that was slow. For a sink that was quick, it halves the length of the next exclusion.
+func (e *exclusion) recordSpeed(quick bool) {
 	if !quick {
-		b.extend()
+		e.extend()
 		return
 	}
 
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.span /= 2
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.span /= 2
 }

@@ -28,7 +28,7 @@ type Sink struct {
 	store   *Store
 	model   pgmodel.ReadModel
 	version int
-	// schema has the version's tables.
+	// schema contains the version's tables.
 	schema    string
 	exclusion exclusion
 }
@@ -73,16 +73,16 @@ func (s *Sink) Open(ctx context.Context, p runner.Partition) (runner.Session, er
 }
 
 // wrapError wraps an error in one of the categories that the runner handles.
-func (s *Sink) wrapError(ctx context.Context, doing string, err error) error {
+func (s *Sink) wrapError(ctx context.Context, operation string, err error) error {
 	if cause := ctx.Err(); cause != nil {
 		return cause
 	}
 
 	if c := classify(err); c == classUnavailable || c == classConflict {
-		return fmt.Errorf("%w: PostgreSQL: %s: %w", event.ErrUnavailable, doing, err)
+		return fmt.Errorf("%w: PostgreSQL: %s: %w", event.ErrUnavailable, operation, err)
 	}
 
-	return fmt.Errorf("PostgreSQL: %s of %s: %w", doing, s.model.Name(), err)
+	return fmt.Errorf("PostgreSQL: %s of %s: %w", operation, s.model.Name(), err)
 }
 
 // session is the session for an owned partition.
@@ -105,7 +105,7 @@ func (s *session) Checkpoint() (runner.Checkpoint, bool) { return s.checkpoint, 
 // Close implements runner.Session. It does nothing, because a session holds no connection.
 func (s *session) Close() error { return nil }
 
-// DeadLetters returns the partition's pointers, including those of dropped events.
+// DeadLetters returns the partition's dead letters, including the dropped ones.
 func (s *session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) {
 	rows, _ := s.sink.store.pool.Query(ctx, `
 		SELECT stream, "offset", reason, attempts, parked_at, retry, false FROM {meta}.parked
@@ -120,7 +120,7 @@ func (s *session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) 
 		return p, err
 	})
 	if err != nil {
-		return nil, s.sink.wrapError(ctx, "read the parked events", err)
+		return nil, s.sink.wrapError(ctx, "read the dead letters", err)
 	}
 
 	return out, nil
@@ -131,11 +131,13 @@ func (s *session) Apply(ctx context.Context, b *runner.Batch) error {
 	return s.sink.ApplyAll(ctx, []runner.Step{{Session: s, Batch: b}})
 }
 
-// ApplyAll implements runner.Joint. It commits the changes, the pointers and the checkpoints in one transaction, which
-// other sinks may share.
+// ApplyAll implements runner.JointSink. It commits the changes, the dead letters and the checkpoints in one
+// transaction, which other sinks may share.
 func (s *Sink) ApplyAll(ctx context.Context, steps []runner.Step) error {
 	all := runner.Merge(steps)
-	if own := s.newShare(ctx, steps, all); own == nil || !s.store.groupCommit.commit(own) {
+	own := s.newShare(ctx, steps, all)
+	committed := own != nil && s.store.groupCommit.commit(own)
+	if !committed {
 		if err := s.applyAlone(ctx, steps, all); err != nil {
 			s.exclusion.extend()
 			return err
@@ -145,8 +147,9 @@ func (s *Sink) ApplyAll(ctx context.Context, steps []runner.Step) error {
 	}
 
 	for _, st := range steps {
-		of := st.Session.(*session)
-		of.checkpoint, of.found = st.Batch.To, true
+		owner := st.Session.(*session)
+		owner.checkpoint = st.Batch.To
+		owner.found = true
 	}
 
 	return nil
@@ -156,8 +159,8 @@ func (s *Sink) ApplyAll(ctx context.Context, steps []runner.Step) error {
 // error.
 const maxConflictRetries = 10
 
-// applyAlone applies the steps in their own transaction. It updates the checkpoints first. The locks on their rows make
-// another owner's batch wait, and then fail as a whole.
+// applyAlone applies the steps in a separate transaction. It updates the checkpoints first. The locks on their rows
+// make another owner's batch wait, and then fail as a whole.
 func (s *Sink) applyAlone(ctx context.Context, steps []runner.Step, all *runner.Batch) error {
 	for attempt := 0; ; attempt++ {
 		err := pgx.BeginFunc(ctx, s.store.pool, func(tx pgx.Tx) error {
@@ -167,11 +170,13 @@ func (s *Sink) applyAlone(ctx context.Context, steps []runner.Step, all *runner.
 
 			return s.applyToModel(ctx, tx, all)
 		})
-		switch class := classify(err); {
+		class := classify(err)
+		switch {
 		case err == nil, ctx.Err() == nil && isHandledByRunner(err):
 			return err
 		case class == classConflict && attempt < maxConflictRetries:
-			if err := backoff.Sleep(ctx, rand.N(time.Duration(attempt+1)*5*time.Millisecond)); err != nil {
+			maxPause := time.Duration(attempt+1) * 5 * time.Millisecond
+			if err := backoff.Sleep(ctx, rand.N(maxPause)); err != nil {
 				return err
 			}
 		case class == classData:
@@ -182,7 +187,8 @@ func (s *Sink) applyAlone(ctx context.Context, steps []runner.Step, all *runner.
 	}
 }
 
-// isHandledByRunner reports whether an error tells the runner what to do.
+// isHandledByRunner reports whether the runner has specific handling for an error, which must then be returned
+// unchanged.
 func isHandledByRunner(err error) bool {
 	return errors.As(err, new(*runner.RejectionError)) || errors.Is(err, event.ErrFenced) ||
 		errors.Is(err, event.ErrCorrupt) ||
@@ -204,22 +210,25 @@ func (s *Sink) applyToModel(ctx context.Context, tx pgx.Tx, b *runner.Batch) (er
 	return s.model.Apply(ctx, tx, b)
 }
 
-// setTransactionOptions begins a transaction. It disables sequential scans. A connection caches the plans of prepared
-// statements, and a plan made while a table was nearly empty would compare each of a batch's keys with every row, for
-// a minute or more while the table fills.
+// setTransactionOptions is the first statement of a transaction. It disables sequential scans. A connection caches the
+// plans of prepared statements, and a plan made while a table was nearly empty would compare each of a batch's keys
+// with every row, for a minute or more while the table fills.
 const setTransactionOptions = `SELECT set_config('enable_seqscan', 'off', true), set_config('synchronous_commit', $1::text, true)`
 
 // setSearchPath sets the search path to the version's schema, for the read model. It comes after the sink's own
 // statements, so that they always have the same search path. Otherwise, PostgreSQL would plan them again.
 const setSearchPath = `SELECT set_config('search_path', quote_ident($1), true)`
 
-// needsDurableCommit reports whether the steps must be on disk when they have been applied. If a checkpoint stays where
-// it was, it would not show that a crash has undone its batch.
+// needsDurableCommit reports whether the commit of the steps must wait until they are on disk.
 func (s *Sink) needsDurableCommit(steps []runner.Step) bool {
-	_, once := s.model.(pgmodel.Durable)
+	_, isDurable := s.model.(pgmodel.Durable)
 	return slices.ContainsFunc(steps, func(st runner.Step) bool {
-		return st.Batch.From == st.Batch.To && !st.Batch.CompareOnly ||
-			once && (len(st.Batch.Events) > 0 || !st.Session.(*session).found)
+		// A checkpoint that does not move would not show that a crash has undone its batch.
+		if st.Batch.From == st.Batch.To && !st.Batch.CompareOnly {
+			return true
+		}
+
+		return isDurable && (len(st.Batch.Events) > 0 || !st.Session.(*session).found)
 	})
 }
 
@@ -234,7 +243,10 @@ func (s *Store) synchronousCommit(durable bool) string {
 }
 
 // The SQLSTATEs of the function advance.
-const codeHeld, codeFenced = "CQ001", "CQ002"
+const (
+	codeHeld   = "CQ001"
+	codeFenced = "CQ002"
+)
 
 // queueAdvance queues the statement that compares and sets the checkpoints of the steps: see the function advance in
 // the migrations.
@@ -246,16 +258,16 @@ func (s *Sink) queueAdvance(q *pgx.Batch, steps []runner.Step) {
 	topics := make([]pgtype.UUID, n)
 	offsets := make([]int64, 0, 4*n)
 	for i, st := range steps {
-		of := st.Session.(*session)
+		owner := st.Session.(*session)
 		from := st.Batch.From
 		to := st.Batch.To
-		if !of.found {
+		if !owner.found {
 			from.Next = -1
 		}
 
-		aggregates[i] = of.partition.Aggregate
-		sources[i] = string(of.partition.Source)
-		numbers[i] = of.partition.Number
+		aggregates[i] = owner.partition.Aggregate
+		sources[i] = string(owner.partition.Source)
+		numbers[i] = owner.partition.Number
 		topics[i] = pgtype.UUID{Bytes: to.TopicID, Valid: true}
 		offsets = append(offsets, from.Next, from.CommandOffset, to.Next, to.CommandOffset)
 	}
@@ -265,38 +277,27 @@ func (s *Sink) queueAdvance(q *pgx.Batch, steps []runner.Step) {
 		aggregates, sources, numbers, topics, offsets)
 }
 
-// advance updates the checkpoints and the pointers, if they still are as the steps expect, and sets the search path.
+// advance updates the checkpoints and the dead letters, if they still are as the steps expect, and sets the search
+// path.
 func (s *Sink) advance(ctx context.Context, tx pgx.Tx, steps []runner.Step) error {
 	var q pgx.Batch
 	q.Queue(setTransactionOptions, s.store.synchronousCommit(s.needsDurableCommit(steps)))
 	s.queueAdvance(&q, steps)
 	for _, st := range steps {
-		of, b := st.Session.(*session), st.Batch
+		owner := st.Session.(*session)
+		b := st.Batch
 		if len(b.RemoveDeadLetters) > 0 {
-			q.Queue(s.store.SQL(`WITH p AS (DELETE FROM {meta}.parked
-					WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5 AND "offset" = ANY($6)
-					RETURNING 1),
-				d AS (DELETE FROM {meta}.dropped
-					WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5 AND "offset" = ANY($6)
-					RETURNING 1)
-				SELECT 1 FROM p UNION ALL SELECT 1 FROM d`), append(of.key(), b.RemoveDeadLetters)...).
-				Exec(func(tag pgconn.CommandTag) error {
-					if tag.RowsAffected() != int64(len(b.RemoveDeadLetters)) {
-						return fmt.Errorf("%w: of %d parked events of %s in %s, %d are left",
-							event.ErrFenced, len(b.RemoveDeadLetters), b.Partition, s.model.Name(), tag.RowsAffected())
-					}
-
-					return nil
-				})
+			s.queueRemoveDeadLetters(&q, owner.key(), b)
 		}
 
 		if len(b.AddDeadLetters) > 0 {
-			s.store.queueDeadLetters(&q, of.key(), b.AddDeadLetters)
+			s.store.queueDeadLetters(&q, owner.key(), b.AddDeadLetters)
 		}
 	}
 
 	q.Queue(setSearchPath, s.schema)
-	switch err := tx.SendBatch(ctx, &q).Close(); pgerror.Code(err) {
+	err := tx.SendBatch(ctx, &q).Close()
+	switch pgerror.Code(err) {
 	case codeHeld:
 		return runner.ErrHeld
 	case codeFenced:
@@ -306,15 +307,38 @@ func (s *Sink) advance(ctx context.Context, tx pgx.Tx, steps []runner.Step) erro
 	}
 }
 
-func (s catalog) queueDeadLetters(q *pgx.Batch, key []any, pointers []runner.DeadLetter) {
-	n := len(pointers)
+// queueRemoveDeadLetters queues the statement that deletes the dead letters which a batch has resolved. The statement
+// fails with event.ErrFenced if one of them no longer exists. key is the primary key of the partition's checkpoint.
+func (s *Sink) queueRemoveDeadLetters(q *pgx.Batch, key []any, b *runner.Batch) {
+	statement := s.store.SQL(`WITH p AS (DELETE FROM {meta}.parked
+			WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5
+				AND "offset" = ANY($6)
+			RETURNING 1),
+		d AS (DELETE FROM {meta}.dropped
+			WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5
+				AND "offset" = ANY($6)
+			RETURNING 1)
+		SELECT 1 FROM p UNION ALL SELECT 1 FROM d`)
+	q.Queue(statement, append(key, b.RemoveDeadLetters)...).Exec(func(tag pgconn.CommandTag) error {
+		if tag.RowsAffected() != int64(len(b.RemoveDeadLetters)) {
+			return fmt.Errorf("%w: of %d dead letters of %s in %s, %d are left",
+				event.ErrFenced, len(b.RemoveDeadLetters), b.Partition, s.model.Name(), tag.RowsAffected())
+		}
+
+		return nil
+	})
+}
+
+// queueDeadLetters queues the statement that inserts or updates the dead letters of a partition.
+func (s catalog) queueDeadLetters(q *pgx.Batch, key []any, letters []runner.DeadLetter) {
+	n := len(letters)
 	offsets := make([]int64, n)
 	streams := make([]string, n)
 	reasons := make([]string, n)
 	attempts := make([]int32, n)
 	retries := make([]bool, n)
 	times := make([]time.Time, n)
-	for i, p := range pointers {
+	for i, p := range letters {
 		offsets[i] = p.Offset
 		streams[i] = postgres.Text(string(p.Stream))
 		reasons[i] = postgres.Text(p.Reason)
@@ -323,9 +347,12 @@ func (s catalog) queueDeadLetters(q *pgx.Batch, key []any, pointers []runner.Dea
 		times[i] = p.DeadLetteredAt
 	}
 
-	q.Queue(s.SQL(`INSERT INTO {meta}.parked (projection, version, aggregate, source, partition, "offset", stream, reason, attempts, retry, parked_at)
-		SELECT $1, $2, $3, $4, $5, u.* FROM unnest($6::bigint[], $7::text[], $8::text[], $9::int[], $10::bool[], $11::timestamptz[]) AS u
+	q.Queue(s.SQL(`INSERT INTO {meta}.parked
+			(projection, version, aggregate, source, partition, "offset", stream, reason, attempts, retry, parked_at)
+		SELECT $1, $2, $3, $4, $5, u.*
+		FROM unnest($6::bigint[], $7::text[], $8::text[], $9::int[], $10::bool[], $11::timestamptz[]) AS u
 		ON CONFLICT (projection, version, aggregate, source, partition, "offset") DO UPDATE SET
-			reason = excluded.reason, attempts = excluded.attempts, retry = excluded.retry, parked_at = excluded.parked_at`),
+			reason = excluded.reason, attempts = excluded.attempts,
+			retry = excluded.retry, parked_at = excluded.parked_at`),
 		append(key, offsets, streams, reasons, attempts, retries, times)...)
 }

@@ -17,10 +17,10 @@ import (
 // Config configures a Store. URL or Own is required.
 type Config struct {
 	// URL is the database's URL, in libpq's format. Its parameter pool_max_conns (default 16) limits the number of
-	// connections, and so of batches that are applied concurrently. If it has synchronous_commit, that also counts for
-	// batches (see Durable).
+	// connections, and therefore the number of batches that are applied concurrently. Its parameter synchronous_commit
+	// also applies to batches (see pgmodel.Durable).
 	URL string
-	// PoolConfig is a program's own configuration, which replaces the URL.
+	// PoolConfig is a custom configuration. If it is set, URL is ignored.
 	PoolConfig *pgxpool.Config
 	// Prefix begins the names of all schemas; default "cqrsflow". Systems with different prefixes can share a database.
 	Prefix string
@@ -50,11 +50,11 @@ type catalog struct{ pgschema.Names }
 const setIdleTimeout = "SET LOCAL idle_in_transaction_session_timeout = '20s'"
 
 // ReleaseIdle makes a pool close idle connections within about a minute, because all pods share the server's limited
-// number of them. By default, pgx keeps them for half an hour. If the URL sets pool_max_conn_idle_time, that remains
-// in effect.
+// number of connections. By default, pgx keeps them for half an hour. If the URL sets pool_max_conn_idle_time, that
+// remains in effect.
 func ReleaseIdle(c *pgxpool.Config) {
-	const ofPgx = 30 * time.Minute
-	if c.MaxConnIdleTime == ofPgx {
+	const pgxDefault = 30 * time.Minute
+	if c.MaxConnIdleTime == pgxDefault {
 		// Each health check reverses the order in which idle connections are reused. If checks came more often than the
 		// timeout, all connections would stay in use.
 		c.MaxConnIdleTime = 20 * time.Second
@@ -64,13 +64,13 @@ func ReleaseIdle(c *pgxpool.Config) {
 
 // Open connects to the database. Errors wrap event.ErrConfig, or event.ErrUnavailable, and then name the server.
 func Open(ctx context.Context, cfg Config) (*Store, error) {
-	pc, err := pgschema.Database{URL: cfg.URL, PoolConfig: cfg.PoolConfig}.Config()
+	poolConfig, err := pgschema.Database{URL: cfg.URL, PoolConfig: cfg.PoolConfig}.Config()
 	if err != nil {
 		return nil, err
 	}
 
-	ReleaseIdle(pc)
-	params := pc.ConnConfig.RuntimeParams
+	ReleaseIdle(poolConfig)
+	params := poolConfig.ConnConfig.RuntimeParams
 	if params["application_name"] == "" {
 		params["application_name"] = "cqrsflow-projections"
 	}
@@ -80,18 +80,19 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		log = slog.Default()
 	}
 
-	pool, err := pgxpool.NewWithConfig(ctx, pc)
+	pool, err := pgxpool.NewWithConfig(ctx, poolConfig)
 	if err != nil {
 		return nil, fmt.Errorf("%w: PostgreSQL pool: %w", event.ErrConfig, err)
 	}
 
 	pooled := false
-	if err := pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error {
+	err = pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error {
 		pooled = pgschema.Pooled(c.Conn())
 		return nil
-	}); err != nil {
+	})
+	if err != nil {
 		pool.Close()
-		return nil, pgschema.Unreachable(pc, err)
+		return nil, pgschema.Unreachable(poolConfig, err)
 	}
 
 	names := pgschema.Names{Prefix: cfg.Prefix}
@@ -99,9 +100,9 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		catalog: catalog{names},
 		pool:    pgschema.DB{Pool: pool, Names: names, Local: setIdleTimeout},
 		pooled:  pooled,
-		cfg:     pc.Copy(),
+		cfg:     poolConfig.Copy(),
 		log:     log,
-		notify:  newNotifier(pc, log),
+		notify:  newNotifier(poolConfig, log),
 	}
 	s.groupCommit.store = s
 	s.groupCommit.turn = make(chan struct{}, 1)

@@ -28,8 +28,8 @@ func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (
 	}
 
 	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
-		// Another process that is switching already holds the old version still. Give up soon, because holding it
-		// again right afterwards would not let its writers continue in between.
+		// If another process is switching, it already blocks the old version's writers. Give up soon, because
+		// blocking them again immediately afterwards would not let them continue in between.
 		all, err := v.store.lock(ctx, tx, v.model, viewTimeout)
 		if err != nil {
 			return err
@@ -55,13 +55,13 @@ func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (
 			return err
 		}
 
-		caught, err := rebuild.Await(ctx, ends, checkpoints, func(ctx context.Context) ([]rebuild.Checkpoint, error) {
+		caughtUp, err := rebuild.Await(ctx, ends, checkpoints, func(ctx context.Context) ([]rebuild.Checkpoint, error) {
 			return v.Checkpoints(ctx, version)
 		})
 		if err != nil {
 			return err
 		}
-		if !caught {
+		if !caughtUp {
 			return errBehind
 		}
 
@@ -84,8 +84,8 @@ func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (
 	return true, nil
 }
 
-// isNearlyCaughtUp reports whether the version is close enough to hold the old one still, and whether it is already
-// active.
+// isNearlyCaughtUp reports whether the version is so close to the active version that the switch can block the active
+// version's writers. It also reports whether the version is already active.
 func (v *Versions) isNearlyCaughtUp(
 	ctx context.Context,
 	version int,
@@ -101,18 +101,22 @@ func (v *Versions) isNearlyCaughtUp(
 		return false, true, nil
 	}
 
-	log, err := ends(ctx)
+	logEnds, err := ends(ctx)
 	if err != nil {
 		return false, false, err
 	}
 
-	before, err := v.Checkpoints(ctx, old.Number)
+	oldCheckpoints, err := v.Checkpoints(ctx, old.Number)
 	if err != nil {
 		return false, false, err
 	}
 
-	now, err := v.Checkpoints(ctx, version)
-	return err == nil && rebuild.CaughtUp(log, before, now, rebuild.MaxSwitchLag), false, err
+	newCheckpoints, err := v.Checkpoints(ctx, version)
+	if err != nil {
+		return false, false, err
+	}
+
+	return rebuild.CaughtUp(logEnds, oldCheckpoints, newCheckpoints, rebuild.MaxSwitchLag), false, nil
 }
 
 func (v *Versions) inherit(ctx context.Context, tx pgx.Tx, m pgmodel.Retained, old, version int) error {
@@ -124,7 +128,7 @@ func (v *Versions) inherit(ctx context.Context, tx pgx.Tx, m pgmodel.Retained, o
 }
 
 func (v *Versions) activate(ctx context.Context, tx pgx.Tx, old, version int) error {
-	for _, s := range []struct {
+	statements := []struct {
 		sql  string
 		args []any
 	}{
@@ -137,7 +141,8 @@ func (v *Versions) activate(ctx context.Context, tx pgx.Tx, old, version int) er
 			[]any{v.model.Name(), version},
 		},
 		{`UPDATE {meta}.projections SET active_version = $2 WHERE projection = $1`, []any{v.model.Name(), version}},
-	} {
+	}
+	for _, s := range statements {
 		if _, err := tx.Exec(ctx, v.store.SQL(s.sql), s.args...); err != nil {
 			return err
 		}
@@ -150,11 +155,12 @@ func (v *Versions) activate(ctx context.Context, tx pgx.Tx, old, version int) er
 	return v.store.createViewsWithRetry(ctx, tx, v.model, version)
 }
 
-// renewMirror requests a new version of the read model that mirrors this one, if there is one. One that is being built
-// will do if it was requested after this version, because it has waited for it.
+// renewMirror requests a new version of the read model that mirrors this read model, if there is such a mirror. A
+// mirror version that is being built is kept if it was requested after this version, because it has waited for this
+// version.
 func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, old, version int) error {
 	mirror := v.model.Name() + pgmodel.MirrorSuffix
-	var schemaVersion int // changes with that of the rows
+	var schemaVersion int // changes with the schema version of the mirrored read model
 	err := tx.QueryRow(ctx,
 		v.store.SQL(`SELECT m.schema_version - o.schema_version + n.schema_version FROM {meta}.projections p
 		JOIN {meta}.versions m ON m.projection = p.projection AND m.version = p.active_version
@@ -168,17 +174,21 @@ func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, old, version int)
 		return err
 	}
 
-	type other struct {
+	type mirrorVersion struct {
 		Version int
 		Waited  bool
 	}
 	rows, _ := tx.Query(ctx,
-		v.store.SQL(`SELECT m.version, m.state = 'building' AND m.began_at >= n.began_at FROM {meta}.versions m, {meta}.versions n
+		v.store.SQL(`SELECT m.version, m.state = 'building' AND m.began_at >= n.began_at
+		FROM {meta}.versions m, {meta}.versions n
 		WHERE m.projection = $1 AND m.state IN ('building', 'retired') AND n.projection = $2 AND n.version = $3`),
 		mirror, v.model.Name(), version)
-	others, err := pgx.CollectRows(rows, pgx.RowToStructByPos[other])
-	if err != nil || slices.ContainsFunc(others, func(o other) bool { return o.Waited }) {
+	others, err := pgx.CollectRows(rows, pgx.RowToStructByPos[mirrorVersion])
+	if err != nil {
 		return err
+	}
+	if slices.ContainsFunc(others, func(m mirrorVersion) bool { return m.Waited }) {
+		return nil
 	}
 
 	for _, o := range others {
@@ -191,9 +201,9 @@ func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, old, version int)
 	return err
 }
 
-// A switch waits this often, and this long at a time, for queries that have locked a view. A query that uses two
-// views could deadlock with the switch. PostgreSQL would detect that after a second and abort either of them. With
-// these short timeouts, the switch gives up first.
+// A switch waits up to viewAttempts times, each for viewTimeout, for queries that have locked a view. A query that uses
+// two views could deadlock with the switch. PostgreSQL would detect the deadlock after a second and abort either
+// transaction. With these short timeouts, the switch gives up first.
 const (
 	viewAttempts = 20
 	viewTimeout  = 100 * time.Millisecond
@@ -217,17 +227,17 @@ func (s catalog) createViewsWithRetry(ctx context.Context, tx pgx.Tx, m pgmodel.
 	}
 }
 
-// createViews creates the model's views, or replaces those of another version. It all happens in one transaction, so
-// readers see one version or the other. If the columns are the same, views are replaced in place, which keeps the
-// privileges granted on them, and views based on them. If the columns change, the views are dropped and created again.
+// createViews creates the model's views, or replaces the views of another version. It uses one transaction, so readers
+// never see a mix of two versions.
 func (s catalog) createViews(ctx context.Context, tx pgx.Tx, m pgmodel.ReadModel, version int) error {
 	schema := quote(s.Version(m.Name(), version))
-	columns := append([]string{"*"}, computedColumns(m)...)
+	columns := strings.Join(append([]string{"*"}, computedColumns(m)...), ", ")
 	for _, view := range viewNames(m) {
 		name := pgx.Identifier{s.Views(), view}.Sanitize()
 		var foreign bool
-		err := tx.QueryRow(ctx,
-			`SELECT to_regclass($1) IS NOT NULL AND NOT starts_with(coalesce(obj_description(to_regclass($1), 'pg_class'), ''), $2)`, name, s.Mark()).Scan(&foreign)
+		err := tx.QueryRow(ctx, `SELECT to_regclass($1) IS NOT NULL
+			AND NOT starts_with(coalesce(obj_description(to_regclass($1), 'pg_class'), ''), $2)`,
+			name, s.Mark()).Scan(&foreign)
 		if err != nil {
 			return fmt.Errorf("view %s: %w", view, err)
 		}
@@ -235,30 +245,41 @@ func (s catalog) createViews(ctx context.Context, tx pgx.Tx, m pgmodel.ReadModel
 			return s.NameConflict("the table or view " + s.Views() + "." + view)
 		}
 
-		of := fmt.Sprintf("VIEW %s AS SELECT %s FROM %s.%s", name, strings.Join(columns, ", "), schema,
-			quote(m.Views()[view]))
-		err = pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error {
-			_, err := tx.Exec(ctx, "CREATE OR REPLACE "+of)
-			return err
-		})
-		if pgerror.Code(err) == "42P16" { // invalid_table_definition
-			if _, err = tx.Exec(ctx, "DROP VIEW "+name); err == nil {
-				_, err = tx.Exec(ctx, "CREATE "+of)
-			}
-		}
-
-		if err == nil {
-			_, err = tx.Exec(ctx, s.Comment("VIEW "+name, m.Name()))
-		}
+		query := fmt.Sprintf("SELECT %s FROM %s.%s", columns, schema, quote(m.Views()[view]))
+		err = replaceView(ctx, tx, name, query)
 		if pgerror.Code(err) == "42P01" { // undefined_table
 			err = fmt.Errorf("%w; readers see the table or view of that name, so add one in a new migration", err)
 		}
 		if err != nil {
 			return fmt.Errorf("view %s: %w", view, err)
 		}
+
+		if _, err := tx.Exec(ctx, s.Comment("VIEW "+name, m.Name())); err != nil {
+			return fmt.Errorf("view %s: %w", view, err)
+		}
 	}
 
 	return nil
+}
+
+// replaceView creates or replaces the view with the quoted name. If the columns are the same, the view is replaced in
+// place, which keeps its privileges and the views that are based on it. Otherwise it is dropped and created again.
+func replaceView(ctx context.Context, tx pgx.Tx, name, query string) error {
+	definition := "VIEW " + name + " AS " + query
+	err := pgx.BeginFunc(ctx, tx, func(savepoint pgx.Tx) error {
+		_, err := savepoint.Exec(ctx, "CREATE OR REPLACE "+definition)
+		return err
+	})
+	if pgerror.Code(err) != "42P16" { // invalid_table_definition
+		return err
+	}
+
+	if _, err := tx.Exec(ctx, "DROP VIEW "+name); err != nil {
+		return err
+	}
+
+	_, err = tx.Exec(ctx, "CREATE "+definition)
+	return err
 }
 
 // computedColumns returns the columns that the views have besides those of the tables.

@@ -15,12 +15,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 )
 
-// checkUnchanged returns an error if a migration file of a Spec, or what a model declares, has changed since the
-// version was created with it. The file is not run again, so the change would silently have no effect. The files'
-// checksums are stored in the comment on the version's schema.
+// checkUnchanged returns an error if a migration file of a Spec, or the declaration of a model, has changed since the
+// version was created. A migration does not run twice, so the change would silently have no effect. The checksums are
+// stored in the comment on the version's schema.
 func (s catalog) checkUnchanged(ctx context.Context, conn *pgx.Conn, m pgmodel.ReadModel, version int) error {
-	declared, declares := m.(pgmodel.Declared)
-	if !declares {
+	declared, ok := m.(pgmodel.Declared)
+	if !ok {
 		return nil
 	}
 
@@ -30,48 +30,51 @@ func (s catalog) checkUnchanged(ctx context.Context, conn *pgx.Conn, m pgmodel.R
 		return err
 	}
 
-	made := map[string]string{}
+	stored := map[string]string{}
 	for _, word := range strings.Fields(comment) {
 		if number, sum, ok := strings.Cut(word, "="); ok {
-			made[number] = sum
+			stored[number] = sum
 		}
 	}
 
-	now, err := checksumMigrations(m.Migrations())
+	current, err := checksumMigrations(m.Migrations())
 	if err != nil {
 		return fmt.Errorf("migrations of %s: %w", m.Name(), err)
 	}
 
-	declares = declared.Declares() != ""
-	if declares {
+	hasDeclaration := declared.Declares() != ""
+	if hasDeclaration {
 		sum := sha256.Sum256([]byte(declared.Declares()))
-		now = map[string]migrationFile{"declared": {"", fmt.Sprintf("%x", sum[:8])}}
+		current = map[string]migrationFile{"declared": {sum: fmt.Sprintf("%x", sum[:8])}}
 	}
 
-	for number, file := range now {
-		switch sum, ok := made[number]; {
-		case !ok || sum == file.sum:
-		case declares:
-			return fmt.Errorf("%w: %s was filled for other fields (List, Search) than this program declares; raise "+
-				"decider.Version of the aggregate to have it built anew",
-				event.ErrConfig, m.Name())
-		default:
-			return fmt.Errorf("%w: read model %s: its tables were created with another %s; raise its SchemaVersion "+
-				"to have them rebuilt, "+
-				"or put the change into a new file", event.ErrConfig, m.Name(), file.name)
+	for number, file := range current {
+		if sum, ok := stored[number]; !ok || sum == file.sum {
+			continue
 		}
+
+		if hasDeclaration {
+			return fmt.Errorf("%w: %s was filled for other fields (List, Search) than this program declares; raise "+
+				"decider.Version of the aggregate to rebuild it", event.ErrConfig, m.Name())
+		}
+
+		return fmt.Errorf("%w: read model %s: its tables were created with another %s; raise its SchemaVersion "+
+			"to have them rebuilt, or put the change into a new file", event.ErrConfig, m.Name(), file.name)
 	}
 
 	words := []string{"migrations"}
-	for _, number := range slices.Sorted(maps.Keys(now)) {
-		words = append(words, number+"="+now[number].sum)
+	for _, number := range slices.Sorted(maps.Keys(current)) {
+		words = append(words, number+"="+current[number].sum)
 	}
 
-	// a program with fewer is an older one
-	if text := strings.Join(words, " "); text != comment && len(now) >= len(made) {
-		if _, err := conn.Exec(ctx, s.Comment("SCHEMA "+quote(schema), text)); err != nil {
-			return fmt.Errorf("comment on schema %s: %w", schema, err)
-		}
+	// A release with fewer migrations is an older release, which must not overwrite the checksums.
+	text := strings.Join(words, " ")
+	if text == comment || len(current) < len(stored) {
+		return nil
+	}
+
+	if _, err := conn.Exec(ctx, s.Comment("SCHEMA "+quote(schema), text)); err != nil {
+		return fmt.Errorf("comment on schema %s: %w", schema, err)
 	}
 
 	return nil
@@ -97,7 +100,8 @@ func checksumMigrations(files fs.FS) (map[string]migrationFile, error) {
 		h := sha256.New()
 		for line := range strings.Lines(string(text)) {
 			line = strings.Join(strings.Fields(line), " ")
-			if line != "" && (!strings.HasPrefix(line, "--") || strings.HasPrefix(line, "-- +goose")) {
+			isComment := strings.HasPrefix(line, "--") && !strings.HasPrefix(line, "-- +goose")
+			if line != "" && !isComment {
 				fmt.Fprintln(h, line)
 			}
 		}

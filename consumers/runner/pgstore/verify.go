@@ -24,10 +24,10 @@ import (
 // Comparison is the result of Verify.
 type Comparison struct {
 	Projection string `json:"projection"`
-	// Rows is the number of rows that the log results in, Seen the number that readers see.
+	// Rows is the number of rows that the log results in. Seen is the number of rows that readers see.
 	Rows int64 `json:"rows"`
 	Seen int64 `json:"seen"`
-	// Drift is the number of rows that differ. Differences has the first MaxListed.
+	// Drift is the number of rows that differ. Differences contains the first MaxListed of them.
 	Drift       int64        `json:"drift"`
 	Differences []Difference `json:"differences"`
 }
@@ -35,24 +35,26 @@ type Comparison struct {
 // MaxListed is how many differences a Comparison lists.
 const MaxListed = 20
 
-// Difference is a row that readers see differently than the log has it.
+// Difference is a row whose visible content differs from the result of the log.
 type Difference struct {
 	Table string `json:"table"`
-	// Key is the row's primary key; as a JSON array if it has several columns, and the whole row if there is none.
+	// Key is the row's primary key. A key with several columns is a JSON array. Without a primary key, Key is the whole
+	// row.
 	Key string `json:"key"`
-	// Detail says what differs.
+	// Detail describes the difference.
 	Detail string `json:"detail"`
 }
 
 // String returns the difference as one line of text.
 func (d Difference) String() string { return fmt.Sprintf("%s %s: %s", d.Table, d.Key, d.Detail) }
 
-// Verify compares what readers see of a read model with the log: it fills another version up to the same point of the
-// log, compares all tables, and removes it. Writers and readers go on meanwhile. base is that of Projection.Config.
-// progress, if not nil, is called with the number of offsets that have been read, and their total.
+// Verify compares the active version of a read model with the log. It fills a temporary version up to the same point of
+// the log, compares all tables, and removes the temporary version. Writers and readers continue meanwhile. base is
+// passed to pgmodel.Projection.Config. progress, if not nil, is called with the number of offsets that have been read,
+// and their total.
 //
-// It works for models whose rows depend on nothing but the events. Tables of a Lasting model that are made of outcomes
-// are left out. If a verification of the same read model begins while one is in progress, the earlier one fails.
+// Verify works for models whose rows depend only on the events. It skips the retained tables of a pgmodel.Retained
+// model. If a verification of the same read model begins while another is in progress, the earlier one fails.
 func (s *Store) Verify(
 	ctx context.Context,
 	p pgmodel.Projection,
@@ -65,13 +67,13 @@ func (s *Store) Verify(
 		return out, err
 	}
 
-	// This transaction sees the rows as they are now until the end.
+	// This transaction keeps a snapshot of the rows until the comparison has ended.
 	conn, err := pgschema.Connect(ctx, s.cfg)
 	if err != nil {
 		return out, pgschema.Unreachable(s.cfg, err)
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	now, err := conn.BeginTx(ctx, pgx.TxOptions{
+	snapshot, err := conn.BeginTx(ctx, pgx.TxOptions{
 		BeginQuery: "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL " +
 			"idle_in_transaction_session_timeout = 0",
 	})
@@ -79,7 +81,7 @@ func (s *Store) Verify(
 		return out, s.wrapError("verify "+out.Projection, err)
 	}
 
-	all, err := s.versionsOf(ctx, now, p.Model)
+	all, err := s.versionsOf(ctx, snapshot, p.Model)
 	if err != nil {
 		return out, s.wrapError("list the versions of "+out.Projection, err)
 	}
@@ -91,7 +93,7 @@ func (s *Store) Verify(
 			event.ErrInvalid, active.Number, out.Projection)
 	}
 
-	ends, err := s.checkpointsOf(ctx, now, out.Projection, active.Number)
+	ends, err := s.checkpointsOf(ctx, snapshot, out.Projection, active.Number)
 	if err != nil {
 		return out, s.wrapError("read the checkpoints of "+out.Projection, err)
 	}
@@ -104,17 +106,17 @@ func (s *Store) Verify(
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 		defer cancel()
-		// the next one tries again
+		// If this fails, the next verification drops the version.
 		_ = pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error { return s.drop(ctx, tx, out.Projection, version) })
 	}()
 	if err := v.fill(ctx, p, base, version, ends, progress); err != nil {
 		return out, err
 	}
 
-	return out, out.compare(ctx, now, s, p.Model, active.Number, version)
+	return out, out.compare(ctx, snapshot, s, p.Model, active.Number, version)
 }
 
-// beginVerifying creates a version for Verify, and removes one that an earlier call may have left.
+// beginVerifying creates a version for Verify, and removes a version that an earlier call may have left.
 func (v *Versions) beginVerifying(ctx context.Context) (version int, err error) {
 	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
 		all, err := v.store.lock(ctx, tx, v.model, dropTimeout)
@@ -139,7 +141,7 @@ func (v *Versions) beginVerifying(ctx context.Context) (version int, err error) 
 	return version, nil
 }
 
-// fill fills a version up to some checkpoints.
+// fill fills a version up to the checkpoints in ends.
 func (v *Versions) fill(
 	ctx context.Context,
 	p pgmodel.Projection,
@@ -155,8 +157,8 @@ func (v *Versions) fill(
 
 	running, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	until := newBoundedSink(sink.(runner.JointSink), ends, progress, func() { stop(nil) })
-	if until == nil {
+	bounded := newBoundedSink(sink.(runner.JointSink), ends, progress, func() { stop(nil) })
+	if bounded == nil {
 		return nil
 	}
 
@@ -166,7 +168,7 @@ func (v *Versions) fill(
 	}
 
 	c.Version = version
-	c.Sink = until
+	c.Sink = bounded
 	c.Sources = []runner.Source{runner.Events}
 	r, err := runner.New(c)
 	if err != nil {
@@ -186,7 +188,7 @@ func (v *Versions) fill(
 	return ctx.Err()
 }
 
-// watch stops a verification that cannot go on: the runner itself would wait for better times.
+// watch stops a verification that cannot continue, because the runner would keep waiting.
 func (v *Versions) watch(ctx context.Context, r *runner.Runner, version int, stop context.CancelCauseFunc) {
 	for backoff.Sleep(ctx, time.Second) == nil {
 		for _, p := range r.Status().Partitions {
@@ -203,48 +205,51 @@ func (v *Versions) watch(ctx context.Context, r *runner.Runner, version int, sto
 	}
 }
 
-// compare compares the tables of two versions. The active one is read as now sees it.
-func (c *Comparison) compare(ctx context.Context, now pgx.Tx, s *Store, m pgmodel.ReadModel, active, built int) error {
-	without := []string{"migrations"}
+// compare compares the tables of two versions. The active version is read in the snapshot transaction.
+func (c *Comparison) compare(
+	ctx context.Context,
+	snapshot pgx.Tx,
+	s *Store,
+	m pgmodel.ReadModel,
+	active, built int,
+) error {
+	skipped := []string{"migrations"}
 	if l, ok := m.(pgmodel.Retained); ok {
-		without = append(without, l.RetainedTables()...)
+		skipped = append(skipped, l.RetainedTables()...)
 	}
 
-	one := s.Version(c.Projection, active)
-	other := s.Version(c.Projection, built)
-	found, _ := now.Query(ctx,
-		`SELECT t.relname, coalesce((SELECT array_agg(quote_ident(a.attname) ORDER BY array_position(i.indkey::int2[], a.attnum))
-			FROM pg_index i JOIN pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = ANY(i.indkey) WHERE i.indrelid = t.oid AND i.indisprimary), '{}')
-		FROM pg_class t WHERE t.relnamespace = to_regnamespace(quote_ident($1)) AND t.relkind IN ('r', 'p') AND t.relname <> ALL($2) ORDER BY 1`, one, without)
+	activeSchema := s.Version(c.Projection, active)
+	builtSchema := s.Version(c.Projection, built)
+	found, _ := snapshot.Query(ctx,
+		`SELECT t.relname, coalesce((
+				SELECT array_agg(quote_ident(a.attname) ORDER BY array_position(i.indkey::int2[], a.attnum))
+				FROM pg_index i JOIN pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = ANY(i.indkey)
+				WHERE i.indrelid = t.oid AND i.indisprimary
+			), '{}')
+		FROM pg_class t
+		WHERE t.relnamespace = to_regnamespace(quote_ident($1)) AND t.relkind IN ('r', 'p') AND t.relname <> ALL($2)
+		ORDER BY 1`, activeSchema, skipped)
 	type table struct {
 		Name string
 		Key  []string
 	}
 	tables, err := pgx.CollectRows(found, pgx.RowToStructByPos[table])
 	if err != nil {
-		return s.wrapError("list the tables of "+one, err)
+		return s.wrapError("list the tables of "+activeSchema, err)
 	}
 
 	for _, t := range tables {
-		key := "row_to_json(t)::text"
-		if len(t.Key) == 2 && t.Key[1] == "tenant" { // a list: "o-1" or "acme/o-1"
-			key = "concat(nullif(t.tenant::text, '') || '/', t." + t.Key[0] + ")"
-		} else if len(t.Key) == 1 {
-			key = "t." + t.Key[0] + "::text"
-		} else if len(t.Key) > 1 {
-			key = "json_build_array(t." + strings.Join(t.Key, ", t.") + ")::text"
-		}
-
-		of := func(schema string) string {
+		key := keyExpression(t.Key)
+		selectRows := func(schema string) string {
 			return fmt.Sprintf(`SELECT (%s) COLLATE "C", row_to_json(t)::text FROM %s t ORDER BY 1, 2`,
 				key, pgx.Identifier{schema, t.Name}.Sanitize())
 		}
-		seen, err := now.Query(ctx, of(one))
+		seen, err := snapshot.Query(ctx, selectRows(activeSchema))
 		if err != nil {
-			return s.wrapError("read "+one, err)
+			return s.wrapError("read "+activeSchema, err)
 		}
 
-		expected, err := s.pool.Query(ctx, of(other))
+		expected, err := s.pool.Query(ctx, selectRows(builtSchema))
 		if err == nil {
 			err = c.merge(t.Name, &cursor{rows: seen}, &cursor{rows: expected})
 			expected.Close()
@@ -257,6 +262,20 @@ func (c *Comparison) compare(ctx context.Context, now pgx.Tx, s *Store, m pgmode
 	}
 
 	return nil
+}
+
+// keyExpression returns the SQL expression for Difference.Key of the row t, given the columns of the primary key.
+func keyExpression(key []string) string {
+	switch {
+	case len(key) == 0:
+		return "row_to_json(t)::text"
+	case len(key) == 1:
+		return "t." + key[0] + "::text"
+	case len(key) == 2 && key[1] == "tenant": // a list: "o-1" or "acme/o-1"
+		return "concat(nullif(t.tenant::text, '') || '/', t." + key[0] + ")"
+	default:
+		return "json_build_array(t." + strings.Join(key, ", t.") + ")::text"
+	}
 }
 
 // cursor reads rows in the order of their keys.
@@ -311,15 +330,17 @@ func (c *Comparison) addDifference(table, key, detail string) {
 
 // describeColumns describes the columns in which two rows differ.
 func describeColumns(seen, expected string) string {
-	var is, should map[string]json.RawMessage
-	if err := errors.Join(json.Unmarshal([]byte(seen), &is), json.Unmarshal([]byte(expected), &should)); err != nil {
+	var seenColumns, expectedColumns map[string]json.RawMessage
+	seenErr := json.Unmarshal([]byte(seen), &seenColumns)
+	expectedErr := json.Unmarshal([]byte(expected), &expectedColumns)
+	if err := errors.Join(seenErr, expectedErr); err != nil {
 		return err.Error() // PostgreSQL wrote them, so this does not happen
 	}
 
 	var out []string
-	for _, name := range slices.Sorted(maps.Keys(should)) {
-		if string(is[name]) != string(should[name]) {
-			got, want := textdiff.Escape(textdiff.Excerpts(string(is[name]), string(should[name])))
+	for _, name := range slices.Sorted(maps.Keys(expectedColumns)) {
+		if string(seenColumns[name]) != string(expectedColumns[name]) {
+			got, want := textdiff.Escape(textdiff.Excerpts(string(seenColumns[name]), string(expectedColumns[name])))
 			out = append(out, fmt.Sprintf("%s is %s, not %s", name, got, want))
 		}
 	}

@@ -33,8 +33,13 @@ func (s *Store) Versions(m pgmodel.ReadModel) (*Versions, error) {
 	return &Versions{store: s, model: m}, nil
 }
 
+// versionColumns selects the fields of rebuild.Version. The last column, the storage ID, is empty if the projection is
+// withdrawn or a required table is missing.
 const versionColumns = `version, schema_version, state, began_at, coalesce(switched_at, '0001-01-01 00:00:00Z'),
-	CASE WHEN (SELECT withdrawn FROM {meta}.projections p WHERE p.projection = v.projection) OR EXISTS (SELECT FROM unnest($2::text[]) AS t WHERE to_regclass(format('%I.%I', $3 || '_v' || v.version, t)) IS NULL) THEN ''
+	CASE WHEN (SELECT withdrawn FROM {meta}.projections p WHERE p.projection = v.projection)
+			OR EXISTS (SELECT FROM unnest($2::text[]) AS t
+				WHERE to_regclass(format('%I.%I', $3 || '_v' || v.version, t)) IS NULL)
+		THEN ''
 		ELSE to_regnamespace(quote_ident($3 || '_v' || v.version))::oid::text END`
 
 // Versions implements rebuild.Store.
@@ -57,7 +62,7 @@ func (v *Versions) Index(ctx context.Context, version int) error {
 		return nil
 	}
 
-	// Other processes that want to create them wait. Migrations have another lock, because this can take long.
+	// The lock makes other processes wait. It is not the lock for migrations, because creating indexes can take long.
 	return pgmigrate.WithLock(ctx, v.store.cfg, "the indexes of "+v.store.Version(m.Name(), version),
 		func(_ pgx.Tx, conn *pgx.Conn) error {
 			return v.store.index(ctx, conn, m, version)
@@ -83,9 +88,9 @@ func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bo
 			return err
 		}
 
-		var there bool
-		version, there = rebuild.Of(all, rebuild.Building)
-		if there {
+		var isBuilding bool
+		version, isBuilding = rebuild.Of(all, rebuild.Building)
+		if isBuilding {
 			return nil
 		}
 
@@ -114,19 +119,20 @@ func (s catalog) insertVersion(
 	tx pgx.Tx,
 	projection string,
 	schemaVersion int,
-	as rebuild.State,
+	state rebuild.State,
 ) (rebuild.Version, error) {
-	version := rebuild.Version{SchemaVersion: schemaVersion, State: as}
+	version := rebuild.Version{SchemaVersion: schemaVersion, State: state}
 	err := tx.QueryRow(ctx, s.SQL(`WITH next AS (
 			UPDATE {meta}.projections SET last_version = last_version + 1 WHERE projection = $1 RETURNING last_version
 		)
-		INSERT INTO {meta}.versions (projection, version, schema_version, state) SELECT $1, last_version, $2, $3 FROM next
-		RETURNING version, began_at`), projection, schemaVersion, string(as)).Scan(&version.Number, &version.Began)
+		INSERT INTO {meta}.versions (projection, version, schema_version, state)
+		SELECT $1, last_version, $2, $3 FROM next
+		RETURNING version, began_at`), projection, schemaVersion, string(state)).Scan(&version.Number, &version.Began)
 	if err != nil {
 		return version, err
 	}
 
-	// Even a new version can have tables, if only the record of versions was lost.
+	// Even a new version can have tables, if the table of versions was lost but the schemas were not.
 	return version, s.Names.Drop(ctx, tx, s.Version(projection, version.Number))
 }
 
@@ -181,15 +187,15 @@ func (v *Versions) Drop(ctx context.Context, version int) error {
 // dropTimeout is how long a drop waits for the version's readers and writers.
 const dropTimeout = 10 * time.Second
 
-// lock locks the projection's row, so that only one transaction at a time changes its versions, and returns them. It
-// waits at most that long for the lock.
+// lock locks the projection's row, so that only one transaction at a time changes its versions, and returns the
+// versions. timeout limits the wait for the lock.
 func (s catalog) lock(
 	ctx context.Context,
 	tx pgx.Tx,
 	m pgmodel.ReadModel,
-	wait time.Duration,
+	timeout time.Duration,
 ) ([]rebuild.Version, error) {
-	if err := setLockTimeout(ctx, tx, wait); err != nil {
+	if err := setLockTimeout(ctx, tx, timeout); err != nil {
 		return nil, err
 	}
 
@@ -211,12 +217,12 @@ func setLockTimeout(ctx context.Context, tx pgx.Tx, d time.Duration) error {
 	return err
 }
 
-// blockWriters waits until nobody writes to a version, and blocks new writers until the transaction ends.
+// blockWriters waits until no transaction writes to a version, and blocks new writers until the transaction ends.
 const blockWriters = `SELECT pg_advisory_xact_lock(hashtext($1::text), $2::int)`
 
-// drop removes a version: its tables, checkpoints and pointers. It locks the version's row first, as prepare
-// does. In another order, they could deadlock, and PostgreSQL would not detect it, because prepare uses two
-// connections.
+// drop removes a version with its tables, checkpoints and dead letters. It locks the version's row first, as prepare
+// does. In another order, drop and prepare could deadlock. PostgreSQL would not detect that deadlock, because prepare
+// uses two connections.
 func (s catalog) drop(ctx context.Context, tx pgx.Tx, projection string, version int) error {
 	if _, err := tx.Exec(ctx, s.SQL(`DELETE FROM {meta}.versions WHERE projection = $1 AND version = $2`), projection,
 		version); err != nil {
@@ -230,7 +236,7 @@ func (s catalog) drop(ctx context.Context, tx pgx.Tx, projection string, version
 	return s.Names.Drop(ctx, tx, s.Version(projection, version))
 }
 
-// deleteProgress deletes a version's checkpoints and pointers, and blocks its writers until the transaction ends.
+// deleteProgress deletes a version's checkpoints and dead letters, and blocks its writers until the transaction ends.
 func (s catalog) deleteProgress(ctx context.Context, tx pgx.Tx, projection string, version int) error {
 	if _, err := tx.Exec(ctx, blockWriters, s.Of(projection), version); err != nil {
 		return err
@@ -278,11 +284,11 @@ func (s catalog) checkpointsOf(
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[rebuild.Checkpoint])
 }
 
-// wrapError wraps an error, except for those of the categories that concern the request.
-func (v *Versions) wrapError(doing string, err error) error {
+// wrapError adds the operation and the projection to an error, unless the error's category concerns the request.
+func (v *Versions) wrapError(operation string, err error) error {
 	if errors.Is(err, event.ErrNotFound) || errors.Is(err, event.ErrInvalid) || errors.Is(err, event.ErrConfig) {
 		return err
 	}
 
-	return v.store.wrapError(doing+" of "+v.model.Name(), err)
+	return v.store.wrapError(operation+" of "+v.model.Name(), err)
 }

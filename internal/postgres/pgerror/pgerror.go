@@ -14,22 +14,22 @@ import (
 // Code returns the SQLSTATE of the server's error (PostgreSQL documentation, appendix A). It is empty if err is nil,
 // or is not from the server.
 func Code(err error) string {
-	var refused *pgconn.PgError
-	if !errors.As(err, &refused) {
+	var serverErr *pgconn.PgError
+	if !errors.As(err, &serverErr) {
 		return ""
 	}
 
-	return refused.Code
+	return serverErr.Code
 }
 
 // Unreachable reports whether the server could not be reached, or did not accept the connection.
 func Unreachable(err error) bool {
 	var (
-		unconnected *pgconn.ConnectError
-		network     net.Error
+		connectErr *pgconn.ConnectError
+		network    net.Error
 	)
 	switch {
-	case errors.As(err, &unconnected):
+	case errors.As(err, &connectErr):
 		return true
 	case err == nil, Code(err) != "":
 		return false
@@ -41,7 +41,7 @@ func Unreachable(err error) bool {
 	return pgconn.SafeToRetry(err)
 }
 
-// Transient reports whether a SQLSTATE is of a temporary failure: a connection exception (class 08), insufficient
+// Transient reports whether a SQLSTATE indicates a temporary failure: a connection exception (class 08), insufficient
 // resources (53), or an operator's intervention, which includes a server that starts up or shuts down (57).
 func Transient(code string) bool {
 	return strings.HasPrefix(code, "08") || strings.HasPrefix(code, "53") || strings.HasPrefix(code, "57")

@@ -18,14 +18,16 @@ import (
 // connector opens connections on which migrations find and create their tables in one schema.
 type connector struct {
 	driver.Connector
+	// path is the assignment of the search path, without SET.
 	path string
 }
 
 func newConnector(cfg *pgxpool.Config, schema string) connector {
+	before := stdlib.OptionBeforeConnect(cfg.BeforeConnect)
+	after := stdlib.OptionAfterConnect(cfg.AfterConnect)
 	return connector{
-		stdlib.GetConnector(*cfg.ConnConfig.Copy(), stdlib.OptionBeforeConnect(cfg.BeforeConnect),
-			stdlib.OptionAfterConnect(cfg.AfterConnect)),
-		"search_path = " + pgx.Identifier{schema}.Sanitize(),
+		Connector: stdlib.GetConnector(*cfg.ConnConfig.Copy(), before, after),
+		path:      "search_path = " + pgx.Identifier{schema}.Sanitize(),
 	}
 }
 
@@ -48,9 +50,11 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	return conn, nil
 }
 
-// pooledConn is a connection through a pooler. A search path that it set for the session would go to somebody else.
+// pooledConn is a connection through a pooler. It sets the search path in each transaction, because a setting for the
+// session would affect other clients of the pooler.
 type pooledConn struct {
 	*stdlib.Conn
+	// path is the assignment of the search path, without SET.
 	path string
 }
 
@@ -68,7 +72,8 @@ func (c pooledConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx,
 	return tx, nil
 }
 
-// ExecContext implements driver.ExecerContext. It refuses a statement that would end up in another schema.
+// ExecContext implements driver.ExecerContext. It rejects a statement outside a transaction, which would run in another
+// schema.
 func (c pooledConn) ExecContext(
 	ctx context.Context,
 	statement string,
@@ -76,13 +81,13 @@ func (c pooledConn) ExecContext(
 ) (driver.Result, error) {
 	if c.Conn.Conn().PgConn().TxStatus() == 'I' {
 		return nil, fmt.Errorf("%w: a migration with NO TRANSACTION cannot run through a pooler: remove that line, "+
-			"or start one process with the server's own URL in CQRSFLOW_POSTGRES_URL", event.ErrConfig)
+			"or start one process with the server's direct URL in CQRSFLOW_POSTGRES_URL", event.ErrConfig)
 	}
 
 	return c.Conn.ExecContext(ctx, statement, args)
 }
 
-// versionStore is goose's table in a schema. goose itself cannot look for one whose name is quoted.
+// versionStore is goose's table in a schema. goose itself cannot find a table whose name is quoted.
 type versionStore struct{ database.Store }
 
 // TableExists implements database.StoreExtender.

@@ -1,5 +1,5 @@
-// Package pgmigrate migrates PostgreSQL schemas. Schema is for components with a single one of their own; read models
-// have one for each version, to which consumers/postgres applies the migrations.
+// Package pgmigrate migrates PostgreSQL schemas. Schema is for components that have a single schema. Read models have a
+// schema for each version, which package pgstore migrates with Apply.
 package pgmigrate
 
 import (
@@ -20,16 +20,18 @@ import (
 
 // Schema is a schema to migrate.
 type Schema struct {
-	// Names are those of the system.
+	// Names are the names of the system's schemas.
 	Names pgschema.Names
-	// Name is the schema's name. For is what errors say that it is for, such as "the keys".
-	Name, Purpose string
+	// Name is the schema's name.
+	Name string
+	// Purpose describes the schema in errors, such as "the keys".
+	Purpose string
 	// Files contains the directory "migrations", with goose's files.
 	Files fs.FS
 }
 
-// Up creates the schema and applies the migrations that are missing. If another process is migrating, Up waits for
-// it. Errors wrap event.ErrConfig if the URL is invalid, and event.ErrUnavailable if the server cannot be reached.
+// Up creates the schema and applies the migrations that are missing. If another process is migrating, Up waits for that
+// process. Errors wrap event.ErrConfig if the URL is invalid, and event.ErrUnavailable if the server cannot be reached.
 func (s Schema) Up(ctx context.Context, db pgschema.Database) error {
 	cfg, err := db.Config()
 	if err != nil {
@@ -52,7 +54,7 @@ func (s Schema) Up(ctx context.Context, db pgschema.Database) error {
 	return nil
 }
 
-// WithLock is pgschema.Exclusively with a second connection, for the changes.
+// WithLock calls f while it holds the lock of pgschema.WithLock. f receives a second connection for its changes.
 func WithLock(ctx context.Context, cfg *pgxpool.Config, name string, f func(lock pgx.Tx, conn *pgx.Conn) error) error {
 	return pgschema.WithLock(ctx, cfg, name, func(lock pgx.Tx) error {
 		conn, err := pgschema.Connect(ctx, cfg)
@@ -64,9 +66,9 @@ func WithLock(ctx context.Context, cfg *pgxpool.Config, name string, f func(lock
 	})
 }
 
-// Apply creates a schema and applies the migrations that are missing, which are goose's files. It reports whether there
-// were any. The caller must keep others from doing the same at the same time. If the schema is somebody else's, the
-// error wraps event.ErrConfig.
+// Apply creates a schema and applies the missing migrations from files, which are in goose's format. It reports whether
+// any were missing. The caller must prevent concurrent calls for the same schema. If the schema does not belong to this
+// system, the error wraps event.ErrConfig.
 func Apply(
 	ctx context.Context,
 	conn *pgx.Conn,
@@ -86,7 +88,7 @@ func Apply(
 		return false, err
 	}
 
-	p, err := goose.NewProvider(goose.DialectCustom, db, files, goose.WithStore(versionStore{store}),
+	provider, err := goose.NewProvider(goose.DialectCustom, db, files, goose.WithStore(versionStore{store}),
 		goose.WithDisableGlobalRegistry(true))
 	if errors.Is(err, goose.ErrNoMigrations) {
 		err = fmt.Errorf("%w; their names must begin with a number, such as 00001_create.sql", err)
@@ -95,12 +97,21 @@ func Apply(
 		return false, fmt.Errorf("migrate schema %s: %w", schema, err)
 	}
 
-	if changed, err = p.HasPending(ctx); err == nil && changed { // HasPending creates goose's table
-		err = pgschema.UpdateInventory(ctx, conn, schema, func() error { _, err := p.Up(ctx); return err })
+	pending, err := provider.HasPending(ctx) // this also creates goose's table
+	if err != nil {
+		return false, fmt.Errorf("migrate schema %s: %w", schema, err)
 	}
+	if !pending {
+		return false, nil
+	}
+
+	err = pgschema.UpdateInventory(ctx, conn, schema, func() error {
+		_, err := provider.Up(ctx)
+		return err
+	})
 	if err != nil {
 		return false, fmt.Errorf("migrate schema %s: %w", schema, err)
 	}
 
-	return changed, nil
+	return true, nil
 }

@@ -16,13 +16,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
 )
 
-// Database is how to connect to PostgreSQL.
+// Database describes how to connect to PostgreSQL.
 type Database struct {
 	// URL is in libpq's format. Its parameter pool_max_conns, 16 by default, limits the connections of a pool.
 	URL string
-	// PoolConfig is a program's own configuration, which replaces the URL.
+	// PoolConfig is a custom configuration. If it is set, URL is ignored.
 	PoolConfig *pgxpool.Config
-	// Variable is where the URL comes from, for errors; CQRSFLOW_POSTGRES_URL by default.
+	// Variable is the name of the URL's setting in errors. The default is CQRSFLOW_POSTGRES_URL.
 	Variable string
 }
 
@@ -48,13 +48,15 @@ func (d Database) Config() (*pgxpool.Config, error) {
 		return nil, fmt.Errorf("%w: the URL of PostgreSQL (%s): %s", event.ErrConfig, d.variable(), malformedURL)
 	}
 	if !strings.Contains(d.URL, "pool_max_conns=") {
-		cfg.MaxConns = 16
+		cfg.MaxConns = defaultMaxConns
 	}
 
 	hideUnknownParameters(&cfg.ConnConfig.Config, d.URL)
 	adaptToPooler(cfg)
 	return cfg, nil
 }
+
+const defaultMaxConns = 16
 
 const malformedURL = "it must have the form postgres://user:password@host:5432/database?name=value, " +
 	"with a percent-encoded password, such as %40 for @"
@@ -81,10 +83,11 @@ func parseFailure(err error) string {
 func hasStrayPassword(pool *pgxpool.Config) bool {
 	c := pool.ConnConfig
 	network, _ := pgconn.NetworkAddress(c.Host, c.Port)
-	return network == "tcp" && strings.Contains(c.Host, "@") || strings.Contains(c.Host+c.User+c.Database, "password=")
+	hostHasAtSign := network == "tcp" && strings.Contains(c.Host, "@")
+	return hostHasAtSign || strings.Contains(c.Host+c.User+c.Database, "password=")
 }
 
-// Connect opens a connection outside any pool, but with the pool's hooks: a program may get its password in
+// Connect opens a connection outside any pool, but with the pool's hooks: an application may get its password in
 // BeforeConnect, or set its role in AfterConnect.
 func Connect(ctx context.Context, pool *pgxpool.Config) (*pgx.Conn, error) {
 	cfg := pool.ConnConfig.Copy()
@@ -95,14 +98,18 @@ func Connect(ctx context.Context, pool *pgxpool.Config) (*pgx.Conn, error) {
 	}
 
 	conn, err := pgx.ConnectConfig(ctx, cfg)
-	if err == nil && pool.AfterConnect != nil {
-		if err = pool.AfterConnect(ctx, conn); err != nil {
+	if err != nil {
+		return nil, err
+	}
+
+	if pool.AfterConnect != nil {
+		if err := pool.AfterConnect(ctx, conn); err != nil {
 			_ = conn.Close(ctx)
 			return nil, err
 		}
 	}
 
-	return conn, err
+	return conn, nil
 }
 
 // Connect opens one connection. Errors wrap event.ErrConfig or event.ErrUnavailable.
@@ -113,11 +120,13 @@ func (d Database) Connect(ctx context.Context) (*pgx.Conn, error) {
 	}
 
 	conn, err := Connect(ctx, cfg)
-	// without the attempts before it
-	if refused, ok := errors.AsType[*pgconn.PgError](err); ok && !pgerror.Transient(refused.Code) {
-		return nil, fmt.Errorf("%w: PostgreSQL at %s refuses the user %s (%s): %w",
-			event.ErrConfig, cfg.ConnConfig.Host, cfg.ConnConfig.User, d.variable(), refused)
-	} else if err != nil {
+	// Report only the server's error, without the connection attempts that preceded it.
+	if serverErr, ok := errors.AsType[*pgconn.PgError](err); ok && !pgerror.Transient(serverErr.Code) {
+		return nil, fmt.Errorf("%w: PostgreSQL at %s rejects the user %s (%s): %w",
+			event.ErrConfig, cfg.ConnConfig.Host, cfg.ConnConfig.User, d.variable(), serverErr)
+	}
+
+	if err != nil {
 		return nil, d.unreachable(cfg, err)
 	}
 

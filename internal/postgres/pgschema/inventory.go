@@ -7,16 +7,18 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Migrations is the table in which a schema records the migrations that have been applied to it. Its comment is the
-// schema's inventory: a JSON array with the names of the tables and views that these have created. Their own comments
-// belong to whoever wrote the migrations.
+// Migrations is the table in which a schema records its applied migrations. The table's comment is the schema's
+// inventory: a JSON array with the names of the tables and views that the migrations have created. The comments of
+// those tables and views are left to the author of the migrations.
 const Migrations = "migrations"
 
-// relations selects the tables and views of the schema $1. Partitions belong to their table, whoever has created them.
-const relations = `FROM pg_class WHERE relnamespace = to_regnamespace(quote_ident($1)) AND relkind IN ('r', 'p', 'v', 'm', 'f') AND NOT relispartition`
+// relations selects the tables and views of the schema $1. Partitions belong to their table, no matter who created
+// them.
+const relations = `FROM pg_class WHERE relnamespace = to_regnamespace(quote_ident($1))
+	AND relkind IN ('r', 'p', 'v', 'm', 'f') AND NOT relispartition`
 
-// ForeignRelations returns the tables and views of a schema that are not in its inventory. A schema without one has
-// none.
+// ForeignRelations returns the tables and views of a schema that are not in its inventory. The result is empty if the
+// schema has no inventory.
 func ForeignRelations(ctx context.Context, q Querier, schema string) (names []string, err error) {
 	err = q.QueryRow(ctx, `SELECT coalesce(array_agg(relname::text ORDER BY relname), '{}') `+relations+`
 		AND NOT obj_description(to_regclass(format('%I.%I', $1::text, $2::text)), 'pg_class')::jsonb ? relname::text`,
@@ -28,10 +30,10 @@ func ForeignRelations(ctx context.Context, q Querier, schema string) (names []st
 	return names, nil
 }
 
-// UpdateInventory runs migrate, and adds what that has created to the schema's inventory. Meanwhile the schema has
-// none, so that after a crash the new tables do not count as somebody else's.
+// UpdateInventory calls migrate, and adds the new tables and views to the schema's inventory. The inventory is removed
+// during the call, so that the new tables do not count as foreign after a crash.
 func UpdateInventory(ctx context.Context, conn *pgx.Conn, schema string, migrate func() error) error {
-	strays, err := ForeignRelations(ctx, conn, schema)
+	foreign, err := ForeignRelations(ctx, conn, schema)
 	if err != nil {
 		return err
 	}
@@ -41,16 +43,25 @@ func UpdateInventory(ctx context.Context, conn *pgx.Conn, schema string, migrate
 		return err
 	}
 
-	failed := migrate() // earlier migrations may have succeeded
-	var list string
-	err = conn.QueryRow(ctx, `SELECT quote_literal(jsonb_agg(relname)) `+relations+` AND relname <> ALL ($2)`, schema,
-		strays).Scan(&list)
-	if err == nil {
-		_, err = conn.Exec(ctx, comment+list)
-	}
-	if failed != nil {
-		return failed
+	// The inventory is written even after a failure, because earlier migrations may have succeeded.
+	migrateErr := migrate()
+	writeErr := writeInventory(ctx, conn, schema, comment, foreign)
+	if migrateErr != nil {
+		return migrateErr
 	}
 
+	return writeErr
+}
+
+// writeInventory stores the names of all tables and views of a schema, except the foreign ones. comment is the
+// COMMENT statement without its text.
+func writeInventory(ctx context.Context, conn *pgx.Conn, schema, comment string, foreign []string) error {
+	const query = `SELECT quote_literal(jsonb_agg(relname)) ` + relations + ` AND relname <> ALL ($2)`
+	var inventory string
+	if err := conn.QueryRow(ctx, query, schema, foreign).Scan(&inventory); err != nil {
+		return err
+	}
+
+	_, err := conn.Exec(ctx, comment+inventory)
 	return err
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Mark returns the comment that marks a schema or a view as this system's. A note for the owner's use may follow it. It
-// has the exact prefix, because several prefixes can lead to the same name.
+// Mark returns the comment that marks a schema or a view as owned by this system. A note may follow the mark. The mark
+// contains the exact prefix, because several prefixes can result in the same schema name.
 func (n Names) Mark() string { return "owned by cqrsflow, prefix " + n.prefix() + ";" }
 
 // maxNameBytes is the longest identifier in bytes. PostgreSQL truncates longer ones, so two versions would share a
@@ -24,8 +24,8 @@ type Querier interface {
 	QueryRow(ctx context.Context, statement string, args ...any) pgx.Row
 }
 
-// Note returns what follows the mark in a schema's comment, and whether the schema exists. If it exists without the
-// mark, the error wraps event.ErrConfig.
+// Note returns the text that follows the mark in a schema's comment, and whether the schema exists. If it exists
+// without the mark, the error wraps event.ErrConfig.
 func (n Names) Note(ctx context.Context, q Querier, schema string) (note string, exists bool, err error) {
 	if len(schema) > maxNameBytes {
 		return "", false,
@@ -52,12 +52,11 @@ func (n Names) Note(ctx context.Context, q Querier, schema string) (note string,
 	return strings.TrimSpace(note), true, nil
 }
 
-// NameConflict returns the error for something that has a name which this system needs, but not its mark. It wraps
-// event.ErrConfig.
-func (n Names) NameConflict(what string) error {
+// NameConflict returns the error for an object that has a name which this system needs, but lacks the system's mark.
+// The error wraps event.ErrConfig.
+func (n Names) NameConflict(object string) error {
 	return fmt.Errorf("%w: PostgreSQL has %s, which does not belong to this system (its comment does not begin with "+
-		"%q), so it is left alone: "+
-		"rename it, or use another prefix (CQRSFLOW_PREFIX) or database", event.ErrConfig, what, n.Mark())
+		"%q); rename it, or use another prefix (CQRSFLOW_PREFIX) or database", event.ErrConfig, object, n.Mark())
 }
 
 // Comment returns the statement that marks an object, such as "SCHEMA x", with a note.
@@ -65,8 +64,8 @@ func (n Names) Comment(object, note string) string {
 	return "COMMENT ON " + object + " IS '" + strings.ReplaceAll(strings.TrimSpace(n.Mark()+" "+note), "'", "''") + "'"
 }
 
-// Create creates and marks a schema, unless this system has it already. If somebody else has it, the error wraps
-// event.ErrConfig.
+// Create creates and marks a schema, unless this system already owns it. If the schema exists without the system's
+// mark, the error wraps event.ErrConfig.
 func (n Names) Create(ctx context.Context, conn *pgx.Conn, schema string) error {
 	if _, exists, err := n.Note(ctx, conn, schema); err != nil || exists {
 		return err
@@ -80,22 +79,25 @@ func (n Names) Create(ctx context.Context, conn *pgx.Conn, schema string) error 
 	return nil
 }
 
-// dependents finds what DROP SCHEMA … CASCADE would take along outside the schema, without this system's own views:
-// views, also those on top of other views, and whatever refers to one of these relations or to a type or function of
-// the schema.
-const dependents = `WITH RECURSIVE doomed (class, id) AS (
-		SELECT classid, objid FROM pg_depend WHERE refclassid = 'pg_namespace'::regclass AND refobjid = to_regnamespace(quote_ident($1))
+// dependents lists the objects outside a schema that DROP SCHEMA … CASCADE would also drop, except for this system's
+// views. These objects are views, including views on other views, and all objects that refer to one of these relations
+// or to a type or function of the schema.
+const dependents = `WITH RECURSIVE affected (class, id) AS (
+		SELECT classid, objid FROM pg_depend
+		WHERE refclassid = 'pg_namespace'::regclass AND refobjid = to_regnamespace(quote_ident($1))
 		UNION
 		SELECT CASE WHEN r.oid IS NULL THEN d.classid ELSE 'pg_class'::regclass::oid END, coalesce(r.ev_class, d.objid)
-		FROM doomed JOIN pg_depend d ON (d.refclassid, d.refobjid) = (doomed.class, doomed.id)
+		FROM affected JOIN pg_depend d ON (d.refclassid, d.refobjid) = (affected.class, affected.id)
 			LEFT JOIN pg_rewrite r ON d.classid = 'pg_rewrite'::regclass AND r.oid = d.objid
 	)
-	SELECT coalesce(string_agg(o.type || ' ' || o.identity, ', ' ORDER BY o.identity), '') FROM doomed, pg_identify_object(class, id, 0) AS o
-	WHERE o.schema NOT IN (quote_ident($1), 'pg_toast') AND o.type <> 'type' AND NOT starts_with(coalesce(obj_description(id, 'pg_class'), ''), $2)`
+	SELECT coalesce(string_agg(o.type || ' ' || o.identity, ', ' ORDER BY o.identity), '')
+	FROM affected, pg_identify_object(class, id, 0) AS o
+	WHERE o.schema NOT IN (quote_ident($1), 'pg_toast') AND o.type <> 'type'
+		AND NOT starts_with(coalesce(obj_description(id, 'pg_class'), ''), $2)`
 
-// Drop drops a schema of this system with everything in it, if it exists. If it is somebody else's, or if somebody else
-// has a table in it, or a view or a foreign key that depends on it, nothing is dropped, and the error wraps
-// event.ErrConfig.
+// Drop drops a schema of this system with all its contents, if the schema exists. It drops nothing, and returns an
+// error that wraps event.ErrConfig, if the schema lacks the system's mark, if it contains a table that no migration
+// created, or if an external view or foreign key depends on it.
 func (n Names) Drop(ctx context.Context, tx pgx.Tx, schema string) error {
 	if _, exists, err := n.Note(ctx, tx, schema); err != nil || !exists {
 		return err
@@ -103,24 +105,24 @@ func (n Names) Drop(ctx context.Context, tx pgx.Tx, schema string) error {
 
 	var others string
 	if err := tx.QueryRow(ctx, dependents, schema, n.Mark()).Scan(&others); err != nil {
-		return fmt.Errorf("look for what depends on the schema %s: %w", schema, err)
+		return fmt.Errorf("find the objects that depend on the schema %s: %w", schema, err)
 	}
 
 	if others != "" {
-		return fmt.Errorf("%w: the PostgreSQL schema %s is not dropped, because this would go with it: %s; drop "+
-			"that first. What is built on the views in %s outlasts a rebuild, but not the end of its read model",
+		return fmt.Errorf("%w: cannot drop the PostgreSQL schema %s, because other objects depend on it: %s; drop "+
+			"them first. Objects that use the views in %s survive a rebuild, but not the removal of the projection",
 			event.ErrConfig, schema, others, n.Views())
 	}
 
-	strays, err := ForeignRelations(ctx, tx, schema)
+	foreign, err := ForeignRelations(ctx, tx, schema)
 	if err != nil {
 		return err
 	}
 
-	if len(strays) > 0 {
-		return fmt.Errorf("%w: the PostgreSQL schema %s is not dropped, because it has what no migration has "+
-			"created: %s; move that to another schema, or drop it",
-			event.ErrConfig, schema, strings.Join(strays, ", "))
+	if len(foreign) > 0 {
+		return fmt.Errorf("%w: cannot drop the PostgreSQL schema %s, because it contains objects that "+
+			"no migration has created: %s; move them to another schema, or drop them",
+			event.ErrConfig, schema, strings.Join(foreign, ", "))
 	}
 
 	_, err = tx.Exec(ctx, "DROP SCHEMA "+pgx.Identifier{schema}.Sanitize()+" CASCADE")

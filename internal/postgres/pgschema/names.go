@@ -1,9 +1,8 @@
-// Package pgschema keeps a system to its own schemas in a PostgreSQL database that it may share with a team's tables
-// and with other systems. Every schema begins with the system's prefix and carries a mark, and nothing without that
-// mark is ever used, replaced or dropped (ADR 34).
+// Package pgschema restricts a system to its own schemas in a PostgreSQL database, which the system may share with a
+// team's tables and with other systems. The name of every schema begins with the system's prefix, and its comment
+// contains a mark. An object without that mark is never used, replaced or dropped (ADR 34).
 //
-// Statements name their schemas, and do not rely on the connection's search_path, which belongs to the database's
-// owner.
+// Statements name their schemas. They do not rely on the connection's search_path, which the database's owner controls.
 package pgschema
 
 import (
@@ -17,7 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// Names are the names of a system's schemas. The zero value has those of the default prefix, "cqrsflow".
+// Names are the names of a system's schemas. The zero value uses the default prefix, "cqrsflow".
 type Names struct {
 	// Prefix is the system's prefix, as in the names of its topics.
 	Prefix string
@@ -27,9 +26,9 @@ func (n Names) prefix() string { return cmp.Or(n.Prefix, "cqrsflow") }
 
 var separatorReplacer = strings.NewReplacer(".", "_", "-", "_")
 
-// Of returns the name of a schema: "shop_eu_views" for the prefix "shop.eu" and the suffix "views". No schema has the
-// name of the prefix alone. Often the database's user has it, and PostgreSQL would then search that schema before
-// public.
+// Of returns the name of a schema: "shop_eu_views" for the prefix "shop.eu" and the suffix "views". No schema is named
+// after the prefix alone, because the database user often has that name, and PostgreSQL would then search that schema
+// before public.
 func (n Names) Of(suffix string) string {
 	return strings.ToLower(separatorReplacer.Replace(n.prefix())) + "_" + suffix
 }
@@ -37,7 +36,7 @@ func (n Names) Of(suffix string) string {
 // Views returns the schema with the views through which readers see the read models.
 func (n Names) Views() string { return n.Of("views") }
 
-// Meta returns the schema with the checkpoints, versions and parked events of all read models.
+// Meta returns the schema with the checkpoints, versions and dead letters of all read models.
 func (n Names) Meta() string { return n.Of("meta") }
 
 // Accounts returns the schema with the users' accounts.
@@ -51,8 +50,9 @@ func (n Names) Version(model string, version int) string {
 // SQL returns a statement with the quoted names of the schemas in place of {views}, {meta} and {accounts}.
 func (n Names) SQL(statement string) string {
 	for _, suffix := range [...]string{"views", "meta", "accounts"} {
-		if hole := "{" + suffix + "}"; strings.Contains(statement, hole) {
-			statement = strings.ReplaceAll(statement, hole, pgx.Identifier{n.Of(suffix)}.Sanitize())
+		placeholder := "{" + suffix + "}"
+		if strings.Contains(statement, placeholder) {
+			statement = strings.ReplaceAll(statement, placeholder, pgx.Identifier{n.Of(suffix)}.Sanitize())
 		}
 	}
 
@@ -68,10 +68,10 @@ type DB struct {
 	Local string
 }
 
-// Begin is that of the pool, with Local.
+// Begin starts a transaction with the default options, and executes Local in it.
 func (d DB) Begin(ctx context.Context) (pgx.Tx, error) { return d.BeginTx(ctx, pgx.TxOptions{}) }
 
-// BeginTx is that of the pool, with Local in the same round trip.
+// BeginTx starts a transaction, and executes Local in the same round trip.
 func (d DB) BeginTx(ctx context.Context, o pgx.TxOptions) (pgx.Tx, error) {
 	if o.BeginQuery == "" {
 		o.BeginQuery = "BEGIN " + string(o.AccessMode)
@@ -84,17 +84,17 @@ func (d DB) BeginTx(ctx context.Context, o pgx.TxOptions) (pgx.Tx, error) {
 	return d.Pool.BeginTx(ctx, o)
 }
 
-// Query is that of the pool.
+// Query expands the schema names in the statement, and calls the pool's Query.
 func (d DB) Query(ctx context.Context, statement string, args ...any) (pgx.Rows, error) {
 	return d.Pool.Query(ctx, d.SQL(statement), args...)
 }
 
-// QueryRow is that of the pool.
+// QueryRow expands the schema names in the statement, and calls the pool's QueryRow.
 func (d DB) QueryRow(ctx context.Context, statement string, args ...any) pgx.Row {
 	return d.Pool.QueryRow(ctx, d.SQL(statement), args...)
 }
 
-// Exec is that of the pool.
+// Exec expands the schema names in the statement, and calls the pool's Exec.
 func (d DB) Exec(ctx context.Context, statement string, args ...any) (pgconn.CommandTag, error) {
 	return d.Pool.Exec(ctx, d.SQL(statement), args...)
 }

@@ -29,7 +29,7 @@ func hideUnknownParameters(cfg *pgconn.Config, url string) {
 	}
 }
 
-// isUnknownParameter reports whether PostgreSQL or PgBouncer has refused a connection because of a parameter's name.
+// isUnknownParameter reports whether PostgreSQL or PgBouncer has rejected a connection because of a parameter's name.
 func isUnknownParameter(err *pgconn.PgError) bool {
 	const undefinedObject, invalidName = "42704", "42602"
 	if err.SeverityUnlocalized == "FATAL" && (err.Code == undefinedObject || err.Code == invalidName) {

@@ -25,16 +25,16 @@ func Pooled(conn *pgx.Conn) bool {
 
 const pooledKey = "cqrsflow.pooled"
 
-// descriptionCacheSize is how many statements a connection remembers, as by pgx's default.
+// descriptionCacheSize is the number of statement descriptions that a connection caches. It is pgx's default.
 const descriptionCacheSize = 512
 
-// adaptToPooler makes all connections of a configuration fit what is at the other end. It finds that out before the
-// first one, because pgx cannot change the mode of an open connection. A program that has turned prepared statements
-// off is taken to know better.
+// adaptToPooler makes the connections of a configuration work through a pooler, if there is one. It detects the pooler
+// before the first connection, because pgx cannot change the mode of an open connection. If the application has turned
+// prepared statements off, a pooler is assumed.
 func adaptToPooler(cfg *pgxpool.Config) {
-	var known atomic.Pointer[bool]
+	var isPooled atomic.Pointer[bool]
 	if cfg.ConnConfig.DefaultQueryExecMode != pgx.QueryExecModeCacheStatement {
-		known.Store(new(true))
+		isPooled.Store(new(true))
 	}
 
 	before := cfg.BeforeConnect
@@ -46,16 +46,16 @@ func adaptToPooler(cfg *pgxpool.Config) {
 			}
 		}
 
-		if known.Load() == nil {
+		if isPooled.Load() == nil {
 			pooled, err := behindPooler(ctx, &c.Config)
 			if err != nil {
 				return err
 			}
 
-			known.Store(&pooled)
+			isPooled.Store(&pooled)
 		}
 
-		if *known.Load() {
+		if *isPooled.Load() {
 			c.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
 			c.DescriptionCacheCapacity = cmp.Or(c.DescriptionCacheCapacity, descriptionCacheSize)
 		}
@@ -63,7 +63,7 @@ func adaptToPooler(cfg *pgxpool.Config) {
 		return nil
 	}
 	cfg.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
-		conn.PgConn().CustomData()[pooledKey] = *known.Load()
+		conn.PgConn().CustomData()[pooledKey] = *isPooled.Load()
 		if after != nil {
 			return after(ctx, conn)
 		}
@@ -72,8 +72,8 @@ func adaptToPooler(cfg *pgxpool.Config) {
 	}
 }
 
-// behindPooler compares the server's process with the one that was named at the login. A pooler makes that one up,
-// because it has to route the requests that cancel a statement.
+// behindPooler compares the server's process ID with the ID that was reported at login. A pooler reports an invented
+// ID, because it has to route the requests that cancel a statement.
 func behindPooler(ctx context.Context, cfg *pgconn.Config) (bool, error) {
 	conn, err := pgconn.ConnectConfig(ctx, cfg)
 	if err != nil {
@@ -88,41 +88,49 @@ func behindPooler(ctx context.Context, cfg *pgconn.Config) (bool, error) {
 	return string(results[0].Rows[0][0]) != strconv.FormatUint(uint64(conn.PID()), 10), nil
 }
 
-// WithLock runs f while no other process does so with the same name. The lock belongs to the transaction that f
-// gets, which is rolled back afterwards; f changes things on other connections. Errors wrap event.ErrUnavailable if the
-// server cannot be reached.
+// WithLock calls f while it holds the advisory lock with the given name, which excludes other processes. The lock
+// belongs to the transaction that f receives. That transaction is rolled back afterwards, so f must make its changes on
+// other connections. Errors wrap event.ErrUnavailable if the server cannot be reached.
 func WithLock(ctx context.Context, cfg *pgxpool.Config, name string, f func(lock pgx.Tx) error) error {
 	conn, err := Connect(ctx, cfg)
 	if err != nil {
 		return Unreachable(cfg, err)
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	// To wait in the server would take one of a pooler's connections for each process, and the one with the lock might
-	// get none.
+
+	// Poll for the lock. Waiting in the server would occupy one of a pooler's connections for each process, and the
+	// process that holds the lock might get no second connection.
 	for attempt := 0; ; attempt++ {
-		ran := false
-		tx, err := conn.BeginTx(ctx, pgx.TxOptions{
-			BeginQuery: "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = 0",
-		})
-		if err == nil {
-			// With the extended protocol, a snapshot would be left open, for which CREATE INDEX CONCURRENTLY waits.
-			err = tx.QueryRow(ctx, "SELECT pg_try_advisory_xact_lock(hashtextextended($1, 0))",
-				pgx.QueryExecModeSimpleProtocol, name).Scan(&ran)
-			if ran {
-				err = f(tx)
-			}
-
-			_ = tx.Rollback(ctx) // otherwise the end of the connection does it
-		}
-
-		if ran {
+		locked, err := tryWithLock(ctx, conn, name, f)
+		if locked {
 			return err
-		}
-		if err == nil {
-			err = backoff.Wait(ctx, 5*time.Millisecond, 250*time.Millisecond, attempt)
 		}
 		if err != nil {
 			return fmt.Errorf("wait for another process to finish with %s: %w", name, err)
 		}
+
+		if err := backoff.Wait(ctx, 5*time.Millisecond, 250*time.Millisecond, attempt); err != nil {
+			return fmt.Errorf("wait for another process to finish with %s: %w", name, err)
+		}
 	}
+}
+
+// tryWithLock calls f if the lock is free. If locked is true, err is the result of f.
+func tryWithLock(ctx context.Context, conn *pgx.Conn, name string, f func(lock pgx.Tx) error) (locked bool, err error) {
+	tx, err := conn.BeginTx(ctx, pgx.TxOptions{
+		BeginQuery: "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = 0",
+	})
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = tx.Rollback(ctx) }() // if this fails, closing the connection ends the transaction
+
+	// The extended protocol would leave a snapshot open, and CREATE INDEX CONCURRENTLY would wait for that snapshot.
+	err = tx.QueryRow(ctx, "SELECT pg_try_advisory_xact_lock(hashtextextended($1, 0))",
+		pgx.QueryExecModeSimpleProtocol, name).Scan(&locked)
+	if !locked {
+		return false, err
+	}
+
+	return true, f(tx)
 }

@@ -1,11 +1,11 @@
-// Package tenancy keeps a program's own SQL within one tenant, even if it never mentions tenants.
+// Package tenancy restricts an application's SQL to one tenant, even if the SQL never mentions tenants.
 //
-// Each table of a read model is renamed to all_<name>, and an updatable view takes its name. That view has the rows
+// Each table of a read model is renamed to all_<name>, and an updatable view takes its name. The view contains the rows
 // whose column tenant equals the setting cqrsflow.tenant of the SQL transaction, and new rows get that value. Events
-// and queries set it. Row-level security would not do, because it binds neither a table's owner nor a superuser, and
-// that is who most programs connect as.
+// and queries set it. Row-level security is not enough, because it applies neither to a table's owner nor to a
+// superuser, and most applications connect as one of these roles.
 //
-// Some objects bypass a view, such as a function that is bound to the table. check.sql refuses them (docs/adr/0045).
+// Some objects bypass a view, such as a function that is bound to the table. check.sql rejects them (docs/adr/0045).
 package tenancy
 
 import (
@@ -24,25 +24,28 @@ import (
 //go:embed tenants.sql
 var migration []byte
 
-// tenantsName is the name of that migration. Its number is higher than any time stamp in seconds.
+// tenantsName is the file name under which tenants.sql runs. Its number is higher than any timestamp in seconds, so it
+// runs after the application's migrations.
 const tenantsName = "999999999999999_tenants.sql"
 
 //go:embed check.sql
 var check []byte
 
-// checkName has the highest number that a migration can have, so that the check sees the objects of all others.
+// checkName has the highest number that a migration can have, so that the check sees the objects of all other
+// migrations.
 const checkName = "9223372036854775807_check_tenants.sql"
 
 // Enter sets the tenant until the end of the SQL transaction.
 const Enter = `SELECT set_config('cqrsflow.tenant', $1, true)`
 
-// Model returns a read model that applies each event within its tenant. Events without one have the tenant "", like
-// their rows.
+// Model returns a read model that applies each event within the event's tenant. Events without a tenant have the
+// tenant "", and so do their rows. The result is Parallel or Durable if m is.
 func Model(m pgmodel.ReadModel) pgmodel.ReadModel {
 	_, isParallel := m.(pgmodel.Parallel)
 	_, isQueued := m.(pgmodel.Queued)
 	_, isDurable := m.(pgmodel.Durable)
-	switch base := (model{m}); {
+	base := model{m}
+	switch {
 	case isDurable && isParallel:
 		return parallelDurable{durable{base}}
 	case isDurable: // not Queued, because shared transactions are not durable
@@ -58,7 +61,8 @@ func Model(m pgmodel.ReadModel) pgmodel.ReadModel {
 	}
 }
 
-// model has those optional methods of a read model whose zero results mean nothing. The other types add the rest.
+// model implements the optional interfaces whose zero results have no effect. The other types add the interfaces that
+// have an effect by being implemented.
 type (
 	model           struct{ pgmodel.ReadModel }
 	queued          struct{ model }
@@ -73,7 +77,8 @@ func (parallel) Parallel()        {}
 func (parallelQueued) Parallel()  {}
 func (parallelDurable) Parallel() {}
 
-// Migrations returns those of the program, followed by one that restricts their tables and one that checks the result.
+// Migrations returns the application's migrations, followed by a migration that restricts their tables and a migration
+// that checks the result.
 func (m model) Migrations() fs.FS {
 	own := m.ReadModel.Migrations()
 	names, _ := fs.Glob(own, "*.sql") // pgmodel.CheckModel has found them
@@ -90,6 +95,7 @@ func (m model) Migrations() fs.FS {
 	return all
 }
 
+// unreadableFS is a file system that always returns an error.
 type unreadableFS struct{ err error }
 
 func (u unreadableFS) Open(string) (fs.File, error) { return nil, u.err }
@@ -148,7 +154,7 @@ func (w tenantDB) SendBatch(ctx context.Context, q *pgx.Batch) pgx.BatchResults 
 	return results
 }
 
-// byTenant divides a batch wherever the tenant changes, so that the order stays.
+// byTenant divides a batch wherever the tenant changes, which preserves the order of the events.
 func byTenant(b *runner.Batch) iter.Seq2[string, *runner.Batch] {
 	return func(yield func(string, *runner.Batch) bool) {
 		for events := b.Events; len(events) > 0; {
@@ -177,7 +183,7 @@ func byTenant(b *runner.Batch) iter.Seq2[string, *runner.Batch] {
 	}
 }
 
-// Declares adds nothing, but makes a changed migration an error.
+// Declares returns the declaration of the wrapped model, if any. Implementing it makes a changed migration an error.
 func (m model) Declares() string {
 	if d, ok := m.ReadModel.(pgmodel.Declared); ok {
 		return d.Declares()
