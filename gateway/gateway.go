@@ -77,7 +77,7 @@ func serve(p *app.Process) error {
 		Streams:  p.Streams,
 		Tracer:   p.Tracer,
 		Logger:   p.Log,
-		OnAnswer: func(a proxy.Answered) {
+		OnResponse: func(a proxy.Response) {
 			requests.WithLabelValues(a.Route, a.Method, strconv.Itoa(a.Status)).Observe(a.Took.Seconds())
 		},
 	}

@@ -298,5 +298,5 @@ func TestDailyWork(t *testing.T) {
 
 	b.until(`document.querySelector("#lane-order ~ .stage b").innerText !== "0/s"`)
 	s.stop()
-	b.until(`document.getElementById("age").innerText.includes("does not answer")`)
+	b.until(`document.getElementById("age").innerText.includes("does not respond")`)
 }

@@ -11,10 +11,11 @@ import (
 	"time"
 )
 
-// catalog has the aggregates in the API's document. An aggregate that is registered there also appears in the console.
+// catalog contains the aggregates and custom queries of the API's OpenAPI document. Every aggregate in that document
+// appears in the console.
 type catalog struct {
 	Aggregates []aggregate
-	Queries    []question
+	Queries    []customQuery
 	schemas    map[string]*schema
 }
 
@@ -23,17 +24,17 @@ type aggregate struct {
 	// Name is the type in a stream's name, such as order. Plural is its name in paths.
 	Name, Plural string
 	Commands     []command
-	// Shown is set if the API returns a stream's current state without its history.
-	Shown bool
-	// Listed is set if it has a list. Filters are the parameters that the list can be filtered by, and Facets the texts
-	// whose values can be counted.
-	Listed  bool
+	// HasStateEndpoint is true if the API returns a stream's current state without its history.
+	HasStateEndpoint bool
+	// HasList is true if the aggregate has a list. Filters are the parameters that filter the list. Facets are the text
+	// fields whose values can be counted.
+	HasList bool
 	Filters []filter
 	Facets  []string
 }
 
-// question is a query that the program adds.
-type question struct {
+// customQuery is a query that the application adds to the API.
+type customQuery struct {
 	// Name is its path below /v1/.
 	Name, Summary string
 	Params        []filter
@@ -46,17 +47,17 @@ type filter struct {
 	Schema            *schema
 }
 
-// Choices returns the possible values, or nil if there are too many.
+// Choices returns the possible values, or nil if the filter has no fixed set of values.
 func (f filter) Choices() []string {
-	if f.value().Type == "boolean" {
+	if f.valueSchema().Type == "boolean" {
 		return []string{"true", "false"}
 	}
 
-	return f.value().Enum
+	return f.valueSchema().Enum
 }
 
-// value returns the schema of one value, also if the filter takes several.
-func (f filter) value() *schema {
+// valueSchema returns the schema of a single value, even if the filter accepts several values.
+func (f filter) valueSchema() *schema {
 	s := cmp.Or(f.Schema, &schema{})
 	return cmp.Or(s.Items, s)
 }
@@ -98,8 +99,8 @@ func (s *schema) UnmarshalJSON(b []byte) error {
 		return err
 	}
 
-	types, several := v.Type.([]any)
-	if !several {
+	types, isList := v.Type.([]any)
+	if !isList {
 		types = []any{v.Type}
 	}
 
@@ -118,8 +119,8 @@ func (s *schema) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// of returns the aggregate with that name, or nil.
-func (c *catalog) of(name string) *aggregate {
+// findAggregate returns the aggregate with that name, or nil.
+func (c *catalog) findAggregate(name string) *aggregate {
 	for i := range c.Aggregates {
 		if c.Aggregates[i].Name == name {
 			return &c.Aggregates[i]
@@ -129,7 +130,7 @@ func (c *catalog) of(name string) *aggregate {
 	return nil
 }
 
-func (a *aggregate) command(name string) *command {
+func (a *aggregate) findCommand(name string) *command {
 	for i := range a.Commands {
 		if a.Commands[i].Name == name {
 			return &a.Commands[i]
@@ -139,14 +140,18 @@ func (a *aggregate) command(name string) *command {
 	return nil
 }
 
-// resolve follows references.
+// maxReferences limits the length of a chain of references, because references can form a cycle.
+const maxReferences = 8
+
+// resolve follows references. It returns an empty schema if s is nil or a reference is unknown.
 func (c *catalog) resolve(s *schema) *schema {
-	for range 8 {
+	for range maxReferences {
 		if s == nil || s.Ref == "" {
 			break
 		}
 
-		s = c.schemas[s.Ref[strings.LastIndexByte(s.Ref, '/')+1:]]
+		name := s.Ref[strings.LastIndexByte(s.Ref, '/')+1:]
+		s = c.schemas[name]
 	}
 
 	if s == nil {
@@ -165,16 +170,17 @@ type catalogCache struct {
 
 const catalogAge = time.Minute
 
-// lastKnown returns the catalog without asking the API; nil if there is none yet.
-func (c *call) lastKnown() *catalog {
+// cachedCatalog returns the catalog without calling the API, or nil if no catalog has been loaded yet.
+func (c *call) cachedCatalog() *catalog {
 	cache := &c.Console.catalog
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	return cache.last
 }
 
-// known returns the catalog. If the document cannot be fetched again, it returns the previous one.
-func (c *call) known() (*catalog, error) {
+// loadCatalog returns the catalog, and fetches the document if the cache has expired. If that fails, it returns the
+// previous catalog.
+func (c *call) loadCatalog() (*catalog, error) {
 	cache := &c.Console.catalog
 	cache.mu.Lock()
 	last, at := cache.last, cache.at
@@ -184,7 +190,7 @@ func (c *call) known() (*catalog, error) {
 	}
 
 	var doc document
-	if _, err := c.ask(http.MethodGet, "/openapi.json", nil, &doc); err != nil {
+	if _, err := c.request(http.MethodGet, "/openapi.json", nil, &doc); err != nil {
 		if last != nil {
 			return last, nil
 		}
@@ -205,10 +211,10 @@ type document struct {
 	Components struct{ Schemas map[string]*schema }
 }
 
-// operations are those of a path, by method.
+// operations are the operations of a path, by method.
 type operations map[string]*operation
 
-// UnmarshalJSON implements json.Unmarshaler. It ignores what else a path can have, such as a summary.
+// UnmarshalJSON implements json.Unmarshaler. It ignores the other members of a path, such as a summary.
 func (o *operations) UnmarshalJSON(b []byte) error {
 	var v struct{ Get, Post *operation }
 	err := json.Unmarshal(b, &v)
@@ -227,7 +233,8 @@ type operation struct {
 	}
 }
 
-// catalog finds streams by the operation that lists their events, and commands by their paths.
+// catalog builds the catalog. It recognizes an aggregate by the operation that lists its events, and a command by its
+// path.
 func (d *document) catalog() *catalog {
 	c := &catalog{schemas: d.Components.Schemas}
 	for path, ops := range d.Paths {
@@ -240,18 +247,20 @@ func (d *document) catalog() *catalog {
 		}
 
 		if op := ops["get"]; op != nil && strings.HasPrefix(op.OperationID, "own_") && !strings.Contains(path, "{") {
-			c.Queries = append(c.Queries, question{
-				strings.TrimPrefix(path, "/v1/"), op.Summary,
-				slices.DeleteFunc(slices.Clone(op.Parameters), func(f filter) bool { return f.In != "query" }),
+			params := slices.DeleteFunc(slices.Clone(op.Parameters), func(f filter) bool { return f.In != "query" })
+			c.Queries = append(c.Queries, customQuery{
+				Name:    strings.TrimPrefix(path, "/v1/"),
+				Summary: op.Summary,
+				Params:  params,
 			})
 		}
 	}
 
-	slices.SortFunc(c.Queries, func(a, b question) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(c.Queries, func(a, b customQuery) int { return cmp.Compare(a.Name, b.Name) })
 	slices.SortFunc(c.Aggregates, func(a, b aggregate) int { return cmp.Compare(b.Name, a.Name) })
 	for i := range c.Aggregates {
 		a := &c.Aggregates[i]
-		a.Shown = d.Paths["/v1/"+a.Plural+"/{id}"]["get"] != nil
+		a.HasStateEndpoint = d.Paths["/v1/"+a.Plural+"/{id}"]["get"] != nil
 		for path, ops := range d.Paths {
 			name, ok := strings.CutPrefix(path, "/v1/"+a.Plural+"/{id}/")
 			op := ops["post"]
@@ -270,28 +279,35 @@ func (d *document) catalog() *catalog {
 		}
 
 		if op := d.Paths["/v1/"+a.Plural]["get"]; op != nil && op.OperationID == "list_"+a.Name {
-			a.Listed = true
-			for _, f := range op.Parameters {
-				switch {
-				case f.In != "query" || f.Name == "limit" || f.Name == "cursor":
-				case strings.HasSuffix(f.Name, ".not") || strings.HasSuffix(f.Name, ".all"):
-					// The form has one control for each field.
-				case f.Name == "facets":
-					a.Facets = f.Choices()
-				default:
-					a.Filters = append(a.Filters, f)
-				}
-			}
-
-			a.Facets = slices.DeleteFunc(slices.Clone(a.Facets), func(name string) bool {
-				return slices.ContainsFunc(a.Filters, func(f filter) bool {
-					return f.Name == name && f.value().Type == "integer"
-				})
-			})
+			a.setList(op)
 		}
 
 		slices.SortFunc(a.Commands, func(a, b command) int { return cmp.Compare(a.Name, b.Name) })
 	}
 
 	return c
+}
+
+// setList takes the filters and facets from the operation that returns the aggregate's list.
+func (a *aggregate) setList(op *operation) {
+	a.HasList = true
+	for _, param := range op.Parameters {
+		switch {
+		case param.In != "query" || param.Name == "limit" || param.Name == "cursor":
+		// These parameters are not filters.
+		case strings.HasSuffix(param.Name, ".not") || strings.HasSuffix(param.Name, ".all"):
+		// The form has one control for each field.
+		case param.Name == "facets":
+			a.Facets = param.Choices()
+		default:
+			a.Filters = append(a.Filters, param)
+		}
+	}
+
+	isInteger := func(name string) bool {
+		return slices.ContainsFunc(a.Filters, func(f filter) bool {
+			return f.Name == name && f.valueSchema().Type == "integer"
+		})
+	}
+	a.Facets = slices.DeleteFunc(slices.Clone(a.Facets), isInteger)
 }

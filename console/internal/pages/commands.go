@@ -7,31 +7,31 @@ import (
 )
 
 // outcome shows a command and its outcome.
-func (c *Console) outcome(p *call) error {
-	a, id, err := p.aggregate()
+func (c *call) outcome() error {
+	agg, id, err := c.aggregate()
 	if err != nil {
 		return err
 	}
 
-	command := p.r.URL.Query().Get("command")
+	command := c.r.URL.Query().Get("command")
 	if command == "" {
-		return p.redirect(Root + "/streams/" + a.Name + "/" + url.PathEscape(id))
+		return c.redirect(Root + "/streams/" + agg.Name + "/" + url.PathEscape(id))
 	}
 
-	var o outcome
-	if err := p.get("/v1/"+a.Plural+"/"+url.PathEscape(id)+"/commands/"+url.PathEscape(command)+"?content=true",
-		&o); err != nil {
+	var result outcome
+	path := "/v1/" + agg.Plural + "/" + url.PathEscape(id) + "/commands/" + url.PathEscape(command)
+	if err := c.get(path+"?content=true", &result); err != nil {
 		return err
 	}
 
-	return p.render("outcome", page{
+	return c.render("outcome", page{
 		Title:  "Command",
-		Active: a.Plural,
-		Data:   outcomeData{Aggregate: a, ID: id, Outcome: &o},
+		Active: agg.Plural,
+		Data:   outcomeData{Aggregate: agg, ID: id, Outcome: &result},
 	})
 }
 
-// outcome is the API's answer to a command, whether it was accepted or not.
+// outcome is the API's response to a command, whether it was accepted or not.
 type outcome struct {
 	CommandID, Outcome, Position string
 	Version                      int64
@@ -43,26 +43,26 @@ type outcome struct {
 	}
 	State  json.RawMessage
 	Behind []string
-	// These are set if it was not accepted.
+	// These fields are set if the command was not accepted.
 	Code, Title, Detail string
 	Status              int
 	Errors              []fieldError
 	Replayed            bool `json:"-"`
-	// Sent is the command itself, if the log still has it.
-	Sent *sent
+	// Sent is the command itself, if the log still contains it.
+	Sent *sentCommand
 }
 
-// sent is a command as its sender published it.
-type sent struct {
+// sentCommand is a command as its sender published it.
+type sentCommand struct {
 	Type, Principal, CorrelationID string
 	Time                           time.Time
 	Data                           json.RawMessage
 }
 
 // Lines returns the command's body.
-func (s *sent) Lines() []line { return plainLines(parseTree(s.Data)) }
+func (s *sentCommand) Lines() []line { return plainLines(parseTree(s.Data)) }
 
-// Lines returns the state after the command, or the one in which it was refused.
+// Lines returns the state after the command, or the state in which the command was rejected.
 func (o *outcome) Lines() []line { return plainLines(parseTree(o.State).without("id", "version")) }
 
 type outcomeData struct {

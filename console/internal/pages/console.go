@@ -16,22 +16,23 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
-// Root is the path of all pages except those that links in mails lead to (see Links).
+// Root is the path prefix of all pages, except for the targets of links in emails (see Links).
 const Root = "/console"
 
 // Config configures a Console.
 type Config struct {
-	// API is the gateway, which answers the console's requests. Required.
+	// API is the gateway, which handles the console's requests. Required.
 	API http.Handler
 	// Keys encrypt the cookies. They are required, and must be the same for all consoles behind one address.
 	Keys secret.Keys
-	// Providers are those of OpenID Connect with which users can log in. Each has a Console.
+	// Providers are the OpenID Connect providers with which users can log in. The Console field of each provider must
+	// be set.
 	Providers []*token.Provider
-	// Login is the program's own login, for browsers without a session. Optional.
+	// Login is the application's custom login. It identifies browsers that have no session. Optional.
 	Login func(*http.Request) (principal.Principal, error)
-	// WithoutAccounts leaves out what is for users with an account of cqrsflow's own.
+	// WithoutAccounts hides the pages and links of the built-in accounts feature.
 	WithoutAccounts bool
-	// WithoutExperiments leaves out the experiments.
+	// WithoutExperiments hides the experiments.
 	WithoutExperiments bool
 	// Product is the name shown on the pages. Default cqrsflow.
 	Product string
@@ -44,14 +45,14 @@ type Config struct {
 }
 
 // Console is an http.Handler that serves all pages. It is safe for concurrent use. It must be behind a gateway or
-// auth.Origins, which refuse forms from pages of other sites.
+// auth.Origins, which reject forms from pages of other sites.
 type Console struct {
 	cfg     Config
 	client  *http.Client
 	keys    secret.Keys
 	views   views
 	catalog catalogCache
-	// renewals are those of providers' tokens.
+	// renewals caches recently renewed tokens of OpenID Connect providers.
 	renewals renewals
 	handler  http.Handler
 }
@@ -97,49 +98,50 @@ func New(cfg Config) (*Console, error) {
 // ServeHTTP implements http.Handler.
 func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) { c.handler.ServeHTTP(w, r) }
 
-// pagePolicy allows no content from other sites, no script but the console's own file, and no frames around its pages.
-const pagePolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src " +
-	"'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'"
+// contentSecurityPolicy forbids content from other sites, all scripts except the console's script file, and embedding
+// the pages in frames.
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; " +
+	"connect-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'"
 
 // maxForm is the size limit of a form's body, in bytes.
 const maxForm = 1 << 20
 
 func (c *Console) routes() http.Handler {
 	mux := http.NewServeMux()
-	open := func(pattern string, h func(*call) error) {
+	public := func(pattern string, h func(*call) error) {
 		mux.Handle(pattern, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { c.serve(w, r, h) }))
 	}
-	private := func(pattern string, h func(*call) error) { open(pattern, signedIn(h)) }
-	open("GET "+Root+"/assets/{name}", c.asset)
-	open("GET "+Root+"/login", c.loginPage)
-	open("POST "+Root+"/login", c.login)
-	open("GET "+Root+"/login/code", c.codePage)
-	open("POST "+Root+"/login/code", c.code)
-	open("GET "+with+"{provider}", c.loginWith)
-	open("POST "+Root+"/logout", c.logout)
-	open("GET "+Links+"/{page}", c.link)
-	open("POST "+Links+"/{page}", c.followLink)
+	private := func(pattern string, h func(*call) error) { public(pattern, requireLogin(h)) }
+	public("GET "+Root+"/assets/{name}", (*call).asset)
+	public("GET "+Root+"/login", (*call).loginPage)
+	public("POST "+Root+"/login", (*call).login)
+	public("GET "+Root+"/login/code", (*call).codePage)
+	public("POST "+Root+"/login/code", (*call).submitCode)
+	public("GET "+providerLoginPath+"{provider}", (*call).loginWithProvider)
+	public("POST "+Root+"/logout", (*call).logout)
+	public("GET "+Links+"/{page}", (*call).link)
+	public("POST "+Links+"/{page}", (*call).followLink)
 
-	private("GET "+Root+"/{$}", c.home)
-	private("GET "+Root+"/find", c.find)
-	private("GET "+Root+"/pipeline/{name}", c.consumerPage)
-	private("GET "+Root+"/pipeline/{name}/commands", c.flowPage)
-	private("POST "+Root+"/pipeline/{name}/{action}", c.repair)
-	private("GET "+Root+"/streams/{aggregate}/{id}", c.stream)
-	private("GET "+Root+"/outcomes/{aggregate}/{id}", c.outcome)
-	private("GET "+Root+"/related", c.related)
-	private("GET "+Root+"/send", c.sendPage)
-	private("POST "+Root+"/send", c.send)
-	private("GET "+Root+"/lists/{aggregate}", c.list)
-	private("GET "+Root+"/queries/{query...}", c.query)
-	private("GET "+Root+"/experiments", c.experiments)
-	private("GET "+Root+"/experiments/{id}", c.experiment)
-	private("GET "+Root+"/users", c.users)
-	private("GET "+Root+"/users/{id}", c.user)
-	private("POST "+Root+"/users/{id}/{action}", c.administer)
-	private("GET "+Root+"/account", c.account)
-	private("POST "+Root+"/account/{action}", c.changeAccount)
-	open(Root+"/", signedIn(func(*call) error { return notFound("This page does not exist.") }))
+	private("GET "+Root+"/{$}", (*call).home)
+	private("GET "+Root+"/find", (*call).find)
+	private("GET "+Root+"/pipeline/{name}", (*call).consumerPage)
+	private("GET "+Root+"/pipeline/{name}/commands", (*call).flowPage)
+	private("POST "+Root+"/pipeline/{name}/{action}", (*call).repair)
+	private("GET "+Root+"/streams/{aggregate}/{id}", (*call).stream)
+	private("GET "+Root+"/outcomes/{aggregate}/{id}", (*call).outcome)
+	private("GET "+Root+"/related", (*call).related)
+	private("GET "+Root+"/send", (*call).sendPage)
+	private("POST "+Root+"/send", (*call).send)
+	private("GET "+Root+"/lists/{aggregate}", (*call).list)
+	private("GET "+Root+"/queries/{query...}", (*call).query)
+	private("GET "+Root+"/experiments", (*call).experiments)
+	private("GET "+Root+"/experiments/{id}", (*call).experiment)
+	private("GET "+Root+"/users", (*call).users)
+	private("GET "+Root+"/users/{id}", (*call).user)
+	private("POST "+Root+"/users/{id}/{action}", (*call).administer)
+	private("GET "+Root+"/account", (*call).account)
+	private("POST "+Root+"/account/{action}", (*call).changeAccount)
+	private(Root+"/", func(*call) error { return notFound("This page does not exist.") })
 	mux.Handle("GET "+Root, http.RedirectHandler(Root+"/", http.StatusSeeOther))
 	mux.Handle("GET /{$}", http.RedirectHandler(Root+"/", http.StatusSeeOther)) // a gateway has no other page there
 	return mux
@@ -150,42 +152,44 @@ type call struct {
 	*Console
 	w http.ResponseWriter
 	r *http.Request
-	// session is the user's session, or nil if nobody is logged in. changed means that its cookie must be sent again.
-	session *session
-	changed bool
+	// session is the user's session, or nil if no user is logged in. sessionChanged is true if the session cookie must
+	// be sent again.
+	session        *session
+	sessionChanged bool
 	// device is the cookie by which the API recognizes this browser, if the API has just set one; otherwise nil.
 	device *http.Cookie
-	// refreshed is set once this request has got new tokens. It gets them only once.
+	// refreshed is true once this request has obtained new tokens. A request refreshes the tokens at most once.
 	refreshed bool
 }
 
 // serve runs a handler, and turns errors and panics into pages.
 func (c *Console) serve(w http.ResponseWriter, r *http.Request, handle func(*call) error) {
 	h := w.Header()
-	h.Set("Content-Security-Policy", pagePolicy)
+	h.Set("Content-Security-Policy", contentSecurityPolicy)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
-	p := &call{Console: c, w: w, r: r}
-	p.session = p.readSession()
-	if p.session == nil {
-		p.session = p.ownLogin()
+	current := &call{Console: c, w: w, r: r}
+	current.session = current.readSession()
+	if current.session == nil {
+		current.session = current.customLoginSession()
 	}
 
-	if err := p.run(handle); err != nil {
-		p.fail(err)
+	if err := current.run(handle); err != nil {
+		current.fail(err)
 	}
 }
 
+// run calls the handler, and converts a panic to an error.
 func (c *call) run(handle func(*call) error) (err error) {
 	defer func() {
-		if p := recover(); p != nil {
-			if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
-				panic(p)
+		if recovered := recover(); recovered != nil {
+			if err, ok := recovered.(error); ok && errors.Is(err, http.ErrAbortHandler) {
+				panic(recovered)
 			}
 
-			c.cfg.Logger.Error("page panicked", "method", c.r.Method, "path", c.r.URL.Path, "panic", p,
+			c.cfg.Logger.Error("page panicked", "method", c.r.Method, "path", c.r.URL.Path, "panic", recovered,
 				"stack", string(debug.Stack()))
 			err = errors.New("panicked")
 		}
@@ -193,11 +197,13 @@ func (c *call) run(handle func(*call) error) (err error) {
 	return handle(c)
 }
 
-// signedIn sends users who are not logged in to the login page, which brings them back afterwards.
-func signedIn(handle func(*call) error) func(*call) error {
+// requireLogin redirects users who are not logged in to the login page. After the login, they return to the requested
+// page.
+func requireLogin(handle func(*call) error) func(*call) error {
 	return func(c *call) error {
+		onlyCustomLogin := c.cfg.Login != nil && c.cfg.WithoutAccounts && len(c.cfg.Providers) == 0
 		switch {
-		case c.session == nil && c.cfg.Login != nil && c.cfg.WithoutAccounts && len(c.cfg.Providers) == 0:
+		case c.session == nil && onlyCustomLogin:
 			return &problem{
 				Status: http.StatusUnauthorized,
 				Code:   "unauthenticated",
@@ -210,7 +216,7 @@ func signedIn(handle func(*call) error) func(*call) error {
 
 		err := handle(c)
 		if errors.Is(err, errSessionEnded) {
-			c.session, c.changed = nil, true
+			c.session, c.sessionChanged = nil, true
 			return c.toLogin("ended")
 		}
 
@@ -218,17 +224,17 @@ func signedIn(handle func(*call) error) func(*call) error {
 	}
 }
 
-// toLogin redirects to the login page. why is a key of reasons, or empty.
-func (c *call) toLogin(why string) error {
-	q := url.Values{}
+// toLogin redirects to the login page. reason is a key of loginMessages, or empty.
+func (c *call) toLogin(reason string) error {
+	query := url.Values{}
 	if c.r.Method == http.MethodGet && c.r.URL.Path != Root+"/" {
-		q.Set("next", c.r.URL.RequestURI())
+		query.Set("next", c.r.URL.RequestURI())
 	}
-	if why != "" {
-		q.Set("why", why)
+	if reason != "" {
+		query.Set("why", reason)
 	}
 
-	return c.redirect(strings.TrimSuffix(Root+"/login?"+q.Encode(), "?"))
+	return c.redirect(strings.TrimSuffix(Root+"/login?"+query.Encode(), "?"))
 }
 
 // redirect sends the browser to another page, with GET.

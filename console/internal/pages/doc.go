@@ -1,7 +1,7 @@
-// Package pages serves cqrsflow's web pages: streams with their events and the states between them, read models,
-// forms for commands, users and experiments. Pages are rendered on the server. The small script only saves clicks.
+// Package pages serves cqrsflow's web pages: streams with their events and the states between them, read models, forms
+// for commands, users and experiments. Pages are rendered on the server. The script is optional and only saves clicks.
 //
 // The console has no permissions of its own. It sends every request to the public API, through the gateway, with the
-// access token of the logged-in user. If the API refuses something, the page shows its answer. The tokens are in a
-// cookie that only the console can decrypt (see session), so several consoles only need to share its key.
+// access token of the logged-in user. If the API rejects a request, the page shows the API's response. The tokens are
+// in a cookie that only the console can decrypt (see session), so several consoles only need to share its key.
 package pages

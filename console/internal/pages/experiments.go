@@ -19,17 +19,17 @@ type listedExperiment struct {
 }
 
 // experiments shows the list of experiments.
-func (c *Console) experiments(p *call) error {
-	ask := url.Values{"limit": {"50"}}
-	if cursor := p.r.URL.Query().Get("cursor"); cursor != "" {
-		ask.Set("cursor", cursor)
+func (c *call) experiments() error {
+	query := url.Values{"limit": {"50"}}
+	if cursor := c.r.URL.Query().Get("cursor"); cursor != "" {
+		query.Set("cursor", cursor)
 	}
 
 	var list struct {
 		Items  []listedExperiment
 		Cursor string
 	}
-	if err := p.get("/v1/experiments?"+ask.Encode(), &list); err != nil {
+	if err := c.get("/v1/experiments?"+query.Encode(), &list); err != nil {
 		return err
 	}
 
@@ -38,7 +38,7 @@ func (c *Console) experiments(p *call) error {
 		next = Root + "/experiments?" + url.Values{"cursor": {list.Cursor}}.Encode()
 	}
 
-	return p.render("experiments", page{
+	return c.render("experiments", page{
 		Title:  "Experiments",
 		Active: "experiments",
 		Data:   map[string]any{"Items": list.Items, "Next": next},
@@ -66,35 +66,36 @@ func (r *results) Lines() ([]line, error) {
 
 // Chart shows the relative differences and their intervals.
 func (r *results) Chart() template.HTML {
-	var all []svgchart.Estimate
-	for _, m := range r.Metrics {
-		if x := m.Relative; x != nil {
-			all = append(all, svgchart.Estimate{
-				Label: m.Metric.Name,
-				Low:   x.Low,
-				Value: x.Value,
-				High:  x.High,
-				Text:  fmt.Sprintf("%+.1f %%", x.Value*100),
+	var estimates []svgchart.Estimate
+	for _, metric := range r.Metrics {
+		if relative := metric.Relative; relative != nil {
+			estimates = append(estimates, svgchart.Estimate{
+				Label: metric.Metric.Name,
+				Low:   relative.Low,
+				Value: relative.Value,
+				High:  relative.High,
+				Text:  fmt.Sprintf("%+.1f %%", relative.Value*100),
 			})
 		}
 	}
 
-	if len(all) == 0 {
+	if len(estimates) == 0 {
 		return ""
 	}
 
-	return svgchart.Estimates("Differences from the control, with their intervals", 0, all, func(v float64) string {
-		return fmt.Sprintf("%+.0f %%", v*100)
-	})
+	return svgchart.Estimates("Differences from the control, with their intervals",
+		0, estimates, func(v float64) string {
+			return fmt.Sprintf("%+.0f %%", v*100)
+		})
 }
 
 // experiment shows an experiment's results, or its plan if it has not started.
-func (c *Console) experiment(p *call) error {
+func (c *call) experiment() error {
 	r := &results{}
-	if err := p.get("/v1/experiments/"+url.PathEscape(p.r.PathValue("id"))+"/results", r); err != nil {
+	if err := c.get("/v1/experiments/"+url.PathEscape(c.r.PathValue("id"))+"/results", r); err != nil {
 		return err
 	}
 
-	r.Experiment = cmp.Or(r.Experiment, p.r.PathValue("id"))
-	return p.render("experiment", page{Title: "experiment/" + r.Experiment, Active: "experiments", Data: r})
+	r.Experiment = cmp.Or(r.Experiment, c.r.PathValue("id"))
+	return c.render("experiment", page{Title: "experiment/" + r.Experiment, Active: "experiments", Data: r})
 }

@@ -1,6 +1,7 @@
 package pages
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -12,7 +13,7 @@ import (
 
 // field is a part of a form: an input, or a group of fields.
 type field struct {
-	// Path is its place in the body, such as lines[0].sku, and the input's name.
+	// Path is the field's place in the body, such as lines[0].sku. It is also the name of the input.
 	Path, Label, About string
 	// Kind is text, area, number, yes, choice, json, group or list.
 	Kind     string
@@ -29,14 +30,17 @@ func (c *catalog) fields(s *schema, value any) []field {
 	return c.members(s, value, "", 0)
 }
 
-// deepest limits the depth of forms, for messages that contain themselves.
-const deepest = 5
+// maxFormDepth limits the nesting of forms, because a message can contain itself.
+const maxFormDepth = 5
+
+// maxInputLength is the longest maxLength for which a string gets a single-line input instead of a text area.
+const maxInputLength = 1000
 
 func (c *catalog) members(s *schema, value any, path string, depth int) []field {
 	members, _ := value.(map[string]any)
 	var out []field
-	for _, name := range c.order(s) {
-		f := c.field(s.Properties[name], members[name], member(path, name), depth)
+	for _, name := range c.fieldOrder(s) {
+		f := c.field(s.Properties[name], members[name], memberPath(path, name), depth)
 		f.Label = name
 		f.Required = slices.Contains(s.Required, name)
 		out = append(out, f)
@@ -45,8 +49,8 @@ func (c *catalog) members(s *schema, value any, path string, depth int) []field 
 	return out
 }
 
-// member returns the path of an object's member.
-func member(path, name string) string {
+// memberPath returns the path of an object's member.
+func memberPath(path, name string) string {
 	if path == "" {
 		return name
 	}
@@ -54,105 +58,105 @@ func member(path, name string) string {
 	return path + "." + name
 }
 
-// order returns the fields' names: required ones first, then others that take one line, then lists and groups.
-func (c *catalog) order(s *schema) []string {
-	rank := func(name string) string {
+// fieldOrder returns the fields' names: required ones first, then others that take one line, then lists and groups.
+func (c *catalog) fieldOrder(s *schema) []string {
+	rank := func(name string) int {
 		kind := c.resolve(s.Properties[name]).Type
 		switch {
 		case kind == "object" || kind == "array":
-			return "2"
+			return 2
 		case slices.Contains(s.Required, name):
-			return "0"
+			return 0
 		}
 
-		return "1"
+		return 1
 	}
 	return slices.SortedFunc(maps.Keys(s.Properties), func(a, b string) int {
-		return strings.Compare(rank(a)+a, rank(b)+b)
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a, b))
 	})
 }
 
 func (c *catalog) field(ref *schema, value any, path string, depth int) field {
 	s := c.resolve(ref)
-	f := field{Path: path, About: s.Description, Kind: "text", Pattern: s.Pattern, Choices: s.Enum}
+	result := field{Path: path, About: s.Description, Kind: "text", Pattern: s.Pattern, Choices: s.Enum}
 	if ref.Description != "" {
-		f.About = ref.Description
+		result.About = ref.Description
 	}
 
 	switch {
-	case s.Type == "object" && len(s.Properties) > 0 && depth < deepest:
-		f.Kind = "group"
-		f.Fields = c.members(s, value, path, depth+1)
-		return f
-	case s.Type == "array" && depth < deepest:
+	case s.Type == "object" && len(s.Properties) > 0 && depth < maxFormDepth:
+		result.Kind = "group"
+		result.Fields = c.members(s, value, path, depth+1)
+		return result
+	case s.Type == "array" && depth < maxFormDepth:
 		items, _ := value.([]any)
 		if len(items) == 0 {
 			items = []any{nil}
 		}
 
-		f.Kind = "list"
+		result.Kind = "list"
 		for i, item := range items {
-			at := fmt.Sprintf("%s[%d]", path, i)
-			one := c.field(s.Items, item, at, depth+1)
-			one.Label = strconv.Itoa(i + 1)
-			f.Fields = append(f.Fields, one)
+			itemPath := fmt.Sprintf("%s[%d]", path, i)
+			itemField := c.field(s.Items, item, itemPath, depth+1)
+			itemField.Label = strconv.Itoa(i + 1)
+			result.Fields = append(result.Fields, itemField)
 		}
 
-		return f
+		return result
 	case s.Type == "object" || s.Type == "array" || s.Type == "": // the user types JSON
-		f.Kind = "json"
-		if text, ok := value.(typed); ok {
-			f.Value = string(text)
+		result.Kind = "json"
+		if text, ok := value.(userInput); ok {
+			result.Value = string(text)
 		} else if value != nil {
-			b, _ := json.Marshal(value) // it was JSON
-			f.Value = string(b)
+			b, _ := json.Marshal(value) // the value was decoded from JSON, so it can be encoded
+			result.Value = string(b)
 		}
 
-		return f
+		return result
 	case len(s.Enum) > 0:
-		f.Kind = "choice"
+		result.Kind = "choice"
 	case s.Type == "boolean":
-		f.Kind = "yes"
+		result.Kind = "yes"
 	case s.Type == "integer", s.Type == "number":
-		f.Kind = "number"
+		result.Kind = "number"
 		if s.Minimum != nil {
-			f.Min = strconv.FormatFloat(*s.Minimum, 'f', -1, 64)
+			result.Min = strconv.FormatFloat(*s.Minimum, 'f', -1, 64)
 		}
 		if s.Maximum != nil {
-			f.Max = strconv.FormatFloat(*s.Maximum, 'f', -1, 64)
+			result.Max = strconv.FormatFloat(*s.Maximum, 'f', -1, 64)
 		}
-	case s.MaxLength != nil && *s.MaxLength > 1000:
-		f.Kind = "area"
+	case s.MaxLength != nil && *s.MaxLength > maxInputLength:
+		result.Kind = "area"
 	}
 
 	if value != nil {
-		f.Value = fmt.Sprint(value)
+		result.Value = fmt.Sprint(value)
 	}
 
-	return f
+	return result
 }
 
-// typed is what the user typed into a field. It may not be valid.
-type typed string
+// userInput is the text that the user typed into a field. It may be invalid.
+type userInput string
 
-// filled returns the form's text in the shape of a message, with nil for empty fields. The list that the button "more"
-// names gets one more item.
-func (c *catalog) filled(s *schema, form url.Values, path string) any {
-	deep := strings.Count(path, ".")+strings.Count(path, "[") >= deepest
+// readForm returns the form's inputs in the shape of a message, with nil for empty fields. If the user pressed the
+// "more" button of a list, that list gets one more item.
+func (c *catalog) readForm(s *schema, form url.Values, path string) any {
+	tooDeep := strings.Count(path, ".")+strings.Count(path, "[") >= maxFormDepth
 	switch {
-	case s.Type == "object" && len(s.Properties) > 0 && !deep:
+	case s.Type == "object" && len(s.Properties) > 0 && !tooDeep:
 		out := map[string]any{}
 		for name, ref := range s.Properties {
-			out[name] = c.filled(c.resolve(ref), form, member(path, name))
+			out[name] = c.readForm(c.resolve(ref), form, memberPath(path, name))
 		}
 
 		return out
-	case s.Type == "array" && !deep:
-		return c.filledItems(s, form, path)
+	case s.Type == "array" && !tooDeep:
+		return c.readFormItems(s, form, path)
 	}
 
 	if text := strings.TrimSpace(form.Get(path)); text != "" {
-		return typed(text)
+		return userInput(text)
 	}
 
 	return nil
@@ -161,14 +165,14 @@ func (c *catalog) filled(s *schema, form url.Values, path string) any {
 // maxItems is how many items a list in a form can have.
 const maxItems = 1000
 
-func (c *catalog) filledItems(s *schema, form url.Values, path string) (out []any) {
+func (c *catalog) readFormItems(s *schema, form url.Values, path string) (out []any) {
 	for i := range maxItems {
-		at := fmt.Sprintf("%s[%d]", path, i)
-		if !hasPrefix(form, at) {
+		itemPath := fmt.Sprintf("%s[%d]", path, i)
+		if !hasPrefix(form, itemPath) {
 			break
 		}
 
-		out = append(out, c.filled(c.resolve(s.Items), form, at))
+		out = append(out, c.readForm(c.resolve(s.Items), form, itemPath))
 	}
 
 	if form.Get("more") == path {
@@ -188,57 +192,59 @@ func hasPrefix(form url.Values, path string) bool {
 	return false
 }
 
-// value converts what was typed to JSON values. It leaves out empty fields, and returns nil if all are empty.
-func (c *catalog) value(s *schema, in any, path string) (any, []fieldError) {
+// toJSON converts the result of readForm to JSON values. It leaves out empty fields, and returns nil if all fields are
+// empty.
+func (c *catalog) toJSON(s *schema, in any, path string) (any, []fieldError) {
 	switch in := in.(type) {
-	case typed:
-		v, wrong := s.parse(string(in))
-		if wrong != "" {
-			return nil, []fieldError{{path, wrong}}
+	case userInput:
+		v, message := s.parse(string(in))
+		if message != "" {
+			return nil, []fieldError{{Field: path, Message: message}}
 		}
 
 		return v, nil
 	case map[string]any:
-		out, wrong := map[string]any{}, []fieldError(nil)
-		for _, name := range c.order(s) {
-			v, errs := c.value(c.resolve(s.Properties[name]), in[name], member(path, name))
-			wrong = append(wrong, errs...)
+		out := map[string]any{}
+		var invalid []fieldError
+		for _, name := range c.fieldOrder(s) {
+			v, errs := c.toJSON(c.resolve(s.Properties[name]), in[name], memberPath(path, name))
+			invalid = append(invalid, errs...)
 			if v != nil {
 				out[name] = v
 			}
 		}
 
 		if len(out) > 0 {
-			return out, wrong
+			return out, invalid
 		}
 
-		return nil, wrong
+		return nil, invalid
 	case []any:
 		var out []any
-		var wrong []fieldError
+		var invalid []fieldError
 		for i, item := range in {
-			v, errs := c.value(c.resolve(s.Items), item, fmt.Sprintf("%s[%d]", path, i))
-			wrong = append(wrong, errs...)
+			v, errs := c.toJSON(c.resolve(s.Items), item, fmt.Sprintf("%s[%d]", path, i))
+			invalid = append(invalid, errs...)
 			if v != nil {
 				out = append(out, v)
 			}
 		}
 
 		if len(out) > 0 {
-			return out, wrong
+			return out, invalid
 		}
 
-		return nil, wrong
+		return nil, invalid
 	}
 
 	return nil, nil
 }
 
-// parse converts the text of a field, or returns what is wrong with it.
-func (s *schema) parse(text string) (v any, wrong string) {
+// parse converts the text of a field, or returns an error message for the user.
+func (s *schema) parse(text string) (v any, message string) {
 	switch s.Type {
 	case "integer", "number":
-		n, ok := number(text)
+		n, ok := parseNumber(text)
 		if !ok {
 			return nil, "must be a number"
 		}
@@ -257,8 +263,8 @@ func (s *schema) parse(text string) (v any, wrong string) {
 	return text, ""
 }
 
-// number returns the text as a JSON number. People also type .5 or +5.
-func number(text string) (json.Number, bool) {
+// parseNumber returns the text as a JSON number. It also accepts forms that JSON forbids, such as .5 and +5.
+func parseNumber(text string) (json.Number, bool) {
 	f, err := strconv.ParseFloat(text, 64)
 	if err != nil {
 		return "", false

@@ -11,26 +11,26 @@ import (
 	"time"
 )
 
-// pipeline is the API's answer to GET /v1/pipeline.
+// pipeline is the API's response to GET /v1/pipeline.
 type pipeline struct {
 	Time       time.Time
 	Aggregates []flow
 	Consumers  []consumer
 }
 
-// flow is how the commands of an aggregate type become events.
+// flow contains the statistics of command processing for one aggregate type.
 type flow struct {
 	Aggregate        string
 	Commands, Events float64
 	P50, P99         float64
 	Minute           []int
 	Waiting          int64
-	Refused          int
+	Rejected         int `json:"refused"`
 	Partitions       []partition
-	Refusals         []struct {
+	Rejections       []struct {
 		Stream, CommandID, Command, Code, Detail string
 		Time                                     time.Time
-	}
+	} `json:"refusals"`
 }
 
 type partition struct {
@@ -39,14 +39,14 @@ type partition struct {
 	Lag       int64
 }
 
-// consumer reads events.
+// consumer is the status of an event consumer, such as a projection or a reactor.
 type consumer struct {
 	Name, Kind     string
 	Running        bool
-	Reads          []reading
+	Reads          []consumerInput
 	Lag            int64
 	Rate, P50, P99 float64
-	Parked         int
+	DeadLettered   int `json:"parked"` // the number of dead-lettered streams
 	Streams        []struct {
 		Aggregate, Stream, Reason string
 		Events                    int
@@ -57,39 +57,43 @@ type consumer struct {
 	Rebuildable bool
 }
 
-type reading struct {
+type consumerInput struct {
 	Aggregate  string
 	Lag        int64
 	Partitions []partition
 }
 
-// noticed is the lag from which on a stage counts as behind. Below that, it is at work.
-const noticed = 100
+// lagThreshold is the lag, in records, at which a stage counts as behind. A smaller lag is normal.
+const lagThreshold = 100
 
-// State is a word for how the consumer is: stopped, parked, behind or fine.
+// liveInterval is the time between two refreshes of a live page, in seconds.
+const liveInterval = 2
+
+// State returns the consumer's health: stopped, dead-lettered, behind or fine.
 func (c *consumer) State() string {
 	switch {
 	case !c.Running:
 		return "stopped"
-	case c.Parked > 0:
-		return "parked"
-	case c.Lag >= noticed:
+	case c.DeadLettered > 0:
+		return "dead-lettered"
+	case c.Lag >= lagThreshold:
 		return "behind"
 	}
 
 	return "fine"
 }
 
-// Left returns the seconds until the consumer has caught up, as text; empty if it gets no closer.
-func (c *consumer) Left() string {
+// TimeLeft returns the estimated time until the consumer has caught up, as text. It is empty if the consumer makes no
+// progress.
+func (c *consumer) TimeLeft() string {
 	if c.Rate < 1 {
 		return ""
 	}
 
-	return duration(float64(c.Lag) / c.Rate)
+	return formatDuration(float64(c.Lag) / c.Rate)
 }
 
-// Percent returns how much of the new version is there.
+// Percent returns the progress of the rebuild, or 0 if there is no rebuild.
 func (c *consumer) Percent() int64 {
 	if c.Rebuild == nil || c.Rebuild.Total == 0 {
 		return 0
@@ -98,12 +102,12 @@ func (c *consumer) Percent() int64 {
 	return 100 * c.Rebuild.Done / c.Rebuild.Total
 }
 
-// State is a word for how deciding works: stopped, behind or fine.
+// State returns the health of command processing: stopped, behind or fine.
 func (f *flow) State() string {
 	switch {
 	case slices.ContainsFunc(f.Partitions, func(p partition) bool { return p.Owner == "" }):
 		return "stopped"
-	case f.Waiting >= noticed:
+	case f.Waiting >= lagThreshold:
 		return "behind"
 	}
 
@@ -112,173 +116,186 @@ func (f *flow) State() string {
 
 // Line returns the events of the last minute as the points of a line, from 0,0 to 100,20.
 func (f *flow) Line() string {
-	most := max(1, slices.Max(append([]int{1}, f.Minute...)))
+	peak := max(1, slices.Max(append([]int{1}, f.Minute...)))
 	var b strings.Builder
 	for i, n := range f.Minute {
-		fmt.Fprintf(&b, "%d,%d ", i*100/max(1, len(f.Minute)-1), 19-18*n/most)
+		fmt.Fprintf(&b, "%d,%d ", i*100/max(1, len(f.Minute)-1), 19-18*n/peak)
 	}
 
 	return strings.TrimSpace(b.String())
 }
 
-// lane is an aggregate type with everything that reads its events.
+// lane is an aggregate type with all consumers of its events.
 type lane struct {
 	*flow
-	Known     *aggregate
-	Consumers []inLane
+	CatalogEntry *aggregate
+	Consumers    []laneConsumer
 }
 
-// inLane is a consumer with its lag in a lane.
-type inLane struct {
+// laneConsumer is a consumer with its lag in a lane.
+type laneConsumer struct {
 	*consumer
-	Here int64
+	LaneLag int64
 }
 
-// concern is something that needs attention, with the page that says more.
+// concern is a condition that needs attention, with a link to the details.
 type concern struct{ State, Text, Link string }
 
 type homeData struct {
-	Known    *catalog
+	Catalog  *catalog
 	Lanes    []lane
 	Concerns []concern
 	Problem  *problem
 }
 
-// home shows the pipeline at work, and leads to everything else that the program has.
-func (c *Console) home(p *call) error {
-	known, err := p.known()
+// home shows the status of the pipeline, and links to the application's lists and queries.
+func (c *call) home() error {
+	known, err := c.loadCatalog()
 	if err != nil {
 		return err
 	}
 
-	d := &homeData{Known: known}
+	data := &homeData{Catalog: known}
 	live := 0
-	if p.session.Sees("pipeline") {
-		live = 2
-		var all pipeline
-		err = p.get("/v1/pipeline", &all)
-		// no role api with it, or other policies
-		if errors.As(err, &d.Problem) &&
-			(d.Problem.Status == http.StatusNotFound || d.Problem.Status == http.StatusForbidden) {
-			d.Problem, live = nil, 0
-		} else if err != nil && d.Problem == nil {
+	if c.session.Sees("pipeline") {
+		live = liveInterval
+		var status pipeline
+		err = c.get("/v1/pipeline", &status)
+		// The endpoint is missing if no process with the role api serves it, and custom policies may forbid it.
+		if errors.As(err, &data.Problem) &&
+			(data.Problem.Status == http.StatusNotFound || data.Problem.Status == http.StatusForbidden) {
+			data.Problem, live = nil, 0
+		} else if err != nil && data.Problem == nil {
 			return err
 		}
 
-		d.draw(&all)
+		data.addLanes(&status)
 	}
 
-	return p.render("home", page{Title: "Overview", Active: "home", Live: live, Data: d})
+	return c.render("home", page{Title: "Overview", Active: "home", Live: live, Data: data})
 }
 
-// draw sorts what the API reports into lanes, those of the program first.
-func (d *homeData) draw(all *pipeline) {
-	for i := range all.Aggregates {
-		f := &all.Aggregates[i]
-		l := lane{flow: f, Known: d.Known.of(f.Aggregate)}
-		for j := range all.Consumers {
-			for _, r := range all.Consumers[j].Reads {
+// addLanes groups the pipeline's status into lanes, and collects the concerns. The application's aggregates, which have
+// lists, come first.
+func (d *homeData) addLanes(status *pipeline) {
+	for i := range status.Aggregates {
+		f := &status.Aggregates[i]
+		l := lane{flow: f, CatalogEntry: d.Catalog.findAggregate(f.Aggregate)}
+		for j := range status.Consumers {
+			for _, r := range status.Consumers[j].Reads {
 				if r.Aggregate == f.Aggregate {
-					l.Consumers = append(l.Consumers, inLane{&all.Consumers[j], r.Lag})
+					l.Consumers = append(l.Consumers, laneConsumer{&status.Consumers[j], r.Lag})
 				}
 			}
 		}
 
 		d.Lanes = append(d.Lanes, l)
-		at := Root + "/pipeline/" + url.PathEscape(f.Aggregate) + "/commands"
+		link := Root + "/pipeline/" + url.PathEscape(f.Aggregate) + "/commands"
 		switch f.State() {
 		case "stopped":
-			d.Concerns = append(d.Concerns,
-				concern{"stopped", "No process decides the commands of some " + f.Aggregate + " partitions", at})
+			text := "No process handles the commands of some " + f.Aggregate + " partitions"
+			d.Concerns = append(d.Concerns, concern{State: "stopped", Text: text, Link: link})
 		case "behind":
-			d.Concerns = append(d.Concerns,
-				concern{
-					"behind", grouped(fmt.Sprint(f.Waiting)) + " commands wait for a decision on " + f.Aggregate,
-					at,
-				})
+			text := groupDigits(fmt.Sprint(f.Waiting)) + " commands wait for a decision on " + f.Aggregate
+			d.Concerns = append(d.Concerns, concern{State: "behind", Text: text, Link: link})
 		}
 	}
 
+	rank := func(l lane) int {
+		if l.CatalogEntry != nil && l.CatalogEntry.HasList {
+			return 0
+		}
+
+		return 1
+	}
 	slices.SortStableFunc(d.Lanes, func(a, b lane) int {
-		listed := func(l lane) int { return map[bool]int{true: 0, false: 1}[l.Known != nil && l.Known.Listed] }
-		return cmp.Or(cmp.Compare(listed(a), listed(b)), cmp.Compare(b.Aggregate, a.Aggregate))
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(b.Aggregate, a.Aggregate))
 	})
-	for i := range all.Consumers {
-		c := &all.Consumers[i]
+	for i := range status.Consumers {
+		c := &status.Consumers[i]
 		text := ""
 		switch c.State() {
 		case "stopped":
-			text = c.Name + " is fed by no process"
-		case "parked":
-			text = fmt.Sprintf("%s has parked %d stream%s", c.Name, c.Parked, strings.Repeat("s", min(c.Parked-1, 1)))
+			text = c.Name + " is not running in any process"
+		case "dead-lettered":
+			text = fmt.Sprintf("%s has %d dead-lettered stream", c.Name, c.DeadLettered)
+			if c.DeadLettered > 1 {
+				text += "s"
+			}
 		case "behind":
-			text = c.Name + " has a consumer lag of " + grouped(fmt.Sprint(c.Lag)) + " records"
-			if left := c.Left(); left != "" {
+			text = c.Name + " has a consumer lag of " + groupDigits(fmt.Sprint(c.Lag)) + " records"
+			if left := c.TimeLeft(); left != "" {
 				text += ", for another " + left
 			}
 		default:
 			continue
 		}
 
-		d.Concerns = append(d.Concerns, concern{c.State(), text, Root + "/pipeline/" + url.PathEscape(c.Name)})
+		link := Root + "/pipeline/" + url.PathEscape(c.Name)
+		d.Concerns = append(d.Concerns, concern{State: c.State(), Text: text, Link: link})
 	}
 }
 
-// consumerPage shows what a consumer does, and offers to repair it.
-func (c *Console) consumerPage(p *call) error {
+// consumerPage shows the status of a consumer, with the forms to retry and to rebuild.
+func (c *call) consumerPage() error {
 	var all pipeline
-	if err := p.get("/v1/pipeline", &all); err != nil {
+	if err := c.get("/v1/pipeline", &all); err != nil {
 		return err
 	}
 
-	name := p.r.PathValue("name")
+	name := c.r.PathValue("name")
 	i := slices.IndexFunc(all.Consumers, func(c consumer) bool { return c.Name == name })
 	if i < 0 {
-		return notFound("Nothing with this name reads events.")
+		return notFound("There is no consumer with this name.")
 	}
 
-	return p.render("consumer", page{Title: name, Active: "home", Live: 2, Data: &all.Consumers[i]})
+	return c.render("consumer", page{Title: name, Active: "home", Live: liveInterval, Data: &all.Consumers[i]})
 }
 
 // flowPage shows how commands of an aggregate type are decided.
-func (c *Console) flowPage(p *call) error {
+func (c *call) flowPage() error {
 	var all pipeline
-	if err := p.get("/v1/pipeline", &all); err != nil {
+	if err := c.get("/v1/pipeline", &all); err != nil {
 		return err
 	}
 
-	name := p.r.PathValue("name")
+	name := c.r.PathValue("name")
 	i := slices.IndexFunc(all.Aggregates, func(f flow) bool { return f.Aggregate == name })
 	if i < 0 {
 		return notFound("This type does not exist.")
 	}
 
-	return p.render("flow", page{Title: "Commands of " + name, Active: "home", Live: 2, Data: &all.Aggregates[i]})
+	return c.render("flow", page{
+		Title:  "Commands of " + name,
+		Active: "home",
+		Live:   liveInterval,
+		Data:   &all.Aggregates[i],
+	})
 }
 
-// repair retries parked events, or rebuilds a read model.
-func (c *Console) repair(p *call) error {
-	if err := p.r.ParseForm(); err != nil {
+// repair retries dead-lettered events, or rebuilds a projection.
+func (c *call) repair() error {
+	if err := c.r.ParseForm(); err != nil {
 		return badRequest("The form could not be read.")
 	}
 
-	name := p.r.PathValue("name")
-	action := p.r.PathValue("action")
+	name := c.r.PathValue("name")
+	action := c.r.PathValue("action")
 	if action != "retry" && action != "rebuild" {
 		return notFound("This action does not exist.")
 	}
 
-	ask := url.Values{}
+	query := url.Values{}
 	for _, field := range []string{"aggregate", "stream"} {
-		if v := p.r.PostForm.Get(field); v != "" {
-			ask.Set(field, v)
+		if v := c.r.PostForm.Get(field); v != "" {
+			query.Set(field, v)
 		}
 	}
 
-	path := strings.TrimSuffix("/v1/pipeline/"+url.PathEscape(name)+"/"+action+"?"+ask.Encode(), "?")
-	if _, err := p.as(http.MethodPost, path, nil, nil); err != nil {
+	path := strings.TrimSuffix("/v1/pipeline/"+url.PathEscape(name)+"/"+action+"?"+query.Encode(), "?")
+	if _, err := c.requestAsUser(http.MethodPost, path, nil, nil); err != nil {
 		return err
 	}
 
-	return p.redirect(Root + "/pipeline/" + url.PathEscape(name) + "?done=" + action)
+	return c.redirect(Root + "/pipeline/" + url.PathEscape(name) + "?done=" + action)
 }

@@ -89,7 +89,7 @@ func TestLinkForANewAddress(t *testing.T) {
 	b.api.answers["/v1/auth/email/confirm"] = "{}"
 	form := url.Values{"token": {"t.u-1"}}
 	if p := b.post("/account/email", form); p.status != 401 ||
-		!strings.Contains(p.body, "Log in as the user who asked") || len(b.api.paths()) != 0 {
+		!strings.Contains(p.body, "Log in as the user who requested") || len(b.api.paths()) != 0 {
 		t.Errorf("without a login: %d\n%s", p.status, p.body)
 	}
 
@@ -114,7 +114,7 @@ func TestLinksThatDoNotWork(t *testing.T) {
 	b.api.answers["/v1/auth/confirm"] = `422 {"status":422,"code":"token_expired","title":"Token expired","detail":"The token has expired."}`
 	if p := b.post("/account/confirm", url.Values{"token": {"t.u-1"}}); p.status != 422 ||
 		!strings.Contains(p.body, "The token has expired.") ||
-		!strings.Contains(p.body, "ask for another link") || strings.Contains(p.body, "t.u-1") ||
+		!strings.Contains(p.body, "request another link") || strings.Contains(p.body, "t.u-1") ||
 		!strings.Contains(field.FindString(p.body), "required") {
 		t.Errorf("expired: %d\n%s", p.status, p.body)
 	}

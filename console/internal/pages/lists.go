@@ -15,15 +15,15 @@ import (
 type listData struct {
 	Title     string
 	Aggregate *aggregate
-	Problem   *problem // with the value of a filter
+	Problem   *problem // set if the value of a filter is invalid
 	table
 	Values url.Values
 	Next   string
-	listAnswer
+	listResponse
 }
 
-// listAnswer is the API's answer. Only the first page has a total and facets.
-type listAnswer struct {
+// listResponse is the API's response. Only the first page has a total and facets.
+type listResponse struct {
 	Items  []map[string]json.RawMessage
 	Total  *int64
 	More   bool
@@ -39,7 +39,7 @@ type count struct {
 // money is an amount as the API writes it.
 type money struct{ Amount, Currency string }
 
-func (m money) String() string { return grouped(m.Amount) + " " + m.Currency }
+func (m money) String() string { return groupDigits(m.Amount) + " " + m.Currency }
 
 // table has columns with their names, and rows.
 type table struct {
@@ -47,7 +47,7 @@ type table struct {
 	Rows    []tableRow
 }
 
-// tableRow is a row. ID is that of the stream that it shows, if it shows one.
+// tableRow is a row of a table. ID is the ID of the row's stream, or empty if the row is not a stream.
 type tableRow struct {
 	ID    string
 	Cells []cell
@@ -61,11 +61,11 @@ func (t *table) Number(i int) bool {
 // cell is a value in a table.
 type cell struct {
 	Text string
-	// At is set if it is a time.
+	// At is set if the value is a time.
 	At time.Time
-	// Number is set for numbers and amounts of money, which stand below each other by their last digit.
+	// Number is set for numbers and amounts of money, which are aligned to the right.
 	Number bool
-	// Status is set if it is the value of the field with that name.
+	// Status is true for the value of a field named "status".
 	Status bool
 }
 
@@ -83,31 +83,31 @@ func (d *listData) With(name, value string) string {
 	return strings.TrimSuffix(Root+"/lists/"+url.PathEscape(d.Aggregate.Name)+"?"+q.Encode(), "?")
 }
 
-// Controls returns the value of each control of a filter. If it takes several values, there is an empty one for one
-// more.
+// Controls returns the value of each control of a filter. If the filter accepts several values, the last control is
+// empty so that the user can add a value.
 func (d *listData) Controls(f filter) []string {
-	if values := d.Values[f.Name]; len(values) > 0 && f.value() == f.Schema {
+	if values := d.Values[f.Name]; len(values) > 0 && f.valueSchema() == f.Schema {
 		return values
 	}
 
 	return append(slices.Clip(d.Values[f.Name]), "")
 }
 
-// Narrowed reports whether the list is filtered or sorted by more than words.
+// Narrowed reports whether the list has a filter or a sort order other than the full-text search.
 func (d *listData) Narrowed() bool {
 	return len(d.Values) > 1 || len(d.Values) == 1 && !d.Values.Has("q")
 }
 
 func newList(a *aggregate) *listData {
-	return &listData{Title: title(a.Plural), Aggregate: a, Values: url.Values{}}
+	return &listData{Title: capitalize(a.Plural), Aggregate: a, Values: url.Values{}}
 }
 
-// title begins a name with a capital letter.
-func title(name string) string { return strings.ToUpper(name[:1]) + name[1:] }
+// capitalize converts the first letter of a name to upper case.
+func capitalize(name string) string { return strings.ToUpper(name[:1]) + name[1:] }
 
-// fill makes rows of the answer.
-func (d *listData) fill() {
-	d.columns()
+// buildRows converts the items of the response to table rows.
+func (d *listData) buildRows() {
+	d.chooseColumns()
 	for _, item := range d.Items {
 		row := tableRow{ID: cellOf("id", item["id"]).Text}
 		for _, name := range d.Columns {
@@ -118,71 +118,71 @@ func (d *listData) fill() {
 	}
 }
 
-// list shows the streams of an aggregate. It is built from the API's document.
-func (c *Console) list(p *call) error {
-	known, err := p.known()
+// list shows the streams of an aggregate. The filters come from the OpenAPI document.
+func (c *call) list() error {
+	known, err := c.loadCatalog()
 	if err != nil {
 		return err
 	}
 
-	a := known.of(p.r.PathValue("aggregate"))
-	if a == nil || !a.Listed {
+	agg := known.findAggregate(c.r.PathValue("aggregate"))
+	if agg == nil || !agg.HasList {
 		return notFound("This list does not exist.")
 	}
 
-	d := newList(a)
-	for _, f := range a.Filters {
-		for _, v := range p.r.URL.Query()[f.Name] {
+	data := newList(agg)
+	for _, f := range agg.Filters {
+		for _, v := range c.r.URL.Query()[f.Name] {
 			v = strings.TrimSpace(v)
 			if v != "" {
-				d.Values.Add(f.Name, v)
+				data.Values.Add(f.Name, v)
 			}
 		}
 	}
 
-	ask := maps.Clone(d.Values)
-	ask.Set("limit", "50")
-	if cursor := p.r.URL.Query().Get("cursor"); cursor != "" {
-		ask.Set("cursor", cursor)
-	} else if len(a.Facets) > 0 {
-		ask.Set("facets", strings.Join(a.Facets, ","))
+	query := maps.Clone(data.Values)
+	query.Set("limit", "50")
+	if cursor := c.r.URL.Query().Get("cursor"); cursor != "" {
+		query.Set("cursor", cursor)
+	} else if len(agg.Facets) > 0 {
+		query.Set("facets", strings.Join(agg.Facets, ","))
 	}
 
-	err = p.get("/v1/"+a.Plural+"?"+ask.Encode(), &d.listAnswer)
-	shown := page{Title: d.Title, Active: a.Plural, Data: d}
-	if errors.As(err, &d.Problem) && d.Problem.Status == http.StatusBadRequest {
-		shown.Status, err = d.Problem.Status, nil
+	err = c.get("/v1/"+agg.Plural+"?"+query.Encode(), &data.listResponse)
+	result := page{Title: data.Title, Active: agg.Plural, Data: data}
+	if errors.As(err, &data.Problem) && data.Problem.Status == http.StatusBadRequest {
+		result.Status, err = data.Problem.Status, nil
 	}
 	if err != nil {
 		return err
 	}
 
-	d.fill()
-	if d.Cursor != "" {
-		d.Next = d.With("cursor", d.Cursor)
+	data.buildRows()
+	if data.Cursor != "" {
+		data.Next = data.With("cursor", data.Cursor)
 	}
 
-	return p.render("list", shown)
+	return c.render("list", result)
 }
 
-// columns chooses the fields to show: those that the list can be filtered by, then other short ones, and updatedAt.
-func (d *listData) columns() {
-	short := map[string]bool{}
+// chooseColumns selects the fields to show: filterable fields first, then other scalar fields, then updatedAt.
+func (d *listData) chooseColumns() {
+	scalar := map[string]bool{}
 	for _, item := range d.Items {
 		for name, value := range item {
 			_, isMoney := amountOf(value)
-			short[name] = isMoney || len(value) > 0 && value[0] != '{' && value[0] != '['
+			scalar[name] = isMoney || len(value) > 0 && value[0] != '{' && value[0] != '['
 		}
 	}
 
 	for _, name := range []string{"id", "version", "createdAt", "updatedAt"} {
-		delete(short, name)
+		delete(scalar, name)
 	}
 
 	add := func(name string) {
-		if short[name] {
+		if scalar[name] {
 			d.Columns = append(d.Columns, name)
-			delete(short, name)
+			delete(scalar, name)
 		}
 	}
 	for _, f := range d.Aggregate.Filters {
@@ -192,7 +192,7 @@ func (d *listData) columns() {
 		}
 	}
 
-	for _, name := range slices.Sorted(maps.Keys(short)) {
+	for _, name := range slices.Sorted(maps.Keys(scalar)) {
 		add(name)
 	}
 
@@ -201,8 +201,11 @@ func (d *listData) columns() {
 
 // amountOf returns a value as money, if it is an amount with a currency.
 func amountOf(value json.RawMessage) (m money, ok bool) {
-	return m, len(value) > 0 && value[0] == '{' && json.Unmarshal(value, &m) == nil && m.Amount != "" &&
-		m.Currency != ""
+	if len(value) == 0 || value[0] != '{' || json.Unmarshal(value, &m) != nil {
+		return m, false
+	}
+
+	return m, m.Amount != "" && m.Currency != ""
 }
 
 // cellOf formats the value of a field.
@@ -218,7 +221,7 @@ func cellOf(name string, value json.RawMessage) cell {
 	case json.Unmarshal(value, &text) == nil:
 		return cell{Text: text, At: timeOf(text), Status: name == "status" && text != ""}
 	case value[0] == '-' || value[0] >= '0' && value[0] <= '9':
-		return cell{Text: grouped(plainNumber(string(value))), Number: true}
+		return cell{Text: groupDigits(plainNumber(string(value))), Number: true}
 	}
 
 	return cell{Text: string(value)}

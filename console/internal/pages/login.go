@@ -8,73 +8,78 @@ import (
 	"strings"
 )
 
-// loginData is the data of the login's pages, and of those that links in mails lead to.
+// loginData is the data of the login pages, and of the targets of links in emails.
 type loginData struct {
 	Email, Name, Next, Why string
-	// Token is the token from a link in a mail.
+	// Token is the token from a link in an email.
 	Token   string
 	Problem *problem
 	// LogoutURL is where the user can also log out of the provider that they had logged in with.
 	LogoutURL string
 }
 
-// reasons are the messages on the login page for users who were sent there, by the reason in its address.
-var reasons = map[string]string{
+// loginMessages explain why a user was redirected to the login page. The key is the URL parameter "why".
+var loginMessages = map[string]string{
 	"ended":   "Your session has ended. Log in again.",
 	"out":     "You have logged out.",
-	"lost":    "You have logged out here, but the API did not answer. The session itself ends within an hour.",
-	"late":    "The login took too long, or was begun in another browser. Try again.",
-	"refused": "The login has failed. The log of the console says why.",
+	"lost":    "You have logged out here, but the API did not respond. The session itself ends within an hour.",
+	"late":    "The login took too long, or was started in another browser. Try again.",
+	"refused": "The login has failed. The reason is in the console's log.",
 	"gone":    "Your account has been deleted.",
 	"cookie": "Your browser has not stored the session cookie. Use https or http://localhost; Safari always " +
 		"needs https.",
 }
 
-func (c *Console) loginPage(p *call) error {
-	q := p.r.URL.Query()
-	if p.session != nil && p.session.Access != "" {
-		return p.redirect(within(q.Get("next")))
+func (c *call) loginPage() error {
+	q := c.r.URL.Query()
+	if c.session != nil && c.session.Access != "" {
+		return c.redirect(safeRedirectTarget(q.Get("next")))
 	}
 
-	return p.render("login", page{
+	return c.render("login", page{
 		Title: "Log in",
-		Data:  loginData{Next: q.Get("next"), Why: reasons[q.Get("why")], LogoutURL: p.logoutAt(q.Get("from"))},
+		Data: loginData{
+			Next:      q.Get("next"),
+			Why:       loginMessages[q.Get("why")],
+			LogoutURL: c.providerLogoutURL(q.Get("from")),
+		},
 	})
 }
 
-func (c *Console) login(p *call) error {
-	d := loginData{Email: strings.TrimSpace(p.r.PostFormValue("email")), Next: p.r.PostFormValue("next")}
-	var t tokens
-	_, err := p.ask(http.MethodPost, "/v1/auth/login", map[string]string{
-		"email":    d.Email,
-		"password": p.r.PostFormValue("password"),
-	}, &t)
+func (c *call) login() error {
+	data := loginData{Email: strings.TrimSpace(c.r.PostFormValue("email")), Next: c.r.PostFormValue("next")}
+	var issued tokens
+	_, err := c.request(http.MethodPost, "/v1/auth/login", map[string]string{
+		"email":    data.Email,
+		"password": c.r.PostFormValue("password"),
+	}, &issued)
 	if err != nil {
-		return p.again("login", "Log in", d, err)
+		return c.renderFormError("login", "Log in", data, err)
 	}
 
-	if t.MFARequired {
-		p.session = &session{Challenge: t.Challenge}
-		p.changed = true
-		return p.redirect(Root + "/login/code?" + url.Values{"next": {d.Next}}.Encode())
+	if issued.MFARequired {
+		c.session = &session{Challenge: issued.Challenge}
+		c.sessionChanged = true
+		return c.redirect(Root + "/login/code?" + url.Values{"next": {data.Next}}.Encode())
 	}
 
-	return p.enter(&t, d.Next)
+	return c.startSession(&issued, data.Next)
 }
 
-// enter starts a session and sends the user to next. The login page in between notices if the browser has not kept the
-// cookie.
-func (c *call) enter(t *tokens, next string) error {
+// startSession starts a session and redirects the user to next. The redirect goes through the login page, which detects
+// a browser that has not stored the cookie.
+func (c *call) startSession(t *tokens, next string) error {
 	c.session = nil
-	if err := c.begin(t); err != nil {
+	if err := c.setTokens(t); err != nil {
 		return err
 	}
 
-	return c.redirect(Root + "/login?" + url.Values{"next": {within(next)}, "why": {"cookie"}}.Encode())
+	return c.redirect(Root + "/login?" + url.Values{"next": {safeRedirectTarget(next)}, "why": {"cookie"}}.Encode())
 }
 
-// again shows a form once more, with what is wrong. It returns errors that the user cannot correct.
-func (c *call) again(view, title string, d loginData, err error) error {
+// renderFormError shows a form again, with the problem in err. If the user cannot correct the problem, it returns err
+// instead.
+func (c *call) renderFormError(view, title string, d loginData, err error) error {
 	if !errors.As(err, &d.Problem) || d.Problem.Status >= http.StatusInternalServerError {
 		return err
 	}
@@ -82,63 +87,63 @@ func (c *call) again(view, title string, d loginData, err error) error {
 	return c.render(view, page{Title: title, Status: d.Problem.Status, Data: d})
 }
 
-func (c *Console) codePage(p *call) error {
-	if p.session == nil || p.session.Challenge == "" {
-		return p.toLogin("cookie")
+func (c *call) codePage() error {
+	if c.session == nil || c.session.Challenge == "" {
+		return c.toLogin("cookie")
 	}
 
-	return p.render("code", page{Title: "Second factor", Data: loginData{Next: p.r.URL.Query().Get("next")}})
+	return c.render("code", page{Title: "Second factor", Data: loginData{Next: c.r.URL.Query().Get("next")}})
 }
 
-func (c *Console) code(p *call) error {
-	if p.session == nil || p.session.Challenge == "" {
-		return p.toLogin("")
+func (c *call) submitCode() error {
+	if c.session == nil || c.session.Challenge == "" {
+		return c.toLogin("")
 	}
 
-	d := loginData{Next: p.r.PostFormValue("next")}
-	var t tokens
-	_, err := p.ask(http.MethodPost, "/v1/auth/mfa", map[string]string{
-		"challenge": p.session.Challenge,
-		"code":      p.r.PostFormValue("code"),
-	}, &t)
-	if errors.As(err, &d.Problem) && d.Problem.Code == "challenge_invalid" {
-		p.session, p.changed = nil, true
-		return p.toLogin("ended")
+	data := loginData{Next: c.r.PostFormValue("next")}
+	var issued tokens
+	_, err := c.request(http.MethodPost, "/v1/auth/mfa", map[string]string{
+		"challenge": c.session.Challenge,
+		"code":      c.r.PostFormValue("code"),
+	}, &issued)
+	if errors.As(err, &data.Problem) && data.Problem.Code == "challenge_invalid" {
+		c.session, c.sessionChanged = nil, true
+		return c.toLogin("ended")
 	}
 
 	if err != nil {
-		return p.again("code", "Second factor", d, err)
+		return c.renderFormError("code", "Second factor", data, err)
 	}
 
-	return p.enter(&t, d.Next)
+	return c.startSession(&issued, data.Next)
 }
 
 // logout ends the session at the API or at its provider, and always deletes the cookie.
-func (c *Console) logout(p *call) error {
-	why := "out"
-	if p.session != nil && p.session.Provider != "" {
-		from := p.session.Provider
-		if err := p.revoke(); err != nil {
-			c.cfg.Logger.Warn("a provider has not ended a session", "provider", from, "error", err)
+func (c *call) logout() error {
+	reason := "out"
+	if c.session != nil && c.session.Provider != "" {
+		from := c.session.Provider
+		if err := c.revoke(); err != nil {
+			c.cfg.Logger.Warn("cannot revoke the session at the provider", "provider", from, "error", err)
 		}
 
-		p.session, p.changed = nil, true
-		return p.redirect(Root + "/login?" + url.Values{"why": {why}, "from": {from}}.Encode())
+		c.session, c.sessionChanged = nil, true
+		return c.redirect(Root + "/login?" + url.Values{"why": {reason}, "from": {from}}.Encode())
 	}
 
-	if p.session != nil && p.session.Access != "" {
-		if _, err := p.as(http.MethodPost, "/v1/auth/logout", nil, nil); err != nil &&
-			!errors.Is(err, errSessionEnded) {
-			why = "lost"
+	if c.session != nil && c.session.Access != "" {
+		_, err := c.requestAsUser(http.MethodPost, "/v1/auth/logout", nil, nil)
+		if err != nil && !errors.Is(err, errSessionEnded) {
+			reason = "lost"
 		}
 	}
 
-	p.session, p.changed = nil, true
-	return p.toLogin(why)
+	c.session, c.sessionChanged = nil, true
+	return c.toLogin(reason)
 }
 
-// within returns next if it is one of the console's own pages, or else the overview.
-func within(next string) string {
+// safeRedirectTarget returns next if it is a page of the console, and otherwise the overview.
+func safeRedirectTarget(next string) string {
 	u, err := url.Parse(next)
 	if err != nil || u.IsAbs() || u.Host != "" || !strings.HasPrefix(path.Clean(u.Path), Root+"/") ||
 		strings.Contains(next, `\`) {

@@ -90,7 +90,7 @@ func TestAStreamShowsWhatAnEventChanged(t *testing.T) {
 	for _, want := range []string{
 		"OrderPlaced", `<tr class="d1 first`, "ring twice", "2026-05-01 10:00:00",
 		`/console/outcomes/order/o-1?command=c%2f2`,
-		"refused: order_not_paid · 2 times, the last", "CancelOrder: permission_denied", "?refused=77",
+		"rejected: order_not_paid · 2 times, the last", "CancelOrder: permission_denied", "?refused=77",
 	} {
 		if !strings.Contains(p.body, want) {
 			t.Errorf("there is no %s in\n%s", want, p.body)
@@ -124,7 +124,7 @@ func TestAStreamBeginsWithASentence(t *testing.T) {
 	_, sentence, _ := strings.Cut(b.get("/console/streams/order/o-1").body, `<p class="summary">`)
 	sentence, _, _ = strings.Cut(sentence, "</p>")
 	sentence = regexp.MustCompile("<[^>]*>").ReplaceAllString(sentence, "")
-	if want := "It is paid since 2026-05-01 10:00:00, because of OrderPaid by user:ada. The last refused command " +
+	if want := "It is paid since 2026-05-01 10:00:00, because of OrderPaid by user:ada. The last rejected command " +
 		"was CancelOrder, at 2026-05-01 09:32:00: no"; sentence != want {
 		t.Errorf("%s\nwant %s", sentence, want)
 	}
@@ -417,13 +417,13 @@ func TestPipeline(t *testing.T) {
 	for path, all := range map[string][]string{
 		"/console/": {
 			"orders has a consumer lag of 12,000 records, for another 3.0 s",
-			"purchases has parked 1 stream<", "mails is fed by no process", "1,234/s", "5.0/s",
-			"half within 4 ms, 99 % within 1.2 s", "7 refused",
+			"purchases has 1 dead-lettered stream<", "mails is not running in any process", "1,234/s", "5.0/s",
+			"half within 4 ms, 99 % within 1.2 s", "7 rejected",
 			`href="/console/pipeline/purchases"`, `href="/console/queries/sales/daily"`,
 			`href="/console/lists/order"`, `data-live="2"`, "12,000 behind",
 		},
 		"/console/pipeline/orders": {
-			"processes 4,000/s, so it has caught up in 3.0 s",
+			"processes 4,000/s, so it will catch up in 3.0 s",
 			`action="/console/pipeline/orders/rebuild"`,
 		},
 		"/console/pipeline/purchases": {
@@ -432,7 +432,7 @@ func TestPipeline(t *testing.T) {
 			`action="/console/pipeline/purchases/retry"`,
 			`name="stream" value="o-2"`,
 		},
-		"/console/pipeline/mails": {"No process feeds it"},
+		"/console/pipeline/mails": {"It is not running"},
 		"/console/pipeline/order/commands": {
 			"It is not paid.",
 			`href="/console/outcomes/order/o-1?command=c-1"`,

@@ -20,20 +20,21 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
-// with is the path of logins with a provider. Its name follows, and the result is the redirect URI.
-const with = Root + "/with/"
+// providerLoginPath is the path prefix of logins with a provider. Followed by the provider's name, it is the path of
+// the redirect URI.
+const providerLoginPath = Root + "/with/"
 
-// loginCookie holds a login with a provider that has begun. Unlike the session, it must arrive with a link from the
-// provider's site.
+// loginCookie holds a pendingLogin. Unlike the session cookie, the browser must also send it when it follows a link
+// from the provider's site.
 const loginCookie = "__Host-cqrsflow-login"
 
-// begunLogin is a login with a provider that has begun. State and Verifier connect its end to this browser.
-type begunLogin struct {
+// pendingLogin is an unfinished login with a provider. State and Verifier bind the login to this browser.
+type pendingLogin struct {
 	Provider, State, Verifier, Next string
 }
 
-// loginFor is how long a login with a provider may take.
-const loginFor = 10 * time.Minute
+// providerLoginTimeout is how long a login with a provider may take.
+const providerLoginTimeout = 10 * time.Minute
 
 func (c *Console) provider(name string) *token.Provider {
 	i := slices.IndexFunc(c.cfg.Providers, func(p *token.Provider) bool { return p.Name == name })
@@ -44,21 +45,21 @@ func (c *Console) provider(name string) *token.Provider {
 	return c.cfg.Providers[i]
 }
 
-// asClient returns the console as a client of a provider.
-func (c *call) asClient(ctx context.Context, p *token.Provider) (*oauth2.Config, error) {
-	about, err := p.Metadata(ctx)
+// oauthConfig returns the console's OAuth client configuration for a provider.
+func (c *call) oauthConfig(ctx context.Context, provider *token.Provider) (*oauth2.Config, error) {
+	metadata, err := provider.Metadata(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	out := &oauth2.Config{
-		ClientID:    p.Console.ClientID,
-		Scopes:      p.Console.Scopes,
-		RedirectURL: c.origin() + with + p.Name,
-		Endpoint:    oauth2.Endpoint{AuthURL: about.AuthorizationURL, TokenURL: about.TokenURL},
+		ClientID:    provider.Console.ClientID,
+		Scopes:      provider.Console.Scopes,
+		RedirectURL: c.origin() + providerLoginPath + provider.Name,
+		Endpoint:    oauth2.Endpoint{AuthURL: metadata.AuthorizationURL, TokenURL: metadata.TokenURL},
 	}
-	if p.Console.SecretFile != "" {
-		text, err := os.ReadFile(p.Console.SecretFile)
+	if provider.Console.SecretFile != "" {
+		text, err := os.ReadFile(provider.Console.SecretFile)
 		if err != nil {
 			return nil, err
 		}
@@ -71,83 +72,91 @@ func (c *call) asClient(ctx context.Context, p *token.Provider) (*oauth2.Config,
 	return out, nil
 }
 
-// origin returns the origin of the console's pages. Its cookies need https, except on the same host.
+// origin returns the origin of the console's pages. The cookies need https, except on localhost.
 func (c *call) origin() string {
 	u := url.URL{Scheme: "https", Host: c.r.Host}
-	if name := u.Hostname(); c.r.TLS == nil && (name == "localhost" || name == "127.0.0.1" || name == "::1") {
+	name := u.Hostname()
+	isLocalhost := name == "localhost" || name == "127.0.0.1" || name == "::1"
+	if c.r.TLS == nil && isLocalhost {
 		u.Scheme = "http"
 	}
 
 	return u.String()
 }
 
-// loginWith sends the user to a provider, and receives them when they return: by authorization code with PKCE (RFC
-// 7636).
-func (c *Console) loginWith(p *call) error {
-	provider := c.provider(p.r.PathValue("provider"))
+// loginWithProvider redirects the user to a provider, and handles the redirect back. It uses the authorization code
+// flow with PKCE (RFC 7636).
+func (c *call) loginWithProvider() error {
+	provider := c.provider(c.r.PathValue("provider"))
 	if provider == nil {
-		return notFound("Nobody logs in with this provider here.")
+		return notFound("This login provider is not configured.")
 	}
 
-	ctx, cancel := c.patiently(p.r.Context())
+	ctx, cancel := c.providerContext(c.r.Context())
 	defer cancel()
-	client, err := p.asClient(ctx, provider)
+	client, err := c.oauthConfig(ctx, provider)
 	if err != nil {
-		return p.refused(provider, err)
+		return c.failLogin(provider, err)
 	}
 
-	q := p.r.URL.Query()
-	if !q.Has("state") {
-		begun := begunLogin{provider.Name, rand.Text(), oauth2.GenerateVerifier(), within(q.Get("next"))}
-		plain, _ := json.Marshal(begun) // texts always encode
-		p.setLogin(c.keys.Seal(plain), int(loginFor/time.Second))
-		// Auth0 gives out tokens for an API only if its audience is requested. Others ignore this.
-		return p.redirect(client.AuthCodeURL(begun.State, oauth2.S256ChallengeOption(begun.Verifier),
+	query := c.r.URL.Query()
+	if !query.Has("state") {
+		pending := pendingLogin{
+			Provider: provider.Name,
+			State:    rand.Text(),
+			Verifier: oauth2.GenerateVerifier(),
+			Next:     safeRedirectTarget(query.Get("next")),
+		}
+		plain, _ := json.Marshal(pending) // strings always encode
+		c.setLoginCookie(c.keys.Seal(plain), int(providerLoginTimeout/time.Second))
+		// Auth0 issues tokens for an API only if the API's audience is requested. Other providers ignore the parameter.
+		return c.redirect(client.AuthCodeURL(pending.State, oauth2.S256ChallengeOption(pending.Verifier),
 			oauth2.SetAuthURLParam("audience", provider.Audience)))
 	}
 
-	var begun begunLogin
-	if cookie, err := p.r.Cookie(loginCookie); err == nil {
+	var pending pendingLogin
+	if cookie, err := c.r.Cookie(loginCookie); err == nil {
 		if plain, ok := c.keys.Open(cookie.Value); ok {
-			_ = json.Unmarshal(plain, &begun)
+			_ = json.Unmarshal(plain, &pending)
 		}
 	}
 
-	p.setLogin("", -1)
-	if begun.State == "" || begun.State != q.Get("state") || begun.Provider != provider.Name {
-		return p.toLogin("late")
+	c.setLoginCookie("", -1)
+	if pending.State == "" || pending.State != query.Get("state") || pending.Provider != provider.Name {
+		return c.toLogin("late")
 	}
 
-	if code := q.Get("error"); code != "" {
-		return p.refused(provider, fmt.Errorf("%.100q: %.300q", code, q.Get("error_description")))
+	if code := query.Get("error"); code != "" {
+		return c.failLogin(provider, fmt.Errorf("%.100q: %.300q", code, query.Get("error_description")))
 	}
 
-	t, err := client.Exchange(ctx, q.Get("code"), oauth2.VerifierOption(begun.Verifier))
+	issued, err := client.Exchange(ctx, query.Get("code"), oauth2.VerifierOption(pending.Verifier))
 	if err != nil {
-		return p.refused(provider, err)
+		return c.failLogin(provider, err)
 	}
 
-	p.session = &session{Provider: provider.Name, Name: nameIn(t)}
-	if err := p.begin(c.tokensOf(t)); err != nil {
-		p.session, p.changed = nil, true
-		return p.refused(provider, err)
+	c.session = &session{Provider: provider.Name, Name: displayName(issued)}
+	if err := c.setTokens(c.tokensOf(issued)); err != nil {
+		c.session, c.sessionChanged = nil, true
+		return c.failLogin(provider, err)
 	}
 
-	// Browsers send the session's cookie only with links from the console's own pages, and a redirect would still count
-	// as the provider's.
-	p.w.Header().Set("Refresh", "0; url="+Root+"/login?"+url.Values{"why": {"cookie"}, "next": {begun.Next}}.Encode())
-	return p.render("entered", page{Title: "Logged in", Data: loginData{Next: begun.Next}})
+	// Browsers send the session cookie only if a navigation starts on the console's pages. A redirect would still count
+	// as a navigation from the provider's site, so a page is rendered first.
+	c.w.Header().Set("Refresh", "0; url="+Root+"/login?"+url.Values{"why": {"cookie"}, "next": {pending.Next}}.Encode())
+	return c.render("entered", page{Title: "Logged in", Data: loginData{Next: pending.Next}})
 }
 
-// patiently limits the time for a provider's answers.
-func (c *Console) patiently(ctx context.Context) (context.Context, context.CancelFunc) {
+// providerContext returns a context for requests to a provider. It has a timeout, and an HTTP client that does not
+// follow redirects.
+func (c *Console) providerContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx = context.WithValue(ctx, oauth2.HTTPClient, &http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	})
 	return context.WithTimeout(ctx, c.cfg.Timeout)
 }
 
-func (c *call) setLogin(value string, age int) {
+func (c *call) setLoginCookie(value string, age int) {
 	http.SetCookie(c.w, &http.Cookie{
 		Name:     loginCookie,
 		Value:    value,
@@ -159,24 +168,25 @@ func (c *call) setLogin(value string, age int) {
 	})
 }
 
-// refused logs why a login with a provider has failed, and returns to the login page, which only says that it has.
-func (c *call) refused(p *token.Provider, err error) error {
+// failLogin logs why a login with a provider has failed, and redirects to the login page. That page does not show the
+// reason.
+func (c *call) failLogin(p *token.Provider, err error) error {
 	c.cfg.Logger.Warn("a login with a provider has failed", "provider", p.Name, "error", err)
 	return c.toLogin("refused")
 }
 
 func (c *Console) tokensOf(t *oauth2.Token) *tokens {
 	out := &tokens{AccessToken: t.AccessToken, RefreshToken: t.RefreshToken, ExpiresIn: int(t.ExpiresIn)}
-	if out.ExpiresIn == 0 { // it need not say, and a refused token is replaced
+	if out.ExpiresIn == 0 { // the expiry is optional, and a rejected token is refreshed anyway
 		out.ExpiresIn = int(time.Hour / time.Second)
 	}
 
 	return out
 }
 
-// nameIn returns the user's name from the ID token. It is only shown, so the signature does not matter. What the user
-// may do is up to the access token.
-func nameIn(t *oauth2.Token) string {
+// displayName returns the user's name from the ID token. The name is only displayed, so the signature is not verified.
+// Permissions depend only on the access token.
+func displayName(t *oauth2.Token) string {
 	raw, _ := t.Extra("id_token").(string)
 	parts := strings.Split(raw, ".")
 	if len(parts) != 3 {
@@ -192,8 +202,8 @@ func nameIn(t *oauth2.Token) string {
 	return cmp.Or(claims.Name, claims.User)
 }
 
-// refreshWith gets new tokens from the session's provider.
-func (c *call) refreshWith() error {
+// refreshAtProvider gets new tokens from the session's provider.
+func (c *call) refreshAtProvider() error {
 	p := c.provider(c.session.Provider)
 	if p == nil || c.session.Refresh == "" {
 		return errSessionEnded
@@ -204,47 +214,47 @@ func (c *call) refreshWith() error {
 		return err
 	}
 
-	return c.begin(t)
+	return c.setTokens(t)
 }
 
 func (c *call) renew(p *token.Provider, refresh string) (*tokens, error) {
-	ctx, cancel := c.patiently(context.WithoutCancel(c.r.Context())) // others may wait for it
+	ctx, cancel := c.providerContext(context.WithoutCancel(c.r.Context())) // other requests may wait for this renewal
 	defer cancel()
-	client, err := c.asClient(ctx, p)
+	client, err := c.oauthConfig(ctx, p)
 	if err != nil {
-		return nil, c.unanswered(c.r, err)
+		return nil, c.unavailable(c.r, err)
 	}
 
 	t, err := client.TokenSource(ctx, &oauth2.Token{RefreshToken: refresh}).Token()
-	var refused *oauth2.RetrieveError
+	var rejection *oauth2.RetrieveError
 	switch {
-	case errors.As(err, &refused) && refused.Response.StatusCode < http.StatusInternalServerError:
-		c.cfg.Logger.Info("a provider has ended a session", "provider", p.Name, "error", refused.ErrorCode)
+	case errors.As(err, &rejection) && rejection.Response.StatusCode < http.StatusInternalServerError:
+		c.cfg.Logger.Info("a provider has ended a session", "provider", p.Name, "error", rejection.ErrorCode)
 		return nil, errSessionEnded
 	case err != nil:
-		return nil, c.unanswered(c.r, err)
+		return nil, c.unavailable(c.r, err)
 	}
 
 	return c.tokensOf(t), nil
 }
 
-// revoke ends the session's refresh token at its provider. Otherwise, a copy of the cookie would outlive the logout.
+// revoke revokes the session's refresh token at its provider. Otherwise, a copy of the cookie would outlive the logout.
 // Some providers do not support it.
 func (c *call) revoke() error {
-	p := c.provider(c.session.Provider)
-	if p == nil || c.session.Refresh == "" {
+	provider := c.provider(c.session.Provider)
+	if provider == nil || c.session.Refresh == "" {
 		return nil
 	}
 
-	ctx, cancel := c.patiently(c.r.Context())
+	ctx, cancel := c.providerContext(c.r.Context())
 	defer cancel()
-	client, err := c.asClient(ctx, p)
+	client, err := c.oauthConfig(ctx, provider)
 	if err != nil {
 		return err
 	}
 
-	about, err := p.Metadata(ctx)
-	if err != nil || about.RevocationURL == "" {
+	metadata, err := provider.Metadata(ctx)
+	if err != nil || metadata.RevocationURL == "" {
 		return err
 	}
 
@@ -253,39 +263,40 @@ func (c *call) revoke() error {
 		form.Set("client_id", client.ClientID)
 	}
 
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, about.RevocationURL, strings.NewReader(form.Encode()))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, metadata.RevocationURL,
+		strings.NewReader(form.Encode()))
 	if err != nil {
 		return err
 	}
 
-	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	if client.ClientSecret != "" {
-		r.SetBasicAuth(url.QueryEscape(client.ClientID), url.QueryEscape(client.ClientSecret))
+		req.SetBasicAuth(url.QueryEscape(client.ClientID), url.QueryEscape(client.ClientSecret))
 	}
 
-	resp, err := ctx.Value(oauth2.HTTPClient).(*http.Client).Do(r)
+	resp, err := ctx.Value(oauth2.HTTPClient).(*http.Client).Do(req)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("the answer of %s is %s", about.RevocationURL, resp.Status)
+		return fmt.Errorf("%s responded with %s", metadata.RevocationURL, resp.Status)
 	}
 
 	return nil
 }
 
-// logoutAt returns the page of a provider where its own session ends, too; empty if there is none.
-func (c *call) logoutAt(name string) string {
-	p := c.provider(name)
-	if p == nil {
+// providerLogoutURL returns the URL that also ends the user's session at the provider, or "" if there is no such URL.
+func (c *call) providerLogoutURL(name string) string {
+	provider := c.provider(name)
+	if provider == nil {
 		return ""
 	}
 
-	about, err := p.Metadata(c.r.Context())
-	if err != nil || about.LogoutURL == "" {
+	metadata, err := provider.Metadata(c.r.Context())
+	if err != nil || metadata.LogoutURL == "" {
 		return ""
 	}
 
-	return about.LogoutURL + "?" + url.Values{"client_id": {p.Console.ClientID}}.Encode()
+	return metadata.LogoutURL + "?" + url.Values{"client_id": {provider.Console.ClientID}}.Encode()
 }

@@ -15,10 +15,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/svgchart"
 )
 
-// queryData is the data of the page of a query that the program adds.
+// queryData is the data of the page of a custom query.
 type queryData struct {
-	question
-	Problem *problem // with the value of a parameter
+	customQuery
+	Problem *problem // set if the value of a parameter is invalid
 	Values  url.Values
 	table
 	// Charts show the numbers of rows that have a date or a name.
@@ -31,52 +31,53 @@ type chart struct {
 	Image template.HTML
 }
 
-// query shows the rows of an answer that has a list, as a table and, if each row has a date or a name, as charts. It
-// shows any other answer as it is.
-func (c *Console) query(p *call) error {
-	known, err := p.known()
+// query runs a custom query. If the response contains a list, the page shows the list as a table, and also as charts if
+// each row has a date or a name. Any other response is shown as a single row.
+func (c *call) query() error {
+	known, err := c.loadCatalog()
 	if err != nil {
 		return err
 	}
 
-	i := slices.IndexFunc(known.Queries, func(q question) bool { return q.Name == p.r.PathValue("query") })
+	i := slices.IndexFunc(known.Queries, func(q customQuery) bool { return q.Name == c.r.PathValue("query") })
 	if i < 0 {
 		return notFound("This query does not exist.")
 	}
 
-	d := &queryData{question: known.Queries[i], Values: url.Values{}}
-	for _, f := range d.Params {
-		if v := strings.TrimSpace(p.r.URL.Query().Get(f.Name)); v != "" {
-			d.Values.Set(f.Name, v)
+	data := &queryData{customQuery: known.Queries[i], Values: url.Values{}}
+	for _, f := range data.Params {
+		if v := strings.TrimSpace(c.r.URL.Query().Get(f.Name)); v != "" {
+			data.Values.Set(f.Name, v)
 		}
 	}
 
-	var answer map[string]json.RawMessage
-	err = p.get(strings.TrimSuffix("/v1/"+d.Name+"?"+d.Values.Encode(), "?"), &answer)
-	shown := page{Title: d.Name, Active: "home", Data: d}
-	if errors.As(err, &d.Problem) && d.Problem.Status == http.StatusBadRequest {
-		shown.Status, err = d.Problem.Status, nil
+	var response map[string]json.RawMessage
+	err = c.get(strings.TrimSuffix("/v1/"+data.Name+"?"+data.Values.Encode(), "?"), &response)
+	result := page{Title: data.Name, Active: "home", Data: data}
+	if errors.As(err, &data.Problem) && data.Problem.Status == http.StatusBadRequest {
+		result.Status, err = data.Problem.Status, nil
 	}
 	if err != nil {
 		return err
 	}
 
-	d.show(answer)
-	return p.render("query", shown)
+	data.setResponse(response)
+	return c.render("query", result)
 }
 
-func (d *queryData) show(answer map[string]json.RawMessage) {
-	items := []map[string]json.RawMessage{answer}
+// setResponse builds the table and the charts from the query's response.
+func (d *queryData) setResponse(response map[string]json.RawMessage) {
+	items := []map[string]json.RawMessage{response}
 	var raw []json.RawMessage
-	for _, value := range answer {
+	for _, value := range response {
 		var list []map[string]json.RawMessage
 		if json.Unmarshal(value, &list) == nil {
 			items, raw = list, nil
-			_ = json.Unmarshal(value, &raw) // it is a list
+			_ = json.Unmarshal(value, &raw) // cannot fail, because the value is a list
 		}
 	}
 
-	for _, text := range raw { // which keeps the order of the members
+	for _, text := range raw { // unlike a map, the raw JSON keeps the order of the members
 		if n := parseTree(text); n != nil {
 			for _, member := range n.Items {
 				if !slices.Contains(d.Columns, member.Key) {
@@ -87,7 +88,7 @@ func (d *queryData) show(answer map[string]json.RawMessage) {
 	}
 
 	if raw == nil {
-		d.Columns = slices.Sorted(maps.Keys(answer))
+		d.Columns = slices.Sorted(maps.Keys(response))
 	}
 
 	for _, item := range items {
@@ -99,14 +100,15 @@ func (d *queryData) show(answer map[string]json.RawMessage) {
 		d.Rows = append(d.Rows, tableRow{Cells: row})
 	}
 
-	d.draw(items)
+	d.addCharts(items)
 }
 
-// most is how many columns or bars a chart has at most.
-const most = 62
+// maxBars is the maximum number of columns or bars in a chart.
+const maxBars = 62
 
-// draw makes one chart for each number, and for each currency of an amount, if the rows have a date or a name.
-func (d *queryData) draw(items []map[string]json.RawMessage) {
+// addCharts adds one chart for each numeric column, and for each currency of an amount, if the rows have a date or a
+// name.
+func (d *queryData) addCharts(items []map[string]json.RawMessage) {
 	for i := range d.Columns {
 		days := make([]time.Time, len(items))
 		names := map[string]bool{}
@@ -125,19 +127,23 @@ func (d *queryData) draw(items []map[string]json.RawMessage) {
 			}
 		}
 
-		if !dated && (len(items) < 2 || len(names) < len(items) || len(items) > most) {
+		named := len(items) >= 2 && len(items) <= maxBars && len(names) >= len(items)
+		if !dated && !named {
 			continue
 		}
 
-		d.each(items, i, func(title string, values []float64) {
+		d.eachSeries(items, i, func(title string, values []float64) {
 			if dated {
-				d.Charts = append(d.Charts, chart{title, svgchart.Columns(title, overTime(days, values), short)})
+				d.Charts = append(d.Charts, chart{
+					title,
+					svgchart.Columns(title, sumByPeriod(days, values), formatAxisNumber),
+				})
 				return
 			}
 
 			var bars []svgchart.Bar
 			for j, v := range values {
-				bars = append(bars, svgchart.Bar{Label: d.Rows[j].Cells[i].Text, Value: v, Text: figure(v)})
+				bars = append(bars, svgchart.Bar{Label: d.Rows[j].Cells[i].Text, Value: v, Text: formatNumber(v)})
 			}
 
 			d.Charts = append(d.Charts, chart{title, svgchart.Bars(title, bars)})
@@ -146,8 +152,12 @@ func (d *queryData) draw(items []map[string]json.RawMessage) {
 	}
 }
 
-// each calls f with the numbers in the columns other than the one at not.
-func (d *queryData) each(items []map[string]json.RawMessage, not int, f func(title string, values []float64)) {
+// eachSeries calls f with the numbers of each column, except for the column with the index labelColumn.
+func (d *queryData) eachSeries(
+	items []map[string]json.RawMessage,
+	labelColumn int,
+	f func(title string, values []float64),
+) {
 	for i, name := range d.Columns {
 		var titles []string
 		values := map[string][]float64{}
@@ -158,7 +168,7 @@ func (d *queryData) each(items []map[string]json.RawMessage, not int, f func(tit
 			}
 
 			v, err := strconv.ParseFloat(text, 64)
-			if i == not || err != nil {
+			if i == labelColumn || err != nil {
 				continue
 			}
 
@@ -176,36 +186,40 @@ func (d *queryData) each(items []map[string]json.RawMessage, not int, f func(tit
 	}
 }
 
-// overTime sums values by day, month or year, whatever is the shortest that fits. Times without a value have a place,
-// too, so that June 1998 does not stand next to December 2026.
-func overTime(days []time.Time, values []float64) []svgchart.Bar {
+// sumByPeriod sums values by day, month or year. It uses the shortest period that needs at most maxBars bars. Periods
+// without a value also get a bar, so that June 1998 does not appear next to December 2026.
+func sumByPeriod(days []time.Time, values []float64) []svgchart.Bar {
 	first := slices.MinFunc(days, time.Time.Compare)
 	last := slices.MaxFunc(days, time.Time.Compare)
-	for _, unit := range []struct {
-		layout      string
-		year, month int
-		day         int
-	}{{time.DateOnly, 0, 0, 1}, {"2006-01", 0, 1, 0}, {"2006", 1, 0, 0}} {
+	units := []struct {
+		layout           string
+		year, month, day int
+	}{
+		{layout: time.DateOnly, day: 1},
+		{layout: "2006-01", month: 1},
+		{layout: "2006", year: 1},
+	}
+	for _, unit := range units {
 		begin, _ := time.Parse(unit.layout, first.Format(unit.layout)) // it was just formatted
 		var bars []svgchart.Bar
-		at := map[string]int{}
-		for t := begin; !t.After(last) && (len(bars) < most || unit.year > 0); t = t.AddDate(unit.year, unit.month,
-			unit.day) {
+		barIndex := map[string]int{}
+		next := func(t time.Time) time.Time { return t.AddDate(unit.year, unit.month, unit.day) }
+		for t := begin; !t.After(last) && (len(bars) < maxBars || unit.year > 0); t = next(t) {
 			label := t.Format(unit.layout)
-			at[label] = len(bars)
+			barIndex[label] = len(bars)
 			bars = append(bars, svgchart.Bar{Label: label})
 		}
 
-		if _, all := at[last.Format(unit.layout)]; !all {
+		if _, fits := barIndex[last.Format(unit.layout)]; !fits {
 			continue
 		}
 
 		for i, day := range days {
-			bars[at[day.Format(unit.layout)]].Value += values[i]
+			bars[barIndex[day.Format(unit.layout)]].Value += values[i]
 		}
 
 		for i := range bars {
-			bars[i].Text = figure(bars[i].Value)
+			bars[i].Text = formatNumber(bars[i].Value)
 		}
 
 		return bars
@@ -214,13 +228,13 @@ func overTime(days []time.Time, values []float64) []svgchart.Bar {
 	return nil
 }
 
-// figure formats a number with at most two decimals.
-func figure(v float64) string {
-	return grouped(strings.TrimSuffix(strconv.FormatFloat(v, 'f', 2, 64), ".00"))
+// formatNumber formats a number with at most two decimals.
+func formatNumber(v float64) string {
+	return groupDigits(strings.TrimSuffix(strconv.FormatFloat(v, 'f', 2, 64), ".00"))
 }
 
-// short formats a number of an axis, such as 1.5M.
-func short(v float64) string {
+// formatAxisNumber formats a number of an axis, such as 1.5M.
+func formatAxisNumber(v float64) string {
 	for _, unit := range []struct {
 		name string
 		of   float64

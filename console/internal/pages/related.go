@@ -14,7 +14,7 @@ type relatedEvent struct {
 	Caused []*cause
 }
 
-// name returns the event's name, as CausedBy has it.
+// name returns the event's name, in the format of CausedBy.
 func (e *relatedEvent) name() string {
 	return e.Aggregate + "/" + e.Stream + "/" + strconv.FormatInt(e.Sequence, 10)
 }
@@ -30,47 +30,47 @@ type cause struct {
 type relatedData struct {
 	ID       string
 	Causes   []*cause
-	Refused  []refusedCommand
+	Rejected []rejectedCommand
 	Count    int
 	Next     string // the cursor of the next page
 	Continue bool   // this is not the first page
 }
 
-// refusedCommand is a refused command to any stream.
-type refusedCommand struct {
+// rejectedCommand is a rejected command to any stream.
+type rejectedCommand struct {
 	Aggregate, Stream, CommandID, Code, Detail string
 	Time                                       time.Time
 }
 
 // related shows everything with one correlation ID, in all streams: commands, their events, and the commands that
-// reactors sent because of these.
-func (c *Console) related(p *call) error {
-	q := p.r.URL.Query()
-	d := &relatedData{ID: q.Get("id"), Continue: q.Get("cursor") != ""}
-	ask := url.Values{"correlation": {d.ID}, "limit": {"200"}}
-	if d.Continue {
-		ask.Set("cursor", q.Get("cursor"))
+// reactors sent because of these events.
+func (c *call) related() error {
+	q := c.r.URL.Query()
+	data := &relatedData{ID: q.Get("id"), Continue: q.Get("cursor") != ""}
+	query := url.Values{"correlation": {data.ID}, "limit": {"200"}}
+	if data.Continue {
+		query.Set("cursor", q.Get("cursor"))
 	}
 
 	var found struct {
-		Items   []*relatedEvent
-		Refused []refusedCommand
-		Cursor  string
+		Items    []*relatedEvent
+		Rejected []rejectedCommand `json:"refused"`
+		Cursor   string
 	}
-	if err := p.get("/v1/events?"+ask.Encode(), &found); err != nil {
+	if err := c.get("/v1/events?"+query.Encode(), &found); err != nil {
 		return err
 	}
 
-	d.Causes = chain(found.Items)
-	d.Refused = found.Refused
-	d.Count = len(found.Items) + len(found.Refused)
-	d.Next = found.Cursor
-	return p.render("related", page{Title: "Related events", Active: "streams", Data: d})
+	data.Causes = buildCausalTree(found.Items)
+	data.Rejected = found.Rejected
+	data.Count = len(found.Items) + len(found.Rejected)
+	data.Next = found.Cursor
+	return c.render("related", page{Title: "Related events", Active: "streams", Data: data})
 }
 
-// chain puts events below their commands, and commands below the events that caused them. It returns the commands that
-// no event in the list has caused, in the order of the events.
-func chain(events []*relatedEvent) (first []*cause) {
+// buildCausalTree puts events below their commands, and commands below the events that caused them. It returns the
+// commands that no event in the list has caused, in the order of the events.
+func buildCausalTree(events []*relatedEvent) (roots []*cause) {
 	byName := make(map[string]*relatedEvent, len(events))
 	for _, e := range events {
 		byName[e.name()] = e
@@ -80,7 +80,7 @@ func chain(events []*relatedEvent) (first []*cause) {
 	commands := map[key]*cause{}
 	for _, e := range events {
 		k := key{e.Aggregate, e.Stream, e.CausationID}
-		// the API leaves out a subject that the user may not read
+		// The API omits the transaction's stream if the user may not read it.
 		if e.Transaction != nil && e.Transaction.Stream != "" {
 			k.aggregate = e.Transaction.Aggregate
 			k.stream = e.Transaction.Stream
@@ -94,15 +94,15 @@ func chain(events []*relatedEvent) (first []*cause) {
 			}
 
 			commands[k] = command
-			if by := byName[e.CausedBy]; by != nil {
-				by.Caused = append(by.Caused, command)
+			if parent := byName[e.CausedBy]; parent != nil {
+				parent.Caused = append(parent.Caused, command)
 			} else {
-				first = append(first, command)
+				roots = append(roots, command)
 			}
 		}
 
 		command.Events = append(command.Events, e)
 	}
 
-	return first
+	return roots
 }

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// renewals remembers renewed tokens for a moment. A page sends several requests, which may all come with the old
+// renewals caches renewed tokens for renewalLifetime. A page sends several requests, which may all come with the old
 // refresh token, and many providers accept it only once. The zero value is ready for use.
 type renewals struct {
-	mu sync.Mutex
-	by map[string]*renewal // by the old refresh token
+	mu      sync.Mutex
+	byToken map[string]*renewal // by the old refresh token
 }
 
 type renewal struct {
@@ -19,40 +19,41 @@ type renewal struct {
 	err    error
 }
 
-// remembered is for how long.
-const remembered = 10 * time.Second
+// renewalLifetime is how long the result of a renewal is reused.
+const renewalLifetime = 10 * time.Second
 
-// get returns what renew returns. Concurrent calls, and those soon after a success, share one renewal.
+// get returns the result of renew. Concurrent calls with the same refresh token share one renewal, and so do calls soon
+// after a successful renewal.
 func (r *renewals) get(refresh string, renew func() (*tokens, error)) (*tokens, error) {
 	r.mu.Lock()
-	for old, one := range r.by {
-		if time.Since(one.began) > remembered {
-			delete(r.by, old)
+	for old, entry := range r.byToken {
+		if time.Since(entry.began) > renewalLifetime {
+			delete(r.byToken, old)
 		}
 	}
 
-	one, there := r.by[refresh]
-	if !there {
-		one = &renewal{began: time.Now(), done: make(chan struct{})}
-		if r.by == nil {
-			r.by = map[string]*renewal{}
+	entry, found := r.byToken[refresh]
+	if !found {
+		entry = &renewal{began: time.Now(), done: make(chan struct{})}
+		if r.byToken == nil {
+			r.byToken = map[string]*renewal{}
 		}
 
-		r.by[refresh] = one
+		r.byToken[refresh] = entry
 	}
 	r.mu.Unlock()
-	if there {
-		<-one.done
-		return one.tokens, one.err
+	if found {
+		<-entry.done
+		return entry.tokens, entry.err
 	}
 
-	one.tokens, one.err = renew()
-	close(one.done)
-	if one.err != nil {
+	entry.tokens, entry.err = renew()
+	close(entry.done)
+	if entry.err != nil {
 		r.mu.Lock()
-		delete(r.by, refresh)
+		delete(r.byToken, refresh)
 		r.mu.Unlock()
 	}
 
-	return one.tokens, one.err
+	return entry.tokens, entry.err
 }

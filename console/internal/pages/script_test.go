@@ -52,7 +52,7 @@ func TestLinksThatKeepTheFocus(t *testing.T) {
 
 // If a browser stops waiting, as it does while the slider moves, the API has not failed.
 func TestABrowserThatDoesNotWait(t *testing.T) {
-	for gone, want := range map[bool]string{true: "", false: "the API does not answer"} {
+	for gone, want := range map[bool]string{true: "", false: "the API does not respond"} {
 		var log bytes.Buffer
 		ctx, leave := context.WithCancel(t.Context())
 		defer leave()

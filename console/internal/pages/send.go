@@ -13,7 +13,7 @@ import (
 
 // sendData is the data of the page that sends commands.
 type sendData struct {
-	Known     *catalog
+	Catalog   *catalog
 	Aggregate *aggregate
 	Command   *command
 	ID        string
@@ -23,145 +23,157 @@ type sendData struct {
 	Problem   *problem
 	Outcome   *outcome
 	Path      string
-	// Back is true if the stream's page shows the result.
+	// Back is true if the user returns to the stream's page after an accepted command.
 	Back bool
 }
 
-// sendPage shows the form of a command. Even one without fields is sent only from here, not by the link to this page.
-func (c *Console) sendPage(p *call) error {
-	d, err := p.sendData(p.r.URL.Query())
+// sendPage shows the form of a command. Even a command without fields needs the form, because following a link must not
+// send a command.
+func (c *call) sendPage() error {
+	data, err := c.sendData(c.r.URL.Query())
 	if err != nil {
 		return err
 	}
-	if d.Command == nil {
+	if data.Command == nil {
 		return notFound("This command does not exist.")
 	}
 
 	var example map[string]any
-	_ = json.Unmarshal(d.Command.Example, &example) // without an example, the form is empty
-	if _, ok := example["customer"]; ok && p.session.Has("customer") {
-		example["customer"] = p.session.User // customers may place only their own orders
+	_ = json.Unmarshal(data.Command.Example, &example) // without an example, the form is empty
+	if _, ok := example["customer"]; ok && c.session.Has("customer") {
+		example["customer"] = c.session.User // customers may place only their own orders
 	}
-	if d.ID == "" { // suggest an unused ID for a new stream
-		d.ID = d.Aggregate.Name[:1] + "-" + d.Key[len(d.Key)-6:]
+	if data.ID == "" { // suggest an unused ID for a new stream
+		data.ID = data.Aggregate.Name[:1] + "-" + data.Key[len(data.Key)-6:]
 	}
 
-	d.Fields = d.Known.fields(d.Command.Schema, example)
-	return p.render("send", page{Title: d.Command.Summary, Active: d.Aggregate.Plural, Data: d})
+	data.Fields = data.Catalog.fields(data.Command.Schema, example)
+	return c.render("send", page{Title: data.Command.Summary, Active: data.Aggregate.Plural, Data: data})
 }
 
-func (c *call) sendData(q url.Values) (*sendData, error) {
-	known, err := c.known()
+func (c *call) sendData(params url.Values) (*sendData, error) {
+	known, err := c.loadCatalog()
 	if err != nil {
 		return nil, err
 	}
 
-	d := &sendData{
-		Known:    known,
-		ID:       strings.TrimSpace(q.Get("id")),
-		Expected: strings.TrimSpace(q.Get("expected")),
-		Key:      q.Get("key"),
-		Back:     q.Get("back") != "",
+	data := &sendData{
+		Catalog:  known,
+		ID:       strings.TrimSpace(params.Get("id")),
+		Expected: strings.TrimSpace(params.Get("expected")),
+		Key:      params.Get("key"),
+		Back:     params.Get("back") != "",
 	}
-	if d.Key == "" {
-		d.Key = newKey()
-	}
-
-	d.Aggregate = known.of(q.Get("aggregate"))
-	if d.Aggregate != nil {
-		d.Command = d.Aggregate.command(q.Get("command"))
-	}
-	if d.Command != nil {
-		d.Path = "/v1/" + d.Aggregate.Plural + "/" + url.PathEscape(d.ID) + "/" + d.Command.Name
+	if data.Key == "" {
+		data.Key = newKey()
 	}
 
-	return d, nil
+	data.Aggregate = known.findAggregate(params.Get("aggregate"))
+	if data.Aggregate != nil {
+		data.Command = data.Aggregate.findCommand(params.Get("command"))
+	}
+	if data.Command != nil {
+		data.Path = "/v1/" + data.Aggregate.Plural + "/" + url.PathEscape(data.ID) + "/" + data.Command.Name
+	}
+
+	return data, nil
 }
 
 // send sends the command, and shows the outcome above the form.
-func (c *Console) send(p *call) error {
-	if err := p.r.ParseForm(); err != nil {
+func (c *call) send() error {
+	if err := c.r.ParseForm(); err != nil {
 		return badRequest("The form could not be read.")
 	}
 
-	form := p.r.PostForm
-	d, err := p.sendData(form)
+	form := c.r.PostForm
+	data, err := c.sendData(form)
 	if err != nil {
 		return err
 	}
-	if d.Command == nil {
+	if data.Command == nil {
 		return notFound("This command does not exist.")
 	}
 
-	filled := d.Known.filled(d.Command.Schema, form, "")
-	d.Fields = d.Known.fields(d.Command.Schema, filled)
-	body, problems := d.Known.value(d.Command.Schema, filled, "")
+	filled := data.Catalog.readForm(data.Command.Schema, form, "")
+	data.Fields = data.Catalog.fields(data.Command.Schema, filled)
+	body, problems := data.Catalog.toJSON(data.Command.Schema, filled, "")
 	if body == nil {
 		body = map[string]any{}
 	}
 
 	switch {
 	case form.Get("more") != "": // the user wants one more item in a list
-		return p.render("send", page{Title: d.Command.Summary, Active: d.Aggregate.Plural, Data: d})
-	case d.ID == "":
+		return c.render("send", page{Title: data.Command.Summary, Active: data.Aggregate.Plural, Data: data})
+	case data.ID == "":
 		problems = append(problems, fieldError{"ID", "is missing"})
 	}
 
 	if len(problems) > 0 {
-		d.Problem = &problem{
+		data.Problem = &problem{
 			Status: http.StatusUnprocessableEntity,
 			Title:  "Not sent",
 			Detail: "Some fields are invalid.",
 			Errors: problems,
 		}
-		return p.render("send", page{
-			Title:  d.Command.Summary,
-			Active: d.Aggregate.Plural,
-			Status: d.Problem.Status,
-			Data:   d,
+		return c.render("send", page{
+			Title:  data.Command.Summary,
+			Active: data.Aggregate.Plural,
+			Status: data.Problem.Status,
+			Data:   data,
 		})
 	}
 
-	if err := p.deliver(d, body); err != nil {
+	if err := c.deliver(data, body); err != nil {
 		return err
 	}
 
 	status := 0
-	switch o := d.Outcome; {
-	case o == nil:
-		status = min(d.Problem.Status, http.StatusInternalServerError)
-	case d.Back: // the form came from the stream's page, which shows the result best
-		done := map[bool]string{true: "sent", false: "nothing"}[len(o.Events) > 0]
-		return p.redirect(fmt.Sprintf("%s/streams/%s/%s?version=%d&done=%s", Root, d.Aggregate.Name,
-			url.PathEscape(d.ID), o.Version, done))
+	switch result := data.Outcome; {
+	case result == nil:
+		status = min(data.Problem.Status, http.StatusInternalServerError)
+	case data.Back: // the form came from the stream's page, which shows the result best
+		done := "sent"
+		if len(result.Events) == 0 {
+			done = "nothing"
+		}
+
+		return c.redirect(fmt.Sprintf("%s/streams/%s/%s?version=%d&done=%s", Root, data.Aggregate.Name,
+			url.PathEscape(data.ID), result.Version, done))
 	default:
-		d.Key = newKey() // the next time, the form is another command
+		data.Key = newKey() // submitting the form again sends a new command
 	}
 
-	return p.render("send", page{Title: d.Command.Summary, Active: d.Aggregate.Plural, Status: status, Data: d})
+	return c.render("send", page{
+		Title:  data.Command.Summary,
+		Active: data.Aggregate.Plural,
+		Status: status,
+		Data:   data,
+	})
 }
 
 // deliver sends the command, and sets its outcome or the problem. It returns only errors that are not about the
 // command.
-func (c *call) deliver(d *sendData, body any) error {
-	header := []string{"Idempotency-Key", d.Key, "Cqrs-Wait-For", "sql, history"}
-	if d.Expected == "0" {
+func (c *call) deliver(data *sendData, body any) error {
+	header := []string{"Idempotency-Key", data.Key, "Cqrs-Wait-For", "sql, history"}
+	if data.Expected == "0" {
 		header = append(header, "If-None-Match", "*")
-	} else if d.Expected != "" {
-		header = append(header, "If-Match", `"`+d.Expected+`"`)
+	} else if data.Expected != "" {
+		header = append(header, "If-Match", `"`+data.Expected+`"`)
 	}
 
-	var o outcome
-	h, err := c.as(http.MethodPost, d.Path, body, &o, header...)
-	if errors.As(err, &d.Problem) && (d.Problem.CommandID != "" || d.Problem.Status < http.StatusInternalServerError) {
+	var result outcome
+	responseHeader, err := c.requestAsUser(http.MethodPost, data.Path, body, &result, header...)
+	if errors.As(err, &data.Problem) &&
+		(data.Problem.CommandID != "" || data.Problem.Status < http.StatusInternalServerError) {
 		return nil
 	}
+
 	if err != nil {
 		return err
 	}
 
-	o.Replayed = h.Get("Idempotent-Replayed") != ""
-	d.Outcome = &o
+	result.Replayed = responseHeader.Get("Idempotent-Replayed") != ""
+	data.Outcome = &result
 	return nil
 }
 

@@ -13,11 +13,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
-// sessionCookie holds the encrypted session. It lasts until the browser is closed. How long the session is valid is up
-// to the API.
+// sessionCookie holds the encrypted session. The cookie lasts until the browser is closed. The API decides how long the
+// session is valid.
 const sessionCookie = "__Host-cqrsflow-console"
 
-// session has the logged-in user, and the tokens for requests in that user's name. The browser stores it but can
+// session contains the logged-in user, and the tokens for requests in that user's name. The browser stores it but can
 // neither read nor change it. So any console with the same keys can continue it, and a restart loses nothing.
 type session struct {
 	Access  string    `json:"a,omitempty"`
@@ -27,57 +27,66 @@ type session struct {
 	Name    string    `json:"n,omitempty"`
 	Roles   []string  `json:"o,omitempty"`
 	Tenant  string    `json:"t,omitempty"`
-	// Provider is the name of the provider of OpenID Connect that the tokens come from; empty for cqrsflow itself.
+	// Provider is the name of the OpenID Connect provider that issued the tokens. It is empty for built-in accounts.
 	Provider string `json:"p,omitempty"`
-	// NoHistory are the aggregate types whose history the API has refused to these roles.
+	// NoHistory lists the aggregate types whose history the API has denied to these roles.
 	NoHistory []string `json:"h,omitempty"`
 	// Challenge is set between the password and the second factor. The other fields are empty then.
 	Challenge string `json:"c,omitempty"`
-	// Own is whom the program's own login has found in this request. Such a session has no tokens, and is never stored.
-	Own *principal.Principal `json:"-"`
+	// Custom is the principal that the application's custom login has identified for this request. Such a session has
+	// no tokens, and is never stored.
+	Custom *principal.Principal `json:"-"`
 }
 
-// Has reports whether the user has a role. It only serves to show what is useful to them; the API decides what they may
-// do.
+// Has reports whether the user has a role. The result only selects what a page shows. The API enforces the permissions.
 func (s *session) Has(role string) bool { return s != nil && slices.Contains(s.Roles, role) }
 
-// readers are the roles to which the built-in policies show a part of the navigation. Parts that are not listed are for
-// everybody.
-var readers = map[string][]string{
+// sectionRoles lists the roles that the built-in policies allow for each section of the navigation. All users see the
+// sections that are not listed.
+var sectionRoles = map[string][]string{
 	"experiments": {"admin", "auditor"},
 	"users":       {"admin"},
 	"pipeline":    {"admin", "auditor"},
 }
 
-// Sees reports whether a part of the navigation is useful to the user. With policies of your own, its pages may work
-// even if this is false.
-func (s *session) Sees(part string) bool {
-	roles, some := readers[part]
-	return !some || s.Tenant == "" && slices.ContainsFunc(roles, s.Has)
+// Sees reports whether the navigation shows a section to the user. With custom policies, the section's pages may work
+// even if the result is false.
+func (s *session) Sees(section string) bool {
+	roles, restricted := sectionRoles[section]
+	return !restricted || s.Tenant == "" && slices.ContainsFunc(roles, s.Has)
 }
 
-// LooksBack reports whether to request the history of streams of a type. Only the API knows who may see it, and each
-// refusal is a line in the audit log. So the console tries until the first one.
-func (s *session) LooksBack(aggregate string) bool { return !slices.Contains(s.NoHistory, aggregate) }
+// MayReadHistory reports whether the console should request the history of an aggregate type. Only the API can decide
+// who may read it, and each rejection adds a line to the audit log. So the console stops after the first rejection.
+func (s *session) MayReadHistory(aggregate string) bool {
+	return !slices.Contains(s.NoHistory, aggregate)
+}
 
-// rememberNoHistory notes that the API has refused the history of a type, until the roles change or the session ends.
+// rememberNoHistory records that the API has denied the history of a type, until the roles change or the session ends.
 func (c *call) rememberNoHistory(aggregate string) {
 	c.session.NoHistory = append(c.session.NoHistory, aggregate)
-	c.changed = true
+	c.sessionChanged = true
 }
 
-// ownLogin returns the session of whoever the program's own login finds, or nil.
-func (c *call) ownLogin() *session {
+// customLoginSession returns a session for the user that Config.Login identifies, or nil.
+func (c *call) customLoginSession() *session {
 	if c.cfg.Login == nil {
 		return nil
 	}
 
-	who, err := c.cfg.Login(c.r)
-	if err != nil || who.Kind == principal.Anonymous || event.CheckStreamID(who.ID) != nil {
+	caller, err := c.cfg.Login(c.r)
+	if err != nil || caller.Kind == principal.Anonymous || event.CheckStreamID(caller.ID) != nil {
 		return nil
 	}
 
-	return &session{Access: "none", User: who.ID, Name: who.ID, Roles: who.Roles, Tenant: who.Tenant, Own: &who}
+	return &session{
+		Access: "none",
+		User:   caller.ID,
+		Name:   caller.ID,
+		Roles:  caller.Roles,
+		Tenant: caller.Tenant,
+		Custom: &caller,
+	}
 }
 
 // errSessionEnded means that the API no longer accepts the session.
@@ -112,11 +121,11 @@ func (c *call) writeCookies() {
 		c.device = nil
 	}
 
-	if !c.changed || c.session != nil && c.session.Own != nil {
+	if !c.sessionChanged || c.session != nil && c.session.Custom != nil {
 		return
 	}
 
-	c.changed = false
+	c.sessionChanged = false
 	value := ""
 	if c.session != nil {
 		plain, _ := json.Marshal(c.session) // strings and times always encode
@@ -149,8 +158,8 @@ func (c *call) writeCookies() {
 	}
 }
 
-// maxCookie is the length at which a session is divided, because browsers ignore cookies of more than 4096 bytes with
-// their name and attributes. The tokens of some providers are longer.
+// maxCookie is the length at which a session is split into several cookies, because browsers ignore cookies of more
+// than 4096 bytes with their name and attributes. The tokens of some providers are longer.
 const maxCookie = 3800
 
 // moreParts is at the end of every part but the last.
@@ -165,7 +174,10 @@ func sessionPart(i int) string {
 	return sessionCookie + "-" + strconv.Itoa(i)
 }
 
-// tokens is the answer to a login or a refresh: the tokens, or the challenge for the second factor.
+// refreshMargin is how long before its expiry an access token is refreshed.
+const refreshMargin = 10 * time.Second
+
+// tokens is the response to a login or a refresh: the tokens, or the challenge for the second factor.
 type tokens struct {
 	AccessToken  string
 	RefreshToken string
@@ -174,8 +186,8 @@ type tokens struct {
 	Challenge    string
 }
 
-// begin continues with new tokens, as the user that they belong to.
-func (c *call) begin(t *tokens) error {
+// setTokens stores new tokens in the session, and loads the user that they belong to.
+func (c *call) setTokens(t *tokens) error {
 	next := session{
 		Access:  t.AccessToken,
 		Refresh: t.RefreshToken,
@@ -190,14 +202,15 @@ func (c *call) begin(t *tokens) error {
 	}
 
 	c.session = &next
-	c.changed = true
+	c.sessionChanged = true
 	c.refreshed = true
-	who, me := "/v1/me", me{Name: next.Name}
+	me := profile{Name: next.Name}
+	path := "/v1/me"
 	if next.Provider != "" {
-		who = "/v1/principal"
+		path = "/v1/principal"
 	}
 
-	if err := c.get(who, &me); err != nil {
+	if err := c.get(path, &me); err != nil {
 		return err
 	}
 	if !slices.Equal(c.session.Roles, me.Roles) {
@@ -211,23 +224,23 @@ func (c *call) begin(t *tokens) error {
 	return nil
 }
 
-// fresh gets new tokens if the old ones expire within ten seconds.
-func (c *call) fresh() error {
-	if c.refreshed || c.session.Own != nil || c.cfg.Now().Add(10*time.Second).Before(c.session.Expires) {
+// refreshIfExpiring gets new tokens if the access token expires within refreshMargin.
+func (c *call) refreshIfExpiring() error {
+	if c.refreshed || c.session.Custom != nil || c.cfg.Now().Add(refreshMargin).Before(c.session.Expires) {
 		return nil
 	}
 
 	return c.refresh()
 }
 
-// refresh gets new tokens. Concurrent requests get the same ones, because the API repeats its answer for 10 s.
+// refresh gets new tokens. Concurrent requests get the same tokens, because the API repeats its response for 10 s.
 func (c *call) refresh() error {
 	if c.session.Provider != "" {
-		return c.refreshWith()
+		return c.refreshAtProvider()
 	}
 
 	var t tokens
-	_, err := c.ask(http.MethodPost, "/v1/auth/refresh", map[string]string{"refreshToken": c.session.Refresh}, &t)
+	_, err := c.request(http.MethodPost, "/v1/auth/refresh", map[string]string{"refreshToken": c.session.Refresh}, &t)
 	if p, ok := errors.AsType[*problem](err); ok && p.Status == http.StatusUnauthorized {
 		return errSessionEnded
 	}
@@ -235,5 +248,5 @@ func (c *call) refresh() error {
 		return err
 	}
 
-	return c.begin(&t)
+	return c.setTokens(&t)
 }

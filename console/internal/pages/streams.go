@@ -52,7 +52,7 @@ type stateAt struct {
 	State      json.RawMessage
 }
 
-// Status returns the member of the state that says in one word what it is.
+// Status returns the state's "status" field, or "" if there is none.
 func (s *stateAt) Status() string {
 	var state struct{ Status string }
 	_ = json.Unmarshal(s.State, &state) // most states have none
@@ -66,48 +66,49 @@ type streamData struct {
 	Latest    int64
 	LatestAt  time.Time
 	Now       summary
-	Version   int64 // the selected one
+	Version   int64 // the selected version
 	State     []line
 	Events    []streamEvent
-	Event     *streamEvent // the one that led to Version
-	Says      []line       // the event's data
+	Event     *streamEvent // the event that led to Version
+	EventData []line       // the event's data
 	From, To  int64        // first and last of the listed events
-	// At is the time that was asked for, and zero for a version. Effective is true if it is about when events happened.
+	// At is the requested time, or zero if a version was requested. Effective is true if At refers to the time when
+	// events happened, rather than when they were recorded.
 	At        time.Time
 	Effective bool
 	// With is the version that Version is compared with side by side, or 0.
 	With   int64
 	Note   string
 	Folded bool // parts of the state are left out
-	// Stale is true if the history has parked the stream, so that later events are missing.
+	// Stale is true if the history has dead-lettered the stream, so that later events are missing.
 	Stale bool
-	// MoreRefused is the cursor of the refused commands before those that are listed.
-	MoreRefused string
-	Previews    previews
-	refused     map[int64][]attempt
+	// RejectedCursor is the cursor of the next page of rejected commands, which are older than the listed commands.
+	RejectedCursor string
+	Previews       previews
+	rejected       map[int64][]streamRejection
 }
 
-// summary says in a sentence how the stream is now.
+// summary contains the data for the sentence that describes the stream's current status.
 type summary struct {
 	Status string
 	// Since is the event that led to this status, or the last event if the state has none. Longer is true if the status
 	// may be older than that.
 	Since  *streamEvent
 	Longer bool
-	// Refused is the last refused command.
-	Refused *attempt
+	// Rejected is the last rejected command.
+	Rejected *streamRejection
 }
 
-// attempt is a command that was refused when the stream was at Version.
-type attempt struct {
+// streamRejection is a command that was rejected when the stream was at Version.
+type streamRejection struct {
 	CommandID, Command, Code, Detail, Principal string
 	Version                                     int64
 	RecordedTime                                time.Time
-	// Times is how many commands in a row were refused for the same reason.
+	// Times is how many commands in a row were rejected for the same reason.
 	Times int
 }
 
-// preview is what a command would do now.
+// preview is the outcome that a command would have now.
 type preview struct {
 	Command, Code, Detail string
 	Accepted              bool
@@ -115,13 +116,13 @@ type preview struct {
 
 type previews []preview
 
-// That returns those that the stream would accept, or refuse.
-func (p previews) That(accepted bool) previews {
-	return slices.DeleteFunc(slices.Clone(p), func(one preview) bool { return one.Accepted != accepted })
+// WithAccepted returns the previews whose Accepted field has the given value.
+func (p previews) WithAccepted(accepted bool) previews {
+	return slices.DeleteFunc(slices.Clone(p), func(candidate preview) bool { return candidate.Accepted != accepted })
 }
 
-// Refused returns the commands that were refused after an event, the oldest first.
-func (d *streamData) Refused(version int64) []attempt { return d.refused[version] }
+// RejectedAfter returns the commands that were rejected after an event, the oldest first.
+func (d *streamData) RejectedAfter(version int64) []streamRejection { return d.rejected[version] }
 
 // Earlier returns a version on the previous page of events, or 0 if this is the first page.
 func (d *streamData) Earlier() int64 { return max(d.From-1, 0) }
@@ -144,23 +145,25 @@ func (d *streamData) Counted(e streamEvent) bool {
 	return e.Sequence <= d.Version
 }
 
-// eventsAPage is the number of events on a page.
-const eventsAPage = 100
+// eventsPerPage is the number of events on a page.
+const eventsPerPage = 100
 
-// firstListed returns the first event to list for a version. It changes in steps, so the list rarely moves while the
-// user goes from version to version.
+// firstListed returns the sequence of the first event to list for a version. The result changes in steps, so the list
+// rarely moves while the user goes from version to version.
 func firstListed(version, latest int64) int64 {
-	const step = eventsAPage / 2
-	return max(1, min((version-1)/step*step-step/2+1, latest-eventsAPage+1))
+	const step = eventsPerPage / 2
+	aroundVersion := (version-1)/step*step - step/2 + 1
+	lastPage := latest - eventsPerPage + 1
+	return max(1, min(aroundVersion, lastPage))
 }
 
 func (c *call) aggregate() (*aggregate, string, error) {
-	known, err := c.known()
+	known, err := c.loadCatalog()
 	if err != nil {
 		return nil, "", err
 	}
 
-	a := known.of(c.r.PathValue("aggregate"))
+	a := known.findAggregate(c.r.PathValue("aggregate"))
 	if a == nil {
 		names := make([]string, len(known.Aggregates))
 		for i, k := range known.Aggregates {
@@ -174,118 +177,125 @@ func (c *call) aggregate() (*aggregate, string, error) {
 }
 
 // stream shows a stream's events, and its state at any version or time.
-func (c *Console) stream(p *call) error {
-	a, id, err := p.aggregate()
+func (c *call) stream() error {
+	agg, id, err := c.aggregate()
 	if err != nil {
 		return err
 	}
 
-	path := "/v1/" + a.Plural + "/" + url.PathEscape(id)
-	if a.Shown && !p.session.LooksBack(a.Name) {
-		return p.current(a, id, path)
+	path := "/v1/" + agg.Plural + "/" + url.PathEscape(id)
+	if agg.HasStateEndpoint && !c.session.MayReadHistory(agg.Name) {
+		return c.renderCurrentState(agg, id, path)
 	}
-	if p.unchanged(path) {
+	if c.respondIfUnchanged(path) {
 		return nil
 	}
 
-	d := &streamData{Aggregate: a, ID: id}
+	data := &streamData{Aggregate: agg, ID: id}
 	var latest stateAt
-	header, err := p.as(http.MethodGet, path+"/state", nil, &latest)
-	if refused, ok := errors.AsType[*problem](err); ok && refused.Status == http.StatusForbidden && a.Shown {
-		p.rememberNoHistory(a.Name)
-		return p.current(a, id, path)
+	header, err := c.requestAsUser(http.MethodGet, path+"/state", nil, &latest)
+	if rejection, ok := errors.AsType[*problem](err); ok && rejection.Status == http.StatusForbidden &&
+		agg.HasStateEndpoint {
+		c.rememberNoHistory(agg.Name)
+		return c.renderCurrentState(agg, id, path)
 	}
 
 	if err != nil {
 		return err
 	}
 
-	d.Latest = latest.Version
-	d.LatestAt = latest.RecordedAt
-	d.Stale = header.Get("Cqrs-Stale") != ""
-	chosen, err := p.chosen(d, path, latest)
+	data.Latest = latest.Version
+	data.LatestAt = latest.RecordedAt
+	data.Stale = header.Get("Cqrs-Stale") != ""
+	chosen, err := c.selectedState(data, path, latest)
 	if err != nil {
 		return err
 	}
 
-	d.Version = chosen.Version
-	d.From = firstListed(d.Version, d.Latest)
+	data.Version = chosen.Version
+	data.From = firstListed(data.Version, data.Latest)
 
-	var before stateAt // what the chosen state is compared with
+	var before stateAt // the state that the chosen state is compared with
 	var events struct{ Items []streamEvent }
-	var attempts struct {
-		Items  []attempt
+	var rejections struct {
+		Items  []streamRejection
 		Cursor string
 	}
-	err = p.together(func(p *call) error {
-		ask := url.Values{"outcome": {"refused"}, "limit": {"200"}}
-		if cursor := p.r.URL.Query().Get("refused"); cursor != "" {
-			ask.Set("cursor", cursor)
+	loadRejections := func(c *call) error {
+		query := url.Values{"outcome": {"refused"}, "limit": {"200"}}
+		if cursor := c.r.URL.Query().Get("refused"); cursor != "" {
+			query.Set("cursor", cursor)
 		}
 
-		return optional(p.get(path+"/commands?"+ask.Encode(), &attempts))
-	}, func(p *call) error {
-		return p.get(fmt.Sprintf("%s/events?after=%d&limit=%d", path, d.From-1, eventsAPage), &events)
-	}, func(p *call) error {
-		base := d.With
-		if base == 0 && d.At.IsZero() {
-			base = d.Version - 1
+		return ignoreRejection(c.get(path+"/commands?"+query.Encode(), &rejections))
+	}
+	loadEvents := func(c *call) error {
+		return c.get(fmt.Sprintf("%s/events?after=%d&limit=%d", path, data.From-1, eventsPerPage), &events)
+	}
+	loadBaseState := func(c *call) error {
+		base := data.With
+		if base == 0 && data.At.IsZero() {
+			base = data.Version - 1
 		}
 		if base < 1 {
 			return nil
 		}
 
-		return p.get(fmt.Sprintf("%s/state?version=%d", path, base), &before)
-	}, func(p *call) (err error) {
-		d.Previews, err = p.previews(path)
+		return c.get(fmt.Sprintf("%s/state?version=%d", path, base), &before)
+	}
+	loadPreviews := func(c *call) (err error) {
+		data.Previews, err = c.previews(path)
 		return err
-	}, func(p *call) error { return p.summarize(d, path, latest) })
+	}
+	loadSummary := func(c *call) error { return c.summarize(data, path, latest) }
+	err = c.concurrently(loadRejections, loadEvents, loadBaseState, loadPreviews, loadSummary)
 	if err != nil {
 		return err
 	}
 
-	d.refused = byVersion(attempts.Items)
-	d.MoreRefused = attempts.Cursor
-	if len(attempts.Items) > 0 && p.r.URL.Query().Get("refused") == "" {
-		d.Now.Refused = &attempts.Items[0]
+	data.rejected = groupByVersion(rejections.Items)
+	data.RejectedCursor = rejections.Cursor
+	if len(rejections.Items) > 0 && c.r.URL.Query().Get("refused") == "" {
+		data.Now.Rejected = &rejections.Items[0]
 	}
 
-	d.Events = events.Items
-	d.To = d.From + int64(len(events.Items)) - 1
-	for i := range d.Events {
-		if d.Events[i].Sequence == d.Version {
-			d.Event = &d.Events[i]
+	data.Events = events.Items
+	data.To = data.From + int64(len(events.Items)) - 1
+	for i := range data.Events {
+		if data.Events[i].Sequence == data.Version {
+			data.Event = &data.Events[i]
 		}
 	}
 
-	then := parseTree(chosen.State).without("id", "version")
-	if d.At.IsZero() {
-		d.State = diffLines(parseTree(before.State).without("id", "version"), then, p.r.URL.Query().Has("all"))
-	} else { // the last event need not be what changed it
-		d.State = plainLines(then)
+	state := parseTree(chosen.State).without("id", "version")
+	if data.At.IsZero() {
+		data.State = diffLines(parseTree(before.State).without("id", "version"), state, c.r.URL.Query().Has("all"))
+	} else { // no diff, because the last event is not necessarily the one that changed the state
+		data.State = plainLines(state)
 	}
 
-	known, err := p.known()
+	known, err := c.loadCatalog()
 	if err != nil {
 		return err
 	}
-	if d.Event != nil {
-		d.Says = known.linked(plainLines(parseTree(d.Event.Data)))
+	if data.Event != nil {
+		data.EventData = known.addStreamLinks(plainLines(parseTree(data.Event.Data)))
 	}
 
-	d.State = known.linked(d.State)
-	d.Folded = slices.ContainsFunc(d.State, func(l line) bool { return l.Change == "folded" })
-	shown := page{Title: a.Name + "/" + id, Active: a.Plural, Data: d}
-	if !p.r.URL.Query().Has("refused") { // earlier refusals do not change
-		p.w.Header().Set("ETag", tagOf(d.Latest, attempts.Items))
-		shown.Live = 2
+	data.State = known.addStreamLinks(data.State)
+	data.Folded = slices.ContainsFunc(data.State, func(l line) bool { return l.Change == "folded" })
+	result := page{Title: agg.Name + "/" + id, Active: agg.Plural, Data: data}
+	if !c.r.URL.Query().Has("refused") { // pages of earlier rejections do not change
+		c.w.Header().Set("ETag", streamETag(data.Latest, rejections.Items))
+		result.Live = liveInterval
 	}
 
-	return p.render("stream", shown)
+	return c.render("stream", result)
 }
 
-// optional drops an error that is an answer of the API: the page works without what was asked for.
-func optional(err error) error {
+// ignoreRejection returns nil if err is a problem with a status below 500. It is for requests whose result a page can
+// do without.
+func ignoreRejection(err error) error {
 	if p, ok := errors.AsType[*problem](err); ok && p.Status < http.StatusInternalServerError {
 		return nil
 	}
@@ -293,19 +303,19 @@ func optional(err error) error {
 	return err
 }
 
-// tagOf identifies what a stream's page shows, by the last event and the last refused command.
-func tagOf(latest int64, refused []attempt) string {
+// streamETag returns the ETag of a stream's page, which depends on the last event and the last rejected command.
+func streamETag(latest int64, rejected []streamRejection) string {
 	last := ""
-	if len(refused) > 0 {
-		last = refused[0].CommandID
+	if len(rejected) > 0 {
+		last = rejected[0].CommandID
 	}
 
 	return fmt.Sprintf(`"%d-%08x"`, latest, crc32.ChecksumIEEE([]byte(last)))
 }
 
-// unchanged answers a page that asks whether it is still current, and returns false if it is not. That takes two short
-// queries; the page takes many.
-func (c *call) unchanged(path string) bool {
+// respondIfUnchanged responds with 304 Not Modified and returns true if the request's ETag is still current. The check
+// takes two short queries, whereas rendering the page takes many.
+func (c *call) respondIfUnchanged(path string) bool {
 	tag := c.r.Header.Get("If-None-Match")
 	var latest int64
 	if _, err := fmt.Sscanf(tag, `"%d-`, &latest); err != nil {
@@ -313,12 +323,14 @@ func (c *call) unchanged(path string) bool {
 	}
 
 	var events struct{ Items []json.RawMessage }
-	var refused struct{ Items []attempt }
-	err := c.together(func(c *call) error {
-		return c.get(fmt.Sprintf("%s/events?after=%d&limit=1", path, latest), &events)
-	},
-		func(c *call) error { return optional(c.get(path+"/commands?limit=1&outcome=refused", &refused)) })
-	if err != nil || len(events.Items) > 0 || tagOf(latest, refused.Items) != tag {
+	var rejected struct{ Items []streamRejection }
+	err := c.concurrently(
+		func(c *call) error { return c.get(fmt.Sprintf("%s/events?after=%d&limit=1", path, latest), &events) },
+		func(c *call) error {
+			return ignoreRejection(c.get(path+"/commands?limit=1&outcome=refused", &rejected))
+		},
+	)
+	if err != nil || len(events.Items) > 0 || streamETag(latest, rejected.Items) != tag {
 		return false
 	}
 
@@ -328,39 +340,41 @@ func (c *call) unchanged(path string) bool {
 	return true
 }
 
-// byVersion returns refused commands by version, the oldest first. Those that were refused one after the other for the
-// same reason are one.
-func byVersion(latestFirst []attempt) map[int64][]attempt {
-	out := map[int64][]attempt{}
-	for _, a := range slices.Backward(latestFirst) {
-		all := out[a.Version]
-		if n := len(all); n > 0 && all[n-1].Command == a.Command && all[n-1].Code == a.Code {
-			a.Times, all = all[n-1].Times, all[:n-1]
+// groupByVersion groups rejected commands by version, the oldest first. It merges consecutive rejections of the same
+// command type for the same reason.
+func groupByVersion(latestFirst []streamRejection) map[int64][]streamRejection {
+	out := map[int64][]streamRejection{}
+	for _, rejection := range slices.Backward(latestFirst) {
+		group := out[rejection.Version]
+		if n := len(group); n > 0 && group[n-1].Command == rejection.Command && group[n-1].Code == rejection.Code {
+			rejection.Times = group[n-1].Times
+			group = group[:n-1]
 		}
 
-		a.Times++
-		out[a.Version] = append(all, a)
+		rejection.Times++
+		out[rejection.Version] = append(group, rejection)
 	}
 
 	return out
 }
 
-// previews returns what the commands would do now. Without an answer, the page offers all of them.
+// previews returns the outcomes that the commands would have now. If the API rejects the request, the result is empty
+// and the page offers all commands.
 func (c *call) previews(path string) (previews, error) {
 	var list struct{ Items previews }
-	err := optional(c.get(path+"/preview", &list))
+	err := ignoreRejection(c.get(path+"/preview", &list))
 	return list.Items, err
 }
 
-// lookedBack is how many versions are searched for the beginning of a status.
-const lookedBack = 10
+// maxStatusLookback is how many versions are searched for the beginning of a status.
+const maxStatusLookback = 10
 
-// summarize finds out since when the stream has its status.
+// summarize finds the event that gave the stream its current status.
 func (c *call) summarize(d *streamData, path string, latest stateAt) error {
 	d.Now.Status = latest.Status()
 	from := latest.Version
 	for ; d.Now.Status != "" && from > 1; from-- {
-		d.Now.Longer = latest.Version-from == lookedBack
+		d.Now.Longer = latest.Version-from == maxStatusLookback
 		if d.Now.Longer {
 			break
 		}
@@ -383,14 +397,16 @@ func (c *call) summarize(d *streamData, path string, latest stateAt) error {
 	return err
 }
 
-// current shows the current state of a stream to users who may not see its history.
-func (c *call) current(a *aggregate, id, path string) error {
+// renderCurrentState shows the current state of a stream to users who may not see its history.
+func (c *call) renderCurrentState(a *aggregate, id, path string) error {
 	d := &streamData{Aggregate: a, ID: id}
 	var state json.RawMessage
-	err := c.together(func(c *call) error { return c.get(path, &state) }, func(c *call) (err error) {
+	loadState := func(c *call) error { return c.get(path, &state) }
+	loadPreviews := func(c *call) (err error) {
 		d.Previews, err = c.previews(path)
 		return err
-	})
+	}
+	err := c.concurrently(loadState, loadPreviews)
 	if err != nil {
 		return err
 	}
@@ -400,34 +416,37 @@ func (c *call) current(a *aggregate, id, path string) error {
 	return c.render("stream", page{Title: a.Name + "/" + id, Active: a.Plural, Live: 5, Data: d})
 }
 
-// chosen returns the state that the page's parameters select. Without any, or if they cannot be read, it is the latest.
-func (c *call) chosen(d *streamData, path string, latest stateAt) (stateAt, error) {
-	q := c.r.URL.Query()
-	if text := q.Get("at"); text != "" {
-		at, err := moment(text)
+// selectedState returns the state that the URL parameters select. If they are missing or invalid, it returns the latest
+// state.
+func (c *call) selectedState(data *streamData, path string, latest stateAt) (stateAt, error) {
+	query := c.r.URL.Query()
+	if text := query.Get("at"); text != "" {
+		at, err := parsePeriodEnd(text)
 		if err != nil {
-			d.Note = "“" + text + "” is not a time such as 2026-01-31 or 2026-01-31 12:00. This is the latest version."
+			data.Note = "“" + text +
+				"” is not a time such as 2026-01-31 or 2026-01-31 12:00. This is the latest version."
 			return latest, nil
 		}
 
-		d.At, d.Effective = at, q.Get("as") == "effective"
-		as := "recordedAt"
-		if d.Effective {
-			as = "effectiveAt"
+		data.At = at
+		data.Effective = query.Get("as") == "effective"
+		timeParam := "recordedAt"
+		if data.Effective {
+			timeParam = "effectiveAt"
 		}
 
-		var s stateAt
-		err = c.get(path+"/state?"+url.Values{as: {at.Format(time.RFC3339Nano)}}.Encode(), &s)
+		var state stateAt
+		err = c.get(path+"/state?"+url.Values{timeParam: {at.Format(time.RFC3339Nano)}}.Encode(), &state)
 		if p, ok := errors.AsType[*problem](err); ok && p.Code == "not_yet" {
-			d.Note = "There were no events yet at this time."
+			data.Note = "There were no events yet at this time."
 			return stateAt{}, nil
 		}
 
-		return s, err
+		return state, err
 	}
 
 	version := func(name string) int64 {
-		text := strings.TrimSpace(q.Get(name))
+		text := strings.TrimSpace(query.Get(name))
 		if text == "" {
 			return 0
 		}
@@ -437,39 +456,40 @@ func (c *call) chosen(d *streamData, path string, latest stateAt) (stateAt, erro
 			return v
 		}
 
-		d.Note = fmt.Sprintf("There is no version “%s”. The versions are 1 to %d.", text, latest.Version)
+		data.Note = fmt.Sprintf("There is no version “%s”. The versions are 1 to %d.", text, latest.Version)
 		return 0
 	}
-	d.With = version("with")
+	data.With = version("with")
 	v := version("version")
 	if v == 0 || v == latest.Version {
 		return latest, nil
 	}
 
-	var s stateAt
-	return s, c.get(fmt.Sprintf("%s/state?version=%d", path, v), &s)
+	var state stateAt
+	err := c.get(fmt.Sprintf("%s/state?version=%d", path, v), &state)
+	return state, err
 }
 
-// together runs several requests concurrently, with tokens that are still valid. If one of them is refused
-// nevertheless, it gets new tokens for itself, and the last ones are kept.
-func (c *call) together(parts ...func(*call) error) error {
-	if err := c.fresh(); err != nil {
+// concurrently runs several requests at the same time, after it has refreshed expiring tokens. If the API still rejects
+// a token, that request refreshes its own copy of the session. The last changed copy is kept.
+func (c *call) concurrently(requests ...func(*call) error) error {
+	if err := c.refreshIfExpiring(); err != nil {
 		return err
 	}
 
-	errs := make([]error, len(parts))
-	calls := make([]call, len(parts))
+	errs := make([]error, len(requests))
+	calls := make([]call, len(requests))
 	var wg sync.WaitGroup
-	for i, part := range parts {
+	for i, request := range requests {
 		calls[i] = *c
-		wg.Go(func() { errs[i] = part(&calls[i]) })
+		wg.Go(func() { errs[i] = request(&calls[i]) })
 	}
 
 	wg.Wait()
 	for i := range calls {
-		if calls[i].changed {
+		if calls[i].sessionChanged {
 			c.session = calls[i].session
-			c.changed = true
+			c.sessionChanged = true
 			c.refreshed = true
 		}
 

@@ -37,8 +37,8 @@ func parseTree(text []byte) *node {
 	return n
 }
 
-func parseNode(d *json.Decoder) (*node, error) {
-	t, err := d.Token()
+func parseNode(decoder *json.Decoder) (*node, error) {
+	t, err := decoder.Token()
 	if err != nil {
 		return nil, err
 	}
@@ -47,10 +47,10 @@ func parseNode(d *json.Decoder) (*node, error) {
 	switch t := t.(type) {
 	case json.Delim:
 		n.list = t == '['
-		for d.More() {
+		for decoder.More() {
 			key := ""
 			if !n.list {
-				k, err := d.Token()
+				k, err := decoder.Token()
 				if err != nil {
 					return nil, err
 				}
@@ -58,7 +58,7 @@ func parseNode(d *json.Decoder) (*node, error) {
 				key, _ = k.(string)
 			}
 
-			item, err := parseNode(d)
+			item, err := parseNode(decoder)
 			if err != nil {
 				return nil, err
 			}
@@ -67,19 +67,22 @@ func parseNode(d *json.Decoder) (*node, error) {
 			n.Items = append(n.Items, item)
 		}
 
-		_, err = d.Token()
+		_, err = decoder.Token()
 		if money := n.money(); money != "" {
 			return &node{Text: money}, err
 		}
 	case string:
 		n.Text = t
 		if at := timeOf(t); !at.IsZero() {
-			n.Text, n.At = clock(at), at
+			n.Text, n.At = formatTime(at), at
 		}
 	case json.Number:
 		n.Text = plainNumber(t.String())
 	case bool:
-		n.Text = map[bool]string{true: "yes", false: "no"}[t]
+		n.Text = "no"
+		if t {
+			n.Text = "yes"
+		}
 	case nil:
 		n.Text = "null"
 	}
@@ -97,7 +100,7 @@ func (n *node) money() string {
 	return ""
 }
 
-// timeOf returns the time that a string is, or the zero time.
+// timeOf parses an RFC 3339 time. It returns the zero time for any other string.
 func timeOf(s string) time.Time {
 	if len(s) < len("2006-01-02T15:04:05Z") || len(s) > 40 || s[10] != 'T' {
 		return time.Time{}
@@ -120,7 +123,7 @@ func plainNumber(text string) string {
 	return text
 }
 
-// line is a line of a tree on the page, with what has changed.
+// line is a line of a tree on the page, with a mark if the value has changed.
 type line struct {
 	Depth int
 	// First marks the first line of a list's item.
@@ -147,7 +150,7 @@ func plainLines(n *node) []line {
 		return nil
 	}
 
-	return (&differ{}).whole(0, "", n.Items)
+	return (&differ{}).itemsLines(0, "", n.Items)
 }
 
 // diffLines returns the lines of after, and marks what has changed since before. Items of lists are matched by the
@@ -158,32 +161,33 @@ func diffLines(before, after *node, all bool) []line {
 	case after == nil:
 		return nil
 	case before == nil:
-		return d.whole(0, "added", after.Items)
+		return d.itemsLines(0, "added", after.Items)
 	}
 
-	return d.members(0, before, after)
+	return d.diffMembers(0, before, after)
 }
 
 type differ struct{ fold bool }
 
-// whole returns the lines of items that are new, removed or unchanged as a whole.
-func (d *differ) whole(depth int, change string, items []*node) (out []line) {
+// itemsLines returns the lines of items that are new, removed or unchanged as a whole.
+func (d *differ) itemsLines(depth int, change string, items []*node) (out []line) {
 	for _, n := range items {
-		out = append(out, d.item(n, depth, change)...)
+		out = append(out, d.itemLines(n, depth, change)...)
 	}
 
 	return out
 }
 
-func (d *differ) item(n *node, depth int, change string) []line {
+func (d *differ) itemLines(n *node, depth int, change string) []line {
 	if n.Key == "" && n.Items != nil { // a list's item has no line of its own
-		return begin(d.whole(depth, change, n.Items))
+		return markFirst(d.itemsLines(depth, change, n.Items))
 	}
 
-	return append([]line{lineOf(n, depth, change)}, d.whole(depth+1, change, n.Items)...)
+	return append([]line{lineOf(n, depth, change)}, d.itemsLines(depth+1, change, n.Items)...)
 }
 
-func begin(lines []line) []line {
+// markFirst marks the first line of a list item.
+func markFirst(lines []line) []line {
 	if len(lines) > 0 {
 		lines[0].First = true
 	}
@@ -195,49 +199,50 @@ func lineOf(n *node, depth int, change string) line {
 	return line{Depth: min(depth, maxDepth), First: n.Key == "", Key: n.Key, Text: n.Text, At: n.At, Change: change}
 }
 
-// members compares two objects or two lists.
-func (d *differ) members(depth int, before, after *node) []line {
-	was := identities(before.Items)
-	is := identities(after.Items)
-	old, kept := map[string]int{}, map[string]bool{}
-	for i, id := range was {
-		old[id] = i
+// diffMembers compares two objects or two lists.
+func (d *differ) diffMembers(depth int, before, after *node) []line {
+	beforeIDs := siblingIDs(before.Items)
+	afterIDs := siblingIDs(after.Items)
+	oldIndex := map[string]int{}
+	kept := map[string]bool{}
+	for i, id := range beforeIDs {
+		oldIndex[id] = i
 	}
 
-	for _, id := range is {
+	for _, id := range afterIDs {
 		kept[id] = true
 	}
 
 	var parts [][]line
 	next := 0
-	gone := func(end int) { // removed parts stay where they were
+	addRemovedUpTo := func(end int) { // removed parts stay where they were
 		for ; next < end; next++ {
-			if !kept[was[next]] {
-				parts = append(parts, d.item(before.Items[next], depth, "removed"))
+			if !kept[beforeIDs[next]] {
+				parts = append(parts, d.itemLines(before.Items[next], depth, "removed"))
 			}
 		}
 	}
 	for i, n := range after.Items {
-		at, there := old[is[i]]
-		if !there {
-			parts = append(parts, d.item(n, depth, "added"))
+		index, existed := oldIndex[afterIDs[i]]
+		if !existed {
+			parts = append(parts, d.itemLines(n, depth, "added"))
 			continue
 		}
 
-		gone(at)
-		parts = append(parts, d.both(depth, before.Items[at], n))
+		addRemovedUpTo(index)
+		parts = append(parts, d.diffNode(depth, before.Items[index], n))
 	}
 
-	gone(len(before.Items))
+	addRemovedUpTo(len(before.Items))
 	if d.fold && after.list {
-		parts = folded(parts, depth)
+		parts = foldUnchanged(parts, depth)
 	}
 
 	return slices.Concat(parts...)
 }
 
-// both compares a part that exists before and after.
-func (d *differ) both(depth int, before, after *node) []line {
+// diffNode compares a part that exists before and after.
+func (d *differ) diffNode(depth int, before, after *node) []line {
 	switch {
 	case before.Items == nil && after.Items == nil:
 		l := lineOf(after, depth, "")
@@ -247,22 +252,22 @@ func (d *differ) both(depth int, before, after *node) []line {
 
 		return []line{l}
 	case after.Key == "":
-		return begin(d.members(depth, before, after))
+		return markFirst(d.diffMembers(depth, before, after))
 	}
 
-	return append([]line{lineOf(after, depth, "")}, d.members(depth+1, before, after)...)
+	return append([]line{lineOf(after, depth, "")}, d.diffMembers(depth+1, before, after)...)
 }
 
-// shownEnds is how many unchanged items are shown before and after those that are left out.
+// shownEnds is how many unchanged items are shown before and after the omitted items.
 const shownEnds = 2
 
-// folded shortens long runs of unchanged items.
-func folded(parts [][]line, depth int) [][]line {
+// foldUnchanged shortens long runs of unchanged items.
+func foldUnchanged(parts [][]line, depth int) [][]line {
 	var out [][]line
-	same := func(p []line) bool { return !slices.ContainsFunc(p, func(l line) bool { return l.Change != "" }) }
+	unchanged := func(p []line) bool { return !slices.ContainsFunc(p, func(l line) bool { return l.Change != "" }) }
 	for i := 0; i < len(parts); {
 		end := i
-		for end < len(parts) && same(parts[end]) {
+		for end < len(parts) && unchanged(parts[end]) {
 			end++
 		}
 
@@ -285,9 +290,9 @@ func folded(parts [][]line, depth int) [][]line {
 	return out
 }
 
-// identities returns an ID for each part that is unique among its siblings: members have their names, items of lists
-// the first value in them.
-func identities(items []*node) []string {
+// siblingIDs returns an ID for each node that is unique among its siblings. The ID of a member is its name. The ID of a
+// list item is the first value in the item.
+func siblingIDs(items []*node) []string {
 	out := make([]string, len(items))
 	seen := map[string]int{}
 	for i, n := range items {
@@ -315,10 +320,10 @@ func (n *node) without(keys ...string) *node {
 	return n
 }
 
-// linked sets the streams that lines name, such as an order's customer.
-func (c *catalog) linked(lines []line) []line {
+// addStreamLinks sets the Stream of lines that refer to a stream, such as an order's customer.
+func (c *catalog) addStreamLinks(lines []line) []line {
 	for i := range lines {
-		if l := &lines[i]; c.of(l.Key) != nil && event.CheckStreamID(l.Text) == nil {
+		if l := &lines[i]; c.findAggregate(l.Key) != nil && event.CheckStreamID(l.Text) == nil {
 			l.Stream = l.Key + "/" + l.Text
 		}
 	}

@@ -91,7 +91,7 @@ func TestMoments(t *testing.T) {
 		"2026-05-01 10:00":                 true,
 		"2026-05-01T12:00+02:00":           true,
 		"2026-05-01 09:59":                 false,
-		clock(happened):                    true,
+		formatTime(happened):               true,
 		"2026-05-01T10:00:05.123":          true,
 		"2026-05-01 10:00:05.122":          false,
 		"2026-05-01 10:00:05.123455":       false,
@@ -99,7 +99,7 @@ func TestMoments(t *testing.T) {
 		"2026-05-01T10:00:05.123456Z":      true,
 		"2026-05-01T12:00:05.123455+02:00": false,
 	} {
-		at, err := moment(text)
+		at, err := parsePeriodEnd(text)
 		if err != nil || happened.After(at) == want {
 			t.Errorf("%s is %v, %v", text, at, err)
 		}
@@ -111,7 +111,7 @@ func TestMoments(t *testing.T) {
 	}
 
 	for _, text := range []string{"", "yesterday", "2026-13-01", "12:00"} {
-		if at, err := moment(text); err == nil {
+		if at, err := parsePeriodEnd(text); err == nil {
 			t.Errorf("%q is %v", text, at)
 		}
 	}
@@ -146,7 +146,7 @@ func TestTimesHaveTheirPlace(t *testing.T) {
 			days = append(days, day(d))
 		}
 
-		bars := overTime(days, make([]float64, len(days)))
+		bars := sumByPeriod(days, make([]float64, len(days)))
 		if len(bars) != c.n || bars[0].Label != c.first || bars[len(bars)-1].Label != c.last {
 			t.Errorf("%v: %+v", c.days, bars)
 		}
@@ -192,7 +192,7 @@ func TestAFormIsItsBody(t *testing.T) {
 		}
 	}
 	fill(c.fields(s, value))
-	got, wrong := c.value(s, c.filled(s, form, ""), "")
+	got, wrong := c.toJSON(s, c.readForm(s, form, ""), "")
 	if b, err := json.Marshal(got); string(b) != body || err != nil || wrong != nil {
 		t.Errorf("%s, %v, %v", b, err, wrong)
 	}

@@ -19,8 +19,8 @@ import (
 // passwords. The console passes the cookie on, so the browser keeps it as if it used the API directly.
 const deviceCookie = "__Host-cqrsflow-device"
 
-// maxAnswer is how much of an answer is read, in bytes.
-const maxAnswer = 16 << 20
+// maxResponse is the maximum number of bytes that are read from a response.
+const maxResponse = 16 << 20
 
 // problem is an error of the API (RFC 9457), or of the console itself.
 type problem struct {
@@ -41,7 +41,7 @@ type fieldError struct{ Field, Message string }
 
 func (p *problem) Error() string { return p.Code + ": " + p.Detail }
 
-// Lines returns the state in which the command was refused.
+// Lines returns the state in which the command was rejected.
 func (p *problem) Lines() []line { return plainLines(parseTree(p.State).without("id", "version")) }
 
 func notFound(detail string) *problem {
@@ -54,20 +54,20 @@ func badRequest(detail string) *problem {
 
 // get sends a GET request as the logged-in user.
 func (c *call) get(path string, out any) error {
-	_, err := c.as(http.MethodGet, path, nil, out)
+	_, err := c.requestAsUser(http.MethodGet, path, nil, out)
 	return err
 }
 
-// as sends a request as the logged-in user. It gets new tokens if the old ones have expired or are refused. header has
-// pairs of a name and a value.
-func (c *call) as(method, path string, in, out any, header ...string) (http.Header, error) {
-	if err := c.fresh(); err != nil {
+// requestAsUser sends a request as the logged-in user. It refreshes the tokens if they have expired or are rejected.
+// header contains pairs of a name and a value.
+func (c *call) requestAsUser(method, path string, in, out any, header ...string) (http.Header, error) {
+	if err := c.refreshIfExpiring(); err != nil {
 		return nil, err
 	}
 
 	for {
-		h, err := c.ask(method, path, in, out,
-			append(slices.Clone(header), "Authorization", "Bearer "+c.session.Access)...)
+		authorized := append(slices.Clone(header), "Authorization", "Bearer "+c.session.Access)
+		h, err := c.request(method, path, in, out, authorized...)
 		var p *problem
 		switch {
 		case !errors.As(err, &p) || p.Code != "unauthenticated":
@@ -76,7 +76,7 @@ func (c *call) as(method, path string, in, out any, header ...string) (http.Head
 			return h, errSessionEnded
 		}
 
-		// The API refused the token before it did anything, for example because the user has lost a role. New tokens
+		// The API rejected the token before it did anything, for example because the user has lost a role. New tokens
 		// have the remaining roles.
 		if err := c.refresh(); err != nil {
 			return h, err
@@ -84,9 +84,9 @@ func (c *call) as(method, path string, in, out any, header ...string) (http.Head
 	}
 }
 
-// ask sends a request and decodes the answer into out; a *[]byte gets the body unchanged. If the API returns a problem
-// or does not answer, the error is a *problem.
-func (c *call) ask(method, path string, in, out any, header ...string) (http.Header, error) {
+// request sends a request to the API and decodes the response into out. A *[]byte receives the body unchanged. If the
+// API returns a problem or does not respond, the error is a *problem.
+func (c *call) request(method, path string, in, out any, header ...string) (http.Header, error) {
 	var body io.Reader
 	if in != nil {
 		b, err := json.Marshal(in)
@@ -115,46 +115,47 @@ func (c *call) ask(method, path string, in, out any, header ...string) (http.Hea
 		}
 	}
 
-	c.introduce(r)
-	if c.session != nil && c.session.Own != nil {
-		r = r.WithContext(auth.WithAuthenticated(r.Context(), *c.session.Own))
+	c.copyClientInfo(r)
+	if c.session != nil && c.session.Custom != nil {
+		r = r.WithContext(auth.WithAuthenticated(r.Context(), *c.session.Custom))
 	}
 
 	resp, err := c.client.Do(r)
 	if err != nil {
-		return nil, c.unanswered(r, err)
+		return nil, c.unavailable(r, err)
 	}
 	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 	if err != nil {
-		return nil, c.unanswered(r, err)
+		return nil, c.unavailable(r, err)
 	}
 
-	c.remembered(resp)
+	c.keepDeviceCookie(resp)
 	return resp.Header, decode(resp, text, out)
 }
 
-// unanswered returns the problem for a missing answer. It logs a warning, unless the browser has stopped waiting, as it
-// does all the time while the slider for versions moves.
-func (c *call) unanswered(r *http.Request, err error) *problem {
+// unavailable returns the problem for a missing response. It logs a warning unless the browser has canceled the
+// request, which happens often while the user moves the version slider.
+func (c *call) unavailable(r *http.Request, err error) *problem {
 	if c.r.Context().Err() == nil {
-		c.cfg.Logger.Warn("the API does not answer the console", "method", r.Method, "path", r.URL.Path, "error", err)
+		c.cfg.Logger.Warn("the API does not respond to the console",
+			"method", r.Method, "path", r.URL.Path, "error", err)
 	}
 
 	return &problem{
 		Status: http.StatusBadGateway,
 		Code:   "unavailable",
-		Title:  "No answer",
-		Detail: "The API does not answer at the moment. Try again.",
+		Title:  "No response",
+		Detail: "The API does not respond at the moment. Try again.",
 	}
 }
 
 func decode(resp *http.Response, text []byte, out any) error {
 	if resp.StatusCode >= http.StatusMultipleChoices {
-		p := &problem{Title: "No answer", Detail: "The API returned an unexpected answer.", Code: "bad_answer"}
-		if t, _, err := mime.ParseMediaType(resp.Header.Get("Content-Type")); err == nil &&
-			t == "application/problem+json" {
-			_ = json.Unmarshal(text, p) // what it lacks stays as it is
+		p := &problem{Title: "No response", Detail: "The API returned an unexpected response.", Code: "bad_answer"}
+		mediaType, _, err := mime.ParseMediaType(resp.Header.Get("Content-Type"))
+		if err == nil && mediaType == "application/problem+json" {
+			_ = json.Unmarshal(text, p) // missing fields keep their defaults
 		}
 
 		p.Status = resp.StatusCode
@@ -174,15 +175,15 @@ func decode(resp *http.Response, text []byte, out any) error {
 	}
 
 	if err := json.Unmarshal(text, out); err != nil {
-		return fmt.Errorf("decode the answer of %s: %w", resp.Request.URL.Path, err)
+		return fmt.Errorf("decode the response of %s: %w", resp.Request.URL.Path, err)
 	}
 
 	return nil
 }
 
-// introduce tells the API which browser a request comes from, as a proxy does. Logins are slowed down by address, and
-// sessions are listed with the name of their browser.
-func (c *call) introduce(r *http.Request) {
+// copyClientInfo copies the browser's address and headers to a request, as a proxy does. The API throttles logins by
+// address, and lists sessions with the name of their browser.
+func (c *call) copyClientInfo(r *http.Request) {
 	r.RemoteAddr = c.r.RemoteAddr
 	r.Header.Set("User-Agent", c.r.UserAgent())
 	if t := c.r.Header.Get("Traceparent"); t != "" {
@@ -196,8 +197,8 @@ func (c *call) introduce(r *http.Request) {
 	}
 }
 
-// remembered keeps the cookie by which the API recognizes this device, so that it reaches the browser.
-func (c *call) remembered(resp *http.Response) {
+// keepDeviceCookie keeps the cookie by which the API recognizes this device, so that it reaches the browser.
+func (c *call) keepDeviceCookie(resp *http.Response) {
 	for _, cookie := range resp.Cookies() {
 		if cookie.Name == deviceCookie {
 			c.device = cookie
@@ -205,11 +206,11 @@ func (c *call) remembered(resp *http.Response) {
 	}
 }
 
-// inProcess sends requests to the API in this process. The values in their context are not passed on, because only the
-// token identifies the caller, or the program's own login.
+// inProcess sends requests to the API in this process. It does not pass on context values, because only the token or
+// the application's custom login may identify the caller.
 type inProcess struct{ http.Handler }
 
-// RoundTrip returns when the answer is complete.
+// RoundTrip returns when the response is complete.
 func (t inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -246,7 +247,7 @@ func (t inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 	}, nil
 }
 
-// recorder stores an answer.
+// recorder stores a response.
 type recorder struct {
 	header http.Header
 	status int

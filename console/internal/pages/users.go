@@ -21,22 +21,22 @@ type user struct {
 // Has reports whether the user has a role.
 func (u *user) Has(role string) bool { return slices.Contains(u.Roles, role) }
 
-func (c *Console) users(p *call) error {
-	ask := url.Values{"limit": {"50"}}
-	if cursor := p.r.URL.Query().Get("cursor"); cursor != "" {
-		ask.Set("cursor", cursor)
+func (c *call) users() error {
+	query := url.Values{"limit": {"50"}}
+	if cursor := c.r.URL.Query().Get("cursor"); cursor != "" {
+		query.Set("cursor", cursor)
 	}
 
-	email := strings.TrimSpace(p.r.URL.Query().Get("email"))
+	email := strings.TrimSpace(c.r.URL.Query().Get("email"))
 	if email != "" {
-		ask = url.Values{"email": {email}}
+		query = url.Values{"email": {email}}
 	}
 
 	var list struct {
 		Items  []user
 		Cursor string
 	}
-	if err := p.get("/v1/users?"+ask.Encode(), &list); err != nil {
+	if err := c.get("/v1/users?"+query.Encode(), &list); err != nil {
 		return err
 	}
 
@@ -45,7 +45,7 @@ func (c *Console) users(p *call) error {
 		next = Root + "/users?" + url.Values{"cursor": {list.Cursor}}.Encode()
 	}
 
-	return p.render("users", page{
+	return c.render("users", page{
 		Title:  "Users",
 		Active: "users",
 		Data:   map[string]any{"Items": list.Items, "Next": next, "Email": email},
@@ -59,59 +59,58 @@ type userData struct {
 	Problem *problem
 }
 
-func (c *Console) user(p *call) error { return p.userPage(nil) }
+func (c *call) user() error { return c.userPage(nil) }
 
-func (c *call) userPage(wrong *problem) error {
-	d := &userData{Problem: wrong}
+func (c *call) userPage(rejection *problem) error {
+	data := &userData{Problem: rejection}
 	var all struct{ Roles []string }
 	if err := c.get("/v1/users?limit=1", &all); err != nil {
 		return err
 	}
 
-	if err := c.get("/v1/users/"+url.PathEscape(c.r.PathValue("id")), &d.User); err != nil {
+	if err := c.get("/v1/users/"+url.PathEscape(c.r.PathValue("id")), &data.User); err != nil {
 		return err
 	}
 
-	d.Roles = all.Roles
-	for _, role := range d.User.Roles { // show also those that can no longer be given
-		if !slices.Contains(d.Roles, role) {
-			d.Roles = append(d.Roles, role)
+	data.Roles = all.Roles
+	for _, role := range data.User.Roles { // also show roles that can no longer be assigned
+		if !slices.Contains(data.Roles, role) {
+			data.Roles = append(data.Roles, role)
 		}
 	}
 
 	status := 0
-	if wrong != nil {
-		status = wrong.Status
+	if rejection != nil {
+		status = rejection.Status
 	}
 
-	title := d.User.Name
+	title := data.User.Name
 	if title == "" {
-		title = d.User.ID
+		title = data.User.ID
 	}
 
-	return c.render("user", page{Title: title, Active: "users", Status: status, Data: d})
+	return c.render("user", page{Title: title, Active: "users", Status: status, Data: data})
 }
 
 // administer performs an action on a user.
-func (c *Console) administer(p *call) error {
-	id := p.r.PathValue("id")
-	action := p.r.PathValue("action")
-	if err := p.r.ParseForm(); err != nil {
+func (c *call) administer() error {
+	id := c.r.PathValue("id")
+	action := c.r.PathValue("action")
+	if err := c.r.ParseForm(); err != nil {
 		return badRequest("The form could not be read.")
 	}
 
 	var body any = struct{}{}
 	switch action {
 	case "lock":
-		body = map[string]string{
-			"reason": strings.ReplaceAll(strings.ToLower(strings.TrimSpace(p.r.PostForm.Get("reason"))), " ", "_"),
-		}
+		reason := strings.ToLower(strings.TrimSpace(c.r.PostForm.Get("reason")))
+		body = map[string]string{"reason": strings.ReplaceAll(reason, " ", "_")}
 	case "roles":
-		body = map[string][]string{"roles": append([]string{}, p.r.PostForm["role"]...)}
-	case "unlock":
+		body = map[string][]string{"roles": append([]string{}, c.r.PostForm["role"]...)}
+	case "unlock": // has no parameters
 	case "forget":
-		if p.r.PostForm.Get("confirm") != id {
-			return p.userPage(&problem{
+		if c.r.PostForm.Get("confirm") != id {
+			return c.userPage(&problem{
 				Status: http.StatusUnprocessableEntity,
 				Title:  "Not forgotten",
 				Detail: "To forget this user, type the ID exactly as shown.",
@@ -121,15 +120,15 @@ func (c *Console) administer(p *call) error {
 		return notFound("This action does not exist.")
 	}
 
-	_, err := p.as(http.MethodPost, "/v1/users/"+url.PathEscape(id)+"/"+action, body, nil)
-	if wrong, ok := errors.AsType[*problem](err); ok &&
-		(wrong.Status == http.StatusUnprocessableEntity || wrong.Status == http.StatusConflict) {
-		return p.userPage(wrong)
+	_, err := c.requestAsUser(http.MethodPost, "/v1/users/"+url.PathEscape(id)+"/"+action, body, nil)
+	if rejection, ok := errors.AsType[*problem](err); ok &&
+		(rejection.Status == http.StatusUnprocessableEntity || rejection.Status == http.StatusConflict) {
+		return c.userPage(rejection)
 	}
 
 	if err != nil {
 		return err
 	}
 
-	return p.redirect(Root + "/users/" + url.PathEscape(id) + "?done=" + action)
+	return c.redirect(Root + "/users/" + url.PathEscape(id) + "?done=" + action)
 }

@@ -37,34 +37,33 @@ type page struct {
 	Status int
 	// Live is how often the script refreshes the page, in seconds; 0 means never.
 	Live int
-	// Done is a message about what has just been done.
+	// Done is a message that confirms the user's last action.
 	Done string
 	Data any
 
 	Session *session
-	// Providers are the names of those with which users can log in. Accounts is set if there are accounts here, too,
-	// Experiments if there are experiments.
+	// Providers are the names of the login providers. Accounts and Experiments are true if those features are enabled.
 	Providers             []string
 	Accounts, Experiments bool
 	Product               string
-	// Lists are the collections of the program.
+	// Lists are the aggregates that have a list.
 	Lists []aggregate
 }
 
 func parseViews() (views, error) {
 	funcs := template.FuncMap{
 		"asset":  assetPath,
-		"at":     at,
-		"minute": minute,
-		"second": func(t time.Time) template.HTML { return at(t.Truncate(time.Second)) },
+		"at":     timeHTML,
+		"minute": minuteHTML,
+		"second": func(t time.Time) template.HTML { return timeHTML(t.Truncate(time.Second)) },
 		"local":  func(t time.Time) string { return t.UTC().Format("2006-01-02T15:04") },
 		"stamp":  func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 		"day":    func(ago int) string { return time.Now().UTC().AddDate(0, 0, -ago).Format(time.DateOnly) },
 		"days":   func() []int { return []int{2, 3, 4, 5, 6, 7} },
-		"time":   duration,
-		"rate":   rate,
-		"title":  title,
-		// These are the pages that the chart's alerts name, too.
+		"time":   formatDuration,
+		"rate":   formatRate,
+		"title":  capitalize,
+		// The alerts of the Helm chart link to the same pages.
 		"runbook": func() string { return "https://github.com/cqrsflow/cqrsflow/blob/main/docs/runbook" },
 		"short":   func(name string) string { return name[strings.LastIndexByte(name, '.')+1:] },
 		"user": func(principal string) string { // the user's ID; empty for other principals
@@ -75,10 +74,10 @@ func parseViews() (views, error) {
 
 			return id
 		},
-		// as the pipeline names it
+		// "stream" converts the log and key that the pipeline reports to a stream's address.
 		"stream": func(log, key string) event.Address { return event.StreamKey(key).In(log) },
-		"group":  func(n int64) string { return grouped(strconv.FormatInt(n, 10)) },
-		"device": device,
+		"group":  func(n int64) string { return groupDigits(strconv.FormatInt(n, 10)) },
+		"device": deviceName,
 		"dict":   dict,
 	}
 	base, err := template.New("").Funcs(funcs).ParseFS(templateFiles, "templates/layout.html", "templates/parts.html")
@@ -91,7 +90,7 @@ func parseViews() (views, error) {
 		return nil, err
 	}
 
-	v := views{}
+	parsed := views{}
 	for _, file := range files {
 		name := strings.TrimSuffix(path.Base(file), ".html")
 		if name == "layout" || name == "parts" {
@@ -99,21 +98,23 @@ func parseViews() (views, error) {
 		}
 
 		t, err := base.Clone()
-		if err == nil {
-			t, err = t.ParseFS(templateFiles, file)
-		}
 		if err != nil {
 			return nil, fmt.Errorf("console: %w", err)
 		}
 
-		v[name] = t
+		t, err = t.ParseFS(templateFiles, file)
+		if err != nil {
+			return nil, fmt.Errorf("console: %w", err)
+		}
+
+		parsed[name] = t
 	}
 
-	return v, nil
+	return parsed, nil
 }
 
-// grouped inserts a comma between every three digits of a number's whole part.
-func grouped(n string) string {
+// groupDigits inserts a comma between every three digits of a number's whole part.
+func groupDigits(n string) string {
 	whole, rest, _ := strings.Cut(n, ".")
 	if rest != "" {
 		rest = "." + rest
@@ -126,8 +127,8 @@ func grouped(n string) string {
 	return whole + rest
 }
 
-// device shortens a User-Agent to a name such as "Firefox on Linux". It returns unusual ones unchanged.
-func device(agent string) string {
+// deviceName shortens a User-Agent to a name such as "Firefox on Linux". It returns unusual ones unchanged.
+func deviceName(agent string) string {
 	first := func(names ...string) string { // pairs of a text in agent and the name it stands for
 		for i := 0; i < len(names); i += 2 {
 			if strings.Contains(agent, names[i]) {
@@ -172,13 +173,13 @@ func (c *call) render(view string, p page) error {
 	p.Experiments = !c.cfg.WithoutExperiments
 	p.Session, p.Product = c.session, c.cfg.Product
 	if c.session != nil && c.session.Access != "" {
-		if known := c.lastKnown(); known != nil {
-			p.Lists = slices.DeleteFunc(slices.Clone(known.Aggregates), func(a aggregate) bool { return !a.Listed })
+		if known := c.cachedCatalog(); known != nil {
+			p.Lists = slices.DeleteFunc(slices.Clone(known.Aggregates), func(a aggregate) bool { return !a.HasList })
 		}
 	}
 
 	if p.Done == "" {
-		p.Done = deeds[c.r.URL.Query().Get("done")]
+		p.Done = doneMessages[c.r.URL.Query().Get("done")]
 	}
 
 	var b bytes.Buffer
@@ -193,8 +194,8 @@ func (c *call) render(view string, p page) error {
 	return nil
 }
 
-// deeds are the messages about what has been done, by the word for it in a page's address.
-var deeds = map[string]string{
+// doneMessages confirm an action. The key is the URL parameter "done".
+var doneMessages = map[string]string{
 	"lock":     "The user is locked, and all their sessions have ended.",
 	"unlock":   "The user can log in again.",
 	"roles":    "The new roles apply from now on, also in existing sessions.",
@@ -210,7 +211,7 @@ var deeds = map[string]string{
 		"the link.",
 	"reset":   "Your password has been changed, and all your sessions have ended.",
 	"forgot":  "If there is an account for this address, a link has been emailed to it.",
-	"retry":   "The parked events are tried again.",
+	"retry":   "The dead-lettered events are being retried.",
 	"rebuild": "A new version is being built. Queries read the old one until it has caught up.",
 	"sent":    "The command was accepted. This is the result.",
 	"nothing": "The command was accepted, but there was nothing to do.",
@@ -231,7 +232,7 @@ func (c *call) fail(err error) {
 
 	status := p.Status
 	if status >= http.StatusInternalServerError {
-		status = http.StatusInternalServerError // to a proxy, 502 to 504 would mean that the console does not answer
+		status = http.StatusInternalServerError // to a proxy, 502 to 504 would mean that the console is unavailable
 	}
 
 	if err := c.render("problem", page{Title: p.Title, Status: status, Data: p}); err != nil {
@@ -240,44 +241,51 @@ func (c *call) fail(err error) {
 	}
 }
 
-// versions are hashes of the assets, by name. They are part of the assets' URLs, so browsers can cache each version.
-var versions = func() map[string]string {
+// assetVersions are hashes of the assets, by name. They are part of the assets' URLs, so browsers can cache each
+// version.
+var assetVersions = func() map[string]string {
 	out := map[string]string{}
 	files, err := fs.ReadDir(assetFiles, "assets")
-	for _, f := range files {
-		b, ferr := assetFiles.ReadFile("assets/" + f.Name())
-		err = errors.Join(err, ferr)
-		sum := sha256.Sum256(b)
-		out[f.Name()] = hex.EncodeToString(sum[:6])
+	if err != nil {
+		panic(err) // cannot happen, because the assets are embedded
 	}
 
-	if err != nil {
-		panic(err) // they are compiled in
+	for _, file := range files {
+		content, err := assetFiles.ReadFile("assets/" + file.Name())
+		if err != nil {
+			panic(err)
+		}
+
+		sum := sha256.Sum256(content)
+		out[file.Name()] = hex.EncodeToString(sum[:6])
 	}
 
 	return out
 }()
 
-func assetPath(name string) string { return Root + "/assets/" + name + "?v=" + versions[name] }
+func assetPath(name string) string { return Root + "/assets/" + name + "?v=" + assetVersions[name] }
+
+// assetContentTypes maps the file extensions of the assets to their content types.
+var assetContentTypes = map[string]string{
+	".css": "text/css; charset=utf-8",
+	".js":  "text/javascript; charset=utf-8",
+	".svg": "image/svg+xml",
+}
 
 // asset serves a stylesheet, script or icon.
-func (c *Console) asset(p *call) error {
-	name := p.r.PathValue("name")
+func (c *call) asset() error {
+	name := c.r.PathValue("name")
 	b, err := assetFiles.ReadFile("assets/" + name)
 	if err != nil {
 		return notFound("This file does not exist.")
 	}
 
-	h := p.w.Header()
-	h.Set("Content-Type", map[string]string{
-		".css": "text/css; charset=utf-8",
-		".js":  "text/javascript; charset=utf-8",
-		".svg": "image/svg+xml",
-	}[path.Ext(name)])
-	if p.r.URL.Query().Get("v") == versions[name] {
+	h := c.w.Header()
+	h.Set("Content-Type", assetContentTypes[path.Ext(name)])
+	if c.r.URL.Query().Get("v") == assetVersions[name] {
 		h.Set("Cache-Control", "public, max-age=31536000, immutable")
 	}
 
-	_, _ = p.w.Write(b) // fails only if the caller has gone
+	_, _ = c.w.Write(b) // fails only if the caller has gone
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Limit is how much is allowed for one key: never more than Requests in any Window.
+// Limit is the rate limit of one key: at most Requests in any Window.
 type Limit struct {
 	// Name is the limit's name in the headers RateLimit and RateLimit-Policy.
 	Name     string
@@ -17,10 +17,10 @@ type Limit struct {
 	Window   time.Duration
 }
 
-// Decision is a Limiter's answer for one request.
+// Decision is a Limiter's result for one request.
 type Decision struct {
 	Allowed bool
-	// Limit is the number of requests per window, Remaining how many of them are left.
+	// Limit is the number of requests per window. Remaining is the number of requests that are still allowed.
 	Limit, Remaining int
 	// Reset is the time until more requests are available. If none remain, it is when to try again.
 	Reset time.Duration
@@ -29,20 +29,29 @@ type Decision struct {
 // MaxKeys is how many keys a process counts at a time. Without a maximum, a client could fill its memory.
 const MaxKeys = 1 << 20
 
-// Limiter counts requests by key. It is divided into shards, so that callers rarely wait for each other. Create it with
+const (
+ // shardCount is the number of shards of a Limiter.
+ shardCount = 64
+ // maxKeysPerShard is each shard's share of MaxKeys.
+ maxKeysPerShard = MaxKeys / shardCount
+ // minSweepSize is the smallest number of entries at which a shard removes idle entries.
+ minSweepSize = 64
+ )
+
+ // Limiter counts requests by key. It is divided into shards, so that callers rarely wait for each other. Create it with
 // New; the zero value is not usable. It is safe for concurrent use.
 type Limiter struct {
 	seed   maphash.Seed
 	began  time.Time
 	clock  func() time.Time
-	shards [64]shard
+	shards [shardCount]shard
 }
 
 type shard struct {
 	mu      sync.Mutex
 	entries map[string]*entry
-	// sweep is the number of entries at which idle ones are removed.
-	sweep int
+	// sweepAt is the number of entries at which idle entries are removed.
+	sweepAt int
 }
 
 type entry struct {
@@ -60,16 +69,14 @@ func New(clock func() time.Time) *Limiter {
 	return &Limiter{seed: maphash.MakeSeed(), clock: clock, began: clock()}
 }
 
-// Take counts n requests against the limit for key, and reports whether they are allowed. If not, none of them counts.
-// The key says who is counted, and for what, such as "requests 1s user:u-1" or "guesses 1m0s address 192.0.2.7". The
-// error wraps event.ErrInvalid if the limit is invalid, and event.ErrUnavailable if more than MaxKeys keys are in use.
+// Take counts n requests against the limit for key, and reports whether they are allowed. Rejected requests do not count. The key identifies the limit and the caller, such as "requests 1s user:u-1" or "guesses 1m0s address 192.0.2.7". The error wraps event.ErrInvalid if the limit is invalid, and event.ErrUnavailable if more than MaxKeys keys are in use.
 func (l *Limiter) Take(key string, limit Limit, n int) (Decision, error) {
 	if limit.Requests < 1 || limit.Window < time.Millisecond {
 		return Decision{}, fmt.Errorf("%w: the limit %q is %d requests in %v; it must be at least 1, in at least 1ms",
 			event.ErrInvalid, limit.Name, limit.Requests, limit.Window)
 	}
 
-	now := l.clock().Sub(l.began) // setting the system's clock does not affect it
+	now := l.clock().Sub(l.began) // monotonic, so a change of the system clock has no effect
 	s := &l.shards[maphash.String(l.seed, key)%uint64(len(l.shards))]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -89,22 +96,22 @@ func (s *shard) entry(key string, length, now time.Duration) (*entry, error) {
 		return e, nil
 	}
 
-	const most = MaxKeys / 64
 	if s.entries == nil {
-		s.entries, s.sweep = map[string]*entry{}, 64
+		s.entries = map[string]*entry{}
+ s.sweepAt = minSweepSize
 	}
 
-	if len(s.entries) >= s.sweep {
+	if len(s.entries) >= s.sweepAt {
 		for k, e := range s.entries {
 			if e.window.idle(now, e.length) {
 				delete(s.entries, k)
 			}
 		}
 
-		s.sweep = min(max(64, 2*len(s.entries)), most)
+		s.sweepAt = min(max(minSweepSize, 2*len(s.entries)), maxKeysPerShard)
 	}
 
-	if len(s.entries) >= most {
+	if len(s.entries) >= maxKeysPerShard {
 		return nil, fmt.Errorf("%w: more than %d keys are in use", event.ErrUnavailable, MaxKeys)
 	}
 

@@ -2,20 +2,20 @@ package limit
 
 import "time"
 
-// slots is the number of slots in a window, in this process.
+// slots is the number of slots in a window.
 const slots = 32
 
 // window counts the requests of one key, by slot. It has one slot more than a window is long, because a window can
 // touch that many.
 type window struct {
 	counts [slots + 1]int32
-	// newest is the number of the latest slot. sum is the total of all slots; older ones have been subtracted.
+	// newest is the number of the latest slot. sum is the total of all slots that have not expired.
 	newest int64
 	sum    int
 }
 
-// width returns the length of a slot. It is rounded up, so that all slots together are no shorter than the window.
-func width(long time.Duration) time.Duration { return (long + slots - 1) / slots }
+// slotLength returns the length of a slot. It is rounded up, so that all slots together are no shorter than the window.
+func slotLength(length time.Duration) time.Duration { return (length + slots - 1) / slots }
 
 // advance moves on to a slot, and forgets what is older than a window by then. If time goes backwards, it does nothing.
 func (w *window) advance(slot int64) {
@@ -31,31 +31,30 @@ func (w *window) advance(slot int64) {
 	}
 }
 
-// take counts n requests now, if there were fewer than most; so many at once can exceed it. It returns how many remain,
-// and the time until there are more, which is zero if none are used.
-func (w *window) take(now, long time.Duration, most, n int) (allowed bool, remaining int, reset time.Duration) {
-	size := width(long)
+// take counts n requests if the window contains fewer than limit. A large n can therefore exceed the limit. It returns the number of remaining requests, and the time until more become available, which is zero if the window is empty.
+func (w *window) take(now, length time.Duration, limit, n int) (allowed bool, remaining int, reset time.Duration) {
+	size := slotLength(length)
 	w.advance(int64(now / size))
-	missing := 1
-	if w.sum < most {
+	toExpire := 1
+	if w.sum < limit {
 		w.counts[w.newest%(slots+1)] += int32(n)
 		w.sum += n
 		allowed = true
 	} else {
-		missing = w.sum + 1 - most
+		toExpire = w.sum + 1 - limit
 	}
 
-	for slot := max(0, w.newest-slots); slot <= w.newest && missing > 0; slot++ {
+	for slot := max(0, w.newest-slots); slot <= w.newest && toExpire > 0; slot++ {
 		if freed := int(w.counts[slot%(slots+1)]); freed > 0 {
 			reset = time.Duration(slot+slots+1)*size - now
-			missing -= freed
+			toExpire -= freed
 		}
 	}
 
-	return allowed, max(0, most-w.sum), max(0, reset)
+	return allowed, max(0, limit-w.sum), max(0, reset)
 }
 
-// idle reports whether no request counts any more at that time.
-func (w *window) idle(now, long time.Duration) bool {
-	return int64(now/width(long))-w.newest > slots
+// idle reports whether all counted requests have expired at the time now.
+func (w *window) idle(now, length time.Duration) bool {
+	return int64(now/slotLength(length))-w.newest > slots
 }

@@ -10,95 +10,93 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
-// admission limits how many requests to a backend are in progress. Once all admission are taken, somebody must go: of
-// the newcomer and all others, the one whose caller and network have the most admission (longest queue drop, as
-// switches share their buffers). So whoever has few admission always gets one, however many accounts or addresses
-// somebody else uses.
+// admission limits the number of requests to a backend that are in progress. When all slots are taken, one request is dropped, which may be the new request: the request whose caller and network hold the most slots. Network switches share their buffers in the same way (longest queue drop). A caller with few requests therefore always gets a slot, however many users or addresses another caller has.
 type admission struct {
-	most  int
+	capacity  int
 	mu    sync.Mutex
 	taken map[*slot]struct{}
 }
 
-// slot is the slot of one request. It must be left.
+// slot is one request's share of the concurrency limit. It must be released.
 type slot struct {
-	of *admission
+	owner *admission
 	// caller and network share the concurrency limit. Both are zero if callers are not distinguished.
 	caller  string
 	network netip.Addr
-	// changes is set if the request may change something. Others go first.
-	changes bool
-	// end cancels the request.
-	end context.CancelFunc
+	// mutating is true if the request may change something. Read-only requests are dropped first.
+	mutating bool
+	// cancel cancels the request.
+	cancel context.CancelFunc
 }
 
-// Reasons why a request got no place.
+// Reasons why a request got no slot.
 var (
 	errFull  = errors.New("the backend has its maximum of requests in progress")
-	errShare = errors.New("the backend has its maximum of requests in progress, and no caller has more of them")
+	errOverShare = errors.New("the backend has its maximum of requests in progress, and no caller has more of them")
 )
 
-func newAdmission(most int) *admission { return &admission{most: most, taken: map[*slot]struct{}{}} }
+func newAdmission(capacity int) *admission { return &admission{capacity: capacity, taken: map[*slot]struct{}{}} }
 
-// enter takes a place. If all are taken, that ends another request, or fails.
-func (ps *admission) enter(p *slot) error {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	if len(ps.taken) >= ps.most {
-		out, held := ps.greediest(p)
-		switch {
-		case out == p && held > 1 && p.caller != "":
-			return errShare
-		case out == p:
-			return errFull
-		}
+// acquire takes a slot. If all slots are taken, it either cancels another request or returns an error.
+func (a *admission) acquire(s *slot) error {
+ a.mu.Lock()
+ defer a.mu.Unlock()
+ if len(a.taken) >= a.capacity {
+ victim, held := a.chooseVictim(s)
+ switch {
+ case victim == s && held > 1 && s.caller != "":
+ return errOverShare
+ case victim == s:
+ return errFull
+ }
 
-		out.end()
-		delete(ps.taken, out)
-	}
+ victim.cancel()
+ delete(a.taken, victim)
+ }
 
-	p.of = ps
-	ps.taken[p] = struct{}{}
-	return nil
-}
+ s.owner = a
+ a.taken[s] = struct{}{}
+ return nil
+ }
 
-// greediest returns the request that must go so that p gets its place, or p, and how many requests p's caller has with
-// this one.
-func (ps *admission) greediest(p *slot) (out *slot, held int) {
-	callers := map[string]int{p.caller: 1}
-	networks := map[netip.Addr]int{p.network: 1}
-	for other := range ps.taken {
+// chooseVictim returns the request to drop, which may be newcomer itself. held is the number of requests of newcomer's caller, including newcomer.
+func (a *admission) chooseVictim(newcomer *slot) (victim *slot, held int) {
+	callers := map[string]int{newcomer.caller: 1}
+	networks := map[netip.Addr]int{newcomer.network: 1}
+	for other := range a.taken {
 		callers[other.caller]++
 		networks[other.network]++
 	}
 
-	out = p
-	most := 2*(callers[p.caller]+networks[p.network]) + 1
-	for other := range ps.taken {
-		n := 2 * (callers[other.caller] + networks[other.network])
-		if !other.changes {
-			n++
+	victim = newcomer
+	// The score is twice the number of slots, plus one to break ties. Only a read-only request or the newcomer gets the extra point.
+ highest := 2*(callers[newcomer.caller]+networks[newcomer.network]) + 1
+	for other := range a.taken {
+		score := 2 * (callers[other.caller] + networks[other.network])
+		if !other.mutating {
+			score++
 		}
-		if n > most {
-			out, most = other, n
+		if score > highest {
+ victim, highest = other, score
 		}
 	}
 
-	return out, callers[p.caller]
+	return victim, callers[newcomer.caller]
 }
 
-func (p *slot) leave() {
-	p.of.mu.Lock()
-	defer p.of.mu.Unlock()
-	delete(p.of.taken, p)
+// release frees the slot. It may be called more than once.
+func (s *slot) release() {
+	s.owner.mu.Lock()
+	defer s.owner.mu.Unlock()
+	delete(s.owner.taken, s)
 }
 
-// enter takes a place at a backend for the request. Its error is a problem.
-func (g *Gateway) enter(c *call, b *backend) (*slot, error) {
-	p := &slot{changes: !safe(c.r.Method), end: c.cancel}
+// acquireSlot takes a slot at a backend for the request. Its error is a problem.
+func (g *Gateway) acquireSlot(c *call, b *backend) (*slot, error) {
+	s := &slot{mutating: !isSafeMethod(c.r.Method), cancel: c.cancel}
 	if !g.cfg.Unguarded {
-		p.caller = c.whose()
-		p.network = httpserver.Network(c.source)
+		s.caller = c.callerKey()
+		s.network = httpserver.Network(c.source)
 	}
 
 	limit := b.inFlight
@@ -106,30 +104,30 @@ func (g *Gateway) enter(c *call, b *backend) (*slot, error) {
 		limit = b.waiting
 	}
 
-	err := limit.enter(p)
-	if errors.Is(err, errShare) {
-		return nil, limited().With("Retry-After", "1").Because(err)
+	err := limit.acquire(s)
+	if errors.Is(err, errOverShare) {
+		return nil, rateLimited().With("Retry-After", "1").Because(err)
 	}
 	if err != nil {
 		return nil, unavailable().Because(err)
 	}
 
-	return p, nil
+	return s, nil
 }
 
-// mayWait reports whether the backend may wait before it answers: for the outcome of a command, or for as long as a
-// query asks for. Such requests have a concurrency limit of their own, because they take for up to a minute.
+// mayWait reports whether the backend may wait before it responds, either for the outcome of a command or because a query requests it. Such requests have a separate concurrency limit, because they can take up to a minute.
 func (c *call) mayWait() bool {
-	return c.route.Waits && (!safe(c.r.Method) || len(c.r.Header["Cqrs-After"]) > 0 || len(c.r.Header["Prefer"]) > 0)
+	return c.route.Waits && (!isSafeMethod(c.r.Method) || len(c.r.Header["Cqrs-After"]) > 0 || len(c.r.Header["Prefer"]) > 0)
 }
 
-// whose returns a name for the caller: the principal, or the address if the caller is anonymous.
-func (c *call) whose() string {
+// callerKey identifies the caller: by the principal, or by the address if the caller is anonymous.
+func (c *call) callerKey() string {
 	if c.caller.Kind == principal.Anonymous {
-		return c.from()
+		return c.addressKey()
 	}
 
 	return c.caller.OutsideTenant().String()
 }
 
-func (c *call) from() string { return "address " + httpserver.Network(c.source).String() }
+// addressKey identifies the client's network.
+func (c *call) addressKey() string { return "address " + httpserver.Network(c.source).String() }

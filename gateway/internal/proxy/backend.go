@@ -16,33 +16,35 @@ import (
 type backend struct {
 	Backend
 	url *url.URL
-	// inFlight is the concurrency limit for requests that are answered at once, waiting for those that may wait.
+	// inFlight is the concurrency limit for requests that get an immediate response. waiting is the limit for requests that may wait.
 	inFlight, waiting *admission
 	transport         *http.Transport
 }
 
 func newBackend(b Backend) (*backend, error) {
-	bad := func(format string, args ...any) error {
+	configError := func(format string, args ...any) error {
 		return fmt.Errorf("%w: the backend %s: "+format, append([]any{event.ErrConfig, b.Name}, args...)...)
 	}
 	b.MaxInFlight = cmp.Or(b.MaxInFlight, DefaultMaxInFlight)
 	switch {
 	case !isName(b.Name):
-		return nil, bad("its name must have 1 to 64 of the characters a-z 0-9 _ -")
+		return nil, configError("its name must have 1 to 64 of the characters a-z 0-9 _ -")
 	case (b.Handler == nil) == (b.URL == ""):
-		return nil, bad("it needs either a Handler or a URL")
+		return nil, configError("it needs either a Handler or a URL")
 	case b.MaxInFlight < 1:
-		return nil, bad("MaxInFlight must not be negative")
+		return nil, configError("MaxInFlight must not be negative")
 	}
 
 	out := &backend{Backend: b, inFlight: newAdmission(b.MaxInFlight), waiting: newAdmission(b.MaxInFlight)}
 	if b.URL != "" {
-		text, err := baseURL(b.URL)
-		if err == nil {
-			out.url, err = url.Parse(text)
-		}
+		text, err := parseBaseURL(b.URL)
 		if err != nil {
-			return nil, bad("the address %q %w", secret.RedactURL(b.URL), err)
+ return nil, configError("the address %q %w", secret.RedactURL(b.URL), err)
+ }
+
+ out.url, err = url.Parse(text)
+		if err != nil {
+			return nil, configError("the address %q %w", secret.RedactURL(b.URL), err)
 		}
 	}
 

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"slices"
+ "strconv"
 	"strings"
 	"time"
 
@@ -25,19 +26,18 @@ import (
 type Table struct {
 	Backends []Backend
 	Routes   []Route
-	// Alone leaves out the built-in routes.
-	Alone bool
+	// WithoutBuiltin leaves out the built-in routes.
+	WithoutBuiltin bool
 }
 
 //go:embed defaults/routes.yaml
 var defaults []byte
 
-// Defaults returns the built-in routes, those of the core, continued by those of features in YAML. New leaves out those
-// whose backends are not configured.
+// Defaults returns the built-in routes: the core's routes, followed by the routes of features, which are given as YAML. New leaves out built-in routes whose backends are not configured.
 func Defaults(features ...string) Table {
 	t, err := ParseTable("the built-in routes", append(slices.Clip(defaults), strings.Join(features, "\n")...))
 	if err != nil {
-		panic(fmt.Sprintf("gateway: %v", err)) // they are compiled in
+		panic(fmt.Sprintf("gateway: %v", err)) // cannot happen, because the routes are embedded
 	}
 
 	for i := range t.Routes {
@@ -64,9 +64,9 @@ func (t Table) WithQueries(paths ...string) Table {
 	return t
 }
 
-// WithComposites returns the table with routes for these, with the limits of queries.
-func (t Table) WithComposites(all ...compose.Route) Table {
-	for _, c := range all {
+// WithComposites returns the table with the given composite routes, which have the limits of queries.
+func (t Table) WithComposites(composites ...compose.Route) Table {
+	for _, c := range composites {
 		before := len(t.Routes)
 		t = t.WithQueries(c.Path)
 		if len(t.Routes) > before {
@@ -82,14 +82,14 @@ func (t Table) WithComposites(all ...compose.Route) Table {
 
 // WithBodies returns the table with another size limit for the bodies of commands, in bytes. The limit for batches is
 // at least as high.
-func (t Table) WithBodies(most int64) Table {
+func (t Table) WithBodies(maxSize int64) Table {
 	t.Routes = slices.Clone(t.Routes)
 	for i := range t.Routes {
 		switch rt := &t.Routes[i]; {
 		case rt.Command:
-			rt.MaxBody = most
+			rt.MaxBody = maxSize
 		case rt.Path == "/v1/commands":
-			rt.MaxBody = max(rt.MaxBody, most)
+			rt.MaxBody = max(rt.MaxBody, maxSize)
 		}
 	}
 
@@ -113,7 +113,7 @@ func ParseTable(name string, text []byte) (Table, error) {
 		return Table{}, fmt.Errorf("%w: %s: %s", event.ErrConfig, name, strings.TrimPrefix(err.Error(), "yaml: "))
 	}
 
-	f := &file{name: name, limits: map[string]RouteLimit{}}
+	f := &fileParser{name: name, limits: map[string]RouteLimit{}}
 	if len(doc.Content) > 0 {
 		f.document(doc.Content[0])
 	}
@@ -122,10 +122,10 @@ func ParseTable(name string, text []byte) (Table, error) {
 }
 
 // Over adds the backends and routes of below to those of t. If both have the same name, or the same method and path,
-// only t's are used.
+// the entry of t is used.
 func (t Table) Over(below Table) Table {
 	out := Table{Backends: slices.Clone(t.Backends), Routes: slices.Clone(t.Routes)}
-	if t.Alone {
+	if t.WithoutBuiltin {
 		return out
 	}
 
@@ -149,38 +149,40 @@ func (t Table) Over(below Table) Table {
 	return out
 }
 
-// file is a routes file while it is parsed. All errors are collected, so that they can be fixed together.
-type file struct {
+// fileParser is a routes file while it is parsed. All errors are collected, so that they can be fixed together.
+type fileParser struct {
 	name   string
 	table  Table
 	limits map[string]RouteLimit
 	errs   []error
 }
 
-func (f *file) bad(n *yaml.Node, format string, args ...any) {
+// errorf records an error at the line of n.
+func (f *fileParser) errorf(n *yaml.Node, format string, args ...any) {
 	f.errs = append(f.errs, fmt.Errorf("%w: %s:%d: %s", event.ErrConfig, f.name, n.Line, fmt.Sprintf(format, args...)))
 }
 
 // fields reads a map with known keys. Unknown and repeated keys are errors.
-func (f *file) fields(n *yaml.Node, what string, known map[string]func(*yaml.Node)) {
-	f.each(n, what, func(key, value *yaml.Node) {
+func (f *fileParser) fields(n *yaml.Node, what string, known map[string]func(*yaml.Node)) {
+	f.eachEntry(n, what, func(key, value *yaml.Node) {
 		if read := known[key.Value]; read != nil {
 			read(value)
 			return
 		}
 
-		f.bad(key, "%s has no key %q; the keys are %s", what, key.Value,
+		f.errorf(key, "%s has no key %q; the keys are %s", what, key.Value,
 			strings.Join(slices.Sorted(maps.Keys(known)), ", "))
 	})
 }
 
-func (f *file) each(n *yaml.Node, what string, read func(key, value *yaml.Node)) {
+// eachEntry calls read for each entry of a map. what names the map in errors.
+func (f *fileParser) eachEntry(n *yaml.Node, what string, read func(key, value *yaml.Node)) {
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
 	}
 
 	if n.Kind != yaml.MappingNode {
-		f.bad(n, "%s must be a map", what)
+		f.errorf(n, "%s must be a map", what)
 		return
 	}
 
@@ -188,7 +190,7 @@ func (f *file) each(n *yaml.Node, what string, read func(key, value *yaml.Node))
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := n.Content[i]
 		if seen[key.Value] {
-			f.bad(key, "the key %q appears twice", key.Value)
+			f.errorf(key, "the key %q appears twice", key.Value)
 		}
 
 		seen[key.Value] = true
@@ -196,13 +198,14 @@ func (f *file) each(n *yaml.Node, what string, read func(key, value *yaml.Node))
 	}
 }
 
-func (f *file) list(n *yaml.Node, what string, read func(*yaml.Node)) {
+// list calls read for each item of a list. what names the list in errors.
+func (f *fileParser) list(n *yaml.Node, what string, read func(*yaml.Node)) {
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
 	}
 
 	if n.Kind != yaml.SequenceNode {
-		f.bad(n, "%s must be a list", what)
+		f.errorf(n, "%s must be a list", what)
 		return
 	}
 
@@ -211,17 +214,17 @@ func (f *file) list(n *yaml.Node, what string, read func(*yaml.Node)) {
 	}
 }
 
-// value returns a function that reads a scalar with parse.
-func value[T any](f *file, into *T, what string, parse func(string) (T, error)) func(*yaml.Node) {
+// scalarReader returns a function that reads a scalar with parse.
+func scalarReader[T any](f *fileParser, into *T, what string, parse func(string) (T, error)) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		if n.Kind != yaml.ScalarNode {
-			f.bad(n, "%s must be a single value", what)
+			f.errorf(n, "%s must be a single value", what)
 			return
 		}
 
 		v, err := parse(n.Value)
 		if err != nil {
-			f.bad(n, "%s is %q; it %v", what, secret.RedactURL(n.Value), err)
+			f.errorf(n, "%s is %q; it %v", what, secret.RedactURL(n.Value), err)
 			return
 		}
 
@@ -229,9 +232,9 @@ func value[T any](f *file, into *T, what string, parse func(string) (T, error)) 
 	}
 }
 
-func words(s string) (string, error) { return s, nil }
+func parseString(s string) (string, error) { return s, nil }
 
-func yes(s string) (bool, error) {
+func parseBool(s string) (bool, error) {
 	switch s {
 	case "true":
 		return true, nil
@@ -242,16 +245,19 @@ func yes(s string) (bool, error) {
 	return false, errors.New("must be true or false")
 }
 
-func size(s string) (int64, error) {
+func parseSize(s string) (int64, error) {
 	n, err := config.ParseSize(s)
-	if err == nil && n < 1 {
-		err = errors.New("must be at least 1 byte")
-	}
+	if err != nil {
+ return 0, err
+ }
+ if n < 1 {
+ return 0, errors.New("must be at least 1 byte")
+ }
 
-	return int64(n), err
+ return int64(n), nil
 }
 
-func duration(s string) (time.Duration, error) {
+func parseDuration(s string) (time.Duration, error) {
 	d, err := time.ParseDuration(s)
 	if err != nil || d <= 0 {
 		return 0, errors.New("must be a duration such as 500ms or 20s")
@@ -260,20 +266,13 @@ func duration(s string) (time.Duration, error) {
 	return d, nil
 }
 
-func count(least, most int) func(string) (int, error) {
+// parseIntBetween returns a parser for whole numbers from least to most, written without a sign.
+func parseIntBetween(least, most int) func(string) (int, error) {
 	return func(s string) (int, error) {
-		n := 0
-		if s == "" || len(s) > 9 || strings.Trim(s, "0123456789") != "" {
-			n = -1
-		}
-
-		for _, c := range s {
-			if n >= 0 {
-				n = n*10 + int(c-'0')
-			}
-		}
-
-		if n < least || n > most {
+		const maxDigits = 9
+ onlyDigits := len(s) <= maxDigits && strings.Trim(s, "0123456789") == ""
+ n, err := strconv.Atoi(s)
+ if !onlyDigits || err != nil || n < least || n > most {
 			return 0, fmt.Errorf("must be a whole number from %d to %d", least, most)
 		}
 
@@ -281,8 +280,8 @@ func count(least, most int) func(string) (int, error) {
 	}
 }
 
-// keyring reads a file of keys, which looks like that of principal.keys.
-func keyring(path string) (*principal.Keyring, error) {
+// readKeyring reads a file of keys, in the format of the setting principal.keys.
+func readKeyring(path string) (*principal.Keyring, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("must be a file of keys: %w", err)
@@ -296,21 +295,27 @@ func keyring(path string) (*principal.Keyring, error) {
 	return keys, nil
 }
 
-func baseURL(s string) (string, error) {
+func parseBaseURL(s string) (string, error) {
 	u, err := url.Parse(s)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" ||
-		u.Fragment != "" || strings.Trim(u.Path, "/") != "" {
-		return "", errors.New("must be a base URL such as http://10.0.0.7:8080, without a path")
-	}
+	if err != nil || !isBaseURL(u) {
+ return "", errors.New("must be a base URL such as http://10.0.0.7:8080, without a path")
+ }
 
 	return strings.TrimSuffix(s, "/"), nil
 }
 
-// methods are the HTTP methods of routes. In lower case, each is also a key for a method and path in one. Routes with
+// isBaseURL reports whether u is an HTTP URL with only a scheme and a host.
+ func isBaseURL(u *url.URL) bool {
+ isHTTP := u.Scheme == "http" || u.Scheme == "https"
+ hasExtras := u.User != nil || u.RawQuery != "" || u.Fragment != "" || strings.Trim(u.Path, "/") != ""
+ return isHTTP && u.Host != "" && !hasExtras
+ }
+
+ // methods are the HTTP methods of routes. In lower case, each method is also a key of a route, whose value is the path. Routes with
 // several methods have the keys methods and path instead.
 var methods = []string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
 
-func method(s string) (string, error) {
+func parseMethod(s string) (string, error) {
 	if !slices.Contains(methods, s) {
 		return "", fmt.Errorf("must be one of %s", strings.Join(methods, ", "))
 	}

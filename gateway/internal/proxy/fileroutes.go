@@ -13,35 +13,35 @@ import (
 )
 
 // document reads the file. It reads limits first, wherever they are, because routes refer to them.
-func (f *file) document(root *yaml.Node) {
+func (f *fileParser) document(root *yaml.Node) {
 	var backends, routes *yaml.Node
 	f.fields(root, "the file", map[string]func(*yaml.Node){
-		"limits":   func(n *yaml.Node) { f.each(n, "limits", f.limit) },
+		"limits":   func(n *yaml.Node) { f.eachEntry(n, "limits", f.limit) },
 		"backends": func(n *yaml.Node) { backends = n },
 		"routes":   func(n *yaml.Node) { routes = n },
-		"builtin":  func(n *yaml.Node) { value(f, &f.table.Alone, "builtin", no)(n) },
+		"builtin":  func(n *yaml.Node) { scalarReader(f, &f.table.WithoutBuiltin, "builtin", parseNegatedBool)(n) },
 	})
 	if backends != nil {
-		f.each(backends, "backends", f.backend)
+		f.eachEntry(backends, "backends", f.backend)
 	}
 	if routes != nil {
 		f.list(routes, "routes", f.route)
 	}
 }
 
-func no(s string) (bool, error) {
-	b, err := yes(s)
+func parseNegatedBool(s string) (bool, error) {
+	b, err := parseBool(s)
 	return !b && err == nil, err
 }
 
-func (f *file) limit(key, n *yaml.Node) {
-	l := RouteLimit{Limit: limit.Limit{Name: key.Value}, By: ByPrincipal}
+func (f *fileParser) limit(key, n *yaml.Node) {
+	routeLimit := RouteLimit{Limit: limit.Limit{Name: key.Value}, By: ByPrincipal}
 	f.fields(n, "the limit "+key.Value, map[string]func(*yaml.Node){
-		"requests": value(f, &l.Requests, "requests", count(1, 1_000_000)),
-		"window":   value(f, &l.Window, "window", duration),
-		"by": value(f, &l.By, "by", func(s string) (string, error) {
-			if whom := []string{ByPrincipal, ByAddress, ByRoute}; !slices.Contains(whom, s) {
-				return "", fmt.Errorf("must be one of %s", strings.Join(whom, ", "))
+		"requests": scalarReader(f, &routeLimit.Requests, "requests", parseIntBetween(1, 1_000_000)),
+		"window":   scalarReader(f, &routeLimit.Window, "window", parseDuration),
+		"by": scalarReader(f, &routeLimit.By, "by", func(s string) (string, error) {
+			if choices := []string{ByPrincipal, ByAddress, ByRoute}; !slices.Contains(choices, s) {
+				return "", fmt.Errorf("must be one of %s", strings.Join(choices, ", "))
 			}
 
 			return s, nil
@@ -49,73 +49,73 @@ func (f *file) limit(key, n *yaml.Node) {
 	})
 	switch {
 	case !isName(key.Value):
-		f.bad(key, "the name of the limit %q must have 1 to 64 of the characters a-z 0-9 _ -", key.Value)
-	case l.Requests == 0 || l.Window == 0:
-		f.bad(key, "the limit %s needs requests and window", key.Value)
+		f.errorf(key, "the name of the limit %q must have 1 to 64 of the characters a-z 0-9 _ -", key.Value)
+	case routeLimit.Requests == 0 || routeLimit.Window == 0:
+		f.errorf(key, "the limit %s needs requests and window", key.Value)
 	}
 
-	f.limits[key.Value] = l
+	f.limits[key.Value] = routeLimit
 }
 
 func isName(s string) bool {
 	return s != "" && len(s) <= 64 && strings.Trim(s, "abcdefghijklmnopqrstuvwxyz0123456789_-") == ""
 }
 
-func (f *file) backend(key, n *yaml.Node) {
+func (f *fileParser) backend(key, n *yaml.Node) {
 	b := Backend{Name: key.Value}
 	f.fields(n, "the backend "+key.Value, map[string]func(*yaml.Node){
-		"address":       value(f, &b.URL, "address", baseURL),
-		"keys_file":     value(f, &b.Keys, "keys_file", keyring),
-		"max_in_flight": value(f, &b.MaxInFlight, "max_in_flight", count(1, 100_000)),
+		"address":       scalarReader(f, &b.URL, "address", parseBaseURL),
+		"keys_file":     scalarReader(f, &b.Keys, "keys_file", readKeyring),
+		"max_in_flight": scalarReader(f, &b.MaxInFlight, "max_in_flight", parseIntBetween(1, 100_000)),
 	})
 	if !isName(b.Name) {
-		f.bad(key, "the name of the backend %q must have 1 to 64 of the characters a-z 0-9 _ -", b.Name)
+		f.errorf(key, "the name of the backend %q must have 1 to 64 of the characters a-z 0-9 _ -", b.Name)
 	}
 	if b.URL == "" {
-		f.bad(key, "the backend %s needs an address, such as http://10.0.0.7:8080", b.Name)
+		f.errorf(key, "the backend %s needs an address, such as http://10.0.0.7:8080", b.Name)
 	}
 
 	f.table.Backends = append(f.table.Backends, b)
 }
 
-func (f *file) route(n *yaml.Node) {
-	rt := Route{where: fmt.Sprintf("%s:%d", f.name, n.Line)}
-	path := func(key string) func(*yaml.Node) {
+func (f *fileParser) route(n *yaml.Node) {
+	rt := Route{source: fmt.Sprintf("%s:%d", f.name, n.Line)}
+	readPath := func(key string) func(*yaml.Node) {
 		return func(n *yaml.Node) {
-			before := rt.Path
-			value(f, &rt.Path, key, words)(n)
-			if before != "" && before != rt.Path {
-				f.bad(n, "a route has one path, and this one has %s and %s; make it two routes", before, rt.Path)
+			previous := rt.Path
+			scalarReader(f, &rt.Path, key, parseString)(n)
+			if previous != "" && previous != rt.Path {
+				f.errorf(n, "a route has one path, and this one has %s and %s; make it two routes", previous, rt.Path)
 			}
 		}
 	}
-	known := map[string]func(*yaml.Node){
+	readers := map[string]func(*yaml.Node){
 		"methods": func(n *yaml.Node) {
 			f.list(n, "methods", func(n *yaml.Node) {
 				var m string
-				value(f, &m, "a method", method)(n)
+				scalarReader(f, &m, "a method", parseMethod)(n)
 				rt.Methods = append(rt.Methods, m)
 			})
 		},
-		"path":    path("path"),
-		"backend": value(f, &rt.Backend, "backend", words),
+		"path":    readPath("path"),
+		"backend": scalarReader(f, &rt.Backend, "backend", parseString),
 		"parts": func(n *yaml.Node) {
 			f.list(n, "parts", func(n *yaml.Node) { rt.Parts = append(rt.Parts, f.part(n)) })
 		},
 		"auth":          func(n *yaml.Node) { f.auth(n, &rt) },
-		"timeout":       value(f, &rt.Timeout, "timeout", duration),
-		"waits":         value(f, &rt.Waits, "waits", yes),
-		"max_body":      value(f, &rt.MaxBody, "max_body", size),
-		"audit":         value(f, &rt.Audit, "audit", yes),
-		"command":       value(f, &rt.Command, "command", yes),
-		"batch":         value(f, &rt.Batch, "batch", yes),
-		"encoded_slash": value(f, &rt.EncodedSlash, "encoded_slash", yes),
-		"pages":         value(f, &rt.Pages, "pages", yes),
+		"timeout":       scalarReader(f, &rt.Timeout, "timeout", parseDuration),
+		"waits":         scalarReader(f, &rt.Waits, "waits", parseBool),
+		"max_body":      scalarReader(f, &rt.MaxBody, "max_body", parseSize),
+		"audit":         scalarReader(f, &rt.Audit, "audit", parseBool),
+		"command":       scalarReader(f, &rt.Command, "command", parseBool),
+		"batch":         scalarReader(f, &rt.Batch, "batch", parseBool),
+		"encoded_slash": scalarReader(f, &rt.EncodedSlash, "encoded_slash", parseBool),
+		"pages":         scalarReader(f, &rt.Pages, "pages", parseBool),
 		"limits": func(n *yaml.Node) {
 			f.list(n, "limits", func(n *yaml.Node) {
 				l, ok := f.limits[n.Value]
 				if !ok {
-					f.bad(n, "there is no limit %q in this file", n.Value)
+					f.errorf(n, "there is no limit %q in this file", n.Value)
 				}
 
 				rt.Limits = append(rt.Limits, l)
@@ -123,51 +123,51 @@ func (f *file) route(n *yaml.Node) {
 		},
 	}
 	for _, m := range methods {
-		known[strings.ToLower(m)] = func(n *yaml.Node) {
+		readers[strings.ToLower(m)] = func(n *yaml.Node) {
 			rt.Methods = append(rt.Methods, m)
-			path(strings.ToLower(m))(n)
+			readPath(strings.ToLower(m))(n)
 		}
 	}
 
-	before := len(f.errs)
-	f.fields(n, "a route", known)
-	if len(f.errs) == before {
+	previous := len(f.errs)
+	f.fields(n, "a route", readers)
+	if len(f.errs) == previous {
 		if err := rt.check(); err != nil {
-			f.bad(n, "%v", err)
+			f.errorf(n, "%v", err)
 		}
 	}
 
 	f.table.Routes = append(f.table.Routes, rt)
 }
 
-func (f *file) part(n *yaml.Node) (p compose.Part) {
+func (f *fileParser) part(n *yaml.Node) (p compose.Part) {
 	f.fields(n, "a part", map[string]func(*yaml.Node){
-		"name":     value(f, &p.Name, "name", words),
-		"get":      value(f, &p.Get, "get", words),
-		"optional": value(f, &p.Optional, "optional", yes),
-		"timeout":  value(f, &p.Timeout, "timeout", duration),
+		"name":     scalarReader(f, &p.Name, "name", parseString),
+		"get":      scalarReader(f, &p.Get, "get", parseString),
+		"optional": scalarReader(f, &p.Optional, "optional", parseBool),
+		"timeout":  scalarReader(f, &p.Timeout, "timeout", parseDuration),
 	})
 	return p
 }
 
-// composite returns what composes the response of a route with Parts.
+// composite returns the compose.Route that builds the response of a route with Parts.
 func (rt *Route) composite() compose.Route {
 	return compose.Route{Path: rt.Path, Timeout: rt.Timeout, Parts: rt.Parts}
 }
 
 // auth reads open, token, or a list of roles.
-func (f *file) auth(n *yaml.Node, rt *Route) {
+func (f *fileParser) auth(n *yaml.Node, rt *Route) {
 	switch {
 	case n.Kind == yaml.SequenceNode && len(n.Content) > 0:
 		f.list(n, "auth", func(n *yaml.Node) {
 			var role string
-			value(f, &role, "a role", words)(n)
+			scalarReader(f, &role, "a role", parseString)(n)
 			rt.Roles = append(rt.Roles, role)
 		})
 	case n.Value == "open":
 		rt.Open = true
 	case n.Value != "token":
-		f.bad(n, "auth must be open, token, or a list of roles")
+		f.errorf(n, "auth must be open, token, or a list of roles")
 	}
 }
 

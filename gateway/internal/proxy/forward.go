@@ -21,8 +21,8 @@ import (
 
 // forward sends the request to the backend of its route, or its parts to the gateway itself.
 func (g *Gateway) forward(c *call, w http.ResponseWriter) {
-	if c.route.Parts != nil { // each part takes a place of its own backend
-		if p := c.route.composite().Serve(w, c.inside(), g); p != nil {
+	if c.route.Parts != nil { // each part takes a slot at its own backend
+		if p := c.route.composite().Serve(w, c.inProcessRequest(), g); p != nil {
 			g.fail(c, w, p)
 		}
 
@@ -31,18 +31,19 @@ func (g *Gateway) forward(c *call, w http.ResponseWriter) {
 
 	b := c.route.backend
 	var err error
-	if c.slot, err = g.enter(c, b); err != nil {
+ c.slot, err = g.acquireSlot(c, b)
+ if err != nil {
 		g.fail(c, w, err)
 		return
 	}
-	defer c.slot.leave()
+	defer c.slot.release()
 	if b.Handler != nil {
-		b.Handler.ServeHTTP(w, c.inside())
+		b.Handler.ServeHTTP(w, c.inProcessRequest())
 		return
 	}
 
 	proxy := c.route.proxy
-	if c.stream {
+	if c.wantsStream {
 		proxy = new(*proxy)
 		proxy.BufferPool = streamBuffers{}
 	}
@@ -50,11 +51,10 @@ func (g *Gateway) forward(c *call, w http.ResponseWriter) {
 	proxy.ServeHTTP(w, c.r)
 }
 
-// inside returns the request for a handler in this process. Its RemoteAddr is the client's address, and its context has
-// the caller.
-func (c *call) inside() *http.Request {
-	r := c.r.WithContext(auth.WithAuthenticated(principal.NewContext(c.r.Context(), c.caller.Principal),
-		c.caller.Principal))
+// inProcessRequest returns the request for a handler in this process. Its RemoteAddr is the client's address, and its context contains the caller.
+func (c *call) inProcessRequest() *http.Request {
+	ctx := principal.NewContext(c.r.Context(), c.caller.Principal)
+ r := c.r.WithContext(auth.WithAuthenticated(ctx, c.caller.Principal))
 	if c.source.IsValid() {
 		r.RemoteAddr = netip.AddrPortFrom(c.source, 0).String()
 	}
@@ -62,17 +62,17 @@ func (c *call) inside() *http.Request {
 	return r
 }
 
-// proxy returns the handler that forwards a route's requests to other hosts.
-func (g *Gateway) proxy(rt *route) *httputil.ReverseProxy {
+// newReverseProxy returns the handler that forwards a route's requests to other hosts.
+func (g *Gateway) newReverseProxy(rt *route) *httputil.ReverseProxy {
 	return &httputil.ReverseProxy{
 		Transport: &upstream{gateway: g, route: rt},
 		Rewrite: func(pr *httputil.ProxyRequest) {
 			pr.Out.URL.Scheme = rt.backend.url.Scheme
 			pr.Out.URL.Host = rt.backend.url.Host
 			pr.Out.URL.RawQuery = pr.In.URL.RawQuery // unchanged, because only the backend interprets it
-			g.outside(callOf(pr.In.Context()), pr.Out)
+			g.setOutboundHeaders(callOf(pr.In.Context()), pr.Out)
 		},
-		ModifyResponse: rt.filter,
+		ModifyResponse: rt.filterResponse,
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
 			c := callOf(r.Context())
 			g.fail(c, w, c.upstreamProblem(err))
@@ -83,8 +83,8 @@ func (g *Gateway) proxy(rt *route) *httputil.ReverseProxy {
 	}
 }
 
-// outside sets the header for a server on another host. ReverseProxy has removed the hop-by-hop headers.
-func (g *Gateway) outside(c *call, out *http.Request) {
+// setOutboundHeaders sets the header for a server on another host. ReverseProxy has removed the hop-by-hop headers.
+func (g *Gateway) setOutboundHeaders(c *call, out *http.Request) {
 	out.Host = "" // the backend's own host
 	h := out.Header
 	h.Del("Connection")
@@ -104,71 +104,69 @@ func (g *Gateway) outside(c *call, out *http.Request) {
 		cookies := c.r.Cookies()
 		h.Del("Cookie")
 		for _, cookie := range cookies {
-			if !strings.HasPrefix(cookie.Name, ownCookies) {
+			if !strings.HasPrefix(cookie.Name, cookiePrefix) {
 				out.AddCookie(cookie)
 			}
 		}
 	}
 
-	g.introduce(c, out)
+	g.signRequest(c, out)
 }
 
-// ownCookies is how the names of cqrsflow's cookies begin. The one of the console has the user's tokens.
-const ownCookies = "__Host-cqrsflow-"
+// cookiePrefix is the name prefix of cqrsflow's cookies. The console's cookie contains the user's tokens.
+const cookiePrefix = "__Host-cqrsflow-"
 
-// filter refuses error pages of frameworks and of servers in between, and removes headers that the gateway sets itself.
-func (rt *route) filter(resp *http.Response) error {
-	for _, name := range []string{
-		"Cqrs-Trace-Id", "X-Request-Id", "X-Content-Type-Options",
-		"Strict-Transport-Security",
-	} {
+// filterResponse rejects the error pages of frameworks and proxies, and removes headers that the gateway sets itself.
+func (rt *route) filterResponse(resp *http.Response) error {
+	gatewayHeaders := []string{"Cqrs-Trace-Id", "X-Request-Id", "X-Content-Type-Options", "Strict-Transport-Security"}
+ for _, name := range gatewayHeaders {
 		resp.Header.Del(name)
 	}
 
 	if !rt.backend.Trusted {
 		resp.Header["Set-Cookie"] = slices.DeleteFunc(resp.Header["Set-Cookie"], func(c string) bool {
-			return strings.HasPrefix(c, ownCookies)
+			return strings.HasPrefix(c, cookiePrefix)
 		})
 	}
 
 	if resp.StatusCode >= http.StatusInternalServerError && !isProblem(resp.Header) && !rt.Pages {
-		return errBroken
+		return errForeignResponse
 	}
 
 	return nil
 }
 
-// upstreamProblem decides what a client learns if a backend did not answer.
+// upstreamProblem returns the problem for the client if a backend did not respond.
 func (c *call) upstreamProblem(err error) *problem {
-	var late net.Error
-	timeout := errors.Is(err, context.DeadlineExceeded) || errors.As(err, &late) && late.Timeout()
-	switch p := c.fault(err); {
+	var netErr net.Error
+	timeout := errors.Is(err, context.DeadlineExceeded) || errors.As(err, &netErr) && netErr.Timeout()
+	switch p := c.clientFault(err); {
 	case p != nil:
 		return p
 	case notSent(err):
 		return unavailable().Because(err)
-	case !safe(c.r.Method) && (c.commandID != "" || errors.Is(err, context.Canceled)):
-		return unknown(c.commandID).Because(err)
+	case !isSafeMethod(c.r.Method) && (c.commandID != "" || errors.Is(err, context.Canceled)):
+		return outcomeUnknown(c.commandID).Because(err)
 	case timeout:
 		return gatewayTimeout().Because(err)
-	// it changed nothing; the client may have gone, or the gateway may be stopping
-	case safe(c.r.Method) && brokenOff(err), errors.Is(err, context.Canceled):
+	// The request changed nothing. The client may have disconnected, or the gateway may be stopping.
+	case isSafeMethod(c.r.Method) && isConnectionLost(err), errors.Is(err, context.Canceled):
 		return unavailable().Because(err)
 	}
 
 	return badGateway().Because(err)
 }
 
-// brokenOff reports whether a connection ended without an answer, for example because the backend was killed.
-func brokenOff(err error) bool {
+// isConnectionLost reports whether a connection ended without a response, for example because the backend was killed.
+func isConnectionLost(err error) bool {
 	var op *net.OpError
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.As(err, &op)
 }
 
-// patience returns how long a request to the route may take.
-func (rt *route) patience(h http.Header) time.Duration { return rt.Timeout + rt.wait(h) }
+// totalTimeout returns how long a request to the route may take.
+func (rt *route) totalTimeout(h http.Header) time.Duration { return rt.Timeout + rt.wait(h) }
 
-// wait returns how long the backend may wait before it answers.
+// wait returns how long the backend may wait before it responds.
 func (rt *route) wait(h http.Header) time.Duration {
 	if !rt.Waits {
 		return 0
@@ -182,17 +180,18 @@ func (rt *route) wait(h http.Header) time.Duration {
 			continue
 		}
 
-		if n, err := strconv.ParseUint(strings.Trim(strings.TrimSpace(value), `"`), 10, 31); err == nil {
+		value = strings.Trim(strings.TrimSpace(value), `"`)
+ if n, err := strconv.ParseUint(value, 10, 31); err == nil {
 			wait = min(time.Duration(n)*time.Second, maxWait)
 		}
 
-		break // the first one counts
+		break // only the first preference counts
 	}
 
 	return wait
 }
 
-// The wait for requests without Prefer: wait, and the longest one.
+// defaultWait applies to requests without Prefer: wait. maxWait is the longest wait that a request can have.
 const (
 	defaultWait = 10 * time.Second
 	maxWait     = 60 * time.Second
@@ -201,7 +200,9 @@ const (
 // buffers provides the buffers through which bodies are copied.
 type buffers struct{}
 
-var bufferPool = sync.Pool{New: func() any { return new([32 << 10]byte) }}
+const bufferSize = 32 << 10
 
-func (buffers) Get() []byte  { return bufferPool.Get().(*[32 << 10]byte)[:] }
-func (buffers) Put(b []byte) { bufferPool.Put((*[32 << 10]byte)(b)) }
+ var bufferPool = sync.Pool{New: func() any { return new([bufferSize]byte) }}
+
+func (buffers) Get() []byte  { return bufferPool.Get().(*[bufferSize]byte)[:] }
+func (buffers) Put(b []byte) { bufferPool.Put((*[bufferSize]byte)(b)) }

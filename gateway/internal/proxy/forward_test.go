@@ -122,7 +122,7 @@ func TestConnectionRemovesNothing(t *testing.T) {
 
 // A client cannot use Connection to remove the gateway's own headers.
 func TestConnectionRemovesNothingOfOurs(t *testing.T) {
-	keys := keyring(t)
+	keys := readKeyring(t)
 	b := newBed(t, func(c *proxy.Config) {
 		c.Table = signed(remote(t, echo), keys)
 		c.Authenticator = everybody{user("u-1")}
@@ -268,7 +268,7 @@ func TestOutcomeUnknown(t *testing.T) {
 
 // A backend on another host accepts a principal only if it is signed, and only for the signed request.
 func TestTrust(t *testing.T) {
-	keys, others := keyring(t), keyring(t)
+	keys, others := readKeyring(t), readKeyring(t)
 	var seen principal.Principal
 	behind := auth.Trust(keys, slog.New(slog.DiscardHandler),
 		http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -326,7 +326,7 @@ func TestTrust(t *testing.T) {
 // A backend on another host accepts the source of a request in the same way. So no setting has to name the gateways,
 // and a client that guesses passwords does not slow down everybody else behind the same gateway.
 func TestTrustedSource(t *testing.T) {
-	keys := keyring(t)
+	keys := readKeyring(t)
 	behind := remote(t, auth.Trust(keys, slog.New(slog.DiscardHandler), http.HandlerFunc(echo)).ServeHTTP)
 	b := newBed(t, func(c *proxy.Config) {
 		c.Table = signed(behind, keys)
@@ -343,7 +343,7 @@ func TestTrustedSource(t *testing.T) {
 	good := keys.SignSource(netip.MustParseAddr("192.0.2.7"), "GET", "/a", soon)
 	for _, values := range [][]string{
 		{"192.0.2.7"},
-		{keyring(t).SignSource(netip.MustParseAddr("192.0.2.7"), "GET", "/a", soon)},
+		{readKeyring(t).SignSource(netip.MustParseAddr("192.0.2.7"), "GET", "/a", soon)},
 		{good, good},
 	} {
 		r, _ := http.NewRequestWithContext(t.Context(), "GET", behind+"/a", nil)
@@ -377,7 +377,7 @@ func TestCallerInside(t *testing.T) {
 	}
 }
 
-func keyring(t *testing.T) *principal.Keyring {
+func readKeyring(t *testing.T) *principal.Keyring {
 	t.Helper()
 	k, err := principal.ParseKeyring(secret.GenerateText("k"))
 	if err != nil {
@@ -397,7 +397,7 @@ func signed(url string, keys *principal.Keyring) proxy.Table {
 // A backend that is not one of cqrsflow's own learns who the caller is from a signature with its own key. It gets
 // neither the caller's token nor cqrsflow's cookies, and cannot set those.
 func TestForeignBackend(t *testing.T) {
-	own, others := keyring(t), keyring(t)
+	own, others := readKeyring(t), readKeyring(t)
 	var seen principal.Principal
 	trust := func(keys *principal.Keyring) string {
 		return remote(t,

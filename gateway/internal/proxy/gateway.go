@@ -9,14 +9,12 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/gzhttp"
-
-	"github.com/cqrsflow/cqrsflow/internal/http/auth"
-
-	oteltrace "go.opentelemetry.io/otel/trace"
+ oteltrace "go.opentelemetry.io/otel/trace"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+ "github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 )
 
@@ -25,40 +23,40 @@ type Config struct {
 	// Table has the routes, and the backends on other hosts. A route to an unknown backend is an error, except for
 	// built-in routes (see Defaults), which are left out.
 	Table Table
-	// Backends are added to those of the table, and replace those with the same name.
+	// Backends are added to the table's backends. They replace backends with the same name.
 	Backends []Backend
 	// Authenticator identifies callers. It is required, unless the gateway is Unguarded.
 	Authenticator auth.Authenticator
-	// Unguarded treats every route as open. The backends then decide who may do what.
+	// Unguarded treats every route as open. The backends then enforce all permissions.
 	Unguarded bool
 	// Limiter counts requests. If it is nil, there are no limits.
 	Limiter *limit.Limiter
 	// Streams limits and checks server-sent events. The default has the default limits.
 	Streams *sse.Streams
-	// Proxies are those in front of the gateway.
+	// Proxies are the trusted proxies in front of the gateway.
 	Proxies httpserver.Proxies
-	// Origins are the sites whose pages may read answers and change things, such as https://shop.example.
+	// Origins are the sites whose pages may read responses and send requests that change data, such as https://shop.example.
 	Origins []string
-	// OnAnswer is called after each answer, for metrics. It must not block. Optional.
-	OnAnswer func(Answered)
+	// OnResponse is called after each response, for metrics. It must not block. Optional.
+	OnResponse func(Response)
 	// Tracer creates a span for each request whose trace is sampled. Optional.
 	Tracer oteltrace.Tracer
 	// Logger defaults to slog.Default(). Requests are logged at level info.
 	Logger *slog.Logger
-	// Audit logs refused requests, and all requests to routes with Audit. It defaults to Logger.
+	// Audit logs rejected requests, and all requests to routes with Audit. It defaults to Logger.
 	Audit *slog.Logger
 	// Now defaults to time.Now.
 	Now func() time.Time
 }
 
-// Answered describes a request that has been answered.
-type Answered struct {
+// Response describes a finished request, for metrics.
+type Response struct {
 	// Route is the path of its route, as configured; empty if there was none.
 	Route string
-	// Method is the request's method, or "other" if it is an unusual one.
+	// Method is the request's method, or "other" for an unusual method.
 	Method string
 	Status int
-	// Took is the time until its end or, for server-sent events, until their beginning.
+	// Took is the duration of the request. For server-sent events, it is the time until the stream began.
 	Took time.Duration
 }
 
@@ -67,15 +65,15 @@ type Gateway struct {
 	cfg      Config
 	router   router
 	backends map[string]*backend
-	// origins lets pages of Config.Origins change things, alone only pages of the same origin.
+	// origins allows mutating requests from the pages of Config.Origins. sameOrigin allows them only from pages of the same origin.
 	origins  *auth.Origins
-	alone    *http.CrossOriginProtection
+	sameOrigin    *http.CrossOriginProtection
 	compress func(http.Handler) http.HandlerFunc
 }
 
 // New returns a gateway. Its errors wrap event.ErrConfig, and name the file and line if a route comes from a file.
 func New(cfg Config) (*Gateway, error) {
-	g := &Gateway{cfg: cfg, backends: map[string]*backend{}, alone: http.NewCrossOriginProtection()}
+	g := &Gateway{cfg: cfg, backends: map[string]*backend{}, sameOrigin: http.NewCrossOriginProtection()}
 	if g.cfg.Logger == nil {
 		g.cfg.Logger = slog.Default()
 	}
@@ -93,12 +91,12 @@ func New(cfg Config) (*Gateway, error) {
 	}
 
 	for _, b := range slices.Concat(cfg.Table.Backends, cfg.Backends) {
-		made, err := newBackend(b)
+		created, err := newBackend(b)
 		if err != nil {
 			return nil, err
 		}
 
-		g.backends[b.Name] = made
+		g.backends[b.Name] = created
 	}
 
 	for _, rt := range cfg.Table.Routes {
@@ -107,16 +105,16 @@ func New(cfg Config) (*Gateway, error) {
 		}
 	}
 
-	return g, g.browsers()
+	return g, g.setUpMiddleware()
 }
 
 func (g *Gateway) add(r Route) error {
 	r.Timeout = cmp.Or(r.Timeout, DefaultTimeout)
 	r.MaxBody = cmp.Or(r.MaxBody, DefaultMaxBody)
-	r.where = cmp.Or(r.where, "gateway")
+	r.source = cmp.Or(r.source, "gateway")
 	rt := &route{Route: r, backend: g.backends[r.Backend]}
 	if err := r.check(); err != nil {
-		return fmt.Errorf("%w: %s: %w", event.ErrConfig, r.where, err)
+		return fmt.Errorf("%w: %s: %w", event.ErrConfig, r.source, err)
 	}
 
 	switch {
@@ -126,18 +124,18 @@ func (g *Gateway) add(r Route) error {
 		return nil
 	case rt.backend == nil:
 		return fmt.Errorf("%w: %s: the route %s has the backend %q, which is not configured",
-			event.ErrConfig, r.where, r.Path, r.Backend)
+			event.ErrConfig, r.source, r.Path, r.Backend)
 	}
 
 	if rt.backend.Handler == nil {
-		rt.proxy = g.proxy(rt)
+		rt.proxy = g.newReverseProxy(rt)
 	}
 
 	return g.router.add(rt)
 }
 
-// browsers prepares what only pages in browsers need, and the compression of answers.
-func (g *Gateway) browsers() (err error) {
+// setUpMiddleware creates the cross-origin checks and the compression of responses.
+func (g *Gateway) setUpMiddleware() (err error) {
 	if g.origins, err = auth.NewOrigins(g.cfg.Origins); err != nil {
 		return err
 	}
@@ -147,7 +145,7 @@ func (g *Gateway) browsers() (err error) {
 	return err
 }
 
-// minCompressed is the size in bytes from which answers are compressed.
+// minCompressed is the size in bytes from which responses are compressed.
 const minCompressed = 1400
 
 var compressible = []string{

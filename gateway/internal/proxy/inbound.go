@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// public are the Cqrs-* headers that clients may send. Backends trust all others.
-var public = map[string]bool{"Cqrs-After": true, "Cqrs-Await": true, "Cqrs-Wait-For": true, "Cqrs-Unit": true}
+// publicRequestHeaders are the Cqrs-* headers that clients may send. Backends trust all other Cqrs-* headers.
+var publicRequestHeaders = map[string]bool{"Cqrs-After": true, "Cqrs-Await": true, "Cqrs-Wait-For": true, "Cqrs-Unit": true}
 
-// shown are the Cqrs-* headers of answers that clients may see.
-var shown = map[string]bool{"Cqrs-Position": true, "Cqrs-Stale": true, "Cqrs-Trace-Id": true}
+// publicResponseHeaders are the Cqrs-* headers of responses that clients may see.
+var publicResponseHeaders = map[string]bool{"Cqrs-Position": true, "Cqrs-Stale": true, "Cqrs-Trace-Id": true}
 
 // internalHeader reports whether a client's header must be removed, because backends would trust it as the gateway's,
 // or because it is about this connection. Some servers treat underscores as dashes.
@@ -24,11 +24,11 @@ func internalHeader(name string) bool {
 
 	return strings.HasPrefix(name, "X-Forwarded-") || strings.HasPrefix(name, "X-User-") ||
 		strings.HasPrefix(name, "X-Auth-") ||
-		strings.HasPrefix(name, "Cqrs-") && !public[name] || strings.IndexByte(name, '_') >= 0
+		strings.HasPrefix(name, "Cqrs-") && !publicRequestHeaders[name] || strings.IndexByte(name, '_') >= 0
 }
 
-// clean removes the headers that a client must not send to backends. net/http has made the names canonical.
-func clean(h http.Header) {
+// removeInternalRequestHeaders removes the headers that a client must not send to backends. net/http has made the names canonical.
+func removeInternalRequestHeaders(h http.Header) {
 	for name := range h {
 		if internalHeader(name) || name != textproto.CanonicalMIMEHeaderKey(name) {
 			delete(h, name)

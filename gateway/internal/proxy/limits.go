@@ -9,16 +9,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
 )
 
-// limit counts the request against its route's limits. Those by address and route come before authentication, which is
-// expensive; those by caller come after it.
-func (g *Gateway) limit(c *call, w http.ResponseWriter, callers bool) error {
+// checkLimits counts the request against its route's limits. If byPrincipal is false, it uses the limits by address and by route, which are checked before the expensive authentication. Otherwise, it uses the limits by principal.
+func (g *Gateway) checkLimits(c *call, w http.ResponseWriter, byPrincipal bool) error {
 	if g.cfg.Limiter == nil {
 		return nil
 	}
 
 	for i := range c.route.Limits {
 		l := &c.route.Limits[i]
-		if (l.By == ByPrincipal) != callers {
+		if (l.By == ByPrincipal) != byPrincipal {
 			continue
 		}
 
@@ -39,24 +38,24 @@ func (g *Gateway) take(c *call, l *RouteLimit, h http.Header, n int) error {
 
 	setLimitHeaders(h, l, d)
 	if !d.Allowed {
-		return limited().With("Retry-After", strconv.FormatInt(max(1, seconds(d.Reset)), 10))
+		return rateLimited().With("Retry-After", strconv.FormatInt(max(1, seconds(d.Reset)), 10))
 	}
 
 	return nil
 }
 
 // limitKey returns the key that a limit is counted for. It contains the window, because a file may use the name of
-// another limit with a different window. With the same key, each of them would reset the other's count.
+// another limit with a different window. With the same key, each limit would reset the other's count.
 func (c *call) limitKey(l *RouteLimit) string {
 	name := l.Name + " " + l.Window.String() + " "
 	switch l.By {
 	case ByRoute:
 		return name + "route " + c.route.Path
 	case ByAddress:
-		return name + c.from()
+		return name + c.addressKey()
 	}
 
-	return name + c.whose()
+	return name + c.callerKey()
 }
 
 // setLimitHeaders adds the headers of draft-ietf-httpapi-ratelimit-headers.
@@ -65,5 +64,5 @@ func setLimitHeaders(h http.Header, l *RouteLimit, d limit.Decision) {
 	h.Add("RateLimit", fmt.Sprintf("%q;r=%d;t=%d", l.Name, max(0, d.Remaining), seconds(d.Reset)))
 }
 
-// seconds rounds up.
+// seconds converts a duration to whole seconds, rounding up.
 func seconds(d time.Duration) int64 { return int64((max(0, d) + time.Second - 1) / time.Second) }

@@ -5,10 +5,9 @@ import (
 	"net/http"
 )
 
-// lineLimit returns what counts the lines of a batch against the limits of its route, as if each were a request. The
-// first line is the request itself, which has been counted. It is called with the beginning of the body before the
-// request is forwarded, which can refuse the batch, and with the rest while the backend reads it. A batch may exceed
-// the limit, so that it gets through however large it is; the next request then has to wait.
+// lineLimit returns a function that counts the lines of a batch against the route's limits, as if each line were a request. The first line has already been counted as the request itself.
+//
+// The function is first called with the beginning of the body, before the request is forwarded. Only that call can reject the batch. Later calls receive the rest while the backend reads it. A batch may exceed the limit, so that a batch of any size can succeed. The next request then has to wait.
 func (g *Gateway) lineLimit(c *call, w http.ResponseWriter) func(text []byte) error {
 	if !c.route.Batch || g.cfg.Limiter == nil {
 		return func([]byte) error { return nil }
@@ -18,8 +17,11 @@ func (g *Gateway) lineLimit(c *call, w http.ResponseWriter) func(text []byte) er
 	h := w.Header()
 	first := true
 	return func(text []byte) error {
-		into, refuse := h, first
-		h, first = http.Header{}, false // the answer may have begun when the rest is read
+		into := h
+ mayReject := first
+ // Later calls must not write to the real header, because the response may have begun.
+ h = http.Header{}
+ first = false
 		n := lines.count(text)
 		if n == 0 {
 			return nil
@@ -28,7 +30,7 @@ func (g *Gateway) lineLimit(c *call, w http.ResponseWriter) func(text []byte) er
 		into.Del("RateLimit")
 		into.Del("RateLimit-Policy")
 		for i := range c.route.Limits {
-			if err := g.take(c, &c.route.Limits[i], into, n); err != nil && refuse {
+			if err := g.take(c, &c.route.Limits[i], into, n); err != nil && mayReject {
 				return err
 			}
 		}
@@ -38,28 +40,27 @@ func (g *Gateway) lineLimit(c *call, w http.ResponseWriter) func(text []byte) er
 }
 
 // lineCounter counts lines that are not blank, in a text that comes in parts.
-type lineCounter struct{ within, any bool }
+type lineCounter struct{ inLine, seenLine bool }
 
 // count returns how many lines begin in text, without the very first one.
 func (l *lineCounter) count(text []byte) (n int) {
 	for _, b := range text {
 		switch {
 		case b == '\n':
-			l.within = false
-		case !l.within && b != ' ' && b != '\t' && b != '\r':
-			if l.any {
+			l.inLine = false
+		case !l.inLine && b != ' ' && b != '\t' && b != '\r':
+			if l.seenLine {
 				n++
 			}
 
-			l.within, l.any = true, true
+			l.inLine, l.seenLine = true, true
 		}
 	}
 
 	return n
 }
 
-// countedReader counts what it reads. It is the rest of a body whose beginning was not refused, so it passes everything
-// on.
+// countedReader counts the lines that it reads. It reads the rest of a body whose beginning was admitted, so it passes everything on.
 type countedReader struct {
 	io.Reader
 	count func([]byte) error
@@ -67,6 +68,6 @@ type countedReader struct {
 
 func (r countedReader) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
-	_ = r.count(p[:n]) // which refuses nothing more
+	_ = r.count(p[:n]) // only the first chunk can be rejected
 	return n, err
 }

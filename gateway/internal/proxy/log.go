@@ -10,34 +10,34 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 )
 
-// done logs a request and reports it to the metrics. It never logs queries, bodies, or headers other than X-Request-Id,
+// logRequest logs a request and reports it to the metrics. It never logs queries, bodies, or headers other than X-Request-Id,
 // because they may be secret. Texts from clients are attributes, which slog's handlers quote, so a line break in them
 // cannot forge a line.
-func (g *Gateway) done(c *call) {
+func (g *Gateway) logRequest(c *call) {
 	took := g.cfg.Now().Sub(c.began)
 	path, pattern := c.r.URL.Path, ""
 	if c.route != nil {
 		pattern = c.route.Path
 	}
 
-	m := c.r.Method
-	if !slices.Contains(methods, m) && m != http.MethodHead && m != http.MethodOptions {
-		m = "other"
+	method := c.r.Method
+	if !slices.Contains(methods, method) && method != http.MethodHead && method != http.MethodOptions {
+		method = "other"
 	}
 
-	trace.End(c.span, m, pattern, c.w.status)
-	if g.cfg.OnAnswer != nil {
-		a := Answered{Route: pattern, Method: m, Status: c.w.status, Took: took}
-		if !c.streamed.IsZero() {
-			a.Took = c.streamed.Sub(c.began)
+	trace.End(c.span, method, pattern, c.w.status)
+	if g.cfg.OnResponse != nil {
+		a := Response{Route: pattern, Method: method, Status: c.w.status, Took: took}
+		if !c.streamBegan.IsZero() {
+			a.Took = c.streamBegan.Sub(c.began)
 		}
 
-		g.cfg.OnAnswer(a)
+		g.cfg.OnResponse(a)
 	}
 
-	refused := c.w.status == http.StatusUnauthorized || c.w.status == http.StatusForbidden ||
+	rejected := c.w.status == http.StatusUnauthorized || c.w.status == http.StatusForbidden ||
 		c.w.status == http.StatusTooManyRequests
-	audit := refused || c.route != nil && c.route.Audit
+	audit := rejected || c.route != nil && c.route.Audit
 	failed := c.w.status >= http.StatusInternalServerError && c.err != nil && c.r.Context().Err() == nil
 	ctx := context.WithoutCancel(c.r.Context())
 	level := slog.LevelInfo
@@ -45,14 +45,14 @@ func (g *Gateway) done(c *call) {
 		level = slog.LevelWarn
 	}
 
-	access := g.cfg.Logger.Enabled(ctx, level)
-	if !audit && !access {
+	logAccess := g.cfg.Logger.Enabled(ctx, level)
+	if !audit && !logAccess {
 		return
 	}
 
 	attrs := []slog.Attr{
-		slog.String("method", clip(c.r.Method)),
-		slog.String("path", clip(path)),
+		slog.String("method", truncate(c.r.Method)),
+		slog.String("path", truncate(path)),
 		slog.String("route", pattern),
 		slog.Int("status", c.w.status),
 		slog.Int64("bytes", c.w.bytes),
@@ -66,9 +66,9 @@ func (g *Gateway) done(c *call) {
 		attrs = append(attrs, slog.String("code", c.code))
 	}
 
-	if access {
+	if logAccess {
 		more := attrs
-		if c.err != nil && !refused {
+		if c.err != nil && !rejected {
 			more = append(slices.Clip(attrs), slog.String("error", c.err.Error()))
 		}
 
@@ -76,7 +76,7 @@ func (g *Gateway) done(c *call) {
 	}
 
 	if audit {
-		if c.w.status == http.StatusUnauthorized && c.err != nil { // the caller does not learn it
+		if c.w.status == http.StatusUnauthorized && c.err != nil { // the reason is logged, but not sent to the caller
 			attrs = append(attrs, slog.String("reason", c.err.Error()))
 		}
 
@@ -86,7 +86,7 @@ func (g *Gateway) done(c *call) {
 		}
 
 		level := slog.LevelInfo
-		if refused {
+		if rejected {
 			level = slog.LevelWarn
 		}
 
@@ -94,11 +94,11 @@ func (g *Gateway) done(c *call) {
 	}
 }
 
-// clip limits the length of texts from clients.
-func clip(s string) string {
-	const most = 256
-	if len(s) > most {
-		return strings.ToValidUTF8(s[:most], "") + "…"
+// truncate limits the length of texts from clients.
+func truncate(s string) string {
+	const maxLength = 256
+	if len(s) > maxLength {
+		return strings.ToValidUTF8(s[:maxLength], "") + "…"
 	}
 
 	return s

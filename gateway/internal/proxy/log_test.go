@@ -49,10 +49,10 @@ func TestLog(t *testing.T) {
 // Audit.
 func TestAudit(t *testing.T) {
 	audit := &logged{}
-	var answered []proxy.Answered
+	var answered []proxy.Response
 	b := newBed(t, func(c *proxy.Config) {
 		c.Audit = slog.New(slog.NewJSONHandler(audit, nil))
-		c.OnAnswer = func(a proxy.Answered) { answered = append(answered, a) }
+		c.OnResponse = func(a proxy.Response) { answered = append(answered, a) }
 		ada := user("ada")
 		ada.Session = "s-1"
 		ada.Factors = []string{"pwd", "otp"}

@@ -7,11 +7,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 )
 
-// segmentsOf splits the path of a request as it was sent, and decodes the segments. A server that decodes the path
-// before it splits it would see another one. So paths that can be read in two ways are refused: those with "." and ".."
-// in any spelling, backslashes, or control characters. slash is set if a segment contains a slash, which only some
-// routes allow. Two slashes in a row make an empty segment, which no route matches.
-func segmentsOf(u *url.URL) (segments []string, slash bool, err error) {
+// segmentsOf splits the path of a request as it was sent, and decodes the segments. A server that decodes the path before it splits it would see a different path. So ambiguous paths are rejected: paths with "." or ".." in any encoding, with backslashes, or with control characters. hasSlash is true if a segment contains a slash, which only some routes allow. Two consecutive slashes produce an empty segment, which no route matches.
+func segmentsOf(u *url.URL) (segments []string, hasSlash bool, err error) {
 	escaped := u.EscapedPath()
 	if escaped == "" || escaped[0] != '/' {
 		return nil, false, httpproblem.Malformed("The path must begin with a slash.")
@@ -25,7 +22,7 @@ func segmentsOf(u *url.URL) (segments []string, slash bool, err error) {
 			}
 
 			segments[i] = s
-			slash = slash || strings.IndexByte(s, '/') >= 0
+			hasSlash = hasSlash || strings.IndexByte(s, '/') >= 0
 		}
 
 		if ambiguous(s) {
@@ -34,7 +31,7 @@ func segmentsOf(u *url.URL) (segments []string, slash bool, err error) {
 		}
 	}
 
-	return segments, slash, nil
+	return segments, hasSlash, nil
 }
 
 // ambiguous reports whether a server between here and a backend may read a segment differently.
@@ -46,7 +43,7 @@ func ambiguous(s string) bool {
 	}
 
 	for part := range strings.SplitSeq(s, "/") {
-		// "..;x" is ".." to servers that know matrix parameters.
+		// "..;x" is ".." to servers that support matrix parameters.
 		if name, _, _ := strings.Cut(part, ";"); name == "." || name == ".." {
 			return true
 		}

@@ -7,20 +7,20 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 )
 
-// problem is an error as callers see it. Problems of the backends have the same form.
+// problem is an error in the form that callers receive. Problems of the backends have the same form.
 type problem = httpproblem.Problem
 
 var newProblem = httpproblem.New
 
-// tokenRefused is httpproblem.Unauthenticated for requests with a token. It tells the client to refresh the token (RFC
+// tokenRejected is httpproblem.Unauthenticated for requests with a token. It tells the client to refresh the token (RFC
 // 6750, 3.1).
-func tokenRefused() *problem {
+func tokenRejected() *problem {
 	return newProblem(http.StatusUnauthorized, "unauthenticated", "Unauthenticated",
 		"The access token is invalid, expired or revoked. Refresh it, or log in again.").
 		With("WWW-Authenticate", `Bearer error="invalid_token"`)
 }
 
-// denied is for callers who have none of a route's roles. It may name them, because the API's document does, too.
+// denied is for callers who have none of a route's roles. Naming the roles reveals nothing, because the OpenAPI document also lists them.
 func denied(roles []string) *problem {
 	return newProblem(http.StatusForbidden, "permission_denied", "Permission denied",
 		"This requires the role "+strings.Join(roles, " or ")+". /v1/principal has the roles that count.")
@@ -36,34 +36,34 @@ func tooSlow() *problem {
 		"The body did not arrive in time.").With("Connection", "close")
 }
 
-func limited() *problem {
+func rateLimited() *problem {
 	return httpproblem.RateLimited("There were too many requests. Try again later.")
 }
 
 // unavailable means that the request was not forwarded, or that it certainly had no effect.
 func unavailable() *problem {
-	return httpproblem.Unavailable("A server that this one depends on does not answer; nothing was changed.")
+	return httpproblem.Unavailable("A server that this one depends on does not respond; nothing was changed.")
 }
 
-// unknown means that the request was forwarded, and that nobody knows whether it was accepted.
-func unknown(commandID string) *problem {
-	again := "Send it again with the same Idempotency-Key."
+// outcomeUnknown means that the request was forwarded, and that the gateway cannot determine whether it was accepted.
+func outcomeUnknown(commandID string) *problem {
+	advice := "Send it again with the same Idempotency-Key."
 	if commandID == "" {
-		again = "Check whether it was before you send it again."
+		advice = "Check whether it was accepted before you send it again."
 	}
 
 	p := newProblem(http.StatusGatewayTimeout, "outcome_unknown", "Outcome unknown",
-		"The request may have been accepted, but there is no answer. "+again)
+		"The request may have been accepted, but there is no response. "+advice)
 	p.CommandID = commandID
 	return p
 }
 
 func badGateway() *problem {
 	return newProblem(http.StatusBadGateway, "bad_gateway", "Bad gateway",
-		"A server behind the gateway gave an answer that cannot be passed on.")
+		"A server behind the gateway returned a response that cannot be passed on.")
 }
 
 func gatewayTimeout() *problem {
 	return newProblem(http.StatusGatewayTimeout, "gateway_timeout", "Gateway timeout",
-		"A server behind the gateway did not answer in time.")
+		"A server behind the gateway did not respond in time.")
 }

@@ -9,31 +9,30 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 )
 
-// Route describes one or more operations: their methods and paths, who may use them, and who answers.
+// Route describes one or more operations: their methods and paths, the callers that may use them, and the backend.
 type Route struct {
 	// Methods are the HTTP methods of the route. GET includes HEAD.
 	Methods []string
 	// Path can have variables: {name} matches one segment, and {name...} at the end all that follow.
 	Path string
-	// Backend is the name of the backend that answers.
+	// Backend is the name of the backend that handles the requests.
 	Backend string
-	// Parts replace Backend in a GET route whose response is composed of those of other routes: see package compose.
+	// Parts replace Backend in a GET route whose response is composed of the responses of other routes: see package compose.
 	Parts []compose.Part
-	// Open routes need no caller. All others do. If there are Roles, the caller needs one of them.
+	// Open routes allow anonymous callers. All other routes require authentication. If Roles is not empty, the caller needs one of the roles.
 	Open  bool
 	Roles []string
-	// Timeout is the time from the request's header to the end of the answer. Default 20 s.
+	// Timeout is the time from the request's header to the end of the response. Default 20 s.
 	Timeout time.Duration
-	// Waits adds the time that the request's Prefer: wait asks for: 10 s without the header, 60 s at most.
+	// Waits extends Timeout by the time in the request's Prefer: wait header: 10 s without the header, 60 s at most.
 	Waits bool
 	// MaxBody is the size limit of a request's body, in bytes. Default 1 MiB.
 	MaxBody int64
 	// Limits are the limits that a request counts against.
 	Limits []RouteLimit
-	// Audit writes every request to the audit log, not only refused ones.
+	// Audit writes every request to the audit log, not only rejected requests.
 	Audit bool
-	// Command means that the backend recognizes repeated requests by their Idempotency-Key. A request without one gets
-	// one, so that its outcome can be queried even if there is no answer. If its connection breaks, it is sent again.
+	// Command means that the backend deduplicates requests by their Idempotency-Key. The gateway adds a key if the request has none, so that the outcome can be queried even if there is no response. If the connection to the backend breaks, the request is sent again.
 	Command bool
 	// Batch means that each line of the body counts against the limits like a request.
 	Batch bool
@@ -44,8 +43,8 @@ type Route struct {
 	// shown. Pages of other sites cannot change anything, not even those of Config.Origins.
 	Pages bool
 
-	// where is the file and line of the route. builtin is set for routes of Defaults.
-	where   string
+	// source is the file and line of the route. builtin is true for the routes of Defaults.
+	source   string
 	builtin bool
 }
 
@@ -56,7 +55,7 @@ type RouteLimit struct {
 	By string
 }
 
-// What a limit is counted by. With ByPrincipal, anonymous callers are counted by address.
+// These are the values of RouteLimit.By. With ByPrincipal, anonymous callers are counted by address.
 const (
 	ByPrincipal = "principal"
 	ByAddress   = "address"
@@ -67,18 +66,16 @@ const (
 type Backend struct {
 	// Name is the name by which routes refer to it.
 	Name string
-	// Handler answers in this process. Set either Handler or URL.
+	// Handler handles the requests in this process. Set either Handler or URL.
 	Handler http.Handler
 	// URL is the base URL of a server on another host, such as http://10.0.0.7:8080.
 	URL string
-	// Keys sign the caller and the source of a request for a server on another host (see Trust). If nil, it does not
-	// learn who the caller is. Whoever has the keys can sign as anybody, so each foreign backend needs its own.
+	// Keys sign the caller and the source address of a request to a server on another host. If Keys is nil, the server does not learn who the caller is. The keys can sign for any principal, so each external backend needs separate keys.
 	Keys *principal.Keyring
-	// Trusted is for cqrsflow's own roles on other hosts. Only these get the caller's access token and cqrsflow's
+	// Trusted is for cqrsflow's own roles on other hosts. Only trusted backends receive the caller's access token and cqrsflow's
 	// cookies.
 	Trusted bool
-	// MaxInFlight limits the requests in progress. As many more may wait: for the outcomes of their commands, or as
-	// Cqrs-After and Prefer ask for. Default 512.
+	// MaxInFlight limits the requests in progress. The same number of additional requests may wait, either for the outcome of a command or because of Cqrs-After or Prefer. Default 512.
 	MaxInFlight int
 }
 
@@ -89,7 +86,7 @@ const (
 	DefaultMaxInFlight = 512
 )
 
-// safe reports whether a method changes nothing.
-func safe(method string) bool {
+// isSafeMethod reports whether a method changes nothing.
+func isSafeMethod(method string) bool {
 	return method == http.MethodGet || method == http.MethodHead || method == http.MethodOptions
 }

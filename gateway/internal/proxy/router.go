@@ -11,16 +11,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 )
 
-// router finds routes by path and method. http.ServeMux answers in plain text, and redirects paths that it would write
-// differently. If two routes match a path, the one whose first differing segment is more specific wins.
+// router finds routes by path and method. It replaces http.ServeMux, which responds with plain text and redirects paths that are not canonical. If two routes match a path, the route whose first differing segment is more specific wins.
 type router struct{ root node }
 
-// node is the beginning of one or more paths.
+// node is a prefix of one or more paths.
 type node struct {
 	literal  map[string]*node
 	variable *node
-	// here are the routes that end at this node, by method. rest are those that match everything below it.
-	here, rest map[string]*route
+	// exact contains the routes that end at this node, by method. rest contains the routes that match everything below it.
+	exact, rest map[string]*route
 }
 
 // route is a parsed Route.
@@ -65,7 +64,7 @@ func (rt *route) parse() ([]string, error) {
 func (r *router) add(rt *route) error {
 	segments, err := rt.parse()
 	if err != nil {
-		return fmt.Errorf("%w: %s: %w", event.ErrConfig, rt.where, err)
+		return fmt.Errorf("%w: %s: %w", event.ErrConfig, rt.source, err)
 	}
 
 	n := &r.root
@@ -91,21 +90,21 @@ func (r *router) add(rt *route) error {
 		}
 	}
 
-	return rt.register(&n.here)
+	return rt.register(&n.exact)
 }
 
-func (rt *route) register(at *map[string]*route) error {
-	if *at == nil {
-		*at = map[string]*route{}
+func (rt *route) register(byMethod *map[string]*route) error {
+	if *byMethod == nil {
+		*byMethod = map[string]*route{}
 	}
 
 	for _, m := range rt.Methods {
-		if other := (*at)[m]; other != nil {
+		if other := (*byMethod)[m]; other != nil {
 			return fmt.Errorf("%w: %s: %s %s matches the same requests as %s of %s",
-				event.ErrConfig, rt.where, m, rt.Path, other.Path, other.where)
+				event.ErrConfig, rt.source, m, rt.Path, other.Path, other.source)
 		}
 
-		(*at)[m] = rt
+		(*byMethod)[m] = rt
 	}
 
 	return nil
@@ -136,7 +135,7 @@ func (r *router) find(method string, segments []string) (*route, error) {
 
 func (n *node) find(method string, segments []string, allowed *[]string) *route {
 	if len(segments) == 0 {
-		return choose(n.here, method, allowed)
+		return routeForMethod(n.exact, method, allowed)
 	}
 
 	if next := n.literal[segments[0]]; next != nil {
@@ -155,15 +154,16 @@ func (n *node) find(method string, segments []string, allowed *[]string) *route 
 		return nil
 	}
 
-	return choose(n.rest, method, allowed)
+	return routeForMethod(n.rest, method, allowed)
 }
 
-func choose(from map[string]*route, method string, allowed *[]string) *route {
-	if rt := from[method]; rt != nil {
+// routeForMethod returns the route for a method. If there is none, it appends the supported methods to allowed and returns nil.
+func routeForMethod(routes map[string]*route, method string, allowed *[]string) *route {
+	if rt := routes[method]; rt != nil {
 		return rt
 	}
 
-	for m := range from {
+	for m := range routes {
 		*allowed = append(*allowed, m)
 	}
 
@@ -172,7 +172,7 @@ func choose(from map[string]*route, method string, allowed *[]string) *route {
 
 // each calls f for every method of every route.
 func (n *node) each(f func(method string, rt *route)) {
-	for _, routes := range []map[string]*route{n.here, n.rest} {
+	for _, routes := range []map[string]*route{n.exact, n.rest} {
 		for m, rt := range routes {
 			f(m, rt)
 		}

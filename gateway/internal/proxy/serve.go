@@ -22,7 +22,7 @@ import (
 
 // call is a request on its way through the gateway.
 type call struct {
-	w *answer
+	w *responseWriter
 	// conn is the server's own ResponseWriter. http.MaxBytesReader needs it to close the connection if a body is too
 	// large.
 	conn   http.ResponseWriter
@@ -35,13 +35,13 @@ type call struct {
 	caller auth.Caller
 	// commandID is the Idempotency-Key, from the client or added by the gateway.
 	commandID string
-	// cancel ends the request before its time, as if the client had gone.
+	// cancel ends the request early, as if the client had disconnected.
 	cancel context.CancelFunc
-	// slot is its place within the backend's concurrency limit.
+	// slot is the request's share of the backend's concurrency limit.
 	slot *slot
-	// stream is set if it asks for server-sent events, and streamed is when they began.
-	stream   bool
-	streamed time.Time
+	// wantsStream is true for a request for server-sent events. streamBegan is when the stream began.
+	wantsStream   bool
+	streamBegan time.Time
 	// code is the code of the gateway's own problem, and err its cause. They are for the log.
 	code string
 	err  error
@@ -51,16 +51,16 @@ type callKey struct{}
 
 func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 
-// ServeHTTP answers a request, or forwards it.
+// ServeHTTP rejects a request or forwards it.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := &call{
-		w:      &answer{ResponseWriter: w},
+		w:      &responseWriter{ResponseWriter: w},
 		conn:   w,
 		r:      r,
 		trace:  trace.Of(r.Header),
 		source: g.cfg.Proxies.SourceOf(r),
 		began:  g.cfg.Now(),
-		stream: sse.Requested(r),
+		wantsStream: sse.Requested(r),
 	}
 	c.span = c.trace.Begin(g.cfg.Tracer, r, "gateway")
 	h := c.w.Header()
@@ -70,7 +70,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.TLS != nil {
 		h.Set("Strict-Transport-Security", "max-age=31536000")
 	}
-	defer g.done(c)
+	defer g.logRequest(c)
 	defer func() {
 		if p := recover(); p != nil {
 			if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
@@ -78,7 +78,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 				panic(p)
 			}
 
-			g.panicked(c, p)
+			g.handlePanic(c, p)
 		}
 	}()
 	if g.origins.CORS != nil {
@@ -88,22 +88,22 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 
-	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") && !c.stream {
+	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") && !c.wantsStream {
 		g.compress(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { g.serve(c, w) }))(c.w, r)
 	} else {
 		g.serve(c, c.w)
 	}
 
-	if c.w.status == 0 { // a handler that writes nothing means this
+	if c.w.status == 0 { // as in net/http, a handler that writes nothing responds with 200
 		c.w.WriteHeader(http.StatusOK)
 	}
 }
 
-// serve writes to w, which may compress the answer before it reaches c.w.
+// serve writes to w, which may compress the response before it reaches c.w.
 func (g *Gateway) serve(c *call, w http.ResponseWriter) {
-	var sent *http.Request
-	if c.stream {
-		sent = c.r.Clone(c.r.Context())
+	var original *http.Request
+	if c.wantsStream {
+		original = c.r.Clone(c.r.Context())
 	}
 
 	if err := g.admit(c, w); err != nil {
@@ -111,35 +111,36 @@ func (g *Gateway) serve(c *call, w http.ResponseWriter) {
 		return
 	}
 
-	if c.stream {
-		g.serveStream(c, w, sent)
+	if c.wantsStream {
+		g.serveStream(c, w, original)
 		return
 	}
 
-	patience := c.route.patience(c.r.Header)
-	ctx, cancel := context.WithTimeout(context.WithValue(c.r.Context(), callKey{}, c), patience)
+	timeout := c.route.totalTimeout(c.r.Header)
+	ctx := context.WithValue(c.r.Context(), callKey{}, c)
+ ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	defer c.bound(ctx, cancel, patience)()
+	stop := c.setDeadline(ctx, cancel, timeout)
+ defer stop()
 	g.forward(c, w)
 }
 
-// bound makes the request end with ctx, which lasts for patience. The result must be called when the request has been
-// answered.
-func (c *call) bound(ctx context.Context, cancel context.CancelFunc, patience time.Duration) (answered func() bool) {
+// setDeadline makes the request end with ctx, which expires after timeout. The caller must call stop after the response.
+func (c *call) setDeadline(ctx context.Context, cancel context.CancelFunc, timeout time.Duration) (stop func() bool) {
 	c.r, c.cancel = c.r.WithContext(ctx), cancel
 	// The server's write timeout may be shorter than the route's. If it cannot be changed, there is none.
-	_ = http.NewResponseController(c.conn).SetWriteDeadline(time.Now().Add(patience + writing))
-	if b, ok := c.r.Body.(*body); ok && !b.whole.Load() {
-		return b.bound(ctx, c.conn)
+	_ = http.NewResponseController(c.conn).SetWriteDeadline(time.Now().Add(timeout + writeGracePeriod))
+	if b, ok := c.r.Body.(*body); ok && !b.complete.Load() {
+		return b.interruptWhenDone(ctx, c.conn)
 	}
 
 	return func() bool { return false }
 }
 
-// writing is how long a client may take to read an answer after the route's timeout.
-const writing = 100 * time.Second
+// writeGracePeriod is how long a client may take to read a response after the route's timeout.
+const writeGracePeriod = 100 * time.Second
 
-// admit finds the route and decides whether the request may take it.
+// admit finds the route and decides whether the request may use it.
 func (g *Gateway) admit(c *call, w http.ResponseWriter) (err error) {
 	segments, slash, err := segmentsOf(c.r.URL)
 	if err != nil {
@@ -155,14 +156,14 @@ func (g *Gateway) admit(c *call, w http.ResponseWriter) (err error) {
 
 	sites := g.origins.Sites
 	if c.route.Pages {
-		sites = g.alone
+		sites = g.sameOrigin
 	}
 
 	if err := sites.Check(c.r); err != nil {
 		return httpproblem.CrossOrigin().Because(err)
 	}
 
-	if err := g.limit(c, w, false); err != nil {
+	if err := g.checkLimits(c, w, false); err != nil {
 		return err
 	}
 
@@ -170,7 +171,7 @@ func (g *Gateway) admit(c *call, w http.ResponseWriter) (err error) {
 		return err
 	}
 
-	if err := g.limit(c, w, true); err != nil {
+	if err := g.checkLimits(c, w, true); err != nil {
 		return err
 	}
 
@@ -182,7 +183,7 @@ func (g *Gateway) admit(c *call, w http.ResponseWriter) (err error) {
 	return nil
 }
 
-// authenticate identifies the caller, and refuses callers who may not use the route.
+// authenticate identifies the caller, and rejects callers who may not use the route.
 func (g *Gateway) authenticate(c *call) error {
 	// An open route needs the caller only to decide whether the header Cqrs-Tenant is passed on.
 	if g.cfg.Unguarded || c.route.Open && c.r.Header.Get("Cqrs-Tenant") == "" {
@@ -197,10 +198,10 @@ func (g *Gateway) authenticate(c *call) error {
 	_, token, _ := strings.Cut(c.r.Header.Get("Authorization"), " ")
 	switch {
 	case errors.Is(err, auth.ErrUnauthenticated) && token != "":
-		return tokenRefused().Because(err)
+		return tokenRejected().Because(err)
 	case errors.Is(err, auth.ErrUnauthenticated), err == nil && caller.Kind == principal.Anonymous && !c.route.Open:
 		return httpproblem.Unauthenticated().Because(err)
-	case err != nil: // callers that cannot be identified are refused
+	case err != nil: // callers that cannot be identified are rejected
 		return unavailable().Because(err)
 	}
 
@@ -212,7 +213,7 @@ func (g *Gateway) authenticate(c *call) error {
 	return nil
 }
 
-// prepare sets the header for the backend. It removes everything that only the gateway may say.
+// prepare sets the header for the backend. It removes the headers that only the gateway may set.
 func (g *Gateway) prepare(c *call) {
 	h := c.r.Header
 	tenant := []string{c.caller.Tenant}
@@ -220,7 +221,7 @@ func (g *Gateway) prepare(c *call) {
 		tenant = h.Values("Cqrs-Tenant")
 	}
 
-	clean(h)
+	removeInternalRequestHeaders(h)
 	if len(tenant) > 0 && tenant[0] != "" { // so every backend can trust it
 		h["Cqrs-Tenant"] = tenant
 	}
@@ -234,7 +235,7 @@ func (g *Gateway) prepare(c *call) {
 	}
 
 	c.commandID = h.Get("Idempotency-Key")
-	if c.route.Command && len(h.Values("Idempotency-Key")) == 0 { // an empty one is refused
+	if c.route.Command && len(h.Values("Idempotency-Key")) == 0 { // the backend rejects an empty key
 		c.commandID = uuid.Must(uuid.NewV7()).String()
 		h.Set("Idempotency-Key", c.commandID)
 	}
@@ -251,7 +252,7 @@ func (c *call) requestID() string {
 	return c.trace.TraceID
 }
 
-// fail answers with the problem in err.
+// fail responds with the problem in err.
 func (g *Gateway) fail(c *call, w http.ResponseWriter, err error) {
 	var p *problem
 	if !errors.As(err, &p) {
@@ -260,7 +261,7 @@ func (g *Gateway) fail(c *call, w http.ResponseWriter, err error) {
 
 	c.code, c.err = p.Code, err
 	if c.w.status != 0 {
-		panic(http.ErrAbortHandler) // the answer has begun, and only a broken connection shows that it is incomplete
+		panic(http.ErrAbortHandler) // the response has begun, and only a broken connection shows that it is incomplete
 	}
 
 	if (c.route == nil || c.route.Pages) && httpproblem.AcceptsHTML(c.r) {
@@ -271,7 +272,7 @@ func (g *Gateway) fail(c *call, w http.ResponseWriter, err error) {
 	p.Write(w, c.r, c.trace.TraceID)
 }
 
-func (g *Gateway) panicked(c *call, p any) {
+func (g *Gateway) handlePanic(c *call, p any) {
 	g.cfg.Logger.Error("request panicked", "method", c.r.Method, "path", c.r.URL.Path, "traceId", c.trace.TraceID,
 		"panic", p, "stack", string(debug.Stack()))
 	g.fail(c, c.w, httpproblem.Internal())

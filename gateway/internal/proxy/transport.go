@@ -20,24 +20,23 @@ type upstream struct {
 }
 
 var (
-	// errBroken means that the answer is not the backend's own, but for example the error page of a proxy.
-	errBroken = errors.New("the answer is not the backend's own")
-	// errRefused means that a process has refused a repeated command. Another one may have accepted it before.
-	errRefused = errors.New("the backend has refused the repeated command")
+	// errForeignResponse means that the response does not come from the backend. It is, for example, the error page of a proxy.
+	errForeignResponse = errors.New("the response does not come from the backend")
+	// errRetryRejected means that a process has rejected a retried command with 503. Another process may have accepted it before.
+	errRetryRejected = errors.New("the backend has rejected the retried command")
 )
 
-// RoundTrip sends a request to the backend. One that is harmless to repeat is repeated if there is no answer. If a
-// proxy answers that the backend does not respond, that counts as no answer.
+// RoundTrip sends a request to the backend. If there is no response, it retries requests for which that is safe. A proxy's error page about an unavailable backend counts as no response.
 func (u *upstream) RoundTrip(r *http.Request) (*http.Response, error) {
 	c := callOf(r.Context())
-	var taken error // the error of the last attempt that may have arrived
-	for n := 0; ; n++ {
-		resp, err := u.route.backend.transport.RoundTrip(r.WithContext(final{r.Context()}))
+	var lastSentErr error // the error of the last attempt that may have arrived
+	for attempt := 0; ; attempt++ {
+		resp, err := u.route.backend.transport.RoundTrip(r.WithContext(finalResponsesOnly{r.Context()}))
 		switch {
-		case err == nil && broken(resp):
-			err = errBroken
-		case err == nil && taken != nil && c.route.Command && resp.StatusCode == http.StatusServiceUnavailable:
-			err = errRefused
+		case err == nil && isProxyError(resp):
+			err = errForeignResponse
+		case err == nil && lastSentErr != nil && c.route.Command && resp.StatusCode == http.StatusServiceUnavailable:
+			err = errRetryRejected
 		case err == nil:
 			return resp, nil
 		}
@@ -46,23 +45,24 @@ func (u *upstream) RoundTrip(r *http.Request) (*http.Response, error) {
 			discard(resp)
 		}
 		if !notSent(err) {
-			taken = err
+			lastSentErr = err
 		}
-		if r.Context().Err() != nil || !c.harmless(err) || !pause(r.Context(), n, taken != nil && c.route.Command) {
-			return nil, cmp.Or(taken, err)
+		maybeAccepted := lastSentErr != nil && c.route.Command
+ if r.Context().Err() != nil || !c.canRetry(err) || !waitForRetry(r.Context(), attempt, maybeAccepted) {
+			return nil, cmp.Or(lastSentErr, err)
 		}
 
-		r = c.again(r)
-		u.gateway.introduce(c, r) // the signature of the last attempt may have expired
+		r = c.cloneForRetry(r)
+		u.gateway.signRequest(c, r) // the signature of the last attempt may have expired
 	}
 }
 
-// final is a context that hides answers below 200 from ReverseProxy. It would forward them, and then drop every header
+// finalResponsesOnly is a context that hides informational responses (1xx) from ReverseProxy. It would forward them, and then drop every header
 // that the gateway has set.
-type final struct{ context.Context }
+type finalResponsesOnly struct{ context.Context }
 
-// Value hides the ClientTrace with which ReverseProxy listens for them.
-func (f final) Value(key any) any {
+// Value hides the ClientTrace with which ReverseProxy listens for informational responses.
+func (f finalResponsesOnly) Value(key any) any {
 	v := f.Context.Value(key)
 	if _, listens := v.(*httptrace.ClientTrace); listens {
 		return nil
@@ -71,15 +71,14 @@ func (f final) Value(key any) any {
 	return v
 }
 
-// discard reads an unwanted answer, so that the connection can be reused, but not more than 4 KiB of it.
+// discard reads an unwanted response, so that the connection can be reused, but not more than 4 KiB of it.
 func discard(resp *http.Response) {
 	_, _ = io.CopyN(io.Discard, resp.Body, 4<<10)
 	_ = resp.Body.Close()
 }
 
-// broken reports whether a proxy answers that the backend does not respond. Errors of the backend itself are problem
-// documents.
-func broken(resp *http.Response) bool {
+// isProxyError reports whether the response is a proxy's error page about an unavailable backend. Errors of the backend itself are problem documents.
+func isProxyError(resp *http.Response) bool {
 	return resp.StatusCode >= http.StatusBadGateway && resp.StatusCode <= http.StatusGatewayTimeout &&
 		!isProblem(resp.Header)
 }
@@ -90,8 +89,8 @@ func isProblem(h http.Header) bool {
 }
 
 // notSent reports whether an attempt has certainly not been accepted, because it did not reach a backend, or because
-// the backend said so.
+// the backend rejected it.
 func notSent(err error) bool {
 	var op *net.OpError
-	return errors.Is(err, errRefused) || errors.As(err, &op) && op.Op == "dial"
+	return errors.Is(err, errRetryRejected) || errors.As(err, &op) && op.Op == "dial"
 }

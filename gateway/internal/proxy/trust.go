@@ -7,18 +7,18 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
-// validFor is how long a request's signatures are valid. It covers the time to reach the backend, and differences
+// signatureLifetime is how long a request's signatures are valid. It covers the time to reach the backend, and differences
 // between clocks.
-const validFor = time.Minute
+const signatureLifetime = time.Minute
 
-// introduce tells a backend on another host who the caller is, and where the request comes from. It signs both.
-func (g *Gateway) introduce(c *call, out *http.Request) {
+// signRequest adds the signed caller and source address to a request for a backend on another host.
+func (g *Gateway) signRequest(c *call, out *http.Request) {
 	keys := c.route.backend.Keys
 	if keys == nil {
 		return
 	}
 
-	until := g.cfg.Now().Add(validFor)
+	until := g.cfg.Now().Add(signatureLifetime)
 	target := out.URL.RequestURI()
 	if c.source.IsValid() {
 		out.Header.Set(principal.SourceHeader, keys.SignSource(c.source, out.Method, target, until))

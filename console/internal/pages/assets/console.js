@@ -1,16 +1,18 @@
-// Saves clicks, and keeps pages up to date. Every page works without it.
+// This script saves clicks and keeps pages up to date. Every page also works without it.
 "use strict";
 
 // If a page was opened from another site, the browser sent no cookie and got the login page. A request from this page
 // sends it.
 if (document.querySelector("[data-login]")) {
-  fetch(location.href, { method: "HEAD" }).then((answer) => {
-    if (answer.redirected && !new URL(answer.url).pathname.startsWith("/console/login")) location.replace(answer.url);
+  fetch(location.href, { method: "HEAD" }).then((response) => {
+    if (!response.redirected) return;
+    const loggedIn = !new URL(response.url).pathname.startsWith("/console/login");
+    if (loggedIn) location.replace(response.url);
   }, () => {});
 }
 
-// Links in mails have their token after the #, which browsers send to no server. It should not stay in the history
-// either.
+// Links in emails have their token after the #, because browsers do not send that part to a server. The token is also
+// removed from the browser's history.
 function takeToken() {
   const field = document.getElementById("token"), token = new URLSearchParams(location.hash.slice(1)).get("token");
   if (!field || !token) return;
@@ -21,27 +23,30 @@ function takeToken() {
 takeToken();
 addEventListener("hashchange", takeToken);
 
-// The server writes times in UTC. Here they become local, with as many digits.
-const two = (n) => String(n).padStart(2, "0");
-const day = (t) => `${t.getFullYear()}-${two(t.getMonth() + 1)}-${two(t.getDate())}`;
+// The server writes times in UTC. localize converts them to local time with the same precision.
+const pad2 = (n) => String(n).padStart(2, "0");
+const day = (t) => `${t.getFullYear()}-${pad2(t.getMonth() + 1)}-${pad2(t.getDate())}`;
 const zone = (t) => {
   const minutes = -t.getTimezoneOffset(), hours = Math.trunc(Math.abs(minutes) / 60);
-  return `${minutes < 0 ? "-" : "+"}${two(hours)}:${two(Math.abs(minutes) % 60)}`;
+  return `${minutes < 0 ? "-" : "+"}${pad2(hours)}:${pad2(Math.abs(minutes) % 60)}`;
 };
 function localize(root) {
   for (const element of root.querySelectorAll("time[datetime]")) {
     const t = new Date(element.getAttribute("datetime"));
     if (isNaN(t)) continue;
-    const text = `${day(t)} ${two(t.getHours())}:${two(t.getMinutes())}:${two(t.getSeconds())}.${String(t.getMilliseconds()).padStart(3, "0")}`;
+    const millis = String(t.getMilliseconds()).padStart(3, "0");
+    const text = `${day(t)} ${pad2(t.getHours())}:${pad2(t.getMinutes())}:${pad2(t.getSeconds())}.${millis}`;
     element.title = `${element.textContent} UTC`;
     element.textContent = text.slice(0, element.textContent.length);
   }
-  for (const element of root.querySelectorAll("[data-zone]")) element.textContent = Intl.DateTimeFormat().resolvedOptions().timeZone;
-  for (const input of root.querySelectorAll("input[data-at]")) { // a moment in UTC, for a picker that has no time zone
-    const t = new Date(input.dataset.at);
-    if (!isNaN(t)) input.setAttribute("value", `${day(t)}T${two(t.getHours())}:${two(t.getMinutes())}`);
+  for (const element of root.querySelectorAll("[data-zone]")) {
+    element.textContent = Intl.DateTimeFormat().resolvedOptions().timeZone;
   }
-  for (const link of root.querySelectorAll("a[data-ago]")) { // the end of a day that began here
+  for (const input of root.querySelectorAll("input[data-at]")) { // a time in UTC, for a picker that has no time zone
+    const t = new Date(input.dataset.at);
+    if (!isNaN(t)) input.setAttribute("value", `${day(t)}T${pad2(t.getHours())}:${pad2(t.getMinutes())}`);
+  }
+  for (const link of root.querySelectorAll("a[data-ago]")) { // the end of a day in the local time zone
     const t = new Date();
     t.setDate(t.getDate() - link.dataset.ago);
     const address = new URL(link.getAttribute("href"), location.href);
@@ -51,20 +56,26 @@ function localize(root) {
   }
 }
 
-// morph makes an element look like another one. What stays the same is not replaced, so it keeps the focus, the selection and
-// its scroll position.
+// morph updates a node to match another node. Unchanged nodes are not replaced, so they keep the focus, the selection
+// and their scroll position.
 function morph(now, next) {
   if (now.nodeName !== next.nodeName || now.id !== next.id) return now.replaceWith(next);
   if (now.nodeType !== 1) {
     if (now.data !== next.data) now.data = next.data;
     return;
   }
-  for (const { name } of [...now.attributes]) if (!next.hasAttribute(name) && name !== "open") now.removeAttribute(name);
-  for (const { name, value } of [...next.attributes]) if (now.getAttribute(name) !== value) now.setAttribute(name, value);
-  if (now.nodeName === "INPUT" && now !== document.activeElement && next.hasAttribute("value")) now.value = next.getAttribute("value");
+  for (const { name } of [...now.attributes]) {
+    if (!next.hasAttribute(name) && name !== "open") now.removeAttribute(name);
+  }
+  for (const { name, value } of [...next.attributes]) {
+    if (now.getAttribute(name) !== value) now.setAttribute(name, value);
+  }
+  if (now.nodeName === "INPUT" && now !== document.activeElement && next.hasAttribute("value")) {
+    now.value = next.getAttribute("value");
+  }
   let here = now.firstChild;
   for (const child of [...next.childNodes]) {
-    let same = child.id ? here : null; // what is before it has been passed
+    let same = child.id ? here : null; // earlier siblings have already been handled
     while (same && same.id !== child.id) same = same.nextSibling;
     if (same) while (here !== same) here = drop(here);
     if (here && (same || !here.id && !child.id && here.nodeName === child.nodeName)) {
@@ -82,36 +93,38 @@ function drop(node) {
 }
 
 const main = document.getElementById("main");
-let asked, tag;
+let activeRequest, etag;
 
-// load shows another state of this page. It returns false if nothing has changed, and throws if the server does not answer.
+// load shows another state of this page. It returns false if nothing has changed, and throws if the server does not
+// respond.
 async function load(address, headers = {}) {
-  asked?.abort();
-  const mine = asked = new AbortController();
-  const late = setTimeout(() => mine.abort(new Error("late")), 5000);
+  activeRequest?.abort();
+  const request = new AbortController();
+  activeRequest = request;
+  const timeout = setTimeout(() => request.abort(new Error("late")), 5000);
   try {
-    const answer = await fetch(address, { headers, signal: mine.signal });
-    if (answer.status === 304) return false;
-    if (answer.status >= 500) throw new Error(answer.statusText);
-    const next = new DOMParser().parseFromString(await answer.text(), "text/html").getElementById("main");
-    if (answer.redirected || !next) {
+    const response = await fetch(address, { headers, signal: request.signal });
+    if (response.status === 304) return false;
+    if (response.status >= 500) throw new Error(response.statusText);
+    const next = new DOMParser().parseFromString(await response.text(), "text/html").getElementById("main");
+    if (response.redirected || !next) {
       location.assign(address);
       return false;
     }
-    tag = answer.headers.get("ETag");
+    etag = response.headers.get("ETag");
     localize(next);
     morph(main, next);
     prepare();
     return true;
   } finally {
-    clearTimeout(late);
-    if (asked === mine) asked = undefined;
+    clearTimeout(timeout);
+    if (activeRequest === request) activeRequest = undefined;
   }
 }
 
-// Links of this page that only select another state of it.
+// show follows a link that only selects another state of this page.
 async function show(address) {
-  clearTimeout(waiting);
+  clearTimeout(sliderTimer);
   try {
     await load(address);
     history.replaceState(null, "", address);
@@ -120,34 +133,38 @@ async function show(address) {
   }
 }
 
-// Pages with data-live show what happens. If the server does not answer, they say at once how old they are. They stop when nobody
-// has been there for a while, because no session would ever be idle otherwise.
-let since = Date.now(), there = since, why = "";
-const age = document.getElementById("age"), patience = 10 * 60 * 1000;
+// Pages with data-live refresh themselves. If the server does not respond, the page immediately shows its age.
+// Refreshing pauses when the user is inactive, because otherwise a session would never become idle.
+let lastRefresh = Date.now();
+let lastActivity = lastRefresh;
+let staleReason = "";
+const age = document.getElementById("age");
+const idleTimeout = 10 * 60 * 1000;
 async function refresh() {
-  if (!main.dataset.live || document.hidden || asked || playing) return;
-  if (Date.now() - there > patience) {
-    why = "Nobody was here, so this page has paused.";
+  if (!main.dataset.live || document.hidden || activeRequest || playing) return;
+  if (Date.now() - lastActivity > idleTimeout) {
+    staleReason = "You were inactive, so this page has paused.";
     age.hidden = false;
-    return tellAge();
+    return showAge();
   }
   try {
-    await load(location.href, tag ? { "If-None-Match": tag } : {});
-    since = Date.now();
+    await load(location.href, etag ? { "If-None-Match": etag } : {});
+    lastRefresh = Date.now();
     age.hidden = true;
   } catch (error) {
     if (error.name === "AbortError") return; // by a click
-    why = "The server does not answer.";
+    staleReason = "The server does not respond.";
     age.hidden = false;
-    tellAge();
+    showAge();
   }
 }
-function tellAge() {
-  if (!age.hidden) age.textContent = `${why} This is ${Math.round((Date.now() - since) / 1000)} s old.`;
+function showAge() {
+  if (age.hidden) return;
+  age.textContent = `${staleReason} This is ${Math.round((Date.now() - lastRefresh) / 1000)} s old.`;
 }
 
 // The slider for versions.
-let playing, waiting;
+let playing, sliderTimer;
 function stop() {
   clearInterval(playing);
   playing = undefined;
@@ -165,8 +182,8 @@ function prepare() {
   range.oninput = () => {
     stop();
     range.nextElementSibling.textContent = `${range.value} of ${range.max}`;
-    clearTimeout(waiting);
-    waiting = setTimeout(go, 120, range.value); // each aborted request costs the server a database connection
+    clearTimeout(sliderTimer);
+    sliderTimer = setTimeout(go, 120, range.value); // each aborted request costs the server a database connection
   };
   button.type = "button";
   button.textContent = playing ? "⏸ Stop" : "▶ Play";
@@ -184,13 +201,13 @@ localize(document);
 prepare();
 if (main.dataset.live) {
   setInterval(refresh, 1000 * main.dataset.live);
-  setInterval(tellAge, 1000);
+  setInterval(showAge, 1000);
   addEventListener("offline", refresh);
-  for (const sign of ["pointermove", "keydown", "scroll"]) {
-    addEventListener(sign, () => {
-      const back = Date.now() - there > patience;
-      there = Date.now();
-      if (back) refresh();
+  for (const eventType of ["pointermove", "keydown", "scroll"]) {
+    addEventListener(eventType, () => {
+      const wasIdle = Date.now() - lastActivity > idleTimeout;
+      lastActivity = Date.now();
+      if (wasIdle) refresh();
     }, { passive: true });
   }
   document.addEventListener("visibilitychange", refresh);
@@ -208,13 +225,14 @@ document.addEventListener("click", (event) => {
 document.addEventListener("submit", (event) => {
   for (const input of event.target.querySelectorAll("input[type=datetime-local]")) {
     if (!input.value) continue;
-    const sent = Object.assign(document.createElement("input"), { type: "hidden", name: input.name, value: input.value + zone(new Date(input.value)) });
+    const value = input.value + zone(new Date(input.value));
+    const sent = Object.assign(document.createElement("input"), { type: "hidden", name: input.name, value });
     input.removeAttribute("name");
     event.target.append(sent);
   }
 });
 
-// A slash leads to the search, unless it is typed into something.
+// The slash key focuses the search box, unless the user is typing in a form field.
 document.addEventListener("keydown", (event) => {
   if (event.key !== "/" || event.ctrlKey || event.metaKey || event.target.closest("input, textarea, select")) return;
   event.preventDefault();

@@ -42,28 +42,28 @@ const page = (...events) => new Node("MAIN", { id: "main", "data-live": "2" }, [
 const main = page(link("event-1", "placed")), age = new Node("P", { id: "age" });
 age.hidden = true;
 
-const fetched = [], timers = new Map(), ticks = [], listeners = {}, sought = (id) => main.all().find((n) => n.id === id) ?? { main, age }[id] ?? null;
-let answer, clock = 0;
+const fetched = [], timers = new Map(), ticks = [], listeners = {}, findById = (id) => main.all().find((n) => n.id === id) ?? { main, age }[id] ?? null;
+let respond, clock = 0;
 vm.runInNewContext(fs.readFileSync("assets/console.js", "utf8"), {
   document: {
-    getElementById: sought, querySelector: () => null, querySelectorAll: () => [], activeElement: null, hidden: false,
+    getElementById: findById, querySelector: () => null, querySelectorAll: () => [], activeElement: null, hidden: false,
     addEventListener: (type, listener) => { listeners[type] = listener; },
   },
   location: { hash: "", pathname: "/s", href: "/s", assign: (address) => assert.fail(`the whole page is loaded: ${address}`) },
   history: { replaceState() {} }, addEventListener: (type, listener) => { listeners[type] = listener; }, AbortController, URLSearchParams, Intl,
   Date: class extends Date { static now() { return clock; } },
   DOMParser: class { parseFromString(next) { return { getElementById: () => next }; } },
-  fetch: async (address, { headers }) => { fetched.push([address, headers["If-None-Match"]]); return answer(); },
+  fetch: async (address, { headers }) => { fetched.push([address, headers["If-None-Match"]]); return respond(); },
   setTimeout: (run, ms, ...args) => { const id = {}; if (ms < 1000) timers.set(id, () => run(...args)); return id; },
   clearTimeout: (id) => timers.delete(id), setInterval: (run) => ticks.push(run), clearInterval() {},
 });
 const settled = () => new Promise(setImmediate);
 const shows = (next) => () => ({ status: 200, headers: { get: () => '"2-x"' }, text: async () => next });
-const [refresh, tell] = ticks;
+const [refresh, showAge] = ticks;
 
 (async () => {
-  const slider = sought("version");
-  answer = shows(page(link("event-1", "placed")));
+  const slider = findById("version");
+  respond = shows(page(link("event-1", "placed")));
   for (const version of ["2", "3", "4"]) {
     slider.value = version;
     slider.oninput();
@@ -75,30 +75,30 @@ const [refresh, tell] = ticks;
   assert.deepEqual(fetched, [["/s?version=4", undefined]]);
 
   // What has the focus stays the same element, while something new appears before and after it.
-  const focused = sought("event-1");
-  answer = shows(page(link("event-0", "earlier"), link("event-1", "placed"), link("event-2", "paid")));
+  const focused = findById("event-1");
+  respond = shows(page(link("event-0", "earlier"), link("event-1", "placed"), link("event-2", "paid")));
   await refresh();
-  assert.deepEqual(fetched[1], ["/s", '"2-x"'], "it asks whether anything is new");
-  assert.equal(sought("event-1"), focused);
+  assert.deepEqual(fetched[1], ["/s", '"2-x"'], "the refresh is a conditional request");
+  assert.equal(findById("event-1"), focused);
   assert.equal(main.childNodes[3].textContent, "earlierplacedpaid");
-  answer = () => ({ status: 304 });
+  respond = () => ({ status: 304 });
   await refresh();
   assert.equal(main.childNodes[3].textContent, "earlierplacedpaid");
 
-  // Whoever believes a page should know how old it is.
-  answer = () => { throw new TypeError("refused"); };
+  // A page that cannot be refreshed shows its age.
+  respond = () => { throw new TypeError("refused"); };
   clock = 2000;
   await refresh();
-  assert.match(age.textContent, /does not answer. This is 2 s old/);
+  assert.match(age.textContent, /does not respond. This is 2 s old/);
   assert.equal(age.hidden, false);
   clock = 9000;
-  tell();
+  showAge();
   assert.match(age.textContent, /9 s old/);
-  answer = () => ({ status: 304 });
+  respond = () => ({ status: 304 });
   await refresh();
   assert.equal(age.hidden, true);
 
-  // A page that nobody looks at lets its session end.
+  // An unused page stops refreshing, so that its session can end.
   clock += 11 * 60 * 1000;
   const before = fetched.length;
   await refresh();
@@ -111,7 +111,7 @@ const [refresh, tell] = ticks;
 
   // Times are local, with as many digits.
   const time = new Node("TIME", { datetime: "2026-05-01T10:00:00Z" }, [text("2026-05-01 10:00")]);
-  answer = shows(page(time));
+  respond = shows(page(time));
   await refresh();
   assert.equal(main.childNodes[3].textContent, "2026-05-01 15:30");
 })();

@@ -1,5 +1,5 @@
-# The routes of cqrsflow's core; features append theirs. docs/gateway.md explains the keys. A file of your own adds routes, and replaces those
-# with the same method and path.
+# The routes of cqrsflow's core. Features append their routes. docs/gateway.md explains the keys.
+# A custom routes file adds routes, and replaces routes with the same method and path.
 
 limits:
   requests: {requests: 1000, window: 1s, by: principal}
@@ -17,7 +17,7 @@ routes:
   - {get: /openapi.json, backend: api, auth: open, limits: [documents]}
   - {get: /docs, backend: api, auth: open, limits: [documents]}
 
-  # Who the caller is, whoever has authenticated them.
+  # The caller's identity, for every method of authentication.
   - {get: /v1/principal, backend: api, limits: [requests]}
 
   - {get: /asyncapi.json, backend: api, limits: [requests]}

@@ -1,0 +1,75 @@
+package pages
+
+import (
+	"fmt"
+	"html/template"
+	"math"
+	"strings"
+	"time"
+)
+
+// formatTime formats a time in UTC, with milliseconds unless they are zero.
+func formatTime(t time.Time) string {
+	return strings.TrimSuffix(t.UTC().Format("2006-01-02 15:04:05.000"), ".000")
+}
+
+// timeHTML renders a time in UTC. The script replaces the text with the local time.
+func timeHTML(t time.Time) template.HTML { return timeElement(t, formatTime(t)) }
+
+// minuteHTML is like timeHTML, but omits the seconds.
+func minuteHTML(t time.Time) template.HTML { return timeElement(t, t.UTC().Format("2006-01-02 15:04")) }
+
+func timeElement(t time.Time, text string) template.HTML {
+	element := `<time datetime="` + t.UTC().Format(time.RFC3339Nano) + `">` + text + `</time>`
+	return template.HTML(element) //nolint:gosec // only formatted times are inserted
+}
+
+// parsePeriodEnd parses a time as users, browsers and the console write it. The time is in UTC unless it has an offset.
+// The text stands for a period: a date is a whole day, and a time without seconds is a whole minute. The result is the
+// last microsecond of that period, because a microsecond is the API's resolution.
+func parsePeriodEnd(s string) (time.Time, error) {
+	s = strings.Replace(strings.TrimSpace(s), " ", "T", 1)
+	for layout, period := range map[string]time.Duration{
+		time.DateOnly:         24 * time.Hour,
+		"2006-01-02T15:04":    time.Minute,
+		"2006-01-02T15:04:05": time.Second,
+	} {
+		for _, offset := range []string{"", "Z07:00"} {
+			t, err := time.Parse(layout+offset, s)
+			if err != nil {
+				continue
+			}
+
+			if _, fraction, ok := strings.Cut(s, "."); ok {
+				digits := len(fraction) - len(strings.TrimLeft(fraction, "0123456789"))
+				precision := time.Second / time.Duration(math.Pow10(min(digits, 9)))
+				period = max(time.Microsecond, precision)
+			}
+
+			return t.UTC().Add(period - time.Microsecond), nil
+		}
+	}
+
+	return time.Time{}, fmt.Errorf("%q is not a time", s)
+}
+
+// formatDuration formats seconds, such as 1.2 s or 15 ms.
+func formatDuration(seconds float64) string {
+	switch {
+	case seconds >= 100:
+		return fmt.Sprintf("%.0f s", seconds)
+	case seconds >= 1:
+		return fmt.Sprintf("%.1f s", seconds)
+	}
+
+	return fmt.Sprintf("%.0f ms", math.Ceil(seconds*1000))
+}
+
+// formatRate formats a number per second.
+func formatRate(n float64) string {
+	if n > 0 && n < 9.95 {
+		return fmt.Sprintf("%.1f/s", n)
+	}
+
+	return groupDigits(fmt.Sprintf("%.0f", n)) + "/s"
+}
