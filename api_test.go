@@ -19,9 +19,6 @@ import (
 
 const modulePath = "github.com/cqrsflow/cqrsflow"
 
-// knownAliases are exported aliases of internal types that still have to be replaced. Do not add to this list.
-var knownAliases = []string{"experiments.Report", "experiments.State"}
-
 // supportedDirs returns the directories of the Go packages that docs/compatibility.md lists as supported.
 func supportedDirs(t *testing.T) []string {
 	t.Helper()
@@ -88,7 +85,7 @@ func TestSupportedPackagesExposeNoEngineTypes(t *testing.T) {
 
 		for _, name := range pkg.Scope().Names() {
 			qualified := pkg.Name() + "." + name
-			if token.IsExported(name) && !slices.Contains(knownAliases, qualified) {
+			if token.IsExported(name) {
 				walker.walk(qualified, pkg.Scope().Lookup(name).Type())
 			}
 		}

@@ -122,7 +122,14 @@ func TestExperiment(t *testing.T) {
 	d.client(0, "projection", "verify")
 }
 
-func simulate(t *testing.T, d *running, id string, v shoppers.Visits) *experiments.Report {
+// experimentResults contains the fields of GET /v1/experiments/{id}/results that the test checks.
+type experimentResults struct {
+	Verdict                     string
+	Control, Candidate, Crossed int64
+	Reasons                     []struct{ Code, Detail string }
+}
+
+func simulate(t *testing.T, d *running, id string, v shoppers.Visits) *experimentResults {
 	t.Helper()
 	v.Concurrent = 4
 	visits, err := v.Try(t.Context(), shoppers.Server{Server: d.file().Server, Token: d.file().Token}, id)
@@ -130,7 +137,7 @@ func simulate(t *testing.T, d *running, id string, v shoppers.Visits) *experimen
 		t.Fatal(err)
 	}
 
-	results := new(experiments.Report)
+	results := new(experimentResults)
 	header := http.Header{
 		"Prefer":     {"wait=60"},
 		"Cqrs-After": {event.FormatPositions(slices.Collect(maps.Values(visits.Latest)))},

@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
-// endpoints returns the queries of the HTTP API.
-func endpoints(model readstore.Model, rows results.Reader, running *assignments.Follower) []api.Endpoint {
+// endpoints returns the query endpoints of the HTTP API.
+func endpoints(model readstore.Model, reader results.Reader, follower *assignments.Follower) []api.Endpoint {
 	all := []api.Endpoint{{
 		Path: "/v1/experiments", ID: "listExperiments", Summary: "List experiments", Reads: model, Paged: true,
 		Params: []api.Param{
@@ -22,7 +22,7 @@ func endpoints(model readstore.Model, rows results.Reader, running *assignments.
 			},
 		},
 		Handle: func(ctx context.Context, r api.Request) (api.Response, error) {
-			page, err := rows.List(ctx, r.Params["status"], r.Cursor, r.Limit)
+			page, err := reader.List(ctx, r.Params["status"], r.Cursor, r.Limit)
 			return api.Response{States: page.Items, Cursor: page.Cursor}, err
 		},
 	}, {
@@ -32,7 +32,7 @@ func endpoints(model readstore.Model, rows results.Reader, running *assignments.
 		About:   "The ETag is the experiment's version.",
 		Reads:   model,
 		Handle: func(ctx context.Context, r api.Request) (api.Response, error) {
-			found, err := rows.Get(ctx, r.Stream)
+			found, err := reader.Get(ctx, r.Stream)
 			return api.Response{States: found}, err
 		},
 	}, {
@@ -44,37 +44,41 @@ func endpoints(model readstore.Model, rows results.Reader, running *assignments.
 		About: "The verdict according to the plan, and the numbers behind it. The verdict is `blocked`, with " +
 			"reasons, if the numbers cannot be trusted.",
 		Handle: func(ctx context.Context, r api.Request) (api.Response, error) {
-			report, err := rows.Results(ctx, r.Stream)
-			if err == nil && (report.Verdict == experiment.Undecided || report.Verdict == experiment.Blocked) {
-				for _, other := range running.Ahead(r.Stream) { // it may be waiting for their units
-					report.Reasons = append(report.Reasons, experiment.Reason{
-						Code: experiment.UnitsTaken,
-						Detail: "experiment " + other +
-							" was started before this one, and takes the units that it covers",
-					})
+			report, err := reader.Results(ctx, r.Stream)
+			if err != nil {
+				return api.Response{Body: report}, err
+			}
+
+			// An experiment may have no verdict because earlier experiments take its units.
+			if report.Verdict == experiment.Undecided || report.Verdict == experiment.Blocked {
+				for _, other := range follower.StartedBefore(r.Stream) {
+					detail := "experiment " + other + " was started before this one, and takes the units that it covers"
+					reason := experiment.Reason{Code: experiment.UnitsTaken, Detail: detail}
+					report.Reasons = append(report.Reasons, reason)
 				}
 			}
 
-			return api.Response{Body: report}, err
+			return api.Response{Body: report}, nil
 		},
 	}, {
 		Path:     "/v1/experiments/{id}/assignment",
 		ID:       "experimentAssignment",
 		Summary:  "Get the variant that a unit sees",
 		Response: experiment.Shown{},
-		About: "The variant is computed from the plan, and is the same on every server. Asking for it changes " +
+		About: "The variant is computed from the plan, and is the same on every server. This request changes " +
 			"nothing: a unit counts only once it sends a command.",
 		Params: []api.Param{
 			{Name: "unit", About: "The ID of the customer, stream or user, depending on the unit of the plan."},
 		},
 		Self: "unit",
 		Handle: func(_ context.Context, r api.Request) (api.Response, error) {
-			shown, err := running.Variant(r.Stream, r.Params["unit"])
+			shown, err := follower.Variant(r.Stream, r.Params["unit"])
 			return api.Response{Body: shown}, err
 		},
 	}}
 	for i := range all {
-		all[i].Action, all[i].Of = "experiments.read", aggregate
+		all[i].Action = "experiments.read"
+		all[i].Of = aggregate
 	}
 
 	return all

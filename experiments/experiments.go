@@ -1,12 +1,15 @@
-// Package experiments adds A/B tests of decisions on live traffic: some customers, streams or users get another variant
-// of an aggregate's handlers (decider.Variant), and a sequential test tells which does better by a metric. It adds the
-// aggregate "experiment", its read model, /v1/experiments, and the subcommand `experiment`. docs/experiments.md
-// describes it. To compare variants on recorded history, see package compare.
+// Package experiments adds A/B tests of decisions on live traffic. Some customers, streams or users are served by
+// another variant of an aggregate's handlers (decider.Variant), and a sequential statistical test shows which variant
+// is better in a metric.
+//
+// See docs/experiments.md for a guide. To compare variants on recorded history instead, use package compare.
 package experiments
 
 import (
 	"context"
+	_ "embed"
 
+	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/experiments/internal/assignments"
 	"github.com/cqrsflow/cqrsflow/experiments/internal/domain"
@@ -14,31 +17,21 @@ import (
 	"github.com/cqrsflow/cqrsflow/experiments/internal/plancheck"
 	"github.com/cqrsflow/cqrsflow/experiments/internal/results"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-
-	_ "embed"
-
-	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
 //go:embed routes.yaml
 var routes string
 
-// State is an experiment as GET /v1/experiments/{id} returns it. State.Plan.Variant computes the variant of a unit, as
-// the servers do.
-type State = experiment.State
-
-// Report is the results of an experiment as GET /v1/experiments/{id}/results returns them.
-type Report = experiment.Report
-
-// Part adds experiments.
+// Part returns the part that adds experiments to an application: the aggregate type "experiment", its projection, the
+// endpoints below /v1/experiments, and the subcommand `experiment`.
 func Part() cqrsflow.Part {
 	return app.FeaturePart[cqrsflow.Part](app.Feature{
 		Name:       "experiments",
@@ -52,7 +45,7 @@ func Part() cqrsflow.Part {
 				{
 					Name:    "experiment",
 					Group:   "Variants",
-					Help:    "Try variants on live traffic: define, start, look at results, stop.",
+					Help:    "Test variants on live traffic: define, start and stop experiments, and show results.",
 					Grammar: new(newExperimentCmd()),
 				},
 			}
@@ -69,7 +62,8 @@ func Part() cqrsflow.Part {
 
 var aggregate = aggregates.MustTypeOf(domain.Aggregate)
 
-// projection returns the projection of experiments and of all aggregate types whose variants can be tried.
+// projection returns the projection of experiments. It also reads the events of all other open aggregate types, because
+// an experiment can test their variants.
 func projection(open []*aggregates.Type) pgmodel.Projection {
 	var others []string
 	for _, t := range open {
@@ -81,33 +75,33 @@ func projection(open []*aggregates.Type) pgmodel.Projection {
 	return results.Projection(aggregate, others...)
 }
 
-// serve adds experiments to the API. That is ready only when it knows the running ones, so that a restart does not
-// change any unit's variant.
+// serve adds experiments to the API. The API becomes ready only after it has read the running experiments, so that a
+// restart does not change the variant of any unit.
 func serve(p *app.Process) error {
-	f, err := assignments.New(assignments.Config{
+	follower, err := assignments.New(assignments.Config{
 		Kafka:      p.Kafka,
 		Prefix:     p.Settings.General.Prefix,
 		Experiment: aggregate,
-		Tried:      program.ByName(p.Program.Types),
+		Types:      program.ByName(p.Program.Types),
 		Logger:     p.Log,
 	})
 	if err != nil {
 		return err
 	}
 
-	p.Group.Go(lifecycle.Last, "experiments", f.Run)
-	p.Ops.Register("experiments", f.Ready)
+	p.Group.Go(lifecycle.Last, "experiments", follower.Run)
+	p.Ops.Register("experiments", follower.Ready)
 	open := p.Program.Open()
 	model := readstore.Model{Name: results.Name, Aggregates: projection(open).Aggregates}
 	p.API.MoreModels = append(p.API.MoreModels, model)
-	p.API.Endpoints = append(p.API.Endpoints, endpoints(model, results.NewReader(p.Store.Pool()), f)...)
-	p.API.Assigner = assigner{f}
+	p.API.Endpoints = append(p.API.Endpoints, endpoints(model, results.NewReader(p.Store.Pool()), follower)...)
+	p.API.Assigner = assigner{follower}
 	p.API.Check = func(t *aggregates.Type, command any) *event.FieldError {
 		if t != aggregate {
 			return nil
 		}
 
-		return plancheck.UnknownIn(command, t.Codec, open)
+		return plancheck.CheckCommand(command, t.Codec, open)
 	}
 	return nil
 }
@@ -115,15 +109,15 @@ func serve(p *app.Process) error {
 // assigner is the api.Assigner of the running experiments.
 type assigner struct{ *assignments.Follower }
 
-func (a assigner) Assign(aggregate string, of api.Units) string {
+func (a assigner) Assign(aggregate string, units api.Units) string {
 	return a.Follower.Assign(aggregate, func(kind string) string {
 		switch kind {
 		case experiment.Stream:
-			return of.Stream
+			return units.Stream
 		case experiment.User:
-			return of.User
+			return units.User
 		}
 
-		return of.Customer()
+		return units.Customer()
 	})
 }

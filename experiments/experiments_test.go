@@ -57,7 +57,7 @@ func TestOverHTTP(t *testing.T) {
 	do(post, "experiments/first/define", strings.Replace(plan, "v2", "v1", 1), 409, "plan_invalid")
 	do(post, "experiments/first/define", strings.Replace(plan, "customer", "browser", 1), 422)
 	do(post, "experiments/first/define", strings.Replace(plan, "primary", "units", 1), 400)
-	// A variant that does not exist is refused now, not after hundreds of units have been assigned.
+	// A variant that does not exist is rejected now, not after hundreds of units have been assigned.
 	do(post, "experiments/first/define", strings.Replace(plan, "v2", "v3", 1), 400, "plan.candidate")
 	for _, id := range []string{"first", "second"} {
 		do(post, "experiments/"+id+"/define", plan, 200)
@@ -68,7 +68,7 @@ func TestOverHTTP(t *testing.T) {
 	do(post, "experiments/first/outcomes", `{"unit":"ada","metric":"smiles","value":4.5}`, 409, "metric_unknown")
 	// sums cannot hold it
 	do(post, "experiments/first/outcomes", `{"unit":"ada","metric":"rating","value":1e80}`, 422, `"field":"value"`)
-	// Results also wait for the positions of the program's own aggregate types.
+	// Results also wait for the positions of the application's aggregate types.
 	do(post, "orders/o-1/place",
 		`{"customer":"ada","lines":[{"sku":"x","quantity":1,"price":{"amount":"1.00","currency":"USD"}}]}`, 200)
 

@@ -104,17 +104,23 @@ func (t *tail) close() {
 
 // bounds returns the span of each partition of a topic, up to its last stable offset, which is before the first open
 // transaction.
-func bounds(ctx context.Context, adm *kadm.Client, topic string) (map[int32]span, error) {
-	starts, err := adm.ListStartOffsets(ctx, topic)
-	var ends kadm.ListedOffsets
-	if err == nil {
-		ends, err = adm.ListCommittedOffsets(ctx, topic)
+func bounds(ctx context.Context, admin *kadm.Client, topic string) (map[int32]span, error) {
+	unavailable := func(err error) error {
+		return fmt.Errorf("%w: offsets of %s: %w", event.ErrUnavailable, topic, err)
 	}
-	if err == nil {
-		err = errors.Join(starts.Error(), ends.Error())
-	}
+
+	starts, err := admin.ListStartOffsets(ctx, topic)
 	if err != nil {
-		return nil, fmt.Errorf("%w: offsets of %s: %w", event.ErrUnavailable, topic, err)
+		return nil, unavailable(err)
+	}
+
+	ends, err := admin.ListCommittedOffsets(ctx, topic)
+	if err != nil {
+		return nil, unavailable(err)
+	}
+
+	if err := errors.Join(starts.Error(), ends.Error()); err != nil {
+		return nil, unavailable(err)
 	}
 
 	out := map[int32]span{}

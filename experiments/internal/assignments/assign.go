@@ -10,125 +10,135 @@ import (
 	"github.com/cqrsflow/cqrsflow/experiments/internal/experiment"
 )
 
-// plans has all experiments at a point in time. It is immutable.
+// plans contains all experiments at a point in time. It is immutable.
 type plans struct {
-	all map[event.StreamID]*one
-	// running has the running experiments of each aggregate type, in the order in which they were started.
-	running map[string][]*one
+	all map[event.StreamID]*entry
+	// running contains the running experiments of each aggregate type, in the order in which they were started.
+	running map[string][]*entry
 }
 
-// one is an experiment.
-type one struct {
+// entry is an experiment in the form that is needed to assign variants.
+type entry struct {
 	id     string
 	state  experiment.State
 	broken bool
 }
 
-func (f *Follower) one(id event.StreamID, s *followed) (*one, error) {
-	text, err := f.cfg.Experiment.Codec.JSON(s.State)
+// newEntry converts the folded state of an experiment. It logs a warning for each variant of a running experiment that
+// is not registered.
+func (f *Follower) newEntry(id event.StreamID, folded *stream) (*entry, error) {
+	text, err := f.cfg.Experiment.Codec.JSON(folded.State)
 	if err != nil {
 		return nil, err
 	}
 
-	o := &one{id: string(id), broken: s.broken}
-	if o.state, err = experiment.ParseState(text); err != nil {
+	state, err := experiment.ParseState(text)
+	if err != nil {
 		return nil, err
 	}
 
-	if typ := f.cfg.Tried[o.state.Plan.Aggregate]; o.runs() && typ != nil {
-		for _, v := range []string{o.state.Plan.Control, o.state.Plan.Candidate} {
-			if !slices.Contains(typ.Variants(), v) {
-				f.cfg.Logger.Warn("an experiment has a variant that is not registered; the default variant decides "+
-					"for its units, and they are not counted",
-					"experiment", o.id, "aggregate", typ.Name, "variant", v, "registered", typ.Variants())
-			}
+	exp := &entry{id: string(id), state: state, broken: folded.broken}
+	typ := f.cfg.Types[state.Plan.Aggregate]
+	if !exp.isRunning() || typ == nil {
+		return exp, nil
+	}
+
+	for _, variant := range []string{state.Plan.Control, state.Plan.Candidate} {
+		if !slices.Contains(typ.Variants(), variant) {
+			f.cfg.Logger.Warn("an experiment has a variant that is not registered; the default variant decides "+
+				"for its units, and they are not counted",
+				"experiment", exp.id, "aggregate", typ.Name, "variant", variant, "registered", typ.Variants())
 		}
 	}
 
-	return o, nil
+	return exp, nil
 }
 
-func (o *one) runs() bool { return o.state.Status == experiment.Running && !o.broken }
+func (e *entry) isRunning() bool { return e.state.Status == experiment.Running && !e.broken }
 
-// before orders experiments by their start. So a new experiment takes no units from those that are running, but
-// widening an earlier one may take units from a later one.
-func before(a, b *one) int {
-	return cmp.Or(started(a).Compare(started(b)), cmp.Compare(a.id, b.id))
+// compareByStart orders experiments by their start time. In this order, a new experiment takes no units from running
+// experiments, but widening an earlier experiment may take units from a later one.
+func compareByStart(a, b *entry) int {
+	return cmp.Or(startTime(a).Compare(startTime(b)), cmp.Compare(a.id, b.id))
 }
 
-func started(o *one) time.Time {
-	if o.state.StartedAt == nil {
+func startTime(exp *entry) time.Time {
+	if exp.state.StartedAt == nil {
 		return time.Time{}
 	}
 
-	return *o.state.StartedAt
+	return *exp.state.StartedAt
 }
 
-// Tries reports whether a running experiment tries variants of the aggregate type.
-func (f *Follower) Tries(aggregate string) bool { return len(f.known.Load().running[aggregate]) > 0 }
+// Tries reports whether a running experiment tests variants of the aggregate type.
+func (f *Follower) Tries(aggregate string) bool { return len(f.current.Load().running[aggregate]) > 0 }
 
-// Assign returns the assignment of a command of the aggregate type, in text form, or "" if no experiment has it. unit
-// returns the command's unit of the given kind, or "" if it is not known. If several experiments cover the unit, the
-// command belongs to the one that was started first.
-func (f *Follower) Assign(aggregate string, unit func(kind string) string) string {
-	for _, o := range f.known.Load().running[aggregate] {
-		u := unit(o.state.Plan.Unit)
-		if v, ok := o.state.Plan.Variant(o.id, u); ok {
-			return event.Assignment{Experiment: o.id, Variant: v, Unit: u}.String()
+// Assign returns the assignment of a command of the aggregate type in text form, or "" if no experiment covers the
+// command. unitOf returns the command's unit of the given kind, or "" if that unit is not known. If several experiments
+// cover the unit, the command belongs to the experiment that was started first.
+func (f *Follower) Assign(aggregate string, unitOf func(kind string) string) string {
+	for _, exp := range f.current.Load().running[aggregate] {
+		unit := unitOf(exp.state.Plan.Unit)
+		if variant, ok := exp.state.Plan.Variant(exp.id, unit); ok {
+			return event.Assignment{Experiment: exp.id, Variant: variant, Unit: unit}.String()
 		}
 	}
 
 	return ""
 }
 
-// Variant returns what a unit sees of an experiment. The error wraps event.ErrNotFound if there is no such experiment.
+// Variant returns the variant that a unit sees in an experiment. The error wraps event.ErrNotFound if there is no such
+// experiment.
 func (f *Follower) Variant(id event.StreamID, unit string) (experiment.Shown, error) {
-	k := f.known.Load()
-	o := k.all[id]
-	if o == nil {
+	current := f.current.Load()
+	exp := current.all[id]
+	if exp == nil {
 		return experiment.Shown{}, fmt.Errorf("experiment %s: %w", id, event.ErrNotFound)
 	}
 
-	shown := experiment.Shown{Variant: o.state.Plan.Control, Experiment: o.id, Status: o.state.Status}
-	typ := f.cfg.Tried[o.state.Plan.Aggregate]
-	if typ != nil { // the default decides where no experiment does; the plan's control may be another variant
+	shown := experiment.Shown{Variant: exp.state.Plan.Control, Experiment: exp.id, Status: exp.state.Status}
+	typ := f.cfg.Types[exp.state.Plan.Aggregate]
+	if typ != nil {
+		// The default variant serves unassigned units. It is not necessarily the control of the plan.
 		shown.Variant = typ.Variants()[0]
 	}
 
-	v, by := k.decides(o, unit)
-	if by != nil && (typ == nil || slices.Contains(typ.Variants(), v)) {
-		shown.Variant, shown.Assigned = v, by == o
+	variant, assignedBy := current.findVariant(exp, unit)
+	if assignedBy != nil && (typ == nil || slices.Contains(typ.Variants(), variant)) {
+		shown.Variant = variant
+		shown.Assigned = assignedBy == exp
 	}
 
 	return shown, nil
 }
 
-// Ahead returns the running experiments on the same aggregate type that were started before this one, and therefore
-// take the units that they cover. It returns nil if the experiment is not running.
-func (f *Follower) Ahead(id event.StreamID) (ahead []string) {
-	k := f.known.Load()
-	o := k.all[id]
-	if o == nil || !o.runs() {
+// StartedBefore returns the IDs of the running experiments on the same aggregate type that were started before the
+// given experiment. They take the units that they cover. It returns nil if the given experiment is not running.
+func (f *Follower) StartedBefore(id event.StreamID) (earlier []string) {
+	current := f.current.Load()
+	exp := current.all[id]
+	if exp == nil || !exp.isRunning() {
 		return nil
 	}
 
-	for _, other := range k.running[o.state.Plan.Aggregate] {
-		if other == o {
+	for _, other := range current.running[exp.state.Plan.Aggregate] {
+		if other == exp {
 			break
 		}
 
-		ahead = append(ahead, other.id)
+		earlier = append(earlier, other.id)
 	}
 
-	return ahead
+	return earlier
 }
 
-// decides returns the variant that decides for a unit, and the experiment that assigned it: o, or another one on the
-// same aggregate type. by is nil if no experiment has the unit.
-func (k *plans) decides(o *one, unit string) (variant string, by *one) {
-	for _, other := range k.running[o.state.Plan.Aggregate] {
-		if v, ok := other.state.Plan.Variant(other.id, unit); ok && other.state.Plan.Unit == o.state.Plan.Unit {
-			return v, other
+// findVariant returns the variant that serves a unit, and the experiment that assigned the variant. That experiment is
+// exp or another experiment on the same aggregate type. assignedBy is nil if no experiment covers the unit.
+func (p *plans) findVariant(exp *entry, unit string) (variant string, assignedBy *entry) {
+	for _, other := range p.running[exp.state.Plan.Aggregate] {
+		assigned, covered := other.state.Plan.Variant(other.id, unit)
+		if covered && other.state.Plan.Unit == exp.state.Plan.Unit {
+			return assigned, other
 		}
 	}
 

@@ -45,7 +45,7 @@ func follow(t *testing.T, l *logtest.Log, log *slog.Logger) (f *assignments.Foll
 	f, err := assignments.New(assignments.Config{
 		Kafka:      l.Client(),
 		Experiment: aggregates.MustTypeOf(domain.Aggregate),
-		Tried:      logtest.Types(t, "order"),
+		Types:      logtest.Types(t, "order"),
 		Logger:     log,
 	})
 	if err != nil {
@@ -180,7 +180,7 @@ func TestOneExperimentACommand(t *testing.T) {
 	}
 
 	for id, want := range map[event.StreamID][]string{"late": {"soon"}, "soon": nil, "draft": nil, "none": nil} {
-		if got := f.Ahead(id); !slices.Equal(got, want) {
+		if got := f.StartedBefore(id); !slices.Equal(got, want) {
 			t.Errorf("%v are ahead of %s, want %v", got, id, want)
 		}
 	}
@@ -222,10 +222,10 @@ func TestUnitsAreAskedFor(t *testing.T) {
 	},
 		&experimentv1.ExperimentStarted{StartedAt: logtest.At(9)}))
 	f, _ := follow(t, l, quiet())
-	var asked []string
-	got := f.Assign("order", func(kind string) string { asked = append(asked, kind); return "o-1" })
-	if fmt.Sprint(asked) != "[stream]" || !strings.HasSuffix(got, "@o-1") {
-		t.Errorf("asked for %v, got %q", asked, got)
+	var requested []string
+	got := f.Assign("order", func(kind string) string { requested = append(requested, kind); return "o-1" })
+	if fmt.Sprint(requested) != "[stream]" || !strings.HasSuffix(got, "@o-1") {
+		t.Errorf("requested %v, got %q", requested, got)
 	}
 }
 

@@ -1,7 +1,7 @@
-// Package assignments assigns variants to commands. It follows the events of experiments from the beginning, and
-// keeps the running ones in memory. An assignment is a function of the plans and the unit, so it is the same in every
-// process and after every restart. Until a process has read that an experiment was started or stopped, it continues
-// to assign as before.
+// Package assignments assigns variants to commands. It follows the events of experiments from the beginning, and keeps
+// the running experiments in memory. An assignment is a function of the plans and the unit, so it is the same in every
+// process and after every restart. Until a process has read that an experiment was started or stopped, it continues to
+// assign as before.
 package assignments
 
 import (
@@ -33,9 +33,9 @@ type Config struct {
 	Prefix string
 	// Experiment is the aggregate type of experiments.
 	Experiment *aggregates.Type
-	// Tried are the aggregate types whose variants can be tried, by name. They provide the default variants, and a
-	// running plan with a variant that is not registered is logged.
-	Tried map[string]*aggregates.Type
+	// Types are the aggregate types whose variants can be tested, by name. They provide the default variants. A
+	// warning is logged if a running plan uses a variant that its type does not have.
+	Types map[string]*aggregates.Type
 	// Logger defaults to slog.Default().
 	Logger *slog.Logger
 }
@@ -45,22 +45,22 @@ type Config struct {
 type Follower struct {
 	cfg   Config
 	topic string
-	// known has the current experiments. It is replaced, never modified.
-	known atomic.Pointer[plans]
-	mu    struct {
+	// current contains the current experiments. It is replaced, never modified.
+	current atomic.Pointer[plans]
+	mu      struct {
 		sync.Mutex
-		ready bool
-		why   string
+		ready  bool
+		reason string
 	}
 
 	// The fields below are used only by Run.
-	streams map[event.StreamID]*followed
+	streams map[event.StreamID]*stream
 	names   record.Names
 }
 
-// followed is the state of an experiment. If one of its events could not be applied, it is broken and counts as
-// stopped.
-type followed struct {
+// stream is the folded state of an experiment. If one of its events could not be applied, the experiment is broken and
+// counts as stopped.
+type stream struct {
 	aggregates.Snapshot
 	broken bool
 }
@@ -77,25 +77,26 @@ func New(cfg Config) (*Follower, error) {
 	f := &Follower{
 		cfg:     cfg,
 		topic:   topology.TopicsOf(cfg.Prefix, cfg.Experiment.Name).Events,
-		streams: map[event.StreamID]*followed{},
+		streams: map[event.StreamID]*stream{},
 	}
-	f.known.Store(&plans{})
-	f.say(false, "experiments have not been read yet")
+	f.current.Store(&plans{})
+	f.setReady(false, "experiments have not been read yet")
 	return f, nil
 }
 
 // Ready reports whether all experiments that existed at the start have been read. If not, it also returns the reason.
 // Once ready, a Follower stays ready: if it cannot reach Kafka, it continues with the experiments that it has.
-func (f *Follower) Ready() (ready bool, why string) {
+func (f *Follower) Ready() (ready bool, reason string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.mu.ready, f.mu.why
+	return f.mu.ready, f.mu.reason
 }
 
-func (f *Follower) say(ready bool, why string) {
+func (f *Follower) setReady(ready bool, reason string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.mu.ready, f.mu.why = ready, why
+	f.mu.ready = ready
+	f.mu.reason = reason
 }
 
 // Run follows the events until ctx ends, and then returns nil.
@@ -103,26 +104,19 @@ func (f *Follower) Run(ctx context.Context) error {
 	cl, err := kafkaclient.NewReader(f.cfg.Kafka,
 		kgo.ConsumeTopics(f.topic),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
-		kgo.KeepControlRecords(), // the last record is a marker
+		kgo.KeepControlRecords(), // the last record is a transaction marker
 	)
 	if err != nil {
 		return fmt.Errorf("%w: assignments: Kafka client: %w", event.ErrConfig, err)
 	}
 	defer cl.Close()
-	var left map[int32]int64
-	for attempt := 0; ; attempt++ {
-		if left, err = f.ends(ctx, kadm.NewClient(cl.Client)); err == nil || ctx.Err() != nil {
-			break
-		}
 
-		f.say(false, err.Error())
-		_ = backoff.Wait(ctx, 100*time.Millisecond, 5*time.Second, attempt) // the loop sees the end of ctx
-	}
-
+	// unread contains the end offset of each partition that has not yet been read up to that offset.
+	unread := f.waitForEndOffsets(ctx, kadm.NewClient(cl.Client))
 	for ctx.Err() == nil {
-		if len(left) == 0 {
+		if len(unread) == 0 {
 			if ready, _ := f.Ready(); !ready {
-				f.say(true, "")
+				f.setReady(true, "")
 			}
 		}
 
@@ -131,37 +125,59 @@ func (f *Follower) Run(ctx context.Context) error {
 			break
 		}
 
-		fetches.EachError(func(_ string, p int32, err error) {
+		fetches.EachError(func(_ string, partition int32, err error) {
 			f.cfg.Logger.Warn("the events of experiments cannot be read; the known plans stay in use until they can",
-				"topic", f.topic, "partition", p, "error", err)
+				"topic", f.topic, "partition", partition, "error", err)
 		})
 		changed := false
 		fetches.EachRecord(func(r *kgo.Record) {
-			changed = f.apply(r) || changed
-			if end, ok := left[r.Partition]; ok && r.Offset+1 >= end {
-				delete(left, r.Partition)
+			if f.apply(r) {
+				changed = true
+			}
+
+			if end, ok := unread[r.Partition]; ok && r.Offset+1 >= end {
+				delete(unread, r.Partition)
 			}
 		})
 		if changed {
-			f.known.Store(f.learn())
+			f.current.Store(f.buildPlans())
 		}
 	}
 
 	return nil
 }
 
-// ends returns the committed end offsets of all partitions that are not empty.
-func (f *Follower) ends(ctx context.Context, admin *kadm.Client) (map[int32]int64, error) {
+// waitForEndOffsets calls listEndOffsets until it succeeds or ctx ends.
+func (f *Follower) waitForEndOffsets(ctx context.Context, admin *kadm.Client) map[int32]int64 {
+	for attempt := 0; ; attempt++ {
+		offsets, err := f.listEndOffsets(ctx, admin)
+		if err == nil || ctx.Err() != nil {
+			return offsets
+		}
+
+		f.setReady(false, err.Error())
+		_ = backoff.Wait(ctx, 100*time.Millisecond, 5*time.Second, attempt) // the next attempt checks ctx
+	}
+}
+
+// listEndOffsets returns the committed end offsets of all partitions that are not empty.
+func (f *Follower) listEndOffsets(ctx context.Context, admin *kadm.Client) (map[int32]int64, error) {
+	unavailable := func(err error) error {
+		return fmt.Errorf("%w: offsets of %s: %w", event.ErrUnavailable, f.topic, err)
+	}
+
 	starts, err := admin.ListStartOffsets(ctx, f.topic)
-	var ends kadm.ListedOffsets
-	if err == nil {
-		ends, err = admin.ListCommittedOffsets(ctx, f.topic)
-	}
-	if err == nil {
-		err = errors.Join(starts.Error(), ends.Error())
-	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: offsets of %s: %w", event.ErrUnavailable, f.topic, err)
+		return nil, unavailable(err)
+	}
+
+	ends, err := admin.ListCommittedOffsets(ctx, f.topic)
+	if err != nil {
+		return nil, unavailable(err)
+	}
+
+	if err := errors.Join(starts.Error(), ends.Error()); err != nil {
+		return nil, unavailable(err)
 	}
 
 	out := map[int32]int64{}
@@ -182,54 +198,54 @@ func (f *Follower) apply(r *kgo.Record) bool {
 		return false
 	}
 
-	var e event.Envelope
-	if err := record.ParseEvent(r, f.cfg.Experiment.Name, &f.names, &e); err != nil {
+	var envelope event.Envelope
+	if err := record.ParseEvent(r, f.cfg.Experiment.Name, &f.names, &envelope); err != nil {
 		f.cfg.Logger.Warn("record skipped: cqrsflow did not write it", "topic", f.topic, "error", err)
 		return false
 	}
 
-	s := f.streams[e.Stream]
-	if s == nil {
-		s = &followed{Snapshot: f.cfg.Experiment.EmptySnapshot()}
-		f.streams[e.Stream] = s
+	folded := f.streams[envelope.Stream]
+	if folded == nil {
+		folded = &stream{Snapshot: f.cfg.Experiment.EmptySnapshot()}
+		f.streams[envelope.Stream] = folded
 	}
 
-	if s.broken || e.Version <= s.Version {
+	if folded.broken || envelope.Version <= folded.Version {
 		return false
 	}
 
-	next, err := f.cfg.Experiment.Extend(s.Snapshot, &e)
+	next, err := f.cfg.Experiment.Extend(folded.Snapshot, &envelope)
 	if err != nil {
-		s.broken = true
+		folded.broken = true
 		f.cfg.Logger.Error("an event of an experiment cannot be applied; the experiment counts as stopped until the "+
-			"process is restarted", "experiment", string(e.Stream), "error", err)
+			"process is restarted", "experiment", string(envelope.Stream), "error", err)
 		return true
 	}
 
-	s.Snapshot = next
-	return e.Type != outcomeRecorded
+	folded.Snapshot = next
+	return envelope.Type != outcomeRecorded
 }
 
-// learn returns the experiments in the form that assigning uses.
-func (f *Follower) learn() *plans {
-	k := &plans{all: map[event.StreamID]*one{}, running: map[string][]*one{}}
-	for id, s := range f.streams {
-		o, err := f.one(id, s)
+// buildPlans converts the folded states of all experiments into the form that is needed to assign variants.
+func (f *Follower) buildPlans() *plans {
+	result := &plans{all: map[event.StreamID]*entry{}, running: map[string][]*entry{}}
+	for id, folded := range f.streams {
+		exp, err := f.newEntry(id, folded)
 		if err != nil {
 			f.cfg.Logger.Error("an experiment is ignored, because its plan cannot be used",
 				"experiment", string(id), "error", err)
 			continue
 		}
 
-		k.all[id] = o
-		if o.runs() {
-			k.running[o.state.Plan.Aggregate] = append(k.running[o.state.Plan.Aggregate], o)
+		result.all[id] = exp
+		if exp.isRunning() {
+			result.running[exp.state.Plan.Aggregate] = append(result.running[exp.state.Plan.Aggregate], exp)
 		}
 	}
 
-	for _, all := range k.running {
-		slices.SortFunc(all, before)
+	for _, all := range result.running {
+		slices.SortFunc(all, compareByStart)
 	}
 
-	return k
+	return result
 }

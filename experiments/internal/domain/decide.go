@@ -11,119 +11,130 @@ import (
 
 func define(
 	cmd decider.Command,
-	s *experimentv1.ExperimentState,
-	c *experimentv1.DefineExperiment,
+	state *experimentv1.ExperimentState,
+	body *experimentv1.DefineExperiment,
 ) (decider.Events, error) {
-	if s.GetStatus() == running || s.GetStatus() == stopped {
-		return nil, wrongStatus(cmd.Stream, s, CodeStarted)
+	if state.GetStatus() == running || state.GetStatus() == stopped {
+		return nil, rejectStatus(cmd.Stream, state, CodeStarted)
 	}
 
-	if err := check(c.GetPlan()); err != nil {
+	if err := checkPlan(body.GetPlan()); err != nil {
 		return nil, err
 	}
 
-	return one(&experimentv1.ExperimentDefined{Plan: c.GetPlan(), DefinedAt: timestamppb.New(cmd.RecordedTime)})
+	return singleEvent(&experimentv1.ExperimentDefined{
+		Plan:      body.GetPlan(),
+		DefinedAt: timestamppb.New(cmd.RecordedTime),
+	})
 }
 
 func start(
 	cmd decider.Command,
-	s *experimentv1.ExperimentState,
+	state *experimentv1.ExperimentState,
 	_ *experimentv1.StartExperiment,
 ) (decider.Events, error) {
-	if s.GetStatus() != defined {
-		return nil, wrongStatus(cmd.Stream, s, CodeStarted)
+	if state.GetStatus() != defined {
+		return nil, rejectStatus(cmd.Stream, state, CodeStarted)
 	}
 
-	return one(&experimentv1.ExperimentStarted{StartedAt: timestamppb.New(cmd.RecordedTime)})
+	return singleEvent(&experimentv1.ExperimentStarted{StartedAt: timestamppb.New(cmd.RecordedTime)})
 }
 
 func widen(
 	cmd decider.Command,
-	s *experimentv1.ExperimentState,
-	c *experimentv1.WidenExperiment,
+	state *experimentv1.ExperimentState,
+	body *experimentv1.WidenExperiment,
 ) (decider.Events, error) {
-	if s.GetStatus() != running {
-		return nil, wrongStatus(cmd.Stream, s, CodeNotRunning)
+	if state.GetStatus() != running {
+		return nil, rejectStatus(cmd.Stream, state, CodeNotRunning)
 	}
 
 	covered := int32(Parts)
-	if s.GetPlan().Coverage != nil {
-		covered = s.GetPlan().GetCoverage()
+	if state.GetPlan().Coverage != nil {
+		covered = state.GetPlan().GetCoverage()
 	}
 
-	if c.GetCoverage() <= covered { // units that have seen a variant must not lose it
+	if body.GetCoverage() <= covered { // units that have seen a variant must not lose it
 		return nil, event.Reject(CodeNotWider,
 			"experiment %s already covers %d of %d units; to cover fewer, stop it and define another one",
 			cmd.Stream, covered, Parts)
 	}
 
-	return one(&experimentv1.ExperimentWidened{Coverage: c.GetCoverage()})
+	return singleEvent(&experimentv1.ExperimentWidened{Coverage: body.GetCoverage()})
 }
 
 func stop(
 	cmd decider.Command,
-	s *experimentv1.ExperimentState,
-	c *experimentv1.StopExperiment,
+	state *experimentv1.ExperimentState,
+	body *experimentv1.StopExperiment,
 ) (decider.Events, error) {
-	if s.GetStatus() != running {
-		return nil, wrongStatus(cmd.Stream, s, CodeNotRunning)
+	if state.GetStatus() != running {
+		return nil, rejectStatus(cmd.Stream, state, CodeNotRunning)
 	}
 
-	return one(&experimentv1.ExperimentStopped{Reason: c.GetReason(), StoppedAt: timestamppb.New(cmd.RecordedTime)})
+	return singleEvent(&experimentv1.ExperimentStopped{
+		Reason:    body.GetReason(),
+		StoppedAt: timestamppb.New(cmd.RecordedTime),
+	})
 }
 
 func record(
 	cmd decider.Command,
-	s *experimentv1.ExperimentState,
-	c *experimentv1.RecordOutcome,
+	state *experimentv1.ExperimentState,
+	body *experimentv1.RecordOutcome,
 ) (decider.Events, error) {
-	if s.GetStatus() == absent || s.GetStatus() == defined {
-		return nil, wrongStatus(cmd.Stream, s, CodeNotRunning)
+	if state.GetStatus() == absent || state.GetStatus() == defined {
+		return nil, rejectStatus(cmd.Stream, state, CodeNotRunning)
 	}
 
-	for _, m := range metrics(s.GetPlan()) {
-		if m.GetName() == c.GetMetric() && m.GetEvent() == "" {
-			return one(&experimentv1.OutcomeRecorded{Unit: c.GetUnit(), Metric: c.GetMetric(), Value: c.GetValue()})
+	for _, m := range metrics(state.GetPlan()) {
+		if m.GetName() == body.GetMetric() && m.GetEvent() == "" {
+			return singleEvent(&experimentv1.OutcomeRecorded{
+				Unit:   body.GetUnit(),
+				Metric: body.GetMetric(),
+				Value:  body.GetValue(),
+			})
 		}
 	}
 
 	return nil, event.Reject(CodeMetricUnknown,
-		"the plan of experiment %s has no metric %q that outcomes can be posted for", cmd.Stream, c.GetMetric())
+		"the plan of experiment %s has no metric %q that outcomes can be posted for", cmd.Stream, body.GetMetric())
 }
 
-// wrongStatus rejects a command with CodeStarted or CodeNotRunning, unless there is no such experiment.
-func wrongStatus(id event.StreamID, s *experimentv1.ExperimentState, code string) error {
+// rejectStatus returns the rejection of a command that the status of the experiment does not allow. code is CodeStarted
+// or CodeNotRunning. If the experiment does not exist, the rejection has CodeNotFound instead.
+func rejectStatus(id event.StreamID, state *experimentv1.ExperimentState, code string) error {
 	switch {
-	case s.GetStatus() == absent:
+	case state.GetStatus() == absent:
 		return event.Reject(CodeNotFound, "there is no experiment %s", id)
 	case code == CodeStarted:
 		return event.Reject(code, "experiment %s is %s, so its plan cannot change; define another experiment",
-			id, word(s.GetStatus()))
+			id, statusName(state.GetStatus()))
 	}
 
-	return event.Reject(code, "experiment %s is not running; it is %s", id, word(s.GetStatus()))
+	return event.Reject(code, "experiment %s is not running; it is %s", id, statusName(state.GetStatus()))
 }
 
-func one(e proto.Message) (decider.Events, error) { return decider.Events{e}, nil }
+func singleEvent(e proto.Message) (decider.Events, error) { return decider.Events{e}, nil }
 
-// check returns a rejection if the fields of a plan contradict each other. The schema has already checked each field
-// on its own.
-func check(p *experimentv1.Plan) error {
-	if p.GetControl() == p.GetCandidate() {
+// checkPlan returns a rejection if the fields of a plan contradict each other. The schema has already checked each
+// field on its own.
+func checkPlan(plan *experimentv1.Plan) error {
+	if plan.GetControl() == plan.GetCandidate() {
 		return event.Reject(CodePlanInvalid,
-			"plan.candidate is %q, like plan.control; compare two different variants", p.GetCandidate())
+			"plan.candidate is %q, like plan.control; compare two different variants", plan.GetCandidate())
 	}
 
 	names := map[string]bool{}
-	for _, m := range metrics(p) {
-		if names[m.GetName()] {
-			return event.Reject(CodePlanInvalid, "two metrics are called %q; each needs its own name", m.GetName())
+	for _, metric := range metrics(plan) {
+		if names[metric.GetName()] {
+			return event.Reject(CodePlanInvalid, "two metrics are called %q; each needs its own name", metric.GetName())
 		}
 
-		names[m.GetName()] = true
-		if m.GetEvent() == "" && m.GetField() != "" {
+		names[metric.GetName()] = true
+		if metric.GetEvent() == "" && metric.GetField() != "" {
 			return event.Reject(CodePlanInvalid, "metric %s: field is %q, but event is empty",
-				m.GetName(), m.GetField())
+				metric.GetName(), metric.GetField())
 		}
 	}
 

@@ -8,9 +8,9 @@
 //	StopExperiment    ExperimentStopped   experiment_not_running
 //	RecordOutcome     OutcomeRecorded     experiment_not_running, metric_unknown
 //
-// All commands but the first can also be rejected with experiment_not_found.
+// All commands except DefineExperiment can also be rejected with experiment_not_found.
 //
 // DefineExperiment sets the plan, and replaces it before the start. While the experiment runs, only the coverage can
-// change, and it can only grow. An experiment runs once; another plan is another experiment. Outcomes can be recorded
-// while it is running or stopped, because some arrive late.
+// change, and it can only grow. An experiment runs only once, so a different plan needs a new experiment. Outcomes can
+// be recorded while it is running or stopped, because some outcomes arrive late.
 package domain

@@ -5,33 +5,34 @@ import (
 	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
 
-// Name is the aggregate type.
+// Name is the name of the aggregate type.
 const Name = "experiment"
 
-// Parts is the whole of which the coverage is a part.
+// Parts is the denominator of a coverage: a coverage of Parts includes all units.
 const Parts = 10_000
 
 // The codes of rejections. They are part of the API, so their meaning never changes.
 const (
-	// CodeNotFound: the experiment does not exist (all commands but DefineExperiment).
+	// CodeNotFound means that the experiment does not exist (all commands except DefineExperiment).
 	CodeNotFound = "experiment_not_found"
-	// CodeStarted: the experiment has been started, so its plan cannot change, and it cannot start again
+	// CodeStarted means that the experiment has been started, so its plan cannot change, and it cannot start again
 	// (DefineExperiment, StartExperiment).
 	CodeStarted = "experiment_started"
-	// CodeNotWider: the experiment already covers as many units (WidenExperiment).
+	// CodeNotWider means that the experiment already covers at least the requested share of units (WidenExperiment).
 	CodeNotWider = "coverage_not_raised"
-	// CodeNotRunning: the experiment is not running (StopExperiment, WidenExperiment), or has not been started
-	// (RecordOutcome).
+	// CodeNotRunning means that the experiment is not running (StopExperiment, WidenExperiment), or has not been
+	// started (RecordOutcome).
 	CodeNotRunning = "experiment_not_running"
-	// CodePlanInvalid: the plan contradicts itself (DefineExperiment).
+	// CodePlanInvalid means that the plan contradicts itself (DefineExperiment).
 	CodePlanInvalid = "plan_invalid"
-	// CodeMetricUnknown: the plan has no such metric that outcomes can be posted for (RecordOutcome).
+	// CodeMetricUnknown means that the plan has no such metric that outcomes can be posted for (RecordOutcome).
 	CodeMetricUnknown = "metric_unknown"
 )
 
-// Aggregate is the aggregate. Decisions use the recorded time, so that a client cannot choose when an experiment began.
+// Aggregate defines experiments. Decisions use the recorded time, so that a client cannot choose when an experiment
+// began.
 var Aggregate = decider.New[*experimentv1.ExperimentState](Name,
-	decider.Handle(define, decider.Example(example)),
+	decider.Handle(define, decider.Example(exampleDefinition)),
 	decider.Handle(start),
 	decider.Handle(widen, decider.Example(`{"coverage": 5000}`)),
 	decider.Handle(stop),
@@ -42,7 +43,8 @@ var Aggregate = decider.New[*experimentv1.ExperimentState](Name,
 		s.DefinedAt = e.GetDefinedAt()
 	}),
 	decider.Apply(func(s *experimentv1.ExperimentState, e *experimentv1.ExperimentStarted) {
-		s.Status, s.StartedAt = running, e.GetStartedAt()
+		s.Status = running
+		s.StartedAt = e.GetStartedAt()
 	}),
 	decider.Apply(func(s *experimentv1.ExperimentState, e *experimentv1.ExperimentWidened) {
 		if s.Plan != nil {
@@ -54,9 +56,9 @@ var Aggregate = decider.New[*experimentv1.ExperimentState](Name,
 		s.StopReason = e.GetReason()
 		s.StoppedAt = e.GetStoppedAt()
 	}),
-	decider.Ignore[*experimentv1.OutcomeRecorded](), // only the read model adds them up
+	decider.Ignore[*experimentv1.OutcomeRecorded](), // only the projection uses outcomes
 	decider.Attributes(func(s *experimentv1.ExperimentState) map[string]any {
-		return map[string]any{"status": word(s.GetStatus())}
+		return map[string]any{"status": statusName(s.GetStatus())}
 	}))
 
 type status = experimentv1.ExperimentStatus
@@ -69,8 +71,8 @@ const (
 	stopped = experimentv1.ExperimentStatus_EXPERIMENT_STATUS_STOPPED
 )
 
-// word returns the status as the API names it, or "" for an experiment that does not exist.
-func word(s status) string {
+// statusName returns the status as the API names it, or "" for an experiment that does not exist.
+func statusName(s status) string {
 	switch s {
 	case defined:
 		return "defined"
@@ -83,6 +85,9 @@ func word(s status) string {
 	return ""
 }
 
-// example is an example of DefineExperiment.
-const example = `{"plan": {"hypothesis": "A fee for shipping below 25 dollars brings more revenue per customer.", "aggregate": "order", "unit": "customer",
-"control": "v1", "candidate": "v2", "primary": {"name": "revenue", "kind": "mean", "event": "order.v1.OrderPaid", "field": "total.amount"}}}`
+// exampleDefinition is an example of DefineExperiment.
+const exampleDefinition = `{"plan": {` +
+	`"hypothesis": "A fee for shipping below 25 dollars brings more revenue per customer.", ` +
+	`"aggregate": "order", "unit": "customer",
+"control": "v1", "candidate": "v2", ` +
+	`"primary": {"name": "revenue", "kind": "mean", "event": "order.v1.OrderPaid", "field": "total.amount"}}}`

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 )
 
-// Parts is the whole of which the coverage is a part. One part is 0.01 %.
+// Parts is the denominator of a coverage: a coverage of Parts includes all units, and one part is 0.01 %.
 const Parts = 10_000
 
 // Variant returns the variant of a unit in the experiment with this ID. It is a pure function, so every process
@@ -20,7 +20,11 @@ func (p *Plan) Variant(id, unit string) (variant string, covered bool) {
 	}
 
 	var stack [256]byte // avoids an allocation for names of usual length
-	digest := sha256.Sum256(append(append(append(stack[:0], id...), 0), unit...))
+	input := append(stack[:0], id...)
+	input = append(input, 0)
+	input = append(input, unit...)
+	digest := sha256.Sum256(input)
+
 	// The product is below 2^53, so JavaScript's numbers can represent it exactly.
 	part := uint64(binary.BigEndian.Uint32(digest[4:8])) * Parts >> 32
 	if p.Coverage != nil && part >= uint64(max(0, *p.Coverage)) {
@@ -33,13 +37,13 @@ func (p *Plan) Variant(id, unit string) (variant string, covered bool) {
 	return p.Candidate, true
 }
 
-// Shown is what a unit sees of an experiment.
+// Shown is the variant that a unit sees in an experiment. The name of the type appears in the OpenAPI document.
 type Shown struct {
-	// Variant is the one that serves the unit. For a unit that is not assigned, it is the aggregate type's default,
+	// Variant is the variant that serves the unit. For a unit that is not assigned, it is the aggregate type's default,
 	// or the variant that another experiment assigned.
 	Variant string `json:"variant"`
-	// Assigned reports whether the unit takes part in the experiment and is measured. It is false if the experiment
-	// is not running, if its plan does not cover the unit, or if an experiment that was started earlier has the unit.
+	// Assigned reports whether the unit takes part in the experiment and is measured. It is false if the experiment is
+	// not running, if its plan does not cover the unit, or if an experiment that was started earlier covers the unit.
 	Assigned   bool   `json:"assigned"`
 	Experiment string `json:"experiment"`
 	Status     string `json:"status"`

@@ -6,7 +6,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/experiments/internal/experiment"
 )
 
-// Every program that has the plan, which GET /v1/experiments/checkout answers, knows a unit's variant without asking.
+// With the plan that GET /v1/experiments/checkout returns, any client can compute a unit's variant without a request.
 func ExamplePlan_Variant() {
 	plan := experiment.Plan{Aggregate: "order", Unit: experiment.Customer, Control: "v1", Candidate: "v2"}
 	for _, customer := range []string{"ada", "bea", "cleo"} {

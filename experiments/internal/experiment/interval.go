@@ -5,10 +5,10 @@ import "math"
 // Sample summarises the units that saw one variant, in one metric.
 type Sample struct {
 	Units int64 `json:"units"`
-	// Measured is the number of units with any value. The others count as zero.
+	// Measured is the number of units with any value. The other units count as zero.
 	Measured int64   `json:"measured"`
 	Mean     float64 `json:"mean"`
-	// Variance is that of a single unit (with n−1).
+	// Variance is the sample variance of the units' values (divided by n−1).
 	Variance float64 `json:"variance"`
 	// TooLarge is the number of units whose sum is more than MaxValue away from zero. They count as MaxValue.
 	TooLarge int64 `json:"tooLarge,omitempty"`
@@ -28,20 +28,22 @@ type Interval struct {
 	High  float64 `json:"high"`
 }
 
-// tuning is the number of units of both variants together at which the interval is narrowest, relative to the standard
-// error. gbstats has the same default.
-const tuning = 5000
+// tuningUnits is the number of units of both variants together at which the interval is narrowest, relative to the
+// standard error. gbstats has the same default.
+const tuningUnits = 5000
 
-// difference returns candidate − control. In a share of 1−alpha of all experiments, the interval contains the true
-// difference at every look, however often anybody looks. So an experiment may be stopped as soon as zero is outside.
+// difference returns candidate − control with its confidence interval. In a share of 1−alpha of all experiments, the
+// interval contains the true difference at all times, however often the results are checked. An experiment may
+// therefore be stopped as soon as the interval excludes zero.
 //
 // It is the asymptotic confidence sequence of Waudby-Smith, Arbour, Sinha, Kennedy and Ramdas, "Time-uniform central
 // limit theory and asymptotic confidence sequences", arXiv 2103.06476v7: equation 9, with the ρ² of equation 161.
 func difference(control, candidate Sample, alpha float64) Interval {
 	l := -2 * math.Log(alpha)
-	x := float64(control.Units+candidate.Units) * (l + math.Log(l+1)) / tuning // n·ρ²
+	x := float64(control.Units+candidate.Units) * (l + math.Log(l+1)) / tuningUnits // n·ρ²
 	bound := math.Sqrt(2 * (x + 1) / x * math.Log(math.Sqrt(x+1)/alpha))
-	width := bound * math.Sqrt(control.Variance/float64(control.Units)+candidate.Variance/float64(candidate.Units))
-	d := candidate.Mean - control.Mean
-	return Interval{d, d - width, d + width}
+	standardError := math.Sqrt(control.Variance/float64(control.Units) + candidate.Variance/float64(candidate.Units))
+	width := bound * standardError
+	value := candidate.Mean - control.Mean
+	return Interval{Value: value, Low: value - width, High: value + width}
 }

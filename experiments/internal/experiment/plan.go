@@ -10,7 +10,7 @@ import (
 
 // Units that a plan can assign.
 const (
-	// Customer is the customer that the command's body names as the owner, or else the one that its caller names.
+	// Customer is the owner in the command's body or, if the body has no owner, the customer that the caller specifies.
 	Customer = "customer"
 	// Stream is the aggregate's instance, such as one order.
 	Stream = "stream"
@@ -33,7 +33,7 @@ const (
 	Stopped = "stopped"
 )
 
-// Plan is fixed before the first unit takes part. docs/experiments.md explains each field.
+// Plan defines an experiment. It is fixed before the first unit takes part. docs/experiments.md explains each field.
 type Plan struct {
 	Hypothesis string   `json:"hypothesis,omitempty"`
 	Aggregate  string   `json:"aggregate"`
@@ -45,13 +45,13 @@ type Plan struct {
 	Guardrails []Metric `json:"guardrails,omitempty"`
 }
 
-// Metric defines what is measured for each unit, and where.
+// Metric defines a value that is measured for each unit.
 type Metric struct {
 	Name  string `json:"name"`
 	Kind  string `json:"kind"`
 	Lower bool   `json:"lower,omitempty"`
-	// Event is the type of the events to measure; empty for posted outcomes. Field is the numeric field in them; if
-	// empty, the events are counted.
+	// Event is the type of the events to measure, or empty for posted outcomes. Field is the numeric field of these
+	// events. If Field is empty, the events are counted.
 	Event string `json:"event,omitempty"`
 	Field string `json:"field,omitempty"`
 }

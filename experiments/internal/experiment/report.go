@@ -10,17 +10,17 @@ type Verdict string
 
 // The verdicts.
 const (
-	// Undecided: no metric shows a difference yet.
+	// Undecided means that no metric shows a difference yet.
 	Undecided Verdict = "undecided"
-	// Better: the candidate is better in the primary metric, and worse in none.
+	// Better means that the candidate is better in the primary metric, and worse in none.
 	Better Verdict = "better"
-	// Worse: the candidate is worse in some metric.
+	// Worse means that the candidate is worse in some metric.
 	Worse Verdict = "worse"
-	// Blocked: the numbers cannot be trusted; the reasons explain why.
+	// Blocked means that the numbers cannot be trusted. The reasons explain why.
 	Blocked Verdict = "blocked"
 )
 
-// Reason explains a verdict, or why there is none. Code is stable; Detail is for people.
+// Reason explains a verdict, or why there is none. Code is stable, and Detail is for people.
 type Reason struct {
 	Code   string `json:"code"`
 	Detail string `json:"detail"`
@@ -28,32 +28,33 @@ type Reason struct {
 
 // The codes of reasons.
 const (
-	// SampleRatioMismatch blocks: the variants do not have half of the units each.
+	// SampleRatioMismatch blocks the verdict because the variants do not have half of the units each.
 	SampleRatioMismatch = "sample_ratio_mismatch"
-	// Crossover blocks: too many units were seen in both variants.
+	// Crossover blocks the verdict because too many units were seen in both variants.
 	Crossover = "crossover"
-	// ValueTooLarge blocks: the values of a unit add up to more than MaxValue.
+	// ValueTooLarge blocks the verdict because the values of a unit add up to more than MaxValue.
 	ValueTooLarge = "value_too_large"
-	// TooFewUnits: a variant has fewer units than MinUnits.
+	// TooFewUnits means that a variant has fewer units than MinUnits.
 	TooFewUnits = "too_few_units"
-	// UnitsTaken: an experiment that was started earlier takes units that the plan covers. The HTTP API adds it.
+	// UnitsTaken means that an experiment that was started earlier takes units that the plan covers. The HTTP API adds
+	// it.
 	UnitsTaken = "units_taken"
-	// MetricBetter and MetricWorse: the candidate is better or worse in a metric.
+	// MetricBetter and MetricWorse mean that the candidate is better or worse in a metric.
 	MetricBetter = "metric_better"
 	MetricWorse  = "metric_worse"
 )
 
 const (
-	// alpha is the share of experiments without any difference that may get the verdict better or worse, whatever the
-	// number of metrics and looks.
+	// alpha is the share of experiments without a true difference that may get the verdict Better or Worse. It does not
+	// depend on the number of metrics, or on how often the results are checked.
 	alpha = 0.05
-	// mismatch is the p-value of the sample ratio below which there is no verdict, and maxCrossed the share of units
-	// seen in both variants above which there is none. GrowthBook has the same defaults.
-	mismatch   = 0.001
-	maxCrossed = 0.01
+	// The verdict is Blocked if the p-value of the sample ratio is below minSampleRatio, or if the share of units seen
+	// in both variants is above maxCrossedShare. GrowthBook has the same defaults.
+	minSampleRatio  = 0.001
+	maxCrossedShare = 0.01
 )
 
-// Report is what an experiment has shown so far.
+// Report contains the current results of an experiment.
 type Report struct {
 	Experiment string     `json:"experiment"`
 	Status     string     `json:"status"`
@@ -65,14 +66,14 @@ type Report struct {
 	// Summary is the verdict as a sentence.
 	Summary string   `json:"summary"`
 	Reasons []Reason `json:"reasons"`
-	// Control and Candidate are the numbers of units that saw one variant. Crossed is the number of those that saw
-	// both; they are not measured.
+	// Control and Candidate are the numbers of units that saw one variant. Crossed is the number of units that saw
+	// both variants. Crossed units are not measured.
 	Control   int64 `json:"control"`
 	Candidate int64 `json:"candidate"`
 	Crossed   int64 `json:"crossed"`
 	// SampleRatio is the p-value of the test whether both variants have half of the units.
 	SampleRatio float64 `json:"sampleRatio"`
-	// Metrics has the primary metric, followed by the guardrails.
+	// Metrics contains the primary metric, followed by the guardrails.
 	Metrics []Comparison `json:"metrics"`
 }
 
@@ -81,12 +82,12 @@ type Comparison struct {
 	Metric    Metric `json:"metric"`
 	Control   Sample `json:"control"`
 	Candidate Sample `json:"candidate"`
-	// Difference is candidate − control. The intervals of all metrics contain the true differences at every look in
-	// 95 % of all experiments. It is absent as long as there is too little to compare.
+	// Difference is candidate − control. In 95 % of all experiments, the intervals of all metrics contain the true
+	// differences at all times. Difference is nil until there is enough data to compare.
 	Difference *Interval `json:"difference,omitempty"`
-	// Relative is Difference divided by the control's mean; absent if that is not above zero.
+	// Relative is Difference divided by the control's mean. It is nil unless that mean is above zero.
 	Relative *Interval `json:"relative,omitempty"`
-	// Text has the same figures, formatted for people.
+	// Text contains the same figures, formatted for people.
 	Text Figures `json:"text"`
 }
 
@@ -98,77 +99,80 @@ type Figures struct {
 	Interval   string `json:"interval"`
 }
 
-// NewReport judges an experiment. measured has the samples of the control and the candidate in each metric, in the
-// order of Plan.Metrics. crossed is the number of units that were seen in both variants. The same numbers always give
-// the same report.
-func NewReport(id string, s State, crossed int64, measured [][2]Sample) *Report {
-	r := &Report{
+// NewReport evaluates an experiment. measured contains the samples of the control and the candidate in each metric, in
+// the order of Plan.Metrics. crossed is the number of units that were seen in both variants. The same numbers always
+// give the same report.
+func NewReport(id string, state State, crossed int64, measured [][2]Sample) *Report {
+	report := &Report{
 		Experiment: id,
-		Status:     s.Status,
-		Plan:       s.Plan,
-		StartedAt:  s.StartedAt,
-		StoppedAt:  s.StoppedAt,
-		StopReason: s.StopReason,
+		Status:     state.Status,
+		Plan:       state.Plan,
+		StartedAt:  state.StartedAt,
+		StoppedAt:  state.StoppedAt,
+		StopReason: state.StopReason,
 		Control:    measured[0][0].Units,
 		Candidate:  measured[0][1].Units,
 		Crossed:    crossed,
 		Reasons:    []Reason{},
 	}
-	r.SampleRatio = sampleRatio(r.Control, r.Candidate)
-	for i, m := range s.Plan.Metrics() {
-		c := compare(m, measured[i][0], measured[i][1], alpha/float64(len(measured)))
-		c.Text.Control = m.Format(c.Control.Mean)
-		c.Text.Candidate = m.Format(c.Candidate.Mean)
-		c.Text.Difference, c.Text.Interval = c.Change()
-		r.Metrics = append(r.Metrics, c)
+	report.SampleRatio = sampleRatio(report.Control, report.Candidate)
+
+	alphaPerMetric := alpha / float64(len(measured)) // Bonferroni correction
+	for i, metric := range state.Plan.Metrics() {
+		comparison := compare(metric, measured[i][0], measured[i][1], alphaPerMetric)
+		comparison.Text.Control = metric.Format(comparison.Control.Mean)
+		comparison.Text.Candidate = metric.Format(comparison.Candidate.Mean)
+		comparison.Text.Difference, comparison.Text.Interval = comparison.Change()
+		report.Metrics = append(report.Metrics, comparison)
 	}
 
-	r.Verdict = r.judge()
-	r.Summary = r.summary()
-	return r
+	report.Verdict = report.decideVerdict()
+	report.Summary = report.summary()
+	return report
 }
 
 // compare compares the samples of a metric, if there is enough to compare.
-func compare(m Metric, control, candidate Sample, alpha float64) Comparison {
-	c := Comparison{Metric: m, Control: control, Candidate: candidate}
+func compare(metric Metric, control, candidate Sample, alpha float64) Comparison {
+	comparison := Comparison{Metric: metric, Control: control, Candidate: candidate}
 	switch {
 	case min(control.Units, candidate.Units) < MinUnits:
-		return c
+		return comparison
 	case control.Variance+candidate.Variance == 0 && control.Mean == candidate.Mean: // nothing has happened yet
-		return c
-	case m.Event == "" && min(control.Measured, candidate.Measured) == 0: // perhaps only one variant posts outcomes
-		return c
+		return comparison
+	// perhaps only one variant posts outcomes
+	case metric.Event == "" && min(control.Measured, candidate.Measured) == 0:
+		return comparison
 	}
 
-	d := difference(control, candidate, alpha)
-	c.Difference = &d
-	if by := control.Mean; by > 0 {
-		c.Relative = &Interval{d.Value / by, d.Low / by, d.High / by}
+	diff := difference(control, candidate, alpha)
+	comparison.Difference = &diff
+	if base := control.Mean; base > 0 {
+		comparison.Relative = &Interval{Value: diff.Value / base, Low: diff.Low / base, High: diff.High / base}
 	}
 
-	return c
+	return comparison
 }
 
-// judge returns the verdict, and adds its reasons.
-func (r *Report) judge() Verdict {
-	add := func(code, format string, args ...any) {
+// decideVerdict returns the verdict, and appends the reasons for it to r.Reasons.
+func (r *Report) decideVerdict() Verdict {
+	addReason := func(code, format string, args ...any) {
 		r.Reasons = append(r.Reasons, Reason{code, fmt.Sprintf(format, args...)})
 	}
-	if r.SampleRatio < mismatch {
-		add(SampleRatioMismatch,
+	if r.SampleRatio < minSampleRatio {
+		addReason(SampleRatioMismatch,
 			"%s has %d units, and %s has %d; each should have half (p = %.2g). Find out which units are lost or "+
 				"counted twice",
 			r.Plan.Control, r.Control, r.Plan.Candidate, r.Candidate, r.SampleRatio)
 	}
 
-	if seen := r.Control + r.Candidate + r.Crossed; float64(r.Crossed) > maxCrossed*float64(seen) {
-		add(Crossover, "%d of %d units were seen in both variants; at most %v %% may be",
-			r.Crossed, seen, 100*maxCrossed)
+	if seen := r.Control + r.Candidate + r.Crossed; float64(r.Crossed) > maxCrossedShare*float64(seen) {
+		addReason(Crossover, "%d of %d units were seen in both variants; at most %v %% may be",
+			r.Crossed, seen, 100*maxCrossedShare)
 	}
 
 	for _, m := range r.Metrics {
 		if n := m.Control.TooLarge + m.Candidate.TooLarge; n > 0 {
-			add(ValueTooLarge, "%s: the values of %d units add up to more than %g, which is too large to compare",
+			addReason(ValueTooLarge, "%s: the values of %d units add up to more than %g, which is too large to compare",
 				m.Metric.Name, n, MaxValue)
 		}
 	}
@@ -178,7 +182,7 @@ func (r *Report) judge() Verdict {
 	}
 
 	if r.Status != Defined && min(r.Control, r.Candidate) < MinUnits {
-		add(TooFewUnits, "%s has %d units, and %s has %d; each needs %d",
+		addReason(TooFewUnits, "%s has %d units, and %s has %d; each needs %d",
 			r.Plan.Control, r.Control, r.Plan.Candidate, r.Candidate, MinUnits)
 	}
 
@@ -187,10 +191,10 @@ func (r *Report) judge() Verdict {
 		difference, interval := m.Change()
 		switch better, worse := m.direction(); {
 		case worse:
-			add(MetricWorse, "%s: %s (%s)", m.Metric.Name, difference, interval)
+			addReason(MetricWorse, "%s: %s (%s)", m.Metric.Name, difference, interval)
 			verdict = Worse
 		case better:
-			add(MetricBetter, "%s: %s (%s)", m.Metric.Name, difference, interval)
+			addReason(MetricBetter, "%s: %s (%s)", m.Metric.Name, difference, interval)
 			if i == 0 {
 				verdict = Better
 			}

@@ -148,7 +148,7 @@ func TestTable(t *testing.T) {
 	measured := [][2]Sample{{spent(1000, 20), spent(1000, 24)}, {converted(0, 1000), converted(2, 1000)}}
 	print := func() string {
 		var out strings.Builder
-		require.NoError(t, NewReport("ship", s, 0, measured).Table(&out))
+		require.NoError(t, NewReport("ship", s, 0, measured).WriteTable(&out))
 		return out.String()
 	}
 	for _, want := range []string{

@@ -10,16 +10,16 @@ import (
 	"time"
 )
 
-// Table prints the report as text: the verdict and its reasons, followed by the numbers.
-func (r *Report) Table(w io.Writer) error {
+// WriteTable prints the report as text: the verdict and its reasons, followed by the numbers.
+func (r *Report) WriteTable(w io.Writer) error {
 	fmt.Fprintf(w, "%s: %s\n", r.Experiment, r.period())
 	if r.Plan.Hypothesis != "" {
 		fmt.Fprintln(w, r.Plan.Hypothesis)
 	}
 
 	fmt.Fprintf(w, "\n%s: %s\n", r.Verdict, r.Summary)
-	for _, x := range r.Reasons {
-		fmt.Fprintf(w, "  %s: %s\n", x.Code, x.Detail)
+	for _, reason := range r.Reasons {
+		fmt.Fprintf(w, "  %s: %s\n", reason.Code, reason.Detail)
 	}
 
 	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
@@ -52,7 +52,7 @@ func (r *Report) summary() string {
 	return "It is too early to tell."
 }
 
-// period returns when the experiment has run.
+// period describes when the experiment ran.
 func (r *Report) period() string {
 	const layout = "2006-01-02 15:04:05Z"
 	at := func(t *time.Time) string { return t.UTC().Format(layout) }
@@ -72,11 +72,12 @@ func (m Metric) Format(mean float64) string {
 		return fmt.Sprintf("%.2f %%", 100*mean)
 	}
 
-	return number(mean)
+	return formatNumber(mean)
 }
 
-// number formats a number with at most two decimals, or two significant digits below 1, and never with an exponent.
-func number(v float64) string {
+// formatNumber formats a number with at most two decimals, or two significant digits below 1, and never with an
+// exponent.
+func formatNumber(v float64) string {
 	decimals := 2
 	if a := math.Abs(v); a > 0 && a < 1 {
 		decimals = 1 - int(math.Floor(math.Log10(a)))
@@ -85,25 +86,25 @@ func number(v float64) string {
 	return strings.TrimSuffix(strings.TrimRight(strconv.FormatFloat(v, 'f', decimals, 64), "0"), ".")
 }
 
-func signed(v float64) string {
+func formatSigned(v float64) string {
 	if v > 0 {
-		return "+" + number(v)
+		return "+" + formatNumber(v)
 	}
 
-	return number(v)
+	return formatNumber(v)
 }
 
 // Change returns the difference and its interval as text: in percent of the control, if that is possible.
 func (c Comparison) Change() (difference, interval string) {
-	x, format := c.Difference, signed
+	estimate, format := c.Difference, formatSigned
 	if c.Relative != nil {
-		x = c.Relative
+		estimate = c.Relative
 		format = func(v float64) string { return fmt.Sprintf("%+.2f %%", 100*v) }
 	}
 
-	if x == nil {
+	if estimate == nil {
 		return "–", "too early"
 	}
 
-	return format(x.Value), format(x.Low) + " to " + format(x.High)
+	return format(estimate.Value), format(estimate.Low) + " to " + format(estimate.High)
 }

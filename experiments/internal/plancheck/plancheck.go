@@ -14,9 +14,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
-// UnknownIn is like Unknown, for the plan in a command to an experiment. It returns nil if the command has no plan.
-// codec is that of experiments.
-func UnknownIn(command any, codec aggregates.Codec, types []*aggregates.Type) *event.FieldError {
+// CheckCommand calls CheckPlan for the plan in a command to an experiment. It returns nil if the command has no plan.
+// codec is the codec of the aggregate type "experiment".
+func CheckCommand(command any, codec aggregates.Codec, types []*aggregates.Type) *event.FieldError {
 	text, err := codec.JSON(command)
 	if err != nil {
 		return nil
@@ -27,95 +27,110 @@ func UnknownIn(command any, codec aggregates.Codec, types []*aggregates.Type) *e
 		return nil
 	}
 
-	return Unknown(c.Plan, types)
+	return CheckPlan(c.Plan, types)
 }
 
-// Unknown returns the first unknown name in the plan, or nil if there is none. It checks the aggregate type, the
-// variants, and the events and numeric fields of the metrics. A plan with a typo would measure nothing, and that
-// would only show after its first units have come.
+// CheckPlan returns an error for the first unknown name in the plan, or nil if there is none. It checks the aggregate
+// type, the variants, and the events and numeric fields of the metrics. A plan with a typo would measure nothing, and
+// the mistake would be noticed only after units had been assigned.
 //
-// Events must be those of the plan's aggregate type, because no other commands are decided under the plan. types are
+// Events must belong to the plan's aggregate type, because no other commands are decided under the plan. types are
 // the registered aggregate types. Only events with a protobuf schema have fields that can be measured.
-func Unknown(p *experiment.Plan, types []*aggregates.Type) *event.FieldError {
-	bad := func(field, format string, args ...any) *event.FieldError {
+func CheckPlan(plan *experiment.Plan, types []*aggregates.Type) *event.FieldError {
+	fieldError := func(field, format string, args ...any) *event.FieldError {
 		return &event.FieldError{Field: field, Message: fmt.Sprintf(format, args...)}
 	}
 	var names []string
-	var tried *aggregates.Type
+	var target *aggregates.Type
 	for _, t := range types {
 		names = append(names, t.Name)
-		if t.Name == p.Aggregate {
-			tried = t
+		if t.Name == plan.Aggregate {
+			target = t
 		}
 	}
 
-	if tried == nil {
-		return bad("plan.aggregate", "there is no aggregate type %q; the types are %s",
-			p.Aggregate, strings.Join(names, ", "))
+	if target == nil {
+		return fieldError("plan.aggregate", "there is no aggregate type %q; the types are %s",
+			plan.Aggregate, strings.Join(names, ", "))
 	}
 
-	for _, v := range []struct{ field, name string }{{"plan.control", p.Control}, {"plan.candidate", p.Candidate}} {
-		if known := tried.Variants(); !slices.Contains(known, v.name) {
-			return bad(v.field, "%s has no variant %q; it has %s", tried.Name, v.name, strings.Join(known, ", "))
+	for _, v := range []struct{ field, name string }{
+		{"plan.control", plan.Control},
+		{"plan.candidate", plan.Candidate},
+	} {
+		if known := target.Variants(); !slices.Contains(known, v.name) {
+			return fieldError(v.field, "%s has no variant %q; it has %s",
+				target.Name, v.name, strings.Join(known, ", "))
 		}
 	}
 
-	for i, m := range p.Metrics() {
-		at := "plan.primary"
+	for i, metric := range plan.Metrics() {
+		path := "plan.primary"
 		if i > 0 {
-			at = fmt.Sprintf("plan.guardrails[%d]", i-1)
+			path = fmt.Sprintf("plan.guardrails[%d]", i-1)
 		}
-		if m.Event == "" {
+		if metric.Event == "" {
 			continue
 		}
 
-		if !slices.Contains(tried.Events, m.Event) {
-			return bad(at+".event",
+		if !slices.Contains(target.Events, metric.Event) {
+			return fieldError(path+".event",
 				"%s has no event %q, and only its own events are decided under the plan; it has %s",
-				tried.Name, m.Event, strings.Join(tried.Events, ", "))
+				target.Name, metric.Event, strings.Join(target.Events, ", "))
 		}
 
-		if !slices.Contains(tried.Appended, m.Event) {
-			return bad(at+".event", "%s is an old type; use the current one, to which its events are upcast", m.Event)
+		if !slices.Contains(target.Appended, metric.Event) {
+			return fieldError(path+".event", "%s is an old type; use the current one, to which its events are upcast",
+				metric.Event)
 		}
 
-		if known := Numbers(tried.Messages[m.Event].Descriptor()); m.Field != "" && !slices.Contains(known, m.Field) {
-			return bad(at+".field", "%s has no numeric field %q; it has %s",
-				m.Event, m.Field, strings.Join(known, ", "))
+		known := NumericFields(target.Messages[metric.Event].Descriptor())
+		if metric.Field != "" && !slices.Contains(known, metric.Field) {
+			return fieldError(path+".field", "%s has no numeric field %q; it has %s",
+				metric.Event, metric.Field, strings.Join(known, ", "))
 		}
 	}
 
 	return nil
 }
 
-// Numbers returns the JSON paths, such as "total.amount", of all fields of a message that can be measured. These are
-// the fields for which IsNumber returns true, except those in lists and maps.
-func Numbers(d protoreflect.MessageDescriptor) []string { return numbers(d, "", nil) }
+// NumericFields returns the JSON paths, such as "total.amount", of all fields of a message that can be measured. These
+// are the fields for which IsNumber returns true, except those in lists and maps.
+func NumericFields(d protoreflect.MessageDescriptor) []string { return numericFields(d, "", nil) }
 
-func numbers(d protoreflect.MessageDescriptor, path string, within []protoreflect.FullName) (out []string) {
-	if slices.Contains(within, d.FullName()) { // a recursive message has infinitely many paths
+// numericFields returns the numeric fields of a nested message. path is the prefix of their paths, and parents are the
+// messages that contain the message.
+func numericFields(
+	message protoreflect.MessageDescriptor,
+	path string,
+	parents []protoreflect.FullName,
+) (out []string) {
+	if slices.Contains(parents, message.FullName()) { // a recursive message has infinitely many paths
 		return nil
 	}
 
-	within = append(within[:len(within):len(within)], d.FullName())
-	for i := range d.Fields().Len() {
-		f := d.Fields().Get(i)
+	parents = append(slices.Clip(parents), message.FullName())
+	for i := range message.Fields().Len() {
+		field := message.Fields().Get(i)
+		if field.IsList() || field.IsMap() {
+			continue
+		}
+
 		switch {
-		case f.IsList() || f.IsMap():
-		case f.Message() != nil:
-			if f.Message().ParentFile().Package() != "google.protobuf" {
-				out = append(out, numbers(f.Message(), path+f.JSONName()+".", within)...)
+		case field.Message() != nil:
+			if field.Message().ParentFile().Package() != "google.protobuf" {
+				out = append(out, numericFields(field.Message(), path+field.JSONName()+".", parents)...)
 			}
-		case IsNumber(f):
-			out = append(out, path+f.JSONName())
+		case IsNumber(field):
+			out = append(out, path+field.JSONName())
 		}
 	}
 
 	return out
 }
 
-// IsNumber reports whether the values of a field can be added up. That includes strings named amount, because money
-// is written in this way.
+// IsNumber reports whether the values of a field can be added up. String fields named amount count as numbers,
+// because they contain amounts of money.
 func IsNumber(f protoreflect.FieldDescriptor) bool {
 	switch f.Kind() {
 	case protoreflect.EnumKind, protoreflect.BytesKind, protoreflect.MessageKind, protoreflect.GroupKind:

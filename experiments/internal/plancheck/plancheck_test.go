@@ -42,7 +42,7 @@ func TestUnknownNames(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		got := plancheck.Unknown(&s.Plan, shoptest.Types())
+		got := plancheck.CheckPlan(&s.Plan, shoptest.Types())
 		switch {
 		case tc.field == "" && got != nil:
 			t.Errorf("%s: %+v", tc.with, got)
@@ -55,7 +55,7 @@ func TestUnknownNames(t *testing.T) {
 // Strings, times and fields in lists are not numbers.
 func TestNumbers(t *testing.T) {
 	want := []string{"total.amount", "units", "shipping.amount"}
-	if got := plancheck.Numbers((&orderv1.OrderPaid{}).ProtoReflect().Descriptor()); !slices.Equal(got, want) {
+	if got := plancheck.NumericFields((&orderv1.OrderPaid{}).ProtoReflect().Descriptor()); !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

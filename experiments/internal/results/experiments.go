@@ -1,9 +1,9 @@
-// Package results is the read model of experiments on live traffic. It has the experiments, the variants that
-// each unit was seen in, and the values that were measured for each unit.
+// Package results is the projection of experiments on live traffic. Its tables contain the experiments, the variants in
+// which each unit was seen, and the values that were measured for each unit.
 //
-// Measuring does not need the plan. The assignment of an event names its experiment, variant and unit, and every
-// number in the event is added up for that unit. The plan only matters when results are read. So the order in which
-// partitions are read makes no difference, and a rebuild gives the same result.
+// Measuring does not need the plan. The assignment of an event contains its experiment, variant and unit, and every
+// number in the event is added up for that unit. The plan is used only when results are read. The order in which
+// partitions are read therefore makes no difference, and a rebuild gives the same result.
 package results
 
 import (
@@ -29,7 +29,7 @@ const Name = "experiments"
 // Aggregate is the aggregate type of experiments.
 const Aggregate = "experiment"
 
-// Model is the read model experiments. The rows of units and their values have no version. The checkpoint ensures
+// Model writes the tables of the projection. The rows of units and their values have no version. The checkpoint ensures
 // that each event counts once, and only a rebuild can repair these rows.
 type Model struct {
 	// Type is the aggregate type of experiments, which folds their states. If its Evolve changes, SchemaVersion must be
@@ -39,7 +39,8 @@ type Model struct {
 
 var _ pgmodel.ReadModel = Model{}
 
-// Projection returns the projection for the aggregate type of experiments and the others, whose variants can be tried.
+// Projection returns the projection. It reads the events of experiments, and the events of the other aggregate types
+// that were decided under an experiment.
 func Projection(experiment *aggregates.Type, others ...string) pgmodel.Projection {
 	return pgmodel.Projection{
 		Model: Model{Type: experiment}, Aggregates: append([]string{Aggregate}, others...),
@@ -74,18 +75,18 @@ func (Model) Views() map[string]string {
 
 // Apply folds the experiments in the batch, and adds the units and values in its events.
 func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
-	parts := map[runner.Partition]*runner.Batch{}
+	byPartition := map[runner.Partition]*runner.Batch{}
 	for _, e := range b.Events {
-		p := runner.Partition{Aggregate: e.Aggregate, Number: e.Partition}
-		if parts[p] == nil {
-			parts[p] = &runner.Batch{Partition: p, Gaps: b.Gaps}
+		partition := runner.Partition{Aggregate: e.Aggregate, Number: e.Partition}
+		if byPartition[partition] == nil {
+			byPartition[partition] = &runner.Batch{Partition: partition, Gaps: b.Gaps}
 		}
 
-		parts[p].Events = append(parts[p].Events, e)
+		byPartition[partition].Events = append(byPartition[partition].Events, e)
 	}
 
-	for _, part := range parts {
-		if err := m.apply(ctx, tx, part); err != nil {
+	for _, batch := range byPartition {
+		if err := m.applyPartition(ctx, tx, batch); err != nil {
 			return err
 		}
 	}
@@ -93,8 +94,8 @@ func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	return nil
 }
 
-// apply is Apply for the events of one partition.
-func (m Model) apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
+// applyPartition is Apply for the events of one partition.
+func (m Model) applyPartition(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	if b.Partition.Aggregate == Aggregate {
 		if err := m.fold(ctx, tx, b); err != nil {
 			return err
@@ -104,12 +105,12 @@ func (m Model) apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	var sums sums
 	for i := range b.Events {
 		e := &b.Events[i]
-		if o, ok := e.Body.(*experimentv1.OutcomeRecorded); ok {
-			sums.outcome(e, o)
+		if outcome, ok := e.Body.(*experimentv1.OutcomeRecorded); ok {
+			sums.addOutcome(e, outcome)
 		}
 
-		if a, ok := event.ParseAssignment(e.Variant); ok {
-			sums.event(a, e)
+		if assignment, ok := event.ParseAssignment(e.Variant); ok {
+			sums.addEvent(assignment, e)
 		}
 	}
 

@@ -233,7 +233,7 @@ func TestPostedOutcomes(t *testing.T) {
 	}
 }
 
-// Numbers that are too large to add up, which older versions recorded, block the verdict, but not the answer.
+// Numbers that are too large to add up, which older versions recorded, block the verdict, but not the response.
 func TestEnormousOutcomes(t *testing.T) {
 	s := newSide(t)
 	s.begin("ship")

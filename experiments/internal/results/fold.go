@@ -15,9 +15,9 @@ import (
 
 // row is an experiment while events are folded into it.
 type row struct {
-	version, stored event.Version
-	state           any
-	defined         time.Time
+	version, storedVersion event.Version
+	state                  any
+	definedAt              time.Time
 }
 
 // fold applies the events of experiments to their rows.
@@ -30,24 +30,25 @@ func (m Model) fold(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	for i := range b.Events {
 		e := &b.Events[i]
 		r := rows[e.Stream]
-		next, err := b.Follows(e, r.version)
+		isNext, err := b.Follows(e, r.version)
 		if err != nil {
 			return err
 		}
-		if !next {
+		if !isNext {
 			continue
 		}
 
 		r.state = m.Type.Evolve(r.state, e.Body)
 		r.version = e.Version
-		if r.defined.IsZero() {
-			r.defined = e.RecordedTime
+		if r.definedAt.IsZero() {
+			r.definedAt = e.RecordedTime
 		}
 	}
 
 	return m.store(ctx, tx, rows)
 }
 
+// load returns a row for each experiment in the batch. A new experiment has the initial state.
 func (m Model) load(ctx context.Context, tx pgx.Tx, b *runner.Batch) (map[event.StreamID]*row, error) {
 	rows := map[event.StreamID]*row{}
 	var ids []string
@@ -58,6 +59,7 @@ func (m Model) load(ctx context.Context, tx pgx.Tx, b *runner.Batch) (map[event.
 		}
 	}
 
+	// ForEachRow returns the error of Query.
 	stored, _ := tx.Query(ctx, `SELECT id, version, state, defined_at FROM experiments WHERE id = ANY($1)`, ids)
 	var id string
 	var version event.Version
@@ -66,8 +68,8 @@ func (m Model) load(ctx context.Context, tx pgx.Tx, b *runner.Batch) (map[event.
 	_, err := pgx.ForEachRow(stored, []any{&id, &version, &state, &defined}, func() (err error) {
 		r := rows[event.StreamID(id)]
 		r.version = version
-		r.stored = version
-		r.defined = defined
+		r.storedVersion = version
+		r.definedAt = defined
 		r.state, err = m.Type.Codec.DecodeState(state)
 		return err
 	})
@@ -78,11 +80,17 @@ func (m Model) load(ctx context.Context, tx pgx.Tx, b *runner.Batch) (map[event.
 	return rows, nil
 }
 
+const upsertExperiment = `INSERT INTO experiments (id, version, state, document, status, defined_at)
+	VALUES ($1, $2, $3, $4::json, $4::json->>'status', $5)
+	ON CONFLICT (id) DO UPDATE
+	SET version = excluded.version, state = excluded.state, document = excluded.document, status = excluded.status`
+
+// store writes the rows that have changed.
 func (m Model) store(ctx context.Context, tx pgx.Tx, rows map[event.StreamID]*row) error {
-	var q pgx.Batch
+	var batch pgx.Batch
 	for _, id := range slices.Sorted(maps.Keys(rows)) { // always in the same order, to avoid deadlocks
 		r := rows[id]
-		if r.version == r.stored {
+		if r.version == r.storedVersion {
 			continue
 		}
 
@@ -96,16 +104,14 @@ func (m Model) store(ctx context.Context, tx pgx.Tx, rows map[event.StreamID]*ro
 			return fmt.Errorf("state of experiment %s: %w", id, err)
 		}
 
-		q.Queue(`INSERT INTO experiments (id, version, state, document, status, defined_at) VALUES ($1, $2, $3, $4::json, $4::json->>'status', $5)
-			ON CONFLICT (id) DO UPDATE SET version = excluded.version, state = excluded.state, document = excluded.document, status = excluded.status`,
-			string(id), int64(r.version), state, string(text), r.defined)
+		batch.Queue(upsertExperiment, string(id), int64(r.version), state, string(text), r.definedAt)
 	}
 
-	if q.Len() == 0 {
+	if batch.Len() == 0 {
 		return nil
 	}
 
-	if err := tx.SendBatch(ctx, &q).Close(); err != nil {
+	if err := tx.SendBatch(ctx, &batch).Close(); err != nil {
 		return fmt.Errorf("store experiments: %w", err)
 	}
 

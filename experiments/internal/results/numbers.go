@@ -10,20 +10,23 @@ import (
 	"github.com/cqrsflow/cqrsflow/experiments/internal/plancheck"
 )
 
-// numbers calls f with the JSON path, such as "total.amount", and the decimal value of every number in a message.
-// These are the fields that plancheck.Numbers returns.
-func numbers(m protoreflect.Message, path string, f func(field, number string)) {
-	m.Range(func(d protoreflect.FieldDescriptor, v protoreflect.Value) bool {
-		name := path + d.JSONName()
+// forEachNumber calls visit with the JSON path, such as "total.amount", and the decimal value of every number in a
+// message. These are the fields that plancheck.NumericFields returns.
+func forEachNumber(message protoreflect.Message, path string, visit func(field, number string)) {
+	message.Range(func(descriptor protoreflect.FieldDescriptor, value protoreflect.Value) bool {
+		if descriptor.IsList() || descriptor.IsMap() {
+			return true
+		}
+
+		name := path + descriptor.JSONName()
 		switch {
-		case d.IsList() || d.IsMap():
-		case d.Message() != nil:
-			if d.Message().ParentFile().Package() != "google.protobuf" {
-				numbers(v.Message(), name+".", f)
+		case descriptor.Message() != nil:
+			if descriptor.Message().ParentFile().Package() != "google.protobuf" {
+				forEachNumber(value.Message(), name+".", visit)
 			}
-		case plancheck.IsNumber(d):
-			if n := number(d, v); n != "" {
-				f(name, n)
+		case plancheck.IsNumber(descriptor):
+			if text := formatField(descriptor, value); text != "" {
+				visit(name, text)
 			}
 		}
 
@@ -31,24 +34,24 @@ func numbers(m protoreflect.Message, path string, f func(field, number string)) 
 	})
 }
 
-// number returns the value of a field as a decimal, or "" if it is not a number.
-func number(d protoreflect.FieldDescriptor, v protoreflect.Value) string {
-	switch d.Kind() {
+// formatField returns the value of a field as a decimal, or "" if it is not a number.
+func formatField(field protoreflect.FieldDescriptor, value protoreflect.Value) string {
+	switch field.Kind() {
 	case protoreflect.BoolKind:
-		if v.Bool() {
+		if value.Bool() {
 			return "1"
 		}
 
 		return "0"
 	case protoreflect.Int32Kind, protoreflect.Sint32Kind, protoreflect.Sfixed32Kind, protoreflect.Int64Kind,
 		protoreflect.Sint64Kind, protoreflect.Sfixed64Kind:
-		return strconv.FormatInt(v.Int(), 10)
+		return strconv.FormatInt(value.Int(), 10)
 	case protoreflect.Uint32Kind, protoreflect.Fixed32Kind, protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
-		return strconv.FormatUint(v.Uint(), 10)
+		return strconv.FormatUint(value.Uint(), 10)
 	case protoreflect.FloatKind, protoreflect.DoubleKind:
-		return decimal(v.Float())
+		return formatDecimal(value.Float())
 	case protoreflect.StringKind:
-		if s := v.String(); amount.MatchString(s) {
+		if s := value.String(); amountPattern.MatchString(s) {
 			return s
 		}
 	}
@@ -56,11 +59,11 @@ func number(d protoreflect.FieldDescriptor, v protoreflect.Value) string {
 	return ""
 }
 
-var amount = regexp.MustCompile(`^-?[0-9]{1,18}(\.[0-9]{1,9})?$`)
+var amountPattern = regexp.MustCompile(`^-?[0-9]{1,18}(\.[0-9]{1,9})?$`)
 
-// decimal formats a number for PostgreSQL's numeric. NaN and infinities count as zero, because they would spoil every
-// sum.
-func decimal(v float64) string {
+// formatDecimal formats a number for PostgreSQL's numeric. NaN and infinities count as zero, because they would spoil
+// every sum.
+func formatDecimal(v float64) string {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return "0"
 	}

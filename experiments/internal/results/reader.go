@@ -21,23 +21,26 @@ func NewReader(pool pgschema.DB) Reader { return Reader{pool} }
 var selectExperiments = "SELECT e.id, e.version, e.document::text, e.defined_at, " +
 	fmt.Sprintf(readstore.ParkedIn, "'"+Name+"'", "e.id", "'"+Aggregate+"'") + " FROM {views}.experiments e"
 
-// List returns a page of experiments, latest first: those with a status, or all. A cursor from another query is
-// readstore.ErrBadCursor.
+// List returns a page of experiments, latest first. If status is not empty, it returns only experiments with that
+// status. If the cursor comes from another query, the error is readstore.ErrBadCursor.
 func (q Reader) List(ctx context.Context, status, cursor string, limit int) (readstore.Page[readstore.State], error) {
-	return latest("? IN ('', e.status)", status).Page(ctx, q.pool, cursor, limit)
+	return latestFirst("? IN ('', e.status)", status).Page(ctx, q.pool, cursor, limit)
 }
 
 // Get returns an experiment, or event.ErrNotFound.
 func (q Reader) Get(ctx context.Context, id event.StreamID) ([]readstore.State, error) {
-	found, err := latest("e.id = ?", string(id)).Page(ctx, q.pool, "", 1)
-	if err == nil && len(found.Items) == 0 {
-		err = fmt.Errorf("experiment %s: %w", id, event.ErrNotFound)
+	found, err := latestFirst("e.id = ?", string(id)).Page(ctx, q.pool, "", 1)
+	if err != nil {
+		return found.Items, err
+	}
+	if len(found.Items) == 0 {
+		return found.Items, fmt.Errorf("experiment %s: %w", id, event.ErrNotFound)
 	}
 
-	return found.Items, err
+	return found.Items, nil
 }
 
-func latest(where, value string) readstore.Latest[readstore.State] {
+func latestFirst(where, value string) readstore.Latest[readstore.State] {
 	return readstore.Latest[readstore.State]{
 		Select: selectExperiments,
 		Time:   "e.defined_at",

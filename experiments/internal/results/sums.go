@@ -12,69 +12,83 @@ import (
 	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
 
-// sums has the units and values of a batch. SQL adds them up as decimals, so the result does not depend on the order
-// of partitions.
+// sums collects the units and values of a batch. SQL adds them up as decimals, so the result does not depend on the
+// order of partitions.
 type sums struct {
-	// seen has columns of experiment_units, and measured those of experiment_measures.
+	// seen contains the columns of experiment_units, and measured contains the columns of experiment_measures.
 	seen     struct{ experiments, units, variants []string }
 	measured struct{ experiments, sources, fields, units, totals []string }
 }
 
-// event adds an event that was decided by a variant. It ignores assignments without a valid experiment or unit, because
-// they do not come from an experiment.
-func (s *sums) event(a event.Assignment, e *event.Recorded) {
-	if event.CheckStreamID(event.StreamID(a.Experiment)) != nil || event.CheckStreamID(event.StreamID(a.Unit)) != nil {
+// addEvent adds an event that was decided by a variant. It ignores assignments without a valid experiment or unit,
+// because they do not come from an experiment.
+func (s *sums) addEvent(assignment event.Assignment, e *event.Recorded) {
+	if event.CheckStreamID(event.StreamID(assignment.Experiment)) != nil {
+		return
+	}
+	if event.CheckStreamID(event.StreamID(assignment.Unit)) != nil {
 		return
 	}
 
-	c := &s.seen
-	c.experiments = append(c.experiments, a.Experiment)
-	c.units = append(c.units, a.Unit)
-	c.variants = append(c.variants, a.Variant)
-	m, ok := e.Body.(proto.Message)
+	seen := &s.seen
+	seen.experiments = append(seen.experiments, assignment.Experiment)
+	seen.units = append(seen.units, assignment.Unit)
+	seen.variants = append(seen.variants, assignment.Variant)
+
+	message, ok := e.Body.(proto.Message)
 	if !ok {
-		s.measure(a.Experiment, e.Type, "", a.Unit, "1")
+		s.addMeasure(assignment.Experiment, e.Type, "", assignment.Unit, "1")
 		return
 	}
 
 	// Plans use the current types of events.
-	typ := string(m.ProtoReflect().Descriptor().FullName())
-	s.measure(a.Experiment, typ, "", a.Unit, "1")
-	numbers(m.ProtoReflect(), "", func(field, number string) { s.measure(a.Experiment, typ, field, a.Unit, number) })
+	typ := string(message.ProtoReflect().Descriptor().FullName())
+	s.addMeasure(assignment.Experiment, typ, "", assignment.Unit, "1")
+	forEachNumber(message.ProtoReflect(), "", func(field, number string) {
+		s.addMeasure(assignment.Experiment, typ, field, assignment.Unit, number)
+	})
 }
 
-// outcome adds a posted value. It counts only if the unit is also seen in events.
-func (s *sums) outcome(e *event.Recorded, o *experimentv1.OutcomeRecorded) {
-	s.measure(string(e.Stream), "", o.GetMetric(), o.GetUnit(), decimal(o.GetValue()))
+// addOutcome adds a posted value. It counts only if the unit is also seen in events.
+func (s *sums) addOutcome(e *event.Recorded, o *experimentv1.OutcomeRecorded) {
+	s.addMeasure(string(e.Stream), "", o.GetMetric(), o.GetUnit(), formatDecimal(o.GetValue()))
 }
 
-func (s *sums) measure(experiment, source, field, unit, number string) {
-	c := &s.measured
-	c.experiments = append(c.experiments, experiment)
-	c.sources = append(c.sources, source)
-	c.fields = append(c.fields, field)
-	c.units = append(c.units, unit)
-	c.totals = append(c.totals, number)
+func (s *sums) addMeasure(experiment, source, field, unit, number string) {
+	measured := &s.measured
+	measured.experiments = append(measured.experiments, experiment)
+	measured.sources = append(measured.sources, source)
+	measured.fields = append(measured.fields, field)
+	measured.units = append(measured.units, unit)
+	measured.totals = append(measured.totals, number)
 }
+
+const insertUnits = `INSERT INTO experiment_units (experiment, unit, variant, aggregate, partition)
+	SELECT DISTINCT experiment, unit, variant, $1, $2::integer
+	FROM unnest($3::text[], $4::text[], $5::text[]) AS u (experiment, unit, variant)
+	ON CONFLICT DO NOTHING`
+
+const addMeasures = `INSERT INTO experiment_measures AS t (experiment, source, field, unit, aggregate, partition, total)
+	SELECT experiment, source, field, unit, $1, $2, sum(total)
+	FROM unnest($3::text[], $4::text[], $5::text[], $6::text[], $7::numeric[])
+		AS u (experiment, source, field, unit, total)
+	GROUP BY experiment, source, field, unit
+	ON CONFLICT (experiment, source, field, unit, aggregate, partition) DO UPDATE SET total = t.total + excluded.total`
 
 // store adds the sums to the tables.
-func (s *sums) store(ctx context.Context, tx pgx.Tx, p runner.Partition) error {
-	if c := &s.seen; len(c.units) > 0 {
-		if _, err := tx.Exec(ctx, `INSERT INTO experiment_units (experiment, unit, variant, aggregate, partition)
-			SELECT DISTINCT experiment, unit, variant, $1, $2::integer FROM unnest($3::text[], $4::text[], $5::text[]) AS u (experiment, unit, variant)
-			ON CONFLICT DO NOTHING`, p.Aggregate, p.Number, c.experiments, c.units, c.variants); err != nil {
+func (s *sums) store(ctx context.Context, tx pgx.Tx, partition runner.Partition) error {
+	if seen := &s.seen; len(seen.units) > 0 {
+		_, err := tx.Exec(ctx, insertUnits, partition.Aggregate, partition.Number,
+			seen.experiments, seen.units, seen.variants)
+		if err != nil {
 			return fmt.Errorf("add units of experiments: %w", err)
 		}
 	}
 
-	if c := &s.measured; len(c.units) > 0 {
-		if _, err := tx.Exec(ctx,
-			`INSERT INTO experiment_measures AS t (experiment, source, field, unit, aggregate, partition, total)
-			SELECT experiment, source, field, unit, $1, $2, sum(total)
-			FROM unnest($3::text[], $4::text[], $5::text[], $6::text[], $7::numeric[]) AS u (experiment, source, field, unit, total)
-			GROUP BY experiment, source, field, unit
-			ON CONFLICT (experiment, source, field, unit, aggregate, partition) DO UPDATE SET total = t.total + excluded.total`,
-			p.Aggregate, p.Number, c.experiments, c.sources, c.fields, c.units, c.totals); err != nil {
+	if measured := &s.measured; len(measured.units) > 0 {
+		_, err := tx.Exec(ctx, addMeasures, partition.Aggregate, partition.Number,
+			measured.experiments, measured.sources, measured.fields, measured.units, measured.totals)
+		if err != nil {
 			return fmt.Errorf("add measures of experiments: %w", err)
 		}
 	}
