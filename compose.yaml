@@ -10,7 +10,7 @@
 
 x-role: &role
   image: ${CQRSFLOW_IMAGE:-cqrsflow:dev}
-  # 'make image' builds it; no registry has it.
+  # 'make image' builds it; it is not published in a registry.
   pull_policy: never
   restart: on-failure
   read_only: true
@@ -34,7 +34,7 @@ x-environment: &environment
   CQRSFLOW_START_WAIT: 10m
   # The operator's token, for the API and the operations port.
   CQRSFLOW_TOKEN: ${CQRSFLOW_TOKEN:-a token for this machine only}
-  # Signs who sent a command, so that policies can be enforced: 32 bytes in base64.
+  # Signs the sender of a command, so that policies can be enforced: 32 bytes in base64.
   CQRSFLOW_PRINCIPAL_KEYS: ${CQRSFLOW_PRINCIPAL_KEYS:-local:Zm9yIHRoaXMgbWFjaGluZSBvbmx5LCBubyBzZWNyZXQ=}
   # The operations port, for 'cqrsflow ready' in the container.
   CQRSFLOW_OPS_URL: http://127.0.0.1:9080
@@ -79,7 +79,7 @@ services:
       discovery.type: single-node
       xpack.security.enabled: "false"
       ES_JAVA_OPTS: -Xms512m -Xmx512m
-    # No volume: the index is rebuilt. Without CQRSFLOW_ELASTICSEARCH_URL, PostgreSQL finds words.
+    # No volume: the index is rebuilt. Without CQRSFLOW_ELASTICSEARCH_URL, full-text search uses PostgreSQL.
     healthcheck:
       <<: *port
       test: ["CMD", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/9200"]
@@ -112,7 +112,7 @@ services:
       CQRSFLOW_IDENTITY_JWKS_URL: http://identity:8080/.well-known/jwks.json
       CQRSFLOW_IDENTITY_JWKS_PLAIN_HTTP: "true"
 
-  # The public entrance, with the console.
+  # The public entry point, with the console.
   gateway:
     <<: *role
     command: [serve, --roles, gateway]

@@ -48,7 +48,7 @@ kafka:
     tokenKey: token
     # Token endpoint for oauthbearer with client credentials. The network policy opens its port.
     tokenURL: ""
-    # Scopes to ask it for.
+    # Scopes to request from the token endpoint.
     scopes: []
     # SASL extensions for oauthbearer, as name=value.
     extensions: []
@@ -63,8 +63,8 @@ postgres:
   directURLKey: ""
   # The port in that URL, which the network policy then opens.
   directPort: 5432
-  # Secret with the certificate authorities to trust, for a URL with sslmode=verify-full. If empty, the image's are
-  # trusted.
+  # Secret with the certificate authorities to trust, for a URL with sslmode=verify-full. If empty, the image's
+  # authorities are trusted.
   caSecret: ""
   # Key of the authorities in that Secret.
   caKey: ca.crt
@@ -72,24 +72,24 @@ postgres:
   port: 5432
 
 elasticsearch:
-  # Base URLs of the nodes that find words. If empty, PostgreSQL does it.
+  # Elasticsearch node URLs. If empty, full-text search uses PostgreSQL.
   urls: []
   # Secret with an API key. If empty, none is sent.
   existingSecret: ""
   # Key of the API key in that Secret.
   apiKeyKey: api-key
-  # Secret with the certificate authorities to trust. If empty, the image's are trusted.
+  # Secret with the certificate authorities to trust. If empty, the image's authorities are trusted.
   caSecret: ""
   # Key of the authorities in that Secret.
   caKey: ca.crt
 
 principals:
-  # Secret with the keys that prove who sent a command (docs/policies.md). Required unless policies.mode is off.
+  # Secret with the keys that sign the sender of a command (docs/policies.md). Required unless policies.mode is off.
   existingSecret: ""
-  # Name under which that Secret has the keys.
+  # Key under which that Secret contains the keys.
   keysKey: keys
 
-# Who may do what: docs/policies.md.
+# Authorization: docs/policies.md.
 policies:
   # Whether policies are enforced for commands and queries: enforce or off. With off, anyone who has a token may do
   # everything.
@@ -116,7 +116,7 @@ identity:
   # Secret with the keys that encrypt the seeds of second factors, and sign links and refresh tokens. Required by the role
   # identity.
   existingSecret: ""
-  # Key of the keys in that Secret.
+  # Key under which that Secret contains the keys.
   keysKey: identity-keys
   # Secret with the keys that sign access tokens, one *.pem file per key. Reloaded when it changes. Required by the role
   # identity.
@@ -143,13 +143,13 @@ console:
   # Secret with the keys that encrypt the console's cookies (docs/console.md). It turns the console on, at /console, in
   # the pods of the role gateway.
   existingSecret: ""
-  # Name under which that Secret has the keys.
+  # Key under which that Secret contains the keys.
   keysKey: keys
 
 ops:
   # Secret with the operator's bearer token, of at least 16 characters, for the operations port and the API. If empty,
-  # nobody can change anything on the operations port, the API accepts only users (which needs identity.issuer), and
-  # there is no helm test.
+  # the operations port is read-only, the API accepts only users (which needs identity.issuer), and there is no helm
+  # test.
   existingSecret: ""
   # Key of the token in that Secret.
   tokenKey: token
@@ -170,7 +170,7 @@ topics:
   replication: 3
   # How long commands and outcomes are kept, at least 24h; forever if negative.
   commandRetention: 720h
-  # How many times the Job is retried after an error that may pass.
+  # How many times the Job is retried after a temporary error.
   backoffLimit: 10
   # Seconds after which the Job fails, and the install with it.
   deadlineSeconds: 600
@@ -236,7 +236,7 @@ defaults:
 # The roles. Each key is a role of `cqrsflow serve`; add a key to add a role.
 roles:
   gateway:
-    # Run this role, the only public entrance, in front of api and identity.
+    # Run this role, which is the only public entry point, in front of api and identity.
     enabled: true
     # Stateless.
     kind: Deployment
@@ -260,7 +260,7 @@ roles:
       annotations: {}
       # Its hosts.
       hosts: []
-      # The paths below which requests reach this role, such as /v1 if others have the rest.
+      # The paths below which requests reach this role, such as /v1 if other services serve the remaining paths.
       paths: [/]
       # Its certificates, as in an Ingress.
       tls: []
@@ -294,8 +294,8 @@ roles:
     # Servers that the role connects to (kafka, postgres, elasticsearch), and secrets that it has (principals, with the
     # policies; identity).
     needs: [kafka, principals]
-    # The Kafka user of this role, if it has its own, as any role can: whatever differs from kafka.tls and kafka.sasl
-    # above, such as {sasl: {username: command, existingSecret: cqrsflow-kafka-command}}.
+    # A separate Kafka user for this role. Any role can have one. Set the values that differ from kafka.tls and
+    # kafka.sasl above, such as {sasl: {username: command, existingSecret: cqrsflow-kafka-command}}.
     kafka: {}
     storage:
       # Size of the volume for the local store, a cache of the log.
@@ -305,14 +305,14 @@ roles:
     # Settings of this role, as config above.
     config: {}
   api:
-    # Run this role, which answers queries and accepts commands.
+    # Run this role, which runs queries and accepts commands.
     enabled: true
     # Stateless.
     kind: Deployment
     # As for command.
     needs: [kafka, postgres, elasticsearch, principals]
-    # As for gateway. It is behind the gateway, but also public if it has an Ingress of its own or another type of
-    # Service than ClusterIP.
+    # As for gateway. It is behind the gateway, but also public if it has a separate Ingress or another type of Service
+    # than ClusterIP.
     http: true
     autoscaling:
       # none or hpa.
@@ -324,7 +324,7 @@ roles:
       # Target CPU utilization, in percent of the requested CPU.
       targetCPU: 70
   project:
-    # Run this role, which feeds all read models.
+    # Run this role, which runs all projections.
     enabled: true
     # Stateless.
     kind: Deployment
@@ -386,8 +386,8 @@ roles:
     kind: Deployment
     # As for command.
     needs: [kafka, principals]
-    # Settings of this role. react.from (start or end) is where reactors begin that have lost their position. It applies
-    # at every start, so remove it afterwards (docs/runbook/log-lost.md).
+    # Settings of this role. react.from (start or end) is where reactors begin if they have lost their position. It
+    # applies at every start, so remove it afterwards (docs/runbook/log-lost.md).
     config: {}
   identity:
     # Run this role, with which users register and log in. It needs the values under identity above.
@@ -402,22 +402,23 @@ roles:
     config: {}
 
 networkPolicy:
-  # Deny all traffic except what the release needs and what is allowed here.
+  # Deny all traffic, except the traffic that the release needs or that is allowed here.
   enabled: true
-  # Who may use public HTTP, as peers of a NetworkPolicy; everybody if empty. Public are the role gateway, roles that
-  # have an Ingress or another type of Service than ClusterIP and, without a gateway, all roles that serve HTTP.
+  # Clients that may use public HTTP, as peers of a NetworkPolicy; all clients if empty. The public roles are gateway,
+  # roles that have an Ingress or another type of Service than ClusterIP and, without a gateway, all roles that serve
+  # HTTP.
   httpFrom: []
-  # Who may scrape the operations port, as peers. The kubelet and the pods of the release always reach it.
+  # Clients that may scrape the operations port, as peers. The kubelet and the pods of the release always reach it.
   opsFrom: []
-  # Where the brokers are, as peers. If empty, their ports are allowed anywhere.
+  # Location of the brokers, as peers. If empty, their ports are allowed anywhere.
   kafkaTo: []
-  # Where PostgreSQL is.
+  # Location of PostgreSQL, as peers.
   postgresTo: []
-  # Where Elasticsearch is.
+  # Location of Elasticsearch, as peers.
   elasticsearchTo: []
-  # Where the SMTP server is.
+  # Location of the SMTP server, as peers.
   smtpTo: []
-  # Where names are resolved, as peers. If empty, port 53 is allowed anywhere. A resolver on the nodes, such as
+  # Location of the DNS resolvers, as peers. If empty, port 53 is allowed anywhere. A resolver on the nodes, such as
   # NodeLocal DNSCache, is not a pod and needs an ipBlock.
   dnsTo: []
   # Additional egress rules, as in a NetworkPolicy.
@@ -438,7 +439,7 @@ monitoring:
     labels: {}
     # Base URL of the runbooks.
     runbooks: https://github.com/cqrsflow/cqrsflow/blob/main/docs/runbook
-    # Number of records behind that raises an alert after ten minutes.
+    # Consumer lag, in records, that raises an alert after ten minutes.
     lag: 10000
   dashboard:
     # Create a ConfigMap with the Grafana dashboard.

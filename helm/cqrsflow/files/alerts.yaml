@@ -26,7 +26,7 @@ CqrsflowCommandsTimedOut:
   expr: sum by (namespace, aggregate) (increase(cqrsflow_commands_timed_out_total[5m]) > 0 or (cqrsflow_commands_timed_out_total unless cqrsflow_commands_timed_out_total offset 5m)) > 0
   for: 2m
   severity: critical
-  summary: '{{ "commands to {{ $labels.aggregate }} get no answer" }}'
+  summary: '{{ "commands to {{ $labels.aggregate }} get no response" }}'
   runbook: commands-timed-out
 # Every pod of a reactor reports all of its partitions, so each partition is counted once.
 CqrsflowProjectionBehind:
@@ -78,7 +78,7 @@ CqrsflowTransactionsAbort:
 CqrsflowCausedCommandsRejected:
   expr: sum by (namespace, aggregate, code) (increase(cqrsflow_caused_commands_rejected_total[15m]) > 0 or (cqrsflow_caused_commands_rejected_total unless cqrsflow_caused_commands_rejected_total offset 15m)) > 0
   severity: warning
-  summary: '{{ "commands that a reactor sent to {{ $labels.aggregate }} were refused: {{ $labels.code }}" }}'
+  summary: '{{ "commands that a reactor sent to {{ $labels.aggregate }} were not accepted: {{ $labels.code }}" }}'
   runbook: caused-commands-rejected
 # Many fast restores would hide a slow one in the average. The quantile is the upper bound of the slowest one's bucket.
 CqrsflowRestoresSlow:

@@ -457,7 +457,7 @@ spec:
         periodSeconds: 5
         timeoutSeconds: 5
         failureThreshold: 2
-      # Only checks that the process answers, not the servers that it depends on, nor a restore.
+      # Only checks that the process responds, not the servers that it depends on, nor a restore.
       livenessProbe:
         httpGet: {path: /livez, port: ops}
         periodSeconds: 10

@@ -38,7 +38,7 @@ spec:
   egress:
     {{- include "cqrsflow.egress" . | nindent 4 }}
 ---
-# Pods ask each other whether they live, so that a dead one is removed from its consumer groups at once.
+# Pods probe each other, so that a dead pod is removed from its consumer groups at once.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
