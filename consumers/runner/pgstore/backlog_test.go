@@ -154,7 +154,7 @@ func TestDeadLettersInABacklogHaveLinearCost(t *testing.T) {
 			b := newBacklog(t, tc.parallel)
 
 			b.run(t, log)
-			logtest.Until(t, "every event is applied or parked", func() bool {
+			logtest.Until(t, "every event is applied or dead-lettered", func() bool {
 				return b.deadLetters(t, 1) == bad && b.rows(t) == tc.events-bad
 			})
 			b.expectLinear(t, tc.events)
@@ -168,14 +168,14 @@ func TestRetryOfDeadLettersHasLinearCost(t *testing.T) {
 	placeOrders(t, log, events, 1, "check")
 	b := newBacklog(t, false)
 	b.run(t, log)
-	logtest.Until(t, "every event is parked", func() bool { return b.deadLetters(t, 1) == events })
+	logtest.Until(t, "every event is dead-lettered", func() bool { return b.deadLetters(t, 1) == events })
 	b.calls.Store(0)
 
 	if _, err := b.store.Retry(t.Context(), pgstore.Selection{}); err != nil {
 		t.Fatal(err)
 	}
 
-	logtest.Until(t, "every event is parked again", func() bool { return b.deadLetters(t, 2) == events })
+	logtest.Until(t, "every event is dead-lettered again", func() bool { return b.deadLetters(t, 2) == events })
 	b.expectLinear(t, events)
 }
 
@@ -199,9 +199,9 @@ func TestSearchForTheBadEvent(t *testing.T) {
 	}
 	expectBlamed := func(t *testing.T, events []event.Recorded, want int64) {
 		t.Helper()
-		refused := runner.Rejections(session(t, sink).Apply(t.Context(), batch(0, 1, events...)))
-		if len(refused) != 1 || refused[0].Offset != want {
-			t.Errorf("refused %v, want the event at offset %d", refused, want)
+		rejected := runner.Rejections(session(t, sink).Apply(t.Context(), batch(0, 1, events...)))
+		if len(rejected) != 1 || rejected[0].Offset != want {
+			t.Errorf("rejected %v, want the event at offset %d", rejected, want)
 		}
 	}
 

@@ -34,8 +34,8 @@ func TestCustomProjectionDeadLettersAnEvent(t *testing.T) {
 	b.model = rejectingModel{b.model}
 
 	b.run(t, log)
-	logtest.Until(t, "two events are parked with their reason, and the others are applied", func() bool {
-		parked := count(t, b.store, `SELECT count(*) FROM cqrsflow_meta.parked WHERE reason = 'unsupported notes'`)
-		return parked == 2 && b.rows(t) == 8
+	logtest.Until(t, "two events are dead-lettered with their reason, and the others are applied", func() bool {
+		letters := count(t, b.store, `SELECT count(*) FROM cqrsflow_meta.parked WHERE reason = 'unsupported notes'`)
+		return letters == 2 && b.rows(t) == 8
 	})
 }

@@ -26,12 +26,12 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 
 	list := func(sel pgstore.Selection) (out []int64) {
 		t.Helper()
-		parked, err := store.DeadLetters(t.Context(), sel)
+		letters, err := store.DeadLetters(t.Context(), sel)
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		for _, p := range parked {
+		for _, p := range letters {
 			if p.Projection != "words" || p.Aggregate != "order" || p.Partition != 3 || p.Source != runner.Events {
 				t.Errorf("%+v", p)
 			}

@@ -92,7 +92,7 @@ func TestServerThatIsNotThereIsNamed(t *testing.T) {
 }
 
 // A migration without a transaction finds its schema, and does not wait for the transaction that has the lock. Through
-// a pooler, it is refused.
+// a pooler, it is rejected.
 func TestMigrationWithoutTransaction(t *testing.T) {
 	url, m := pgtest.URL(t), waiting
 	m.Migrations = fstest.MapFS{

@@ -17,7 +17,7 @@ import (
 
 func TestMain(m *testing.M) { pgtest.Main(m) }
 
-// words is a read model that stores the bodies of events in a text column, which refuses "bad".
+// words is a read model that stores the bodies of events in a text column, which rejects "bad".
 type words struct {
 	schemaVersion int
 	before        func(ctx context.Context, tx pgx.Tx, b *runner.Batch) error
@@ -51,8 +51,8 @@ func (w words) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 		switch string(e.Data) {
 		case "panic":
 			panic("an event that the read model did not think of")
-		case "refuse":
-			return &runner.RejectionError{Offset: e.Offset, Stream: e.Key(), Err: errors.New("refused")}
+		case "reject":
+			return &runner.RejectionError{Offset: e.Offset, Stream: e.Key(), Err: errors.New("rejected")}
 		}
 
 		if _, err := tx.Exec(ctx, `INSERT INTO words VALUES ($1, $2, $3)`,

@@ -67,7 +67,6 @@ func (s *Sink) newShare(ctx context.Context, steps []runner.Step, all *runner.Ba
 		return len(st.Batch.AddDeadLetters)+len(st.Batch.RemoveDeadLetters) > 0
 	}
 	if size > maxShared || s.exclusion.isActive() || s.needsDurableCommit(steps) ||
-
 		slices.ContainsFunc(steps, changesDeadLetters) {
 		return nil
 	}
@@ -171,9 +170,9 @@ func (g *groupCommit) send(all []*share) (err error) {
 			senders = append(senders, s)
 		}
 	}
-	q.Queue(setTransactionOptions+`, set_config('statement_timeout', '`+statementTimeout+`', true), pg_notify('`+
-		Channel+`', '')`,
-		g.store.synchronousCommit(false))
+	const setup = setTransactionOptions + `, set_config('statement_timeout', '` + statementTimeout + `', true)` +
+		`, pg_notify('` + Channel + `', '')`
+	q.Queue(setup, g.store.synchronousCommit(false))
 	recordSender(nil)
 	for _, s := range all {
 		s.sink.queueAdvance(&q, s.steps)

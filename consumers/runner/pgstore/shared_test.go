@@ -179,7 +179,7 @@ func TestOneSharerFails(t *testing.T) {
 }
 
 // While somebody has locked the table of one read model, the others go on.
-func TestBlockedSharerHoldsNobodyUp(t *testing.T) {
+func TestBlockedSharerDoesNotBlockOthers(t *testing.T) {
 	s := newSharers(t, 2)
 	if err := errors.Join(s.together("first", "1", "1")...); err != nil {
 		t.Fatal(err)

@@ -182,8 +182,8 @@ func TestPointersAreStoredWithTheBatch(t *testing.T) {
 	}
 }
 
-func TestRefusedDataIsFoundAndBlamed(t *testing.T) {
-	for _, word := range []string{"bad", "panic", "refuse", "nul\x00"} {
+func TestTheEventWithRejectedDataIsFound(t *testing.T) {
+	for _, word := range []string{"bad", "panic", "reject", "nul\x00"} {
 		t.Run(strings.TrimRight(word, "\x00"), func(t *testing.T) {
 			store, sink := open(t, words{})
 			s := session(t, sink)
@@ -255,7 +255,7 @@ func TestServerTroubleIsUnavailableNotPoison(t *testing.T) {
 	err := session(t, sink).Apply(t.Context(), batch(0, 5, ev("a", 1, "one")))
 	var p *runner.RejectionError
 	if err == nil || errors.As(err, &p) {
-		t.Errorf("a missing table: %v; it must neither pass nor park", err)
+		t.Errorf("a missing table: %v; it must neither pass nor dead-letter", err)
 	}
 }
 

@@ -97,7 +97,7 @@ func TestVersionIsFilledBesideAndSwitchedToWhenItHasCaughtUp(t *testing.T) {
 	apply(t, old, batch(0, 2000, ev("a", 1, "one")))
 	n, s := begin(t, v)
 	if again, began, err := v.Begin(t.Context()); err != nil || began || again.Number != n {
-		t.Errorf("asking twice: %+v, %v, %v", again, began, err)
+		t.Errorf("requesting twice: %+v, %v, %v", again, began, err)
 	}
 
 	apply(t, s, batch(0, 500, ev("a", 1, "one"), ev("b", 1, "more")))

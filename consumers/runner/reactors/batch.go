@@ -18,12 +18,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// maxCommandBytes is the maximum size of a command's body in bytes: what Kafka's clients and brokers accept by default,
-// less headers.
+// maxCommandBytes is the maximum size of a command's body. It is the default limit of Kafka's clients and brokers,
+// minus room for the headers.
 const maxCommandBytes = 900 << 10
 
-// transaction has the state of one transaction: what it has sent, and how it changes the parked events once it is
-// committed.
+// transaction is the state of one Kafka transaction: the records that it has sent, and the changes to the dead letters
+// that take effect when it is committed.
 type transaction struct {
 	changes          map[*assignment]*change
 	events, commands int
@@ -36,22 +36,22 @@ type transaction struct {
 	}
 }
 
-// change is how a transaction changes the parked events of a partition.
+// change is how a transaction changes the dead letters of a partition.
 type change struct {
 	put    []pointer
 	remove []int64
 	unmark []event.StreamKey
-	// newlyBlocked are the streams that this transaction parks, with the offset from which they are parked.
+	// newlyBlocked are the streams that this transaction dead-letters, with the offset of their first dead letter.
 	newlyBlocked map[event.StreamKey]int64
 }
 
 func newTransaction() *transaction { return &transaction{changes: map[*assignment]*change{}} }
 
-func (s *transaction) change(st *assignment) *change {
-	c := s.changes[st]
+func (tx *transaction) change(assigned *assignment) *change {
+	c := tx.changes[assigned]
 	if c == nil {
 		c = &change{newlyBlocked: map[event.StreamKey]int64{}}
-		s.changes[st] = c
+		tx.changes[assigned] = c
 	}
 
 	return c
@@ -59,13 +59,13 @@ func (s *transaction) change(st *assignment) *change {
 
 // processBatch processes the polled events in one transaction.
 func (t *transactor) processBatch(ctx context.Context, fetches kgo.Fetches) error {
-	gone := false
+	revoked := false
 	var err error
 	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
-		st := t.reactor.assignments.get(topicPartition{f.Topic, f.Partition})
-		gone = gone || st == nil
-		if !gone && st.stale && err == nil {
-			err = t.catchUp(ctx, st, nil)
+		assigned := t.reactor.assignments.get(topicPartition{f.Topic, f.Partition})
+		revoked = revoked || assigned == nil
+		if !revoked && assigned.stale && err == nil {
+			err = t.catchUp(ctx, assigned, nil)
 		}
 	})
 	if err != nil {
@@ -76,42 +76,41 @@ func (t *transactor) processBatch(ctx context.Context, fetches kgo.Fetches) erro
 		return fmt.Errorf("%w: begin a transaction: %w", event.ErrUnavailable, err)
 	}
 
-	s := newTransaction()
-	if gone { // a partition was revoked after it was polled
-		return t.end(ctx, s, fmt.Errorf("%w: a partition was revoked", event.ErrFenced))
+	tx := newTransaction()
+	if revoked { // a partition was revoked after it was polled
+		return t.end(ctx, tx, fmt.Errorf("%w: a partition was revoked", event.ErrFenced))
 	}
 
 	for it := fetches.RecordIter(); !it.Done(); {
 		rec := it.Next()
-		if st := t.reactor.assignments.get(topicPartition{rec.Topic, rec.Partition}); st != nil {
-			if err := t.processEvent(s, st, rec); err != nil {
-				return t.end(ctx, s, err)
-			}
-
-			continue
+		assigned := t.reactor.assignments.get(topicPartition{rec.Topic, rec.Partition})
+		if assigned == nil {
+			return t.end(ctx, tx, fmt.Errorf("%w: a partition was revoked", event.ErrFenced))
 		}
 
-		return t.end(ctx, s, fmt.Errorf("%w: a partition was revoked", event.ErrFenced))
+		if err := t.processEvent(tx, assigned, rec); err != nil {
+			return t.end(ctx, tx, err)
+		}
 	}
 
-	return t.end(ctx, s, t.flush(ctx, s))
+	return t.end(ctx, tx, t.flush(ctx, tx))
 }
 
-// processEvent reacts to an event, or parks it. An error aborts the transaction.
-func (t *transactor) processEvent(s *transaction, st *assignment, rec *kgo.Record) error {
+// processEvent reacts to an event, or dead-letters it. An error aborts the transaction.
+func (t *transactor) processEvent(tx *transaction, assigned *assignment, rec *kgo.Record) error {
 	var e event.Recorded
-	if wanted, err := t.parseIfWanted(st, rec, &e); err != nil || !wanted {
+	if wanted, err := t.parseIfWanted(assigned, rec, &e); err != nil || !wanted {
 		return err
 	}
 
 	t.awaited = t.awaited || e.Awaited
-	c := s.change(st)
-	ptr, known := st.deadLetters.at(rec.Offset)
+	c := tx.change(assigned)
+	ptr, known := assigned.deadLetters.at(rec.Offset)
 	switch {
 	case known && ptr.Stream == e.Key() && ptr.version == e.Version:
-		return nil // parked by a transaction that seemed to be aborted
+		return nil // dead-lettered by a transaction that seemed to be aborted
 	case known: // the pointer is from a lost log, and would hide this event if it stayed
-		st.deadLetters.remove(rec.Offset)
+		assigned.deadLetters.remove(rec.Offset)
 		defer func() {
 			if len(c.put) == 0 || c.put[len(c.put)-1].Offset != rec.Offset {
 				c.remove = append(c.remove, rec.Offset)
@@ -119,14 +118,14 @@ func (t *transactor) processEvent(s *transaction, st *assignment, rec *kgo.Recor
 		}()
 	}
 
-	first, held := c.newlyBlocked[e.Key()]
-	if !held {
-		first, held = st.deadLetters.firstOffset(e.Key())
+	first, blocked := c.newlyBlocked[e.Key()]
+	if !blocked {
+		first, blocked = assigned.deadLetters.firstOffset(e.Key())
 	}
 
-	if held {
+	if blocked {
 		c.put = append(c.put, blockedPointer(e.Key(), e.Offset, e.Version, first))
-		s.deadLettered++
+		tx.deadLettered++
 		return nil
 	}
 
@@ -134,39 +133,39 @@ func (t *transactor) processEvent(s *transaction, st *assignment, rec *kgo.Recor
 	if err != nil {
 		c.newlyBlocked[e.Key()] = e.Offset
 		c.put = append(c.put, failedPointer(e.Key(), e.Offset, e.Version, err, 1))
-		s.deadLettered++
-		t.reactor.cfg.Logger.Error("reacting to an event failed; its stream is parked",
-			"aggregate", st.aggregate, "stream", e.Key(),
-			"partition", st.partition, "offset", e.Offset, "error", err)
+		tx.deadLettered++
+		t.reactor.cfg.Logger.Error("reacting to an event failed; its stream is dead-lettered",
+			"aggregate", assigned.aggregate, "stream", e.Key(),
+			"partition", assigned.partition, "offset", e.Offset, "error", err)
 		return nil
 	}
 
-	t.send(s, recs)
+	t.send(tx, recs)
 	return nil
 }
 
 // parseIfWanted parses an event's headers, and reports whether the reactor wants the event. An event of an unknown type
 // is an error and not skipped, because the next version of the program, which is probably being deployed, may react to
 // it.
-func (t *transactor) parseIfWanted(st *assignment, rec *kgo.Record, e *event.Recorded) (bool, error) {
+func (t *transactor) parseIfWanted(assigned *assignment, rec *kgo.Record, e *event.Recorded) (bool, error) {
 	if rec.Attrs.IsControl() {
 		return false, nil
 	}
 
-	if err := record.ParseEvent(rec, st.aggregate, &t.names, &e.Envelope); err != nil {
+	if err := record.ParseEvent(rec, assigned.aggregate, &t.names, &e.Envelope); err != nil {
 		t.reactor.mu.Lock()
 		t.reactor.mu.status.Foreign++
 		t.reactor.mu.Unlock()
 		return false, nil
 	}
 
-	if !t.reactor.knownTypes[st.aggregate][e.Type] {
+	if !t.reactor.knownTypes[assigned.aggregate][e.Type] {
 		return false, fmt.Errorf(
 			"%w: event %s of %s at offset %d has type %s; the reactor waits for a program that has the type",
-			event.ErrUnknownType, e.ID(), st.aggregate, e.Offset, e.Type)
+			event.ErrUnknownType, e.ID(), assigned.aggregate, e.Offset, e.Type)
 	}
 
-	return t.reactor.wants[st.aggregate][e.Type], nil
+	return t.reactor.wants[assigned.aggregate][e.Type], nil
 }
 
 // outgoing is a signed command with its body.
@@ -181,7 +180,8 @@ func (o *outgoing) record(enc *record.Encoder, prefix string, partitions map[str
 		topology.PartitionOf(o.body.To.RecordKey(), partitions[o.body.To.Log()]), o.body.ContentType, o.body.Data)
 }
 
-// commandRecords returns the records of the commands that an event causes; unless only is nil, of those with these IDs.
+// commandRecords returns the records of the commands that an event causes. If only is not nil, it selects the commands
+// by ID.
 func (t *transactor) commandRecords(e *event.Recorded, only []string) ([]*kgo.Record, error) {
 	caused, err := t.reactor.deriveCommands(e)
 	caused = slices.DeleteFunc(caused, func(o outgoing) bool { return only != nil && !slices.Contains(only, o.ID) })
@@ -256,46 +256,51 @@ func (r *Reactor) react(e *event.Recorded) (caused []Command, err error) {
 	stream := e.Address()
 	version := e.Version
 	typ := e.Type
-	defer time.AfterFunc(transactionTimeout, func() {
-		why := fmt.Sprintf("the reaction to event %s (%s) does not return, and all other events wait",
+	watchdog := time.AfterFunc(transactionTimeout, func() {
+		message := fmt.Sprintf("the reaction to event %s (%s) does not return, and all other events wait",
 			stream.Origin(version), typ)
-		r.cfg.Logger.Error(why)
-		r.recordFailure(errors.New(why))
-	}).Stop()
+		r.cfg.Logger.Error(message)
+		r.recordFailure(errors.New(message))
+	})
+	defer watchdog.Stop()
 	defer func() {
-		if why := recover(); why != nil {
+		if value := recover(); value != nil {
 			caused = nil
-			err = fmt.Errorf("the reaction panicked: %v", why)
-			r.cfg.Logger.Error("the reaction panicked", "event", e.ID(), "type", e.Type, "panic", fmt.Sprint(why),
+			err = fmt.Errorf("the reaction panicked: %v", value)
+			r.cfg.Logger.Error("the reaction panicked", "event", e.ID(), "type", e.Type, "panic", fmt.Sprint(value),
 				"stack", string(debug.Stack()))
 		}
 	}()
-	// nil: it is retired
-	if e.Body, err = r.cfg.Aggregates[stream.Log()].DecodeEvent(&e.Envelope); err != nil || e.Body == nil {
+
+	e.Body, err = r.cfg.Aggregates[stream.Log()].DecodeEvent(&e.Envelope)
+	if err != nil {
 		return nil, err
+	}
+	if e.Body == nil { // the event type is retired
+		return nil, nil
 	}
 
 	return r.cfg.React(e)
 }
 
 // send produces the commands of an event.
-func (t *transactor) send(s *transaction, recs []*kgo.Record) {
+func (t *transactor) send(tx *transaction, recs []*kgo.Record) {
 	if len(recs) > 0 {
-		s.events++
+		tx.events++
 	}
 
-	s.commands += len(recs)
+	tx.commands += len(recs)
 	for _, rec := range recs {
-		t.produce(s, rec)
+		t.produce(tx, rec)
 	}
 }
 
 // awaitRecords waits until the result of every record is known. After an error, the records are still in use.
-func (s *transaction) awaitRecords(ctx context.Context) error {
+func (tx *transaction) awaitRecords(ctx context.Context) error {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		s.sent.Wait()
+		tx.sent.Wait()
 	}()
 	select {
 	case <-done:
@@ -306,70 +311,70 @@ func (s *transaction) awaitRecords(ctx context.Context) error {
 	}
 }
 
-func (t *transactor) produce(s *transaction, rec *kgo.Record) {
-	s.sent.Add(1)
+func (t *transactor) produce(tx *transaction, rec *kgo.Record) {
+	tx.sent.Add(1)
 	t.session.Produce(context.Background(), rec, func(_ *kgo.Record, err error) {
-		defer s.sent.Done()
+		defer tx.sent.Done()
 		if err != nil {
-			s.failed.Lock()
-			s.failed.err = errors.Join(s.failed.err, err)
-			s.failed.Unlock()
+			tx.failed.Lock()
+			tx.failed.err = errors.Join(tx.failed.err, err)
+			tx.failed.Unlock()
 		}
 	})
 }
 
-// flush sends the changes of parked events, and waits for the result of every record, because a commit would include
+// flush sends the changes of dead letters, and waits for the result of every record, because a commit would include
 // the records that succeeded even if others failed.
-func (t *transactor) flush(ctx context.Context, s *transaction) error {
+func (t *transactor) flush(ctx context.Context, tx *transaction) error {
 	var err error
-	for st, c := range s.changes {
+	for assigned, c := range tx.changes {
 		for i := range c.put {
-			rec, perr := st.deadLetterPartition.put(t.reactor.cfg.Name, &c.put[i])
-			if perr != nil {
-				err = errors.Join(err, perr)
+			rec, encodeErr := assigned.deadLetterPartition.put(t.reactor.cfg.Name, &c.put[i])
+			if encodeErr != nil {
+				err = errors.Join(err, encodeErr)
 				continue
 			}
 
-			t.produce(s, rec)
+			t.produce(tx, rec)
 		}
 
 		for _, offset := range c.remove {
-			t.produce(s, st.deadLetterPartition.record(pointerKey(t.reactor.cfg.Name, offset), nil))
+			t.produce(tx, assigned.deadLetterPartition.record(pointerKey(t.reactor.cfg.Name, offset), nil))
 		}
 
 		for _, stream := range c.unmark {
-			t.produce(s, st.deadLetterPartition.record(markKey(t.reactor.cfg.Name, stream), nil))
+			t.produce(tx, assigned.deadLetterPartition.record(markKey(t.reactor.cfg.Name, stream), nil))
 		}
 	}
 
 	ending, cancel := txn.WithGracePeriod(ctx, endGrace)
 	defer cancel()
-	if serr := s.awaitRecords(ending); serr != nil {
-		return serr
+	if waitErr := tx.awaitRecords(ending); waitErr != nil {
+		return waitErr
 	}
-	if s.failed.err != nil {
-		err = errors.Join(err, fmt.Errorf("%w: send commands: %w", event.ErrUnavailable, s.failed.err))
+	if tx.failed.err != nil {
+		err = errors.Join(err, fmt.Errorf("%w: send commands: %w", event.ErrUnavailable, tx.failed.err))
 	}
 
 	return err
 }
 
-// end commits the transaction, or aborts it if err is not nil. After a commit, it updates the parked events in
+// end commits the transaction, or aborts it if err is not nil. After a commit, it updates the dead letters in
 // memory. An error ends the session.
-func (t *transactor) end(ctx context.Context, s *transaction, err error) error {
+func (t *transactor) end(ctx context.Context, tx *transaction, err error) error {
 	// A canceled end would leave the outcome unknown, so the end of ctx does not cancel it immediately.
 	ending, cancel := txn.WithGracePeriod(ctx, endGrace)
 	defer cancel()
-	if err := s.awaitRecords(ending); err != nil {
+	if err := tx.awaitRecords(ending); err != nil {
 		return err
 	}
 	if err != nil && !errors.Is(err, event.ErrFenced) {
 		t.reactor.cfg.Logger.Warn("a transaction is aborted", "error", err)
 	}
 
-	// then the brokers have aborted it, but the client would retry forever
-	ending, late := context.WithTimeout(ending, transactionTimeout)
-	defer late()
+	// After the timeout, the brokers have aborted the transaction, but the client would retry forever.
+	ending, cancelTimeout := context.WithTimeout(ending, transactionTimeout)
+	defer cancelTimeout()
 	committed, endErr := t.session.End(ending, kgo.TransactionEndTry(err == nil))
 	t.enc.Reset()
 	t.committed = committed && endErr == nil
@@ -379,31 +384,31 @@ func (t *transactor) end(ctx context.Context, s *transaction, err error) error {
 		return fmt.Errorf("%w: end a transaction: %w", event.ErrOutcomeUnknown, endErr)
 	case err != nil && !errors.Is(err, event.ErrFenced):
 		return err
-	case !committed: // as far as is known, because of a rebalance; the events are read again
-		for _, st := range t.reactor.assignments.all() {
-			st.stale = true
+	case !committed: // probably aborted because of a rebalance; the events will be read again
+		for _, assigned := range t.reactor.assignments.all() {
+			assigned.stale = true
 		}
 
 		return nil
 	}
 
-	for st, c := range s.changes {
+	for assigned, c := range tx.changes {
 		for _, ptr := range c.put {
-			st.deadLetters.put(ptr)
+			assigned.deadLetters.put(ptr)
 		}
 
 		for _, offset := range c.remove {
-			st.deadLetters.remove(offset)
+			assigned.deadLetters.remove(offset)
 		}
 
 		for _, stream := range c.unmark {
-			delete(st.deadLetters.marks, stream)
+			delete(assigned.deadLetters.marks, stream)
 		}
 
-		st.updateStreamCount()
+		assigned.updateStreamCount()
 	}
 
-	t.reactor.recordCommit(s)
+	t.reactor.recordCommit(tx)
 	return nil
 }
 
@@ -412,19 +417,22 @@ func (r *Reactor) clearFailure() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.status.Joined {
-		r.mu.status.Reason, r.mu.failing = "", time.Time{}
+		r.mu.status.Reason = ""
+		r.mu.failingSince = time.Time{}
 	}
 }
 
-func (r *Reactor) recordCommit(s *transaction) {
+// recordCommit adds a committed transaction to the status, and clears the last error.
+func (r *Reactor) recordCommit(tx *transaction) {
 	r.mu.Lock()
-	r.mu.status.Events += int64(s.events)
-	r.mu.status.Commands += int64(s.commands)
-	r.mu.status.DeadLetteredEvents += int64(s.deadLettered)
+	r.mu.status.Events += int64(tx.events)
+	r.mu.status.Commands += int64(tx.commands)
+	r.mu.status.DeadLetteredEvents += int64(tx.deadLettered)
 	r.mu.status.Transactions++
-	r.mu.status.Reason, r.mu.failing = "", time.Time{}
+	r.mu.status.Reason = ""
+	r.mu.failingSince = time.Time{}
 	r.mu.Unlock()
-	if s.deadLettered > 0 && r.cfg.OnDeadLetters != nil {
-		r.cfg.OnDeadLetters(s.deadLettered)
+	if tx.deadLettered > 0 && r.cfg.OnDeadLetters != nil {
+		r.cfg.OnDeadLetters(tx.deadLettered)
 	}
 }

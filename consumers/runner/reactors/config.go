@@ -24,7 +24,7 @@ const ServiceName = event.Reactors
 
 // Command is a command that an event causes.
 type Command struct {
-	// To is its stream.
+	// To is the stream that receives the command.
 	To event.Address
 	// Type is the wire name, such as "customer.v1.RecordPurchase". Data is the body, encoded as ContentType.
 	Type        string
@@ -34,7 +34,7 @@ type Command struct {
 
 // Reaction returns the commands that an event causes, if any. It must be a pure function of the event, because the
 // commands' IDs depend on their order. If it returns an error or panics, the event and the later events of its stream
-// are parked.
+// are dead-lettered.
 type Reaction func(*event.Recorded) ([]Command, error)
 
 // Config configures a reactor. Name, Client, Aggregates, Wants, Targets and React are required.
@@ -44,7 +44,7 @@ type Config struct {
 	Name string
 	// Prefix starts the names of the topics and the group; empty means topology.DefaultPrefix.
 	Prefix string
-	// Client are options of the Kafka client: seed brokers, TLS, SASL, hooks.
+	// Client contains the options of the Kafka client: seed brokers, TLS, SASL, hooks.
 	Client []kgo.Opt
 	// Instance distinguishes this member from others of the same reactor. The transactional ID is <group>-<instance>;
 	// members that share it fence each other. Required by Run.
@@ -62,8 +62,8 @@ type Config struct {
 	// First is used if From is not set and the reactor has no committed offsets at all, because it is new to a running
 	// system. Expired offsets look the same. First is ignored if the log was ever recovered.
 	First reactor.From
-	// MaxReactions (default 1,000) is how many reactors in a row may lead to an event before it is parked instead of
-	// causing more commands. It ends loops of reactors that trigger each other.
+	// MaxReactions (default 1,000) is how many reactors in a row may lead to an event before it is dead-lettered
+	// instead of causing more commands. It ends loops of reactors that trigger each other.
 	MaxReactions int
 	// BatchRecords (default 1,000) is the maximum number of events in a transaction.
 	BatchRecords int
@@ -73,19 +73,19 @@ type Config struct {
 	RetryMin, RetryMax time.Duration
 	// UnreadyAfter (default 30 s) is how long the reactor may fail before it reports that it is not ready.
 	UnreadyAfter time.Duration
-	// DeadLetterPollInterval (default 1 s) is how often the reactor looks for operators' marks while any event is
-	// parked.
+	// DeadLetterPollInterval (default 1 s) is how often the reactor reads operators' marks while it has dead letters.
 	DeadLetterPollInterval time.Duration
 	// LagInterval (default 15 s) is how often the lag of the consumer group is measured.
 	LagInterval time.Duration
 
-	// ResendAfter (default 5 s) is how long a parked command waits for its first retry, and how often the reactor looks
-	// for such commands. The pause doubles with each of the ten retries; after these, an operator must ask for more.
+	// ResendAfter (default 5 s) is how long a dead-lettered command waits for its first retry, and how often the
+	// reactor checks for such commands. The pause doubles with each retry. After ten retries, only an operator can
+	// retry it.
 	ResendAfter time.Duration
 	// Sign, if set, signs each command by setting its Auth, as principal.Signer does for ServiceName. If it fails,
-	// the event is parked. Without it, commands are unsigned.
+	// the event is dead-lettered. Without it, commands are unsigned.
 	Sign func(c *event.Command, contentType string, body []byte) error
-	// OnDeadLetters, if set, is called after a transaction was committed, with the number of events that it parked.
+	// OnDeadLetters, if set, is called after a commit, with the number of events that the transaction dead-lettered.
 	OnDeadLetters func(events int)
 	// Logger defaults to slog.Default().
 	Logger *slog.Logger
@@ -113,43 +113,43 @@ func (c Config) withDefaults() Config {
 var reactorName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,40}$`)
 
 func (c Config) validate() error {
-	bad := func(field string, value any, bound string) error {
-		return fmt.Errorf("%w: reactor %q: %s is %v; it must be %s", event.ErrConfig, c.Name, field, value, bound)
+	invalid := func(field string, value any, expected string) error {
+		return fmt.Errorf("%w: reactor %q: %s is %v; it must be %s", event.ErrConfig, c.Name, field, value, expected)
 	}
 	switch {
 	case !reactorName.MatchString(c.Name):
-		return bad("Name", strconv.Quote(c.Name), "lower case letters, digits and underscores")
+		return invalid("Name", strconv.Quote(c.Name), "lower case letters, digits and underscores")
 	case c.React == nil:
-		return bad("React", "nil", "set")
+		return invalid("React", "nil", "set")
 	case len(c.Wants) == 0:
-		return bad("Wants", "empty", "the event types to react to")
+		return invalid("Wants", "empty", "the event types to react to")
 	case len(c.Targets) == 0:
-		return bad("Targets", "empty", "the aggregate types that commands are sent to")
+		return invalid("Targets", "empty", "the aggregate types that commands are sent to")
 	case c.From != reactor.Unspecified && c.From != reactor.Start && c.From != reactor.End:
-		return bad("From", strconv.Quote(string(c.From)), "start or end")
+		return invalid("From", strconv.Quote(string(c.From)), "start or end")
 	case c.First != reactor.Unspecified && c.First != reactor.Start && c.First != reactor.End:
-		return bad("First", strconv.Quote(string(c.First)), "start or end")
+		return invalid("First", strconv.Quote(string(c.First)), "start or end")
 	case c.MaxReactions < 1:
-		return bad("MaxReactions", c.MaxReactions, "1 or more")
+		return invalid("MaxReactions", c.MaxReactions, "1 or more")
 	case c.BatchRecords < 1:
-		return bad("BatchRecords", c.BatchRecords, "1 or more")
+		return invalid("BatchRecords", c.BatchRecords, "1 or more")
 	case c.ResendAfter < 0:
-		return bad("ResendAfter", c.ResendAfter, "more than 0")
+		return invalid("ResendAfter", c.ResendAfter, "more than 0")
 	case c.LagInterval < 0:
-		return bad("LagInterval", c.LagInterval, "more than 0")
+		return invalid("LagInterval", c.LagInterval, "more than 0")
 	case c.DeadLetterPollInterval < 0:
-		return bad("DeadLetterPollInterval", c.DeadLetterPollInterval, "more than 0")
+		return invalid("DeadLetterPollInterval", c.DeadLetterPollInterval, "more than 0")
 	}
 
 	for name, types := range c.Wants {
 		t := c.Aggregates[name]
 		if t == nil {
-			return bad("Wants", name, "one of its Aggregates")
+			return invalid("Wants", name, "one of its Aggregates")
 		}
 
 		for _, typ := range types {
 			if !slices.Contains(t.Events, typ) {
-				return bad("Wants", typ, "an event type that "+name+" registers")
+				return invalid("Wants", typ, "an event type that "+name+" registers")
 			}
 		}
 	}

@@ -12,18 +12,18 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// deadLetterIndex has the parked events of a partition. It is the fold of the reactor's records in that partition of
-// the parked topic. It is not safe for concurrent use.
+// deadLetterIndex contains the dead letters of a partition. It is built by applying the reactor's records in the same
+// partition of the dead-letter topic. It is not safe for concurrent use.
 type deadLetterIndex struct {
 	reactor string
 	queues  map[event.StreamKey]*streamQueue
 	streams map[int64]event.StreamKey // by offset of a pointer
 	marks   map[event.StreamKey]mark
-	// next is the offset in the parked topic up to which it has been read, exclusive.
+	// next is the offset in the dead-letter topic of the next record to read.
 	next int64
 }
 
-// streamQueue has the parked events of a stream, in offset order. It is never empty.
+// streamQueue contains the dead letters of a stream, in offset order. It is never empty.
 type streamQueue []pointer
 
 func newDeadLetterIndex(reactor string) *deadLetterIndex {
@@ -35,8 +35,8 @@ func newDeadLetterIndex(reactor string) *deadLetterIndex {
 	}
 }
 
-// apply applies a record of the parked topic. Pointers are only valid in transactions, and marks only outside of them,
-// except that a transaction may remove a mark. Records of other reactors and unreadable marks are ignored. An
+// apply applies a record of the dead-letter topic. Pointers are only valid in transactions, and marks only outside of
+// them, except that a transaction may remove a mark. Records of other reactors and unreadable marks are ignored. An
 // unreadable pointer is event.ErrCorrupt, because ignoring it would lose the event.
 func (p *deadLetterIndex) apply(r *kgo.Record) error {
 	p.next = max(p.next, r.Offset+1)
@@ -62,10 +62,10 @@ func (p *deadLetterIndex) apply(r *kgo.Record) error {
 		return nil
 	}
 
-	at, err := strconv.ParseInt(offset, 10, 64)
+	eventOffset, err := strconv.ParseInt(offset, 10, 64)
 	var ptr pointer
 	if err == nil && r.Value != nil {
-		ptr, err = parsePointer(at, r.Value)
+		ptr, err = parsePointer(eventOffset, r.Value)
 	}
 
 	switch {
@@ -73,7 +73,7 @@ func (p *deadLetterIndex) apply(r *kgo.Record) error {
 		return fmt.Errorf("%w: the pointer %q at %s/%d@%d cannot be read: %w; run the version that wrote it",
 			event.ErrCorrupt, r.Key, r.Topic, r.Partition, r.Offset, err)
 	case r.Value == nil:
-		p.remove(at)
+		p.remove(eventOffset)
 	default:
 		p.put(ptr)
 	}
@@ -86,22 +86,22 @@ func (p *deadLetterIndex) put(ptr pointer) {
 		p.remove(ptr.Offset)
 	}
 
-	l := p.queues[ptr.Stream]
-	if l == nil {
-		l = &streamQueue{}
-		p.queues[ptr.Stream] = l
+	queue := p.queues[ptr.Stream]
+	if queue == nil {
+		queue = &streamQueue{}
+		p.queues[ptr.Stream] = queue
 	}
 
 	p.streams[ptr.Offset] = ptr.Stream
-	at, found := slices.BinarySearchFunc(*l, ptr.Offset, func(q pointer, o int64) int {
+	at, found := slices.BinarySearchFunc(*queue, ptr.Offset, func(q pointer, o int64) int {
 		return cmp.Compare(q.Offset, o)
 	})
 	if found {
-		(*l)[at] = ptr
+		(*queue)[at] = ptr
 		return
 	}
 
-	*l = slices.Insert(*l, at, ptr)
+	*queue = slices.Insert(*queue, at, ptr)
 }
 
 func (p *deadLetterIndex) remove(offset int64) {
@@ -111,50 +111,50 @@ func (p *deadLetterIndex) remove(offset int64) {
 	}
 
 	delete(p.streams, offset)
-	l := p.queues[stream]
-	*l = slices.DeleteFunc(*l, func(q pointer) bool { return q.Offset == offset })
-	if len(*l) == 0 {
+	queue := p.queues[stream]
+	*queue = slices.DeleteFunc(*queue, func(q pointer) bool { return q.Offset == offset })
+	if len(*queue) == 0 {
 		delete(p.queues, stream)
 	}
 }
 
 // at returns the pointer to an offset.
 func (p *deadLetterIndex) at(offset int64) (pointer, bool) {
-	l := p.queues[p.streams[offset]]
-	if l == nil {
+	queue := p.queues[p.streams[offset]]
+	if queue == nil {
 		return pointer{}, false
 	}
 
-	i, ok := slices.BinarySearchFunc(*l, offset, func(q pointer, o int64) int { return cmp.Compare(q.Offset, o) })
+	i, ok := slices.BinarySearchFunc(*queue, offset, func(q pointer, o int64) int { return cmp.Compare(q.Offset, o) })
 	if !ok {
 		return pointer{}, false
 	}
 
-	return (*l)[i], true
+	return (*queue)[i], true
 }
 
-// firstOffset reports whether the stream is parked, and returns the offset of its first parked event.
+// firstOffset reports whether the stream is dead-lettered, and returns the offset of its first dead letter.
 func (p *deadLetterIndex) firstOffset(stream event.StreamKey) (first int64, held bool) {
-	if l := p.queues[stream]; l != nil {
-		return (*l)[0].Offset, true
+	if queue := p.queues[stream]; queue != nil {
+		return (*queue)[0].Offset, true
 	}
 
 	return 0, false
 }
 
-// requestedAction returns the action that an operator has requested for the stream; empty if there is none. A mark is
+// requestedAction returns the action that an operator has requested for the stream, or "" if there is none. A mark is
 // only valid for the event that it was made for, and until the next attempt.
 func (p *deadLetterIndex) requestedAction(stream event.StreamKey) action {
-	l := p.queues[stream]
-	if l == nil {
+	queue := p.queues[stream]
+	if queue == nil {
 		return ""
 	}
 
-	first := (*l)[0]
+	first := (*queue)[0]
 	if m, ok := p.marks[stream]; ok && m.offset == first.Offset && m.attempts == first.Attempts {
 		return m.action
 	}
-	if slices.ContainsFunc(*l, func(q pointer) bool { return q.Retry }) {
+	if slices.ContainsFunc(*queue, func(q pointer) bool { return q.Retry }) {
 		return retry
 	}
 
@@ -162,14 +162,14 @@ func (p *deadLetterIndex) requestedAction(stream event.StreamKey) action {
 }
 
 // due returns up to limit pointers, in offset order, of the streams for which an operator has requested an action. To
-// keep the order, it returns the first pointers of each stream. If the action is drop, the very first one has Dropped
-// set.
+// keep the order, it returns the first pointers of each stream. If the action is drop, the stream's first pointer has
+// Dropped set.
 func (p *deadLetterIndex) due(limit int) []pointer {
 	var out []pointer
-	for stream, l := range p.queues {
+	for stream, queue := range p.queues {
 		if a := p.requestedAction(stream); a != "" {
 			at := len(out)
-			out = append(out, *l...)
+			out = append(out, *queue...)
 			out[at].Dropped = a == drop
 		}
 	}
@@ -181,10 +181,10 @@ func (p *deadLetterIndex) due(limit int) []pointer {
 // list returns all pointers for operators, in offset order, with Retry or Dropped set as requested.
 func (p *deadLetterIndex) list() []pointer {
 	var out []pointer
-	for stream, l := range p.queues {
+	for stream, queue := range p.queues {
 		a := p.requestedAction(stream)
-		for i, ptr := range *l {
-			ptr.Retry = a == retry || a == drop && i > 0
+		for i, ptr := range *queue {
+			ptr.Retry = a == retry || (a == drop && i > 0)
 			ptr.Dropped = a == drop && i == 0
 			out = append(out, ptr)
 		}

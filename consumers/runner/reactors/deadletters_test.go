@@ -39,13 +39,13 @@ func inPartition(partition, of int32, n int) string {
 	}
 }
 
-// refusing returns the configuration of purchases with a reaction that first calls refuse, which may return an error
+// rejecting returns the configuration of purchases with a reaction that first calls reject, which may return an error
 // or panic.
-func refusing(cfg reactors.Config, refuse func(customer string) error) reactors.Config {
+func rejecting(cfg reactors.Config, reject func(customer string) error) reactors.Config {
 	react := cfg.React
 	cfg.React = func(e *event.Recorded) ([]reactors.Command, error) {
 		if p, ok := e.Body.(*orderv1.OrderPaid); ok {
-			if err := refuse(p.GetCustomer()); err != nil {
+			if err := reject(p.GetCustomer()); err != nil {
 				return nil, err
 			}
 		}
@@ -75,7 +75,7 @@ func sent(t *testing.T, log *logtest.Log, want ...string) {
 	}
 }
 
-func parked(t *testing.T, r *reactors.Reactor) []reactors.DeadLetter {
+func listDeadLetters(t *testing.T, r *reactors.Reactor) []reactors.DeadLetter {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
@@ -99,10 +99,10 @@ func pointers(list []reactors.DeadLetter) (out []string) {
 	return out
 }
 
-func hasParked(t *testing.T, r *reactors.Reactor, want ...string) {
+func assertDeadLetters(t *testing.T, r *reactors.Reactor, want ...string) {
 	t.Helper()
-	if got := pointers(parked(t, r)); !slices.Equal(got, want) {
-		t.Errorf("parked: %q, want %q", got, want)
+	if got := pointers(listDeadLetters(t, r)); !slices.Equal(got, want) {
+		t.Errorf("dead-lettered: %q, want %q", got, want)
 	}
 }
 
@@ -114,7 +114,7 @@ func mustMark(t *testing.T, n int, f func(context.Context, string, event.StreamK
 	}
 }
 
-func TestAPoisonEventParksItsStreamAndNothingElse(t *testing.T) {
+func TestAPoisonEventDeadLettersItsStreamAndNothingElse(t *testing.T) {
 	panics := func(customer string) error {
 		if customer == "c-bad" {
 			panic("out of range")
@@ -122,7 +122,7 @@ func TestAPoisonEventParksItsStreamAndNothingElse(t *testing.T) {
 
 		return nil
 	}
-	refuses := func(customer string) error {
+	rejects := func(customer string) error {
 		if customer == "c-bad" {
 			return errors.New("no such customer")
 		}
@@ -131,7 +131,7 @@ func TestAPoisonEventParksItsStreamAndNothingElse(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		bad    func(stream string) logtest.Command
-		refuse func(string) error
+		reject func(string) error
 		reason string
 	}{
 		"undecodable": {
@@ -139,8 +139,8 @@ func TestAPoisonEventParksItsStreamAndNothingElse(t *testing.T) {
 			func(string) error { return nil },
 			"undecodable",
 		},
-		"panics":  {func(s string) logtest.Command { return paid(s, "c-bad") }, panics, "out of range"},
-		"refused": {func(s string) logtest.Command { return paid(s, "c-bad") }, refuses, "no such customer"},
+		"panics":   {func(s string) logtest.Command { return paid(s, "c-bad") }, panics, "out of range"},
+		"rejected": {func(s string) logtest.Command { return paid(s, "c-bad") }, rejects, "no such customer"},
 		"no stream": {
 			func(s string) logtest.Command { return paid(s, "no stream") },
 			func(string) error { return nil },
@@ -154,25 +154,27 @@ func TestAPoisonEventParksItsStreamAndNothingElse(t *testing.T) {
 			log.Append(t, "order", paid(bad, "c-1"), paid(good, "c-2"), c.bad(bad), paid(bad, "c-4"),
 				logtest.One(bad, &orderv1.OrderPlaced{Customer: "x"}), paid(good, "c-5"))
 			var told atomic.Int32
-			cfg := refusing(config(t, log), c.refuse)
+			cfg := rejecting(config(t, log), c.reject)
 			cfg.From = reactor.Start
 			cfg.OnDeadLetters = func(n int) { told.Add(int32(n)) }
 			r, stop := start(t, cfg)
-			logtest.Until(t, "the stream is parked", func() bool { return r.Status().DeadLettered == 1 })
+			logtest.Until(t, "the stream is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
 			log.Append(t, "order", paid(bad, "c-7"), paid(good, "c-6"))
 			logtest.Until(t, "what follows is reacted to", func() bool { return r.Status().Commands == 4 })
 			if ok, why := r.Ready(); !ok {
 				t.Errorf("not ready: %s", why)
 			}
+
 			if told.Load() != 3 || r.Status().DeadLetteredEvents != 3 {
-				t.Errorf("told of %d parked events, counted %d; want 3", told.Load(), r.Status().DeadLetteredEvents)
+				t.Errorf("told of %d dead-lettered events, counted %d; want 3",
+					told.Load(), r.Status().DeadLetteredEvents)
 			}
 
 			stop()
 			sent(t, log, "c-1", "c-2", "c-5", "c-6")
-			// The OrderPlaced event in between is not wanted, so it is not parked.
-			hasParked(t, r, bad+"@2 attempts 1", bad+"@3 attempts 0", bad+"@7 attempts 0")
-			list := parked(t, r)
+			// The OrderPlaced event in between is not wanted, so it is not dead-lettered.
+			assertDeadLetters(t, r, bad+"@2 attempts 1", bad+"@3 attempts 0", bad+"@7 attempts 0")
+			list := listDeadLetters(t, r)
 			if !strings.Contains(list[0].Reason, c.reason) || list[1].Reason != "behind the event at offset 2" ||
 				list[0].DeadLetteredAt.IsZero() {
 				t.Errorf("reasons: %+v", list)
@@ -189,7 +191,7 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 	var broken atomic.Bool
 	broken.Store(true)
 	var tried atomic.Int32
-	cfg := refusing(config(t, log), func(string) error {
+	cfg := rejecting(config(t, log), func(string) error {
 		if broken.Load() {
 			tried.Add(1)
 			return errors.New("not yet")
@@ -200,13 +202,13 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 	cfg.From = reactor.Start
 	events := log.Append(t, "order", paid(stream, "c-1"), paid(stream, "c-1"), paid(stream, "c-1"))
 	r, stop := start(t, cfg)
-	logtest.Until(t, "parked", func() bool { return r.Status().DeadLettered == 1 })
+	logtest.Until(t, "dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
 
-	// With the old code, the events are parked again after a single retry.
+	// With the old code, the events are dead-lettered again after a single retry.
 	mustMark(t, 3, r.Retry, stream)
-	logtest.Until(t, "tried again", func() bool { return tried.Load() == 2 && parked(t, r)[0].Attempts == 2 })
-	hasParked(t, r, stream+"@0 attempts 2", stream+"@1 attempts 0", stream+"@2 attempts 0")
-	for _, p := range parked(t, r) {
+	logtest.Until(t, "tried again", func() bool { return tried.Load() == 2 && listDeadLetters(t, r)[0].Attempts == 2 })
+	assertDeadLetters(t, r, stream+"@0 attempts 2", stream+"@1 attempts 0", stream+"@2 attempts 0")
+	for _, p := range listDeadLetters(t, r) {
 		if p.Retry {
 			t.Errorf("still marked: %+v", p)
 		}
@@ -214,24 +216,24 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 
 	stop()
 
-	// After a restart with code that works, nothing is retried automatically, and new events are parked, too.
+	// After a restart with code that works, nothing is retried automatically, and new events are dead-lettered, too.
 	broken.Store(false)
 	log.Append(t, "order", paid(other, "c-2"), paid(stream, "c-1"))
 	r, stop = start(t, cfg)
 	logtest.Until(t, "the other stream is reacted to", func() bool { return r.Status().Commands == 1 })
 	if r.Status().DeadLettered != 1 {
-		t.Errorf("%d streams are parked after a restart", r.Status().DeadLettered)
+		t.Errorf("%d streams are dead-lettered after a restart", r.Status().DeadLettered)
 	}
 
 	if n, err := r.Retry(t.Context(), "", ""); n != 4 || err != nil { // all there are
 		t.Fatal(n, err)
 	}
 
-	logtest.Until(t, "nothing is parked", func() bool { return r.Status().DeadLettered == 0 })
+	logtest.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
 	log.Append(t, "order", paid(stream, "c-1"))
 	logtest.Until(t, "the stream flows again", func() bool { return r.Status().Commands == 6 })
 	stop()
-	hasParked(t, r)
+	assertDeadLetters(t, r)
 	var got []string
 	for _, rec := range commands(t, log) {
 		if string(rec.Key) == "c-1" {
@@ -252,7 +254,7 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 		t.Errorf("commands because of %v, want %v", got, want)
 	}
 	if ids(commands(t, log))[reactors.CommandID("purchases", &events[0], 0)] != 1 {
-		t.Error("the ID of a parked event's command is another one")
+		t.Error("the ID of a dead-lettered event's command is another one")
 	}
 
 	if n, err := r.Retry(t.Context(), "order", event.StreamKey(stream)); n != 0 || err != nil {
@@ -264,7 +266,7 @@ func TestDropGivesUpOneEvent(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
 	stream := inPartition(0, 2, 0)
 	log.Append(t, "order", paid(stream, "c-bad"), paid(stream, "c-2"), paid(stream, "c-bad"), paid(stream, "c-4"))
-	cfg := refusing(config(t, log), func(customer string) error {
+	cfg := rejecting(config(t, log), func(customer string) error {
 		if customer == "c-bad" {
 			return errors.New("never")
 		}
@@ -273,28 +275,28 @@ func TestDropGivesUpOneEvent(t *testing.T) {
 	})
 	cfg.From = reactor.Start
 	r, stop := start(t, cfg)
-	logtest.Until(t, "parked", func() bool { return r.Status().DeadLettered == 1 })
+	logtest.Until(t, "dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
 	stop()
 
 	// Two operators drop the same event while the reactor is not running. Only one event is dropped.
 	mustMark(t, 1, r.Drop, stream)
 	mustMark(t, 1, r.Drop, stream)
 	mustMark(t, 3, r.Retry, stream) // does not restore it
-	if list := parked(t, r); len(list) != 4 || !list[0].Dropped || list[1].Dropped || !list[1].Retry {
+	if list := listDeadLetters(t, r); len(list) != 4 || !list[0].Dropped || list[1].Dropped || !list[1].Retry {
 		t.Errorf("after the mark: %+v", list)
 	}
 
 	r, stop = start(t, cfg)
-	logtest.Until(t, "the next bad one parks it", func() bool {
-		return slices.Contains(pointers(parked(t, r)), stream+"@2 attempts 1")
+	logtest.Until(t, "the next bad one dead-letters it", func() bool {
+		return slices.Contains(pointers(listDeadLetters(t, r)), stream+"@2 attempts 1")
 	})
-	hasParked(t, r, stream+"@2 attempts 1", stream+"@3 attempts 0")
+	assertDeadLetters(t, r, stream+"@2 attempts 1", stream+"@3 attempts 0")
 	sent(t, log, "c-2")
 	mustMark(t, 1, r.Drop, stream)
-	logtest.Until(t, "nothing is parked", func() bool { return r.Status().DeadLettered == 0 })
+	logtest.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
 	stop()
 	sent(t, log, "c-2", "c-4")
-	hasParked(t, r)
+	assertDeadLetters(t, r)
 	if _, err := r.Drop(t.Context(), "", ""); !errors.Is(err, event.ErrInvalid) {
 		t.Errorf("drop of everything: %v", err)
 	}
@@ -306,7 +308,7 @@ func TestWhatIsNoMarkDoesNothing(t *testing.T) {
 	stream := inPartition(0, 2, 0)
 	other := inPartition(0, 2, 1)
 	var tried atomic.Int32
-	cfg := refusing(config(t, log), func(customer string) error {
+	cfg := rejecting(config(t, log), func(customer string) error {
 		if customer == "c-bad" {
 			tried.Add(1)
 			return errors.New("never")
@@ -317,13 +319,13 @@ func TestWhatIsNoMarkDoesNothing(t *testing.T) {
 	cfg.From = reactor.Start
 	log.Append(t, "order", paid(stream, "c-bad"))
 	r, stop := start(t, cfg)
-	logtest.Until(t, "parked", func() bool { return r.Status().DeadLettered == 1 })
+	logtest.Until(t, "dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
 	mustMark(t, 1, r.Retry, stream)
 	logtest.Until(t, "tried again", func() bool { return tried.Load() == 2 && r.Status().Transactions >= 2 })
 	stop()
 	// from before the last attempt
 	write(t, log, "purchases!"+stream, `{"format":1,"action":"drop","offset":0,"attempts":1}`)
-	// the stream is not parked
+	// the stream is not dead-lettered
 	write(t, log, "purchases!"+other, `{"format":1,"action":"drop","offset":0,"attempts":1}`)
 	write(t, log, "purchases@17", `{"format":1,"stream":"`+other+`","version":1}`) // outside a transaction
 	write(t, log, "another@0", `{"format":9}`)
@@ -334,10 +336,10 @@ func TestWhatIsNoMarkDoesNothing(t *testing.T) {
 	mustMark(t, 1, r.Retry, stream) // a valid mark; once it is processed, the ones before it have been, too
 	logtest.Until(t, "tried again", func() bool { return tried.Load() == 3 })
 	stop()
-	hasParked(t, r, stream+"@0 attempts 3")
+	assertDeadLetters(t, r, stream+"@0 attempts 3")
 }
 
-// write writes a record to partition 0 of the parked topic, outside any transaction.
+// write writes a record to partition 0 of the dead-letter topic, outside any transaction.
 func write(t *testing.T, log *logtest.Log, key, value string) {
 	t.Helper()
 	cl, err := kgo.NewClient(append(log.Client(), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
@@ -351,9 +353,9 @@ func write(t *testing.T, log *logtest.Log, key, value string) {
 	}
 }
 
-// A pointer and the offset past its event are written in one transaction. If it is aborted, nothing is parked, and
-// the repetition parks each event only once.
-func TestNothingIsParkedByAnAbortedTransaction(t *testing.T) {
+// A pointer and the offset past its event are written in one transaction. If it is aborted, nothing is dead-lettered,
+// and the repetition dead-letters each event only once.
+func TestNothingIsDeadLetteredByAnAbortedTransaction(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
 	stream := inPartition(0, 2, 0)
 	good := inPartition(0, 2, 1)
@@ -388,7 +390,7 @@ func TestNothingIsParkedByAnAbortedTransaction(t *testing.T) {
 		return resp, nil, true
 	})
 	log.Append(t, "order", paid(stream, "c-bad"), paid(good, "c-1"), paid(stream, "c-2"))
-	cfg := refusing(config(t, log), func(customer string) error {
+	cfg := rejecting(config(t, log), func(customer string) error {
 		if customer == "c-bad" {
 			return errors.New("never")
 		}
@@ -402,10 +404,10 @@ func TestNothingIsParkedByAnAbortedTransaction(t *testing.T) {
 		t.Errorf("after aborts: %+v", s)
 	}
 
-	hasParked(t, r)
+	assertDeadLetters(t, r)
 	failing.Store(false)
-	logtest.Until(t, "it is parked", func() bool { return r.Status().DeadLettered == 1 })
-	hasParked(t, r, stream+"@0 attempts 1", stream+"@2 attempts 0")
+	logtest.Until(t, "it is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
+	assertDeadLetters(t, r, stream+"@0 attempts 1", stream+"@2 attempts 0")
 
 	// The same applies to a retry. Commands, pointers and the mark's removal are aborted together, so the mark
 	// remains in effect.
@@ -414,20 +416,20 @@ func TestNothingIsParkedByAnAbortedTransaction(t *testing.T) {
 	mustMark(t, 1, r.Drop, stream)
 	logtest.Until(t, "tries were aborted", func() bool { return failed.Load() >= before+2 })
 	sent(t, log, "c-1")
-	if list := parked(t, r); len(list) != 2 || !list[0].Dropped {
+	if list := listDeadLetters(t, r); len(list) != 2 || !list[0].Dropped {
 		t.Errorf("after aborted tries: %+v", list)
 	}
 
 	failing.Store(false)
-	logtest.Until(t, "nothing is parked", func() bool { return r.Status().DeadLettered == 0 })
+	logtest.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
 	stop()
 	sent(t, log, "c-1", "c-2")
-	hasParked(t, r)
+	assertDeadLetters(t, r)
 }
 
-// If the outcome of a transaction is unknown, a new session starts. If it was committed after all, nothing is parked
-// or sent again.
-func TestAnUnknownEndOfAParkingTransaction(t *testing.T) {
+// If the outcome of a transaction is unknown, a new session starts. If it was committed after all, nothing is
+// dead-lettered or sent again.
+func TestAnUnknownEndOfADeadLetteringTransaction(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
 	stream := inPartition(0, 2, 0)
 	var unknown atomic.Int32
@@ -443,7 +445,7 @@ func TestAnUnknownEndOfAParkingTransaction(t *testing.T) {
 		return resp, nil, true
 	})
 	log.Append(t, "order", paid(stream, "c-bad"), paid(stream, "c-2"))
-	cfg := refusing(config(t, log), func(customer string) error {
+	cfg := rejecting(config(t, log), func(customer string) error {
 		if customer == "c-bad" {
 			return errors.New("never")
 		}
@@ -452,9 +454,13 @@ func TestAnUnknownEndOfAParkingTransaction(t *testing.T) {
 	})
 	cfg.From = reactor.Start
 	r, stop := start(t, cfg)
-	logtest.Until(t, "parked", func() bool { return len(parked(t, r)) == 2 && r.Status().DeadLettered == 1 })
+	logtest.Until(t, "dead-lettered", func() bool {
+		return len(listDeadLetters(t, r)) == 2 && r.Status().DeadLettered == 1
+	})
 	mustMark(t, 1, r.Drop, stream)
-	logtest.Until(t, "nothing is parked", func() bool { return len(parked(t, r)) == 0 && len(commands(t, log)) > 0 })
+	logtest.Until(t, "nothing is dead-lettered", func() bool {
+		return len(listDeadLetters(t, r)) == 0 && len(commands(t, log)) > 0
+	})
 	stop()
 	if unknown.Load() < 3 {
 		t.Fatal("no EndTxn failed: the test tests nothing")
@@ -463,12 +469,12 @@ func TestAnUnknownEndOfAParkingTransaction(t *testing.T) {
 	sent(t, log, "c-2")
 }
 
-func TestParkedStreamsMoveWithTheirPartition(t *testing.T) {
+func TestDeadLetteredStreamsMoveWithTheirPartition(t *testing.T) {
 	const partitions = 4
 	log := logtest.New(t, partitions, "order", "customer")
 	var broken atomic.Bool
 	broken.Store(true)
-	cfg := refusing(config(t, log), func(customer string) error {
+	cfg := rejecting(config(t, log), func(customer string) error {
 		if broken.Load() && strings.HasPrefix(customer, "bad") {
 			return errors.New("not yet")
 		}
@@ -483,7 +489,7 @@ func TestParkedStreamsMoveWithTheirPartition(t *testing.T) {
 	}
 
 	first, stopFirst := start(t, cfg)
-	logtest.Until(t, "all are parked", func() bool { return first.Status().DeadLettered == partitions })
+	logtest.Until(t, "all are dead-lettered", func() bool { return first.Status().DeadLettered == partitions })
 	cfg.Instance = "b"
 	second, stopSecond := start(t, cfg)
 	logtest.Until(t, "each has half of them", func() bool {
@@ -498,7 +504,7 @@ func TestParkedStreamsMoveWithTheirPartition(t *testing.T) {
 	logtest.Until(t, "the others flow", func() bool {
 		return first.Status().Commands+second.Status().Commands == partitions
 	})
-	logtest.Until(t, "all wait", func() bool { return len(parked(t, first)) == 2*partitions })
+	logtest.Until(t, "all wait", func() bool { return len(listDeadLetters(t, first)) == 2*partitions })
 	stopFirst()
 	logtest.Until(t, "the second has all", func() bool { return second.Status().DeadLettered == partitions })
 	broken.Store(false)
@@ -506,10 +512,10 @@ func TestParkedStreamsMoveWithTheirPartition(t *testing.T) {
 		t.Fatal(n, err)
 	}
 
-	logtest.Until(t, "nothing is parked", func() bool { return second.Status().DeadLettered == 0 })
+	logtest.Until(t, "nothing is dead-lettered", func() bool { return second.Status().DeadLettered == 0 })
 	stopSecond()
 	sent(t, log, want...)
-	hasParked(t, second)
+	assertDeadLetters(t, second)
 }
 
 // Retries use transactions of limited size. A longer stream is retried in several.
@@ -524,7 +530,7 @@ func TestALongStreamIsTriedInSteps(t *testing.T) {
 	log.Append(t, "order", cmds...)
 	var broken atomic.Bool
 	broken.Store(true)
-	cfg := refusing(config(t, log), func(string) error {
+	cfg := rejecting(config(t, log), func(string) error {
 		if broken.Load() {
 			return errors.New("not yet")
 		}
@@ -533,10 +539,10 @@ func TestALongStreamIsTriedInSteps(t *testing.T) {
 	})
 	cfg.From = reactor.Start
 	r, _ := start(t, cfg)
-	logtest.Until(t, "all are parked", func() bool { return r.Status().DeadLetteredEvents == n })
+	logtest.Until(t, "all are dead-lettered", func() bool { return r.Status().DeadLetteredEvents == n })
 	broken.Store(false)
 	mustMark(t, n, r.Retry, "o-1")
-	logtest.Until(t, "nothing is parked", func() bool { return r.Status().DeadLettered == 0 })
+	logtest.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
 	ends, err := kadm.NewClient(plain(t, log)).ListEndOffsets(t.Context(), "cqrsflow.customer.commands")
 	if err != nil {
 		t.Fatal(err)
@@ -561,7 +567,8 @@ func TestALongStreamIsTriedInSteps(t *testing.T) {
 	}
 }
 
-// writeCommitted writes a record to partition 0 of the parked topic in a transaction, as the owner of a partition does.
+// writeCommitted writes a record to partition 0 of the dead-letter topic in a transaction, as the owner of a partition
+// does.
 func writeCommitted(t *testing.T, log *logtest.Log, key, value string) {
 	t.Helper()
 	commit(t, log, &kgo.Record{
@@ -608,11 +615,11 @@ func TestPointersOfALostLog(t *testing.T) {
 	logtest.Until(t, "it has gone through", func() bool {
 		return r.Status().Commands == 1 && r.Status().DeadLetteredEvents == 1
 	})
-	hasParked(t, r, "o-2@1 attempts 1", "gone-3@2 attempts 1", "gone-4@7777 attempts 1")
+	assertDeadLetters(t, r, "o-2@1 attempts 1", "gone-3@2 attempts 1", "gone-4@7777 attempts 1")
 	for _, s := range []string{"gone-3", "gone-4"} {
 		mustMark(t, 1, r.Retry, s)
 		logtest.Until(t, "it was tried", func() bool {
-			return slices.ContainsFunc(parked(t, r), func(p reactors.DeadLetter) bool {
+			return slices.ContainsFunc(listDeadLetters(t, r), func(p reactors.DeadLetter) bool {
 				return string(p.Stream) == s && (p.Attempts == 2)
 			})
 		})
@@ -622,7 +629,7 @@ func TestPointersOfALostLog(t *testing.T) {
 	logtest.Until(t, "they are dropped", func() bool { return r.Status().DeadLettered == 1 })
 	stop()
 	sent(t, log, "c-1")
-	hasParked(t, r, "o-2@1 attempts 1")
+	assertDeadLetters(t, r, "o-2@1 attempts 1")
 }
 
 // A pointer that the program cannot read stops the reactor, because continuing would lose the event.
@@ -635,25 +642,25 @@ func TestAPointerOfALaterVersionStopsIt(t *testing.T) {
 	r, stop := start(t, cfg)
 	logtest.Until(t, "it says why", func() bool { return strings.Contains(r.Status().Reason, "it has format 2") })
 	if _, err := r.DeadLetters(t.Context()); !errors.Is(err, event.ErrCorrupt) {
-		t.Errorf("Parked: %v", err)
+		t.Errorf("DeadLetters: %v", err)
 	}
 
 	stop()
 	sent(t, log)
 }
 
-// Each pointer is a single record, so that parked events survive compaction.
+// Each pointer is a single record, so that dead-lettered events survive compaction.
 func TestThePointersAreOneRecordEach(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paid("o-1", "c-1"), paid("o-2", "c-2"))
-	cfg := refusing(config(t, log), func(string) error { return errors.New("never") })
+	cfg := rejecting(config(t, log), func(string) error { return errors.New("never") })
 	cfg.From = reactor.Start
 	r, stop := start(t, cfg)
-	logtest.Until(t, "parked", func() bool { return r.Status().DeadLettered == 2 })
+	logtest.Until(t, "dead-lettered", func() bool { return r.Status().DeadLettered == 2 })
 	for range 3 {
-		at := parked(t, r)[0].Attempts
+		at := listDeadLetters(t, r)[0].Attempts
 		mustMark(t, 1, r.Retry, "o-1")
-		logtest.Until(t, "tried", func() bool { return parked(t, r)[0].Attempts == at+1 })
+		logtest.Until(t, "tried", func() bool { return listDeadLetters(t, r)[0].Attempts == at+1 })
 	}
 
 	stop()

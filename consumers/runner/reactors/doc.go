@@ -1,33 +1,34 @@
-// Package reactors is the engine that runs reactors; programs use package reactor.
+// Package reactors is the engine that runs reactors. Applications use package reactor instead.
 //
-// A reactor is a consumer group on events topics that produces commands
-// and commits its offsets in the same Kafka transaction.
+// A reactor is a consumer group on events topics that produces commands and commits its offsets in the same Kafka
+// transaction.
 //
-// A transaction commits the offsets of everything that was polled. So a reactor polls one batch, produces the
-// commands, checks every record's result, ends the transaction, and only then polls again. If ending a transaction
-// fails, its outcome is unknown. The session is then closed, and a new one starts from the committed offsets. This
-// may send a command twice, which does no harm: its ID is derived from the event, and the processor answers a
-// repeated command as it did the first time. A batch without a wanted event needs no transaction (skip.go).
+// A transaction commits the offsets of all polled records. So a reactor polls one batch, produces the commands, checks
+// every record's result, ends the transaction, and only then polls again. If ending a transaction fails, its outcome
+// is unknown. The session is then closed, and a new session starts from the committed offsets. This may send a command
+// twice, which does no harm: the command's ID is derived from the event, and the processor returns the first outcome
+// for a repeated command. A batch without a wanted event needs no transaction (skip.go).
 //
-// # Parked events
+// # Dead-lettered events
 //
-// If an event cannot be decoded, or the reaction returns an error or panics, the event and all later ones of its
-// stream are parked. Pointers to them are written to the parked topic of the aggregate type, to the partition with
-// the same number, in the transaction that commits the offset past the event (deadletters.go, pointer.go). The parked
-// events of a partition are restored from that topic's partition when the partition is assigned, behind the same
-// barrier as the processor's restore (restore.go).
+// If an event cannot be decoded, or the reaction returns an error or panics, the event and all later events of its
+// stream are dead-lettered. Pointers to them are written to the dead-letter topic of the aggregate type, to the
+// partition with the same number, in the transaction that commits the offset past the event (deadletters.go,
+// pointer.go). When a partition is assigned, its dead letters are restored from that topic, behind the same barrier as
+// the processor's restore (restore.go).
 //
-// Operators write marks beside the pointers, outside transactions (operator.go). Between batches, the partition's
-// owner looks for them, reads the events of the marked streams again, and reacts to them in order. Pointers, marks
-// and commands change in one transaction (drain.go). It has no new offset to commit, so it commits the old one again.
-// This fences a member that is no longer in the group (fence.go).
+// To retry or drop dead letters, operators write marks to the same topic, outside transactions (operator.go). Between
+// batches, the partition's owner reads the marks, reads the events of the marked streams again, and reacts to them in
+// order. Pointers, marks and commands change in one transaction (drain.go). That transaction has no new offset to
+// commit, so it commits the old offset again. This fences a member that is no longer in the group (txn.Fence).
 //
-// # Parked commands
+// # Dead-lettered commands
 //
-// A command can fail for another reason than its aggregate's rejection: during a rolling update, the processor may not
-// know its type yet. The processor then parks it, in the parked topic of the command's aggregate type. The reactor
-// derives it from its event again, with the same ID and a new signature (resend.go). Later commands do not wait for it.
+// A command can fail for a reason other than a rejection by its aggregate: during a rolling update, its type may not
+// be registered in the processor yet. The processor then writes the command to the dead-letter topic of the command's
+// aggregate type. The reactor derives the command from its event again, with the same ID and a new signature
+// (resend.go). Later commands do not wait for a dead-lettered command.
 //
-// Replays must not cause commands. So a reactor without a committed offset refuses to start unless Config.From or
+// Replays must not cause commands. So a reactor without a committed offset fails to start unless Config.From or
 // Config.First is set.
 package reactors

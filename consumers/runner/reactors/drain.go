@@ -14,34 +14,34 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 )
 
-// drainLimit is how many parked events are retried in one transaction.
+// drainLimit is how many dead letters are retried in one transaction.
 const drainLimit = 500
 
-// drain retries the parked events that operators marked, in separate transactions between those for polled events.
+// drain retries the dead letters that operators marked, in separate transactions between those for polled events.
 func (t *transactor) drain(ctx context.Context) error {
-	for _, st := range t.reactor.assignments.all() {
+	for _, assigned := range t.reactor.assignments.all() {
 		for ctx.Err() == nil {
-			if st.stale {
-				if err := t.catchUp(ctx, st, nil); err != nil {
+			if assigned.stale {
+				if err := t.catchUp(ctx, assigned, nil); err != nil {
 					return err
 				}
 			}
 
-			due := st.deadLetters.due(drainLimit)
+			due := assigned.deadLetters.due(drainLimit)
 			if len(due) == 0 {
 				break
 			}
 
-			recs, err := t.reread(ctx, st, due)
+			recs, err := t.reread(ctx, assigned, due)
 			if err != nil && !errors.Is(err, event.ErrCorrupt) {
 				if ctx.Err() == nil {
-					t.reactor.cfg.Logger.Warn("reading parked events again failed; retrying", "error", err)
+					t.reactor.cfg.Logger.Warn("reading dead letters again failed; retrying", "error", err)
 				}
 
 				break
 			}
 
-			if err := t.retryEvents(ctx, st, due, recs, err); err != nil {
+			if err := t.retryEvents(ctx, assigned, due, recs, err); err != nil {
 				return err
 			}
 			if !t.committed {
@@ -54,7 +54,7 @@ func (t *transactor) drain(ctx context.Context) error {
 }
 
 // reread reads the events that are to be retried.
-func (t *transactor) reread(ctx context.Context, st *assignment, due []pointer) (map[int64]*kgo.Record, error) {
+func (t *transactor) reread(ctx context.Context, assigned *assignment, due []pointer) (map[int64]*kgo.Record, error) {
 	var offsets []int64
 	for _, ptr := range due {
 		if !ptr.Dropped {
@@ -62,7 +62,7 @@ func (t *transactor) reread(ctx context.Context, st *assignment, due []pointer) 
 		}
 	}
 
-	recs, err := partitionlog.At(ctx, t.reactor.cfg.Client, st.topic, st.partition, offsets)
+	recs, err := partitionlog.At(ctx, t.reactor.cfg.Client, assigned.topic, assigned.partition, offsets)
 	out := map[int64]*kgo.Record{}
 	for _, rec := range recs {
 		out[rec.Offset] = rec
@@ -71,112 +71,124 @@ func (t *transactor) reread(ctx context.Context, st *assignment, due []pointer) 
 	return out, err
 }
 
-// retryEvents retries parked events in one transaction. lost is not nil if the log no longer has all of them.
+// retryEvents retries dead letters in one transaction. lostErr is not nil if the log no longer has all of them.
 func (t *transactor) retryEvents(
 	ctx context.Context,
-	st *assignment,
+	assigned *assignment,
 	due []pointer,
 	recs map[int64]*kgo.Record,
-	lost error,
+	lostErr error,
 ) error {
 	if err := t.gate.Begin(ctx, t.session); err != nil {
 		return fmt.Errorf("%w: begin a transaction: %w", event.ErrUnavailable, err)
 	}
 
-	s := newTransaction()
-	c := s.change(st)
+	tx := newTransaction()
+	c := tx.change(assigned)
 	last := map[event.StreamKey]int64{}
 	for _, ptr := range due {
 		last[ptr.Stream] = ptr.Offset
-		if first, fresh := c.newlyBlocked[ptr.Stream]; fresh {
-			again := blockedPointer(ptr.Stream, ptr.Offset, ptr.version, first)
-			again.Attempts = ptr.Attempts
-			again.DeadLetteredAt = ptr.DeadLetteredAt
-			again.commandIDs = ptr.commandIDs
-			c.put = append(c.put, again)
+		if first, isBlocked := c.newlyBlocked[ptr.Stream]; isBlocked {
+			blocked := blockedPointer(ptr.Stream, ptr.Offset, ptr.version, first)
+			blocked.Attempts = ptr.Attempts
+			blocked.DeadLetteredAt = ptr.DeadLetteredAt
+			blocked.commandIDs = ptr.commandIDs
+			c.put = append(c.put, blocked)
 			continue
 		}
 
 		if ptr.Dropped {
 			c.remove = append(c.remove, ptr.Offset)
-			t.reactor.cfg.Logger.Warn("a parked event was dropped by an operator",
-				"aggregate", st.aggregate, "stream", ptr.Stream, "offset", ptr.Offset)
+			t.reactor.cfg.Logger.Warn("a dead letter was dropped by an operator",
+				"aggregate", assigned.aggregate, "stream", ptr.Stream, "offset", ptr.Offset)
 			continue
 		}
 
-		cmds, err := t.reactAgain(st, &ptr, recs[ptr.Offset], lost)
+		cmds, err := t.reactAgain(assigned, &ptr, recs[ptr.Offset], lostErr)
 		if err != nil {
 			c.newlyBlocked[ptr.Stream] = ptr.Offset
-			refusal := failedPointer(ptr.Stream, ptr.Offset, ptr.version, err, ptr.Attempts+1)
-			refusal.DeadLetteredAt = ptr.DeadLetteredAt
-			refusal.commandIDs = ptr.commandIDs
-			c.put = append(c.put, refusal)
-			t.reactor.cfg.Logger.Error("reacting to a parked event failed again",
-				"aggregate", st.aggregate, "stream", ptr.Stream, "offset", ptr.Offset, "error", err)
+			failed := failedPointer(ptr.Stream, ptr.Offset, ptr.version, err, ptr.Attempts+1)
+			failed.DeadLetteredAt = ptr.DeadLetteredAt
+			failed.commandIDs = ptr.commandIDs
+			c.put = append(c.put, failed)
+			t.reactor.cfg.Logger.Error("reacting to a dead letter failed again",
+				"aggregate", assigned.aggregate, "stream", ptr.Stream, "offset", ptr.Offset, "error", err)
 			continue
 		}
 
 		c.remove = append(c.remove, ptr.Offset)
-		t.send(s, cmds)
+		t.send(tx, cmds)
 	}
 
 	for stream, offset := range last {
-		c.continueRetry(st.deadLetters, stream, offset)
+		c.continueRetry(assigned.deadLetters, stream, offset)
 	}
 
-	err := t.flush(ctx, s)
-	if err == nil {
-		// Finish the transaction even if ctx ends. After the timeout, the broker aborts it.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), transactionTimeout)
-		defer cancel()
-		f := txn.Fence{
-			Session:         t.session.Client(),
-			Admin:           t.admin,
-			Group:           t.reactor.group,
-			TransactionalID: t.reactor.transactionalID(),
-			Late:            &t.gate.Late,
-		}
-		if at, ok := t.session.Client().CommittedOffsets()[st.topic][st.partition]; ok {
-			err = f.Commit(ctx, st.topic, st.partition, at.Offset)
-		} else {
-			err = fmt.Errorf("%w: %s/%d is no longer assigned", event.ErrFenced, st.topic, st.partition)
-		}
+	if err := t.flush(ctx, tx); err != nil {
+		return t.end(ctx, tx, err)
 	}
 
-	return t.end(ctx, s, err)
+	return t.end(ctx, tx, t.recommitOffset(ctx, assigned))
 }
 
-// reactAgain reacts to a parked event with the current code. If its type is no longer wanted, it causes nothing.
-func (t *transactor) reactAgain(st *assignment, ptr *pointer, rec *kgo.Record, lost error) ([]*kgo.Record, error) {
-	if lost != nil {
-		return nil, lost
+// recommitOffset adds the partition's committed offset to the transaction again, so that the transaction fails if this
+// member is no longer in the group.
+func (t *transactor) recommitOffset(ctx context.Context, assigned *assignment) error {
+	committed, ok := t.session.Client().CommittedOffsets()[assigned.topic][assigned.partition]
+	if !ok {
+		return fmt.Errorf("%w: %s/%d is no longer assigned", event.ErrFenced, assigned.topic, assigned.partition)
+	}
+
+	// Finish the transaction even if ctx ends. After the timeout, the broker aborts it.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), transactionTimeout)
+	defer cancel()
+	fence := txn.Fence{
+		Session:         t.session.Client(),
+		Admin:           t.admin,
+		Group:           t.reactor.group,
+		TransactionalID: t.reactor.transactionalID(),
+		Late:            &t.gate.Late,
+	}
+	return fence.Commit(ctx, assigned.topic, assigned.partition, committed.Offset)
+}
+
+// reactAgain reacts to a dead letter with the current code. If its type is no longer wanted, it causes nothing.
+func (t *transactor) reactAgain(
+	assigned *assignment,
+	ptr *pointer,
+	rec *kgo.Record,
+	lostErr error,
+) ([]*kgo.Record, error) {
+	if lostErr != nil {
+		return nil, lostErr
 	}
 
 	var e event.Recorded
-	err := record.ParseEvent(rec, st.aggregate, &t.names, &e.Envelope)
+	err := record.ParseEvent(rec, assigned.aggregate, &t.names, &e.Envelope)
 	switch {
 	case err != nil:
 		return nil, err
 	case e.Key() != ptr.Stream || e.Version != ptr.version:
 		return nil, fmt.Errorf("%w: %s/%d@%d is now event %s, not %s/%d: the topic was recreated",
-			event.ErrCorrupt, st.topic, st.partition, ptr.Offset,
+			event.ErrCorrupt, assigned.topic, assigned.partition, ptr.Offset,
 			e.ID(), ptr.Stream, ptr.version)
-	case !t.reactor.wants[st.aggregate][e.Type]:
+	case !t.reactor.wants[assigned.aggregate][e.Type]:
 		return nil, nil
 	}
 
 	return t.commandRecords(&e, ptr.commandIDs)
 }
 
-// continueRetry removes the operator's mark from a stream that was retried up to an offset. If the stream has more
-// parked events than fit into one transaction, the next one is marked, so that the retry continues there, even after a
-// restart. If the stream was parked again, it is not, so that a stream is retried once per mark and not forever.
+// continueRetry removes the operator's mark from a stream that was retried up to the offset tried. If the stream has
+// more dead letters than fit into one transaction, the next dead letter is marked, so that the retry continues there,
+// even after a restart. It is not marked if the stream has failed again, so that a stream is retried once per mark and
+// not forever.
 func (c *change) continueRetry(p *deadLetterIndex, stream event.StreamKey, tried int64) {
 	if _, marked := p.marks[stream]; marked {
 		c.unmark = append(c.unmark, stream)
 	}
 
-	_, fresh := c.newlyBlocked[stream]
+	_, isBlocked := c.newlyBlocked[stream]
 	rest := *p.queues[stream]
 	i := slices.IndexFunc(rest, func(q pointer) bool { return q.Offset > tried })
 	if i < 0 {
@@ -184,7 +196,7 @@ func (c *change) continueRetry(p *deadLetterIndex, stream event.StreamKey, tried
 	}
 
 	for j, ptr := range rest[i:] {
-		if want := !fresh && j == 0; ptr.Retry != want {
+		if want := !isBlocked && j == 0; ptr.Retry != want {
 			ptr.Retry = want
 			c.put = append(c.put, ptr)
 		}

@@ -11,10 +11,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Only its group's offsets tell a reactor which events it has reacted to. If the log has lost some of these events, the
-// reactor stops. Recovering the log (topology.Recover) removes the offsets, and the reactor then requires Config.From.
+// The offsets of a reactor's group are the only record of the events that it has reacted to. If the log has lost some
+// of these events, the reactor stops. Recovering the log (topology.Topology.Recover) removes the offsets, and the
+// reactor then requires Config.From.
 
-// logState has what is needed to judge the committed offsets.
+// logState contains the facts that are needed to verify the committed offsets.
 type logState struct {
 	ends kadm.ListedOffsets
 	// recovered reports whether the log was ever recovered from a loss.
@@ -23,67 +24,73 @@ type logState struct {
 	truncated kadm.Offsets
 }
 
-// readLogState returns the logState of the topics, except for cut. It also checks that the topics have not been
-// recreated.
-func (r *Reactor) readLogState(ctx context.Context, cl *kgo.Client, topics []string) (p logState, err error) {
+// readLogState returns the logState of the topics, except for the field truncated. It also checks that the topics have
+// not been recreated.
+func (r *Reactor) readLogState(ctx context.Context, cl *kgo.Client, topics []string) (state logState, err error) {
 	adm := kadm.NewClient(cl)
 	recoveries, err := topology.ReadRecoveries(ctx, cl, r.cfg.Client, r.cfg.Prefix)
 	if err != nil {
-		return p, err
+		return state, err
 	}
 
 	for _, recovery := range recoveries {
-		p.recovered = p.recovered || len(recovery.Lost) > 0 // a restore has lost nothing
+		state.recovered = state.recovered || len(recovery.Lost) > 0 // a restore has lost nothing
 	}
 
+	unavailable := func(err error) error {
+		return fmt.Errorf("%w: reactor %s: its topics: %w", event.ErrUnavailable, r.cfg.Name, err)
+	}
 	details, err := adm.ListTopics(ctx, topics...)
-	if err == nil {
-		err = details.Error()
-	}
-
-	if err == nil {
-		if p.ends, err = adm.ListEndOffsets(ctx, topics...); err == nil {
-			err = p.ends.Error()
-		}
-	}
-
 	if err != nil {
-		return p, fmt.Errorf("%w: reactor %s: its topics: %w", event.ErrUnavailable, r.cfg.Name, err)
+		return state, unavailable(err)
+	}
+
+	if err := details.Error(); err != nil {
+		return state, unavailable(err)
+	}
+
+	state.ends, err = adm.ListEndOffsets(ctx, topics...)
+	if err != nil {
+		return state, unavailable(err)
+	}
+
+	if err := state.ends.Error(); err != nil {
+		return state, unavailable(err)
 	}
 
 	for _, topic := range topics {
 		id := [16]byte(details[topic].ID)
 		switch known, ok := r.topicIDs[topic]; {
 		case !ok:
-			r.topicIDs[topic] = id // the process has compared it with the recorded one at its start
+			r.topicIDs[topic] = id // the process has compared it with the recorded ID at startup
 		case known != id:
-			return p, r.dataLossError(topic, topic, "it was deleted and recreated")
+			return state, r.dataLossError(topic, "it was deleted and recreated")
 		}
 	}
 
-	return p, nil
+	return state, nil
 }
 
-// checkCommittedOffset returns an error that wraps event.ErrCorrupt if the log no longer has what was read up to a
+// checkCommittedOffset returns an error that wraps event.ErrCorrupt if the log no longer contains all records before a
 // committed offset.
-func (r *Reactor) checkCommittedOffset(p logState, topic string, n int32, committed kadm.Offset) error {
+func (r *Reactor) checkCommittedOffset(state logState, topic string, n int32, committed kadm.Offset) error {
 	at := fmt.Sprintf("%s/%d", topic, n)
-	if cut, ok := p.truncated.Lookup(topic, n); ok {
-		return r.dataLossError(at, at,
+	if cut, ok := state.truncated.Lookup(topic, n); ok {
+		return r.dataLossError(at,
 			fmt.Sprintf("it was cut off at offset %d, but events up to %d were reacted to", cut.At, committed.At))
 	}
 
-	if end, ok := p.ends.Lookup(topic, n); ok && committed.At > end.Offset {
-		return r.dataLossError(at, at,
+	if end, ok := state.ends.Lookup(topic, n); ok && committed.At > end.Offset {
+		return r.dataLossError(at,
 			fmt.Sprintf("it ends at offset %d, but events up to %d were reacted to", end.Offset, committed.At))
 	}
 
 	return nil
 }
 
-func (r *Reactor) dataLossError(place, named, why string) error {
+// dataLossError returns the error for a topic or partition that has lost data.
+func (r *Reactor) dataLossError(place, reason string) error {
 	return fmt.Errorf("%w: reactor %s: the log lost data: %s: %s; check the brokers first, because the data may "+
-		"come back; to continue without it, "+
-		"stop every role, run `cqrsflow recover --lost %s`, and set where to continue with "+
-		"CQRSFLOW_REACT_FROM=start or end", event.ErrCorrupt, r.cfg.Name, place, why, named)
+		"come back; to continue without it, stop every role, run `cqrsflow recover --lost %s`, and set where to "+
+		"continue with CQRSFLOW_REACT_FROM=start or end", event.ErrCorrupt, r.cfg.Name, place, reason, place)
 }

@@ -18,11 +18,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// DeadLetter is an event that the reactor has parked, or one of its commands that the processor has.
+// DeadLetter is an event that the reactor has dead-lettered, or a command of the reactor that the processor has
+// dead-lettered.
 type DeadLetter struct {
 	Aggregate string
 	Partition int32
-	// Source is runner.Events, or Commands. The aggregate, stream and offset of a command are its own, not its event's.
+	// Source is runner.Events, or Commands. For a command, the aggregate, stream and offset refer to the command, not
+	// to its event.
 	Source runner.Source
 	// DeadLetter has Retry or Dropped set if an operator has marked the event, and the partition's owner has not
 	// processed the mark yet.
@@ -32,45 +34,51 @@ type DeadLetter struct {
 // Name returns the reactor's name.
 func (r *Reactor) Name() string { return r.cfg.Name }
 
-// DeadLetters returns the reactor's parked events on all partitions, ordered by aggregate type, partition and offset.
+// DeadLetters returns the reactor's dead letters on all partitions, ordered by aggregate type, partition and offset.
 // That includes events that wait behind a failed one. The reactor need not be running. Errors wrap event.ErrUnavailable
 // or event.ErrCorrupt.
 func (r *Reactor) DeadLetters(ctx context.Context) ([]DeadLetter, error) {
 	var out []DeadLetter
-	err := r.readDeadLetters(ctx, (*kadm.Client).ListCommittedOffsets,
-		func(aggregate string, place topicPartition, p *deadLetterIndex) {
-			for _, ptr := range p.list() {
-				out = append(out, DeadLetter{aggregate, place.partition, runner.Events, ptr.DeadLetter})
+	addEvents := func(aggregate string, at topicPartition, index *deadLetterIndex) {
+		for _, ptr := range index.list() {
+			out = append(out, DeadLetter{aggregate, at.partition, runner.Events, ptr.DeadLetter})
+		}
+	}
+	addCommands := func(_ *kgo.Client, commands []record.DeadLetter) error {
+		for _, c := range commands {
+			letter := runner.DeadLetter{
+				Stream:         c.Stream,
+				Offset:         c.Offset,
+				Attempts:       c.Cause.Failures,
+				Reason:         c.Command + ": " + c.Reason,
+				DeadLetteredAt: c.DeadLetteredAt,
 			}
-		})
-	if err == nil {
-		err = r.withCommands(ctx, "", "", func(_ *kgo.Client, all []record.DeadLetter) error {
-			for _, c := range all {
-				out = append(out, DeadLetter{
-					c.Aggregate,
-					c.Partition,
-					Commands,
-					runner.DeadLetter{
-						Stream: c.Stream, Offset: c.Offset, Attempts: c.Cause.Failures,
-						Reason: c.Command + ": " + c.Reason, DeadLetteredAt: c.DeadLetteredAt,
-					},
-				})
-			}
+			out = append(out, DeadLetter{c.Aggregate, c.Partition, Commands, letter})
+		}
 
-			return nil
-		})
+		return nil
 	}
 
-	slices.SortFunc(out, func(a, b DeadLetter) int {
+	if err := r.readDeadLetters(ctx, (*kadm.Client).ListCommittedOffsets, addEvents); err != nil {
+		return sortDeadLetters(out), err
+	}
+
+	err := r.withCommands(ctx, "", "", addCommands)
+	return sortDeadLetters(out), err
+}
+
+// sortDeadLetters sorts letters in place by aggregate type, partition and offset, and returns them.
+func sortDeadLetters(letters []DeadLetter) []DeadLetter {
+	slices.SortFunc(letters, func(a, b DeadLetter) int {
 		return cmp.Or(cmp.Compare(a.Aggregate, b.Aggregate), cmp.Compare(a.Partition, b.Partition),
 			cmp.Compare(a.Offset, b.Offset))
 	})
-	return out, err
+	return letters
 }
 
-// Retry marks the parked events of a stream, or of all streams if aggregate and stream are empty. The owner of their
+// Retry marks the dead letters of a stream, or of all streams if aggregate and stream are empty. The owner of their
 // partition then retries them in order. It returns the number of events to be retried, without dropped ones.
-// It also sends the parked commands to the stream again, and counts them.
+// It also sends the dead-lettered commands to the stream again, and counts them.
 func (r *Reactor) Retry(ctx context.Context, aggregate string, stream event.StreamKey) (int, error) {
 	n, err := r.writeMarks(ctx, retry, aggregate, stream)
 	if err != nil {
@@ -84,12 +92,12 @@ func (r *Reactor) Retry(ctx context.Context, aggregate string, stream event.Stre
 	return n, err
 }
 
-// Drop skips the first parked event of a stream for good, and marks the events behind it to be retried. It returns
-// the number of dropped events: 1, or 0 if the stream is not parked. If several operators drop the same event, only
-// that one is dropped. If the stream has no parked event, Drop drops the first parked command to it.
+// Drop skips the first dead-lettered event of a stream permanently, and marks the events behind it to be retried. If
+// the stream has no dead-lettered event, Drop drops the first dead-lettered command to the stream. It returns 1, or 0
+// if there was nothing to drop. If several operators drop the same event, only that event is dropped.
 func (r *Reactor) Drop(ctx context.Context, aggregate string, stream event.StreamKey) (int, error) {
 	if aggregate == "" || stream == "" {
-		return 0, fmt.Errorf("%w: dropping a parked event needs an aggregate type and a stream", event.ErrInvalid)
+		return 0, fmt.Errorf("%w: dropping a dead letter needs an aggregate type and a stream", event.ErrInvalid)
 	}
 
 	n, err := r.writeMarks(ctx, drop, aggregate, stream)
@@ -109,43 +117,51 @@ func (r *Reactor) Drop(ctx context.Context, aggregate string, stream event.Strea
 }
 
 // writeMarks writes marks, outside any transaction. Only the partition's owner changes pointers.
-func (r *Reactor) writeMarks(ctx context.Context, a action, aggregate string, stream event.StreamKey) (int, error) {
+func (r *Reactor) writeMarks(
+	ctx context.Context,
+	requested action,
+	aggregate string,
+	stream event.StreamKey,
+) (int, error) {
 	var recs []*kgo.Record
-	var failed error
+	var encodeErr error
 	n := 0
-	err := r.readDeadLetters(ctx, (*kadm.Client).ListCommittedOffsets,
-		func(of string, at topicPartition, p *deadLetterIndex) {
-			if aggregate != "" && of != aggregate {
-				return
+	addMarks := func(current string, at topicPartition, index *deadLetterIndex) {
+		if aggregate != "" && current != aggregate {
+			return
+		}
+
+		for key, queue := range index.queues {
+			if stream != "" && key != stream {
+				continue
 			}
 
-			for s, l := range p.queues {
-				if stream != "" && s != stream {
-					continue
-				}
-
-				// the first event stays dropped, and those behind it are retried anyway
-				if a == retry && p.requestedAction(s) == drop {
-					n += len(*l) - 1
-					continue
-				}
-
-				first := (*l)[0]
-				rec, err := at.mark(r.cfg.Name, s, mark{a, first.Offset, first.Attempts})
-				if err != nil {
-					failed = err
-					continue
-				}
-
-				recs = append(recs, rec)
-				n += len(*l)
-				if a == drop {
-					n -= len(*l) - 1
-				}
+			// The first event stays dropped, and the events behind it are retried anyway.
+			if requested == retry && index.requestedAction(key) == drop {
+				n += len(*queue) - 1
+				continue
 			}
-		})
-	if err = cmp.Or(err, failed); err != nil {
+
+			first := (*queue)[0]
+			rec, err := at.mark(r.cfg.Name, key, mark{requested, first.Offset, first.Attempts})
+			if err != nil {
+				encodeErr = err
+				continue
+			}
+
+			recs = append(recs, rec)
+			if requested == drop {
+				n++
+			} else {
+				n += len(*queue)
+			}
+		}
+	}
+	if err := r.readDeadLetters(ctx, (*kadm.Client).ListCommittedOffsets, addMarks); err != nil {
 		return 0, err
+	}
+	if encodeErr != nil {
+		return 0, encodeErr
 	}
 	if len(recs) == 0 {
 		return n, nil
@@ -175,7 +191,7 @@ func (r *Reactor) newWriter() (*kgo.Client, error) {
 
 func (r *Reactor) write(ctx context.Context, cl *kgo.Client, recs ...*kgo.Record) error {
 	if err := cl.ProduceSync(ctx, recs...).FirstErr(); err != nil {
-		return fmt.Errorf("%w: reactor %s: retry or drop what is parked: %w", event.ErrUnavailable, r.cfg.Name, err)
+		return fmt.Errorf("%w: reactor %s: retry or drop dead letters: %w", event.ErrUnavailable, r.cfg.Name, err)
 	}
 
 	return nil
@@ -184,7 +200,7 @@ func (r *Reactor) write(ctx context.Context, cl *kgo.Client, recs ...*kgo.Record
 // lister lists the offsets up to which topics are read. With ListEndOffsets, reading waits for open transactions.
 type lister func(*kadm.Client, context.Context, ...string) (kadm.ListedOffsets, error)
 
-// readDeadLetters reads the committed records of the parked topics, and calls f with the parked events of each
+// readDeadLetters reads the committed records of the dead-letter topics, and calls f with the dead letters of each
 // partition.
 func (r *Reactor) readDeadLetters(
 	ctx context.Context,
@@ -192,7 +208,7 @@ func (r *Reactor) readDeadLetters(
 	f func(aggregate string, at topicPartition, p *deadLetterIndex),
 ) error {
 	fail := func(err error) error {
-		return fmt.Errorf("%w: reactor %s: parked events: %w", event.ErrUnavailable, r.cfg.Name, err)
+		return fmt.Errorf("%w: reactor %s: dead letters: %w", event.ErrUnavailable, r.cfg.Name, err)
 	}
 	cl, err := kafkaclient.New(r.cfg.Client...)
 	if err != nil {
@@ -211,26 +227,21 @@ func (r *Reactor) readDeadLetters(
 		}
 
 		reading, ctx := errgroup.WithContext(ctx)
-		var found []struct {
-			at topicPartition
-			p  *deadLetterIndex
-		}
+		var partitions []topicPartition
+		var indexes []*deadLetterIndex
 		ends.Each(func(end kadm.ListedOffset) {
-			at := topicPartition{topic, end.Partition}
-			p := newDeadLetterIndex(r.cfg.Name)
-			found = append(found, struct {
-				at topicPartition
-				p  *deadLetterIndex
-			}{at, p})
+			index := newDeadLetterIndex(r.cfg.Name)
+			partitions = append(partitions, topicPartition{topic, end.Partition})
+			indexes = append(indexes, index)
 			span := partitionlog.Span{Topic: topic, Partition: end.Partition, To: end.Offset}
-			reading.Go(func() error { return partitionlog.Read(ctx, r.cfg.Client, span, nil, p.apply) })
+			reading.Go(func() error { return partitionlog.Read(ctx, r.cfg.Client, span, nil, index.apply) })
 		})
 		if err := reading.Wait(); err != nil {
-			return fmt.Errorf("reactor %s: parked events: %w", r.cfg.Name, err)
+			return fmt.Errorf("reactor %s: dead letters: %w", r.cfg.Name, err)
 		}
 
-		for _, of := range found {
-			f(aggregate, of.at, of.p)
+		for i, partition := range partitions {
+			f(aggregate, partition, indexes[i])
 		}
 	}
 

@@ -19,69 +19,67 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Pending returns what the reactor has not done for the events of a cut of the log, which must have been read before
-// the call. decided has, for each partition (with the offset 0), the first command that is not decided within the cut.
-// The reactor may be running.
+// Pending returns the work that the reactor has not finished for the events of a cut of the log. The cut must have been
+// read before the call. decided maps each partition (as a position with offset 0) to the offset of the first command
+// that is not decided within the cut. The reactor may be running.
 //
-// Work moves from the events to the parked topics, and from both to the commands. Owed looks in that order, so it
-// misses nothing that moves meanwhile. It never looks at outcomes, which expire.
-func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64) (d runner.Pending, err error) {
+// Work moves from the events topics to the dead-letter topics, and from both to the commands topics. Pending reads them
+// in that order, so it misses no work that moves meanwhile. It never reads outcomes, because they expire.
+func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64) (pending runner.Pending, err error) {
 	cl, err := r.newWriter()
 	if err != nil {
-		return d, err
+		return pending, err
 	}
 	defer cl.Close()
 	adm := kadm.NewClient(cl)
+
 	partitions := slices.SortedFunc(maps.Keys(decided), comparePositions)
+	keepWaiting := func(context.Context) error { return nil }
 	for _, at := range partitions {
 		if r.wants[at.Aggregate] == nil {
 			continue
 		}
 
-		o, err := partitionlog.StableOffset(ctx, adm, r.group, topology.TopicsOf(r.cfg.Prefix, at.Aggregate).Events,
-			at.Partition, func(context.Context) error {
-				return nil
-			})
+		topic := topology.TopicsOf(r.cfg.Prefix, at.Aggregate).Events
+		committed, err := partitionlog.StableOffset(ctx, adm, r.group, topic, at.Partition, keepWaiting)
 		if err != nil {
-			return d, fmt.Errorf("reactor %s: %w", r.cfg.Name, err)
+			return pending, fmt.Errorf("reactor %s: %w", r.cfg.Name, err)
 		}
 
-		at.Offset = o.At
-		if o.At >= 0 {
-			d.Offsets = append(d.Offsets, at)
+		at.Offset = committed.At
+		if committed.At >= 0 {
+			pending.Offsets = append(pending.Offsets, at)
 		}
 	}
 
-	owed := map[event.Position][]string{}
-	err = r.readDeadLetters(ctx, (*kadm.Client).ListEndOffsets,
-		func(aggregate string, in topicPartition, p *deadLetterIndex) {
-			for _, ptr := range p.list() {
-				if !ptr.Dropped { // by an operator
-					owed[event.Position{
-						Aggregate: aggregate,
-						Partition: in.partition,
-						Offset:    ptr.Offset,
-					}] = ptr.commandIDs
-				}
+	// commandIDs maps each pending event to the IDs of its pending commands. nil stands for all its commands.
+	commandIDs := map[event.Position][]string{}
+	addEvents := func(aggregate string, in topicPartition, index *deadLetterIndex) {
+		for _, ptr := range index.list() {
+			if !ptr.Dropped { // by an operator
+				at := event.Position{Aggregate: aggregate, Partition: in.partition, Offset: ptr.Offset}
+				commandIDs[at] = ptr.commandIDs
 			}
-		})
-	if err != nil {
-		return d, err
+		}
+	}
+	if err := r.readDeadLetters(ctx, (*kadm.Client).ListEndOffsets, addEvents); err != nil {
+		return pending, err
 	}
 
-	add := func(cause event.Cause, id string) {
-		if ids, parked := owed[cause.Event]; cause.Reactor == r.cfg.Name && (!parked || ids != nil) &&
-			!slices.Contains(ids, id) {
-			owed[cause.Event] = append(ids, id)
+	addCommand := func(cause event.Cause, id string) {
+		ids, found := commandIDs[cause.Event]
+		allPending := found && ids == nil
+		if cause.Reactor == r.cfg.Name && !allPending && !slices.Contains(ids, id) {
+			commandIDs[cause.Event] = append(ids, id)
 		}
 	}
 	letters := r.newDeadLetteredCommands()
 	if err := letters.read(ctx, cl, (*kadm.Client).ListEndOffsets); err != nil {
-		return d, err
+		return pending, err
 	}
 
 	for _, c := range letters.commands {
-		add(c.Cause, c.CommandID)
+		addCommand(c.Cause, c.CommandID)
 	}
 
 	for _, at := range partitions {
@@ -89,40 +87,47 @@ func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64)
 			continue
 		}
 
-		topic := topology.TopicsOf(r.cfg.Prefix, at.Aggregate).Commands
-		starts, err := partitionlog.Starts(ctx, adm, at.Partition, topic)
-		if err != nil {
-			return d, fmt.Errorf("reactor %s: %w", r.cfg.Name, err)
-		}
-
-		from := max(decided[at], starts[topic]) // the commands of an idle log may have expired
-		ends, err := partitionlog.Ends(ctx, adm, at.Partition, topic)
-		if err == nil {
-			err = partitionlog.Read(ctx, r.cfg.Client, partitionlog.Span{
-				Topic:     topic,
-				Partition: at.Partition,
-				From:      from,
-				To:        ends[topic],
-			}, nil, func(rec *kgo.Record) error {
-				if c, _, err := record.ParseCommand(rec, at.Aggregate, r.cfg.Aggregates[at.Aggregate].Members != nil,
-					nil); err == nil {
-					add(c.Cause, c.ID)
-				}
-
-				return nil
-			})
-		}
-
-		if err != nil {
-			return d, fmt.Errorf("reactor %s: its commands that are not decided: %w", r.cfg.Name, err)
+		if err := r.readUndecided(ctx, adm, at, decided[at], addCommand); err != nil {
+			return pending, fmt.Errorf("reactor %s: read its undecided commands: %w", r.cfg.Name, err)
 		}
 	}
 
-	for _, at := range slices.SortedFunc(maps.Keys(owed), comparePositions) {
-		d.Events = append(d.Events, runner.PendingEvent{Event: at, Commands: owed[at]})
+	for _, at := range slices.SortedFunc(maps.Keys(commandIDs), comparePositions) {
+		pending.Events = append(pending.Events, runner.PendingEvent{Event: at, Commands: commandIDs[at]})
 	}
 
-	return d, nil
+	return pending, nil
+}
+
+// readUndecided calls visit for each command in a partition of a commands topic, starting at the offset from.
+func (r *Reactor) readUndecided(
+	ctx context.Context,
+	adm *kadm.Client,
+	at event.Position,
+	from int64,
+	visit func(cause event.Cause, id string),
+) error {
+	topic := topology.TopicsOf(r.cfg.Prefix, at.Aggregate).Commands
+	starts, err := partitionlog.Starts(ctx, adm, at.Partition, topic)
+	if err != nil {
+		return err
+	}
+
+	ends, err := partitionlog.Ends(ctx, adm, at.Partition, topic)
+	if err != nil {
+		return err
+	}
+
+	from = max(from, starts[topic]) // the commands of an idle log may have expired
+	span := partitionlog.Span{Topic: topic, Partition: at.Partition, From: from, To: ends[topic]}
+	return partitionlog.Read(ctx, r.cfg.Client, span, nil, func(rec *kgo.Record) error {
+		isBoundary := r.cfg.Aggregates[at.Aggregate].Members != nil
+		if c, _, err := record.ParseCommand(rec, at.Aggregate, isBoundary, nil); err == nil {
+			visit(c.Cause, c.ID)
+		}
+
+		return nil
+	})
 }
 
 func comparePositions(a, b event.Position) int {
@@ -130,12 +135,13 @@ func comparePositions(a, b event.Position) int {
 		cmp.Compare(a.Offset, b.Offset))
 }
 
-// maxCaused is more commands than an event causes in practice.
+// maxCaused limits the search for command IDs. No event causes that many commands in practice.
 const maxCaused = 100_000
 
-// PendingRecord returns the record that makes a reactor react to a restored event although its offset is beyond it. It
-// must be written in a transaction. was is the event in the backup, and commands those of its runner.PendingEvent.
-func PendingRecord(prefix, reactor string, was, restored *event.Envelope, commands []string) *kgo.Record {
+// PendingRecord returns the record that makes a reactor react to a restored event, although the reactor's offset is
+// beyond the event. The record must be written in a transaction. original is the event in the backup, and commands
+// contains the command IDs of its runner.PendingEvent.
+func PendingRecord(prefix, reactor string, original, restored *event.Envelope, commands []string) *kgo.Record {
 	ptr := pointer{
 		version:    restored.Version,
 		commandIDs: commands,
@@ -147,20 +153,18 @@ func PendingRecord(prefix, reactor string, was, restored *event.Envelope, comman
 			DeadLetteredAt: time.Now(),
 		},
 	}
-	if commands != nil && was.Tenant != restored.Tenant { // IDs are derived from it
+	if commands != nil && original.Tenant != restored.Tenant { // command IDs depend on the tenant
 		ptr.commandIDs = slices.Clone(commands)
 		for n, left := 0, len(commands); n < maxCaused && left > 0; n++ {
-			if i := slices.Index(commands, CommandID(reactor, was, n)); i >= 0 {
+			if i := slices.Index(commands, CommandID(reactor, original, n)); i >= 0 {
 				ptr.commandIDs[i] = CommandID(reactor, restored, n)
-				left = left - 1
+				left--
 			}
 		}
 	}
 
-	// the time is that of a clock, so it can be encoded
-	rec, _ := topicPartition{
-		topology.TopicsOf(prefix, restored.Address().Log()).DeadLetters,
-		restored.Partition,
-	}.put(reactor, &ptr)
+	topic := topology.TopicsOf(prefix, restored.Address().Log()).DeadLetters
+	partition := topicPartition{topic, restored.Partition}
+	rec, _ := partition.put(reactor, &ptr) // only an invalid time can fail to encode, and this is the current time
 	return rec
 }

@@ -13,17 +13,19 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// pointer is a parked event: its offset in the log, in the partition with the pointer's number, and why it was parked.
+// pointer is a dead letter. It contains the offset of the event and the reason for the failure. The event is in the
+// partition that has the same number as the pointer's partition.
 type pointer struct {
 	runner.DeadLetter
 	// version is the event's version. It distinguishes the event from another one at the same offset of a recreated
 	// topic.
 	version event.Version
-	// commandIDs has the IDs of the commands to send, if the others have been decided before a backup; nil for all.
+	// commandIDs selects the commands to send, if the event's other commands were decided before a backup. nil selects
+	// all commands.
 	commandIDs []string
 }
 
-// action is what an operator requests for a parked stream.
+// action is what an operator requests for a dead-lettered stream.
 type action string
 
 const (
@@ -31,7 +33,7 @@ const (
 	drop  action = "drop"
 )
 
-// mark is an operator's request for the first parked event of a stream. It is void if that event has been retried or
+// mark is an operator's request for the first dead letter of a stream. It is void if that event has been retried or
 // dropped since.
 type mark struct {
 	action   action
@@ -39,7 +41,7 @@ type mark struct {
 	attempts int
 }
 
-// format is the version of the format in docs/format/parked.md. Readers refuse later ones.
+// format is the version of the format in docs/format/parked.md. Readers reject later versions.
 const format = 1
 
 // pointerValue and markValue are the JSON of the records.
@@ -94,8 +96,14 @@ func (p topicPartition) record(key, value []byte) *kgo.Record {
 // put returns the record for a pointer.
 func (p topicPartition) put(reactor string, ptr *pointer) (*kgo.Record, error) {
 	v, err := json.Marshal(pointerValue{
-		format, ptr.Stream, ptr.version, ptr.Reason, ptr.Attempts, ptr.Retry,
-		ptr.DeadLetteredAt.UTC(), ptr.commandIDs,
+		Format:         format,
+		Stream:         ptr.Stream,
+		Version:        ptr.version,
+		Reason:         ptr.Reason,
+		Attempts:       ptr.Attempts,
+		Retry:          ptr.Retry,
+		DeadLetteredAt: ptr.DeadLetteredAt.UTC(),
+		Commands:       ptr.commandIDs,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("encode the pointer to offset %d: %w", ptr.Offset, err)
@@ -141,6 +149,7 @@ func parseMark(value []byte) (mark, error) {
 	return mark{v.Action, v.Offset, v.Attempts}, err
 }
 
+// parse decodes value into v, and verifies the format. got must point to the field Format of v.
 func parse(value []byte, v any, got *int) error {
 	if err := json.Unmarshal(value, v); err != nil {
 		return err
@@ -152,9 +161,10 @@ func parse(value []byte, v any, got *int) error {
 	return nil
 }
 
-// maxReasonBytes is the maximum length in bytes of the stored reason for parking an event.
+// maxReasonBytes is the maximum length in bytes of the stored reason of a dead letter.
 const maxReasonBytes = 1000
 
+// failedPointer returns the pointer to an event whose reaction failed with err.
 func failedPointer(stream event.StreamKey, offset int64, version event.Version, err error, attempts int) pointer {
 	reason := err.Error()
 	if len(reason) > maxReasonBytes {
@@ -173,6 +183,7 @@ func failedPointer(stream event.StreamKey, offset int64, version event.Version, 
 	}
 }
 
+// blockedPointer returns the pointer to an event that waits behind the failed event at the offset first.
 func blockedPointer(stream event.StreamKey, offset int64, version event.Version, first int64) pointer {
 	return pointer{version: version, DeadLetter: runner.DeadLetter{
 		Stream: stream, Offset: offset, DeadLetteredAt: time.Now(),

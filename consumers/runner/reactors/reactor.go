@@ -28,7 +28,7 @@ type Reactor struct {
 	cfg    Config
 	group  string
 	topics map[string]string // aggregate by events topic
-	// wants are the event types to react to, by aggregate. knows are all registered ones.
+	// wants contains the event types to react to, and knownTypes all registered event types, both by aggregate.
 	wants, knownTypes map[string]map[string]bool
 	// partitions has the number of partitions of each target's commands topic. It is set before the first session.
 	partitions map[string]int32
@@ -39,13 +39,13 @@ type Reactor struct {
 
 	mu struct {
 		sync.Mutex
-		status  Status
-		failing time.Time
-		// waits is set if the last error is that of a server.
-		waits bool
+		status       Status
+		failingSince time.Time
+		// serverFault reports whether the last error was caused by a server.
+		serverFault bool
 	}
 	assignments assignments
-	// commandDeadLetters counts the parked commands for events of the assigned partitions.
+	// commandDeadLetters counts the dead-lettered commands for events of the assigned partitions.
 	commandDeadLetters atomic.Int64
 }
 
@@ -59,8 +59,8 @@ type Status struct {
 	Events, Commands, Transactions int64
 	// Foreign counts records that cqrsflow did not write.
 	Foreign int64
-	// DeadLettered counts the parked streams and commands of the assigned partitions. SetAside counts the events parked
-	// since the start.
+	// DeadLettered counts the dead-lettered streams and commands of the assigned partitions. DeadLetteredEvents counts
+	// the events that were dead-lettered since the start.
 	DeadLettered       int
 	DeadLetteredEvents int64
 	// Reason is the last error, and Failing the time since which the reactor has been failing. They are empty and
@@ -120,15 +120,15 @@ func (r *Reactor) Run(ctx context.Context) error {
 	defer stop()
 	background.Go(func() { r.retryCommands(ctx) })
 	background.Go(func() { r.watchLag(ctx) })
-	began := false
+	hasStarted := false
 	for attempt := 0; ctx.Err() == nil; attempt++ {
 		started := time.Now()
 		err := r.prepare(ctx)
 		if err == nil {
-			began = true
+			hasStarted = true
 			err = r.runSession(ctx)
-		} else if errors.Is(err, event.ErrConfig) && !began {
-			return err // later, it is only reported by Status, and does not end the process
+		} else if errors.Is(err, event.ErrConfig) && !hasStarted {
+			return err // after the start, Status reports such an error, and the process continues
 		}
 
 		if err == nil || ctx.Err() != nil {
@@ -151,6 +151,7 @@ func (r *Reactor) Run(ctx context.Context) error {
 	return nil
 }
 
+// pause records a failure and waits before the next session. It returns an error if ctx ends.
 func (r *Reactor) pause(ctx context.Context, attempt int, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -163,16 +164,16 @@ func (r *Reactor) pause(ctx context.Context, attempt int, err error) error {
 }
 
 // recordFailure records why the reactor does not work.
-func (r *Reactor) recordFailure(why error) {
+func (r *Reactor) recordFailure(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.mu.failing.IsZero() {
-		r.mu.failing = time.Now()
+	if r.mu.failingSince.IsZero() {
+		r.mu.failingSince = time.Now()
 	}
 
-	_, unreadable := errors.AsType[*kgo.ErrDecompressTooLarge](why)
-	r.mu.status.Reason = why.Error()
-	r.mu.waits = !unreadable && (errors.Is(why, event.ErrUnavailable) || errors.Is(why, event.ErrOutcomeUnknown))
+	_, unreadable := errors.AsType[*kgo.ErrDecompressTooLarge](err)
+	r.mu.status.Reason = err.Error()
+	r.mu.serverFault = !unreadable && (errors.Is(err, event.ErrUnavailable) || errors.Is(err, event.ErrOutcomeUnknown))
 }
 
 // prepare finds the targets' partition counts, and ensures that every partition has a valid committed offset, from
@@ -184,11 +185,11 @@ func (r *Reactor) prepare(ctx context.Context) error {
 	}
 	defer cl.Close()
 	adm := kadm.NewClient(cl)
-	if r.partitions, err = r.countTargetPartitions(ctx, adm); err != nil {
+	r.partitions, err = r.countTargetPartitions(ctx, adm)
+	if err != nil {
 		return err
 	}
 
-	topics := slices.Collect(maps.Keys(r.topics))
 	committed, err := adm.FetchOffsets(ctx, r.group)
 	if err == nil {
 		err = committed.Error()
@@ -199,70 +200,32 @@ func (r *Reactor) prepare(ctx context.Context) error {
 			event.ErrUnavailable, r.cfg.Name, r.group, err)
 	}
 
-	there, err := r.readLogState(ctx, cl, topics)
+	topics := slices.Collect(maps.Keys(r.topics))
+	state, err := r.readLogState(ctx, cl, topics)
 	if err != nil {
 		return err
 	}
 
 	r.uncommittedStarts = nil
-	if there.truncated, err = topology.TruncatedOffsets(ctx, adm, committed.Offsets()); err != nil {
+	state.truncated, err = topology.TruncatedOffsets(ctx, adm, committed.Offsets())
+	if err != nil {
 		return fmt.Errorf("reactor %s: %w", r.cfg.Name, err)
 	}
 
-	from := func(topic string) reactor.From {
-		// After a recovery, missing offsets do not mean that the reactor is new.
-		if r.cfg.From == reactor.Unspecified && !there.recovered &&
-			!slices.ContainsFunc(committed.Sorted(), func(o kadm.OffsetResponse) bool {
-				return o.Topic == topic && o.At >= 0
-			}) {
-			return r.cfg.First
-		}
-
-		return r.cfg.From
-	}
-	ends, err := adm.ListCommittedOffsets(ctx, topics...)
-	var starts kadm.ListedOffsets
-	if err == nil {
-		starts, err = adm.ListStartOffsets(ctx, topics...)
-	}
-	if err == nil {
-		err = errors.Join(starts.Error(), ends.Error())
-	}
+	starts, ends, err := listBounds(ctx, adm, topics)
 	if err != nil {
 		return fmt.Errorf("%w: reactor %s: offsets of its topics: %w", event.ErrUnavailable, r.cfg.Name, err)
 	}
 
-	absent, untold := kadm.Offsets{}, false
-	starts.Each(func(o kadm.ListedOffset) {
-		c, ok := committed.Lookup(o.Topic, o.Partition)
-		if ok && c.At >= 0 {
-			err = errors.Join(err, r.checkCommittedOffset(there, o.Topic, o.Partition, c.Offset))
-		} else {
-			where := from(o.Topic)
-			if where == reactor.End {
-				o, _ = ends.Lookup(o.Topic, o.Partition)
-			}
-
-			untold = untold || where == reactor.Unspecified
-			absent.Add(kadm.Offset{Topic: o.Topic, Partition: o.Partition, At: o.Offset, LeaderEpoch: -1})
-		}
-	})
-	if err != nil || len(absent) == 0 {
+	missing, err := r.chooseStartOffsets(state, committed, starts, ends)
+	if err != nil || len(missing) == 0 {
 		return err
 	}
 
-	if untold {
-		return fmt.Errorf("%w: reactor %s lacks a committed offset on some partitions of its topics, so it is not "+
-			"known what it has "+
-			"reacted to, for example after a recovery of the log; set where to start: CQRSFLOW_REACT_FROM=start "+
-			"(all events in the log; repeated commands have no further effect) or end (only new events)",
-			event.ErrConfig, r.cfg.Name)
-	}
-
-	err = adm.CommitAllOffsets(ctx, r.group, absent)
-	// the group has members, of an older version without this topic, so only members may commit
+	err = adm.CommitAllOffsets(ctx, r.group, missing)
 	if errors.Is(err, kerr.UnknownMemberID) {
-		r.uncommittedStarts = absent
+		// The group has members of an older release that does not read this topic, so only a member may commit.
+		r.uncommittedStarts = missing
 		return nil
 	}
 
@@ -270,10 +233,78 @@ func (r *Reactor) prepare(ctx context.Context) error {
 		return fmt.Errorf("%w: reactor %s: commit the start offsets: %w", event.ErrUnavailable, r.cfg.Name, err)
 	}
 
-	r.cfg.Logger.Info("start offsets were committed", "partitions", len(absent.Sorted()))
+	r.cfg.Logger.Info("start offsets were committed", "partitions", len(missing.Sorted()))
 	return nil
 }
 
+// listBounds returns the start offsets and the last stable offsets of the topics.
+func listBounds(ctx context.Context, adm *kadm.Client, topics []string) (starts, ends kadm.ListedOffsets, err error) {
+	ends, err = adm.ListCommittedOffsets(ctx, topics...)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	starts, err = adm.ListStartOffsets(ctx, topics...)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	return starts, ends, errors.Join(starts.Error(), ends.Error())
+}
+
+// chooseStartOffsets verifies the committed offsets, and returns start offsets for the partitions that have none.
+func (r *Reactor) chooseStartOffsets(
+	state logState,
+	committed kadm.OffsetResponses,
+	starts, ends kadm.ListedOffsets,
+) (kadm.Offsets, error) {
+	var lossErr error
+	missing := kadm.Offsets{}
+	unspecified := false
+	starts.Each(func(o kadm.ListedOffset) {
+		if c, ok := committed.Lookup(o.Topic, o.Partition); ok && c.At >= 0 {
+			lossErr = errors.Join(lossErr, r.checkCommittedOffset(state, o.Topic, o.Partition, c.Offset))
+			return
+		}
+
+		from := r.startingPoint(state, committed, o.Topic)
+		if from == reactor.End {
+			o, _ = ends.Lookup(o.Topic, o.Partition)
+		}
+
+		unspecified = unspecified || from == reactor.Unspecified
+		missing.Add(kadm.Offset{Topic: o.Topic, Partition: o.Partition, At: o.Offset, LeaderEpoch: -1})
+	})
+	if lossErr != nil {
+		return nil, lossErr
+	}
+
+	if unspecified {
+		return nil, fmt.Errorf("%w: reactor %s lacks a committed offset on some partitions of its topics, so it is "+
+			"not known what it has reacted to, for example after a recovery of the log; set where to start: "+
+			"CQRSFLOW_REACT_FROM=start (all events in the log; repeated commands have no further effect) "+
+			"or end (only new events)", event.ErrConfig, r.cfg.Name)
+	}
+
+	return missing, nil
+}
+
+// startingPoint returns where to start in the partitions of a topic that have no committed offset.
+func (r *Reactor) startingPoint(state logState, committed kadm.OffsetResponses, topic string) reactor.From {
+	// After a recovery, missing offsets do not mean that the reactor is new.
+	if r.cfg.From != reactor.Unspecified || state.recovered {
+		return r.cfg.From
+	}
+
+	hasOffset := func(o kadm.OffsetResponse) bool { return o.Topic == topic && o.At >= 0 }
+	if slices.ContainsFunc(committed.Sorted(), hasOffset) {
+		return reactor.Unspecified
+	}
+
+	return r.cfg.First
+}
+
+// countTargetPartitions returns the number of partitions of each target's commands topic.
 func (r *Reactor) countTargetPartitions(ctx context.Context, adm *kadm.Client) (map[string]int32, error) {
 	counts := map[string]int32{}
 	for _, target := range r.cfg.Targets {
@@ -299,12 +330,13 @@ func (r *Reactor) Status() Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.mu.status
-	s.Failing = r.mu.failing
+	s.Failing = r.mu.failingSince
 	s.DeadLettered = r.assignments.deadLetteredStreams() + int(r.commandDeadLetters.Load())
 	return s
 }
 
-// Ready reports whether the reactor works, and returns the reason if not. It can be ready while streams are parked.
+// Ready reports whether the reactor works, and returns the reason if not. It can be ready while streams are
+// dead-lettered.
 func (r *Reactor) Ready() (bool, string) {
 	s := r.Status()
 	switch {
@@ -319,11 +351,11 @@ func (r *Reactor) Ready() (bool, string) {
 	return true, ""
 }
 
-// Waiting reports whether all that can keep the reactor from being ready is Kafka.
+// Waiting reports whether Kafka is the only possible reason for the reactor not being ready.
 func (r *Reactor) Waiting() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.mu.failing.IsZero() || r.mu.waits
+	return r.mu.failingSince.IsZero() || r.mu.serverFault
 }
 
 // Degraded reports whether the reactor is not expected to recover without help: it fails for a reason other than
@@ -331,9 +363,9 @@ func (r *Reactor) Waiting() bool {
 func (r *Reactor) Degraded() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.mu.failing.IsZero() {
+	if r.mu.failingSince.IsZero() {
 		return false
 	}
 
-	return !r.mu.waits || time.Since(r.mu.failing) > r.cfg.UnreadyAfter
+	return !r.mu.serverFault || time.Since(r.mu.failingSince) > r.cfg.UnreadyAfter
 }

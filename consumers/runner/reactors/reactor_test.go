@@ -443,7 +443,7 @@ func TestLoopsEnd(t *testing.T) {
 	cfg := config(t, log)
 	cfg.From, cfg.MaxReactions = reactor.Start, 3
 	r, _ := start(t, cfg)
-	logtest.Until(t, "one has reacted and one is parked", func() bool {
+	logtest.Until(t, "one has reacted and one is dead-lettered", func() bool {
 		s := r.Status()
 		return s.Commands == 1 && s.DeadLetteredEvents == 1
 	})
@@ -452,7 +452,7 @@ func TestLoopsEnd(t *testing.T) {
 		t.Errorf("%+v, %v", c, err)
 	}
 
-	if p := parked(t, r); len(p) != 1 || p[0].Stream != "o-2" || !strings.Contains(p[0].Reason, "in a loop") {
+	if p := listDeadLetters(t, r); len(p) != 1 || p[0].Stream != "o-2" || !strings.Contains(p[0].Reason, "in a loop") {
 		t.Errorf("%+v", p)
 	}
 }

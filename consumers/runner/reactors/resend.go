@@ -20,15 +20,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Commands is the Source of a parked command.
+// Commands is the Source of a dead-lettered command.
 const Commands runner.Source = "commands"
 
-// maxAutomaticResends is how often a parked command is sent again without an operator: by default, for about an hour
-// and a half.
+// maxAutomaticResends is how often a dead-lettered command is sent again without an operator: by default, for about an
+// hour and a half.
 const maxAutomaticResends = 10
 
-// deadLetteredCommands has the reactor's parked commands. It is the fold of the parked topics of its targets. It is not
-// safe for concurrent use.
+// deadLetteredCommands contains the reactor's dead-lettered commands. It is built from the dead-letter topics of the
+// reactor's targets. It is not safe for concurrent use.
 type deadLetteredCommands struct {
 	r        *Reactor
 	commands map[commandKey]record.DeadLetter
@@ -45,7 +45,8 @@ func (r *Reactor) newDeadLetteredCommands() *deadLetteredCommands {
 	return &deadLetteredCommands{r: r, commands: map[commandKey]record.DeadLetter{}, next: map[topicPartition]int64{}}
 }
 
-// read reads what has been committed since the last call. Usually there is nothing, and it takes one request.
+// read reads the records that have been committed since the last call. Usually there are none, and it takes one
+// request.
 func (d *deadLetteredCommands) read(ctx context.Context, cl *kgo.Client, upTo lister) error {
 	targets := map[string]string{}
 	for _, aggregate := range d.r.cfg.Targets {
@@ -53,8 +54,11 @@ func (d *deadLetteredCommands) read(ctx context.Context, cl *kgo.Client, upTo li
 	}
 
 	ends, err := upTo(kadm.NewClient(cl), ctx, slices.Collect(maps.Keys(targets))...)
-	if err = cmp.Or(err, ends.Error()); err != nil {
-		return fmt.Errorf("%w: reactor %s: parked commands: %w", event.ErrUnavailable, d.r.cfg.Name, err)
+	if err == nil {
+		err = ends.Error()
+	}
+	if err != nil {
+		return fmt.Errorf("%w: reactor %s: dead-lettered commands: %w", event.ErrUnavailable, d.r.cfg.Name, err)
 	}
 
 	ends.Each(func(end kadm.ListedOffset) {
@@ -69,14 +73,17 @@ func (d *deadLetteredCommands) read(ctx context.Context, cl *kgo.Client, upTo li
 		}
 
 		err = partitionlog.Read(ctx, d.r.cfg.Client, span, nil, func(rec *kgo.Record) (err error) {
-			switch key := (commandKey{at, string(rec.Key)}); {
-			case !record.IsDeadLetter(rec, d.r.cfg.Name):
-			case rec.Value == nil:
-				delete(d.commands, key)
-			default:
-				d.commands[key], err = record.ParseDeadLetter(rec, targets[end.Topic])
+			if !record.IsDeadLetter(rec, d.r.cfg.Name) {
+				return nil
 			}
 
+			key := commandKey{at, string(rec.Key)}
+			if rec.Value == nil {
+				delete(d.commands, key)
+				return nil
+			}
+
+			d.commands[key], err = record.ParseDeadLetter(rec, targets[end.Topic])
 			return err
 		})
 		if err == nil {
@@ -101,7 +108,8 @@ func (d *deadLetteredCommands) list(keep func(record.DeadLetter) bool) (out []re
 	return out
 }
 
-// withCommands calls f with a writer and the parked commands to a stream; to all if aggregate and stream are empty.
+// withCommands calls f with a writer and the dead-lettered commands to a stream. If aggregate and stream are empty, it
+// passes all dead-lettered commands.
 func (r *Reactor) withCommands(
 	ctx context.Context,
 	aggregate string,
@@ -123,8 +131,8 @@ func (r *Reactor) withCommands(
 	}))
 }
 
-// retryCommands sends parked commands again when they are due, until ctx ends. The member that has the event's
-// partition does that. If two do, the processor recognises the repeat by its ID.
+// retryCommands sends dead-lettered commands again when they are due, until ctx ends. A command is sent by the member
+// that owns its event's partition. If two members send it, the processor recognizes the duplicate by its ID.
 func (r *Reactor) retryCommands(ctx context.Context) {
 	cl, err := r.newWriter()
 	if err != nil { // Run fails for the same reason
@@ -132,34 +140,32 @@ func (r *Reactor) retryCommands(ctx context.Context) {
 	}
 	defer cl.Close()
 	d := r.newDeadLetteredCommands()
-	sent := map[record.DeadLetter]bool{} // a command stays parked until the processor has decided its retry
+	sent := map[record.DeadLetter]bool{} // a command stays dead-lettered until the processor has decided its retry
 	for backoff.Sleep(ctx, r.cfg.ResendAfter) == nil {
 		if err := d.read(ctx, cl, (*kadm.Client).ListCommittedOffsets); err != nil {
-			r.cfg.Logger.Log(ctx, topology.GroupErrorLevel(err), "cannot look for parked commands", "error", err)
+			r.cfg.Logger.Log(ctx, topology.GroupErrorLevel(err), "cannot look for dead-lettered commands", "error", err)
 			continue
 		}
 
 		own := d.list(func(c record.DeadLetter) bool {
 			from := c.Cause.Event
-			return r.assignments.get(topicPartition{
-				topology.TopicsOf(r.cfg.Prefix, from.Aggregate).Events,
-				from.Partition,
-			}) != nil
+			topic := topology.TopicsOf(r.cfg.Prefix, from.Aggregate).Events
+			return r.assignments.get(topicPartition{topic, from.Partition}) != nil
 		})
 		r.commandDeadLetters.Store(int64(len(own)))
 		var due []record.DeadLetter
-		still := map[record.DeadLetter]bool{}
+		stillSent := map[record.DeadLetter]bool{}
 		for _, c := range own {
-			still[c] = sent[c]
+			stillSent[c] = sent[c]
 			if !sent[c] && r.isResendDue(c) {
 				due = append(due, c)
 			}
 		}
 
-		sent = still
+		sent = stillSent
 		err := r.resend(ctx, cl, due)
 		if err != nil && ctx.Err() == nil {
-			r.cfg.Logger.Warn("parked commands could not be sent again", "error", err)
+			r.cfg.Logger.Warn("dead-lettered commands could not be sent again", "error", err)
 		}
 
 		for _, c := range due {
@@ -168,16 +174,21 @@ func (r *Reactor) retryCommands(ctx context.Context) {
 	}
 }
 
-// isResendDue reports whether a parked command is to be sent again without an operator.
+// isResendDue reports whether a dead-lettered command is to be sent again without an operator.
 func (r *Reactor) isResendDue(c record.DeadLetter) bool {
-	n := c.Cause.Failures
-	return c.Automatic && n >= 1 && n <= maxAutomaticResends && time.Since(c.DeadLetteredAt) >= r.cfg.ResendAfter<<(n-1)
+	failures := c.Cause.Failures
+	if !c.Automatic || failures < 1 || failures > maxAutomaticResends {
+		return false
+	}
+
+	delay := r.cfg.ResendAfter << (failures - 1) // doubles with each failure
+	return time.Since(c.DeadLetteredAt) >= delay
 }
 
-// resend derives commands from their events again, with this program's code, and sends them in order. It sends all that
-// it can, and returns an error about the first of the others.
-func (r *Reactor) resend(ctx context.Context, cl *kgo.Client, parked []record.DeadLetter) (failed error) {
-	if len(parked) == 0 {
+// resend derives commands from their events again, with the current code, and sends them in order. If some commands
+// cannot be derived, it sends the others and returns an error about the first failure.
+func (r *Reactor) resend(ctx context.Context, cl *kgo.Client, letters []record.DeadLetter) error {
+	if len(letters) == 0 {
 		return nil
 	}
 
@@ -186,25 +197,29 @@ func (r *Reactor) resend(ctx context.Context, cl *kgo.Client, parked []record.De
 		return err
 	}
 
-	for some := range slices.Chunk(parked, drainLimit) {
-		events, err := r.readCauses(ctx, some)
+	var firstErr error
+	for chunk := range slices.Chunk(letters, drainLimit) {
+		events, err := r.readCauses(ctx, chunk)
 		if err != nil {
 			return err
 		}
 
 		var enc record.Encoder
 		var commands, moved []*kgo.Record
-		for _, c := range some {
-			again, err := r.deriveAgain(c, events[c.Cause.Event])
+		for _, c := range chunk {
+			command, err := r.deriveAgain(c, events[c.Cause.Event])
 			if err != nil {
-				failed = cmp.Or(failed,
-					fmt.Errorf("%w: the parked command %s to %s cannot be sent again: %w",
-						event.ErrInvalid, c.Command, c.Stream.In(c.Aggregate), err))
+				if firstErr == nil {
+					firstErr = fmt.Errorf("%w: the dead-lettered command %s to %s cannot be sent again: %w",
+						event.ErrInvalid, c.Command, c.Stream.In(c.Aggregate), err)
+				}
+
 				continue
 			}
 
-			commands = append(commands, again.record(&enc, r.cfg.Prefix, partitions))
-			if again.body.To != c.Stream.In(c.Aggregate) { // the processor would remove it from another partition
+			commands = append(commands, command.record(&enc, r.cfg.Prefix, partitions))
+			// If the target has changed, the processor would remove the dead letter from the wrong partition.
+			if command.body.To != c.Stream.In(c.Aggregate) {
 				moved = append(moved, c.Tombstone(topology.TopicsOf(r.cfg.Prefix, c.Aggregate).DeadLetters))
 			}
 		}
@@ -218,15 +233,15 @@ func (r *Reactor) resend(ctx context.Context, cl *kgo.Client, parked []record.De
 		}
 	}
 
-	return failed
+	return firstErr
 }
 
-// readCauses reads the events that caused parked commands. Those that the log does not have are left out.
-func (r *Reactor) readCauses(ctx context.Context, parked []record.DeadLetter) (map[event.Position]*kgo.Record, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute) // a forged offset at the log's end would be waited for
+// readCauses reads the events that caused dead-lettered commands. Events that are not in the log are left out.
+func (r *Reactor) readCauses(ctx context.Context, letters []record.DeadLetter) (map[event.Position]*kgo.Record, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute) // reading a forged offset at the log's end would block
 	defer cancel()
 	offsets := map[event.Position][]int64{} // by partition
-	for _, c := range parked {
+	for _, c := range letters {
 		if e := c.Cause.Event; r.wants[e.Aggregate] != nil {
 			in := event.Position{Aggregate: e.Aggregate, Partition: e.Partition}
 			offsets[in] = append(offsets[in], e.Offset)
@@ -239,7 +254,7 @@ func (r *Reactor) readCauses(ctx context.Context, parked []record.DeadLetter) (m
 		recs, err := partitionlog.At(ctx, r.cfg.Client, topology.TopicsOf(r.cfg.Prefix, at.Aggregate).Events,
 			at.Partition, slices.Compact(all))
 		if err != nil && !errors.Is(err, event.ErrCorrupt) {
-			return nil, fmt.Errorf("reactor %s: the events of parked commands: %w", r.cfg.Name, err)
+			return nil, fmt.Errorf("reactor %s: the events of dead-lettered commands: %w", r.cfg.Name, err)
 		}
 
 		for _, rec := range recs {
@@ -251,7 +266,7 @@ func (r *Reactor) readCauses(ctx context.Context, parked []record.DeadLetter) (m
 	return out, nil
 }
 
-// deriveAgain returns a parked command as its event causes it now. rec is nil if the event was not found.
+// deriveAgain returns a dead-lettered command as its event causes it now. rec is nil if the event was not found.
 func (r *Reactor) deriveAgain(c record.DeadLetter, rec *kgo.Record) (*outgoing, error) {
 	if rec == nil {
 		return nil, fmt.Errorf("the log has no event at %s; drop the command", c.Cause.Event)
@@ -269,7 +284,7 @@ func (r *Reactor) deriveAgain(c record.DeadLetter, rec *kgo.Record) (*outgoing, 
 
 	i := slices.IndexFunc(caused, func(o outgoing) bool { return o.ID == c.CommandID })
 	if i < 0 {
-		return nil, fmt.Errorf("in this release of the program, event %s does not cause it; ask a process of the "+
+		return nil, fmt.Errorf("in this release of the program, event %s does not cause it; retry it with the "+
 			"release that sent it, or drop the command", e.ID())
 	}
 

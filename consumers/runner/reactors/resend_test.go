@@ -13,8 +13,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// park parks a command as a processor does that has failed to decide it.
-func park(t *testing.T, log *logtest.Log, rec *kgo.Record, automatic bool) {
+// deadLetterCommand dead-letters a command as a processor does that has failed to decide it.
+func deadLetterCommand(t *testing.T, log *logtest.Log, rec *kgo.Record, automatic bool) {
 	t.Helper()
 	c, _, _ := record.ParseCommand(rec, "customer", false, nil)
 	c.Cause.Failures++
@@ -30,7 +30,7 @@ func park(t *testing.T, log *logtest.Log, rec *kgo.Record, automatic bool) {
 	commit(t, log, p.Record(topology.TopicsOf("", "customer").DeadLetters))
 }
 
-func TestParkedCommandsAreSentAgain(t *testing.T) {
+func TestDeadLetteredCommandsAreSentAgain(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
 	log.Append(t, "order", paid("o-1", "ada"))
 	cfg := config(t, log)
@@ -47,11 +47,12 @@ func TestParkedCommandsAreSentAgain(t *testing.T) {
 
 		return all
 	}
-	park(t, log, await(1)[0], true)
-	park(t, log, await(2)[1], false) // now it waits for an operator
-	if list := parked(t, r); len(list) != 1 || list[0].Source != reactors.Commands || list[0].Stream != "ada" ||
+	deadLetterCommand(t, log, await(1)[0], true)
+	deadLetterCommand(t, log, await(2)[1], false) // now it waits for an operator
+	if list := listDeadLetters(t, r); len(list) != 1 || list[0].Source != reactors.Commands ||
+		list[0].Stream != "ada" ||
 		list[0].Attempts != 2 {
-		t.Fatalf("parked: %+v", list)
+		t.Fatalf("dead-lettered: %+v", list)
 	}
 
 	if n, err := r.Retry(t.Context(), "", ""); n != 1 || err != nil {
@@ -63,5 +64,5 @@ func TestParkedCommandsAreSentAgain(t *testing.T) {
 		t.Fatalf("Drop: %d, %v", n, err)
 	}
 
-	hasParked(t, r)
+	assertDeadLetters(t, r)
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// assignment is an assigned partition of an events topic, with its parked events. Once it has been added to stands,
+// assignment is an assigned partition of an events topic, with its dead letters. Once it has been added to assignments,
 // only the session's goroutine may use it, except for the field streams.
 type assignment struct {
 	topicPartition
@@ -26,7 +26,7 @@ type assignment struct {
 	// deadLetterPartition is the partition with the pointers.
 	deadLetterPartition topicPartition
 	deadLetters         *deadLetterIndex
-	// stale means that the parked events must be read again, because it is not certain that the last transaction was
+	// stale means that the dead letters must be read again, because it is not certain that the last transaction was
 	// aborted.
 	stale   bool
 	streams atomic.Int64
@@ -35,7 +35,8 @@ type assignment struct {
 // updateStreamCount updates the number of streams for Status.
 func (s *assignment) updateStreamCount() { s.streams.Store(int64(len(s.deadLetters.queues))) }
 
-// assignments has the assigned partitions. It is safe for concurrent use, because the client's callbacks change it.
+// assignments contains the assigned partitions. It is safe for concurrent use, because the client's callbacks change
+// it.
 type assignments struct {
 	mu sync.Mutex
 	m  map[topicPartition]*assignment
@@ -54,8 +55,8 @@ func (s *assignments) add(all []*assignment) {
 		s.m = map[topicPartition]*assignment{}
 	}
 
-	for _, st := range all {
-		s.m[st.topicPartition] = st
+	for _, assigned := range all {
+		s.m[assigned.topicPartition] = assigned
 	}
 }
 
@@ -74,26 +75,26 @@ func (s *assignments) all() []*assignment {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := make([]*assignment, 0, len(s.m))
-	for _, st := range s.m {
-		out = append(out, st)
+	for _, assigned := range s.m {
+		out = append(out, assigned)
 	}
 
 	return out
 }
 
-// deadLetteredStreams returns the number of parked streams.
+// deadLetteredStreams returns the number of dead-lettered streams.
 func (s *assignments) deadLetteredStreams() int {
 	n := int64(0)
-	for _, st := range s.all() {
-		n += st.streams.Load()
+	for _, assigned := range s.all() {
+		n += assigned.streams.Load()
 	}
 
 	return int(n)
 }
 
-// restoreAssigned restores the parked events of newly assigned partitions. Their committed offsets are stable by now,
-// so no former owner can commit any more. So the parked topic, read up to its end including open transactions, is
-// complete.
+// restoreAssigned restores the dead letters of newly assigned partitions. Their committed offsets are stable by now, so
+// no former owner can commit any more. The dead-letter topic is therefore complete when it has been read up to its end,
+// including open transactions.
 func (t *transactor) restoreAssigned(ctx context.Context, offsets map[string]map[int32]kgo.Offset) error {
 	var all []*assignment
 	reading, ctx := errgroup.WithContext(ctx)
@@ -105,7 +106,7 @@ func (t *transactor) restoreAssigned(ctx context.Context, offsets map[string]map
 					event.ErrConfig, t.reactor.cfg.Name, topic, n)
 			}
 
-			st := &assignment{
+			assigned := &assignment{
 				topicPartition: topicPartition{topic, n},
 				aggregate:      aggregate,
 				deadLetterPartition: topicPartition{
@@ -114,8 +115,8 @@ func (t *transactor) restoreAssigned(ctx context.Context, offsets map[string]map
 				},
 				deadLetters: newDeadLetterIndex(t.reactor.cfg.Name),
 			}
-			all = append(all, st)
-			reading.Go(func() error { return t.catchUp(ctx, st, t.unblock(st.deadLetterPartition)) })
+			all = append(all, assigned)
+			reading.Go(func() error { return t.catchUp(ctx, assigned, t.unblock(assigned.deadLetterPartition)) })
 		}
 	}
 
@@ -127,39 +128,40 @@ func (t *transactor) restoreAssigned(ctx context.Context, offsets map[string]map
 	return nil
 }
 
-// catchUp reads the new records of the partition's parked topic. If it has to wait for an open transaction, it calls
-// stuck.
-func (t *transactor) catchUp(ctx context.Context, st *assignment, stuck func(context.Context) error) error {
-	span, err := t.unreadSpan(ctx, st)
+// catchUp reads the new records of the partition's dead-letter topic. If it has to wait for an open transaction, it
+// calls onBlocked.
+func (t *transactor) catchUp(ctx context.Context, assigned *assignment, onBlocked func(context.Context) error) error {
+	span, err := t.unreadSpan(ctx, assigned)
 	if err != nil {
 		return err
 	}
 
 	if span.To > span.From {
-		if err := partitionlog.Read(ctx, t.reactor.cfg.Client, span, stuck, st.deadLetters.apply); err != nil {
-			return fmt.Errorf("reactor %s: parked events: %w", t.reactor.cfg.Name, err)
+		if err := partitionlog.Read(ctx, t.reactor.cfg.Client, span, onBlocked,
+			assigned.deadLetters.apply); err != nil {
+			return fmt.Errorf("reactor %s: dead letters: %w", t.reactor.cfg.Name, err)
 		}
 
-		st.deadLetters.next = span.To
+		assigned.deadLetters.next = span.To
 	}
 
-	st.stale = false
-	st.updateStreamCount()
+	assigned.stale = false
+	assigned.updateStreamCount()
 	return nil
 }
 
-// unreadSpan returns the unread part of the partition's parked topic, including open transactions.
-func (t *transactor) unreadSpan(ctx context.Context, st *assignment) (partitionlog.Span, error) {
-	p := st.deadLetterPartition
+// unreadSpan returns the unread part of the partition's dead-letter topic, including open transactions.
+func (t *transactor) unreadSpan(ctx context.Context, assigned *assignment) (partitionlog.Span, error) {
+	p := assigned.deadLetterPartition
 	end, err := partitionlog.Ends(ctx, kadm.NewClient(t.admin), p.partition, p.topic)
 	if err != nil {
-		return partitionlog.Span{}, fmt.Errorf("reactor %s: parked events: %w", t.reactor.cfg.Name, err)
+		return partitionlog.Span{}, fmt.Errorf("reactor %s: dead letters: %w", t.reactor.cfg.Name, err)
 	}
 
-	span := partitionlog.Span{Topic: p.topic, Partition: p.partition, From: st.deadLetters.next, To: end[p.topic]}
+	span := partitionlog.Span{Topic: p.topic, Partition: p.partition, From: assigned.deadLetters.next, To: end[p.topic]}
 	if span.To < span.From {
 		return span, fmt.Errorf("%w: reactor %s: %s/%d ends at offset %d, but was read up to %d: it lost pointers "+
-			"to parked events; check the brokers first",
+			"to dead letters; check the brokers first",
 			event.ErrCorrupt, t.reactor.cfg.Name, p.topic, p.partition, span.To, span.From)
 	}
 
@@ -178,30 +180,38 @@ func (t *transactor) unblock(p topicPartition) func(context.Context) error {
 	}
 }
 
-// readMarks reads operators' marks for partitions with parked events. If there is an open transaction, which may be
+// readMarks reads operators' marks for partitions with dead letters. If there is an open transaction, which may be
 // another reactor's, it does not wait for its end, but leaves the partition to the next call.
 func (t *transactor) readMarks(ctx context.Context) error {
 	t.marksReadAt = time.Now()
-	for _, st := range t.reactor.assignments.all() {
-		if len(st.deadLetters.queues) == 0 {
+	for _, assigned := range t.reactor.assignments.all() {
+		if len(assigned.deadLetters.queues) == 0 {
 			continue
 		}
 
-		span, err := t.unreadSpan(ctx, st)
-		if err == nil && span.To > span.From {
-			var settled bool
-			if settled, err = partitionlog.Settled(ctx, kadm.NewClient(t.admin), span); err == nil && settled {
-				err = t.catchUp(ctx, st, nil)
-			}
-		}
-
+		err := t.catchUpIfSettled(ctx, assigned)
 		if errors.Is(err, event.ErrCorrupt) {
 			return err
 		}
 		if err != nil && ctx.Err() == nil {
-			t.reactor.cfg.Logger.Warn("reading the marks of parked events failed; retrying", "error", err)
+			t.reactor.cfg.Logger.Warn("reading the marks of dead letters failed; retrying", "error", err)
 		}
 	}
 
 	return nil
+}
+
+// catchUpIfSettled calls catchUp if the dead-letter partition has new records and no open transaction.
+func (t *transactor) catchUpIfSettled(ctx context.Context, assigned *assignment) error {
+	span, err := t.unreadSpan(ctx, assigned)
+	if err != nil || span.To <= span.From {
+		return err
+	}
+
+	settled, err := partitionlog.Settled(ctx, kadm.NewClient(t.admin), span)
+	if err != nil || !settled {
+		return err
+	}
+
+	return t.catchUp(ctx, assigned, nil)
 }

@@ -1,7 +1,6 @@
 package reactors
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,8 +43,8 @@ func (r *Reactor) runSession(ctx context.Context) error {
 		return fmt.Errorf("%w: reactor %s: Kafka client: %w", event.ErrConfig, r.cfg.Name, err)
 	}
 	defer admin.Close()
-	// Hanging transactions in commands topics would stay forever, because nobody else writes transactions there.
-	wrote, err := r.writtenPartitions(ctx, kadm.NewClient(admin))
+	// Hanging transactions in commands topics would stay forever, because no other role writes transactions there.
+	written, err := r.writtenPartitions(ctx, kadm.NewClient(admin))
 	if err != nil {
 		return err
 	}
@@ -53,17 +52,20 @@ func (r *Reactor) runSession(ctx context.Context) error {
 	t := transactor{
 		reactor: r,
 		admin:   admin,
-		gate:    &txn.Gate{Hanging: r.hanging(admin), Committed: func() kadm.TopicsSet { return wrote }},
+		gate:    &txn.Gate{Hanging: r.hanging(admin), Committed: func() kadm.TopicsSet { return written }},
 	}
 	alive, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
-	s, err := kafkaclient.NewSession(append(append([]kgo.Opt{}, r.cfg.Client...),
+	opts := append(slices.Clone(r.cfg.Client),
 		kgo.WithContext(alive),
 		kgo.ConsumerGroup(r.group),
 		kgo.ConsumeTopics(topics...),
 		kgo.SessionTimeout(r.cfg.SessionTimeout),
 		kgo.HeartbeatInterval(min(time.Second, r.cfg.SessionTimeout/3)),
-		kgo.Balancers(txn.ReportingBalancer{GroupBalancer: kgo.CooperativeStickyBalancer(), Assigned: r.assignments.keep}),
+		kgo.Balancers(txn.ReportingBalancer{
+			GroupBalancer: kgo.CooperativeStickyBalancer(),
+			Assigned:      r.assignments.keep,
+		}),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
 		kgo.FetchMaxWait(time.Second), // a newly assigned partition waits for the fetch in flight
@@ -75,7 +77,7 @@ func (r *Reactor) runSession(ctx context.Context) error {
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(0),
 		kgo.OnPartitionsAssigned(func(_ context.Context, cl *kgo.Client, _ map[string][]int32) {
-			t.member.id, t.member.generation = cl.GroupMetadata() // for begin, which is called after this
+			t.member.id, t.member.generation = cl.GroupMetadata() // for commitStartOffsets, which runs next
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			r.mu.status.Joined = true
@@ -95,13 +97,20 @@ func (r *Reactor) runSession(ctx context.Context) error {
 
 			return offsets, err
 		}),
-	)...)
+	)
+	session, err := kafkaclient.NewSession(opts...)
 	if err != nil {
 		return fmt.Errorf("%w: reactor %s: Kafka client: %w", event.ErrConfig, r.cfg.Name, err)
 	}
 	defer r.assignments.keep(nil)
 	defer func() {
-		m := txn.Member{Client: s.Client(), Kill: kill, Kafka: r.cfg.Client, Group: r.group, Timeout: leaveTimeout}
+		m := txn.Member{
+			Client:  session.Client(),
+			Kill:    kill,
+			Kafka:   r.cfg.Client,
+			Group:   r.group,
+			Timeout: leaveTimeout,
+		}
 		if err := m.Leave(); err != nil {
 			r.cfg.Logger.Info(
 				"leaving the consumer group failed; its other members wait until this one's session times out",
@@ -110,14 +119,19 @@ func (r *Reactor) runSession(ctx context.Context) error {
 	}()
 	// Get the producer ID now, not with the first record. This aborts a transaction that an earlier session left
 	// open. Otherwise, this session would wait for its pending offsets until the transaction times out.
-	if _, _, err := s.Client().ProducerID(ctx); err != nil {
+	if _, _, err := session.Client().ProducerID(ctx); err != nil {
 		return fmt.Errorf("%w: reactor %s: take over its transactional ID: %w", event.ErrUnavailable, r.cfg.Name, err)
 	}
 
-	t.session = s
+	t.session = session
 	for ctx.Err() == nil {
-		if err := cmp.Or(t.pollOnce(ctx), t.gate.Check()); err != nil {
-			return err
+		pollErr := t.pollOnce(ctx)
+		gateErr := t.gate.Check()
+		if pollErr != nil {
+			return pollErr
+		}
+		if gateErr != nil {
+			return gateErr
 		}
 	}
 
@@ -127,17 +141,17 @@ func (r *Reactor) runSession(ctx context.Context) error {
 // commitStartOffsets commits the start offsets of newly assigned partitions that prepare could not commit, now as a
 // member of the group, and sets them in offsets.
 func (t *transactor) commitStartOffsets(ctx context.Context, offsets map[string]map[int32]kgo.Offset) error {
-	begins := kadm.Offsets{}
+	starts := kadm.Offsets{}
 	for topic, partitions := range offsets {
 		for n, o := range partitions {
 			if at, ok := t.reactor.uncommittedStarts.Lookup(topic, n); ok && o.EpochOffset().Offset < 0 {
-				begins.Add(at)
+				starts.Add(at)
 				partitions[n] = kgo.NewOffset().At(at.At)
 			}
 		}
 	}
 
-	if len(begins) == 0 {
+	if len(starts) == 0 {
 		return nil
 	}
 
@@ -145,7 +159,7 @@ func (t *transactor) commitStartOffsets(ctx context.Context, offsets map[string]
 	req.Group = t.reactor.group
 	req.MemberID = t.member.id
 	req.Generation = t.member.generation
-	for topic, partitions := range begins {
+	for topic, partitions := range starts {
 		rt := kmsg.NewOffsetCommitRequestTopic()
 		rt.Topic = topic
 		for n, o := range partitions {
@@ -159,21 +173,29 @@ func (t *transactor) commitStartOffsets(ctx context.Context, offsets map[string]
 		req.Topics = append(req.Topics, rt)
 	}
 
-	resp, err := req.RequestWith(ctx, t.admin)
-	if err == nil {
-		for _, topic := range resp.Topics {
-			for _, p := range topic.Partitions {
-				err = errors.Join(err, kerr.ErrorForCode(p.ErrorCode))
-			}
-		}
-	}
-
-	if err != nil {
+	if err := sendOffsetCommit(ctx, t.admin, req); err != nil {
 		return fmt.Errorf("%w: reactor %s: commit the start offsets: %w", event.ErrUnavailable, t.reactor.cfg.Name, err)
 	}
 
-	t.reactor.cfg.Logger.Info("start offsets were committed", "partitions", len(begins.Sorted()))
+	t.reactor.cfg.Logger.Info("start offsets were committed", "partitions", len(starts.Sorted()))
 	return nil
+}
+
+// sendOffsetCommit sends the request, and returns the errors of all its partitions.
+func sendOffsetCommit(ctx context.Context, cl *kgo.Client, req *kmsg.OffsetCommitRequest) error {
+	resp, err := req.RequestWith(ctx, cl)
+	if err != nil {
+		return err
+	}
+
+	var errs []error
+	for _, topic := range resp.Topics {
+		for _, p := range topic.Partitions {
+			errs = append(errs, kerr.ErrorForCode(p.ErrorCode))
+		}
+	}
+
+	return errors.Join(errs...)
 }
 
 func (r *Reactor) hanging(admin *kgo.Client) txn.Hanging {
@@ -196,8 +218,8 @@ func (r *Reactor) writtenPartitions(ctx context.Context, adm *kadm.Client) (kadm
 	return in, nil
 }
 
-// transactor runs the transactions of one session. Only one goroutine uses it, except for begin and take, which the
-// client calls.
+// transactor runs the transactions of one session. Only one goroutine uses it, except for commitStartOffsets and
+// restoreAssigned, which the Kafka client calls.
 type transactor struct {
 	reactor *Reactor
 	session *kgo.GroupTransactSession
@@ -205,7 +227,7 @@ type transactor struct {
 	gate    *txn.Gate
 	enc     record.Encoder
 	names   record.Names
-	// member is its identity in the group. It is only used by the client's callbacks.
+	// member is the session's identity in the group. It is only used by the client's callbacks.
 	member struct {
 		id         string
 		generation int32
@@ -214,17 +236,18 @@ type transactor struct {
 	marksReadAt time.Time
 	// committed reports whether the last transaction was committed.
 	committed bool
-	// ended is when the last transaction for polled events ended. awaited means that somebody waits for what follows
-	// from them.
+	// ended is when the last transaction for polled events ended. awaited reports whether a caller waits for the
+	// reactions to these events.
 	ended   time.Time
 	awaited bool
 	// skippedSince is since when offsets of unwanted events have been waiting to be committed; zero if there are none.
 	skippedSince time.Time
 }
 
-// pollOnce polls a batch and processes it in one transaction. Then it retries parked events that operators have marked.
+// pollOnce polls a batch and processes it in one transaction. Then it retries dead letters that operators have marked.
 func (t *transactor) pollOnce(ctx context.Context) error {
-	// The timeout applies even if nothing is parked, because partitions with parked events may be assigned meanwhile.
+	// The timeout applies even if there are no dead letters, because partitions with dead letters may be assigned
+	// meanwhile.
 	waiting, cancel := context.WithTimeout(ctx, t.reactor.cfg.DeadLetterPollInterval)
 	fetches := t.session.PollRecords(waiting, t.reactor.cfg.BatchRecords)
 	cancel()
@@ -240,9 +263,14 @@ func (t *transactor) pollOnce(ctx context.Context) error {
 
 	if t.wantsNone(fetches) {
 		t.skipUnwanted(ctx, fetches.NumRecords())
-	} else if err := t.processBatch(ctx, fetches); err != nil || !t.committed {
-		return err
 	} else {
+		if err := t.processBatch(ctx, fetches); err != nil {
+			return err
+		}
+		if !t.committed {
+			return nil
+		}
+
 		t.pauseIfBusy(ctx, fetches.NumRecords())
 	}
 
@@ -259,19 +287,20 @@ func (t *transactor) pollOnce(ctx context.Context) error {
 }
 
 const (
-	// A reactor is busy if two transactions end within busyWithin. It then pauses for gatherFor, unless the second had
-	// gatherBelow records.
+	// A reactor is busy if two transactions end within busyInterval. It then pauses for busyPause, unless the second
+	// transaction had at least largeBatch records.
 	busyInterval = 100 * time.Millisecond
 	busyPause    = 40 * time.Millisecond
 	largeBatch   = 100
 )
 
-// pauseIfBusy lets the next batch of a busy reactor grow. Each of its transactions causes one of a processor, and one
-// of the read models, and they cost the same for one command as for a hundred. It does not pause while a caller awaits
-// reactions.
+// pauseIfBusy lets the next batch of a busy reactor grow. Each transaction of the reactor causes a transaction in a
+// processor and another in the read models, and these cost the same for one command as for a hundred. There is no pause
+// while a caller waits for reactions.
 func (t *transactor) pauseIfBusy(ctx context.Context, records int) {
 	busy := time.Since(t.ended) < busyInterval && records < largeBatch && !t.awaited
-	t.ended, t.awaited = time.Now(), false
+	t.ended = time.Now()
+	t.awaited = false
 	if busy {
 		_ = backoff.Sleep(ctx, busyPause) // the next poll notices if ctx has ended
 	}

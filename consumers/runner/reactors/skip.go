@@ -13,12 +13,16 @@ import (
 // commits them, too.
 const skippedCommitDelay = time.Second
 
-// wantsNone reports whether all records are markers, or events of known types to which the reactor does not react.
+// wantsNone reports whether all records are transaction markers, or events of known types to which the reactor does not
+// react.
 func (t *transactor) wantsNone(fetches kgo.Fetches) bool {
 	for rec := range fetches.RecordsAll() {
 		typ, _, _ := record.PeekEvent(rec, &t.names)
-		if aggregate := t.reactor.topics[rec.Topic]; !rec.Attrs.IsControl() &&
-			(!t.reactor.knownTypes[aggregate][typ] || t.reactor.wants[aggregate][typ]) {
+		aggregate := t.reactor.topics[rec.Topic]
+		if rec.Attrs.IsControl() {
+			continue
+		}
+		if !t.reactor.knownTypes[aggregate][typ] || t.reactor.wants[aggregate][typ] {
 			return false
 		}
 	}
@@ -26,8 +30,9 @@ func (t *transactor) wantsNone(fetches kgo.Fetches) bool {
 	return true
 }
 
-// skipUnwanted handles a poll that has nothing to react to. It needs no transaction: its offsets are committed with the
-// next one, or else on their own. If that fails, the events are at worst read again.
+// skipUnwanted handles a poll without events to react to. Such a poll needs no transaction: its offsets are committed
+// with the next transaction, or separately after skippedCommitDelay. If that commit fails, the events are at worst read
+// again.
 func (t *transactor) skipUnwanted(ctx context.Context, records int) {
 	t.reactor.clearFailure()
 	if records > 0 && t.skippedSince.IsZero() {

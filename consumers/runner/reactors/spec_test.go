@@ -98,7 +98,7 @@ func TestFirst(t *testing.T) {
 		}
 	}
 
-	refuses := func(log *logtest.Log, what string) {
+	rejects := func(log *logtest.Log, what string) {
 		t.Helper()
 		cfg := config(t, log)
 		cfg.First = reactor.End
@@ -124,10 +124,10 @@ func TestFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	refuses(log, "with one offset of two")
+	rejects(log, "with one offset of two")
 	log = logtest.New(t, 2, "order", "customer")
 	recovered(t, log, orderEvents)
-	refuses(log, "after a recovery")
+	rejects(log, "after a recovery")
 }
 
 // The next version of a reactor also reacts to events of another aggregate. It starts there even while a member of

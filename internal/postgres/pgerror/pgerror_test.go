@@ -18,7 +18,7 @@ func TestUnreachable(t *testing.T) {
 		connect, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, puddle.ErrClosedPool,
 		&net.OpError{Err: errors.New("refused")},
 	} {
-		if err = fmt.Errorf("ask: %w", err); !Unreachable(err) || Code(err) != "" {
+		if err = fmt.Errorf("query: %w", err); !Unreachable(err) || Code(err) != "" {
 			t.Errorf("%v: %v %q", err, Unreachable(err), Code(err))
 		}
 	}
@@ -28,13 +28,13 @@ func TestUnreachable(t *testing.T) {
 		&pgconn.PgError{Code: "57P03"},
 	} {
 		if Unreachable(err) {
-			t.Errorf("%v is an answer", err)
+			t.Errorf("%v is a response", err)
 		}
 	}
 }
 
 func TestCodes(t *testing.T) {
-	if got := Code(fmt.Errorf("ask: %w", &pgconn.PgError{Code: "40001"})); got != "40001" {
+	if got := Code(fmt.Errorf("query: %w", &pgconn.PgError{Code: "40001"})); got != "40001" {
 		t.Errorf("%q", got)
 	}
 

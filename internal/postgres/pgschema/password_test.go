@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 )
 
-// refuseParameter acts as a PostgreSQL that does not know the parameter hunter2.
-func refuseParameter(conn net.Conn) {
+// rejectParameter acts as a PostgreSQL that does not know the parameter hunter2.
+func rejectParameter(conn net.Conn) {
 	defer conn.Close()
 	server := pgproto3.NewBackend(conn, conn)
 	if _, err := server.ReceiveStartupMessage(); err != nil {
@@ -38,7 +38,7 @@ func TestServerErrorsQuoteNoPartOfThePassword(t *testing.T) {
 
 			cfg.ConnConfig.DialFunc = func(context.Context, string, string) (net.Conn, error) {
 				client, server := net.Pipe()
-				go refuseParameter(server)
+				go rejectParameter(server)
 				return client, nil
 			}
 

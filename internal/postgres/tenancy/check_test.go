@@ -31,7 +31,7 @@ func migrate(t *testing.T, url string, schemaVersion int, files fstest.MapFS) er
 	return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, tenancy.Model(pgmodel.FromSpec(spec)))
 }
 
-func TestObjectsThatCanCrossTenantsAreRefused(t *testing.T) {
+func TestObjectsThatCanCrossTenantsAreRejected(t *testing.T) {
 	t.Parallel()
 	const trigger = ` RETURNS trigger LANGUAGE plpgsql AS `
 	objects := []struct{ problem, sql string }{
