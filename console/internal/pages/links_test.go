@@ -10,7 +10,7 @@ import (
 // Links in mails lead to forms that work without a login. Opening them sends nothing to the API, which gets the token
 // only in a request's body.
 func TestLinksInMails(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	for _, c := range []struct {
 		path, api, body, done string
 		form                  url.Values
@@ -51,7 +51,7 @@ func TestLinksInMails(t *testing.T) {
 			url.Values{"email": {"ada@example.org "}},
 		},
 	} {
-		b.api.answers[c.api] = "{}"
+		b.api.responses[c.api] = "{}"
 		form := b.get(c.path)
 		for field := range c.form {
 			if !strings.Contains(form.body, `name="`+field+`"`) {
@@ -59,15 +59,15 @@ func TestLinksInMails(t *testing.T) {
 			}
 		}
 
-		if asked := b.api.paths(); form.status != 200 || len(asked) != 0 {
-			t.Errorf("%s: %d, asked %v", c.path, form.status, asked)
+		if requests := b.api.paths(); form.status != 200 || len(requests) != 0 {
+			t.Errorf("%s: %d, the API received %v", c.path, form.status, requests)
 		}
 
 		p := b.post(c.path, c.form)
-		asked := b.api.paths()
-		if p.status != 303 || strings.Contains(p.to(), "t.u-1") || len(asked) != 1 || asked[0].path != c.api ||
-			asked[0].body != c.body {
-			t.Errorf("%s: %d to %q, asked %v", c.path, p.status, p.to(), asked)
+		requests := b.api.paths()
+		if p.status != 303 || strings.Contains(p.to(), "t.u-1") || len(requests) != 1 || requests[0].path != c.api ||
+			requests[0].body != c.body {
+			t.Errorf("%s: %d to %q, the API received %v", c.path, p.status, p.to(), requests)
 			continue
 		}
 
@@ -82,11 +82,11 @@ func TestLinksInMails(t *testing.T) {
 	}
 }
 
-// Only the user who has asked for another address can confirm it, so the page sends the form as the user who is logged
+// Only the user who has requested another address can confirm it, so the page sends the form as the user who is logged
 // in.
 func TestLinkForANewAddress(t *testing.T) {
-	b := newBed(t)
-	b.api.answers["/v1/auth/email/confirm"] = "{}"
+	b := newFixture(t)
+	b.api.responses["/v1/auth/email/confirm"] = "{}"
 	form := url.Values{"token": {"t.u-1"}}
 	if p := b.post("/account/email", form); p.status != 401 ||
 		!strings.Contains(p.body, "Log in as the user who requested") || len(b.api.paths()) != 0 {
@@ -96,9 +96,10 @@ func TestLinkForANewAddress(t *testing.T) {
 	b.login()
 	b.api.paths()
 	p := b.post("/account/email", form)
-	if asked := b.api.paths(); p.status != 303 || len(asked) != 1 || asked[0].path != "/v1/auth/email/confirm" ||
-		asked[0].body != `{"token":"t.u-1"}` {
-		t.Errorf("%d, asked %v", p.status, asked)
+	if requests := b.api.paths(); p.status != 303 || len(requests) != 1 ||
+		requests[0].path != "/v1/auth/email/confirm" ||
+		requests[0].body != `{"token":"t.u-1"}` {
+		t.Errorf("%d, the API received %v", p.status, requests)
 	}
 
 	if p := b.get(p.to()); !strings.Contains(p.body, "Your address has changed") {
@@ -106,12 +107,12 @@ func TestLinkForANewAddress(t *testing.T) {
 	}
 }
 
-// After an invalid token, the form asks for another one and says what else the user can do. A valid token stays in the
-// form while the user chooses a better password.
+// After an invalid token, the form prompts for another one and says what else the user can do. A valid token stays in
+// the form while the user chooses a better password.
 func TestLinksThatDoNotWork(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	field := regexp.MustCompile(`<input[^>]* name="token"[^>]*>`)
-	b.api.answers["/v1/auth/confirm"] = `422 {"status":422,"code":"token_expired","title":"Token expired","detail":"The token has expired."}`
+	b.api.responses["/v1/auth/confirm"] = `422 {"status":422,"code":"token_expired","title":"Token expired","detail":"The token has expired."}`
 	if p := b.post("/account/confirm", url.Values{"token": {"t.u-1"}}); p.status != 422 ||
 		!strings.Contains(p.body, "The token has expired.") ||
 		!strings.Contains(p.body, "request another link") || strings.Contains(p.body, "t.u-1") ||
@@ -119,7 +120,7 @@ func TestLinksThatDoNotWork(t *testing.T) {
 		t.Errorf("expired: %d\n%s", p.status, p.body)
 	}
 
-	b.api.answers["/v1/auth/password/reset/confirm"] = `422 {"status":422,"code":"password_too_short","title":"Too short","detail":"Choose another one.","errors":[{"field":"new","message":"must have 8 characters"}]}`
+	b.api.responses["/v1/auth/password/reset/confirm"] = `422 {"status":422,"code":"password_too_short","title":"Too short","detail":"Choose another one.","errors":[{"field":"new","message":"must have 8 characters"}]}`
 	if p := b.post("/account/reset", url.Values{
 		"token": {"t.u-1"},
 		"new":   {"short-secret"},

@@ -7,20 +7,20 @@ import (
 
 // Every aggregate that the API lists has a page.
 func TestLists(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
 	if p := b.get("/console/lists/user"); p.status != 404 {
 		t.Errorf("there is a list of users: %d", p.status)
 	}
 
-	b = newBed(t)
+	b = newFixture(t)
 	b.login()
-	b.api.answers["/openapi.json"] = `"/v1/tickets/{id}/events": {"get": {"operationId": "listEventsOf_ticket"}},
+	b.api.responses["/openapi.json"] = `"/v1/tickets/{id}/events": {"get": {"operationId": "listEventsOf_ticket"}},
 		"/v1/tickets": {"get": {"operationId": "list_ticket", "parameters": [{"name": "closed", "in": "query", "schema": {"type": "boolean"}},
 			{"name": "customer", "in": "query", "schema": {"type": "string"}}, {"name": "rank", "in": "query", "schema": {"type": "integer"}}, {"name": "dueFrom", "in": "query"},
 			{"name": "facets", "in": "query", "schema": {"type": "array", "items": {"type": "string", "enum": ["closed", "customer", "rank"]}}},
 			{"name": "limit", "in": "query", "schema": {"type": "integer"}}, {"name": "Prefer", "in": "header"}]}}`
-	b.api.answers["/v1/tickets"] = `{"items":[{"id":"t-1","version":2,"updatedAt":"2026-05-01T09:00:00Z","subject":"<b>fire</b>","customer":"ada","closed":true,"dueAt":"2026-05-02T09:00:00Z",
+	b.api.responses["/v1/tickets"] = `{"items":[{"id":"t-1","version":2,"updatedAt":"2026-05-01T09:00:00Z","subject":"<b>fire</b>","customer":"ada","closed":true,"dueAt":"2026-05-02T09:00:00Z",
 		"price":{"amount":"1234.77","currency":"USD"},"notes":["long"],"address":{"city":"Rome"}}],"total":1000,"more":true,"facets":{"customer":[{"value":"ada","count":900},{"value":"","count":3}]},"cursor":"next"}`
 	if p := b.get("/console/lists/ticket?customer=ada&colour=red&limit=9&closed="); p.status != 200 {
 		t.Fatalf("%d %s", p.status, p.body)
@@ -45,12 +45,12 @@ func TestLists(t *testing.T) {
 		}
 	}
 
-	asked := b.api.paths()
-	if got := asked[len(asked)-1].path; got != "/v1/tickets?customer=ada&facets=closed%2Ccustomer&limit=50" {
-		t.Errorf("it asks for %s", got)
+	requests := b.api.paths()
+	if got := requests[len(requests)-1].path; got != "/v1/tickets?customer=ada&facets=closed%2Ccustomer&limit=50" {
+		t.Errorf("the console requests %s", got)
 	}
 
-	b.api.answers["/v1/tickets"] = `400 {"status":400,"code":"malformed_request","title":"Malformed request","detail":"closed: no"}`
+	b.api.responses["/v1/tickets"] = `400 {"status":400,"code":"malformed_request","title":"Malformed request","detail":"closed: no"}`
 	if p := b.get("/console/lists/ticket?closed=no"); p.status != 400 || !strings.Contains(p.body, "closed: no") ||
 		!strings.Contains(p.body, `name="customer"`) {
 		t.Errorf("a filter that cannot be read: %d %s", p.status, p.body)
@@ -58,29 +58,29 @@ func TestLists(t *testing.T) {
 }
 
 func TestAFilterWithSeveralValues(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
-	b.api.answers["/v1/orders"] = `{"items":[]}`
+	b.api.responses["/v1/orders"] = `{"items":[]}`
 	p := b.get("/console/lists/order?status=paid&status=&status=shipped&minTotal=5")
-	asked := b.api.paths()
-	if !strings.Contains(asked[len(asked)-1].path, "minTotal=5&status=paid&status=shipped") ||
+	requests := b.api.paths()
+	if !strings.Contains(requests[len(requests)-1].path, "minTotal=5&status=paid&status=shipped") ||
 		strings.Count(p.body, " selected>") != 2 ||
 		strings.Count(p.body, `name="status"`) != 3 || strings.Count(p.body, `name="minTotal"`) != 1 {
-		t.Errorf("it asks for %s, and shows\n%s", asked[len(asked)-1].path, p.body)
+		t.Errorf("the console requests %s, and shows\n%s", requests[len(requests)-1].path, p.body)
 	}
 }
 
 // Any valid document of the API can be read: paths with more than operations, schemas that are booleans, several types,
 // enums of any values, and parameters without a schema.
 func TestAnyValidDocument(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
-	b.api.answers["/openapi.json"] = `"/v1/tickets/{id}/events": {"summary": "Events", "parameters": [], "get": {"operationId": "listEventsOf_ticket"}},
+	b.api.responses["/openapi.json"] = `"/v1/tickets/{id}/events": {"summary": "Events", "parameters": [], "get": {"operationId": "listEventsOf_ticket"}},
 		"/v1/tickets/{id}/close": {"post": {"requestBody": {"content": {"application/json": {"schema": {"type": "object",
 			"properties": {"anything": true, "reason": {"type": ["null", "string"], "enum": ["done", null, 7]}}}}}}}},
 		"/v1/tickets": {"get": {"operationId": "list_ticket", "parameters": [{"name": "phase", "in": "query", "schema": {"type": ["string", "null"], "enum": ["open", null, 7]}},
 			{"name": "where", "in": "query", "content": {"application/json": {}}}]}}`
-	b.api.answers["/v1/tickets"] = `{"items":[]}`
+	b.api.responses["/v1/tickets"] = `{"items":[]}`
 	for _, want := range []string{`<option>open</option>`, `<option>7</option>`, `name="where"`} {
 		if p := b.get("/console/lists/ticket"); p.status != 200 || !strings.Contains(p.body, want) {
 			t.Errorf("the page lacks %s: %d %s", want, p.status, p.body)

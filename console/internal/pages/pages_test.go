@@ -15,39 +15,39 @@ import (
 const hostile = `<script>alert(1)</script>"'><img src=x onerror=alert(2)>`
 
 // stream adds a stream of two events to the fake API.
-func (b *bed) stream(note string) {
+func (b *fixture) stream(note string) {
 	text, _ := json.Marshal(note)
 	state := func(version, status, notes string) string {
 		return `{"version":` + version + `,"recordedAt":"2026-05-01T10:00:00Z","state":{"id":"o-1","version":` +
 			version + `,"status":"` + status + `","notes":[` + notes + `]}}`
 	}
-	b.api.answers["/v1/orders/o-1/state"] = state("2", "paid", `{"text":`+string(text)+`,"author":"user:u-1"}`)
-	b.api.answers["/v1/orders/o-1/commands"] = `{"cursor":"77","items":[
+	b.api.responses["/v1/orders/o-1/state"] = state("2", "paid", `{"text":`+string(text)+`,"author":"user:u-1"}`)
+	b.api.responses["/v1/orders/o-1/commands"] = `{"cursor":"77","items":[
 		{"commandId":"c-8","command":"order.v1.CancelOrder","code":"permission_denied","detail":"no","version":1,"recordedTime":"2026-05-01T09:32:00Z"},
 		{"commandId":"c-7","code":"order_not_paid","detail":` + string(text) +
 		`,"version":1,"recordedTime":"2026-05-01T09:31:00Z"},
 		{"commandId":"c-9","code":"order_not_paid","detail":` + string(text) +
 		`,"version":1,"recordedTime":"2026-05-01T09:30:00Z"}]}`
-	b.api.answers["/v1/orders/o-1/preview"] = `{"items":[{"command":"ship","accepted":true},{"command":"pay","code":"order_already_paid","detail":` + string(text) + `}]}`
-	b.api.answers["/v1/orders/o-1/state?version=1"] = state("1", "placed", "")
-	b.api.answers["/v1/orders/o-1/events"] = `{"items":[
+	b.api.responses["/v1/orders/o-1/preview"] = `{"items":[{"command":"ship","accepted":true},{"command":"pay","code":"order_already_paid","detail":` + string(text) + `}]}`
+	b.api.responses["/v1/orders/o-1/state?version=1"] = state("1", "placed", "")
+	b.api.responses["/v1/orders/o-1/events"] = `{"items":[
 		{"type":"order.v1.OrderPlaced","sequence":1,"time":"2026-05-01T09:00:00Z","recordedTime":"2026-05-01T09:00:00Z","causationId":"c-1","data":{"customer":"ada"}},
 		{"type":"order.v2.OrderAnnotated","sequence":2,"time":"2026-05-01T10:00:00Z","recordedTime":"2026-05-01T10:00:00Z","causationId":"c/2","principal":` + string(text) + `,"correlationId":` + string(text) + `,"data":{"text":` + string(text) + `}}]}`
 }
 
 // Text in events is shown, but never runs as HTML or script.
 func TestHostileContentIsText(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
 	b.stream(hostile)
 	quoted, _ := json.Marshal(hostile)
-	b.api.answers["/v1/orders"] = `{"total":1,"items":[{"id":` + string(quoted) + `,"status":` + string(quoted) +
+	b.api.responses["/v1/orders"] = `{"total":1,"items":[{"id":` + string(quoted) + `,"status":` + string(quoted) +
 		`,"total":{"amount":` + string(quoted) + `,"currency":"USD"}}],"facets":{"customer":[{"value":` +
 		string(quoted) + `,"count":1}]}}`
-	b.api.answers["/v1/users"] = `{"items":[{"id":"u-2","name":` + string(quoted) + `,"status":"active"}]}`
-	b.api.answers["/v1/orders/bad/state"] = `403 {"status":403,"code":"x","title":` + string(quoted) + `,"detail":` +
+	b.api.responses["/v1/users"] = `{"items":[{"id":"u-2","name":` + string(quoted) + `,"status":"active"}]}`
+	b.api.responses["/v1/orders/bad/state"] = `403 {"status":403,"code":"x","title":` + string(quoted) + `,"detail":` +
 		string(quoted) + `}`
-	b.api.answers["/v1/events"] = `{"cursor":` + string(quoted) + `,"items":[{"aggregate":` + string(quoted) +
+	b.api.responses["/v1/events"] = `{"cursor":` + string(quoted) + `,"items":[{"aggregate":` + string(quoted) +
 		`,"stream":` + string(quoted) + `,"type":` + string(quoted) + `,"sequence":1,"causationId":` + string(quoted) +
 		`}]}`
 	q := url.QueryEscape(hostile)
@@ -83,7 +83,7 @@ func TestHostileContentIsText(t *testing.T) {
 }
 
 func TestAStreamShowsWhatAnEventChanged(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
 	b.stream("ring twice")
 	p := b.get("/console/streams/order/o-1")
@@ -104,23 +104,23 @@ func TestAStreamShowsWhatAnEventChanged(t *testing.T) {
 
 	if all := strings.Join(queries, " "); !strings.Contains(all, "/state?version=1") ||
 		!strings.Contains(all, "/events?after=0&limit=100") {
-		t.Errorf("asked %s", all)
+		t.Errorf("the API received %s", all)
 	}
 
 	b.get("/console/streams/order/o-1?refused=77")
-	if asked := b.api.paths(); !slices.ContainsFunc(asked, func(r request) bool {
+	if requests := b.api.paths(); !slices.ContainsFunc(requests, func(r request) bool {
 		return r.path == "/v1/orders/o-1/commands?cursor=77&limit=200&outcome=refused"
 	}) {
-		t.Errorf("earlier refusals: asked %v", asked)
+		t.Errorf("earlier rejections: the API received %v", requests)
 	}
 }
 
-// The page begins with what the stream is, since when and because of whom, and what was refused last and why.
+// The page begins with what the stream is, since when and because of whom, and what was rejected last and why.
 func TestAStreamBeginsWithASentence(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
 	b.stream("ring twice")
-	b.api.answers["/v1/orders/o-1/events?after=1&limit=1"] = `{"items":[{"type":"order.v1.OrderPaid","sequence":2,"time":"2026-05-01T10:00:00Z","principal":"user:ada"}]}`
+	b.api.responses["/v1/orders/o-1/events?after=1&limit=1"] = `{"items":[{"type":"order.v1.OrderPaid","sequence":2,"time":"2026-05-01T10:00:00Z","principal":"user:ada"}]}`
 	_, sentence, _ := strings.Cut(b.get("/console/streams/order/o-1").body, `<p class="summary">`)
 	sentence, _, _ = strings.Cut(sentence, "</p>")
 	sentence = regexp.MustCompile("<[^>]*>").ReplaceAllString(sentence, "")
@@ -130,9 +130,9 @@ func TestAStreamBeginsWithASentence(t *testing.T) {
 	}
 }
 
-// Commands are sent from their forms only, and those that the stream would refuse now are not offered.
+// Commands are sent from their forms only, and those that the stream would reject now are not offered.
 func TestOnlyWhatIsPossibleIsOffered(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
 	b.stream("it is paid already")
 	p := b.get("/console/streams/order/o-1")
@@ -148,15 +148,15 @@ func TestOnlyWhatIsPossibleIsOffered(t *testing.T) {
 
 	b.api.paths()
 	form := b.get("/console/send?aggregate=order&command=pay&id=o-1&back=yes")
-	if asked := b.api.paths(); form.status != 200 || !strings.Contains(form.body, `name="back" value="yes"`) ||
-		len(asked) != 0 {
-		t.Errorf("%d, asked %v", form.status, asked)
+	if requests := b.api.paths(); form.status != 200 || !strings.Contains(form.body, `name="back" value="yes"`) ||
+		len(requests) != 0 {
+		t.Errorf("%d, the API received %v", form.status, requests)
 	}
 }
 
 // Times and versions that cannot be read do not lose the page. Others show the state then.
 func TestAnotherTime(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
 	b.stream("ring twice")
 	for query, want := range map[string]string{
@@ -176,16 +176,16 @@ func TestAnotherTime(t *testing.T) {
 
 	b.api.paths()
 	b.get("/console/streams/order/o-1?at=2026-05-01T12:00%2B02:00&as=effective")
-	if asked := b.api.paths(); !slices.ContainsFunc(asked, func(r request) bool {
+	if requests := b.api.paths(); !slices.ContainsFunc(requests, func(r request) bool {
 		return r.path == "/v1/orders/o-1/state?effectiveAt=2026-05-01T10%3A00%3A59.999999Z"
 	}) {
-		t.Errorf("asked %v", asked)
+		t.Errorf("the API received %v", requests)
 	}
 }
 
 // Any two versions can be seen side by side.
 func TestTwoVersions(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
 	b.stream("ring twice")
 	p := b.get("/console/streams/order/o-1?with=1&version=2")
@@ -199,9 +199,9 @@ func TestTwoVersions(t *testing.T) {
 	}
 }
 
-// A page that is still current is confirmed with two short queries. A new event or refusal makes it another one.
+// A page that is still current is confirmed with two short queries. A new event or rejection makes it another one.
 func TestNewEventsAppear(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
 	b.stream("ring twice")
 	tag := b.get("/console/streams/order/o-1").header.Get("ETag")
@@ -212,18 +212,18 @@ func TestNewEventsAppear(t *testing.T) {
 		r.Header.Set("If-None-Match", tag)
 		return b.do(r).status
 	}
-	b.api.answers["/v1/orders/o-1/events?after=2&limit=1"] = `{"items":[]}`
+	b.api.responses["/v1/orders/o-1/events?after=2&limit=1"] = `{"items":[]}`
 	if status := again(); status != 304 || len(b.api.paths()) != 2 {
 		t.Errorf("nothing is new: %d", status)
 	}
 
-	b.api.answers["/v1/orders/o-1/commands?limit=1&outcome=refused"] = `{"items":[{"commandId":"c-new"}]}`
+	b.api.responses["/v1/orders/o-1/commands?limit=1&outcome=refused"] = `{"items":[{"commandId":"c-new"}]}`
 	if status := again(); status != 200 {
-		t.Errorf("after another refusal: %d", status)
+		t.Errorf("after another rejection: %d", status)
 	}
 
-	delete(b.api.answers, "/v1/orders/o-1/commands?limit=1&outcome=refused")
-	b.api.answers["/v1/orders/o-1/events?after=2&limit=1"] = `{"items":[{"sequence":3}]}`
+	delete(b.api.responses, "/v1/orders/o-1/commands?limit=1&outcome=refused")
+	b.api.responses["/v1/orders/o-1/events?after=2&limit=1"] = `{"items":[{"sequence":3}]}`
 	if status := again(); status != 200 {
 		t.Errorf("after another event: %d", status)
 	}
@@ -231,9 +231,9 @@ func TestNewEventsAppear(t *testing.T) {
 
 // A command's page has its content, sender and time.
 func TestACommandsPage(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
-	b.api.answers["/v1/orders/o-1/commands/c-1"] = `{"commandId":"c-1","outcome":"rejected","title":"Rejected","detail":"It is not paid.","code":"order_not_paid","version":1,"state":{"status":"placed"},
+	b.api.responses["/v1/orders/o-1/commands/c-1"] = `{"commandId":"c-1","outcome":"rejected","title":"Rejected","detail":"It is not paid.","code":"order_not_paid","version":1,"state":{"status":"placed"},
 		"sent":{"type":"order.v1.ShipOrder","time":"2026-05-01T10:00:00Z","principal":"user:u-1","data":{"carrier":"by bike"}}}`
 	p := b.get("/console/outcomes/order/o-1?command=c-1")
 	for _, want := range []string{
@@ -248,11 +248,11 @@ func TestACommandsPage(t *testing.T) {
 
 // One box finds streams, collections, commands, conversations and words.
 func TestFind(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
-	b.api.answers["/v1/orders/o-1"], b.api.answers["/v1/events?correlation=r-1&limit=1"] = `{"id":"o-1"}`, `{"items":[{}]}`
-	b.api.answers["/v1/events"] = `{"items":[]}`
-	b.api.answers["/v1/orders?limit=5&q=blue+train"] = `{"items":[{"id":"o-7","status":"paid"}],"total":1}`
+	b.api.responses["/v1/orders/o-1"], b.api.responses["/v1/events?correlation=r-1&limit=1"] = `{"id":"o-1"}`, `{"items":[{}]}`
+	b.api.responses["/v1/events"] = `{"items":[]}`
+	b.api.responses["/v1/orders?limit=5&q=blue+train"] = `{"items":[{"id":"o-7","status":"paid"}],"total":1}`
 	for text, want := range map[string]string{
 		"orders/o-1": "/console/streams/order/o-1",
 		"order/new":  "/console/streams/order/new",
@@ -279,21 +279,21 @@ func TestFind(t *testing.T) {
 // Related events form a tree of commands, their events, and the commands that reactors sent because of these, whatever
 // the clocks say.
 func TestWhatBelongsTogether(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
 	b.stream("ring twice")
 	if p := b.get("/console/streams/order/o-1"); !strings.Contains(p.body, `href="/console/related?id=ring%20twice"`) {
 		t.Errorf("an event has no link to related ones:\n%s", p.body)
 	}
 
-	b.api.answers["/v1/events"] = `{"cursor":"more","items":[
+	b.api.responses["/v1/events"] = `{"cursor":"more","items":[
 		{"aggregate":"customer","stream":"ada","type":"customer.v1.PurchaseRecorded","sequence":7,"causationId":"r-1","causedBy":"order/o-1/2","principal":"service:react"},
 		{"aggregate":"order","stream":"o-1","type":"order.v1.OrderPlaced","sequence":1,"causationId":"c-1"},
 		{"aggregate":"order","stream":"o-1","type":"order.v1.OrderPaid","sequence":2,"causationId":"c-1"}]}`
 	b.api.paths()
 	p := b.get("/console/related?id=a%26b")
-	if asked := b.api.paths(); len(asked) != 1 || asked[0].path != "/v1/events?correlation=a%26b&limit=200" {
-		t.Errorf("asked %+v", asked)
+	if requests := b.api.paths(); len(requests) != 1 || requests[0].path != "/v1/events?correlation=a%26b&limit=200" {
+		t.Errorf("the API received %+v", requests)
 	}
 
 	tags := regexp.MustCompile(`<(/?)(ol|ul|li|strong)[^>]*>([A-Z]\w+)?`)
@@ -318,34 +318,34 @@ func TestWhatBelongsTogether(t *testing.T) {
 	}
 }
 
-// If the API refuses something, the page says so and shows nothing else.
+// If the API rejects something, the page says so and shows nothing else.
 func TestARoleWithoutPermission(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
 	b.stream("secret")
-	refused := `403 {"status":403,"code":"permission_denied","title":"Permission denied","detail":"You may not see this."}`
-	b.api.answers["/v1/customers"], b.api.answers["/v1/orders/o-1/state"] = refused, refused
+	rejected := `403 {"status":403,"code":"permission_denied","title":"Permission denied","detail":"You may not see this."}`
+	b.api.responses["/v1/customers"], b.api.responses["/v1/orders/o-1/state"] = rejected, rejected
 	if p := b.get("/console/lists/customer"); p.status != 403 || !strings.Contains(p.body, "You may not see this.") {
 		t.Errorf("%d %s", p.status, p.body)
 	}
 }
 
 // Users who may read a stream but not its history see its current state, also after a command. The console requests the
-// history only once, because each refusal is a line in the audit log.
+// history only once, because each rejection is a line in the audit log.
 func TestAStreamWithoutItsHistory(t *testing.T) {
-	const refused = `403 {"status":403,"code":"permission_denied","title":"Permission denied","detail":"You may not see this."}`
+	const rejected = `403 {"status":403,"code":"permission_denied","title":"Permission denied","detail":"You may not see this."}`
 	for _, roles := range []string{`"clerk"`, `"customer"`, `"warehouse"`, `"auditor"`} {
-		b := newBed(t)
-		b.api.answers["/v1/me"] = `{"id":"u-1","roles":[` + roles + `]}`
+		b := newFixture(t)
+		b.api.responses["/v1/me"] = `{"id":"u-1","roles":[` + roles + `]}`
 		b.login()
-		for path, answer := range map[string]string{
+		for path, response := range map[string]string{
 			"orders/o-1":    `{"id":"o-1","status":"paid"}`,
 			"customers/ada": `{"id":"ada","units":77}`,
 		} {
-			b.api.answers["/v1/"+path], b.api.answers["/v1/"+path+"/state"] = answer, refused
+			b.api.responses["/v1/"+path], b.api.responses["/v1/"+path+"/state"] = response, rejected
 		}
 
-		b.api.answers["/v1/orders/o-1/pay"] = `{"commandId":"c-1","outcome":"accepted","version":2,"events":[{"type":"order.v1.OrderPaid","sequence":2}]}`
+		b.api.responses["/v1/orders/o-1/pay"] = `{"commandId":"c-1","outcome":"accepted","version":2,"events":[{"type":"order.v1.OrderPaid","sequence":2}]}`
 		if p := b.get("/console/streams/customer/ada"); p.status != 200 || !strings.Contains(p.body, "77") {
 			t.Errorf("%s: a customer: %d\n%s", roles, p.status, p.body)
 		}
@@ -364,15 +364,15 @@ func TestAStreamWithoutItsHistory(t *testing.T) {
 
 		b.now = b.now.Add(time.Hour) // with new tokens
 		b.get("/console/streams/order/o-1")
-		asked := 0
+		requests := 0
 		for _, r := range b.api.paths() {
 			if strings.HasSuffix(r.path, "/state") {
-				asked++
+				requests++
 			}
 		}
 
-		if asked != 1 {
-			t.Errorf("%s: asked for the history %d times, want once", roles, asked)
+		if requests != 1 {
+			t.Errorf("%s: requested the history %d times, want once", roles, requests)
 		}
 	}
 }
@@ -380,18 +380,18 @@ func TestAStreamWithoutItsHistory(t *testing.T) {
 // Whether users may see the history is up to the API, whose policies need not be the built-in ones.
 func TestPoliciesDecideWhoSeesTheHistory(t *testing.T) {
 	for _, role := range []string{"clerk", "customer", "warehouse"} {
-		b := newBed(t)
-		b.api.answers["/v1/me"] = `{"id":"u-1","roles":["` + role + `"]}`
+		b := newFixture(t)
+		b.api.responses["/v1/me"] = `{"id":"u-1","roles":["` + role + `"]}`
 		b.login()
-		b.api.answers["/openapi.json"] = `"/v1/tickets": {"get": {"operationId": "list_ticket"}}, "/v1/tickets/{id}": {"get": {"operationId": "get_ticket"}}, "/v1/tickets/{id}/events": {"get": {"operationId": "listEventsOf_ticket"}}`
+		b.api.responses["/openapi.json"] = `"/v1/tickets": {"get": {"operationId": "list_ticket"}}, "/v1/tickets/{id}": {"get": {"operationId": "get_ticket"}}, "/v1/tickets/{id}/events": {"get": {"operationId": "listEventsOf_ticket"}}`
 		for plural, stream := range map[string]string{
 			"orders":    "order/x-1",
 			"customers": "customer/x-1",
 			"tickets":   "ticket/x-1",
 		} {
 			path := "/v1/" + plural + "/x-1"
-			b.api.answers[path], b.api.answers[path+"/events"] = `{"id":"x-1"}`, `{"items":[]}`
-			b.api.answers[path+"/state"] = `{"version":1,"recordedAt":"2026-05-01T10:00:00Z","state":{"id":"x-1"}}`
+			b.api.responses[path], b.api.responses[path+"/events"] = `{"id":"x-1"}`, `{"items":[]}`
+			b.api.responses[path+"/state"] = `{"version":1,"recordedAt":"2026-05-01T10:00:00Z","state":{"id":"x-1"}}`
 			if p := b.get("/console/streams/" + stream); p.status != 200 ||
 				!strings.Contains(p.body, `id="events-title"`) {
 				t.Errorf("%s, %s: %d: its history is not shown:\n%s", role, stream, p.status, p.body)
@@ -405,9 +405,9 @@ const someParts = `[{"partition":0,"owner":"a","lag":0},{"partition":1,"owner":"
 // The first screen draws each aggregate type from its commands to all that reads its events, and begins with what needs
 // attention.
 func TestPipeline(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
-	b.api.answers["/v1/pipeline"] = `{"aggregates":[
+	b.api.responses["/v1/pipeline"] = `{"aggregates":[
 		{"aggregate":"user","partitions":` + someParts + `},
 		{"aggregate":"order","commands":1234,"events":5.04,"minute":[0,1,2],"p50":0.0031,"p99":1.24,"waiting":0,"refused":7,"partitions":` + someParts + `,
 			"refusals":[{"stream":"o-1","commandId":"c-1","command":"order.v1.ShipOrder","code":"order_not_paid","detail":"It is not paid."}]}],
@@ -451,7 +451,7 @@ func TestPipeline(t *testing.T) {
 		t.Error("the program's own types are not the first")
 	}
 
-	b.api.answers["/v1/pipeline/purchases/retry?aggregate=order&stream=o-2"], b.api.answers["/v1/pipeline/orders/rebuild"] = `{"events":3}`, `{"version":2}`
+	b.api.responses["/v1/pipeline/purchases/retry?aggregate=order&stream=o-2"], b.api.responses["/v1/pipeline/orders/rebuild"] = `{"events":3}`, `{"version":2}`
 	if p := b.post("/console/pipeline/purchases/retry", url.Values{
 		"aggregate": {"order"},
 		"stream":    {"o-2"},
@@ -466,8 +466,8 @@ func TestPipeline(t *testing.T) {
 
 // Users who may not see the pipeline, and systems without one, get everything else that the API's document has.
 func TestOverview(t *testing.T) {
-	b := newBed(t)
-	b.api.answers["/v1/me"] = `{"id":"u-1","roles":["clerk"]}`
+	b := newFixture(t)
+	b.api.responses["/v1/me"] = `{"id":"u-1","roles":["clerk"]}`
 	b.login()
 	p := b.get("/console/")
 	for _, want := range []string{
@@ -482,16 +482,16 @@ func TestOverview(t *testing.T) {
 
 	for _, r := range b.api.paths() {
 		if r.path == "/v1/pipeline" {
-			t.Error("it asks for the pipeline, which is refused and noted for the audit")
+			t.Error("the console requests the pipeline, which is rejected and noted for the audit")
 		}
 	}
 }
 
 // A program's own query has a page, with charts if its rows have a date: one for each number, and for each currency.
 func TestQuery(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
-	b.api.answers["/v1/sales/daily?from=2026-05-01"] = `{"items":[{"date":"2026-05-01","orders":2,"revenue":{"amount":"1234.50","currency":"USD"}},
+	b.api.responses["/v1/sales/daily?from=2026-05-01"] = `{"items":[{"date":"2026-05-01","orders":2,"revenue":{"amount":"1234.50","currency":"USD"}},
 		{"date":"2026-05-01","orders":1,"revenue":{"amount":"77.00","currency":"EUR"}},{"date":"2026-05-02","orders":1,"revenue":{"amount":"1.00","currency":"USD"}}]}`
 	p := b.get("/console/queries/sales/daily?from=2026-05-01&to=&colour=red")
 	for _, want := range []string{
@@ -510,7 +510,7 @@ func TestQuery(t *testing.T) {
 		t.Errorf("there are %d charts", n)
 	}
 
-	b.api.answers["/v1/sales/daily"] = `400 {"status":400,"code":"malformed_request","title":"Malformed request","detail":"from: no"}`
+	b.api.responses["/v1/sales/daily"] = `400 {"status":400,"code":"malformed_request","title":"Malformed request","detail":"from: no"}`
 	if p := b.get("/console/queries/sales/daily?from=x"); p.status != 400 || !strings.Contains(p.body, "from: no") {
 		t.Errorf("%d %s", p.status, p.body)
 	}
@@ -522,15 +522,15 @@ func TestQuery(t *testing.T) {
 
 // A mistyped code can be entered again, because the app already has the key, and the API keeps it.
 func TestAMistypedCodeIsTypedAgain(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
-	b.api.answers["/v1/auth/sessions"] = `{"items":[]}`
+	b.api.responses["/v1/auth/sessions"] = `{"items":[]}`
 	for code, again := range map[string]bool{
 		"totp_code_invalid":      true,
 		"totp_code_used":         true,
 		"totp_enrolment_expired": false,
 	} {
-		b.api.answers["/v1/auth/mfa/totp/activate"] = `422 {"status":422,"code":"` + code +
+		b.api.responses["/v1/auth/mfa/totp/activate"] = `422 {"status":422,"code":"` + code +
 			`","title":"No","detail":"It is wrong."}`
 		p := b.post("/console/account/activate", url.Values{"code": {"000000"}})
 		if p.status != 422 || !strings.Contains(p.body, "It is wrong.") ||
@@ -559,8 +559,8 @@ func TestMenu(t *testing.T) {
 // menuOf returns the menu of a user with these roles, given as JSON.
 func menuOf(t *testing.T, roles string) (parts []string) {
 	t.Helper()
-	b := newBed(t)
-	b.api.answers["/v1/me"] = `{"id":"u-1","roles":[` + roles + `]}`
+	b := newFixture(t)
+	b.api.responses["/v1/me"] = `{"id":"u-1","roles":[` + roles + `]}`
 	b.login()
 	_, menu, _ := strings.Cut(b.get("/console/send?aggregate=order&command=place").body, "<nav")
 	menu, _, _ = strings.Cut(menu, "</nav>")
@@ -573,7 +573,7 @@ func menuOf(t *testing.T, roles string) (parts []string) {
 
 // The form is built from the API's document, and sends what that describes.
 func TestSendACommand(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
 	p := b.get("/console/send?aggregate=order&command=place&id=o-1")
 	key := regexp.MustCompile(`name="key" value="([^"]+)"`).FindStringSubmatch(p.body)
@@ -581,7 +581,7 @@ func TestSendACommand(t *testing.T) {
 		t.Fatalf("the form is\n%s", p.body)
 	}
 
-	b.api.answers["/v1/orders/o-1/place"] = `{"commandId":"c-1","outcome":"accepted","version":1,"events":[{"type":"order.v1.OrderPlaced","sequence":1}],"state":{"status":"placed"}}`
+	b.api.responses["/v1/orders/o-1/place"] = `{"commandId":"c-1","outcome":"accepted","version":1,"events":[{"type":"order.v1.OrderPlaced","sequence":1}],"state":{"status":"placed"}}`
 	form := url.Values{
 		"aggregate":               {"order"},
 		"command":                 {"place"},
@@ -606,10 +606,10 @@ func TestSendACommand(t *testing.T) {
 		t.Errorf("%+v\n%s", sent, p.body)
 	}
 
-	b.api.answers["/v1/orders/o-1/place"] = `409 {"status":409,"code":"order_exists","title":"Rejected","detail":"It is there.","commandId":"c-2","outcome":"rejected","version":3,"state":{"status":"shipped"}}`
+	b.api.responses["/v1/orders/o-1/place"] = `409 {"status":409,"code":"order_exists","title":"Rejected","detail":"It is there.","commandId":"c-2","outcome":"rejected","version":3,"state":{"status":"shipped"}}`
 	if p := b.post("/console/send", form); p.status != 409 || !strings.Contains(p.body, "It is there.") ||
 		!strings.Contains(p.body, "shipped") {
-		t.Errorf("a refusal: %d\n%s", p.status, p.body)
+		t.Errorf("a rejection: %d\n%s", p.status, p.body)
 	}
 
 	form.Set("lines[0].quantity", "many")
@@ -622,7 +622,7 @@ func TestSendACommand(t *testing.T) {
 
 // Enter presses the first button of a form, which must be the one that sends it.
 func TestEnterSends(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
 	_, form, _ := strings.Cut(b.get("/console/send?aggregate=order&command=place").body,
 		`<form method="post" action="/console/send"`)
@@ -633,9 +633,9 @@ func TestEnterSends(t *testing.T) {
 
 // An experiment shows its verdict, and the difference of each metric with its interval.
 func TestExperimentPage(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
-	b.api.answers["/v1/experiments/ship/results"] = `{"experiment":"ship","status":"running","verdict":"better","summary":"v2 is better than v1.","reasons":[],"control":3074,"candidate":2926,"crossed":1,
+	b.api.responses["/v1/experiments/ship/results"] = `{"experiment":"ship","status":"running","verdict":"better","summary":"v2 is better than v1.","reasons":[],"control":3074,"candidate":2926,"crossed":1,
 		"plan":{"control":"v1","candidate":"v2","hypothesis":"<it pays>"},"metrics":[
 		{"metric":{"name":"revenue","kind":"mean"},"control":{"mean":10.33},"candidate":{"mean":11.95},"difference":{"value":1.62,"low":0.9,"high":2.3},"relative":{"value":0.157,"low":0.09,"high":0.22},
 			"text":{"control":"10.33","candidate":"11.95","difference":"+15.70 %","interval":"+9.00 % to +22.00 %"}},
@@ -653,7 +653,7 @@ func TestExperimentPage(t *testing.T) {
 
 // The button of a list adds one item, however deep the list is, and nothing that was typed is lost.
 func TestOneMore(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
 	form := url.Values{
 		"aggregate": {"experiment"}, "command": {"define"}, "id": {"x-1"}, "more": {"plan.guardrails"},
@@ -684,9 +684,9 @@ func TestOneMore(t *testing.T) {
 
 // Numbers are sent as valid JSON. Anything else is shown again as it was typed, with all other fields.
 func TestNumbersAsPeopleTypeThem(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
-	b.api.answers["/v1/orders/o-1/place"] = `{"commandId":"c-1","outcome":"accepted","version":1}`
+	b.api.responses["/v1/orders/o-1/place"] = `{"commandId":"c-1","outcome":"accepted","version":1}`
 	form := url.Values{"aggregate": {"order"}, "command": {"place"}, "id": {"o-1"}, "customer": {"ada"}}
 	for text, want := range map[string]string{
 		".05":              "0.05",
@@ -720,26 +720,27 @@ func TestNumbersAsPeopleTypeThem(t *testing.T) {
 }
 
 func TestAllOtherSessionsEndAtOnce(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
-	b.api.answers["/v1/auth/sessions"] = `{"items":[{"id":"s-1","current":true},{"id":"s-2"}]}`
+	b.api.responses["/v1/auth/sessions"] = `{"items":[{"id":"s-1","current":true},{"id":"s-2"}]}`
 	if p := b.get("/console/account"); !strings.Contains(p.body, `action="/console/account/others"`) {
 		t.Errorf("%+v", p)
 	}
 
 	b.api.paths()
 	b.post("/console/account/others", url.Values{})
-	if asked := b.api.paths(); len(asked) == 0 || asked[0].method != "DELETE" || asked[0].path != "/v1/auth/sessions" {
-		t.Errorf("asked %v", asked)
+	if requests := b.api.paths(); len(requests) == 0 || requests[0].method != "DELETE" ||
+		requests[0].path != "/v1/auth/sessions" {
+		t.Errorf("the API received %v", requests)
 	}
 }
 
 // Users can change their own account. Deleting it also deletes their session.
 func TestTheOwnAccount(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
-	b.api.answers["/v1/auth/sessions"] = `{"items":[]}`
-	b.api.answers["/v1/me/name"], b.api.answers["/v1/me/email"] = "{}", "{}"
+	b.api.responses["/v1/auth/sessions"] = `{"items":[]}`
+	b.api.responses["/v1/me/name"], b.api.responses["/v1/me/email"] = "{}", "{}"
 	page := b.get("/console/account").body
 	for _, c := range []struct{ action, api, body, done string }{
 		{"name", "/v1/me/name", `{"name":"Ada King"}`, "Your name has been changed."},
@@ -751,8 +752,8 @@ func TestTheOwnAccount(t *testing.T) {
 
 		b.api.paths()
 		p := b.post("/console/account/"+c.action, url.Values{"name": {"Ada King"}, "email": {" ada@example.net"}})
-		if asked := b.api.paths(); len(asked) != 1 || asked[0].path != c.api || asked[0].body != c.body {
-			t.Errorf("%s: asked %v", c.action, asked)
+		if requests := b.api.paths(); len(requests) != 1 || requests[0].path != c.api || requests[0].body != c.body {
+			t.Errorf("%s: the API received %v", c.action, requests)
 		}
 
 		if p := b.get(p.to()); !strings.Contains(p.body, c.done) {
@@ -765,11 +766,12 @@ func TestTheOwnAccount(t *testing.T) {
 		t.Errorf("without confirmation: %d", p.status)
 	}
 
-	b.api.answers["/v1/me"] = `{"user":"u-1"}`
+	b.api.responses["/v1/me"] = `{"user":"u-1"}`
 	p := b.post("/console/account/delete", url.Values{"sure": {"yes"}})
-	if asked := b.api.paths(); len(asked) != 1 || asked[0].method != "DELETE" || asked[0].path != "/v1/me" ||
+	if requests := b.api.paths(); len(requests) != 1 || requests[0].method != "DELETE" ||
+		requests[0].path != "/v1/me" ||
 		b.cookies[sessionCookie] != nil {
-		t.Errorf("asked %v, and the browser has %v", asked, b.cookies)
+		t.Errorf("the API received %v, and the browser has %v", requests, b.cookies)
 	}
 
 	if p := b.get(p.to()); !strings.Contains(p.body, "Your account has been deleted.") {
@@ -777,12 +779,12 @@ func TestTheOwnAccount(t *testing.T) {
 	}
 }
 
-// A user who asks for help knows their address, not their ID.
+// A user who needs help knows their address, not their ID.
 func TestUsersAreFoundByAddress(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
-	b.api.answers["/v1/users?email=ada%40example.org"] = `{"items":[{"id":"u-2","name":"Ada","status":"active"}]}`
-	b.api.answers["/v1/users?email=eve%40example.org"] = `{"items":[]}`
+	b.api.responses["/v1/users?email=ada%40example.org"] = `{"items":[{"id":"u-2","name":"Ada","status":"active"}]}`
+	b.api.responses["/v1/users?email=eve%40example.org"] = `{"items":[]}`
 	if p := b.get("/console/users?email=ada%40example.org"); !strings.Contains(p.body, `href="/console/users/u-2"`) ||
 		strings.Contains(p.body, "There is no user") {
 		t.Errorf("%+v", p)
@@ -796,10 +798,10 @@ func TestUsersAreFoundByAddress(t *testing.T) {
 
 // The page offers the roles that the API lists, and those that the user already has.
 func TestRolesOfAUser(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
-	b.api.answers["/v1/users"] = `{"items":[],"roles":["admin","warehouse"]}`
-	b.api.answers["/v1/users/u-2"] = `{"id":"u-2","status":"active","roles":["warehouse","former"]}`
+	b.api.responses["/v1/users"] = `{"items":[],"roles":["admin","warehouse"]}`
+	b.api.responses["/v1/users/u-2"] = `{"id":"u-2","status":"active","roles":["warehouse","former"]}`
 	p := b.get("/console/users/u-2")
 	for _, want := range []string{`value="admin">`, `value="warehouse" checked>`, `value="former" checked>`} {
 		if !strings.Contains(p.body, want) {
@@ -810,10 +812,10 @@ func TestRolesOfAUser(t *testing.T) {
 
 // Forgetting a user requires typing the ID, so that it does not happen by accident.
 func TestForgettingTakesTheID(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
-	b.api.answers["/v1/users/u-2"], b.api.answers["/v1/users/u-2/forget"] = `{"id":"u-2","status":"active"}`, "{}"
-	b.api.answers["/v1/users"] = `{"items":[],"roles":["admin"]}`
+	b.api.responses["/v1/users/u-2"], b.api.responses["/v1/users/u-2/forget"] = `{"id":"u-2","status":"active"}`, "{}"
+	b.api.responses["/v1/users"] = `{"items":[],"roles":["admin"]}`
 	if p := b.post("/console/users/u-2/forget", url.Values{"confirm": {"u-3"}}); p.status != 422 {
 		t.Errorf("%+v", p)
 	}

@@ -23,11 +23,11 @@ import (
 // idp is a provider of OpenID Connect: the part of it that the console uses.
 type idp struct {
 	*httptest.Server
-	// asked is the form of the last request for tokens, and revoked that of the last one to end some.
-	asked, revoked url.Values
-	// challenge is that of the login in progress. refused makes it refuse to refresh tokens.
+	// tokenForm is the form of the last request for tokens, and revoked that of the last one to end some.
+	tokenForm, revoked url.Values
+	// challenge is that of the login in progress. rejected makes it reject requests to refresh tokens.
 	challenge string
-	refused   bool
+	rejected  bool
 	issued    int
 	access    string // follows the number of an access token
 }
@@ -50,9 +50,9 @@ func newIDP(t *testing.T) *idp {
 			p.revoked = r.PostForm
 		case "/token":
 			_ = r.ParseForm()
-			p.asked = r.PostForm
+			p.tokenForm = r.PostForm
 			code := r.PostForm.Get("grant_type") == "authorization_code"
-			if p.refused || code && oauth2.S256ChallengeFromVerifier(r.PostForm.Get("code_verifier")) != p.challenge {
+			if p.rejected || code && oauth2.S256ChallengeFromVerifier(r.PostForm.Get("code_verifier")) != p.challenge {
 				w.WriteHeader(http.StatusBadRequest)
 				fmt.Fprint(w, `{"error":"invalid_grant"}`)
 				return
@@ -73,7 +73,7 @@ func newIDP(t *testing.T) *idp {
 	return p
 }
 
-func withIDP(t *testing.T) (*idp, *bed) {
+func withIDP(t *testing.T) (*idp, *fixture) {
 	t.Helper()
 	p := newIDP(t)
 	file := filepath.Join(t.TempDir(), "providers.yaml")
@@ -88,14 +88,14 @@ func withIDP(t *testing.T) (*idp, *bed) {
 		t.Fatal(err)
 	}
 
-	b := newBed(t, func(c *pages.Config) { c.Providers, c.WithoutAccounts = providers, true })
-	b.api.answers["/v1/principal"] = `{"kind":"user","id":"idp-1","roles":["clerk"]}`
-	b.api.answers["/v1/experiments"] = `{"items":[]}`
+	b := newFixture(t, func(c *pages.Config) { c.Providers, c.WithoutAccounts = providers, true })
+	b.api.responses["/v1/principal"] = `{"kind":"user","id":"idp-1","roles":["clerk"]}`
+	b.api.responses["/v1/experiments"] = `{"items":[]}`
 	return p, b
 }
 
-// begin begins a login, and returns what the provider is asked for.
-func (p *idp) begin(t *testing.T, b *bed, next string) url.Values {
+// begin begins a login, and returns the parameters that the provider receives.
+func (p *idp) begin(t *testing.T, b *fixture, next string) url.Values {
 	t.Helper()
 	page := b.get("/console/with/idp?next=" + url.QueryEscape(next))
 	to, err := url.Parse(page.to())
@@ -120,7 +120,7 @@ func TestLoginWithAProvider(t *testing.T) {
 	if q.Get("response_type") != "code" || q.Get("client_id") != "web" || q.Get("scope") != "openid" ||
 		q.Get("audience") != "api" || q.Get("code_challenge_method") != "S256" ||
 		q.Get("redirect_uri") != "https://example.com/console/with/idp" {
-		t.Errorf("the provider is asked for %v", q)
+		t.Errorf("the provider received %v", q)
 	}
 
 	if c := b.cookies["__Host-cqrsflow-login"]; c == nil || !c.HttpOnly || !c.Secure ||
@@ -130,9 +130,9 @@ func TestLoginWithAProvider(t *testing.T) {
 
 	page := b.get("/console/with/idp?code=c&state=" + q.Get("state"))
 	to := strings.TrimPrefix(page.header.Get("Refresh"), "0; url=")
-	if page.status != 200 || p.asked.Get("code") != "c" || b.cookies["__Host-cqrsflow-login"] != nil ||
+	if page.status != 200 || p.tokenForm.Get("code") != "c" || b.cookies["__Host-cqrsflow-login"] != nil ||
 		strings.Contains(page.body, "<b>") {
-		t.Fatalf("after the login: %+v; the provider was asked for %v", page, p.asked)
+		t.Fatalf("after the login: %+v; the provider received %v", page, p.tokenForm)
 	}
 
 	for name, c := range b.cookies {
@@ -162,12 +162,12 @@ func TestLoginWithAProvider(t *testing.T) {
 	}
 
 	b.now = b.now.Add(5 * time.Minute)
-	if page := b.get("/console/experiments"); page.status != 200 || p.asked.Get("grant_type") != "refresh_token" ||
-		p.asked.Get("refresh_token") != "idp-rt2" || len(b.cookies) != 1 {
-		t.Errorf("expired tokens are not replaced: %d, %v, %d cookies", page.status, p.asked, len(b.cookies))
+	if page := b.get("/console/experiments"); page.status != 200 || p.tokenForm.Get("grant_type") != "refresh_token" ||
+		p.tokenForm.Get("refresh_token") != "idp-rt2" || len(b.cookies) != 1 {
+		t.Errorf("expired tokens are not replaced: %d, %v, %d cookies", page.status, p.tokenForm, len(b.cookies))
 	}
 
-	p.refused, b.now = true, b.now.Add(5*time.Minute)
+	p.rejected, b.now = true, b.now.Add(5*time.Minute)
 	if page := b.get("/console/experiments"); !strings.Contains(page.to(), "why=ended") || len(b.cookies) != 0 {
 		t.Errorf("the provider has ended the session: %+v", page)
 	}
@@ -182,7 +182,7 @@ func TestLogoutFromAProvider(t *testing.T) {
 		t.Errorf("%+v %v", page, b.cookies)
 	}
 	if p.revoked.Get("token") != "idp-rt1" || p.revoked.Get("client_id") != "web" {
-		t.Errorf("the provider is asked to end %v", p.revoked)
+		t.Errorf("the provider was requested to revoke %v", p.revoked)
 	}
 }
 

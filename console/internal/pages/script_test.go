@@ -17,7 +17,7 @@ import (
 )
 
 // The script requests a version when the slider has stopped moving, refreshes pages whatever has the focus, and says at
-// once if the server does not answer.
+// once if the server does not respond.
 func TestScript(t *testing.T) {
 	node, err := exec.LookPath("node")
 	if err != nil {
@@ -56,7 +56,7 @@ func TestABrowserThatDoesNotWait(t *testing.T) {
 		var log bytes.Buffer
 		ctx, leave := context.WithCancel(t.Context())
 		defer leave()
-		b := newBed(t, func(c *pages.Config) {
+		b := newFixture(t, func(c *pages.Config) {
 			api := c.API
 			c.Logger = slog.New(slog.NewTextHandler(&log, nil))
 			c.Timeout = time.Second

@@ -17,7 +17,7 @@ import (
 // OWASP ASVS 5.0, 3.3.1 to 3.3.4: the session is in a cookie that only the console can read, and that only its own
 // pages send.
 func TestASVS_3_3_1_SessionCookie(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	p := b.post("/console/login", url.Values{
 		"email":    {"ada@example.org"},
 		"password": {"right"},
@@ -46,13 +46,13 @@ func TestASVS_3_3_1_SessionCookie(t *testing.T) {
 
 	// Another process with the same keys continues the session. With other keys, or a changed cookie, nobody is logged
 	// in.
-	other := newBed(t)
+	other := newFixture(t)
 	other.cookies[sessionCookie] = c
 	if p := other.get("/console/account"); p.status == 303 {
 		t.Errorf("another console sends to %s", p.to())
 	}
 
-	stranger := newBed(t, func(c *pages.Config) { c.Keys = secret.Generate("a") })
+	stranger := newFixture(t, func(c *pages.Config) { c.Keys = secret.Generate("a") })
 	stranger.cookies[sessionCookie] = c
 	changed := *c
 	letter, middle := "A", len(c.Value)/2
@@ -61,9 +61,9 @@ func TestASVS_3_3_1_SessionCookie(t *testing.T) {
 	}
 
 	changed.Value = c.Value[:middle] + letter + c.Value[middle+1:]
-	for name, b := range map[string]*bed{
+	for name, b := range map[string]*fixture{
 		"other keys":       stranger,
-		"a changed cookie": func() *bed { b := newBed(t); b.cookies[sessionCookie] = &changed; return b }(),
+		"a changed cookie": func() *fixture { b := newFixture(t); b.cookies[sessionCookie] = &changed; return b }(),
 	} {
 		if p := b.get("/console/account"); !strings.HasPrefix(p.to(), "/console/login") {
 			t.Errorf("%s: %d %s", name, p.status, p.to())
@@ -72,7 +72,7 @@ func TestASVS_3_3_1_SessionCookie(t *testing.T) {
 }
 
 func TestSecondFactor(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.api.mfa = true
 	p := b.post("/console/login", url.Values{
 		"email":    {"ada@example.org"},
@@ -99,23 +99,23 @@ func TestSecondFactor(t *testing.T) {
 	}
 }
 
-// An access token that has expired, or that the API refuses, is replaced once. A session that has ended at the API ends
+// An access token that has expired, or that the API rejects, is replaced once. A session that has ended at the API ends
 // here, too.
 func TestTokensAreRefreshed(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
 	b.now = b.now.Add(5 * time.Minute)
 	p := b.get("/console/account")
-	asked := b.api.paths()
+	requests := b.api.paths()
 	// the fake API has no list of sessions
-	if p.status != 404 || asked[0].path != "/v1/auth/refresh" || asked[0].body != `{"refreshToken":"rt1"}` {
-		t.Errorf("%d, asked %v", p.status, asked)
+	if p.status != 404 || requests[0].path != "/v1/auth/refresh" || requests[0].body != `{"refreshToken":"rt1"}` {
+		t.Errorf("%d, the API received %v", p.status, requests)
 	}
 	if b.api.issued != 2 || b.cookies["__Host-cqrsflow-device"].Value != "known" {
 		t.Errorf("tokens for one page: %d times; the browser has %v", b.api.issued-1, b.cookies)
 	}
 
-	b.api.answers["/v1/experiments"] = `{"items":[]}`
+	b.api.responses["/v1/experiments"] = `{"items":[]}`
 	if p := b.get("/console/experiments"); p.status != 200 || len(b.api.paths()) != 1 {
 		t.Errorf("the new tokens are not used: %+v", p)
 	}
@@ -126,7 +126,7 @@ func TestTokensAreRefreshed(t *testing.T) {
 	}
 
 	if p := b.get("/console/experiments"); p.status != 200 {
-		t.Errorf("a refused token is not replaced: %+v", p)
+		t.Errorf("a rejected token is not replaced: %+v", p)
 	}
 
 	b.api.ended, b.now = true, b.now.Add(time.Hour)
@@ -138,9 +138,9 @@ func TestTokensAreRefreshed(t *testing.T) {
 
 // Concurrent requests with an expired token all get their pages.
 func TestParallelPages(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
-	b.api.answers["/v1/experiments"] = `{"items":[]}`
+	b.api.responses["/v1/experiments"] = `{"items":[]}`
 	b.now = b.now.Add(time.Hour)
 	cookie := b.cookies[sessionCookie]
 	var wg sync.WaitGroup
@@ -160,22 +160,22 @@ func TestParallelPages(t *testing.T) {
 }
 
 func TestLogout(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
-	b.api.answers["/v1/auth/logout"] = "{}"
+	b.api.responses["/v1/auth/logout"] = "{}"
 	if p := b.post("/console/logout", nil); !strings.Contains(p.to(), "why=out") || b.cookies[sessionCookie] != nil {
 		t.Errorf("%+v %v", p, b.cookies)
 	}
 
-	if asked := b.api.paths(); len(asked) != 1 || asked[0].method != "POST" ||
-		asked[0].header.Get("Authorization") != "Bearer at1" {
-		t.Errorf("asked %v", asked)
+	if requests := b.api.paths(); len(requests) != 1 || requests[0].method != "POST" ||
+		requests[0].header.Get("Authorization") != "Bearer at1" {
+		t.Errorf("the API received %v", requests)
 	}
 }
 
 // A login never redirects to another site.
 func TestTheWayBackIsOurs(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
 	for _, root := range []string{"/", "/console"} {
 		if p := b.get(root); p.to() != "/console/" {
@@ -195,7 +195,7 @@ func TestTheWayBackIsOurs(t *testing.T) {
 
 // Logins are slowed down by address. So the API gets the browser's address, but not what the browser claims about it.
 func TestTheSourceIsHandedOn(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.cookies["__Host-cqrsflow-device"] = &http.Cookie{Name: "__Host-cqrsflow-device", Value: "known"}
 	b.post("/console/login", url.Values{
 		"email":    {"a@b.example"},

@@ -7,16 +7,16 @@ import (
 )
 
 func TestPagesWaitForThePositionOfTheRequest(t *testing.T) {
-	b := newBed(t)
+	b := newFixture(t)
 	b.login()
-	b.api.answers["/v1/orders"] = `{"items":[]}`
+	b.api.responses["/v1/orders"] = `{"items":[]}`
 
 	request := httptest.NewRequest(http.MethodGet, "/console/lists/order", nil)
 	request.Header.Set("Cqrs-After", "order/3@17")
 	b.do(request)
 
-	asked := b.api.paths()
-	query := asked[len(asked)-1]
+	requests := b.api.paths()
+	query := requests[len(requests)-1]
 	if got := query.header.Get("Cqrs-After"); got != "order/3@17" {
 		t.Errorf("GET %s has Cqrs-After %q, want order/3@17", query.path, got)
 	}

@@ -52,7 +52,7 @@ func TestNoWindowHasMoreThanTheLimit(t *testing.T) {
 			if d.Allowed {
 				allowed = append(allowed, c.elapsed())
 			} else if d.Remaining != 0 || d.Reset <= 0 || d.Reset > limit.Window+2*limit.Window/slots {
-				t.Fatalf("refused: %+v", d)
+				t.Fatalf("rejected: %+v", d)
 			}
 
 			if from, to, bad := exceeds(allowed, limit.Requests, limit.Window); bad {

@@ -30,16 +30,16 @@ type Decision struct {
 const MaxKeys = 1 << 20
 
 const (
- // shardCount is the number of shards of a Limiter.
- shardCount = 64
- // maxKeysPerShard is each shard's share of MaxKeys.
- maxKeysPerShard = MaxKeys / shardCount
- // minSweepSize is the smallest number of entries at which a shard removes idle entries.
- minSweepSize = 64
- )
+	// shardCount is the number of shards of a Limiter.
+	shardCount = 64
+	// maxKeysPerShard is each shard's share of MaxKeys.
+	maxKeysPerShard = MaxKeys / shardCount
+	// minSweepSize is the smallest number of entries at which a shard removes idle entries.
+	minSweepSize = 64
+)
 
- // Limiter counts requests by key. It is divided into shards, so that callers rarely wait for each other. Create it with
-// New; the zero value is not usable. It is safe for concurrent use.
+// Limiter counts requests by key. It is divided into shards, so that callers rarely wait for each other. Create it
+// with New; the zero value is not usable. It is safe for concurrent use.
 type Limiter struct {
 	seed   maphash.Seed
 	began  time.Time
@@ -69,7 +69,10 @@ func New(clock func() time.Time) *Limiter {
 	return &Limiter{seed: maphash.MakeSeed(), clock: clock, began: clock()}
 }
 
-// Take counts n requests against the limit for key, and reports whether they are allowed. Rejected requests do not count. The key identifies the limit and the caller, such as "requests 1s user:u-1" or "guesses 1m0s address 192.0.2.7". The error wraps event.ErrInvalid if the limit is invalid, and event.ErrUnavailable if more than MaxKeys keys are in use.
+// Take counts n requests against the limit for key, and reports whether they are allowed. Rejected requests do not
+// count. The key identifies the limit and the caller, such as "requests 1s user:u-1" or "guesses 1m0s address
+// 192.0.2.7". The error wraps event.ErrInvalid if the limit is invalid, and event.ErrUnavailable if more than MaxKeys
+// keys are in use.
 func (l *Limiter) Take(key string, limit Limit, n int) (Decision, error) {
 	if limit.Requests < 1 || limit.Window < time.Millisecond {
 		return Decision{}, fmt.Errorf("%w: the limit %q is %d requests in %v; it must be at least 1, in at least 1ms",
@@ -98,7 +101,7 @@ func (s *shard) entry(key string, length, now time.Duration) (*entry, error) {
 
 	if s.entries == nil {
 		s.entries = map[string]*entry{}
- s.sweepAt = minSweepSize
+		s.sweepAt = minSweepSize
 	}
 
 	if len(s.entries) >= s.sweepAt {

@@ -5,8 +5,8 @@ import "time"
 // slots is the number of slots in a window.
 const slots = 32
 
-// window counts the requests of one key, by slot. It has one slot more than a window is long, because a window can
-// touch that many.
+// window counts the requests of one key, by slot. It has one extra slot, because a window that begins inside a slot
+// overlaps that many.
 type window struct {
 	counts [slots + 1]int32
 	// newest is the number of the latest slot. sum is the total of all slots that have not expired.
@@ -17,7 +17,8 @@ type window struct {
 // slotLength returns the length of a slot. It is rounded up, so that all slots together are no shorter than the window.
 func slotLength(length time.Duration) time.Duration { return (length + slots - 1) / slots }
 
-// advance moves on to a slot, and forgets what is older than a window by then. If time goes backwards, it does nothing.
+// advance moves on to a slot, and discards the counts that are then older than a window. If time goes backwards, it
+// does nothing.
 func (w *window) advance(slot int64) {
 	if slot-w.newest > slots {
 		*w = window{newest: slot}
@@ -31,7 +32,8 @@ func (w *window) advance(slot int64) {
 	}
 }
 
-// take counts n requests if the window contains fewer than limit. A large n can therefore exceed the limit. It returns the number of remaining requests, and the time until more become available, which is zero if the window is empty.
+// take counts n requests if the window contains fewer than limit. A large n can therefore exceed the limit. It returns
+// the number of remaining requests, and the time until more become available, which is zero if the window is empty.
 func (w *window) take(now, length time.Duration, limit, n int) (allowed bool, remaining int, reset time.Duration) {
 	size := slotLength(length)
 	w.advance(int64(now / size))

@@ -27,7 +27,7 @@ func TestTenAccountsLockNobodyOut(t *testing.T) {
 			defer cancel()
 			for i := range 10 {
 				for more := true; more; { // until there is no place for this account
-					refused := make(chan int, 1)
+					rejected := make(chan int, 1)
 					polling.Go(func() {
 						r, _ := http.NewRequestWithContext(ctx, "GET", b.url+"/v1/orders", nil)
 						r.Header = polls.Clone()
@@ -35,13 +35,13 @@ func TestTenAccountsLockNobodyOut(t *testing.T) {
 						r.Header.Set("X-Forwarded-For", "203.0.113.7")
 						r.Header.Set("X-Test", "hang")
 						if resp, err := b.client.Do(r); err == nil {
-							refused <- resp.StatusCode
+							rejected <- resp.StatusCode
 							_ = resp.Body.Close()
 						}
 					})
 					select {
 					case <-entered:
-					case status := <-refused:
+					case status := <-rejected:
 						more = false
 						if status != 429 {
 							t.Errorf("a request too many: %d", status)
@@ -54,9 +54,9 @@ func TestTenAccountsLockNobodyOut(t *testing.T) {
 				as := []string{"Authorization", "Bearer " + who, "X-Forwarded-For", from}
 				after := append(slices.Clone(as), "Cqrs-After", "order/0@1")
 				for _, g := range []got{
-					b.ask("GET", "/v1/orders", "", as...),
-					b.ask("GET", "/v1/orders", "", after...),
-					b.ask("POST", "/v1/orders", "{}", as...),
+					b.send("GET", "/v1/orders", "", as...),
+					b.send("GET", "/v1/orders", "", after...),
+					b.send("POST", "/v1/orders", "{}", as...),
 				} {
 					if g.status != 200 {
 						t.Errorf("%s from %s: %s", who, from, g)
@@ -67,7 +67,7 @@ func TestTenAccountsLockNobodyOut(t *testing.T) {
 	}
 }
 
-// Requests that wait take no places from others, even if each comes from somebody else. One more is refused at once.
+// Requests that wait take no slots from others, even if each comes from somebody else. One more is rejected at once.
 func TestWaitingHasPlacesOfItsOwn(t *testing.T) {
 	b, entered := newCrowd(t)
 	ctx, cancel := withCancel(t)
@@ -94,11 +94,11 @@ func TestWaitingHasPlacesOfItsOwn(t *testing.T) {
 		<-entered
 	}
 
-	if g := b.ask("GET", "/v1/orders", "", "Authorization", "Bearer ada"); g.status != 200 {
+	if g := b.send("GET", "/v1/orders", "", "Authorization", "Bearer ada"); g.status != 200 {
 		t.Errorf("a query that does not wait: %s", g)
 	}
 
-	g := b.ask("GET", "/v1/orders", "", "Authorization", "Bearer ada", "Cqrs-After", "order/0@1")
+	g := b.send("GET", "/v1/orders", "", "Authorization", "Bearer ada", "Cqrs-After", "order/0@1")
 	g.problem(t, 503, "unavailable")
 	if g.header.Get("Retry-After") != "1" {
 		t.Errorf("one more that waits: %s", g)
@@ -110,14 +110,14 @@ const crowd = 64
 
 // newCrowd returns a gateway for ada, bob and the crowd. Requests with X-Test: hang are reported when they reach the
 // backend, and then hang.
-func newCrowd(t *testing.T) (*bed, <-chan struct{}) {
+func newCrowd(t *testing.T) (*fixture, <-chan struct{}) {
 	people := byToken{"ada": user("ada"), "bob": user("bob")}
 	for i := range crowd {
 		people[fmt.Sprint("eve", i)] = user(fmt.Sprint("eve", i))
 	}
 
 	entered := make(chan struct{})
-	return newBed(t, func(c *proxy.Config) {
+	return newFixture(t, func(c *proxy.Config) {
 		c.Authenticator = people
 		c.Proxies = httpserver.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
 		c.Backends = []proxy.Backend{
@@ -129,7 +129,7 @@ func newCrowd(t *testing.T) (*bed, <-chan struct{}) {
 			})},
 		}
 		c.Table.Routes = []proxy.Route{
-			{Methods: []string{"GET", "POST"}, Path: "/v1/orders", Backend: "api", Waits: true, Timeout: patience},
+			{Methods: []string{"GET", "POST"}, Path: "/v1/orders", Backend: "api", Waits: true, Timeout: testTimeout},
 		}
 	}), entered
 }
@@ -139,7 +139,7 @@ func newCrowd(t *testing.T) (*bed, <-chan struct{}) {
 func TestHandlerThatIgnoresItsContext(t *testing.T) {
 	end := make(chan struct{})
 	entered := make(chan struct{}, 2)
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Backends = []proxy.Backend{
 			{Name: "deaf", MaxInFlight: 2, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				entered <- struct{}{}
@@ -153,13 +153,13 @@ func TestHandlerThatIgnoresItsContext(t *testing.T) {
 		}
 	})
 	var waiting sync.WaitGroup
-	waiting.Go(func() { b.ask("GET", "/deaf", "") })
+	waiting.Go(func() { b.send("GET", "/deaf", "") })
 	<-entered
-	waiting.Go(func() { b.ask("GET", "/deaf", "") })
+	waiting.Go(func() { b.send("GET", "/deaf", "") })
 	<-entered
 	for range 5 {
-		b.ask("GET", "/deaf", "").problem(t, 503, "unavailable")
-		if g := b.ask("GET", "/other", ""); g.status != 200 {
+		b.send("GET", "/deaf", "").problem(t, 503, "unavailable")
+		if g := b.send("GET", "/other", ""); g.status != 200 {
 			t.Errorf("a route to another backend: %s", g)
 		}
 	}
@@ -167,7 +167,7 @@ func TestHandlerThatIgnoresItsContext(t *testing.T) {
 	close(end)
 	waiting.Wait()
 	b.eventually("its places are free", func() error {
-		if g := b.ask("GET", "/deaf", ""); g.status != 200 {
+		if g := b.send("GET", "/deaf", ""); g.status != 200 {
 			return errStatus(g.status)
 		}
 

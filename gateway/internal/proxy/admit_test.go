@@ -15,10 +15,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 )
 
-// everybody is an Authenticator for which every request has the same caller.
-type everybody struct{ caller auth.Caller }
+// fixedCaller is an Authenticator for which every request has the same caller.
+type fixedCaller struct{ caller auth.Caller }
 
-func (e everybody) Authenticate(context.Context, *http.Request) (auth.Caller, error) {
+func (e fixedCaller) Authenticate(context.Context, *http.Request) (auth.Caller, error) {
 	return e.caller, nil
 }
 
@@ -44,10 +44,10 @@ func (b byToken) Authenticate(_ context.Context, r *http.Request) (auth.Caller, 
 	return c, nil
 }
 
-// A route is open, for everybody with a token, or for some roles. Callers that cannot be identified are refused.
+// A route is open, for everybody with a token, or for some roles. Callers that cannot be identified are rejected.
 func TestWhoMayAsk(t *testing.T) {
 	reached := 0
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Authenticator = byToken{"ada": user("ada", "customer"), "root": user("root", "auditor", "admin")}
 		c.Backends = []proxy.Backend{
 			{Name: "one", Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { reached++ })},
@@ -75,7 +75,7 @@ func TestWhoMayAsk(t *testing.T) {
 		{"/nowhere", "", 404, "not_found"},
 	} {
 		before := reached
-		g := b.ask("GET", c.path, "", "Authorization", "Bearer "+c.token)
+		g := b.send("GET", c.path, "", "Authorization", "Bearer "+c.token)
 		if g.status != c.status || g.code() != c.code || (g.status == 200) != (reached > before) {
 			t.Errorf("%s as %q: %s, want %d %s", c.path, c.token, g, c.status, c.code)
 		}
@@ -89,15 +89,15 @@ func TestWhoMayAsk(t *testing.T) {
 			t.Errorf("%s as %q: WWW-Authenticate is %q, want %q", c.path, c.token, got, want)
 		}
 		if g.status == 403 && !strings.Contains(string(g.body), "the role admin or clerk.") {
-			t.Errorf("%s as %q: the answer does not name the missing role: %s", c.path, c.token, g)
+			t.Errorf("%s as %q: the response does not name the missing role: %s", c.path, c.token, g)
 		}
 	}
 }
 
 // Callers who have used up a limit learn when to try again, and others are not affected. If requests cannot be counted,
-// they are refused.
+// they are rejected.
 func TestLimits(t *testing.T) {
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Limiter = limit.New(nil)
 		c.Authenticator = byToken{"ada": user("ada"), "bea": user("bea")}
 		c.Backends = []proxy.Backend{
@@ -127,7 +127,7 @@ func TestLimits(t *testing.T) {
 		}
 	})
 	for i, want := range []int{200, 200, 429} {
-		g := b.ask("GET", "/a", "", "Authorization", "Bearer ada")
+		g := b.send("GET", "/a", "", "Authorization", "Bearer ada")
 		if g.status != want || g.header.Get("RateLimit-Policy") != `"two";q=2;w=60` ||
 			!strings.HasPrefix(g.header.Get("RateLimit"), `"two";r=`) {
 			t.Errorf("request %d: %s", i, g)
@@ -141,20 +141,20 @@ func TestLimits(t *testing.T) {
 		}
 
 		// all come from one address, whatever the header claims
-		b.ask("GET", "/login", "", "X-Forwarded-For", string(rune('1'+i))+".1.1.1")
+		b.send("GET", "/login", "", "X-Forwarded-For", string(rune('1'+i))+".1.1.1")
 	}
 
-	if g := b.ask("GET", "/a", "", "Authorization", "Bearer bea"); g.status != 200 {
+	if g := b.send("GET", "/a", "", "Authorization", "Bearer bea"); g.status != 200 {
 		t.Errorf("another caller: %s", g)
 	}
 
-	b.ask("GET", "/login", "").problem(t, 429, "rate_limited")
-	b.ask("GET", "/uncountable", "", "Authorization", "Bearer ada").problem(t, 503, "unavailable")
+	b.send("GET", "/login", "").problem(t, 429, "rate_limited")
+	b.send("GET", "/uncountable", "", "Authorization", "Bearer ada").problem(t, 503, "unavailable")
 }
 
-// Paths that could be read in two ways are refused.
+// Paths that could be read in two ways are rejected.
 func TestPathTricks(t *testing.T) {
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = to(remote(t, echo))
 		c.Table.Routes = []proxy.Route{
 			{Methods: []string{"GET"}, Path: "/v1/orders/{id}", Backend: "one"},
@@ -210,29 +210,29 @@ func TestPathTricks(t *testing.T) {
 }
 
 func TestMethods(t *testing.T) {
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = to(remote(t, echo))
 		c.Table.Routes = []proxy.Route{
 			{Methods: []string{"GET"}, Path: "/a", Backend: "one"},
 			{Methods: []string{"POST"}, Path: "/{x}", Backend: "one"},
 		}
 	})
-	g := b.ask("DELETE", "/a", "")
+	g := b.send("DELETE", "/a", "")
 	g.problem(t, 405, "method_not_allowed")
 	if g.header.Get("Allow") != "GET, HEAD, POST" {
 		t.Errorf("Allow is %q", g.header.Get("Allow"))
 	}
 
-	if g := b.ask("HEAD", "/a", ""); g.status != 200 || len(g.body) != 0 {
+	if g := b.send("HEAD", "/a", ""); g.status != 200 || len(g.body) != 0 {
 		t.Errorf("HEAD: %s", g)
 	}
 
-	if e := b.ask("POST", "/a", "x").echo(t); e.Method != "POST" {
+	if e := b.send("POST", "/a", "x").echo(t); e.Method != "POST" {
 		t.Errorf("POST arrived as %s", e.Method)
 	}
 
 	for _, m := range []string{"TRACE", "CONNECT", "OPTIONS", "BREW"} {
-		b.ask(m, "/a", "").problem(t, 405, "method_not_allowed")
+		b.send(m, "/a", "").problem(t, 405, "method_not_allowed")
 	}
 }
 
@@ -240,7 +240,7 @@ func TestMethods(t *testing.T) {
 func TestTenantOnOpenRoutes(t *testing.T) {
 	tenants := make(chan string, 1)
 	record := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { tenants <- r.Header.Get("Cqrs-Tenant") })
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Authenticator = byToken{"service": {Principal: principal.Principal{Kind: principal.Service, ID: "cli"}}}
 		c.Backends = []proxy.Backend{{Name: "one", Handler: record}}
 		c.Table.Routes = []proxy.Route{{Methods: []string{"GET"}, Path: "/open", Backend: "one", Open: true}}
@@ -248,7 +248,7 @@ func TestTenantOnOpenRoutes(t *testing.T) {
 
 	for token, want := range map[string]string{"service": "acme", "invalid": ""} {
 		t.Run(token, func(t *testing.T) {
-			if g := b.ask("GET", "/open", "", "Authorization", "Bearer "+token, "Cqrs-Tenant",
+			if g := b.send("GET", "/open", "", "Authorization", "Bearer "+token, "Cqrs-Tenant",
 				"acme"); g.status != 200 {
 				t.Fatalf("got %s, want 200", g)
 			}

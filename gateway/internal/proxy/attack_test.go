@@ -24,10 +24,10 @@ var documented = []int{
 	504, 505,
 }
 
-// Requests whose end two servers could see in different places are refused, or arrive as a single request.
+// Requests whose end two servers could see in different places are rejected, or arrive as a single request.
 func TestSmuggling(t *testing.T) {
 	var smuggled atomic.Int64
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = to(remote(t, func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/smuggled" {
 				smuggled.Add(1)
@@ -88,20 +88,20 @@ func TestSmuggling(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		_ = conn.SetDeadline(time.Now().Add(patience))
+		_ = conn.SetDeadline(time.Now().Add(testTimeout))
 		_, _ = io.WriteString(conn, text) // the server may hang up before all is written
 		_ = conn.(*net.TCPConn).CloseWrite()
 		in := bufio.NewReader(conn)
 		for n := 0; ; n++ {
-			g, err := readAnswer(in)
+			g, err := readResponse(in)
 			if err != nil {
 				break // the connection has ended
 			}
 			if !slices.Contains(documented, g.status) {
-				t.Errorf("%s: answered with %s", name, g)
+				t.Errorf("%s: the response is %s", name, g)
 			}
 			if n > 0 {
-				t.Errorf("%s: there is a second answer: %s", name, g)
+				t.Errorf("%s: there is a second response: %s", name, g)
 			}
 			if strings.Contains(string(g.body), `"root"`) {
 				t.Errorf("%s: the header got through: %s", name, g)
@@ -115,13 +115,13 @@ func TestSmuggling(t *testing.T) {
 		t.Errorf("%d requests were smuggled", n)
 	}
 
-	b.ask("GET", "/a", "").echo(t)
+	b.send("GET", "/a", "").echo(t)
 }
 
-// Clients that keep connections open, and send a byte now and then or nothing, are disconnected. Others are answered in
-// the meantime.
+// Clients that keep connections open, and send a byte now and then or nothing, are disconnected. Others get responses
+// in the meantime.
 func TestSlowloris(t *testing.T) {
-	b := newServerBed(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) }, func(c *httpserver.Config) {
+	b := newServerFixture(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) }, func(c *httpserver.Config) {
 		c.HeaderTimeout = 300 * time.Millisecond
 		c.ReadTimeout = 600 * time.Millisecond
 		c.IdleTimeout = 600 * time.Millisecond
@@ -138,7 +138,7 @@ func TestSlowloris(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		_ = conn.SetReadDeadline(time.Now().Add(patience))
+		_ = conn.SetReadDeadline(time.Now().Add(testTimeout))
 		if _, err := io.WriteString(conn, text); err != nil {
 			t.Fatal(err)
 		}
@@ -146,7 +146,7 @@ func TestSlowloris(t *testing.T) {
 		clients.Go(func() {
 			in := bufio.NewReader(conn)
 			if i%3 == 2 {
-				if g, err := readAnswer(in); err == nil && g.status != 408 {
+				if g, err := readResponse(in); err == nil && g.status != 408 {
 					t.Errorf("a slow body: %s", g)
 				}
 			}
@@ -158,21 +158,21 @@ func TestSlowloris(t *testing.T) {
 	}
 
 	for range 20 {
-		b.ask("GET", "/a", "").echo(t)
+		b.send("GET", "/a", "").echo(t)
 	}
 
 	clients.Wait()
 }
 
-// A body that never ends is cut off when it is too large, and the request is answered.
+// A body that never ends is cut off when it is too large, and the request gets a response.
 func TestEndlessBody(t *testing.T) {
-	b := newBed(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) })
+	b := newFixture(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) })
 	conn, err := net.Dial("tcp", b.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(patience))
+	_ = conn.SetDeadline(time.Now().Add(testTimeout))
 	go func() {
 		_, _ = io.WriteString(conn, "POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n")
 		chunk := fmt.Sprintf("%x\r\n%s\r\n", 32<<10, strings.Repeat("x", 32<<10))
@@ -182,17 +182,17 @@ func TestEndlessBody(t *testing.T) {
 			}
 		}
 	}()
-	g, err := readAnswer(bufio.NewReader(conn))
-	if err == nil { // the server may have hung up while the answer was on its way
+	g, err := readResponse(bufio.NewReader(conn))
+	if err == nil { // the server may have hung up while the response was on its way
 		g.problem(t, 413, "request_too_large")
 	}
 
-	b.ask("GET", "/a", "").echo(t)
+	b.send("GET", "/a", "").echo(t)
 }
 
 // Broken requests leave nothing behind. The number of goroutines and the memory in use are as before.
 func TestNothingIsLeftBehind(t *testing.T) {
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = to(remote(t, echo))
 		c.Table.Routes[0].MaxBody = 256 << 10
 	})
@@ -217,7 +217,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 
 					_, _ = io.WriteString(conn, text)
 					_ = conn.(*net.TCPConn).CloseWrite()
-					_ = conn.SetReadDeadline(time.Now().Add(patience))
+					_ = conn.SetReadDeadline(time.Now().Add(testTimeout))
 					_, _ = io.Copy(io.Discard, conn)
 					_ = conn.Close()
 				}

@@ -16,7 +16,8 @@ import (
 type backend struct {
 	Backend
 	url *url.URL
-	// inFlight is the concurrency limit for requests that get an immediate response. waiting is the limit for requests that may wait.
+	// inFlight is the concurrency limit for requests that get an immediate response. waiting is the limit for requests
+	// that may wait.
 	inFlight, waiting *admission
 	transport         *http.Transport
 }
@@ -39,10 +40,10 @@ func newBackend(b Backend) (*backend, error) {
 	if b.URL != "" {
 		text, err := parseBaseURL(b.URL)
 		if err != nil {
- return nil, configError("the address %q %w", secret.RedactURL(b.URL), err)
- }
+			return nil, configError("the address %q %w", secret.RedactURL(b.URL), err)
+		}
 
- out.url, err = url.Parse(text)
+		out.url, err = url.Parse(text)
 		if err != nil {
 			return nil, configError("the address %q %w", secret.RedactURL(b.URL), err)
 		}

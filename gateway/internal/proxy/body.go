@@ -12,7 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 )
 
-// bufferedBodySize is the number of bytes of a body that are read before the request is forwarded. Until then, a slow client does not occupy a backend.
+// bufferedBodySize is the number of bytes of a body that are read before the request is forwarded. Until then, a slow
+// client does not occupy a backend.
 const bufferedBodySize = 64 << 10
 
 // body is the body of a request to a backend.
@@ -22,14 +23,15 @@ type body struct {
 	// buffered is the whole body, if all of it was read before the request was forwarded.
 	buffered []byte
 	// complete is set when the whole body has arrived. failed holds the problem if reading the body has failed.
-	complete  atomic.Bool
-	failed atomic.Pointer[problem]
-	// reading is set while the gateway waits for the client. expired is set when the request's context has ended. clientTooSlow is set if the gateway was waiting for the client at that moment.
+	complete atomic.Bool
+	failed   atomic.Pointer[problem]
+	// reading is set while the gateway waits for the client. expired is set when the request's context has ended.
+	// clientTooSlow is set if the gateway was waiting for the client at that moment.
 	reading, expired, clientTooSlow atomic.Bool
 }
 
-// Read records the end of the body and its errors. A transport's error does not show whether the client or the backend is
-// at fault.
+// Read records the end of the body and its errors. A transport's error does not show whether the client or the backend
+// is at fault.
 func (b *body) Read(p []byte) (int, error) {
 	b.reading.Store(true)
 	n, err := b.Reader.Read(p)
@@ -44,7 +46,8 @@ func (b *body) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// interruptWhenDone interrupts reading from the client when ctx is done, because a transport does not return while it still reads the body. Calling stop cancels the interruption.
+// interruptWhenDone interrupts reading from the client when ctx is done, because a transport does not return while it
+// still reads the body. Calling stop cancels the interruption.
 func (b *body) interruptWhenDone(ctx context.Context, conn http.ResponseWriter) (stop func() bool) {
 	return context.AfterFunc(ctx, func() {
 		b.clientTooSlow.Store(b.reading.Load())
@@ -70,7 +73,8 @@ func bodyProblem(err error) *problem {
 	return httpproblem.Malformed("The body could not be read completely.").Because(err)
 }
 
-// takeBody limits the size of a request's body, and buffers its beginning, which is usually the whole body. It changes the request. count is called with each chunk of the body, and can reject the request at the first chunk.
+// takeBody limits the size of a request's body, and buffers its beginning, which is usually the whole body. It changes
+// the request. count is called with each chunk of the body, and can reject the request at the first chunk.
 func takeBody(w http.ResponseWriter, r *http.Request, maxSize int64, count func([]byte) error) error {
 	if r.Body == nil || r.Body == http.NoBody || r.ContentLength == 0 {
 		r.Body = http.NoBody

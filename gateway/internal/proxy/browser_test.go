@@ -11,14 +11,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
 )
 
-// Pages of configured sites may read answers and change things, and those of other sites may not.
+// Pages of configured sites may read responses and change things, and those of other sites may not.
 func TestBrowsers(t *testing.T) {
 	const ours, other = "https://shop.example", "https://evil.example"
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = to(remote(t, echo))
 		c.Origins = []string{ours}
 	})
-	g := b.ask("OPTIONS", "/x", "", "Origin", ours, "Access-Control-Request-Method", "POST",
+	g := b.send("OPTIONS", "/x", "", "Origin", ours, "Access-Control-Request-Method", "POST",
 		"Access-Control-Request-Headers", "authorization,idempotency-key")
 	if g.status != 204 || g.header.Get("Access-Control-Allow-Origin") != ours ||
 		g.header.Get("Access-Control-Allow-Methods") != "POST" ||
@@ -26,7 +26,7 @@ func TestBrowsers(t *testing.T) {
 		t.Errorf("a preflight: %s", g)
 	}
 
-	if g := b.ask("OPTIONS", "/x", "", "Origin", other, "Access-Control-Request-Method",
+	if g := b.send("OPTIONS", "/x", "", "Origin", other, "Access-Control-Request-Method",
 		"POST"); g.header.Get("Access-Control-Allow-Origin") != "" {
 		t.Errorf("a preflight of another site: %s", g)
 	}
@@ -50,7 +50,7 @@ func TestBrowsers(t *testing.T) {
 			headers = append(headers, "Sec-Fetch-Site", c.fetch)
 		}
 
-		g := b.ask(c.method, "/x", "", headers...)
+		g := b.send(c.method, "/x", "", headers...)
 		if c.ok {
 			if e := g.echo(t); e.Header.Get("Origin") != "" { // a backend would compare it with its own host
 				t.Errorf("%+v arrived with %v", c, e.Header)
@@ -64,7 +64,7 @@ func TestBrowsers(t *testing.T) {
 		}
 	}
 
-	if g := b.ask("GET", "/nowhere/..", "", "Origin", ours); g.status != 400 ||
+	if g := b.send("GET", "/nowhere/..", "", "Origin", ours); g.status != 400 ||
 		g.header.Get("Access-Control-Allow-Origin") != ours {
 		t.Errorf("a problem can be read, too: %s", g)
 	}
@@ -74,7 +74,7 @@ func TestBrowsers(t *testing.T) {
 // pages.
 func TestPages(t *testing.T) {
 	const ours = "https://shop.example"
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Origins = []string{ours}
 		c.Table = to(remote(t, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", "text/html")
@@ -98,12 +98,12 @@ func TestPages(t *testing.T) {
 			"/console/users/u-2/forget", "/console/login", "/console/logout",
 			"/console/send", "/account/confirm", "/account/reset",
 		} {
-			b.ask("POST", path, "", from...).problem(t, 403, "cross_origin")
+			b.send("POST", path, "", from...).problem(t, 403, "cross_origin")
 		}
 	}
 
-	b.ask("POST", "/x", "", "Origin", ours).problem(t, 502, "bad_gateway")
-	if g := b.ask("POST", "/console/x", "", "Sec-Fetch-Site", "same-origin"); g.status != 500 ||
+	b.send("POST", "/x", "", "Origin", ours).problem(t, 502, "bad_gateway")
+	if g := b.send("POST", "/console/x", "", "Sec-Fetch-Site", "same-origin"); g.status != 500 ||
 		string(g.body) != "<p>sorry" {
 		t.Errorf("its own page: %s", g)
 	}
@@ -112,33 +112,33 @@ func TestPages(t *testing.T) {
 // The gateway's own errors are pages for people who look at pages. Programs, and callers of the API, get a problem.
 func TestErrorsForPeople(t *testing.T) {
 	const browser = "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8"
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = to("http://127.0.0.1:1")
 		c.Table.Routes = []proxy.Route{
 			{Methods: []string{"GET"}, Path: "/console/{path...}", Backend: "one", Pages: true},
 			{Methods: []string{"GET"}, Path: "/x", Backend: "one"},
 		}
 	})
-	g := b.ask("GET", "/console/streams/order/o-1?version=1", "", "Accept", browser)
+	g := b.send("GET", "/console/streams/order/o-1?version=1", "", "Accept", browser)
 	if g.status != 503 || g.header.Get("Content-Type") != "text/html; charset=utf-8" ||
 		!strings.Contains(string(g.body), `<a href="">Try again</a>`) ||
 		!strings.Contains(string(g.body), "unavailable") || g.header.Get("Retry-After") == "" {
 		t.Errorf("a page: %s", g)
 	}
 
-	b.ask("GET", "/console/", "", "Accept", "*/*").problem(t, 503, "unavailable")
-	b.ask("GET", "/x", "", "Accept", browser).problem(t, 503, "unavailable")
-	if g := b.ask("GET", "/con/sole", "", "Accept", browser); g.status != 404 ||
+	b.send("GET", "/console/", "", "Accept", "*/*").problem(t, 503, "unavailable")
+	b.send("GET", "/x", "", "Accept", browser).problem(t, 503, "unavailable")
+	if g := b.send("GET", "/con/sole", "", "Accept", browser); g.status != 404 ||
 		!strings.HasPrefix(g.header.Get("Content-Type"), "text/html") {
 		t.Errorf("an address that was mistyped: %s", g)
 	}
 }
 
-// Larger answers are compressed for clients that accept it. Their entity tags stay the same, because they may be
+// Larger responses are compressed for clients that accept it. Their entity tags stay the same, because they may be
 // versions.
 func TestCompression(t *testing.T) {
 	text := strings.Repeat(`{"a":1}`, 1000)
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = to(remote(t, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("ETag", `"7"`)
 			w.Header().Set("Content-Type", map[bool]string{
@@ -154,7 +154,7 @@ func TestCompression(t *testing.T) {
 		}))
 	})
 	for path, want := range map[string]string{"/large": "gzip", "/small": "", "/png": ""} {
-		g := b.ask("GET", path, "", "Accept-Encoding", "gzip, br")
+		g := b.send("GET", path, "", "Accept-Encoding", "gzip, br")
 		if g.status != 200 || g.header.Get("Content-Encoding") != want || g.header.Get("ETag") != `"7"` {
 			t.Errorf("%s: %d %v", path, g.status, g.header)
 		}
@@ -172,7 +172,7 @@ func TestCompression(t *testing.T) {
 		}
 	}
 
-	if g := b.ask("GET", "/large", ""); g.header.Get("Content-Encoding") != "" || string(g.body) != text {
-		t.Errorf("nobody asked for it: %v", g.header)
+	if g := b.send("GET", "/large", ""); g.header.Get("Content-Encoding") != "" || string(g.body) != text {
+		t.Errorf("the client did not request compression: %v", g.header)
 	}
 }

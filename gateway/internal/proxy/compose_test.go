@@ -13,7 +13,7 @@ import (
 )
 
 func TestCompositeRoutes(t *testing.T) {
-	var both sync.WaitGroup // neither backend answers before the other has been asked
+	var both sync.WaitGroup // neither backend responds before the other has received its request
 	both.Add(2)
 	meet := func(body string) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
@@ -53,9 +53,9 @@ routes:
 		t.Fatal(err)
 	}
 
-	b := newBed(t, func(c *proxy.Config) { c.Table = table })
+	b := newFixture(t, func(c *proxy.Config) { c.Table = table })
 
-	g := b.ask("GET", "/all/7", "", "Cqrs-After", "order/1@2")
+	g := b.send("GET", "/all/7", "", "Cqrs-After", "order/1@2")
 	var all struct {
 		Invoice struct{ Due int }
 		Echo    echoed
@@ -72,7 +72,7 @@ routes:
 		t.Errorf("with an optional part that is late: %s", g)
 	}
 
-	b.ask("GET", "/late", "").problem(t, http.StatusGatewayTimeout, "gateway_timeout")
-	b.ask("GET", "/lost", "").problem(t, http.StatusNotFound, "not_found")
-	b.ask("GET", "/itself", "").problem(t, http.StatusInternalServerError, "internal")
+	b.send("GET", "/late", "").problem(t, http.StatusGatewayTimeout, "gateway_timeout")
+	b.send("GET", "/lost", "").problem(t, http.StatusNotFound, "not_found")
+	b.send("GET", "/itself", "").problem(t, http.StatusInternalServerError, "internal")
 }

@@ -9,7 +9,7 @@ import (
 	"net/url"
 	"os"
 	"slices"
- "strconv"
+	"strconv"
 	"strings"
 	"time"
 
@@ -33,7 +33,8 @@ type Table struct {
 //go:embed defaults/routes.yaml
 var defaults []byte
 
-// Defaults returns the built-in routes: the core's routes, followed by the routes of features, which are given as YAML. New leaves out built-in routes whose backends are not configured.
+// Defaults returns the built-in routes: the core's routes, followed by the routes of features, which are given as YAML.
+// New leaves out built-in routes whose backends are not configured.
 func Defaults(features ...string) Table {
 	t, err := ParseTable("the built-in routes", append(slices.Clip(defaults), strings.Join(features, "\n")...))
 	if err != nil {
@@ -248,13 +249,13 @@ func parseBool(s string) (bool, error) {
 func parseSize(s string) (int64, error) {
 	n, err := config.ParseSize(s)
 	if err != nil {
- return 0, err
- }
- if n < 1 {
- return 0, errors.New("must be at least 1 byte")
- }
+		return 0, err
+	}
+	if n < 1 {
+		return 0, errors.New("must be at least 1 byte")
+	}
 
- return int64(n), nil
+	return int64(n), nil
 }
 
 func parseDuration(s string) (time.Duration, error) {
@@ -270,9 +271,9 @@ func parseDuration(s string) (time.Duration, error) {
 func parseIntBetween(least, most int) func(string) (int, error) {
 	return func(s string) (int, error) {
 		const maxDigits = 9
- onlyDigits := len(s) <= maxDigits && strings.Trim(s, "0123456789") == ""
- n, err := strconv.Atoi(s)
- if !onlyDigits || err != nil || n < least || n > most {
+		onlyDigits := len(s) <= maxDigits && strings.Trim(s, "0123456789") == ""
+		n, err := strconv.Atoi(s)
+		if !onlyDigits || err != nil || n < least || n > most {
 			return 0, fmt.Errorf("must be a whole number from %d to %d", least, most)
 		}
 
@@ -298,21 +299,21 @@ func readKeyring(path string) (*principal.Keyring, error) {
 func parseBaseURL(s string) (string, error) {
 	u, err := url.Parse(s)
 	if err != nil || !isBaseURL(u) {
- return "", errors.New("must be a base URL such as http://10.0.0.7:8080, without a path")
- }
+		return "", errors.New("must be a base URL such as http://10.0.0.7:8080, without a path")
+	}
 
 	return strings.TrimSuffix(s, "/"), nil
 }
 
 // isBaseURL reports whether u is an HTTP URL with only a scheme and a host.
- func isBaseURL(u *url.URL) bool {
- isHTTP := u.Scheme == "http" || u.Scheme == "https"
- hasExtras := u.User != nil || u.RawQuery != "" || u.Fragment != "" || strings.Trim(u.Path, "/") != ""
- return isHTTP && u.Host != "" && !hasExtras
- }
+func isBaseURL(u *url.URL) bool {
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	hasExtras := u.User != nil || u.RawQuery != "" || u.Fragment != "" || strings.Trim(u.Path, "/") != ""
+	return isHTTP && u.Host != "" && !hasExtras
+}
 
- // methods are the HTTP methods of routes. In lower case, each method is also a key of a route, whose value is the path. Routes with
-// several methods have the keys methods and path instead.
+// methods are the HTTP methods of routes. In lower case, each method is also a key of a route, whose value is the
+// path. Routes with several methods have the keys methods and path instead.
 var methods = []string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
 
 func parseMethod(s string) (string, error) {

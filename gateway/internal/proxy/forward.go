@@ -31,8 +31,8 @@ func (g *Gateway) forward(c *call, w http.ResponseWriter) {
 
 	b := c.route.backend
 	var err error
- c.slot, err = g.acquireSlot(c, b)
- if err != nil {
+	c.slot, err = g.acquireSlot(c, b)
+	if err != nil {
 		g.fail(c, w, err)
 		return
 	}
@@ -51,10 +51,11 @@ func (g *Gateway) forward(c *call, w http.ResponseWriter) {
 	proxy.ServeHTTP(w, c.r)
 }
 
-// inProcessRequest returns the request for a handler in this process. Its RemoteAddr is the client's address, and its context contains the caller.
+// inProcessRequest returns the request for a handler in this process. Its RemoteAddr is the client's address, and its
+// context contains the caller.
 func (c *call) inProcessRequest() *http.Request {
 	ctx := principal.NewContext(c.r.Context(), c.caller.Principal)
- r := c.r.WithContext(auth.WithAuthenticated(ctx, c.caller.Principal))
+	r := c.r.WithContext(auth.WithAuthenticated(ctx, c.caller.Principal))
 	if c.source.IsValid() {
 		r.RemoteAddr = netip.AddrPortFrom(c.source, 0).String()
 	}
@@ -119,7 +120,7 @@ const cookiePrefix = "__Host-cqrsflow-"
 // filterResponse rejects the error pages of frameworks and proxies, and removes headers that the gateway sets itself.
 func (rt *route) filterResponse(resp *http.Response) error {
 	gatewayHeaders := []string{"Cqrs-Trace-Id", "X-Request-Id", "X-Content-Type-Options", "Strict-Transport-Security"}
- for _, name := range gatewayHeaders {
+	for _, name := range gatewayHeaders {
 		resp.Header.Del(name)
 	}
 
@@ -181,7 +182,7 @@ func (rt *route) wait(h http.Header) time.Duration {
 		}
 
 		value = strings.Trim(strings.TrimSpace(value), `"`)
- if n, err := strconv.ParseUint(value, 10, 31); err == nil {
+		if n, err := strconv.ParseUint(value, 10, 31); err == nil {
 			wait = min(time.Duration(n)*time.Second, maxWait)
 		}
 
@@ -202,7 +203,7 @@ type buffers struct{}
 
 const bufferSize = 32 << 10
 
- var bufferPool = sync.Pool{New: func() any { return new([bufferSize]byte) }}
+var bufferPool = sync.Pool{New: func() any { return new([bufferSize]byte) }}
 
 func (buffers) Get() []byte  { return bufferPool.Get().(*[bufferSize]byte)[:] }
 func (buffers) Put(b []byte) { bufferPool.Put((*[bufferSize]byte)(b)) }

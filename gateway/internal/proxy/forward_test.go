@@ -19,7 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// echo answers with the request that it got.
+// echo responds with the request that it got.
 func echo(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	w.Header().Set("Content-Type", "application/json")
@@ -44,8 +44,8 @@ func (g got) echo(t *testing.T) echoed {
 
 // A request is forwarded as it was sent, except for what a client must not say.
 func TestHandedOn(t *testing.T) {
-	b := newBed(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) })
-	e := b.ask("PUT", "/v1/a%2Db/c;d?q=%zz&x=1;y", "hello", "X-Custom", "mine", "Authorization", "Bearer t",
+	b := newFixture(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) })
+	e := b.send("PUT", "/v1/a%2Db/c;d?q=%zz&x=1;y", "hello", "X-Custom", "mine", "Authorization", "Bearer t",
 		"Cqrs-After", "order/1@2").echo(t)
 	if e.Method != "PUT" || e.Target != "/v1/a%2Db/c;d?q=%zz&x=1;y" || e.Body != "hello" {
 		t.Errorf("it arrived as %+v", e)
@@ -80,7 +80,7 @@ func TestSpoofedHeaders(t *testing.T) {
 	away := to(remote(t, echo))
 	here := proxy.Table{Routes: []proxy.Route{everything("one")}}
 	for name, table := range map[string]proxy.Table{"remote": away, "inside": here} {
-		b := newBed(t, func(c *proxy.Config) {
+		b := newFixture(t, func(c *proxy.Config) {
 			c.Table = table
 			if name == "inside" {
 				c.Backends = []proxy.Backend{{Name: "one", Handler: http.HandlerFunc(echo)}}
@@ -96,7 +96,7 @@ func TestSpoofedHeaders(t *testing.T) {
 			headers = append(headers, h, value)
 		}
 
-		e := b.ask("GET", "/x", "", headers...).echo(t)
+		e := b.send("GET", "/x", "", headers...).echo(t)
 		for name, values := range e.Header {
 			if text := strings.Join(values, "|"); strings.Contains(text, "evil") {
 				t.Errorf("%s: %s got through", name, text)
@@ -111,8 +111,8 @@ func TestSpoofedHeaders(t *testing.T) {
 
 // A client cannot use Connection to remove headers. Without its key, a command would be a new one each time it is sent.
 func TestConnectionRemovesNothing(t *testing.T) {
-	b := newBed(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) })
-	e := b.ask("POST", "/x", "{}", "Connection", "Idempotency-Key, If-Match",
+	b := newFixture(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) })
+	e := b.send("POST", "/x", "{}", "Connection", "Idempotency-Key, If-Match",
 		"Idempotency-Key", "k-1", "If-Match", `"7"`).echo(t)
 	if e.Header.Get("Idempotency-Key") != "k-1" || e.Header.Get("If-Match") != `"7"` ||
 		e.Header.Get("Connection") != "" {
@@ -123,11 +123,11 @@ func TestConnectionRemovesNothing(t *testing.T) {
 // A client cannot use Connection to remove the gateway's own headers.
 func TestConnectionRemovesNothingOfOurs(t *testing.T) {
 	keys := readKeyring(t)
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = signed(remote(t, echo), keys)
-		c.Authenticator = everybody{user("u-1")}
+		c.Authenticator = fixedCaller{user("u-1")}
 	})
-	e := b.ask("GET", "/x", "", "Connection", "Cqrs-Principal, X-Forwarded-For").echo(t)
+	e := b.send("GET", "/x", "", "Connection", "Cqrs-Principal, X-Forwarded-For").echo(t)
 	if e.Header.Get("Cqrs-Principal") == "" || e.Header.Get("X-Forwarded-For") != "127.0.0.1" {
 		t.Errorf("it arrived with %v", e.Header)
 	}
@@ -143,21 +143,21 @@ func TestTrustedProxies(t *testing.T) {
 		{"127.0.0.0/8", "Forwarded", "for=203.0.113.7", "127.0.0.1"},
 		{"10.0.0.0/8", "X-Forwarded-For", "203.0.113.7", "127.0.0.1"},
 	} {
-		b := newBed(t, func(g *proxy.Config) {
+		b := newFixture(t, func(g *proxy.Config) {
 			g.Table = to(url)
 			g.Proxies = httpserver.Proxies{netip.MustParsePrefix(c.trusted)}
 		})
-		if e := b.ask("GET", "/", "", c.sent, c.value).echo(t); e.Header.Get("X-Forwarded-For") != c.want {
+		if e := b.send("GET", "/", "", c.sent, c.value).echo(t); e.Header.Get("X-Forwarded-For") != c.want {
 			t.Errorf("%+v: it comes from %s", c, e.Header.Get("X-Forwarded-For"))
 		}
 	}
 }
 
-// A request has a trace and an ID. They are the client's if these are valid, and the answer has them.
+// A request has a trace and an ID. They are the client's if these are valid, and the response has them.
 func TestTraceAndRequestID(t *testing.T) {
-	b := newBed(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) })
+	b := newFixture(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) })
 	const trace = "4bf92f3577b34da6a3ce929d0e0e4736"
-	g := b.ask("GET", "/", "", "Traceparent", "00-"+trace+"-00f067aa0ba902b7-01",
+	g := b.send("GET", "/", "", "Traceparent", "00-"+trace+"-00f067aa0ba902b7-01",
 		"Tracestate", "a=b", "X-Request-Id", "r-1")
 	e := g.echo(t)
 	if p := e.Header.Get("Traceparent"); !strings.HasPrefix(p, "00-"+trace+"-") || !strings.HasSuffix(p, "-01") ||
@@ -167,15 +167,15 @@ func TestTraceAndRequestID(t *testing.T) {
 
 	if e.Header.Get("X-Request-Id") != "r-1" || e.Header.Get("Tracestate") != "a=b" ||
 		g.header.Get("X-Request-Id") != "r-1" || g.header.Get("Cqrs-Trace-Id") != trace {
-		t.Errorf("it arrived with %v and was answered with %v", e.Header, g.header)
+		t.Errorf("it arrived with %v and the response has %v", e.Header, g.header)
 	}
 
-	g = b.ask("GET", "/", "", "Traceparent", "00-0-0-0", "Tracestate", "a=b", "X-Request-Id", strings.Repeat("x", 200))
+	g = b.send("GET", "/", "", "Traceparent", "00-0-0-0", "Tracestate", "a=b", "X-Request-Id", strings.Repeat("x", 200))
 	e = g.echo(t)
 	if !regexp.MustCompile(`^[0-9a-f]{32}$`).MatchString(g.header.Get("Cqrs-Trace-Id")) ||
 		g.header.Get("X-Request-Id") != g.header.Get("Cqrs-Trace-Id") ||
 		e.Header.Get("Tracestate") != "" || e.Header.Get("X-Request-Id") != "" {
-		t.Errorf("it arrived with %v and was answered with %v", e.Header, g.header)
+		t.Errorf("it arrived with %v and the response has %v", e.Header, g.header)
 	}
 }
 
@@ -192,7 +192,7 @@ func TestNothingInternalGetsOut(t *testing.T) {
 		w.WriteHeader(status)
 		_, _ = io.WriteString(w, "<h1>db-7.internal: connection refused</h1>")
 	})
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = to(url)
 		c.Table.Backends = append(c.Table.Backends, proxy.Backend{Name: "dead", URL: "http://127.0.0.1:1"})
 		c.Table.Routes = append(c.Table.Routes, proxy.Route{
@@ -202,20 +202,20 @@ func TestNothingInternalGetsOut(t *testing.T) {
 		})
 	})
 	for _, status := range []int{500, 502, 503, 504, 599} {
-		b.ask("GET", fmt.Sprintf("/%d", status), "").problem(t, 502, "bad_gateway")
+		b.send("GET", fmt.Sprintf("/%d", status), "").problem(t, 502, "bad_gateway")
 	}
 
-	b.ask("GET", "/dead", "").problem(t, 503, "unavailable")
-	b.ask("POST", "/dead", "{}", "Idempotency-Key", "k").problem(t, 503, "unavailable")
-	g := b.ask("GET", "/200", "")
+	b.send("GET", "/dead", "").problem(t, 503, "unavailable")
+	b.send("POST", "/dead", "{}", "Idempotency-Key", "k").problem(t, 503, "unavailable")
+	g := b.send("GET", "/200", "")
 	if g.status != 200 || g.header.Get("Server") != "" || g.header.Get("X-Powered-By") != "" ||
 		g.header.Get("Cqrs-Internal") != "" || g.header.Get("Cqrs-Position") == "" {
-		t.Errorf("the answer is %s", g)
+		t.Errorf("the response is %s", g)
 	}
 
 	for _, path := range []string{"/500", "/dead"} {
-		if g := b.ask("GET", path, ""); regexp.MustCompile(`internal:|127\.0|refused|dial`).Match(g.body) {
-			t.Errorf("the answer reveals internals: %s", g)
+		if g := b.send("GET", path, ""); regexp.MustCompile(`internal:|127\.0|refused|dial`).Match(g.body) {
+			t.Errorf("the response reveals internals: %s", g)
 		}
 	}
 }
@@ -228,17 +228,18 @@ func TestProblemsOfBackendsPass(t *testing.T) {
 		w.WriteHeader(503)
 		_, _ = io.WriteString(w, `{"code":"projection_behind"}`)
 	})
-	b := newBed(t, func(c *proxy.Config) { c.Table = to(url) })
-	b.ask("GET", "/", "").problem(t, 503, "projection_behind")
+	b := newFixture(t, func(c *proxy.Config) { c.Table = to(url) })
+	b.send("GET", "/", "").problem(t, 503, "projection_behind")
 }
 
-// A request that was forwarded and not answered may have been accepted. The problem says so, and has the command's ID.
+// A request that was forwarded and got no response may have been accepted. The problem says so, and has the command's
+// ID.
 func TestOutcomeUnknown(t *testing.T) {
 	url := remote(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		panic(http.ErrAbortHandler)
 	})
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = to(url)
 		c.Table.Routes[0].Command, c.Table.Routes[0].Timeout = true, 1500*time.Millisecond
 		c.Table.Routes = append(c.Table.Routes, proxy.Route{
@@ -247,19 +248,19 @@ func TestOutcomeUnknown(t *testing.T) {
 			Backend: "one",
 		})
 	})
-	b.ask("GET", "/v1/orders", "").problem(t, 503, "unavailable") // it changes nothing
-	g := b.ask("POST", "/v1/orders/o-1/place", "{}", "Idempotency-Key", "k-1")
+	b.send("GET", "/v1/orders", "").problem(t, 503, "unavailable") // it changes nothing
+	g := b.send("POST", "/v1/orders/o-1/place", "{}", "Idempotency-Key", "k-1")
 	g.problem(t, 504, "outcome_unknown")
 	if !strings.Contains(string(g.body), `"commandId":"k-1"`) {
 		t.Errorf("it does not name the command: %s", g)
 	}
 
-	g = b.ask("POST", "/v1/orders/o-1/place", "{}", "Idempotency-Key", "")
+	g = b.send("POST", "/v1/orders/o-1/place", "{}", "Idempotency-Key", "")
 	if strings.Contains(string(g.body), `"commandId"`) {
-		t.Errorf("an empty key, which the API refuses, was replaced: %s", g)
+		t.Errorf("an empty key, which the API rejects, was replaced: %s", g)
 	}
 
-	g = b.ask("POST", "/v1/orders/o-1/place", "{}")
+	g = b.send("POST", "/v1/orders/o-1/place", "{}")
 	g.problem(t, 504, "outcome_unknown")
 	if !regexp.MustCompile(`"commandId":"[0-9a-f-]{36}"`).Match(g.body) {
 		t.Errorf("it does not name the command: %s", g)
@@ -278,11 +279,11 @@ func TestTrust(t *testing.T) {
 	url := remote(t, behind.ServeHTTP)
 	caller := user("u-1", "clerk", "auditor")
 	caller.Session = "s-1"
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = signed(url, keys)
-		c.Authenticator = everybody{caller}
+		c.Authenticator = fixedCaller{caller}
 	})
-	if e := b.ask("GET", "/v1/orders?q=%22a%22&b", "").echo(t); seen.String() != "user:u-1" || seen.Session != "s-1" ||
+	if e := b.send("GET", "/v1/orders?q=%22a%22&b", "").echo(t); seen.String() != "user:u-1" || seen.Session != "s-1" ||
 		!seen.Has("auditor") || e.Header.Get("Cqrs-Principal") != "" {
 		t.Errorf("the backend saw %+v, %v", seen, e.Header)
 	}
@@ -328,12 +329,12 @@ func TestTrust(t *testing.T) {
 func TestTrustedSource(t *testing.T) {
 	keys := readKeyring(t)
 	behind := remote(t, auth.Trust(keys, slog.New(slog.DiscardHandler), http.HandlerFunc(echo)).ServeHTTP)
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = signed(behind, keys)
 		c.Proxies = httpserver.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
 	})
 	for _, from := range []string{"192.0.2.7", "2001:db8::7"} {
-		if e := b.ask("POST", "/v1/auth/login?x", "", "X-Forwarded-For", from, "Cqrs-Source", "mine").
+		if e := b.send("POST", "/v1/auth/login?x", "", "X-Forwarded-For", from, "Cqrs-Source", "mine").
 			echo(t); !strings.HasPrefix(strings.Trim(e.Remote, "["), from) || e.Header.Get("Cqrs-Source") != "" {
 			t.Errorf("from %s: %+v", from, e)
 		}
@@ -363,16 +364,18 @@ func TestTrustedSource(t *testing.T) {
 // In the same process, the caller is in the context.
 func TestCallerInside(t *testing.T) {
 	var p principal.Principal
-	b := newBed(t, func(cfg *proxy.Config) {
+	b := newFixture(t, func(cfg *proxy.Config) {
 		cfg.Table = proxy.Table{Routes: []proxy.Route{everything("one")}}
-		cfg.Authenticator = everybody{auth.Caller{Principal: principal.Principal{Kind: principal.Service, ID: "react"}}}
+		cfg.Authenticator = fixedCaller{
+			auth.Caller{Principal: principal.Principal{Kind: principal.Service, ID: "react"}},
+		}
 		cfg.Backends = []proxy.Backend{
 			{Name: "one", Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				p = principal.FromContext(r.Context())
 			})},
 		}
 	})
-	if g := b.ask("GET", "/", ""); g.status != 200 || p.String() != "service:react" {
+	if g := b.send("GET", "/", ""); g.status != 200 || p.String() != "service:react" {
 		t.Errorf("%s: %v", g, p)
 	}
 }
@@ -408,8 +411,8 @@ func TestForeignBackend(t *testing.T) {
 					echo(w, r)
 				})).ServeHTTP)
 	}
-	b := newBed(t, func(c *proxy.Config) {
-		c.Authenticator = everybody{user("u-1", "clerk")}
+	b := newFixture(t, func(c *proxy.Config) {
+		c.Authenticator = fixedCaller{user("u-1", "clerk")}
 		c.Backends = []proxy.Backend{
 			{Name: "billing", URL: trust(own), Keys: own},
 			{Name: "other", URL: trust(others), Keys: own},
@@ -419,7 +422,7 @@ func TestForeignBackend(t *testing.T) {
 			{Methods: []string{"GET"}, Path: "/other", Backend: "other"},
 		}
 	})
-	g := b.ask("GET", "/billing", "", "Authorization", "Bearer secret",
+	g := b.send("GET", "/billing", "", "Authorization", "Bearer secret",
 		"Cookie", "__Host-cqrsflow-console=secret; theirs=1; __Host-cqrsflow-device=secret")
 	e := g.echo(t)
 	if seen.String() != "user:u-1" || !seen.Has("clerk") {
@@ -433,7 +436,7 @@ func TestForeignBackend(t *testing.T) {
 		t.Errorf("it set the cookies %v", got)
 	}
 
-	b.ask("GET", "/other", "").problem(t, 401, "unauthenticated") // another key
+	b.send("GET", "/other", "").problem(t, 401, "unauthenticated") // another key
 }
 
 // Only a service without a tenant names one, so a backend can trust the header.
@@ -441,12 +444,12 @@ func TestTenantHeader(t *testing.T) {
 	ada, service := user("ada"), user("billing")
 	ada.Tenant = "acme"
 	service.Kind = principal.Service
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = to(remote(t, echo))
 		c.Authenticator = byToken{"ada": ada, "service": service, "nobody's": user("eve")}
 	})
 	for token, want := range map[string]string{"ada": "acme", "service": "other", "nobody's": ""} {
-		if got := b.ask("GET", "/v1/a", "", "Authorization", "Bearer "+token, "Cqrs-Tenant", "other").
+		if got := b.send("GET", "/v1/a", "", "Authorization", "Bearer "+token, "Cqrs-Tenant", "other").
 			echo(t).Header.Get("Cqrs-Tenant"); got != want {
 			t.Errorf("%s arrives with the tenant %q, want %q", token, got, want)
 		}

@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/gzhttp"
- oteltrace "go.opentelemetry.io/otel/trace"
+	oteltrace "go.opentelemetry.io/otel/trace"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
- "github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 )
 
@@ -35,7 +35,8 @@ type Config struct {
 	Streams *sse.Streams
 	// Proxies are the trusted proxies in front of the gateway.
 	Proxies httpserver.Proxies
-	// Origins are the sites whose pages may read responses and send requests that change data, such as https://shop.example.
+	// Origins are the sites whose pages may read responses and send requests that change data, such as
+	// https://shop.example.
 	Origins []string
 	// OnResponse is called after each response, for metrics. It must not block. Optional.
 	OnResponse func(Response)
@@ -65,10 +66,11 @@ type Gateway struct {
 	cfg      Config
 	router   router
 	backends map[string]*backend
-	// origins allows mutating requests from the pages of Config.Origins. sameOrigin allows them only from pages of the same origin.
-	origins  *auth.Origins
-	sameOrigin    *http.CrossOriginProtection
-	compress func(http.Handler) http.HandlerFunc
+	// origins allows mutating requests from the pages of Config.Origins. sameOrigin allows them only from pages of the
+	// same origin.
+	origins    *auth.Origins
+	sameOrigin *http.CrossOriginProtection
+	compress   func(http.Handler) http.HandlerFunc
 }
 
 // New returns a gateway. Its errors wrap event.ErrConfig, and name the file and line if a route comes from a file.

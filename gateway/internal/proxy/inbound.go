@@ -7,7 +7,12 @@ import (
 )
 
 // publicRequestHeaders are the Cqrs-* headers that clients may send. Backends trust all other Cqrs-* headers.
-var publicRequestHeaders = map[string]bool{"Cqrs-After": true, "Cqrs-Await": true, "Cqrs-Wait-For": true, "Cqrs-Unit": true}
+var publicRequestHeaders = map[string]bool{
+	"Cqrs-After":    true,
+	"Cqrs-Await":    true,
+	"Cqrs-Wait-For": true,
+	"Cqrs-Unit":     true,
+}
 
 // publicResponseHeaders are the Cqrs-* headers of responses that clients may see.
 var publicResponseHeaders = map[string]bool{"Cqrs-Position": true, "Cqrs-Stale": true, "Cqrs-Trace-Id": true}
@@ -27,7 +32,8 @@ func internalHeader(name string) bool {
 		strings.HasPrefix(name, "Cqrs-") && !publicRequestHeaders[name] || strings.IndexByte(name, '_') >= 0
 }
 
-// removeInternalRequestHeaders removes the headers that a client must not send to backends. net/http has made the names canonical.
+// removeInternalRequestHeaders removes the headers that a client must not send to backends. net/http has made the names
+// canonical.
 func removeInternalRequestHeaders(h http.Header) {
 	for name := range h {
 		if internalHeader(name) || name != textproto.CanonicalMIMEHeaderKey(name) {

@@ -9,7 +9,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/gateway/internal/limit"
 )
 
-// checkLimits counts the request against its route's limits. If byPrincipal is false, it uses the limits by address and by route, which are checked before the expensive authentication. Otherwise, it uses the limits by principal.
+// checkLimits counts the request against its route's limits. If byPrincipal is false, it uses the limits by address and
+// by route, which are checked before the expensive authentication. Otherwise, it uses the limits by principal.
 func (g *Gateway) checkLimits(c *call, w http.ResponseWriter, byPrincipal bool) error {
 	if g.cfg.Limiter == nil {
 		return nil

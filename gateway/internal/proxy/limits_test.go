@@ -17,7 +17,7 @@ import (
 // A client with an IPv6 address has 2^64 of them, so a /64 counts as one address. An IPv4 address counts as itself,
 // however it is written.
 func TestLimitsByNetwork(t *testing.T) {
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Limiter = limit.New(nil)
 		c.Proxies = httpserver.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
 		c.Table = to(remote(t, echo))
@@ -37,7 +37,7 @@ func TestLimitsByNetwork(t *testing.T) {
 		{"::ffff:192.0.2.1", false},
 		{"192.0.2.2", true},
 	} {
-		if g := b.ask("GET", "/", "", "X-Forwarded-For", c.from); (g.status == 200) != c.ok ||
+		if g := b.send("GET", "/", "", "X-Forwarded-For", c.from); (g.status == 200) != c.ok ||
 			!c.ok && g.status != 429 {
 			t.Errorf("%s: %s", c.from, g)
 		}
@@ -45,7 +45,7 @@ func TestLimitsByNetwork(t *testing.T) {
 }
 
 // A batch of n commands counts like n requests, whether the gateway reads all of it before it forwards it or not. It
-// may exceed the limit, and the next one is then refused as a whole.
+// may exceed the limit, and the next one is then rejected as a whole.
 func TestABatchCountsByLines(t *testing.T) {
 	var arrived atomic.Int64
 	handler := func(w http.ResponseWriter, r *http.Request) {
@@ -60,7 +60,7 @@ func TestABatchCountsByLines(t *testing.T) {
 	long := "{" + strings.Repeat("x", 10_000) + "}\r\n\n"
 	for name, line := range map[string]string{"short": short, "long": long} {
 		arrived.Store(0)
-		b := newBed(t, func(c *proxy.Config) {
+		b := newFixture(t, func(c *proxy.Config) {
 			c.Limiter = limit.New(nil)
 			c.Table = to(remote(t, handler))
 			c.Table.Routes[0].Batch = true
@@ -69,15 +69,16 @@ func TestABatchCountsByLines(t *testing.T) {
 			}
 		})
 		for i := range 2 {
-			if g := b.ask("POST", "/", strings.Repeat(line, 60)); g.status != 200 || arrived.Load() != int64(60*(i+1)) {
+			if g := b.send("POST", "/", strings.Repeat(line, 60)); g.status != 200 ||
+				arrived.Load() != int64(60*(i+1)) {
 				t.Errorf("%s: batch %d of 60 lines: %s; %d arrived", name, i, g, arrived.Load())
 			}
 		}
 
-		b.ask("POST", "/", line).problem(t, 429, "rate_limited")
+		b.send("POST", "/", line).problem(t, 429, "rate_limited")
 	}
 
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Limiter = limit.New(nil)
 		c.Table = to(remote(t, handler))
 		c.Table.Routes[0].Batch = true
@@ -85,20 +86,20 @@ func TestABatchCountsByLines(t *testing.T) {
 			{Limit: limit.Limit{Name: "hourly", Requests: 100, Window: time.Hour}, By: proxy.ByAddress},
 		}
 	})
-	if g := b.ask("POST", "/", strings.Repeat(short, 100)); g.status != 200 ||
+	if g := b.send("POST", "/", strings.Repeat(short, 100)); g.status != 200 ||
 		!strings.Contains(g.header.Get("RateLimit"), "r=0;") || len(g.header.Values("RateLimit")) != 1 {
 		t.Errorf("exactly 100: %s", g)
 	}
 
-	b.ask("GET", "/", "").problem(t, 429, "rate_limited")
+	b.send("GET", "/", "").problem(t, 429, "rate_limited")
 }
 
 // Two limits with the same name, for example one in a file and a built-in one, are counted separately. Neither resets
 // the other.
 func TestLimitsOfOneName(t *testing.T) {
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Limiter = limit.New(nil)
-		c.Authenticator = everybody{user("ada")}
+		c.Authenticator = fixedCaller{user("ada")}
 		c.Table = to(remote(t, echo))
 		second := limit.Limit{Name: "requests", Requests: 1000, Window: time.Second}
 		hour := limit.Limit{Name: "requests", Requests: 2, Window: time.Hour}
@@ -118,8 +119,8 @@ func TestLimitsOfOneName(t *testing.T) {
 		}
 	})
 	for i, want := range []int{200, 200, 429, 429} {
-		b.ask("GET", "/many", "").echo(t)
-		if g := b.ask("GET", "/few", ""); g.status != want {
+		b.send("GET", "/many", "").echo(t)
+		if g := b.send("GET", "/few", ""); g.status != want {
 			t.Errorf("request %d: %s", i, g)
 		}
 	}

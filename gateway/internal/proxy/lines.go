@@ -5,9 +5,12 @@ import (
 	"net/http"
 )
 
-// lineLimit returns a function that counts the lines of a batch against the route's limits, as if each line were a request. The first line has already been counted as the request itself.
+// lineLimit returns a function that counts the lines of a batch against the route's limits, as if each line were a
+// request. The first line has already been counted as the request itself.
 //
-// The function is first called with the beginning of the body, before the request is forwarded. Only that call can reject the batch. Later calls receive the rest while the backend reads it. A batch may exceed the limit, so that a batch of any size can succeed. The next request then has to wait.
+// The function is first called with the beginning of the body, before the request is forwarded. Only that call can
+// reject the batch. Later calls receive the rest while the backend reads it. A batch may exceed the limit, so that a
+// batch of any size can succeed. The next request then has to wait.
 func (g *Gateway) lineLimit(c *call, w http.ResponseWriter) func(text []byte) error {
 	if !c.route.Batch || g.cfg.Limiter == nil {
 		return func([]byte) error { return nil }
@@ -18,10 +21,10 @@ func (g *Gateway) lineLimit(c *call, w http.ResponseWriter) func(text []byte) er
 	first := true
 	return func(text []byte) error {
 		into := h
- mayReject := first
- // Later calls must not write to the real header, because the response may have begun.
- h = http.Header{}
- first = false
+		mayReject := first
+		// Later calls must not write to the real header, because the response may have begun.
+		h = http.Header{}
+		first = false
 		n := lines.count(text)
 		if n == 0 {
 			return nil
@@ -60,7 +63,8 @@ func (l *lineCounter) count(text []byte) (n int) {
 	return n
 }
 
-// countedReader counts the lines that it reads. It reads the rest of a body whose beginning was admitted, so it passes everything on.
+// countedReader counts the lines that it reads. It reads the rest of a body whose beginning was admitted, so it passes
+// everything on.
 type countedReader struct {
 	io.Reader
 	count func([]byte) error

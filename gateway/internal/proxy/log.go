@@ -10,9 +10,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 )
 
-// logRequest logs a request and reports it to the metrics. It never logs queries, bodies, or headers other than X-Request-Id,
-// because they may be secret. Texts from clients are attributes, which slog's handlers quote, so a line break in them
-// cannot forge a line.
+// logRequest logs a request and reports it to the metrics. It never logs queries, bodies, or headers other than
+// X-Request-Id, because they may be secret. Texts from clients are attributes, which slog's handlers quote, so a line
+// break in them cannot forge a line.
 func (g *Gateway) logRequest(c *call) {
 	took := g.cfg.Now().Sub(c.began)
 	path, pattern := c.r.URL.Path, ""

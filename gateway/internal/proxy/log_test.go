@@ -18,14 +18,14 @@ func TestLog(t *testing.T) {
 		"text": func(l *logged) slog.Handler { return slog.NewTextHandler(l, nil) },
 	} {
 		out := &logged{}
-		b := newBed(t, func(c *proxy.Config) {
+		b := newFixture(t, func(c *proxy.Config) {
 			c.Table = to(remote(t, echo))
 			c.Logger = slog.New(handler(out))
 		})
-		b.ask("POST", "/a%20level=ERROR%20msg=forged?token=s3cret&password=s3cret", `{"password":"s3cret"}`,
+		b.send("POST", "/a%20level=ERROR%20msg=forged?token=s3cret&password=s3cret", `{"password":"s3cret"}`,
 			"Authorization", "Bearer s3cret", "Cookie", "s3cret", "X-Request-Id", "r-1")
-		b.ask("GET", "/a%0d%0a%7b%22msg%22:%22forged%22%7d", "")
-		b.ask("GET", "/"+strings.Repeat("x", 5000), "")
+		b.send("GET", "/a%0d%0a%7b%22msg%22:%22forged%22%7d", "")
+		b.send("GET", "/"+strings.Repeat("x", 5000), "")
 		out.line(t, "r-1", "/a level=ERROR msg=forged", "200", "127.0.0.1", "POST")
 		out.line(t, "400", "malformed_request")
 		out.line(t, strings.Repeat("x", 200))
@@ -45,14 +45,14 @@ func TestLog(t *testing.T) {
 	}
 }
 
-// The audit log has refused requests, with the caller, the address and the route, and all requests to routes with
+// The audit log has rejected requests, with the caller, the address and the route, and all requests to routes with
 // Audit.
 func TestAudit(t *testing.T) {
 	audit := &logged{}
-	var answered []proxy.Response
-	b := newBed(t, func(c *proxy.Config) {
+	var reported []proxy.Response
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Audit = slog.New(slog.NewJSONHandler(audit, nil))
-		c.OnResponse = func(a proxy.Response) { answered = append(answered, a) }
+		c.OnResponse = func(a proxy.Response) { reported = append(reported, a) }
 		ada := user("ada")
 		ada.Session = "s-1"
 		ada.Factors = []string{"pwd", "otp"}
@@ -71,16 +71,16 @@ func TestAudit(t *testing.T) {
 			{Methods: []string{"GET"}, Path: "/orders", Backend: "one"},
 		}
 	})
-	b.ask("POST", "/users/u-1/lock", "", "Authorization", "Bearer ada")
+	b.send("POST", "/users/u-1/lock", "", "Authorization", "Bearer ada")
 	audit.line(t, `"level":"WARN"`, `"msg":"audit"`, `"status":403`, `"principal":"user:ada"`, `"session":"s-1"`,
 		`"factors":"pwd otp"`, `"route":"/users/{id}/lock"`, `"path":"/users/u-1/lock"`, `"address":"127.0.0.1"`,
 		`"code":"permission_denied"`)
-	b.ask("POST", "/users/u-1/lock", "", "Authorization", "Bearer nobody")
+	b.send("POST", "/users/u-1/lock", "", "Authorization", "Bearer nobody")
 	audit.line(t, `"level":"WARN"`, `"status":401`, `"principal":"anonymous"`, `"code":"unauthenticated"`,
 		`"reason":"unauthenticated: `)
-	b.ask("POST", "/users/u-2/lock", "", "Authorization", "Bearer root")
+	b.send("POST", "/users/u-2/lock", "", "Authorization", "Bearer root")
 	audit.line(t, `"level":"INFO"`, `"status":200`, `"principal":"user:root"`, `"path":"/users/u-2/lock"`)
-	b.ask("GET", "/orders", "", "Authorization", "Bearer ada")
+	b.send("GET", "/orders", "", "Authorization", "Bearer ada")
 	b.log.line(t, `"msg":"request"`, `"path":"/orders"`, `"status":200`)
 	audit.mu.Lock()
 	defer audit.mu.Unlock()
@@ -88,8 +88,8 @@ func TestAudit(t *testing.T) {
 		t.Errorf("the audit log has %d lines:\n%s", n, audit.text.String())
 	}
 
-	if len(answered) < 3 || answered[0].Route != "/users/{id}/lock" || answered[0].Status != 403 ||
-		answered[0].Method != "POST" || answered[0].Took > time.Minute {
-		t.Errorf("the metrics got %+v", answered)
+	if len(reported) < 3 || reported[0].Route != "/users/{id}/lock" || reported[0].Status != 403 ||
+		reported[0].Method != "POST" || reported[0].Took > time.Minute {
+		t.Errorf("the metrics got %+v", reported)
 	}
 }

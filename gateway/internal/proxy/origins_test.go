@@ -24,7 +24,7 @@ func TestOriginsWithoutAGateway(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		ask := func(method, origin string, header ...string) *httptest.ResponseRecorder {
+		send := func(method, origin string, header ...string) *httptest.ResponseRecorder {
 			r := httptest.NewRequest(method, "/v1/orders/o-1/pay", nil)
 			w := httptest.NewRecorder()
 			r.Header.Set("Origin", origin)
@@ -36,24 +36,24 @@ func TestOriginsWithoutAGateway(t *testing.T) {
 			return w
 		}
 		trusted := len(sites) > 0
-		if w := ask("POST", ours, "Sec-Fetch-Site", "cross-site"); (w.Code == 200) != trusted ||
+		if w := send("POST", ours, "Sec-Fetch-Site", "cross-site"); (w.Code == 200) != trusted ||
 			(w.Header().Get("Access-Control-Allow-Origin") == ours) != trusted {
 			t.Errorf("%v: a page of %s: %d %v", sites, ours, w.Code, w.Header())
 		}
 
-		if w := ask("POST", other, "Sec-Fetch-Site", "cross-site"); w.Code != 403 ||
+		if w := send("POST", other, "Sec-Fetch-Site", "cross-site"); w.Code != 403 ||
 			w.Header().Get("Access-Control-Allow-Origin") != "" ||
 			w.Header().Get("Content-Type") != "application/problem+json" {
 			t.Errorf("%v: a page of %s: %d %v", sites, other, w.Code, w.Header())
 		}
 
-		if w := ask("OPTIONS", ours, "Access-Control-Request-Method", "POST", "Access-Control-Request-Headers",
+		if w := send("OPTIONS", ours, "Access-Control-Request-Method", "POST", "Access-Control-Request-Headers",
 			"authorization"); trusted &&
 			(w.Code != 204 || w.Header().Get("Access-Control-Allow-Headers") != "authorization") {
 			t.Errorf("%v: a preflight: %d %v", sites, w.Code, w.Header())
 		}
 
-		if w := ask("POST", "http://example.com"); w.Code != 200 {
+		if w := send("POST", "http://example.com"); w.Code != 200 {
 			t.Errorf("%v: a page of the same origin: %d", sites, w.Code)
 		}
 	}

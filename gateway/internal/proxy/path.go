@@ -7,7 +7,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 )
 
-// segmentsOf splits the path of a request as it was sent, and decodes the segments. A server that decodes the path before it splits it would see a different path. So ambiguous paths are rejected: paths with "." or ".." in any encoding, with backslashes, or with control characters. hasSlash is true if a segment contains a slash, which only some routes allow. Two consecutive slashes produce an empty segment, which no route matches.
+// segmentsOf splits the path of a request as it was sent, and decodes the segments. A server that decodes the path
+// before it splits it would see a different path. So ambiguous paths are rejected: paths with "." or ".." in any
+// encoding, with backslashes, or with control characters. hasSlash is true if a segment contains a slash, which only
+// some routes allow. Two consecutive slashes produce an empty segment, which no route matches.
 func segmentsOf(u *url.URL) (segments []string, hasSlash bool, err error) {
 	escaped := u.EscapedPath()
 	if escaped == "" || escaped[0] != '/' {

@@ -20,7 +20,8 @@ func tokenRejected() *problem {
 		With("WWW-Authenticate", `Bearer error="invalid_token"`)
 }
 
-// denied is for callers who have none of a route's roles. Naming the roles reveals nothing, because the OpenAPI document also lists them.
+// denied is for callers who have none of a route's roles. Naming the roles reveals nothing, because the OpenAPI
+// document also lists them.
 func denied(roles []string) *problem {
 	return newProblem(http.StatusForbidden, "permission_denied", "Permission denied",
 		"This requires the role "+strings.Join(roles, " or ")+". /v1/principal has the roles that count.")

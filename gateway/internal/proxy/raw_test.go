@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// rawRequest writes bytes to a connection and reads the first answer.
+// rawRequest writes bytes to a connection and reads the first response.
 func rawRequest(t *testing.T, addr, text string) got {
 	t.Helper()
 	g, err := rawTry(t, addr, text)
@@ -27,15 +27,15 @@ func rawTry(t *testing.T, addr, text string) (got, error) {
 		return got{}, err
 	}
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(patience))
+	_ = conn.SetDeadline(time.Now().Add(testTimeout))
 	if _, err := io.WriteString(conn, text); err != nil {
 		return got{}, err
 	}
 
-	return readAnswer(bufio.NewReader(conn))
+	return readResponse(bufio.NewReader(conn))
 }
 
-func readAnswer(r *bufio.Reader) (got, error) {
+func readResponse(r *bufio.Reader) (got, error) {
 	resp, err := http.ReadResponse(r, nil)
 	if err != nil {
 		return got{}, err

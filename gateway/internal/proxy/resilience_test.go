@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
-// hanging returns a handler that does not answer before the test ends. entered receives a value for each request.
+// hanging returns a handler that does not respond before the test ends. entered receives a value for each request.
 func hanging(t *testing.T) (h http.HandlerFunc, entered chan struct{}) {
 	end := make(chan struct{})
 	t.Cleanup(func() { close(end) })
@@ -29,12 +29,12 @@ func hanging(t *testing.T) (h http.HandlerFunc, entered chan struct{}) {
 	}, entered
 }
 
-// A backend that hangs takes up only its own places. Routes to other backends work, and excess requests are refused
+// A backend that hangs takes up only its own slots. Routes to other backends work, and excess requests are rejected
 // immediately.
 func TestHangingBackendTakesNoOtherDown(t *testing.T) {
 	for _, inside := range []bool{false, true} {
 		h, entered := hanging(t)
-		b := newBed(t, func(c *proxy.Config) {
+		b := newFixture(t, func(c *proxy.Config) {
 			slow := proxy.Backend{Name: "slow", MaxInFlight: 8}
 			if inside {
 				slow.Handler = h
@@ -44,7 +44,7 @@ func TestHangingBackendTakesNoOtherDown(t *testing.T) {
 
 			c.Backends = []proxy.Backend{slow, {Name: "fast", URL: remote(t, echo), MaxInFlight: 8}}
 			c.Table.Routes = []proxy.Route{
-				{Methods: []string{"GET"}, Path: "/slow", Backend: "slow", Timeout: patience / 2},
+				{Methods: []string{"GET"}, Path: "/slow", Backend: "slow", Timeout: testTimeout / 2},
 				{Methods: []string{"GET"}, Path: "/fast", Backend: "fast"},
 			}
 		})
@@ -61,13 +61,13 @@ func TestHangingBackendTakesNoOtherDown(t *testing.T) {
 		}
 
 		for range 20 {
-			g := b.ask("GET", "/slow", "")
+			g := b.send("GET", "/slow", "")
 			g.problem(t, 503, "unavailable")
 			if g.header.Get("Retry-After") == "" {
 				t.Errorf("no Retry-After: %s", g)
 			}
 
-			b.ask("GET", "/fast", "").echo(t)
+			b.send("GET", "/fast", "").echo(t)
 		}
 
 		cancel()
@@ -78,7 +78,7 @@ func TestHangingBackendTakesNoOtherDown(t *testing.T) {
 // If the connection breaks, a request that changes nothing is sent again. One that may have changed something is not.
 func TestRetries(t *testing.T) {
 	var broken atomic.Int64
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = to(remote(t, func(w http.ResponseWriter, r *http.Request) {
 			if broken.Add(1)%2 == 1 {
 				_, _ = io.Copy(io.Discard, r.Body)
@@ -88,12 +88,12 @@ func TestRetries(t *testing.T) {
 			echo(w, r)
 		}))
 	})
-	b.ask("GET", "/x", "").echo(t)
+	b.send("GET", "/x", "").echo(t)
 	if broken.Load() != 2 {
 		t.Errorf("the GET was sent %d times", broken.Load())
 	}
 
-	b.ask("POST", "/x", "{}").problem(t, 502, "bad_gateway")
+	b.send("POST", "/x", "{}").problem(t, 502, "bad_gateway")
 	if broken.Load() != 3 {
 		t.Errorf("the POST was sent %d times", broken.Load()-2)
 	}
@@ -101,7 +101,7 @@ func TestRetries(t *testing.T) {
 
 // A client that stops sending is told so, and the backend is not blamed.
 func TestSlowClient(t *testing.T) {
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = to(remote(t, echo))
 		c.Table.Routes[0].Timeout = 100 * time.Millisecond
 	})
@@ -126,28 +126,28 @@ func TestCommandsAreSentAgain(t *testing.T) {
 
 		echo(w, r)
 	})
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = to(url)
 		c.Table.Routes[0].Command, c.Table.Routes[0].MaxBody = true, 1<<20
 	})
 	for i, headers := range [][]string{{"Idempotency-Key", "k-1"}, nil} {
-		if e := b.ask("POST", "/x", `{"a":1}`, headers...).echo(t); e.Body != `{"a":1}` ||
+		if e := b.send("POST", "/x", `{"a":1}`, headers...).echo(t); e.Body != `{"a":1}` ||
 			e.Header.Get("Content-Length") == "0" || broken.Load() != int64(i+1) {
 			t.Errorf("after %d failures it arrived as %+v", broken.Load(), e)
 		}
 	}
 
 	// A body that was not completely buffered before it was forwarded cannot be repeated.
-	b.ask("POST", "/x", strings.Repeat("x", 100<<10), "Idempotency-Key", "k-2").problem(t, 504, "outcome_unknown")
+	b.send("POST", "/x", strings.Repeat("x", 100<<10), "Idempotency-Key", "k-2").problem(t, 504, "outcome_unknown")
 }
 
-// A command that may have been accepted is repeated until a backend answers, even if there is none for a while. One
+// A command that may have been accepted is repeated until a backend responds, even if there is none for a while. One
 // that has certainly not been accepted is given up sooner.
 func TestCommandsOutliveTheirBackend(t *testing.T) {
-	var asked atomic.Int64
-	b := newBed(t, func(c *proxy.Config) {
+	var requests atomic.Int64
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = to(remote(t, func(w http.ResponseWriter, r *http.Request) {
-			if asked.Add(1) <= 4 {
+			if requests.Add(1) <= 4 {
 				_, _ = io.Copy(io.Discard, r.Body)
 				panic(http.ErrAbortHandler)
 			}
@@ -156,21 +156,23 @@ func TestCommandsOutliveTheirBackend(t *testing.T) {
 		}))
 		c.Table.Routes[0].Command, c.Table.Routes[0].MaxBody = true, 1<<20
 	})
-	if e := b.ask("POST", "/x", `{"a":1}`).echo(t); e.Body != `{"a":1}` {
+	if e := b.send("POST", "/x", `{"a":1}`).echo(t); e.Body != `{"a":1}` {
 		t.Errorf("it arrived as %+v", e)
 	}
 
-	nobody := newBed(t, func(c *proxy.Config) {
+	unreachable := newFixture(t, func(c *proxy.Config) {
 		c.Table = to("http://127.0.0.1:1")
-		c.Table.Routes[0].Command, c.Table.Routes[0].MaxBody, c.Table.Routes[0].Timeout = true, 1<<20, patience
+		c.Table.Routes[0].Command = true
+		c.Table.Routes[0].MaxBody = 1 << 20
+		c.Table.Routes[0].Timeout = testTimeout
 	})
-	nobody.ask("POST", "/x", `{}`).problem(t, 503, "unavailable")
+	unreachable.send("POST", "/x", `{}`).problem(t, 503, "unavailable")
 }
 
-// A request's time is its route's timeout, plus what Prefer: wait asks for if the route waits.
+// A request's time is its route's timeout, plus what Prefer: wait specifies if the route waits.
 func TestTimeout(t *testing.T) {
 	var left time.Duration
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Backends = []proxy.Backend{
 			{Name: "one", Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 				until, _ := r.Context().Deadline()
@@ -193,7 +195,7 @@ func TestTimeout(t *testing.T) {
 		{"/waits", "wait=0", 5 * time.Second},
 		{"/waits", "wait=x", 15 * time.Second},
 	} {
-		b.ask("GET", c.path, "", "Prefer", c.prefer)
+		b.send("GET", c.path, "", "Prefer", c.prefer)
 		if left > c.want || left < c.want-2*time.Second {
 			t.Errorf("%s with %q has %v, want %v", c.path, c.prefer, left, c.want)
 		}
@@ -202,7 +204,7 @@ func TestTimeout(t *testing.T) {
 
 // The size of bodies is limited, whatever length their header has.
 func TestBodies(t *testing.T) {
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = to(remote(t, echo))
 		c.Table.Routes = []proxy.Route{
 			{Methods: []string{"POST"}, Path: "/small", Backend: "one", MaxBody: 10},
@@ -228,7 +230,7 @@ func TestBodies(t *testing.T) {
 		for name, in := range map[string]io.Reader{"with a length": strings.NewReader(text), "chunked": chunked(text)} {
 			g, err := b.try("POST", c.path, in)
 			switch {
-			case err != nil && !c.ok: // the server refused the body while the client was still sending
+			case err != nil && !c.ok: // the server rejected the body while the client was still sending
 			case err != nil:
 				t.Errorf("%s %d %s: %v", c.path, c.size, name, err)
 			case !c.ok:
@@ -240,17 +242,17 @@ func TestBodies(t *testing.T) {
 	}
 }
 
-// If one process may have accepted a command, a refusal by another one is not an answer. Otherwise the client would
+// If one process may have accepted a command, a rejection by another one is not a response. Otherwise the client would
 // send it again as a new command.
-func TestNotTakenByAnotherIsNoAnswer(t *testing.T) {
-	var asked, refused atomic.Int64
-	b := newBed(t, func(c *proxy.Config) {
+func TestRejectedRetryIsNotAResponse(t *testing.T) {
+	var requests, rejected atomic.Int64
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = to(remote(t, func(w http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
-			switch n := asked.Add(1); {
+			switch n := requests.Add(1); {
 			case n == 1:
 				panic(http.ErrAbortHandler)
-			case n <= 1+refused.Load():
+			case n <= 1+rejected.Load():
 				w.Header().Set("Content-Type", "application/problem+json")
 				w.WriteHeader(http.StatusServiceUnavailable)
 				_, _ = io.WriteString(w, `{"code":"unavailable"}`)
@@ -267,28 +269,28 @@ func TestNotTakenByAnotherIsNoAnswer(t *testing.T) {
 			Timeout: time.Second,
 		})
 	})
-	refused.Store(1)
-	b.ask("POST", "/x", "{}").echo(t)
-	asked.Store(0)
-	refused.Store(1000)
-	b.ask("POST", "/short", "{}", "Idempotency-Key", "k-1").problem(t, 504, "outcome_unknown")
+	rejected.Store(1)
+	b.send("POST", "/x", "{}").echo(t)
+	requests.Store(0)
+	rejected.Store(1000)
+	b.send("POST", "/short", "{}", "Idempotency-Key", "k-1").problem(t, 504, "outcome_unknown")
 }
 
 // A gateway that is stopping does not claim that a change was not made if a backend got the request.
 func TestStoppedWhileChanging(t *testing.T) {
 	h, entered := hanging(t)
-	b := newBed(t, func(c *proxy.Config) { c.Table = to(remote(t, h)) })
+	b := newFixture(t, func(c *proxy.Config) { c.Table = to(remote(t, h)) })
 	for method, want := range map[string]int{"GET": 503, "POST": 504} {
 		ctx, cancel := withCancel(t)
-		answered := make(chan *httptest.ResponseRecorder)
+		reported := make(chan *httptest.ResponseRecorder)
 		go func() {
 			w := httptest.NewRecorder()
 			b.gateway.ServeHTTP(w, httptest.NewRequestWithContext(ctx, method, "/x", strings.NewReader("")))
-			answered <- w
+			reported <- w
 		}()
 		<-entered
 		cancel()
-		if w := <-answered; w.Code != want || (w.Header().Get("Retry-After") != "") != (want == 503) {
+		if w := <-reported; w.Code != want || (w.Header().Get("Retry-After") != "") != (want == 503) {
 			t.Errorf("%s: %d %v %s", method, w.Code, w.Header(), w.Body)
 		}
 	}
@@ -296,8 +298,8 @@ func TestStoppedWhileChanging(t *testing.T) {
 
 // A route may take longer than the server's write timeout.
 func TestRouteOutlivesTheServersTimeout(t *testing.T) {
-	b := newServerBed(t, func(c *proxy.Config) {
+	b := newServerFixture(t, func(c *proxy.Config) {
 		c.Table = to(remote(t, echo))
 	}, func(c *httpserver.Config) { c.WriteTimeout = time.Nanosecond })
-	b.ask("GET", "/x", "").echo(t)
+	b.send("GET", "/x", "").echo(t)
 }

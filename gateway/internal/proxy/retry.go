@@ -10,10 +10,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
-// retryDelays are the delays before a request is retried. They give a load balancer, such as a Kubernetes Service, time to notice that one of its processes has stopped.
-var retryDelays = [...]time.Duration{100 * time.Millisecond, 300 * time.Millisecond, 900 * time.Millisecond, 3 * time.Second}
+// retryDelays are the delays before a request is retried. They give a load balancer, such as a Kubernetes Service, time
+// to notice that one of its processes has stopped.
+var retryDelays = [...]time.Duration{100 * time.Millisecond, 300 * time.Millisecond, 900 * time.Millisecond,
+	3 * time.Second}
 
-// waitForRetry waits before retry number n, counted from 0, and reports whether to retry. A request that was certainly not accepted gets only a few retries, and then its client learns that it can try again. A request that may have been accepted is retried until its timeout, because only the backend can provide the command's outcome.
+// waitForRetry waits before retry number n, counted from 0, and reports whether to retry. A request that was certainly
+// not accepted gets only a few retries, and then its client learns that it can try again. A request that may have been
+// accepted is retried until its timeout, because only the backend can provide the command's outcome.
 func waitForRetry(ctx context.Context, n int, maybeAccepted bool) bool {
 	if n >= len(retryDelays)-1 {
 		if !maybeAccepted {
@@ -26,7 +30,9 @@ func waitForRetry(ctx context.Context, n int, maybeAccepted bool) bool {
 	return backoff.Sleep(ctx, retryDelays[n]) == nil
 }
 
-// canRetry reports whether a request that failed with err may be sent again. That is true if the request certainly has not arrived, changes nothing, or is a command, which the backend deduplicates by its ID. The whole body must have been buffered.
+// canRetry reports whether a request that failed with err may be sent again. That is true if the request certainly has
+// not arrived, changes nothing, or is a command, which the backend deduplicates by its ID. The whole body must have
+// been buffered.
 func (c *call) canRetry(err error) bool {
 	if b, ok := c.r.Body.(*body); ok && b.buffered == nil {
 		return false
@@ -35,7 +41,8 @@ func (c *call) canRetry(err error) bool {
 	return notSent(err) || isSafeMethod(c.r.Method) || c.route.Command
 }
 
-// cloneForRetry returns a copy of the request whose body starts from the beginning. The header is copied because the previous attempt may still be reading it.
+// cloneForRetry returns a copy of the request whose body starts from the beginning. The header is copied because the
+// previous attempt may still be reading it.
 func (c *call) cloneForRetry(r *http.Request) *http.Request {
 	r = r.WithContext(r.Context())
 	r.Header = r.Header.Clone()

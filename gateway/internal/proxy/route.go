@@ -17,9 +17,11 @@ type Route struct {
 	Path string
 	// Backend is the name of the backend that handles the requests.
 	Backend string
-	// Parts replace Backend in a GET route whose response is composed of the responses of other routes: see package compose.
+	// Parts replace Backend in a GET route whose response is composed of the responses of other routes: see package
+	// compose.
 	Parts []compose.Part
-	// Open routes allow anonymous callers. All other routes require authentication. If Roles is not empty, the caller needs one of the roles.
+	// Open routes allow anonymous callers. All other routes require authentication. If Roles is not empty, the caller
+	// needs one of the roles.
 	Open  bool
 	Roles []string
 	// Timeout is the time from the request's header to the end of the response. Default 20 s.
@@ -32,7 +34,9 @@ type Route struct {
 	Limits []RouteLimit
 	// Audit writes every request to the audit log, not only rejected requests.
 	Audit bool
-	// Command means that the backend deduplicates requests by their Idempotency-Key. The gateway adds a key if the request has none, so that the outcome can be queried even if there is no response. If the connection to the backend breaks, the request is sent again.
+	// Command means that the backend deduplicates requests by their Idempotency-Key. The gateway adds a key if the
+	// request has none, so that the outcome can be queried even if there is no response. If the connection to the
+	// backend breaks, the request is sent again.
 	Command bool
 	// Batch means that each line of the body counts against the limits like a request.
 	Batch bool
@@ -44,11 +48,11 @@ type Route struct {
 	Pages bool
 
 	// source is the file and line of the route. builtin is true for the routes of Defaults.
-	source   string
+	source  string
 	builtin bool
 }
 
-// RouteLimit is a limit and what it is counted by.
+// RouteLimit is a rate limit with the kind of key that it counts by.
 type RouteLimit struct {
 	limit.Limit
 	// By is ByPrincipal, ByAddress or ByRoute.
@@ -70,12 +74,15 @@ type Backend struct {
 	Handler http.Handler
 	// URL is the base URL of a server on another host, such as http://10.0.0.7:8080.
 	URL string
-	// Keys sign the caller and the source address of a request to a server on another host. If Keys is nil, the server does not learn who the caller is. The keys can sign for any principal, so each external backend needs separate keys.
+	// Keys sign the caller and the source address of a request to a server on another host. If Keys is nil, the server
+	// does not learn who the caller is. The keys can sign for any principal, so each external backend needs separate
+	// keys.
 	Keys *principal.Keyring
-	// Trusted is for cqrsflow's own roles on other hosts. Only trusted backends receive the caller's access token and cqrsflow's
-	// cookies.
+	// Trusted is for cqrsflow's own roles on other hosts. Only trusted backends receive the caller's access token and
+	// cqrsflow's cookies.
 	Trusted bool
-	// MaxInFlight limits the requests in progress. The same number of additional requests may wait, either for the outcome of a command or because of Cqrs-After or Prefer. Default 512.
+	// MaxInFlight limits the requests in progress. The same number of additional requests may wait, either for the
+	// outcome of a command or because of Cqrs-After or Prefer. Default 512.
 	MaxInFlight int
 }
 

@@ -11,14 +11,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 )
 
-// router finds routes by path and method. It replaces http.ServeMux, which responds with plain text and redirects paths that are not canonical. If two routes match a path, the route whose first differing segment is more specific wins.
+// router finds routes by path and method. It replaces http.ServeMux, which responds with plain text and redirects paths
+// that are not canonical. If two routes match a path, the route whose first differing segment is more specific wins.
 type router struct{ root node }
 
 // node is a prefix of one or more paths.
 type node struct {
 	literal  map[string]*node
 	variable *node
-	// exact contains the routes that end at this node, by method. rest contains the routes that match everything below it.
+	// exact contains the routes that end at this node, by method. rest contains the routes that match everything below
+	// it.
 	exact, rest map[string]*route
 }
 
@@ -157,7 +159,8 @@ func (n *node) find(method string, segments []string, allowed *[]string) *route 
 	return routeForMethod(n.rest, method, allowed)
 }
 
-// routeForMethod returns the route for a method. If there is none, it appends the supported methods to allowed and returns nil.
+// routeForMethod returns the route for a method. If there is none, it appends the supported methods to allowed and
+// returns nil.
 func routeForMethod(routes map[string]*route, method string, allowed *[]string) *route {
 	if rt := routes[method]; rt != nil {
 		return rt

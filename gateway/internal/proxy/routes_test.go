@@ -156,7 +156,7 @@ func TestTableMistakes(t *testing.T) {
 
 	for name, c := range map[string]proxy.Config{
 		"no authenticator":      {},
-		"two ways":              {Unguarded: true, Authenticator: everybody{}},
+		"two ways":              {Unguarded: true, Authenticator: fixedCaller{}},
 		"an origin with a path": {Unguarded: true, Origins: []string{"https://shop.example/x"}},
 		"a backend of nothing":  {Unguarded: true, Backends: []proxy.Backend{{Name: "a"}}},
 	} {
@@ -255,7 +255,7 @@ func TestWithBodies(t *testing.T) {
 		20 << 20: {"/v1/commands": 20 << 20},
 		1 << 10:  {"/v1/orders/o-1/place": 1 << 10},
 	} {
-		b := newBed(t, func(c *proxy.Config) {
+		b := newFixture(t, func(c *proxy.Config) {
 			c.Table = builtIn(t).WithBodies(most)
 			for _, name := range []string{"api", "identity"} {
 				c.Backends = append(c.Backends, proxy.Backend{
@@ -265,24 +265,24 @@ func TestWithBodies(t *testing.T) {
 			}
 		})
 		for path, size := range want {
-			if g := b.ask("POST", path, strings.Repeat(" ", int(size))); g.status != 200 {
+			if g := b.send("POST", path, strings.Repeat(" ", int(size))); g.status != 200 {
 				t.Errorf("%d bytes to %s: %s", size, path, g)
 			}
 
-			b.ask("POST", path, strings.Repeat(" ", int(size)+1)).problem(t, 413, "request_too_large")
+			b.send("POST", path, strings.Repeat(" ", int(size)+1)).problem(t, 413, "request_too_large")
 		}
 	}
 }
 
 // The built-in routes cover every operation of the API, each with its backend and its requirement.
 func TestDefaults(t *testing.T) {
-	answers := func(name string) http.Handler {
+	responses := func(name string) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Via-Backend", name) })
 	}
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = builtIn(t).WithQueries("/v1/orders", "/v1/orders/{id}", "/v1/customers", "/v1/customers/{id}")
 		for _, name := range []string{"api", "identity"} {
-			c.Backends = append(c.Backends, proxy.Backend{Name: name, Handler: answers(name)})
+			c.Backends = append(c.Backends, proxy.Backend{Name: name, Handler: responses(name)})
 		}
 
 		c.Authenticator = byToken{"some": user("u-1", "customer"), "admin": user("u-2", "admin")}
@@ -304,7 +304,7 @@ func TestDefaults(t *testing.T) {
 			"some":  map[bool]int{true: 403, false: 200}[needs == "admin"],
 			"admin": 200,
 		} {
-			g := b.ask(method, path, "", "Authorization", "Bearer "+token)
+			g := b.send(method, path, "", "Authorization", "Bearer "+token)
 			if g.status != want || want == 200 && g.header.Get("Via-Backend") != backend {
 				t.Errorf("%s %s as %q: %s, want %d of %s", method, path, token, g, want, backend)
 			}

@@ -40,7 +40,7 @@ type call struct {
 	// slot is the request's share of the backend's concurrency limit.
 	slot *slot
 	// wantsStream is true for a request for server-sent events. streamBegan is when the stream began.
-	wantsStream   bool
+	wantsStream bool
 	streamBegan time.Time
 	// code is the code of the gateway's own problem, and err its cause. They are for the log.
 	code string
@@ -54,12 +54,12 @@ func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 // ServeHTTP rejects a request or forwards it.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := &call{
-		w:      &responseWriter{ResponseWriter: w},
-		conn:   w,
-		r:      r,
-		trace:  trace.Of(r.Header),
-		source: g.cfg.Proxies.SourceOf(r),
-		began:  g.cfg.Now(),
+		w:           &responseWriter{ResponseWriter: w},
+		conn:        w,
+		r:           r,
+		trace:       trace.Of(r.Header),
+		source:      g.cfg.Proxies.SourceOf(r),
+		began:       g.cfg.Now(),
 		wantsStream: sse.Requested(r),
 	}
 	c.span = c.trace.Begin(g.cfg.Tracer, r, "gateway")
@@ -118,14 +118,15 @@ func (g *Gateway) serve(c *call, w http.ResponseWriter) {
 
 	timeout := c.route.totalTimeout(c.r.Header)
 	ctx := context.WithValue(c.r.Context(), callKey{}, c)
- ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	stop := c.setDeadline(ctx, cancel, timeout)
- defer stop()
+	defer stop()
 	g.forward(c, w)
 }
 
-// setDeadline makes the request end with ctx, which expires after timeout. The caller must call stop after the response.
+// setDeadline makes the request end with ctx, which expires after timeout. The caller must call stop after the
+// response.
 func (c *call) setDeadline(ctx context.Context, cancel context.CancelFunc, timeout time.Duration) (stop func() bool) {
 	c.r, c.cancel = c.r.WithContext(ctx), cancel
 	// The server's write timeout may be shorter than the route's. If it cannot be changed, there is none.

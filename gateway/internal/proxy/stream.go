@@ -10,7 +10,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 )
 
-// serveStream forwards a request for server-sent events, within the limits of Config.Streams. Once the backend responds with a stream, the route's timeout and the backend's concurrency limit no longer apply. original is the request before the gateway changed its header.
+// serveStream forwards a request for server-sent events, within the limits of Config.Streams. Once the backend responds
+// with a stream, the route's timeout and the backend's concurrency limit no longer apply. original is the request
+// before the gateway changed its header.
 func (g *Gateway) serveStream(c *call, w http.ResponseWriter, original *http.Request) {
 	if c.route.Parts != nil {
 		g.fail(c, w, httpproblem.New(http.StatusNotAcceptable, "not_acceptable", "Not acceptable",
@@ -25,7 +27,7 @@ func (g *Gateway) serveStream(c *call, w http.ResponseWriter, original *http.Req
 	timer := time.AfterFunc(timeout, func() { end(context.DeadlineExceeded) })
 	defer timer.Stop()
 	stop := c.setDeadline(ctx, cancel, timeout)
- defer stop()
+	defer stop()
 	r := sse.Request{Request: c.r, Caller: c.caller.Principal, TraceID: c.trace.TraceID, Began: func() {
 		timer.Stop()
 		c.slot.release()
@@ -39,10 +41,10 @@ func (g *Gateway) serveStream(c *call, w http.ResponseWriter, original *http.Req
 	}
 
 	forward := func(ctx context.Context, w http.ResponseWriter) {
- c.r = c.r.WithContext(ctx)
- g.forward(c, w)
- }
- if p := g.cfg.Streams.Serve(w, r, forward); p != nil {
+		c.r = c.r.WithContext(ctx)
+		g.forward(c, w)
+	}
+	if p := g.cfg.Streams.Serve(w, r, forward); p != nil {
 		g.fail(c, w, p)
 	}
 }

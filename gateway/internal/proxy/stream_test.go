@@ -25,7 +25,7 @@ func (s *session) Authenticate(_ context.Context, r *http.Request) (auth.Caller,
 	return user(r.Header.Get("X-Auth-User")), nil
 }
 
-// A stream outlives its route's timeout and takes no place of its backend, but it ends with the session. Asking for one
+// A stream outlives its route's timeout and takes no slot of its backend, but it ends with the session. Requesting one
 // gets no other request anything.
 func TestStreams(t *testing.T) {
 	t.Parallel()
@@ -50,7 +50,7 @@ func TestStreams(t *testing.T) {
 				}
 			}
 		}
-		b := newBed(t, func(c *proxy.Config) {
+		b := newFixture(t, func(c *proxy.Config) {
 			c.Authenticator = login
 			c.Streams = sse.New(sse.Config{PerCaller: 1})
 			c.Backends = []proxy.Backend{{Name: "one", Handler: http.HandlerFunc(backend), MaxInFlight: 1}}
@@ -63,7 +63,7 @@ func TestStreams(t *testing.T) {
 		})
 		ada := livetest.Open(t, 200, b.url+"/live", "X-Auth-User: ada", "Accept-Encoding: gzip")
 		livetest.Open(t, 429, b.url+"/live", "X-Auth-User: ada")
-		if got := b.ask("GET", "/hangs", "", "X-Auth-User", "bea", "Accept",
+		if got := b.send("GET", "/hangs", "", "X-Auth-User", "bea", "Accept",
 			sse.ContentType); got.status != map[string]int{"here": 503, "elsewhere": 504}[place] {
 			t.Fatalf("%s, a request that is no stream: %s", place, got)
 		}
@@ -78,13 +78,13 @@ func TestStreams(t *testing.T) {
 }
 
 func TestAFilterWithTooManyValuesGetsAReason(t *testing.T) {
-	b := newBed(t, func(*proxy.Config) {})
-	got := b.ask("GET", "/v1/orders?limit=1"+strings.Repeat("&customer=0198f0d2-6a51-7c3e-9d44-52b1e7a0c6f3", 10_000),
+	b := newFixture(t, func(*proxy.Config) {})
+	got := b.send("GET", "/v1/orders?limit=1"+strings.Repeat("&customer=0198f0d2-6a51-7c3e-9d44-52b1e7a0c6f3", 10_000),
 		"")
 	got.problem(t, 400, "malformed_request")
 	if !strings.Contains(string(got.body), "at most 100 values") {
 		t.Error(got)
 	}
 
-	b.ask("GET", "/", "", "Cookie", strings.Repeat("x", 33<<10)).problem(t, 431, "malformed_request")
+	b.send("GET", "/", "", "Cookie", strings.Repeat("x", 33<<10)).problem(t, 431, "malformed_request")
 }

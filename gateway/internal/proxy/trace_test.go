@@ -14,13 +14,13 @@ import (
 // its children.
 func TestSpans(t *testing.T) {
 	seen := tracetest.NewSpanRecorder()
-	b := newBed(t, func(c *proxy.Config) {
+	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = to(remote(t, echo))
 		c.Tracer = sdk.NewTracerProvider(sdk.WithSpanProcessor(seen)).Tracer("test")
 	})
 	const id = "4bf92f3577b34da6a3ce929d0e0e4736"
 	for _, sent := range []string{"", "00-" + id + "-00f067aa0ba902b7-01"} {
-		g := b.ask("GET", "/x", "", "Traceparent", sent)
+		g := b.send("GET", "/x", "", "Traceparent", sent)
 		b.log.line(t, `"traceId":"`+g.header.Get("Cqrs-Trace-Id"))
 		spans := seen.Ended()
 		span := spans[len(spans)-1]

@@ -20,13 +20,16 @@ type upstream struct {
 }
 
 var (
-	// errForeignResponse means that the response does not come from the backend. It is, for example, the error page of a proxy.
+	// errForeignResponse means that the response does not come from the backend. It is, for example, the error page of
+	// a proxy.
 	errForeignResponse = errors.New("the response does not come from the backend")
-	// errRetryRejected means that a process has rejected a retried command with 503. Another process may have accepted it before.
+	// errRetryRejected means that a process has rejected a retried command with 503. Another process may have accepted
+	// it before.
 	errRetryRejected = errors.New("the backend has rejected the retried command")
 )
 
-// RoundTrip sends a request to the backend. If there is no response, it retries requests for which that is safe. A proxy's error page about an unavailable backend counts as no response.
+// RoundTrip sends a request to the backend. If there is no response, it retries requests for which that is safe. A
+// proxy's error page about an unavailable backend counts as no response.
 func (u *upstream) RoundTrip(r *http.Request) (*http.Response, error) {
 	c := callOf(r.Context())
 	var lastSentErr error // the error of the last attempt that may have arrived
@@ -47,8 +50,9 @@ func (u *upstream) RoundTrip(r *http.Request) (*http.Response, error) {
 		if !notSent(err) {
 			lastSentErr = err
 		}
+
 		maybeAccepted := lastSentErr != nil && c.route.Command
- if r.Context().Err() != nil || !c.canRetry(err) || !waitForRetry(r.Context(), attempt, maybeAccepted) {
+		if r.Context().Err() != nil || !c.canRetry(err) || !waitForRetry(r.Context(), attempt, maybeAccepted) {
 			return nil, cmp.Or(lastSentErr, err)
 		}
 
@@ -57,8 +61,8 @@ func (u *upstream) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// finalResponsesOnly is a context that hides informational responses (1xx) from ReverseProxy. It would forward them, and then drop every header
-// that the gateway has set.
+// finalResponsesOnly is a context that hides informational responses (1xx) from ReverseProxy. It would forward them,
+// and then drop every header that the gateway has set.
 type finalResponsesOnly struct{ context.Context }
 
 // Value hides the ClientTrace with which ReverseProxy listens for informational responses.
@@ -77,7 +81,8 @@ func discard(resp *http.Response) {
 	_ = resp.Body.Close()
 }
 
-// isProxyError reports whether the response is a proxy's error page about an unavailable backend. Errors of the backend itself are problem documents.
+// isProxyError reports whether the response is a proxy's error page about an unavailable backend. Errors of the backend
+// itself are problem documents.
 func isProxyError(resp *http.Response) bool {
 	return resp.StatusCode >= http.StatusBadGateway && resp.StatusCode <= http.StatusGatewayTimeout &&
 		!isProblem(resp.Header)

@@ -7,8 +7,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
-// signatureLifetime is how long a request's signatures are valid. It covers the time to reach the backend, and differences
-// between clocks.
+// signatureLifetime is how long a request's signatures are valid. It covers the time to reach the backend, and
+// differences between clocks.
 const signatureLifetime = time.Minute
 
 // signRequest adds the signed caller and source address to a request for a backend on another host.

@@ -20,14 +20,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// fake is the part of the API that the console uses. Answers can be replaced by path. Tokens are at1, at2, … and rt1,
+// fake is the part of the API that the console uses. Responses can be replaced by path. Tokens are at1, at2, … and rt1,
 // rt2, …
 type fake struct {
 	mu sync.Mutex
-	// answers are bodies by path, with the status in front if it is not 200: "403 {…}".
-	answers map[string]string
-	// asked are the requests in order.
-	asked []request
+	// responses are bodies by path, with the status in front if it is not 200: "403 {…}".
+	responses map[string]string
+	// requests are the received requests in order.
+	requests []request
 	// issued is the number of the last tokens. dead are access tokens that are no longer valid; ended means that no
 	// refresh token is.
 	issued int
@@ -46,7 +46,7 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.asked = append(f.asked, request{r.Method, r.URL.RequestURI(), string(body), r.Header.Clone(), r.RemoteAddr})
+	f.requests = append(f.requests, request{r.Method, r.URL.RequestURI(), string(body), r.Header.Clone(), r.RemoteAddr})
 	problem := func(status int, code string) {
 		w.Header().Set("Content-Type", "application/problem+json")
 		w.WriteHeader(status)
@@ -62,7 +62,7 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch path := r.URL.Path; {
 	case path == "/openapi.json":
 		doc, _ := os.ReadFile("../../../docs/openapi.json")
-		if more := f.answers[path]; more != "" {
+		if more := f.responses[path]; more != "" {
 			doc = bytes.Replace(doc, []byte(`"paths": {`), []byte(`"paths": {`+more+`,`), 1)
 		}
 
@@ -79,16 +79,16 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		problem(401, "refresh_token_invalid")
 	case path == "/v1/auth/refresh":
 		tokens()
-	case f.answers[path] != "" && strings.HasPrefix(path, "/v1/auth/") && r.Header.Get("Authorization") == "":
-		reply(w, f.answers[path])
+	case f.responses[path] != "" && strings.HasPrefix(path, "/v1/auth/") && r.Header.Get("Authorization") == "":
+		reply(w, f.responses[path])
 	case f.dead[r.Header.Get("Authorization")], !strings.HasPrefix(r.Header.Get("Authorization"), "Bearer at"):
 		problem(401, "unauthenticated")
-	case path == "/v1/me" && f.answers[path] == "":
+	case path == "/v1/me" && f.responses[path] == "":
 		fmt.Fprint(w, `{"id":"u-1","name":"Ada","email":"ada@example.org","roles":["admin"]}`)
 	default:
-		answer, ok := f.answers[r.URL.RequestURI()]
+		response, ok := f.responses[r.URL.RequestURI()]
 		if !ok {
-			answer, ok = f.answers[path]
+			response, ok = f.responses[path]
 		}
 
 		if !ok {
@@ -96,32 +96,32 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 
-		reply(w, answer)
+		reply(w, response)
 	}
 }
 
-func reply(w http.ResponseWriter, answer string) {
-	if status, rest, ok := strings.Cut(answer, " "); ok && len(status) == 3 {
+func reply(w http.ResponseWriter, response string) {
+	if status, rest, ok := strings.Cut(response, " "); ok && len(status) == 3 {
 		w.Header().Set("Content-Type", "application/problem+json")
 		n, _ := strconv.Atoi(status) // the tests write only numbers
 		w.WriteHeader(n)
-		answer = rest
+		response = rest
 	}
 
-	_, _ = io.WriteString(w, answer)
+	_, _ = io.WriteString(w, response)
 }
 
 // paths returns the requests since the last call.
 func (f *fake) paths() []request {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	asked := f.asked
-	f.asked = nil
-	return asked
+	requests := f.requests
+	f.requests = nil
+	return requests
 }
 
-// bed is a console in front of a fake API, and a browser that keeps its cookies.
-type bed struct {
+// fixture is a console in front of a fake API, and a browser that keeps its cookies.
+type fixture struct {
 	t       *testing.T
 	api     *fake
 	console *pages.Console
@@ -131,11 +131,11 @@ type bed struct {
 
 var testKeys = secret.Generate("a")
 
-func newBed(t *testing.T, change ...func(*pages.Config)) *bed {
+func newFixture(t *testing.T, change ...func(*pages.Config)) *fixture {
 	t.Helper()
-	b := &bed{
+	b := &fixture{
 		t:       t,
-		api:     &fake{answers: map[string]string{}, dead: map[string]bool{}},
+		api:     &fake{responses: map[string]string{}, dead: map[string]bool{}},
 		cookies: map[string]*http.Cookie{},
 		now:     time.Unix(1_800_000_000, 0),
 	}
@@ -166,7 +166,7 @@ type page struct {
 // to returns where a page redirects the browser.
 func (p page) to() string { return p.header.Get("Location") }
 
-func (b *bed) do(r *http.Request) page {
+func (b *fixture) do(r *http.Request) page {
 	b.t.Helper()
 	for _, c := range b.cookies {
 		r.AddCookie(c)
@@ -184,12 +184,12 @@ func (b *bed) do(r *http.Request) page {
 	return page{w.Code, w.Header(), w.Body.String()}
 }
 
-func (b *bed) get(path string) page {
+func (b *fixture) get(path string) page {
 	b.t.Helper()
 	return b.do(httptest.NewRequest(http.MethodGet, path, nil))
 }
 
-func (b *bed) post(path string, form url.Values, header ...string) page {
+func (b *fixture) post(path string, form url.Values, header ...string) page {
 	b.t.Helper()
 	r := httptest.NewRequest(http.MethodPost, path, strings.NewReader(form.Encode()))
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
@@ -201,7 +201,7 @@ func (b *bed) post(path string, form url.Values, header ...string) page {
 }
 
 // login logs in, and discards the requests that this took.
-func (b *bed) login() {
+func (b *fixture) login() {
 	b.t.Helper()
 	if p := b.post("/console/login", url.Values{
 		"email":    {"ada@example.org"},

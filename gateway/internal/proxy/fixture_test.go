@@ -25,10 +25,10 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // patience is the longest that a test waits. Only a test that fails waits that long.
-const patience = 20 * time.Second
+const testTimeout = 20 * time.Second
 
-// bed is a gateway behind a real server.
-type bed struct {
+// fixture is a gateway behind a real server.
+type fixture struct {
 	t       *testing.T
 	gateway *proxy.Gateway
 	addr    string
@@ -38,14 +38,14 @@ type bed struct {
 }
 
 // newBed starts a gateway. Unless change sets them, it is Unguarded and has no routes.
-func newBed(t *testing.T, change func(*proxy.Config)) *bed {
+func newFixture(t *testing.T, change func(*proxy.Config)) *fixture {
 	t.Helper()
-	return newServerBed(t, change, func(*httpserver.Config) {})
+	return newServerFixture(t, change, func(*httpserver.Config) {})
 }
 
-func newServerBed(t *testing.T, change func(*proxy.Config), server func(*httpserver.Config)) *bed {
+func newServerFixture(t *testing.T, change func(*proxy.Config), server func(*httpserver.Config)) *fixture {
 	t.Helper()
-	b := &bed{t: t, log: &logged{}}
+	b := &fixture{t: t, log: &logged{}}
 	cfg := proxy.Config{
 		Unguarded: true,
 		Logger:    slog.New(slog.NewJSONHandler(b.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
@@ -94,7 +94,7 @@ func newServerBed(t *testing.T, change func(*proxy.Config), server func(*httpser
 	return b
 }
 
-// got is an answer.
+// got is a response.
 type got struct {
 	status int
 	header http.Header
@@ -103,15 +103,15 @@ type got struct {
 
 func (g got) String() string { return fmt.Sprintf("%d %v\n%s", g.status, g.header, g.body) }
 
-// code returns the code of the problem in the answer.
+// code returns the code of the problem in the response.
 func (g got) code() string {
 	var p struct{ Code string }
 	_ = json.Unmarshal(g.body, &p)
 	return p.Code
 }
 
-// ask sends a request; headers are pairs.
-func (b *bed) ask(method, path, body string, headers ...string) got {
+// send sends a request; headers are pairs.
+func (b *fixture) send(method, path, body string, headers ...string) got {
 	b.t.Helper()
 	g, err := b.try(method, path, strings.NewReader(body), headers...)
 	if err != nil {
@@ -121,8 +121,8 @@ func (b *bed) ask(method, path, body string, headers ...string) got {
 	return g
 }
 
-func (b *bed) try(method, path string, body io.Reader, headers ...string) (got, error) {
-	ctx, cancel := context.WithTimeout(b.t.Context(), patience)
+func (b *fixture) try(method, path string, body io.Reader, headers ...string) (got, error) {
+	ctx, cancel := context.WithTimeout(b.t.Context(), testTimeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, method, b.url+path, body)
 	if err != nil {
@@ -164,10 +164,10 @@ func (l *logged) Write(b []byte) (int, error) {
 	return l.text.Write(b)
 }
 
-// line waits for a line with all the texts, because a request is logged after its answer.
+// line waits for a line with all the texts, because a request is logged after its response.
 func (l *logged) line(t *testing.T, texts ...string) string {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(testTimeout)
 	for {
 		l.mu.Lock()
 		all := l.text.String()
@@ -221,11 +221,11 @@ func everything(backend string) proxy.Route {
 	return proxy.Route{Methods: []string{"GET", "POST", "PUT", "PATCH", "DELETE"}, Path: "/{rest...}", Backend: backend}
 }
 
-// problem fails unless the answer is the problem with that status and code.
+// problem fails unless the response is the problem with that status and code.
 func (g got) problem(t *testing.T, status int, code string) {
 	t.Helper()
 	if g.status != status || g.code() != code || g.header.Get("Content-Type") != "application/problem+json" {
-		t.Errorf("the answer is\n%s\nwant %d %s", g, status, code)
+		t.Errorf("the response is\n%s\nwant %d %s", g, status, code)
 	}
 }
 
@@ -236,9 +236,9 @@ func withCancel(t *testing.T) (context.Context, context.CancelFunc) {
 }
 
 // eventually tries until it succeeds, for conditions that nothing signals.
-func (b *bed) eventually(what string, try func() error) {
+func (b *fixture) eventually(what string, try func() error) {
 	b.t.Helper()
-	end := time.Now().Add(patience)
+	end := time.Now().Add(testTimeout)
 	for {
 		err := try()
 		if err == nil {
