@@ -134,6 +134,10 @@ func (a *Admin) versionsOf(ctx context.Context, projection *Projection) ([]Proje
 
 // addGroupStates sets GroupState and Members of each version.
 func (a *Admin) addGroupStates(ctx context.Context, versions []ProjectionVersion) error {
+	if len(versions) == 0 {
+		return nil // the process may have no Kafka client, as with only the role gateway
+	}
+
 	var ids []string
 	for _, version := range versions {
 		ids = append(ids, version.Group)
