@@ -213,7 +213,8 @@ func (s *Sink) applyToModel(ctx context.Context, tx pgx.Tx, b *runner.Batch) (er
 // setTransactionOptions is the first statement of a transaction. It disables sequential scans. A connection caches the
 // plans of prepared statements, and a plan made while a table was nearly empty would compare each of a batch's keys
 // with every row, for a minute or more while the table fills.
-const setTransactionOptions = `SELECT set_config('enable_seqscan', 'off', true), set_config('synchronous_commit', $1::text, true)`
+const setTransactionOptions = `SELECT set_config('enable_seqscan', 'off', true),
+	set_config('synchronous_commit', $1::text, true)`
 
 // setSearchPath sets the search path to the version's schema, for the read model. It comes after the sink's own
 // statements, so that they always have the same search path. Otherwise, PostgreSQL would plan them again.

@@ -113,7 +113,8 @@ func (s *Store) Verify(
 		return out, err
 	}
 
-	return out, out.compare(ctx, snapshot, s, p.Model, active.Number, version)
+	err = out.compare(ctx, snapshot, s, p.Model, active.Number, version)
+	return out, err
 }
 
 // beginVerifying creates a version for Verify, and removes a version that an earlier call may have left.
