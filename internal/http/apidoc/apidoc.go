@@ -1,27 +1,29 @@
-// Package apidoc has the types in which a service describes its HTTP operations. The document of the whole API is built
-// from them, so that services need not import each other.
+// Package apidoc contains the types with which a service describes its HTTP operations. The OpenAPI document of the
+// whole API is built from these descriptions, so that services need not import each other.
 package apidoc
 
 // Operation is one method of one path.
 type Operation struct {
-	// Method is the HTTP method. Path has its variables in braces.
+	// Method is the HTTP method. Path is the URL path, with variables in braces.
 	Method, Path string
-	// ID is unique in the document. Tag names the operation's group. Summary is one line; About has the rest, and may
-	// be empty.
+	// ID is unique in the document. Tag names the operation's group. Summary is one line, and About is an optional
+	// longer description.
 	ID, Tag, Summary, About string
 	// Query describes the query parameters, by name.
 	Query map[string]string
 	// Private operations need an access token and, unless Role is empty, that role.
 	Private bool
 	Role    string
-	// Body is an example of the JSON body, of the type that the handler reads; nil if the operation takes none.
+	// Body is an example of the JSON request body, with the type that the handler reads. It is nil if the operation
+	// takes no body.
 	Body any
-	// Status is that of a successful answer. Response is an example of its body, of the type that the handler writes;
-	// nil if it has none. An empty ContentType means application/json.
+	// Status is the status code of a successful response. Response is an example of the response body, with the type
+	// that the handler writes, or nil if there is no body. An empty ContentType means application/json.
 	Status      int
 	Response    any
 	ContentType string
-	// Problems are the codes that the operation can answer with, in addition to those that every operation can.
+	// Problems lists the problem codes that this operation can return, in addition to the codes that all operations can
+	// return.
 	Problems []string
 }
 
@@ -29,6 +31,6 @@ type Operation struct {
 type Problem struct {
 	Code   string
 	Status int
-	// Title and Text are for people.
+	// Title and Text are the human-readable name and description.
 	Title, Text string
 }

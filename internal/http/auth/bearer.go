@@ -14,27 +14,30 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// Verifier checks the access tokens of one kind, such as those of a provider of OpenID Connect.
+// Verifier checks the access tokens of one kind, such as the tokens of an OpenID Connect provider.
 type Verifier interface {
-	// Verify returns the caller that a token identifies. Its errors are those of an Authenticator.
+	// Verify returns the caller that a token identifies. It returns the same errors as an Authenticator.
 	Verify(ctx context.Context, token secret.Text) (Caller, error)
 }
 
-// Config determines who is accepted. At least one way is required.
+// Config determines which callers are accepted. At least one of Verifiers, Operator and Login is required.
 type Config struct {
-	// Verifiers check tokens in the header Authorization (RFC 6750). The first that accepts one counts.
+	// Verifiers check the token in the Authorization header (RFC 6750). The first verifier that accepts the token
+	// identifies the caller.
 	Verifiers []Verifier
-	// Operator is a token that is valid until the process ends; empty for none. It belongs to the service Service.
+	// Operator is an optional token that is valid until the process ends. It identifies the caller as the service that
+	// Service names.
 	Operator secret.Text
 	Service  string
-	// Login is a program's own login, for requests without one of these tokens. Optional.
+	// Login is the application's custom authentication, for requests without one of these tokens. Optional.
 	Login func(*http.Request) (principal.Principal, error)
 }
 
 // MinOperator is the minimum length of the operator's token, in bytes.
 const MinOperator = 16
 
-// Chain is the Authenticator that tries all ways of a Config. It ignores tokens in URLs. It is safe for concurrent use.
+// Chain is an Authenticator that tries each method of a Config. It ignores tokens in URLs. It is safe for concurrent
+// use.
 type Chain struct {
 	cfg Config
 	// operator is the SHA-256 of the operator's token, so that comparing takes constant time.
@@ -69,67 +72,72 @@ func (c *Chain) Authenticate(ctx context.Context, r *http.Request) (Caller, erro
 		return caller, err
 	}
 
-	tokenErr := err
+	return c.login(r, err)
+}
 
-	who, err := c.cfg.Login(r)
+// login authenticates a request with Config.Login. tokenErr is the reason why no bearer token was accepted.
+func (c *Chain) login(r *http.Request, tokenErr error) (Caller, error) {
+	identified, err := c.cfg.Login(r)
 	switch {
 	case errors.Is(err, event.ErrUnavailable):
 		return Caller{}, err
 	case err != nil:
 		return Caller{}, fmt.Errorf("%w: %w", ErrUnauthenticated, err)
-	case who.Kind == principal.Anonymous && len(c.cfg.Verifiers) > 0 && bearerToken(r) != "":
+	case identified.Kind == principal.Anonymous && len(c.cfg.Verifiers) > 0 && bearerToken(r) != "":
 		return Caller{}, tokenErr // the client must learn that its token has expired, and not get an anonymous response
-	case who.Kind != principal.Anonymous:
-		if err := event.CheckStreamID(who.ID); err != nil {
+	case identified.Kind != principal.Anonymous:
+		if err := event.CheckStreamID(identified.ID); err != nil {
 			return Caller{}, Reject(
 				"the user's ID from Config.Authenticate must be valid as a stream ID; use a key or a hash: %w", err)
 		}
 	}
 
-	if who.Tenant != "" {
-		if err := event.CheckTenant(who.Tenant); err != nil {
+	if identified.Tenant != "" {
+		if err := event.CheckTenant(identified.Tenant); err != nil {
 			return Caller{}, Reject("Config.Authenticate: %w", err)
 		}
 	}
 
-	return Caller{Principal: who}, nil
+	return Caller{Principal: identified}, nil
 }
 
+// bearer authenticates a request by its bearer token.
 func (c *Chain) bearer(ctx context.Context, r *http.Request) (Caller, error) {
 	values := r.Header.Values("Authorization")
 	if len(values) == 0 {
 		return Caller{}, ErrNoCredentials
 	}
 	if len(values) > 1 {
-		return Caller{}, Reject("the request has %d headers Authorization", len(values))
+		return Caller{}, Reject("the request has %d Authorization headers", len(values))
 	}
 
 	value := bearerToken(r)
 	if value == "" {
-		return Caller{}, Reject("the header Authorization has no bearer token")
+		return Caller{}, Reject("the Authorization header has no bearer token")
 	}
 
-	if given := sha256.Sum256([]byte(value)); subtle.ConstantTimeCompare(given[:], c.operator[:]) == 1 {
+	given := sha256.Sum256([]byte(value))
+	if subtle.ConstantTimeCompare(given[:], c.operator[:]) == 1 {
 		return Caller{Principal: principal.Principal{Kind: principal.Service, ID: c.cfg.Service}}, nil
 	}
 	if len(c.cfg.Verifiers) == 0 {
 		return Caller{}, Reject("the token is not the operator's")
 	}
 
-	var refusals []error
-	for _, v := range c.cfg.Verifiers {
-		caller, err := v.Verify(ctx, secret.Of(value))
+	var rejections []error
+	for _, verifier := range c.cfg.Verifiers {
+		caller, err := verifier.Verify(ctx, secret.Of(value))
 		if !errors.Is(err, ErrUnauthenticated) {
 			return caller, err
 		}
 
-		refusals = append(refusals, err)
+		rejections = append(rejections, err)
 	}
 
-	return Caller{}, errors.Join(refusals...)
+	return Caller{}, errors.Join(rejections...)
 }
 
-// bearerToken returns the token in a request's header Authorization, or "".
+// bearerToken returns the token in a request's Authorization header, or "".
 func bearerToken(r *http.Request) string {
 	scheme, value, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") {

@@ -13,7 +13,7 @@ import (
 type Authenticator interface {
 	// Authenticate returns the caller that a request's credentials identify. Its error wraps ErrUnauthenticated if they
 	// are missing or invalid, and event.ErrUnavailable if they cannot be checked at the moment. In both cases, the
-	// request is refused. Authenticate is called concurrently. It neither reads the body nor changes the request.
+	// request is rejected. Authenticate is called concurrently. It neither reads the body nor changes the request.
 	Authenticate(ctx context.Context, r *http.Request) (Caller, error)
 }
 
@@ -24,18 +24,18 @@ var ErrUnauthenticated = errors.New("not authenticated")
 // wraps ErrUnauthenticated.
 var ErrNoCredentials = fmt.Errorf("%w: the request has no credentials", ErrUnauthenticated)
 
-// Caller is the sender of a request. The zero value is an anonymous one, as in requests to open routes.
+// Caller is the sender of a request. The zero value is an anonymous caller, as in requests to open routes.
 type Caller struct {
 	principal.Principal
-	// Factors are how the caller logged in ("password", "totp"), for the audit log; nil if unknown.
+	// Factors lists how the caller logged in ("password", "totp"), for the audit log. It is nil if that is unknown.
 	Factors []string
 }
 
 type authenticatedKey struct{}
 
-// WithAuthenticated returns a context with a principal that cqrsflow has already authenticated in this request, in the
-// gateway for example. principal.NewContext alone does not count, because a program's own middleware uses that, too.
-// For an anonymous one, it returns ctx.
+// WithAuthenticated returns a context with a principal that cqrsflow has already authenticated for this request, for
+// example in the gateway. A principal from principal.NewContext alone is not trusted, because the application's
+// middleware also uses that function. For an anonymous principal, WithAuthenticated returns ctx.
 func WithAuthenticated(ctx context.Context, p principal.Principal) context.Context {
 	if p.Kind == principal.Anonymous {
 		return ctx
@@ -44,7 +44,7 @@ func WithAuthenticated(ctx context.Context, p principal.Principal) context.Conte
 	return context.WithValue(principal.NewContext(ctx, p), authenticatedKey{}, p)
 }
 
-// Authenticated returns the principal of Vouch.
+// Authenticated returns the principal that WithAuthenticated has stored in the context.
 func Authenticated(ctx context.Context) (principal.Principal, bool) {
 	p, ok := ctx.Value(authenticatedKey{}).(principal.Principal)
 	return p, ok

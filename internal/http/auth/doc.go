@@ -1,4 +1,4 @@
-// Package auth is what every public entry point needs, with or without a gateway: it authenticates callers (Chain),
-// accepts those that a gateway on another host has authenticated (Trust), and keeps pages of other sites out (Origins,
-// CORS).
+// Package auth protects public entry points, with or without a gateway. Chain authenticates callers. Trust accepts
+// callers that a gateway on another host has authenticated. Origins implements CORS and rejects cross-origin requests
+// from untrusted sites.
 package auth

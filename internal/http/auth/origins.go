@@ -11,13 +11,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 )
 
-// Origins are the sites whose pages may read answers and change things. It is safe for concurrent use.
+// preflightMaxAge is how long a browser may cache the response to a preflight request, in seconds.
+const preflightMaxAge = 600
+
+// Origins lists the sites whose pages may read responses and send requests that change data. It is safe for concurrent
+// use.
 type Origins struct {
 	CORS  *cors.Cors // nil if there are no such sites
 	Sites *http.CrossOriginProtection
 }
 
-// NewOrigins returns the Origins for sites such as https://shop.example. There may be none; then only pages of the same
+// NewOrigins returns the Origins for sites such as https://shop.example. If the list is empty, only pages of the same
 // origin can use the API. Errors wrap event.ErrConfig.
 func NewOrigins(origins []string) (*Origins, error) {
 	o := &Origins{Sites: http.NewCrossOriginProtection()}
@@ -44,7 +48,7 @@ func NewOrigins(origins []string) (*Origins, error) {
 				"Cqrs-Position", "Cqrs-Stale", "Cqrs-Trace-Id", "ETag", "Idempotent-Replayed",
 				"Location", "RateLimit", "RateLimit-Policy", "Retry-After", "X-Request-Id",
 			},
-			MaxAge:               600,
+			MaxAge:               preflightMaxAge,
 			OptionsSuccessStatus: http.StatusNoContent,
 		})
 	}
@@ -52,8 +56,8 @@ func NewOrigins(origins []string) (*Origins, error) {
 	return o, nil
 }
 
-// Protect returns a handler for an API that has no gateway in front: pages of these sites may use it, and those of
-// others can change nothing.
+// Protect returns a handler for an API that is not behind a gateway. Pages of the listed sites may use the API. Pages
+// of other sites cannot change any data.
 func (o *Origins) Protect(next http.Handler) http.Handler {
 	checked := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := o.Sites.Check(r); err != nil {
@@ -71,7 +75,8 @@ func (o *Origins) Protect(next http.Handler) http.Handler {
 	return o.CORS.Handler(checked)
 }
 
-// WithoutOrigin removes the origin after it has been checked. Backends would compare it with their own host.
+// WithoutOrigin removes the origin headers after they have been checked. Otherwise backends would compare the origin
+// with their own host.
 func WithoutOrigin(h http.Header) {
 	h.Del("Origin")
 	h.Del("Sec-Fetch-Site")

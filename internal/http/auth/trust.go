@@ -13,24 +13,24 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 )
 
-// Trust is for a backend behind a gateway on another host. It accepts what the gateway has signed for a request: the
-// principal, for which it vouches in the request's context, and the source, which becomes its RemoteAddr. A request
-// with an invalid signature is refused. One without signatures is anonymous, and comes from its connection. Without
-// keys, no signature is accepted.
+// Trust is middleware for a backend behind a gateway on another host. It accepts two values that the gateway has signed
+// for a request: the principal, which it stores with WithAuthenticated, and the source address, which becomes the
+// request's RemoteAddr. A request with an invalid signature is rejected. A request without signatures is anonymous and
+// keeps the address of its connection. If keys is nil, signed headers are ignored.
 func Trust(keys *principal.Keyring, log *slog.Logger, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		p, from, err := verifySignedHeaders(keys, r)
+		caller, source, err := verifySignedHeaders(keys, r)
 		if err != nil {
-			t := trace.Of(r.Header)
+			traceCtx := trace.Of(r.Header)
 			log.Warn("a request names its principal or source without a valid signature",
-				"error", err, "traceId", t.TraceID)
-			httpproblem.Unauthenticated().Write(w, r, t.TraceID)
+				"error", err, "traceId", traceCtx.TraceID)
+			httpproblem.Unauthenticated().Write(w, r, traceCtx.TraceID)
 			return
 		}
 
-		r = r.WithContext(WithAuthenticated(r.Context(), p))
-		if from.IsValid() {
-			r.RemoteAddr = netip.AddrPortFrom(from, 0).String()
+		r = r.WithContext(WithAuthenticated(r.Context(), caller))
+		if source.IsValid() {
+			r.RemoteAddr = netip.AddrPortFrom(source, 0).String()
 		}
 
 		r.Header.Del(principal.RequestHeader)
@@ -39,27 +39,38 @@ func Trust(keys *principal.Keyring, log *slog.Logger, next http.Handler) http.Ha
 	})
 }
 
-// verifySignedHeaders returns what a gateway has signed for a request.
-func verifySignedHeaders(keys *principal.Keyring, r *http.Request) (p principal.Principal, from netip.Addr, err error) {
-	who := r.Header.Values(principal.RequestHeader)
-	where := r.Header.Values(principal.SourceHeader)
+// verifySignedHeaders returns the principal and the source address that a gateway has signed for a request. A missing
+// header results in the zero value.
+func verifySignedHeaders(keys *principal.Keyring, r *http.Request) (principal.Principal, netip.Addr, error) {
 	if keys == nil {
-		return p, from, nil
-	}
-	if len(who) > 1 || len(where) > 1 {
-		return p, from, fmt.Errorf("%w: a signed header is repeated", event.ErrMalformed)
+		return principal.Principal{}, netip.Addr{}, nil
 	}
 
+	principalHeaders := r.Header.Values(principal.RequestHeader)
+	sourceHeaders := r.Header.Values(principal.SourceHeader)
+	if len(principalHeaders) > 1 || len(sourceHeaders) > 1 {
+		return principal.Principal{}, netip.Addr{}, fmt.Errorf("%w: a signed header is repeated", event.ErrMalformed)
+	}
+
+	var (
+		caller principal.Principal
+		source netip.Addr
+		err    error
+	)
 	now := time.Now()
-	if len(who) == 1 {
-		if p, err = keys.VerifyRequest(who[0], r.Method, r.RequestURI, now); err != nil {
-			return p, from, err
+	if len(principalHeaders) == 1 {
+		caller, err = keys.VerifyRequest(principalHeaders[0], r.Method, r.RequestURI, now)
+		if err != nil {
+			return principal.Principal{}, netip.Addr{}, err
 		}
 	}
 
-	if len(where) == 1 {
-		from, err = keys.VerifySource(where[0], r.Method, r.RequestURI, now)
+	if len(sourceHeaders) == 1 {
+		source, err = keys.VerifySource(sourceHeaders[0], r.Method, r.RequestURI, now)
+		if err != nil {
+			return principal.Principal{}, netip.Addr{}, err
+		}
 	}
 
-	return p, from, err
+	return caller, source, nil
 }

@@ -1,9 +1,11 @@
-// Package compose implements response aggregation (API composition): one GET request is answered with the responses to
-// several others, its parts, which are sent in parallel and as the caller. So each part passes the same authentication,
-// limits and policies as if the caller had sent it. The gateway and the API both serve such routes (docs/gateway.md).
+// Package compose implements response aggregation (API composition). The response to one GET request is built from the
+// responses to several other requests, called parts. The parts are sent in parallel with the caller's credentials, so
+// each part passes the same authentication, limits and policies as if the caller had sent it. Both the gateway and the
+// API serve such routes (docs/gateway.md).
 package compose
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -17,12 +19,12 @@ type Route struct {
 	Path string
 	// Summary is one sentence for the API's documentation.
 	Summary string
-	// Timeout limits all parts together. With 0, only the request's context does.
+	// Timeout limits all parts together. If it is 0, only the request's context limits them.
 	Timeout time.Duration
 	Parts   []Part
 }
 
-// Part is one request of a Route. Package cqrsflow documents the fields, as those of CompositePart.
+// Part is one request of a Route. Its fields are documented at cqrsflow.CompositePart.
 type Part struct {
 	Name     string
 	Get      string
@@ -33,7 +35,7 @@ type Part struct {
 // errorsMember is the member of the response with the problems of optional parts.
 const errorsMember = "errors"
 
-// maxParts limits how many requests one can cause.
+// maxParts limits how many requests a single request can cause.
 const maxParts = 32
 
 var (
@@ -41,7 +43,7 @@ var (
 	placeholder = regexp.MustCompile(`\{([A-Za-z0-9_]+)((?:\.[A-Za-z0-9_]+)*)\}`)
 )
 
-// Check returns an error that says what is wrong with the route, or nil.
+// Check returns an error if the route is not valid.
 func (r Route) Check() error {
 	switch {
 	case len(r.Parts) == 0 || len(r.Parts) > maxParts:
@@ -59,30 +61,39 @@ func (r Route) Check() error {
 	return nil
 }
 
-func (r Route) checkPart(p Part, earlier []Part) error {
+func (r Route) checkPart(part Part, earlier []Part) error {
 	find := func(name string) int { return slices.IndexFunc(earlier, func(e Part) bool { return e.Name == name }) }
 	switch {
-	case !partName.MatchString(p.Name) || p.Name == errorsMember || find(p.Name) >= 0:
+	case !partName.MatchString(part.Name) || part.Name == errorsMember || find(part.Name) >= 0:
 		return fmt.Errorf(
-			"it needs a name of its own, of letters, digits and underscores, that begins in lower case and is not %q",
+			"it needs a unique name of letters, digits and underscores that begins in lower case and is not %q",
 			errorsMember)
-	case !strings.HasPrefix(p.Get, "/") || strings.HasPrefix(p.Get, "//") ||
-		strings.ContainsAny(placeholder.ReplaceAllString(p.Get, ""), "{}# "):
+	case !strings.HasPrefix(part.Get, "/") || strings.HasPrefix(part.Get, "//") ||
+		strings.ContainsAny(placeholder.ReplaceAllString(part.Get, ""), "{}# "):
 		return fmt.Errorf(
-			"%q must be a path of this server, such as /v1/orders/{id} or /v1/customers/{order.customer}", p.Get)
-	case p.Timeout < 0:
-		return fmt.Errorf("its timeout is below 0")
+			"%q must be a path of this server, such as /v1/orders/{id} or /v1/customers/{order.customer}", part.Get)
+	case part.Timeout < 0:
+		return errors.New("its timeout is below 0")
 	}
 
-	for _, m := range placeholder.FindAllStringSubmatch(p.Get, -1) {
-		switch from := find(m[1]); {
-		case m[2] == "" && !slices.Contains(strings.Split(r.Path, "/"), m[0]):
-			return fmt.Errorf("%s is no variable of the route's path", m[0])
-		case m[2] == "":
-		case from < 0:
-			return fmt.Errorf("%s needs a part %q before this one", m[0], m[1])
-		case earlier[from].Optional && !p.Optional:
-			return fmt.Errorf("it needs the optional part %q, so it must be optional, too", m[1])
+	for _, match := range placeholder.FindAllStringSubmatch(part.Get, -1) {
+		text := match[0]
+		name := match[1]
+		isPathVariable := match[2] == ""
+		if isPathVariable {
+			if !slices.Contains(strings.Split(r.Path, "/"), text) {
+				return fmt.Errorf("%s is not a variable of the route's path", text)
+			}
+
+			continue
+		}
+
+		index := find(name)
+		if index < 0 {
+			return fmt.Errorf("%s needs a part %q before this one", text, name)
+		}
+		if earlier[index].Optional && !part.Optional {
+			return fmt.Errorf("it needs the optional part %q, so it must be optional, too", name)
 		}
 	}
 

@@ -17,10 +17,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 )
 
-// maxPartBytes is the largest response of a part, in bytes.
+// maxPartBytes is the maximum size of a part's response.
 const maxPartBytes = 4 << 20
 
-// result is what has become of a part. Its fields are set when done is closed.
+// result is the outcome of a part. Its fields may be read after done is closed.
 type result struct {
 	done    chan struct{}
 	body    []byte
@@ -31,9 +31,9 @@ type result struct {
 // partKey is the context key that marks the requests of parts.
 type partKey struct{}
 
-// Serve answers a request whose path matches the route, which Check has accepted. It sends the parts to next, each as
-// soon as the parts that it refers to have answered. If a required part fails, Serve writes nothing and returns its
-// problem.
+// Serve responds to a request whose path matches the route. The route must have passed Check. Serve sends each part to
+// next as soon as the parts that it refers to have finished. If a required part fails, Serve writes nothing and returns
+// that part's problem.
 func (r Route) Serve(w http.ResponseWriter, req *http.Request, next http.Handler) *httpproblem.Problem {
 	if req.Context().Value(partKey{}) != nil {
 		return httpproblem.Internal().Because(
@@ -43,22 +43,23 @@ func (r Route) Serve(w http.ResponseWriter, req *http.Request, next http.Handler
 	ctx, cancel := context.WithCancel(context.WithValue(req.Context(), partKey{}, true))
 	defer cancel()
 	results := make(map[string]*result, len(r.Parts))
-	for _, p := range r.Parts {
-		results[p.Name] = &result{done: make(chan struct{})}
+	for _, part := range r.Parts {
+		results[part.Name] = &result{done: make(chan struct{})}
 	}
 
-	ended := make(chan Part, len(r.Parts))
-	for _, p := range r.Parts {
+	finished := make(chan Part, len(r.Parts))
+	for _, part := range r.Parts {
 		go func() {
-			r.fetch(ctx, p, req, next, results)
-			close(results[p.Name].done)
-			ended <- p
+			r.fetch(ctx, part, req, next, results)
+			close(results[part.Name].done)
+			finished <- part
 		}()
 	}
 
 	for range r.Parts {
-		if p := <-ended; !p.Optional && results[p.Name].problem != nil {
-			return results[p.Name].problem
+		part := <-finished
+		if !part.Optional && results[part.Name].problem != nil {
+			return results[part.Name].problem
 		}
 	}
 
@@ -66,16 +67,16 @@ func (r Route) Serve(w http.ResponseWriter, req *http.Request, next http.Handler
 	return nil
 }
 
-// write answers with one member for each part, in their order.
+// write responds with a JSON object that has one member for each part, in the order of the parts.
 func (r Route) write(w http.ResponseWriter, results map[string]*result) {
 	out := bytes.NewBufferString("{")
 	problems := map[string]*httpproblem.Problem{}
-	for i, p := range r.Parts {
-		got := results[p.Name]
-		if got.problem != nil {
-			got.body = []byte("null")
-			problems[p.Name] = got.problem
-		} else if stale := got.header.Get("Cqrs-Stale"); stale != "" {
+	for i, part := range r.Parts {
+		res := results[part.Name]
+		if res.problem != nil {
+			res.body = []byte("null")
+			problems[part.Name] = res.problem
+		} else if stale := res.header.Get("Cqrs-Stale"); stale != "" {
 			w.Header().Set("Cqrs-Stale", stale)
 		}
 
@@ -83,30 +84,38 @@ func (r Route) write(w http.ResponseWriter, results map[string]*result) {
 			out.WriteByte(',')
 		}
 
-		fmt.Fprintf(out, "%q:%s", p.Name, bytes.TrimSpace(got.body))
+		fmt.Fprintf(out, "%q:%s", part.Name, bytes.TrimSpace(res.body))
 	}
 
 	if len(problems) > 0 {
-		text, _ := json.Marshal(problems) // cannot fail: texts and numbers
+		text, _ := json.Marshal(problems) // cannot fail: problems contain only strings and numbers
 		fmt.Fprintf(out, ",%q:%s", errorsMember, text)
 	}
 
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
-	_, _ = w.Write(append(out.Bytes(), "}\n"...)) // fails only if the caller has gone
+	_, _ = w.Write(append(out.Bytes(), "}\n"...)) // fails only if the client has disconnected
 }
 
 // fetch sets the result of a part. It returns at the part's timeout, even if next does not.
-func (r Route) fetch(ctx context.Context, p Part, req *http.Request, next http.Handler, results map[string]*result) {
-	got := results[p.Name]
-	if limit := min(cmp.Or(r.Timeout, p.Timeout), cmp.Or(p.Timeout, r.Timeout)); limit > 0 {
+func (r Route) fetch(
+	ctx context.Context,
+	part Part,
+	req *http.Request,
+	next http.Handler,
+	results map[string]*result,
+) {
+	res := results[part.Name]
+	// The shorter of the two timeouts applies. 0 means no timeout.
+	timeout := min(cmp.Or(r.Timeout, part.Timeout), cmp.Or(part.Timeout, r.Timeout))
+	if timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, limit)
+		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
 
-	target, problem := r.target(ctx, p, req.URL, results)
-	got.problem = problem
+	target, problem := r.target(ctx, part, req.URL, results)
+	res.problem = problem
 	if problem != nil {
 		return
 	}
@@ -121,7 +130,7 @@ func (r Route) fetch(ctx context.Context, p Part, req *http.Request, next http.H
 		"Accept-Encoding", "If-None-Match", "If-Match", "If-Modified-Since",
 		"If-Unmodified-Since", "If-Range", "Range",
 	} {
-		sub.Header.Del(name) // they are about the whole response
+		sub.Header.Del(name) // these headers apply to the composed response
 	}
 
 	sub.Header.Set("Accept", "application/json")
@@ -129,50 +138,60 @@ func (r Route) fetch(ctx context.Context, p Part, req *http.Request, next http.H
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
-		defer func() { w.incomplete = recover() != nil || w.incomplete }() // a proxy aborts a response like this
+		defer func() {
+			if recover() != nil { // a reverse proxy aborts a response by panicking
+				w.incomplete = true
+			}
+		}()
 		next.ServeHTTP(w, sub)
 	}()
 	select {
 	case <-served:
-		got.body = w.body.Bytes()
-		got.header = w.header
-		got.problem = w.problem(p)
+		res.body = w.body.Bytes()
+		res.header = w.header
+		res.problem = w.problem(part)
 	case <-ctx.Done():
-		got.problem = timeoutProblem(p)
+		res.problem = timeoutProblem(part)
 	}
 
-	if got.problem != nil && ctx.Err() != nil {
-		got.problem = timeoutProblem(p)
+	if res.problem != nil && ctx.Err() != nil {
+		res.problem = timeoutProblem(part)
 	}
 }
 
 func timeoutProblem(p Part) *httpproblem.Problem {
 	return httpproblem.New(http.StatusGatewayTimeout, "gateway_timeout", "Gateway timeout",
-		"The part "+p.Name+" did not answer in time.")
+		"The part "+p.Name+" did not respond in time.")
 }
 
-// target returns a part's URL with values in place of its placeholders. They are escaped, so that no value can change
-// which route is asked, or add parameters.
+// target returns a part's URL with values in place of its placeholders. The values are escaped, so that no value can
+// change which route is requested or add parameters.
 func (r Route) target(
 	ctx context.Context,
 	p Part,
-	asked *url.URL,
+	requestURL *url.URL,
 	results map[string]*result,
-) (_ *url.URL, problem *httpproblem.Problem) {
-	fill := func(text, dots string, escape func(string) string) string {
-		return placeholder.ReplaceAllStringFunc(text, func(hole string) string {
-			value, failed := r.value(ctx, p, hole, asked, results)
-			if failed == nil && strings.Trim(value, dots) == "" {
-				failed = httpproblem.NotFound("The part " + p.Name + " needs " + hole + ", which has no usable value.")
+) (*url.URL, *httpproblem.Problem) {
+	var problem *httpproblem.Problem // the first failure
+
+	// fill replaces the placeholders in text. A value is unusable if it is empty or consists only of unusableChars.
+	fill := func(text, unusableChars string, escape func(string) string) string {
+		return placeholder.ReplaceAllStringFunc(text, func(ref string) string {
+			value, failure := r.value(ctx, p, ref, requestURL, results)
+			if failure == nil && strings.Trim(value, unusableChars) == "" {
+				failure = httpproblem.NotFound("The part " + p.Name + " needs " + ref + ", which has no usable value.")
+			}
+			if problem == nil {
+				problem = failure
 			}
 
-			problem = cmp.Or(problem, failed)
 			return escape(value)
 		})
 	}
+
 	path, query, _ := strings.Cut(p.Get, "?")
-	path = fill(path, ".", url.PathEscape)
-	query = fill(query, "", url.QueryEscape) // ".." would lead to another path
+	path = fill(path, ".", url.PathEscape) // ".." would lead to another path
+	query = fill(query, "", url.QueryEscape)
 	if problem != nil {
 		return nil, problem
 	}
@@ -186,34 +205,41 @@ func (r Route) target(
 	return target, nil
 }
 
-// value returns that of a placeholder: a variable of the route's path, or a field in the response of another part.
+// value returns the value of a placeholder, which is a variable of the route's path or a field in the response of
+// another part.
 func (r Route) value(
 	ctx context.Context,
 	p Part,
-	hole string,
-	asked *url.URL,
+	ref string,
+	requestURL *url.URL,
 	results map[string]*result,
 ) (string, *httpproblem.Problem) {
-	name, field, ofPart := strings.Cut(strings.Trim(hole, "{}"), ".")
-	if !ofPart {
-		// it has been routed
-		value, _ := url.PathUnescape(strings.Split(asked.EscapedPath(), "/")[slices.Index(strings.Split(r.Path, "/"),
-			hole)])
+	name, field, refersToPart := strings.Cut(strings.Trim(ref, "{}"), ".")
+	if !refersToPart {
+		// The request matched the route, so its path has this segment, and the segment is escaped correctly.
+		index := slices.Index(strings.Split(r.Path, "/"), ref)
+		segments := strings.Split(requestURL.EscapedPath(), "/")
+		value, _ := url.PathUnescape(segments[index])
 		return value, nil
 	}
 
-	from := results[name]
+	source := results[name]
 	select {
-	case <-from.done:
+	case <-source.done:
 	case <-ctx.Done():
 		return "", timeoutProblem(p)
 	}
 
-	if v := gjson.GetBytes(from.body, field); from.problem == nil && v.Type != gjson.JSON {
-		return v.String(), nil
+	if source.problem != nil {
+		return "", source.problem
 	}
 
-	return "", from.problem
+	value := gjson.GetBytes(source.body, field)
+	if value.Type == gjson.JSON { // an object or an array cannot be part of a URL
+		return "", nil
+	}
+
+	return value.String(), nil
 }
 
 // recorder keeps the response of a part.
@@ -221,7 +247,7 @@ type recorder struct {
 	header http.Header
 	status int
 	body   bytes.Buffer
-	// incomplete means that the response is incomplete.
+	// incomplete is set if the response was aborted or is too large.
 	incomplete bool
 }
 
@@ -245,26 +271,35 @@ func (w *recorder) Write(b []byte) (int, error) {
 	return w.body.Write(b)
 }
 
-// problem returns what is wrong with the response, or nil.
+// problem returns the problem that the response represents, or nil if the response is usable.
 func (w *recorder) problem(p Part) *httpproblem.Problem {
-	switch {
-	case w.incomplete:
-	case w.status/100 == 2 && json.Valid(w.body.Bytes()):
-		return nil
-	case w.status >= http.StatusBadRequest:
-		var said httpproblem.Problem
-		_ = json.Unmarshal(w.body.Bytes(), &said) // a foreign backend may have another format
-		problem := httpproblem.New(w.status, cmp.Or(said.Code, "part_failed"),
-			cmp.Or(said.Title, http.StatusText(w.status)), said.Detail, said.Errors...)
-		for _, name := range []string{"Retry-After", "WWW-Authenticate"} {
-			if value := w.header.Get(name); value != "" {
-				problem = problem.With(name, value)
-			}
+	if !w.incomplete {
+		isSuccess := w.status >= http.StatusOK && w.status < http.StatusMultipleChoices
+		if isSuccess && json.Valid(w.body.Bytes()) {
+			return nil
 		}
-
-		return problem
+		if w.status >= http.StatusBadRequest {
+			return w.decodeProblem()
+		}
 	}
 
 	return httpproblem.New(http.StatusBadGateway, "bad_gateway", "Bad gateway",
 		"The response of the part "+p.Name+" is not JSON, is incomplete, or is too large.")
+}
+
+// decodeProblem converts an error response to a problem.
+func (w *recorder) decodeProblem() *httpproblem.Problem {
+	var decoded httpproblem.Problem
+	_ = json.Unmarshal(w.body.Bytes(), &decoded) // a third-party backend may use another format
+
+	code := cmp.Or(decoded.Code, "part_failed")
+	title := cmp.Or(decoded.Title, http.StatusText(w.status))
+	problem := httpproblem.New(w.status, code, title, decoded.Detail, decoded.Errors...)
+	for _, name := range []string{"Retry-After", "WWW-Authenticate"} {
+		if value := w.header.Get(name); value != "" {
+			problem = problem.With(name, value)
+		}
+	}
+
+	return problem
 }

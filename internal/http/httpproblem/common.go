@@ -6,39 +6,39 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Malformed is for requests that cannot be read.
+// Malformed returns the problem for a request that cannot be parsed (400).
 func Malformed(detail string, errs ...event.FieldError) *Problem {
 	return New(http.StatusBadRequest, "malformed_request", "Malformed request", detail, errs...)
 }
 
-// Unauthenticated is for requests that need a token, and have no valid one.
+// Unauthenticated returns the problem for a request that lacks a required valid token (401).
 func Unauthenticated() *Problem {
 	return New(http.StatusUnauthorized, "unauthenticated", "Unauthenticated", "This needs a valid access token.").
 		With("WWW-Authenticate", "Bearer")
 }
 
-// CrossOrigin is for requests from pages of other sites that may not send them.
+// CrossOrigin returns the problem for a request from a page of an untrusted site (403).
 func CrossOrigin() *Problem {
 	return New(http.StatusForbidden, "cross_origin", "Cross-origin request",
 		"The request comes from a page of another site.")
 }
 
-// NotFound is for paths and IDs that nothing has.
+// NotFound returns the problem for an unknown path or ID (404).
 func NotFound(detail string) *Problem {
 	return New(http.StatusNotFound, "not_found", "Not found", detail)
 }
 
-// RateLimited is for callers who have exceeded a limit. Add Retry-After to it.
+// RateLimited returns the problem for a caller who has exceeded a limit (429). Add the Retry-After header with With.
 func RateLimited(detail string) *Problem {
 	return New(http.StatusTooManyRequests, "rate_limited", "Too many requests", detail)
 }
 
-// Unavailable is for requests that were not carried out, and can be repeated after a second.
+// Unavailable returns the problem for a request that was not executed and can be retried after a second (503).
 func Unavailable(detail string) *Problem {
 	return New(http.StatusServiceUnavailable, "unavailable", "Unavailable", detail).With("Retry-After", "1")
 }
 
-// Internal is for errors that callers can do nothing about, and learn nothing of.
+// Internal returns the problem for an error that the caller cannot fix (500). It reveals no details.
 func Internal() *Problem {
 	return New(http.StatusInternalServerError, "internal", "Internal error", "Something went wrong in the server.")
 }

@@ -28,19 +28,20 @@ small { opacity: .7 }
 <main>
 <h1>{{.Title}}</h1>
 <p>{{.Detail}}</p>
-{{if .Wait}}<p>Try again in {{.Wait}} s.</p>
-{{end}}{{if .Again}}<p><a href="">Try again</a></p>
+{{if .RetryAfter}}<p>Try again in {{.RetryAfter}} s.</p>
+{{end}}{{if .CanRetry}}<p><a href="">Try again</a></p>
 {{end}}<p><small><code>{{.Code}}</code>{{if .TraceID}} · trace <code>{{.TraceID}}</code>{{end}}</small></p>
 </main>
 </body>
 </html>
 `))
 
-// AcceptsHTML reports whether a request accepts a page of HTML. Browsers ask for one when they are going to show the
-// answer; programs do not.
+// AcceptsHTML reports whether a request accepts an HTML page. Browsers request HTML when they are going to display the
+// response. Other clients do not.
 func AcceptsHTML(r *http.Request) bool {
 	for accepted := range strings.SplitSeq(r.Header.Get("Accept"), ",") {
-		if t, params, err := mime.ParseMediaType(accepted); err == nil && t == "text/html" && params["q"] != "0" {
+		mediaType, params, err := mime.ParseMediaType(accepted)
+		if err == nil && mediaType == "text/html" && params["q"] != "0" {
 			return true
 		}
 	}
@@ -48,26 +49,26 @@ func AcceptsHTML(r *http.Request) bool {
 	return false
 }
 
-// WritePage is like Write, but answers with a page for people that has the same text.
+// WritePage is like Write, but responds with an HTML page that contains the same text.
 func (p Problem) WritePage(w http.ResponseWriter, r *http.Request, traceID string) {
 	p.TraceID = traceID
-	shown := struct {
+	isTemporary := p.Status == http.StatusTooManyRequests || p.Status >= http.StatusInternalServerError
+	data := struct {
 		Problem
-		Wait  string
-		Again bool
+		RetryAfter string
+		CanRetry   bool
 	}{
-		p,
-		p.header.Get("Retry-After"),
-		r.Method == http.MethodGet &&
-			(p.Status == http.StatusTooManyRequests || p.Status >= http.StatusInternalServerError),
+		Problem:    p,
+		RetryAfter: p.header.Get("Retry-After"),
+		CanRetry:   r.Method == http.MethodGet && isTemporary,
 	}
 	var body bytes.Buffer
-	if err := page.Execute(&body, &shown); err != nil { // cannot happen: the page has only text
+	if err := page.Execute(&body, &data); err != nil { // cannot happen: the page has only text
 		p.Write(w, r, traceID)
 		return
 	}
 
 	w.Header().Set("Content-Security-Policy", pagePolicy)
 	p.writeHeader(w, "text/html; charset=utf-8")
-	_, _ = body.WriteTo(w) // fails only if the caller has gone
+	_, _ = body.WriteTo(w) // fails only if the client has disconnected
 }

@@ -1,5 +1,6 @@
-// Package httpproblem has errors as callers see them: RFC 9457 problems with a stable code. Handlers return them like
-// other errors, and answer with them. Those of internal/http/api have the same shape, and more fields about commands.
+// Package httpproblem defines the errors that HTTP clients see: RFC 9457 problems with a stable code. Handlers return a
+// Problem like any other error, and write it as the response. The problems of internal/http/api have the same shape,
+// with additional fields about commands.
 package httpproblem
 
 import (
@@ -22,7 +23,7 @@ type Problem struct {
 	// Code is stable, in snake_case.
 	Code    string `json:"code"`
 	TraceID string `json:"traceId,omitempty"`
-	// Errors has the fields at fault.
+	// Errors lists the invalid fields.
 	Errors []event.FieldError `json:"errors,omitempty"`
 	// CommandID is the ID of the command that the problem is about.
 	CommandID string `json:"commandId,omitempty"`
@@ -55,7 +56,7 @@ func (p *Problem) Error() string {
 // Unwrap returns the cause, if there is one.
 func (p *Problem) Unwrap() error { return p.cause }
 
-// With adds a header to the answer, and returns p.
+// With adds a header to the response, and returns p.
 func (p *Problem) With(header, value string) *Problem {
 	if p.header == nil {
 		p.header = http.Header{}
@@ -71,17 +72,17 @@ func (p *Problem) Because(err error) *Problem {
 	return p
 }
 
-// Write answers a request with the problem. The answer must not have begun.
+// Write sends the problem as the response. Nothing may have been written to w before.
 func (p Problem) Write(w http.ResponseWriter, r *http.Request, traceID string) {
 	p.TraceID = traceID
 	p.Instance = r.URL.EscapedPath()
 	body, err := json.Marshal(&p)
-	if err != nil { // cannot happen: there are only texts and numbers
+	if err != nil { // cannot happen: a problem contains only strings and numbers
 		body = []byte(`{"code":"internal"}`)
 	}
 
 	p.writeHeader(w, ContentType)
-	_, _ = w.Write(append(body, '\n')) // fails only if the caller has gone
+	_, _ = w.Write(append(body, '\n')) // fails only if the client has disconnected
 }
 
 // writeHeader writes everything but the body.

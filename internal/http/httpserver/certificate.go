@@ -21,17 +21,17 @@ type Certificate struct {
 	interval          time.Duration
 	log               *slog.Logger
 	current           atomic.Pointer[tls.Certificate]
-	certPEM, keyPEM   []byte // what current was read from
+	certPEM, keyPEM   []byte // the file contents that current was parsed from
 }
 
-// OpenCertificate reads a certificate with its chain, and its key, both as PEM. Run checks the files at the interval
-// every, which defaults to 10 s. Errors wrap event.ErrConfig.
-func OpenCertificate(certFile, keyFile string, every time.Duration, log *slog.Logger) (*Certificate, error) {
-	if every == 0 {
-		every = 10 * time.Second
+// OpenCertificate reads a certificate chain and its key, both as PEM. Run checks the files at the given interval, which
+// defaults to 10 s. Errors wrap event.ErrConfig.
+func OpenCertificate(certFile, keyFile string, interval time.Duration, log *slog.Logger) (*Certificate, error) {
+	if interval == 0 {
+		interval = 10 * time.Second
 	}
 
-	c := &Certificate{certFile: certFile, keyFile: keyFile, interval: every, log: log}
+	c := &Certificate{certFile: certFile, keyFile: keyFile, interval: interval, log: log}
 	if _, err := c.read(); err != nil {
 		return nil, fmt.Errorf("%w: TLS certificate: %w", event.ErrConfig, err)
 	}
@@ -39,16 +39,17 @@ func OpenCertificate(certFile, keyFile string, every time.Duration, log *slog.Lo
 	return c, nil
 }
 
-// Get returns the current certificate. It is a value for Config.Certificate.
+// Get returns the current certificate. Use it as Config.Certificate.
 func (c *Certificate) Get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	return c.current.Load(), nil
 }
 
 // Run reads the files again whenever they have changed, until the context ends. If they cannot be used, for example
-// because only one of them has been replaced yet, the last certificate stays in use.
+// because only one of them has been replaced so far, the previous certificate stays in use.
 func (c *Certificate) Run(ctx context.Context) error {
 	for backoff.Sleep(ctx, c.interval) == nil {
-		switch changed, err := c.read(); {
+		changed, err := c.read()
+		switch {
 		case err != nil:
 			c.log.Warn("the TLS certificate has changed and cannot be used; the last one stays", "error", err)
 		case changed:
@@ -59,8 +60,8 @@ func (c *Certificate) Run(ctx context.Context) error {
 	return nil
 }
 
-// read takes the files' certificate, if it is another than the current one. It compares what they contain: a file that
-// is replaced at once can have the old one's time and size.
+// read loads the certificate if the files have changed. It compares their contents, because a file that is replaced
+// quickly can have the same modification time and size as the old file.
 func (c *Certificate) read() (changed bool, err error) {
 	certPEM, err := os.ReadFile(c.certFile)
 	if err != nil {

@@ -13,9 +13,9 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
 
-// LimitSendBuffer limits what the kernel keeps for a client that does not read, which is otherwise megabytes. It does
-// nothing if the request has not come through a Server, or shares its connection with others: HTTP/2 has flow control
-// of its own.
+// LimitSendBuffer limits the data that the kernel buffers for a client that does not read. The default is several
+// megabytes. LimitSendBuffer does nothing if the request did not come through a Server. It also does nothing for
+// HTTP/2, where requests share a connection and the protocol provides flow control.
 func LimitSendBuffer(r *http.Request, bytes int) {
 	conn := r.Context().Value(connKey{})
 	if secure, ok := conn.(*tls.Conn); ok {

@@ -11,9 +11,9 @@ import (
 // zero value trusts none.
 type Proxies []netip.Prefix
 
-// SourceOf returns the address that a request came from: that of the connection, or the one that a trusted proxy
-// reports. In a chain of proxies, it is the last address that is not trusted, because a client may have made up
-// everything before that. It returns the zero Addr if the address is unknown.
+// SourceOf returns the address that a request came from: the address of the connection, or the address that a trusted
+// proxy reports. In a chain of proxies, the source is the last untrusted address, because a client may have forged all
+// addresses before it. SourceOf returns the zero Addr if the address is unknown.
 func (p Proxies) SourceOf(r *http.Request) netip.Addr {
 	peer, err := netip.ParseAddrPort(r.RemoteAddr)
 	if err != nil {
@@ -25,7 +25,7 @@ func (p Proxies) SourceOf(r *http.Request) netip.Addr {
 		return addr
 	}
 
-	hops := strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",") // the nearest last
+	hops := strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",") // the nearest hop is last
 	for _, hop := range slices.Backward(hops) {
 		next, err := parseHop(strings.TrimSpace(hop))
 		if err != nil {
@@ -41,9 +41,9 @@ func (p Proxies) SourceOf(r *http.Request) netip.Addr {
 	return addr
 }
 
-// Network returns the address under which requests are counted. That is an IPv4 address itself, even if it is written
-// as IPv6, and the /64 of an IPv6 address, because one customer has the whole /64 and can use another address for each
-// request. The zero Addr stays the same.
+// Network returns the address under which requests are counted. For an IPv4 address, even one in IPv6 notation, that is
+// the address itself. For an IPv6 address, it is the /64 prefix, because one customer owns the whole prefix and can use
+// a different address for each request. The zero Addr is returned unchanged.
 func Network(a netip.Addr) netip.Addr {
 	a = a.Unmap().WithZone("")
 	if a.Is6() {

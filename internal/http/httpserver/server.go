@@ -15,9 +15,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Config configures a Server. Durations default if they are 0, and must not be negative.
+// Config configures a Server. A duration of 0 selects the default. Durations must not be negative.
 type Config struct {
-	// Handler answers the requests. Required.
+	// Handler serves the requests. Required.
 	Handler http.Handler
 	// Listener accepts the connections. Required. Run and Close close it.
 	Listener net.Listener
@@ -25,25 +25,26 @@ type Config struct {
 	HeaderTimeout time.Duration
 	// ReadTimeout limits the time to read a whole request; default 30 s.
 	ReadTimeout time.Duration
-	// WriteTimeout limits the time from the end of a request's header to the end of its answer, so it must be longer
+	// WriteTimeout limits the time from the end of a request's header to the end of its response, so it must be longer
 	// than the handler may wait; default 120 s.
 	WriteTimeout time.Duration
 	// IdleTimeout is how long a connection is kept for the next request; default 120 s.
 	IdleTimeout time.Duration
-	// Certificate returns the certificate for TLS, with HTTP/2; nil serves plain HTTP. See Certificate.Get.
+	// Certificate returns the certificate for TLS, which also enables HTTP/2. If it is nil, the server uses plain HTTP.
+	// See Certificate.Get.
 	Certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
-	// Grace is how long running requests may go on after the server has been told to stop; default 15 s. Then their
-	// contexts end.
+	// Grace is how long running requests may continue after the server begins to stop; default 15 s. Then their
+	// contexts are cancelled.
 	Grace time.Duration
 	// Logger defaults to slog.Default().
 	Logger *slog.Logger
 }
 
-// stalledWriteTimeout closes a connection of HTTP/2 that accepts no bytes. Write deadlines do not end its handlers,
-// because they only queue a frame.
+// stalledWriteTimeout is the time after which an HTTP/2 connection that accepts no bytes is closed. Write deadlines do
+// not end the handlers of such a connection, because a deadline only queues a frame.
 const stalledWriteTimeout = 8 * time.Second
 
-// finalResponseTimeout is how long requests may still answer after their contexts have ended.
+// finalResponseTimeout is how long handlers may still respond after their contexts have been cancelled.
 const finalResponseTimeout = 2 * time.Second
 
 func (c *Config) validate() error {
@@ -52,9 +53,9 @@ func (c *Config) validate() error {
 	}
 
 	for _, d := range []struct {
-		name   string
-		value  *time.Duration
-		preset time.Duration
+		name     string
+		value    *time.Duration
+		fallback time.Duration
 	}{
 		{"HeaderTimeout", &c.HeaderTimeout, 5 * time.Second},
 		{"ReadTimeout", &c.ReadTimeout, 30 * time.Second},
@@ -66,7 +67,7 @@ func (c *Config) validate() error {
 			return fmt.Errorf("%w: HTTP server: %s is %v; it must not be negative", event.ErrConfig, d.name, *d.value)
 		}
 
-		*d.value = cmp.Or(*d.value, d.preset)
+		*d.value = cmp.Or(*d.value, d.fallback)
 	}
 
 	if c.Logger == nil {
@@ -76,7 +77,7 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Server is an HTTP server. It answers requests while Run runs.
+// Server is an HTTP server. It serves requests while Run runs.
 type Server struct{ cfg Config }
 
 // New returns a Server for cfg. Its errors wrap event.ErrConfig.
@@ -94,12 +95,12 @@ func (s *Server) Addr() string { return s.cfg.Listener.Addr().String() }
 // Close stops listening. It is only needed if Run is never called.
 func (s *Server) Close() error { return s.cfg.Listener.Close() }
 
-// Run answers requests until the context ends. Then it accepts no more, lets the running ones finish within Grace, and
-// returns nil.
+// Run serves requests until the context ends. Then it stops accepting requests, lets running requests finish within
+// Grace, and returns nil.
 func (s *Server) Run(ctx context.Context) error {
-	// Requests outlive ctx: they end with it only after the grace.
-	base, end := context.WithCancel(context.WithoutCancel(ctx))
-	defer end()
+	// Requests outlive ctx. Their contexts are cancelled only after the grace period.
+	requestCtx, cancelRequests := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancelRequests()
 	srv := &http.Server{
 		Handler:           limitHead(s.cfg.Handler),
 		ReadHeaderTimeout: s.cfg.HeaderTimeout,
@@ -108,9 +109,9 @@ func (s *Server) Run(ctx context.Context) error {
 		IdleTimeout:       s.cfg.IdleTimeout,
 		MaxHeaderBytes:    readHead,
 		ConnContext:       withConn,
-		BaseContext:       func(net.Listener) context.Context { return base },
+		BaseContext:       func(net.Listener) context.Context { return requestCtx },
 		HTTP2:             &http.HTTP2Config{WriteByteTimeout: stalledWriteTimeout},
-		// mostly mistakes of clients, which they are told about
+		// These are mostly client errors, which the client also receives.
 		ErrorLog: slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug),
 	}
 	served := make(chan error, 1)
@@ -129,21 +130,21 @@ func (s *Server) Run(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 
-	grace, cancel := context.WithTimeout(base, s.cfg.Grace)
+	graceCtx, cancel := context.WithTimeout(requestCtx, s.cfg.Grace)
 	defer cancel()
-	err := srv.Shutdown(grace)
+	err := srv.Shutdown(graceCtx)
 	if errors.Is(err, context.DeadlineExceeded) {
 		s.cfg.Logger.Warn("requests have run longer than the grace period, and are ended", "grace", s.cfg.Grace)
-		end()
-		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalResponseTimeout)
+		cancelRequests()
+		finalCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalResponseTimeout)
 		defer cancel()
-		if err = srv.Shutdown(last); err != nil {
+		if err = srv.Shutdown(finalCtx); err != nil {
 			err = srv.Close()
 		}
 	}
 
-	if ended := <-served; !errors.Is(ended, http.ErrServerClosed) {
-		err = errors.Join(err, ended)
+	if serveErr := <-served; !errors.Is(serveErr, http.ErrServerClosed) {
+		err = errors.Join(err, serveErr)
 	}
 
 	return err

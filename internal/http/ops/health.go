@@ -13,23 +13,24 @@ import (
 // Register adds a part to /readyz and to the metric cqrsflow_ready. It replaces a part with the same name.
 func (s *Server) Register(name string, check Check) { s.RegisterDependent(name, check, nil) }
 
-// RegisterDependent is Register for a part that depends on servers. waiting reports whether it only waits for them, or
-// catches up. Once the process has been ready, it stays so meanwhile: all processes wait at the same time, and a
-// Service without any could not even answer queries.
+// RegisterDependent is like Register, for a part that depends on other servers. waiting reports whether the part is
+// only waiting for those servers or catching up. A process that has been ready once stays ready while waiting reports
+// true. The reason is that all processes wait at the same time, and a Kubernetes Service without a ready process could
+// not even serve queries.
 func (s *Server) RegisterDependent(name string, check Check, waiting func() bool) {
 	s.RegisterConsumer(name, check, waiting, nil)
 }
 
-// RegisterConsumer is RegisterDependent for a consumer of events. While optional reports true, the process is ready
-// without the part, even if it has never been ready. A consumer that fails does so in every process, and would
-// otherwise keep all of them from serving after a restart.
+// RegisterConsumer is like RegisterDependent, for a consumer of events. While optional reports true, the process is
+// ready without the part, even if the process has never been ready. A failing consumer fails in every process, and
+// would otherwise keep all processes from serving after a restart.
 func (s *Server) RegisterConsumer(name string, check Check, waiting, optional func() bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.checks[name] = probe{check, waiting, optional}
+	s.mu.checks[name] = probe{check: check, waiting: waiting, optional: optional}
 }
 
-// probe is what has been registered for a part. waiting and optional may be nil.
+// probe contains the functions that are registered for a part. waiting and optional may be nil.
 type probe struct {
 	check    Check
 	waiting  func() bool
@@ -45,11 +46,11 @@ func (p probe) tolerated(wasReady bool) bool {
 	return wasReady && p.waiting != nil && p.waiting()
 }
 
-// Started marks the end of the start, when every part has been registered. Until then, the process is not ready.
+// Started marks the end of startup, when every part has been registered. Until then, the process is not ready.
 func (s *Server) Started() { s.started.Store(true) }
 
-// Starting sets what the start is waiting for, which /readyz reports until Started. It is empty for nothing in
-// particular.
+// Starting records what startup is waiting for. /readyz reports the reason until Started is called. An empty reason
+// means that startup is not waiting for anything specific.
 func (s *Server) Starting(reason string) { s.startReason.Store(&reason) }
 
 // startPart is the name of the part that stands for the start of the process.
@@ -60,7 +61,7 @@ type Part struct {
 	Name   string `json:"name"`
 	Ready  bool   `json:"ready"`
 	Reason string `json:"reason,omitempty"`
-	// Waiting is set if the part is not ready, but the process is all the same.
+	// Waiting is set if the part is not ready, but the process counts as ready anyway.
 	Waiting bool `json:"waiting,omitempty"`
 }
 
@@ -78,17 +79,18 @@ func (s *Server) Readiness() Readiness {
 	out := Readiness{Ready: s.started.Load(), Parts: []Part{}}
 	if !out.Ready {
 		start := Part{Name: startPart, Reason: "starting"}
-		if why := s.startReason.Load(); why != nil && *why != "" {
-			start.Reason = "waiting: " + *why
+		if reason := s.startReason.Load(); reason != nil && *reason != "" {
+			start.Reason = "waiting: " + *reason
 		}
 
 		out.Parts = append(out.Parts, start)
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(checks)) {
-		p, part := checks[name], Part{Name: name}
-		part.Ready, part.Reason = p.check()
-		part.Waiting = !part.Ready && p.tolerated(s.wasReady.Load())
+		registered := checks[name]
+		part := Part{Name: name}
+		part.Ready, part.Reason = registered.check()
+		part.Waiting = !part.Ready && registered.tolerated(s.wasReady.Load())
 		out.Ready = out.Ready && (part.Ready || part.Waiting)
 		out.Parts = append(out.Parts, part)
 	}
@@ -100,8 +102,8 @@ func (s *Server) Readiness() Readiness {
 	return out
 }
 
-// readyz answers everybody, because probes have no token. Only callers with the token get the errors of parts, which
-// can quote data, such as the address that a mail was for.
+// readyz responds to every caller, because probes have no token. Only callers with the token see the errors of parts,
+// because an error can quote data, such as the recipient of an e-mail.
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	readiness := s.Readiness()
 	if !s.hasToken(r) {
@@ -120,14 +122,15 @@ func publicReason(part Part, r *http.Request) string {
 	}
 
 	summary, _, quotesError := strings.Cut(part.Reason, ": ")
-	if !quotesError || part.Name == startPart { // the start only waits for servers and topics, and has read no data
+	// An error during startup is safe to show, because startup only waits for servers and topics, and reads no data.
+	if !quotesError || part.Name == startPart {
 		return part.Reason
 	}
 
 	return summary + "; the log has the error, and so has this response with the operator's token"
 }
 
-// livez only shows that the process answers. A process must not be restarted because a server that it depends on is
+// livez only shows that the process responds. A process must not be restarted because a server that it depends on is
 // down.
 func (s *Server) livez(w http.ResponseWriter, _ *http.Request) {
 	writeProbeResponse(w, true, map[string]bool{"alive": true})

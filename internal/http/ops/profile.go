@@ -14,10 +14,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
-// profile serves the profiles for `go tool pprof` at the paths of net/http/pprof. To import that package would also put
-// them on http.DefaultServeMux, which a program that contains cqrsflow may serve to the public.
+// profile serves the profiles for `go tool pprof` at the same paths as net/http/pprof. Importing that package would
+// also register the profiles on http.DefaultServeMux, which the application may serve to the public.
 func profile(w http.ResponseWriter, r *http.Request) {
-	switch name := r.PathValue("name"); {
+	name := r.PathValue("name")
+	switch {
 	case name == "":
 		for _, p := range pprof.Profiles() {
 			fmt.Fprintln(w, p.Name())
@@ -31,24 +32,25 @@ func profile(w http.ResponseWriter, r *http.Request) {
 	case pprof.Lookup(name) == nil:
 		Problem(w, http.StatusNotFound, "not_found", "there is no such profile; /debug/pprof/ lists them")
 	default:
-		if name == "heap" && r.FormValue("gc") == "1" { // otherwise the profile is that of the last collection
+		if name == "heap" && r.FormValue("gc") == "1" { // otherwise the profile dates from the last garbage collection
 			runtime.GC()
 		}
 
 		debug, _ := strconv.Atoi(r.FormValue("debug")) // without it, the format is binary
-		_ = pprof.Lookup(name).WriteTo(w, debug)       // fails only if the caller has gone
+		_ = pprof.Lookup(name).WriteTo(w, debug)       // fails only if the client has disconnected
 	}
 }
 
-// record answers with what is recorded during the seconds that the request names, or else the usual ones.
-func record(w http.ResponseWriter, r *http.Request, usual string, start func(io.Writer) error, stop func()) {
-	seconds, err := strconv.ParseUint(cmp.Or(r.FormValue("seconds"), usual), 10, 16)
+// record responds with a recording whose duration is the request's parameter "seconds", or else defaultSeconds.
+func record(w http.ResponseWriter, r *http.Request, defaultSeconds string, start func(io.Writer) error, stop func()) {
+	seconds, err := strconv.ParseUint(cmp.Or(r.FormValue("seconds"), defaultSeconds), 10, 16)
 	if err != nil {
 		Problem(w, http.StatusBadRequest, "malformed_request", "seconds must be a whole number")
 		return
 	}
 
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Time{}) // where that is not possible, there is none
+	// A writer that does not support deadlines has no deadline to remove.
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Time{})
 	if err := start(w); err != nil {
 		Problem(w, http.StatusConflict, "unavailable", err.Error())
 		return

@@ -1,5 +1,5 @@
-// Package ops is the operations port: metrics, health, profiles, and endpoints for operators. It must never be public.
-// Endpoints that change something require a bearer token all the same.
+// Package ops serves the operations port: metrics, health, profiles, and endpoints for operators. The port must never
+// be public. Even so, endpoints that change something require a bearer token.
 package ops
 
 import (
@@ -26,19 +26,20 @@ import (
 type Config struct {
 	// Logger defaults to slog.Default.
 	Logger *slog.Logger
-	// Registry is what /metrics serves. It defaults to a new one with the collectors for the Go runtime and the
-	// process.
+	// Registry contains the metrics that /metrics serves. The default is a new registry with the collectors for the Go
+	// runtime and the process.
 	Registry *prometheus.Registry
 	// Token is the token that the endpoints of Handle require, as "Authorization: Bearer TOKEN". If it is empty, they
-	// always answer 403, so that nobody can change anything.
+	// always respond with 403.
 	Token string
-	// Nonce is the answer of /nonce, by which other processes see that this one lives (see internal/kafka/deadmembers).
+	// Nonce is the response of /nonce. Other processes use it to verify that this process is alive (see
+	// internal/kafka/deadmembers).
 	Nonce string
 }
 
-// Check reports whether a part is ready. The reason says why not, or has details of its state. A Check must not block.
-// A reason that quotes an error must have the form "summary: error", because only the summary is shown without the
-// token.
+// Check reports whether a part is ready. The reason explains why it is not ready, or describes its state. A Check must
+// not block. A reason that quotes an error must have the form "summary: error", because only the summary is shown
+// without the token.
 type Check func() (ok bool, reason string)
 
 // Server is the operations port. Its methods are safe for concurrent use.
@@ -48,7 +49,7 @@ type Server struct {
 	mux      *http.ServeMux
 	started  atomic.Bool
 	wasReady atomic.Bool
-	// startReason is what the start is waiting for.
+	// startReason describes what startup is waiting for.
 	startReason atomic.Pointer[string]
 
 	mu struct {
@@ -84,13 +85,13 @@ func New(cfg Config) *Server {
 // Registry returns the registry for the metrics of all parts.
 func (s *Server) Registry() *prometheus.Registry { return s.registry }
 
-// guardAgainstRebinding lets only requests without a domain name through, or those with the token. Otherwise a website
-// could point its own name here, and read profiles through the browser of somebody who can reach this port (DNS
-// rebinding).
+// guardAgainstRebinding passes a request on only if its Host is not a domain name or if it has the token. Otherwise a
+// website could point its domain name at this host, and read profiles through the browser of a user who can reach this
+// port (DNS rebinding).
 func (s *Server) guardAgainstRebinding(h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if hasDomainName(r) && !s.hasToken(r) {
-			Problem(w, http.StatusForbidden, "permission_denied", "ask for profiles by IP address, or with the token")
+			Problem(w, http.StatusForbidden, "permission_denied", "request profiles by IP address, or with the token")
 			return
 		}
 
@@ -110,11 +111,16 @@ func hasDomainName(r *http.Request) bool {
 
 // hasToken reports whether a request has the token.
 func (s *Server) hasToken(r *http.Request) bool {
-	return s.cfg.Token != "" &&
-		subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), []byte("Bearer "+s.cfg.Token)) == 1
+	if s.cfg.Token == "" {
+		return false
+	}
+
+	given := []byte(r.Header.Get("Authorization"))
+	expected := []byte("Bearer " + s.cfg.Token)
+	return subtle.ConstantTimeCompare(given, expected) == 1
 }
 
-// Handle adds an endpoint that requires the token. The pattern is that of http.ServeMux.
+// Handle adds an endpoint that requires the token. The pattern has the syntax of http.ServeMux.
 func (s *Server) Handle(pattern string, h http.Handler) {
 	s.mux.Handle(pattern, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
@@ -132,7 +138,7 @@ func (s *Server) Handle(pattern string, h http.Handler) {
 // ServeHTTP implements http.Handler, for tests.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.ServeHTTP(w, r) }
 
-// Serve answers requests on the listener until ctx ends. Then it lets running requests finish, for at most 7 s.
+// Serve serves requests on the listener until ctx ends. Then it lets running requests finish, for at most 7 s.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	server, err := httpserver.New(httpserver.Config{
 		Handler:  s,
@@ -147,7 +153,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	return server.Run(ctx)
 }
 
-// Problem answers with an RFC 9457 problem.
+// Problem responds with an RFC 9457 problem.
 func Problem(w http.ResponseWriter, status int, code, detail string) {
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(status)

@@ -9,15 +9,15 @@ import (
 	"strings"
 )
 
-// ContentType is that of a stream.
+// ContentType is the content type of a stream.
 const ContentType = "text/event-stream"
 
-// Problem is the type of the event that says why a stream ends. Its data is an RFC 9457 problem. It is not "error",
-// which browsers dispatch for broken connections.
+// Problem is the type of the event that explains why a stream ends. Its data is an RFC 9457 problem. The type is not
+// "error", which browsers dispatch for broken connections.
 const Problem = "problem"
 
-// Requested reports whether a request asks for a stream: it is a GET whose Accept prefers that to JSON, by weight or
-// else by order.
+// Requested reports whether a request is for a stream. Such a request is a GET whose Accept header prefers ContentType
+// to JSON, by weight or else by order.
 func Requested(r *http.Request) bool {
 	if r.Method != http.MethodGet {
 		return false
@@ -28,15 +28,18 @@ func Requested(r *http.Request) bool {
 		return false
 	}
 
-	best, most := "", 0.0
-	for one := range strings.SplitSeq(accept, ",") {
-		typ, params, _ := mime.ParseMediaType(one) // what cannot be parsed is neither
+	best := ""
+	bestWeight := 0.0
+	for item := range strings.SplitSeq(accept, ",") {
+		typ, params, _ := mime.ParseMediaType(item) // an invalid item matches neither type
 		weight, err := strconv.ParseFloat(params["q"], 64)
 		if err != nil {
 			weight = 1
 		}
-		if (typ == ContentType || typ == "application/json") && weight > most {
-			best, most = typ, weight
+
+		if (typ == ContentType || typ == "application/json") && weight > bestWeight {
+			best = typ
+			bestWeight = weight
 		}
 	}
 
@@ -52,14 +55,17 @@ func Begin(w http.ResponseWriter) {
 	w.WriteHeader(http.StatusOK)
 }
 
-// Send writes an event of a type, or a plain message if that is empty. data must be one line.
+// Send writes an event of the given type, or a plain message if typ is empty. data must be one line.
 func Send(w io.Writer, typ string, data []byte) error {
 	text := make([]byte, 0, len(data)+32)
 	if typ != "" {
 		text = append(text, "event: "+typ+"\n"...)
 	}
 
-	_, err := w.Write(append(append(append(text, "data: "...), bytes.TrimSpace(data)...), "\n\n"...))
+	text = append(text, "data: "...)
+	text = append(text, bytes.TrimSpace(data)...)
+	text = append(text, "\n\n"...)
+	_, err := w.Write(text)
 	return err
 }
 

@@ -2,7 +2,6 @@ package sse
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -18,8 +17,8 @@ import (
 )
 
 const (
-	// A client is dropped if sendBuffer is full, and it does not read a chunk within patience. That also limits
-	// authenticating it.
+	// A client is dropped if its send buffer is full and it does not read one chunk within clientTimeout. The same
+	// timeout limits each reauthentication.
 	sendBuffer    = 64 << 10
 	chunkSize     = 32 << 10
 	clientTimeout = 5 * time.Second
@@ -41,17 +40,17 @@ type stream struct {
 	wroteHeader bool
 	// silence is nil unless the response is a stream.
 	silence *time.Timer
-	// midMessage is set if the last write has not ended a message.
+	// midMessage is set if the last write did not end a message.
 	midMessage bool
-	// rejection is why the caller gets no more messages.
+	// rejection is the reason why the caller gets no more messages.
 	rejection *httpproblem.Problem
 }
 
 func (s *stream) WriteHeader(status int) {
-	begins := !s.wroteHeader && status == http.StatusOK &&
+	beginsStream := !s.wroteHeader && status == http.StatusOK &&
 		strings.HasPrefix(s.Header().Get("Content-Type"), ContentType)
 	s.wroteHeader = s.wroteHeader || status >= http.StatusOK
-	if !begins {
+	if !beginsStream {
 		s.ResponseWriter.WriteHeader(status)
 		return
 	}
@@ -72,8 +71,9 @@ func (s *stream) WriteHeader(status int) {
 	}
 }
 
-// Write passes a message on if the caller is still the same. A proxy may write parts of messages, or several at once.
-func (s *stream) Write(b []byte) (n int, err error) {
+// Write passes a message on if the caller's credentials are still valid. A proxy may write a part of a message, or
+// several messages at once.
+func (s *stream) Write(b []byte) (int, error) {
 	if !s.wroteHeader {
 		s.WriteHeader(http.StatusOK)
 	}
@@ -82,18 +82,7 @@ func (s *stream) Write(b []byte) (n int, err error) {
 	}
 
 	s.silence.Reset(maxSilence)
-	if !s.midMessage || bytes.ContainsAny(b, "\r\n") { // only the middle of a line needs no check of its own
-		err = s.reauthenticate()
-	}
-
-	for part := range slices.Chunk(b, chunkSize) {
-		if err = cmp.Or(err, s.ctx.Err()); err == nil {
-			s.midMessage = !bytes.HasSuffix(part, []byte("\n\n")) && !bytes.HasSuffix(part, []byte("\r\n\r\n"))
-			err = s.send(part)
-		}
-	}
-
-	if err != nil {
+	if err := s.checkAndSend(b); err != nil {
 		s.cancel()
 		return 0, err
 	}
@@ -101,23 +90,47 @@ func (s *stream) Write(b []byte) (n int, err error) {
 	return len(b), nil
 }
 
+// checkAndSend authenticates the caller again, and then sends b in chunks.
+func (s *stream) checkAndSend(b []byte) error {
+	// Only a write in the middle of a line is covered by the previous check.
+	if !s.midMessage || bytes.ContainsAny(b, "\r\n") {
+		if err := s.reauthenticate(); err != nil {
+			return err
+		}
+	}
+
+	for chunk := range slices.Chunk(b, chunkSize) {
+		if err := s.ctx.Err(); err != nil {
+			return err
+		}
+
+		s.midMessage = !bytes.HasSuffix(chunk, []byte("\n\n")) && !bytes.HasSuffix(chunk, []byte("\r\n\r\n"))
+		if err := s.send(chunk); err != nil {
+			return err
+		}
+	}
+
+	return nil
+}
+
 // Flush does nothing, because every write of a stream is flushed.
 func (*stream) Flush() {}
 
-// send writes and flushes. Its deadline replaces the server's, which is for whole responses; where there are none, the
-// errors do not matter.
+// send writes b and flushes it. Its deadline replaces the server's deadline, which is meant for whole responses. Errors
+// from setting a deadline are ignored, because a writer that does not support deadlines has none to replace.
 func (s *stream) send(b []byte) error {
 	conn := http.NewResponseController(s.ResponseWriter)
 	_ = conn.SetWriteDeadline(time.Now().Add(clientTimeout))
-	_, err := s.ResponseWriter.Write(b)
-	if err == nil {
-		err = conn.Flush()
-	}
-	if err == nil {
-		_ = conn.SetWriteDeadline(time.Time{}) // in HTTP/2, it would end an idle stream, too
+	if _, err := s.ResponseWriter.Write(b); err != nil {
+		return err
 	}
 
-	return err
+	if err := conn.Flush(); err != nil {
+		return err
+	}
+
+	_ = conn.SetWriteDeadline(time.Time{}) // in HTTP/2, the deadline would also end an idle stream
+	return nil
 }
 
 // reauthenticate returns an error unless the request's credentials still identify the same caller, with the same roles
@@ -136,12 +149,13 @@ func (s *stream) reauthenticate() error {
 
 	ctx, cancel := context.WithTimeout(s.ctx, clientTimeout)
 	defer cancel()
-	switch now, err := s.request.Authenticate(ctx); {
+	current, err := s.request.Authenticate(ctx)
+	switch {
 	case s.ctx.Err() != nil:
 		return s.ctx.Err()
 	case errors.Is(err, event.ErrUnavailable) || ctx.Err() != nil:
 		s.rejection = httpproblem.Unavailable("The caller cannot be authenticated at present.")
-	case err != nil || !samePrincipal(now, s.request.Caller):
+	case err != nil || !samePrincipal(current, s.request.Caller):
 		s.rejection = httpproblem.Unauthenticated()
 		s.rejection.Detail = "The token or the session has ended, or the caller's roles have changed."
 	default:
@@ -156,20 +170,23 @@ func samePrincipal(a, b principal.Principal) bool {
 		slices.Equal(slices.Sorted(slices.Values(a.Roles)), slices.Sorted(slices.Values(b.Roles)))
 }
 
-// finish follows the handler's last write. It tells the caller why they were refused, unless that would complete half a
-// message.
+// finish runs after the handler's last write. If the caller was rejected, finish sends the reason, unless that would
+// complete a partial message.
 func (s *stream) finish() {
 	if s.silence == nil {
 		return
 	}
 
 	s.silence.Stop()
-	// also for what the server writes at the end
+	// This deadline also covers the data that the server writes at the end of the response.
 	_ = http.NewResponseController(s.ResponseWriter).SetWriteDeadline(time.Now().Add(clientTimeout))
-	if p := s.rejection; p != nil && !s.midMessage {
-		p.Instance = s.request.URL.EscapedPath()
-		p.TraceID = s.request.TraceID
-		text, _ := json.Marshal(p)                // it has only texts and numbers
-		_ = Send(s.ResponseWriter, Problem, text) // fails only if the caller has gone
+	problem := s.rejection
+	if problem == nil || s.midMessage {
+		return
 	}
+
+	problem.Instance = s.request.URL.EscapedPath()
+	problem.TraceID = s.request.TraceID
+	text, _ := json.Marshal(problem)          // cannot fail: a problem contains only strings and numbers
+	_ = Send(s.ResponseWriter, Problem, text) // fails only if the client has disconnected
 }

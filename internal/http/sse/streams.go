@@ -15,24 +15,24 @@ import (
 )
 
 const (
-	// maxLifetime ends every stream. It is for logins that cannot be checked again, such as one that a program's
-	// middleware has put into the context.
+	// maxLifetime limits every stream. It matters for logins that cannot be checked again, such as a login that the
+	// application's middleware has put into the context.
 	maxLifetime = time.Hour
-	// maxConcurrentChecks limits the callers that are authenticated again at the same time. That may take a connection
-	// to PostgreSQL, and new requests need them, too.
+	// maxConcurrentChecks limits how many callers are authenticated again at the same time. A check may use a
+	// PostgreSQL connection, and new requests also need connections.
 	maxConcurrentChecks = 4
 )
 
 // Config configures Streams. The zero value is valid.
 type Config struct {
-	// Max limits the open streams, PerCaller those of one principal, or of one network if the caller is anonymous. The
-	// defaults are 5,000 and 32.
+	// Max limits the number of open streams. PerCaller limits the streams of one principal, or of one network if the
+	// caller is anonymous. The defaults are 5,000 and 32.
 	Max, PerCaller int
-	// Proxies are those in front of this process.
+	// Proxies are the trusted proxies in front of this process.
 	Proxies httpserver.Proxies
 }
 
-// Streams are the open streams of a process. It is safe for concurrent use.
+// Streams manages the open streams of a process. It is safe for concurrent use.
 type Streams struct {
 	cfg    Config
 	checks chan struct{}
@@ -41,30 +41,35 @@ type Streams struct {
 	open     map[*stream]struct{}
 	byCaller map[string]int
 	byTenant map[string]int
-	// closed has the servers that streams have come through, and whether they have been shut down. nil stands for all.
+	// closed records, for each server that a stream has come through, whether the server has been shut down. The key
+	// nil stands for all servers.
 	closed map[*http.Server]bool
 }
 
-// New returns Streams.
+// New returns a Streams without open streams.
 func New(cfg Config) *Streams {
 	cfg.Max = cmp.Or(cfg.Max, 5000)
 	cfg.PerCaller = cmp.Or(cfg.PerCaller, 32)
 	return &Streams{
-		cfg: cfg, checks: make(chan struct{}, maxConcurrentChecks), open: map[*stream]struct{}{},
-		byCaller: map[string]int{}, byTenant: map[string]int{}, closed: map[*http.Server]bool{},
+		cfg:      cfg,
+		checks:   make(chan struct{}, maxConcurrentChecks),
+		open:     map[*stream]struct{}{},
+		byCaller: map[string]int{},
+		byTenant: map[string]int{},
+		closed:   map[*http.Server]bool{},
 	}
 }
 
-// Request is an authenticated request that asks for a stream.
+// Request is an authenticated request for a stream.
 type Request struct {
 	*http.Request
 	Caller principal.Principal
-	// Authenticate returns who the caller is by now. Its error wraps event.ErrUnavailable if that cannot be found out.
-	// It is nil if the request needs no caller.
+	// Authenticate checks the request's credentials again and returns the current caller. Its error wraps
+	// event.ErrUnavailable if they cannot be checked. It is nil if the request needs no authentication.
 	Authenticate func(context.Context) (principal.Principal, error)
 	// Began is called if the response turns out to be a stream. Optional.
 	Began func()
-	// TraceID is for problems.
+	// TraceID is included in problems.
 	TraceID string
 }
 
@@ -72,14 +77,15 @@ type Request struct {
 type streamKey struct{}
 
 // Serve calls handle, which must return when its context ends. If handle responds with a stream, each of its writes is
-// checked and flushed; another response is passed on. If the request is refused, Serve writes nothing and returns why.
+// checked and flushed. Any other response is passed on unchanged. If the request is rejected, Serve writes nothing and
+// returns the problem.
 func (s *Streams) Serve(
 	w http.ResponseWriter,
 	r Request,
 	handle func(context.Context, http.ResponseWriter),
 ) *httpproblem.Problem {
-	if outer, ok := r.Context().Value(streamKey{}).(*stream); ok { // by a gateway in this process
-		if outer.request.Authenticate == nil { // its route is open, but the backend has a caller
+	if outer, ok := r.Context().Value(streamKey{}).(*stream); ok { // a gateway in this process already serves it
+		if outer.request.Authenticate == nil { // the gateway's route is open, but the backend has a caller
 			outer.request.Caller = r.Caller
 			outer.request.Authenticate = r.Authenticate
 		}
@@ -88,35 +94,37 @@ func (s *Streams) Serve(
 		return nil
 	}
 
-	if w := withoutFlush(w); w != nil {
-		return httpproblem.Internal().Because(
-			fmt.Errorf("a stream needs Flush, which %T lacks: give the middleware's ResponseWriter a method Unwrap", w))
+	if writer := withoutFlush(w); writer != nil {
+		return httpproblem.Internal().Because(fmt.Errorf(
+			"a stream needs Flush, which %T lacks: give the middleware's ResponseWriter a method Unwrap", writer))
 	}
 
-	one := &stream{ResponseWriter: w, streams: s, request: r, caller: r.Caller.OutsideTenant().String()}
-	one.tenant = r.Caller.Tenant
-	one.ctx, one.cancel = context.WithTimeout(context.WithValue(r.Context(), streamKey{}, one), maxLifetime)
-	defer one.cancel()
+	str := &stream{ResponseWriter: w, streams: s, request: r, caller: r.Caller.OutsideTenant().String()}
+	str.tenant = r.Caller.Tenant
+	str.ctx, str.cancel = context.WithTimeout(context.WithValue(r.Context(), streamKey{}, str), maxLifetime)
+	defer str.cancel()
 	if r.Caller.Kind == principal.Anonymous {
-		one.caller = httpserver.Network(s.cfg.Proxies.SourceOf(r.Request)).String()
+		str.caller = httpserver.Network(s.cfg.Proxies.SourceOf(r.Request)).String()
 	}
 
-	one.server, _ = r.Context().Value(http.ServerContextKey).(*http.Server)
-	if p := s.add(one); p != nil {
-		return p
+	str.server, _ = r.Context().Value(http.ServerContextKey).(*http.Server)
+	if problem := s.add(str); problem != nil {
+		return problem
 	}
-	defer s.remove(one)
+	defer s.remove(str)
 	defer func() {
-		// A proxy aborts a response that it cannot finish. Streams have no end that could be missed, and the client is
-		// still told why.
-		p := recover()
-		if err, _ := p.(error); p != nil && (one.silence == nil || !errors.Is(err, http.ErrAbortHandler)) {
-			panic(p)
+		// A reverse proxy panics to abort a response that it cannot finish. A stream needs no abort, because it has no
+		// regular end that a client could mistake the failure for, and the client must still receive the reason.
+		recovered := recover()
+		err, _ := recovered.(error)
+		isAbortedStream := str.silence != nil && errors.Is(err, http.ErrAbortHandler)
+		if recovered != nil && !isAbortedStream {
+			panic(recovered)
 		}
 
-		one.finish()
+		str.finish()
 	}()
-	handle(one.ctx, one)
+	handle(str.ctx, str)
 	return nil
 }
 
@@ -132,45 +140,45 @@ func withoutFlush(w http.ResponseWriter) http.ResponseWriter {
 	return w
 }
 
-func (s *Streams) add(one *stream) *httpproblem.Problem {
+func (s *Streams) add(str *stream) *httpproblem.Problem {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	closed, known := s.closed[one.server]
+	closed, known := s.closed[str.server]
 	switch {
 	case closed || s.closed[nil]:
 		return httpproblem.Unavailable("This server is stopping.")
-	case s.byCaller[one.caller] >= s.cfg.PerCaller:
+	case s.byCaller[str.caller] >= s.cfg.PerCaller:
 		return httpproblem.RateLimited(fmt.Sprintf("You have %d live queries open, which is the limit; close one.",
 			s.cfg.PerCaller)).With("Retry-After", "5")
 	case len(s.open) >= s.cfg.Max:
 		return httpproblem.Unavailable("This server has its maximum of live queries.").
 			Because(fmt.Errorf("%d streams are open: see http.live_queries", len(s.open)))
-	case one.tenant != "" && s.byTenant[one.tenant] >= s.cfg.Max-len(s.open): // half of what other tenants leave
+	case str.tenant != "" && s.byTenant[str.tenant] >= s.cfg.Max-len(s.open): // half of the slots left by others
 		return httpproblem.RateLimited("Your tenant has its maximum of live queries.").With("Retry-After", "5")
-	case !known && one.server != nil: // Shutdown would wait for its streams for ever
-		server := one.server
+	case !known && str.server != nil: // Shutdown would wait forever for its streams
+		server := str.server
 		s.closed[server] = false
 		server.RegisterOnShutdown(func() { s.close(server) })
 	}
 
-	s.open[one] = struct{}{}
-	s.byCaller[one.caller]++
-	s.byTenant[one.tenant]++
+	s.open[str] = struct{}{}
+	s.byCaller[str.caller]++
+	s.byTenant[str.tenant]++
 	return nil
 }
 
-func (s *Streams) remove(one *stream) {
+func (s *Streams) remove(str *stream) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.open, one)
-	s.byTenant[one.tenant]--
-	if s.byTenant[one.tenant] == 0 {
-		delete(s.byTenant, one.tenant)
+	delete(s.open, str)
+	s.byTenant[str.tenant]--
+	if s.byTenant[str.tenant] == 0 {
+		delete(s.byTenant, str.tenant)
 	}
 
-	s.byCaller[one.caller]--
-	if s.byCaller[one.caller] == 0 {
-		delete(s.byCaller, one.caller)
+	s.byCaller[str.caller]--
+	if s.byCaller[str.caller] == 0 {
+		delete(s.byCaller, str.caller)
 	}
 }
 
@@ -181,17 +189,17 @@ func (s *Streams) Len() int {
 	return len(s.open)
 }
 
-// Close ends all streams, and refuses new ones. The Shutdown of an http.Server does the same for those that come
-// through it.
+// Close ends all streams and rejects new ones. The Shutdown of an http.Server does the same for the streams of that
+// server.
 func (s *Streams) Close() { s.close(nil) }
 
 func (s *Streams) close(server *http.Server) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed[server] = true
-	for one := range s.open {
-		if server == nil || one.server == server {
-			one.cancel()
+	for str := range s.open {
+		if server == nil || str.server == server {
+			str.cancel()
 		}
 	}
 }

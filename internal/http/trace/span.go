@@ -10,19 +10,19 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 )
 
-// Begin starts a span for the request, in the caller's trace if there is one, and sets Parent so that later spans are
-// below it. service distinguishes the services that a request passes through. There is no span if tracer is nil or the
-// trace is not sampled.
+// Begin starts a span for the request, in the caller's trace if there is one. It sets Parent, so that later spans are
+// children of this span. service distinguishes the services that a request passes through. There is no span if tracer
+// is nil or the trace is not sampled.
 func (t *Context) Begin(tracer oteltrace.Tracer, r *http.Request, service string) tracing.Span {
-	above := ""
+	parent := ""
 	if t.Continued {
-		above = strings.TrimSpace(r.Header.Get("Traceparent"))
+		parent = strings.TrimSpace(r.Header.Get("Traceparent"))
 	}
-	if !tracing.Wanted(tracer, above) {
+	if !tracing.Wanted(tracer, parent) {
 		return tracing.Span{}
 	}
 
-	span := tracing.Start(tracer, above, tracing.SpanConfig{
+	span := tracing.Start(tracer, parent, tracing.SpanConfig{
 		Name: r.Method,
 		Kind: oteltrace.SpanKindServer,
 		Attributes: []attribute.KeyValue{
@@ -36,7 +36,7 @@ func (t *Context) Begin(tracer oteltrace.Tracer, r *http.Request, service string
 	return span
 }
 
-// End ends a request's span with the status of its answer. The span is named after the route, not after the path, so
+// End ends a request's span with the status of the response. The span is named after the route, not after the path, so
 // that there are few names. pattern is empty if there is no route.
 func End(span tracing.Span, method, pattern string, status int) {
 	if pattern != "" {

@@ -11,8 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 )
 
-// Context is the W3C trace context of a request (https://www.w3.org/TR/trace-context/): the caller's trace or a new
-// one, with a span for this request.
+// Context is the W3C trace context of a request (https://www.w3.org/TR/trace-context/). It continues the caller's trace
+// or starts a new trace, and has a span ID for this request.
 type Context struct {
 	TraceID string
 	// Parent is the traceparent to pass on.
@@ -33,7 +33,8 @@ func Of(h http.Header) Context {
 	if parents := h.Values("Traceparent"); len(parents) == 1 {
 		var parent oteltrace.SpanContext
 		parent, t.Continued = tracing.Parse(parents[0])
-		id, flags = parent.TraceID(), parent.TraceFlags()
+		id = parent.TraceID()
+		flags = parent.TraceFlags()
 	}
 
 	if !t.Continued {
@@ -47,17 +48,17 @@ func Of(h http.Header) Context {
 
 // requestID accepts only printable ASCII without spaces, so that an ID cannot forge log lines.
 func requestID(h http.Header) string {
-	const most = 128
-	s := h.Get("X-Request-Id")
-	if len(s) > most {
+	const maxLength = 128
+	id := h.Get("X-Request-Id")
+	if len(id) > maxLength {
 		return ""
 	}
 
-	for i := range len(s) {
-		if s[i] <= ' ' || s[i] > '~' {
+	for i := range len(id) {
+		if id[i] <= ' ' || id[i] > '~' {
 			return ""
 		}
 	}
 
-	return s
+	return id
 }

@@ -1,7 +1,7 @@
-// Package policy decides who may do what. Cedar policies in files are checked against a schema that is built from the
-// registered aggregates, and are evaluated before a command is decided and before a query is answered. What no policy
-// permits is denied.
+// Package policy authorizes commands and queries. Cedar policy files are validated against a schema that is built from
+// the registered aggregates. The policies are evaluated before a command is decided and before a query runs. A request
+// is denied unless a policy permits it.
 //
-// Decisions depend only on the request and the policies; no server is involved. A Set is the policies at one time. An
-// Engine keeps the current Set, and watches its files.
+// Decisions depend only on the request and the policies. No server is involved. A Set is an immutable collection of
+// policies. An Engine holds the current Set and reloads it when the files change.
 package policy

@@ -14,52 +14,62 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
+const (
+	defaultReloadInterval = 5 * time.Second
+	minReloadInterval     = 10 * time.Millisecond
+)
+
 // Config configures an Engine.
 type Config struct {
-	// Vocabulary has what the policies can refer to. Required.
+	// Vocabulary contains the names that policies can refer to. Required.
 	Vocabulary *Vocabulary
-	// Dir is the folder with the files *.cedar. If it is empty, the policies are BuiltIn or, if that is nil, Defaults.
+	// Dir is the folder with the *.cedar files. If Dir is empty, the Engine uses BuiltIn. If BuiltIn is also nil, the
+	// Engine uses Defaults.
 	Dir     string
 	BuiltIn []Source
-	// Anonymous are the roles of principals who have not signed. The default is none.
+	// Anonymous lists the roles of anonymous principals. The default is no roles.
 	Anonymous []string
-	// ReloadInterval is the interval at which the files are checked, at least 10 ms. The default is 5 s.
+	// ReloadInterval is how often the files are checked for changes. The minimum is 10 ms, and the default is 5 s.
 	ReloadInterval time.Duration
-	// Reloaded is called after the files have changed, and is told whether the new policies are used. Optional.
+	// Reloaded is called after the files have changed. Its argument reports whether the new policies are in use.
+	// Optional.
 	Reloaded func(used bool)
 	// Logger defaults to slog.Default().
 	Logger *slog.Logger
 }
 
-// Engine decides by the current policies of a folder. Create it with New; Run watches the files for changes. It is safe
-// for concurrent use, and never blocks.
+// Engine authorizes requests with the current policies of a folder. Create it with New, and call Run to watch the files
+// for changes. An Engine is safe for concurrent use, and its decisions never block.
 type Engine struct {
 	cfg Config
 	set atomic.Pointer[Set]
-	// lastRead has the policies that were last read, whether they are used or not.
+	// lastRead contains the files that were read last, even if they were not valid.
 	lastRead []Source
 }
 
-// New returns an Engine with the policies that it reads. It fails if one is not valid. Errors wrap event.ErrConfig, and
-// name the file and the line.
+// New reads the policies and returns an Engine that uses them. It fails if a policy is not valid. Errors wrap
+// event.ErrConfig and name the file and the line.
 func New(cfg Config) (*Engine, error) {
 	if cfg.ReloadInterval == 0 {
-		cfg.ReloadInterval = 5 * time.Second
+		cfg.ReloadInterval = defaultReloadInterval
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}
-	if cfg.Vocabulary == nil || cfg.ReloadInterval < 10*time.Millisecond {
-		return nil, fmt.Errorf("%w: policies: Vocabulary is required, and Every must be at least 10ms", event.ErrConfig)
+
+	if cfg.Vocabulary == nil || cfg.ReloadInterval < minReloadInterval {
+		return nil, fmt.Errorf("%w: policies: Vocabulary is required, and ReloadInterval must be at least %v",
+			event.ErrConfig, minReloadInterval)
 	}
 
 	e := &Engine{cfg: cfg}
-	var err error
-	if e.lastRead, err = e.read(); err != nil {
+	sources, err := e.read()
+	if err != nil {
 		return nil, err
 	}
 
-	if err := e.activate(e.lastRead); err != nil {
+	e.lastRead = sources
+	if err := e.activate(sources); err != nil {
 		return nil, err
 	}
 
@@ -77,21 +87,24 @@ func (e *Engine) read() ([]Source, error) {
 	return ReadDir(e.cfg.Dir)
 }
 
+// activate parses the sources and makes them the current policies. After an error, the policies are unchanged.
 func (e *Engine) activate(sources []Source) error {
-	s, err := Parse(e.cfg.Vocabulary, sources)
-	if err == nil {
-		s, err = s.WithAnonymous(e.cfg.Anonymous)
-	}
+	set, err := Parse(e.cfg.Vocabulary, sources)
 	if err != nil {
 		return err
 	}
 
-	e.set.Store(s)
+	set, err = set.WithAnonymous(e.cfg.Anonymous)
+	if err != nil {
+		return err
+	}
+
+	e.set.Store(set)
 	return nil
 }
 
-// Run watches the files until ctx ends, and then returns nil. If changed policies are not valid, the previous ones stay
-// in use, and the log has the mistakes.
+// Run watches the files until ctx ends, and then returns nil. If changed policies are not valid, Run logs the errors,
+// and the previous policies stay in use.
 func (e *Engine) Run(ctx context.Context) error {
 	if e.cfg.Dir == "" {
 		<-ctx.Done()
@@ -101,7 +114,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	failing := false
 	for backoff.Sleep(ctx, e.cfg.ReloadInterval) == nil {
 		sources, err := e.read()
-		if err != nil { // logged once, however long it lasts
+		if err != nil { // report only the first of consecutive read errors
 			if !failing {
 				e.reportReload(err)
 			}
@@ -110,20 +123,23 @@ func (e *Engine) Run(ctx context.Context) error {
 			continue
 		}
 
-		if !failing && slices.EqualFunc(sources, e.lastRead, func(a, b Source) bool {
-			return a.Name == b.Name && bytes.Equal(a.Text, b.Text)
-		}) {
+		if !failing && slices.EqualFunc(sources, e.lastRead, sameSource) {
 			continue
 		}
 
-		failing, e.lastRead = false, sources
+		failing = false
+		e.lastRead = sources
 		e.reportReload(e.activate(sources))
 	}
 
 	return nil
 }
 
-// reportReload reports whether a change is used.
+func sameSource(a, b Source) bool {
+	return a.Name == b.Name && bytes.Equal(a.Text, b.Text)
+}
+
+// reportReload logs the result of a reload and calls Config.Reloaded.
 func (e *Engine) reportReload(err error) {
 	if err != nil {
 		e.cfg.Logger.Error("the policies have changed and cannot be used; the previous ones stay in use",
@@ -137,15 +153,15 @@ func (e *Engine) reportReload(err error) {
 	}
 }
 
-// Command decides about a command. If policies cannot be evaluated, it denies the command and logs why.
+// Command authorizes a command. If the policies cannot be evaluated, it denies the command and logs the reason.
 func (e *Engine) Command(r *Request) Decision {
-	d := e.set.Load().Command(r)
-	if d.Err != nil {
+	decision := e.set.Load().Command(r)
+	if decision.Err != nil {
 		e.cfg.Logger.Error("a command is denied because policies could not be evaluated",
-			"command", r.Command, "stream", string(r.Stream), "error", d.Err)
+			"command", r.Command, "stream", string(r.Stream), "error", decision.Err)
 	}
 
-	return d
+	return decision
 }
 
 // Possible is Set.Possible with the current policies.
@@ -153,7 +169,7 @@ func (e *Engine) Possible(p principal.Principal, command string) Decision {
 	return e.set.Load().Possible(p, command)
 }
 
-// DeniedBy is Set.Refusal with the current policies.
+// DeniedBy is Set.DeniedBy with the current policies.
 func (e *Engine) DeniedBy(p principal.Principal, query string, own bool) string {
 	return e.set.Load().DeniedBy(p, query, own)
 }

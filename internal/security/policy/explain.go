@@ -16,14 +16,14 @@ type Explanation struct {
 	Policies []ConsideredPolicy
 }
 
-// ConsideredPolicy is a policy that covers the action.
+// ConsideredPolicy is a policy whose scope includes the action of the request.
 type ConsideredPolicy struct {
 	ID   string `json:"policy"`
 	File string `json:"file"`
 	Line int    `json:"line"`
 	// Effect is "permit" or "forbid".
 	Effect string `json:"effect"`
-	// Applies reports whether the policy had its effect. If not, Why has the reason.
+	// Applies reports whether the policy matches the request. If it does not, Why contains the reason.
 	Applies bool   `json:"applies"`
 	Why     string `json:"why,omitempty"`
 }
@@ -31,66 +31,67 @@ type ConsideredPolicy struct {
 // ExplainCommand is like Command, but also explains the decision. It fails if the command is unknown, or if the
 // attributes are not as declared.
 func (s *Set) ExplainCommand(r *Request) (Explanation, error) {
-	w, err := s.vocabulary.commandEvaluation(r, s.anonymous)
+	eval, err := s.vocabulary.commandEvaluation(r, s.anonymous)
 	if err != nil {
 		return Explanation{}, err
 	}
 
-	return s.explain(w), nil
+	return s.explain(eval), nil
 }
 
-// ExplainQuery decides whether p may see rows of a query, their own or those of others, and explains the decision. It
-// fails if the query is unknown.
+// ExplainQuery decides whether p may see rows of a query, and explains the decision. The decision is about the rows
+// that p owns if own is true, and about all other rows otherwise. ExplainQuery fails if the query is unknown.
 func (s *Set) ExplainQuery(p principal.Principal, query string, own bool) (Explanation, error) {
-	w, err := s.vocabulary.queryEvaluation(p, s.anonymous, query, own)
+	eval, err := s.vocabulary.queryEvaluation(p, s.anonymous, query, own)
 	if err != nil {
 		return Explanation{}, err
 	}
 
-	return s.explain(w), nil
+	return s.explain(eval), nil
 }
 
-func (s *Set) explain(w *evaluation) Explanation {
-	x := Explanation{Decision: s.decide(w)}
-	for _, n := range s.policies {
-		p := *(*ast.Policy)(n.policy.AST())
-		if !matches(w, ast.Policy{Principal: ast.ScopeTypeAll{}, Action: p.Action, Resource: ast.ScopeTypeAll{}}) {
+func (s *Set) explain(eval *evaluation) Explanation {
+	explanation := Explanation{Decision: s.decide(eval)}
+	all := ast.ScopeTypeAll{}
+	for _, named := range s.policies {
+		policy := *(*ast.Policy)(named.policy.AST())
+		if !matches(eval, ast.Policy{Principal: all, Action: policy.Action, Resource: all}) {
 			continue
 		}
 
-		c := ConsideredPolicy{
-			ID:     string(n.id),
-			File:   n.policy.Position().Filename,
-			Line:   n.policy.Position().Line,
+		considered := ConsideredPolicy{
+			ID:     string(named.id),
+			File:   named.policy.Position().Filename,
+			Line:   named.policy.Position().Line,
 			Effect: "permit",
 		}
-		if p.Effect == ast.EffectForbid {
-			c.Effect = "forbid"
+		if policy.Effect == ast.EffectForbid {
+			considered.Effect = "forbid"
 		}
 
 		switch {
-		case !matches(w, ast.Policy{Principal: p.Principal, Action: ast.ScopeTypeAll{}, Resource: ast.ScopeTypeAll{}}):
-			c.Why = "the principal is not " + describeScope(p.Principal)
-		case !matches(w, ast.Policy{Principal: ast.ScopeTypeAll{}, Action: ast.ScopeTypeAll{}, Resource: p.Resource}):
-			c.Why = "the resource is not " + describeScope(p.Resource)
-		case !matches(w, p):
-			c.Why = "its conditions do not hold"
+		case !matches(eval, ast.Policy{Principal: policy.Principal, Action: all, Resource: all}):
+			considered.Why = "the principal is not " + describeScope(policy.Principal)
+		case !matches(eval, ast.Policy{Principal: all, Action: all, Resource: policy.Resource}):
+			considered.Why = "the resource is not " + describeScope(policy.Resource)
+		case !matches(eval, policy):
+			considered.Why = "its conditions do not hold"
 		default:
-			c.Applies = true
+			considered.Applies = true
 		}
 
-		x.Policies = append(x.Policies, c)
+		explanation.Policies = append(explanation.Policies, considered)
 	}
 
-	return x
+	return explanation
 }
 
-// matches reports whether a part of a policy matches.
-func matches(w *evaluation, part ast.Policy) bool {
+// matches reports whether a policy, or a part of one, matches the request. It ignores the policy's effect.
+func matches(eval *evaluation, part ast.Policy) bool {
 	part.Effect = ast.EffectPermit
 	p := cedar.NewPolicyFromAST((*publicast.Policy)(&part))
-	d, _ := cedar.Authorize(cedar.PolicyMap{"part": p}, w, w.request)
-	return d == cedar.Allow
+	decision, _ := cedar.Authorize(cedar.PolicyMap{"part": p}, eval, eval.request)
+	return decision == cedar.Allow
 }
 
 // describeScope describes a scope so that it can follow "is not".

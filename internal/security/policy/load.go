@@ -28,31 +28,34 @@ type Source struct {
 //go:embed defaults/*.cedar
 var defaults embed.FS
 
-// Defaults returns the built-in policies: see docs/policies.md.
+// Defaults returns the built-in policies, which docs/policies.md describes.
 func Defaults() []Source {
+	// The files are compiled in, so the panics cannot happen.
 	names, err := fs.Glob(defaults, "defaults/*.cedar")
-	var out []Source
+	if err != nil || len(names) == 0 {
+		panic(fmt.Sprintf("policy: cannot list the built-in policies: %v", err))
+	}
+
+	var sources []Source
 	for _, name := range names {
-		var text []byte
-		if text, err = defaults.ReadFile(name); err != nil {
-			break
+		text, err := defaults.ReadFile(name)
+		if err != nil {
+			panic(fmt.Sprintf("policy: cannot read the built-in policies: %v", err))
 		}
 
-		out = append(out, Source{Name: name, Text: text})
+		sources = append(sources, Source{Name: name, Text: text})
 	}
 
-	if err != nil || len(out) == 0 {
-		panic(fmt.Sprintf("policy: the built-in policies: %v", err)) // cannot happen: they are compiled in
-	}
-
-	return out
+	return sources
 }
 
-// ReadDir reads the files *.cedar of a folder, in the order of their names. A folder without any is an error, not an
-// empty set of policies. Errors wrap event.ErrConfig.
+// globEscaper escapes the characters that are special in a pattern of filepath.Glob.
+var globEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`)
+
+// ReadDir reads the *.cedar files of a folder, in the order of their names. A folder without such files is an error,
+// not an empty set of policies. Errors wrap event.ErrConfig.
 func ReadDir(dir string) ([]Source, error) {
-	names, err := filepath.Glob(
-		filepath.Join(strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(dir), "*.cedar"))
+	names, err := filepath.Glob(filepath.Join(globEscaper.Replace(dir), "*.cedar"))
 	if err != nil {
 		return nil, fmt.Errorf("%w: policies: %s: %w", event.ErrConfig, dir, err)
 	}
@@ -68,7 +71,7 @@ func ReadDir(dir string) ([]Source, error) {
 	return ReadFiles(names...)
 }
 
-// ReadFiles reads files, and folders as ReadDir does. Errors wrap event.ErrConfig.
+// ReadFiles reads the named files. If a name is a folder, it is read with ReadDir. Errors wrap event.ErrConfig.
 func ReadFiles(names ...string) ([]Source, error) {
 	var out []Source
 	for _, name := range names {
@@ -96,28 +99,28 @@ func ReadFiles(names ...string) ([]Source, error) {
 // Problem is a mistake in a policy. It wraps event.ErrConfig.
 type Problem struct {
 	File string `json:"file"`
-	// Line and Column count from 1. They are those of the beginning of the policy, if it can be parsed.
+	// Line and Column count from 1. If the policy can be parsed, they point to its beginning.
 	Line   int `json:"line"`
 	Column int `json:"column,omitempty"`
-	// Policy is the policy's ID; empty if it has none or cannot be parsed.
+	// Policy is the policy's ID. It is empty if the policy has no ID or cannot be parsed.
 	Policy string `json:"policy,omitempty"`
 	Reason string `json:"reason"`
 }
 
 // Error returns a message that begins with "file:line:", which editors understand.
 func (p *Problem) Error() string {
-	who := ""
+	prefix := ""
 	if p.Policy != "" {
-		who = "policy " + p.Policy + ": "
+		prefix = "policy " + p.Policy + ": "
 	}
 
-	return fmt.Sprintf("%s:%d: %s%s", p.File, p.Line, who, p.Reason)
+	return fmt.Sprintf("%s:%d: %s%s", p.File, p.Line, prefix, p.Reason)
 }
 
 // Unwrap returns event.ErrConfig.
 func (p *Problem) Unwrap() error { return event.ErrConfig }
 
-// Problems returns the problems in an error of Parse.
+// Problems returns the problems that an error from Parse contains.
 func Problems(err error) []*Problem {
 	var out []*Problem
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
@@ -133,11 +136,11 @@ func Problems(err error) []*Problem {
 
 var policyID = regexp.MustCompile(`^[a-z][a-z0-9-]{0,63}$`)
 
-// Parse parses policies and checks them against the vocabulary: every entity type, action and attribute must exist,
-// types must fit, a policy must test for optional attributes before it uses them, and there must be requests that it
-// can apply to. Each policy needs a unique ID: @id("a-name"). The error joins a *Problem for each mistake.
-func Parse(v *Vocabulary, sources []Source) (*Set, error) {
-	s := &Set{vocabulary: v}
+// Parse parses policies and validates them against the vocabulary. Every entity type, action and attribute must exist,
+// and the types must match. A policy must test for an optional attribute before using it, and must be able to apply to
+// at least one request. Each policy needs a unique ID: @id("a-name"). The error joins one *Problem for each mistake.
+func Parse(vocabulary *Vocabulary, sources []Source) (*Set, error) {
+	set := &Set{vocabulary: vocabulary}
 	var problems []*Problem
 	seen := map[string]*cedar.Policy{}
 	for _, src := range sources {
@@ -147,41 +150,42 @@ func Parse(v *Vocabulary, sources []Source) (*Set, error) {
 			continue
 		}
 
-		for _, p := range list {
-			id := string(p.Annotations()["id"])
-			bad := func(reason string) {
+		for _, policy := range list {
+			id := string(policy.Annotations()["id"])
+			addProblem := func(reason string) {
 				problems = append(problems, &Problem{
 					File:   src.Name,
-					Line:   p.Position().Line,
-					Column: p.Position().Column,
+					Line:   policy.Position().Line,
+					Column: policy.Position().Column,
 					Policy: id,
 					Reason: reason,
 				})
 			}
-			first, twice := seen[id]
+			first, duplicate := seen[id]
 			switch {
 			case id == "":
-				bad(`it has no ID: write @id("a-name") before it`)
+				addProblem(`it has no ID: write @id("a-name") before it`)
 				continue
 			case !policyID.MatchString(id) || id == DefaultDeny:
-				bad("the ID must be a lower-case letter followed by lower-case letters, digits and dashes, at most " +
+				addProblem("the ID must be a lower-case letter followed by lower-case letters, digits and dashes, " +
+					"at most " +
 					"64 characters, and not " + DefaultDeny)
 				continue
-			case twice:
-				bad(fmt.Sprintf("the ID is not unique: %s:%d has it, too",
+			case duplicate:
+				addProblem(fmt.Sprintf("the ID is not unique: %s:%d has it, too",
 					first.Position().Filename, first.Position().Line))
 				continue
 			}
 
-			seen[id] = p
-			if err := v.validator.Policy("", (*ast.Policy)(p.AST())); err != nil {
-				bad(strings.ReplaceAll(err.Error(), "\n", "; "))
+			seen[id] = policy
+			if err := vocabulary.validator.Policy("", (*ast.Policy)(policy.AST())); err != nil {
+				addProblem(strings.ReplaceAll(err.Error(), "\n", "; "))
 				continue
 			}
 
-			s.policies = append(s.policies, namedPolicy{cedar.PolicyID(id), p})
-			if may := withoutConditions(p); may != nil {
-				s.possible = append(s.possible, namedPolicy{cedar.PolicyID(id), may})
+			set.policies = append(set.policies, namedPolicy{cedar.PolicyID(id), policy})
+			if unconditional := withoutConditions(policy); unconditional != nil {
+				set.possible = append(set.possible, namedPolicy{cedar.PolicyID(id), unconditional})
 			}
 		}
 	}
@@ -191,37 +195,41 @@ func Parse(v *Vocabulary, sources []Source) (*Set, error) {
 			return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line))
 		})
 		errs := make([]error, len(problems))
-		for i, p := range problems {
-			errs[i] = p
+		for i, policy := range problems {
+			errs[i] = policy
 		}
 
 		return nil, errors.Join(errs...)
 	}
 
-	return s.WithAnonymous(nil)
+	return set.WithAnonymous(nil)
 }
 
 var errorPosition = regexp.MustCompile(`<input>:(\d+):(\d+)`)
 
-// missingToken matches the message of Cedar's parser about a missing token: the token that it got, and the one that it
-// wants.
+// missingToken matches the message of Cedar's parser about a missing token. The groups are the token that was found and
+// the token that was expected.
 var missingToken = regexp.MustCompile(`: exact got (.*) want (\S+)$`)
 
-// syntaxProblem turns an error of Cedar's parser into a Problem with its place in the file.
+// syntaxProblem converts an error of Cedar's parser to a Problem with its position in the file.
 func syntaxProblem(src Source, err error) *Problem {
-	p := &Problem{File: src.Name, Line: 1, Reason: strings.TrimPrefix(err.Error(), "parser error: ")}
-	if at := errorPosition.FindStringSubmatchIndex(p.Reason); at != nil {
-		p.Line, _ = strconv.Atoi(p.Reason[at[2]:at[3]])
-		p.Column, _ = strconv.Atoi(p.Reason[at[4]:at[5]])
-		p.Reason = "it cannot be parsed:" + p.Reason[at[1]:]
-		if found := missingToken.FindStringSubmatch(p.Reason); found != nil {
-			if found[1] == "" {
-				found[1] = "the end"
-			}
-
-			p.Reason = fmt.Sprintf("it cannot be parsed: there should be %s before %s", found[2], found[1])
-		}
+	message := strings.TrimPrefix(err.Error(), "parser error: ")
+	problem := &Problem{File: src.Name, Line: 1, Reason: message}
+	position := errorPosition.FindStringSubmatch(message)
+	if position == nil {
+		return problem
 	}
 
-	return p
+	problem.Line, _ = strconv.Atoi(position[1])
+	problem.Column, _ = strconv.Atoi(position[2])
+	_, detail, _ := strings.Cut(message, position[0])
+	problem.Reason = "it cannot be parsed:" + detail
+
+	if tokens := missingToken.FindStringSubmatch(problem.Reason); tokens != nil {
+		found := cmp.Or(tokens[1], "the end")
+		expected := tokens[2]
+		problem.Reason = fmt.Sprintf("it cannot be parsed: there should be %s before %s", expected, found)
+	}
+
+	return problem
 }

@@ -16,11 +16,11 @@ type Request struct {
 	// Command is the command's type, such as "order.v1.PayOrder". It implies the aggregate.
 	Command string
 	Stream  event.StreamID
-	// Exists reports whether the stream has events. Attributes are those of its state, as the aggregate's registration
-	// returns them.
+	// Exists reports whether the stream has events. Attributes are the attributes of the stream's state, as returned by
+	// the aggregate's registration.
 	Exists     bool
 	Attributes map[string]any
-	// Owner is the user that the command makes the owner; empty for none.
+	// Owner is the user that the command assigns as the stream's owner. It is empty if the command assigns none.
 	Owner string
 	// Backdated reports whether the command sets its own time.
 	Backdated bool
@@ -28,27 +28,29 @@ type Request struct {
 
 // evaluation is a request with its entities, as Cedar evaluates it.
 type evaluation struct {
-	request cedar.Request
-	who     cedar.Entity
-	what    cedar.Entity
-	actions map[cedar.EntityUID]cedar.Entity
+	request   cedar.Request
+	principal cedar.Entity
+	resource  cedar.Entity
+	actions   map[cedar.EntityUID]cedar.Entity
 }
 
-// Get finds an entity. Roles are not found, and need not be: they have neither attributes nor parents.
-func (w *evaluation) Get(id cedar.EntityUID) (cedar.Entity, bool) {
+// Get implements cedar.EntityGetter. It does not find roles, which is harmless because roles have neither attributes
+// nor parents.
+func (e *evaluation) Get(id cedar.EntityUID) (cedar.Entity, bool) {
 	switch id {
-	case w.who.UID:
-		return w.who, true
-	case w.what.UID:
-		return w.what, true
+	case e.principal.UID:
+		return e.principal, true
+	case e.resource.UID:
+		return e.resource, true
 	}
 
-	e, ok := w.actions[id]
-	return e, ok
+	action, ok := e.actions[id]
+	return action, ok
 }
 
-// commandEvaluation returns the world of a command. It fails if the vocabulary does not have the command, or if the
-// attributes are not as declared, because the policies were checked for the declared ones.
+// commandEvaluation returns the evaluation of a command. It fails if the vocabulary does not contain the command. It
+// also fails if the attributes differ from their declaration, because the policies were validated against the
+// declaration.
 func (v *Vocabulary) commandEvaluation(r *Request, anonymous []string) (*evaluation, error) {
 	aggregate, ok := v.commands[r.Command]
 	if !ok {
@@ -80,13 +82,11 @@ func (v *Vocabulary) commandEvaluation(r *Request, anonymous []string) (*evaluat
 		context[attrOwner] = uid(typeUser, r.Owner)
 	}
 
-	return v.newEvaluation(r.Principal, anonymous, r.Command, cedar.Entity{
-		UID:        uid(res.typ, string(r.Stream)),
-		Attributes: cedar.NewRecord(attributes),
-	}, context), nil
+	stream := cedar.Entity{UID: uid(res.typ, string(r.Stream)), Attributes: cedar.NewRecord(attributes)}
+	return v.newEvaluation(r.Principal, anonymous, r.Command, stream, context), nil
 }
 
-// queryEvaluation returns the world of a query for the principal's own rows, or for those of others.
+// queryEvaluation returns the evaluation of a query for the rows that the principal owns, or for all other rows.
 func (v *Vocabulary) queryEvaluation(
 	p principal.Principal,
 	anonymous []string,
@@ -98,15 +98,16 @@ func (v *Vocabulary) queryEvaluation(
 		return nil, fmt.Errorf("%w: there is no query %q", event.ErrUnknownType, query)
 	}
 
-	return v.newEvaluation(p, anonymous, query, cedar.Entity{UID: uid(typeReadModel, model)},
-		cedar.RecordMap{attrOwn: cedar.Boolean(own)}), nil
+	readModel := cedar.Entity{UID: uid(typeReadModel, model)}
+	context := cedar.RecordMap{attrOwn: cedar.Boolean(own)}
+	return v.newEvaluation(p, anonymous, query, readModel, context), nil
 }
 
 func (v *Vocabulary) newEvaluation(
 	p principal.Principal,
 	anonymous []string,
 	action string,
-	what cedar.Entity,
+	resource cedar.Entity,
 	context cedar.RecordMap,
 ) *evaluation {
 	id := uid(typeAnonymous, "anonymous")
@@ -127,13 +128,16 @@ func (v *Vocabulary) newEvaluation(
 		request: cedar.Request{
 			Principal: id,
 			Action:    uid(typeAction, action),
-			Resource:  what.UID,
+			Resource:  resource.UID,
 			Context:   cedar.NewRecord(context),
 		},
-		who: cedar.Entity{UID: id, Parents: cedar.NewEntityUIDSet(parents...)}, what: what, actions: v.actions,
+		principal: cedar.Entity{UID: id, Parents: cedar.NewEntityUIDSet(parents...)},
+		resource:  resource,
+		actions:   v.actions,
 	}
 }
 
+// valueOf converts an attribute to a Cedar value, and reports whether the value has the Cedar type typ.
 func valueOf(typ string, value any) (cedar.Value, bool) {
 	switch x := value.(type) {
 	case string:

@@ -14,16 +14,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
-// DefaultDeny is the policy that a denial names if no policy permits the request. This is Cedar's own rule.
+// DefaultDeny is the policy ID that a denial reports if no policy permits the request. Denying by default is a rule of
+// Cedar itself.
 const DefaultDeny = "default-deny"
 
-// Set is a checked set of policies. It is immutable, and safe for concurrent use.
+// Set is a validated set of policies. It is immutable, and safe for concurrent use.
 type Set struct {
 	vocabulary *Vocabulary
 	policies   []namedPolicy
-	// possible has the permitting policies without their conditions, and for any resource.
+	// possible contains the permit policies, with their conditions and resource constraints removed.
 	possible []namedPolicy
-	// anonymous has the roles of principals who have not signed.
+	// anonymous contains the roles of anonymous principals.
 	anonymous []string
 	// permitsAnonymous is computed once, because every request without credentials needs it.
 	permitsAnonymous bool
@@ -34,8 +35,8 @@ type namedPolicy struct {
 	policy *cedar.Policy
 }
 
-// Possible decides whether there can be a stream and a state on which p may do a command. It is a cheap check before
-// publishing: if it allows a command, Command may still deny it.
+// Possible decides whether p could be permitted to send a command for any stream in any state. It is a cheap check
+// before the command is published. If Possible allows a command, Command may still deny it.
 func (s *Set) Possible(p principal.Principal, command string) Decision {
 	aggregate, ok := s.vocabulary.commands[command]
 	if !ok {
@@ -45,28 +46,30 @@ func (s *Set) Possible(p principal.Principal, command string) Decision {
 		}
 	}
 
-	w := s.vocabulary.newEvaluation(p, s.anonymous, command, cedar.Entity{
-		UID: uid(s.vocabulary.resources[aggregate].typ, ""),
-	}, nil)
-	return (&Set{policies: s.possible}).decide(w)
+	anyStream := cedar.Entity{UID: uid(s.vocabulary.resources[aggregate].typ, "")}
+	eval := s.vocabulary.newEvaluation(p, s.anonymous, command, anyStream, nil)
+	unconditional := &Set{policies: s.possible}
+	return unconditional.decide(eval)
 }
 
-// withoutConditions returns the policy with which Possible replaces p; nil if p forbids.
+// withoutConditions returns a copy of p without conditions and for any resource, which Possible uses instead of p. It
+// returns nil for a forbid policy.
 func withoutConditions(p *cedar.Policy) *cedar.Policy {
-	of := (*ast.Policy)(p.AST())
-	if of.Effect != ast.EffectPermit {
+	original := (*ast.Policy)(p.AST())
+	if original.Effect != ast.EffectPermit {
 		return nil
 	}
 
 	return cedar.NewPolicyFromAST((*publicast.Policy)(&ast.Policy{
-		Effect:    of.Effect,
-		Principal: of.Principal,
-		Action:    of.Action,
+		Effect:    original.Effect,
+		Principal: original.Principal,
+		Action:    original.Action,
 		Resource:  ast.ScopeTypeAll{},
 	}))
 }
 
-// All returns the policies in the order of their files, so that decisions always name the same one. Cedar calls it.
+// All implements cedar.PolicyIterator. It returns the policies in the order of their files, so that equal requests
+// always report the same policy.
 func (s *Set) All() iter.Seq2[cedar.PolicyID, *cedar.Policy] {
 	return func(yield func(cedar.PolicyID, *cedar.Policy) bool) {
 		for _, n := range s.policies {
@@ -80,89 +83,89 @@ func (s *Set) All() iter.Seq2[cedar.PolicyID, *cedar.Policy] {
 // Len returns the number of policies.
 func (s *Set) Len() int { return len(s.policies) }
 
-// Decision reports whether something is permitted, and why. The zero value denies.
+// Decision reports whether a request is permitted, and by which policy. The zero value denies.
 type Decision struct {
 	Allowed bool
-	// Policy is the first policy that permits or forbids it, or DefaultDeny if none permits it.
+	// Policy is the ID of the first policy that permits or forbids the request, or DefaultDeny if no policy applies.
 	Policy string
-	// Err is set if one or all of the policies could not be evaluated. The request is then denied. It wraps a category
-	// of event.
+	// Err is set if any policy could not be evaluated. The request is then denied. Err wraps one of the error
+	// categories of package event.
 	Err error
 }
 
-// Command decides about a command.
+// Command authorizes a command.
 func (s *Set) Command(r *Request) Decision {
-	w, err := s.vocabulary.commandEvaluation(r, s.anonymous)
+	eval, err := s.vocabulary.commandEvaluation(r, s.anonymous)
 	if err != nil {
 		return Decision{Policy: DefaultDeny, Err: err}
 	}
 
-	return s.decide(w)
+	return s.decide(eval)
 }
 
-func (s *Set) decide(w *evaluation) Decision {
-	decision, why := cedar.Authorize(s, w, w.request)
+func (s *Set) decide(eval *evaluation) Decision {
+	decision, diagnostic := cedar.Authorize(s, eval, eval.request)
 	switch {
-	case len(why.Errors) > 0:
-		// Cedar ignores such a policy. If it forbids, the request could then be permitted.
-		e := why.Errors[0]
+	case len(diagnostic.Errors) > 0:
+		// Cedar ignores a policy that fails. If that is a forbid policy, the request could be permitted by mistake.
+		failure := diagnostic.Errors[0]
 		return Decision{
-			Policy: string(e.PolicyID),
-			Err:    fmt.Errorf("%w: policy %s: %s", event.ErrInvalid, e.PolicyID, e.Message),
+			Policy: string(failure.PolicyID),
+			Err:    fmt.Errorf("%w: policy %s: %s", event.ErrInvalid, failure.PolicyID, failure.Message),
 		}
-	case len(why.Reasons) == 0:
+	case len(diagnostic.Reasons) == 0:
 		return Decision{Policy: DefaultDeny}
 	}
 
-	return Decision{Allowed: decision == cedar.Allow, Policy: string(why.Reasons[0].PolicyID)}
+	return Decision{Allowed: decision == cedar.Allow, Policy: string(diagnostic.Reasons[0].PolicyID)}
 }
 
 // Scope is the part of a read model's rows that a principal may see.
 type Scope string
 
-// The scopes. The zero value is none.
+// The possible scopes. The zero value is None.
 const (
 	None Scope = ""
-	// Own are the rows whose owner is the user.
+	// Own is the scope of the rows that the user owns.
 	Own Scope = "own"
 	All Scope = "all"
 )
 
 // Scope returns which rows of a query's read model p may see. The query is "<read model>.read" or "<read
-// model>.history". Own rows are those of the user p.ID; only users have any. The scope of an unknown query is None.
+// model>.history". The scope Own contains the rows whose owner is p.ID, and only users can own rows. The scope of an
+// unknown query is None.
 func (s *Set) Scope(p principal.Principal, query string) Scope {
-	may := func(own bool) bool {
-		w, err := s.vocabulary.queryEvaluation(p, s.anonymous, query, own)
-		return err == nil && s.decide(w).Allowed
+	maySee := func(own bool) bool {
+		eval, err := s.vocabulary.queryEvaluation(p, s.anonymous, query, own)
+		return err == nil && s.decide(eval).Allowed
 	}
-	switch {
-	case p.Kind != principal.User:
-		if may(false) {
-			return All
-		}
-	case may(true):
-		if may(false) {
-			return All
-		}
 
+	isUser := p.Kind == principal.User
+	if isUser && !maySee(true) {
+		return None
+	}
+	if maySee(false) {
+		return All
+	}
+	if isUser {
 		return Own
 	}
 
 	return None
 }
 
-// DeniedBy returns the ID of the policy that keeps p from rows of a query's read model, their own or those of others,
-// for the audit.
+// DeniedBy returns, for the audit log, the ID of the policy that denies p access to rows of a query's read model. It
+// considers the rows that p owns if own is true, and all other rows otherwise.
 func (s *Set) DeniedBy(p principal.Principal, query string, own bool) string {
-	w, err := s.vocabulary.queryEvaluation(p, s.anonymous, query, own)
+	eval, err := s.vocabulary.queryEvaluation(p, s.anonymous, query, own)
 	if err != nil {
 		return DefaultDeny
 	}
 
-	return s.decide(w).Policy
+	return s.decide(eval).Policy
 }
 
-// CheckRoles returns an error that wraps event.ErrConfig if one of the texts cannot be a role.
+// CheckRoles returns an error that wraps event.ErrConfig if a role name is not valid.
 func CheckRoles(roles []string) error {
 	for _, r := range roles {
 		if r == "" || len(r) > principal.MaxRole || strings.Trim(r, "abcdefghijklmnopqrstuvwxyz0123456789_-") != "" {
@@ -174,16 +177,17 @@ func CheckRoles(roles []string) error {
 	return nil
 }
 
-// WithAnonymous returns the set with these roles for principals who have not signed. Its errors wrap event.ErrConfig.
+// WithAnonymous returns a copy of the set in which anonymous principals have the given roles. Errors wrap
+// event.ErrConfig.
 func (s *Set) WithAnonymous(roles []string) (*Set, error) {
 	if err := CheckRoles(roles); err != nil {
 		return nil, fmt.Errorf("policies: anonymous roles: %w", err)
 	}
 
-	c := *s
-	c.anonymous = slices.Clone(roles)
-	c.permitsAnonymous = c.permitsAnything(principal.Principal{})
-	return &c, nil
+	clone := *s
+	clone.anonymous = slices.Clone(roles)
+	clone.permitsAnonymous = clone.permitsAnything(principal.Principal{})
+	return &clone, nil
 }
 
 // PermitsAnonymous reports whether the anonymous principal may send any query, or any command in some state.

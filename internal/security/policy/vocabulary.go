@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
-// Names that every vocabulary has.
+// Names that every vocabulary contains.
 const (
 	typeRole      = "Role"
 	typeUser      = "User"
@@ -29,7 +29,7 @@ const (
 	groupHistory  = "history"
 	groupRepair   = "repair"
 
-	// pipeline stands for what happens between commands and read models.
+	// pipeline is the resource for the status and repair of everything between commands and read models.
 	pipeline = "pipeline"
 
 	attrExists    = "exists"
@@ -38,31 +38,31 @@ const (
 	attrOwn       = "own"
 )
 
-// Vocabulary has everything that policies can refer to: principals, actions, resources and their attributes. It is
+// Vocabulary contains everything that policies can refer to: principals, actions, resources and their attributes. It is
 // immutable, and safe for concurrent use.
 type Vocabulary struct {
 	text      string
 	validator *validate.Validator
-	// actions has the entities of commands, queries and groups, by ID.
+	// actions contains the entities of commands, queries and groups, by ID.
 	actions map[cedar.EntityUID]cedar.Entity
-	// resources has the entity types of the aggregates, by the names of the aggregates.
+	// resources maps the name of an aggregate to its resource.
 	resources map[string]resource
-	// commands has the aggregate's name by command type, queries the read model's name by query type.
+	// commands maps a command type to the aggregate's name. queries maps a query type to the read model's name.
 	commands, queries map[string]string
 }
 
-// resource is an aggregate as policies see it.
+// resource describes an aggregate for policies.
 type resource struct {
 	typ cedar.EntityType
-	// attributes has the Cedar types of the registered attributes by name, without the owner.
+	// attributes maps the name of each registered attribute, except the owner, to its Cedar type.
 	attributes map[string]string
-	// owned reports whether streams have owners, byID that the owner has the stream's ID.
+	// owned reports whether streams have owners. ownedByID reports whether the owner's ID is the stream's ID.
 	owned, ownedByID bool
 }
 
-// NewVocabulary returns the vocabulary for the aggregates. It has one entity type per aggregate and one action per
-// command. For queries, it has the action "<plural>.read" for the present and "<plural>.history" for the past.
-// readModels are further read models, such as "daily_sales". Errors wrap event.ErrConfig.
+// NewVocabulary returns the vocabulary for the aggregates. It contains one entity type per aggregate and one action per
+// command. For queries, it contains the action "<plural>.read" for the current state and "<plural>.history" for past
+// states. readModels names additional read models, such as "daily_sales". Errors wrap event.ErrConfig.
 func NewVocabulary(types []*aggregates.Type, readModels ...string) (*Vocabulary, error) {
 	v := &Vocabulary{
 		actions:   map[cedar.EntityUID]cedar.Entity{},
@@ -70,14 +70,14 @@ func NewVocabulary(types []*aggregates.Type, readModels ...string) (*Vocabulary,
 		commands:  map[string]string{},
 		queries:   map[string]string{},
 	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "// Principals.\nentity %s;\nentity %s, %s, %s in [%[1]s];\n\n",
+	var text strings.Builder
+	fmt.Fprintf(&text, "// Principals.\nentity %s;\nentity %s, %s, %s in [%[1]s];\n\n",
 		typeRole, typeUser, typeService, typeAnonymous)
-	fmt.Fprintf(&b, "// What queries read.\nentity %s;\n\n", typeReadModel)
-	v.declareGroup(&b, groupCommands)
-	v.declareGroup(&b, groupQueries)
-	v.declareGroup(&b, groupRead, groupQueries)
-	v.declareGroup(&b, groupHistory, groupQueries)
+	fmt.Fprintf(&text, "// What queries read.\nentity %s;\n\n", typeReadModel)
+	v.declareGroup(&text, groupCommands)
+	v.declareGroup(&text, groupQueries)
+	v.declareGroup(&text, groupRead, groupQueries)
+	v.declareGroup(&text, groupHistory, groupQueries)
 	for _, t := range types {
 		r, err := resourceOf(t)
 		if err != nil {
@@ -85,25 +85,26 @@ func NewVocabulary(types []*aggregates.Type, readModels ...string) (*Vocabulary,
 		}
 
 		v.resources[t.Name] = r
-		v.declareAggregate(&b, t, r)
+		v.declareAggregate(&text, t, r)
 	}
 
 	for _, name := range readModels {
-		fmt.Fprintln(&b)
-		v.declareQuery(&b, name, groupRead)
+		fmt.Fprintln(&text)
+		v.declareQuery(&text, name, groupRead)
 	}
 
-	fmt.Fprint(&b, "\n// What happens between commands and read models. Repairing is retrying and rebuilding.\n")
-	v.declareGroup(&b, groupRepair)
-	v.declareQuery(&b, pipeline, groupRead)
-	v.declareQuery(&b, pipeline, groupRepair)
-	v.text = b.String()
-	var s schema.Schema
-	if err := s.UnmarshalCedar([]byte(v.text)); err != nil {
+	fmt.Fprint(&text, "\n// What happens between commands and read models. Repairing is retrying and rebuilding.\n")
+	v.declareGroup(&text, groupRepair)
+	v.declareQuery(&text, pipeline, groupRead)
+	v.declareQuery(&text, pipeline, groupRepair)
+	v.text = text.String()
+
+	var parsed schema.Schema
+	if err := parsed.UnmarshalCedar([]byte(v.text)); err != nil {
 		return nil, fmt.Errorf("%w: policies: the schema of the aggregates: %w", event.ErrConfig, err)
 	}
 
-	resolved, err := s.Resolve()
+	resolved, err := parsed.Resolve()
 	if err != nil {
 		return nil, fmt.Errorf("%w: policies: the schema of the aggregates: %w", event.ErrConfig, err)
 	}
@@ -121,31 +122,32 @@ func (v *Vocabulary) Queries() []string { return slices.Sorted(maps.Keys(v.queri
 // Commands returns the command types, sorted.
 func (v *Vocabulary) Commands() []string { return slices.Sorted(maps.Keys(v.commands)) }
 
-func (v *Vocabulary) declareAggregate(b *strings.Builder, t *aggregates.Type, r resource) {
-	fmt.Fprintf(b, "\n// The aggregate %s.\nentity %s = {\n  %s: Bool,\n", t.Name, r.typ, attrExists)
-	if r.owned {
+func (v *Vocabulary) declareAggregate(b *strings.Builder, aggregate *aggregates.Type, res resource) {
+	fmt.Fprintf(b, "\n// The aggregate %s.\nentity %s = {\n  %s: Bool,\n", aggregate.Name, res.typ, attrExists)
+	if res.owned {
 		fmt.Fprintf(b, "  %s?: %s,\n", attrOwner, typeUser)
 	}
 
-	for _, name := range slices.Sorted(maps.Keys(r.attributes)) {
-		fmt.Fprintf(b, "  %q: %s,\n", name, r.attributes[name])
+	for _, name := range slices.Sorted(maps.Keys(res.attributes)) {
+		fmt.Fprintf(b, "  %q: %s,\n", name, res.attributes[name])
 	}
 
 	b.WriteString("};\n")
-	all := t.Name + "." + groupCommands
-	v.declareGroup(b, all, groupCommands)
-	for _, c := range t.Commands {
-		v.commands[c.Type] = t.Name
-		v.declareAction(b, c.Type, all)
+	allCommands := aggregate.Name + "." + groupCommands
+	v.declareGroup(b, allCommands, groupCommands)
+	for _, c := range aggregate.Commands {
+		v.commands[c.Type] = aggregate.Name
+		v.declareAction(b, c.Type, allCommands)
 		fmt.Fprintf(b, " appliesTo {\n  principal: [%s, %s, %s], resource: [%s], context: {%s?: %s, %s: Bool}\n};\n",
-			typeUser, typeService, typeAnonymous, r.typ, attrOwner, typeUser, attrBackdated)
+			typeUser, typeService, typeAnonymous, res.typ, attrOwner, typeUser, attrBackdated)
 	}
 
-	v.declareQuery(b, t.Plural, groupRead)
-	v.declareQuery(b, t.Plural, groupHistory)
+	v.declareQuery(b, aggregate.Plural, groupRead)
+	v.declareQuery(b, aggregate.Plural, groupHistory)
 }
 
-// declareQuery declares the action of reading a read model. Its context tells whether the rows are the principal's own.
+// declareQuery declares the action of reading a read model. The action's context reports whether the principal owns the
+// rows.
 func (v *Vocabulary) declareQuery(b *strings.Builder, model, group string) {
 	id := model + "." + group
 	v.queries[id] = model
@@ -154,15 +156,15 @@ func (v *Vocabulary) declareQuery(b *strings.Builder, model, group string) {
 		typeUser, typeService, typeAnonymous, typeReadModel, attrOwn)
 }
 
-func (v *Vocabulary) declareGroup(b *strings.Builder, id string, in ...string) {
-	v.declareAction(b, id, in...)
+func (v *Vocabulary) declareGroup(b *strings.Builder, id string, groups ...string) {
+	v.declareAction(b, id, groups...)
 	b.WriteString(";\n")
 }
 
-func (v *Vocabulary) declareAction(b *strings.Builder, id string, in ...string) {
-	parents := make([]cedar.EntityUID, len(in))
-	quoted := make([]string, len(in))
-	for i, p := range in {
+func (v *Vocabulary) declareAction(b *strings.Builder, id string, groups ...string) {
+	parents := make([]cedar.EntityUID, len(groups))
+	quoted := make([]string, len(groups))
+	for i, p := range groups {
 		parents[i] = uid(typeAction, p)
 		quoted[i] = fmt.Sprintf("%q", p)
 	}
@@ -170,15 +172,20 @@ func (v *Vocabulary) declareAction(b *strings.Builder, id string, in ...string) 
 	// Cedar looks up an action's ancestors one by one, so groups are entities, too.
 	v.actions[uid(typeAction, id)] = cedar.Entity{UID: uid(typeAction, id), Parents: cedar.NewEntityUIDSet(parents...)}
 	fmt.Fprintf(b, "action %q", id)
-	if len(in) > 0 {
+	if len(groups) > 0 {
 		fmt.Fprintf(b, " in [%s]", strings.Join(quoted, ", "))
 	}
 }
 
 // resourceOf derives an aggregate's attributes and their types from its initial state.
-func resourceOf(t *aggregates.Type) (resource, error) {
-	r := resource{typ: entityType(t.Name), attributes: map[string]string{}, owned: t.OwnedByID, ownedByID: t.OwnedByID}
-	for name, value := range t.Attributes(t.Initial()) {
+func resourceOf(aggregate *aggregates.Type) (resource, error) {
+	res := resource{
+		typ:        entityType(aggregate.Name),
+		attributes: map[string]string{},
+		owned:      aggregate.OwnedByID,
+		ownedByID:  aggregate.OwnedByID,
+	}
+	for name, value := range aggregate.Attributes(aggregate.Initial()) {
 		typ := ""
 		switch value.(type) {
 		case string:
@@ -191,18 +198,18 @@ func resourceOf(t *aggregates.Type) (resource, error) {
 
 		switch {
 		case name == attrOwner && typ == "String":
-			r.owned = true
+			res.owned = true
 			continue
 		case name == attrOwner, name == attrExists, typ == "":
-			return r, fmt.Errorf("%w: policies: the attribute %q of the aggregate %s is a %T; attributes must be a "+
+			return res, fmt.Errorf("%w: policies: the attribute %q of the aggregate %s is a %T; attributes must be a "+
 				"string, bool or int64, the owner a string, and none may be called %s",
-				event.ErrConfig, name, t.Name, value, attrExists)
+				event.ErrConfig, name, aggregate.Name, value, attrExists)
 		}
 
-		r.attributes[name] = typ
+		res.attributes[name] = typ
 	}
 
-	return r, nil
+	return res, nil
 }
 
 // entityType turns "email-claim" into "email_claim". Only the types of principals are capitalized, so the principal

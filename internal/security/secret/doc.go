@@ -1,2 +1,2 @@
-// Package secret keeps secrets out of logs, messages and JSON, and manages the keys in a configuration.
+// Package secret keeps secrets out of logs, messages and JSON, and parses and uses the keys that are configured.
 package secret

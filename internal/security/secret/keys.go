@@ -10,14 +10,14 @@ import (
 	"strings"
 )
 
-// MinKey is the minimum length of a key, MaxKeyID the maximum length of its ID, both in bytes.
+// MinKey is the minimum length of a key, and MaxKeyID is the maximum length of a key's ID. Both are in bytes.
 const (
 	MinKey   = 32
 	MaxKeyID = 16
 )
 
-// Keys are named keys for one purpose. The first one encrypts or signs, all of them decrypt or verify, so keys can be
-// rotated without downtime. Keys are immutable and safe for concurrent use. The zero value has no keys.
+// Keys is a list of named keys for one purpose. The first key encrypts or signs, and all keys decrypt or verify, so
+// keys can be rotated without downtime. Keys is immutable and safe for concurrent use. The zero value contains no keys.
 type Keys struct {
 	ids  []string
 	keys map[string]Bytes
@@ -26,9 +26,9 @@ type Keys struct {
 // ParseKeys parses "<id>:<key>, <id>:<key>, …", the current key first. An ID has 1 to 16 characters of [a-z0-9-]. A key
 // has at least 32 bytes in base64, in the standard or the URL alphabet, padded or not. The error names the invalid key
 // by its ID or number and never shows it.
-func ParseKeys(s string) (Keys, error) {
-	k := Keys{keys: map[string]Bytes{}}
-	for i, part := range strings.Split(s, ",") {
+func ParseKeys(list string) (Keys, error) {
+	parsed := Keys{keys: map[string]Bytes{}}
+	for i, part := range strings.Split(list, ",") {
 		id, text, ok := strings.Cut(strings.TrimSpace(part), ":")
 		switch {
 		case !ok:
@@ -43,15 +43,15 @@ func ParseKeys(s string) (Keys, error) {
 			return Keys{}, fmt.Errorf("key %s: %w", id, err)
 		}
 
-		if _, twice := k.keys[id]; twice {
+		if _, duplicate := parsed.keys[id]; duplicate {
 			return Keys{}, fmt.Errorf("the key %s is listed twice", id)
 		}
 
-		k.ids = append(k.ids, id)
-		k.keys[id] = Of(key)
+		parsed.ids = append(parsed.ids, id)
+		parsed.keys[id] = Of(key)
 	}
 
-	return k, nil
+	return parsed, nil
 }
 
 func decodeKey(text string) ([]byte, error) {
@@ -59,7 +59,7 @@ func decodeKey(text string) ([]byte, error) {
 	key, err := base64.RawStdEncoding.DecodeString(plain)
 	switch {
 	case err != nil: // not wrapped, because it quotes the key
-		return nil, errors.New("it is not base64; make one with: openssl rand -base64 32")
+		return nil, errors.New("it is not base64; create a key with: openssl rand -base64 32")
 	case len(key) < MinKey:
 		return nil, fmt.Errorf("it has %d bytes; it needs at least %d (openssl rand -base64 32)", len(key), MinKey)
 	}
@@ -102,8 +102,8 @@ func (k Keys) Empty() bool { return len(k.ids) == 0 }
 // String lists the IDs of the keys.
 func (k Keys) String() string { return "keys " + strings.Join(k.ids, ", ") }
 
-// Derive derives keys for another purpose, with the same IDs. The keys of one purpose reveal nothing about those of
-// another.
+// Derive derives keys for another purpose, with the same IDs. The keys for one purpose reveal nothing about the keys
+// for another purpose.
 func (k Keys) Derive(purpose string) Keys {
 	out := Keys{ids: k.ids, keys: make(map[string]Bytes, len(k.keys))}
 	for id, key := range k.keys {
@@ -117,7 +117,7 @@ func (k Keys) Derive(purpose string) Keys {
 func DeriveKey(key []byte, purpose string) []byte {
 	out, err := hkdf.Key(sha256.New, key, nil, "cqrsflow "+purpose, sha256.Size)
 	if err != nil {
-		panic(err) // it fails only for longer keys
+		panic(err) // hkdf.Key fails only if a much longer key is requested
 	}
 
 	return out

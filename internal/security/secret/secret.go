@@ -9,9 +9,10 @@ import (
 // Masked replaces a secret wherever it is shown.
 const Masked = "[secret]"
 
-// Value holds a secret. Printing, logging or encoding it gives Masked, for every verb and however deeply it is nested
-// in other values. The secret is inside a function, which no encoder looks into. (For some verbs, package fmt follows a
-// pointer in an unexported field.) The zero Value holds the zero value of T. It is as safe for concurrent use as T.
+// Value holds a secret. Printing, logging or encoding a Value gives Masked, for every verb and at any depth of nesting.
+// The secret is stored in a closure, which no encoder can inspect. A pointer would not be enough, because package fmt
+// follows a pointer in an unexported field for some verbs. The zero Value holds the zero value of T. A Value is as safe
+// for concurrent use as T.
 type Value[T any] struct{ reveal func() T }
 
 // Text and Bytes are the most common secrets.

@@ -17,7 +17,8 @@ var (
 )
 
 // RedactURL returns a URL or an address without its user, password, query and fragment. It does not parse the URL,
-// because a password with unescaped characters makes parsers fail or find the wrong parts. In doubt it hides more.
+// because a password with unescaped characters makes parsers fail or find the wrong parts. If in doubt, it hides too
+// much.
 func RedactURL(url string) string {
 	scheme := urlScheme.FindString(url)
 	rest := url[len(scheme):]
@@ -40,7 +41,8 @@ func RedactURL(url string) string {
 // RedactURLs applies RedactURL to each URL in a text, such as the message of another library's error.
 func RedactURLs(text string) string { return urlInText.ReplaceAllStringFunc(text, RedactURL) }
 
-// RedactError returns an error whose message has passed RedactURLs. It wraps err, and is nil if err is nil.
+// RedactError returns an error that wraps err and whose message is redacted with RedactURLs. It returns nil if err is
+// nil.
 func RedactError(err error) error {
 	if err == nil {
 		return nil

@@ -11,10 +11,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// Caller verifies a token like Verify, for an auth.Verifier: its errors wrap auth.ErrUnauthenticated or
-// event.ErrUnavailable.
+// Caller verifies a token like Verify, but in the form that an auth.Verifier needs. Its errors wrap
+// auth.ErrUnauthenticated or event.ErrUnavailable.
 func (v *Verifier) Caller(ctx context.Context, token secret.Text) (auth.Caller, error) {
-	c, err := v.Verify(ctx, token)
+	claims, err := v.Verify(ctx, token)
 	switch {
 	case errors.Is(err, ErrRejected):
 		return auth.Caller{}, auth.Reject("%w", err)
@@ -25,11 +25,11 @@ func (v *Verifier) Caller(ctx context.Context, token secret.Text) (auth.Caller, 
 	return auth.Caller{
 		Principal: principal.Principal{
 			Kind:    principal.User,
-			ID:      c.Subject,
-			Session: c.Session,
-			Roles:   c.Roles,
-			Tenant:  c.Tenant,
+			ID:      claims.Subject,
+			Session: claims.Session,
+			Roles:   claims.Roles,
+			Tenant:  claims.Tenant,
 		},
-		Factors: c.Methods,
+		Factors: claims.Methods,
 	}, nil
 }

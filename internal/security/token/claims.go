@@ -11,12 +11,13 @@ import (
 const (
 	// Lifetime is the default lifetime of an access token.
 	Lifetime = 5 * time.Minute
-	// MaxLifetime is the maximum lifetime of those that an Issuer creates.
+	// MaxLifetime is the maximum lifetime of an access token that an Issuer creates.
 	MaxLifetime = time.Hour
 	// leeway is the tolerated difference between clocks.
 	leeway = 5 * time.Second
 
-	// mediaType is the header typ of access tokens (RFC 9068, 2.1). It prevents other JWTs from being accepted as one.
+	// mediaType is the typ header of access tokens (RFC 9068, 2.1). It prevents other JWTs from being accepted as
+	// access tokens.
 	mediaType = "at+jwt"
 
 	claimSession = "sid"
@@ -28,15 +29,16 @@ const (
 type Claims struct {
 	// ID identifies the token (jti). It is never reused. Tokens of other issuers may have none.
 	ID string
-	// Subject is the user's ID. For tokens of a Provider, it is derived from their issuer and subject; an e-mail
+	// Subject is the user's ID. For a token of a Provider, it is derived from the token's issuer and subject. An e-mail
 	// address never identifies a user.
 	Subject string
 	Issuer  string
-	// Session is the ID of the session (sid). Revoking it revokes the token. Tokens of a Provider have none.
+	// Session is the ID of the session (sid). Revoking the session revokes the token. It is empty for tokens of a
+	// Provider.
 	Session string
-	// Roles at the time of issue, sorted.
+	// Roles are the user's roles when the token was issued, sorted.
 	Roles []string
-	// Tenant is that of a Provider with a TenantClaim.
+	// Tenant is the user's tenant. It is set only for tokens of a Provider that has a TenantClaim.
 	Tenant string
 	// Methods are how the user logged in (amr): "password", "totp", "recovery_code". No decision depends on them.
 	Methods []string

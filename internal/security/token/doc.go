@@ -1,4 +1,4 @@
-// Package token creates and verifies users' tokens. Access tokens are short-lived JWTs, signed with Ed25519, that
-// anybody with the public keys can verify (RFC 9068, RFC 8725). Refresh tokens are opaque, and only their hashes are
-// stored. The verifier also accepts the access tokens of other issuers, the providers of OpenID Connect.
+// Package token creates and verifies users' tokens. Access tokens are short-lived JWTs that are signed with Ed25519 and
+// can be verified with the public keys (RFC 9068, RFC 8725). Refresh tokens are opaque, and only their hashes are
+// stored. The verifier also accepts access tokens from OpenID Connect providers.
 package token

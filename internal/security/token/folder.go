@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -27,10 +26,10 @@ import (
 //	2026-05.pem       verifies; the key with the greatest name signs
 //	2026-08.next.pem  verifies, and is in the JWKS document, but does not sign yet
 //
-// A private key is in PKCS#8 ("PRIVATE KEY"), as written by openssl genpkey -algorithm ed25519. A "PUBLIC KEY" only
-// verifies. To replace a key, add the new one as .next.pem. When all verifiers have fetched it, rename it to .pem. When
-// the old key's tokens have expired, remove the old key. Hidden files and files with other names are ignored. It is
-// safe for concurrent use.
+// A private key is in PKCS#8 format ("PRIVATE KEY"), as written by openssl genpkey -algorithm ed25519. A "PUBLIC KEY"
+// only verifies. To replace a key, add the new key as .next.pem. When all verifiers have fetched it, rename it to .pem.
+// When the old key's tokens have expired, remove the old key. Hidden files and files with other names are ignored. A
+// Folder is safe for concurrent use.
 type Folder struct {
 	dir     string
 	log     *slog.Logger
@@ -68,17 +67,15 @@ func (f *Folder) Reload() error {
 		return fmt.Errorf("signing keys: %w", err)
 	}
 
-	if old := f.current.Swap(set); old == nil || old.signer != set.signer ||
-		!maps.EqualFunc(old.public, set.public, func(a, b ed25519.PublicKey) bool {
-			return a.Equal(b)
-		}) {
+	previous := f.current.Swap(set)
+	if previous == nil || !previous.equal(set) {
 		f.log.Info("signing keys", "folder", f.dir, "signs", set.signer, "verify", set.IDs())
 	}
 
 	return nil
 }
 
-// Run reloads every ten seconds until ctx ends. It logs an error once, until it changes.
+// Run reloads the keys every ten seconds until ctx ends. An error that repeats is logged only once.
 func (f *Folder) Run(ctx context.Context) error {
 	tick := time.NewTicker(reloadInterval)
 	defer tick.Stop()
@@ -87,7 +84,7 @@ func (f *Folder) Run(ctx context.Context) error {
 }
 
 func (f *Folder) run(ctx context.Context, tick <-chan time.Time) {
-	said := ""
+	lastError := ""
 	for {
 		select {
 		case <-ctx.Done():
@@ -96,14 +93,16 @@ func (f *Folder) run(ctx context.Context, tick <-chan time.Time) {
 		}
 
 		err := f.Reload()
-		if err != nil && err.Error() != said {
+		if err == nil {
+			lastError = ""
+			continue
+		}
+
+		if err.Error() != lastError {
 			f.log.Error("cannot reload the signing keys; the previous ones remain in use", "error", err)
 		}
 
-		said = ""
-		if err != nil {
-			said = err.Error()
-		}
+		lastError = err.Error()
 	}
 }
 
@@ -114,31 +113,33 @@ func readFolder(dir string) (*KeySet, error) {
 	}
 
 	set := &KeySet{public: map[string]ed25519.PublicKey{}}
-	for _, e := range entries {
-		name, ok := strings.CutSuffix(e.Name(), keySuffix)
+	for _, entry := range entries {
+		name, ok := strings.CutSuffix(entry.Name(), keySuffix)
 		if !ok || strings.HasPrefix(name, ".") {
 			continue
 		}
 
-		id, waits := strings.CutSuffix(name, nextSuffix)
-		private, public, err := readKey(filepath.Join(dir, e.Name()))
+		id, isNext := strings.CutSuffix(name, nextSuffix)
+		path := filepath.Join(dir, entry.Name())
+		private, public, err := readKey(path)
 		if err != nil {
 			return nil, err
 		}
 
 		if id == "" || event.CheckStreamID(id) != nil {
 			return nil, fmt.Errorf("%w: %s: the name before .pem is the key's ID; it must be 1 to %d of the "+
-				"characters A-Z a-z 0-9 . _ : -", event.ErrConfig, filepath.Join(dir, e.Name()), event.MaxStreamID)
+				"characters A-Z a-z 0-9 . _ : -", event.ErrConfig, path, event.MaxStreamID)
 		}
 
-		if _, twice := set.public[id]; twice {
+		if _, duplicate := set.public[id]; duplicate {
 			return nil, fmt.Errorf("%w: %s: both %s.pem and %s.next.pem exist; remove one",
 				event.ErrConfig, dir, id, id)
 		}
 
 		set.public[id] = public
-		if private != nil && !waits && id > set.signer {
-			set.signer, set.private = id, secret.Of(private)
+		if private != nil && !isNext && id > set.signer {
+			set.signer = id
+			set.private = secret.Of(private)
 		}
 	}
 
@@ -153,32 +154,32 @@ func readFolder(dir string) (*KeySet, error) {
 
 // readKey reads a PEM file. private is nil if it contains only a public key.
 func readKey(path string) (private ed25519.PrivateKey, public ed25519.PublicKey, err error) {
-	bad := func(format string, args ...any) (ed25519.PrivateKey, ed25519.PublicKey, error) {
+	fail := func(format string, args ...any) (ed25519.PrivateKey, ed25519.PublicKey, error) {
 		return nil, nil, fmt.Errorf("%w: %s: %w", event.ErrConfig, path, fmt.Errorf(format, args...))
 	}
 	info, err := os.Stat(path)
 	if err != nil {
-		return bad("%w", err)
+		return fail("%w", err)
 	}
 
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return bad("%w", err)
+		return fail("%w", err)
 	}
 
 	block, rest := pem.Decode(text)
 	switch {
 	case block == nil:
-		return bad("it is not PEM")
+		return fail("it is not PEM")
 	case len(bytes.TrimSpace(rest)) > 0:
-		return bad("it contains more than one key; each needs a file of its own")
+		return fail("it contains more than one key; put each key in a separate file")
 	}
 
 	var key any
 	switch block.Type {
 	case "PRIVATE KEY":
 		if info.Mode().Perm()&0o007 != 0 {
-			return bad("everybody can read it (mode %04o); chmod it to 0600, or 0440 for a mounted secret",
+			return fail("everybody can read it (mode %04o); chmod it to 0600, or 0440 for a mounted secret",
 				info.Mode().Perm())
 		}
 
@@ -186,11 +187,11 @@ func readKey(path string) (private ed25519.PrivateKey, public ed25519.PublicKey,
 	case "PUBLIC KEY":
 		key, err = x509.ParsePKIXPublicKey(block.Bytes)
 	default:
-		return bad("it is a %q; it must be a PRIVATE KEY (PKCS#8) or a PUBLIC KEY", block.Type)
+		return fail("it is a %q; it must be a PRIVATE KEY (PKCS#8) or a PUBLIC KEY", block.Type)
 	}
 
 	if err != nil {
-		return bad("it cannot be read as a key") // an error of x509 could quote the key
+		return fail("it cannot be read as a key") // an error of x509 could quote the key
 	}
 
 	switch k := key.(type) {
@@ -200,17 +201,18 @@ func readKey(path string) (private ed25519.PrivateKey, public ed25519.PublicKey,
 		return nil, k, nil
 	}
 
-	return bad("it is not an Ed25519 key; create one with: openssl genpkey -algorithm ed25519")
+	return fail("it is not an Ed25519 key; create one with: openssl genpkey -algorithm ed25519")
 }
 
-// EnsureKey creates the folder (mode 0700) and, if it contains no key file, a key with that ID (0600).
+// EnsureKey creates the folder with mode 0700. If the folder contains no key file, EnsureKey also creates a key with
+// the given ID and mode 0600.
 func EnsureKey(dir, id string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("folder of signing keys: %w", err)
 	}
 
-	have, err := filepath.Glob(filepath.Join(dir, "*"+keySuffix))
-	if err != nil || len(have) > 0 {
+	existing, err := filepath.Glob(filepath.Join(dir, "*"+keySuffix))
+	if err != nil || len(existing) > 0 {
 		return err
 	}
 
@@ -229,6 +231,7 @@ func EnsureKey(dir, id string) error {
 		return fmt.Errorf("create a signing key: %w", err)
 	}
 	defer func() { _ = os.Remove(tmp.Name()) }()
+
 	err = pem.Encode(tmp, &pem.Block{Type: "PRIVATE KEY", Bytes: der})
 	if err = errors.Join(err, tmp.Sync(), tmp.Close()); err != nil {
 		return fmt.Errorf("write a signing key: %w", err)

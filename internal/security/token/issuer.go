@@ -19,7 +19,7 @@ import (
 type IssuerConfig struct {
 	// Issuer and Audience are the claims iss and aud, such as "https://shop.example". Both are required.
 	Issuer, Audience string
-	// Lifetime is that of a token, in whole seconds (default 5 minutes, at most an hour).
+	// Lifetime is how long a token is valid, in whole seconds. The default is 5 minutes, and the maximum is an hour.
 	Lifetime time.Duration
 	// Keys returns the current keys, like (*Folder).Keys. Required.
 	Keys func() *KeySet
@@ -28,7 +28,7 @@ type IssuerConfig struct {
 // Issuer creates access tokens. It is safe for concurrent use.
 type Issuer struct{ cfg IssuerConfig }
 
-// NewIssuer checks the configuration. Errors wrap event.ErrConfig.
+// NewIssuer validates the configuration and returns an Issuer. Errors wrap event.ErrConfig.
 func NewIssuer(cfg IssuerConfig) (*Issuer, error) {
 	if cfg.Lifetime == 0 {
 		cfg.Lifetime = Lifetime
@@ -47,13 +47,13 @@ func NewIssuer(cfg IssuerConfig) (*Issuer, error) {
 	return &Issuer{cfg}, nil
 }
 
-// Issue signs a token for a user in a session that was authenticated with these methods. It is valid from now on. Issue
-// also returns the token's claims. Errors wrap event.ErrInvalid.
+// Issue signs a token for a user and a session. methods lists how the user logged in. The token is valid from now.
+// Issue also returns the token's claims. Errors wrap event.ErrInvalid.
 func (i *Issuer) Issue(subject, session string, roles, methods []string, now time.Time) (secret.Text, Claims, error) {
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // never fails
 	now = now.UTC().Truncate(time.Second)
-	c := Claims{
+	claims := Claims{
 		ID:       base64.RawURLEncoding.EncodeToString(id[:]),
 		Subject:  subject,
 		Issuer:   i.cfg.Issuer,
@@ -63,45 +63,46 @@ func (i *Issuer) Issue(subject, session string, roles, methods []string, now tim
 		IssuedAt: now,
 		Expires:  now.Add(i.cfg.Lifetime).Truncate(time.Second),
 	}
-	if err := c.check(); err != nil {
+	if err := claims.check(); err != nil {
 		return secret.Text{}, Claims{}, fmt.Errorf("issue an access token: %w", err)
 	}
 
-	signed, err := i.sign(&c)
+	signed, err := i.sign(&claims)
 	if err != nil {
 		return secret.Text{}, Claims{}, fmt.Errorf("issue an access token: %w", err)
 	}
 
-	return secret.Of(string(signed)), c, nil
+	return secret.Of(string(signed)), claims, nil
 }
 
-func (i *Issuer) sign(c *Claims) ([]byte, error) {
-	rolesClaim := c.Roles
+func (i *Issuer) sign(claims *Claims) ([]byte, error) {
+	rolesClaim := claims.Roles
 	if rolesClaim == nil {
 		rolesClaim = []string{}
 	}
 
-	b := jwt.NewBuilder().Issuer(c.Issuer).Audience([]string{i.cfg.Audience}).Subject(c.Subject).JwtID(c.ID).
-		IssuedAt(c.IssuedAt).NotBefore(c.IssuedAt).Expiration(c.Expires).
-		Claim(claimSession, c.Session).Claim(claimRoles, rolesClaim)
-	if len(c.Methods) > 0 {
-		b = b.Claim(claimMethods, c.Methods)
+	builder := jwt.NewBuilder().Issuer(claims.Issuer).Audience([]string{i.cfg.Audience}).Subject(claims.Subject).
+		JwtID(claims.ID).
+		IssuedAt(claims.IssuedAt).NotBefore(claims.IssuedAt).Expiration(claims.Expires).
+		Claim(claimSession, claims.Session).Claim(claimRoles, rolesClaim)
+	if len(claims.Methods) > 0 {
+		builder = builder.Claim(claimMethods, claims.Methods)
 	}
 
-	t, err := b.Build()
+	token, err := builder.Build()
 	if err != nil {
 		return nil, err
 	}
 
 	keys := i.cfg.Keys()
-	h := jws.NewHeaders()
-	if err := h.Set(jws.TypeKey, mediaType); err != nil {
+	headers := jws.NewHeaders()
+	if err := headers.Set(jws.TypeKey, mediaType); err != nil {
 		return nil, err
 	}
 
-	if err := h.Set(jws.KeyIDKey, keys.signer); err != nil {
+	if err := headers.Set(jws.KeyIDKey, keys.signer); err != nil {
 		return nil, err
 	}
 
-	return jwt.Sign(t, jwt.WithKey(jwa.EdDSA(), keys.private.Reveal(), jws.WithProtectedHeaders(h)))
+	return jwt.Sign(token, jwt.WithKey(jwa.EdDSA(), keys.private.Reveal(), jws.WithProtectedHeaders(headers)))
 }

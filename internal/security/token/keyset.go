@@ -18,12 +18,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// KeySet is the set of keys at one moment: one that signs, and all that verify, by ID. It is immutable and safe for
-// concurrent use.
+// KeySet contains the one key that signs and all keys that verify, by ID. It is immutable and safe for concurrent use.
 type KeySet struct {
 	signer  string
 	private secret.Value[ed25519.PrivateKey]
 	public  map[string]ed25519.PublicKey
+}
+
+// equal reports whether two sets have the same signing key ID and the same public keys.
+func (s *KeySet) equal(other *KeySet) bool {
+	sameKey := func(a, b ed25519.PublicKey) bool { return a.Equal(b) }
+	return s.signer == other.signer && maps.EqualFunc(s.public, other.public, sameKey)
 }
 
 // IDs returns the IDs of all keys, sorted.
@@ -58,10 +63,10 @@ func (s *KeySet) JWKS() ([]byte, error) {
 	return json.Marshal(set)
 }
 
-// parseJWKS returns the keys of a JWKS document that can have signed a token, by ID. It ignores keys without an ID, for
-// other uses and of unknown kinds, and refuses a document with a private key. Its error wraps event.ErrMalformed.
+// parseJWKS returns the signature keys of a JWKS document, by ID. It ignores keys that have no ID, another use or an
+// unknown type. It rejects a document that contains a private key. Its error wraps event.ErrMalformed.
 func parseJWKS(doc []byte) (map[string]crypto.PublicKey, error) {
-	set, err := jwk.Parse(doc, jwk.WithIgnoreParseError(true)) // it is only about single keys
+	set, err := jwk.Parse(doc, jwk.WithIgnoreParseError(true)) // skips only individual keys that cannot be parsed
 	if err != nil {
 		return nil, fmt.Errorf("%w: the JWKS document: %w", event.ErrMalformed, err)
 	}
@@ -70,7 +75,9 @@ func parseJWKS(doc []byte) (map[string]crypto.PublicKey, error) {
 	for i := range set.Len() {
 		key, _ := set.Key(i)
 		id, _ := key.KeyID()
-		if use, ok := key.KeyUsage(); id == "" || ok && use != jwk.ForSignature.String() {
+		use, hasUse := key.KeyUsage()
+		hasOtherUse := hasUse && use != jwk.ForSignature.String()
+		if id == "" || hasOtherUse {
 			continue
 		}
 
@@ -96,8 +103,8 @@ func parseJWKS(doc []byte) (map[string]crypto.PublicKey, error) {
 // minRSA is the minimum length of an RSA key, in bits (RFC 7518, 3.3).
 const minRSA = 2048
 
-// algorithms returns the values of the header alg that a key may have signed. So a token cannot choose how its key is
-// used (RFC 8725, 3.1).
+// algorithms returns the values of the alg header that are valid for a key. This prevents a token from choosing how its
+// key is used (RFC 8725, 3.1).
 func algorithms(key crypto.PublicKey) []string {
 	switch k := key.(type) {
 	case ed25519.PublicKey:

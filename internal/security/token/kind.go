@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// rejectionReason returns why a token of the provider is not a bearer access token, or "" if it is one.
+// rejectionReason returns why a token of the provider is not a bearer access token, or "" if it is an access token.
 //
-// Few providers declare the type of a token. Without that, a token needs a claim that ID tokens lack. The claim azp
-// does not count, because ID tokens with several audiences have it, too (OpenID Connect Core, 2).
-func (p *Provider) rejectionReason(h header, claims map[string]any) string {
-	const idToken = "it is an ID token, or another one that is no access token"
-	headerType := strings.TrimPrefix(strings.ToLower(h.Type), "application/")
+// Few providers declare the type of a token. A token without a declared type must have a claim that ID tokens lack. The
+// claim azp does not count, because ID tokens with several audiences also have it (OpenID Connect Core, 2).
+func (p *Provider) rejectionReason(head header, claims map[string]any) string {
+	const idToken = "it is an ID token, or another token that is not an access token"
+	headerType := strings.TrimPrefix(strings.ToLower(head.Type), "application/")
 	has := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return claims[name] != nil })
 	}
@@ -24,7 +24,7 @@ func (p *Provider) rejectionReason(h header, claims map[string]any) string {
 	case headerType == mediaType:
 		return ""
 	case headerType != "" && headerType != "jwt":
-		return fmt.Sprintf("it is a %.20q", h.Type)
+		return fmt.Sprintf("it is a %.20q", head.Type)
 	case claims["typ"] == "Bearer": // Keycloak
 		return ""
 	case has("typ"), differs("token_use", "access"), differs("tokenName", "access_token"): // Keycloak, Cognito, PingAM
@@ -33,13 +33,14 @@ func (p *Provider) rejectionReason(h header, claims map[string]any) string {
 		return idToken
 	}
 
-	// An ID token is addressed to its client. So is an access token if the client and the API share one registration.
+	// The audience of an ID token is its client. That is also true of an access token if the client and the API share
+	// one registration.
 	clients := p.clientsInAudience(claims)
 	switch {
 	case slices.ContainsFunc(clients, func(client string) bool { return client != p.Audience }):
 		return "it is an ID token, because its audience includes its client; an access token with that audience " +
 			"needs the header typ " + mediaType
-	// the last three mark tokens of programs in Auth0 and Entra ID
+	// Auth0 and Entra ID use the last three claims to mark machine-to-machine tokens.
 	case has("scope", "scp", "gty", "azpacr", "appidacr"):
 		return ""
 	case len(clients) == 0 && has("appid", "cid", "client_id"):

@@ -21,34 +21,34 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
-// Provider is a provider of OpenID Connect, such as Keycloak, whose access tokens are valid. docs/oidc.md explains the
-// file that describes it. It is safe for concurrent use.
+// Provider is an OpenID Connect provider, such as Keycloak, whose access tokens are accepted. docs/oidc.md explains the
+// file that configures providers. A Provider is safe for concurrent use.
 type Provider struct {
-	// Name is the beginning of its users' IDs.
+	// Name is the prefix of the IDs of the provider's users.
 	Name string `yaml:"-"`
 	// Issuer is the claim iss, a URL. The provider's keys and endpoints are found below it (OpenID Connect Discovery).
 	Issuer string `yaml:"issuer"`
 	// Audience is the claim aud of access tokens for this API.
 	Audience string `yaml:"audience"`
-	// RolesClaim is the claim that has the user's roles, such as realm_access.roles for one within another. Roles are
-	// those that count here, by those in the claim. All others are ignored.
+	// RolesClaim is the claim that contains the user's roles. A nested claim is written with dots, such as
+	// realm_access.roles. Roles maps the names in that claim to the roles of this application. Other names are ignored.
 	RolesClaim string            `yaml:"roles_claim"`
 	Roles      map[string]string `yaml:"roles"`
-	// TenantClaim is the claim that has the user's tenant, like RolesClaim. With it, tokens without exactly one valid
-	// tenant are refused.
+	// TenantClaim is the claim that contains the user's tenant, written like RolesClaim. If it is set, a token without
+	// exactly one valid tenant is rejected.
 	TenantClaim string `yaml:"tenant_claim"`
 	// MaxLifetime is the longest time for which a token may be valid. Default 24 h.
 	MaxLifetime time.Duration `yaml:"max_lifetime"`
-	// Console is how users of the console log in with the provider; nil if they cannot.
+	// Console configures how users log in to the console with this provider. If it is nil, they cannot.
 	Console *ConsoleClient `yaml:"console"`
 
 	remote *Remote
 }
 
-// ConsoleClient is the console as a client of a provider.
+// ConsoleClient is the console's registration as a client of a provider.
 type ConsoleClient struct {
-	// ClientID is the ID that the provider has given to the console, and SecretFile the file of its secret; empty for a
-	// public client.
+	// ClientID is the ID that the provider has assigned to the console. SecretFile is the file that contains the client
+	// secret, and is empty for a public client.
 	ClientID   string `yaml:"client_id"`
 	SecretFile string `yaml:"client_secret_file"`
 	// Scopes are requested at a login. Default openid.
@@ -62,8 +62,8 @@ var (
 	roleName     = regexp.MustCompile(`^[a-z0-9_]{1,32}$`)
 )
 
-// ReadProviders reads a file of providers, and returns them by name. It does not connect to them. Errors wrap
-// event.ErrConfig, and name all that is wrong.
+// ReadProviders reads a file of providers and returns them sorted by name. It does not connect to them. The error wraps
+// event.ErrConfig and lists every invalid provider.
 func ReadProviders(path string) ([]*Provider, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -71,35 +71,35 @@ func ReadProviders(path string) ([]*Provider, error) {
 	}
 
 	var byName map[string]*Provider
-	d := yaml.NewDecoder(bytes.NewReader(text))
-	d.KnownFields(true)
-	if err := d.Decode(&byName); err != nil && !errors.Is(err, io.EOF) {
+	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	decoder.KnownFields(true)
+	if err := decoder.Decode(&byName); err != nil && !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("%w: %s: %s", event.ErrConfig, path, strings.TrimPrefix(err.Error(), "yaml: "))
 	}
 	if len(byName) == 0 {
 		return nil, fmt.Errorf("%w: %s has no provider", event.ErrConfig, path)
 	}
 
-	var all []*Provider
+	var providers []*Provider
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		p := byName[name]
-		if p == nil {
-			p = &Provider{}
+		provider := byName[name]
+		if provider == nil {
+			provider = &Provider{}
 		}
 
-		p.Name = name
-		if err := p.prepare(); err != nil {
+		provider.Name = name
+		if err := provider.prepare(); err != nil {
 			errs = append(errs, fmt.Errorf("%w: %s: %s: %w", event.ErrConfig, path, name, err))
 		}
 
-		all = append(all, p)
+		providers = append(providers, provider)
 	}
 
-	return all, errors.Join(errs...)
+	return providers, errors.Join(errs...)
 }
 
-// prepare checks p and sets defaults.
+// prepare validates p and sets its defaults.
 func (p *Provider) prepare() (err error) {
 	if p.MaxLifetime == 0 {
 		p.MaxLifetime = defaultMaxLifetime
@@ -122,8 +122,8 @@ func (p *Provider) prepare() (err error) {
 		}
 	}
 
-	if got := unique(slices.Collect(maps.Values(p.Roles))); len(got) > principal.MaxRoles {
-		return fmt.Errorf("roles: they are mapped to %d roles; at most %d are possible", len(got), principal.MaxRoles)
+	if roles := unique(slices.Collect(maps.Values(p.Roles))); len(roles) > principal.MaxRoles {
+		return fmt.Errorf("roles: they are mapped to %d roles; at most %d are possible", len(roles), principal.MaxRoles)
 	}
 	if p.Console != nil && len(p.Console.Scopes) == 0 {
 		p.Console.Scopes = []string{"openid"}
@@ -138,29 +138,29 @@ func unique(s []string) []string {
 	return slices.Compact(s)
 }
 
-// complete replaces the subject by the user's ID, and adds the roles. Its errors wrap ErrRejected.
-func (p *Provider) complete(c *Claims, h header, said map[string]any) error {
-	if why := p.rejectionReason(h, said); why != "" {
-		return reject("%s", why)
+// complete replaces the subject with the user's ID, and adds the roles and the tenant. Its errors wrap ErrRejected.
+func (p *Provider) complete(claims *Claims, head header, raw map[string]any) error {
+	if reason := p.rejectionReason(head, raw); reason != "" {
+		return reject("%s", reason)
 	}
 
-	c.Subject = p.userID(c.Subject)
-	for _, name := range p.roleNames(findClaim(said, p.RolesClaim)) {
+	claims.Subject = p.userID(claims.Subject)
+	for _, name := range p.roleNames(findClaim(raw, p.RolesClaim)) {
 		if role, ok := p.Roles[name]; ok {
-			c.Roles = append(c.Roles, role)
+			claims.Roles = append(claims.Roles, role)
 		}
 	}
 
-	c.Roles = unique(c.Roles)
+	claims.Roles = unique(claims.Roles)
 	if p.TenantClaim != "" {
-		c.Tenant = tenantIn(findClaim(said, p.TenantClaim))
-		if event.CheckTenant(c.Tenant) != nil {
+		claims.Tenant = tenantIn(findClaim(raw, p.TenantClaim))
+		if event.CheckTenant(claims.Tenant) != nil {
 			return reject("its claim %s must have one tenant: 1 to %d characters of A-Z a-z 0-9 . _ : -",
 				p.TenantClaim, event.MaxTenant)
 		}
 	}
 
-	return checkLifetime(c, p.MaxLifetime)
+	return checkLifetime(claims, p.MaxLifetime)
 }
 
 // tenantIn returns the tenant in a claim, or "". Keycloak's claim organization is a list.
@@ -173,16 +173,18 @@ func tenantIn(claim any) string {
 	return tenant
 }
 
-// userID returns the ID of a user or a client of the provider: its name, and 128 bits of a hash.
+// userID returns the ID of a user or a client of the provider: the provider's name and 128 bits of a hash.
 func (p *Provider) userID(subject string) string {
 	sum := sha256.Sum256([]byte(p.Issuer + "\n" + subject))
-	return p.Name + "-" + strings.ToLower(base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(sum[:16]))
+	hash := base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(sum[:16])
+	return p.Name + "-" + strings.ToLower(hash)
 }
 
-// Metadata returns what the provider says about itself. Errors wrap event.ErrUnavailable.
+// Metadata returns the provider's discovery document. Errors wrap event.ErrUnavailable.
 func (p *Provider) Metadata(ctx context.Context) (Metadata, error) { return p.remote.Metadata(ctx) }
 
-// findClaim returns a claim, or one within others if path has dots. Names can have dots themselves.
+// findClaim returns the claim at path, or nil. Dots in path lead to nested claims, but a claim's name may also contain
+// dots.
 func findClaim(claims map[string]any, path string) any {
 	if v, ok := claims[path]; ok {
 		return v
@@ -199,8 +201,8 @@ func findClaim(claims map[string]any, path string) any {
 	return nil
 }
 
-// roleNames returns the names in the claim of the roles: a list of them, or a single one. Spaces only separate scopes
-// (RFC 6749, 3.3). A role "former clerk" is not the role "clerk".
+// roleNames returns the names in the roles claim, which is a list or a single name. Spaces are separators only in
+// scopes (RFC 6749, 3.3), so the role "former clerk" does not include the role "clerk".
 func (p *Provider) roleNames(claim any) (out []string) {
 	switch v := claim.(type) {
 	case string:

@@ -52,7 +52,7 @@ func ParseRefresh(s secret.Text) (Refresh, error) {
 	return Refresh{secret.Of([refreshBytes]byte(b))}, nil
 }
 
-// Text returns the token as the client gets it.
+// Text returns the token in the form that is sent to the client.
 func (r Refresh) Text() secret.Text {
 	b := r.Reveal()
 	return secret.Of(refreshPrefix + base64.RawURLEncoding.EncodeToString(b[:]))
@@ -64,42 +64,48 @@ func (r Refresh) Hash() RefreshHash {
 	return sha256.Sum256(b[:])
 }
 
-// Mark returns the proof that a refresh token was issued for a session. With it, a token that has been replaced can be
-// told from an invented one, however old it is, and none of them has to be stored.
+// Mark returns a MAC that proves that the refresh token was issued for a session. The mark distinguishes a replaced
+// token of any age from a forged token, so old tokens need not be stored.
 func (r Refresh) Mark(keys secret.Keys, session string) string {
 	_, key := keys.Current()
 	return base64.RawURLEncoding.EncodeToString(r.mac(key, session))
 }
 
-// VerifyMark reports whether mark is the proof for the session, with any of the keys.
+// VerifyMark reports whether mark is the result of Mark for this token and the session, with any of the keys.
 func (r Refresh) VerifyMark(keys secret.Keys, session, mark string) bool {
 	given, err := base64.RawURLEncoding.Strict().DecodeString(mark)
-	return err == nil && slices.ContainsFunc(keys.IDs(), func(id string) bool {
+	if err != nil {
+		return false
+	}
+
+	return slices.ContainsFunc(keys.IDs(), func(id string) bool {
 		key, _ := keys.Get(id)
 		return hmac.Equal(given, r.mac(key, session))
 	})
 }
 
 func (r Refresh) mac(key []byte, session string) []byte {
-	hash, sum := r.Hash(), hmac.New(sha256.New, key)
+	hash := r.Hash()
+	sum := hmac.New(sha256.New, key)
 	sum.Write(hash[:])
 	sum.Write([]byte(session))
 	return sum.Sum(nil)
 }
 
 // Seal encrypts the successor of r so that only the holder of r can read it. The result is stored beside the hashes,
-// for clients that missed the answer. It consists of a 12-byte nonce, followed by AES-256-GCM with a key derived from r
-// by HKDF-SHA-256.
+// for clients that missed the response. It consists of a 12-byte nonce, followed by AES-256-GCM with a key derived from
+// r by HKDF-SHA-256.
 func (r Refresh) Seal(successor Refresh) []byte {
 	aead := r.aead()
 	nonce := make([]byte, aead.NonceSize(), aead.NonceSize()+refreshBytes+aead.Overhead())
 	_, _ = rand.Read(nonce) // never fails
-	hash, plain := r.Hash(), successor.Reveal()
+	hash := r.Hash()
+	plain := successor.Reveal()
 	return aead.Seal(nonce, nonce, plain[:], hash[:])
 }
 
-// Open returns the successor that Seal has sealed for this token. The error is event.ErrInvalid if it was sealed for
-// another one, or is damaged.
+// Open returns the successor that Seal encrypted for this token. The error wraps event.ErrInvalid if sealed belongs to
+// another token or is damaged.
 func (r Refresh) Open(sealed []byte) (Refresh, error) {
 	aead := r.aead()
 	n := aead.NonceSize()

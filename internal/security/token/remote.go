@@ -1,7 +1,6 @@
 package token
 
 import (
-	"cmp"
 	"context"
 	"crypto"
 	"encoding/json"
@@ -20,14 +19,14 @@ import (
 
 // RemoteConfig configures where the public keys come from.
 type RemoteConfig struct {
-	// URL is that of the JWKS document. It must be https, unless it is on this host or PlainHTTP is set. Without it,
-	// the URL is found by OpenID Connect Discovery, below Issuer.
+	// URL is the address of the JWKS document. It must use https, unless it is on this host or PlainHTTP is set. Set
+	// Issuer instead to find the address with OpenID Connect Discovery.
 	URL, Issuer string
-	// PlainHTTP also permits an http URL on another host, which is fetched directly and never through a proxy. Anyone
-	// who can answer in its place can let anybody in. So use it only in networks that nobody else has access to, such
-	// as a cluster's own.
+	// PlainHTTP also permits an http URL on another host, which is fetched directly and never through a proxy. An
+	// attacker who can respond in place of that host can forge any token. Use PlainHTTP only in a private network, such
+	// as the internal network of a cluster.
 	PlainHTTP bool
-	// Client defaults to one that does not follow redirects.
+	// Client defaults to a client that does not follow redirects.
 	Client *http.Client
 	// Now defaults to time.Now.
 	Now func() time.Time
@@ -36,11 +35,11 @@ type RemoteConfig struct {
 const (
 	// freshFor is how long keys are used before they are fetched again.
 	freshFor = 5 * time.Minute
-	// staleAfter is how long keys are used if they cannot be fetched. After that, nobody is let in.
+	// staleAfter is how long keys are used if they cannot be fetched. After that, no token is accepted.
 	staleAfter = time.Hour
-	// minFetchInterval is the minimum time between two fetches, whatever keys are requested.
+	// minFetchInterval is the minimum time between two fetches, regardless of which keys are requested.
 	minFetchInterval = 10 * time.Second
-	// fetchTimeout is that of a fetch.
+	// fetchTimeout limits the duration of one fetch.
 	fetchTimeout = 5 * time.Second
 )
 
@@ -50,36 +49,36 @@ var ErrPlainHTTP = errors.New("keys must be fetched over https, because anyone o
 // maxDocument is the maximum size of a document, in bytes.
 const maxDocument = 256 << 10
 
-// Remote is a Source that fetches and caches a JWKS document. An unknown key makes it fetch the document again, but at
-// most every 10 seconds, and never in parallel. So tokens with made-up key IDs cause the issuer no load. It is safe
+// Remote is a Source that fetches and caches a JWKS document. An unknown key ID causes another fetch, but at most every
+// 10 seconds and never in parallel. Tokens with forged key IDs therefore cause no load on the issuer. A Remote is safe
 // for concurrent use.
 type Remote struct {
 	cfg RemoteConfig
 
-	// fetching contains a token while somebody fetches.
+	// fetching is a semaphore that is held during a fetch.
 	fetching chan struct{}
 
 	mu       sync.Mutex
 	metadata Metadata
 	keys     map[string]crypto.PublicKey
 	fetched  time.Time // when keys were fetched
-	tried    time.Time // when fetching them was last tried
-	failure  error     // the result of the last try
+	tried    time.Time // when the last attempt began
+	failure  error     // the result of the last attempt
 }
 
-// Metadata is what a provider says about itself (OpenID Connect Discovery 1.0, section 3).
+// Metadata is a provider's discovery document (OpenID Connect Discovery 1.0, section 3).
 type Metadata struct {
 	Issuer  string `json:"issuer"`
 	KeysURL string `json:"jwks_uri"`
-	// AuthorizationURL is where users log in, and TokenURL where a client gets their tokens. RevocationURL is where it
-	// returns them (RFC 7009), and LogoutURL where users log out; either may be empty.
+	// AuthorizationURL is where users log in, and TokenURL is where a client gets tokens. RevocationURL is where a
+	// client revokes tokens (RFC 7009), and LogoutURL is where users log out. The last two may be empty.
 	AuthorizationURL string `json:"authorization_endpoint"`
 	TokenURL         string `json:"token_endpoint"`
 	RevocationURL    string `json:"revocation_endpoint"`
 	LogoutURL        string `json:"end_session_endpoint"`
 }
 
-// NewRemote checks the configuration. It fetches nothing yet. Errors wrap event.ErrConfig.
+// NewRemote validates the configuration and returns a Remote. It fetches nothing yet. Errors wrap event.ErrConfig.
 func NewRemote(cfg RemoteConfig) (*Remote, error) {
 	u, err := cfg.check(cfg.URL + cfg.Issuer)
 	if err != nil {
@@ -104,7 +103,7 @@ func NewRemote(cfg RemoteConfig) (*Remote, error) {
 	return &Remote{cfg: cfg, fetching: make(chan struct{}, 1)}, nil
 }
 
-// check checks a URL from which keys are fetched, or one that leads there. Errors wrap event.ErrConfig.
+// check validates the URL of the keys, the issuer or one of the issuer's endpoints. Errors wrap event.ErrConfig.
 func (cfg *RemoteConfig) check(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
 	if err != nil || u.Host == "" || u.User != nil || u.Scheme != "https" && u.Scheme != "http" {
@@ -119,19 +118,23 @@ func (cfg *RemoteConfig) check(text string) (*url.URL, error) {
 
 func isLoopback(host string) bool { return host == "localhost" || host == "127.0.0.1" || host == "::1" }
 
-// Key returns a key, from the cache if it is fresh and contains the key. The error wraps event.ErrNotFound if the
-// issuer is not known to have such a key, and event.ErrUnavailable if no document is recent enough to tell.
+// Key returns the key with the given ID, from the cache if the cache is fresh and contains the key. The error wraps
+// event.ErrNotFound if the latest document has no such key, and event.ErrUnavailable if no document is recent enough.
 func (r *Remote) Key(ctx context.Context, id string) (crypto.PublicKey, error) {
 	key, err := r.find(ctx, id)
-	if err == nil && key == nil {
-		err = fmt.Errorf("%w: no key %q at %s", event.ErrNotFound, truncate(id),
-			secret.RedactURL(r.cfg.URL+r.cfg.Issuer))
+	if err != nil {
+		return nil, err
 	}
 
-	return key, err
+	if key == nil {
+		location := secret.RedactURL(r.cfg.URL + r.cfg.Issuer)
+		return nil, fmt.Errorf("%w: no key %q at %s", event.ErrNotFound, truncate(id), location)
+	}
+
+	return key, nil
 }
 
-// Metadata returns what the issuer says about itself. Its errors are those of Key.
+// Metadata returns the issuer's discovery document. It fails like Key.
 func (r *Remote) Metadata(ctx context.Context) (Metadata, error) {
 	_, err := r.find(ctx, "")
 	r.mu.Lock()
@@ -139,18 +142,18 @@ func (r *Remote) Metadata(ctx context.Context) (Metadata, error) {
 	return r.metadata, err
 }
 
-// find returns a key, or nil if there is none. An empty id stands for none.
+// find returns the key with the given ID, or nil if there is none. With an empty id, it only refreshes the cache.
 func (r *Remote) find(ctx context.Context, id string) (crypto.PublicKey, error) {
-	key, must, may := r.lookup(id)
-	if must || may {
-		if err := r.fetch(ctx, id, must); err != nil {
+	key, mustFetch, mayFetch := r.lookup(id)
+	if mustFetch || mayFetch {
+		if err := r.fetch(ctx, id, mustFetch); err != nil {
 			return nil, err
 		}
 
-		key, must, _ = r.lookup(id)
+		key, mustFetch, _ = r.lookup(id)
 	}
 
-	if must { // still
+	if mustFetch { // the fetch failed or was throttled
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		return nil, secret.RedactError(fmt.Errorf("%w: the keys of %s: %w",
@@ -160,29 +163,35 @@ func (r *Remote) find(ctx context.Context, id string) (crypto.PublicKey, error) 
 	return key, nil
 }
 
-// lookup returns the cached key. must reports that a fetch is required to say anything, and may that one could bring
-// more keys.
-func (r *Remote) lookup(id string) (key crypto.PublicKey, must, may bool) {
+// lookup returns the cached key. mustFetch reports that the cache is empty or too old to be used. mayFetch reports that
+// the cache is usable, but a fetch is allowed and could return newer keys.
+func (r *Remote) lookup(id string) (key crypto.PublicKey, mustFetch, mayFetch bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.cfg.Now()
-	key = r.keys[id]
-	throttled := !r.tried.IsZero() && now.Sub(r.tried) < minFetchInterval
-	must = r.fetched.IsZero() || now.Sub(r.fetched) > staleAfter
-	if must {
+	age := now.Sub(r.fetched)
+	if r.fetched.IsZero() || age > staleAfter {
 		return nil, true, false
 	}
 
-	return key, false, !throttled && (key == nil && id != "" || now.Sub(r.fetched) > freshFor)
+	key = r.keys[id]
+	isUnknown := key == nil && id != ""
+	mayFetch = !r.isThrottled(now) && (isUnknown || age > freshFor)
+	return key, false, mayFetch
 }
 
-// fetch fetches the document once for all waiting callers. If the key is cached but no longer fresh, they do not wait
-// for another caller's fetch.
-func (r *Remote) fetch(ctx context.Context, id string, must bool) error {
+// isThrottled reports whether the last attempt is too recent for another fetch. The caller must hold r.mu.
+func (r *Remote) isThrottled(now time.Time) bool {
+	return !r.tried.IsZero() && now.Sub(r.tried) < minFetchInterval
+}
+
+// fetch fetches the document once for all waiting callers. A caller whose key is cached but no longer fresh does not
+// wait for another caller's fetch.
+func (r *Remote) fetch(ctx context.Context, id string, mustFetch bool) error {
 	select {
 	case r.fetching <- struct{}{}:
 	default:
-		if key, _, _ := r.lookup(id); (key != nil || id == "") && !must {
+		if key, _, _ := r.lookup(id); (key != nil || id == "") && !mustFetch {
 			return nil
 		}
 
@@ -193,10 +202,11 @@ func (r *Remote) fetch(ctx context.Context, id string, must bool) error {
 		}
 	}
 	defer func() { <-r.fetching }()
+
 	// Another caller may have fetched it in the meantime.
 	r.mu.Lock()
 	now := r.cfg.Now()
-	throttled := !r.tried.IsZero() && now.Sub(r.tried) < minFetchInterval
+	throttled := r.isThrottled(now)
 	if !throttled {
 		r.tried = now
 	}
@@ -205,16 +215,17 @@ func (r *Remote) fetch(ctx context.Context, id string, must bool) error {
 		return nil
 	}
 
-	// The fetch is not cancelled with the request that started it, because others wait for it, and it counts as the
-	// only try.
-	fetching, cancel := context.WithTimeout(context.WithoutCancel(ctx), fetchTimeout)
+	// The fetch is not cancelled with the request that started it, because other callers wait for it, and no other
+	// attempt is allowed for a while.
+	fetchCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), fetchTimeout)
 	defer cancel()
-	about, keys, err := r.downloadKeys(fetching)
+	metadata, keys, err := r.downloadKeys(fetchCtx)
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.failure = err
 	if err == nil {
-		r.metadata = about
+		r.metadata = metadata
 		r.keys = keys
 		r.fetched = now
 	}
@@ -222,43 +233,60 @@ func (r *Remote) fetch(ctx context.Context, id string, must bool) error {
 	return nil
 }
 
-// downloadKeys fetches the keys, after the document that says where they are.
-func (r *Remote) downloadKeys(ctx context.Context) (about Metadata, keys map[string]crypto.PublicKey, err error) {
-	about.KeysURL = r.cfg.URL
+// downloadKeys downloads the keys. If an issuer is configured, it first finds their URL in the discovery document.
+func (r *Remote) downloadKeys(ctx context.Context) (Metadata, map[string]crypto.PublicKey, error) {
+	metadata := Metadata{KeysURL: r.cfg.URL}
 	if r.cfg.Issuer != "" {
-		doc, err := r.download(ctx, strings.TrimSuffix(r.cfg.Issuer, "/")+"/.well-known/openid-configuration")
-		if err != nil {
-			return about, nil, err
-		}
-
-		if err := json.Unmarshal(doc, &about); err != nil {
-			return about, nil, fmt.Errorf("its metadata are not JSON: %w", err)
-		}
-		if about.Issuer != r.cfg.Issuer { // somebody else's keys, or a wrong setting
-			return about, nil, fmt.Errorf("its metadata say that the issuer is %q", truncate(about.Issuer))
-		}
-
-		for _, u := range []string{
-			about.KeysURL, cmp.Or(about.TokenURL, about.KeysURL),
-			cmp.Or(about.RevocationURL, about.KeysURL),
-		} {
-			if _, err := r.cfg.check(u); err != nil {
-				return about, nil, err
-			}
+		if err := r.discover(ctx, &metadata); err != nil {
+			return Metadata{}, nil, err
 		}
 	}
 
-	doc, err := r.download(ctx, about.KeysURL)
+	doc, err := r.download(ctx, metadata.KeysURL)
 	if err != nil {
-		return about, nil, err
+		return Metadata{}, nil, err
 	}
 
-	keys, err = parseJWKS(doc)
-	if err == nil && len(keys) == 0 {
-		err = errors.New("there is none that can have signed a token")
+	keys, err := parseJWKS(doc)
+	if err != nil {
+		return Metadata{}, nil, err
+	}
+	if len(keys) == 0 {
+		return Metadata{}, nil, errors.New("the JWKS document contains no usable signature key")
 	}
 
-	return about, keys, err
+	return metadata, keys, nil
+}
+
+// discover downloads the issuer's discovery document into metadata, and validates it.
+func (r *Remote) discover(ctx context.Context, metadata *Metadata) error {
+	doc, err := r.download(ctx, strings.TrimSuffix(r.cfg.Issuer, "/")+"/.well-known/openid-configuration")
+	if err != nil {
+		return err
+	}
+
+	if err := json.Unmarshal(doc, metadata); err != nil {
+		return fmt.Errorf("the discovery document is not JSON: %w", err)
+	}
+	if metadata.Issuer != r.cfg.Issuer { // the keys belong to another issuer, or the setting is wrong
+		return fmt.Errorf("according to the discovery document, the issuer is %q", truncate(metadata.Issuer))
+	}
+
+	if _, err := r.cfg.check(metadata.KeysURL); err != nil {
+		return err
+	}
+
+	for _, optionalURL := range []string{metadata.TokenURL, metadata.RevocationURL} {
+		if optionalURL == "" {
+			continue
+		}
+
+		if _, err := r.cfg.check(optionalURL); err != nil {
+			return err
+		}
+	}
+
+	return nil
 }
 
 func (r *Remote) download(ctx context.Context, from string) ([]byte, error) {
@@ -274,13 +302,16 @@ func (r *Remote) download(ctx context.Context, from string) ([]byte, error) {
 	}
 	defer func() { _ = res.Body.Close() }()
 	if res.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the answer of %s is %s", from, res.Status)
+		return nil, fmt.Errorf("the response from %s is %s", from, res.Status)
 	}
 
 	doc, err := io.ReadAll(io.LimitReader(res.Body, maxDocument+1))
-	if err == nil && len(doc) > maxDocument {
-		err = fmt.Errorf("%s is larger than %d bytes", from, maxDocument)
+	if err != nil {
+		return nil, err
+	}
+	if len(doc) > maxDocument {
+		return nil, fmt.Errorf("%s is larger than %d bytes", from, maxDocument)
 	}
 
-	return doc, err
+	return doc, nil
 }

@@ -18,15 +18,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// ErrRejected means that a token is not a valid access token here and now. It wraps event.ErrInvalid. The details in
-// its message are for logs, and never quote the token. A client only learns that the token is invalid.
+// ErrRejected means that a token is not a valid access token for this application at this time. It wraps
+// event.ErrInvalid. The details in the message are for logs and never quote the token. A client only learns that the
+// token is invalid.
 var ErrRejected = fmt.Errorf("%w: access token", event.ErrInvalid)
 
 // maxToken is the maximum length of an access token, in bytes.
 const maxToken = 8 << 10
 
-// Source finds the public key with an ID. Its error wraps event.ErrNotFound if there is none. Any other error means
-// that the source cannot tell.
+// Source finds a public key by its ID. The error wraps event.ErrNotFound if there is no such key. Any other error means
+// that the source cannot determine whether the key exists.
 type Source interface {
 	Key(ctx context.Context, id string) (crypto.PublicKey, error)
 }
@@ -45,12 +46,13 @@ func (f *Folder) Key(ctx context.Context, id string) (crypto.PublicKey, error) {
 	return f.Keys().Key(ctx, id)
 }
 
-// VerifierConfig configures which tokens are valid: those of an Issuer, those of providers, or both.
+// VerifierConfig configures which tokens are accepted: the tokens of an Issuer, the tokens of providers, or both.
 type VerifierConfig struct {
-	// Issuer and Audience are those of an Issuer, and Keys the source of its keys. Set all of them or none.
+	// Issuer and Audience must match the IssuerConfig, and Keys is the source of that Issuer's keys. Set all three
+	// fields or none.
 	Issuer, Audience string
 	Keys             Source
-	// Providers are those of OpenID Connect whose tokens are valid, too.
+	// Providers are the OpenID Connect providers whose tokens are also accepted.
 	Providers []*Provider
 	// Now defaults to time.Now.
 	Now func() time.Time
@@ -62,29 +64,31 @@ type Verifier struct {
 	now     func() time.Time
 }
 
-// trustedIssuer is an issuer whose tokens are valid.
+// trustedIssuer is an issuer whose tokens are accepted.
 type trustedIssuer struct {
 	audience string
 	keys     Source
 	provider *Provider // nil for an Issuer
 }
 
-// NewVerifier checks the configuration. Errors wrap event.ErrConfig.
+// NewVerifier validates the configuration and returns a Verifier. Errors wrap event.ErrConfig.
 func NewVerifier(cfg VerifierConfig) (*Verifier, error) {
 	v := &Verifier{issuers: map[string]trustedIssuer{}, now: cfg.Now}
 	if v.now == nil {
 		v.now = time.Now
 	}
 
-	switch own := cfg.Issuer != "" || cfg.Audience != "" || cfg.Keys != nil; {
-	case own && (cfg.Issuer == "" || cfg.Audience == "" || cfg.Keys == nil), !own && len(cfg.Providers) == 0:
+	anySet := cfg.Issuer != "" || cfg.Audience != "" || cfg.Keys != nil
+	allSet := cfg.Issuer != "" && cfg.Audience != "" && cfg.Keys != nil
+	switch {
+	case anySet && !allSet, !anySet && len(cfg.Providers) == 0:
 		return nil, fmt.Errorf("%w: verifying access tokens requires an issuer, an audience and keys", event.ErrConfig)
-	case own:
+	case allSet:
 		v.issuers[cfg.Issuer] = trustedIssuer{audience: cfg.Audience, keys: cfg.Keys}
 	}
 
 	for _, p := range cfg.Providers {
-		if _, twice := v.issuers[p.Issuer]; twice {
+		if _, duplicate := v.issuers[p.Issuer]; duplicate {
 			return nil, fmt.Errorf("%w: there are two issuers %s", event.ErrConfig, p.Issuer)
 		}
 
@@ -98,72 +102,79 @@ func NewVerifier(cfg VerifierConfig) (*Verifier, error) {
 // if the keys are not available. In both cases, access must be denied. Verify does not check whether the session still
 // exists.
 func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error) {
-	h, said, err := decodeUnverified(token.Reveal())
+	head, raw, err := decodeUnverified(token.Reveal())
 	if err != nil {
 		return Claims{}, err
 	}
 
-	iss, _ := said["iss"].(string) // it only determines whose keys are used
-	by, ok := v.issuers[iss]
+	iss, _ := raw["iss"].(string) // not verified yet: it only selects the keys
+	issuer, ok := v.issuers[iss]
 	if !ok {
 		return Claims{}, reject("its issuer is %q, which is not configured", truncate(iss))
 	}
 
-	key, err := by.keys.Key(ctx, h.KeyID)
+	key, err := issuer.keys.Key(ctx, head.KeyID)
 	switch {
 	case errors.Is(err, event.ErrNotFound):
-		return Claims{}, reject("%s has no key %q", iss, truncate(h.KeyID))
+		return Claims{}, reject("%s has no key %q", iss, truncate(head.KeyID))
 	case err != nil:
 		return Claims{}, fmt.Errorf("key of an access token: %w", err)
-	case !slices.Contains(algorithms(key), h.Algorithm):
-		return Claims{}, reject("it is signed with %.20q, which does not fit its key", h.Algorithm)
+	case !slices.Contains(algorithms(key), head.Algorithm):
+		return Claims{}, reject("it is signed with %.20q, which does not fit its key", head.Algorithm)
 	}
 
-	alg, _ := jwa.LookupSignatureAlgorithm(h.Algorithm)
-	t, err := jwt.Parse([]byte(token.Reveal()), jwt.WithKey(alg, key), jwt.WithVerify(true), jwt.WithValidate(true),
-		jwt.WithIssuer(iss), jwt.WithAudience(by.audience), jwt.WithAcceptableSkew(leeway),
+	alg, _ := jwa.LookupSignatureAlgorithm(head.Algorithm)
+	parsed, err := jwt.Parse([]byte(token.Reveal()),
+		jwt.WithKey(alg, key),
+		jwt.WithVerify(true),
+		jwt.WithValidate(true),
+		jwt.WithIssuer(iss),
+		jwt.WithAudience(issuer.audience),
+		jwt.WithAcceptableSkew(leeway),
 		jwt.WithClock(jwt.ClockFunc(v.now)),
-		jwt.WithRequiredClaim(jwt.ExpirationKey), jwt.WithRequiredClaim(jwt.IssuedAtKey),
-		jwt.WithRequiredClaim(jwt.SubjectKey))
+		jwt.WithRequiredClaim(jwt.ExpirationKey),
+		jwt.WithRequiredClaim(jwt.IssuedAtKey),
+		jwt.WithRequiredClaim(jwt.SubjectKey),
+	)
 	switch {
 	case errors.Is(err, jwt.InvalidAudienceError()):
-		return Claims{}, reject("its audience is %.200q, not %q", said["aud"], by.audience)
+		return Claims{}, reject("its audience is %.200q, not %q", raw["aud"], issuer.audience)
 	case err != nil:
 		return Claims{}, fmt.Errorf("%w: %w", ErrRejected, err)
 	}
 
-	var c Claims
-	c.ID, _ = t.JwtID()
-	c.Subject, _ = t.Subject()
-	c.Issuer = iss
-	c.IssuedAt, _ = t.IssuedAt()
-	c.Expires, _ = t.Expiration()
-	if strings.TrimSpace(c.Subject) == "" { // all such tokens of a provider would be the same user
+	var claims Claims
+	claims.ID, _ = parsed.JwtID()
+	claims.Subject, _ = parsed.Subject()
+	claims.Issuer = iss
+	claims.IssuedAt, _ = parsed.IssuedAt()
+	claims.Expires, _ = parsed.Expiration()
+	if strings.TrimSpace(claims.Subject) == "" { // all such tokens of a provider would be the same user
 		return Claims{}, reject("its subject is empty")
 	}
 
-	if by.provider != nil {
-		err = by.provider.complete(&c, h, said)
+	if issuer.provider != nil {
+		err = issuer.provider.complete(&claims, head, raw)
 	} else {
-		err = c.complete(h, said)
+		err = claims.complete(head, raw)
 	}
 
 	if err != nil {
 		return Claims{}, err
 	}
 
-	return c, nil
+	return claims, nil
 }
 
-// complete adds what only the tokens of an Issuer have. Its errors wrap ErrRejected.
-func (c *Claims) complete(h header, said map[string]any) error {
-	if h.Type != mediaType {
-		return reject("it is a %.20q", h.Type)
+// complete adds the claims that only the tokens of an Issuer have. Its errors wrap ErrRejected.
+func (c *Claims) complete(head header, raw map[string]any) error {
+	if head.Type != mediaType {
+		return reject("it is a %.20q", head.Type)
 	}
 
-	c.Session, _ = said[claimSession].(string)
-	roles, ok := said[claimRoles].([]any)
-	if !ok || said["nbf"] == nil || c.ID == "" {
+	c.Session, _ = raw[claimSession].(string)
+	roles, ok := raw[claimRoles].([]any)
+	if !ok || raw["nbf"] == nil || c.ID == "" {
 		return reject("it lacks roles, nbf or jti")
 	}
 
@@ -177,7 +188,7 @@ func (c *Claims) complete(h header, said map[string]any) error {
 	}
 
 	slices.Sort(c.Roles)
-	methods, _ := said[claimMethods].([]any)
+	methods, _ := raw[claimMethods].([]any)
 	for _, m := range methods {
 		if method, ok := m.(string); ok {
 			c.Methods = append(c.Methods, method)
@@ -191,70 +202,73 @@ func (c *Claims) complete(h header, said map[string]any) error {
 	return checkLifetime(c, MaxLifetime)
 }
 
-func checkLifetime(c *Claims, most time.Duration) error {
-	if lives := c.Expires.Sub(c.IssuedAt); lives > most {
-		return reject("it is valid for %v; at most %v is allowed", lives, most)
+func checkLifetime(c *Claims, limit time.Duration) error {
+	if lifetime := c.Expires.Sub(c.IssuedAt); lifetime > limit {
+		return reject("it is valid for %v; at most %v is allowed", lifetime, limit)
 	}
 
 	return nil
 }
 
-// header is what matters of a token's header. Everything else in it is ignored (RFC 7515, 4).
+// header contains the relevant members of a token's header. All other members are ignored (RFC 7515, 4).
 type header struct {
 	Algorithm string
 	Type      string
 	KeyID     string
 }
 
-// forbiddenHeaders are the members of a header that supply a key, or change what the signature covers.
+// forbiddenHeaders are the header members that supply a key or change what the signature covers.
 var forbiddenHeaders = []string{"crit", "jwk", "jku", "x5u", "x5c", "b64", "zip"}
 
-// decodeUnverified returns the header and the claims of a token, which have not been verified yet. It checks the
-// token's form before any library reads it.
-func decodeUnverified(raw string) (h header, claims map[string]any, err error) {
+// decodeUnverified returns the header and the claims of a token without verifying them. It checks the token's format
+// before any library reads the token.
+func decodeUnverified(raw string) (head header, claims map[string]any, err error) {
 	parts := strings.Split(raw, ".")
 	if len(raw) > maxToken || len(parts) != 3 {
-		return h, nil, reject("it is no JWT, or longer than %d bytes", maxToken)
+		return head, nil, reject("it is not a JWT, or is longer than %d bytes", maxToken)
 	}
 	if strings.ContainsFunc(raw, isInvalidTokenChar) { // libraries trim spaces
-		return h, nil, reject("it is not base64url")
+		return head, nil, reject("it is not base64url")
 	}
 
 	var members map[string]any
 	for i, into := range []any{&members, &claims} {
 		plain, err := base64.RawURLEncoding.Strict().DecodeString(parts[i])
 		if err != nil || json.Unmarshal(plain, into) != nil {
-			return h, nil, reject("it is no JWT")
+			return head, nil, reject("it is not a JWT")
 		}
 	}
 
 	for _, name := range forbiddenHeaders {
 		if _, has := members[name]; has {
-			return h, nil, reject("its header contains %q", name)
+			return head, nil, reject("its header contains %q", name)
 		}
 	}
 
-	h.Algorithm, _ = members["alg"].(string)
-	h.Type, _ = members["typ"].(string)
-	h.KeyID, _ = members["kid"].(string)
-	if h.KeyID == "" {
-		return h, nil, reject("it names no key")
+	head.Algorithm, _ = members["alg"].(string)
+	head.Type, _ = members["typ"].(string)
+	head.KeyID, _ = members["kid"].(string)
+	if head.KeyID == "" {
+		return head, nil, reject("it names no key")
 	}
 
-	return h, claims, nil
+	return head, claims, nil
 }
 
 func isInvalidTokenChar(r rune) bool {
 	return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '-' && r != '_' && r != '.'
 }
 
+// reject returns an error that wraps ErrRejected.
 func reject(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{ErrRejected}, args...)...)
 }
 
+// truncate shortens untrusted text for an error message.
 func truncate(s string) string {
-	if len(s) > 64 {
-		return s[:64] + "…"
+	const maxBytes = 64
+	if len(s) > maxBytes {
+		return s[:maxBytes] + "…"
 	}
 
 	return s

@@ -1,23 +1,23 @@
-// These policies apply to all aggregates. What no policy permits is denied.
+// These policies apply to all aggregates. A request is denied unless a policy permits it.
 
 @id("admin")
 permit (principal in Role::"admin", action, resource);
 
-// Reads everything but users' names and addresses, including the history, and changes nothing.
+// An auditor can read everything, including the history, except users' names and addresses, and can change nothing.
 @id("auditor")
 permit (principal in Role::"auditor", action in Action::"queries", resource)
 unless { resource == ReadModel::"users" };
 
-// Only admins and services may date a command to another time than now.
+// Only admins and services may set the time of a command to anything other than the current time.
 @id("backdating")
 forbid (principal, action in Action::"commands", resource)
 when { context.backdated }
 unless { principal in Role::"admin" || principal is Service };
 
-// A program that runs cqrsflow inside it, for the commands that it sends itself.
+// An application that embeds cqrsflow uses this principal for the commands that it sends itself.
 @id("program")
 permit (principal == Service::"app", action, resource);
 
-// The command line. Anyone who has its key operates the system.
+// The command line uses this principal. Anyone who has its key is an operator of the system.
 @id("command-line")
 permit (principal == Service::"cli", action, resource);
