@@ -99,21 +99,34 @@ func (c *call) loginWithProvider() error {
 		return c.failLogin(provider, err)
 	}
 
-	query := c.r.URL.Query()
-	if !query.Has("state") {
-		pending := pendingLogin{
-			Provider: provider.Name,
-			State:    rand.Text(),
-			Verifier: oauth2.GenerateVerifier(),
-			Next:     safeRedirectTarget(query.Get("next")),
-		}
-		plain, _ := json.Marshal(pending) // strings always encode
-		c.setLoginCookie(c.keys.Seal(plain), int(providerLoginTimeout/time.Second))
-		// Auth0 issues tokens for an API only if the API's audience is requested. Other providers ignore the parameter.
-		return c.redirect(client.AuthCodeURL(pending.State, oauth2.S256ChallengeOption(pending.Verifier),
-			oauth2.SetAuthURLParam("audience", provider.Audience)))
+	if !c.r.URL.Query().Has("state") {
+		return c.startProviderLogin(provider, client)
 	}
 
+	return c.finishProviderLogin(ctx, provider, client)
+}
+
+// startProviderLogin stores a pendingLogin in a cookie, and redirects the user to the provider.
+func (c *call) startProviderLogin(provider *token.Provider, client *oauth2.Config) error {
+	pending := pendingLogin{
+		Provider: provider.Name,
+		State:    rand.Text(),
+		Verifier: oauth2.GenerateVerifier(),
+		Next:     safeRedirectTarget(c.r.URL.Query().Get("next")),
+	}
+	plain, _ := json.Marshal(pending) // strings always encode
+	c.setLoginCookie(c.keys.Seal(plain), int(providerLoginTimeout/time.Second))
+
+	// Auth0 issues tokens for an API only if the API's audience is requested. Other providers ignore the parameter.
+	audience := oauth2.SetAuthURLParam("audience", provider.Audience)
+	challenge := oauth2.S256ChallengeOption(pending.Verifier)
+	return c.redirect(client.AuthCodeURL(pending.State, challenge, audience))
+}
+
+// finishProviderLogin handles the redirect from the provider. It verifies that this browser started the login,
+// exchanges the authorization code for tokens, and starts the session.
+func (c *call) finishProviderLogin(ctx context.Context, provider *token.Provider, client *oauth2.Config) error {
+	query := c.r.URL.Query()
 	var pending pendingLogin
 	if cookie, err := c.r.Cookie(loginCookie); err == nil {
 		if plain, ok := c.keys.Open(cookie.Value); ok {
@@ -143,7 +156,8 @@ func (c *call) loginWithProvider() error {
 
 	// Browsers send the session cookie only if a navigation starts on the console's pages. A redirect would still count
 	// as a navigation from the provider's site, so a page is rendered first.
-	c.w.Header().Set("Refresh", "0; url="+Root+"/login?"+url.Values{"why": {"cookie"}, "next": {pending.Next}}.Encode())
+	params := url.Values{"why": {"cookie"}, "next": {pending.Next}}
+	c.w.Header().Set("Refresh", "0; url="+Root+"/login?"+params.Encode())
 	return c.render("entered", page{Title: "Logged in", Data: loginData{Next: pending.Next}})
 }
 

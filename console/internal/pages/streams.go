@@ -194,8 +194,9 @@ func (c *call) stream() error {
 	data := &streamData{Aggregate: agg, ID: id}
 	var latest stateAt
 	header, err := c.requestAsUser(http.MethodGet, path+"/state", nil, &latest)
-	if rejection, ok := errors.AsType[*problem](err); ok && rejection.Status == http.StatusForbidden &&
-		agg.HasStateEndpoint {
+	rejection, isProblem := errors.AsType[*problem](err)
+	historyDenied := isProblem && rejection.Status == http.StatusForbidden
+	if historyDenied && agg.HasStateEndpoint {
 		c.rememberNoHistory(agg.Name)
 		return c.renderCurrentState(agg, id, path)
 	}
@@ -267,23 +268,12 @@ func (c *call) stream() error {
 		}
 	}
 
-	state := parseTree(chosen.State).without("id", "version")
-	if data.At.IsZero() {
-		data.State = diffLines(parseTree(before.State).without("id", "version"), state, c.r.URL.Query().Has("all"))
-	} else { // no diff, because the last event is not necessarily the one that changed the state
-		data.State = plainLines(state)
-	}
-
 	known, err := c.loadCatalog()
 	if err != nil {
 		return err
 	}
-	if data.Event != nil {
-		data.EventData = known.addStreamLinks(plainLines(parseTree(data.Event.Data)))
-	}
 
-	data.State = known.addStreamLinks(data.State)
-	data.Folded = slices.ContainsFunc(data.State, func(l line) bool { return l.Change == "folded" })
+	data.setLines(known, before, chosen, c.r.URL.Query().Has("all"))
 	result := page{Title: agg.Name + "/" + id, Active: agg.Plural, Data: data}
 	if !c.r.URL.Query().Has("refused") { // pages of earlier rejections do not change
 		c.w.Header().Set("ETag", streamETag(data.Latest, rejections.Items))
@@ -291,6 +281,25 @@ func (c *call) stream() error {
 	}
 
 	return c.render("stream", result)
+}
+
+// setLines sets the lines of the selected event and of the chosen state, which is compared with the state before. Long
+// runs of unchanged items are folded unless showAll is true.
+func (d *streamData) setLines(known *catalog, before, chosen stateAt, showAll bool) {
+	if d.Event != nil {
+		d.EventData = known.addStreamLinks(plainLines(parseTree(d.Event.Data)))
+	}
+
+	state := parseTree(chosen.State).without("id", "version")
+	if d.At.IsZero() {
+		base := parseTree(before.State).without("id", "version")
+		d.State = diffLines(base, state, showAll)
+	} else { // no diff, because the last event is not necessarily the one that changed the state
+		d.State = plainLines(state)
+	}
+
+	d.State = known.addStreamLinks(d.State)
+	d.Folded = slices.ContainsFunc(d.State, func(l line) bool { return l.Change == "folded" })
 }
 
 // ignoreRejection returns nil if err is a problem with a status below 500. It is for requests whose result a page can

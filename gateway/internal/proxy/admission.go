@@ -26,7 +26,7 @@ type slot struct {
 	// caller and network share the concurrency limit. Both are zero if callers are not distinguished.
 	caller  string
 	network netip.Addr
-	// mutating is true if the request may change something. Read-only requests are dropped first.
+	// mutating is true if the request may change something. In a tie, a read-only request is dropped first.
 	mutating bool
 	// cancel cancels the request.
 	cancel context.CancelFunc

@@ -140,7 +140,7 @@ func (rt *route) filterResponse(resp *http.Response) error {
 // upstreamProblem returns the problem for the client if a backend did not respond.
 func (c *call) upstreamProblem(err error) *problem {
 	var netErr net.Error
-	timeout := errors.Is(err, context.DeadlineExceeded) || errors.As(err, &netErr) && netErr.Timeout()
+	timeout := errors.Is(err, context.DeadlineExceeded) || (errors.As(err, &netErr) && netErr.Timeout())
 	switch p := c.clientFault(err); {
 	case p != nil:
 		return p

@@ -142,8 +142,8 @@ func (c *call) setDeadline(ctx context.Context, cancel context.CancelFunc, timeo
 const writeGracePeriod = 100 * time.Second
 
 // admit finds the route and decides whether the request may use it.
-func (g *Gateway) admit(c *call, w http.ResponseWriter) (err error) {
-	segments, slash, err := segmentsOf(c.r.URL)
+func (g *Gateway) admit(c *call, w http.ResponseWriter) error {
+	segments, hasEncodedSlash, err := segmentsOf(c.r.URL)
 	if err != nil {
 		return err
 	}
@@ -151,7 +151,7 @@ func (g *Gateway) admit(c *call, w http.ResponseWriter) (err error) {
 	if c.route, err = g.router.find(c.r.Method, segments); err != nil {
 		return err
 	}
-	if slash && !c.route.EncodedSlash {
+	if hasEncodedSlash && !c.route.EncodedSlash {
 		return httpproblem.Malformed("The path must not contain an encoded slash.")
 	}
 
@@ -164,7 +164,7 @@ func (g *Gateway) admit(c *call, w http.ResponseWriter) (err error) {
 		return httpproblem.CrossOrigin().Because(err)
 	}
 
-	if err := g.checkLimits(c, w, false); err != nil {
+	if err := g.checkLimits(c, w, false /* byPrincipal */); err != nil {
 		return err
 	}
 
@@ -172,7 +172,7 @@ func (g *Gateway) admit(c *call, w http.ResponseWriter) (err error) {
 		return err
 	}
 
-	if err := g.checkLimits(c, w, true); err != nil {
+	if err := g.checkLimits(c, w, true /* byPrincipal */); err != nil {
 		return err
 	}
 
