@@ -34,10 +34,10 @@ func onPay(f decide) decide {
 
 // Whatever a version does, the comparison ends and reports it.
 func TestBadVersions(t *testing.T) {
-	l := newLab(t, 2)
+	l := newFixture(t, 2)
 	release := make(chan struct{}) // ends the abandoned goroutines with the test
 	t.Cleanup(func() { close(release) })
-	var asked atomic.Int64
+	var calls atomic.Int64
 	typ := orders(t, map[string]decide{
 		"strict": onPay(func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, error) {
 			return nil, event.Reject("closed", "we are closed")
@@ -68,7 +68,7 @@ func TestBadVersions(t *testing.T) {
 		}),
 		"fickle": onPay(func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
 			events, err := usual(c, s)
-			if err == nil && asked.Add(1)%2 == 0 { // like the random order of a map, but reliably different
+			if err == nil && calls.Add(1)%2 == 0 { // like the random order of a map, but reliably different
 				events[0].(*orderv1.OrderPaid).Units++
 			}
 
@@ -188,7 +188,7 @@ func TestBadVersions(t *testing.T) {
 // With Diverge, a batch may end while the next command is being read. If a version does not finish then, it decides
 // nothing more and is counted once.
 func TestLeftBehindWhereVersionsDiverge(t *testing.T) {
-	l := newLab(t, 1)
+	l := newFixture(t, 1)
 	release := make(chan struct{})
 	t.Cleanup(func() { close(release) })
 	typ := orders(t, map[string]decide{
@@ -234,7 +234,7 @@ func TestLeftBehindWhereVersionsDiverge(t *testing.T) {
 // A control that decides differently than it did live is detected, even if its decisions are the same when they are
 // repeated.
 func TestAControlThatHasChanged(t *testing.T) {
-	l := newLab(t, 1)
+	l := newFixture(t, 1)
 	l.history(orders(t, nil), 5)
 	typ := ordersDecided(t, onPay(func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
 		events, err := usual(c, s)

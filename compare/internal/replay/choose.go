@@ -9,68 +9,79 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
-// choose selects cfg.Streams of the streams that have decisions in the range: those whose IDs have the smallest
-// hashes. The selection is as good as random, but the same each time.
-func choose(
+// chooseStreams selects cfg.Streams of the streams that have decisions in the time range. It selects the streams whose
+// IDs have the smallest hashes, so the selection is effectively random, but the same in every run.
+func chooseStreams(
 	ctx context.Context,
 	cfg *Config,
 	outcomes map[int32]span,
-	read func(int64),
+	onRead func(int64),
 ) (map[event.StreamKey]bool, error) {
-	var names record.Names
-	d := draw{in: map[event.StreamKey]bool{}}
-	for _, s := range outcomes {
-		t, err := newTail(cfg.Kafka, s, read)
-		if err != nil {
+	chosen := selection{selected: map[event.StreamKey]bool{}}
+	for _, partition := range outcomes {
+		if err := chosen.offerPartition(ctx, cfg, partition, onRead); err != nil {
 			return nil, err
 		}
+	}
 
-		for {
-			r, err := t.record(ctx)
-			if err != nil || r == nil {
-				t.close()
-				if err != nil {
-					return nil, err
-				}
+	return chosen.selected, nil
+}
 
-				break
-			}
+// selection keeps the streams with the smallest hashes. The top of its heap is the largest of these hashes.
+type selection struct {
+	heap     maxHeap
+	selected map[event.StreamKey]bool
+}
 
-			o, err := record.ParseOutcome(r, cfg.Log.Name, &names)
-			if err == nil && cfg.inRange(o.RecordedTime) && !o.Replayed &&
-				(o.Kind == event.Accepted || o.Kind == event.Rejected) {
-				d.offer(o.Address().Key(), cfg.Streams)
-			}
+// offerPartition offers each stream that has a decision in a partition of the outcomes topic.
+func (s *selection) offerPartition(ctx context.Context, cfg *Config, outcomes span, onRead func(int64)) error {
+	reader, err := newSpanReader(cfg.Kafka, outcomes, onRead)
+	if err != nil {
+		return err
+	}
+	defer reader.close()
+
+	var names record.Names
+	for {
+		r, err := reader.nextRecord(ctx)
+		if err != nil || r == nil {
+			return err
+		}
+
+		outcome, err := record.ParseOutcome(r, cfg.Log.Name, &names)
+		if err != nil {
+			continue
+		}
+
+		decided := outcome.Kind == event.Accepted || outcome.Kind == event.Rejected
+		if decided && !outcome.Replayed && cfg.inRange(outcome.RecordedTime) {
+			s.offer(outcome.Address().Key(), cfg.Streams)
 		}
 	}
-
-	return d.in, nil
 }
 
-// draw keeps the streams with the smallest hashes, in a heap with the largest of these on top.
-type draw struct {
-	heap drawn
-	in   map[event.StreamKey]bool
-}
-
-func (d *draw) offer(id event.StreamKey, size int) {
-	h := hash(id)
-	switch {
-	case d.in[id]:
-		return
-	case len(d.heap) < size:
-	case h < d.heap[0].hash:
-		delete(d.in, heap.Pop(&d.heap).(ticket).id)
-	default:
+// offer selects a stream if its hash is among the size smallest hashes so far.
+func (s *selection) offer(id event.StreamKey, size int) {
+	if s.selected[id] {
 		return
 	}
 
-	heap.Push(&d.heap, ticket{h, id})
-	d.in[id] = true
+	streamHash := hashStream(id)
+	if len(s.heap) >= size {
+		if streamHash >= s.heap[0].hash {
+			return
+		}
+
+		largest := heap.Pop(&s.heap).(hashedStream)
+		delete(s.selected, largest.id)
+	}
+
+	heap.Push(&s.heap, hashedStream{hash: streamHash, id: id})
+	s.selected[id] = true
 }
 
-// hash is FNV-1a with the finalizer of MurmurHash3. Without it, similar IDs would have similar hashes.
-func hash(id event.StreamKey) uint64 {
+// hashStream is FNV-1a with the finalizer of MurmurHash3. Without the finalizer, similar IDs would have similar hashes.
+func hashStream(id event.StreamKey) uint64 {
 	f := fnv.New64a()
 	_, _ = f.Write([]byte(id))
 	h := f.Sum64()
@@ -81,19 +92,20 @@ func hash(id event.StreamKey) uint64 {
 	return h ^ h>>33
 }
 
-type ticket struct {
+type hashedStream struct {
 	hash uint64
 	id   event.StreamKey
 }
 
-type drawn []ticket
+// maxHeap implements heap.Interface, with the largest hash on top.
+type maxHeap []hashedStream
 
-func (d drawn) Len() int           { return len(d) }
-func (d drawn) Less(i, j int) bool { return d[i].hash > d[j].hash }
-func (d drawn) Swap(i, j int)      { d[i], d[j] = d[j], d[i] }
-func (d *drawn) Push(x any)        { *d = append(*d, x.(ticket)) }
-func (d *drawn) Pop() any {
-	last := (*d)[len(*d)-1]
-	*d = (*d)[:len(*d)-1]
+func (h maxHeap) Len() int           { return len(h) }
+func (h maxHeap) Less(i, j int) bool { return h[i].hash > h[j].hash }
+func (h maxHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *maxHeap) Push(x any)        { *h = append(*h, x.(hashedStream)) }
+func (h *maxHeap) Pop() any {
+	last := (*h)[len(*h)-1]
+	*h = (*h)[:len(*h)-1]
 	return last
 }

@@ -15,18 +15,18 @@ func TestDraw(t *testing.T) {
 	const streams, size = 1000, 100
 	var first map[event.StreamKey]bool
 	for round := range 5 {
-		d := draw{in: map[event.StreamKey]bool{}}
+		d := selection{selected: map[event.StreamKey]bool{}}
 		for _, i := range rand.New(rand.NewPCG(uint64(round), 0)).Perm(3 * streams) {
 			d.offer(event.StreamKey(fmt.Sprint("order-", i%streams)), size)
 		}
 
-		if len(d.in) != size || len(d.heap) != size {
-			t.Fatalf("%d drawn", len(d.in))
+		if len(d.selected) != size || len(d.heap) != size {
+			t.Fatalf("%d drawn", len(d.selected))
 		}
 		if first == nil {
-			first = d.in
+			first = d.selected
 		}
-		if !maps.Equal(first, d.in) {
+		if !maps.Equal(first, d.selected) {
 			t.Fatal("the selection depends on the order")
 		}
 	}

@@ -28,7 +28,7 @@ import (
 // The report counts the differences, has examples of them, and has the effect on the metrics. It does not depend on
 // how many states fit into memory, or on how many partitions are replayed in parallel.
 func TestTwoVersionsOfThePrice(t *testing.T) {
-	l := newLab(t, 3)
+	l := newFixture(t, 3)
 	typ := orders(t, nil)
 	l.history(typ, 60)
 	for name, change := range map[string]func(*replay.Config){
@@ -98,7 +98,7 @@ func TestTwoVersionsOfThePrice(t *testing.T) {
 
 // After a change of the default, older commands were decided by the earlier one. Served names it.
 func TestAfterAPromotion(t *testing.T) {
-	l := newLab(t, 1)
+	l := newFixture(t, 1)
 	l.history(orders(t, nil), 20)
 	typ, err := aggregates.TypeOf(order.Aggregate.With(decider.DefaultVariant(order.V2)))
 	if err != nil {
@@ -126,7 +126,7 @@ func TestAfterAPromotion(t *testing.T) {
 // With Diverge, the control's state differs from the live one after an experiment's variant has decided. That does
 // not make it nondeterministic.
 func TestDivergeAfterAnExperiment(t *testing.T) {
-	l := newLab(t, 1)
+	l := newFixture(t, 1)
 	typ := orders(t, map[string]decide{
 		"strict": onPay(func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, error) {
 			return nil, event.Reject("closed", "we are closed")
@@ -168,7 +168,7 @@ func TestDivergeAfterAnExperiment(t *testing.T) {
 // From and To select commands by the time of their decision; earlier events are still folded. Streams selects the
 // same streams each time.
 func TestPartOfHistory(t *testing.T) {
-	l := newLab(t, 2)
+	l := newFixture(t, 2)
 	typ := orders(t, nil)
 	var noon, evening time.Time
 	l.serve(typ, func(l live) {
@@ -228,9 +228,9 @@ func TestPartOfHistory(t *testing.T) {
 	}
 }
 
-// Commands that the processor answered without a decision are skipped and counted.
+// Commands that the processor completed without a decision are skipped and counted.
 func TestWhatWasNotDecided(t *testing.T) {
-	l := newLab(t, 1)
+	l := newFixture(t, 1)
 	typ := orders(t, nil)
 	l.serve(typ, func(l live) {
 		l.do("place", "o-1", place("11.77"))
@@ -258,7 +258,7 @@ func TestWhatWasNotDecided(t *testing.T) {
 // If commands have expired, but their events have not, states are still correct, and the report says how much is
 // missing.
 func TestExpiredCommands(t *testing.T) {
-	l := newLab(t, 1)
+	l := newFixture(t, 1)
 	typ := orders(t, nil)
 	l.history(typ, 10)
 	cl, err := kgo.NewClient(l.kafka...)
@@ -287,7 +287,7 @@ func TestExpiredCommands(t *testing.T) {
 
 // A comparison adds no records, consumer groups or topics, so it can run beside production.
 func TestItOnlyReads(t *testing.T) {
-	l := newLab(t, 2)
+	l := newFixture(t, 2)
 	typ := orders(t, nil)
 	l.history(typ, 5)
 	cl, err := kgo.NewClient(l.kafka...)

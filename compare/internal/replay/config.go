@@ -19,31 +19,31 @@ import (
 type Config struct {
 	// Kafka are the options of the Kafka client.
 	Kafka []kgo.Opt
-	// Prefix is the prefix of the topics; the default is "cqrsflow".
+	// Prefix is the prefix of the topics. The default is "cqrsflow".
 	Prefix string
-	// Type is the aggregate type. Log is its boundary, if it is in one; all transactions in that are compared, too,
-	// because any may have a step of the type.
+	// Type is the aggregate type to compare. Log is the boundary that contains Type, and defaults to Type. All
+	// transactions of the boundary are compared as well, because any of them may have a step of Type.
 	Type, Log *aggregates.Type
 	// Control and Candidate are the names of the variants to compare. Control defaults to Served, and Candidate to
 	// the first other variant.
 	Control, Candidate string
-	// Served is the variant that decided live if a command was not assigned to one. It defaults to the type's default
+	// Served is the variant that decided live if a command had no assignment. It defaults to the type's default
 	// variant. Set it for history from before the default was changed.
 	Served string
 	// From (inclusive) and To (exclusive) limit the time at which commands were decided (the recorded time). Zero
 	// means no limit.
 	From, To time.Time
-	// Streams is the number of streams to compare, selected by a hash of their IDs, so they are the same each time. 0
-	// means all.
+	// Streams is the number of streams to compare, selected by a hash of their IDs, so every run selects the same
+	// streams. 0 means all.
 	Streams int
-	// Diverge lets each version continue from the state that its own decisions led to. By default, every command is
-	// decided on the state that was live.
+	// Diverge makes each variant continue from the state that results from its own decisions. By default, every command
+	// is decided on the state that was live.
 	Diverge bool
 	// Metrics are the metrics to compare.
 	Metrics []Metric
-	// Budget is the time that one decision may take before its version is excluded (default 1 s, at least 1 ms).
+	// Budget is the time that one decision may take before its variant is excluded (default 1 s, at least 1 ms).
 	Budget time.Duration
-	// Examples is the number of examples to keep of each difference, 1 to 100 (default 3).
+	// Examples is the number of examples to keep for each difference, 1 to 100 (default 3).
 	Examples int
 	// Samples is the number of decisions to measure the speed with (default 1,000, at least 1).
 	Samples int
@@ -54,27 +54,28 @@ type Config struct {
 	EventBytes int
 	// Workers is the number of partitions to replay at the same time, 1 to 64 (default 2).
 	Workers int
-	// tight allows any StateBytes, for tests.
-	tight bool
+	// allowSmallStateBytes allows any StateBytes, for tests.
+	allowSmallStateBytes bool
 	// Progress, if set, is called regularly with the number of records that have been read, and their total.
 	Progress func(done, total int64)
 }
 
 // withDefaults fills in zero values and checks the rest. Errors wrap event.ErrConfig.
 func (c Config) withDefaults() (Config, error) {
-	bad := func(format string, args ...any) (Config, error) {
+	invalid := func(format string, args ...any) (Config, error) {
 		return c, fmt.Errorf("%w: compare: "+format, append([]any{event.ErrConfig}, args...)...)
 	}
 	if len(c.Kafka) == 0 || c.Type == nil {
-		return bad("Kafka and Type are required")
+		return invalid("Kafka and Type are required")
 	}
 
 	c.Log = cmp.Or(c.Log, c.Type)
 	names := c.Type.Variants()
 	c.Served = cmp.Or(c.Served, names[0])
 	c.Control = cmp.Or(c.Control, c.Served)
-	if i := slices.IndexFunc(names, func(n string) bool { return n != c.Control }); c.Candidate == "" && i >= 0 {
-		c.Candidate = names[i]
+	firstOther := slices.IndexFunc(names, func(name string) bool { return name != c.Control })
+	if c.Candidate == "" && firstOther >= 0 {
+		c.Candidate = names[firstOther]
 	}
 
 	c.Prefix = cmp.Or(c.Prefix, topology.DefaultPrefix)
@@ -85,31 +86,31 @@ func (c Config) withDefaults() (Config, error) {
 	c.EventBytes = cmp.Or(c.EventBytes, 900<<10)
 	c.Workers = cmp.Or(c.Workers, 2)
 	if c.Candidate == "" {
-		return bad("%s has only one variant, %s; register another one in its Spec", c.Type.Name, names[0])
+		return invalid("%s has only one variant, %s; add another with decider.Variant", c.Type.Name, names[0])
 	}
 
-	for _, n := range []string{c.Served, c.Control, c.Candidate} {
-		if !slices.Contains(names, n) {
-			return bad("%s has no variant %q; it has %s", c.Type.Name, n, strings.Join(names, ", "))
+	for _, name := range []string{c.Served, c.Control, c.Candidate} {
+		if !slices.Contains(names, name) {
+			return invalid("%s has no variant %q; it has %s", c.Type.Name, name, strings.Join(names, ", "))
 		}
 	}
 
 	switch {
 	case !c.From.IsZero() && !c.To.IsZero() && !c.From.Before(c.To):
-		return bad("the range from %s to %s is empty: From must be before To",
+		return invalid("the range from %s to %s is empty: From must be before To",
 			c.From.Format(time.RFC3339), c.To.Format(time.RFC3339))
 	case c.Streams < 0:
-		return bad("Streams is %d; it must be at least 1, or 0 for all", c.Streams)
+		return invalid("Streams is %d; it must be at least 1, or 0 for all", c.Streams)
 	case c.Budget < time.Millisecond:
-		return bad("Budget is %v; it must be at least 1ms", c.Budget)
+		return invalid("Budget is %v; it must be at least 1ms", c.Budget)
 	case c.Examples < 1 || c.Examples > 100:
-		return bad("Examples is %d; it must be 1 to 100", c.Examples)
+		return invalid("Examples is %d; it must be 1 to 100", c.Examples)
 	case c.Samples < 1:
-		return bad("Samples is %d; it must be at least 1", c.Samples)
-	case c.StateBytes < 1<<20 && !c.tight:
-		return bad("StateBytes is %d; it must be at least 1 MiB", c.StateBytes)
+		return invalid("Samples is %d; it must be at least 1", c.Samples)
+	case c.StateBytes < 1<<20 && !c.allowSmallStateBytes:
+		return invalid("StateBytes is %d; it must be at least 1 MiB", c.StateBytes)
 	case c.Workers < 1 || c.Workers > 64:
-		return bad("Workers is %d; it must be 1 to 64", c.Workers)
+		return invalid("Workers is %d; it must be 1 to 64", c.Workers)
 	}
 
 	if c.Progress == nil {

@@ -3,7 +3,6 @@ package replay
 import (
 	"cmp"
 	"encoding/json"
-	"maps"
 	"slices"
 	"strings"
 
@@ -13,14 +12,17 @@ import (
 
 // The kinds of differences.
 const (
-	// KindRejects: the control accepts, and the candidate rejects. KindAccepts is the opposite.
+	// KindRejects means that the control accepts the command, and the candidate rejects it.
 	KindRejects = "accepted_rejected"
+	// KindAccepts means that the control rejects the command, and the candidate accepts it.
 	KindAccepts = "rejected_accepted"
-	// KindEvents: both accept, with different events. KindCode: both reject, with different codes.
+	// KindEvents means that both variants accept the command, with different events.
 	KindEvents = "events"
-	KindCode   = "code"
-	// KindPanic: a version panicked. KindStuck: a version did not finish within the budget.
+	// KindCode means that both variants reject the command, with different codes.
+	KindCode = "code"
+	// KindPanic means that a variant panicked.
 	KindPanic = "panic"
+	// KindStuck means that a variant did not finish within the budget.
 	KindStuck = "stuck"
 )
 
@@ -50,32 +52,32 @@ type Example struct {
 	Time      string          `json:"time"` // when it was decided
 	// Command is the body.
 	Command   json.RawMessage `json:"command,omitempty"`
-	Control   Said            `json:"control"`
-	Candidate Said            `json:"candidate"`
+	Control   ExampleDecision `json:"control"`
+	Candidate ExampleDecision `json:"candidate"`
 }
 
-// Said is a decision in readable form.
-type Said struct {
+// ExampleDecision is a decision in readable form.
+type ExampleDecision struct {
 	// Outcome is "accepted", "rejected", "panicked" or "stuck".
-	Outcome string `json:"outcome"`
-	Code    string `json:"code,omitempty"`
-	Message string `json:"message,omitempty"`
-	Events  []Told `json:"events,omitempty"`
+	Outcome string         `json:"outcome"`
+	Code    string         `json:"code,omitempty"`
+	Message string         `json:"message,omitempty"`
+	Events  []ExampleEvent `json:"events,omitempty"`
 }
 
-// Told is an event of a decision.
-type Told struct {
+// ExampleEvent is an event of a decision.
+type ExampleEvent struct {
 	Type string          `json:"type"`
 	Data json.RawMessage `json:"data,omitempty"`
 }
 
-// stuck stands for a verdict that never came.
-var stuck = verdict{rejected: true, code: KindStuck}
+// stuckResult represents a decision that did not finish. It is identified by its address.
+var stuckResult = result{rejected: true, code: KindStuck}
 
-// kindOf returns how two different verdicts differ.
-func kindOf(a, b *verdict) string {
+// kindOf returns the kind of difference between the results of the control (a) and the candidate (b).
+func kindOf(a, b *result) string {
 	switch {
-	case a == &stuck || b == &stuck:
+	case a == &stuckResult || b == &stuckResult:
 		return KindStuck
 	case a.panicked != "" || b.panicked != "":
 		return KindPanic
@@ -90,45 +92,47 @@ func kindOf(a, b *verdict) string {
 	return KindEvents
 }
 
-// inShort returns the short form of a verdict that differences are grouped by.
-func inShort(v *verdict) string {
+// summarizeResult returns the short form of a result, by which differences are grouped.
+func summarizeResult(res *result) string {
 	switch {
-	case v == &stuck:
+	case res == &stuckResult:
 		return "stuck"
-	case v.panicked != "":
+	case res.panicked != "":
 		return "panic"
-	case v.rejected:
-		return v.code
-	case len(v.events) == 0:
+	case res.rejected:
+		return res.code
+	case len(res.events) == 0:
 		return "nothing"
 	}
 
-	types := make([]string, len(v.events))
-	for i := range v.events {
-		types[i] = v.events[i].typ
+	types := make([]string, len(res.events))
+	for i := range res.events {
+		types[i] = res.events[i].typ
 	}
 
 	return strings.Join(types, " + ")
 }
 
-func said(codec aggregates.Codec, v *verdict) Said {
-	out := Said{Outcome: "rejected", Code: v.code, Message: v.message}
+// describeResult converts a result into its form in the report.
+func describeResult(codec aggregates.Codec, res *result) ExampleDecision {
+	out := ExampleDecision{Outcome: "rejected", Code: res.code, Message: res.message}
 	switch {
-	case v == &stuck:
-		return Said{Outcome: "stuck"}
-	case v.panicked != "":
-		out.Outcome, out.Message = "panicked", v.panicked
-	case !v.rejected:
+	case res == &stuckResult:
+		return ExampleDecision{Outcome: "stuck"}
+	case res.panicked != "":
+		out.Outcome = "panicked"
+		out.Message = res.panicked
+	case !res.rejected:
 		out.Outcome = "accepted"
 	}
 
-	for i := range v.events {
-		told := Told{Type: v.events[i].typ}
-		if i < len(v.bodies) {
-			told.Data = asJSON(codec, v.bodies[i])
+	for i := range res.events {
+		described := ExampleEvent{Type: res.events[i].typ}
+		if i < len(res.bodies) {
+			described.Data = asJSON(codec, res.bodies[i])
 		}
 
-		out.Events = append(out.Events, told)
+		out.Events = append(out.Events, described)
 	}
 
 	return out
@@ -152,67 +156,71 @@ func asJSON(codec aggregates.Codec, body any) (data json.RawMessage) {
 // group is the key that differences are grouped by.
 type group struct{ kind, command, control, candidate string }
 
-// maxGroups limits the number of groups, because a version may generate rejection codes. Further differences are
+// maxGroups limits the number of groups, because a variant may generate rejection codes. Further differences are
 // counted as "others".
 const maxGroups = 200
 
 // differences counts the differences of each group and keeps examples.
 type differences map[group]*Difference
 
-func (d differences) add(g group, examples int, example func() Example) {
-	known, ok := d[g]
-	if !ok {
-		if len(d) >= maxGroups {
-			g = group{g.kind, "others", "others", "others"}
-		}
+// add counts a difference. It calls newExample only if the group has fewer than maxExamples examples.
+func (d differences) add(key group, maxExamples int, newExample func() Example) {
+	known := d[key]
+	if known == nil && len(d) >= maxGroups {
+		key = group{kind: key.kind, command: "others", control: "others", candidate: "others"}
+		known = d[key]
+	}
 
-		known, ok = d[g]
-		if !ok {
-			known = &Difference{Kind: g.kind, Command: g.command, Control: g.control, Candidate: g.candidate}
-			d[g] = known
-		}
+	if known == nil {
+		known = &Difference{Kind: key.kind, Command: key.command, Control: key.control, Candidate: key.candidate}
+		d[key] = known
 	}
 
 	known.Count++
-	if len(known.Examples) < examples {
-		known.Examples = append(known.Examples, example())
+	if len(known.Examples) < maxExamples {
+		known.Examples = append(known.Examples, newExample())
 	}
 }
 
-func (d differences) merge(other differences, examples int) {
-	for g, o := range other {
-		known, ok := d[g]
+func (d differences) merge(other differences, maxExamples int) {
+	for key, added := range other {
+		known, ok := d[key]
 		if !ok {
-			d[g] = o
+			d[key] = added
 			continue
 		}
 
-		known.Count += o.Count
-		known.Examples = append(known.Examples, o.Examples...)
-		known.Examples = known.Examples[:min(len(known.Examples), examples)]
+		known.Count += added.Count
+		known.Examples = append(known.Examples, added.Examples...)
+		known.Examples = known.Examples[:min(len(known.Examples), maxExamples)]
 	}
 }
 
 // sorted returns the differences, starting with the most frequent.
 func (d differences) sorted(commands int64) []Difference {
 	out := []Difference{}
-	for g := range maps.Keys(d) {
-		known := *d[g]
+	for _, difference := range d {
+		known := *difference
 		known.Share = share(known.Count, commands)
 		out = append(out, known)
 	}
 
 	slices.SortFunc(out, func(a, b Difference) int {
-		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Command, b.Command),
-			cmp.Compare(a.Control, b.Control), cmp.Compare(a.Candidate, b.Candidate))
+		return cmp.Or(
+			cmp.Compare(b.Count, a.Count),
+			cmp.Compare(a.Kind, b.Kind),
+			cmp.Compare(a.Command, b.Command),
+			cmp.Compare(a.Control, b.Control),
+			cmp.Compare(a.Candidate, b.Candidate),
+		)
 	})
 	return out
 }
 
-func share(n, of int64) float64 {
-	if of == 0 {
+func share(n, total int64) float64 {
+	if total == 0 {
 		return 0
 	}
 
-	return float64(n) / float64(of)
+	return float64(n) / float64(total)
 }

@@ -1,9 +1,10 @@
-// Package replay tests a new version of an aggregate's Decide before it serves anyone. It replays the commands in
-// Kafka through two variants, and reports where their decisions differ, how that changes the metrics, and which
-// variant is faster. It only reads.
+// Package replay tests a new variant of an aggregate's handlers before the variant serves live traffic. It replays the
+// commands in Kafka through two variants, the control and the candidate. It reports where their decisions differ, how
+// the differences change the metrics, and which variant is faster. It never writes to Kafka.
 //
-// Each partition is replayed by one goroutine. It joins commands, outcomes and events by the offsets of the commands
-// (join), and folds the events into states, of which only a limited number is in memory (states). Batches of
-// decisions go to the two versions (subject). Each has a goroutine of its own, which is abandoned if a decision never
-// returns. The results are added up in a tally per partition, and the tallies are merged into the Report.
+// One goroutine replays each partition, in four steps. First, a join matches commands with their outcomes and events by
+// the offsets of the commands. Second, the events are folded into states, of which only a limited number stays in
+// memory. Third, batches of commands go to one evaluator for each variant. Each evaluator has its own goroutine, which
+// is abandoned if a decision never returns. Fourth, the results are added to the tally of the partition. At the end,
+// the tallies of all partitions are merged into the Report.
 package replay

@@ -1,4 +1,4 @@
 package replay
 
 // StateBytesForTest sets StateBytes to a value that may be below the minimum.
-func StateBytesForTest(c *Config, n int64) { c.StateBytes, c.tight = n, true }
+func StateBytesForTest(c *Config, n int64) { c.StateBytes, c.allowSmallStateBytes = n, true }

@@ -11,12 +11,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
-// join reads the three topics of a partition in parallel and joins them by the offsets of the commands. That takes a
-// single pass, because the processor writes outcomes and events in the order of the commands. A join is not safe for
+// join reads the three topics of a partition in parallel and joins them by the offsets of the commands. A single
+// pass is enough, because the processor writes outcomes and events in the order of the commands. A join is not safe for
 // concurrent use.
 type join struct {
 	aggregate                  string
-	commands, outcomes, events *tail
+	commands, outcomes, events *spanReader
 	names                      record.Names
 
 	// outcome and event have been read, but belong to a later command. lastOutcome and lastEvent are the last command
@@ -25,51 +25,55 @@ type join struct {
 	event                  *event.Envelope
 	lastOutcome, lastEvent int64
 	foreign                int64
-	// lost is the offset in the events topic at which the last loss of commands happened. The commands of
+	// lostBefore is the offset in the events topic at which commands were last lost. The commands of
 	// earlier events are lost, and their offsets now belong to other commands.
-	lost int64
+	lostBefore int64
 }
 
 // lostCommand replaces the offset of a command that was lost.
 const lostCommand = -1
 
-// recorded is a command with everything that is left of its decision.
-type recorded struct {
+// recordedCommand is a command with the records of its decision that still exist.
+type recordedCommand struct {
 	command *kgo.Record
 	// outcome is nil if it has expired or was never written.
 	outcome *event.Outcome
 	// events are the events of the command.
 	events []event.Envelope
-	// open reports that the outcome was read, but its events are past the end of their topic, because the transaction
-	// was just being committed.
-	open bool
+	// incomplete reports that the outcome was read, but its events are past the end of their topic, because the
+	// transaction was being committed at that moment.
+	incomplete bool
 }
 
-// next reads the next command, and returns false at the end. It passes the events of commands that no longer exist to
-// past. into.events is valid until the next call.
-func (j *join) next(ctx context.Context, into *recorded, past func(*event.Envelope) error) (ok bool, err error) {
-	*into = recorded{events: into.events[:0]}
-	r, err := j.commands.record(ctx)
+// next reads the next command, and returns false at the end. It passes events whose commands no longer exist to
+// onOrphan. into.events is valid until the next call.
+func (j *join) next(
+	ctx context.Context,
+	into *recordedCommand,
+	onOrphan func(*event.Envelope) error,
+) (ok bool, err error) {
+	*into = recordedCommand{events: into.events[:0]}
+	command, err := j.commands.nextRecord(ctx)
 	if err != nil {
 		return false, err
 	}
-	if r == nil {
-		return false, j.rest(ctx, past)
+	if command == nil {
+		return false, j.drainEvents(ctx, onOrphan)
 	}
 
-	into.command = r
+	into.command = command
 	for {
-		e, err := j.peekEvent(ctx)
+		envelope, err := j.peekEvent(ctx)
 		if err != nil {
 			return false, err
 		}
-		if e == nil || e.CommandOffset > r.Offset {
+		if envelope == nil || envelope.CommandOffset > command.Offset {
 			break
 		}
 
-		if e.CommandOffset == r.Offset {
-			into.events = append(into.events, *e)
-		} else if err := past(e); err != nil {
+		if envelope.CommandOffset == command.Offset {
+			into.events = append(into.events, *envelope)
+		} else if err := onOrphan(envelope); err != nil {
 			return false, err
 		}
 
@@ -77,34 +81,34 @@ func (j *join) next(ctx context.Context, into *recorded, past func(*event.Envelo
 	}
 
 	for {
-		o, err := j.peekOutcome(ctx)
+		outcome, err := j.peekOutcome(ctx)
 		if err != nil {
 			return false, err
 		}
-		if o == nil || o.CommandOffset > r.Offset {
+		if outcome == nil || outcome.CommandOffset > command.Offset {
 			break
 		}
-		if o.CommandOffset == r.Offset {
-			into.outcome = o
+		if outcome.CommandOffset == command.Offset {
+			into.outcome = outcome
 		}
 
 		j.outcome = nil
 	}
 
-	into.open = into.outcome != nil && len(into.outcome.Events) > len(into.events) && !into.outcome.Replayed &&
-		j.event == nil
+	eventsMissing := into.outcome != nil && !into.outcome.Replayed && len(into.outcome.Events) > len(into.events)
+	into.incomplete = eventsMissing && j.event == nil
 	return true, nil
 }
 
-// rest passes the events after the last command to past.
-func (j *join) rest(ctx context.Context, past func(*event.Envelope) error) error {
+// drainEvents passes the events after the last command to onOrphan.
+func (j *join) drainEvents(ctx context.Context, onOrphan func(*event.Envelope) error) error {
 	for {
 		e, err := j.peekEvent(ctx)
 		if err != nil || e == nil {
 			return err
 		}
 
-		if err := past(e); err != nil {
+		if err := onOrphan(e); err != nil {
 			return err
 		}
 
@@ -112,9 +116,10 @@ func (j *join) rest(ctx context.Context, past func(*event.Envelope) error) error
 	}
 }
 
+// peekEvent returns the next event without consuming it, or nil at the end.
 func (j *join) peekEvent(ctx context.Context) (*event.Envelope, error) {
 	for j.event == nil {
-		r, err := j.events.record(ctx)
+		r, err := j.events.nextRecord(ctx)
 		if r == nil || err != nil {
 			return nil, err
 		}
@@ -129,9 +134,9 @@ func (j *join) peekEvent(ctx context.Context) (*event.Envelope, error) {
 			return nil, err
 		}
 
-		if r.Offset < j.lost {
+		if r.Offset < j.lostBefore {
 			env.CommandOffset = lostCommand
-		} else if err := ordered(r, &j.lastEvent, env.CommandOffset); err != nil {
+		} else if err := checkOrder(r, &j.lastEvent, env.CommandOffset); err != nil {
 			return nil, err
 		}
 
@@ -141,9 +146,10 @@ func (j *join) peekEvent(ctx context.Context) (*event.Envelope, error) {
 	return j.event, nil
 }
 
+// peekOutcome returns the next outcome without consuming it, or nil at the end.
 func (j *join) peekOutcome(ctx context.Context) (*event.Outcome, error) {
 	for j.outcome == nil {
-		r, err := j.outcomes.record(ctx)
+		r, err := j.outcomes.nextRecord(ctx)
 		if r == nil || err != nil {
 			return nil, err
 		}
@@ -158,7 +164,7 @@ func (j *join) peekOutcome(ctx context.Context) (*event.Outcome, error) {
 			return nil, err
 		}
 
-		if err := ordered(r, &j.lastOutcome, o.CommandOffset); err != nil {
+		if err := checkOrder(r, &j.lastOutcome, o.CommandOffset); err != nil {
 			return nil, err
 		}
 
@@ -168,9 +174,9 @@ func (j *join) peekOutcome(ctx context.Context) (*event.Outcome, error) {
 	return j.outcome, nil
 }
 
-// ordered fails if the offsets of commands start again. That happens if the commands topic was lost and recreated,
-// and the log has not been recovered.
-func ordered(r *kgo.Record, last *int64, offset int64) error {
+// checkOrder stores offset in last, or fails if the offset is smaller than last. Offsets decrease if the commands topic
+// was lost and recreated, and the log has not been recovered.
+func checkOrder(r *kgo.Record, last *int64, offset int64) error {
 	if offset < *last {
 		return fmt.Errorf("%w: %s/%d@%d refers to command %d, after a record that refers to command %d: the "+
 			"commands topic was lost and recreated. "+

@@ -8,20 +8,20 @@ import (
 )
 
 // Metric is a number that is added up over decisions. Sums are kept per stream, because the interval assumes that
-// streams are independent, but not commands.
+// streams are independent of each other. Commands of the same stream need not be independent.
 type Metric struct {
 	// Name is lower case, such as "revenue". Title is shown in reports.
 	Name  string
 	Title string
-	// Unit is shown in reports, such as "USD"; empty for plain numbers.
+	// Unit is shown in reports, such as "USD". It is empty for plain numbers.
 	Unit string
 	// Rate means that the metric is the sum of values divided by the sum of units. Otherwise it is the sum of values.
 	Rate bool
-	// Of returns what a decision adds to the sums. It must be pure and safe for concurrent use.
+	// Of returns the amounts that a decision adds to the sums. It must be pure and safe for concurrent use.
 	Of func(d *Decision) (value, units float64)
 }
 
-// Decision is a version's decision on a command.
+// Decision is a variant's decision on a command.
 type Decision struct {
 	Command *event.Command
 	Body    any
@@ -48,8 +48,9 @@ var RejectionRate = Metric{
 // sums are the sums of a metric for one stream: the control's value and units, then the candidate's, as in stats.Sums.
 type sums [4]float64
 
-// move updates the sums over all streams after those of one stream have changed. It does not count the streams.
-func move(all *stats.Sums, from, to *sums) {
+// updateSums updates the sums over all streams after the sums of one stream have changed. It does not count the
+// streams.
+func updateSums(all *stats.Sums, from, to *sums) {
 	k := 0
 	for i := range to {
 		all.Sum[i] += to[i] - from[i]
@@ -60,7 +61,7 @@ func move(all *stats.Sums, from, to *sums) {
 	}
 }
 
-func merge(into *stats.Sums, other *stats.Sums) {
+func mergeSums(into *stats.Sums, other *stats.Sums) {
 	for i := range other.Sum {
 		into.Sum[i] += other.Sum[i]
 	}
@@ -70,8 +71,8 @@ func merge(into *stats.Sums, other *stats.Sums) {
 	}
 }
 
-// Sum returns the metric that adds up what of returns for the events of each decision.
-func Sum(name, title string, of func(events []proto.Message) float64) Metric {
+// Sum returns a metric that adds up valueOf over the events of each decision.
+func Sum(name, title string, valueOf func(events []proto.Message) float64) Metric {
 	return Metric{Name: name, Title: title, Of: func(d *Decision) (value, units float64) {
 		var events []proto.Message
 		for _, e := range d.Events {
@@ -80,6 +81,6 @@ func Sum(name, title string, of func(events []proto.Message) float64) Metric {
 			}
 		}
 
-		return of(events), 0
+		return valueOf(events), 0
 	}}
 }

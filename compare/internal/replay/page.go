@@ -15,14 +15,14 @@ var pageText string
 
 var page = template.Must(template.New("page").Funcs(template.FuncMap{
 	"style":   svgchart.Style,
-	"count":   count,
-	"percent": percent,
-	"short":   short,
-	"clock":   clock,
-	"reason":  reason,
-	"ns":      nanoseconds,
-	"times":   timesInterval,
-	"kind":    func(k string) string { return kinds[k] },
+	"count":   formatCount,
+	"percent": formatPercent,
+	"short":   trimPackages,
+	"clock":   formatTime,
+	"reason":  explainSkip,
+	"ns":      formatNanoseconds,
+	"times":   formatRatioInterval,
+	"kind":    func(k string) string { return kindLabels[k] },
 	"example": func(e Example, a, b string) exampleView { return exampleView{&e, a, b} },
 	"pretty": func(raw json.RawMessage) string {
 		var v any
@@ -30,78 +30,85 @@ var page = template.Must(template.New("page").Funcs(template.FuncMap{
 			return string(raw)
 		}
 
-		b, _ := json.MarshalIndent(v, "", "  ") // what was just decoded
+		b, _ := json.MarshalIndent(v, "", "  ") // a value that was just decoded can always be encoded
 		return string(b)
 	},
 }).Parse(pageText))
 
 // HTML writes the report as a self-contained page, without scripts or other files.
 func (r *Report) HTML(w io.Writer) error {
-	v := view{Report: r, Judged: r.judged(), Warnings: r.warnings()}
-	agree := share(r.Agree, r.Commands)
-	differ := share(r.Differ, r.Commands)
-	v.AgreeShare = percent(agree)
-	v.DifferShare = percent(differ)
-	bars := []svgchart.Bar{
-		{
-			Label: "same decision",
-			Value: float64(r.Agree),
-			Text:  count(r.Agree) + "  (" + percent(agree) + ")",
-			Class: "same",
-		},
-	}
-	byKind := map[string]int64{}
-	for _, d := range r.Differences {
-		byKind[d.Kind] += d.Count
+	data := view{
+		Report:             r,
+		DeterminismSummary: r.determinismSummary(),
+		Warnings:           r.warnings(),
+		AgreeShare:         formatPercent(share(r.Agree, r.Commands)),
+		DifferShare:        formatPercent(share(r.Differ, r.Commands)),
+		Decisions:          r.decisionsChart(),
 	}
 
-	for _, k := range []string{KindEvents, KindRejects, KindAccepts, KindCode, KindPanic, KindStuck} {
-		if n := byKind[k]; n > 0 {
-			bars = append(bars, svgchart.Bar{
-				Label: kinds[k],
-				Value: float64(n),
-				Text:  count(n) + "  (" + percent(share(n, r.Commands)) + ")",
-			})
-		}
-	}
-
-	v.Decisions = svgchart.Bars("How many commands both variants decide in the same way, and how the others differ",
-		bars)
 	var estimates []svgchart.Estimate
 	for i := range r.Metrics {
-		e := &r.Metrics[i]
-		v.Effects = append(v.Effects,
-			effectView{
-				e.Title, e.amount(e.Control), e.amount(e.Candidate), e.change(e.Difference.Value),
-				e.relative(), e.interval(),
-			})
-		if e.Relative != nil {
+		metric := &r.Metrics[i]
+		data.Effects = append(data.Effects, effectView{
+			Title:     metric.Title,
+			Control:   metric.formatAmount(metric.Control),
+			Candidate: metric.formatAmount(metric.Candidate),
+			Change:    metric.formatChange(metric.Difference.Value),
+			Relative:  metric.formatRelative(),
+			Interval:  metric.formatInterval(),
+		})
+		if metric.Relative != nil {
 			estimates = append(estimates, svgchart.Estimate{
-				Label: e.Title,
-				Low:   e.Relative.Low,
-				Value: e.Relative.Value,
-				High:  e.Relative.High,
-				Text:  signedPercent(e.Relative.Value),
+				Label: metric.Title,
+				Low:   metric.Relative.Low,
+				Value: metric.Relative.Value,
+				High:  metric.Relative.High,
+				Text:  formatSignedPercent(metric.Relative.Value),
 			})
 		}
 	}
 
-	v.HasEstimates = len(estimates) > 0
-	v.Relative = svgchart.Estimates(
-		"The difference between the candidate and the control in each metric, with 95 % intervals", 0, estimates,
-		func(t float64) string { return strings.Replace(signedPercent(t), ".00", "", 1) })
+	const estimatesTitle = "The difference between the candidate and the control in each metric, with 95 % intervals"
+	formatTick := func(tick float64) string { return strings.Replace(formatSignedPercent(tick), ".00", "", 1) }
+	data.HasEstimates = len(estimates) > 0
+	data.Relative = svgchart.Estimates(estimatesTitle, 0, estimates, formatTick)
+
 	if r.Speed != nil && r.Speed.Note == "" {
-		v.Ratios = svgchart.Histogram(
-			"Distribution of the candidate's time for a decision, relative to the control's", r.Speed.Ratios, 1, times)
+		const title = "Distribution of the candidate's time for a decision, relative to the control's"
+		data.Ratios = svgchart.Histogram(title, r.Speed.Ratios, 1, formatRatio)
 	}
 
-	return page.Execute(w, v)
+	return page.Execute(w, data)
+}
+
+// decisionsChart draws one bar for the equal decisions, and one bar for each kind of difference.
+func (r *Report) decisionsChart() template.HTML {
+	newBar := func(label string, commands int64) svgchart.Bar {
+		text := formatCount(commands) + "  (" + formatPercent(share(commands, r.Commands)) + ")"
+		return svgchart.Bar{Label: label, Value: float64(commands), Text: text}
+	}
+
+	byKind := map[string]int64{}
+	for _, difference := range r.Differences {
+		byKind[difference.Kind] += difference.Count
+	}
+
+	same := newBar("same decision", r.Agree)
+	same.Class = "same"
+	bars := []svgchart.Bar{same}
+	for _, kind := range []string{KindEvents, KindRejects, KindAccepts, KindCode, KindPanic, KindStuck} {
+		if byKind[kind] > 0 {
+			bars = append(bars, newBar(kindLabels[kind], byKind[kind]))
+		}
+	}
+
+	return svgchart.Bars("How many commands both variants decide in the same way, and how the others differ", bars)
 }
 
 // view is the data of the page.
 type view struct {
 	*Report
-	Judged                      string
+	DeterminismSummary          string
 	Warnings                    []string
 	AgreeShare, DifferShare     string
 	Decisions, Relative, Ratios template.HTML
@@ -109,12 +116,13 @@ type view struct {
 	Effects                     []effectView
 }
 
+// exampleView is an example with the labels of its two decisions.
 type exampleView struct {
-	E    *Example
-	A, B string
+	Example                      *Example
+	ControlLabel, CandidateLabel string
 }
 
 type effectView struct{ Title, Control, Candidate, Change, Relative, Interval string }
 
-// Why returns the reasons why commands were not compared.
-func (v view) Why() []string { return v.reasons() }
+// SkipReasons returns the reasons why commands were not compared.
+func (v view) SkipReasons() []string { return v.skipReasons() }

@@ -15,7 +15,7 @@ import (
 
 // The page is self-contained, shows what is in the report, and escapes text from commands.
 func TestPage(t *testing.T) {
-	l := newLab(t, 1)
+	l := newFixture(t, 1)
 	typ := orders(t, map[string]decide{
 		"rude": onPay(func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, error) {
 			return nil, event.Reject("no", "<script>alert(1)</script>")
@@ -49,7 +49,7 @@ func TestPage(t *testing.T) {
 	}
 
 	// A report without any commands is also a valid page.
-	empty := newLab(t, 1).run(typ)
+	empty := newFixture(t, 1).run(typ)
 	var b strings.Builder
 	if err := empty.HTML(&b); err != nil || !strings.Contains(b.String(), "There were no commands to compare.") {
 		t.Errorf("%v\n%s", err, b.String())

@@ -29,7 +29,7 @@ import (
 
 // byHand writes records to partition 0 that an earlier version of the processor could have written.
 type byHand struct {
-	*lab
+	*fixture
 	cl       *kgo.Client
 	enc      record.Encoder
 	commands int64
@@ -40,7 +40,7 @@ type byHand struct {
 
 var then = time.Date(1997, 1, 1, 8, 0, 0, 0, time.UTC)
 
-func (l *lab) byHand() *byHand {
+func (l *fixture) byHand() *byHand {
 	l.t.Helper()
 	cl, err := kgo.NewClient(
 		append(l.kafka, kgo.TransactionalID("by-hand"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
@@ -49,7 +49,7 @@ func (l *lab) byHand() *byHand {
 	}
 
 	l.t.Cleanup(cl.Close)
-	return &byHand{lab: l, cl: cl, versions: map[event.StreamID]event.Version{}}
+	return &byHand{fixture: l, cl: cl, versions: map[event.StreamID]event.Version{}}
 }
 
 // decided writes a command, its events and its outcome. It must be called within a transaction.
@@ -147,7 +147,7 @@ func (w *byHand) one(stream event.StreamID, command proto.Message, variant strin
 // The control is only checked against decisions that it made itself, not against those of an experiment's variant.
 // Events of old types count as their current ones.
 func TestWhoDecidedLive(t *testing.T) {
-	l := newLab(t, 1)
+	l := newFixture(t, 1)
 	typ := orders(t, nil)
 	w := l.byHand()
 	paidAs := func(d decide, stream event.StreamID, variant string) {
@@ -192,7 +192,7 @@ func TestWhoDecidedLive(t *testing.T) {
 
 // An outcome can become visible before its events. The comparison ends there, and does not report a difference.
 func TestATransactionThatIsBeingCommitted(t *testing.T) {
-	l := newLab(t, 1)
+	l := newFixture(t, 1)
 	w := l.byHand()
 	w.one("o-1", place("1.00"), "", placedFor(t, usual, place("1.00"), &orderv1.OrderState{}))
 	w.without = true
@@ -205,7 +205,7 @@ func TestATransactionThatIsBeingCommitted(t *testing.T) {
 
 // In a replay, Decide gets the same command as live, including the signed principal and times to the microsecond.
 func TestDecideGetsWhatItGotLive(t *testing.T) {
-	l := newLab(t, 2)
+	l := newFixture(t, 2)
 	keys, err := principal.ParseKeyring(secret.GenerateText("a"))
 	if err != nil {
 		t.Fatal(err)
@@ -273,7 +273,7 @@ func TestDecideGetsWhatItGotLive(t *testing.T) {
 
 // If the commands topic was lost and recreated, the offsets of commands are ambiguous, so the comparison fails.
 func TestCommandsThatBeganAgain(t *testing.T) {
-	l := newLab(t, 1)
+	l := newFixture(t, 1)
 	w := l.byHand()
 	w.in(kgo.TryCommit, func() {
 		w.decided("o-1", place("1.00"), "", 9, placedFor(t, usual, place("1.00"), &orderv1.OrderState{}))
@@ -291,7 +291,7 @@ func TestCommandsThatBeganAgain(t *testing.T) {
 // After a loss of commands and a recovery, the commands decided since are compared, on states that include the
 // earlier events. The report mentions the loss.
 func TestAcceptedLossOfCommands(t *testing.T) {
-	l := newLab(t, 1)
+	l := newFixture(t, 1)
 	w := l.byHand()
 	placed := placedFor(t, usual, place("1.00"), &orderv1.OrderState{})
 	w.in(kgo.TryCommit, func() { w.decided("o-1", place("1.00"), "", 9, placed) })
@@ -315,7 +315,7 @@ func TestAcceptedLossOfCommands(t *testing.T) {
 }
 
 // recovered records a recovery of partition 0.
-func (l *lab) recovered(recovery string) {
+func (l *fixture) recovered(recovery string) {
 	l.t.Helper()
 	cl, err := kgo.NewClient(l.kafka...)
 	if err != nil {
@@ -339,7 +339,7 @@ func (l *lab) recovered(recovery string) {
 // On the live state, a version that rejects orders differs only where it rejects them. With Diverge, it also differs
 // in everything that follows.
 func TestDiverge(t *testing.T) {
-	l := newLab(t, 1)
+	l := newFixture(t, 1)
 	typ := orders(t, map[string]decide{
 		"closed": func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
 			if _, ok := c.Body.(*orderv1.PlaceOrder); ok && c.Stream != "o-0" {

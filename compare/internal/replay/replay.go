@@ -13,19 +13,19 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
-// batchSize is the number of decisions that a version makes at a time.
+// batchSize is the number of decisions that a variant makes at a time.
 const batchSize = 512
 
-// replay compares the versions on one partition. It is not safe for concurrent use.
+// replay compares the variants on one partition. It is not safe for concurrent use.
 type replay struct {
-	cfg       *Config
-	partition int32
-	join      *join
-	states    *states
-	subjects  [2]*subject
-	chosen    map[event.StreamKey]bool // nil: all streams
-	tally     *tally
-	samples   *reservoir
+	cfg        *Config
+	partition  int32
+	join       *join
+	states     *states
+	evaluators [2]*evaluator
+	chosen     map[event.StreamKey]bool // nil means all streams
+	tally      *tally
+	samples    *reservoir
 
 	names record.Names
 	batch []task
@@ -35,24 +35,24 @@ type replay struct {
 
 // run replays the partition up to the offsets at which it ended when the comparison began.
 func (r *replay) run(ctx context.Context) error {
-	var rec recorded
+	var rec recordedCommand
 	for {
-		more, err := r.join.next(ctx, &rec, r.past)
+		more, err := r.join.next(ctx, &rec, r.foldWithoutCommand)
 		if err != nil {
 			return err
 		}
-		if !more || rec.open {
+		if !more || rec.incomplete {
 			break
 		}
 
-		if err := r.command(&rec); err != nil {
+		if err := r.addCommand(&rec); err != nil {
 			return err
 		}
 
-		if err := r.bound(len(r.batch) == batchSize); err != nil {
+		if err := r.flushAndTrim(len(r.batch) == batchSize); err != nil {
 			return err
 		}
-		if r.subjects[control].out.Load() {
+		if r.evaluators[control].excluded.Load() {
 			break // without a control, there is nothing to compare
 		}
 	}
@@ -60,14 +60,14 @@ func (r *replay) run(ctx context.Context) error {
 	return r.flush()
 }
 
-// past folds an event whose command no longer exists.
-func (r *replay) past(e *event.Envelope) error {
-	if !r.folds(e.Key()) {
+// foldWithoutCommand folds an event whose command no longer exists.
+func (r *replay) foldWithoutCommand(e *event.Envelope) error {
+	if !r.needsState(e.Key()) {
 		return nil
 	}
 
-	if r.cfg.inRange(e.RecordedTime) && e.LastOfCommand &&
-		(e.Aggregate == r.cfg.Type.Name || e.Transaction.Type != "") {
+	isCompared := e.Aggregate == r.cfg.Type.Name || e.Transaction.Type != ""
+	if isCompared && e.LastOfCommand && r.cfg.inRange(e.RecordedTime) {
 		r.tally.expired++
 		if e.CommandOffset == lostCommand {
 			r.tally.lost++
@@ -78,11 +78,11 @@ func (r *replay) past(e *event.Envelope) error {
 		return err
 	}
 
-	return r.bound(false)
+	return r.flushAndTrim(false)
 }
 
-// bound decides the batch if it is full or if the states exceed their memory, and then frees memory.
-func (r *replay) bound(full bool) error {
+// flushAndTrim decides the batch and then frees memory, if the batch is full or the states exceed their memory limit.
+func (r *replay) flushAndTrim(full bool) error {
 	if !full && r.states.used <= r.states.limit {
 		return nil
 	}
@@ -94,86 +94,93 @@ func (r *replay) bound(full bool) error {
 	return r.states.trim()
 }
 
-// folds reports whether the state of a stream is needed. A transaction may need any.
-func (r *replay) folds(stream event.StreamKey) bool {
+// needsState reports whether the state of a stream is needed. A transaction may need any stream.
+func (r *replay) needsState(stream event.StreamKey) bool {
 	return r.chosen == nil || r.chosen[stream] || r.cfg.Log.Members != nil
 }
 
-// wants reports whether a command is one of those to compare, and whether it is a transaction.
-func (r *replay) wants(command *kgo.Record) (wanted, transaction bool) {
+// classify reports whether a command is to be compared, and whether it is a transaction.
+func (r *replay) classify(command *kgo.Record) (wanted, isTransaction bool) {
 	if r.cfg.Log.Members == nil {
-		return r.folds(event.StreamKey(command.Key)), false
+		return r.needsState(event.StreamKey(command.Key)), false
 	}
 
 	key := record.KeyOf(command)
-	t := r.cfg.Log.Member(key.In(r.cfg.Log.Name).Aggregate)
-	if t == nil || r.chosen != nil && !r.chosen[key] {
+	typ := r.cfg.Log.Member(key.In(r.cfg.Log.Name).Aggregate)
+	if typ == nil || (r.chosen != nil && !r.chosen[key]) {
 		return false, false
 	}
 
-	c, _ := t.CommandOf(string(record.CommandType(command)))
-	return c.Transaction || t.Name == r.cfg.Type.Name, c.Transaction
+	commandType, _ := typ.CommandOf(string(record.CommandType(command)))
+	return commandType.Transaction || typ.Name == r.cfg.Type.Name, commandType.Transaction
 }
 
-// command adds a command to the batch if it can be compared, and folds its recorded events. With Diverge, it does not
-// fold those of a compared command, because each version continues from its own events.
-func (r *replay) command(rec *recorded) error {
-	wanted, transaction := r.wants(rec.command)
+// addCommand adds a command to the batch if it can be compared, and folds its recorded events. With Diverge, it does
+// not fold the events of a compared command, because each variant continues from its own events.
+func (r *replay) addCommand(rec *recordedCommand) error {
+	wanted, isTransaction := r.classify(rec.command)
 	if !wanted {
 		return r.foldAll(rec.events)
 	}
 
-	if transaction {
+	if isTransaction { // a transaction must be alone in its batch
 		if err := r.flush(); err != nil {
 			return err
 		}
 	}
 
-	at, why := r.decided(rec)
-	if !r.begun && !at.IsZero() {
+	decidedAt, skipReason := r.decisionTime(rec)
+	if !r.begun && !decidedAt.IsZero() {
 		r.begun = true
 		if r.join.commands.from > 0 {
-			r.tally.since = at
+			r.tally.since = decidedAt
 		}
 	}
 
-	var t task
-	ok := why == "" && r.cfg.inRange(at)
-	if ok {
-		var err error
-		if t, why, err = r.task(rec, at); err != nil {
+	if skipReason != "" || !r.cfg.inRange(decidedAt) {
+		return r.skip(rec, decidedAt, skipReason)
+	}
+
+	t, skipReason, err := r.newTask(rec, decidedAt)
+	if err != nil {
+		return err
+	}
+	if skipReason != "" {
+		return r.skip(rec, decidedAt, skipReason)
+	}
+
+	if isTransaction {
+		t.tx, err = r.newTransaction(rec, &t)
+		if err != nil {
 			return err
 		}
+	}
 
-		ok = why == ""
-		if ok && transaction {
-			if t.tx, err = r.newTransaction(rec, &t); err != nil {
-				return err
-			}
+	r.tally.includeTime(decidedAt)
+	if len(rec.events) > 0 {
+		r.tally.withEvents++
+	}
+
+	t.entry.inBatch = true
+	r.batch = append(r.batch, t)
+	if isTransaction {
+		if err := r.flush(); err != nil {
+			return err
 		}
 	}
 
-	if why != "" && (at.IsZero() || r.cfg.inRange(at)) {
-		r.tally.skipped[why]++
+	if r.cfg.Diverge {
+		return nil
 	}
 
-	if ok {
-		r.tally.seen(at)
-		if len(rec.events) > 0 {
-			r.tally.changing++
-		}
+	return r.foldAll(rec.events)
+}
 
-		t.entry.busy = true
-		r.batch = append(r.batch, t)
-		if transaction {
-			if err := r.flush(); err != nil {
-				return err
-			}
-		}
-
-		if r.cfg.Diverge {
-			return nil
-		}
+// skip folds the events of a command that is not compared. It counts the command as skipped, unless the command is
+// known to be outside the time range.
+func (r *replay) skip(rec *recordedCommand, decidedAt time.Time, skipReason string) error {
+	if skipReason != "" && (decidedAt.IsZero() || r.cfg.inRange(decidedAt)) {
+		r.tally.skipped[skipReason]++
 	}
 
 	return r.foldAll(rec.events)
@@ -181,7 +188,7 @@ func (r *replay) command(rec *recorded) error {
 
 func (r *replay) foldAll(events []event.Envelope) error {
 	for i := range events {
-		if !r.folds(events[i].Key()) {
+		if !r.needsState(events[i].Key()) {
 			continue
 		}
 
@@ -193,96 +200,98 @@ func (r *replay) foldAll(events []event.Envelope) error {
 	return nil
 }
 
-// decided returns when a command was decided, and the reason why it cannot be compared, or "".
-func (r *replay) decided(rec *recorded) (at time.Time, why string) {
-	o := rec.outcome
+// decisionTime returns when a command was decided, and the reason why it cannot be compared, or "".
+func (r *replay) decisionTime(rec *recordedCommand) (decidedAt time.Time, skipReason string) {
+	outcome := rec.outcome
 	if len(rec.events) > 0 {
-		at = rec.events[0].RecordedTime
-	} else if o != nil {
-		at = o.RecordedTime
+		decidedAt = rec.events[0].RecordedTime
+	} else if outcome != nil {
+		decidedAt = outcome.RecordedTime
 	}
 
 	switch {
-	case o == nil && len(rec.events) == 0:
-		return at, "without_outcome"
-	case o == nil:
-		return at, "" // it has events, so it was accepted
-	case o.Replayed:
-		return at, "repeated"
-	case o.Kind == event.Accepted && len(o.Events) != len(rec.events):
-		return at, "without_events"
-	// no variant has decided that
-	case o.Kind == event.Rejected && (o.Code == codeUndecodable || o.Code == aggregates.CodeNotUnique):
-		return at, o.Code
-	case o.Kind == event.Accepted || o.Kind == event.Rejected:
-		return at, ""
+	case outcome == nil && len(rec.events) == 0:
+		return decidedAt, "without_outcome"
+	case outcome == nil:
+		return decidedAt, "" // it has events, so it was accepted
+	case outcome.Replayed:
+		return decidedAt, "repeated"
+	case outcome.Kind == event.Accepted && len(outcome.Events) != len(rec.events):
+		return decidedAt, "without_events"
+	case outcome.Kind == event.Rejected &&
+		(outcome.Code == codeUndecodable || outcome.Code == aggregates.CodeNotUnique):
+		return decidedAt, outcome.Code // the processor rejected the command, not a variant
+	case outcome.Kind == event.Accepted || outcome.Kind == event.Rejected:
+		return decidedAt, ""
 	}
 
-	return at, o.Kind.String()
+	return decidedAt, outcome.Kind.String()
 }
 
-// task returns the command as the processor saw it, or the reason why it cannot be compared.
-func (r *replay) task(rec *recorded, at time.Time) (t task, why string, err error) {
-	if r.subjects[candidate].out.Load() {
+// newTask returns the command as the processor saw it, or the reason why it cannot be compared.
+func (r *replay) newTask(rec *recordedCommand, decidedAt time.Time) (t task, skipReason string, err error) {
+	if r.evaluators[candidate].excluded.Load() {
 		r.tally.uncompared++
 		return t, "version_left_behind", nil
 	}
 
-	c, content, err := record.ParseCommand(rec.command, r.cfg.Log.Name, r.cfg.Log.Members != nil, &r.names)
+	command, contentType, err := record.ParseCommand(rec.command, r.cfg.Log.Name, r.cfg.Log.Members != nil, &r.names)
 	if err != nil {
 		return t, "unreadable", nil //nolint:nilerr // the format must have changed since it was decided
 	}
 
-	body, err := r.decode(&c, content, rec.command.Value)
+	body, err := r.decode(&command, contentType, rec.command.Value)
 	if err != nil {
 		return t, "unreadable", nil //nolint:nilerr // as above
 	}
 
-	e, err := r.states.get(c.Address().Key())
+	stream, err := r.states.get(command.Address().Key())
 	if err != nil {
 		return t, "", err
 	}
-	if e.broken != "" {
+	if stream.broken != "" {
 		return t, codeUndecodable, nil
 	}
 
-	if r.cfg.Diverge && e.busy { // its state is still being decided
+	if r.cfg.Diverge && stream.inBatch { // its state is still being decided
 		if err := r.flush(); err != nil {
 			return t, "", err
 		}
 
-		if r.subjects[candidate].out.Load() { // it got stuck, so the stream's state has not moved on
+		if r.evaluators[candidate].excluded.Load() { // the candidate got stuck, so the state has not advanced
 			r.tally.uncompared++
 			return t, "version_left_behind", nil
 		}
 	}
 
-	if c.Time.IsZero() {
-		c.Time = at
+	if command.Time.IsZero() {
+		command.Time = decidedAt
 	}
 
-	c.Time = c.Time.Truncate(time.Microsecond)
-	c.RecordedTime = at
-	c.Principal, c.Auth = rec.principal(), ""
-	t = task{entry: e, body: body, moves: r.cfg.Diverge, offset: rec.command.Offset}
+	command.Time = command.Time.Truncate(time.Microsecond)
+	command.RecordedTime = decidedAt
+	command.Principal = rec.principal()
+	command.Auth = ""
+	t = task{entry: stream, body: body, needsStates: r.cfg.Diverge, offset: rec.command.Offset}
 	for i := range t.command {
-		snap := e.under(i)
-		c.Version = snap.Version
-		t.command[i], t.state[i] = c, snap.State
+		snap := stream.snapshot(i)
+		command.Version = snap.Version
+		t.command[i] = command
+		t.state[i] = snap.State
 	}
 
-	if o := rec.outcome; o != nil {
-		t.variant = o.Variant
-		t.past = verdict{rejected: o.Kind == event.Rejected, code: o.Code, message: o.Message}
+	if outcome := rec.outcome; outcome != nil {
+		t.assignment = outcome.Variant
+		t.live = result{rejected: outcome.Kind == event.Rejected, code: outcome.Code, message: outcome.Message}
 	} else {
-		t.variant = rec.events[0].Variant
+		t.assignment = rec.events[0].Variant
 	}
 
 	if len(rec.events) > 0 {
-		t.past.events = make([]written, len(rec.events))
+		t.live.events = make([]encodedEvent, len(rec.events))
 		for i := range rec.events {
 			ev := &rec.events[i]
-			t.past.events[i] = written{ev.Key(), ev.Type, ev.ContentType, ev.Data}
+			t.live.events[i] = encodedEvent{stream: ev.Key(), typ: ev.Type, contentType: ev.ContentType, data: ev.Data}
 		}
 	}
 
@@ -290,7 +299,7 @@ func (r *replay) task(rec *recorded, at time.Time) (t task, why string, err erro
 }
 
 // principal returns the principal that the processor had verified.
-func (rec *recorded) principal() string {
+func (rec *recordedCommand) principal() string {
 	if rec.outcome != nil {
 		return rec.outcome.Principal
 	}
@@ -309,60 +318,59 @@ func (r *replay) decode(c *event.Command, content string, data []byte) (body any
 	return r.cfg.Log.Member(c.Aggregate).Codec.DecodeCommand(c.Type, content, data)
 }
 
-// fold applies a recorded event to its stream, under both versions.
+// fold applies a recorded event to its stream, under both variants.
 func (r *replay) fold(env *event.Envelope) error {
-	e, err := r.states.get(env.Key())
-	if err != nil || e.broken != "" {
+	stream, err := r.states.get(env.Key())
+	if err != nil || stream.broken != "" {
 		return err
 	}
 
-	if r.cfg.Diverge && e.busy {
+	if r.cfg.Diverge && stream.inBatch {
 		if err := r.flush(); err != nil {
 			return err
 		}
 	}
 
 	r.tally.folded++
-	n := 1
-	if e.split {
-		n = 2
-	}
-
-	for i := range n {
-		if e.snaps[i], err = r.extend(e.typ, e.snaps[i], env, r.cfg.Diverge); errors.Is(err, event.ErrCorrupt) {
+	snapshots := stream.snapshotCount()
+	for i := range snapshots {
+		stream.snapshots[i], err = r.extend(stream.typ, stream.snapshots[i], env, r.cfg.Diverge)
+		if errors.Is(err, event.ErrCorrupt) {
 			return fmt.Errorf("partition %d: %w", r.partition, err)
-		} else if err != nil {
-			e.broken = err.Error()
+		}
+
+		if err != nil {
+			stream.broken = err.Error()
 			return nil
 		}
 	}
 
-	r.states.grow(e, n*len(env.Data))
+	r.states.grow(stream, snapshots*len(env.Data))
 	return nil
 }
 
-// extend applies an event to a snapshot. A panic becomes an error. loose accepts any version of the event, because
-// with Diverge a version's own stream may have more or fewer events.
+// extend applies an event to a snapshot. A panic becomes an error. If ignoreVersion is set, the event may have any
+// stream version, because with Diverge a variant's stream may have more or fewer events than the live stream.
 func (r *replay) extend(
-	t *aggregates.Type,
-	s aggregates.Snapshot,
+	typ *aggregates.Type,
+	snapshot aggregates.Snapshot,
 	env *event.Envelope,
-	loose bool,
+	ignoreVersion bool,
 ) (next aggregates.Snapshot, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			err = fmt.Errorf("%w: fold %s: panic: %v", event.ErrUndecodable, env.ID(), reason)
 		}
 	}()
-	s.State = t.Funcs.Copy(s.State) // variants may still be deciding on it
-	if !loose {
-		return t.Extend(s, env)
+	snapshot.State = typ.Funcs.Copy(snapshot.State) // variants may still be deciding on it
+	if !ignoreVersion {
+		return typ.Extend(snapshot, env)
 	}
 
-	state, err := t.Replay(s.State, env)
+	state, err := typ.Replay(snapshot.State, env)
 	if err != nil {
-		return s, err
+		return snapshot, err
 	}
 
-	return aggregates.Snapshot{State: state, Version: s.Version + 1, RecordedTime: env.RecordedTime}, nil
+	return aggregates.Snapshot{State: state, Version: snapshot.Version + 1, RecordedTime: env.RecordedTime}, nil
 }

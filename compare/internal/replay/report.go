@@ -20,13 +20,13 @@ type Report struct {
 	Commands int64 `json:"commands"`
 	Agree    int64 `json:"agree"`
 	Differ   int64 `json:"differ"`
-	// Deterministic is false if a decision of the control differed from the live one, or from its own repetition. In
-	// that case, nothing else in the report can be relied on.
+	// Deterministic is false if a decision of the control differed from the live decision, or from its own repetition.
+	// In that case, nothing else in the report can be relied on.
 	Deterministic bool         `json:"deterministic"`
 	Determinism   Determinism  `json:"determinism"`
 	Differences   []Difference `json:"differences"`
 	Metrics       []Effect     `json:"metrics"`
-	// Speed is nil if a version was excluded because a decision did not finish.
+	// Speed is nil if a variant was excluded because a decision did not finish.
 	Speed    *Speed    `json:"speed"`
 	Versions []Version `json:"versions"`
 	Range    Range     `json:"range"`
@@ -36,13 +36,13 @@ type Report struct {
 	Verdict *Verdict `json:"verdict,omitempty"`
 }
 
-// Determinism compares the control's decisions in the replay with those that it made live.
+// Determinism compares the control's decisions in the replay with the decisions that it made live.
 type Determinism struct {
-	// Checked is the number of decisions that the control made live; Differ is how many of them were different in the
-	// replay.
+	// Checked is the number of decisions that the control made live. Differ is the number of these decisions that were
+	// different in the replay.
 	Checked int64 `json:"checked"`
 	Differ  int64 `json:"differ"`
-	// Examples have the live decision in Control, and the one from the replay in Candidate.
+	// Examples contain the live decision in Control, and the replayed decision in Candidate.
 	Examples []Example `json:"examples"`
 }
 
@@ -56,8 +56,8 @@ type Version struct {
 	// Nondeterministic is the number of decisions that were different when they were repeated. Not every decision is
 	// repeated.
 	Nondeterministic int64 `json:"nondeterministic"`
-	// Stuck is the number of decisions that did not finish within the budget. After the first, the version is
-	// excluded. It can be more than one because partitions are replayed in parallel.
+	// Stuck is the number of decisions that did not finish within the budget. After the first such decision, the
+	// variant is excluded. Stuck can be more than 1, because partitions are replayed in parallel.
 	Stuck    int64               `json:"stuck"`
 	Examples map[string]*Example `json:"examples,omitempty"`
 }
@@ -75,9 +75,9 @@ type Effect struct {
 	Control    float64        `json:"control"`
 	Candidate  float64        `json:"candidate"`
 	Difference stats.Interval `json:"difference"`
-	// Relative is the difference divided by Control; nil if that is not above zero.
+	// Relative is the difference divided by Control. It is nil unless Control is above zero.
 	Relative *stats.Interval `json:"relative"`
-	// Note explains why there is no interval; empty if there is one.
+	// Note explains why there is no interval. It is empty if there is an interval.
 	Note string `json:"note,omitempty"`
 }
 
@@ -94,7 +94,7 @@ type Range struct {
 	Expired int64      `json:"expired"`
 	Covered float64    `json:"covered"`
 	Since   *time.Time `json:"since"`
-	// Lost is how many of the expired commands were lost with their topic.
+	// Lost is the number of expired commands that were lost with their topic.
 	Lost int64 `json:"lost,omitempty"`
 	// Streams is the number of streams with a compared command. Folded is the number of events that were folded into
 	// states.
@@ -111,10 +111,14 @@ func newReport(cfg *Config, t *tally) *Report {
 		Commands:      t.commands,
 		Agree:         t.agree,
 		Differ:        t.differ,
-		Deterministic: t.strayed == 0 && t.versions[control].unstable == 0,
-		Determinism:   Determinism{Checked: t.checked, Differ: t.strayed, Examples: append([]Example{}, t.strays...)},
-		Differences:   t.differences.sorted(t.commands),
-		Skipped:       t.skipped,
+		Deterministic: t.mismatches == 0 && t.variants[control].unstable == 0,
+		Determinism: Determinism{
+			Checked:  t.checked,
+			Differ:   t.mismatches,
+			Examples: append([]Example{}, t.mismatchExamples...),
+		},
+		Differences: t.differences.sorted(t.commands),
+		Skipped:     t.skipped,
 	}
 	if cfg.Diverge {
 		r.Mode = "diverge"
@@ -123,98 +127,103 @@ func newReport(cfg *Config, t *tally) *Report {
 		r.Skipped["version_left_behind"] = t.uncompared
 	}
 
-	for i, name := range []string{cfg.Control, cfg.Candidate} {
-		v := &t.versions[i]
-		out := Version{
-			Name:             name,
-			Accepted:         v.accepted,
-			Rejected:         v.rejected,
-			Panics:           v.panics,
-			Nondeterministic: v.unstable,
-			Stuck:            v.stuck,
-		}
-		for what, e := range map[string]*Example{
-			"panic":            v.panic,
-			"stuck":            v.stuckAt,
-			"nondeterministic": v.unstableAt,
-		} {
-			if e != nil {
-				if out.Examples == nil {
-					out.Examples = map[string]*Example{}
-				}
-
-				out.Examples[what] = e
-			}
-		}
-
-		r.Versions = append(r.Versions, out)
-	}
+	r.Versions = []Version{t.variants[control].report(cfg.Control), t.variants[candidate].report(cfg.Candidate)}
 
 	r.Metrics = []Effect{}
 	for i, m := range cfg.Metrics {
-		r.Metrics = append(r.Metrics, effect(m, t.metrics[i], t.streams))
+		r.Metrics = append(r.Metrics, newEffect(m, t.metrics[i], t.streams))
 	}
 
-	at := func(t time.Time) *time.Time {
-		if t.IsZero() {
-			return nil
-		}
-
-		return &t
-	}
 	r.Range = Range{
-		From:    at(cfg.From),
-		To:      at(cfg.To),
-		First:   at(t.first),
-		Last:    at(t.last),
+		From:    timeOrNil(cfg.From),
+		To:      timeOrNil(cfg.To),
+		First:   timeOrNil(t.first),
+		Last:    timeOrNil(t.last),
 		Expired: t.expired,
 		Lost:    t.lost,
 		Covered: 1,
-		Since:   at(t.since),
+		Since:   timeOrNil(t.since),
 		Streams: t.streams,
 		Folded:  t.folded,
 	}
 	if t.expired > 0 {
-		r.Range.Covered = float64(t.changing) / float64(t.changing+t.expired)
+		r.Range.Covered = float64(t.withEvents) / float64(t.withEvents+t.expired)
 	}
 
 	return r
 }
 
-// effect compares a metric, based on its sums over all streams.
-func effect(m Metric, all stats.Sums, streams int64) Effect {
-	e := Effect{Name: m.Name, Title: m.Title, Unit: m.Unit, Rate: m.Rate, Streams: streams}
-	by := 1.0
-	if m.Rate {
-		if all.Sum[1] > 0 && all.Sum[3] > 0 {
-			e.Control = all.Sum[0] / all.Sum[1]
-			e.Candidate = all.Sum[2] / all.Sum[3]
-		}
-	} else {
-		e.Control = all.Sum[0]
-		e.Candidate = all.Sum[2]
-		by = float64(streams)
+// timeOrNil returns nil for the zero time.
+func timeOrNil(t time.Time) *time.Time {
+	if t.IsZero() {
+		return nil
 	}
 
-	d := e.Candidate - e.Control
-	e.Difference = stats.Interval{Value: d, Low: d, High: d}
+	return &t
+}
+
+// report converts the tally of a variant into its form in the Report.
+func (v *variantTally) report(name string) Version {
+	out := Version{
+		Name:             name,
+		Accepted:         v.accepted,
+		Rejected:         v.rejected,
+		Panics:           v.panics,
+		Nondeterministic: v.unstable,
+		Stuck:            v.stuck,
+	}
+
+	examples := map[string]*Example{
+		"panic":            v.panicExample,
+		"stuck":            v.stuckExample,
+		"nondeterministic": v.unstableExample,
+	}
+	maps.DeleteFunc(examples, func(_ string, example *Example) bool { return example == nil })
+	if len(examples) > 0 {
+		out.Examples = examples
+	}
+
+	return out
+}
+
+// newEffect compares a metric, based on its sums over all streams.
+func newEffect(metric Metric, all stats.Sums, streams int64) Effect {
+	out := Effect{Name: metric.Name, Title: metric.Title, Unit: metric.Unit, Rate: metric.Rate, Streams: streams}
+	controlTotal := all.Sum[0]
+	controlUnits := all.Sum[1]
+	candidateTotal := all.Sum[2]
+	candidateUnits := all.Sum[3]
+	scale := 1.0 // converts the interval of the mean per stream into an interval of the total
+	if metric.Rate {
+		if controlUnits > 0 && candidateUnits > 0 {
+			out.Control = controlTotal / controlUnits
+			out.Candidate = candidateTotal / candidateUnits
+		}
+	} else {
+		out.Control = controlTotal
+		out.Candidate = candidateTotal
+		scale = float64(streams)
+	}
+
+	difference := out.Candidate - out.Control
+	out.Difference = stats.Interval{Value: difference, Low: difference, High: difference}
 	all.N = streams
 	pairs := all.Pairs()
 	absolute, err := pairs.Absolute()
 	if err != nil {
-		e.Note = why(err)
-		return e
+		out.Note = explainNoInterval(err)
+		return out
 	}
 
-	e.Difference = stats.Interval{Value: d, Low: absolute.Low * by, High: absolute.High * by}
+	out.Difference = stats.Interval{Value: difference, Low: absolute.Low * scale, High: absolute.High * scale}
 	if relative, err := pairs.Relative(); err == nil {
-		e.Relative = &relative
+		out.Relative = &relative
 	}
 
-	return e
+	return out
 }
 
-func why(err error) string {
+func explainNoInterval(err error) string {
 	switch {
 	case errors.Is(err, stats.ErrTooFew):
 		return "no interval: fewer than two streams"
@@ -225,5 +234,5 @@ func why(err error) string {
 	return err.Error()
 }
 
-// reasons returns the reasons why commands were skipped, sorted.
-func (r *Report) reasons() []string { return slices.Sorted(maps.Keys(r.Skipped)) }
+// skipReasons returns the reasons why commands were skipped, sorted.
+func (r *Report) skipReasons() []string { return slices.Sorted(maps.Keys(r.Skipped)) }

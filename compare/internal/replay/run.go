@@ -17,17 +17,20 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// logs has the partitions of the three topics, with their offsets when the comparison began.
+// progressInterval is the number of records between two calls of Config.Progress.
+const progressInterval = 1024
+
+// logs contains the partitions of the three topics, with their offsets when the comparison began.
 type logs struct {
 	commands, outcomes, events map[int32]span
-	// recoveries tell how partitions count that have lost data.
+	// recoveries describe the partitions that have lost data, and the offsets at which they continue.
 	recoveries topology.Recoveries
 }
 
 // Run compares two variants on the current content of the log. It writes nothing to Kafka and joins no consumer
 // group. Memory stays within the limits of cfg, whatever the size of the log.
 //
-// A version that panics, never finishes or is not deterministic is reported, and does not cause an error. Errors wrap
+// A variant that panics, never finishes or is not deterministic is reported, and does not cause an error. Errors wrap
 // event.ErrConfig, event.ErrUnavailable, event.ErrNotFound if a topic is missing, event.ErrCorrupt if the topics
 // contradict each other, or the error of ctx.
 func Run(ctx context.Context, cfg Config) (*Report, error) {
@@ -36,57 +39,62 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		return nil, err
 	}
 
-	l, err := open(ctx, &cfg)
+	topics, err := openLogs(ctx, &cfg)
 	if err != nil {
 		return nil, err
 	}
 
 	var total, done atomic.Int64
-	for _, spans := range []map[int32]span{l.commands, l.outcomes, l.events} {
+	for _, spans := range []map[int32]span{topics.commands, topics.outcomes, topics.events} {
 		for _, s := range spans {
 			total.Add(max(0, s.to-s.from))
 		}
 	}
 
-	read := func(n int64) {
-		if now := done.Add(n); now/1024 != (now-n)/1024 {
+	onRead := func(n int64) {
+		now := done.Add(n)
+		if now/progressInterval != (now-n)/progressInterval {
 			cfg.Progress(now, total.Load())
 		}
 	}
 	var chosen map[event.StreamKey]bool
 	if cfg.Streams > 0 {
-		for _, s := range l.outcomes {
+		for _, s := range topics.outcomes {
 			total.Add(max(0, s.to-s.from))
 		}
 
-		if chosen, err = choose(ctx, &cfg, l.outcomes, read); err != nil {
+		if chosen, err = chooseStreams(ctx, &cfg, topics.outcomes, onRead); err != nil {
 			return nil, err
 		}
 	}
 
 	var variants [2]aggregates.Variant
-	var out [2]atomic.Bool
+	var excluded [2]atomic.Bool
 	for i, name := range []string{cfg.Control, cfg.Candidate} {
 		variants[i], _ = cfg.Type.Variant(name)
 	}
 
 	samples := newReservoir(cfg.Samples)
-	partitions := slices.Sorted(maps.Keys(l.commands))
+	partitions := slices.Sorted(maps.Keys(topics.commands))
 	tallies := make([]*tally, len(partitions))
-	g, gctx := errgroup.WithContext(ctx)
-	g.SetLimit(cfg.Workers)
-	for i, p := range partitions {
+	workers, workerCtx := errgroup.WithContext(ctx)
+	workers.SetLimit(cfg.Workers)
+	for i, partition := range partitions {
 		tallies[i] = newTally(len(cfg.Metrics))
-		g.Go(func() error {
+		workers.Go(func() error {
 			r := &replay{
-				cfg: &cfg, partition: p, chosen: chosen, tally: tallies[i], samples: samples,
-				states: newStates(cfg.Log, len(cfg.Metrics), cfg.StateBytes/int64(cfg.Workers)),
+				cfg:       &cfg,
+				partition: partition,
+				chosen:    chosen,
+				tally:     tallies[i],
+				samples:   samples,
+				states:    newStates(cfg.Log, len(cfg.Metrics), cfg.StateBytes/int64(cfg.Workers)),
 			}
-			return r.partitionOf(gctx, l, variants, &out, read)
+			return r.runPartition(workerCtx, topics, variants, &excluded, onRead)
 		})
 	}
 
-	if err := g.Wait(); err != nil {
+	if err := workers.Wait(); err != nil {
 		return nil, err
 	}
 
@@ -95,92 +103,106 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		all.merge(t, cfg.Examples)
 	}
 
-	rep := newReport(&cfg, all)
-	if !out[control].Load() && !out[candidate].Load() {
-		rep.Speed = measure(ctx, &cfg, variants, samples.samples)
+	report := newReport(&cfg, all)
+	if !excluded[control].Load() && !excluded[candidate].Load() {
+		report.Speed = measureSpeed(ctx, &cfg, variants, samples.samples)
 	}
 
 	cfg.Progress(total.Load(), total.Load())
-	return rep, ctx.Err()
+	return report, ctx.Err()
 }
 
-// partitionOf opens the topics of the partition, starts the versions, and runs the replay.
-func (r *replay) partitionOf(
+// runPartition opens the topics of the partition, starts the evaluators, and runs the replay.
+func (r *replay) runPartition(
 	ctx context.Context,
-	l *logs,
+	topics *logs,
 	variants [2]aggregates.Variant,
-	out *[2]atomic.Bool,
-	read func(int64),
+	excluded *[2]atomic.Bool,
+	onRead func(int64),
 ) (err error) {
 	r.join = &join{aggregate: r.cfg.Log.Name}
-	if a := l.recoveries.Of(r.cfg.Log.Name, r.partition); a != nil && a.Commands != nil {
-		r.join.lost = a.Commands.Events
+	if recovery := topics.recoveries.Of(r.cfg.Log.Name, r.partition); recovery != nil && recovery.Commands != nil {
+		r.join.lostBefore = recovery.Commands.Events
 	}
 
-	for _, t := range []struct {
-		tail  **tail
-		spans map[int32]span
-	}{{&r.join.commands, l.commands}, {&r.join.outcomes, l.outcomes}, {&r.join.events, l.events}} {
-		if *t.tail, err = newTail(r.cfg.Kafka, t.spans[r.partition], read); err != nil {
-			return err
-		}
-		defer (*t.tail).close()
+	r.join.commands, err = newSpanReader(r.cfg.Kafka, topics.commands[r.partition], onRead)
+	if err != nil {
+		return err
 	}
+	defer r.join.commands.close()
 
-	for i := range r.subjects {
-		r.subjects[i] = newSubject(i, variants[i], r.cfg, &out[i])
-		defer r.subjects[i].close()
+	r.join.outcomes, err = newSpanReader(r.cfg.Kafka, topics.outcomes[r.partition], onRead)
+	if err != nil {
+		return err
+	}
+	defer r.join.outcomes.close()
+
+	r.join.events, err = newSpanReader(r.cfg.Kafka, topics.events[r.partition], onRead)
+	if err != nil {
+		return err
+	}
+	defer r.join.events.close()
+
+	for i := range r.evaluators {
+		r.evaluators[i] = newEvaluator(i, variants[i], r.cfg, &excluded[i])
+		defer r.evaluators[i].close()
 	}
 	defer func() { err = errors.Join(err, r.states.close()) }()
 	return r.run(ctx)
 }
 
-// open gets the offsets of the topics. Outcomes come first, so that the events of these outcomes are included in the
-// offsets of the events topic. The exception is a transaction that is just being committed (see recorded.open).
-func open(ctx context.Context, cfg *Config) (*logs, error) {
+// openLogs reads the offsets of the topics. Outcomes come first, so that the events of these outcomes are included in
+// the offsets of the events topic. The exception is a transaction that is being committed at that moment (see
+// recordedCommand.incomplete).
+func openLogs(ctx context.Context, cfg *Config) (*logs, error) {
 	cl, err := kafkaclient.New(cfg.Kafka...)
 	if err != nil {
 		return nil, fmt.Errorf("%w: compare: %w", event.ErrConfig, err)
 	}
 	defer cl.Close()
-	adm := kadm.NewClient(cl)
+	admin := kadm.NewClient(cl)
 	topics := topology.TopicsOf(cfg.Prefix, cfg.Log.Name)
-	l := &logs{}
-	for _, t := range []struct {
-		into  *map[int32]span
-		topic string
-	}{{&l.outcomes, topics.Outcomes}, {&l.events, topics.Events}, {&l.commands, topics.Commands}} {
-		if *t.into, err = bounds(ctx, adm, t.topic); err != nil {
-			return nil, err
-		}
-	}
-
-	if l.recoveries, err = topology.ReadRecoveries(ctx, cl, cfg.Kafka, cfg.Prefix); err != nil {
+	out := &logs{}
+	if out.outcomes, err = listSpans(ctx, admin, topics.Outcomes); err != nil {
 		return nil, err
 	}
 
-	if len(l.commands) != len(l.events) || len(l.commands) != len(l.outcomes) {
-		return nil, fmt.Errorf("%w: %s, %s and %s have %d, %d and %d partitions; all topics of an aggregate type "+
-			"must have the same number", event.ErrCorrupt,
-			topics.Commands, topics.Events, topics.Outcomes, len(l.commands), len(l.events), len(l.outcomes))
+	if out.events, err = listSpans(ctx, admin, topics.Events); err != nil {
+		return nil, err
 	}
 
-	l.leaveLost(cfg.Log.Name)
-	return l, nil
+	if out.commands, err = listSpans(ctx, admin, topics.Commands); err != nil {
+		return nil, err
+	}
+
+	if out.recoveries, err = topology.ReadRecoveries(ctx, cl, cfg.Kafka, cfg.Prefix); err != nil {
+		return nil, err
+	}
+
+	if len(out.commands) != len(out.events) || len(out.commands) != len(out.outcomes) {
+		return nil, fmt.Errorf("%w: %s, %s and %s have %d, %d and %d partitions; all topics of an aggregate type "+
+			"must have the same number", event.ErrCorrupt,
+			topics.Commands, topics.Events, topics.Outcomes, len(out.commands), len(out.events), len(out.outcomes))
+	}
+
+	out.skipLostCommands(cfg.Log.Name)
+	return out, nil
 }
 
-// leaveLost skips commands from before a loss, and their outcomes, because their offsets now belong to
+// skipLostCommands skips commands from before a loss, and their outcomes, because their offsets now belong to
 // other commands. Their events are still read, because later states depend on them.
-func (l *logs) leaveLost(aggregate string) {
-	for n := range l.commands {
-		a := l.recoveries.Of(aggregate, n)
-		if a == nil || a.Commands == nil {
+func (l *logs) skipLostCommands(aggregate string) {
+	for partition := range l.commands {
+		recovery := l.recoveries.Of(aggregate, partition)
+		if recovery == nil || recovery.Commands == nil {
 			continue
 		}
 
-		commands, outcomes := l.commands[n], l.outcomes[n]
-		commands.from = max(commands.from, a.Commands.Next)
-		outcomes.from = max(outcomes.from, a.Commands.Outcomes)
-		l.commands[n], l.outcomes[n] = commands, outcomes
+		commands := l.commands[partition]
+		outcomes := l.outcomes[partition]
+		commands.from = max(commands.from, recovery.Commands.Next)
+		outcomes.from = max(outcomes.from, recovery.Commands.Outcomes)
+		l.commands[partition] = commands
+		l.outcomes[partition] = outcomes
 	}
 }

@@ -13,12 +13,12 @@ import (
 
 // How decisions are measured.
 const (
-	// rounds is how often each sampled decision is timed, alternating between the versions. The median counts.
-	rounds = 7
-	// leastTimed is the minimum duration of a timing. Faster decisions are repeated to reach it.
-	leastTimed = time.Microsecond
-	// enough is the time after which measuring ends, even if decisions are left.
-	enough = 10 * time.Second
+	// timings is how often each sampled decision is timed, alternating between the variants. The median is used.
+	timings = 7
+	// minTiming is the minimum duration of a timing. Faster decisions are repeated to reach it.
+	minTiming = time.Microsecond
+	// maxMeasuringTime is the time after which measuring ends, even if decisions are left.
+	maxMeasuringTime = 10 * time.Second
 )
 
 // Speed compares the duration and the allocations of Decide, on the same decisions. All ratios are candidate / control.
@@ -28,7 +28,7 @@ type Speed struct {
 	// Ratio is the median of the decisions' ratios, with its interval. 1.10 means that the candidate takes 10 %
 	// longer. Thresholds apply to this ratio.
 	Ratio stats.Interval `json:"ratio"`
-	// P50 and P99 are the ratios of the versions' quantiles.
+	// P50 and P99 are the ratios of the variants' quantiles.
 	P50 stats.Interval `json:"p50"`
 	P99 stats.Interval `json:"p99"`
 	// Slower is the share of decisions in which the candidate took longer.
@@ -37,9 +37,9 @@ type Speed struct {
 	Allocations stats.Interval `json:"allocations"`
 	Control     Cost           `json:"control"`
 	Candidate   Cost           `json:"candidate"`
-	// Note explains why there are no ratios; empty if there are.
+	// Note explains why there are no ratios. It is empty if there are ratios.
 	Note string `json:"note,omitempty"`
-	// Ratios has the ratio of each decision, sorted, for plots.
+	// Ratios contains the ratio of each decision, sorted, for plots.
 	Ratios []float64 `json:"-"`
 }
 
@@ -51,96 +51,96 @@ type Cost struct {
 	Bytes       float64 `json:"bytes"`
 }
 
-// measured has the measurements of one decision under both versions.
-type measured struct {
+// measurement contains the measurements of one decision under both variants.
+type measurement struct {
 	took, allocations, bytes [2]float64
 }
 
-// measure repeats the sampled decisions, while nothing else is running. It uses a separate goroutine, because a
+// measureSpeed repeats the sampled decisions, while nothing else is running. It uses a separate goroutine, because a
 // decision may never finish.
-func measure(ctx context.Context, cfg *Config, variants [2]aggregates.Variant, samples []sample) *Speed {
-	all := make([]measured, len(samples))
-	var at atomic.Int64
+func measureSpeed(ctx context.Context, cfg *Config, variants [2]aggregates.Variant, samples []sample) *Speed {
+	all := make([]measurement, len(samples))
+	var finished atomic.Int64
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		began := time.Now()
 		for i := range samples {
-			if ctx.Err() != nil || time.Since(began) > enough {
+			if ctx.Err() != nil || time.Since(began) > maxMeasuringTime {
 				return
 			}
 
 			all[i] = samples[i].measure(variants, i)
-			at.Store(int64(i + 1))
+			finished.Store(int64(i + 1))
 		}
 	}()
-	timer := time.NewTicker(max(cfg.Budget, time.Second) * rounds)
-	defer timer.Stop()
+	ticker := time.NewTicker(max(cfg.Budget, time.Second) * timings)
+	defer ticker.Stop()
 	for last := int64(-1); ; {
 		select {
 		case <-done:
-			return speedOf(all[:at.Load()])
-		case <-timer.C:
-			if now := at.Load(); now == last {
+			return speedOf(all[:finished.Load()])
+		case <-ticker.C:
+			if now := finished.Load(); now == last {
 				s := speedOf(all[:now])
 				s.Note = "a decision did not finish while it was being measured"
 				return s
 			}
 
-			last = at.Load()
+			last = finished.Load()
 		}
 	}
 }
 
-// measure times the versions alternately, starting with the other one in each round, and then counts allocations.
-func (s *sample) measure(variants [2]aggregates.Variant, n int) (m measured) {
-	decide := func(v int) {
+// measure times the variants alternately, changing the order in each iteration, and then counts allocations.
+func (s *sample) measure(variants [2]aggregates.Variant, index int) (out measurement) {
+	decide := func(side int) {
 		defer func() { _ = recover() }() // panics have already been counted
 		if s.tx != nil {
-			_, _ = s.tx.run(v, variants[v].Name, s.command[v], s.body)
+			_, _ = s.tx.run(side, variants[side].Name, s.command[side], s.body)
 			return
 		}
 
-		_, _ = variants[v].Decide(s.command[v], s.body, s.state[v])
+		_, _ = variants[side].Decide(s.command[side], s.body, s.state[side])
 	}
 	repeat := [2]int{1, 1}
-	for v := range repeat {
+	for side := range repeat {
 		began := time.Now()
-		decide(v)
-		if took := time.Since(began); took < leastTimed {
-			repeat[v] = int(leastTimed/max(took, 50*time.Nanosecond)) + 1
+		decide(side)
+		if took := time.Since(began); took < minTiming {
+			repeat[side] = int(minTiming/max(took, 50*time.Nanosecond)) + 1
 		}
 	}
 
-	var took [2][rounds]float64
-	for round := range rounds {
+	var took [2][timings]float64
+	for iteration := range timings {
 		for turn := range 2 {
-			v := (n + round + turn) % 2
+			side := (index + iteration + turn) % 2
 			began := time.Now()
-			for range repeat[v] {
-				decide(v)
+			for range repeat[side] {
+				decide(side)
 			}
 
-			took[v][round] = max(1, float64(time.Since(began))) / float64(repeat[v])
+			took[side][iteration] = max(1, float64(time.Since(began))) / float64(repeat[side])
 		}
 	}
 
 	var before, after runtime.MemStats
-	for v := range took {
-		slices.Sort(took[v][:])
-		m.took[v] = took[v][rounds/2]
+	for side := range took {
+		slices.Sort(took[side][:])
+		out.took[side] = took[side][timings/2]
 		runtime.ReadMemStats(&before)
-		decide(v)
+		decide(side)
 		runtime.ReadMemStats(&after)
-		m.allocations[v] = float64(after.Mallocs - before.Mallocs)
-		m.bytes[v] = float64(after.TotalAlloc - before.TotalAlloc)
+		out.allocations[side] = float64(after.Mallocs - before.Mallocs)
+		out.bytes[side] = float64(after.TotalAlloc - before.TotalAlloc)
 	}
 
-	return m
+	return out
 }
 
 // speedOf compares the measurements.
-func speedOf(all []measured) *Speed {
+func speedOf(all []measurement) *Speed {
 	out := &Speed{Samples: len(all)}
 	pairs := make([]stats.Durations, len(all))
 	var allocations stats.Pairs
@@ -153,31 +153,31 @@ func speedOf(all []measured) *Speed {
 			ControlUnits:   1,
 			CandidateUnits: 1,
 		})
-		for v, c := range costs {
-			c.Allocations += m.allocations[v] / float64(len(all))
-			c.Bytes += m.bytes[v] / float64(len(all))
+		for side, cost := range costs {
+			cost.Allocations += m.allocations[side] / float64(len(all))
+			cost.Bytes += m.bytes[side] / float64(len(all))
 		}
 
 		out.Ratios = append(out.Ratios, m.took[candidate]/m.took[control])
 	}
 
 	slices.Sort(out.Ratios)
-	s, err := stats.CompareSpeed(pairs, 1)
+	speed, err := stats.CompareSpeed(pairs, 1)
 	if err != nil {
 		out.Note = "too few decisions for a comparison"
 		return out
 	}
 
-	out.Ratio = s.Ratio
-	out.P50 = s.P50
-	out.P99 = s.P99
-	out.Slower = s.Slower
-	out.Control.P50Ns = s.Control.P50
-	out.Control.P99Ns = s.Control.P99
-	out.Candidate.P50Ns = s.Candidate.P50
-	out.Candidate.P99Ns = s.Candidate.P99
-	if a, err := allocations.Relative(); err == nil {
-		out.Allocations = stats.Interval{Value: 1 + a.Value, Low: 1 + a.Low, High: 1 + a.High}
+	out.Ratio = speed.Ratio
+	out.P50 = speed.P50
+	out.P99 = speed.P99
+	out.Slower = speed.Slower
+	out.Control.P50Ns = speed.Control.P50
+	out.Control.P99Ns = speed.Control.P99
+	out.Candidate.P50Ns = speed.Candidate.P50
+	out.Candidate.P99Ns = speed.Candidate.P99
+	if relative, err := allocations.Relative(); err == nil {
+		out.Allocations = stats.Interval{Value: 1 + relative.Value, Low: 1 + relative.Low, High: 1 + relative.High}
 	}
 
 	return out

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"bytes"
 	"container/list"
 	"encoding/binary"
 	"errors"
@@ -16,35 +17,45 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
-// entry is a stream, with its state under each version and its sums of the metrics. Both versions have the same state
+// entry is a stream, with its state under each variant and its sums of the metrics. Both variants have the same state
 // until they diverge.
 type entry struct {
-	stream event.StreamKey
-	typ    *aggregates.Type
-	snaps  [2]aggregates.Snapshot
-	split  bool
-	// apart reports that the control's state differs from the live one, with Diverge.
-	apart bool
+	stream    event.StreamKey
+	typ       *aggregates.Type
+	snapshots [2]aggregates.Snapshot
+	// split reports that the variants have diverged. Until then, only the first snapshot is used.
+	split bool
+	// differsFromLive reports that the control's state differs from the live state, with Diverge.
+	differsFromLive bool
 	// broken is the reason why the events cannot be folded. The commands of such a stream are skipped.
 	broken string
-	// sums has the sums of each metric; nil if no command of the stream has been compared.
+	// sums contains the sums of each metric. It is nil if no command of the stream has been compared.
 	sums []sums
-	// bytes is the estimated memory of the states. busy reports that the entry is part of the current batch.
-	bytes int
-	busy  bool
+	// bytes is the estimated memory of the states. inBatch reports that the entry is part of the current batch.
+	bytes   int
+	inBatch bool
 }
 
-// under returns the state under a version.
-func (e *entry) under(which int) aggregates.Snapshot {
+// snapshot returns the state under the variant on the given side.
+func (e *entry) snapshot(side int) aggregates.Snapshot {
 	if e.split {
-		return e.snaps[which]
+		return e.snapshots[side]
 	}
 
-	return e.snaps[0]
+	return e.snapshots[control]
 }
 
-// states has the streams of a partition. The most recently used are in memory, up to limit bytes; the others are
-// encoded in a Pebble database in a temporary folder. It is not safe for concurrent use.
+// snapshotCount returns the number of snapshots in use.
+func (e *entry) snapshotCount() int {
+	if e.split {
+		return 2
+	}
+
+	return 1
+}
+
+// states stores the streams of a partition. The most recently used streams are in memory, up to limit bytes. The others
+// are encoded in a Pebble database in a temporary folder. It is not safe for concurrent use.
 type states struct {
 	typ     *aggregates.Type
 	metrics int
@@ -73,23 +84,15 @@ func (s *states) get(id event.StreamKey) (*entry, error) {
 	}
 
 	e := &entry{stream: id, typ: s.typ.Member(id.In(s.typ.Name).Aggregate)}
-	found := false
-	if s.db != nil {
-		v, closer, err := s.db.Get([]byte(id))
-		if err == nil {
-			err = errors.Join(s.decode(append([]byte(nil), v...), e), closer.Close())
-			found = true
-		}
-
-		if err != nil && !errors.Is(err, pebble.ErrNotFound) {
-			return nil, fmt.Errorf("state of %s/%s: %w", s.typ.Name, id, err)
-		}
+	found, err := s.load(e)
+	if err != nil {
+		return nil, fmt.Errorf("state of %s/%s: %w", s.typ.Name, id, err)
 	}
 
 	if e.typ == nil {
-		e.broken = "this program does not have its aggregate type"
+		e.broken = "its aggregate type is not registered"
 	} else if !found {
-		e.snaps[0] = e.typ.EmptySnapshot()
+		e.snapshots[0] = e.typ.EmptySnapshot()
 	}
 
 	s.entries[e.stream] = s.order.PushFront(e)
@@ -97,14 +100,32 @@ func (s *states) get(id event.StreamKey) (*entry, error) {
 	return e, nil
 }
 
-// decodedSize is how many times its encoded size an event takes in a state, measured with the orders of the sample
-// shop.
-const decodedSize = 4
+// load fills e from the temporary database, and reports whether the stream was stored there.
+func (s *states) load(e *entry) (found bool, err error) {
+	if s.db == nil {
+		return false, nil
+	}
+
+	value, closer, err := s.db.Get([]byte(e.stream))
+	if errors.Is(err, pebble.ErrNotFound) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+
+	decodeErr := s.decode(bytes.Clone(value), e) // value is valid only until closer is closed
+	return true, errors.Join(decodeErr, closer.Close())
+}
+
+// decodedSizeFactor is the ratio of the memory that an event takes in a state to its encoded size. It was measured
+// with the orders of the sample shop.
+const decodedSizeFactor = 4
 
 // grow records that an event of n bytes was added to a stream.
 func (s *states) grow(e *entry, n int) {
-	e.bytes += decodedSize * n
-	s.used += decodedSize * n
+	e.bytes += decodedSizeFactor * n
+	s.used += decodedSizeFactor * n
 }
 
 // trim moves the least recently used entries out of memory until the rest fit. It must only be called between
@@ -125,6 +146,7 @@ func (s *states) trim() error {
 	return nil
 }
 
+// spill writes an entry to the temporary database, which it creates on first use.
 func (s *states) spill(e *entry) (err error) {
 	if s.db == nil {
 		if s.dir, err = tempDir(); err != nil {
@@ -134,7 +156,7 @@ func (s *states) spill(e *entry) (err error) {
 		// There is one database for each partition, so its buffers are small.
 		cache := pebble.NewCache(4 << 20)
 		defer cache.Unref()
-		opts := &pebble.Options{Cache: cache, DisableWAL: true, MemTableSize: 2 << 20, Logger: silent{}}
+		opts := &pebble.Options{Cache: cache, DisableWAL: true, MemTableSize: 2 << 20, Logger: silentLogger{}}
 		for i := range opts.Levels {
 			opts.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 		}
@@ -151,86 +173,94 @@ func (s *states) spill(e *entry) (err error) {
 	return s.db.Set([]byte(e.stream), s.scratch, pebble.NoSync)
 }
 
-// encode writes flags, the version, recorded time and state of each different snapshot, and the sums.
-func (s *states) encode(b []byte, e *entry) ([]byte, error) {
+// The flags in the first byte of an encoded entry.
+const (
+	flagSplit byte = 1 << iota
+	flagSums
+	flagBroken
+	flagDiffersFromLive
+)
+
+// encode appends an entry to buf: first the flags, then the version, recorded time and state of each snapshot in use,
+// and then the sums. A broken entry consists of the flags and the reason.
+func (s *states) encode(buf []byte, e *entry) ([]byte, error) {
 	var flags byte
-	n := 1
 	if e.split {
-		flags, n = flags|1, 2
+		flags |= flagSplit
 	}
 	if e.sums != nil {
-		flags |= 2
+		flags |= flagSums
 	}
-	if e.apart {
-		flags |= 8
+	if e.differsFromLive {
+		flags |= flagDiffersFromLive
 	}
 
 	if e.broken != "" {
-		flags |= 4
-		return append(append(b, flags), e.broken...), nil
+		buf = append(buf, flags|flagBroken)
+		return append(buf, e.broken...), nil
 	}
 
-	b = append(b, flags)
-	for i := range n {
-		snap := &e.snaps[i]
-		b = binary.AppendUvarint(b, uint64(snap.Version))
-		b = binary.AppendVarint(b, snap.RecordedTime.UnixMicro())
+	buf = append(buf, flags)
+	for i := range e.snapshotCount() {
+		snap := &e.snapshots[i]
+		buf = binary.AppendUvarint(buf, uint64(snap.Version))
+		buf = binary.AppendVarint(buf, snap.RecordedTime.UnixMicro())
 		data, err := e.typ.Codec.EncodeState(nil, snap.State)
 		if err != nil {
-			return b, err
+			return buf, err
 		}
 
-		b = append(binary.AppendUvarint(b, uint64(len(data))), data...)
+		buf = binary.AppendUvarint(buf, uint64(len(data)))
+		buf = append(buf, data...)
 	}
 
 	for i := range e.sums {
 		for _, v := range e.sums[i] {
-			b = binary.LittleEndian.AppendUint64(b, math.Float64bits(v))
+			buf = binary.LittleEndian.AppendUint64(buf, math.Float64bits(v))
 		}
 	}
 
-	return b, nil
+	return buf, nil
 }
 
-func (s *states) decode(b []byte, e *entry) error {
-	flags := b[0]
-	b = b[1:]
-	if flags&4 != 0 {
-		e.broken = string(b)
+func (s *states) decode(buf []byte, e *entry) error {
+	flags := buf[0]
+	buf = buf[1:]
+	if flags&flagBroken != 0 {
+		e.broken = string(buf)
 		return nil
 	}
 
-	e.apart = flags&8 != 0
-	n := 1
-	if flags&1 != 0 {
-		e.split, n = true, 2
-	}
+	e.differsFromLive = flags&flagDiffersFromLive != 0
+	e.split = flags&flagSplit != 0
+	for i := range e.snapshotCount() {
+		version, n := binary.Uvarint(buf)
+		buf = buf[n:]
+		micros, n := binary.Varint(buf)
+		buf = buf[n:]
+		size, n := binary.Uvarint(buf)
+		buf = buf[n:]
 
-	for i := range n {
-		version, k := binary.Uvarint(b)
-		micros, l := binary.Varint(b[k:])
-		size, m := binary.Uvarint(b[k+l:])
-		b = b[k+l+m:]
-		state, err := e.typ.Codec.DecodeState(b[:size:size])
+		state, err := e.typ.Codec.DecodeState(buf[:size:size])
 		if err != nil {
 			return err
 		}
 
-		e.snaps[i] = aggregates.Snapshot{State: state, Version: event.Version(version)}
+		e.snapshots[i] = aggregates.Snapshot{State: state, Version: event.Version(version)}
 		if version > 0 {
-			e.snaps[i].RecordedTime = time.UnixMicro(micros).UTC()
+			e.snapshots[i].RecordedTime = time.UnixMicro(micros).UTC()
 		}
 
-		e.bytes += decodedSize * int(size)
-		b = b[size:]
+		e.bytes += decodedSizeFactor * int(size)
+		buf = buf[size:]
 	}
 
-	if flags&2 != 0 {
+	if flags&flagSums != 0 {
 		e.sums = make([]sums, s.metrics)
 		for i := range e.sums {
 			for k := range e.sums[i] {
-				e.sums[i][k] = math.Float64frombits(binary.LittleEndian.Uint64(b))
-				b = b[8:]
+				e.sums[i][k] = math.Float64frombits(binary.LittleEndian.Uint64(buf))
+				buf = buf[8:]
 			}
 		}
 	}
@@ -250,11 +280,11 @@ func (s *states) close() error {
 	return errors.Join(s.db.Close(), os.RemoveAll(s.dir))
 }
 
-// silent is a logger for Pebble that ignores everything but fatal errors.
-type silent struct{}
+// silentLogger is a logger for Pebble that ignores everything but fatal errors.
+type silentLogger struct{}
 
-func (silent) Infof(string, ...any)  {}
-func (silent) Errorf(string, ...any) {}
-func (silent) Fatalf(format string, args ...any) {
+func (silentLogger) Infof(string, ...any)  {}
+func (silentLogger) Errorf(string, ...any) {}
+func (silentLogger) Fatalf(format string, args ...any) {
 	panic("temporary states: " + fmt.Sprintf(format, args...))
 }

@@ -30,8 +30,8 @@ func TestStatesAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		for which := range e.snaps {
-			e.snaps[which] = aggregates.Snapshot{
+		for which := range e.snapshots {
+			e.snapshots[which] = aggregates.Snapshot{
 				State:        &benchv1.AccountState{Balance: int64(i + which)},
 				Version:      7,
 				RecordedTime: at,
@@ -74,7 +74,7 @@ func TestStatesAreBounded(t *testing.T) {
 			t.Fatalf("%d has counted %v", i, e.sums)
 		}
 
-		for which, snap := range e.snaps {
+		for which, snap := range e.snapshots {
 			if which == 1 && !e.split {
 				break
 			}

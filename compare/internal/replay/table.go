@@ -10,15 +10,15 @@ import (
 // verdict.
 func (r *Report) Table(w io.Writer) error {
 	fmt.Fprintf(w, "%s: %s (control) and %s (candidate), %s commands of %s streams",
-		r.Aggregate, r.Control, r.Candidate, count(r.Commands), count(r.Range.Streams))
+		r.Aggregate, r.Control, r.Candidate, formatCount(r.Commands), formatCount(r.Range.Streams))
 	if r.Range.First != nil {
-		fmt.Fprintf(w, ", decided %s to %s", clock(r.Range.First), clock(r.Range.Last))
+		fmt.Fprintf(w, ", decided %s to %s", formatTime(r.Range.First), formatTime(r.Range.Last))
 	}
 	if r.Mode == "diverge" {
 		fmt.Fprint(w, ", each variant continuing from its own decisions")
 	}
 
-	fmt.Fprintf(w, "\n\n%s\n", r.judged())
+	fmt.Fprintf(w, "\n\n%s\n", r.determinismSummary())
 	for _, s := range r.warnings() {
 		fmt.Fprintln(w, s)
 	}
@@ -28,7 +28,7 @@ func (r *Report) Table(w io.Writer) error {
 	}
 
 	if r.Commands > 0 {
-		if err := r.numbers(w); err != nil {
+		if err := r.printNumbers(w); err != nil {
 			return err
 		}
 	}
@@ -40,89 +40,99 @@ func (r *Report) Table(w io.Writer) error {
 		}
 	}
 
-	for _, key := range r.reasons() {
-		fmt.Fprintf(w, "Not compared: %s commands (%s).\n", count(r.Skipped[key]), reason(key))
+	for _, key := range r.skipReasons() {
+		fmt.Fprintf(w, "Not compared: %s commands (%s).\n", formatCount(r.Skipped[key]), explainSkip(key))
 	}
 
-	if v := r.Verdict; v != nil && v.Passed {
+	if r.Verdict == nil {
+		return nil
+	}
+
+	if r.Verdict.Passed {
 		fmt.Fprintln(w, "Passed.")
-	} else if v != nil {
-		for _, s := range v.Reasons {
-			fmt.Fprintf(w, "Failed: %s.\n", s)
-		}
+		return nil
+	}
+
+	for _, failure := range r.Verdict.Reasons {
+		fmt.Fprintf(w, "Failed: %s.\n", failure)
 	}
 
 	return nil
 }
 
-// numbers prints the tables of differences, metrics and speed.
-func (r *Report) numbers(w io.Writer) error {
+// printNumbers prints the tables of differences, metrics and speed.
+func (r *Report) printNumbers(w io.Writer) error {
 	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintf(tw, "\nagree\t%s\t%s\ndiffer\t%s\t%s\n", count(r.Agree), percent(share(r.Agree, r.Commands)),
-		count(r.Differ), percent(share(r.Differ, r.Commands)))
+	fmt.Fprintf(tw, "\nagree\t%s\t%s\ndiffer\t%s\t%s\n", formatCount(r.Agree),
+		formatPercent(share(r.Agree, r.Commands)),
+		formatCount(r.Differ), formatPercent(share(r.Differ, r.Commands)))
 	if len(r.Differences) > 0 {
 		fmt.Fprintf(tw, "\nDIFFERENCE\tCOMMAND\t%s\t%s\tCOMMANDS\tSHARE\n", r.Control, r.Candidate)
 		for i := range r.Differences {
-			d := &r.Differences[i]
-			fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\n", kinds[d.Kind], short(d.Command), short(d.Control),
-				short(d.Candidate), count(d.Count), percent(d.Share))
+			difference := &r.Differences[i]
+			fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\n", kindLabels[difference.Kind], trimPackages(difference.Command),
+				trimPackages(difference.Control),
+				trimPackages(difference.Candidate), formatCount(difference.Count), formatPercent(difference.Share))
 		}
 	}
 
 	if len(r.Metrics) > 0 {
 		fmt.Fprintf(tw, "\nMETRIC\t%s\t%s\tDIFFERENCE\t\t95 %% INTERVAL, BY STREAM\n", r.Control, r.Candidate)
 		for i := range r.Metrics {
-			e := &r.Metrics[i]
-			fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\n", e.Title, e.amount(e.Control), e.amount(e.Candidate),
-				e.change(e.Difference.Value), e.relative(), e.interval())
+			metric := &r.Metrics[i]
+			fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\n", metric.Title, metric.formatAmount(metric.Control),
+				metric.formatAmount(metric.Candidate),
+				metric.formatChange(metric.Difference.Value), metric.formatRelative(), metric.formatInterval())
 		}
 	}
 
-	if s := r.Speed; s != nil {
+	if speed := r.Speed; speed != nil {
 		fmt.Fprintf(tw, "\nPER DECISION\t%s\t%s\tRATIO (95 %%)\t%s samples\n",
-			r.Control, r.Candidate, count(int64(s.Samples)))
-		if s.Note != "" {
-			fmt.Fprintf(tw, "%s\n", s.Note)
+			r.Control, r.Candidate, formatCount(int64(speed.Samples)))
+		if speed.Note != "" {
+			fmt.Fprintf(tw, "%s\n", speed.Note)
 		} else {
-			fmt.Fprintf(tw, "time, paired\t\t\t%s\n", timesInterval(s.Ratio))
-			fmt.Fprintf(tw, "time, p50\t%s\t%s\t%s\n", nanoseconds(s.Control.P50Ns), nanoseconds(s.Candidate.P50Ns),
-				timesInterval(s.P50))
-			fmt.Fprintf(tw, "time, p99\t%s\t%s\t%s\n", nanoseconds(s.Control.P99Ns), nanoseconds(s.Candidate.P99Ns),
-				timesInterval(s.P99))
-			fmt.Fprintf(tw, "allocations\t%.1f\t%.1f\t%s\n", s.Control.Allocations, s.Candidate.Allocations,
-				timesInterval(s.Allocations))
-			fmt.Fprintf(tw, "bytes\t%.0f\t%.0f\t\n", s.Control.Bytes, s.Candidate.Bytes)
+			fmt.Fprintf(tw, "time, paired\t\t\t%s\n", formatRatioInterval(speed.Ratio))
+			fmt.Fprintf(tw, "time, p50\t%s\t%s\t%s\n", formatNanoseconds(speed.Control.P50Ns),
+				formatNanoseconds(speed.Candidate.P50Ns),
+				formatRatioInterval(speed.P50))
+			fmt.Fprintf(tw, "time, p99\t%s\t%s\t%s\n", formatNanoseconds(speed.Control.P99Ns),
+				formatNanoseconds(speed.Candidate.P99Ns),
+				formatRatioInterval(speed.P99))
+			fmt.Fprintf(tw, "allocations\t%.1f\t%.1f\t%s\n", speed.Control.Allocations, speed.Candidate.Allocations,
+				formatRatioInterval(speed.Allocations))
+			fmt.Fprintf(tw, "bytes\t%.0f\t%.0f\t\n", speed.Control.Bytes, speed.Candidate.Bytes)
 		}
 	}
 
 	return tw.Flush()
 }
 
-func printExample(w io.Writer, e *Example, a, b string) {
+func printExample(w io.Writer, example *Example, controlLabel, candidateLabel string) {
 	fmt.Fprintf(w, "  %s at version %d, %s (command %s, partition %d offset %d)\n",
-		e.Stream, e.Version, e.Time, e.CommandID, e.Partition, e.Offset)
-	if len(e.Command) > 2 {
-		fmt.Fprintf(w, "    command: %s\n", e.Command)
+		example.Stream, example.Version, example.Time, example.CommandID, example.Partition, example.Offset)
+	if len(example.Command) > len("{}") {
+		fmt.Fprintf(w, "    command: %s\n", example.Command)
 	}
 
-	fmt.Fprintf(w, "    %s: %s\n    %s: %s\n", a, &e.Control, b, &e.Candidate)
+	fmt.Fprintf(w, "    %s: %s\n    %s: %s\n", controlLabel, &example.Control, candidateLabel, &example.Candidate)
 }
 
 // String returns the decision on one line.
-func (s *Said) String() string {
-	out := s.Outcome
-	if s.Code != "" {
-		out += " " + s.Code
+func (d *ExampleDecision) String() string {
+	out := d.Outcome
+	if d.Code != "" {
+		out += " " + d.Code
 	}
-	if s.Message != "" {
-		out += ": " + s.Message
+	if d.Message != "" {
+		out += ": " + d.Message
 	}
-	if s.Outcome == "accepted" && len(s.Events) == 0 {
+	if d.Outcome == "accepted" && len(d.Events) == 0 {
 		out += ", without events"
 	}
 
-	for _, e := range s.Events {
-		out += fmt.Sprintf(" %s %s", short(e.Type), e.Data)
+	for _, e := range d.Events {
+		out += fmt.Sprintf(" %s %s", trimPackages(e.Type), e.Data)
 	}
 
 	return out

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -9,96 +10,116 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// tally has the results of one partition.
+// tally contains the results of one partition.
 type tally struct {
 	commands, agree, differ, uncompared int64
 	differences                         differences
 	metrics                             []stats.Sums
 	streams                             int64
-	// versions has the control and the candidate.
-	versions [2]versionTally
+	// variants contains the tallies of the control and the candidate.
+	variants [2]variantTally
 
-	// checked is the number of the control's decisions that the same variant had made live; strayed is how many of
-	// them differ from the live ones.
-	checked, strayed int64
-	strays           []Example
-	skipped          map[string]int64
-	// expired is the number of commands with events in the range that no longer exist. since is the time at which the
-	// first existing command was decided; zero if none is missing before it.
+	// checked is the number of the control's decisions that the same variant had made live. mismatches is the
+	// number of these decisions that differ from the live decisions.
+	checked, mismatches int64
+	mismatchExamples    []Example
+	skipped             map[string]int64
+	// expired is the number of commands in the range that no longer exist, although their events do. since is the time
+	// at which the first existing command was decided. It is zero if no command is missing before it.
 	expired int64
-	// lost is how many of the expired commands were lost.
+	// lost is the number of expired commands that were lost.
 	lost int64
-	// changing is the number of compared commands that have events.
-	changing    int64
+	// withEvents is the number of compared commands that have events.
+	withEvents  int64
 	since       time.Time
 	first, last time.Time
 	folded      int64
 }
 
-type versionTally struct {
+type variantTally struct {
 	accepted, rejected, panics, unstable, stuck int64
-	panic, stuckAt, unstableAt                  *Example
+	panicExample, stuckExample, unstableExample *Example
+}
+
+// add counts a result, and keeps the first example of a panic and of an unstable decision.
+func (v *variantTally) add(res *result, newExample func() Example) {
+	if res.rejected {
+		v.rejected++
+	} else {
+		v.accepted++
+	}
+
+	if res.panicked != "" {
+		v.panics++
+		if v.panicExample == nil {
+			v.panicExample = new(newExample())
+		}
+	}
+
+	if res.unstable {
+		v.unstable++
+		if v.unstableExample == nil {
+			v.unstableExample = new(newExample())
+		}
+	}
+}
+
+func (v *variantTally) merge(other *variantTally) {
+	v.accepted += other.accepted
+	v.rejected += other.rejected
+	v.panics += other.panics
+	v.unstable += other.unstable
+	v.stuck += other.stuck
+	v.panicExample = cmp.Or(v.panicExample, other.panicExample)
+	v.stuckExample = cmp.Or(v.stuckExample, other.stuckExample)
+	v.unstableExample = cmp.Or(v.unstableExample, other.unstableExample)
 }
 
 func newTally(metrics int) *tally {
 	return &tally{differences: differences{}, metrics: make([]stats.Sums, metrics), skipped: map[string]int64{}}
 }
 
-func (t *tally) merge(o *tally, examples int) {
-	t.commands += o.commands
-	t.agree += o.agree
-	t.differ += o.differ
-	t.uncompared += o.uncompared
-	t.differences.merge(o.differences, examples)
+func (t *tally) merge(other *tally, maxExamples int) {
+	t.commands += other.commands
+	t.agree += other.agree
+	t.differ += other.differ
+	t.uncompared += other.uncompared
+	t.differences.merge(other.differences, maxExamples)
 	for i := range t.metrics {
-		merge(&t.metrics[i], &o.metrics[i])
+		mergeSums(&t.metrics[i], &other.metrics[i])
 	}
 
-	t.streams += o.streams
-	for i := range t.versions {
-		v, w := &t.versions[i], &o.versions[i]
-		v.accepted += w.accepted
-		v.rejected += w.rejected
-		v.panics += w.panics
-		v.unstable += w.unstable
-		v.stuck += w.stuck
-		for _, e := range []struct{ into, from **Example }{
-			{&v.panic, &w.panic},
-			{&v.stuckAt, &w.stuckAt},
-			{&v.unstableAt, &w.unstableAt},
-		} {
-			if *e.into == nil {
-				*e.into = *e.from
-			}
-		}
+	t.streams += other.streams
+	for i := range t.variants {
+		t.variants[i].merge(&other.variants[i])
 	}
 
-	t.checked += o.checked
-	t.strayed += o.strayed
-	t.strays = append(t.strays, o.strays...)
-	t.strays = t.strays[:min(len(t.strays), examples)]
-	for k, n := range o.skipped {
+	t.checked += other.checked
+	t.mismatches += other.mismatches
+	t.mismatchExamples = append(t.mismatchExamples, other.mismatchExamples...)
+	t.mismatchExamples = t.mismatchExamples[:min(len(t.mismatchExamples), maxExamples)]
+	for k, n := range other.skipped {
 		t.skipped[k] += n
 	}
 
-	t.expired += o.expired
-	t.lost += o.lost
-	t.changing += o.changing
-	if o.since.After(t.since) {
-		t.since = o.since
+	t.expired += other.expired
+	t.lost += other.lost
+	t.withEvents += other.withEvents
+	if other.since.After(t.since) {
+		t.since = other.since
 	}
-	if t.first.IsZero() || !o.first.IsZero() && o.first.Before(t.first) {
-		t.first = o.first
+	if t.first.IsZero() || (!other.first.IsZero() && other.first.Before(t.first)) {
+		t.first = other.first
 	}
-	if o.last.After(t.last) {
-		t.last = o.last
+	if other.last.After(t.last) {
+		t.last = other.last
 	}
 
-	t.folded += o.folded
+	t.folded += other.folded
 }
 
-// seen records that a command was decided at this time.
-func (t *tally) seen(at time.Time) {
+// includeTime extends the range from first to last, so that it includes the time of a decision.
+func (t *tally) includeTime(at time.Time) {
 	if t.first.IsZero() || at.Before(t.first) {
 		t.first = at
 	}
@@ -135,13 +156,14 @@ func (r *reservoir) offer(tasks []task) {
 	for i := range tasks {
 		t := &tasks[i]
 		r.seen++
-		at := uint64(len(r.samples))
+		offered := sample{command: t.command, body: t.body, state: t.state, tx: t.tx}
 		if len(r.samples) < r.size {
-			r.samples = append(r.samples, sample{})
-		} else if at = r.rand.Uint64N(r.seen); at >= uint64(r.size) {
+			r.samples = append(r.samples, offered)
 			continue
 		}
 
-		r.samples[at] = sample{command: t.command, body: t.body, state: t.state, tx: t.tx}
+		if slot := r.rand.Uint64N(r.seen); slot < uint64(r.size) {
+			r.samples[slot] = offered
+		}
 	}
 }

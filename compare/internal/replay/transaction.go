@@ -8,64 +8,67 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
-// transaction is what a task needs if its command is a transaction. Which streams it uses shows only while it is
-// decided, and may differ between the versions. So it is a batch of its own, and loads them before any later event is
-// folded.
+// transaction contains the data of a task whose command is a transaction. The streams that a transaction uses are known
+// only while it is decided, and may differ between the variants. A transaction is therefore alone in its batch, and
+// loads its streams before any later event is folded.
 type transaction struct {
 	log *aggregates.Type
-	// tried is the compared aggregate type. served is the variant of the subject's type that decided live, if that is
-	// another type.
-	tried, served string
+	// comparedType is the aggregate type that is compared. If the command is addressed to another type, servedVariant
+	// is the variant of that type that decided live.
+	comparedType, servedVariant string
 
-	// mu guards the rest, because a version that is abandoned may go on.
+	// mu guards the fields below, because an abandoned goroutine may continue to run.
 	mu sync.Mutex
-	// states is nil once the batch is done. seen then still has what each version has loaded, for measuring its speed.
+	// states is nil once the batch is done. loaded keeps the snapshots that each variant has loaded, to measure its
+	// speed.
 	states  *states
-	seen    [2]map[event.StreamKey]aggregates.Snapshot
+	loaded  [2]map[event.StreamKey]aggregates.Snapshot
 	entries map[event.StreamKey]*entry
 	err     error
 }
 
-var errUnseen = errors.New("the transaction uses other streams than the first time")
+var errNotLoaded = errors.New("the transaction loads a stream that it did not load in its first run")
 
-// run decides the transaction with a version.
-func (x *transaction) run(which int, variant string, c event.Command, body any) (*aggregates.Tx, error) {
+// run decides the transaction with a variant.
+func (x *transaction) run(side int, variant string, command event.Command, body any) (*aggregates.Tx, error) {
 	tx := &aggregates.Tx{
-		Command: c, Member: x.log.Member, Variants: map[string]string{c.Aggregate: x.served},
+		Command:  command,
+		Member:   x.log.Member,
+		Variants: map[string]string{command.Aggregate: x.servedVariant},
 		Load: func(t *aggregates.Type, id event.StreamID) (aggregates.Snapshot, error) {
-			return x.load(which, t.At(c.Tenant, id).Key())
+			return x.load(side, t.At(command.Tenant, id).Key())
 		},
 	}
-	tx.Variants[x.tried] = variant
+	tx.Variants[x.comparedType] = variant
 	return tx, tx.Run(body)
 }
 
-func (x *transaction) load(which int, key event.StreamKey) (aggregates.Snapshot, error) {
+func (x *transaction) load(side int, key event.StreamKey) (aggregates.Snapshot, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if s, ok := x.seen[which][key]; ok {
+	if s, ok := x.loaded[side][key]; ok {
 		return s, nil
 	}
 	if x.states == nil {
-		return aggregates.Snapshot{}, errUnseen
+		return aggregates.Snapshot{}, errNotLoaded
 	}
 
-	e, err := x.states.get(key)
+	stream, err := x.states.get(key)
 	if err != nil {
 		x.err = err
 		return aggregates.Snapshot{}, err
 	}
 
-	if e.broken != "" {
+	if stream.broken != "" {
 		return aggregates.Snapshot{}, event.Reject(codeUndecodable, "%s cannot be folded", key)
 	}
 
-	x.entries[key] = e
-	x.seen[which][key] = e.under(which)
-	return e.under(which), nil
+	x.entries[key] = stream
+	x.loaded[side][key] = stream.snapshot(side)
+	return stream.snapshot(side), nil
 }
 
-// close ends the access to the states, and returns their error, if there was one.
+// close ends the access to the states. It returns the error from loading a state, if there was one.
 func (x *transaction) close() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -73,18 +76,22 @@ func (x *transaction) close() error {
 	return x.err
 }
 
-// newTransaction returns the transaction of a recorded command. It begins with the streams that it has changed live.
-func (r *replay) newTransaction(rec *recorded, t *task) (*transaction, error) {
+// newTransaction returns the transaction of a recorded command. Its initial entries are the streams that the command
+// changed live.
+func (r *replay) newTransaction(rec *recordedCommand, t *task) (*transaction, error) {
 	x := &transaction{
-		log:     r.cfg.Log,
-		tried:   r.cfg.Type.Name,
-		states:  r.states,
-		seen:    [2]map[event.StreamKey]aggregates.Snapshot{{}, {}},
-		entries: map[event.StreamKey]*entry{t.entry.stream: t.entry},
+		log:          r.cfg.Log,
+		comparedType: r.cfg.Type.Name,
+		states:       r.states,
+		loaded:       [2]map[event.StreamKey]aggregates.Snapshot{{}, {}},
+		entries:      map[event.StreamKey]*entry{t.entry.stream: t.entry},
 	}
-	// the experiment is about another type
-	if a, ok := event.ParseAssignment(t.variant); ok && t.entry.typ.Name != x.tried {
-		x.served, t.variant = a.Variant, ""
+
+	// If the command is addressed to another type, its assignment selects a variant of that type.
+	assigned, ok := event.ParseAssignment(t.assignment)
+	if ok && t.entry.typ.Name != x.comparedType {
+		x.servedVariant = assigned.Variant
+		t.assignment = ""
 	}
 
 	for i := range rec.events {

@@ -37,7 +37,7 @@ func TestTransactionsAreCompared(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	l := newLab(t, 1)
+	l := newFixture(t, 1)
 	l.serve(logs[0], func(l live) {
 		do := func(aggregate string, id event.StreamID, body proto.Message) {
 			data, _ := proto.Marshal(body)
@@ -65,7 +65,7 @@ func TestTransactionsAreCompared(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 
-	// If it goes on from its own decisions, bob has the extra seat, so it refuses eve the first time, too.
+	// If it goes on from its own decisions, bob has the extra seat, so it rejects eve the first time, too.
 	r = l.run(courses, func(c *replay.Config) {
 		c.Log = logs[0]
 		c.Metrics = nil

@@ -2,7 +2,7 @@ package replay
 
 import "fmt"
 
-// Thresholds are the limits that a candidate must keep to pass. Those that are nil are not checked.
+// Thresholds are the limits that a candidate must meet to pass. A nil limit is not checked.
 type Thresholds struct {
 	// Diff is the largest share of commands that may be decided differently, 0 to 1.
 	Diff *float64
@@ -21,16 +21,16 @@ type Verdict struct {
 
 // Judge checks the thresholds and sets r.Verdict. Without any threshold, there is no verdict.
 //
-// The candidate also fails if there was nothing to compare, if a version did not finish, if the control is not
-// deterministic, if the candidate is not deterministic, or if it panics on more commands than the control. It is too
-// slow only if the whole interval of the ratio is above the threshold.
-func (r *Report) Judge(t Thresholds) {
-	if t.Diff == nil && t.Slowdown == nil {
+// The candidate also fails if there was nothing to compare, if a variant did not finish, if the control is not
+// deterministic, if the candidate is not deterministic, or if it panics on more commands than the control. The
+// candidate is too slow only if the whole interval of the ratio is above the threshold.
+func (r *Report) Judge(limits Thresholds) {
+	if limits.Diff == nil && limits.Slowdown == nil {
 		return
 	}
 
-	v := &Verdict{MaxDiff: t.Diff, MaxSlowdown: t.Slowdown, Reasons: []string{}}
-	fail := func(format string, args ...any) { v.Reasons = append(v.Reasons, fmt.Sprintf(format, args...)) }
+	out := &Verdict{MaxDiff: limits.Diff, MaxSlowdown: limits.Slowdown, Reasons: []string{}}
+	fail := func(format string, args ...any) { out.Reasons = append(out.Reasons, fmt.Sprintf(format, args...)) }
 	if r.Commands == 0 {
 		fail("no commands could be compared")
 	}
@@ -45,30 +45,35 @@ func (r *Report) Judge(t Thresholds) {
 		fail("%s is not deterministic, so the comparison cannot be relied on", r.Control)
 	}
 
-	if c, old := r.Versions[candidate], r.Versions[control].Panics; c.Panics > old {
-		fail("%s panicked on %d commands, and %s on %d", c.Name, c.Panics, r.Control, old)
+	controlStats := r.Versions[control]
+	candidateStats := r.Versions[candidate]
+	if candidateStats.Panics > controlStats.Panics {
+		fail("%s panicked on %d commands, and %s on %d",
+			candidateStats.Name, candidateStats.Panics, r.Control, controlStats.Panics)
 	}
 
-	if c := r.Versions[candidate]; c.Nondeterministic > 0 {
-		fail("%s is not deterministic: %d decisions were different when they were repeated", c.Name, c.Nondeterministic)
+	if candidateStats.Nondeterministic > 0 {
+		fail("%s is not deterministic: %d decisions were different when they were repeated",
+			candidateStats.Name, candidateStats.Nondeterministic)
 	}
 
-	if s := share(r.Differ, r.Commands); t.Diff != nil && s > *t.Diff {
+	differShare := share(r.Differ, r.Commands)
+	if limits.Diff != nil && differShare > *limits.Diff {
 		fail("%s %% of the commands are decided differently; at most %s %% are allowed",
-			digits(100*s), digits(100**t.Diff))
+			formatDigits(100*differShare), formatDigits(*limits.Diff*100))
 	}
 
-	if t.Slowdown != nil && r.Speed != nil {
+	if limits.Slowdown != nil && r.Speed != nil {
 		switch {
 		case r.Speed.Note != "":
 			fail("the speed could not be compared: %s", r.Speed.Note)
-		case r.Speed.Ratio.Low > *t.Slowdown:
+		case r.Speed.Ratio.Low > *limits.Slowdown:
 			fail("%s takes %.3g times as long as %s (95 %% interval: %.3g to %.3g); at most %.3g is allowed",
 				r.Candidate, r.Speed.Ratio.Value, r.Control,
-				r.Speed.Ratio.Low, r.Speed.Ratio.High, *t.Slowdown)
+				r.Speed.Ratio.Low, r.Speed.Ratio.High, *limits.Slowdown)
 		}
 	}
 
-	v.Passed = len(v.Reasons) == 0
-	r.Verdict = v
+	out.Passed = len(out.Reasons) == 0
+	r.Verdict = out
 }

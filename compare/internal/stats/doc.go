@@ -1,5 +1,5 @@
-// Package stats compares two versions that decided the same commands: by what their decisions add up to (Pairs), and by
-// how long they took (CompareSpeed). It is pure, and its random numbers come from a seed. docs/compare.md has the
+// Package stats compares two variants that decided the same commands: by the totals of their decisions (Pairs), and by
+// their durations (CompareSpeed). It is pure, and its random numbers come from a seed. docs/compare.md has the
 // formulas and their sources.
 package stats
 
@@ -14,11 +14,11 @@ const alpha = 0.05
 
 // The reasons why there is no interval. All of them wrap event.ErrInvalid.
 var (
-	// ErrTooFew: there are too few clusters or durations.
+	// ErrTooFew means that there are too few clusters or durations.
 	ErrTooFew = fmt.Errorf("%w: too few for an interval", event.ErrInvalid)
-	// ErrNoUnits: the totals cannot be divided, because there are no units.
+	// ErrNoUnits means that the totals cannot be divided, because there are no units.
 	ErrNoUnits = fmt.Errorf("%w: no units", event.ErrInvalid)
-	// ErrBaseline: the control's total is zero or negative, so there is no difference relative to it.
+	// ErrBaseline means that the control's total is zero or negative, so there is no difference relative to it.
 	ErrBaseline = fmt.Errorf("%w: the control is not above zero", event.ErrInvalid)
 )
 

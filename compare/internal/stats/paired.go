@@ -7,14 +7,17 @@ import (
 	"gonum.org/v1/gonum/mathext"
 )
 
-// Pair has the totals of one cluster under both versions, such as a stream whose recorded commands were replayed
-// through each of them. What happens within a cluster may be correlated, but clusters must be independent.
+// Pair contains the totals of one cluster under both variants, such as a stream whose recorded commands were replayed
+// through each of them. Values within a cluster may be correlated, but clusters must be independent.
 type Pair struct {
 	// Control and Candidate are totals of the cluster, such as revenue or rejections.
 	Control, Candidate float64
-	// ControlUnits and CandidateUnits are what the totals are divided by, such as the number of commands.
+	// ControlUnits and CandidateUnits are the divisors of the totals, such as the number of commands.
 	ControlUnits, CandidateUnits float64
 }
+
+// roundingError is the relative size below which a variance or a difference counts as zero.
+const roundingError = 1e-14
 
 // The columns of Sums and Pairs.
 const (
@@ -27,8 +30,8 @@ const (
 	products = columns * (columns + 1) / 2
 )
 
-// Sums has plain sums over N clusters: of the control's total and units, then of the candidate's, and of the products
-// of each column with itself and those after it.
+// Sums contains plain sums over N clusters. Sum has four columns: the control's total and units, then the candidate's
+// total and units. Products contains the sums of the products of each column with itself and with each later column.
 type Sums struct {
 	N        int64
 	Sum      [columns]float64
@@ -39,12 +42,12 @@ type Sums struct {
 type Pairs struct {
 	n    int64
 	mean [columns]float64
-	// products has the sums of the products of deviations from the means, in the order of Sums. Unlike plain sums,
+	// products contains the sums of the products of deviations from the means, in the order of Sums. Unlike plain sums,
 	// they lose no precision if the means are much larger than the deviations.
 	products [products]float64
 }
 
-// Pairs returns the same clusters.
+// Pairs converts the sums into the equivalent Pairs.
 func (s Sums) Pairs() Pairs {
 	if s.N <= 0 {
 		return Pairs{}
@@ -68,16 +71,16 @@ func (s Sums) Pairs() Pairs {
 func (p *Pairs) Add(pair Pair) {
 	p.n++
 	x := [columns]float64{pair.Control, pair.ControlUnits, pair.Candidate, pair.CandidateUnits}
-	var from [columns]float64 // the deviations from the previous means
+	var deviations [columns]float64 // the deviations from the previous means
 	for i := range x {
-		from[i] = x[i] - p.mean[i]
-		p.mean[i] += from[i] / float64(p.n)
+		deviations[i] = x[i] - p.mean[i]
+		p.mean[i] += deviations[i] / float64(p.n)
 	}
 
 	k := 0
 	for i := range x {
 		for j := i; j < columns; j++ {
-			p.products[k] += from[i] * (x[j] - p.mean[j])
+			p.products[k] += deviations[i] * (x[j] - p.mean[j])
 			k++
 		}
 	}
@@ -89,7 +92,8 @@ func (p *Pairs) covariance(i, j int) float64 {
 	return p.products[i*columns-i*(i-1)/2+j-i] / float64(p.n-1)
 }
 
-func (p *Pairs) finite() bool {
+// isFinite reports whether no value is NaN or infinite. x − x is zero for a finite x, and NaN otherwise.
+func (p *Pairs) isFinite() bool {
 	sum := 0.0
 	for _, x := range p.mean {
 		sum += x - x
@@ -106,16 +110,17 @@ func (p *Pairs) finite() bool {
 // weights are the derivatives 1/x̄ and −ȳ/x̄².
 type ratio struct {
 	value   float64
-	total   int // the column of the total; that of the units is the next one
+	total   int // the column of the total. The units are in the next column
 	weights [2]float64
 }
 
 func (p *Pairs) ratio(total int) ratio {
 	y, x := p.mean[total], p.mean[total+1]
-	return ratio{y / x, total, [2]float64{1 / x, -y / (x * x)}}
+	return ratio{value: y / x, total: total, weights: [2]float64{1 / x, -y / (x * x)}}
 }
 
-func (p *Pairs) between(a, b ratio) (covariance float64) {
+// ratioCovariance returns the covariance of the linear approximations of two ratios.
+func (p *Pairs) ratioCovariance(a, b ratio) (covariance float64) {
 	for i, wa := range a.weights {
 		for j, wb := range b.weights {
 			covariance += wa * wb * p.covariance(a.total+i, b.total+j)
@@ -127,8 +132,8 @@ func (p *Pairs) between(a, b ratio) (covariance float64) {
 
 // Absolute returns the difference candidate − control of the ratios total / units, with its 95 % interval. The width
 // depends on how much the difference varies between clusters, not on the number of units (Student's t with clusters−1
-// degrees of freedom; the delta method for the ratios). If the versions do the same in all clusters, the interval has
-// no width. Errors wrap event.ErrInvalid; ErrTooFew and ErrNoUnits are among them.
+// degrees of freedom; the delta method for the ratios). If the variants do the same in all clusters, the interval has
+// no width. Errors wrap event.ErrInvalid, and include ErrTooFew and ErrNoUnits.
 func (p Pairs) Absolute() (Interval, error) { return p.compare(false) }
 
 // Relative returns the difference relative to the control, so 0.05 is 5 % more. If the control is not above zero, the
@@ -137,7 +142,7 @@ func (p Pairs) Relative() (Interval, error) { return p.compare(true) }
 
 func (p *Pairs) compare(relative bool) (Interval, error) {
 	switch {
-	case !p.finite():
+	case !p.isFinite():
 		return Interval{}, invalid("pairs: not all numbers; look for clusters with NaN or infinity")
 	case p.n < 2:
 		return Interval{}, fmt.Errorf("%w: %d clusters", ErrTooFew, p.n)
@@ -147,8 +152,10 @@ func (p *Pairs) compare(relative bool) (Interval, error) {
 
 	a, b := p.ratio(control), p.ratio(candidate)
 	difference := b.value - a.value
+
+	// byA and byB are the derivatives of the difference with respect to a and b.
 	byA := -1.0
-	byB := 1.0 // byA and byB are the difference's derivatives
+	byB := 1.0
 	if relative {
 		if a.value <= 0 {
 			return Interval{}, fmt.Errorf("%w: %v", ErrBaseline, a.value)
@@ -159,23 +166,23 @@ func (p *Pairs) compare(relative bool) (Interval, error) {
 		byB = 1 / a.value
 	}
 
-	scale := byA * byA * p.between(a, a)
-	variance := scale + byB*byB*p.between(b, b) + 2*byA*byB*p.between(a, b)
-	if variance > 1e-14*scale && variance > 0 { // otherwise only a rounding error is left
-		width := student(float64(p.n-1), alpha) * math.Sqrt(variance/float64(p.n))
-		return Interval{difference, difference - width, difference + width}, nil
+	scale := byA * byA * p.ratioCovariance(a, a)
+	variance := scale + byB*byB*p.ratioCovariance(b, b) + 2*byA*byB*p.ratioCovariance(a, b)
+	if variance > roundingError*scale && variance > 0 { // otherwise only a rounding error is left
+		width := studentCriticalValue(float64(p.n-1), alpha) * math.Sqrt(variance/float64(p.n))
+		return Interval{Value: difference, Low: difference - width, High: difference + width}, nil
 	}
 
-	if math.Abs(difference) <= 1e-14*max(1, math.Abs(a.value)) {
+	if math.Abs(difference) <= roundingError*max(1, math.Abs(a.value)) {
 		difference = 0
 	}
 
-	return Interval{difference, difference, difference}, nil
+	return Interval{Value: difference, Low: difference, High: difference}, nil
 }
 
-// student returns the value that Student's t with that many degrees of freedom exceeds, up or down, with probability
-// alpha.
-func student(freedom, alpha float64) float64 {
+// studentCriticalValue returns the two-sided critical value of Student's t distribution: the absolute value of t
+// exceeds it with probability alpha.
+func studentCriticalValue(freedom, alpha float64) float64 {
 	y := mathext.InvRegIncBeta(freedom/2, 0.5, alpha)
 	return math.Sqrt(freedom * (1 - y) / y)
 }

@@ -10,7 +10,7 @@ import (
 	"gonum.org/v1/gonum/mathext"
 )
 
-// Durations are how long the same piece of work took under both versions. Both are above zero and have the same unit.
+// Durations are how long the same piece of work took under both variants. Both are above zero and have the same unit.
 type Durations struct{ Control, Candidate float64 }
 
 // Speed is a comparison of durations. All ratios are candidate / control, so 1.10 means that the candidate takes 10 %
@@ -22,7 +22,7 @@ type Speed struct {
 	Ratio Interval `json:"ratio"`
 	// Slower is the share of pairs in which the candidate took longer. Ties count as half.
 	Slower float64 `json:"slower"`
-	// P50 and P99 are the ratios of the versions' quantiles.
+	// P50 and P99 are the ratios of the variants' quantiles.
 	P50 Interval `json:"p50"`
 	P99 Interval `json:"p99"`
 	// Control and Candidate are these quantiles, in the unit of the durations.
@@ -30,16 +30,16 @@ type Speed struct {
 	Candidate Quantiles `json:"candidate"`
 }
 
-// Quantiles of durations.
+// Quantiles contains the median and the 99th percentile of durations.
 type Quantiles struct {
 	P50 float64 `json:"p50"`
 	P99 float64 `json:"p99"`
 }
 
 const (
-	// resamples is the number of bootstrap samples, and resampled the largest number of pairs in each.
-	resamples = 1000
-	resampled = 20_000
+	// resamples is the number of bootstrap samples, and maxResampledPairs is the largest number of pairs in each.
+	resamples         = 1000
+	maxResampledPairs = 20_000
 )
 
 // CompareSpeed compares durations that were measured in pairs. It needs at least 6 pairs. Errors wrap
@@ -79,9 +79,11 @@ func CompareSpeed(pairs []Durations, seed uint64) (Speed, error) {
 	}
 
 	s := Speed{
-		Pairs: len(pairs), Slower: slower / float64(len(pairs)),
-		Ratio:   Interval{quantile(ratios, 0.5), ratios[rank-1], ratios[len(ratios)-rank]},
-		Control: quantilesOf(control), Candidate: quantilesOf(candidate),
+		Pairs:     len(pairs),
+		Slower:    slower / float64(len(pairs)),
+		Ratio:     Interval{Value: quantile(ratios, 0.5), Low: ratios[rank-1], High: ratios[len(ratios)-rank]},
+		Control:   quantilesOf(control),
+		Candidate: quantilesOf(candidate),
 	}
 	s.P50.Value = s.Candidate.P50 / s.Control.P50
 	s.P99.Value = s.Candidate.P99 / s.Control.P99
@@ -102,7 +104,9 @@ func medianRank(n int, alpha float64) int {
 
 	low, high := 0, n/2 // low always satisfies the condition
 	for low < high {
-		if mid := (low + high + 1) / 2; mathext.RegIncBeta(float64(n-mid+1), float64(mid), 0.5) <= alpha/2 {
+		mid := (low + high + 1) / 2
+		tailProbability := mathext.RegIncBeta(float64(n-mid+1), float64(mid), 0.5)
+		if tailProbability <= alpha/2 {
 			low = mid
 		} else {
 			high = mid - 1
@@ -113,61 +117,62 @@ func medianRank(n int, alpha float64) int {
 }
 
 // bootstrap sets the intervals of the P50 and P99 ratios, by drawing whole pairs with replacement. If there are more
-// than resampled pairs, it uses a random sample of that size. The interval of a sample is wider by the square root of
-// the ratio of the sizes, so it is narrowed by that factor.
-func bootstrap(s *Speed, pairs []Durations, seed uint64) {
-	r := rand.New(rand.NewPCG(seed, 0))
-	narrow := 1.0
-	if len(pairs) > resampled {
-		narrow = math.Sqrt(float64(resampled) / float64(len(pairs)))
-		some := make([]Durations, resampled)
-		for i := range some {
-			some[i] = pairs[r.IntN(len(pairs))]
+// than maxResampledPairs pairs, it uses a random sample of that size. The interval of a sample is wider by the square
+// root of the ratio of the sizes, so it is narrowed by that factor.
+func bootstrap(speed *Speed, pairs []Durations, seed uint64) {
+	random := rand.New(rand.NewPCG(seed, 0))
+	narrowing := 1.0
+	if len(pairs) > maxResampledPairs {
+		narrowing = math.Sqrt(float64(maxResampledPairs) / float64(len(pairs)))
+		subset := make([]Durations, maxResampledPairs)
+		for i := range subset {
+			subset[i] = pairs[random.IntN(len(pairs))]
 		}
 
-		pairs = some
+		pairs = subset
 	}
 
-	control := ranked(pairs, func(d Durations) float64 { return d.Control })
-	candidate := ranked(pairs, func(d Durations) float64 { return d.Candidate })
+	control := newRanking(pairs, func(d Durations) float64 { return d.Control })
+	candidate := newRanking(pairs, func(d Durations) float64 { return d.Candidate })
 	var p50, p99 [resamples]float64
-	times := make([]int32, len(pairs)) // how often each pair was drawn
+	draws := make([]int32, len(pairs)) // how often each pair was drawn
 	for b := range resamples {
-		clear(times)
+		clear(draws)
 		for range pairs {
-			times[r.IntN(len(pairs))]++
+			draws[random.IntN(len(pairs))]++
 		}
 
-		a := control.quantiles(times)
-		c := candidate.quantiles(times)
-		p50[b], p99[b] = c.P50/a.P50, c.P99/a.P99
+		controlQuantiles := control.quantiles(draws)
+		candidateQuantiles := candidate.quantiles(draws)
+		p50[b] = candidateQuantiles.P50 / controlQuantiles.P50
+		p99[b] = candidateQuantiles.P99 / controlQuantiles.P99
 	}
 
-	about := func(i *Interval, x []float64) {
-		slices.Sort(x)
-		middle := quantile(x, 0.5)
-		i.Low = i.Value + (quantile(x, alpha/2)-middle)*narrow
-		i.High = i.Value + (quantile(x, 1-alpha/2)-middle)*narrow
+	setBounds := func(i *Interval, ratios []float64) {
+		slices.Sort(ratios)
+		middle := quantile(ratios, 0.5)
+		i.Low = i.Value + (quantile(ratios, alpha/2)-middle)*narrowing
+		i.High = i.Value + (quantile(ratios, 1-alpha/2)-middle)*narrowing
 	}
-	about(&s.P50, p50[:])
-	about(&s.P99, p99[:])
+	setBounds(&speed.P50, p50[:])
+	setBounds(&speed.P99, p99[:])
 }
 
-// ranking has durations in ascending order, with the index of the pair that each belongs to.
+// ranking contains durations in ascending order, with the index of the pair that each belongs to.
 type ranking struct {
 	values []float64
 	pair   []int
 }
 
-func ranked(pairs []Durations, of func(Durations) float64) ranking {
+func newRanking(pairs []Durations, durationOf func(Durations) float64) ranking {
 	r := ranking{make([]float64, len(pairs)), make([]int, len(pairs))}
 	for i := range r.pair {
 		r.pair[i] = i
 	}
 
-	slices.SortFunc(r.pair, func(a, b int) int { return cmp.Compare(of(pairs[a]), of(pairs[b])) })
+	slices.SortFunc(r.pair, func(a, b int) int { return cmp.Compare(durationOf(pairs[a]), durationOf(pairs[b])) })
 	for rank, i := range r.pair {
-		r.values[rank] = of(pairs[i])
+		r.values[rank] = durationOf(pairs[i])
 	}
 
 	return r
@@ -175,16 +180,15 @@ func ranked(pairs []Durations, of func(Durations) float64) ranking {
 
 // quantiles returns the quantiles of a bootstrap sample, in which each value occurs as often as its pair was drawn.
 // The sample has as many values as r.
-func (r ranking) quantiles(times []int32) Quantiles {
+func (r ranking) quantiles(draws []int32) Quantiles {
 	n := len(r.values)
 	var found [4]float64 // the values on both sides of each quantile
-	ranks := [4]int{
-		int(0.5 * float64(n-1)), min(n-1, int(0.5*float64(n-1))+1), int(0.99 * float64(n-1)),
-		min(n-1, int(0.99*float64(n-1))+1),
-	}
+	p50Rank := int(0.5 * float64(n-1))
+	p99Rank := int(0.99 * float64(n-1))
+	ranks := [4]int{p50Rank, min(n-1, p50Rank+1), p99Rank, min(n-1, p99Rank+1)}
 	seen, k := 0, 0
 	for i, v := range r.values {
-		seen += int(times[r.pair[i]])
+		seen += int(draws[r.pair[i]])
 		for k < len(ranks) && ranks[k] < seen {
 			found[k] = v
 			k++
@@ -195,15 +199,15 @@ func (r ranking) quantiles(times []int32) Quantiles {
 		}
 	}
 
-	between := func(low, high, q float64) float64 {
+	interpolate := func(low, high, q float64) float64 {
 		at := q * float64(n-1)
 		return low + (at-math.Floor(at))*(high-low)
 	}
-	return Quantiles{P50: between(found[0], found[1], 0.5), P99: between(found[2], found[3], 0.99)}
+	return Quantiles{P50: interpolate(found[0], found[1], 0.5), P99: interpolate(found[2], found[3], 0.99)}
 }
 
-// quantile returns a quantile of the values, which are in ascending order and at least one. It interpolates linearly
-// (Hyndman and Fan's type 7, like numpy).
+// quantile returns a quantile of the values, which must be in ascending order and must not be empty. It interpolates
+// linearly (Hyndman and Fan's type 7, like numpy).
 func quantile(sorted []float64, q float64) float64 {
 	at := q * float64(len(sorted)-1)
 	i := int(at)

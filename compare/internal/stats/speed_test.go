@@ -92,9 +92,9 @@ func TestPercentileRatiosHoldTheTruth(t *testing.T) {
 		require.GreaterOrEqual(t, covered[i], runs*85/100, "%d", i)
 	}
 
-	few, err := CompareSpeed(took(r, resampled, 1.2), 1)
+	few, err := CompareSpeed(took(r, maxResampledPairs, 1.2), 1)
 	require.NoError(t, err)
-	many, err := CompareSpeed(took(r, 4*resampled, 1.2), 1)
+	many, err := CompareSpeed(took(r, 4*maxResampledPairs, 1.2), 1)
 	require.NoError(t, err)
 	require.InEpsilon(t, (few.P50.High-few.P50.Low)/2, many.P50.High-many.P50.Low, 0.3)
 	require.InDelta(t, 1.2, many.P50.Value, 0.03)

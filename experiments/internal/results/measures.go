@@ -59,9 +59,9 @@ func (q Reader) readReport(ctx context.Context, tx pgx.Tx, id event.StreamID) (*
 	return experiment.NewReport(string(id), state, crossed, measured), nil
 }
 
-// selectSamples summarises the units of each variant. Units that were seen in several variants get the variant ”. Sums
-// are decimals, so the result does not depend on the order of rows. The query uses a union instead of a join, because
-// PostgreSQL has no statistics for tables that have just been filled, and would choose a bad plan.
+// selectSamples summarises the units of each variant. Units that were seen in several variants get an empty variant.
+// Sums are decimals, so the result does not depend on the order of rows. The query uses a union instead of a join,
+// because PostgreSQL has no statistics for tables that have just been filled, and would choose a bad plan.
 const selectSamples = `SELECT variant, count(*), count(total), avg(value)::float8,
 		coalesce(var_samp(value), 0)::float8, count(*) FILTER (WHERE abs(total) > $5)
 	FROM (

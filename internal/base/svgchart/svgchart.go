@@ -254,7 +254,7 @@ func ticksOf(low, high float64) []float64 {
 	}
 }
 
-// truncate truncates a label that is too long.
+// truncate shortens a label that is too long.
 func truncate(s string) string {
 	const maxRunes = 32
 	if r := []rune(s); len(r) > maxRunes {

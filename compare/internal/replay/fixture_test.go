@@ -38,8 +38,8 @@ var quiet = slog.New(slog.NewTextHandler(io.Discard, nil))
 
 var topics = topology.TopicsOf("", order.Name)
 
-// lab is a Kafka with the topics of orders.
-type lab struct {
+// fixture is a Kafka cluster with the topics of orders.
+type fixture struct {
 	t     testing.TB
 	kafka []kgo.Opt
 	dir   string
@@ -49,7 +49,7 @@ type lab struct {
 	signer *principal.Signer
 }
 
-func newLab(t testing.TB, partitions int32) *lab {
+func newFixture(t testing.TB, partitions int32) *fixture {
 	t.Helper()
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1),
 		kfake.SeedTopics(partitions, append(topics.All(), topology.TopicsOf("", "school").All()...)...),
@@ -60,20 +60,20 @@ func newLab(t testing.TB, partitions int32) *lab {
 
 	embedded.LimitByPartition(cluster)
 	t.Cleanup(cluster.Close)
-	return &lab{
+	return &fixture{
 		t:     t,
 		kafka: []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.MetadataMinAge(10 * time.Millisecond)},
 		dir:   t.TempDir(),
 	}
 }
 
-func (l *lab) context() context.Context {
+func (l *fixture) context() context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	l.t.Cleanup(cancel)
 	return ctx
 }
 
-func (l *lab) clock() time.Time {
+func (l *fixture) clock() time.Time {
 	if at := l.at.Load(); at != nil {
 		return *at
 	}
@@ -121,12 +121,12 @@ type decide = func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, e
 
 // live is a running processor with a publisher.
 type live struct {
-	*lab
+	*fixture
 	pub *producer.Publisher
 }
 
 // serve runs a processor and a publisher while it calls f.
-func (l *lab) serve(typ *aggregates.Type, f func(live)) {
+func (l *fixture) serve(typ *aggregates.Type, f func(live)) {
 	l.t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
 	cfg := processor.Config{
@@ -187,7 +187,7 @@ func place(amount string) *orderv1.PlaceOrder {
 }
 
 // history places n orders of 10 to 39 dollars, pays them, and tries to pay them again, which is rejected.
-func (l *lab) history(typ *aggregates.Type, n int) {
+func (l *fixture) history(typ *aggregates.Type, n int) {
 	l.t.Helper()
 	l.serve(typ, func(l live) {
 		for i := range n {
@@ -202,7 +202,7 @@ func (l *lab) history(typ *aggregates.Type, n int) {
 }
 
 // run compares two variants and returns the report.
-func (l *lab) run(typ *aggregates.Type, change ...func(*replay.Config)) *replay.Report {
+func (l *fixture) run(typ *aggregates.Type, change ...func(*replay.Config)) *replay.Report {
 	l.t.Helper()
 	r, err := replay.Run(l.context(), l.config(typ, change...))
 	if err != nil {
@@ -212,7 +212,7 @@ func (l *lab) run(typ *aggregates.Type, change ...func(*replay.Config)) *replay.
 	return r
 }
 
-func (l *lab) config(typ *aggregates.Type, change ...func(*replay.Config)) replay.Config {
+func (l *fixture) config(typ *aggregates.Type, change ...func(*replay.Config)) replay.Config {
 	cfg := replay.Config{
 		Kafka: l.kafka,
 		Type:  typ,

@@ -1,0 +1,269 @@
+package replay
+
+import (
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// flush decides the batch with both variants, and adds the results to the tally.
+func (r *replay) flush() error {
+	if len(r.batch) == 0 {
+		return nil
+	}
+
+	tasks := r.batch
+	controlResults, controlStuck := r.decide(control, tasks)
+	candidateResults, candidateStuck := r.decide(candidate, tasks[:len(controlResults)])
+	if tx := tasks[0].tx; tx != nil {
+		if err := tx.close(); err != nil {
+			return err
+		}
+	}
+
+	for i := range tasks {
+		t := &tasks[i]
+		t.entry.inBatch = false
+		controlResult := &stuckResult
+		candidateResult := &stuckResult
+		if i < len(controlResults) {
+			controlResult = &controlResults[i]
+			r.checkDeterminism(t, controlResult)
+		}
+
+		if i < len(candidateResults) {
+			candidateResult = &candidateResults[i]
+		}
+
+		switch {
+		case i < len(candidateResults):
+			r.compare(t, controlResult, candidateResult)
+		case i == len(controlResults) && controlStuck:
+			r.countStuck(t, control, controlResult, candidateResult)
+		case i == len(candidateResults) && candidateStuck:
+			r.countStuck(t, candidate, controlResult, candidateResult)
+		default:
+			r.tally.uncompared++
+		}
+	}
+
+	r.samples.offer(tasks[:len(candidateResults)])
+	if len(candidateResults) < len(tasks) {
+		r.batch = nil // an abandoned goroutine may still read it
+	} else {
+		clear(tasks)
+		r.batch = tasks[:0]
+	}
+
+	return nil
+}
+
+// decide decides the tasks with one variant. timedOut reports that the decision after the last result did not finish. A
+// variant that has been excluded decides nothing, because its goroutine may no longer exist.
+func (r *replay) decide(side int, tasks []task) (results []result, timedOut bool) {
+	if r.evaluators[side].excluded.Load() {
+		return nil, false
+	}
+
+	results = r.evaluators[side].decideBatch(tasks, r.cfg.Budget)
+	return results, len(results) < len(tasks)
+}
+
+// countStuck counts a decision that the variant on the given side did not finish.
+func (r *replay) countStuck(t *task, side int, controlResult, candidateResult *result) {
+	example := r.newExample(t, controlResult, candidateResult)
+	r.tally.variants[side].stuck++
+	r.tally.variants[side].stuckExample = &example
+	r.tally.commands++
+	r.tally.differ++
+
+	key := groupOf(KindStuck, t, controlResult, candidateResult)
+	r.tally.differences.add(key, r.cfg.Examples, func() Example { return example })
+}
+
+func groupOf(kind string, t *task, controlResult, candidateResult *result) group {
+	return group{
+		kind:      kind,
+		command:   t.command[control].Type,
+		control:   summarizeResult(controlResult),
+		candidate: summarizeResult(candidateResult),
+	}
+}
+
+// checkDeterminism compares the control's decision with the live decision, if the same variant made both. With Diverge,
+// a stream is checked only until the control's state first differs from the live state.
+func (r *replay) checkDeterminism(t *task, replayed *result) {
+	served := r.cfg.Served
+	if a, ok := event.ParseAssignment(t.assignment); ok {
+		served = a.Variant
+	}
+
+	differs := false
+	for e := range t.entries {
+		differs = differs || e.differsFromLive
+	}
+
+	// Once one state differs from the live state, all states that result from it differ as well.
+	defer func() {
+		for e := range t.entries {
+			e.differsFromLive = differs
+		}
+	}()
+
+	if differs || (served != r.cfg.Control && !r.cfg.Diverge) {
+		return
+	}
+
+	live := t.live
+	same := replayed.equal(&live)
+	if !same {
+		live = r.upcast(t)
+		same = replayed.equal(&live)
+	}
+
+	bothRejected := replayed.rejected && live.rejected // rejections change no state, whatever their codes
+	differs = r.cfg.Diverge && !same && !bothRejected
+	if served != r.cfg.Control {
+		return
+	}
+
+	r.tally.checked++
+	if same {
+		return
+	}
+
+	r.tally.mismatches++
+	if len(r.tally.mismatchExamples) < r.cfg.Examples {
+		r.tally.mismatchExamples = append(r.tally.mismatchExamples, r.newExample(t, &live, replayed))
+	}
+}
+
+// upcast returns the live decision with its events converted to their current types.
+func (r *replay) upcast(t *task) (live result) {
+	live = t.live
+	live.events, live.bodies = nil, nil
+	defer func() { _ = recover() }() // after a panic, live contains the events that were converted so far
+	for _, encoded := range t.live.events {
+		address := encoded.stream.In(r.cfg.Log.Name)
+		env := event.Envelope{
+			Aggregate:   address.Aggregate,
+			Stream:      address.Stream,
+			Type:        encoded.typ,
+			ContentType: encoded.contentType,
+			Data:        encoded.data,
+			Time:        t.command[control].Time,
+		}
+		body, err := r.cfg.Log.DecodeEvent(&env)
+		if err != nil {
+			return t.live
+		}
+
+		codec := r.cfg.Log.Member(address.Aggregate).Codec
+		encoded.typ, encoded.contentType, encoded.data, err = codec.EncodeEvent(nil, body)
+		if err != nil {
+			return t.live
+		}
+
+		live.events = append(live.events, encoded)
+		live.bodies = append(live.bodies, body)
+	}
+
+	return live
+}
+
+// compare adds the results of both variants for a task to the tally.
+func (r *replay) compare(t *task, controlResult, candidateResult *result) {
+	newExample := func() Example { return r.newExample(t, controlResult, candidateResult) }
+
+	r.tally.commands++
+	same := controlResult.equal(candidateResult)
+	if same {
+		r.tally.agree++
+	} else {
+		r.tally.differ++
+		key := groupOf(kindOf(controlResult, candidateResult), t, controlResult, candidateResult)
+		r.tally.differences.add(key, r.cfg.Examples, newExample)
+	}
+
+	r.tally.variants[control].add(controlResult, newExample)
+	r.tally.variants[candidate].add(candidateResult, newExample)
+	r.addToMetrics(t, controlResult, candidateResult)
+	if r.cfg.Diverge {
+		r.advanceStates(t, same, controlResult, candidateResult)
+	}
+}
+
+// addToMetrics adds both decisions to the metrics.
+func (r *replay) addToMetrics(t *task, controlResult, candidateResult *result) {
+	stream := t.entry
+	if stream.sums == nil {
+		stream.sums = make([]sums, len(r.cfg.Metrics))
+		r.tally.streams++
+	}
+
+	for i, metric := range r.cfg.Metrics {
+		updated := stream.sums[i]
+		for side, res := range []*result{controlResult, candidateResult} {
+			value, units := metric.Of(&Decision{
+				Command:  &t.command[side],
+				Body:     t.body,
+				Rejected: res.rejected,
+				Code:     res.code,
+				Events:   res.bodies,
+			})
+			updated[2*side] += value
+			updated[2*side+1] += units
+		}
+
+		if !metric.Rate { // each stream is one unit, for both variants
+			updated[1], updated[3] = 1, 1
+		}
+
+		if updated != stream.sums[i] {
+			updateSums(&r.tally.metrics[i], &stream.sums[i], &updated)
+			stream.sums[i] = updated
+		}
+	}
+}
+
+// advanceStates sets the states of each variant to the states after its decision.
+func (r *replay) advanceStates(t *task, same bool, controlResult, candidateResult *result) {
+	for stream := range t.entries {
+		_, changedByControl := controlResult.after[stream.stream]
+		_, changedByCandidate := candidateResult.after[stream.stream]
+		if !same && !stream.split && (changedByControl || changedByCandidate) {
+			stream.split = true
+			stream.snapshots[candidate] = stream.snapshots[control]
+		}
+
+		for side, res := range []*result{controlResult, candidateResult} {
+			after, changed := res.after[stream.stream]
+			sharesControlState := side == candidate && !stream.split
+			if !changed || sharesControlState {
+				continue
+			}
+
+			stream.snapshots[side] = after
+			for _, encoded := range res.events {
+				if encoded.stream == stream.stream {
+					r.states.grow(stream, len(encoded.data))
+				}
+			}
+		}
+	}
+}
+
+func (r *replay) newExample(t *task, controlResult, candidateResult *result) Example {
+	command := &t.command[control]
+	return Example{
+		Stream:    t.entry.stream,
+		Version:   command.Version,
+		CommandID: command.ID,
+		Partition: r.partition,
+		Offset:    t.offset,
+		Time:      command.RecordedTime.Format(time.RFC3339Nano),
+		Command:   asJSON(r.cfg.Type.Codec, t.body),
+		Control:   describeResult(r.cfg.Type.Codec, controlResult),
+		Candidate: describeResult(r.cfg.Type.Codec, candidateResult),
+	}
+}
