@@ -52,7 +52,12 @@ func (c Config) Part() cqrsflow.Part {
 			About: "The role 'identity' (accounts.Part), where users log in: docs/identity.md. 'cqrsflow dev' " +
 				"creates the keys in its data directory and writes mails to its outbox.",
 		},
-		Role:   config.Role{Name: role, Needs: []string{"kafka.brokers", "postgres.url"}, Public: true, Signs: true},
+		Role: config.Role{
+			Name:         role,
+			RequiredKeys: []string{"kafka.brokers", "postgres.url"},
+			Public:       true,
+			Signs:        true,
+		},
 		Check:  checkSettings,
 		Closed: []*aggregates.Type{aggregates.MustTypeOf(user.Aggregate)},
 		Consumers: func(_ []*aggregates.Type, _ []*listing.Collection, s *config.Settings) []app.Consumer {

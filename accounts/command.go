@@ -144,7 +144,7 @@ func (c *userListCmd) Run(e *subcommand.Env) error {
 		return err
 	}
 
-	all, err := subcommand.All[identity.User](e.Ctx, api, "/users", url.Values{"limit": {"200"}})
+	all, err := subcommand.AllPages[identity.User](e.Ctx, api, "/users", url.Values{"limit": {"200"}})
 	if err != nil {
 		return err
 	}

@@ -131,7 +131,7 @@ func (p *process) addTokenVerifier(context.Context) (err error) {
 	switch s := p.Settings; {
 	case p.cfg.TokenKeys != "":
 		if p.tokenKeys, err = token.OpenFolder(p.cfg.TokenKeys, p.Log); err != nil {
-			return s.Wrong("identity.token_keys", err)
+			return s.InvalidValue("identity.token_keys", err)
 		}
 
 		p.Group.Go(lifecycle.Last, "signing keys", p.tokenKeys.Run)
@@ -144,7 +144,7 @@ func (p *process) addTokenVerifier(context.Context) (err error) {
 		}
 
 		if err != nil {
-			return s.Wrong("identity.jwks_url", err)
+			return s.InvalidValue("identity.jwks_url", err)
 		}
 	default:
 		return nil
@@ -156,7 +156,7 @@ func (p *process) addTokenVerifier(context.Context) (err error) {
 		Keys:     keys,
 	})
 	if err != nil {
-		return p.Settings.Wrong("identity.issuer", err)
+		return p.Settings.InvalidValue("identity.issuer", err)
 	}
 
 	p.Verifiers = append(p.Verifiers, identity.Verifier{Tokens: p.identityConfig.Verifier, Sessions: p.db})
@@ -185,7 +185,7 @@ func (p *process) prepareIdentity(context.Context) (err error) {
 		OnAttempt:           func(factor, result string) { attempts.WithLabelValues(factor, result).Inc() },
 	}
 	if serviceConfig.Secrets, err = secret.ParseKeys(cfg.Keys); err != nil {
-		return p.Settings.Wrong("identity.keys", err)
+		return p.Settings.InvalidValue("identity.keys", err)
 	}
 
 	if serviceConfig.Passwords, err = password.NewPool(password.Config{Concurrent: cfg.Hashing}); err != nil {
@@ -198,7 +198,7 @@ func (p *process) prepareIdentity(context.Context) (err error) {
 		Keys:     p.tokenKeys.Keys,
 	})
 	if err != nil {
-		return p.Settings.Wrong("identity.issuer", err)
+		return p.Settings.InvalidValue("identity.issuer", err)
 	}
 
 	if serviceConfig.Mailer, err = p.newMailer(); err != nil {

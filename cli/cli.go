@@ -8,40 +8,40 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
 )
 
-// commandLine is the program cqrsflow.
+// commandLine defines the cqrsflow command-line tool.
 var commandLine = tool.Tool{Name: "cqrsflow", Description: "CQRS and event sourcing on Kafka.", Grammar: grammar}
 
 // cli is the grammar of the core's commands. --help lists the groups in the order in which they first appear here.
 type cli struct {
 	Dev   devCmd   `cmd:"" group:"Run" help:"Run all roles on this machine, with embedded servers. Nothing has to be installed."`
-	Serve serveCmd `cmd:"" group:"Run" help:"Run roles that use real servers."`
+	Serve serveCmd `cmd:"" group:"Run" help:"Run selected roles against external Kafka and PostgreSQL servers."`
 
 	Publish subcommand.Publish `cmd:"" group:"Streams" help:"Publish a command and show its outcome."`
-	Import  importCmd          `cmd:"" group:"Streams" help:"Send the commands that a file contains."`
-	Stream  streamCmd          `cmd:"" group:"Streams" help:"Show the stream of an aggregate: its events, and its state now or earlier."`
+	Import  importCmd          `cmd:"" group:"Streams" help:"Import commands from a file."`
+	Stream  streamCmd          `cmd:"" group:"Streams" help:"Inspect the events of a stream and its current or past state."`
 
-	Projection  projectionCmd  `cmd:"" group:"Projections" help:"Show read models and their progress, compare them with the log, and repair or rebuild them."`
+	Projection  projectionCmd  `cmd:"" group:"Projections" help:"List, verify, rebuild and roll back projections."`
 	DeadLetters deadLettersCmd `cmd:"" group:"Projections" help:"Show, retry or drop events that a projection or reactor could not handle."`
 
-	Config   configCmd   `cmd:"" group:"Operations" help:"Check files of settings."`
+	Config   configCmd   `cmd:"" group:"Operations" help:"Validate configuration files."`
 	Topology topologyCmd `cmd:"" group:"Operations" help:"Create and check the topics on Kafka."`
-	Doctor   doctorCmd   `cmd:"" group:"Operations" help:"Try what the roles need, with the settings of serve: logins, rights, topics, PostgreSQL, search. Changes nothing; exit code 1 if something is missing."`
-	Ready    readyCmd    `cmd:"" group:"Operations" help:"Show whether a process is ready, and which of its parts are not; exit code 1 if it is not ready."`
-	Smoke    smokeCmd    `cmd:"" group:"Operations" help:"Check that everything works together, over HTTP: commands are decided, and lists and searches answer. Nothing changes."`
+	Doctor   doctorCmd   `cmd:"" group:"Operations" help:"Check the requirements of the roles with the settings of serve: logins, permissions, topics, PostgreSQL and search. Changes nothing. Exits with 1 if a check fails."`
+	Ready    readyCmd    `cmd:"" group:"Operations" help:"Show the readiness checks of a process. Exits with 1 if the process is not ready."`
+	Smoke    smokeCmd    `cmd:"" group:"Operations" help:"Run an end-to-end test over HTTP: send commands, and query lists and searches. Changes nothing."`
 	Version  versionCmd  `cmd:"" group:"Operations" help:"Print the version; --version does the same."`
 
-	Backup  backupCmd  `cmd:"" group:"Backups" help:"Copy the events into a folder, consistently, while everything runs. Later calls add what is new."`
-	Restore restoreCmd `cmd:"" group:"Backups" help:"Fill an empty system from a backup, or with the events of another store. It may have other partitions, boundaries and tenants."`
-	Recover recoverCmd `cmd:"" group:"Backups" help:"Continue with the rest of the log after it has lost data, or with a copy that a mirror has made. All roles must be stopped."`
+	Backup  backupCmd  `cmd:"" group:"Backups" help:"Write a consistent backup of the events to a directory while the system runs. Later runs add an increment."`
+	Restore restoreCmd `cmd:"" group:"Backups" help:"Restore a backup, or the events of another event store, into an empty system. Partitions, boundaries and tenants may differ from the source."`
+	Recover recoverCmd `cmd:"" group:"Backups" help:"Resume after the log has lost data, or switch to a mirrored copy of the log. All roles must be stopped."`
 
-	Policy policyCmd `cmd:"" group:"Security" help:"Check policies, and explain who may do what."`
-	Keys   keysCmd   `cmd:"" group:"Security" help:"Create missing keys: for accounts, access tokens, principals and the console."`
+	Policy policyCmd `cmd:"" group:"Security" help:"Validate policies and explain authorization decisions."`
+	Keys   keysCmd   `cmd:"" group:"Security" help:"Create missing keys for accounts, access tokens, principals and the console."`
 }
 
-func newCLI(p *app.Program) *cli {
+func newCLI(program *app.Program) *cli {
 	return &cli{
-		Dev:         newDevCmd(p),
-		Serve:       newServeCmd(p),
+		Dev:         newDevCmd(program),
+		Serve:       newServeCmd(program),
 		Import:      newImportCmd(),
 		DeadLetters: newDeadLettersCmd(),
 		Publish:     subcommand.NewPublish(),
@@ -49,10 +49,10 @@ func newCLI(p *app.Program) *cli {
 		Stream:      newStreamCmd(),
 		Policy:      newPolicyCmd(),
 		Topology:    newTopologyCmd(),
-		Backup:      newBackupCmd(p),
-		Restore:     newRestoreCmd(p),
-		Recover:     newRecoverCmd(p),
-		Doctor:      newDoctorCmd(p),
+		Backup:      newBackupCmd(program),
+		Restore:     newRestoreCmd(program),
+		Recover:     newRecoverCmd(program),
+		Doctor:      newDoctorCmd(program),
 		Ready:       newReadyCmd(),
 		Smoke:       newSmokeCmd(),
 	}
@@ -79,4 +79,10 @@ func grammar(program *app.Program) (any, []kong.Option) {
 		return nil
 	})
 	return newCLI(program), append(options, hideUnusedImport)
+}
+
+// newOpsFlags returns the flags of a command that calls the operations port, including the flags of extra sections.
+func newOpsFlags(extraSections ...string) subcommand.OpsFlags {
+	sections := append([]string{"General", "Client"}, extraSections...)
+	return subcommand.OpsFlags{Settings: subcommand.NewSettings(sections...)}
 }

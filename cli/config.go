@@ -10,7 +10,7 @@ import (
 )
 
 type configCmd struct {
-	Check configCheckCmd `cmd:"" help:"Check files of settings like serve, without connecting to anything; exit code 2 if one is invalid."`
+	Check configCheckCmd `cmd:"" help:"Validate configuration files as serve does, without connecting to any server. Exits with 2 if a file is invalid."`
 }
 
 // configCheckCmd lets an upgrade check its settings before it replaces anything.
@@ -23,21 +23,22 @@ type checkedConfig struct {
 	Files []string `json:"files"`
 }
 
-func (c *configCheckCmd) Run(e *subcommand.Env) error {
-	var wrong []error
+func (c *configCheckCmd) Run(env *subcommand.Env) error {
+	var errs []error
 	for _, file := range c.Files {
-		if _, err := config.Load(config.Input{Schema: e.Program.Schema, File: file, Environ: e.Environ}); err != nil {
-			wrong = append(wrong, err)
+		input := config.Input{Schema: env.Program.Schema, File: file, Environ: env.Environ}
+		if _, err := config.Load(input); err != nil {
+			errs = append(errs, err)
 		}
 	}
 
-	if err := errors.Join(wrong...); err != nil {
+	if err := errors.Join(errs...); err != nil {
 		return subcommand.UsageError{Err: err}
 	}
 
-	return c.Print(e, checkedConfig{c.Files}, func(w io.Writer) {
-		for _, f := range c.Files {
-			fmt.Fprintf(w, "%s\tis valid\n", f)
+	return c.Print(env, checkedConfig{c.Files}, func(w io.Writer) {
+		for _, file := range c.Files {
+			fmt.Fprintf(w, "%s\tis valid\n", file)
 		}
 	})
 }

@@ -8,12 +8,14 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
@@ -21,263 +23,282 @@ import (
 )
 
 type deadLettersCmd struct {
-	List  parkedListCmd  `cmd:"" help:"List the events that projections and reactors have parked."`
-	Show  parkedShowCmd  `cmd:"" help:"Show the parked events of a stream, with their content in the log."`
-	Retry parkedRetryCmd `cmd:"" help:"Retry parked events, in order, with the programs that are running now."`
-	Drop  parkedDropCmd  `cmd:"" help:"Skip the event that has parked a stream, for one projection or reactor."`
+	List  deadLettersListCmd  `cmd:"" help:"List the events that projections and reactors have dead-lettered."`
+	Show  deadLettersShowCmd  `cmd:"" help:"Show the dead letters of a stream, with the content of their events."`
+	Retry deadLettersRetryCmd `cmd:"" help:"Retry dead letters in order, with the code that is currently deployed."`
+	Drop  deadLettersDropCmd  `cmd:"" help:"Skip the event that blocks a stream, for one projection or reactor."`
 }
 
 func newDeadLettersCmd() deadLettersCmd {
 	return deadLettersCmd{
-		List: parkedListCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
-		Show: parkedShowCmd{
-			OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client", "Kafka")},
-		},
-		Retry: parkedRetryCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
-		Drop:  parkedDropCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
+		List:  deadLettersListCmd{OpsFlags: newOpsFlags()},
+		Show:  deadLettersShowCmd{OpsFlags: newOpsFlags("Kafka")},
+		Retry: deadLettersRetryCmd{OpsFlags: newOpsFlags()},
+		Drop:  deadLettersDropCmd{OpsFlags: newOpsFlags()},
 	}
 }
 
-type parkedListCmd struct {
+// deadLetterTimeLayout formats the time at which an event was dead-lettered.
+const deadLetterTimeLayout = "2006-01-02T15:04:05Z"
+
+type deadLettersListCmd struct {
 	subcommand.OpsFlags
-	Projection string `arg:"" optional:"" help:"Only this projection or reactor."`
+	Projection string `arg:"" optional:"" help:"List only the dead letters of this projection or reactor."`
 }
 
-func (c *parkedListCmd) Run(e *subcommand.Env) error {
-	api, err := c.Ops(e, "dead-letters list")
+func (c *deadLettersListCmd) Run(env *subcommand.Env) error {
+	api, err := c.Ops(env, "dead-letters list")
 	if err != nil {
 		return err
 	}
 
-	list, err := parked(e, api, func(p consumeradmin.DeadLetter) bool {
-		return c.Projection == "" || c.Projection == p.Projection
+	letters, err := fetchDeadLetters(env, api, func(letter consumeradmin.DeadLetter) bool {
+		return c.Projection == "" || c.Projection == letter.Projection
 	})
 	if err != nil {
 		return err
 	}
 
-	return c.Print(e, list, func(w io.Writer) {
-		if len(list) == 0 {
-			fmt.Fprintln(w, "nothing is parked")
+	return c.Print(env, letters, func(w io.Writer) {
+		if len(letters) == 0 {
+			fmt.Fprintln(w, "no dead letters")
 			return
 		}
 
 		fmt.Fprintln(w, "PROJECTION\tSTREAM\tAT\tATTEMPTS\tSINCE\tREASON")
-		for _, p := range list {
-			reason := p.Reason
-			if p.Retry {
+		for _, letter := range letters {
+			reason := letter.Reason
+			if letter.Retry {
 				reason = "(to be retried) " + reason
 			}
 
-			fmt.Fprintf(w, "%s\t%s\t%d@%d\t%d\t%s\t%s\n", p.Projection, p.Stream.In(p.Aggregate), p.Partition,
-				p.Offset, p.Attempts,
-				p.DeadLetteredAt.Format("2006-01-02T15:04:05Z"), strings.ReplaceAll(reason, "\n", " "))
+			reason = strings.ReplaceAll(reason, "\n", " ")
+			since := letter.DeadLetteredAt.Format(deadLetterTimeLayout)
+			fmt.Fprintf(w, "%s\t%s\t%d@%d\t%d\t%s\t%s\n",
+				letter.Projection, letter.Stream.In(letter.Aggregate), letter.Partition, letter.Offset, letter.Attempts, since, reason)
 		}
 	})
 }
 
-func parked(
-	e *subcommand.Env,
+// fetchDeadLetters returns the dead letters for which keep returns true. The result is never nil on success.
+func fetchDeadLetters(
+	env *subcommand.Env,
 	api subcommand.Client,
 	keep func(consumeradmin.DeadLetter) bool,
 ) ([]consumeradmin.DeadLetter, error) {
 	var all []consumeradmin.DeadLetter
-	if err := api.Call(e.Ctx, http.MethodGet, "/dead-letters", nil, nil, &all); err != nil {
+	if err := api.Call(env.Ctx, http.MethodGet, "/dead-letters", nil, nil, &all); err != nil {
 		return nil, err
 	}
 
-	list := []consumeradmin.DeadLetter{}
-	for _, p := range all {
-		if keep(p) {
-			list = append(list, p)
+	letters := []consumeradmin.DeadLetter{}
+	for _, letter := range all {
+		if keep(letter) {
+			letters = append(letters, letter)
 		}
 	}
 
-	return list, nil
+	return letters, nil
 }
 
-// parkedEvent is a parked event with its content in the log.
-type parkedEvent struct {
+// deadLetterEvent is a dead letter together with the content of its event.
+type deadLetterEvent struct {
 	consumeradmin.DeadLetter
 	ID   string          `json:"id,omitempty"`
 	Type string          `json:"type,omitempty"`
 	Time string          `json:"time,omitempty"`
 	Data json.RawMessage `json:"data,omitempty"`
-	// Bytes is the body if it cannot be decoded; Problem explains why.
+	// Bytes is the raw body if the body cannot be decoded. Problem is the reason.
 	Bytes   []byte `json:"bytes,omitempty"`
 	Problem string `json:"problem,omitempty"`
 }
 
-type parkedShowCmd struct {
+type deadLettersShowCmd struct {
 	subcommand.OpsFlags
 	Projection string `arg:"" help:"The projection or reactor."`
 	Stream     string `arg:"" help:"[TENANT/]AGGREGATE/ID, such as order/o-1."`
 }
 
-func (c *parkedShowCmd) Run(e *subcommand.Env) error {
-	t, id, err := e.Target(c.Stream)
+func (c *deadLettersShowCmd) Run(env *subcommand.Env) error {
+	aggregate, address, err := env.Target(c.Stream)
 	if err != nil {
 		return err
 	}
 
-	s, err := c.Settings.Find(e, "dead-letters show", "ops.url", "token", "kafka.brokers")
+	settings, err := c.Settings.Find(env, "dead-letters show", "ops.url", "token", "kafka.brokers")
 	if err != nil {
 		return err
 	}
 
-	api := subcommand.Ops(s)
-	list, err := parked(e, api, func(p consumeradmin.DeadLetter) bool {
-		return p.Projection == c.Projection && p.Stream.In(p.Aggregate) == id
+	api := subcommand.Ops(settings)
+	letters, err := fetchDeadLetters(env, api, func(letter consumeradmin.DeadLetter) bool {
+		return letter.Projection == c.Projection && letter.Stream.In(letter.Aggregate) == address
 	})
 	if err != nil {
 		return err
 	}
-	if len(list) == 0 {
-		return fmt.Errorf("%w: no events of %s are parked by %s", event.ErrNotFound, c.Stream, c.Projection)
+	if len(letters) == 0 {
+		return fmt.Errorf("%w: stream %s has no dead letters in %s", event.ErrNotFound, c.Stream, c.Projection)
 	}
 
-	opts, err := s.Kafka.Options()
+	events, err := readDeadLetterEvents(env, settings, aggregate.Log(), letters)
 	if err != nil {
 		return err
 	}
 
-	topic := topology.TopicsOf(s.General.Prefix, t.Log()).Events
-	cl, err := kafkaclient.New(opts...)
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	ends, err := kadm.NewClient(cl).ListCommittedOffsets(e.Ctx, topic)
-	if err == nil {
-		err = ends.Error()
-	}
-	if err != nil {
-		return subcommand.FromKafka(fmt.Errorf("%w: list the ends of %s: %w", event.ErrUnavailable, topic, err))
-	}
-
-	out := []parkedEvent{}
-	for _, p := range list {
-		if end, _ := ends.Lookup(topic, p.Partition); p.Offset >= end.Offset { // At would wait for it
-			out = append(out,
-				withEvent(e, p, event.Envelope{},
-					fmt.Errorf("%w: %s/%d ends at offset %d", event.ErrNotFound, topic, p.Partition, end.Offset)))
-			continue
-		}
-
-		recs, err := partitionlog.At(e.Ctx, opts, topic, p.Partition, []int64{p.Offset})
-		if err != nil && !errors.Is(err, event.ErrCorrupt) {
-			return err
-		}
-
-		var env event.Envelope
-		if err == nil {
-			err = record.ParseEvent(recs[0], t.Log(), nil, &env)
-		}
-
-		out = append(out, withEvent(e, p, env, err))
-	}
-
-	return c.Print(e, out, func(w io.Writer) {
-		for _, p := range out {
-			fmt.Fprintf(w, "%s\t%s\t%s\n", p.ID, p.Type, p.Time)
-			fmt.Fprintf(w, "  parked\t%s, %d attempts: %s\n", p.DeadLetteredAt.Format("2006-01-02T15:04:05Z"),
-				p.Attempts,
-				p.Reason)
-			switch {
-			case p.Problem != "":
-				fmt.Fprintf(w, "  body\t%q: %s\n", p.Bytes, p.Problem)
-			default:
-				fmt.Fprintf(w, "  body\t%s\n", p.Data)
+	return c.Print(env, events, func(w io.Writer) {
+		for _, letter := range events {
+			since := letter.DeadLetteredAt.Format(deadLetterTimeLayout)
+			fmt.Fprintf(w, "%s\t%s\t%s\n", letter.ID, letter.Type, letter.Time)
+			fmt.Fprintf(w, "  dead-lettered\t%s, %d attempts: %s\n", since, letter.Attempts, letter.Reason)
+			if letter.Problem != "" {
+				fmt.Fprintf(w, "  body\t%q: %s\n", letter.Bytes, letter.Problem)
+			} else {
+				fmt.Fprintf(w, "  body\t%s\n", letter.Data)
 			}
 		}
 	})
 }
 
-func withEvent(e *subcommand.Env, p consumeradmin.DeadLetter, env event.Envelope, err error) parkedEvent {
-	out := parkedEvent{DeadLetter: p}
+// readDeadLetterEvents reads the events of dead letters from the named log. A missing or corrupt event is not an error.
+// It is reported in the Problem field of its result.
+func readDeadLetterEvents(
+	env *subcommand.Env,
+	settings *config.Settings,
+	log string,
+	letters []consumeradmin.DeadLetter,
+) ([]deadLetterEvent, error) {
+	opts, err := settings.Kafka.Options()
 	if err != nil {
-		out.Problem = err.Error()
-		return out
+		return nil, err
 	}
 
-	out.ID = env.ID()
-	out.Type = env.Type
-	out.Time = env.Time.Format("2006-01-02T15:04:05.999999999Z07:00")
-	t, _ := e.Program.Lookup(env.Aggregate) // the stream was asked for by its type
-	body, err := t.Codec.DecodeEvent(&env)
+	client, err := kafkaclient.New(opts...)
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+
+	topic := topology.TopicsOf(settings.General.Prefix, log).Events
+	ends, err := kadm.NewClient(client).ListCommittedOffsets(env.Ctx, topic)
 	if err == nil {
-		out.Data, err = t.Codec.JSON(body)
+		err = ends.Error()
 	}
-
 	if err != nil {
-		out.Bytes = bytes.Clone(env.Data)
-		out.Problem = err.Error()
+		return nil, subcommand.WithKafkaHint(fmt.Errorf("%w: list the ends of %s: %w", event.ErrUnavailable, topic, err))
 	}
 
-	return out
+	events := []deadLetterEvent{}
+	for _, letter := range letters {
+		// partitionlog.At would wait for an offset beyond the end of the partition.
+		if end, _ := ends.Lookup(topic, letter.Partition); letter.Offset >= end.Offset {
+			err := fmt.Errorf("%w: %s/%d ends at offset %d", event.ErrNotFound, topic, letter.Partition, end.Offset)
+			events = append(events, deadLetterEvent{DeadLetter: letter, Problem: err.Error()})
+			continue
+		}
+
+		records, err := partitionlog.At(env.Ctx, opts, topic, letter.Partition, []int64{letter.Offset})
+		if errors.Is(err, event.ErrCorrupt) {
+			events = append(events, deadLetterEvent{DeadLetter: letter, Problem: err.Error()})
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+
+		var envelope event.Envelope
+		if err := record.ParseEvent(records[0], log, nil, &envelope); err != nil {
+			events = append(events, deadLetterEvent{DeadLetter: letter, Problem: err.Error()})
+			continue
+		}
+
+		events = append(events, decodeDeadLetterEvent(env, letter, envelope))
+	}
+
+	return events, nil
 }
 
-type parkedRetryCmd struct {
+// decodeDeadLetterEvent combines a dead letter with its event, and converts the event's body to JSON if possible.
+func decodeDeadLetterEvent(env *subcommand.Env, letter consumeradmin.DeadLetter, envelope event.Envelope) deadLetterEvent {
+	result := deadLetterEvent{
+		DeadLetter: letter,
+		ID:         envelope.ID(),
+		Type:       envelope.Type,
+		Time:       envelope.Time.Format(time.RFC3339Nano),
+	}
+
+	aggregate, _ := env.Program.Lookup(envelope.Aggregate) // The type exists, because the user selected the stream by type.
+	body, err := aggregate.Codec.DecodeEvent(&envelope)
+	if err == nil {
+		result.Data, err = aggregate.Codec.JSON(body)
+	}
+	if err != nil {
+		result.Bytes = bytes.Clone(envelope.Data)
+		result.Problem = err.Error()
+	}
+
+	return result
+}
+
+type deadLettersRetryCmd struct {
 	subcommand.OpsFlags
 	Projection string `arg:"" help:"The projection or reactor."`
-	Stream     string `arg:"" optional:"" help:"[TENANT/]AGGREGATE/ID; all streams if it is missing."`
+	Stream     string `arg:"" optional:"" help:"[TENANT/]AGGREGATE/ID. Defaults to all streams."`
 }
 
-func (c *parkedRetryCmd) Run(e *subcommand.Env) error {
-	r := consumeradmin.DeadLetterRequest{Projection: c.Projection}
+func (c *deadLettersRetryCmd) Run(env *subcommand.Env) error {
+	request := consumeradmin.DeadLetterRequest{Projection: c.Projection}
 	if c.Stream != "" {
-		t, id, err := e.Target(c.Stream)
+		aggregate, address, err := env.Target(c.Stream)
 		if err != nil {
 			return err
 		}
 
-		r.Aggregate, r.Stream = t.Log(), id.Key()
+		request.Aggregate, request.Stream = aggregate.Log(), address.Key()
 	}
 
-	api, err := c.Ops(e, "dead-letters retry")
+	api, err := c.Ops(env, "dead-letters retry")
 	if err != nil {
 		return err
 	}
 
-	return act(c.OpsFlags, e, api, "/dead-letters/retry", r, "%d events will be retried\n")
+	return postDeadLetterRequest(c.OpsFlags, env, api, "/dead-letters/retry", request, "%d events will be retried\n")
 }
 
-type parkedDropCmd struct {
+type deadLettersDropCmd struct {
 	subcommand.OpsFlags
 	Projection string `arg:"" help:"The projection or reactor."`
 	Stream     string `arg:"" help:"[TENANT/]AGGREGATE/ID, such as order/o-1."`
 }
 
-func (c *parkedDropCmd) Run(e *subcommand.Env) error {
-	t, id, err := e.Target(c.Stream)
+func (c *deadLettersDropCmd) Run(env *subcommand.Env) error {
+	aggregate, address, err := env.Target(c.Stream)
 	if err != nil {
 		return err
 	}
 
-	api, err := c.Ops(e, "dead-letters drop")
+	api, err := c.Ops(env, "dead-letters drop")
 	if err != nil {
 		return err
 	}
 
-	return act(c.OpsFlags, e, api, "/dead-letters/drop", consumeradmin.DeadLetterRequest{
-		Projection: c.Projection,
-		Aggregate:  t.Log(),
-		Stream:     id.Key(),
-	}, "%d events dropped\n")
+	request := consumeradmin.DeadLetterRequest{Projection: c.Projection, Aggregate: aggregate.Log(), Stream: address.Key()}
+	return postDeadLetterRequest(c.OpsFlags, env, api, "/dead-letters/drop", request, "%d events dropped\n")
 }
 
-func act(
-	f subcommand.OpsFlags,
-	e *subcommand.Env,
+// postDeadLetterRequest sends a request to the operations port, and prints the number of affected events with format.
+func postDeadLetterRequest(
+	flags subcommand.OpsFlags,
+	env *subcommand.Env,
 	api subcommand.Client,
 	path string,
-	r consumeradmin.DeadLetterRequest,
-	done string,
+	request consumeradmin.DeadLetterRequest,
+	format string,
 ) error {
 	var result consumeradmin.DeadLetterResult
-	if err := api.Post(e.Ctx, path, r, &result); err != nil {
+	if err := api.Post(env.Ctx, path, request, &result); err != nil {
 		return err
 	}
 
-	return f.Print(e, result, func(w io.Writer) { fmt.Fprintf(w, done, result.Events) })
+	return flags.Print(env, result, func(w io.Writer) { fmt.Fprintf(w, format, result.Events) })
 }

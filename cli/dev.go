@@ -22,51 +22,65 @@ import (
 
 type devCmd struct {
 	Reset   bool   `help:"Delete the data of earlier runs first."`
-	Import  string `type:"path" placeholder:"FILE" help:"Import a file once everything is ready, like the command import with the first name that it knows."`
-	Restore string `type:"path" placeholder:"DIR" help:"Start from a backup, like the command restore. The data directory must have no events, or those of this restore."`
+	Import  string `type:"path" placeholder:"FILE" help:"Import a file once all roles are ready, using the program's first import. See the import command."`
+	Restore string `type:"path" placeholder:"DIR" help:"Start from a backup. See the restore command. The data directory must contain no events, or only the events of this restore."`
 	restoreFlags
 	Settings subcommand.Settings `embed:""`
 }
 
-func newDevCmd(p *app.Program) devCmd { return devCmd{Settings: allSettings(p, "Client", "Kafka")} }
+func newDevCmd(program *app.Program) devCmd {
+	return devCmd{Settings: allSettings(program, "Client", "Kafka")}
+}
 
 // Run runs all roles on embedded servers. The data stays for the next start.
-func (c *devCmd) Run(e *subcommand.Env) error {
-	if e.Program.Feature("embedded") == nil {
-		return errors.New("dev needs servers of its own: add embedded.Servers() to this program, or use serve")
+func (c *devCmd) Run(env *subcommand.Env) error {
+	if env.Program.Feature("embedded") == nil {
+		return errors.New("dev needs embedded servers: add embedded.Servers() to this program, or use serve")
 	}
 
-	d := &dev{Env: e, began: time.Now(), display: progress.New(e.Stderr)}
-	s, err := c.Settings.Load(e, true)
+	session := &dev{Env: env, startTime: time.Now(), display: progress.New(env.Stderr)}
+	settings, err := c.Settings.Load(env, true)
 	if err != nil {
 		return err
 	}
 
 	if c.Import != "" {
-		if d.commands, err = readImport(e, "", c.Import); err != nil {
+		session.commands, err = readImport(env, "", c.Import)
+		if err != nil {
 			return err
 		}
 	}
 
-	s.Roles.Roles = e.Program.Schema.RoleNames()
-	s.Kafka = config.Kafka{} // variables may be meant for a real one
+	settings.Roles.Roles = env.Program.Schema.RoleNames()
+	settings.Kafka = config.Kafka{} // Environment variables may be meant for an external Kafka cluster.
 	options := app.Options{
 		Standalone: true,
 		Embed:      true,
 		Reset:      c.Reset,
-		Started:    d.started,
-		Logger:     displayLogger(s, d.display, e.Stderr),
+		Started:    session.onStarted,
+		Logger:     displayLogger(settings, session.display, env.Stderr),
 	}
-	from, err := c.options(c.Restore)
-	switch {
-	case err != nil:
+
+	restoreOptions, err := c.options(c.Restore)
+	if err != nil {
 		return err
-	case c.Restore != "":
-		steps := d.display.Steps()
-		restorer := backup.NewRestorer(systemOf(e, s, steps), from)
+	}
+
+	hasRestoreFlags := c.Increment != 0 || c.Tenant != "" || len(c.WithoutTenant) > 0 || len(c.WithoutAggregate) > 0
+	if hasRestoreFlags && c.Restore == "" {
+		return subcommand.UsageError{
+			Err: errors.New("--increment, --tenant, --without-tenant and --without-aggregate need --restore"),
+		}
+	}
+
+	if c.Restore != "" {
+		steps := session.display.Steps()
+		restorer := backup.NewRestorer(backupSystem(env, settings, steps), restoreOptions)
 		defer restorer.Close()
-		if c.Reset { // it must not delete anything for a restore that would be refused
-			err := restorer.Check(e.Ctx)
+
+		// Check first, so that --reset deletes nothing if the restore would be rejected.
+		if c.Reset {
+			err := restorer.Check(env.Ctx)
 			steps.End()
 			if err != nil {
 				return err
@@ -74,44 +88,44 @@ func (c *devCmd) Run(e *subcommand.Env) error {
 		}
 
 		options.Restore = func(ctx context.Context) error {
-			defer restorer.Close() // now, because dev goes on
-			r, err := restorer.Run(ctx)
+			defer restorer.Close() // Release its resources now, because dev keeps running.
+			restored, err := restorer.Run(ctx)
 			steps.End()
-			if err == nil {
-				printRestored(e.Stdout, r)
+			if err != nil {
+				return explainInterruption(err)
 			}
 
-			return continuable(err)
-		}
-	case c.Increment != 0 || c.Tenant != "" || len(c.WithoutTenant) > 0 || len(c.WithoutAggregate) > 0:
-		return subcommand.UsageError{
-			Err: errors.New("--increment, --tenant, --without-tenant and --without-aggregate need --restore"),
+			printRestored(env.Stdout, restored)
+			return nil
 		}
 	}
 
-	a, err := app.New(e.Program, s, options)
+	application, err := app.New(env.Program, settings, options)
 	if err != nil {
 		return subcommand.UsageError{Err: err}
 	}
 
-	return a.Run(e.Ctx)
+	return application.Run(env.Ctx)
 }
 
-// dev is what the command dev does once the roles have started.
+// dev holds the state for the steps of the dev command that follow the start of the roles.
 type dev struct {
 	*subcommand.Env
-	began   time.Time
-	display *progress.Display
-	// commands are those to import.
+	startTime time.Time
+	display   *progress.Display
+	// commands are the commands to import.
 	commands []producer.Imported
 }
 
-// started waits for readiness, prints the welcome text, and runs the import.
-func (d *dev) started(ctx context.Context, p *app.Process) error {
+// catchUpBarDelay is how long dev waits for readiness before it shows a progress bar.
+const catchUpBarDelay = 2 * time.Second
+
+// onStarted waits for readiness, prints the welcome text, and runs the import.
+func (d *dev) onStarted(ctx context.Context, process *app.Process) error {
 	var bar *progress.Bar
-	waiting := time.Now()
-	err := p.AwaitReady(ctx, func(done, total int64) {
-		if bar == nil && time.Since(waiting) > 2*time.Second {
+	waitStart := time.Now()
+	err := process.AwaitReady(ctx, func(done, total int64) {
+		if bar == nil && time.Since(waitStart) > catchUpBarDelay {
 			bar = d.display.Bar("catching up", 0)
 		}
 		if bar != nil {
@@ -130,12 +144,12 @@ func (d *dev) started(ctx context.Context, p *app.Process) error {
 		return err
 	}
 
-	d.welcome(p)
+	d.printWelcome(process)
 	if len(d.commands) == 0 {
 		return nil
 	}
 
-	report, err := d.importAll(ctx, p)
+	report, err := d.importAll(ctx, process)
 	if ctx.Err() != nil {
 		return nil
 	}
@@ -149,35 +163,35 @@ func (d *dev) started(ctx context.Context, p *app.Process) error {
 		return nil
 	}
 
-	fmt.Fprintf(d.Stdout, "All read models are complete, %.1f s after the start.\n", time.Since(d.began).Seconds())
+	fmt.Fprintf(d.Stdout, "All read models are complete, %.1f s after the start.\n", time.Since(d.startTime).Seconds())
 	return nil
 }
 
 // importAll publishes the commands and waits until everything that results from them has been processed.
-func (d *dev) importAll(ctx context.Context, p *app.Process) (*importer.Report, error) {
-	importing := d.display.Bar("import", int64(len(d.commands)))
-	catching := d.display.Bar("projections", 0)
-	defer importing.Abandon()
-	defer catching.Abandon()
+func (d *dev) importAll(ctx context.Context, process *app.Process) (*importer.Report, error) {
+	importBar := d.display.Bar("import", int64(len(d.commands)))
+	projectionsBar := d.display.Bar("projections", 0)
+	defer importBar.Abandon()
+	defer projectionsBar.Abandon()
 	var published atomic.Bool
-	following, ctx := errgroup.WithContext(ctx)
-	following.Go(func() error {
-		return consumerlag.Wait(ctx, p.Client, consumerGroups(p.Settings, p.Program, kadm.NewClient(p.Client)),
-			func() bool {
-				return !published.Load()
-			}, catching.Set)
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error {
+		groups := consumerGroups(process.Settings, process.Program, kadm.NewClient(process.Client))
+		isPublishing := func() bool { return !published.Load() }
+		return consumerlag.Wait(ctx, process.Client, groups, isPublishing, projectionsBar.Set)
 	})
-	report, err := importer.Run(ctx, p.As(app.CommandLine), p.Program.Types, d.commands, importing.Add)
+
+	report, err := importer.Run(ctx, process.As(app.CommandLine), process.Program.Types, d.commands, importBar.Add)
 	if err == nil {
-		importing.Done()
+		importBar.Done()
 	}
 
-	importing.Abandon()
+	importBar.Abandon()
 	published.Store(true)
-	if werr := following.Wait(); werr != nil {
-		return &report, errors.Join(err, werr)
+	if waitErr := group.Wait(); waitErr != nil {
+		return &report, errors.Join(err, waitErr)
 	}
 
-	catching.Done()
+	projectionsBar.Done()
 	return &report, err
 }

@@ -365,7 +365,7 @@ func TestDev(t *testing.T) {
 		t.Errorf("projection list: %s", out)
 	}
 
-	if out := d.client(0, "dead-letters", "list"); !strings.Contains(out, "nothing is parked") {
+	if out := d.client(0, "dead-letters", "list"); !strings.Contains(out, "no dead letters") {
 		t.Errorf("dead-letters list: %s", out)
 	}
 
@@ -395,7 +395,7 @@ func TestDev(t *testing.T) {
 	rebuildsOverHTTP(t, d)
 	smoked := d.client(0, "smoke")
 	for _, want := range []string{
-		"decide a command of orders       refused, as intended: ", "list orders",
+		"decide a command of orders       rejected, as intended: ", "list orders",
 		"search orders",
 	} {
 		if !strings.Contains(smoked, want) {

@@ -11,47 +11,54 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// doctorCmd has the settings of serve, so that it can take its place in any command line.
+// doctorCmd has the same settings as serve, so that "doctor" can replace "serve" in any command line.
 type doctorCmd struct {
 	subcommand.OutputFlags
 	Settings subcommand.Settings `embed:""`
 }
 
-func newDoctorCmd(p *app.Program) doctorCmd { return doctorCmd{Settings: allSettings(p, "embedded")} }
+func newDoctorCmd(program *app.Program) doctorCmd {
+	return doctorCmd{Settings: allSettings(program, "embedded")}
+}
 
-func (c *doctorCmd) Run(e *subcommand.Env) error {
-	s, err := c.Settings.Load(e, false)
+func (c *doctorCmd) Run(env *subcommand.Env) error {
+	settings, err := c.Settings.Load(env, false)
 	if err != nil {
 		return err
 	}
 
-	if !s.Has("roles") {
-		for _, r := range e.Program.Schema.Roles {
-			s.Roles.Roles = append(s.Roles.Roles, r.Name)
+	if !settings.Has("roles") {
+		for _, role := range env.Program.Schema.Roles {
+			settings.Roles.Roles = append(settings.Roles.Roles, role.Name)
 		}
 	}
 
-	all := doctor.Run(e.Ctx, e.Program, s)
-	if err := e.Ctx.Err(); err != nil {
+	checks := doctor.Run(env.Ctx, env.Program, settings)
+	if err := env.Ctx.Err(); err != nil {
 		return err
 	}
 
-	var found []topology.Finding
-	for _, d := range all {
-		found = append(found, d.Findings...)
+	var findings []topology.Finding
+	for _, check := range checks {
+		findings = append(findings, check.Findings...)
 	}
 
-	return failIf(c.Print(e, all, func(w io.Writer) {
-		for _, d := range all {
+	err = c.Print(env, checks, func(w io.Writer) {
+		for _, check := range checks {
 			verdict := "ok"
-			if failIf(nil, d.Findings) != nil {
+			if hasProblem(check.Findings) {
 				verdict = "NOT ok"
 			}
 
-			fmt.Fprintf(w, "%s: %s\n", d.Subject, verdict)
-			for _, f := range d.Findings {
-				fmt.Fprintln(w, " ", strings.ReplaceAll(f.String(), "\n", "\n    "))
+			fmt.Fprintf(w, "%s: %s\n", check.Subject, verdict)
+			for _, finding := range check.Findings {
+				fmt.Fprintln(w, " ", strings.ReplaceAll(finding.String(), "\n", "\n    "))
 			}
 		}
-	}), found)
+	})
+	if err != nil {
+		return err
+	}
+
+	return failOnProblem(findings)
 }

@@ -22,8 +22,8 @@ import (
 
 type importCmd struct {
 	subcommand.OutputFlags
-	Name     string              `arg:"" help:"What the file contains, such as cdnow: one of the program's imports."`
-	File     string              `arg:"" help:"The file; - for standard input." type:"path"`
+	Name     string              `arg:"" help:"Name of one of the program's imports, such as cdnow. It selects the file format."`
+	File     string              `arg:"" help:"File to import, or - for standard input." type:"path"`
 	NoWait   bool                `name:"no-wait" help:"Do not wait for the read models of running projections to catch up."`
 	Settings subcommand.Settings `embed:""`
 }
@@ -32,50 +32,56 @@ func newImportCmd() importCmd {
 	return importCmd{Settings: subcommand.NewSettings("General", "Kafka", "Principals")}
 }
 
-func (c *importCmd) Run(e *subcommand.Env) error {
-	s, err := c.Settings.Find(e, "import", "kafka.brokers")
+func (c *importCmd) Run(env *subcommand.Env) error {
+	settings, err := c.Settings.Find(env, "import", "kafka.brokers")
 	if err != nil {
 		return err
 	}
 
-	all, err := readImport(e, c.Name, c.File)
+	commands, err := readImport(env, c.Name, c.File)
 	if err != nil {
 		return err
 	}
 
-	bar := progress.New(e.Stderr).Bar("import", int64(len(all)))
+	bar := progress.New(env.Stderr).Bar("import", int64(len(commands)))
 	defer bar.Abandon()
-	err = subcommand.WithPublisher(e.Ctx, s, e.Program.Names(), func(ctx context.Context, p *producer.Publisher) error {
-		report, err := importer.Run(ctx, p, e.Program.Types, all, bar.Add)
+
+	publish := func(ctx context.Context, publisher *producer.Publisher) error {
+		report, err := importer.Run(ctx, publisher, env.Program.Types, commands, bar.Add)
 		if err == nil {
 			bar.Done()
 		}
 
 		bar.Abandon()
-		if perr := c.Print(e, report, func(w io.Writer) { fmt.Fprintln(w, report.String()) }); perr != nil {
-			return perr
+		printErr := c.Print(env, report, func(w io.Writer) { fmt.Fprintln(w, report.String()) })
+		if printErr != nil {
+			return printErr
 		}
 
 		return err
-	})
-	if err != nil || c.NoWait {
+	}
+	if err := subcommand.WithPublisher(env.Ctx, settings, env.Program.Names(), publish); err != nil {
 		return err
 	}
+	if c.NoWait {
+		return nil
+	}
 
-	return waitForAll(e, s)
+	return waitForConsumers(env, settings)
 }
 
-// waitForAll waits until the running roles have processed everything that results from the published commands.
-func waitForAll(e *subcommand.Env, s *config.Settings) error {
-	client, err := subcommand.Kafka(s)
+// waitForConsumers waits until the running roles have processed everything that results from the published commands.
+func waitForConsumers(env *subcommand.Env, settings *config.Settings) error {
+	client, err := subcommand.Kafka(settings)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	bar := progress.New(e.Stderr).Bar("projections", 0)
+	bar := progress.New(env.Stderr).Bar("projections", 0)
 	defer bar.Abandon()
-	if err := consumerlag.Wait(e.Ctx, client, consumerGroups(s, e.Program, kadm.NewClient(client)), nil,
-		bar.Set); err != nil {
+
+	groups := consumerGroups(settings, env.Program, kadm.NewClient(client))
+	if err := consumerlag.Wait(env.Ctx, client, groups, nil, bar.Set); err != nil {
 		return err
 	}
 
@@ -83,17 +89,17 @@ func waitForAll(e *subcommand.Env, s *config.Settings) error {
 	return nil
 }
 
-// readImport reads a file, or standard input if path is "-", with the program's import of that name, or with its first
-// one if name is empty.
-func readImport(e *subcommand.Env, name, path string) ([]producer.Imported, error) {
-	if len(e.Program.Imports) == 0 {
+// readImport reads commands from a file, or from standard input if path is "-". name selects one of the program's
+// imports. An empty name selects the first import.
+func readImport(env *subcommand.Env, name, path string) ([]producer.Imported, error) {
+	if len(env.Program.Imports) == 0 {
 		return nil, subcommand.UsageError{Err: errors.New("this program has nothing to import (cqrsflow.Import)")}
 	}
 
-	chosen := e.Program.Imports[0]
+	chosen := env.Program.Imports[0]
 	if name != "" {
 		var names []string
-		for _, i := range e.Program.Imports {
+		for _, i := range env.Program.Imports {
 			names = append(names, i.Name)
 		}
 
@@ -104,10 +110,10 @@ func readImport(e *subcommand.Env, name, path string) ([]producer.Imported, erro
 			}
 		}
 
-		chosen = e.Program.Imports[i]
+		chosen = env.Program.Imports[i]
 	}
 
-	in := e.Stdin
+	in := env.Stdin
 	if path != "-" {
 		f, err := os.Open(path)
 		if err != nil {
@@ -117,13 +123,13 @@ func readImport(e *subcommand.Env, name, path string) ([]producer.Imported, erro
 		in = f
 	}
 
-	all, err := chosen.Read(in)
-	if err == nil && len(all) == 0 {
-		err = fmt.Errorf("%w: it contains nothing to import", event.ErrMalformed)
-	}
+	commands, err := chosen.Read(in)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	if len(commands) == 0 {
+		return nil, fmt.Errorf("%s: %w: it contains nothing to import", path, event.ErrMalformed)
+	}
 
-	return all, nil
+	return commands, nil
 }

@@ -12,38 +12,38 @@ import (
 )
 
 // printImportReport prints the counts of an import of another store's events, and everything that it has changed.
-func printImportReport(w io.Writer, r *backup.ImportReport) {
+func printImportReport(w io.Writer, report *backup.ImportReport) {
 	fmt.Fprintln(w, "Lines read:")
-	for _, file := range r.Files {
+	for _, file := range report.Files {
 		printCount(w, file.Lines, file.Path)
 	}
 
-	printCounts(w, "Streams:", r.Streams)
-	printCounts(w, "Events:", r.Events)
+	printCounts(w, "Streams:", report.Streams)
+	printCounts(w, "Events:", report.Events)
 
-	if r.OutcomeLines > 0 {
-		fmt.Fprintf(w, "Lines left out because they are outcomes, not events: %s.\n", progress.Count(r.OutcomeLines))
+	if report.OutcomeLines > 0 {
+		fmt.Fprintf(w, "Lines left out because they are outcomes, not events: %s.\n", progress.Count(report.OutcomeLines))
 	}
 
-	if r.Reordered > 0 {
+	if report.Reordered > 0 {
 		fmt.Fprintf(w, "Events moved before earlier lines of their file because of their times: %s. "+
-			"To keep the source's order instead, export \"sourceposition\".\n", progress.Count(r.Reordered))
+			"To keep the source's order instead, export \"sourceposition\".\n", progress.Count(report.Reordered))
 	}
 
-	if r.Raised.Events > 0 {
+	if report.Raised.Events > 0 {
 		fmt.Fprintf(w, "Recorded times raised to keep the order: %s, by at most %s (%s).\n",
-			progress.Count(r.Raised.Events), r.Raised.Largest, r.Raised.LargestAt)
+			progress.Count(report.Raised.Events), report.Raised.Largest, report.Raised.LargestAt)
 	}
 
-	if r.TruncatedTimes > 0 {
-		fmt.Fprintf(w, "Events with times truncated to microseconds: %s.\n", progress.Count(r.TruncatedTimes))
+	if report.TruncatedTimes > 0 {
+		fmt.Fprintf(w, "Events with times truncated to microseconds: %s.\n", progress.Count(report.TruncatedTimes))
 	}
 
-	for _, d := range r.Duplicates {
-		fmt.Fprintf(w, "Duplicate value in the unique field %s: %s\n", d.Field, strings.Join(d.Streams, ", "))
+	for _, duplicate := range report.Duplicates {
+		fmt.Fprintf(w, "Duplicate value in the unique field %s: %s\n", duplicate.Field, strings.Join(duplicate.Streams, ", "))
 	}
 
-	for _, reason := range r.Unchecked {
+	for _, reason := range report.Unchecked {
 		fmt.Fprintln(w, "Unique fields not checked:", reason)
 	}
 }

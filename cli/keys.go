@@ -8,24 +8,23 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
-// keysCmd creates files with keys, from which Kubernetes Secrets or mounts can be made. It needs no server and no
-// settings.
+// keysCmd creates key files, for use in Kubernetes Secrets or volume mounts. It needs no server and no settings.
 type keysCmd struct {
 	subcommand.OutputFlags
-	Dir string `arg:"" type:"path" help:"Folder for principal-keys, console-keys and, for accounts, token-keys and identity-keys. Existing keys are kept."`
+	Dir string `arg:"" type:"path" help:"Directory for principal-keys, console-keys and, for accounts, token-keys and identity-keys. Existing keys are kept."`
 }
 
-type keysAnswer struct {
+type keysResult struct {
 	Files []string `json:"files"`
 }
 
-func (c *keysCmd) Run(e *subcommand.Env) error {
-	files, err := e.Program.MakeKeys(c.Dir, time.Now())
+func (c *keysCmd) Run(env *subcommand.Env) error {
+	files, err := env.Program.MakeKeys(c.Dir, time.Now())
 	if err != nil {
 		return err
 	}
 
-	return c.Print(e, keysAnswer{files}, func(w io.Writer) {
+	return c.Print(env, keysResult{files}, func(w io.Writer) {
 		for _, f := range files {
 			fmt.Fprintln(w, f)
 		}

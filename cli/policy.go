@@ -17,10 +17,10 @@ import (
 )
 
 type policyCmd struct {
-	Check   policyCheckCmd   `cmd:"" help:"Check policies, and show each mistake with its line."`
-	Explain policyExplainCmd `cmd:"" help:"Show whether a principal may do something, and which policies decide that."`
-	Schema  policySchemaCmd  `cmd:"" help:"Print everything that policies can refer to, as a Cedar schema."`
-	BuiltIn policyBuiltInCmd `cmd:"" help:"Print the built-in policies. Your own folder of policies replaces them, so begin it with a copy."`
+	Check   policyCheckCmd   `cmd:"" help:"Validate policies and show each error with its line."`
+	Explain policyExplainCmd `cmd:"" help:"Show whether a principal may perform an action, and which policies decide it."`
+	Schema  policySchemaCmd  `cmd:"" help:"Print the Cedar schema with all types and actions that policies can refer to."`
+	BuiltIn policyBuiltInCmd `cmd:"" help:"Print the built-in policies. A custom policy directory replaces them, so start it with a copy."`
 }
 
 func newPolicyCmd() policyCmd {
@@ -30,26 +30,28 @@ func newPolicyCmd() policyCmd {
 	}
 }
 
-// policySources returns the policies in the given files, or else those in the settings' folder, or else the built-in
-// ones.
+// policySources returns the policies in files. Without files, it returns the policies in policy.dir or, if that is
+// unset, the built-in policies. It also returns the roles of anonymous callers.
 func policySources(
-	e *subcommand.Env,
-	s *subcommand.Settings,
+	env *subcommand.Env,
+	flags *subcommand.Settings,
 	files []string,
-) (sources []policy.Source, anonymous []string, err error) {
-	c, err := s.Load(e, false)
-	switch {
-	case err != nil:
+) (sources []policy.Source, anonymousRoles []string, err error) {
+	settings, err := flags.Load(env, false)
+	if err != nil {
 		return nil, nil, err
-	case len(files) > 0:
-		sources, err = policy.ReadFiles(files...)
-	case c.Policies.Dir != "":
-		sources, err = policy.ReadDir(c.Policies.Dir)
-	default:
-		sources = app.BuiltInPolicies(e.Program)
 	}
 
-	return sources, c.Policies.AnonymousRoles, err
+	switch {
+	case len(files) > 0:
+		sources, err = policy.ReadFiles(files...)
+	case settings.Policies.Dir != "":
+		sources, err = policy.ReadDir(settings.Policies.Dir)
+	default:
+		sources = app.BuiltInPolicies(env.Program)
+	}
+
+	return sources, settings.Policies.AnonymousRoles, err
 }
 
 type policyCheckCmd struct {
@@ -58,45 +60,51 @@ type policyCheckCmd struct {
 	Settings subcommand.Settings `embed:""`
 }
 
-// checked is the result; Problems is never null.
-type checked struct {
+// policyCheckResult is the output of "policy check". Problems is never null.
+type policyCheckResult struct {
 	Policies int               `json:"policies"`
 	Problems []*policy.Problem `json:"problems"`
 }
 
-func (c *policyCheckCmd) Run(e *subcommand.Env) error {
-	words, err := app.Vocabulary(e.Program.Set)
+func (c *policyCheckCmd) Run(env *subcommand.Env) error {
+	vocabulary, err := app.Vocabulary(env.Program.Set)
 	if err != nil {
 		return err
 	}
 
-	sources, _, err := policySources(e, &c.Settings, c.Files)
+	sources, _, err := policySources(env, &c.Settings, c.Files)
 	if err != nil {
 		return err
 	}
 
-	out := checked{Problems: []*policy.Problem{}}
-	set, err := policy.Parse(words, sources)
-	if err == nil {
-		out.Policies = set.Len()
-	} else if out.Problems = policy.Problems(err); len(out.Problems) == 0 {
-		return err
+	result := policyCheckResult{Problems: []*policy.Problem{}}
+	set, parseErr := policy.Parse(vocabulary, sources)
+	if parseErr != nil {
+		result.Problems = policy.Problems(parseErr)
+		if len(result.Problems) == 0 {
+			return parseErr
+		}
+	} else {
+		result.Policies = set.Len()
 	}
 
-	perr := c.Print(e, out, func(w io.Writer) {
-		for _, p := range out.Problems {
-			fmt.Fprintln(w, p)
+	err = c.Print(env, result, func(w io.Writer) {
+		for _, problem := range result.Problems {
+			fmt.Fprintln(w, problem)
 		}
 
-		if len(out.Problems) == 0 {
-			fmt.Fprintf(w, "no problems in %d policies\n", out.Policies)
+		if len(result.Problems) == 0 {
+			fmt.Fprintf(w, "no problems in %d policies\n", result.Policies)
 		}
 	})
-	if perr == nil && err != nil {
+	if err != nil {
+		return err
+	}
+	if parseErr != nil {
 		return subcommand.Failed{}
 	}
 
-	return perr
+	return nil
 }
 
 type policyExplainCmd struct {
@@ -105,20 +113,20 @@ type policyExplainCmd struct {
 	Roles     []string            `help:"Roles of the principal."`
 	Action    string              `arg:"" help:"A command, such as pay or order.v1.PayOrder, or a query, such as orders.read."`
 	Resource  string              `arg:"" optional:"" help:"Stream of the command: AGGREGATE/ID, such as order/o-1."`
-	Attr      map[string]string   `help:"Attributes of the stream's state, such as owner=u-1 or status=paid. The others have the values of an empty stream."`
-	New       bool                `help:"The stream does not exist yet."`
-	Owner     string              `help:"The user that becomes the owner through the command."`
-	Backdated bool                `help:"The command sets the time at which it happened."`
+	Attr      map[string]string   `help:"Attributes of the stream's state, such as owner=u-1 or status=paid. Other attributes have their initial values."`
+	New       bool                `help:"Assume that the stream does not exist yet."`
+	Owner     string              `help:"The user whom the command makes the owner of the stream."`
+	Backdated bool                `help:"Assume that the command sets its own effective time."`
 	Settings  subcommand.Settings `embed:""`
 }
 
-// explained is the result.
-type explained struct {
+// policyExplainResult is the output of "policy explain".
+type policyExplainResult struct {
 	Principal string   `json:"principal"`
 	Roles     []string `json:"roles"`
 	Action    string   `json:"action"`
 	Resource  string   `json:"resource"`
-	// Decision is "allow" or "deny". For a query, "allow" means at least some rows, and Scope which ones.
+	// Decision is "allow" or "deny". For a query, "allow" means that at least some rows are visible. Scope names those rows.
 	Decision string                    `json:"decision"`
 	Scope    string                    `json:"scope,omitempty"`
 	Policy   string                    `json:"policy"`
@@ -126,93 +134,93 @@ type explained struct {
 	Policies []policy.ConsideredPolicy `json:"policies"`
 }
 
-func (c *policyExplainCmd) Run(e *subcommand.Env) error {
-	who, err := principalOf(c.Principal, c.Roles)
+func (c *policyExplainCmd) Run(env *subcommand.Env) error {
+	caller, err := parsePrincipal(c.Principal, c.Roles)
 	if err != nil {
 		return subcommand.UsageError{Err: err}
 	}
 
-	words, err := app.Vocabulary(e.Program.Set)
+	vocabulary, err := app.Vocabulary(env.Program.Set)
 	if err != nil {
 		return err
 	}
 
-	sources, anonymous, err := policySources(e, &c.Settings, nil)
+	sources, anonymousRoles, err := policySources(env, &c.Settings, nil)
 	if err != nil {
 		return err
 	}
 
-	set, err := policy.Parse(words, sources)
+	set, err := policy.Parse(vocabulary, sources)
 	if err != nil {
 		return err
 	}
 
-	if set, err = set.WithAnonymous(anonymous); err != nil {
+	if set, err = set.WithAnonymous(anonymousRoles); err != nil {
 		return subcommand.UsageError{Err: err}
 	}
 
-	out := explained{
-		Principal: who.String(),
-		Roles:     who.Roles,
+	result := policyExplainResult{
+		Principal: caller.String(),
+		Roles:     caller.Roles,
 		Action:    c.Action,
 		Resource:  c.Resource,
 		Decision:  "deny",
 	}
-	if who.Kind == principal.Anonymous {
-		out.Roles = anonymous
+	if caller.Kind == principal.Anonymous {
+		result.Roles = anonymousRoles
 	}
-	if out.Roles == nil {
-		out.Roles = []string{}
+	if result.Roles == nil {
+		result.Roles = []string{}
 	}
 
-	var x policy.Explanation
-	if slices.Contains(words.Queries(), c.Action) {
-		x, err = c.query(set, who, &out)
+	var explanation policy.Explanation
+	if slices.Contains(vocabulary.Queries(), c.Action) {
+		explanation, err = c.explainQuery(set, caller, &result)
 	} else {
-		x, err = c.command(e, set, who, &out)
+		explanation, err = c.explainCommand(env, set, caller, &result)
 	}
 
 	if err != nil {
 		return err
 	}
-	if x.Allowed {
-		out.Decision = "allow"
+	if explanation.Allowed {
+		result.Decision = "allow"
 	}
 
-	out.Policy, out.Policies = x.Policy, x.Policies
-	if out.Policies == nil {
-		out.Policies = []policy.ConsideredPolicy{}
+	result.Policy, result.Policies = explanation.Policy, explanation.Policies
+	if result.Policies == nil {
+		result.Policies = []policy.ConsideredPolicy{}
 	}
-	if x.Err != nil {
-		out.Error = x.Err.Error()
+	if explanation.Err != nil {
+		result.Error = explanation.Err.Error()
 	}
 
-	return c.Print(e, out, out.write)
+	return c.Print(env, result, result.write)
 }
 
-// query explains the decision about the user's own rows, unless the user may see all rows.
-func (c *policyExplainCmd) query(set *policy.Set, who principal.Principal, out *explained) (policy.Explanation, error) {
+// explainQuery explains the decision about the user's own rows, unless the user may see all rows.
+func (c *policyExplainCmd) explainQuery(set *policy.Set, caller principal.Principal, result *policyExplainResult) (policy.Explanation, error) {
 	if c.Resource != "" || len(c.Attr) > 0 || c.New || c.Owner != "" || c.Backdated {
 		return policy.Explanation{}, subcommand.UsageError{
 			Err: fmt.Errorf("%s is a query, which has no resource and no attributes", c.Action),
 		}
 	}
 
-	scope := set.Scope(who, c.Action)
-	out.Resource, _, _ = strings.Cut(c.Action, ".")
-	out.Scope = string(scope)
+	scope := set.Scope(caller, c.Action)
+	result.Resource, _, _ = strings.Cut(c.Action, ".")
+	result.Scope = string(scope)
 	if scope == policy.None {
-		out.Scope = "none"
+		result.Scope = "none"
 	}
 
-	return set.ExplainQuery(who, c.Action, scope != policy.All && who.Kind == principal.User)
+	return set.ExplainQuery(caller, c.Action, scope != policy.All && caller.Kind == principal.User)
 }
 
-func (c *policyExplainCmd) command(
-	e *subcommand.Env,
+func (c *policyExplainCmd) explainCommand(
+	env *subcommand.Env,
 	set *policy.Set,
-	who principal.Principal,
-	out *explained,
+	caller principal.Principal,
+	result *policyExplainResult,
 ) (policy.Explanation, error) {
 	if c.Resource == "" {
 		return policy.Explanation{}, subcommand.UsageError{
@@ -220,25 +228,25 @@ func (c *policyExplainCmd) command(
 		}
 	}
 
-	t, stream, err := e.Target(c.Resource)
+	aggregate, stream, err := env.Target(c.Resource)
 	if err != nil {
 		return policy.Explanation{}, err
 	}
 
-	ct, err := subcommand.CommandType(t, c.Action)
+	commandType, err := subcommand.CommandType(aggregate, c.Action)
 	if err != nil {
 		return policy.Explanation{}, err
 	}
 
-	attributes, err := attributesOf(t, c.Attr)
+	attributes, err := attributesOf(aggregate, c.Attr)
 	if err != nil {
 		return policy.Explanation{}, subcommand.UsageError{Err: err}
 	}
 
-	out.Action = ct.Type
+	result.Action = commandType.Type
 	return set.ExplainCommand(&policy.Request{
-		Principal:  who,
-		Command:    ct.Type,
+		Principal:  caller,
+		Command:    commandType.Type,
 		Stream:     stream.Stream,
 		Exists:     !c.New,
 		Attributes: attributes,
@@ -247,19 +255,19 @@ func (c *policyExplainCmd) command(
 	})
 }
 
-func (x *explained) write(w io.Writer) {
-	fmt.Fprintf(w, "%s\tby %s\n", x.Decision, x.Policy)
-	if x.Scope != "" {
-		fmt.Fprintf(w, "rows\t%s\n", x.Scope)
+func (r *policyExplainResult) write(w io.Writer) {
+	fmt.Fprintf(w, "%s\tby %s\n", r.Decision, r.Policy)
+	if r.Scope != "" {
+		fmt.Fprintf(w, "rows\t%s\n", r.Scope)
 	}
-	if x.Principal == "anonymous" && x.Decision == "allow" {
+	if r.Principal == "anonymous" && r.Decision == "allow" {
 		fmt.Fprintln(w, "note\tbehind a gateway, the route also needs auth: open")
 	}
-	if x.Error != "" {
-		fmt.Fprintf(w, "error\t%s\n", x.Error)
+	if r.Error != "" {
+		fmt.Fprintf(w, "error\t%s\n", r.Error)
 	}
 
-	for _, p := range x.Policies {
+	for _, p := range r.Policies {
 		why := p.Why
 		if p.Applies {
 			why = "applies"
@@ -271,25 +279,25 @@ func (x *explained) write(w io.Writer) {
 
 type policySchemaCmd struct{}
 
-func (c *policySchemaCmd) Run(e *subcommand.Env) error {
-	words, err := app.Vocabulary(e.Program.Set)
+func (c *policySchemaCmd) Run(env *subcommand.Env) error {
+	vocabulary, err := app.Vocabulary(env.Program.Set)
 	if err != nil {
 		return err
 	}
 
-	_, err = io.WriteString(e.Stdout, words.Schema())
+	_, err = io.WriteString(env.Stdout, vocabulary.Schema())
 	return err
 }
 
 type policyBuiltInCmd struct{}
 
-func (c *policyBuiltInCmd) Run(e *subcommand.Env) error {
-	for i, s := range app.BuiltInPolicies(e.Program) {
+func (c *policyBuiltInCmd) Run(env *subcommand.Env) error {
+	for i, s := range app.BuiltInPolicies(env.Program) {
 		if i > 0 {
-			fmt.Fprintln(e.Stdout)
+			fmt.Fprintln(env.Stdout)
 		}
 
-		if _, err := fmt.Fprintf(e.Stdout, "// %s\n\n%s", s.Name, s.Text); err != nil {
+		if _, err := fmt.Fprintf(env.Stdout, "// %s\n\n%s", s.Name, s.Text); err != nil {
 			return err
 		}
 	}
@@ -297,49 +305,49 @@ func (c *policyBuiltInCmd) Run(e *subcommand.Env) error {
 	return nil
 }
 
-// principalOf parses a principal such as "user:u-1".
-func principalOf(s string, roles []string) (principal.Principal, error) {
-	kind, id, _ := strings.Cut(s, ":")
-	p := principal.Principal{Kind: principal.Kind(kind), ID: id, Roles: roles}
+// parsePrincipal parses a principal such as "user:u-1".
+func parsePrincipal(text string, roles []string) (principal.Principal, error) {
+	kind, id, _ := strings.Cut(text, ":")
+	caller := principal.Principal{Kind: principal.Kind(kind), ID: id, Roles: roles}
 	switch {
-	case s == "anonymous" && len(roles) > 0:
-		return p, errors.New("anonymous has the roles in policy.anonymous_roles; leave out --roles")
-	case s == "anonymous":
+	case text == "anonymous" && len(roles) > 0:
+		return caller, errors.New("anonymous has the roles in policy.anonymous_roles; leave out --roles")
+	case text == "anonymous":
 		return principal.Principal{}, nil
-	case p.Kind != principal.User && p.Kind != principal.Service:
-		return p, fmt.Errorf("--principal is %q; write user:ID, service:NAME or anonymous", s)
+	case caller.Kind != principal.User && caller.Kind != principal.Service:
+		return caller, fmt.Errorf("--principal is %q; write user:ID, service:NAME or anonymous", text)
 	}
 
 	if err := event.CheckStreamID(id); err != nil {
-		return p, fmt.Errorf("--principal: %w", err)
+		return caller, fmt.Errorf("--principal: %w", err)
 	}
 
-	return p, policy.CheckRoles(roles)
+	return caller, policy.CheckRoles(roles)
 }
 
-// attributesOf returns the attributes of the initial state, with the given ones replaced.
-func attributesOf(t *aggregates.Type, given map[string]string) (map[string]any, error) {
-	out := t.Attributes(t.Initial())
+// attributesOf returns the attributes of the initial state, with the given attributes replaced.
+func attributesOf(aggregate *aggregates.Type, given map[string]string) (map[string]any, error) {
+	result := aggregate.Attributes(aggregate.Initial())
 	for name, text := range given {
-		was, ok := out[name]
+		initial, ok := result[name]
 		if !ok {
-			return nil, fmt.Errorf("%s has no attribute %q; `cqrsflow policy schema` lists them", t.Name, name)
+			return nil, fmt.Errorf("%s has no attribute %q; `cqrsflow policy schema` lists them", aggregate.Name, name)
 		}
 
-		value, err := attribute(was, text)
+		value, err := parseAttribute(initial, text)
 		if err != nil {
 			return nil, fmt.Errorf("the attribute %s is %q: it must be %w", name, text, err)
 		}
 
-		out[name] = value
+		result[name] = value
 	}
 
-	return out, nil
+	return result, nil
 }
 
-// attribute parses a value of the same type as was.
-func attribute(was any, text string) (any, error) {
-	switch was.(type) {
+// parseAttribute parses text as a value of the same type as initial. Its error describes a valid value.
+func parseAttribute(initial any, text string) (any, error) {
+	switch initial.(type) {
 	case bool:
 		b, err := strconv.ParseBool(text)
 		if err != nil {

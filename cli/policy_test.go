@@ -36,7 +36,7 @@ func TestPolicyCheck(t *testing.T) {
 	}
 
 	code, out, _ := runCLI(t, "", nil, "policy", "check", "--json", bad)
-	var got checked
+	var got policyCheckResult
 	if err := json.Unmarshal([]byte(out), &got); err != nil || code != 1 || len(got.Problems) != 2 ||
 		got.Problems[0].Line != 2 || got.Problems[0].Policy != "x" {
 		t.Errorf("%d, %s, %v", code, out, err)
@@ -132,7 +132,7 @@ func TestPolicyExplain(t *testing.T) {
 		"query, none": {[]string{"daily_sales.read"}, "deny", "default-deny", "none"},
 	} {
 		code, out, errs := runCLI(t, "", nil, append([]string{"policy", "explain", "--json"}, c.args...)...)
-		var got explained
+		var got policyExplainResult
 		if err := json.Unmarshal([]byte(out), &got); err != nil || code != 0 || got.Decision != c.decision ||
 			got.Policy != c.policy || got.Scope != c.scope || len(got.Policies) == 0 {
 			t.Errorf("%s: %d, %v\n%s%s", name, code, err, out, errs)

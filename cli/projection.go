@@ -22,27 +22,21 @@ import (
 
 type projectionCmd struct {
 	List     projectionListCmd   `cmd:"" help:"Show the versions of each projection and their progress."`
-	Verify   projectionVerifyCmd `cmd:"" help:"Compare what readers see with the log, by building it again beside; exit code 1 if it differs."`
-	Rebuild  rebuildCmd          `cmd:"" help:"Rebuild read models from the log without downtime, and wait until readers see them."`
-	Rollback rollbackCmd         `cmd:"" help:"Go back to the version that the last rebuild has replaced, without downtime."`
-	Cancel   projectionCancelCmd `cmd:"" help:"Cancel a rebuild that is not complete."`
-	Drop     projectionDropCmd   `cmd:"" help:"Remove a version that a rebuild has replaced, or a read model that the program no longer has."`
+	Verify   projectionVerifyCmd `cmd:"" help:"Rebuild projections in a temporary schema and compare them with the live read models. Exits with 1 if they differ."`
+	Rebuild  rebuildCmd          `cmd:"" help:"Rebuild read models from the log without downtime, and wait until the new versions are live."`
+	Rollback rollbackCmd         `cmd:"" help:"Switch back to the version that the last rebuild replaced, without downtime."`
+	Cancel   projectionCancelCmd `cmd:"" help:"Cancel a running rebuild."`
+	Drop     projectionDropCmd   `cmd:"" help:"Delete a retired version, or the read model of a projection that was removed from the program."`
 }
 
 func newProjectionCmd() projectionCmd {
 	return projectionCmd{
-		List: projectionListCmd{subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
-		Verify: projectionVerifyCmd{
-			OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client", "Kafka", "Postgres")},
-		},
+		List:     projectionListCmd{OpsFlags: newOpsFlags()},
+		Verify:   projectionVerifyCmd{OpsFlags: newOpsFlags("Kafka", "Postgres")},
 		Rebuild:  newRebuildCmd(),
-		Rollback: rollbackCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}},
-		Cancel: projectionCancelCmd{
-			OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")},
-		},
-		Drop: projectionDropCmd{
-			OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")},
-		},
+		Rollback: rollbackCmd{OpsFlags: newOpsFlags()},
+		Cancel:   projectionCancelCmd{OpsFlags: newOpsFlags()},
+		Drop:     projectionDropCmd{OpsFlags: newOpsFlags()},
 	}
 }
 
@@ -50,20 +44,20 @@ type projectionListCmd struct {
 	subcommand.OpsFlags
 }
 
-func (c *projectionListCmd) Run(e *subcommand.Env) error {
-	api, err := c.Ops(e, "projection list")
+func (c *projectionListCmd) Run(env *subcommand.Env) error {
+	api, err := c.Ops(env, "projection list")
 	if err != nil {
 		return err
 	}
 
-	list, err := projectionVersions(e.Ctx, api)
+	versions, err := fetchProjectionVersions(env.Ctx, api)
 	if err != nil {
 		return err
 	}
 
-	return c.Print(e, list, func(w io.Writer) {
+	return c.Print(env, versions, func(w io.Writer) {
 		fmt.Fprintln(w, "PROJECTION\tVERSION\tSTATE\tGROUP\tGROUP IS\tMEMBERS\tDONE\tLAG")
-		for _, v := range list {
+		for _, v := range versions {
 			if v.Removed {
 				fmt.Fprintf(w, "%s\t%d\tremoved from the program\t-\t-\t-\t-\t-\n", v.Projection, v.Version)
 				continue
@@ -71,7 +65,7 @@ func (c *projectionListCmd) Run(e *subcommand.Env) error {
 
 			state := string(v.State)
 			if v.State == rebuild.Building {
-				state = fmt.Sprintf("%s, %d %%", v.State, percent(v))
+				state = fmt.Sprintf("%s, %d %%", v.State, percentDone(v))
 			}
 
 			fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%d\t%d of %d\t%d\n",
@@ -80,13 +74,12 @@ func (c *projectionListCmd) Run(e *subcommand.Env) error {
 	})
 }
 
-func percent(v consumeradmin.ProjectionVersion) int64 { return v.Done * 100 / max(v.Total, 1) }
+func percentDone(v consumeradmin.ProjectionVersion) int64 { return v.Done * 100 / max(v.Total, 1) }
 
-func projectionVersions(
-	ctx context.Context,
-	api subcommand.Client,
-) (list []consumeradmin.ProjectionVersion, err error) {
-	return list, api.Call(ctx, http.MethodGet, "/projections", nil, nil, &list)
+func fetchProjectionVersions(ctx context.Context, api subcommand.Client) ([]consumeradmin.ProjectionVersion, error) {
+	var versions []consumeradmin.ProjectionVersion
+	err := api.Call(ctx, http.MethodGet, "/projections", nil, nil, &versions)
+	return versions, err
 }
 
 type projectionCancelCmd struct {
@@ -94,93 +87,71 @@ type projectionCancelCmd struct {
 	Projection string `arg:"" help:"The projection."`
 }
 
-func (c *projectionCancelCmd) Run(e *subcommand.Env) error {
-	api, err := c.Ops(e, "projection cancel")
+func (c *projectionCancelCmd) Run(env *subcommand.Env) error {
+	api, err := c.Ops(env, "projection cancel")
 	if err != nil {
 		return err
 	}
 
-	return ask(c.OpsFlags, e, api, "/projections/cancel", consumeradmin.VersionRequest{Projection: c.Projection},
+	request := consumeradmin.VersionRequest{Projection: c.Projection}
+	return postVersionRequest(c.OpsFlags, env, api, "/projections/cancel", request,
 		"%s: the rebuild of version %d is cancelled; readers keep seeing the active version\n")
 }
 
 type projectionDropCmd struct {
 	subcommand.OpsFlags
 	Projection string `arg:"" help:"The projection."`
-	Version    int    `help:"The version to remove. It must be retired. Leave it out to remove all of a read model that the program no longer has."`
+	Version    int    `help:"The retired version to delete. Omit it to delete all versions of a projection that was removed from the program."`
 }
 
-func (c *projectionDropCmd) Run(e *subcommand.Env) error {
-	api, err := c.Ops(e, "projection drop")
+func (c *projectionDropCmd) Run(env *subcommand.Env) error {
+	api, err := c.Ops(env, "projection drop")
 	if err != nil {
 		return err
 	}
 
-	done := "%s: version %d is removed\n"
+	format := "%s: version %d is removed\n"
 	if c.Version == 0 {
-		done = "%[1]s: its tables, views and checkpoints are removed\n"
+		format = "%[1]s: its tables, views and checkpoints are removed\n"
 	}
 
-	return ask(c.OpsFlags, e, api, "/projections/drop", consumeradmin.VersionRequest{
-		Projection: c.Projection,
-		Version:    c.Version,
-	}, done)
+	request := consumeradmin.VersionRequest{Projection: c.Projection, Version: c.Version}
+	return postVersionRequest(c.OpsFlags, env, api, "/projections/drop", request, format)
 }
 
-func ask(
-	f subcommand.OpsFlags,
-	e *subcommand.Env,
+// postVersionRequest sends a request to the operations port, and prints the resulting projection name and version with
+// format.
+func postVersionRequest(
+	flags subcommand.OpsFlags,
+	env *subcommand.Env,
 	api subcommand.Client,
 	path string,
-	r consumeradmin.VersionRequest,
-	done string,
+	request consumeradmin.VersionRequest,
+	format string,
 ) error {
 	var result consumeradmin.VersionResult
-	if err := api.Post(e.Ctx, path, r, &result); err != nil {
+	if err := api.Post(env.Ctx, path, request, &result); err != nil {
 		return err
 	}
 
-	return f.Print(e, result, func(w io.Writer) { fmt.Fprintf(w, done, result.Projection, result.Version) })
+	return flags.Print(env, result, func(w io.Writer) { fmt.Fprintf(w, format, result.Projection, result.Version) })
 }
 
 type projectionVerifyCmd struct {
 	subcommand.OpsFlags
-	Projections []string `arg:"" optional:"" name:"projection" help:"Only these projections, such as orders; 'cqrsflow projection list' shows their names."`
+	Projections []string `arg:"" optional:"" name:"projection" help:"Verify only these projections, such as orders. 'cqrsflow projection list' shows their names."`
 	Heal        bool     `help:"Rebuild the projections that differ."`
 }
 
-func (c *projectionVerifyCmd) Run(e *subcommand.Env) error {
-	given, err := c.Settings.Load(e, false)
+func (c *projectionVerifyCmd) Run(env *subcommand.Env) error {
+	given, err := c.Settings.Load(env, false)
 	if err != nil {
 		return err
 	}
 
-	chosen := e.Program.Verifiable(given)
-	if len(c.Projections) > 0 {
-		var names []string
-		for _, p := range chosen {
-			names = append(names, p.Model.Name())
-		}
-
-		for _, name := range c.Projections {
-			if rows, mirror := strings.CutSuffix(name, pgmodel.MirrorSuffix); mirror && slices.Contains(names, rows) {
-				return subcommand.UsageError{
-					Err: fmt.Errorf(
-						"%s has no data of its own, but mirrors %s: verify that, or `cqrsflow projection rebuild %s`",
-						name, rows, name),
-				}
-			}
-
-			if !slices.Contains(names, name) {
-				return subcommand.UsageError{
-					Err: fmt.Errorf("unknown projection %q; there are %s", name, strings.Join(names, ", ")),
-				}
-			}
-		}
-
-		chosen = slices.DeleteFunc(chosen, func(p pgmodel.Projection) bool {
-			return !slices.Contains(c.Projections, p.Model.Name())
-		})
+	selected, err := c.selectProjections(env.Program.Verifiable(given))
+	if err != nil {
+		return subcommand.UsageError{Err: err}
 	}
 
 	keys := []string{"kafka.brokers", "postgres.url"}
@@ -188,84 +159,115 @@ func (c *projectionVerifyCmd) Run(e *subcommand.Env) error {
 		keys = append(keys, "ops.url", "token")
 	}
 
-	s, err := c.Settings.Find(e, "projection verify", keys...)
+	settings, err := c.Settings.Find(env, "projection verify", keys...)
 	if err != nil {
 		return err
 	}
 
-	found, err := verifyAll(e, s, chosen)
+	comparisons, err := verifyAll(env, settings, selected)
 	if err != nil {
 		return err
 	}
 
 	var drifted []string
-	for _, f := range found {
-		if f.Drift > 0 {
-			drifted = append(drifted, f.Projection)
+	for _, comparison := range comparisons {
+		if comparison.Drift > 0 {
+			drifted = append(drifted, comparison.Projection)
 		}
 	}
 
-	err = c.Print(e, found, func(w io.Writer) {
+	err = c.Print(env, comparisons, func(w io.Writer) {
 		fmt.Fprintln(w, "PROJECTION\tROWS\tDRIFT\tROWS THAT READERS SEE")
-		for _, f := range found {
-			fmt.Fprintf(w, "%s\t%d\t%d\t%d\n", f.Projection, f.Rows, f.Drift, f.Seen)
+		for _, comparison := range comparisons {
+			fmt.Fprintf(w, "%s\t%d\t%d\t%d\n", comparison.Projection, comparison.Rows, comparison.Drift, comparison.Seen)
 		}
 	})
 	if !c.JSON {
-		for _, f := range found {
-			for _, d := range f.Differences {
-				fmt.Fprintf(e.Stdout, "%s: %s\n", f.Projection, d)
+		for _, comparison := range comparisons {
+			for _, difference := range comparison.Differences {
+				fmt.Fprintf(env.Stdout, "%s: %s\n", comparison.Projection, difference)
 			}
 
-			if more := f.Drift - int64(len(f.Differences)); more > 0 {
-				fmt.Fprintf(e.Stdout, "%s: … and %d more\n", f.Projection, more)
+			if more := comparison.Drift - int64(len(comparison.Differences)); more > 0 {
+				fmt.Fprintf(env.Stdout, "%s: … and %d more\n", comparison.Projection, more)
 			}
 		}
 	}
 
-	switch {
-	case err != nil || len(drifted) == 0:
+	if err != nil {
 		return err
-	case !c.Heal:
-		fmt.Fprintf(e.Stderr,
+	}
+	if len(drifted) == 0 {
+		return nil
+	}
+
+	if !c.Heal {
+		fmt.Fprintf(env.Stderr,
 			"cqrsflow: `cqrsflow projection rebuild %s` replaces the rows with those from the log.\n",
 			strings.Join(drifted, " "))
 		return subcommand.Failed{}
 	}
 
-	return (&rebuildCmd{
-		OpsFlags:    subcommand.OpsFlags{OutputFlags: subcommand.OutputFlags{JSON: c.JSON}, Settings: c.Settings},
-		Projections: drifted,
-	}).Run(e)
+	heal := rebuildCmd{OpsFlags: c.OpsFlags, Projections: drifted}
+	return heal.Run(env)
+}
+
+// selectProjections returns the projections that the arguments name, or all projections if there are no arguments.
+func (c *projectionVerifyCmd) selectProjections(all []pgmodel.Projection) ([]pgmodel.Projection, error) {
+	if len(c.Projections) == 0 {
+		return all, nil
+	}
+
+	var names []string
+	for _, projection := range all {
+		names = append(names, projection.Model.Name())
+	}
+
+	for _, name := range c.Projections {
+		mirrored, isMirror := strings.CutSuffix(name, pgmodel.MirrorSuffix)
+		if isMirror && slices.Contains(names, mirrored) {
+			return nil, fmt.Errorf(
+				"%s only mirrors %s: verify the mirrored projection, or run `cqrsflow projection rebuild %s`",
+				name, mirrored, name)
+		}
+
+		if !slices.Contains(names, name) {
+			return nil, fmt.Errorf("unknown projection %q; there are %s", name, strings.Join(names, ", "))
+		}
+	}
+
+	return slices.DeleteFunc(all, func(projection pgmodel.Projection) bool {
+		return !slices.Contains(c.Projections, projection.Model.Name())
+	}), nil
 }
 
 // verifyAll compares projections with the log, one after the other.
-func verifyAll(e *subcommand.Env, s *config.Settings, chosen []pgmodel.Projection) ([]pgstore.Comparison, error) {
+func verifyAll(env *subcommand.Env, settings *config.Settings, selected []pgmodel.Projection) ([]pgstore.Comparison, error) {
 	quiet := slog.New(slog.DiscardHandler)
-	store, err := pgstore.Open(e.Ctx, deployment.StoreConfig(s, quiet))
+	store, err := pgstore.Open(env.Ctx, deployment.StoreConfig(settings, quiet))
 	if err != nil {
 		return nil, err
 	}
 	defer store.Close()
-	kafka, err := s.Kafka.Options()
+	kafka, err := settings.Kafka.Options()
 	if err != nil {
 		return nil, err
 	}
 
-	base := runner.Config{Prefix: s.General.Prefix, Client: kafka, Aggregates: e.Program.ByName(), Logger: quiet}
-	out := []pgstore.Comparison{}
-	display := progress.New(e.Stderr)
-	for _, p := range chosen {
-		bar := display.Bar(p.Model.Name(), 0)
-		found, err := store.Verify(e.Ctx, p, base, bar.Set)
+	base := runner.Config{Prefix: settings.General.Prefix, Client: kafka, Aggregates: env.Program.ByName(), Logger: quiet}
+	comparisons := []pgstore.Comparison{}
+	display := progress.New(env.Stderr)
+	for _, projection := range selected {
+		bar := display.Bar(projection.Model.Name(), 0)
+		comparison, err := store.Verify(env.Ctx, projection, base, bar.Set)
 		if err != nil {
 			bar.Abandon()
-			return nil, fmt.Errorf("verify %s: %w", p.Model.Name(), err)
+			return nil, fmt.Errorf("verify %s: %w", projection.Model.Name(), err)
 		}
 
 		bar.Done()
-		out = append(out, found)
+		comparisons = append(comparisons, comparison)
 	}
 
-	return out, nil
+	return comparisons, nil
 }

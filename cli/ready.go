@@ -23,60 +23,64 @@ type readyCmd struct {
 
 func newReadyCmd() readyCmd { return readyCmd{Settings: subcommand.NewSettings("General", "Client")} }
 
-// readyTimeout is the timeout of the request. /readyz answers without waiting for anything.
+// readyTimeout is the timeout of the request. /readyz responds without waiting for anything.
 const readyTimeout = 5 * time.Second
 
-func (c *readyCmd) Run(e *subcommand.Env) error {
-	s, err := c.Settings.Find(e, "ready", "ops.url")
+func (c *readyCmd) Run(env *subcommand.Env) error {
+	settings, err := c.Settings.Find(env, "ready", "ops.url")
 	if err != nil {
 		return err
 	}
 
-	r, err := readiness(e, s.Client.OpsURL, s.Client.Token)
+	readiness, err := fetchReadiness(env, settings.Client.OpsURL, settings.Client.Token)
 	if err != nil {
 		return err
 	}
 
-	err = c.Print(e, r, func(w io.Writer) {
-		for _, p := range r.Parts {
+	err = c.Print(env, readiness, func(w io.Writer) {
+		for _, part := range readiness.Parts {
 			state := "ready"
-			if p.Waiting {
+			if part.Waiting {
 				state = "waiting"
-			} else if !p.Ready {
+			} else if !part.Ready {
 				state = "not ready"
 			}
 
-			fmt.Fprintf(w, "%s\t%s\t%s\n", p.Name, state, p.Reason)
+			fmt.Fprintf(w, "%s\t%s\t%s\n", part.Name, state, part.Reason)
 		}
 	})
-	if err == nil && !r.Ready {
+	if err != nil {
+		return err
+	}
+	if !readiness.Ready {
 		return subcommand.Failed{}
 	}
 
-	return err
+	return nil
 }
 
-// readiness queries /readyz, whose answer has the same form for every status. With the token, which is
-// optional, the reasons include errors.
-func readiness(e *subcommand.Env, base, token string) (r ops.Readiness, err error) {
-	req, err := http.NewRequestWithContext(e.Ctx, http.MethodGet, strings.TrimRight(base, "/")+"/readyz", nil)
+// fetchReadiness queries /readyz, whose response has the same form for every status. The token is optional. With the
+// token, the reasons in the response include error messages.
+func fetchReadiness(env *subcommand.Env, baseURL, token string) (readiness ops.Readiness, err error) {
+	req, err := http.NewRequestWithContext(env.Ctx, http.MethodGet, strings.TrimRight(baseURL, "/")+"/readyz", nil)
 	if err != nil {
-		return r, err
+		return readiness, err
 	}
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
 
-	resp, err := (&http.Client{Timeout: readyTimeout}).Do(req)
+	client := &http.Client{Timeout: readyTimeout}
+	resp, err := client.Do(req)
 	if err != nil {
-		return r, fmt.Errorf("%w: %w; check the setting %s", event.ErrUnavailable, secret.RedactError(err),
+		return readiness, fmt.Errorf("%w: %w; check the setting %s", event.ErrUnavailable, secret.RedactError(err),
 			config.Name("ops.url"))
 	}
 	defer resp.Body.Close()
-	if err := json.NewDecoder(io.LimitReader(resp.Body, subcommand.MaxAnswer)).Decode(&r); err != nil {
-		return r, fmt.Errorf("%s answers %s with unexpected JSON: %w",
+	if err := json.NewDecoder(io.LimitReader(resp.Body, subcommand.MaxResponseBytes)).Decode(&readiness); err != nil {
+		return readiness, fmt.Errorf("%s returned %s with unexpected JSON: %w",
 			secret.RedactURL(req.URL.String()), resp.Status, err)
 	}
 
-	return r, nil
+	return readiness, nil
 }

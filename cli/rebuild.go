@@ -22,73 +22,75 @@ type rebuildCmd struct {
 	subcommand.OpsFlags
 	Projections []string `arg:"" optional:"" name:"projection" help:"The projections, such as orders; 'cqrsflow projection list' shows their names."`
 	All         bool     `help:"Rebuild all projections."`
-	NoWait      bool     `name:"no-wait" help:"Do not wait until readers see the new versions."`
+	NoWait      bool     `name:"no-wait" help:"Do not wait until the new versions are live."`
 }
 
 func newRebuildCmd() rebuildCmd {
-	return rebuildCmd{OpsFlags: subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}}
+	return rebuildCmd{OpsFlags: newOpsFlags()}
 }
 
-// rebuilt is the result of a rebuild.
-type rebuilt struct {
+// rebuildResult is the result of a rebuild.
+type rebuildResult struct {
 	Projection string `json:"projection"`
 	Version    int    `json:"version"`
 	// State is active, or building if the command did not wait.
 	State rebuild.State `json:"state"`
-	// Parked is the number of events that the version has parked.
-	Parked int `json:"parked"`
+	// DeadLetters is the number of events that the version has dead-lettered.
+	DeadLetters int `json:"parked"`
 	// Tables compares the numbers of rows with those of the version that was replaced.
 	Tables []pgstore.Count `json:"tables,omitempty"`
 }
 
 const (
-	// watchEvery is how often the progress is checked.
-	watchEvery = 250 * time.Millisecond
-	// absence is how long the queried process may be unavailable, since it may be restarting.
-	absence = time.Minute
-	// restart is how long that is not reported.
-	restart = 3 * time.Second
+	// pollInterval is the time between two checks of the progress.
+	pollInterval = 250 * time.Millisecond
+	// unavailableTimeout is how long the queried process may be unavailable. The process may be restarting.
+	unavailableTimeout = time.Minute
+	// unavailableWarningDelay is how long the queried process may be unavailable before a warning is printed.
+	unavailableWarningDelay = 3 * time.Second
+	// noBuilderWarningDelay is how long a rebuild may have no consumer before a warning is printed.
+	noBuilderWarningDelay = 15 * time.Second
 )
 
-func (c *rebuildCmd) Run(e *subcommand.Env) error {
+func (c *rebuildCmd) Run(env *subcommand.Env) error {
 	if c.All == (len(c.Projections) > 0) {
 		return subcommand.UsageError{Err: errors.New("name projections, or use --all")}
 	}
 
-	api, err := c.Ops(e, "projection rebuild")
+	api, err := c.Ops(env, "projection rebuild")
 	if err != nil {
 		return err
 	}
 
 	names := c.Projections
 	if c.All {
-		list, err := projectionVersions(e.Ctx, api)
+		versions, err := fetchProjectionVersions(env.Ctx, api)
 		if err != nil {
 			return err
 		}
 
-		for _, v := range list {
+		for _, v := range versions {
 			if !v.Subscriber && !v.Removed && !slices.Contains(names, v.Projection) {
 				names = append(names, v.Projection)
 			}
 		}
 	}
 
-	asked := make([]*rebuilt, len(names))
+	results := make([]*rebuildResult, len(names))
 	for i, name := range names {
-		var r consumeradmin.VersionResult
-		if err := api.Post(e.Ctx, "/projections/rebuild", consumeradmin.VersionRequest{Projection: name},
-			&r); err != nil {
+		var response consumeradmin.VersionResult
+		request := consumeradmin.VersionRequest{Projection: name}
+		if err := api.Post(env.Ctx, "/projections/rebuild", request, &response); err != nil {
 			return fmt.Errorf("rebuild %s: %w", name, err)
 		}
 
-		asked[i] = &rebuilt{Projection: name, Version: r.Version, State: rebuild.Building}
-		if !r.Began {
-			fmt.Fprintf(e.Stderr, "%s: version %d was already being built\n", name, r.Version)
+		results[i] = &rebuildResult{Projection: name, Version: response.Version, State: rebuild.Building}
+		if !response.Began {
+			fmt.Fprintf(env.Stderr, "%s: version %d was already being built\n", name, response.Version)
 		}
 	}
 
-	return report(c.OpsFlags, e, api, asked, !c.NoWait)
+	return reportRebuilds(c.OpsFlags, env, api, results, !c.NoWait)
 }
 
 type rollbackCmd struct {
@@ -96,80 +98,86 @@ type rollbackCmd struct {
 	Projection string `arg:"" help:"The projection."`
 }
 
-func (c *rollbackCmd) Run(e *subcommand.Env) error {
-	api, err := c.Ops(e, "projection rollback")
+func (c *rollbackCmd) Run(env *subcommand.Env) error {
+	api, err := c.Ops(env, "projection rollback")
 	if err != nil {
 		return err
 	}
 
-	var r consumeradmin.VersionResult
-	if err := api.Post(e.Ctx, "/projections/rollback", consumeradmin.VersionRequest{
-		Projection: c.Projection,
-	}, &r); err != nil {
+	var response consumeradmin.VersionResult
+	request := consumeradmin.VersionRequest{Projection: c.Projection}
+	if err := api.Post(env.Ctx, "/projections/rollback", request, &response); err != nil {
 		return fmt.Errorf("roll back %s: %w", c.Projection, err)
 	}
 
-	return report(c.OpsFlags, e, api, []*rebuilt{
-		{Projection: c.Projection, Version: r.Version, State: rebuild.Building},
-	}, true)
+	result := &rebuildResult{Projection: c.Projection, Version: response.Version, State: rebuild.Building}
+	return reportRebuilds(c.OpsFlags, env, api, []*rebuildResult{result}, true)
 }
 
-// report prints what has become of the requested versions; with wait, once readers see them.
-func report(f subcommand.OpsFlags, e *subcommand.Env, api subcommand.Client, asked []*rebuilt, wait bool) error {
+// reportRebuilds prints the state of the requested versions. If wait is true, it first waits until they are live.
+func reportRebuilds(flags subcommand.OpsFlags, env *subcommand.Env, api subcommand.Client, results []*rebuildResult, wait bool) error {
 	if wait {
-		if err := watch(e, api, asked); err != nil {
-			if e.Ctx.Err() != nil {
-				unfinished(e.Stderr, asked)
+		if err := awaitRebuilds(env, api, results); err != nil {
+			if env.Ctx.Err() != nil {
+				printUnfinished(env.Stderr, results)
 				return subcommand.Failed{}
 			}
 
 			return err
 		}
 
-		parked, err := parked(e, api, func(consumeradmin.DeadLetter) bool { return true })
-		if err != nil {
+		if err := addCounts(env, api, results); err != nil {
 			return err
-		}
-
-		for _, p := range parked {
-			for _, r := range asked {
-				if r.Projection == p.Projection && r.Version == p.Version {
-					r.Parked++
-				}
-			}
-		}
-
-		for _, r := range asked {
-			if err := api.Post(e.Ctx, "/projections/count", consumeradmin.VersionRequest{Projection: r.Projection},
-				&r.Tables); err != nil {
-				fmt.Fprintf(e.Stderr, "%s: its rows could not be counted: %v\n", r.Projection, err)
-			}
 		}
 	}
 
-	return f.Print(e, asked, func(w io.Writer) {
-		for _, r := range asked {
+	return flags.Print(env, results, func(w io.Writer) {
+		for _, result := range results {
 			switch {
-			case r.State == rebuild.Building:
+			case result.State == rebuild.Building:
 				fmt.Fprintf(w, "%s: version %d is being built; `cqrsflow projection list` shows its progress\n",
-					r.Projection, r.Version)
-			case r.Parked > 0:
+					result.Projection, result.Version)
+			case result.DeadLetters > 0:
 				fmt.Fprintf(
-					w, "%s: readers now see version %d; %d of its events are parked, see `cqrsflow dead-letters "+
+					w,
+					"%s: readers now see version %d; %d of its events are dead-lettered, see `cqrsflow dead-letters "+
 						"list %s`\n",
-					r.Projection, r.Version, r.Parked, r.Projection)
+					result.Projection, result.Version, result.DeadLetters, result.Projection)
 			default:
-				fmt.Fprintf(w, "%s: readers now see version %d\n", r.Projection, r.Version)
+				fmt.Fprintf(w, "%s: readers now see version %d\n", result.Projection, result.Version)
 			}
 
-			r.printTables(w)
+			result.printTables(w)
 		}
 	})
 }
 
-// printTables says how the numbers of rows have changed. A read model whose statements depend on the order of different
-// streams can come out of a replay with fewer rows than it had.
-func (r *rebuilt) printTables(w io.Writer) {
+// addCounts adds the numbers of dead letters and rows to the results. If rows cannot be counted, it only prints a warning.
+func addCounts(env *subcommand.Env, api subcommand.Client, results []*rebuildResult) error {
+	letters, err := fetchDeadLetters(env, api, func(consumeradmin.DeadLetter) bool { return true })
+	if err != nil {
+		return err
+	}
+
+	for _, r := range results {
+		for _, letter := range letters {
+			if r.Projection == letter.Projection && r.Version == letter.Version {
+				r.DeadLetters++
+			}
+		}
+
+		request := consumeradmin.VersionRequest{Projection: r.Projection}
+		if err := api.Post(env.Ctx, "/projections/count", request, &r.Tables); err != nil {
+			fmt.Fprintf(env.Stderr, "%s: its rows could not be counted: %v\n", r.Projection, err)
+		}
+	}
+
+	return nil
+}
+
+// printTables prints how the row counts have changed. A read model whose statements depend on the order of events from
+// different streams can have fewer rows after a rebuild.
+func (r *rebuildResult) printTables(w io.Writer) {
 	fewer := false
 	for _, t := range r.Tables {
 		fmt.Fprintf(w, "  %s has %d rows; version %d had %d (%+d)\n",
@@ -191,10 +199,10 @@ func (r *rebuilt) printTables(w io.Writer) {
 		r.Projection, r.Tables[0].FormerVersion)
 }
 
-// unfinished explains that rebuilds continue although the command has been interrupted.
-func unfinished(w io.Writer, asked []*rebuilt) {
+// printUnfinished explains that rebuilds continue although the command has been interrupted.
+func printUnfinished(w io.Writer, results []*rebuildResult) {
 	var names []string
-	for _, r := range asked {
+	for _, r := range results {
 		if r.State == rebuild.Building {
 			names = append(names, r.Projection)
 		}
@@ -206,89 +214,94 @@ func unfinished(w io.Writer, asked []*rebuilt) {
 		strings.Join(names, ", "), names[0])
 }
 
-// watch waits until readers see all versions.
-func watch(e *subcommand.Env, api subcommand.Client, asked []*rebuilt) error {
-	display := progress.New(e.Stderr)
-	bars := make([]*progress.Bar, len(asked))
-	for i, r := range asked {
-		bars[i] = display.Bar(r.Projection, 0)
+// awaitRebuilds waits until readers see all versions.
+func awaitRebuilds(env *subcommand.Env, api subcommand.Client, results []*rebuildResult) error {
+	display := progress.New(env.Stderr)
+	bars := make([]*progress.Bar, len(results))
+	for i, result := range results {
+		bars[i] = display.Bar(result.Projection, 0)
 		defer bars[i].Abandon()
 	}
 
-	seen, alone := time.Now(), time.Now()
-	for warned, missed := false, false; ; {
-		list, err := projectionVersions(e.Ctx, api)
+	lastResponse := time.Now()
+	lastBuilderSeen := time.Now()
+	var warnedUnavailable, warnedNoBuilder bool
+	for {
+		versions, err := fetchProjectionVersions(env.Ctx, api)
 		switch {
 		case err == nil:
-			seen, missed = time.Now(), false
-		case e.Ctx.Err() != nil || !transient(err) || time.Since(seen) > absence:
+			lastResponse = time.Now()
+			warnedUnavailable = false
+		case env.Ctx.Err() != nil || !isTransient(err) || time.Since(lastResponse) > unavailableTimeout:
 			return err
-		case !missed && time.Since(seen) > restart:
-			missed = true
-			fmt.Fprintf(display, "No answer from %s; trying again for %v.\n", api.Base, absence)
+		case !warnedUnavailable && time.Since(lastResponse) > unavailableWarningDelay:
+			warnedUnavailable = true
+			fmt.Fprintf(display, "No response from %s; trying again for %v.\n", api.Base, unavailableTimeout)
 		}
 
-		left, fed := 0, true
-		for i, r := range asked {
-			if r.State == rebuild.Active {
+		pending := 0
+		allHaveBuilders := true
+		for i, result := range results {
+			if result.State == rebuild.Active {
 				continue
 			}
 
 			if err != nil {
-				left++
+				pending++
 				continue
 			}
 
-			v, there := find(list, r)
-			if !there {
+			version, found := findVersion(versions, result)
+			if !found {
 				return fmt.Errorf("the rebuild of %s was cancelled: version %d no longer exists",
-					r.Projection, r.Version)
+					result.Projection, result.Version)
 			}
 
-			bars[i].Set(v.Done, v.Total)
-			if v.State == rebuild.Building {
-				left++
-				fed = fed && v.Members > 0
+			bars[i].Set(version.Done, version.Total)
+			if version.State == rebuild.Building {
+				pending++
+				allHaveBuilders = allHaveBuilders && version.Members > 0
 				continue
 			}
 
-			r.State = rebuild.Active // or retired by a rebuild after this one
+			result.State = rebuild.Active // A later rebuild may already have retired the version.
 			bars[i].Done()
 		}
 
-		if left == 0 {
+		if pending == 0 {
 			return nil
 		}
-		if fed {
-			alone = time.Now()
+		if allHaveBuilders {
+			lastBuilderSeen = time.Now()
 		}
 
-		if !warned && time.Since(alone) > 15*time.Second {
-			warned = true
+		if !warnedNoBuilder && time.Since(lastBuilderSeen) > noBuilderWarningDelay {
+			warnedNoBuilder = true
 			fmt.Fprintln(display,
-				"No process is building it yet. It needs a process with the projection's role and the same schema "+
+				"No process is building the new version yet. The rebuild needs a process with the projection's role "+
+					"and the same schema "+
 					"version.")
 		}
 
-		if backoff.Sleep(e.Ctx, watchEvery) != nil {
-			return context.Cause(e.Ctx)
+		if backoff.Sleep(env.Ctx, pollInterval) != nil {
+			return context.Cause(env.Ctx)
 		}
 	}
 }
 
-func find(list []consumeradmin.ProjectionVersion, r *rebuilt) (consumeradmin.ProjectionVersion, bool) {
-	i := slices.IndexFunc(list, func(v consumeradmin.ProjectionVersion) bool {
+func findVersion(versions []consumeradmin.ProjectionVersion, r *rebuildResult) (consumeradmin.ProjectionVersion, bool) {
+	i := slices.IndexFunc(versions, func(v consumeradmin.ProjectionVersion) bool {
 		return v.Projection == r.Projection && v.Version == r.Version
 	})
 	if i < 0 {
 		return consumeradmin.ProjectionVersion{}, false
 	}
 
-	return list[i], true
+	return versions[i], true
 }
 
-// transient reports whether a retry may help.
-func transient(err error) bool {
+// isTransient reports whether a retry may help.
+func isTransient(err error) bool {
 	var p *subcommand.Problem
 	return errors.Is(err, event.ErrUnavailable) || errors.As(err, &p) && p.Code == "unavailable"
 }

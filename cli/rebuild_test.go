@@ -92,7 +92,7 @@ func TestRebuildWaitsForTheSwitch(t *testing.T) {
 	}
 	code, out, errs := o.run(t.Context(), t, "projection", "rebuild", "orders")
 	if code != 0 ||
-		out != "orders: readers now see version 2; 1 of its events are parked, see `cqrsflow dead-letters list "+
+		out != "orders: readers now see version 2; 1 of its events are dead-lettered, see `cqrsflow dead-letters list "+
 			"orders`\n" ||
 		errs != "" || o.lists != 3 {
 		t.Errorf("%d after %d lists: %s%s", code, o.lists, out, errs)

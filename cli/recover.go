@@ -15,34 +15,34 @@ import (
 // recoverCmd lets roles continue after the log has lost data, or on a copy of it.
 type recoverCmd struct {
 	subcommand.OutputFlags
-	Lost     []string            `placeholder:"TOPIC[/PARTITION]" help:"Also recover from this loss, which Kafka itself does not show. A partition that has stopped reports the value to use."`
-	Copied   bool                `help:"The topics are copies that a mirror has made. Everything is rebuilt from them."`
+	Lost     []string            `placeholder:"TOPIC[/PARTITION]" help:"Also recover from a loss that cannot be detected in Kafka. The error of a stopped partition contains the value to use."`
+	Copied   bool                `help:"Treat the topics as copies created by a mirror, and rebuild everything from them."`
 	Yes      bool                `help:"With --copied, confirm that the read models are emptied."`
 	Settings subcommand.Settings `embed:""`
 }
 
-func newRecoverCmd(p *app.Program) recoverCmd {
+func newRecoverCmd(program *app.Program) recoverCmd {
 	return recoverCmd{
-		Settings: subcommand.SettingsOf(p.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology"),
+		Settings: subcommand.SettingsOf(program.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology"),
 	}
 }
 
-func (c *recoverCmd) Run(e *subcommand.Env) (err error) {
-	s, err := c.Settings.Load(e, false)
+func (c *recoverCmd) Run(env *subcommand.Env) (err error) {
+	settings, err := c.Settings.Load(env, false)
 	if err != nil {
 		return err
 	}
 
-	log := newLogger(s, e.Stderr, progress.IsTerminal(e.Stderr))
-	if f := e.Program.Feature("embedded"); f != nil {
-		stop, failed := f.Offline(e.Ctx, s, log)
-		if failed != nil {
-			return failed
+	logger := newLogger(settings, env.Stderr, progress.IsTerminal(env.Stderr))
+	if embedded := env.Program.Feature("embedded"); embedded != nil {
+		stop, startErr := embedded.Offline(env.Ctx, settings, logger)
+		if startErr != nil {
+			return startErr
 		}
 		defer func() { err = errors.Join(err, stop()) }()
 	}
 
-	if err := s.RequireKeys("recover", "kafka.brokers"); err != nil {
+	if err := settings.RequireKeys("recover", "kafka.brokers"); err != nil {
 		return subcommand.UsageError{Err: err}
 	}
 
@@ -56,47 +56,47 @@ func (c *recoverCmd) Run(e *subcommand.Env) (err error) {
 		}
 	}
 
-	client, err := subcommand.Kafka(s)
+	client, err := subcommand.Kafka(settings)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	var done *recovery.Result
+	var result *recovery.Result
 	if c.Copied {
-		done, err = recovery.RecoverCopy(e.Ctx, s, e.Program, client, log)
+		result, err = recovery.RecoverCopy(env.Ctx, settings, env.Program, client, logger)
 	} else {
-		done, err = recovery.Recover(e.Ctx, s, e.Program, client, c.Lost...)
+		result, err = recovery.Recover(env.Ctx, settings, env.Program, client, c.Lost...)
 	}
 
 	if err != nil {
-		if done != nil {
-			for _, l := range done.Lost {
-				fmt.Fprintf(e.Stderr, "recovered: %s\n", l)
+		if result != nil {
+			for _, loss := range result.Lost {
+				fmt.Fprintf(env.Stderr, "recovered: %s\n", loss)
 			}
 		}
 
 		return err
 	}
 
-	if done.Lost == nil {
-		done.Lost = []topology.Loss{}
+	if result.Lost == nil {
+		result.Lost = []topology.Loss{}
 	}
 
-	return c.Print(e, done, func(w io.Writer) {
-		if len(done.Lost) == 0 {
+	return c.Print(env, result, func(w io.Writer) {
+		if len(result.Lost) == 0 {
 			fmt.Fprintln(w, "Kafka shows no loss; if a stopped partition reports one, add the --lost that it names")
 			return
 		}
 
-		for _, l := range done.Lost {
+		for _, loss := range result.Lost {
 			if c.Copied {
-				fmt.Fprintf(w, "copied: %s\n", l.Topic)
+				fmt.Fprintf(w, "copied: %s\n", loss.Topic)
 			} else {
-				fmt.Fprintf(w, "recovered: %s\n", l)
+				fmt.Fprintf(w, "recovered: %s\n", loss)
 			}
 		}
 
-		for _, model := range done.Emptied {
+		for _, model := range result.Emptied {
 			fmt.Fprintf(w, "emptied: %s\n", model)
 		}
 
@@ -111,14 +111,14 @@ func (c *recoverCmd) Run(e *subcommand.Env) (err error) {
 // afterLoss and afterCopy explain the next steps.
 const (
 	afterLoss = `
-Now start the roles. Command processors set aside the local stores of these partitions, and continue with the remaining log.
+Now start the roles. Command processors stop using the old local stores of these partitions and continue with the remaining log.
 Projections that had read further stay stopped, and keep serving the old rows, until you rebuild them:
   cqrsflow projection rebuild NAME
 Reactors that read these partitions start only with serve --from start or --from end.
 Commands that were published since the loss and have no outcome must be published again, with the same IDs.
 `
 	afterCopy = `
-Now start the roles. Command processors rebuild their stores and projections their rows from the events.
+Now start the roles. Command processors rebuild their stores, and projections rebuild their rows, from the events.
 Start reactors with serve --from end, since the results of their earlier work have been copied, too.
 Publish commands that have no outcome again, with the same IDs.
 `

@@ -12,37 +12,39 @@ type serveCmd struct {
 	Settings subcommand.Settings `embed:""`
 }
 
-func newServeCmd(p *app.Program) serveCmd { return serveCmd{Settings: allSettings(p, "embedded")} }
+func newServeCmd(program *app.Program) serveCmd {
+	return serveCmd{Settings: allSettings(program, "embedded")}
+}
 
-// allSettings returns the flags of a command that runs roles: those of all sections but some.
-func allSettings(p *app.Program, except ...string) subcommand.Settings {
+// allSettings returns the flags of a command that runs roles: the flags of all sections except the named sections.
+func allSettings(program *app.Program, except ...string) subcommand.Settings {
 	var sections []string
-	for _, s := range p.Schema.Sections {
-		if !slices.Contains(except, s.Name) {
-			sections = append(sections, s.Name)
+	for _, section := range program.Schema.Sections {
+		if !slices.Contains(except, section.Name) {
+			sections = append(sections, section.Name)
 		}
 	}
 
-	return subcommand.SettingsOf(p.Schema, sections...)
+	return subcommand.SettingsOf(program.Schema, sections...)
 }
 
-func (c *serveCmd) Run(e *subcommand.Env) error {
-	s, err := c.Settings.Load(e, false)
+func (c *serveCmd) Run(env *subcommand.Env) error {
+	settings, err := c.Settings.Load(env, false)
 	if err != nil {
 		return err
 	}
 
-	if err := s.RequireKeys("serve", "roles"); err != nil {
+	if err := settings.RequireKeys("serve", "roles"); err != nil {
 		return subcommand.UsageError{Err: err}
 	}
 
-	a, err := app.New(e.Program, s, app.Options{
+	application, err := app.New(env.Program, settings, app.Options{
 		Standalone: true,
-		Logger:     newLogger(s, e.Stderr, progress.IsTerminal(e.Stderr)),
+		Logger:     newLogger(settings, env.Stderr, progress.IsTerminal(env.Stderr)),
 	})
 	if err != nil {
 		return subcommand.UsageError{Err: err}
 	}
 
-	return a.Run(e.Ctx)
+	return application.Run(env.Ctx)
 }

@@ -146,7 +146,7 @@ func notesOf(s config.Setting) string {
 
 	var roles []string
 	for _, r := range shop().Schema.Roles {
-		if slices.Contains(r.Needs, s.Key) {
+		if slices.Contains(r.RequiredKeys, s.Key) {
 			roles = append(roles, r.Name)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// smokeCmd tests every part once that a request can reach, and leaves nothing behind.
+// smokeCmd tests each part that an HTTP request can reach. It changes no data.
 type smokeCmd struct {
 	subcommand.OutputFlags
 	Settings subcommand.Settings `embed:""`
@@ -25,11 +25,11 @@ type smokeCmd struct {
 
 func newSmokeCmd() smokeCmd { return smokeCmd{Settings: subcommand.NewSettings("General", "Client")} }
 
-// smokeSlow is how long a step may take without a word.
-const smokeSlow = 5 * time.Second
+// smokeWarningDelay is how long a step may take before a hint is printed.
+const smokeWarningDelay = 5 * time.Second
 
-// smokeStep is a step that has succeeded.
-type smokeStep struct {
+// smokeResult is the result of a successful step.
+type smokeResult struct {
 	Step   string  `json:"step"`
 	Found  string  `json:"found"`
 	TookMs float64 `json:"tookMs"`
@@ -38,69 +38,70 @@ type smokeStep struct {
 // step is one step of the test.
 type step struct {
 	name string
-	do   func() (found string, err error)
+	run  func() (found string, err error)
 }
 
-func (c *smokeCmd) Run(e *subcommand.Env) error {
-	s, err := c.Settings.Find(e, "smoke", "server")
+func (c *smokeCmd) Run(env *subcommand.Env) error {
+	s, err := c.Settings.Find(env, "smoke", "server")
 	if err != nil {
 		return err
 	}
 
-	r := &smoke{e: e, api: subcommand.API(s)}
-	var done []smokeStep
-	for _, step := range r.all() {
-		began := time.Now()
-		slow := time.AfterFunc(smokeSlow, func() {
-			fmt.Fprintf(e.Stderr,
-				"still trying to %s; `cqrsflow ready` and `cqrsflow doctor` say what a role is waiting for\n",
+	runner := &smokeRunner{env: env, api: subcommand.API(s)}
+	var results []smokeResult
+	for _, step := range runner.steps() {
+		start := time.Now()
+		warning := time.AfterFunc(smokeWarningDelay, func() {
+			fmt.Fprintf(env.Stderr,
+				"still trying to %s; `cqrsflow ready` and `cqrsflow doctor` show what a role is waiting for\n",
 				step.name)
 		})
-		found, err := step.do()
-		slow.Stop()
+		found, err := step.run()
+		warning.Stop()
 		if err != nil {
 			return fmt.Errorf("%s: %w", step.name, err)
 		}
 
-		done = append(done, smokeStep{step.name, found, float64(time.Since(began).Microseconds()) / 1000})
+		tookMs := float64(time.Since(start).Microseconds()) / 1000
+		results = append(results, smokeResult{Step: step.name, Found: found, TookMs: tookMs})
 	}
 
-	return c.Print(e, done, func(w io.Writer) {
-		for _, s := range done {
+	return c.Print(env, results, func(w io.Writer) {
+		for _, s := range results {
 			fmt.Fprintf(w, "%s\t%s\t%.0f ms\n", s.Step, s.Found, s.TookMs)
 		}
 	})
 }
 
-type smoke struct {
-	e   *subcommand.Env
+type smokeRunner struct {
+	env *subcommand.Env
 	api subcommand.Client
 }
 
-func (r *smoke) all() (steps []step) {
-	if r.e.Program.Tenants {
-		r.e.Ctx = principal.WithTenant(r.e.Ctx, "smoke-test")
+func (r *smokeRunner) steps() (steps []step) {
+	if r.env.Program.Tenants {
+		r.env.Ctx = principal.WithTenant(r.env.Ctx, "smoke-test")
 	}
 
-	for _, t := range r.e.Program.Open() {
-		// The last public command, because an example of the first may name things that this program does not have.
-		for _, c := range slices.Backward(t.Commands) {
+	for _, aggregate := range r.env.Program.Open() {
+		// Use the last public command. The example of the first command may refer to streams that do not exist.
+		for _, c := range slices.Backward(aggregate.Commands) {
 			if c.Public {
 				steps = append(steps, step{
-					"decide a command of " + t.Plural,
-					func() (string, error) { return r.refused(t, c) },
+					"decide a command of " + aggregate.Plural,
+					func() (string, error) { return r.sendRejectedCommand(aggregate, c) },
 				})
 				break
 			}
 		}
 	}
 
-	for _, l := range r.e.Program.Lists {
-		steps = append(steps, step{"list " + l.Type.Plural, func() (string, error) { return r.list(l, nil) }})
-		if len(l.Texts) > 0 {
+	for _, list := range r.env.Program.Lists {
+		steps = append(steps, step{"list " + list.Type.Plural, func() (string, error) { return r.queryList(list, nil) }})
+		if len(list.Texts) > 0 {
 			steps = append(steps, step{
-				"search " + l.Type.Plural,
-				func() (string, error) { return r.list(l, url.Values{"q": {"smoke"}}) },
+				"search " + list.Type.Plural,
+				func() (string, error) { return r.queryList(list, url.Values{"q": {"smoke"}}) },
 			})
 		}
 	}
@@ -108,40 +109,42 @@ func (r *smoke) all() (steps []step) {
 	return steps
 }
 
-// refused sends a command for a version that no stream has. It goes to the processor and back, and changes nothing.
-func (r *smoke) refused(t *aggregates.Type, c aggregates.Command) (string, error) {
+// sendRejectedCommand sends a command that expects a version that no stream has. The command reaches the processor and
+// gets an outcome, but changes nothing.
+func (r *smokeRunner) sendRejectedCommand(aggregate *aggregates.Type, c aggregates.Command) (string, error) {
 	header := http.Header{
 		"Content-Type": {"application/json"},
 		"If-Match":     {`"9007199254740991"`},
 		"Prefer":       {"wait=60"},
 	}
-	path := fmt.Sprintf("/v1/%s/smoke-%s/%s", t.Plural, producer.NewCommandID(), c.Name)
-	err := r.api.Send(r.e.Ctx, http.MethodPost, path, nil, header, []byte(cmp.Or(c.Example, "{}")), new(rawBody))
-	var answer *subcommand.Problem
-	switch {
-	case errors.As(err, &answer) &&
-		(answer.Code == producer.CodeVersionConflict || answer.Code == producer.CodeInvalid):
-		return "refused, as intended: " + answer.Code, nil
-	case err != nil:
+	path := fmt.Sprintf("/v1/%s/smoke-%s/%s", aggregate.Plural, producer.NewCommandID(), c.Name)
+	body := []byte(cmp.Or(c.Example, "{}"))
+	err := r.api.Send(r.env.Ctx, http.MethodPost, path, nil, header, body, new(rawBody))
+	if problem, ok := errors.AsType[*subcommand.Problem](err); ok {
+		if problem.Code == producer.CodeVersionConflict || problem.Code == producer.CodeInvalid {
+			return "rejected, as intended: " + problem.Code, nil
+		}
+	}
+	if err != nil {
 		return "", err
 	}
 
-	return "", errors.New("there is no outcome: check the role command")
+	return "", errors.New("there is no outcome: check that the command role is running")
 }
 
-func (r *smoke) list(l *listing.Collection, q url.Values) (string, error) {
+func (r *smokeRunner) queryList(list *listing.Collection, query url.Values) (string, error) {
 	var page struct {
 		Total int64
 		More  bool
 	}
-	if err := r.api.Call(r.e.Ctx, http.MethodGet, "/v1/"+l.Type.Plural, q, nil, &page); err != nil {
+	if err := r.api.Call(r.env.Ctx, http.MethodGet, "/v1/"+list.Type.Plural, query, nil, &page); err != nil {
 		return "", err
 	}
 
 	return fmt.Sprintf("%d found", page.Total), nil
 }
 
-// rawBody is an answer that is not decoded.
+// rawBody is a response body that is not decoded.
 type rawBody []byte
 
 // Write appends p.

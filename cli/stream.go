@@ -24,16 +24,16 @@ import (
 type streamCmd struct {
 	Show   streamShowCmd   `cmd:"" help:"Print the events of a stream, oldest first."`
 	State  streamStateCmd  `cmd:"" help:"Print the current state, or the state at a version or a time."`
-	Diff   streamDiffCmd   `cmd:"" help:"Print what changed in the state between two versions."`
-	Verify streamVerifyCmd `cmd:"" help:"Compare the history of a stream with the log, event by event, and the states of both; exit code 1 on drift."`
+	Diff   streamDiffCmd   `cmd:"" help:"Print the differences between the states at two versions."`
+	Verify streamVerifyCmd `cmd:"" help:"Compare the history of a stream with the log, event by event. Exits with 1 if they differ."`
 }
 
 func newStreamCmd() streamCmd {
-	s := func() streamFlags { return streamFlags{Settings: subcommand.NewSettings("General", "Client")} }
+	newFlags := func() streamFlags { return streamFlags{Settings: subcommand.NewSettings("General", "Client")} }
 	return streamCmd{
-		Show:   streamShowCmd{streamFlags: s()},
-		State:  streamStateCmd{streamFlags: s()},
-		Diff:   streamDiffCmd{streamFlags: s()},
+		Show:   streamShowCmd{streamFlags: newFlags()},
+		State:  streamStateCmd{streamFlags: newFlags()},
+		Diff:   streamDiffCmd{streamFlags: newFlags()},
 		Verify: streamVerifyCmd{streamFlags{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")}},
 	}
 }
@@ -45,43 +45,43 @@ type streamFlags struct {
 }
 
 // open returns a client for the HTTP API and the stream's path there.
-func (f *streamFlags) open(e *subcommand.Env, what string) (c subcommand.Client, path string, err error) {
-	t, id, err := e.Target(f.Stream)
+func (f *streamFlags) open(env *subcommand.Env, command string) (client subcommand.Client, path string, err error) {
+	aggregate, id, err := env.Target(f.Stream)
 	if err != nil {
-		return c, "", err
+		return client, "", err
 	}
 
-	s, err := f.Settings.Find(e, what, "server")
+	settings, err := f.Settings.Find(env, command, "server")
 	if err != nil {
-		return c, "", err
+		return client, "", err
 	}
 
-	return subcommand.API(s), streamPath(t, id.Stream), nil
+	return subcommand.API(settings), streamPath(aggregate, id.Stream), nil
 }
 
-func streamPath(t *aggregates.Type, id event.StreamID) string {
-	return "/v1/" + t.Plural + "/" + url.PathEscape(string(id))
+func streamPath(aggregate *aggregates.Type, id event.StreamID) string {
+	return "/v1/" + aggregate.Plural + "/" + url.PathEscape(string(id))
 }
 
 type streamShowCmd struct {
 	streamFlags
-	After int64 `help:"Only events after this version."`
+	After int64 `help:"Print only events after this version."`
 	Limit int   `help:"Maximum number of events; 0 for all."`
 }
 
 // pageSize is the number of events per request.
 const pageSize = 200
 
-func (c *streamShowCmd) Run(e *subcommand.Env) error {
-	api, path, err := c.open(e, "stream show")
+func (c *streamShowCmd) Run(env *subcommand.Env) error {
+	api, path, err := c.open(env, "stream show")
 	if err != nil {
 		return err
 	}
 
 	var items []json.RawMessage
-	q := url.Values{}
+	query := url.Values{}
 	if c.After > 0 {
-		q.Set("after", strconv.FormatInt(c.After, 10))
+		query.Set("after", strconv.FormatInt(c.After, 10))
 	}
 
 	for {
@@ -90,12 +90,12 @@ func (c *streamShowCmd) Run(e *subcommand.Env) error {
 			size = min(size, c.Limit-len(items))
 		}
 
-		q.Set("limit", strconv.Itoa(size))
+		query.Set("limit", strconv.Itoa(size))
 		var page struct {
 			Items  []json.RawMessage `json:"items"`
 			Cursor string            `json:"cursor"`
 		}
-		if err := api.Call(e.Ctx, "GET", path+"/events", q, nil, &page); err != nil {
+		if err := api.Call(env.Ctx, "GET", path+"/events", query, nil, &page); err != nil {
 			return err
 		}
 
@@ -104,23 +104,23 @@ func (c *streamShowCmd) Run(e *subcommand.Env) error {
 			break
 		}
 
-		q = url.Values{"cursor": {page.Cursor}}
+		query = url.Values{"cursor": {page.Cursor}}
 	}
 
 	if items == nil {
 		items = []json.RawMessage{}
 	}
 
-	var bad error
-	err = c.Print(e, items, func(w io.Writer) {
+	var decodeErr error
+	err = c.Print(env, items, func(w io.Writer) {
 		events := make([]shownEvent, len(items))
 		for i, raw := range items {
-			bad = errors.Join(bad, json.Unmarshal(raw, &events[i]))
+			decodeErr = errors.Join(decodeErr, json.Unmarshal(raw, &events[i]))
 		}
 
 		showEvents(w, events)
 	})
-	return errors.Join(err, bad)
+	return errors.Join(err, decodeErr)
 }
 
 // shownEvent has the fields of an event that are printed.
@@ -137,28 +137,28 @@ type shownEvent struct {
 	} `json:"assignment"`
 }
 
-// showEvents prints events. It has a column for variants only if there are any.
+// showEvents prints events. It prints the VARIANT column only if an event has a variant.
 func showEvents(w io.Writer, events []shownEvent) {
-	tried := slices.ContainsFunc(events, func(e shownEvent) bool { return e.Assignment != nil })
-	variant := func(text string) string {
-		if !tried {
+	hasVariants := slices.ContainsFunc(events, func(shown shownEvent) bool { return shown.Assignment != nil })
+	variantColumn := func(text string) string {
+		if !hasVariants {
 			return ""
 		}
 
 		return text + "\t"
 	}
-	fmt.Fprintln(w, "VERSION\tTYPE\tTIME\tRECORDED\t"+variant("VARIANT")+"DATA")
-	for _, e := range events {
-		if e.RecordedType != "" && string(e.Data) == "null" { // retired or unreadable
-			e.Type = e.RecordedType + " (" + e.Type + ")"
+	fmt.Fprintln(w, "VERSION\tTYPE\tTIME\tRECORDED\t"+variantColumn("VARIANT")+"DATA")
+	for _, shown := range events {
+		if shown.RecordedType != "" && string(shown.Data) == "null" { // retired or unreadable
+			shown.Type = shown.RecordedType + " (" + shown.Type + ")"
 		}
 
-		decided := "-"
-		if e.Assignment != nil {
-			decided = e.Assignment.Experiment + "=" + e.Assignment.Variant
+		assignment := "-"
+		if shown.Assignment != nil {
+			assignment = shown.Assignment.Experiment + "=" + shown.Assignment.Variant
 		}
 
-		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s%s\n", e.Sequence, e.Type, e.Time, e.RecordedTime, variant(decided), e.Data)
+		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s%s\n", shown.Sequence, shown.Type, shown.Time, shown.RecordedTime, variantColumn(assignment), shown.Data)
 	}
 }
 
@@ -169,55 +169,55 @@ type streamStateCmd struct {
 	EffectiveAt time.Time `xor:"at" name:"effective-at" help:"The state that was effective at this time, as known now."`
 }
 
-// stateAt is the API's answer with a state.
-type stateAt struct {
+// stateResponse is the HTTP API's response that contains a state.
+type stateResponse struct {
 	Version    int64           `json:"version"`
 	RecordedAt string          `json:"recordedAt"`
 	State      json.RawMessage `json:"state"`
 }
 
-func (c *streamStateCmd) Run(e *subcommand.Env) error {
-	api, path, err := c.open(e, "stream state")
+func (c *streamStateCmd) Run(env *subcommand.Env) error {
+	api, path, err := c.open(env, "stream state")
 	if err != nil {
 		return err
 	}
 
-	q := url.Values{}
+	query := url.Values{}
 	switch {
 	case c.Version != nil:
-		q.Set("version", strconv.FormatInt(*c.Version, 10))
+		query.Set("version", strconv.FormatInt(*c.Version, 10))
 	case !c.RecordedAt.IsZero():
-		q.Set("recordedAt", c.RecordedAt.Format(time.RFC3339Nano))
+		query.Set("recordedAt", c.RecordedAt.Format(time.RFC3339Nano))
 	case !c.EffectiveAt.IsZero():
-		q.Set("effectiveAt", c.EffectiveAt.Format(time.RFC3339Nano))
+		query.Set("effectiveAt", c.EffectiveAt.Format(time.RFC3339Nano))
 	}
 
-	var at stateAt
-	if err := api.Call(e.Ctx, "GET", path+"/state", q, nil, &at); err != nil {
+	var response stateResponse
+	if err := api.Call(env.Ctx, "GET", path+"/state", query, nil, &response); err != nil {
 		return err
 	}
 
-	return c.Print(e, at, func(w io.Writer) {
-		fmt.Fprintf(w, "version %d, recorded %s\n", at.Version, at.RecordedAt)
+	return c.Print(env, response, func(w io.Writer) {
+		fmt.Fprintf(w, "version %d, recorded %s\n", response.Version, response.RecordedAt)
 		var state any
-		if json.Unmarshal(at.State, &state) != nil {
-			fmt.Fprintf(w, "%s\n", at.State)
+		if json.Unmarshal(response.State, &state) != nil {
+			fmt.Fprintf(w, "%s\n", response.State)
 			return
 		}
 
-		pretty, _ := json.MarshalIndent(state, "", "  ") // it was just decoded
+		pretty, _ := json.MarshalIndent(state, "", "  ") // Encoding cannot fail for a value that was just decoded.
 		fmt.Fprintf(w, "%s\n", pretty)
 	})
 }
 
 type streamDiffCmd struct {
 	streamFlags
-	From int64 `arg:"" help:"A version; 0 for the state before the first event."`
-	To   int64 `arg:"" help:"Another version."`
+	From int64 `arg:"" help:"The version to compare from, or 0 for the state before the first event."`
+	To   int64 `arg:"" help:"The version to compare to."`
 }
 
-func (c *streamDiffCmd) Run(e *subcommand.Env) error {
-	api, path, err := c.open(e, "stream diff")
+func (c *streamDiffCmd) Run(env *subcommand.Env) error {
+	api, path, err := c.open(env, "stream diff")
 	if err != nil {
 		return err
 	}
@@ -225,34 +225,20 @@ func (c *streamDiffCmd) Run(e *subcommand.Env) error {
 		return subcommand.UsageError{Err: errors.New("versions must be at least 0")}
 	}
 
-	state := func(version int64) (v any, err error) {
-		if version == 0 {
-			return nil, nil
-		}
-
-		var at stateAt
-		if err := api.Call(e.Ctx, "GET", path+"/state", url.Values{
-			"version": {strconv.FormatInt(version, 10)},
-		}, nil, &at); err != nil {
-			return nil, fmt.Errorf("version %d: %w", version, err)
-		}
-
-		return v, json.Unmarshal(at.State, &v)
-	}
-	before, err := state(c.From)
+	before, err := fetchState(env, api, path, c.From)
 	if err != nil {
 		return err
 	}
 
-	after, err := state(c.To)
+	after, err := fetchState(env, api, path, c.To)
 	if err != nil {
 		return err
 	}
 
 	changes := jsondiff.Diff(before, after)
-	return c.Print(e, changes, func(w io.Writer) {
-		for _, ch := range changes {
-			fmt.Fprintf(w, "%s\t%s\t→ %s\n", ch.Path, jsondiff.Text(ch.Before), jsondiff.Text(ch.After))
+	return c.Print(env, changes, func(w io.Writer) {
+		for _, change := range changes {
+			fmt.Fprintf(w, "%s\t%s\t→ %s\n", change.Path, jsondiff.Text(change.Before), jsondiff.Text(change.After))
 		}
 
 		if len(changes) == 0 {
@@ -261,53 +247,71 @@ func (c *streamDiffCmd) Run(e *subcommand.Env) error {
 	})
 }
 
+// fetchState returns the decoded JSON of a stream's state at a version, or nil for version 0.
+func fetchState(env *subcommand.Env, api subcommand.Client, path string, version int64) (any, error) {
+	if version == 0 {
+		return nil, nil
+	}
+
+	var response stateResponse
+	query := url.Values{"version": {strconv.FormatInt(version, 10)}}
+	if err := api.Call(env.Ctx, "GET", path+"/state", query, nil, &response); err != nil {
+		return nil, fmt.Errorf("version %d: %w", version, err)
+	}
+
+	var state any
+	err := json.Unmarshal(response.State, &state)
+	return state, err
+}
+
 type streamVerifyCmd struct{ streamFlags }
 
-func (c *streamVerifyCmd) Run(e *subcommand.Env) error {
-	t, id, err := e.Target(c.Stream)
+func (c *streamVerifyCmd) Run(env *subcommand.Env) error {
+	aggregate, id, err := env.Target(c.Stream)
 	if err != nil {
 		return err
 	}
 
-	s, err := c.Settings.Find(e, "stream verify", "kafka.brokers", "postgres.url")
+	settings, err := c.Settings.Find(env, "stream verify", "kafka.brokers", "postgres.url")
 	if err != nil {
 		return err
 	}
 
-	store, err := pgstore.Open(e.Ctx, deployment.StoreConfig(s, slog.New(slog.DiscardHandler)))
+	store, err := pgstore.Open(env.Ctx, deployment.StoreConfig(settings, slog.New(slog.DiscardHandler)))
 	if err != nil {
 		return err
 	}
 	defer store.Close()
-	kafka, err := s.Kafka.Options()
+	kafka, err := settings.Kafka.Options()
 	if err != nil {
 		return err
 	}
 
-	bar := progress.New(e.Stderr).Bar("reading the log", 0)
+	bar := progress.New(env.Stderr).Bar("reading the log", 0)
 	defer bar.Abandon()
-	r, err := streamcheck.Stream(e.Ctx, streamcheck.Log{
-		Kafka:    kafka,
-		Prefix:   s.General.Prefix,
-		Progress: bar.Set,
-	}, store.Pool(), t, id)
+
+	log := streamcheck.Log{Kafka: kafka, Prefix: settings.General.Prefix, Progress: bar.Set}
+	report, err := streamcheck.Stream(env.Ctx, log, store.Pool(), aggregate, id)
 	if err != nil {
 		return err
 	}
 
 	bar.Done()
-	err = c.Print(e, r, func(w io.Writer) {
-		fmt.Fprintf(w, "%d events\t%d newer\t%d differences\n", r.Events, r.Newer, len(r.Differences))
+	err = c.Print(env, report, func(w io.Writer) {
+		fmt.Fprintf(w, "%d events\t%d newer\t%d differences\n", report.Events, report.Newer, len(report.Differences))
 	})
 	if !c.JSON {
-		for _, d := range r.Differences {
-			fmt.Fprintln(e.Stdout, d)
+		for _, difference := range report.Differences {
+			fmt.Fprintln(env.Stdout, difference)
 		}
 	}
 
-	if err == nil && len(r.Differences) > 0 {
+	if err != nil {
+		return err
+	}
+	if len(report.Differences) > 0 {
 		return subcommand.Failed{}
 	}
 
-	return err
+	return nil
 }

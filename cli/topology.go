@@ -16,14 +16,14 @@ import (
 type topologyCmd struct {
 	Plan   planCmd   `cmd:"" help:"Show what apply would change."`
 	Apply  applyCmd  `cmd:"" help:"Create missing topics and correct their settings. Never deletes topics or changes the number of partitions."`
-	Verify verifyCmd `cmd:"" help:"Check all settings that durability depends on; exit code 1 if something is wrong."`
+	Verify verifyCmd `cmd:"" help:"Verify all settings that durability depends on. Exits with 1 if there is a problem."`
 }
 
 func newTopologyCmd() topologyCmd {
-	s := func() topologyFlags {
+	newFlags := func() topologyFlags {
 		return topologyFlags{Settings: subcommand.NewSettings("General", "Kafka", "Topology", "Schemas")}
 	}
-	return topologyCmd{Plan: planCmd{s()}, Apply: applyCmd{s()}, Verify: verifyCmd{s()}}
+	return topologyCmd{Plan: planCmd{newFlags()}, Apply: applyCmd{newFlags()}, Verify: verifyCmd{newFlags()}}
 }
 
 type topologyFlags struct {
@@ -31,109 +31,122 @@ type topologyFlags struct {
 	Settings subcommand.Settings `embed:""`
 }
 
-// open connects to Kafka. closeFn must be called at the end.
+// open connects to Kafka. The caller must call closeClient when it is done.
 func (f *topologyFlags) open(
-	e *subcommand.Env,
-	what string,
-) (t *topology.Topology, c *config.Settings, closeFn func(), err error) {
-	c, err = f.Settings.Find(e, what, "kafka.brokers")
+	env *subcommand.Env,
+	command string,
+) (topics *topology.Topology, settings *config.Settings, closeClient func(), err error) {
+	settings, err = f.Settings.Find(env, command, "kafka.brokers")
 	if err != nil {
 		return nil, nil, nil, err
 	}
 
-	client, err := subcommand.Kafka(c)
+	client, err := subcommand.Kafka(settings)
 	if err != nil {
 		return nil, nil, nil, err
 	}
 
-	return e.Program.Topology(client, c), c, client.Close, nil
+	return env.Program.Topology(client, settings), settings, client.Close, nil
 }
 
 type planCmd struct{ topologyFlags }
 
-func (c *planCmd) Run(e *subcommand.Env) error {
-	t, s, done, err := c.open(e, "topology plan")
+func (c *planCmd) Run(env *subcommand.Env) error {
+	topics, settings, closeClient, err := c.open(env, "topology plan")
 	if err != nil {
 		return err
 	}
-	defer done()
-	p, err := deployment.PlanTopology(e.Ctx, s, t, e.Program.Logs)
+	defer closeClient()
+	plan, err := deployment.PlanTopology(env.Ctx, settings, topics, env.Program.Logs)
 	if err != nil {
 		return err
 	}
 
-	return c.report(e, p, "nothing to change")
+	return c.report(env, plan)
 }
 
 type applyCmd struct{ topologyFlags }
 
-func (c *applyCmd) Run(e *subcommand.Env) error {
-	t, s, done, err := c.open(e, "topology apply")
+func (c *applyCmd) Run(env *subcommand.Env) error {
+	topics, settings, closeClient, err := c.open(env, "topology apply")
 	if err != nil {
 		return err
 	}
-	defer done()
-	p, err := deployment.ApplyTopology(e.Ctx, s, t, e.Program.Logs)
+	defer closeClient()
+	plan, err := deployment.ApplyTopology(env.Ctx, settings, topics, env.Program.Logs)
 	if errors.Is(err, event.ErrConfig) && !errors.Is(err, event.ErrUnavailable) {
-		return subcommand.UsageError{Err: err} // retrying does not help, which this exit code tells the chart's Job
+		return subcommand.UsageError{Err: err} // This exit code stops the chart's Job from retrying.
 	}
 	if err != nil {
 		return err
 	}
 
-	return c.report(e, p, "nothing to change")
+	return c.report(env, plan)
 }
 
-// report prints a plan. It returns failed if the plan has problems.
-func (f *topologyFlags) report(e *subcommand.Env, p topology.Plan, nothing string) error {
-	err := f.Print(e, p, func(w io.Writer) {
-		for _, change := range p.Changes {
+// report prints a plan. It returns subcommand.Failed if the plan has problems.
+func (f *topologyFlags) report(env *subcommand.Env, plan topology.Plan) error {
+	err := f.Print(env, plan, func(w io.Writer) {
+		for _, change := range plan.Changes {
 			fmt.Fprintln(w, change)
 		}
 
-		if len(p.Changes) == 0 {
-			fmt.Fprintln(w, nothing)
+		if len(plan.Changes) == 0 {
+			fmt.Fprintln(w, "nothing to change")
 		}
 
-		for _, problem := range p.Problems {
+		for _, problem := range plan.Problems {
 			fmt.Fprintln(w, problem)
 		}
 	})
-	return failIf(err, p.Problems)
+	if err != nil {
+		return err
+	}
+
+	return failOnProblem(plan.Problems)
 }
 
 type verifyCmd struct{ topologyFlags }
 
-func (c *verifyCmd) Run(e *subcommand.Env) error {
-	t, _, done, err := c.open(e, "topology verify")
+func (c *verifyCmd) Run(env *subcommand.Env) error {
+	topics, _, closeClient, err := c.open(env, "topology verify")
 	if err != nil {
 		return err
 	}
-	defer done()
-	found, err := t.Verify(e.Ctx)
+	defer closeClient()
+	findings, err := topics.Verify(env.Ctx)
 	if err != nil {
 		return err
 	}
-	if found == nil {
-		found = []topology.Finding{}
+	if findings == nil {
+		findings = []topology.Finding{}
 	}
 
-	err = c.Print(e, found, func(w io.Writer) {
-		for _, f := range found {
+	err = c.Print(env, findings, func(w io.Writer) {
+		for _, f := range findings {
 			fmt.Fprintln(w, f)
 		}
 
-		if len(found) == 0 {
+		if len(findings) == 0 {
 			fmt.Fprintln(w, "no problems found")
 		}
 	})
-	return failIf(err, found)
+	if err != nil {
+		return err
+	}
+
+	return failOnProblem(findings)
 }
 
-func failIf(err error, found []topology.Finding) error {
-	if err == nil && slices.ContainsFunc(found, func(f topology.Finding) bool { return f.Level == topology.Problem }) {
+// failOnProblem returns subcommand.Failed if one of the findings is a problem.
+func failOnProblem(findings []topology.Finding) error {
+	if hasProblem(findings) {
 		return subcommand.Failed{}
 	}
 
-	return err
+	return nil
+}
+
+func hasProblem(findings []topology.Finding) bool {
+	return slices.ContainsFunc(findings, func(f topology.Finding) bool { return f.Level == topology.Problem })
 }

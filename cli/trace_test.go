@@ -186,7 +186,12 @@ func (c *spans) followsACommand(d *running) {
 	const other = "0af7651916cd43dd8448eb211c80319c"
 	place("traced-2", "00-"+other+"-"+caller+"-00") // whose caller does not want it sampled
 	place("traced-1", "00-"+id+"-"+caller+"-01")
-	const door, request, command, decided = "POST /v1/{aggregates}/{id}/{command} at gateway", "POST /v1/{aggregates}/{id}/{command} at api", "send cqrsflow.order.commands", "process cqrsflow.order.commands: accepted"
+	const (
+		door    = "POST /v1/{aggregates}/{id}/{command} at gateway"
+		request = "POST /v1/{aggregates}/{id}/{command} at api"
+		command = "send cqrsflow.order.commands"
+		decided = "process cqrsflow.order.commands: accepted"
+	)
 	want := map[string]string{
 		door: caller, request: door, command: request, decided: command,
 		"process cqrsflow.order.events for orders":  decided,

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"runtime"
@@ -9,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
-// Set by the linker when an image or a release is built, because `go build` may not know the commit there.
+// The linker sets these variables in images and releases, where `go build` may have no access to the commit.
 var (
 	linkedVersion string
 	linkedCommit  string
@@ -23,7 +24,7 @@ type versionCmd struct {
 type versionInfo struct {
 	Version  string `json:"version"`
 	Revision string `json:"revision,omitempty"`
-	// Date is that of the commit, in RFC 3339.
+	// Date is the time of the commit, in RFC 3339 format.
 	Date     string `json:"date,omitempty"`
 	Modified bool   `json:"modified,omitempty"`
 	Go       string `json:"go"`
@@ -32,48 +33,41 @@ type versionInfo struct {
 
 // version returns the values that the linker has set, or else those in the build information.
 func version() versionInfo {
-	v := versionInfo{Version: "(devel)", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
-	if b, ok := debug.ReadBuildInfo(); ok {
-		if b.Main.Version != "" {
-			v.Version = b.Main.Version
+	info := versionInfo{Version: "(devel)", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+	if build, ok := debug.ReadBuildInfo(); ok {
+		if build.Main.Version != "" {
+			info.Version = build.Main.Version
 		}
 
-		for _, s := range b.Settings {
-			switch s.Key {
+		for _, setting := range build.Settings {
+			switch setting.Key {
 			case "vcs.revision":
-				v.Revision = s.Value
+				info.Revision = setting.Value
 			case "vcs.time":
-				v.Date = s.Value
+				info.Date = setting.Value
 			case "vcs.modified":
-				v.Modified = s.Value == "true"
+				info.Modified = setting.Value == "true"
 			}
 		}
 	}
 
-	for to, linked := range map[*string]string{
-		&v.Version:  linkedVersion,
-		&v.Revision: linkedCommit,
-		&v.Date:     linkedDate,
-	} {
-		if linked != "" {
-			*to = linked
-		}
-	}
-
-	return v
+	info.Version = cmp.Or(linkedVersion, info.Version)
+	info.Revision = cmp.Or(linkedCommit, info.Revision)
+	info.Date = cmp.Or(linkedDate, info.Date)
+	return info
 }
 
-func (c *versionCmd) Run(e *subcommand.Env) error {
-	v := version()
-	return c.Print(e, v, func(w io.Writer) {
-		fmt.Fprintf(w, "cqrsflow %s %s %s", v.Version, v.Go, v.Platform)
-		if v.Revision != "" {
-			fmt.Fprintf(w, " %.12s", v.Revision)
+func (c *versionCmd) Run(env *subcommand.Env) error {
+	info := version()
+	return c.Print(env, info, func(w io.Writer) {
+		fmt.Fprintf(w, "cqrsflow %s %s %s", info.Version, info.Go, info.Platform)
+		if info.Revision != "" {
+			fmt.Fprintf(w, " %.12s", info.Revision)
 		}
-		if v.Date != "" {
-			fmt.Fprintf(w, " %s", v.Date)
+		if info.Date != "" {
+			fmt.Fprintf(w, " %s", info.Date)
 		}
-		if v.Modified {
+		if info.Modified {
 			fmt.Fprint(w, " (modified)")
 		}
 

@@ -11,23 +11,25 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 )
 
-// welcome prints the first screen of dev, with all addresses and a first command to try.
-func (d *dev) welcome(p *app.Process) {
-	f, dir := p.DevFile(), p.Settings.General.Data
+// printWelcome prints the first screen of dev, with all addresses and a first command to try.
+func (d *dev) printWelcome(process *app.Process) {
+	devFile := process.DevFile()
+	dir := process.Settings.General.Data
 	if wd, err := os.Getwd(); err == nil {
 		if rel, err := filepath.Rel(wd, dir); err == nil && !strings.HasPrefix(rel, "..") {
 			dir = "." + string(filepath.Separator) + rel
 		}
 	}
 
-	console := f.Server + "/console"
+	console := devFile.Server + "/console"
 	switch {
-	case p.Backends["console"] == nil:
+	case process.Backends["console"] == nil:
 		console = "none: add console.Part() to the program"
-	case d.Program.Feature("accounts") == nil && !p.Settings.Has("oidc.providers"):
+	case d.Program.Feature("accounts") == nil && !process.Settings.Has("oidc.providers"):
 		console = "needs a login: add accounts.Part() or oidc.Part() to the program"
 	}
 
+	exampleLog := d.Program.Logs[len(d.Program.Logs)-1].Name
 	fmt.Fprintf(d.Stdout, `cqrsflow dev is ready (%.1f s)
 
   Console     %s
@@ -37,21 +39,22 @@ func (d *dev) welcome(p *app.Process) {
   Data        %s
 
 %s%sCtrl-C stops; the data stays for the next start (--reset deletes it).
-`, time.Since(d.began).Seconds(), console, f.Server, f.Ops, f.Kafka, f.Prefix,
-		d.Program.Logs[len(d.Program.Logs)-1].Name, dir, d.try(f.Server, dir), strings.Join(p.Notes, ""))
+`, time.Since(d.startTime).Seconds(), console, devFile.Server, devFile.Ops, devFile.Kafka, devFile.Prefix,
+		exampleLog, dir, d.exampleCommands(devFile.Server, dir), strings.Join(process.Notes, ""))
 }
 
-// try returns commands that send the program's first example of a command. It returns nothing if there is none.
-func (d *dev) try(server, dir string) string {
-	for _, t := range slices.Backward(d.Program.Types) {
-		for _, c := range t.Commands {
-			if c.Example == "" || !c.Public {
+// exampleCommands returns shell commands that send an example command of the program and read the resulting state. It
+// returns "" if no public command has an example.
+func (d *dev) exampleCommands(server, dir string) string {
+	for _, aggregate := range slices.Backward(d.Program.Types) {
+		for _, command := range aggregate.Commands {
+			if command.Example == "" || !command.Public {
 				continue
 			}
 
-			path := fmt.Sprintf("%s/v1/%s/%s-1", server, t.Plural, t.Name[:1])
+			path := fmt.Sprintf("%s/v1/%s/%s-1", server, aggregate.Plural, aggregate.Name[:1])
 			tenant := ""
-			if t.Tenanted {
+			if aggregate.Tenanted {
 				tenant = " -H 'Cqrs-Tenant: acme'"
 			}
 
@@ -61,7 +64,7 @@ func (d *dev) try(server, dir string) string {
     -d '%[4]s'
   curl -s %[5]s/state -H "Authorization: Bearer $token"%[6]s
 
-`, dir, path, c.Name, strings.ReplaceAll(c.Example, "'", `'\''`), path, tenant)
+`, dir, path, command.Name, strings.ReplaceAll(command.Example, "'", `'\''`), path, tenant)
 		}
 	}
 

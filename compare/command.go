@@ -63,7 +63,7 @@ func (c *compareCmd) Run(e *subcommand.Env) error {
 		return subcommand.UsageError{Err: err}
 	}
 	if err != nil {
-		return subcommand.FromKafka(err)
+		return subcommand.WithKafkaHint(err)
 	}
 
 	bar.Done()

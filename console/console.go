@@ -109,7 +109,7 @@ func mount(p *app.Process) error {
 
 	var err error
 	if c.Keys, err = secret.ParseKeys(*keys); err != nil {
-		return s.Wrong("console.keys", err)
+		return s.InvalidValue("console.keys", err)
 	}
 
 	console, err := pages.New(c)

@@ -224,7 +224,7 @@ func (c *experimentListCmd) Run(e *subcommand.Env) error {
 		query.Set("status", c.Status)
 	}
 
-	all, err := subcommand.All[listItem](e.Ctx, api, "/v1/experiments", query)
+	all, err := subcommand.AllPages[listItem](e.Ctx, api, "/v1/experiments", query)
 	if err != nil {
 		return err
 	}

@@ -435,7 +435,7 @@ func (f *flow) byTools() {
 	has(f.Must(f.t, "projection", "verify"), "orders", "customers", "daily_sales", "history")
 	has(f.Must(f.t, "projection", "list"), "orders", "customers", "daily_sales", "history")
 	f.Must(f.t, "topology", "verify")
-	has(f.Must(f.t, "dead-letters", "list"), "nothing is parked")
+	has(f.Must(f.t, "dead-letters", "list"), "no dead letters")
 	if r := f.CLI(f.t, "stream", "verify", "order/nowhere"); r.Code != 1 {
 		f.t.Errorf("a stream that does not exist: %s", r)
 	}

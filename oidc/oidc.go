@@ -45,12 +45,12 @@ func start(p *app.Process) error {
 
 	providers, err := token.ReadProviders(file)
 	if err != nil {
-		return p.Settings.Wrong("oidc.providers", err)
+		return p.Settings.InvalidValue("oidc.providers", err)
 	}
 
 	tokens, err := token.NewVerifier(token.VerifierConfig{Providers: providers})
 	if err != nil {
-		return p.Settings.Wrong("oidc.providers", err)
+		return p.Settings.InvalidValue("oidc.providers", err)
 	}
 
 	p.Verifiers = append(p.Verifiers, verifier{tokens, providers})

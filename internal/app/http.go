@@ -53,8 +53,8 @@ func (p *Process) route(w http.ResponseWriter, r *http.Request) {
 // process.
 func (p *Process) openStreams(context.Context) error {
 	p.Streams = sse.New(sse.Config{
-		Max:       p.Settings.Roles.Live,
-		PerCaller: p.Settings.Roles.LivePerCaller,
+		Max:       p.Settings.Roles.MaxLiveQueries,
+		PerCaller: p.Settings.Roles.MaxLiveQueriesPerCaller,
 		Proxies:   p.Proxies(),
 	})
 	p.Group.Go(lifecycle.Intake, "live queries", func(ctx context.Context) error {
@@ -76,7 +76,7 @@ func (p *Process) startHTTP(context.Context) error {
 	if p.Handler == nil {
 		origins, err := auth.NewOrigins(p.Settings.Roles.Origins)
 		if err != nil {
-			return p.Settings.Wrong("http.origins", err)
+			return p.Settings.InvalidValue("http.origins", err)
 		}
 
 		backends := auth.Trust(p.Keys, p.Log, http.HandlerFunc(p.route))
@@ -122,7 +122,7 @@ func (p *Process) Authenticator() (auth.Authenticator, error) {
 
 	authenticator, err := auth.New(cfg)
 	if err != nil {
-		return nil, settings.Wrong("token", err)
+		return nil, settings.InvalidValue("token", err)
 	}
 
 	return authenticator, nil

@@ -117,7 +117,7 @@ func (p *Process) Has(roles ...string) bool {
 
 // Public reports whether a role of the process is served on the public port.
 func (p *Process) Public() bool {
-	return slices.ContainsFunc(p.Settings.Running(), func(r config.Role) bool { return r.Public })
+	return slices.ContainsFunc(p.Settings.RunningRoles(), func(r config.Role) bool { return r.Public })
 }
 
 // start runs the start sequence. The caller must wait for p.Group, even after an error.
@@ -243,7 +243,7 @@ func (p *Process) configure(context.Context) error {
 	if deployment.NeedsSetting(settings, "kafka.brokers") && !p.Local {
 		brokers, err := kafkaclient.NewWatcher(kafkaOptions, p.Log)
 		if err != nil {
-			return settings.Wrong("kafka.brokers", err)
+			return settings.InvalidValue("kafka.brokers", err)
 		}
 
 		p.Group.Go(lifecycle.Last, "dropped brokers", brokers.Run)

@@ -15,7 +15,7 @@ import (
 func (s *Settings) check(p *problems) {
 	k := &s.Kafka
 	if (k.TLSCert == "") != (k.TLSKey == "") {
-		p.add("kafka.tls.cert_file and kafka.tls.key_file belong together; one of them is missing")
+		p.add("kafka.tls.cert_file and kafka.tls.key_file must be set together; one of them is missing")
 	}
 	if k.SASLTokenURL != "" && k.SASLMechanism != "oauthbearer" {
 		p.add("kafka.sasl.token_url is set: it needs %s to be oauthbearer", s.Name("kafka.sasl.mechanism"))
@@ -39,7 +39,7 @@ func (s *Settings) check(p *problems) {
 	}
 
 	if (s.Roles.TLSCert == "") != (s.Roles.TLSKey == "") {
-		p.add("http.tls.cert_file and http.tls.key_file belong together; one of them is missing")
+		p.add("http.tls.cert_file and http.tls.key_file must be set together; one of them is missing")
 	}
 
 	for _, v := range s.values {
@@ -62,8 +62,8 @@ func (s *Settings) check(p *problems) {
 	}
 }
 
-// Running returns the roles of this process.
-func (s *Settings) Running() []Role {
+// RunningRoles returns the roles of this process.
+func (s *Settings) RunningRoles() []Role {
 	return slices.DeleteFunc(slices.Clone(s.schema.Roles), func(r Role) bool {
 		return !slices.Contains(s.Roles.Roles, r.Name)
 	})
@@ -85,7 +85,8 @@ func (s *Settings) Text(key string) string {
 // Has reports whether a setting exists and has a value.
 func (s *Settings) Has(key string) bool {
 	d := s.schema.find(key)
-	return d != nil && !s.values[d.section].Field(d.field).IsZero() || key == "postgres.url" && s.Postgres.Own != nil
+	return d != nil && !s.values[d.section].Field(d.field).IsZero() ||
+		key == "postgres.url" && s.Postgres.CustomPool != nil
 }
 
 // Require reports the settings that are missing but required by the roles of this process, except those with the keys
@@ -95,8 +96,8 @@ func (s *Settings) Require(later ...string) error {
 	missing := func(key string) bool { return !s.Has(key) && !slices.Contains(later, key) }
 	for _, d := range s.schema.Settings {
 		var need []string
-		for _, role := range s.Running() {
-			if slices.Contains(role.Needs, d.Key) && missing(d.Key) {
+		for _, role := range s.RunningRoles() {
+			if slices.Contains(role.RequiredKeys, d.Key) && missing(d.Key) {
 				need = append(need, role.Name)
 			}
 		}
@@ -110,10 +111,11 @@ func (s *Settings) Require(later ...string) error {
 		}
 	}
 
-	if s.Policies.Mode != "off" && missing("principal.keys") && slices.ContainsFunc(s.Running(), func(r Role) bool {
-		return r.Signs
-	}) {
-		p.add("policies are enforced, which needs %s in all processes, to prove who sent a command: make one with "+
+	if s.Policies.Mode != "off" && missing("principal.keys") &&
+		slices.ContainsFunc(s.RunningRoles(), func(r Role) bool {
+			return r.Signs
+		}) {
+		p.add("policies are enforced, which needs %s in all processes, to prove who sent a command: create a key with "+
 			"`echo 2026a:$(openssl rand -base64 32)`; "+
 			"or let every caller do everything by setting %s to off", s.Name("principal.keys"), s.Name("policy.mode"))
 	}
@@ -151,8 +153,8 @@ func (s *Settings) Name(key string) string {
 	return fmt.Sprintf("%s (--%s or %s)", key, d.Flag, d.Env)
 }
 
-// Wrong returns the error for a setting with a wrong value. It wraps err and event.ErrConfig.
-func (s *Settings) Wrong(key string, err error) error {
+// InvalidValue returns the error for a setting with a wrong value. It wraps err and event.ErrConfig.
+func (s *Settings) InvalidValue(key string, err error) error {
 	if errors.Is(err, event.ErrConfig) {
 		return fmt.Errorf("%s: %w", s.Name(key), err)
 	}

@@ -43,7 +43,7 @@ func (k *Kafka) Options() ([]kgo.Opt, error) {
 		opts = append(opts, kgo.SASL(m))
 	}
 
-	return append(opts, k.Own...), nil
+	return append(opts, k.CustomOptions...), nil
 }
 
 // adopt takes a program's own options, and the brokers that they name. It refuses those that would change what
@@ -71,7 +71,7 @@ func (k *Kafka) adopt(own []kgo.Opt) error {
 		k.Brokers = seeds
 	}
 
-	k.Own = own
+	k.CustomOptions = own
 	return nil
 }
 
@@ -83,7 +83,7 @@ func (k *Kafka) UsesTLS() bool {
 func (k *Kafka) tls() (*tls.Config, error) {
 	t := &tls.Config{MinVersion: tls.VersionTLS12}
 	if k.TLSCA != "" {
-		pool, err := CAs(k.TLSCA, "kafka.tls.ca_file")
+		pool, err := LoadCAs(k.TLSCA, "kafka.tls.ca_file")
 		if err != nil {
 			return nil, err
 		}
@@ -106,8 +106,8 @@ func (k *Kafka) tls() (*tls.Config, error) {
 	return t, nil
 }
 
-// CAs reads a PEM file of certificate authorities. Its errors wrap event.ErrConfig and name the setting key.
-func CAs(path, key string) (*x509.CertPool, error) {
+// LoadCAs reads a PEM file of certificate authorities. Its errors wrap event.ErrConfig and name the setting key.
+func LoadCAs(path, key string) (*x509.CertPool, error) {
 	pem, err := os.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", event.ErrConfig, key, err)

@@ -75,7 +75,7 @@ func TestOptionsConnect(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	pool, err := CAs(cert, "test")
+	pool, err := LoadCAs(cert, "test")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -122,7 +122,7 @@ func Load(in Input) (*Settings, error) {
 		s.values[d.section].Field(d.field).Set(value)
 	}
 
-	s.Postgres.Own = in.Postgres
+	s.Postgres.CustomPool = in.Postgres
 	if err := s.Kafka.adopt(in.Kafka); err != nil {
 		p.add("%s: %w", s.Name("kafka.brokers"), err)
 	}

@@ -239,7 +239,7 @@ func TestErrors(t *testing.T) {
 		"path with ~":      {Input{Flags: map[string]string{"data": "~/x"}}, []string{"--data", "write $HOME"}},
 		"half of mTLS": {
 			Input{Flags: map[string]string{"kafka-tls-cert-file": "x"}},
-			[]string{"kafka.tls.key_file", "belong together"},
+			[]string{"kafka.tls.key_file", "must be set together"},
 		},
 		"SASL, no user": {
 			Input{Environ: []string{"CQRSFLOW_KAFKA_SASL_MECHANISM=plain"}},

@@ -82,7 +82,7 @@ func (k *Kafka) clientCredentials() func() (string, error) {
 		if refused, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
 			if status := refused.Response.StatusCode; status < http.StatusInternalServerError &&
 				status != http.StatusTooManyRequests {
-				return "", fmt.Errorf("%w: the token endpoint for Kafka answers %s %s %s: check "+
+				return "", fmt.Errorf("%w: the token endpoint for Kafka returned %s %s %s: check "+
 					"kafka.sasl.token_url, kafka.sasl.username, kafka.sasl.password and kafka.sasl.scopes "+
 					"(CQRSFLOW_KAFKA_SASL_TOKEN_URL, …)",
 					event.ErrConfig, refused.Response.Status, refused.ErrorCode, refused.ErrorDescription)

@@ -6,7 +6,7 @@ import (
 
 // Database returns how to connect to PostgreSQL.
 func (p *Postgres) Database() pgschema.Database {
-	return pgschema.Database{URL: p.URL, PoolConfig: p.Own}
+	return pgschema.Database{URL: p.URL, PoolConfig: p.CustomPool}
 }
 
 // Direct returns how to connect past a pooler. Its URL is empty if that is not set.

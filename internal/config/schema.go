@@ -18,8 +18,8 @@ type Section struct {
 // Role is something that a process can do, as in the setting "roles".
 type Role struct {
 	Name string
-	// Needs are the keys of the settings that it requires.
-	Needs []string
+	// RequiredKeys are the keys of the settings that it requires.
+	RequiredKeys []string
 	// Public roles are served on the public port. Signs is set if it sends or decides commands.
 	Public, Signs bool
 }
@@ -39,10 +39,10 @@ func NewSchema(sections []Section, roles []Role) *Schema {
 	kafka, both := []string{"kafka.brokers"}, []string{"kafka.brokers", "postgres.url"}
 	s := &Schema{
 		Roles: append([]Role{
-			{Name: RoleCommand, Needs: kafka, Signs: true},
-			{Name: RoleProject, Needs: both},
-			{Name: RoleReact, Needs: kafka, Signs: true},
-			{Name: RoleAPI, Needs: both, Public: true, Signs: true},
+			{Name: RoleCommand, RequiredKeys: kafka, Signs: true},
+			{Name: RoleProject, RequiredKeys: both},
+			{Name: RoleReact, RequiredKeys: kafka, Signs: true},
+			{Name: RoleAPI, RequiredKeys: both, Public: true, Signs: true},
 		}, roles...),
 	}
 	for g := range reflect.TypeFor[Settings]().Fields() {

@@ -17,12 +17,14 @@ func HasRole(settings *config.Settings, roles ...string) bool {
 
 // NeedsSetting reports whether a selected role needs the setting with the given key.
 func NeedsSetting(settings *config.Settings, key string) bool {
-	return slices.ContainsFunc(settings.Running(), func(r config.Role) bool { return slices.Contains(r.Needs, key) })
+	return slices.ContainsFunc(settings.RunningRoles(), func(r config.Role) bool {
+		return slices.Contains(r.RequiredKeys, key)
+	})
 }
 
 // PublishesCommands reports whether a selected role publishes the commands of its callers.
 func PublishesCommands(settings *config.Settings) bool {
-	return slices.ContainsFunc(settings.Running(), func(r config.Role) bool { return r.Public && r.Signs })
+	return slices.ContainsFunc(settings.RunningRoles(), func(r config.Role) bool { return r.Public && r.Signs })
 }
 
 // CommandGroup returns the ID of the command processor's consumer group.
@@ -34,7 +36,7 @@ func CommandGroup(settings *config.Settings) string {
 func StoreConfig(settings *config.Settings, log *slog.Logger) pgstore.Config {
 	return pgstore.Config{
 		URL:        settings.Postgres.URL,
-		PoolConfig: settings.Postgres.Own,
+		PoolConfig: settings.Postgres.CustomPool,
 		Prefix:     settings.General.Prefix,
 		Logger:     log,
 	}

@@ -33,29 +33,29 @@ type Publisher interface {
 type Report struct {
 	Commands int `json:"commands"`
 	// Accepted counts new commands, and Before those that an earlier import had carried out.
-	Accepted int `json:"accepted"`
-	Before   int `json:"before"`
-	// Refused counts all other rejections by code. Failed counts commands without an outcome.
-	Refused map[string]int `json:"refused"`
-	Failed  int            `json:"failed"`
+	Accepted        int `json:"accepted"`
+	AlreadyImported int `json:"before"`
+	// Rejected counts all other rejections by code. Failed counts commands without an outcome.
+	Rejected map[string]int `json:"refused"`
+	Failed   int            `json:"failed"`
 }
 
 // String returns the report as one sentence.
 func (r *Report) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d commands: ", r.Commands)
-	if r.Before == r.Commands {
+	if r.AlreadyImported == r.Commands {
 		b.WriteString("everything had been imported before, nothing changed")
 		return b.String()
 	}
 
 	fmt.Fprintf(&b, "%d accepted", r.Accepted)
-	if r.Before > 0 {
-		fmt.Fprintf(&b, ", %d imported before", r.Before)
+	if r.AlreadyImported > 0 {
+		fmt.Fprintf(&b, ", %d imported before", r.AlreadyImported)
 	}
 
-	for _, code := range slices.Sorted(maps.Keys(r.Refused)) {
-		fmt.Fprintf(&b, ", %d refused (%s)", r.Refused[code], code)
+	for _, code := range slices.Sorted(maps.Keys(r.Rejected)) {
+		fmt.Fprintf(&b, ", %d rejected (%s)", r.Rejected[code], code)
 	}
 
 	if r.Failed > 0 {
@@ -104,7 +104,7 @@ func Run(
 	}
 
 	r := im.report()
-	if err == nil && (r.Failed > 0 || len(r.Refused) > 0) {
+	if err == nil && (r.Failed > 0 || len(r.Rejected) > 0) {
 		err = ErrIncomplete
 	}
 	if err != nil && im.first != nil {
@@ -154,7 +154,7 @@ func (im *importer) check() error {
 
 		key := identity{aggregate.At(c.Tenant, c.Stream), c.ID}
 		if first, repeated := numbers[key]; repeated && c.ID != "" {
-			return fmt.Errorf("%w: commands %d and %d of the import have the same ID %q for %s; each needs its own",
+			return fmt.Errorf("%w: commands %d and %d of the import have the same ID %q for %s; each needs a unique ID",
 				event.ErrConfig, first, i+1, c.ID, key.stream)
 		}
 
@@ -246,17 +246,17 @@ func (im *importer) unfinished() map[string]bool {
 }
 
 func (im *importer) report() Report {
-	r := Report{Commands: len(im.all), Refused: map[string]int{}}
+	r := Report{Commands: len(im.all), Rejected: map[string]int{}}
 	for i := range im.results {
 		switch res := &im.results[i]; {
 		case res.kind == 0:
 			r.Failed++
 		case res.before:
-			r.Before++
+			r.AlreadyImported++
 		case res.kind == event.Accepted:
 			r.Accepted++
 		default:
-			r.Refused[res.code]++
+			r.Rejected[res.code]++
 		}
 	}
 

@@ -142,7 +142,7 @@ func TestImport(t *testing.T) {
 	if d := cmp.Diff(Report{
 		Commands: 4,
 		Accepted: 4,
-		Refused:  map[string]int{},
+		Rejected: map[string]int{},
 	}, r); d != "" || answered.Load() != 4 || r.String() != "4 commands: 4 accepted" {
 		t.Errorf("%d commands answered; %s (-want +got):\n%s", answered.Load(), &r, d)
 	}
@@ -173,7 +173,7 @@ func TestSecondImportChangesNothing(t *testing.T) {
 
 		s.forget = forget
 		r, err := run(t.Context(), s, 3, nil)
-		if err != nil || r.Before != 6 ||
+		if err != nil || r.AlreadyImported != 6 ||
 			!strings.HasSuffix(r.String(), "everything had been imported before, nothing changed") {
 			t.Errorf("IDs forgotten %v: %s, %v", forget, &r, err)
 		}
@@ -230,8 +230,8 @@ func TestImportIncomplete(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 
-	if d := cmp.Diff(map[string]int{"order_already_cancelled": 1}, r.Refused); d != "" || r.Failed != 1 ||
-		r.Before != 1 || r.Accepted != 3 {
+	if d := cmp.Diff(map[string]int{"order_already_cancelled": 1}, r.Rejected); d != "" || r.Failed != 1 ||
+		r.AlreadyImported != 1 || r.Accepted != 3 {
 		t.Errorf("%s (%+v)", &r, r)
 	}
 }

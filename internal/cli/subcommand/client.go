@@ -53,8 +53,8 @@ func (p *Problem) Error() string {
 	return fmt.Sprintf("%s (%s)", text, p.Code)
 }
 
-// MaxAnswer is the maximum size of an answer that is read.
-const MaxAnswer = 64 << 20
+// MaxResponseBytes is the maximum size of an answer that is read.
+const MaxResponseBytes = 64 << 20
 
 // Post sends a JSON body.
 func (c Client) Post(ctx context.Context, path string, in, out any) error {
@@ -114,7 +114,7 @@ func (c Client) Send(
 			config.Name(c.setting))
 	}
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, MaxAnswer))
+	answer, err := io.ReadAll(io.LimitReader(resp.Body, MaxResponseBytes))
 	if err != nil {
 		return fmt.Errorf("%w: %s %s: %w", event.ErrUnavailable, method, path, err)
 	}
@@ -122,7 +122,7 @@ func (c Client) Send(
 	if resp.StatusCode >= 400 {
 		p := &Problem{}
 		if json.Unmarshal(answer, p) != nil || p.Code == "" {
-			return fmt.Errorf("%s %s answers %s: check that %s is a process with the required role",
+			return fmt.Errorf("%s %s returned %s: check that %s is a process with the required role",
 				method, secret.RedactURL(u), resp.Status, config.Name(c.setting))
 		}
 
@@ -143,7 +143,7 @@ func (c Client) Send(
 	}
 
 	if err := json.Unmarshal(answer, out); err != nil {
-		return fmt.Errorf("%s %s: unexpected JSON in the answer: %w", method, secret.RedactURL(u), err)
+		return fmt.Errorf("%s %s: unexpected JSON in the response: %w", method, secret.RedactURL(u), err)
 	}
 
 	return nil
@@ -176,9 +176,9 @@ func Ops(s *config.Settings) Client {
 	return Client{Base: s.Client.OpsURL, setting: "ops.url", token: s.Client.Token}
 }
 
-// All returns the items of all pages of a list, which may be empty but not nil. query has the parameters of the first
-// page.
-func All[T any](ctx context.Context, c Client, path string, query url.Values) ([]T, error) {
+// AllPages returns the items of all pages of a list, which may be empty but not nil. query has the parameters of the
+// first page.
+func AllPages[T any](ctx context.Context, c Client, path string, query url.Values) ([]T, error) {
 	for all := []T{}; ; {
 		var page struct {
 			Items  []T    `json:"items"`

@@ -35,14 +35,14 @@ func WithPublisher(
 		Sign:       signer.Sign,
 	})
 	if err != nil {
-		return FromKafka(err)
+		return WithKafkaHint(err)
 	}
 	defer p.Close()
 	return f(ctx, p)
 }
 
-// FromKafka adds the setting with the brokers' addresses to err if the brokers cannot be reached.
-func FromKafka(err error) error {
+// WithKafkaHint adds the setting with the brokers' addresses to err if the brokers cannot be reached.
+func WithKafkaHint(err error) error {
 	if errors.Is(err, event.ErrUnavailable) {
 		return fmt.Errorf("%w; check the setting %s", err, config.Name("kafka.brokers"))
 	}

@@ -51,7 +51,8 @@ func ours(dir string) error {
 	var f File
 	// a power cut can leave it empty
 	if err == nil && len(b) > 0 && (json.Unmarshal(b, &f) != nil || f.PID == 0 || f.Started.IsZero()) {
-		return fmt.Errorf("%w: cqrsflow needs the file %s, but has not made it, so it is left alone: move it, or "+
+		return fmt.Errorf("%w: cqrsflow needs the file %s, but did not create it and does not overwrite it: move "+
+			"it, or "+
 			"choose another data directory", event.ErrConfig, path)
 	}
 

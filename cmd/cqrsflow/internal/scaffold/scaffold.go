@@ -49,9 +49,9 @@ func Part() cqrsflow.Part {
 }
 
 type initCmd struct {
-	Name   string `arg:"" help:"The module's path, such as helpdesk or example.com/helpdesk; its folder gets the last part as its name. Or the folder, such as ../helpdesk or a dot."`
-	Module string `placeholder:"PATH" help:"The module's path, if it is not the name."`
-	Source string `type:"existingdir" placeholder:"DIR" help:"A clone of cqrsflow to use instead of a release. By default, the one that this program was built from, if it is there."`
+	Name   string `arg:"" help:"Module path, such as helpdesk or example.com/helpdesk, whose last element names the directory. Alternatively a directory, such as ../helpdesk or a dot."`
+	Module string `placeholder:"PATH" help:"Module path, if it differs from the name."`
+	Source string `type:"existingdir" placeholder:"DIR" help:"A clone of cqrsflow to use instead of a release. Defaults to the clone that this program was built from, if it exists."`
 }
 
 // project is what the templates get.
@@ -94,7 +94,7 @@ func (c *initCmd) Run(e *subcommand.Env) error {
 	}
 
 	fmt.Fprintf(e.Stdout,
-		"The module %s is in %s. Its README.md says what to change.\n\n  cd %s\n  go test ./...\n  go run . dev\n",
+		"The module %s is in %s. See its README.md for the next steps.\n\n  cd %s\n  go test ./...\n  go run . dev\n",
 		p.Module, p.Dir, p.Dir)
 	return nil
 }

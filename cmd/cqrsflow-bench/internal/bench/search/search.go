@@ -47,7 +47,7 @@ func (c *searchCmd) Run(e *subcommand.Env) error {
 	server := mirror.ClientConfig{URLs: given.URL, APIKey: given.APIKey}
 	if given.CA != "" {
 		if server.CA, err = os.ReadFile(given.CA); err != nil {
-			return s.Wrong("elasticsearch.ca_file", err)
+			return s.InvalidValue("elasticsearch.ca_file", err)
 		}
 	}
 
