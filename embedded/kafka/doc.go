@@ -1,14 +1,15 @@
 // Package kafka runs a Kafka broker inside the process: franz-go's kfake, with its data on disk and at a fixed address.
-// It is for `cqrsflow dev`, tests, and programs that name no servers (cqrsflow.New), which should not require an
+// It serves `cqrsflow dev`, tests, and applications that configure no servers (cqrsflow.New), so that they need no
 // installation. It speaks the real protocol, with Kafka 4's transactions (transaction.version 2), but it is a single
 // broker without replication.
 //
-// It is an engine of cqrsflow: programs do not import it, and its API is not promised.
+// This package is an implementation detail of cqrsflow. Applications should not import it, and its API is not
+// supported.
 //
 // # Durability
 //
 // Everything acknowledged survives the end of the process, even kill -9, because it was handed to the operating system
-// before the answer. It does not survive a power failure. kfake's option SyncWrites would do that, but two fsyncs per
+// before the response. It does not survive a power failure. kfake's option SyncWrites would do that, but two fsyncs per
 // batch on its only goroutine are too slow for a development machine. Only kfake's small state files are synced.
 //
 // kfake on its own does not handle kill -9 well:
@@ -19,12 +20,12 @@
 //   - A batch and its index entry are two writes, and a batch without its entry does not count as transactional.
 //   - Everything after an incomplete entry in pids.log or groups.log is lost at the next start.
 //
-// So if the last server was not closed, Start first removes what it was writing when it was killed, which nobody got an
-// answer for, and makes kfake give each transactional ID a new producer ID (recover.go). That also fences clients that
-// outlived the broker. To recognise an interrupted commit, the journal has the last one that was begun (journal.go).
-// This makes commits atomic for clients that bump the epoch with each transaction (KIP-890: franz-go and others, on a
-// broker with transaction.version 2). For older clients, an interrupted commit stays as kfake leaves it: aborted in
-// partitions without a marker.
+// Therefore, if the last server was not closed, Start repairs the data (recover.go). It removes the writes that were in
+// progress at the time of the kill, none of which were acknowledged. It also makes kfake give each transactional ID a
+// new producer ID, which fences clients that outlived the broker. To recognise an interrupted commit, the journal
+// records the last commit that was begun (journal.go). This makes commits atomic for clients that bump the epoch with
+// each transaction (KIP-890: franz-go and others, on a broker with transaction.version 2). For older clients, an
+// interrupted commit stays as kfake leaves it: aborted in partitions without a marker.
 //
 // # Differences from Kafka
 //
@@ -35,7 +36,7 @@
 //   - The API versions do not match any Kafka release, since a broker's internal requests are missing. Clients should
 //     check the finalized feature transaction.version instead of guessing a release.
 //   - If a write fails because the disk is full, producers get an error, but a commit whose marker cannot be written is
-//     answered as a success. kfake only logs the error.
+//     reported as a success. kfake only logs the error.
 //   - Idempotent producers that are not transactional lose their sequence numbers in a crash, so a retry after the
 //     crash can be written twice.
 //   - Group members are forgotten in a crash, and there is no initial rebalance delay, so groups form immediately.

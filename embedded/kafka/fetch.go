@@ -7,27 +7,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// LimitByPartition works around a bug of kfake: if a response ends because it reaches the size of the whole fetch, it
-// lacks the aborted transactions of its last partition, and clients take their records for committed. (kfake of
-// 2026-09-18, "break full" in 01_fetch.go.) With this, each partition is limited to its part of that size instead.
+// LimitByPartition works around a bug in kfake (version of 2026-09-18, "break full" in 01_fetch.go). If a response
+// reaches the size limit of the whole fetch, it lacks the aborted transactions of its last partition, and clients treat
+// the aborted records as committed. LimitByPartition limits each partition to an equal share of that size instead.
 func LimitByPartition(c *kfake.Cluster) {
 	c.ControlKey(int16(kmsg.Fetch), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		req := r.(*kmsg.FetchRequest)
-		if req.MaxBytes == math.MaxInt32 { // it has been here before
+		if req.MaxBytes == math.MaxInt32 { // this request has already been rewritten
 			return nil, nil, false
 		}
 
-		req.SessionID, req.SessionEpoch = 0, -1 // without a session, each request has all partitions
-		n := 0
-		for _, t := range req.Topics {
-			n += len(t.Partitions)
+		// Without a fetch session, each request lists all partitions.
+		req.SessionID = 0
+		req.SessionEpoch = -1
+
+		partitions := 0
+		for _, topic := range req.Topics {
+			partitions += len(topic.Partitions)
 		}
 
-		for _, t := range req.Topics {
-			for i := range t.Partitions {
-				p := &t.Partitions[i]
-				p.PartitionMaxBytes = max(1, min(p.PartitionMaxBytes, req.MaxBytes/int32(n)))
+		for _, topic := range req.Topics {
+			for i := range topic.Partitions {
+				partition := &topic.Partitions[i]
+				partition.PartitionMaxBytes = max(1, min(partition.PartitionMaxBytes, req.MaxBytes/int32(partitions)))
 			}
 		}
 

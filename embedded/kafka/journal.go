@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"os"
 
@@ -22,7 +23,7 @@ type commit struct {
 	Epoch  int16
 }
 
-// journalCommits writes each commit to the journal before the broker carries it out. A commit consists of many writes:
+// journalCommits writes each commit to the journal before the broker executes it. A commit consists of many writes:
 // a marker in each partition, an offset in each of a group's partitions, and the producer's state. The broker handles
 // one request at a time, so if it is killed, at most the last commit is incomplete.
 func journalCommits(c *kfake.Cluster, journal *os.File, groupsLog string) {
@@ -33,19 +34,7 @@ func journalCommits(c *kfake.Cluster, journal *os.File, groupsLog string) {
 			return nil, nil, false
 		}
 
-		info, err := os.Stat(groupsLog)
-		size := int64(0)
-		if err == nil {
-			size = info.Size()
-		}
-
-		if err = ignoreMissing(err); err == nil {
-			// it has a fixed size
-			b, _ := binary.Append(nil, binary.BigEndian, commit{req.ProducerID, size, req.ProducerEpoch})
-			_, err = journal.WriteAt(b, 0)
-		}
-
-		if err != nil {
+		if err := writeJournal(journal, groupsLog, req); err != nil {
 			resp := req.ResponseKind().(*kmsg.EndTxnResponse)
 			resp.ErrorCode = kerr.KafkaStorageError.Code
 			return resp, nil, true
@@ -53,6 +42,21 @@ func journalCommits(c *kfake.Cluster, journal *os.File, groupsLog string) {
 
 		return nil, nil, false
 	})
+}
+
+// writeJournal overwrites the journal with the commit that req begins.
+func writeJournal(journal *os.File, groupsLog string, req *kmsg.EndTxnRequest) error {
+	entry := commit{ProducerID: req.ProducerID, Epoch: req.ProducerEpoch}
+	info, err := os.Stat(groupsLog)
+	if err == nil {
+		entry.Groups = info.Size()
+	} else if !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+
+	data, _ := binary.Append(nil, binary.BigEndian, entry) // cannot fail: a commit has a fixed size
+	_, err = journal.WriteAt(data, 0)
+	return err
 }
 
 // readJournal returns the last commit, or nil if there was none.

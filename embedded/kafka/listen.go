@@ -8,8 +8,8 @@ import (
 // listener is the broker's listening socket. kfake advertises the address that its listener reports, and clients cannot
 // dial "::" or "0.0.0.0", so Addr returns the loopback address for those.
 //
-// It accepts no connections before open is called, because kfake serves as soon as it is created, and the journal is
-// attached to it only after that.
+// The listener accepts no connections until open is called. kfake serves as soon as it is created, but the journal can
+// be attached only afterwards.
 type listener struct {
 	net.Listener
 	advertised *net.TCPAddr

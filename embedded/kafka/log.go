@@ -48,7 +48,7 @@ func slogLevel(level kfake.LogLevel, msg string) slog.Level {
 	switch {
 	case level == kfake.LogLevelError:
 		return slog.LevelError
-	// over 5 ms, which is normal on a laptop
+	// kfake warns about every EndTxn that takes over 5 ms, which is normal on a laptop.
 	case level == kfake.LogLevelWarn && !strings.HasPrefix(msg, "txn: EndTxn slow"):
 		return slog.LevelWarn
 	default: // kfake's info messages are about single requests

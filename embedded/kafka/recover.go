@@ -15,41 +15,57 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/nofollow"
 )
 
-// What is known here of kfake's files, besides Kafka's own format of batches. TestFormat fails if it changes.
+// These constants describe kfake's file format. TestFormat fails if the format changes.
 const (
 	// formatVersion is the version of the files.
 	formatVersion = 1
-	// indexEntrySize is the size of the entry that a segment's index (.idx) gets after each batch (.dat).
+	// indexEntrySize is the size of the entry that is appended to a segment's index (.idx) after each batch (.dat).
 	indexEntrySize = 15
 	// exhaustedEpoch is an epoch at which kfake replaces the producer ID, as Kafka does.
 	exhaustedEpoch = math.MaxInt16 - 1
+
+	// An entry of pids.log or groups.log has a length (4 bytes), a CRC-32C (4), the format's version (2), and JSON.
+	// The length counts the bytes from logBodyOffset on.
+	logBodyOffset = 8
+	logJSONOffset = 10
 )
 
-// recoverDir prepares dir, the files of a broker that was killed, for the next one. It removes what the broker was
-// writing, which nobody has got an answer for: at most one commit, and incomplete entries. All other open transactions
-// stay without a marker, and kfake takes them for aborted. Later transactions of the same producer would then count as
-// aborted, too, so each transactional ID gets a new producer ID.
+// These constants describe the header of a Kafka record batch. Sizes and offsets are in bytes.
+const (
+	batchHeaderSize     = 61
+	batchLengthOffset   = 8
+	batchBodyOffset     = 12 // the length counts the bytes from here on
+	batchFlagsOffset    = 22 // the low byte of the attributes
+	batchProducerOffset = 43
+	batchEpochOffset    = 51
+	controlBatchFlag    = 0x20
+)
+
+// recoverDir repairs dir, which contains the files of a broker that was killed. It removes the unacknowledged writes
+// that were in progress: at most one commit, and incomplete entries. All other open transactions stay without a marker,
+// and kfake treats them as aborted. Later transactions of the same producer would then also count as aborted, so each
+// transactional ID gets a new producer ID.
 //
 // If recoverDir is interrupted, it can be repeated.
 func recoverDir(dir, journal string) error {
-	pids, _, err := readLog(filepath.Join(dir, "pids.log"))
+	entries, _, err := readLog(filepath.Join(dir, "pids.log"))
 	if err != nil {
 		return err
 	}
 
-	_, groups, err := readLog(filepath.Join(dir, "groups.log"))
+	_, groupsSize, err := readLog(filepath.Join(dir, "groups.log"))
 	if err != nil {
 		return err
 	}
 
-	last, err := readJournal(journal)
+	lastCommit, err := readJournal(journal)
 	if err != nil {
 		return err
 	}
 
 	interrupted := false
 	latest := map[string]producer{}
-	for _, data := range pids {
+	for _, data := range entries {
 		var p producer
 		if err := json.Unmarshal(data, &p); err != nil {
 			return fmt.Errorf("pids.log: %w", err)
@@ -57,18 +73,19 @@ func recoverDir(dir, journal string) error {
 		if p.TxID != "" {
 			latest[p.TxID] = p
 		}
-		if last != nil && p.ID == last.ProducerID { // "endtx" is the last write of a commit
-			interrupted = p.Epoch == last.Epoch && p.Type != "endtx"
+		if lastCommit != nil && p.ID == lastCommit.ProducerID { // "endtx" is the last write of a commit
+			interrupted = p.Epoch == lastCommit.Epoch && p.Type != "endtx"
 		}
 	}
 
 	if !interrupted {
-		last = nil
+		lastCommit = nil
 	}
 
 	var producers []byte
 	for _, p := range latest {
-		p.Type, p.Epoch = "init", exhaustedEpoch
+		p.Type = "init"
+		p.Epoch = exhaustedEpoch
 		if producers, err = appendEntry(producers, p); err != nil {
 			return err
 		}
@@ -79,27 +96,28 @@ func recoverDir(dir, journal string) error {
 		return err
 	}
 
-	for _, p := range partitions {
-		if err := truncatePartition(p, last); err != nil {
-			return fmt.Errorf("partition %s: %w", filepath.Base(p), err)
+	for _, partition := range partitions {
+		if err := truncatePartition(partition, lastCommit); err != nil {
+			return fmt.Errorf("partition %s: %w", filepath.Base(partition), err)
 		}
 	}
 
-	if last != nil {
-		groups = min(groups, last.Groups)
+	if lastCommit != nil {
+		groupsSize = min(groupsSize, lastCommit.Groups)
 	}
 
-	if err := ignoreMissing(os.Truncate(filepath.Join(dir, "groups.log"), groups)); err != nil {
+	if err := ignoreMissing(os.Truncate(filepath.Join(dir, "groups.log"), groupsSize)); err != nil {
 		return err
 	}
 
-	// last: it shows whether the commit is complete
+	// pids.log is replaced last, because a repeated recovery needs it to see whether the commit was complete.
 	return ignoreMissing(replaceFile(filepath.Join(dir, "pids.log"), producers))
 }
 
-// truncatePartition removes the last batch of a partition if it has no index entry, or if it is the marker of the
-// commit. It also removes the summary of the last Close, in which transactions may be open that nobody will end.
-func truncatePartition(dir string, c *commit) error {
+// truncatePartition removes the last batch of a partition if the batch has no index entry or is the marker of the
+// interrupted commit, which may be nil. It also removes the snapshot from the last Close, because that may list open
+// transactions that will never end.
+func truncatePartition(dir string, interrupted *commit) error {
 	if err := ignoreMissing(os.Remove(filepath.Join(dir, "snapshot.json"))); err != nil {
 		return err
 	}
@@ -109,9 +127,9 @@ func truncatePartition(dir string, c *commit) error {
 		return err
 	}
 
-	segment := int64(-1) // the last one, by its first offset
-	for _, f := range files {
-		if name, ok := strings.CutSuffix(f.Name(), ".dat"); ok {
+	segment := int64(-1) // the first offset of the last segment
+	for _, file := range files {
+		if name, ok := strings.CutSuffix(file.Name(), ".dat"); ok {
 			n, err := strconv.ParseInt(name, 10, 64)
 			if err != nil {
 				return err
@@ -133,33 +151,36 @@ func truncatePartition(dir string, c *commit) error {
 		return err
 	}
 
-	f, err := nofollow.OpenFile(path+".dat", os.O_RDWR)
+	file, err := nofollow.OpenFile(path+".dat", os.O_RDWR)
 	if err != nil {
 		return err
 	}
-	defer f.Close()
+	defer file.Close()
+
 	end := int64(0)
 	for n := range batches {
-		var head [61]byte
-		if _, err := f.ReadAt(head[:], end); err != nil {
+		var header [batchHeaderSize]byte
+		if _, err := file.ReadAt(header[:], end); err != nil {
 			return err
 		}
-		if n == batches-1 && c != nil && c.isMarker(head) {
+
+		isLast := n == batches-1
+		if isLast && interrupted != nil && interrupted.isMarker(header) {
 			break
 		}
 
-		end += 12 + int64(binary.BigEndian.Uint32(head[8:]))
+		end += batchBodyOffset + int64(binary.BigEndian.Uint32(header[batchLengthOffset:]))
 	}
 
-	return f.Truncate(end) // kfake itself removes index entries without a batch
+	return file.Truncate(end) // kfake itself removes index entries without a batch
 }
 
-// isMarker reports whether a record batch, whose header is given, is the commit's marker (KIP-98).
-func (c *commit) isMarker(header [61]byte) bool {
-	const control = 0x20
-	id := binary.BigEndian.Uint64(header[43:])
-	epoch := binary.BigEndian.Uint16(header[51:])
-	return header[22]&control != 0 && int64(id) == c.ProducerID && int16(epoch) == c.Epoch
+// isMarker reports whether the record batch with this header is the commit's marker (KIP-98).
+func (c *commit) isMarker(header [batchHeaderSize]byte) bool {
+	isControl := header[batchFlagsOffset]&controlBatchFlag != 0
+	id := binary.BigEndian.Uint64(header[batchProducerOffset:])
+	epoch := binary.BigEndian.Uint16(header[batchEpochOffset:])
+	return isControl && int64(id) == c.ProducerID && int16(epoch) == c.Epoch
 }
 
 // producer is an entry of pids.log.
@@ -171,30 +192,42 @@ type producer struct {
 	Timeout int32  `json:"timeout,omitempty"`
 }
 
-// readLog reads pids.log or groups.log, which may be missing. An entry is the length of what follows the checksum (4
-// bytes), a CRC-32C (4), the format's version (2), and JSON. size is where an incomplete last entry begins: kfake would
-// skip it, but then also everything that is appended to it.
+// readLog returns the JSON of each entry of pids.log or groups.log. The file may be missing. size is the length of the
+// complete entries. An incomplete last entry must be cut off there, because kfake would skip it together with
+// everything that is appended later.
 func readLog(path string) (entries [][]byte, size int64, err error) {
 	raw, err := os.ReadFile(path)
-	for rest := raw; len(rest) >= 10; rest = raw[size:] {
-		n := 8 + int(binary.LittleEndian.Uint32(rest))
-		if n < 10 || n > len(rest) {
+	if err != nil {
+		return nil, 0, ignoreMissing(err)
+	}
+
+	for rest := raw; len(rest) >= logJSONOffset; rest = raw[size:] {
+		entrySize := logBodyOffset + int(binary.LittleEndian.Uint32(rest))
+		if entrySize < logJSONOffset || entrySize > len(rest) {
 			break
 		}
 
-		entries = append(entries, rest[10:n])
-		size = size + int64(n)
+		entries = append(entries, rest[logJSONOffset:entrySize])
+		size += int64(entrySize)
 	}
 
-	return entries, size, ignoreMissing(err)
+	return entries, size, nil
 }
 
+// appendEntry appends v to log in the format that readLog reads.
 func appendEntry(log []byte, v any) ([]byte, error) {
 	data, err := json.Marshal(v)
-	body := append(binary.LittleEndian.AppendUint16(nil, formatVersion), data...)
+	if err != nil {
+		return nil, err
+	}
+
+	body := binary.LittleEndian.AppendUint16(nil, formatVersion)
+	body = append(body, data...)
+	checksum := crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli))
+
 	log = binary.LittleEndian.AppendUint32(log, uint32(len(body)))
-	log = binary.LittleEndian.AppendUint32(log, crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)))
-	return append(log, body...), err
+	log = binary.LittleEndian.AppendUint32(log, checksum)
+	return append(log, body...), nil
 }
 
 func replaceFile(path string, data []byte) error {

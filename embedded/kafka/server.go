@@ -79,7 +79,7 @@ func Start(ctx context.Context, cfg Config) (_ *Server, err error) {
 	}
 
 	if err := os.MkdirAll(cfg.DataDir, 0o700); err != nil {
-		return nil, fmt.Errorf("start embedded kafka: make data directory: %w", err)
+		return nil, fmt.Errorf("start embedded kafka: create data directory: %w", err)
 	}
 
 	lock, err := dirlock.Acquire(cfg.DataDir, lockName)
@@ -173,7 +173,8 @@ func brokerOptions(ln *listener, dir string, log *logger) []kfake.Opt {
 			"default.replication.factor": "1",
 			"log.cleaner.backoff.ms":     never,
 			"offsets.retention.minutes":  "52560000", // 100 years
-			// kfake derives a new transactional ID's producer ID from it, which recovery has to prevent after a crash.
+			// kfake derives the producer ID of a new transactional ID from its name. Recovery must prevent that after a
+			// crash, so transactional IDs must not expire.
 			"transactional.id.expiration.ms": "2147483647", // 25 days without a transaction, the maximum
 		}),
 	}
@@ -184,14 +185,14 @@ func brokerOptions(ln *listener, dir string, log *logger) []kfake.Opt {
 func declineClientMetrics(c *kfake.Cluster) {
 	c.ControlKey(kmsg.GetTelemetrySubscriptions.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
-		answer := r.ResponseKind().(*kmsg.GetTelemetrySubscriptionsResponse)
-		answer.ClientInstanceID = r.(*kmsg.GetTelemetrySubscriptionsRequest).ClientInstanceID
-		if answer.ClientInstanceID == [16]byte{} {
-			_, _ = rand.Read(answer.ClientInstanceID[:]) // Java clients reject an answer without an ID
+		resp := r.ResponseKind().(*kmsg.GetTelemetrySubscriptionsResponse)
+		resp.ClientInstanceID = r.(*kmsg.GetTelemetrySubscriptionsRequest).ClientInstanceID
+		if resp.ClientInstanceID == [16]byte{} {
+			_, _ = rand.Read(resp.ClientInstanceID[:]) // Java clients reject a response without an ID
 		}
 
-		answer.PushIntervalMillis = int32(time.Hour / time.Millisecond) // until they ask again
-		return answer, nil, true
+		resp.PushIntervalMillis = int32(time.Hour / time.Millisecond) // until the client's next request
+		return resp, nil, true
 	})
 }
 

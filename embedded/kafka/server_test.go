@@ -152,20 +152,20 @@ func TestCompression(t *testing.T) {
 	require.Equal(t, [][]string{want}, committed(t, start(t, image(t, dir)).Addr(), topic, 1))
 }
 
-// The broker declines the metrics of clients, each time they ask.
-func TestNoMetricsAreWanted(t *testing.T) {
+// The broker declines the metrics of clients, on every request.
+func TestClientMetricsAreDeclined(t *testing.T) {
 	cl := client(t, start(t, t.TempDir()).Addr())
-	ask := kmsg.NewPtrGetTelemetrySubscriptionsRequest()
+	req := kmsg.NewPtrGetTelemetrySubscriptionsRequest()
 	for range 2 {
-		answer, err := ask.RequestWith(t.Context(), cl)
+		resp, err := req.RequestWith(t.Context(), cl)
 		require.NoError(t, err)
-		require.Empty(t, answer.RequestedMetrics)
-		require.NotZero(t, answer.ClientInstanceID)
-		if ask.ClientInstanceID != [16]byte{} {
-			require.Equal(t, ask.ClientInstanceID, answer.ClientInstanceID)
+		require.Empty(t, resp.RequestedMetrics)
+		require.NotZero(t, resp.ClientInstanceID)
+		if req.ClientInstanceID != [16]byte{} {
+			require.Equal(t, req.ClientInstanceID, resp.ClientInstanceID)
 		}
 
-		ask.ClientInstanceID = answer.ClientInstanceID
+		req.ClientInstanceID = resp.ClientInstanceID
 	}
 }
 
@@ -250,7 +250,7 @@ func TestKillNine(t *testing.T) {
 			require.Equal(t, txnID(i+1), v, "in order, without gaps or duplicates")
 		}
 
-		// The last one may or may not have been committed, because it got no answer; the others were acknowledged.
+		// The last one may or may not have been committed, because it got no response; the others were acknowledged.
 		require.Contains(t, []int{next - 1, next}, len(all[0]))
 		next = len(all[0]) + 1
 	}

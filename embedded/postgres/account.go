@@ -11,14 +11,15 @@ import (
 	"syscall"
 )
 
-// account is the unprivileged user that the server runs as if this process is root, since PostgreSQL refuses to run as
-// root. It is nil if the server runs as this process's own user.
+// account is the unprivileged user that the server runs as if this process is root, because PostgreSQL does not run as
+// root. A nil account means that the server runs as the user of this process.
 type account struct {
 	name     string
 	uid, gid uint32
 }
 
-// chooseAccount returns the owner of an existing PGDATA, else "postgres" or "nobody".
+// chooseAccount returns nil unless this process is root. For root, it returns the owner of an existing PGDATA, or else
+// "postgres" or "nobody".
 func chooseAccount(pgdata string) (*account, error) {
 	info, err := os.Stat(pgdata)
 	exists := err == nil
@@ -26,21 +27,25 @@ func chooseAccount(pgdata string) (*account, error) {
 		return nil, err
 	}
 
+	var stat *syscall.Stat_t
+	if exists {
+		stat = info.Sys().(*syscall.Stat_t)
+	}
+
 	if os.Geteuid() != 0 {
-		if exists && info.Sys().(*syscall.Stat_t).Uid != uint32(os.Geteuid()) {
-			return nil, fmt.Errorf("%s belongs to user %d: run as that user, or "+removalHint,
-				pgdata, info.Sys().(*syscall.Stat_t).Uid)
+		if exists && stat.Uid != uint32(os.Geteuid()) {
+			return nil, fmt.Errorf("%s belongs to user %d: run as that user, or "+removalHint, pgdata, stat.Uid)
 		}
 
 		return nil, nil
 	}
 
 	if exists {
-		if st := info.Sys().(*syscall.Stat_t); st.Uid != 0 {
-			return &account{name: strconv.Itoa(int(st.Uid)), uid: st.Uid, gid: st.Gid}, nil
+		if stat.Uid == 0 {
+			return nil, fmt.Errorf("%s belongs to root, but PostgreSQL cannot run as root: "+removalHint, pgdata)
 		}
 
-		return nil, fmt.Errorf("%s belongs to root, but PostgreSQL cannot run as root: "+removalHint, pgdata)
+		return &account{name: strconv.Itoa(int(stat.Uid)), uid: stat.Uid, gid: stat.Gid}, nil
 	}
 
 	for _, name := range []string{"postgres", "nobody"} {
@@ -49,9 +54,9 @@ func chooseAccount(pgdata string) (*account, error) {
 			continue
 		}
 
-		uid, err1 := strconv.ParseUint(u.Uid, 10, 32)
-		gid, err2 := strconv.ParseUint(u.Gid, 10, 32)
-		if err := errors.Join(err1, err2); err != nil {
+		uid, uidErr := strconv.ParseUint(u.Uid, 10, 32)
+		gid, gidErr := strconv.ParseUint(u.Gid, 10, 32)
+		if err := errors.Join(uidErr, gidErr); err != nil {
 			return nil, fmt.Errorf("user %s: %w", name, err)
 		}
 

@@ -27,7 +27,7 @@ type binaries struct {
 
 func (b *binaries) path(program string) string { return filepath.Join(b.dir, program) }
 
-// installPatterns are the usual directories of installations, one per version, which are searched in addition to PATH.
+// installPatterns match the usual installation directories, which are searched in addition to PATH.
 var installPatterns = []string{
 	"/usr/lib/postgresql/*/bin",                          // Debian, Ubuntu
 	"/usr/pgsql-*/bin",                                   // PostgreSQL's own packages for Red Hat and others
@@ -43,22 +43,22 @@ var installPatterns = []string{
 }
 
 // findBinaries returns an installation that the cluster's user can run. An existing cluster needs the major version
-// that created it; a new one needs at least MinVersion. If an installation is configured, only that one is considered.
-// Otherwise the order is PATH, the newest in the usual places, a downloaded one.
+// that created it, and a new cluster needs at least MinVersion. If an installation is configured, no other is
+// considered. Otherwise findBinaries tries PATH, then the usual directories (newest first), and then a download.
 func findBinaries(ctx context.Context, cfg Config, cl *cluster, logger *slog.Logger) (*binaries, error) {
 	var rejected []string
-	fits := func(dir string) *binaries {
-		b, err := inspect(ctx, dir, cl.account)
+	try := func(dir string) *binaries {
+		bin, err := inspect(ctx, dir, cl.account)
 		switch {
 		case err != nil:
 			rejected = append(rejected, fmt.Sprintf("%s: %v", dir, err))
-		case b.major < MinVersion:
+		case bin.major < MinVersion:
 			rejected = append(rejected,
-				fmt.Sprintf("%s: version %s, but at least %d is required", dir, b.version, MinVersion))
-		case cl.exists() && b.major != cl.major:
-			rejected = append(rejected, fmt.Sprintf("%s: version %s", dir, b.version))
+				fmt.Sprintf("%s: version %s, but at least %d is required", dir, bin.version, MinVersion))
+		case cl.exists() && bin.major != cl.major:
+			rejected = append(rejected, fmt.Sprintf("%s: version %s", dir, bin.version))
 		default:
-			return b
+			return bin
 		}
 
 		return nil
@@ -70,16 +70,16 @@ func findBinaries(ctx context.Context, cfg Config, cl *cluster, logger *slog.Log
 			dir = filepath.Join(dir, "bin")
 		}
 
-		if b := fits(dir); b != nil {
-			return b, nil
+		if bin := try(dir); bin != nil {
+			return bin, nil
 		}
 
 		return nil, cl.noBinariesError(rejected, nil)
 	}
 
 	for _, dir := range localDirs() {
-		if b := fits(dir); b != nil {
-			return b, nil
+		if bin := try(dir); bin != nil {
+			return bin, nil
 		}
 	}
 
@@ -95,18 +95,19 @@ func findBinaries(ctx context.Context, cfg Config, cl *cluster, logger *slog.Log
 		return nil, cl.noBinariesError(rejected, err)
 	}
 
-	if b := fits(dir); b != nil {
-		return b, nil
+	if bin := try(dir); bin != nil {
+		return bin, nil
 	}
 
 	return nil, cl.noBinariesError(rejected, nil)
 }
 
-// removalHint is the last resort: read models can be rebuilt from the log, but the users' keys are nowhere else.
+// removalHint describes the last resort. Read models can be rebuilt from the log, but the users' keys are stored
+// nowhere else.
 const removalHint = "remove the directory (read models are rebuilt from the log, but registered users can no longer " +
 	"log in)"
 
-// noBinariesError returns an error that lists what was tried and what helps.
+// noBinariesError returns an error that lists the rejected installations and explains how to fix the problem.
 func (cl *cluster) noBinariesError(rejected []string, fetchErr error) error {
 	var msg strings.Builder
 	for _, r := range rejected {
@@ -122,13 +123,15 @@ func (cl *cluster) noBinariesError(rejected []string, fetchErr error) error {
 			"or use your own server with CQRSFLOW_POSTGRES_URL.%s", ErrOtherVersion, cl.pgdata, cl.major, msg.String())
 	}
 
-	return fmt.Errorf("%w: install PostgreSQL %d or later (Debian, Ubuntu: apt install postgresql; macOS: brew "+
-		"install postgresql@18), "+
-		"or use your own server with CQRSFLOW_POSTGRES_URL; CQRSFLOW_POSTGRES_REPOSITORY names "+
-		"another Maven repository to download it from.%s", ErrNoBinaries, MinVersion, msg.String())
+	return fmt.Errorf("%w: install PostgreSQL %d or later "+
+		"(Debian, Ubuntu: apt install postgresql; macOS: brew install postgresql@18), "+
+		"or use your own server with CQRSFLOW_POSTGRES_URL; "+
+		"CQRSFLOW_POSTGRES_REPOSITORY names another Maven repository to download it from.%s",
+		ErrNoBinaries, MinVersion, msg.String())
 }
 
-// localDirs returns the directories that contain the program postgres: that in PATH, then the others, newest first.
+// localDirs returns the directories that contain the program postgres. The directory from PATH is first, followed by
+// the usual directories, newest first.
 func localDirs() []string {
 	var dirs []string
 	if path, err := exec.LookPath("postgres"); err == nil {
@@ -150,8 +153,8 @@ func localDirs() []string {
 
 	slices.SortStableFunc(found, func(a, b string) int { return cmp.Compare(pathVersion(b), pathVersion(a)) })
 	for _, dir := range found {
-		if real, err := filepath.EvalSymlinks(dir); err == nil && !slices.Contains(dirs, real) {
-			dirs = append(dirs, real)
+		if resolved, err := filepath.EvalSymlinks(dir); err == nil && !slices.Contains(dirs, resolved) {
+			dirs = append(dirs, resolved)
 		}
 	}
 
@@ -162,36 +165,37 @@ var number = regexp.MustCompile(`\d+`)
 
 // pathVersion returns the version in a directory's path, or 0 if there is none.
 func pathVersion(dir string) int {
-	v, _ := strconv.Atoi(
-		number.FindString(strings.TrimSuffix(dir, "/bin")[strings.LastIndex(strings.TrimSuffix(dir, "/bin"), "/")+1:]))
-	return v
+	home := filepath.Base(strings.TrimSuffix(dir, "/bin"))
+	version, _ := strconv.Atoi(number.FindString(home))
+	return version
 }
 
 var versionLine = regexp.MustCompile(`^postgres \(PostgreSQL\) ((\d+)\S*)`)
 
 // inspect runs `postgres --version` as the account, which also shows that the account can run it.
 func inspect(ctx context.Context, dir string, acc *account) (*binaries, error) {
-	b := &binaries{dir: dir}
+	bin := &binaries{dir: dir}
 	for _, program := range []string{"initdb", "postgres"} {
-		if _, err := os.Stat(b.path(program)); err != nil {
+		if _, err := os.Stat(bin.path(program)); err != nil {
 			return nil, errors.New("no " + program)
 		}
 	}
 
-	cmd := exec.CommandContext(ctx, b.path("postgres"), "--version")
-	cmd.Dir, cmd.Env = "/", environment()
+	cmd := exec.CommandContext(ctx, bin.path("postgres"), "--version")
+	cmd.Dir = "/"
+	cmd.Env = environment()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: acc.credential()}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return nil, fmt.Errorf("run as %s: %w %s", acc, err, lastLines(string(out), 2))
 	}
 
-	m := versionLine.FindStringSubmatch(string(out))
-	if m == nil {
+	match := versionLine.FindStringSubmatch(string(out))
+	if match == nil {
 		return nil, fmt.Errorf("unknown version: %s", lastLines(string(out), 1))
 	}
 
-	b.version = m[1]
-	b.major, _ = strconv.Atoi(m[2]) // digits
-	return b, nil
+	bin.version = match[1]
+	bin.major, _ = strconv.Atoi(match[2]) // the pattern matches only digits
+	return bin, nil
 }

@@ -50,32 +50,32 @@ func (cl *cluster) exists() bool { return cl.major != 0 }
 // init creates PGDATA under a temporary name and renames it, so that the result of an interrupted initdb is never used.
 // initdb syncs its files once, at its end.
 func (cl *cluster) init(ctx context.Context, bin *binaries) error {
-	fresh := filepath.Join(cl.dir, newName)
-	if err := os.RemoveAll(fresh); err != nil {
+	tempDir := filepath.Join(cl.dir, newName)
+	if err := os.RemoveAll(tempDir); err != nil {
 		return err
 	}
 
-	if err := os.Mkdir(fresh, 0o700); err != nil {
+	if err := os.Mkdir(tempDir, 0o700); err != nil {
 		return err
 	}
 
-	if err := cl.account.chown(fresh); err != nil {
+	if err := cl.account.chown(tempDir); err != nil {
 		return err
 	}
 
 	args := append([]string{
 		"--username=" + userName, "--encoding=UTF8", "--auth-local=trust", "--auth-host=reject", "--no-instructions",
 	}, bin.localeArgs()...)
-	cmd, done, err := cl.command(ctx, bin.path("initdb"), fresh, args...)
+	cmd, cleanup, err := cl.command(ctx, bin.path("initdb"), tempDir, args...)
 	if err != nil {
 		return err
 	}
-	defer done()
+	defer cleanup()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("initdb as %s: %w\n%s", cl.account, err, lastLines(string(out), 15))
 	}
 
-	if err := os.Rename(fresh, cl.pgdata); err != nil {
+	if err := os.Rename(tempDir, cl.pgdata); err != nil {
 		return err
 	}
 
@@ -97,19 +97,19 @@ func (b *binaries) localeArgs() []string {
 }
 
 // command prepares initdb or postgres to run as the cluster's account with pgdata as its data directory. The returned
-// function must be called after the process has been started, or could not be.
+// function must be called after the attempt to start the process.
 //
-// The account may not have access to the path of pgdata, for example below root's home. So the process inherits the
-// opened directory as a file and refers to it as /proc/self/fd/3. All paths that PostgreSQL derives from that also work
-// in its children, which inherit the file, too. The working directory is / because the programs leave and return to it
-// before version 16, which fails if the account has no access to it.
+// The account may not have access to the path of pgdata, for example below root's home. The process therefore inherits
+// the opened directory as a file and refers to it as /proc/self/fd/3. Paths that PostgreSQL derives from this name also
+// work in its children, which inherit the file. The working directory is /, because before version 16 the programs
+// leave the working directory and return to it, which fails if the account has no access to it.
 func (cl *cluster) command(ctx context.Context, path, pgdata string, args ...string) (*exec.Cmd, func(), error) {
 	cmd := exec.CommandContext(ctx, path)
 	cmd.Dir = "/"
 	cmd.Env = environment()
 	// With its own process group, Ctrl-C in a terminal does not end the server before its clients.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: cl.account.credential()}
-	done := func() {}
+	cleanup := func() {}
 	if cl.account != nil && runtime.GOOS == "linux" {
 		f, err := os.Open(pgdata)
 		if err != nil {
@@ -118,11 +118,11 @@ func (cl *cluster) command(ctx context.Context, path, pgdata string, args ...str
 
 		cmd.ExtraFiles = []*os.File{f}
 		pgdata = "/proc/self/fd/3"
-		done = func() { _ = f.Close() }
+		cleanup = func() { _ = f.Close() }
 	}
 
 	cmd.Args = append([]string{path, "-D", pgdata}, args...)
-	return cmd, done, nil
+	return cmd, cleanup, nil
 }
 
 // environment returns this process's environment without variables that configure PostgreSQL, and with English

@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"errors"
-	"fmt"
 	"log/slog"
 )
 
@@ -44,7 +43,7 @@ type Config struct {
 
 func (c Config) validate() error {
 	if c.DataDir == "" {
-		return fmt.Errorf(`embedded postgres: DataDir is "": it must name a directory`)
+		return errors.New(`embedded postgres: DataDir is "": it must name a directory`)
 	}
 
 	return nil

@@ -1,12 +1,13 @@
-// Package postgres runs a PostgreSQL server as a child process for `cqrsflow dev`, tests, and programs that name no
-// servers (cqrsflow.New), without any installation or setup. It uses a local installation (version 15 or later) if
-// there is one, and downloads PostgreSQL otherwise.
+// Package postgres runs a PostgreSQL server as a child process, without any installation or setup. It serves `cqrsflow
+// dev`, tests, and applications that configure no servers (cqrsflow.New). It uses a local installation (version 15 or
+// later) if there is one, and downloads PostgreSQL otherwise.
 //
-// It is an engine of cqrsflow: programs do not import it, and its API is not promised.
+// This package is an implementation detail of cqrsflow. Applications should not import it, and its API is not
+// supported.
 //
 // # Users and paths
 //
-// PostgreSQL refuses to run as root. If this process is root, the server runs as an unprivileged user: the owner of an
+// PostgreSQL does not run as root. If this process is root, the server runs as an unprivileged user: the owner of an
 // existing data directory, or else "postgres" or "nobody". That user may have no access to the path of the data
 // directory, for example below /root. So on Linux the server inherits the opened directory as file 3, and its data
 // directory is /proc/self/fd/3, which is also what `SHOW data_directory` and postmaster.pid show. On other systems the
@@ -28,11 +29,11 @@
 //
 // # Stopping
 //
-// The server has its own process group, so that Ctrl-C in a terminal does not end it before its clients. If its parent
-// is killed, the kernel asks it to shut down (on Linux), but nothing depends on that. The next Start finds processes
-// that still use the directory (those named postgres with it as their working directory; a number in a file is not
-// enough), ends them and waits for them. A lock on the directory, which a killed process cannot leave behind, ensures
-// that nobody else is using it.
+// The server has its own process group, so that Ctrl-C in a terminal does not stop it before its clients. If its parent
+// is killed, the kernel sends it a shutdown signal (on Linux), but nothing depends on that signal. The next Start finds
+// the processes that still use the directory, stops them and waits for them. These are the processes named postgres
+// whose working directory is the data directory. A process ID in a file is not enough evidence. A lock on the
+// directory, which a killed process cannot leave behind, ensures that no other process is using it.
 //
 // # First start
 //

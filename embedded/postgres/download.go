@@ -51,7 +51,7 @@ func ensureDownloaded(ctx context.Context, cache string, acc *account, logger *s
 	if err != nil {
 		return "", err
 	}
-	defer os.RemoveAll(work) //nolint:errcheck // litter in a cache
+	defer os.RemoveAll(work) //nolint:errcheck // leftover files in a cache are harmless
 
 	logger.Warn("downloading PostgreSQL, once, about 10 MB", "version", string(downloadVersion), "to", home)
 	if err := fetch(ctx, work); err != nil {
@@ -59,13 +59,13 @@ func ensureDownloaded(ctx context.Context, cache string, acc *account, logger *s
 	}
 
 	unpacked := filepath.Join(work, "unpacked")
-	if acc != nil { // regardless of the umask
+	if acc != nil { // the server's user needs access, regardless of the umask
 		if err := makeReadable(unpacked); err != nil {
 			return "", err
 		}
 	}
 
-	// If another process was faster, the name is taken by the same version.
+	// If another process was faster, the directory already contains the same version.
 	if err := os.Rename(unpacked, home); err != nil && !errors.Is(err, fs.ErrExist) {
 		if _, statErr := os.Stat(bin); statErr != nil {
 			return "", err
@@ -77,10 +77,10 @@ func ensureDownloaded(ctx context.Context, cache string, acc *account, logger *s
 
 // fetch downloads the binaries and unpacks them to work/unpacked.
 //
-// The library has no function for only that. Its Start downloads and unpacks, creates a database unless the data
-// directory has one, and then starts it. If the directory contains only PG_VERSION, starting fails, so fetch checks
-// whether the binaries exist instead of looking at the error. Start takes no context. If ctx ends, fetch does not wait
-// for it, because the process ends, too.
+// The library has no function that only downloads. Its Start downloads and unpacks, creates a database unless the data
+// directory contains one, and then starts the server. If the directory contains only PG_VERSION, starting fails as
+// intended, so fetch ignores the error and checks whether the binaries exist. Start takes no context. If ctx ends,
+// fetch returns without waiting for Start, because the process is about to exit.
 func fetch(ctx context.Context, work string) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -111,7 +111,7 @@ func fetch(ctx context.Context, work string) error {
 	done := make(chan error, 1)
 	go func() {
 		err := server.Start()
-		if err == nil { // it cannot have started, but if it has, it must be stopped
+		if err == nil { // not expected, but a server that has started must be stopped
 			err = server.Stop()
 		}
 
@@ -138,7 +138,11 @@ func defaultCache(acc *account) (string, error) {
 	}
 
 	dir, err := os.UserCacheDir()
-	return filepath.Join(dir, "cqrsflow"), err
+	if err != nil {
+		return "", err
+	}
+
+	return filepath.Join(dir, "cqrsflow"), nil
 }
 
 func freePort() (uint32, error) {
@@ -147,7 +151,8 @@ func freePort() (uint32, error) {
 		return 0, err
 	}
 
-	return uint32(ln.Addr().(*net.TCPAddr).Port), ln.Close()
+	port := ln.Addr().(*net.TCPAddr).Port
+	return uint32(port), ln.Close()
 }
 
 // makeReadable lets all users read the files in dir, and run those that the owner can run.

@@ -24,9 +24,9 @@ import (
 // orphanTimeout is how long an orphaned server may take to end without a checkpoint.
 const orphanTimeout = 2 * time.Second
 
-// stopOrphanedServer ends the processes of an earlier server that still use the directory. The caller must hold the
-// directory's lock, which means that their parent is gone. It also removes that server's socket directory, and its pid
-// file if another process has that number by now, since PostgreSQL would not start then.
+// stopOrphanedServer stops the processes of an earlier server that still use the directory. The caller must hold the
+// directory's lock, which proves that their parent is gone. It also removes the earlier server's socket directory. If
+// another process now has the ID in postmaster.pid, it removes that file, because PostgreSQL would not start.
 func (cl *cluster) stopOrphanedServer(ctx context.Context, logger *slog.Logger) error {
 	pid := cl.postmaster()
 	if err := cl.stopProcesses(ctx, pid, logger); err != nil {
@@ -36,7 +36,8 @@ func (cl *cluster) stopOrphanedServer(ctx context.Context, logger *slog.Logger) 
 	cl.removeSocketDir()
 	if pid != 0 && isAlive(pid) {
 		logger.Info("removing a stale postmaster.pid", "pid", pid)
-		if err := os.Remove(filepath.Join(cl.pgdata, "postmaster.pid")); err != nil && !errors.Is(err, os.ErrNotExist) {
+		err := os.Remove(filepath.Join(cl.pgdata, "postmaster.pid"))
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
 	}
@@ -44,13 +45,15 @@ func (cl *cluster) stopOrphanedServer(ctx context.Context, logger *slog.Logger) 
 	return nil
 }
 
-// stopProcesses ends the server like Close, and uses stronger signals for processes that do not end. Children normally
-// end on their own when the server is gone, so those that remain are stuck.
+// stopProcesses stops the server like Close, and sends stronger signals to processes that do not exit. Children
+// normally exit when the server is gone, so any that remain are stuck.
 func (cl *cluster) stopProcesses(ctx context.Context, postmaster int, logger *slog.Logger) error {
-	for _, try := range []struct {
-		signal  syscall.Signal
-		timeout time.Duration
-	}{{syscall.SIGINT, fastTimeout}, {syscall.SIGQUIT, orphanTimeout}, {syscall.SIGKILL, immediateTimeout}} {
+	steps := []stopStep{
+		{signal: syscall.SIGINT, timeout: fastTimeout},
+		{signal: syscall.SIGQUIT, timeout: orphanTimeout},
+		{signal: syscall.SIGKILL, timeout: immediateTimeout},
+	}
+	for _, step := range steps {
 		pids, err := cl.processes(ctx, postmaster)
 		if err != nil {
 			return err
@@ -59,7 +62,7 @@ func (cl *cluster) stopProcesses(ctx context.Context, postmaster int, logger *sl
 			return nil
 		}
 
-		if try.signal == syscall.SIGINT {
+		if step.signal == syscall.SIGINT {
 			if !slices.Contains(pids, postmaster) {
 				continue
 			}
@@ -68,24 +71,27 @@ func (cl *cluster) stopProcesses(ctx context.Context, postmaster int, logger *sl
 		}
 
 		logger.Warn("ending a PostgreSQL that an earlier process left running",
-			"pids", pids, "signal", try.signal.String())
+			"pids", pids, "signal", step.signal.String())
 		for _, pid := range pids {
-			if err := syscall.Kill(pid, try.signal); err != nil && !errors.Is(err, syscall.ESRCH) {
+			if err := syscall.Kill(pid, step.signal); err != nil && !errors.Is(err, syscall.ESRCH) {
 				return fmt.Errorf("signal process %d: %w", pid, err)
 			}
 		}
 
-		if err := cl.waitForExit(ctx, postmaster, try.timeout); err != nil {
+		if err := cl.waitForExit(ctx, postmaster, step.timeout); err != nil {
 			return err
 		}
 	}
 
 	pids, err := cl.processes(ctx, postmaster)
-	if err == nil && len(pids) > 0 {
-		err = fmt.Errorf("processes %v do not end", pids)
+	if err != nil {
+		return err
+	}
+	if len(pids) > 0 {
+		return fmt.Errorf("processes %v do not exit", pids)
 	}
 
-	return err
+	return nil
 }
 
 // waitForExit returns when no process is left, or after the timeout.
@@ -96,7 +102,7 @@ func (cl *cluster) waitForExit(ctx context.Context, postmaster int, timeout time
 			return err
 		}
 
-		// They are not this process's children, so it can only poll.
+		// These processes are not children of this process, so polling is the only way to wait.
 		if err := backoff.Sleep(ctx, 10*time.Millisecond); err != nil {
 			return err
 		}
@@ -107,7 +113,7 @@ func (cl *cluster) waitForExit(ctx context.Context, postmaster int, timeout time
 
 // processes returns the IDs of the server processes that use the directory. On Linux, these are the processes named
 // postgres whose working directory it is, which is true for all processes of a server. On other systems, it is the
-// process in the pid file, if its command line contains the directory. Unrelated processes that have got the same ID
+// process in the pid file, if its command line contains the directory. Unrelated processes that have reused the ID
 // are never included.
 func (cl *cluster) processes(ctx context.Context, postmaster int) ([]int, error) {
 	if runtime.GOOS != "linux" {
@@ -148,7 +154,7 @@ func (cl *cluster) processes(ctx context.Context, postmaster int) ([]int, error)
 			continue
 		}
 
-		// fails for a zombie, and for other users' processes
+		// Stat fails for a zombie and for the processes of other users.
 		cwd, err := os.Stat(filepath.Join("/proc", e.Name(), "cwd"))
 		if err == nil && os.SameFile(cwd, pgdata) {
 			pids = append(pids, pid)

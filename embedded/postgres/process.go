@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// How long a server may take to end, with a checkpoint and without one.
+	// fastTimeout is how long a server may take to exit with a checkpoint, and immediateTimeout without one.
 	fastTimeout      = 30 * time.Second
 	immediateTimeout = 5 * time.Second
 )
@@ -47,6 +47,12 @@ var settings = []string{
 	"cluster_name=cqrsflow",
 }
 
+// stopStep is one attempt to stop a server: a signal, and how long to wait before the next attempt.
+type stopStep struct {
+	signal  syscall.Signal
+	timeout time.Duration
+}
+
 // process is a running server process.
 type process struct {
 	os      *os.Process
@@ -62,18 +68,21 @@ func (cl *cluster) run(bin *binaries, socket string) (*process, error) {
 		args = append(args, "-c", s)
 	}
 
-	cmd, done, err := cl.command(context.Background(), bin.path("postgres"), cl.pgdata, args...)
+	cmd, cleanup, err := cl.command(context.Background(), bin.path("postgres"), cl.pgdata, args...)
 	if err != nil {
 		return nil, err
 	}
-	defer done()
+	defer cleanup()
+
 	p := &process{logPath: filepath.Join(cl.dir, logName), done: make(chan struct{})}
 	log, err := nofollow.OpenFile(p.logPath, os.O_CREATE|os.O_WRONLY|os.O_TRUNC|os.O_APPEND)
 	if err != nil {
 		return nil, err
 	}
 	defer log.Close()
-	cmd.Stdout, cmd.Stderr = log, log
+
+	cmd.Stdout = log
+	cmd.Stderr = log
 	setDeathSignal(cmd.SysProcAttr)
 
 	started := make(chan error, 1)
@@ -107,30 +116,32 @@ func (p *process) stop(logger *slog.Logger) error {
 		return fmt.Errorf("the server had already ended: %w", p.exitError())
 	}
 
-	for _, try := range []struct {
-		signal  syscall.Signal
-		timeout time.Duration
-	}{{syscall.SIGINT, fastTimeout}, {syscall.SIGQUIT, immediateTimeout}, {syscall.SIGKILL, immediateTimeout}} {
-		if try.signal != syscall.SIGINT {
-			logger.Warn("PostgreSQL did not end in time", "next_signal", try.signal.String())
+	steps := []stopStep{
+		{signal: syscall.SIGINT, timeout: fastTimeout},
+		{signal: syscall.SIGQUIT, timeout: immediateTimeout},
+		{signal: syscall.SIGKILL, timeout: immediateTimeout},
+	}
+	for _, step := range steps {
+		if step.signal != syscall.SIGINT {
+			logger.Warn("PostgreSQL did not end in time", "next_signal", step.signal.String())
 		}
 
-		if err := p.os.Signal(try.signal); err != nil && !errors.Is(err, os.ErrProcessDone) {
+		if err := p.os.Signal(step.signal); err != nil && !errors.Is(err, os.ErrProcessDone) {
 			return fmt.Errorf("signal process %d: %w", p.os.Pid, err)
 		}
 
 		select {
 		case <-p.done:
-			if try.signal == syscall.SIGINT && p.err != nil {
+			if step.signal == syscall.SIGINT && p.err != nil {
 				return p.exitError()
 			}
 
 			return nil
-		case <-time.After(try.timeout):
+		case <-time.After(step.timeout):
 		}
 	}
 
-	return fmt.Errorf("process %d does not end", p.os.Pid)
+	return fmt.Errorf("process %d does not exit", p.os.Pid)
 }
 
 func (p *process) hasEnded() bool {
@@ -153,7 +164,7 @@ func (p *process) exitError() error {
 	return fmt.Errorf("postgres: %w; the end of %s:\n%s", err, p.logPath, lastLines(string(raw), 10))
 }
 
-// waitReady returns when the server answers queries and the database exists.
+// waitReady returns when the server accepts queries and the database exists.
 func waitReady(ctx context.Context, p *process, socket string) error {
 	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
 		err := ensureDatabase(ctx, socket)
@@ -166,7 +177,7 @@ func waitReady(ctx context.Context, p *process, socket string) error {
 		case <-p.done:
 			return p.exitError()
 		case <-ctx.Done():
-			return fmt.Errorf("wait until the server answers: %w (last error: %w)", ctx.Err(), err)
+			return fmt.Errorf("wait until the server responds: %w (last error: %w)", ctx.Err(), err)
 		}
 	}
 }

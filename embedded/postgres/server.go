@@ -34,8 +34,9 @@ type Server struct {
 	close   func() error
 }
 
-// Start starts a server on cfg.DataDir and returns when it answers. On first use it creates the database. If an earlier
-// process has left a server running there, Start ends that first. ctx applies only to Start, not to the server.
+// Start starts a server on cfg.DataDir and returns when the server accepts queries. On first use it creates the
+// database. If an earlier process has left a server running there, Start stops that server first. ctx applies only to
+// Start, not to the server.
 //
 // Errors wrap ErrNoBinaries, ErrOtherVersion and dirlock.ErrLocked.
 func Start(ctx context.Context, cfg Config) (*Server, error) {
@@ -56,7 +57,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 
 	cfg.DataDir = dir
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("start embedded postgres: make data directory: %w", err)
+		return nil, fmt.Errorf("start embedded postgres: create data directory: %w", err)
 	}
 
 	lock, err := dirlock.Acquire(dir, lockName)
@@ -92,8 +93,8 @@ func start(ctx context.Context, cfg Config, logger *slog.Logger) (_ *Server, err
 		return nil, err
 	}
 
-	first := !cl.exists()
-	if first {
+	isFirstStart := !cl.exists()
+	if isFirstStart {
 		if err := cl.init(ctx, bin); err != nil {
 			return nil, err
 		}
@@ -114,7 +115,7 @@ func start(ctx context.Context, cfg Config, logger *slog.Logger) (_ *Server, err
 	}
 
 	if err := waitReady(ctx, proc, socket); err != nil {
-		if !proc.hasEnded() { // otherwise err contains it
+		if !proc.hasEnded() { // otherwise err already contains the exit status
 			err = errors.Join(err, proc.stop(logger))
 		}
 
@@ -122,7 +123,7 @@ func start(ctx context.Context, cfg Config, logger *slog.Logger) (_ *Server, err
 	}
 
 	logger.Info("PostgreSQL is ready", "version", bin.version, "binaries", bin.dir, "dir", cfg.DataDir,
-		"first_start", first, "took", time.Since(began).Round(time.Millisecond))
+		"first_start", isFirstStart, "took", time.Since(began).Round(time.Millisecond))
 	return &Server{url: socketURL(socket, databaseName), proc: proc, logger: logger, cluster: cl}, nil
 }
 

@@ -204,7 +204,7 @@ func TestUnusableDataDir(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	_, err = Start(testContext(t), Config{DataDir: filepath.Join(file, "data"), Logger: quiet})
-	require.ErrorContains(t, err, "make data directory")
+	require.ErrorContains(t, err, "create data directory")
 	require.ErrorIs(t, err, syscall.ENOTDIR)
 
 	unwritable := t.TempDir()

@@ -14,8 +14,13 @@ import (
 )
 
 const (
-	socketPort   = "5432" // only part of the socket's name
+	socketPort   = "5432" // appears only in the socket's file name
 	socketPrefix = "cqrsflow-pg-"
+
+	// longestSocketSuffix is the longest path that the socket's files add to the parent directory.
+	longestSocketSuffix = "/" + socketPrefix + "1234567890/.s.PGSQL." + socketPort + ".lock"
+	// maxSocketPath is a safe limit for the path of a socket, in bytes.
+	maxSocketPath = 100
 )
 
 func socketURL(dir, database string) string {
@@ -30,7 +35,7 @@ func socketURL(dir, database string) string {
 func (cl *cluster) makeSocketDir() (string, error) {
 	var errs []error
 	for _, parent := range []string{os.TempDir(), "/tmp", "/var/tmp", "/dev/shm"} {
-		if len(parent)+len("/"+socketPrefix+"1234567890/.s.PGSQL."+socketPort+".lock") > 100 {
+		if len(parent)+len(longestSocketSuffix) > maxSocketPath {
 			errs = append(errs, fmt.Errorf("%s: the path is too long for a socket", parent))
 			continue
 		}
@@ -59,8 +64,8 @@ func (cl *cluster) makeSocketDir() (string, error) {
 
 // removeSocketDir removes the directory of the latest server, if it is still there.
 func (cl *cluster) removeSocketDir() {
-	note := filepath.Join(cl.dir, socketName)
-	raw, err := os.ReadFile(note)
+	pathFile := filepath.Join(cl.dir, socketName)
+	raw, err := os.ReadFile(pathFile)
 	if err != nil {
 		return
 	}
@@ -69,7 +74,7 @@ func (cl *cluster) removeSocketDir() {
 		_ = os.RemoveAll(dir) // leftover files do no harm
 	}
 
-	_ = os.Remove(note)
+	_ = os.Remove(pathFile)
 }
 
 // isWorldAccessible reports whether all users can access dir.

@@ -11,15 +11,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-type refuseAll struct{}
+type rejectAll struct{}
 
-func (refuseAll) Verify(context.Context, secret.Text) (Caller, error) {
+func (rejectAll) Verify(context.Context, secret.Text) (Caller, error) {
 	return Caller{}, Reject("expired")
 }
 
 func TestInvalidCredentialsAreNotMissingOnes(t *testing.T) {
 	anonymous := func(*http.Request) (principal.Principal, error) { return principal.Principal{}, nil }
-	refusing := func(*http.Request) (principal.Principal, error) { return principal.Principal{}, errors.New("no") }
+	rejecting := func(*http.Request) (principal.Principal, error) { return principal.Principal{}, errors.New("no") }
 
 	for name, tc := range map[string]struct {
 		header []string
@@ -31,11 +31,11 @@ func TestInvalidCredentialsAreNotMissingOnes(t *testing.T) {
 		"another scheme":             {header: []string{"Basic eDp5"}, want: ErrUnauthenticated},
 		"invalid token":              {header: []string{"Bearer x"}, want: ErrUnauthenticated},
 		"anonymous login":            {login: anonymous},
-		"refusing login":             {login: refusing, want: ErrUnauthenticated},
+		"rejecting login":            {login: rejecting, want: ErrUnauthenticated},
 		"invalid token with a login": {header: []string{"Bearer x"}, login: anonymous, want: ErrUnauthenticated},
 	} {
 		t.Run(name, func(t *testing.T) {
-			chain, err := New(Config{Verifiers: []Verifier{refuseAll{}}, Login: tc.login})
+			chain, err := New(Config{Verifiers: []Verifier{rejectAll{}}, Login: tc.login})
 			if err != nil {
 				t.Fatal(err)
 			}

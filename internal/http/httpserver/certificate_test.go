@@ -70,8 +70,8 @@ func TestCertificateIsReadAgain(t *testing.T) {
 	certFile := filepath.Join(t.TempDir(), "tls.crt")
 	keyFile := filepath.Join(t.TempDir(), "tls.key")
 	writeCertificate(t, "first", certFile, keyFile)
-	said := &lines{more: make(chan string, 100)}
-	c, err := OpenCertificate(certFile, keyFile, time.Millisecond, slog.New(slog.NewTextHandler(said, nil)))
+	logged := &lines{more: make(chan string, 100)}
+	c, err := OpenCertificate(certFile, keyFile, time.Millisecond, slog.New(slog.NewTextHandler(logged, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,13 +104,13 @@ func TestCertificateIsReadAgain(t *testing.T) {
 	}
 
 	writeCertificate(t, "second", certFile, "") // its key is still the first one's
-	said.await(t, "cannot be used")
+	logged.await(t, "cannot be used")
 	if n := name(); n != "first" {
 		t.Errorf("with another's key, the certificate is %s", n)
 	}
 
 	writeCertificate(t, "third", certFile, keyFile)
-	said.await(t, "has been read again")
+	logged.await(t, "has been read again")
 	if n := name(); n != "third" {
 		t.Errorf("the certificate is %s", n)
 	}

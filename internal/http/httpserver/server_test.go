@@ -60,22 +60,22 @@ func TestStopLetsRequestsFinish(t *testing.T) {
 
 		_, _ = io.WriteString(w, "done")
 	})})
-	answered := make(chan string, 1)
+	responses := make(chan string, 1)
 	go func() {
 		_, body, err := get(t, url)
 		if err != nil {
 			body = err.Error()
 		}
 
-		answered <- body
+		responses <- body
 	}()
 	<-entered
 	stopped := make(chan error, 1)
 	go func() { stopped <- stop() }()
-	refused(t, strings.TrimPrefix(url, "http://"))
+	waitUntilClosed(t, strings.TrimPrefix(url, "http://"))
 	close(release)
-	if body := <-answered; body != "done" {
-		t.Errorf("the answer is %q", body)
+	if body := <-responses; body != "done" {
+		t.Errorf("the response is %q", body)
 	}
 
 	if err := <-stopped; err != nil {
@@ -83,8 +83,8 @@ func TestStopLetsRequestsFinish(t *testing.T) {
 	}
 }
 
-// refused waits until the address accepts no connections.
-func refused(t *testing.T, addr string) {
+// waitUntilClosed waits until the address accepts no connections.
+func waitUntilClosed(t *testing.T, addr string) {
 	t.Helper()
 	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline); {
 		c, err := net.Dial("tcp", addr)
@@ -108,17 +108,17 @@ func TestStopEndsRequestsAfterGrace(t *testing.T) {
 			w.WriteHeader(http.StatusGatewayTimeout)
 		}),
 	})
-	answered := make(chan int, 1)
+	responses := make(chan int, 1)
 	go func() {
 		status, _, _ := get(t, url)
-		answered <- status
+		responses <- status
 	}()
 	<-entered
 	if err := stop(); err != nil {
 		t.Errorf("Run: %v", err)
 	}
 
-	if status := <-answered; status != http.StatusGatewayTimeout {
+	if status := <-responses; status != http.StatusGatewayTimeout {
 		t.Errorf("the status is %d", status)
 	}
 }

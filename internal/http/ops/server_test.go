@@ -39,7 +39,7 @@ func TestHealth(t *testing.T) {
 		t.Helper()
 		code, body := get(t, s, path)
 		if code != status {
-			t.Errorf("%s answers %d, want %d: %s", path, code, status, body)
+			t.Errorf("%s responds with %d, want %d: %s", path, code, status, body)
 		}
 		if path != "/readyz" {
 			return
@@ -112,19 +112,19 @@ func TestMetricsAndProfiles(t *testing.T) {
 	code, body := get(t, s, "/metrics")
 	for _, want := range []string{`cqrsflow_ready{part="command"} 0`, "go_goroutines", "process_start_time_seconds"} {
 		if code != 200 || !strings.Contains(body, want) {
-			t.Errorf("/metrics answers %d without %s", code, want)
+			t.Errorf("/metrics responds with %d without %s", code, want)
 		}
 	}
 
 	for _, path := range []string{"/debug/pprof/", "/debug/pprof/goroutine?debug=1", "/debug/pprof/heap"} {
 		if code, _ := get(t, s, path); code != 200 {
-			t.Errorf("%s answers %d", path, code)
+			t.Errorf("%s responds with %d", path, code)
 		}
 	}
 
 	for _, path := range []string{"/nothing", "/debug/pprof/cmdline"} { // cmdline would show secrets in flags
 		if code, _ := get(t, s, path); code != 404 {
-			t.Errorf("%s answers %d", path, code)
+			t.Errorf("%s responds with %d", path, code)
 		}
 	}
 }
@@ -192,10 +192,10 @@ func TestReadinessQuotesErrorsOnlyWithTheToken(t *testing.T) {
 	}
 }
 
-// Other processes ask for the nonce, without a token.
+// Other processes request the nonce, without a token.
 func TestNonce(t *testing.T) {
 	if code, body := get(t, New(Config{Token: "s3cret", Nonce: "n-1"}), "/nonce"); code != 200 || body != "n-1" {
-		t.Errorf("/nonce answers %d %q", code, body)
+		t.Errorf("/nonce responds with %d %q", code, body)
 	}
 }
 
@@ -228,7 +228,7 @@ func TestHandleAsksForTheToken(t *testing.T) {
 			t.Errorf("token %q, header %q: %d, called %v, want %d", c.token, c.header, w.Code, called, c.want)
 		}
 		if c.want != 204 && w.Header().Get("Content-Type") != "application/problem+json" {
-			t.Errorf("the refusal is %q", w.Header().Get("Content-Type"))
+			t.Errorf("the content type of the rejection is %q", w.Header().Get("Content-Type"))
 		}
 	}
 }
@@ -252,7 +252,7 @@ func TestServe(t *testing.T) {
 
 	_ = resp.Body.Close()
 	if resp.StatusCode != 200 {
-		t.Errorf("/livez answers %d", resp.StatusCode)
+		t.Errorf("/livez responds with %d", resp.StatusCode)
 	}
 
 	cancel()

@@ -20,7 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
 )
 
-func TestWanted(t *testing.T) {
+func TestRequested(t *testing.T) {
 	for accept, want := range map[string]bool{
 		"":                                    false,
 		"*/*":                                 false,
@@ -179,7 +179,7 @@ func TestLimits(t *testing.T) {
 	})
 }
 
-func TestAWriterThatCannotFlushIsRefused(t *testing.T) {
+func TestAWriterThatCannotFlushIsRejected(t *testing.T) {
 	if p := New(Config{}).Serve(struct{ http.ResponseWriter }{
 		httptest.NewRecorder(),
 	}, request(ada), idle(time.Second)); p == nil || !strings.Contains(p.Error(), "Unwrap") {

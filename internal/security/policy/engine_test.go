@@ -113,7 +113,7 @@ func TestPoliciesAreReloaded(t *testing.T) {
 	}
 }
 
-func TestEngineRefusesToStart(t *testing.T) {
+func TestEngineFailsToStart(t *testing.T) {
 	dir := t.TempDir()
 	for name, c := range map[string]struct {
 		cfg  Config

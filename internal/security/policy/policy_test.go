@@ -467,11 +467,11 @@ func TestWhatIsPossible(t *testing.T) {
 	forbids := parse(t,
 		`@id("reads") permit (principal, action, resource); @id("not-eve") forbid (principal == User::"eve", action in Action::"queries", resource);`)
 	if got := forbids.DeniedBy(nobody, "orders.read", true); got != "not-eve" {
-		t.Errorf("refused by %s", got)
+		t.Errorf("denied by %s", got)
 	}
 
 	if got := s.DeniedBy(clerk, "orders.history", false); got != DefaultDeny {
-		t.Errorf("refused by %s", got)
+		t.Errorf("denied by %s", got)
 	}
 
 	if d := s.Possible(admin, "order.v1.Burn"); d.Allowed || !errors.Is(d.Err, event.ErrUnknownType) {

@@ -113,7 +113,7 @@ func TestNobodyWithoutRoles(t *testing.T) {
 }
 
 // The attacks that RFC 8725 warns about, and every claim missing or wrong.
-func TestForgedTokensAreRefused(t *testing.T) {
+func TestForgedTokensAreRejected(t *testing.T) {
 	s := newSide(t)
 	public := s.key.Public().(ed25519.PublicKey)
 	right := func(b []byte) []byte { return ed25519.Sign(s.key, b) }

@@ -43,7 +43,7 @@ func TestOnlyAccessTokensAreAccepted(t *testing.T) {
 
 			_, err := v.Verify(t.Context(), sign(t, "ES256", tc.header, claims))
 			if tc.accepted && err != nil {
-				t.Errorf("it is refused: %v", err)
+				t.Errorf("it is rejected: %v", err)
 			}
 			if !tc.accepted && !errors.Is(err, ErrRejected) {
 				t.Errorf("want ErrRejected, got %v", err)

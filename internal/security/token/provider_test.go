@@ -47,7 +47,7 @@ var testKeys = sync.OnceValue(func() map[string]crypto.Signer {
 // openID is a provider that publishes its keys; the ID of each is its algorithm.
 type openID struct {
 	*httptest.Server
-	metadata object // replaces what it says about itself
+	metadata object // replaces members of its discovery document
 }
 
 func newOpenID(t *testing.T) *openID {
@@ -487,8 +487,8 @@ func TestNamesOfRoles(t *testing.T) {
 	}
 }
 
-// Every refusal says what is wrong, so that a provider can be set up from the log.
-func TestReasonsForRefusals(t *testing.T) {
+// Every rejection explains what is wrong, so that a provider can be set up from the log.
+func TestReasonsForRejections(t *testing.T) {
 	op, other := newOpenID(t), newOpenID(t)
 	iss := op.URL + "/"
 	v := verifierOf(t, "idp: "+fmt.Sprintf(someProvider, iss)+"\nother: "+fmt.Sprintf(someProvider, other.URL+"/"))

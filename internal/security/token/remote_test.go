@@ -15,25 +15,25 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// jwksServer gives configurable answers, and counts requests.
+// jwksServer gives configurable responses, and counts requests.
 type jwksServer struct {
 	*httptest.Server
-	hits   atomic.Int64
-	answer atomic.Pointer[http.HandlerFunc]
+	hits    atomic.Int64
+	handler atomic.Pointer[http.HandlerFunc]
 }
 
 func newJWKSServer(t *testing.T, h http.HandlerFunc) *jwksServer {
 	s := &jwksServer{}
-	s.answer.Store(&h)
+	s.handler.Store(&h)
 	s.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.hits.Add(1)
-		(*s.answer.Load())(w, r)
+		(*s.handler.Load())(w, r)
 	}))
 	t.Cleanup(s.Close)
 	return s
 }
 
-func (s *jwksServer) then(h http.HandlerFunc) { s.answer.Store(&h) }
+func (s *jwksServer) then(h http.HandlerFunc) { s.handler.Store(&h) }
 
 func serve(doc []byte) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(doc) }
@@ -78,8 +78,8 @@ func remote(t *testing.T, s *jwksServer) (*Remote, *clock) {
 	return r, c
 }
 
-// ask requests a key, and compares the category of the error and the number of fetches so far.
-func ask(t *testing.T, s *jwksServer, r *Remote, id string, want error, hits int64) {
+// checkKey requests a key, and compares the category of the error and the number of fetches so far.
+func checkKey(t *testing.T, s *jwksServer, r *Remote, id string, want error, hits int64) {
 	t.Helper()
 	key, err := r.Key(t.Context(), id)
 	if !errors.Is(err, want) || (err == nil) != (key != nil) {
@@ -94,21 +94,21 @@ func ask(t *testing.T, s *jwksServer, r *Remote, id string, want error, hits int
 func TestKeysAreFetchedOnceAndKept(t *testing.T) {
 	s := newJWKSServer(t, serve(jwksOf(t, "a", "b")))
 	r, c := remote(t, s)
-	ask(t, s, r, "a", nil, 1)
-	ask(t, s, r, "b", nil, 1)
+	checkKey(t, s, r, "a", nil, 1)
+	checkKey(t, s, r, "b", nil, 1)
 	c.forward(4 * time.Minute)
-	ask(t, s, r, "a", nil, 1)
+	checkKey(t, s, r, "a", nil, 1)
 	c.forward(2 * time.Minute) // no longer fresh
-	ask(t, s, r, "a", nil, 2)
+	checkKey(t, s, r, "a", nil, 2)
 	s.then(serve(jwksOf(t, "b"))) // a is withdrawn
 	c.forward(6 * time.Minute)
-	ask(t, s, r, "a", event.ErrNotFound, 3)
+	checkKey(t, s, r, "a", event.ErrNotFound, 3)
 }
 
 func TestUnknownKeyIsFetchedForOnceInAWhile(t *testing.T) {
 	s := newJWKSServer(t, serve(jwksOf(t, "a")))
 	r, c := remote(t, s)
-	ask(t, s, r, "a", nil, 1)
+	checkKey(t, s, r, "a", nil, 1)
 	c.forward(11 * time.Second)
 	var wg sync.WaitGroup
 	for i := range 100 {
@@ -120,29 +120,29 @@ func TestUnknownKeyIsFetchedForOnceInAWhile(t *testing.T) {
 	}
 
 	wg.Wait()
-	ask(t, s, r, "x", event.ErrNotFound, 2)
+	checkKey(t, s, r, "x", event.ErrNotFound, 2)
 	c.forward(9 * time.Second)
-	ask(t, s, r, "x", event.ErrNotFound, 2)
-	ask(t, s, r, "a", nil, 2)
+	checkKey(t, s, r, "x", event.ErrNotFound, 2)
+	checkKey(t, s, r, "a", nil, 2)
 	s.then(serve(jwksOf(t, "a", "x")))
 	c.forward(2 * time.Second)
-	ask(t, s, r, "x", nil, 3)
+	checkKey(t, s, r, "x", nil, 3)
 }
 
 func TestIssuerThatIsDown(t *testing.T) {
 	s := newJWKSServer(t, down)
 	r, c := remote(t, s)
-	ask(t, s, r, "a", event.ErrUnavailable, 1)
-	ask(t, s, r, "a", event.ErrUnavailable, 1) // not fetched again immediately
+	checkKey(t, s, r, "a", event.ErrUnavailable, 1)
+	checkKey(t, s, r, "a", event.ErrUnavailable, 1) // not fetched again immediately
 	s.then(serve(jwksOf(t, "a")))
 	c.forward(11 * time.Second)
-	ask(t, s, r, "a", nil, 2)
+	checkKey(t, s, r, "a", nil, 2)
 	s.then(down)
 	c.forward(30 * time.Minute)
-	ask(t, s, r, "a", nil, 3) // no longer fresh, but still usable
+	checkKey(t, s, r, "a", nil, 3) // no longer fresh, but still usable
 	c.forward(31 * time.Minute)
-	ask(t, s, r, "a", event.ErrUnavailable, 4) // too old
-	ask(t, s, r, "x", event.ErrUnavailable, 4)
+	checkKey(t, s, r, "a", event.ErrUnavailable, 4) // too old
+	checkKey(t, s, r, "x", event.ErrUnavailable, 4)
 	v, err := NewVerifier(VerifierConfig{Issuer: issuer, Audience: audience, Keys: r, Now: c.now})
 	if err != nil {
 		t.Fatal(err)
@@ -165,10 +165,10 @@ func TestDocumentsThatAreWrong(t *testing.T) {
 	} {
 		s := newJWKSServer(t, serve(jwksOf(t, "a")))
 		r, c := remote(t, s)
-		ask(t, s, r, "a", nil, 1)
+		checkKey(t, s, r, "a", nil, 1)
 		s.then(h)
 		c.forward(6 * time.Minute)
-		ask(t, s, r, "a", nil, 2) // the old keys stay
+		checkKey(t, s, r, "a", nil, 2) // the old keys stay
 		c.forward(time.Hour)
 		if _, err := r.Key(t.Context(), "a"); !errors.Is(err, event.ErrUnavailable) {
 			t.Errorf("%s: %v", name, err)
@@ -181,7 +181,7 @@ func TestDocumentsThatAreWrong(t *testing.T) {
 func TestWaitingForAFetch(t *testing.T) {
 	s := newJWKSServer(t, serve(jwksOf(t, "a")))
 	r, c := remote(t, s)
-	ask(t, s, r, "a", nil, 1)
+	checkKey(t, s, r, "a", nil, 1)
 	begun := make(chan struct{})
 	end := make(chan struct{})
 	doc := jwksOf(t, "a")
@@ -194,7 +194,7 @@ func TestWaitingForAFetch(t *testing.T) {
 		}
 	})
 	<-begun
-	ask(t, s, r, "a", nil, 2)
+	checkKey(t, s, r, "a", nil, 2)
 	c.forward(11 * time.Second)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
