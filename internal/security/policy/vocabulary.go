@@ -73,7 +73,7 @@ func NewVocabulary(types []*aggregates.Type, readModels ...string) (*Vocabulary,
 	var text strings.Builder
 	fmt.Fprintf(&text, "// Principals.\nentity %s;\nentity %s, %s, %s in [%[1]s];\n\n",
 		typeRole, typeUser, typeService, typeAnonymous)
-	fmt.Fprintf(&text, "// What queries read.\nentity %s;\n\n", typeReadModel)
+	fmt.Fprintf(&text, "// The resource of a query.\nentity %s;\n\n", typeReadModel)
 	v.declareGroup(&text, groupCommands)
 	v.declareGroup(&text, groupQueries)
 	v.declareGroup(&text, groupRead, groupQueries)
@@ -93,7 +93,7 @@ func NewVocabulary(types []*aggregates.Type, readModels ...string) (*Vocabulary,
 		v.declareQuery(&text, name, groupRead)
 	}
 
-	fmt.Fprint(&text, "\n// What happens between commands and read models. Repairing is retrying and rebuilding.\n")
+	fmt.Fprint(&text, "\n// The pipeline between commands and read models. To repair is to retry or to rebuild.\n")
 	v.declareGroup(&text, groupRepair)
 	v.declareQuery(&text, pipeline, groupRead)
 	v.declareQuery(&text, pipeline, groupRepair)
