@@ -14,8 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// readComments adds the comments of the messages, fields and enums in all .proto files to into, by full name. Generated
-// code has them only as Go comments.
+// readComments adds the comments of the messages, fields and enums in all .proto files to the map into, by full name.
+// The files are needed because the descriptors in generated code contain no comments.
 func readComments(files fs.FS, into map[string]string) error {
 	err := fs.WalkDir(files, ".", func(name string, _ fs.DirEntry, err error) error {
 		if err != nil || path.Ext(name) != ".proto" {
@@ -57,6 +57,7 @@ func readFile(name string, text []byte, into map[string]string) error {
 	return checkGenerated(name, scope, text)
 }
 
+// commentReader collects the comments of one .proto file.
 type commentReader struct {
 	file *ast.FileNode
 	into map[string]string
@@ -88,7 +89,9 @@ func (r commentReader) recordComment(n ast.Node, scope, name string) string {
 	above := r.file.NodeInfo(n).LeadingComments()
 	for i := range above.Len() {
 		text := above.Index(i).RawText()
-		text = strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(text, "//"), "/*"), "*/")
+		text = strings.TrimPrefix(text, "//")
+		text = strings.TrimPrefix(text, "/*")
+		text = strings.TrimSuffix(text, "*/")
 		for line := range strings.Lines(text) {
 			line = strings.Trim(line, " \t\r\n*")
 			if line != "" {

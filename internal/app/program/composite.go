@@ -4,36 +4,39 @@ import (
 	"strings"
 )
 
-// addComposite adds a composite route. It comes after lists and queries, whose paths it must not take.
+// addComposite adds a composite route. It must run after lists and queries were added, because the route must not use
+// their paths.
 func (r *resolver) addComposite(p Part) error {
 	if p.Composite == nil {
 		return nil
 	}
 
-	c := *p.Composite
-	segments, err := splitPath(c.Path, "composite route")
+	route := *p.Composite
+	segments, err := splitPath(route.Path, "composite route")
 	if err != nil {
 		return err
 	}
 
-	if err := c.Check(); err != nil {
+	if err := route.Check(); err != nil {
 		return configErrorf("%w", err)
 	}
 
 	for _, taken := range append(r.set.Paths(), r.builtinPaths...) {
-		// commands are sent with POST
-		if !strings.HasSuffix(taken, "{command}") && overlap(strings.Split(taken, "/"), segments) {
-			return configErrorf("the composite route %s needs another path: %s could answer the same request", c.Path, taken)
+		isCommandPath := strings.HasSuffix(taken, "{command}") // commands use POST, so their paths cannot conflict
+		if !isCommandPath && overlap(strings.Split(taken, "/"), segments) {
+			return configErrorf("the composite route %s needs another path: %s could match the same request",
+				route.Path, taken)
 		}
 	}
 
 	for _, other := range r.set.Composites {
 		if overlap(strings.Split(other.Path, "/"), segments) {
-			return configErrorf("the composite routes %s and %s could both answer the same request: change one of the paths",
-				other.Path, c.Path)
+			return configErrorf(
+				"the composite routes %s and %s could both match the same request: change one of the paths",
+				other.Path, route.Path)
 		}
 	}
 
-	r.set.Composites = append(r.set.Composites, c)
+	r.set.Composites = append(r.set.Composites, route)
 	return nil
 }

@@ -12,27 +12,28 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// sources returns the recorded event types, by log, that are decoded to one of the types in events: these
-// types themselves, and old types that are upcast to them. It includes an old type if its upcaster needs a real event
-// to decide the new type, since functions are called only for the type that results. missing names a type that no event
-// is decoded to, and why.
+// sources returns the recorded event types, by log, that are decoded to one of the types in events. These are the types
+// themselves and the old types that are upcast to them. If an upcaster needs a real event to choose the new type, its
+// old type is included, too. That is harmless, because handlers are called only for the resulting type.
+//
+// If no event is decoded to one of the types, missing contains that type's name and the reason.
 func sources(types []*aggregates.Type, events []string) (out map[string][]string, missing string) {
 	out = map[string][]string{}
 	found := map[string]bool{}
 	for _, t := range types {
-		var wanted, unclear []string
+		var wanted, undetermined []string
 		for _, recorded := range t.Events {
 			current := decodedType(t, recorded)
 			if i := slices.Index(events, cmp.Or(current, recorded)); i >= 0 {
 				found[events[i]] = true
 				wanted = append(wanted, recorded)
 			} else if current == "" {
-				unclear = append(unclear, recorded)
+				undetermined = append(undetermined, recorded)
 			}
 		}
 
 		if len(wanted) > 0 {
-			out[t.Log()] = slices.Concat(out[t.Log()], wanted, unclear)
+			out[t.Log()] = slices.Concat(out[t.Log()], wanted, undetermined)
 		}
 	}
 
@@ -56,8 +57,8 @@ func explainMissing(types []*aggregates.Type, name string) string {
 	return "which no aggregate registers"
 }
 
-// decodedType returns the type to which the codec decodes an empty event of a recorded type, or "" if it cannot decode
-// that, as when an upcaster requires a field.
+// decodedType returns the type to which the codec decodes an empty event of a recorded type. It returns "" if decoding
+// fails, for example because an upcaster requires a field.
 func decodedType(t *aggregates.Type, recorded string) string {
 	body, err := t.Codec.DecodeEvent(&event.Envelope{
 		Aggregate:   t.Name,

@@ -1,5 +1,5 @@
-// Package program connects what a program consists of: cqrsflow's own parts, and the aggregate types, lists, read
-// models, reactors, subscribers and queries that are added.
+// Package program validates and connects the parts of an application: the built-in parts of cqrsflow, and the aggregate
+// types, lists, projections, reactors, subscribers and queries that the application adds.
 package program
 
 import (
@@ -23,12 +23,12 @@ type Deadline struct {
 	Command proto.Message
 }
 
-// Part is something that a program adds. Only the fields for that thing are set.
+// Part is one addition to an application. Only the fields for that kind of addition are set.
 type Part struct {
 	Type *aggregates.Type
-	// Err is why there is no Type. New returns it.
+	// Err is the error that prevented the creation of Type. New returns it.
 	Err error
-	// Options are those of the collection of Type's streams. It has one if List is not nil.
+	// Options configures the list of Type's streams. Type has a list only if Options.List is not nil.
 	listing.Options
 	// Deadlines are the commands that are sent to the list's streams at certain times.
 	Deadlines []Deadline
@@ -42,7 +42,7 @@ type Part struct {
 	Tenants bool
 	// Policies is the text of Cedar policies, which are added to the built-in ones.
 	Policies string
-	// Schema has .proto files, of which only the comments are used.
+	// Schema contains .proto files, of which only the comments are used.
 	Schema fs.FS
 	Import *producer.Import
 }

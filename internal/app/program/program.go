@@ -20,16 +20,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Set is a whole program: cqrsflow's own parts, and those that were added. It never changes.
+// Set is a complete application: the built-in parts and the added parts. It is immutable.
 type Set struct {
-	// Types are all aggregate types. Closed are those among them that the HTTP API does not serve.
+	// Types are all aggregate types. Closed are the aggregate types that the HTTP API does not serve.
 	Types, Closed []*aggregates.Type
-	// Tenants reports whether the program has them.
+	// Tenants reports whether the application has tenants.
 	Tenants bool
-	// Logs are what has topics: the aggregate types outside of boundaries, and the boundaries (see aggregates.Logs).
+	// Logs are the owners of topics: the boundaries, and the aggregate types outside of boundaries (see
+	// aggregates.Logs).
 	Logs  []*aggregates.Type
 	Lists []*listing.Collection
-	// Projections are those of the read models, except those of Lists.
+	// Projections are the PostgreSQL projections other than Lists.
 	Projections []pgmodel.Projection
 	Reactors    []Reactor
 	Subscribers []Subscriber
@@ -52,7 +53,7 @@ type Reactor struct {
 	Targets map[string]*aggregates.Type
 }
 
-// Subscriber is a subscriber with what it reads.
+// Subscriber is a subscriber with the projection that delivers its events.
 type Subscriber struct {
 	subscribe.Spec
 	Projection pgmodel.Projection
@@ -81,12 +82,11 @@ func (s *Set) Models() []readstore.Model {
 	return out
 }
 
-// hasTenants reports whether any of these aggregate types or boundaries has tenants. None stands for all.
+// hasTenants reports whether any of these aggregate types or boundaries has tenants. An empty list means all logs.
 func (s *Set) hasTenants(names []string) bool {
 	return slices.ContainsFunc(s.Logs, func(log *aggregates.Type) bool {
-		return log.Tenanted && (len(names) == 0 || slices.ContainsFunc(names, func(name string) bool {
-			return aggregates.LogOf(s.Logs, name) == log
-		}))
+		isThisLog := func(name string) bool { return aggregates.LogOf(s.Logs, name) == log }
+		return log.Tenanted && (len(names) == 0 || slices.ContainsFunc(names, isThisLog))
 	})
 }
 
@@ -135,7 +135,7 @@ func (s *Set) Open() []*aggregates.Type {
 func (s *Set) Names() []string { return namesOf(s.Logs) }
 
 // CheckRules compiles the validation rules of all commands. A rule that does not compile would reject every command of
-// its type. New does not call CheckRules, because only a program that starts should pay for the compilation. Errors
+// its type. New does not call CheckRules, because only a process that starts should pay for the compilation. Errors
 // wrap event.ErrConfig.
 func (s *Set) CheckRules() error {
 	for _, t := range s.Types {
@@ -184,15 +184,17 @@ func (s *Set) Lookup(name string) (*aggregates.Type, bool) {
 	return nil, false
 }
 
-// Builtins describes what cqrsflow has without additions.
+// Builtins describes the parts that cqrsflow contains without any additions.
 type Builtins struct {
 	Types, Closed []*aggregates.Type
 	Projections   []pgmodel.Projection
-	// ReservedNames are further names of consumer groups. Paths are the paths of the HTTP API. Both are taken.
-	ReservedNames, Paths []string
+	// ReservedNames are further names of consumer groups, which added parts must not use.
+	ReservedNames []string
+	// Paths are the paths of the built-in HTTP API, which added parts must not use.
+	Paths []string
 }
 
-// New returns the program with the parts that it adds. Their order does not matter. Errors wrap event.ErrConfig, and
+// New combines the built-in parts with the added parts, whose order does not matter. Errors wrap event.ErrConfig, and
 // explain which part is wrong and how to correct it.
 func New(b Builtins, parts ...Part) (*Set, error) {
 	types := slices.Clone(b.Types)
@@ -219,7 +221,7 @@ func New(b Builtins, parts ...Part) (*Set, error) {
 			return nil, err
 		}
 
-		if tenants && !p.Type.Shared { // the same aggregate may be in another program, too
+		if tenants && !p.Type.Shared { // copy the type, because another application may use it, too
 			parts[i].Type = new(*p.Type)
 			parts[i].Type.Tenanted = true
 		}
@@ -236,13 +238,13 @@ func New(b Builtins, parts ...Part) (*Set, error) {
 	return &set, nil
 }
 
-// checkFields returns an error if what the outside sees of a state has a field with a name that answers need for the
-// stream.
+// checkFields returns an error if the view of a state has a field whose name responses reserve for the stream.
 func checkFields(view protoreflect.MessageDescriptor) error {
 	for _, name := range []string{"id", "version"} {
 		if view.Fields().ByJSONName(name) != nil {
-			return configErrorf("%s has a field %q, but answers have the stream's %s under this name: give the field another "+
-				"one in JSON, such as [json_name = \"own%s\"], or leave it out with decider.View",
+			return configErrorf("%s has a field %q, but responses use this name for the stream's %s: give the field "+
+				"another "+
+				"JSON name, such as [json_name = \"own%s\"], or leave it out with decider.View",
 				view.FullName(), name, name, strings.ToUpper(name[:1])+name[1:])
 		}
 	}

@@ -52,7 +52,7 @@ func shipping() reactor.Spec {
 	}}
 }
 
-func ask(path, model string) readstore.Operation {
+func newQuery(path, model string) readstore.Operation {
 	return readstore.OperationOf(query.Spec[int]{
 		Path:   path,
 		Model:  model,
@@ -68,8 +68,8 @@ func TestResolve(t *testing.T) {
 	order, _ := shoptest.Lookup("order")
 	model := notes()
 	react := shipping()
-	q := ask("/v1/notes/{order}", "notes")
-	listed := ask("/v1/latest", "orders")
+	q := newQuery("/v1/notes/{order}", "notes")
+	listed := newQuery("/v1/latest", "orders")
 	s, err := resolve(Builtins{}, shoptest.Types(), []Part{
 		{Query: &q},
 		{Query: &listed},
@@ -151,12 +151,12 @@ func TestMistakes(t *testing.T) {
 		change(&r)
 		return Part{Reactor: &r}
 	}
-	asked := func(path, model string) Part {
-		q := ask(path, model)
+	queryPart := func(path, model string) Part {
+		q := newQuery(path, model)
 		return Part{Query: &q}
 	}
 	fine := model(func(*postgres.Spec) {})
-	nobody := *inGo("daily_sales", "tikcet")
+	misspelled := *inGo("daily_sales", "tikcet")
 	empty := readstore.OperationOf(query.Spec[int]{Path: "/v1/notes", Model: "notes"})
 	for want, parts := range map[string][]Part{
 		`the list of orders: order.v1.OrderState has no field "colour"`: {withList(order,
@@ -209,7 +209,7 @@ func TestMistakes(t *testing.T) {
 		`events of the type cqrsflow.bench.v1.Deposited, which no aggregate registers`: {
 			model(func(m *postgres.Spec) { m.On[0].Event = "cqrsflow.bench.v1.Deposited" }),
 		},
-		`reads the aggregate type "tikcet", which is not registered; registered are order, customer`: {{Projection: &nobody}},
+		`reads the aggregate type "tikcet", which is not registered; registered are order, customer`: {{Projection: &misspelled}},
 		`the reactor "shipping" needs another name: a reactor of this program`: {
 			react(func(*reactor.Spec) {}),
 			react(func(*reactor.Spec) {}),
@@ -236,31 +236,31 @@ func TestMistakes(t *testing.T) {
 		`Wants is empty`: {react(func(r *reactor.Spec) { r.On = nil })},
 		`reads the read model "nots", which this program does not add; it adds notes`: {
 			fine,
-			asked("/v1/notes", "nots"),
+			queryPart("/v1/notes", "nots"),
 		},
-		`which this program does not add; it adds none`:     {asked("/v1/notes", "notes")},
-		`the path "/notes" of a query must begin with /v1/`: {fine, asked("/notes", "notes")},
+		`which this program does not add; it adds none`:     {queryPart("/v1/notes", "notes")},
+		`the path "/notes" of a query must begin with /v1/`: {fine, queryPart("/notes", "notes")},
 		`needs another first word: cqrsflow already uses /v1/orders`: {
 			fine,
-			asked("/v1/orders/notes", "notes"),
+			queryPart("/v1/orders/notes", "notes"),
 		},
 		`needs another first word: cqrsflow already uses /v1/users`: {
 			fine,
-			asked("/v1/users", "notes"),
+			queryPart("/v1/users", "notes"),
 		},
 		`has the segment "{Order}"`: {
 			fine,
-			asked("/v1/notes/{Order}", "notes"),
+			queryPart("/v1/notes/{Order}", "notes"),
 		},
-		`/v1/notes/{id} and /v1/notes/{order} could both answer the same request`: {
+		`/v1/notes/{id} and /v1/notes/{order} could both match the same request`: {
 			fine,
-			asked("/v1/notes/{id}", "notes"),
-			asked("/v1/notes/{order}", "notes"),
+			queryPart("/v1/notes/{id}", "notes"),
+			queryPart("/v1/notes/{order}", "notes"),
 		},
-		`/v1/notes/{id} and /v1/notes/late could both answer the same request`: {
+		`/v1/notes/{id} and /v1/notes/late could both match the same request`: {
 			fine,
-			asked("/v1/notes/{id}", "notes"),
-			asked("/v1/notes/late", "notes"),
+			queryPart("/v1/notes/{id}", "notes"),
+			queryPart("/v1/notes/late", "notes"),
 		},
 		`the query /v1/notes has no Handle`: {fine, {Query: &empty}},
 		`cqrsflow.Schema: b.proto:1`: {

@@ -20,21 +20,22 @@ import (
 
 // resolver connects the parts with each other and with the built-in ones.
 type resolver struct {
-	// names maps the names of consumer groups to what has them, such as "a read model of cqrsflow", and views maps
-	// views to read models.
-	names, views map[string]string
-	// builtinPaths are the paths of cqrsflow's own API.
+	// names maps the names of consumer groups to a description of their owner, such as "a read model of cqrsflow".
+	names map[string]string
+	// views maps the names of SQL views to the names of their read models.
+	views map[string]string
+	// builtinPaths are the paths of the built-in API.
 	builtinPaths []string
-	set      Set
+	set          Set
 }
 
 // resolve checks the parts and returns them as a Set. Errors wrap event.ErrConfig.
 func resolve(b Builtins, types []*aggregates.Type, parts []Part) (Set, error) {
 	r := &resolver{
 		builtinPaths: b.Paths,
-		names:    map[string]string{},
-		views:    map[string]string{},
-		set:      Set{Types: types, Closed: b.Closed, Comments: map[string]string{}},
+		names:        map[string]string{},
+		views:        map[string]string{},
+		set:          Set{Types: types, Closed: b.Closed, Comments: map[string]string{}},
 	}
 	var err error
 	if r.set.Logs, err = aggregates.Logs(types); err != nil {
@@ -51,7 +52,9 @@ func resolve(b Builtins, types []*aggregates.Type, parts []Part) (Set, error) {
 		}
 	}
 
-	for _, step := range []func(Part) error{r.addList, r.addProjection, r.addReactor, r.addSubscriber, r.addQuery, r.addComposite} {
+	// The order matters: queries refer to read models, and composite routes must not use the paths of queries.
+	steps := []func(Part) error{r.addList, r.addProjection, r.addReactor, r.addSubscriber, r.addQuery, r.addComposite}
+	for _, step := range steps {
 		for _, p := range parts {
 			if err := step(p); err != nil {
 				return Set{}, err
@@ -77,19 +80,21 @@ func resolve(b Builtins, types []*aggregates.Type, parts []Part) (Set, error) {
 	return r.set, nil
 }
 
+// configErrorf is like fmt.Errorf, but the error wraps event.ErrConfig.
 func configErrorf(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{event.ErrConfig}, args...)...)
 }
 
 // reserveModel reserves a read model's name and views.
-func (r *resolver) reserveModel(who string, m pgmodel.ReadModel) error {
-	if err := r.reserveName(who, "read model", m.Name()); err != nil {
+func (r *resolver) reserveModel(owner string, m pgmodel.ReadModel) error {
+	if err := r.reserveName(owner, "read model", m.Name()); err != nil {
 		return err
 	}
 
 	for _, view := range slices.Sorted(maps.Keys(m.Views())) {
 		if by, taken := r.views[view]; taken {
-			return configErrorf("the read models %s and %s cannot both have the view %q: rename one", by, m.Name(), view)
+			return configErrorf("the read models %s and %s cannot both have the view %q: rename one",
+				by, m.Name(), view)
 		}
 
 		r.views[view] = m.Name()
@@ -98,12 +103,13 @@ func (r *resolver) reserveModel(who string, m pgmodel.ReadModel) error {
 	return nil
 }
 
-func (r *resolver) reserveName(who, kind, name string) error {
+// reserveName reserves the name of a consumer group. owner and kind describe the consumer in errors.
+func (r *resolver) reserveName(owner, kind, name string) error {
 	if by, taken := r.names[name]; taken {
 		return configErrorf("the %s %q needs another name: %s has this one", kind, name, by)
 	}
 
-	r.names[name] = fmt.Sprintf("a %s of %s", kind, who)
+	r.names[name] = fmt.Sprintf("a %s of %s", kind, owner)
 	return nil
 }
 
@@ -117,68 +123,72 @@ func (r *resolver) addList(p Part) error {
 		return nil
 	}
 
-	l, err := listing.New(p.Type, p.Options)
+	list, err := listing.New(p.Type, p.Options)
 	if err != nil {
 		return err
 	}
 
 	for _, d := range p.Deadlines {
-		made, err := resolveDeadline(l, d)
+		resolved, err := resolveDeadline(list, d)
 		if err != nil {
 			return err
 		}
 
-		sameField := func(other deadline.Deadline) bool { return other.Name() == made.Name() }
+		sameField := func(other deadline.Deadline) bool { return other.Name() == resolved.Name() }
 		if slices.ContainsFunc(r.set.Deadlines, sameField) { // both commands would get the same ID
 			return configErrorf("the deadline %s of %s is defined twice: a field can have only one command",
-				d.Field, l.Type.Plural)
+				d.Field, list.Type.Plural)
 		}
 
-		r.set.Deadlines = append(r.set.Deadlines, made)
+		r.set.Deadlines = append(r.set.Deadlines, resolved)
 	}
 
-	r.set.Lists = append(r.set.Lists, l)
-	if len(l.Texts) > 0 {
-		if err := r.reserveName("this program", "read model", l.Name()+pgmodel.MirrorSuffix); err != nil {
+	r.set.Lists = append(r.set.Lists, list)
+	if len(list.Texts) > 0 {
+		if err := r.reserveName("this program", "read model", list.Name()+pgmodel.MirrorSuffix); err != nil {
 			return err
 		}
 	}
 
-	return r.reserveModel("this program", states.Model{List: l})
+	return r.reserveModel("this program", states.Model{List: list})
 }
 
-func resolveDeadline(l *listing.Collection, d Deadline) (deadline.Deadline, error) {
-	made := deadline.Deadline{List: l, Command: d.Command}
+func resolveDeadline(list *listing.Collection, d Deadline) (deadline.Deadline, error) {
+	resolved := deadline.Deadline{List: list, Command: d.Command}
 	if d.Command == nil {
-		return made, configErrorf("the deadline %s of %s has no command", d.Field, l.Type.Plural)
+		return resolved, configErrorf("the deadline %s of %s has no command", d.Field, list.Type.Plural)
 	}
 
-	for _, f := range l.Fields {
+	for _, f := range list.Fields {
 		if f.Name == d.Field || f.Column == d.Field {
-			made.Field = f
+			resolved.Field = f
 		}
 	}
 
-	switch c, known := l.Type.CommandOf(schemas.Name(d.Command)); {
-	case made.Field.Name == "":
-		return made, configErrorf("the deadline %s of %s must be a field of their list: cqrsflow.List(%q, …)",
-			d.Field, l.Type.Plural, d.Field)
-	case made.Field.Kind != listing.Time:
-		return made, configErrorf("the deadline %s of %s must be a google.protobuf.Timestamp", d.Field, l.Type.Plural)
+	c, known := list.Type.CommandOf(schemas.Name(d.Command))
+	switch {
+	case resolved.Field.Name == "":
+		return resolved, configErrorf("the deadline %s of %s must be a field of their list: cqrsflow.List(%q, …)",
+			d.Field, list.Type.Plural, d.Field)
+	case resolved.Field.Kind != listing.Time:
+		return resolved, configErrorf("the deadline %s of %s must be a google.protobuf.Timestamp",
+			d.Field, list.Type.Plural)
 	case !known:
-		return made, configErrorf("the deadline %s of %s sends %s, which is not one of their commands",
-			d.Field, l.Type.Plural, schemas.Name(d.Command))
+		return resolved, configErrorf("the deadline %s of %s sends %s, which is not one of their commands",
+			d.Field, list.Type.Plural, schemas.Name(d.Command))
 	case c.Step:
-		return made, configErrorf("the deadline %s of %s sends %s, which is only a decider.Step: send a transaction",
-			d.Field, l.Type.Plural, c.Type)
+		return resolved, configErrorf(
+			"the deadline %s of %s sends %s, which is only a decider.Step: send a transaction",
+			d.Field, list.Type.Plural, c.Type)
 	}
 
-	if broken := l.Type.Codec.ValidateCommand(d.Command); len(broken) > 0 {
-		return made, configErrorf("the deadline %s of %s sends a command that violates the rules of its schema: %s %s",
-			d.Field, l.Type.Plural, broken[0].Field, broken[0].Message)
+	if violations := list.Type.Codec.ValidateCommand(d.Command); len(violations) > 0 {
+		return resolved, configErrorf(
+			"the deadline %s of %s sends a command that violates the rules of its schema: %s %s",
+			d.Field, list.Type.Plural, violations[0].Field, violations[0].Message)
 	}
 
-	return made, nil
+	return resolved, nil
 }
 
 func (r *resolver) addProjection(p Part) error {
@@ -191,12 +201,12 @@ func (r *resolver) addProjection(p Part) error {
 		return err
 	}
 
-	made := pgmodel.ProjectionOf(*spec)
-	if err := pgmodel.CheckModel(made.Model); err != nil {
+	resolved := pgmodel.ProjectionOf(*spec)
+	if err := pgmodel.CheckModel(resolved.Model); err != nil {
 		return err
 	}
 
-	name := made.Model.Name()
+	name := resolved.Model.Name()
 	if spec.Apply == nil {
 		var events []string
 		for _, h := range spec.On {
@@ -212,19 +222,20 @@ func (r *resolver) addProjection(p Part) error {
 		}
 
 		var missing string
-		made.Wants, missing = sources(r.set.Types, events)
+		resolved.Wants, missing = sources(r.set.Types, events)
 		if missing != "" {
 			return configErrorf(
 				"the read model %s reads events of the type %s; is their aggregate among the parts of the program?",
 				name, missing)
 		}
 
-		made.Aggregates = slices.Sorted(maps.Keys(made.Wants))
+		resolved.Aggregates = slices.Sorted(maps.Keys(resolved.Wants))
 	}
 
-	for _, a := range made.Aggregates {
+	for _, a := range resolved.Aggregates {
 		if aggregates.LogOf(r.set.Logs, a) == nil {
-			return configErrorf("the read model %s reads the aggregate type %q, which is not registered; registered are %s",
+			return configErrorf(
+				"the read model %s reads the aggregate type %q, which is not registered; registered are %s",
 				name, a, strings.Join(r.set.TypeNames(), ", "))
 		}
 	}
@@ -235,12 +246,12 @@ func (r *resolver) addProjection(p Part) error {
 		}
 	}
 
-	if r.set.hasTenants(made.Aggregates) {
-		made.Model = tenancy.Model(made.Model)
+	if r.set.hasTenants(resolved.Aggregates) {
+		resolved.Model = tenancy.Model(resolved.Model)
 	}
 
-	r.set.Projections = append(r.set.Projections, made)
-	return r.reserveModel("this program", made.Model)
+	r.set.Projections = append(r.set.Projections, resolved)
+	return r.reserveModel("this program", resolved.Model)
 }
 
 func (r *resolver) addSubscriber(p Part) error {
@@ -248,38 +259,39 @@ func (r *resolver) addSubscriber(p Part) error {
 		return nil
 	}
 
-	made := Subscriber{Spec: *p.Subscriber, Projection: pgmodel.Projection{Model: subscribers.Model(*p.Subscriber)}}
-	if err := pgmodel.CheckModel(made.Projection.Model); err != nil {
+	resolved := Subscriber{Spec: *p.Subscriber, Projection: pgmodel.Projection{Model: subscribers.Model(*p.Subscriber)}}
+	if err := pgmodel.CheckModel(resolved.Projection.Model); err != nil {
 		return err
 	}
 
 	var events []string
-	for _, h := range made.On {
+	for _, h := range resolved.On {
 		if h.Call == nil {
-			return configErrorf("the subscriber %s has no function for %s: pass one to subscribe.On", made.Name, h.Event)
+			return configErrorf("the subscriber %s has no function for %s: pass one to subscribe.On",
+				resolved.Name, h.Event)
 		}
 
 		events = append(events, h.Event)
 	}
 
-	if made.Timeout < 0 {
+	if resolved.Timeout < 0 {
 		return configErrorf("the Timeout of the subscriber %s is %v; it must be positive, or 0 for the default",
-			made.Name, made.Timeout)
+			resolved.Name, resolved.Timeout)
 	}
 
 	if len(events) == 0 {
-		return configErrorf("the subscriber %s gets no events: On is empty", made.Name)
+		return configErrorf("the subscriber %s gets no events: On is empty", resolved.Name)
 	}
 
 	var missing string
-	made.Projection.Wants, missing = sources(r.set.Types, events)
+	resolved.Projection.Wants, missing = sources(r.set.Types, events)
 	if missing != "" {
-		return configErrorf("the subscriber %s gets events of the type %s", made.Name, missing)
+		return configErrorf("the subscriber %s gets events of the type %s", resolved.Name, missing)
 	}
 
-	made.Projection.Aggregates = slices.Sorted(maps.Keys(made.Projection.Wants))
-	r.set.Subscribers = append(r.set.Subscribers, made)
-	return r.reserveName("this program", "subscriber", made.Name)
+	resolved.Projection.Aggregates = slices.Sorted(maps.Keys(resolved.Projection.Wants))
+	r.set.Subscribers = append(r.set.Subscribers, resolved)
+	return r.reserveName("this program", "subscriber", resolved.Name)
 }
 
 func (r *resolver) addReactor(p Part) error {
@@ -287,11 +299,11 @@ func (r *resolver) addReactor(p Part) error {
 		return nil
 	}
 
-	made := Reactor{Spec: *p.Reactor, Targets: map[string]*aggregates.Type{}}
+	resolved := Reactor{Spec: *p.Reactor, Targets: map[string]*aggregates.Type{}}
 	var events []string
-	for _, h := range made.On {
+	for _, h := range resolved.On {
 		if !h.HasFunc() {
-			return configErrorf("the reactor %s has no function for %s: pass one to reactor.On", made.Name, h.Event)
+			return configErrorf("the reactor %s has no function for %s: pass one to reactor.On", resolved.Name, h.Event)
 		}
 
 		events = append(events, h.Event)
@@ -303,45 +315,49 @@ func (r *resolver) addReactor(p Part) error {
 
 			if c.Step {
 				return configErrorf("the reactor %s sends %s, which is only a decider.Step: send a transaction",
-					made.Name, h.Command)
+					resolved.Name, h.Command)
 			}
 
-			if other := made.Targets[h.Command]; other != nil && other != t {
-				return configErrorf("the reactor %s sends %s, which both %s and %s handle: give each aggregate its own command",
-					made.Name, h.Command, other.Name, t.Name)
+			if other := resolved.Targets[h.Command]; other != nil && other != t {
+				return configErrorf(
+					"the reactor %s sends %s, which both %s and %s handle: give each aggregate its own command",
+					resolved.Name, h.Command, other.Name, t.Name)
 			}
 
-			made.Targets[h.Command] = t
+			resolved.Targets[h.Command] = t
 		}
 
-		target := made.Targets[h.Command]
+		target := resolved.Targets[h.Command]
 		if target == nil {
-			return configErrorf("the reactor %s sends %s, a command that no aggregate registers", made.Name, h.Command)
+			return configErrorf("the reactor %s sends %s, a command that no aggregate registers",
+				resolved.Name, h.Command)
 		}
 
-		if source, err := aggregates.FindAppender(r.set.Types, h.Event); err == nil && !source.Tenanted &&
-			target.Tenanted {
-			return configErrorf("the reactor %s cannot send %s for %s: %s belong to tenants, but %s do not; use a subscriber "+
+		source, err := aggregates.FindAppender(r.set.Types, h.Event)
+		if err == nil && !source.Tenanted && target.Tenanted {
+			return configErrorf("the reactor %s cannot send %s for %s: %s belong to tenants, but %s do not; use a "+
+				"subscriber "+
 				"with principal.WithTenant",
-				made.Name, h.Command, h.Event, target.Plural, source.Plural)
+				resolved.Name, h.Command, h.Event, target.Plural, source.Plural)
 		}
 	}
 
 	var missing string
-	made.Wants, missing = sources(r.set.Types, events)
+	resolved.Wants, missing = sources(r.set.Types, events)
 	if missing != "" {
-		return configErrorf("the reactor %s reacts to events of the type %s", made.Name, missing)
+		return configErrorf("the reactor %s reacts to events of the type %s", resolved.Name, missing)
 	}
 
-	if _, err := reactors.New(made.Configure(reactors.Config{Aggregates: r.set.ByName()})); err != nil {
+	if _, err := reactors.New(resolved.Configure(reactors.Config{Aggregates: r.set.ByName()})); err != nil {
 		return err
 	}
 
-	r.set.Reactors = append(r.set.Reactors, made)
-	return r.reserveName("this program", "reactor", made.Name)
+	r.set.Reactors = append(r.set.Reactors, resolved)
+	return r.reserveName("this program", "reactor", resolved.Name)
 }
 
-// Configure returns base with the reactor's own fields set. base has everything else, such as how to reach Kafka.
+// Configure returns base with the reactor-specific fields set. base provides the other settings, such as the Kafka
+// options.
 func (r Reactor) Configure(base reactors.Config) reactors.Config {
 	base.Name = r.Name
 	base.First = r.First
@@ -353,6 +369,7 @@ func (r Reactor) Configure(base reactors.Config) reactors.Config {
 		base.Targets = append(base.Targets, t.Log())
 	}
 
-	base.Targets = slices.Compact(slices.Sorted(slices.Values(base.Targets)))
+	slices.Sort(base.Targets)
+	base.Targets = slices.Compact(base.Targets)
 	return base
 }

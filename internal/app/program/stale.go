@@ -14,41 +14,52 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
-// checkGenerated fails if a .proto file differs from the code that was generated from it. Otherwise its new rules would
-// silently not apply, and events that violate them would be in the log for ever. A file whose code is not linked is
-// ignored.
-func checkGenerated(name, protoPackage string, text []byte) (err error) {
-	protoregistry.GlobalFiles.RangeFilesByPackage(protoreflect.FullName(protoPackage),
-		func(linked protoreflect.FileDescriptor) bool {
-			if !strings.HasSuffix("/"+linked.Path(), "/"+name) && !strings.HasSuffix(name, "/"+linked.Path()) {
-				return true
-			}
+// checkGenerated returns an error if a .proto file differs from the code that was generated from it. Without this
+// check, the file's new validation rules would silently not apply, and events that violate them would stay in the log
+// forever. A file whose generated code is not linked into the binary is ignored.
+func checkGenerated(name, protoPackage string, text []byte) error {
+	linked := findLinked(name, protoPackage)
+	if linked == nil {
+		return nil
+	}
 
-			compiler := protocompile.Compiler{
-				Resolver: protocompile.ResolverFunc(func(path string) (protocompile.SearchResult, error) {
-					if path == linked.Path() {
-						return protocompile.SearchResult{Source: bytes.NewReader(text)}, nil
-					}
+	resolveImport := func(path string) (protocompile.SearchResult, error) {
+		if path == linked.Path() {
+			return protocompile.SearchResult{Source: bytes.NewReader(text)}, nil
+		}
 
-					file, err := protoregistry.GlobalFiles.FindFileByPath(path)
-					return protocompile.SearchResult{Desc: file}, err
-				}),
-			}
-			if source, failed := compiler.Compile(context.Background(), linked.Path()); failed != nil ||
-				!proto.Equal(typesOf(source[0]), typesOf(linked)) {
-				err = fmt.Errorf("%s has changed since its Go code was generated: run `go generate`", linked.Path())
-			}
+		file, err := protoregistry.GlobalFiles.FindFileByPath(path)
+		return protocompile.SearchResult{Desc: file}, err
+	}
+	compiler := protocompile.Compiler{Resolver: protocompile.ResolverFunc(resolveImport)}
+	compiled, err := compiler.Compile(context.Background(), linked.Path())
+	if err != nil || !proto.Equal(typesOf(compiled[0]), typesOf(linked)) {
+		return fmt.Errorf("%s has changed since its Go code was generated: run `go generate`", linked.Path())
+	}
 
-			return false
-		})
-	return err
+	return nil
+}
+
+// findLinked returns the descriptor of a .proto file from the generated code, or nil. name and the descriptor's path
+// may be relative to different directories.
+func findLinked(name, protoPackage string) protoreflect.FileDescriptor {
+	var found protoreflect.FileDescriptor
+	visit := func(file protoreflect.FileDescriptor) bool {
+		if strings.HasSuffix("/"+file.Path(), "/"+name) || strings.HasSuffix(name, "/"+file.Path()) {
+			found = file
+		}
+
+		return found == nil
+	}
+	protoregistry.GlobalFiles.RangeFilesByPackage(protoreflect.FullName(protoPackage), visit)
+	return found
 }
 
 // typesOf returns the messages and enums of a file. Encoding them makes compiled options the same as linked ones.
 func typesOf(file protoreflect.FileDescriptor) *descriptorpb.FileDescriptorProto {
 	all := protodesc.ToFileDescriptorProto(file)
 	types := &descriptorpb.FileDescriptorProto{}
-	// they have been compiled
+	// Neither call can fail, because the descriptors have been compiled.
 	encoded, _ := proto.Marshal(&descriptorpb.FileDescriptorProto{MessageType: all.MessageType, EnumType: all.EnumType})
 	_ = proto.Unmarshal(encoded, types)
 	return types

@@ -7,18 +7,18 @@ import (
 	"time"
 )
 
-// Wait waits before the next attempt: for least after attempt 0, twice as long after each further one, and never longer
-// than most. The actual wait is random, between half of that and all of it. If ctx ends first, Wait returns its error.
-func Wait(ctx context.Context, least, most time.Duration, attempt int) error {
-	return Sleep(ctx, Pause(least, most, attempt))
+// Wait waits before the next attempt. The pause is minPause after attempt 0 and doubles with each further attempt, up
+// to maxPause. Jitter shortens the pause randomly by up to half. If ctx ends first, Wait returns the error of ctx.
+func Wait(ctx context.Context, minPause, maxPause time.Duration, attempt int) error {
+	return Sleep(ctx, Pause(minPause, maxPause, attempt))
 }
 
 // Pause returns how long Wait would wait.
-func Pause(least, most time.Duration, attempt int) time.Duration {
-	return jittered(pause(least, most, attempt))
+func Pause(minPause, maxPause time.Duration, attempt int) time.Duration {
+	return jittered(pause(minPause, maxPause, attempt))
 }
 
-// Sleep waits for d. If ctx ends first, it returns its error.
+// Sleep waits for d. If ctx ends first, it returns the error of ctx.
 func Sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -30,10 +30,11 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-func pause(least, most time.Duration, attempt int) time.Duration {
-	d := least << min(attempt, 20)
-	if d <= 0 || d > most {
-		return most
+func pause(minPause, maxPause time.Duration, attempt int) time.Duration {
+	const maxDoublings = 20
+	d := minPause << min(attempt, maxDoublings)
+	if d <= 0 || d > maxPause {
+		return maxPause
 	}
 
 	return d

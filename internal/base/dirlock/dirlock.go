@@ -18,6 +18,12 @@ import (
 // ErrLocked is wrapped by Acquire's error if the lock is held.
 var ErrLocked = errors.New("directory is in use by another process")
 
+const (
+	// retryTimeout is how long Acquire retries, because IsFree may hold the lock for a moment.
+	retryTimeout  = 60 * time.Millisecond
+	retryInterval = 10 * time.Millisecond
+)
+
 // Lock is a lock that is held until Release, which must be called once.
 type Lock struct{ file *flock.Flock }
 
@@ -31,23 +37,25 @@ func Acquire(dir, name string) (*Lock, error) {
 	}
 
 	f := flock.New(path, flock.SetFlag(os.O_CREATE|os.O_RDONLY|nofollow.Flags))
-	patience, cancel := context.WithTimeout(context.Background(), 60*time.Millisecond) // Free may hold it for a moment
+	ctx, cancel := context.WithTimeout(context.Background(), retryTimeout)
 	defer cancel()
 	locked, err := f.TryLock()
-	if err == nil && !locked {
-		locked, _ = f.TryLockContext(patience, 10*time.Millisecond)
+	if err != nil {
+		return nil, fmt.Errorf("lock %s: %w", dir, err)
+	}
+	if !locked {
+		locked, _ = f.TryLockContext(ctx, retryInterval)
 	}
 
-	switch owner := readOwner(path); {
-	case err != nil:
-		return nil, fmt.Errorf("lock %s: %w", dir, err)
-	case !locked && len(owner) > 0:
-		return nil, fmt.Errorf("lock %s: %w (process %.20s)", dir, ErrLocked, bytes.TrimSpace(owner))
-	case !locked:
+	if !locked {
+		if owner := readOwner(path); len(owner) > 0 {
+			return nil, fmt.Errorf("lock %s: %w (process %.20s)", dir, ErrLocked, bytes.TrimSpace(owner))
+		}
+
 		return nil, fmt.Errorf("lock %s: %w", dir, ErrLocked)
 	}
 
-	_ = nofollow.WriteFile(path, fmt.Appendf(nil, "%d\n", os.Getpid())) // it is only for the message above
+	_ = nofollow.WriteFile(path, fmt.Appendf(nil, "%d\n", os.Getpid())) // the process ID is used only in error messages
 	return &Lock{file: f}, nil
 }
 
@@ -62,7 +70,7 @@ func readOwner(path string) []byte {
 	return owner
 }
 
-// IsFree reports whether the lock was held at some time, and is not held now. It returns false if it cannot find out.
+// IsFree reports whether the lock was held at some time, and is not held now. It returns false on errors.
 func IsFree(dir, name string) bool {
 	f := flock.New(filepath.Join(dir, name), flock.SetFlag(os.O_RDONLY|nofollow.Flags))
 	defer func() { _ = f.Unlock() }()

@@ -24,12 +24,13 @@ const (
 	Drain
 	// Checkpoint records progress: projections.
 	Checkpoint
-	// Last is what the other stages need until they have ended: the operations port, embedded servers.
+	// Last contains the components that the other stages need until they have ended: the operations port, embedded
+	// servers.
 	Last
-	stages
+	stageCount
 )
 
-var stageNames = [stages]string{"intake", "drain", "checkpoint", "last"}
+var stageNames = [stageCount]string{"intake", "drain", "checkpoint", "last"}
 
 // String returns the stage's name for logs.
 func (s Stage) String() string { return stageNames[s] }
@@ -41,8 +42,8 @@ const DefaultStopTimeout = 10 * time.Second
 type Config struct {
 	// Logger defaults to slog.Default.
 	Logger *slog.Logger
-	// StopTimeout limits the time that each stage and each closer has; DefaultStopTimeout if zero. After that, the next
-	// stage is stopped anyway, and Wait's error names what has not ended.
+	// StopTimeout limits how long each stage and each closer may take. The default is DefaultStopTimeout. After the
+	// timeout, the next stage is stopped anyway, and Wait's error names the components that have not ended.
 	StopTimeout time.Duration
 }
 
@@ -53,15 +54,15 @@ var ErrEnded = errors.New("ended unexpectedly")
 // are safe for concurrent use.
 type Group struct {
 	cfg    Config
-	ctx    [stages]context.Context
-	cancel [stages]context.CancelFunc
+	ctx    [stageCount]context.Context
+	cancel [stageCount]context.CancelFunc
 	// failed receives the first failure.
 	failed chan error
 
 	mu struct {
 		sync.Mutex
 		stopping bool
-		running  [stages][]*component
+		running  [stageCount][]*component
 		closers  []closer
 		errs     []error
 	}
@@ -107,7 +108,7 @@ func (g *Group) Go(stage Stage, name string, run func(ctx context.Context) error
 	})
 }
 
-// Task is like Go for work that ends on its own: only an error is a failure.
+// Task is like Go for work that may finish before the group stops. Only an error is a failure.
 func (g *Group) Task(stage Stage, name string, run func(ctx context.Context) error) {
 	g.start(stage, name, run)
 }
@@ -125,7 +126,8 @@ func (g *Group) start(stage Stage, name string, run func(ctx context.Context) er
 		defer close(c.done)
 		ctx := g.ctx[stage]
 		err := run(ctx)
-		if err == nil || ctx.Err() != nil && errors.Is(err, context.Canceled) {
+		stopped := ctx.Err() != nil && errors.Is(err, context.Canceled)
+		if err == nil || stopped {
 			return
 		}
 
@@ -171,7 +173,7 @@ func (g *Group) Wait(ctx context.Context) error {
 	g.mu.stopping = true
 	closers := slices.Clone(g.mu.closers)
 	g.mu.Unlock()
-	for stage := range stages {
+	for stage := range stageCount {
 		g.stop(stage)
 	}
 
@@ -196,19 +198,25 @@ func (g *Group) stop(stage Stage) {
 		case <-c.done:
 			g.cfg.Logger.Debug("stopped", "component", c.name, "stage", stage.String())
 		case <-timeout.C:
-			var late []string
-			for _, c := range running[i:] {
-				select {
-				case <-c.done:
-				default:
-					late = append(late, c.name)
-				}
-			}
-
-			g.Fail(fmt.Errorf("not stopped within %v: %s", g.cfg.StopTimeout, strings.Join(late, ", ")))
+			names := strings.Join(unfinished(running[i:]), ", ")
+			g.Fail(fmt.Errorf("not stopped within %v: %s", g.cfg.StopTimeout, names))
 			return
 		}
 	}
+}
+
+// unfinished returns the names of the components that are still running.
+func unfinished(components []*component) []string {
+	var names []string
+	for _, c := range components {
+		select {
+		case <-c.done:
+		default:
+			names = append(names, c.name)
+		}
+	}
+
+	return names
 }
 
 func (g *Group) close(c closer) {

@@ -18,18 +18,19 @@ const repeatWindow = 300 * time.Millisecond
 // so signals shortly after the first are ignored. Call stop to restore the default behavior.
 func Signals(parent context.Context, exit func()) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
-	got := make(chan os.Signal, 2)
-	signal.Notify(got, os.Interrupt, syscall.SIGTERM)
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	if !signal.Ignored(syscall.SIGHUP) { // sent when the terminal closes; ignored under nohup
-		signal.Notify(got, syscall.SIGHUP)
+		signal.Notify(signals, syscall.SIGHUP)
 	}
 
 	quit := make(chan struct{})
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		for first := (time.Time{}); ; {
+		var first time.Time
+		for {
 			select {
-			case s := <-got:
+			case s := <-signals:
 				switch {
 				case first.IsZero():
 					first = time.Now()
@@ -44,7 +45,7 @@ func Signals(parent context.Context, exit func()) (ctx context.Context, stop fun
 		}
 	})
 	return ctx, func() {
-		signal.Stop(got)
+		signal.Stop(signals)
 		close(quit)
 		watching.Wait()
 		cancel(nil)

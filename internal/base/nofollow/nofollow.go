@@ -42,7 +42,7 @@ func Touch(path string) error {
 	return f.Close()
 }
 
-// WriteFile is os.WriteFile for regular files only. It also refuses a file with a second hard link.
+// WriteFile is os.WriteFile for regular files only. It also rejects a file with a second hard link.
 func WriteFile(path string, data []byte) error {
 	f, err := OpenFile(path, os.O_WRONLY|os.O_CREATE)
 	if err != nil {

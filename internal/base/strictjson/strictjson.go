@@ -13,9 +13,10 @@ import (
 // ErrTrailingData reports that something follows the JSON value.
 var ErrTrailingData = errors.New("there is more after the value")
 
-// Decode decodes one JSON value into the value that into points to. Unknown fields of structs are errors, as are
-// anything but white space after the value, and a key that an object has twice: a proxy that inspects the request could
-// take the first one, where this package would take the last. Other errors are those of encoding/json.
+// Decode decodes one JSON value into the value that into points to. It rejects unknown fields of structs, anything but
+// white space after the value (ErrTrailingData), and duplicate keys in an object (DuplicateError). Duplicate keys are
+// dangerous because a proxy that inspects the request could use the first value, while encoding/json uses the last.
+// Other errors come from encoding/json.
 func Decode(data []byte, into any) error {
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.DisallowUnknownFields()
@@ -30,14 +31,18 @@ func Decode(data []byte, into any) error {
 	return checkUniqueKeys(json.NewDecoder(bytes.NewReader(data)), true)
 }
 
-// checkUniqueKeys reads a valid value, and returns an error if one of its objects has a key twice. encoding/json matches the
-// fields of structs without regard to case, so that does not count in the outermost object. Further in, objects can be
-// maps.
+// checkUniqueKeys reads a valid JSON value, and returns an error if any object in it has a duplicate key. Keys of the
+// outermost object are compared without regard to case, because encoding/json matches struct fields that way. Nested
+// objects can be maps, so their keys are compared exactly.
 func checkUniqueKeys(d *json.Decoder, outermost bool) error {
 	d.UseNumber()
 	open, err := d.Token()
-	if _, nested := open.(json.Delim); err != nil || !nested {
+	if err != nil {
 		return err
+	}
+
+	if _, nested := open.(json.Delim); !nested {
+		return nil
 	}
 
 	seen := map[string]bool{}
@@ -68,7 +73,7 @@ func checkUniqueKeys(d *json.Decoder, outermost bool) error {
 	return err
 }
 
-// DuplicateError reports a key that an object has twice.
+// DuplicateError reports a key that occurs twice in an object.
 type DuplicateError struct{ Key string }
 
 // Error names the key.

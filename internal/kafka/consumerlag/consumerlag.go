@@ -1,5 +1,5 @@
-// Package consumerlag measures how far consumer groups are behind the log, for people who wait for the read models.
-// Programs use positions instead.
+// Package consumerlag measures how far consumer groups are behind the log, so that a user can wait until the read
+// models are up to date. Programs use positions instead.
 package consumerlag
 
 import (
@@ -18,21 +18,23 @@ import (
 
 // lag is how far groups are behind.
 type lag struct {
-	// done and total are the sums of offsets over all partitions. The markers of transactions count, so a group that
-	// has processed everything can be a few offsets behind. left ignores partitions in which only markers are left.
-	done, total, remaining int64
+	// done and total are sums of offsets over all partitions. They include transaction markers, so a group that has
+	// processed everything can be a few offsets behind.
+	done, total int64
+	// remaining is the lag without the partitions in which only markers are left.
+	remaining int64
 }
 
 // measure returns how far all groups with members are behind. Its error wraps event.ErrUnavailable.
-func measure(ctx context.Context, client *kgo.Client, groups []string) (all lag, err error) {
+func measure(ctx context.Context, client *kgo.Client, groups []string) (sum lag, err error) {
 	found, err := kadm.NewClient(client).Lag(ctx, groups...)
 	if err != nil {
-		return all, fmt.Errorf("%w: measure lag: %w", event.ErrUnavailable, err)
+		return sum, fmt.Errorf("%w: measure lag: %w", event.ErrUnavailable, err)
 	}
 
 	for id, g := range found {
 		if err := g.Error(); err != nil && g.State != "Dead" {
-			return all, fmt.Errorf("%w: measure lag of group %s: %w", event.ErrUnavailable, id, err)
+			return sum, fmt.Errorf("%w: measure lag of group %s: %w", event.ErrUnavailable, id, err)
 		}
 		if len(g.Members) == 0 {
 			continue
@@ -44,39 +46,43 @@ func measure(ctx context.Context, client *kgo.Client, groups []string) (all lag,
 					continue
 				}
 
-				all.total += p.End.Offset
-				all.done += p.End.Offset - p.Lag
+				sum.total += p.End.Offset
+				sum.done += p.End.Offset - p.Lag
 				if p.Lag <= 1 {
 					continue
 				}
 
-				if there, err := HasRecords(ctx, client, partitionlog.Span{
+				unread := partitionlog.Span{
 					Topic:     p.Topic,
 					Partition: p.Partition,
 					From:      p.End.Offset - p.Lag,
 					To:        p.End.Offset,
-				}); there || err != nil {
-					all.remaining += p.Lag
+				}
+				if hasRecords, err := HasRecords(ctx, client, unread); hasRecords || err != nil {
+					sum.remaining += p.Lag
 				}
 			}
 		}
 	}
 
-	return all, nil
+	return sum, nil
 }
 
-// errRecordFound ends the search of Unread.
+// errRecordFound ends the search of HasRecords.
 var errRecordFound = errors.New("there is a record")
 
 // HasRecords reports whether the span has any record, not only markers. Each process that writes to a partition can
 // leave a marker at its end.
 func HasRecords(ctx context.Context, client *kgo.Client, s partitionlog.Span) (bool, error) {
-	const markers, patience = 100, time.Second // more offsets than that are not only markers
-	if s.To-s.From > markers {
+	const (
+		maxMarkers = 100 // a longer span is assumed to contain records
+		timeout    = time.Second
+	)
+	if s.To-s.From > maxMarkers {
 		return true, nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err := partitionlog.Read(ctx, client.Opts(), s, nil, func(*kgo.Record) error { return errRecordFound })
 	if errors.Is(err, errRecordFound) {
@@ -86,40 +92,44 @@ func HasRecords(ctx context.Context, client *kgo.Client, s partitionlog.Span) (b
 	return false, err
 }
 
-// pollInterval is how often Wait measures; settled is how many times in a row there must be no lag and no new records.
 const (
+	// pollInterval is how often Wait measures the lag.
 	pollInterval = 250 * time.Millisecond
-	quietPolls   = 3
+	// quietPolls is how many measurements in a row must show no lag and no new records.
+	quietPolls = 3
 )
 
-// Wait blocks until all groups with members have caught up and no new records arrive, because what one group writes
-// another may read. groups returns the IDs of the current groups. Wait goes on as long as busy returns true, and passes
-// the total progress to show; both can be nil.
+// Wait blocks until all groups with members have caught up and no new records arrive. The second condition matters
+// because one group may read the records that another group writes.
+//
+// groups returns the IDs of the current groups. Wait continues as long as busy returns true, and passes the total
+// progress to onProgress. busy and onProgress may be nil.
 func Wait(
 	ctx context.Context,
 	client *kgo.Client,
 	groups func(context.Context) ([]string, error),
 	busy func() bool,
-	show func(done, total int64),
+	onProgress func(done, total int64),
 ) error {
-	var last int64
-	for calm := 0; calm < quietPolls; {
-		now, err := groups(ctx)
+	var lastTotal int64
+	for quiet := 0; quiet < quietPolls; {
+		groupIDs, err := groups(ctx)
 		if err != nil {
 			return err
 		}
 
-		all, err := measure(ctx, client, now)
+		sum, err := measure(ctx, client, groupIDs)
 		if err != nil {
 			return err
 		}
-		if show != nil {
-			show(all.done, all.total)
+		if onProgress != nil {
+			onProgress(sum.done, sum.total)
 		}
 
-		calm++
-		if all.remaining > 0 || all.total != last || busy != nil && busy() {
-			calm, last = 0, all.total
+		quiet++
+		if sum.remaining > 0 || sum.total != lastTotal || busy != nil && busy() {
+			quiet = 0
+			lastTotal = sum.total
 		}
 
 		if err := backoff.Sleep(ctx, pollInterval); err != nil {

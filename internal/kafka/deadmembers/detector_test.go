@@ -39,12 +39,12 @@ func TestClientID(t *testing.T) {
 	}
 }
 
-// Each process of a group is asked by exactly one other, the one before it.
+// Each process of a group is probed by exactly one other, the one before it.
 func TestNext(t *testing.T) {
 	group := []member{on(2, "c"), on(1, "b"), on(3, "d"), on(1, "a"), on(3, "e")} // two have several members
 	for self, want := range map[int]string{1: "10.0.0.2:9080", 2: "10.0.0.3:9080", 3: "10.0.0.1:9080"} {
 		if p, ok := newDetector(at(self)).next(group); !ok || p.addr != want {
-			t.Errorf("%d asks %s, %v; want %s", self, p.addr, ok, want)
+			t.Errorf("%d probes %s, %v; want %s", self, p.addr, ok, want)
 		}
 	}
 
@@ -54,17 +54,17 @@ func TestNext(t *testing.T) {
 		"alone":       {on(4, "a"), on(4, "b")},
 	} {
 		if p, ok := newDetector(at(4)).next(members); ok {
-			t.Errorf("%s: it asks %+v", name, p)
+			t.Errorf("%s: it probes %+v", name, p)
 		}
 	}
 
-	// The same process in several groups is asked once.
+	// The same process in several groups is probed once.
 	if got := newDetector(at(1)).peers(map[string][]member{
 		"x": group,
 		"y": group,
 		"z": {on(1, "z"), on(3, "z")},
 	}, time.Now()); len(got) != 2 {
-		t.Errorf("it asks %+v", got)
+		t.Errorf("it probes %+v", got)
 	}
 }
 
@@ -93,7 +93,7 @@ func TestAddress(t *testing.T) {
 			got = ""
 		}
 		if got != c.want {
-			t.Errorf("%s on %q is asked by %q at %q, want %q", c.ops, c.host, c.self, got, c.want)
+			t.Errorf("%s on %q is probed by %q at %q, want %q", c.ops, c.host, c.self, got, c.want)
 		}
 	}
 }
@@ -121,23 +121,23 @@ func TestProof(t *testing.T) {
 	other := probeResult{nonce: "nonce-3"}
 	timeout := probeResult{}
 	for name, c := range map[string]struct {
-		answers []probeResult
+		results []probeResult
 		dead    bool
 	}{
-		"it lives":                            {[]probeResult{hello, hello}, false},
-		"one refusal":                         {[]probeResult{hello, refused}, false},
-		"two refusals":                        {[]probeResult{hello, refused, refused}, true},
-		"two refusals, an answer between":     {[]probeResult{hello, refused, hello, refused}, false},
-		"two refusals, a timeout between":     {[]probeResult{hello, refused, timeout, refused}, false},
-		"timeouts, as of a frozen process":    {[]probeResult{hello, timeout, timeout, timeout, timeout}, false},
-		"another process has its address":     {[]probeResult{hello, other}, true},
-		"it never answered, and refuses":      {[]probeResult{refused, refused, refused}, false},
-		"it never answered, and another does": {[]probeResult{other, other}, false},
+		"it lives":                             {[]probeResult{hello, hello}, false},
+		"one refusal":                          {[]probeResult{hello, refused}, false},
+		"two refusals":                         {[]probeResult{hello, refused, refused}, true},
+		"two refusals, a response between":     {[]probeResult{hello, refused, hello, refused}, false},
+		"two refusals, a timeout between":      {[]probeResult{hello, refused, timeout, refused}, false},
+		"timeouts, as of a frozen process":     {[]probeResult{hello, timeout, timeout, timeout, timeout}, false},
+		"another process has its address":      {[]probeResult{hello, other}, true},
+		"it never responded, and refuses":      {[]probeResult{refused, refused, refused}, false},
+		"it never responded, and another does": {[]probeResult{other, other}, false},
 	} {
 		d := newDetector(at(1))
 		d.peers(map[string][]member{"g": {on(1, "a"), on(2, "b")}}, time.Now())
 		dead := false
-		for _, a := range c.answers {
+		for _, a := range c.results {
 			dead = d.recordProbe(p, a)
 		}
 
@@ -147,7 +147,7 @@ func TestProof(t *testing.T) {
 	}
 }
 
-// What an address has answered counts only while the same process is asked there.
+// The responses of an address count only while the same process is probed there.
 func TestProofIsForgotten(t *testing.T) {
 	d := newDetector(at(1))
 	p := peer{at(2), "10.0.0.2:9080"}
@@ -159,7 +159,7 @@ func TestProofIsForgotten(t *testing.T) {
 
 	d.peers(map[string][]member{"g": {on(1, "a"), on(3, "c")}}, time.Now())
 	if d.hasSuspect() || d.recordProbe(p, probeResult{refused: true}) {
-		t.Error("it is removed for what it answered long ago")
+		t.Error("it is removed because of outdated probes")
 	}
 }
 
@@ -187,8 +187,8 @@ func TestReplaced(t *testing.T) {
 	}
 }
 
-// All members of a dead process are removed at once. If one returns, the proof was wrong, and nobody is removed for ten
-// minutes.
+// All members of a dead process are removed at once. If one returns, the proof was wrong, and no member is removed for
+// ten minutes.
 func TestRemoveAndReturn(t *testing.T) {
 	d, now := newDetector(at(1)), time.Now()
 	group := []member{on(1, "a"), on(2, "b"), on(2, "c"), on(3, "d")}
@@ -200,7 +200,8 @@ func TestRemoveAndReturn(t *testing.T) {
 		t.Fatalf("%+v has returned", p)
 	}
 
-	if p, ok := d.findRejoined("another", []member{on(1, "f"), on(2, "g")}, now); ok { // it has not been removed there yet
+	// it has not been removed there yet
+	if p, ok := d.findRejoined("another", []member{on(1, "f"), on(2, "g")}, now); ok {
 		t.Fatalf("%+v has returned", p)
 	}
 
@@ -221,7 +222,7 @@ func TestRemoveAndReturn(t *testing.T) {
 }
 
 // A process whose operations port is out of reach, although it lives, is removed once, not whenever proofs count again.
-// Meanwhile, there is nobody to ask and nothing to follow up.
+// Meanwhile, no peer is probed or suspected.
 func TestLivingProcessIsRemovedOnce(t *testing.T) {
 	self := at(1)
 	self.Instance = "p2" // so the other one also seems to have been replaced
@@ -237,14 +238,14 @@ func TestLivingProcessIsRemovedOnce(t *testing.T) {
 		}
 	}
 	before := lives("b")
-	asked := d.peers(before, now)
-	if len(asked) != 1 {
-		t.Fatalf("it asks %+v", asked)
+	probed := d.peers(before, now)
+	if len(probed) != 1 {
+		t.Fatalf("it probes %+v", probed)
 	}
 
 	dead := false
 	for _, a := range []probeResult{{nonce: other.Nonce}, {refused: true}, {refused: true}} {
-		dead = d.recordProbe(asked[0], a)
+		dead = d.recordProbe(probed[0], a)
 	}
 
 	if !dead || !d.replaces(other) || len(d.toRemove("g", before["g"], []Process{other}, now)) != 1 {
@@ -253,19 +254,19 @@ func TestLivingProcessIsRemovedOnce(t *testing.T) {
 
 	after := lives("c")
 	if _, ok := d.findRejoined("g", after["g"], now); !ok {
-		t.Fatal("nobody notices that it lives")
+		t.Fatal("the rejoined process was not detected")
 	}
 
 	for _, later := range []time.Duration{0, removalPause - 1, removalPause, 2 * removalPause} {
-		if asked := d.peers(after, now.Add(later)); len(asked) > 0 || d.hasSuspect() || d.replaces(other) {
-			t.Errorf("%v later, it asks %+v, or suspects the other one", later, asked)
+		if probed := d.peers(after, now.Add(later)); len(probed) > 0 || d.hasSuspect() || d.replaces(other) {
+			t.Errorf("%v later, it probes %+v, or suspects the other one", later, probed)
 		}
 	}
 
 	third := map[string][]member{"g": {{Process: self, id: "a"}, on(3, "d")}}
 	for later, want := range map[time.Duration]int{removalPause - 1: 0, removalPause: 1} {
-		if asked := d.peers(third, now.Add(later)); len(asked) != want {
-			t.Errorf("%v later, it asks %+v, want %d others", later, asked, want)
+		if probed := d.peers(third, now.Add(later)); len(probed) != want {
+			t.Errorf("%v later, it probes %+v, want %d others", later, probed, want)
 		}
 	}
 }

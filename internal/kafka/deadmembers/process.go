@@ -1,11 +1,11 @@
-// Package deadmembers removes dead processes from the consumer groups of the living, so that nobody waits for their
+// Package deadmembers removes dead processes from consumer groups, so that the other members need not wait for the
 // session timeout.
 //
-// A process's Kafka client ID names the address of its operations port and a nonce, with which that port answers. Each
-// process asks the next one in each of its groups about every second. It removes a member only on proof: an address
-// that has answered with the member's nonce refuses two connections, or answers with another nonce. A timeout proves
-// nothing. If the proof is wrong all the same, no harm is done: what the removed process still writes is refused, and
-// it joins again ([ADR 29]).
+// A process's Kafka client ID contains a nonce and the address of its operations port, and that port returns the nonce.
+// About every second, each process probes the next process in each of its groups. It removes a member only if it has
+// proof of its death: an address that has returned the member's nonce before now refuses two connections, or returns
+// another nonce. A timeout proves nothing. Even a wrong proof does no harm, because the removed process's writes are
+// rejected, and the process joins the group again ([ADR 29]).
 //
 // Only clients with that client ID take part. The groups must fence their members, as transactions that commit offsets
 // and sinks that compare checkpoints do.
@@ -23,15 +23,16 @@ import (
 type Process struct {
 	// System is the name of the system that the process belongs to; it may be empty.
 	System string
-	// Instance is the name of the process, which no other has at the same time. If it is empty, the process has none.
+	// Instance is the name of the process. No two processes have the same name at the same time. It may be empty.
 	Instance string
 	// Ops is the address on which the operations port listens, such as 127.0.0.1:9080 or [::]:9080.
 	Ops string
-	// Nonce is a UUID of version 7, so that of two processes, the later one has the greater nonce.
+	// Nonce is a UUID of version 7, so a process that starts later has a greater nonce.
 	Nonce string
 }
 
-// New identifies this process. system and instance must not contain slashes.
+// New returns the identification of the current process, with a new nonce. system and instance must not contain
+// slashes.
 func New(system, instance, ops string) Process {
 	return Process{System: system, Instance: instance, Ops: ops, Nonce: uuid.Must(uuid.NewV7()).String()}
 }

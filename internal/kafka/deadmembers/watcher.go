@@ -23,26 +23,30 @@ import (
 )
 
 const (
-	// probeInterval is how often the next members are asked, soon how long after a refusal.
-	probeInterval, suspectProbeInterval = time.Second, 200 * time.Millisecond
-	// probeTimeout is how long a peer has to answer, requesting how long the brokers have.
-	probeTimeout, brokerTimeout = time.Second, 5 * time.Second
+	// probeInterval is how often peers are probed.
+	probeInterval = time.Second
+	// suspectProbeInterval replaces probeInterval after a peer has refused a connection.
+	suspectProbeInterval = 200 * time.Millisecond
+	// probeTimeout limits a request to a peer.
+	probeTimeout = time.Second
+	// brokerTimeout limits requests to the brokers.
+	brokerTimeout = 5 * time.Second
 )
 
-// Watcher watches the other members of the groups that this process is in, and removes those that have died. It is a
-// hook of the process's Kafka clients (kgo.WithHooks), which tells it the groups.
+// Watcher watches the other members of the process's consumer groups, and removes the members that have died. Register
+// it as a hook of the process's Kafka clients (kgo.WithHooks), from which it learns the groups.
 type Watcher struct {
 	log    *slog.Logger
 	client *http.Client
 
 	mu      sync.Mutex
-	clients map[*kgo.Client]string // their groups
+	clients map[*kgo.Client]string // the consumer group of each client
 
 	// Only Run uses the rest.
 	kafka    *kgo.Client
 	detector *detector
-	// groups has the members of each group, and described its generation when they were read. They are read again only
-	// when it has changed, which causes no traffic while nothing happens.
+	// groups contains the members of each group. described contains the group's generation at the time when the members
+	// were read. Members are read again only when the generation changes, so a stable group causes no traffic.
 	groups    map[string][]member
 	described map[string]int32
 }
@@ -55,7 +59,7 @@ func NewWatcher(self Process, log *slog.Logger) *Watcher {
 		clients:   map[*kgo.Client]string{},
 		groups:    map[string][]member{},
 		described: map[string]int32{},
-		// Each request needs a connection of its own, because only a new one can be refused.
+		// Each request needs a new connection, because only a new connection can be refused.
 		client: &http.Client{Timeout: probeTimeout, Transport: &http.Transport{DisableKeepAlives: true}},
 	}
 }
@@ -76,11 +80,12 @@ func (w *Watcher) OnClientClosed(cl *kgo.Client) {
 	delete(w.clients, cl)
 }
 
-// Run watches until ctx ends, and then returns nil. kafka is any client for the same brokers. Whatever fails is tried
-// again a second later.
+// Run watches until ctx ends, and then returns nil. kafka is any client for the same brokers. A failed check is retried
+// after a second.
 func (w *Watcher) Run(ctx context.Context, kafka *kgo.Client) error {
 	w.kafka = kafka
-	for wait := probeInterval; ; wait = probeInterval {
+	for {
+		wait := probeInterval
 		if w.detector.hasSuspect() {
 			wait = suspectProbeInterval
 		}
@@ -109,12 +114,16 @@ func (w *Watcher) generations() map[string]int32 {
 	return out
 }
 
+// checkMembers probes the peers once, and removes the processes that are proven to be dead.
 func (w *Watcher) checkMembers(ctx context.Context) error {
-	now := w.generations()
-	maps.DeleteFunc(w.groups, func(group string, _ []member) bool { _, in := now[group]; return !in })
+	generations := w.generations()
+	maps.DeleteFunc(w.groups, func(group string, _ []member) bool {
+		_, isMember := generations[group]
+		return !isMember
+	})
 	var changed []string
-	for group, generation := range now {
-		// Before it has joined, it may be waiting for dead members.
+	for group, generation := range generations {
+		// A process that has not joined yet may be waiting for dead members.
 		if _, known := w.groups[group]; !known || generation < 0 || generation != w.described[group] {
 			changed = append(changed, group)
 		}
@@ -124,7 +133,7 @@ func (w *Watcher) checkMembers(ctx context.Context) error {
 		return err
 	}
 
-	maps.Copy(w.described, now)
+	maps.Copy(w.described, generations)
 
 	var dead []Process
 	for _, members := range w.groups {
@@ -136,15 +145,15 @@ func (w *Watcher) checkMembers(ctx context.Context) error {
 	}
 
 	peers := w.detector.peers(w.groups, time.Now())
-	answers := make([]probeResult, len(peers))
-	var asking sync.WaitGroup
+	results := make([]probeResult, len(peers))
+	var probing sync.WaitGroup
 	for i, p := range peers {
-		asking.Go(func() { answers[i] = w.probe(ctx, p.addr) })
+		probing.Go(func() { results[i] = w.probe(ctx, p.addr) })
 	}
 
-	asking.Wait()
+	probing.Wait()
 	for i, p := range peers {
-		if w.detector.recordProbe(p, answers[i]) {
+		if w.detector.recordProbe(p, results[i]) {
 			dead = append(dead, p.Process)
 		}
 	}
@@ -170,7 +179,7 @@ func (w *Watcher) describe(ctx context.Context, groups []string) error {
 	}
 
 	for group, g := range described {
-		if g.Err != nil { // it does not exist yet, or its coordinator is moving; the next round reads it again
+		if g.Err != nil { // the group does not exist yet, or its coordinator is moving; the next check retries
 			delete(w.groups, group)
 			continue
 		}
@@ -196,15 +205,15 @@ func (w *Watcher) describe(ctx context.Context, groups []string) error {
 // hostOf parses a client's host as brokers write it: "name/address" or "/address".
 func hostOf(text string) netip.Addr {
 	text = text[strings.LastIndexByte(text, '/')+1:]
-	if with, err := netip.ParseAddrPort(text); err == nil { // the embedded Kafka adds the port
-		return with.Addr().Unmap()
+	if addrPort, err := netip.ParseAddrPort(text); err == nil { // the embedded Kafka adds the port
+		return addrPort.Addr().Unmap()
 	}
 
-	addr, _ := netip.ParseAddr(text) // the zero value is no host's
+	addr, _ := netip.ParseAddr(text) // on failure, the zero value matches no real host
 	return addr.Unmap()
 }
 
-// probe asks for the nonce of the process at addr.
+// probe requests the nonce of the process at addr.
 func (w *Watcher) probe(ctx context.Context, addr string) probeResult {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/nonce", nil)
 	if err != nil {
@@ -224,7 +233,8 @@ func (w *Watcher) probe(ctx context.Context, addr string) probeResult {
 	return probeResult{nonce: string(nonce)}
 }
 
-// remove removes the dead from all groups. It reads the members again, because some may have left or joined meanwhile.
+// remove removes dead processes from all groups. It reads the members again, because members may have left or joined
+// meanwhile.
 func (w *Watcher) remove(ctx context.Context, dead []Process) error {
 	if err := w.describe(ctx, slices.Collect(maps.Keys(w.groups))); err != nil {
 		return err

@@ -17,9 +17,9 @@ import (
 // process is a member of the group "g", with an operations port.
 type process struct {
 	Process
-	// owns receives the number of partitions after each assignment, asked a value for each request for the nonce.
-	owns  chan int
-	asked chan struct{}
+	// owns receives the number of partitions after each assignment, probed a value for each request for the nonce.
+	owns   chan int
+	probed chan struct{}
 	// kill ends it as kill -9 does.
 	kill func()
 }
@@ -27,11 +27,11 @@ type process struct {
 // join starts a process whose session does not time out during the test.
 func join(t *testing.T, brokers []string, instance string) *process {
 	t.Helper()
-	p := &process{owns: make(chan int, 100), asked: make(chan struct{}, 100)}
+	p := &process{owns: make(chan int, 100), probed: make(chan struct{}, 100)}
 	ops := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/nonce" {
 			_, _ = io.WriteString(w, p.Nonce)
-			p.asked <- struct{}{}
+			p.probed <- struct{}{}
 		}
 	}))
 	p.Process = New("", instance, ops.Listener.Addr().String())
@@ -102,8 +102,8 @@ func TestDeadProcessIsRemoved(t *testing.T) {
 	first.await(t, 2)
 	second := join(t, brokers, "second")
 	second.await(t, 1)
-	for range 2 { // so that the first answer has been read
-		<-second.asked
+	for range 2 { // so that the first response has been read
+		<-second.probed
 	}
 
 	second.kill()
@@ -132,7 +132,7 @@ func TestAsk(t *testing.T) {
 		t.Cleanup(s.Close)
 		return s.Listener.Addr().String()
 	}
-	frozen, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts connections, but nobody answers
+	frozen, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts connections, but there is no response
 	if err != nil {
 		t.Fatal(err)
 	}

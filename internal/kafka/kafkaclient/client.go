@@ -1,8 +1,8 @@
 // Package kafkaclient creates the Kafka clients of cqrsflow. It bounds the memory that fetched records take, and the
 // time that a broker's failure costs.
 //
-// The Kafka client itself bounds a fetch by what the brokers send. In memory, that becomes many times as much: batches
-// are decompressed, and each record takes about 500 bytes besides its content.
+// The Kafka client itself limits only the number of bytes that the brokers send. The records take many times as much
+// memory, because batches are decompressed and each record takes about 500 bytes in addition to its content.
 package kafkaclient
 
 import (
@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// maxBatch is the most that a batch may decompress to, in bytes. It has room for the largest event that can be
+// maxBatch is the maximum size of a decompressed batch, in bytes. It has room for the largest event that can be
 // configured, 100 MiB. A larger batch would be a mistake or an attack: a few kilobytes can become gigabytes. Polls then
 // return kgo.ErrDecompressTooLarge, and the client reads no further in that partition.
 const maxBatch = 128 << 20
@@ -34,14 +34,19 @@ func withDefaults(options []kgo.Opt) []kgo.Opt {
 	}, options...)
 }
 
-// metadataMinAge is how soon a client may ask for metadata again. After most errors, it waits for that before it writes or
-// reads a partition again, also after CONCURRENT_TRANSACTIONS, which busy brokers answer all the time. Its default is 5
-// s.
+// metadataMinAge is the minimum time between a client's metadata requests. After most errors, the client waits for new
+// metadata before it writes or reads a partition again. That includes CONCURRENT_TRANSACTIONS, which busy brokers
+// return all the time. The client's default is 5 s.
 const metadataMinAge = 100 * time.Millisecond
 
-// retryBackoff returns the pause after some failures, with jitter. The client's own grows to 5 s, for which a new leader would
-// then wait.
+// retryBackoff returns the pause after a number of failures, with jitter. The client's default grows to 5 s, which
+// would delay the switch to a new leader by that long.
 func retryBackoff(failures int) time.Duration {
-	pause := time.Duration(min(max(failures, 1), 4)) * 250 * time.Millisecond
+	const (
+		step     = 250 * time.Millisecond
+		maxSteps = 4
+	)
+	steps := min(max(failures, 1), maxSteps)
+	pause := time.Duration(steps) * step
 	return pause - rand.N(pause/4)
 }

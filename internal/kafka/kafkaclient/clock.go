@@ -7,12 +7,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// newestBrokerTime is the newest time that a broker has stamped on a record which this process has read, in nanoseconds since
-// 1970.
+// newestBrokerTime is the newest time that a broker has stamped on a record which this process has read, in nanoseconds
+// since 1970.
 var newestBrokerTime atomic.Int64
 
-// Now returns the current time, or the newest time that a broker has stamped on a record read by this process, if that
-// is later. Signatures that brokers' clocks outdate are made with it, so that a slow clock here does not matter.
+// Now returns the local time or the newest broker timestamp that this process has read, whichever is later. Use it for
+// signatures whose expiry is checked against broker timestamps, so that a slow local clock does not make them expire.
 func Now() time.Time {
 	now := time.Now()
 	if stamped := time.Unix(0, newestBrokerTime.Load()); stamped.After(now) {
@@ -30,6 +30,10 @@ func (*fetchLimiter) OnFetchRecordBuffered(r *kgo.Record) {
 	}
 
 	at := r.Timestamp.UnixNano()
-	for seen := newestBrokerTime.Load(); at > seen && !newestBrokerTime.CompareAndSwap(seen, at); seen = newestBrokerTime.Load() {
+	for {
+		seen := newestBrokerTime.Load()
+		if at <= seen || newestBrokerTime.CompareAndSwap(seen, at) {
+			return
+		}
 	}
 }

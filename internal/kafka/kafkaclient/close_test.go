@@ -27,11 +27,11 @@ func TestCloseWhileItLearns(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	asked := make(chan struct{}, 1)
+	requested := make(chan struct{}, 1)
 	cluster.ControlKey(int16(kmsg.Metadata), func(kmsg.Request) (kmsg.Response, error, bool) {
 		cluster.KeepControl()
 		select {
-		case asked <- struct{}{}:
+		case requested <- struct{}{}:
 		default:
 		}
 
@@ -48,7 +48,7 @@ func TestCloseWhileItLearns(t *testing.T) {
 					t.Fatal(err)
 				}
 
-				<-asked
+				<-requested
 				// shorter than a timer's resolution
 				for began := time.Now(); time.Since(began) < time.Duration(i)*2*time.Microsecond; {
 					runtime.Gosched()

@@ -19,53 +19,66 @@ import (
 )
 
 const (
-	// pollInterval is how often the cluster is asked for its brokers, and how long it may take. With one broker, lookAlone
-	// is enough.
-	pollInterval, singleBrokerPollInterval = time.Second, 10 * time.Second
-	// maxFailedPolls is the number of failed looks after which no broker counts as dropped.
+	// pollInterval is how often the list of brokers is requested. It is also the timeout of that request.
+	pollInterval = time.Second
+	// singleBrokerPollInterval replaces pollInterval if the cluster has only one broker.
+	singleBrokerPollInterval = 10 * time.Second
+	// maxFailedPolls is the number of failed polls after which no broker counts as dropped.
 	maxFailedPolls = 5
-	// droppedExpiry is how long a broker counts as dropped at most. Its address may have become that of others.
+	// droppedExpiry is how long a broker counts as dropped at most, because its address may later lead to other
+	// brokers.
 	droppedExpiry = time.Minute
 )
 
 // Watcher ends the connections to brokers that the cluster has dropped (ADR 38).
 //
-// A broker that is frozen, or whose host has failed, closes no connections. The cluster elects other leaders after some
-// seconds, but each request to it waits for its own timeout, and the client then asks the same coordinator again.
-// Shorter timeouts would fail requests to brokers that are only busy. It is safe for concurrent use.
+// A broker that is frozen, or whose host has failed, does not close its connections. The cluster elects other leaders
+// after some seconds, but each request to the failed broker waits for its timeout, and the client then retries the same
+// coordinator. Shorter timeouts would fail requests to brokers that are only busy.
+//
+// A Watcher is safe for concurrent use.
 type Watcher struct {
 	log *slog.Logger
-	// metadataClient asks the cluster. It can reach every broker. dial is how it connects.
-	metadataClient  *kgo.Client
-	dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	// metadataClient requests the list of brokers. It can connect to every broker, even a dropped one. dial is its
+	// dialer.
+	metadataClient *kgo.Client
+	dial           func(ctx context.Context, network, addr string) (net.Conn, error)
 
 	mu      sync.Mutex
 	clients map[*kgo.Client]bool
 	addrs   map[string]*address
 }
 
-// address is a broker, or a seed that may lead to any.
+// address is a broker, or a seed address that may lead to any broker.
 type address struct {
-	// alive ends its connections.
-	alive context.Context
-	disconnect   context.CancelFunc
-	// member is set if the cluster has listed it, last at the time listed. It is dropped if the cluster no longer does.
+	// alive is canceled by disconnect, which closes the connections to the address.
+	alive      context.Context
+	disconnect context.CancelFunc
+	// member is set if the cluster has listed the address, most recently at listedAt. dropped is set if the cluster no
+	// longer lists it.
 	member, dropped bool
-	listedAt          time.Time
+	listedAt        time.Time
 }
 
 // NewWatcher returns a Watcher for clients with the options. Run must be called.
 func NewWatcher(options []kgo.Opt, log *slog.Logger) (*Watcher, error) {
-	own, err := New(options...)
+	client, err := New(options...)
 	if err != nil {
 		return nil, err
 	}
 
-	dial := own.OptValue(kgo.Dialer).(func(context.Context, string, string) (net.Conn, error))
-	return &Watcher{log: log, metadataClient: own, dial: dial, clients: map[*kgo.Client]bool{}, addrs: map[string]*address{}}, nil
+	dial := client.OptValue(kgo.Dialer).(func(context.Context, string, string) (net.Conn, error))
+	return &Watcher{
+		log:            log,
+		metadataClient: client,
+		dial:           dial,
+		clients:        map[*kgo.Client]bool{},
+		addrs:          map[string]*address{},
+	}, nil
 }
 
-// Options returns what has to follow the options that NewWatcher got, in each client.
+// Options returns the options that each client needs in addition. They must follow the options that were passed to
+// NewWatcher.
 func (w *Watcher) Options() []kgo.Opt {
 	return []kgo.Opt{kgo.DialTLSConfig(nil), kgo.Dialer(w.connect), kgo.WithHooks(w)} // dial includes TLS
 }
@@ -86,30 +99,36 @@ func (w *Watcher) OnClientClosed(cl *kgo.Client) {
 
 var errDropped = errors.New("the cluster has dropped this broker")
 
-// connect dials. The failure of a dial is what makes a client look for another coordinator.
+// connect dials a broker, and fails if the broker was dropped. A failed dial makes a client look for another
+// coordinator.
 func (w *Watcher) connect(ctx context.Context, network, addr string) (net.Conn, error) {
 	w.mu.Lock()
 	a := *w.addressLocked(addr)
 	w.mu.Unlock()
-	refused := &net.OpError{Op: "dial", Net: network, Err: errDropped}
+	droppedErr := &net.OpError{Op: "dial", Net: network, Err: errDropped}
 	if a.dropped {
-		return nil, refused
+		return nil, droppedErr
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(a.alive, cancel)()
+	stopCancel := context.AfterFunc(a.alive, cancel)
+	defer stopCancel()
+
 	conn, err := w.dial(ctx, network, addr)
-	switch {
-	case err == nil:
-		return watchedConn{conn, context.AfterFunc(a.alive, func() { _ = conn.Close() })}, nil
-	case a.alive.Err() != nil:
-		return nil, refused
+	if err != nil {
+		if a.alive.Err() != nil {
+			return nil, droppedErr
+		}
+
+		return nil, err
 	}
 
-	return nil, err
+	stopWatching := context.AfterFunc(a.alive, func() { _ = conn.Close() })
+	return watchedConn{Conn: conn, stopWatching: stopWatching}, nil
 }
 
+// addressLocked returns the entry of an address, with a context that has not ended. The caller must hold mu.
 func (w *Watcher) addressLocked(addr string) *address {
 	a := w.addrs[addr]
 	if a == nil {
@@ -124,7 +143,7 @@ func (w *Watcher) addressLocked(addr string) *address {
 	return a
 }
 
-// watchedConn is a connection that can be cut.
+// watchedConn is a connection that is closed when its broker is dropped.
 type watchedConn struct {
 	net.Conn
 	stopWatching func() bool
@@ -139,17 +158,20 @@ func (c watchedConn) Close() error {
 // Run watches until ctx ends, and then returns nil.
 func (w *Watcher) Run(ctx context.Context) error {
 	defer w.metadataClient.Close()
-	var asked kmsg.Requestor = w.metadataClient
-	for failures, pause := 0, time.Duration(0); backoff.Sleep(ctx, pause) == nil; {
+	var target kmsg.Requestor = w.metadataClient
+	var pause time.Duration
+	failures := 0
+	for backoff.Sleep(ctx, pause) == nil {
 		req := kmsg.NewPtrMetadataRequest()
 		req.Topics = []kmsg.MetadataRequestTopic{} // nil means all
-		within, cancel := context.WithTimeout(ctx, pollInterval)
-		resp, err := req.RequestWith(within, asked)
+		requestCtx, cancel := context.WithTimeout(ctx, pollInterval)
+		resp, err := req.RequestWith(requestCtx, target)
 		cancel()
 		pause = pollInterval
 		if err != nil || len(resp.Brokers) == 0 {
-			asked, pause = w.metadataClient, pollInterval/4
-			if failures == maxFailedPolls { // the client takes the brokers in turn
+			target = w.metadataClient
+			pause = pollInterval / 4
+			if failures == maxFailedPolls { // the client tries a different broker each time
 				w.clearDropped()
 			}
 
@@ -158,9 +180,11 @@ func (w *Watcher) Run(ctx context.Context) error {
 		}
 
 		failures = 0
-		if asked == kmsg.Requestor(w.metadataClient) { // stay with one, which takes one connection
-			asked = w.metadataClient.Broker(int(resp.Brokers[rand.N(len(resp.Brokers))].NodeID))
+		if target == kmsg.Requestor(w.metadataClient) { // keep polling one broker, which needs only one connection
+			broker := resp.Brokers[rand.N(len(resp.Brokers))]
+			target = w.metadataClient.Broker(int(broker.NodeID))
 		}
+
 		if w.updateBrokers(resp.Brokers) == 1 {
 			pause = singleBrokerPollInterval
 		}
@@ -169,7 +193,8 @@ func (w *Watcher) Run(ctx context.Context) error {
 	return nil
 }
 
-// updateBrokers cuts off the brokers that are no longer listed. It returns how many are, or have lately been.
+// updateBrokers closes the connections to brokers that are no longer listed. It returns the number of brokers that are
+// listed or were listed recently.
 func (w *Watcher) updateBrokers(brokers []kmsg.MetadataResponseBroker) (members int) {
 	w.mu.Lock()
 	listed := map[*address]bool{}
@@ -181,28 +206,32 @@ func (w *Watcher) updateBrokers(brokers []kmsg.MetadataResponseBroker) (members 
 		listed[a] = true
 	}
 
-	var gone []string
+	var newlyDropped []string
 	for addr, a := range w.addrs {
 		if a.dropped && time.Since(a.listedAt) > droppedExpiry {
-			a.member, a.dropped = false, false
+			a.member = false
+			a.dropped = false
 		}
+
 		if a.member {
 			members++
 		}
+
 		if a.member && !a.dropped && !listed[a] {
-			a.dropped, gone = true, append(gone, addr)
+			a.dropped = true
+			newlyDropped = append(newlyDropped, addr)
 		}
 	}
 
 	clients := slices.Collect(maps.Keys(w.clients))
 	for _, a := range w.addrs {
-		if len(gone) > 0 && !listed[a] {
+		if len(newlyDropped) > 0 && !listed[a] {
 			a.disconnect()
 		}
 	}
 	w.mu.Unlock()
-	if len(gone) > 0 {
-		w.log.Info("the cluster has dropped brokers; closing the connections to them", "brokers", gone)
+	if len(newlyDropped) > 0 {
+		w.log.Info("the cluster has dropped brokers; closing the connections to them", "brokers", newlyDropped)
 		for _, cl := range clients {
 			cl.ForceMetadataRefresh()
 		}

@@ -37,7 +37,7 @@ func TestDroppedBroker(t *testing.T) {
 	w.updateBrokers(both[:1])
 	for _, addr := range []string{"freezes:1", "seed:1"} {
 		if _, err := conns[addr].Read(make([]byte, 1)); err == nil { // it would block
-			t.Errorf("%s has answered", addr)
+			t.Errorf("%s has responded", addr)
 		}
 	}
 

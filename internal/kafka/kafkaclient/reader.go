@@ -10,8 +10,9 @@ import (
 // Reader reads partitions without a consumer group.
 type Reader struct{ *kgo.Client }
 
-// NewReader returns a reader with the connection's options and the others, which select what to read:
-// kgo.ConsumePartitions or kgo.ConsumeTopics. It reads only committed records unless an option overrides this.
+// NewReader returns a reader. connection contains the options for reaching the brokers. options selects the records to
+// read, with kgo.ConsumePartitions or kgo.ConsumeTopics. The reader returns only committed records unless an option
+// overrides this.
 func NewReader(connection []kgo.Opt, options ...kgo.Opt) (*Reader, error) {
 	opts := append([]kgo.Opt{}, connection...)
 	opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
@@ -41,16 +42,16 @@ func (r *Reader) Close() {
 	r.Client.Close()
 }
 
-// CloneRecord returns a copy of a record, to be kept. A record itself keeps everything in memory that was fetched with
-// it.
+// CloneRecord returns a copy of a record for callers that keep it. Keeping the original would keep its whole fetch in
+// memory.
 func CloneRecord(r *kgo.Record) *kgo.Record {
-	own := *r
-	own.Key = bytes.Clone(r.Key)
-	own.Value = bytes.Clone(r.Value)
-	own.Headers = slices.Clone(r.Headers)
-	for i := range own.Headers {
-		own.Headers[i].Value = bytes.Clone(r.Headers[i].Value)
+	clone := *r
+	clone.Key = bytes.Clone(r.Key)
+	clone.Value = bytes.Clone(r.Value)
+	clone.Headers = slices.Clone(r.Headers)
+	for i := range clone.Headers {
+		clone.Headers[i].Value = bytes.Clone(r.Headers[i].Value)
 	}
 
-	return &own
+	return &clone
 }

@@ -11,8 +11,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// batchOverhead is the size of a batch up to its length, which does not count it.
-const batchOverhead = 8 + 4
+// The layout of a record batch (https://kafka.apache.org/documentation/#recordbatch), in bytes from its start.
+const (
+	lengthAt          = 8
+	batchOverhead     = lengthAt + 4 // the bytes that the length field does not count
+	magicAt           = 16
+	checksummedFrom   = 21
+	lastOffsetDeltaAt = 23
+	headerBytes       = 61
+)
+
+// The bits of a batch's attributes.
+const (
+	codecMask          = 0b111
+	timestampTypeShift = 3
+	transactionalBit   = 1 << 4
+	controlBit         = 1 << 5
+)
+
+const (
+	// supportedMagic is the only batch format that the decoder reads.
+	supportedMagic = 2
+	// logAppendTime is the timestamp type of records whose time the broker sets.
+	logAppendTime = 1
+)
 
 // nextOffset returns the offset after the last complete batch.
 func nextOffset(batches []byte, next int64) (int64, error) {
@@ -24,22 +46,23 @@ func nextOffset(batches []byte, next int64) (int64, error) {
 
 		r := kbin.Reader{Src: b}
 		base := r.Int64()
-		r.Src = b[23:] // last offset delta
-		next = max(next, base+int64(r.Int32())+1)
+		r.Src = b[lastOffsetDeltaAt:]
+		lastOffset := base + int64(r.Int32())
+		next = max(next, lastOffset+1)
 		batches = rest
 	}
 }
 
-// firstBatch returns the first complete batch; nil if there is none. The broker may cut the last one off.
+// firstBatch returns the first complete batch, or nil if there is none. The broker may truncate the last batch of a
+// response.
 func firstBatch(batches []byte) (batch, rest []byte, err error) {
-	const headerBytes = 61
 	if len(batches) < headerBytes {
 		return nil, nil, nil
 	}
 
-	r := kbin.Reader{Src: batches[8:]}
+	r := kbin.Reader{Src: batches[lengthAt:]}
 	size := batchOverhead + int(r.Int32())
-	if magic := batches[16]; magic != 2 || size < headerBytes {
+	if magic := batches[magicAt]; magic != supportedMagic || size < headerBytes {
 		return nil, nil, fmt.Errorf("a batch of format %d and %d bytes", magic, size)
 	}
 	if size > len(batches) {
@@ -55,7 +78,7 @@ type decoder struct {
 	buf        []byte
 	record     kgo.Record
 	batch      kmsg.RecordBatch
-	// aborting are the producers whose current transaction is aborted.
+	// aborting contains the IDs of the producers whose current transaction is aborted.
 	aborting map[int64]bool
 }
 
@@ -65,10 +88,10 @@ func newDecoder(s Span) *decoder {
 	return d
 }
 
-// GetDecompressBytes and PutDecompressBytes implement kgo.PoolDecompressBytes.
+// GetDecompressBytes implements kgo.PoolDecompressBytes.
 func (d *decoder) GetDecompressBytes([]byte, kgo.CompressionCodecType) []byte { return d.buf }
 
-// PutDecompressBytes is called if decompressing fails.
+// PutDecompressBytes implements kgo.PoolDecompressBytes. It is called if decompressing fails.
 func (d *decoder) PutDecompressBytes([]byte) {}
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -88,30 +111,31 @@ func (d *decoder) decodeResponse(r response, f func(*kgo.Record) error) error {
 			return fmt.Errorf("a batch of %d bytes: %w", len(raw), err)
 		}
 
-		if sum := crc32.Checksum(raw[21:], castagnoli); uint32(b.CRC) != sum {
+		if sum := crc32.Checksum(raw[checksummedFrom:], castagnoli); uint32(b.CRC) != sum {
 			return fmt.Errorf("the batch at offset %d is damaged: its checksum is %x, not %x",
 				b.FirstOffset, sum, uint32(b.CRC))
 		}
 
-		for len(r.aborted) > 0 && r.aborted[0].FirstOffset <= b.FirstOffset+int64(b.LastOffsetDelta) {
+		lastOffset := b.FirstOffset + int64(b.LastOffsetDelta)
+		for len(r.aborted) > 0 && r.aborted[0].FirstOffset <= lastOffset {
 			d.aborting[r.aborted[0].ProducerID] = true
 			r.aborted = r.aborted[1:]
 		}
 
 		attrs := uint16(b.Attributes)
-		if control := attrs&(1<<5) != 0; control {
+		if attrs&controlBit != 0 {
 			delete(d.aborting, b.ProducerID) // whether it commits or aborts, the transaction has ended
 			continue
 		}
 
-		transactional := attrs&(1<<4) != 0
+		transactional := attrs&transactionalBit != 0
 		if transactional && d.aborting[b.ProducerID] {
 			continue
 		}
 
 		d.record.Attrs = kgo.NewRecordAttrs(kgo.RecordAttrsOpts{
 			Transactional: transactional,
-			TimestampType: int8(attrs >> 3 & 1),
+			TimestampType: int8(attrs >> timestampTypeShift & 1),
 		})
 		if err := d.decodeBatch(f); err != nil {
 			return err
@@ -121,9 +145,10 @@ func (d *decoder) decodeResponse(r response, f func(*kgo.Record) error) error {
 
 // decodeBatch decodes the current batch (KIP-98, "RecordBatch" and "Record").
 func (d *decoder) decodeBatch(f func(*kgo.Record) error) error {
-	b, rec := &d.batch, &d.record
+	b := &d.batch
+	rec := &d.record
 	data := b.Records
-	if codec := kgo.CompressionCodecType(b.Attributes & 7); codec != kgo.CodecNone {
+	if codec := kgo.CompressionCodecType(b.Attributes & codecMask); codec != kgo.CodecNone {
 		var err error
 		if data, err = d.decompress.Decompress(data, codec); err != nil {
 			return fmt.Errorf("the batch at offset %d: %w", b.FirstOffset, err)
@@ -134,12 +159,13 @@ func (d *decoder) decodeBatch(f func(*kgo.Record) error) error {
 
 	all := kbin.Reader{Src: data}
 	for range b.NumRecords {
-		r := kbin.Reader{Src: all.Span(int(all.Varint()))}
+		size := int(all.Varint())
+		r := kbin.Reader{Src: all.Span(size)}
 		r.Int8() // attributes, which are not used
 		elapsed := r.Varlong()
 		rec.Offset = b.FirstOffset + int64(r.Varint())
 		rec.Timestamp = time.UnixMilli(b.FirstTimestamp + elapsed)
-		if rec.Attrs.TimestampType() == 1 {
+		if rec.Attrs.TimestampType() == logAppendTime {
 			rec.Timestamp = time.UnixMilli(b.MaxTimestamp)
 		}
 
@@ -153,7 +179,8 @@ func (d *decoder) decodeBatch(f func(*kgo.Record) error) error {
 		rec.Headers = slices.Grow(rec.Headers[:0], headers)[:headers]
 		for i := range rec.Headers {
 			h := &rec.Headers[i]
-			if key := r.VarintBytes(); h.Key != string(key) { // mostly it is the same as in the last record
+			// The key usually equals the key in the previous record, so comparing saves an allocation.
+			if key := r.VarintBytes(); h.Key != string(key) {
 				h.Key = string(key)
 			}
 

@@ -16,19 +16,20 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
-// A fetcher fetches one partition with requests of its own instead of the client's consumer, which allocates every
-// record and every header before it returns them. Rebuilding a state from millions of records takes half the time this
-// way, and no more memory than two responses and one decompressed batch.
+// A fetcher reads one partition with raw fetch requests. The client's consumer would allocate every record and every
+// header before it returns them. With raw requests, rebuilding a state from millions of records takes half the time,
+// and needs no more memory than two responses and one decompressed batch.
 type fetcher struct {
-	client        *kgo.Client
+	client    *kgo.Client
 	topic     string
 	partition int32
-	topicID        [16]byte
+	topicID   [16]byte
 	leader    int32 // -1 while it is not known
 }
 
 const (
-	// fetchBytes limits a response, in the size that the broker stores. A larger batch comes on its own.
+	// fetchBytes limits the size of a response, measured as the broker stores the batches. A larger batch is returned
+	// alone.
 	fetchBytes = 1 << 20
 	// fetchWait is how long the broker waits for records.
 	fetchWait = 250 * time.Millisecond
@@ -36,13 +37,15 @@ const (
 	fetchRetryTimeout = 10 * time.Second
 )
 
-// response has the batches of one fetch.
+// response contains the batches of one fetch.
 type response struct {
 	batches []byte
 	aborted []kmsg.FetchResponseTopicPartitionAbortedTransaction
-	// next is the offset after the batches. stable is the end of what was committed or aborted when they were read.
-	next, stable int64
-	err          error
+	// next is the offset after the batches.
+	next int64
+	// stable is the last stable offset at the time of the fetch. All transactions before it have ended.
+	stable int64
+	err    error
 }
 
 // run fetches the partition between two offsets, one response ahead of its reader, until ctx ends.
@@ -63,7 +66,7 @@ func (f *fetcher) run(ctx context.Context, from, to int64, out chan<- response) 
 	}
 }
 
-// fetch retries until it has an answer, or an error that will not go away.
+// fetch retries until it has a response, the error is permanent, or fetchRetryTimeout has passed.
 func (f *fetcher) fetch(ctx context.Context, offset int64) response {
 	began := time.Now()
 	for attempt := 0; ; attempt++ {
@@ -72,9 +75,10 @@ func (f *fetcher) fetch(ctx context.Context, offset int64) response {
 			return r
 		}
 
-		known := new(kerr.Error)
-		if errors.As(err, &known) && !known.Retriable || time.Since(began) > fetchRetryTimeout ||
-			backoff.Wait(ctx, 10*time.Millisecond, time.Second, attempt) != nil {
+		kafkaErr, isKafkaErr := errors.AsType[*kerr.Error](err)
+		permanent := isKafkaErr && !kafkaErr.Retriable
+		giveUp := permanent || time.Since(began) > fetchRetryTimeout
+		if giveUp || backoff.Wait(ctx, 10*time.Millisecond, time.Second, attempt) != nil {
 			return response{next: offset, err: fmt.Errorf("%w: %w", event.ErrUnavailable, err)}
 		}
 
@@ -90,11 +94,12 @@ func (f *fetcher) fetchOnce(ctx context.Context, offset int64) (r response, err 
 	}
 
 	req := kmsg.NewPtrFetchRequest()
-	// The partition's limit is the smaller one: kfake omits the aborted transactions if a response reaches its own.
 	req.MaxWaitMillis = int32(fetchWait.Milliseconds())
 	req.MinBytes = 1
+	// The partition's limit must be reached first: kfake omits the aborted transactions if a response reaches MaxBytes.
 	req.MaxBytes = 2 * fetchBytes
-	req.IsolationLevel, req.SessionEpoch = 1, -1 // read committed, without a session
+	req.IsolationLevel = 1 // read committed
+	req.SessionEpoch = -1  // no fetch session
 	topic := kmsg.NewFetchRequestTopic()
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.Partition = f.partition
@@ -104,21 +109,25 @@ func (f *fetcher) fetchOnce(ctx context.Context, offset int64) (r response, err 
 	topic.TopicID = f.topicID
 	topic.Partitions = append(topic.Partitions, part)
 	req.Topics = append(req.Topics, topic)
+
 	resp, err := req.RequestWith(ctx, f.client.Broker(int(f.leader)))
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
 	if err != nil {
 		return r, err
 	}
+
+	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
+		return r, err
+	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return r, errors.New("the broker answered a fetch without its partition")
+		return r, errors.New("the broker's fetch response does not contain the partition")
 	}
 
 	p := &resp.Topics[0].Partitions[0]
-	if err := kerr.ErrorForCode(p.ErrorCode); errors.Is(err, kerr.OffsetOutOfRange) {
+	err = kerr.ErrorForCode(p.ErrorCode)
+	if errors.Is(err, kerr.OffsetOutOfRange) {
 		return f.skipDeleted(ctx, offset, err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return r, err
 	}
 
@@ -130,20 +139,21 @@ func (f *fetcher) fetchOnce(ctx context.Context, offset int64) (r response, err 
 	return r, err
 }
 
-// skipDeleted continues at the beginning of the log if that is after the offset, because retention has deleted records.
-func (f *fetcher) skipDeleted(ctx context.Context, offset int64, refused error) (response, error) {
+// skipDeleted continues at the start of the log if retention has deleted the record at offset. Otherwise it returns
+// outOfRange.
+func (f *fetcher) skipDeleted(ctx context.Context, offset int64, outOfRange error) (response, error) {
 	starts, err := Starts(ctx, kadm.NewClient(f.client), f.partition, f.topic)
 	if err != nil {
 		return response{}, err
 	}
 	if starts[f.topic] <= offset {
-		return response{}, refused
+		return response{}, outOfRange
 	}
 
 	return response{next: starts[f.topic]}, nil
 }
 
-// findLeader asks for the partition's leader and the topic's ID.
+// findLeader looks up the partition's leader and the topic's ID.
 func (f *fetcher) findLeader(ctx context.Context) error {
 	topics, err := kadm.NewClient(f.client).ListTopics(ctx, f.topic)
 	if err != nil {
@@ -163,6 +173,7 @@ func (f *fetcher) findLeader(ctx context.Context) error {
 		return p.Err
 	}
 
-	f.topicID, f.leader = t.ID, p.Leader
+	f.topicID = t.ID
+	f.leader = p.Leader
 	return nil
 }

@@ -41,12 +41,21 @@ func Since(
 func Settled(ctx context.Context, adm *kadm.Client, s Span) (bool, error) {
 	listed, err := adm.ListCommittedOffsets(ctx, s.Topic)
 	stable, err := partitionOffsets(listed, err, s.Partition, []string{s.Topic})
-	return err == nil && stable[s.Topic] >= s.To, err
+	if err != nil {
+		return false, err
+	}
+
+	return stable[s.Topic] >= s.To, nil
 }
 
-// partitionOffsets returns the offsets of one partition. It ignores err if the partition has an answer, because err may be about
-// others, such as partitions without a leader.
-func partitionOffsets(listed kadm.ListedOffsets, err error, partition int32, topics []string) (map[string]int64, error) {
+// partitionOffsets returns the offset of one partition in each topic. It ignores err if the partition is listed,
+// because err may concern other partitions, such as partitions without a leader.
+func partitionOffsets(
+	listed kadm.ListedOffsets,
+	err error,
+	partition int32,
+	topics []string,
+) (map[string]int64, error) {
 	out := make(map[string]int64, len(topics))
 	for _, t := range topics {
 		o, ok := listed.Lookup(t, partition)
@@ -66,24 +75,27 @@ func partitionOffsets(listed kadm.ListedOffsets, err error, partition int32, top
 	return out, nil
 }
 
-// StableOffset returns the group's committed offset of a partition; At is -1 if there is none. It waits until no
-// transaction that commits an offset of the partition is pending (KIP-447). After half a second, and then every second,
-// it calls stuck, which must not be nil and can end the transaction of a departed owner.
+// StableOffset returns the group's committed offset of a partition. Its field At is -1 if the group has no offset
+// there.
+//
+// StableOffset waits until no transaction that commits an offset of the partition is pending (KIP-447). While it waits,
+// it calls onStuck after half a second and then every second. onStuck must not be nil. It can end the transaction of a
+// former owner of the partition.
 func StableOffset(
 	ctx context.Context,
 	adm *kadm.Client,
 	group, topic string,
 	partition int32,
-	stuck func(context.Context) error,
+	onStuck func(context.Context) error,
 ) (kadm.Offset, error) {
 	fail := func(err error) (kadm.Offset, error) {
 		return kadm.Offset{}, fmt.Errorf("%w: committed offset of group %s in %s/%d: %w",
 			event.ErrUnavailable, group, topic, partition, err)
 	}
-	next := time.Now().Add(500 * time.Millisecond)
+	nextStuckCall := time.Now().Add(500 * time.Millisecond)
 	for wait := time.Millisecond; ; wait = min(2*wait, 50*time.Millisecond) {
-		// Fetch the offsets of all partitions: then each has its own error. Other partitions have pending transactions
-		// all the time.
+		// Other partitions have pending transactions all the time. Fetching the offsets of all partitions gives each
+		// partition a separate error.
 		resp, err := adm.FetchOffsets(kadm.RequireStable(ctx), group)
 		if err == nil || errors.Is(err, kerr.GroupIDNotFound) {
 			o, ok := resp.Lookup(topic, partition)
@@ -101,9 +113,9 @@ func StableOffset(
 			return fail(err)
 		}
 
-		if now := time.Now(); now.After(next) {
-			next = now.Add(time.Second)
-			if err := stuck(ctx); err != nil {
+		if now := time.Now(); now.After(nextStuckCall) {
+			nextStuckCall = now.Add(time.Second)
+			if err := onStuck(ctx); err != nil {
 				return fail(err)
 			}
 		}

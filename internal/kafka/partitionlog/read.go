@@ -1,12 +1,13 @@
-// Package partitionlog reads one partition of a topic between two offsets, to rebuild a state from the log. A new owner
-// of the partition does so behind a barrier, after which no former owner can add to what is read. Then the order
-// matters:
+// Package partitionlog reads one partition of a topic between two offsets, to rebuild a state from the log.
 //
-//  1. StableOffset of the group. After it, no earlier owner can commit any more. (A client that joins the group waits
-//     for it on its own.)
-//  2. Ends, including open transactions.
-//  3. Read up to these ends. A transaction's offset can become visible before the markers of its records (KAFKA-10167),
-//     so reading only up to the committed end would miss them.
+// A new owner of the partition must be sure that no former owner can add records to the range that it reads. So it
+// takes these steps in this order:
+//
+//  1. Call StableOffset for the group. Afterwards, no former owner can commit. (A client that joins the group waits for
+//     the stable offset automatically.)
+//  2. Call Ends, whose result includes open transactions.
+//  3. Call Read up to these ends. A transaction's offset can become visible before the markers of its records
+//     (KAFKA-10167), so reading only up to the committed end would miss those records.
 package partitionlog
 
 import (
@@ -33,19 +34,21 @@ func (s Span) String() string {
 	return fmt.Sprintf("%s/%d [%d, %d)", s.Topic, s.Partition, s.From, s.To)
 }
 
-// Read calls f with the committed records of the span, in order, and returns when it has read the whole span. That may
-// take until an open transaction has ended; meanwhile it calls stuck about every second, which can do something about
-// it. stuck may be nil. Records, and their bytes, are only valid during the call of f.
+// Read calls f with the committed records of the span, in order, and returns when it has read the whole span. A record
+// and its bytes are valid only during the call of f.
 //
-// Records that retention has deleted are skipped. It also returns when the broker has no more records before the end,
-// because compaction has removed the last ones.
+// Read may have to wait until an open transaction has ended. Meanwhile it calls onStuck about every second, which can
+// end the transaction. onStuck may be nil.
 //
-// Errors wrap event.ErrUnavailable, or are those of ctx and the functions.
+// Read skips records that retention has deleted. It also returns when the broker has no more records before the end
+// of the span, because compaction has removed the last records.
+//
+// Errors wrap event.ErrUnavailable, or come from ctx, onStuck or f.
 func Read(
 	ctx context.Context,
 	opts []kgo.Opt,
 	s Span,
-	stuck func(context.Context) error,
+	onStuck func(context.Context) error,
 	f func(*kgo.Record) error,
 ) error {
 	if s.From >= s.To {
@@ -62,51 +65,50 @@ func Read(
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	responses := make(chan response)
-	fetching.Go(func() {
-		(&fetcher{client: cl, topic: s.Topic, partition: s.Partition, leader: -1}).run(ctx, s.From, s.To, responses)
-	})
-	d := newDecoder(s)
+	source := &fetcher{client: cl, topic: s.Topic, partition: s.Partition, leader: -1}
+	fetching.Go(func() { source.run(ctx, s.From, s.To, responses) })
+	dec := newDecoder(s)
 	next := s.From
-	nothing := 0
-	since := time.Now()
+	emptyFetches := 0
+	waitingSince := time.Now()
 	for r := range responses {
 		if r.err != nil && ctx.Err() == nil {
 			return fmt.Errorf("read %v: %w", s, r.err)
 		}
 
 		if r.next > next {
-			var failed error
-			err := d.decodeResponse(r, func(rec *kgo.Record) error {
+			var callbackErr error
+			err := dec.decodeResponse(r, func(rec *kgo.Record) error {
 				if rec.Offset < next || rec.Offset >= s.To {
 					return nil
 				}
 
-				failed = f(rec)
-				return failed
+				callbackErr = f(rec)
+				return callbackErr
 			})
-			if failed != nil {
-				return failed
+			if callbackErr != nil {
+				return callbackErr
 			}
 			if err != nil {
 				return fmt.Errorf("%w: read %v: %w", event.ErrUnavailable, s, err)
 			}
 
 			next = r.next
-			nothing = 0
-			since = time.Now()
+			emptyFetches = 0
+			waitingSince = time.Now()
 			continue
 		}
 
 		if r.stable >= s.To {
-			nothing++
+			emptyFetches++
 		}
-		if nothing > 1 { // the first of them may have been sent before the end was decided
+		if emptyFetches > 1 { // the first empty fetch may have been sent before the last transaction ended
 			return nil
 		}
 
-		if stuck != nil && time.Since(since) >= time.Second {
-			since = time.Now()
-			if err := stuck(ctx); err != nil {
+		if onStuck != nil && time.Since(waitingSince) >= time.Second {
+			waitingSince = time.Now()
+			if err := onStuck(ctx); err != nil {
 				return fmt.Errorf("read %v: %w", s, err)
 			}
 		}

@@ -24,7 +24,8 @@ func (e *Encoder) addJoined(key string, parts ...string) {
 		size += len(p)
 	}
 
-	e.bytes.reserve(size+4*maxNumber+2*maxTime+event.MaxStreamID, maxByteSlab) // and for the headers that follow
+	// Also reserve room for the headers that follow, which are appended without reserving.
+	e.bytes.reserve(size+4*maxNumber+2*maxTime+event.MaxStreamID, maxByteSlab)
 	from := len(e.bytes.cur)
 	for _, p := range parts {
 		e.bytes.cur = append(e.bytes.cur, p...)
@@ -33,16 +34,18 @@ func (e *Encoder) addJoined(key string, parts ...string) {
 	e.addAppended(key, from)
 }
 
-// addressOf returns the address that a record of a log has by its key and, in a boundary, its subject. If it is
-// invalid, the address is still printable and no longer than a valid one, because an outcome with it must fit the
-// limits of the broker and the stores.
+// addressOf returns the address of a record in a log. The address comes from the record's key and, in a boundary, from
+// its subject. An invalid address is returned together with the first error. It is still printable and no longer than a
+// valid address, because an outcome that contains it must fit the limits of the broker and the stores.
 func addressOf(log string, boundary bool, key, subject []byte, names *Names) (a event.Address, err error) {
 	var tenant []byte
-	id, hasTenant := key, false
+	id := key
+	hasTenant := false
 	a.Aggregate = log
 	if boundary {
 		aggregate, rest, found := bytes.Cut(subject, []byte("/"))
-		a.Boundary, id = log, rest
+		a.Boundary = log
+		id = rest
 		if found && len(aggregate) > 0 {
 			a.Aggregate = names.intern([]byte(printable(aggregate, maxName)))
 		} else {
@@ -65,20 +68,27 @@ func addressOf(log string, boundary bool, key, subject []byte, names *Names) (a 
 		}
 	}
 
-	if bad := event.CheckStreamID(id); bad == nil {
-		a.Stream = event.StreamID(id)
-	} else if a.Stream = event.StreamID(printable(id, event.MaxStreamID)); err == nil {
-		err = bad
+	if idErr := event.CheckStreamID(id); idErr != nil {
+		a.Stream = event.StreamID(printable(id, event.MaxStreamID))
+		if err == nil {
+			err = idErr
+		}
+
+		return a, err
 	}
 
+	a.Stream = event.StreamID(id)
 	return a, err
 }
 
 // maxName is the longest name of an aggregate type, in bytes.
 const maxName = 41
 
-func printable(b []byte, most int) string {
-	return strings.ToValidUTF8(strings.ReplaceAll(string(b[:min(len(b), most)]), "\x00", ""), "")
+// printable returns at most limit bytes of b as text, without NUL bytes and invalid UTF-8.
+func printable(b []byte, limit int) string {
+	text := string(b[:min(len(b), limit)])
+	text = strings.ReplaceAll(text, "\x00", "")
+	return strings.ToValidUTF8(text, "")
 }
 
 // KeyOf returns the key of the stream that an event or an outcome belongs to, without checking it.
@@ -90,7 +100,7 @@ func KeyOf(r *kgo.Record) event.StreamKey {
 	return event.StreamKey(r.Key)
 }
 
-// Continues reports whether a record is an event of a transaction, and not its last one.
+// Continues reports whether a record is an event of a transaction and more events of that transaction follow.
 func Continues(r *kgo.Record) bool {
 	return r.Attrs.IsTransactional() && header(r, hTransaction) != nil && header(r, hLastOfCommand) == nil
 }
@@ -119,12 +129,15 @@ func (e *Encoder) addTransaction(t *event.Transaction) {
 	}
 }
 
+// parseTransaction parses the header ce_transaction, and reports whether it is valid.
 func parseTransaction(text []byte, names *Names) (event.Transaction, bool) {
 	typ, subject, _ := bytes.Cut(text, []byte(";"))
 	aggregate, id, _ := bytes.Cut(subject, []byte("/"))
-	return event.Transaction{
+	transaction := event.Transaction{
 		Type:      names.intern(typ),
 		Aggregate: names.intern(aggregate),
 		Stream:    event.StreamID(id),
-	}, len(typ) > 0 && event.CheckStreamID(id) == nil
+	}
+	valid := len(typ) > 0 && event.CheckStreamID(id) == nil
+	return transaction, valid
 }

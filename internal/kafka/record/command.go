@@ -12,7 +12,8 @@ import (
 
 // Command returns the record of a command for the given topic and partition. data must not change afterwards.
 func (e *Encoder) Command(c *event.Command, topic string, partition int32, content string, data []byte) *kgo.Record {
-	e.reserve(21, 2*maxNumber+2*maxTime)
+	const maxHeaders = 21
+	e.reserve(maxHeaders, 2*maxNumber+2*maxTime)
 	from := len(e.headers.cur)
 	e.addText(hID, c.ID)
 	e.addText(hType, c.Type)
@@ -54,11 +55,14 @@ func (e *Encoder) Command(c *event.Command, topic string, partition int32, conte
 	return e.record(topic, partition, c.Address(), data, from)
 }
 
-// ParseCommand reads a record from the commands topic of a log, which may be a boundary, and returns the command's
-// metadata and content type. If it fails (with event.ErrMalformed), the command contains everything that could be read,
-// and always an ID, so an outcome can be written. It ignores unknown headers, because other programs may add their own.
+// ParseCommand reads a record from the commands topic of a log, which may be a boundary. It returns the command's
+// metadata and content type. It ignores unknown headers, because other programs may add headers.
+//
+// Errors wrap event.ErrMalformed. After an error, the command still contains an ID and everything that could be read,
+// so that an outcome can be written.
 func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c event.Command, content string, err error) {
-	bad := func(header string, v []byte, want string) {
+	// Only the first problem is reported, but parsing continues.
+	malformed := func(header string, v []byte, want string) {
 		if err == nil {
 			err = fmt.Errorf("%w: header %s is %q; it must be %s", event.ErrMalformed, header, clip(v), want)
 		}
@@ -70,7 +74,7 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 		switch h.Key {
 		case hID:
 			if event.CheckCommandID(unsafeString(h.Value)) != nil {
-				bad(hID, h.Value, "1 to 64 printable ASCII characters")
+				malformed(hID, h.Value, "1 to 64 printable ASCII characters")
 				continue
 			}
 
@@ -79,29 +83,29 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 			subject = h.Value
 		case hType:
 			if len(h.Value) > maxText {
-				bad(hType, h.Value, "a type's name, such as order.v1.PlaceOrder")
+				malformed(hType, h.Value, "a type's name, such as order.v1.PlaceOrder")
 				continue
 			}
 
 			c.Type = names.intern(h.Value)
 		case hContentType:
 			if len(h.Value) > maxText {
-				bad(hContentType, h.Value, Protobuf+" or "+JSON)
+				malformed(hContentType, h.Value, Protobuf+" or "+JSON)
 				continue
 			}
 
 			if !unframe(r, h) {
-				bad(hContentType, h.Value, Protobuf+", because the value does not begin with the ID of a schema")
+				malformed(hContentType, h.Value, Protobuf+", because the value does not begin with the ID of a schema")
 				continue
 			}
 
 			content = names.intern(h.Value)
 		case hTime:
-			t, perr := time.Parse(time.RFC3339Nano, unsafeString(h.Value))
+			t, parseErr := time.Parse(time.RFC3339Nano, unsafeString(h.Value))
 			t = t.UTC()
-			// Events have only microseconds, in which it must not be the zero time.
-			if perr != nil || t.Truncate(time.Microsecond).IsZero() || t.Year() < 1 || t.Year() > 9999 {
-				bad(hTime, h.Value, "an RFC 3339 time such as 1997-01-01T00:00:00Z")
+			// Events store times in microseconds, so the time must not become zero when it is truncated.
+			if parseErr != nil || t.Truncate(time.Microsecond).IsZero() || t.Year() < 1 || t.Year() > 9999 {
+				malformed(hTime, h.Value, "an RFC 3339 time such as 1997-01-01T00:00:00Z")
 				continue
 			}
 
@@ -109,14 +113,14 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 		case hExpectedVersion:
 			v, ok := parseDigits(h.Value)
 			if !ok {
-				bad(hExpectedVersion, h.Value, "a version, 0 or more")
+				malformed(hExpectedVersion, h.Value, "a version, 0 or more")
 				continue
 			}
 
 			c.ExpectedVersion = new(event.Version(v))
 		case hCausationID, hCorrelationID, hTraceParent, hOrigin, hDeadline:
 			if len(h.Value) > maxText {
-				bad(h.Key, h.Value, "at most 256 bytes")
+				malformed(h.Key, h.Value, "at most 256 bytes")
 				continue
 			}
 
@@ -136,13 +140,13 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 			var ok bool
 			c.Cause, ok = parseCause(h.Value)
 			if !ok {
-				bad(hCause, h.Value, "left to reactors")
+				malformed(hCause, h.Value, "left to reactors")
 			}
 		case hAfter:
 			var ok bool
 			c.After, ok = names.recordedTime(h.Value)
 			if !ok {
-				bad(hAfter, h.Value, "left to reactors")
+				malformed(hAfter, h.Value, "left to reactors")
 			}
 		case hAuth:
 			c.Auth = string(h.Value) // its length is checked when it is verified
@@ -153,7 +157,7 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 		case hReactions:
 			n, ok := parseDigits(h.Value)
 			if !ok {
-				bad(hReactions, h.Value, "a number, 0 or more")
+				malformed(hReactions, h.Value, "a number, 0 or more")
 				continue
 			}
 
@@ -164,7 +168,7 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 			c.Awaited = unsafeString(h.Value) == "1"
 		case hSpecVersion:
 			if unsafeString(h.Value) != "1.0" {
-				bad(hSpecVersion, h.Value, "1.0")
+				malformed(hSpecVersion, h.Value, "1.0")
 			}
 		}
 	}
@@ -173,25 +177,30 @@ func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c eve
 		c.ID = DefaultCommandID(r.Partition, r.Offset)
 	}
 
-	a, invalid := addressOf(log, boundary, r.Key, subject, names)
+	a, addressErr := addressOf(log, boundary, r.Key, subject, names)
 	c.SendTo(a)
-	if err == nil {
-		switch {
-		case invalid != nil:
-			err = invalid
-		case c.Type == "":
-			err = fmt.Errorf(
-				"%w: the header ce_type is missing; it must name the command, such as order.v1.PlaceOrder",
-				event.ErrMalformed)
-		case r.Value == nil:
-			err = fmt.Errorf("%w: the value is null; an empty command must have zero bytes", event.ErrMalformed)
-		}
+	if err != nil {
+		return c, content, err
+	}
+	if addressErr != nil {
+		return c, content, addressErr
 	}
 
-	return c, content, err
+	if c.Type == "" {
+		return c, content, fmt.Errorf(
+			"%w: the header ce_type is missing; it must name the command, such as order.v1.PlaceOrder",
+			event.ErrMalformed)
+	}
+
+	if r.Value == nil {
+		return c, content, fmt.Errorf(
+			"%w: the value is null; an empty command must have zero bytes", event.ErrMalformed)
+	}
+
+	return c, content, nil
 }
 
-// DefaultCommandID returns the ID of a command that came without one: "<partition>-<offset>".
+// DefaultCommandID returns the ID of a command that was sent without an ID: "<partition>-<offset>".
 func DefaultCommandID(partition int32, offset int64) string {
 	b := make([]byte, 0, 24)
 	b = strconv.AppendInt(b, int64(partition), 10)
@@ -202,13 +211,15 @@ func DefaultCommandID(partition int32, offset int64) string {
 // maxText is the maximum length, in bytes, of values that are copied from a command to its events and its outcome.
 const maxText = 256
 
+// clip shortens a value for an error message.
 func clip(b []byte) string {
-	if len(b) > 64 {
-		return string(b[:64]) + "…"
+	const limit = 64
+	if len(b) > limit {
+		return string(b[:limit]) + "…"
 	}
 
 	return string(b)
 }
 
-// CommandType returns the header with a command's type, without checking it. It aliases the record.
+// CommandType returns the type of a command without validating it. The result aliases the record.
 func CommandType(r *kgo.Record) []byte { return header(r, hType) }

@@ -35,22 +35,22 @@ func parseCause(text []byte) (event.Cause, bool) {
 	return event.Cause{Reactor: string(parts[1]), Event: at, Failures: int(failures)}, true
 }
 
-// DeadLetter is a reactor's command in the dead-letter queue, the parked topic of the command's aggregate type
-// (docs/format/parked.md).
+// DeadLetter is a reactor's command in the dead-letter queue. The queue is the ".parked" topic of the command's
+// aggregate type (docs/format/parked.md).
 type DeadLetter struct {
-	// Cause and CommandID are in the record's key, except for Cause.Failures. Aggregate and Partition follow from where
-	// it is.
+	// Cause and CommandID are stored in the record's key, except for Cause.Failures. Aggregate and Partition follow
+	// from the record's topic and partition.
 	Cause     event.Cause `json:"-"`
 	CommandID string      `json:"-"`
 	Aggregate string      `json:"-"`
 	Partition int32       `json:"-"`
 
 	Stream event.StreamKey `json:"stream"`
-	// Command is the command's type, and Offset that of its last attempt in the commands topic.
+	// Command is the command's type. Offset is the offset of its last attempt in the commands topic.
 	Command string `json:"command"`
 	Offset  int64  `json:"offset"`
 	Reason  string `json:"reason"`
-	// Automatic permits retries that no operator has asked for.
+	// Automatic permits retries that no operator has requested.
 	Automatic bool `json:"automatic,omitempty"`
 	// DeadLetteredAt is when the last attempt failed.
 	DeadLetteredAt time.Time `json:"parkedAt"`
@@ -65,56 +65,64 @@ type deadLetterValue struct {
 
 const (
 	deadLetterFormat = 1
-	// keySeparator separates the parts of a key. The other records of the topic have another sign after the reactor's
-	// name.
+	// keySeparator separates the parts of a key. The topic's other records have a different character after the
+	// reactor's name.
 	keySeparator = "#"
 )
 
 // Tombstone returns the record that removes the command from the topic.
-func (p *DeadLetter) Tombstone(topic string) *kgo.Record {
+func (letter *DeadLetter) Tombstone(topic string) *kgo.Record {
 	return &kgo.Record{
 		Topic:     topic,
-		Partition: p.Partition,
-		Key:       []byte(p.Cause.Reactor + keySeparator + p.Cause.Event.String() + keySeparator + p.CommandID),
+		Partition: letter.Partition,
+		Key: []byte(
+			letter.Cause.Reactor + keySeparator + letter.Cause.Event.String() + keySeparator + letter.CommandID),
 	}
 }
 
-// Record returns the record that parks the command.
-func (p *DeadLetter) Record(topic string) *kgo.Record {
-	r := p.Tombstone(topic)
-	// cannot fail: the time is that of a clock
-	r.Value, _ = stdjson.Marshal(deadLetterValue{deadLetterFormat, p.Cause.Failures, p})
+// Record returns the record that adds the command to the dead-letter queue.
+func (letter *DeadLetter) Record(topic string) *kgo.Record {
+	r := letter.Tombstone(topic)
+	value := deadLetterValue{Format: deadLetterFormat, Attempts: letter.Cause.Failures, DeadLetter: letter}
+	r.Value, _ = stdjson.Marshal(value) // only an out-of-range time could fail, and this time comes from a clock
 	r.Headers = []kgo.RecordHeader{{Key: hContentType, Value: json}}
 	return r
 }
 
-// IsDeadLetter reports whether a record of a parked topic parks a command of the reactor, or removes one. Only the
-// processor parks, and it does so in transactions.
+// IsDeadLetter reports whether a record of a dead-letter topic adds or removes a dead letter of the reactor. Only the
+// processor adds dead letters, and it does so in transactions.
 func IsDeadLetter(r *kgo.Record, reactor string) bool {
 	return strings.HasPrefix(unsafeString(r.Key), reactor+keySeparator) && (r.Value == nil || r.Attrs.IsTransactional())
 }
 
-// ParseDeadLetter reads a record that parks a command. Its error wraps event.ErrCorrupt.
+// ParseDeadLetter reads a record that contains a dead letter. Its error wraps event.ErrCorrupt.
 func ParseDeadLetter(r *kgo.Record, aggregate string) (DeadLetter, error) {
-	p := DeadLetter{Aggregate: aggregate, Partition: r.Partition}
-	v := deadLetterValue{DeadLetter: &p}
-	err := stdjson.Unmarshal(r.Value, &v)
-	if err == nil && v.Format != deadLetterFormat {
-		err = fmt.Errorf("it has format %d; this program reads %d", v.Format, deadLetterFormat)
-	}
+	letter := DeadLetter{Aggregate: aggregate, Partition: r.Partition}
+	value := deadLetterValue{DeadLetter: &letter}
+	decodeErr := stdjson.Unmarshal(r.Value, &value)
 
-	var rest, at string
-	p.Cause.Reactor, rest, _ = strings.Cut(string(r.Key), keySeparator)
-	at, p.CommandID, _ = strings.Cut(rest, keySeparator)
-	p.Cause.Failures = v.Attempts
-	if err == nil {
-		p.Cause.Event, err = event.ParsePosition(at)
-	}
+	// The parts of the key are returned even if the value is corrupt.
+	reactor, rest, _ := strings.Cut(string(r.Key), keySeparator)
+	position, commandID, _ := strings.Cut(rest, keySeparator)
+	letter.Cause.Reactor = reactor
+	letter.Cause.Failures = value.Attempts
+	letter.CommandID = commandID
 
-	if err != nil {
-		return p, fmt.Errorf("%w: the parked command %q at %s/%d@%d cannot be read: %w",
+	corrupt := func(err error) error {
+		return fmt.Errorf("%w: the dead letter %q at %s/%d@%d cannot be read: %w",
 			event.ErrCorrupt, r.Key, r.Topic, r.Partition, r.Offset, err)
 	}
+	if decodeErr != nil {
+		return letter, corrupt(decodeErr)
+	}
+	if value.Format != deadLetterFormat {
+		return letter, corrupt(fmt.Errorf("it has format %d; this program reads %d", value.Format, deadLetterFormat))
+	}
 
-	return p, nil
+	var err error
+	if letter.Cause.Event, err = event.ParsePosition(position); err != nil {
+		return letter, corrupt(err)
+	}
+
+	return letter, nil
 }

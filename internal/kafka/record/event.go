@@ -11,13 +11,14 @@ import (
 
 // Event returns the record of an event for the given topic. env.Data must not change afterwards.
 func (e *Encoder) Event(env *event.Envelope, topic string) *kgo.Record {
-	e.reserve(22, len(env.Stream)+4*maxNumber+2*maxTime)
+	const maxHeaders = 22
+	e.reserve(maxHeaders, len(env.Stream)+4*maxNumber+2*maxTime)
 	from := len(e.headers.cur)
 	e.add(hSpecVersion, specVersion)
 	e.addEventSource(env, topic)
-	at := len(e.bytes.cur)
+	idStart := len(e.bytes.cur)
 	e.bytes.cur = event.AppendEventID(e.bytes.cur, env.Stream, env.Version)
-	e.addAppended(hID, at)
+	e.addAppended(hID, idStart)
 	e.addText(hType, env.Type)
 	e.addTime(hTime, env.Time)
 	e.addTime(hRecordedTime, env.RecordedTime)
@@ -42,13 +43,18 @@ func (e *Encoder) Event(env *event.Envelope, topic string) *kgo.Record {
 	}
 
 	e.addTransaction(&env.Transaction)
-	return e.record(topic, env.Partition, env.Address(), e.addBodyHeaders(env.Type, env.ContentType, env.Data), from)
+	value := e.addBodyHeaders(env.Type, env.ContentType, env.Data)
+	return e.record(topic, env.Partition, env.Address(), value, from)
 }
 
-// PeekEvent returns the type and the recorded time of an event, which is much quicker than ParseEvent. It returns false
-// for some, but not all, of the records that are no events.
+// PeekEvent returns the type and the recorded time of an event. It is much faster than ParseEvent, but validates less:
+// ok is false for only some of the records that are not events.
 func PeekEvent(r *kgo.Record, names *Names) (typ string, recorded time.Time, ok bool) {
-	for i := 0; r.Attrs.IsTransactional() && i < len(r.Headers) && (typ == "" || !ok); i++ {
+	if !r.Attrs.IsTransactional() {
+		return "", time.Time{}, false
+	}
+
+	for i := 0; i < len(r.Headers) && (typ == "" || !ok); i++ {
 		switch h := &r.Headers[i]; h.Key {
 		case hType:
 			typ = names.intern(h.Value)
@@ -60,12 +66,14 @@ func PeekEvent(r *kgo.Record, names *Names) (typ string, recorded time.Time, ok 
 	return typ, recorded, ok
 }
 
-// ParseEvent reads a record from the events topic of a log into env, which it reuses. Data aliases the record. The
-// error is event.ErrForeign if the processor did not write the record, because it is not transactional or lacks
-// headers; readers skip and count these. The body is not examined.
+// ParseEvent reads a record from the events topic of a log into env, which it overwrites. env.Data aliases the record,
+// and the body is not examined.
+//
+// The error wraps event.ErrForeign if the record is not transactional or lacks headers, which means that the processor
+// did not write it. Readers skip and count such records.
 func ParseEvent(r *kgo.Record, log string, names *Names, env *event.Envelope) error {
-	foreign := func(why string) error {
-		return fmt.Errorf("%w: %s/%d@%d: %s", event.ErrForeign, r.Topic, r.Partition, r.Offset, why)
+	foreign := func(reason string) error {
+		return fmt.Errorf("%w: %s/%d@%d: %s", event.ErrForeign, r.Topic, r.Partition, r.Offset, reason)
 	}
 	if !r.Attrs.IsTransactional() {
 		return foreign("it is not transactional")
@@ -125,9 +133,9 @@ func ParseEvent(r *kgo.Record, log string, names *Names, env *event.Envelope) er
 		}
 	}
 
-	a, invalid := addressOf(log, subject != nil, r.Key, subject, names)
+	a, addressErr := addressOf(log, subject != nil, r.Key, subject, names)
 	switch {
-	case invalid != nil:
+	case addressErr != nil:
 		return foreign("its key is not that of a stream")
 	case env.Type == "" || env.Version < 1 || env.CommandOffset < 0 || env.RecordedTime.IsZero():
 		return foreign("a header is missing")

@@ -11,12 +11,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Format is what a system's events and outcomes have in addition to the default. It must not change while an Encoder
-// uses it. Readers need none.
+// Format contains the optional settings for encoding a system's events and outcomes. It must not change while an
+// Encoder uses it. Readers do not need a Format.
 type Format struct {
 	// Source replaces the prefix of the topics in ce_source: a URI without a slash at its end. Default "/<prefix>".
 	Source string
-	// Schemas are the schemas of bodies in a registry, by the name of the type. Bodies of other types have none.
+	// Schemas maps type names to their schemas in a registry. Bodies of other types are written without a schema.
 	Schemas map[string]Schema
 	// Framed puts the schema's ID before the body instead of into a header.
 	Framed bool
@@ -25,10 +25,11 @@ type Format struct {
 // Schema is the schema of a body in a registry.
 type Schema struct{ id, uri []byte }
 
-// NewSchema returns the schema with this ID in the registry with this base URL. The type of the body is the first
-// message in it.
+// NewSchema returns the schema with the given ID in the registry with the given base URL. The type of the body must be
+// the first message in the schema.
 func NewSchema(registry string, id int) Schema {
-	// As Confluent's serializers write it: 0, the ID, and the path to the message in the file, of which 0 is the first.
+	// This is the encoding of Confluent's serializers: a zero byte, the ID, and the path to the message in the file.
+	// The path 0 means the first message.
 	return Schema{
 		id:  append(binary.BigEndian.AppendUint32([]byte{0}, uint32(id)), 0),
 		uri: []byte(strings.TrimSuffix(registry, "/") + "/schemas/ids/" + strconv.Itoa(id)),
@@ -40,7 +41,7 @@ const Framed = "application/protobuf; framing=confluent"
 
 var framed = []byte(Framed)
 
-// addBodyHeaders adds the headers content-type and those of the schema, and returns the value for the body.
+// addBodyHeaders adds the content-type header and the schema headers, and returns the record's value.
 func (e *Encoder) addBodyHeaders(typ, content string, data []byte) []byte {
 	if data == nil {
 		data = []byte{} // a null value would be a deletion on a compacted topic
@@ -70,20 +71,21 @@ func (e *Encoder) addBodyHeaders(typ, content string, data []byte) []byte {
 	return data
 }
 
-// unframe removes the ID of the schema from a record's value, so that everything behind it sees the message alone. It
-// reports whether the value has one if its content type says so.
+// unframe removes the schema ID from a framed value, so that later code sees only the message. It returns false if the
+// content type declares a framing that the value does not have.
 func unframe(r *kgo.Record, content *kgo.RecordHeader) bool {
 	if len(content.Value) != len(framed) || !bytes.Equal(content.Value, framed) {
 		return true
 	}
 
+	const idBytes = 4
 	rest, ok := bytes.CutPrefix(r.Value, []byte{0})
-	if !ok || len(rest) < 5 {
+	if !ok || len(rest) <= idBytes {
 		return false
 	}
 
-	rest = rest[4:]
-	// The path to the message is a list of numbers: how many there are, and each of them. ce_type already names the
+	rest = rest[idBytes:]
+	// The path to the message is a count followed by that many numbers. Skip it, because ce_type already names the
 	// message.
 	steps, n := binary.Varint(rest)
 	for i := int64(0); n > 0 && i < steps; i++ {
@@ -95,12 +97,13 @@ func unframe(r *kgo.Record, content *kgo.RecordHeader) bool {
 		return false
 	}
 
-	r.Value, content.Value = rest[n:], protobuf // reading the record again finds the same
+	r.Value = rest[n:]
+	content.Value = protobuf // so that parsing the record again gives the same result
 	return true
 }
 
-// addEventSource adds ce_source of an event, which identifies it together with ce_id. So it has the aggregate type, not
-// the boundary, and the tenant: /<prefix>/tenants/<tenant>/<aggregate>.
+// addEventSource adds the header ce_source of an event. Together, ce_source and ce_id must identify the event. So the
+// source contains the tenant and the aggregate type, not the boundary: /<prefix>/tenants/<tenant>/<aggregate>.
 func (e *Encoder) addEventSource(env *event.Envelope, topic string) {
 	source := e.source(topic)
 	if env.Boundary == "" && env.Tenant == "" {
@@ -116,7 +119,7 @@ func (e *Encoder) addEventSource(env *event.Envelope, topic string) {
 	}
 }
 
-// source returns ce_source for the records of a topic: /<prefix>/<aggregate>, and for outcomes /outcomes after it.
+// source returns ce_source for the records of a topic: /<prefix>/<aggregate>, followed by /outcomes for outcomes.
 func (e *Encoder) source(topic string) []byte {
 	if b, ok := e.sources[topic]; ok {
 		return b
@@ -141,18 +144,18 @@ func (e *Encoder) source(topic string) []byte {
 	return e.sources[topic]
 }
 
-// cutLast cuts a name at its last dot. A prefix can have dots, the names after it cannot.
+// cutLast cuts a name at its last dot. A topic prefix can contain dots, but the names after it cannot.
 func cutLast(name string) (before, last string) {
 	i := max(strings.LastIndexByte(name, '.'), 0)
 	return name[:i], strings.TrimPrefix(name[i:], ".")
 }
 
-// Unframe removes the framing of a schema registry from a record's value, which parsing would do otherwise. After that,
-// parsing does not modify the record, so that goroutines can share it.
+// Unframe removes the framing of a schema registry from a record's value. Parsing does the same, and so modifies a
+// framed record. Call Unframe before goroutines share a record.
 func Unframe(r *kgo.Record) {
 	for i := range r.Headers {
 		if h := &r.Headers[i]; h.Key == hContentType {
-			unframe(r, h) // if it fails, parsing does, too
+			unframe(r, h) // parsing reports a failure later
 		}
 	}
 }

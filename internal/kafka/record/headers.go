@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Header names from the CloudEvents Kafka binding (section 3.2). Attributes of cqrsflow follow its naming rules.
+// Header names from the CloudEvents Kafka binding (section 3.2). Extension attributes follow the same naming rules.
 const (
 	hContentType     = "content-type"
 	hSpecVersion     = "ce_specversion"
@@ -65,11 +65,11 @@ type Encoder struct {
 	headers slabs[kgo.RecordHeader]
 	bytes   slabs[byte]
 	records slabs[kgo.Record]
-	// Format is what records have in addition; nil if nothing. Set it before the first record.
+	// Format contains optional settings, and may be nil. Set it before encoding the first record.
 	Format *Format
-	// sources has ce_source by topic.
+	// sources caches ce_source by topic.
 	sources map[string][]byte
-	// last is the last time written, and lastText its text: most records of a batch have the same time.
+	// last is the last time that was written, and lastText is its text. Most records of a batch have the same time.
 	last     time.Time
 	lastText []byte
 }
@@ -98,15 +98,17 @@ func (e *Encoder) reserve(n, size int) {
 	e.bytes.reserve(size, maxByteSlab)
 }
 
-// Body encodes into the encoder's memory. encode appends at most about size bytes to its argument. The result remains
-// valid as long as records do.
+// Body calls encode with a buffer in the encoder's memory, and returns the result. encode should append about size
+// bytes at most. The result remains valid as long as the records do.
 func (e *Encoder) Body(size int, encode func([]byte) ([]byte, error)) ([]byte, error) {
 	e.bytes.reserve(size, maxByteSlab)
 	from := len(e.bytes.cur)
 	b, err := encode(e.bytes.cur[from:from])
+	// If the result is still in the slab, mark its bytes as used. Otherwise encode has allocated a new buffer.
 	if n := len(b); n > 0 && from+n <= cap(e.bytes.cur) {
-		if all := e.bytes.cur[:from+n]; &all[from] == &b[0] {
-			e.bytes.cur, b = all, b[:n:n]
+		if extended := e.bytes.cur[:from+n]; &extended[from] == &b[0] {
+			e.bytes.cur = extended
+			b = b[:n:n]
 		}
 	}
 
@@ -132,6 +134,7 @@ func (e *Encoder) add(key string, value []byte) {
 	e.headers.cur = append(e.headers.cur, kgo.RecordHeader{Key: key, Value: value})
 }
 
+// addText adds a header without copying its value. It omits the header if the value is empty.
 func (e *Encoder) addText(key, value string) {
 	if value == "" {
 		return
@@ -140,6 +143,7 @@ func (e *Encoder) addText(key, value string) {
 	e.add(key, unsafe.Slice(unsafe.StringData(value), len(value))) // safe, because kgo never writes to values
 }
 
+// addAppended adds a header whose value was appended to the current byte slab, starting at index from.
 func (e *Encoder) addAppended(key string, from int) {
 	e.add(key, e.bytes.cur[from:len(e.bytes.cur):len(e.bytes.cur)])
 }
@@ -180,8 +184,10 @@ func contentType(s string) []byte {
 	return []byte(s)
 }
 
+// parseDigits parses a non-negative decimal number without allocating, and reports whether it is valid.
 func parseDigits(b []byte) (int64, bool) {
-	if len(b) == 0 || len(b) > 19 {
+	const maxDigits = 19 // of an int64
+	if len(b) == 0 || len(b) > maxDigits {
 		return 0, false
 	}
 

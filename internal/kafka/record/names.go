@@ -17,7 +17,7 @@ type lastTime struct {
 	size int
 }
 
-// recordedTime parses the time when a record was written, effectiveTime that when an event happened.
+// recordedTime parses the time when a record was written.
 func (n *Names) recordedTime(b []byte) (time.Time, bool) {
 	if n == nil {
 		n = &Names{}
@@ -26,6 +26,7 @@ func (n *Names) recordedTime(b []byte) (time.Time, bool) {
 	return n.recorded.parse(b)
 }
 
+// effectiveTime parses the time when an event happened.
 func (n *Names) effectiveTime(b []byte) (time.Time, bool) {
 	if n == nil {
 		n = &Names{}
@@ -46,13 +47,14 @@ func (l *lastTime) parse(b []byte) (time.Time, bool) {
 
 	t = t.UTC()
 	if len(b) <= maxTime {
-		l.at, l.size = t, copy(l.text[:], b)
+		l.at = t
+		l.size = copy(l.text[:], b)
 	}
 
 	return t, true
 }
 
-// internLimit limits the table's size, in case the input contains made-up types.
+// internLimit limits the table's size, in case the input contains arbitrary type names.
 const internLimit = 256
 
 func (n *Names) intern(b []byte) string {

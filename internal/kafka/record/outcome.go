@@ -13,15 +13,16 @@ import (
 
 // Outcome returns the record of an outcome for the given topic.
 func (e *Encoder) Outcome(o *event.Outcome, topic string) *kgo.Record {
-	e.reserve(17, 4*maxNumber+maxTime)
+	const maxHeaders = 17
+	e.reserve(maxHeaders, 4*maxNumber+maxTime)
 	from := len(e.headers.cur)
 	e.add(hSpecVersion, specVersion)
 	e.add(hSource, e.source(topic))
-	at := len(e.bytes.cur)
+	idStart := len(e.bytes.cur)
 	e.bytes.cur = strconv.AppendInt(e.bytes.cur, int64(o.Partition), 10)
 	e.bytes.cur = append(e.bytes.cur, '-')
 	e.bytes.cur = strconv.AppendInt(e.bytes.cur, o.CommandOffset, 10)
-	e.addAppended(hID, at)
+	e.addAppended(hID, idStart)
 	e.add(hType, outcomeType)
 	e.addTime(hRecordedTime, o.RecordedTime)
 	e.addNumber(hStreamVersion, int64(o.Version))
@@ -32,6 +33,15 @@ func (e *Encoder) Outcome(o *event.Outcome, topic string) *kgo.Record {
 	e.addText(hAuth, o.Principal)
 	e.addText(hVariant, o.Variant)
 	e.addText(hOrigin, o.Origin)
+
+	body, _ := e.Body(estimateOutcomeSize(o), func(b []byte) ([]byte, error) { return appendOutcome(b, o), nil })
+	value := e.addBodyHeaders(OutcomeType, Protobuf, body)
+	return e.record(topic, o.Partition, o.Address(), value, from)
+}
+
+// estimateOutcomeSize returns the approximate size of an encoded outcome in bytes. The constants allow for tags,
+// lengths and numbers.
+func estimateOutcomeSize(o *event.Outcome) int {
 	size := 64 + len(o.Code) + len(o.Message) + len(o.State) + len(o.Digest) + len(o.Command) + len(o.Signature)
 	for _, f := range o.Fields {
 		size += len(f.Field) + len(f.Message) + 12
@@ -49,84 +59,108 @@ func (e *Encoder) Outcome(o *event.Outcome, topic string) *kgo.Record {
 		size += len(body.ContentType) + len(body.Data) + 16
 	}
 
-	value, _ := e.Body(size, func(b []byte) ([]byte, error) { return appendOutcome(b, o), nil })
-	return e.record(topic, o.Partition, o.Address(), e.addBodyHeaders(OutcomeType, Protobuf, value), from)
+	return size
 }
 
-// appendOutcome appends the protobuf encoding of cqrsflow.v1.Outcome. It is written by hand because there is one for
-// every command. A test compares it with the generated code.
+// appendOutcome appends the protobuf encoding of cqrsflow.v1.Outcome. The encoder is written by hand for speed, because
+// every command has an outcome. A test compares it with the generated code. The numbers are the field numbers of the
+// schema.
 func appendOutcome(b []byte, o *event.Outcome) []byte {
-	str := func(b []byte, field protowire.Number, s string) []byte {
-		if s == "" {
-			return b
-		}
+	b = appendNumber(b, 1, int64(o.Kind))
+	b = appendString(b, 2, o.Code)
+	b = appendString(b, 3, o.Message)
 
-		return protowire.AppendString(protowire.AppendTag(b, field, protowire.BytesType),
-			strings.ToValidUTF8(s, "\uFFFD"))
-	}
-	num := func(b []byte, field protowire.Number, n int64) []byte {
-		if n == 0 {
-			return b
-		}
-
-		return protowire.AppendVarint(protowire.AppendTag(b, field, protowire.VarintType), uint64(n))
-	}
-	raw := func(b []byte, field protowire.Number, v []byte) []byte {
-		if len(v) == 0 {
-			return b
-		}
-
-		return protowire.AppendBytes(protowire.AppendTag(b, field, protowire.BytesType), v)
-	}
-	b = num(b, 1, int64(o.Kind))
-	b = str(b, 2, o.Code)
-	b = str(b, 3, o.Message)
-	var part [64]byte
+	var scratch [64]byte // nested messages that fit need no allocation
 	for _, f := range o.Fields {
-		b = raw(b, 4, str(str(part[:0], 1, f.Field), 2, f.Message))
+		nested := appendString(scratch[:0], 1, f.Field)
+		nested = appendString(nested, 2, f.Message)
+		b = appendBytes(b, 4, nested)
 	}
 
-	b = num(b, 5, int64(o.Version))
+	b = appendNumber(b, 5, int64(o.Version))
 	for _, ref := range o.Events {
-		b = raw(b, 6, str(str(num(str(part[:0], 1, ref.Type), 2, int64(ref.Version)), 3, ref.Aggregate), 4,
-			string(ref.Stream)))
+		nested := appendString(scratch[:0], 1, ref.Type)
+		nested = appendNumber(nested, 2, int64(ref.Version))
+		nested = appendString(nested, 3, ref.Aggregate)
+		nested = appendString(nested, 4, string(ref.Stream))
+		b = appendBytes(b, 6, nested)
 	}
 
-	b = raw(b, 7, o.Position.Append(part[:0]))
+	b = appendBytes(b, 7, o.Position.Append(scratch[:0]))
 	if o.Replayed {
-		b = num(b, 8, 1)
-	}
-	if o.State != nil { // a state can have zero bytes
-		b = protowire.AppendBytes(protowire.AppendTag(b, 9, protowire.BytesType), o.State)
+		b = appendNumber(b, 8, 1)
 	}
 
-	b = str(raw(b, 10, o.Digest), 11, o.Command)
+	b = appendOptionalBytes(b, 9, o.State)
+	b = appendBytes(b, 10, o.Digest)
+	b = appendString(b, 11, o.Command)
 	for _, body := range o.Bodies {
-		b = raw(b, 12, raw(str(part[:0], 1, body.ContentType), 2, body.Data))
+		nested := appendString(scratch[:0], 1, body.ContentType)
+		nested = appendBytes(nested, 2, body.Data)
+		b = appendBytes(b, 12, nested)
 	}
 
-	b = raw(b, 13, o.Signature)
+	b = appendBytes(b, 13, o.Signature)
 	if o.DeadLettered {
-		b = num(b, 14, 1)
+		b = appendNumber(b, 14, 1)
 	}
 
 	for _, s := range o.Streams {
-		one := num(str(str(part[:0], 1, s.Aggregate), 2, string(s.Stream)), 3, int64(s.Version))
-		if s.State != nil {
-			one = protowire.AppendBytes(protowire.AppendTag(one, 4, protowire.BytesType), s.State)
-		}
-
-		b = raw(b, 15, one)
+		nested := appendString(scratch[:0], 1, s.Aggregate)
+		nested = appendString(nested, 2, string(s.Stream))
+		nested = appendNumber(nested, 3, int64(s.Version))
+		nested = appendOptionalBytes(nested, 4, s.State)
+		b = appendBytes(b, 15, nested)
 	}
 
 	return b
+}
+
+// appendString appends a string field unless it is empty. Protobuf requires valid UTF-8.
+func appendString(b []byte, field protowire.Number, s string) []byte {
+	if s == "" {
+		return b
+	}
+
+	b = protowire.AppendTag(b, field, protowire.BytesType)
+	return protowire.AppendString(b, strings.ToValidUTF8(s, "\uFFFD"))
+}
+
+// appendNumber appends a varint field unless it is zero.
+func appendNumber(b []byte, field protowire.Number, n int64) []byte {
+	if n == 0 {
+		return b
+	}
+
+	b = protowire.AppendTag(b, field, protowire.VarintType)
+	return protowire.AppendVarint(b, uint64(n))
+}
+
+// appendBytes appends a bytes field or a nested message unless it is empty.
+func appendBytes(b []byte, field protowire.Number, value []byte) []byte {
+	if len(value) == 0 {
+		return b
+	}
+
+	return appendOptionalBytes(b, field, value)
+}
+
+// appendOptionalBytes appends a bytes field unless it is nil. States need this, because a state can have zero bytes.
+func appendOptionalBytes(b []byte, field protowire.Number, value []byte) []byte {
+	if value == nil {
+		return b
+	}
+
+	b = protowire.AppendTag(b, field, protowire.BytesType)
+	return protowire.AppendBytes(b, value)
 }
 
 // ParseOutcome reads a record from the outcomes topic of a log. The error is event.ErrForeign if the processor did not
 // write the record, and event.ErrUndecodable if its body cannot be read.
 func ParseOutcome(r *kgo.Record, log string, names *Names) (event.Outcome, error) {
 	subject := header(r, hSubject)
-	a, _ := addressOf(log, subject != nil, r.Key, subject, names) // a command with an invalid one has an outcome, too
+	// A command with an invalid address also has an outcome, so the error is ignored.
+	a, _ := addressOf(log, subject != nil, r.Key, subject, names)
 	o := event.Outcome{
 		Tenant:        a.Tenant,
 		Boundary:      a.Boundary,
@@ -136,20 +170,20 @@ func ParseOutcome(r *kgo.Record, log string, names *Names) (event.Outcome, error
 		CommandOffset: -1,
 		Offset:        r.Offset,
 	}
-	foreign := func(why string) (event.Outcome, error) {
-		return o, fmt.Errorf("%w: %s/%d@%d: %s", event.ErrForeign, r.Topic, r.Partition, r.Offset, why)
+	foreign := func(reason string) (event.Outcome, error) {
+		return o, fmt.Errorf("%w: %s/%d@%d: %s", event.ErrForeign, r.Topic, r.Partition, r.Offset, reason)
 	}
 	if !r.Attrs.IsTransactional() {
 		return foreign("it is not transactional")
 	}
 
-	ours := false
+	isOutcome := false
 	for i := range r.Headers {
 		h := &r.Headers[i]
 		ok := true
 		switch h.Key {
 		case hType:
-			ours = unsafeString(h.Value) == OutcomeType
+			isOutcome = unsafeString(h.Value) == OutcomeType
 		case hContentType:
 			ok = unframe(r, h)
 		case hRecordedTime:
@@ -175,7 +209,7 @@ func ParseOutcome(r *kgo.Record, log string, names *Names) (event.Outcome, error
 		}
 	}
 
-	if !ours || o.CommandOffset < 0 || o.CommandID == "" {
+	if !isOutcome || o.CommandOffset < 0 || o.CommandID == "" {
 		return foreign("a header is missing")
 	}
 
@@ -201,35 +235,13 @@ func parseOutcome(b []byte, names *Names, o *event.Outcome) error {
 			o.Message = string(v)
 		case 4:
 			var f event.FieldError
-			err = forEachField(v, func(field protowire.Number, _ uint64, v []byte) error {
-				switch field {
-				case 1:
-					f.Field = string(v)
-				case 2:
-					f.Message = string(v)
-				}
-
-				return nil
-			})
+			f, err = parseFieldError(v)
 			o.Fields = append(o.Fields, f)
 		case 5:
 			o.Version = event.Version(n)
 		case 6:
 			var ref event.Ref
-			err = forEachField(v, func(field protowire.Number, n uint64, v []byte) error {
-				switch field {
-				case 1:
-					ref.Type = names.intern(v)
-				case 2:
-					ref.Version = event.Version(n)
-				case 3:
-					ref.Aggregate = names.intern(v)
-				case 4:
-					ref.Stream = event.StreamID(v)
-				}
-
-				return nil
-			})
+			ref, err = parseEventRef(v, names)
 			o.Events = append(o.Events, ref)
 		case 7:
 			o.Position, err = event.ParsePosition(string(v))
@@ -243,16 +255,7 @@ func parseOutcome(b []byte, names *Names, o *event.Outcome) error {
 			o.Command = names.intern(v)
 		case 12:
 			var body event.Body
-			err = forEachField(v, func(field protowire.Number, _ uint64, v []byte) error {
-				switch field {
-				case 1:
-					body.ContentType = names.intern(v)
-				case 2:
-					body.Data = append([]byte(nil), v...)
-				}
-
-				return nil
-			})
+			body, err = parseBody(v, names)
 			o.Bodies = append(o.Bodies, body)
 		case 13:
 			o.Signature = append([]byte(nil), v...)
@@ -266,6 +269,52 @@ func parseOutcome(b []byte, names *Names, o *event.Outcome) error {
 
 		return err
 	})
+}
+
+func parseFieldError(b []byte) (f event.FieldError, err error) {
+	err = forEachField(b, func(field protowire.Number, _ uint64, v []byte) error {
+		switch field {
+		case 1:
+			f.Field = string(v)
+		case 2:
+			f.Message = string(v)
+		}
+
+		return nil
+	})
+	return f, err
+}
+
+func parseEventRef(b []byte, names *Names) (ref event.Ref, err error) {
+	err = forEachField(b, func(field protowire.Number, n uint64, v []byte) error {
+		switch field {
+		case 1:
+			ref.Type = names.intern(v)
+		case 2:
+			ref.Version = event.Version(n)
+		case 3:
+			ref.Aggregate = names.intern(v)
+		case 4:
+			ref.Stream = event.StreamID(v)
+		}
+
+		return nil
+	})
+	return ref, err
+}
+
+func parseBody(b []byte, names *Names) (body event.Body, err error) {
+	err = forEachField(b, func(field protowire.Number, _ uint64, v []byte) error {
+		switch field {
+		case 1:
+			body.ContentType = names.intern(v)
+		case 2:
+			body.Data = append([]byte(nil), v...)
+		}
+
+		return nil
+	})
+	return body, err
 }
 
 func parseStreamState(b []byte, names *Names) (s event.StreamState, err error) {
@@ -286,7 +335,8 @@ func parseStreamState(b []byte, names *Names) (s event.StreamState, err error) {
 	return s, err
 }
 
-// forEachField calls f with each field of a protobuf message: n for numbers, v for bytes.
+// forEachField calls f with each field of a protobuf message. n is the value of a varint field, and v is the value of a
+// length-delimited field.
 func forEachField(b []byte, f func(field protowire.Number, n uint64, v []byte) error) error {
 	for len(b) > 0 {
 		field, typ, size := protowire.ConsumeTag(b)
@@ -302,7 +352,7 @@ func forEachField(b []byte, f func(field protowire.Number, n uint64, v []byte) e
 			n, size = protowire.ConsumeVarint(b)
 		case protowire.BytesType:
 			v, size = protowire.ConsumeBytes(b)
-		default: // from a later version
+		default: // a later version wrote this field; f ignores the number 0
 			size = protowire.ConsumeFieldValue(field, typ, b)
 			if size >= 0 {
 				field = 0

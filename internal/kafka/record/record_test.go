@@ -123,7 +123,7 @@ func TestCommandByHand(t *testing.T) {
 
 // In Go, the first of these times means that the command has none, so it would happen now. No event could be read with
 // the others, because they are outside the years 1 to 9999 in UTC.
-func TestTimeOutOfRangeIsRefused(t *testing.T) {
+func TestTimeOutOfRangeIsRejected(t *testing.T) {
 	for _, at := range []string{
 		"0001-01-01T00:00:00Z", "0001-01-01T00:00:00.0000001Z", "0001-01-01T00:00:00+01:00",
 		"9999-12-31T23:59:59-01:00",

@@ -1,6 +1,6 @@
 package record
 
-// slabs allocate from blocks that are reused from one batch to the next. The zero value is empty.
+// slabs allocates from blocks that are reused from one batch to the next. The zero value is ready to use.
 type slabs[T any] struct {
 	cur        []T
 	used, free [][]T
@@ -10,23 +10,24 @@ type slabs[T any] struct {
 const keptBlocks = 64
 
 // reserve makes room for n more elements in cur, without moving earlier ones. Blocks start at the first requested size
-// and double up to most. So a single record is cheap, and a batch needs few blocks.
-func (s *slabs[T]) reserve(n, most int) {
+// and double up to maxSize. So a single record is cheap, and a batch needs few blocks.
+func (s *slabs[T]) reserve(n, maxSize int) {
 	if cap(s.cur)-len(s.cur) >= n {
 		return
 	}
 
-	last := cap(s.cur)
-	if last > 0 {
+	lastSize := cap(s.cur)
+	if lastSize > 0 {
 		s.used = append(s.used, s.cur)
 	}
 
 	if i := len(s.free) - 1; i >= 0 && cap(s.free[i]) >= n {
-		s.cur, s.free = s.free[i], s.free[:i]
+		s.cur = s.free[i]
+		s.free = s.free[:i]
 		return
 	}
 
-	s.cur = make([]T, 0, max(n, min(2*last, most)))
+	s.cur = make([]T, 0, max(n, min(2*lastSize, maxSize)))
 }
 
 // reset reclaims everything that was allocated.
@@ -39,5 +40,6 @@ func (s *slabs[T]) reset() {
 	}
 
 	clear(s.used)
-	s.cur, s.used = nil, s.used[:0]
+	s.cur = nil
+	s.used = s.used[:0]
 }

@@ -2,9 +2,9 @@ package txn
 
 import "github.com/twmb/franz-go/pkg/kgo"
 
-// ReportingBalancer is a balancer that reports every assignment as the group sends it, before any partition is revoked
-// because of it. A transactional session does not do that: it reports only the first revocation until its transaction
-// has ended.
+// ReportingBalancer is a balancer that reports every assignment as soon as the group sends it, before any partition is
+// revoked because of it. A transactional session is not enough for this purpose: until its transaction has ended, it
+// reports only the first revocation.
 type ReportingBalancer struct {
 	kgo.GroupBalancer
 	// Assigned is called with the whole assignment, from the client's goroutine.
@@ -13,10 +13,11 @@ type ReportingBalancer struct {
 
 // ParseSyncAssignment implements kgo.GroupBalancer.
 func (b ReportingBalancer) ParseSyncAssignment(data []byte) (map[string][]int32, error) {
-	m, err := b.GroupBalancer.ParseSyncAssignment(data)
-	if err == nil {
-		b.Assigned(m)
+	assignment, err := b.GroupBalancer.ParseSyncAssignment(data)
+	if err != nil {
+		return assignment, err
 	}
 
-	return m, err
+	b.Assigned(assignment)
+	return assignment, nil
 }

@@ -13,19 +13,22 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Fence binds transactions to the ownership of a partition although nothing was polled from it. A session commits only
-// the offsets of what was polled, and a transaction without offsets is not bound to the group's generation (KIP-447).
+// Fence binds a transaction to the ownership of a partition from which nothing was polled. This is necessary because a
+// session commits only the offsets of polled records, and a transaction without offsets is not bound to the group's
+// generation (KIP-447).
 type Fence struct {
-	// Session is the client of the transaction, Admin any other.
+	// Session is the client that runs the transaction. Admin is any other client.
 	Session, Admin         *kgo.Client
 	Group, TransactionalID string
-	// Late is the session's hook. It knows the version of transactions, once records have been written.
+	// Late is the session's hook. After the first write, it shows which version of the transaction protocol is in use.
 	Late *Late
 }
 
-// Commit commits the partition's current offset, which the caller knows, again as part of the open transaction. So only
-// a member of the group's current generation can commit the transaction, and a later owner of the partition waits for
-// its end. Errors wrap event.ErrFenced if the client has to rejoin, which it does on its own, and otherwise
+// Commit commits the partition's current offset again, as part of the open transaction. As a result, only a member of
+// the group's current generation can commit the transaction, and a later owner of the partition waits until it has
+// ended.
+//
+// Errors wrap event.ErrFenced if the client must rejoin the group, which it does automatically. Other errors wrap
 // event.ErrUnavailable.
 func (f Fence) Commit(ctx context.Context, topic string, partition int32, offset int64) error {
 	fail := func(err error) error {
@@ -55,16 +58,7 @@ func (f Fence) Commit(ctx context.Context, topic string, partition int32, offset
 	}
 
 	if f.Late.usesVersion1.Load() {
-		add := kmsg.NewPtrAddOffsetsToTxnRequest()
-		add.TransactionalID = f.TransactionalID
-		add.Group = f.Group
-		add.ProducerID = req.ProducerID
-		add.ProducerEpoch = req.ProducerEpoch
-		added, err := add.RequestWith(ctx, f.Session)
-		if err == nil {
-			err = kerr.ErrorForCode(added.ErrorCode)
-		}
-		if err != nil {
+		if err := f.addOffsetsToTransaction(ctx, req.ProducerID, req.ProducerEpoch); err != nil {
 			return fail(err)
 		}
 	}
@@ -75,7 +69,8 @@ func (f Fence) Commit(ctx context.Context, topic string, partition int32, offset
 	rp.Offset = offset
 	rp.LeaderEpoch = epoch
 	rt := kmsg.NewTxnOffsetCommitRequestTopic()
-	rt.Topic, rt.TopicID = topic, topics[topic].ID
+	rt.Topic = topic
+	rt.TopicID = topics[topic].ID
 	rt.Partitions = append(rt.Partitions, rp)
 	req.Topics = append(req.Topics, rt)
 	resp, err := req.RequestWith(ctx, f.Session)
@@ -92,4 +87,20 @@ func (f Fence) Commit(ctx context.Context, topic string, partition int32, offset
 	}
 
 	return nil
+}
+
+// addOffsetsToTransaction adds the group's offsets to the open transaction. Only version 1 of the transaction protocol
+// needs this request.
+func (f Fence) addOffsetsToTransaction(ctx context.Context, producerID int64, producerEpoch int16) error {
+	req := kmsg.NewPtrAddOffsetsToTxnRequest()
+	req.TransactionalID = f.TransactionalID
+	req.Group = f.Group
+	req.ProducerID = producerID
+	req.ProducerEpoch = producerEpoch
+	resp, err := req.RequestWith(ctx, f.Session)
+	if err != nil {
+		return err
+	}
+
+	return kerr.ErrorForCode(resp.ErrorCode)
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Gate is a hook for a transactional client. It keeps a new connection from being used while the client's last
-// transaction hangs. A broker skips markers only while it is stopping, so the client must reconnect before its next
-// transaction could join the one that hangs.
+// Gate is a hook for a transactional client. It blocks new connections while the client's last transaction hangs, so
+// that the next transaction cannot join the hanging transaction. Checking new connections is enough, because a broker
+// skips markers only while it is stopping, and the client must then reconnect.
 type Gate struct {
 	Hanging
 	Late
@@ -25,9 +25,10 @@ type Gate struct {
 	disconnected atomic.Bool
 }
 
-// Begin begins a transaction, or returns an error if the client must not, such as ErrLate. With transactions of version
-// 1, it first looks for one that hangs, if a connection has ended: once the next has begun, the two cannot be told
-// apart.
+// Begin begins a transaction. It returns an error such as ErrLate if the client must not begin one.
+//
+// With version 1 of the transaction protocol, Begin first checks for a hanging transaction if a connection has ended.
+// After the next transaction has begun, the two transactions cannot be distinguished.
 func (g *Gate) Begin(ctx context.Context, sess *kgo.GroupTransactSession) error {
 	if err := g.Check(); err != nil {
 		return err
@@ -45,7 +46,8 @@ func (g *Gate) Begin(ctx context.Context, sess *kgo.GroupTransactSession) error 
 // OnBrokerDisconnect implements kgo.HookBrokerDisconnect.
 func (g *Gate) OnBrokerDisconnect(kgo.BrokerMetadata, net.Conn) { g.disconnected.Store(true) }
 
-// gateTimeout is how long a connection may wait. After that it is closed, and the client tries again.
+// gateTimeout limits how long a new connection waits for the check. Then the connection is closed, and the client
+// retries.
 const gateTimeout = 10 * time.Second
 
 // OnBrokerConnect implements kgo.HookBrokerConnect. It runs before anything is sent.
@@ -68,9 +70,10 @@ func (g *Gate) endLastIfHanging(ctx context.Context) error {
 	return err
 }
 
-// NeedsAdministrator reports whether an error of End will not go away without an administrator's help: the brokers
-// refuse a request, or the log does not show how a transaction was decided.
+// NeedsAdministrator reports whether only an administrator can fix an error of Hanging.End: either the brokers reject a
+// request, or the transaction log does not show how a transaction was decided.
 func NeedsAdministrator(err error) bool {
-	refused, ok := errors.AsType[*kerr.Error](err)
-	return ok && !refused.Retriable || errors.Is(err, errUndecided)
+	kafkaErr, isKafkaErr := errors.AsType[*kerr.Error](err)
+	rejected := isKafkaErr && !kafkaErr.Retriable
+	return rejected || errors.Is(err, errUndecided)
 }

@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// WithGracePeriod returns a context that ends d after ctx does. It gives a transaction that has begun the time to end
-// properly, but does not wait longer than the process has for brokers that do not answer or a group that rebalances.
-// Call cancel to release it.
+// WithGracePeriod returns a context that ends d after ctx has ended. It gives an open transaction time to end properly
+// during shutdown, but limits the wait for unresponsive brokers or a rebalancing group. Call cancel to release the
+// context.
 func WithGracePeriod(ctx context.Context, d time.Duration) (_ context.Context, cancel context.CancelFunc) {
-	late, end := context.WithCancel(context.WithoutCancel(ctx))
+	graceCtx, end := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
 		t := time.AfterFunc(d, end)
-		context.AfterFunc(late, func() { t.Stop() })
+		context.AfterFunc(graceCtx, func() { t.Stop() })
 	})
-	return late, func() {
+	return graceCtx, func() {
 		stop()
 		end()
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"strings"
 	"unicode/utf16"
@@ -17,33 +18,37 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
 
-// Hanging finds and ends transactions that hang: a partition still has them open although their coordinator has decided
-// them and moved on, or never knew of them. They would stay open forever (KIP-664).
+// Hanging finds and ends hanging transactions. A transaction hangs if it is still open in a partition although its
+// coordinator has completed it or has no record of it. Such a transaction would stay open forever (KIP-664).
 //
-// This happens with Kafka 4.3. A broker that is stopped during a commit mistakes partitions without a leader for
-// deleted ones, and skips their markers. Readers of committed records then stop there. Worse, the producer's next
-// transaction joins the open one, and if it aborts, the committed records are aborted with it.
+// This happens with Kafka 4.3. A broker that is stopped during a commit treats partitions without a leader as deleted,
+// and skips their markers. Readers of committed records then stop at the open transaction. Worse, the producer's next
+// transaction joins the open transaction. If the next transaction aborts, the committed records are aborted with it.
 //
-// Hanging writes the missing markers as the coordinator decided, which it reads from the transaction log. Kafka's
-// authorizer, if there is one, must allow ClusterAction or Alter on the cluster, and reading __transaction_state.
+// Hanging reads the coordinator's decision from the transaction log, and writes the missing markers. If Kafka has an
+// authorizer, it must allow ClusterAction or Alter on the cluster, and reading __transaction_state.
 type Hanging struct {
-	// Admin sends the requests; Kafka are the options of clients that read the transaction log. Required.
+	// Admin sends the requests. Kafka contains the options for clients that read the transaction log. Both are
+	// required.
 	Admin *kgo.Client
 	Kafka []kgo.Opt
-	// Prefix is the prefix of our transactional IDs. Other transactions are left alone.
+	// Prefix starts the system's transactional IDs. Other transactions are ignored.
 	Prefix string
 	Log    *slog.Logger
 }
 
-// transactionLog is the topic with the coordinators' decisions, by transactional ID, and offsetsLog that with the
-// offsets of groups.
-const transactionLog, offsetsLog = "__transaction_state", "__consumer_offsets"
+const (
+	// transactionLog is the topic that contains the coordinators' decisions, by transactional ID.
+	transactionLog = "__transaction_state"
+	// offsetsLog is the topic that contains the offsets of consumer groups.
+	offsetsLog = "__consumer_offsets"
+)
 
-// errUndecided: the transaction log no longer contains the decision about a transaction.
+// errUndecided means that the transaction log no longer contains the decision about a transaction.
 var errUndecided = errors.New("the transaction log no longer shows whether it was committed")
 
-// End ends the transactions that hang in the partitions. It does not touch those that are still running or just being
-// ended. It is safe for concurrent use, because writing a marker twice changes nothing.
+// End ends the transactions that hang in the partitions. It ignores transactions that are still running or are being
+// completed. It is safe for concurrent use, because writing a marker twice changes nothing.
 func (h Hanging) End(ctx context.Context, in kadm.TopicsSet) error {
 	if len(in) == 0 {
 		return nil
@@ -56,39 +61,39 @@ func (h Hanging) End(ctx context.Context, in kadm.TopicsSet) error {
 	}
 
 	for _, txn := range ours {
-		described, err := adm.DescribeTransactions(ctx, txn.TxnID)
-		now := described[txn.TxnID]
-		if err == nil {
-			err = now.Err
-		}
+		current, err := describeTransaction(ctx, adm, txn.TxnID)
 		if err != nil {
 			return fmt.Errorf("describe the transaction of %s: %w", txn.TxnID, err)
 		}
-		if strings.HasPrefix(now.State, "Prepare") {
+		if strings.HasPrefix(current.State, "Prepare") {
 			continue // its markers are being written
 		}
 
-		over := slices.DeleteFunc(slices.Clone(open), func(p kadm.DescribedProducer) bool {
-			// With transactions of version 1, the epoch stays when one ends.
-			return p.ProducerID != now.ProducerID || p.ProducerEpoch > now.ProducerEpoch ||
-				p.ProducerEpoch == now.ProducerEpoch && !strings.HasPrefix(now.State, "Complete")
+		completed := strings.HasPrefix(current.State, "Complete")
+		ended := slices.DeleteFunc(slices.Clone(open), func(p kadm.DescribedProducer) bool {
+			sameProducer := p.ProducerID == current.ProducerID
+			// With version 1 of the transaction protocol, the epoch does not change when a transaction ends.
+			stillRunning := p.ProducerEpoch > current.ProducerEpoch ||
+				p.ProducerEpoch == current.ProducerEpoch && !completed
+			return !sameProducer || stillRunning
 		})
-		if len(over) == 0 {
+		if len(ended) == 0 {
 			continue
 		}
 
 		// A transaction that was open before, and was then decided, has its marker by now unless it hangs.
-		still, err := openProducers(ctx, adm, in)
+		stillOpen, err := openProducers(ctx, adm, in)
 		if err != nil {
 			return err
 		}
 
-		for _, p := range over {
-			if !slices.ContainsFunc(still, func(s kadm.DescribedProducer) bool { return sameTransaction(s, p) }) {
+		for _, p := range ended {
+			if !slices.ContainsFunc(stillOpen, func(s kadm.DescribedProducer) bool { return sameTransaction(s, p) }) {
 				continue
 			}
 
-			if err := h.writeMarkers(ctx, adm, txn.TxnID, p, p.ProducerEpoch == now.ProducerEpoch); err != nil {
+			sameEpoch := p.ProducerEpoch == current.ProducerEpoch
+			if err := h.writeMarkers(ctx, adm, txn.TxnID, p, sameEpoch); err != nil {
 				return fmt.Errorf("end the hanging transaction of %s at offset %d of %s/%d: %w",
 					txn.TxnID, p.CurrentTxnStartOffset, p.Topic, p.Partition, err)
 			}
@@ -98,8 +103,8 @@ func (h Hanging) End(ctx context.Context, in kadm.TopicsSet) error {
 	return nil
 }
 
-// listOpen returns the producers with an open transaction in the partitions, and those of our transactions that are in one
-// of the states, or in any if states is empty.
+// listOpen returns the producers that have an open transaction in the partitions. It also returns their transactions
+// whose IDs start with Prefix and whose state is in states. An empty list of states matches every state.
 func (h Hanging) listOpen(
 	ctx context.Context,
 	adm *kadm.Client,
@@ -127,28 +132,53 @@ func (h Hanging) listOpen(
 	return open, ours, nil
 }
 
-// writeMarkers writes the markers of a transaction to all partitions that lack them. If its producer still has the same epoch,
-// it is fenced first: the markers would also end a part of its next transaction.
-func (h Hanging) writeMarkers(ctx context.Context, adm *kadm.Client, id string, p kadm.DescribedProducer, current bool) error {
-	v, err := h.readDecision(ctx, adm, id, p)
-	if err == nil && current {
-		// That took long. If the producer has gone on meanwhile, fencing would abort both transactions.
-		var now kadm.DescribedTransactions
-		if now, err = adm.DescribeTransactions(ctx, id); err != nil || !strings.HasPrefix(now[id].State, "Complete") {
-			return err
-		}
-
-		if err = h.fence(ctx, id); err == nil {
-			v, err = h.readDecision(ctx, adm, id, p)
-		}
+// describeTransaction returns the coordinator's current state of a transactional ID.
+func describeTransaction(ctx context.Context, adm *kadm.Client, id string) (kadm.DescribedTransaction, error) {
+	described, err := adm.DescribeTransactions(ctx, id)
+	if err != nil {
+		return kadm.DescribedTransaction{}, err
 	}
 
+	return described[id], described[id].Err
+}
+
+// writeMarkers writes the markers of a transaction to all partitions that lack them. If the producer still has the
+// same epoch, it is fenced first, because the markers would also end a part of its next transaction.
+func (h Hanging) writeMarkers(
+	ctx context.Context,
+	adm *kadm.Client,
+	id string,
+	p kadm.DescribedProducer,
+	sameEpoch bool,
+) error {
+	decided, err := h.readDecision(ctx, adm, id, p)
 	if err != nil {
 		return err
 	}
 
-	v.partitions.Add(p.Topic, p.Partition)
-	open, err := openProducers(ctx, adm, v.partitions)
+	if sameEpoch {
+		// Reading the log takes time. If the producer has begun another transaction meanwhile, fencing would abort
+		// both transactions.
+		described, err := adm.DescribeTransactions(ctx, id)
+		if err != nil {
+			return err
+		}
+		if !strings.HasPrefix(described[id].State, "Complete") {
+			return nil
+		}
+
+		if err := h.fence(ctx, id); err != nil {
+			return err
+		}
+
+		decided, err = h.readDecision(ctx, adm, id, p)
+		if err != nil {
+			return err
+		}
+	}
+
+	decided.partitions.Add(p.Topic, p.Partition)
+	open, err := openProducers(ctx, adm, decided.partitions)
 	if err != nil {
 		return err
 	}
@@ -158,7 +188,7 @@ func (h Hanging) writeMarkers(ctx context.Context, adm *kadm.Client, id string, 
 			continue
 		}
 
-		h.Log.Warn("ending a hanging transaction", "transactionalId", id, "commit", v.commit, "topic", o.Topic,
+		h.Log.Warn("ending a hanging transaction", "transactionalId", id, "commit", decided.commit, "topic", o.Topic,
 			"partition", o.Partition,
 			"offset", o.CurrentTxnStartOffset, "producerId", o.ProducerID, "epoch", o.ProducerEpoch)
 		at := kadm.TopicsSet{}
@@ -166,7 +196,7 @@ func (h Hanging) writeMarkers(ctx context.Context, adm *kadm.Client, id string, 
 		written, err := adm.WriteTxnMarkers(ctx, kadm.TxnMarkers{
 			ProducerID:       o.ProducerID,
 			ProducerEpoch:    o.ProducerEpoch,
-			Commit:           v.commit,
+			Commit:           decided.commit,
 			CoordinatorEpoch: max(o.CoordinatorEpoch, 0),
 			Topics:           at,
 		})
@@ -174,7 +204,7 @@ func (h Hanging) writeMarkers(ctx context.Context, adm *kadm.Client, id string, 
 			err = written[o.ProducerID].Topics[o.Topic].Partitions[o.Partition].Err
 		}
 		if err != nil {
-			return fmt.Errorf("write its marker (commit: %t) to %s/%d: %w", v.commit, o.Topic, o.Partition, err)
+			return fmt.Errorf("write its marker (commit: %t) to %s/%d: %w", decided.commit, o.Topic, o.Partition, err)
 		}
 	}
 
@@ -190,22 +220,25 @@ func sameTransaction(a, b kadm.DescribedProducer) bool {
 
 // decision is a coordinator's decision, and the partitions that it is about.
 type decision struct {
-	commit bool
-	partitions     kadm.TopicsSet
+	commit     bool
+	partitions kadm.TopicsSet
 }
 
-// readDecision reads the decision from the transaction log. Compaction removes the oldest records of an ID first. If the log
-// still has a record from before the decision, but no decision, there was none, and the transaction has to be aborted.
-func (h Hanging) readDecision(ctx context.Context, adm *kadm.Client, id string, p kadm.DescribedProducer) (decision, error) {
-	details, err := adm.ListTopics(ctx, transactionLog)
-	if err == nil {
-		err = details[transactionLog].Err
-	}
+// readDecision reads the coordinator's decision from the transaction log. Compaction removes the oldest records of an
+// ID first. So if the log still contains a record from before the decision but no decision, the transaction was never
+// decided and must be aborted.
+func (h Hanging) readDecision(
+	ctx context.Context,
+	adm *kadm.Client,
+	id string,
+	p kadm.DescribedProducer,
+) (decision, error) {
+	partitions, err := countPartitions(ctx, adm, transactionLog)
 	if err != nil {
 		return decision{}, fmt.Errorf("describe %s: %w", transactionLog, err)
 	}
 
-	s := partitionlog.Span{Topic: transactionLog, Partition: coordinatorPartition(id, len(details[transactionLog].Partitions))}
+	s := partitionlog.Span{Topic: transactionLog, Partition: coordinatorPartition(id, partitions)}
 	starts, err := partitionlog.Starts(ctx, adm, s.Partition, transactionLog)
 	if err != nil {
 		return decision{}, err
@@ -235,19 +268,25 @@ func (h Hanging) readDecision(ctx context.Context, adm *kadm.Client, id string, 
 	return findDecision(states, p)
 }
 
-// findDecision finds the decision about the producer's transaction among the states of its ID, which are in order. With
-// transactions of version 1, an epoch has many. It is then the last one about the partition, because a later one would
-// have left a marker.
+// findDecision finds the decision about the producer's transaction among the states of its transactional ID, which are
+// ordered from old to new. With version 1 of the transaction protocol, one epoch has many transactions. The last
+// decision about the partition then applies, because any later decision would have left a marker.
 func findDecision(states []kmsg.TxnMetadataValue, p kadm.DescribedProducer) (decision, error) {
-	whole := false
+	// historyComplete is set if the log contains a state from before the decision, so compaction cannot have removed
+	// the decision.
+	historyComplete := false
 	for _, s := range slices.Backward(states) {
 		if s.ProducerID != p.ProducerID {
 			continue
 		}
 
 		began := s.State == kmsg.TransactionStateEmpty || s.ClientTransactionVersion >= 2
-		whole = whole || (s.ProducerEpoch < p.ProducerEpoch || s.ProducerEpoch == p.ProducerEpoch && began) &&
-			s.State != kmsg.TransactionStatePrepareCommit && s.State != kmsg.TransactionStatePrepareAbort
+		earlier := s.ProducerEpoch < p.ProducerEpoch || s.ProducerEpoch == p.ProducerEpoch && began
+		isDecision := s.State == kmsg.TransactionStatePrepareCommit || s.State == kmsg.TransactionStatePrepareAbort
+		if earlier && !isDecision {
+			historyComplete = true
+		}
+
 		// KIP-890: with transactions of version 2, and when a producer is fenced, the decision also raises the epoch.
 		raised := int16(0)
 		if s.ClientTransactionVersion >= 2 {
@@ -267,11 +306,11 @@ func findDecision(states []kmsg.TxnMetadataValue, p kadm.DescribedProducer) (dec
 		}
 
 		if in.Lookup(p.Topic, p.Partition) {
-			return decision{commit, in}, nil
+			return decision{commit: commit, partitions: in}, nil
 		}
 	}
 
-	if !whole {
+	if !historyComplete {
 		return decision{}, fmt.Errorf("%w; an administrator can end it with kafka-transactions.sh", errUndecided)
 	}
 
@@ -298,38 +337,45 @@ func openProducers(ctx context.Context, adm *kadm.Client, in kadm.TopicsSet) ([]
 	}), nil
 }
 
-// OffsetsOf returns the partition of __consumer_offsets that has a group's offsets; none if the topic does not exist
-// yet, or this user may not read it.
+// OffsetsOf returns the partition of __consumer_offsets that contains a group's offsets. The set is empty if the topic
+// does not exist yet or the Kafka user may not read it.
 func OffsetsOf(ctx context.Context, adm *kadm.Client, group string) (kadm.TopicsSet, error) {
-	details, err := adm.ListTopics(ctx, offsetsLog)
-	if err == nil {
-		err = details[offsetsLog].Err
+	partitions, err := countPartitions(ctx, adm, offsetsLog)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return kadm.TopicsSet{}, nil
 	}
-
-	in := kadm.TopicsSet{}
-	switch {
-	case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.TopicAuthorizationFailed):
-	case err != nil:
+	if err != nil {
 		return nil, fmt.Errorf("describe %s: %w", offsetsLog, err)
-	default:
-		in.Add(offsetsLog, coordinatorPartition(group, len(details[offsetsLog].Partitions)))
-		if _, err := openProducers(ctx, adm, in); errors.Is(err, kerr.TopicAuthorizationFailed) {
-			clear(in)
-		}
 	}
 
-	return in, nil
+	set := kadm.TopicsSet{}
+	set.Add(offsetsLog, coordinatorPartition(group, partitions))
+	if _, err := openProducers(ctx, adm, set); errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return kadm.TopicsSet{}, nil
+	}
+
+	return set, nil
 }
 
-// coordinatorPartition returns the partition of an internal topic that a group or a transactional ID belongs to: the absolute
-// value of Java's String.hashCode, modulo the number of partitions (org.apache.kafka.common.utils.Utils.abs).
+// countPartitions returns the number of partitions of a topic.
+func countPartitions(ctx context.Context, adm *kadm.Client, topic string) (int, error) {
+	details, err := adm.ListTopics(ctx, topic)
+	if err != nil {
+		return 0, err
+	}
+
+	return len(details[topic].Partitions), details[topic].Err
+}
+
+// coordinatorPartition returns the partition of an internal topic that a group or a transactional ID belongs to: the
+// absolute value of Java's String.hashCode, modulo the number of partitions (org.apache.kafka.common.utils.Utils.abs).
 func coordinatorPartition(name string, partitions int) int32 {
 	var hash int32
 	for _, unit := range utf16.Encode([]rune(name)) {
 		hash = 31*hash + int32(unit)
 	}
 
-	if partitions < 1 || hash == -1<<31 {
+	if partitions < 1 || hash == math.MinInt32 {
 		return 0
 	}
 

@@ -9,21 +9,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ErrLate means that a client must not begin another transaction. A new one with the same transactional ID may.
+// ErrLate means that a client must not begin another transaction. A new client with the same transactional ID may do
+// so.
 var ErrLate = errors.New("a transactional request got no response, and must not arrive during a later transaction")
 
-// Late is a hook for a transactional client. It notices requests that got no response, and so may still be on their
-// way.
+// Late is a hook for a transactional client. It detects requests that got no response and may therefore still arrive.
 //
-// With transactions of version 2, each has its own producer epoch, and the brokers refuse a late request (KIP-890).
-// With version 1, they take it for a part of whichever transaction is open: a late abort removes records that were
-// acknowledged, and the rest is committed (KAFKA-17754). Within its own transaction, it only repeats what the client
-// has sent again. So the epoch must change before the next one (ADR 38).
+// With version 2 of the transaction protocol, each transaction has a new producer epoch, and the brokers reject a late
+// request (KIP-890). With version 1, the brokers treat a late request as part of whichever transaction is open: a late
+// abort removes records that were acknowledged, and the rest is committed (KAFKA-17754). A late request is harmless
+// within the transaction that sent it, because it only repeats the client's retry. So the epoch must change before the
+// next transaction (ADR 38).
 //
-// The zero value is ready for use.
+// The zero value is ready to use.
 type Late struct {
-	outstanding atomic.Int64
-	usesVersion1        atomic.Bool
+	outstanding  atomic.Int64
+	usesVersion1 atomic.Bool
 }
 
 // Check returns ErrLate if the client needs a new epoch. Call it between transactions, when no request is outstanding.
@@ -35,7 +36,8 @@ func (l *Late) Check() error {
 	return nil
 }
 
-// OnBrokerWrite implements kgo.HookBrokerWrite. A write that has failed counts, too: all of it may have left.
+// OnBrokerWrite implements kgo.HookBrokerWrite. A failed write also counts, because the whole request may have been
+// sent.
 func (l *Late) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
 	if k := kmsg.Key(key); k == kmsg.AddPartitionsToTxn || k == kmsg.AddOffsetsToTxn { // version 2 needs neither
 		l.usesVersion1.Store(true)

@@ -22,22 +22,23 @@ type Member struct {
 	// Client was created with kgo.WithContext. Kill cancels that context.
 	Client *kgo.Client
 	Kill   context.CancelFunc
-	// Kafka are the options that the client shares with others: seed brokers, TLS, SASL.
+	// Kafka contains the options that all clients share: seed brokers, TLS and SASL.
 	Kafka []kgo.Opt
 	Group string
 	// Timeout is how long the client may take to leave the group itself, including its callback for revoked partitions.
 	Timeout time.Duration
 }
 
-// Leave revokes all partitions, leaves the group and closes the client. While the group rebalances, the client would
-// wait for all other members to rejoin, which may take longer than the process has. Leave then kills the client and
-// removes it from the group. If that fails, the error wraps event.ErrUnavailable, and the other members wait until its
-// session times out.
+// Leave revokes all partitions, leaves the group and closes the client.
+//
+// During a rebalance, the client would wait for all other members to rejoin, which may delay the shutdown for too long.
+// So after Timeout, Leave kills the client and removes it from the group. If the removal fails, the error wraps
+// event.ErrUnavailable, and the other members wait until the client's session times out.
 func (m Member) Leave() error {
 	id, _ := m.Client.GroupMetadata()
-	late := time.AfterFunc(m.Timeout, m.Kill)
+	killTimer := time.AfterFunc(m.Timeout, m.Kill)
 	m.Client.CloseAllowingRebalance()
-	if late.Stop() || id == "" {
+	if killTimer.Stop() || id == "" {
 		return nil
 	}
 
@@ -52,29 +53,33 @@ func (m Member) Leave() error {
 }
 
 // Remove removes members from a group with one request (KIP-345), so that it rebalances only once. cl need not be a
-// member. Members that have already left do not matter. Errors wrap event.ErrUnavailable.
+// member. Members that have already left are ignored. Errors wrap event.ErrUnavailable.
 func Remove(ctx context.Context, cl *kgo.Client, group, reason string, ids ...string) error {
 	req := kmsg.NewPtrLeaveGroupRequest()
 	req.Group = group
 	for _, id := range ids {
 		m := kmsg.NewLeaveGroupRequestMember()
-		m.MemberID, m.Reason = id, kmsg.StringPtr(reason)
+		m.MemberID = id
+		m.Reason = kmsg.StringPtr(reason)
 		req.Members = append(req.Members, m)
 	}
 
-	resp, err := req.RequestWith(ctx, cl)
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
-
-	for i := 0; err == nil && i < len(resp.Members); i++ {
-		if why := kerr.ErrorForCode(resp.Members[i].ErrorCode); !errors.Is(why, kerr.UnknownMemberID) {
-			err = why
-		}
-	}
-
-	if err != nil {
+	fail := func(err error) error {
 		return fmt.Errorf("%w: remove members from the group %s: %w", event.ErrUnavailable, group, err)
+	}
+	resp, err := req.RequestWith(ctx, cl)
+	if err != nil {
+		return fail(err)
+	}
+
+	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
+		return fail(err)
+	}
+
+	for _, member := range resp.Members {
+		if err := kerr.ErrorForCode(member.ErrorCode); err != nil && !errors.Is(err, kerr.UnknownMemberID) {
+			return fail(err)
+		}
 	}
 
 	return nil

@@ -9,15 +9,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Unblock ends transactions that departed owners left open in a partition, by initialising their transactional IDs
-// instead of waiting for the timeout. It also ends those that hang. Only the partition's new owner may call it, after
-// StableOffset: the group's generation has then moved on, so no former owner can commit its open transaction. Only
-// transactional IDs with the prefix are touched.
+// Unblock ends the transactions that former owners left open in a partition. It initializes their transactional IDs
+// instead of waiting for the transaction timeout. It also ends hanging transactions. It affects only transactional IDs
+// that start with Prefix.
+//
+// Only the partition's new owner may call Unblock, and only after partitionlog.StableOffset. The group then has a new
+// generation, so no former owner can commit its open transaction.
 func (h Hanging) Unblock(ctx context.Context, topic string, partition int32) error {
 	adm := kadm.NewClient(h.Admin)
-	in := kadm.TopicsSet{}
-	in.Add(topic, partition)
-	open, ours, err := h.listOpen(ctx, adm, in, []string{"Ongoing"})
+	partitions := kadm.TopicsSet{}
+	partitions.Add(topic, partition)
+	open, ours, err := h.listOpen(ctx, adm, partitions, []string{"Ongoing"})
 	if err != nil || len(open) == 0 {
 		return err
 	}
@@ -30,7 +32,7 @@ func (h Hanging) Unblock(ctx context.Context, topic string, partition int32) err
 		}
 	}
 
-	return h.End(ctx, in)
+	return h.End(ctx, partitions)
 }
 
 // fence raises the epoch of a transactional ID, which aborts its open transaction.

@@ -38,7 +38,7 @@ func (h History) Record(ctx context.Context, types []*aggregates.Type) (warnings
 // checkResult is the result of a check that has passed.
 type checkResult struct {
 	warnings []string
-	// changed has the releases that Record must write, by key.
+	// changed contains the releases that Record must write, by key.
 	changed map[string]*release
 }
 

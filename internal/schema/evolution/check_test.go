@@ -119,7 +119,7 @@ func (s *system) requireStarts(p program) (warnings []string) {
 	return warnings
 }
 
-func (s *system) requireRefused(p program, want string) {
+func (s *system) requireRejected(p program, want string) {
 	s.t.Helper()
 	_, err := s.Record(s.t.Context(), p.types(s.t))
 	require.ErrorIs(s.t, err, event.ErrConfig)
@@ -130,11 +130,11 @@ func TestHistory(t *testing.T) {
 	renumbered := firstRelease().with("Paid", `int64 cents = 3;`)
 	extended := firstRelease().with("Paid", `int64 cents = 2; string note = 3;`).with("Frozen", ``)
 
-	t.Run("a refused release is not recorded", func(t *testing.T) {
+	t.Run("a rejected release is not recorded", func(t *testing.T) {
 		s := newSystem(t)
 		s.appendEvent("Paid")
-		s.requireRefused(renumbered, "cents has the number 3")
-		s.requireRefused(renumbered, "cents has the number 3")
+		s.requireRejected(renumbered, "cents has the number 3")
+		s.requireRejected(renumbered, "cents has the number 3")
 		require.Empty(t, s.requireStarts(firstRelease()))
 	})
 
@@ -151,21 +151,21 @@ func TestHistory(t *testing.T) {
 		s := newSystem(t)
 		s.requireStarts(extended)
 		s.appendEvent("Frozen")
-		s.requireRefused(firstRelease().with("Closed", ``), "the event type Frozen is missing")
+		s.requireRejected(firstRelease().with("Closed", ``), "the event type Frozen is missing")
 	})
 
 	t.Run("a number is remembered after its field was removed", func(t *testing.T) {
 		s := newSystem(t)
 		s.appendEvent("Paid")
 		s.requireStarts(firstRelease().with("Paid", `reserved 2;`))
-		s.requireRefused(firstRelease().with("Paid", `int64 fee = 2;`), "cents was recorded with the number 2")
+		s.requireRejected(firstRelease().with("Paid", `int64 fee = 2;`), "cents was recorded with the number 2")
 	})
 
 	t.Run("a reserved name does not permit reusing a removed number", func(t *testing.T) {
 		s := newSystem(t)
 		s.appendEvent("Paid")
 		s.requireStarts(firstRelease().with("Paid", `reserved 2; reserved "cents";`))
-		s.requireRefused(firstRelease().with("Paid", `int64 fee = 2; reserved "cents";`), "fee reuses the number 2")
+		s.requireRejected(firstRelease().with("Paid", `int64 fee = 2; reserved "cents";`), "fee reuses the number 2")
 		s.requireStarts(firstRelease().with("Paid", `int64 cents = 2; string note = 3;`))
 	})
 
@@ -183,13 +183,13 @@ func TestHistory(t *testing.T) {
 		s.requireStarts(renumbered)
 		s.appendEvent("Paid")
 		s.requireStarts(renumbered)
-		s.requireRefused(firstRelease(), "cents has the number 2")
+		s.requireRejected(firstRelease(), "cents has the number 2")
 	})
 
 	t.Run("a type without events cannot change beside a running writer", func(t *testing.T) {
 		s := newSystem(t)
 		s.Writing = func(context.Context) (bool, error) { return true, nil }
-		s.requireRefused(renumbered, "running processes")
+		s.requireRejected(renumbered, "running processes")
 	})
 
 	t.Run("a changed state needs a new version", func(t *testing.T) {
@@ -197,7 +197,7 @@ func TestHistory(t *testing.T) {
 		s.appendEvent("Paid")
 		changed := firstRelease()
 		changed.state = `int64 total = 1;`
-		s.requireRefused(changed, "raise decider.Version")
+		s.requireRejected(changed, "raise decider.Version")
 		changed.version = 2
 		require.Empty(t, s.requireStarts(changed))
 
@@ -211,7 +211,7 @@ func TestHistory(t *testing.T) {
 		s.appendEvent("Paid")
 		changed := firstRelease()
 		changed.retired = []string{"Paid"}
-		s.requireRefused(changed, "raise decider.Version")
+		s.requireRejected(changed, "raise decider.Version")
 		changed.version = 2
 		s.requireStarts(changed)
 	})
@@ -230,14 +230,14 @@ func TestCommandSchemas(t *testing.T) {
 		s := newSystem(t)
 		s.requireStarts(original)
 		s.sendCommand("Pay")
-		s.requireRefused(swapped, "cents has the number 2")
+		s.requireRejected(swapped, "cents has the number 2")
 	})
 
 	t.Run("a command cannot change beside a running processor", func(t *testing.T) {
 		s := newSystem(t)
 		s.requireStarts(original)
 		s.Writing = func(context.Context) (bool, error) { return true, nil }
-		s.requireRefused(swapped, "running processes")
+		s.requireRejected(swapped, "running processes")
 	})
 
 	t.Run("an unused command can change", func(t *testing.T) {
@@ -248,7 +248,7 @@ func TestCommandSchemas(t *testing.T) {
 		s.requireStarts(swapped)
 		s.sendCommand("Pay")
 		s.requireStarts(swapped)
-		s.requireRefused(original, "cents has the number 1")
+		s.requireRejected(original, "cents has the number 1")
 	})
 
 	t.Run("compatible changes and rollbacks start", func(t *testing.T) {

@@ -56,7 +56,7 @@ func TestCompatibleChanges(t *testing.T) {
 			after := withFields(t, c.after)
 			require.Empty(t, CompareEvent(before, after))
 			for _, d := range CompareEvent(after, before) {
-				require.True(t, d.Missing, "a rollback would be refused: %s", d.Message)
+				require.True(t, d.Missing, "a rollback would be rejected: %s", d.Message)
 			}
 		})
 	}

@@ -27,7 +27,7 @@ type History struct {
 	Client *kgo.Client
 	// Prefix is the prefix of the system's topics.
 	Prefix string
-	// Writing reports whether another process may be appending events. If it is nil, none is.
+	// Writing reports whether another process may be appending events. If Writing is nil, no such process is assumed.
 	Writing func(context.Context) (bool, error)
 }
 
@@ -148,10 +148,11 @@ func (h History) readTopic(ctx context.Context, topic string, visit func(*kgo.Re
 	}
 
 	ends, err := kadm.NewClient(h.Client).ListCommittedOffsets(ctx, topic)
-	if err == nil {
-		err = ends.Error()
-	}
 	if err != nil {
+		return fmt.Errorf("%w: list the offsets of %s: %w", event.ErrUnavailable, topic, err)
+	}
+
+	if err := ends.Error(); err != nil {
 		return fmt.Errorf("%w: list the offsets of %s: %w", event.ErrUnavailable, topic, err)
 	}
 

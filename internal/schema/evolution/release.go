@@ -12,10 +12,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
-// releaseFormat is the version of a release's JSON. Readers refuse later versions.
+// releaseFormat is the version of a release's JSON. Readers reject later versions.
 const releaseFormat = 1
 
-// release has the schemas of one aggregate type in one release of a program.
+// release contains the schemas of one aggregate type in one release of a program.
 type release struct {
 	Format    int    `json:"format"`
 	Aggregate string `json:"aggregate"`
@@ -38,7 +38,8 @@ func releaseOf(t *aggregates.Type) (*release, error) {
 	r := &release{Format: releaseFormat, Aggregate: t.Name, Version: t.Version, Events: map[string]Schema{}}
 	r.Retired = t.Retired
 	for _, state := range []any{t.Initial(), t.Viewed()} {
-		r.States = append(r.States, Describe(state.(proto.Message).ProtoReflect().Descriptor()))
+		descriptor := state.(proto.Message).ProtoReflect().Descriptor()
+		r.States = append(r.States, Describe(descriptor))
 	}
 
 	for _, name := range t.Events {
@@ -98,8 +99,8 @@ func (r *release) compareWith(recorded *release) []finding {
 			add(difference, name)
 		}
 
-		if recorded.Version == r.Version &&
-			slices.Contains(recorded.Retired, name) != slices.Contains(r.Retired, name) {
+		retirementChanged := slices.Contains(recorded.Retired, name) != slices.Contains(r.Retired, name)
+		if recorded.Version == r.Version && retirementChanged {
 			add(r.needsVersion("decider.Retire was added or removed for "+name), name)
 		}
 	}
@@ -119,7 +120,7 @@ func (r *release) compareWith(recorded *release) []finding {
 
 // compareCommands returns the differences between the commands that both releases have. One process can encode a
 // command and another decode it, so their schemas must agree like those of events. A command type may be removed,
-// because the processor refuses a type that it does not know.
+// because the processor rejects an unknown type.
 func (r *release) compareCommands(recorded *release) []finding {
 	var findings []finding
 	for _, name := range slices.Sorted(maps.Keys(recorded.Commands)) {

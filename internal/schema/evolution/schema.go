@@ -11,7 +11,7 @@ import (
 type Schema struct {
 	// Name is the full name of the message.
 	Name string `json:"name"`
-	// Types has the message itself, and every message and enum that it contains, by full name.
+	// Types contains the message itself, and every message and enum that it contains, by full name.
 	Types map[string]Type `json:"types"`
 }
 
@@ -151,7 +151,7 @@ func (t Type) reservesNumber(number int32) bool {
 // isEnumValue reports whether the member belongs to an enum.
 func (m Member) isEnumValue() bool { return m.Kind == "" }
 
-// typeText returns the field's type as a .proto file has it.
+// typeText returns the field's type as it is written in a .proto file.
 func (m Member) typeText() string {
 	switch {
 	case m.TypeName == "":

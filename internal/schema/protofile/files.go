@@ -1,4 +1,4 @@
-// Package protofile writes the .proto files of messages, so that programs in other languages can compile them.
+// Package protofile writes the .proto files of messages, so that programs file other languages can compile them.
 package protofile
 
 import (
@@ -13,25 +13,40 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
-// Files collects the .proto files of messages and of what they import, without options that need files of other
-// projects, but with the comments of the originals. It is not safe for concurrent use.
+// Files collects the .proto files of messages, and the files that they import. The files keep their comments but lose
+// their options, which would need files of other projects. It is not safe for concurrent use.
 type Files struct {
 	comments map[string]string
 	byPath   map[string]*descriptorpb.FileDescriptorProto
-	// common has the files of Google that they import.
+	// common contains the imported files of google/protobuf.
 	common map[string]protoreflect.FileDescriptor
 }
 
-// New returns an empty set. comments has those of messages, fields and enums, by their full names.
+// Field numbers in descriptor.proto. They form the paths by which a comment refers to its declaration.
+const (
+	fileMessageField   = 4 // FileDescriptorProto.message_type
+	fileEnumField      = 5 // FileDescriptorProto.enum_type
+	messageFieldField  = 2 // DescriptorProto.field
+	messageNestedField = 3 // DescriptorProto.nested_type
+	messageEnumField   = 4 // DescriptorProto.enum_type
+)
+
+// New returns an empty set. comments maps the full names of messages, fields and enums to their comments.
 func New(comments map[string]string) *Files {
-	return &Files{comments, map[string]*descriptorpb.FileDescriptorProto{}, map[string]protoreflect.FileDescriptor{}}
+	return &Files{
+		comments: comments,
+		byPath:   map[string]*descriptorpb.FileDescriptorProto{},
+		common:   map[string]protoreflect.FileDescriptor{},
+	}
 }
 
-// isCommon files come with every compiler. isRules files have validation rules, which reading does not need.
+// isCommon reports whether a file comes with every protobuf compiler.
 func isCommon(path string) bool { return strings.HasPrefix(path, "google/protobuf/") }
-func isRules(path string) bool  { return strings.HasPrefix(path, "buf/validate/") }
 
-// Add adds the file of a message and what it imports, and returns its path.
+// isRules reports whether a file defines validation rules, which readers do not need.
+func isRules(path string) bool { return strings.HasPrefix(path, "buf/validate/") }
+
+// Add adds the file of a message and its imports, and returns the file's path.
 func (f *Files) Add(m protoreflect.MessageDescriptor) string {
 	f.addFile(m.ParentFile())
 	return m.ParentFile().Path()
@@ -42,7 +57,7 @@ func (f *Files) addFile(fd protoreflect.FileDescriptor) {
 		f.common[fd.Path()] = fd
 	}
 
-	if _, there := f.byPath[fd.Path()]; there || isCommon(fd.Path()) || isRules(fd.Path()) {
+	if _, added := f.byPath[fd.Path()]; added || isCommon(fd.Path()) || isRules(fd.Path()) {
 		return
 	}
 
@@ -56,30 +71,31 @@ func (f *Files) addFile(fd protoreflect.FileDescriptor) {
 	p.Dependency = slices.DeleteFunc(p.Dependency, isRules)
 	p.SourceCodeInfo = &descriptorpb.SourceCodeInfo{}
 	for i, m := range p.MessageType {
-		f.prepareMessage(p, m, p.GetPackage(), []int32{4, int32(i)})
+		f.prepareMessage(p, m, p.GetPackage(), []int32{fileMessageField, int32(i)})
 	}
 
 	for i, e := range p.EnumType {
-		f.prepareEnum(p, e, p.GetPackage(), []int32{5, int32(i)})
+		f.prepareEnum(p, e, p.GetPackage(), []int32{fileEnumField, int32(i)})
 	}
 }
 
-// prepareMessage removes the options and adds the comments. path is that of a Location in descriptor.proto.
+// prepareMessage removes the options of a message and adds its comments. path locates the message in the file, as
+// SourceCodeInfo.Location defines it.
 func (f *Files) prepareMessage(
-	in *descriptorpb.FileDescriptorProto,
+	file *descriptorpb.FileDescriptorProto,
 	m *descriptorpb.DescriptorProto,
 	scope string,
 	path []int32,
 ) {
 	name := scope + "." + m.GetName()
-	f.addComment(in, name, path)
+	f.addComment(file, name, path)
 	if !m.GetOptions().GetMapEntry() {
 		m.Options = nil
 	}
 
 	for i, field := range m.Field {
 		field.Options = nil
-		f.addComment(in, name+"."+field.GetName(), append(slices.Clone(path), 2, int32(i)))
+		f.addComment(file, name+"."+field.GetName(), append(slices.Clone(path), messageFieldField, int32(i)))
 	}
 
 	for _, o := range m.OneofDecl {
@@ -87,30 +103,30 @@ func (f *Files) prepareMessage(
 	}
 
 	for i, nested := range m.NestedType {
-		f.prepareMessage(in, nested, name, append(slices.Clone(path), 3, int32(i)))
+		f.prepareMessage(file, nested, name, append(slices.Clone(path), messageNestedField, int32(i)))
 	}
 
 	for i, e := range m.EnumType {
-		f.prepareEnum(in, e, name, append(slices.Clone(path), 4, int32(i)))
+		f.prepareEnum(file, e, name, append(slices.Clone(path), messageEnumField, int32(i)))
 	}
 }
 
 func (f *Files) prepareEnum(
-	in *descriptorpb.FileDescriptorProto,
+	file *descriptorpb.FileDescriptorProto,
 	e *descriptorpb.EnumDescriptorProto,
 	scope string,
 	path []int32,
 ) {
-	f.addComment(in, scope+"."+e.GetName(), path)
+	f.addComment(file, scope+"."+e.GetName(), path)
 	e.Options = nil
 	for _, v := range e.Value {
 		v.Options = nil
 	}
 }
 
-func (f *Files) addComment(in *descriptorpb.FileDescriptorProto, name string, path []int32) {
+func (f *Files) addComment(file *descriptorpb.FileDescriptorProto, name string, path []int32) {
 	if text := f.comments[name]; text != "" {
-		in.SourceCodeInfo.Location = append(in.SourceCodeInfo.Location, &descriptorpb.SourceCodeInfo_Location{
+		file.SourceCodeInfo.Location = append(file.SourceCodeInfo.Location, &descriptorpb.SourceCodeInfo_Location{
 			Path: path, Span: []int32{0, 0, 0}, LeadingComments: proto.String(" " + text + "\n"),
 		})
 	}
@@ -136,9 +152,11 @@ func (f *Files) Texts() (map[string]string, error) {
 	printer := protoprint.Printer{Compact: true}
 	for path := range f.byPath {
 		fd, err := files.FindFileByPath(path)
-		if err == nil {
-			out[path], err = printer.PrintProtoToString(fd)
+		if err != nil {
+			return nil, fmt.Errorf("proto file %s: %w", path, err)
 		}
+
+		out[path], err = printer.PrintProtoToString(fd)
 		if err != nil {
 			return nil, fmt.Errorf("proto file %s: %w", path, err)
 		}

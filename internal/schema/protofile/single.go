@@ -11,42 +11,42 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
-// Single returns a .proto file that has the message m first, and after it only what m uses. It imports nothing but
-// google/protobuf, so it can be read alone, and it changes only if m does: types of other packages are in it, under
-// names such as shop_type_v1_Money. It has no comments.
+// Single returns a self-contained .proto file without comments. The file contains the message m, followed by only the
+// types that m uses, so it changes only if m changes. It imports only google/protobuf. Types of other packages are
+// copied into the file, under names such as shop_type_v1_Money.
 func Single(m protoreflect.MessageDescriptor) (string, error) {
-	u := typeCollector{
-		file:     m.ParentFile(),
+	c := typeCollector{
+		file:   m.ParentFile(),
 		common: map[string]protoreflect.FileDescriptor{},
 		names:  map[protoreflect.FullName]string{},
 	}
-	u.add(m)
-	slices.SortFunc(u.types[1:], func(a, b protoreflect.Descriptor) int {
+	c.add(m)
+	slices.SortFunc(c.types[1:], func(a, b protoreflect.Descriptor) int {
 		return strings.Compare(string(a.FullName()), string(b.FullName()))
 	})
 
-	of := protodesc.ToFileDescriptorProto(u.file)
+	original := protodesc.ToFileDescriptorProto(c.file)
 	p := &descriptorpb.FileDescriptorProto{
-		Name:       of.Name,
-		Package:    of.Package,
-		Syntax:     of.Syntax,
-		Edition:    of.Edition,
-		Dependency: slices.Sorted(maps.Keys(u.common)),
+		Name:       original.Name,
+		Package:    original.Package,
+		Syntax:     original.Syntax,
+		Edition:    original.Edition,
+		Dependency: slices.Sorted(maps.Keys(c.common)),
 	}
-	files := Files{byPath: map[string]*descriptorpb.FileDescriptorProto{p.GetName(): p}, common: u.common}
-	for _, d := range u.types {
+	files := Files{byPath: map[string]*descriptorpb.FileDescriptorProto{p.GetName(): p}, common: c.common}
+	for _, d := range c.types {
 		switch d := d.(type) {
 		case protoreflect.MessageDescriptor:
-			text := protodesc.ToDescriptorProto(d)
-			files.prepareMessage(p, text, "", nil)
-			text.Name = proto.String(u.names[d.FullName()])
-			u.rename(text)
-			p.MessageType = append(p.MessageType, text)
+			copied := protodesc.ToDescriptorProto(d)
+			files.prepareMessage(p, copied, "", nil)
+			copied.Name = proto.String(c.names[d.FullName()])
+			c.rename(copied)
+			p.MessageType = append(p.MessageType, copied)
 		case protoreflect.EnumDescriptor:
-			text := protodesc.ToEnumDescriptorProto(d)
-			files.prepareEnum(p, text, "", nil)
-			text.Name = proto.String(u.names[d.FullName()])
-			p.EnumType = append(p.EnumType, text)
+			copied := protodesc.ToEnumDescriptorProto(d)
+			files.prepareEnum(p, copied, "", nil)
+			copied.Name = proto.String(c.names[d.FullName()])
+			p.EnumType = append(p.EnumType, copied)
 		}
 	}
 
@@ -57,33 +57,33 @@ func Single(m protoreflect.MessageDescriptor) (string, error) {
 // typeCollector collects the types that a message needs.
 type typeCollector struct {
 	file protoreflect.FileDescriptor
-	// types are messages and enums that are not inside others. names are their new names.
+	// types are the top-level messages and enums. names are their new names.
 	types []protoreflect.Descriptor
 	names map[protoreflect.FullName]string
-	// common has the files of google/protobuf.
+	// common contains the files of google/protobuf.
 	common map[string]protoreflect.FileDescriptor
 }
 
-func (u *typeCollector) add(d protoreflect.Descriptor) {
-	d = outermost(d) // a nested type comes with the one around it
+func (c *typeCollector) add(d protoreflect.Descriptor) {
+	d = outermost(d) // a nested type is copied with its enclosing type
 	file := d.ParentFile()
 	if isCommon(file.Path()) {
-		u.common[file.Path()] = file
+		c.common[file.Path()] = file
 		return
 	}
 
-	if _, there := u.names[d.FullName()]; there {
+	if _, added := c.names[d.FullName()]; added {
 		return
 	}
 
-	u.names[d.FullName()] = string(d.Name())
-	if file.Package() != u.file.Package() {
-		u.names[d.FullName()] = strings.ReplaceAll(string(d.FullName()), ".", "_")
+	c.names[d.FullName()] = string(d.Name())
+	if file.Package() != c.file.Package() {
+		c.names[d.FullName()] = strings.ReplaceAll(string(d.FullName()), ".", "_")
 	}
 
-	u.types = append(u.types, d)
+	c.types = append(c.types, d)
 	if m, ok := d.(protoreflect.MessageDescriptor); ok {
-		u.addFieldTypes(m)
+		c.addFieldTypes(m)
 	}
 }
 
@@ -95,35 +95,36 @@ func outermost(d protoreflect.Descriptor) protoreflect.Descriptor {
 	return d
 }
 
-func (u *typeCollector) addFieldTypes(m protoreflect.MessageDescriptor) {
+func (c *typeCollector) addFieldTypes(m protoreflect.MessageDescriptor) {
 	for i := range m.Fields().Len() {
 		f := m.Fields().Get(i)
 		if f.Message() != nil {
-			u.add(f.Message())
+			c.add(f.Message())
 		}
 		if f.Enum() != nil {
-			u.add(f.Enum())
+			c.add(f.Enum())
 		}
 	}
 
 	for i := range m.Messages().Len() {
-		u.addFieldTypes(m.Messages().Get(i))
+		c.addFieldTypes(m.Messages().Get(i))
 	}
 }
 
-// rename corrects the names of the fields' types.
-func (u *typeCollector) rename(m *descriptorpb.DescriptorProto) {
+// rename makes the fields of m refer to the new names of their types.
+func (c *typeCollector) rename(m *descriptorpb.DescriptorProto) {
 	for _, f := range m.Field {
-		for from, to := range u.names {
+		for from, to := range c.names {
 			rest, ok := strings.CutPrefix(f.GetTypeName(), "."+string(from))
 			if ok && (rest == "" || rest[0] == '.') {
-				f.TypeName = proto.String("." + string(u.file.Package().Append(protoreflect.Name(to))) + rest)
+				newName := c.file.Package().Append(protoreflect.Name(to))
+				f.TypeName = proto.String("." + string(newName) + rest)
 				break
 			}
 		}
 	}
 
 	for _, nested := range m.NestedType {
-		u.rename(nested)
+		c.rename(nested)
 	}
 }

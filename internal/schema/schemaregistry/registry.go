@@ -1,6 +1,6 @@
-// Package schemaregistry registers the schemas of records in a registry that has the API of Confluent's, such as
-// Apicurio and Karapace, and finds their IDs there. Each type of a topic is a subject, "<topic>-<type>", which
-// Confluent's clients call TopicRecordNameStrategy.
+// Package schemaregistry registers the schemas of records in a registry, and looks up their IDs. The registry must
+// offer Confluent's API, as Apicurio and Karapace do. Each type in a topic is a subject, "<topic>-<type>". Confluent's
+// clients call this naming TopicRecordNameStrategy.
 package schemaregistry
 
 import (
@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/sr"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -27,7 +26,7 @@ import (
 type Config struct {
 	// URL is the base URL of the registry's API. Required.
 	URL string
-	// Username and Password log in there, if Username is set.
+	// Username and Password are used for basic authentication if Username is set.
 	Username, Password string
 	// Prefix starts the names of the topics.
 	Prefix string
@@ -61,13 +60,14 @@ func New(cfg Config) (*Registry, error) {
 	return &Registry{cfg, client}, nil
 }
 
-// topic has the messages that a topic can have.
+// topic describes a topic and the message types that it can contain.
 type topic struct {
 	aggregate, name string
 	types           []protoreflect.MessageDescriptor
 }
 
 func (r *Registry) topics() []topic {
+	outcome := (*cqrsflowv1.Outcome)(nil).ProtoReflect().Descriptor()
 	var all []topic
 	for _, t := range r.cfg.Types {
 		names := topology.TopicsOf(r.cfg.Prefix, t.Name)
@@ -76,13 +76,11 @@ func (r *Registry) topics() []topic {
 			commands[i] = c.Type
 		}
 
-		all = append(all, topic{t.Name, names.Commands, findMessages(commands)},
-			topic{t.Name, names.Events, findMessages(t.Events)},
-			topic{
-				t.Name,
-				names.Outcomes,
-				[]protoreflect.MessageDescriptor{(*cqrsflowv1.Outcome)(nil).ProtoReflect().Descriptor()},
-			})
+		all = append(all,
+			topic{aggregate: t.Name, name: names.Commands, types: findMessages(commands)},
+			topic{aggregate: t.Name, name: names.Events, types: findMessages(t.Events)},
+			topic{aggregate: t.Name, name: names.Outcomes, types: []protoreflect.MessageDescriptor{outcome}},
+		)
 	}
 
 	return all
@@ -100,8 +98,8 @@ func findMessages(names []string) []protoreflect.MessageDescriptor {
 	return all
 }
 
-// Plan adds to a plan which schemas are not registered yet, and which ones cannot be, because they are not compatible
-// with those before them. The registry's own settings say what is compatible.
+// Plan adds the schemas that are not registered yet to the plan. A schema that is incompatible with its earlier
+// versions is added as a problem. The registry's settings define compatibility.
 func (r *Registry) Plan(ctx context.Context, p *topology.Plan) error {
 	if r == nil {
 		return nil
@@ -115,28 +113,30 @@ func (r *Registry) Plan(ctx context.Context, p *topology.Plan) error {
 				return err
 			}
 
-			if _, err = r.client.LookupSchema(ctx, subject, schema); err == nil {
-				continue
+			_, err = r.client.LookupSchema(ctx, subject, schema)
+			if err == nil {
+				continue // already registered
 			}
-
-			var compatible sr.CheckCompatibilityResult
-			if isNotFound(err) {
-				compatible, err = r.client.CheckCompatibility(ctx, subject, -1, schema)
-			}
-
-			switch {
-			case err != nil && !isNotFound(err):
+			if !isNotFound(err) {
 				return r.categorize(err)
-			case err == nil && !compatible.Is:
+			}
+
+			compatible, err := r.isCompatible(ctx, subject, schema)
+			if err != nil {
+				return err
+			}
+
+			if !compatible {
 				p.Problems = append(p.Problems, topology.Finding{
 					Level:     topology.Problem,
 					Aggregate: t.aggregate,
 					Topic:     t.name,
 					Message:   incompatibleMessage(subject),
 				})
-			default:
-				change.Schemas = append(change.Schemas, string(m.FullName()))
+				continue
 			}
+
+			change.Schemas = append(change.Schemas, string(m.FullName()))
 		}
 
 		if change.Schemas != nil {
@@ -145,6 +145,20 @@ func (r *Registry) Plan(ctx context.Context, p *topology.Plan) error {
 	}
 
 	return nil
+}
+
+// isCompatible reports whether the registry would accept the schema as the next version of the subject.
+func (r *Registry) isCompatible(ctx context.Context, subject string, schema sr.Schema) (bool, error) {
+	const latestVersion = -1
+	result, err := r.client.CheckCompatibility(ctx, subject, latestVersion, schema)
+	if isNotFound(err) { // the subject is new
+		return true, nil
+	}
+	if err != nil {
+		return false, r.categorize(err)
+	}
+
+	return result.Is, nil
 }
 
 // Apply registers the schemas of a plan.
@@ -164,9 +178,12 @@ func (r *Registry) Apply(ctx context.Context, p topology.Plan) error {
 				return err
 			}
 
-			if _, err := r.client.RegisterSchema(ctx, subject, schema, -1, -1); statusCode(err) == http.StatusConflict {
+			const automatic = -1 // the registry assigns the ID and the version
+			_, err = r.client.RegisterSchema(ctx, subject, schema, automatic, automatic)
+			if statusCode(err) == http.StatusConflict {
 				return fmt.Errorf("%w: %s", event.ErrConfig, incompatibleMessage(subject))
-			} else if err != nil {
+			}
+			if err != nil {
 				return r.categorize(err)
 			}
 		}
@@ -176,7 +193,7 @@ func (r *Registry) Apply(ctx context.Context, p topology.Plan) error {
 }
 
 // Schemas returns the schemas of all events that can be written, and of outcomes, by type. Its error wraps
-// topology.ErrNotApplied if one is not registered, and event.ErrUnavailable if the registry does not answer.
+// topology.ErrNotApplied if a schema is not registered, and event.ErrUnavailable if the registry does not respond.
 func (r *Registry) Schemas(ctx context.Context) (map[string]record.Schema, error) {
 	if r == nil {
 		return nil, nil
@@ -233,11 +250,13 @@ func statusCode(err error) int {
 	return 0
 }
 
-// categorize sorts the error into a category: another configuration can correct what the registry refuses.
+// categorize wraps an error in its category. If the registry rejects a request, a change of configuration can fix it.
 func (r *Registry) categorize(err error) error {
 	category := event.ErrUnavailable
-	if code := statusCode(err); code >= 400 && code < 500 &&
-		!slices.Contains([]int{http.StatusRequestTimeout, http.StatusTooManyRequests}, code) {
+	code := statusCode(err)
+	isClientError := code >= http.StatusBadRequest && code < http.StatusInternalServerError
+	isTemporary := code == http.StatusRequestTimeout || code == http.StatusTooManyRequests
+	if isClientError && !isTemporary {
 		category = event.ErrConfig
 	}
 

@@ -84,8 +84,8 @@ func TestRegister(t *testing.T) {
 	}
 }
 
-// The registry decides what is compatible. A plan says so, and registering a refused schema is an error that only
-// another schema can correct.
+// The registry decides what is compatible. A plan reports the result, and registering a rejected schema is an error
+// that only another schema can correct.
 func TestIncompatible(t *testing.T) {
 	fake := srfake.New()
 	t.Cleanup(fake.Close)

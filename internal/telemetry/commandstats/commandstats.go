@@ -1,5 +1,5 @@
-// Package commandstats measures the last minute: how many commands were decided, which were refused, and how long
-// something took. It has constant memory and needs no other process.
+// Package commandstats keeps statistics about the last minute: how many commands were decided, which commands were not
+// accepted, and how long operations took. It uses constant memory and needs no other process.
 package commandstats
 
 import (
@@ -11,30 +11,32 @@ import (
 )
 
 const (
-	// maxSamples is how many durations and refusals a name has at most; only the latest count.
-	maxSamples, maxUnsuccessful = 512, 5
-	// rateSeconds is the time over which rates are averaged. It is short, so that they follow what happens.
+	// maxSamples is how many of the latest durations are kept for each name.
+	maxSamples = 512
+	// maxUnsuccessful is how many of the latest unsuccessful outcomes are kept for each name.
+	maxUnsuccessful = 5
+	// rateSeconds is the period over which rates are averaged. It is short, so that the rates follow changes quickly.
 	rateSeconds = 10
 )
 
-// Meter measures by name. The zero value is ready to use. It is safe for concurrent use.
+// Meter collects statistics by name. The zero value is ready to use. It is safe for concurrent use.
 type Meter struct {
 	// Now defaults to time.Now.
 	Now func() time.Time
 
-	mu sync.Mutex
+	mu     sync.Mutex
 	byName map[string]*minute
 }
 
 type minute struct {
-	seconds [60]second
-	samples    []sample // a ring that begins at next
-	next    int
+	seconds      [60]second
+	samples      []sample // a ring that begins at next
+	next         int
 	unsuccessful []event.Outcome // the latest first
 }
 
 type second struct {
-	unix                      int64
+	unix                           int64
 	commands, events, unsuccessful int
 }
 
@@ -43,15 +45,15 @@ type sample struct {
 	took time.Duration
 }
 
-// Numbers are what a Meter knows about a name.
+// Numbers contains the statistics of one name.
 type Numbers struct {
 	// Commands and Events are per second.
 	Commands, Events float64
-	// Minute has the events of each of the last 59 seconds, the oldest first, without the current one.
+	// Minute contains the number of events in each of the last 59 seconds, the oldest first, without the current one.
 	Minute []int
-	// Unsuccessful is how many commands were refused during the last minute. Refusals are the latest ones of any time,
-	// without their states.
-	Unsuccessful       int
+	// Unsuccessful is how many commands were not accepted during the last minute.
+	Unsuccessful int
+	// LatestUnsuccessful contains the latest unsuccessful outcomes of any age, newest first, without their states.
 	LatestUnsuccessful []event.Outcome
 	// P50 and P99 are percentiles of the last minute, or of its latest 512 durations; 0 if there were none.
 	P50, P99 time.Duration
@@ -65,7 +67,7 @@ func (m *Meter) now() time.Time {
 	return time.Now()
 }
 
-// minuteLocked returns that of a name. The caller holds the lock.
+// minuteLocked returns the statistics of a name, and creates them if necessary. The caller must hold mu.
 func (m *Meter) minuteLocked(name string) *minute {
 	if m.byName == nil {
 		m.byName = map[string]*minute{}
@@ -82,8 +84,8 @@ func (m *Meter) Decided(o event.Outcome) {
 	unix := m.now().Unix()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	w := m.minuteLocked(o.Address().Log())
-	s := &w.seconds[unix%int64(len(w.seconds))]
+	stats := m.minuteLocked(o.Address().Log())
+	s := &stats.seconds[unix%int64(len(stats.seconds))]
 	if s.unix != unix {
 		*s = second{unix: unix}
 	}
@@ -95,24 +97,26 @@ func (m *Meter) Decided(o event.Outcome) {
 
 	if o.Kind != event.Accepted {
 		s.unsuccessful++
-		o.State, o.Digest = nil, nil
-		w.unsuccessful = append([]event.Outcome{o}, w.unsuccessful[:min(len(w.unsuccessful), maxUnsuccessful-1)]...)
+		o.State = nil
+		o.Digest = nil
+		older := stats.unsuccessful[:min(len(stats.unsuccessful), maxUnsuccessful-1)]
+		stats.unsuccessful = append([]event.Outcome{o}, older...)
 	}
 }
 
-// Took adds how long something took.
+// Took records the duration of an operation.
 func (m *Meter) Took(name string, took time.Duration) {
 	s := sample{m.now(), took}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	w := m.minuteLocked(name)
-	if len(w.samples) < maxSamples {
-		w.samples = append(w.samples, s)
+	stats := m.minuteLocked(name)
+	if len(stats.samples) < maxSamples {
+		stats.samples = append(stats.samples, s)
 		return
 	}
 
-	w.samples[w.next] = s
-	w.next = (w.next + 1) % maxSamples
+	stats.samples[stats.next] = s
+	stats.next = (stats.next + 1) % maxSamples
 }
 
 // Of returns the numbers of a name.
@@ -120,15 +124,15 @@ func (m *Meter) Of(name string) (n Numbers) {
 	now := m.now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	w := m.byName[name]
+	stats := m.byName[name]
 	n.Minute = make([]int, len(minute{}.seconds)-1)
-	if w == nil {
+	if stats == nil {
 		return n
 	}
 
-	for _, s := range w.seconds {
+	for _, s := range stats.seconds {
 		age := now.Unix() - s.unix
-		if age >= 0 && age < int64(len(w.seconds)) {
+		if age >= 0 && age < int64(len(stats.seconds)) {
 			n.Unsuccessful += s.unsuccessful
 		}
 		if age >= 1 && age <= int64(len(n.Minute)) {
@@ -141,9 +145,9 @@ func (m *Meter) Of(name string) (n Numbers) {
 		}
 	}
 
-	n.LatestUnsuccessful = slices.Clone(w.unsuccessful)
+	n.LatestUnsuccessful = slices.Clone(stats.unsuccessful)
 	var took []time.Duration
-	for _, s := range w.samples {
+	for _, s := range stats.samples {
 		if now.Sub(s.at) < time.Minute {
 			took = append(took, s.took)
 		}

@@ -15,7 +15,7 @@ func TestTheLastMinute(t *testing.T) {
 		t.Errorf("before anything: %+v", n)
 	}
 
-	for i := range 100 { // for ten seconds, every tenth is refused
+	for i := range 100 { // for ten seconds, every tenth is rejected
 		now = time.Unix(1_800_000_000+int64(i/10), 0)
 		o := event.Outcome{
 			Aggregate: "order",
@@ -45,7 +45,7 @@ func TestTheLastMinute(t *testing.T) {
 
 	if len(n.LatestUnsuccessful) != maxUnsuccessful || n.LatestUnsuccessful[0].CommandID != "90" ||
 		n.LatestUnsuccessful[0].State != nil {
-		t.Errorf("refusals: %+v", n.LatestUnsuccessful)
+		t.Errorf("unsuccessful outcomes: %+v", n.LatestUnsuccessful)
 	}
 
 	if n := m.Of("customer"); n.Commands != 0 {

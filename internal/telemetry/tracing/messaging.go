@@ -10,15 +10,19 @@ import (
 // Send describes the span for a record that is sent to a topic. The attributes follow OpenTelemetry's conventions for
 // messaging.
 func Send(topic string, partition int32, more ...attribute.KeyValue) SpanConfig {
-	return SpanConfig{Name: "send " + topic, Kind: trace.SpanKindProducer, Attributes: append([]attribute.KeyValue{
-		attribute.String("messaging.system", "kafka"),
-		attribute.String("messaging.operation.type", "send"),
-		attribute.String("messaging.destination.name", topic),
-		attribute.Int("messaging.destination.partition.id", int(partition)),
-	}, more...)}
+	return SpanConfig{
+		Name: "send " + topic,
+		Kind: trace.SpanKindProducer,
+		Attributes: append([]attribute.KeyValue{
+			attribute.String("messaging.system", "kafka"),
+			attribute.String("messaging.operation.type", "send"),
+			attribute.String("messaging.destination.name", topic),
+			attribute.Int("messaging.destination.partition.id", int(partition)),
+		}, more...),
+	}
 }
 
-// Process describes the span for a record that a member of a consumer group processes, beginning at at.
+// Process describes the span for a record that a member of a consumer group processes. at is the start time.
 func Process(
 	topic string,
 	partition int32,

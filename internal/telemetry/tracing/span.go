@@ -10,7 +10,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// Span is a span, or none: the methods of the zero Span do nothing. It must be used by one goroutine at a time.
+// Span wraps an optional OpenTelemetry span. The methods of the zero Span do nothing. It is not safe for concurrent
+// use.
 type Span struct {
 	span   trace.Span
 	parent string
@@ -28,29 +29,29 @@ type SpanConfig struct {
 }
 
 // Start begins a span as a child of the traceparent parent. If parent is empty or invalid, it begins a new trace,
-// subject to the tracer's sampler. If tracer is nil or the trace is not sampled, there is no span, and the Span's
-// Parent is the given one.
-func Start(tracer trace.Tracer, parent string, begin SpanConfig) Span {
+// subject to the tracer's sampler. If tracer is nil or the trace is not sampled, Start creates no span, and Span.Parent
+// returns the given parent.
+func Start(tracer trace.Tracer, parent string, cfg SpanConfig) Span {
 	if tracer == nil {
 		return Span{parent: parent}
 	}
 
-	above, ok := Parse(parent)
-	if ok && !above.IsSampled() {
+	parentContext, ok := Parse(parent)
+	if ok && !parentContext.IsSampled() {
 		return Span{parent: parent}
 	}
 
 	ctx := context.Background()
 	if ok {
-		ctx = trace.ContextWithRemoteSpanContext(ctx, above)
+		ctx = trace.ContextWithRemoteSpanContext(ctx, parentContext)
 	}
 
-	opts := []trace.SpanStartOption{trace.WithSpanKind(begin.Kind), trace.WithAttributes(begin.Attributes...)}
-	if !begin.At.IsZero() {
-		opts = append(opts, trace.WithTimestamp(begin.At))
+	opts := []trace.SpanStartOption{trace.WithSpanKind(cfg.Kind), trace.WithAttributes(cfg.Attributes...)}
+	if !cfg.At.IsZero() {
+		opts = append(opts, trace.WithTimestamp(cfg.At))
 	}
 
-	_, span := tracer.Start(ctx, begin.Name, opts...)
+	_, span := tracer.Start(ctx, cfg.Name, opts...)
 	return Span{span: span, parent: formatTraceparent(span.SpanContext())}
 }
 
@@ -61,11 +62,11 @@ func Wanted(tracer trace.Tracer, parent string) bool {
 		return false
 	}
 
-	above, ok := Parse(parent)
-	return !ok || above.IsSampled()
+	parentContext, ok := Parse(parent)
+	return !ok || parentContext.IsSampled()
 }
 
-// Parent returns the traceparent for whatever this span causes; empty if there is no trace.
+// Parent returns the traceparent for the work that this span causes; empty if there is no trace.
 func (s Span) Parent() string { return s.parent }
 
 // TraceID returns the trace's ID in hexadecimal; empty if there is no span.
@@ -92,9 +93,9 @@ func (s Span) Set(attributes ...attribute.KeyValue) {
 }
 
 // Fail marks the span as failed. The text must not contain secrets.
-func (s Span) Fail(why string) {
+func (s Span) Fail(description string) {
 	if s.span != nil {
-		s.span.SetStatus(codes.Error, why)
+		s.span.SetStatus(codes.Error, description)
 	}
 }
 
@@ -107,7 +108,8 @@ func (s Span) End() {
 
 // Parse parses a traceparent (https://www.w3.org/TR/trace-context/), and reports whether it is valid.
 func Parse(traceparent string) (trace.SpanContext, bool) {
-	c := trace.SpanContextFromContext(propagation.TraceContext{}.Extract(context.Background(), header(traceparent)))
+	ctx := propagation.TraceContext{}.Extract(context.Background(), header(traceparent))
+	c := trace.SpanContextFromContext(ctx)
 	return c, c.IsValid()
 }
 
@@ -121,6 +123,7 @@ func (h header) Get(key string) string {
 
 	return string(h)
 }
+
 func (header) Set(string, string) {}
 func (header) Keys() []string     { return []string{"traceparent"} }
 

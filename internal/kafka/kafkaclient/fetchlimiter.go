@@ -10,46 +10,50 @@ import (
 const (
 	// budget is the memory for fetched records in this process, in bytes. All clients that consume share it.
 	budget = 64 << 20
-	// minShare and maxShare limit what one fetch becomes in memory, in bytes.
+	// minShare and maxShare limit the memory that the records of one fetch take, in bytes.
 	minShare, maxShare = 1 << 20, 8 << 20
-	// heldFetches is how many fetches of each broker a client holds: one that is being processed, and one that was read ahead.
+	// heldFetches is how many fetches a client holds per broker: the fetch that is being processed and the fetch that
+	// was read ahead.
 	heldFetches = 2
 	// firstFetch is the size of the first fetch, in bytes. It shows how much memory a fetched byte becomes.
 	firstFetch = 4 << 10
 	// window is how many fetched bytes determine the size of the next fetch.
 	window = 256 << 10
-	// batchOverhead and recordOverhead are the bytes of a batch's header, and of a record with its headers in memory.
+	// batchOverhead is the size of a batch's header. recordOverhead is the memory that a record and its headers take in
+	// addition to their content. Both are in bytes.
 	batchOverhead, recordOverhead = 61, 512
-	// minRatio is the least that a compressed byte is taken to become in memory. The small batches of quiet times
-	// compress badly, and the large ones of a backlog may follow at any time.
+	// minRatio is the lowest compression ratio that is assumed. Small batches, which are written at low load, compress
+	// badly, but the large batches of a backlog may follow at any time.
 	minRatio = 8
 )
 
 // consumers counts the open clients that consume.
 var consumers atomic.Int64
 
-// fetchLimiter is a hook that sets the size of a client's fetches, so that each becomes a share of the budget in memory.
+// fetchLimiter is a hook that sets the size of a client's fetches, so that the records of each fetch fit into a share
+// of the memory budget.
 type fetchLimiter struct {
 	client *kgo.Client
 	// limit and partitionLimit are kgo.FetchMaxBytes and kgo.FetchMaxPartitionBytes of the client's options.
 	limit, partitionLimit int32
 
 	mu              sync.Mutex
-	consumes        bool           // it is counted in consumers
-	brokers         map[int32]bool // those that have sent records
+	consumes        bool           // whether the client is counted in consumers
+	brokers         map[int32]bool // the brokers that have sent records
 	fetched, memory int            // recent bytes, as they were fetched and in memory
 }
 
 // OnNewClient implements kgo.HookNewClient.
 func (b *fetchLimiter) OnNewClient(cl *kgo.Client) {
 	if b.client != nil {
-		return // another client was created from this one's options, and has a bound of its own
+		return // cl was created from the options of b.client, and has a separate fetchLimiter
 	}
 
-	b.client, b.brokers = cl, map[int32]bool{}
+	b.client = cl
+	b.brokers = map[int32]bool{}
 	b.limit = cl.OptValue(kgo.FetchMaxBytes).(int32)
 	b.partitionLimit = cl.OptValue(kgo.FetchMaxPartitionBytes).(int32)
-	b.set(firstFetch)
+	b.setFetchSize(firstFetch)
 	topics := cl.OptValue(kgo.ConsumeTopics).([]string)
 	partitions := cl.OptValue(kgo.ConsumePartitions).(map[string]map[int32]kgo.Offset)
 	b.consumes = len(topics)+len(partitions) > 0
@@ -82,13 +86,15 @@ func (b *fetchLimiter) OnFetchBatchRead(broker kgo.BrokerMetadata, _ string, _ i
 	b.memory += memory + batchOverhead
 	share := budget / (heldFetches * len(b.brokers) * int(max(consumers.Load(), 1)))
 	share = min(max(share, minShare), maxShare)
-	b.set(share * b.fetched / b.memory)
+	b.setFetchSize(share * b.fetched / b.memory)
 	if b.fetched > window {
-		b.fetched, b.memory = b.fetched/2, b.memory/2
+		b.fetched /= 2
+		b.memory /= 2
 	}
 }
 
-// set sets the size of the next fetches, in bytes.
-func (b *fetchLimiter) set(size int) {
-	b.client.UpdateFetchMaxBytes(int32(max(1, min(size, int(b.limit)))), b.partitionLimit)
+// setFetchSize sets the size of the next fetches, in bytes.
+func (b *fetchLimiter) setFetchSize(size int) {
+	size = max(1, min(size, int(b.limit)))
+	b.client.UpdateFetchMaxBytes(int32(size), b.partitionLimit)
 }
