@@ -78,7 +78,7 @@ func (a *accessible) person(name, role string) person {
 	}
 
 	var made struct{ ID, Password string }
-	harness.Answer{Body: []byte(a.Must(a.t, args...).Stdout)}.Into(a.t, &made)
+	harness.Response{Body: []byte(a.Must(a.t, args...).Stdout)}.Decode(a.t, &made)
 	return person{made.ID, a.login(address, made.Password), made.Password}
 }
 
@@ -86,14 +86,14 @@ func (a *accessible) login(address, password string) string {
 	a.t.Helper()
 	var tokens struct{ AccessToken string }
 	// The login finds the user in a read model, which may be behind.
-	harness.Eventually(a.t, harness.Patience, address+" logs in", func() error {
+	harness.Eventually(a.t, harness.Timeout, address+" logs in", func() error {
 		got := a.as(person{}, http.MethodPost, "/v1/auth/login",
 			fmt.Sprintf(`{"email":%q,"password":%q}`, address, password))
 		if got.Status != http.StatusOK {
 			return fmt.Errorf("%s", got)
 		}
 
-		got.Into(a.t, &tokens)
+		got.Decode(a.t, &tokens)
 		return nil
 	})
 	return tokens.AccessToken
@@ -101,14 +101,14 @@ func (a *accessible) login(address, password string) string {
 
 // as sends a request with the person's token; the zero person has none. It repeats requests that fail with a 5xx
 // status, such as 503 from a server that is too busy to check the token.
-func (a *accessible) as(p person, method, path, body string, headers ...string) harness.Answer {
+func (a *accessible) as(p person, method, path, body string, headers ...string) harness.Response {
 	a.t.Helper()
 	authorization := "Authorization: "
 	if p.token != "" {
 		authorization += "Bearer " + p.token
 	}
 
-	var got harness.Answer
+	var got harness.Response
 	_ = harness.Until(30*time.Second, func() error { // the last answer counts
 		got = a.Do(a.t, method, path, body, append([]string{authorization}, headers...)...)
 		if got.Status >= 500 {
@@ -308,7 +308,7 @@ func (a *accessible) revoked() {
 		a.t.Errorf("a locked administrator: %s", got)
 	}
 
-	harness.Eventually(a.t, harness.Patience, "queries are refused, too", func() error {
+	harness.Eventually(a.t, harness.Timeout, "queries are refused, too", func() error {
 		if got := a.as(a.admin, http.MethodGet, "/v1/orders", ""); got.Status != 401 {
 			return fmt.Errorf("%s", got)
 		}

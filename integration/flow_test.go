@@ -57,7 +57,7 @@ type reply struct {
 }
 
 // post sends a command and expects the status.
-func (f *flow) post(status int, path, body string, headers ...string) (reply, harness.Answer) {
+func (f *flow) post(status int, path, body string, headers ...string) (reply, harness.Response) {
 	f.t.Helper()
 	a := f.Do(f.t, http.MethodPost, path, body, headers...)
 	if a.Status != status {
@@ -65,19 +65,19 @@ func (f *flow) post(status int, path, body string, headers ...string) (reply, ha
 	}
 
 	var r reply
-	a.Into(f.t, &r)
+	a.Decode(f.t, &r)
 	return r, a
 }
 
 // get sends a GET request, expects status 200, and decodes the answer.
-func (f *flow) get(path string, into any, headers ...string) harness.Answer {
+func (f *flow) get(path string, into any, headers ...string) harness.Response {
 	f.t.Helper()
 	a := f.Do(f.t, http.MethodGet, path, "", headers...)
 	if a.Status != http.StatusOK {
 		f.t.Fatalf("GET %s: %s", path, a)
 	}
 
-	a.Into(f.t, into)
+	a.Decode(f.t, into)
 	return a
 }
 
@@ -140,7 +140,7 @@ func (f *flow) byHTTP() {
 		f.t.Fatal(a)
 	}
 
-	harness.Eventually(f.t, harness.Patience, "the outcome can be asked for", func() error {
+	harness.Eventually(f.t, harness.Timeout, "the outcome can be asked for", func() error {
 		if a := f.Do(f.t, http.MethodGet, "/v1/orders/http-1/commands/note", ""); a.Status != 200 {
 			return fmt.Errorf("%s", a)
 		}
@@ -210,13 +210,13 @@ func (f *flow) byKafka() {
 	}
 
 	var last reply
-	harness.Eventually(f.t, harness.Patience, "the last one has its outcome", func() error {
+	harness.Eventually(f.t, harness.Timeout, "the last one has its outcome", func() error {
 		a := f.Do(f.t, http.MethodGet, "/v1/orders/kafka-1/commands/k-pay", "")
 		if a.Status != 200 {
 			return fmt.Errorf("%s", a)
 		}
 
-		a.Into(f.t, &last)
+		a.Decode(f.t, &last)
 		return nil
 	})
 	f.equal("outcome", []any{"accepted", int64(3), "paid", "2020-02-29T12:00:00Z"},
@@ -236,14 +236,14 @@ func (f *flow) byKafka() {
 		f.t.Fatal(err)
 	}
 
-	harness.Eventually(f.t, harness.Patience, "it is refused", func() error {
+	harness.Eventually(f.t, harness.Timeout, "it is refused", func() error {
 		a := f.Do(f.t, http.MethodGet, "/v1/orders/kafka-1/commands/k-wrong", "")
 		if a.Status != 200 {
 			return fmt.Errorf("%s", a)
 		}
 
 		var r reply
-		a.Into(f.t, &r)
+		a.Decode(f.t, &r)
 		f.equal("wrong partition", []any{"invalid", "wrong_partition"}, []any{r.Outcome, r.Code})
 		return nil
 	})
@@ -363,7 +363,7 @@ func (f *flow) everywhere() {
 		"kafka-1": order("paid", 3, "2020-02-29"),
 		"old-1":   order("shipped", 3, "1997-03-01"),
 	}
-	harness.Eventually(f.t, harness.Patience, "everything is complete", func() error {
+	harness.Eventually(f.t, harness.Timeout, "everything is complete", func() error {
 		return validate.Complete(f.t.Context(), f.Target, want)
 	})
 	if err := validate.Everything(f.t.Context(), f.Target, want); err != nil {

@@ -65,7 +65,7 @@ func TestHangingTransactions(t *testing.T) {
 			var epoch int16
 			if c.before {
 				id, epoch = commit(t, opts, c.id, c.topic)
-				harness.Eventually(t, harness.Patience, "its marker is there", func() error {
+				harness.Eventually(t, harness.Timeout, "its marker is there", func() error {
 					if at := stable(c.topic); at != 2 {
 						return fmt.Errorf("stable up to %d", at)
 					}
@@ -117,7 +117,7 @@ func TestHangingTransactions(t *testing.T) {
 // initialise takes over a transactional ID, which moves it to the next epoch.
 func initialise(t *testing.T, cl *kgo.Client, id string) (producer int64, epoch int16) {
 	t.Helper()
-	harness.Eventually(t, harness.Patience, "the coordinator initialises "+id, func() error {
+	harness.Eventually(t, harness.Timeout, "the coordinator initialises "+id, func() error {
 		req := kmsg.NewPtrInitProducerIDRequest()
 		req.TransactionalID = kmsg.StringPtr(id)
 		req.TransactionTimeoutMillis = 60_000
@@ -165,7 +165,7 @@ func commit(t *testing.T, opts []kgo.Opt, id, topic string) (producer int64, epo
 // produce writes a batch without telling the coordinator.
 func produce(t *testing.T, cl *kgo.Client, id, topic string, batch []byte) {
 	t.Helper()
-	harness.Eventually(t, harness.Patience, "the broker takes a batch", func() error {
+	harness.Eventually(t, harness.Timeout, "the broker takes a batch", func() error {
 		part := kmsg.NewProduceRequestTopicPartition()
 		part.Records = batch
 		req := kmsg.NewPtrProduceRequest()

@@ -16,13 +16,13 @@ import (
 // state at each date matches the file. A second import changes nothing.
 func TestImport(t *testing.T) {
 	n := 3000
-	full := os.Getenv(model.WholeEnv) == "full"
+	full := os.Getenv(model.CDNOWEnv) == "full"
 	if full {
 		n = 0
 	}
 
 	file, want := model.CDNOW(t, "testdata/cdnow.txt.gz", n)
-	if full && want.Totals() != model.Whole {
+	if full && want.Totals() != model.CDNOWTotals {
 		t.Fatalf("the totals of the file are %+v", want.Totals())
 	}
 
@@ -32,7 +32,7 @@ func TestImport(t *testing.T) {
 			t.Fatalf("the import reports %+v, want %d commands", first, 2*len(want))
 		}
 
-		harness.Eventually(t, 5*harness.Patience, "everything is complete", func() error {
+		harness.Eventually(t, 5*harness.Timeout, "everything is complete", func() error {
 			return validate.Complete(t.Context(), g, want)
 		})
 		if err := validate.Everything(t.Context(), g, want); err != nil {

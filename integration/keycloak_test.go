@@ -119,7 +119,7 @@ func runKeycloak(t *testing.T, program string) *keycloak {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		select {
 		case <-ended:
-		case <-time.After(harness.Patience):
+		case <-time.After(harness.Timeout):
 			t.Error("run.sh does not end")
 		}
 

@@ -53,9 +53,9 @@ func TestAThousandLiveQueries(t *testing.T) {
 					<-time.After(time.Until(due))
 					name, body, _ := strings.Cut(strings.ReplaceAll(command, "#", strconv.Itoa(n)), " ")
 					order := fmt.Sprintf("%s/v1/orders/o-%d", s.API, n)
-					a, err := harness.Ask(t.Context(), http.MethodPost, order+"/"+name, body, "Prefer: wait=60")
+					a, err := harness.Request(t.Context(), http.MethodPost, order+"/"+name, body, "Prefer: wait=60")
 					if err == nil && a.Status == http.StatusOK {
-						a, err = harness.Ask(t.Context(), http.MethodGet, order, "",
+						a, err = harness.Request(t.Context(), http.MethodGet, order, "",
 							"Cqrs-After: "+a.Header.Get("Cqrs-Position"), "Prefer: wait=60")
 					}
 
@@ -130,7 +130,8 @@ func TestAThousandLiveQueries(t *testing.T) {
 	livetest.Open(t, http.StatusTooManyRequests, "http://"+door+"/v1/orders", "Authorization: Bearer "+harness.Token)
 
 	heap := func(r *harness.Role) float64 {
-		_, _ = harness.Ask(ctx, http.MethodGet, r.Ops+"/debug/pprof/heap?gc=1", "") // if this fails, so does the next
+		// if this fails, so does the next
+		_, _ = harness.Request(ctx, http.MethodGet, r.Ops+"/debug/pprof/heap?gc=1", "")
 		return metric(t, r, "go_memstats_heap_alloc_bytes") / (1 << 20)
 	}
 	load("first half", changes...)
@@ -158,7 +159,7 @@ func TestAThousandLiveQueries(t *testing.T) {
 	}
 
 	cancel()
-	harness.Eventually(t, harness.Patience, "the API notices that the clients have gone", func() error {
+	harness.Eventually(t, harness.Timeout, "the API notices that the clients have gone", func() error {
 		if open := metric(t, api, "cqrsflow_live_queries"); open > 0 {
 			return fmt.Errorf("%v are open", open)
 		}
@@ -179,7 +180,7 @@ func TestAThousandLiveQueries(t *testing.T) {
 // metric returns the value of one without labels.
 func metric(t *testing.T, r *harness.Role, name string) float64 {
 	t.Helper()
-	a, err := harness.Ask(t.Context(), http.MethodGet, r.Ops+"/metrics", "")
+	a, err := harness.Request(t.Context(), http.MethodGet, r.Ops+"/metrics", "")
 	found := regexp.MustCompile(`(?m)^` + name + ` (\S+)$`).FindSubmatch(a.Body)
 	if found == nil {
 		t.Fatalf("%s has no %s: %v", r.Name, name, err)

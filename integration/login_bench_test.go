@@ -24,7 +24,7 @@ func BenchmarkLogin(b *testing.B) {
 	b.Run("dev", func(b *testing.B) {
 		d := harness.NewDev(b)
 		g := d.Start(b)
-		benchmarkLogin(b, &harness.Person{
+		benchmarkLogin(b, &harness.User{
 			Email:    "ada@example.org",
 			Password: ownPassword,
 			Name:     "Ada",
@@ -36,8 +36,8 @@ func BenchmarkLogin(b *testing.B) {
 
 // benchmarkLogin measures after warmUp logins. That must be enough for them to stop getting faster, but within the
 // gateway's rate limit.
-func benchmarkLogin(b *testing.B, p *harness.Person, warmUp int) {
-	p.Join(b)
+func benchmarkLogin(b *testing.B, p *harness.User, warmUp int) {
+	p.Register(b)
 	p.Login(b)
 	p.Access = ""
 	var logins, hashes []time.Duration

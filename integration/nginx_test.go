@@ -65,7 +65,7 @@ func TestBehindNginx(t *testing.T) {
 
 	front := s.Target
 	front.API = "http://" + addr
-	harness.Eventually(t, harness.Patience, "nginx answers", func() error {
+	harness.Eventually(t, harness.Timeout, "nginx answers", func() error {
 		resp, err := http.Get(front.API + "/openapi.json")
 		if err != nil {
 			return err

@@ -45,7 +45,7 @@ func TestUndecodableEvent(t *testing.T) {
 			wanted = append(wanted, "orders_search")
 		}
 
-		harness.Eventually(t, harness.Patience, "it is parked", func() error {
+		harness.Eventually(t, harness.Timeout, "it is parked", func() error {
 			var who []string
 			for _, p := range f.parked() {
 				if p.Stream != "bad-1" || p.Attempts < 1 || p.Reason == "" {
@@ -85,7 +85,7 @@ func TestUndecodableEvent(t *testing.T) {
 		f.Must(t, "dead-letters", "show", "orders", "order/bad-1")
 
 		f.Must(t, "dead-letters", "retry", "orders", "order/bad-1")
-		harness.Eventually(t, harness.Patience, "it has been tried again", func() error {
+		harness.Eventually(t, harness.Timeout, "it has been tried again", func() error {
 			for _, p := range f.parked() {
 				if p.Projection == "orders" && p.Attempts > 1 && !p.Retry {
 					return nil
@@ -95,7 +95,7 @@ func TestUndecodableEvent(t *testing.T) {
 			return errors.New("not yet")
 		})
 		f.Must(t, "dead-letters", "drop", "orders", "order/bad-1") // the index only waited for the row
-		harness.Eventually(t, harness.Patience, "nothing is parked", func() error {
+		harness.Eventually(t, harness.Timeout, "nothing is parked", func() error {
 			if left := f.parked(); len(left) > 0 {
 				return fmt.Errorf("%+v", left)
 			}
@@ -131,7 +131,7 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 			return list
 		}
 		f.awaitPurchases("ada", 4*harness.Partitions)
-		harness.Eventually(t, harness.Patience, "it is parked", func() error {
+		harness.Eventually(t, harness.Timeout, "it is parked", func() error {
 			if p := mine(); len(p) != 1 || p[0].Stream != "bad-2" || p[0].Attempts != 1 {
 				return fmt.Errorf("%+v", p)
 			}
@@ -140,7 +140,7 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 		})
 		f.Must(t, "dead-letters", "show", "purchases", "order/bad-2")
 		f.Must(t, "dead-letters", "retry", "purchases", "order/bad-2")
-		harness.Eventually(t, harness.Patience, "it has been tried again", func() error {
+		harness.Eventually(t, harness.Timeout, "it has been tried again", func() error {
 			if p := mine(); len(p) != 1 || p[0].Attempts != 2 || p[0].Retry {
 				return fmt.Errorf("%+v", p)
 			}
@@ -148,7 +148,7 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 			return nil
 		})
 		f.Must(t, "dead-letters", "drop", "purchases", "order/bad-2")
-		harness.Eventually(t, harness.Patience, "it is given up", func() error {
+		harness.Eventually(t, harness.Timeout, "it is given up", func() error {
 			if r := f.CLI(t, "dead-letters", "retry", "purchases", "order/bad-2"); r.Code != 1 {
 				return errors.New(r.String())
 			}
@@ -191,7 +191,7 @@ func TestReactorKilled(t *testing.T) {
 	}
 
 	f.awaitPurchases("ada", 20*rounds)
-	harness.Eventually(t, harness.Patience, "all bad ones are parked", func() error {
+	harness.Eventually(t, harness.Timeout, "all bad ones are parked", func() error {
 		var got []string
 		for _, p := range f.parked() {
 			if p.Projection == "purchases" {
@@ -304,7 +304,7 @@ func (f *flow) writeGarbage(stream, typ string, version int) {
 // awaitPurchases waits until a customer's row exists, and has that many purchases.
 func (f *flow) awaitPurchases(customer string, want int) {
 	f.t.Helper()
-	harness.Eventually(f.t, harness.Patience, "the purchases are recorded", func() error {
+	harness.Eventually(f.t, harness.Timeout, "the purchases are recorded", func() error {
 		return f.Get(f.t.Context(), "/v1/customers/"+customer, func(body []byte) error {
 			var c struct{ Orders int }
 			if err := json.Unmarshal(body, &c); err != nil || c.Orders != want {

@@ -127,7 +127,7 @@ func runRegistry(t *testing.T, program string) string {
 		default:
 		}
 
-		a, err := harness.Ask(t.Context(), http.MethodGet, "http://"+address+"/apis/ccompat/v6/subjects", "")
+		a, err := harness.Request(t.Context(), http.MethodGet, "http://"+address+"/apis/ccompat/v6/subjects", "")
 		if err == nil && a.Status != http.StatusOK {
 			err = errors.New(a.String())
 		}

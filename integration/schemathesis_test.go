@@ -58,7 +58,7 @@ func TestSchemathesis(t *testing.T) {
 	}
 
 	harness.Eventually(t, time.Minute, "dev answers as before", func() error {
-		_, err := harness.Ask(ctx, "GET", target.API+"/v1/orders", "")
+		_, err := harness.Request(ctx, "GET", target.API+"/v1/orders", "")
 		return err
 	})
 }

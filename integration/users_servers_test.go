@@ -50,8 +50,8 @@ func (g *guarded) all() []*harness.Role {
 	return append(append(append([]*harness.Role{}, g.processors...), g.identities...), g.others...)
 }
 
-func (g *guarded) person(name string) *harness.Person {
-	return &harness.Person{
+func (g *guarded) person(name string) *harness.User {
+	return &harness.User{
 		Email:    name + "@example.org",
 		Password: ownPassword,
 		Name:     name,
@@ -84,10 +84,10 @@ func (g *guarded) atOnce(n int, path string, body harness.Object) map[int]int {
 	start := make(chan struct{})
 	var all sync.WaitGroup
 	for i := range n {
-		p := harness.Person{API: g.identities[i%2].API, From: fmt.Sprintf("198.51.%d.%d", 100+i/250, 1+i%250)}
+		p := harness.User{API: g.identities[i%2].API, From: fmt.Sprintf("198.51.%d.%d", 100+i/250, 1+i%250)}
 		all.Go(func() {
 			<-start
-			a, err := p.TryAsk(g.t, post, path, body)
+			a, err := p.TryRequest(g.t, post, path, body)
 			if err != nil {
 				g.t.Errorf("a request got no answer: %v", err)
 			}
@@ -129,7 +129,7 @@ func TestUsersOnServers(t *testing.T) {
 // verified than are allowed before the first delay.
 func (g *guarded) guesses() {
 	bob := g.person("planted.bob")
-	bob.Join(g.t)
+	bob.Register(g.t)
 	bob.Login(g.t)
 	var me struct{ ID string }
 	bob.Must(g.t, 200, get, "/v1/me", nil, &me)
@@ -157,7 +157,7 @@ func (g *guarded) guesses() {
 // code sends one code of the app 100 times at the same time. It must work only once.
 func (g *guarded) code() {
 	eve := g.person("planted.eve")
-	eve.Join(g.t)
+	eve.Register(g.t)
 	eve.Login(g.t)
 	eve.Enrol(g.t)
 	challenge := eve.Login(g.t).Challenge
@@ -175,7 +175,7 @@ func (g *guarded) code() {
 func (g *guarded) serversDown() {
 	t := g.t
 	carol := g.person("planted.carol")
-	carol.Join(t)
+	carol.Register(t)
 	carol.Login(t)
 	var me struct{ ID string }
 	carol.Must(t, 200, get, "/v1/me", nil, &me)
@@ -213,7 +213,7 @@ func (g *guarded) serversDown() {
 		"/v1/auth/register": {"email": "new@example.org"},
 		"/v1/auth/refresh":  {"refreshToken": carol.Refresh},
 	} {
-		if a := carol.Ask(t, post, path, body); a.Status != 503 || a.Code() != "unavailable" ||
+		if a := carol.Request(t, post, path, body); a.Status != 503 || a.Code() != "unavailable" ||
 			a.Header.Get("Retry-After") == "" || a.Header.Get("Set-Cookie") != "" {
 			t.Errorf("%s without PostgreSQL: %s", path, a)
 		}
@@ -247,7 +247,7 @@ func (g *guarded) nothingInClear(w *walk) {
 	}
 	g.Must(t, "publish", "order/o-1", "place",
 		`{"customer":"`+w.id+`","lines":[{"sku":"cd","quantity":1,"total":{"amount":"11.77","currency":"USD"}}]}`)
-	harness.Eventually(t, harness.Patience, "search finds the order", func() error {
+	harness.Eventually(t, harness.Timeout, "search finds the order", func() error {
 		if a := g.Do(t, get, "/v1/orders?q="+w.id, ""); !bytes.Contains(a.Body, []byte(w.id)) {
 			return fmt.Errorf("%s", a)
 		}
@@ -255,7 +255,7 @@ func (g *guarded) nothingInClear(w *walk) {
 		return nil
 	})
 	for _, r := range g.all() {
-		a, err := harness.Ask(t.Context(), get, r.Ops+"/metrics", "")
+		a, err := harness.Request(t.Context(), get, r.Ops+"/metrics", "")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -265,13 +265,13 @@ func (g *guarded) nothingInClear(w *walk) {
 
 	// The index is filled after the rows, which nobody has waited for.
 	index := g.Servers.Elasticsearch + "/" + g.Prefix + "*"
-	harness.Eventually(t, harness.Patience, "the index has the user's order", func() error {
-		if a, err := harness.Ask(t.Context(), http.MethodPost, index+"/_refresh",
+	harness.Eventually(t, harness.Timeout, "the index has the user's order", func() error {
+		if a, err := harness.Request(t.Context(), http.MethodPost, index+"/_refresh",
 			""); err != nil || a.Status != http.StatusOK {
 			return fmt.Errorf("%v %w", a, err)
 		}
 
-		a, err := harness.Ask(t.Context(), get, index+"/_search?size=1000&docvalue_fields=id,owner,fields.*", "")
+		a, err := harness.Request(t.Context(), get, index+"/_search?size=1000&docvalue_fields=id,owner,fields.*", "")
 		if err == nil && !bytes.Contains(a.Body, []byte(w.id)) {
 			err = fmt.Errorf("it has not: %s", a)
 		}
@@ -323,7 +323,7 @@ func (g *guarded) nothingInClear(w *walk) {
 	}
 
 	look("PostgreSQL", w.id, rows)
-	found, err := harness.Ask(t.Context(), get,
+	found, err := harness.Request(t.Context(), get,
 		g.Servers.Elasticsearch+"/"+g.Prefix+"*/_search?size=1000&docvalue_fields=id,owner,fields.*", "")
 	if err != nil || found.Status != http.StatusOK {
 		t.Fatal(found, err)

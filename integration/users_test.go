@@ -29,7 +29,7 @@ func TestUserOnDev(t *testing.T) {
 		Target:   g,
 		secrets:  planted.Values{},
 		personal: planted.Values{},
-		ada: &harness.Person{
+		ada: &harness.User{
 			Email: "ada@example.org", Password: ownPassword, Name: "Ada", API: g.API,
 			Outbox: filepath.Join(d.Dir, "outbox"),
 		},
@@ -42,7 +42,7 @@ func TestUserOnDev(t *testing.T) {
 type walk struct {
 	harness.Target
 	t   *testing.T
-	ada *harness.Person
+	ada *harness.User
 	// other is the base URL of a second process with the role identity; empty if there is none.
 	other string
 	// secrets are the values that the user sent or received and that must not appear in plain text. personal are those
@@ -69,7 +69,7 @@ func (w *walk) swap() {
 // keep stores the tokens for later requests, and as secrets.
 func (w *walk) keep(got harness.Tokens) {
 	w.t.Helper()
-	w.ada.Keep(got)
+	w.ada.StoreTokens(got)
 	w.secret("access token", got.AccessToken)
 	w.secret("refresh token", got.RefreshToken)
 }
@@ -87,7 +87,7 @@ func (w *walk) join() {
 	w.secrets.Add("password", []byte(w.ada.Password))
 	w.secrets.Add("wrong password", []byte(wrongPassword))
 	w.personal.Add("hash of a password", []byte("$argon2id$"))
-	w.secrets.Add("confirmation", []byte(w.ada.Join(w.t)))
+	w.secrets.Add("confirmation", []byte(w.ada.Register(w.t)))
 	w.keep(w.ada.Login(w.t))
 	w.swap()
 	var me struct{ ID, Email string }
@@ -139,8 +139,8 @@ func (w *walk) sessions() {
 			Device  string
 		}
 	}
-	harness.Eventually(w.t, harness.Patience, "all sessions are listed", func() error {
-		a := w.ada.Ask(w.t, get, "/v1/auth/sessions", nil)
+	harness.Eventually(w.t, harness.Timeout, "all sessions are listed", func() error {
+		a := w.ada.Request(w.t, get, "/v1/auth/sessions", nil)
 		if err := json.Unmarshal(a.Body, &list); err != nil || len(list.Items) != 3 {
 			return fmt.Errorf("%s", a)
 		}

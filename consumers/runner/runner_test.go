@@ -90,7 +90,7 @@ func TestEveryEventIsAppliedOnceInOrderAndLagBecomesZero(t *testing.T) {
 	sink := newMemory()
 	log.Append(t, "order", orders(0, 50)...)
 	log.Abort(t, "order", orders(1000, 1010)...)
-	log.Foreign(t, "order", "o-1")
+	log.AppendExternal(t, "order", "o-1")
 	r, stop := start(t, config(t, log, sink))
 	ready(t, r)
 	each(t, sink, 0, 50)

@@ -66,7 +66,7 @@ type order struct {
 }
 
 func (b *bank) do(o order) event.Outcome {
-	ctx, cancel := context.WithTimeout(context.Background(), harness.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), harness.Timeout)
 	defer cancel()
 	data, _ := proto.Marshal(o.body)
 	out, err := b.publisher.Do(ctx, event.Command{
@@ -148,7 +148,7 @@ func backupsUnderLoad(t *testing.T, backups int) {
 	processors := []*harness.Role{live.Serve(t, "command"), live.Serve(t, "command")}
 	reactor := live.Serve(t, "react")
 	b := connect(t, live)
-	harness.AwaitShared(t, processors...)
+	harness.AwaitBalanced(t, processors...)
 	for n := range purses {
 		b.do(order{"open", strconv.Itoa(n), &schoolv1.OpenWallet{}})
 	}
@@ -172,8 +172,8 @@ func backupsUnderLoad(t *testing.T, backups int) {
 	}
 
 	done := []order{
-		{"parks-event", "1", &schoolv1.Transfer{To: "2", Amount: saga.ParksEvent}},
-		{"parks-command", "2", &schoolv1.Transfer{To: "3", Amount: saga.ParksCommand}},
+		{"parks-event", "1", &schoolv1.Transfer{To: "2", Amount: saga.PoisonEventAmount}},
+		{"parks-command", "2", &schoolv1.Transfer{To: "3", Amount: saga.PoisonCommandAmount}},
 		{"no-event", "3", &schoolv1.OpenWallet{}},
 	}
 	for _, o := range done {
@@ -232,13 +232,13 @@ func backupsUnderLoad(t *testing.T, backups int) {
 	for n, answered := range before {
 		partitions := []string{"3", "7", "1", "5"}[n%4]
 		t.Run(fmt.Sprint("increment ", n+1), func(t *testing.T) {
-			s := harness.Unapplied(t, fmt.Sprint(live.Prefix, "-", n), servers)
+			s := harness.NewSystemWithoutTopics(t, fmt.Sprint(live.Prefix, "-", n), servers)
 			t.Log(s.Must(t, "restore", dir, "--increment", strconv.Itoa(n+1), "--partitions", partitions))
 			s.Serve(t, "command,react").AwaitReady(t)
 			b := connect(t, s)
 			var ids map[string]bool
 			check := func() (err error) { ids, err = b.settled(); return err }
-			harness.Eventually(t, harness.Patience, "what was owed is credited", check)
+			harness.Eventually(t, harness.Timeout, "what was owed is credited", check)
 			for _, o := range done[:answered] {
 				if !ids[o.id] && o.id != "no-event" {
 					t.Fatalf("%+v had its response before the backup, but is missing", o)

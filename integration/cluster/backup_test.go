@@ -21,7 +21,7 @@ func TestBackup(t *testing.T) {
 	r.args = append(r.args, "--set", "backup.schedule=* * * * *", "--set", "backup.existingClaim="+r.name)
 	r.install(t)
 	defer r.load(t).stop()
-	harness.Eventually(t, 2*harness.Patience, "a later increment has events", func() error {
+	harness.Eventually(t, 2*harness.Timeout, "a later increment has events", func() error {
 		out, err := r.run("", "kubectl", "logs", "-l",
 			"app.kubernetes.io/component=backup,app.kubernetes.io/instance="+r.name)
 		if err == nil && !regexp.MustCompile(`(?m)^[2-9] +\S+Z +[1-9]`).MatchString(out) {

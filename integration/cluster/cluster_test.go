@@ -44,15 +44,15 @@ func (r *release) load(t *testing.T) *load {
 	// If a partition moves, clients wait for their command as long as the API allows.
 	l := &load{
 		HTTP: &traffic.HTTP{
-			API:      r.API,
-			Orders:   math.MaxInt32,
-			Stop:     stopped,
-			Clients:  4,
-			Name:     "web",
-			Wait:     60,
-			Read:     true,
-			Patience: 3 * time.Minute,
-			Again: func(path string, took time.Duration, why error) {
+			API:          r.API,
+			Orders:       math.MaxInt32,
+			Stop:         stopped,
+			Clients:      4,
+			Name:         "web",
+			Wait:         60,
+			Read:         true,
+			RetryTimeout: 3 * time.Minute,
+			OnRetry: func(path string, took time.Duration, why error) {
 				if told.Add(1) <= maxTold {
 					t.Logf("%s %s: after %v: %v", time.Now().Format(clock), path, took, why)
 				}
@@ -85,7 +85,7 @@ func (r *release) load(t *testing.T) *load {
 func (r *release) finish(t *testing.T, l *load) {
 	t.Helper()
 	l.stop()
-	harness.Eventually(t, 2*harness.Patience, "everything completes", func() error {
+	harness.Eventually(t, 2*harness.Timeout, "everything completes", func() error {
 		return validate.Complete(t.Context(), r.Target, l.shop)
 	})
 	if err := validate.Everything(t.Context(), r.Target, l.shop); err != nil {
@@ -111,7 +111,7 @@ func (r *release) finish(t *testing.T, l *load) {
 func TestUpgrade(t *testing.T) {
 	r := install(t)
 	l := r.load(t)
-	harness.Eventually(t, harness.Patience, "orders are placed", func() error { return l.AtLeast(100) })
+	harness.Eventually(t, harness.Timeout, "orders are placed", func() error { return l.AtLeast(100) })
 	before := map[string]bool{}
 	for _, pod := range r.pods(t) {
 		before[pod] = true
@@ -132,7 +132,7 @@ func TestUpgrade(t *testing.T) {
 	}
 
 	more := l.Acknowledged() + 100 // the new pods must continue the work
-	harness.Eventually(t, harness.Patience, "more orders are placed", func() error { return l.AtLeast(more) })
+	harness.Eventually(t, harness.Timeout, "more orders are placed", func() error { return l.AtLeast(more) })
 	r.finish(t, l)
 	if l.TimedOut() > 0 || l.Broken() > 0 {
 		t.Errorf("%d requests timed out, %d connections broke", l.TimedOut(), l.Broken())
@@ -150,7 +150,8 @@ func TestUpgrade(t *testing.T) {
 func (r *release) forbid(t *testing.T) {
 	t.Helper()
 	annotate := func() int {
-		a, err := harness.Ask(t.Context(), http.MethodPost, r.API+"/v1/orders/web-0/annotate", `{"text":"once more"}`)
+		a, err := harness.Request(t.Context(), http.MethodPost, r.API+"/v1/orders/web-0/annotate",
+			`{"text":"once more"}`)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -165,7 +166,7 @@ func (r *release) forbid(t *testing.T) {
 	r.must(t, "kubectl", "patch", "configmap", r.name+"-cqrsflow-policies", "--type=merge", "--patch",
 		`{"data":{"less.cedar":"@id(\"no-notes\") forbid (principal, action == Action::\"order.v1.AnnotateOrder\", resource);"}}`)
 	began := time.Now()
-	harness.Eventually(t, 2*harness.Patience, "the new policy takes effect", func() error {
+	harness.Eventually(t, 2*harness.Timeout, "the new policy takes effect", func() error {
 		if got := annotate(); got != http.StatusForbidden {
 			return fmt.Errorf("a forbidden command is answered with %d", got)
 		}
@@ -183,11 +184,11 @@ func (r *release) forbid(t *testing.T) {
 func TestFewerProcessors(t *testing.T) {
 	r := install(t)
 	l := r.load(t)
-	harness.Eventually(t, harness.Patience, "orders are placed", func() error { return l.AtLeast(100) })
+	harness.Eventually(t, harness.Timeout, "orders are placed", func() error { return l.AtLeast(100) })
 	r.must(t, "kubectl", "scale", "statefulset/"+r.name+"-cqrsflow-command", "--replicas=1")
 	r.must(t, "kubectl", "wait", "--for=delete", "pod/"+r.name+"-cqrsflow-command-1", "--timeout=120s")
 	more := l.Acknowledged() + 500 // to every partition
-	harness.Eventually(t, 2*harness.Patience, "more orders are placed", func() error { return l.AtLeast(more) })
+	harness.Eventually(t, 2*harness.Timeout, "more orders are placed", func() error { return l.AtLeast(more) })
 	r.finish(t, l)
 	if l.Repeated() > 0 {
 		t.Errorf("%d requests were repeated", l.Repeated())
@@ -206,7 +207,7 @@ const (
 func TestKills(t *testing.T) {
 	r := install(t)
 	l := r.load(t)
-	harness.Eventually(t, harness.Patience, "orders are placed", func() error { return l.AtLeast(100) })
+	harness.Eventually(t, harness.Timeout, "orders are placed", func() error { return l.AtLeast(100) })
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, seed))

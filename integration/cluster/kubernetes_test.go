@@ -240,7 +240,7 @@ func (r *release) find(t *testing.T) {
 // routed waits until the gateway answers at its address.
 func (r *release) routed(t *testing.T) {
 	t.Helper()
-	harness.Eventually(t, harness.Patience, "kube-proxy routes to the new Service", func() error {
+	harness.Eventually(t, harness.Timeout, "kube-proxy routes to the new Service", func() error {
 		c, err := net.DialTimeout("tcp", strings.TrimPrefix(r.API, "http://")+":80", time.Second)
 		if err == nil {
 			err = c.Close()

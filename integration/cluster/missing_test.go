@@ -23,7 +23,7 @@ func TestMissing(t *testing.T) {
 		"--set", "elasticsearch.urls={http://"+absent("elasticsearch")+":9200}")...)
 	r.find(t)
 
-	harness.Eventually(t, harness.Patience, "the Secret is named", func() error {
+	harness.Eventually(t, harness.Timeout, "the Secret is named", func() error {
 		const why = `{range .items[*]}{.status.containerStatuses[*].state.waiting.message}{"\n"}{end}`
 		out, err := r.run("", "kubectl", "get", "pods", "-l", r.component("api"), "-o", "jsonpath="+why)
 		if err == nil && !strings.Contains(out, `secret "cqrsflow-postgres" not found`) {
@@ -92,7 +92,7 @@ func (r *release) serve(t *testing.T, server, name string, port int) {
 func (r *release) names(t *testing.T, role, missing string) {
 	t.Helper()
 	said := ""
-	harness.Eventually(t, harness.Patience, role+" names "+missing, func() error {
+	harness.Eventually(t, harness.Timeout, role+" names "+missing, func() error {
 		out, err := r.run("", "kubectl", "get", "pods", "-l", r.component(role), "-o",
 			"jsonpath={.items[*].status.podIP}")
 		if err != nil {
@@ -103,7 +103,7 @@ func (r *release) names(t *testing.T, role, missing string) {
 		}
 
 		for _, ip := range strings.Fields(out) {
-			a, err := harness.Ask(t.Context(), http.MethodGet, "http://"+ip+":9080/readyz", "")
+			a, err := harness.Request(t.Context(), http.MethodGet, "http://"+ip+":9080/readyz", "")
 			switch {
 			case err != nil:
 				return err

@@ -47,7 +47,7 @@ func TestBackup(t *testing.T) {
 	}
 
 	for i, from := range []string{backup, foreign} {
-		into := harness.Unapplied(t, fmt.Sprint(l.Prefix, "_", i), harness.Servers{Brokers: l.Brokers})
+		into := harness.NewSystemWithoutTopics(t, fmt.Sprint(l.Prefix, "_", i), harness.Servers{Brokers: l.Brokers})
 		l.restored(t, l.measure(t, "restore of "+filepath.Base(from), into, dir, "restore", from, "--partitions", "12"))
 	}
 }
@@ -63,7 +63,7 @@ func TestKilledBackupAndRestore(t *testing.T) {
 	obstacle := filepath.Join(dir, "unfinished", "manifest.json.new") // the backup cannot end before it is killed
 	must(t, os.MkdirAll(filepath.Join(obstacle, "content"), 0o700))
 	p := harness.Start(t, "backup", l.Settings, "backup", dir)
-	harness.Eventually(t, harness.Patience, "the backup has begun its first file", func() error {
+	harness.Eventually(t, harness.Timeout, "the backup has begun its first file", func() error {
 		_, err := os.Stat(first)
 		return err
 	})
@@ -76,7 +76,7 @@ func TestKilledBackupAndRestore(t *testing.T) {
 	l.Must(t, "backup", dir)
 
 	into := harness.NewSystem(t, harness.Servers{Brokers: l.Brokers})
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
 	for _, level := range []kgo.IsolationLevel{kgo.ReadUncommitted(), kgo.ReadCommitted()} {
 		events := into.Kafka(t, kgo.ConsumeTopics(into.Topic("order.events")), kgo.FetchIsolationLevel(level))
@@ -104,7 +104,7 @@ func TestOnlyKafkaIsLost(t *testing.T) {
 	lost := l.order(t, "sql, search")
 	all.Stop(t)
 	admin := kadm.NewClient(l.Kafka(t))
-	harness.Eventually(t, harness.Patience, "the topics are gone", func() error {
+	harness.Eventually(t, harness.Timeout, "the topics are gone", func() error {
 		topics, err := admin.ListTopics(t.Context())
 		if names := slices.DeleteFunc(topics.Names(), func(name string) bool {
 			return !strings.HasPrefix(name, l.Topic(""))
@@ -127,8 +127,8 @@ func TestOnlyKafkaIsLost(t *testing.T) {
 		l.API + "/v1/orders?q=new",
 		l.Servers.Elasticsearch + "/" + l.Prefix + "*/_search",
 	} {
-		harness.Eventually(t, harness.Patience, url+" has only the order in the backup", func() error {
-			a, err := harness.Ask(t.Context(), http.MethodGet, url, "")
+		harness.Eventually(t, harness.Timeout, url+" has only the order in the backup", func() error {
+			a, err := harness.Request(t.Context(), http.MethodGet, url, "")
 			if err == nil && (!strings.Contains(string(a.Body), kept) || strings.Contains(string(a.Body), lost)) {
 				err = errors.New(a.String())
 			}

@@ -44,7 +44,7 @@ func (l *long) disk(t *testing.T, data string) {
 		t.Fatal(err)
 	}
 
-	a, err := harness.Ask(t.Context(), http.MethodGet, l.Servers.Elasticsearch+"/"+l.Prefix+"*/_stats/store", "")
+	a, err := harness.Request(t.Context(), http.MethodGet, l.Servers.Elasticsearch+"/"+l.Prefix+"*/_stats/store", "")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -72,7 +72,7 @@ func newLong(t *testing.T) *long {
 
 	// By default, a partition gets no snapshots before it has 100,000 events.
 	round := min(100_000, l.events/partitions/4)
-	l.within = harness.Patience + time.Duration(l.events)*time.Millisecond
+	l.within = harness.Timeout + time.Duration(l.events)*time.Millisecond
 	l.System = harness.OnContainers(t, fmt.Sprintf("CQRSFLOW_PARTITIONS=%d", partitions),
 		fmt.Sprintf("CQRSFLOW_PROCESSOR_SNAPSHOT_EVENTS=%d", round))
 	t.Cleanup(func() { t.Log(l) })
@@ -143,7 +143,7 @@ func (l *long) accept(t *testing.T, order, command, body, waitFor string) {
 		Outcome string
 		Behind  []string
 	}
-	a.Into(t, &got)
+	a.Decode(t, &got)
 	if got.Outcome != "accepted" || len(got.Behind) > 0 {
 		t.Fatalf("%s a new order: %s", command, a)
 	}
@@ -151,7 +151,7 @@ func (l *long) accept(t *testing.T, order, command, body, waitFor string) {
 
 // served returns nil if the process decides the commands of every partition.
 func (l *long) served(ctx context.Context, p *harness.Limited) error {
-	a, err := harness.Ask(ctx, http.MethodGet, p.Ops+"/readyz", "")
+	a, err := harness.Request(ctx, http.MethodGet, p.Ops+"/readyz", "")
 	if err != nil {
 		return err
 	}
@@ -167,7 +167,7 @@ func (l *long) served(ctx context.Context, p *harness.Limited) error {
 // applied returns nil if the projections have applied the whole log. The last offset of a partition is that of a
 // transaction's marker, and a marker alone is not worth a checkpoint.
 func (l *long) applied(ctx context.Context, projections ...string) error {
-	a, err := harness.Ask(ctx, http.MethodGet, l.Ops+"/projections", "")
+	a, err := harness.Request(ctx, http.MethodGet, l.Ops+"/projections", "")
 	if err != nil {
 		return err
 	}

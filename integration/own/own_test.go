@@ -54,7 +54,7 @@ func TestServers(t *testing.T) {
 		a := g.Do(t, http.MethodPost, fmt.Sprintf("/v1/tickets/t-%d/open", i),
 			fmt.Sprintf(`{"subject":"fire","customer":"c-%d","replaces":"%s"}`, i%3, replaced(i)))
 		var answer struct{ Position string }
-		a.Into(t, &answer)
+		a.Decode(t, &answer)
 		if a.Status != http.StatusOK {
 			t.Fatalf("open: %s", a)
 		}
@@ -132,7 +132,7 @@ func TestServers(t *testing.T) {
 			Items  []struct{ ID string }
 			Cursor string
 		}
-		g.Do(t, http.MethodGet, "/v1/tickets?closed=true&sort=customer&limit=7&cursor="+cursor, "").Into(t, &page)
+		g.Do(t, http.MethodGet, "/v1/tickets?closed=true&sort=customer&limit=7&cursor="+cursor, "").Decode(t, &page)
 		for _, i := range page.Items {
 			seen[i.ID] = true
 		}

@@ -45,12 +45,12 @@ func (f *steady) run(ctx context.Context, t *testing.T, api string) {
 		f.mu.Unlock()
 		placing.Go(func() {
 			const order = `{"customer":"ada","lines":[{"sku":"cd","quantity":1,"price":{"amount":"1.00","currency":"USD"}}]}`
-			err := harness.Until(harness.Patience, func() error {
+			err := harness.Until(harness.Timeout, func() error {
 				if t.Failed() {
 					return nil
 				}
 
-				a, err := harness.Ask(t.Context(), http.MethodPost, api+"/v1/orders/"+id+"/place",
+				a, err := harness.Request(t.Context(), http.MethodPost, api+"/v1/orders/"+id+"/place",
 					order, "Idempotency-Key: "+id, "Prefer: wait=10")
 				if err == nil && a.Status != http.StatusOK {
 					err = fmt.Errorf("%s: %s", id, a)
@@ -80,7 +80,7 @@ func (f *steady) flows(t *testing.T, orders int) {
 	f.mu.Lock()
 	orders += len(f.placed) + len(f.waiting)
 	f.mu.Unlock()
-	harness.Eventually(t, harness.Patience, "orders flow", func() error {
+	harness.Eventually(t, harness.Timeout, "orders flow", func() error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		for id, since := range f.waiting {
@@ -167,7 +167,7 @@ func TestBrokersFail(t *testing.T) {
 	running.Go(func() {
 		for tick := time.Tick(time.Second); ctx.Err() == nil; <-tick {
 			for _, r := range roles {
-				if a, err := harness.Ask(t.Context(), http.MethodGet, r.Ops+"/readyz",
+				if a, err := harness.Request(t.Context(), http.MethodGet, r.Ops+"/readyz",
 					""); err != nil || a.Status != http.StatusOK {
 					t.Errorf("not ready: %s, %v", a, err)
 					return
@@ -215,7 +215,7 @@ func TestBrokersFail(t *testing.T) {
 
 	stop()
 	running.Wait()
-	harness.Eventually(t, harness.Patience, "everything is as ordered", func() error {
+	harness.Eventually(t, harness.Timeout, "everything is as ordered", func() error {
 		return validate.Everything(t.Context(), s.Target, f.placed)
 	})
 }

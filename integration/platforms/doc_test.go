@@ -21,18 +21,18 @@ func TestMain(m *testing.M) {
 func shop(t *testing.T, s *harness.System, orders int) model.Shop {
 	t.Helper()
 	want, err := (&traffic.HTTP{
-		API:      s.API,
-		Orders:   orders,
-		Clients:  4,
-		Name:     "web",
-		Patience: harness.Patience,
-		Read:     true,
+		API:          s.API,
+		Orders:       orders,
+		Clients:      4,
+		Name:         "web",
+		RetryTimeout: harness.Timeout,
+		Read:         true,
 	}).Run(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	harness.Eventually(t, harness.Patience, "everything is as ordered", func() error {
+	harness.Eventually(t, harness.Timeout, "everything is as ordered", func() error {
 		return validate.Everything(t.Context(), s.Target, want)
 	})
 	return want

@@ -20,15 +20,16 @@ import (
 func TestGuest(t *testing.T) {
 	kafka := containers.Kafka(t, containers.Authorizer(true))
 	database := harness.Database(t, containers.Postgres(t).URL, "company")
-	direct := harness.Guest(t, database)
+	direct := harness.CreateRestrictedUser(t, database)
 	pooled := harness.PgBouncer(t, direct)
-	s := harness.Unapplied(t, "shop", harness.Servers{Brokers: kafka.Brokers[0]}, "CQRSFLOW_POSTGRES_URL="+pooled)
+	s := harness.NewSystemWithoutTopics(t, "shop", harness.Servers{Brokers: kafka.Brokers[0]},
+		"CQRSFLOW_POSTGRES_URL="+pooled)
 	s.Postgres = database
 	admin := kadm.NewClient(s.Kafka(t))
 	doctor := func(code int, says ...string) (out string) {
 		t.Helper()
 		// ACLs take a moment
-		harness.Eventually(t, harness.Patience, "the doctor says "+strings.Join(says, "; "), func() error {
+		harness.Eventually(t, harness.Timeout, "the doctor says "+strings.Join(says, "; "), func() error {
 			r := s.CLI(t, "doctor", "--roles", strings.Join(harness.AllRoles, ","))
 			out = r.Stdout
 			if r.Code != code || slices.ContainsFunc(says, func(text string) bool {
@@ -96,7 +97,7 @@ func TestGuest(t *testing.T) {
 			topics.Snapshots:   {"cleanup.policy": new("compact")},
 			topics.DeadLetters: {"cleanup.policy": new("compact")},
 		} {
-			harness.Eventually(t, harness.Patience, "the topic is created", func() error {
+			harness.Eventually(t, harness.Timeout, "the topic is created", func() error {
 				_, err := admin.CreateTopic(t.Context(), harness.Partitions, 1, settings, topic)
 				return err
 			})

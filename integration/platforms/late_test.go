@@ -37,8 +37,8 @@ func lateRequests(t *testing.T, version containers.Option) {
 	all := s.Serve(t, strings.Join(harness.AllRoles, ","))
 	all.AwaitReady(t)
 
-	var late []faults.Late
-	for _, l := range []faults.Late{
+	var late []faults.LateRequest
+	for _, l := range []faults.LateRequest{
 		{Key: kmsg.AddPartitionsToTxn},
 		{Key: kmsg.Produce},
 		{Key: kmsg.AddOffsetsToTxn},
@@ -57,10 +57,10 @@ func lateRequests(t *testing.T, version containers.Option) {
 	go func() {
 		defer close(stop)
 		for _, l := range late {
-			for _, l.Of = range []string{".processor-", ".purchases."} {
+			for _, l.IDContains = range []string{".processor-", ".purchases."} {
 				select {
 				case <-proxy.Inject(l):
-				case <-time.After(harness.Patience):
+				case <-time.After(harness.Timeout):
 					t.Errorf("%+v was not injected", l)
 					return
 				case <-t.Context().Done():
@@ -70,18 +70,18 @@ func lateRequests(t *testing.T, version containers.Option) {
 		}
 	}()
 	want, err := (&traffic.HTTP{
-		API:      s.API,
-		Orders:   100_000,
-		Stop:     stop,
-		Clients:  2,
-		Name:     "web",
-		Patience: harness.Patience,
+		API:          s.API,
+		Orders:       100_000,
+		Stop:         stop,
+		Clients:      2,
+		Name:         "web",
+		RetryTimeout: harness.Timeout,
 	}).Run(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	harness.Eventually(t, harness.Patience, "everything is as ordered", func() error {
+	harness.Eventually(t, harness.Timeout, "everything is as ordered", func() error {
 		return validate.Everything(t.Context(), s.Target, want)
 	})
 	// Snapshots that are written without commands need a transaction that has polled nothing.
@@ -90,7 +90,7 @@ func lateRequests(t *testing.T, version containers.Option) {
 	idle := harness.NewSystem(t, harness.Servers{Brokers: kafka.Brokers[0]}, "CQRSFLOW_PROCESSOR_SNAPSHOT_EVENTS=20")
 	idle.Fill(t, harness.Partitions, 400)
 	idle.Serve(t, "command")
-	snapshots, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	snapshots, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
 	if err := idle.AwaitSnapshots(snapshots, t, harness.Partitions, context.Cause); err != nil {
 		t.Error(err)

@@ -29,14 +29,14 @@ func TestClientCredentials(t *testing.T) {
 	realm := "http://" + addr + "/realms/master"
 	endpoint := realm + "/protocol/openid-connect/token"
 	var admin *oauth2.Token
-	harness.Foreign(t, func() (err error) {
+	harness.RunExternalServer(t, func() (err error) {
 		admin, err = (&oauth2.Config{
 			ClientID: "admin-cli",
 			Endpoint: oauth2.Endpoint{TokenURL: endpoint},
 		}).PasswordCredentialsToken(t.Context(), "admin", "admin")
 		return err
-	}, harness.Script(t, "keycloak.sh"), port)
-	made, err := harness.Ask(t.Context(), http.MethodPost, "http://"+addr+"/admin/realms/master/clients",
+	}, harness.ServerScript(t, "keycloak.sh"), port)
+	made, err := harness.Request(t.Context(), http.MethodPost, "http://"+addr+"/admin/realms/master/clients",
 		`{"clientId":"shop","secret":"seven lamps&","serviceAccountsEnabled":true,"attributes":{"access.token.lifespan":"20"}}`, "Authorization: Bearer "+admin.AccessToken)
 	if err != nil || made.Status != http.StatusCreated {
 		t.Fatal(made, err)
@@ -103,13 +103,13 @@ func TestClientCredentials(t *testing.T) {
 	twice, cancel := context.WithTimeout(t.Context(), 2*lifespan)
 	defer cancel()
 	web := &traffic.HTTP{
-		API:      s.API,
-		Orders:   100_000,
-		Stop:     twice.Done(),
-		Clients:  1,
-		Name:     "web",
-		Patience: harness.Patience,
-		Read:     true,
+		API:          s.API,
+		Orders:       100_000,
+		Stop:         twice.Done(),
+		Clients:      1,
+		Name:         "web",
+		RetryTimeout: harness.Timeout,
+		Read:         true,
 	}
 	if _, err := web.Run(t.Context()); err != nil || web.Repeated() > 0 {
 		t.Errorf("%d of %d commands were repeated: %v", web.Repeated(), web.Acknowledged(), err)

@@ -16,7 +16,7 @@ import (
 
 // Elasticsearch 9 and OpenSearch are filled, searched and rebuilt.
 func TestOtherSearchServers(t *testing.T) {
-	script := harness.Script(t, "search.sh")
+	script := harness.ServerScript(t, "search.sh")
 	for _, name := range []string{"elasticsearch", "opensearch"} {
 		t.Run(name, func(t *testing.T) {
 			// OpenSearch 2 does not run on the latest
@@ -38,7 +38,7 @@ func TestOtherSearchServers(t *testing.T) {
 
 				return json.NewDecoder(resp.Body).Decode(into)
 			}
-			harness.Foreign(t, func() error {
+			harness.RunExternalServer(t, func() error {
 				return get("/_cluster/health?wait_for_status=yellow", new(any))
 			}, script, port, name)
 			s := harness.NewSystem(t, harness.Servers{
@@ -55,7 +55,7 @@ func TestOtherSearchServers(t *testing.T) {
 			want := shop(t, s, 20)
 			s.Must(t, "projection", "rebuild", "orders_search")
 			// PostgreSQL would give the same answers.
-			harness.Eventually(t, harness.Patience, "the new index answers", func() error {
+			harness.Eventually(t, harness.Timeout, "the new index answers", func() error {
 				if err := validate.Search(t.Context(), s.Target, want); err != nil {
 					t.Fatal(err)
 				}

@@ -35,7 +35,7 @@ func TestNoConnectionLeft(t *testing.T) {
 
 	as.User = url.UserPassword(s.Prefix, "p")
 	role := s.Serve(t, "project", "--postgres-url", as.String(), "--start-wait", "10m")
-	harness.Eventually(t, harness.Patience, "it waits", func() error {
+	harness.Eventually(t, harness.Timeout, "it waits", func() error {
 		if !strings.Contains(role.Stderr.String(), "53300") {
 			return errors.New(role.Stderr.String())
 		}

@@ -26,7 +26,7 @@ func TestStoresDeletedUnderRoles(t *testing.T) {
 	}
 
 	b.begin()
-	harness.Eventually(t, 2*harness.Patience, "there is something to lose", func() error {
+	harness.Eventually(t, 2*harness.Timeout, "there is something to lose", func() error {
 		n, err := b.progress.Orders(t.Context())
 		if found, serr := b.progress.Search(t.Context()); err == nil && serr == nil &&
 			min(n, found) < b.orderEvents()/4 {

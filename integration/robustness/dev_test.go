@@ -29,7 +29,7 @@ func TestDevKilledWhileImporting(t *testing.T) {
 		g := d.Target(t)
 		admin := kadm.NewClient(g.Kafka(t))
 		var done int64
-		harness.Eventually(t, harness.Patience, "the import proceeds", func() (err error) {
+		harness.Eventually(t, harness.Timeout, "the import proceeds", func() (err error) {
 			if done, err = validate.Ends(t.Context(), admin, g, "order.events", "customer.events"); err != nil {
 				return err
 			}
@@ -51,7 +51,7 @@ func TestDevKilledWhileImporting(t *testing.T) {
 
 		if i == 1 {
 			d.Start(t)
-			harness.Eventually(t, harness.Patience, "the log is consistent", func() error {
+			harness.Eventually(t, harness.Timeout, "the log is consistent", func() error {
 				l, err := validate.ReadLog(t.Context(), d.Target(t))
 				if err != nil {
 					return err
@@ -70,7 +70,7 @@ func TestDevKilledWhileImporting(t *testing.T) {
 	g := d.Start(t, "--import", file)
 	says := func(what string) {
 		t.Helper()
-		harness.Eventually(t, harness.Patience, "the import ends", func() error {
+		harness.Eventually(t, harness.Timeout, "the import ends", func() error {
 			if out := d.Stdout.String(); !strings.Contains(out, what) {
 				return fmt.Errorf("the output is: %s", out)
 			}
@@ -80,7 +80,7 @@ func TestDevKilledWhileImporting(t *testing.T) {
 	}
 	// The read models can have all orders while the import still repeats their commands.
 	says("All read models are complete")
-	harness.Eventually(t, harness.Patience, "everything is complete", func() error {
+	harness.Eventually(t, harness.Timeout, "everything is complete", func() error {
 		return validate.Complete(t.Context(), g, want)
 	})
 	if err := validate.Everything(t.Context(), g, want); err != nil {

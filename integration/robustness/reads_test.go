@@ -27,7 +27,7 @@ func TestOwnWritesAreRead(t *testing.T) {
 	goesOn := func(when string) {
 		t.Helper()
 		n := b.web.Acknowledged() + 150 // five orders of each client
-		harness.Eventually(t, harness.Patience, "clients write and read "+when, func() error {
+		harness.Eventually(t, harness.Timeout, "clients write and read "+when, func() error {
 			return b.web.AtLeast(n)
 		})
 		t.Logf("%s: %d commands, %d repeated requests", when, b.web.Acknowledged(), b.web.Repeated())

@@ -37,7 +37,7 @@ func TestRebuildUnderLoad(t *testing.T) {
 		return n
 	}
 	b.begin()
-	harness.Eventually(t, 2*harness.Patience, "there is something to rebuild", func() error {
+	harness.Eventually(t, 2*harness.Timeout, "there is something to rebuild", func() error {
 		if n := number(`SELECT coalesce(sum(version), 0)::bigint FROM orders`); n < b.orderEvents()/2 {
 			return fmt.Errorf("%d of %d events", n, b.orderEvents())
 		}
@@ -58,7 +58,7 @@ func TestRebuildUnderLoad(t *testing.T) {
 
 	first := harness.Start(t, "rebuild", b.Settings, "projection", "rebuild", "--all")
 	const building = `SELECT count(*) FROM versions WHERE state = 'building' AND projection = 'orders'`
-	harness.Eventually(t, harness.Patience, "the new version is being filled", func() error {
+	harness.Eventually(t, harness.Timeout, "the new version is being filled", func() error {
 		n := number(`SELECT coalesce(sum(c.next_offset), 0)::bigint FROM checkpoints c JOIN versions v USING (projection, version)
 			WHERE v.state = 'building' AND projection = 'orders'`)
 		if n == 0 {

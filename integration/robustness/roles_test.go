@@ -67,7 +67,7 @@ func newBusy(t *testing.T, purchases, orders int, command ...string) *busy {
 		t.Fatal(err)
 	}
 	t.Cleanup(b.progress.Close)
-	b.web = &traffic.HTTP{API: b.API, Orders: orders, Clients: 4, Name: "web", Patience: harness.Patience}
+	b.web = &traffic.HTTP{API: b.API, Orders: orders, Clients: 4, Name: "web", RetryTimeout: harness.Timeout}
 	return b
 }
 
@@ -122,7 +122,7 @@ func (b *busy) worked() {
 
 	select {
 	case <-b.traffic:
-	case <-time.After(2 * harness.Patience):
+	case <-time.After(2 * harness.Timeout):
 		b.t.Fatalf("the traffic did not end: %d of %d commands were answered", b.web.Acknowledged(), b.web.Total())
 	}
 
@@ -145,7 +145,7 @@ func (b *busy) finish() {
 // compare waits until the read models are complete, and compares them and the log with the expected orders.
 func (b *busy) compare() {
 	b.t.Helper()
-	harness.Eventually(b.t, 2*harness.Patience, "everything completes", func() error {
+	harness.Eventually(b.t, 2*harness.Timeout, "everything completes", func() error {
 		return validate.Complete(b.t.Context(), b.Target, b.want)
 	})
 	if err := validate.Everything(b.t.Context(), b.Target, b.want); err != nil {
@@ -174,7 +174,7 @@ func TestRolesKilled(t *testing.T) {
 		}
 	}
 	events := b.orderEvents()
-	faults.KillAll(t, 3*harness.Patience,
+	faults.KillAll(t, 3*harness.Timeout,
 		victim("command", 2, events+int64(len(b.want)+b.web.Orders), func() (int64, error) {
 			return b.progress.Ends(ctx, "order.events", "customer.events")
 		}),

@@ -25,7 +25,7 @@ var restores = regexp.MustCompile(`(?m)^cqrsflow_restore_seconds_count\{[^}]*\} 
 // it was assigned.
 func restored(t *testing.T, r *harness.Role) (n int) {
 	t.Helper()
-	a, err := harness.Ask(t.Context(), http.MethodGet, r.Ops+"/metrics", "")
+	a, err := harness.Request(t.Context(), http.MethodGet, r.Ops+"/metrics", "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func restored(t *testing.T, r *harness.Role) (n int) {
 func (b *busy) begun() {
 	b.t.Helper()
 	b.begin()
-	harness.Eventually(b.t, harness.Patience, "orders are placed", func() error { return b.web.AtLeast(10) })
+	harness.Eventually(b.t, harness.Timeout, "orders are placed", func() error { return b.web.AtLeast(10) })
 }
 
 // A rolling update under load: on SIGTERM, every process finishes what it has begun and exits with code 0, and another
@@ -57,7 +57,7 @@ func TestRollingUpdate(t *testing.T) {
 	first, second := b.roles["command"], b.second()
 	b.begun()
 	for _, restarted := range []*harness.Role{first, second} {
-		harness.AwaitShared(t, first, second)
+		harness.AwaitBalanced(t, first, second)
 		restarted.Terminate(t)
 		restarted.Start(t)
 		restarted.AwaitReady(t)
@@ -83,7 +83,7 @@ func TestTakeover(t *testing.T) {
 	testmode.RequireFull(t)
 	b := newBusy(t, 10_000, 100, "--processor-instance", "first")
 	second := b.second()
-	harness.Eventually(t, harness.Patience, "the second has partitions", func() error {
+	harness.Eventually(t, harness.Timeout, "the second has partitions", func() error {
 		if restored(t, second) == 0 {
 			return fmt.Errorf("none")
 		}

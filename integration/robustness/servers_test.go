@@ -33,7 +33,7 @@ func TestServersFail(t *testing.T) {
 	// reach waits until a share of the events is processed, and fails the test if all of them are.
 	reach := func(what string, share float64, done func() (int64, error)) (n int64) {
 		t.Helper()
-		harness.Eventually(t, 2*harness.Patience, what+" proceeds", func() (err error) {
+		harness.Eventually(t, 2*harness.Timeout, what+" proceeds", func() (err error) {
 			if n, err = done(); err == nil && float64(n) < share*float64(total) {
 				err = fmt.Errorf("%d of %d", n, total)
 			}
@@ -74,7 +74,7 @@ func TestServersFail(t *testing.T) {
 	}
 
 	t.Log("PostgreSQL is back")
-	harness.Eventually(t, 2*harness.Patience, "SQL completes without Elasticsearch", func() error {
+	harness.Eventually(t, 2*harness.Timeout, "SQL completes without Elasticsearch", func() error {
 		n, err := b.progress.Orders(ctx)
 		if err == nil && n < total {
 			err = fmt.Errorf("%d of %d", n, total)

@@ -60,8 +60,8 @@ type call struct {
 // send sends a command until it has a definite response, and returns its code.
 func (r *run) send(c *call) (code string, replayed bool) {
 	path, body := c.request()
-	for deadline := time.Now().Add(harness.Patience); time.Now().Before(deadline); {
-		a, err := harness.Ask(context.Background(), http.MethodPost, r.API+path, body, "Cqrs-Tenant: "+c.tenant,
+	for deadline := time.Now().Add(harness.Timeout); time.Now().Before(deadline); {
+		a, err := harness.Request(context.Background(), http.MethodPost, r.API+path, body, "Cqrs-Tenant: "+c.tenant,
 			"Idempotency-Key: "+c.key, "Prefer: wait=3")
 		if err == nil && a.Status != http.StatusAccepted && a.Status < 500 {
 			return a.Code(), a.Header.Get("Idempotent-Replayed") != ""
@@ -90,7 +90,7 @@ func (r *run) credit(tenant string) (wallets, sum int) {
 	var page struct {
 		Items []struct{ Balance int }
 	}
-	if a, err := harness.Ask(context.Background(), http.MethodGet, r.API+"/v1/wallets?limit=100",
+	if a, err := harness.Request(context.Background(), http.MethodGet, r.API+"/v1/wallets?limit=100",
 		"", "Cqrs-Tenant: "+tenant); err == nil {
 		_ = json.Unmarshal(a.Body, &page) // then there are none
 	}
@@ -122,7 +122,7 @@ func TestRulesHoldUnderFaults(t *testing.T) {
 	// each with its own store, so a takeover restores
 	processors := []*harness.Role{r.Serve(t, "command"), r.Serve(t, "command")}
 	r.Serve(t, "api,project").AwaitReady(t)
-	harness.AwaitShared(t, processors...)
+	harness.AwaitBalanced(t, processors...)
 	var work sync.WaitGroup
 	for _, tenant := range r.tenants {
 		work.Go(func() {
@@ -134,7 +134,7 @@ func TestRulesHoldUnderFaults(t *testing.T) {
 
 	work.Wait()
 	for _, tenant := range r.tenants {
-		harness.Eventually(t, harness.Patience, "the wallets are listed", func() error {
+		harness.Eventually(t, harness.Timeout, "the wallets are listed", func() error {
 			if n, _ := r.credit(tenant); n != students {
 				return fmt.Errorf("%d of %d", n, students)
 			}
@@ -175,7 +175,7 @@ func TestRulesHoldUnderFaults(t *testing.T) {
 
 		r.lasts(500)
 		p.Start(t)
-		harness.AwaitShared(t, processors...)
+		harness.AwaitBalanced(t, processors...)
 	}
 
 	r.lasts(500)
@@ -188,7 +188,7 @@ func TestRulesHoldUnderFaults(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	harness.AwaitShared(t, processors...)
+	harness.AwaitBalanced(t, processors...)
 	r.lasts(500)
 	stop()
 	work.Wait()

@@ -36,7 +36,7 @@ func TestTutorial(t *testing.T) {
 	harness.Binary(t)
 	t.Chdir(t.TempDir())
 	service := harness.Start(t, "school", nil)
-	harness.Eventually(t, harness.Patience, "the service responds", func() error {
+	harness.Eventually(t, harness.Timeout, "the service responds", func() error {
 		return exec.Command("curl", "-sf", "-u", "admin@acme:", "localhost:8000/v1/courses").Run()
 	})
 	out, err := exec.Command("bash", "-ec", script).CombinedOutput()
@@ -61,7 +61,7 @@ func TestDrill(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
 	drill := exec.CommandContext(ctx, "bash", "-ec", "trap 'kill $! 2> /dev/null || true' EXIT\n"+all[len(all)-1])
 	drill.Dir = dir

@@ -140,7 +140,7 @@ func TestServersThatWantTLSAndALogin(t *testing.T) {
 			said := ""
 			if strings.HasPrefix(name, "Elasticsearch") { // the role starts without it
 				p := harness.Start(t, "serve", c.settings, serve...)
-				harness.Eventually(t, harness.Patience, "the role starts without search", func() error {
+				harness.Eventually(t, harness.Timeout, "the role starts without search", func() error {
 					said = p.Stderr.String()
 					if !strings.Contains(said, "cannot update version") {
 						return errors.New(said)

@@ -122,7 +122,7 @@ func (s *shop) begin() *traffic {
 func (f *traffic) lasts(seconds int64) {
 	f.t.Helper()
 	until := f.rounds.Load() + seconds*perSecond
-	harness.Eventually(f.t, harness.Patience+time.Duration(seconds)*time.Second, "the traffic goes on", func() error {
+	harness.Eventually(f.t, harness.Timeout+time.Duration(seconds)*time.Second, "the traffic goes on", func() error {
 		if n := f.rounds.Load(); n < until {
 			return fmt.Errorf("%d of %d rounds", n, until)
 		}
@@ -136,7 +136,7 @@ func (f *traffic) end() (took []time.Duration) {
 	f.t.Helper()
 	f.stop()
 	f.sender.Wait()
-	harness.Eventually(f.t, harness.Patience, "every command has an outcome", func() error {
+	harness.Eventually(f.t, harness.Timeout, "every command has an outcome", func() error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		took = f.took
@@ -198,7 +198,7 @@ func (s *shop) warm() {
 		s.place(s.t.Context(), int32(n%harness.Partitions), func(time.Duration) { answered.Add(1) })
 	}
 
-	harness.Eventually(s.t, harness.Patience, "the orders are placed", func() error {
+	harness.Eventually(s.t, harness.Timeout, "the orders are placed", func() error {
 		if n := answered.Load(); n < orders {
 			return fmt.Errorf("%d of %d", n, orders)
 		}
@@ -230,7 +230,7 @@ func open(t *testing.T, events int) *shop {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.publisher.Close)
-	harness.AwaitShared(s.t, s.processors[:]...)
+	harness.AwaitBalanced(s.t, s.processors[:]...)
 	return s
 }
 
@@ -242,7 +242,7 @@ func TestFaultsAtRandom(t *testing.T) {
 	for ended := time.After(10 * time.Minute); ; {
 		select {
 		case <-ended:
-			harness.AwaitShared(s.t, s.processors[:]...)
+			harness.AwaitBalanced(s.t, s.processors[:]...)
 			took := f.end()
 			t.Logf("%d orders; the slowest answer took %v", len(took), slices.Max(took))
 			l, err := validate.ReadLog(t.Context(), s.Target)
@@ -271,8 +271,8 @@ func TestFaultsAtRandom(t *testing.T) {
 			s.signal(p, syscall.SIGCONT)
 		default:
 			// A process that is stopped before it has started ends with an error.
-			harness.Eventually(t, harness.Patience, p.Name+" has started", func() error {
-				a, err := harness.Ask(t.Context(), http.MethodGet, p.Ops+"/startupz", "")
+			harness.Eventually(t, harness.Timeout, p.Name+" has started", func() error {
+				a, err := harness.Request(t.Context(), http.MethodGet, p.Ops+"/startupz", "")
 				if err == nil && a.Status != http.StatusOK {
 					err = errors.New(a.String())
 				}
@@ -306,7 +306,7 @@ func TestSlowestAnswer(t *testing.T) {
 	s := open(t, events)
 	if events >= 2*100_000*harness.Partitions { // then each has more than processor.snapshot_events
 		began := time.Now()
-		ctx, stop := context.WithTimeout(t.Context(), 4*harness.Patience)
+		ctx, stop := context.WithTimeout(t.Context(), 4*harness.Timeout)
 		defer stop()
 		if err := s.AwaitSnapshots(ctx, t, harness.Partitions, context.Cause); err != nil {
 			t.Fatal(err)
@@ -346,7 +346,7 @@ func TestSlowestAnswer(t *testing.T) {
 			for _, r := range []*harness.Role{first, second} {
 				r.Terminate(t)
 				r.Start(t)
-				harness.AwaitShared(s.t, s.processors[:]...)
+				harness.AwaitBalanced(s.t, s.processors[:]...)
 				f.lasts(2) // a rolling update waits until the new process is ready
 			}
 		}},
@@ -356,7 +356,7 @@ func TestSlowestAnswer(t *testing.T) {
 			f := s.begin()
 			f.lasts(3)
 			c.fault(f)
-			harness.AwaitShared(s.t, s.processors[:]...)
+			harness.AwaitBalanced(s.t, s.processors[:]...)
 			f.lasts(3)
 			took := f.end()
 			slices.Sort(took)

@@ -97,21 +97,21 @@ func TestRefusedDocuments(t *testing.T) {
 
 	batch := searchtest.Batch(s.Mirror, events...)
 	for _, status := range []int{http.StatusTooManyRequests, http.StatusServiceUnavailable, http.StatusForbidden} {
-		server.Refuse(func(id string) int { return map[string]int{"b": status}[id] })
+		server.Reject(func(id string) int { return map[string]int{"b": status}[id] })
 		var poison *runner.RejectionError
 		if err := s.Mirror.Apply(t.Context(), batch); !errors.Is(err, event.ErrUnavailable) || errors.As(err, &poison) {
 			t.Errorf("after %d: %v", status, err)
 		}
 	}
 
-	server.Refuse(func(id string) int { return map[string]int{"b": http.StatusBadRequest}[id] })
+	server.Reject(func(id string) int { return map[string]int{"b": http.StatusBadRequest}[id] })
 	var poison *runner.RejectionError
 	if err := s.Mirror.Apply(t.Context(), batch); !errors.As(err, &poison) || poison.Stream != "b" ||
 		poison.Offset != 1 {
 		t.Errorf("a refused document: %v", err)
 	}
 
-	server.Refuse(func(string) int { return http.StatusBadRequest })
+	server.Reject(func(string) int { return http.StatusBadRequest })
 	if refused := runner.Rejections(s.Mirror.Apply(t.Context(), batch)); len(refused) != len(events) {
 		t.Errorf("one attempt refused %v, want all %d events", refused, len(events))
 	}
@@ -120,7 +120,7 @@ func TestRefusedDocuments(t *testing.T) {
 		t.Errorf("the checkpoint is %+v", at)
 	}
 
-	server.Refuse(nil)
+	server.Reject(nil)
 	if err := s.Mirror.Apply(t.Context(), batch); err != nil {
 		t.Error(err)
 	}
@@ -262,7 +262,7 @@ func TestNewRowsRenewTheIndex(t *testing.T) {
 	s, _ := open(t)
 	e := s.Event("a", 1, blue("ada"))
 	s.Apply(e)
-	rows, err := s.Store.Versions(states.Model{List: s.Collection})
+	rows, err := s.Store.Versions(states.Model{List: s.List})
 	if err != nil {
 		t.Fatal(err)
 	}

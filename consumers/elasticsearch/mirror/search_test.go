@@ -62,7 +62,7 @@ func TestSearchInAnIndex(t *testing.T) {
 	page, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{
 		Limit:  2,
 		Count:  true,
-		Facets: s.Collection.Fields,
+		Facets: s.List.Fields,
 	}))
 	if err != nil || listed(page.Items) != "b a" || page.Total != 2 || page.Cursor != "" ||
 		page.Items[0].Highlights["lines.name"][0] != "<em>Blue</em> Train" {
@@ -209,7 +209,7 @@ func TestIndexComesBackAfterTheWait(t *testing.T) {
 	server.FailRefresh(2) // which does not fail the wait
 	wait(after...)
 	finds("after it was waited for", byIndex)
-	_, err := s.Index.Client.Create(t.Context(), s.Index.Client.Name("lab_tests_search-next"), s.Collection)
+	_, err := s.Index.Client.Create(t.Context(), s.Index.Client.Name("lab_tests_search-next"), s.List)
 	must(t, err)
 	set("suffix = 'next'")
 	finds("after a switch to another one", byRows)

@@ -49,7 +49,7 @@ func TestLostIndex(t *testing.T) {
 		}
 
 		if replaced {
-			if _, err := s.Index.Client.Create(t.Context(), lost, s.Collection); err != nil {
+			if _, err := s.Index.Client.Create(t.Context(), lost, s.List); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -142,7 +142,7 @@ func TestUnusedIndexes(t *testing.T) {
 	owner := strings.TrimPrefix(used[0][:strings.LastIndexByte(used[0], '-')], "cqrsflow-")
 	// The second is that of another system with the same prefix.
 	for _, name := range []string{owner + "-old", s.Index.Name() + "-ffffffff-theirs", "other"} {
-		if _, err := s.Index.Client.Create(t.Context(), s.Index.Client.Name(name), s.Collection); err != nil {
+		if _, err := s.Index.Client.Create(t.Context(), s.Index.Client.Name(name), s.List); err != nil {
 			t.Fatal(err)
 		}
 	}

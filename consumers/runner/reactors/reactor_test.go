@@ -165,7 +165,7 @@ func ids(recs []*kgo.Record) map[string]int {
 func TestAPaidOrderIsRecordedWithItsCustomer(t *testing.T) {
 	log := logtest.New(t, 4, "order", "customer")
 	events := log.Append(t, "order", logtest.One("o-1", &orderv1.OrderPlaced{Customer: "c-9"}), paid("o-1", "c-9"))
-	log.Foreign(t, "order", "o-1")
+	log.AppendExternal(t, "order", "o-1")
 	cfg := config(t, log)
 	cfg.From = reactor.Start
 	r, stop := start(t, cfg)

@@ -61,8 +61,8 @@ type bed struct {
 func projections(t testing.TB) []pgmodel.Projection {
 	t.Helper()
 	return []pgmodel.Projection{
-		states.Projection(readtest.Collection(t, "order")),
-		states.Projection(readtest.Collection(t, "customer")),
+		states.Projection(readtest.List(t, "order")),
+		states.Projection(readtest.List(t, "customer")),
 		shopparts.Sales,
 		history.Projection(),
 	}
@@ -297,7 +297,7 @@ func TestIndexesOfFilledVersions(t *testing.T) {
 	indexes := func(version int) int64 {
 		return b.ints(fmt.Sprintf(`SELECT count(*) FROM pg_indexes WHERE schemaname = 'cqrsflow_orders_v%d' AND tablename = 'states' AND indexname <> 'states_pkey'`, version), 1)[0]
 	}
-	want := int64(len(states.Model{List: readtest.Collection(t, "order")}.Indexes()))
+	want := int64(len(states.Model{List: readtest.List(t, "order")}.Indexes()))
 	if n := indexes(1); n != 0 {
 		t.Fatalf("%d indexes on an empty table", n)
 	}

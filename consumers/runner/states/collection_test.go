@@ -76,7 +76,7 @@ func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {
 		b.Put(hex.EncodeToString([]byte(stored)), searchtest.Sale(stored, "1.00", "USD", stored, ""))
 	}
 
-	for _, field := range b.Collection.Fields {
+	for _, field := range b.List.Fields {
 		for stored, value := range wanted {
 			where := []readstore.Condition{{Field: field, Compare: "=", Values: []any{value}}}
 			page, err := b.States.List(t.Context(), readstore.StateFilter{Where: where, Limit: 9})
@@ -88,7 +88,7 @@ func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {
 
 	t.Run("an invisible value does not find empty texts", func(t *testing.T) {
 		b.Put("empty", searchtest.Sale("", "1.00", "USD", "", ""))
-		for _, field := range b.Collection.Fields {
+		for _, field := range b.List.Fields {
 			where := []readstore.Condition{{Field: field, Compare: "=", Values: []any{"\u200b"}}}
 			page, err := b.States.List(t.Context(), readstore.StateFilter{Where: where, Limit: 9})
 			if err != nil || len(page.Items) != 0 {

@@ -22,7 +22,7 @@ import (
 // BenchmarkOrders projects orders of the sample shop, each placed and then paid in the same batch.
 func BenchmarkOrders(b *testing.B) {
 	url := pgtest.URL(b)
-	p := states.Projection(readtest.Collection(b, "order"))
+	p := states.Projection(readtest.List(b, "order"))
 	if err := pgstore.Migrate(b.Context(), pgstore.Config{URL: url}, p.Model); err != nil {
 		b.Fatal(err)
 	}

@@ -38,10 +38,10 @@ func TestFilteredListTakesOneRoundTrip(t *testing.T) {
 	b := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{List: []string{"customer"}})
 	b.Put("a", searchtest.Sale("ada", "1.00", "USD", "x", ""))
 	db, requests := countRequests(t, b.Store.Pool())
-	list := readstore.NewStates(db, b.Collection)
+	list := readstore.NewStates(db, b.List)
 
 	for customer, want := range map[string]int{"ada": 1, "nobody": 0} {
-		where := []readstore.Condition{{Field: b.Collection.Fields[0], Compare: "=", Values: []any{customer}}}
+		where := []readstore.Condition{{Field: b.List.Fields[0], Compare: "=", Values: []any{customer}}}
 		page, err := list.List(t.Context(), readstore.StateFilter{Where: where, Limit: 9})
 		if err != nil || len(page.Items) != want {
 			t.Errorf("%s has %d rows (%v), want %d", customer, len(page.Items), err, want)

@@ -110,7 +110,7 @@ func TestManyStreamsInABatch(t *testing.T) {
 	b.Apply(events...)
 	var n int
 	must(t, b.Store.Pool().QueryRow(t.Context(),
-		`SELECT count(*) FROM {views}."`+b.Collection.Name()+`" WHERE version = 2 AND state->>'owner' = '2'`).Scan(&n))
+		`SELECT count(*) FROM {views}."`+b.List.Name()+`" WHERE version = 2 AND state->>'owner' = '2'`).Scan(&n))
 	if n != streams {
 		t.Errorf("%d streams are as they should be, of %d", n, streams)
 	}
@@ -123,10 +123,10 @@ func asPoison(err error, into **runner.RejectionError) bool {
 // Each field of a list has an index that the planner can use.
 func TestIndexesAreUsed(t *testing.T) {
 	b := open(t, "number", "owner", "value", "flag", "measuredAt", "parts.tags")
-	versions, err := b.Store.Versions(states.Model{List: b.Collection})
+	versions, err := b.Store.Versions(states.Model{List: b.List})
 	must(t, err)
 	must(t, versions.Index(t.Context(), 1)) // they exist already
-	for _, f := range b.Collection.Fields {
+	for _, f := range b.List.Fields {
 		by, _ := f.SQL()
 		by = "ORDER BY " + by + ", id LIMIT 1"
 		if f.Repeated {

@@ -90,7 +90,7 @@ func KafkaReady(ctx context.Context, hostPort string) error {
 		return errors.New("the broker has not registered yet")
 	}
 
-	for kind, key := range []string{Permitted + "-group", Permitted + "-transaction"} {
+	for kind, key := range []string{PermittedPrefix + "-group", PermittedPrefix + "-transaction"} {
 		find := kmsg.NewPtrFindCoordinatorRequest()
 		find.CoordinatorType = int8(kind)
 		find.CoordinatorKey = key

@@ -77,8 +77,8 @@ func Advertise(addr string) Option {
 	return Env("KAFKA_ADVERTISED_LISTENERS", "CLIENT://"+addr+",BROKER://localhost:9094")
 }
 
-// Permitted begins the names that clients may use with Authorizer.
-const Permitted = "t"
+// PermittedPrefix begins the names that clients may use with Authorizer.
+const PermittedPrefix = "t"
 
 // Authorizer lets clients do everything to the topics, groups and transactional IDs that begin with Permitted, and
 // nothing else, except with admin to change ACLs. Nobody logs in: the broker recognizes itself by its address.
@@ -120,7 +120,7 @@ func Authorizer(admin bool) Option {
 				allow("127.0.0.1", kmsg.ACLOperationAll, kind, all, kmsg.ACLResourcePatternTypeLiteral)
 				allow("0:0:0:0:0:0:0:1", kmsg.ACLOperationAll, kind, all, kmsg.ACLResourcePatternTypeLiteral)
 				if kind != kmsg.ACLResourceTypeCluster {
-					allow("*", kmsg.ACLOperationAll, kind, Permitted, kmsg.ACLResourcePatternTypePrefixed)
+					allow("*", kmsg.ACLOperationAll, kind, PermittedPrefix, kmsg.ACLResourcePatternTypePrefixed)
 				} else if admin {
 					allow("*", kmsg.ACLOperationAlter, kind, all, kmsg.ACLResourcePatternTypeLiteral)
 				}

@@ -78,7 +78,7 @@ func partitions(ctx context.Context, broker string, wanted func(partition) bool)
 		return err
 	}
 	defer cl.Close()
-	return harness.Until(harness.Patience, func() error {
+	return harness.Until(harness.Timeout, func() error {
 		// the client would also ask the broken one
 		all, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, cl.SeedBrokers()[0])
 		if err != nil {

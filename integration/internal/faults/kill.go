@@ -20,25 +20,25 @@ type Victim struct {
 	Start func()
 }
 
-// Blow records one kill, with how much the victim had done before and after it. After was read when the process was
-// dead, so if it is less than Total, there was work left.
-type Blow struct {
+// KillRecord records one kill, with how much the victim had done before and after it. After was read when the process
+// was dead, so if it is less than Total, there was work left.
+type KillRecord struct {
 	Victim string
 	Before int64
 	After  int64
 	Total  int64
 }
 
-func (b Blow) String() string {
+func (b KillRecord) String() string {
 	return fmt.Sprintf("%s killed at %d to %d of %d", b.Victim, b.Before, b.After, b.Total)
 }
 
 // KillAll kills each victim at each of its moments and restarts it immediately. It fails the test if a kill comes too
 // late to find any work left, or if not all kills happen within the given time. It must run in the test's goroutine.
-func KillAll(t testing.TB, within time.Duration, victims ...*Victim) []Blow {
+func KillAll(t testing.TB, within time.Duration, victims ...*Victim) []KillRecord {
 	t.Helper()
 	deadline := time.After(within)
-	var blows []Blow
+	var blows []KillRecord
 	left := 0
 	for _, v := range victims {
 		left += len(v.Moments)
@@ -62,7 +62,7 @@ func KillAll(t testing.TB, within time.Duration, victims ...*Victim) []Blow {
 				t.Fatal(err)
 			}
 
-			b := Blow{Victim: v.Name, Before: done, Total: v.Total}
+			b := KillRecord{Victim: v.Name, Before: done, Total: v.Total}
 			if b.After, err = v.Done(); err != nil {
 				t.Fatalf("progress of %s after its kill: %v", v.Name, err)
 			}

@@ -15,11 +15,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Late describes a transactional request that gets no response, and arrives later.
-type Late struct {
-	// Of is a part of the transactional ID.
-	Of  string
-	Key kmsg.Key
+// LateRequest describes a transactional request that gets no response, and arrives later.
+type LateRequest struct {
+	// IDContains is a part of the transactional ID.
+	IDContains string
+	Key        kmsg.Key
 	// Aborts chooses a transaction that is aborted, because the proxy spoils its offsets. Key must be EndTxn.
 	Aborts bool
 	// Doubled lets the request arrive in time as well.
@@ -49,7 +49,7 @@ type Proxy struct {
 	broker string
 	// fault is nil if none is being injected. held is its request once it has been seen, id its transactional ID, and
 	// next the moment to come.
-	fault *Late
+	fault *LateRequest
 	held  []byte
 	id    string
 	next  Moment
@@ -88,7 +88,7 @@ func (p *Proxy) Forward(broker string) {
 }
 
 // Inject applies a fault to the next such request. The channel is closed when the transaction after it ends.
-func (p *Proxy) Inject(l Late) <-chan struct{} {
+func (p *Proxy) Inject(l LateRequest) <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.fault = &l
@@ -143,7 +143,7 @@ func (p *Proxy) decide(frame []byte) (before, forward []byte) {
 	defer p.mu.Unlock()
 	header, req, id := parse(frame)
 	f := p.fault
-	if f == nil || id == "" || !strings.Contains(id, f.Of) {
+	if f == nil || id == "" || !strings.Contains(id, f.IDContains) {
 		return nil, frame
 	}
 

@@ -33,7 +33,7 @@ func NewDev(t testing.TB, flags ...string) *Dev {
 	}, flags...)
 	// After dev was killed, its embedded PostgreSQL ends a little later. Wait for that before the directory is removed.
 	t.Cleanup(func() {
-		Eventually(t, Patience, "the embedded PostgreSQL ends", func() error {
+		Eventually(t, Timeout, "the embedded PostgreSQL ends", func() error {
 			// it is gone, or left by a killed server
 			text, _ := os.ReadFile(filepath.Join(d.Dir, "postgres", "pgdata", "postmaster.pid"))
 			line, _, _ := strings.Cut(string(text), "\n")
@@ -70,7 +70,7 @@ func (d *Dev) AwaitReady(t testing.TB) { AwaitReady(t, d.Process, "http://"+d.op
 func (d *Dev) Target(t testing.TB) Target {
 	t.Helper()
 	var f *devfile.File
-	Eventually(t, Patience, "dev.json", func() (err error) {
+	Eventually(t, Timeout, "dev.json", func() (err error) {
 		if !d.Running() {
 			t.Fatalf("dev has ended: %s\n%s", d.state(), tail(d.Stderr.String()))
 		}
@@ -95,7 +95,7 @@ func (d *Dev) Target(t testing.TB) Target {
 // ends.
 func AwaitReady(t testing.TB, p *Process, ops string) {
 	t.Helper()
-	Eventually(t, Patience, p.Name+" becomes ready", func() error {
+	Eventually(t, Timeout, p.Name+" becomes ready", func() error {
 		if !p.Running() {
 			t.Fatalf("%s has ended: %s\n%s", p.Name, p.state(), tail(p.Stderr.String()))
 		}

@@ -17,33 +17,33 @@ const Token = "operator of the tests"
 // web is the client of all tests. Its timeout turns a missing answer into a failure.
 var web = &http.Client{Timeout: 70 * time.Second}
 
-// Answer is the answer of an HTTP server.
-type Answer struct {
+// Response is the answer of an HTTP server.
+type Response struct {
 	Status int
 	Header http.Header
 	Body   []byte
 }
 
 // String returns the whole answer, for failures.
-func (a Answer) String() string { return fmt.Sprintf("%d %v\n%s", a.Status, a.Header, a.Body) }
+func (a Response) String() string { return fmt.Sprintf("%d %v\n%s", a.Status, a.Header, a.Body) }
 
 // Code returns the code of a problem, or an empty string.
-func (a Answer) Code() string {
+func (a Response) Code() string {
 	var p struct{ Code string }
 	_ = json.Unmarshal(a.Body, &p) // no JSON, no code
 	return p.Code
 }
 
-// Into decodes the JSON body into v.
-func (a Answer) Into(t testing.TB, v any) {
+// Decode decodes the JSON body into v.
+func (a Response) Decode(t testing.TB, v any) {
 	t.Helper()
 	if err := json.Unmarshal(a.Body, v); err != nil {
 		t.Fatalf("%v in %s", err, a)
 	}
 }
 
-// Ask sends a request. The body may be empty. Headers have the form "Name: value".
-func Ask(ctx context.Context, method, url, body string, headers ...string) (Answer, error) {
+// Request sends a request. The body may be empty. Headers have the form "Name: value".
+func Request(ctx context.Context, method, url, body string, headers ...string) (Response, error) {
 	var in io.Reader
 	if body != "" {
 		in = strings.NewReader(body)
@@ -51,7 +51,7 @@ func Ask(ctx context.Context, method, url, body string, headers ...string) (Answ
 
 	r, err := http.NewRequestWithContext(ctx, method, url, in)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if body != "" {
 		r.Header.Set("Content-Type", "application/json")
@@ -65,16 +65,16 @@ func Ask(ctx context.Context, method, url, body string, headers ...string) (Answ
 
 	resp, err := web.Do(r)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
-	return Answer{resp.StatusCode, resp.Header, b}, err
+	return Response{resp.StatusCode, resp.Header, b}, err
 }
 
 // readyAt returns nil if the process with this operations port is ready, or else an error with the reason.
 func readyAt(ctx context.Context, ops string) error {
-	a, err := Ask(ctx, http.MethodGet, ops+"/readyz", "")
+	a, err := Request(ctx, http.MethodGet, ops+"/readyz", "")
 	if err != nil {
 		return err
 	}

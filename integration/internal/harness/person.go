@@ -19,8 +19,8 @@ import (
 	"github.com/pquerna/otp/totp"
 )
 
-// Person is a user with an e-mail address and a password, and an HTTP client without cookies.
-type Person struct {
+// User is a user with an e-mail address and a password, and an HTTP client without cookies.
+type User struct {
 	Email, Password, Name string
 	// API is the base URL of the server, Outbox the folder of the mails.
 	API    string
@@ -32,10 +32,10 @@ type Person struct {
 	Seed            string
 }
 
-// Ask sends a request. The body is encoded as JSON; nil sends none.
-func (p *Person) Ask(t testing.TB, method, path string, body any) Answer {
+// Request sends a request. The body is encoded as JSON; nil sends none.
+func (p *User) Request(t testing.TB, method, path string, body any) Response {
 	t.Helper()
-	a, err := p.TryAsk(t, method, path, body)
+	a, err := p.TryRequest(t, method, path, body)
 	if err != nil {
 		t.Fatalf("%s %s: %v", method, path, err)
 	}
@@ -43,13 +43,13 @@ func (p *Person) Ask(t testing.TB, method, path string, body any) Answer {
 	return a
 }
 
-// TryAsk is like Ask, but returns an error, for goroutines, which may not end the test.
-func (p *Person) TryAsk(t testing.TB, method, path string, body any) (Answer, error) {
+// TryRequest is like Ask, but returns an error, for goroutines, which may not end the test.
+func (p *User) TryRequest(t testing.TB, method, path string, body any) (Response, error) {
 	text := ""
 	if body != nil {
 		b, err := json.Marshal(body)
 		if err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 
 		text = string(b)
@@ -63,18 +63,18 @@ func (p *Person) TryAsk(t testing.TB, method, path string, body any) (Answer, er
 		headers = append(headers, "X-Forwarded-For: "+p.From)
 	}
 
-	return Ask(t.Context(), method, p.API+path, text, headers...)
+	return Request(t.Context(), method, p.API+path, text, headers...)
 }
 
 // Must is like Ask, but fails unless the answer has the status. It decodes the answer if into is not nil.
-func (p *Person) Must(t testing.TB, status int, method, path string, body, into any) Answer {
+func (p *User) Must(t testing.TB, status int, method, path string, body, into any) Response {
 	t.Helper()
-	a := p.Ask(t, method, path, body)
+	a := p.Request(t, method, path, body)
 	if a.Status != status {
 		t.Fatalf("%s %s: want %d: %s", method, path, status, a)
 	}
 	if into != nil {
-		a.Into(t, into)
+		a.Decode(t, into)
 	}
 
 	return a
@@ -88,17 +88,17 @@ type Tokens struct {
 	AccessToken, RefreshToken, Challenge string
 }
 
-// Keep stores the tokens for later requests.
-func (p *Person) Keep(got Tokens) {
+// StoreTokens stores the tokens for later requests.
+func (p *User) StoreTokens(got Tokens) {
 	p.Access = got.AccessToken
 	p.Refresh = got.RefreshToken
 }
 
 // Credentials returns the body of a login.
-func (p *Person) Credentials() Object { return Object{"email": p.Email, "password": p.Password} }
+func (p *User) Credentials() Object { return Object{"email": p.Email, "password": p.Password} }
 
-// Join registers the person. It returns the token from the mail.
-func (p *Person) Join(t testing.TB) (confirmation string) {
+// Register registers the person. It returns the token from the mail.
+func (p *User) Register(t testing.TB) (confirmation string) {
 	t.Helper()
 	p.Must(t, http.StatusAccepted, http.MethodPost, "/v1/auth/register", Object{"email": p.Email}, nil)
 	confirmation = p.MailToken(t)
@@ -111,11 +111,11 @@ func (p *Person) Join(t testing.TB) (confirmation string) {
 }
 
 // Login logs in, and retries while a server does not answer.
-func (p *Person) Login(t testing.TB) (got Tokens) {
+func (p *User) Login(t testing.TB) (got Tokens) {
 	t.Helper()
 	p.Access = ""
-	Eventually(t, Patience, p.Email+" logs in", func() error {
-		a, err := p.TryAsk(t, http.MethodPost, "/v1/auth/login", p.Credentials())
+	Eventually(t, Timeout, p.Email+" logs in", func() error {
+		a, err := p.TryRequest(t, http.MethodPost, "/v1/auth/login", p.Credentials())
 		switch {
 		case err != nil:
 			return err
@@ -125,12 +125,12 @@ func (p *Person) Login(t testing.TB) (got Tokens) {
 
 		return json.Unmarshal(a.Body, &got)
 	})
-	p.Keep(got)
+	p.StoreTokens(got)
 	return got
 }
 
 // Enrol sets up the second factor and returns the recovery codes.
-func (p *Person) Enrol(t testing.TB) (recovery []string) {
+func (p *User) Enrol(t testing.TB) (recovery []string) {
 	t.Helper()
 	var made struct{ Secret string }
 	p.Must(t, http.StatusOK, http.MethodPost, "/v1/auth/mfa/totp", nil, &made)
@@ -141,14 +141,14 @@ func (p *Person) Enrol(t testing.TB) (recovery []string) {
 }
 
 // NextCode returns the next period's code, which has not been used yet. Servers accept it, in case a clock is ahead.
-func (p *Person) NextCode() string { return p.code(time.Now().Add(30 * time.Second)) }
+func (p *User) NextCode() string { return p.code(time.Now().Add(30 * time.Second)) }
 
 var inLink = regexp.MustCompile(`#token=(\S+)`)
 
 // MailToken waits for a mail to the person, removes it from the outbox, and returns the token in it.
-func (p *Person) MailToken(t testing.TB) (text string) {
+func (p *User) MailToken(t testing.TB) (text string) {
 	t.Helper()
-	Eventually(t, Patience, "a mail to "+p.Email, func() error {
+	Eventually(t, Timeout, "a mail to "+p.Email, func() error {
 		files, err := filepath.Glob(filepath.Join(p.Outbox, "*.eml"))
 		if err != nil {
 			return err
@@ -189,7 +189,7 @@ func (p *Person) MailToken(t testing.TB) (text string) {
 	return text
 }
 
-func (p *Person) code(at time.Time) string {
+func (p *User) code(at time.Time) string {
 	code, _ := totp.GenerateCode(p.Seed, at) // with an invalid seed, the server refuses the empty code
 	return code
 }

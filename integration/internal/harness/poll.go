@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Patience is how long a test waits for something that must happen. It is long enough for a busy machine.
-const Patience = 2 * time.Minute
+// Timeout is how long a test waits for something that must happen. It is long enough for a busy machine.
+const Timeout = 2 * time.Minute
 
 // lookLeast and lookMost limit the interval between two checks of Eventually. It is a hundredth of the time waited,
 // because checks take time from what they wait for.
@@ -43,7 +43,7 @@ func Until(within time.Duration, check func() error) error {
 func AwaitMore(t testing.TB, what string, n int64, count func() int64) {
 	t.Helper()
 	until := count() + n
-	Eventually(t, Patience, what, func() error {
+	Eventually(t, Timeout, what, func() error {
 		if now := count(); now < until {
 			return fmt.Errorf("%d of %d", now, until)
 		}

@@ -177,7 +177,7 @@ func (p *Process) Exit(t testing.TB) int {
 	select {
 	case <-p.ended:
 		return p.cmd.ProcessState.ExitCode()
-	case <-time.After(Patience):
+	case <-time.After(Timeout):
 		t.Fatalf("%s does not end\n%s", p.Name, tail(p.Stderr.String()))
 		return 0
 	}

@@ -14,9 +14,9 @@ import (
 	"time"
 )
 
-// Guest creates a user who may only connect to the database of an administrator's URL, and has the privileges on it,
-// and returns their URL.
-func Guest(t testing.TB, admin string, privileges ...string) string {
+// CreateRestrictedUser creates a user who may only connect to the database of an administrator's URL, and has the
+// privileges on it, and returns their URL.
+func CreateRestrictedUser(t testing.TB, admin string, privileges ...string) string {
 	t.Helper()
 	u, err := url.Parse(admin)
 	if err != nil {
@@ -76,7 +76,7 @@ func PgBouncer(t testing.TB, server string) string {
 		args = append([]string{"-u", "nobody"}, args...)
 	}
 
-	Foreign(t, func() error {
+	RunExternalServer(t, func() error {
 		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", addr)
 		if err != nil {
 			return err
@@ -88,9 +88,9 @@ func PgBouncer(t testing.TB, server string) string {
 	return u.String()
 }
 
-// Script returns the path of a script that runs a server, in the folder that CQRSFLOW_SERVERS names. Without that, the
-// test is skipped.
-func Script(t testing.TB, name string) string {
+// ServerScript returns the path of a script that runs a server, in the folder that CQRSFLOW_SERVERS names. Without
+// that, the test is skipped.
+func ServerScript(t testing.TB, name string) string {
 	t.Helper()
 	folder := os.Getenv("CQRSFLOW_SERVERS")
 	if folder == "" {
@@ -101,8 +101,8 @@ func Script(t testing.TB, name string) string {
 	return filepath.Join(folder, name)
 }
 
-// Foreign runs a server that is not cqrsflow until the test ends, and waits until ready returns nil.
-func Foreign(t testing.TB, ready func() error, program string, args ...string) {
+// RunExternalServer runs a server that is not cqrsflow until the test ends, and waits until ready returns nil.
+func RunExternalServer(t testing.TB, ready func() error, program string, args ...string) {
 	t.Helper()
 	var said Output
 	cmd := exec.CommandContext(t.Context(), program, args...)

@@ -11,16 +11,16 @@ import (
 // served matches the number of partitions in the answer of a command processor's /readyz.
 var served = regexp.MustCompile(`"(\d+) partitions"`)
 
-// AwaitShared waits until each command processor serves an equal share of all partitions.
-func AwaitShared(t testing.TB, processors ...*Role) {
+// AwaitBalanced waits until each command processor serves an equal share of all partitions.
+func AwaitBalanced(t testing.TB, processors ...*Role) {
 	t.Helper()
-	Eventually(t, Patience, "the processors serve equal shares", func() error { return shared(t, processors) })
+	Eventually(t, Timeout, "the processors serve equal shares", func() error { return shared(t, processors) })
 }
 
 func shared(t testing.TB, processors []*Role) error {
 	all := Partitions * Aggregates
 	for _, r := range processors {
-		a, err := Ask(t.Context(), http.MethodGet, r.Ops+"/readyz", "")
+		a, err := Request(t.Context(), http.MethodGet, r.Ops+"/readyz", "")
 		if err != nil {
 			return err
 		}

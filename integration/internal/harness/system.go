@@ -40,13 +40,13 @@ const Partitions = 4
 // NewSystem creates the database and the topics. Serve then starts roles, to which the settings apply.
 func NewSystem(t testing.TB, servers Servers, settings ...string) *System {
 	t.Helper()
-	s := Unapplied(t, fmt.Sprintf(containers.Permitted+"%08x", rand.Uint32()), servers, settings...)
+	s := NewSystemWithoutTopics(t, fmt.Sprintf(containers.PermittedPrefix+"%08x", rand.Uint32()), servers, settings...)
 	s.Must(t, "topology", "apply")
 	return s
 }
 
-// Unapplied is NewSystem with a prefix, and without topics.
-func Unapplied(t testing.TB, name string, servers Servers, settings ...string) *System {
+// NewSystemWithoutTopics is NewSystem with a prefix, and without topics.
+func NewSystemWithoutTopics(t testing.TB, name string, servers Servers, settings ...string) *System {
 	t.Helper()
 	s := &System{Servers: servers, http: FreeAddr(t), dir: t.TempDir()}
 	s.Target = Target{API: "http://" + s.http, Brokers: servers.Brokers, Prefix: name}
@@ -58,7 +58,7 @@ func Unapplied(t testing.TB, name string, servers Servers, settings ...string) *
 		s.Postgres = Database(t, servers.Postgres, name)
 		url := s.Postgres
 		if servers.Pooled {
-			url = PgBouncer(t, Guest(t, url, "CREATE"))
+			url = PgBouncer(t, CreateRestrictedUser(t, url, "CREATE"))
 		}
 
 		s.settings = append(s.settings, "CQRSFLOW_POSTGRES_URL="+url)

@@ -30,9 +30,9 @@ type Target struct {
 }
 
 // Do sends a request to the API; see Ask.
-func (g Target) Do(t testing.TB, method, path, body string, headers ...string) Answer {
+func (g Target) Do(t testing.TB, method, path, body string, headers ...string) Response {
 	t.Helper()
-	a, err := Ask(t.Context(), method, g.API+path, body, headers...)
+	a, err := Request(t.Context(), method, g.API+path, body, headers...)
 	if err != nil {
 		t.Fatalf("%s %s: %v", method, path, err)
 	}
@@ -42,7 +42,7 @@ func (g Target) Do(t testing.TB, method, path, body string, headers ...string) A
 
 // Get sends a GET request to the API and passes the body to into. A status other than 200 is an error.
 func (g Target) Get(ctx context.Context, path string, into func(b []byte) error, headers ...string) error {
-	a, err := Ask(ctx, http.MethodGet, g.API+path, "", headers...)
+	a, err := Request(ctx, http.MethodGet, g.API+path, "", headers...)
 	if err != nil {
 		return err
 	}

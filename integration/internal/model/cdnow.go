@@ -12,11 +12,11 @@ import (
 	"testing"
 )
 
-// Whole has the totals of the whole CDNOW file, as published with it.
-var Whole = Totals{Orders: 69_659, Customers: 23_570, Units: 167_881, Cents: 250_031_563}
+// CDNOWTotals has the totals of the whole CDNOW file, as published with it.
+var CDNOWTotals = Totals{Orders: 69_659, Customers: 23_570, Units: 167_881, Cents: 250_031_563}
 
-// WholeEnv is the variable that makes tests import the whole file if it is set to "full".
-const WholeEnv = "CQRSFLOW_CDNOW"
+// CDNOWEnv is the variable that makes tests import the whole file if it is set to "full".
+const CDNOWEnv = "CQRSFLOW_CDNOW"
 
 // CDNOW copies the first n purchases of the compressed CDNOW file, or all if n is 0, to a new file. It returns the
 // file's path and the orders expected from its import, each placed and paid on its date.

@@ -8,8 +8,8 @@ import (
 
 func TestWhole(t *testing.T) {
 	_, shop := CDNOW(t, "../../testdata/cdnow.txt.gz", 0)
-	if got := shop.Totals(); got != Whole {
-		t.Errorf("%+v, want %+v", got, Whole)
+	if got := shop.Totals(); got != CDNOWTotals {
+		t.Errorf("%+v, want %+v", got, CDNOWTotals)
 	}
 
 	if id, c := shop.BestCustomer(); id != "cdnow-14048" || c.Orders != 217 {

@@ -30,13 +30,13 @@ type HTTP struct {
 	Name    string
 	// Wait is how many seconds the server may wait for an outcome. If 0, it is 5.
 	Wait int
-	// Patience is how long a request is repeated until it has an answer.
-	Patience time.Duration
+	// RetryTimeout is how long a request is repeated until it has an answer.
+	RetryTimeout time.Duration
 	// Read makes the clients read each order as of its last command: its row, by a search, and its history. They then
 	// wait until the read models are available.
 	Read bool
-	// Again, if set, is called with the reason before a request is repeated. Clients call it concurrently.
-	Again func(path string, took time.Duration, why error)
+	// OnRetry, if set, is called with the reason before a request is repeated. Clients call it concurrently.
+	OnRetry func(path string, took time.Duration, why error)
 
 	acknowledged atomic.Int64
 	// Numbers of repeated requests, by reason.
@@ -214,14 +214,15 @@ func (h *HTTP) read(ctx context.Context, id string, n int, position string) erro
 }
 
 // send repeats a request until it has an answer. 503, 504 and a broken connection are none.
-func (h *HTTP) send(ctx context.Context, method, path, body, header string) (a harness.Answer, err error) {
-	err = harness.Until(h.Patience, func() error {
+func (h *HTTP) send(ctx context.Context, method, path, body, header string) (a harness.Response, err error) {
+	err = harness.Until(h.RetryTimeout, func() error {
 		if ctx.Err() != nil {
 			return nil
 		}
 
 		began := time.Now()
-		a, err = harness.Ask(ctx, method, h.API+path, body, header, fmt.Sprintf("Prefer: wait=%d", cmp.Or(h.Wait, 5)))
+		a, err = harness.Request(ctx, method, h.API+path, body, header,
+			fmt.Sprintf("Prefer: wait=%d", cmp.Or(h.Wait, 5)))
 		switch {
 		case err != nil:
 			h.broken.Add(1)
@@ -239,8 +240,8 @@ func (h *HTTP) send(ctx context.Context, method, path, body, header string) (a h
 		if err == nil {
 			err = fmt.Errorf("no answer: %s", a)
 		}
-		if h.Again != nil {
-			h.Again(path, time.Since(began), err)
+		if h.OnRetry != nil {
+			h.OnRetry(path, time.Since(began), err)
 		}
 
 		return err

@@ -73,7 +73,7 @@ func Ends(ctx context.Context, admin *kadm.Client, g harness.Target, topics ...s
 
 // ReadLog reads all topics up to their current ends. No transaction may be open.
 func ReadLog(ctx context.Context, g harness.Target) (*Log, error) {
-	ctx, cancel := context.WithTimeout(ctx, harness.Patience)
+	ctx, cancel := context.WithTimeout(ctx, harness.Timeout)
 	defer cancel()
 	l := &Log{}
 	type target struct {

@@ -123,11 +123,11 @@ func TestWhatWasOwedHappensOnce(t *testing.T) {
 		live.do("", "purse/"+from, &schoolv1.Transfer{To: to, Amount: amount})
 	}
 	r, stopReactor := live.react()
-	transfer("a", "ghost", 1)             // a/3: rejected
-	transfer("a", "d", 1)                 // a/5: done
-	transfer("b", "d", saga.ParksEvent)   // b/3
-	transfer("b", "d", 1)                 // b/5: parked behind it
-	transfer("c", "d", saga.ParksCommand) // c/3
+	transfer("a", "ghost", 1)                    // a/3: rejected
+	transfer("a", "d", 1)                        // a/5: done
+	transfer("b", "d", saga.PoisonEventAmount)   // b/3
+	transfer("b", "d", 1)                        // b/5: parked behind it
+	transfer("c", "d", saga.PoisonCommandAmount) // c/3
 	logtest.Until(t, "they are parked", func() bool {
 		parked, _ := r.DeadLetters(t.Context())
 		return len(parked) == 3

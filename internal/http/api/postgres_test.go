@@ -59,7 +59,7 @@ func newLive(t *testing.T, change ...func(*Config)) *live {
 	})
 	cfg := Config{Aggregates: shoptest.Types(), Logger: slog.New(slog.DiscardHandler)}
 	for _, name := range []string{"order", "customer"} {
-		c := readtest.Collection(t, name)
+		c := readtest.List(t, name)
 		cfg.Lists = append(cfg.Lists, Listed{c, readstore.NewStates(pool, c)})
 		cfg.Models = append(cfg.Models, readstore.Model{Name: c.Name(), Aggregates: []string{name}})
 	}
@@ -293,7 +293,7 @@ func TestReading(t *testing.T) {
 		t.Errorf("behind: %s", got)
 	}
 
-	l.side.Park("orders", "order", "o1")
+	l.side.DeadLetter("orders", "order", "o1")
 	if r := l.get("/v1/orders/o1").want(200); r.header.Get("Cqrs-Stale") != "parked" {
 		t.Errorf("parked: %v", r.header)
 	}

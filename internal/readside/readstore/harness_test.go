@@ -48,7 +48,7 @@ var ordersModel = readstore.Model{Name: "orders", Aggregates: []string{"order"}}
 
 func ordersOf(t *testing.T, pool pgschema.DB) *readstore.States {
 	t.Helper()
-	return readstore.NewStates(pool, readtest.Collection(t, "order"))
+	return readstore.NewStates(pool, readtest.List(t, "order"))
 }
 
 // pages reads all pages of a list and returns the IDs.

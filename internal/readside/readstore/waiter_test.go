@@ -112,7 +112,7 @@ func TestWait(t *testing.T) {
 func TestLostNotification(t *testing.T) {
 	s, pool := side(t)
 	_, o := s.Decide("order", "o1", place("c1", "1.00"), day(0), day(0))
-	s.Park("orders", "order", "o0") // creates the checkpoint
+	s.DeadLetter("orders", "order", "o0") // creates the checkpoint
 	w := waiter(t, readstore.WaiterConfig{Pool: pool, Recheck: 5 * time.Millisecond})
 	got := make(chan error, 1)
 	go func() {

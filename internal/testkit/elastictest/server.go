@@ -65,8 +65,8 @@ func (s *Server) Client() *mirror.Client {
 	return c
 }
 
-// Refuse sets what answers for each document that is sent: an HTTP status, or 0 to accept it.
-func (s *Server) Refuse(status func(id string) int) {
+// Reject sets what answers for each document that is sent: an HTTP status, or 0 to accept it.
+func (s *Server) Reject(status func(id string) int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.refuse = status

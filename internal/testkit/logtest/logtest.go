@@ -282,8 +282,8 @@ func (l *Log) envelopes(t testing.TB, aggregate string, c Command, keep bool) ([
 	return events, outcome
 }
 
-// Foreign writes a record to an events topic without a transaction, as a program other than cqrsflow might.
-func (l *Log) Foreign(t testing.TB, aggregate, stream string) {
+// AppendExternal writes a record to an events topic without a transaction, as a program other than cqrsflow might.
+func (l *Log) AppendExternal(t testing.TB, aggregate, stream string) {
 	t.Helper()
 	cl, err := kafkaclient.New(append(l.Client(), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {

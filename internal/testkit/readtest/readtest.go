@@ -44,8 +44,8 @@ type Side struct {
 // Projections are the names of the read models that a Side fills.
 var Projections = []string{"orders", "customers", "daily_sales", "history"}
 
-// Collection returns the collection of the shop's orders or customers.
-func Collection(t testing.TB, aggregate string) *listing.Collection {
+// List returns the collection of the shop's orders or customers.
+func List(t testing.TB, aggregate string) *listing.Collection {
 	t.Helper()
 	typ, ok := shoptest.Lookup(aggregate)
 	if !ok {
@@ -75,8 +75,8 @@ func New(t testing.TB) *Side {
 		appended: map[string]int64{},
 	}
 	projections := []pgmodel.Projection{
-		states.Projection(Collection(t, "order")),
-		states.Projection(Collection(t, "customer")),
+		states.Projection(List(t, "order")),
+		states.Projection(List(t, "customer")),
 		shopparts.Sales,
 		history.Projection(),
 	}
@@ -290,8 +290,8 @@ func (s *Side) ApplyOutcome(o event.Outcome) {
 	s.apply("history", b)
 }
 
-// Park parks an event of a stream in a projection.
-func (s *Side) Park(projection, aggregate, stream string) {
+// DeadLetter parks an event of a stream in a projection.
+func (s *Side) DeadLetter(projection, aggregate, stream string) {
 	s.t.Helper()
 	b := s.batch(projection, aggregate, runner.Events, s.next[key(projection, aggregate, runner.Events)]+1)
 	b.AddDeadLetters = []runner.DeadLetter{

@@ -12,8 +12,8 @@ import (
 
 // In a faulty program, the reactor panics on transfers of ParksEvent, and the purse on credits of ParksCommand.
 const (
-	ParksEvent   = 13
-	ParksCommand = 17
+	PoisonEventAmount   = 13
+	PoisonCommandAmount = 17
 )
 
 // Parts returns the program. options are those of the aggregate "purse". A credit to one that is not open is rejected;
@@ -31,7 +31,7 @@ func Parts(faulty bool, options ...decider.Option) []cqrsflow.Part {
 			return decider.Events{&schoolv1.Debited{Amount: cmd.Amount}, cmd}, nil
 		}),
 		decider.Handle(func(c decider.Command, _ *schoolv1.Wallet, cmd *schoolv1.Credit) (decider.Events, error) {
-			if faulty && cmd.Amount == ParksCommand {
+			if faulty && cmd.Amount == PoisonCommandAmount {
 				panic("a fault")
 			} else if c.Version == 0 {
 				return nil, event.Reject("purse_unknown", "it is not open")
@@ -47,7 +47,7 @@ func Parts(faulty bool, options ...decider.Option) []cqrsflow.Part {
 		cqrsflow.Aggregate(purses),
 		cqrsflow.Reactor(reactor.Spec{Name: "credits", First: reactor.Start, On: []reactor.Handler{
 			reactor.On(func(_ *event.Recorded, t *schoolv1.Transfer) (event.StreamID, *schoolv1.Credit) {
-				if faulty && t.Amount == ParksEvent {
+				if faulty && t.Amount == PoisonEventAmount {
 					panic("a fault")
 				}
 

@@ -337,12 +337,12 @@ func (s *Side) pages(f readstore.StateFilter, q string) (ids []string) {
 
 func (s *Side) field(name string) listing.Field {
 	s.t.Helper()
-	i := slices.IndexFunc(s.Collection.Fields, func(f listing.Field) bool { return f.Name == name })
+	i := slices.IndexFunc(s.List.Fields, func(f listing.Field) bool { return f.Name == name })
 	if i < 0 {
 		s.t.Fatalf("there is no field %s", name)
 	}
 
-	return s.Collection.Fields[i]
+	return s.List.Fields[i]
 }
 
 // at is a time after the first event.

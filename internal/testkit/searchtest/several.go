@@ -106,7 +106,7 @@ func filterBySeveral(t *testing.T, url string, client *mirror.Client) {
 
 		page, _ := s.find(readstore.StateFilter{
 			Where:  []readstore.Condition{is("number", "1", "3")},
-			Facets: s.Collection.Fields[5:],
+			Facets: s.List.Fields[5:],
 		}, q)
 		const want = "map[counts:[{7 1} {1152921504606846976 1}] parts.number:[{4 1}] parts.tags:[{x 1} {y 1} {z " +
 			"1}] phases:[{running 1}] tags:[{7 1} {blue 1} {red 1}]]"
@@ -118,7 +118,7 @@ func filterBySeveral(t *testing.T, url string, client *mirror.Client) {
 			Sort:   "id",
 			Limit:  1,
 			Where:  []readstore.Condition{is("tags", "blue", "7")},
-			Facets: s.Collection.Fields[5:6],
+			Facets: s.List.Fields[5:6],
 		}, q)
 		if got := page.Facets["tags"]; len(got) != 4 || got[0] != (readstore.Facet{Value: "blue", Count: 2}) {
 			t.Errorf("%q has the tags %.20v", q, got)

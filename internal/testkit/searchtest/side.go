@@ -26,9 +26,9 @@ import (
 // Side is a collection in PostgreSQL and, if there is a client, its index in Elasticsearch. States are those of a type
 // such as readtest.Latest, whose events are its states.
 type Side struct {
-	t          testing.TB
-	Collection *listing.Collection
-	Store      *pgstore.Store
+	t     testing.TB
+	List  *listing.Collection
+	Store *pgstore.Store
 	// Index is the read model of the index. Without a client, there are no Versions of it.
 	Index    mirror.Index
 	Versions *mirror.Versions
@@ -48,7 +48,7 @@ func New(t testing.TB, url string, client *mirror.Client, typ *aggregates.Type, 
 		t.Fatal(err)
 	}
 
-	s := &Side{t: t, Collection: c, Index: mirror.Index{Collection: c, Client: client}}
+	s := &Side{t: t, List: c, Index: mirror.Index{Collection: c, Client: client}}
 	models := []pgmodel.ReadModel{states.Model{List: c}}
 	if client != nil {
 		models = append(models, s.Index)
@@ -96,7 +96,7 @@ func (s *Side) Open(v rebuild.Store) runner.Session {
 	}
 
 	session, err := sink.Open(s.t.Context(), runner.Partition{
-		Aggregate: s.Collection.Type.Name,
+		Aggregate: s.List.Type.Name,
 		Source:    runner.Events,
 		TopicID:   [16]byte{7},
 	})
@@ -117,7 +117,7 @@ func (s *Side) Event(stream string, version event.Version, state proto.Message) 
 	return event.Recorded{
 		Body: state,
 		Envelope: event.Envelope{
-			Aggregate: s.Collection.Type.Name, Stream: event.StreamID(stream), Version: version,
+			Aggregate: s.List.Type.Name, Stream: event.StreamID(stream), Version: version,
 			Offset: s.offset - 1, CommandOffset: s.offset - 1, RecordedTime: at, Time: at,
 		},
 	}
