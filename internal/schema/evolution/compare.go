@@ -100,8 +100,8 @@ func (c *comparison) compareMember(path string, old Member, before, after Type) 
 	}
 
 	if !sameType(old, now) {
-		c.reportConflict(fmt.Sprintf("%s has the type %s, but was recorded as %s", path, now.typeText(), old.typeText()),
-			"restore the type, and add a field with an unused number")
+		problem := fmt.Sprintf("%s has the type %s, but was recorded as %s", path, now.typeText(), old.typeText())
+		c.reportConflict(problem, "restore the type, and add a field with an unused number")
 		return
 	}
 
@@ -136,8 +136,8 @@ func (c *comparison) compareOneofs(name string, before, after Type) {
 			firstNow, hasFirst := after.byNumber(first.Number)
 			secondNow, hasSecond := after.byNumber(second.Number)
 			if hasFirst && hasSecond && exclusive(first, second) != exclusive(firstNow, secondNow) {
-				c.reportConflict(fmt.Sprintf("%s.%s and %s were moved into or out of a oneof", name, first.Name, second.Name),
-					"move them back")
+				problem := fmt.Sprintf("%s.%s and %s were moved into or out of a oneof", name, first.Name, second.Name)
+				c.reportConflict(problem, "move them back")
 			}
 		}
 	}

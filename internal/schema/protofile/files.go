@@ -1,4 +1,4 @@
-// Package protofile writes the .proto files of messages, so that programs file other languages can compile them.
+// Package protofile writes the .proto files of messages, so that programs in other languages can compile them.
 package protofile
 
 import (
