@@ -243,8 +243,7 @@ func checkFields(view protoreflect.MessageDescriptor) error {
 	for _, name := range []string{"id", "version"} {
 		if view.Fields().ByJSONName(name) != nil {
 			return configErrorf("%s has a field %q, but responses use this name for the stream's %s: give the field "+
-				"another "+
-				"JSON name, such as [json_name = \"own%s\"], or leave it out with decider.View",
+				"another JSON name, such as [json_name = \"own%s\"], or leave it out with decider.View",
 				view.FullName(), name, name, strings.ToUpper(name[:1])+name[1:])
 		}
 	}

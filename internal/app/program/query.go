@@ -85,16 +85,14 @@ func splitPath(path, kind string) ([]string, error) {
 	segments := strings.Split(path, "/")
 	if len(segments) < 3 || segments[0] != "" || segments[1] != "v1" || !pathWord.MatchString(segments[2]) {
 		return nil, configErrorf("the path %q of a %s must begin with /v1/ and a word of lowercase letters, "+
-			"digits and "+
-			"dashes, such as /v1/open-tickets", path, kind)
+			"digits and dashes, such as /v1/open-tickets", path, kind)
 	}
 
 	for _, s := range segments[1:] {
 		isParameter := pathParameter.MatchString(s) && s != "{aggregates}"
 		if !isParameter && !pathWord.MatchString(s) {
 			return nil, configErrorf("the path %q of a %s has the segment %q, which is neither a word of lowercase "+
-				"letters, "+
-				"digits and dashes nor a name in braces", path, kind, s)
+				"letters, digits and dashes nor a name in braces", path, kind, s)
 		}
 	}
 

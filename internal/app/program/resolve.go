@@ -336,8 +336,7 @@ func (r *resolver) addReactor(p Part) error {
 		source, err := aggregates.FindAppender(r.set.Types, h.Event)
 		if err == nil && !source.Tenanted && target.Tenanted {
 			return configErrorf("the reactor %s cannot send %s for %s: %s belong to tenants, but %s do not; use a "+
-				"subscriber "+
-				"with principal.WithTenant",
+				"subscriber with principal.WithTenant",
 				resolved.Name, h.Command, h.Event, target.Plural, source.Plural)
 		}
 	}
