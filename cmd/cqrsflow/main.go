@@ -1,5 +1,7 @@
-// Command cqrsflow runs cqrsflow with all of its parts and the sample shop, in one process or as separate roles, and
-// has the commands to operate it. `cqrsflow --help` lists its commands, and docs/configuration.md its settings.
+// Command cqrsflow runs cqrsflow with all of its parts and the sample shop, in one process or as separate roles. It
+// also provides the commands for operating the system.
+//
+// `cqrsflow --help` lists the commands, and docs/configuration.md lists the settings.
 package main
 
 import (
@@ -19,17 +21,20 @@ import (
 )
 
 func main() {
-	cli.Main(append(shop.Parts(),
+	revenue := compare.Metric{Aggregate: order.Name, Name: "revenue", Title: "Revenue (paid)", Of: order.Revenue}
+	orders := compare.Metric{Aggregate: order.Name, Name: "orders", Title: "Orders placed", Of: order.Placed}
+
+	parts := append(shop.Parts(),
 		accounts.Part(),
 		oidc.Part(),
 		gateway.Part(),
 		console.Part(),
 		experiments.Part(),
-		compare.Part(compare.Metric{Aggregate: order.Name, Name: "revenue", Title: "Revenue (paid)", Of: order.Revenue},
-			compare.Metric{Aggregate: order.Name, Name: "orders", Title: "Orders placed", Of: order.Placed}),
+		compare.Part(revenue, orders),
 		elasticsearch.Part(),
 		otlp.Part(),
 		embedded.Servers(),
 		scaffold.Part(),
-	)...)
+	)
+	cli.Main(parts...)
 }

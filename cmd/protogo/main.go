@@ -1,12 +1,12 @@
 // Command protogo runs protoc-gen-go without protoc. It compiles all .proto files of the module that it runs in, and
-// writes the Go code beside each. `cqrsflow init` sets it up for `go generate`:
+// writes the Go code next to each file. `cqrsflow init` sets it up for `go generate`:
 //
 //	tool github.com/cqrsflow/cqrsflow/cmd/protogo // in go.mod
 //	//go:generate go tool protogo                 // in a Go file
 //
 // Imports are relative to the module's root. The well-known types, buf/validate/validate.proto and
 // cqrsflow/type/v1/money.proto need no file. The option go_package is optional: by default, the package ticket.v1 is
-// ticketv1 in Go. The code is that of protoc-gen-go, so protoc or buf can take over at any time.
+// ticketv1 in Go. The output is the same as that of protoc-gen-go, so you can switch to protoc or buf at any time.
 package main
 
 import (
@@ -30,7 +30,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/pluginpb"
 
-	_ "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1" // likewise
+	_ "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1" // schemas may import it
 )
 
 func main() {
@@ -53,7 +53,7 @@ func run(dir string) error {
 		return err
 	}
 
-	names, err := schemas(os.DirFS(root))
+	names, err := findSchemas(os.DirFS(root))
 	if err != nil {
 		return err
 	}
@@ -72,6 +72,7 @@ func run(dir string) error {
 	return nil
 }
 
+// findModule returns the root directory and the path of the module that contains dir.
 func findModule(dir string) (root, module string, err error) {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return "", "", err
@@ -86,30 +87,42 @@ func findModule(dir string) (root, module string, err error) {
 	return "", "", fmt.Errorf("there is no go.mod in %s or above it", dir)
 }
 
-// schemas returns the .proto files of a module, without the folders that `go build ./...` leaves out.
-func schemas(module fs.FS) (names []string, err error) {
-	err = fs.WalkDir(module, ".", func(name string, e fs.DirEntry, err error) error {
+// findSchemas returns the .proto files of a module, except in the directories that `go build ./...` skips.
+func findSchemas(module fs.FS) ([]string, error) {
+	var names []string
+	err := fs.WalkDir(module, ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil || name == ".":
 			return err
-		case e.IsDir():
-			_, err := fs.Stat(module, name+"/go.mod")
-			if err == nil || e.Name() == "vendor" || e.Name() == "testdata" || strings.ContainsAny(e.Name()[:1], "._") {
-				return fs.SkipDir
-			}
-		case path.Ext(name) == ".proto":
+		case entry.IsDir() && isSkippedDir(module, name):
+			return fs.SkipDir
+		case !entry.IsDir() && path.Ext(name) == ".proto":
 			names = append(names, name)
 		}
 
 		return nil
 	})
-	if err == nil && len(names) == 0 {
-		err = errors.New("the module has no .proto file")
+	if err != nil {
+		return nil, err
+	}
+	if len(names) == 0 {
+		return nil, errors.New("the module has no .proto file")
 	}
 
-	return names, err
+	return names, nil
 }
 
+// isSkippedDir reports whether `go build ./...` skips a directory.
+func isSkippedDir(module fs.FS, dir string) bool {
+	if _, err := fs.Stat(module, dir+"/go.mod"); err == nil {
+		return true // The directory is another module.
+	}
+
+	name := path.Base(dir)
+	return name == "vendor" || name == "testdata" || strings.HasPrefix(name, ".") || strings.HasPrefix(name, "_")
+}
+
+// generate compiles the named .proto files, and returns the generated Go files.
 func generate(root, module string, names []string) ([]*pluginpb.CodeGeneratorResponse_File, error) {
 	linked := protocompile.ResolverFunc(func(name string) (protocompile.SearchResult, error) {
 		file, err := protoregistry.GlobalFiles.FindFileByPath(name)
@@ -130,7 +143,7 @@ func generate(root, module string, names []string) ([]*pluginpb.CodeGeneratorRes
 	request := &pluginpb.CodeGeneratorRequest{FileToGenerate: names}
 	parameters := []string{"paths=source_relative"}
 	added := map[string]bool{}
-	var add func(protoreflect.FileDescriptor) // a file comes after its imports
+	var add func(protoreflect.FileDescriptor) // The request must list each file after its imports.
 	add = func(file protoreflect.FileDescriptor) {
 		if added[file.Path()] {
 			return
@@ -141,13 +154,13 @@ func generate(root, module string, names []string) ([]*pluginpb.CodeGeneratorRes
 			add(file.Imports().Get(i))
 		}
 
-		d := protodesc.ToFileDescriptorProto(file)
-		request.ProtoFile = append(request.ProtoFile, d)
-		if d.GetOptions().GetGoPackage() == "" {
-			parts := strings.Split(d.GetPackage(), ".")
-			parameters = append(parameters,
-				fmt.Sprintf("M%s=%s;%s", file.Path(), path.Join(module, path.Dir(file.Path())),
-					strings.Join(parts[max(0, len(parts)-2):], "")))
+		descriptor := protodesc.ToFileDescriptorProto(file)
+		request.ProtoFile = append(request.ProtoFile, descriptor)
+		if descriptor.GetOptions().GetGoPackage() == "" {
+			parts := strings.Split(descriptor.GetPackage(), ".")
+			goPackage := strings.Join(parts[max(0, len(parts)-2):], "") // ticket.v1 becomes ticketv1.
+			importPath := path.Join(module, path.Dir(file.Path()))
+			parameters = append(parameters, fmt.Sprintf("M%s=%s;%s", file.Path(), importPath, goPackage))
 		}
 	}
 	for _, file := range compiled {

@@ -27,7 +27,7 @@ type Setting struct {
 	Secret  bool
 
 	typ reflect.Type
-	// section is the index in the schema, field that in the section's struct.
+	// section is the index of the section in the schema. field is the index of the field in the section's struct.
 	section, field int
 }
 
@@ -50,32 +50,39 @@ func (s *Setting) file(name, suffix string) string {
 	return name + suffix
 }
 
-// define reads the definition from a field's tags. It panics if one is missing. That is a programming error, which the
-// first test finds.
-func define(group string, f reflect.StructField) Setting {
-	s := Setting{
-		Group: group, Key: f.Tag.Get("key"), Help: f.Tag.Get("help"),
-		Default: f.Tag.Get("default"), Dev: f.Tag.Get("dev"),
-		Min: f.Tag.Get("min"), Max: f.Tag.Get("max"), Format: f.Tag.Get("format"),
-		Secret: f.Tag.Get("secret") == "true",
-		typ:    f.Type, field: f.Index[0],
+// define reads the definition of a setting from the tags of its field. It panics if the help is missing or the format
+// is unknown, because these are programming errors that any test reveals.
+func define(group string, structField reflect.StructField) Setting {
+	setting := Setting{
+		Group:   group,
+		Key:     structField.Tag.Get("key"),
+		Help:    structField.Tag.Get("help"),
+		Default: structField.Tag.Get("default"),
+		Dev:     structField.Tag.Get("dev"),
+		Min:     structField.Tag.Get("min"),
+		Max:     structField.Tag.Get("max"),
+		Format:  structField.Tag.Get("format"),
+		Secret:  structField.Tag.Get("secret") == "true",
+		typ:     structField.Type,
+		field:   structField.Index[0],
 	}
-	if s.Help == "" || s.Format != "" && formats[s.Format] == nil {
-		panic(fmt.Sprintf("config: %s.%s needs the tag help, and a known format", group, f.Name))
+	if setting.Help == "" || setting.Format != "" && formats[setting.Format] == nil {
+		panic(fmt.Sprintf("config: %s.%s needs the tag help, and a known format", group, structField.Name))
 	}
 
-	if list := f.Tag.Get("oneof"); list != "" {
-		s.OneOf = strings.Split(list, ",")
+	if list := structField.Tag.Get("oneof"); list != "" {
+		setting.OneOf = strings.Split(list, ",")
 	}
 
-	s.Env = EnvPrefix + cmp.Or(f.Tag.Get("env"), strings.ToUpper(strings.ReplaceAll(s.Key, ".", "_")))
-	s.Flag = strings.NewReplacer(".", "-", "_", "-").Replace(s.Key)
-	switch flag, given := f.Tag.Lookup("flag"); {
-	case flag == "-", s.Secret && !given:
-		s.Flag = ""
+	setting.Env = EnvPrefix +
+		cmp.Or(structField.Tag.Get("env"), strings.ToUpper(strings.ReplaceAll(setting.Key, ".", "_")))
+	setting.Flag = strings.NewReplacer(".", "-", "_", "-").Replace(setting.Key)
+	switch flag, given := structField.Tag.Lookup("flag"); {
+	case flag == "-", setting.Secret && !given:
+		setting.Flag = ""
 	case given:
-		s.Flag = flag
+		setting.Flag = flag
 	}
 
-	return s
+	return setting
 }

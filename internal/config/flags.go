@@ -18,7 +18,7 @@ type Flags struct {
 
 // NewFlags returns flags for the settings of the named groups, except for the given keys. --config is always included.
 func (s *Schema) NewFlags(groupNames []string, except ...string) *Flags {
-	f := &Flags{}
+	flags := &Flags{}
 	var fields []reflect.StructField
 	add := func(flag, help, group, env string, typ reflect.Type) {
 		tag := fmt.Sprintf(`name:%q help:%q group:%q placeholder:%q`,
@@ -26,47 +26,48 @@ func (s *Schema) NewFlags(groupNames []string, except ...string) *Flags {
 		fields = append(fields, reflect.StructField{
 			Name: "F" + strconv.Itoa(len(fields)), Type: typ, Tag: reflect.StructTag(tag),
 		})
-		f.names = append(f.names, flag)
+		flags.names = append(flags.names, flag)
 	}
-	text := reflect.TypeFor[*string]()
-	add("config", "YAML file with settings.", "", EnvPrefix+"CONFIG", text)
-	for _, g := range s.Sections {
-		if !slices.Contains(groupNames, g.Name) {
+	stringType := reflect.TypeFor[*string]()
+	add("config", "YAML file with settings.", "", EnvPrefix+"CONFIG", stringType)
+	for _, section := range s.Sections {
+		if !slices.Contains(groupNames, section.Name) {
 			continue
 		}
 
 		for i := range s.Settings {
-			d := &s.Settings[i]
-			if d.Group != g.Name || slices.Contains(except, d.Key) {
+			setting := &s.Settings[i]
+			if setting.Group != section.Name || slices.Contains(except, setting.Key) {
 				continue
 			}
 
-			if d.Flag != "" {
-				typ := text
-				if d.typ.Kind() == reflect.Bool || d.typ == reflect.TypeFor[*bool]() {
+			if setting.Flag != "" {
+				typ := stringType
+				if setting.typ.Kind() == reflect.Bool || setting.typ == reflect.TypeFor[*bool]() {
 					typ = reflect.TypeFor[*bool]() // so that the flag needs no value
 				}
 
-				add(d.Flag, d.Help+d.facts(slices.Contains(groupNames, "embedded")), g.Title, d.Env, typ)
+				add(setting.Flag, setting.Help+setting.helpSuffix(slices.Contains(groupNames, "embedded")),
+					section.Title, setting.Env, typ)
 			}
 
-			if d.Secret {
-				add(d.FileFlag(), "File with: "+d.Help, g.Title, d.FileEnv(), text)
+			if setting.Secret {
+				add(setting.FileFlag(), "File with: "+setting.Help, section.Title, setting.FileEnv(), stringType)
 			}
 		}
 	}
 
-	f.Struct = reflect.New(reflect.StructOf(fields)).Interface()
-	return f
+	flags.Struct = reflect.New(reflect.StructOf(fields)).Interface()
+	return flags
 }
 
 // Given returns the values of the flags that were given, by name, and the file that --config names.
 func (f *Flags) Given() (flags map[string]string, file string) {
 	flags = map[string]string{}
-	v := reflect.ValueOf(f.Struct).Elem()
+	parsed := reflect.ValueOf(f.Struct).Elem()
 	for i, name := range f.names {
-		if p := v.Field(i); !p.IsNil() {
-			flags[name] = fmt.Sprint(p.Elem().Interface())
+		if value := parsed.Field(i); !value.IsNil() {
+			flags[name] = fmt.Sprint(value.Elem().Interface())
 		}
 	}
 
@@ -75,23 +76,23 @@ func (f *Flags) Given() (flags map[string]string, file string) {
 	return flags, file
 }
 
-// facts returns a setting's default and bounds, for its help.
-func (s *Setting) facts(dev bool) string {
+// helpSuffix returns a setting's default and bounds, for its help.
+func (s *Setting) helpSuffix(dev bool) string {
 	var facts []string
 	if s.OneOf != nil {
 		facts = append(facts, "one of "+strings.Join(s.OneOf, ", "))
 	}
 
-	if b := s.Bounds(); b != "" {
-		facts = append(facts, strings.TrimSpace(b))
+	if bounds := s.Bounds(); bounds != "" {
+		facts = append(facts, strings.TrimSpace(bounds))
 	}
 
-	def := s.Default
+	defaultValue := s.Default
 	if dev && s.Dev != "" {
-		def = s.Dev
+		defaultValue = s.Dev
 	}
-	if def != "" {
-		facts = append(facts, "default "+def)
+	if defaultValue != "" {
+		facts = append(facts, "default "+defaultValue)
 	}
 	if facts == nil {
 		return ""

@@ -2,10 +2,12 @@ package config
 
 import (
 	"fmt"
+	"math"
 	"net"
 	"net/netip"
 	"net/url"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -14,27 +16,32 @@ import (
 
 // formats are the checks that the tag `format` names. Their errors describe a valid value.
 var formats = map[string]func(string) error{
-	"prefix": pattern(`^[A-Za-z0-9][A-Za-z0-9._-]{0,59}$`,
+	"prefix": patternCheck(`^[A-Za-z0-9][A-Za-z0-9._-]{0,59}$`,
 		"1 to 60 letters, digits, dots, dashes and underscores, starting with a letter or digit"),
-	"name": pattern(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`,
+	"name": patternCheck(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`,
 		"1 to 128 letters, digits, dots, dashes and underscores, starting with a letter or digit"),
-	"role":     pattern(`^[a-z0-9_]{1,32}$`, "1 to 32 of the characters a-z, 0-9 and _"),
-	"path":     path,
-	"listen":   func(s string) error { return hostport(s, true) },
-	"hostport": func(s string) error { return hostport(s, false) },
-	"keys":     func(s string) error { _, err := secret.ParseKeys(s); return wrong(err) },
-	"network":  func(s string) error { _, err := ParseNetwork(s); return err },
-	"http":     func(s string) error { return scheme(s, "http", "https") },
-	"postgres": func(s string) error { return scheme(s, "postgres", "postgresql") },
+	"role":     patternCheck(`^[a-z0-9_]{1,32}$`, "1 to 32 of the characters a-z, 0-9 and _"),
+	"path":     checkPath,
+	"listen":   func(s string) error { return checkHostPort(s, true) },
+	"hostport": func(s string) error { return checkHostPort(s, false) },
+	"keys":     checkKeys,
+	"network":  checkNetwork,
+	"http":     func(s string) error { return checkURL(s, "http", "https") },
+	"postgres": func(s string) error { return checkURL(s, "postgres", "postgresql") },
 }
 
-// wrong describes what is wrong with a secret. err must not quote the secret.
-func wrong(err error) error {
-	if err != nil {
+// checkKeys validates a list of secret keys. The errors of secret.ParseKeys do not quote the keys.
+func checkKeys(s string) error {
+	if _, err := secret.ParseKeys(s); err != nil {
 		return fmt.Errorf("is invalid: %w", err)
 	}
 
 	return nil
+}
+
+func checkNetwork(s string) error {
+	_, err := ParseNetwork(s)
+	return err
 }
 
 // ParseNetwork parses a network such as 10.0.0.0/8, or a single address, which is a network of one.
@@ -52,71 +59,84 @@ func ParseNetwork(s string) (netip.Prefix, error) {
 	return p, nil
 }
 
-func refuse(bad bool, want string) error {
-	if bad {
-		return fmt.Errorf("must be %s", want)
+// checkPath rejects a leading ~. Only shells expand it, and only at the start of a word, so --data=~/x would create a
+// folder named "~".
+func checkPath(s string) error {
+	if strings.HasPrefix(s, "~") {
+		return fmt.Errorf("must be a path without ~: write $HOME instead")
+	}
+
+	if strings.ContainsRune(s, 0) {
+		return fmt.Errorf("must be a path")
 	}
 
 	return nil
 }
 
-// path refuses a leading ~. Only shells expand it, and only at the start of a word, so --data=~/x would create a folder
-// named "~".
-func path(s string) error {
-	if strings.HasPrefix(s, "~") {
-		return fmt.Errorf("must be a path without ~: write $HOME instead")
+// patternCheck returns a check that requires a value to match expr. description explains the expression in the error.
+func patternCheck(expr, description string) func(string) error {
+	re := regexp.MustCompile(expr)
+	return func(s string) error {
+		if !re.MatchString(s) {
+			return fmt.Errorf("must be %s", description)
+		}
+
+		return nil
 	}
-
-	return refuse(strings.ContainsRune(s, 0), "a path")
 }
 
-func pattern(re, want string) func(string) error {
-	r := regexp.MustCompile(re)
-	return func(s string) error { return refuse(!r.MatchString(s), want) }
-}
-
-// hostport checks an address. If it is to listen on, the host may be empty (all interfaces) and the port 0 (any free
-// port).
-func hostport(s string, listen bool) error {
-	const want = "host:port, such as 127.0.0.1:9092, with a port from "
-	host, port, err := net.SplitHostPort(s)
-	n, perr := strconv.Atoi(port)
-	least := 1
+// checkHostPort checks an address. In a listen address, the host may be empty (all interfaces) and the port may be 0
+// (any free port).
+func checkHostPort(address string, listen bool) error {
+	minPort := 1
 	if listen {
-		least = 0
+		minPort = 0
 	}
 
-	bad := err != nil || perr != nil || n < least || n > 65535 || (host == "" && !listen) ||
-		strings.ContainsAny(host, " /@")
-	return refuse(bad, want+strconv.Itoa(least)+" to 65535")
+	host, portText, splitErr := net.SplitHostPort(address)
+	port, portErr := strconv.Atoi(portText)
+	validHost := (host != "" || listen) && !strings.ContainsAny(host, " /@")
+	validPort := portErr == nil && port >= minPort && port <= math.MaxUint16
+	if splitErr != nil || !validHost || !validPort {
+		return fmt.Errorf("must be host:port, such as 127.0.0.1:9092, with a port from %d to 65535", minPort)
+	}
+
+	return nil
 }
 
-func scheme(s string, allowed ...string) error {
-	if err := secret.CheckUserinfo(s); err != nil {
+// checkURL checks that a URL has a host and one of the allowed schemes.
+func checkURL(rawURL string, allowed ...string) error {
+	if err := secret.CheckUserinfo(rawURL); err != nil {
 		return err
 	}
 
-	u, err := url.Parse(s)
-	ok := err == nil && u.Host != ""
-	if ok {
-		ok = false
-		for _, a := range allowed {
-			ok = ok || u.Scheme == a
-		}
+	if !isValidURL(rawURL, allowed) {
+		return fmt.Errorf("must be a URL that starts with %s://%s",
+			strings.Join(allowed, ":// or "), escapeHint(rawURL))
 	}
 
-	// postgres:///db?host=/run/postgresql has no host in its authority.
-	if err == nil && !ok && allowed[0] == "postgres" && (u.Scheme == "postgres" || u.Scheme == "postgresql") {
-		ok = u.Query().Get("host") != ""
-	}
-	if ok && allowed[0] == "postgres" { // pgx takes a scheme in upper case for a keyword, and quotes it
-		ok = strings.HasPrefix(s, u.Scheme)
-	}
-
-	return refuse(!ok, "a URL that starts with "+strings.Join(allowed, ":// or ")+"://"+escapeHint(s))
+	return nil
 }
 
-// escapeHint names the usual mistake in a URL with a password, which errors cannot show.
+func isValidURL(rawURL string, schemes []string) bool {
+	parsed, err := url.Parse(rawURL)
+	if err != nil || !slices.Contains(schemes, parsed.Scheme) {
+		return false
+	}
+	if !slices.Contains(schemes, "postgres") {
+		return parsed.Host != ""
+	}
+
+	// A URL such as postgres:///db?host=/run/postgresql has its host in the query.
+	hasHost := parsed.Host != "" || parsed.Query().Get("host") != ""
+
+	// url.Parse converts the scheme to lower case. pgx treats an upper-case scheme as a keyword, and quotes it in
+	// errors.
+	hasLowerCaseScheme := strings.HasPrefix(rawURL, parsed.Scheme)
+	return hasHost && hasLowerCaseScheme
+}
+
+// escapeHint returns a hint about the usual mistake in a URL with a password, because errors cannot show such a URL.
 func escapeHint(url string) string {
 	if !strings.Contains(url, "@") {
 		return ""

@@ -25,35 +25,35 @@ func (k *Kafka) Options() ([]kgo.Opt, error) {
 		// Pushing client metrics (KIP-714) delays closing a client by 2 s if the broker is gone; ours are on /metrics.
 		kgo.DisableClientMetrics(),
 	}
-	// a proxy in front of a dead broker closes connections at once, which the client takes for a missing login
+	// A proxy in front of a dead broker closes connections at once. The client would mistake this for a missing login.
 	if len(k.Brokers) > 1 {
 		opts = append(opts, kgo.AlwaysRetryEOF())
 	}
 
 	if k.UsesTLS() {
-		t, err := k.tls()
+		tlsConfig, err := k.tls()
 		if err != nil {
 			return nil, err
 		}
 
-		opts = append(opts, kgo.DialTLSConfig(t))
+		opts = append(opts, kgo.DialTLSConfig(tlsConfig))
 	}
 
-	if m := k.sasl(); m != nil {
-		opts = append(opts, kgo.SASL(m))
+	if mechanism := k.sasl(); mechanism != nil {
+		opts = append(opts, kgo.SASL(mechanism))
 	}
 
 	return append(opts, k.CustomOptions...), nil
 }
 
-// adopt takes a program's own options, and the brokers that they name. It refuses those that would change what
-// cqrsflow's clients consume, or how they produce.
-func (k *Kafka) adopt(own []kgo.Opt) error {
-	if len(own) == 0 {
+// setCustomOptions stores the application's client options, and the brokers that these options name. It rejects options
+// that would change how cqrsflow's clients consume or produce.
+func (k *Kafka) setCustomOptions(custom []kgo.Opt) error {
+	if len(custom) == 0 {
 		return nil
 	}
 
-	for _, o := range own {
+	for _, o := range custom {
 		switch o.(type) {
 		case kgo.ProducerOpt, kgo.ConsumerOpt, kgo.GroupOpt:
 			return errors.New("it has an option for producing, consuming or groups; pass only those for " +
@@ -61,17 +61,18 @@ func (k *Kafka) adopt(own []kgo.Opt) error {
 		}
 	}
 
-	unset := []string{"unset.invalid:1"}
-	client, err := kafkaclient.New(append([]kgo.Opt{kgo.SeedBrokers(unset...)}, own...)...) // it does not connect
+	placeholder := []string{"unset.invalid:1"}
+	opts := append([]kgo.Opt{kgo.SeedBrokers(placeholder...)}, custom...)
+	client, err := kafkaclient.New(opts...) // Creating a client does not connect.
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	if seeds, _ := client.OptValue(kgo.SeedBrokers).([]string); !slices.Equal(seeds, unset) {
+	if seeds, _ := client.OptValue(kgo.SeedBrokers).([]string); !slices.Equal(seeds, placeholder) {
 		k.Brokers = seeds
 	}
 
-	k.CustomOptions = own
+	k.CustomOptions = custom
 	return nil
 }
 
@@ -81,14 +82,14 @@ func (k *Kafka) UsesTLS() bool {
 }
 
 func (k *Kafka) tls() (*tls.Config, error) {
-	t := &tls.Config{MinVersion: tls.VersionTLS12}
+	tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12}
 	if k.TLSCA != "" {
 		pool, err := LoadCAs(k.TLSCA, "kafka.tls.ca_file")
 		if err != nil {
 			return nil, err
 		}
 
-		t.RootCAs = pool
+		tlsConfig.RootCAs = pool
 	}
 
 	if k.TLSCert != "" {
@@ -97,13 +98,13 @@ func (k *Kafka) tls() (*tls.Config, error) {
 		}
 
 		// Read at each handshake, so that a certificate can be renewed while the process runs.
-		t.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		tlsConfig.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			c, err := tls.LoadX509KeyPair(k.TLSCert, k.TLSKey)
 			return &c, err
 		}
 	}
 
-	return t, nil
+	return tlsConfig, nil
 }
 
 // LoadCAs reads a PEM file of certificate authorities. Its errors wrap event.ErrConfig and name the setting key.

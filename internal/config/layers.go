@@ -12,42 +12,43 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// layer is one source of settings: its values by key, in the form that a flag has, and the name that the source has for
-// a setting.
+// layer is one source of settings.
 type layer struct {
 	source Source
+	// values maps keys to values, in the text form of a flag.
 	values map[string]string
-	name   func(d *Setting, file bool) string
+	// name returns the name of a setting in this source or, if file is true, the name for the file of a secret.
+	name func(setting *Setting, file bool) string
 }
 
-// readFields reads what a program has set in structs whose fields have the tag key. It also returns the names of all
-// these fields.
+// readFields reads the values that an application has set in struct fields with the key tag. It also returns the names
+// of all such fields, by key.
 func readFields(structs []any) (*layer, map[string]string) {
 	names := map[string]string{}
-	l := &layer{
+	result := &layer{
 		source: FromProgram,
 		values: map[string]string{},
-		name:   func(d *Setting, _ bool) string { return names[d.Key] },
+		name:   func(setting *Setting, _ bool) string { return names[setting.Key] },
 	}
 	var read func(path string, v reflect.Value)
 	read = func(path string, v reflect.Value) {
-		for f, value := range v.Fields() {
-			key := f.Tag.Get("key")
+		for field, value := range v.Fields() {
+			key := field.Tag.Get("key")
 			switch {
 			case key != "":
-				names[key] = path + "." + f.Name
-			case f.IsExported() && value.Kind() == reflect.Struct:
-				read(path+"."+f.Name, value)
+				names[key] = path + "." + field.Name
+			case field.IsExported() && value.Kind() == reflect.Struct:
+				read(path+"."+field.Name, value)
 			}
 
-			if key == "" || value.IsZero() || f.Tag.Get("own") != "" {
+			if key == "" || value.IsZero() || field.Tag.Get("own") != "" {
 				continue
 			}
 
 			if list, ok := value.Interface().([]string); ok {
-				l.values[key] = strings.Join(list, ",")
+				result.values[key] = strings.Join(list, ",")
 			} else {
-				l.values[key] = fmt.Sprint(reflect.Indirect(value).Interface())
+				result.values[key] = fmt.Sprint(reflect.Indirect(value).Interface())
 			}
 		}
 	}
@@ -55,28 +56,28 @@ func readFields(structs []any) (*layer, map[string]string) {
 		read(reflect.TypeOf(s).String(), reflect.ValueOf(s))
 	}
 
-	return l, names
+	return result, names
 }
 
 func (s *Schema) readFlags(flags map[string]string) *layer {
-	l := &layer{source: FromFlag, values: map[string]string{}, name: func(d *Setting, file bool) string {
+	result := &layer{source: FromFlag, values: map[string]string{}, name: func(setting *Setting, file bool) string {
 		if file {
-			return "--" + d.FileFlag()
+			return "--" + setting.FileFlag()
 		}
 
-		return "--" + d.Flag
+		return "--" + setting.Flag
 	}}
-	for _, d := range s.Settings {
-		if v, ok := flags[d.Flag]; ok && d.Flag != "" {
-			l.values[d.Key] = v
+	for _, setting := range s.Settings {
+		if v, ok := flags[setting.Flag]; ok && setting.Flag != "" {
+			result.values[setting.Key] = v
 		}
 
-		if v, ok := flags[d.FileFlag()]; ok && d.Secret {
-			l.values[d.FileKey()] = v
+		if v, ok := flags[setting.FileFlag()]; ok && setting.Secret {
+			result.values[setting.FileKey()] = v
 		}
 	}
 
-	return l
+	return result
 }
 
 // otherEnv are variables that start with EnvPrefix but are not settings. CONFIG names the YAML file; the others belong
@@ -88,96 +89,109 @@ var otherEnv = []string{"CONFIG", "INTEGRATION", "SERVERS", "KAFKA_IMAGE", "POST
 var serviceLinks = regexp.MustCompile(
 	`(^|_)(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT(_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?)$`)
 
-func (s *Schema) readEnv(environ []string, p *problems) *layer {
+func (s *Schema) readEnv(environ []string, errs *problems) *layer {
 	keys := map[string]string{} // by the variable's name without the prefix
-	for _, d := range s.Settings {
-		keys[strings.TrimPrefix(d.Env, EnvPrefix)] = d.Key
-		if d.Secret {
-			keys[strings.TrimPrefix(d.FileEnv(), EnvPrefix)] = d.FileKey()
+	for _, setting := range s.Settings {
+		keys[strings.TrimPrefix(setting.Env, EnvPrefix)] = setting.Key
+		if setting.Secret {
+			keys[strings.TrimPrefix(setting.FileEnv(), EnvPrefix)] = setting.FileKey()
 		}
 	}
 
-	l := &layer{source: FromEnv, values: map[string]string{}, name: func(d *Setting, file bool) string {
+	result := &layer{source: FromEnv, values: map[string]string{}, name: func(setting *Setting, file bool) string {
 		if file {
-			return d.FileEnv()
+			return setting.FileEnv()
 		}
 
-		return d.Env
+		return setting.Env
 	}}
 	for _, variable := range environ {
 		name, value, _ := strings.Cut(variable, "=")
-		short, ours := strings.CutPrefix(name, EnvPrefix)
-		switch key, known := keys[short]; {
-		case !ours:
+		short, hasPrefix := strings.CutPrefix(name, EnvPrefix)
+		if !hasPrefix {
+			continue
+		}
+
+		key, known := keys[short]
+		switch {
 		case known && value != "":
-			l.values[key] = value
+			result.values[key] = value
 		case !known && !slices.Contains(otherEnv, short) && !serviceLinks.MatchString(short):
-			p.add("the environment variable %s is not a setting%s",
+			errs.add("the environment variable %s is not a setting%s",
 				name, s.hint(EnvPrefix, short, slices.Sorted(maps.Keys(keys))))
 		}
 	}
 
-	return l
+	return result
 }
 
-// quotedByYAML matches the values in errors of the YAML parser. It takes a password that begins with * for an alias.
+// quotedByYAML matches the values in errors of the YAML parser. For example, the parser treats a password that begins
+// with * as an alias, and quotes it.
 var quotedByYAML = regexp.MustCompile("(unknown anchor |cannot (?:unmarshal|decode) !!\\w+ )(?:'.*'|`.*`)")
 
-func (s *Schema) readFile(path string, p *problems) *layer {
-	l := &layer{source: FromFile, values: map[string]string{}, name: func(d *Setting, file bool) string {
+func (s *Schema) readFile(path string, errs *problems) *layer {
+	result := &layer{source: FromFile, values: map[string]string{}, name: func(setting *Setting, file bool) string {
 		if file {
-			return d.FileKey() + " in " + path
+			return setting.FileKey() + " in " + path
 		}
 
-		return d.Key + " in " + path
+		return setting.Key + " in " + path
 	}}
 	if path == "" {
-		return l
+		return result
 	}
 
-	var tree map[string]any
-	text, err := os.ReadFile(path)
-	if err == nil {
-		err = yaml.Unmarshal(text, &tree)
-	}
-
+	tree, err := readYAML(path)
 	if err != nil {
-		p.add("the file %s: %s", path, quotedByYAML.ReplaceAllString(err.Error(), "$1***"))
-		return l
+		errs.add("the file %s: %s", path, quotedByYAML.ReplaceAllString(err.Error(), "$1***"))
+		return result
 	}
 
 	var known []string
-	for _, d := range s.Settings {
-		known = append(known, d.Key)
-		if d.Secret {
-			known = append(known, d.FileKey())
+	for _, setting := range s.Settings {
+		known = append(known, setting.Key)
+		if setting.Secret {
+			known = append(known, setting.FileKey())
 		}
 	}
 
-	var read func(above string, level map[string]any)
-	read = func(above string, level map[string]any) {
+	var read func(prefix string, level map[string]any)
+	read = func(prefix string, level map[string]any) {
 		for _, name := range slices.Sorted(maps.Keys(level)) {
-			key, value := above+name, level[name]
-			below, isMap := value.(map[string]any)
-			switch isSetting := slices.Contains(known, key); {
+			key, value := prefix+name, level[name]
+			children, isMap := value.(map[string]any)
+			isSetting := slices.Contains(known, key)
+			isSection := slices.ContainsFunc(known, func(k string) bool { return strings.HasPrefix(k, key+".") })
+
+			// A setting or a section may be empty, such as "kafka:" with all lines below it commented out.
+			isEmpty := value == nil || isMap && len(children) == 0
+			switch {
 			case isSetting && isMap:
-				p.add("%s in %s must be a value, not a map", key, path)
-			case isSetting && value != nil:
-				l.values[key] = textOf(value)
-			case len(below) > 0:
-				read(key+".", below)
+				errs.add("%s in %s must be a value, not a map", key, path)
+			case isEmpty && (isSetting || isSection):
+				continue
 			case isSetting:
-			case (value == nil || isMap) && slices.ContainsFunc(known, func(k string) bool {
-				return strings.HasPrefix(k, key+".")
-			}):
-				// "kafka:" with everything below it commented out
+				result.values[key] = textOf(value)
+			case len(children) > 0:
+				read(key+".", children)
 			default:
-				p.add("the key %s in %s is not a setting%s", key, path, s.hint("", key, known))
+				errs.add("the key %s in %s is not a setting%s", key, path, s.hint("", key, known))
 			}
 		}
 	}
 	read("", tree)
-	return l
+	return result
+}
+
+func readYAML(path string) (map[string]any, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+
+	var tree map[string]any
+	err = yaml.Unmarshal(text, &tree)
+	return tree, err
 }
 
 // textOf returns a value of a YAML file in the form that a flag has.
@@ -195,8 +209,8 @@ func textOf(value any) string {
 	return strings.Join(parts, ",")
 }
 
-// parts are the parts that bring settings, by the first word of their keys. They are only for hints.
-var parts = map[string]string{
+// partsByKeyPrefix maps the first word of a key to the part that defines such settings. It is used only for hints.
+var partsByKeyPrefix = map[string]string{
 	"identity":      "accounts.Part()",
 	"oidc":          "oidc.Part()",
 	"gateway":       "gateway.Part()",
@@ -205,14 +219,16 @@ var parts = map[string]string{
 	"dev":           "embedded.Servers()",
 }
 
-// hint suggests what an unknown name may have meant: the nearest candidate, or a setting of a part that the program
-// does not have. Neither includes the prefix that all names share.
+// hint returns a suggestion for an unknown name: the most similar candidate, or the missing part that defines such
+// settings. name and candidates must not include prefix, which all names share.
 func (s *Schema) hint(prefix, name string, candidates []string) string {
 	word, _, _ := strings.Cut(strings.ToLower(strings.ReplaceAll(name, "_", ".")), ".")
-	// that one belongs to accounts
-	ofPart := func(d Setting) bool { return strings.HasPrefix(d.Key, word+".") && d.Key != "dev.password" }
-	if parts[word] != "" && !slices.ContainsFunc(s.Settings, ofPart) {
-		return " of this program, which does not have " + parts[word]
+	// dev.password belongs to accounts, so it does not show that the program has embedded.Servers().
+	belongsToPart := func(setting Setting) bool {
+		return strings.HasPrefix(setting.Key, word+".") && setting.Key != "dev.password"
+	}
+	if partsByKeyPrefix[word] != "" && !slices.ContainsFunc(s.Settings, belongsToPart) {
+		return " of this program, which does not have " + partsByKeyPrefix[word]
 	}
 
 	if near := Nearest(name, candidates); near != "" {

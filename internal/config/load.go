@@ -15,10 +15,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// Source is where a setting's value came from.
+// Source is the origin of a setting's value.
 type Source int
 
-// The sources, from weakest to strongest.
+// The sources, from lowest to highest precedence.
 const (
 	FromDefault Source = iota
 	FromDev
@@ -28,12 +28,12 @@ const (
 	FromProgram
 )
 
-// Input is what Load reads. The zero Input results in the defaults.
+// Input contains the sources that Load reads. The zero Input results in the defaults.
 type Input struct {
 	// Schema defaults to Core.
 	Schema *Schema
-	// Program is the cqrsflow.Config of a program that has no command line of ours, or nil. Its fields have the tag
-	// key, and the tag own if they are not read as text. Kafka and Postgres are those fields.
+	// Program is the cqrsflow.Config of an application that does not use package cli, or nil. Its fields have the key
+	// tag. Fields that are not read as text also have the own tag, and their values are passed in Kafka and Postgres.
 	Program  any
 	Kafka    []kgo.Opt
 	Postgres *pgxpool.Config
@@ -49,88 +49,88 @@ type Input struct {
 	Dev bool
 }
 
-// Load reads the settings and checks them, each one and those that depend on each other. It does not report missing
-// settings; Require does. Its error joins everything that is wrong and wraps event.ErrConfig.
+// Load reads the settings and validates them, individually and in combination. It does not report missing settings. Use
+// Require for that. The error lists all problems and wraps event.ErrConfig.
 func Load(in Input) (*Settings, error) {
-	p := &problems{}
+	errs := &problems{}
 	schema := cmp.Or(in.Schema, Core)
-	s := &Settings{schema: schema, source: map[string]Source{}}
+	settings := &Settings{schema: schema, source: map[string]Source{}}
 	var structs []any
 	for _, section := range schema.Sections {
-		v := reflect.ValueOf(s).Elem().FieldByName(section.Name)
-		if !v.IsValid() { // it is a feature's
-			v = reflect.New(reflect.TypeOf(section.Struct)).Elem()
+		sectionValue := reflect.ValueOf(settings).Elem().FieldByName(section.Name)
+		if !sectionValue.IsValid() { // The section belongs to a feature.
+			sectionValue = reflect.New(reflect.TypeOf(section.Struct)).Elem()
 			structs = append(structs, section.Struct)
 		}
 
-		s.values = append(s.values, v)
+		settings.values = append(settings.values, sectionValue)
 	}
 
 	if in.Program != nil {
 		structs = append(structs, in.Program)
 	}
 
-	own, fields := readFields(structs)
+	programLayer, fields := readFields(structs)
 	if in.Program != nil {
-		s.fields = fields
+		settings.fields = fields
 	}
 
-	// Strongest first.
+	// The layers are in order of precedence, highest first.
 	layers := []*layer{
-		own, schema.readFlags(in.Flags), schema.readEnv(in.Environ, p),
-		schema.readFile(in.fileName(), p),
+		programLayer, schema.readFlags(in.Flags), schema.readEnv(in.Environ, errs),
+		schema.readFile(in.fileName(), errs),
 	}
 	for i := range schema.Settings {
-		d := &schema.Settings[i]
-		raw := d.Default
-		name := "the default of " + d.Key
+		setting := &schema.Settings[i]
+		raw := setting.Default
+		name := "the default of " + setting.Key
 		from := FromDefault
-		if in.Dev && d.Dev != "" {
-			raw = d.Dev
+		if in.Dev && setting.Dev != "" {
+			raw = setting.Dev
 		}
 
-		if v, ok := in.Fallback[d.Key]; ok {
-			raw = v
-			name = d.Key
+		if given, ok := in.Fallback[setting.Key]; ok {
+			raw = given
+			name = setting.Key
 			from = FromDev
 		}
 
 		for _, layer := range layers {
-			if v, where, ok := layer.find(d, p); ok {
-				raw = v
-				name = where
+			if given, givenAs, ok := layer.find(setting, errs); ok {
+				raw = given
+				name = givenAs
 				from = layer.source
 				break
 			}
 		}
 
-		s.source[d.Key] = from
+		settings.source[setting.Key] = from
 		if raw == "" {
 			continue
 		}
 
-		value, err := d.parse(raw)
+		value, err := setting.parse(raw)
 		if err != nil {
-			if d.Secret {
+			if setting.Secret {
 				raw = "***"
 			}
 
-			p.add("%s is %q: it %w", name, secret.RedactURL(raw), err)
+			errs.add("%s is %q: it %w", name, secret.RedactURL(raw), err)
 			continue
 		}
 
-		s.values[d.section].Field(d.field).Set(value)
+		settings.values[setting.section].Field(setting.field).Set(value)
 	}
 
-	s.Postgres.CustomPool = in.Postgres
-	if err := s.Kafka.adopt(in.Kafka); err != nil {
-		p.add("%s: %w", s.Name("kafka.brokers"), err)
+	settings.Postgres.CustomPool = in.Postgres
+	if err := settings.Kafka.setCustomOptions(in.Kafka); err != nil {
+		errs.add("%s: %w", settings.Name("kafka.brokers"), err)
 	}
-	if p.errs == nil {
-		s.check(p)
+	if errs.errs == nil {
+		settings.check(errs)
 	}
 
-	return s, p.join()
+	return settings, errs.join()
 }
 
 // Source returns where the value of a setting came from.
@@ -151,35 +151,35 @@ func (in Input) fileName() string {
 }
 
 // find returns the layer's value of a setting and the name under which it was given. A secret may be in a file.
-func (l *layer) find(d *Setting, p *problems) (raw, where string, ok bool) {
-	raw, ok = l.values[d.Key]
-	where = l.name(d, false)
-	if !d.Secret {
-		return raw, where, ok
+func (l *layer) find(setting *Setting, errs *problems) (raw, givenAs string, ok bool) {
+	raw, ok = l.values[setting.Key]
+	givenAs = l.name(setting, false)
+	if !setting.Secret {
+		return raw, givenAs, ok
 	}
 
-	path, inFile := l.values[d.FileKey()]
+	path, inFile := l.values[setting.FileKey()]
 	if !inFile {
 		// A Kubernetes Secret created from a file ends with the file's newline, also as an environment variable.
-		return strings.TrimRight(raw, "\r\n"), where, ok
+		return strings.TrimRight(raw, "\r\n"), givenAs, ok
 	}
 
 	if ok {
-		p.add("both %s and %s are given; set only one of them", where, l.name(d, true))
-		return "", where, false
+		errs.add("both %s and %s are given; set only one of them", givenAs, l.name(setting, true))
+		return "", givenAs, false
 	}
 
-	where = l.name(d, true)
-	b, err := os.ReadFile(path)
+	givenAs = l.name(setting, true)
+	content, err := os.ReadFile(path)
 	if err != nil {
-		p.add("%s: %w", where, secret.RedactError(err)) // the URL may have been given instead of its file
-		return "", where, false
+		errs.add("%s: %w", givenAs, secret.RedactError(err)) // the URL may have been given instead of its file
+		return "", givenAs, false
 	}
 
-	return strings.TrimRight(string(b), "\r\n"), where, true
+	return strings.TrimRight(string(content), "\r\n"), givenAs, true
 }
 
-// problems collects everything that is wrong, so that users can fix it all at once.
+// problems collects all errors, so that users can fix them at once.
 type problems struct{ errs []error }
 
 func (p *problems) add(format string, args ...any) {

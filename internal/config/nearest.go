@@ -1,11 +1,11 @@
 package config
 
 // Nearest returns the candidate with the fewest edits from s, or "" if all need more than one edit per three letters of
-// s. Leave out a prefix that all candidates share: it would make any of them near.
+// s. Leave out a prefix that all candidates share, because the prefix would make every candidate look similar.
 func Nearest(s string, candidates []string) string {
 	best, distance := "", len(s)/3
 	for _, c := range candidates {
-		if d := edits(s, c); d < distance || d == distance && best == "" {
+		if d := editDistance(s, c); d < distance || d == distance && best == "" {
 			best, distance = c, d
 		}
 	}
@@ -13,9 +13,9 @@ func Nearest(s string, candidates []string) string {
 	return best
 }
 
-// edits is the number of insertions, deletions, substitutions and swaps of neighbours that turn a into b
+// editDistance is the number of insertions, deletions, substitutions and swaps of neighbours that turn a into b
 // (optimal string alignment).
-func edits(a, b string) int {
+func editDistance(a, b string) int {
 	before := make([]int, len(b)+1)
 	above := make([]int, len(b)+1)
 	row := make([]int, len(b)+1)
@@ -37,7 +37,11 @@ func edits(a, b string) int {
 			}
 		}
 
-		before, above, row = above, row, before
+		// Move the rows up, and reuse the oldest row for the next iteration.
+		oldest := before
+		before = above
+		above = row
+		row = oldest
 	}
 
 	return above[len(b)]

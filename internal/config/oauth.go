@@ -24,8 +24,8 @@ import (
 // reaching Kafka.
 const tokenTimeout = 3 * time.Second
 
-// oauth returns the mechanism OAUTHBEARER (RFC 7628). Each connection logs in, and again when the brokers ask for it
-// (KIP-368).
+// oauth returns the OAUTHBEARER mechanism (RFC 7628). Each connection logs in when it is opened, and again when the
+// broker requires it (KIP-368).
 func (k *Kafka) oauth() sasl.Mechanism {
 	token := k.tokenFromFile
 	if k.SASLTokenURL != "" {
@@ -53,8 +53,8 @@ func (k *Kafka) tokenFromFile() (string, error) {
 	return strings.TrimSpace(string(b)), nil
 }
 
-// clientCredentials returns a function that gets tokens from the endpoint. All connections share one until shortly
-// before it expires.
+// clientCredentials returns a function that gets tokens from the endpoint. All connections share one token until
+// shortly before it expires.
 func (k *Kafka) clientCredentials() func() (string, error) {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
 	if roots, err := x509.SystemCertPool(); err == nil && k.TLSCA != "" {
@@ -69,26 +69,25 @@ func (k *Kafka) clientCredentials() func() (string, error) {
 		TokenURL:     k.SASLTokenURL,
 		Scopes:       k.SASLScopes,
 	}
-	tokens := cfg.TokenSource(context.WithValue(context.Background(), oauth2.HTTPClient, &http.Client{
-		Transport: transport,
-		Timeout:   tokenTimeout,
-	}))
+	client := &http.Client{Transport: transport, Timeout: tokenTimeout}
+	tokens := cfg.TokenSource(context.WithValue(context.Background(), oauth2.HTTPClient, client))
 	return func() (string, error) {
 		t, err := tokens.Token()
 		if err == nil {
 			return t.AccessToken, nil
 		}
 
-		if refused, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
-			if status := refused.Response.StatusCode; status < http.StatusInternalServerError &&
-				status != http.StatusTooManyRequests {
+		if rejection, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
+			status := rejection.Response.StatusCode
+			isPermanent := status < http.StatusInternalServerError && status != http.StatusTooManyRequests
+			if isPermanent {
 				return "", fmt.Errorf("%w: the token endpoint for Kafka returned %s %s %s: check "+
 					"kafka.sasl.token_url, kafka.sasl.username, kafka.sasl.password and kafka.sasl.scopes "+
 					"(CQRSFLOW_KAFKA_SASL_TOKEN_URL, …)",
-					event.ErrConfig, refused.Response.Status, refused.ErrorCode, refused.ErrorDescription)
+					event.ErrConfig, rejection.Response.Status, rejection.ErrorCode, rejection.ErrorDescription)
 			}
 
-			err = errors.New(refused.Response.Status) // not the whole page
+			err = errors.New(rejection.Response.Status) // The original error includes the whole response body.
 		}
 
 		return "", fmt.Errorf("%w: get a token for Kafka from kafka.sasl.token_url: %w",

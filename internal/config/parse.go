@@ -50,11 +50,11 @@ func (s Size) String() string {
 // parse parses a value of the setting's type and checks its bounds. Its errors describe a valid value, and never quote
 // the given one.
 func (s *Setting) parse(raw string) (reflect.Value, error) {
-	v := reflect.New(s.typ).Elem()
-	switch p := v.Addr().Interface().(type) {
+	value := reflect.New(s.typ).Elem()
+	switch target := value.Addr().Interface().(type) {
 	case *string:
-		*p = raw
-		return v, s.checkText(raw)
+		*target = raw
+		return value, s.checkText(raw)
 	case *[]string:
 		for _, part := range strings.Split(raw, ",") {
 			part = strings.TrimSpace(part)
@@ -63,20 +63,20 @@ func (s *Setting) parse(raw string) (reflect.Value, error) {
 			}
 
 			if err := s.checkText(part); err != nil {
-				return v, err
+				return value, err
 			}
-			if !slices.Contains(*p, part) {
-				*p = append(*p, part)
+			if !slices.Contains(*target, part) {
+				*target = append(*target, part)
 			}
 		}
 
-		return v, nil
+		return value, nil
 	case *bool, **bool: // a pointer lets a program choose false where the default is true
 		b, err := strconv.ParseBool(raw)
 		if err != nil {
-			return v, fmt.Errorf("must be true or false")
+			return value, fmt.Errorf("must be true or false")
 		}
-		if v.Kind() == reflect.Pointer {
+		if value.Kind() == reflect.Pointer {
 			return reflect.ValueOf(&b), nil
 		}
 
@@ -84,30 +84,30 @@ func (s *Setting) parse(raw string) (reflect.Value, error) {
 	case *int:
 		n, err := strconv.Atoi(raw)
 		if err != nil {
-			return v, fmt.Errorf("must be a whole number%s", s.Bounds())
+			return value, fmt.Errorf("must be a whole number%s", s.Bounds())
 		}
 
-		*p = n
-		return v, s.checkBounds(int64(n), func(b string) (int64, error) { return strconv.ParseInt(b, 10, 64) })
+		*target = n
+		return value, s.checkBounds(int64(n), func(b string) (int64, error) { return strconv.ParseInt(b, 10, 64) })
 	case *time.Duration:
 		d, err := time.ParseDuration(raw)
 		if err != nil {
-			return v, fmt.Errorf("must be a duration such as 500ms, 10s or 24h%s", s.Bounds())
+			return value, fmt.Errorf("must be a duration such as 500ms, 10s or 24h%s", s.Bounds())
 		}
 
-		*p = d
-		return v, s.checkBounds(int64(d), func(b string) (int64, error) {
+		*target = d
+		return value, s.checkBounds(int64(d), func(b string) (int64, error) {
 			d, err := time.ParseDuration(b)
 			return int64(d), err
 		})
 	case *Size:
 		n, err := ParseSize(raw)
 		if err != nil {
-			return v, err
+			return value, err
 		}
 
-		*p = n
-		return v, s.checkBounds(int64(n), func(b string) (int64, error) {
+		*target = n
+		return value, s.checkBounds(int64(n), func(b string) (int64, error) {
 			n, err := ParseSize(b)
 			return int64(n), err
 		})
@@ -137,19 +137,18 @@ func (s *Setting) checkText(v string) error {
 	return nil
 }
 
-func (s *Setting) checkBounds(n int64, parse func(string) (int64, error)) error {
-	outside := func(bound string, beyond func(n, bound int64) bool) bool {
-		if bound == "" {
-			return false
+// checkBounds checks value against the setting's bounds. parse converts a bound to the unit of value.
+func (s *Setting) checkBounds(value int64, parse func(string) (int64, error)) error {
+	if s.Min != "" {
+		if lower, err := parse(s.Min); err != nil || value < lower {
+			return fmt.Errorf("must be%s", s.Bounds())
 		}
-
-		b, err := parse(bound)
-		return err != nil || beyond(n, b)
 	}
-	if outside(s.Min, func(n, b int64) bool {
-		return n < b
-	}) || outside(s.Max, func(n, b int64) bool { return n > b }) {
-		return fmt.Errorf("must be%s", s.Bounds())
+
+	if s.Max != "" {
+		if upper, err := parse(s.Max); err != nil || value > upper {
+			return fmt.Errorf("must be%s", s.Bounds())
+		}
 	}
 
 	return nil

@@ -4,12 +4,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
-// Database returns how to connect to PostgreSQL.
+// Database returns the connection parameters for PostgreSQL.
 func (p *Postgres) Database() pgschema.Database {
 	return pgschema.Database{URL: p.URL, PoolConfig: p.CustomPool}
 }
 
-// Direct returns how to connect past a pooler. Its URL is empty if that is not set.
+// Direct returns the connection parameters that bypass a pooler. The URL is empty if postgres.direct_url is unset.
 func (p *Postgres) Direct() pgschema.Database {
 	return pgschema.Database{URL: p.DirectURL, Variable: "CQRSFLOW_POSTGRES_DIRECT_URL"}
 }

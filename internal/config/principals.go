@@ -22,7 +22,8 @@ func (p *Principals) Keyring() (*principal.Keyring, error) {
 	return keys, nil
 }
 
-// Signer returns a signer for a service such as "cli", or nil, which signs nothing, if no keys are set.
+// Signer returns a signer for a service such as "cli". If no keys are set, it returns a nil signer, which signs
+// nothing.
 func (p *Principals) Signer(service string) (*principal.Signer, error) {
 	keys, err := p.Keyring()
 	if keys == nil || err != nil {

@@ -9,22 +9,24 @@ import (
 type Section struct {
 	// Name selects its flags. Title and About are for help and documentation.
 	Name, Title, About string
-	// Struct is a struct whose fields have the tags that Settings describes. Fields that are not zero are a program's
-	// own choice, which nothing overrides. If it has a method Check() error, that checks the rules that involve several
-	// settings.
+	// Struct is a struct whose fields have the tags described at Settings. A non-zero field was set by the application,
+	// and no other source overrides it. If the struct has a method Check() error, Load calls it to validate the rules
+	// that involve several settings.
 	Struct any
 }
 
-// Role is something that a process can do, as in the setting "roles".
+// Role is a function of a process. The "roles" setting selects roles by name.
 type Role struct {
 	Name string
-	// RequiredKeys are the keys of the settings that it requires.
+	// RequiredKeys are the keys of the settings that the role requires.
 	RequiredKeys []string
-	// Public roles are served on the public port. Signs is set if it sends or decides commands.
-	Public, Signs bool
+	// Public is true if the role is served on the public port.
+	Public bool
+	// Signs is true if the role sends or decides commands, and therefore needs the principal keys.
+	Signs bool
 }
 
-// Schema has the definitions of the settings of a program: those of the core and of its features. It is immutable.
+// Schema contains the definitions of all settings of a program, from the core and from features. It is immutable.
 type Schema struct {
 	Sections []Section
 	Settings []Setting
@@ -34,46 +36,47 @@ type Schema struct {
 // Core is the schema of a program without features.
 var Core = NewSchema(nil, nil)
 
-// NewSchema returns the schema with more sections and roles than the core has.
+// NewSchema returns the core's schema, extended with the given sections and roles.
 func NewSchema(sections []Section, roles []Role) *Schema {
-	kafka, both := []string{"kafka.brokers"}, []string{"kafka.brokers", "postgres.url"}
-	s := &Schema{
+	kafka := []string{"kafka.brokers"}
+	kafkaAndPostgres := []string{"kafka.brokers", "postgres.url"}
+	schema := &Schema{
 		Roles: append([]Role{
 			{Name: RoleCommand, RequiredKeys: kafka, Signs: true},
-			{Name: RoleProject, RequiredKeys: both},
+			{Name: RoleProject, RequiredKeys: kafkaAndPostgres},
 			{Name: RoleReact, RequiredKeys: kafka, Signs: true},
-			{Name: RoleAPI, RequiredKeys: both, Public: true, Signs: true},
+			{Name: RoleAPI, RequiredKeys: kafkaAndPostgres, Public: true, Signs: true},
 		}, roles...),
 	}
-	for g := range reflect.TypeFor[Settings]().Fields() {
-		if g.IsExported() {
-			s.Sections = append(s.Sections, Section{
-				Name:   g.Name,
-				Title:  g.Tag.Get("title"),
-				About:  g.Tag.Get("about"),
-				Struct: reflect.Zero(g.Type).Interface(),
+	for sectionField := range reflect.TypeFor[Settings]().Fields() {
+		if sectionField.IsExported() {
+			schema.Sections = append(schema.Sections, Section{
+				Name:   sectionField.Name,
+				Title:  sectionField.Tag.Get("title"),
+				About:  sectionField.Tag.Get("about"),
+				Struct: reflect.Zero(sectionField.Type).Interface(),
 			})
 		}
 	}
 
-	s.Sections = append(s.Sections, sections...)
-	for i, section := range s.Sections {
-		for f := range reflect.TypeOf(section.Struct).Fields() {
-			if f.Tag.Get("key") == "" {
+	schema.Sections = append(schema.Sections, sections...)
+	for i, section := range schema.Sections {
+		for field := range reflect.TypeOf(section.Struct).Fields() {
+			if field.Tag.Get("key") == "" {
 				continue
 			}
 
-			d := define(section.Name, f)
-			d.section = i
-			if d.Key == "roles" {
-				d.OneOf = s.RoleNames()
+			setting := define(section.Name, field)
+			setting.section = i
+			if setting.Key == "roles" {
+				setting.OneOf = schema.RoleNames()
 			}
 
-			s.Settings = append(s.Settings, d)
+			schema.Settings = append(schema.Settings, setting)
 		}
 	}
 
-	return s
+	return schema
 }
 
 // RoleNames returns the names of all roles.

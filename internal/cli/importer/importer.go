@@ -32,12 +32,14 @@ type Publisher interface {
 // Report counts commands by their outcomes.
 type Report struct {
 	Commands int `json:"commands"`
-	// Accepted counts new commands, and Before those that an earlier import had carried out.
-	Accepted        int `json:"accepted"`
+	// Accepted is the number of commands that this import has applied.
+	Accepted int `json:"accepted"`
+	// AlreadyImported is the number of commands that an earlier import has applied.
 	AlreadyImported int `json:"before"`
-	// Rejected counts all other rejections by code. Failed counts commands without an outcome.
+	// Rejected is the number of all other unsuccessful outcomes, by error code.
 	Rejected map[string]int `json:"refused"`
-	Failed   int            `json:"failed"`
+	// Failed is the number of commands without an outcome.
+	Failed int `json:"failed"`
 }
 
 // String returns the report as one sentence.
@@ -65,97 +67,114 @@ func (r *Report) String() string {
 	return b.String()
 }
 
-// ErrIncomplete means that some commands were refused or got no outcome.
+// ErrIncomplete means that some commands were rejected or received no outcome.
 var ErrIncomplete = errors.New("import incomplete")
 
-// rounds is how often commands are published until all have an outcome. The publisher itself retries commands; more
-// rounds are needed if the processor is down for longer than a command waits.
-const rounds = 3
+// maxAttempts is the maximum number of times that a command is published. The publisher retries commands itself, so
+// another attempt is needed only if the processor is down for longer than the timeout of a command.
+const maxAttempts = 3
 
 // Run publishes the commands, which belong to the given aggregate types, without waiting for outcomes in between. It
-// returns when every command has one. answered, if not nil, is called from several goroutines with the number of
-// commands that have got their outcomes. The error wraps ErrIncomplete or event.ErrConfig, or is that of ctx. The
-// report is valid even if there is an error.
+// returns when every command has an outcome, or after the last attempt.
+//
+// onProgress may be nil. It is called from several goroutines with the number of commands that have newly received an
+// outcome.
+//
+// The error wraps ErrIncomplete, event.ErrConfig or the error of ctx. The report is valid even if there is an error.
 func Run(
 	ctx context.Context,
-	p Publisher,
+	publisher Publisher,
 	types []*aggregates.Type,
 	all []producer.Imported,
-	answered func(n int),
+	onProgress func(n int),
 ) (Report, error) {
 	im := &importer{
-		publisher:  p,
+		publisher:  publisher,
 		aggregates: map[string]*aggregates.Type{},
-		answered:   answered,
-		all:        all,
+		onProgress: onProgress,
+		commands:   all,
 		results:    make([]result, len(all)),
 	}
 	for _, t := range types {
-		for _, c := range t.Commands {
-			im.aggregates[c.Type] = t
+		for _, command := range t.Commands {
+			im.aggregates[command.Type] = t
 		}
 	}
 
-	err := im.check()
-	todo := im.unfinished()
-	for n := 0; n < rounds && len(todo) > 0 && err == nil; n++ {
-		err = im.publish(ctx, todo)
-		todo = im.unfinished()
-	}
-
-	r := im.report()
-	if err == nil && (r.Failed > 0 || len(r.Rejected) > 0) {
+	err := im.publishAll(ctx)
+	report := im.report()
+	if err == nil && (report.Failed > 0 || len(report.Rejected) > 0) {
 		err = ErrIncomplete
 	}
-	if err != nil && im.first != nil {
-		err = fmt.Errorf("%w; first: %w", err, im.first)
+	if err != nil && im.firstErr != nil {
+		err = fmt.Errorf("%w; first: %w", err, im.firstErr)
 	}
 
-	return r, err
+	return report, err
 }
 
 type importer struct {
 	publisher Publisher
 	// aggregates are the aggregate types, by the types of their commands.
 	aggregates map[string]*aggregates.Type
-	answered   func(int)
-	all        []producer.Imported
-	// results are written by the publisher's callbacks, one each, and read after the round.
+	onProgress func(int)
+	commands   []producer.Imported
+	// results has one element per command. Each is written by the command's callback, and read after the attempt.
 	results []result
 
-	once  sync.Once
-	first error
+	firstErrOnce sync.Once
+	firstErr     error
+}
+
+// publishAll validates the commands and publishes them until all have an outcome or no attempts are left.
+func (im *importer) publishAll(ctx context.Context) error {
+	if err := im.check(); err != nil {
+		return err
+	}
+
+	for range maxAttempts {
+		keys := im.unfinishedKeys()
+		if len(keys) == 0 {
+			return nil
+		}
+
+		if err := im.publish(ctx, keys); err != nil {
+			return err
+		}
+	}
+
+	return nil
 }
 
 // result is the outcome of a command; the zero result means that there is none yet.
 type result struct {
 	kind event.Kind
-	// before is set if an earlier import had carried out the command.
-	before bool
-	code   string
+	// alreadyImported is set if an earlier import had applied the command.
+	alreadyImported bool
+	code            string
 }
 
-// check finds the mistakes that are known before anything is published. A second command with the same ID for a
-// stream would be taken for a repeat, and counted as imported before.
+// check finds the errors that can be detected before anything is published. A second command with the same ID for the
+// same stream is such an error, because it would be treated as a repeat and counted as already imported.
 func (im *importer) check() error {
 	type identity struct {
 		stream event.Address
 		id     string
 	}
-	numbers := make(map[identity]int, len(im.all))
-	for i := range im.all {
-		c := &im.all[i]
-		typ := schemas.Name(c.Body)
+	numbers := make(map[identity]int, len(im.commands))
+	for i := range im.commands {
+		command := &im.commands[i]
+		typ := schemas.Name(command.Body)
 		aggregate := im.aggregates[typ]
 		if aggregate == nil {
 			return fmt.Errorf("%w: the import sends %s, a command that no aggregate of this program registers",
 				event.ErrConfig, typ)
 		}
 
-		key := identity{aggregate.At(c.Tenant, c.Stream), c.ID}
-		if first, repeated := numbers[key]; repeated && c.ID != "" {
+		key := identity{aggregate.At(command.Tenant, command.Stream), command.ID}
+		if first, repeated := numbers[key]; repeated && command.ID != "" {
 			return fmt.Errorf("%w: commands %d and %d of the import have the same ID %q for %s; each needs a unique ID",
-				event.ErrConfig, first, i+1, c.ID, key.stream)
+				event.ErrConfig, first, i+1, command.ID, key.stream)
 		}
 
 		numbers[key] = i + 1
@@ -164,81 +183,86 @@ func (im *importer) check() error {
 	return nil
 }
 
-// key is the same for commands that may depend on each other: those of a stream or, in a boundary, of a tenant.
-func (im *importer) key(c *producer.Imported) string {
-	if t := im.aggregates[schemas.Name(c.Body)]; t != nil {
-		return t.At(c.Tenant, c.Stream).RecordKey()
+// orderingKey returns a key that is equal for commands that may depend on each other: the commands of a stream or, in a
+// boundary, of a tenant.
+func (im *importer) orderingKey(command *producer.Imported) string {
+	if t := im.aggregates[schemas.Name(command.Body)]; t != nil {
+		return t.At(command.Tenant, command.Stream).RecordKey()
 	}
 
 	return ""
 }
 
-// publish sends the commands with some keys and waits for the outcomes of all that were accepted for sending.
+// publish sends the commands that have one of the keys. It waits for the outcomes of all enqueued commands.
 func (im *importer) publish(ctx context.Context, keys map[string]bool) error {
 	var outstanding sync.WaitGroup
 	defer outstanding.Wait()
-	for i := range im.all {
-		c := &im.all[i]
-		if !keys[im.key(c)] {
+	for i := range im.commands {
+		command := &im.commands[i]
+		if !keys[im.orderingKey(command)] {
 			continue
 		}
 
-		typ := schemas.Name(c.Body)
+		typ := schemas.Name(command.Body)
 		aggregate := im.aggregates[typ]
-		body, err := schemas.Marshal(c.Body)
+		body, err := schemas.Marshal(command.Body)
 		if err != nil {
-			return fmt.Errorf("encode %s: %w", c.ID, err)
+			return fmt.Errorf("encode %s: %w", command.ID, err)
+		}
+
+		cmd := event.Command{
+			ID:       command.ID,
+			Type:     typ,
+			Tenant:   command.Tenant,
+			Boundary: aggregate.Boundary,
+			Stream:   command.Stream,
+			Time:     command.Time,
+		}
+		onOutcome := func(outcome event.Outcome, err error) {
+			defer outstanding.Done()
+			im.recordOutcome(i, outcome, err)
 		}
 
 		outstanding.Add(1)
-		err = im.publisher.Enqueue(ctx, event.Command{
-			ID:       c.ID,
-			Type:     typ,
-			Tenant:   c.Tenant,
-			Boundary: aggregate.Boundary,
-			Stream:   c.Stream,
-			Time:     c.Time,
-		}, aggregate.Name, schemas.ContentTypeProtobuf, body,
-			func(o event.Outcome, err error) {
-				defer outstanding.Done()
-				im.done(i, o, err)
-			})
+		err = im.publisher.Enqueue(ctx, cmd, aggregate.Name, schemas.ContentTypeProtobuf, body, onOutcome)
 		if err != nil {
 			outstanding.Done()
-			return fmt.Errorf("publish %s: %w", c.ID, err)
+			return fmt.Errorf("publish %s: %w", command.ID, err)
 		}
 	}
 
 	return nil
 }
 
-func (im *importer) done(i int, o event.Outcome, err error) {
-	r, c := &im.results[i], &im.all[i]
+func (im *importer) recordOutcome(i int, outcome event.Outcome, err error) {
+	stored := &im.results[i]
+	command := &im.commands[i]
 	switch {
 	case err != nil:
-		im.once.Do(func() { im.first = fmt.Errorf("%s: %w", c.ID, err) })
+		im.firstErrOnce.Do(func() { im.firstErr = fmt.Errorf("%s: %w", command.ID, err) })
 		return
-	case r.kind == event.Accepted:
-		return // a later round replays it
+	case stored.kind == event.Accepted:
+		return // A later attempt has replayed the command. Keep the first result.
 	}
 
-	first := r.kind == 0
-	*r = result{kind: o.Kind, before: o.Replayed || o.Kind == event.Rejected && o.Code == c.DuplicateCode, code: o.Code}
-	if o.Kind != event.Accepted && !r.before {
-		im.once.Do(func() { im.first = fmt.Errorf("%s: %s: %s", c.ID, o.Code, o.Message) })
+	isFirstOutcome := stored.kind == 0
+	isDuplicate := outcome.Kind == event.Rejected && outcome.Code == command.DuplicateCode
+	*stored = result{kind: outcome.Kind, alreadyImported: outcome.Replayed || isDuplicate, code: outcome.Code}
+	if outcome.Kind != event.Accepted && !stored.alreadyImported {
+		im.firstErrOnce.Do(func() { im.firstErr = fmt.Errorf("%s: %s: %s", command.ID, outcome.Code, outcome.Message) })
 	}
-	if im.answered != nil && first {
-		im.answered(1)
+	if im.onProgress != nil && isFirstOutcome {
+		im.onProgress(1)
 	}
 }
 
-// unfinished returns the streams with a command that got no outcome. All of their commands are published again, because
-// a later one may have been rejected for want of an earlier one.
-func (im *importer) unfinished() map[string]bool {
+// unfinishedKeys returns the keys of the commands that have no outcome. All commands with these keys are published
+// again, because a later command may have been rejected only because an earlier command was missing.
+func (im *importer) unfinishedKeys() map[string]bool {
 	out := map[string]bool{}
 	for i := range im.results {
 		if im.results[i].kind == 0 {
-			out[im.key(&im.all[i])] = true
+			out[im.orderingKey(&im.commands[i])] = true
 		}
 	}
 
@@ -246,12 +270,12 @@ func (im *importer) unfinished() map[string]bool {
 }
 
 func (im *importer) report() Report {
-	r := Report{Commands: len(im.all), Rejected: map[string]int{}}
+	r := Report{Commands: len(im.commands), Rejected: map[string]int{}}
 	for i := range im.results {
 		switch res := &im.results[i]; {
 		case res.kind == 0:
 			r.Failed++
-		case res.before:
+		case res.alreadyImported:
 			r.AlreadyImported++
 		case res.kind == event.Accepted:
 			r.Accepted++

@@ -16,64 +16,57 @@ type Change struct {
 	After  any    `json:"after"`
 }
 
-// Diff returns the paths whose values differ, in the order of their names: leaves, and whole values that are on one
-// side only.
+// Diff returns the differences between two values, with object keys in sorted order. A change is either a leaf that
+// differs or a whole value that exists on only one side. The result is never nil.
 func Diff(before, after any) []Change {
 	out := []Change{}
 	diffInto(&out, "", before, after)
 	return out
 }
 
-func diffInto(out *[]Change, path string, before, after any) {
+func diffInto(changes *[]Change, path string, before, after any) {
 	if reflect.DeepEqual(before, after) {
 		return
 	}
 
-	switch b := before.(type) {
+	switch oldValue := before.(type) {
 	case map[string]any:
-		if a, ok := after.(map[string]any); ok {
-			keys := maps.Clone(b)
-			maps.Copy(keys, a)
-			for _, k := range slices.Sorted(maps.Keys(keys)) {
-				p := k
+		if newValue, ok := after.(map[string]any); ok {
+			keys := maps.Clone(oldValue)
+			maps.Copy(keys, newValue)
+			for _, key := range slices.Sorted(maps.Keys(keys)) {
+				keyPath := key
 				if path != "" {
-					p = path + "." + k
+					keyPath = path + "." + key
 				}
 
-				diffInto(out, p, b[k], a[k])
+				diffInto(changes, keyPath, oldValue[key], newValue[key])
 			}
 
 			return
 		}
 	case []any:
-		if a, ok := after.([]any); ok {
-			at := func(s []any, i int) any {
-				if i < len(s) {
-					return s[i]
-				}
-
-				return nil
-			}
-			for i := range max(len(a), len(b)) {
-				diffInto(out, fmt.Sprintf("%s[%d]", path, i), at(b, i), at(a, i))
+		if newValue, ok := after.([]any); ok {
+			for i := range max(len(newValue), len(oldValue)) {
+				diffInto(changes, fmt.Sprintf("%s[%d]", path, i), elementOrNil(oldValue, i), elementOrNil(newValue, i))
 			}
 
 			return
 		}
 	case nil:
-		// A whole object that appears at the top is listed by its fields.
-		if a, ok := after.(map[string]any); ok && path == "" {
-			diffInto(out, path, map[string]any{}, a)
+		// If the root object is new, list each of its fields as a change.
+		if newValue, ok := after.(map[string]any); ok && path == "" {
+			diffInto(changes, path, map[string]any{}, newValue)
 			return
 		}
 	}
 
 	if _, ok := before.(map[string]any); ok && after == nil && path == "" {
-		diffInto(out, path, before, map[string]any{})
+		diffInto(changes, path, before, map[string]any{})
 		return
 	}
 
-	*out = append(*out, Change{path, before, after})
+	*changes = append(*changes, Change{path, before, after})
 }
 
 // Text returns a JSON value on one line, and "-" for nil.
@@ -88,4 +81,12 @@ func Text(v any) string {
 	}
 
 	return string(b)
+}
+
+func elementOrNil(array []any, i int) any {
+	if i < len(array) {
+		return array[i]
+	}
+
+	return nil
 }

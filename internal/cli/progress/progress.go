@@ -15,16 +15,20 @@ import (
 	"github.com/vbauerster/mpb/v8/decor"
 )
 
+// refreshInterval is the time between two redraws of the bars.
+const refreshInterval = 150 * time.Millisecond
+
 // IsTerminal reports whether w is a terminal.
 func IsTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	return ok && cwriter.IsTerminal(int(f.Fd()))
 }
 
-// Display shows bars on a writer, and text that is written to the Display above them. It is safe for concurrent use.
+// Display shows progress bars on a writer. Text that is written to the Display appears above the bars. It is safe for
+// concurrent use.
 type Display struct {
-	out   io.Writer
-	shown bool
+	out       io.Writer
+	showsBars bool
 
 	mu struct {
 		sync.Mutex
@@ -37,7 +41,7 @@ type Display struct {
 // New returns a display on w, normally os.Stderr. It shows bars only if w is a terminal.
 func New(w io.Writer) *Display { return newDisplay(w, IsTerminal(w)) }
 
-func newDisplay(w io.Writer, shown bool) *Display { return &Display{out: w, shown: shown} }
+func newDisplay(w io.Writer, shown bool) *Display { return &Display{out: w, showsBars: shown} }
 
 // Write writes above the bars.
 func (d *Display) Write(p []byte) (int, error) {
@@ -55,27 +59,27 @@ func (d *Display) Write(p []byte) (int, error) {
 // Bar adds a bar; total can be 0 if it is not known yet. The caller must end the bar with Done or Abandon.
 func (d *Display) Bar(name string, total int64) *Bar {
 	b := &Bar{display: d}
-	if !d.shown {
+	if !d.showsBars {
 		return b
 	}
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.mu.bars == nil {
-		d.mu.bars = mpb.New(mpb.WithOutput(d.out), mpb.WithAutoRefresh(), mpb.WithRefreshRate(150*time.Millisecond))
+		d.mu.bars = mpb.New(mpb.WithOutput(d.out), mpb.WithAutoRefresh(), mpb.WithRefreshRate(refreshInterval))
 	}
 
 	d.mu.active++
 	start := time.Now()
 	b.bar = d.mu.bars.New(0, mpb.BarStyle().Lbound("[").Filler("█").Tip("█").Padding("░").Rbound("]"),
-		mpb.PrependDecorators(decor.Name(name+" ", decor.WCSyncSpaceR), decor.Any(counter, decor.WCSyncSpace)),
-		mpb.AppendDecorators(decor.Any(func(s decor.Statistics) string { return rest(s, time.Since(start)) })))
+		mpb.PrependDecorators(decor.Name(name+" ", decor.WCSyncSpaceR), decor.Any(formatCounter, decor.WCSyncSpace)),
+		mpb.AppendDecorators(decor.Any(func(s decor.Statistics) string { return formatRate(s, time.Since(start)) })))
 	b.bar.SetTotal(total, false)
 	return b
 }
 
-// ended closes the container after its last bar, so that further output goes directly to the writer.
-func (d *Display) ended() {
+// removeBar closes the container after its last bar, so that further output goes directly to the writer.
+func (d *Display) removeBar() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mu.active--
@@ -115,7 +119,7 @@ func (b *Bar) Done() {
 
 	b.once.Do(func() {
 		b.bar.SetTotal(-1, true)
-		b.display.ended()
+		b.display.removeBar()
 	})
 }
 
@@ -127,11 +131,11 @@ func (b *Bar) Abandon() {
 
 	b.once.Do(func() {
 		b.bar.Abort(false)
-		b.display.ended()
+		b.display.removeBar()
 	})
 }
 
-func counter(s decor.Statistics) string {
+func formatCounter(s decor.Statistics) string {
 	if s.Total <= 0 {
 		return Count(s.Current)
 	}
@@ -139,35 +143,36 @@ func counter(s decor.Statistics) string {
 	return Count(s.Current) + " / " + Count(s.Total)
 }
 
-// rest returns the text after the bar, such as " 43 %  12,345/s  8s left".
-func rest(s decor.Statistics, took time.Duration) string {
-	rate := float64(s.Current) / max(took.Seconds(), 1e-3)
-	out := fmt.Sprintf("  %s/s", Count(int64(rate)))
-	if s.Total > 0 {
-		out = fmt.Sprintf(" %3d %%%s", s.Current*100/s.Total, out)
+// formatRate returns the text after the bar, such as " 43 %  12,345/s  8s left".
+func formatRate(stats decor.Statistics, elapsed time.Duration) string {
+	rate := float64(stats.Current) / max(elapsed.Seconds(), 1e-3)
+	text := fmt.Sprintf("  %s/s", Count(int64(rate)))
+	if stats.Total > 0 {
+		text = fmt.Sprintf(" %3d %%%s", stats.Current*100/stats.Total, text)
 	}
 
 	switch {
-	case s.Completed || s.Aborted:
-		out += fmt.Sprintf("  in %v", took.Round(100*time.Millisecond))
-	case s.Total > 0 && rate > 0:
-		left := time.Duration(float64(s.Total-s.Current) / rate * float64(time.Second))
-		out += fmt.Sprintf("  %v left", left.Round(time.Second))
+	case stats.Completed || stats.Aborted:
+		text += fmt.Sprintf("  in %v", elapsed.Round(100*time.Millisecond))
+	case stats.Total > 0 && rate > 0:
+		left := time.Duration(float64(stats.Total-stats.Current) / rate * float64(time.Second))
+		text += fmt.Sprintf("  %v left", left.Round(time.Second))
 	}
 
-	return out
+	return text
 }
 
 // Count formats a number with commas between thousands.
 func Count(n int64) string {
-	s, sign := strconv.FormatInt(n, 10), 0
+	text := strconv.FormatInt(n, 10)
+	signLength := 0
 	if n < 0 {
-		sign = 1
+		signLength = 1
 	}
 
-	for i := len(s) - 3; i > sign; i -= 3 {
-		s = s[:i] + "," + s[i:]
+	for i := len(text) - 3; i > signLength; i -= 3 {
+		text = text[:i] + "," + text[i:]
 	}
 
-	return s
+	return text
 }

@@ -4,27 +4,28 @@ import "sync"
 
 // Steps shows one bar at a time, for the current step of some work. It is safe for concurrent use.
 type Steps struct {
-	Display *Display
-	mu      sync.Mutex
-	step    string
-	bar     *Bar
-	full    bool
+	Display    *Display
+	mu         sync.Mutex
+	step       string
+	bar        *Bar
+	isComplete bool
 }
 
 // Steps returns Steps on the display.
 func (d *Display) Steps() *Steps { return &Steps{Display: d} }
 
-// Show sets how far a step is, and ends the one before. A total of 0 is unknown.
+// Show sets the progress of a step. A new step ends the previous step. A total of 0 means that the total is unknown.
 func (s *Steps) Show(step string, done, total int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if step != s.step {
 		s.stop()
-		s.step, s.bar = step, s.Display.Bar(step, total)
+		s.step = step
+		s.bar = s.Display.Bar(step, total)
 	}
 
 	s.bar.Set(done, total)
-	s.full = done == total
+	s.isComplete = done == total
 }
 
 // End ends the current step, if there is one.
@@ -36,7 +37,7 @@ func (s *Steps) End() {
 
 func (s *Steps) stop() {
 	switch {
-	case s.bar != nil && s.full:
+	case s.bar != nil && s.isComplete:
 		s.bar.Done()
 	case s.bar != nil:
 		s.bar.Abandon()

@@ -15,25 +15,29 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
+// offsetsPerProgressReport is the distance between the offsets at which Log.Progress is called.
+const offsetsPerProgressReport = 1024
+
 // Log is the log to compare with.
 type Log struct {
 	Kafka  []kgo.Opt
 	Prefix string
-	// Progress is called now and then with the number of offsets that have been read and their total. Optional.
+	// Progress is called periodically with the number of offsets that have been read and their total. Optional.
 	Progress func(done, total int64)
 }
 
-// events returns the events of a stream, up to the first transaction that is open now. Records that no processor wrote
-// are skipped.
-func (l *Log) events(ctx context.Context, at event.Address) ([]event.Envelope, error) {
-	aggregate, id := at.Log(), at.RecordKey()
+// readEvents returns the events of a stream, up to the first transaction that is open now. Records that no processor
+// wrote are skipped.
+func (l *Log) readEvents(ctx context.Context, address event.Address) ([]event.Envelope, error) {
+	aggregate := address.Log()
+	key := address.RecordKey()
 	topic := topology.TopicsOf(l.Prefix, aggregate).Events
-	cl, err := kafkaclient.New(l.Kafka...)
+	client, err := kafkaclient.New(l.Kafka...)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", topic, err)
 	}
-	defer cl.Close()
-	ends, err := kadm.NewClient(cl).ListCommittedOffsets(ctx, topic)
+	defer client.Close()
+	ends, err := kadm.NewClient(client).ListCommittedOffsets(ctx, topic)
 	if err == nil {
 		err = ends.Error()
 	}
@@ -41,19 +45,20 @@ func (l *Log) events(ctx context.Context, at event.Address) ([]event.Envelope, e
 		return nil, fmt.Errorf("%w: list the ends of %s: %w", event.ErrUnavailable, topic, err)
 	}
 
-	p := topology.PartitionOf(id, int32(len(ends[topic])))
-	span := partitionlog.Span{Topic: topic, Partition: p, To: ends[topic][p].Offset}
+	partition := topology.PartitionOf(key, int32(len(ends[topic])))
+	span := partitionlog.Span{Topic: topic, Partition: partition, To: ends[topic][partition].Offset}
 	var found []event.Envelope
 	var names record.Names
 	err = partitionlog.Read(ctx, l.Kafka, span, nil, func(r *kgo.Record) error {
-		if l.Progress != nil && r.Offset%1024 == 0 {
+		if l.Progress != nil && r.Offset%offsetsPerProgressReport == 0 {
 			l.Progress(r.Offset, span.To)
 		}
 
-		var e event.Envelope
-		if string(r.Key) == id && record.ParseEvent(r, aggregate, &names, &e) == nil && e.Address() == at {
-			e.Data = bytes.Clone(e.Data) // the record is reused
-			found = append(found, e)
+		var envelope event.Envelope
+		if string(r.Key) == key && record.ParseEvent(r, aggregate, &names, &envelope) == nil &&
+			envelope.Address() == address {
+			envelope.Data = bytes.Clone(envelope.Data) // the record is reused
+			found = append(found, envelope)
 		}
 
 		return nil

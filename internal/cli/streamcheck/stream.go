@@ -16,35 +16,44 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
+// historyPageSize is the number of events that one query reads from the history.
+const historyPageSize = 1000
+
 // Report is the result of a comparison.
 type Report struct {
-	// Events is the number of the stream's events in the log, Newer that of events that the history got after the log
-	// was read.
+	// Events is the number of the stream's events in the log.
 	Events int `json:"events"`
-	Newer  int `json:"newer"`
-	// Differences says what differs, and at which event.
+	// Newer is the number of events that were added to the history after the log was read.
+	Newer int `json:"newer"`
+	// Differences describes each difference, beginning with the ID of its event.
 	Differences []string `json:"differences"`
 }
 
-func (r *Report) differ(id, format string, args ...any) {
+func (r *Report) addDifference(id, format string, args ...any) {
 	r.Differences = append(r.Differences, id+": "+fmt.Sprintf(format, args...))
 }
 
 // Stream compares the history of one stream with the log. It also reports if the log itself cannot be replayed. The
 // error wraps event.ErrNotFound if neither has the stream.
-func Stream(ctx context.Context, l Log, pool pgschema.DB, t *aggregates.Type, at event.Address) (*Report, error) {
-	ctx = principal.WithTenant(ctx, at.Tenant)
-	id := at.Stream
-	log, err := l.events(ctx, at)
+func Stream(
+	ctx context.Context,
+	source Log,
+	pool pgschema.DB,
+	aggregate *aggregates.Type,
+	address event.Address,
+) (*Report, error) {
+	ctx = principal.WithTenant(ctx, address.Tenant)
+	id := address.Stream
+	log, err := source.readEvents(ctx, address)
 	if err != nil {
 		return nil, err
 	}
 
 	var recorded []event.Envelope
-	h := readstore.NewHistory(pool, t)
+	history := readstore.NewHistory(pool, aggregate)
 	for more := true; more; {
 		var page []readstore.Event
-		page, more, err = h.Events(ctx, t.Name, id, event.Version(len(recorded)), 1000)
+		page, more, err = history.Events(ctx, aggregate.Name, id, event.Version(len(recorded)), historyPageSize)
 		if errors.Is(err, event.ErrNotFound) && len(recorded) == 0 {
 			break
 		}
@@ -58,62 +67,66 @@ func Stream(ctx context.Context, l Log, pool pgschema.DB, t *aggregates.Type, at
 	}
 
 	if len(log) == 0 && len(recorded) == 0 {
-		return nil, fmt.Errorf("stream %s/%s: %w", t.Name, id, event.ErrNotFound)
+		return nil, fmt.Errorf("stream %s/%s: %w", aggregate.Name, id, event.ErrNotFound)
 	}
 
-	return compare(t, log, recorded), nil
+	return compare(aggregate, log, recorded), nil
 }
 
-func compare(t *aggregates.Type, log, recorded []event.Envelope) *Report {
-	r := &Report{Events: len(log), Newer: max(0, len(recorded)-len(log)), Differences: []string{}}
-	s := t.EmptySnapshot()
+func compare(aggregate *aggregates.Type, log, recorded []event.Envelope) *Report {
+	report := &Report{Events: len(log), Newer: max(0, len(recorded)-len(log)), Differences: []string{}}
+	snapshot := aggregate.EmptySnapshot()
 	for i := range log {
-		e := &log[i]
+		logged := &log[i]
 		if i >= len(recorded) {
-			r.differ(e.ID(), "it is missing")
+			report.addDifference(logged.ID(), "it is missing")
 		} else {
-			for _, d := range differing(e, &recorded[i]) {
-				r.differ(e.ID(), "%s", d)
+			for _, difference := range describeDifferences(logged, &recorded[i]) {
+				report.addDifference(logged.ID(), "%s", difference)
 			}
 		}
 
 		var err error
-		if s, err = t.Extend(s, e); err != nil {
-			r.differ(e.ID(), "the log itself cannot be replayed: %v", err)
+		snapshot, err = aggregate.Extend(snapshot, logged)
+		if err != nil {
+			report.addDifference(logged.ID(), "the log itself cannot be replayed: %v", err)
 			break
 		}
 	}
 
-	return r
+	return report
 }
 
-// differing describes the fields in which the history differs from the log. The history stores times in microseconds.
-func differing(log, history *event.Envelope) (out []string) {
-	field := func(name string, a, b any) {
-		if a != b {
-			out = append(out, fmt.Sprintf("%s is %v, but %v in the log", name, b, a))
+// describeDifferences describes the fields in which the history differs from the log. The history stores times in
+// microseconds.
+func describeDifferences(log, history *event.Envelope) (differences []string) {
+	compareField := func(name string, inLog, inHistory any) {
+		if inLog != inHistory {
+			differences = append(differences, fmt.Sprintf("%s is %v, but %v in the log", name, inHistory, inLog))
 		}
 	}
-	micro := func(t time.Time) string { return t.UTC().Truncate(time.Microsecond).Format(time.RFC3339Nano) }
-	field("the version", log.Version, history.Version)
-	field("the type", log.Type, history.Type)
-	field("the time", micro(log.Time), micro(history.Time))
-	field("the recorded time", micro(log.RecordedTime), micro(history.RecordedTime))
-	field("the causation ID", log.CausationID, history.CausationID)
-	field("the correlation ID", log.CorrelationID, history.CorrelationID)
-	field("the trace parent", log.TraceParent, history.TraceParent)
-	field("the principal", log.Principal, history.Principal)
-	field("the transaction", log.Transaction, history.Transaction)
-	field("the variant", log.Variant, history.Variant)
-	field("the command's offset", log.CommandOffset, history.CommandOffset)
-	field("last of its command", log.LastOfCommand, history.LastOfCommand)
-	field("the partition", log.Partition, history.Partition)
-	field("the offset", log.Offset, history.Offset)
-	field("the content type", log.ContentType, history.ContentType)
+	micro := func(aggregate time.Time) string {
+		return aggregate.UTC().Truncate(time.Microsecond).Format(time.RFC3339Nano)
+	}
+	compareField("the version", log.Version, history.Version)
+	compareField("the type", log.Type, history.Type)
+	compareField("the time", micro(log.Time), micro(history.Time))
+	compareField("the recorded time", micro(log.RecordedTime), micro(history.RecordedTime))
+	compareField("the causation ID", log.CausationID, history.CausationID)
+	compareField("the correlation ID", log.CorrelationID, history.CorrelationID)
+	compareField("the trace parent", log.TraceParent, history.TraceParent)
+	compareField("the principal", log.Principal, history.Principal)
+	compareField("the transaction", log.Transaction, history.Transaction)
+	compareField("the variant", log.Variant, history.Variant)
+	compareField("the command's offset", log.CommandOffset, history.CommandOffset)
+	compareField("last of its command", log.LastOfCommand, history.LastOfCommand)
+	compareField("the partition", log.Partition, history.Partition)
+	compareField("the offset", log.Offset, history.Offset)
+	compareField("the content type", log.ContentType, history.ContentType)
 	if !bytes.Equal(log.Data, history.Data) {
 		got, want := textdiff.Excerpts(string(history.Data), string(log.Data))
-		out = append(out, fmt.Sprintf("the body differs: it is %q, but %q in the log", got, want))
+		differences = append(differences, fmt.Sprintf("the body differs: it is %q, but %q in the log", got, want))
 	}
 
-	return out
+	return differences
 }

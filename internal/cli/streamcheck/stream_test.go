@@ -51,7 +51,11 @@ func TestCompare(t *testing.T) {
 		"times with less accuracy": {with(func(e []event.Envelope) { e[0].Time = e[0].Time.Add(999) }), []string{}, 0},
 		"newer":                    {append(slices.Clone(log), log[1]), []string{}, 1},
 		"missing":                  {log[:1], []string{"a/2: it is missing"}, 0},
-		"changed": {with(func(e []event.Envelope) { e[0].Data, e[1].CausationID, e[1].Offset = nil, "x", 9 }), []string{
+		"changed": {with(func(e []event.Envelope) {
+			e[0].Data = nil
+			e[1].CausationID = "x"
+			e[1].Offset = 9
+		}), []string{
 			`a/1: the body differs: it is "", but "\n\x03ada" in the log`,
 			"a/2: the causation ID is x, but c in the log", "a/2: the offset is 9, but 1 in the log",
 		}, 0},

@@ -21,17 +21,19 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// Client calls one of cqrsflow's HTTP servers. setting is the key of the setting with its address.
+// Client calls one of cqrsflow's HTTP servers. API and Ops create clients. A Client is safe for concurrent use.
 type Client struct {
-	Base    string
+	// Base is the base URL of the server.
+	Base string
+	// setting is the key of the setting that contains Base. Error messages name it.
 	setting string
 	token   string
 }
 
-// Problem is an RFC 9457 answer.
+// Problem is an error response in the format of RFC 9457.
 type Problem httpproblem.Problem
 
-// Error includes the invalid fields, if the answer has them, and the path if the status is 404.
+// Error includes the invalid fields, if the response lists any, and the path if the status is 404.
 func (p *Problem) Error() string {
 	text := cmp.Or(p.Detail, p.Title)
 	if len(p.Errors) > 0 {
@@ -53,26 +55,31 @@ func (p *Problem) Error() string {
 	return fmt.Sprintf("%s (%s)", text, p.Code)
 }
 
-// MaxResponseBytes is the maximum size of an answer that is read.
+// MaxResponseBytes is the maximum number of bytes that are read from a response body.
 const MaxResponseBytes = 64 << 20
 
-// Post sends a JSON body.
+// requestTimeout is longer than the 60 s for which the API waits at most.
+const requestTimeout = 90 * time.Second
+
+// Post sends in as a JSON body. See Send for out and for errors.
 func (c Client) Post(ctx context.Context, path string, in, out any) error {
-	b, err := json.Marshal(in)
+	body, err := json.Marshal(in)
 	if err != nil {
 		return err
 	}
 
-	return c.Send(ctx, http.MethodPost, path, nil, http.Header{"Content-Type": {"application/json"}}, b, out)
+	return c.Send(ctx, http.MethodPost, path, nil, http.Header{"Content-Type": {"application/json"}}, body, out)
 }
 
-// Call sends a request without a body.
+// Call sends a request without a body. See Send for out and for errors.
 func (c Client) Call(ctx context.Context, method, path string, query url.Values, header http.Header, out any) error {
 	return c.Send(ctx, method, path, query, header, nil, out)
 }
 
-// Send sends a request and decodes the JSON answer into out, unless out is nil. If out is an io.Writer, it gets the
-// answer as it is. If the server refuses the request, the error is a *Problem. If it does not answer, the error wraps
+// Send sends a request and decodes the JSON response into out, unless out is nil. If out is an io.Writer, Send copies
+// the response body to it instead.
+//
+// If the server rejects the request, the error is a *Problem. If the server does not respond, the error wraps
 // event.ErrUnavailable and names the setting to check.
 func (c Client) Send(
 	ctx context.Context,
@@ -82,29 +89,29 @@ func (c Client) Send(
 	body []byte,
 	out any,
 ) error {
-	ctx, cancel := context.WithTimeout(ctx, 90*time.Second) // the API waits for 60 s at most
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	u := strings.TrimRight(c.Base, "/") + path
+	target := strings.TrimRight(c.Base, "/") + path
 	if len(query) > 0 {
-		u += "?" + query.Encode()
+		target += "?" + query.Encode()
 	}
 
-	r, err := http.NewRequestWithContext(ctx, method, u, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, method, target, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
 	if header != nil {
-		r.Header = header.Clone()
+		req.Header = header.Clone()
 	}
 
 	if tenant := principal.Tenant(ctx); tenant != "" {
-		r.Header.Set(api.TenantHeader, tenant)
+		req.Header.Set(api.TenantHeader, tenant)
 	}
 	if c.token != "" {
-		r.Header.Set("Authorization", "Bearer "+c.token)
+		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
 
-	resp, err := http.DefaultClient.Do(r)
+	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		if errors.Is(err, context.Canceled) {
 			return err
@@ -114,36 +121,36 @@ func (c Client) Send(
 			config.Name(c.setting))
 	}
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, MaxResponseBytes))
+	respBody, err := io.ReadAll(io.LimitReader(resp.Body, MaxResponseBytes))
 	if err != nil {
 		return fmt.Errorf("%w: %s %s: %w", event.ErrUnavailable, method, path, err)
 	}
 
-	if resp.StatusCode >= 400 {
-		p := &Problem{}
-		if json.Unmarshal(answer, p) != nil || p.Code == "" {
+	if resp.StatusCode >= http.StatusBadRequest {
+		problem := &Problem{}
+		if json.Unmarshal(respBody, problem) != nil || problem.Code == "" {
 			return fmt.Errorf("%s %s returned %s: check that %s is a process with the required role",
-				method, secret.RedactURL(u), resp.Status, config.Name(c.setting))
+				method, secret.RedactURL(target), resp.Status, config.Name(c.setting))
 		}
 
 		if resp.StatusCode == http.StatusUnauthorized {
-			return fmt.Errorf("%w; check the setting %s", p, config.Name("token"))
+			return fmt.Errorf("%w; check the setting %s", problem, config.Name("token"))
 		}
 
-		return p
+		return problem
 	}
 
 	if out == nil {
 		return nil
 	}
 
-	if raw, ok := out.(io.Writer); ok { // it is not a single JSON value
-		_, err := raw.Write(answer)
+	if raw, ok := out.(io.Writer); ok { // The body need not be a single JSON value.
+		_, err := raw.Write(respBody)
 		return err
 	}
 
-	if err := json.Unmarshal(answer, out); err != nil {
-		return fmt.Errorf("%s %s: unexpected JSON in the response: %w", method, secret.RedactURL(u), err)
+	if err := json.Unmarshal(respBody, out); err != nil {
+		return fmt.Errorf("%s %s: unexpected JSON in the response: %w", method, secret.RedactURL(target), err)
 	}
 
 	return nil
@@ -156,14 +163,14 @@ type OpsFlags struct {
 }
 
 // Ops returns a client for the operations port. The process must have the projection's store, or, for reactors, the
-// role api or react.
-func (f *OpsFlags) Ops(e *Env, what string) (Client, error) {
-	s, err := f.Settings.Find(e, what, "ops.url", "token")
+// api or react role. command is the name of the calling command, for error messages.
+func (f *OpsFlags) Ops(env *Env, command string) (Client, error) {
+	settings, err := f.Settings.Find(env, command, "ops.url", "token")
 	if err != nil {
 		return Client{}, err
 	}
 
-	return Ops(s), nil
+	return Ops(settings), nil
 }
 
 // API returns a client for the HTTP API.
@@ -176,10 +183,11 @@ func Ops(s *config.Settings) Client {
 	return Client{Base: s.Client.OpsURL, setting: "ops.url", token: s.Client.Token}
 }
 
-// AllPages returns the items of all pages of a list, which may be empty but not nil. query has the parameters of the
-// first page.
+// AllPages returns the items of all pages of a list. The result is never nil on success. query contains the parameters
+// of the first page. AllPages modifies query.
 func AllPages[T any](ctx context.Context, c Client, path string, query url.Values) ([]T, error) {
-	for all := []T{}; ; {
+	all := []T{}
+	for {
 		var page struct {
 			Items  []T    `json:"items"`
 			Cursor string `json:"cursor"`

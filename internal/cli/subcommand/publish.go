@@ -22,7 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// Publish is the subcommand publish. Features send their commands with it.
+// Publish is the publish subcommand. Features also use it to send their commands.
 type Publish struct {
 	OutputFlags
 	Stream          string        `arg:"" help:"[TENANT/]AGGREGATE/ID, such as order/o-1."`
@@ -37,13 +37,13 @@ type Publish struct {
 	Settings        Settings      `embed:""`
 }
 
-// NewPublish returns it with its flags.
+// NewPublish returns the publish subcommand with the flags for its settings.
 func NewPublish() Publish {
 	return Publish{Settings: NewSettings("General", "Kafka", "Postgres", "Principals")}
 }
 
-// published is the result, with the names of the HTTP API.
-type published struct {
+// publishResult is the output of the publish subcommand. Its JSON keys match the HTTP API.
+type publishResult struct {
 	CommandID string             `json:"commandId"`
 	Outcome   string             `json:"outcome,omitempty"`
 	Replayed  bool               `json:"replayed,omitempty"`
@@ -55,8 +55,8 @@ type published struct {
 	Events    []eventRef         `json:"events,omitempty"`
 	State     json.RawMessage    `json:"state,omitempty"`
 	// Awaited is the outcome that ended the wait for Await.
-	Awaited *published `json:"awaited,omitempty"`
-	Stream  string     `json:"stream,omitempty"`
+	Awaited *publishResult `json:"awaited,omitempty"`
+	Stream  string         `json:"stream,omitempty"`
 	// Partition and Offset are the command's position in its topic, if the command did not wait for the outcome.
 	Partition *int32 `json:"partition,omitempty"`
 	Offset    *int64 `json:"offset,omitempty"`
@@ -73,23 +73,29 @@ type eventRef struct {
 }
 
 // Run publishes the command, and prints its outcome.
-func (c *Publish) Run(e *Env) error {
-	t, stream, err := e.Target(c.Stream)
+func (c *Publish) Run(env *Env) error {
+	aggregate, stream, err := env.Target(c.Stream)
 	if err != nil {
 		return err
 	}
 
-	ct, err := CommandType(t, c.Command)
+	commandType, err := CommandType(aggregate, c.Command)
 	if err != nil {
 		return err
 	}
 
-	body, err := c.body(e)
+	body, err := c.readBody(env)
 	if err != nil {
 		return err
 	}
 
-	cmd := event.Command{ID: c.ID, Type: ct.Type, Time: c.Time, CorrelationID: c.CorrelationID, ReturnState: true}
+	cmd := event.Command{
+		ID:            c.ID,
+		Type:          commandType.Type,
+		Time:          c.Time,
+		CorrelationID: c.CorrelationID,
+		ReturnState:   true,
+	}
 	cmd.SendTo(stream)
 	if c.ID == "" {
 		cmd.ID = producer.NewCommandID()
@@ -108,66 +114,81 @@ func (c *Publish) Run(e *Env) error {
 
 	for i, name := range c.Await {
 		c.Await[i] = strings.TrimSpace(name)
-		if _, err := aggregates.FindAppender(e.Program.Types, c.Await[i]); err != nil {
+		if _, err := aggregates.FindAppender(env.Program.Types, c.Await[i]); err != nil {
 			return UsageError{Err: fmt.Errorf("--await: %w", err)}
 		}
 	}
 
-	s, err := c.Settings.Find(e, "publish", "kafka.brokers")
+	settings, err := c.Settings.Find(env, "publish", "kafka.brokers")
 	if err != nil {
 		return err
 	}
 
-	aggregates := []string{t.Log()}
+	logs := []string{aggregate.Log()}
 	if len(c.Await) > 0 {
-		aggregates = e.Program.Names() // another one's commands may follow
+		logs = env.Program.Names() // The awaited event may come from any aggregate.
 	}
 
-	return WithPublisher(e.Ctx, s, aggregates, func(ctx context.Context, p *producer.Publisher) error {
+	return WithPublisher(env.Ctx, settings, logs, func(ctx context.Context, publisher *producer.Publisher) error {
 		if c.Wait <= 0 {
-			r, err := p.Publish(ctx, cmd, t.Name, "application/json", body)
+			receipt, err := publisher.Publish(ctx, cmd, aggregate.Name, "application/json", body)
 			if err != nil {
 				return err
 			}
 
-			return c.show(e, &published{CommandID: r.CommandID, Partition: &r.Partition, Offset: &r.Offset})
+			return c.printResult(env, &publishResult{
+				CommandID: receipt.CommandID,
+				Partition: &receipt.Partition,
+				Offset:    &receipt.Offset,
+			})
 		}
 
-		wait, cancel := context.WithTimeout(ctx, c.Wait)
+		waitCtx, cancel := context.WithTimeout(ctx, c.Wait)
 		defer cancel()
-		var o, last event.Outcome
+
+		var outcome, awaited event.Outcome
 		if len(c.Await) == 0 {
-			o, err = p.Do(wait, cmd, t.Name, "application/json", body)
+			outcome, err = publisher.Do(waitCtx, cmd, aggregate.Name, "application/json", body)
 		} else {
-			o, last, err = p.Await(wait, cmd, t.Name, "application/json", body,
-				producer.Until{Events: c.Await, History: e.past(s)})
-		}
-
-		if err != nil && o.Kind == event.Accepted {
-			if !o.Replayed { // a repeat can have another correlation ID
-				err = fmt.Errorf("%w\nGET /v1/events?correlation=%s lists the events that have followed",
-					err, url.QueryEscape(cmp.Or(o.CorrelationID, cmd.ID)))
-			}
-
-			return fmt.Errorf("%w\nRepeat the command with --id %s to continue waiting", err, cmd.ID)
-		}
-
-		if errors.Is(err, event.ErrOutcomeUnknown) {
-			return fmt.Errorf(
-				"%w\nThe command may have been applied. Repeat it with --id %s, which cannot apply it twice",
-				err, cmd.ID)
+			until := producer.Until{Events: c.Await, History: env.historyLookup(settings)}
+			outcome, awaited, err = publisher.Await(waitCtx, cmd, aggregate.Name, "application/json", body, until)
 		}
 
 		if err != nil {
-			return err
+			return withRetryHint(err, cmd.ID, outcome)
 		}
 
-		return c.answer(e, o, last)
+		return c.printOutcome(env, outcome, awaited)
 	})
 }
 
-// past returns the producer.Until.History of the settings. It connects each time, because only repeats need it.
-func (e *Env) past(s *config.Settings) func(context.Context, event.Outcome, []string) ([]event.Outcome, error) {
+// withRetryHint explains how to continue after a wait has failed. outcome is the zero value if the command has no
+// outcome yet.
+func withRetryHint(err error, commandID string, outcome event.Outcome) error {
+	if outcome.Kind == event.Accepted {
+		if !outcome.Replayed { // A repeated command can have a different correlation ID than the original.
+			correlationID := cmp.Or(outcome.CorrelationID, commandID)
+			err = fmt.Errorf("%w\nGET /v1/events?correlation=%s lists the events that have followed",
+				err, url.QueryEscape(correlationID))
+		}
+
+		return fmt.Errorf("%w\nRepeat the command with --id %s to continue waiting", err, commandID)
+	}
+
+	if errors.Is(err, event.ErrOutcomeUnknown) {
+		return fmt.Errorf(
+			"%w\nThe command may have been applied. Repeat it with --id %s, which cannot apply it twice",
+			err, commandID)
+	}
+
+	return err
+}
+
+// historyLookup returns a function for producer.Until.History. The function connects to PostgreSQL on each call,
+// because only repeated commands need the history.
+func (e *Env) historyLookup(
+	s *config.Settings,
+) func(context.Context, event.Outcome, []string) ([]event.Outcome, error) {
 	return func(ctx context.Context, repeat event.Outcome, events []string) ([]event.Outcome, error) {
 		if err := s.RequireKeys("finding the earlier events of a repeated command", "postgres.url"); err != nil {
 			return nil, err
@@ -182,74 +203,82 @@ func (e *Env) past(s *config.Settings) func(context.Context, event.Outcome, []st
 	}
 }
 
-func (c *Publish) body(e *Env) ([]byte, error) {
-	switch path, isFile := strings.CutPrefix(c.Body, "@"); {
-	case c.Body == "-":
+// readBody returns the command's body from the argument, a file or standard input.
+func (c *Publish) readBody(e *Env) ([]byte, error) {
+	if c.Body == "-" {
 		return io.ReadAll(e.Stdin)
-	case isFile:
+	}
+
+	if path, isFile := strings.CutPrefix(c.Body, "@"); isFile {
 		return os.ReadFile(path)
 	}
 
 	return []byte(c.Body), nil
 }
 
-// answer shows the outcome of the command and, if it waited, the one that ended the wait.
-func (c *Publish) answer(e *Env, o, last event.Outcome) error {
-	out := e.published(o)
-	if last.Kind != 0 {
-		out.Awaited = e.published(last)
-		out.Awaited.Stream = last.Address().String()
+// printOutcome prints the outcome of the command and, with --await, the outcome that ended the wait. It returns Failed
+// if either outcome is unsuccessful.
+func (c *Publish) printOutcome(e *Env, outcome, awaited event.Outcome) error {
+	out := e.describeOutcome(outcome)
+	if awaited.Kind != 0 {
+		out.Awaited = e.describeOutcome(awaited)
+		out.Awaited.Stream = awaited.Address().String()
 	}
 
-	if err := c.show(e, out); err != nil {
+	if err := c.printResult(e, out); err != nil {
 		return err
 	}
-	if o.Kind != event.Accepted || last.Kind > event.Accepted {
+	if outcome.Kind != event.Accepted || awaited.Kind > event.Accepted {
 		return Failed{}
 	}
 
 	return nil
 }
 
-// published describes an outcome. What cannot be shown is left out, because an error would make an accepted command
-// look like a failed one.
-func (e *Env) published(o event.Outcome) *published {
-	out := &published{
-		CommandID: o.CommandID,
-		Outcome:   o.Kind.String(),
-		Replayed:  o.Replayed,
-		Code:      o.Code,
-		Message:   o.Message,
-		Errors:    o.Fields,
-		Position:  o.Position.String(),
+// describeOutcome converts an outcome for printing. It omits bodies and states that cannot be decoded, because an error
+// would make an accepted command look like a failed command.
+func (e *Env) describeOutcome(outcome event.Outcome) *publishResult {
+	out := &publishResult{
+		CommandID: outcome.CommandID,
+		Outcome:   outcome.Kind.String(),
+		Replayed:  outcome.Replayed,
+		Code:      outcome.Code,
+		Message:   outcome.Message,
+		Errors:    outcome.Fields,
+		Position:  outcome.Position.String(),
 	}
-	v := int64(o.Version)
-	if o.Kind != event.Invalid && o.Kind != event.Denied { // these do not depend on the state
-		out.Version = &v
+	version := int64(outcome.Version)
+	if outcome.Kind != event.Invalid && outcome.Kind != event.Denied { // These outcomes do not depend on the state.
+		out.Version = &version
 	}
 
-	t, known := e.Program.Lookup(o.Aggregate)
-	for i, r := range o.Events {
-		ref := eventRef{Type: r.Type, Sequence: int64(r.Version), Aggregate: r.Aggregate, Stream: r.Stream}
-		if t, known := e.Program.Lookup(o.AddressOf(r).Aggregate); known && o.Bodies != nil {
-			if body, err := t.Codec.DecodeEvent(o.Envelope(i)); err == nil {
-				ref.Data, _ = t.Codec.JSON(body)
+	aggregate, known := e.Program.Lookup(outcome.Aggregate)
+	for i, appended := range outcome.Events {
+		ref := eventRef{
+			Type:      appended.Type,
+			Sequence:  int64(appended.Version),
+			Aggregate: appended.Aggregate,
+			Stream:    appended.Stream,
+		}
+		if aggregate, known := e.Program.Lookup(outcome.AddressOf(appended).Aggregate); known && outcome.Bodies != nil {
+			if body, err := aggregate.Codec.DecodeEvent(outcome.Envelope(i)); err == nil {
+				ref.Data, _ = aggregate.Codec.JSON(body)
 			}
 		}
 
 		out.Events = append(out.Events, ref)
 	}
 
-	if known && o.State != nil && v > 0 {
-		if state, err := t.Codec.DecodeState(o.State); err == nil {
-			out.State, _ = t.Codec.JSON(state)
+	if known && outcome.State != nil && version > 0 {
+		if state, err := aggregate.Codec.DecodeState(outcome.State); err == nil {
+			out.State, _ = aggregate.Codec.JSON(state)
 		}
 	}
 
 	return out
 }
 
-func (c *Publish) show(e *Env, p *published) error {
+func (c *Publish) printResult(e *Env, p *publishResult) error {
 	return c.Print(e, p, func(w io.Writer) {
 		if p.Outcome == "" {
 			fmt.Fprintf(w, "published\t%s, partition %d, offset %d\n", p.CommandID, *p.Partition, *p.Offset)
@@ -264,7 +293,7 @@ func (c *Publish) show(e *Env, p *published) error {
 	})
 }
 
-func (p *published) write(w io.Writer) {
+func (p *publishResult) write(w io.Writer) {
 	fmt.Fprint(w, p.Outcome)
 	if p.Replayed {
 		fmt.Fprint(w, " (replayed: a command with this ID was decided before)")
@@ -279,13 +308,14 @@ func (p *published) write(w io.Writer) {
 	}
 
 	fmt.Fprintf(w, "command\t%s\n", p.CommandID)
-	for _, r := range p.Events {
-		of := ""
-		if r.Aggregate != "" {
-			of = r.Aggregate + "/" + string(r.Stream)
+	for _, ref := range p.Events {
+		stream := ""
+		if ref.Aggregate != "" {
+			stream = ref.Aggregate + "/" + string(ref.Stream)
 		}
 
-		fmt.Fprintf(w, "event\t%s\n", strings.TrimSpace(fmt.Sprintf("%s %d %s %s", of, r.Sequence, r.Type, r.Data)))
+		line := fmt.Sprintf("%s %d %s %s", stream, ref.Sequence, ref.Type, ref.Data)
+		fmt.Fprintf(w, "event\t%s\n", strings.TrimSpace(line))
 	}
 
 	if p.Version != nil {

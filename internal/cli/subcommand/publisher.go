@@ -11,34 +11,34 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// WithPublisher connects a publisher, runs f with it, and closes it.
+// WithPublisher connects a publisher, calls use with it, and closes the publisher.
 func WithPublisher(
 	ctx context.Context,
-	s *config.Settings,
+	settings *config.Settings,
 	aggregates []string,
-	f func(context.Context, *producer.Publisher) error,
+	use func(context.Context, *producer.Publisher) error,
 ) error {
-	opts, err := s.Kafka.Options()
+	opts, err := settings.Kafka.Options()
 	if err != nil {
 		return err
 	}
 
-	signer, err := s.Principals.Signer(app.CommandLine)
+	signer, err := settings.Principals.Signer(app.CommandLine)
 	if err != nil {
 		return err
 	}
 
-	p, err := producer.NewPublisher(ctx, producer.PublisherConfig{
+	publisher, err := producer.NewPublisher(ctx, producer.PublisherConfig{
 		Kafka:      opts,
-		Prefix:     s.General.Prefix,
+		Prefix:     settings.General.Prefix,
 		Aggregates: aggregates,
 		Sign:       signer.Sign,
 	})
 	if err != nil {
 		return WithKafkaHint(err)
 	}
-	defer p.Close()
-	return f(ctx, p)
+	defer publisher.Close()
+	return use(ctx, publisher)
 }
 
 // WithKafkaHint adds the setting with the brokers' addresses to err if the brokers cannot be reached.

@@ -22,30 +22,30 @@ type Settings struct {
 }
 
 // NewSettings returns flags for sections of the core's settings, which are named like the fields of config.Settings.
-// Client commands need the group General for --data, with which they find a running dev.
-func NewSettings(groups ...string) Settings { return SettingsOf(config.Core, groups...) }
+// Client commands need the General section, because they find a running dev through --data.
+func NewSettings(sections ...string) Settings { return SettingsOf(config.Core, sections...) }
 
-// SettingsOf is NewSettings for a program's schema, where the sections of features have their names.
-func SettingsOf(schema *config.Schema, groups ...string) Settings {
+// SettingsOf is like NewSettings for a program's schema, which also contains the sections of features.
+func SettingsOf(schema *config.Schema, sections ...string) Settings {
 	var except []string
-	if !slices.Contains(groups, "Processor") {
+	if !slices.Contains(sections, "Processor") {
 		except = append(except, "policy.mode")
 	}
-	if !slices.Contains(groups, "Roles") {
+	if !slices.Contains(sections, "Roles") {
 		except = append(except, "log.level", "log.format") // only commands that serve write logs
 	}
 
-	f := schema.NewFlags(groups, except...)
-	return Settings{Plugins: kong.Plugins{f.Struct}, flags: f}
+	flags := schema.NewFlags(sections, except...)
+	return Settings{Plugins: kong.Plugins{flags.Struct}, flags: flags}
 }
 
 // Load reads the settings. dev selects the defaults of `cqrsflow dev`.
-func (s *Settings) Load(e *Env, dev bool) (*config.Settings, error) {
+func (s *Settings) Load(env *Env, dev bool) (*config.Settings, error) {
 	flags, file := s.flags.Given()
-	c, err := config.Load(config.Input{
-		Schema:  e.Program.Schema,
+	settings, err := config.Load(config.Input{
+		Schema:  env.Program.Schema,
 		Flags:   flags,
-		Environ: e.Environ,
+		Environ: env.Environ,
 		File:    file,
 		Dev:     dev,
 	})
@@ -53,23 +53,23 @@ func (s *Settings) Load(e *Env, dev bool) (*config.Settings, error) {
 		return nil, UsageError{Err: err}
 	}
 
-	return c, nil
+	return settings, nil
 }
 
-// Find reads the settings of a client command, which requires keys. If some are missing, it uses those of the dev that
-// runs on the data directory.
-func (s *Settings) Find(e *Env, what string, keys ...string) (*config.Settings, error) {
-	c, err := s.Load(e, false)
+// Find reads the settings of a client command that requires the given keys. If a key is missing, Find falls back to the
+// settings of the dev that runs on the data directory. command is the command's name, for error messages.
+func (s *Settings) Find(env *Env, command string, keys ...string) (*config.Settings, error) {
+	settings, err := s.Load(env, false)
 	if err != nil {
 		return nil, err
 	}
 
-	missing := c.RequireKeys(what, keys...)
+	missing := settings.RequireKeys(command, keys...)
 	if missing == nil {
-		return c, nil
+		return settings, nil
 	}
 
-	dev, err := devfile.Find(c.General.Data)
+	dev, err := devfile.Find(settings.General.Data)
 	if errors.Is(err, fs.ErrPermission) {
 		return nil, fmt.Errorf(
 			"look for a running dev: %w; run this as the user who started it, or set the missing settings: %w",
@@ -82,40 +82,40 @@ func (s *Settings) Find(e *Env, what string, keys ...string) (*config.Settings, 
 
 	if dev == nil {
 		return nil, UsageError{
-			Err: fmt.Errorf("%w\nand no `cqrsflow dev` is running on %s (--data)", missing, c.General.Data),
+			Err: fmt.Errorf("%w\nand no `cqrsflow dev` is running on %s (--data)", missing, settings.General.Data),
 		}
 	}
 
-	// Mention it, because a forgotten variable may point to another system.
-	if given := slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
-		return c.RequireKeys(what, key) != nil
-	}); len(given) > 0 {
-		fmt.Fprintf(e.Stderr, "using your %s, and the dev on %s for everything else\n",
-			strings.Join(given, ", "), c.General.Data)
+	// Report a mix of sources, because a forgotten environment variable may point to another system.
+	isMissing := func(key string) bool { return settings.RequireKeys(command, key) != nil }
+	if given := slices.DeleteFunc(slices.Clone(keys), isMissing); len(given) > 0 {
+		fmt.Fprintf(env.Stderr, "using your %s, and the dev on %s for everything else\n",
+			strings.Join(given, ", "), settings.General.Data)
 	}
 
 	flags, file := s.flags.Given()
-	c, err = config.Load(config.Input{
-		Schema:   e.Program.Schema,
+	settings, err = config.Load(config.Input{
+		Schema:   env.Program.Schema,
 		Flags:    flags,
-		Environ:  e.Environ,
+		Environ:  env.Environ,
 		File:     file,
 		Dev:      true,
 		Fallback: dev.Settings(),
 	})
-	if err == nil {
-		err = c.RequireKeys(what, keys...)
-	}
 	if err != nil {
 		return nil, UsageError{Err: err}
 	}
 
-	return c, nil
+	if err := settings.RequireKeys(command, keys...); err != nil {
+		return nil, UsageError{Err: err}
+	}
+
+	return settings, nil
 }
 
-// Kafka connects to the brokers.
-func Kafka(c *config.Settings) (*kgo.Client, error) {
-	opts, err := c.Kafka.Options()
+// Kafka returns a client for the configured brokers. The caller must close it.
+func Kafka(settings *config.Settings) (*kgo.Client, error) {
+	opts, err := settings.Kafka.Options()
 	if err != nil {
 		return nil, err
 	}

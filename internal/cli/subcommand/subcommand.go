@@ -1,6 +1,7 @@
-// Package subcommand is what the subcommands of package cli and of features share: their environment, flags for
-// settings and output, and clients for a running system. A subcommand is a struct for kong with the method Run(*Env)
-// error.
+// Package subcommand contains the code that the subcommands of package cli and of features share: their environment,
+// flags for settings and output, and clients for a running system.
+//
+// A subcommand is a kong struct with the method Run(*Env) error.
 package subcommand
 
 import (
@@ -12,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 )
 
-// Env is a command's access to the outside world, so that tests can replace it.
+// Env contains the arguments, environment variables and standard streams of a command. Tests replace them.
 type Env struct {
 	Args    []string
 	Environ []string
@@ -20,15 +21,15 @@ type Env struct {
 	Stdout  io.Writer
 	Stderr  io.Writer
 	Program *app.Program
-	Ctx     context.Context // that of the running command
+	Ctx     context.Context // the context of the running command
 }
 
 // UsageError is an error in the command line or the settings.
 type UsageError struct{ Err error }
 
-func (e UsageError) Error() string { return e.Err.Error() }
+func (env UsageError) Error() string { return env.Err.Error() }
 
-func (e UsageError) Unwrap() error { return e.Err }
+func (env UsageError) Unwrap() error { return env.Err }
 
 // Failed ends a command with exit code 1 without a message, because the command has already printed one.
 type Failed struct{}
@@ -40,17 +41,17 @@ type OutputFlags struct {
 	JSON bool `help:"Print JSON."`
 }
 
-// Print prints v as JSON if the flag --json is given. Otherwise it prints the table that people writes, with tabs
-// between the columns.
-func (o OutputFlags) Print(e *Env, v any, people func(w io.Writer)) error {
+// Print prints value as JSON if --json is set. Otherwise it calls writeTable and aligns the tab-separated columns of
+// the output.
+func (o OutputFlags) Print(env *Env, value any, writeTable func(w io.Writer)) error {
 	if o.JSON {
-		enc := json.NewEncoder(e.Stdout)
+		enc := json.NewEncoder(env.Stdout)
 		enc.SetEscapeHTML(false)
 		enc.SetIndent("", "  ")
-		return enc.Encode(v)
+		return enc.Encode(value)
 	}
 
-	w := tabwriter.NewWriter(e.Stdout, 0, 8, 2, ' ', 0)
-	people(w)
+	w := tabwriter.NewWriter(env.Stdout, 0, 8, 2, ' ', 0)
+	writeTable(w)
 	return w.Flush()
 }

@@ -28,7 +28,7 @@ func (f *Fraction) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// Times parses flags of the type time.Time. A date without a time means its beginning in UTC.
+// Times parses flags of the type time.Time. A date without a time means midnight UTC.
 func Times() kong.Option {
 	return kong.TypeMapper(reflect.TypeFor[time.Time](),
 		kong.MapperFunc(func(ctx *kong.DecodeContext, target reflect.Value) error {
@@ -38,8 +38,8 @@ func Times() kong.Option {
 			}
 
 			for _, layout := range []string{time.RFC3339, time.DateOnly} {
-				if t, err := time.Parse(layout, text); err == nil &&
-					!t.IsZero() { // the zero time means that there is none
+				// The zero time is rejected, because it means that the flag is not set.
+				if t, err := time.Parse(layout, text); err == nil && !t.IsZero() {
 					target.Set(reflect.ValueOf(t))
 					return nil
 				}

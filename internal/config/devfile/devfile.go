@@ -40,55 +40,64 @@ type File struct {
 	Started       time.Time `json:"started"`
 }
 
-// ours returns an error if dir has a file of that name that is somebody else's: the data directory can be any folder.
-func ours(dir string) error {
+// checkOwnership returns an error if dir contains a dev.json that cqrsflow did not create. The data directory can be
+// any directory, so the file may belong to another program.
+func checkOwnership(dir string) error {
 	path := filepath.Join(dir, Name)
-	b, err := os.ReadFile(path)
+	content, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 
+	if err != nil {
+		return err
+	}
+	if len(content) == 0 { // A power failure can leave the file empty.
+		return nil
+	}
+
 	var f File
-	// a power cut can leave it empty
-	if err == nil && len(b) > 0 && (json.Unmarshal(b, &f) != nil || f.PID == 0 || f.Started.IsZero()) {
-		return fmt.Errorf("%w: cqrsflow needs the file %s, but did not create it and does not overwrite it: move "+
-			"it, or "+
-			"choose another data directory", event.ErrConfig, path)
+	if json.Unmarshal(content, &f) != nil || f.PID == 0 || f.Started.IsZero() {
+		return fmt.Errorf("%w: cqrsflow needs the file %s, but did not create it and does not overwrite it: "+
+			"move it, or choose another data directory", event.ErrConfig, path)
 	}
 
-	return err
+	return nil
 }
 
-// Write writes the file into dir atomically. It does not replace a file of somebody else.
+// Write writes the file into dir atomically. It does not replace a file that cqrsflow did not create.
 func Write(dir string, f File) error {
-	if err := ours(dir); err != nil {
+	if err := checkOwnership(dir); err != nil {
 		return err
 	}
 
-	b, err := json.MarshalIndent(f, "", "  ")
+	content, err := json.MarshalIndent(f, "", "  ")
 	if err != nil {
 		return err
 	}
 
-	t, err := os.CreateTemp(dir, Name+".*") // mode 0600
+	temp, err := os.CreateTemp(dir, Name+".*") // mode 0600
 	if err != nil {
 		return err
 	}
 
-	_, err = t.Write(append(b, '\n'))
-	if err = errors.Join(err, t.Close()); err == nil {
-		err = os.Rename(t.Name(), filepath.Join(dir, Name))
-	}
-	if err != nil {
-		_ = os.Remove(t.Name())
+	_, writeErr := temp.Write(append(content, '\n'))
+	if err := errors.Join(writeErr, temp.Close()); err != nil {
+		_ = os.Remove(temp.Name())
+		return err
 	}
 
-	return err
+	if err := os.Rename(temp.Name(), filepath.Join(dir, Name)); err != nil {
+		_ = os.Remove(temp.Name())
+		return err
+	}
+
+	return nil
 }
 
-// Remove deletes the file, if it exists and is not somebody else's.
+// Remove deletes the file, if it exists. It returns an error for a file that cqrsflow did not create.
 func Remove(dir string) error {
-	if err := ours(dir); err != nil {
+	if err := checkOwnership(dir); err != nil {
 		return err
 	}
 
@@ -101,10 +110,10 @@ func Remove(dir string) error {
 }
 
 // Find returns the file of the dev that runs on dir, or nil if none does. It ignores a file that a killed dev has left:
-// the lock must be held, and the operations port must answer.
+// the lock must be held, and the operations port must accept connections.
 func Find(dir string) (*File, error) {
 	path := filepath.Join(dir, Name)
-	b, err := os.ReadFile(path)
+	content, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -112,25 +121,25 @@ func Find(dir string) (*File, error) {
 		return nil, err
 	}
 
-	f := &File{}
-	if err := json.Unmarshal(b, f); err != nil {
+	file := &File{}
+	if err := json.Unmarshal(content, file); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 
-	u, err := url.Parse(f.Ops)
+	opsURL, err := url.Parse(file.Ops)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	if dirlock.IsFree(dir, Lock) { // another directory's dev may answer at that port
+	if dirlock.IsFree(dir, Lock) { // A dev in another directory may be listening on that port.
 		return nil, nil
 	}
 
-	c, err := net.DialTimeout("tcp", u.Host, time.Second)
+	conn, err := net.DialTimeout("tcp", opsURL.Host, time.Second)
 	if err != nil {
 		return nil, nil
 	}
 
-	return f, c.Close()
+	return file, conn.Close()
 }
 
 // Settings returns the settings of a client that connects to this dev, by key. Explicit settings take precedence.

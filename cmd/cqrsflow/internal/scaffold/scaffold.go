@@ -1,5 +1,5 @@
-// Package scaffold is the subcommand init, which writes a new Go module with an aggregate, its tests and a program. The
-// files are in the folder template.
+// Package scaffold implements the init subcommand, which writes a new Go module with an aggregate, its tests and a
+// program. The files are generated from the template directory.
 package scaffold
 
 import (
@@ -33,7 +33,7 @@ const library = "github.com/cqrsflow/cqrsflow"
 //go:embed all:template
 var templates embed.FS
 
-// Part adds the subcommand init.
+// Part adds the init subcommand.
 func Part() cqrsflow.Part {
 	return app.FeaturePart[cqrsflow.Part](app.Feature{Name: "init", Commands: func(*app.Program) []app.Command {
 		return []app.Command{
@@ -54,105 +54,116 @@ type initCmd struct {
 	Source string `type:"existingdir" placeholder:"DIR" help:"A clone of cqrsflow to use instead of a release. Defaults to the clone that this program was built from, if it exists."`
 }
 
-// project is what the templates get.
+// project is the data for the templates.
 type project struct {
-	// Dir is the folder. Name is for images and topics: lower-case letters and digits.
-	Dir, Module, Name string
-	// Version is that of cqrsflow. Replace is the path of its clone, relative to Dir, as in a go.mod; empty for a
+	// Dir is the directory of the new module.
+	Dir string
+	// Module is the module path.
+	Module string
+	// Name is used in the names of images and topics. It contains only lower-case letters and digits.
+	Name string
+	// Version is the version of cqrsflow.
+	Version string
+	// Replace is the path of the cqrsflow clone in go.mod syntax, relative to Dir if possible. It is empty for a
 	// release.
-	Version, Replace string
+	Replace string
 }
 
-func (c *initCmd) Run(e *subcommand.Env) error {
-	p, err := c.project()
+// maxNameLength is the maximum length of project.Name.
+const maxNameLength = 16
+
+// invalidInName matches the characters that are removed from project.Name, which must begin with a letter.
+var invalidInName = regexp.MustCompile(`^[^a-z]+|[^a-z0-9]`)
+
+func (c *initCmd) Run(env *subcommand.Env) error {
+	proj, err := c.project()
 	if err != nil {
 		return subcommand.UsageError{Err: err}
 	}
 
-	taken, err := exec.Command("go", "list", "std").Output()
+	stdPackages, err := exec.Command("go", "list", "std").Output()
 	if err != nil {
 		return fmt.Errorf("init needs Go, to generate the code of the schema: %w", err)
 	}
 
-	if slices.Contains(append(strings.Fields(string(taken)), "main", "std", "cmd", "all", "tool", "work", library),
-		p.Module) {
+	reserved := append(strings.Fields(string(stdPackages)), "main", "std", "cmd", "all", "tool", "work", library)
+	if slices.Contains(reserved, proj.Module) {
 		return subcommand.UsageError{
-			Err: fmt.Errorf("the module path %s is taken; choose another, such as example.com/%s", p.Module, p.Name),
+			Err: fmt.Errorf("the module path %s is taken; choose another, such as example.com/%s",
+				proj.Module, proj.Name),
 		}
 	}
 
-	undo, err := claim(p.Dir)
+	undo, err := prepareDir(proj.Dir)
 	if err != nil {
 		return err
 	}
 
-	if err = p.write(); err == nil {
-		err = p.complete(e)
-	}
-	if err != nil {
-		return errors.Join(fmt.Errorf("write the module %s: %w", p.Module, err), undo())
+	if err := proj.create(env); err != nil {
+		return errors.Join(fmt.Errorf("write the module %s: %w", proj.Module, err), undo())
 	}
 
-	fmt.Fprintf(e.Stdout,
+	fmt.Fprintf(env.Stdout,
 		"The module %s is in %s. See its README.md for the next steps.\n\n  cd %s\n  go test ./...\n  go run . dev\n",
-		p.Module, p.Dir, p.Dir)
+		proj.Module, proj.Dir, proj.Dir)
 	return nil
 }
 
 func (c *initCmd) project() (project, error) {
-	p := project{Dir: c.Name, Module: c.Name}
+	proj := project{Dir: c.Name, Module: c.Name}
 	if strings.HasPrefix(c.Name, ".") || filepath.IsAbs(c.Name) {
 		dir, err := filepath.Abs(c.Name)
 		if err != nil {
-			return p, err
+			return proj, err
 		}
 
-		p.Module = filepath.Base(dir)
+		proj.Module = filepath.Base(dir)
 	} else {
-		p.Dir = lastPart(c.Name)
+		proj.Dir = lastPart(c.Name)
 	}
 
-	p.Module = cmp.Or(c.Module, p.Module)
-	if err := module.CheckImportPath(p.Module); err != nil {
-		return p, fmt.Errorf("%w; choose a name such as helpdesk or example.com/helpdesk", err)
+	proj.Module = cmp.Or(c.Module, proj.Module)
+	if err := module.CheckImportPath(proj.Module); err != nil {
+		return proj, fmt.Errorf("%w; choose a name such as helpdesk or example.com/helpdesk", err)
 	}
 
-	p.Name = cmp.Or(regexp.MustCompile(`^[^a-z]+|[^a-z0-9]`).ReplaceAllString(strings.ToLower(lastPart(p.Module)),
-		""), "app")
-	p.Name = p.Name[:min(len(p.Name), 16)]
+	name := invalidInName.ReplaceAllString(strings.ToLower(lastPart(proj.Module)), "")
+	name = cmp.Or(name, "app")
+	proj.Name = name[:min(len(name), maxNameLength)]
 
 	_, file, _, _ := runtime.Caller(0)
-	source := cmp.Or(c.Source, clone(filepath.Dir(file)), clone("."))
+	source := cmp.Or(c.Source, findClone(filepath.Dir(file)), findClone("."))
 	if source == "" {
-		if built, ok := debug.ReadBuildInfo(); ok && built.Main.Sum != "" { // by go install …@version
-			p.Version = built.Main.Version
-			return p, nil
+		if built, ok := debug.ReadBuildInfo(); ok && built.Main.Sum != "" { // installed with go install …@version
+			proj.Version = built.Main.Version
+			return proj, nil
 		}
 
-		return p, errors.New("this program was not installed from a release, so the module needs a clone of " +
+		return proj, errors.New("this program was not installed from a release, so the module needs a clone of " +
 			"cqrsflow: name it with --source DIR")
 	}
 
-	source = clone(source)
+	source = findClone(source)
 	if source == "" {
-		return p, fmt.Errorf("--source %s is not a clone of %s", c.Source, library)
+		return proj, fmt.Errorf("--source %s is not a clone of %s", c.Source, library)
 	}
 
-	dir, err := filepath.Abs(p.Dir)
+	dir, err := filepath.Abs(proj.Dir)
 	if err != nil {
-		return p, err
+		return proj, err
 	}
 
-	// A relative path works for colleagues who have the same two folders, but not through a symbolic link.
+	// Prefer a relative path, which also works for colleagues with the same layout. It would break behind a symbolic
+	// link.
 	if parent, _ := filepath.EvalSymlinks(filepath.Dir(dir)); parent == filepath.Dir(dir) {
 		if relative, err := filepath.Rel(dir, source); err == nil && strings.HasPrefix(relative, "..") {
 			source = relative
 		}
 	}
 
-	p.Version = "v0.0.0"
-	p.Replace = modfile.AutoQuote(filepath.ToSlash(source))
-	return p, nil
+	proj.Version = "v0.0.0"
+	proj.Replace = modfile.AutoQuote(filepath.ToSlash(source))
+	return proj, nil
 }
 
 // lastPart returns the last part of a module's path, before a major version.
@@ -161,22 +172,27 @@ func lastPart(modulePath string) string {
 	return path.Base(prefix)
 }
 
-// clone returns the root of the clone of cqrsflow that dir is in; "" if it is in none. The module cache does not count.
-func clone(dir string) string {
-	if dir, err := filepath.Abs(dir); err == nil && !strings.Contains(dir, library+"@") {
-		for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-			if text, err := os.ReadFile(filepath.Join(dir, "go.mod")); err == nil &&
-				modfile.ModulePath(text) == library {
-				return dir
-			}
+// findClone returns the root of the cqrsflow clone that contains dir, or "" if there is none. A copy in the module
+// cache is not a clone.
+func findClone(dir string) string {
+	dir, err := filepath.Abs(dir)
+	if err != nil || strings.Contains(dir, library+"@") {
+		return ""
+	}
+
+	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		goMod, err := os.ReadFile(filepath.Join(dir, "go.mod"))
+		if err == nil && modfile.ModulePath(goMod) == library {
+			return dir
 		}
 	}
 
 	return ""
 }
 
-// claim creates a folder, or accepts one that has nothing but .git. undo leaves it as it was.
-func claim(dir string) (undo func() error, err error) {
+// prepareDir creates a directory, or accepts an existing directory that contains nothing except .git. undo restores the
+// previous state.
+func prepareDir(dir string) (undo func() error, err error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return func() error { return os.RemoveAll(dir) }, os.MkdirAll(dir, 0o755)
@@ -202,12 +218,26 @@ func claim(dir string) (undo func() error, err error) {
 	}, nil
 }
 
-// write writes the templates. Their names end in .tmpl, so that Go does not take them for a module of this repository.
+// create writes the files of the module, and generates its code.
+func (p project) create(e *subcommand.Env) error {
+	if err := p.write(); err != nil {
+		return err
+	}
+
+	return p.runGoTools(e)
+}
+
+// write renders the templates. Their names end in .tmpl, so that Go does not treat them as a module in this repository.
 func (p project) write() error {
-	return fs.WalkDir(templates, "template", func(name string, e fs.DirEntry, err error) error {
-		to := filepath.Join(p.Dir, strings.TrimSuffix(strings.TrimPrefix(name, "template"), ".tmpl"))
-		if err != nil || e.IsDir() {
-			return cmp.Or(err, os.MkdirAll(to, 0o755))
+	return fs.WalkDir(templates, "template", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+
+		relative := strings.TrimSuffix(strings.TrimPrefix(name, "template"), ".tmpl")
+		target := filepath.Join(p.Dir, relative)
+		if entry.IsDir() {
+			return os.MkdirAll(target, 0o755)
 		}
 
 		var text bytes.Buffer
@@ -215,19 +245,23 @@ func (p project) write() error {
 			return err
 		}
 
-		return os.WriteFile(to, text.Bytes(), 0o644)
+		return os.WriteFile(target, text.Bytes(), 0o644)
 	})
 }
 
-// complete generates the code of the schema, and adds the module's requirements.
-func (p project) complete(e *subcommand.Env) error {
+// runGoTools generates the code of the schema, and adds the module's requirements.
+func (p project) runGoTools(e *subcommand.Env) error {
 	for _, args := range [][]string{{"run", "-mod=mod", library + "/cmd/protogo"}, {"mod", "tidy"}, {"fmt", "./..."}} {
 		fmt.Fprintln(e.Stderr, "go", strings.Join(args, " "))
 		cmd := exec.CommandContext(e.Ctx, "go", args...)
 		cmd.Dir = p.Dir
 		cmd.Env = append(os.Environ(), "GOWORK=off")
 		if out, err := cmd.CombinedOutput(); err != nil {
-			return cmp.Or(e.Ctx.Err(), fmt.Errorf("go %s: %w\n%s", strings.Join(args, " "), err, out))
+			if e.Ctx.Err() != nil {
+				return e.Ctx.Err()
+			}
+
+			return fmt.Errorf("go %s: %w\n%s", strings.Join(args, " "), err, out)
 		}
 	}
 
