@@ -192,7 +192,8 @@ func printRestored(w io.Writer, restored *backup.Restored) {
 		return
 	}
 
-	fmt.Fprintf(w, "Restored and compared %s events, in %d partitions", progress.Count(restored.Events), restored.Partitions)
+	fmt.Fprintf(w, "Restored and compared %s events, in %d partitions",
+		progress.Count(restored.Events), restored.Partitions)
 	if restored.LeftOut > 0 {
 		fmt.Fprintf(w, "; %s are left out", progress.Count(restored.LeftOut))
 	}
@@ -204,7 +205,8 @@ func printRestored(w io.Writer, restored *backup.Restored) {
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(restored.PendingReactions)) {
-		fmt.Fprintf(w, "The reactor %s will react to %s of them.\n", name, progress.Count(restored.PendingReactions[name]))
+		fmt.Fprintf(w, "The reactor %s will react to %s of them.\n",
+			name, progress.Count(restored.PendingReactions[name]))
 	}
 
 	printConsumers(w, restored)

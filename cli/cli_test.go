@@ -193,7 +193,7 @@ func TestConfigCheck(t *testing.T) {
 }
 
 // Exit code 2 tells the chart's Job not to retry.
-func TestApplyWhatKafkaRefuses(t *testing.T) {
+func TestApplyRejectedByKafka(t *testing.T) {
 	code, _, errs := runCLI(t, "", nil, "topology", "apply", "--kafka-brokers", brokers(t), "--replication", "3",
 		"--data", t.TempDir())
 	if code != tool.ExitUsage || !strings.Contains(errs, "INVALID_REPLICATION_FACTOR") ||

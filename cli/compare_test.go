@@ -53,7 +53,7 @@ func TestCompare(t *testing.T) {
 	for name, c := range map[string]struct {
 		args []string
 		code int
-		says string
+		want string
 	}{
 		"no threshold": {nil, 0, "v1 is deterministic: all 400 decisions"},
 		"within":       {[]string{"--max-diff", "60%"}, 0, "Passed."},
@@ -74,7 +74,7 @@ func TestCompare(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			code, out, errs := runCLI(t, "", kafka, append([]string{"compare", "order"}, c.args...)...)
-			if code != c.code || !strings.Contains(out, c.says) || errs != "" {
+			if code != c.code || !strings.Contains(out, c.want) || errs != "" {
 				t.Errorf("exit code %d, want %d\n%s%s", code, c.code, out, errs)
 			}
 		})
@@ -154,8 +154,8 @@ func TestCompareUsage(t *testing.T) {
 			2,
 			"From must be before To",
 		},
-		"no time":           {[]string{"order", "--from", "yesterday"}, 2, "yesterday"},
-		"no broker answers": {[]string{"order"}, 1, "CQRSFLOW_KAFKA_BROKERS"},
+		"no time":            {[]string{"order", "--from", "yesterday"}, 2, "yesterday"},
+		"no broker responds": {[]string{"order"}, 1, "CQRSFLOW_KAFKA_BROKERS"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			code, out, errs := runCLI(t, "", []string{"CQRSFLOW_KAFKA_BROKERS=127.0.0.1:1"},

@@ -19,7 +19,7 @@ func consoleShows(t *testing.T, d *running, stream string, want ...string) {
 	}
 
 	client := &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	ask := func(r *http.Request, err error) (*http.Response, string) {
+	send := func(r *http.Request, err error) (*http.Response, string) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -37,7 +37,7 @@ func consoleShows(t *testing.T, d *running, stream string, want ...string) {
 		return resp, string(body)
 	}
 	root := d.file().Server + "/console"
-	if resp, _ := ask(
+	if resp, _ := send(
 		http.NewRequest(http.MethodGet, root+"/streams/"+stream, nil)); !strings.HasPrefix(
 		resp.Header.Get("Location"), "/console/login") {
 		t.Errorf("without a login: %s to %q", resp.Status, resp.Header.Get("Location"))
@@ -50,7 +50,7 @@ func consoleShows(t *testing.T, d *running, stream string, want ...string) {
 	}
 
 	in.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	resp, body := ask(in, nil)
+	resp, body := send(in, nil)
 	page, err := http.NewRequest(http.MethodGet, root+"/streams/"+stream, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +64,7 @@ func consoleShows(t *testing.T, d *running, stream string, want ...string) {
 		t.Fatalf("login: %s, %v\n%s", resp.Status, resp.Cookies(), body)
 	}
 
-	resp, body = ask(page, nil)
+	resp, body = send(page, nil)
 	for _, w := range want {
 		if resp.StatusCode != http.StatusOK || !strings.Contains(body, w) {
 			t.Errorf("the page of %s is %s and lacks %q:\n%s", stream, resp.Status, w, body)

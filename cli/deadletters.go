@@ -75,7 +75,8 @@ func (c *deadLettersListCmd) Run(env *subcommand.Env) error {
 			reason = strings.ReplaceAll(reason, "\n", " ")
 			since := letter.DeadLetteredAt.Format(deadLetterTimeLayout)
 			fmt.Fprintf(w, "%s\t%s\t%d@%d\t%d\t%s\t%s\n",
-				letter.Projection, letter.Stream.In(letter.Aggregate), letter.Partition, letter.Offset, letter.Attempts, since, reason)
+				letter.Projection, letter.Stream.In(letter.Aggregate), letter.Partition, letter.Offset,
+				letter.Attempts, since, reason)
 		}
 	})
 }
@@ -184,8 +185,10 @@ func readDeadLetterEvents(
 	if err == nil {
 		err = ends.Error()
 	}
+
 	if err != nil {
-		return nil, subcommand.WithKafkaHint(fmt.Errorf("%w: list the ends of %s: %w", event.ErrUnavailable, topic, err))
+		err = fmt.Errorf("%w: list the ends of %s: %w", event.ErrUnavailable, topic, err)
+		return nil, subcommand.WithKafkaHint(err)
 	}
 
 	events := []deadLetterEvent{}
@@ -202,6 +205,7 @@ func readDeadLetterEvents(
 			events = append(events, deadLetterEvent{DeadLetter: letter, Problem: err.Error()})
 			continue
 		}
+
 		if err != nil {
 			return nil, err
 		}
@@ -219,7 +223,11 @@ func readDeadLetterEvents(
 }
 
 // decodeDeadLetterEvent combines a dead letter with its event, and converts the event's body to JSON if possible.
-func decodeDeadLetterEvent(env *subcommand.Env, letter consumeradmin.DeadLetter, envelope event.Envelope) deadLetterEvent {
+func decodeDeadLetterEvent(
+	env *subcommand.Env,
+	letter consumeradmin.DeadLetter,
+	envelope event.Envelope,
+) deadLetterEvent {
 	result := deadLetterEvent{
 		DeadLetter: letter,
 		ID:         envelope.ID(),
@@ -227,11 +235,13 @@ func decodeDeadLetterEvent(env *subcommand.Env, letter consumeradmin.DeadLetter,
 		Time:       envelope.Time.Format(time.RFC3339Nano),
 	}
 
-	aggregate, _ := env.Program.Lookup(envelope.Aggregate) // The type exists, because the user selected the stream by type.
+	// The type exists, because the user selected the stream by type.
+	aggregate, _ := env.Program.Lookup(envelope.Aggregate)
 	body, err := aggregate.Codec.DecodeEvent(&envelope)
 	if err == nil {
 		result.Data, err = aggregate.Codec.JSON(body)
 	}
+
 	if err != nil {
 		result.Bytes = bytes.Clone(envelope.Data)
 		result.Problem = err.Error()
@@ -254,7 +264,8 @@ func (c *deadLettersRetryCmd) Run(env *subcommand.Env) error {
 			return err
 		}
 
-		request.Aggregate, request.Stream = aggregate.Log(), address.Key()
+		request.Aggregate = aggregate.Log()
+		request.Stream = address.Key()
 	}
 
 	api, err := c.Ops(env, "dead-letters retry")
@@ -282,7 +293,11 @@ func (c *deadLettersDropCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	request := consumeradmin.DeadLetterRequest{Projection: c.Projection, Aggregate: aggregate.Log(), Stream: address.Key()}
+	request := consumeradmin.DeadLetterRequest{
+		Projection: c.Projection,
+		Aggregate:  aggregate.Log(),
+		Stream:     address.Key(),
+	}
 	return postDeadLetterRequest(c.OpsFlags, env, api, "/dead-letters/drop", request, "%d events dropped\n")
 }
 

@@ -191,15 +191,15 @@ func (r *running) file() *devfile.File {
 	return f
 }
 
-// get sends a GET request to the HTTP API and decodes the answer. Any status other than 200 fails the test.
+// get sends a GET request to the HTTP API and decodes the response. Any status other than 200 fails the test.
 func (r *running) get(path string, out any) {
 	r.t.Helper()
-	if status := r.ask(path, out); status != http.StatusOK {
+	if status := r.tryGet(path, out); status != http.StatusOK {
 		r.t.Fatalf("%s: %d", path, status)
 	}
 }
 
-func (r *running) ask(path string, out any) (status int) {
+func (r *running) tryGet(path string, out any) (status int) {
 	r.t.Helper()
 	resp := r.send(http.MethodGet, path, "", r.file().Token)
 	defer resp.Body.Close()
@@ -211,7 +211,7 @@ func (r *running) ask(path string, out any) (status int) {
 }
 
 // send sends a request with a token and headers, which are alternating names and values. The caller must close the
-// answer's body.
+// response's body.
 func (r *running) send(method, path, body, token string, headers ...string) *http.Response {
 	r.t.Helper()
 	req, err := http.NewRequestWithContext(r.t.Context(), method, r.file().Server+path, strings.NewReader(body))
@@ -510,9 +510,9 @@ func awaitReadModels(t *testing.T, d *running) {
 		var events struct {
 			Items []any `json:"items"`
 		}
-		d.ask("/v1/orders/o-1", &order)
-		d.ask("/v1/orders?q=gift", &found)
-		d.ask("/v1/orders/o-1/events", &events)
+		d.tryGet("/v1/orders/o-1", &order)
+		d.tryGet("/v1/orders?q=gift", &found)
+		d.tryGet("/v1/orders/o-1/events", &events)
 		if order.Version == 2 && found.Total == 1 && len(events.Items) == 2 {
 			return
 		}
@@ -694,7 +694,7 @@ func TestTakenPorts(t *testing.T) {
 }
 
 // Problems with ports, folders and files are reported before anything is started, with the setting to change.
-func TestDevRefuses(t *testing.T) {
+func TestDevFailsToStart(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

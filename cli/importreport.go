@@ -22,7 +22,8 @@ func printImportReport(w io.Writer, report *backup.ImportReport) {
 	printCounts(w, "Events:", report.Events)
 
 	if report.OutcomeLines > 0 {
-		fmt.Fprintf(w, "Lines left out because they are outcomes, not events: %s.\n", progress.Count(report.OutcomeLines))
+		fmt.Fprintf(w, "Lines left out because they are outcomes, not events: %s.\n",
+			progress.Count(report.OutcomeLines))
 	}
 
 	if report.Reordered > 0 {
@@ -40,7 +41,8 @@ func printImportReport(w io.Writer, report *backup.ImportReport) {
 	}
 
 	for _, duplicate := range report.Duplicates {
-		fmt.Fprintf(w, "Duplicate value in the unique field %s: %s\n", duplicate.Field, strings.Join(duplicate.Streams, ", "))
+		fmt.Fprintf(w, "Duplicate value in the unique field %s: %s\n",
+			duplicate.Field, strings.Join(duplicate.Streams, ", "))
 	}
 
 	for _, reason := range report.Unchecked {

@@ -28,36 +28,36 @@ func TestOwnAggregate(t *testing.T) {
 
 	d := spawn(t, shop, filepath.Join(t.TempDir(), "data"))
 	d.await("Ctrl-C stops")
-	ask := func(method, path, body string, headers ...string) (answer map[string]any, text string) {
+	send := func(method, path, body string, headers ...string) (response map[string]any, text string) {
 		t.Helper()
 		resp := d.send(method, path, body, d.file().Token, headers...)
 		b, err := io.ReadAll(resp.Body)
 		_ = resp.Body.Close()
 		if err == nil {
-			err = json.Unmarshal(b, &answer)
+			err = json.Unmarshal(b, &response)
 		}
 		if err != nil || resp.StatusCode != http.StatusOK {
 			t.Fatalf("%s %s: %s, %v\n%s", method, path, resp.Status, err, b)
 		}
 
-		return answer, string(b)
+		return response, string(b)
 	}
 	for path, want := range map[string]string{
 		"/v1/tickets":      `{"items":[],"total":0}`,
 		"/v1/open-tickets": `{"items":[]}`,
 	} {
-		if _, text := ask(http.MethodGet, path, ""); text != want+"\n" {
+		if _, text := send(http.MethodGet, path, ""); text != want+"\n" {
 			t.Errorf("before anything happens, %s is %s", path, text)
 		}
 	}
 
-	if _, text := ask(http.MethodPost, "/v1/tickets/t-1/open",
+	if _, text := send(http.MethodPost, "/v1/tickets/t-1/open",
 		`{"subject":"fire","customer":"ada"}`); !strings.Contains(text,
 		`"state":{"id":"t-1","version":1,"subject":"fire","customer":"ada"}`) {
 		t.Errorf("open: %s", text)
 	}
 
-	second, _ := ask(http.MethodPost, "/v1/tickets/t-2/open",
+	second, _ := send(http.MethodPost, "/v1/tickets/t-2/open",
 		`{"subject":"still on fire","customer":"ada","replaces":"t-1"}`)
 	after := []string{"Cqrs-After", second["position"].(string)}
 	for path, want := range map[string]string{
@@ -67,7 +67,7 @@ func TestOwnAggregate(t *testing.T) {
 		"/v1/tickets/t-2":                                  `"id":"t-2","version":1,"createdAt":"`,
 		"/v1/open-tickets":                                 `{"items":[{"customer":"ada","tickets":`,
 	} {
-		if _, text := ask(http.MethodGet, path, "", after...); !strings.Contains(text, want) {
+		if _, text := send(http.MethodGet, path, "", after...); !strings.Contains(text, want) {
 			t.Errorf("%s lacks %s: %s", path, want, text)
 		}
 	}
@@ -75,7 +75,7 @@ func TestOwnAggregate(t *testing.T) {
 	eventually := func(path, want string) {
 		t.Helper()
 		until(t, path+" has "+want, func() bool {
-			_, text := ask(http.MethodGet, path, "")
+			_, text := send(http.MethodGet, path, "")
 			return strings.Contains(text, want)
 		})
 	}
@@ -90,7 +90,7 @@ func TestOwnAggregate(t *testing.T) {
 		},
 		"/asyncapi.json": {"cqrsflow.ticket.events"},
 	} {
-		_, text := ask(http.MethodGet, path, "")
+		_, text := send(http.MethodGet, path, "")
 		for _, want := range wants {
 			if !strings.Contains(text, want) {
 				t.Errorf("%s lacks %s", path, want)

@@ -126,7 +126,8 @@ type policyExplainResult struct {
 	Roles     []string `json:"roles"`
 	Action    string   `json:"action"`
 	Resource  string   `json:"resource"`
-	// Decision is "allow" or "deny". For a query, "allow" means that at least some rows are visible. Scope names those rows.
+	// Decision is "allow" or "deny". For a query, "allow" means that at least some rows are visible.
+	// Scope names those rows.
 	Decision string                    `json:"decision"`
 	Scope    string                    `json:"scope,omitempty"`
 	Policy   string                    `json:"policy"`
@@ -187,7 +188,8 @@ func (c *policyExplainCmd) Run(env *subcommand.Env) error {
 		result.Decision = "allow"
 	}
 
-	result.Policy, result.Policies = explanation.Policy, explanation.Policies
+	result.Policy = explanation.Policy
+	result.Policies = explanation.Policies
 	if result.Policies == nil {
 		result.Policies = []policy.ConsideredPolicy{}
 	}
@@ -199,7 +201,11 @@ func (c *policyExplainCmd) Run(env *subcommand.Env) error {
 }
 
 // explainQuery explains the decision about the user's own rows, unless the user may see all rows.
-func (c *policyExplainCmd) explainQuery(set *policy.Set, caller principal.Principal, result *policyExplainResult) (policy.Explanation, error) {
+func (c *policyExplainCmd) explainQuery(
+	set *policy.Set,
+	caller principal.Principal,
+	result *policyExplainResult,
+) (policy.Explanation, error) {
 	if c.Resource != "" || len(c.Attr) > 0 || c.New || c.Owner != "" || c.Backdated {
 		return policy.Explanation{}, subcommand.UsageError{
 			Err: fmt.Errorf("%s is a query, which has no resource and no attributes", c.Action),
@@ -213,7 +219,8 @@ func (c *policyExplainCmd) explainQuery(set *policy.Set, caller principal.Princi
 		result.Scope = "none"
 	}
 
-	return set.ExplainQuery(caller, c.Action, scope != policy.All && caller.Kind == principal.User)
+	ownRows := scope != policy.All && caller.Kind == principal.User
+	return set.ExplainQuery(caller, c.Action, ownRows)
 }
 
 func (c *policyExplainCmd) explainCommand(

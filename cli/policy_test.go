@@ -277,7 +277,7 @@ func enforcesPolicies(d *running) {
 }
 
 // A mistake in the policies or the keys keeps the program from starting. The error shows where it is.
-func TestServeRefusesWrongPolicies(t *testing.T) {
+func TestServeRejectsWrongPolicies(t *testing.T) {
 	bad := t.TempDir()
 	if err := os.WriteFile(filepath.Join(bad, "a.cedar"), []byte("\npermit (principal, action, resource);"),
 		0o600); err != nil {

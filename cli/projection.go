@@ -179,7 +179,8 @@ func (c *projectionVerifyCmd) Run(env *subcommand.Env) error {
 	err = c.Print(env, comparisons, func(w io.Writer) {
 		fmt.Fprintln(w, "PROJECTION\tROWS\tDRIFT\tROWS THAT READERS SEE")
 		for _, comparison := range comparisons {
-			fmt.Fprintf(w, "%s\t%d\t%d\t%d\n", comparison.Projection, comparison.Rows, comparison.Drift, comparison.Seen)
+			fmt.Fprintf(w, "%s\t%d\t%d\t%d\n",
+				comparison.Projection, comparison.Rows, comparison.Drift, comparison.Seen)
 		}
 	})
 	if !c.JSON {
@@ -242,7 +243,11 @@ func (c *projectionVerifyCmd) selectProjections(all []pgmodel.Projection) ([]pgm
 }
 
 // verifyAll compares projections with the log, one after the other.
-func verifyAll(env *subcommand.Env, settings *config.Settings, selected []pgmodel.Projection) ([]pgstore.Comparison, error) {
+func verifyAll(
+	env *subcommand.Env,
+	settings *config.Settings,
+	selected []pgmodel.Projection,
+) ([]pgstore.Comparison, error) {
 	quiet := slog.New(slog.DiscardHandler)
 	store, err := pgstore.Open(env.Ctx, deployment.StoreConfig(settings, quiet))
 	if err != nil {
@@ -254,7 +259,12 @@ func verifyAll(env *subcommand.Env, settings *config.Settings, selected []pgmode
 		return nil, err
 	}
 
-	base := runner.Config{Prefix: settings.General.Prefix, Client: kafka, Aggregates: env.Program.ByName(), Logger: quiet}
+	base := runner.Config{
+		Prefix:     settings.General.Prefix,
+		Client:     kafka,
+		Aggregates: env.Program.ByName(),
+		Logger:     quiet,
+	}
 	comparisons := []pgstore.Comparison{}
 	display := progress.New(env.Stderr)
 	for _, projection := range selected {

@@ -115,7 +115,13 @@ func (c *rollbackCmd) Run(env *subcommand.Env) error {
 }
 
 // reportRebuilds prints the state of the requested versions. If wait is true, it first waits until they are live.
-func reportRebuilds(flags subcommand.OpsFlags, env *subcommand.Env, api subcommand.Client, results []*rebuildResult, wait bool) error {
+func reportRebuilds(
+	flags subcommand.OpsFlags,
+	env *subcommand.Env,
+	api subcommand.Client,
+	results []*rebuildResult,
+	wait bool,
+) error {
 	if wait {
 		if err := awaitRebuilds(env, api, results); err != nil {
 			if env.Ctx.Err() != nil {
@@ -152,7 +158,8 @@ func reportRebuilds(flags subcommand.OpsFlags, env *subcommand.Env, api subcomma
 	})
 }
 
-// addCounts adds the numbers of dead letters and rows to the results. If rows cannot be counted, it only prints a warning.
+// addCounts adds the numbers of dead letters and rows to the results. If rows cannot be counted, it only
+// prints a warning.
 func addCounts(env *subcommand.Env, api subcommand.Client, results []*rebuildResult) error {
 	letters, err := fetchDeadLetters(env, api, func(consumeradmin.DeadLetter) bool { return true })
 	if err != nil {

@@ -16,11 +16,11 @@ import (
 
 // operations implements the parts of the operations port that a rebuild uses.
 type operations struct {
-	mu       sync.Mutex
-	versions []consumeradmin.ProjectionVersion
-	asked    []string
-	// onList, if not nil, is called before each list, with its number. It can answer the request itself.
-	onList func(n int, w http.ResponseWriter) (answered bool)
+	mu        sync.Mutex
+	versions  []consumeradmin.ProjectionVersion
+	requested []string
+	// onList, if not nil, is called before each list, with its number. It can respond to the request itself.
+	onList func(n int, w http.ResponseWriter) (responded bool)
 	lists  int
 	counts []pgstore.Count
 }
@@ -40,7 +40,7 @@ func (o *operations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/projections/rebuild":
 		var in consumeradmin.VersionRequest
 		_ = json.NewDecoder(r.Body).Decode(&in)
-		o.asked = append(o.asked, in.Projection)
+		o.requested = append(o.requested, in.Projection)
 		_ = json.NewEncoder(w).Encode(consumeradmin.VersionResult{Projection: in.Projection, Version: 2, Began: true})
 	case "/projections/count":
 		_ = json.NewEncoder(w).Encode(o.counts)
@@ -136,9 +136,10 @@ func TestRebuildAllWithoutWaiting(t *testing.T) {
 		versions: append(two(), consumeradmin.ProjectionVersion{Projection: "history", Version: 1, State: "active"}),
 	}
 	code, out, errs := o.run(t.Context(), t, "projection", "rebuild", "--all", "--no-wait", "--json")
-	if code != 0 || strings.Join(o.asked, " ") != "orders history" || strings.Count(out, `"state": "building"`) != 2 ||
+	if code != 0 || strings.Join(o.requested, " ") != "orders history" ||
+		strings.Count(out, `"state": "building"`) != 2 ||
 		o.lists != 1 {
-		t.Errorf("%d, asked for %v: %s%s", code, o.asked, out, errs)
+		t.Errorf("%d, requested %v: %s%s", code, o.requested, out, errs)
 	}
 
 	for _, args := range [][]string{{"projection", "rebuild"}, {"projection", "rebuild", "orders", "--all"}} {

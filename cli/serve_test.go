@@ -76,7 +76,7 @@ func TestServeWaits(t *testing.T) {
 
 		return resp.StatusCode, r
 	}
-	says := func(words ...string) {
+	expectReason := func(words ...string) {
 		t.Helper()
 		until(t, "readiness that reports "+strings.Join(words, ", "), func() bool {
 			status, r := get("/readyz")
@@ -95,14 +95,14 @@ func TestServeWaits(t *testing.T) {
 		}
 
 		if status, _ := get("/livez"); status != http.StatusOK {
-			t.Errorf("/livez answers %d while it waits", status)
+			t.Errorf("/livez returns %d while it waits", status)
 		}
 
 		if status, _ := get("/startupz"); status != http.StatusServiceUnavailable {
-			t.Errorf("/startupz answers %d while it waits", status)
+			t.Errorf("/startupz returns %d while it waits", status)
 		}
 	}
-	says("waiting: ", kafka, "CQRSFLOW_KAFKA_BROKERS")
+	expectReason("waiting: ", kafka, "CQRSFLOW_KAFKA_BROKERS")
 
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.Ports(port), kfake.BrokerConfigs(map[string]string{
 		"group.initial.rebalance.delay.ms": "0",
@@ -113,7 +113,7 @@ func TestServeWaits(t *testing.T) {
 
 	embedded.LimitByPartition(c)
 	t.Cleanup(c.Close)
-	says("waiting: ", "missing topics: cqrsflow.user.commands", "topology apply")
+	expectReason("waiting: ", "missing topics: cqrsflow.user.commands", "topology apply")
 
 	if code, out, errs := runCLI(t, "", nil, "topology", "apply", "--replication", "1", "--partitions", "2",
 		"--kafka-brokers", kafka); code != 0 {

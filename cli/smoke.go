@@ -88,8 +88,8 @@ func (r *smokeRunner) steps() (steps []step) {
 		for _, c := range slices.Backward(aggregate.Commands) {
 			if c.Public {
 				steps = append(steps, step{
-					"decide a command of " + aggregate.Plural,
-					func() (string, error) { return r.sendRejectedCommand(aggregate, c) },
+					name: "decide a command of " + aggregate.Plural,
+					run:  func() (string, error) { return r.sendRejectedCommand(aggregate, c) },
 				})
 				break
 			}
@@ -97,11 +97,14 @@ func (r *smokeRunner) steps() (steps []step) {
 	}
 
 	for _, list := range r.env.Program.Lists {
-		steps = append(steps, step{"list " + list.Type.Plural, func() (string, error) { return r.queryList(list, nil) }})
+		steps = append(steps, step{
+			name: "list " + list.Type.Plural,
+			run:  func() (string, error) { return r.queryList(list, nil) },
+		})
 		if len(list.Texts) > 0 {
 			steps = append(steps, step{
-				"search " + list.Type.Plural,
-				func() (string, error) { return r.queryList(list, url.Values{"q": {"smoke"}}) },
+				name: "search " + list.Type.Plural,
+				run:  func() (string, error) { return r.queryList(list, url.Values{"q": {"smoke"}}) },
 			})
 		}
 	}
@@ -125,6 +128,7 @@ func (r *smokeRunner) sendRejectedCommand(aggregate *aggregates.Type, c aggregat
 			return "rejected, as intended: " + problem.Code, nil
 		}
 	}
+
 	if err != nil {
 		return "", err
 	}

@@ -158,7 +158,8 @@ func showEvents(w io.Writer, events []shownEvent) {
 			assignment = shown.Assignment.Experiment + "=" + shown.Assignment.Variant
 		}
 
-		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s%s\n", shown.Sequence, shown.Type, shown.Time, shown.RecordedTime, variantColumn(assignment), shown.Data)
+		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s%s\n",
+			shown.Sequence, shown.Type, shown.Time, shown.RecordedTime, variantColumn(assignment), shown.Data)
 	}
 }
 

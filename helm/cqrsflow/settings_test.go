@@ -128,7 +128,7 @@ func TestRolesExist(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	m := regexp.MustCompile("Roles of this process. One of `(.*)`").FindSubmatch(b)
+	m := regexp.MustCompile("Roles that this process runs. One of `(.*)`").FindSubmatch(b)
 	if m == nil {
 		t.Fatal("docs/configuration.md has no setting roles")
 	}

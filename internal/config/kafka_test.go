@@ -151,10 +151,10 @@ func TestOAuthReadsTheFileAtEachLogin(t *testing.T) {
 }
 
 func TestClientCredentials(t *testing.T) {
-	var status, asked atomic.Int64
+	var status, requests atomic.Int64
 	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		id, secret, _ := r.BasicAuth()
-		asked.Add(1)
+		requests.Add(1)
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(int(status.Load()))
 		fmt.Fprintf(w, `{"access_token":"%s:%s:%s:%s","expires_in":300}`, id, secret, r.FormValue("grant_type"),
@@ -181,12 +181,12 @@ func TestClientCredentials(t *testing.T) {
 	}
 
 	status.Store(http.StatusOK)
-	asked.Store(0)
+	requests.Store(0)
 	for range 2 {
 		_, first, err := m.Authenticate(t.Context(), "broker:9092")
 		if err != nil || !strings.Contains(string(first),
-			"auth=Bearer shop:hunter2:client_credentials:kafka\x01logicalCluster=lkc-1\x01") || asked.Load() != 1 {
-			t.Errorf("first message %q after %d requests, %v", first, asked.Load(), err)
+			"auth=Bearer shop:hunter2:client_credentials:kafka\x01logicalCluster=lkc-1\x01") || requests.Load() != 1 {
+			t.Errorf("first message %q after %d requests, %v", first, requests.Load(), err)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// A setting whose password would be misread is refused, and no error quotes a password.
+// A setting whose password would be misread is rejected, and no error quotes a password.
 func TestErrorsQuoteNoPassword(t *testing.T) {
 	for _, variable := range []string{
 		"POSTGRES_URL=postgres://u:a@hunter2@db/x",

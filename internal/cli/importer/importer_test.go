@@ -19,7 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// shop is a Publisher that decides commands itself, in order, and answers from another goroutine.
+// shop is a Publisher that decides commands itself, in order, and responds from another goroutine.
 type shop struct {
 	queue chan func()
 	wait  sync.WaitGroup
@@ -127,14 +127,14 @@ func orders(n int) (all []producer.Imported) {
 	return all
 }
 
-func run(ctx context.Context, s *shop, n int, answered func(int)) (Report, error) {
-	return Run(ctx, s, shoptest.Types(), orders(n), answered)
+func run(ctx context.Context, s *shop, n int, completed func(int)) (Report, error) {
+	return Run(ctx, s, shoptest.Types(), orders(n), completed)
 }
 
 func TestImport(t *testing.T) {
 	s := newShop(t)
-	var answered atomic.Int64
-	r, err := run(t.Context(), s, 2, func(n int) { answered.Add(int64(n)) })
+	var completed atomic.Int64
+	r, err := run(t.Context(), s, 2, func(n int) { completed.Add(int64(n)) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -143,8 +143,8 @@ func TestImport(t *testing.T) {
 		Commands: 4,
 		Accepted: 4,
 		Rejected: map[string]int{},
-	}, r); d != "" || answered.Load() != 4 || r.String() != "4 commands: 4 accepted" {
-		t.Errorf("%d commands answered; %s (-want +got):\n%s", answered.Load(), &r, d)
+	}, r); d != "" || completed.Load() != 4 || r.String() != "4 commands: 4 accepted" {
+		t.Errorf("%d commands completed; %s (-want +got):\n%s", completed.Load(), &r, d)
 	}
 
 	day := func(d int) time.Time { return time.Date(1997, 1, d, 0, 0, 0, 0, time.UTC) }
@@ -202,13 +202,13 @@ func TestImportRepeatsWhatGotNoOutcome(t *testing.T) {
 
 		return nil
 	}
-	var answered atomic.Int64
-	r, err := run(t.Context(), o, 3, func(n int) { answered.Add(int64(n)) })
+	var completed atomic.Int64
+	r, err := run(t.Context(), o, 3, func(n int) { completed.Add(int64(n)) })
 	if err != nil || r.Accepted != 6 {
 		t.Errorf("%s, %v, want 6 accepted", &r, err)
 	}
-	if answered.Load() != 6 {
-		t.Errorf("%d commands answered, want 6", answered.Load())
+	if completed.Load() != 6 {
+		t.Errorf("%d commands completed, want 6", completed.Load())
 	}
 	if o.status["o-2"] != "paid" {
 		t.Errorf("order 2 is %q", o.status["o-2"])
@@ -246,7 +246,7 @@ func TestImportStopsWithItsContext(t *testing.T) {
 	}
 }
 
-func TestRepeatedIDIsRefusedBeforeAnythingIsPublished(t *testing.T) {
+func TestRepeatedIDIsRejectedBeforeAnythingIsPublished(t *testing.T) {
 	s := newShop(t)
 	all := orders(2)
 	all[3].ID = all[2].ID

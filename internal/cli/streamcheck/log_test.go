@@ -143,8 +143,8 @@ func TestEventsErrors(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
-	nobody := Log{Kafka: []kgo.Opt{kgo.SeedBrokers("127.0.0.1:1")}}
-	if _, err := nobody.readEvents(ctx, event.Address{Aggregate: "order", Stream: "a"}); !errors.Is(err,
+	unreachable := Log{Kafka: []kgo.Opt{kgo.SeedBrokers("127.0.0.1:1")}}
+	if _, err := unreachable.readEvents(ctx, event.Address{Aggregate: "order", Stream: "a"}); !errors.Is(err,
 		event.ErrUnavailable) {
 		t.Errorf("error %v without a broker", err)
 	}
