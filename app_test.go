@@ -409,7 +409,7 @@ func TestNewReportsMistakes(t *testing.T) {
 	seeds := []kgo.Opt{kgo.SeedBrokers("kafka:9092")}
 	for want, c := range map[string]struct {
 		cqrsflow.Config
-		part     cqrsflow.Part
+		parts    []cqrsflow.Part
 		variable string
 	}{
 		"need cqrsflow.Config.Kafka (or CQRSFLOW_KAFKA_BROKERS)": {
@@ -418,7 +418,7 @@ func TestNewReportsMistakes(t *testing.T) {
 		"need cqrsflow.Config.Postgres (or CQRSFLOW_POSTGRES_URL)": {Config: cqrsflow.Config{Kafka: seeds}},
 		"needs cqrsflow.Config.PrincipalKeys": {
 			Config: cqrsflow.Config{Kafka: seeds},
-			part:   embedded.Servers(),
+			parts:  []cqrsflow.Part{embedded.Servers()},
 		},
 		"pass only those for connections": {
 			Config: cqrsflow.Config{Kafka: append(seeds, kgo.ConsumerGroup("mine"))},
@@ -429,9 +429,9 @@ func TestNewReportsMistakes(t *testing.T) {
 		`cqrsflow.Config.Roles is "identity"`: {
 			Config: cqrsflow.Config{Roles: []string{"identity"}},
 		},
-		"needs accounts.Config.Issuer (or": {part: accounts.Part()},
+		"needs accounts.Config.Issuer (or": {parts: []cqrsflow.Part{accounts.Part()}},
 		`accounts.Config.Idle is "48h0m0s"`: {
-			part: accounts.Config{Idle: 48 * time.Hour}.Part(),
+			parts: []cqrsflow.Part{accounts.Config{Idle: 48 * time.Hour}.Part()},
 		},
 		"did you mean CQRSFLOW_KAFKA_BROKERS?": {variable: "CQRSFLOW_KAFKA_BROKER"},
 		"does not have elasticsearch.Part()":   {variable: "CQRSFLOW_ELASTICSEARCH_URL"},
@@ -441,9 +441,12 @@ func TestNewReportsMistakes(t *testing.T) {
 				t.Setenv(c.variable, "x")
 			}
 
-			if _, err := cqrsflow.New(c.Config, orders, c.part); !errors.Is(err, event.ErrConfig) ||
-				!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "--") {
-				t.Error(err)
+			_, err := cqrsflow.New(c.Config, append([]cqrsflow.Part{orders}, c.parts...)...)
+			if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
+				t.Fatalf("got the error %v, want ErrConfig with %q", err, want)
+			}
+			if strings.Contains(err.Error(), "--") {
+				t.Errorf("the error names a command-line flag, which New does not have: %v", err)
 			}
 		})
 	}

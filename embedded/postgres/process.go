@@ -184,17 +184,20 @@ func waitReady(ctx context.Context, p *process, socket string) error {
 
 func ensureDatabase(ctx context.Context, socket string) error {
 	conn, err := pgx.Connect(ctx, socketURL(socket, databaseName))
-	if pgerror.Code(err) == "3D000" { // no such database
-		if conn, err = pgx.Connect(ctx, socketURL(socket, "postgres")); err != nil {
-			return err
-		}
-
-		_, err = conn.Exec(ctx, "CREATE DATABASE "+databaseName)
+	if err == nil {
+		return conn.Close(ctx)
 	}
 
+	const noSuchDatabase = "3D000"
+	if pgerror.Code(err) != noSuchDatabase {
+		return err
+	}
+
+	conn, err = pgx.Connect(ctx, socketURL(socket, "postgres"))
 	if err != nil {
 		return err
 	}
 
-	return conn.Close(ctx)
+	_, err = conn.Exec(ctx, "CREATE DATABASE "+databaseName)
+	return errors.Join(err, conn.Close(ctx))
 }
