@@ -251,9 +251,8 @@ func printExclusions(w io.Writer, exclusions backup.Exclusions) {
 	}
 
 	if exclusions.Mentions > 0 {
-		fmt.Fprintf(
-			w, "Warning: %s events in shared streams have the tenant's name in their data or stream ID, such as "+
-				"in %s.\n",
+		fmt.Fprintf(w, "Warning: %s events in shared streams have the tenant's name in their data or stream ID, "+
+			"such as in %s.\n",
 			progress.Count(exclusions.Mentions), strings.Join(exclusions.MentionedIn, ", "))
 	}
 }

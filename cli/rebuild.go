@@ -144,10 +144,8 @@ func reportRebuilds(
 				fmt.Fprintf(w, "%s: version %d is being built; `cqrsflow projection list` shows its progress\n",
 					result.Projection, result.Version)
 			case result.DeadLetters > 0:
-				fmt.Fprintf(
-					w,
-					"%s: readers now see version %d; %d of its events are dead-lettered, see `cqrsflow dead-letters "+
-						"list %s`\n",
+				fmt.Fprintf(w, "%s: readers now see version %d; %d of its events are dead-lettered, "+
+					"see `cqrsflow dead-letters list %s`\n",
 					result.Projection, result.Version, result.DeadLetters, result.Projection)
 			default:
 				fmt.Fprintf(w, "%s: readers now see version %d\n", result.Projection, result.Version)
@@ -197,9 +195,8 @@ func (r *rebuildResult) printTables(w io.Writer) {
 	}
 
 	if fewer {
-		fmt.Fprint(
-			w, "  WARNING: there are FEWER rows than before. Check them now: the next rebuild deletes the former "+
-				"version.\n")
+		fmt.Fprintln(w, "  WARNING: there are FEWER rows than before. "+
+			"Check them now: the next rebuild deletes the former version.")
 	}
 
 	fmt.Fprintf(w, "  `cqrsflow projection rollback %s` goes back to version %d\n",
@@ -215,9 +212,8 @@ func printUnfinished(w io.Writer, results []*rebuildResult) {
 		}
 	}
 
-	fmt.Fprintf(
-		w, "cqrsflow: the rebuild of %s continues.\n  `cqrsflow projection list` shows its progress, `cqrsflow "+
-			"projection cancel %s` cancels it.\n",
+	fmt.Fprintf(w, "cqrsflow: the rebuild of %s continues.\n"+
+		"  `cqrsflow projection list` shows its progress, `cqrsflow projection cancel %s` cancels it.\n",
 		strings.Join(names, ", "), names[0])
 }
 
@@ -284,10 +280,8 @@ func awaitRebuilds(env *subcommand.Env, api subcommand.Client, results []*rebuil
 
 		if !warnedNoBuilder && time.Since(lastBuilderSeen) > noBuilderWarningDelay {
 			warnedNoBuilder = true
-			fmt.Fprintln(display,
-				"No process is building the new version yet. The rebuild needs a process with the projection's role "+
-					"and the same schema "+
-					"version.")
+			fmt.Fprintln(display, "No process is building the new version yet. "+
+				"The rebuild needs a process with the projection's role and the same schema version.")
 		}
 
 		if backoff.Sleep(env.Ctx, pollInterval) != nil {
