@@ -103,7 +103,7 @@ func (p *Process) queryConfig() (api.Config, error) {
 
 	for _, list := range p.Program.Lists {
 		rows := readstore.NewStates(pool, list)
-		listed := api.Listed{Collection: list, States: rows}
+		listed := api.List{Collection: list, States: rows}
 		if p.Searcher != nil && len(list.Texts) > 0 {
 			listed.States = p.Searcher.Search(rows)
 		}
@@ -112,7 +112,7 @@ func (p *Process) queryConfig() (api.Config, error) {
 	}
 
 	for _, custom := range p.Program.Queries {
-		cfg.Own = append(cfg.Own, api.Own{
+		cfg.CustomQueries = append(cfg.CustomQueries, api.CustomQuery{
 			Operation: custom.Operation,
 			Reads:     custom.Reads,
 			Action:    custom.Action,

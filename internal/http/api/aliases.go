@@ -12,15 +12,15 @@ import (
 
 // The types that a Config refers to. The aliases let other packages configure the API with a single import.
 type (
-	Access  = queryservice.Access
-	History = queryservice.History
-	Parked  = queryservice.DeadLetters
-	States  = queryservice.States
-	Listed  = queryservice.List
-	Own     = queryservice.CustomQuery
+	Access      = queryservice.Access
+	History     = queryservice.History
+	DeadLetters = queryservice.DeadLetters
+	States      = queryservice.States
+	List        = queryservice.List
+	CustomQuery = queryservice.CustomQuery
 
-	Authenticate = apicore.Authenticate
-	Refusal      = apicore.Refusal
+	Authenticate        = apicore.Authenticate
+	UnsuccessfulCommand = apicore.UnsuccessfulCommand
 
 	Commands = commandapi.Commands
 	Assigner = commandapi.Assigner
@@ -32,14 +32,14 @@ type (
 	Request  = queryapi.Request
 	Response = queryapi.Response
 
-	Pipeline       = pipelineapi.Pipeline
-	PipelineStatus = pipelineapi.PipelineStatus
-	AggregateFlow  = pipelineapi.AggregateFlow
-	FlowPartition  = pipelineapi.FlowPartition
-	Consumer       = pipelineapi.Consumer
-	ConsumerOf     = pipelineapi.ConsumerOf
-	Parking        = pipelineapi.Parking
-	Rebuild        = pipelineapi.Rebuild
+	Pipeline           = pipelineapi.Pipeline
+	PipelineStatus     = pipelineapi.PipelineStatus
+	AggregateFlow      = pipelineapi.AggregateFlow
+	FlowPartition      = pipelineapi.FlowPartition
+	Consumer           = pipelineapi.Consumer
+	ConsumerOf         = pipelineapi.ConsumerOf
+	DeadLetteredStream = pipelineapi.DeadLetteredStream
+	Rebuild            = pipelineapi.Rebuild
 
 	Topics = documents.Topics
 )
@@ -47,5 +47,7 @@ type (
 // TenantHeader is the header in which a service names the tenant that it acts for.
 const TenantHeader = apicore.TenantHeader
 
-// RefusalOf returns the Refusal for the outcome of a command that was not accepted.
-func RefusalOf(o *event.Outcome) Refusal { return apicore.RefusalOf(o) }
+// UnsuccessfulCommandOf returns the Refusal for the outcome of a command that was not accepted.
+func UnsuccessfulCommandOf(o *event.Outcome) UnsuccessfulCommand {
+	return apicore.UnsuccessfulCommandOf(o)
+}

@@ -44,9 +44,9 @@ type Config struct {
 	Partitions func(aggregate string) int32
 	History    History
 	// Lists are the aggregate types with a list of their streams.
-	Lists []Listed
-	// Own are the queries that a program adds.
-	Own []Own
+	Lists []List
+	// CustomQueries are the queries that a program adds.
+	CustomQueries []CustomQuery
 	// Composites are the routes of a program whose responses are composed of others.
 	Composites []compose.Route
 	// Pipeline reports on all processes.
@@ -57,8 +57,8 @@ type Config struct {
 	Reactions func(e *event.Envelope) []string
 	// Models are further read models in Postgres, including those of Lists and Own.
 	Models []readstore.Model
-	// Parked is required if anything is read from SQL.
-	Parked Parked
+	// DeadLetters is required if anything is read from SQL.
+	DeadLetters DeadLetters
 	// Progress has every read model that is read or can be waited for, by the projection's name.
 	Progress map[string]Progress
 	// WaitFor has the read models behind each word of Cqrs-Wait-For: by default sql, history and, if a list can be
@@ -85,7 +85,7 @@ type Config struct {
 // Live queries get a quarter of the connections.
 func (c *Config) ReadPostgres(pool pgschema.DB, w *readstore.Waiter) {
 	h := readstore.NewHistory(pool, c.Aggregates...)
-	c.History, c.Parked = h, h
+	c.History, c.DeadLetters = h, h
 	c.Connections = int(pool.Config().MaxConns)
 	c.Live.Watch = w.Watch
 	c.Live.Runs = int(pool.Config().MaxConns) / 4
@@ -139,7 +139,7 @@ func (c *Config) validate() error {
 		return bad("MaxBody is %d; it must be at least 1", c.MaxBody)
 	case c.MaxBatchBody < c.MaxBody:
 		return bad("MaxBatchBody is %d; it must be at least MaxBody, %d", c.MaxBatchBody, c.MaxBody)
-	case c.Parked == nil && (len(c.Lists) > 0 || c.History != nil):
+	case c.DeadLetters == nil && (len(c.Lists) > 0 || c.History != nil):
 		return bad("Parked is missing")
 	}
 
@@ -148,7 +148,7 @@ func (c *Config) validate() error {
 		needed[l.States.Model(false).Name], needed[l.States.Model(true).Name] = true, true
 	}
 
-	for _, o := range c.Own {
+	for _, o := range c.CustomQueries {
 		needed[o.Reads.Name] = true
 	}
 
@@ -183,9 +183,9 @@ func (c *Config) newQueryService() *queryservice.Service {
 		Access:        c.Access,
 		Partitions:    c.Partitions,
 		History:       c.History,
-		DeadLetters:   c.Parked,
+		DeadLetters:   c.DeadLetters,
 		Lists:         c.Lists,
-		CustomQueries: c.Own,
+		CustomQueries: c.CustomQueries,
 		Progress:      c.Progress,
 		Connections:   c.Connections,
 		HasLogin:      c.Authenticate != nil,

@@ -296,7 +296,7 @@ func (r *rows) List(_ context.Context, f readstore.StateFilter) (readstore.Found
 }
 
 // listOf returns the list of a type.
-func listOf(t testing.TB, typ *aggregates.Type, o listing.Options, r *rows) Listed {
+func listOf(t testing.TB, typ *aggregates.Type, o listing.Options, r *rows) List {
 	t.Helper()
 	c, err := listing.New(typ, o)
 	if err != nil {
@@ -305,13 +305,13 @@ func listOf(t testing.TB, typ *aggregates.Type, o listing.Options, r *rows) List
 
 	r.model = readstore.Model{Name: c.Name(), Aggregates: []string{typ.Name}}
 	r.one = map[event.StreamID]readstore.State{}
-	return Listed{Collection: c, States: r}
+	return List{Collection: c, States: r}
 }
 
 // salesOf returns the query of the shop's sales. Without a pool, there are none.
-func salesOf(pool pgschema.DB) Own {
+func salesOf(pool pgschema.DB) CustomQuery {
 	q := readstore.OperationOf(sales.ByDay)
-	return Own{
+	return CustomQuery{
 		Operation: q,
 		Reads:     salesModel,
 		Action:    "daily_sales.read",
@@ -450,14 +450,14 @@ func newFixture(t testing.TB, changes ...func(*Config)) *fixture {
 	}
 
 	cfg := Config{
-		Aggregates: all,
-		Commands:   f.processor,
-		Partitions: func(string) int32 { return 12 },
-		Own:        []Own{salesOf(pgschema.DB{})},
-		History:    f.history,
-		Parked:     f.parked,
-		Progress:   progress,
-		Lists: []Listed{
+		Aggregates:    all,
+		Commands:      f.processor,
+		Partitions:    func(string) int32 { return 12 },
+		CustomQueries: []CustomQuery{salesOf(pgschema.DB{})},
+		History:       f.history,
+		DeadLetters:   f.parked,
+		Progress:      progress,
+		Lists: []List{
 			listOf(t, all[0], shopparts.Orders, f.orders),
 			listOf(t, all[1], shopparts.Customers, f.customers),
 		},

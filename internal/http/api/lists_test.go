@@ -79,14 +79,14 @@ permit (principal in Role::"customer", action in [Action::"trials.read", Action:
 		t.Fatal(err)
 	}
 
-	ask := func(path string, owned bool) Own {
+	ask := func(path string, owned bool) CustomQuery {
 		o := readstore.OperationOf(query.Spec[[]string]{
 			Path:   path,
 			Model:  "busy",
 			Owned:  owned,
 			Params: map[string]string{"why": "Why."},
 		})
-		return Own{
+		return CustomQuery{
 			Operation: o,
 			Action:    "busy.read",
 			Reads:     readstore.Model{Name: "busy"},
@@ -107,8 +107,8 @@ permit (principal in Role::"customer", action in [Action::"trials.read", Action:
 	f := newFixture(t, func(c *Config) {
 		c.Authenticate, c.Access = byName, set
 		c.Aggregates = append(c.Aggregates, typ)
-		c.Lists = []Listed{l}
-		c.Own = []Own{ask("/v1/busy/{who}", true), ask("/v1/busy", false)}
+		c.Lists = []List{l}
+		c.CustomQueries = []CustomQuery{ask("/v1/busy/{who}", true), ask("/v1/busy", false)}
 		c.Progress["trials"], c.Progress["busy"] = &readModel{}, &readModel{}
 		c.Models = []readstore.Model{trials.model, {Name: "busy"}}
 	})
@@ -267,7 +267,7 @@ func TestNotAndAllOfParameters(t *testing.T) {
 	typ, trials := trial(t), &rows{}
 	f := newFixture(t, func(c *Config) {
 		c.Aggregates = append(c.Aggregates, typ)
-		c.Lists = []Listed{listOf(t, typ, listing.Options{List: []string{"number", "tags"}}, trials)}
+		c.Lists = []List{listOf(t, typ, listing.Options{List: []string{"number", "tags"}}, trials)}
 		c.Progress["trials"] = &readModel{}
 	})
 

@@ -45,7 +45,9 @@ func newCounter(t *testing.T, takes time.Duration, changes ...func(*Config)) *co
 		c.Access = m
 		c.Progress["counter"] = m
 		c.Live = Live{Runs: 2, Watch: m.watch}
-		c.Own = []Own{{Operation: o, Action: "counter.read", Reads: readstore.Model{Name: "counter"}, Handle: m.read}}
+		c.CustomQueries = []CustomQuery{
+			{Operation: o, Action: "counter.read", Reads: readstore.Model{Name: "counter"}, Handle: m.read},
+		}
 		for _, change := range changes {
 			change(c)
 		}

@@ -16,8 +16,8 @@ func (*fakePipeline) Status(context.Context) (*PipelineStatus, error) {
 	return &PipelineStatus{
 		Time: start,
 		Aggregates: []AggregateFlow{
-			{Aggregate: "order", Waiting: 7, Refusals: []Refusal{{Stream: "o1"}}},
-			{Aggregate: "user", Refusals: []Refusal{{Stream: "ada"}}},
+			{Aggregate: "order", Waiting: 7, LatestUnsuccessful: []UnsuccessfulCommand{{Stream: "o1"}}},
+			{Aggregate: "user", LatestUnsuccessful: []UnsuccessfulCommand{{Stream: "ada"}}},
 		},
 	}, nil
 }
@@ -67,7 +67,7 @@ func TestPipeline(t *testing.T) {
 		var seen []string
 		for _, a := range decode[PipelineStatus](t,
 			f.do(http.MethodGet, "/v1/pipeline", "", "Authorization", "Bearer "+who).want(200).body).Aggregates {
-			for _, r := range a.Refusals {
+			for _, r := range a.LatestUnsuccessful {
 				seen = append(seen, r.Stream)
 			}
 		}

@@ -60,13 +60,13 @@ func newLive(t *testing.T, change ...func(*Config)) *live {
 	cfg := Config{Aggregates: shoptest.Types(), Logger: slog.New(slog.DiscardHandler)}
 	for _, name := range []string{"order", "customer"} {
 		c := readtest.List(t, name)
-		cfg.Lists = append(cfg.Lists, Listed{c, readstore.NewStates(pool, c)})
+		cfg.Lists = append(cfg.Lists, List{c, readstore.NewStates(pool, c)})
 		cfg.Models = append(cfg.Models, readstore.Model{Name: c.Name(), Aggregates: []string{name}})
 	}
 
 	cfg.Models = append(cfg.Models, salesModel)
 	cfg.ReadPostgres(pool, w)
-	cfg.Own = []Own{salesOf(pool)}
+	cfg.CustomQueries = []CustomQuery{salesOf(pool)}
 	for _, f := range change {
 		f(&cfg)
 	}

@@ -109,7 +109,7 @@ func TestSlowLiveQueriesDoNotDelayOthers(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m := newCounter(t, 10*time.Second, func(c *Config) {
 					c.Live.Runs = 4
-					c.Own[0].Reads.Tenanted = true
+					c.CustomQueries[0].Reads.Tenanted = true
 					c.Authenticate = func(r *http.Request) (context.Context, error) {
 						id, tenant, _ := strings.Cut(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "), "@")
 						return userOf(r.Context(), tenant, id), nil

@@ -791,10 +791,10 @@ func TestConfig(t *testing.T) {
 	for name, cfg := range map[string]Config{
 		"no aggregates": {},
 		"nothing":       {Aggregates: all},
-		"no progress":   {Aggregates: all, Own: []Own{salesOf(pgschema.DB{})}},
+		"no progress":   {Aggregates: all, CustomQueries: []CustomQuery{salesOf(pgschema.DB{})}},
 		"no parked": {
 			Aggregates: all,
-			Lists:      []Listed{listOf(t, all[0], shopparts.Orders, &rows{})},
+			Lists:      []List{listOf(t, all[0], shopparts.Orders, &rows{})},
 			Progress:   map[string]Progress{"orders": &readModel{}},
 		},
 		"body":  {Aggregates: all, Commands: newProcessor(all), MaxBody: -1},

@@ -111,7 +111,7 @@ func (a *API) addConfiguredQueries(queries *queryapi.Handler) {
 		})
 	}
 
-	for _, custom := range a.cfg.Own {
+	for _, custom := range a.cfg.CustomQueries {
 		a.add(documents.DescribeCustomQuery(custom), apicore.Route{
 			Method: http.MethodGet,
 			Path:   custom.Path,

@@ -135,22 +135,22 @@ func (m *Monitor) aggregateStatus(ctx context.Context, data *readings, aggregate
 	stats := m.commands.Of(aggregate)
 	partitions := m.lags.ofGroup(ctx, data, m.commandGroup, m.topicsOf(aggregate).Commands)
 	status := api.AggregateFlow{
-		Aggregate:  aggregate,
-		Commands:   stats.Commands,
-		Events:     stats.Events,
-		Minute:     stats.Minute,
-		P50:        stats.P50.Seconds(),
-		P99:        stats.P99.Seconds(),
-		Refused:    stats.Unsuccessful,
-		Refusals:   []api.Refusal{},
-		Partitions: partitions,
-		Waiting:    totalLag(partitions),
+		Aggregate:          aggregate,
+		Commands:           stats.Commands,
+		Events:             stats.Events,
+		Minute:             stats.Minute,
+		P50:                stats.P50.Seconds(),
+		P99:                stats.P99.Seconds(),
+		Unsuccessful:       stats.Unsuccessful,
+		LatestUnsuccessful: []api.UnsuccessfulCommand{},
+		Partitions:         partitions,
+		Waiting:            totalLag(partitions),
 	}
 	for i := range stats.LatestUnsuccessful {
 		outcome := &stats.LatestUnsuccessful[i]
-		rejection := api.RefusalOf(outcome)
+		rejection := api.UnsuccessfulCommandOf(outcome)
 		rejection.Stream = string(outcome.Address().Key()) // The status names a stream by its key in this log.
-		status.Refusals = append(status.Refusals, rejection)
+		status.LatestUnsuccessful = append(status.LatestUnsuccessful, rejection)
 	}
 
 	return status
@@ -218,8 +218,8 @@ func (m *Monitor) projectionStatus(
 			continue
 		}
 
-		status.Parked = stream.All
-		status.Streams = append(status.Streams, api.Parking{
+		status.DeadLettered = stream.All
+		status.Streams = append(status.Streams, api.DeadLetteredStream{
 			Aggregate: stream.Aggregate,
 			Stream:    string(stream.Stream),
 			Events:    stream.Events,
@@ -248,11 +248,11 @@ func sourceTopic(topics topology.Topics, source runner.Source) string {
 func (m *Monitor) reactorStatus(ctx context.Context, data *readings, name string) api.Consumer {
 	groupID := m.reactorGroup(name)
 	status := api.Consumer{
-		Name:    name,
-		Kind:    "reactor",
-		Running: data.groups[groupID].hasMembers,
-		Streams: m.reactorDeadLetters[name],
-		Parked:  len(m.reactorDeadLetters[name]),
+		Name:         name,
+		Kind:         "reactor",
+		Running:      data.groups[groupID].hasMembers,
+		Streams:      m.reactorDeadLetters[name],
+		DeadLettered: len(m.reactorDeadLetters[name]),
 	}
 	for _, log := range m.logs {
 		topic := m.topicsOf(log.Name).Events
@@ -296,7 +296,7 @@ func (m *Monitor) addTotals(status *api.PipelineStatus, ends kadm.ListedOffsets)
 		consumer.P99 = delay.P99.Seconds()
 
 		listed := min(len(consumer.Streams), maxListedStreams)
-		consumer.Streams = append([]api.Parking{}, consumer.Streams[:listed]...)
+		consumer.Streams = append([]api.DeadLetteredStream{}, consumer.Streams[:listed]...)
 	}
 
 	m.processed = processed
@@ -327,17 +327,17 @@ func (m *Monitor) refreshReactorDeadLetters(ctx context.Context) {
 }
 
 // deadLetteredStreams returns the dead letters of a reactor, grouped by stream and sorted by aggregate and stream.
-func deadLetteredStreams(ctx context.Context, reactor *reactors.Reactor) ([]api.Parking, error) {
+func deadLetteredStreams(ctx context.Context, reactor *reactors.Reactor) ([]api.DeadLetteredStream, error) {
 	letters, err := reactor.DeadLetters(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	byStream := map[string]*api.Parking{}
+	byStream := map[string]*api.DeadLetteredStream{}
 	for _, letter := range letters {
 		key := letter.Aggregate + "/" + string(letter.Stream)
 		if byStream[key] == nil && !letter.Dropped {
-			byStream[key] = &api.Parking{
+			byStream[key] = &api.DeadLetteredStream{
 				Aggregate: letter.Aggregate,
 				Stream:    string(letter.Stream),
 				Reason:    letter.Reason,
@@ -351,7 +351,7 @@ func deadLetteredStreams(ctx context.Context, reactor *reactors.Reactor) ([]api.
 		}
 	}
 
-	var streams []api.Parking
+	var streams []api.DeadLetteredStream
 	for _, key := range slices.Sorted(maps.Keys(byStream)) {
 		streams = append(streams, *byStream[key])
 	}

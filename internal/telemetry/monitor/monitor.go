@@ -66,7 +66,7 @@ type Monitor struct {
 	processed map[string]int64
 	lags      *lagCounter
 	// reactorDeadLetters are the dead-lettered streams of each reactor, as of reactorsReadAt.
-	reactorDeadLetters map[string][]api.Parking
+	reactorDeadLetters map[string][]api.DeadLetteredStream
 	reactorsReadAt     time.Time
 }
 
@@ -79,7 +79,7 @@ func New(cfg Config) *Monitor {
 		samples:            make(chan event.Outcome, 1),
 		processed:          map[string]int64{},
 		lags:               newLagCounter(cfg.Client),
-		reactorDeadLetters: map[string][]api.Parking{},
+		reactorDeadLetters: map[string][]api.DeadLetteredStream{},
 	}
 }
 

@@ -200,8 +200,8 @@ func EventOf(t *aggregates.Type, e *readstore.Event) Event {
 	return out
 }
 
-// Refusal is a refused command.
-type Refusal struct {
+// UnsuccessfulCommand is a refused command.
+type UnsuccessfulCommand struct {
 	Stream    string    `json:"stream"`
 	CommandID string    `json:"commandId"`
 	Command   string    `json:"command,omitempty" example:"order.v1.ShipOrder"`
@@ -210,9 +210,9 @@ type Refusal struct {
 	Time      time.Time `json:"time"`
 }
 
-// RefusalOf returns the Refusal for the outcome of a refused command.
-func RefusalOf(o *event.Outcome) Refusal {
-	return Refusal{
+// UnsuccessfulCommandOf returns the Refusal for the outcome of a refused command.
+func UnsuccessfulCommandOf(o *event.Outcome) UnsuccessfulCommand {
+	return UnsuccessfulCommand{
 		Stream:    string(o.Stream),
 		CommandID: o.CommandID,
 		Command:   o.Command,

@@ -34,16 +34,16 @@ type PipelineStatus struct {
 
 // AggregateFlow is how commands become events.
 type AggregateFlow struct {
-	Aggregate  string            `json:"aggregate" example:"order"`
-	Commands   float64           `json:"commands" doc:"Commands decided per second."`
-	Events     float64           `json:"events" doc:"Events appended per second."`
-	Minute     []int             `json:"minute" doc:"Events appended in each second of the last minute, the latest last." nullable:"false"`
-	P50        float64           `json:"p50,omitempty" doc:"Seconds that half of the callers of this API have waited for an outcome; absent if there were none."`
-	P99        float64           `json:"p99,omitempty" doc:"Seconds that 99 % of them have waited at most."`
-	Waiting    int64             `json:"waiting" doc:"Commands in the log that are not decided yet."`
-	Partitions []FlowPartition   `json:"partitions" doc:"Of the commands." nullable:"false"`
-	Refused    int               `json:"refused" doc:"Commands refused during the last minute."`
-	Refusals   []apicore.Refusal `json:"refusals" doc:"The latest ones, latest first." nullable:"false"`
+	Aggregate          string                        `json:"aggregate" example:"order"`
+	Commands           float64                       `json:"commands" doc:"Commands decided per second."`
+	Events             float64                       `json:"events" doc:"Events appended per second."`
+	Minute             []int                         `json:"minute" doc:"Events appended in each second of the last minute, the latest last." nullable:"false"`
+	P50                float64                       `json:"p50,omitempty" doc:"Seconds that half of the callers of this API have waited for an outcome; absent if there were none."`
+	P99                float64                       `json:"p99,omitempty" doc:"Seconds that 99 % of them have waited at most."`
+	Waiting            int64                         `json:"waiting" doc:"Commands in the log that are not decided yet."`
+	Partitions         []FlowPartition               `json:"partitions" doc:"Of the commands." nullable:"false"`
+	Unsuccessful       int                           `json:"refused" doc:"Commands refused during the last minute."`
+	LatestUnsuccessful []apicore.UnsuccessfulCommand `json:"refusals" doc:"The latest ones, latest first." nullable:"false"`
 }
 
 // FlowPartition is a partition with the process that works on it.
@@ -55,18 +55,18 @@ type FlowPartition struct {
 
 // Consumer is something that reads events.
 type Consumer struct {
-	Name        string       `json:"name" example:"orders"`
-	Kind        string       `json:"kind" enum:"rows,index,reactor,subscriber"`
-	Running     bool         `json:"running" doc:"False if no process works on it."`
-	Reads       []ConsumerOf `json:"reads" nullable:"false"`
-	Lag         int64        `json:"lag" doc:"Records that it has not processed yet."`
-	Rate        float64      `json:"rate" doc:"Records that it processes per second."`
-	P50         float64      `json:"p50,omitempty" doc:"Seconds until half of the events can be read here; one event a second is timed."`
-	P99         float64      `json:"p99,omitempty" doc:"Seconds until 99 % of them can be."`
-	Parked      int          `json:"parked" doc:"Streams that wait because one of their events could not be applied."`
-	Streams     []Parking    `json:"streams" doc:"The first of them." nullable:"false"`
-	Rebuild     *Rebuild     `json:"rebuild,omitempty" doc:"The version that is being built; absent if none is."`
-	Rebuildable bool         `json:"rebuildable" doc:"Whether it can be built again from the log."`
+	Name         string               `json:"name" example:"orders"`
+	Kind         string               `json:"kind" enum:"rows,index,reactor,subscriber"`
+	Running      bool                 `json:"running" doc:"False if no process works on it."`
+	Reads        []ConsumerOf         `json:"reads" nullable:"false"`
+	Lag          int64                `json:"lag" doc:"Records that it has not processed yet."`
+	Rate         float64              `json:"rate" doc:"Records that it processes per second."`
+	P50          float64              `json:"p50,omitempty" doc:"Seconds until half of the events can be read here; one event a second is timed."`
+	P99          float64              `json:"p99,omitempty" doc:"Seconds until 99 % of them can be."`
+	DeadLettered int                  `json:"parked" doc:"Streams that wait because one of their events could not be applied."`
+	Streams      []DeadLetteredStream `json:"streams" doc:"The first of them." nullable:"false"`
+	Rebuild      *Rebuild             `json:"rebuild,omitempty" doc:"The version that is being built; absent if none is."`
+	Rebuildable  bool                 `json:"rebuildable" doc:"Whether it can be built again from the log."`
 }
 
 // ConsumerOf is how far a consumer has read the events of an aggregate type.
@@ -76,8 +76,8 @@ type ConsumerOf struct {
 	Partitions []FlowPartition `json:"partitions" nullable:"false"`
 }
 
-// Parking is a stream that waits.
-type Parking struct {
+// DeadLetteredStream is a stream that waits.
+type DeadLetteredStream struct {
 	Aggregate string    `json:"aggregate"`
 	Stream    string    `json:"stream"`
 	Events    int       `json:"events" doc:"The event that could not be applied, and those behind it."`
@@ -151,13 +151,15 @@ func (h *Handler) visible(c *apicore.Call, s *PipelineStatus) *PipelineStatus {
 	out.Consumers = slices.Clone(s.Consumers)
 	for i := range out.Aggregates {
 		if f := &out.Aggregates[i]; !seen[f.Aggregate] {
-			f.Refusals = []apicore.Refusal{}
+			f.LatestUnsuccessful = []apicore.UnsuccessfulCommand{}
 		}
 	}
 
 	for i := range out.Consumers {
 		x := &out.Consumers[i]
-		x.Streams = slices.DeleteFunc(slices.Clone(x.Streams), func(s Parking) bool { return !seen[s.Aggregate] })
+		x.Streams = slices.DeleteFunc(slices.Clone(x.Streams), func(s DeadLetteredStream) bool {
+			return !seen[s.Aggregate]
+		})
 	}
 
 	return &out

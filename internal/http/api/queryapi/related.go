@@ -13,17 +13,17 @@ type Related struct {
 	apicore.Event
 }
 
-// RefusedCommand is a refused command to one of several streams.
-type RefusedCommand struct {
+// RelatedCommand is a refused command to one of several streams.
+type RelatedCommand struct {
 	Aggregate string `json:"aggregate" doc:"The type of the stream." example:"order"`
-	apicore.Refusal
+	apicore.UnsuccessfulCommand
 }
 
 // RelatedList is a page of events of several streams.
 type RelatedList struct {
-	Refused []RefusedCommand `json:"refused,omitempty" doc:"Commands with this ID or correlation ID that were refused, at most 100; only on the first page."`
-	Items   []Related        `json:"items" doc:"In the order of recording, or its reverse if order is newest." nullable:"false"`
-	Cursor  string           `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
+	Unsuccessful []RelatedCommand `json:"refused,omitempty" doc:"Commands with this ID or correlation ID that were refused, at most 100; only on the first page."`
+	Items        []Related        `json:"items" doc:"In the order of recording, or its reverse if order is newest." nullable:"false"`
+	Cursor       string           `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
 }
 
 // ListRelated is GET /v1/events: the events with one correlation ID, from all streams.
@@ -56,7 +56,10 @@ func (h *Handler) ListRelated(c *apicore.Call) error {
 	causes := map[string]string{}
 	for i := range events.Unsuccessful {
 		o := &events.Unsuccessful[i]
-		list.Refused = append(list.Refused, RefusedCommand{Aggregate: o.Aggregate, Refusal: apicore.RefusalOf(o)})
+		list.Unsuccessful = append(list.Unsuccessful, RelatedCommand{
+			Aggregate:           o.Aggregate,
+			UnsuccessfulCommand: apicore.UnsuccessfulCommandOf(o),
+		})
 	}
 
 	for i := range events.Items {
