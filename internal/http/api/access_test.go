@@ -86,7 +86,7 @@ func TestEveryOperationNeedsAToken(t *testing.T) {
 		r := f.do(rt.Method, path, "")
 		if rt.Open {
 			if r.status == 401 {
-				t.Errorf("%s asks for a token", path)
+				t.Errorf("%s requires a token", path)
 			}
 
 			continue
@@ -110,9 +110,9 @@ func TestEveryOperationNeedsAToken(t *testing.T) {
 	}
 }
 
-// A command that no policy can permit is refused before it is published. If it depends on the state, the processor
+// A command that no policy can permit is rejected before it is published. If it depends on the state, the processor
 // decides.
-func TestCommandsAreRefusedBeforeTheyArePublished(t *testing.T) {
+func TestCommandsAreDeniedBeforeTheyArePublished(t *testing.T) {
 	f := guarded(t)
 	for who, status := range map[string]int{"ada/auditor": 403, "ada/": 403, "ada/customer": 409, "ada/clerk": 409} {
 		r := f.as(who, http.MethodPost, "/v1/orders/o1/pay", "{}").want(status)
@@ -194,13 +194,13 @@ func TestQueriesShowWhatTheCallerMaySee(t *testing.T) {
 			}
 
 			if r.header.Get("Cqrs-Stale") != "" {
-				t.Errorf("%s for %s reveals that the stream is parked", tc.path, who)
+				t.Errorf("%s for %s reveals that the stream is dead-lettered", tc.path, who)
 			}
 		}
 	}
 }
 
-// Asking for someone else's orders selects them among one's own.
+// A filter for the orders of another user selects only among the orders of the caller.
 func TestAskingForSomebodyElsesFindsNothing(t *testing.T) {
 	f := guarded(t)
 	for _, path := range []string{"/v1/orders?customer=ada", "/v1/orders?q=x&customer=ada"} {

@@ -44,10 +44,10 @@ type (
 	Topics = documents.Topics
 )
 
-// TenantHeader is the header in which a service names the tenant that it acts for.
+// TenantHeader is the header in which a service names the tenant on whose behalf it acts.
 const TenantHeader = apicore.TenantHeader
 
-// UnsuccessfulCommandOf returns the Refusal for the outcome of a command that was not accepted.
+// UnsuccessfulCommandOf summarizes the outcome of a command that was not accepted.
 func UnsuccessfulCommandOf(o *event.Outcome) UnsuccessfulCommand {
 	return apicore.UnsuccessfulCommandOf(o)
 }

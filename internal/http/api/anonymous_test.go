@@ -75,7 +75,7 @@ func TestAnonymousCallersFollowThePolicies(t *testing.T) {
 		})
 	}
 
-	t.Run("refused commands of other anonymous callers", func(t *testing.T) {
+	t.Run("rejected commands of other anonymous callers", func(t *testing.T) {
 		f := newFixture(t, func(c *Config) {
 			c.Authenticate = rejectAll
 			c.Access = policies(t, read)

@@ -22,12 +22,12 @@ type API struct {
 
 // New returns an API. Its errors wrap event.ErrConfig.
 func New(cfg Config) (*API, error) {
-	a, err := undocumented(cfg)
+	a, err := newWithoutDocuments(cfg)
 	if err != nil {
 		return nil, err
 	}
 
-	if err := a.document(); err != nil {
+	if err := a.buildDocuments(); err != nil {
 		return nil, err
 	}
 
@@ -40,8 +40,8 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) { a.server.Serve
 // Queries returns the service that runs the queries of this API.
 func (a *API) Queries() *queryservice.Service { return a.service }
 
-// undocumented returns an API whose documents are still empty.
-func undocumented(cfg Config) (*API, error) {
+// newWithoutDocuments returns an API whose documents are still empty.
+func newWithoutDocuments(cfg Config) (*API, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
@@ -79,8 +79,8 @@ func undocumented(cfg Config) (*API, error) {
 	return a, nil
 }
 
-// document builds the documents from the routes.
-func (a *API) document() error {
+// buildDocuments builds the documents from the routes.
+func (a *API) buildDocuments() error {
 	built, err := documents.Build(documents.Config{
 		Operations:   a.operations,
 		HasTenants:   a.service.HasTenants(),

@@ -109,8 +109,8 @@ func TestBatchesAreAssigned(t *testing.T) {
 {"aggregate":"order","id":"o1","command":"ship","unit":"no body"}
 `
 	r := f.do(http.MethodPost, "/v1/commands", lines, "Content-Type", "application/x-ndjson").want(200)
-	if answers := strings.Split(strings.TrimSpace(r.body), "\n"); len(answers) != 3 ||
-		!strings.Contains(answers[2], `"field":"unit"`) {
+	if responses := strings.Split(strings.TrimSpace(r.body), "\n"); len(responses) != 3 ||
+		!strings.Contains(responses[2], `"field":"unit"`) {
 		t.Error(r.body)
 	}
 

@@ -55,7 +55,7 @@ func TestAwait(t *testing.T) {
 		t.Errorf("Cqrs-Position is %q", got)
 	}
 
-	if got := event.FormatPositions(f.models["customers"].asked); got != "order/3@1, customer/2@9" {
+	if got := event.FormatPositions(f.models["customers"].requested); got != "order/3@1, customer/2@9" {
 		t.Errorf("the read models were awaited at %q", got)
 	}
 
@@ -72,20 +72,20 @@ func TestAwait(t *testing.T) {
 
 	if p := f.do(http.MethodPost, "/v1/orders/o1/ship", "", "Cqrs-Await", awaited).want(409).
 		problem(); p.Accepted != nil {
-		t.Errorf("the command itself was refused: %+v", p)
+		t.Errorf("the command itself was rejected: %+v", p)
 	}
 }
 
-// The answer is the refusal of the command that followed. What it says about a stream is only for those who may read
-// that.
-func TestAwaitRefusal(t *testing.T) {
+// The response is the rejection of the command that followed. What it says about a stream is only for those who may
+// read that.
+func TestAwaitRejection(t *testing.T) {
 	f := guarded(t)
-	refused := purchase(t, f, "c2")
-	refused.Kind = event.Rejected
-	refused.Code = "amount_too_large"
-	refused.Message = "the customer has spent too much"
-	refused.Events = nil
-	f.processor.follow = []event.Outcome{refused}
+	rejected := purchase(t, f, "c2")
+	rejected.Kind = event.Rejected
+	rejected.Code = "amount_too_large"
+	rejected.Message = "the customer has spent too much"
+	rejected.Events = nil
+	f.processor.follow = []event.Outcome{rejected}
 	for who, detailed := range map[string]bool{"root/admin": true, "c1/customer": false} {
 		id := who[:2]
 		p := f.do(http.MethodPost, "/v1/orders/"+id+"/place",
@@ -140,8 +140,8 @@ func TestLargeState(t *testing.T) {
 	}
 	r := f.do(http.MethodPost, "/v1/orders/o1/place", placeBody).want(200)
 	if !strings.Contains(r.body, `"state":{"id":"o1","version":7`) || f.history.at.Version != 7 ||
-		event.FormatPositions(f.models["history"].asked) != "order/0@5" {
-		t.Errorf("%s, read at %+v after %v", r.body, f.history.at, f.models["history"].asked)
+		event.FormatPositions(f.models["history"].requested) != "order/0@5" {
+		t.Errorf("%s, read at %+v after %v", r.body, f.history.at, f.models["history"].requested)
 	}
 
 	f.models["history"].err = event.ErrUnavailable

@@ -84,12 +84,12 @@ func TestBatch(t *testing.T) {
 		t.Errorf("the content type is %q", got)
 	}
 
-	answers := strings.Split(strings.TrimSuffix(r.body, "\n"), "\n")
-	if len(answers) != len(lines) {
-		t.Fatalf("%d answers to %d lines", len(answers), len(lines))
+	responses := strings.Split(strings.TrimSuffix(r.body, "\n"), "\n")
+	if len(responses) != len(lines) {
+		t.Fatalf("%d responses to %d lines", len(responses), len(lines))
 	}
 
-	for i, text := range answers {
+	for i, text := range responses {
 		got := decode[map[string]any](t, text)
 		if got["status"] != lines[i].status || got[lines[i].key] != lines[i].want {
 			t.Errorf("line %d, %s: %s", i, lines[i].line, text)
@@ -99,8 +99,8 @@ func TestBatch(t *testing.T) {
 		}
 	}
 
-	if got := decode[map[string]any](t, answers[4]); got["instance"] != "/v1/orders/o1/pay" || got["state"] == nil {
-		t.Errorf("the rejected line: %s", answers[4])
+	if got := decode[map[string]any](t, responses[4]); got["instance"] != "/v1/orders/o1/pay" || got["state"] == nil {
+		t.Errorf("the rejected line: %s", responses[4])
 	}
 
 	for i, c := range f.processor.mu.published[:3] {
@@ -128,10 +128,10 @@ func TestBatchWaitsAndFails(t *testing.T) {
 		return event.Outcome{}, event.ErrOutcomeUnknown
 	}
 	r = f.do(http.MethodPost, "/v1/commands", fmt.Sprintf(line+line, 1, 2), "Content-Type", ndjson).want(200)
-	answers := strings.Split(r.body, "\n")
+	responses := strings.Split(r.body, "\n")
 	for i, want := range []string{`"status":503`, `"status":504`} {
-		if !strings.Contains(answers[i], want) || !strings.Contains(answers[i], "commandId") {
-			t.Errorf("line %d: %s", i, answers[i])
+		if !strings.Contains(responses[i], want) || !strings.Contains(responses[i], "commandId") {
+			t.Errorf("line %d: %s", i, responses[i])
 		}
 	}
 }
@@ -162,18 +162,18 @@ func TestBadBatches(t *testing.T) {
 	f := newFixture(t)
 	if r := f.do(http.MethodPost, "/v1/commands", strings.Repeat(line, 1000), "Content-Type", ndjson).
 		want(200); strings.Count(r.body, "\n") != 1000 {
-		t.Errorf("%d answers to 1,000 lines", strings.Count(r.body, "\n"))
+		t.Errorf("%d responses to 1,000 lines", strings.Count(r.body, "\n"))
 	}
 
 	if r := f.do(http.MethodPost, "/v1/commands", "", "Content-Type", ndjson).want(200); r.body != "" {
-		t.Errorf("the answer to nothing is %q", r.body)
+		t.Errorf("the response to nothing is %q", r.body)
 	}
 
 	large := `{"aggregate":"order","id":"o1","command":"annotate","data":{"text":"` + strings.Repeat("a", 1<<20) +
 		`"}}` + "\n"
 	r := f.do(http.MethodPost, "/v1/commands", large+line, "Content-Type", ndjson).want(200)
-	if answers := strings.Split(r.body, "\n"); !strings.Contains(answers[0], `"status":413`) ||
-		!strings.Contains(answers[1], `"status":409`) {
+	if responses := strings.Split(r.body, "\n"); !strings.Contains(responses[0], `"status":413`) ||
+		!strings.Contains(responses[1], `"status":409`) {
 		t.Errorf("a large line: %.300s", r.body)
 	}
 }

@@ -19,61 +19,72 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
-// Progress reports how far a read model is.
+const (
+	defaultMaxBody      = 1 << 20
+	defaultMaxBatchBody = 16 << 20
+)
+
+// Progress reports the positions that a read model has reached.
 type Progress = readstore.Progress
 
-// Config configures an API. Parts that are nil have no endpoints; at least one must be set.
+// Config configures an API. A part that is nil has no endpoints. At least one part must be set.
 type Config struct {
 	// Aggregates are the registered types. Required.
 	Aggregates []*aggregates.Type
-	// Topics are described by the AsyncAPI document; without any, there is no such document.
-	Topics   []Topics
+	// Topics are described by the AsyncAPI document. If Topics is empty, that document is not served.
+	Topics []Topics
+	// Commands publishes commands.
 	Commands Commands
-	// Authenticate finds the principal of a request to an operation that needs a token. An error that wraps
-	// event.ErrUnavailable means that it cannot be found at present, any other that the request is not authenticated.
-	// After auth.ErrNoCredentials, the request is anonymous as far as Access permits that.
-	// If nil, the principal is the one in the request's context.
+	// Authenticate identifies the principal of a request to an operation that needs a token. An error that wraps
+	// event.ErrUnavailable means that the credentials cannot be verified at present. After auth.ErrNoCredentials, the
+	// request continues anonymously if Access permits that. Any other error means that the request is not
+	// authenticated. If Authenticate is nil, the principal is taken from the request's context.
 	Authenticate Authenticate
-	// ForeignLogin tells that Authenticate is that of another program, which may want something else than an access
-	// token.
+	// ForeignLogin is true if the application provides Authenticate, which may then expect other credentials than an
+	// access token.
 	ForeignLogin bool
-	// Access decides who may do and see what. If nil, everyone may do and see everything.
+	// Access decides the permissions of callers. If nil, every caller may do and see everything.
 	Access Access
-	// Partitions returns the number of partitions that an aggregate type's topics have. Positions in other partitions
-	// are refused; if nil, none are.
+	// Partitions returns the number of partitions of an aggregate type's topics. Positions in other partitions are
+	// rejected. If nil, all partitions are accepted.
 	Partitions func(aggregate string) int32
-	History    History
-	// Lists are the aggregate types with a list of their streams.
+	// History reads the events, past states and outcomes of streams.
+	History History
+	// Lists are the lists of the aggregate types that have one.
 	Lists []List
-	// CustomQueries are the queries that a program adds.
+	// CustomQueries are the queries that the application adds.
 	CustomQueries []CustomQuery
-	// Composites are the routes of a program whose responses are composed of others.
+	// Composites are the application's routes that combine the responses of other routes.
 	Composites []compose.Route
-	// Pipeline reports on all processes.
+	// Pipeline reports the status of all processes.
 	Pipeline Pipeline
-	Live     Live
+	// Live configures live queries.
+	Live Live
 	Extensions
-	// Reactions returns the IDs of the commands that reactors may have sent for an event; nil if there are no reactors.
+	// Reactions returns the IDs of the commands that reactors may have sent for an event. It is nil if there are no
+	// reactors.
 	Reactions func(e *event.Envelope) []string
-	// Models are further read models in Postgres, including those of Lists and Own.
+	// Models are the read models in PostgreSQL other than the history, including the models of Lists and CustomQueries.
 	Models []readstore.Model
-	// DeadLetters is required if anything is read from SQL.
+	// DeadLetters reports whether a stream is dead-lettered. It is required if Lists or History is set.
 	DeadLetters DeadLetters
-	// Progress has every read model that is read or can be waited for, by the projection's name.
+	// Progress contains every read model that is read or can be waited for, by the projection's name.
 	Progress map[string]Progress
-	// WaitFor has the read models behind each word of Cqrs-Wait-For: by default sql, history and, if a list can be
-	// searched, search. Read models without Progress count as behind.
+	// WaitFor maps each value of the header Cqrs-Wait-For to read models. The default values are sql, history and, if a
+	// list can be searched, search. A read model without Progress is reported as behind.
 	WaitFor map[string][]string
-	// Signer signs commands, as the request's principal (principal.FromContext) instead of its own. If nil, no command
-	// is signed; those of anonymous callers never are.
+	// Signer signs commands on behalf of the request's principal (principal.FromContext). If nil, no command is signed.
+	// The commands of anonymous callers are never signed.
 	Signer *principal.Signer
-	// Comments has the comments of a program's own schemas, by the full name of the message or field, for the
-	// documents.
+	// Comments contains the comments of the application's schemas, by the full name of the message or field. The
+	// documents show them.
 	Comments map[string]string
-	// MaxBody limits the body of a command, MaxBatchBody that of a batch, in bytes. The defaults are 1 MiB and 16 MiB.
-	MaxBody, MaxBatchBody int64
-	// Connections is the size of the PostgreSQL pool. A caller may use a quarter, a tenant at most half; 0 means no
-	// limits.
+	// MaxBody limits the body of a command, in bytes. The default is 1 MiB.
+	MaxBody int64
+	// MaxBatchBody limits the body of a batch, in bytes. The default is 16 MiB.
+	MaxBatchBody int64
+	// Connections is the size of the PostgreSQL pool. One caller may use a quarter of the pool, and one tenant at most
+	// half. Zero means no limits.
 	Connections int
 	// Tracer starts a span for every request whose trace is sampled. If nil, there are no spans.
 	Tracer oteltrace.Tracer
@@ -81,90 +92,110 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// ReadPostgres sets what is read from Postgres for all aggregates: the history, and the progress of all read models.
-// Live queries get a quarter of the connections.
-func (c *Config) ReadPostgres(pool pgschema.DB, w *readstore.Waiter) {
-	h := readstore.NewHistory(pool, c.Aggregates...)
-	c.History, c.DeadLetters = h, h
+// ReadPostgres configures the parts that are read from PostgreSQL for all aggregates: the history, the dead letters and
+// the progress of all read models. Live queries get a quarter of the connections.
+func (c *Config) ReadPostgres(pool pgschema.DB, waiter *readstore.Waiter) {
+	history := readstore.NewHistory(pool, c.Aggregates...)
+	c.History = history
+	c.DeadLetters = history
 	c.Connections = int(pool.Config().MaxConns)
-	c.Live.Watch = w.Watch
-	c.Live.Runs = int(pool.Config().MaxConns) / 4
-	c.follow(w, slices.Concat([]readstore.Model{readstore.HistoryModel}, c.Models, c.MoreModels)...)
-	for _, l := range c.Lists {
-		c.Progress[l.States.Model(true).Name] = l.States.Searched(w) // of an index, or of the rows again
-	}
-}
+	c.Live.Watch = waiter.Watch
+	c.Live.Runs = c.Connections / 4
 
-func (c *Config) follow(w *readstore.Waiter, models ...readstore.Model) {
 	if c.Progress == nil {
 		c.Progress = map[string]Progress{}
 	}
 
-	for _, m := range models {
-		c.Progress[m.Name] = w.Of(m)
+	for _, model := range slices.Concat([]readstore.Model{readstore.HistoryModel}, c.Models, c.MoreModels) {
+		c.Progress[model.Name] = waiter.Of(model)
+	}
+
+	for _, list := range c.Lists {
+		// A search reads the search index if there is one, and otherwise the rows of the list.
+		searchModel := list.States.Model(true)
+		c.Progress[searchModel.Name] = list.States.Searched(waiter)
 	}
 }
 
-func (c *Config) validate() error {
-	c.MaxBody = cmp.Or(c.MaxBody, 1<<20)
-	c.MaxBatchBody = cmp.Or(c.MaxBatchBody, 16<<20)
+func (c *Config) setDefaults() {
+	c.MaxBody = cmp.Or(c.MaxBody, defaultMaxBody)
+	c.MaxBatchBody = cmp.Or(c.MaxBatchBody, defaultMaxBatchBody)
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
 	if c.Live.Streams == nil {
 		c.Live.Streams = sse.New(sse.Config{})
 	}
-
 	if c.WaitFor == nil {
-		var sql []string
-		for _, m := range slices.Concat(c.MoreModels, c.Models) {
-			sql = append(sql, m.Name)
-		}
+		c.WaitFor = c.defaultWaitFor()
+	}
+}
 
-		c.WaitFor = map[string][]string{"sql": sql, "history": {readstore.HistoryModel.Name}}
-		for _, l := range c.Lists {
-			if len(l.Texts) > 0 {
-				c.WaitFor["search"] = append(c.WaitFor["search"], l.States.Model(true).Name)
-			}
+func (c *Config) defaultWaitFor() map[string][]string {
+	var sqlModels []string
+	for _, model := range slices.Concat(c.MoreModels, c.Models) {
+		sqlModels = append(sqlModels, model.Name)
+	}
+
+	waitFor := map[string][]string{"sql": sqlModels, "history": {readstore.HistoryModel.Name}}
+	for _, list := range c.Lists {
+		if len(list.Texts) > 0 {
+			waitFor["search"] = append(waitFor["search"], list.States.Model(true).Name)
 		}
 	}
 
-	bad := func(format string, args ...any) error {
-		return fmt.Errorf("%w: api: "+format, append([]any{event.ErrConfig}, args...)...)
-	}
+	return waitFor
+}
+
+// validate sets the defaults and checks the configuration.
+func (c *Config) validate() error {
+	c.setDefaults()
+
 	switch {
 	case len(c.Aggregates) == 0:
-		return bad("Aggregates is empty")
+		return configErrorf("Aggregates is empty")
 	case c.MaxBody < 1:
-		return bad("MaxBody is %d; it must be at least 1", c.MaxBody)
+		return configErrorf("MaxBody is %d; it must be at least 1", c.MaxBody)
 	case c.MaxBatchBody < c.MaxBody:
-		return bad("MaxBatchBody is %d; it must be at least MaxBody, %d", c.MaxBatchBody, c.MaxBody)
+		return configErrorf("MaxBatchBody is %d; it must be at least MaxBody, %d", c.MaxBatchBody, c.MaxBody)
 	case c.DeadLetters == nil && (len(c.Lists) > 0 || c.History != nil):
-		return bad("Parked is missing")
+		return configErrorf("DeadLetters is missing")
 	}
 
-	needed := map[string]bool{readstore.HistoryModel.Name: c.History != nil}
-	for _, l := range c.Lists {
-		needed[l.States.Model(false).Name], needed[l.States.Model(true).Name] = true, true
-	}
-
-	for _, o := range c.CustomQueries {
-		needed[o.Reads.Name] = true
-	}
-
-	any := c.Commands != nil
-	for name, there := range needed {
-		any = any || there
-		if there && c.Progress[name] == nil {
-			return bad("Progress of %s is missing", name)
+	models := c.queriedModels()
+	for _, name := range models {
+		if c.Progress[name] == nil {
+			return configErrorf("Progress of %s is missing", name)
 		}
 	}
 
-	if !any {
-		return bad("there is nothing to serve")
+	if c.Commands == nil && len(models) == 0 {
+		return configErrorf("there is nothing to serve")
 	}
 
 	return nil
+}
+
+// queriedModels returns the names of the read models that queries read. A name can occur more than once.
+func (c *Config) queriedModels() []string {
+	var names []string
+	if c.History != nil {
+		names = append(names, readstore.HistoryModel.Name)
+	}
+
+	for _, list := range c.Lists {
+		names = append(names, list.States.Model(false).Name, list.States.Model(true).Name)
+	}
+
+	for _, custom := range c.CustomQueries {
+		names = append(names, custom.Reads.Name)
+	}
+
+	return names
+}
+
+func configErrorf(format string, args ...any) error {
+	return fmt.Errorf("%w: api: %s", event.ErrConfig, fmt.Sprintf(format, args...))
 }
 
 // NewQueryService returns the query service of a configuration, for a process that serves no HTTP API. Its errors wrap
@@ -193,17 +224,18 @@ func (c *Config) newQueryService() *queryservice.Service {
 	})
 }
 
-// Extensions are what features add to the API. The zero value adds nothing.
+// Extensions contains the additions of features to the API. The zero value adds nothing.
 type Extensions struct {
-	// Endpoints are further queries, and MoreModels the read models behind them.
-	Endpoints  []Endpoint
+	// Endpoints are additional queries.
+	Endpoints []Endpoint
+	// MoreModels are the read models that Endpoints read.
 	MoreModels []readstore.Model
-	// Check refuses a decoded command before it is published.
+	// Check validates a decoded command before it is published. A non-nil result rejects the request.
 	Check func(t *aggregates.Type, command any) *event.FieldError
 	// Assigner chooses the variants that decide commands.
 	Assigner Assigner
-	// Described are operations that other services serve at the same address, and Problems those that only they answer
-	// with. Both are for the document.
+	// Described are operations that other services serve at the same address. The OpenAPI document includes them.
 	Described []apidoc.Operation
-	Problems  []apidoc.Problem
+	// Problems are the problems that only the Described operations return.
+	Problems []apidoc.Problem
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // Cursors are not signed. One that is changed, and keeps the fingerprint of its query, must not reach PostgreSQL with a
-// value that it refuses.
+// value that it rejects.
 func TestForgedCursors(t *testing.T) {
 	l := newLive(t)
 	for i := range 2 {

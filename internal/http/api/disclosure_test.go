@@ -69,7 +69,7 @@ func TestCommandsWithoutEventsAreForTheirSenders(t *testing.T) {
 	}
 }
 
-func TestRefusalsHideTheVersionOfUnreadableStreams(t *testing.T) {
+func TestUnsuccessfulOutcomesHideTheVersionOfUnreadableStreams(t *testing.T) {
 	f := ownedByAda(t)
 	f.processor.override = func(c event.Command, aggregate, _ string, _ []byte) (event.Outcome, error) {
 		o := event.Outcome{Aggregate: aggregate, Stream: c.Stream, CommandID: c.ID, Kind: event.Rejected, Version: 77}

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// checkAnswer checks what holds for every answer, whatever the request was.
-func checkAnswer(t *testing.T, r reply) {
+// checkResponse checks what holds for every response, whatever the request was.
+func checkResponse(t *testing.T, r reply) {
 	t.Helper()
 	if r.status >= 500 {
 		t.Fatalf("the server failed: %d %s", r.status, r.body)
@@ -20,7 +20,7 @@ func checkAnswer(t *testing.T, r reply) {
 		r.problem()
 	} else if r.status < 300 && r.body != "" && !json.Valid([]byte(r.body)) &&
 		!strings.HasPrefix(r.header.Get("Content-Type"), "application/x-ndjson") {
-		t.Fatalf("the answer is not JSON: %s", r.body)
+		t.Fatalf("the response is not JSON: %s", r.body)
 	}
 }
 
@@ -43,7 +43,7 @@ func FuzzCommandBody(f *testing.F) {
 			r.Header["Idempotency-Key"] = []string{key}
 		}
 
-		checkAnswer(t, fix.send(r))
+		checkResponse(t, fix.send(r))
 	})
 }
 
@@ -57,11 +57,11 @@ func FuzzBatchBody(f *testing.F) {
 		r := httptest.NewRequest(http.MethodPost, "/v1/commands", strings.NewReader(string(body)))
 		r.Header["Content-Type"] = []string{ndjson}
 		got := fix.send(r)
-		checkAnswer(t, got)
+		checkResponse(t, got)
 		if got.status == 200 {
 			for line := range strings.Lines(got.body) {
 				if !json.Valid([]byte(line)) || strings.Contains(line, `"status":500`) {
-					t.Fatalf("a line of the answer: %s", line)
+					t.Fatalf("a line of the response: %s", line)
 				}
 			}
 		}
@@ -78,14 +78,20 @@ func FuzzHeadersAndQuery(f *testing.F) {
 		for _, path := range []string{"/v1/orders", "/v1/customers", "/v1/orders/o1/events", "/v1/sales/daily"} {
 			r := httptest.NewRequest(http.MethodGet, path, nil)
 			r.URL.RawQuery = query
-			r.Header["Cqrs-After"], r.Header["Prefer"], r.Header["If-None-Match"] = []string{after}, []string{prefer}, []string{match}
-			checkAnswer(t, fix.send(r))
+			r.Header["Cqrs-After"] = []string{after}
+			r.Header["Prefer"] = []string{prefer}
+			r.Header["If-None-Match"] = []string{match}
+			checkResponse(t, fix.send(r))
 		}
 
 		r := httptest.NewRequest(http.MethodPost, "/v1/orders/o1/place", strings.NewReader(placeBody))
-		r.Header["Content-Type"], r.Header["Prefer"], r.Header["If-Match"] = []string{"application/json"}, []string{prefer}, []string{match}
+		r.Header["Content-Type"] = []string{"application/json"}
+		r.Header["Prefer"] = []string{prefer}
+		r.Header["If-Match"] = []string{match}
 		r.Header["Cqrs-Await"] = []string{waitFor}
-		r.Header["Cqrs-Wait-For"], r.Header["Traceparent"], r.Header["X-Request-Id"] = []string{waitFor}, []string{after}, []string{query}
-		checkAnswer(t, fix.send(r))
+		r.Header["Cqrs-Wait-For"] = []string{waitFor}
+		r.Header["Traceparent"] = []string{after}
+		r.Header["X-Request-Id"] = []string{query}
+		checkResponse(t, fix.send(r))
 	})
 }

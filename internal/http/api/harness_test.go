@@ -55,10 +55,10 @@ func types(t testing.TB) []*aggregates.Type {
 	return []*aggregates.Type{o, c, a}
 }
 
-// processor decides commands in memory, as far as the tests of answers need it.
+// processor decides commands in memory, as far as the tests of responses need it.
 type processor struct {
 	types map[string]*aggregates.Type
-	// override, if set, answers instead.
+	// override, if set, provides the outcome instead.
 	override func(c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error)
 	// sent is the only command in the log, at an offset.
 	sent *struct {
@@ -182,7 +182,7 @@ func (p *processor) Do(
 	return o, err
 }
 
-// Await answers with the outcomes in follow, like a publisher that finds them.
+// Await returns the outcomes in follow, like a publisher that finds them.
 func (p *processor) Await(
 	ctx context.Context,
 	c event.Command,
@@ -239,14 +239,14 @@ func (p *processor) decide(
 
 // readModel is a read model whose progress a test sets.
 type readModel struct {
-	through []event.Position
-	err     error
-	asked   []event.Position
-	within  time.Duration
+	through   []event.Position
+	err       error
+	requested []event.Position
+	within    time.Duration
 }
 
 func (m *readModel) Wait(ctx context.Context, after []event.Position) ([]event.Position, error) {
-	m.asked = after
+	m.requested = after
 	if deadline, ok := ctx.Deadline(); ok {
 		m.within = time.Until(deadline)
 	}
@@ -263,9 +263,9 @@ type rows struct {
 	owner   string // of all of them
 	found   readstore.Found
 	err     error
-	// filter and asked are the latest requests.
-	filter readstore.StateFilter
-	asked  string
+	// filter and requested are the latest requests.
+	filter    readstore.StateFilter
+	requested string
 }
 
 func (r *rows) Model(search bool) readstore.Model {
@@ -282,7 +282,7 @@ func (*rows) Searched(*readstore.Waiter) Progress { return nil }
 func (*rows) Sorts() []string { return []string{"createdAt", "id", "total"} }
 
 func (r *rows) Get(_ context.Context, id event.StreamID, owner string) (readstore.State, error) {
-	r.asked = owner
+	r.requested = owner
 	if s, ok := r.one[id]; ok && (owner == "" || owner == r.owner) || r.err != nil {
 		return s, r.err
 	}
@@ -327,9 +327,9 @@ func salesOf(pool pgschema.DB) CustomQuery {
 
 var salesModel = readstore.Model{Name: "daily_sales", Aggregates: []string{"order"}}
 
-type parked map[event.StreamID]bool
+type deadLetters map[event.StreamID]bool
 
-func (p parked) IsDeadLettered(_ context.Context, _, _ string, stream event.StreamID) (bool, error) {
+func (p deadLetters) IsDeadLettered(_ context.Context, _, _ string, stream event.StreamID) (bool, error) {
 	return p[stream], nil
 }
 
@@ -419,29 +419,29 @@ func (h *history) State(_ context.Context, _ string, _ event.StreamID, at readst
 
 // fixture is an API with fakes behind it.
 type fixture struct {
-	t         testing.TB
-	api       *API
-	log       *bytes.Buffer
-	processor *processor
-	orders    *rows
-	customers *rows
-	history   *history
-	parked    parked
-	models    map[string]*readModel
+	t           testing.TB
+	api         *API
+	log         *bytes.Buffer
+	processor   *processor
+	orders      *rows
+	customers   *rows
+	history     *history
+	deadLetters deadLetters
+	models      map[string]*readModel
 }
 
 func newFixture(t testing.TB, changes ...func(*Config)) *fixture {
 	t.Helper()
 	all := types(t)
 	f := &fixture{
-		t:         t,
-		log:       &bytes.Buffer{},
-		processor: newProcessor(all),
-		orders:    &rows{indexed: true},
-		customers: &rows{},
-		history:   &history{},
-		parked:    parked{},
-		models:    map[string]*readModel{},
+		t:           t,
+		log:         &bytes.Buffer{},
+		processor:   newProcessor(all),
+		orders:      &rows{indexed: true},
+		customers:   &rows{},
+		history:     &history{},
+		deadLetters: deadLetters{},
+		models:      map[string]*readModel{},
 	}
 	progress := map[string]Progress{}
 	for _, name := range []string{"orders", "customers", "daily_sales", "history", "experiments", "orders_search"} {
@@ -455,7 +455,7 @@ func newFixture(t testing.TB, changes ...func(*Config)) *fixture {
 		Partitions:    func(string) int32 { return 12 },
 		CustomQueries: []CustomQuery{salesOf(pgschema.DB{})},
 		History:       f.history,
-		DeadLetters:   f.parked,
+		DeadLetters:   f.deadLetters,
 		Progress:      progress,
 		Lists: []List{
 			listOf(t, all[0], shopparts.Orders, f.orders),
@@ -469,7 +469,7 @@ func newFixture(t testing.TB, changes ...func(*Config)) *fixture {
 		change(&cfg)
 	}
 
-	a, err := undocumented(cfg)
+	a, err := newWithoutDocuments(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -482,14 +482,14 @@ func newFixture(t testing.TB, changes ...func(*Config)) *fixture {
 func documented(t testing.TB) *fixture {
 	t.Helper()
 	f := newFixture(t)
-	if err := f.api.document(); err != nil {
+	if err := f.api.buildDocuments(); err != nil {
 		t.Fatal(err)
 	}
 
 	return f
 }
 
-// reply is an answer that has been read.
+// reply is a response that has been read.
 type reply struct {
 	t      testing.TB
 	status int
@@ -555,7 +555,7 @@ func (r reply) masked() string {
 	return string(b)
 }
 
-// problem checks that the answer is a complete problem, and returns it.
+// problem checks that the response is a complete problem, and returns it.
 func (r reply) problem() apicore.Problem {
 	r.t.Helper()
 	if got := r.header.Get("Content-Type"); got != "application/problem+json" {

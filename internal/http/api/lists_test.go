@@ -79,7 +79,7 @@ permit (principal in Role::"customer", action in [Action::"trials.read", Action:
 		t.Fatal(err)
 	}
 
-	ask := func(path string, owned bool) CustomQuery {
+	call := func(path string, owned bool) CustomQuery {
 		o := readstore.OperationOf(query.Spec[[]string]{
 			Path:   path,
 			Model:  "busy",
@@ -108,7 +108,7 @@ permit (principal in Role::"customer", action in [Action::"trials.read", Action:
 		c.Authenticate, c.Access = byName, set
 		c.Aggregates = append(c.Aggregates, typ)
 		c.Lists = []List{l}
-		c.CustomQueries = []CustomQuery{ask("/v1/busy/{who}", true), ask("/v1/busy", false)}
+		c.CustomQueries = []CustomQuery{call("/v1/busy/{who}", true), call("/v1/busy", false)}
 		c.Progress["trials"], c.Progress["busy"] = &readModel{}, &readModel{}
 		c.Models = []readstore.Model{trials.model, {Name: "busy"}}
 	})
@@ -134,7 +134,7 @@ func TestLists(t *testing.T) {
 	if r := f.as("root/admin", http.MethodGet, "/v1/trials?facets=status,number&q=x", "").
 		want(200); !strings.Contains(r.body, `],"total":1000,"more":true`) || len(rows.filter.Facets) != 2 ||
 		rows.filter.Sort != "" {
-		t.Errorf("the first page is %s, asked as %+v", r.body, rows.filter)
+		t.Errorf("the first page is %s, requested as %+v", r.body, rows.filter)
 	}
 
 	f.as("root/admin", http.MethodGet,
@@ -181,7 +181,7 @@ func TestFiltersWithSeveralValues(t *testing.T) {
 	}
 }
 
-// A search knows what was waited for, so that it asks no index that is behind.
+// A search knows what was waited for, so that it queries no index that is behind.
 func TestSearchesGetThePositions(t *testing.T) {
 	f, rows := listed(t)
 	f.do(http.MethodGet, "/v1/trials?q=fire", "", "Authorization", "Bearer root/admin", "Cqrs-After", "order/3@7").
@@ -245,7 +245,7 @@ func TestOwnQueries(t *testing.T) {
 func TestOwnPartsAreDocumented(t *testing.T) {
 	f, _ := listed(t)
 	f.api.cfg.Comments = map[string]string{"cqrsflow.sample.v1.Sample.note": "A comment of theirs."}
-	if err := f.api.document(); err != nil {
+	if err := f.api.buildDocuments(); err != nil {
 		t.Fatal(err)
 	}
 

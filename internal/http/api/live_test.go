@@ -77,7 +77,9 @@ func (m *counter) watch(readstore.Model) ([]event.Position, <-chan struct{}) {
 func (m *counter) read(context.Context, *query.Request) (any, error) {
 	m.mu.Lock()
 	value := m.value
-	m.runs, m.reading, m.busiest = m.runs+1, m.reading+1, max(m.busiest, m.reading+1)
+	m.runs++
+	m.reading++
+	m.busiest = max(m.busiest, m.reading)
 	m.mu.Unlock()
 	<-time.After(m.takes)
 	m.mu.Lock()
@@ -202,17 +204,18 @@ func TestLiveQueriesTakeTurns(t *testing.T) {
 			}
 		})
 		m.set(3, 5*time.Second)
-		refused := 0
+		rejected := 0
 		for _, w := range all {
-			if got := messages(w); w.Code == 429 && w.Header().Get("Retry-After") != "" {
-				refused++
+			got := messages(w)
+			if w.Code == 429 && w.Header().Get("Retry-After") != "" {
+				rejected++
 			} else if !strings.HasSuffix(got, ";3;") {
 				t.Errorf("it lacks the last change: %s", got)
 			}
 		}
 
-		if refused != 6 {
-			t.Errorf("%d were refused, want the 33rd of each user", refused)
+		if rejected != 6 {
+			t.Errorf("%d were rejected, want the 33rd of each user", rejected)
 		}
 	})
 }

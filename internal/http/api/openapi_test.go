@@ -113,12 +113,12 @@ var (
 	}
 )
 
-// The operations of other services are in the document and on the page, with their answers.
+// The operations of other services are in the document and on the page, with their responses.
 func TestOthersAreDescribed(t *testing.T) {
 	f := newFixture(t)
 	f.api.cfg.Described = others
 	f.api.cfg.Problems = theirProblems
-	if err := f.api.document(); err != nil {
+	if err := f.api.buildDocuments(); err != nil {
 		t.Fatal(err)
 	}
 
@@ -181,7 +181,7 @@ func TestOthersAreDescribed(t *testing.T) {
 	}
 
 	f.api.cfg.Problems = nil
-	if err := f.api.document(); !errors.Is(err, event.ErrConfig) ||
+	if err := f.api.buildDocuments(); !errors.Is(err, event.ErrConfig) ||
 		!strings.Contains(err.Error(), "which is not described") {
 		t.Errorf("a problem that is not described: %v", err)
 	}
@@ -290,7 +290,7 @@ func TestDocs(t *testing.T) {
 		t.Error("the examples have what a header says")
 	}
 	if strings.Contains(r.body, "<script") || strings.Contains(r.body, "ZgotmplZ") {
-		t.Error("the page has a script, or something that the template refused")
+		t.Error("the page has a script, or something that the template rejected")
 	}
 
 	f.do(http.MethodGet, "/docs", "", "If-None-Match", r.header.Get("ETag")).want(304)

@@ -17,8 +17,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
-// TestAnswers has every kind of answer to a command. The bodies are in testdata/answers.
-func TestAnswers(t *testing.T) {
+// TestResponses has every kind of response to a command. The bodies are in testdata/responses.
+func TestResponses(t *testing.T) {
 	outcome := func(o event.Outcome) func(event.Command, string, string, []byte) (event.Outcome, error) {
 		return func(c event.Command, aggregate, _ string, _ []byte) (event.Outcome, error) {
 			o.Aggregate = aggregate
@@ -234,10 +234,10 @@ func TestAnswers(t *testing.T) {
 				r.problem()
 			}
 			if strings.Contains(r.body, "10.1.2.3") {
-				t.Errorf("the answer leaks an address: %s", r.body)
+				t.Errorf("the response leaks an address: %s", r.body)
 			}
 
-			golden(t, "answers/"+tc.name+".json", r.masked())
+			golden(t, "responses/"+tc.name+".json", r.masked())
 		})
 	}
 }
@@ -268,10 +268,10 @@ func golden(t *testing.T, name, got string) {
 
 func TestWaitingForReadModels(t *testing.T) {
 	for _, tc := range []struct {
-		name   string
-		asked  string
-		late   []string
-		behind string
+		name      string
+		requested string
+		late      []string
+		behind    string
 	}{
 		{"none", "", nil, ""},
 		{"all in time", "sql, search, history", nil, ""},
@@ -285,13 +285,13 @@ func TestWaitingForReadModels(t *testing.T) {
 				f.models[name].err = query.ErrBehind
 			}
 
-			r := f.do(http.MethodPost, "/v1/orders/o1/place", placeBody, "Cqrs-Wait-For", tc.asked, "Prefer",
+			r := f.do(http.MethodPost, "/v1/orders/o1/place", placeBody, "Cqrs-Wait-For", tc.requested, "Prefer",
 				"wait=7").want(200)
 			if tc.behind == "" && strings.Contains(r.body, "behind") || !strings.Contains(r.body, tc.behind) {
 				t.Errorf("want %s in %s", tc.behind, r.body)
 			}
 
-			if tc.asked != "" {
+			if tc.requested != "" {
 				m := f.models["history"]
 				if tc.name == "all are late" {
 					m = f.models["orders"]
@@ -299,7 +299,7 @@ func TestWaitingForReadModels(t *testing.T) {
 
 				if diff := cmp.Diff([]event.Position{
 					{Aggregate: "order", Partition: 3, Offset: 1},
-				}, m.asked); diff != "" {
+				}, m.requested); diff != "" {
 					t.Errorf("waited for (-want +got):\n%s", diff)
 				}
 
@@ -327,7 +327,7 @@ func TestWaitingForReadModels(t *testing.T) {
 }
 
 // With return=minimal, the outcome on the log does not contain the state either.
-func TestMinimalAnswers(t *testing.T) {
+func TestMinimalResponses(t *testing.T) {
 	f := newFixture(t)
 	f.do(http.MethodPost, "/v1/orders/o1/place", placeBody, "Prefer", `wait=5, return="minimal"`).want(200)
 	f.do(http.MethodPost, "/v1/commands", `{"aggregate":"order","id":"o1","command":"pay"}`, "Content-Type",
@@ -335,7 +335,7 @@ func TestMinimalAnswers(t *testing.T) {
 	f.do(http.MethodPost, "/v1/orders/o1/ship", "", "Prefer", "return=representation, return=minimal").want(200)
 	for i, want := range []bool{false, false, true} {
 		if c := f.processor.mu.published[i]; c.ReturnState != want {
-			t.Errorf("%s asks for the state: %v", c.Type, c.ReturnState)
+			t.Errorf("%s requests the state: %v", c.Type, c.ReturnState)
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// The answer is 202 only once Kafka has the command. One that is still waiting to be sent may be dropped.
+// The response is 202 only once Kafka has the command. One that is still waiting to be sent may be dropped.
 func TestAcceptedOnceKafkaHasIt(t *testing.T) {
 	var leaderless atomic.Bool
 	f := newFixture(t, func(c *Config) { c.Commands = publisher(t, &leaderless) })

@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-type fakePipeline struct{ asked string }
+type fakePipeline struct{ requested string }
 
 func (*fakePipeline) Status(context.Context) (*PipelineStatus, error) {
 	return &PipelineStatus{
@@ -23,7 +23,7 @@ func (*fakePipeline) Status(context.Context) (*PipelineStatus, error) {
 }
 
 func (f *fakePipeline) Retry(_ context.Context, consumer, aggregate string, stream event.StreamKey) (int, error) {
-	f.asked = fmt.Sprintf("%s %s/%s", consumer, aggregate, stream)
+	f.requested = fmt.Sprintf("%s %s/%s", consumer, aggregate, stream)
 	return 3, nil
 }
 
@@ -73,12 +73,12 @@ func TestPipeline(t *testing.T) {
 		}
 
 		if got := strings.Join(seen, " "); got != want {
-			t.Errorf("%s sees refusals of %s, not %s", who, got, want)
+			t.Errorf("%s sees unsuccessful commands of %s, not %s", who, got, want)
 		}
 	}
 
-	if p.asked != "orders order/o1" {
-		t.Errorf("retried %s", p.asked)
+	if p.requested != "orders order/o1" {
+		t.Errorf("retried %s", p.requested)
 	}
 
 	newFixture(t).do(http.MethodGet, "/v1/pipeline", "").want(404)

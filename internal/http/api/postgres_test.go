@@ -105,7 +105,7 @@ func (l *live) get(path string, headers ...string) reply {
 	return reply{t: l.t, status: res.StatusCode, header: res.Header, body: string(body)}
 }
 
-// sameShape compares a state in the answer to a command with that in the row and in the history.
+// sameShape compares a state in the response to a command with that in the row and in the history.
 func (l *live) sameShape(path string, o event.Outcome) {
 	l.t.Helper()
 	typ, _ := shoptest.Lookup(o.Aggregate)
@@ -295,7 +295,7 @@ func TestReading(t *testing.T) {
 
 	l.side.DeadLetter("orders", "order", "o1")
 	if r := l.get("/v1/orders/o1").want(200); r.header.Get("Cqrs-Stale") != "parked" {
-		t.Errorf("parked: %v", r.header)
+		t.Errorf("dead-lettered: %v", r.header)
 	}
 }
 

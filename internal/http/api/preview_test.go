@@ -96,23 +96,23 @@ func TestTheCommandItself(t *testing.T) {
 		},
 		41,
 	}
-	ask := func(who string) reply {
+	call := func(who string) reply {
 		t.Helper()
 		return f.do(http.MethodGet, "/v1/orders/o1/commands/c?content=true", "", "Authorization", "Bearer "+who).
 			want(200)
 	}
-	if got := decode[apicore.Problem](t, ask("eve/auditor").body).Sent; got == nil ||
+	if got := decode[apicore.Problem](t, call("eve/auditor").body).Sent; got == nil ||
 		string(got.Data) != `{"text":"ring twice"}` || got.Principal != "user:ada" ||
 		got.Time != start.Format(time.RFC3339Nano) {
 		t.Errorf("%+v", got)
 	}
 
-	if r := ask("ada/clerk"); strings.Contains(r.body, "ring twice") {
+	if r := call("ada/clerk"); strings.Contains(r.body, "ring twice") {
 		t.Errorf("a clerk may not see the history: %s", r.body)
 	}
 
 	f.processor.sent = nil
-	if r := ask("eve/auditor"); strings.Contains(r.body, `"sent"`) {
+	if r := call("eve/auditor"); strings.Contains(r.body, `"sent"`) {
 		t.Errorf("the log no longer has it: %s", r.body)
 	}
 }

@@ -59,7 +59,7 @@ func TestGetOrder(t *testing.T) {
 	if diff := cmp.Diff([]event.Position{
 		{Aggregate: "order", Partition: 3, Offset: 1024},
 		{Aggregate: "customer", Partition: 1, Offset: 5},
-	}, f.models["orders"].asked); diff != "" {
+	}, f.models["orders"].requested); diff != "" {
 		t.Errorf("positions (-want +got):\n%s", diff)
 	}
 
@@ -162,7 +162,9 @@ func TestStale(t *testing.T) {
 	f := newFixture(t)
 	o := someOrder()
 	o.DeadLettered = true
-	f.orders.one["o1"], f.parked["o1"], f.parked["o2"] = o, true, true
+	f.orders.one["o1"] = o
+	f.deadLetters["o1"] = true
+	f.deadLetters["o2"] = true
 	f.orders.found.Items = []readstore.State{someOrder(), o, someOrder()}
 	f.customers.one["c1"] = readstore.State{ID: "c1", JSON: []byte("{}"), DeadLettered: true}
 	f.history.snapshot = aggregates.Snapshot{State: &orderv1.OrderState{}, Version: 1}
@@ -190,13 +192,13 @@ func TestWhichReadModelIsWaitedFor(t *testing.T) {
 		"/v1/orders?q=blue":      "orders_search",
 	} {
 		for _, m := range f.models {
-			m.asked = nil
+			m.requested = nil
 		}
 
 		f.do(http.MethodGet, path, "", "Cqrs-After", "order/3@7").want(200)
 		for name, m := range f.models {
-			if (len(m.asked) > 0) != (name == model) {
-				t.Errorf("%s: %s was waited for: %v", path, name, m.asked)
+			if (len(m.requested) > 0) != (name == model) {
+				t.Errorf("%s: %s was waited for: %v", path, name, m.requested)
 			}
 		}
 	}
@@ -332,7 +334,7 @@ func TestOutcome(t *testing.T) {
 		t.Errorf("state at (-want +got):\n%s", diff)
 	}
 
-	if diff := cmp.Diff([]event.Position{position}, f.models["history"].asked); diff != "" {
+	if diff := cmp.Diff([]event.Position{position}, f.models["history"].requested); diff != "" {
 		t.Errorf("waited for (-want +got):\n%s", diff)
 	}
 
@@ -356,12 +358,12 @@ func TestOutcome(t *testing.T) {
 		t.Errorf("a malformed record: %v", m)
 	}
 
-	f.parked["o1"] = true
+	f.deadLetters["o1"] = true
 	f.history.outcome.Kind = event.Accepted
 	f.history.outcome.Version = 4
 	if r := f.do(http.MethodGet, "/v1/orders/o1/commands/x", "").want(200); r.header.Get("Cqrs-Stale") != "parked" ||
 		!strings.Contains(r.body, `"state":null`) {
-		t.Errorf("of a parked stream: %s", r.body)
+		t.Errorf("of a dead-lettered stream: %s", r.body)
 	}
 }
 

@@ -36,7 +36,7 @@ func TestRelated(t *testing.T) {
 	}
 
 	if want := []string{"a/b", "x", "order", "customer", "account"}; !slices.Equal(f.history.related, want) {
-		t.Errorf("asked for %q, want %q", f.history.related, want)
+		t.Errorf("requested %q, want %q", f.history.related, want)
 	}
 
 	f.history.outcome = event.Outcome{
@@ -49,7 +49,7 @@ func TestRelated(t *testing.T) {
 	if got := decode[queryapi.RelatedList](t,
 		f.do(http.MethodGet, "/v1/events?correlation=c", "").want(200).body).Unsuccessful; len(got) != 1 ||
 		got[0].Aggregate != "order" || got[0].Stream != "o1" || got[0].Code != "no" {
-		t.Errorf("refused: %+v", got)
+		t.Errorf("rejected: %+v", got)
 	}
 
 	if r := f.do(http.MethodGet, "/v1/events", "").want(400); !strings.Contains(r.body, `"correlation"`) {
@@ -63,6 +63,6 @@ func TestRelatedOfWhatMayBeSeen(t *testing.T) {
 		`@id("clerks-look-back") permit (principal in Role::"clerk", action == Action::"orders.history", resource);`)
 	f.as("cleo/clerk", http.MethodGet, "/v1/events?correlation=x", "").want(200)
 	if want := []string{"x", "", "order"}; !slices.Equal(f.history.related, want) {
-		t.Errorf("asked for %q, want %q", f.history.related, want)
+		t.Errorf("requested %q, want %q", f.history.related, want)
 	}
 }

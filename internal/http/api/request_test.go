@@ -15,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
-// TestBadRequests has every kind of malformed request. Each answer is a complete problem, and nothing is published.
+// TestBadRequests has every kind of malformed request. Each response is a complete problem, and nothing is published.
 func TestBadRequests(t *testing.T) {
 	long := strings.Repeat("x", 129)
 	for _, tc := range []struct {
@@ -718,7 +718,7 @@ func TestReadFailures(t *testing.T) {
 
 			for _, leak := range []string{"SQLSTATE", "db.internal", "relation"} {
 				if strings.Contains(r.body, leak) {
-					t.Errorf("the answer leaks %q: %s", leak, r.body)
+					t.Errorf("the response leaks %q: %s", leak, r.body)
 				}
 			}
 
@@ -735,7 +735,7 @@ func TestPanic(t *testing.T) {
 	r := f.do(http.MethodPost, "/v1/orders/o1/pay", "").want(500)
 	if p := r.problem(); p.Code != "internal" || strings.Contains(r.body, "secret") ||
 		strings.Contains(r.body, "goroutine") {
-		t.Errorf("the answer is %s", r.body)
+		t.Errorf("the response is %s", r.body)
 	}
 
 	if log := f.log.String(); !strings.Contains(log, "secret cause") || !strings.Contains(log, "goroutine") {
@@ -792,7 +792,7 @@ func TestConfig(t *testing.T) {
 		"no aggregates": {},
 		"nothing":       {Aggregates: all},
 		"no progress":   {Aggregates: all, CustomQueries: []CustomQuery{salesOf(pgschema.DB{})}},
-		"no parked": {
+		"no dead letters": {
 			Aggregates: all,
 			Lists:      []List{listOf(t, all[0], shopparts.Orders, &rows{})},
 			Progress:   map[string]Progress{"orders": &readModel{}},

@@ -65,8 +65,8 @@ func (a *API) addPipelineRoutes() {
 		Handle: pipeline.Status,
 	})
 
-	describeRetry := documents.DescribeRepair("retryParked", "Retry parked events",
-		"Tries the events again that a consumer could not apply, and those behind them.")
+	describeRetry := documents.DescribeRepair("retryParked", "Retry dead letters",
+		"Retries the events that a consumer could not apply, and the later events of their streams.")
 	a.add(describeRetry, apicore.Route{
 		Method: http.MethodPost,
 		Path:   "/v1/pipeline/{consumer}/retry",
@@ -75,7 +75,7 @@ func (a *API) addPipelineRoutes() {
 	})
 
 	describeRebuild := documents.DescribeRepair("rebuildReadModel", "Rebuild a read model",
-		"Builds a read model again from the log. Queries read the old one until the new one has caught up.")
+		"Rebuilds a read model from the log. Queries use the old version until the new version has caught up.")
 	a.add(describeRebuild, apicore.Route{
 		Method: http.MethodPost,
 		Path:   "/v1/pipeline/{consumer}/rebuild",
@@ -165,7 +165,7 @@ func (a *API) addHistoryRoutes(commands *commandapi.Handler, queries *queryapi.H
 		Handle: commands.ListOutcomes,
 	})
 
-	content := apicore.ChoiceParam("content", "With `true`, the answer has the command itself, too.", "true")
+	content := apicore.ChoiceParam("content", "With `true`, the response also contains the command itself.", "true")
 	a.add(documents.DescribeOutcome, apicore.Route{
 		Method: http.MethodGet,
 		Path:   "/v1/{aggregates}/{id}/commands/{commandId}",

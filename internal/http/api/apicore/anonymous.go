@@ -7,9 +7,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 )
 
-// admitsAnonymous reports whether a request that failed authentication with err goes on as the anonymous principal.
-// The operation then checks the policies as for any caller. Invalid credentials are never treated as missing ones, and
-// without policies nothing would restrict the request.
+// admitsAnonymous reports whether a request that failed authentication with err continues as the anonymous principal.
+// The operation then checks the policies as for any caller. Invalid credentials are never treated as missing
+// credentials. Anonymous requests also require policies, because nothing else would restrict them.
 func (s *Server) admitsAnonymous(rt *Route, err error) bool {
 	if !errors.Is(err, auth.ErrNoCredentials) || !s.service.PermitsAnonymous() {
 		return false
@@ -18,9 +18,9 @@ func (s *Server) admitsAnonymous(rt *Route, err error) bool {
 	return rt.Anonymous == nil || rt.Anonymous()
 }
 
-// askForLogin turns the denial of an anonymous request into 401, because a login may help. It returns other
+// requireLogin turns the denial of an anonymous request into 401, because a login may help. It returns other
 // errors, and the recorded outcomes of commands, unchanged.
-func (s *Server) askForLogin(err error) error {
+func (s *Server) requireLogin(err error) error {
 	p := ProblemOf(err)
 	if p.Outcome == "" && (p.Code == CodeDenied || p.Code == CodeNoTenant || p.Status == http.StatusUnauthorized) {
 		return s.unauthenticated(err)

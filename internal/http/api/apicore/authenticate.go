@@ -9,15 +9,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
-// authenticated puts the principal into the request's context. Operations that are not open need it.
-func (s *Server) authenticated(c *Call, rt *Route) error {
+// authenticate puts the principal into the request's context. It is called for all operations that are not open.
+func (s *Server) authenticate(c *Call, rt *Route) error {
 	if s.cfg.Authenticate == nil {
 		return nil
 	}
 
 	ctx, err := s.cfg.Authenticate(c.Request)
 	switch {
-	case errors.Is(err, event.ErrUnavailable): // without a check, the caller is not let in
+	case errors.Is(err, event.ErrUnavailable): // fail closed if the credentials cannot be verified
 		return &CausedProblem{
 			Problem: NewProblem(CodeUnavailable, "The caller cannot be authenticated at present; nothing was done.").
 				WithHeader("Retry-After", "1"),
@@ -36,7 +36,7 @@ func (s *Server) authenticated(c *Call, rt *Route) error {
 	return nil
 }
 
-// unauthenticated returns the problem 401. Only the log shows its cause.
+// unauthenticated returns a problem with the status 401. The cause is logged, but not sent to the caller.
 func (s *Server) unauthenticated(cause error) error {
 	if s.cfg.ForeignLogin {
 		return &CausedProblem{Problem: NewProblem(CodeUnauthenticated, "You are not logged in."), Cause: cause}
@@ -46,25 +46,25 @@ func (s *Server) unauthenticated(cause error) error {
 	return &CausedProblem{Problem: p.WithHeader("WWW-Authenticate", `Bearer realm="cqrsflow"`), Cause: cause}
 }
 
-// Authenticate returns the request's context with the principal who sent it (principal.NewContext). See Config.
+// Authenticate returns the request's context with the caller's principal (principal.NewContext). See api.Config.
 type Authenticate func(r *http.Request) (context.Context, error)
 
-// TenantHeader is the header in which a service names the tenant that it acts for.
+// TenantHeader is the header in which a service names the tenant on whose behalf it acts.
 const TenantHeader = "Cqrs-Tenant"
 
 // enterTenant checks the request's tenant, and puts the tenant that a service names into the request's context.
 func (s *Server) enterTenant(c *Call) error {
-	named, hasName, err := SingleHeader(c.Request.Header, TenantHeader)
+	tenant, hasHeader, err := SingleHeader(c.Request.Header, TenantHeader)
 	if err != nil {
 		return err
 	}
 
-	ctx, err := s.service.EnterTenant(c.Request.Context(), c.Origin(), named, hasName)
+	ctx, err := s.service.EnterTenant(c.Request.Context(), c.Origin(), tenant, hasHeader)
 	if err != nil {
 		return err
 	}
 
-	if hasName {
+	if hasHeader {
 		c.Request = c.Request.WithContext(ctx)
 	}
 

@@ -17,17 +17,17 @@ import (
 // Event is an event of a stream.
 type Event struct {
 	ID            string          `json:"id" doc:"Stream ID and sequence."`
-	Type          string          `json:"type" doc:"The type of data. Without any, it is retired (such events mean nothing any more) or unreadable (see problem)."`
-	Recorded      string          `json:"recordedType,omitempty" doc:"The type that the event was recorded as, if that is another: because data has been upcast, or is null."`
+	Type          string          `json:"type" doc:"The type of data. If data is null, the type is retired (the event no longer has any effect) or unreadable (see problem)."`
+	Recorded      string          `json:"recordedType,omitempty" doc:"The type with which the event was recorded. Present only if it differs from type, because data has been upcast or is null."`
 	Sequence      int64           `json:"sequence" doc:"Version of the stream after the event, from 1."`
 	Time          string          `json:"time" format:"date-time" doc:"When the event happened."`
-	RecordedTime  string          `json:"recordedTime" format:"date-time" doc:"When it was appended."`
+	RecordedTime  string          `json:"recordedTime" format:"date-time" doc:"When the event was appended."`
 	CausationID   string          `json:"causationId,omitempty" doc:"ID of the command that caused it."`
 	CorrelationID string          `json:"correlationId,omitempty"`
-	Principal     string          `json:"principal,omitempty" doc:"Who sent the command."`
+	Principal     string          `json:"principal,omitempty" doc:"The sender of the command."`
 	Assignment    *Assignment     `json:"assignment,omitempty" doc:"The variant of an experiment that decided the command, if there was one."`
 	Transaction   *Transaction    `json:"transaction,omitempty" doc:"The command, if it was a transaction. All its events have the same position."`
-	Position      string          `json:"position" doc:"What to send as Cqrs-After." example:"order/3@1024"`
+	Position      string          `json:"position" doc:"The position to send in the header Cqrs-After." example:"order/3@1024"`
 	Data          json.RawMessage `json:"data" doc:"The event's body."`
 	Problem       *Problem        `json:"problem,omitempty" doc:"Why this version of the server cannot read the event."`
 }
@@ -41,15 +41,15 @@ const (
 // Transaction is a command that may have changed several streams.
 type Transaction struct {
 	Type      string `json:"type" example:"school.v1.Enrol"`
-	Aggregate string `json:"aggregate,omitempty" doc:"The type of its subject, the stream that it was sent to; absent if the caller may not know it." example:"student"`
-	Stream    string `json:"stream,omitempty" doc:"The ID of its subject. Its outcome there lists all its events." example:"s-1"`
+	Aggregate string `json:"aggregate,omitempty" doc:"The aggregate type of the subject, which is the stream that the transaction was sent to. Absent if the caller may not see the subject." example:"student"`
+	Stream    string `json:"stream,omitempty" doc:"The ID of the subject. The outcome in that stream lists all events of the transaction." example:"s-1"`
 }
 
 // StreamState is another stream of a transaction.
 type StreamState struct {
 	Aggregate string          `json:"aggregate" example:"course"`
 	Stream    string          `json:"stream" example:"c-1"`
-	State     json.RawMessage `json:"state" doc:"Its state, with the ID and the version."`
+	State     json.RawMessage `json:"state" doc:"The state of the stream, with the ID and the version."`
 }
 
 // Assignment is the variant of an experiment that decided a command.
@@ -59,7 +59,7 @@ type Assignment struct {
 	Unit       string `json:"unit,omitempty" doc:"The customer, stream or user that sees the variant." example:"ada"`
 }
 
-// AssignmentOf parses a record's assignment; nil if it has none.
+// AssignmentOf parses a record's assignment. It returns nil if the record has no assignment.
 func AssignmentOf(text string) *Assignment {
 	a, ok := event.ParseAssignment(text)
 	if !ok {
@@ -77,28 +77,28 @@ type EventRef struct {
 	Stream    string `json:"stream,omitempty" doc:"The ID of the event's stream; only for the events of a transaction." example:"o-1"`
 }
 
-// Accepted is the answer to an accepted command.
+// Accepted is the response to an accepted command.
 type Accepted struct {
 	CommandID string          `json:"commandId"`
 	Outcome   string          `json:"outcome" enum:"accepted"`
 	Version   int64           `json:"version" doc:"Version of the aggregate after the command."`
-	Position  string          `json:"position,omitempty" doc:"What to send as Cqrs-After." example:"order/3@1024"`
-	Events    []EventRef      `json:"events" doc:"The events that were appended; empty if there was nothing to do. Those in other streams are listed only if the caller may read these." nullable:"false"`
-	State     json.RawMessage `json:"state" doc:"State of the aggregate after the command; null if the caller may not read it, and with Prefer: return=minimal. A state that is too large for Kafka (processor.event_bytes, 900 KiB by default) is read from the history, and is null if that is late."`
-	Streams   []StreamState   `json:"streams,omitempty" doc:"The other streams that a transaction has commanded, as far as the caller may read them."`
+	Position  string          `json:"position,omitempty" doc:"The position to send in the header Cqrs-After." example:"order/3@1024"`
+	Events    []EventRef      `json:"events" doc:"The events that were appended; empty if there was nothing to do. Events in other streams are listed only if the caller may read those streams." nullable:"false"`
+	State     json.RawMessage `json:"state" doc:"State of the aggregate after the command; null if the caller may not read it, and with Prefer: return=minimal. A state that is too large for Kafka (processor.event_bytes, 900 KiB by default) is read from the history, and is null if the history does not catch up in time."`
+	Streams   []StreamState   `json:"streams,omitempty" doc:"The other streams of a transaction. Streams that the caller may not read are omitted."`
 	Awaited   *Awaited        `json:"awaited,omitempty" doc:"The event that Cqrs-Await has waited for."`
-	Sent      *Sent           `json:"sent,omitempty" doc:"The command itself, where content=true asked for it."`
-	Behind    []string        `json:"behind,omitempty" doc:"Those of Cqrs-Wait-For that did not apply the command in time." enum:"sql,search,history"`
-	Status    int             `json:"status,omitempty" doc:"The HTTP status code; only in answers to batches."`
+	Sent      *Sent           `json:"sent,omitempty" doc:"The command itself, if the request has content=true."`
+	Behind    []string        `json:"behind,omitempty" doc:"The read models in Cqrs-Wait-For that did not apply the command in time." enum:"sql,search,history"`
+	Status    int             `json:"status,omitempty" doc:"The HTTP status code; only in responses to batches."`
 }
 
 // Sent is a command as its sender published it.
 type Sent struct {
 	Type          string          `json:"type" example:"order.v1.ShipOrder"`
-	Time          string          `json:"time" format:"date-time" doc:"When it was published."`
-	Principal     string          `json:"principal,omitempty" doc:"Who sent it." example:"user:u-1"`
+	Time          string          `json:"time" format:"date-time" doc:"When the command was published."`
+	Principal     string          `json:"principal,omitempty" doc:"The sender of the command." example:"user:u-1"`
 	CorrelationID string          `json:"correlationId,omitempty"`
-	Data          json.RawMessage `json:"data" doc:"Its body."`
+	Data          json.RawMessage `json:"data" doc:"The command's body."`
 }
 
 // Awaited is an event that followed from a command, in the same stream or in another one.
@@ -107,7 +107,7 @@ type Awaited struct {
 	Stream    string          `json:"stream" doc:"The ID of the event's stream." example:"ada"`
 	Type      string          `json:"type" example:"order.v1.OrderPlaced"`
 	Sequence  int64           `json:"sequence" doc:"Version of the stream after the event."`
-	Position  string          `json:"position" doc:"What to send as Cqrs-After to see the event; Cqrs-Position includes it." example:"customer/3@1024"`
+	Position  string          `json:"position" doc:"The position to send in the header Cqrs-After to see the event. Cqrs-Position includes this position." example:"customer/3@1024"`
 	Data      json.RawMessage `json:"data" doc:"The event's body; null if the caller may not see the history of its stream."`
 	State     json.RawMessage `json:"state" doc:"State of that stream after the event's command; null with Prefer: return=minimal."`
 }
@@ -115,28 +115,28 @@ type Awaited struct {
 // Null is the state of an aggregate that does not exist, or that the caller may not read.
 var Null = json.RawMessage("null")
 
-// StateJSON renders what the outside sees of an aggregate's state (aggregates.Type's View), with the ID and the
-// version; null at version 0, and for a stream that is not shown. Rows of lists look the same, so that tools can
-// compare the two.
-func StateJSON(t *aggregates.Type, id event.StreamID, v event.Version, state any) (json.RawMessage, error) {
-	if v == 0 {
+// StateJSON renders the view of an aggregate's state (aggregates.Type's View), with the ID and the version. The result
+// is null at version 0, and for a stream without a view. The rows of lists have the same format, so that tools can
+// compare a state with its row.
+func StateJSON(typ *aggregates.Type, id event.StreamID, version event.Version, state any) (json.RawMessage, error) {
+	if version == 0 {
 		return Null, nil
 	}
 
-	view := t.View(state)
+	view := typ.View(state)
 	if view == nil {
 		return Null, nil
 	}
 
-	body, err := t.Codec.JSON(view)
+	body, err := typ.Codec.JSON(view)
 	if err != nil {
-		return nil, fmt.Errorf("state of %s/%s: %w", t.Name, id, err)
+		return nil, fmt.Errorf("state of %s/%s: %w", typ.Name, id, err)
 	}
 
-	return WithIdentity(id, v, body), nil
+	return WithIdentity(id, version, body), nil
 }
 
-// WithIdentity puts the ID and the version before the fields of a state.
+// WithIdentity inserts the ID and the version before the fields of a state. body must be a JSON object.
 func WithIdentity(id event.StreamID, v event.Version, body []byte) json.RawMessage {
 	out := []byte(`{"id":"` + string(id) + `","version":`) // nothing in a stream ID needs escaping
 	out = strconv.AppendInt(out, int64(v), 10)
@@ -148,59 +148,60 @@ func WithIdentity(id event.StreamID, v event.Version, body []byte) json.RawMessa
 	return append(out, rest...)
 }
 
-// FormatTime formats a time with microseconds, the precision of the read models, so that an order looks the same
-// wherever it comes from.
+// FormatTime formats a time with microseconds, the precision of the read models, so that a time has the same text
+// whichever source it was read from.
 func FormatTime(t time.Time) string {
 	return t.UTC().Truncate(time.Microsecond).Format(time.RFC3339Nano)
 }
 
-// EventOf renders an event. An event that cannot be read gets a Problem, so that the others can still be shown.
-func EventOf(t *aggregates.Type, e *readstore.Event) Event {
+// EventOf renders an event. An event that cannot be read gets a Problem, so that the other events can still be shown.
+func EventOf(typ *aggregates.Type, recorded *readstore.Event) Event {
 	out := Event{
-		ID:            e.ID(),
-		Sequence:      int64(e.Version),
-		Time:          FormatTime(e.Time),
-		RecordedTime:  FormatTime(e.RecordedTime),
-		CausationID:   e.CausationID,
-		CorrelationID: e.CorrelationID,
-		Principal:     e.Principal,
-		Assignment:    AssignmentOf(e.Variant),
-		Position:      e.Position().String(),
+		ID:            recorded.ID(),
+		Sequence:      int64(recorded.Version),
+		Time:          FormatTime(recorded.Time),
+		RecordedTime:  FormatTime(recorded.RecordedTime),
+		CausationID:   recorded.CausationID,
+		CorrelationID: recorded.CorrelationID,
+		Principal:     recorded.Principal,
+		Assignment:    AssignmentOf(recorded.Variant),
+		Position:      recorded.Position().String(),
 		Data:          Null,
 	}
-	if tx := e.Transaction; tx.Type != "" {
+	if tx := recorded.Transaction; tx.Type != "" {
 		out.Transaction = &Transaction{Type: tx.Type, Aggregate: tx.Aggregate, Stream: string(tx.Stream)}
 	}
 
-	out.Type, out.Recorded = TypeUnreadable, e.Type
-	if e.Err != nil {
+	out.Type = TypeUnreadable
+	out.Recorded = recorded.Type
+	if recorded.Err != nil {
 		out.Problem = NewProblem(CodeUndecodable,
-			fmt.Sprintf("This version of the server cannot read the event, which has the type %s.", e.Type))
+			fmt.Sprintf("This version of the server cannot read the event, which has the type %s.", recorded.Type))
 		return out
 	}
 
-	if e.Body == nil {
+	if recorded.Body == nil {
 		out.Type = TypeRetired
 		return out
 	}
 
-	data, err := t.Codec.JSON(e.Body)
+	data, err := typ.Codec.JSON(recorded.Body)
 	if err != nil {
 		out.Problem = NewProblem(CodeUndecodable,
-			fmt.Sprintf("The event, which has the type %s, has a value that JSON cannot express.", e.Type))
+			fmt.Sprintf("The event, which has the type %s, has a value that JSON cannot express.", recorded.Type))
 		return out
 	}
 
-	out.Type = schemas.Name(e.Body.(proto.Message))
+	out.Type = schemas.Name(recorded.Body.(proto.Message))
 	out.Data = data
-	if out.Type == e.Type {
+	if out.Type == recorded.Type {
 		out.Recorded = ""
 	}
 
 	return out
 }
 
-// UnsuccessfulCommand is a refused command.
+// UnsuccessfulCommand summarizes a command that was not accepted.
 type UnsuccessfulCommand struct {
 	Stream    string    `json:"stream"`
 	CommandID string    `json:"commandId"`
@@ -210,7 +211,7 @@ type UnsuccessfulCommand struct {
 	Time      time.Time `json:"time"`
 }
 
-// UnsuccessfulCommandOf returns the Refusal for the outcome of a refused command.
+// UnsuccessfulCommandOf summarizes the outcome of a command that was not accepted.
 func UnsuccessfulCommandOf(o *event.Outcome) UnsuccessfulCommand {
 	return UnsuccessfulCommand{
 		Stream:    string(o.Stream),

@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
-// SingleHeader returns the value of a header that may be given only once.
+// SingleHeader returns the value of a header and whether the header is present. A repeated header is an error.
 func SingleHeader(h http.Header, name string) (string, bool, error) {
 	values := h.Values(name)
 	switch len(values) {
@@ -24,50 +24,52 @@ func SingleHeader(h http.Header, name string) (string, bool, error) {
 	return "", false, Malformed(name, "it may be given only once")
 }
 
-// Preferences are those of the header Prefer (RFC 7240) that the API supports. Others are ignored, as the RFC requires.
+// Preferences contains the supported preferences of the header Prefer (RFC 7240). Other preferences are ignored, as the
+// RFC requires.
 type Preferences struct {
-	wait  time.Duration
+	wait time.Duration
+	// Async is set by "respond-async".
 	Async bool
 	// HasWait distinguishes "wait=10" from the default.
 	HasWait bool
-	// Minimal leaves the state out of the answer.
+	// Minimal omits the state from the response.
 	Minimal bool
 }
 
 // ParsePreferences parses the header Prefer.
 func ParsePreferences(h http.Header) (Preferences, error) {
-	p := Preferences{wait: queryservice.DefaultWait}
-	returns := ""
+	prefer := Preferences{wait: queryservice.DefaultWait}
+	returnValue := ""
 	for _, part := range SplitList(h.Values("Prefer")) {
 		part, _, _ = strings.Cut(part, ";")
 		name, value, _ := strings.Cut(part, "=")
 		switch strings.ToLower(strings.TrimSpace(name)) {
 		case "respond-async":
-			p.Async = true
+			prefer.Async = true
 		case "return":
-			if returns == "" { // the first one counts
-				returns = strings.Trim(strings.TrimSpace(value), `"`)
-				p.Minimal = strings.EqualFold(returns, "minimal")
+			if returnValue == "" { // only the first occurrence counts
+				returnValue = strings.Trim(strings.TrimSpace(value), `"`)
+				prefer.Minimal = strings.EqualFold(returnValue, "minimal")
 			}
 		case "wait":
-			if p.HasWait {
-				continue // the first one counts
+			if prefer.HasWait {
+				continue // only the first occurrence counts
 			}
 
 			value = strings.Trim(strings.TrimSpace(value), `"`)
 			seconds, err := strconv.ParseUint(value, 10, 31)
 			if err != nil {
-				return p, Malformed("Prefer",
+				return prefer, Malformed("Prefer",
 					fmt.Sprintf("wait is %s; it must be a whole number of seconds, 0 to %d",
 						queryservice.Quote(value), queryservice.MaxWait/time.Second))
 			}
 
-			p.HasWait = true
-			p.wait = min(time.Duration(seconds)*time.Second, queryservice.MaxWait)
+			prefer.HasWait = true
+			prefer.wait = min(time.Duration(seconds)*time.Second, queryservice.MaxWait)
 		}
 	}
 
-	return p, nil
+	return prefer, nil
 }
 
 // Timeout returns how long to wait, which is at least queryservice.MinWait.
@@ -98,7 +100,7 @@ func SplitList(values []string) []string {
 	return out
 }
 
-// notModified reports whether If-None-Match names the entity tag; it compares weakly (RFC 9110, 13.1.2).
+// notModified reports whether If-None-Match names the entity tag. It uses the weak comparison (RFC 9110, 13.1.2).
 func notModified(h http.Header, etag string) bool {
 	for _, tag := range SplitList(h.Values("If-None-Match")) {
 		if tag == "*" || strings.TrimPrefix(tag, "W/") == etag {

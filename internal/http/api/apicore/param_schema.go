@@ -17,48 +17,49 @@ func (p QueryParam) SchemaOf() *huma.Schema { return &p.Schema }
 
 // Repeated returns the parameter as one that may be given several times.
 func (p QueryParam) Repeated() QueryParam {
-	return QueryParam{
-		p.Name,
-		p.Description,
-		huma.Schema{Type: huma.TypeArray, Items: p.SchemaOf(), MinItems: new(1), MaxItems: new(queryservice.MaxValues)},
+	array := huma.Schema{
+		Type:     huma.TypeArray,
+		Items:    p.SchemaOf(),
+		MinItems: new(1),
+		MaxItems: new(queryservice.MaxValues),
 	}
+	return QueryParam{Name: p.Name, Description: p.Description, Schema: array}
 }
 
 // TextParam returns a parameter that accepts any text.
-func TextParam(name, about string) QueryParam {
-	return QueryParam{name, about, huma.Schema{Type: huma.TypeString}}
+func TextParam(name, description string) QueryParam {
+	return QueryParam{Name: name, Description: description, Schema: huma.Schema{Type: huma.TypeString}}
 }
 
 // FormattedParam returns a parameter that accepts a text in a JSON Schema format, such as "date-time".
-func FormattedParam(name, about, format string) QueryParam {
-	return QueryParam{name, about, huma.Schema{Type: huma.TypeString, Format: format}}
+func FormattedParam(name, description, format string) QueryParam {
+	return QueryParam{Name: name, Description: description, Schema: huma.Schema{Type: huma.TypeString, Format: format}}
 }
 
 // ChoiceParam returns a parameter that accepts one of the values.
-func ChoiceParam(name, about string, values ...string) QueryParam {
+func ChoiceParam(name, description string, values ...string) QueryParam {
 	s := huma.Schema{Type: huma.TypeString}
 	for _, v := range values {
 		s.Enum = append(s.Enum, v)
 	}
 
-	return QueryParam{name, about, s}
+	return QueryParam{Name: name, Description: description, Schema: s}
 }
 
-// NumberParam returns an integer parameter. Zero for most or preset means no maximum or no default.
-func NumberParam(name, about string, least, most, preset int) QueryParam {
-	s := huma.Schema{Type: huma.TypeInteger}
-	low := float64(least)
-	s.Minimum = &low
-	if most > 0 {
-		high := float64(most)
-		s.Maximum = &high
+// NumberParam returns an integer parameter. If maximum or defaultValue is zero, the parameter has no maximum or no
+// default.
+func NumberParam(name, description string, minimum, maximum, defaultValue int) QueryParam {
+	schema := huma.Schema{Type: huma.TypeInteger}
+	schema.Minimum = new(float64(minimum))
+	if maximum > 0 {
+		schema.Maximum = new(float64(maximum))
 	}
 
-	if preset > 0 {
-		s.Default = preset
+	if defaultValue > 0 {
+		schema.Default = defaultValue
 	}
 
-	return QueryParam{name, about, s}
+	return QueryParam{Name: name, Description: description, Schema: schema}
 }
 
 // Parameters of operations that return pages.

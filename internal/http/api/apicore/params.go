@@ -20,19 +20,23 @@ const (
 	DefaultLimit = 50
 	// maxParams limits the number of values in a query string.
 	maxParams = 1000
+	// maxEchoedName limits how much of an unknown parameter's name a problem repeats, in bytes.
+	maxEchoedName = 64
 )
 
-// Params are the query parameters of a request. The methods that read them remember the first malformed one, for err.
+// Params are the query parameters of a request. The methods that read a parameter record the first error, which Err
+// returns.
 type Params struct {
 	Values url.Values
-	bad    error
+	err    error
 }
 
-// parseParams refuses unknown and empty parameters, and repeated ones that are no arrays. A filter that is empty by
-// mistake, such as an unset variable of a shell, would select everything. Only q may be empty, because a search form
-// sends it, and the cursor, for the first page.
+// parseParams parses a query string. It rejects unknown parameters, empty parameters, and repeated parameters that are
+// not arrays. A filter that is empty by mistake, for example because of an unset shell variable, would select
+// everything. Only q and cursor may be empty: a search form sends an empty q, and the first page has no cursor.
 func parseParams(raw string, known []QueryParam) (*Params, error) {
-	if n := strings.Count(raw, "&") + 1; n > maxParams { // first, because url.ParseQuery has a limit, too
+	// This check comes first, because url.ParseQuery also has a limit.
+	if n := strings.Count(raw, "&") + 1; n > maxParams {
 		return nil, NewProblem(CodeMalformed,
 			fmt.Sprintf("The query has %d parameters; at most %d are allowed, and %d values for one filter.",
 				n, maxParams, queryservice.MaxValues))
@@ -45,7 +49,9 @@ func parseParams(raw string, known []QueryParam) (*Params, error) {
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		switch i, n := slices.IndexFunc(known, func(p QueryParam) bool { return p.Name == name }), len(values[name]); {
+		i := slices.IndexFunc(known, func(p QueryParam) bool { return p.Name == name })
+		n := len(values[name])
+		switch {
 		case i < 0:
 			return nil, unknownParam(name, known)
 		case n > 1 && known[i].Schema.Type != huma.TypeArray:
@@ -63,28 +69,30 @@ func parseParams(raw string, known []QueryParam) (*Params, error) {
 
 func unknownParam(name string, known []QueryParam) *Problem {
 	message := "there is no such parameter"
-	before := "; there are "
-	for _, p := range known {
-		message, before = message+before+p.Name, ", "
+	separator := "; there are "
+	for _, param := range known {
+		message += separator + param.Name
+		separator = ", "
 	}
 
-	return Malformed(strings.ToValidUTF8(name[:min(len(name), 64)], "?"), message)
+	shortName := name[:min(len(name), maxEchoedName)]
+	return Malformed(strings.ToValidUTF8(shortName, "?"), message)
 }
 
 // Fail records that a parameter is malformed, unless an error has already been recorded.
 func (p *Params) Fail(name, message string) {
-	if p.bad == nil {
-		p.bad = Malformed(name, message)
+	if p.err == nil {
+		p.err = Malformed(name, message)
 	}
 }
 
 // Err returns the problem for the first malformed parameter, or nil.
-func (p *Params) Err() error { return p.bad }
+func (p *Params) Err() error { return p.err }
 
 // Has reports whether a parameter is present and not empty.
 func (p *Params) Has(name string) bool { return p.Values.Get(name) != "" }
 
-// Text returns a text that queryservice.CheckText accepts.
+// Text returns the value of a parameter. It records an error if queryservice.CheckText rejects the value.
 func (p *Params) Text(name string) string {
 	s := p.Values.Get(name)
 	if err := queryservice.CheckText(s); err != nil {
@@ -133,6 +141,7 @@ func (p *Params) ManyOf(name string, allowed ...string) []string {
 		part = strings.TrimSpace(part)
 		switch {
 		case part == "" || slices.Contains(out, part):
+			continue
 		case !slices.Contains(allowed, part):
 			p.Fail(name, fmt.Sprintf("%s is not one of %s", queryservice.Quote(part), strings.Join(allowed, ", ")))
 		default:
@@ -149,35 +158,34 @@ func (p *Params) Limit() int {
 		return DefaultLimit
 	}
 
-	n, err := strconv.Atoi(p.Values.Get("limit"))
+	text := p.Values.Get("limit")
+	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 || n > queryservice.MaxLimit {
-		p.Fail("limit",
-			fmt.Sprintf("%s is not a number from 1 to %d", queryservice.Quote(p.Values.Get("limit")),
-				queryservice.MaxLimit))
+		p.Fail("limit", fmt.Sprintf("%s is not a number from 1 to %d", queryservice.Quote(text), queryservice.MaxLimit))
 		return DefaultLimit
 	}
 
 	return n
 }
 
-// Version returns a version of at least least, or 0 if the parameter is absent.
-func (p *Params) Version(name string, least int64) event.Version {
+// Version returns a version that must not be below minimum, or 0 if the parameter is absent.
+func (p *Params) Version(name string, minimum int64) event.Version {
 	s := p.Values.Get(name)
 	if s == "" {
 		return 0
 	}
 
 	n, ok := ParseNatural(s)
-	if !ok || n < least {
+	if !ok || n < minimum {
 		p.Fail(name, fmt.Sprintf("%s is not a version; it must be a whole number of at least %d",
-			queryservice.Quote(s), least))
+			queryservice.Quote(s), minimum))
 		return 0
 	}
 
 	return event.Version(n)
 }
 
-// Time returns an RFC 3339 time.
+// Time returns an RFC 3339 time, or the zero time if the parameter is absent.
 func (p *Params) Time(name string) time.Time {
 	s := p.Values.Get(name)
 	if s == "" {

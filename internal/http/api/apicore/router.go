@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 )
 
-// Route is an operation: its path, its parameters and its handler. http.ServeMux could do the matching, but it answers
+// Route is an operation: its path, its parameters and its handler. http.ServeMux could do the matching, but it reports
 // errors in plain text and redirects paths that are not clean.
 type Route struct {
 	Method string
@@ -32,13 +32,14 @@ type Route struct {
 	Handle func(*Call) error
 }
 
-// Call is a request on its way through a handler.
+// Call is the state of one request while a handler serves it.
 type Call struct {
-	// NoStore keeps the response out of caches, because its entity tag, a version, means another state in each tenant.
+	// NoStore keeps the response out of caches, because its entity tag is a version, and the same version is a
+	// different state in each tenant.
 	NoStore bool
 	// NoCredentials is set if the request is anonymous because it has no credentials.
 	NoCredentials bool
-	// anonymous is set in that case, too, and if Authenticate has returned the anonymous principal.
+	// anonymous is set if NoCredentials is set, or if Authenticate has returned the anonymous principal.
 	anonymous bool
 
 	Writer http.ResponseWriter
@@ -50,14 +51,15 @@ type Call struct {
 	span    tracing.Span
 	// pattern is the route's path; empty if no route matches.
 	pattern string
-	Vars    map[string]string
-	Params  *Params
-	// Aggregate is set if the path has {aggregates}, stream if it has {id}.
+	// Vars contains the values of the path's variables.
+	Vars   map[string]string
+	Params *Params
+	// Aggregate is set if the path has {aggregates}. Stream is set if the path has {id}.
 	Aggregate *aggregates.Type
 	Stream    event.StreamID
 	// Live is nil unless this is a run of a live query.
 	Live queryservice.LiveRun
-	// ReleaseMemory releases the memory that the body took; nil if it took none.
+	// ReleaseMemory releases the memory that was reserved for the body. It is nil if no memory was reserved.
 	ReleaseMemory func()
 }
 
@@ -79,12 +81,12 @@ func (rt *Route) match(segments []string) bool {
 func (s *Server) find(method, escaped string) (*Route, []string, error) {
 	segments := strings.Split(strings.TrimPrefix(escaped, "/"), "/")
 	for i, segment := range segments {
-		plain, err := url.PathUnescape(segment)
+		unescaped, err := url.PathUnescape(segment)
 		if err != nil {
 			return nil, nil, NewProblem(CodeMalformed, "The path has a broken percent-encoding.")
 		}
 
-		segments[i] = plain
+		segments[i] = unescaped
 	}
 
 	if method == http.MethodHead {
@@ -93,16 +95,16 @@ func (s *Server) find(method, escaped string) (*Route, []string, error) {
 
 	var allowed []string
 	for i := range s.routes {
-		rt := &s.routes[i]
-		if !rt.match(segments) {
+		route := &s.routes[i]
+		if !route.match(segments) {
 			continue
 		}
-		if rt.Method == method {
-			return rt, segments, nil
+		if route.Method == method {
+			return route, segments, nil
 		}
 
-		allowed = append(allowed, rt.Method)
-		if rt.Method == http.MethodGet {
+		allowed = append(allowed, route.Method)
+		if route.Method == http.MethodGet {
 			allowed = append(allowed, http.MethodHead)
 		}
 	}
@@ -113,10 +115,8 @@ func (s *Server) find(method, escaped string) (*Route, []string, error) {
 		return nil, nil, NewProblem(CodeMethod, "The path supports only "+allow+".").WithHeader("Allow", allow)
 	}
 
-	if len(segments) > 1 && segments[0] == "v1" && !s.collections[segments[1]] {
-		return nil, nil, NewProblem(CodeUnknownAggregate,
-			"There is no aggregate type "+queryservice.Quote(segments[1])+"; there are "+
-				strings.Join(s.plurals(), ", ")+".")
+	if len(segments) > 1 && segments[0] == "v1" && !s.resources[segments[1]] {
+		return nil, nil, s.unknownAggregate(segments[1])
 	}
 
 	return nil, nil, NewProblem(CodeNotFound, "There is no such path; see /docs.")
@@ -134,11 +134,9 @@ func (s *Server) Bind(c *Call, rt *Route, segments []string) error {
 		c.Vars[name] = segments[i]
 		switch name {
 		case "aggregates":
-			c.Aggregate = s.plural(segments[i])
+			c.Aggregate = s.aggregateByPlural(segments[i])
 			if c.Aggregate == nil {
-				return NewProblem(CodeUnknownAggregate,
-					"There is no aggregate type "+queryservice.Quote(segments[i])+"; there are "+
-						strings.Join(s.plurals(), ", ")+".")
+				return s.unknownAggregate(segments[i])
 			}
 		case "id":
 			id, err := event.ParseStreamID(segments[i])
@@ -155,7 +153,7 @@ func (s *Server) Bind(c *Call, rt *Route, segments []string) error {
 	return err
 }
 
-func (s *Server) plural(name string) *aggregates.Type {
+func (s *Server) aggregateByPlural(name string) *aggregates.Type {
 	for _, t := range s.cfg.Aggregates {
 		if t.Plural == name {
 			return t
@@ -165,13 +163,15 @@ func (s *Server) plural(name string) *aggregates.Type {
 	return nil
 }
 
-func (s *Server) plurals() []string {
+func (s *Server) unknownAggregate(plural string) *Problem {
 	names := make([]string, len(s.cfg.Aggregates))
 	for i, t := range s.cfg.Aggregates {
 		names[i] = t.Plural
 	}
 
-	return names
+	detail := "There is no aggregate type " + queryservice.Quote(plural) + "; there are " + strings.Join(names, ", ") +
+		"."
+	return NewProblem(CodeUnknownAggregate, detail)
 }
 
 // Origin identifies the request in the audit log.

@@ -23,50 +23,50 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c.span = c.Trace.Begin(s.cfg.Tracer, r, "api")
 	out := &recorder{ResponseWriter: w}
 	c.Writer, c.Request = out, r
-	h := out.Header()
-	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set("Cqrs-Trace-Id", c.Trace.TraceID)
+	header := out.Header()
+	header.Set("X-Content-Type-Options", "nosniff")
+	header.Set("Cqrs-Trace-Id", c.Trace.TraceID)
 	if c.Trace.RequestID != "" {
-		h.Set("X-Request-Id", c.Trace.RequestID)
+		header.Set("X-Request-Id", c.Trace.RequestID)
 	}
 
-	var failed error
+	var failure error
 	defer func() {
-		if p := recover(); p != nil {
-			if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
-				panic(p)
+		if recovered := recover(); recovered != nil {
+			if err, ok := recovered.(error); ok && errors.Is(err, http.ErrAbortHandler) {
+				panic(recovered)
 			}
 
-			failed = s.panicked(c, out, p)
+			failure = s.handlePanic(c, out, recovered)
 		}
 
 		trace.End(c.span, r.Method, c.pattern, out.status)
-		s.logAccess(c, out, start, failed)
+		s.logAccess(c, out, start, failure)
 	}()
 	defer func() {
 		if c.ReleaseMemory != nil {
 			c.ReleaseMemory()
 		}
 	}()
-	failed = s.serve(c)
-	if failed != nil && c.anonymous {
-		failed = s.askForLogin(failed)
+	failure = s.serve(c)
+	if failure != nil && c.anonymous {
+		failure = s.requireLogin(failure)
 	}
-	if failed != nil {
-		s.fail(c, out, failed)
+	if failure != nil {
+		s.writeProblem(c, out, failure)
 	}
 }
 
 func (s *Server) serve(c *Call) error {
-	rt, segments, err := s.find(c.Request.Method, c.Request.URL.EscapedPath())
+	route, segments, err := s.find(c.Request.Method, c.Request.URL.EscapedPath())
 	if err != nil {
 		return err
 	}
 
-	c.pattern = rt.Path
+	c.pattern = route.Path
 	unauthenticated := c.Request
-	if !rt.Open {
-		if err := s.authenticated(c, rt); err != nil {
+	if !route.Open {
+		if err := s.authenticate(c, route); err != nil {
 			return err
 		}
 
@@ -75,66 +75,67 @@ func (s *Server) serve(c *Call) error {
 		}
 	}
 
-	if err := s.Bind(c, rt, segments); err != nil {
+	if err := s.Bind(c, route, segments); err != nil {
 		return err
 	}
 	if sse.Requested(c.Request) {
-		return s.serveLive(c, rt, segments, unauthenticated)
+		return s.serveLive(c, route, segments, unauthenticated)
 	}
 
-	return rt.Handle(c)
+	return route.Handle(c)
 }
 
-// Report returns the problem for err, and logs it if it is the server's.
+// Report returns the problem for err, and logs it if it is a server error (5xx).
 func (s *Server) Report(c *Call, err error) Problem {
-	p := *ProblemOf(err)
-	if p.Status >= http.StatusInternalServerError && c.Request.Context().Err() == nil {
+	problem := *ProblemOf(err)
+	if problem.Status >= http.StatusInternalServerError && c.Request.Context().Err() == nil {
 		level := slog.LevelWarn
-		if p.Code == CodeInternal {
+		if problem.Code == CodeInternal {
 			level = slog.LevelError
 		}
 
 		s.cfg.Logger.LogAttrs(c.Request.Context(), level, "request failed",
 			slog.String("method", c.Request.Method), slog.String("path", c.Request.URL.Path),
-			slog.String("code", p.Code), slog.String("traceId", c.Trace.TraceID), slog.Any("error", err))
+			slog.String("code", problem.Code), slog.String("traceId", c.Trace.TraceID), slog.Any("error", err))
 	}
 
-	p.TraceID = c.Trace.TraceID
-	p.Instance = c.Request.URL.EscapedPath()
-	return p
+	problem.TraceID = c.Trace.TraceID
+	problem.Instance = c.Request.URL.EscapedPath()
+	return problem
 }
 
-// fail answers with the problem for err.
-func (s *Server) fail(c *Call, out *recorder, err error) {
-	p := s.Report(c, err)
+// writeProblem responds with the problem for err.
+func (s *Server) writeProblem(c *Call, out *recorder, err error) {
+	problem := s.Report(c, err)
 	if out.status != 0 {
-		panic(http.ErrAbortHandler) // the answer has begun: only a broken connection shows that it is incomplete
+		// The response has already begun, so only a broken connection can show that it is incomplete.
+		panic(http.ErrAbortHandler)
 	}
 
-	h := out.Header()
-	for name, values := range p.header {
-		h[name] = values
+	header := out.Header()
+	for name, values := range problem.header {
+		header[name] = values
 	}
 
-	h.Set("Content-Type", "application/problem+json")
-	h.Set("Cache-Control", "no-store")
-	body, err := json.Marshal(&p)
+	header.Set("Content-Type", "application/problem+json")
+	header.Set("Cache-Control", "no-store")
+	body, err := json.Marshal(&problem)
 	if err != nil {
 		s.cfg.Logger.Error("problem cannot be encoded", "error", err, "traceId", c.Trace.TraceID)
 		body = []byte(`{"type":"/docs#problem-internal","title":"Internal error","status":500,"code":"internal"}`)
-		p.Status = http.StatusInternalServerError
+		problem.Status = http.StatusInternalServerError
 	}
 
-	out.WriteHeader(p.Status)
-	_, _ = out.Write(append(body, '\n')) // fails only if the caller has gone
+	out.WriteHeader(problem.Status)
+	_, _ = out.Write(append(body, '\n')) // fails only if the caller has disconnected
 }
 
-func (s *Server) panicked(c *Call, out *recorder, p any) error {
+func (s *Server) handlePanic(c *Call, out *recorder, recovered any) error {
 	s.cfg.Logger.Error("request panicked", "method", c.Request.Method, "path", c.Request.URL.Path,
 		"traceId", c.Trace.TraceID,
-		"panic", p, "stack", string(debug.Stack()))
+		"panic", recovered, "stack", string(debug.Stack()))
 	err := NewProblem(CodeInternal, "Something went wrong in the server.")
-	s.fail(c, out, err)
+	s.writeProblem(c, out, err)
 	return err
 }
 
@@ -156,18 +157,19 @@ func (s *Server) logAccess(c *Call, out *recorder, start time.Time, err error) {
 		attrs = append(attrs, slog.String("requestId", c.Trace.RequestID))
 	}
 
-	switch {
-	case err == nil:
-	case ctx.Err() != nil: // the caller has gone, or the server is stopping
-		attrs = append(attrs, slog.String("code", "canceled"))
-	default:
-		attrs = append(attrs, slog.String("code", ProblemOf(err).Code))
+	if err != nil {
+		code := "canceled" // the caller has disconnected, or the server is stopping
+		if ctx.Err() == nil {
+			code = ProblemOf(err).Code
+		}
+
+		attrs = append(attrs, slog.String("code", code))
 	}
 
 	s.cfg.Logger.LogAttrs(ctx, slog.LevelDebug, "request", attrs...)
 }
 
-// recorder remembers the status and the size of an answer.
+// recorder records the status and the size of a response.
 type recorder struct {
 	http.ResponseWriter
 	status int
@@ -195,50 +197,49 @@ func (r *recorder) Write(b []byte) (int, error) {
 // Unwrap lets http.ResponseController reach the connection.
 func (r *recorder) Unwrap() http.ResponseWriter { return r.ResponseWriter }
 
-// WriteJSON answers with a body as JSON.
+// WriteJSON responds with a JSON body.
 func (c *Call) WriteJSON(status int, body any) error {
-	b, err := Encode(body)
+	encoded, err := Encode(body)
 	if err != nil {
 		return err
 	}
 
-	h := c.Writer.Header()
-	h.Set("Content-Type", "application/json")
-	if h.Get("Cache-Control") == "" {
-		h.Set("Cache-Control", "no-store")
+	header := c.Writer.Header()
+	header.Set("Content-Type", "application/json")
+	if header.Get("Cache-Control") == "" {
+		header.Set("Cache-Control", "no-store")
 	}
 
 	c.Writer.WriteHeader(status)
-	_, _ = c.Writer.Write(b) // fails only if the caller has gone
+	_, _ = c.Writer.Write(encoded) // fails only if the caller has disconnected
 	return nil
 }
 
-// WriteTagged answers a query with an entity tag, or with 304 if the caller already has that version. An empty etag
-// stands for a hash of the body.
+// WriteTagged responds to a query with an entity tag, or with 304 if the caller already has that version. If etag is
+// empty, a hash of the body is used.
 func (c *Call) WriteTagged(etag string, body any) error {
-	b, err := Encode(body)
+	encoded, err := Encode(body)
 	if err != nil {
 		return err
 	}
 
 	if etag == "" {
-		sum := sha256.Sum256(b)
-		etag = `"` + base64.RawURLEncoding.EncodeToString(sum[:16]) + `"`
+		etag = hashTag(encoded)
 	}
 
-	h := c.Writer.Header()
-	h.Set("ETag", etag)
-	h.Set("Cache-Control", "private, no-cache") // may be stored, but must be revalidated
+	header := c.Writer.Header()
+	header.Set("ETag", etag)
+	header.Set("Cache-Control", "private, no-cache") // may be stored, but must be revalidated
 	if c.NoStore {
-		h.Set("Cache-Control", "no-store")
+		header.Set("Cache-Control", "no-store")
 	} else if notModified(c.Request.Header, etag) {
 		c.Writer.WriteHeader(http.StatusNotModified)
 		return nil
 	}
 
-	h.Set("Content-Type", "application/json")
+	header.Set("Content-Type", "application/json")
 	c.Writer.WriteHeader(http.StatusOK)
-	_, _ = c.Writer.Write(b) // fails only if the caller has gone
+	_, _ = c.Writer.Write(encoded) // fails only if the caller has disconnected
 	return nil
 }
 
@@ -251,11 +252,16 @@ func Encode(body any) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// WriteStatic answers with a body that was built at start.
-func (c *Call) WriteStatic(contentType string, body []byte) error {
+// hashTag returns an entity tag that is derived from the body.
+func hashTag(body []byte) string {
 	sum := sha256.Sum256(body)
+	return `"` + base64.RawURLEncoding.EncodeToString(sum[:16]) + `"`
+}
+
+// WriteStatic responds with a body that was built at startup, or with 304 if the caller already has that body.
+func (c *Call) WriteStatic(contentType string, body []byte) error {
 	h := c.Writer.Header()
-	h.Set("ETag", `"`+base64.RawURLEncoding.EncodeToString(sum[:16])+`"`)
+	h.Set("ETag", hashTag(body))
 	h.Set("Cache-Control", "no-cache")
 	if notModified(c.Request.Header, h.Get("ETag")) {
 		c.Writer.WriteHeader(http.StatusNotModified)
@@ -264,6 +270,6 @@ func (c *Call) WriteStatic(contentType string, body []byte) error {
 
 	h.Set("Content-Type", contentType)
 	c.Writer.WriteHeader(http.StatusOK)
-	_, _ = c.Writer.Write(body) // fails only if the caller has gone
+	_, _ = c.Writer.Write(body) // fails only if the caller has disconnected
 	return nil
 }

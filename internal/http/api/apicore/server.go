@@ -34,16 +34,16 @@ type Server struct {
 	cfg     Config
 	service *queryservice.Service
 	routes  []Route
-	// collections contains the path segments that can follow /v1/.
-	collections map[string]bool
-	serveLive   LiveHandler
+	// resources contains the path segments that can follow /v1/.
+	resources map[string]bool
+	serveLive LiveHandler
 }
 
 // NewServer returns a Server without routes. The service checks tenants and logs denials.
 func NewServer(cfg Config, service *queryservice.Service) *Server {
-	s := &Server{cfg: cfg, service: service, collections: map[string]bool{}}
+	s := &Server{cfg: cfg, service: service, resources: map[string]bool{}}
 	for _, typ := range cfg.Aggregates {
-		s.collections[typ.Plural] = true
+		s.resources[typ.Plural] = true
 	}
 
 	return s
@@ -53,7 +53,7 @@ func NewServer(cfg Config, service *queryservice.Service) *Server {
 func (s *Server) Add(rt Route) {
 	rt.segments = strings.Split(strings.TrimPrefix(rt.Path, "/"), "/")
 	if len(rt.segments) > 1 && rt.segments[0] == "v1" && rt.segments[1][0] != '{' {
-		s.collections[rt.segments[1]] = true
+		s.resources[rt.segments[1]] = true
 	}
 
 	s.routes = append(s.routes, rt)

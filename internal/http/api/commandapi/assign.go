@@ -14,19 +14,19 @@ import (
 // UnitHeader names the customer that a command is for, if its body does not.
 const UnitHeader = "Cqrs-Unit"
 
-// onlyOwn reports whether a principal is a customer, not someone who serves customers. Customers are always their own
-// unit; otherwise they could choose the variant that suits them best.
-func (h *Handler) onlyOwn(p principal.Principal, t *aggregates.Type) bool {
+// isCustomer reports whether a principal is a user who may read only their own streams, unlike staff. A customer is
+// always their own unit, because they could otherwise choose their variant.
+func (h *Handler) isCustomer(p principal.Principal, t *aggregates.Type) bool {
 	return p.Kind == principal.User && h.service.Scope(p, t.Plural+".read") == policy.Own
 }
 
-// assign sets the variant of a command to the one that its unit sees. The signature covers the variant, so the command
-// must be signed afterwards. where names the header or field with the unit. An experiment never makes a command fail,
-// but a malformed unit is the caller's mistake.
-func (h *Handler) assign(ctx context.Context, s *submission, where, unit string) error {
+// assign sets the variant of a command to the variant of its unit. The signature covers the variant, so the command
+// must be signed afterwards. unitField names the header or field that contains the unit. An experiment never makes a
+// command fail, but a malformed unit is the caller's mistake.
+func (h *Handler) assign(ctx context.Context, s *submission, unitField, unit string) error {
 	if unit != "" {
 		if err := event.CheckStreamID(event.StreamID(unit)); err != nil {
-			return apicore.Malformed(where, apicore.ValidationMessage(err))
+			return apicore.Malformed(unitField, apicore.ValidationMessage(err))
 		}
 	}
 
@@ -34,13 +34,15 @@ func (h *Handler) assign(ctx context.Context, s *submission, where, unit string)
 		return nil
 	}
 
-	who := s.aggregate.Caller(principal.FromContext(ctx))
-	if h.onlyOwn(who, s.aggregate) {
-		unit = who.ID
+	caller := s.aggregate.Caller(principal.FromContext(ctx))
+	if h.isCustomer(caller, s.aggregate) {
+		unit = caller.ID
 	}
 
-	tenant, _ := s.aggregate.Tenant(ctx) // without one, the command fails anyway
-	within := func(id string) string {   // the same ID in two tenants is two units
+	tenant, _ := s.aggregate.Tenant(ctx) // a command without a required tenant fails anyway
+
+	// The same ID in two tenants is two units.
+	withTenant := func(id string) string {
 		if id == "" || tenant == "" {
 			return id
 		}
@@ -48,18 +50,19 @@ func (h *Handler) assign(ctx context.Context, s *submission, where, unit string)
 		return tenant + "/" + id
 	}
 	units := Units{
-		Stream:   within(string(s.command.Stream)),
-		Customer: func() string { return within(cmp.Or(s.owner(), unit)) },
+		Stream:   withTenant(string(s.command.Stream)),
+		Customer: func() string { return withTenant(cmp.Or(s.owner(), unit)) },
 	}
-	if who.Kind == principal.User {
-		units.User = within(who.ID)
+	if caller.Kind == principal.User {
+		units.User = withTenant(caller.ID)
 	}
 
 	s.command.Variant = h.cfg.Assigner.Assign(s.aggregate.Name, units)
 	return nil
 }
 
-// owner returns the owner that the command's body gives the stream; empty if there is none, or if it is not a valid ID.
+// owner returns the owner that the command's body sets for the stream. It returns "" if the body has no owner, or if
+// the owner is not a valid ID.
 func (s *submission) owner() string {
 	body, err := s.aggregate.Codec.DecodeCommand(s.command.Type, s.contentType, s.body)
 	if err != nil {
@@ -79,12 +82,12 @@ type Assigner interface {
 	// Tries reports whether any command to the aggregate type may get a variant.
 	Tries(aggregate string) bool
 	// Assign returns the assignment of a command as text, or "" for none.
-	Assign(aggregate string, of Units) string
+	Assign(aggregate string, units Units) string
 }
 
-// Units are the IDs by which a command can be assigned a variant; each is empty if it is not known.
+// Units are the IDs by which a command can be assigned a variant. An unknown ID is empty.
 type Units struct {
 	Stream, User string
-	// Customer has to decode the command.
+	// Customer is a function, because it must decode the command.
 	Customer func() string
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// until reads Cqrs-Await. It is nil without that header. Only events of streams that the caller may read exist for
-// them.
-func (h *Handler) until(c *apicore.Call) (*producer.Until, error) {
+// parseAwait reads the header Cqrs-Await. It returns nil if the header is absent. Events of streams that the caller may
+// not read are treated as if they did not exist.
+func (h *Handler) parseAwait(c *apicore.Call) (*producer.Until, error) {
 	events := apicore.SplitList(c.Request.Header.Values("Cqrs-Await"))
 	if len(events) == 0 && len(c.Request.Header.Values("Cqrs-Await")) > 0 {
 		return nil, apicore.Malformed("Cqrs-Await", "it names no event")
@@ -32,20 +32,20 @@ func (h *Handler) until(c *apicore.Call) (*producer.Until, error) {
 		}
 	}
 
-	u := &producer.Until{Events: events}
-	u.Visible = func(ctx context.Context, o event.Outcome) bool {
+	until := &producer.Until{Events: events}
+	until.Visible = func(ctx context.Context, o event.Outcome) bool {
 		return o.Kind != event.Accepted || h.service.CanSeeStreamOf(ctx, o, queryservice.Read)
 	}
 	if h.cfg.History != nil {
-		u.History = h.cfg.History.Followed
+		until.History = h.cfg.History.Followed
 	}
 
-	return u, nil
+	return until, nil
 }
 
-// followed adds what the caller has waited for to the answer of their command. If a command that followed was refused,
-// it returns the problem.
-func (h *Handler) followed(
+// addAwaited adds the awaited event to the response of a command. If a command that followed was rejected, it returns
+// the problem instead.
+func (h *Handler) addAwaited(
 	ctx context.Context,
 	s submission,
 	accepted *apicore.Accepted,
@@ -53,8 +53,8 @@ func (h *Handler) followed(
 	events []string,
 ) error {
 	state := apicore.Null
-	knows := h.service.CanSeeStreamOf(ctx, last, queryservice.Read)
-	if knows && s.command.ReturnState {
+	mayRead := h.service.CanSeeStreamOf(ctx, last, queryservice.Read)
+	if mayRead && s.command.ReturnState {
 		state = h.StateOf(ctx, h.service.Aggregate(last.Aggregate), last)
 	}
 
@@ -68,34 +68,34 @@ func (h *Handler) followed(
 			Type:      last.Events[i].Type,
 			Sequence:  int64(last.Events[i].Version),
 			Position:  last.Position.String(),
-			Data:      h.dataOf(ctx, last, i),
+			Data:      h.eventData(ctx, last, i),
 			State:     state,
 		}
 		return nil
 	}
 
-	p := apicore.NewProblem(apicore.CodeRejected, "A command that followed from this one was refused.")
-	if knows && last.Kind == event.Rejected {
-		p = answerOf(last, state).problem
+	problem := apicore.NewProblem(apicore.CodeRejected, "A command that followed from this one was rejected.")
+	if mayRead && last.Kind == event.Rejected {
+		problem = responseOf(last, state).problem
 	}
 
-	p.Accepted = accepted
-	return p
+	problem.Accepted = accepted
+	return problem
 }
 
-// dataOf renders the body of an outcome's i-th event. An event can have what the View of its aggregate hides, so it
-// needs the permission for the history. If the outcome does not have it, because it is large or the command a repeat,
-// it is read from there.
-func (h *Handler) dataOf(ctx context.Context, o event.Outcome, i int) []byte {
-	t := h.service.Aggregate(o.Aggregate)
-	if !h.service.CanSeeStreamOf(ctx, o, queryservice.ReadHistory) {
+// eventData renders the body of an outcome's i-th event. An event can contain data that the view of its aggregate
+// hides, so the caller needs the permission for the history. The outcome lacks the body if the body is large or the
+// command was repeated. The body is then read from the history.
+func (h *Handler) eventData(ctx context.Context, outcome event.Outcome, i int) []byte {
+	typ := h.service.Aggregate(outcome.Aggregate)
+	if !h.service.CanSeeStreamOf(ctx, outcome, queryservice.ReadHistory) {
 		return apicore.Null
 	}
 
-	if o.Bodies != nil {
-		e := readstore.Event{Recorded: event.Recorded{Envelope: *o.Envelope(i)}}
-		e.Body, e.Err = t.Codec.DecodeEvent(&e.Envelope)
-		return apicore.EventOf(t, &e).Data
+	if outcome.Bodies != nil {
+		e := readstore.Event{Recorded: event.Recorded{Envelope: *outcome.Envelope(i)}}
+		e.Body, e.Err = typ.Codec.DecodeEvent(&e.Envelope)
+		return apicore.EventOf(typ, &e).Data
 	}
 
 	if h.cfg.History == nil {
@@ -104,14 +104,15 @@ func (h *Handler) dataOf(ctx context.Context, o event.Outcome, i int) []byte {
 
 	ctx, cancel := context.WithTimeout(ctx, queryservice.LookupTimeout)
 	defer cancel()
-	if _, err := h.cfg.Progress[readstore.HistoryModel.Name].Wait(ctx, []event.Position{o.Position}); err != nil {
+	progress := h.cfg.Progress[readstore.HistoryModel.Name]
+	if _, err := progress.Wait(ctx, []event.Position{outcome.Position}); err != nil {
 		return apicore.Null
 	}
 
-	found, _, err := h.cfg.History.Events(ctx, t.Name, o.Stream, o.Events[i].Version-1, 1)
+	found, _, err := h.cfg.History.Events(ctx, typ.Name, outcome.Stream, outcome.Events[i].Version-1, 1)
 	if err != nil || len(found) == 0 {
 		return apicore.Null
 	}
 
-	return apicore.EventOf(t, &found[0]).Data
+	return apicore.EventOf(typ, &found[0]).Data
 }

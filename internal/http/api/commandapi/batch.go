@@ -35,14 +35,15 @@ type BatchLine struct {
 	Data            json.RawMessage `json:"data,omitempty" doc:"The command's body."`
 }
 
-// result is what became of one line.
+// result is the outcome of one line, or the error that prevented an outcome.
 type result struct {
 	outcome event.Outcome
 	err     error
 }
 
-// SendBatch is POST /v1/commands. The lines are published in order, without waiting for each other, and answered in the
-// same order. A line that cannot be read is answered with a problem; the others are published all the same.
+// SendBatch is POST /v1/commands. The lines are published in order, without waiting for each other, and the response
+// lists their results in the same order. A line that cannot be read gets a problem. The other lines are still
+// published.
 func (h *Handler) SendBatch(c *apicore.Call) error {
 	for _, header := range []string{"Idempotency-Key", "If-Match", "If-None-Match", UnitHeader} {
 		if c.Request.Header.Get(header) != "" {
@@ -51,7 +52,7 @@ func (h *Handler) SendBatch(c *apicore.Call) error {
 	}
 
 	if c.Request.Header.Get("Cqrs-Await") != "" {
-		return apicore.Malformed("Cqrs-Await", "a batch cannot wait for what follows; send the command by itself")
+		return apicore.Malformed("Cqrs-Await", "a batch cannot wait for events that follow; send the command by itself")
 	}
 
 	prefer, err := apicore.ParsePreferences(c.Request.Header)
@@ -59,7 +60,7 @@ func (h *Handler) SendBatch(c *apicore.Call) error {
 		return err
 	}
 
-	waitFor, err := h.waitFor(c.Request.Header)
+	waitFor, err := h.parseWaitFor(c.Request.Header)
 	if err != nil {
 		return err
 	}
@@ -78,35 +79,38 @@ func (h *Handler) SendBatch(c *apicore.Call) error {
 	defer cancel()
 	submissions := make([]submission, len(lines))
 	results := make([]chan result, len(lines))
-	var held atomic.Int64 // the bytes of the states that wait for their turn
+	// A result stays in memory until all earlier lines have been written, so the total size of the states is limited.
+	// The states beyond the limit are read from the history, one at a time.
+	var totalStateBytes atomic.Int64
 	for i, line := range lines {
-		results[i] = make(chan result, 1)
-		s, err := h.readLine(c, line, prefer)
-		submissions[i] = s
-		if err == nil {
-			done := results[i]
-			err = h.cfg.Commands.Enqueue(ctx, s.command, s.aggregate.Name, s.contentType, s.body,
-				func(o event.Outcome, err error) {
-					if held.Add(
-						stateBytes(o)) > h.cfg.MaxBatchBody { // the others are read from the history, one at a time
-						o = withoutStates(o)
-					}
-
-					done <- result{o, err}
-				})
+		done := make(chan result, 1)
+		results[i] = done
+		sub, err := h.readLine(c, line, prefer)
+		submissions[i] = sub
+		if err != nil {
+			done <- result{err: err}
+			continue
 		}
 
+		onOutcome := func(outcome event.Outcome, err error) {
+			if totalStateBytes.Add(stateBytes(outcome)) > h.cfg.MaxBatchBody {
+				outcome = withoutStates(outcome)
+			}
+
+			done <- result{outcome: outcome, err: err}
+		}
+		err = h.cfg.Commands.Enqueue(ctx, sub.command, sub.aggregate.Name, sub.contentType, sub.body, onOutcome)
 		if err != nil {
-			results[i] <- result{err: err}
+			done <- result{err: err}
 		}
 	}
 
 	c.Writer.Header().Set("Content-Type", "application/x-ndjson")
 	c.Writer.Header().Set("Cache-Control", "no-store")
 	for i, s := range submissions {
-		r := <-results[i]
-		if _, err := c.Writer.Write(h.batchAnswer(ctx, c, s, r, waitFor)); err != nil {
-			return nil // the caller has gone; what was published is still decided
+		line := h.responseLine(ctx, c, s, <-results[i], waitFor)
+		if _, err := c.Writer.Write(line); err != nil {
+			return nil // the caller has disconnected; the published commands are still decided
 		}
 	}
 
@@ -135,33 +139,39 @@ func withoutStates(o event.Outcome) event.Outcome {
 	return o
 }
 
-// batchAnswer returns the line that answers a line.
-func (h *Handler) batchAnswer(ctx context.Context, c *apicore.Call, s submission, r result, waitFor []string) []byte {
-	err := r.err
-	if err == nil {
-		if ans := h.answer(ctx, s, r.outcome, waitFor, r.outcome.Position); ans.accepted != nil {
-			ans.accepted.Status = http.StatusOK
-			line, eerr := apicore.Encode(ans.accepted)
-			if eerr == nil {
-				return line
-			}
-
-			err = eerr
-		} else {
-			err = ans.problem
-		}
-	} else if s.aggregate != nil {
-		err = commandProblem(s.command.ID, err)
+// responseLine renders the result of one line of a batch.
+func (h *Handler) responseLine(ctx context.Context, c *apicore.Call, s submission, r result, waitFor []string) []byte {
+	if r.err != nil && s.aggregate == nil { // the line did not get as far as a command ID
+		return h.problemLine(c, s, r.err)
+	}
+	if r.err != nil {
+		return h.problemLine(c, s, commandProblem(s.command.ID, r.err))
 	}
 
-	p := *apicore.ProblemOf(err)
-	if p.Code == apicore.CodeInternal {
+	resp := h.buildResponse(ctx, s, r.outcome, waitFor, r.outcome.Position)
+	if resp.accepted == nil {
+		return h.problemLine(c, s, resp.problem)
+	}
+
+	resp.accepted.Status = http.StatusOK
+	line, err := apicore.Encode(resp.accepted)
+	if err != nil {
+		return h.problemLine(c, s, err)
+	}
+
+	return line
+}
+
+// problemLine renders an error as a line of the response to a batch.
+func (h *Handler) problemLine(c *apicore.Call, s submission, err error) []byte {
+	problem := *apicore.ProblemOf(err)
+	if problem.Code == apicore.CodeInternal {
 		h.cfg.Logger.Error("line of a batch failed", "path", s.path, "traceId", c.Trace.TraceID, "error", err)
 	}
 
-	p.TraceID = c.Trace.TraceID
-	p.Instance = cmp.Or(s.path, c.Request.URL.EscapedPath())
-	line, err := apicore.Encode(&p)
+	problem.TraceID = c.Trace.TraceID
+	problem.Instance = cmp.Or(s.path, c.Request.URL.EscapedPath())
+	line, err := apicore.Encode(&problem)
 	if err != nil { // cannot happen: the state would have to be invalid JSON
 		return []byte(`{"status":500,"code":"internal"}` + "\n")
 	}
@@ -190,7 +200,7 @@ func splitLines(body []byte) ([][]byte, error) {
 
 // readLine turns a line into a submission. Its errors are Problems about the line.
 func (h *Handler) readLine(c *apicore.Call, line []byte, prefer apicore.Preferences) (submission, error) {
-	var in BatchLine
+	var input BatchLine
 	if int64(len(line)) > h.cfg.MaxBody {
 		return submission{}, apicore.TooLarge(h.cfg.MaxBody)
 	}
@@ -198,7 +208,7 @@ func (h *Handler) readLine(c *apicore.Call, line []byte, prefer apicore.Preferen
 		return submission{}, apicore.NewProblem(apicore.CodeMalformed, "The line is not valid UTF-8.")
 	}
 
-	switch err := strictjson.Decode(line, &in); {
+	switch err := strictjson.Decode(line, &input); {
 	case errors.Is(err, strictjson.ErrTrailingData):
 		return submission{}, apicore.NewProblem(apicore.CodeMalformed,
 			"The line cannot be read: there is more after the object.")
@@ -206,33 +216,33 @@ func (h *Handler) readLine(c *apicore.Call, line []byte, prefer apicore.Preferen
 		return submission{}, apicore.NewProblem(apicore.CodeMalformed, "The line cannot be read: "+jsonMessage(err)+".")
 	}
 
-	t := h.service.Aggregate(in.Aggregate)
-	if t == nil {
+	typ := h.service.Aggregate(input.Aggregate)
+	if typ == nil {
 		return submission{}, apicore.NewProblem(apicore.CodeUnknownAggregate,
-			"There is no aggregate type "+queryservice.Quote(in.Aggregate)+"; there are "+
-				strings.Join(h.names(), ", ")+".")
+			"There is no aggregate type "+queryservice.Quote(input.Aggregate)+"; there are "+
+				strings.Join(h.aggregateNames(), ", ")+".")
 	}
 
-	ct, ok := t.Command(in.Command)
-	if !ok || !ct.Public {
-		return submission{}, unknownCommand(t, in.Command)
+	commandType, ok := typ.Command(input.Command)
+	if !ok || !commandType.Public {
+		return submission{}, unknownCommand(typ, input.Command)
 	}
 
-	if err := h.service.CheckCommand(c.Request.Context(), c.Origin(), ct.Type); err != nil {
+	if err := h.service.CheckCommand(c.Request.Context(), c.Origin(), commandType.Type); err != nil {
 		return submission{}, err
 	}
 
-	id, err := event.ParseStreamID(in.ID)
+	id, err := event.ParseStreamID(input.ID)
 	if err != nil {
 		return submission{}, apicore.Malformed("id", apicore.ValidationMessage(err))
 	}
-	if in.CommandID != "" && event.CheckCommandID(in.CommandID) != nil {
+	if input.CommandID != "" && event.CheckCommandID(input.CommandID) != nil {
 		return submission{}, apicore.Malformed("commandId", "it must be 1 to 64 printable ASCII characters")
 	}
 
 	var expected *event.Version
-	if len(in.ExpectedVersion) > 0 {
-		v, ok := apicore.ParseNatural(strings.Trim(string(in.ExpectedVersion), `"`))
+	if len(input.ExpectedVersion) > 0 {
+		v, ok := apicore.ParseNatural(strings.Trim(string(input.ExpectedVersion), `"`))
 		if !ok {
 			return submission{}, apicore.Malformed("expectedVersion",
 				"it must be a version: a whole number, at least 0")
@@ -241,23 +251,25 @@ func (h *Handler) readLine(c *apicore.Call, line []byte, prefer apicore.Preferen
 		expected = new(event.Version(v))
 	}
 
-	s := submission{aggregate: t, path: "/v1/" + t.Plural + "/" + in.ID + "/" + in.Command}
-	if s.command, err = h.command(c, t, ct, id, in.CommandID, expected, prefer); err != nil {
+	sub := submission{aggregate: typ, path: "/v1/" + typ.Plural + "/" + input.ID + "/" + input.Command}
+	sub.command, err = h.newCommand(c, typ, commandType, id, input.CommandID, expected, prefer)
+	if err != nil {
 		return submission{}, err
 	}
 
-	if s.contentType, s.body, err = h.encodeCommand(t, ct, in.Data); err != nil {
-		return s, err
+	sub.contentType, sub.body, err = h.encodeCommand(typ, commandType, input.Data)
+	if err != nil {
+		return sub, err
 	}
 
-	if err := h.assign(c.Request.Context(), &s, "unit", in.Unit); err != nil {
-		return s, err
+	if err := h.assign(c.Request.Context(), &sub, "unit", input.Unit); err != nil {
+		return sub, err
 	}
 
-	return s, h.sign(c, &s)
+	return sub, h.sign(c, &sub)
 }
 
-// jsonMessage puts an error of encoding/json into the caller's terms.
+// jsonMessage describes an error of encoding/json without the names of Go types.
 func jsonMessage(err error) string {
 	var syntax *json.SyntaxError
 	var typ *json.UnmarshalTypeError
@@ -275,7 +287,7 @@ func jsonMessage(err error) string {
 	return strings.TrimPrefix(err.Error(), "json: ")
 }
 
-func (h *Handler) names() []string {
+func (h *Handler) aggregateNames() []string {
 	names := make([]string, len(h.cfg.Aggregates))
 	for i, t := range h.cfg.Aggregates {
 		names[i] = t.Name
@@ -284,7 +296,8 @@ func (h *Handler) names() []string {
 	return names
 }
 
-// AnonymousMaySend is route.anonymous for batches, so that no large body is read only to deny each of its lines.
+// AnonymousMaySend reports whether an anonymous caller may send any command. It is the Route.Anonymous of batches, so
+// that a large body is not read only to deny each of its lines.
 func (h *Handler) AnonymousMaySend() bool {
 	for _, t := range h.cfg.Aggregates {
 		for _, ct := range t.Commands {

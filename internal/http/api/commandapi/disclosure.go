@@ -24,49 +24,54 @@ func (h *Handler) disclosedState(
 		return nil, err
 	}
 
-	return h.shown(ctx, c.Aggregate, o, func() (any, error) { return state, nil }), nil
+	return h.renderState(ctx, c.Aggregate, o, func() (any, error) { return state, nil }), nil
 }
 
-// disclosedAnswer is answerOf without the versions of streams that the caller may not read.
-func (h *Handler) disclosedAnswer(ctx context.Context, o event.Outcome, state []byte) answer {
-	ans := answerOf(o, state)
-	if ans.accepted != nil {
-		ans.accepted.Events = h.disclosedRefs(ctx, o)
-		return ans
+// disclosedResponse is responseOf without the versions of streams that the caller may not read.
+func (h *Handler) disclosedResponse(ctx context.Context, outcome event.Outcome, state []byte) response {
+	resp := responseOf(outcome, state)
+	if resp.accepted != nil {
+		resp.accepted.Events = h.disclosedRefs(ctx, outcome)
+		return resp
+	}
+
+	if !h.service.HasPolicies() || resp.problem.Version == nil {
+		return resp
 	}
 
 	hasState := !bytes.Equal(state, apicore.Null)
-	if !h.service.HasPolicies() || ans.problem.Version == nil || hasState ||
-		h.service.CanSeeStreamOf(ctx, o, queryservice.Read) {
-		return ans
+	if hasState || h.service.CanSeeStreamOf(ctx, outcome, queryservice.Read) {
+		return resp
 	}
 
-	ans.problem.Version = nil
-	if o.Kind == event.Conflict { // the processor's message has the version
-		ans.problem.Detail = "The stream does not have the expected version."
+	resp.problem.Version = nil
+	if outcome.Kind == event.Conflict { // the processor's message contains the version
+		resp.problem.Detail = "The stream does not have the expected version."
 	}
 
-	return ans
+	return resp
 }
 
-// disclosedRefs returns the events of an outcome, without those in other streams that the caller may not read.
-func (h *Handler) disclosedRefs(ctx context.Context, o event.Outcome) []apicore.EventRef {
-	inOtherStream := func(r event.Ref) bool { return o.AddressOf(r) != o.Address() }
-	if !h.service.HasPolicies() || !slices.ContainsFunc(o.Events, inOtherStream) {
-		return refsOf(&o)
+// disclosedRefs returns the events of an outcome, without the events in other streams that the caller may not read.
+func (h *Handler) disclosedRefs(ctx context.Context, outcome event.Outcome) []apicore.EventRef {
+	inOtherStream := func(ref event.Ref) bool { return outcome.AddressOf(ref) != outcome.Address() }
+	if !h.service.HasPolicies() || !slices.ContainsFunc(outcome.Events, inOtherStream) {
+		return refsOf(&outcome)
 	}
 
-	// for all owners that have to be read from the history
+	// One timeout covers all owners that must be read from the history.
 	ctx, cancel := context.WithTimeout(ctx, queryservice.LookupTimeout)
 	defer cancel()
-	readable := map[event.Address]bool{o.Address(): true}
-	for _, r := range o.Events {
-		address := o.AddressOf(r)
+	readable := map[event.Address]bool{outcome.Address(): true}
+	for _, ref := range outcome.Events {
+		address := outcome.AddressOf(ref)
 		if _, checked := readable[address]; !checked {
-			readable[address] = h.service.CanSeeStreamOf(ctx, o.ForStream(address), queryservice.Read)
+			readable[address] = h.service.CanSeeStreamOf(ctx, outcome.ForStream(address), queryservice.Read)
 		}
 	}
 
-	o.Events = slices.DeleteFunc(slices.Clone(o.Events), func(r event.Ref) bool { return !readable[o.AddressOf(r)] })
-	return refsOf(&o)
+	outcome.Events = slices.DeleteFunc(slices.Clone(outcome.Events), func(ref event.Ref) bool {
+		return !readable[outcome.AddressOf(ref)]
+	})
+	return refsOf(&outcome)
 }

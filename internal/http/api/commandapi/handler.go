@@ -55,10 +55,10 @@ type Commands interface {
 	// Publish returns once the command is durable.
 	Publish(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (producer.Receipt, error)
 	// Do publishes a command and waits for its outcome until the context's deadline. event.ErrUnavailable means that
-	// the command was not published, producer.ErrPending that it was and has no outcome yet. After any other
-	// event.ErrOutcomeUnknown it may have been published.
+	// the command was not published. producer.ErrPending means that the command was published and has no outcome yet.
+	// After any other event.ErrOutcomeUnknown, the command may have been published.
 	Do(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error)
-	// Await also waits for what follows from the command: see producer.Publisher.
+	// Await is like Do, but also waits for an event that follows from the command. See producer.Publisher.
 	Await(
 		ctx context.Context,
 		c event.Command,
@@ -66,8 +66,8 @@ type Commands interface {
 		body []byte,
 		u producer.Until,
 	) (first, last event.Outcome, err error)
-	// Enqueue returns before the command is durable; commands of one stream keep their order. Unless it fails, it calls
-	// done once, from another goroutine, with what Do would have returned.
+	// Enqueue returns before the command is durable. The commands of one stream keep their order. Unless Enqueue fails,
+	// it calls done once, from another goroutine, with the results that Do would have returned.
 	Enqueue(
 		ctx context.Context,
 		c event.Command,

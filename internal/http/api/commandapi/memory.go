@@ -17,12 +17,12 @@ const (
 	memoryWait = 10 * time.Second
 )
 
-// reserveMemory limits the memory that large bodies take together, however many callers send them, and however slowly.
-// It waits until there is enough, which is released when the request has been answered. A size of -1 is unknown, and
-// counts as most.
-func (h *Handler) reserveMemory(c *apicore.Call, size, most int64) error {
+// reserveMemory limits the total memory of large bodies, regardless of how many callers send them and how slowly. It
+// waits until enough memory is free. The memory is released when the response has been written. A size of -1 means
+// unknown, and counts as limit.
+func (h *Handler) reserveMemory(c *apicore.Call, size, limit int64) error {
 	if size < 0 {
-		size = most
+		size = limit
 	}
 	if size <= smallBody {
 		return nil
@@ -31,11 +31,11 @@ func (h *Handler) reserveMemory(c *apicore.Call, size, most int64) error {
 	ctx, cancel := context.WithTimeout(c.Request.Context(), memoryWait)
 	defer cancel()
 	if err := h.bodyMemory.Acquire(ctx, size); err != nil {
+		problem := apicore.NewProblem(apicore.CodeUnavailable,
+			"Too many large requests are in progress; nothing was done.")
 		return &apicore.CausedProblem{
-			Problem: apicore.NewProblem(apicore.CodeUnavailable,
-				"Too many large requests are in progress; nothing was done.").WithHeader("Retry-After",
-				"1"),
-			Cause: fmt.Errorf("memory for %d bytes: %w", size, err),
+			Problem: problem.WithHeader("Retry-After", "1"),
+			Cause:   fmt.Errorf("memory for %d bytes: %w", size, err),
 		}
 	}
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"net/http"
 	"slices"
 	"strconv"
 
@@ -15,121 +16,143 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// answer is an outcome as callers see it. Exactly one field is set.
-type answer struct {
+// response is an outcome in the form that callers see. Exactly one field is set.
+type response struct {
 	accepted *apicore.Accepted
 	problem  *apicore.Problem
 }
 
-// answerOf turns an outcome into the answer to its command. The state is JSON, possibly null.
-func answerOf(o event.Outcome, state []byte) answer {
-	if o.Kind == event.Accepted {
-		a := &apicore.Accepted{
-			CommandID: o.CommandID,
-			Outcome:   o.Kind.String(),
-			Version:   int64(o.Version),
-			Position:  o.Position.String(),
-			Events:    refsOf(&o),
+// responseOf converts an outcome into the response to its command. The state is JSON, possibly null.
+func responseOf(outcome event.Outcome, state []byte) response {
+	if outcome.Kind == event.Accepted {
+		accepted := &apicore.Accepted{
+			CommandID: outcome.CommandID,
+			Outcome:   outcome.Kind.String(),
+			Version:   int64(outcome.Version),
+			Position:  outcome.Position.String(),
+			Events:    refsOf(&outcome),
 			State:     state,
 		}
-		for _, e := range o.Events {
-			// the version after the command itself; the outcome's version, like its state, is the current one
-			if o.Replayed && o.AddressOf(e) == o.Address() {
-				a.Version = int64(e.Version)
+		for _, e := range outcome.Events {
+			// A replayed outcome has the current version and state. Report the version after the command itself.
+			if outcome.Replayed && outcome.AddressOf(e) == outcome.Address() {
+				accepted.Version = int64(e.Version)
 			}
 		}
 
-		return answer{accepted: a}
+		return response{accepted: accepted}
 	}
 
-	p := problemOfOutcome(o)
-	p.CommandID = o.CommandID
-	p.Outcome = o.Kind.String()
-	p.Errors = o.Fields
-	if o.Kind == event.Rejected || o.Kind == event.Conflict {
-		v := int64(o.Version)
-		p.Version, p.State = &v, state
+	problem := problemOfOutcome(outcome)
+	problem.CommandID = outcome.CommandID
+	problem.Outcome = outcome.Kind.String()
+	problem.Errors = outcome.Fields
+	if outcome.Kind == event.Rejected || outcome.Kind == event.Conflict {
+		problem.Version = new(int64(outcome.Version))
+		problem.State = state
 	}
 
-	return answer{problem: p}
+	return response{problem: problem}
 }
 
-func problemOfOutcome(o event.Outcome) *apicore.Problem {
-	code := map[event.Kind]string{
-		event.Rejected: apicore.CodeRejected,
-		event.Conflict: apicore.CodeConflict,
-		event.Denied:   apicore.CodeDenied,
-		event.Invalid:  apicore.CodeInvalid,
-	}[o.Kind]
-	if code == "" {
+// problemOfOutcome returns the problem for a command that was not accepted.
+func problemOfOutcome(outcome event.Outcome) *apicore.Problem {
+	var code string // selects the status and the title
+	switch outcome.Kind {
+	case event.Rejected:
+		code = rejectedProblemCode(outcome.Code)
+	case event.Conflict:
+		code = apicore.CodeConflict
+	case event.Invalid:
+		code = invalidProblemCode(outcome.Code)
+	case event.Denied:
+		if outcome.Code == producer.CodePrincipalExpired { // the command waited too long in this process
+			return apicore.NewProblem(apicore.CodeUnavailable, outcome.Message).WithHeader("Retry-After", "1")
+		}
+
+		code = apicore.CodeDenied
+	default:
 		return apicore.NewProblem(apicore.CodeInternal,
 			"This version of the server does not know the kind of the outcome.")
 	}
 
-	if o.Kind == event.Invalid {
-		switch o.Code {
-		case apicore.CodeReused, apicore.CodeUnknownCommand, apicore.CodeMalformedCommand, apicore.CodeWrongPartition,
-			apicore.CodeEventTooLarge,
-			apicore.CodeNoTenant, apicore.CodeStepOnly:
-			code = o.Code
-		}
+	problem := apicore.NewProblem(code, outcome.Message)
+	if outcome.Code != "" {
+		problem.Code = outcome.Code
 	}
 
-	// the aggregate failed; no rule refused the command
-	if o.Kind == event.Rejected && o.Code == producer.CodeInternal {
-		code = apicore.CodeInternal
-	}
-	if o.Kind == event.Rejected && o.Code == apicore.CodeOutsideBoundary {
-		code = o.Code
-	}
-	if o.Kind == event.Denied && o.Code == producer.CodePrincipalExpired { // it waited too long in this process
-		return apicore.NewProblem(apicore.CodeUnavailable, o.Message).WithHeader("Retry-After", "1")
-	}
-
-	p := apicore.NewProblem(code, o.Message)
-	if o.Code != "" {
-		p.Code = o.Code
-	}
-
-	return p
+	return problem
 }
 
-// StateOf renders the state after a command, or the one that refused it. It is null for callers who may send commands
-// to the stream but not read it.
+// rejectedProblemCode returns the kind of problem for the code of a rejected command.
+func rejectedProblemCode(outcomeCode string) string {
+	switch outcomeCode {
+	case producer.CodeInternal: // the aggregate failed; no business rule rejected the command
+		return apicore.CodeInternal
+	case apicore.CodeOutsideBoundary:
+		return outcomeCode
+	default:
+		return apicore.CodeRejected
+	}
+}
+
+// invalidProblemCode returns the kind of problem for the code of an invalid command.
+func invalidProblemCode(outcomeCode string) string {
+	switch outcomeCode {
+	case apicore.CodeReused, apicore.CodeUnknownCommand, apicore.CodeMalformedCommand, apicore.CodeWrongPartition,
+		apicore.CodeEventTooLarge, apicore.CodeNoTenant, apicore.CodeStepOnly:
+		return outcomeCode
+	default:
+		return apicore.CodeInvalid
+	}
+}
+
+// StateOf renders the state after an accepted command, or the state on which an unsuccessful command was decided. The
+// result is null for callers who may send commands to the stream but may not read it.
 func (h *Handler) StateOf(ctx context.Context, t *aggregates.Type, o event.Outcome) []byte {
-	return h.shown(ctx, t, o, func() (any, error) { return h.service.StateOfOutcome(ctx, t, o) })
+	return h.renderState(ctx, t, o, func() (any, error) { return h.service.StateOfOutcome(ctx, t, o) })
 }
 
-// streamsOf renders the other streams of a transaction. It leaves out those that the caller may not read.
-func (h *Handler) streamsOf(ctx context.Context, o event.Outcome) (out []apicore.StreamState) {
-	if len(o.Streams) == 0 {
+// otherStreams renders the other streams of a transaction. It omits the streams that the caller may not read.
+func (h *Handler) otherStreams(ctx context.Context, outcome event.Outcome) (out []apicore.StreamState) {
+	if len(outcome.Streams) == 0 {
 		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, queryservice.LookupTimeout) // for all that have to be read from the history
+	// One timeout covers all states that must be read from the history.
+	ctx, cancel := context.WithTimeout(ctx, queryservice.LookupTimeout)
 	defer cancel()
-	for _, s := range o.Streams {
-		t := h.service.Aggregate(s.Aggregate)
-		if t == nil {
+	for _, stream := range outcome.Streams {
+		typ := h.service.Aggregate(stream.Aggregate)
+		if typ == nil {
 			continue
 		}
 
-		one := o
-		one.Aggregate = s.Aggregate
-		one.Stream = s.Stream
-		one.Version = s.Version
-		one.State = s.State
-		if state := h.StateOf(ctx, t, one); !bytes.Equal(state, apicore.Null) {
-			out = append(out, apicore.StreamState{Aggregate: s.Aggregate, Stream: string(s.Stream), State: state})
+		forStream := outcome
+		forStream.Aggregate = stream.Aggregate
+		forStream.Stream = stream.Stream
+		forStream.Version = stream.Version
+		forStream.State = stream.State
+		if state := h.StateOf(ctx, typ, forStream); !bytes.Equal(state, apicore.Null) {
+			out = append(out, apicore.StreamState{
+				Aggregate: stream.Aggregate,
+				Stream:    string(stream.Stream),
+				State:     state,
+			})
 		}
 	}
 
 	return out
 }
 
-// shown is stateOf for the state that load returns. It is null if that fails or cannot be rendered: the command has its
-// outcome, and a caller who got an error instead would send it again.
-func (h *Handler) shown(ctx context.Context, t *aggregates.Type, o event.Outcome, load func() (any, error)) []byte {
+// renderState renders the state that load returns, if the caller may read it. If loading or rendering fails, the result
+// is null instead of an error: the command already has its outcome, and a caller who got an error would send it again.
+func (h *Handler) renderState(
+	ctx context.Context,
+	t *aggregates.Type,
+	o event.Outcome,
+	load func() (any, error),
+) []byte {
 	text, err := queryservice.CatchPanic(func() ([]byte, error) {
 		state, err := load()
 		if err != nil || state == nil {
@@ -150,8 +173,8 @@ func (h *Handler) shown(ctx context.Context, t *aggregates.Type, o event.Outcome
 	return text
 }
 
-// refused stands for all outcomes but the first.
-const refused = "refused"
+// anyUnsuccessful is the value of the parameter outcome that selects all kinds except accepted.
+const anyUnsuccessful = "refused"
 
 // OutcomeKinds are the kinds of outcomes that a command can have.
 var OutcomeKinds = []event.Kind{event.Accepted, event.Rejected, event.Conflict, event.Denied, event.Invalid}
@@ -164,18 +187,19 @@ func kindNames() (names []string) {
 	return names
 }
 
-// ListOutcomes is GET /v1/{aggregates}/{id}/commands: the commands that were sent to the stream, accepted or not,
-// as far as the caller may see them.
+// ListOutcomes is GET /v1/{aggregates}/{id}/commands: the commands that were sent to the stream, accepted or not.
+// Commands that the caller may not see are omitted.
 func (h *Handler) ListOutcomes(c *apicore.Call) error {
 	limit := c.Params.Limit()
 	before := int64(math.MaxInt64)
 	var kinds []event.Kind
-	switch name := c.Params.OneOf("outcome", append(kindNames(), refused)...); name {
-	case "":
-	case refused:
+	switch name := c.Params.OneOf("outcome", append(kindNames(), anyUnsuccessful)...); name {
+	case "": // no filter
+	case anyUnsuccessful:
 		kinds = OutcomeKinds[1:]
 	default:
-		kinds = OutcomeKinds[slices.Index(kindNames(), name):][:1]
+		i := slices.Index(kindNames(), name)
+		kinds = []event.Kind{OutcomeKinds[i]}
 	}
 
 	if c.Params.Text("cursor") != "" {
@@ -229,14 +253,15 @@ func attemptOf(o event.Outcome, events []apicore.EventRef) Attempt {
 
 // OutcomeParams are the query parameters of ListOutcomes.
 var OutcomeParams = []apicore.QueryParam{
-	apicore.ChoiceParam("outcome", "Only commands with this outcome; refused stands for all but accepted.",
-		append(kindNames(), refused)...),
+	apicore.ChoiceParam("outcome",
+		"Only commands with this outcome. The value refused selects all outcomes except accepted.",
+		append(kindNames(), anyUnsuccessful)...),
 	apicore.LimitParam,
 	apicore.CursorParam,
 }
 
-// GetOutcome is GET /v1/{aggregates}/{id}/commands/{commandId}: the answer that the command got, or would have got if
-// its sender had waited for it.
+// GetOutcome is GET /v1/{aggregates}/{id}/commands/{commandId}: the response that the command received, or would have
+// received if its sender had waited for it.
 func (h *Handler) GetOutcome(c *apicore.Call) error {
 	id := c.Vars["commandId"]
 	if event.CheckCommandID(id) != nil {
@@ -262,41 +287,46 @@ func (h *Handler) writeOutcome(
 	ctx context.Context,
 	c *apicore.Call,
 	req queryservice.Request,
-	o event.Outcome,
-	content bool,
+	outcome event.Outcome,
+	withContent bool,
 ) error {
-	state, err := h.disclosedState(ctx, c, req, o)
+	state, err := h.disclosedState(ctx, c, req, outcome)
 	if err != nil {
 		return err
 	}
 
-	ans := h.disclosedAnswer(ctx, o, state)
+	resp := h.disclosedResponse(ctx, outcome, state)
 	var sent *apicore.Sent
-	if content {
-		sent = h.sent(ctx, c, o)
+	if withContent {
+		sent = h.readSent(ctx, c, outcome)
 	}
 
-	if ans.accepted != nil {
-		ans.accepted.Sent = sent
-		if !o.Position.IsZero() {
-			c.Writer.Header().Set("Cqrs-Position", o.Position.String())
+	if resp.accepted != nil {
+		resp.accepted.Sent = sent
+		if !outcome.Position.IsZero() {
+			c.Writer.Header().Set("Cqrs-Position", outcome.Position.String())
 		}
 
-		return c.WriteJSON(200, ans.accepted)
+		return c.WriteJSON(http.StatusOK, resp.accepted)
 	}
 
-	ans.problem.TraceID = c.Trace.TraceID
-	ans.problem.Instance = c.Request.URL.EscapedPath()
-	ans.problem.Sent = sent
-	return c.WriteJSON(200, ans.problem)
+	resp.problem.TraceID = c.Trace.TraceID
+	resp.problem.Instance = c.Request.URL.EscapedPath()
+	resp.problem.Sent = sent
+	return c.WriteJSON(http.StatusOK, resp.problem)
 }
 
-// sent returns the command that an outcome belongs to. It is nil if the log no longer has it, or not in a readable
-// form, and for callers who may not see the history.
-func (h *Handler) sent(ctx context.Context, c *apicore.Call, o event.Outcome) *apicore.Sent {
-	if _, own := c.Aggregate.CommandOf(o.Command); h.cfg.Commands == nil ||
-		o.Command != "" && o.Boundary != "" && !own {
-		return nil // a transaction is shown where it was sent to
+// readSent returns the command that an outcome belongs to. It returns nil if the log no longer contains the command in
+// a readable form, or if the caller may not see the history.
+func (h *Handler) readSent(ctx context.Context, c *apicore.Call, outcome event.Outcome) *apicore.Sent {
+	if h.cfg.Commands == nil {
+		return nil
+	}
+
+	// A transaction is shown only in the stream that it was sent to.
+	_, isOfAggregate := c.Aggregate.CommandOf(outcome.Command)
+	if outcome.Command != "" && outcome.Boundary != "" && !isOfAggregate {
+		return nil
 	}
 
 	if permitted, err := h.service.CanSeeHistory(ctx, c.PathStream()); err != nil || !permitted {
@@ -305,28 +335,29 @@ func (h *Handler) sent(ctx context.Context, c *apicore.Call, o event.Outcome) *a
 
 	ctx, cancel := context.WithTimeout(ctx, queryservice.LookupTimeout)
 	defer cancel()
-	s, err := h.cfg.Commands.Sent(ctx, o)
+	command, err := h.cfg.Commands.Sent(ctx, outcome)
 	if err != nil {
 		if !errors.Is(err, event.ErrNotFound) {
 			h.cfg.Logger.Warn("a command cannot be read from the log",
-				"aggregate", o.Aggregate, "command", o.CommandID, "error", err)
+				"aggregate", outcome.Aggregate, "command", outcome.CommandID, "error", err)
 		}
 
 		return nil
 	}
 
-	if o.Boundary != "" && s.Stream != o.Stream { // a transaction that was sent to another stream of the same type
+	// a transaction that was sent to another stream of the same type
+	if outcome.Boundary != "" && command.Stream != outcome.Stream {
 		return nil
 	}
 
 	out := &apicore.Sent{
-		Type:          s.Type,
-		Time:          apicore.FormatTime(s.At),
-		Principal:     o.Principal,
-		CorrelationID: s.CorrelationID,
+		Type:          command.Type,
+		Time:          apicore.FormatTime(command.At),
+		Principal:     outcome.Principal,
+		CorrelationID: command.CorrelationID,
 		Data:          apicore.Null,
 	}
-	if body, err := c.Aggregate.Codec.DecodeCommand(s.Type, s.ContentType, s.Data); err == nil {
+	if body, err := c.Aggregate.Codec.DecodeCommand(command.Type, command.ContentType, command.Data); err == nil {
 		if text, err := c.Aggregate.Codec.JSON(body); err == nil {
 			out.Data = text
 		}
@@ -358,13 +389,13 @@ type CommandList struct {
 // Attempt is a command that was sent, with its outcome.
 type Attempt struct {
 	CommandID     string              `json:"commandId"`
-	Command       string              `json:"command,omitempty" doc:"The command's type; absent if it appended events, which show what it did, unless it is a transaction." example:"order.v1.ShipOrder"`
+	Command       string              `json:"command,omitempty" doc:"The command's type. Absent if the command appended events and is not a transaction." example:"order.v1.ShipOrder"`
 	Outcome       string              `json:"outcome" enum:"accepted,rejected,conflict,denied,invalid"`
-	Code          string              `json:"code,omitempty" doc:"Why it was not accepted." example:"order_not_paid"`
-	Detail        string              `json:"detail,omitempty" doc:"The same, in words."`
-	Version       int64               `json:"version" doc:"Version of the aggregate after the command, or the version that refused it."`
+	Code          string              `json:"code,omitempty" doc:"The reason why the command was not accepted, as a code." example:"order_not_paid"`
+	Detail        string              `json:"detail,omitempty" doc:"The reason as text."`
+	Version       int64               `json:"version" doc:"Version of the aggregate after the command, or the version on which an unsuccessful command was decided."`
 	RecordedTime  string              `json:"recordedTime" format:"date-time"`
-	Principal     string              `json:"principal,omitempty" doc:"Who sent the command."`
+	Principal     string              `json:"principal,omitempty" doc:"The sender of the command."`
 	CorrelationID string              `json:"correlationId,omitempty"`
 	Assignment    *apicore.Assignment `json:"assignment,omitempty" doc:"The variant of an experiment that decided the command, if there was one."`
 	Events        []apicore.EventRef  `json:"events" doc:"The events that the command appended." nullable:"false"`

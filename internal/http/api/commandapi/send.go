@@ -41,77 +41,77 @@ func (h *Handler) Send(c *apicore.Call) error {
 		return err
 	}
 
-	s, err := h.readCommand(c, prefer)
+	sub, err := h.readCommand(c, prefer)
 	if err != nil {
 		return err
 	}
 
-	waitFor, err := h.waitFor(c.Request.Header)
+	waitFor, err := h.parseWaitFor(c.Request.Header)
 	if err != nil {
 		return err
 	}
 
-	until, err := h.until(c)
+	until, err := h.parseAwait(c)
 	if err != nil {
 		return err
 	}
 	if prefer.Async && !prefer.HasWait {
-		return h.publishOnly(c, s)
+		return h.publishOnly(c, sub)
 	}
 
 	ctx, cancel := context.WithTimeout(c.Request.Context(), prefer.Timeout())
 	defer cancel()
-	var o, last event.Outcome
+	var outcome, last event.Outcome
 	if until == nil {
-		o, err = h.cfg.Commands.Do(ctx, s.command, s.aggregate.Name, s.contentType, s.body)
+		outcome, err = h.cfg.Commands.Do(ctx, sub.command, sub.aggregate.Name, sub.contentType, sub.body)
 	} else {
-		o, last, err = h.cfg.Commands.Await(ctx, s.command, s.aggregate.Name, s.contentType, s.body, *until)
+		outcome, last, err = h.cfg.Commands.Await(ctx, sub.command, sub.aggregate.Name, sub.contentType, sub.body,
+			*until)
 	}
 
 	if prefer.Async && errors.Is(err, producer.ErrPending) && c.Request.Context().Err() == nil {
-		return h.pending(c, s)
+		return h.writePending(c, sub)
 	}
 
 	status := http.StatusOK
-	if err != nil && o.Kind == event.Accepted { // only what follows is late
-		status, err = http.StatusAccepted, nil
-	}
-	if err != nil {
-		return commandProblem(s.command.ID, err)
-	}
-
-	through := []event.Position{o.Position}
-	if !last.Position.IsZero() && last.Position != o.Position {
-		through = append(through, last.Position)
+	if err != nil && outcome.Kind == event.Accepted {
+		status = http.StatusAccepted // the command was accepted, and only the awaited event is late
+	} else if err != nil {
+		return commandProblem(sub.command.ID, err)
 	}
 
-	ans := h.answer(ctx, s, o, waitFor, through...)
-	if ans.problem != nil {
-		return ans.problem
+	positions := []event.Position{outcome.Position}
+	if !last.Position.IsZero() && last.Position != outcome.Position {
+		positions = append(positions, last.Position)
+	}
+
+	resp := h.buildResponse(ctx, sub, outcome, waitFor, positions...)
+	if resp.problem != nil {
+		return resp.problem
 	}
 
 	if last.Kind != 0 {
-		if err := h.followed(ctx, s, ans.accepted, last, until.Events); err != nil {
+		if err := h.addAwaited(ctx, sub, resp.accepted, last, until.Events); err != nil {
 			return err
 		}
 	}
 
 	header := c.Writer.Header()
-	header.Set("ETag", apicore.VersionTag(event.Version(ans.accepted.Version)))
-	if !o.Position.IsZero() {
-		header.Set("Cqrs-Position", event.FormatPositions(through))
+	header.Set("ETag", apicore.VersionTag(event.Version(resp.accepted.Version)))
+	if !outcome.Position.IsZero() {
+		header.Set("Cqrs-Position", event.FormatPositions(positions))
 	}
-	if o.Replayed {
+	if outcome.Replayed {
 		header.Set("Idempotent-Replayed", "true")
 	}
 	if prefer.Async {
 		header.Set("Preference-Applied", "respond-async")
 	}
 
-	return c.WriteJSON(status, ans.accepted)
+	return c.WriteJSON(status, resp.accepted)
 }
 
-// publishOnly answers as soon as the command is durable.
+// publishOnly responds as soon as the command is durable.
 func (h *Handler) publishOnly(c *apicore.Call, s submission) error {
 	ctx, cancel := context.WithTimeout(c.Request.Context(), queryservice.DefaultWait)
 	defer cancel()
@@ -119,44 +119,46 @@ func (h *Handler) publishOnly(c *apicore.Call, s submission) error {
 		return commandProblem(s.command.ID, err)
 	}
 
-	return h.pending(c, s)
+	return h.writePending(c, s)
 }
 
-func (h *Handler) pending(c *apicore.Call, s submission) error {
+// writePending responds with 202 and the location of the future outcome.
+func (h *Handler) writePending(c *apicore.Call, s submission) error {
 	header := c.Writer.Header()
 	header.Set("Location", commandPath(s.aggregate.Plural, s.command.Stream, s.command.ID))
 	header.Set("Preference-Applied", "respond-async")
 	return c.WriteJSON(http.StatusAccepted, Pending{CommandID: s.command.ID})
 }
 
-// answer renders an outcome. If the command was accepted, it first waits until the read models that the caller asked
-// for have reached the positions.
-func (h *Handler) answer(
+// buildResponse renders an outcome. If the command was accepted, it also waits until the read models in waitFor have
+// reached the positions.
+func (h *Handler) buildResponse(
 	ctx context.Context,
-	s submission,
-	o event.Outcome,
+	sub submission,
+	outcome event.Outcome,
 	waitFor []string,
-	through ...event.Position,
-) answer {
+	positions ...event.Position,
+) response {
 	state := apicore.Null
-	if s.command.ReturnState {
-		state = h.StateOf(ctx, s.aggregate, o)
+	if sub.command.ReturnState {
+		state = h.StateOf(ctx, sub.aggregate, outcome)
 	}
 
-	ans := h.disclosedAnswer(ctx, o, state)
-	if ans.accepted != nil {
-		ans.accepted.Streams = h.streamsOf(ctx, o)
-		ans.accepted.Behind = h.behind(ctx, through, waitFor)
+	resp := h.disclosedResponse(ctx, outcome, state)
+	if resp.accepted != nil {
+		resp.accepted.Streams = h.otherStreams(ctx, outcome)
+		resp.accepted.Behind = h.waitForModels(ctx, positions, waitFor)
 	} else {
-		ans.problem.Streams = h.streamsOf(ctx, o)
+		resp.problem.Streams = h.otherStreams(ctx, outcome)
 	}
 
-	return ans
+	return resp
 }
 
-// behind waits for all read models concurrently and returns the names of those that are late or have no Progress.
-func (h *Handler) behind(ctx context.Context, through []event.Position, waitFor []string) []string {
-	if through[0].IsZero() {
+// waitForModels waits for all read models concurrently. It returns the names in waitFor whose read models are late or
+// have no Progress.
+func (h *Handler) waitForModels(ctx context.Context, positions []event.Position, waitFor []string) []string {
+	if positions[0].IsZero() {
 		return nil
 	}
 
@@ -170,7 +172,7 @@ func (h *Handler) behind(ctx context.Context, through []event.Position, waitFor 
 			progress := h.cfg.Progress[model]
 			wg.Go(func() {
 				if progress != nil {
-					if _, err := progress.Wait(ctx, through); err == nil {
+					if _, err := progress.Wait(ctx, positions); err == nil {
 						return
 					}
 				}
@@ -186,7 +188,8 @@ func (h *Handler) behind(ctx context.Context, through []event.Position, waitFor 
 	return slices.DeleteFunc(slices.Clone(waitFor), func(name string) bool { return !late[name] })
 }
 
-func (h *Handler) waitFor(header http.Header) ([]string, error) {
+// parseWaitFor returns the names in the header Cqrs-Wait-For, without duplicates.
+func (h *Handler) parseWaitFor(header http.Header) ([]string, error) {
 	var out []string
 	for _, name := range apicore.SplitList(header.Values("Cqrs-Wait-For")) {
 		if _, ok := h.cfg.WaitFor[name]; !ok {
@@ -203,21 +206,21 @@ func (h *Handler) waitFor(header http.Header) ([]string, error) {
 }
 
 func (h *Handler) readCommand(c *apicore.Call, prefer apicore.Preferences) (submission, error) {
-	t := c.Aggregate
-	ct, ok := t.Command(c.Vars["command"])
-	if !ok || !ct.Public {
-		return submission{}, unknownCommand(t, c.Vars["command"])
+	typ := c.Aggregate
+	commandType, ok := typ.Command(c.Vars["command"])
+	if !ok || !commandType.Public {
+		return submission{}, unknownCommand(typ, c.Vars["command"])
 	}
 
-	if err := h.service.CheckCommand(c.Request.Context(), c.Origin(), ct.Type); err != nil {
+	if err := h.service.CheckCommand(c.Request.Context(), c.Origin(), commandType.Type); err != nil {
 		return submission{}, err
 	}
 
-	key, has, err := apicore.SingleHeader(c.Request.Header, "Idempotency-Key")
+	key, hasKey, err := apicore.SingleHeader(c.Request.Header, "Idempotency-Key")
 	if err != nil {
 		return submission{}, err
 	}
-	if has && event.CheckCommandID(key) != nil {
+	if hasKey && event.CheckCommandID(key) != nil {
 		return submission{}, apicore.Malformed("Idempotency-Key", "it must be 1 to 64 printable ASCII characters")
 	}
 
@@ -231,43 +234,47 @@ func (h *Handler) readCommand(c *apicore.Call, prefer apicore.Preferences) (subm
 		return submission{}, err
 	}
 
-	s := submission{aggregate: t, path: c.Request.URL.EscapedPath()}
-	if s.command, err = h.command(c, t, ct, c.Stream, key, expected, prefer); err != nil {
-		return s, err
+	sub := submission{aggregate: typ, path: c.Request.URL.EscapedPath()}
+	sub.command, err = h.newCommand(c, typ, commandType, c.Stream, key, expected, prefer)
+	if err != nil {
+		return sub, err
 	}
 
-	if s.contentType, s.body, err = h.encodeCommand(t, ct, data); err != nil {
-		return s, err
+	sub.contentType, sub.body, err = h.encodeCommand(typ, commandType, data)
+	if err != nil {
+		return sub, err
 	}
 
 	unit, _, err := apicore.SingleHeader(c.Request.Header, UnitHeader)
 	if err != nil {
-		return s, err
+		return sub, err
 	}
 
-	if err := h.assign(c.Request.Context(), &s, UnitHeader, unit); err != nil {
-		return s, err
+	if err := h.assign(c.Request.Context(), &sub, UnitHeader, unit); err != nil {
+		return sub, err
 	}
 
-	return s, h.sign(c, &s)
+	return sub, h.sign(c, &sub)
 }
 
 // sign signs a command for the request's principal. Nothing may change the command afterwards.
 func (h *Handler) sign(c *apicore.Call, s *submission) error {
-	who := principal.FromContext(c.Request.Context())
-	if h.cfg.Signer == nil || who.Kind == principal.Anonymous {
+	caller := principal.FromContext(c.Request.Context())
+	if h.cfg.Signer == nil || caller.Kind == principal.Anonymous {
 		return nil
 	}
 
 	signer := *h.cfg.Signer
-	signer.As = who
+	signer.As = caller
 	return signer.Sign(&s.command, s.contentType, s.body)
 }
 
-func (h *Handler) command(
+// newCommand returns the metadata of a command. If key is empty, it generates a command ID. The command is complete
+// except for its tenant even if there is an error, so that the problem can contain the ID.
+func (h *Handler) newCommand(
 	c *apicore.Call,
-	t *aggregates.Type,
-	ct aggregates.Command,
+	typ *aggregates.Type,
+	commandType aggregates.Command,
 	id event.StreamID,
 	key string,
 	expected *event.Version,
@@ -277,13 +284,13 @@ func (h *Handler) command(
 		key = producer.NewCommandID()
 	}
 
-	tenant, err := t.Tenant(c.Request.Context())
+	tenant, err := typ.Tenant(c.Request.Context())
 	return event.Command{
 		ID:              key,
-		Type:            ct.Type,
+		Type:            commandType.Type,
 		Tenant:          tenant,
-		Boundary:        t.Boundary,
-		Aggregate:       t.Name,
+		Boundary:        typ.Boundary,
+		Aggregate:       typ.Name,
 		Stream:          id,
 		ExpectedVersion: expected,
 		CorrelationID:   c.Trace.RequestID,
@@ -292,14 +299,14 @@ func (h *Handler) command(
 	}, err
 }
 
-// encodeCommand parses a JSON body. It is encoded again as protobuf, so that a command has the same bytes however
-// its JSON was formatted.
+// encodeCommand parses a JSON body. It encodes the body again as protobuf, so that the bytes of a command do not depend
+// on the formatting of its JSON.
 func (h *Handler) encodeCommand(
-	t *aggregates.Type,
-	ct aggregates.Command,
+	typ *aggregates.Type,
+	commandType aggregates.Command,
 	data []byte,
 ) (contentType string, body []byte, err error) {
-	decoded, err := t.Codec.DecodeCommand(ct.Type, schemas.ContentTypeJSON, data)
+	decoded, err := typ.Codec.DecodeCommand(commandType.Type, schemas.ContentTypeJSON, data)
 	switch {
 	case errors.Is(err, event.ErrMalformed):
 		return "", nil, apicore.Unreadable(err)
@@ -308,46 +315,51 @@ func (h *Handler) encodeCommand(
 	}
 
 	if h.cfg.Check != nil {
-		if f := h.cfg.Check(t, decoded); f != nil {
-			return "", nil, apicore.Malformed(f.Field, f.Message)
+		if invalid := h.cfg.Check(typ, decoded); invalid != nil {
+			return "", nil, apicore.Malformed(invalid.Field, invalid.Message)
 		}
 	}
 
 	body, err = schemas.Marshal(decoded.(proto.Message))
-	if err == nil && len(body) > maxRecord {
-		err = apicore.TooLarge(maxRecord)
+	if err != nil {
+		return "", nil, err
+	}
+	if len(body) > maxRecord {
+		return "", nil, apicore.TooLarge(maxRecord)
 	}
 
-	return schemas.ContentTypeProtobuf, body, err
+	return schemas.ContentTypeProtobuf, body, nil
 }
 
 // maxRecord is the largest body that fits, with its headers, into a record under Kafka's default limits.
 const maxRecord = 960_000
 
-// readBody reads a body with one of the content types. An empty body may have any.
-func (h *Handler) readBody(c *apicore.Call, most int64, want ...string) ([]byte, error) {
-	if c.Request.ContentLength > most {
-		return nil, apicore.TooLarge(most)
+// readBody reads a body of at most limit bytes, which must have one of the media types. An empty body may have any
+// type.
+func (h *Handler) readBody(c *apicore.Call, limit int64, mediaTypes ...string) ([]byte, error) {
+	if c.Request.ContentLength > limit {
+		return nil, apicore.TooLarge(limit)
 	}
 
-	if e := c.Request.Header.Get("Content-Encoding"); e != "" && !strings.EqualFold(e, "identity") {
+	if encoding := c.Request.Header.Get("Content-Encoding"); encoding != "" &&
+		!strings.EqualFold(encoding, "identity") {
 		return nil, apicore.NewProblem(apicore.CodeMediaType,
-			"The body is encoded as "+queryservice.Quote(e)+"; it must not be compressed.")
+			"The body is encoded as "+queryservice.Quote(encoding)+"; it must not be compressed.")
 	}
 
-	if err := h.reserveMemory(c, c.Request.ContentLength, most); err != nil {
+	if err := h.reserveMemory(c, c.Request.ContentLength, limit); err != nil {
 		return nil, err
 	}
 
-	data, err := io.ReadAll(http.MaxBytesReader(c.Conn, c.Request.Body, most))
+	data, err := io.ReadAll(http.MaxBytesReader(c.Conn, c.Request.Body, limit))
 	if err != nil {
-		// by a gateway in this process, which counts the lines of batches
-		if refused, ok := errors.AsType[*httpproblem.Problem](err); ok {
-			return nil, apicore.NewProblem(refused.Code, refused.Detail).WithHeader("Retry-After", "1")
+		// A gateway in this process counts the lines of batches, and fails the read if they exceed the rate limit.
+		if rejection, ok := errors.AsType[*httpproblem.Problem](err); ok {
+			return nil, apicore.NewProblem(rejection.Code, rejection.Detail).WithHeader("Retry-After", "1")
 		}
 
-		if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
-			return nil, apicore.TooLarge(large.Limit)
+		if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
+			return nil, apicore.TooLarge(tooLarge.Limit)
 		}
 
 		return nil, apicore.NewProblem(apicore.CodeMalformed, "The body could not be read completely.")
@@ -357,7 +369,7 @@ func (h *Handler) readBody(c *apicore.Call, most int64, want ...string) ([]byte,
 		return data, nil
 	}
 
-	return data, checkMediaType(c.Request.Header, want)
+	return data, checkMediaType(c.Request.Header, mediaTypes)
 }
 
 func checkMediaType(h http.Header, want []string) error {
@@ -374,9 +386,8 @@ func checkMediaType(h http.Header, want []string) error {
 	}
 
 	if charset := params["charset"]; charset != "" && !strings.EqualFold(charset, "utf-8") {
-		return apicore.NewProblem(apicore.CodeMediaType,
-			"The body's charset is "+queryservice.Quote(charset)+"; it must be utf-8.").WithHeader("Accept",
-			want[0])
+		detail := "The body's charset is " + queryservice.Quote(charset) + "; it must be utf-8."
+		return apicore.NewProblem(apicore.CodeMediaType, detail).WithHeader("Accept", want[0])
 	}
 
 	return nil
@@ -400,42 +411,41 @@ func unknownCommand(t *aggregates.Type, name string) *apicore.Problem {
 
 // commandProblem distinguishes a command that was not published from one whose outcome did not arrive in time.
 func commandProblem(id string, err error) error {
-	var p *apicore.Problem
+	var problem *apicore.Problem
 	err = event.OneCategory(err)
 	switch {
 	case errors.Is(err, event.ErrOutcomeUnknown):
-		p = apicore.NewProblem(apicore.CodeUnknownOutcome,
+		problem = apicore.NewProblem(apicore.CodeUnknownOutcome,
 			"The command was sent, but there is no outcome yet. Send it again with the same Idempotency-Key.")
-	case errors.Is(err, event.ErrUnavailable), errors.Is(err, context.DeadlineExceeded), errors.Is(err,
-		context.Canceled):
-		p = apicore.NewProblem(apicore.CodeUnavailable, "The command was not published. Send it again.").
+	case apicore.IsUnavailable(err):
+		problem = apicore.NewProblem(apicore.CodeUnavailable, "The command was not published. Send it again.").
 			WithHeader("Retry-After", "1")
 	default:
 		return err
 	}
 
-	p.CommandID = id
-	return &apicore.CausedProblem{Problem: p, Cause: err}
+	problem.CommandID = id
+	return &apicore.CausedProblem{Problem: problem, Cause: err}
 }
 
-// expectedVersion reads If-Match and If-None-Match of a command. It is nil without them.
-func expectedVersion(h http.Header) (*event.Version, error) {
-	match, has, err := apicore.SingleHeader(h, "If-Match")
+// expectedVersion reads the headers If-Match and If-None-Match of a command. It returns nil if both are absent.
+func expectedVersion(header http.Header) (*event.Version, error) {
+	match, hasMatch, err := apicore.SingleHeader(header, "If-Match")
 	if err != nil {
 		return nil, err
 	}
 
-	none, hasNone, err := apicore.SingleHeader(h, "If-None-Match")
+	noneMatch, hasNoneMatch, err := apicore.SingleHeader(header, "If-None-Match")
 	switch {
 	case err != nil:
 		return nil, err
-	case has && hasNone:
+	case hasMatch && hasNoneMatch:
 		return nil, apicore.Malformed("If-Match", "it cannot be given together with If-None-Match")
-	case hasNone && none != "*":
+	case hasNoneMatch && noneMatch != "*":
 		return nil, apicore.Malformed("If-None-Match", `it must be *, which means that the aggregate must not exist`)
-	case hasNone:
+	case hasNoneMatch:
 		return new(event.Version(0)), nil
-	case !has:
+	case !hasMatch:
 		return nil, nil
 	}
 
@@ -453,7 +463,7 @@ func commandPath(plural string, stream event.StreamID, commandID string) string 
 	return "/v1/" + plural + "/" + url.PathEscape(string(stream)) + "/commands/" + url.PathEscape(commandID)
 }
 
-// Pending is the answer to a command that has no outcome yet.
+// Pending is the response to a command that has no outcome yet.
 type Pending struct {
 	CommandID string `json:"commandId"`
 }

@@ -16,8 +16,9 @@ import (
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
-// asyncDocument is the AsyncAPI 3.0 document (asyncapi.com) of the topics, built from the registered aggregates. It has
-// all that a program in another language needs: addresses, keys, headers, and the .proto files of the bodies.
+// asyncDocument is the AsyncAPI 3.0 document (asyncapi.com) of the topics, built from the registered aggregates. It
+// contains everything that a client in another language needs: addresses, keys, headers, and the .proto files of the
+// bodies.
 type asyncDocument struct {
 	AsyncAPI           string                     `json:"asyncapi"`
 	Info               asyncInfo                  `json:"info"`
@@ -103,75 +104,55 @@ const (
 	streamKey     = "StreamID"
 )
 
-const aboutTopics = `Commands go in; events and outcomes come out. Each aggregate type has one topic for each of the three, all with the same number of partitions. A record's key is the stream ID, after the tenant and a slash if it has one. The aggregate types of a consistency boundary share their topics; there the key is the tenant, or an asterisk without tenants, and the header ce_subject has the type and the ID. A record's partition is Kafka's murmur2 hash of the key (librdkafka: ` + "`partitioner=murmur2_random`" + `).
+const topicsDescription = "The processor reads commands, and writes events and outcomes. " +
+	"Each aggregate type has one topic for each of the three, and these topics have the same number of " +
+	"partitions. A record's key is the stream ID. If the stream has a tenant, the key starts with the tenant and " +
+	"a slash. The aggregate types of a consistency boundary share their topics. In these topics, the key is the " +
+	"tenant, or an asterisk without tenants, and the header ce_subject contains the type and the ID. A record's " +
+	"partition is Kafka's murmur2 hash of the key (librdkafka: `partitioner=murmur2_random`).\n\n" +
+	"Records are CloudEvents 1.0 in the binary mode of the Kafka binding: attributes are headers, and the value " +
+	"is the body. `ce_type` names the message. Schemas with the format `application/vnd.google.protobuf` are " +
+	"complete .proto files. `x-file` is the path by which other files import them. A message's `x-protobuf` " +
+	"names the protobuf message of its body, and the file that defines it.\n\n" +
+	"Read with the isolation level read_committed. Otherwise you see events that never happened. An event's " +
+	"`ce_id` is the same whenever it is read. The versions of a stream have no gaps. Offsets have gaps, because " +
+	"transaction markers also use offsets."
 
-Records are CloudEvents 1.0 in the binary mode of the Kafka binding: attributes are headers, and the value is the body. ` + "`ce_type`" + ` names the message. Schemas with the format ` + "`application/vnd.google.protobuf`" + ` are complete .proto files. ` + "`x-file`" + ` is the path by which other files import them. A message's ` + "`x-protobuf`" + ` names the protobuf message of its body, and the file that defines it.
-
-Read with the isolation level read_committed; otherwise you see events that never happened. An event's ` + "`ce_id`" +
-	` is the same whenever it is read. The versions of a stream have no gaps. Offsets do, because the markers of transactions take offsets, too.`
-
-// AsyncAPI returns the document as JSON. more has the comments of a program's own schemas.
+// AsyncAPI returns the AsyncAPI document as JSON. more contains the comments of the application's schemas.
 func AsyncAPI(topics []Topics, more map[string]string) ([]byte, error) {
-	texts, err := comments(more)
+	texts, err := loadComments(more)
 	if err != nil {
 		return nil, fmt.Errorf("comments of the schemas: %w", err)
 	}
 
-	d := &Builder{comments: texts, registry: huma.NewMapRegistry(SchemaPrefix, huma.DefaultSchemaNamer)}
+	builder := &Builder{comments: texts, registry: huma.NewMapRegistry(SchemaPrefix, huma.DefaultSchemaNamer)}
 	files := protofile.New(texts)
 	doc := &asyncDocument{
 		AsyncAPI:           "3.0.0",
-		Info:               asyncInfo{"cqrsflow", "v1", aboutTopics},
+		Info:               asyncInfo{Title: "cqrsflow", Version: "v1", Description: topicsDescription},
 		DefaultContentType: schemas.ContentTypeProtobuf,
 		Servers: map[string]asyncServer{
 			"kafka": {
-				"{brokers}",
-				"kafka",
-				map[string]asyncVariable{
+				Host:     "{brokers}",
+				Protocol: "kafka",
+				Variables: map[string]asyncVariable{
 					"brokers": {
-						"127.0.0.1:9092",
-						"The brokers, as in the setting kafka.brokers. The default is the broker of `cqrsflow dev`.",
+						Default: "127.0.0.1:9092",
+						Description: "The brokers, as in the setting kafka.brokers. The default is the broker of " +
+							"`cqrsflow dev`.",
 					},
 				},
 			},
 		},
 		Channels:   map[string]*asyncChannel{},
 		Operations: map[string]*asyncOperation{},
-		Components: asyncComponents{map[string]*asyncMessage{}, map[string]any{}},
+		Components: asyncComponents{Messages: map[string]*asyncMessage{}, Schemas: map[string]any{}},
 	}
-	for _, of := range topics {
-		t := of.Type
-		commands := doc.channel(t.Name+".commands",
-			of.Commands, "receive",
-			"Commands to "+t.Plural+
-				". Anyone who may write to the topic can publish them; `cqrs-auth` identifies the sender.")
-		events := doc.channel(t.Name+".events",
-			of.Events, "send", "Events of "+t.Plural+". This topic is their event store.")
-		members := t.Members
-		if members == nil {
-			members = []*aggregates.Type{t}
-		}
-
-		for _, m := range members {
-			for _, c := range m.Commands {
-				if !c.Step {
-					doc.add(commands, placed(m, d.asyncCommand(files, c, m.Messages[c.Type].Descriptor())))
-				}
-			}
-
-			for _, name := range m.Events {
-				doc.add(events,
-					placed(m, asyncRecord(files, m.Messages[name].Descriptor(), d.comments[name], "EventHeaders",
-						eventExample(m.Name, name))))
-			}
-		}
-
-		outcomes := doc.channel(t.Name+".outcomes", of.Outcomes, "send", "Outcomes of the commands to "+t.Plural+".")
-		m := new(cqrsflowv1.Outcome).ProtoReflect()
-		doc.add(outcomes, asyncRecord(files, m.Descriptor(), d.comments[record.OutcomeType], "OutcomeHeaders", nil))
+	for _, names := range topics {
+		builder.addChannels(doc, files, names)
 	}
 
-	for name, s := range d.registry.Map() {
+	for name, s := range builder.registry.Map() {
 		doc.Components.Schemas[name] = s
 	}
 
@@ -195,14 +176,51 @@ func AsyncAPI(topics []Topics, more map[string]string) ([]byte, error) {
 	return json.MarshalIndent(doc, "", "  ")
 }
 
-func (doc *asyncDocument) channel(name, address, action, about string) *asyncChannel {
+// addChannels adds the three topics of an aggregate type or a boundary, with their messages.
+func (d *Builder) addChannels(doc *asyncDocument, files *protofile.Files, topics Topics) {
+	typ := topics.Type
+	aboutCommands := "Commands to " + typ.Plural +
+		". Anyone who may write to the topic can publish them; `cqrs-auth` identifies the sender."
+	commands := doc.addChannel(typ.Name+".commands", topics.Commands, "receive", aboutCommands)
+	aboutEvents := "Events of " + typ.Plural + ". This topic is their event store."
+	events := doc.addChannel(typ.Name+".events", topics.Events, "send", aboutEvents)
+
+	members := typ.Members
+	if members == nil {
+		members = []*aggregates.Type{typ}
+	}
+
+	for _, member := range members {
+		for _, command := range member.Commands {
+			if command.Step {
+				continue
+			}
+
+			message := d.asyncCommand(files, command, member.Messages[command.Type].Descriptor())
+			doc.addMessage(commands, withAddress(member, message))
+		}
+
+		for _, name := range member.Events {
+			descriptor := member.Messages[name].Descriptor()
+			message := asyncRecord(files, descriptor, d.comments[name], "EventHeaders", eventExample(member.Name, name))
+			doc.addMessage(events, withAddress(member, message))
+		}
+	}
+
+	aboutOutcomes := "Outcomes of the commands to " + typ.Plural + "."
+	outcomes := doc.addChannel(typ.Name+".outcomes", topics.Outcomes, "send", aboutOutcomes)
+	descriptor := new(cqrsflowv1.Outcome).ProtoReflect().Descriptor()
+	doc.addMessage(outcomes, asyncRecord(files, descriptor, d.comments[record.OutcomeType], "OutcomeHeaders", nil))
+}
+
+func (doc *asyncDocument) addChannel(name, address, action, about string) *asyncChannel {
 	c := &asyncChannel{Address: address, Description: about, Messages: map[string]asyncRef{}}
 	doc.Channels[name] = c
 	doc.Operations[name] = &asyncOperation{Action: action, Channel: asyncRef{"#/channels/" + name}, Summary: about}
 	return c
 }
 
-func (doc *asyncDocument) add(c *asyncChannel, m *asyncMessage) {
+func (doc *asyncDocument) addMessage(c *asyncChannel, m *asyncMessage) {
 	doc.Components.Messages[m.Name] = m
 	c.Messages[m.Name] = asyncRef{asyncMessages + m.Name}
 }
@@ -219,12 +237,12 @@ func (d *Builder) asyncCommand(
 	out.Payload = s
 	out.Examples = []asyncExample{
 		{
-			map[string]string{
+			Headers: map[string]string{
 				"ce_id":        "0198c0de-0000-7000-8000-000000000001",
 				"ce_type":      c.Type,
 				"content-type": schemas.ContentTypeJSON,
 			},
-			d.example(s, "", 0),
+			Payload: d.example(s, "", 0),
 		},
 	}
 	return out
@@ -244,14 +262,15 @@ func asyncRecord(
 		ContentType: schemas.ContentTypeProtobuf,
 		Headers:     asyncRef{SchemaPrefix + headers},
 		Payload:     file,
-		Bindings:    asyncBindings{asyncKafka{asyncRef{SchemaPrefix + streamKey}, "0.5.0"}},
+		Bindings:    asyncBindings{Kafka: asyncKafka{Key: asyncRef{SchemaPrefix + streamKey}, BindingVersion: "0.5.0"}},
 		Examples:    example,
-		Protobuf:    &asyncProtobuf{string(m.FullName()), file},
+		Protobuf:    &asyncProtobuf{Message: string(m.FullName()), File: file},
 	}
 }
 
-// placed adds to a message of an aggregate type what its boundary and its tenants need.
-func placed(t *aggregates.Type, m *asyncMessage) *asyncMessage {
+// withAddress adds the record key and the header ce_subject to a message, if the tenants or the boundary of its
+// aggregate type require them. It returns the message.
+func withAddress(t *aggregates.Type, m *asyncMessage) *asyncMessage {
 	if a := t.At("TENANT", "ID"); a.RecordKey() != "ID" {
 		m.Summary = strings.TrimSpace(m.Summary + " The record's key is `" + a.RecordKey() + "`.")
 	}
@@ -287,32 +306,32 @@ func headerSchemas() map[string]*huma.Schema {
 	decimal := func(about string) *huma.Schema {
 		return &huma.Schema{Type: huma.TypeString, Pattern: `^[0-9]+$`, Description: about}
 	}
-	word := func(about string) *huma.Schema { return &huma.Schema{Type: huma.TypeString, Description: about} }
-	at := func(about string) *huma.Schema {
+	text := func(about string) *huma.Schema { return &huma.Schema{Type: huma.TypeString, Description: about} }
+	timestamp := func(about string) *huma.Schema {
 		return &huma.Schema{Type: huma.TypeString, Format: "date-time", Description: about}
 	}
 	object := func(about string, required []string, properties map[string]*huma.Schema) *huma.Schema {
 		return &huma.Schema{Type: huma.TypeObject, Description: about, Required: required, Properties: properties}
 	}
-	most := event.MaxTenant + 1 + event.MaxStreamID
-	subject := word("In a consistency boundary: the aggregate type, a slash and the stream ID.")
+	maxKeyLength := event.MaxTenant + 1 + event.MaxStreamID
+	subject := text("In a consistency boundary: the aggregate type, a slash and the stream ID.")
 	awaited := &huma.Schema{
 		Type:        huma.TypeString,
 		Enum:        []any{"1"},
-		Description: "Somebody waits for what follows, so the commands of reactors return the state.",
+		Description: "A caller waits for the events that follow, so the commands of reactors return the state.",
 	}
 	return map[string]*huma.Schema{
 		streamKey: {
 			Type:        huma.TypeString,
 			Pattern:     `^[A-Za-z0-9._:/*-]+$`,
-			MaxLength:   &most,
+			MaxLength:   &maxKeyLength,
 			Description: "The stream ID, TENANT/ID, or in a boundary the tenant or *, as UTF-8.",
 		},
 		"CommandHeaders": object("Headers of a command. Others are ignored.",
 			[]string{"ce_type"}, map[string]*huma.Schema{
 				"ce_subject": subject,
-				"ce_type":    word("The command's type."),
-				"ce_id": word("The command ID, 1 to 64 printable ASCII characters. A repeated command with the " +
+				"ce_type":    text("The command's type."),
+				"ce_id": text("The command ID, 1 to 64 printable ASCII characters. A repeated command with the " +
 					"same ID changes nothing. The default is the record's partition and offset."),
 				"content-type": {
 					Type:        huma.TypeString,
@@ -320,19 +339,19 @@ func headerSchemas() map[string]*huma.Schema {
 					Default:     schemas.ContentTypeJSON,
 					Description: "The encoding of the body.",
 				},
-				"ce_time":            at("When it happened. The default is when it is recorded."),
+				"ce_time":            timestamp("When the change happened. The default is the time of recording."),
 				"ce_expectedversion": decimal("The version that the stream must have; 0 if it must not exist."),
-				"ce_correlationid": word(
+				"ce_correlationid": text(
 					"The correlation ID, which is copied to the events and the outcome; at most 256 bytes."),
-				"ce_causationid": word("What caused the command; at most 256 bytes."),
-				"traceparent":    word("W3C trace context, which the events and the outcome continue."),
-				"cqrs-auth":      word("The sender, signed."),
-				"cqrs-origin":    word("Set by reactors: the event with which their chain began."),
-				"cqrs-reactions": decimal("How many reactors in a row led to it."),
+				"ce_causationid": text("The ID of the command's cause; at most 256 bytes."),
+				"traceparent":    text("W3C trace context, which the events and the outcome continue."),
+				"cqrs-auth":      text("The sender, signed."),
+				"cqrs-origin":    text("Set by reactors: the event with which their chain began."),
+				"cqrs-reactions": decimal("The number of consecutive reactors that led to this record."),
 				"cqrs-return": {
 					Type:        huma.TypeString,
 					Enum:        []any{"state"},
-					Description: "Asks for the aggregate's state in the outcome.",
+					Description: "Requests the aggregate's state in the outcome.",
 				},
 				"cqrs-awaited": awaited,
 			}),
@@ -341,18 +360,18 @@ func headerSchemas() map[string]*huma.Schema {
 				"ce_specversion", "ce_source", "ce_id", "ce_type", "content-type", "ce_time", "ce_recordedtime",
 				"ce_streamversion", "ce_commandoffset",
 			}, map[string]*huma.Schema{
-				"ce_specversion": word("1.0"),
-				"ce_source": word("The prefix of the topics and the aggregate type, such as " +
+				"ce_specversion": text("1.0"),
+				"ce_source": text("The prefix of the topics and the aggregate type, such as " +
 					"`/cqrsflow/order` or `/cqrsflow/tenants/acme/order`. With `ce_id`, it identifies the event."),
-				"ce_id":      word("The stream ID, a slash and the version."),
-				"ce_type":    word("The event's type."),
+				"ce_id":      text("The stream ID, a slash and the version."),
+				"ce_type":    text("The event's type."),
 				"ce_subject": subject,
-				"ce_transaction": word("If the command is a transaction: its type, a semicolon, and its " +
+				"ce_transaction": text("If the command is a transaction: its type, a semicolon, and its " +
 					"ce_subject. Its events are adjacent."),
-				"content-type":     word("The encoding of the body."),
-				"ce_dataschema":    word("The address of the body's schema, if there is a schema registry."),
-				"ce_time":          at("When it happened."),
-				"ce_recordedtime":  at("When it was appended."),
+				"content-type":     text("The encoding of the body."),
+				"ce_dataschema":    text("The address of the body's schema, if there is a schema registry."),
+				"ce_time":          timestamp("When the change happened."),
+				"ce_recordedtime":  timestamp("When the record was appended."),
 				"ce_streamversion": decimal("The event's version in the stream, from 1 and without gaps."),
 				"ce_commandoffset": decimal(
 					"Offset of its command, in the partition with the same number of the commands topic."),
@@ -361,37 +380,38 @@ func headerSchemas() map[string]*huma.Schema {
 					Enum:        []any{"1"},
 					Description: "Present on the last event of a command.",
 				},
-				"ce_causationid":   word("The command ID."),
-				"ce_correlationid": word("The correlation ID of the command."),
-				"traceparent":      word("W3C trace context."),
-				"cqrs-auth": word(
+				"ce_causationid":   text("The command ID."),
+				"ce_correlationid": text("The correlation ID of the command."),
+				"traceparent":      text("W3C trace context."),
+				"cqrs-auth": text(
 					"The sender of the command, if the signature was valid: `user:` or `service:` and the name."),
-				"cqrs-variant":   word("The variant that decided the command, if one was assigned."),
-				"cqrs-origin":    word("Set by reactors: the event with which their chain began."),
-				"cqrs-reactions": decimal("How many reactors in a row led to it; absent if none did."),
-				"cqrs-awaited":   awaited,
+				"cqrs-variant": text("The variant that decided the command, if one was assigned."),
+				"cqrs-origin":  text("Set by reactors: the event with which their chain began."),
+				"cqrs-reactions": decimal(
+					"The number of consecutive reactors that led to this record; absent if there were none."),
+				"cqrs-awaited": awaited,
 			}),
 		"OutcomeHeaders": object("Headers of an outcome.",
 			[]string{
 				"ce_specversion", "ce_source", "ce_id", "ce_type", "content-type", "ce_recordedtime",
 				"ce_commandoffset",
 			}, map[string]*huma.Schema{
-				"ce_specversion":   word("1.0"),
-				"ce_source":        word("That of the events, and `/outcomes`."),
-				"ce_id":            word("Partition and offset of the command."),
-				"ce_type":          word(record.OutcomeType),
+				"ce_specversion":   text("1.0"),
+				"ce_source":        text("The source of the events, followed by `/outcomes`."),
+				"ce_id":            text("Partition and offset of the command."),
+				"ce_type":          text(record.OutcomeType),
 				"ce_subject":       subject,
-				"content-type":     word(schemas.ContentTypeProtobuf),
-				"ce_dataschema":    word("The address of the body's schema, if there is a schema registry."),
-				"ce_recordedtime":  at("When it was appended."),
+				"content-type":     text(schemas.ContentTypeProtobuf),
+				"ce_dataschema":    text("The address of the body's schema, if there is a schema registry."),
+				"ce_recordedtime":  timestamp("When the record was appended."),
 				"ce_streamversion": decimal("The stream's version after the command."),
 				"ce_commandoffset": decimal(
 					"Offset of the command, in the partition with the same number of the commands topic."),
-				"ce_causationid":   word("The command ID."),
-				"ce_correlationid": word("The correlation ID of the command."),
-				"traceparent":      word("W3C trace context."),
-				"cqrs-auth":        word("The sender of the command, if the signature was valid."),
-				"cqrs-variant":     word("The variant that decided the command, if one was assigned."),
+				"ce_causationid":   text("The command ID."),
+				"ce_correlationid": text("The correlation ID of the command."),
+				"traceparent":      text("W3C trace context."),
+				"cqrs-auth":        text("The sender of the command, if the signature was valid."),
+				"cqrs-variant":     text("The variant that decided the command, if one was assigned."),
 			}),
 	}
 }

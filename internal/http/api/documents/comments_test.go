@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-var update = flag.Bool("update", false, "rewrite generated files and golden answers")
+var update = flag.Bool("update", false, "rewrite generated files and golden responses")
 
 // TestCommentsAreCurrent fails if a comment in a schema has changed and comments.json has not.
 func TestCommentsAreCurrent(t *testing.T) {

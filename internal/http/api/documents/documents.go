@@ -52,22 +52,25 @@ func (d *Documents) ServeAsyncAPI(c *apicore.Call) error {
 	return c.WriteStatic("application/json", d.AsyncAPI)
 }
 
-// pagePolicy forbids pages to load anything or to run scripts: everything that they need is in them.
+// pagePolicy forbids pages to load anything or to run scripts: they are self-contained.
 const pagePolicy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'; base-uri 'none'; " +
 	"form-action 'none'"
+
+// hostCharacters are the characters that a host may contain. They need no escaping in HTML.
+const hostCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-:[]"
 
 // ServePage is GET /docs. It puts the address that the browser uses into the examples.
 func (d *Documents) ServePage(c *apicore.Call) error {
 	c.Writer.Header().Set("Content-Security-Policy", pagePolicy)
 	host := c.Request.Host
 	secure := c.Request.TLS != nil
-	// a gateway on another host, which passes on none of the client's own
+	// A gateway on another host sets these headers. It does not forward the values that the client sent.
 	if h := c.Request.Header.Get("X-Forwarded-Host"); h != "" {
 		host = h
 		secure = c.Request.Header.Get("X-Forwarded-Proto") == "https"
 	}
 
-	if strings.Trim(host, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-:[]") != "" {
+	if strings.Trim(host, hostCharacters) != "" {
 		host = ExampleHost
 	}
 	if secure {

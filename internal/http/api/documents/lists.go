@@ -13,15 +13,15 @@ import (
 func listItemSchema(d *Builder, l queryservice.List) *huma.Schema {
 	times := map[string]*huma.Schema{}
 	for name, about := range map[string]string{
-		listing.CreatedAt: "When its first event was recorded.",
-		listing.UpdatedAt: "When its latest event was recorded.",
+		listing.CreatedAt: "When the stream's first event was recorded.",
+		listing.UpdatedAt: "When the stream's latest event was recorded.",
 	} {
 		if !l.Has(name) {
 			times[name] = &huma.Schema{Type: huma.TypeString, Format: "date-time", Description: about}
 		}
 	}
 
-	return &huma.Schema{AllOf: []*huma.Schema{d.state(l.Type), {Type: huma.TypeObject, Properties: times}}}
+	return &huma.Schema{AllOf: []*huma.Schema{d.stateSchema(l.Type), {Type: huma.TypeObject, Properties: times}}}
 }
 
 // DescribeList describes the operation that returns a page of a list.
@@ -31,14 +31,14 @@ func DescribeList(l queryservice.List) func(*Builder, *apicore.Route) {
 			Type:  huma.TypeArray,
 			Items: listItemSchema(d, l),
 		})
-		d.queryOp(rt, rt.Path, "list_"+l.Type.Name, l.Type.Plural, "List "+l.Type.Plural, "", list, nil)
+		d.addQuery(rt, rt.Path, "list_"+l.Type.Name, l.Type.Plural, "List "+l.Type.Plural, "", list, nil)
 	}
 }
 
 // DescribeListItem describes the operation that returns one row of a list.
 func DescribeListItem(l queryservice.List) func(*Builder, *apicore.Route) {
 	return func(d *Builder, rt *apicore.Route) {
-		d.queryOp(rt, rt.Path, "get_"+l.Type.Name, l.Type.Plural, "Get one of the "+l.Type.Plural,
+		d.addQuery(rt, rt.Path, "get_"+l.Type.Name, l.Type.Plural, "Get one of the "+l.Type.Plural,
 			"The ETag is its version.", listItemSchema(d, l), []*huma.Param{idParam}, apicore.CodeNotFound)
 	}
 }

@@ -23,74 +23,84 @@ import (
 
 // Builder is the OpenAPI document while it is built from the routes.
 type Builder struct {
-	cfg        Config
-	openapi    *huma.OpenAPI
-	registry   huma.Registry
-	comments   map[string]string
-	operations []*huma.Operation     // in the order of registration, for /docs
-	kinds      []apicore.ProblemKind // of problems: problemKinds and those of other services
+	cfg          Config
+	openapi      *huma.OpenAPI
+	registry     huma.Registry
+	comments     map[string]string
+	operations   []*huma.Operation     // in the order of registration, for /docs
+	problemKinds []apicore.ProblemKind // apicore.ProblemKinds and the problems of other services
 }
 
-const about = `Commands change aggregates; queries read the results.
-
-The answer to a command has the aggregate's state, whether the command was accepted or rejected. If it was accepted, the answer also has a position. Send it with a query, as ` + "`Cqrs-After`" + `, and the result includes what the command did. If the read model does not get that far in time, the query fails.
-
-With ` + "`Accept: text/event-stream`" +
-	`, a list, a state or a query of the program is a live query: its result comes as a server-sent event, and again whenever it has changed. An event of the type ` + "`problem`" + ` says why it ends.
-
-Times are UTC in RFC 3339, dates YYYY-MM-DD. Names are camelCase. Unknown fields and parameters are errors. Every error is an RFC 9457 problem with a stable ` + "`code`" + `. A ` + "`traceparent`" + ` in the request is continued. An ` + "`X-Request-Id`" + ` becomes the correlation ID of the command, of its events and of everything that follows from them; ` + "`GET /v1/events?correlation=`" + ` lists these events.`
+const apiDescription = "Commands change aggregates, and queries read the results.\n\n" +
+	"The response to a command contains the aggregate's state, whether the command was accepted or rejected. " +
+	"If the command was accepted, the response also contains a position. Send the position with a query, in the " +
+	"header `Cqrs-After`, and the result includes the effects of the command. If the read model does not reach " +
+	"the position in time, the query fails.\n\n" +
+	"With `Accept: text/event-stream`, a request for a list, a state or a custom query is a live query. Its " +
+	"result is sent as a server-sent event, and again whenever it changes. If the live query fails, an event of " +
+	"the type `problem` contains the reason.\n\n" +
+	"Times are UTC in RFC 3339, and dates are YYYY-MM-DD. Names are camelCase. Unknown fields and parameters are " +
+	"errors. Every error is an RFC 9457 problem with a stable `code`. The server continues the trace in the " +
+	"header `traceparent`. An `X-Request-Id` becomes the correlation ID of the command, of its events and of " +
+	"everything that follows from them. `GET /v1/events?correlation=` lists these events."
 
 // Build creates the documents. An error about the configuration wraps event.ErrConfig.
 func Build(cfg Config) (*Documents, error) {
-	texts, err := comments(cfg.Comments)
+	texts, err := loadComments(cfg.Comments)
 	if err != nil {
 		return nil, fmt.Errorf("comments of the schemas: %w", err)
 	}
 
-	d := &Builder{cfg: cfg, comments: texts, registry: huma.NewMapRegistry(SchemaPrefix, schemaNamer())}
-	d.openapi = &huma.OpenAPI{
-		OpenAPI: "3.1.0", Info: &huma.Info{Title: "cqrsflow", Version: "v1", Description: about},
-		Components: &huma.Components{Schemas: d.registry},
+	builder := &Builder{cfg: cfg, comments: texts, registry: huma.NewMapRegistry(SchemaPrefix, schemaNamer())}
+	builder.openapi = &huma.OpenAPI{
+		OpenAPI:    "3.1.0",
+		Info:       &huma.Info{Title: "cqrsflow", Version: "v1", Description: apiDescription},
+		Components: &huma.Components{Schemas: builder.registry},
 	}
-	if !cfg.ForeignLogin { // nothing is known about that of another program
-		d.openapi.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
+	if !cfg.ForeignLogin { // the scheme of a custom login is unknown
+		builder.openapi.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
 			SecurityScheme: {
 				Type:   "http",
 				Scheme: "bearer",
-				Description: "An access token from POST /v1/auth/login or from a provider of OpenID Connect, or the " +
+				Description: "An access token from POST /v1/auth/login or from an OpenID Connect provider, or the " +
 					"operator's token.",
 			},
 		}
 	}
 
-	d.narrow()
-	d.kinds = slices.Clone(apicore.ProblemKinds)
+	builder.addUnions()
+	builder.problemKinds = slices.Clone(apicore.ProblemKinds)
 	for _, p := range cfg.Problems {
-		if !slices.ContainsFunc(d.kinds, func(k apicore.ProblemKind) bool { return k.Code == p.Code }) {
-			d.kinds = append(d.kinds, apicore.ProblemKind{Code: p.Code, Status: p.Status, Title: p.Title, Text: p.Text})
+		if !slices.ContainsFunc(builder.problemKinds, func(k apicore.ProblemKind) bool { return k.Code == p.Code }) {
+			builder.problemKinds = append(builder.problemKinds, apicore.ProblemKind{
+				Code:   p.Code,
+				Status: p.Status,
+				Title:  p.Title,
+				Text:   p.Text,
+			})
 		}
 	}
 
 	for i := range cfg.Operations {
 		if op := &cfg.Operations[i]; op.Describe != nil {
-			op.Describe(d, &op.Route)
+			op.Describe(builder, &op.Route)
 		}
 	}
 
 	for i := range cfg.Described {
-		if err := d.others(&cfg.Described[i]); err != nil {
+		if err := builder.addExternalOperation(&cfg.Described[i]); err != nil {
 			return nil, err
 		}
 	}
 
-	for _, s := range d.registry.Map() {
+	for _, s := range builder.registry.Map() {
 		s.AdditionalProperties = dropFalse(s.AdditionalProperties)
 		for _, p := range s.Properties {
 			neverNull(p)
 		}
 	}
 
-	openAPIJSON, err := json.MarshalIndent(d.openapi, "", "  ")
+	openAPIJSON, err := json.MarshalIndent(builder.openapi, "", "  ")
 	if err != nil {
 		return nil, fmt.Errorf("OpenAPI document: %w", err)
 	}
@@ -100,7 +110,7 @@ func Build(cfg Config) (*Documents, error) {
 		return nil, err
 	}
 
-	page, err := d.page()
+	page, err := builder.renderPage()
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +118,7 @@ func Build(cfg Config) (*Documents, error) {
 	return &Documents{OpenAPI: openAPIJSON, AsyncAPI: asyncAPIJSON, Page: page}, nil
 }
 
-// dropFalse removes "additionalProperties": false, because answers may gain fields. The schemas of maps stay.
+// dropFalse removes "additionalProperties": false, because responses may gain fields. The schemas of maps stay.
 func dropFalse(additional any) any {
 	if forbidden, ok := additional.(bool); ok && !forbidden {
 		return nil
@@ -117,7 +127,8 @@ func dropFalse(additional any) any {
 	return additional
 }
 
-// neverNull corrects the schemas of Go's slices, which huma takes to be nullable. Here, an empty list is [] or absent.
+// neverNull corrects the schemas of Go's slices, which huma considers nullable. In this API, an empty list is [] or
+// absent.
 func neverNull(s *huma.Schema) {
 	if s.Type == huma.TypeArray {
 		s.Nullable = false
@@ -143,50 +154,49 @@ func pathParam(name, about string) *huma.Param {
 }
 
 var (
-	idParam    = pathParam("id", "The stream ID: 1 to 128 of the characters A-Z a-z 0-9 . _ : -")
-	preferTxt  = "`wait=N`: wait for at most N seconds. The default is 10, the maximum 60."
-	minimalTxt = " `return=minimal`: omit `state`, so that neither Kafka nor the network has to carry it."
+	idParam         = pathParam("id", "The stream ID: 1 to 128 of the characters A-Z a-z 0-9 . _ : -")
+	preferWaitText  = "`wait=N`: wait for at most N seconds. The default is 10, the maximum 60."
+	preferAsyncText = " `respond-async`: respond with 202 without waiting for the outcome. " +
+		"Together with `wait`, respond with 202 only if there is no outcome in time."
+	preferMinimalText = " `return=minimal`: omit `state`, so that neither Kafka nor the network has to carry it."
 
 	queryHeaders = []*huma.Param{
 		header("Cqrs-After",
 			"Positions, separated by commas. The query waits until the read model has reached them, and fails with "+
-				"503 `projection_behind` if it does not in time."),
-		header("Prefer", preferTxt),
-		header("If-None-Match", "Entity tags. If one of them is still current, the answer is 304, without a body."),
+				"503 `projection_behind` if that takes too long."),
+		header("Prefer", preferWaitText),
+		header("If-None-Match", "Entity tags. If one of them is still current, the response is 304, without a body."),
 	}
 	waitForHeader = header("Cqrs-Wait-For",
-		"Read models that must apply the command before it is answered: `sql`, `search`, `history`, separated by "+
-			"commas. `behind` names those that did not in time.")
+		"Read models that must apply the command before the server responds: `sql`, `search`, `history`, separated "+
+			"by commas. `behind` lists the read models that did not apply the command in time.")
 	awaitHeader = header("Cqrs-Await",
-		"Types of events, separated by commas. If the command is accepted, the answer comes when the first of them "+
-			"has followed from it, in any stream, and has it in `awaited`. If none has followed in time, the answer "+
-			"is 202; send the command again with the same Idempotency-Key to wait on. If a command that followed "+
-			"was refused, the answer is that problem, with `accepted`.")
+		"Event types, separated by commas. If the command is accepted, the server responds when the first such "+
+			"event has followed from the command, in any stream. `awaited` contains that event. If no such event "+
+			"follows in time, the response is 202. To continue waiting, send the command again with the same "+
+			"Idempotency-Key. If a command that followed was rejected, the response is the problem of that command, "+
+			"with `accepted`.")
 	commandHeaders = []*huma.Param{
 		header("Idempotency-Key",
 			"The command's ID, 1 to 64 printable ASCII characters. An accepted command that is repeated with the "+
-				"same ID within a day is not carried out again; the answer has its events and the current state. If "+
-				"absent, an ID is generated and returned."),
+				"same ID within a day is not executed again. The response then contains its events and the current "+
+				"state. If the header is absent, an ID is generated and returned."),
 		header("If-Match", "The version that the aggregate must have, in quotes."),
 		header("If-None-Match", "`*`: the aggregate must not exist."),
-		header("Prefer",
-			preferTxt+
-				" `respond-async`: answer 202 without waiting for the outcome; with `wait`, only if there is no "+
-				"outcome by then."+minimalTxt),
+		header("Prefer", preferWaitText+preferAsyncText+preferMinimalText),
 		waitForHeader,
 		awaitHeader,
 		unitParam,
 	}
 	tenantParam = header(apicore.TenantHeader,
-		"The tenant that a service acts for. That of anybody else comes from their login.")
+		"The tenant on whose behalf a service acts. The tenant of any other caller comes from the login.")
 	unitParam = header(commandapi.UnitHeader,
 		"The customer that the command is for, if its body does not name one. Experiments whose unit is the "+
 			"customer need it.")
 )
 
-// operation adds an operation. problems are the codes that it can answer with, in addition to those that every
-// operation can.
-func (d *Builder) operation(op *huma.Operation, problems ...string) {
+// addOperation adds an operation. problems are the codes that it can return in addition to the codes of all operations.
+func (d *Builder) addOperation(op *huma.Operation, problems ...string) {
 	always := []string{apicore.CodeMalformed, apicore.CodeInternal, apicore.CodeUnavailable}
 	if op.Security == nil { // an empty list means that no token is needed
 		always = append(always, apicore.CodeUnauthenticated, apicore.CodeDenied)
@@ -202,7 +212,7 @@ func (d *Builder) operation(op *huma.Operation, problems ...string) {
 
 	byStatus := map[int][]string{}
 	problems = slices.Concat(problems, apicore.GatewayCodes)
-	for _, k := range d.kinds {
+	for _, k := range d.problemKinds {
 		if slices.Contains(problems, k.Code) || slices.Contains(always, k.Code) {
 			byStatus[k.Status] = append(byStatus[k.Status], "`"+k.Code+"`: "+k.Text)
 		}
@@ -215,7 +225,7 @@ func (d *Builder) operation(op *huma.Operation, problems ...string) {
 		}
 	}
 
-	d.examples(op)
+	d.addExamples(op)
 	d.openapi.AddOperation(op)
 	d.operations = append(d.operations, op)
 	if !slices.ContainsFunc(d.openapi.Tags, func(t *huma.Tag) bool { return t.Name == op.Tags[0] }) {
@@ -223,7 +233,7 @@ func (d *Builder) operation(op *huma.Operation, problems ...string) {
 	}
 }
 
-// exampleOf returns the example that a command was registered with; nil if there is none.
+// exampleOf returns the example that a command was registered with, or nil if there is none.
 func exampleOf(ct aggregates.Command) any {
 	if ct.Example == "" {
 		return nil
@@ -232,8 +242,8 @@ func exampleOf(ct aggregates.Command) any {
 	return json.RawMessage(ct.Example)
 }
 
-// examples adds the missing examples to an operation's request bodies and successful answers.
-func (d *Builder) examples(op *huma.Operation) {
+// addExamples adds the missing examples to an operation's request bodies and successful responses.
+func (d *Builder) addExamples(op *huma.Operation) {
 	contents := []map[string]*huma.MediaType{}
 	if op.RequestBody != nil {
 		contents = append(contents, op.RequestBody.Content)
@@ -256,13 +266,13 @@ func (d *Builder) examples(op *huma.Operation) {
 
 func responseHeaders(names ...string) map[string]*huma.Param {
 	all := map[string]string{
-		"ETag": "The aggregate's version, or a hash of the answer.",
-		"Cqrs-Position": "After a command, what to send as Cqrs-After. After a query, how far the read model " +
-			"is, with one position per partition.",
-		"Cqrs-Stale": "`parked`: the projection has parked the stream's latest events, so the answer does " +
-			"not include them.",
+		"ETag": "The aggregate's version, or a hash of the response.",
+		"Cqrs-Position": "After a command, the position to send in Cqrs-After. After a query, the positions " +
+			"that the read model has reached, one per partition.",
+		"Cqrs-Stale": "`parked`: the projection has dead-lettered the stream's latest events, so the " +
+			"response does not include them.",
 		"Location":            "The path of the command's outcome.",
-		"Idempotent-Replayed": "`true`: the command had already been accepted, and was not carried out again.",
+		"Idempotent-Replayed": "`true`: the command had already been accepted, and was not executed again.",
 	}
 	out := map[string]*huma.Param{}
 	for _, n := range names {
@@ -276,8 +286,8 @@ func jsonBody(s *huma.Schema) map[string]*huma.MediaType {
 	return map[string]*huma.MediaType{"application/json": {Schema: s}}
 }
 
-// queryOp adds a query. vars are the variables of its path.
-func (d *Builder) queryOp(
+// addQuery adds a query. vars are the variables of its path.
+func (d *Builder) addQuery(
 	rt *apicore.Route,
 	path, id, tag, summary, about string,
 	body *huma.Schema,
@@ -317,7 +327,7 @@ func (d *Builder) queryOp(
 			"is the data of each server-sent event."
 	}
 
-	d.operation(op, append(problems, apicore.CodeBehind)...)
+	d.addOperation(op, append(problems, apicore.CodeBehind)...)
 }
 
 // DescribePrincipal describes the operation that returns the caller.
@@ -328,12 +338,12 @@ func DescribePrincipal(d *Builder, rt *apicore.Route) {
 		OperationID: "getPrincipal",
 		Tags:        []string{"principal"},
 		Summary:     "Get the caller",
-		Description: "Who the caller is, and the roles that count. It does not matter who has authenticated them.",
+		Description: "The caller's identity and effective roles, regardless of how the caller was authenticated.",
 	}
 	op.Responses = map[string]*huma.Response{
 		"200": {Description: "OK", Content: jsonBody(dtoOf[queryapi.Principal](d))},
 	}
-	d.operation(op)
+	d.addOperation(op)
 }
 
 // DescribeEvents describes, for each aggregate type, the operation that lists a stream's events.
@@ -341,9 +351,9 @@ func DescribeEvents(d *Builder, rt *apicore.Route) {
 	for _, t := range d.cfg.Aggregates {
 		list := d.extend(t.Name+".Events", dtoOf[queryapi.EventList](d), "items", &huma.Schema{
 			Type:  huma.TypeArray,
-			Items: d.union(t.Name+".Event", dtoOf[apicore.Event](d), d.events(t)),
+			Items: d.union(t.Name+".Event", dtoOf[apicore.Event](d), d.eventVariants(t)),
 		})
-		d.queryOp(rt, pathOf(rt, t), "listEventsOf_"+t.Name, t.Plural, "List the stream's events", "Oldest first.",
+		d.addQuery(rt, pathOf(rt, t), "listEventsOf_"+t.Name, t.Plural, "List the stream's events", "Oldest first.",
 			list, []*huma.Param{idParam}, apicore.CodeNotFound)
 	}
 }
@@ -351,8 +361,8 @@ func DescribeEvents(d *Builder, rt *apicore.Route) {
 // DescribeState describes, for each aggregate type, the operation that returns a stream's state.
 func DescribeState(d *Builder, rt *apicore.Route) {
 	for _, t := range d.cfg.Aggregates {
-		state := d.extend(t.Name+".StateAt", dtoOf[queryapi.StateAt](d), "state", d.state(t))
-		d.queryOp(rt, pathOf(rt, t), "stateOf_"+t.Name, t.Plural, "Get the state, now or in the past",
+		state := d.extend(t.Name+".StateAt", dtoOf[queryapi.StateAt](d), "state", d.stateSchema(t))
+		d.addQuery(rt, pathOf(rt, t), "stateOf_"+t.Name, t.Plural, "Get the state, now or in the past",
 			"At most one of `version`, `recordedAt` and `effectiveAt` can be given.", state, []*huma.Param{idParam},
 			apicore.CodeNotFound, apicore.CodeNotYet, apicore.CodeUndecodable, apicore.CodeIncomplete)
 	}
@@ -361,10 +371,10 @@ func DescribeState(d *Builder, rt *apicore.Route) {
 // DescribeOutcomes describes, for each aggregate type, the operation that lists a stream's commands.
 func DescribeOutcomes(d *Builder, rt *apicore.Route) {
 	for _, t := range d.cfg.Aggregates {
-		d.queryOp(rt, pathOf(rt, t), "listCommandsOf_"+t.Name, t.Plural, "List the commands to the stream",
-			"The commands with their outcomes, latest first. Those of others that appended no events need the "+
-				"permission for the history of all streams. Get a single outcome to see the state that refused the "+
-				"command.",
+		d.addQuery(rt, pathOf(rt, t), "listCommandsOf_"+t.Name, t.Plural, "List the commands to the stream",
+			"The commands with their outcomes, latest first. To see commands of other callers that appended no "+
+				"events, the caller needs the permission for the history of all streams. Get a single outcome to "+
+				"see the state on which an unsuccessful command was decided.",
 			dtoOf[commandapi.CommandList](d), []*huma.Param{idParam})
 	}
 }
@@ -372,12 +382,12 @@ func DescribeOutcomes(d *Builder, rt *apicore.Route) {
 // DescribeOutcome describes, for each aggregate type, the operation that returns a command's outcome.
 func DescribeOutcome(d *Builder, rt *apicore.Route) {
 	for _, t := range d.cfg.Aggregates {
-		either := &huma.Schema{AnyOf: []*huma.Schema{d.accepted(t), dtoOf[apicore.Problem](d)}}
-		d.queryOp(rt, pathOf(rt, t), "outcomeOf_"+t.Name, t.Plural, "Get the outcome of a command",
-			"The body is that of the command's own answer. The status is 200, whatever the outcome was.", either,
+		either := &huma.Schema{AnyOf: []*huma.Schema{d.acceptedSchema(t), dtoOf[apicore.Problem](d)}}
+		d.addQuery(rt, pathOf(rt, t), "outcomeOf_"+t.Name, t.Plural, "Get the outcome of a command",
+			"The body is the same as in the response to the command. The status is 200, whatever the outcome was.",
+			either,
 			[]*huma.Param{idParam, pathParam("commandId", "The command's ID.")}, apicore.CodeCommandNotFound,
-			apicore.CodeUndecodable,
-			apicore.CodeIncomplete)
+			apicore.CodeUndecodable, apicore.CodeIncomplete)
 	}
 }
 
@@ -386,53 +396,54 @@ func DescribeCommands(d *Builder, rt *apicore.Route) {
 	for _, t := range d.cfg.Aggregates {
 		for _, ct := range t.Commands {
 			if ct.Public {
-				d.command(t, ct)
+				d.addCommand(t, ct)
 			}
 		}
 	}
 }
 
-func (d *Builder) command(t *aggregates.Type, ct aggregates.Command) {
-	body := d.message(t.Messages[ct.Type].Descriptor(), sent)
-	about := d.comments[ct.Type]
+func (d *Builder) addCommand(typ *aggregates.Type, commandType aggregates.Command) {
+	body := d.message(typ.Messages[commandType.Type].Descriptor(), sent)
+	about := d.comments[commandType.Type]
 	op := &huma.Operation{
 		Method:      http.MethodPost,
-		Path:        "/v1/" + t.Plural + "/{id}/" + ct.Name,
-		OperationID: strings.ReplaceAll(ct.Name, "-", "_") + "_" + t.Name,
-		Tags:        []string{t.Plural},
-		Summary:     summaryOf(ct, about),
+		Path:        "/v1/" + typ.Plural + "/{id}/" + commandType.Name,
+		OperationID: strings.ReplaceAll(commandType.Name, "-", "_") + "_" + typ.Name,
+		Tags:        []string{typ.Plural},
+		Summary:     summaryOf(commandType, about),
 		Description: about,
 		Parameters:  append([]*huma.Param{idParam}, commandHeaders...),
 		RequestBody: &huma.RequestBody{
-			Content: map[string]*huma.MediaType{"application/json": {Schema: body, Example: exampleOf(ct)}},
+			Content: map[string]*huma.MediaType{"application/json": {Schema: body, Example: exampleOf(commandType)}},
 		},
 		Responses: map[string]*huma.Response{
 			"200": {
 				Description: "The command was accepted: its events have been appended, or there was nothing to do.",
-				Content:     jsonBody(d.accepted(t)),
+				Content:     jsonBody(d.acceptedSchema(typ)),
 				Headers:     responseHeaders("ETag", "Cqrs-Position", "Idempotent-Replayed"),
 			},
 			"202": {
 				Description: "The command was published, and Location has the path of its outcome. Or it was " +
 					"accepted, but the events in Cqrs-Await have not followed yet.",
-				Content: jsonBody(&huma.Schema{AnyOf: []*huma.Schema{dtoOf[commandapi.Pending](d), d.accepted(t)}}),
+				Content: jsonBody(&huma.Schema{
+					AnyOf: []*huma.Schema{dtoOf[commandapi.Pending](d), d.acceptedSchema(typ)},
+				}),
 				Headers: responseHeaders("Location"),
 			},
 		},
 	}
 	problems := []string{
 		apicore.CodeRejected, apicore.CodeConflict, apicore.CodeTooLarge, apicore.CodeMediaType, apicore.CodeInvalid,
-		apicore.CodeReused,
-		apicore.CodeUnknownOutcome,
+		apicore.CodeReused, apicore.CodeUnknownOutcome,
 	}
-	if ct.Transaction {
+	if commandType.Transaction {
 		op.Description = strings.TrimSpace(about +
 			"\n\nThis is a transaction: it changes several streams, or none. `events` names their streams, and " +
 			"`streams` has their states.")
 		problems = append(problems, apicore.CodeOutsideBoundary)
 	}
 
-	d.operation(op, problems...)
+	d.addOperation(op, problems...)
 }
 
 // summaryOf returns the first sentence of a command's comment, without the message's name at its beginning: "PayOrder
@@ -440,7 +451,9 @@ func (d *Builder) command(t *aggregates.Type, ct aggregates.Command) {
 func summaryOf(c aggregates.Command, comment string) string {
 	sentence, _, _ := strings.Cut(comment+" ", ". ")
 	sentence = strings.TrimSpace(sentence)
-	if first, rest, _ := strings.Cut(sentence, " "); strings.HasSuffix(c.Type, "."+strings.TrimSuffix(first, ":")) {
+	firstWord, rest, _ := strings.Cut(sentence, " ")
+	isMessageName := strings.HasSuffix(c.Type, "."+strings.TrimSuffix(firstWord, ":"))
+	if isMessageName {
 		sentence = rest
 	}
 
@@ -452,23 +465,23 @@ func summaryOf(c aggregates.Command, comment string) string {
 // DescribeBatch describes the operation that sends a batch of commands.
 func DescribeBatch(d *Builder, rt *apicore.Route) {
 	line := dtoOf[commandapi.BatchLine](d)
-	zero := 0.0
 	d.registry.Map()["BatchLine"].Properties["expectedVersion"] = &huma.Schema{
 		Type:        huma.TypeInteger,
 		Format:      "int64",
-		Minimum:     &zero,
+		Minimum:     new(0.0),
 		Description: "The version that the aggregate must have; 0 if it must not exist.",
 	}
-	d.operation(&huma.Operation{
+	d.addOperation(&huma.Operation{
 		Method:      rt.Method,
 		Path:        rt.Path,
 		OperationID: "publishCommands",
 		Tags:        []string{"batches"},
 		Summary:     "Publish up to 1,000 commands",
-		Description: "One command per line. The answer has one line per command, in the same order: the body that a " +
-			"single command gets, with `status`. Commands to the same aggregate are decided in the order of " +
+		Description: "One command per line. The response has one line per command, in the same order. Each line is " +
+			"the response to a single command, with an additional `status`. Commands to the same aggregate are " +
+			"decided in the order of " +
 			"their lines.",
-		Parameters: []*huma.Param{header("Prefer", preferTxt+minimalTxt), waitForHeader},
+		Parameters: []*huma.Param{header("Prefer", preferWaitText+preferMinimalText), waitForHeader},
 		RequestBody: &huma.RequestBody{
 			Required: true,
 			Content:  map[string]*huma.MediaType{"application/x-ndjson": {Schema: line}},
@@ -493,8 +506,8 @@ func pathOf(rt *apicore.Route, t *aggregates.Type) string {
 	return strings.Replace(rt.Path, "{aggregates}", t.Plural, 1)
 }
 
-// state returns the schema of an aggregate's state.
-func (d *Builder) state(t *aggregates.Type) *huma.Schema {
+// stateSchema returns the schema of an aggregate's state.
+func (d *Builder) stateSchema(t *aggregates.Type) *huma.Schema {
 	return &huma.Schema{
 		AllOf: []*huma.Schema{
 			d.message(t.Viewed().ProtoReflect().Descriptor(), received),
@@ -505,8 +518,8 @@ func (d *Builder) state(t *aggregates.Type) *huma.Schema {
 	}
 }
 
-func (d *Builder) accepted(t *aggregates.Type) *huma.Schema {
-	return d.extend(t.Name+".Accepted", dtoOf[apicore.Accepted](d), "state", d.state(t))
+func (d *Builder) acceptedSchema(t *aggregates.Type) *huma.Schema {
+	return d.extend(t.Name+".Accepted", dtoOf[apicore.Accepted](d), "state", d.stateSchema(t))
 }
 
 // extend adds a schema that equals base except for one property, and returns a reference to it.

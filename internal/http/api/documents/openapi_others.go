@@ -21,39 +21,39 @@ const SecurityScheme = "accessToken"
 
 var pathVariable = regexp.MustCompile(`\{(\w+)\}`)
 
-// others adds an operation of another service. Its errors wrap event.ErrConfig.
-func (d *Builder) others(o *apidoc.Operation) error {
+// addExternalOperation adds an operation of another service. Its errors wrap event.ErrConfig.
+func (d *Builder) addExternalOperation(external *apidoc.Operation) error {
 	op := &huma.Operation{
-		Method:      o.Method,
-		Path:        o.Path,
-		OperationID: o.ID,
-		Tags:        []string{o.Tag},
-		Summary:     o.Summary,
-		Description: o.About,
+		Method:      external.Method,
+		Path:        external.Path,
+		OperationID: external.ID,
+		Tags:        []string{external.Tag},
+		Summary:     external.Summary,
+		Description: external.About,
 	}
-	if o.Role != "" {
-		op.Description += "\n\nThis requires the role `" + o.Role + "`."
-	}
-
-	for _, v := range pathVariable.FindAllStringSubmatch(o.Path, -1) {
-		op.Parameters = append(op.Parameters, pathParam(v[1], "As returned by the API."))
+	if external.Role != "" {
+		op.Description += "\n\nThis requires the role `" + external.Role + "`."
 	}
 
-	for _, name := range slices.Sorted(maps.Keys(o.Query)) {
+	for _, match := range pathVariable.FindAllStringSubmatch(external.Path, -1) {
+		op.Parameters = append(op.Parameters, pathParam(match[1], "As returned by the API."))
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(external.Query)) {
 		op.Parameters = append(op.Parameters, &huma.Param{
 			Name:        name,
 			In:          "query",
-			Description: o.Query[name],
+			Description: external.Query[name],
 			Schema:      &huma.Schema{Type: huma.TypeString},
 		})
 	}
 
-	if !o.Private {
+	if !external.Private {
 		op.Security = []map[string][]string{}
 	}
 
-	if o.Body != nil {
-		body, err := d.exemplary(o.Body, "application/json")
+	if external.Body != nil {
+		body, err := d.bodyWithExample(external.Body, "application/json")
 		if err != nil {
 			return err
 		}
@@ -61,42 +61,43 @@ func (d *Builder) others(o *apidoc.Operation) error {
 		op.RequestBody = &huma.RequestBody{Required: true, Content: body}
 	}
 
-	answer := &huma.Response{Description: "OK"}
-	if o.Response != nil {
-		media := o.ContentType
+	response := &huma.Response{Description: "OK"}
+	if external.Response != nil {
+		media := external.ContentType
 		if media == "" {
 			media = "application/json"
 		}
 
 		var err error
-		if answer.Content, err = d.exemplary(o.Response, media); err != nil {
+		response.Content, err = d.bodyWithExample(external.Response, media)
+		if err != nil {
 			return err
 		}
 	}
 
-	op.Responses = map[string]*huma.Response{strconv.Itoa(o.Status): answer}
-	for _, code := range o.Problems {
-		if !slices.ContainsFunc(d.kinds, func(k apicore.ProblemKind) bool { return k.Code == code }) {
-			return fmt.Errorf("%w: api: %s %s answers with the problem %s, which is not described",
-				event.ErrConfig, o.Method, o.Path, code)
+	op.Responses = map[string]*huma.Response{strconv.Itoa(external.Status): response}
+	for _, code := range external.Problems {
+		if !slices.ContainsFunc(d.problemKinds, func(k apicore.ProblemKind) bool { return k.Code == code }) {
+			return fmt.Errorf("%w: api: %s %s returns the problem %s, which is not described",
+				event.ErrConfig, external.Method, external.Path, code)
 		}
 	}
 
-	d.operation(op, o.Problems...)
+	d.addOperation(op, external.Problems...)
 	return nil
 }
 
-// exemplary describes a body by the schema of its type, with the body itself as the example. The example is converted
-// to JSON, so that the document shows it as it is sent.
-func (d *Builder) exemplary(body any, media string) (map[string]*huma.MediaType, error) {
+// bodyWithExample describes a body by the schema of its type, with the body itself as the example. The example is
+// converted to JSON, so that the document shows it as it is sent.
+func (d *Builder) bodyWithExample(body any, media string) (map[string]*huma.MediaType, error) {
 	b, err := json.Marshal(body)
 	if err != nil {
-		return nil, fmt.Errorf("%w: api: an example: %w", event.ErrConfig, err)
+		return nil, fmt.Errorf("%w: api: cannot encode an example: %w", event.ErrConfig, err)
 	}
 
 	var example any
 	if err := json.Unmarshal(b, &example); err != nil {
-		return nil, fmt.Errorf("%w: api: an example: %w", event.ErrConfig, err)
+		return nil, fmt.Errorf("%w: api: cannot decode an example: %w", event.ErrConfig, err)
 	}
 
 	schema := &huma.Schema{}

@@ -24,9 +24,9 @@ const SchemaPrefix = "#/components/schemas/"
 //go:embed comments.json
 var commentsJSON []byte
 
-// comments returns the comments of the .proto files by the full name of the message or field: those of this module, and
-// more. They are not in the descriptors of generated code.
-func comments(more map[string]string) (map[string]string, error) {
+// loadComments returns the comments of the .proto files by the full name of the message or field. It combines the
+// comments of this module with more. The descriptors of generated code do not contain comments.
+func loadComments(more map[string]string) (map[string]string, error) {
 	out := map[string]string{}
 	err := json.Unmarshal(commentsJSON, &out)
 	maps.Copy(out, more)
@@ -38,38 +38,38 @@ func (d *Builder) dto(t reflect.Type) *huma.Schema { return d.registry.Schema(t,
 
 func dtoOf[T any](d *Builder) *huma.Schema { return d.dto(reflect.TypeFor[T]()) }
 
-// wire selects how a message looks as JSON: as callers send it, or as they receive it (see schemas.JSON).
-type wire int
+// direction selects how a message looks as JSON: as callers send it, or as they receive it (see schemas.JSON).
+type direction int
 
 const (
-	sent wire = iota
+	sent direction = iota
 	received
 )
 
 // message returns a reference to the schema of a protobuf message.
-func (d *Builder) message(m protoreflect.MessageDescriptor, w wire) *huma.Schema {
-	if s := wellKnown(m); s != nil {
-		return s
+func (d *Builder) message(descriptor protoreflect.MessageDescriptor, dir direction) *huma.Schema {
+	if schema := wellKnownSchema(descriptor); schema != nil {
+		return schema
 	}
 
-	name := string(m.FullName())
-	if w == received {
+	name := string(descriptor.FullName())
+	if dir == received {
 		name += ".out"
 	}
 
 	if _, ok := d.registry.Map()[name]; !ok {
-		s := &huma.Schema{
+		schema := &huma.Schema{
 			Type:        huma.TypeObject,
-			Description: d.comments[string(m.FullName())],
+			Description: d.comments[string(descriptor.FullName())],
 			Properties:  map[string]*huma.Schema{},
 		}
-		d.registry.Map()[name] = s // before its fields, because messages can contain themselves
-		fields := m.Fields()
+		d.registry.Map()[name] = schema // before its fields, because messages can contain themselves
+		fields := descriptor.Fields()
 		for i := range fields.Len() {
-			f := fields.Get(i)
-			s.Properties[f.JSONName()] = d.field(f, w)
-			if w == sent && required(f) {
-				s.Required = append(s.Required, f.JSONName())
+			field := fields.Get(i)
+			schema.Properties[field.JSONName()] = d.fieldSchema(field, dir)
+			if dir == sent && isRequired(field) {
+				schema.Required = append(schema.Required, field.JSONName())
 			}
 		}
 	}
@@ -77,7 +77,7 @@ func (d *Builder) message(m protoreflect.MessageDescriptor, w wire) *huma.Schema
 	return &huma.Schema{Ref: SchemaPrefix + name}
 }
 
-func wellKnown(m protoreflect.MessageDescriptor) *huma.Schema {
+func wellKnownSchema(m protoreflect.MessageDescriptor) *huma.Schema {
 	switch m.FullName() {
 	case "google.protobuf.Timestamp":
 		return &huma.Schema{Type: huma.TypeString, Format: "date-time"}
@@ -92,26 +92,26 @@ func wellKnown(m protoreflect.MessageDescriptor) *huma.Schema {
 	return nil
 }
 
-func (d *Builder) field(f protoreflect.FieldDescriptor, w wire) *huma.Schema {
-	var s *huma.Schema
+func (d *Builder) fieldSchema(f protoreflect.FieldDescriptor, dir direction) *huma.Schema {
+	var schema *huma.Schema
 	switch {
 	case f.IsMap():
-		s = &huma.Schema{Type: huma.TypeObject, AdditionalProperties: d.single(f.MapValue(), w)}
+		schema = &huma.Schema{Type: huma.TypeObject, AdditionalProperties: d.elementSchema(f.MapValue(), dir)}
 	case f.IsList():
-		s = &huma.Schema{Type: huma.TypeArray, Items: d.single(f, w)}
+		schema = &huma.Schema{Type: huma.TypeArray, Items: d.elementSchema(f, dir)}
 	default:
-		s = d.single(f, w)
+		schema = d.elementSchema(f, dir)
 	}
 
-	s.Description = d.comments[string(f.FullName())]
-	if w == sent {
-		constrain(s, rulesOf(f))
+	schema.Description = d.comments[string(f.FullName())]
+	if dir == sent {
+		addConstraints(schema, rulesOf(f))
 	}
 
-	return s
+	return schema
 }
 
-func (d *Builder) single(f protoreflect.FieldDescriptor, w wire) *huma.Schema {
+func (d *Builder) elementSchema(f protoreflect.FieldDescriptor, dir direction) *huma.Schema {
 	switch f.Kind() {
 	case protoreflect.BoolKind:
 		return &huma.Schema{Type: huma.TypeBoolean}
@@ -120,7 +120,7 @@ func (d *Builder) single(f protoreflect.FieldDescriptor, w wire) *huma.Schema {
 		return &huma.Schema{Type: huma.TypeInteger, Format: "int32"}
 	case protoreflect.Int64Kind, protoreflect.Sint64Kind, protoreflect.Sfixed64Kind, protoreflect.Uint64Kind,
 		protoreflect.Fixed64Kind:
-		if w == received && !schemas.IsNumber(f) {
+		if dir == received && !schemas.IsNumber(f) {
 			return &huma.Schema{Type: huma.TypeString, Format: "int64", Examples: []any{"42"}}
 		}
 
@@ -130,91 +130,94 @@ func (d *Builder) single(f protoreflect.FieldDescriptor, w wire) *huma.Schema {
 	case protoreflect.BytesKind:
 		return &huma.Schema{Type: huma.TypeString, ContentEncoding: "base64"}
 	case protoreflect.EnumKind:
-		return enum(f.Enum())
+		return enumSchema(f.Enum())
 	case protoreflect.MessageKind, protoreflect.GroupKind:
-		return d.message(f.Message(), w)
+		return d.message(f.Message(), dir)
 	}
 
 	return &huma.Schema{Type: huma.TypeString}
 }
 
-// enum has the words of an enum's values, which commands accept, too.
-func enum(e protoreflect.EnumDescriptor) *huma.Schema { return literal(queryservice.EnumWords(e)...) }
+// enumSchema returns a schema with the short names of an enum's values. Commands also accept these names.
+func enumSchema(e protoreflect.EnumDescriptor) *huma.Schema {
+	return literal(queryservice.EnumWords(e)...)
+}
 
 func rulesOf(f protoreflect.FieldDescriptor) *validate.FieldRules {
 	rules, _ := proto.GetExtension(f.Options(), validate.E_Field).(*validate.FieldRules)
 	return rules
 }
 
-// required reports whether a field's zero value breaks its rules.
-func required(f protoreflect.FieldDescriptor) bool {
+// isRequired reports whether a field's zero value breaks its rules.
+func isRequired(f protoreflect.FieldDescriptor) bool {
 	r := rulesOf(f)
 	return r.GetRequired() || r.GetString().GetMinLen() > 0 || r.GetRepeated().GetMinItems() > 0 ||
 		r.GetInt32().GetGte() > 0 || r.GetInt64().GetGte() > 0
 }
 
-// constrain translates a field's rules as far as JSON Schema can express them; the comments have the rest.
-func constrain(s *huma.Schema, r *validate.FieldRules) {
-	if r == nil {
+// addConstraints adds the validation rules of a field that JSON Schema can express. The comments describe the other
+// rules.
+func addConstraints(schema *huma.Schema, rules *validate.FieldRules) {
+	if rules == nil {
 		return
 	}
 
-	length := func(to **int, n uint64, has bool) {
-		if has {
-			v := int(n)
-			*to = &v
-		}
-	}
-	if rs := r.GetString(); rs != nil {
-		length(&s.MinLength, rs.GetMinLen(), rs.MinLen != nil)
-		length(&s.MaxLength, rs.GetMaxLen(), rs.MaxLen != nil)
-		s.Pattern = rs.GetPattern()
+	if text := rules.GetString(); text != nil {
+		schema.MinLength = optionalInt(text.MinLen)
+		schema.MaxLength = optionalInt(text.MaxLen)
+		schema.Pattern = text.GetPattern()
 	}
 
-	if rr := r.GetRepeated(); rr != nil {
-		length(&s.MinItems, rr.GetMinItems(), rr.MinItems != nil)
-		length(&s.MaxItems, rr.GetMaxItems(), rr.MaxItems != nil)
+	if repeated := rules.GetRepeated(); repeated != nil {
+		schema.MinItems = optionalInt(repeated.MinItems)
+		schema.MaxItems = optionalInt(repeated.MaxItems)
 	}
 
-	bound := func(to **float64, n float64) { *to = &n }
-	if ri := r.GetInt32(); ri != nil {
-		if g, ok := ri.GetGreaterThan().(*validate.Int32Rules_Gte); ok {
-			bound(&s.Minimum, float64(g.Gte))
-		}
-
-		if l, ok := ri.GetLessThan().(*validate.Int32Rules_Lte); ok {
-			bound(&s.Maximum, float64(l.Lte))
-		}
+	// The getters accept a nil receiver.
+	if lower, ok := rules.GetInt32().GetGreaterThan().(*validate.Int32Rules_Gte); ok {
+		schema.Minimum = new(float64(lower.Gte))
 	}
 
-	if ri := r.GetInt64(); ri != nil {
-		if g, ok := ri.GetGreaterThan().(*validate.Int64Rules_Gte); ok {
-			bound(&s.Minimum, float64(g.Gte))
-		}
+	if upper, ok := rules.GetInt32().GetLessThan().(*validate.Int32Rules_Lte); ok {
+		schema.Maximum = new(float64(upper.Lte))
+	}
 
-		if l, ok := ri.GetLessThan().(*validate.Int64Rules_Lte); ok {
-			bound(&s.Maximum, float64(l.Lte))
-		}
+	if lower, ok := rules.GetInt64().GetGreaterThan().(*validate.Int64Rules_Gte); ok {
+		schema.Minimum = new(float64(lower.Gte))
+	}
+
+	if upper, ok := rules.GetInt64().GetLessThan().(*validate.Int64Rules_Lte); ok {
+		schema.Maximum = new(float64(upper.Lte))
 	}
 }
 
-// schemaNamer names types in the documents. The types that a program adds are prefixed with the name of their package,
-// because they may have the same names as this module's. If a name is still taken, it gets a number.
+// optionalInt converts an optional limit. It returns nil for nil.
+func optionalInt(n *uint64) *int {
+	if n == nil {
+		return nil
+	}
+
+	return new(int(*n))
+}
+
+// schemaNamer names types in the documents. The types that an application adds are prefixed with the name of their
+// package, because they may have the same names as this module's. If a name is still taken, it gets a number.
 func schemaNamer() func(t reflect.Type, hint string) string {
 	taken := map[string]reflect.Type{}
-	ours, _, _ := strings.Cut(reflect.TypeFor[Builder]().PkgPath(), "/internal/")
+	module, _, _ := strings.Cut(reflect.TypeFor[Builder]().PkgPath(), "/internal/")
 	return func(t reflect.Type, hint string) string {
 		for t.Kind() == reflect.Pointer {
 			t = t.Elem()
 		}
 
 		name := huma.DefaultSchemaNamer(t, hint)
-		if pkg := t.PkgPath(); pkg != "" && !strings.HasPrefix(pkg, ours+"/") {
+		if pkg := t.PkgPath(); pkg != "" && !strings.HasPrefix(pkg, module+"/") {
 			name = path.Base(pkg) + "." + name
 		}
 
-		for n, first := 2, name; taken[name] != nil && taken[name] != t; n++ {
-			name = first + strconv.Itoa(n)
+		base := name
+		for n := 2; taken[name] != nil && taken[name] != t; n++ {
+			name = base + strconv.Itoa(n)
 		}
 
 		taken[name] = t

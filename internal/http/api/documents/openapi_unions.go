@@ -11,8 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 )
 
-// This file has the discriminated unions of the document: objects in which one property, such as an event's type,
-// determines the types of others. Generated clients narrow by it.
+// This file contains the discriminated unions of the document: objects in which one property, such as an event's type,
+// determines the types of others. Generated clients use that property to narrow the type.
 
 // union adds a schema that equals base, but must also be one of the variants. It returns a reference to it.
 func (d *Builder) union(name string, base *huma.Schema, variants []*huma.Schema) *huma.Schema {
@@ -32,46 +32,51 @@ func orNull(s *huma.Schema) *huma.Schema {
 	return &huma.Schema{AnyOf: []*huma.Schema{s, {Type: "null"}}}
 }
 
-// events returns the variants of an Event of these aggregate types. Old types are not among them, because they are
-// upcast.
-func (d *Builder) events(of ...*aggregates.Type) (variants []*huma.Schema) {
+// eventVariants returns the variants of an Event of these aggregate types. Old types are not among them, because they
+// are upcast.
+func (d *Builder) eventVariants(of ...*aggregates.Type) (variants []*huma.Schema) {
 	seen := map[string]bool{} // aggregate types can share an event
 	for _, t := range of {
 		for _, name := range t.Appended {
-			if !seen[name] {
-				seen[name] = true
-				variants = append(variants, variant(map[string]*huma.Schema{
-					"type": literal(name),
-					"data": d.message(t.Messages[name].Descriptor(), received),
-				}))
+			if seen[name] {
+				continue
 			}
+
+			seen[name] = true
+			variants = append(variants, variant(map[string]*huma.Schema{
+				"type": literal(name),
+				"data": d.message(t.Messages[name].Descriptor(), received),
+			}))
 		}
 	}
 
-	// With the type null, openapi-fetch would drop the property, and it could not be used on any event before
-	// narrowing.
+	// data does not have the type null here. With that type, openapi-fetch would drop the property, and clients could
+	// not use data on any event before narrowing the type.
 	return append(variants, variant(map[string]*huma.Schema{
 		"type": literal(apicore.TypeRetired, apicore.TypeUnreadable),
 		"data": {Description: "It is null."},
 	}))
 }
 
-// narrow makes unions of the schemas that can be about any aggregate type.
-func (d *Builder) narrow() {
+// addUnions converts the schemas that can describe any aggregate type into unions.
+func (d *Builder) addUnions() {
 	var awaited, streams []*huma.Schema
 	for _, t := range d.cfg.Aggregates {
-		streams = append(streams, variant(map[string]*huma.Schema{"aggregate": literal(t.Name), "state": d.state(t)}))
+		streams = append(streams, variant(map[string]*huma.Schema{
+			"aggregate": literal(t.Name),
+			"state":     d.stateSchema(t),
+		}))
 		for _, name := range t.Appended {
 			awaited = append(awaited, variant(map[string]*huma.Schema{
 				"aggregate": literal(t.Name),
 				"type":      literal(name),
 				"data":      orNull(d.message(t.Messages[name].Descriptor(), received)),
-				"state":     orNull(d.state(t)),
+				"state":     orNull(d.stateSchema(t)),
 			}))
 		}
 	}
 
 	d.registry.SchemaFromRef(dtoOf[apicore.Awaited](d).Ref).OneOf = awaited
 	d.registry.SchemaFromRef(dtoOf[apicore.StreamState](d).Ref).OneOf = streams
-	d.registry.SchemaFromRef(dtoOf[queryapi.Related](d).Ref).OneOf = d.events(d.cfg.Aggregates...)
+	d.registry.SchemaFromRef(dtoOf[queryapi.Related](d).Ref).OneOf = d.eventVariants(d.cfg.Aggregates...)
 }

@@ -17,11 +17,11 @@ import (
 
 // DescribeRelated describes the operation that lists the events with one correlation ID.
 func DescribeRelated(d *Builder, rt *apicore.Route) {
-	d.queryOp(rt, rt.Path, "listRelatedEvents", "events", "List events that belong together",
-		"Everything that followed from a request, in all streams: the events of its command, and those of the "+
-			"commands that reactors sent for them. "+
-			"They share a correlation ID: the `X-Request-Id` of the request or, without one, the ID of the first "+
-			"command. Events of aggregates whose history the caller may not see are left out.",
+	d.addQuery(rt, rt.Path, "listRelatedEvents", "events", "List events that belong together",
+		"All events that followed from a request, in all streams: the events of its command, and the events of the "+
+			"commands that reactors sent for them. They share a correlation ID, which is the `X-Request-Id` of the "+
+			"request, or else the ID of the first command. Events of aggregates whose history the caller may not "+
+			"see are omitted.",
 		dtoOf[queryapi.RelatedList](d), nil)
 	for _, p := range d.operations[len(d.operations)-1].Parameters {
 		p.Required = p.Required || p.Name == "correlation"
@@ -31,9 +31,9 @@ func DescribeRelated(d *Builder, rt *apicore.Route) {
 // DescribePreview describes, for each aggregate type, the operation that previews its commands.
 func DescribePreview(d *Builder, rt *apicore.Route) {
 	for _, t := range d.cfg.Aggregates {
-		d.queryOp(rt, pathOf(rt, t), "preview_"+t.Name, t.Plural, "Preview the commands",
-			fmt.Sprintf("Which commands the %s would accept in its current state, of those that the caller may "+
-				"send. Nothing is sent.", t.Name),
+		d.addQuery(rt, pathOf(rt, t), "preview_"+t.Name, t.Plural, "Preview the commands",
+			fmt.Sprintf("Reports whether the %s would accept each command in its current state. Only commands that "+
+				"the caller may send are listed. Nothing is sent.", t.Name),
 			dtoOf[queryapi.PreviewList](d), []*huma.Param{idParam}, apicore.CodeNotFound, apicore.CodeUndecodable,
 			apicore.CodeIncomplete)
 	}
@@ -44,12 +44,12 @@ func DescribeCustomQuery(custom queryservice.CustomQuery) func(*Builder, *apicor
 	return func(d *Builder, rt *apicore.Route) {
 		tag := strings.Split(custom.Path, "/")[2]
 		summary := strings.TrimSuffix(custom.Summary, ".")
-		d.queryOp(rt, rt.Path, "own_"+operationID(custom.Path), tag, summary, "", d.dto(custom.Type),
+		d.addQuery(rt, rt.Path, "own_"+operationID(custom.Path), tag, summary, "", d.dto(custom.Type),
 			pathParams(custom.Path), apicore.CodeNotFound)
 	}
 }
 
-// pathParams describes the variables of a path that a program adds.
+// pathParams describes the variables of a path that an application adds.
 func pathParams(path string) (vars []*huma.Param) {
 	for _, v := range pathVariable.FindAllStringSubmatch(path, -1) {
 		if v[1] == "id" {
@@ -67,20 +67,21 @@ func operationID(path string) string {
 }
 
 // DescribeComposite describes a route whose response combines other responses.
-func DescribeComposite(r compose.Route) func(*Builder, *apicore.Route) {
+func DescribeComposite(composite compose.Route) func(*Builder, *apicore.Route) {
 	return func(d *Builder, rt *apicore.Route) {
 		about := "The response has a member for each of these requests, which are sent in parallel, as the caller. " +
-			"An optional one that fails is null, and `errors` has its problem.\n"
-		for _, p := range r.Parts {
-			about += "\n- `" + p.Name + "`: `GET " + p.Get + "`"
-			if p.Optional {
+			"If an optional request fails, its member is null, and `errors` contains its problem.\n"
+		for _, part := range composite.Parts {
+			about += "\n- `" + part.Name + "`: `GET " + part.Get + "`"
+			if part.Optional {
 				about += " (optional)"
 			}
 		}
 
-		d.queryOp(rt, rt.Path, "composite_"+operationID(r.Path), strings.Split(r.Path, "/")[2],
-			strings.TrimSuffix(r.Summary, "."), about,
-			d.dto(reflect.TypeFor[map[string]any]()), pathParams(r.Path), apicore.CodeNotFound)
+		tag := strings.Split(composite.Path, "/")[2]
+		summary := strings.TrimSuffix(composite.Summary, ".")
+		d.addQuery(rt, rt.Path, "composite_"+operationID(composite.Path), tag, summary, about, dtoOf[map[string]any](d),
+			pathParams(composite.Path), apicore.CodeNotFound)
 	}
 }
 
@@ -91,13 +92,13 @@ func DescribePipeline(d *Builder, rt *apicore.Route) {
 		Path:        rt.Path,
 		OperationID: "getPipeline",
 		Tags:        []string{"pipeline"},
-		Summary:     "See the pipeline at work",
-		Description: "How commands become events, and how far everything is that reads them, in all processes.",
+		Summary:     "Get the status of the pipeline",
+		Description: "The throughput of commands and events, and the progress of all consumers, in all processes.",
 	}
 	op.Responses = map[string]*huma.Response{
 		"200": {Description: "OK", Content: jsonBody(dtoOf[pipelineapi.PipelineStatus](d))},
 	}
-	d.operation(op, apicore.CodeUnavailable)
+	d.addOperation(op, apicore.CodeUnavailable)
 }
 
 // DescribeRepair describes an operation that repairs a consumer.
@@ -124,32 +125,33 @@ func DescribeRepair(id, summary, about string) func(*Builder, *apicore.Route) {
 		op.Responses = map[string]*huma.Response{
 			"200": {Description: "OK", Content: jsonBody(dtoOf[pipelineapi.Repair](d))},
 		}
-		d.operation(op, apicore.CodeNotFound, apicore.CodeUnavailable)
+		d.addOperation(op, apicore.CodeNotFound, apicore.CodeUnavailable)
 	}
 }
 
 // DescribeEndpoint describes an endpoint of a feature.
-func DescribeEndpoint(e queryapi.Endpoint) func(*Builder, *apicore.Route) {
+func DescribeEndpoint(endpoint queryapi.Endpoint) func(*Builder, *apicore.Route) {
 	return func(d *Builder, rt *apicore.Route) {
-		body := d.state(e.Of)
+		body := d.stateSchema(endpoint.Of)
 		problems := []string{apicore.CodeNotFound}
 		switch {
-		case e.Paged:
-			body = d.extend(e.Of.Name+".List",
-				dtoOf[queryapi.StatePage](d), "items", &huma.Schema{Type: huma.TypeArray, Items: body})
+		case endpoint.Paged:
+			items := &huma.Schema{Type: huma.TypeArray, Items: body}
+			body = d.extend(endpoint.Of.Name+".List", dtoOf[queryapi.StatePage](d), "items", items)
 			problems = nil
-		case e.Response != nil:
-			body = d.dto(reflect.TypeOf(e.Response))
+		case endpoint.Response != nil:
+			body = d.dto(reflect.TypeOf(endpoint.Response))
 		}
 
-		d.queryOp(rt, rt.Path, e.ID, e.Of.Plural, e.Summary, e.About, body, pathParams(e.Path), problems...)
+		d.addQuery(rt, rt.Path, endpoint.ID, endpoint.Of.Plural, endpoint.Summary, endpoint.About, body,
+			pathParams(endpoint.Path), problems...)
 		op := d.operations[len(d.operations)-1]
 		op.Parameters = slices.DeleteFunc(op.Parameters, func(p *huma.Param) bool {
-			return e.Reads.Name == "" && (p.Name == "Cqrs-After" || p.Name == "Prefer")
+			return endpoint.Reads.Name == "" && (p.Name == "Cqrs-After" || p.Name == "Prefer")
 		})
 		for _, p := range op.Parameters {
-			p.Required = p.Required || slices.ContainsFunc(e.Params, func(own queryapi.Param) bool {
-				return own.Name == p.Name && own.OneOf == nil
+			p.Required = p.Required || slices.ContainsFunc(endpoint.Params, func(declared queryapi.Param) bool {
+				return declared.Name == p.Name && declared.OneOf == nil
 			})
 		}
 	}

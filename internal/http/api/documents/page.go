@@ -20,10 +20,10 @@ import (
 //go:embed docs.html
 var docsHTML string
 
-// page renders the document for people, as one page that loads nothing else.
-func (d *Builder) page() ([]byte, error) {
-	t, err := template.New("docs").Funcs(template.FuncMap{
-		"prose":      prose,
+// renderPage renders the document for people, as one page that loads nothing else.
+func (d *Builder) renderPage() ([]byte, error) {
+	tmpl, err := template.New("docs").Funcs(template.FuncMap{
+		"prose":      markdownToHTML,
 		"type":       d.typeOf,
 		"anchor":     anchor,
 		"curl":       d.curl,
@@ -44,16 +44,16 @@ func (d *Builder) page() ([]byte, error) {
 		groups[op.Tags[0]] = append(groups[op.Tags[0]], op)
 	}
 
-	var b bytes.Buffer
-	err = t.Execute(&b, map[string]any{
-		"Info": d.openapi.Info, "Tags": tags, "Groups": groups, "Problems": d.kinds,
+	var out bytes.Buffer
+	err = tmpl.Execute(&out, map[string]any{
+		"Info": d.openapi.Info, "Tags": tags, "Groups": groups, "Problems": d.problemKinds,
 		"Schemas": slices.Sorted(maps.Keys(d.registry.Map())), "Registry": d.registry.Map(),
 	})
-	return b.Bytes(), err
+	return out.Bytes(), err
 }
 
-// prose turns the Markdown of descriptions into HTML; they use only paragraphs and `code`.
-func prose(s string) template.HTML {
+// markdownToHTML turns the Markdown of descriptions into HTML. Descriptions use only paragraphs and `code`.
+func markdownToHTML(s string) template.HTML {
 	var b strings.Builder
 	for para := range strings.SplitSeq(s, "\n\n") {
 		if strings.TrimSpace(para) == "" {
@@ -78,52 +78,52 @@ func prose(s string) template.HTML {
 func anchor(op *huma.Operation) string { return op.OperationID }
 
 // typeOf describes a schema in a few words, with links to named schemas.
-func (d *Builder) typeOf(s *huma.Schema) template.HTML {
+func (d *Builder) typeOf(schema *huma.Schema) template.HTML {
 	switch {
-	case s == nil:
+	case schema == nil:
 		return ""
-	case s.Ref != "":
-		name := strings.TrimPrefix(s.Ref, SchemaPrefix)
-		return template.HTML(
-			`<a href="#schema-` + template.HTMLEscapeString(name) + `">` + template.HTMLEscapeString(name) + `</a>`)
-	case s.Type == huma.TypeArray:
-		return "list of " + d.typeOf(s.Items) + template.HTML(template.HTMLEscapeString(bounds(s.MinItems, s.MaxItems)))
-	case len(s.AnyOf) > 0:
-		return d.several(s.AnyOf, " or ")
-	case len(s.AllOf) > 0:
-		return d.several(s.AllOf, " and ")
+	case schema.Ref != "":
+		name := template.HTMLEscapeString(strings.TrimPrefix(schema.Ref, SchemaPrefix))
+		return template.HTML(`<a href="#schema-` + name + `">` + name + `</a>`)
+	case schema.Type == huma.TypeArray:
+		length := template.HTMLEscapeString(formatBounds(schema.MinItems, schema.MaxItems))
+		return "list of " + d.typeOf(schema.Items) + template.HTML(length)
+	case len(schema.AnyOf) > 0:
+		return d.joinTypes(schema.AnyOf, " or ")
+	case len(schema.AllOf) > 0:
+		return d.joinTypes(schema.AllOf, " and ")
 	}
 
-	text := s.Type
+	text := schema.Type
 	if text == "" {
 		text = "any"
 	}
-	if s.Format != "" {
-		text += ", " + s.Format
+	if schema.Format != "" {
+		text += ", " + schema.Format
 	}
-	if len(s.Enum) > 0 {
-		text = strings.Trim(strings.ReplaceAll(fmt.Sprintf("%v", s.Enum), " ", " | "), "[]")
+	if len(schema.Enum) > 0 {
+		text = strings.Trim(strings.ReplaceAll(fmt.Sprintf("%v", schema.Enum), " ", " | "), "[]")
 	}
-	if s.Minimum != nil || s.Maximum != nil {
-		text += bounds(s.Minimum, s.Maximum)
+	if schema.Minimum != nil || schema.Maximum != nil {
+		text += formatBounds(schema.Minimum, schema.Maximum)
 	}
 
-	text += bounds(s.MinLength, s.MaxLength)
-	if s.Default != nil {
-		text += fmt.Sprintf("; default %v", s.Default)
+	text += formatBounds(schema.MinLength, schema.MaxLength)
+	if schema.Default != nil {
+		text += fmt.Sprintf("; default %v", schema.Default)
 	}
-	if s.Nullable {
+	if schema.Nullable {
 		text += " or null"
 	}
 
 	return template.HTML(template.HTMLEscapeString(text))
 }
 
-func (d *Builder) several(parts []*huma.Schema, word template.HTML) template.HTML {
+func (d *Builder) joinTypes(parts []*huma.Schema, separator template.HTML) template.HTML {
 	var out template.HTML
 	for i, s := range parts {
 		if i > 0 {
-			out += word
+			out += separator
 		}
 
 		out += d.typeOf(s)
@@ -132,20 +132,20 @@ func (d *Builder) several(parts []*huma.Schema, word template.HTML) template.HTM
 	return out
 }
 
-func bounds[N int | float64](low, high *N) string {
+func formatBounds[N int | float64](low, high *N) string {
 	switch {
 	case low != nil && high != nil:
-		return fmt.Sprintf(" (%s to %s)", plain(*low), plain(*high))
+		return fmt.Sprintf(" (%s to %s)", formatNumber(*low), formatNumber(*high))
 	case low != nil:
-		return fmt.Sprintf(" (at least %s)", plain(*low))
+		return fmt.Sprintf(" (at least %s)", formatNumber(*low))
 	case high != nil:
-		return fmt.Sprintf(" (at most %s)", plain(*high))
+		return fmt.Sprintf(" (at most %s)", formatNumber(*high))
 	}
 
 	return ""
 }
 
-func plain[N int | float64](n N) string { return strconv.FormatFloat(float64(n), 'f', -1, 64) }
+func formatNumber[N int | float64](n N) string { return strconv.FormatFloat(float64(n), 'f', -1, 64) }
 
 type property struct {
 	Name     string
@@ -175,7 +175,7 @@ func statusesOf(op *huma.Operation) []status {
 	for code, r := range op.Responses {
 		s := status{Code: code, Response: r}
 		for media, m := range r.Content {
-			if media != sse.ContentType { // it is the same again
+			if media != sse.ContentType { // a live query has the same schema
 				s.Media, s.Schema = media, m.Schema
 			}
 		}
@@ -204,7 +204,7 @@ func (d *Builder) curl(op *huma.Operation) string {
 
 	for media, m := range op.RequestBody.Content {
 		if m.Example != nil {
-			body, _ := json.Marshal(m.Example) // cannot fail: the document has it, too
+			body, _ := json.Marshal(m.Example) // cannot fail: the example was already encoded for the document
 			return "curl " + ExampleHost + path + " --json '" + string(body) + "'"
 		}
 
@@ -224,52 +224,52 @@ func (d *Builder) curl(op *huma.Operation) string {
 }
 
 // example returns a value that fits a schema: its own example if it has one, else one value per property.
-func (d *Builder) example(s *huma.Schema, name string, depth int) any {
-	const deepest = 5
-	if s.Ref != "" {
-		s = d.registry.SchemaFromRef(s.Ref)
+func (d *Builder) example(schema *huma.Schema, name string, depth int) any {
+	const maxDepth = 5
+	if schema.Ref != "" {
+		schema = d.registry.SchemaFromRef(schema.Ref)
 	}
 
 	switch {
-	case s == nil || depth > deepest:
+	case schema == nil || depth > maxDepth:
 		return nil
-	case len(s.Examples) > 0:
-		return s.Examples[0]
-	case len(s.Enum) > 0:
-		return s.Enum[0]
-	case len(s.AnyOf) > 0:
-		return d.example(s.AnyOf[0], name, depth)
-	case len(s.OneOf) > 0:
-		base := *s
+	case len(schema.Examples) > 0:
+		return schema.Examples[0]
+	case len(schema.Enum) > 0:
+		return schema.Enum[0]
+	case len(schema.AnyOf) > 0:
+		return d.example(schema.AnyOf[0], name, depth)
+	case len(schema.OneOf) > 0:
+		base := *schema
 		base.OneOf = nil
-		return d.example(&huma.Schema{AllOf: []*huma.Schema{&base, s.OneOf[0]}}, name, depth)
-	case len(s.AllOf) > 0:
+		return d.example(&huma.Schema{AllOf: []*huma.Schema{&base, schema.OneOf[0]}}, name, depth)
+	case len(schema.AllOf) > 0:
 		out := map[string]any{}
-		for _, part := range s.AllOf {
-			if of, ok := d.example(part, name, depth).(map[string]any); ok {
-				maps.Copy(out, of)
+		for _, part := range schema.AllOf {
+			if fields, ok := d.example(part, name, depth).(map[string]any); ok {
+				maps.Copy(out, fields)
 			}
 		}
 
 		return out
-	case s.Type == huma.TypeArray:
-		return []any{d.example(s.Items, name, depth+1)}
-	case s.Type == huma.TypeObject:
+	case schema.Type == huma.TypeArray:
+		return []any{d.example(schema.Items, name, depth+1)}
+	case schema.Type == huma.TypeObject:
 		out := map[string]any{}
-		for _, p := range d.properties(s) {
+		for _, p := range d.properties(schema) {
 			if p.Name != "price" && p.Name != "author" { // a price would contradict the total
 				out[p.Name] = d.example(p.Schema, p.Name, depth+1)
 			}
 		}
 
 		return out
-	case s.Type == huma.TypeInteger:
+	case schema.Type == huma.TypeInteger:
 		return 1
-	case s.Type == huma.TypeNumber:
+	case schema.Type == huma.TypeNumber:
 		return 0.5
-	case s.Type == huma.TypeBoolean:
+	case schema.Type == huma.TypeBoolean:
 		return true
-	case s.Format == "date-time":
+	case schema.Format == "date-time":
 		return "2026-01-31T12:00:00Z"
 	}
 
@@ -289,5 +289,5 @@ func exampleText(name string) string {
 	return "some " + name
 }
 
-// ExampleHost stands for this server until its address is known.
+// ExampleHost is the placeholder for the server's address in the examples. ServePage replaces it.
 const ExampleHost = "localhost:8080"

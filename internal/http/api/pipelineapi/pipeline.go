@@ -12,91 +12,90 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
-// Pipeline reports what happens between commands and what queries read, in all processes, and repairs it. It is safe
-// for concurrent use, and cheap to ask often.
+// Pipeline reports the status of the processors and consumers in all processes, and repairs consumers. It is safe for
+// concurrent use.
 type Pipeline interface {
+	// Status returns the latest measurements. It is cheap enough to call often.
 	Status(ctx context.Context) (*PipelineStatus, error)
-	// Retry tries the parked events of a consumer again: those of a stream, or all if aggregate and stream are empty.
-	// It returns how many there are.
+	// Retry retries a consumer's dead letters of one stream, or all its dead letters if aggregate and stream are empty.
+	// It returns the number of events.
 	Retry(ctx context.Context, consumer, aggregate string, stream event.StreamKey) (int, error)
-	// Rebuild builds a read model again from the log, beside the one that queries read until then. It returns the new
-	// version.
+	// Rebuild starts to build a new version of a read model from the log, and returns the number of that version.
+	// Queries use the old version until the new version has caught up.
 	Rebuild(ctx context.Context, consumer string) (int, error)
 }
 
-// PipelineStatus is the state of the pipeline. Rates are those of the last ten seconds, percentiles those of the last
-// minute.
+// PipelineStatus is the state of the pipeline. Rates cover the last ten seconds, and percentiles cover the last minute.
 type PipelineStatus struct {
-	Time       time.Time       `json:"time" doc:"When this was measured. It can be some seconds old."`
+	Time       time.Time       `json:"time" doc:"When the status was measured. It can be a few seconds old."`
 	Aggregates []AggregateFlow `json:"aggregates" nullable:"false"`
-	Consumers  []Consumer      `json:"consumers" doc:"What reads events: read models, search indexes, reactors and subscribers." nullable:"false"`
+	Consumers  []Consumer      `json:"consumers" doc:"The consumers of events: projections, search indexes, reactors and subscribers." nullable:"false"`
 }
 
-// AggregateFlow is how commands become events.
+// AggregateFlow contains the command processing statistics of an aggregate type.
 type AggregateFlow struct {
 	Aggregate          string                        `json:"aggregate" example:"order"`
 	Commands           float64                       `json:"commands" doc:"Commands decided per second."`
 	Events             float64                       `json:"events" doc:"Events appended per second."`
 	Minute             []int                         `json:"minute" doc:"Events appended in each second of the last minute, the latest last." nullable:"false"`
-	P50                float64                       `json:"p50,omitempty" doc:"Seconds that half of the callers of this API have waited for an outcome; absent if there were none."`
-	P99                float64                       `json:"p99,omitempty" doc:"Seconds that 99 % of them have waited at most."`
+	P50                float64                       `json:"p50,omitempty" doc:"Median time that callers of this API waited for an outcome, in seconds. Absent if there were no callers."`
+	P99                float64                       `json:"p99,omitempty" doc:"99th percentile of the time that callers waited for an outcome, in seconds."`
 	Waiting            int64                         `json:"waiting" doc:"Commands in the log that are not decided yet."`
-	Partitions         []FlowPartition               `json:"partitions" doc:"Of the commands." nullable:"false"`
-	Unsuccessful       int                           `json:"refused" doc:"Commands refused during the last minute."`
-	LatestUnsuccessful []apicore.UnsuccessfulCommand `json:"refusals" doc:"The latest ones, latest first." nullable:"false"`
+	Partitions         []FlowPartition               `json:"partitions" doc:"The partitions of the commands topic." nullable:"false"`
+	Unsuccessful       int                           `json:"refused" doc:"Number of commands that were not accepted during the last minute."`
+	LatestUnsuccessful []apicore.UnsuccessfulCommand `json:"refusals" doc:"The latest commands that were not accepted, latest first." nullable:"false"`
 }
 
-// FlowPartition is a partition with the process that works on it.
+// FlowPartition is a partition with the process that consumes it.
 type FlowPartition struct {
 	Partition int32  `json:"partition"`
-	Owner     string `json:"owner,omitempty" doc:"The process; absent if there is none."`
-	Lag       int64  `json:"lag" doc:"Records that it has not processed yet."`
+	Owner     string `json:"owner,omitempty" doc:"The process that consumes the partition. Absent if there is none."`
+	Lag       int64  `json:"lag" doc:"Number of records that have not been processed yet."`
 }
 
-// Consumer is something that reads events.
+// Consumer is the status of a projection, search index, reactor or subscriber.
 type Consumer struct {
 	Name         string               `json:"name" example:"orders"`
 	Kind         string               `json:"kind" enum:"rows,index,reactor,subscriber"`
-	Running      bool                 `json:"running" doc:"False if no process works on it."`
+	Running      bool                 `json:"running" doc:"False if no process runs the consumer."`
 	Reads        []ConsumerOf         `json:"reads" nullable:"false"`
-	Lag          int64                `json:"lag" doc:"Records that it has not processed yet."`
-	Rate         float64              `json:"rate" doc:"Records that it processes per second."`
-	P50          float64              `json:"p50,omitempty" doc:"Seconds until half of the events can be read here; one event a second is timed."`
-	P99          float64              `json:"p99,omitempty" doc:"Seconds until 99 % of them can be."`
-	DeadLettered int                  `json:"parked" doc:"Streams that wait because one of their events could not be applied."`
-	Streams      []DeadLetteredStream `json:"streams" doc:"The first of them." nullable:"false"`
+	Lag          int64                `json:"lag" doc:"Number of records that have not been processed yet."`
+	Rate         float64              `json:"rate" doc:"Records processed per second."`
+	P50          float64              `json:"p50,omitempty" doc:"Median time until the consumer has applied an event, in seconds. One event per second is measured."`
+	P99          float64              `json:"p99,omitempty" doc:"99th percentile of the time until the consumer has applied an event, in seconds."`
+	DeadLettered int                  `json:"parked" doc:"Number of streams that are dead-lettered, because one of their events could not be applied."`
+	Streams      []DeadLetteredStream `json:"streams" doc:"The first dead-lettered streams." nullable:"false"`
 	Rebuild      *Rebuild             `json:"rebuild,omitempty" doc:"The version that is being built; absent if none is."`
-	Rebuildable  bool                 `json:"rebuildable" doc:"Whether it can be built again from the log."`
+	Rebuildable  bool                 `json:"rebuildable" doc:"Whether the consumer can be rebuilt from the log."`
 }
 
-// ConsumerOf is how far a consumer has read the events of an aggregate type.
+// ConsumerOf is the progress of a consumer in the events of one aggregate type.
 type ConsumerOf struct {
 	Aggregate  string          `json:"aggregate"`
 	Lag        int64           `json:"lag"`
 	Partitions []FlowPartition `json:"partitions" nullable:"false"`
 }
 
-// DeadLetteredStream is a stream that waits.
+// DeadLetteredStream is a stream that is blocked, because a consumer could not apply one of its events.
 type DeadLetteredStream struct {
 	Aggregate string    `json:"aggregate"`
 	Stream    string    `json:"stream"`
-	Events    int       `json:"events" doc:"The event that could not be applied, and those behind it."`
+	Events    int       `json:"events" doc:"Number of dead letters: the event that could not be applied, and the later events of the stream."`
 	Reason    string    `json:"reason"`
 	Since     time.Time `json:"since"`
-	Retry     bool      `json:"retry" doc:"Whether it is about to be tried again."`
+	Retry     bool      `json:"retry" doc:"Whether a retry has been requested."`
 }
 
-// Rebuild is POST /v1/pipeline/{consumer}/rebuild.
 // Rebuild is a version of a read model that is being built.
 type Rebuild struct {
 	Version int   `json:"version"`
-	Done    int64 `json:"done" doc:"Records that it has processed."`
+	Done    int64 `json:"done" doc:"Number of records that have been processed."`
 	Total   int64 `json:"total" doc:"Records in the log."`
 }
 
-// Repair is what a repair has begun.
+// Repair describes the work that a retry or a rebuild has started.
 type Repair struct {
-	Events  int `json:"events,omitempty" doc:"Parked events that are tried again."`
+	Events  int `json:"events,omitempty" doc:"Number of dead letters that are retried."`
 	Version int `json:"version,omitempty" doc:"The version that is being built."`
 }
 
@@ -104,7 +103,7 @@ type Repair struct {
 var RetryParams = []apicore.QueryParam{
 	apicore.TextParam("aggregate", "Only events of this aggregate type."),
 	apicore.TextParam("stream",
-		"Only events of this stream, as the status of the pipeline names it. It needs the aggregate type."),
+		"Only events of this stream, as the status of the pipeline names it. This requires the parameter aggregate."),
 }
 
 // Status is GET /v1/pipeline.
@@ -118,60 +117,73 @@ func (h *Handler) Status(c *apicore.Call) error {
 		return err
 	}
 
-	return c.WriteTagged("", h.visible(c, s))
+	return c.WriteTagged("", h.disclosedStatus(c, s))
 }
 
-// visible leaves out single streams that the caller may not see. Those of aggregate types without queries are for
-// whoever may repair the pipeline.
-func (h *Handler) visible(c *apicore.Call, s *PipelineStatus) *PipelineStatus {
-	p := principal.FromContext(c.Request.Context())
-	seen := map[string]bool{}
-	may := func(action string) bool { return h.service.Scope(p, action) == policy.All }
-	repairs := may("pipeline.repair")
-	for _, f := range s.Aggregates {
-		seen[f.Aggregate] = repairs
-	}
+// disclosedStatus returns the status without the individual streams that the caller may not see.
+func (h *Handler) disclosedStatus(c *apicore.Call, status *PipelineStatus) *PipelineStatus {
+	visible := h.visibleAggregates(principal.FromContext(c.Request.Context()), status)
 
-	for _, x := range s.Consumers {
-		for _, parked := range x.Streams {
-			seen[parked.Aggregate] = repairs
-		}
-	}
-
-	for _, t := range h.cfg.Aggregates {
-		seen[t.Log()] = true
-	}
-
-	for _, t := range h.cfg.Aggregates { // only services may name any tenant
-		seen[t.Log()] = seen[t.Log()] && may(t.Plural+".history") && (!t.Tenanted || p.MayChooseTenant())
-	}
-
-	out := *s // others get the same status
-	out.Aggregates = slices.Clone(s.Aggregates)
-	out.Consumers = slices.Clone(s.Consumers)
+	out := *status // copied, because other callers get the same status
+	out.Aggregates = slices.Clone(status.Aggregates)
+	out.Consumers = slices.Clone(status.Consumers)
 	for i := range out.Aggregates {
-		if f := &out.Aggregates[i]; !seen[f.Aggregate] {
-			f.LatestUnsuccessful = []apicore.UnsuccessfulCommand{}
+		flow := &out.Aggregates[i]
+		if !visible[flow.Aggregate] {
+			flow.LatestUnsuccessful = []apicore.UnsuccessfulCommand{}
 		}
 	}
 
+	isHidden := func(stream DeadLetteredStream) bool { return !visible[stream.Aggregate] }
 	for i := range out.Consumers {
-		x := &out.Consumers[i]
-		x.Streams = slices.DeleteFunc(slices.Clone(x.Streams), func(s DeadLetteredStream) bool {
-			return !seen[s.Aggregate]
-		})
+		consumer := &out.Consumers[i]
+		consumer.Streams = slices.DeleteFunc(slices.Clone(consumer.Streams), isHidden)
 	}
 
 	return &out
+}
+
+// visibleAggregates reports, for each aggregate type or boundary in the status, whether the caller may see its
+// individual streams.
+func (h *Handler) visibleAggregates(caller principal.Principal, status *PipelineStatus) map[string]bool {
+	may := func(action string) bool { return h.service.Scope(caller, action) == policy.All }
+
+	// Aggregate types without queries are visible to callers who may repair the pipeline.
+	visible := map[string]bool{}
+	mayRepair := may("pipeline.repair")
+	for _, flow := range status.Aggregates {
+		visible[flow.Aggregate] = mayRepair
+	}
+
+	for _, consumer := range status.Consumers {
+		for _, stream := range consumer.Streams {
+			visible[stream.Aggregate] = mayRepair
+		}
+	}
+
+	// For the other types, the caller needs the history of every type that shares the log.
+	for _, typ := range h.cfg.Aggregates {
+		visible[typ.Log()] = true
+	}
+
+	for _, typ := range h.cfg.Aggregates {
+		maySeeAllTenants := !typ.Tenanted || caller.MayChooseTenant() // only services may choose any tenant
+		visible[typ.Log()] = visible[typ.Log()] && may(typ.Plural+".history") && maySeeAllTenants
+	}
+
+	return visible
 }
 
 // Retry is POST /v1/pipeline/{consumer}/retry.
 func (h *Handler) Retry(c *apicore.Call) error {
 	aggregate := c.Params.Text("aggregate")
 	stream := c.Params.Text("stream")
-	if err := event.StreamKey(stream).In(aggregate).Check(); stream != "" && err != nil {
-		c.Params.Fail("stream", apicore.ValidationMessage(err))
+	if stream != "" {
+		if err := event.StreamKey(stream).In(aggregate).Check(); err != nil {
+			c.Params.Fail("stream", apicore.ValidationMessage(err))
+		}
 	}
+
 	if (aggregate == "") != (stream == "") {
 		c.Params.Fail("stream", "aggregate and stream can only be given together")
 	}
@@ -186,6 +198,7 @@ func (h *Handler) Retry(c *apicore.Call) error {
 	})
 }
 
+// Rebuild is POST /v1/pipeline/{consumer}/rebuild.
 func (h *Handler) Rebuild(c *apicore.Call) error {
 	return h.repair(c, func(ctx context.Context, consumer string) (r Repair, err error) {
 		r.Version, err = h.cfg.Pipeline.Rebuild(ctx, consumer)

@@ -15,24 +15,27 @@ import (
 
 // Endpoint is a GET operation of a feature.
 type Endpoint struct {
-	// Path may have {id}, a stream ID. ID, Summary and About are for the document.
-	Path, ID, Summary, About string
-	// Action is the query that policies must permit for all rows. Users need no permission if the parameter Self is
-	// their ID.
-	Action, Self string
+	// Path may contain {id}, a stream ID.
+	Path string
+	// ID, Summary and About are the operation ID, the summary and the description in the OpenAPI document.
+	ID, Summary, About string
+	// Action is the query that policies must permit for all rows.
+	Action string
+	// Self optionally names a parameter that contains a user ID. That user needs no permission for Action.
+	Self string
 	// Reads is the read model that Cqrs-After waits for; the zero value if there is none.
 	Reads readstore.Model
 	// Of is the aggregate type of the streams.
 	Of *aggregates.Type
-	// Paged endpoints have the parameters limit and cursor, and answer with a page of states.
+	// Paged endpoints have the parameters limit and cursor, and respond with a page of states.
 	Paged  bool
 	Params []Param
-	// Response is a value of the response's type; nil if that is a state.
+	// Response is a value of the response's type. It is nil if the response is a state.
 	Response any
 	Handle   func(ctx context.Context, r Request) (Response, error)
 }
 
-// Param is a query parameter: one of some values or, without any, a required ID.
+// Param is a query parameter. It accepts one of the values in OneOf. If OneOf is nil, the parameter is a required ID.
 type Param struct {
 	Name, About string
 	OneOf       []string
@@ -60,24 +63,25 @@ type StatePage struct {
 }
 
 // ServeEndpoint serves an endpoint of a feature.
-func (h *Handler) ServeEndpoint(c *apicore.Call, e Endpoint) error {
-	r := Request{
+func (h *Handler) ServeEndpoint(c *apicore.Call, endpoint Endpoint) error {
+	input := Request{
 		Stream: c.Stream,
 		Params: map[string]string{},
 		Limit:  c.Params.Limit(),
 		Cursor: c.Params.Text("cursor"),
 	}
-	for _, p := range e.Params {
+	for _, param := range endpoint.Params {
 		switch {
-		case p.OneOf != nil:
-			r.Params[p.Name] = c.Params.OneOf(p.Name, p.OneOf...)
-		case !c.Params.Has(p.Name):
-			c.Params.Fail(p.Name, "it is missing")
-		// "acme/ada"
-		case p.Name == e.Self && h.service.HasTenants() && strings.Count(c.Params.Values.Get(p.Name), "/") == 1:
-			r.Params[p.Name] = c.Params.Text(p.Name)
+		case param.OneOf != nil:
+			input.Params[param.Name] = c.Params.OneOf(param.Name, param.OneOf...)
+		case !c.Params.Has(param.Name):
+			c.Params.Fail(param.Name, "it is missing")
+		case param.Name == endpoint.Self && h.service.HasTenants() &&
+			strings.Count(c.Params.Values.Get(param.Name), "/") == 1:
+			// The ID of a tenant's user, such as "acme/ada", is not a valid stream ID.
+			input.Params[param.Name] = c.Params.Text(param.Name)
 		default:
-			r.Params[p.Name] = c.Params.Stream(p.Name)
+			input.Params[param.Name] = c.Params.Stream(param.Name)
 		}
 	}
 
@@ -86,53 +90,56 @@ func (h *Handler) ServeEndpoint(c *apicore.Call, e Endpoint) error {
 	}
 
 	ctx := c.Request.Context()
-	if p := principal.FromContext(ctx).OutsideTenant(); e.Self == "" || p.Kind != principal.User ||
-		p.ID != r.Params[e.Self] {
-		if err := h.service.CheckAllRows(ctx, c.Origin(), e.Action); err != nil {
+	caller := principal.FromContext(ctx).OutsideTenant()
+	isSelf := endpoint.Self != "" && caller.Kind == principal.User && caller.ID == input.Params[endpoint.Self]
+	if !isSelf {
+		if err := h.service.CheckAllRows(ctx, c.Origin(), endpoint.Action); err != nil {
 			return err
 		}
 	}
 
 	var req queryservice.Request
-	if e.Reads.Name != "" {
+	if endpoint.Reads.Name != "" {
 		var err error
 		req, err = apicore.QueryRequest(c)
 		if err != nil {
 			return err
 		}
 
-		reading, cancel, err := h.service.BeginRead(ctx, req, readstore.Model{Name: e.Reads.Name})
+		readCtx, cancel, err := h.service.BeginRead(ctx, req, readstore.Model{Name: endpoint.Reads.Name})
 		if err != nil {
 			return err
 		}
 		defer cancel()
-		ctx = reading
+		ctx = readCtx
 	}
 
-	answer, err := e.Handle(ctx, r)
-	if err != nil && e.Reads.Name != "" {
-		return h.service.ReportMissing(ctx, req, e.Reads.Name, queryservice.Stream{Type: e.Of, ID: c.Stream}, err)
+	resp, err := endpoint.Handle(ctx, input)
+	if err != nil && endpoint.Reads.Name != "" {
+		stream := queryservice.Stream{Type: endpoint.Of, ID: c.Stream}
+		return h.service.ReportMissing(ctx, req, endpoint.Reads.Name, stream, err)
 	}
+
 	if err != nil {
 		return err
 	}
 
-	page := StatePage{Items: []json.RawMessage{}, Cursor: answer.Cursor}
-	for _, s := range answer.States {
-		page.Items = append(page.Items, apicore.WithIdentity(event.StreamID(s.ID), s.Version, s.JSON))
-		if s.DeadLettered {
+	page := StatePage{Items: []json.RawMessage{}, Cursor: resp.Cursor}
+	for _, state := range resp.States {
+		page.Items = append(page.Items, apicore.WithIdentity(event.StreamID(state.ID), state.Version, state.JSON))
+		if state.DeadLettered {
 			apicore.FreshnessHeaders(c.Writer.Header()).Stale()
 		}
 	}
 
 	switch {
-	case e.Paged:
+	case endpoint.Paged:
 		return c.WriteTagged("", page)
-	case e.Response == nil:
-		return c.WriteTagged(apicore.VersionTag(answer.States[0].Version), page.Items[0])
+	case endpoint.Response == nil:
+		return c.WriteTagged(apicore.VersionTag(resp.States[0].Version), page.Items[0])
 	}
 
-	return c.WriteTagged("", answer.Body)
+	return c.WriteTagged("", resp.Body)
 }
 
 // QueryParams returns the query parameters that the endpoint accepts.

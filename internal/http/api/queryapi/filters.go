@@ -97,14 +97,14 @@ func (f filterParam) describe(field listing.Field) apicore.QueryParam {
 	case f.operator == query.OpAllOf:
 		comparison = "has all of these values. Repeat the parameter for each."
 	case f.operator == query.OpAtLeast:
-		comparison = "is at least this."
+		comparison = "is at least this value."
 	case f.operator == query.OpAtMost:
-		comparison = "is at most this."
+		comparison = "is at most this value."
 	default:
 		comparison = "has one of these values. Repeat the parameter for each."
 	}
 
-	out := apicore.TextParam(f.name, "Only those whose `"+field.Name+"` "+comparison)
+	out := apicore.TextParam(f.name, "Only items whose `"+field.Name+"` "+comparison)
 	switch field.Kind {
 	case listing.Enum:
 		out = apicore.ChoiceParam(out.Name, out.Description, queryservice.EnumWords(field.Schema.Enum())...)

@@ -13,21 +13,22 @@ import (
 
 // ListEvents is GET /v1/{aggregates}/{id}/events.
 func (h *Handler) ListEvents(c *apicore.Call) error {
-	p := c.Params
-	after, limit := p.Version("after", 0), p.Limit()
-	newest := p.OneOf("order", "oldest", "newest") == "newest"
+	params := c.Params
+	after := params.Version("after", 0)
+	limit := params.Limit()
+	newest := params.OneOf("order", "oldest", "newest") == "newest"
 	var before event.Version
 	switch {
-	case p.Text("cursor") == "":
+	case params.Text("cursor") == "": // the first page
 	case newest:
-		before = p.Version("cursor", 1)
-	case p.Has("after"):
-		p.Fail("cursor", "it cannot be given together with after")
+		before = params.Version("cursor", 1)
+	case params.Has("after"):
+		params.Fail("cursor", "it cannot be given together with after")
 	default:
-		after = p.Version("cursor", 0)
+		after = params.Version("cursor", 0)
 	}
 
-	if err := p.Err(); err != nil {
+	if err := params.Err(); err != nil {
 		return err
 	}
 
@@ -44,7 +45,7 @@ func (h *Handler) ListEvents(c *apicore.Call) error {
 		Limit:       limit,
 		NewestFirst: newest,
 		// A live query shows the last page, because a full first page never changes.
-		LastPage: c.Live != nil && p.Text("cursor") == "",
+		LastPage: c.Live != nil && params.Text("cursor") == "",
 	})
 	if err != nil {
 		return err
@@ -97,7 +98,7 @@ func (h *Handler) GetState(c *apicore.Call) error {
 	})
 }
 
-// hideSubject removes the subject of a transaction from an event, unless the caller may know the subject.
+// hideSubject removes the subject of a transaction from an event, unless the caller may see the subject.
 func (h *Handler) hideSubject(ctx context.Context, e *apicore.Event, in *event.Envelope) {
 	if e.Transaction != nil && !h.service.CanSeeSubject(ctx, in) {
 		e.Transaction = &apicore.Transaction{Type: in.Transaction.Type}

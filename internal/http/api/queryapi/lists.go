@@ -3,6 +3,7 @@ package queryapi
 import (
 	"bytes"
 	"encoding/json"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
@@ -11,41 +12,41 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
-// StateList is a page of streams' states.
+// StateList is a page of a list.
 type StateList struct {
 	Items  []json.RawMessage  `json:"items" nullable:"false"`
 	Total  *int               `json:"total,omitempty" doc:"Number of matches on all pages, up to 1000; only on the first page."`
-	More   bool               `json:"more,omitempty" doc:"True if there are more than total."`
+	More   bool               `json:"more,omitempty" doc:"True if there are more matches than total."`
 	Facets map[string][]Facet `json:"facets,omitempty" doc:"The most frequent values of each requested facet; only on the first page."`
-	// Highlights are by the stream's ID and the name of the text.
-	Highlights map[string]map[string][]string `json:"highlights,omitempty" doc:"By item and field, the passages in which words were found, as HTML: matches are in <em>, everything else is escaped."`
+	// Highlights is keyed by the stream's ID, and then by the name of the text field.
+	Highlights map[string]map[string][]string `json:"highlights,omitempty" doc:"The passages that contain the search words, by item and field, as HTML. Matches are in <em>, and everything else is escaped."`
 	Cursor     string                         `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
 }
 
 // GetRow is GET /v1/{aggregates}/{id}.
-func (h *Handler) GetRow(c *apicore.Call, l queryservice.List) error {
+func (h *Handler) GetRow(c *apicore.Call, list queryservice.List) error {
 	req, err := apicore.QueryRequest(c)
 	if err != nil {
 		return err
 	}
 
-	row, err := h.service.Row(c.Request.Context(), req, l, c.Stream)
+	row, err := h.service.Row(c.Request.Context(), req, list, c.Stream)
 	if err != nil {
 		return err
 	}
 
-	c.NoStore = l.Type.Tenanted
-	return c.WriteTagged(apicore.VersionTag(row.Version), listItem(l, row))
+	c.NoStore = list.Type.Tenanted
+	return c.WriteTagged(apicore.VersionTag(row.Version), listItem(list, row))
 }
 
 // ListRows is GET /v1/{aggregates}.
-func (h *Handler) ListRows(c *apicore.Call, l queryservice.List) error {
-	q := queryservice.ListQuery{
-		Where:  readConditions(l, c.Params),
+func (h *Handler) ListRows(c *apicore.Call, list queryservice.List) error {
+	listQuery := queryservice.ListQuery{
+		Where:  readConditions(list, c.Params),
 		Sort:   c.Params.Text("sort"),
 		Limit:  c.Params.Limit(),
 		Cursor: c.Params.Text("cursor"),
-		Facets: c.Params.ManyOf("facets", l.FacetNames()...),
+		Facets: c.Params.ManyOf("facets", list.FacetNames()...),
 		Search: c.Params.Text("q"),
 		Count:  true,
 	}
@@ -58,30 +59,30 @@ func (h *Handler) ListRows(c *apicore.Call, l queryservice.List) error {
 		return err
 	}
 
-	rows, err := h.service.Rows(c.Request.Context(), req, l, q)
+	rows, err := h.service.Rows(c.Request.Context(), req, list, listQuery)
 	if err != nil {
 		return err
 	}
 
-	list := StateList{Items: make([]json.RawMessage, 0, len(rows.Items)), Cursor: rows.Cursor}
+	page := StateList{Items: make([]json.RawMessage, 0, len(rows.Items)), Cursor: rows.Cursor}
 	if c.Params.Values.Get("cursor") == "" {
-		list.Total = &rows.Total
-		list.More = rows.More
-		list.Facets = facetsOf(rows.Facets)
+		page.Total = &rows.Total
+		page.More = rows.More
+		page.Facets = facetsOf(rows.Facets)
 	}
 
-	for _, s := range rows.Items {
-		list.Items = append(list.Items, listItem(l, s))
-		if len(s.Highlights) > 0 {
-			if list.Highlights == nil {
-				list.Highlights = map[string]map[string][]string{}
+	for _, row := range rows.Items {
+		page.Items = append(page.Items, listItem(list, row))
+		if len(row.Highlights) > 0 {
+			if page.Highlights == nil {
+				page.Highlights = map[string]map[string][]string{}
 			}
 
-			list.Highlights[s.ID] = s.Highlights
+			page.Highlights[row.ID] = row.Highlights
 		}
 	}
 
-	return c.WriteTagged("", list)
+	return c.WriteTagged("", page)
 }
 
 func facetsOf(found map[string][]readstore.Facet) map[string][]Facet {
@@ -100,27 +101,28 @@ func facetsOf(found map[string][]readstore.Facet) map[string][]Facet {
 	return out
 }
 
-// listItem renders a state as everywhere else, with the times of its first and latest event unless it has fields of the
-// same names.
-func listItem(l queryservice.List, s readstore.State) json.RawMessage {
-	body := bytes.TrimPrefix(s.JSON, []byte("{"))
-	for _, t := range []struct{ name, value string }{
-		{listing.UpdatedAt, apicore.FormatTime(s.Updated)},
-		{listing.CreatedAt, apicore.FormatTime(s.Created)},
-	} {
-		if l.Has(t.name) {
-			continue
-		}
-
-		comma := ","
-		if len(body) < 2 {
-			comma = ""
-		}
-
-		body = append([]byte(`"`+t.name+`":"`+t.value+`"`+comma), body...)
+// listItem renders a row in the same format as any other state. It adds the times of the stream's first and latest
+// event, unless the state has fields with the same names.
+func listItem(list queryservice.List, row readstore.State) json.RawMessage {
+	fields := bytes.TrimPrefix(row.JSON, []byte("{"))
+	if !list.Has(listing.UpdatedAt) {
+		fields = prependTime(fields, listing.UpdatedAt, row.Updated)
+	}
+	if !list.Has(listing.CreatedAt) {
+		fields = prependTime(fields, listing.CreatedAt, row.Created)
 	}
 
-	return apicore.WithIdentity(event.StreamID(s.ID), s.Version, append([]byte("{"), body...))
+	return apicore.WithIdentity(event.StreamID(row.ID), row.Version, append([]byte("{"), fields...))
+}
+
+// prependTime inserts a time before the fields of a JSON object. fields is the object without its opening brace.
+func prependTime(fields []byte, name string, value time.Time) []byte {
+	comma := ""
+	if len(fields) > len("}") {
+		comma = ","
+	}
+
+	return append([]byte(`"`+name+`":"`+apicore.FormatTime(value)+`"`+comma), fields...)
 }
 
 // Facet is a value and the number of streams that have it.

@@ -20,13 +20,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
-// A live query is the ordinary query, with its policies and its tenant. It is run again when its read model has moved,
-// and its response is sent if it differs from the last one (docs/adr/0042). Nothing is queued: a client that is slow,
-// or a server that is busy, skips results. Package sse sees to the connection and the login.
+// A live query is the ordinary query, with its policies and its tenant. It runs again when its read model has advanced,
+// and its response is sent if it differs from the previous response (docs/adr/0042). Nothing is queued, so a slow
+// client or a busy server skips results. Package sse manages the connection and the authentication.
 
 const (
-	// livePause is the least time between two runs, searchPause if they make a search index refresh.
-	livePause   = 250 * time.Millisecond
+	// livePause is the minimum time between two runs.
+	livePause = 250 * time.Millisecond
+	// searchPause replaces livePause for queries that cause a refresh of a search index.
 	searchPause = time.Second
 	// liveHeartbeat is the time after a write at which a comment is sent. With each write, the caller is authenticated
 	// again.
@@ -35,14 +36,14 @@ const (
 	LiveRefresh = 30 * time.Second
 )
 
-// Live configures live queries. There are none without Watch.
+// Live configures live queries. They are disabled if Watch is nil.
 type Live struct {
 	// Streams are shared with a gateway in the same process. The default has the default limits.
 	Streams *sse.Streams
 	// Watch is readstore.Waiter.Watch.
 	Watch func(readstore.Model) (at []event.Position, moved <-chan struct{})
-	// Runs is how many live queries are run again at the same time; at least 1. The other connections to PostgreSQL
-	// stay free.
+	// Runs limits how many live queries run again concurrently, so that the other PostgreSQL connections stay free. The
+	// minimum is 1.
 	Runs int
 }
 
@@ -53,16 +54,18 @@ type liveQuery struct {
 	route    *apicore.Route
 	segments []string
 	w        http.ResponseWriter
-	// model is what the query reads; WaitForTurn sets it. endTurn is nil unless the current run has a turn.
-	model   readstore.Model
+	// model is the read model that the query reads. WaitForTurn sets it.
+	model readstore.Model
+	// endTurn is nil unless the current run holds a turn.
 	endTurn func()
-	// sent is the hash of the last message, nil before the first. wrote is when that or a heartbeat was written.
-	sent  *[sha256.Size]byte
-	wrote time.Time
+	// lastHash is the hash of the last message, or nil before the first message.
+	lastHash *[sha256.Size]byte
+	// lastWrite is when the last message or heartbeat was written.
+	lastWrite time.Time
 }
 
-// ServeLive responds with a stream. If the first run fails, so does the request. unauthenticated is the request as it
-// came.
+// ServeLive responds with a stream of server-sent events. If the first run fails, the request fails. unauthenticated is
+// the request as it was before authentication.
 func (h *Handler) ServeLive(
 	c *apicore.Call,
 	rt *apicore.Route,
@@ -71,36 +74,41 @@ func (h *Handler) ServeLive(
 ) (err error) {
 	if !rt.Live || h.cfg.Live.Watch == nil {
 		return apicore.NewProblem(apicore.CodeNotAcceptable,
-			"This cannot be a live query. Lists, their items, states, a stream's events and commands, and the "+
-				"program's own queries can.")
+			"This cannot be a live query. Live queries are supported for lists, their items, states, a stream's "+
+				"events and commands, and custom queries.")
 	}
 
-	r := sse.Request{Request: c.Request, Caller: principal.FromContext(c.Request.Context()), TraceID: c.Trace.TraceID}
+	streamRequest := sse.Request{
+		Request: c.Request,
+		Caller:  principal.FromContext(c.Request.Context()),
+		TraceID: c.Trace.TraceID,
+	}
 	if h.cfg.Authenticate != nil && !c.NoCredentials {
-		r.Authenticate = func(ctx context.Context) (principal.Principal, error) {
-			// The login must see the request's first context, which does not have the principal yet.
+		streamRequest.Authenticate = func(ctx context.Context) (principal.Principal, error) {
+			// Authenticate must see the request's original context, which does not contain the principal yet.
 			bounded, cancel := context.WithCancel(unauthenticated.Context())
 			defer cancel()
 			defer context.AfterFunc(ctx, cancel)()
-			with, err := h.cfg.Authenticate(unauthenticated.WithContext(bounded))
+			authenticated, err := h.cfg.Authenticate(unauthenticated.WithContext(bounded))
 			if err != nil {
 				return principal.Principal{}, err
 			}
 
-			return principal.FromContext(with), nil
+			return principal.FromContext(authenticated), nil
 		}
 	}
 
-	refused := h.cfg.Live.Streams.Serve(c.Writer, r, func(ctx context.Context, w http.ResponseWriter) {
-		err = (&liveQuery{handler: h, request: c, route: rt, segments: segments, w: w}).serve(ctx)
+	rejection := h.cfg.Live.Streams.Serve(c.Writer, streamRequest, func(ctx context.Context, w http.ResponseWriter) {
+		live := &liveQuery{handler: h, request: c, route: rt, segments: segments, w: w}
+		err = live.serve(ctx)
 	})
-	if refused != nil {
-		p := apicore.NewProblem(refused.Code, refused.Detail)
-		if p.Code != apicore.CodeInternal {
-			p = p.WithHeader("Retry-After", "5")
+	if rejection != nil {
+		problem := apicore.NewProblem(rejection.Code, rejection.Detail)
+		if problem.Code != apicore.CodeInternal {
+			problem = problem.WithHeader("Retry-After", "5")
 		}
 
-		return &apicore.CausedProblem{Problem: p, Cause: refused}
+		return &apicore.CausedProblem{Problem: problem, Cause: rejection}
 	}
 
 	return err
@@ -115,26 +123,38 @@ func (q *liveQuery) serve(ctx context.Context) error {
 	maps.Copy(q.w.Header(), result.header)
 	q.w.Header().Del("ETag")
 	sse.Begin(q.w)
-	// The model was not known before the first run, so it may have moved unseen: the second run waits for nothing.
+
+	// The model was unknown before the first run, so a change may have been missed. The channel is therefore nil at
+	// first, and the second run does not wait for a change.
 	var moved <-chan struct{}
-	for q.send(result.Bytes()) == nil && q.await(ctx, moved) == nil {
-		if result, moved, err = q.again(ctx); err != nil {
-			q.fail(ctx, err)
-			break
+	for {
+		if err := q.send(result.Bytes()); err != nil {
+			return nil // the caller has disconnected
+		}
+
+		if err := q.waitForNextRun(ctx, moved); err != nil {
+			return nil // the stream has ended
+		}
+
+		result, moved, err = q.rerun(ctx)
+		if err != nil {
+			q.sendProblem(ctx, err)
+			return nil
 		}
 	}
-
-	return nil
 }
 
-// again runs the query again. moved is closed when its result may be out of date; nil if it may be so already.
-func (q *liveQuery) again(ctx context.Context) (result *buffered, moved <-chan struct{}, err error) {
-	at, moved := q.handler.cfg.Live.Watch(readstore.Model{
+// rerun runs the query again. moved is closed when the result may be out of date. It is nil if the result may already
+// be out of date.
+func (q *liveQuery) rerun(ctx context.Context) (result *responseBuffer, moved <-chan struct{}, err error) {
+	positions, moved := q.handler.cfg.Live.Watch(readstore.Model{
 		Name:       cmp.Or(q.model.Mirrors, q.model.Name),
 		Aggregates: q.model.Aggregates,
 	})
-	if q.model.Mirrors != "" { // a search index follows the rows, and shows nothing before it is refreshed
-		if result, err = q.run(ctx, event.FormatPositions(at)); !errors.Is(err, query.ErrBehind) {
+	if q.model.Mirrors != "" {
+		// A search index follows the rows, and shows changes only after a refresh, which Cqrs-After causes.
+		result, err = q.run(ctx, event.FormatPositions(positions))
+		if !errors.Is(err, query.ErrBehind) {
 			return result, moved, err
 		}
 
@@ -146,29 +166,33 @@ func (q *liveQuery) again(ctx context.Context) (result *buffered, moved <-chan s
 }
 
 // run runs the ordinary query, with these values of Cqrs-After.
-func (q *liveQuery) run(ctx context.Context, after ...string) (*buffered, error) {
+func (q *liveQuery) run(ctx context.Context, after ...string) (*responseBuffer, error) {
 	defer func() {
 		if q.endTurn != nil {
 			q.endTurn()
 			q.endTurn = nil
 		}
 	}()
-	out := &buffered{header: http.Header{}}
-	c := *q.request
-	c.Writer, c.Live, c.Request = out, q, c.Request.WithContext(ctx)
-	c.Request.Header = http.Header{"Cqrs-After": after, "Prefer": c.Request.Header["Prefer"]} // not If-None-Match
-	// again, because a program's query may change its parameters
-	if err := q.handler.cfg.Server.Bind(&c, q.route, q.segments); err != nil {
+	out := &responseBuffer{header: http.Header{}}
+	call := *q.request
+	call.Writer = out
+	call.Live = q
+	call.Request = call.Request.WithContext(ctx)
+	call.Request.Header = http.Header{"Cqrs-After": after, "Prefer": call.Request.Header["Prefer"]} // not If-None-Match
+
+	// Parse the request again, because a custom query may modify its parameters.
+	if err := q.handler.cfg.Server.Bind(&call, q.route, q.segments); err != nil {
 		return nil, err
 	}
 
-	return out, q.route.Handle(&c)
+	return out, q.route.Handle(&call)
 }
 
-// WaitForTurn is called when a run is about to read a model. Runs after the first wait for their turn, with heartbeats.
+// WaitForTurn is called when a run is about to read a model. Runs after the first wait for their turn, and write
+// heartbeats while they wait.
 func (q *liveQuery) WaitForTurn(ctx context.Context, m readstore.Model) (holdsTurn bool, err error) {
 	q.model = m
-	if q.sent == nil {
+	if q.lastHash == nil {
 		return false, nil
 	}
 
@@ -187,38 +211,39 @@ func (q *liveQuery) WaitForTurn(ctx context.Context, m readstore.Model) (holdsTu
 	}
 }
 
-// send sends a result, unless the client has it.
+// send sends a result, unless it equals the previous result.
 func (q *liveQuery) send(result []byte) error {
 	sum := sha256.Sum256(result)
-	if q.sent != nil && *q.sent == sum {
+	if q.lastHash != nil && *q.lastHash == sum {
 		return nil
 	}
 
-	q.sent, q.wrote = &sum, time.Now()
+	q.lastHash, q.lastWrite = &sum, time.Now()
 	return sse.Send(q.w, "", result)
 }
 
 func (q *liveQuery) heartbeatDue() <-chan time.Time {
-	return time.After(time.Until(q.wrote.Add(liveHeartbeat)))
+	return time.After(time.Until(q.lastWrite.Add(liveHeartbeat)))
 }
 
-// heartbeat writes one if it is due.
+// heartbeat writes a heartbeat if one is due.
 func (q *liveQuery) heartbeat() {
-	if time.Since(q.wrote) >= liveHeartbeat {
-		q.wrote = time.Now()
+	if time.Since(q.lastWrite) >= liveHeartbeat {
+		q.lastWrite = time.Now()
 		_ = sse.Heartbeat(q.w) // if it fails, the context ends
 	}
 }
 
-// await returns when the next run is due, and writes heartbeats until then. A nil channel counts as closed.
-func (q *liveQuery) await(ctx context.Context, moved <-chan struct{}) error {
+// waitForNextRun returns when the next run is due, and writes heartbeats until then. A nil channel counts as closed.
+func (q *liveQuery) waitForNextRun(ctx context.Context, moved <-chan struct{}) error {
 	pause := livePause
 	if q.model.Mirrors != "" {
 		pause = searchPause
 	}
 
-	_ = backoff.Sleep(ctx, pause) // it ends with ctx
-	for refresh := time.After(LiveRefresh); ; {
+	_ = backoff.Sleep(ctx, pause) // the loop checks ctx
+	refresh := time.After(LiveRefresh)
+	for {
 		q.heartbeat()
 		if moved == nil || ctx.Err() != nil {
 			return ctx.Err()
@@ -235,20 +260,22 @@ func (q *liveQuery) await(ctx context.Context, moved <-chan struct{}) error {
 	}
 }
 
-// fail sends the problem that the ordinary query would have been answered with.
-func (q *liveQuery) fail(ctx context.Context, err error) {
-	if ctx.Err() == nil {
-		// a query's problem has only texts and numbers
-		text, _ := json.Marshal(q.handler.cfg.Server.Report(q.request, err))
-		_ = sse.Send(q.w, sse.Problem, text) // fails only if the caller has gone
+// sendProblem sends the problem that the ordinary query would have returned.
+func (q *liveQuery) sendProblem(ctx context.Context, err error) {
+	if ctx.Err() != nil {
+		return
 	}
+
+	problem := q.handler.cfg.Server.Report(q.request, err)
+	text, _ := json.Marshal(problem)     // cannot fail: a query's problem contains only strings and numbers
+	_ = sse.Send(q.w, sse.Problem, text) // fails only if the caller has disconnected
 }
 
-// buffered keeps the response of a run, whose status is 200.
-type buffered struct {
+// responseBuffer is an http.ResponseWriter that stores the response of a run. The status is always 200.
+type responseBuffer struct {
 	bytes.Buffer
 	header http.Header
 }
 
-func (b *buffered) Header() http.Header { return b.header }
-func (*buffered) WriteHeader(int)       {}
+func (b *responseBuffer) Header() http.Header { return b.header }
+func (*responseBuffer) WriteHeader(int)       {}

@@ -14,8 +14,8 @@ var orderParam = apicore.ChoiceParam("order", "Which events come first; oldest b
 var (
 	RelatedParams = []apicore.QueryParam{
 		apicore.TextParam("correlation",
-			"The correlation ID, which is the ID of the first command if its request had none, or the ID of any "+
-				"command. Required."),
+			"A correlation ID, or the ID of any command. If a request has no correlation ID, the ID of its first "+
+				"command is used. Required."),
 		apicore.LimitParam,
 		apicore.CursorParam,
 		orderParam,
@@ -31,47 +31,48 @@ var (
 	StateParams = []apicore.QueryParam{
 		apicore.NumberParam("version", "The state after this many events.", 1, 0, 0),
 		apicore.FormattedParam("recordedAt",
-			"The state as it was known at this time: from the events that had been recorded by then.", "date-time"),
+			"The state as it was known at this time. It is built from the events that had been recorded by then.",
+			"date-time"),
 		apicore.FormattedParam("effectiveAt",
-			"The state as it was at this time, according to what is known now: from the events that had happened by "+
-				"then, in the order of the stream.", "date-time"),
+			"The state at this time, according to current knowledge. It is built from the events that had happened "+
+				"by then, in the order of the stream.", "date-time"),
 	}
 )
 
 // ListParams returns the query parameters of the list.
-func ListParams(l queryservice.List) []apicore.QueryParam {
+func ListParams(list queryservice.List) []apicore.QueryParam {
 	var out []apicore.QueryParam
-	if len(l.Texts) > 0 {
+	if len(list.Texts) > 0 {
 		var names []string
-		for _, t := range l.Texts {
+		for _, t := range list.Texts {
 			names = append(names, "`"+t.Name+"`")
 		}
 
-		out = append(out,
-			apicore.TextParam("q", "Words to find in the ID, "+strings.Join(names, ", ")+
-				`. All of them must be found; the best matches come first. Words "in quotes" are a phrase. The last word, and one with * at the end, are prefixes.`))
+		description := "Words to find in the ID, " + strings.Join(names, ", ") + ". " +
+			`All words must be found, and the best matches come first. Words "in quotes" are a phrase. ` +
+			"The last word, and any word that ends with *, matches as a prefix."
+		out = append(out, apicore.TextParam("q", description))
 	}
 
-	for _, f := range l.Fields {
-		for _, p := range filterParams(f) {
-			out = append(out, p.describe(f))
+	for _, field := range list.Fields {
+		for _, filter := range filterParams(field) {
+			out = append(out, filter.describe(field))
 		}
 	}
 
 	var sorts []string
-	for _, s := range l.States.Sorts() {
+	for _, s := range list.States.Sorts() {
 		sorts = append(sorts, s, "-"+s)
 	}
 
-	if facets := l.FacetNames(); len(facets) > 0 {
-		out = append(out,
-			apicore.ChoiceParam("facets",
-				"Fields whose most frequent values are counted, over all pages. Repeat the parameter, or separate "+
-					"them by commas.", facets...).Repeated())
+	if facets := list.FacetNames(); len(facets) > 0 {
+		description := "Fields whose most frequent values are counted, over all pages. " +
+			"Repeat the parameter, or separate the fields by commas."
+		out = append(out, apicore.ChoiceParam("facets", description, facets...).Repeated())
 	}
 
-	return append(out,
-		apicore.ChoiceParam("sort",
-			"What to sort by. A - in front sorts in descending order. The default is the best match or, without "+
-				"words to find, -"+listing.CreatedAt+".", sorts...), apicore.LimitParam, apicore.CursorParam)
+	sortDescription := "The field to sort by. The prefix - sorts in descending order. " +
+		"The default is the best match for a search, and otherwise -" + listing.CreatedAt + "."
+	sortParam := apicore.ChoiceParam("sort", sortDescription, sorts...)
+	return append(out, sortParam, apicore.LimitParam, apicore.CursorParam)
 }

@@ -11,15 +11,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// Preview is what a command would do to a stream now.
+// Preview reports whether a stream would accept a command in its current state.
 type Preview struct {
 	Command  string `json:"command" doc:"The command's name in its path." example:"ship"`
-	Accepted bool   `json:"accepted" doc:"False if the aggregate's rules would refuse it. A command that needs other fields than its example has, and a transaction, can still be refused."`
-	Code     string `json:"code,omitempty" doc:"Why it would be refused." example:"order_not_paid"`
-	Detail   string `json:"detail,omitempty" doc:"The same, in words."`
+	Accepted bool   `json:"accepted" doc:"False if the aggregate's rules would reject the command. Even if true, a transaction can be rejected, and so can a command whose fields differ from its example."`
+	Code     string `json:"code,omitempty" doc:"The reason why the command would be rejected, as a code." example:"order_not_paid"`
+	Detail   string `json:"detail,omitempty" doc:"The reason as text."`
 }
 
-// PreviewList has the commands that the caller may send.
+// PreviewList contains the commands that the caller may send.
 type PreviewList struct {
 	Items []Preview `json:"items" nullable:"false"`
 }
@@ -31,61 +31,68 @@ func (h *Handler) Preview(c *apicore.Call) error {
 		return err
 	}
 
-	s, err := h.service.CurrentState(c.Request.Context(), req, c.PathStream())
+	snapshot, err := h.service.CurrentState(c.Request.Context(), req, c.PathStream())
 	if err != nil {
 		return err
 	}
 
-	who := c.Aggregate.Caller(principal.FromContext(c.Request.Context()))
-	tenant, _ := c.Aggregate.Tenant(c.Request.Context()) // reading the state has needed it
+	caller := c.Aggregate.Caller(principal.FromContext(c.Request.Context()))
+	tenant, _ := c.Aggregate.Tenant(c.Request.Context()) // cannot fail: CurrentState has checked the tenant
 	list := PreviewList{Items: []Preview{}}
-	for _, ct := range c.Aggregate.Commands {
-		if !ct.Public || !h.service.CanSend(who, ct.Type) {
+	for _, commandType := range c.Aggregate.Commands {
+		if !commandType.Public || !h.service.CanSend(caller, commandType.Type) {
 			continue
 		}
 
-		one := Preview{Command: ct.Name, Accepted: true}
-		if r := refusal(c.Aggregate, ct, event.Command{
-			Type:      ct.Type,
+		command := event.Command{
+			Type:      commandType.Type,
 			Tenant:    tenant,
 			Boundary:  c.Aggregate.Boundary,
 			Aggregate: c.Aggregate.Name,
 			Stream:    c.Stream,
-			Principal: who.String(),
-			Version:   s.Version,
-		}, s.State); r != nil {
-			one.Accepted = false
-			one.Code = r.Code
-			one.Detail = r.Message
+			Principal: caller.String(),
+			Version:   snapshot.Version,
+		}
+		preview := Preview{Command: commandType.Name, Accepted: true}
+		if rejection := predictRejection(c.Aggregate, commandType, command, snapshot.State); rejection != nil {
+			preview.Accepted = false
+			preview.Code = rejection.Code
+			preview.Detail = rejection.Message
 		}
 
-		list.Items = append(list.Items, one)
+		list.Items = append(list.Items, preview)
 	}
 
 	return c.WriteTagged("", list)
 }
 
-// refusal decides a command with the body of its example, or an empty one, and returns why it is rejected. It returns
-// nil if it is not, or if that depends on fields that only the sender knows.
-func refusal(t *aggregates.Type, ct aggregates.Command, c event.Command, state any) (r *event.Rejection) {
+// predictRejection decides a command with the body of its example, or with an empty body if there is no example. It
+// returns nil if the command is not rejected, or if the decision depends on fields that only the sender can provide.
+func predictRejection(
+	typ *aggregates.Type,
+	commandType aggregates.Command,
+	command event.Command,
+	state any,
+) (rejection *event.Rejection) {
 	defer func() {
-		if recover() != nil { // as the processor does, which reports it
-			r = nil
+		if recover() != nil { // the processor also recovers from this panic, and reports it
+			rejection = nil
 		}
 	}()
-	text := ct.Example
+	text := commandType.Example
 	if text == "" {
 		text = "{}"
 	}
 
-	body, err := t.Codec.DecodeCommand(ct.Type, schemas.ContentTypeJSON, []byte(text))
-	if err != nil || len(t.Codec.ValidateCommand(body)) > 0 {
+	body, err := typ.Codec.DecodeCommand(commandType.Type, schemas.ContentTypeJSON, []byte(text))
+	if err != nil || len(typ.Codec.ValidateCommand(body)) > 0 {
 		return nil
 	}
 
-	c.ID, c.Time = "preview", time.Now().UTC()
-	c.RecordedTime = c.Time
-	_, err = t.Decide(c, body, state)
-	r, _ = errors.AsType[*event.Rejection](err)
-	return r
+	command.ID = "preview"
+	command.Time = time.Now().UTC()
+	command.RecordedTime = command.Time
+	_, err = typ.Decide(command, body, state)
+	rejection, _ = errors.AsType[*event.Rejection](err)
+	return rejection
 }

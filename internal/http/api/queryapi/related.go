@@ -9,11 +9,11 @@ import (
 type Related struct {
 	Aggregate string `json:"aggregate" doc:"The type of the stream." example:"order"`
 	Stream    string `json:"stream" doc:"The ID of the stream." example:"o-1"`
-	CausedBy  string `json:"causedBy,omitempty" doc:"The event for which a reactor sent this event's command, as aggregate, stream and sequence; only if it is on the same page." example:"order/o-1/2"`
+	CausedBy  string `json:"causedBy,omitempty" doc:"The event for which a reactor sent this event's command, as aggregate, stream and sequence. Present only if that event is on the same page." example:"order/o-1/2"`
 	apicore.Event
 }
 
-// RelatedCommand is a refused command to one of several streams.
+// RelatedCommand is an unsuccessful command to one of several streams.
 type RelatedCommand struct {
 	Aggregate string `json:"aggregate" doc:"The type of the stream." example:"order"`
 	apicore.UnsuccessfulCommand
@@ -21,7 +21,7 @@ type RelatedCommand struct {
 
 // RelatedList is a page of events of several streams.
 type RelatedList struct {
-	Unsuccessful []RelatedCommand `json:"refused,omitempty" doc:"Commands with this ID or correlation ID that were refused, at most 100; only on the first page."`
+	Unsuccessful []RelatedCommand `json:"refused,omitempty" doc:"Commands with this ID or correlation ID that were not accepted, at most 100. Present only on the first page."`
 	Items        []Related        `json:"items" doc:"In the order of recording, or its reverse if order is newest." nullable:"false"`
 	Cursor       string           `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
 }
@@ -75,7 +75,8 @@ func (h *Handler) ListRelated(c *apicore.Call) error {
 		list.Items = append(list.Items, Related{Aggregate: e.Aggregate, Stream: string(e.Stream), Event: item})
 	}
 
-	for i := range list.Items { // a second pass, because clocks differ: an event can be listed before its cause
+	// This needs a second pass, because clocks differ, so an event can be listed before its cause.
+	for i := range list.Items {
 		list.Items[i].CausedBy = causes[list.Items[i].CausationID]
 	}
 
