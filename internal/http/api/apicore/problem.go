@@ -170,8 +170,7 @@ var ProblemKinds = []ProblemKind{
 		403,
 		"Principal invalid",
 		"The signature that identifies the principal is not valid: it is for another command, was created with " +
-			"another " +
-			"key, or has expired.",
+			"another key, or has expired.",
 	},
 	{CodeEventTooLarge, 422, "Event too large", "An event that the command would cause is larger than the limit."},
 	{

@@ -1,6 +1,7 @@
 package apicore
 
 import (
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -169,8 +170,8 @@ func (s *Server) unknownAggregate(plural string) *Problem {
 		names[i] = t.Plural
 	}
 
-	detail := "There is no aggregate type " + queryservice.Quote(plural) + "; there are " + strings.Join(names, ", ") +
-		"."
+	detail := fmt.Sprintf("There is no aggregate type %s; there are %s.",
+		queryservice.Quote(plural), strings.Join(names, ", "))
 	return NewProblem(CodeUnknownAggregate, detail)
 }
 

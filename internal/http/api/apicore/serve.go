@@ -132,8 +132,7 @@ func (s *Server) writeProblem(c *Call, out *recorder, err error) {
 
 func (s *Server) handlePanic(c *Call, out *recorder, recovered any) error {
 	s.cfg.Logger.Error("request panicked", "method", c.Request.Method, "path", c.Request.URL.Path,
-		"traceId", c.Trace.TraceID,
-		"panic", recovered, "stack", string(debug.Stack()))
+		"traceId", c.Trace.TraceID, "panic", recovered, "stack", string(debug.Stack()))
 	err := NewProblem(CodeInternal, "Something went wrong in the server.")
 	s.writeProblem(c, out, err)
 	return err

@@ -61,7 +61,7 @@ func (h *Handler) Send(c *apicore.Call) error {
 
 	ctx, cancel := context.WithTimeout(c.Request.Context(), prefer.Timeout())
 	defer cancel()
-	var outcome, last event.Outcome
+	var outcome, last event.Outcome // last is the outcome that ended the wait for Cqrs-Await
 	if until == nil {
 		outcome, err = h.cfg.Commands.Do(ctx, sub.command, sub.aggregate.Name, sub.contentType, sub.body)
 	} else {
