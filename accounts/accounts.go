@@ -60,7 +60,7 @@ func (c Config) Part() cqrsflow.Part {
 		},
 		Check:  checkSettings,
 		Closed: []*aggregates.Type{aggregates.MustTypeOf(user.Aggregate)},
-		Consumers: func(_ []*aggregates.Type, _ []*listing.Collection, s *config.Settings) []app.Consumer {
+		Consumers: func(_ []*aggregates.Type, _ []*listing.List, s *config.Settings) []app.Consumer {
 			return []app.Consumer{
 				{
 					Projection:   erasures.Projection(pgschema.Names{Prefix: s.General.Prefix}),

@@ -101,7 +101,7 @@ func (r *smokeRunner) steps() (steps []step) {
 			name: "list " + list.Type.Plural,
 			run:  func() (string, error) { return r.queryList(list, nil) },
 		})
-		if len(list.Texts) > 0 {
+		if len(list.SearchFields) > 0 {
 			steps = append(steps, step{
 				name: "search " + list.Type.Plural,
 				run:  func() (string, error) { return r.queryList(list, url.Values{"q": {"smoke"}}) },
@@ -136,7 +136,7 @@ func (r *smokeRunner) sendRejectedCommand(aggregate *aggregates.Type, c aggregat
 	return "", errors.New("there is no outcome: check that the command role is running")
 }
 
-func (r *smokeRunner) queryList(list *listing.Collection, query url.Values) (string, error) {
+func (r *smokeRunner) queryList(list *listing.List, query url.Values) (string, error) {
 	var page struct {
 		Total int64
 		More  bool

@@ -36,7 +36,7 @@ func Part() cqrsflow.Part {
 	return app.FeaturePart[cqrsflow.Part](app.Feature{
 		Name:       "experiments",
 		Aggregates: []*aggregates.Type{aggregate},
-		Consumers: func(open []*aggregates.Type, _ []*listing.Collection, _ *config.Settings) []app.Consumer {
+		Consumers: func(open []*aggregates.Type, _ []*listing.List, _ *config.Settings) []app.Consumer {
 			return []app.Consumer{{Projection: projection(open), Kind: app.Rows}}
 		},
 		Routes: routes,

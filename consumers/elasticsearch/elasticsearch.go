@@ -101,24 +101,24 @@ func doctor(ctx context.Context, p *app.Process) (string, error) {
 	}
 	defer client.Close()
 
-	return "search", client.Usable(ctx, p.Has(config.RoleProject))
+	return "search", client.CheckAccess(ctx, p.Has(config.RoleProject))
 }
 
 // indexes returns the consumers that mirror the lists that can be searched.
-func indexes(_ []*aggregates.Type, lists []*listing.Collection, s *config.Settings) (out []app.Consumer) {
+func indexes(_ []*aggregates.Type, lists []*listing.List, s *config.Settings) (out []app.Consumer) {
 	for _, l := range lists {
-		if len(l.Texts) == 0 {
+		if len(l.SearchFields) == 0 {
 			continue
 		}
 
 		out = append(out, app.Consumer{
-			Projection: mirror.Index{Collection: l}.Projection(),
+			Projection: mirror.Index{List: l}.Projection(),
 			Kind:       app.Index,
 			Off:        !s.Has("elasticsearch.url"),
 			Sink: func(p *app.Process, recorded *pgstore.Versions, _ *runner.Config) rebuild.Store {
 				return mirror.NewVersions(p.Store, recorded, mirror.Index{
-					Collection: l,
-					Client:     p.Searcher.(searcher).client,
+					List:   l,
+					Client: p.Searcher.(searcher).client,
 				}, p.Log)
 			},
 		})

@@ -103,8 +103,8 @@ func (p *Process) queryConfig() (api.Config, error) {
 
 	for _, list := range p.Program.Lists {
 		rows := readstore.NewStates(pool, list)
-		listed := api.List{Collection: list, States: rows}
-		if p.Searcher != nil && len(list.Texts) > 0 {
+		listed := api.List{List: list, States: rows}
+		if p.Searcher != nil && len(list.SearchFields) > 0 {
 			listed.States = p.Searcher.Search(rows)
 		}
 
@@ -138,7 +138,7 @@ func (p *Process) queryConfig() (api.Config, error) {
 // a publisher and the keys.
 func (p *Process) startDeadlines(pool pgschema.DB) {
 	for _, d := range p.Program.Deadlines {
-		keeper := &deadline.Keeper{
+		keeper := &deadline.Scheduler{
 			Deadline: d,
 			States:   readstore.NewStates(pool, d.List),
 			Do:       p.As(reactors.ServiceName).Do,

@@ -27,7 +27,7 @@ type Feature struct {
 	// Aggregates are served by the HTTP API like the application's aggregates. Closed aggregates are not served.
 	Aggregates, Closed []*aggregates.Type
 	// Consumers returns the feature's consumers of the log. open are the aggregate types that the HTTP API serves.
-	Consumers func(open []*aggregates.Type, lists []*listing.Collection, s *config.Settings) []Consumer
+	Consumers func(open []*aggregates.Type, lists []*listing.List, s *config.Settings) []Consumer
 	Policies  []policy.Source
 	// Routes are the feature's routes at the gateway, in YAML. Other parts cannot use the same paths.
 	Routes string

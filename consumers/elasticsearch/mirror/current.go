@@ -48,20 +48,20 @@ func (s *States) current(ctx context.Context) (indexAt, error) {
 	return indexAt{s.index.Name(name + "-" + suffix), through}, readstore.StoreError(ctx, "find the index", err)
 }
 
-// Searched tells how far a list is for searches by words.
-type Searched struct {
+// searchProgress tells how far a list is for searches by words.
+type searchProgress struct {
 	index, rows readstore.Tracker
 	of          *States
 }
 
 // Searched returns how far the list is for searches by words.
 func (s *States) Searched(w *readstore.Waiter) readstore.Progress {
-	return Searched{w.Of(s.Model(true)), w.Of(s.Model(false)), s}
+	return searchProgress{w.Of(s.Model(true)), w.Of(s.Model(false)), s}
 }
 
 // Wait is Waiter.Wait for the index, or for the rows if there is none to use. A later search with the positions in
 // StateFilter.After finds everything up to them.
-func (s Searched) Wait(ctx context.Context, after []event.Position) ([]event.Position, error) {
+func (s searchProgress) Wait(ctx context.Context, after []event.Position) ([]event.Position, error) {
 	if len(after) == 0 {
 		return s.index.Wait(ctx, after)
 	}

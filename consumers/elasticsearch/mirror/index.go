@@ -20,8 +20,8 @@ var migrations embed.FS
 
 // Index is the read model that mirrors the rows of a collection.
 type Index struct {
-	Collection *listing.Collection
-	Client     *elastic.Client
+	List   *listing.List
+	Client *elastic.Client
 }
 
 var (
@@ -31,21 +31,21 @@ var (
 
 // Projection returns the projection for the Index. It is raw, because documents are made of rows and not of events.
 func (x Index) Projection() pgmodel.Projection {
-	return pgmodel.Projection{Model: x, Aggregates: []string{x.Collection.Type.Name}, Raw: true}
+	return pgmodel.Projection{Model: x, Aggregates: []string{x.List.Type.Name}, Raw: true}
 }
 
 // Name returns the name of the collection, with "_search" at its end.
-func (x Index) Name() string { return x.Collection.Name() + pgmodel.MirrorSuffix }
+func (x Index) Name() string { return x.List.Name() + pgmodel.MirrorSuffix }
 
 // SchemaVersion returns that of the rows, raised when the documents change.
 func (x Index) SchemaVersion() int {
-	return elastic.Definition + states.Model{List: x.Collection}.SchemaVersion()
+	return elastic.Definition + states.Model{List: x.List}.SchemaVersion()
 }
 
 // Declares returns the fields that documents have.
 func (x Index) Declares() string {
-	names := []string{states.Model{List: x.Collection}.Declares(), "by"}
-	for _, f := range x.Collection.Fields {
+	names := []string{states.Model{List: x.List}.Declares(), "by"}
+	for _, f := range x.List.Fields {
 		names = append(names, f.Name)
 	}
 

@@ -26,7 +26,7 @@ import (
 // use.
 type States struct {
 	*readstore.States
-	of    *listing.Collection
+	of    *listing.List
 	pool  pgschema.DB
 	index *elastic.Client
 	fresh refresher
@@ -35,7 +35,7 @@ type States struct {
 // NewStates returns the States for a list that can be searched.
 func NewStates(rows *readstore.States, index *elastic.Client) *States {
 	s := &States{States: rows, index: index}
-	s.of, s.pool = rows.Of()
+	s.of, s.pool = rows.Source()
 	return s
 }
 
@@ -105,7 +105,7 @@ func (s *States) search(ctx context.Context, f readstore.StateFilter) (readstore
 		return readstore.Found{}, err
 	}
 
-	key, ours, err := s.After(tenant, f)
+	key, ours, err := s.ParseIndexCursor(tenant, f)
 	if err != nil {
 		return readstore.Found{}, err
 	}
@@ -232,7 +232,7 @@ func (s *States) request(tenant string, f readstore.StateFilter, after []json.Ra
 				"order":      []object{{"_count": "desc"}, {"_key": "asc"}},
 			}
 			if field.Kind == listing.Text {
-				terms["include"] = ".{1," + listing.Prefix + "}"
+				terms["include"] = ".{1," + listing.PrefixLength + "}"
 			}
 
 			counts[field.Column] = object{"terms": terms}

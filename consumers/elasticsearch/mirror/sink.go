@@ -112,7 +112,7 @@ func (s session) parkedRows(ctx context.Context, streams []string) (map[event.St
 	rows, _ := s.store.Pool().Query(ctx, `SELECT k.stream, min(k."offset") FROM {meta}.parked k
 		JOIN {meta}.projections p ON p.projection = k.projection AND p.active_version = k.version
 		WHERE k.projection = $1 AND k.aggregate = $2 AND k.source = 'events' AND k.partition = $3 AND k.stream = ANY($4) GROUP BY k.stream`,
-		s.index.Collection.Name(), s.p.Aggregate, s.p.Number, streams)
+		s.index.List.Name(), s.p.Aggregate, s.p.Number, streams)
 	var stream event.StreamKey
 	var from int64
 	if _, err := pgx.ForEachRow(rows, []any{&stream, &from}, func() error {
@@ -166,7 +166,7 @@ func (s session) current(ctx context.Context) error {
 // of an earlier schema version than this program's would leave old documents in a new index, and so would rows that are
 // being replaced. It reports whether searches use the index.
 func (s session) await(ctx context.Context, b *runner.Batch) (searched bool, err error) {
-	rows := states.Model{List: s.index.Collection}
+	rows := states.Model{List: s.index.List}
 	var there, parked bool
 	err = s.store.Pool().QueryRow(ctx, `SELECT EXISTS (SELECT FROM {meta}.checkpoints c
 			JOIN {meta}.projections p ON p.projection = c.projection AND p.active_version = c.version
@@ -222,7 +222,7 @@ func (s session) mirror(ctx context.Context, b *runner.Batch, searched bool) err
 
 			document = document[:0]
 			if there {
-				document = elastic.AppendDocument(document, s.index.Collection, row)
+				document = elastic.AppendDocument(document, s.index.List, row)
 			}
 
 			if bulk.Bytes()+len(document) > bulkBytes {
@@ -272,14 +272,14 @@ func (s session) rows(
 	// a plan made for a nearly empty table would stay for a while
 	q.Queue(`SELECT set_config('enable_seqscan', 'off', true)`)
 	q.Queue(`SELECT id, tenant, version, owner, state, created_at, updated_at FROM `+
-		pgx.Identifier{s.store.Views(), s.index.Collection.AllRows()}.Sanitize()+`
+		pgx.Identifier{s.store.Views(), s.index.List.AllRowsView()}.Sanitize()+`
 		WHERE (id, tenant) IN (SELECT * FROM unnest($1::text[], $2::text[]))`, ids, tenants).
 		Query(func(rows pgx.Rows) error {
 			var r elastic.Row
 			_, err := pgx.ForEachRow(rows,
 				[]any{(*string)(&r.ID), &r.Tenant, (*int64)(&r.Version), &r.Owner, &r.State, &r.Created, &r.Updated},
 				func() error {
-					out[s.index.Collection.Type.At(r.Tenant, r.ID).Key()] = r
+					out[s.index.List.Type.At(r.Tenant, r.ID).Key()] = r
 					return nil
 				})
 			return err
@@ -316,5 +316,5 @@ func (s session) failed(ctx context.Context, doing string, err error) error {
 		return ctx.Err()
 	}
 
-	return fmt.Errorf("%w: PostgreSQL: %s of %s: %w", event.ErrUnavailable, doing, s.index.Collection.Name(), err)
+	return fmt.Errorf("%w: PostgreSQL: %s of %s: %w", event.ErrUnavailable, doing, s.index.List.Name(), err)
 }

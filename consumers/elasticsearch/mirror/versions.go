@@ -76,7 +76,7 @@ func (v *Versions) Prepare(ctx context.Context, version int) (runner.Sink, error
 		return sink, nil
 	}
 
-	if made, err = v.index.Client.Create(ctx, name, v.index.Collection); err != nil {
+	if made, err = v.index.Client.Create(ctx, name, v.index.List); err != nil {
 		return nil, err
 	}
 
@@ -145,7 +145,7 @@ func (v *Versions) complete(ctx context.Context, version int, name string) error
 	found, _ := pool.Query(ctx,
 		`SELECT c.projection = $1, c.partition, c.command_offset FROM {meta}.checkpoints c JOIN {meta}.projections p USING (projection)
 		WHERE c.source = 'events' AND (c.projection = $1 AND c.version = p.active_version OR c.projection = $2 AND c.version = $3)`,
-		v.index.Collection.Name(), v.index.Name(), version)
+		v.index.List.Name(), v.index.Name(), version)
 	var ofRows bool
 	var partition int32
 	var at int64

@@ -29,7 +29,7 @@ import (
 var migrations embed.FS
 
 // Model is the read model of a list.
-type Model struct{ List *listing.Collection }
+type Model struct{ List *listing.List }
 
 var (
 	_ pgmodel.Indexed  = Model{}
@@ -39,7 +39,7 @@ var (
 )
 
 // Projection returns the projection for the list's Model.
-func Projection(c *listing.Collection) pgmodel.Projection {
+func Projection(c *listing.List) pgmodel.Projection {
 	return pgmodel.Projection{Model: Model{c}, Aggregates: []string{c.Type.Name}}
 }
 
@@ -65,7 +65,7 @@ func (m Model) Migrations() fs.FS {
 // tenants, the first view contains the rows of one tenant, and the second contains the rows of all tenants.
 func (m Model) Views() map[string]string {
 	views := map[string]string{m.Name(): "tenant_rows"}
-	views[m.List.AllRows()] = "rows"
+	views[m.List.AllRowsView()] = "rows"
 	return views
 }
 
@@ -75,7 +75,7 @@ func (m Model) Columns() []string { return m.List.Columns() }
 // Declares implements pgmodel.Declared. It returns the names of the texts that are indexed for search.
 func (m Model) Declares() string {
 	names := []string{"search"}
-	for _, t := range m.List.Texts {
+	for _, t := range m.List.SearchFields {
 		names = append(names, t.Name)
 	}
 
@@ -86,7 +86,7 @@ func (m Model) Declares() string {
 // and full-text search.
 func (m Model) Indexes() map[string]string {
 	indexes := map[string]string{}
-	if len(m.List.Texts) > 0 {
+	if len(m.List.SearchFields) > 0 {
 		// With fastupdate, a transaction would occasionally spend half a second on writing the pending words of
 		// thousands of other transactions.
 		indexes["states_words_idx"] = "states USING gin (words) WITH (fastupdate = off)"
@@ -107,7 +107,7 @@ func (m Model) Indexes() map[string]string {
 	for _, f := range m.List.Fields {
 		addIndex(m.List.FieldIndex(f))
 		if f.IgnoreCase && !f.Repeated { // a hash index, so that values of any length fit
-			addIndex("states USING hash ((" + listing.Caseless(f.Whole()) + "))")
+			addIndex("states USING hash ((" + listing.Caseless(f.UntruncatedSQL()) + "))")
 		}
 
 		if tenanted && f.Kind == listing.Time { // for deadlines, which are queried across all tenants

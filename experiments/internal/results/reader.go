@@ -19,7 +19,7 @@ type Reader struct{ pool pgschema.DB }
 func NewReader(pool pgschema.DB) Reader { return Reader{pool} }
 
 var selectExperiments = "SELECT e.id, e.version, e.document::text, e.defined_at, " +
-	fmt.Sprintf(readstore.ParkedIn, "'"+Name+"'", "e.id", "'"+Aggregate+"'") + " FROM {views}.experiments e"
+	fmt.Sprintf(readstore.DeadLetteredSQL, "'"+Name+"'", "e.id", "'"+Aggregate+"'") + " FROM {views}.experiments e"
 
 // List returns a page of experiments, latest first. If status is not empty, it returns only experiments with that
 // status. If the cursor comes from another query, the error is readstore.ErrBadCursor.

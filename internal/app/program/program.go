@@ -29,7 +29,7 @@ type Set struct {
 	// Logs are the owners of topics: the boundaries, and the aggregate types outside of boundaries (see
 	// aggregates.Logs).
 	Logs  []*aggregates.Type
-	Lists []*listing.Collection
+	Lists []*listing.List
 	// Projections are the PostgreSQL projections other than Lists.
 	Projections []pgmodel.Projection
 	Reactors    []Reactor

@@ -144,7 +144,7 @@ func (r *resolver) addList(p Part) error {
 	}
 
 	r.set.Lists = append(r.set.Lists, list)
-	if len(list.Texts) > 0 {
+	if len(list.SearchFields) > 0 {
 		if err := r.reserveName("this program", "read model", list.Name()+pgmodel.MirrorSuffix); err != nil {
 			return err
 		}
@@ -153,7 +153,7 @@ func (r *resolver) addList(p Part) error {
 	return r.reserveModel("this program", states.Model{List: list})
 }
 
-func resolveDeadline(list *listing.Collection, d Deadline) (deadline.Deadline, error) {
+func resolveDeadline(list *listing.List, d Deadline) (deadline.Deadline, error) {
 	resolved := deadline.Deadline{List: list, Command: d.Command}
 	if d.Command == nil {
 		return resolved, configErrorf("the deadline %s of %s has no command", d.Field, list.Type.Plural)

@@ -139,7 +139,7 @@ func (c *Config) defaultWaitFor() map[string][]string {
 
 	waitFor := map[string][]string{"sql": sqlModels, "history": {readstore.HistoryModel.Name}}
 	for _, list := range c.Lists {
-		if len(list.Texts) > 0 {
+		if len(list.SearchFields) > 0 {
 			waitFor["search"] = append(waitFor["search"], list.States.Model(true).Name)
 		}
 	}

@@ -305,7 +305,7 @@ func listOf(t testing.TB, typ *aggregates.Type, o listing.Options, r *rows) List
 
 	r.model = readstore.Model{Name: c.Name(), Aggregates: []string{typ.Name}}
 	r.one = map[event.StreamID]readstore.State{}
-	return List{Collection: c, States: r}
+	return List{List: c, States: r}
 }
 
 // salesOf returns the query of the shop's sales. Without a pool, there are none.
@@ -383,7 +383,7 @@ func (h *history) Outcome(context.Context, string, event.StreamID, string, strin
 	return h.outcome, h.err
 }
 
-func (h *history) RefusedCommands(_ context.Context, id string, _ []string) ([]event.Outcome, error) {
+func (h *history) UnsuccessfulCommands(_ context.Context, id string, _ []string) ([]event.Outcome, error) {
 	if h.outcome.CommandID != id || h.outcome.Kind == event.Accepted {
 		return nil, nil
 	}

@@ -26,7 +26,7 @@ import (
 
 // Deadline sends a command to each stream of a list when the time in a field of its state has come.
 type Deadline struct {
-	List    *listing.Collection
+	List    *listing.List
 	Field   listing.Field
 	Command proto.Message
 }
@@ -34,9 +34,9 @@ type Deadline struct {
 // Name identifies the deadline, such as "booking.payUntil". The commands' IDs are derived from it.
 func (d Deadline) Name() string { return d.List.Type.Name + "." + d.Field.Name }
 
-// Keeper sends the commands of one deadline. Several processes may do so at the same time, because they give a
+// Scheduler sends the commands of one deadline. Several processes may do so at the same time, because they give a
 // command the same ID.
-type Keeper struct {
+type Scheduler struct {
 	Deadline Deadline
 	// States reads the list.
 	States interface {
@@ -69,7 +69,7 @@ const (
 )
 
 // Run calls Sweep every second until ctx ends.
-func (k *Keeper) Run(ctx context.Context) error {
+func (k *Scheduler) Run(ctx context.Context) error {
 	failing := false
 	for backoff.Sleep(ctx, every) == nil {
 		err := k.Sweep(ctx, time.Now())
@@ -86,7 +86,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 // Sweep sends the commands that are due at now. It must not be called concurrently. If a command is not decided, the
 // others are sent all the same, the first such error is returned, and a later sweep sends the command again, with the
 // same ID.
-func (k *Keeper) Sweep(ctx context.Context, now time.Time) error {
+func (k *Scheduler) Sweep(ctx context.Context, now time.Time) error {
 	d := k.Deadline
 	body, err := schemas.Marshal(d.Command)
 	if err != nil {
@@ -155,7 +155,7 @@ func (k *Keeper) Sweep(ctx context.Context, now time.Time) error {
 
 // send publishes the command and waits for its outcome. The processor logs rejections, as for all commands that have
 // a cause.
-func (k *Keeper) send(ctx context.Context, row readstore.State, times int, body []byte) error {
+func (k *Scheduler) send(ctx context.Context, row readstore.State, times int, body []byte) error {
 	d := k.Deadline
 	latest := event.Envelope{
 		Tenant:    row.Tenant,

@@ -62,7 +62,7 @@ func (w *world) take() (streams []event.StreamID, ids []string) {
 	return streams, ids
 }
 
-func keeper(t *testing.T, w *world) *Keeper {
+func keeper(t *testing.T, w *world) *Scheduler {
 	t.Helper()
 	order, _ := shoptest.Lookup("order")
 	l, err := listing.New(order, listing.Options{List: []string{"placedAt"}})
@@ -70,7 +70,7 @@ func keeper(t *testing.T, w *world) *Keeper {
 		t.Fatal(err)
 	}
 
-	return &Keeper{
+	return &Scheduler{
 		Deadline: Deadline{List: l, Field: l.Fields[0], Command: &orderv1.CancelOrder{}},
 		States:   w,
 		Do:       w.Do,

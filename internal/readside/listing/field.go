@@ -70,9 +70,9 @@ func kindOf(d protoreflect.FieldDescriptor) (Kind, bool) {
 	return Integer, true
 }
 
-// Prefix is the number of characters of a text that are indexed and sorted by. PostgreSQL refuses index entries of
-// more than 2,704 bytes, and a cursor contains the text.
-const Prefix = "100"
+// PrefixLength is the number of characters of a text that are indexed and sorted by. PostgreSQL refuses index entries
+// of more than 2,704 bytes, and a cursor contains the text.
+const PrefixLength = "100"
 
 // text returns the expression for the field in a row with the column state, as text; NULL if it is not set.
 func (f Field) text() string {
@@ -115,10 +115,10 @@ func (f Field) SQL() (expression, cast string) {
 	case Float: // NaN and the infinities are texts
 		return "coalesce((" + f.text() + ")::double precision, 0)", "double precision"
 	case Time:
-		return "rtrim(" + f.Whole() + `, 'Z') COLLATE "C"`, "text"
+		return "rtrim(" + f.UntruncatedSQL() + `, 'Z') COLLATE "C"`, "text"
 	}
 
-	return "left(" + f.Whole() + ", " + Prefix + ")", "text"
+	return "left(" + f.UntruncatedSQL() + ", " + PrefixLength + ")", "text"
 }
 
 // Elements returns the expression for the values of a Repeated field, as a JSON array, exactly as in its index. Unset
@@ -142,8 +142,8 @@ func (f Field) Element(text string) string {
 // Values calls each with the values of a Repeated field in a row.
 func (f Field) Values(row gjson.Result, each func(string)) { f.path.inJSON(row, each) }
 
-// Whole returns the expression for a text that SQL truncates, at its full length, or for the word of an enum.
-func (f Field) Whole() string {
+// UntruncatedSQL returns the expression for a text that SQL truncates, at its full length, or for the word of an enum.
+func (f Field) UntruncatedSQL() string {
 	unset := ""
 	if f.Kind == Enum {
 		unset = f.Word("0")
@@ -168,7 +168,7 @@ func (f Field) columns() []string {
 	value, _ := f.SQL()
 	switch f.Kind {
 	case Text, Enum:
-		value = f.Whole()
+		value = f.UntruncatedSQL()
 	case Time:
 		value = "(" + f.text() + ")::timestamptz"
 	case Money:
@@ -202,8 +202,8 @@ func (f Field) Word(number string) string {
 	return ""
 }
 
-// Instant formats a time as SQL compares it.
-func Instant(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.999999999") }
+// FormatTime formats a time as SQL compares it.
+func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.999999999") }
 
 // Param is a request parameter that filters rows: by values equal to it, at least it, or at most it.
 type Param struct {

@@ -18,13 +18,13 @@ const (
 	UpdatedAt = "updatedAt"
 )
 
-// Collection defines how the streams of an aggregate type are listed and searched. It is immutable.
-type Collection struct {
+// List defines how the streams of an aggregate type are listed and searched. It is immutable.
+type List struct {
 	Type *aggregates.Type
 	// Fields are those by which it can be filtered and sorted.
 	Fields []Field
-	// Texts are what is searched, the most important first. Without any, it cannot be searched.
-	Texts []Searched
+	// SearchFields are what is searched, the most important first. Without any, it cannot be searched.
+	SearchFields []SearchField
 	// Owned reports whether streams have owners, whose rows others may not see.
 	Owned bool
 	// alike is true if no text was named, so that none counts more than another.
@@ -51,11 +51,11 @@ var (
 )
 
 // New returns the collection of an aggregate type. Errors wrap event.ErrConfig.
-func New(t *aggregates.Type, o Options) (*Collection, error) {
-	bad := func(format string, args ...any) (*Collection, error) {
+func New(t *aggregates.Type, o Options) (*List, error) {
+	bad := func(format string, args ...any) (*List, error) {
 		return nil, fmt.Errorf("%w: the list of %s: "+format, append([]any{event.ErrConfig, t.Plural}, args...)...)
 	}
-	c := &Collection{Type: t, Owned: t.Owned(), view: t.Viewed().ProtoReflect().Descriptor()}
+	c := &List{Type: t, Owned: t.Owned(), view: t.Viewed().ProtoReflect().Descriptor()}
 	taken := map[string]string{}
 	columns := slices.Clone(always)
 	for _, name := range reserved {
@@ -91,7 +91,7 @@ func New(t *aggregates.Type, o Options) (*Collection, error) {
 		return c, nil
 	}
 	if len(o.Search) == 0 {
-		c.Texts, c.alike = texts(c.view), true
+		c.SearchFields, c.alike = texts(c.view), true
 	}
 
 	for _, name := range o.Search {
@@ -109,10 +109,10 @@ func New(t *aggregates.Type, o Options) (*Collection, error) {
 				name, name+".text")
 		}
 
-		c.Texts = append(c.Texts, Searched{Name: p.name(), path: p})
+		c.SearchFields = append(c.SearchFields, SearchField{Name: p.name(), path: p})
 	}
 
-	if len(c.Texts) == 0 {
+	if len(c.SearchFields) == 0 {
 		return bad("there is nothing to search: %s has no texts", c.view.FullName())
 	}
 
@@ -120,10 +120,10 @@ func New(t *aggregates.Type, o Options) (*Collection, error) {
 }
 
 // Name is the name of the projection, and of the view with the rows: the type's plural, as an SQL identifier.
-func (c *Collection) Name() string { return strings.ReplaceAll(c.Type.Plural, "-", "_") }
+func (c *List) Name() string { return strings.ReplaceAll(c.Type.Plural, "-", "_") }
 
-// AllRows is the name of the view with the rows of all tenants. Without tenants, it is Name.
-func (c *Collection) AllRows() string {
+// AllRowsView is the name of the view with the rows of all tenants. Without tenants, it is Name.
+func (c *List) AllRowsView() string {
 	if c.Type.Tenanted {
 		return "all_" + c.Name()
 	}
@@ -131,11 +131,11 @@ func (c *Collection) AllRows() string {
 	return c.Name()
 }
 
-// Has reports whether streams have a field with that JSON name.
-func (c *Collection) Has(name string) bool { return c.view.Fields().ByJSONName(name) != nil }
+// HasField reports whether streams have a field with that JSON name.
+func (c *List) HasField(name string) bool { return c.view.Fields().ByJSONName(name) != nil }
 
 // Columns returns the columns that the SQL view has for the fields, as in a SELECT.
-func (c *Collection) Columns() []string {
+func (c *List) Columns() []string {
 	var out []string
 	for _, f := range c.Fields {
 		out = append(out, f.columns()...)
@@ -144,7 +144,7 @@ func (c *Collection) Columns() []string {
 	return out
 }
 
-func (c *Collection) field(name string) (Field, error) {
+func (c *List) field(name string) (Field, error) {
 	p, err := find(c.view, name)
 	if err != nil {
 		return Field{}, err

@@ -43,8 +43,8 @@ func TestFields(t *testing.T) {
 		"customer=", "status=", "placedFrom>=", "placedTo<=", "paidFrom>=", "paidTo<=", "total=",
 		"minTotal>=", "maxTotal<=", "total.currency=",
 	}
-	if diff := cmp.Diff(want, params); diff != "" || !c.Owned || c.Name() != "orders" || !c.Has("placedAt") ||
-		c.Has("createdAt") {
+	if diff := cmp.Diff(want, params); diff != "" || !c.Owned || c.Name() != "orders" || !c.HasField("placedAt") ||
+		c.HasField("createdAt") {
 		t.Errorf("owned %v, %s: %s", c.Owned, c.Name(), diff)
 	}
 

@@ -9,10 +9,10 @@ import (
 const tables = 8
 
 // SchemaVersion returns a number that grows with the type's version, so that raising it rebuilds the rows.
-func (c *Collection) SchemaVersion() int { return tables + int(c.Type.Version) }
+func (c *List) SchemaVersion() int { return tables + int(c.Type.Version) }
 
 // FieldIndex returns the definition of a field's index. It depends on the field's name, kind and enum values.
-func (c *Collection) FieldIndex(f Field) string {
+func (c *List) FieldIndex(f Field) string {
 	if f.Repeated { // jsonb_path_ops has hashes, so values of any length fit
 		return "states USING gin ((" + f.Elements() + ") jsonb_path_ops) WITH (fastupdate = off)"
 	}
@@ -22,7 +22,7 @@ func (c *Collection) FieldIndex(f Field) string {
 }
 
 // SortIndex returns the definition of the index that orders a tenant's rows by an SQL expression.
-func (c *Collection) SortIndex(by string) string {
+func (c *List) SortIndex(by string) string {
 	if c.Type.Tenanted {
 		return "states (tenant, (" + by + "), id)"
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
 )
 
-// Searched is a text that is searched, or the same text of each element of a list.
-type Searched struct {
+// SearchField is a text that is searched, or the same text of each element of a list.
+type SearchField struct {
 	// Name is its JSON name, such as "title" or "notes.text".
 	Name string
 	path path
@@ -21,7 +21,7 @@ type Searched struct {
 
 // texts returns all texts of a message and of the messages in it, in the order of the schema. Messages that contain
 // themselves are entered once.
-func texts(m protoreflect.MessageDescriptor) (out []Searched) {
+func texts(m protoreflect.MessageDescriptor) (out []SearchField) {
 	var enter func(m protoreflect.MessageDescriptor, at path)
 	enter = func(m protoreflect.MessageDescriptor, at path) {
 		for _, f := range at {
@@ -36,7 +36,7 @@ func texts(m protoreflect.MessageDescriptor) (out []Searched) {
 			switch {
 			case f.IsMap() || !plain.MatchString(f.JSONName()):
 			case f.Kind() == protoreflect.StringKind:
-				out = append(out, Searched{Name: p.name(), path: p})
+				out = append(out, SearchField{Name: p.name(), path: p})
 			case f.Kind() == protoreflect.MessageKind && f.Message().ParentFile().Package() != "google.protobuf":
 				enter(f.Message(), p)
 			}
@@ -94,7 +94,7 @@ const (
 const Ranks = 4
 
 // rank returns the rank of the i-th of Texts, from 0. The fourth and all later ones have the last.
-func (c *Collection) rank(i int) int {
+func (c *List) rank(i int) int {
 	if c.alike {
 		return Ranks - 1
 	}
@@ -103,22 +103,22 @@ func (c *Collection) rank(i int) int {
 }
 
 // Source calls f with each text of a stream that Searched names.
-type Source func(t Searched, f func(string))
+type Source func(t SearchField, f func(string))
 
 // inMessage returns the texts of a message.
 func inMessage(view proto.Message) Source {
 	m := view.ProtoReflect()
-	return func(t Searched, f func(string)) { t.path.in(m, f) }
+	return func(t SearchField, f func(string)) { t.path.in(m, f) }
 }
 
 // InJSON returns the texts of a row, which must be valid JSON.
 func InJSON(row gjson.Result) Source {
-	return func(t Searched, f func(string)) { t.path.inJSON(row, f) }
+	return func(t SearchField, f func(string)) { t.path.inJSON(row, f) }
 }
 
 // Words calls f with the terms of a stream's ID and of each text that is searched, and its rank, in the order of the
 // ranks.
-func (c *Collection) Words(id event.StreamID, from Source, f func(rank int, terms []fulltext.Token)) {
+func (c *List) Words(id event.StreamID, from Source, f func(rank int, terms []fulltext.Token)) {
 	tokens := make([]fulltext.Token, 0, 8)
 	left := maxWords
 	add := func(rank int, text string) {
@@ -130,15 +130,15 @@ func (c *Collection) Words(id event.StreamID, from Source, f func(rank int, term
 		}
 	}
 	add(0, string(id))
-	for i, t := range c.Texts {
+	for i, t := range c.SearchFields {
 		from(t, func(text string) { add(c.rank(i), text) })
 	}
 }
 
 // Vector returns the same words in the text form of a tsvector. Between two texts, a position is left out, so that no
 // phrase spans them.
-func (c *Collection) Vector(id event.StreamID, view proto.Message) string {
-	if len(c.Texts) == 0 {
+func (c *List) Vector(id event.StreamID, view proto.Message) string {
+	if len(c.SearchFields) == 0 {
 		return ""
 	}
 
@@ -207,7 +207,7 @@ func lexeme(to *strings.Builder, term string) {
 
 // Highlights returns the passages of a row where words were found, as HTML by the text's name: matches are in <em>, and
 // everything else is escaped. row is what the outside sees of a stream, as JSON.
-func (c *Collection) Highlights(id event.StreamID, row []byte, asked []fulltext.Word) map[string][]string {
+func (c *List) Highlights(id event.StreamID, row []byte, asked []fulltext.Word) map[string][]string {
 	const most = 3   // passages of a text
 	left := maxBytes // what comes later is not found
 	out := map[string][]string{}
@@ -222,7 +222,7 @@ func (c *Collection) Highlights(id event.StreamID, row []byte, asked []fulltext.
 	}
 	mark("id", string(id))
 	view := gjson.ParseBytes(row)
-	for _, t := range c.Texts {
+	for _, t := range c.SearchFields {
 		t.path.inJSON(view, func(text string) { mark(t.Name, text) })
 	}
 

@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
 )
 
-func searched(t *testing.T, fields ...string) *Collection {
+func searched(t *testing.T, fields ...string) *List {
 	t.Helper()
 	c, err := New(orders(t), Options{Search: append([]string{}, fields...)})
 	if err != nil {

@@ -57,7 +57,7 @@ type History interface {
 		cursor string,
 		limit int,
 	) (readstore.Page[readstore.Event], error)
-	RefusedCommands(ctx context.Context, id string, aggregates []string) ([]event.Outcome, error)
+	UnsuccessfulCommands(ctx context.Context, id string, aggregates []string) ([]event.Outcome, error)
 	Followed(ctx context.Context, o event.Outcome, events []string) ([]event.Outcome, error)
 	State(ctx context.Context, aggregate string, stream event.StreamID, at readstore.At) (aggregates.Snapshot, error)
 }
@@ -252,7 +252,7 @@ func (s *Service) RelatedEvents(ctx context.Context, req Request, q RelatedQuery
 		return RelatedPage{Page: page}, nil
 	}
 
-	unsuccessful, err := s.cfg.History.RefusedCommands(ctx, q.Correlation, visible)
+	unsuccessful, err := s.cfg.History.UnsuccessfulCommands(ctx, q.Correlation, visible)
 	if err != nil {
 		return RelatedPage{}, err
 	}

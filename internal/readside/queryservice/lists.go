@@ -36,7 +36,7 @@ type States interface {
 
 // List is the definition of an aggregate type's list, together with its read model.
 type List struct {
-	*listing.Collection
+	*listing.List
 	States States
 }
 
@@ -173,7 +173,7 @@ func (l List) stateFilter(q ListQuery) (readstore.StateFilter, error) {
 	if err := CheckText(q.Search); err != nil {
 		return filter, &SearchError{Message: err.Error()}
 	}
-	if q.Search != "" && len(l.Texts) == 0 {
+	if q.Search != "" && len(l.SearchFields) == 0 {
 		return filter, &SearchError{Message: "the list has no texts to search; add cqrsflow.Search to the aggregate"}
 	}
 

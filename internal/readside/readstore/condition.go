@@ -48,7 +48,7 @@ func (c Condition) addComparison(w *where) {
 		case f.Repeated:
 			texts[i] = "[" + f.Element(fmt.Sprint(v)) + "]"
 		case isTime:
-			texts[i] = listing.Instant(t)
+			texts[i] = listing.FormatTime(t)
 		case f.Kind == listing.Enum:
 			texts[i] = fmt.Sprint(f.Number(fmt.Sprint(v)))
 		default:
@@ -84,8 +84,8 @@ func (c Condition) addComparison(w *where) {
 	column, cast := f.SQL()
 	switch f.Kind {
 	case listing.Text:
-		compare(column, "left(?, "+listing.Prefix+")")
-		column = f.Whole()
+		compare(column, "left(?, "+listing.PrefixLength+")")
+		column = f.UntruncatedSQL()
 	case listing.Float:
 		w.add(column + " <> 'NaN'") // PostgreSQL treats NaN as greater than all numbers
 	case listing.Time:
@@ -111,5 +111,5 @@ func (c Condition) addCaseless(w *where) {
 		return
 	}
 
-	w.add(listing.Caseless(c.Field.Whole()) + in)
+	w.add(listing.Caseless(c.Field.UntruncatedSQL()) + in)
 }

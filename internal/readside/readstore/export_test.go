@@ -2,7 +2,7 @@ package readstore
 
 // These are exported for tests of PostgreSQL's plans for them.
 const (
-	RelatedSQL         = relatedSQL
-	RefusedSQL         = refusedSQL
-	RefusedCommandsSQL = refusedCommandsSQL
+	RelatedSQL               = relatedSQL
+	UnsuccessfulFollowUpsSQL = refusedSQL
+	UnsuccessfulCommandsSQL  = refusedCommandsSQL
 )

@@ -10,8 +10,8 @@ import (
 
 // This file has what a search index needs to find streams in PostgreSQL's place.
 
-// Of returns the list's collection and its database.
-func (s *States) Of() (*listing.Collection, pgschema.DB) { return s.of, s.pool }
+// Source returns the list's collection and its database.
+func (s *States) Source() (*listing.List, pgschema.DB) { return s.of, s.pool }
 
 // Hit is a stream that an index has found, and the index's own key for the stream's place in the order.
 type Hit struct{ ID, Key string }
@@ -21,9 +21,9 @@ func (s *States) searchHash(tenant string, f StateFilter) uint32 {
 	return fingerprint(append(parts, f.Sort, "index")...)
 }
 
-// After checks the order of a filter, and returns the Key of the last hit before its cursor. ours is false if the
-// cursor is not one of Rows for this filter.
-func (s *States) After(tenant string, f StateFilter) (key string, ours bool, err error) {
+// ParseIndexCursor checks the order of a filter, and returns the Key of the last hit before its cursor. ours is false
+// if the cursor is not one of Rows for this filter.
+func (s *States) ParseIndexCursor(tenant string, f StateFilter) (key string, ours bool, err error) {
 	if f.Sort != "" {
 		_, err = parseSort(f.Sort, s.keys)
 	}

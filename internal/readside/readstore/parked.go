@@ -7,14 +7,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// ParkedIn is true if the active version of a projection has parked a stream. Its placeholders are SQL expressions: the
-// projection, the stream's key, and its aggregate type or boundary.
-const ParkedIn = `EXISTS (
+// DeadLetteredSQL is true if the active version of a projection has parked a stream. Its placeholders are SQL
+// expressions: the projection, the stream's key, and its aggregate type or boundary.
+const DeadLetteredSQL = `EXISTS (
 	SELECT FROM {meta}.parked k
 	JOIN {meta}.projections a ON a.projection = k.projection AND a.active_version = k.version
 	WHERE k.projection = %s AND k.stream = %s AND k.aggregate = %s)`
 
-var parkedStreamSQL = "SELECT " + fmt.Sprintf(ParkedIn, "$1", "$2", "$3")
+var parkedStreamSQL = "SELECT " + fmt.Sprintf(DeadLetteredSQL, "$1", "$2", "$3")
 
 // IsDeadLettered reports whether a projection has parked the stream because of an event that it could not apply, so
 // that its rows are stale.

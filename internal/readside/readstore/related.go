@@ -100,9 +100,9 @@ func (h *History) related(
 const refusedCommandsSQL = outcomeSelect +
 	`WHERE (command_id = $1 OR correlation_id COLLATE "C" = $1) AND kind > 1 AND aggregate = ANY ($2) AND tenant IN ($4, '') ORDER BY recorded_time LIMIT $3`
 
-// RefusedCommands returns the outcomes of refused commands with an ID, or with it as their correlation ID, to streams
-// of the given aggregate types, in the order of recording and without State. There are 100 at most.
-func (h *History) RefusedCommands(ctx context.Context, id string, aggregates []string) ([]event.Outcome, error) {
+// UnsuccessfulCommands returns the outcomes of refused commands with an ID, or with it as their correlation ID, to
+// streams of the given aggregate types, in the order of recording and without State. There are 100 at most.
+func (h *History) UnsuccessfulCommands(ctx context.Context, id string, aggregates []string) ([]event.Outcome, error) {
 	rows, _ := h.pool.Query(ctx, refusedCommandsSQL, id, aggregates, maxFollowed, principal.Tenant(ctx))
 	all, _, err := collect(rows, maxFollowed, scanOutcome, outcomeBytes)
 	return all, StoreError(ctx, fmt.Sprintf("refused commands with the ID %q", id), err)

@@ -90,7 +90,7 @@ const (
 // States reads the read model of a list. It is safe for concurrent use.
 type States struct {
 	pool   pgschema.DB
-	of     *listing.Collection
+	of     *listing.List
 	from   string
 	keys   map[string]sortKey
 	parked string
@@ -101,18 +101,18 @@ type States struct {
 }
 
 // NewStates returns a States that reads through the pool.
-func NewStates(pool pgschema.DB, l *listing.Collection) *States {
+func NewStates(pool pgschema.DB, l *listing.List) *States {
 	s := &States{
 		pool: pool,
 		of:   l,
-		from: " FROM " + pgx.Identifier{pool.Views(), l.AllRows()}.Sanitize() + " AS listed ",
+		from: " FROM " + pgx.Identifier{pool.Views(), l.AllRowsView()}.Sanitize() + " AS listed ",
 		keys: map[string]sortKey{
 			"id":              {column: "id"},
 			listing.CreatedAt: {"created_at", "timestamptz"},
 			listing.UpdatedAt: {"updated_at", "timestamptz"},
 		},
 		// names are checked when they are registered
-		parked: fmt.Sprintf(ParkedIn, "'"+l.Name()+"'", keyOf(l.Type), "'"+l.Type.Log()+"'"),
+		parked: fmt.Sprintf(DeadLetteredSQL, "'"+l.Name()+"'", keyOf(l.Type), "'"+l.Type.Log()+"'"),
 	}
 	s.otherSchema = fmt.Sprintf(otherSchemaSQL, l.Name(), l.SchemaVersion())
 	for _, f := range l.Fields {
@@ -303,7 +303,7 @@ func (s *States) count(ctx context.Context, f StateFilter, w *where, out *Found)
 
 		q.Queue(fmt.Sprintf("SELECT value, count(*) FROM %s WHERE length(value) BETWEEN 1 AND %s GROUP BY 1 ORDER "+
 			"BY 2 DESC, %s LIMIT %d",
-			values(field, fmt.Sprintf("%s%s LIMIT %d", s.from, w, MaxCounted)), listing.Prefix, ties, MaxFacet),
+			values(field, fmt.Sprintf("%s%s LIMIT %d", s.from, w, MaxCounted)), listing.PrefixLength, ties, MaxFacet),
 			w.args...).Query(func(rows pgx.Rows) error {
 			counts, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Facet])
 			if out.Facets == nil {
@@ -342,7 +342,7 @@ func values(f listing.Field, from string) string {
 
 	value, _ := f.SQL()
 	if f.Kind == listing.Text || f.Kind == listing.Enum {
-		value = f.Whole()
+		value = f.UntruncatedSQL()
 	}
 
 	return "(SELECT (" + value + ")::text AS value" + from + ") AS found"

@@ -45,7 +45,7 @@ type Side struct {
 var Projections = []string{"orders", "customers", "daily_sales", "history"}
 
 // List returns the collection of the shop's orders or customers.
-func List(t testing.TB, aggregate string) *listing.Collection {
+func List(t testing.TB, aggregate string) *listing.List {
 	t.Helper()
 	typ, ok := shoptest.Lookup(aggregate)
 	if !ok {

@@ -27,7 +27,7 @@ import (
 // such as readtest.Latest, whose events are its states.
 type Side struct {
 	t     testing.TB
-	List  *listing.Collection
+	List  *listing.List
 	Store *pgstore.Store
 	// Index is the read model of the index. Without a client, there are no Versions of it.
 	Index    mirror.Index
@@ -48,7 +48,7 @@ func New(t testing.TB, url string, client *mirror.Client, typ *aggregates.Type, 
 		t.Fatal(err)
 	}
 
-	s := &Side{t: t, List: c, Index: mirror.Index{Collection: c, Client: client}}
+	s := &Side{t: t, List: c, Index: mirror.Index{List: c, Client: client}}
 	models := []pgmodel.ReadModel{states.Model{List: c}}
 	if client != nil {
 		models = append(models, s.Index)

@@ -116,7 +116,7 @@ type Database struct {
 	// SQL has the URL of this database.
 	SQL
 	Store *pgstore.Store
-	List  *listing.Collection
+	List  *listing.List
 	// Written has the rows that result from the log, by partition and batch.
 	Written [][][]Row
 
@@ -212,7 +212,7 @@ const bareUpsert = `INSERT INTO bare.states (id, version, owner, state, created_
 		updated_at = excluded.updated_at, snapshot = excluded.snapshot, words = excluded.words, bytes = excluded.bytes`
 
 // columnsOf returns what the read model stores of the rows, as one array per column.
-func columnsOf(of *listing.Collection, rows []Row) ([]any, error) {
+func columnsOf(of *listing.List, rows []Row) ([]any, error) {
 	n := len(rows)
 	ids := make([]string, n)
 	versions := make([]int64, n)

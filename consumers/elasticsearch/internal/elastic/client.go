@@ -202,15 +202,15 @@ func (c *Client) unreachable(ctx context.Context, err error) error {
 		event.ErrUnavailable, c.server, Setting, err)
 }
 
-// Refused is an error response of Elasticsearch.
-type Refused struct {
+// ResponseError is an error response of Elasticsearch.
+type ResponseError struct {
 	Status int
 	// Type is Elasticsearch's name for the error, such as index_not_found_exception.
 	Type, Reason string
 }
 
 // Error implements error.
-func (r *Refused) Error() string {
+func (r *ResponseError) Error() string {
 	return fmt.Sprintf("Elasticsearch refused the request (%d %s): %s", r.Status, r.Type, r.Reason)
 }
 
@@ -218,7 +218,7 @@ func (c *Client) refused(status int, answer []byte) error {
 	var body struct {
 		Error json.RawMessage `json:"error"`
 	}
-	r := &Refused{Status: status}
+	r := &ResponseError{Status: status}
 	if json.Unmarshal(answer, &body) == nil {
 		var e ItemError
 		if json.Unmarshal(body.Error, &e) == nil {
@@ -272,12 +272,12 @@ func (e *ItemError) Error() string {
 
 // IsStatus reports whether err is an error response with that status.
 func IsStatus(err error, status int) bool {
-	var r *Refused
+	var r *ResponseError
 	return errors.As(err, &r) && r.Status == status
 }
 
 // IsType reports whether err is an error response of that type.
 func IsType(err error, typ string) bool {
-	var r *Refused
+	var r *ResponseError
 	return errors.As(err, &r) && r.Type == typ
 }

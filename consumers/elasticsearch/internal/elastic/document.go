@@ -31,7 +31,7 @@ type Row struct {
 
 // AppendDocument appends what is indexed of a row, as JSON. It reads only what it needs of the state: decoding all of
 // it would take a third as long as Elasticsearch needs to index it.
-func AppendDocument(b []byte, of *listing.Collection, r Row) []byte {
+func AppendDocument(b []byte, of *listing.List, r Row) []byte {
 	state := gjson.Parse(r.State)
 	b = append(b, '{')
 	b = gjson.AppendJSONString(member(b, ID), string(r.ID))
@@ -100,7 +100,7 @@ func appendTerms(b []byte, terms []fulltext.Token) []byte {
 // Value returns the value of a condition as the field is indexed.
 func Value(f listing.Field, value any) json.RawMessage {
 	if t, ok := value.(time.Time); ok {
-		value = listing.Instant(t)
+		value = listing.FormatTime(t)
 	}
 
 	return appendValue(nil, f, fmt.Sprint(value))

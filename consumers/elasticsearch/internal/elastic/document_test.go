@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 )
 
-func orders(t testing.TB) *listing.Collection {
+func orders(t testing.TB) *listing.List {
 	t.Helper()
 	typ, ok := shoptest.Lookup("order")
 	require.True(t, ok)

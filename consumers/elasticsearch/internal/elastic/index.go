@@ -40,7 +40,7 @@ func Texts(rank int) string { return "texts." + ranks[rank] }
 func (c *Client) Name(suffix string) string { return c.cfg.Prefix + "-" + suffix }
 
 // Create creates an index for the documents of a collection, unless it exists, and returns its UUID.
-func (c *Client) Create(ctx context.Context, name string, of *listing.Collection) (uuid string, err error) {
+func (c *Client) Create(ctx context.Context, name string, of *listing.List) (uuid string, err error) {
 	fields := object{}
 	for _, f := range of.Fields {
 		kind := "keyword"

@@ -12,10 +12,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Usable returns an error unless the server answers and lets the client search its indexes, and with writes also create
-// and fill them. It changes nothing. Only Elasticsearch tells a user their privileges; of others, it is only known
-// whether they list the indexes.
-func (c *Client) Usable(ctx context.Context, writes bool) error {
+// CheckAccess returns an error unless the server answers and lets the client search its indexes, and with writes also
+// create and fill them. It changes nothing. Only Elasticsearch tells a user their privileges; of others, it is only
+// known whether they list the indexes.
+func (c *Client) CheckAccess(ctx context.Context, writes bool) error {
 	privileges := []string{"read", "view_index_metadata"}
 	if writes {
 		privileges = []string{"read", "write", "manage"}

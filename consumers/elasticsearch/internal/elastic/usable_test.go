@@ -40,7 +40,7 @@ func TestUsable(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer client.Close()
-		if err := client.Usable(t.Context(), true); (err == nil) != (c.says == "") ||
+		if err := client.CheckAccess(t.Context(), true); (err == nil) != (c.says == "") ||
 			!strings.Contains(fmt.Sprint(err), c.says) {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -16,7 +16,7 @@ func listItemSchema(d *Builder, l queryservice.List) *huma.Schema {
 		listing.CreatedAt: "When the stream's first event was recorded.",
 		listing.UpdatedAt: "When the stream's latest event was recorded.",
 	} {
-		if !l.Has(name) {
+		if !l.HasField(name) {
 			times[name] = &huma.Schema{Type: huma.TypeString, Format: "date-time", Description: about}
 		}
 	}

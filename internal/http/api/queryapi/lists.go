@@ -105,10 +105,10 @@ func facetsOf(found map[string][]readstore.Facet) map[string][]Facet {
 // event, unless the state has fields with the same names.
 func listItem(list queryservice.List, row readstore.State) json.RawMessage {
 	fields := bytes.TrimPrefix(row.JSON, []byte("{"))
-	if !list.Has(listing.UpdatedAt) {
+	if !list.HasField(listing.UpdatedAt) {
 		fields = prependTime(fields, listing.UpdatedAt, row.Updated)
 	}
-	if !list.Has(listing.CreatedAt) {
+	if !list.HasField(listing.CreatedAt) {
 		fields = prependTime(fields, listing.CreatedAt, row.Created)
 	}
 

@@ -42,9 +42,9 @@ var (
 // ListParams returns the query parameters of the list.
 func ListParams(list queryservice.List) []apicore.QueryParam {
 	var out []apicore.QueryParam
-	if len(list.Texts) > 0 {
+	if len(list.SearchFields) > 0 {
 		var names []string
-		for _, t := range list.Texts {
+		for _, t := range list.SearchFields {
 			names = append(names, "`"+t.Name+"`")
 		}
 

@@ -86,7 +86,7 @@ func measure(ctx context.Context, c bench.SQL, server mirror.ClientConfig) (*ben
 		return nil, err
 	}
 
-	index := mirror.Index{Collection: d.List, Client: client}
+	index := mirror.Index{List: d.List, Client: client}
 	if err := pgstore.Migrate(ctx, pgstore.Config{URL: d.URL}, index); err != nil {
 		return nil, err
 	}
