@@ -7,9 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// The next commit includes the offsets of a failed one, unless newer ones are marked, and also those of topics marked
-// meanwhile.
-func TestFailedCommitIsCarried(t *testing.T) {
+// The next commit includes the offsets of a failed commit, unless newer offsets were marked. It also includes the
+// topics that were marked in the meantime.
+func TestOffsetsOfAFailedCommitAreCommittedLater(t *testing.T) {
 	t.Parallel()
 	var c commits
 	c.mark(Partition{Topic: "order.events", Number: 0}, 5)

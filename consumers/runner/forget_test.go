@@ -10,14 +10,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 )
 
-// nothing is a sink that stores nothing.
-type nothing struct{ at Checkpoint }
+// discardSink is a sink that keeps only its checkpoint.
+type discardSink struct{ at Checkpoint }
 
-func (s *nothing) Open(context.Context, Partition) (Session, error)  { return s, nil }
-func (s *nothing) Checkpoint() (Checkpoint, bool)                    { return s.at, false }
-func (s *nothing) DeadLetters(context.Context) ([]DeadLetter, error) { return nil, nil }
-func (s *nothing) Apply(_ context.Context, b *Batch) error           { s.at = b.To; return nil }
-func (s *nothing) Close() error                                      { return nil }
+func (s *discardSink) Open(context.Context, Partition) (Session, error)  { return s, nil }
+func (s *discardSink) Checkpoint() (Checkpoint, bool)                    { return s.at, false }
+func (s *discardSink) DeadLetters(context.Context) ([]DeadLetter, error) { return nil, nil }
+func (s *discardSink) Apply(_ context.Context, b *Batch) error           { s.at = b.To; return nil }
+func (s *discardSink) Close() error                                      { return nil }
 
 // A worker releases records as soon as they are applied, so that an idle partition keeps no fetches in memory.
 func TestAnIdleWorkerHoldsNoRecords(t *testing.T) {
@@ -25,7 +25,7 @@ func TestAnIdleWorkerHoldsNoRecords(t *testing.T) {
 	log := logtest.New(t, 1, "order")
 	log.Append(t, "order", logtest.One("o-1", &orderv1.OrderPlaced{Customer: "c"}),
 		logtest.One("o-2", &orderv1.OrderPlaced{Customer: "c"}))
-	r, stop := running(t, log, &nothing{})
+	r, stop := startRunner(t, log, &discardSink{})
 	var w *worker
 	var queue []*kgo.Record
 	logtest.Until(t, "both are applied", func() bool {
@@ -48,13 +48,13 @@ func TestAnIdleWorkerHoldsNoRecords(t *testing.T) {
 
 	for _, rec := range queue[:cap(queue)] {
 		if rec != nil {
-			t.Error("it holds a record")
+			t.Error("the idle worker still holds a record")
 		}
 	}
 
 	for _, e := range w.batch.Events[:cap(w.batch.Events)] {
 		if e.Body != nil || e.Data != nil {
-			t.Error("it holds an event")
+			t.Error("the idle worker still holds an event")
 		}
 	}
 }

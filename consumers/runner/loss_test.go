@@ -14,8 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// states waits until the partitions are in these states.
-func states(t *testing.T, r *runner.Runner, want ...runner.State) {
+// awaitStates waits until the runner's partitions have the given states.
+func awaitStates(t *testing.T, r *runner.Runner, want ...runner.State) {
 	t.Helper()
 	logtest.Until(t, "the partitions are in their states", func() bool {
 		s := r.Status()
@@ -33,7 +33,7 @@ func states(t *testing.T, r *runner.Runner, want ...runner.State) {
 	})
 }
 
-func plain(t *testing.T, log *logtest.Log) *kgo.Client {
+func newClient(t *testing.T, log *logtest.Log) *kgo.Client {
 	t.Helper()
 	cl, err := kgo.NewClient(log.Client()...)
 	if err != nil {
@@ -43,28 +43,28 @@ func plain(t *testing.T, log *logtest.Log) *kgo.Client {
 	return cl
 }
 
-// After a recovery from the loss of records of a topic, the partition's old checkpoint is void, however far the log has
-// grown since. Other partitions are not affected.
+// After a recovery from lost records, the old checkpoint of the partition is invalid, however far the log has grown
+// since then. Other partitions are not affected.
 func TestRecoveryNeedsARebuild(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 2, "order")
-	sink := newMemory()
+	sink := newMemorySink()
 	log.Append(t, "order", orders(0, 20)...)
 	r, stop := start(t, config(t, log, sink))
-	ready(t, r)
+	awaitReady(t, r)
 	stop()
 	before := sink.count()
-	top := topology.New(plain(t, log), topology.Config{Partitions: 2, Replication: 1}, []string{"order"})
+	top := topology.New(newClient(t, log), topology.Config{Partitions: 2, Replication: 1}, []string{"order"})
 	if lost, err := top.Recover(t.Context(), "cqrsflow.order.events/1"); err != nil || len(lost) != 1 {
-		t.Fatalf("%v, %v", lost, err)
+		t.Fatalf("Recover returned %v, %v, want one loss", lost, err)
 	}
 
 	log.Append(t, "order", orders(20, 40)...)
 	r, stop = start(t, config(t, log, sink))
-	states(t, r, runner.Live, runner.Stopped)
+	awaitStates(t, r, runner.Live, runner.Stopped)
 	_, why := r.Ready()
 	if !strings.Contains(why, "was recovered at") || !strings.Contains(why, "cqrsflow projection rebuild test") {
-		t.Errorf("the reason is %q", why)
+		t.Errorf("the reason is %q, want the time of the recovery and the rebuild command", why)
 	}
 
 	stop()
@@ -75,28 +75,30 @@ func TestRecoveryNeedsARebuild(t *testing.T) {
 		}
 	}
 	sink.mu.Unlock()
-	// as a rebuild does
-	sink.edit("order.events/1", func(s *stored) { *s = stored{pointers: map[int64]runner.DeadLetter{}} })
+	// Reset the partition, as a rebuild does.
+	sink.edit("order.events/1", func(s *partitionState) {
+		*s = partitionState{deadLetters: map[int64]runner.DeadLetter{}}
+	})
 	r, _ = start(t, config(t, log, sink))
-	states(t, r, runner.Live, runner.Live)
+	awaitStates(t, r, runner.Live, runner.Live)
 	logtest.Until(t, "everything is applied", func() bool { return sink.count() == 80 })
 	if before != 40 {
-		t.Errorf("%d events before", before)
+		t.Errorf("%d events were applied before the recovery, want 40", before)
 	}
 
-	each(t, sink, 0, 40)
+	requireAppliedOnce(t, sink, 0, 40)
 }
 
-// If the brokers do not know a topic for a while, its partitions are not lost.
+// If the brokers temporarily report a topic as unknown, its partitions do not count as lost.
 func TestUnknownTopicForAWhile(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 1, "order")
-	sink := newMemory()
+	sink := newMemorySink()
 	r, _ := start(t, config(t, log, sink))
-	ready(t, r)
-	var refused atomic.Int32
+	awaitReady(t, r)
+	var rejected atomic.Int32
 	log.Cluster.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		if refused.Add(1) > 5 {
+		if rejected.Add(1) > 5 {
 			return nil, nil, false
 		}
 
@@ -119,7 +121,7 @@ func TestUnknownTopicForAWhile(t *testing.T) {
 	})
 	log.Append(t, "order", orders(0, 20)...)
 	logtest.Until(t, "everything is applied", func() bool { return sink.count() == 40 })
-	if refused.Load() <= 5 {
-		t.Error("no fetch was refused")
+	if rejected.Load() <= 5 {
+		t.Error("the brokers did not reject the first five fetches")
 	}
 }

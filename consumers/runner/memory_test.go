@@ -12,12 +12,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// memory is a sink in memory that keeps the contract: it compares and sets checkpoints, and stores pointers in the
-// same step.
-type memory struct {
+// memorySink is an in-memory sink that fulfills the Sink contract: it compares and sets checkpoints, and stores dead
+// letters in the same step.
+type memorySink struct {
 	mu struct {
 		sync.Mutex
-		partitions map[string]*stored
+		partitions map[string]*partitionState
 		applied    map[event.StreamID][]event.Version
 		outcomes   int
 		closedUse  int // calls of closed sessions
@@ -25,37 +25,38 @@ type memory struct {
 	}
 	// before, if set, is called with every batch before it is applied, without the lock.
 	before func(ctx context.Context, b *runner.Batch) error
-	opens  func(p runner.Partition) error
+	onOpen func(p runner.Partition) error
 	// after, if set, is called after a batch was applied. Its error is returned by Apply.
 	after func() error
 }
 
-type stored struct {
-	checkpoint runner.Checkpoint
-	found      bool
-	pointers   map[int64]runner.DeadLetter
+// partitionState is the stored state of one partition.
+type partitionState struct {
+	checkpoint  runner.Checkpoint
+	found       bool
+	deadLetters map[int64]runner.DeadLetter
 }
 
-func newMemory() *memory {
-	m := &memory{}
-	m.mu.partitions = map[string]*stored{}
+func newMemorySink() *memorySink {
+	m := &memorySink{}
+	m.mu.partitions = map[string]*partitionState{}
 	m.mu.applied = map[event.StreamID][]event.Version{}
 	return m
 }
 
-func (m *memory) at(p runner.Partition) *stored {
+func (m *memorySink) at(p runner.Partition) *partitionState {
 	s := m.mu.partitions[p.String()]
 	if s == nil {
-		s = &stored{pointers: map[int64]runner.DeadLetter{}}
+		s = &partitionState{deadLetters: map[int64]runner.DeadLetter{}}
 		m.mu.partitions[p.String()] = s
 	}
 
 	return s
 }
 
-func (m *memory) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
-	if m.opens != nil {
-		if err := m.opens(p); err != nil {
+func (m *memorySink) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
+	if m.onOpen != nil {
+		if err := m.onOpen(p); err != nil {
 			return nil, err
 		}
 	}
@@ -68,7 +69,7 @@ func (m *memory) Open(ctx context.Context, p runner.Partition) (runner.Session, 
 }
 
 type memorySession struct {
-	m          *memory
+	m          *memorySink
 	p          runner.Partition
 	checkpoint runner.Checkpoint
 	found      bool
@@ -81,7 +82,7 @@ func (s *memorySession) DeadLetters(context.Context) ([]runner.DeadLetter, error
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
 	var out []runner.DeadLetter
-	for _, p := range s.m.at(s.p).pointers {
+	for _, p := range s.m.at(s.p).deadLetters {
 		out = append(out, p)
 	}
 
@@ -112,7 +113,7 @@ func (s *memorySession) store(b *runner.Batch) error {
 	}
 
 	for _, o := range b.RemoveDeadLetters {
-		if _, ok := st.pointers[o]; !ok {
+		if _, ok := st.deadLetters[o]; !ok {
 			return fmt.Errorf("%w: pointer %d is gone", event.ErrFenced, o)
 		}
 	}
@@ -138,11 +139,11 @@ func (s *memorySession) store(b *runner.Batch) error {
 	maps.Copy(s.m.mu.applied, next)
 	s.m.mu.outcomes += len(b.Outcomes)
 	for _, o := range b.RemoveDeadLetters {
-		delete(st.pointers, o)
+		delete(st.deadLetters, o)
 	}
 
 	for _, p := range b.AddDeadLetters {
-		st.pointers[p.Offset] = p
+		st.deadLetters[p.Offset] = p
 	}
 
 	st.checkpoint, st.found = b.To, true
@@ -164,13 +165,14 @@ func (s *memorySession) Close() error {
 	return nil
 }
 
-func (m *memory) versions(stream event.StreamID) []event.Version {
+func (m *memorySink) versions(stream event.StreamID) []event.Version {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Clone(m.mu.applied[stream])
 }
 
-func (m *memory) count() int {
+// count returns the number of applied events.
+func (m *memorySink) count() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := 0
@@ -181,7 +183,8 @@ func (m *memory) count() int {
 	return n
 }
 
-func (m *memory) pointers(p string) []runner.DeadLetter {
+// deadLetters returns the dead letters of a partition, sorted by offset.
+func (m *memorySink) deadLetters(p string) []runner.DeadLetter {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	st := m.mu.partitions[p]
@@ -190,7 +193,7 @@ func (m *memory) pointers(p string) []runner.DeadLetter {
 	}
 
 	var out []runner.DeadLetter
-	for _, q := range st.pointers {
+	for _, q := range st.deadLetters {
 		out = append(out, q)
 	}
 
@@ -199,7 +202,7 @@ func (m *memory) pointers(p string) []runner.DeadLetter {
 }
 
 // edit changes the stored state of a partition, as an operator or another owner would.
-func (m *memory) edit(p string, f func(*stored)) {
+func (m *memorySink) edit(p string, f func(*partitionState)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	f(m.mu.partitions[p])

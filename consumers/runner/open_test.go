@@ -15,21 +15,21 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// A partition that cannot be opened, for example because it has no leader, does not keep the others from being read.
-func TestOneThatCannotBeOpenedHoldsUpNoOther(t *testing.T) {
+// A partition that cannot be opened, for example because it has no leader, does not block the other partitions.
+func TestPartitionThatCannotBeOpenedDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 4, "order")
 	log.Append(t, "order", orders(0, 50)...)
-	var there int
+	var readable int
 	for i := range 50 {
 		if topology.PartitionOf(event.StreamID(orders(i, i+1)[0].Stream), 4) != 2 {
-			there += 2
+			readable += 2
 		}
 	}
 
-	sink := newMemory()
+	sink := newMemorySink()
 	var leader atomic.Bool
-	sink.opens = func(p runner.Partition) error {
+	sink.onOpen = func(p runner.Partition) error {
 		if p.Number == 2 && !leader.Load() {
 			return errors.New("no leader")
 		}
@@ -37,28 +37,28 @@ func TestOneThatCannotBeOpenedHoldsUpNoOther(t *testing.T) {
 		return nil
 	}
 	r, _ := start(t, config(t, log, sink))
-	logtest.Until(t, "the others are read", func() bool { return sink.count() == there })
+	logtest.Until(t, "the others are read", func() bool { return sink.count() == readable })
 	if ok, _ := r.Ready(); ok {
-		t.Error("it is ready though a partition is not read")
+		t.Error("the runner is ready although a partition is not being read")
 	}
 
 	leader.Store(true)
-	ready(t, r)
-	each(t, sink, 0, 50)
+	awaitReady(t, r)
+	requireAppliedOnce(t, sink, 0, 50)
 }
 
-// A parked outcome that has expired is dropped when it is to be retried.
+// A retry drops a dead-lettered outcome that has expired from the log.
 func TestDeadLetteredOutcomeExpired(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 1, "order")
-	sink := newMemory()
+	sink := newMemorySink()
 	cfg := config(t, log, sink)
 	cfg.Sources = []runner.Source{runner.Events, runner.Outcomes}
 	c := placed("o-1")
 	c.Outcome = "cmd-1"
 	log.Append(t, "order", c)
 	r, stop := start(t, cfg)
-	ready(t, r)
+	awaitReady(t, r)
 	stop()
 
 	outcomes := topology.TopicsOf("", "order").Outcomes
@@ -76,10 +76,10 @@ func TestDeadLetteredOutcomeExpired(t *testing.T) {
 	place := runner.Partition{Aggregate: "order", Source: runner.Outcomes}.String()
 	sink.mu.Lock()
 	if sink.mu.partitions[place] == nil {
-		t.Fatalf("there is no %s", place)
+		t.Fatalf("the sink has no partition %s", place)
 	}
 
-	sink.mu.partitions[place].pointers[0] = runner.DeadLetter{
+	sink.mu.partitions[place].deadLetters[0] = runner.DeadLetter{
 		Stream:         "o-1",
 		Offset:         0,
 		Attempts:       1,
@@ -88,6 +88,6 @@ func TestDeadLetteredOutcomeExpired(t *testing.T) {
 	}
 	sink.mu.Unlock()
 	r, _ = start(t, cfg)
-	logtest.Until(t, "it is dropped", func() bool { return len(sink.pointers(place)) == 0 })
-	ready(t, r)
+	logtest.Until(t, "the dead letter is dropped", func() bool { return len(sink.deadLetters(place)) == 0 })
+	awaitReady(t, r)
 }

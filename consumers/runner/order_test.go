@@ -20,32 +20,32 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// joint is a memory that takes several partitions at once, and records the order of all streams' events.
-type joint struct {
-	*memory
+// jointSink is a memorySink that applies several partitions at once and records the order of all events.
+type jointSink struct {
+	*memorySink
 	mu     sync.Mutex
 	order  []event.StreamID
 	widest int // the most partitions in one step
 }
 
-func newJoint() *joint { return &joint{memory: newMemory()} }
+func newJointSink() *jointSink { return &jointSink{memorySink: newMemorySink()} }
 
-func (j *joint) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
-	s, err := j.memory.Open(ctx, p)
+func (j *jointSink) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
+	s, err := j.memorySink.Open(ctx, p)
 	return jointSession{s, j}, err
 }
 
 type jointSession struct {
 	runner.Session
-	of *joint
+	of *jointSink
 }
 
 func (s jointSession) Apply(ctx context.Context, b *runner.Batch) error {
 	return s.of.ApplyAll(ctx, []runner.Step{{Session: s, Batch: b}})
 }
 
-// ApplyAll is atomic as long as only the hook before fails, or a checkpoint has moved.
-func (j *joint) ApplyAll(ctx context.Context, steps []runner.Step) error {
+// ApplyAll is atomic if the only failures are an error of the before hook or a moved checkpoint.
+func (j *jointSink) ApplyAll(ctx context.Context, steps []runner.Step) error {
 	for _, s := range steps {
 		if j.before != nil {
 			if err := j.before(ctx, s.Batch); err != nil {
@@ -58,7 +58,9 @@ func (j *joint) ApplyAll(ctx context.Context, steps []runner.Step) error {
 	defer j.mu.Unlock()
 	for _, s := range steps {
 		fenced := false
-		j.edit(s.Batch.Partition.String(), func(st *stored) { fenced = st.found && st.checkpoint != s.Batch.From })
+		j.edit(s.Batch.Partition.String(), func(st *partitionState) {
+			fenced = st.found && st.checkpoint != s.Batch.From
+		})
 		if fenced {
 			return event.ErrFenced
 		}
@@ -78,27 +80,28 @@ func (j *joint) ApplyAll(ctx context.Context, steps []runner.Step) error {
 	return nil
 }
 
-func (j *joint) expect(t *testing.T, want []event.StreamID) {
+// expect waits for the wanted number of events, and checks the order of their streams.
+func (j *jointSink) expect(t *testing.T, want []event.StreamID) {
 	t.Helper()
 	logtest.Until(t, "all events are applied", func() bool { return j.count() >= len(want) })
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for i, id := range want {
 		if j.order[i] != id {
-			t.Fatalf("event %d is of %s, want %s", i, j.order[i], id)
+			t.Fatalf("event %d belongs to the stream %s, want %s", i, j.order[i], id)
 		}
 	}
 }
 
-func ordered(t *testing.T, log *logtest.Log, sink runner.Sink) runner.Config {
+func orderedConfig(t *testing.T, log *logtest.Log, sink runner.Sink) runner.Config {
 	cfg := config(t, log, sink)
 	cfg.Ordered = true
 	cfg.Aggregates = logtest.Types(t, "order", "customer")
 	return cfg
 }
 
-// turns appends n times some orders and then a customer, and returns their streams.
-func turns(t *testing.T, log *logtest.Log, from, n int) (streams []event.StreamID) {
+// appendAlternating appends some orders and then a customer, n times, and returns the streams in that order.
+func appendAlternating(t *testing.T, log *logtest.Log, from, n int) (streams []event.StreamID) {
 	for i := from; i < from+n; i++ {
 		var some []logtest.Command
 		for j := range 1 + i%3*40 {
@@ -115,8 +118,8 @@ func turns(t *testing.T, log *logtest.Log, from, n int) (streams []event.StreamI
 	return streams
 }
 
-// in returns a stream of a partition.
-func in(log *logtest.Log, partition int32, name string) string {
+// streamIn returns a stream ID that starts with name and belongs to the partition.
+func streamIn(log *logtest.Log, partition int32, name string) string {
 	for topology.PartitionOf(name, log.Partitions) != partition {
 		name += "x"
 	}
@@ -127,8 +130,8 @@ func in(log *logtest.Log, partition int32, name string) string {
 func TestOrderedMergesPartitionsAndAggregates(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 4, "order", "customer")
-	want := turns(t, log, 0, 30)
-	sink := newJoint()
+	want := appendAlternating(t, log, 0, 30)
+	sink := newJointSink()
 	var down atomic.Bool
 	sink.before = func(context.Context, *runner.Batch) error {
 		if down.Load() {
@@ -137,57 +140,57 @@ func TestOrderedMergesPartitionsAndAggregates(t *testing.T) {
 
 		return nil
 	}
-	cfg := ordered(t, log, sink)
+	cfg := orderedConfig(t, log, sink)
 	cfg.BatchRecords, cfg.QueueBytes = 7, 16<<10
 	r, _ := start(t, cfg)
 	sink.expect(t, want) // a backlog
-	want = append(want, turns(t, log, 30, 10)...)
+	want = append(want, appendAlternating(t, log, 30, 10)...)
 	sink.expect(t, want) // live
 	down.Store(true)
-	want = append(want, turns(t, log, 40, 20)...)
-	logtest.Until(t, "it retries", func() bool {
+	want = append(want, appendAlternating(t, log, 40, 20)...)
+	logtest.Until(t, "a partition is retrying", func() bool {
 		return slices.ContainsFunc(r.Status().Partitions, func(p runner.PartitionStatus) bool {
 			return p.State == runner.Retrying
 		})
 	})
 	down.Store(false)
 	sink.expect(t, want) // after an outage
-	states(t, r, slices.Repeat([]runner.State{runner.Live}, 8)...)
+	awaitStates(t, r, slices.Repeat([]runner.State{runner.Live}, 8)...)
 }
 
-// An event waits for a partition that cannot be opened, and for one whose records are late.
+// An event waits for a partition that cannot be opened, and for a partition whose records are late.
 func TestOrderedWaitsForEveryPartition(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 2, "order", "customer")
-	first := in(log, 0, "first")
-	second := in(log, 1, "second")
+	first := streamIn(log, 0, "first")
+	second := streamIn(log, 1, "second")
 	log.Append(t, "order", placed(first))
 	log.Append(t, "order", placed(second))
-	sink := newJoint()
+	sink := newJointSink()
 	var attempts atomic.Int32
-	sink.opens = func(p runner.Partition) error {
-		if p.String() == p0 && attempts.Add(1) < 8 {
+	sink.onOpen = func(p runner.Partition) error {
+		if p.String() == partition0 && attempts.Add(1) < 8 {
 			return errors.New("no leader")
 		}
 
 		return nil
 	}
-	r, _ := start(t, ordered(t, log, sink))
+	r, _ := start(t, orderedConfig(t, log, sink))
 	sink.expect(t, []event.StreamID{event.StreamID(first), event.StreamID(second)})
 
 	// A transaction that is still open on one partition has the earlier event.
-	third := in(log, 0, "third")
-	fourth := in(log, 1, "fourth")
+	third := streamIn(log, 0, "third")
+	fourth := streamIn(log, 1, "fourth")
 	commit := log.Begin(t, "order", placed(third))
-	asked := make(chan struct{})
+	listed := make(chan struct{})
 	log.Cluster.ControlKey(int16(kmsg.ListOffsets), func(kmsg.Request) (kmsg.Response, error, bool) {
 		log.Cluster.DropControl()
-		close(asked)
+		close(listed)
 		return nil, nil, false
 	})
 	log.Append(t, "order", placed(fourth))
-	<-asked
-	for range 3 { // time to apply it too early
+	<-listed
+	for range 3 { // gives the runner time to apply the event too early
 		log.Abort(t, "customer", logtest.One("c", &customerv1.PurchaseRecorded{}))
 	}
 
@@ -196,17 +199,17 @@ func TestOrderedWaitsForEveryPartition(t *testing.T) {
 		event.StreamID(first), event.StreamID(second), event.StreamID(third),
 		event.StreamID(fourth),
 	})
-	ready(t, r)
+	awaitReady(t, r)
 }
 
-// An event that a wrong clock has put into the future keeps neither itself nor its partition waiting for all others.
-func TestOrderedDistrustsTheFuture(t *testing.T) {
+// If a wrong clock dates an event in the future, neither the event nor its partition waits for all other events.
+func TestOrderedIgnoresTimesFarInTheFuture(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 2, "order", "customer")
 	var want []event.StreamID
 	for i, name := range []string{
-		in(log, 0, "a"), in(log, 0, "wrong"), in(log, 0, "b"), in(log, 1, "c"),
-		in(log, 0, "d"),
+		streamIn(log, 0, "a"), streamIn(log, 0, "wrong"), streamIn(log, 0, "b"), streamIn(log, 1, "c"),
+		streamIn(log, 0, "d"),
 	} {
 		c := placed(name)
 		c.Recorded = time.Now().Add(time.Duration(i) * time.Second)
@@ -219,18 +222,18 @@ func TestOrderedDistrustsTheFuture(t *testing.T) {
 		want = append(want, log.Append(t, "order", c)[0].Stream)
 	}
 
-	sink := newJoint()
-	start(t, ordered(t, log, sink))
+	sink := newJointSink()
+	start(t, orderedConfig(t, log, sink))
 	sink.expect(t, want)
 }
 
 func TestOrderedHasOneMemberAtATime(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 4, "order", "customer")
-	sink := newJoint()
-	cfg := ordered(t, log, sink)
+	sink := newJointSink()
+	cfg := orderedConfig(t, log, sink)
 	first, stop := start(t, cfg)
-	ready(t, first)
+	awaitReady(t, first)
 	var others []*runner.Runner
 	for range 2 {
 		r, _ := start(t, cfg)
@@ -238,32 +241,35 @@ func TestOrderedHasOneMemberAtATime(t *testing.T) {
 	}
 
 	for _, r := range others {
-		ready(t, r)
+		awaitReady(t, r)
 	}
 
-	want := turns(t, log, 0, 5)
+	want := appendAlternating(t, log, 0, 5)
 	sink.expect(t, want)
 	owned := func(r *runner.Runner) int { return len(r.Status().Partitions) }
 	if owned(first) != 8 || owned(others[0])+owned(others[1]) != 0 {
-		t.Errorf("the members have %d, %d and %d partitions", owned(first), owned(others[0]), owned(others[1]))
+		t.Errorf("the members have %d, %d and %d partitions, want 8, 0 and 0",
+			owned(first), owned(others[0]), owned(others[1]))
 	}
 
 	stop()
-	sink.expect(t, append(want, turns(t, log, 5, 5)...))
+	sink.expect(t, append(want, appendAlternating(t, log, 5, 5)...))
 	if owned(others[0])*owned(others[1]) != 0 {
-		t.Errorf("after a takeover, the members have %d and %d partitions", owned(others[0]), owned(others[1]))
+		t.Errorf("after a takeover, the members have %d and %d partitions, want all in one member",
+			owned(others[0]), owned(others[1]))
 	}
 }
 
-// Partitions share a step, but one that fails goes on by itself, and a refused event is parked in its own.
+// Partitions share a step, but a failing partition retries alone. A rejected event is dead-lettered in its own
+// partition.
 func TestJointSinkIsolatesFailures(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 4, "order")
-	sink := newJoint()
+	sink := newJointSink()
 	var broken atomic.Bool
-	refused := event.StreamID(in(log, 1, "refused"))
+	rejected := event.StreamID(streamIn(log, 1, "refused"))
 	sink.before = func(_ context.Context, b *runner.Batch) error {
-		if i := slices.IndexFunc(b.Events, func(e event.Recorded) bool { return e.Stream == refused }); i >= 0 {
+		if i := slices.IndexFunc(b.Events, func(e event.Recorded) bool { return e.Stream == rejected }); i >= 0 {
 			return runner.Reject(&b.Events[i], errors.New("no"))
 		}
 		if broken.Load() && b.Partition.Number == 2 {
@@ -273,13 +279,13 @@ func TestJointSinkIsolatesFailures(t *testing.T) {
 		return nil
 	}
 	r, _ := start(t, config(t, log, sink))
-	ready(t, r)
+	awaitReady(t, r)
 	broken.Store(true)
-	log.Append(t, "order", append(orders(0, 40), placed(string(refused)))...)
-	states(t, r, runner.Live, runner.Live, runner.Retrying, runner.Live)
-	logtest.Until(t, "the others go on, and the event is parked", func() bool {
+	log.Append(t, "order", append(orders(0, 40), placed(string(rejected)))...)
+	awaitStates(t, r, runner.Live, runner.Live, runner.Retrying, runner.Live)
+	logtest.Until(t, "the other partitions continue, and the event is dead-lettered", func() bool {
 		p := r.Status().Partitions
-		return p[0].Lag+p[1].Lag+p[3].Lag == 0 && len(sink.pointers("order.events/1")) == 1
+		return p[0].Lag+p[1].Lag+p[3].Lag == 0 && len(sink.deadLetters("order.events/1")) == 1
 	})
 	broken.Store(false)
 	logtest.Until(t, "all are applied", func() bool { return sink.count() == 80 })
@@ -297,24 +303,24 @@ func TestJointSinkIsolatesFailures(t *testing.T) {
 	}
 }
 
-// fetched is a hook that counts the records that clients have fetched.
-type fetched struct{ atomic.Int64 }
+// fetchCounter is a client hook that counts fetched records, except for control records.
+type fetchCounter struct{ atomic.Int64 }
 
-func (f *fetched) OnFetchRecordBuffered(r *kgo.Record) {
+func (f *fetchCounter) OnFetchRecordBuffered(r *kgo.Record) {
 	if !r.Attrs.IsControl() {
 		f.Add(1)
 	}
 }
 
-// Runners that keep up fetch each record once between them. One that is stuck leaves them, and comes back.
+// Runners that keep up share one fetch of each record. A stuck runner leaves the shared feed and rejoins it later.
 func TestRunnersShareTheFetch(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 2, "order")
-	var records fetched
+	var records fetchCounter
 	client := append(log.Client(), kgo.WithHooks(&records))
 	var stuck sync.RWMutex
 	var shared *runner.Feed
-	sinks := []*memory{newMemory(), newMemory(), newMemory()}
+	sinks := []*memorySink{newMemorySink(), newMemorySink(), newMemorySink()}
 	sinks[2].before = func(context.Context, *runner.Batch) error {
 		stuck.RLock()
 		defer stuck.RUnlock()
@@ -331,12 +337,12 @@ func TestRunnersShareTheFetch(t *testing.T) {
 		cfg.SharedFeed = shared
 		cfg.QueueBytes = 32 << 10
 		r, _ := start(t, cfg)
-		ready(t, r)
+		awaitReady(t, r)
 	}
 
 	n := 0
 	// once appends two events, and reports whether they were fetched only once.
-	once := func(sinks ...*memory) bool {
+	once := func(sinks ...*memorySink) bool {
 		before := records.Load()
 		log.Append(t, "order", orders(n, n+1)...)
 		n++
@@ -354,70 +360,71 @@ func TestRunnersShareTheFetch(t *testing.T) {
 	stuck.Unlock()
 	logtest.Until(t, "the fetch is shared again", func() bool { return once(sinks...) })
 	for _, sink := range sinks {
-		each(t, sink, 0, n)
+		requireAppliedOnce(t, sink, 0, n)
 	}
 }
 
-// A crash of the store has undone the last transaction. An event of another partition must not be applied before that
-// is repeated.
-func TestOrderedNoticesWhatWasUndone(t *testing.T) {
+// A crash of the store has undone the last transaction. No event of another partition may be applied before that
+// transaction is repeated.
+func TestOrderedRepeatsAnUndoneTransactionFirst(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 2, "order", "customer")
-	first := in(log, 0, "first")
-	second := in(log, 0, "second")
-	third := in(log, 1, "third")
-	sink := newJoint()
-	start(t, ordered(t, log, sink))
+	first := streamIn(log, 0, "first")
+	second := streamIn(log, 0, "second")
+	third := streamIn(log, 1, "third")
+	sink := newJointSink()
+	start(t, orderedConfig(t, log, sink))
 	log.Append(t, "order", placed(first))
 	sink.expect(t, []event.StreamID{event.StreamID(first)})
 	var before runner.Checkpoint
-	sink.edit(p0, func(s *stored) { before = s.checkpoint })
+	sink.edit(partition0, func(s *partitionState) { before = s.checkpoint })
 	log.Append(t, "order", placed(second))
 	sink.expect(t, []event.StreamID{event.StreamID(first), event.StreamID(second)})
 	sink.mu.Lock()
-	sink.edit(p0, func(s *stored) {
+	sink.edit(partition0, func(s *partitionState) {
 		s.checkpoint, sink.order = before, sink.order[:1]
-		delete(sink.memory.mu.applied, event.StreamID(second))
+		delete(sink.memorySink.mu.applied, event.StreamID(second))
 	})
 	sink.mu.Unlock()
 	log.Append(t, "order", placed(third))
 	sink.expect(t, []event.StreamID{event.StreamID(first), event.StreamID(second), event.StreamID(third)})
 }
 
-// No event passes one of a type that the program does not know yet.
+// An event of an unknown type stops all partitions, so that no later event is applied before it.
 func TestOrderedStopsAsAWhole(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 2, "order", "customer")
-	log.Append(t, "order", placed(in(log, 1, "before")),
-		logtest.Raw(in(log, 0, "new"), "order.v9.Unheard", []byte("x")), placed(in(log, 1, "after")),
-		placed(in(log, 0, "last")))
-	sink := newJoint()
-	r, stop := start(t, ordered(t, log, sink))
-	states(t, r, runner.Live, runner.Live, runner.Stopped, runner.Live)
+	log.Append(t, "order", placed(streamIn(log, 1, "before")),
+		logtest.Raw(streamIn(log, 0, "new"), "order.v9.Unheard", []byte("x")), placed(streamIn(log, 1, "after")),
+		placed(streamIn(log, 0, "last")))
+	sink := newJointSink()
+	r, stop := start(t, orderedConfig(t, log, sink))
+	awaitStates(t, r, runner.Live, runner.Live, runner.Stopped, runner.Live)
 	stop()
 	if sink.count() != 1 {
-		t.Errorf("applied %v", sink.order)
+		t.Errorf("events of %v were applied, want only the first event", sink.order)
 	}
 }
 
-// An event from a clock that is a little ahead does not let later ones pass without a look at the other partitions.
-func TestOrderedAsksAgainAfterAFastClock(t *testing.T) {
+// After an event from a slightly fast clock, the runner still checks the other partitions before it applies later
+// events.
+func TestOrderedChecksPartitionsAgainAfterAFastClock(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 3, "order", "customer")
 	var want []event.StreamID
 	next := func(partition int32, ahead time.Duration) logtest.Command {
-		c := placed(in(log, partition, fmt.Sprint("o", len(want))))
+		c := placed(streamIn(log, partition, fmt.Sprint("o", len(want))))
 		c.Recorded = time.Now().Add(ahead)
 		want = append(want, event.StreamID(c.Stream))
 		return c
 	}
-	sink := newJoint()
-	start(t, ordered(t, log, sink))
+	sink := newJointSink()
+	start(t, orderedConfig(t, log, sink))
 	log.Append(t, "order", next(0, 50*time.Second))
 	sink.expect(t, want)
 	commit := log.Begin(t, "order", next(1, 0))
 	log.Append(t, "order", next(2, time.Second))
-	for range 5 { // time to apply it too early
+	for range 5 { // gives the runner time to apply the event too early
 		log.Abort(t, "customer", logtest.One("c", &customerv1.PurchaseRecorded{}))
 	}
 

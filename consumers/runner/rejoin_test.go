@@ -14,28 +14,28 @@ import (
 
 // A runner that was removed from its group because it did not respond joins again and continues, without a warning in
 // the log.
-func TestWhoWasSilentJoinsAgain(t *testing.T) {
+func TestRemovedMemberRejoins(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 1, "order")
-	sink := newMemory()
-	said := &logtest.Lines{}
+	sink := newMemorySink()
+	logged := &logtest.Lines{}
 	cfg := config(t, log, sink)
 	cfg.SessionTimeout = 300 * time.Millisecond
-	cfg.Logger = slog.New(slog.NewTextHandler(said, nil))
+	cfg.Logger = slog.New(slog.NewTextHandler(logged, nil))
 	log.Append(t, "order", orders(0, 1)...)
 	r, _ := start(t, cfg)
-	ready(t, r)
+	awaitReady(t, r)
 	log.Cluster.ControlKey(int16(kmsg.Heartbeat), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		resp := req.ResponseKind().(*kmsg.HeartbeatResponse)
 		resp.ErrorCode = kerr.UnknownMemberID.Code
 		return resp, nil, true
 	})
-	logtest.Until(t, "the group goes on without it", func() bool {
-		return strings.Contains(said.String(), "reading failed")
+	logtest.Until(t, "the runner is removed from the group", func() bool {
+		return strings.Contains(logged.String(), "reading failed")
 	})
 	log.Append(t, "order", orders(1, 2)...)
 	logtest.Until(t, "it continues", func() bool { return sink.count() == 4 })
-	if text := said.String(); strings.Contains(text, "level=WARN") {
+	if text := logged.String(); strings.Contains(text, "level=WARN") {
 		t.Error(text)
 	}
 }

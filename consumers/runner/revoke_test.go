@@ -16,7 +16,7 @@ import (
 func TestRevokedPartitionIsNeverAcknowledged(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 1, "order")
-	sink := newMemory()
+	sink := newMemorySink()
 	entered := make(chan struct{}, 1)
 	abandoned := make(chan struct{}, 1)
 	finish := make(chan struct{})
@@ -82,7 +82,7 @@ func (g *gate) release() { g.unlock.Do(func() { close(g.open) }) }
 func TestPolledRecordsDoNotOutliveTheirAssignment(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 2, "order")
-	sink := newMemory()
+	sink := newMemorySink()
 	var stuck atomic.Bool
 	unstick := make(chan struct{})
 	sink.before = func(ctx context.Context, b *runner.Batch) error {
@@ -104,7 +104,7 @@ func TestPolledRecordsDoNotOutliveTheirAssignment(t *testing.T) {
 	other := cfg
 	cfg.Client = append(cfg.Client, kgo.WithHooks(g))
 	first, _ := start(t, cfg)
-	ready(t, first)
+	awaitReady(t, first)
 
 	stuck.Store(true)
 	log.Append(t, "order", orders(0, 8)...)
@@ -125,9 +125,9 @@ func TestPolledRecordsDoNotOutliveTheirAssignment(t *testing.T) {
 	second, stopSecond := start(t, other)
 	logtest.Until(t, "the second has a partition", func() bool { return len(second.Status().Partitions) > 0 })
 	stopSecond()
-	states(t, first, runner.Live, runner.Live)
+	awaitStates(t, first, runner.Live, runner.Live)
 	g.release()
 	close(unstick)
 	logtest.Until(t, "everything is applied", func() bool { return sink.count() == 32 })
-	each(t, sink, 0, 16)
+	requireAppliedOnce(t, sink, 0, 16)
 }

@@ -18,22 +18,22 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// slow is a sink that applies nothing until free is closed. It closes began when it has its first batch.
-type slow struct {
-	nothing
+// blockingSink applies nothing until free is closed. It closes began when it receives its first batch.
+type blockingSink struct {
+	discardSink
 	once        sync.Once
 	began, free chan struct{}
 }
 
-func (s *slow) Open(context.Context, Partition) (Session, error) { return s, nil }
-func (s *slow) Apply(ctx context.Context, b *Batch) error {
+func (s *blockingSink) Open(context.Context, Partition) (Session, error) { return s, nil }
+func (s *blockingSink) Apply(ctx context.Context, b *Batch) error {
 	s.once.Do(func() { close(s.began) })
 	<-s.free
-	return s.nothing.Apply(ctx, b)
+	return s.discardSink.Apply(ctx, b)
 }
 
-// running runs a runner until the test ends, or stop is called, which waits for its end.
-func running(t *testing.T, log *logtest.Log, sink Sink, options ...kgo.Opt) (r *Runner, stop func()) {
+// startRunner runs a runner until the test ends or stop is called. stop waits until the runner has ended.
+func startRunner(t *testing.T, log *logtest.Log, sink Sink, options ...kgo.Opt) (r *Runner, stop func()) {
 	t.Helper()
 	r, err := New(Config{
 		Name:       "test",
@@ -60,19 +60,19 @@ func running(t *testing.T, log *logtest.Log, sink Sink, options ...kgo.Opt) (r *
 	return r, stop
 }
 
-// counting is a hook that counts fetched records.
-type counting struct{ atomic.Int64 }
+// recordCounter is a client hook that counts fetched records.
+type recordCounter struct{ atomic.Int64 }
 
-func (c *counting) OnFetchRecordBuffered(*kgo.Record) { c.Add(1) }
+func (c *recordCounter) OnFetchRecordBuffered(*kgo.Record) { c.Add(1) }
 
-// If there are many runners in the process, one reads nothing more while it applies a batch, and still gets everything.
+// If the process has many runners, a runner pauses fetching while it applies a batch, and still receives all events.
 //
 // The test is not parallel, because it changes the memory share of all runners in the process.
 func TestRunnersShareTheMemoryOfQueues(t *testing.T) {
-	const others = 2 * maxQueuedBytes // so the share is nothing
+	const others = 2 * maxQueuedBytes // reduces the share of each runner to zero
 	runnerCount.Add(others)
 	log := logtest.New(t, 1, "order")
-	sink := &slow{began: make(chan struct{}), free: make(chan struct{})}
+	sink := &blockingSink{began: make(chan struct{}), free: make(chan struct{})}
 	var r *Runner
 	t.Cleanup(func() { // after the runner has ended
 		runnerCount.Add(-others)
@@ -80,8 +80,8 @@ func TestRunnersShareTheMemoryOfQueues(t *testing.T) {
 			t.Errorf("%d runners and %d bytes are counted after the runner has ended", n, b)
 		}
 	})
-	var buffered counting
-	r, _ = running(t, log, sink, kgo.WithHooks(&buffered))
+	var buffered recordCounter
+	r, _ = startRunner(t, log, sink, kgo.WithHooks(&buffered))
 	free := sync.OnceFunc(func() { close(sink.free) })
 	t.Cleanup(free) // the runner waits for its batch
 	place := func() { log.Append(t, "order", logtest.One("o-1", &orderv1.OrderPlaced{Customer: "c"})) }
@@ -99,11 +99,11 @@ func TestRunnersShareTheMemoryOfQueues(t *testing.T) {
 	}
 
 	if n := buffered.Load(); n > 4 {
-		t.Errorf("%d records were fetched", n)
+		t.Errorf("got %d records were fetched, want at most 4", n)
 	}
 
 	if n := r.queued.Load(); n > 3<<10 { // one event and its marker
-		t.Errorf("while its batch is applied, the runner holds %d bytes", n)
+		t.Errorf("while its batch is applied, the runner holds %d bytes, want at most 3 KiB", n)
 	}
 
 	free()
@@ -113,43 +113,43 @@ func TestRunnersShareTheMemoryOfQueues(t *testing.T) {
 	})
 }
 
-// The client stops reading at a batch that would take too much memory. The partition says so, instead of being silent.
+// The client stops reading at a batch that would take too much memory. The partition's status reports the reason.
 func TestBatchThatIsTooLargeStopsThePartition(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	log.Append(t, "order", logtest.Raw("o-1", "order.v1.OrderPlaced", bytes.Repeat([]byte("bomb"), 4<<10)))
-	r, _ := running(t, log, &nothing{}, kgo.MaxDecompressBatchBytes(8<<10))
+	r, _ := startRunner(t, log, &discardSink{}, kgo.MaxDecompressBatchBytes(8<<10))
 	logtest.Until(t, "the partition is stopped", func() bool {
 		p := r.Status().Partitions
 		return len(p) == 1 && p[0].State == Stopped && strings.Contains(p[0].Reason, "decompresses to more than")
 	})
 }
 
-// holding is a sink that applies nothing of one partition until free is closed.
-type holding struct {
-	nothing
+// partlyBlockingSink applies nothing of one partition until free is closed.
+type partlyBlockingSink struct {
+	discardSink
 	number int32
-	slow   *slow
+	slow   *blockingSink
 }
 
-func (s *holding) Open(ctx context.Context, p Partition) (Session, error) {
+func (s *partlyBlockingSink) Open(ctx context.Context, p Partition) (Session, error) {
 	if p.Number == s.number {
 		return s.slow.Open(ctx, p)
 	}
 
-	return s.nothing.Open(ctx, p)
+	return s.discardSink.Open(ctx, p)
 }
 
-// A partition that is stuck with all the memory that its runner may hold does not stop the others.
+// A stuck partition that uses all the memory of its runner does not block the other partitions.
 //
 // The test is not parallel, because it changes the memory share of all runners in the process.
-func TestStuckPartitionStopsNoOther(t *testing.T) {
-	const others = 2 * maxQueuedBytes // so the share is nothing
+func TestStuckPartitionDoesNotBlockOthers(t *testing.T) {
+	const others = 2 * maxQueuedBytes // reduces the share of each runner to zero
 	runnerCount.Add(others)
 	t.Cleanup(func() { runnerCount.Add(-others) })
 	log := logtest.New(t, 2, "order")
-	sink := &holding{slow: &slow{began: make(chan struct{}), free: make(chan struct{})}}
-	r, _ := running(t, log, sink)
+	sink := &partlyBlockingSink{slow: &blockingSink{began: make(chan struct{}), free: make(chan struct{})}}
+	r, _ := startRunner(t, log, sink)
 	t.Cleanup(sync.OnceFunc(func() { close(sink.slow.free) })) // the runner waits for its batch
 	place := func(partition int32) {
 		id := event.StreamID("o")

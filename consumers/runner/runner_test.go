@@ -59,6 +59,7 @@ func start(t *testing.T, cfg runner.Config) (*runner.Runner, func()) {
 	return r, stop
 }
 
+// orders returns the events that place and pay the orders with numbers in [from, to).
 func orders(from, to int) []logtest.Command {
 	var out []logtest.Command
 	for i := from; i < to; i++ {
@@ -69,7 +70,8 @@ func orders(from, to int) []logtest.Command {
 	return out
 }
 
-func each(t *testing.T, sink *memory, from, to int) {
+// requireAppliedOnce checks that both events of each order in [from, to) were applied once and in order.
+func requireAppliedOnce(t *testing.T, sink *memorySink, from, to int) {
 	t.Helper()
 	for i := from; i < to; i++ {
 		id := event.StreamID(fmt.Sprintf("o-%d", i))
@@ -79,7 +81,7 @@ func each(t *testing.T, sink *memory, from, to int) {
 	}
 }
 
-func ready(t *testing.T, r *runner.Runner) {
+func awaitReady(t *testing.T, r *runner.Runner) {
 	t.Helper()
 	logtest.Until(t, "the runner is ready", func() bool { ok, _ := r.Ready(); return ok })
 }
@@ -87,16 +89,16 @@ func ready(t *testing.T, r *runner.Runner) {
 func TestEveryEventIsAppliedOnceInOrderAndLagBecomesZero(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 4, "order")
-	sink := newMemory()
+	sink := newMemorySink()
 	log.Append(t, "order", orders(0, 50)...)
 	log.Abort(t, "order", orders(1000, 1010)...)
 	log.AppendExternal(t, "order", "o-1")
 	r, stop := start(t, config(t, log, sink))
-	ready(t, r)
-	each(t, sink, 0, 50)
+	awaitReady(t, r)
+	requireAppliedOnce(t, sink, 0, 50)
 	log.Append(t, "order", orders(50, 60)...)
 	logtest.Until(t, "the new events are applied", func() bool { return sink.count() == 120 })
-	each(t, sink, 50, 60)
+	requireAppliedOnce(t, sink, 50, 60)
 
 	logtest.Until(t, "lag is zero", func() bool {
 		s := r.Status()
@@ -128,9 +130,9 @@ func TestEveryEventIsAppliedOnceInOrderAndLagBecomesZero(t *testing.T) {
 		t.Errorf("the group's lag is %d, want 0", lag)
 	}
 
-	// After a restart, it continues at the sink's checkpoint, not at the group's offset.
+	// After a restart, the runner continues at the sink's checkpoint, not at the group's offset.
 	again, _ := start(t, config(t, log, sink))
-	ready(t, again)
+	awaitReady(t, again)
 	log.Append(t, "order", orders(60, 61)...)
 	logtest.Until(t, "the last events are applied", func() bool { return sink.count() == 122 })
 }
@@ -170,13 +172,13 @@ func committed(t *testing.T, log *logtest.Log) (int64, bool) {
 
 // If a process is killed between applying and committing, the group's offset is behind, and no further event may come
 // to correct it.
-func TestGroupLearnsOfTheCheckpointAtStart(t *testing.T) {
+func TestCheckpointIsCommittedToTheGroupAtStart(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 1, "order")
-	sink := newMemory()
+	sink := newMemorySink()
 	log.Append(t, "order", orders(0, 10)...)
 	r, stop := start(t, config(t, log, sink))
-	ready(t, r)
+	awaitReady(t, r)
 	stop()
 	cl, err := kgo.NewClient(log.Client()...)
 	if err != nil {
@@ -196,7 +198,7 @@ func TestGroupLearnsOfTheCheckpointAtStart(t *testing.T) {
 	}
 
 	r, _ = start(t, config(t, log, sink))
-	ready(t, r)
+	awaitReady(t, r)
 	next := r.Status().Partitions[0].Checkpoint.Next
 	logtest.Until(t, "the group is where the checkpoint is", func() bool {
 		o, ok := committed(t, log)
@@ -207,26 +209,26 @@ func TestGroupLearnsOfTheCheckpointAtStart(t *testing.T) {
 func TestRedeliveryStartsAtTheSinksCheckpoint(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 1, "order")
-	sink := newMemory()
+	sink := newMemorySink()
 	log.Append(t, "order", orders(0, 10)...)
 	r, stop := start(t, config(t, log, sink))
-	ready(t, r)
+	awaitReady(t, r)
 	stop()
 	// The store is reset to the start, as by a restored backup, but the group's offset is at the end.
-	sink.edit("order.events/0", func(s *stored) {
+	sink.edit("order.events/0", func(s *partitionState) {
 		s.checkpoint.Next = 0
 		s.checkpoint.CommandOffset = -1
 	})
 	sink.mu.applied = map[event.StreamID][]event.Version{}
 	r, _ = start(t, config(t, log, sink))
-	ready(t, r)
-	each(t, sink, 0, 10)
+	awaitReady(t, r)
+	requireAppliedOnce(t, sink, 0, 10)
 }
 
 func TestRebalanceAppliesEachEventOnce(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 8, "order")
-	sink := newMemory()
+	sink := newMemorySink()
 	var slow atomic.Bool
 	sink.before = func(ctx context.Context, b *runner.Batch) error {
 		if slow.Load() { // so that partitions are revoked with a batch in progress
@@ -242,7 +244,7 @@ func TestRebalanceAppliesEachEventOnce(t *testing.T) {
 	cfg := config(t, log, sink)
 	cfg.BatchRecords = 3
 	first, _ := start(t, cfg)
-	ready(t, first)
+	awaitReady(t, first)
 	slow.Store(true)
 	written := make(chan struct{})
 	go func() {
@@ -258,7 +260,7 @@ func TestRebalanceAppliesEachEventOnce(t *testing.T) {
 	stop()
 	<-written
 	logtest.Until(t, "all events are applied", func() bool { return sink.count() == 400 })
-	each(t, sink, 0, 200)
+	requireAppliedOnce(t, sink, 0, 200)
 	if sink.mu.closedUse != 0 {
 		t.Errorf("%d calls came after Close", sink.mu.closedUse)
 	}
@@ -267,7 +269,7 @@ func TestRebalanceAppliesEachEventOnce(t *testing.T) {
 func TestStoreOutageStopsFetchingAndLosesNothing(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 2, "order")
-	sink := newMemory()
+	sink := newMemorySink()
 	var down atomic.Bool
 	sink.before = func(context.Context, *runner.Batch) error {
 		if down.Load() {
@@ -280,12 +282,12 @@ func TestStoreOutageStopsFetchingAndLosesNothing(t *testing.T) {
 	cfg.UnreadyAfter = 20 * time.Millisecond
 	cfg.QueueBytes = 4 << 10
 	r, _ := start(t, cfg)
-	ready(t, r)
+	awaitReady(t, r)
 	down.Store(true)
 	log.Append(t, "order", orders(0, 100)...)
 	logtest.Until(t, "the runner is not ready", func() bool { ok, _ := r.Ready(); return !ok })
 	if _, why := r.Ready(); !strings.Contains(why, "the store is down") {
-		t.Errorf("the reason is %q", why)
+		t.Errorf("the reason is %q, want the error of the store", why)
 	}
 
 	logtest.Until(t, "lag is known while nothing is read", func() bool {
@@ -298,19 +300,19 @@ func TestStoreOutageStopsFetchingAndLosesNothing(t *testing.T) {
 	})
 	down.Store(false)
 	logtest.Until(t, "all events are applied", func() bool { return sink.count() == 200 })
-	each(t, sink, 0, 100)
-	ready(t, r)
-	if len(sink.pointers("order.events/0"))+len(sink.pointers("order.events/1")) != 0 {
-		t.Error("an outage parked events")
+	requireAppliedOnce(t, sink, 0, 100)
+	awaitReady(t, r)
+	if len(sink.deadLetters("order.events/0"))+len(sink.deadLetters("order.events/1")) != 0 {
+		t.Error("an outage dead-lettered events")
 	}
 }
 
-func TestStoreThatIsDownAtStartIsWaitedFor(t *testing.T) {
+func TestRunnerWaitsForAnUnavailableStoreAtStart(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 2, "order")
-	sink := newMemory()
+	sink := newMemorySink()
 	var attempts atomic.Int32
-	sink.opens = func(runner.Partition) error {
+	sink.onOpen = func(runner.Partition) error {
 		if attempts.Add(1) < 8 {
 			return fmt.Errorf("%w: not yet", event.ErrUnavailable)
 		}
@@ -319,21 +321,21 @@ func TestStoreThatIsDownAtStartIsWaitedFor(t *testing.T) {
 	}
 	log.Append(t, "order", orders(0, 5)...)
 	r, _ := start(t, config(t, log, sink))
-	ready(t, r)
-	each(t, sink, 0, 5)
+	awaitReady(t, r)
+	requireAppliedOnce(t, sink, 0, 5)
 }
 
-func TestFencedWorkerGoesOnFromTheOthersCheckpoint(t *testing.T) {
+func TestFencedWorkerContinuesAtTheStoredCheckpoint(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 1, "order")
-	sink := newMemory()
+	sink := newMemorySink()
 	log.Append(t, "order", orders(0, 3)...)
 	r, _ := start(t, config(t, log, sink))
-	ready(t, r)
+	awaitReady(t, r)
 	// Another owner moves the checkpoint.
 	log.Append(t, "order", placed("o-9"))
 	logtest.Until(t, "the event is applied", func() bool { return sink.count() == 7 })
-	sink.edit("order.events/0", func(s *stored) {
+	sink.edit("order.events/0", func(s *partitionState) {
 		s.checkpoint.Next = 0
 		s.checkpoint.CommandOffset = -1
 		sink.mu.applied = map[event.StreamID][]event.Version{}
@@ -342,18 +344,18 @@ func TestFencedWorkerGoesOnFromTheOthersCheckpoint(t *testing.T) {
 	logtest.Until(t, "everything is applied again from the checkpoint that was found", func() bool {
 		return sink.count() == 8
 	})
-	each(t, sink, 0, 3)
+	requireAppliedOnce(t, sink, 0, 3)
 }
 
 // A store that crashes may undo its last transactions. They are applied again, even if no further event comes.
 func TestUndoneTransactionsAreRepeated(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 1, "order")
-	sink := newMemory()
+	sink := newMemorySink()
 	var crashed atomic.Bool
 	sink.before = func(_ context.Context, b *runner.Batch) error {
 		if b.From == b.To && !crashed.Swap(true) {
-			sink.edit("order.events/0", func(s *stored) {
+			sink.edit("order.events/0", func(s *partitionState) {
 				s.checkpoint.Next = 0
 				s.checkpoint.CommandOffset = -1
 				sink.mu.applied = map[event.StreamID][]event.Version{}
@@ -365,13 +367,13 @@ func TestUndoneTransactionsAreRepeated(t *testing.T) {
 	log.Append(t, "order", orders(0, 3)...)
 	start(t, config(t, log, sink))
 	logtest.Until(t, "the events are applied again", func() bool { return crashed.Load() && sink.count() == 6 })
-	each(t, sink, 0, 3)
+	requireAppliedOnce(t, sink, 0, 3)
 }
 
 func TestABatchOfUnknownOutcomeIsNotAppliedTwice(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 1, "order")
-	sink := newMemory()
+	sink := newMemorySink()
 	n := 0
 	sink.after = func() error {
 		n++
@@ -386,29 +388,29 @@ func TestABatchOfUnknownOutcomeIsNotAppliedTwice(t *testing.T) {
 	cfg.BatchRecords = 7
 	r, _ := start(t, cfg)
 	logtest.Until(t, "everything is applied", func() bool { return sink.count() >= 40 })
-	each(t, sink, 0, 20)
+	requireAppliedOnce(t, sink, 0, 20)
 	log.Append(t, "order", orders(20, 21)...)
 	logtest.Until(t, "it continues", func() bool { return sink.count() >= 42 })
-	each(t, sink, 20, 21)
-	ready(t, r)
+	requireAppliedOnce(t, sink, 20, 21)
+	awaitReady(t, r)
 }
 
 func TestLostLogStopsOnlyItsPartition(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name string
-		edit func(*stored)
+		edit func(*partitionState)
 		want string
 	}{
-		{"checkpoint beyond the end", func(s *stored) { s.checkpoint.Next += 1000 }, "beyond the log's end"},
-		{"another topic", func(s *stored) { s.checkpoint.TopicID[0]++ }, "deleted and recreated"},
+		{"checkpoint beyond the end", func(s *partitionState) { s.checkpoint.Next += 1000 }, "beyond the log's end"},
+		{"another topic", func(s *partitionState) { s.checkpoint.TopicID[0]++ }, "deleted and recreated"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			log := logtest.New(t, 2, "order")
-			sink := newMemory()
+			sink := newMemorySink()
 			log.Append(t, "order", orders(0, 20)...)
 			r, stop := start(t, config(t, log, sink))
-			ready(t, r)
+			awaitReady(t, r)
 			stop()
 			sink.edit("order.events/1", c.edit)
 			r, _ = start(t, config(t, log, sink))
@@ -420,19 +422,19 @@ func TestLostLogStopsOnlyItsPartition(t *testing.T) {
 			})
 			ok, why := r.Ready()
 			if ok || !strings.Contains(why, c.want) || !strings.Contains(why, "cqrsflow recover") {
-				t.Errorf("ready = %v, reason %q", ok, why)
+				t.Errorf("ready = %v, reason %q, want not ready, with the cause and the recover command", ok, why)
 			}
 		})
 	}
 }
 
-func TestTopicMadeAnewUnderTheRunnerStopsIt(t *testing.T) {
+func TestRecreatedTopicStopsThePartition(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 1, "order")
-	sink := newMemory()
+	sink := newMemorySink()
 	log.Append(t, "order", orders(0, 20)...)
 	r, _ := start(t, config(t, log, sink))
-	ready(t, r)
+	awaitReady(t, r)
 	cl, err := kgo.NewClient(log.Client()...)
 	if err != nil {
 		t.Fatal(err)
@@ -456,11 +458,11 @@ func TestTopicMadeAnewUnderTheRunnerStopsIt(t *testing.T) {
 func TestWantedTypesOnlyAndCommandOffsetAtTheLastEvent(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 1, "order")
-	sink := newMemory()
+	sink := newMemorySink()
 	var events atomic.Int32
 	sink.before = func(_ context.Context, b *runner.Batch) error {
 		events.Add(int32(len(b.Events)))
-		b.Events = nil // versions jump, which the sink would refuse
+		b.Events = nil // the sink would reject the gaps between versions
 		return nil
 	}
 	cfg := config(t, log, sink)
@@ -468,7 +470,7 @@ func TestWantedTypesOnlyAndCommandOffsetAtTheLastEvent(t *testing.T) {
 	log.Append(t, "order", orders(0, 3)...)
 	log.Append(t, "order", logtest.Raw("o-1", "order.v9.Unheard", []byte("x")))
 	r, _ := start(t, cfg)
-	ready(t, r)
+	awaitReady(t, r)
 	log.Append(t, "order", logtest.One("o-2", &orderv1.OrderShipped{}, &orderv1.OrderDelivered{}))
 	logtest.Until(t, "the command offset has passed events that are not wanted", func() bool {
 		return r.Status().Partitions[0].Checkpoint.CommandOffset == 7
@@ -481,7 +483,7 @@ func TestWantedTypesOnlyAndCommandOffsetAtTheLastEvent(t *testing.T) {
 func TestCommandOffsetWaitsForTheCommandsLastEvent(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 1, "order")
-	sink := newMemory()
+	sink := newMemorySink()
 	seen := map[event.Version]int64{}
 	sink.before = func(_ context.Context, b *runner.Batch) error {
 		for _, e := range b.Events {
@@ -495,52 +497,52 @@ func TestCommandOffsetWaitsForTheCommandsLastEvent(t *testing.T) {
 	log.Append(t, "order", logtest.One("o-1", &orderv1.OrderPlaced{}, &orderv1.OrderPaid{}, &orderv1.OrderShipped{}),
 		shipped("o-1"))
 	r, _ := start(t, cfg)
-	ready(t, r)
+	awaitReady(t, r)
 	if diff := cmp.Diff(map[event.Version]int64{1: -1, 2: -1, 3: 0, 4: 1}, seen); diff != "" {
 		t.Error(diff)
 	}
 }
 
-func TestUnknownTypeStopsWhoWantsEverything(t *testing.T) {
+func TestUnknownTypeStopsAProjectionOfAllTypes(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 1, "order")
 	log.Append(t, "order", orders(0, 2)...)
 	log.Append(t, "order", logtest.Raw("o-1", "order.v9.Unheard", []byte("x")))
 	log.Append(t, "order", orders(5, 6)...)
-	sink := newMemory()
+	sink := newMemorySink()
 	r, _ := start(t, config(t, log, sink))
 	logtest.Until(t, "the partition stopped", func() bool {
 		s := r.Status()
 		return len(s.Partitions) == 1 && s.Partitions[0].State == runner.Stopped
 	})
 	if _, why := r.Ready(); !strings.Contains(why, "order.v9.Unheard") {
-		t.Errorf("the reason is %q", why)
+		t.Errorf("the reason is %q, want the name of the unknown type", why)
 	}
 	if sink.count() != 4 {
 		t.Errorf("%d events applied, want the 4 before it", sink.count())
 	}
 
-	raw := newMemory()
+	raw := newMemorySink()
 	cfg := config(t, log, raw)
 	cfg.Name, cfg.Raw = "raw", true
 	r, _ = start(t, cfg)
-	ready(t, r)
+	awaitReady(t, r)
 	if raw.count() != 7 {
 		t.Errorf("%d events applied raw, want 7", raw.count())
 	}
 }
 
-func TestOutcomesHaveACheckpointOfTheirOwn(t *testing.T) {
+func TestOutcomesHaveASeparateCheckpoint(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 2, "order")
-	sink := newMemory()
+	sink := newMemorySink()
 	cfg := config(t, log, sink)
 	cfg.Sources = []runner.Source{runner.Events, runner.Outcomes}
 	c := placed("o-1")
 	c.Outcome = "cmd-1"
 	log.Append(t, "order", c, logtest.Command{Stream: "o-2", Outcome: "cmd-2"})
 	r, _ := start(t, cfg)
-	ready(t, r)
+	awaitReady(t, r)
 	sink.mu.Lock()
 	defer sink.mu.Unlock()
 	if sink.mu.outcomes != 1 {
@@ -553,14 +555,14 @@ func TestOutcomesHaveACheckpointOfTheirOwn(t *testing.T) {
 	}
 
 	if len(offsets) != 4 {
-		t.Fatalf("partitions: %v", offsets)
+		t.Fatalf("got the command offsets %v, want 4 partitions", offsets)
 	}
 }
 
 func TestConfigIsChecked(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 1, "order")
-	good := config(t, log, newMemory())
+	good := config(t, log, newMemorySink())
 	for _, c := range []struct {
 		field string
 		edit  func(*runner.Config)
@@ -579,7 +581,7 @@ func TestConfigIsChecked(t *testing.T) {
 		c.edit(&cfg)
 		_, err := runner.New(cfg)
 		if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), c.field) {
-			t.Errorf("%s: %v", c.field, err)
+			t.Errorf("%s: %v, want ErrConfig that names the field", c.field, err)
 		}
 	}
 }
@@ -589,7 +591,7 @@ func TestExactCheckpointReachesTheLogsEnd(t *testing.T) {
 	t.Parallel()
 	for _, exact := range []bool{true, false} {
 		log := logtest.New(t, 1, "order")
-		sink := newMemory()
+		sink := newMemorySink()
 		cl, err := kgo.NewClient(log.Client()...)
 		if err != nil {
 			t.Fatal(err)
@@ -599,13 +601,13 @@ func TestExactCheckpointReachesTheLogsEnd(t *testing.T) {
 		cfg := config(t, log, sink)
 		r, _ := start(t, cfg)
 		r.SetExactCheckpoints(exact)
-		ready(t, r)
+		awaitReady(t, r)
 		logtest.Until(t, "the event is applied", func() bool { return sink.count() == 1 })
 		log.Abort(t, "order", placed("o-2"))
 		var end int64
 		logtest.Until(t, "the runner has passed the marker", func() bool {
 			ends, err := cfg.Ends(t.Context(), kadm.NewClient(cl))
-			if err != nil || len(ends) != 1 || ends[0].Start != 0 || ends[0].Partition.String() != p0 {
+			if err != nil || len(ends) != 1 || ends[0].Start != 0 || ends[0].Partition.String() != partition0 {
 				t.Fatalf("%+v, %v", ends, err)
 			}
 
@@ -613,7 +615,7 @@ func TestExactCheckpointReachesTheLogsEnd(t *testing.T) {
 			return r.Status().Partitions[0].Checkpoint.Next == end
 		})
 		var next int64
-		sink.edit(p0, func(s *stored) { next = s.checkpoint.Next })
+		sink.edit(partition0, func(s *partitionState) { next = s.checkpoint.Next })
 		if exact != (next == end) {
 			t.Errorf("exact %v: %d is stored, the log ends at %d", exact, next, end)
 		}

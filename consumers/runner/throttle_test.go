@@ -17,8 +17,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 )
 
-// refuseFirst refuses the first event of a batch whose stream has the prefix.
-func refuseFirst(b *runner.Batch, prefix string) error {
+// rejectFirst rejects the first event of a batch whose stream has the prefix.
+func rejectFirst(b *runner.Batch, prefix string) error {
 	for i := range b.Events {
 		if strings.HasPrefix(string(b.Events[i].Stream), prefix) {
 			return runner.Reject(&b.Events[i], errors.New("refused"))
@@ -42,18 +42,18 @@ func TestDeadLettersAreCommittedAsTheyOccur(t *testing.T) {
 
 			log.Append(t, "order", commands...)
 
-			// The store fails for good once half of the bad events have been found.
-			sink := newJoint()
-			var refusals atomic.Int64
+			// The store fails until the restart once half of the bad events have been found.
+			sink := newJointSink()
+			var rejections atomic.Int64
 			var restarted atomic.Bool
 			sink.before = func(_ context.Context, b *runner.Batch) error {
-				if refusals.Load() >= bad/2 && !restarted.Load() {
+				if rejections.Load() >= bad/2 && !restarted.Load() {
 					return event.ErrUnavailable
 				}
 
-				err := refuseFirst(b, "bad-")
+				err := rejectFirst(b, "bad-")
 				if err != nil {
-					refusals.Add(1)
+					rejections.Add(1)
 				}
 
 				return err
@@ -61,17 +61,17 @@ func TestDeadLettersAreCommittedAsTheyOccur(t *testing.T) {
 			cfg := config(t, log, sink)
 			cfg.Ordered = ordered
 			r, stop := start(t, cfg)
-			states(t, r, runner.Retrying)
+			awaitStates(t, r, runner.Retrying)
 			stop()
-			if stored := len(sink.pointers(p0)); stored < bad/8 {
-				t.Errorf("%d dead letters are stored after %d refusals, want at least %d", stored, bad/2, bad/8)
+			if stored := len(sink.deadLetters(partition0)); stored < bad/8 {
+				t.Errorf("%d dead letters are stored after %d rejections, want at least %d", stored, bad/2, bad/8)
 			}
 
 			restarted.Store(true)
 			r, _ = start(t, cfg)
-			ready(t, r)
-			each(t, sink.memory, 0, 5*bad)
-			if stored := len(sink.pointers(p0)); stored != bad {
+			awaitReady(t, r)
+			requireAppliedOnce(t, sink.memorySink, 0, 5*bad)
+			if stored := len(sink.deadLetters(partition0)); stored != bad {
 				t.Errorf("%d dead letters are stored, want %d", stored, bad)
 			}
 		})
@@ -95,19 +95,19 @@ func TestThrottledPartitionsKeepTheOrder(t *testing.T) {
 	}
 
 	log.Append(t, "order", commands...)
-	sink := newJoint()
+	sink := newJointSink()
 	var deployed atomic.Bool
 	sink.before = func(_ context.Context, b *runner.Batch) error {
 		if deployed.Load() {
-			return refuseFirst(b, "x-bad-")
+			return rejectFirst(b, "x-bad-")
 		}
 
-		return refuseFirst(b, "x-")
+		return rejectFirst(b, "x-")
 	}
 	cfg := config(t, log, sink)
 	cfg.Ordered = true
 	r, stop := start(t, cfg)
-	ready(t, r)
+	awaitReady(t, r)
 	stop()
 	if diff := cmp.Diff(good, sink.order); diff != "" {
 		t.Fatalf("the applied events: %s", diff)
@@ -115,15 +115,15 @@ func TestThrottledPartitionsKeepTheOrder(t *testing.T) {
 
 	deployed.Store(true)
 	for n := range 3 {
-		sink.edit(fmt.Sprint("order.events/", n), func(s *stored) {
-			for offset, p := range s.pointers {
+		sink.edit(fmt.Sprint("order.events/", n), func(s *partitionState) {
+			for offset, p := range s.deadLetters {
 				p.Retry = true
-				s.pointers[offset] = p
+				s.deadLetters[offset] = p
 			}
 		})
 	}
 
-	cfg.DeadLetterPollInterval = time.Microsecond // all partitions see their marks in the same round
+	cfg.DeadLetterPollInterval = time.Microsecond // all partitions see their marks in the same iteration
 	start(t, cfg)
 	sink.expect(t, slices.Concat(good, fixed))
 }

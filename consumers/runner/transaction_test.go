@@ -17,12 +17,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Each event is a record batch of its own, fetches have one or two, and a batch of the runner has room for two events.
+// A transaction reaches the sink in one batch, although each event is a separate record batch, each fetch returns one
+// or two events, and BatchRecords is 2.
 func TestTransactionsReachTheSinkWhole(t *testing.T) {
 	t.Parallel()
 	const transactions, size = 20, 5
 	log := logtest.New(t, 1, "shop")
-	sink := newMemory()
+	sink := newMemorySink()
 	writer, err := kgo.NewClient(append(log.Client(), kgo.TransactionalID("writer"), kgo.ProducerLinger(0))...)
 	if err == nil {
 		defer writer.Close()

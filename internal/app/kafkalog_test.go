@@ -29,6 +29,6 @@ func TestKafkaLog(t *testing.T) {
 	}
 
 	if n := strings.Count(out.String(), "fetch offsets failed"); n != 1 {
-		t.Errorf("it is logged %d times", n)
+		t.Errorf("the error is logged %d times, want once", n)
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 )
 
-// Policies are enforced unless they are turned off, which is a warning. Even then, and without keys, commands have
-// their senders.
+// Policies are enforced unless they are turned off, which logs a warning. Commands name their sender even if policies
+// are off and there are no keys.
 func TestPoliciesAreEnforcedUnlessTurnedOff(t *testing.T) {
 	const keys = "a:MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY="
 	for _, tc := range []struct {
@@ -45,7 +45,7 @@ func TestPoliciesAreEnforcedUnlessTurnedOff(t *testing.T) {
 	}
 }
 
-// Whatever legal name a field or a reactor has, its policy is valid.
+// The generated policy is valid for every legal name of a field or a reactor.
 func TestPolicyOfAnyName(t *testing.T) {
 	program := orders(t).Set
 	words, err := Vocabulary(program)

@@ -22,7 +22,8 @@ import (
 
 func TestMain(m *testing.M) { pgtest.Main(m) }
 
-func migrated(t *testing.T) *pgstore.Store {
+// openMigratedStore returns a store on a new database that contains the history tables.
+func openMigratedStore(t *testing.T) *pgstore.Store {
 	t.Helper()
 	url := pgtest.URL(t)
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url},
@@ -38,6 +39,7 @@ func migrated(t *testing.T) *pgstore.Store {
 	return store
 }
 
+// project runs the history projection until it has stored its checkpoints.
 func project(t *testing.T, log *logtest.Log, store *pgstore.Store) {
 	t.Helper()
 	r, err := store.Runner(history.Projection(), 1, runner.Config{
@@ -53,7 +55,7 @@ func project(t *testing.T, log *logtest.Log, store *pgstore.Store) {
 	done := make(chan error, 1)
 	go func() { done <- r.Run(ctx) }()
 	logtest.Until(t, "history is ready", func() bool { ok, _ := r.Ready(); return ok })
-	// Ready does not wait for this: the checkpoint after outcomes that leave nothing to store is written later.
+	// Ready does not wait for these checkpoints. If outcomes leave nothing to store, their checkpoint is written later.
 	logtest.Until(t, "the checkpoints of events and of outcomes are stored", func() bool {
 		return count(t, store, "SELECT count(DISTINCT source) FROM cqrsflow_meta.checkpoints") == 2
 	})
@@ -72,9 +74,9 @@ func count(t *testing.T, store *pgstore.Store, sql string) (n int) {
 	return n
 }
 
-func TestEventsAndOutcomesAreKeptAsTheyAre(t *testing.T) {
+func TestEventsAndOutcomesAreStoredUnchanged(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
-	store := migrated(t)
+	store := openMigratedStore(t)
 	one := logtest.One("o-1", &orderv1.OrderPlaced{Customer: "c-1"}, &orderv1.OrderShipped{})
 	one.Outcome = "cmd-1"
 	one.At = time.Date(1997, 1, 2, 0, 0, 0, 0, time.UTC)
@@ -83,7 +85,7 @@ func TestEventsAndOutcomesAreKeptAsTheyAre(t *testing.T) {
 	want := log.Append(t, "order", one, unheard)
 	log.Append(t, "customer", logtest.Raw("c-1", "customer.v1.PurchaseRecorded", nil))
 	project(t, log, store)
-	project(t, log, store) // again, from its checkpoints: nothing more
+	project(t, log, store) // a second run starts at the checkpoints and adds nothing
 
 	r, _ := store.Pool().Query(t.Context(),
 		`SELECT aggregate, stream, version, type, time, recorded_time, content_type, data, coalesce(causation_id, ''),
@@ -113,14 +115,14 @@ func TestEventsAndOutcomesAreKeptAsTheyAre(t *testing.T) {
 	if n := count(t, store,
 		"SELECT count(*) FROM cqrsflow_views.history_events WHERE aggregate = 'customer' AND length(data) = 0"); n !=
 		1 {
-		t.Errorf("%d events of customers", n)
+		t.Errorf("got %d events of customers, want 1", n)
 	}
 
 	if n := count(t, store,
 		`SELECT count(*) FROM cqrsflow_views.history_outcomes WHERE stream = 'o-1' AND command_id = 'cmd-1' AND kind = 1 AND version = 2
 		AND events = '[{"type": "order.v1.OrderPlaced", "sequence": 1}, {"type": "order.v1.OrderShipped", "sequence": 2}]'
 		AND fields IS NULL AND code IS NULL AND position LIKE 'order/%@0' AND NOT replayed`); n != 1 {
-		t.Errorf("the outcome is not as it was written: %d", n)
+		t.Errorf("%d rows match the written outcome, want 1", n)
 	}
 
 	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.history_outcomes"); n != 2 {
@@ -128,8 +130,8 @@ func TestEventsAndOutcomesAreKeptAsTheyAre(t *testing.T) {
 	}
 }
 
-func TestALogThatRepeatsOrSkipsIsCorrupt(t *testing.T) {
-	store := migrated(t)
+func TestRepeatedOrSkippedVersionIsCorrupt(t *testing.T) {
+	store := openMigratedStore(t)
 	sink, err := store.Sink(history.Model{}, 1)
 	if err != nil {
 		t.Fatal(err)
@@ -159,20 +161,20 @@ func TestALogThatRepeatsOrSkipsIsCorrupt(t *testing.T) {
 	}
 
 	if err := s.Apply(t.Context(), batch(1, 2)); !errors.Is(err, event.ErrCorrupt) {
-		t.Errorf("a repeated version: %v", err)
+		t.Errorf("a repeated version: %v, want ErrCorrupt", err)
 	}
 
 	if err := s.Apply(t.Context(), batch(1, 3, 5)); !errors.Is(err, event.ErrCorrupt) {
-		t.Errorf("a version left out: %v", err)
+		t.Errorf("a version left out: %v, want ErrCorrupt", err)
 	}
 
 	if err := s.Apply(t.Context(), batch(1, 3)); err != nil {
-		t.Errorf("the next version: %v", err)
+		t.Errorf("the next version: %v, want no error", err)
 	}
 }
 
-func TestForeignBytesInHeadersAreMadeFitForText(t *testing.T) {
-	store := migrated(t)
+func TestInvalidTextInHeadersIsReplaced(t *testing.T) {
+	store := openMigratedStore(t)
 	sink, err := store.Sink(history.Model{}, 1)
 	if err != nil {
 		t.Fatal(err)
@@ -205,6 +207,6 @@ func TestForeignBytesInHeadersAreMadeFitForText(t *testing.T) {
 
 	if n := count(t, store,
 		`SELECT count(*) FROM cqrsflow_views.history_outcomes WHERE message = 'a�b�' AND fields->0->>'message' = '�'`); n != 1 {
-		t.Errorf("%d rows", n)
+		t.Errorf("got %d rows, want 1", n)
 	}
 }

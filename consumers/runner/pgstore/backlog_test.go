@@ -70,7 +70,7 @@ func (b *backlog) handle(q *pgx.Batch, e *event.Recorded, placed *orderv1.OrderP
 	case "deferred":
 		parent = "missing"
 	case "argument":
-		note = explosive{}
+		note = panickingValue{}
 	}
 
 	q.Queue(`INSERT INTO backlog VALUES ($1, $2, nullif($3, ''))`, e.ID(), note, parent)
@@ -190,14 +190,14 @@ func TestSearchForTheBadEvent(t *testing.T) {
 	commands := func(n int) []event.Recorded {
 		events := make([]event.Recorded, n)
 		for i := range events {
-			events[i] = noted(fmt.Sprint("s", i), "", "")
+			events[i] = eventWithNotes(fmt.Sprint("s", i), "", "")
 			events[i].Offset = int64(i)
 			events[i].CommandOffset = int64(i)
 		}
 
 		return events
 	}
-	expectBlamed := func(t *testing.T, events []event.Recorded, want int64) {
+	expectRejected := func(t *testing.T, events []event.Recorded, want int64) {
 		t.Helper()
 		rejected := runner.Rejections(session(t, sink).Apply(t.Context(), batch(0, 1, events...)))
 		if len(rejected) != 1 || rejected[0].Offset != want {
@@ -208,7 +208,7 @@ func TestSearchForTheBadEvent(t *testing.T) {
 	t.Run("the last of many", func(t *testing.T) {
 		events := commands(1000)
 		events[999].Body = &orderv1.OrderPlaced{Notes: "check"}
-		expectBlamed(t, events, 999)
+		expectRejected(t, events, 999)
 		if calls := b.calls.Load(); calls > 4000 {
 			t.Errorf("the handler was called %d times for 1000 events, want at most 4000", calls)
 		}
@@ -220,11 +220,11 @@ func TestSearchForTheBadEvent(t *testing.T) {
 		events[2].Body = &orderv1.OrderPlaced{Customer: events[3].ID()}
 		events[3].CommandOffset = events[2].CommandOffset
 		events[5].Body = &orderv1.OrderPlaced{Notes: "deferred"}
-		expectBlamed(t, events, 5)
+		expectRejected(t, events, 5)
 	})
 	t.Run("a panic that breaks the connection", func(t *testing.T) {
 		events := commands(20)
 		events[12].Body = &orderv1.OrderPlaced{Notes: "argument"}
-		expectBlamed(t, events, 12)
+		expectRejected(t, events, 12)
 	})
 }

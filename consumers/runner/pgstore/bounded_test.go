@@ -6,8 +6,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 )
 
-// A partition that is complete must not hold what comes later, because that would take the memory of the others.
-func TestUntilIgnoresWhatComesLater(t *testing.T) {
+// A complete partition must not hold later records, because they would use memory that other partitions need.
+func TestBoundedSessionIgnoresLaterRecords(t *testing.T) {
 	s := &boundedSession{end: 10} // without a session, so nothing can be stored
 	if err := s.Apply(t.Context(), &runner.Batch{
 		From: runner.Checkpoint{Next: 10},

@@ -33,7 +33,7 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 
 		for _, p := range letters {
 			if p.Projection != "words" || p.Aggregate != "order" || p.Partition != 3 || p.Source != runner.Events {
-				t.Errorf("%+v", p)
+				t.Errorf("got %+v, want a dead letter of words in the events of order/3", p)
 			}
 
 			out = append(out, p.Offset)
@@ -52,7 +52,7 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 	streams, err := store.DeadLetteredStreams(t.Context(), 1)
 	if err != nil || len(streams) != 1 || streams[0].Stream != "a" || streams[0].Events != 2 ||
 		streams[0].Reason != "no" || streams[0].All != 2 || streams[0].Retry {
-		t.Errorf("streams: %+v, %v", streams, err)
+		t.Errorf("got the streams %+v, %v, want stream a with 2 events, of 2 streams in total", streams, err)
 	}
 
 	if progress, err := store.Progress(t.Context()); err != nil || len(progress) != 1 ||
@@ -65,11 +65,11 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 			Partition:  3,
 			Next:       50,
 		}) {
-		t.Errorf("standing: %+v, %v", progress, err)
+		t.Errorf("got the progress %+v, %v, want offset 50 in partition 3 of the active version", progress, err)
 	}
 
 	if n, err := store.Retry(t.Context(), pgstore.Selection{Projection: "words", Stream: "b"}); err != nil || n != 1 {
-		t.Errorf("retry: %d, %v", n, err)
+		t.Errorf("retry: %d, %v, want 1 event", n, err)
 	}
 
 	if n, err := store.Drop(t.Context(), pgstore.Selection{
@@ -77,7 +77,7 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 		Aggregate:  "order",
 		Stream:     "a",
 	}); err != nil || n != 1 {
-		t.Errorf("drop: %d, %v", n, err)
+		t.Errorf("drop: %d, %v, want 1 event", n, err)
 	}
 
 	pointers, err := s.DeadLetters(t.Context())
@@ -94,13 +94,13 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 		got = append(got, mark{p.Offset, p.Retry, p.Dropped})
 	}
 
-	// The event at fault is dropped, and the one behind it is retried.
+	// The failed event is dropped, and the event behind it is retried.
 	if diff := cmp.Diff([]mark{{3, false, true}, {7, true, false}, {9, true, false}}, got); diff != "" {
 		t.Error(diff)
 	}
 
 	if _, err := store.Drop(t.Context(), pgstore.Selection{}); err == nil {
-		t.Error("a drop of everything was taken")
+		t.Error("Drop accepted an empty selection, want an error")
 	}
 
 	drained := batch(50, 50)

@@ -2,7 +2,7 @@ package pgstore
 
 import "testing"
 
-func TestClasses(t *testing.T) {
+func TestErrorClasses(t *testing.T) {
 	for code, want := range map[string]errorClass{
 		"22001": classData,        // string_data_right_truncation
 		"23505": classData,        // unique_violation

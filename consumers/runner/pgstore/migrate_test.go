@@ -36,17 +36,17 @@ func TestMigrateFromSeveralProcessesAtOnceAndAgain(t *testing.T) {
 
 	store, _ := connect(t, url, words{})
 	if n := count(t, store, "SELECT count(*) FROM cqrsflow_words_v1.migrations WHERE version_id > 0"); n != 1 {
-		t.Errorf("the migration ran %d times", n)
+		t.Errorf("the migration ran %d times, want 1", n)
 	}
 
 	if n := count(t, store, "SELECT active_version FROM cqrsflow_meta.projections WHERE projection = 'words'"); n != 1 {
-		t.Errorf("active version %d", n)
+		t.Errorf("active version %d, want 1", n)
 	}
 }
 
 func TestResetEmptiesAProjection(t *testing.T) {
 	store, sink := open(t, words{})
-	if err := session(t, sink).Apply(t.Context(), batch(0, 5, ev("a", 1, "one"))); err != nil {
+	if err := session(t, sink).Apply(t.Context(), batch(0, 5, wordEvent("a", 1, "one"))); err != nil {
 		t.Fatal(err)
 	}
 
@@ -56,19 +56,19 @@ func TestResetEmptiesAProjection(t *testing.T) {
 
 	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words") +
 		count(t, store, "SELECT count(*) FROM cqrsflow_meta.checkpoints"); n != 0 {
-		t.Errorf("%d rows are left", n)
+		t.Errorf("got %d rows are left, want none", n)
 	}
 
 	if n := count(t, store, "SELECT count(*) FROM cqrsflow_words_v1.migrations WHERE version_id > 0"); n != 1 {
 		t.Error("the record of migrations was emptied, too")
 	}
 
-	if err := session(t, sink).Apply(t.Context(), batch(0, 5, ev("a", 1, "one"))); err != nil {
+	if err := session(t, sink).Apply(t.Context(), batch(0, 5, wordEvent("a", 1, "one"))); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestServerThatIsNotThereIsNamed(t *testing.T) {
+func TestUnreachableServerIsNamedInTheError(t *testing.T) {
 	const url = "postgres://user:secret@127.0.0.1:1/shop"
 	for _, err := range []error{
 		pgstore.Migrate(t.Context(), pgstore.Config{URL: url}),
@@ -80,19 +80,19 @@ func TestServerThatIsNotThereIsNamed(t *testing.T) {
 
 		if !strings.Contains(err.Error(), "127.0.0.1:1") || !strings.Contains(err.Error(), "CQRSFLOW_POSTGRES_URL") ||
 			strings.Contains(err.Error(), "secret") {
-			t.Errorf("the message is %q", err)
+			t.Errorf("the message is %q, want the address and the setting, but no password", err)
 		}
 	}
 
 	if _, err := pgstore.Open(t.Context(), pgstore.Config{
 		URL: "postgres://user:secret@host:port/",
 	}); !errors.Is(err, event.ErrConfig) || strings.Contains(err.Error(), "secret") {
-		t.Errorf("a bad URL: %v", err)
+		t.Errorf("a bad URL: %v, want ErrConfig without the password", err)
 	}
 }
 
-// A migration without a transaction finds its schema, and does not wait for the transaction that has the lock. Through
-// a pooler, it is rejected.
+// A migration without a transaction finds its schema, and does not wait for the transaction that holds the lock. The
+// migration is rejected if the connection uses a pooler.
 func TestMigrationWithoutTransaction(t *testing.T) {
 	url, m := pgtest.URL(t), waiting
 	m.Migrations = fstest.MapFS{
@@ -106,11 +106,11 @@ func TestMigrationWithoutTransaction(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	pooled.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec // as programs behind one have it
+	pooled.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec // the mode that is used behind a pooler
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{PoolConfig: pooled},
 		pgmodel.FromSpec(m)); !errors.Is(err, event.ErrConfig) ||
 		!strings.Contains(err.Error(), "through a pooler") {
-		t.Errorf("through a pooler: %v", err)
+		t.Errorf("through a pooler: %v, want ErrConfig", err)
 	}
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -108,8 +108,8 @@ func session(t *testing.T, sink *pgstore.Sink) runner.Session {
 	return s
 }
 
-// ev returns an event whose offset is 100 times its version plus the stream's first letter.
-func ev(stream string, version event.Version, word string) event.Recorded {
+// wordEvent returns an event whose offset is 100 times its version plus the stream's first letter.
+func wordEvent(stream string, version event.Version, word string) event.Recorded {
 	return event.Recorded{Envelope: event.Envelope{
 		Aggregate: "order", Stream: event.StreamID(stream), Version: version,
 		Offset: int64(version)*100 + int64(stream[0]), Data: []byte(word),

@@ -23,16 +23,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 )
 
-// sharers are read models in one store. All have the same statement for a table with the same name, which records the
-// transaction. An event's notes are an SQL expression that is evaluated, too.
-type sharers struct {
+// sharedModels are read models in one store. All use the same statement on a table with the same name, and the table
+// records the transaction ID. The statement also evaluates an event's notes as an SQL expression.
+type sharedModels struct {
 	t        *testing.T
 	store    *pgstore.Store
 	sessions []runner.Session
 	next     []int64
 }
 
-func newSharers(t *testing.T, n int) *sharers {
+func newSharedModels(t *testing.T, n int) *sharedModels {
 	t.Helper()
 	var models []pgmodel.ReadModel
 	for i := range n {
@@ -50,7 +50,7 @@ func newSharers(t *testing.T, n int) *sharers {
 					`INSERT INTO seen VALUES ($1, pg_current_xact_id(), (`+placed.GetNotes()+
 						`)::text, nullif($2, ''))`, string(e.Stream), placed.GetCustomer())
 				if e.Stream == "explosive" {
-					s.Arguments[1] = explosive{}
+					s.Arguments[1] = panickingValue{}
 				}
 				if e.Stream == "callback" {
 					s.Exec(func(pgconn.CommandTag) error { return runner.Reject(e, errors.New("no")) })
@@ -64,7 +64,7 @@ func newSharers(t *testing.T, n int) *sharers {
 		t.Fatal(err)
 	}
 
-	s := &sharers{t: t, next: make([]int64, n)}
+	s := &sharedModels{t: t, next: make([]int64, n)}
 	s.store, _ = connect(t, url, words{})
 	for _, m := range models {
 		sink, err := s.store.Sink(m, 1)
@@ -78,13 +78,14 @@ func newSharers(t *testing.T, n int) *sharers {
 	return s
 }
 
-func noted(stream, notes, parent string) event.Recorded {
-	e := ev(stream, 1, "")
+// eventWithNotes returns an OrderPlaced event. Its customer names the parent row.
+func eventWithNotes(stream, notes, parent string) event.Recorded {
+	e := wordEvent(stream, 1, "")
 	e.Body = &orderv1.OrderPlaced{Notes: notes, Customer: parent}
 	return e
 }
 
-func (s *sharers) apply(ctx context.Context, model int, events ...event.Recorded) error {
+func (s *sharedModels) apply(ctx context.Context, model int, events ...event.Recorded) error {
 	err := s.sessions[model].Apply(ctx, batch(s.next[model], s.next[model]+1, events...))
 	if err == nil {
 		s.next[model]++
@@ -93,9 +94,9 @@ func (s *sharers) apply(ctx context.Context, model int, events ...event.Recorded
 	return err
 }
 
-// together lets every model apply an event at the same time, and returns their errors. A model without notes only moves
-// its checkpoint.
-func (s *sharers) together(stream string, notes ...string) []error {
+// applyConcurrently makes every model apply an event at the same time, and returns their errors. A model without notes
+// only moves its checkpoint.
+func (s *sharedModels) applyConcurrently(stream string, notes ...string) []error {
 	errs := make([]error, len(notes))
 	var all errgroup.Group
 	for i, note := range notes {
@@ -103,7 +104,7 @@ func (s *sharers) together(stream string, notes ...string) []error {
 			if note == "" {
 				errs[i] = s.apply(s.t.Context(), i)
 			} else {
-				errs[i] = s.apply(s.t.Context(), i, noted(stream, note, ""))
+				errs[i] = s.apply(s.t.Context(), i, eventWithNotes(stream, note, ""))
 			}
 
 			return nil
@@ -115,16 +116,16 @@ func (s *sharers) together(stream string, notes ...string) []error {
 }
 
 func TestReadModelsShareATransaction(t *testing.T) {
-	s := newSharers(t, 3)
-	for i := 0; ; i++ { // it depends on the scheduler whether they meet
-		if err := errors.Join(s.together(fmt.Sprint("s", i), "0", "1", "")...); err != nil {
+	s := newSharedModels(t, 3)
+	for i := 0; ; i++ { // the scheduler decides whether the batches overlap
+		if err := errors.Join(s.applyConcurrently(fmt.Sprint("s", i), "0", "1", "")...); err != nil {
 			t.Fatal(err)
 		}
 		if count(t, s.store, `SELECT count(DISTINCT xmin::text) FROM cqrsflow_meta.checkpoints`) == 1 {
 			break
 		}
 		if i == 100 {
-			t.Fatal("they never share one")
+			t.Fatal("the read models never shared a transaction")
 		}
 	}
 
@@ -134,8 +135,8 @@ func TestReadModelsShareATransaction(t *testing.T) {
 	}
 }
 
-// Whatever is wrong with one read model's batch, those of the others are applied, once, and it gets its own error.
-func TestOneSharerFails(t *testing.T) {
+// If the batch of one read model fails, only that read model gets the error. The other batches are applied once.
+func TestFailureInASharedTransactionAffectsOneModel(t *testing.T) {
 	for name, c := range map[string]struct {
 		notes string
 		is    func(error) bool
@@ -152,8 +153,8 @@ func TestOneSharerFails(t *testing.T) {
 		"fenced": {"1", func(err error) bool { return errors.Is(err, event.ErrFenced) }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSharers(t, 2)
-			if err := errors.Join(s.together("first", "1", "1")...); err != nil {
+			s := newSharedModels(t, 2)
+			if err := errors.Join(s.applyConcurrently("first", "1", "1")...); err != nil {
 				t.Fatal(err)
 			}
 			if name == "fenced" {
@@ -161,27 +162,27 @@ func TestOneSharerFails(t *testing.T) {
 			}
 
 			other := make(chan error)
-			go func() { other <- s.apply(t.Context(), 0, noted("second", "1", "")) }()
-			if err := s.apply(t.Context(), 1, noted(name, c.notes, "")); !c.is(err) {
-				t.Errorf("its error is %v", err)
+			go func() { other <- s.apply(t.Context(), 0, eventWithNotes("second", "1", "")) }()
+			if err := s.apply(t.Context(), 1, eventWithNotes(name, c.notes, "")); !c.is(err) {
+				t.Errorf("the failing read model got the wrong kind of error: %v", err)
 			}
 
 			if err := <-other; err != nil {
-				t.Errorf("the other one's error is %v", err)
+				t.Errorf("the other read model got %v, want no error", err)
 			}
 
 			if a, b := count(t, s.store, `SELECT count(*) FROM cqrsflow_views.m0`), count(t, s.store,
 				`SELECT count(*) FROM cqrsflow_views.m1`); a != 2 || b != 1 {
-				t.Errorf("they have %d and %d rows", a, b)
+				t.Errorf("the read models have %d and %d rows, want 2 and 1", a, b)
 			}
 		})
 	}
 }
 
-// While somebody has locked the table of one read model, the others go on.
-func TestBlockedSharerDoesNotBlockOthers(t *testing.T) {
-	s := newSharers(t, 2)
-	if err := errors.Join(s.together("first", "1", "1")...); err != nil {
+// While the table of one read model is locked, the other read models continue.
+func TestLockedModelDoesNotBlockOthers(t *testing.T) {
+	s := newSharedModels(t, 2)
+	if err := errors.Join(s.applyConcurrently("first", "1", "1")...); err != nil {
 		t.Fatal(err)
 	}
 
@@ -196,18 +197,18 @@ func TestBlockedSharerDoesNotBlockOthers(t *testing.T) {
 	}
 
 	blocked := make(chan error, 1)
-	go func() { blocked <- s.apply(ctx, 1, noted("second", "1", "")) }()
+	go func() { blocked <- s.apply(ctx, 1, eventWithNotes("second", "1", "")) }()
 	// In a shared transaction, its statement would begin with a comment.
 	for i := 0; i < 5 ||
 		count(t, s.store,
 			`SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = current_database() AND query LIKE 'INSERT%'`) == 0; i++ {
-		if err := s.apply(ctx, 0, noted(fmt.Sprint("s", i), "1", "")); err != nil {
+		if err := s.apply(ctx, 0, eventWithNotes(fmt.Sprint("s", i), "1", "")); err != nil {
 			t.Fatal(err)
 		}
 	}
 
 	if len(blocked) > 0 {
-		t.Fatalf("it has not waited: %v", <-blocked)
+		t.Fatalf("Apply returned %v without waiting for the lock", <-blocked)
 	}
 
 	if err := errors.Join(lock.Rollback(ctx), <-blocked); err != nil {
@@ -215,36 +216,37 @@ func TestBlockedSharerDoesNotBlockOthers(t *testing.T) {
 	}
 }
 
-// The event at fault is found even if those before it depend on each other, across streams.
-func TestBlameKeepsTheOrder(t *testing.T) {
-	s := newSharers(t, 1)
-	events := []event.Recorded{noted("a", "1", "")}
+// The failing event is found even if earlier events of different streams depend on each other.
+func TestSearchForTheBadEventKeepsTheOrder(t *testing.T) {
+	s := newSharedModels(t, 1)
+	events := []event.Recorded{eventWithNotes("a", "1", "")}
 	for c := 'b'; c <= 'k'; c++ {
-		events = append(events, noted(string(c), "1", string(c-1)))
+		events = append(events, eventWithNotes(string(c), "1", string(c-1)))
 	}
 
 	for bad := range events {
 		some := append([]event.Recorded{}, events...)
-		some[bad] = noted(string(events[bad].Key()), "1", "nobody")
+		some[bad] = eventWithNotes(string(events[bad].Key()), "1", "nobody")
 		if p, ok := errors.AsType[*runner.RejectionError](s.apply(t.Context(), 0, some...)); !ok ||
 			p.Stream != events[bad].Key() {
-			t.Errorf("blamed %v, want %s", p, events[bad].Key())
+			t.Errorf("rejected %v, want %s", p, events[bad].Key())
 		}
 	}
 }
 
-// explosive is an argument that cannot be encoded.
-type explosive struct{}
+// panickingValue is an argument whose encoding panics.
+type panickingValue struct{}
 
-func (explosive) Value() (driver.Value, error) { panic("a bug") }
+func (panickingValue) Value() (driver.Value, error) { panic("a bug") }
 
 func TestArgumentPanics(t *testing.T) {
-	s := newSharers(t, 1)
-	if err := s.apply(t.Context(), 0, noted("explosive", "1", "")); !errors.As(err, new(*runner.RejectionError)) {
+	s := newSharedModels(t, 1)
+	if err := s.apply(t.Context(), 0, eventWithNotes("explosive", "1", "")); !errors.As(err,
+		new(*runner.RejectionError)) {
 		t.Error(err)
 	}
 
-	if err := s.apply(t.Context(), 0, noted("fine", "1", "")); err != nil {
+	if err := s.apply(t.Context(), 0, eventWithNotes("fine", "1", "")); err != nil {
 		t.Error(err)
 	}
 }

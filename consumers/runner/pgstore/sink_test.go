@@ -28,12 +28,12 @@ func TestChangesAndCheckpointCommitTogether(t *testing.T) {
 		t.Fatalf("a new partition has the checkpoint %+v", c)
 	}
 
-	b := batch(0, 5, ev("a", 1, "one"), ev("b", 1, "uno"))
+	b := batch(0, 5, wordEvent("a", 1, "one"), wordEvent("b", 1, "uno"))
 	if err := s.Apply(t.Context(), b); err != nil {
 		t.Fatal(err)
 	}
 
-	if err := s.Apply(t.Context(), batch(5, 9, ev("a", 2, "two"))); err != nil {
+	if err := s.Apply(t.Context(), batch(5, 9, wordEvent("a", 2, "two"))); err != nil {
 		t.Fatal(err)
 	}
 
@@ -53,7 +53,7 @@ type durable struct{ words }
 
 func (durable) Durable() {}
 
-// A batch that leaves the checkpoint where it was also waits, because the checkpoint would not show that it was undone.
+// A batch that does not move the checkpoint also waits, because the checkpoint would not show that it was undone.
 func TestOnlyDurableBatchesWaitForTheDisk(t *testing.T) {
 	var setting string
 	m := words{before: func(ctx context.Context, tx pgx.Tx, _ *runner.Batch) error {
@@ -77,7 +77,7 @@ func TestOnlyDurableBatchesWaitForTheDisk(t *testing.T) {
 			}
 
 			if err := session(t, sink).Apply(t.Context(),
-				batch(int64(i), min(int64(i+1), 2), ev("a", event.Version(i+1), "one"))); err != nil {
+				batch(int64(i), min(int64(i+1), 2), wordEvent("a", event.Version(i+1), "one"))); err != nil {
 				t.Fatal(err)
 			}
 
@@ -90,12 +90,12 @@ func TestOnlyDurableBatchesWaitForTheDisk(t *testing.T) {
 	}
 }
 
-func TestZombiesBatchFailsWhole(t *testing.T) {
+func TestBatchOfAFencedSessionChangesNothing(t *testing.T) {
 	for _, first := range []bool{true, false} {
 		store, sink := open(t, words{})
 		at := int64(0)
 		if !first {
-			if err := session(t, sink).Apply(t.Context(), batch(0, 5, ev("z", 1, "zero"))); err != nil {
+			if err := session(t, sink).Apply(t.Context(), batch(0, 5, wordEvent("z", 1, "zero"))); err != nil {
 				t.Fatal(err)
 			}
 
@@ -104,12 +104,12 @@ func TestZombiesBatchFailsWhole(t *testing.T) {
 
 		zombie := session(t, sink)
 		owner := session(t, sink)
-		if err := owner.Apply(t.Context(), batch(at, at+3, ev("a", 1, "one"))); err != nil {
+		if err := owner.Apply(t.Context(), batch(at, at+3, wordEvent("a", 1, "one"))); err != nil {
 			t.Fatal(err)
 		}
 
 		before := count(t, store, "SELECT count(*) FROM cqrsflow_views.words")
-		err := zombie.Apply(t.Context(), batch(at, at+2, ev("b", 1, "one")))
+		err := zombie.Apply(t.Context(), batch(at, at+2, wordEvent("b", 1, "one")))
 		if !errors.Is(err, event.ErrFenced) {
 			t.Errorf("first batch %v: %v, want fenced", first, err)
 		}
@@ -120,7 +120,7 @@ func TestZombiesBatchFailsWhole(t *testing.T) {
 	}
 }
 
-func TestZombiesDrainFailsWhole(t *testing.T) {
+func TestRetryOfAFencedSessionChangesNothing(t *testing.T) {
 	store, sink := open(t, words{})
 	s := session(t, sink)
 	b := batch(0, 5)
@@ -132,13 +132,13 @@ func TestZombiesDrainFailsWhole(t *testing.T) {
 	}
 
 	zombie := session(t, sink)
-	drain := batch(5, 5, ev("a", 1, "one"))
+	drain := batch(5, 5, wordEvent("a", 1, "one"))
 	drain.RemoveDeadLetters = []int64{3}
 	if err := s.Apply(t.Context(), drain); err != nil {
 		t.Fatal(err)
 	}
 
-	again := batch(5, 5, ev("a", 2, "one"))
+	again := batch(5, 5, wordEvent("a", 2, "one"))
 	again.RemoveDeadLetters = []int64{3}
 	if err := zombie.Apply(t.Context(), again); !errors.Is(err, event.ErrFenced) {
 		t.Errorf("%v, want fenced", err)
@@ -149,7 +149,7 @@ func TestZombiesDrainFailsWhole(t *testing.T) {
 	}
 }
 
-func TestPointersAreStoredWithTheBatch(t *testing.T) {
+func TestDeadLettersAreStoredWithTheBatch(t *testing.T) {
 	_, sink := open(t, words{})
 	s := session(t, sink)
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
@@ -195,17 +195,17 @@ func TestTheEventWithRejectedDataIsFound(t *testing.T) {
 						text = word
 					}
 
-					b.Events = append(b.Events, ev(stream, v+1, text))
+					b.Events = append(b.Events, wordEvent(stream, v+1, text))
 				}
 			}
 
 			err := s.Apply(t.Context(), b)
 			var p *runner.RejectionError
 			if !errors.As(err, &p) {
-				t.Fatalf("%v is no *RejectionError", err)
+				t.Fatalf("got %v, want a *RejectionError", err)
 			}
 			if p.Stream != "d" || p.Offset != 300+int64('d') {
-				t.Errorf("blamed %s at %d", p.Stream, p.Offset)
+				t.Errorf("rejected the event of %s at offset %d, want version 3 of stream d", p.Stream, p.Offset)
 			}
 
 			if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); n != 0 {
@@ -219,7 +219,7 @@ func TestTheEventWithRejectedDataIsFound(t *testing.T) {
 	}
 }
 
-func TestCollisionsRunTheWholeBatchAgain(t *testing.T) {
+func TestConflictsRepeatTheWholeBatch(t *testing.T) {
 	var attempts atomic.Int32
 	m := words{before: func(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 		switch attempts.Add(1) {
@@ -232,30 +232,30 @@ func TestCollisionsRunTheWholeBatchAgain(t *testing.T) {
 		return nil
 	}}
 	store, sink := open(t, m)
-	if err := session(t, sink).Apply(t.Context(), batch(0, 5, ev("a", 1, "one"))); err != nil {
+	if err := session(t, sink).Apply(t.Context(), batch(0, 5, wordEvent("a", 1, "one"))); err != nil {
 		t.Fatal(err)
 	}
 	if attempts.Load() != 3 || count(t, store, "SELECT count(*) FROM cqrsflow_views.words") != 1 {
-		t.Errorf("%d attempts", attempts.Load())
+		t.Errorf("got %d attempts, want 3 attempts and 1 row", attempts.Load())
 	}
 }
 
-func TestServerTroubleIsUnavailableNotPoison(t *testing.T) {
+func TestServerFailuresAreUnavailableAndNotRejections(t *testing.T) {
 	for _, code := range []string{"53100", "57P01", "08006", "55P03", "25006"} {
 		m := words{before: func(context.Context, pgx.Tx, *runner.Batch) error { return &pgconn.PgError{Code: code} }}
 		_, sink := open(t, m)
-		err := session(t, sink).Apply(t.Context(), batch(0, 5, ev("a", 1, "one")))
+		err := session(t, sink).Apply(t.Context(), batch(0, 5, wordEvent("a", 1, "one")))
 		if !errors.Is(err, event.ErrUnavailable) {
-			t.Errorf("%s: %v", code, err)
+			t.Errorf("%s: %v, want ErrUnavailable", code, err)
 		}
 	}
 
 	m := words{before: func(context.Context, pgx.Tx, *runner.Batch) error { return &pgconn.PgError{Code: "42P01"} }}
 	_, sink := open(t, m)
-	err := session(t, sink).Apply(t.Context(), batch(0, 5, ev("a", 1, "one")))
+	err := session(t, sink).Apply(t.Context(), batch(0, 5, wordEvent("a", 1, "one")))
 	var p *runner.RejectionError
 	if err == nil || errors.As(err, &p) {
-		t.Errorf("a missing table: %v; it must neither pass nor dead-letter", err)
+		t.Errorf("a missing table: got %v, want an error that is not a rejection", err)
 	}
 }
 
@@ -270,7 +270,7 @@ func TestConnectionKilledInTheMiddleIsUnavailable(t *testing.T) {
 	}}
 	store, sink := open(t, m)
 	s := session(t, sink)
-	b := batch(0, 5, ev("a", 1, "one"))
+	b := batch(0, 5, wordEvent("a", 1, "one"))
 	if err := s.Apply(t.Context(), b); !errors.Is(err, event.ErrUnavailable) {
 		t.Fatalf("%v, want unavailable", err)
 	}
@@ -280,7 +280,7 @@ func TestConnectionKilledInTheMiddleIsUnavailable(t *testing.T) {
 	}
 
 	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); n != 1 {
-		t.Errorf("%d rows", n)
+		t.Errorf("got %d rows, want 1", n)
 	}
 }
 
@@ -295,11 +295,11 @@ func TestAbandonedBatchEndsWithItsContext(t *testing.T) {
 	s := session(t, sink)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { done <- s.Apply(ctx, batch(0, 5, ev("a", 1, "one"))) }()
+	go func() { done <- s.Apply(ctx, batch(0, 5, wordEvent("a", 1, "one"))) }()
 	<-entered
 	cancel()
 	if err := <-done; !errors.Is(err, context.Canceled) {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want context.Canceled", err)
 	}
 
 	if n := count(t, store, "SELECT count(*) FROM cqrsflow_meta.checkpoints"); n != 0 {
@@ -307,7 +307,7 @@ func TestAbandonedBatchEndsWithItsContext(t *testing.T) {
 	}
 }
 
-func TestReadersAreToldAfterTheCommit(t *testing.T) {
+func TestReadersAreNotifiedAfterTheCommit(t *testing.T) {
 	store, sink := open(t, words{})
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
@@ -323,7 +323,7 @@ func TestReadersAreToldAfterTheCommit(t *testing.T) {
 
 	s := session(t, sink)
 	for i := range int64(3) {
-		if err := s.Apply(t.Context(), batch(i, i+1, ev("a", event.Version(i+1), "one"))); err != nil {
+		if err := s.Apply(t.Context(), batch(i, i+1, wordEvent("a", event.Version(i+1), "one"))); err != nil {
 			t.Fatal(err)
 		}
 
@@ -335,7 +335,7 @@ func TestReadersAreToldAfterTheCommit(t *testing.T) {
 		}
 
 		if got := count(t, store, "SELECT next_offset FROM cqrsflow_meta.checkpoints"); int64(got) <= i {
-			t.Errorf("told before the commit: %d", got)
+			t.Errorf("the notification arrived before the commit, at checkpoint %d", got)
 		}
 	}
 

@@ -63,7 +63,7 @@ func TestSpec(t *testing.T) {
 
 	s := session(t, sink)
 	of := func(stream string, version event.Version, body proto.Message) event.Recorded {
-		e := ev(stream, version, "")
+		e := wordEvent(stream, version, "")
 		e.Body = body
 		return e
 	}
@@ -75,7 +75,7 @@ func TestSpec(t *testing.T) {
 
 	if n := count(t, store, "SELECT events FROM cqrsflow_views.waiting WHERE id = 'a' AND customer = $1",
 		"ada\uFFFD"); n != 2 {
-		t.Errorf("%d events count, want 2", n)
+		t.Errorf("got %d events, want 2", n)
 	}
 
 	for customer, why := range map[string]string{
@@ -93,7 +93,7 @@ func TestSpec(t *testing.T) {
 			batch(5, 9, of("b", 1, &orderv1.OrderPlaced{Customer: "bea"}), bad, of("a", 4, &orderv1.OrderPaid{})))
 		if p := (*runner.RejectionError)(nil); !errors.As(err, &p) || p.Offset != bad.Offset ||
 			!strings.Contains(p.Error(), why) {
-			t.Errorf("%s: %v", customer, err)
+			t.Errorf("%s: %v, want a rejection of the bad event", customer, err)
 		}
 	}
 
@@ -102,9 +102,9 @@ func TestSpec(t *testing.T) {
 	}
 }
 
-// A migration file is run only once. If it is changed later, the error says what to do, unless only comments or
-// spaces have changed.
-func TestSpecsTablesHaveChanged(t *testing.T) {
+// A migration file runs only once. If the file changes later, the error explains the fix. Changes of comments and
+// spaces are allowed.
+func TestChangedMigrationIsRejected(t *testing.T) {
 	url := pgtest.URL(t)
 	with := func(schemaVersion int, files ...string) error {
 		m := waiting
@@ -126,7 +126,7 @@ func TestSpecsTablesHaveChanged(t *testing.T) {
 		{1, []string{"-- Another comment.\n\n  CREATE TABLE   waiting (id text);"}, false},
 		{1, []string{"CREATE TABLE waiting (id uuid);"}, true},
 		{1, []string{table, index}, false},
-		{1, []string{table}, false}, // an older program, in a rolling update
+		{1, []string{table}, false}, // an older release during a rolling update
 		{1, []string{table, "CREATE UNIQUE INDEX ON waiting (id);"}, true},
 		{2, []string{"CREATE TABLE waiting (id uuid);"}, false},
 	} {
@@ -180,7 +180,7 @@ func BenchmarkSpec(b *testing.B) {
 	for b.Loop() {
 		events := make([]event.Recorded, n)
 		for i := range events {
-			events[i] = ev(fmt.Sprintf("s-%d", at+int64(i)), 1, "")
+			events[i] = wordEvent(fmt.Sprintf("s-%d", at+int64(i)), 1, "")
 			events[i].Body = &orderv1.OrderPlaced{Customer: "ada"}
 		}
 

@@ -29,8 +29,8 @@ func versions(t *testing.T, store *pgstore.Store, m words) *pgstore.Versions {
 	return v
 }
 
-// states returns the states of the versions, oldest first, such as "1 retired, 2 active".
-func states(t *testing.T, v *pgstore.Versions) string {
+// versionStates returns the states of the versions, oldest first, such as "1 retired, 2 active".
+func versionStates(t *testing.T, v *pgstore.Versions) string {
 	t.Helper()
 	all, err := v.Versions(t.Context())
 	if err != nil {
@@ -90,17 +90,17 @@ func switchTo(t *testing.T, v *pgstore.Versions, version int, end int64) bool {
 	return ok
 }
 
-func TestVersionIsFilledBesideAndSwitchedToWhenItHasCaughtUp(t *testing.T) {
+func TestSwitchHappensWhenTheNewVersionHasCaughtUp(t *testing.T) {
 	store, sink := open(t, words{})
 	v := versions(t, store, words{})
 	old := session(t, sink)
-	apply(t, old, batch(0, 2000, ev("a", 1, "one")))
+	apply(t, old, batch(0, 2000, wordEvent("a", 1, "one")))
 	n, s := begin(t, v)
 	if again, began, err := v.Begin(t.Context()); err != nil || began || again.Number != n {
-		t.Errorf("requesting twice: %+v, %v, %v", again, began, err)
+		t.Errorf("requesting twice: %+v, %v, %v, want the first version again", again, began, err)
 	}
 
-	apply(t, s, batch(0, 500, ev("a", 1, "one"), ev("b", 1, "more")))
+	apply(t, s, batch(0, 500, wordEvent("a", 1, "one"), wordEvent("b", 1, "more")))
 	if switchTo(t, v, n, 2000) {
 		t.Error("switched long before it has caught up")
 	}
@@ -116,31 +116,31 @@ func TestVersionIsFilledBesideAndSwitchedToWhenItHasCaughtUp(t *testing.T) {
 
 	apply(t, s, batch(1999, 2000))
 	if !switchTo(t, v, n, 2500) {
-		t.Fatal("not switched where it is as far as the old one")
+		t.Fatal("no switch although the new version has reached the old one")
 	}
 	if !switchTo(t, v, n, 2500) {
-		t.Error("switching again does not say that it is active")
+		t.Error("a repeated switch does not report that the version is active")
 	}
 
 	if got := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); got != 2 {
 		t.Errorf("readers see %d rows of the new version, want 2", got)
 	}
 
-	if got := states(t, v); got != "1 retired, 2 active" {
+	if got := versionStates(t, v); got != "1 retired, 2 active" {
 		t.Error(got)
 	}
 
-	if err := old.Apply(t.Context(), batch(2000, 2001, ev("c", 1, "late"))); !errors.Is(err, event.ErrFenced) {
-		t.Errorf("the retired version was written: %v", err)
+	if err := old.Apply(t.Context(), batch(2000, 2001, wordEvent("c", 1, "late"))); !errors.Is(err, event.ErrFenced) {
+		t.Errorf("writing the retired version returned %v, want ErrFenced", err)
 	}
 
 	if _, err := sink.Open(t.Context(), partition); !errors.Is(err, event.ErrUnavailable) {
-		t.Errorf("the retired version was opened: %v", err)
+		t.Errorf("opening the retired version returned %v, want ErrUnavailable", err)
 	}
 }
 
-// If the old version has stopped, because its checkpoint is beyond the log's end or of another topic, only the log's
-// end counts.
+// If the old version has stopped because its checkpoint is beyond the log's end or belongs to another topic, the new
+// version must reach the log's end.
 func TestVersionWhoseLogWasLostIsReplacedAtTheLogsEnd(t *testing.T) {
 	for name, lost := range map[string]func(*runner.Batch){
 		"beyond the end": func(*runner.Batch) {},
@@ -149,7 +149,7 @@ func TestVersionWhoseLogWasLostIsReplacedAtTheLogsEnd(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			store, sink := open(t, words{})
 			v := versions(t, store, words{})
-			b := batch(0, 900, ev("a", 1, "one"))
+			b := batch(0, 900, wordEvent("a", 1, "one"))
 			lost(b)
 			apply(t, session(t, sink), b)
 			n, s := begin(t, v)
@@ -166,11 +166,11 @@ func TestVersionWhoseLogWasLostIsReplacedAtTheLogsEnd(t *testing.T) {
 	}
 }
 
-func TestSeveralSwitchOnce(t *testing.T) {
+func TestConcurrentSwitchesSwitchOnce(t *testing.T) {
 	store, _ := open(t, words{})
 	v := versions(t, store, words{})
 	n, s := begin(t, v)
-	apply(t, s, batch(0, 5, ev("a", 1, "one")))
+	apply(t, s, batch(0, 5, wordEvent("a", 1, "one")))
 	var wg sync.WaitGroup
 	for range 6 {
 		wg.Go(func() {
@@ -187,13 +187,13 @@ func TestSeveralSwitchOnce(t *testing.T) {
 	}
 
 	wg.Wait()
-	if got := states(t, v); got != "1 retired, 2 active" {
+	if got := versionStates(t, v); got != "1 retired, 2 active" {
 		t.Error(got)
 	}
 }
 
-// whenFree applies a batch as a runner does: again, as long as it must wait.
-func whenFree(ctx context.Context, s runner.Session, b *runner.Batch) error {
+// applyWhenFree applies a batch as a runner does: it retries while Apply returns ErrHeld.
+func applyWhenFree(ctx context.Context, s runner.Session, b *runner.Batch) error {
 	for {
 		if err := s.Apply(ctx, b); !errors.Is(err, runner.ErrHeld) {
 			return err
@@ -209,9 +209,9 @@ func TestOldVersionWaitsWhileItIsCompared(t *testing.T) {
 	store, sink := open(t, words{})
 	v := versions(t, store, words{})
 	old := session(t, sink)
-	apply(t, old, batch(0, 5, ev("a", 1, "one")))
+	apply(t, old, batch(0, 5, wordEvent("a", 1, "one")))
 	n, s := begin(t, v)
-	// The new version is one batch behind. It gets there while the old one is held still.
+	// The new version is one batch behind. It catches up while the old version is paused.
 	apply(t, s, batch(0, 4))
 	held := make(chan struct{})
 	var once sync.Once
@@ -226,11 +226,11 @@ func TestOldVersionWaitsWhileItIsCompared(t *testing.T) {
 	done := make(chan error, 1)
 	go func() {
 		<-held
-		done <- whenFree(context.Background(), old, batch(5, 6, ev("a", 2, "two")))
+		done <- applyWhenFree(context.Background(), old, batch(5, 6, wordEvent("a", 2, "two")))
 	}()
 	go func() {
 		<-held
-		if err := s.Apply(context.Background(), batch(4, 5, ev("a", 1, "one"))); err != nil {
+		if err := s.Apply(context.Background(), batch(4, 5, wordEvent("a", 1, "one"))); err != nil {
 			t.Error(err)
 		}
 	}()
@@ -240,11 +240,11 @@ func TestOldVersionWaitsWhileItIsCompared(t *testing.T) {
 	}
 
 	if err := <-done; !errors.Is(err, event.ErrFenced) {
-		t.Errorf("the old version went on while it was compared: %v", err)
+		t.Errorf("writing the old version during the comparison returned %v, want ErrFenced", err)
 	}
 }
 
-// While they wait, the old version's batches do not occupy the connections that the new one needs.
+// Waiting batches of the old version do not occupy the connections that the new version needs.
 func TestBatchesThatWaitLeaveConnections(t *testing.T) {
 	plain := pgtest.URL(t)
 	url := plain + "&pool_max_conns=3"
@@ -258,7 +258,7 @@ func TestBatchesThatWaitLeaveConnections(t *testing.T) {
 	}
 	t.Cleanup(store.Close)
 	if n := store.Pool().Config().MaxConns; n != 3 {
-		t.Fatalf("the pool has up to %d connections, not those of the URL", n)
+		t.Fatalf("the pool has up to %d connections, want 3 as in the URL", n)
 	}
 
 	v := versions(t, store, words{})
@@ -301,15 +301,15 @@ func TestBatchesThatWaitLeaveConnections(t *testing.T) {
 				return // the switch was faster
 			}
 
-			b := batch(0, 1, ev("a", 1, "one"))
+			b := batch(0, 1, wordEvent("a", 1, "one"))
 			b.Partition = p
-			_ = whenFree(ctx, session, b) // until the switch, or the end of the test
+			_ = applyWhenFree(ctx, session, b) // until the switch, or the end of the test
 		})
 	}
 
 	waiting.Go(func() {
 		<-held
-		if err := s.Apply(ctx, batch(0, 1, ev("b", 1, "new"))); err != nil {
+		if err := s.Apply(ctx, batch(0, 1, wordEvent("b", 1, "new"))); err != nil {
 			t.Error(err)
 		}
 	})
@@ -330,7 +330,7 @@ func TestReadersGoOnThroughSwitches(t *testing.T) {
 	v := versions(t, store, words{})
 	var all []event.Recorded
 	for i := range 20 {
-		all = append(all, ev(string(rune('a'+i)), 1, "word"))
+		all = append(all, wordEvent(string(rune('a'+i)), 1, "word"))
 	}
 
 	apply(t, session(t, sink), batch(0, 5, all...))
@@ -341,7 +341,7 @@ func TestReadersGoOnThroughSwitches(t *testing.T) {
 		wg.Go(func() {
 			for ctx.Err() == nil {
 				var n int
-				// Twice in one query: both must be of the same version.
+				// The query reads the view twice, and both reads must see the same version.
 				err := store.Pool().QueryRow(t.Context(),
 					`SELECT count(*) FROM cqrsflow_views.words w JOIN cqrsflow_views.words x USING (stream, version)`).Scan(&n)
 				if err != nil || n != len(all) {
@@ -365,15 +365,15 @@ func TestReadersGoOnThroughSwitches(t *testing.T) {
 	cancel()
 	wg.Wait()
 	if slices.Min(reads) == 0 {
-		t.Errorf("reads: %v", reads)
+		t.Errorf("reads: %v, want at least one for each reader", reads)
 	}
 
-	if got := states(t, v); got != "5 retired, 6 active" {
-		t.Errorf("%s: the next rebuild drops what is retired", got)
+	if got := versionStates(t, v); got != "5 retired, 6 active" {
+		t.Errorf("got %s, want 5 retired, 6 active, because a rebuild drops retired versions", got)
 	}
 
 	if n := count(t, store, `SELECT count(*) FROM pg_namespace WHERE nspname LIKE 'cqrsflow\_words\_v%'`); n != 2 {
-		t.Errorf("%d schemas", n)
+		t.Errorf("got %d schemas, want 2", n)
 	}
 }
 
@@ -388,7 +388,7 @@ func TestGrantsOnViewsStay(t *testing.T) {
 	}
 
 	n, s := begin(t, v)
-	apply(t, s, batch(0, 5, ev("a", 1, "one")))
+	apply(t, s, batch(0, 5, wordEvent("a", 1, "one")))
 	if !switchTo(t, v, n, 5) {
 		t.Fatal("not switched")
 	}
@@ -404,20 +404,20 @@ func TestCancelAndDrop(t *testing.T) {
 	store, sink := open(t, words{})
 	v := versions(t, store, words{})
 	if _, err := v.Cancel(t.Context()); !errors.Is(err, event.ErrNotFound) {
-		t.Errorf("cancel where nothing is built: %v", err)
+		t.Errorf("Cancel without a rebuild returned %v, want ErrNotFound", err)
 	}
 
 	n, s := begin(t, v)
-	apply(t, s, batch(0, 5, ev("a", 1, "one")))
+	apply(t, s, batch(0, 5, wordEvent("a", 1, "one")))
 	for version, word := range map[int]string{1: "active", n: "cancel"} {
 		if err := v.Drop(t.Context(), version); !errors.Is(err, event.ErrInvalid) ||
 			!strings.Contains(err.Error(), word) {
-			t.Errorf("drop version %d: %v", version, err)
+			t.Errorf("drop version %d: %v, want ErrInvalid", version, err)
 		}
 	}
 
 	if err := v.Drop(t.Context(), 7); !errors.Is(err, event.ErrNotFound) {
-		t.Errorf("drop what is not there: %v", err)
+		t.Errorf("dropping an unknown version returned %v, want ErrNotFound", err)
 	}
 
 	if got, err := v.Cancel(t.Context()); err != nil || got != n {
@@ -425,11 +425,11 @@ func TestCancelAndDrop(t *testing.T) {
 	}
 
 	if err := s.Apply(t.Context(), batch(5, 6)); !errors.Is(err, event.ErrFenced) {
-		t.Errorf("a cancelled version was written: %v", err)
+		t.Errorf("writing a canceled version returned %v, want ErrFenced", err)
 	}
 
 	if _, err := v.Prepare(t.Context(), n); !errors.Is(err, event.ErrNotFound) {
-		t.Errorf("a cancelled version was prepared: %v", err)
+		t.Errorf("preparing a canceled version returned %v, want ErrNotFound", err)
 	}
 
 	if got := count(t, store,
@@ -437,13 +437,13 @@ func TestCancelAndDrop(t *testing.T) {
 		t.Error("something of the cancelled version is left")
 	}
 
-	apply(t, session(t, sink), batch(0, 5, ev("a", 1, "one")))
+	apply(t, session(t, sink), batch(0, 5, wordEvent("a", 1, "one")))
 	n, s = begin(t, v)
 	if n != 3 {
-		t.Errorf("the number %d was given out again", n)
+		t.Errorf("the new version has the number %d, want the unused number 3", n)
 	}
 
-	apply(t, s, batch(0, 5, ev("a", 1, "one")))
+	apply(t, s, batch(0, 5, wordEvent("a", 1, "one")))
 	if !switchTo(t, v, n, 5) {
 		t.Fatal("not switched")
 	}
@@ -452,18 +452,18 @@ func TestCancelAndDrop(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if got := states(t, v); got != "3 active" {
+	if got := versionStates(t, v); got != "3 active" {
 		t.Error(got)
 	}
 
 	if got := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); got != 1 {
-		t.Errorf("%d rows are left of the active version", got)
+		t.Errorf("got %d rows are left of the active version, want 1", got)
 	}
 }
 
 // The creation of a version's tables holds the version's row, and takes the writers' lock on a second connection. A
 // drop must take the locks in the same order.
-func TestCancelWhileTablesAreMade(t *testing.T) {
+func TestCancelWhileTablesAreCreated(t *testing.T) {
 	store, _ := open(t, words{})
 	v := versions(t, store, words{})
 	n, _ := begin(t, v)
@@ -486,7 +486,7 @@ func TestCancelWhileTablesAreMade(t *testing.T) {
 		`SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = current_database()`) == 0 {
 		select {
 		case err := <-cancelled:
-			t.Fatalf("it did not wait: %v", err)
+			t.Fatalf("Cancel returned %v without waiting for the lock", err)
 		default:
 		}
 	}
@@ -520,14 +520,14 @@ func (r reshaped) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	return r.words.Apply(ctx, tx, b)
 }
 
-// A program with a later schema version requests its own version. Readers see the old one until the new one is
-// complete. The old program, which may still run or be restarted, does not interfere.
-func TestNewShapeIsBuiltBeforeReadersSeeIt(t *testing.T) {
+// A release with a later schema version requests a new version of the read model. Readers see the old version until the
+// new one is complete. The old release may still run or restart, and does not interfere.
+func TestNewSchemaVersionIsBuiltBeforeReadersSeeIt(t *testing.T) {
 	store, sink := open(t, words{})
 	url := store.Pool().Config().ConnString()
-	apply(t, session(t, sink), batch(0, 5, ev("a", 1, "one")))
+	apply(t, session(t, sink), batch(0, 5, wordEvent("a", 1, "one")))
 	v := versions(t, store, words{})
-	if _, _, err := v.Begin(t.Context()); err != nil { // of the old schema version, which nobody will complete
+	if _, _, err := v.Begin(t.Context()); err != nil { // a rebuild of the old schema version that never completes
 		t.Fatal(err)
 	}
 
@@ -540,20 +540,20 @@ func TestNewShapeIsBuiltBeforeReadersSeeIt(t *testing.T) {
 	all, err := v.Versions(t.Context())
 	if err != nil || len(all) != 2 || all[1].Number != 3 || all[1].SchemaVersion != 2 ||
 		all[1].State != rebuild.Building {
-		t.Fatalf("%+v, %v", all, err)
+		t.Fatalf("got %+v, %v, want version 3 building with schema version 2", all, err)
 	}
 
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, words{}); err != nil {
 		t.Fatal(err)
 	}
 
-	if got := states(t, v); got != "1 active, 3 building" {
-		t.Errorf("after the old program has started again: %s", got)
+	if got := versionStates(t, v); got != "1 active, 3 building" {
+		t.Errorf("after the old program has started again: %s, want 1 active, 3 building", got)
 	}
 
-	apply(t, session(t, sink), batch(5, 6, ev("a", 2, "two")))
+	apply(t, session(t, sink), batch(5, 6, wordEvent("a", 2, "two")))
 	if n := count(t, store, "SELECT count(version) FROM cqrsflow_views.words"); n != 2 {
-		t.Errorf("readers see %d rows of the old schema version", n)
+		t.Errorf("readers see %d rows of the old schema version, want 2", n)
 	}
 
 	next, err := store.Versions(reshaped{})
@@ -571,25 +571,25 @@ func TestNewShapeIsBuiltBeforeReadersSeeIt(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	apply(t, s, batch(0, 6, ev("a", 1, "one"), ev("a", 2, "two"), ev("b", 1, "three")))
+	apply(t, s, batch(0, 6, wordEvent("a", 1, "one"), wordEvent("a", 2, "two"), wordEvent("b", 1, "three")))
 	if ok, err := next.Switch(t.Context(), 3, upTo(6)); err != nil || !ok {
-		t.Fatalf("%v, %v", ok, err)
+		t.Fatalf("Switch returned %v, %v, want true", ok, err)
 	}
 
 	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); n != 3 {
-		t.Errorf("readers see %d rows of the new schema version", n)
+		t.Errorf("readers see %d rows of the new schema version, want 3", n)
 	}
 
 	if n := count(t, store,
 		`SELECT count(*) FROM information_schema.columns WHERE table_schema = 'cqrsflow_views' AND table_name = 'words'`); n != 1 {
-		t.Errorf("the view has %d columns", n)
+		t.Errorf("the view has %d columns, want 1", n)
 	}
 
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, words{}); err != nil {
 		t.Fatal(err)
 	}
 
-	if got := states(t, v); got != "1 retired, 3 active" {
-		t.Errorf("the old program, started after the switch: %s", got)
+	if got := versionStates(t, v); got != "1 retired, 3 active" {
+		t.Errorf("the old program, started after the switch: %s, want 1 retired, 3 active", got)
 	}
 }

@@ -65,7 +65,8 @@ func customers(t *testing.T, log *logtest.Log) (out []string) {
 	return out
 }
 
-func sent(t *testing.T, log *logtest.Log, want ...string) {
+// assertSent checks which customers were sent commands, in any order.
+func assertSent(t *testing.T, log *logtest.Log, want ...string) {
 	t.Helper()
 	got := customers(t, log)
 	slices.Sort(got)
@@ -87,7 +88,8 @@ func listDeadLetters(t *testing.T, r *reactors.Reactor) []reactors.DeadLetter {
 	return list
 }
 
-func pointers(list []reactors.DeadLetter) (out []string) {
+// describeDeadLetters formats the dead letters that have not been dropped.
+func describeDeadLetters(list []reactors.DeadLetter) (out []string) {
 	for _, p := range list {
 		if p.Dropped {
 			continue
@@ -101,11 +103,12 @@ func pointers(list []reactors.DeadLetter) (out []string) {
 
 func assertDeadLetters(t *testing.T, r *reactors.Reactor, want ...string) {
 	t.Helper()
-	if got := pointers(listDeadLetters(t, r)); !slices.Equal(got, want) {
+	if got := describeDeadLetters(listDeadLetters(t, r)); !slices.Equal(got, want) {
 		t.Errorf("dead-lettered: %q, want %q", got, want)
 	}
 }
 
+// mustMark calls f, which is Retry or Drop, and requires that it marks n events of the stream.
 func mustMark(t *testing.T, n int, f func(context.Context, string, event.StreamKey) (int, error), stream string) {
 	t.Helper()
 	got, err := f(t.Context(), "order", event.StreamKey(stream))
@@ -114,7 +117,7 @@ func mustMark(t *testing.T, n int, f func(context.Context, string, event.StreamK
 	}
 }
 
-func TestAPoisonEventDeadLettersItsStreamAndNothingElse(t *testing.T) {
+func TestBadEventDeadLettersOnlyItsStream(t *testing.T) {
 	panics := func(customer string) error {
 		if customer == "c-bad" {
 			panic("out of range")
@@ -153,31 +156,31 @@ func TestAPoisonEventDeadLettersItsStreamAndNothingElse(t *testing.T) {
 			good := inPartition(0, 2, 1)
 			log.Append(t, "order", paid(bad, "c-1"), paid(good, "c-2"), c.bad(bad), paid(bad, "c-4"),
 				logtest.One(bad, &orderv1.OrderPlaced{Customer: "x"}), paid(good, "c-5"))
-			var told atomic.Int32
+			var reported atomic.Int32
 			cfg := rejecting(config(t, log), c.reject)
 			cfg.From = reactor.Start
-			cfg.OnDeadLetters = func(n int) { told.Add(int32(n)) }
+			cfg.OnDeadLetters = func(n int) { reported.Add(int32(n)) }
 			r, stop := start(t, cfg)
 			logtest.Until(t, "the stream is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
 			log.Append(t, "order", paid(bad, "c-7"), paid(good, "c-6"))
-			logtest.Until(t, "what follows is reacted to", func() bool { return r.Status().Commands == 4 })
+			logtest.Until(t, "the reactor handles the later events", func() bool { return r.Status().Commands == 4 })
 			if ok, why := r.Ready(); !ok {
 				t.Errorf("not ready: %s", why)
 			}
 
-			if told.Load() != 3 || r.Status().DeadLetteredEvents != 3 {
-				t.Errorf("told of %d dead-lettered events, counted %d; want 3",
-					told.Load(), r.Status().DeadLetteredEvents)
+			if reported.Load() != 3 || r.Status().DeadLetteredEvents != 3 {
+				t.Errorf("OnDeadLetters reported %d events and Status %d, want 3",
+					reported.Load(), r.Status().DeadLetteredEvents)
 			}
 
 			stop()
-			sent(t, log, "c-1", "c-2", "c-5", "c-6")
+			assertSent(t, log, "c-1", "c-2", "c-5", "c-6")
 			// The OrderPlaced event in between is not wanted, so it is not dead-lettered.
 			assertDeadLetters(t, r, bad+"@2 attempts 1", bad+"@3 attempts 0", bad+"@7 attempts 0")
 			list := listDeadLetters(t, r)
 			if !strings.Contains(list[0].Reason, c.reason) || list[1].Reason != "behind the event at offset 2" ||
 				list[0].DeadLetteredAt.IsZero() {
-				t.Errorf("reasons: %+v", list)
+				t.Errorf("got %+v, want the reason of the failure, and then an event behind it", list)
 			}
 		})
 	}
@@ -225,7 +228,7 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 		t.Errorf("%d streams are dead-lettered after a restart", r.Status().DeadLettered)
 	}
 
-	if n, err := r.Retry(t.Context(), "", ""); n != 4 || err != nil { // all there are
+	if n, err := r.Retry(t.Context(), "", ""); n != 4 || err != nil { // selects all dead letters
 		t.Fatal(n, err)
 	}
 
@@ -253,16 +256,16 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("commands because of %v, want %v", got, want)
 	}
-	if ids(commands(t, log))[reactors.CommandID("purchases", &events[0], 0)] != 1 {
-		t.Error("the ID of a dead-lettered event's command is another one")
+	if countByID(commands(t, log))[reactors.CommandID("purchases", &events[0], 0)] != 1 {
+		t.Error("the command of a dead-lettered event has a different ID")
 	}
 
 	if n, err := r.Retry(t.Context(), "order", event.StreamKey(stream)); n != 0 || err != nil {
-		t.Errorf("retry of nothing: %d, %v", n, err)
+		t.Errorf("retry of nothing: %d, %v, want 0 events", n, err)
 	}
 }
 
-func TestDropGivesUpOneEvent(t *testing.T) {
+func TestDropSkipsOneEvent(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
 	stream := inPartition(0, 2, 0)
 	log.Append(t, "order", paid(stream, "c-bad"), paid(stream, "c-2"), paid(stream, "c-bad"), paid(stream, "c-4"))
@@ -283,27 +286,27 @@ func TestDropGivesUpOneEvent(t *testing.T) {
 	mustMark(t, 1, r.Drop, stream)
 	mustMark(t, 3, r.Retry, stream) // does not restore it
 	if list := listDeadLetters(t, r); len(list) != 4 || !list[0].Dropped || list[1].Dropped || !list[1].Retry {
-		t.Errorf("after the mark: %+v", list)
+		t.Errorf("after the mark: %+v, want 4 events, the first dropped and the second marked for a retry", list)
 	}
 
 	r, stop = start(t, cfg)
-	logtest.Until(t, "the next bad one dead-letters it", func() bool {
-		return slices.Contains(pointers(listDeadLetters(t, r)), stream+"@2 attempts 1")
+	logtest.Until(t, "the next bad event is dead-lettered", func() bool {
+		return slices.Contains(describeDeadLetters(listDeadLetters(t, r)), stream+"@2 attempts 1")
 	})
 	assertDeadLetters(t, r, stream+"@2 attempts 1", stream+"@3 attempts 0")
-	sent(t, log, "c-2")
+	assertSent(t, log, "c-2")
 	mustMark(t, 1, r.Drop, stream)
 	logtest.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
 	stop()
-	sent(t, log, "c-2", "c-4")
+	assertSent(t, log, "c-2", "c-4")
 	assertDeadLetters(t, r)
 	if _, err := r.Drop(t.Context(), "", ""); !errors.Is(err, event.ErrInvalid) {
-		t.Errorf("drop of everything: %v", err)
+		t.Errorf("drop of everything: %v, want ErrInvalid", err)
 	}
 }
 
-// Marks for events that have been retried since, and records that only look like pointers, have no effect.
-func TestWhatIsNoMarkDoesNothing(t *testing.T) {
+// A mark has no effect if its event has been retried since. Records that only resemble dead letters are ignored.
+func TestStaleMarksAndInvalidRecordsAreIgnored(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
 	stream := inPartition(0, 2, 0)
 	other := inPartition(0, 2, 1)
@@ -323,24 +326,24 @@ func TestWhatIsNoMarkDoesNothing(t *testing.T) {
 	mustMark(t, 1, r.Retry, stream)
 	logtest.Until(t, "tried again", func() bool { return tried.Load() == 2 && r.Status().Transactions >= 2 })
 	stop()
-	// from before the last attempt
-	write(t, log, "purchases!"+stream, `{"format":1,"action":"drop","offset":0,"attempts":1}`)
-	// the stream is not dead-lettered
-	write(t, log, "purchases!"+other, `{"format":1,"action":"drop","offset":0,"attempts":1}`)
-	write(t, log, "purchases@17", `{"format":1,"stream":"`+other+`","version":1}`) // outside a transaction
-	write(t, log, "another@0", `{"format":9}`)
-	write(t, log, "purchases!"+other, `no JSON`)
+	// This mark is from before the last attempt.
+	writeRecord(t, log, "purchases!"+stream, `{"format":1,"action":"drop","offset":0,"attempts":1}`)
+	// The stream of this mark is not dead-lettered.
+	writeRecord(t, log, "purchases!"+other, `{"format":1,"action":"drop","offset":0,"attempts":1}`)
+	writeRecord(t, log, "purchases@17", `{"format":1,"stream":"`+other+`","version":1}`) // outside a transaction
+	writeRecord(t, log, "another@0", `{"format":9}`)
+	writeRecord(t, log, "purchases!"+other, `no JSON`)
 	r, stop = start(t, cfg)
 	log.Append(t, "order", paid(other, "c-1"))
 	logtest.Until(t, "the other stream flows", func() bool { return r.Status().Commands == 1 })
-	mustMark(t, 1, r.Retry, stream) // a valid mark; once it is processed, the ones before it have been, too
+	mustMark(t, 1, r.Retry, stream) // a valid mark, which is processed after the records above
 	logtest.Until(t, "tried again", func() bool { return tried.Load() == 3 })
 	stop()
 	assertDeadLetters(t, r, stream+"@0 attempts 3")
 }
 
-// write writes a record to partition 0 of the dead-letter topic, outside any transaction.
-func write(t *testing.T, log *logtest.Log, key, value string) {
+// writeRecord writes a record to partition 0 of the dead-letter topic, outside any transaction.
+func writeRecord(t *testing.T, log *logtest.Log, key, value string) {
 	t.Helper()
 	cl, err := kgo.NewClient(append(log.Client(), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
@@ -401,7 +404,7 @@ func TestNothingIsDeadLetteredByAnAbortedTransaction(t *testing.T) {
 	r, stop := start(t, cfg)
 	logtest.Until(t, "transactions were aborted", func() bool { return failed.Load() >= 2 })
 	if s := r.Status(); s.DeadLettered != 0 || s.DeadLetteredEvents != 0 || s.Commands != 0 {
-		t.Errorf("after aborts: %+v", s)
+		t.Errorf("after aborts: %+v, want no dead letters and no commands", s)
 	}
 
 	assertDeadLetters(t, r)
@@ -415,21 +418,21 @@ func TestNothingIsDeadLetteredByAnAbortedTransaction(t *testing.T) {
 	failing.Store(true)
 	mustMark(t, 1, r.Drop, stream)
 	logtest.Until(t, "tries were aborted", func() bool { return failed.Load() >= before+2 })
-	sent(t, log, "c-1")
+	assertSent(t, log, "c-1")
 	if list := listDeadLetters(t, r); len(list) != 2 || !list[0].Dropped {
-		t.Errorf("after aborted tries: %+v", list)
+		t.Errorf("after aborted tries: %+v, want 2 events, the first marked as dropped", list)
 	}
 
 	failing.Store(false)
 	logtest.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
 	stop()
-	sent(t, log, "c-1", "c-2")
+	assertSent(t, log, "c-1", "c-2")
 	assertDeadLetters(t, r)
 }
 
 // If the outcome of a transaction is unknown, a new session starts. If it was committed after all, nothing is
 // dead-lettered or sent again.
-func TestAnUnknownEndOfADeadLetteringTransaction(t *testing.T) {
+func TestUnknownOutcomeOfADeadLetteringTransaction(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
 	stream := inPartition(0, 2, 0)
 	var unknown atomic.Int32
@@ -463,10 +466,10 @@ func TestAnUnknownEndOfADeadLetteringTransaction(t *testing.T) {
 	})
 	stop()
 	if unknown.Load() < 3 {
-		t.Fatal("no EndTxn failed: the test tests nothing")
+		t.Fatal("too few EndTxn requests failed, so the test proves nothing")
 	}
 
-	sent(t, log, "c-2")
+	assertSent(t, log, "c-2")
 }
 
 func TestDeadLetteredStreamsMoveWithTheirPartition(t *testing.T) {
@@ -495,7 +498,7 @@ func TestDeadLetteredStreamsMoveWithTheirPartition(t *testing.T) {
 	logtest.Until(t, "each has half of them", func() bool {
 		return first.Status().DeadLettered == partitions/2 && second.Status().DeadLettered == partitions/2
 	})
-	for p := range int32(partitions) { // behind them, wherever they are now
+	for p := range int32(partitions) { // these events follow the dead letters on both members
 		log.Append(t, "order", paid(inPartition(p, partitions, 0), fmt.Sprintf("next-%d", p)),
 			paid(inPartition(p, partitions, 1), fmt.Sprintf("good-%d", p)))
 		want = append(want, fmt.Sprintf("next-%d", p), fmt.Sprintf("good-%d", p))
@@ -504,17 +507,19 @@ func TestDeadLetteredStreamsMoveWithTheirPartition(t *testing.T) {
 	logtest.Until(t, "the others flow", func() bool {
 		return first.Status().Commands+second.Status().Commands == partitions
 	})
-	logtest.Until(t, "all wait", func() bool { return len(listDeadLetters(t, first)) == 2*partitions })
+	logtest.Until(t, "all events of the bad streams are dead-lettered", func() bool {
+		return len(listDeadLetters(t, first)) == 2*partitions
+	})
 	stopFirst()
 	logtest.Until(t, "the second has all", func() bool { return second.Status().DeadLettered == partitions })
 	broken.Store(false)
-	if n, err := first.Retry(t.Context(), "", ""); n != 2*partitions || err != nil { // whoever owns them
+	if n, err := first.Retry(t.Context(), "", ""); n != 2*partitions || err != nil { // works on any member
 		t.Fatal(n, err)
 	}
 
 	logtest.Until(t, "nothing is dead-lettered", func() bool { return second.Status().DeadLettered == 0 })
 	stopSecond()
-	sent(t, log, want...)
+	assertSent(t, log, want...)
 	assertDeadLetters(t, second)
 }
 
@@ -543,7 +548,7 @@ func TestALongStreamIsTriedInSteps(t *testing.T) {
 	broken.Store(false)
 	mustMark(t, n, r.Retry, "o-1")
 	logtest.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
-	ends, err := kadm.NewClient(plain(t, log)).ListEndOffsets(t.Context(), "cqrsflow.customer.commands")
+	ends, err := kadm.NewClient(newClient(t, log)).ListEndOffsets(t.Context(), "cqrsflow.customer.commands")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -554,14 +559,14 @@ func TestALongStreamIsTriedInSteps(t *testing.T) {
 	}
 
 	recs := commands(t, log)
-	if len(recs) != n || len(ids(recs)) != n {
-		t.Errorf("%d commands, %d of them different; want %d", len(recs), len(ids(recs)), n)
+	if len(recs) != n || len(countByID(recs)) != n {
+		t.Errorf("%d commands, %d of them different; want %d", len(recs), len(countByID(recs)), n)
 	}
 
 	for i, rec := range recs {
 		for _, h := range rec.Headers {
 			if h.Key == "ce_causationid" && string(h.Value) != fmt.Sprintf("o-1/%d", i+1) {
-				t.Fatalf("command %d is because of %s", i, h.Value)
+				t.Fatalf("command %d has the cause %s, which is out of order", i, h.Value)
 			}
 		}
 	}
@@ -612,7 +617,7 @@ func TestPointersOfALostLog(t *testing.T) {
 	cfg := config(t, log)
 	cfg.From = reactor.Start
 	r, stop := start(t, cfg)
-	logtest.Until(t, "it has gone through", func() bool {
+	logtest.Until(t, "the reactor has handled all events", func() bool {
 		return r.Status().Commands == 1 && r.Status().DeadLetteredEvents == 1
 	})
 	assertDeadLetters(t, r, "o-2@1 attempts 1", "gone-3@2 attempts 1", "gone-4@7777 attempts 1")
@@ -628,29 +633,31 @@ func TestPointersOfALostLog(t *testing.T) {
 
 	logtest.Until(t, "they are dropped", func() bool { return r.Status().DeadLettered == 1 })
 	stop()
-	sent(t, log, "c-1")
+	assertSent(t, log, "c-1")
 	assertDeadLetters(t, r, "o-2@1 attempts 1")
 }
 
-// A pointer that the program cannot read stops the reactor, because continuing would lose the event.
-func TestAPointerOfALaterVersionStopsIt(t *testing.T) {
+// An unreadable dead letter stops the reactor, because continuing would lose the event.
+func TestDeadLetterOfALaterFormatStopsTheReactor(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paid("o-1", "c-1"))
 	writeCommitted(t, log, "purchases@0", `{"format":2,"stream":"o-1"}`)
 	cfg := config(t, log)
 	cfg.From = reactor.Start
 	r, stop := start(t, cfg)
-	logtest.Until(t, "it says why", func() bool { return strings.Contains(r.Status().Reason, "it has format 2") })
+	logtest.Until(t, "the status names the format", func() bool {
+		return strings.Contains(r.Status().Reason, "it has format 2")
+	})
 	if _, err := r.DeadLetters(t.Context()); !errors.Is(err, event.ErrCorrupt) {
-		t.Errorf("DeadLetters: %v", err)
+		t.Errorf("DeadLetters: %v, want ErrCorrupt", err)
 	}
 
 	stop()
-	sent(t, log)
+	assertSent(t, log)
 }
 
 // Each pointer is a single record, so that dead-lettered events survive compaction.
-func TestThePointersAreOneRecordEach(t *testing.T) {
+func TestEachDeadLetterIsOneRecord(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paid("o-1", "c-1"), paid("o-2", "c-2"))
 	cfg := rejecting(config(t, log), func(string) error { return errors.New("never") })
@@ -664,7 +671,7 @@ func TestThePointersAreOneRecordEach(t *testing.T) {
 	}
 
 	stop()
-	last := map[string]string{} // what compaction leaves
+	last := map[string]string{} // the records that remain after compaction
 	topic := topology.TopicsOf("", "order").DeadLetters
 	err := partitionlog.Read(t.Context(), log.Client(), partitionlog.Span{
 		Topic: topic,
@@ -683,6 +690,6 @@ func TestThePointersAreOneRecordEach(t *testing.T) {
 
 	if len(last) != 2 || !strings.Contains(last["purchases@0"], `"attempts":4`) ||
 		!strings.Contains(last["purchases@1"], `"stream":"o-2"`) {
-		t.Errorf("%v", last)
+		t.Errorf("compaction leaves %v, want one record for each of the two events", last)
 	}
 }

@@ -17,10 +17,13 @@ import (
 
 const orderEvents = "cqrsflow.order.events"
 
-// recovered recovers the log while no reactor runs.
-func recovered(t *testing.T, log *logtest.Log, named ...string) []topology.Loss {
+// recoverLog recovers the log while no reactor runs.
+func recoverLog(t *testing.T, log *logtest.Log, named ...string) []topology.Loss {
 	t.Helper()
-	top := topology.New(plain(t, log), topology.Config{Partitions: log.Partitions, Replication: 1}, []string{"order"})
+	top := topology.New(newClient(t, log), topology.Config{
+		Partitions:  log.Partitions,
+		Replication: 1,
+	}, []string{"order"})
 	lost, err := top.Recover(t.Context(), named...)
 	if err != nil {
 		t.Fatal(err)
@@ -29,7 +32,7 @@ func recovered(t *testing.T, log *logtest.Log, named ...string) []topology.Loss 
 	return lost
 }
 
-func plain(t *testing.T, log *logtest.Log) *kgo.Client {
+func newClient(t *testing.T, log *logtest.Log) *kgo.Client {
 	t.Helper()
 	cl, err := kgo.NewClient(log.Client()...)
 	if err != nil {
@@ -39,16 +42,17 @@ func plain(t *testing.T, log *logtest.Log) *kgo.Client {
 	return cl
 }
 
-func because(t *testing.T, r *reactors.Reactor, want string) {
+// awaitReason waits until the reason in the reactor's status contains want.
+func awaitReason(t *testing.T, r *reactors.Reactor, want string) {
 	t.Helper()
 	logtest.Until(t, "the reason contains "+want, func() bool { return strings.Contains(r.Status().Reason, want) })
 }
 
 // If the events topic is deleted and recreated while a reactor runs, the reactor stops. After a recovery, it needs
 // From, and continues there.
-func TestTopicMadeAgain(t *testing.T) {
+func TestRecreatedTopicStopsTheReactor(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
-	log.Append(t, "order", many(0, 10)...)
+	log.Append(t, "order", paidOrders(0, 10)...)
 	cfg := config(t, log)
 	cfg.From = reactor.Start
 	_, stop := start(t, cfg)
@@ -57,7 +61,7 @@ func TestTopicMadeAgain(t *testing.T) {
 	cfg.From = reactor.Unspecified
 	r, stop := start(t, cfg)
 	logtest.Until(t, "the reactor is ready", func() bool { ok, _ := r.Ready(); return ok })
-	adm := kadm.NewClient(plain(t, log))
+	adm := kadm.NewClient(newClient(t, log))
 	if _, err := adm.DeleteTopics(t.Context(), orderEvents); err != nil {
 		t.Fatal(err)
 	}
@@ -66,9 +70,9 @@ func TestTopicMadeAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	because(t, r, "cqrsflow recover --lost "+orderEvents)
+	awaitReason(t, r, "cqrsflow recover --lost "+orderEvents)
 	stop()
-	recovered(t, log, orderEvents)
+	recoverLog(t, log, orderEvents)
 	again, err := reactors.New(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -76,14 +80,14 @@ func TestTopicMadeAgain(t *testing.T) {
 
 	if err := again.Run(t.Context()); !errors.Is(err, event.ErrConfig) ||
 		!strings.Contains(err.Error(), "CQRSFLOW_REACT_FROM") {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want ErrConfig that names CQRSFLOW_REACT_FROM", err)
 	}
 
 	cfg.From = reactor.End
 	r, _ = start(t, cfg)
 	logtest.Until(t, "the reactor is ready", func() bool { ok, _ := r.Ready(); return ok })
 	if n := len(commands(t, log)); n != 10 {
-		t.Errorf("%d commands", n)
+		t.Errorf("got %d commands, want 10", n)
 	}
 }
 
@@ -91,13 +95,13 @@ func TestTopicMadeAgain(t *testing.T) {
 // afterwards.
 func TestOffsetBeyondTheEnd(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
-	log.Append(t, "order", many(0, 10)...)
+	log.Append(t, "order", paidOrders(0, 10)...)
 	cfg := config(t, log)
 	cfg.From = reactor.Start
 	_, stop := start(t, cfg)
 	logtest.Until(t, "all is sent", func() bool { return len(commands(t, log)) == 10 })
 	stop()
-	adm := kadm.NewClient(plain(t, log))
+	adm := kadm.NewClient(newClient(t, log))
 	var beyond kadm.Offsets
 	beyond.AddOffset(orderEvents, 0, 30, -1)
 	if err := adm.CommitAllOffsets(t.Context(), "cqrsflow.purchases.v1", beyond); err != nil {
@@ -105,19 +109,19 @@ func TestOffsetBeyondTheEnd(t *testing.T) {
 	}
 
 	r, stop := start(t, cfg)
-	because(t, r, "but events up to 30 were reacted to")
+	awaitReason(t, r, "but events up to 30 were reacted to")
 	stop()
-	if lost := recovered(t, log); len(lost) != 1 || lost[0].Group != "cqrsflow.purchases.v1" ||
+	if lost := recoverLog(t, log); len(lost) != 1 || lost[0].Group != "cqrsflow.purchases.v1" ||
 		lost[0].Committed != 30 {
-		t.Errorf("recovered: %+v", lost)
+		t.Errorf("recovered: %+v, want one loss of the reactor's group at offset 30", lost)
 	}
 
-	log.Append(t, "order", many(10, 20)...) // beyond 30
+	log.Append(t, "order", paidOrders(10, 20)...) // beyond 30
 	_, stop = start(t, cfg)
-	logtest.Until(t, "all is sent", func() bool { return len(ids(commands(t, log))) == 20 })
+	logtest.Until(t, "all is sent", func() bool { return len(countByID(commands(t, log))) == 20 })
 	stop()
-	if lost := recovered(t, log); len(lost) > 0 {
-		t.Errorf("recovered again: %+v", lost)
+	if lost := recoverLog(t, log); len(lost) > 0 {
+		t.Errorf("recovered again: %+v, want no loss", lost)
 	}
 
 	// Offsets committed since then are valid, so nothing is sent again.

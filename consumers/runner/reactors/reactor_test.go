@@ -59,7 +59,8 @@ func paid(order, customer string) logtest.Command {
 	}
 }
 
-func many(from, to int) (out []logtest.Command) {
+// paidOrders returns the events that place and pay the orders with numbers in [from, to).
+func paidOrders(from, to int) (out []logtest.Command) {
 	for i := from; i < to; i++ {
 		out = append(out, logtest.One(fmt.Sprintf("o-%d", i), &orderv1.OrderPlaced{Customer: "c"}),
 			paid(fmt.Sprintf("o-%d", i), fmt.Sprintf("c-%d", i%7)))
@@ -152,7 +153,8 @@ func commands(t *testing.T, log *logtest.Log) (out []*kgo.Record) {
 	return out
 }
 
-func ids(recs []*kgo.Record) map[string]int {
+// countByID returns how often each command ID occurs.
+func countByID(recs []*kgo.Record) map[string]int {
 	out := map[string]int{}
 	for _, r := range recs {
 		c, _, _ := record.ParseCommand(r, "customer", false, nil)
@@ -247,7 +249,7 @@ func TestAPaidOrderIsRecordedWithItsCustomer(t *testing.T) {
 	}
 }
 
-// With a key, a reactor signs its commands, so that readers can verify that it sent them.
+// A reactor that has a key signs its commands, so that readers can verify the sender.
 func TestReactionsAreSigned(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", logtest.One("o-1", &orderv1.OrderPlaced{Customer: "c-9"}), paid("o-1", "c-9"))
@@ -277,14 +279,14 @@ func TestReactionsAreSigned(t *testing.T) {
 
 	m := principal.MessageOf(&c, content, recs[0].Value)
 	if who, err := keys.Verify([]byte(c.Auth), &m, recs[0].Timestamp); err != nil || who.String() != "service:react" {
-		t.Errorf("%s, %v", who, err)
+		t.Errorf("Verify returned %s, %v, want service:react", who, err)
 	}
 }
 
 func TestCommandIDsNeverChange(t *testing.T) {
 	e := event.Envelope{Aggregate: "order", Stream: "cdnow-1", Version: 2}
 	if got, want := reactors.CommandID("purchases", &e, 0), "adfc4e82-94be-52df-ae5f-b3cccf4dfeb0"; got != want {
-		t.Errorf("the first command's ID is %s, want %s: commands of a replay would no longer be told from new ones",
+		t.Errorf("the first command's ID is %s, want %s, or else a replay is not deduplicated",
 			got, want)
 	}
 
@@ -293,9 +295,9 @@ func TestCommandIDsNeverChange(t *testing.T) {
 	}
 }
 
-func TestWithoutACommittedOffsetItAsksWhereToStart(t *testing.T) {
+func TestFromIsRequiredWithoutACommittedOffset(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
-	log.Append(t, "order", many(0, 5)...)
+	log.Append(t, "order", paidOrders(0, 5)...)
 	r, err := reactors.New(config(t, log))
 	if err != nil {
 		t.Fatal(err)
@@ -303,7 +305,7 @@ func TestWithoutACommittedOffsetItAsksWhereToStart(t *testing.T) {
 
 	if err := r.Run(t.Context()); !errors.Is(err, event.ErrConfig) ||
 		!strings.Contains(err.Error(), "CQRSFLOW_REACT_FROM") {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want ErrConfig that names CQRSFLOW_REACT_FROM", err)
 	}
 
 	cfg := config(t, log)
@@ -314,7 +316,7 @@ func TestWithoutACommittedOffsetItAsksWhereToStart(t *testing.T) {
 	logtest.Until(t, "the new event is reacted to", func() bool { return r.Status().Commands >= 1 })
 	stop()
 	if n := len(commands(t, log)); n != 1 {
-		t.Errorf("%d commands; what happened before must not count", n)
+		t.Errorf("got %d commands, want 1, because earlier events must be skipped", n)
 	}
 }
 
@@ -327,7 +329,7 @@ func TestTwoMembersSendEachCommandOnce(t *testing.T) {
 	go func() {
 		defer close(written)
 		for i := range 20 {
-			log.Append(t, "order", many(i*10, i*10+10)...)
+			log.Append(t, "order", paidOrders(i*10, i*10+10)...)
 		}
 	}()
 	logtest.Until(t, "the first works", func() bool { return first.Status().Commands > 20 })
@@ -338,8 +340,8 @@ func TestTwoMembersSendEachCommandOnce(t *testing.T) {
 	})
 	stopSecond()
 	<-written
-	logtest.Until(t, "all is done", func() bool { return len(ids(commands(t, log))) == 200 })
-	for id, n := range ids(commands(t, log)) {
+	logtest.Until(t, "all is done", func() bool { return len(countByID(commands(t, log))) == 200 })
+	for id, n := range countByID(commands(t, log)) {
 		if n != 1 {
 			t.Errorf("command %s was sent %d times", id, n)
 		}
@@ -379,17 +381,17 @@ func TestAFailedRecordAbortsTheBatch(t *testing.T) {
 		failed.Add(1)
 		return resp, nil, true
 	})
-	log.Append(t, "order", many(0, 30)...)
+	log.Append(t, "order", paidOrders(0, 30)...)
 	cfg := config(t, log)
 	cfg.From = reactor.Start
 	r, stop := start(t, cfg)
 	logtest.Until(t, "all is done", func() bool { return r.Status().Commands >= 30 })
 	stop()
 	if failed.Load() == 0 {
-		t.Fatal("no produce request failed: the test tests nothing")
+		t.Fatal("no produce request failed, so the test proves nothing")
 	}
 
-	got := ids(commands(t, log))
+	got := countByID(commands(t, log))
 	if len(got) != 30 {
 		t.Errorf("%d commands, want 30", len(got))
 	}
@@ -401,7 +403,7 @@ func TestAFailedRecordAbortsTheBatch(t *testing.T) {
 	}
 }
 
-func TestAnEndOfUnknownOutcomeStartsANewSession(t *testing.T) {
+func TestUnknownTransactionOutcomeStartsANewSession(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
 	var failed atomic.Int32
 	log.Cluster.ControlKey(int16(kmsg.EndTxn), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -415,25 +417,25 @@ func TestAnEndOfUnknownOutcomeStartsANewSession(t *testing.T) {
 		resp.ErrorCode = kerr.InvalidProducerEpoch.Code
 		return resp, nil, true
 	})
-	log.Append(t, "order", many(0, 30)...)
+	log.Append(t, "order", paidOrders(0, 30)...)
 	cfg := config(t, log)
 	cfg.From = reactor.Start
 	r, stop := start(t, cfg)
-	logtest.Until(t, "all is done", func() bool { return len(ids(commands(t, log))) == 30 })
+	logtest.Until(t, "all is done", func() bool { return len(countByID(commands(t, log))) == 30 })
 	logtest.Until(t, "it has recovered", func() bool { ok, _ := r.Ready(); return ok && r.Status().Failing.IsZero() })
 	stop()
 	if failed.Load() < 2 {
-		t.Fatal("no EndTxn failed: the test tests nothing")
+		t.Fatal("too few EndTxn requests failed, so the test proves nothing")
 	}
 
-	for id, n := range ids(commands(t, log)) {
+	for id, n := range countByID(commands(t, log)) {
 		if n != 1 {
 			t.Errorf("command %s is committed %d times", id, n)
 		}
 	}
 }
 
-// Reactors that trigger each other end, and say so.
+// A loop of reactors that trigger each other ends with a dead letter that names the loop.
 func TestLoopsEnd(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	last := paid("o-1", "c-1")
@@ -449,16 +451,16 @@ func TestLoopsEnd(t *testing.T) {
 	})
 	c, _, err := record.ParseCommand(commands(t, log)[0], "customer", false, nil)
 	if err != nil || c.Stream != "c-1" || c.Reactions != 3 {
-		t.Errorf("%+v, %v", c, err)
+		t.Errorf("got %+v, %v, want a command to c-1 with 3 reactions", c, err)
 	}
 
 	if p := listDeadLetters(t, r); len(p) != 1 || p[0].Stream != "o-2" || !strings.Contains(p[0].Reason, "in a loop") {
-		t.Errorf("%+v", p)
+		t.Errorf("got %+v, want one dead letter of o-2 that names the loop", p)
 	}
 }
 
-// Events that the reactor does not want are acknowledged without a transaction. A command says when its cause was
-// recorded.
+// Events that the reactor does not want are acknowledged without a transaction. A command contains the time at which
+// its cause was recorded.
 func TestUnwantedEventsNeedNoTransaction(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	cfg := config(t, log)
@@ -480,7 +482,7 @@ func TestUnwantedEventsNeedNoTransaction(t *testing.T) {
 		return o.At > last.Offset
 	})
 	if n := r.Status().Transactions; n != 0 {
-		t.Errorf("%d transactions", n)
+		t.Errorf("got %d transactions, want none", n)
 	}
 
 	cause := log.Append(t, "order", paid("o-1", "ada"))[0]

@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// deadLetterCommand dead-letters a command as a processor does that has failed to decide it.
+// deadLetterCommand dead-letters a command, as a processor does after it has failed to decide the command.
 func deadLetterCommand(t *testing.T, log *logtest.Log, rec *kgo.Record, automatic bool) {
 	t.Helper()
 	c, _, _ := record.ParseCommand(rec, "customer", false, nil)
@@ -41,8 +41,8 @@ func TestDeadLetteredCommandsAreSentAgain(t *testing.T) {
 		t.Helper()
 		logtest.Until(t, "the command is sent", func() bool { return len(commands(t, log)) >= n })
 		all := commands(t, log)
-		if len(all) != n || len(ids(all)) != 1 {
-			t.Fatalf("want %d commands with the same ID: %v", n, ids(all))
+		if len(all) != n || len(countByID(all)) != 1 {
+			t.Fatalf("want %d commands with the same ID: %v", n, countByID(all))
 		}
 
 		return all
@@ -52,16 +52,16 @@ func TestDeadLetteredCommandsAreSentAgain(t *testing.T) {
 	if list := listDeadLetters(t, r); len(list) != 1 || list[0].Source != reactors.Commands ||
 		list[0].Stream != "ada" ||
 		list[0].Attempts != 2 {
-		t.Fatalf("dead-lettered: %+v", list)
+		t.Fatalf("dead-lettered: %+v, want the command to ada with 2 attempts", list)
 	}
 
 	if n, err := r.Retry(t.Context(), "", ""); n != 1 || err != nil {
-		t.Fatalf("Retry: %d, %v", n, err)
+		t.Fatalf("Retry: %d, %v, want 1 command", n, err)
 	}
 
 	await(3)
 	if n, err := r.Drop(t.Context(), "customer", "ada"); n != 1 || err != nil {
-		t.Fatalf("Drop: %d, %v", n, err)
+		t.Fatalf("Drop: %d, %v, want 1 command", n, err)
 	}
 
 	assertDeadLetters(t, r)

@@ -68,7 +68,7 @@ func TestSpec(t *testing.T) {
 		var got []string
 		for _, c := range commands {
 			if c.ContentType != "application/protobuf" || c.Data == nil {
-				t.Errorf("%s: the body of %+v", name, c)
+				t.Errorf("%s: got %+v, want a Protobuf body", name, c)
 			}
 
 			got = append(got, c.To.Aggregate+"/"+string(c.To.Stream)+" "+c.Type+" "+string(rune('0'+len(c.Data))))
@@ -80,8 +80,8 @@ func TestSpec(t *testing.T) {
 	}
 }
 
-// A reactor that is new to a running system starts at First. One that has run before does not, even if offsets are
-// missing.
+// A reactor that is new to a running system starts at First. A reactor that has run before ignores First, even if
+// offsets are missing.
 func TestFirst(t *testing.T) {
 	for first, want := range map[reactor.From]int{reactor.Start: 2, reactor.End: 1} {
 		log := logtest.New(t, 1, "order", "customer")
@@ -109,7 +109,7 @@ func TestFirst(t *testing.T) {
 
 		if err := r.Run(t.Context()); !errors.Is(err, event.ErrConfig) ||
 			!strings.Contains(err.Error(), "CQRSFLOW_REACT_FROM") {
-			t.Errorf("%s it runs: %v", what, err)
+			t.Errorf("%s, Run returned %v, want ErrConfig that names CQRSFLOW_REACT_FROM", what, err)
 		}
 	}
 	log := logtest.New(t, 2, "order", "customer")
@@ -126,7 +126,7 @@ func TestFirst(t *testing.T) {
 
 	rejects(log, "with one offset of two")
 	log = logtest.New(t, 2, "order", "customer")
-	recovered(t, log, orderEvents)
+	recoverLog(t, log, orderEvents)
 	rejects(log, "after a recovery")
 }
 
@@ -147,30 +147,30 @@ func TestAnotherAggregate(t *testing.T) {
 	next.Instance, next.First = "b", reactor.End
 	next.Aggregates = logtest.Types(t, "order", "customer")
 	next.Wants = map[string][]string{"order": before.Wants["order"], "customer": {"customer.v1.PurchaseRecorded"}}
-	heard := make(chan event.StreamID, 10)
+	received := make(chan event.StreamID, 10)
 	next.React = func(e *event.Recorded) ([]reactors.Command, error) {
-		heard <- e.Stream
+		received <- e.Stream
 		return nil, nil
 	}
 	r, _ = start(t, next)
 	logtest.Until(t, "it has the other partition", func() bool { ok, _ := r.Ready(); return ok })
 	log.Append(t, "customer", logtest.One("c-2", &customerv1.PurchaseRecorded{Order: "o-2"}))
-	if first := <-heard; first != "c-2" {
-		t.Errorf("it got %s first, which happened before it started", first)
+	if first := <-received; first != "c-2" {
+		t.Errorf("the first event is of %s, want c-2, because earlier events must be skipped", first)
 	}
 }
 
 // The reactor does not skip events of unknown types, because its next version may react to them.
-func TestUnknownTypeIsNotPassedOver(t *testing.T) {
+func TestUnknownTypeIsNotSkipped(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", logtest.Raw("o-1", "order.v9.Unheard", []byte("x")), paid("o-2", "c-2"))
 	cfg := config(t, log)
 	cfg.From = reactor.Start
 	r, stop := start(t, cfg)
-	because(t, r, "order.v9.Unheard")
+	awaitReason(t, r, "order.v9.Unheard")
 	stop()
 	if n := len(commands(t, log)); n != 0 {
-		t.Errorf("%d commands were sent", n)
+		t.Errorf("got %d commands were sent, want none", n)
 	}
 
 	order := *cfg.Aggregates["order"]

@@ -10,7 +10,7 @@ func TestSwitchBackoff(t *testing.T) {
 	now := time.Unix(0, 0)
 	failures := func(version int, held time.Duration) (pause time.Duration) {
 		if !r.allows(version, now) {
-			t.Fatal("too early")
+			t.Fatal("the backoff does not allow the attempt yet")
 		}
 
 		began := now
@@ -43,6 +43,6 @@ func TestSwitchBackoff(t *testing.T) {
 	}
 
 	if got := failures(3, 2*time.Second); got != 128*time.Second {
-		t.Errorf("in the end it pauses for %v", got)
+		t.Errorf("the longest pause is %v, want 128s", got)
 	}
 }

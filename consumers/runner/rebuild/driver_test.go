@@ -42,22 +42,22 @@ func TestMain(m *testing.M) { pgtest.Main(m) }
 
 const partitions = 3
 
-// bed has a log, and a database with all read models.
-type bed struct {
+// fixture has a log and a database with all read models.
+type fixture struct {
 	t     *testing.T
 	log   *logtest.Log
 	url   string
 	store *pgstore.Store
 	n     int // orders in the log
-	// every is Config.Every of the drivers.
-	every time.Duration
-	// batch is Config.BatchRecords of the runners.
-	batch int
-	// processes are all that were started.
+	// pollInterval is Config.PollInterval of the drivers.
+	pollInterval time.Duration
+	// batchRecords is Config.BatchRecords of the runners.
+	batchRecords int
+	// processes contains every process that was started.
 	processes []*process
 }
 
-// projections returns those of orders first.
+// projections returns all projections. The list of orders is the first.
 func projections(t testing.TB) []pgmodel.Projection {
 	t.Helper()
 	return []pgmodel.Projection{
@@ -68,43 +68,43 @@ func projections(t testing.TB) []pgmodel.Projection {
 	}
 }
 
-func newBed(t *testing.T) *bed {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	b := &bed{
-		t:     t,
-		log:   logtest.New(t, partitions, "order", "customer"),
-		url:   pgtest.URL(t),
-		every: 20 * time.Millisecond,
-		batch: 20,
+	f := &fixture{
+		t:            t,
+		log:          logtest.New(t, partitions, "order", "customer"),
+		url:          pgtest.URL(t),
+		pollInterval: 20 * time.Millisecond,
+		batchRecords: 20,
 	}
-	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: b.url},
+	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: f.url},
 		pgstore.Models(projections(t)...)...); err != nil {
 		t.Fatal(err)
 	}
 
-	b.store = b.connect()
-	return b
+	f.store = f.connect()
+	return f
 }
 
-func (b *bed) connect() *pgstore.Store {
-	b.t.Helper()
-	store, err := pgstore.Open(b.t.Context(), pgstore.Config{URL: b.url, Logger: slog.New(slog.DiscardHandler)})
+func (f *fixture) connect() *pgstore.Store {
+	f.t.Helper()
+	store, err := pgstore.Open(f.t.Context(), pgstore.Config{URL: f.url, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
-		b.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 
-	b.t.Cleanup(store.Close)
+	f.t.Cleanup(store.Close)
 	return store
 }
 
 // sell appends n paid orders and their customers' purchases.
-func (b *bed) sell(n int) {
-	b.t.Helper()
+func (f *fixture) sell(n int) {
+	f.t.Helper()
 	usd := &typev1.Money{Amount: "1.00", Currency: "USD"}
 	var orders, customers []logtest.Command
 	for range n {
-		id := fmt.Sprint("o-", b.n)
-		b.n++
+		id := fmt.Sprint("o-", f.n)
+		f.n++
 		day := timestamppb.New(logtest.Epoch)
 		orders = append(orders, logtest.Command{Stream: id, Outcome: "c-" + id, Events: events(
 			&orderv1.OrderPlaced{
@@ -122,63 +122,63 @@ func (b *bed) sell(n int) {
 		}))
 	}
 
-	b.log.Append(b.t, "order", orders...)
-	b.log.Append(b.t, "customer", customers...)
+	f.log.Append(f.t, "order", orders...)
+	f.log.Append(f.t, "customer", customers...)
 }
 
 // process has the drivers of all projections in one process. stop shuts it down.
 type process struct {
 	drivers map[string]*rebuild.Driver
 	stop    func()
-	log     output
+	log     logBuffer
 }
 
-// output is what a process logs.
-type output struct {
+// logBuffer collects the log output of a process.
+type logBuffer struct {
 	mu   sync.Mutex
 	text []byte
 }
 
-func (o *output) Write(p []byte) (int, error) {
+func (o *logBuffer) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.text = append(o.text, p...)
 	return len(p), nil
 }
 
-func (o *output) String() string {
+func (o *logBuffer) String() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return string(o.text)
 }
 
-func (b *bed) process() *process { return b.program(projections(b.t)...) }
+func (f *fixture) startProcess() *process { return f.startProcessWith(projections(f.t)...) }
 
-// program starts a process with the given read models.
-func (b *bed) program(projections ...pgmodel.Projection) *process {
-	b.t.Helper()
-	store := b.connect()
-	client, err := kgo.NewClient(b.log.Client()...)
+// startProcessWith starts a process with the given projections.
+func (f *fixture) startProcessWith(projections ...pgmodel.Projection) *process {
+	f.t.Helper()
+	store := f.connect()
+	client, err := kgo.NewClient(f.log.Client()...)
 	if err != nil {
-		b.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 
-	b.t.Cleanup(client.Close)
+	f.t.Cleanup(client.Close)
 	p := &process{drivers: map[string]*rebuild.Driver{}}
-	shared := runner.NewFeed(b.log.Client(), slog.New(slog.NewTextHandler(&p.log, nil)))
+	shared := runner.NewFeed(f.log.Client(), slog.New(slog.NewTextHandler(&p.log, nil)))
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = store.Run(ctx) })
 	for _, projection := range projections {
 		versions, err := store.Versions(projection.Model)
 		if err != nil {
-			b.t.Fatal(err)
+			f.t.Fatal(err)
 		}
 
 		config, err := projection.Config(runner.Config{
-			Client:                 b.log.Client(),
-			Aggregates:             logtest.Types(b.t, "order", "customer"),
-			BatchRecords:           b.batch,
+			Client:                 f.log.Client(),
+			Aggregates:             logtest.Types(f.t, "order", "customer"),
+			BatchRecords:           f.batchRecords,
 			SharedFeed:             shared,
 			DeadLetterPollInterval: 20 * time.Millisecond,
 			EndsInterval:           50 * time.Millisecond,
@@ -187,7 +187,7 @@ func (b *bed) program(projections ...pgmodel.Projection) *process {
 			Logger:                 slog.New(slog.NewTextHandler(&p.log, nil)),
 		})
 		if err != nil {
-			b.t.Fatal(err)
+			f.t.Fatal(err)
 		}
 
 		d, err := rebuild.New(rebuild.Config{
@@ -195,28 +195,28 @@ func (b *bed) program(projections ...pgmodel.Projection) *process {
 			SchemaVersion: projection.Model.SchemaVersion(),
 			Store:         versions,
 			Admin:         kadm.NewClient(client),
-			PollInterval:  b.every,
+			PollInterval:  f.pollInterval,
 		})
 		if err != nil {
-			b.t.Fatal(err)
+			f.t.Fatal(err)
 		}
 
 		p.drivers[projection.Model.Name()] = d
 		wg.Go(func() {
 			if err := d.Run(ctx); err != nil {
-				b.t.Error(err)
+				f.t.Error(err)
 			}
 		})
 	}
 
-	b.processes = append(b.processes, p)
+	f.processes = append(f.processes, p)
 	var once sync.Once
 	p.stop = func() { once.Do(func() { cancel(); wg.Wait() }) }
-	b.t.Cleanup(p.stop)
+	f.t.Cleanup(p.stop)
 	return p
 }
 
-func (p *process) await(t *testing.T) {
+func (p *process) awaitReady(t *testing.T) {
 	t.Helper()
 	logtest.Until(t, "everything is ready", func() bool {
 		for _, d := range p.drivers {
@@ -229,43 +229,43 @@ func (p *process) await(t *testing.T) {
 	})
 }
 
-func (b *bed) versions(name string) *pgstore.Versions {
-	b.t.Helper()
-	for _, p := range projections(b.t) {
+func (f *fixture) versions(name string) *pgstore.Versions {
+	f.t.Helper()
+	for _, p := range projections(f.t) {
 		if p.Model.Name() == name {
-			v, err := b.store.Versions(p.Model)
+			v, err := f.store.Versions(p.Model)
 			if err != nil {
-				b.t.Fatal(err)
+				f.t.Fatal(err)
 			}
 
 			return v
 		}
 	}
 
-	b.t.Fatal("no projection", name)
+	f.t.Fatal("no projection", name)
 	return nil
 }
 
 // rebuild requests new versions. await returns when readers see them.
-func (b *bed) rebuild(names ...string) (await func()) {
-	b.t.Helper()
+func (f *fixture) rebuild(names ...string) (await func()) {
+	f.t.Helper()
 	want := map[string]int{}
 	for _, name := range names {
-		v, _, err := b.versions(name).Begin(b.t.Context())
+		v, _, err := f.versions(name).Begin(f.t.Context())
 		if err != nil {
-			b.t.Fatal(err)
+			f.t.Fatal(err)
 		}
 
 		want[name] = v.Number
 	}
 
 	return func() {
-		b.t.Helper()
+		f.t.Helper()
 		for _, name := range names {
-			logtest.Until(b.t, name+" is rebuilt", func() bool {
-				all, err := b.versions(name).Versions(b.t.Context())
+			logtest.Until(f.t, name+" is rebuilt", func() bool {
+				all, err := f.versions(name).Versions(f.t.Context())
 				if err != nil {
-					b.t.Fatal(err)
+					f.t.Fatal(err)
 				}
 
 				active, _ := rebuild.Of(all, rebuild.Active)
@@ -275,16 +275,17 @@ func (b *bed) rebuild(names ...string) (await func()) {
 	}
 }
 
-func (b *bed) ints(sql string, n int) []int64 {
-	b.t.Helper()
+// queryInts returns the n columns of a query that has one row.
+func (f *fixture) queryInts(sql string, n int) []int64 {
+	f.t.Helper()
 	out := make([]int64, n)
 	into := make([]any, n)
 	for i := range out {
 		into[i] = &out[i]
 	}
 
-	if err := b.store.Pool().QueryRow(b.t.Context(), sql).Scan(into...); err != nil {
-		b.t.Fatal(err)
+	if err := f.store.Pool().QueryRow(f.t.Context(), sql).Scan(into...); err != nil {
+		f.t.Fatal(err)
 	}
 
 	return out
@@ -292,19 +293,19 @@ func (b *bed) ints(sql string, n int) []int64 {
 
 // A version gets its indexes when it has caught up, and before readers see it.
 func TestIndexesOfFilledVersions(t *testing.T) {
-	b := newBed(t)
-	b.sell(30)
+	f := newFixture(t)
+	f.sell(30)
 	indexes := func(version int) int64 {
-		return b.ints(fmt.Sprintf(`SELECT count(*) FROM pg_indexes WHERE schemaname = 'cqrsflow_orders_v%d' AND tablename = 'states' AND indexname <> 'states_pkey'`, version), 1)[0]
+		return f.queryInts(fmt.Sprintf(`SELECT count(*) FROM pg_indexes WHERE schemaname = 'cqrsflow_orders_v%d' AND tablename = 'states' AND indexname <> 'states_pkey'`, version), 1)[0]
 	}
 	want := int64(len(states.Model{List: readtest.List(t, "order")}.Indexes()))
 	if n := indexes(1); n != 0 {
 		t.Fatalf("%d indexes on an empty table", n)
 	}
 
-	b.process().await(t)
+	f.startProcess().awaitReady(t)
 	logtest.Until(t, "the first version is indexed", func() bool { return indexes(1) == want })
-	b.rebuild("orders")()
+	f.rebuild("orders")()
 	if n := indexes(2); n != want {
 		t.Errorf("readers see a version with %d of %d indexes", n, want)
 	}
@@ -315,30 +316,31 @@ const totals = `SELECT (SELECT count(*) FROM cqrsflow_views.orders), (SELECT cou
 	(SELECT coalesce(sum(orders), 0)::bigint FROM cqrsflow_views.customers), (SELECT coalesce(sum(orders), 0)::bigint FROM cqrsflow_views.daily_sales),
 	(SELECT count(*) FROM cqrsflow_views.history_events WHERE aggregate = 'order'), (SELECT count(*) FROM cqrsflow_views.history_outcomes)`
 
-func (b *bed) exact(when string) {
-	b.t.Helper()
-	n := int64(b.n)
+// awaitTotals waits until every read model counts each order, and fails if an order is counted twice.
+func (f *fixture) awaitTotals(when string) {
+	f.t.Helper()
+	n := int64(f.n)
 	want := []int64{n, n, 2 * n, n, n, 2 * n, n}
 	var got []int64
 	defer func() {
-		if b.t.Failed() {
-			b.t.Logf("got %v, want %v", got, want)
-			for i, p := range b.processes {
+		if f.t.Failed() {
+			f.t.Logf("got %v, want %v", got, want)
+			for i, p := range f.processes {
 				for name, d := range p.drivers {
 					ready, why := d.Ready()
-					b.t.Logf("process %d, %s: ready %v %s", i, name, ready, why)
+					f.t.Logf("process %d, %s: ready %v %s", i, name, ready, why)
 					for version, r := range d.Runners() {
-						b.t.Logf("  version %d: %+v", version, r.Status())
+						f.t.Logf("  version %d: %+v", version, r.Status())
 					}
 				}
 			}
 		}
 	}()
-	logtest.Until(b.t, "the totals are there "+when, func() bool {
-		got = b.ints(totals, len(want))
+	logtest.Until(f.t, "the totals are correct "+when, func() bool {
+		got = f.queryInts(totals, len(want))
 		for i := range got {
 			if got[i] > want[i] {
-				b.t.Fatalf("%s: %v, want %v", when, got, want)
+				f.t.Fatalf("%s: %v, want %v", when, got, want)
 			}
 		}
 
@@ -346,24 +348,24 @@ func (b *bed) exact(when string) {
 	})
 }
 
-var everything = []string{"orders", "customers", "daily_sales", "history"}
+var allProjections = []string{"orders", "customers", "daily_sales", "history"}
 
-// Two processes run, one is stopped and another is started in the middle, and writes and reads continue. Readers
-// never see less than before, and everything is counted once.
+// During a rebuild with two processes, one process stops and a third starts, while writes and reads continue. The
+// totals that readers see never decrease, and every order is counted once.
 func TestRebuildUnderLoad(t *testing.T) {
-	b := newBed(t)
-	b.sell(300)
-	one, two := b.process(), b.process()
-	one.await(t)
-	two.await(t)
-	b.exact("before")
+	f := newFixture(t)
+	f.sell(300)
+	one, two := f.startProcess(), f.startProcess()
+	one.awaitReady(t)
+	two.awaitReady(t)
+	f.awaitTotals("before")
 
 	reading, stopReading := context.WithCancel(t.Context())
 	var readers sync.WaitGroup
 	readers.Go(func() {
 		last := make([]int64, 7)
 		for reading.Err() == nil {
-			got := b.ints(totals, len(last))
+			got := f.queryInts(totals, len(last))
 			for i := range got {
 				if got[i] < last[i] {
 					t.Errorf("readers saw %v, and then %v", last, got)
@@ -374,61 +376,61 @@ func TestRebuildUnderLoad(t *testing.T) {
 			last = got
 		}
 	})
-	await := b.rebuild(everything...)
+	await := f.rebuild(allProjections...)
 	one.stop()
-	b.sell(100)
-	three := b.process()
-	b.sell(100)
+	f.sell(100)
+	three := f.startProcess()
+	f.sell(100)
 	await()
-	b.sell(100)
-	b.exact("after")
+	f.sell(100)
+	f.awaitTotals("after")
 	stopReading()
 	readers.Wait()
-	two.await(t)
-	three.await(t)
+	two.awaitReady(t)
+	three.awaitReady(t)
 	for _, d := range two.drivers {
 		logtest.Until(t, "the old version's runner has ended", func() bool {
 			return len(d.Runners()) == 1 && d.Runners()[2] != nil
 		})
 	}
 
-	for _, name := range everything {
-		if err := b.versions(name).Drop(t.Context(), 1); err != nil {
+	for _, name := range allProjections {
+		if err := f.versions(name).Drop(t.Context(), 1); err != nil {
 			t.Error(err)
 		}
 	}
 
-	b.sell(10)
-	b.exact("after dropping")
+	f.sell(10)
+	f.awaitTotals("after dropping")
 }
 
 // A projection that has stopped, because its checkpoint contradicts the log, is repaired by a rebuild.
 func TestRebuildRepairsAStoppedProjection(t *testing.T) {
-	b := newBed(t)
-	b.sell(50)
-	p := b.process()
-	p.await(t)
+	f := newFixture(t)
+	f.sell(50)
+	p := f.startProcess()
+	p.awaitReady(t)
 	p.stop()
 	// Partitions with only an aborted transaction have an end, too.
 	for i := range 10 {
-		b.log.Abort(t, "customer", logtest.One(fmt.Sprint("c-", i), &customerv1.PurchaseRecorded{}))
+		f.log.Abort(t, "customer", logtest.One(fmt.Sprint("c-", i), &customerv1.PurchaseRecorded{}))
 	}
 
 	for _, damage := range []string{
 		"next_offset = next_offset + 1000",
 		"topic_id = '00000000-0000-0000-0000-000000000001'",
 	} {
-		if _, err := b.store.Pool().Exec(t.Context(),
+		if _, err := f.store.Pool().Exec(t.Context(),
 			`UPDATE cqrsflow_meta.checkpoints c SET `+damage+` FROM cqrsflow_meta.projections p
 			WHERE p.projection = c.projection AND p.active_version = c.version`); err != nil {
 			t.Fatal(err)
 		}
 
-		if _, err := b.store.Pool().Exec(t.Context(), `DELETE FROM cqrsflow_views.orders`); err != nil {
+		if _, err := f.store.Pool().Exec(t.Context(), `DELETE FROM cqrsflow_views.orders`); err != nil {
 			t.Fatal(err)
 		}
 
-		p := b.process()
+		p := f.startProcess()
 		logtest.Until(t, "the projections have stopped", func() bool {
 			for _, d := range p.drivers {
 				if ok, why := d.Ready(); ok || !contains(why, "stopped") {
@@ -438,23 +440,23 @@ func TestRebuildRepairsAStoppedProjection(t *testing.T) {
 
 			return true
 		})
-		b.rebuild(everything...)()
-		p.await(t)
-		b.sell(10)
-		b.exact("after the rebuild")
+		f.rebuild(allProjections...)()
+		p.awaitReady(t)
+		f.sell(10)
+		f.awaitTotals("after the rebuild")
 		p.stop()
 	}
 }
 
 // A canceled rebuild leaves nothing behind, and does not affect the active version.
 func TestCancelledWhileItRuns(t *testing.T) {
-	b := newBed(t)
-	b.sell(20)
-	p := b.process()
-	p.await(t)
-	v := b.versions("orders")
+	f := newFixture(t)
+	f.sell(20)
+	p := f.startProcess()
+	p.awaitReady(t)
+	v := f.versions("orders")
 	// The new version cannot catch up, because its tables cannot be created.
-	if _, err := b.store.Pool().Exec(t.Context(),
+	if _, err := f.store.Pool().Exec(t.Context(),
 		`CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
 			IF EXISTS (SELECT FROM pg_event_trigger_ddl_commands() WHERE schema_name = 'cqrsflow_orders_v2') THEN RAISE 'no tables here'; END IF;
 		END $$;
@@ -469,7 +471,7 @@ func TestCancelledWhileItRuns(t *testing.T) {
 
 	logtest.Until(t, "the driver has tried", func() bool {
 		p.drivers["orders"].Wake()
-		return b.ints(`SELECT count(*) FROM pg_namespace WHERE nspname = 'cqrsflow_orders_v2'`, 1)[0] > 0
+		return f.queryInts(`SELECT count(*) FROM pg_namespace WHERE nspname = 'cqrsflow_orders_v2'`, 1)[0] > 0
 	})
 	if _, err := v.Cancel(t.Context()); err != nil {
 		t.Fatal(err)
@@ -479,27 +481,27 @@ func TestCancelledWhileItRuns(t *testing.T) {
 		r := p.drivers["orders"].Runners()
 		return len(r) == 1 && r[1] != nil
 	})
-	b.sell(5)
-	b.exact("after cancelling")
-	p.await(t)
+	f.sell(5)
+	f.awaitTotals("after cancelling")
+	p.awaitReady(t)
 }
 
 // Verify finds each row that differs from the log, also while orders are sold, and leaves nothing behind.
 func TestVerify(t *testing.T) {
-	b := newBed(t)
-	b.sell(40)
-	p := b.process()
-	p.await(t)
+	f := newFixture(t)
+	f.sell(40)
+	p := f.startProcess()
+	p.awaitReady(t)
 	verify := func(p pgmodel.Projection) pgstore.Comparison {
 		t.Helper()
-		got, err := b.store.Verify(t.Context(), p, runner.Config{
-			Client:         b.log.Client(),
+		got, err := f.store.Verify(t.Context(), p, runner.Config{
+			Client:         f.log.Client(),
 			Aggregates:     logtest.Types(t, "order", "customer"),
 			SessionTimeout: 6 * time.Second,
 			Logger:         slog.New(slog.DiscardHandler),
 		}, func(done, total int64) {
 			if done == total {
-				b.sell(1)
+				f.sell(1)
 			}
 		})
 		if err != nil {
@@ -510,11 +512,11 @@ func TestVerify(t *testing.T) {
 	}
 	for _, p := range projections(t) {
 		if got := verify(p); got.Drift != 0 || got.Rows == 0 {
-			t.Errorf("%+v", got)
+			t.Errorf("got %+v, want rows without drift", got)
 		}
 	}
 
-	if _, err := b.store.Pool().Exec(t.Context(),
+	if _, err := f.store.Pool().Exec(t.Context(),
 		`UPDATE cqrsflow_orders_v1.states SET version = 9, state = jsonb_set(state, '{lines,0,quantity}', '2') WHERE id = 'o-1'; DELETE FROM cqrsflow_orders_v1.states WHERE id = 'o-2';
 		INSERT INTO cqrsflow_orders_v1.states SELECT 'o-nobody', tenant, version, owner, state, created_at, updated_at, snapshot, bytes, words FROM cqrsflow_orders_v1.states WHERE id = 'o-5';
 		UPDATE cqrsflow_history_v1.events SET data = '\x00' WHERE stream = 'o-4' AND version = 2`); err != nil {
@@ -526,44 +528,45 @@ func TestVerify(t *testing.T) {
 		!contains(got.Differences[0].Detail, "version is 9, not 2") ||
 		got.Differences[1].String() != "states o-2: it is missing" ||
 		got.Differences[2].String() != "states o-nobody: the log has no such row" {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want a changed, a missing and an extra row", got)
 	}
 
 	if got := verify(projections(t)[3]); got.Drift != 1 || got.Differences[0].Key != `["order", "o-4", "", 2]` ||
 		!contains(got.Differences[0].Detail, "data is") {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want one difference in the data of o-4", got)
 	}
 
-	// One that cannot end says so, instead of waiting for ever.
+	// A verification that cannot finish returns an error instead of waiting forever.
 	p.stop()
-	if _, err := b.store.Pool().Exec(t.Context(),
+	if _, err := f.store.Pool().Exec(t.Context(),
 		`UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset + 1000 WHERE projection = 'orders' AND partition = 0`); err != nil {
 		t.Fatal(err)
 	}
 
-	if _, err := b.store.Verify(t.Context(), projections(t)[0], runner.Config{
-		Client:         b.log.Client(),
+	if _, err := f.store.Verify(t.Context(), projections(t)[0], runner.Config{
+		Client:         f.log.Client(),
 		Aggregates:     logtest.Types(t, "order"),
 		SessionTimeout: 6 * time.Second,
 		Logger:         slog.New(slog.DiscardHandler),
 	}, func(int64, int64) {
-		if _, err := b.store.Pool().Exec(t.Context(),
+		if _, err := f.store.Pool().Exec(t.Context(),
 			`DELETE FROM cqrsflow_meta.versions WHERE state = 'verifying'`); err != nil {
 			t.Error(err)
 		}
 	}); !errors.Is(err, event.ErrUnavailable) {
-		t.Errorf("another verification has begun: %v", err)
+		t.Errorf("another verification has begun: %v, want ErrUnavailable", err)
 	}
 
-	if n := b.ints(`SELECT count(*), (SELECT count(*) FROM cqrsflow_meta.versions), (SELECT count(*) FROM pg_namespace WHERE nspname ~ '_v[0-9]+$') FROM cqrsflow_meta.projections`, 3); n[0] != n[1] || n[0] != n[2] {
-		t.Errorf("there are %d projections, %d versions and %d schemas", n[0], n[1], n[2])
+	if n := f.queryInts(`SELECT count(*), (SELECT count(*) FROM cqrsflow_meta.versions), (SELECT count(*) FROM pg_namespace WHERE nspname ~ '_v[0-9]+$') FROM cqrsflow_meta.projections`, 3); n[0] != n[1] || n[0] != n[2] {
+		t.Errorf("there are %d projections, %d versions and %d schemas, want equal numbers", n[0], n[1], n[2])
 	}
 }
 
-// Verify does not take numbers for floats: the largest integers differ by one, and a negative zero is itself.
+// Verify does not compare numbers as floats. It detects a difference of one between the largest integers, and a
+// negative zero equals itself.
 func TestVerifyComparesNumbersExactly(t *testing.T) {
-	b := newBed(t)
-	b.sell(3)
+	f := newFixture(t)
+	f.sell(3)
 	numbers := pgmodel.Projection{
 		Aggregates: []string{"order"},
 		Model: pgmodel.FromSpec(postgres.Spec{
@@ -580,21 +583,21 @@ func TestVerifyComparesNumbersExactly(t *testing.T) {
 			})},
 		}),
 	}
-	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: b.url}, numbers.Model); err != nil {
+	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: f.url}, numbers.Model); err != nil {
 		t.Fatal(err)
 	}
 
-	b.program(numbers).await(t)
+	f.startProcessWith(numbers).awaitReady(t)
 	logtest.Until(t, "there are three rows", func() bool {
-		return b.ints(`SELECT count(*) FROM cqrsflow_views.numbers`, 1)[0] == 3
+		return f.queryInts(`SELECT count(*) FROM cqrsflow_views.numbers`, 1)[0] == 3
 	})
-	if _, err := b.store.Pool().Exec(t.Context(), `UPDATE cqrsflow_views.numbers SET large = large - 1 WHERE id = 'o-1';
+	if _, err := f.store.Pool().Exec(t.Context(), `UPDATE cqrsflow_views.numbers SET large = large - 1 WHERE id = 'o-1';
 		UPDATE cqrsflow_views.numbers SET state = '[9223372036854775806, -0.0]' WHERE id = 'o-2'`); err != nil {
 		t.Fatal(err)
 	}
 
-	got, err := b.store.Verify(t.Context(), numbers, runner.Config{
-		Client:         b.log.Client(),
+	got, err := f.store.Verify(t.Context(), numbers, runner.Config{
+		Client:         f.log.Client(),
 		Aggregates:     logtest.Types(t, "order"),
 		SessionTimeout: 6 * time.Second,
 		Logger:         slog.New(slog.DiscardHandler),
@@ -602,44 +605,44 @@ func TestVerifyComparesNumbersExactly(t *testing.T) {
 	if err != nil || got.Rows != 3 || got.Drift != 2 ||
 		got.Differences[0].String() != "numbers o-1: large is 9223372036854775806, not 9223372036854775807" ||
 		got.Differences[1].Key != "o-2" {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("got %+v, %v, want 3 rows with differences in o-1 and o-2", got, err)
 	}
 }
 
-// Outcomes that the log no longer has are kept by a rebuild of the history, and no difference for Verify.
+// A rebuild of the history keeps outcomes that have expired from the log, and Verify does not report them.
 func TestOldOutcomesAreKept(t *testing.T) {
-	b := newBed(t)
-	b.sell(3)
-	p := b.process()
-	p.await(t)
-	if _, err := b.store.Pool().Exec(t.Context(),
+	f := newFixture(t)
+	f.sell(3)
+	p := f.startProcess()
+	p.awaitReady(t)
+	if _, err := f.store.Pool().Exec(t.Context(),
 		`INSERT INTO cqrsflow_history_v1.eventless (aggregate, stream, command_id, kind, version, replayed, recorded_time, partition, command_offset, outcome_offset, parked)
 		VALUES ('order', 'o-0', 'old', 2, 0, false, now(), 99, 1, 1, false)`); err != nil {
 		t.Fatal(err)
 	}
 
-	got, err := b.store.Verify(t.Context(), projections(t)[3], runner.Config{
-		Client:         b.log.Client(),
+	got, err := f.store.Verify(t.Context(), projections(t)[3], runner.Config{
+		Client:         f.log.Client(),
 		Aggregates:     logtest.Types(t, "order", "customer"),
 		SessionTimeout: 6 * time.Second,
 		Logger:         slog.New(slog.DiscardHandler),
 	}, nil)
 	if err != nil || got.Drift != 0 {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("got %+v, %v, want no drift", got, err)
 	}
 
-	b.rebuild("history")()
-	if n := b.ints(`SELECT count(*) FROM cqrsflow_views.history_outcomes WHERE command_id = 'old'`, 1)[0]; n != 1 {
-		t.Errorf("%d old outcomes are left", n)
+	f.rebuild("history")()
+	if n := f.queryInts(`SELECT count(*) FROM cqrsflow_views.history_outcomes WHERE command_id = 'old'`, 1)[0]; n != 1 {
+		t.Errorf("got %d old outcomes are left, want 1", n)
 	}
 }
 
-// later is the read model "orders" of a program with another schema version.
-type later struct{ states.Model }
+// laterModel is the read model "orders" of a release with a later schema version.
+type laterModel struct{ states.Model }
 
-func (l later) SchemaVersion() int { return l.Model.SchemaVersion() + 1 }
+func (l laterModel) SchemaVersion() int { return l.Model.SchemaVersion() + 1 }
 
-func (l later) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
+func (l laterModel) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	if err := l.Model.Apply(ctx, tx, b); err != nil {
 		return err
 	}
@@ -648,7 +651,7 @@ func (l later) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	return err
 }
 
-func (l later) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current pgmodel.Tables) error {
+func (l laterModel) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current pgmodel.Tables) error {
 	defer q.Queue(markLater)
 	return l.Model.Queue(ctx, q, b, current)
 }
@@ -658,23 +661,24 @@ const markLater = `UPDATE states SET state = state || '{"cancelReason": "later"}
 // A program with a later schema version starts beside the old one. Readers see the old rows, which the old program
 // keeps up to date, until the new ones are complete. The old program then stops, and Ready returns the command for
 // returning to it, which the test runs.
-func TestNewProgramBuildsItsOwnShape(t *testing.T) {
-	b := newBed(t)
-	b.sell(50)
-	before := b.process()
-	before.await(t)
+func TestNewReleaseBuildsItsSchemaVersion(t *testing.T) {
+	f := newFixture(t)
+	f.sell(50)
+	before := f.startProcess()
+	before.awaitReady(t)
 	projection := projections(t)[0]
-	projection.Model = later{projection.Model.(states.Model)}
-	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: b.url}, projection.Model); err != nil {
+	projection.Model = laterModel{projection.Model.(states.Model)}
+	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: f.url}, projection.Model); err != nil {
 		t.Fatal(err)
 	}
 
-	b.sell(5)
-	b.exact("before the new program runs")
-	after := b.program(projection)
-	after.await(t)
-	b.exact("after the switch")
-	if n := b.ints(`SELECT count(*) FROM cqrsflow_views.orders WHERE state->>'cancelReason' IS DISTINCT FROM 'later'`,
+	f.sell(5)
+	f.awaitTotals("before the new program runs")
+	after := f.startProcessWith(projection)
+	after.awaitReady(t)
+	f.awaitTotals("after the switch")
+	if n := f.queryInts(
+		`SELECT count(*) FROM cqrsflow_views.orders WHERE state->>'cancelReason' IS DISTINCT FROM 'later'`,
 		1)[0]; n != 0 {
 		t.Errorf("%d rows are of the old schema version", n)
 	}
@@ -684,32 +688,33 @@ func TestNewProgramBuildsItsOwnShape(t *testing.T) {
 		return !ok && contains(why, "later release") && contains(why, "rebuild orders") &&
 			len(before.drivers["orders"].Runners()) == 0
 	})
-	b.sell(5)
-	b.exact("fed by the new program")
-	outdated := b.process()
-	logtest.Until(t, "an old program says at its start what to do", func() bool {
+	f.sell(5)
+	f.awaitTotals("fed by the new program")
+	outdated := f.startProcess()
+	logtest.Until(t, "an old release logs the fix at its start", func() bool {
 		return contains(outdated.log.String(), "this release is older than the read model") &&
 			contains(outdated.log.String(), "rebuild orders")
 	})
 	outdated.stop()
 
 	after.stop()
-	b.rebuild("orders")() // requested by the old program
-	before.await(t)
-	b.exact("fed by the old program")
-	if n := b.ints(`SELECT count(*) FROM cqrsflow_views.orders WHERE state->>'cancelReason' = 'later'`, 1)[0]; n != 0 {
+	f.rebuild("orders")() // requested by the old program
+	before.awaitReady(t)
+	f.awaitTotals("fed by the old program")
+	if n := f.queryInts(`SELECT count(*) FROM cqrsflow_views.orders WHERE state->>'cancelReason' = 'later'`,
+		1)[0]; n != 0 {
 		t.Errorf("%d rows are of the later schema version", n)
 	}
 }
 
-// Queries that wait for positions, or for parked streams, follow a switch.
+// Queries for positions and for dead-lettered streams use the new version after a switch.
 func TestQueriesFollowASwitch(t *testing.T) {
-	b := newBed(t)
-	b.sell(10)
-	p := b.process()
-	p.await(t)
+	f := newFixture(t)
+	f.sell(10)
+	p := f.startProcess()
+	p.awaitReady(t)
 	waiter, err := readstore.NewWaiter(readstore.WaiterConfig{
-		Pool:        b.store.Pool(),
+		Pool:        f.store.Pool(),
 		Recheck:     time.Minute,
 		IdleRecheck: time.Minute,
 		Logger:      slog.New(slog.DiscardHandler),
@@ -727,32 +732,32 @@ func TestQueriesFollowASwitch(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	parked := readstore.NewHistory(b.store.Pool(), shoptest.Order)
-	isParked := func() bool {
-		ok, err := parked.IsDeadLettered(t.Context(), "orders", "order", "o-1")
+	histories := readstore.NewHistory(f.store.Pool(), shoptest.Order)
+	isDeadLettered := func() bool {
+		ok, err := histories.IsDeadLettered(t.Context(), "orders", "order", "o-1")
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		return ok
 	}
-	if _, err := b.store.Pool().Exec(t.Context(),
+	if _, err := f.store.Pool().Exec(t.Context(),
 		`INSERT INTO cqrsflow_meta.parked (projection, version, aggregate, source, partition, "offset", stream, reason, attempts, parked_at)
 		VALUES ('orders', 1, 'order', 'events', 9, 1, 'o-1', 'no', 1, now())`); err != nil {
 		t.Fatal(err)
 	}
 
-	if !isParked() {
-		t.Error("what the active version has parked is not seen")
+	if !isDeadLettered() {
+		t.Error("a dead letter of the active version is not visible")
 	}
 
-	b.rebuild("orders")()
-	if isParked() {
-		t.Error("what a retired version has parked is still seen")
+	f.rebuild("orders")()
+	if isDeadLettered() {
+		t.Error("a dead letter of a retired version is still visible")
 	}
 
 	// The waiter only reads again when notified, so this shows that it gets the notifications of the new version.
-	e := b.log.Append(t, "order", logtest.One("o-1", &orderv1.OrderShipped{}))[0]
+	e := f.log.Append(t, "order", logtest.One("o-1", &orderv1.OrderShipped{}))[0]
 	waiting, stop := context.WithTimeout(t.Context(), 20*time.Second)
 	defer stop()
 	through, err := waiter.Wait(waiting, readstore.Model{
@@ -760,10 +765,10 @@ func TestQueriesFollowASwitch(t *testing.T) {
 		Aggregates: []string{"order"},
 	}, []event.Position{e.Position()})
 	if err != nil || len(through) == 0 {
-		t.Errorf("%v, %v", through, err)
+		t.Errorf("Wait returned %v, %v, want a position", through, err)
 	}
 
-	if v := b.ints(`SELECT version FROM cqrsflow_views.orders WHERE id = 'o-1'`, 1)[0]; v != 3 {
-		t.Errorf("the order is at version %d", v)
+	if v := f.queryInts(`SELECT version FROM cqrsflow_views.orders WHERE id = 'o-1'`, 1)[0]; v != 3 {
+		t.Errorf("the order is at version %d, want 3", v)
 	}
 }

@@ -18,35 +18,35 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 )
 
-// own returns a program's own read model with one view, whose tables have been created.
-func (b *bed) own(name, tables string, on ...postgres.Handler) pgmodel.Projection {
-	b.t.Helper()
+// customProjection returns a custom projection with one view, and creates its tables.
+func (f *fixture) customProjection(name, tables string, on ...postgres.Handler) pgmodel.Projection {
+	f.t.Helper()
 	m := pgmodel.FromSpec(postgres.Spec{
 		Name:          name,
 		SchemaVersion: 1,
 		On:            on,
 		Migrations:    fstest.MapFS{"00001_tables.sql": {Data: []byte("-- +goose Up\n" + tables)}},
 	})
-	if err := pgstore.Migrate(b.t.Context(), pgstore.Config{URL: b.url}, m); err != nil {
-		b.t.Fatal(err)
+	if err := pgstore.Migrate(f.t.Context(), pgstore.Config{URL: f.url}, m); err != nil {
+		f.t.Fatal(err)
 	}
 
 	return pgmodel.Projection{Model: m}
 }
 
-func (b *bed) number(sql string) (n int) {
-	b.t.Helper()
-	if err := b.store.Pool().QueryRow(b.t.Context(), sql).Scan(&n); err != nil {
-		b.t.Fatal(err)
+func (f *fixture) queryInt(sql string) (n int) {
+	f.t.Helper()
+	if err := f.store.Pool().QueryRow(f.t.Context(), sql).Scan(&n); err != nil {
+		f.t.Fatal(err)
 	}
 
 	return n
 }
 
-// A member's row is made from its team's, which is of another aggregate type and in any partition.
+// A member's row is derived from the row of its team, which has another aggregate type and can be in any partition.
 func TestMembersFindTheirTeams(t *testing.T) {
-	b := newBed(t)
-	p := b.own("members",
+	f := newFixture(t)
+	p := f.customProjection("members",
 		"CREATE TABLE team (name text PRIMARY KEY); CREATE TABLE members (id text, team text); CREATE TABLE tries "+
 			"(id text);",
 		postgres.On(func(q *pgx.Batch, e *event.Recorded, _ *orderv1.OrderPlaced) {
@@ -72,23 +72,24 @@ func TestMembersFindTheirTeams(t *testing.T) {
 			}
 		}
 
-		b.log.Append(t, "order", teams...)
-		b.log.Append(t, "customer", members...)
+		f.log.Append(t, "order", teams...)
+		f.log.Append(t, "customer", members...)
 	}
 	expect := func(when string, version int) {
 		t.Helper()
 		logtest.Until(t, "all members are applied", func() bool {
-			return b.number(fmt.Sprintf(`SELECT count(*) FROM cqrsflow_members_v%d.tries`, version)) == all
+			return f.queryInt(fmt.Sprintf(`SELECT count(*) FROM cqrsflow_members_v%d.tries`, version)) == all
 		})
-		if n := b.number(`SELECT count(*) FROM cqrsflow_views.members`); n != all {
+		if n := f.queryInt(`SELECT count(*) FROM cqrsflow_views.members`); n != all {
 			t.Fatalf("%s: %d rows, want %d", when, n, all)
 		}
 	}
-	first, second := b.program(p), b.program(p)
-	first.await(t)
+	first := f.startProcessWith(p)
+	second := f.startProcessWith(p)
+	first.awaitReady(t)
 	add()
 	expect("live", 1)
-	versions, err := b.store.Versions(p.Model)
+	versions, err := f.store.Versions(p.Model)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,20 +110,20 @@ func TestMembersFindTheirTeams(t *testing.T) {
 	first.stop()
 	second.stop()
 	add()
-	b.program(p)
+	f.startProcessWith(p)
 	expect("after an outage", 3)
 }
 
 func TestCountersDoNotDeadlock(t *testing.T) {
-	b := newBed(t)
-	p := b.own("counters", "CREATE TABLE counters (name text PRIMARY KEY, n int);",
+	f := newFixture(t)
+	p := f.customProjection("counters", "CREATE TABLE counters (name text PRIMARY KEY, n int);",
 		postgres.On(func(q *pgx.Batch, _ *event.Recorded, placed *orderv1.OrderPlaced) {
 			q.Queue(`INSERT INTO counters AS c VALUES ($1, 1) ON CONFLICT (name) DO UPDATE SET n = c.n + 1`,
 				placed.GetCustomer())
 		}))
 	const events = 20_000
-	b.batch = 500
-	processes := []*process{b.program(p), b.program(p)}
+	f.batchRecords = 500
+	processes := []*process{f.startProcessWith(p), f.startProcessWith(p)}
 	for i := 0; i < events; {
 		var some []logtest.Command
 		for ; len(some) < 1000; i++ {
@@ -131,11 +132,11 @@ func TestCountersDoNotDeadlock(t *testing.T) {
 			}))
 		}
 
-		b.log.Append(t, "order", some...)
+		f.log.Append(t, "order", some...)
 	}
 
 	logtest.Until(t, "all are counted", func() bool {
-		return b.number(`SELECT coalesce(sum(n), 0) FROM cqrsflow_views.counters`) == events
+		return f.queryInt(`SELECT coalesce(sum(n), 0) FROM cqrsflow_views.counters`) == events
 	})
 	for _, p := range processes {
 		if text := p.log.String(); strings.Contains(text, "level=WARN") {
@@ -145,7 +146,7 @@ func TestCountersDoNotDeadlock(t *testing.T) {
 		p.stop()
 	}
 
-	if n := b.number(`SELECT deadlocks FROM pg_stat_database WHERE datname = current_database()`); n > 0 {
-		t.Errorf("%d deadlocks", n)
+	if n := f.queryInt(`SELECT deadlocks FROM pg_stat_database WHERE datname = current_database()`); n > 0 {
+		t.Errorf("got %d deadlocks, want none", n)
 	}
 }

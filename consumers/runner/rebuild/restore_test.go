@@ -7,16 +7,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 )
 
-// Somebody deletes the tables that readers see, and more, while two processes feed them. The processes recreate and
-// fill them without a new event or a restart, and count nothing twice.
-func TestWhatWasDeletedIsMadeAnew(t *testing.T) {
-	b := newBed(t)
-	b.sell(100)
-	one, two := b.process(), b.process()
-	one.await(t)
-	two.await(t)
-	b.exact("before")
-	b.rebuild("orders")() // version 2 must be restored like version 1
+// Tables, views and checkpoints are dropped while two processes write them. The processes recreate and fill them
+// without a new event or a restart, and count nothing twice.
+func TestDroppedTablesAreRecreated(t *testing.T) {
+	f := newFixture(t)
+	f.sell(100)
+	one, two := f.startProcess(), f.startProcess()
+	one.awaitReady(t)
+	two.awaitReady(t)
+	f.awaitTotals("before")
+	f.rebuild("orders")() // version 2 must be restored like version 1
 	for _, damage := range []struct{ what, sql string }{
 		{"tables of one read model", `DROP SCHEMA cqrsflow_orders_v2 CASCADE`},
 		{"a table of several", `DROP TABLE cqrsflow_history_v1.eventless CASCADE`},
@@ -27,41 +27,41 @@ func TestWhatWasDeletedIsMadeAnew(t *testing.T) {
 			FOR s IN SELECT nspname FROM pg_namespace WHERE nspname = 'cqrsflow' OR nspname ~ '_v[0-9]+$' LOOP EXECUTE 'DROP SCHEMA ' || s || ' CASCADE'; END LOOP;
 		END $$`},
 	} {
-		if _, err := b.store.Pool().Exec(t.Context(), damage.sql); err != nil {
+		if _, err := f.store.Pool().Exec(t.Context(), damage.sql); err != nil {
 			t.Fatal(damage.what, err)
 		}
 
 		logtest.Until(t, damage.what+" is there again", func() bool {
 			var n, followed int64
-			err := b.store.Pool().QueryRow(t.Context(),
+			err := f.store.Pool().QueryRow(t.Context(),
 				`SELECT (SELECT count(DISTINCT projection) FROM cqrsflow_meta.checkpoints), least((SELECT count(*) FROM cqrsflow_views.orders), (SELECT sum(orders) FROM cqrsflow_views.customers), (SELECT sum(orders) FROM cqrsflow_views.daily_sales),
 				(SELECT count(*) FROM cqrsflow_views.history_events WHERE aggregate = 'order') / 2, (SELECT count(*) FROM cqrsflow_views.history_outcomes))::bigint`).Scan(&followed, &n)
-			return err == nil && n == int64(b.n) && followed == int64(len(everything))
+			return err == nil && n == int64(f.n) && followed == int64(len(allProjections))
 		})
-		one.await(t)
-		two.await(t)
-		b.exact("after the loss of " + damage.what)
-		b.sell(10)
-		b.exact("and later")
+		one.awaitReady(t)
+		two.awaitReady(t)
+		f.awaitTotals("after the loss of " + damage.what)
+		f.sell(10)
+		f.awaitTotals("and later")
 	}
 }
 
-// If another process recreates the tables first, this one never finds them missing. It must notice that they are new
+// If another process recreates the tables first, this process never finds them missing. It must detect the new tables
 // without any event.
-func TestMadeAnewByAnother(t *testing.T) {
-	b := newBed(t)
-	b.sell(20)
-	b.every = 4 * time.Second
-	p := b.process()
-	p.await(t)
-	b.exact("before")
-	if _, err := b.store.Pool().Exec(t.Context(), `DROP SCHEMA cqrsflow_orders_v1 CASCADE`); err != nil {
+func TestTablesRecreatedByAnotherProcessAreFilled(t *testing.T) {
+	f := newFixture(t)
+	f.sell(20)
+	f.pollInterval = 4 * time.Second
+	p := f.startProcess()
+	p.awaitReady(t)
+	f.awaitTotals("before")
+	if _, err := f.store.Pool().Exec(t.Context(), `DROP SCHEMA cqrsflow_orders_v1 CASCADE`); err != nil {
 		t.Fatal(err)
 	}
 
-	if err := b.versions("orders").Restore(t.Context()); err != nil {
+	if err := f.versions("orders").Restore(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
-	b.exact("after")
+	f.awaitTotals("after")
 }

@@ -26,22 +26,22 @@ import (
 
 func TestMain(m *testing.M) { pgtest.Main(m) }
 
-// measured returns an aggregate type whose state is its latest event, a message with fields of nearly every kind.
-func measured(t testing.TB) *aggregates.Type {
+// sampleType returns an aggregate type whose state is its latest event, a message with fields of nearly every kind.
+func sampleType(t testing.TB) *aggregates.Type {
 	t.Helper()
 	return readtest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner)
 }
 
 func open(t testing.TB, fields ...string) *searchtest.Side {
 	t.Helper()
-	return searchtest.New(t, pgtest.URL(t), nil, measured(t), listing.Options{List: fields, Search: []string{}})
+	return searchtest.New(t, pgtest.URL(t), nil, sampleType(t), listing.Options{List: fields, Search: []string{}})
 }
 
 var began = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func at(second int64) time.Time { return began.Add(time.Duration(second) * time.Second) }
 
-func ev(stream string, version event.Version, second int64, body *samplev1.Sample) event.Recorded {
+func sampleEvent(stream string, version event.Version, second int64, body *samplev1.Sample) event.Recorded {
 	return event.Recorded{
 		Envelope: event.Envelope{
 			Aggregate:    "lab-test",
@@ -69,14 +69,14 @@ func apply(s *searchtest.Side, events ...event.Recorded) error {
 // A row has its stream's state, however the events are batched. Events that have been applied before change nothing.
 func TestStates(t *testing.T) {
 	b := open(t)
-	b.Apply(ev("a", 1, 1, &samplev1.Sample{Owner: "ada"}),
-		ev("a", 2, 2, &samplev1.Sample{Owner: "bea\x00", Note: `\u0000`}))
-	b.Apply(ev("a", 2, 2, &samplev1.Sample{Owner: "no"}),
-		ev("a", 3, 3, &samplev1.Sample{Owner: "cleo\x00", Note: `\u0000`}))
+	b.Apply(sampleEvent("a", 1, 1, &samplev1.Sample{Owner: "ada"}),
+		sampleEvent("a", 2, 2, &samplev1.Sample{Owner: "bea\x00", Note: `\u0000`}))
+	b.Apply(sampleEvent("a", 2, 2, &samplev1.Sample{Owner: "no"}),
+		sampleEvent("a", 3, 3, &samplev1.Sample{Owner: "cleo\x00", Note: `\u0000`}))
 	got, err := b.States.Get(t.Context(), "a", "")
 	if err != nil || got.Version != 3 || !got.Created.Equal(at(1)) || !got.Updated.Equal(at(3)) || got.DeadLettered ||
 		strings.ReplaceAll(string(got.JSON), " ", "") != `{"note":"\\u0000","owner":"cleo`+"\uFFFD"+`"}` {
-		t.Errorf("the row is %+v, %s", got, got.JSON)
+		t.Errorf("the row is %+v, %s, want the state at version 3", got, got.JSON)
 	}
 
 	for owner, there := range map[string]bool{"": true, "cleo\uFFFD": true, "ada": false} {
@@ -88,10 +88,10 @@ func TestStates(t *testing.T) {
 	}
 
 	var p *runner.RejectionError
-	if err := apply(b, ev("a", 4, 4, &samplev1.Sample{
+	if err := apply(b, sampleEvent("a", 4, 4, &samplev1.Sample{
 		MeasuredAt: &timestamppb.Timestamp{Seconds: math.MaxInt64},
-	})); !asPoison(err, &p) || p.Offset != 4 {
-		t.Errorf("a state that cannot be written: %v", err)
+	})); !asRejection(err, &p) || p.Offset != 4 {
+		t.Errorf("a state that cannot be written: %v, want a rejection at offset 4", err)
 	}
 }
 
@@ -103,7 +103,7 @@ func TestManyStreamsInABatch(t *testing.T) {
 	for version := range event.Version(2) {
 		for i := range int64(streams) {
 			events = append(events,
-				ev(fmt.Sprint("s-", i), version+1, i, &samplev1.Sample{Owner: fmt.Sprint(version + 1)}))
+				sampleEvent(fmt.Sprint("s-", i), version+1, i, &samplev1.Sample{Owner: fmt.Sprint(version + 1)}))
 		}
 	}
 
@@ -112,11 +112,11 @@ func TestManyStreamsInABatch(t *testing.T) {
 	must(t, b.Store.Pool().QueryRow(t.Context(),
 		`SELECT count(*) FROM {views}."`+b.List.Name()+`" WHERE version = 2 AND state->>'owner' = '2'`).Scan(&n))
 	if n != streams {
-		t.Errorf("%d streams are as they should be, of %d", n, streams)
+		t.Errorf("%d streams have the expected state, want %d", n, streams)
 	}
 }
 
-func asPoison(err error, into **runner.RejectionError) bool {
+func asRejection(err error, into **runner.RejectionError) bool {
 	return errors.As(err, into)
 }
 
@@ -157,8 +157,8 @@ func TestIndexesAreUsed(t *testing.T) {
 
 // A connection caches plans that it makes while a table is nearly empty. If such a plan scans the whole table for a
 // batch's keys, a batch takes minutes once the table has grown.
-func TestNoPlanOfAnEmptyTableStays(t *testing.T) {
-	b := searchtest.New(t, pgtest.URL(t)+"&pool_max_conns=1", nil, measured(t), listing.Options{})
+func TestPlanForAnEmptyTableIsNotCached(t *testing.T) {
+	b := searchtest.New(t, pgtest.URL(t)+"&pool_max_conns=1", nil, sampleType(t), listing.Options{})
 	scans := func() (n int) {
 		t.Helper()
 		// The only connection publishes its counts at the end of the next transaction.
@@ -174,20 +174,20 @@ func TestNoPlanOfAnEmptyTableStays(t *testing.T) {
 	before := scans()
 	for i := range int64(20) { // beyond the five executions after which a plan is kept
 		b.Apply(b.Event("x", event.Version(i+1), &samplev1.Sample{Owner: "ada"}))
-		if i == 2 { // tell the planner how small the table is, as autovacuum would
+		if i == 2 { // updates the statistics of the small table, as autovacuum would
 			_, err := b.Store.Pool().Exec(t.Context(), "ANALYZE")
 			must(t, err)
 		}
 	}
 
 	if n := scans() - before; n != 0 {
-		t.Errorf("the table was read as a whole %d times", n)
+		t.Errorf("the table had %d sequential scans, want none", n)
 	}
 }
 
 // Raising the version raises the schema version, so that the rows are rebuilt.
-func TestShape(t *testing.T) {
-	typ := measured(t)
+func TestVersionRaisesTheSchemaVersion(t *testing.T) {
+	typ := sampleType(t)
 	schemaVersion := func() int {
 		l, err := listing.New(typ, listing.Options{})
 		if err != nil {
@@ -199,7 +199,7 @@ func TestShape(t *testing.T) {
 	before := schemaVersion()
 	typ.Version++
 	if after := schemaVersion(); after != before+1 || before != 8+3 {
-		t.Errorf("the schema version is %d, and with another version %d", before, after)
+		t.Errorf("the schema version is %d, and with another version %d, want 11 and 12", before, after)
 	}
 }
 
@@ -212,7 +212,7 @@ func BenchmarkStates(b *testing.B) {
 		events := make([]event.Recorded, n)
 		for i := range events {
 			id := fmt.Sprintf("s-%d", rows+i)
-			events[i] = ev(id, 1, int64(i), &samplev1.Sample{
+			events[i] = sampleEvent(id, 1, int64(i), &samplev1.Sample{
 				Number: int32(i % 7),
 				Owner:  id,
 				Note:   "revenue",

@@ -29,10 +29,10 @@ import (
 
 func TestMain(m *testing.M) { pgtest.Main(m) }
 
-// world is what a subscriber has told.
-type world struct {
-	mu   sync.Mutex
-	told []string
+// recorder is a subscriber's handler that records the events that it has handled.
+type recorder struct {
+	mu      sync.Mutex
+	handled []string
 	// fails returns the error for a stream's event, if there is one.
 	fails func(id string) error
 	// hangs is called first, if it is set.
@@ -40,7 +40,7 @@ type world struct {
 	timeout time.Duration
 }
 
-func (w *world) tell(ctx context.Context, e *event.Recorded, _ *orderv1.OrderShipped) error {
+func (w *recorder) handle(ctx context.Context, e *event.Recorded, _ *orderv1.OrderShipped) error {
 	if w.hangs != nil {
 		if err := w.hangs(ctx, e.ID()); err != nil {
 			return err
@@ -55,69 +55,70 @@ func (w *world) tell(ctx context.Context, e *event.Recorded, _ *orderv1.OrderShi
 		}
 	}
 
-	w.told = append(w.told, e.ID())
+	w.handled = append(w.handled, e.ID())
 	return nil
 }
 
-func (w *world) has(want ...string) func() bool {
+// handledExactly returns a condition that holds when exactly these events were handled.
+func (w *recorder) handledExactly(want ...string) func() bool {
 	return func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		got := slices.Sorted(slices.Values(w.told))
+		got := slices.Sorted(slices.Values(w.handled))
 		return slices.Equal(got, want)
 	}
 }
 
-// bed has a log, and a store for the progress.
-type bed struct {
+// fixture has a log and a store for the subscriber's progress.
+type fixture struct {
 	t     *testing.T
 	log   *logtest.Log
 	store *pgstore.Store
 	url   string
 }
 
-func newBed(t *testing.T) *bed {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	b := &bed{t: t, log: logtest.New(t, 2, "order"), url: pgtest.URL(t)}
-	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: b.url},
+	f := &fixture{t: t, log: logtest.New(t, 2, "order"), url: pgtest.URL(t)}
+	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: f.url},
 		subscribers.Model(subscribe.Spec{Name: "mails"})); err != nil {
 		t.Fatal(err)
 	}
 
-	store, err := pgstore.Open(t.Context(), pgstore.Config{URL: b.url, Logger: slog.New(slog.DiscardHandler)})
+	store, err := pgstore.Open(t.Context(), pgstore.Config{URL: f.url, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(store.Close)
-	b.store = store
-	return b
+	f.store = store
+	return f
 }
 
 // ship appends shipped orders.
-func (b *bed) ship(ids ...string) {
-	b.t.Helper()
+func (f *fixture) ship(ids ...string) {
+	f.t.Helper()
 	for _, id := range ids {
-		b.log.Append(b.t, "order", logtest.One(id, &orderv1.OrderShipped{}))
+		f.log.Append(f.t, "order", logtest.One(id, &orderv1.OrderShipped{}))
 	}
 }
 
 // run runs a subscriber until stop is called, and returns when it is ready.
-func (b *bed) run(w *world, fromStart bool) (stop func()) {
-	b.t.Helper()
+func (f *fixture) run(w *recorder, fromStart bool) (stop func()) {
+	f.t.Helper()
 	spec := subscribe.Spec{
 		Name:      "mails",
 		FromStart: fromStart,
 		Timeout:   w.timeout,
-		On:        []subscribe.Handler{subscribe.On(w.tell)},
+		On:        []subscribe.Handler{subscribe.On(w.handle)},
 	}
-	versions, err := b.store.Versions(subscribers.Model(spec))
+	versions, err := f.store.Versions(subscribers.Model(spec))
 	if err != nil {
-		b.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 
-	client, err := kgo.NewClient(b.log.Client()...)
+	client, err := kgo.NewClient(f.log.Client()...)
 	if err != nil {
-		b.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 
 	d, err := rebuild.New(rebuild.Config{
@@ -129,8 +130,8 @@ func (b *bed) run(w *world, fromStart bool) (stop func()) {
 		PollInterval: 20 * time.Millisecond,
 		Runner: runner.Config{
 			Name:                   "mails",
-			Client:                 b.log.Client(),
-			Aggregates:             logtest.Types(b.t, "order"),
+			Client:                 f.log.Client(),
+			Aggregates:             logtest.Types(f.t, "order"),
 			Once:                   true,
 			FromEnd:                !fromStart,
 			BatchRecords:           4,
@@ -142,7 +143,7 @@ func (b *bed) run(w *world, fromStart bool) (stop func()) {
 		},
 	})
 	if err != nil {
-		b.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
@@ -151,73 +152,73 @@ func (b *bed) run(w *world, fromStart bool) (stop func()) {
 	stop = sync.OnceFunc(func() {
 		cancel()
 		if err := <-done; err != nil {
-			b.t.Error(err)
+			f.t.Error(err)
 		}
 
 		client.Close()
 	})
-	b.t.Cleanup(stop)
-	logtest.Until(b.t, "the subscriber is ready", func() bool { ok, _ := d.Ready(); return ok })
+	f.t.Cleanup(stop)
+	logtest.Until(f.t, "the subscriber is ready", func() bool { ok, _ := d.Ready(); return ok })
 	return stop
 }
 
-// A new subscriber gets what happens from then on, also what happens while it is off.
+// A new subscriber receives all events after its first start, including those recorded while it is stopped.
 func TestFromNowOn(t *testing.T) {
-	b, w := newBed(t), &world{}
-	b.ship("before-1", "before-2", "before-3", "before-4")
-	stop := b.run(w, false)
+	f, w := newFixture(t), &recorder{}
+	f.ship("before-1", "before-2", "before-3", "before-4")
+	stop := f.run(w, false)
 	stop() // before any event
-	b.ship("a", "b")
-	stop = b.run(w, false)
-	b.ship("c")
-	logtest.Until(t, "all are told", w.has("a/1", "b/1", "c/1"))
+	f.ship("a", "b")
+	stop = f.run(w, false)
+	f.ship("c")
+	logtest.Until(t, "all events are handled", w.handledExactly("a/1", "b/1", "c/1"))
 	stop()
-	b.run(w, false)
-	b.ship("d")
-	logtest.Until(t, "nothing is told again", w.has("a/1", "b/1", "c/1", "d/1"))
+	f.run(w, false)
+	f.ship("d")
+	logtest.Until(t, "no event is handled twice", w.handledExactly("a/1", "b/1", "c/1", "d/1"))
 }
 
-// If the progress is lost with the database, nothing is told again, and nothing is missed.
+// If the progress is lost with the database, no event is repeated or missed.
 func TestLostProgress(t *testing.T) {
-	b, w := newBed(t), &world{}
-	b.ship("a", "b", "c")
-	stop := b.run(w, true)
-	logtest.Until(t, "all are told", w.has("a/1", "b/1", "c/1"))
+	f, w := newFixture(t), &recorder{}
+	f.ship("a", "b", "c")
+	stop := f.run(w, true)
+	logtest.Until(t, "all events are handled", w.handledExactly("a/1", "b/1", "c/1"))
 	stop() // commits the offsets to the group
-	b.ship("d")
-	if _, err := b.store.Pool().Exec(t.Context(), `DELETE FROM cqrsflow_meta.checkpoints`); err != nil {
+	f.ship("d")
+	if _, err := f.store.Pool().Exec(t.Context(), `DELETE FROM cqrsflow_meta.checkpoints`); err != nil {
 		t.Fatal(err)
 	}
 
-	b.run(w, true)
-	logtest.Until(t, "only the next one is told", w.has("a/1", "b/1", "c/1", "d/1"))
+	f.run(w, true)
+	logtest.Until(t, "only the next event is handled", w.handledExactly("a/1", "b/1", "c/1", "d/1"))
 }
 
-// When the log has been recovered after a loss, a subscriber goes on with what came later.
+// After a recovery of the log, a subscriber continues with the events that were recorded later.
 func TestAfterALoss(t *testing.T) {
-	b, w := newBed(t), &world{}
-	b.ship("a", "b", "c")
-	stop := b.run(w, true)
-	logtest.Until(t, "all are told", w.has("a/1", "b/1", "c/1"))
+	f, w := newFixture(t), &recorder{}
+	f.ship("a", "b", "c")
+	stop := f.run(w, true)
+	logtest.Until(t, "all events are handled", w.handledExactly("a/1", "b/1", "c/1"))
 	stop()
-	client, err := kgo.NewClient(b.log.Client()...)
+	client, err := kgo.NewClient(f.log.Client()...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	top := topology.New(client, topology.Config{Partitions: b.log.Partitions, Replication: 1}, []string{"order"})
+	top := topology.New(client, topology.Config{Partitions: f.log.Partitions, Replication: 1}, []string{"order"})
 	if _, err := top.Recover(t.Context(), "cqrsflow.order.events"); err != nil {
 		t.Fatal(err)
 	}
 
-	b.ship("d", "e", "f")
-	b.run(w, true)
-	logtest.Until(t, "only the new ones are told", w.has("a/1", "b/1", "c/1", "d/1", "e/1", "f/1"))
+	f.ship("d", "e", "f")
+	f.run(w, true)
+	logtest.Until(t, "only the new events are handled", w.handledExactly("a/1", "b/1", "c/1", "d/1", "e/1", "f/1"))
 }
 
-// A failure is repeated until it is none. What has succeeded beside it is not repeated.
+// A failed call is retried until it succeeds. Successful calls of the same batch are not repeated.
 func TestFailuresAreRepeated(t *testing.T) {
-	b, w := newBed(t), &world{}
+	f, w := newFixture(t), &recorder{}
 	tries := 0
 	w.fails = func(id string) error {
 		if id == "b/1" && tries < 3 {
@@ -227,18 +228,18 @@ func TestFailuresAreRepeated(t *testing.T) {
 
 		return nil
 	}
-	b.ship("a", "b", "c", "d")
-	b.run(w, true)
-	logtest.Until(t, "all are told once", w.has("a/1", "b/1", "c/1", "d/1"))
+	f.ship("a", "b", "c", "d")
+	f.run(w, true)
+	logtest.Until(t, "all events are handled once", w.handledExactly("a/1", "b/1", "c/1", "d/1"))
 	if tries != 3 {
-		t.Errorf("%d failures", tries)
+		t.Errorf("got %d failures, want 3", tries)
 	}
 }
 
-// What is refused is parked with its stream's later events, in order, and others go on. So is what makes the function
-// panic. An operator has it tried again.
-func TestRefusedIsParked(t *testing.T) {
-	b, w := newBed(t), &world{}
+// If the handler rejects an event or panics, the event and the later events of its stream are dead-lettered in order.
+// Other streams continue, and an operator can retry the dead letters.
+func TestRejectedEventsAreDeadLettered(t *testing.T) {
+	f, w := newFixture(t), &recorder{}
 	w.fails = func(id string) error {
 		switch id {
 		case "a/1":
@@ -249,41 +250,41 @@ func TestRefusedIsParked(t *testing.T) {
 
 		return nil
 	}
-	b.ship("a", "b", "c")
-	b.log.Append(t, "order", logtest.Command{
+	f.ship("a", "b", "c")
+	f.log.Append(t, "order", logtest.Command{
 		Stream:  "a",
 		Outcome: "x",
 		Events:  []proto.Message{&orderv1.OrderShipped{}},
 	})
-	b.run(w, true)
-	logtest.Until(t, "others go on", w.has("c/1"))
-	var parked []pgstore.DeadLetter
-	logtest.Until(t, "three events are parked", func() bool {
+	f.run(w, true)
+	logtest.Until(t, "the other stream continues", w.handledExactly("c/1"))
+	var letters []pgstore.DeadLetter
+	logtest.Until(t, "three events are dead-lettered", func() bool {
 		var err error
-		if parked, err = b.store.DeadLetters(t.Context(), pgstore.Selection{Projection: "mails"}); err != nil {
+		if letters, err = f.store.DeadLetters(t.Context(), pgstore.Selection{Projection: "mails"}); err != nil {
 			t.Fatal(err)
 		}
 
-		return len(parked) == 3
+		return len(letters) == 3
 	})
-	if parked[0].Reason != "no such address" {
-		t.Errorf("%+v", parked)
+	if letters[0].Reason != "no such address" {
+		t.Errorf("got %+v, want the handler's error as the first reason", letters)
 	}
 
 	w.mu.Lock()
 	w.fails = nil
 	w.mu.Unlock()
-	if _, err := b.store.Retry(t.Context(), pgstore.Selection{Projection: "mails"}); err != nil {
+	if _, err := f.store.Retry(t.Context(), pgstore.Selection{Projection: "mails"}); err != nil {
 		t.Fatal(err)
 	}
 
-	logtest.Until(t, "all are told", w.has("a/1", "a/2", "b/1", "c/1"))
+	logtest.Until(t, "all events are handled", w.handledExactly("a/1", "a/2", "b/1", "c/1"))
 }
 
-// Nobody can have everything told again by mistake.
+// A subscriber cannot be rebuilt, because a rebuild would repeat all of its side effects.
 func TestNoRebuild(t *testing.T) {
-	b := newBed(t)
-	versions, err := b.store.Versions(subscribers.Model(subscribe.Spec{Name: "mails"}))
+	f := newFixture(t)
+	versions, err := f.store.Versions(subscribers.Model(subscribe.Spec{Name: "mails"}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -292,15 +293,15 @@ func TestNoRebuild(t *testing.T) {
 		func(ctx context.Context) context.Context {
 			return ctx
 		}).Begin(t.Context()); !errors.Is(err, event.ErrInvalid) {
-		t.Errorf("a rebuild: %v", err)
+		t.Errorf("a rebuild: %v, want ErrInvalid", err)
 	}
 }
 
-// A call that hangs ends with its timeout, and is repeated. One that ignores the timeout holds up only its own stream.
+// A call that hangs is canceled by its timeout and retried. A call that ignores the timeout blocks only its stream.
 func TestCallsThatHang(t *testing.T) {
-	b := newBed(t)
+	f := newFixture(t)
 	var tried atomic.Bool
-	w := &world{timeout: 200 * time.Millisecond, hangs: func(ctx context.Context, id string) error {
+	w := &recorder{timeout: 200 * time.Millisecond, hangs: func(ctx context.Context, id string) error {
 		switch {
 		case id == "deaf/1":
 			<-t.Context().Done()
@@ -312,13 +313,13 @@ func TestCallsThatHang(t *testing.T) {
 
 		return nil
 	}}
-	b.ship("deaf", "slow", "a", "b", "c", "d")
-	b.run(w, true)
-	logtest.Until(t, "the others are told", w.has("a/1", "b/1", "c/1", "d/1", "slow/1"))
+	f.ship("deaf", "slow", "a", "b", "c", "d")
+	f.run(w, true)
+	logtest.Until(t, "the other events are handled", w.handledExactly("a/1", "b/1", "c/1", "d/1", "slow/1"))
 }
 
-func TestEachRefusedEventIsHandledOnce(t *testing.T) {
-	b, w := newBed(t), &world{}
+func TestEachRejectedEventIsHandledOnce(t *testing.T) {
+	f, w := newFixture(t), &recorder{}
 	calls := 0
 	w.fails = func(string) error {
 		calls++
@@ -329,10 +330,10 @@ func TestEachRefusedEventIsHandledOnce(t *testing.T) {
 		commands = append(commands, logtest.One(string(id), &orderv1.OrderShipped{}))
 	}
 
-	b.log.Append(t, "order", commands...)
-	stop := b.run(w, true)
+	f.log.Append(t, "order", commands...)
+	stop := f.run(w, true)
 	stop()
 	if calls != len(commands) {
-		t.Errorf("%d calls for %d events", calls, len(commands))
+		t.Errorf("got %d calls for %d events, want one for each", calls, len(commands))
 	}
 }

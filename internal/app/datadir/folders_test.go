@@ -22,15 +22,15 @@ func TestFoldersOfOthersAreLeftAlone(t *testing.T) {
 
 	exists := func(path string) bool { _, err := os.Stat(path); return err == nil }
 	if err := Claim(s, "postgres"); !errors.Is(err, event.ErrConfig) {
-		t.Errorf("claiming the folder of somebody else: %v", err)
+		t.Errorf("claiming a foreign folder returned %v, want ErrConfig", err)
 	}
 
 	if err := emptyFolders(s, "kafka", "postgres"); !errors.Is(err, event.ErrConfig) || !exists(ours) ||
 		!exists(theirs) {
-		t.Errorf("a reset must delete nothing: %v", err)
+		t.Errorf("a reset must delete nothing: %v, want ErrConfig", err)
 	}
 
 	if err := emptyFolders(s, "kafka"); err != nil || exists(ours) {
-		t.Errorf("a reset of our own folder: %v", err)
+		t.Errorf("a reset of our own folder: %v, want no error and an empty folder", err)
 	}
 }

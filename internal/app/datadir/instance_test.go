@@ -14,12 +14,12 @@ func TestInstanceNamedTwice(t *testing.T) {
 	cfg := &config.Settings{General: config.General{Data: t.TempDir()}, Processor: config.Processor{Instance: "pod-0"}}
 	lock, err := LockInstance(cfg)
 	if err != nil || cfg.Processor.Instance != "pod-0" {
-		t.Fatalf("%s, %v", cfg.Processor.Instance, err)
+		t.Fatalf("got the instance %s, %v, want pod-0", cfg.Processor.Instance, err)
 	}
 
 	if _, err := LockInstance(cfg); !errors.Is(err, event.ErrConfig) ||
 		!strings.Contains(err.Error(), config.Name("processor.instance")) {
-		t.Errorf("the second process with the name: %v", err)
+		t.Errorf("the second process with the name: %v, want ErrConfig that names the setting", err)
 	}
 
 	if err := lock.Release(); err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
 )
 
-// If a named system decides the commands of a prefix, no other system starts with it.
+// While a named system decides the commands of a prefix, other systems fail to start with that prefix.
 func TestCheckPrefix(t *testing.T) {
 	const topic = "cqrsflow.order.commands"
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, topic))
@@ -50,12 +50,12 @@ func TestCheckPrefix(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	for system, refused := range map[string]bool{"shop.prod": false, "shop.staging": true, "shop": true, "": true} {
+	for system, rejected := range map[string]bool{"shop.prod": false, "shop.staging": true, "shop": true, "": true} {
 		switch err := CheckPrefix(ctx, named(system), kadm.NewClient(client), slog.Default()); {
-		case refused != errors.Is(err, event.ErrUnavailable):
-			t.Errorf("%q: %v", system, err)
-		case refused && !strings.Contains(err.Error(), "belongs to the running system shop.prod"):
-			t.Errorf("%q gets the error: %v", system, err)
+		case rejected != errors.Is(err, event.ErrUnavailable):
+			t.Errorf("%q: got %v, want ErrUnavailable only for other systems", system, err)
+		case rejected && !strings.Contains(err.Error(), "belongs to the running system shop.prod"):
+			t.Errorf("got %q gets the error: %v, want the name of the running system", system, err)
 		}
 	}
 

@@ -13,9 +13,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 )
 
-// If an old event must have content to be upcast, its type is included, and functions are called for the resulting
-// type.
-func TestSourcesOfWhatCannotBeTold(t *testing.T) {
+// If an empty event of an old type cannot be upcast, its resulting type is unknown. The old type is then included in
+// the sources, and handlers are called for the resulting type.
+func TestSourcesIncludeOldTypesWithAnUnknownResult(t *testing.T) {
 	order, _ := shoptest.Lookup("order")
 	old := aggregates.Old(&orderv1.OrderCancelled{}, func(m proto.Message, _ time.Time) (proto.Message, error) {
 		if m.(*orderv1.OrderCancelled).GetReason() == "" {

@@ -36,7 +36,7 @@ import (
 
 var tables = fstest.MapFS{"00001_notes.sql": {Data: []byte("-- +goose Up\nCREATE TABLE notes ();")}}
 
-// notes is a read model of notes, of which the log has an old type.
+// notes returns a projection of notes. The log also has an old type of their event.
 func notes() postgres.Spec {
 	return postgres.Spec{Name: "notes", SchemaVersion: 1, Migrations: tables, On: []postgres.Handler{
 		postgres.On(func(*pgx.Batch, *event.Recorded, *orderv2.OrderAnnotated) {}),
@@ -77,7 +77,7 @@ func TestResolve(t *testing.T) {
 		{Reactor: &react},
 		withList(order, "status"),
 		{Schema: fstest.MapFS{"a/a.proto": {Data: []byte(schema)}}},
-		{Projection: inGo("claims", "order")},
+		{Projection: applyProjection("claims", "order")},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -85,24 +85,24 @@ func TestResolve(t *testing.T) {
 
 	if p := s.Projections[0]; !slices.Equal(p.Aggregates, []string{"customer", "order"}) ||
 		!slices.Equal(p.Wants["order"], []string{"order.v1.OrderAnnotated", "order.v2.OrderAnnotated"}) {
-		t.Errorf("the read model reads %v", p.Wants)
+		t.Errorf("the read model reads %v, want both versions of OrderAnnotated, and customers", p.Wants)
 	}
 
 	if r := s.Reactors[0].Configure(reactors.Config{}); !slices.Equal(r.Targets, []string{"order"}) ||
 		!slices.Equal(r.Wants["order"], []string{"order.v1.OrderPaid"}) {
-		t.Errorf("the reactor reads %v and sends to %v", r.Wants, r.Targets)
+		t.Errorf("the reactor reads %v and sends to %v, want OrderPaid and order", r.Wants, r.Targets)
 	}
 
 	if a := s.Queries[0]; a.Action != "notes.read" || !slices.Equal(a.Reads.Aggregates, []string{"customer", "order"}) {
-		t.Errorf("the query is %+v", a)
+		t.Errorf("the query is %+v, want the action notes.read on customer and order", a)
 	}
 
 	if a := s.Queries[1]; a.Action != "orders.read" {
-		t.Errorf("the query of a list is %+v", a)
+		t.Errorf("the query of a list is %+v, want the action orders.read", a)
 	}
 
 	if n := len(s.ReadModels()); n != 3 || len(s.Models()) != 3 {
-		t.Errorf("there are %d read models", n)
+		t.Errorf("there are %d read models, want 3", n)
 	}
 
 	if diff := cmp.Diff(map[string]string{
@@ -156,7 +156,7 @@ func TestMistakes(t *testing.T) {
 		return Part{Query: &q}
 	}
 	fine := model(func(*postgres.Spec) {})
-	misspelled := *inGo("daily_sales", "tikcet")
+	misspelled := *applyProjection("daily_sales", "tikcet")
 	empty := readstore.OperationOf(query.Spec[int]{Path: "/v1/notes", Model: "notes"})
 	for want, parts := range map[string][]Part{
 		`the list of orders: order.v1.OrderState has no field "colour"`: {withList(order,
@@ -276,7 +276,7 @@ func TestMistakes(t *testing.T) {
 			Paths:         []string{"/v1/users/{id}"},
 		}, shoptest.Types(), parts)
 		if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v\nlacks %s", err, want)
+			t.Errorf("got %v\nwant ErrConfig with %s", err, want)
 		}
 	}
 }
@@ -335,7 +335,7 @@ func named(name, plural string) *aggregates.Type {
 	return &t
 }
 
-// Added types are like the others, but none of their names may be taken.
+// Added types behave like built-in types, and their names must be unused.
 func TestTypesAreAdded(t *testing.T) {
 	b := Builtins{Types: shoptest.Types(), Paths: []string{"/v1/{aggregates}/{id}", "/v1/events"}}
 	for _, types := range [][]*aggregates.Type{
@@ -351,13 +351,13 @@ func TestTypesAreAdded(t *testing.T) {
 		}
 
 		if _, err := New(b, parts...); !errors.Is(err, event.ErrConfig) {
-			t.Errorf("%v: %v", types, err)
+			t.Errorf("%v: %v, want ErrConfig", types, err)
 		}
 	}
 
 	if err := checkFields((&benchv1.Deposited{}).ProtoReflect().Descriptor()); !errors.Is(err, event.ErrConfig) ||
 		!strings.Contains(err.Error(), `cqrsflow.bench.v1.Deposited has a field "version"`) {
-		t.Errorf("a state with a version of its own: %v", err)
+		t.Errorf("a state with a field named version: %v, want ErrConfig", err)
 	}
 
 	ticket := named("ticket", "tickets")
@@ -368,16 +368,16 @@ func TestTypesAreAdded(t *testing.T) {
 
 	if got, _ := s.Lookup("tickets"); got != ticket ||
 		!slices.Equal(s.Names(), []string{"order", "customer", "ticket", "fish"}) {
-		t.Errorf("there are %v", s.Names())
+		t.Errorf("got the types %v, want order, customer, ticket and fish", s.Names())
 	}
 
 	if open := s.Open(); len(open) != 4 {
-		t.Errorf("%d types are open", len(open))
+		t.Errorf("got %d types are open, want 4", len(open))
 	}
 }
 
-// inGo returns a projection that applies the events of an aggregate type with a Go function.
-func inGo(name, aggregate string) *postgres.Spec {
+// applyProjection returns a projection that applies the events of an aggregate type with a Go function.
+func applyProjection(name, aggregate string) *postgres.Spec {
 	return &postgres.Spec{
 		Name:          name,
 		SchemaVersion: 1,

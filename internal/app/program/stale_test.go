@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestForgottenGenerate(t *testing.T) {
+func TestStaleGeneratedCodeIsDetected(t *testing.T) {
 	text, err := os.ReadFile("../../../examples/shop/order/v1/commands.proto")
 	if err != nil {
 		t.Fatal(err)

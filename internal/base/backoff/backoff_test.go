@@ -14,23 +14,23 @@ func TestPause(t *testing.T) {
 		50 * time.Millisecond,
 	} {
 		if d := pause(10*time.Millisecond, 50*time.Millisecond, attempt); d != want {
-			t.Errorf("after attempt %d it is %v, want %v", attempt, d, want)
+			t.Errorf("the pause after attempt %d is %v, want %v", attempt, d, want)
 		}
 	}
 
 	for _, attempt := range []int{20, 63, 1 << 30} { // none of them may overflow
 		if d := pause(1<<50, time.Minute, attempt); d != time.Minute {
-			t.Errorf("after attempt %d it is %v", attempt, d)
+			t.Errorf("the pause after attempt %d is %v, want 1m", attempt, d)
 		}
 	}
 
 	if d := pause(time.Hour, math.MaxInt64, 24); d != time.Hour<<20 { // 24 doublings wrap around
-		t.Errorf("after 24 attempts it is %v", d)
+		t.Errorf("the pause after 24 attempts is %v, want 2^20 hours", d)
 	}
 
 	for range 1000 {
 		if d := jittered(time.Second); d < time.Second/2 || d > time.Second {
-			t.Fatalf("%v of a second", d)
+			t.Fatalf("one second with jitter is %v, want between 500ms and 1s", d)
 		}
 	}
 }

@@ -28,8 +28,8 @@ func (j *journal) add(s string) {
 	j.lines = append(j.lines, s)
 }
 
-// until returns a component that runs until its context ends, and then takes some time to stop.
-func (j *journal) until(name string, takes time.Duration) func(context.Context) error {
+// component returns a component that runs until its context ends, and then takes some time to stop.
+func (j *journal) component(name string, takes time.Duration) func(context.Context) error {
 	return func(ctx context.Context) error {
 		<-ctx.Done()
 		j.add(name + " told")
@@ -45,10 +45,10 @@ func TestStopsStageByStage(t *testing.T) {
 		g := New(Config{})
 		g.OnClose("server", func() error { j.add("server closed"); return nil })
 		g.OnClose("client", func() error { j.add("client closed"); return nil })
-		g.Go(Last, "ops", j.until("ops", time.Second))
-		g.Go(Checkpoint, "projection", j.until("projection", time.Second))
-		g.Go(Intake, "http", j.until("http", 2*time.Second))
-		g.Go(Drain, "processor", j.until("processor", time.Second))
+		g.Go(Last, "ops", j.component("ops", time.Second))
+		g.Go(Checkpoint, "projection", j.component("projection", time.Second))
+		g.Go(Intake, "http", j.component("http", 2*time.Second))
+		g.Go(Drain, "processor", j.component("processor", time.Second))
 		g.Task(Intake, "import", func(context.Context) error { j.add("import done"); return nil })
 		synctest.Wait()
 		ctx, cancel := context.WithCancel(t.Context())
@@ -77,7 +77,7 @@ func TestFirstFailureStopsTheRest(t *testing.T) {
 		boom := errors.New("boom")
 		bang := errors.New("bang")
 		g.OnClose("store", func() error { return bang })
-		g.Go(Intake, "http", j.until("http", 0))
+		g.Go(Intake, "http", j.component("http", 0))
 		g.Go(Checkpoint, "projection", func(context.Context) error { return boom })
 		err := g.Wait(t.Context())
 		if !errors.Is(err, boom) || !errors.Is(err, bang) {
@@ -118,8 +118,8 @@ func TestStopTimeout(t *testing.T) {
 		g := New(Config{StopTimeout: time.Second})
 		g.OnClose("store", func() error { <-release; return nil })
 		g.Go(Intake, "stubborn", func(context.Context) error { <-release; return nil })
-		g.Go(Intake, "http", j.until("http", 0))
-		g.Go(Drain, "processor", j.until("processor", 0))
+		g.Go(Intake, "http", j.component("http", 0))
+		g.Go(Drain, "processor", j.component("processor", 0))
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		start := time.Now()

@@ -26,7 +26,7 @@ func TestSignals(t *testing.T) {
 		}
 		send()
 		wait(ctx.Done(), "the context did not end")
-		send() // an echo
+		send() // an immediate duplicate, which must be ignored
 		again := time.NewTicker(repeatWindow / 4)
 		deadline := time.After(10 * time.Second)
 		began := time.Now()
@@ -37,13 +37,13 @@ func TestSignals(t *testing.T) {
 			case <-again.C:
 				send()
 			case <-deadline:
-				t.Fatalf("%v: the second one did not exit", s)
+				t.Fatalf("%v: the second signal did not cause an exit", s)
 			}
 		}
 
 		again.Stop()
 		if took := time.Since(began); took < repeatWindow/2 {
-			t.Errorf("%v: it exited after %v, by an echo of the first", s, took)
+			t.Errorf("%v: a duplicate of the first signal caused an exit after %v", s, took)
 		}
 
 		stop()

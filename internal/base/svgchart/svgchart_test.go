@@ -41,11 +41,11 @@ func TestCharts(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			if strings.Contains(string(chart), "<script") || strings.Contains(string(chart), "NaN") ||
 				strings.Contains(string(chart), "Inf") {
-				t.Errorf("%s", chart)
+				t.Errorf("the chart contains a script, NaN or Inf: %s", chart)
 			}
 
 			if !strings.Contains(string(chart), `role="img" aria-label="`) {
-				t.Errorf("it has no label for screen readers: %s", chart)
+				t.Errorf("the chart has no label for screen readers: %s", chart)
 			}
 
 			for d := xml.NewDecoder(strings.NewReader(string(chart))); ; {
@@ -80,7 +80,7 @@ func TestStyle(t *testing.T) {
 
 // The length of a bar is proportional to its value, and an interval is drawn at its position. Positions are percentages
 // and text has its own size, so that it can be read in a narrow chart, too.
-func TestWhereThingsAre(t *testing.T) {
+func TestGeometry(t *testing.T) {
 	bars := string(svgchart.Bars("t", []svgchart.Bar{{Label: "a", Value: 4}, {Label: "b", Value: 1}}))
 	if !strings.Contains(bars, `width="100%"`) || !strings.Contains(bars, `width="25%"`) {
 		t.Error(bars)

@@ -21,11 +21,11 @@ func testMergedPartitions(t *testing.T, server *postgres.Server, db *pgx.Conn) {
 	ctx := t.Context()
 	_, err := db.Exec(ctx, "CREATE DATABASE merged")
 	require.NoError(t, err)
-	live := newMails(t, server, "merged", 2)
+	live := newMailFixture(t, server, "merged", 2)
 	dir := t.TempDir()
-	live.process(t.TempDir())
+	live.startProcessor(t.TempDir())
 	debit := func(purse string, amount int32) {
-		live.do("", "purse/"+purse, &schoolv1.Transfer{To: "a", Amount: amount})
+		live.send("", "purse/"+purse, &schoolv1.Transfer{To: "a", Amount: amount})
 	}
 	const slow, fast = "a", "d"
 	require.NotEqual(t, topology.PartitionOf(slow, 2), topology.PartitionOf(fast, 2))
@@ -53,14 +53,14 @@ func testMergedPartitions(t *testing.T, server *postgres.Server, db *pgx.Conn) {
 	require.NoError(t, live.admin.CommitAllOffsets(ctx, "cqrsflow.mails.v1", start))
 	live.take(dir)
 
-	m := newMails(t, server, "merged", 1)
+	m := newMailFixture(t, server, "merged", 1)
 	restored := m.restore(Options{Path: dir, EmptyReadModels: true})
 	require.Equal(t, map[string]int64{"mails": 3}, restored.Pending)
 
 	m.subscribe()
 	logtest.Until(t, "the pending mails are sent", func() bool { return len(m.sent) >= 3 })
 	require.Equal(t, []int32{1, 2, 3}, []int32{<-m.sent, <-m.sent, <-m.sent})
-	m.process(t.TempDir())
-	m.do("", "purse/"+fast, &schoolv1.Transfer{To: "a", Amount: 12})
+	m.startProcessor(t.TempDir())
+	m.send("", "purse/"+fast, &schoolv1.Transfer{To: "a", Amount: 12})
 	require.EqualValues(t, 12, <-m.sent, "a handled event was repeated")
 }

@@ -27,73 +27,73 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// placeless compares events without their places in the log.
-var placeless = cmp.Options{
+// ignorePositions compares events without their positions in the log.
+var ignorePositions = cmp.Options{
 	cmpopts.IgnoreFields(event.Envelope{}, "Partition", "Offset", "CommandOffset"),
 	cmpopts.EquateEmpty(),
 }
 
 // enrol fills two organisations of the school with some students.
-func enrol(l *lab, from, to int) {
+func enrol(l *fixture, from, to int) {
 	for _, tenant := range []string{"acme", "gone"} {
-		l.do("open", tenant+"/course/go", &schoolv1.OpenCourse{Title: "Go", Capacity: 100, Price: 5})
+		l.send("open", tenant+"/course/go", &schoolv1.OpenCourse{Title: "Go", Capacity: 100, Price: 5})
 		for n := from; n < to; n++ {
 			student := fmt.Sprint(tenant, "/student/", n)
-			l.do("register", student, &schoolv1.RegisterStudent{Name: "x", Email: fmt.Sprint(n, "@example.org")})
-			l.do("enrol", student, &schoolv1.Enrol{Course: "go"})
-			l.do("same", student, &schoolv1.ChangeEmail{Email: fmt.Sprint(n, "@example.org")})
+			l.send("register", student, &schoolv1.RegisterStudent{Name: "x", Email: fmt.Sprint(n, "@example.org")})
+			l.send("enrol", student, &schoolv1.Enrol{Course: "go"})
+			l.send("same", student, &schoolv1.ChangeEmail{Email: fmt.Sprint(n, "@example.org")})
 		}
 	}
 }
 
 func TestIncrementsAreRestored(t *testing.T) {
 	t.Parallel()
-	live := newLab(t, 2, school.Parts())
+	live := newFixture(t, 2, school.Parts())
 	dir := t.TempDir()
 	stores := t.TempDir()
-	stop := live.process(stores)
+	stop := live.startProcessor(stores)
 	enrol(live, 0, 3)
 	first, early := live.take(dir), live.events()
 	enrol(live, 3, 5)
 	second, all := live.take(dir), live.events()
 	if third := live.take(dir); first.Events != 32 || second.Events != 20 || third.Events != 0 || third.Number != 3 {
-		t.Errorf("%+v, %+v, %+v", first, second, third)
+		t.Errorf("got %+v, %+v, %+v, want 32, 20 and 0 events in three increments", first, second, third)
 	}
 
 	stop()
 	_, err := restore(t.Context(), live.System, Options{Path: dir})
-	live.fails(err, event.ErrConfig, "has records")
+	live.assertError(err, event.ErrConfig, "has records")
 
-	earlier := newLab(t, 1, school.Parts())
+	earlier := newFixture(t, 1, school.Parts())
 	earlier.restore(Options{Path: dir, Increment: 1})
-	if diff := cmp.Diff(early, earlier.events(), placeless); diff != "" {
+	if diff := cmp.Diff(early, earlier.events(), ignorePositions); diff != "" {
 		t.Error(diff)
 	}
 
 	_, err = restore(t.Context(), earlier.System, Options{Path: dir})
-	earlier.fails(err, event.ErrConfig, "another restore")
+	earlier.assertError(err, event.ErrConfig, "another restore")
 	_, err = Take(t.Context(), earlier.System, dir)
-	earlier.fails(err, event.ErrConfig, "a backup of other topics")
+	earlier.assertError(err, event.ErrConfig, "a backup of other topics")
 
-	l := newLab(t, 4, school.Parts())
+	l := newFixture(t, 4, school.Parts())
 	if r := l.restore(Options{Path: dir, WithoutTenants: []string{"gone"}}); r.Events != 26 || r.LeftOut != 26 {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want 26 events restored and 26 left out", r)
 	}
 
 	restored := l.events()
-	if diff := cmp.Diff(all[:26], restored, placeless); diff != "" {
+	if diff := cmp.Diff(all[:26], restored, ignorePositions); diff != "" {
 		t.Error(diff)
 	}
 
-	l.process(stores) // they are from the former log
-	if !l.do("enrol", "acme/student/1", &schoolv1.Enrol{Course: "go"}).Replayed ||
-		!l.do("same", "acme/student/1", &schoolv1.ChangeEmail{Email: "1@example.org"}).Replayed {
-		t.Error("a repeat was decided again")
+	l.startProcessor(stores) // these stores belong to the former log
+	if !l.send("enrol", "acme/student/1", &schoolv1.Enrol{Course: "go"}).Replayed ||
+		!l.send("same", "acme/student/1", &schoolv1.ChangeEmail{Email: "1@example.org"}).Replayed {
+		t.Error("a repeated command was decided again")
 	}
 
 	for code, o := range map[string]event.Outcome{
-		producer.CodeCommandIDReused: l.do("enrol", "acme/student/1", &schoolv1.Enrol{Course: "other"}),
-		producer.CodeNotUnique:       l.do("", "acme/student/1", &schoolv1.ChangeEmail{Email: "4@example.org"}),
+		producer.CodeCommandIDReused: l.send("enrol", "acme/student/1", &schoolv1.Enrol{Course: "other"}),
+		producer.CodeNotUnique:       l.send("", "acme/student/1", &schoolv1.ChangeEmail{Email: "4@example.org"}),
 	} {
 		if o.Code != code {
 			t.Errorf("want %s, got %+v", code, o)
@@ -101,7 +101,7 @@ func TestIncrementsAreRestored(t *testing.T) {
 	}
 
 	// A query that waits for a new command must not be satisfied by an old one.
-	if o := l.do("", "acme/student/1", &schoolv1.Withdraw{Course: "go"}); slices.ContainsFunc(restored,
+	if o := l.send("", "acme/student/1", &schoolv1.Withdraw{Course: "go"}); slices.ContainsFunc(restored,
 		func(e event.Envelope) bool {
 			return e.CommandOffset >= o.Position.Offset
 		}) {
@@ -109,58 +109,59 @@ func TestIncrementsAreRestored(t *testing.T) {
 	}
 }
 
-// The purses also move into a boundary and into a tenant, which changes the IDs of the reactor's commands.
-func TestWhatWasOwedHappensOnce(t *testing.T) {
+// Pending reactions happen once after a restore. The purses also move into a boundary and into a tenant, which changes
+// the IDs of the reactor's commands.
+func TestPendingReactionsHappenOnce(t *testing.T) {
 	t.Parallel()
-	live := newLab(t, 3, saga.Parts(true))
+	live := newFixture(t, 3, saga.Parts(true))
 	dir := t.TempDir()
-	stopProcessor := live.process(t.TempDir())
+	stopProcessor := live.startProcessor(t.TempDir())
 	for _, id := range []string{"a", "b", "c", "d"} {
-		live.do("", "purse/"+id, &schoolv1.OpenWallet{})
+		live.send("", "purse/"+id, &schoolv1.OpenWallet{})
 	}
 
 	transfer := func(from, to string, amount int32) {
-		live.do("", "purse/"+from, &schoolv1.Transfer{To: to, Amount: amount})
+		live.send("", "purse/"+from, &schoolv1.Transfer{To: to, Amount: amount})
 	}
-	r, stopReactor := live.react()
+	r, stopReactor := live.startReactor()
 	transfer("a", "ghost", 1)                    // a/3: rejected
 	transfer("a", "d", 1)                        // a/5: done
 	transfer("b", "d", saga.PoisonEventAmount)   // b/3
-	transfer("b", "d", 1)                        // b/5: parked behind it
+	transfer("b", "d", 1)                        // b/5: dead-lettered behind b/3
 	transfer("c", "d", saga.PoisonCommandAmount) // c/3
-	logtest.Until(t, "they are parked", func() bool {
-		parked, _ := r.DeadLetters(t.Context())
-		return len(parked) == 3
+	logtest.Until(t, "three reactions are dead-lettered", func() bool {
+		letters, _ := r.DeadLetters(t.Context())
+		return len(letters) == 3
 	})
-	live.await(1, &schoolv1.Credited{})
+	live.awaitEvents(1, &schoolv1.Credited{})
 	stopReactor()
-	live.do("", "purse/ghost", &schoolv1.OpenWallet{})
+	live.send("", "purse/ghost", &schoolv1.OpenWallet{})
 	transfer("a", "d", 2) // a/7: sent, but not decided
 	stopProcessor()
-	r, stopReactor = live.react()
+	r, stopReactor = live.startReactor()
 	logtest.Until(t, "it is sent", func() bool { return r.Status().Commands == 1 })
 	stopReactor()
 	live.take(dir)
-	live.process(t.TempDir())
-	live.await(2, &schoolv1.Credited{})
+	live.startProcessor(t.TempDir())
+	live.awaitEvents(2, &schoolv1.Credited{})
 	transfer("a", "d", 3) // a/9: not read
 	live.take(dir)
 
 	for increment, want := range []string{"a/5 a/7 b/3 b/5 c/3", "a/5 a/7 a/9 b/3 b/5 c/3"} {
-		l := newLab(t, 2, append(saga.Parts(false, decider.Boundary("bank")), cqrsflow.Tenants()))
-		l.refuses(Options{Path: dir}, event.ErrConfig, "--tenant")
+		l := newFixture(t, 2, append(saga.Parts(false, decider.Boundary("bank")), cqrsflow.Tenants()))
+		l.assertRestoreFails(Options{Path: dir}, event.ErrConfig, "--tenant")
 		if r := l.restore(Options{
 			Path:      dir,
 			Tenant:    "acme",
 			Increment: increment + 1,
 		}); r.PendingReactions["credits"] != 4 {
-			t.Errorf("%+v", r)
+			t.Errorf("got %+v, want 4 pending reactions of credits", r)
 		}
 
-		l.process(t.TempDir())
-		l.react()
+		l.startProcessor(t.TempDir())
+		l.startReactor()
 		got := strings.Fields(strings.NewReplacer("acme/", "", "purse/", "").
-			Replace(strings.Join(l.await(len(strings.Fields(want)), &schoolv1.Credited{}), " ")))
+			Replace(strings.Join(l.awaitEvents(len(strings.Fields(want)), &schoolv1.Credited{}), " ")))
 		slices.Sort(got)
 		if strings.Join(got, " ") != want {
 			t.Errorf("increment %d: the credits are for %v, want %s", increment+1, got, want)
@@ -168,24 +169,24 @@ func TestWhatWasOwedHappensOnce(t *testing.T) {
 	}
 }
 
-// The backup has listed the ends of the partitions one after the other: that of the cause before it was there, and that
-// of its effect afterwards.
-func TestACutHasTheCausesOfItsEffects(t *testing.T) {
+// A backup lists the ends of the partitions one after the other. Here it lists the partition of the cause before the
+// cause is written, and the partition of the effect afterwards. The backup must still contain the cause.
+func TestBackupContainsTheCausesOfItsEvents(t *testing.T) {
 	t.Parallel()
-	live := newLab(t, 2, saga.Parts(false))
+	live := newFixture(t, 2, saga.Parts(false))
 	dir := t.TempDir()
-	live.process(t.TempDir())
-	live.react()
-	payer := live.do("", "purse/a", &schoolv1.OpenWallet{})
-	payee := live.do("", "purse/d", &schoolv1.OpenWallet{})
+	live.startProcessor(t.TempDir())
+	live.startReactor()
+	payer := live.send("", "purse/a", &schoolv1.OpenWallet{})
+	payee := live.send("", "purse/d", &schoolv1.OpenWallet{})
 	if payer.Partition == payee.Partition {
 		t.Fatal("the purses must be on different partitions")
 	}
 
 	before, err := live.listOffsets(t.Context(), live.admin.ListEndOffsets)
 	live.must(err)
-	live.do("", "purse/a", &schoolv1.Transfer{To: "d", Amount: 1})
-	live.await(1, &schoolv1.Credited{})
+	live.send("", "purse/a", &schoolv1.Transfer{To: "d", Amount: 1})
+	live.awaitEvents(1, &schoolv1.Credited{})
 	now, err := live.listOffsets(t.Context(), live.admin.ListEndOffsets)
 	live.must(err)
 	topic := live.topics("purse").Events
@@ -195,7 +196,7 @@ func TestACutHasTheCausesOfItsEffects(t *testing.T) {
 		live.cluster.KeepControl()
 		if len(r.(*kmsg.ListOffsetsRequest).Topics) == 3 {
 			once.Do(func() {
-				resp = listed(r.(*kmsg.ListOffsetsRequest), now)
+				resp = listOffsetsResponse(r.(*kmsg.ListOffsetsRequest), now)
 				handled = true
 			})
 		}
@@ -207,7 +208,8 @@ func TestACutHasTheCausesOfItsEffects(t *testing.T) {
 	}
 }
 
-func listed(r *kmsg.ListOffsetsRequest, o offsets) kmsg.Response {
+// listOffsetsResponse returns the response to r that reports the offsets o.
+func listOffsetsResponse(r *kmsg.ListOffsetsRequest, o offsets) kmsg.Response {
 	resp := r.ResponseKind().(*kmsg.ListOffsetsResponse)
 	for _, topic := range r.Topics {
 		resp.Topics = append(resp.Topics, kmsg.ListOffsetsResponseTopic{Topic: topic.Topic})
@@ -223,27 +225,27 @@ func listed(r *kmsg.ListOffsetsRequest, o offsets) kmsg.Response {
 	return resp
 }
 
-func TestInterruptionsAreContinued(t *testing.T) {
+func TestInterruptedBackupAndRestoreResume(t *testing.T) {
 	t.Parallel()
-	live := newLab(t, 1, school.Parts())
+	live := newFixture(t, 1, school.Parts())
 	dir := t.TempDir()
-	live.process(t.TempDir())
+	live.startProcessor(t.TempDir())
 	enrol(live, 0, 4)
 	// The third file cannot be written.
 	third := filepath.Join(dir, unfinishedDir, "school-0-3.jsonl.zst")
 	live.must(os.MkdirAll(filepath.Join(third, "obstacle"), 0o700))
 	_, err := Take(t.Context(), live.System, dir)
-	live.fails(err, syscall.ENOTEMPTY, third)
+	live.assertError(err, syscall.ENOTEMPTY, third)
 	_, err = Verify(t.Context(), live.System, dir)
-	live.fails(err, event.ErrNotFound, "no complete backup")
+	live.assertError(err, event.ErrNotFound, "no complete backup")
 	kept, err := os.Stat(filepath.Join(dir, unfinishedDir, "school-0-2.jsonl.zst"))
 	live.must(errors.Join(err, os.RemoveAll(third)))
 	live.take(dir)
 	if now, err := os.Stat(filepath.Join(dir, "000001", kept.Name())); err != nil || now.ModTime() != kept.ModTime() {
-		t.Errorf("what had been copied was copied again: %v", err)
+		t.Errorf("a complete file was copied again: %v", err)
 	}
 
-	l := newLab(t, 3, school.Parts())
+	l := newFixture(t, 3, school.Parts())
 	for _, step := range []string{"writing", "writing", "comparing"} {
 		ctx, interrupt := context.WithCancel(t.Context())
 		s := l.System
@@ -254,15 +256,15 @@ func TestInterruptionsAreContinued(t *testing.T) {
 		}
 		_, err := restore(ctx, s, Options{Path: dir})
 		interrupt()
-		l.fails(err, context.Canceled, "Repeat the command")
+		l.assertError(err, context.Canceled, "Repeat the command")
 		_, err = l.topology.Check(t.Context())
-		l.fails(err, event.ErrConfig, "was interrupted")
+		l.assertError(err, event.ErrConfig, "was interrupted")
 	}
 
 	_, err = restore(t.Context(), l.System, Options{Path: dir, WithoutTenants: []string{"gone"}})
-	l.fails(err, event.ErrConfig, "other files or flags")
+	l.assertError(err, event.ErrConfig, "other files or flags")
 	l.restore(Options{Path: dir})
-	if diff := cmp.Diff(live.events(), l.events(), placeless); diff != "" ||
+	if diff := cmp.Diff(live.events(), l.events(), ignorePositions); diff != "" ||
 		!l.restore(Options{Path: dir}).AlreadyDone {
 		t.Error(diff)
 	}
@@ -276,8 +278,8 @@ func TestBackupsOfEarlierVersions(t *testing.T) {
 	t.Parallel()
 	if dir := fmt.Sprint("testdata/format-", format); *update {
 		if _, err := os.Stat(dir); err != nil {
-			live := newLab(t, 2, school.Parts())
-			live.process(t.TempDir())
+			live := newFixture(t, 2, school.Parts())
+			live.startProcessor(t.TempDir())
 			enrol(live, 0, 1)
 			live.take(dir)
 			enrol(live, 1, 2)
@@ -287,21 +289,21 @@ func TestBackupsOfEarlierVersions(t *testing.T) {
 	}
 
 	for f := 1; f <= format; f++ {
-		l := newLab(t, 3, school.Parts())
+		l := newFixture(t, 3, school.Parts())
 		r := l.restore(Options{Path: fmt.Sprint("testdata/format-", f)})
-		l.process(t.TempDir())
-		l.do("", "acme/student/new", &schoolv1.RegisterStudent{Name: "x", Email: "new@example.org"})
-		if o := l.do("", "acme/student/new", &schoolv1.Enrol{Course: "go"}); r.Events != 22 || len(o.Events) != 4 ||
+		l.startProcessor(t.TempDir())
+		l.send("", "acme/student/new", &schoolv1.RegisterStudent{Name: "x", Email: "new@example.org"})
+		if o := l.send("", "acme/student/new", &schoolv1.Enrol{Course: "go"}); r.Events != 22 || len(o.Events) != 4 ||
 			o.Events[1].Version != 4 {
-			t.Errorf("%+v, %+v", r, o)
+			t.Errorf("got %+v, %+v, want 22 restored events, and 4 new events with the course at version 4", r, o)
 		}
 	}
 }
 
-func TestWhatCannotBeRestored(t *testing.T) {
+func TestInvalidBackupsAndOptionsAreRejected(t *testing.T) {
 	t.Parallel()
 	const good = "testdata/format-1"
-	l := newLab(t, 1, school.Parts())
+	l := newFixture(t, 1, school.Parts())
 	events, _ := filepath.Glob(good + "/000002/*.zst")
 	edit := func(f func([]byte) []byte) func(string) error {
 		return func(path string) error {
@@ -327,8 +329,8 @@ func TestWhatCannotBeRestored(t *testing.T) {
 			}
 
 			_, err := Verify(t.Context(), l.System, dir)
-			l.fails(err, event.ErrCorrupt, "is damaged or incomplete")
-			l.refuses(Options{Path: dir}, event.ErrCorrupt, "is damaged or incomplete")
+			l.assertError(err, event.ErrCorrupt, "is damaged or incomplete")
+			l.assertRestoreFails(Options{Path: dir}, event.ErrCorrupt, "is damaged or incomplete")
 		}
 	}
 
@@ -336,18 +338,18 @@ func TestWhatCannotBeRestored(t *testing.T) {
 	l.must(errors.Join(os.CopyFS(broken, os.DirFS(good)),
 		halve(filepath.Join(broken, strings.TrimPrefix(events[0], good)))))
 	_, err := Take(t.Context(), l.System, broken)
-	l.fails(err, event.ErrCorrupt, "bytes instead of")
-	l.refuses(Options{Path: good, Increment: 3}, event.ErrInvalid, "it has 2")
-	l.refuses(Options{Path: good + "/000001"}, event.ErrInvalid, "the folder above")
-	l.refuses(Options{Path: t.TempDir()}, event.ErrInvalid, "neither a complete backup")
-	l.refuses(Options{Path: good, WithoutTenants: []string{"amce"}}, event.ErrInvalid, `no tenant "amce"`)
-	l.fails(NewRestorer(l.System, Options{Path: good, WithoutTenants: []string{"amce"}}).Check(t.Context()),
+	l.assertError(err, event.ErrCorrupt, "bytes instead of")
+	l.assertRestoreFails(Options{Path: good, Increment: 3}, event.ErrInvalid, "it has 2")
+	l.assertRestoreFails(Options{Path: good + "/000001"}, event.ErrInvalid, "the folder above")
+	l.assertRestoreFails(Options{Path: t.TempDir()}, event.ErrInvalid, "neither a complete backup")
+	l.assertRestoreFails(Options{Path: good, WithoutTenants: []string{"amce"}}, event.ErrInvalid, `no tenant "amce"`)
+	l.assertError(NewRestorer(l.System, Options{Path: good, WithoutTenants: []string{"amce"}}).Check(t.Context()),
 		event.ErrInvalid, `no tenant "amce"`)
-	_, err = Take(t.Context(), l.System, filepath.Dir(written(t)))
-	l.fails(err, event.ErrInvalid, "has other files")
-	l.refuses(Options{Path: good, Tenant: "acme"}, event.ErrInvalid, "has no effect")
+	_, err = Take(t.Context(), l.System, filepath.Dir(writeLines(t)))
+	l.assertError(err, event.ErrInvalid, "has other files")
+	l.assertRestoreFails(Options{Path: good, Tenant: "acme"}, event.ErrInvalid, "has no effect")
 	l.Settings.Processor.EventBytes = 10
-	l.refuses(Options{Path: good}, event.ErrInvalid, "processor.event_bytes allows 10")
+	l.assertRestoreFails(Options{Path: good}, event.ErrInvalid, "processor.event_bytes allows 10")
 
 	tenants := cqrsflow.Tenants()
 	students := cqrsflow.Aggregate(school.Students)
@@ -383,6 +385,6 @@ func TestWhatCannotBeRestored(t *testing.T) {
 			category = event.ErrUnknownType
 		}
 
-		newLab(t, 1, parts).refuses(Options{Path: good}, category, text)
+		newFixture(t, 1, parts).assertRestoreFails(Options{Path: good}, category, text)
 	}
 }

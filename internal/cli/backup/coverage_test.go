@@ -19,8 +19,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// release returns the lab's system with another program.
-func (l *lab) release(parts ...cqrsflow.Part) System {
+// withParts returns the fixture's system with another program.
+func (l *fixture) withParts(parts ...cqrsflow.Part) System {
 	s := l.System
 	var err error
 	s.Program, err = app.NewProgram(parts...)
@@ -39,15 +39,15 @@ func tickets(options ...decider.Option) cqrsflow.Part {
 
 func TestBackupByAnotherRelease(t *testing.T) {
 	t.Parallel()
-	live := newLab(t, 1, append(saga.Parts(false), tickets()))
-	live.process(t.TempDir())
-	_, stopReactor := live.react()
-	live.do("", "purse/a", &schoolv1.OpenWallet{})
-	live.do("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 1})
-	live.await(1, &schoolv1.Credited{})
+	live := newFixture(t, 1, append(saga.Parts(false), tickets()))
+	live.startProcessor(t.TempDir())
+	_, stopReactor := live.startReactor()
+	live.send("", "purse/a", &schoolv1.OpenWallet{})
+	live.send("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 1})
+	live.awaitEvents(1, &schoolv1.Credited{})
 	stopReactor()
-	live.do("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 2})
-	older := live.release(saga.Parts(false)[0]) // without tickets and without the reactor
+	live.send("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 2})
+	older := live.withParts(saga.Parts(false)[0]) // without tickets and without the reactor
 
 	t.Run("empty logs and the topics of others do not matter", func(t *testing.T) {
 		others := append(topology.TopicsOf("cqrsflow.eu", "order").All(),
@@ -63,7 +63,7 @@ func TestBackupByAnotherRelease(t *testing.T) {
 		require.NoError(t, err)
 	})
 
-	live.do("", "ticket/t", &schoolv1.DrawNumber{})
+	live.send("", "ticket/t", &schoolv1.DrawNumber{})
 
 	t.Run("an unknown aggregate type fails the backup", func(t *testing.T) {
 		dir := t.TempDir()
@@ -84,7 +84,7 @@ func TestBackupByAnotherRelease(t *testing.T) {
 		require.NoError(t, err)
 		require.Contains(t, taken.Elsewhere, "the events in cqrsflow.ticket.events (--without-aggregate)")
 
-		restored := newLab(t, 1, saga.Parts(false)).restore(Options{Path: dir})
+		restored := newFixture(t, 1, saga.Parts(false)).restore(Options{Path: dir})
 		require.Equal(t, map[string]int64{"credits": 1}, restored.PendingReactions)
 		require.Empty(t, restored.FromStart)
 	})
@@ -92,9 +92,12 @@ func TestBackupByAnotherRelease(t *testing.T) {
 	t.Run("a program that has dropped a type restores only on request", func(t *testing.T) {
 		dir := t.TempDir()
 		live.take(dir)
-		l := newLab(t, 1, saga.Parts(false)[:1])
-		l.refuses(Options{Path: dir}, event.ErrUnknownType, "--without-aggregate ticket")
-		l.refuses(Options{Path: dir, WithoutAggregates: []string{"ticket", "tikcet"}}, event.ErrInvalid, "tikcet")
+		l := newFixture(t, 1, saga.Parts(false)[:1])
+		l.assertRestoreFails(Options{Path: dir}, event.ErrUnknownType, "--without-aggregate ticket")
+		l.assertRestoreFails(Options{
+			Path:              dir,
+			WithoutAggregates: []string{"ticket", "tikcet"},
+		}, event.ErrInvalid, "tikcet")
 
 		restored := l.restore(Options{Path: dir, WithoutAggregates: []string{"ticket"}})
 		require.EqualValues(t, 1, restored.LeftOut)
@@ -116,11 +119,11 @@ func TestBackupByAnotherRelease(t *testing.T) {
 func TestUnknownMemberOfABoundaryIsCopied(t *testing.T) {
 	t.Parallel()
 	bank := decider.Boundary("bank")
-	live := newLab(t, 1, append(saga.Parts(false, bank), tickets(bank)))
-	live.process(t.TempDir())
-	live.do("", "ticket/t", &schoolv1.DrawNumber{})
+	live := newFixture(t, 1, append(saga.Parts(false, bank), tickets(bank)))
+	live.startProcessor(t.TempDir())
+	live.send("", "ticket/t", &schoolv1.DrawNumber{})
 
-	taken, err := Take(t.Context(), live.release(saga.Parts(false, bank)...), t.TempDir())
+	taken, err := Take(t.Context(), live.withParts(saga.Parts(false, bank)...), t.TempDir())
 	require.NoError(t, err)
 	require.EqualValues(t, 1, taken.Events)
 	require.Len(t, taken.Elsewhere, 1)
@@ -129,8 +132,8 @@ func TestUnknownMemberOfABoundaryIsCopied(t *testing.T) {
 
 func TestTheFolderOfABackup(t *testing.T) {
 	t.Parallel()
-	live := newLab(t, 1, school.Parts())
-	live.process(t.TempDir())
+	live := newFixture(t, 1, school.Parts())
+	live.startProcessor(t.TempDir())
 	enrol(live, 0, 0)
 
 	newVictim := func(t *testing.T) string {
@@ -151,14 +154,14 @@ func TestTheFolderOfABackup(t *testing.T) {
 		require.NoError(t, err)
 	})
 
-	t.Run("a link as the lock is refused", func(t *testing.T) {
+	t.Run("a link as the lock is rejected", func(t *testing.T) {
 		dir := t.TempDir()
 		require.NoError(t, os.Symlink(newVictim(t), filepath.Join(dir, lockFile)))
 		_, err := Take(t.Context(), live.System, dir)
 		require.ErrorIs(t, err, nofollow.ErrNotRegular)
 	})
 
-	t.Run("a link as the unfinished increment is refused", func(t *testing.T) {
+	t.Run("a link as the unfinished increment is rejected", func(t *testing.T) {
 		dir := t.TempDir()
 		require.NoError(t, os.Symlink(filepath.Dir(newVictim(t)), filepath.Join(dir, unfinishedDir)))
 		_, err := Take(t.Context(), live.System, dir)

@@ -30,9 +30,9 @@ func TestATenantIsRemovedFromSharedStreams(t *testing.T) {
 				`"time": "2020-01-01T00:00:00Z", "data": {}, %s}`, i+1, metadata))
 	}
 
-	l := newLab(t, 1, []cqrsflow.Part{cqrsflow.Tenants(), tickets(decider.Shared())})
+	l := newFixture(t, 1, []cqrsflow.Part{cqrsflow.Tenants(), tickets(decider.Shared())})
 
-	restored := l.restore(Options{Path: written(t, lines...), WithoutTenants: []string{"gone"}})
+	restored := l.restore(Options{Path: writeLines(t, lines...), WithoutTenants: []string{"gone"}})
 	require.Equal(t, Exclusions{Anonymized: 3}, restored.Exclusions)
 
 	events := l.events()
@@ -45,8 +45,8 @@ func TestATenantIsRemovedFromSharedStreams(t *testing.T) {
 	require.Equal(t, "user:acme/ada", events[3].Principal)
 	require.Equal(t, "kept", events[3].CausationID)
 
-	l.process(t.TempDir())
-	require.EqualValues(t, 5, l.do("", "ticket/t", &schoolv1.DrawNumber{}).Version)
+	l.startProcessor(t.TempDir())
+	require.EqualValues(t, 5, l.send("", "ticket/t", &schoolv1.DrawNumber{}).Version)
 }
 
 func TestRemainsOfATenant(t *testing.T) {
@@ -95,7 +95,7 @@ func TestRemainsOfATenant(t *testing.T) {
 // An enrolment is sent to a student, and changes the student, a course, a counter and an invoice, in this order.
 func TestAggregatesAreRemovedFromTransactions(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, school.Parts())
+	l := newFixture(t, 1, school.Parts())
 	restored := l.restore(Options{Path: "testdata/format-1", WithoutAggregates: []string{"student", "invoice"}})
 	require.EqualValues(t, 12, restored.LeftOut)
 
@@ -121,7 +121,7 @@ func TestARestoreKeepsTheOriginsOfOutcomes(t *testing.T) {
 		return []string{string(text)}
 	})
 	f.seal()
-	l := newLab(t, 1, school.Parts())
+	l := newFixture(t, 1, school.Parts())
 	l.restore(Options{Path: f.dir})
 
 	dir := t.TempDir()
@@ -136,21 +136,21 @@ func TestARestoreKeepsTheOriginsOfOutcomes(t *testing.T) {
 	require.Contains(t, origins, origin)
 }
 
-func TestAnImportLeavesOutWhatTheProgramCannotHave(t *testing.T) {
+func TestImportLeavesOutExcludedAggregatesAndTenants(t *testing.T) {
 	t.Parallel()
 	line := func(subject string, version int, members string) string {
 		return fmt.Sprintf(`{"subject": %q, "streamversion": %d, "time": %q, %s}`, subject, version, noon, members)
 	}
 	const drawn = `"type": "school.v1.NumberDrawn", "data": {}`
 	const transaction = `"transaction": "old.v1.Use;coupon/c"`
-	path := written(t,
+	path := writeLines(t,
 		line("coupon/c", 1, `"type": "old.v1.Issued", "data": {"code": 1}`),
 		line("coupon/c", 2, `"type": "old.v1.Used", "data": {}, "continued": true, `+transaction),
 		line("ticket/t", 1, drawn+", "+transaction),
 		line("ticket/t", 1, drawn+`, "tenant": "gone"`),
 	)
-	l := newLab(t, 1, []cqrsflow.Part{tickets()})
-	l.refuses(Options{Path: path}, event.ErrInvalid, "add --without-aggregate coupon")
+	l := newFixture(t, 1, []cqrsflow.Part{tickets()})
+	l.assertRestoreFails(Options{Path: path}, event.ErrInvalid, "add --without-aggregate coupon")
 
 	restored := l.restore(Options{Path: path, WithoutAggregates: []string{"coupon"}, WithoutTenants: []string{"gone"}})
 	require.EqualValues(t, 3, restored.LeftOut)

@@ -56,7 +56,7 @@ func zstdFrame(t *testing.T, text string) string {
 }
 
 // checkInput checks an import without writing it.
-func (l *lab) checkInput(path string) (*Restored, error) {
+func (l *fixture) checkInput(path string) (*Restored, error) {
 	r := NewRestorer(l.System, Options{Path: path})
 	defer r.Close()
 	return &r.Restored, r.Check(l.t.Context())
@@ -64,7 +64,7 @@ func (l *lab) checkInput(path string) (*Restored, error) {
 
 func TestImportReadsAllItsInput(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, saga.Parts(false))
+	l := newFixture(t, 1, saga.Parts(false))
 	line := func(stream string) string { return creditLine(stream, 1, noon) + "\n" }
 
 	t.Run("every kind of file", func(t *testing.T) {
@@ -96,7 +96,7 @@ func TestImportReadsAllItsInput(t *testing.T) {
 		"empty.jsonl.zst":       "",
 		"old/000001/" + sumFile: "",
 	} {
-		t.Run("refuses "+name, func(t *testing.T) {
+		t.Run("rejects "+name, func(t *testing.T) {
 			dir := inputFolder(t, map[string]string{"a.jsonl": line("a"), name: text})
 			_, err := l.checkInput(dir)
 			require.ErrorIs(t, err, event.ErrInvalid)
@@ -105,7 +105,7 @@ func TestImportReadsAllItsInput(t *testing.T) {
 	}
 
 	for name, target := range map[string]string{"broken link": "missing", "circular link": "."} {
-		t.Run("refuses a "+name, func(t *testing.T) {
+		t.Run("rejects a "+name, func(t *testing.T) {
 			dir := inputFolder(t, map[string]string{"a.jsonl": line("a")})
 			require.NoError(t, os.Symlink(target, filepath.Join(dir, "link")))
 			_, err := l.checkInput(dir)
@@ -113,12 +113,12 @@ func TestImportReadsAllItsInput(t *testing.T) {
 		})
 	}
 
-	t.Run("refuses an unfinished backup", func(t *testing.T) {
+	t.Run("rejects an unfinished backup", func(t *testing.T) {
 		_, err := l.checkInput(inputFolder(t, map[string]string{unfinishedDir + "/a.jsonl": line("a")}))
 		require.ErrorContains(t, err, "neither a complete backup")
 	})
 
-	t.Run("refuses events beside a backup", func(t *testing.T) {
+	t.Run("rejects events beside a backup", func(t *testing.T) {
 		_, err := l.checkInput(inputFolder(t, map[string]string{lockFile: "", "a.jsonl": line("a")}))
 		require.ErrorContains(t, err, "both a backup and the file a.jsonl")
 	})
@@ -144,7 +144,7 @@ func TestImportReportsAllWrongLines(t *testing.T) {
 		texts = append(texts, line.text)
 	}
 
-	_, err := newLab(t, 1, saga.Parts(false)).checkInput(written(t, texts...))
+	_, err := newFixture(t, 1, saga.Parts(false)).checkInput(writeLines(t, texts...))
 	require.ErrorIs(t, err, event.ErrInvalid)
 	for i, line := range lines {
 		location := fmt.Sprintf("line %d: ", i+1)
@@ -169,7 +169,7 @@ func TestImportAcceptsTimesOfPostgreSQL(t *testing.T) {
 }
 
 // projectionOrder returns the streams of all events, in the order in which a projection merges the partitions.
-func (l *lab) projectionOrder() (streams []string) {
+func (l *fixture) projectionOrder() (streams []string) {
 	events := l.events()
 	slices.SortFunc(events, func(a, b event.Envelope) int { return int(a.Offset - b.Offset) })
 	steps := make([]runner.Step, l.Settings.Topology.Partitions)
@@ -225,7 +225,7 @@ func TestImportKeepsTheOrderOfTheSource(t *testing.T) {
 				files[fmt.Sprint(file, ".jsonl")] += text + "\n"
 			}
 
-			l := newLab(t, 4, saga.Parts(false))
+			l := newFixture(t, 4, saga.Parts(false))
 			r := l.restore(Options{Path: inputFolder(t, files)})
 			require.Equal(t, streams, l.projectionOrder())
 			require.Equal(t, test.raised, r.Import.Raised.Events)
@@ -239,7 +239,7 @@ func TestImportReport(t *testing.T) {
 		return fmt.Sprintf(`{"tenant": %q, "subject": "student/%s", "streamversion": %d, "type": "school.v1.%s", `+
 			`"data": {"email": %q}, "time": %q}`, tenant, id, version, typ, email, at)
 	}
-	path := written(t,
+	path := writeLines(t,
 		student("acme", "ada", 1, "StudentRegistered", "a@example.org", "2020-01-01T00:00:01Z"),
 		student("acme", "bob", 1, "StudentRegistered", "A@example.org", "2020-01-01T00:00:02Z"),
 		student("acme", "eve", 1, "StudentRegistered", "a@example.org", "2020-01-01T00:00:09Z"),
@@ -247,7 +247,7 @@ func TestImportReport(t *testing.T) {
 		student("other", "ada", 1, "StudentRegistered", "a@example.org", "2020-01-01T00:00:03.0000001Z"),
 		`{"type": "cqrsflow.v1.Outcome", "subject": "student/ada", "time": "2020-01-01T00:00:00Z"}`)
 
-	r, err := newLab(t, 1, school.Parts()).checkInput(path)
+	r, err := newFixture(t, 1, school.Parts()).checkInput(path)
 	require.NoError(t, err)
 	require.Equal(t, &ImportReport{
 		Files:          []ImportedFile{{Path: path, Lines: 6}},

@@ -28,7 +28,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
-func written(t *testing.T, lines ...string) string {
+// writeLines writes the lines to a temporary file and returns its path.
+func writeLines(t *testing.T, lines ...string) string {
 	path := filepath.Join(t.TempDir(), "events.jsonl")
 	if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
 		t.Fatal(err)
@@ -39,7 +40,7 @@ func written(t *testing.T, lines ...string) string {
 
 func TestAWrongLineIsNamed(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, saga.Parts(false))
+	l := newFixture(t, 1, saga.Parts(false))
 	const good = `{"subject": "purse/a", "streamversion": 1, "type": "school.v1.Credited", "time": "2020-01-01T00:00:00Z", "data": {"amount": 1}}`
 	for want, change := range map[string][2]string{
 		"next version of purse/a is 2":      {": 2,", ": 3,"},
@@ -60,30 +61,37 @@ func TestAWrongLineIsNamed(t *testing.T) {
 		"user:ID":                           {"{", `{"principal": "ada", `},
 		"have none":                         {"{", `{"tenant": "acme", `},
 	} {
-		path := written(t, good, "", strings.Replace(strings.Replace(good, ": 1,", ": 2,", 1), change[0], change[1], 1))
+		path := writeLines(t, good, "",
+			strings.Replace(strings.Replace(good, ": 1,", ": 2,", 1), change[0], change[1], 1))
 		if _, err := restore(t.Context(), l.System, Options{Path: path}); err == nil ||
 			!strings.Contains(err.Error(), path+", line 3: ") || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q, got %v", want, err)
 		}
 	}
 
-	l.refuses(Options{Path: written(t)}, event.ErrInvalid, "has no events")
-	l.refuses(Options{Path: written(t, good), Increment: 1}, event.ErrInvalid, "no increments")
-	l.refuses(Options{
-		Path: written(t, strings.Replace(good, "{", `{"continued": true, `, 1)),
+	l.assertRestoreFails(Options{Path: writeLines(t)}, event.ErrInvalid, "has no events")
+	l.assertRestoreFails(Options{Path: writeLines(t, good), Increment: 1}, event.ErrInvalid, "no increments")
+	l.assertRestoreFails(Options{
+		Path: writeLines(t, strings.Replace(good, "{", `{"continued": true, `, 1)),
 	}, event.ErrInvalid, "the last line")
 }
 
-// mails is the saga with a subscriber, on a Kafka and a database of its own. It dead-letters debits of 4, and passes
-// the amounts of others on.
-type mails struct {
-	*lab
+// mailFixture is the saga with a subscriber, on a separate Kafka and database. The subscriber dead-letters debits of 4,
+// and writes the amounts of other debits to sent.
+type mailFixture struct {
+	*fixture
 	sent chan int32
 }
 
-func newMails(t *testing.T, server *postgres.Server, name string, partitions int, settings ...string) *mails {
-	m := &mails{sent: make(chan int32, 100)}
-	m.lab = newLab(t, partitions, append(saga.Parts(false), cqrsflow.Subscriber(subscribe.Spec{
+func newMailFixture(
+	t *testing.T,
+	server *postgres.Server,
+	name string,
+	partitions int,
+	settings ...string,
+) *mailFixture {
+	m := &mailFixture{sent: make(chan int32, 100)}
+	m.fixture = newFixture(t, partitions, append(saga.Parts(false), cqrsflow.Subscriber(subscribe.Spec{
 		Name:      "mails",
 		FromStart: true,
 		On: []subscribe.Handler{
@@ -100,7 +108,7 @@ func newMails(t *testing.T, server *postgres.Server, name string, partitions int
 	return m
 }
 
-func (m *mails) subscribe() (store *pgstore.Store, stop func()) {
+func (m *mailFixture) subscribe() (store *pgstore.Store, stop func()) {
 	ctx, s := m.t.Context(), m.Program.Subscribers[0]
 	m.must(pgstore.Migrate(ctx, deployment.StoreConfig(m.Settings, m.Logger), s.Projection.Model))
 	store, err := pgstore.Open(ctx, deployment.StoreConfig(m.Settings, m.Logger))
@@ -122,7 +130,7 @@ func (m *mails) subscribe() (store *pgstore.Store, stop func()) {
 	return store, m.run(runner.New(cfg))
 }
 
-func (m *mails) expect(amounts ...int32) {
+func (m *mailFixture) expect(amounts ...int32) {
 	m.t.Helper()
 	logtest.Until(m.t, "the mails are sent", func() bool { return len(m.sent) >= len(amounts) })
 	for _, want := range amounts {
@@ -154,7 +162,7 @@ func TestWithPostgres(t *testing.T) {
 	}
 
 	t.Run("the query of the documentation imports a table of events, without reactions or mails", func(t *testing.T) {
-		m := newMails(t, server, "other", 2)
+		m := newMailFixture(t, server, "other", 2)
 		page, err := os.ReadFile("../../../docs/backup.md")
 		m.must(err)
 		blocks := regexp.MustCompile("(?s)```sql\n(.*?)```").FindAllStringSubmatch(string(page), -1)
@@ -167,7 +175,7 @@ func TestWithPostgres(t *testing.T) {
 		rows, _ := db.Query(t.Context(), strings.Replace(blocks[1][1], "order.v1.", "school.v1.", 1))
 		lines, err := pgx.CollectRows(rows, pgx.RowTo[string])
 		m.must(err)
-		m.restore(Options{Path: filepath.Dir(written(t, lines...))})
+		m.restore(Options{Path: filepath.Dir(writeLines(t, lines...))})
 		all := m.events()
 		if began := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC); len(all) != 40 ||
 			all[2].Time != began.Add(100*time.Second) || all[2].RecordedTime != began.Add(200*time.Second) {
@@ -183,44 +191,44 @@ func TestWithPostgres(t *testing.T) {
 			}
 		}
 
-		m.process(t.TempDir())
-		m.react()
+		m.startProcessor(t.TempDir())
+		m.startReactor()
 		m.subscribe()
-		m.do("", "purse/p0", &schoolv1.Transfer{To: "p0", Amount: 7})
+		m.send("", "purse/p0", &schoolv1.Transfer{To: "p0", Amount: 7})
 		m.expect(7)
-		if credits := m.await(11, &schoolv1.Credited{}); len(credits) != 11 ||
+		if credits := m.awaitEvents(11, &schoolv1.Credited{}); len(credits) != 11 ||
 			fmt.Sprint(slices.Max(credits)) != "purse/p0/6" {
-			t.Errorf("%q", credits)
+			t.Errorf("got the credits %q, want 11, up to purse/p0/6", credits)
 		}
 	})
 
 	t.Run("merged partitions repeat no mails", func(t *testing.T) { testMergedPartitions(t, server, db) })
 
-	t.Run("subscribers go on where they were, after only Kafka was lost", func(t *testing.T) {
-		live := newMails(t, server, "cqrsflow", 2)
+	t.Run("subscribers continue at their offsets after only Kafka was lost", func(t *testing.T) {
+		live := newMailFixture(t, server, "cqrsflow", 2)
 		dir := t.TempDir()
-		live.process(t.TempDir())
+		live.startProcessor(t.TempDir())
 		_, stop := live.subscribe()
-		live.do("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 1})
-		live.do("", "purse/c", &schoolv1.Transfer{To: "a", Amount: 4})
-		live.do("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 2})
+		live.send("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 1})
+		live.send("", "purse/c", &schoolv1.Transfer{To: "a", Amount: 4})
+		live.send("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 2})
 		live.expect(1, 2)
 		logtest.Until(t, "it has acknowledged all", func() bool {
 			lags, _ := live.admin.Lag(t.Context(), runner.GroupID("", "mails", 1))
 			return len(lags) == 1 && lags.Sorted()[0].Lag.Total() == 0
 		})
 		stop()
-		live.do("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 3})
+		live.send("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 3})
 		live.take(dir)
 
-		m := newMails(t, server, "cqrsflow", 1)
-		m.refuses(Options{Path: dir}, event.ErrConfig, "--empty-read-models")
+		m := newMailFixture(t, server, "cqrsflow", 1)
+		m.assertRestoreFails(Options{Path: dir}, event.ErrConfig, "--empty-read-models")
 		m.restore(Options{Path: dir, EmptyReadModels: true})
 		store, _ := m.subscribe()
 		m.expect(3)
-		if parked, err := store.DeadLetters(t.Context(), pgstore.Selection{Projection: "mails"}); err != nil ||
-			len(parked) != 1 || parked[0].Stream != "c" {
-			t.Errorf("%+v, %v", parked, err)
+		if letters, err := store.DeadLetters(t.Context(), pgstore.Selection{Projection: "mails"}); err != nil ||
+			len(letters) != 1 || letters[0].Stream != "c" {
+			t.Errorf("got %+v, %v, want one dead letter of stream c", letters, err)
 		}
 	})
 }

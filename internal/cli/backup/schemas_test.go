@@ -13,9 +13,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/school"
 )
 
-func TestRestoreRefusesEventsThatItWouldMisread(t *testing.T) {
+func TestRestoreRejectsEventsThatItWouldMisread(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, school.Parts())
+	l := newFixture(t, 1, school.Parts())
 
 	// The backup was taken by a release in which a field of CourseOpened had another number.
 	f := newForgery(t)
@@ -42,6 +42,6 @@ func TestRestoreRefusesEventsThatItWouldMisread(t *testing.T) {
 
 	restorer := NewRestorer(l.System, Options{Path: f.dir})
 	defer restorer.Close()
-	l.fails(restorer.Check(t.Context()), event.ErrConfig,
+	l.assertError(restorer.Check(t.Context()), event.ErrConfig,
 		"CourseOpened.title has the number 1, but was recorded with 99")
 }

@@ -81,9 +81,9 @@ func compress(t *testing.T, text string, options ...zstd.EOption) []byte {
 	return out.Bytes()
 }
 
-func TestForgedBackupsAreRefused(t *testing.T) {
+func TestForgedBackupsAreRejected(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, school.Parts())
+	l := newFixture(t, 1, school.Parts())
 
 	// The first file has a course's event, a student's event, and a transaction of four. The second has no events.
 	lines := func(change func([]string) []string) func(*forgery) {
@@ -187,9 +187,9 @@ func TestForgedBackupsAreRefused(t *testing.T) {
 	})
 }
 
-// It is not parallel, because it measures the allocations of the process.
-func TestAHugeLineIsRefusedInBoundedMemory(t *testing.T) {
-	l := newLab(t, 1, school.Parts())
+// The test is not parallel, because it measures the allocations of the process.
+func TestAHugeLineIsRejectedInBoundedMemory(t *testing.T) {
+	l := newFixture(t, 1, school.Parts())
 	f := newForgery(t)
 	f.replace(1, 0, bytes.Repeat(compress(t, strings.Repeat("A", 1<<20)), 1024)) // 1 GiB
 	f.seal()
@@ -204,7 +204,7 @@ func TestAHugeLineIsRefusedInBoundedMemory(t *testing.T) {
 	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(64<<20))
 }
 
-func TestAnEndlessCommandIsRefused(t *testing.T) {
+func TestAnEndlessCommandIsRejected(t *testing.T) {
 	t.Parallel()
 	v := &verifier{partitions: map[string]int32{"purse": 1}, logs: map[string]string{}, mergeLimit: 100 << 10}
 	v.seeds = newSeeds()

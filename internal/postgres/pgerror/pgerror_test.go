@@ -19,7 +19,7 @@ func TestUnreachable(t *testing.T) {
 		&net.OpError{Err: errors.New("refused")},
 	} {
 		if err = fmt.Errorf("query: %w", err); !Unreachable(err) || Code(err) != "" {
-			t.Errorf("%v: %v %q", err, Unreachable(err), Code(err))
+			t.Errorf("%v: got Unreachable %v and the code %q, want true and no code", err, Unreachable(err), Code(err))
 		}
 	}
 
@@ -28,14 +28,14 @@ func TestUnreachable(t *testing.T) {
 		&pgconn.PgError{Code: "57P03"},
 	} {
 		if Unreachable(err) {
-			t.Errorf("%v is a response", err)
+			t.Errorf("Unreachable(%v) is true, want false", err)
 		}
 	}
 }
 
 func TestCodes(t *testing.T) {
 	if got := Code(fmt.Errorf("query: %w", &pgconn.PgError{Code: "40001"})); got != "40001" {
-		t.Errorf("%q", got)
+		t.Errorf("got %q, want 40001", got)
 	}
 
 	for code, want := range map[string][3]bool{
@@ -52,7 +52,7 @@ func TestCodes(t *testing.T) {
 		"23505": {},
 	} {
 		if got := [3]bool{Transient(code), Conflict(code), Missing(code)}; got != want {
-			t.Errorf("%s: %v, not %v", code, got, want)
+			t.Errorf("%s: got %v, want %v", code, got, want)
 		}
 	}
 }

@@ -10,8 +10,8 @@ import (
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
-// The file has the message first, because that is the one that the ID of a schema stands for. Others of the same file
-// must not change it, and it must be complete.
+// The file starts with the message, because a schema ID refers to the first message. The file must be complete, and
+// must not depend on unrelated messages of the same source file.
 func TestSingle(t *testing.T) {
 	for _, c := range []struct {
 		m    proto.Message
@@ -47,7 +47,7 @@ message LineItem {
 `},
 	} {
 		if got, err := Single(c.m.ProtoReflect().Descriptor()); err != nil || got != c.want {
-			t.Errorf("%v:\n%s", err, got)
+			t.Errorf("got the error %v and this unexpected file:\n%s", err, got)
 		}
 	}
 

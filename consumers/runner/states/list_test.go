@@ -20,8 +20,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
 )
 
-// A stream whose View is nil has no row. It gets one when it has a View, and loses it again.
-func TestNotShown(t *testing.T) {
+// A stream has a row only while its View is not nil.
+func TestStreamWithoutViewHasNoRow(t *testing.T) {
 	b := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{
 		List:   []string{"total"},
 		Search: []string{},
@@ -29,22 +29,22 @@ func TestNotShown(t *testing.T) {
 	hidden := &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_CANCELLED}
 	b.Put("a", hidden)
 	if page, err := b.States.List(t.Context(), readstore.StateFilter{Limit: 1}); err != nil || len(page.Items) > 0 {
-		t.Errorf("there is %+v, %v", page.Items, err)
+		t.Errorf("got %+v, %v, want no rows", page.Items, err)
 	}
 
 	b.Apply(b.Event("a", 2, searchtest.Sale("ada", "1.00", "USD", "", "")))
 	if got, err := b.States.Get(t.Context(), "a", ""); err != nil || got.Version != 2 ||
 		strings.Contains(string(got.JSON), "secret") {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("got %+v, %v, want version 2 without the secret", got, err)
 	}
 
 	b.Apply(b.Event("a", 3, hidden))
 	if _, err := b.States.Get(t.Context(), "a", ""); !errors.Is(err, event.ErrNotFound) {
-		t.Errorf("it is still there: %v", err)
+		t.Errorf("Get of a hidden stream returned %v, want ErrNotFound", err)
 	}
 }
 
-// The SQL view has a typed column for each field. One that is added later appears without a new version.
+// The SQL view has a typed column for each field. A field that is added later appears without a new version.
 func TestTypedColumns(t *testing.T) {
 	typ := searchtest.Sales(t)
 	url := pgtest.URL(t)

@@ -31,7 +31,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// TestMain makes files, runs and transactions so small that tests have several.
+// TestMain makes files, runs and transactions so small that each test has several of them.
 func TestMain(m *testing.M) {
 	maxEventsPerFile = 4
 	runBytes = 2000
@@ -39,17 +39,17 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// lab is a program on a Kafka of its own.
-type lab struct {
+// fixture is a program with a separate in-memory Kafka.
+type fixture struct {
 	*system
 	t       *testing.T
 	cluster *kfake.Cluster
 	pub     *producer.Publisher
 }
 
-func newLab(t *testing.T, partitions int, parts []cqrsflow.Part, settings ...string) *lab {
+func newFixture(t *testing.T, partitions int, parts []cqrsflow.Part, settings ...string) *fixture {
 	t.Helper()
-	l := &lab{t: t}
+	l := &fixture{t: t}
 	var err error
 	if l.cluster, err = kfake.NewCluster(kfake.NumBrokers(1), kfake.BrokerConfigs(map[string]string{
 		"group.initial.rebalance.delay.ms": "0",
@@ -75,15 +75,15 @@ func newLab(t *testing.T, partitions int, parts []cqrsflow.Part, settings ...str
 	return l
 }
 
-func (l *lab) must(err error) {
+func (l *fixture) must(err error) {
 	l.t.Helper()
 	if err != nil {
 		l.t.Fatal(err)
 	}
 }
 
-// fails checks the category and the text of an error.
-func (l *lab) fails(err, category error, text string) {
+// assertError checks the category and the text of an error.
+func (l *fixture) assertError(err, category error, text string) {
 	l.t.Helper()
 	if !errors.Is(err, category) || !strings.Contains(err.Error(), text) {
 		l.t.Errorf("want %q with %q, got %v", category, text, err)
@@ -91,7 +91,7 @@ func (l *lab) fails(err, category error, text string) {
 }
 
 // run runs something until stop is called, or the test ends.
-func (l *lab) run(what interface{ Run(context.Context) error }, err error) (stop func()) {
+func (l *fixture) run(what interface{ Run(context.Context) error }, err error) (stop func()) {
 	l.t.Helper()
 	l.must(err)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -106,8 +106,8 @@ func (l *lab) run(what interface{ Run(context.Context) error }, err error) (stop
 	return stop
 }
 
-// process creates the topics if necessary, and runs a processor with the stores in dir.
-func (l *lab) process(dir string) (stop func()) {
+// startProcessor creates the topics if necessary, and runs a processor with the stores in dir.
+func (l *fixture) startProcessor(dir string) (stop func()) {
 	l.t.Helper()
 	_, err := deployment.ApplyTopology(l.t.Context(), l.Settings, l.topology, l.Program.Logs)
 	l.must(err)
@@ -130,8 +130,8 @@ func (l *lab) process(dir string) (stop func()) {
 	}))
 }
 
-// react runs the program's reactor.
-func (l *lab) react() (r *reactors.Reactor, stop func()) {
+// startReactor runs the program's reactor.
+func (l *fixture) startReactor() (r *reactors.Reactor, stop func()) {
 	l.t.Helper()
 	r, err := reactors.New(l.Program.Reactors[0].Configure(reactors.Config{
 		Client:                 l.kafka,
@@ -143,8 +143,8 @@ func (l *lab) react() (r *reactors.Reactor, stop func()) {
 	return r, l.run(r, err)
 }
 
-// do sends a command to "[tenant/]aggregate/id".
-func (l *lab) do(id, stream string, body proto.Message) event.Outcome {
+// send sends a command to "[tenant/]aggregate/id" and returns its outcome.
+func (l *fixture) send(id, stream string, body proto.Message) event.Outcome {
 	l.t.Helper()
 	parts := strings.Split(stream, "/")
 	t, _ := l.Program.Lookup(parts[len(parts)-2])
@@ -159,7 +159,7 @@ func (l *lab) do(id, stream string, body proto.Message) event.Outcome {
 }
 
 // events returns all events, by stream and version.
-func (l *lab) events() (all []event.Envelope) {
+func (l *fixture) events() (all []event.Envelope) {
 	l.t.Helper()
 	for _, log := range l.Program.Names() {
 		ends, err := l.admin.ListCommittedOffsets(l.t.Context(), l.topics(log).Events)
@@ -184,8 +184,8 @@ func (l *lab) events() (all []event.Envelope) {
 	return all
 }
 
-// await waits until there are n events of a type, and returns their origins.
-func (l *lab) await(n int, body proto.Message) (origins []string) {
+// awaitEvents waits until there are n events of a type, and returns their origins.
+func (l *fixture) awaitEvents(n int, body proto.Message) (origins []string) {
 	l.t.Helper()
 	logtest.Until(l.t, fmt.Sprint(n, " of ", schemas.Name(body)), func() bool {
 		origins = nil
@@ -200,27 +200,27 @@ func (l *lab) await(n int, body proto.Message) (origins []string) {
 	return origins
 }
 
-func (l *lab) take(dir string) Increment {
+func (l *fixture) take(dir string) Increment {
 	l.t.Helper()
 	i, err := Take(l.t.Context(), l.System, dir)
 	l.must(err)
 	return i
 }
 
-func (l *lab) restore(o Options) *Restored {
+func (l *fixture) restore(o Options) *Restored {
 	l.t.Helper()
 	r, err := restore(l.t.Context(), l.System, o)
 	l.must(err)
 	return r
 }
 
-// refuses checks that a restore fails, and has not even created a topic.
-func (l *lab) refuses(o Options, category error, text string) {
+// assertRestoreFails checks that a restore fails before it creates any topic.
+func (l *fixture) assertRestoreFails(o Options, category error, text string) {
 	l.t.Helper()
 	_, err := restore(l.t.Context(), l.System, o)
-	l.fails(err, category, text)
+	l.assertError(err, category, text)
 	if topics, err := l.admin.ListTopics(l.t.Context()); err != nil || len(topics) > 0 {
-		l.t.Fatalf("%v, %v", topics.Names(), err)
+		l.t.Fatalf("got the topics %v, %v, want none", topics.Names(), err)
 	}
 }
 
