@@ -22,6 +22,6 @@ func TestOffsetsOfAFailedCommitAreCommittedLater(t *testing.T) {
 	at := func(offset int64) kgo.EpochOffset { return kgo.EpochOffset{Epoch: -1, Offset: offset} }
 	want := map[string]map[int32]kgo.EpochOffset{"order.events": {0: at(5), 1: at(8)}, "customer.events": {0: at(2)}}
 	if diff := cmp.Diff(want, c.mu.dirty); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 }

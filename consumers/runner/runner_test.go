@@ -499,7 +499,7 @@ func TestCommandOffsetWaitsForTheCommandsLastEvent(t *testing.T) {
 	r, _ := start(t, cfg)
 	awaitReady(t, r)
 	if diff := cmp.Diff(map[event.Version]int64{1: -1, 2: -1, 3: 0, 4: 1}, seen); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 
 // Temporary errors are retried, wherever they occur in a step. Errors that require a different setting are not.
 func TestIsTemporary(t *testing.T) {
-	_, refused := pgx.Connect(t.Context(), "postgres://127.0.0.1:1/none")
+	_, connectErr := pgx.Connect(t.Context(), "postgres://127.0.0.1:1/none")
 	serverError := func(code string) error {
 		return fmt.Errorf("migrate schema orders_v1: %w", &pgconn.PgError{Code: code})
 	}
@@ -22,7 +22,7 @@ func TestIsTemporary(t *testing.T) {
 		err  error
 		want bool
 	}{
-		{"a server that does not listen", fmt.Errorf("migrate: %w", refused), true},
+		{"a server that does not listen", fmt.Errorf("migrate: %w", connectErr), true},
 		{"too_many_connections", serverError("53300"), true},
 		{"cannot_connect_now", serverError("57P03"), true},
 		{"admin_shutdown", serverError("57P01"), true},

@@ -109,7 +109,7 @@ func TestEventsAndOutcomesAreStoredUnchanged(t *testing.T) {
 	}
 
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 
 	if n := count(t, store,

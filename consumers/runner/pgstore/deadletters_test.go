@@ -42,11 +42,11 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 		return out
 	}
 	if diff := cmp.Diff([]int64{3, 7, 9}, list(pgstore.Selection{})); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 
 	if diff := cmp.Diff([]int64{9}, list(pgstore.Selection{Projection: "words", Stream: "b"})); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 
 	streams, err := store.DeadLetteredStreams(t.Context(), 1)
@@ -96,7 +96,7 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 
 	// The failed event is dropped, and the event behind it is retried.
 	if diff := cmp.Diff([]mark{{3, false, true}, {7, true, false}, {9, true, false}}, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 
 	if _, err := store.Drop(t.Context(), pgstore.Selection{}); err == nil {
@@ -110,6 +110,6 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 	}
 
 	if diff := cmp.Diff([]int64{9}, list(pgstore.Selection{})); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 }

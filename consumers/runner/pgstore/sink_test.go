@@ -178,7 +178,7 @@ func TestDeadLettersAreStoredWithTheBatch(t *testing.T) {
 
 	want := []runner.DeadLetter{{Stream: "a", Offset: 3, Reason: "still no", Attempts: 2, DeadLetteredAt: at}}
 	if diff := cmp.Diff(want, got, cmpopts.EquateApproxTime(0)); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 }
 

@@ -127,7 +127,7 @@ func TestSwitchHappensWhenTheNewVersionHasCaughtUp(t *testing.T) {
 	}
 
 	if got := versionStates(t, v); got != "1 retired, 2 active" {
-		t.Error(got)
+		t.Errorf("got the versions %s, want 1 retired, 2 active", got)
 	}
 
 	if err := old.Apply(t.Context(), batch(2000, 2001, wordEvent("c", 1, "late"))); !errors.Is(err, event.ErrFenced) {
@@ -188,7 +188,7 @@ func TestConcurrentSwitchesSwitchOnce(t *testing.T) {
 
 	wg.Wait()
 	if got := versionStates(t, v); got != "1 retired, 2 active" {
-		t.Error(got)
+		t.Errorf("got the versions %s, want 1 retired, 2 active", got)
 	}
 }
 
@@ -453,7 +453,7 @@ func TestCancelAndDrop(t *testing.T) {
 	}
 
 	if got := versionStates(t, v); got != "3 active" {
-		t.Error(got)
+		t.Errorf("got the versions %s, want 3 active", got)
 	}
 
 	if got := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); got != 1 {

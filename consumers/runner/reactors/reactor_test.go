@@ -204,7 +204,7 @@ func TestAPaidOrderIsRecordedWithItsCustomer(t *testing.T) {
 		},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 
 	if want := topology.PartitionOf("c-9", int32(4)); recs[0].Partition != want {
@@ -222,7 +222,7 @@ func TestAPaidOrderIsRecordedWithItsCustomer(t *testing.T) {
 		Units:       3,
 		PurchasedAt: timestamppb.New(when),
 	}, &body, protocmp.Transform()); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 
 	if !recs[0].Attrs.IsTransactional() {

@@ -112,7 +112,7 @@ func TestResolve(t *testing.T) {
 		"a.v1.Open.one":    "One.",
 		"a.v1.Kind":        "A kind.",
 	}, s.Comments); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 }
 

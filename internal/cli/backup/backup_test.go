@@ -67,7 +67,7 @@ func TestIncrementsAreRestored(t *testing.T) {
 	earlier := newFixture(t, 1, school.Parts())
 	earlier.restore(Options{Path: dir, Increment: 1})
 	if diff := cmp.Diff(early, earlier.events(), ignorePositions); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 
 	_, err = restore(t.Context(), earlier.System, Options{Path: dir})
@@ -82,7 +82,7 @@ func TestIncrementsAreRestored(t *testing.T) {
 
 	restored := l.events()
 	if diff := cmp.Diff(all[:26], restored, ignorePositions); diff != "" {
-		t.Error(diff)
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 
 	l.startProcessor(stores) // these stores belong to the former log
@@ -264,9 +264,9 @@ func TestInterruptedBackupAndRestoreResume(t *testing.T) {
 	_, err = restore(t.Context(), l.System, Options{Path: dir, WithoutTenants: []string{"gone"}})
 	l.assertError(err, event.ErrConfig, "other files or flags")
 	l.restore(Options{Path: dir})
-	if diff := cmp.Diff(live.events(), l.events(), ignorePositions); diff != "" ||
-		!l.restore(Options{Path: dir}).AlreadyDone {
-		t.Error(diff)
+	diff := cmp.Diff(live.events(), l.events(), ignorePositions)
+	if diff != "" || !l.restore(Options{Path: dir}).AlreadyDone {
+		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
 }
 
@@ -276,7 +276,8 @@ var update = flag.Bool("update", false,
 // Every later version must restore the backups in testdata.
 func TestBackupsOfEarlierVersions(t *testing.T) {
 	t.Parallel()
-	if dir := fmt.Sprint("testdata/format-", format); *update {
+	if *update {
+		dir := fmt.Sprint("testdata/format-", format)
 		if _, err := os.Stat(dir); err != nil {
 			live := newFixture(t, 2, school.Parts())
 			live.startProcessor(t.TempDir())

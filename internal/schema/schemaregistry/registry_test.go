@@ -41,13 +41,13 @@ func TestRegister(t *testing.T) {
 	t.Cleanup(fake.Close)
 	r := open(t, fake.URL())
 	if _, err := r.Schemas(t.Context()); !errors.Is(err, topology.ErrNotApplied) {
-		t.Errorf("before the schemas are registered: %v", err)
+		t.Errorf("before the schemas are registered: %v, want ErrNotApplied", err)
 	}
 
 	p := plan(t, r)
 	i := slices.IndexFunc(p.Changes, func(c topology.Change) bool { return c.Topic == "shop.order.events" })
 	if i < 0 || !slices.Contains(p.Changes[i].Schemas, "order.v1.OrderPaid") || len(p.Problems) > 0 {
-		t.Fatalf("%+v", p)
+		t.Fatalf("got %+v, want a change that registers OrderPaid, and no problems", p)
 	}
 
 	if err := r.Apply(t.Context(), p); err != nil {
@@ -71,7 +71,7 @@ func TestRegister(t *testing.T) {
 
 	paid, ok := fake.GetSchema("shop.order.events-order.v1.OrderPaid", 1)
 	if !ok || len(paid.References) != 0 || !strings.Contains(paid.Schema.Schema, "message OrderPaid") {
-		t.Errorf("%+v", paid)
+		t.Errorf("got %+v, want a self-contained schema of OrderPaid", paid)
 	}
 
 	for _, subject := range []string{
@@ -84,8 +84,8 @@ func TestRegister(t *testing.T) {
 	}
 }
 
-// The registry decides what is compatible. A plan reports the result, and registering a rejected schema is an error
-// that only another schema can correct.
+// The registry decides which schemas are compatible, and a plan reports the result. Registering an incompatible schema
+// is a configuration error, because a retry cannot succeed.
 func TestIncompatible(t *testing.T) {
 	fake := srfake.New()
 	t.Cleanup(fake.Close)
@@ -117,7 +117,7 @@ func TestIncompatible(t *testing.T) {
 	p := plan(t, r)
 	if len(p.Changes) != 0 || len(p.Problems) != 1 || p.Problems[0].Topic != "shop.order.events" ||
 		!strings.Contains(p.Problems[0].Message, subject) {
-		t.Errorf("%+v", p)
+		t.Errorf("got %+v, want no changes and one problem that names the subject", p)
 	}
 
 	p = topology.Plan{
@@ -134,17 +134,17 @@ func TestIncompatible(t *testing.T) {
 func TestUnusableRegistries(t *testing.T) {
 	if _, err := New(Config{URL: "http://ada:secret@registry"}); !errors.Is(err, event.ErrConfig) ||
 		strings.Contains(err.Error(), "secret") {
-		t.Errorf("a password in the URL: %v", err)
+		t.Errorf("a password in the URL: %v, want ErrConfig without the password", err)
 	}
 
 	fake := srfake.New(srfake.WithAuth("Basic YWRhOmFkYQ=="))
 	r := open(t, fake.URL())
 	if _, err := r.Schemas(t.Context()); !errors.Is(err, event.ErrConfig) {
-		t.Errorf("without a login: %v", err)
+		t.Errorf("without a login: %v, want ErrConfig", err)
 	}
 
 	fake.Close()
 	if _, err := r.Schemas(t.Context()); !errors.Is(err, event.ErrUnavailable) {
-		t.Errorf("a registry that has ended: %v", err)
+		t.Errorf("a stopped registry: %v, want ErrUnavailable", err)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// The alert about slow restores uses increases. The first restore counts as one only if a 0 was scraped before.
+// The alert about slow restores uses increases. The first restore is an increase only if a 0 was scraped before it.
 func TestRestoresBeginAtZero(t *testing.T) {
 	r := prometheus.NewRegistry()
 	m := New()

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// The marker that ends a transaction is nothing that a consumer still has to do; a record is.
-func TestMarkersAreNotLeft(t *testing.T) {
+// A record counts as lag, but the marker that ends a transaction does not.
+func TestTransactionMarkersDoNotCountAsLag(t *testing.T) {
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +35,7 @@ func TestMarkersAreNotLeft(t *testing.T) {
 	for next, want := range []int64{2, 0} { // the record is at 0, the marker at 1
 		at := groupPartition{topic: "t", group: string(rune('a' + next))}
 		if got := lags.count(t.Context(), at, int64(next), 2); got != want {
-			t.Errorf("from %d on, %d are left, not %d", next, got, want)
+			t.Errorf("the lag at offset %d is %d, want %d", next, got, want)
 		}
 	}
 }

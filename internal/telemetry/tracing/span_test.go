@@ -11,8 +11,8 @@ import (
 
 const sampled = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 
-// A span is a child of the given traceparent, and the parent of what it causes.
-func TestSpanCarriesTheTraceOn(t *testing.T) {
+// A span is a child of the given traceparent, and the parent of the spans that it causes.
+func TestSpanPropagatesTheTrace(t *testing.T) {
 	seen := tracetest.NewSpanRecorder()
 	tracer := sdk.NewTracerProvider(sdk.WithSpanProcessor(seen)).Tracer("test")
 	at := time.Now().Add(-time.Second)
@@ -25,12 +25,12 @@ func TestSpanCarriesTheTraceOn(t *testing.T) {
 	if len(spans) != 2 || spans[0].Parent().SpanID() != spans[1].SpanContext().SpanID() ||
 		spans[1].Parent().SpanID().String() != "00f067aa0ba902b7" ||
 		spans[0].SpanContext().TraceID().String() != sampled[3:35] {
-		t.Fatalf("%v", spans)
+		t.Fatalf("got %v, want a parent and its child in the given trace", spans)
 	}
 
 	if spans[0].Name() != "send others" || spans[0].Status().Code != codes.Error ||
 		spans[1].Name() != "process orders" || !spans[1].StartTime().Equal(at) {
-		t.Errorf("%v", spans)
+		t.Errorf("got %v, want a failed send span, and a process span with the given start time", spans)
 	}
 }
 
@@ -48,15 +48,15 @@ func TestNoSpan(t *testing.T) {
 		s.Fail("z")
 		s.End()
 		if s.TraceID() != "" || s.Parent() != sampled && s.Parent() != unsampled {
-			t.Errorf("%+v", s)
+			t.Errorf("got %+v, want no trace ID and the original traceparent", s)
 		}
 	}
 
 	if Wanted(nil, sampled) || Wanted(tracer, unsampled) || !Wanted(tracer, "") || !Wanted(tracer, sampled) {
-		t.Error("Wanted does not say what Start does")
+		t.Error("Wanted disagrees with Start")
 	}
 	if len(seen.Started()) > 0 {
-		t.Errorf("%v", seen.Started())
+		t.Errorf("got %v, want no spans", seen.Started())
 	}
 }
 
@@ -67,13 +67,13 @@ func TestParseTraceParent(t *testing.T) {
 		"00-4bf92f3577b34da6a3ce929d0e0e4736-0000000000000000-01", sampled[:53] + "zz",
 	} {
 		if _, ok := Parse(s); ok {
-			t.Errorf("%q is taken for a traceparent", s)
+			t.Errorf("Parse accepts the invalid traceparent %q", s)
 		}
 	}
 
 	for _, s := range []string{sampled, "01" + sampled[2:] + "-later"} {
 		if c, ok := Parse(s); !ok || formatTraceparent(c) != sampled {
-			t.Errorf("%q: %v %v", s, c, ok)
+			t.Errorf("Parse(%q) returned %v, %v, want the sampled trace", s, c, ok)
 		}
 	}
 }
