@@ -13,9 +13,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
 )
 
-// Every operation works for the users to whom the policies permit it, and for nobody else. The test sends requests
-// through the gateway, on dev and on real servers, there with all roles in one process. Revoked users are refused from
-// the very next request.
+// Every operation works only for the users whom the policies permit to use it. The test sends requests through the
+// gateway, both on dev and on real servers (with all roles in one process). After a user's access is revoked, the
+// user's next request is rejected.
 func TestAccess(t *testing.T) {
 	t.Run("dev", func(t *testing.T) {
 		d := harness.NewDev(t)
@@ -43,33 +43,33 @@ func TestAccess(t *testing.T) {
 // person is a user who has logged in.
 type person struct{ id, token, password string }
 
-type accessible struct {
+type accessFixture struct {
 	harness.Target
 	t                                                    *testing.T
-	customer, other, clerk, auditor, admin, nobody, gone person
+	customer, other, clerk, auditor, admin, noRole, gone person
 }
 
 func access(t *testing.T, g harness.Target) {
-	a := &accessible{Target: g, t: t}
+	a := &accessFixture{Target: g, t: t}
 	for role, p := range map[string]*person{
 		"customer":  &a.customer,
 		"customer ": &a.other,
 		"clerk":     &a.clerk,
 		"auditor":   &a.auditor,
 		"admin":     &a.admin,
-		"":          &a.nobody,
+		"":          &a.noRole,
 		" ":         &a.gone,
 	} {
 		*p = a.person(fmt.Sprintf("%q", role), strings.TrimSpace(role))
 	}
 
-	a.open()
+	a.checkPublicOperations()
 	a.operations()
-	a.revoked()
+	a.checkRevocation()
 }
 
 // person creates a user with a role, and logs in.
-func (a *accessible) person(name, role string) person {
+func (a *accessFixture) person(name, role string) person {
 	a.t.Helper()
 	address := fmt.Sprintf("u%x@access.example", name)
 	args := []string{"user", "create", address, "--name", "Somebody", "--json"}
@@ -82,7 +82,7 @@ func (a *accessible) person(name, role string) person {
 	return person{made.ID, a.login(address, made.Password), made.Password}
 }
 
-func (a *accessible) login(address, password string) string {
+func (a *accessFixture) login(address, password string) string {
 	a.t.Helper()
 	var tokens struct{ AccessToken string }
 	// The login finds the user in a read model, which may be behind.
@@ -101,7 +101,7 @@ func (a *accessible) login(address, password string) string {
 
 // as sends a request with the person's token; the zero person has none. It repeats requests that fail with a 5xx
 // status, such as 503 from a server that is too busy to check the token.
-func (a *accessible) as(p person, method, path, body string, headers ...string) harness.Response {
+func (a *accessFixture) as(p person, method, path, body string, headers ...string) harness.Response {
 	a.t.Helper()
 	authorization := "Authorization: "
 	if p.token != "" {
@@ -109,7 +109,7 @@ func (a *accessible) as(p person, method, path, body string, headers ...string) 
 	}
 
 	var got harness.Response
-	_ = harness.Until(30*time.Second, func() error { // the last answer counts
+	_ = harness.Until(30*time.Second, func() error { // the last response counts
 		got = a.Do(a.t, method, path, body, append([]string{authorization}, headers...)...)
 		if got.Status >= 500 {
 			return fmt.Errorf("%s", got)
@@ -120,8 +120,8 @@ func (a *accessible) as(p person, method, path, body string, headers ...string) 
 	return got
 }
 
-// open checks the operations that need no token.
-func (a *accessible) open() {
+// checkPublicOperations checks the operations that need no token.
+func (a *accessFixture) checkPublicOperations() {
 	for _, op := range [][2]string{
 		{"GET", "/openapi.json"},
 		{"GET", "/docs"},
@@ -142,16 +142,16 @@ func (a *accessible) open() {
 	}
 }
 
-// operation is an operation of the API, with a person who may use it and the expected status, and a person who may not.
+// operation is an API operation with a person who may use it, a person who may not, and the expected statuses.
 type operation struct {
 	method, path, body string
 	right              person
 	want               int
 	wrong              person
-	refused            int
+	deniedStatus       int
 }
 
-func (a *accessible) operations() {
+func (a *accessFixture) operations() {
 	const get, post, del = http.MethodGet, http.MethodPost, http.MethodDelete
 	order := fmt.Sprintf(`{"customer":%q,"lines":[{"sku":"cd","name":"A disc","quantity":1,"total":{"amount":"11.77","currency":"USD"}}]}`, a.customer.id)
 	one := "/v1/orders/" + a.customer.id + "-1"
@@ -167,38 +167,38 @@ func (a *accessible) operations() {
 			200, a.other, 403,
 		},
 		{post, one + "/remove-line", `{"sku":"lp"}`, a.customer, 200, a.other, 403},
-		{post, one + "/annotate", `{"text":"a gift"}`, a.customer, 200, a.nobody, 403},
+		{post, one + "/annotate", `{"text":"a gift"}`, a.customer, 200, a.noRole, 403},
 		{post, one + "/pay", "{}", a.customer, 200, a.other, 403},
 		{post, one + "/ship", "{}", a.clerk, 200, a.auditor, 403},
 		{post, one + "/deliver", "{}", a.admin, 200, a.auditor, 403},
 		{post, two + "/cancel", "{}", a.customer, 200, a.other, 403},
 		{get, one, "", a.customer, 200, a.other, 404},
-		{get, "/v1/orders", "", a.customer, 200, a.nobody, 403},
-		{get, "/v1/orders?q=cd", "", a.clerk, 200, a.nobody, 403},
+		{get, "/v1/orders", "", a.customer, 200, a.noRole, 403},
+		{get, "/v1/orders?q=cd", "", a.clerk, 200, a.noRole, 403},
 		{get, "/v1/customers/" + a.customer.id, "", a.customer, 200, a.other, 404},
 		{get, "/v1/customers", "", a.auditor, 200, a.clerk, 403},
 		{get, "/v1/sales/daily", "", a.auditor, 200, a.customer, 403},
 		{get, one + "/events", "", a.auditor, 200, a.clerk, 403},
 		{get, "/v1/events?correlation=pay", "", a.auditor, 200, a.clerk, 403},
 		{get, one + "/state", "", a.auditor, 200, a.customer, 403},
-		{get, one + "/commands/pay", "", a.customer, 200, a.nobody, 403},
-		// the outcome of their own command, which was refused
-		{get, one + "/commands/pay", "", a.other, 200, a.nobody, 403},
-		{get, "/v1/principal", "", a.nobody, 200, person{}, 401},
-		{get, "/asyncapi.json", "", a.nobody, 200, person{}, 401},
-		{get, "/v1/me", "", a.nobody, 200, person{}, 401},
-		{post, "/v1/me/name", `{"name":"Somebody Else"}`, a.nobody, 204, person{}, 401},
-		{post, "/v1/me/email", `{"email":"somebody.else@example.org"}`, a.nobody, 202, person{}, 401},
-		{get, "/v1/auth/sessions", "", a.nobody, 200, person{}, 401},
-		{del, "/v1/auth/sessions/none", "", a.nobody, 404, person{}, 401},
-		{del, "/v1/auth/sessions", "", a.nobody, 204, person{}, 401},
-		{post, "/v1/auth/mfa/totp", "{}", a.nobody, 200, person{}, 401},
-		{post, "/v1/auth/mfa/totp/activate", `{"code":"000000"}`, a.nobody, 422, person{}, 401},
-		{del, "/v1/auth/mfa/totp", "", a.nobody, 409, person{}, 401},
-		{post, "/v1/auth/mfa/recovery-codes", "{}", a.nobody, 409, person{}, 401},
+		{get, one + "/commands/pay", "", a.customer, 200, a.noRole, 403},
+		// the outcome of this person's own command, which was rejected
+		{get, one + "/commands/pay", "", a.other, 200, a.noRole, 403},
+		{get, "/v1/principal", "", a.noRole, 200, person{}, 401},
+		{get, "/asyncapi.json", "", a.noRole, 200, person{}, 401},
+		{get, "/v1/me", "", a.noRole, 200, person{}, 401},
+		{post, "/v1/me/name", `{"name":"Somebody Else"}`, a.noRole, 204, person{}, 401},
+		{post, "/v1/me/email", `{"email":"somebody.else@example.org"}`, a.noRole, 202, person{}, 401},
+		{get, "/v1/auth/sessions", "", a.noRole, 200, person{}, 401},
+		{del, "/v1/auth/sessions/none", "", a.noRole, 404, person{}, 401},
+		{del, "/v1/auth/sessions", "", a.noRole, 204, person{}, 401},
+		{post, "/v1/auth/mfa/totp", "{}", a.noRole, 200, person{}, 401},
+		{post, "/v1/auth/mfa/totp/activate", `{"code":"000000"}`, a.noRole, 422, person{}, 401},
+		{del, "/v1/auth/mfa/totp", "", a.noRole, 409, person{}, 401},
+		{post, "/v1/auth/mfa/recovery-codes", "{}", a.noRole, 409, person{}, 401},
 		{
 			post, "/v1/auth/password",
-			fmt.Sprintf(`{"current":%q,"new":"eight grey geese in a row"}`, a.nobody.password), a.nobody, 204,
+			fmt.Sprintf(`{"current":%q,"new":"eight grey geese in a row"}`, a.noRole.password), a.noRole, 204,
 			person{},
 			401,
 		},
@@ -220,7 +220,7 @@ func (a *accessible) operations() {
 		a.operation(op)
 	}
 
-	// A batch has one answer per line.
+	// The response to a batch has one line for each command.
 	line := fmt.Sprintf(`{"aggregate":"order","id":"%s-1","command":"annotate","data":{"text":"again"}}`, a.customer.id)
 	for p, want := range map[person]string{
 		a.customer: `"status":200`,
@@ -239,13 +239,13 @@ func (a *accessible) operations() {
 
 	a.operation(operation{del, "/v1/me", "", a.other, 200, person{}, 401})
 	// Logging out ends the token's session immediately.
-	a.operation(operation{post, "/v1/auth/logout", "", a.nobody, 204, person{}, 401})
-	if got := a.as(a.nobody, get, "/v1/me", ""); got.Status != 401 {
+	a.operation(operation{post, "/v1/auth/logout", "", a.noRole, 204, person{}, 401})
+	if got := a.as(a.noRole, get, "/v1/me", ""); got.Status != 401 {
 		a.t.Errorf("after logging out: %s", got)
 	}
 }
 
-func (a *accessible) operation(op operation) {
+func (a *accessFixture) operation(op operation) {
 	a.t.Helper()
 	var headers []string
 	if op.method == http.MethodPost &&
@@ -262,9 +262,9 @@ func (a *accessible) operation(op operation) {
 		a.t.Errorf("%s %s without a token: %s", op.method, op.path, got)
 	}
 
-	if got := a.as(op.wrong, op.method, op.path, op.body, headers...); got.Status != op.refused ||
+	if got := a.as(op.wrong, op.method, op.path, op.body, headers...); got.Status != op.deniedStatus ||
 		strings.Contains(string(got.Body), "default-deny") {
-		a.t.Errorf("%s %s with the wrong role, want %d: %s", op.method, op.path, op.refused, got)
+		a.t.Errorf("%s %s with the wrong role, want %d: %s", op.method, op.path, op.deniedStatus, got)
 	}
 
 	// Read models may be behind.
@@ -280,8 +280,8 @@ func (a *accessible) operation(op operation) {
 	}
 }
 
-// revoked checks that lost roles and locked users are refused, even if their token has not expired.
-func (a *accessible) revoked() {
+// checkRevocation checks that users who lost a role or were locked are rejected, even if their token has not expired.
+func (a *accessFixture) checkRevocation() {
 	note := "/v1/orders/" + a.customer.id + "-1/annotate"
 	var live []*livetest.Stream
 	for _, p := range []person{a.clerk, a.admin, a.auditor} {
@@ -308,7 +308,7 @@ func (a *accessible) revoked() {
 		a.t.Errorf("a locked administrator: %s", got)
 	}
 
-	harness.Eventually(a.t, harness.Timeout, "queries are refused, too", func() error {
+	harness.Eventually(a.t, harness.Timeout, "queries are rejected, too", func() error {
 		if got := a.as(a.admin, http.MethodGet, "/v1/orders", ""); got.Status != 401 {
 			return fmt.Errorf("%s", got)
 		}

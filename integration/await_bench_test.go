@@ -14,8 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// BenchmarkAwait measures how long a single caller waits until a reactor has carried on in another stream: from paying
-// an order until the purchase is recorded with its customer.
+// BenchmarkAwait measures how long a single caller waits for a reactor's follow-up command in another stream: from
+// paying an order until the purchase is recorded in the customer's stream.
 func BenchmarkAwait(b *testing.B) {
 	containers.Require(b)
 	s := harness.NewSystem(b, harness.Servers{

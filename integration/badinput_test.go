@@ -11,8 +11,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
-// A command that fails reports why, and what to change. The exit code is 2 for wrong usage, and 1 for any other reason.
-func TestRefusals(t *testing.T) {
+// A command that fails reports the cause and how to fix it. The exit code is 2 for wrong usage, and 1 for any other
+// cause.
+func TestErrorsNameCauseAndFix(t *testing.T) {
 	dev := harness.NewDev(t)
 	running := dev.Start(t)
 	taken := takenAddr(t)
@@ -21,18 +22,18 @@ func TestRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// A free port and an empty directory, for cases that are about something else.
-	apart := func(t *testing.T, args ...string) []string {
+	// Adds a free port and an empty directory, so that a case fails only for the reason that it tests.
+	isolated := func(t *testing.T, args ...string) []string {
 		return append(args, "--ops", harness.FreeAddr(t), "--data", t.TempDir())
 	}
-	const nobody = "127.0.0.1:1"
+	const unreachable = "127.0.0.1:1"
 	for name, c := range map[string]struct {
-		args func(t *testing.T) []string
-		code int
-		says []string
+		args       func(t *testing.T) []string
+		code       int
+		wantOutput []string
 	}{
 		"dev: HTTP port taken": {func(t *testing.T) []string {
-			return apart(t, "dev", "--http", taken, "--kafka", harness.FreeAddr(t))
+			return isolated(t, "dev", "--http", taken, "--kafka", harness.FreeAddr(t))
 		}, 1, []string{taken, "--http"}},
 		"dev: operations port taken": {func(t *testing.T) []string {
 			return []string{
@@ -41,7 +42,7 @@ func TestRefusals(t *testing.T) {
 			}
 		}, 1, []string{taken, "--ops"}},
 		"dev: Kafka port taken": {func(t *testing.T) []string {
-			return apart(t, "dev", "--kafka", taken, "--http", harness.FreeAddr(t))
+			return isolated(t, "dev", "--kafka", taken, "--http", harness.FreeAddr(t))
 		}, 1, []string{taken, "--kafka"}},
 		"dev: directory in use": {func(t *testing.T) []string {
 			return []string{
@@ -50,7 +51,7 @@ func TestRefusals(t *testing.T) {
 			}
 		}, 1, []string{dev.Dir, "another cqrsflow is running", "--data"}},
 		"dev: reset beside a PostgreSQL of one's own": {func(t *testing.T) []string {
-			return apart(t, "dev", "--reset", "--postgres-url", running.Postgres, "--http", harness.FreeAddr(t),
+			return isolated(t, "dev", "--reset", "--postgres-url", running.Postgres, "--http", harness.FreeAddr(t),
 				"--kafka", harness.FreeAddr(t))
 		}, 1, []string{"--reset", "CQRSFLOW_POSTGRES_URL", "empty that database"}},
 		"dev: directory cannot be made": {func(t *testing.T) []string {
@@ -60,7 +61,7 @@ func TestRefusals(t *testing.T) {
 			}
 		}, 1, []string{file, "--data"}},
 		"dev: no such file to import": {func(t *testing.T) []string {
-			return apart(t, "dev", "--http", harness.FreeAddr(t), "--kafka", harness.FreeAddr(t), "--import",
+			return isolated(t, "dev", "--http", harness.FreeAddr(t), "--kafka", harness.FreeAddr(t), "--import",
 				filepath.Join(file, "none"))
 		}, 1, []string{"none"}},
 		"serve: operations port taken": {func(t *testing.T) []string {
@@ -70,9 +71,9 @@ func TestRefusals(t *testing.T) {
 			}
 		}, 1, []string{taken, "--ops"}},
 		"serve: HTTP port taken": {func(t *testing.T) []string {
-			return apart(t, "serve", "--roles", "api", "--kafka-brokers", running.Brokers, "--postgres-url",
+			return isolated(t, "serve", "--roles", "api", "--kafka-brokers", running.Brokers, "--postgres-url",
 				running.Postgres,
-				"--elasticsearch-url", "http://"+nobody, "--http", taken)
+				"--elasticsearch-url", "http://"+unreachable, "--http", taken)
 		}, 1, []string{taken, "--http"}},
 		"serve: directory cannot be made": {func(t *testing.T) []string {
 			return []string{
@@ -81,21 +82,21 @@ func TestRefusals(t *testing.T) {
 			}
 		}, 1, []string{file, "--data"}},
 		"serve: no Kafka": {func(t *testing.T) []string {
-			return apart(t, "serve", "--roles", "command", "--kafka-brokers", nobody)
-		}, 1, []string{nobody, "CQRSFLOW_KAFKA_BROKERS"}},
+			return isolated(t, "serve", "--roles", "command", "--kafka-brokers", unreachable)
+		}, 1, []string{unreachable, "CQRSFLOW_KAFKA_BROKERS"}},
 		"serve: no PostgreSQL": {func(t *testing.T) []string {
-			return apart(t, "serve", "--roles", "project", "--kafka-brokers", running.Brokers, "--postgres-url",
-				"postgres://"+nobody+"/none",
-				"--elasticsearch-url", "http://"+nobody)
-		}, 1, []string{nobody, "PostgreSQL", "CQRSFLOW_POSTGRES_URL"}},
+			return isolated(t, "serve", "--roles", "project", "--kafka-brokers", running.Brokers, "--postgres-url",
+				"postgres://"+unreachable+"/none",
+				"--elasticsearch-url", "http://"+unreachable)
+		}, 1, []string{unreachable, "PostgreSQL", "CQRSFLOW_POSTGRES_URL"}},
 		"serve: no topics": {func(t *testing.T) []string {
-			return apart(t, "serve", "--roles", "command", "--kafka-brokers", running.Brokers, "--prefix", "other")
+			return isolated(t, "serve", "--roles", "command", "--kafka-brokers", running.Brokers, "--prefix", "other")
 		}, 1, []string{"other.order.", "topology apply"}},
 		"serve: a setting is missing": {func(t *testing.T) []string {
-			return apart(t, "serve", "--roles", "project", "--kafka-brokers", running.Brokers)
+			return isolated(t, "serve", "--roles", "project", "--kafka-brokers", running.Brokers)
 		}, 2, []string{"project", "CQRSFLOW_POSTGRES_URL"}},
 		"serve: policies without keys": {func(t *testing.T) []string {
-			return apart(t, "serve", "--roles", "command", "--kafka-brokers", running.Brokers, "--policy-mode",
+			return isolated(t, "serve", "--roles", "command", "--kafka-brokers", running.Brokers, "--policy-mode",
 				"enforce")
 		}, 2, []string{"CQRSFLOW_PRINCIPAL_KEYS", "--policy-mode"}},
 		"serve: no roles": {func(t *testing.T) []string { return []string{"serve"} }, 2, []string{"--roles"}},
@@ -113,8 +114,8 @@ func TestRefusals(t *testing.T) {
 			[]string{"--http", "8080"},
 		},
 		"publish: no Kafka": {func(t *testing.T) []string {
-			return []string{"publish", "order/o-1", "pay", "--kafka-brokers", nobody}
-		}, 1, []string{nobody, "CQRSFLOW_KAFKA_BROKERS"}},
+			return []string{"publish", "order/o-1", "pay", "--kafka-brokers", unreachable}
+		}, 1, []string{unreachable, "CQRSFLOW_KAFKA_BROKERS"}},
 		"publish: no server given": {func(t *testing.T) []string {
 			return []string{"publish", "order/o-1", "pay", "--data", t.TempDir()}
 		}, 2, []string{"CQRSFLOW_KAFKA_BROKERS", "--data"}},
@@ -122,14 +123,14 @@ func TestRefusals(t *testing.T) {
 			return []string{"publish", "order/o-1", "annotate", `{"text":`, "--data", dev.Dir}
 		}, 1, []string{"malformed"}},
 		"import: no Kafka": {func(t *testing.T) []string {
-			return []string{"import", "cdnow", "testdata/cdnow.txt.gz", "--kafka-brokers", nobody}
-		}, 1, []string{nobody, "CQRSFLOW_KAFKA_BROKERS"}},
+			return []string{"import", "cdnow", "testdata/cdnow.txt.gz", "--kafka-brokers", unreachable}
+		}, 1, []string{unreachable, "CQRSFLOW_KAFKA_BROKERS"}},
 		"import: not such a file": {func(t *testing.T) []string {
 			return []string{"import", "cdnow", "main_test.go", "--data", dev.Dir}
 		}, 1, []string{"main_test.go", "line "}},
 		"projection list: no operations port": {func(t *testing.T) []string {
-			return []string{"projection", "list", "--data", dev.Dir, "--ops-url", "http://" + nobody}
-		}, 1, []string{nobody, "CQRSFLOW_OPS_URL", "using your ops.url, and the dev on " + dev.Dir}},
+			return []string{"projection", "list", "--data", dev.Dir, "--ops-url", "http://" + unreachable}
+		}, 1, []string{unreachable, "CQRSFLOW_OPS_URL", "using your ops.url, and the dev on " + dev.Dir}},
 		"dead-letters list: another system's token": {func(t *testing.T) []string {
 			return []string{"dead-letters", "list", "--data", dev.Dir, "--token", "other"}
 		}, 1, []string{"CQRSFLOW_TOKEN"}},
@@ -143,20 +144,20 @@ func TestRefusals(t *testing.T) {
 			return []string{"projection", "drop", "orders", "--version", "1", "--data", dev.Dir}
 		}, 1, []string{"version 1", "active"}},
 		"topology: no Kafka": {func(t *testing.T) []string {
-			return []string{"topology", "verify", "--kafka-brokers", nobody}
-		}, 1, []string{nobody, "CQRSFLOW_KAFKA_BROKERS"}},
+			return []string{"topology", "verify", "--kafka-brokers", unreachable}
+		}, 1, []string{unreachable, "CQRSFLOW_KAFKA_BROKERS"}},
 		"stream verify: no PostgreSQL": {func(t *testing.T) []string {
 			return []string{
 				"stream", "verify", "order/o-1", "--kafka-brokers", running.Brokers, "--postgres-url",
-				"postgres://" + nobody + "/none",
+				"postgres://" + unreachable + "/none",
 			}
-		}, 1, []string{nobody, "CQRSFLOW_POSTGRES_URL"}},
-		"parked: no operations port": {func(t *testing.T) []string {
-			return []string{"dead-letters", "list", "--data", dev.Dir, "--ops-url", "http://" + nobody}
-		}, 1, []string{nobody, "CQRSFLOW_OPS_URL"}},
+		}, 1, []string{unreachable, "CQRSFLOW_POSTGRES_URL"}},
+		"dead-letters: no operations port": {func(t *testing.T) []string {
+			return []string{"dead-letters", "list", "--data", dev.Dir, "--ops-url", "http://" + unreachable}
+		}, 1, []string{unreachable, "CQRSFLOW_OPS_URL"}},
 		"stream: no API": {func(t *testing.T) []string {
-			return []string{"stream", "show", "order/o-1", "--server", "http://" + nobody}
-		}, 1, []string{nobody, "CQRSFLOW_SERVER"}},
+			return []string{"stream", "show", "order/o-1", "--server", "http://" + unreachable}
+		}, 1, []string{unreachable, "CQRSFLOW_SERVER"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -166,7 +167,7 @@ func TestRefusals(t *testing.T) {
 				t.Errorf("want exit code %d: %s", c.code, r)
 			}
 
-			for _, s := range c.says {
+			for _, s := range c.wantOutput {
 				if !strings.Contains(r.Stdout+r.Stderr, s) {
 					t.Errorf("the output lacks %q: %s", s, r)
 				}

@@ -19,8 +19,8 @@ import (
 // block is a block of commands in the documentation.
 type block struct{ page, text string }
 
-// begins returns how testdata/commands.txt names the block.
-func (b block) begins() string {
+// listKey returns the key of the block in testdata/commands.txt.
+func (b block) listKey() string {
 	first, _, _ := strings.Cut(b.text, "\n")
 	runes := []rune(first)
 	return strings.TrimSpace(string(runes[:min(len(runes), 48)]))
@@ -55,8 +55,8 @@ func documentedCommands(t *testing.T) (all []block) {
 	return all
 }
 
-// howTested returns what testdata/commands.txt says about each block. It must have all of them, and name tests that
-// exist.
+// howTested returns the entry of each block in testdata/commands.txt. The file must list every block, and the tests
+// that it names must exist.
 func howTested(t *testing.T, blocks []block) map[block]string {
 	t.Helper()
 	list, err := os.ReadFile("testdata/commands.txt")
@@ -82,7 +82,7 @@ func howTested(t *testing.T, blocks []block) map[block]string {
 	tests := testNames(t)
 	out := map[block]string{}
 	for _, b := range blocks {
-		key := b.page + "\t" + b.begins()
+		key := b.page + "\t" + b.listKey()
 		if len(known[key]) == 0 {
 			t.Errorf("testdata/commands.txt does not say which test runs this block of %s:\n%s", b.page, b.text)
 			continue
@@ -127,7 +127,8 @@ func testNames(t *testing.T) map[string]bool {
 	return names
 }
 
-// People copy the commands of the documentation. Each page's blocks run in one shell, in order, beside a `dev`.
+// The commands in the documentation work when a reader copies them. The blocks of each page run in order in one shell,
+// next to a running `dev`.
 func TestDocumentedCommands(t *testing.T) {
 	blocks := documentedCommands(t)
 	how := howTested(t, blocks)
@@ -168,7 +169,7 @@ func TestDocumentedCommands(t *testing.T) {
 			var want []string
 			for _, b := range blocks {
 				fmt.Fprintf(script, "\n%s\n", b.text)
-				for _, m := range refusal.FindAllStringSubmatch(b.text, -1) {
+				for _, m := range rejectionStatus.FindAllStringSubmatch(b.text, -1) {
 					want = append(want, m[1])
 				}
 			}
@@ -184,24 +185,24 @@ func TestDocumentedCommands(t *testing.T) {
 				t.Fatalf("%v\n%s", err, out)
 			}
 
-			var refused []string
+			var rejected []string
 			for _, m := range status.FindAllStringSubmatch(string(out), -1) {
 				if m[1] >= "400" {
-					refused = append(refused, m[1])
+					rejected = append(rejected, m[1])
 				}
 			}
 
-			if fmt.Sprint(refused) != fmt.Sprint(want) {
-				t.Errorf("requests were refused with %v, and the page says %v\n%s", refused, want, out)
+			if fmt.Sprint(rejected) != fmt.Sprint(want) {
+				t.Errorf("requests were rejected with %v, but the page documents %v\n%s", rejected, want, out)
 			}
 		})
 	}
 }
 
-// shellStart makes every command that fails end the script, and curl print the status. A time to the second can be
-// earlier than the order that was placed in it, so date is a minute ahead.
+// shellStart ends the script when a command fails, and makes curl print the status. It also sets date one minute ahead,
+// because a time that is truncated to seconds can be earlier than an order that was placed in that second.
 const shellStart = `set -eo pipefail
-curl() { # read models follow a moment later, so what is not found is asked for again
+curl() { # read models follow a moment later, so a request that finds nothing is repeated
   local out got; out=$(mktemp)
   for _ in {1..50}; do
     got=$(command curl -o "$out" -w "%{http_code}" "$@")
@@ -214,8 +215,8 @@ date() { command date -d '+1 minute' "$@"; }
 `
 
 var (
-	status  = regexp.MustCompile(`(?m)^status (\d{3})$`)
-	refusal = regexp.MustCompile(`# (4\d\d) `)
+	status          = regexp.MustCompile(`(?m)^status (\d{3})$`)
+	rejectionStatus = regexp.MustCompile(`# (4\d\d) `)
 )
 
 func written(t *testing.T, text string) string {

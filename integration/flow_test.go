@@ -18,19 +18,19 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 )
 
-// The whole flow: commands over HTTP, the command line and Kafka, all read models, queries about the past, and the
-// reactor.
+// TestFlow tests the whole flow: commands over HTTP, the command line and Kafka, all read models, queries about the
+// past, and the reactor.
 func TestFlow(t *testing.T) {
 	onBoth(t, func(t *testing.T, g harness.Target) {
 		f := &flow{t: t, Target: g, today: time.Now().UTC().Format(time.DateOnly)}
 		f.byHTTP()
 		f.byCommandLine()
 		f.byKafka()
-		f.refused()
-		f.pastStates()
-		f.everywhere()
-		f.overview()
-		f.byTools()
+		f.checkRejections()
+		f.checkPastStates()
+		f.checkAllReadModels()
+		f.checkOverview()
+		f.checkWithCommandLine()
 	})
 }
 
@@ -40,7 +40,7 @@ type flow struct {
 	today string
 }
 
-// reply has the parts of the answer to a command that the tests check.
+// reply has the fields of a command's response that the tests check.
 type reply struct {
 	CommandID string
 	Outcome   string
@@ -69,7 +69,7 @@ func (f *flow) post(status int, path, body string, headers ...string) (reply, ha
 	return r, a
 }
 
-// get sends a GET request, expects status 200, and decodes the answer.
+// get sends a GET request, expects status 200, and decodes the response.
 func (f *flow) get(path string, into any, headers ...string) harness.Response {
 	f.t.Helper()
 	a := f.Do(f.t, http.MethodGet, path, "", headers...)
@@ -94,7 +94,7 @@ const placeByAda = `{"customer":"ada","lines":[{"sku":"cd","name":"Blue Train","
 func (f *flow) byHTTP() {
 	r, a := f.post(200, "/v1/orders/http-1/place", placeByAda, "Idempotency-Key: place-http-1",
 		"Cqrs-Wait-For: sql, search, history")
-	f.equal("answer", []any{"place-http-1", "accepted", int64(1), `"1"`, "placed", "order.v1.OrderPlaced"},
+	f.equal("response", []any{"place-http-1", "accepted", int64(1), `"1"`, "placed", "order.v1.OrderPlaced"},
 		[]any{r.CommandID, r.Outcome, r.Version, a.Header.Get("ETag"), r.State["status"], r.Events[0].Type})
 	if r.Behind != nil || r.Position == "" || a.Header.Get("Cqrs-Position") != r.Position {
 		f.t.Errorf("a read model is behind: %s", a)
@@ -140,7 +140,7 @@ func (f *flow) byHTTP() {
 		f.t.Fatal(a)
 	}
 
-	harness.Eventually(f.t, harness.Timeout, "the outcome can be asked for", func() error {
+	harness.Eventually(f.t, harness.Timeout, "the outcome can be queried", func() error {
 		if a := f.Do(f.t, http.MethodGet, "/v1/orders/http-1/commands/note", ""); a.Status != 200 {
 			return fmt.Errorf("%s", a)
 		}
@@ -222,7 +222,7 @@ func (f *flow) byKafka() {
 	f.equal("outcome", []any{"accepted", int64(3), "paid", "2020-02-29T12:00:00Z"},
 		[]any{last.Outcome, last.Version, last.State["status"], last.State["paidAt"]})
 
-	// A command on the wrong partition is refused, because a stream must not have two owners.
+	// A command on the wrong partition is rejected, because a stream must not have two owners.
 	manual := f.Kafka(f.t, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	right := f.partitionOf("kafka-1")
 	wrong := &kgo.Record{
@@ -236,7 +236,7 @@ func (f *flow) byKafka() {
 		f.t.Fatal(err)
 	}
 
-	harness.Eventually(f.t, harness.Timeout, "it is refused", func() error {
+	harness.Eventually(f.t, harness.Timeout, "the command is rejected", func() error {
 		a := f.Do(f.t, http.MethodGet, "/v1/orders/kafka-1/commands/k-wrong", "")
 		if a.Status != 200 {
 			return fmt.Errorf("%s", a)
@@ -267,8 +267,9 @@ func (f *flow) partitionOf(key string) int32 {
 	return 0
 }
 
-// refused checks that a rejection has the state that the command was decided on, which is null for a missing stream.
-func (f *flow) refused() {
+// checkRejections checks that a rejection contains the state that the command was decided on, which is null for a
+// missing stream.
+func (f *flow) checkRejections() {
 	f.post(200, "/v1/orders/http-2/place", placeByAda)
 	r, a := f.post(409, "/v1/orders/http-2/ship", `{}`)
 	f.equal("rejection", []any{"order_not_paid", int64(1), "placed"}, []any{r.Code, r.Version, r.State["status"]})
@@ -297,8 +298,8 @@ func (f *flow) refused() {
 	f.post(200, "/v1/orders/http-2/cancel", `{"reason":"changed her mind"}`)
 }
 
-// pastStates queries states by version, by recorded time and by effective time.
-func (f *flow) pastStates() {
+// checkPastStates queries states by version, by recorded time and by effective time.
+func (f *flow) checkPastStates() {
 	const long = "1997-03-01T00:00:00Z"
 	f.Must(f.t, "publish", "order/old-1", "place", placeByAda, "--time", "1997-01-01T00:00:00Z")
 	f.Must(f.t, "publish", "order/old-1", "pay", "--time", long)
@@ -352,8 +353,9 @@ func (f *flow) pastStates() {
 	}
 }
 
-// everywhere compares the log and all read models, including the customers from the reactor, with the expected orders.
-func (f *flow) everywhere() {
+// checkAllReadModels compares the log and all read models, including the customers from the reactor, with the expected
+// orders.
+func (f *flow) checkAllReadModels() {
 	order := func(status string, version int64, day string) model.Order {
 		return model.Order{Customer: "ada", Status: status, Version: version, Units: 2, Cents: 2354, Day: day}
 	}
@@ -397,8 +399,8 @@ func (f *flow) everywhere() {
 	}
 }
 
-// overview asks for the response that the shop composes of four others.
-func (f *flow) overview() {
+// checkOverview requests the response that the shop composes from four other queries.
+func (f *flow) checkOverview() {
 	var got struct {
 		Order, Customer struct{ ID string }
 		Events, Latest  struct{ Items []struct{ ID string } }
@@ -412,8 +414,8 @@ func (f *flow) overview() {
 	}
 }
 
-// byTools checks the results with the command line.
-func (f *flow) byTools() {
+// checkWithCommandLine checks the results with the command line.
+func (f *flow) checkWithCommandLine() {
 	has := func(r harness.Result, words ...string) {
 		f.t.Helper()
 		for _, w := range words {

@@ -21,10 +21,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 )
 
-// A hanging transaction (KIP-664) is open in a partition, but its coordinator has already decided it or does not know
-// it, so it never times out. A broker that stops in the middle of a commit can leave one behind. This test creates them
-// with the brokers' verification switched off. They end as the coordinator decided, or are aborted if it never did.
-// Those with another prefix are not touched.
+// A hanging transaction (KIP-664) is open in a partition, but its coordinator has already decided it or has no record
+// of it, so it never times out. A broker that stops in the middle of a commit can cause this. The test creates hanging
+// transactions with the brokers' verification switched off. Each must end as the coordinator decided, or be aborted if
+// there was no decision. Transactions with another prefix must stay untouched.
 func TestHangingTransactions(t *testing.T) {
 	unchecked := containers.Env("KAFKA_TRANSACTION_PARTITION_VERIFICATION_ENABLE", "false")
 	// before KIP-890, so the epoch stays the same
@@ -162,7 +162,7 @@ func commit(t *testing.T, opts []kgo.Opt, id, topic string) (producer int64, epo
 	return producer, epoch
 }
 
-// produce writes a batch without telling the coordinator.
+// produce writes a batch without registering the partition with the coordinator.
 func produce(t *testing.T, cl *kgo.Client, id, topic string, batch []byte) {
 	t.Helper()
 	harness.Eventually(t, harness.Timeout, "the broker takes a batch", func() error {
@@ -178,7 +178,7 @@ func produce(t *testing.T, cl *kgo.Client, id, topic string, batch []byte) {
 		case err != nil:
 			return err
 		case len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1:
-			return errors.New("no answer for the partition")
+			return errors.New("no response for the partition")
 		}
 
 		return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)

@@ -39,7 +39,7 @@ func TestImport(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		asTheFileSays(t, g, want)
+		compareStatesWithFile(t, g, want)
 
 		if second := runImport(t, g, file); second.Accepted != 0 || second.Before != 2*len(want) {
 			t.Errorf("the second import reports %+v", second)
@@ -51,7 +51,7 @@ func TestImport(t *testing.T) {
 	})
 }
 
-// imported is what `import --json` prints.
+// imported is the output of `import --json`.
 type imported struct{ Commands, Accepted, Before int }
 
 func runImport(t *testing.T, g harness.Target, file string) (r imported) {
@@ -64,8 +64,8 @@ func runImport(t *testing.T, g harness.Target, file string) (r imported) {
 	return r
 }
 
-// asTheFileSays compares the best customer's state at several dates with the purchases up to them.
-func asTheFileSays(t *testing.T, g harness.Target, want model.Shop) {
+// compareStatesWithFile compares the best customer's state at several dates with the purchases up to them.
+func compareStatesWithFile(t *testing.T, g harness.Target, want model.Shop) {
 	t.Helper()
 	id, best := want.BestCustomer()
 	first, err := time.Parse(time.DateOnly, best.First)
@@ -78,7 +78,7 @@ func asTheFileSays(t *testing.T, g harness.Target, want model.Shop) {
 		t.Fatal(err)
 	}
 
-	asked := 0
+	compared := 0
 	for at := first; !at.After(last.AddDate(0, 0, 7)); at = at.AddDate(0, 0, 7) {
 		then := model.Shop{}
 		for order, o := range want {
@@ -110,10 +110,10 @@ func asTheFileSays(t *testing.T, g harness.Target, want model.Shop) {
 			t.Errorf("%s at %s is %+v, want %+v", id, at.Format(time.DateOnly), s, c)
 		}
 
-		asked++
+		compared++
 	}
 
-	if asked < 2 {
-		t.Errorf("customer %s was compared at only %d dates", id, asked)
+	if compared < 2 {
+		t.Errorf("customer %s was compared at only %d dates", id, compared)
 	}
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
-// A user of a real Keycloak places an order in the console and with a token of their own. When they lose their role in
-// Keycloak, the next token is refused. docs/examples/keycloak/run.sh runs both servers.
+// A user of a real Keycloak places an order in the console, and another with an access token. After the user loses
+// their role in Keycloak, a request with a new token is rejected. docs/examples/keycloak/run.sh runs both servers.
 //
 // CQRSFLOW_SERVERS is a folder with a program keycloak.sh, which runs Keycloak on a port.
 func TestKeycloak(t *testing.T) {
@@ -37,7 +37,7 @@ func TestKeycloak(t *testing.T) {
 		k.api + "/console/with/keycloak?next=" + url.QueryEscape("/console/send?aggregate=order&command=place"))
 	action := regexp.MustCompile(`action="([^"]+)"`).FindStringSubmatch(page)
 	if action == nil {
-		t.Fatalf("Keycloak does not ask for a password:\n%s", page)
+		t.Fatalf("Keycloak shows no login form:\n%s", page)
 	}
 
 	page = b.post(html.UnescapeString(action[1]), url.Values{"username": {"ada"}, "password": {"ada"}})
@@ -64,21 +64,21 @@ func TestKeycloak(t *testing.T) {
 
 	order := fmt.Sprintf(
 		`{"customer":%q,"lines":[{"sku":"cd","quantity":1,"total":{"amount":"11.77","currency":"USD"}}]}`, me.ID)
-	if status, answer := k.call(http.MethodPost, "/v1/orders/o-curl/place", order,
+	if status, response := k.call(http.MethodPost, "/v1/orders/o-curl/place", order,
 		k.token("ada")); status != http.StatusOK {
-		t.Errorf("an order with a token: %d %s", status, answer)
+		t.Errorf("an order with a token: %d %s", status, response)
 	}
 
 	others := strings.Replace(order, me.ID, "somebody", 1)
-	if status, answer := k.call(http.MethodPost, "/v1/orders/o-other/place", others,
+	if status, response := k.call(http.MethodPost, "/v1/orders/o-other/place", others,
 		k.token("ada")); status != http.StatusForbidden {
-		t.Errorf("an order for somebody else: %d %s", status, answer)
+		t.Errorf("an order for somebody else: %d %s", status, response)
 	}
 
 	k.removeRole("ada", "shop-customer")
-	if status, answer := k.call(http.MethodPost, "/v1/orders/o-late/place", order,
-		k.token("ada")); status != http.StatusForbidden || !strings.Contains(answer, "permission_denied") {
-		t.Errorf("without the role: %d %s", status, answer)
+	if status, response := k.call(http.MethodPost, "/v1/orders/o-late/place", order,
+		k.token("ada")); status != http.StatusForbidden || !strings.Contains(response, "permission_denied") {
+		t.Errorf("without the role: %d %s", status, response)
 	}
 
 	if got := k.me(); got.ID != me.ID || len(got.Roles) != 0 {
@@ -101,11 +101,11 @@ func runKeycloak(t *testing.T, program string) *keycloak {
 		url: "http://localhost:" + port,
 		api: "http://localhost" + strings.TrimPrefix(web, "127.0.0.1"),
 	}
-	var said harness.Output
+	var output harness.Output
 	cmd := exec.Command("../docs/examples/keycloak/run.sh", "--data", t.TempDir(), "--http", web, "--ops", ops,
 		"--kafka", harness.FreeAddr(t))
 	cmd.Env = append(os.Environ(), "KEYCLOAK="+program, "PORT="+port, "CQRSFLOW="+harness.Binary(t))
-	cmd.Stdout, cmd.Stderr = &said, &said
+	cmd.Stdout, cmd.Stderr = &output, &output
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +124,7 @@ func runKeycloak(t *testing.T, program string) *keycloak {
 		}
 
 		if t.Failed() {
-			t.Log(said.String())
+			t.Log(output.String())
 		}
 	})
 	harness.Eventually(t, 3*time.Minute, "Keycloak and cqrsflow are ready", func() error {
@@ -166,14 +166,14 @@ func (k *keycloak) token(user string) string {
 		k.t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	var answer struct {
+	var response struct {
 		Token string `json:"access_token"`
 	}
-	if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil || answer.Token == "" {
+	if err := json.NewDecoder(resp.Body).Decode(&response); err != nil || response.Token == "" {
 		k.t.Fatalf("a token for %s: %s, %v", user, resp.Status, err)
 	}
 
-	return answer.Token
+	return response.Token
 }
 
 // call sends a request to cqrsflow, or to Keycloak if path is a URL.
@@ -208,36 +208,36 @@ type caller struct {
 	Roles []string
 }
 
-// me returns who cqrsflow takes ada for.
+// me returns the principal that cqrsflow assigns to the user ada.
 func (k *keycloak) me() (c caller) {
 	k.t.Helper()
-	status, answer := k.call(http.MethodGet, "/v1/principal", "", k.token("ada"))
-	if err := json.Unmarshal([]byte(answer), &c); err != nil || status != http.StatusOK ||
+	status, response := k.call(http.MethodGet, "/v1/principal", "", k.token("ada"))
+	if err := json.Unmarshal([]byte(response), &c); err != nil || status != http.StatusOK ||
 		!strings.HasPrefix(c.ID, "keycloak-") {
-		k.t.Fatalf("GET /v1/principal: %d %s", status, answer)
+		k.t.Fatalf("GET /v1/principal: %d %s", status, response)
 	}
 
 	return c
 }
 
-// removeRole takes a role of the realm from a user.
+// removeRole removes a realm role from a user.
 func (k *keycloak) removeRole(user, role string) {
 	k.t.Helper()
 	admin, users := k.token("admin"), k.url+"/admin/realms/shop/users"
 	var found []struct{ ID string }
-	if _, answer := k.call(http.MethodGet, users+"?username="+user, "",
-		admin); json.Unmarshal([]byte(answer), &found) != nil || len(found) != 1 {
-		k.t.Fatalf("the user %s is %s", user, answer)
+	if _, response := k.call(http.MethodGet, users+"?username="+user, "",
+		admin); json.Unmarshal([]byte(response), &found) != nil || len(found) != 1 {
+		k.t.Fatalf("the user %s is %s", user, response)
 	}
 
 	_, description := k.call(http.MethodGet, k.url+"/admin/realms/shop/roles/"+role, "", admin)
-	if status, answer := k.call(http.MethodDelete, users+"/"+found[0].ID+"/role-mappings/realm", "["+description+"]",
+	if status, response := k.call(http.MethodDelete, users+"/"+found[0].ID+"/role-mappings/realm", "["+description+"]",
 		admin); status != http.StatusNoContent {
-		k.t.Fatalf("remove %s: %d %s", role, status, answer)
+		k.t.Fatalf("remove %s: %d %s", role, status, response)
 	}
 }
 
-// browser follows links and keeps cookies. Unlike net/http's, it treats localhost as secure.
+// browser follows redirects and keeps cookies. Unlike the cookie jar of net/http, it treats localhost as secure.
 type browser struct {
 	t       *testing.T
 	cookies map[string]map[string]string // by host

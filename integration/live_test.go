@@ -20,9 +20,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
-// A thousand live queries are open, through a gateway of its own, while a hundred orders change, each once a second.
-// That lasts two minutes, so without CQRSFLOW_FULL there are only 200, for five seconds. Each command adds or removes a
-// line, so that the results do not grow.
+// A thousand live queries are open through a separate gateway, while each of a hundred orders changes once a second.
+// The test takes two minutes, so without CQRSFLOW_FULL it runs only 200 queries for five seconds. Each command adds or
+// removes a line, so that the results do not grow.
 func TestAThousandLiveQueries(t *testing.T) {
 	const orders = 100
 	queries := 200
@@ -177,7 +177,7 @@ func TestAThousandLiveQueries(t *testing.T) {
 	}
 }
 
-// metric returns the value of one without labels.
+// metric returns the value of a metric without labels.
 func metric(t *testing.T, r *harness.Role, name string) float64 {
 	t.Helper()
 	a, err := harness.Request(t.Context(), http.MethodGet, r.Ops+"/metrics", "")

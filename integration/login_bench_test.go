@@ -18,7 +18,7 @@ import (
 // docs/benchmarks has the method and the results.
 func BenchmarkLogin(b *testing.B) {
 	b.Run("servers", func(b *testing.B) {
-		g := newGuarded(b)
+		g := newIdentitySystem(b)
 		benchmarkLogin(b, g.person("ada"), 1000)
 	})
 	b.Run("dev", func(b *testing.B) {

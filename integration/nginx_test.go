@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
-// nginx, configured as in docs/examples/nginx, stands in front of the role api, without cqrsflow's own gateway. Pages
-// of a configured site can use the API. Without nginx, the test is skipped, or fails if CQRSFLOW_INTEGRATION=require.
+// nginx, configured as in docs/examples/nginx, replaces cqrsflow's gateway in front of the role api. Pages of a
+// configured site can use the API. Without nginx, the test is skipped, or fails if CQRSFLOW_INTEGRATION=require.
 func TestBehindNginx(t *testing.T) {
 	program, err := exec.LookPath("nginx")
 	if err != nil {
@@ -41,7 +41,7 @@ func TestBehindNginx(t *testing.T) {
 		t.Fatalf("the addresses in the example have changed:\n%s", conf)
 	}
 
-	// Everything that nginx writes goes into a folder of its own.
+	// nginx writes all its files into a separate folder.
 	conf = fmt.Sprintf("daemon off; pid nginx.pid; error_log stderr; events {}\nhttp { access_log off; "+
 		"client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path f; uwsgi_temp_path u; scgi_temp_path "+
 		"s;\n%s}\n", conf)
@@ -49,9 +49,9 @@ func TestBehindNginx(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	var said harness.Output
+	var output harness.Output
 	nginx := exec.Command(program, "-p", dir, "-c", "nginx.conf")
-	nginx.Stderr = &said
+	nginx.Stderr = &output
 	if err := nginx.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -59,13 +59,13 @@ func TestBehindNginx(t *testing.T) {
 		_ = nginx.Process.Signal(os.Interrupt)
 		_ = nginx.Wait()
 		if t.Failed() {
-			t.Log(said.String())
+			t.Log(output.String())
 		}
 	})
 
 	front := s.Target
 	front.API = "http://" + addr
-	harness.Eventually(t, harness.Timeout, "nginx answers", func() error {
+	harness.Eventually(t, harness.Timeout, "nginx responds", func() error {
 		resp, err := http.Get(front.API + "/openapi.json")
 		if err != nil {
 			return err

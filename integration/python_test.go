@@ -39,12 +39,12 @@ func TestPythonConsumer(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		cmd := exec.CommandContext(ctx, python, args...)
-		var said bytes.Buffer
+		var stderr bytes.Buffer
 		cmd.Env = append(os.Environ(), "CQRSFLOW_TOKEN="+harness.Token)
-		cmd.Stderr = &said
+		cmd.Stderr = &stderr
 		out, err := cmd.Output()
 		if err != nil {
-			err = fmt.Errorf("%w: %s", err, said.String())
+			err = fmt.Errorf("%w: %s", err, stderr.String())
 		}
 
 		return string(out), err

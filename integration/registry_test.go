@@ -41,17 +41,17 @@ func TestSchemaRegistry(t *testing.T) {
 		cmd.Dir = example
 		out, err := cmd.Output()
 		if err != nil {
-			said := ""
+			output := ""
 			if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-				said = string(exit.Stderr)
+				output = string(exit.Stderr)
 			}
 
-			t.Fatalf("%s %s: %v\n%s%s", program, strings.Join(args, " "), err, out, said)
+			t.Fatalf("%s %s: %v\n%s%s", program, strings.Join(args, " "), err, out, output)
 		}
 
 		return string(out)
 	}
-	// paid starts a cqrsflow with an order that is paid.
+	// paid starts a cqrsflow that has one paid order.
 	paid := func(where string) *flow {
 		d := harness.NewDev(t, "--schema-registry-url", registry+"/apis/ccompat/v6", "--schema-registry-id", where)
 		f := &flow{t: t, Target: d.Start(t)}
@@ -101,9 +101,9 @@ func TestSchemaRegistry(t *testing.T) {
 func runRegistry(t *testing.T, program string) string {
 	t.Helper()
 	address := harness.FreeAddr(t)
-	var said harness.Output
+	var output harness.Output
 	cmd := exec.Command(program, strings.TrimPrefix(address, "127.0.0.1:"))
-	cmd.Stdout, cmd.Stderr = &said, &said
+	cmd.Stdout, cmd.Stderr = &output, &output
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -117,7 +117,7 @@ func runRegistry(t *testing.T, program string) string {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		<-ended
 		if t.Failed() {
-			t.Log(said.String())
+			t.Log(output.String())
 		}
 	})
 	harness.Eventually(t, 3*time.Minute, "the registry is ready", func() error {

@@ -13,9 +13,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
-// Schemathesis generates valid and invalid requests from the OpenAPI document. Through the gateway, every answer must
-// have a status, content type and headers that the document describes, and none may be a server error. This needs
-// Python and the package index. Without Python, the test is skipped, or fails if CQRSFLOW_INTEGRATION=require.
+// Schemathesis generates valid and invalid requests from the OpenAPI document and sends them through the gateway. Every
+// response must have a status, content type and headers that the document describes, and must not be a server error.
+// The test needs Python and the package index. Without Python, it is skipped, or fails if CQRSFLOW_INTEGRATION=require.
 func TestSchemathesis(t *testing.T) {
 	testmode.RequireFull(t)
 
@@ -57,7 +57,7 @@ func TestSchemathesis(t *testing.T) {
 		}
 	}
 
-	harness.Eventually(t, time.Minute, "dev answers as before", func() error {
+	harness.Eventually(t, time.Minute, "dev responds as before", func() error {
 		_, err := harness.Request(ctx, "GET", target.API+"/v1/orders", "")
 		return err
 	})

@@ -18,8 +18,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/planted"
 )
 
-// guarded is a system on real servers that enforces policies, with two processes of identity and two processors.
-type guarded struct {
+// identitySystem is a system on real servers that enforces policies, with two processes of identity and two processors.
+type identitySystem struct {
 	*harness.System
 	t          testing.TB
 	keys       *harness.Identity
@@ -28,9 +28,9 @@ type guarded struct {
 	others     []*harness.Role
 }
 
-func newGuarded(t testing.TB) *guarded {
+func newIdentitySystem(t testing.TB) *identitySystem {
 	keys := harness.NewIdentity(t)
-	g := &guarded{System: harness.OnContainers(t, keys.Settings...), t: t, keys: keys}
+	g := &identitySystem{System: harness.OnContainers(t, keys.Settings...), t: t, keys: keys}
 	g.others = append(g.others, g.Serve(t, "api,project"))
 	for i := range 2 {
 		g.processors = append(g.processors, g.Serve(t, "command", "--processor-instance", fmt.Sprint("p", i)))
@@ -46,11 +46,11 @@ func newGuarded(t testing.TB) *guarded {
 	return g
 }
 
-func (g *guarded) all() []*harness.Role {
+func (g *identitySystem) all() []*harness.Role {
 	return append(append(append([]*harness.Role{}, g.processors...), g.identities...), g.others...)
 }
 
-func (g *guarded) person(name string) *harness.User {
+func (g *identitySystem) person(name string) *harness.User {
 	return &harness.User{
 		Email:    name + "@example.org",
 		Password: ownPassword,
@@ -60,8 +60,8 @@ func (g *guarded) person(name string) *harness.User {
 	}
 }
 
-// counted returns how many attempts with the password count as failed at a user.
-func (g *guarded) counted(id string) (n int) {
+// failedAttempts returns the number of failed password attempts that are recorded for a user.
+func (g *identitySystem) failedAttempts(id string) (n int) {
 	g.t.Helper()
 	sql, err := g.SQL(g.t.Context())
 	if err != nil {
@@ -76,9 +76,9 @@ func (g *guarded) counted(id string) (n int) {
 	return n
 }
 
-// atOnce sends n requests at the same time, alternately to both processes, each from another address. It counts the
-// statuses.
-func (g *guarded) atOnce(n int, path string, body harness.Object) map[int]int {
+// sendConcurrently sends n requests at the same time, alternately to both processes, each from another address. It
+// counts the statuses.
+func (g *identitySystem) sendConcurrently(n int, path string, body harness.Object) map[int]int {
 	g.t.Helper()
 	statuses := make([]int, n)
 	start := make(chan struct{})
@@ -89,7 +89,7 @@ func (g *guarded) atOnce(n int, path string, body harness.Object) map[int]int {
 			<-start
 			a, err := p.TryRequest(g.t, post, path, body)
 			if err != nil {
-				g.t.Errorf("a request got no answer: %v", err)
+				g.t.Errorf("a request got no response: %v", err)
 			}
 
 			statuses[i] = a.Status
@@ -106,10 +106,11 @@ func (g *guarded) atOnce(n int, path string, body harness.Object) map[int]int {
 	return count
 }
 
-// The role identity on real servers: a user's whole life, concurrent guesses, outages, and no secrets in plain text.
+// TestUsersOnServers tests the role identity on real servers: a user's whole life cycle, concurrent guesses, outages,
+// and that no secret is stored in plain text.
 func TestUsersOnServers(t *testing.T) {
-	g := newGuarded(t)
-	w := &walk{
+	g := newIdentitySystem(t)
+	w := &userJourney{
 		t:        t,
 		Target:   g.Target,
 		ada:      g.person("planted.ada"),
@@ -119,15 +120,15 @@ func TestUsersOnServers(t *testing.T) {
 	}
 	w.Settings = g.Settings
 	w.all()
-	g.guesses()
-	g.code()
-	g.serversDown()
-	g.nothingInClear(w)
+	g.checkConcurrentGuesses()
+	g.checkCodeWorksOnce()
+	g.checkOutages()
+	g.checkNoPlaintextSecrets(w)
 }
 
-// guesses sends 500 wrong passwords at the same time, through two processes. No more of them may be
-// verified than are allowed before the first delay.
-func (g *guarded) guesses() {
+// checkConcurrentGuesses sends 500 wrong passwords at the same time, through two processes. The processes may verify
+// only as many passwords as are allowed before the first delay.
+func (g *identitySystem) checkConcurrentGuesses() {
 	bob := g.person("planted.bob")
 	bob.Register(g.t)
 	bob.Login(g.t)
@@ -135,44 +136,44 @@ func (g *guarded) guesses() {
 	bob.Must(g.t, 200, get, "/v1/me", nil, &me)
 	const n = 500
 	began := time.Now()
-	answers := g.atOnce(n, "/v1/auth/login", harness.Object{"email": bob.Email, "password": wrongPassword})
+	statuses := g.sendConcurrently(n, "/v1/auth/login", harness.Object{"email": bob.Email, "password": wrongPassword})
 	const free = 4 // failures before the first delay, of a second, which each further one doubles
 	limit := free  // and one more for each delay that has passed since
 	for left := time.Since(began) - time.Second<<(limit-free); left > 0; left -= time.Second << (limit - free) {
 		limit++
 	}
 
-	verified := answers[401]
-	if verified+answers[429]+answers[503] != n || verified > limit || answers[503] == 0 && verified < free {
-		g.t.Errorf("the answers are %v; want 401 from %d to %d times, otherwise 429", answers, free, limit)
+	verified := statuses[401]
+	if verified+statuses[429]+statuses[503] != n || verified > limit || statuses[503] == 0 && verified < free {
+		g.t.Errorf("the statuses are %v; want 401 from %d to %d times, otherwise 429", statuses, free, limit)
 	}
 
-	if counted := g.counted(me.ID); counted > limit || counted < verified {
+	if counted := g.failedAttempts(me.ID); counted > limit || counted < verified {
 		g.t.Errorf("%d attempts count, but %d were verified", counted, verified)
 	}
 
-	g.t.Logf("%d guesses: %v; the limit was %d", n, answers, limit)
+	g.t.Logf("%d guesses: %v; the limit was %d", n, statuses, limit)
 }
 
-// code sends one code of the app 100 times at the same time. It must work only once.
-func (g *guarded) code() {
+// checkCodeWorksOnce sends one code of the authenticator app 100 times at the same time. The code must work only once.
+func (g *identitySystem) checkCodeWorksOnce() {
 	eve := g.person("planted.eve")
 	eve.Register(g.t)
 	eve.Login(g.t)
 	eve.Enrol(g.t)
 	challenge := eve.Login(g.t).Challenge
-	answers := g.atOnce(100, "/v1/auth/mfa", harness.Object{"challenge": challenge, "code": eve.NextCode()})
-	if answers[200]+answers[401]+answers[429]+answers[503] != 100 || answers[200] > 1 ||
-		answers[200] == 0 && answers[503] == 0 {
-		g.t.Errorf("the answers are %v; want 200 once", answers)
+	statuses := g.sendConcurrently(100, "/v1/auth/mfa", harness.Object{"challenge": challenge, "code": eve.NextCode()})
+	if statuses[200]+statuses[401]+statuses[429]+statuses[503] != 100 || statuses[200] > 1 ||
+		statuses[200] == 0 && statuses[503] == 0 {
+		g.t.Errorf("the statuses are %v; want 200 once", statuses)
 	}
 
-	g.t.Logf("the same code 100 times: %v", answers)
+	g.t.Logf("the same code 100 times: %v", statuses)
 }
 
-// serversDown stops the processors, Kafka and PostgreSQL in turn. Only PostgreSQL is needed to log in: without it, the
-// answer is 503. Afterwards the user can log in, because an outage does not count as a failed attempt.
-func (g *guarded) serversDown() {
+// checkOutages stops the processors, Kafka and PostgreSQL in turn. A login needs only PostgreSQL: without it, the
+// response is 503. Afterwards the user can log in, because an outage does not count as a failed attempt.
+func (g *identitySystem) checkOutages() {
 	t := g.t
 	carol := g.person("planted.carol")
 	carol.Register(t)
@@ -221,14 +222,14 @@ func (g *guarded) serversDown() {
 
 	unpause(postgres.Server)
 	carol.Login(t)
-	if n := g.counted(me.ID); n > 0 {
+	if n := g.failedAttempts(me.ID); n > 0 {
 		t.Errorf("the outages count as %d failed attempts", n)
 	}
 }
 
-// nothingInClear stops the processes and searches their logs and metrics, and all stores, for secrets in plain text.
-// Most places must contain the user's ID, which proves that the test reads the right data.
-func (g *guarded) nothingInClear(w *walk) {
+// checkNoPlaintextSecrets stops the processes and searches their logs and metrics, and all stores, for secrets in plain
+// text. Most places must contain the user's ID, which proves that the test reads the right data.
+func (g *identitySystem) checkNoPlaintextSecrets(w *userJourney) {
 	t := g.t
 	look := func(where, has string, data []byte) {
 		t.Helper()
@@ -263,7 +264,7 @@ func (g *guarded) nothingInClear(w *walk) {
 		look("the metrics of "+r.Name, "cqrsflow", a.Body)
 	}
 
-	// The index is filled after the rows, which nobody has waited for.
+	// The index is filled later than the rows, and no request has waited for it.
 	index := g.Servers.Elasticsearch + "/" + g.Prefix + "*"
 	harness.Eventually(t, harness.Timeout, "the index has the user's order", func() error {
 		if a, err := harness.Request(t.Context(), http.MethodPost, index+"/_refresh",

@@ -20,11 +20,11 @@ const (
 	wrongPassword  = "a guess that somebody made"
 )
 
-// A user's whole life on dev, from the registration to the erasure.
+// TestUserOnDev tests a user's whole life cycle on dev, from the registration to the erasure.
 func TestUserOnDev(t *testing.T) {
 	d := harness.NewDev(t)
 	g := d.Start(t)
-	w := walk{
+	w := userJourney{
 		t:        t,
 		Target:   g,
 		secrets:  planted.Values{},
@@ -38,20 +38,20 @@ func TestUserOnDev(t *testing.T) {
 	d.Stop(t)
 }
 
-// walk takes a user from the registration to the erasure.
-type walk struct {
+// userJourney takes a user from the registration to the erasure.
+type userJourney struct {
 	harness.Target
 	t   *testing.T
 	ada *harness.User
 	// other is the base URL of a second process with the role identity; empty if there is none.
 	other string
-	// secrets are the values that the user sent or received and that must not appear in plain text. personal are those
-	// that only PostgreSQL has.
+	// secrets are the values that the user sent or received and that must not appear in plain text. personal are the
+	// values that only PostgreSQL may contain.
 	secrets, personal planted.Values
 	id                string
 }
 
-func (w *walk) all() {
+func (w *userJourney) all() {
 	w.join()
 	w.secondFactor()
 	w.sessions()
@@ -60,28 +60,28 @@ func (w *walk) all() {
 }
 
 // swap sends the following requests to the other process.
-func (w *walk) swap() {
+func (w *userJourney) swap() {
 	if w.other != "" {
 		w.ada.API, w.other = w.other, w.ada.API
 	}
 }
 
 // keep stores the tokens for later requests, and as secrets.
-func (w *walk) keep(got harness.Tokens) {
+func (w *userJourney) keep(got harness.Tokens) {
 	w.t.Helper()
 	w.ada.StoreTokens(got)
 	w.secret("access token", got.AccessToken)
 	w.secret("refresh token", got.RefreshToken)
 }
 
-func (w *walk) secret(what, token string) {
+func (w *userJourney) secret(what, token string) {
 	w.t.Helper()
 	if err := w.secrets.AddToken(what, token); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *walk) join() {
+func (w *userJourney) join() {
 	w.personal.Add("address", []byte(w.ada.Email))
 	w.personal.Add("name", []byte(w.ada.Name))
 	w.secrets.Add("password", []byte(w.ada.Password))
@@ -101,7 +101,7 @@ func (w *walk) join() {
 }
 
 // secondFactor sets up a second factor, and logs in with a code from the app and with a recovery code.
-func (w *walk) secondFactor() {
+func (w *userJourney) secondFactor() {
 	recovery := w.ada.Enrol(w.t)
 	for _, code := range recovery {
 		w.secrets.Add("recovery code", []byte(code))
@@ -114,7 +114,7 @@ func (w *walk) secondFactor() {
 	w.withCode(recovery[0])
 }
 
-func (w *walk) withCode(code string) {
+func (w *userJourney) withCode(code string) {
 	w.t.Helper()
 	w.swap()
 	challenge := w.ada.Login(w.t).Challenge
@@ -131,7 +131,7 @@ func (w *walk) withCode(code string) {
 }
 
 // sessions lists the user's sessions, and ends all except the current one.
-func (w *walk) sessions() {
+func (w *userJourney) sessions() {
 	var list struct {
 		Items []struct {
 			ID      string
@@ -167,7 +167,7 @@ func (w *walk) sessions() {
 }
 
 // reuse checks that using an old refresh token ends the session.
-func (w *walk) reuse() {
+func (w *userJourney) reuse() {
 	stolen := w.ada.Refresh
 	for range 2 {
 		w.swap()
@@ -184,7 +184,7 @@ func (w *walk) reuse() {
 }
 
 // forget erases the user with the operator's command.
-func (w *walk) forget() {
+func (w *userJourney) forget() {
 	users := func() (users []listedUser) {
 		w.t.Helper()
 		if err := json.Unmarshal([]byte(w.Must(w.t, "user", "list", "--json").Stdout), &users); err != nil {

@@ -18,7 +18,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// extreme turns on everything, with extreme values.
+// extreme has values that enable every feature and push each value to its limit.
 const extreme = `
 fullnameOverride: a-name-that-is-much-longer-than-anybody-would-choose-it
 prefix: shop.prod
@@ -91,8 +91,8 @@ identity:
   smtp: {addr: "mail:25"}
 `
 
-// Client credentials for Kafka, and a URL past PostgreSQL's pooler, reach the pods, and the network policies let them
-// through.
+// Kafka client credentials and a direct PostgreSQL URL (which bypasses the pooler) reach the pods, and the network
+// policies allow both connections.
 func TestManagedServers(t *testing.T) {
 	objects := render(t, `
 kafka: {sasl: {mechanism: oauthbearer, tokenURL: "https://login.example:8443/token", username: shop, existingSecret: client, scopes: [kafka]}}
@@ -126,7 +126,7 @@ postgres: {port: 6432, directURLKey: direct}`)
 	}
 }
 
-// The role identity gets its settings, and its keys where the settings expect them.
+// The role identity gets its settings, and its keys are mounted at the paths that the settings name.
 func TestIdentity(t *testing.T) {
 	objects := render(t, users)
 	got := settings(t, objects, "shop-cqrsflow-identity")["identity"].(map[string]any)
@@ -214,7 +214,7 @@ func reaches(p *networkingv1.NetworkPolicy, port, role string) bool {
 	})
 }
 
-// lets returns the components that a policy lets in.
+// lets returns the components from which a policy allows incoming traffic.
 func lets(t *testing.T, objects []object, name string) (names []string) {
 	t.Helper()
 	for _, peer := range find[networkingv1.NetworkPolicy](t, objects, name).Spec.Ingress[0].From {
@@ -284,7 +284,8 @@ func TestPolicies(t *testing.T) {
 	}
 }
 
-// The gateway is the one public entrance. It has the addresses of the roles behind it, and nobody else can reach them.
+// The gateway is the only public entry point. It has the addresses of the roles behind it, and no other pod can reach
+// these roles.
 func TestGateway(t *testing.T) {
 	for name, c := range map[string]struct {
 		values string
@@ -323,7 +324,7 @@ func TestGateway(t *testing.T) {
 	}
 }
 
-// With any values, every rendered object fits its type, and every pod keeps the chart's promises.
+// With any values, every rendered object matches its type, and every pod has the properties that the chart guarantees.
 func TestEveryPod(t *testing.T) {
 	for name, values := range map[string]string{"defaults": "", "extreme": extreme} {
 		t.Run(name, func(t *testing.T) {
@@ -409,8 +410,8 @@ func checkContainer(t *testing.T, p pod, x corev1.Container) {
 	}
 }
 
-// The topics' Job and the test run where defaults place pods. Elsewhere they may not be admitted, and an install would
-// wait for them.
+// The topics Job and the test pod use the placement in defaults. Other nodes may not admit these pods, and an install
+// would then wait for them.
 func TestPlacement(t *testing.T) {
 	for _, p := range pods(render(t, extreme)) {
 		if s := p.spec; s.NodeSelector["disk"] != "ssd" || len(s.Tolerations) != 1 || s.Affinity == nil ||
@@ -464,7 +465,7 @@ func TestPostgresAuthorities(t *testing.T) {
 	}
 }
 
-// checkRole checks what only pods of roles have.
+// checkRole checks the properties that only the pods of roles have.
 func checkRole(t *testing.T, p pod) {
 	t.Helper()
 	s, x := p.spec, p.spec.Containers[0]
@@ -510,8 +511,8 @@ func TestCommand(t *testing.T) {
 	}
 }
 
-// `kubectl exec POD -- cqrsflow …` finds what commands need: the operations port, the API and, through the environment,
-// the file with all other settings.
+// Commands that run with `kubectl exec POD -- cqrsflow …` find the operations port, the API and, through the
+// environment, the file with all other settings.
 func TestCommandsInPods(t *testing.T) {
 	objects := render(t, users)
 	for _, p := range pods(objects) {
@@ -694,7 +695,7 @@ func TestSecrets(t *testing.T) {
 	}
 }
 
-// A role can have a Kafka user of its own. docs/security.md lists what each user must be allowed to write.
+// Each role can have a separate Kafka user. docs/security.md lists the write permissions that each user needs.
 func TestKafkaUsers(t *testing.T) {
 	const all = "kafka: {tls: {enabled: true, existingSecret: ca}, sasl: {mechanism: scram-sha-512, username: all, " +
 		"existingSecret: ks}}\n"
@@ -755,8 +756,8 @@ func TestKafkaUsers(t *testing.T) {
 	}
 }
 
-// If reactors have lost their position, the operator decides each time where they continue. With a default, the chart
-// would decide for all time.
+// If reactors have lost their position, the operator must decide each time where they continue. The chart has no
+// default, because a default would also apply to every later loss.
 func TestReactorsWaitToBeTold(t *testing.T) {
 	if got := settings(t, render(t), "shop-cqrsflow-react")["react"]; got != nil {
 		t.Errorf("the role react has the settings %v", got)
@@ -847,7 +848,7 @@ func TestTopicsHook(t *testing.T) {
 		t.Errorf("%v", config)
 	}
 
-	// The Job fails immediately if a retry cannot help. Settings with which a role would not start are such a case.
+	// The Job fails immediately if a retry cannot help, for example if a role would not start with its settings.
 	if r := j.Spec.PodFailurePolicy.Rules; len(r) != 1 || r[0].Action != batchv1.PodFailurePolicyActionFailJob ||
 		!slices.Equal(r[0].OnExitCodes.Values, []int32{2}) {
 		t.Errorf("%+v", r)
@@ -880,8 +881,8 @@ func TestTopicsHook(t *testing.T) {
 	}
 }
 
-// Before an upgrade, only the network policies of the previous revision exist. The Job brings its own, which lets it
-// connect to Kafka's new address.
+// Before an upgrade, only the network policies of the previous revision exist. The Job therefore has a separate policy,
+// which lets it connect to Kafka's new address.
 func TestTopicsHookGetsOut(t *testing.T) {
 	objects := render(t,
 		"kafka: {brokers: ['new:19092']}\nnetworkPolicy: {kafkaTo: [{ipBlock: {cidr: 10.0.0.0/8}}], dnsTo: "+

@@ -2,8 +2,8 @@ package cqrsflow_test
 
 import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-// The fields of custom resources that the chart uses. Decoding is strict, so whoever uses another field has to look it
-// up and add it here.
+// These types have the fields of custom resources that the chart uses. Decoding is strict, so if the chart starts to
+// use another field, look the field up in the resource's definition and add it here.
 
 type meta struct {
 	metav1.TypeMeta   `json:",inline"`

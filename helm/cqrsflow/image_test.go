@@ -30,8 +30,8 @@ func TestImage(t *testing.T) {
 	}
 }
 
-// compose.yaml has every role of the chart, with as few privileges, and the images of the servers that the README
-// names.
+// compose.yaml has every role of the chart with the same restricted privileges, and uses the server images that the
+// README names.
 func TestCompose(t *testing.T) {
 	b, err := os.ReadFile("../../compose.yaml")
 	if err != nil {

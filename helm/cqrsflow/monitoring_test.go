@@ -46,8 +46,8 @@ func metrics(t *testing.T) map[string]bool {
 	return out
 }
 
-// An alert on a metric that does not exist never fires, and one without a runbook wakes somebody who does not know what
-// to do.
+// Every alert uses existing metrics and has a runbook. An alert on a missing metric never fires, and an alert without a
+// runbook leaves the operator without instructions.
 func TestAlerts(t *testing.T) {
 	known := metrics(t)
 	r := find[prometheusRule](t, render(t, extreme, "fullnameOverride: x"), "x")
@@ -93,8 +93,8 @@ func TestAlerts(t *testing.T) {
 	}
 }
 
-// A role without pods has no series. The alert expects those that the ServiceMonitor creates, for every role that must
-// have pods.
+// A role without pods has no series. For every role that must have pods, the alert expects the series that the
+// ServiceMonitor creates.
 func TestNoPods(t *testing.T) {
 	const watched = "monitoring: {serviceMonitor: {enabled: true}, rules: {enabled: true}}\nnetworkPolicy: " +
 		"{opsFrom: [{podSelector: {}}]}\n"

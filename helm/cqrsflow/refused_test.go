@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Bad values are refused before anything reaches the cluster, with a message that explains what to do.
+// Invalid values are rejected before anything reaches the cluster, with a message that explains how to correct them.
 func TestRefused(t *testing.T) {
 	for name, c := range map[string]struct{ values, says string }{
 		"no broker":             {"kafka: {brokers: []}", "--set 'kafka.brokers={kafka:9092}'"},

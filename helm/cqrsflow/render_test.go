@@ -38,7 +38,7 @@ type object struct {
 
 func (o object) String() string { return o.kind + "/" + o.name }
 
-// kinds has the types that the chart may render. Those of operators are defined in crd_test.go.
+// kinds has the types that the chart may render. The types of custom resources are defined in crd_test.go.
 var kinds = map[string]func() any{
 	"v1 ConfigMap":                            func() any { return &corev1.ConfigMap{} },
 	"v1 Service":                              func() any { return &corev1.Service{} },
@@ -211,7 +211,7 @@ func pods(objects []object) (out []pod) {
 	return out
 }
 
-// refused returns the error with which values are refused.
+// refused returns the error message with which the chart rejects the values.
 func refused(t *testing.T, values ...string) string {
 	t.Helper()
 	files, err := texts(t, values...)

@@ -7,7 +7,8 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 )
 
-// An Ingress or a Gateway in front can have other services beside the API, which then only gets its own paths.
+// An Ingress or a Gateway can serve other services besides the API. The API then receives only the requests for its own
+// paths.
 func TestRoutesOfOtherGateways(t *testing.T) {
 	objects := render(t,
 		`roles: {api: {service: {port: 8443}, ingress: {enabled: true, hosts: [shop.example], paths: [/v1, /openapi.json]},
@@ -37,7 +38,7 @@ func TestRoutesOfOtherGateways(t *testing.T) {
 	}
 }
 
-// The users of other providers are let in without the role identity, and can use the console.
+// Users of external identity providers can log in and use the console without the role identity.
 func TestProviders(t *testing.T) {
 	objects := render(t,
 		`{oidc: {providers: {keycloak: {issuer: "https://id.example:8443/realms/shop", audience: shop-api, roles_claim: roles, roles: {a: clerk}}}},

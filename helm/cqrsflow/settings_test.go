@@ -15,8 +15,8 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// The program refuses unknown settings, so every setting in the chart must be in docs/configuration.md, which is
-// generated from the program's own definitions.
+// The program rejects unknown settings, so every setting in the chart must be in docs/configuration.md, which is
+// generated from the program's definitions.
 func TestSettingsExist(t *testing.T) {
 	b, err := os.ReadFile("../../docs/configuration.md")
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package backup_test takes backups on a real Kafka while transfers by saga are under way, and restores each of them.
+// Package backup_test takes backups on a real Kafka while a saga is transferring money, and restores each backup.
 package backup_test
 
 import (
@@ -81,9 +81,9 @@ func (b *bank) do(o order) event.Outcome {
 	return out
 }
 
-// settled returns an error unless each transfer but that to the ghost has been credited, once, and nothing else has. It
-// returns the IDs of all commands.
-func (b *bank) settled() (ids map[string]bool, err error) {
+// checkSettled returns an error unless every transfer, except the transfer to the ghost, has been credited exactly
+// once, and there are no other credits. It returns the IDs of all commands.
+func (b *bank) checkSettled() (ids map[string]bool, err error) {
 	topic := b.Topic("purse.events")
 	ends, err := kadm.NewClient(b.Kafka(b.t)).ListCommittedOffsets(b.t.Context(), topic)
 	ids = map[string]bool{}
@@ -181,7 +181,7 @@ func backupsUnderLoad(t *testing.T, backups int) {
 	}
 
 	var mu sync.Mutex
-	answered := func() int { mu.Lock(); defer mu.Unlock(); return len(done) }
+	completed := func() int { mu.Lock(); defer mu.Unlock(); return len(done) }
 	ctx, stop := context.WithCancel(t.Context())
 	var callers sync.WaitGroup
 	defer callers.Wait()
@@ -206,7 +206,7 @@ func backupsUnderLoad(t *testing.T, backups int) {
 
 	var before []int // how many commands had their response when each backup began
 	for n := range backups {
-		harness.AwaitMore(t, "the transfers go on", 100+random.Int64N(400), func() int64 { return int64(answered()) })
+		harness.AwaitMore(t, "the transfers go on", 100+random.Int64N(400), func() int64 { return int64(completed()) })
 		frozen := map[int]*harness.Role{1: processors[0], 5: reactor}[n%8]
 		signal := func(s syscall.Signal) {
 			if frozen != nil {
@@ -216,7 +216,7 @@ func backupsUnderLoad(t *testing.T, backups int) {
 			}
 		}
 		signal(syscall.SIGSTOP)
-		before = append(before, answered())
+		before = append(before, completed())
 		live.Must(t, "backup", dir)
 		signal(syscall.SIGCONT)
 	}
@@ -229,7 +229,7 @@ func backupsUnderLoad(t *testing.T, backups int) {
 		}
 	}
 
-	for n, answered := range before {
+	for n, completed := range before {
 		partitions := []string{"3", "7", "1", "5"}[n%4]
 		t.Run(fmt.Sprint("increment ", n+1), func(t *testing.T) {
 			s := harness.NewSystemWithoutTopics(t, fmt.Sprint(live.Prefix, "-", n), servers)
@@ -237,15 +237,15 @@ func backupsUnderLoad(t *testing.T, backups int) {
 			s.Serve(t, "command,react").AwaitReady(t)
 			b := connect(t, s)
 			var ids map[string]bool
-			check := func() (err error) { ids, err = b.settled(); return err }
+			check := func() (err error) { ids, err = b.checkSettled(); return err }
 			harness.Eventually(t, harness.Timeout, "what was owed is credited", check)
-			for _, o := range done[:answered] {
+			for _, o := range done[:completed] {
 				if !ids[o.id] && o.id != "no-event" {
 					t.Fatalf("%+v had its response before the backup, but is missing", o)
 				}
 			}
 
-			for _, o := range append(done[:3:3], done[answered-20:answered]...) {
+			for _, o := range append(done[:3:3], done[completed-20:completed]...) {
 				if !b.do(o).Replayed {
 					t.Errorf("%+v was carried out again", o)
 				}

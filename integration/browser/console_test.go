@@ -32,7 +32,8 @@ type tab struct {
 func open(t *testing.T, s *system) *tab {
 	t.Helper()
 	path := os.Getenv("CQRSFLOW_BROWSER")
-	// Chromium refuses to run as root with its sandbox. It only opens pages of this test.
+	// As root, Chromium does not start with its sandbox. Disabling it is safe, because only pages of this test are
+	// opened.
 	ctx, cancel := chromedp.NewContext(t.Context(),
 		chromedp.WithAllocatorOptions(chromedp.NoSandbox, chromedp.ExecPath(path)))
 	t.Cleanup(cancel)
@@ -63,7 +64,7 @@ func (b *tab) do(steps ...chromedp.Action[chromedp.Void]) {
 	}
 }
 
-// value returns that of an expression, which can be a promise.
+// value returns the value of a JavaScript expression, which can be a promise.
 func value[T any](b *tab, expression string) T {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.ctx, time.Minute)
@@ -76,7 +77,7 @@ func value[T any](b *tab, expression string) T {
 	return v
 }
 
-// until waits until an expression is true.
+// until waits until a JavaScript expression is true.
 func (b *tab) until(expression string) {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.ctx, 30*time.Second)
@@ -104,12 +105,12 @@ func (b *tab) look(width int64, scheme string) {
 	}))
 }
 
-// measured are facts about a page: sizes in pixels and bytes, and the milliseconds until something could be seen.
+// measured has the measurements of a page: sizes in pixels and bytes, and the milliseconds until the first paint.
 type measured struct {
 	Width, Height, Header, Scrolled, Bytes, Paint float64
 	// SmallText are texts of charts that are too small to read.
 	SmallText []string
-	// Hidden is true if the selected event is not to be seen in its list.
+	// Hidden is true if the selected event is scrolled out of view in its list.
 	Hidden bool
 }
 
@@ -127,8 +128,8 @@ const measure = `(async () => {
 	};
 })()`
 
-// Every page can be read on a desk and on a phone, by day and by night, and by people who use other means than a mouse
-// and eyes.
+// Every page is readable at desktop and phone widths, in the light and the dark colour scheme, and passes the
+// accessibility checks.
 func TestPages(t *testing.T) {
 	if os.Getenv("CQRSFLOW_BROWSER") == "" {
 		t.Skip("CQRSFLOW_BROWSER is not set to the program of a Chromium")
@@ -215,7 +216,7 @@ func (b *tab) check(name, path, axe string) {
 			m := value[measured](b, measure)
 			if m.Width > float64(width) || m.Header > 100 || m.Scrolled > 0 || m.Bytes > 150_000 || m.Hidden ||
 				len(m.SmallText) > 0 {
-				b.t.Errorf("%s: %+v", title, m)
+				b.t.Errorf("%s: the layout or size exceeds its limits: %+v", title, m)
 			}
 
 			b.t.Logf("%s: %.0f bytes, painted after %.0f ms", title, m.Bytes, m.Paint)
@@ -229,7 +230,7 @@ func (b *tab) check(name, path, axe string) {
 
 			if dir := os.Getenv("CQRSFLOW_SCREENSHOTS"); dir != "" {
 				take := chromedp.FullScreenshot(100)
-				if m.Height > 15_000 { // the browser refuses
+				if m.Height > 15_000 { // too high for a full screenshot
 					take = chromedp.CaptureScreenshot()
 				}
 
@@ -245,7 +246,7 @@ func (b *tab) check(name, path, axe string) {
 	}
 }
 
-// What people do every day: find an order, see why it is as it is, and send a command; while pages follow what happens.
+// A user finds an order, reads why it has its status, and sends a command. Meanwhile, the pages update themselves.
 func TestDailyWork(t *testing.T) {
 	if os.Getenv("CQRSFLOW_BROWSER") == "" {
 		t.Skip("CQRSFLOW_BROWSER is not set to the program of a Chromium")
@@ -256,14 +257,14 @@ func TestDailyWork(t *testing.T) {
 	b := open(t, s)
 	b.login()
 
-	// The slash leads to the search, which leads to the order.
+	// The slash key focuses the search field, and the search leads to the order.
 	b.do(chromedp.KeyEvent("/"))
 	b.until(`document.activeElement.id === "find"`)
 	value[string](b, `document.activeElement.value = ""`) // this way of typing enters the slash, too, unlike a keyboard
 	b.do(chromedp.SendKeys(chromedp.CSS("#find"), "o-1\r"), chromedp.WaitVisible(chromedp.CSS(".summary")))
 	b.until(`document.querySelector(".summary").innerText.includes("It is placed since")`)
 
-	// A new event appears although a link has the focus, which stays there.
+	// A new event appears even while a link has the focus, and the link keeps the focus.
 	b.do(chromedp.Focus(chromedp.CSS("#event-1")))
 	s.send("orders/o-1/annotate", `{"text":"ring twice"}`, 200)
 	b.until(`document.getElementById("event-2")?.innerText.includes("OrderAnnotated")`)
@@ -282,7 +283,7 @@ func TestDailyWork(t *testing.T) {
 	b.do(chromedp.Click(chromedp.CSS("main button.main")), chromedp.WaitVisible(chromedp.CSS(".note.good")))
 	b.until(`document.querySelector("h1 .status").innerText === "paid" && !document.querySelector('a[href*="command=pay"]')`)
 
-	// Yesterday takes one click, and is the user's own.
+	// One click shows yesterday's state, in the user's time zone.
 	b.do(chromedp.Click(chromedp.CSS("#yesterday")), chromedp.WaitVisible(chromedp.CSS("#back")))
 	b.until(`document.getElementById("main").innerText.includes("There were no events yet at this time.")`)
 	if at := value[string](b, "location.search"); !strings.Contains(at,
@@ -290,7 +291,7 @@ func TestDailyWork(t *testing.T) {
 		t.Errorf("yesterday is %s", at)
 	}
 
-	// The first screen shows what happens, and that it does not once the server is gone.
+	// The home page shows the current activity, and reports when the server has stopped.
 	b.do(chromedp.Navigate(b.url+"/console/"), chromedp.WaitVisible(chromedp.CSS("#lane-order")))
 	for i := range 20 {
 		s.send(fmt.Sprintf("orders/n-%d/place", i), `{"customer":"ada","lines":[`+line+`]}`, 200)

@@ -11,7 +11,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// school runs the example until the result is called, and returns when it responds.
+// school starts the example and waits until it responds. The example runs until the returned function is called.
 func school(t *testing.T, dir string) (stop func()) {
 	t.Helper()
 	c := exec.Command(filepath.Join(dir, "school"))
@@ -41,7 +41,8 @@ func curl(t *testing.T, path string, args ...string) {
 	}
 }
 
-// Two browsers show the school's roster. What one does, the other sees, also after the service has been restarted.
+// Two browsers show the school's roster. Each browser sees the changes of the other, also after a restart of the
+// service.
 func TestLiveRoster(t *testing.T) {
 	if os.Getenv("CQRSFLOW_BROWSER") == "" {
 		t.Skip("CQRSFLOW_BROWSER is not set")
@@ -55,7 +56,8 @@ func TestLiveRoster(t *testing.T) {
 		id := strings.ToLower(name)
 		curl(t, "students/"+id+"/register", "--json", `{"name": "`+name+`", "email": "`+id+`@example.org"}`)
 		b := open(t, &system{})
-		// The first address answers the browser's question for a name, which it then remembers.
+		// The first URL provides the name that the page would otherwise prompt for. The browser then remembers the
+		// name.
 		b.do(chromedp.Navigate("http://"+id+"%40acme:x@localhost:8000/roster.html"),
 			chromedp.Navigate("http://localhost:8000/roster.html"))
 		return b

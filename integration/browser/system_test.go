@@ -34,7 +34,7 @@ func build(t *testing.T, pkg, dir string) {
 	}
 }
 
-// environ is without the variables of this test, which a program would refuse.
+// environ returns the environment without this test's CQRSFLOW_ variables, which the program would reject.
 func environ() []string {
 	return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CQRSFLOW_") })
 }
@@ -91,7 +91,7 @@ func (s *system) stop() {
 	}
 }
 
-// send sends a command, and waits until queries show what it did.
+// send sends a command, and waits until queries show its result.
 func (s *system) send(path, body string, want int) {
 	s.t.Helper()
 	r, err := http.NewRequestWithContext(s.t.Context(), http.MethodPost, s.url+"/v1/"+path, strings.NewReader(body))
@@ -107,7 +107,8 @@ func (s *system) send(path, body string, want int) {
 		s.t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	if text, _ := io.ReadAll(resp.Body); resp.StatusCode != want {
+	text, _ := io.ReadAll(resp.Body)
+	if resp.StatusCode != want {
 		s.t.Fatalf("%s: %s\n%s", path, resp.Status, text)
 	}
 }
@@ -127,7 +128,7 @@ func (s *system) report() string {
 
 const line = `{"sku":"cd-1","name":"Kind of Blue","quantity":2,"price":{"amount":"11.77","currency":"USD"}}`
 
-// fill sends enough that every page has something to show.
+// fill sends enough commands that every page has something to show.
 func (s *system) fill() {
 	s.t.Helper()
 	for i, status := range []string{"placed", "paid", "shipped", "cancelled"} {
@@ -169,7 +170,8 @@ func (s *system) fill() {
 		s.t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	if text, _ := io.ReadAll(resp.Body); bytes.Count(text, []byte(`"accepted"`)) != 120 {
+	text, _ := io.ReadAll(resp.Body)
+	if bytes.Count(text, []byte(`"accepted"`)) != 120 {
 		s.t.Fatalf("%s\n%s", resp.Status, text)
 	}
 

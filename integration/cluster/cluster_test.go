@@ -26,8 +26,8 @@ func TestMain(m *testing.M) {
 // clock is the format of times in the test's log, to compare them with the pods' logs.
 const clock = "15:04:05.000"
 
-// maxTold is the number of repeated requests for which the reason is logged.
-const maxTold = 20
+// maxLoggedRetries is the number of repeated requests for which the reason is logged.
+const maxLoggedRetries = 20
 
 // load sends orders over HTTP until it is stopped.
 type load struct {
@@ -53,7 +53,7 @@ func (r *release) load(t *testing.T) *load {
 			Read:         true,
 			RetryTimeout: 3 * time.Minute,
 			OnRetry: func(path string, took time.Duration, why error) {
-				if told.Add(1) <= maxTold {
+				if told.Add(1) <= maxLoggedRetries {
 					t.Logf("%s %s: after %v: %v", time.Now().Format(clock), path, took, why)
 				}
 			},
@@ -100,14 +100,14 @@ func (r *release) finish(t *testing.T, l *load) {
 		r.Must(t, args...)
 	}
 
-	t.Logf("%d orders, %d commands answered; sent again: %d answered 503, %d answered 504, %d connections broken; "+
-		"the slowest answer took %v",
+	t.Logf("%d orders, %d commands completed; sent again: %d after a 503, %d after a 504, %d connections broken; "+
+		"the slowest response took %v",
 		len(l.shop), l.Acknowledged(), l.Unavailable(), l.TimedOut(), l.Broken(),
 		l.Slowest().Round(10*time.Millisecond))
 }
 
-// After an install, every pod is ready. A rolling update of every role under load loses and repeats nothing, and
-// requests fail only with a 503. Afterwards, the chart's own test passes.
+// After an install, every pod is ready. A rolling update of every role under load loses and duplicates no commands, and
+// requests fail only with a 503. Afterwards, `helm test` passes.
 func TestUpgrade(t *testing.T) {
 	r := install(t)
 	l := r.load(t)
@@ -145,7 +145,7 @@ func TestUpgrade(t *testing.T) {
 	r.forbid(t)
 }
 
-// forbid changes the policies, which take effect without a restart once the kubelet has updated the files. It does so
+// forbid changes the policies. They take effect without a restart once the kubelet has updated the files, which it does
 // every minute.
 func (r *release) forbid(t *testing.T) {
 	t.Helper()
@@ -159,7 +159,7 @@ func (r *release) forbid(t *testing.T) {
 		return a.Status
 	}
 	if got := annotate(); got != http.StatusOK {
-		t.Errorf("a permitted command is answered with %d", got)
+		t.Errorf("a permitted command got status %d", got)
 	}
 
 	before := r.pods(t)
@@ -168,7 +168,7 @@ func (r *release) forbid(t *testing.T) {
 	began := time.Now()
 	harness.Eventually(t, 2*harness.Timeout, "the new policy takes effect", func() error {
 		if got := annotate(); got != http.StatusForbidden {
-			return fmt.Errorf("a forbidden command is answered with %d", got)
+			return fmt.Errorf("a forbidden command got status %d", got)
 		}
 
 		return nil
@@ -179,8 +179,8 @@ func (r *release) forbid(t *testing.T) {
 	}
 }
 
-// If the role command has fewer pods, the others take over their partitions within a minute, before waiting callers
-// time out.
+// If the role command is scaled down, the remaining pods take over the partitions within a minute, before waiting
+// callers time out.
 func TestFewerProcessors(t *testing.T) {
 	r := install(t)
 	l := r.load(t)
@@ -201,9 +201,9 @@ const (
 	killEvery = 10 * time.Second
 )
 
-// Random pods are killed for five minutes, alternately by SIGKILL and by a forced deletion, which moves them. Nothing
-// is lost or repeated. The gateway is spared in the first half, and clients see no failures but 503. After that it is
-// killed, too, which also breaks its connections.
+// Random pods are killed for five minutes, alternately by SIGKILL and by a forced deletion, which reschedules them. No
+// command is lost or duplicated. The gateway is spared in the first half, so clients see no failures other than 503. In
+// the second half, the gateway is killed too, which also breaks its connections.
 func TestKills(t *testing.T) {
 	r := install(t)
 	l := r.load(t)
@@ -225,7 +225,7 @@ func TestKills(t *testing.T) {
 
 		if spared && time.Now().After(half) {
 			spared = false
-			t.Logf("%d pods behind the gateway were killed: %d commands answered, %d requests answered 503",
+			t.Logf("%d pods behind the gateway were killed: %d commands completed, %d requests got a 503",
 				kills, l.Acknowledged(), l.Unavailable())
 			if l.TimedOut() > 0 || l.Broken() > 0 {
 				t.Errorf("although the gateway was not killed, %d requests timed out, %d connections broke",

@@ -75,7 +75,7 @@ func start(scripts string) (*kubernetes, error) {
 		}
 	}
 
-	// An upgrade needs two versions, which are two names of the same image here.
+	// An upgrade needs two versions. Here, they are two tags of the same image.
 	if _, err := k.run("", "make", "-s", "-C", "../..", "image", "VERSION=cluster-1"); err != nil {
 		return nil, err
 	}
@@ -168,7 +168,7 @@ func (k *kubernetes) must(t *testing.T, name string, args ...string) string {
 	return out
 }
 
-// release is an install of the chart with a database, topics, indexes and a namespace of its own.
+// release is an installation of the chart with a separate database, topics, indexes and namespace.
 type release struct {
 	*kubernetes
 	harness.Target
@@ -191,10 +191,10 @@ func (r *release) install(t *testing.T) {
 		append([]string{"install", r.name, "--set", "image.tag=cluster-1", "--wait", "--timeout", "8m"}, r.args...)...)
 	t.Logf("helm install --wait took %.0f s", time.Since(began).Seconds())
 	r.find(t)
-	r.routed(t)
+	r.awaitGateway(t)
 }
 
-// prepare creates what an install needs, and removes both when the test ends.
+// prepare creates the prerequisites of a release. When the test ends, the release and its prerequisites are removed.
 func prepare(t *testing.T) *release {
 	t.Helper()
 	k := up(t)
@@ -209,7 +209,7 @@ func prepare(t *testing.T) *release {
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			r.explain(t)
+			r.logDiagnostics(t)
 		}
 
 		if out, err := k.run("", "helm", "uninstall", name, "--wait"); err != nil {
@@ -237,8 +237,8 @@ func (r *release) find(t *testing.T) {
 	}
 }
 
-// routed waits until the gateway answers at its address.
-func (r *release) routed(t *testing.T) {
+// awaitGateway waits until the gateway responds at its address.
+func (r *release) awaitGateway(t *testing.T) {
 	t.Helper()
 	harness.Eventually(t, harness.Timeout, "kube-proxy routes to the new Service", func() error {
 		c, err := net.DialTimeout("tcp", strings.TrimPrefix(r.API, "http://")+":80", time.Second)
@@ -333,8 +333,8 @@ func kill9(pod string) error {
 	return nil // it was just killed, and has not been restarted yet
 }
 
-// explain logs pods, events and logs after a failure.
-func (r *release) explain(t *testing.T) {
+// logDiagnostics logs the pods, their logs and the Kubernetes events after a failure.
+func (r *release) logDiagnostics(t *testing.T) {
 	for _, args := range [][]string{
 		{"get", "pods,jobs", "-o", "wide"},
 		{"get", "events", "--sort-by=.lastTimestamp"},

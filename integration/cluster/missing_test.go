@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
-// Kubernetes names a missing Secret, and /readyz a missing server or topic. The release becomes ready once everything
-// that it needs exists, without a restart or another install.
+// Kubernetes reports a missing Secret, and /readyz reports a missing server or topic. The release becomes ready once
+// all its dependencies exist, without a restart or another install.
 func TestMissing(t *testing.T) {
 	r := prepare(t)
 	secret := r.must(t, "kubectl", "get", "secret", "cqrsflow-postgres", "-o", "json")
@@ -34,11 +34,11 @@ func TestMissing(t *testing.T) {
 	})
 	r.recreate(t, secret)
 
-	r.names(t, "api", absent("kafka"))
+	r.awaitNotReady(t, "api", absent("kafka"))
 	r.serve(t, "kafka", absent("kafka"), 9092)
-	r.names(t, "api", r.name+".order.")
+	r.awaitNotReady(t, "api", r.name+".order.")
 	r.Must(t, "topology", "apply")
-	// The index is optional: while Elasticsearch is missing, PostgreSQL answers searches.
+	// The index is optional: while Elasticsearch is missing, PostgreSQL serves searches.
 	for _, role := range []string{
 		"statefulset/" + r.name + "-cqrsflow-command",
 		"deployment/" + r.name + "-cqrsflow-api",
@@ -48,7 +48,7 @@ func TestMissing(t *testing.T) {
 	}
 
 	r.serve(t, "elasticsearch", absent("elasticsearch"), 9200)
-	r.routed(t)
+	r.awaitGateway(t)
 	r.Must(t, "smoke")
 }
 
@@ -88,10 +88,10 @@ func (r *release) serve(t *testing.T, server, name string, port int) {
 	}
 }
 
-// names waits until /readyz of every pod of a role names what is missing.
-func (r *release) names(t *testing.T, role, missing string) {
+// awaitNotReady waits until /readyz of every pod of a role reports the missing dependency.
+func (r *release) awaitNotReady(t *testing.T, role, missing string) {
 	t.Helper()
-	said := ""
+	lastBody := ""
 	harness.Eventually(t, harness.Timeout, role+" names "+missing, func() error {
 		out, err := r.run("", "kubectl", "get", "pods", "-l", r.component(role), "-o",
 			"jsonpath={.items[*].status.podIP}")
@@ -108,13 +108,13 @@ func (r *release) names(t *testing.T, role, missing string) {
 			case err != nil:
 				return err
 			case a.Status != http.StatusServiceUnavailable || !strings.Contains(string(a.Body), missing):
-				return fmt.Errorf("/readyz answers %s", a)
+				return fmt.Errorf("/readyz returned %s", a)
 			}
 
-			said = string(a.Body)
+			lastBody = string(a.Body)
 		}
 
 		return nil
 	})
-	t.Logf("%s: %s", role, said)
+	t.Logf("%s: %s", role, lastBody)
 }

@@ -23,11 +23,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
-// The log goes into files and back, into other partitions. Its lines also come in as those of another store. All
-// commands are in the deduplication window, which is the most work: each has an outcome to read and to write.
+// The log is backed up and then restored into other partitions. The backup's lines are also imported as the events of
+// another store. All commands are in the deduplication window, which is the worst case: each command has an outcome to
+// read and to write.
 func TestBackup(t *testing.T) {
 	testmode.RequireFull(t)
-	l, dir := newLong(t), t.TempDir()
+	l, dir := newLongLogSystem(t), t.TempDir()
 	l.Fill(t, partitions, l.events/2)
 	bare := filepath.Join(dir, "bare")
 	backup := filepath.Join(dir, "backup")
@@ -57,7 +58,7 @@ func TestBackup(t *testing.T) {
 func TestKilledBackupAndRestore(t *testing.T) {
 	testmode.RequireFull(t)
 	t.Setenv(eventsEnv, "")
-	l, dir := newLong(t), t.TempDir()
+	l, dir := newLongLogSystem(t), t.TempDir()
 	l.Fill(t, partitions, l.events/2)
 	first := filepath.Join(dir, "unfinished", "order-0-1.jsonl.zst")
 	obstacle := filepath.Join(dir, "unfinished", "manifest.json.new") // the backup cannot end before it is killed
@@ -92,10 +93,10 @@ func TestKilledBackupAndRestore(t *testing.T) {
 	into.Serve(t, "command").AwaitReady(t)
 }
 
-// If only Kafka is lost, the read models and the search index forget what came after the backup.
+// If only Kafka is lost, the read models and the search index drop the changes that came after the backup.
 func TestOnlyKafkaIsLost(t *testing.T) {
 	testmode.RequireFull(t)
-	l := &long{System: harness.OnContainers(t)}
+	l := &longLogSystem{System: harness.OnContainers(t)}
 	dir := t.TempDir()
 	all := l.Serve(t, "command,project,api")
 	all.AwaitReady(t)
@@ -138,16 +139,16 @@ func TestOnlyKafkaIsLost(t *testing.T) {
 	}
 }
 
-func (l *long) restored(t *testing.T, out string) {
+func (l *longLogSystem) restored(t *testing.T, out string) {
 	t.Helper()
 	if !strings.Contains(out, "Restored and compared "+progress.Count(int64(l.events))+" events") {
 		t.Errorf("not all events: %s", out)
 	}
 }
 
-// readBare is what a backup is compared with: it compresses the keys, headers and values of the events, in the same
-// way, and parses nothing.
-func (l *long) readBare(t *testing.T, dir string) {
+// readBare is the baseline for the speed of a backup. It compresses the keys, headers and values of the events as a
+// backup does, but parses nothing.
+func (l *longLogSystem) readBare(t *testing.T, dir string) {
 	topic := l.Topic("order.events")
 	ends, err := kadm.NewClient(l.Kafka(t)).ListEndOffsets(t.Context(), topic)
 	must(t, errors.Join(err, os.Mkdir(dir, 0o700)))

@@ -14,9 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
-// disk logs how much disk the log and everything that was made from it need. data is the data directory of a
-// processor.
-func (l *long) disk(t *testing.T, data string) {
+// disk logs the disk usage of the log and of everything derived from it. data is the data directory of a processor.
+func (l *longLogSystem) disk(t *testing.T, data string) {
 	t.Helper()
 	dirs, err := kadm.NewClient(l.Kafka(t)).DescribeAllLogDirs(t.Context(), nil)
 	if err != nil {

@@ -26,8 +26,9 @@ import (
 // eventsEnv is the variable with the number of events for the long version of the test.
 const eventsEnv = "CQRSFLOW_EVENTS"
 
-// mostVerified is the number of events up to which all read models are verified. That takes as long as filling them.
-const mostVerified = 1_000_000
+// maxVerifiedEvents is the largest number of events for which all read models are verified. Verifying them takes as
+// long as filling them.
+const maxVerifiedEvents = 1_000_000
 
 const partitions = 8
 
@@ -38,19 +39,19 @@ const (
 	memory       = 1 << 30
 )
 
-// long is a system with a long log.
-type long struct {
+// longLogSystem is a system with a long log.
+type longLogSystem struct {
 	*harness.System
 	events int
 	memory int64
-	// within is how long a process may take until it has caught up. It only ends a test that hangs.
+	// within is the timeout for a process to catch up. Its only purpose is to end a test that hangs.
 	within time.Duration
 	table  []row
 	disks  []string
 	orders int // that were placed to see whether all goes on
 }
 
-// row is what one process did.
+// row is the measurement of one process.
 type row struct {
 	what   string
 	events int
@@ -58,9 +59,9 @@ type row struct {
 	peak   int64
 }
 
-func newLong(t *testing.T) *long {
+func newLongLogSystem(t *testing.T) *longLogSystem {
 	t.Helper()
-	l := &long{events: fewEvents, memory: littleMemory}
+	l := &longLogSystem{events: fewEvents, memory: littleMemory}
 	if text := os.Getenv(eventsEnv); text != "" {
 		n, err := strconv.Atoi(text)
 		if err != nil || n < 100*partitions {
@@ -80,7 +81,7 @@ func newLong(t *testing.T) *long {
 }
 
 // String returns the table of all measurements.
-func (l *long) String() string {
+func (l *longLogSystem) String() string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintf(&b, "%d events, %d MiB for each process\n", l.events, l.memory>>20)
@@ -100,7 +101,7 @@ func (r row) String() string {
 }
 
 // add adds a measurement to the table. It fails the test if the process was close to its limit.
-func (l *long) add(t *testing.T, what string, took time.Duration, peak int64) {
+func (l *longLogSystem) add(t *testing.T, what string, took time.Duration, peak int64) {
 	t.Helper()
 	r := row{what, l.events, took, peak}
 	l.table = append(l.table, r)
@@ -113,7 +114,7 @@ func (l *long) add(t *testing.T, what string, took time.Duration, peak int64) {
 
 // run starts a process, and measures how long it takes until check returns nil. Afterwards, a new order must be
 // accepted, and be visible in the read model that waitFor names, if any.
-func (l *long) run(t *testing.T, what string, p *harness.Limited, waitFor string, check func() error) {
+func (l *longLogSystem) run(t *testing.T, what string, p *harness.Limited, waitFor string, check func() error) {
 	t.Helper()
 	began := time.Now()
 	p.Start(t)
@@ -124,7 +125,7 @@ func (l *long) run(t *testing.T, what string, p *harness.Limited, waitFor string
 }
 
 // order places and pays a new order of a new customer.
-func (l *long) order(t *testing.T, waitFor string) (customer string) {
+func (l *longLogSystem) order(t *testing.T, waitFor string) (customer string) {
 	t.Helper()
 	l.orders++
 	customer = fmt.Sprintf("new-%d", l.orders)
@@ -136,7 +137,7 @@ func (l *long) order(t *testing.T, waitFor string) (customer string) {
 }
 
 // accept sends a command to an order, which must be accepted.
-func (l *long) accept(t *testing.T, order, command, body, waitFor string) {
+func (l *longLogSystem) accept(t *testing.T, order, command, body, waitFor string) {
 	t.Helper()
 	a := l.Do(t, http.MethodPost, "/v1/orders/"+order+"/"+command, body, "Cqrs-Wait-For: "+waitFor, "Prefer: wait=30")
 	var got struct {
@@ -150,7 +151,7 @@ func (l *long) accept(t *testing.T, order, command, body, waitFor string) {
 }
 
 // served returns nil if the process decides the commands of every partition.
-func (l *long) served(ctx context.Context, p *harness.Limited) error {
+func (l *longLogSystem) served(ctx context.Context, p *harness.Limited) error {
 	a, err := harness.Request(ctx, http.MethodGet, p.Ops+"/readyz", "")
 	if err != nil {
 		return err
@@ -164,9 +165,9 @@ func (l *long) served(ctx context.Context, p *harness.Limited) error {
 	return nil
 }
 
-// applied returns nil if the projections have applied the whole log. The last offset of a partition is that of a
-// transaction's marker, and a marker alone is not worth a checkpoint.
-func (l *long) applied(ctx context.Context, projections ...string) error {
+// applied returns nil if the projections have applied the whole log. The last offset of a partition belongs to a
+// transaction marker, and projections write no checkpoint for a marker alone.
+func (l *longLogSystem) applied(ctx context.Context, projections ...string) error {
 	a, err := harness.Request(ctx, http.MethodGet, l.Ops+"/projections", "")
 	if err != nil {
 		return err
@@ -187,9 +188,9 @@ func (l *long) applied(ctx context.Context, projections ...string) error {
 	return nil
 }
 
-// reacted returns nil if the reactor has read all events of orders. The last offset of a partition can be that of a
-// transaction's marker, which nobody commits.
-func (l *long) reacted(ctx context.Context, admin *kadm.Client) error {
+// reacted returns nil if the reactor has read all events of orders. The last offset of a partition can belong to a
+// transaction marker, and the reactor does not commit that offset.
+func (l *longLogSystem) reacted(ctx context.Context, admin *kadm.Client) error {
 	ends, err := admin.ListEndOffsets(ctx, l.Topic("order.events"))
 	if err != nil {
 		return err
@@ -208,8 +209,9 @@ func (l *long) reacted(ctx context.Context, admin *kadm.Client) error {
 	return err
 }
 
-// purchase waits until a new order is recorded as a purchase of its customer, which comes after those of the log.
-func (l *long) purchase(t *testing.T) {
+// purchase waits until a new order is recorded as a purchase of its customer. This happens after the purchases of all
+// orders in the log.
+func (l *longLogSystem) purchase(t *testing.T) {
 	t.Helper()
 	ctx, stop := context.WithTimeout(t.Context(), l.within)
 	defer stop()
@@ -225,8 +227,8 @@ func (l *long) purchase(t *testing.T) {
 	}
 }
 
-// snapshots waits until the processor has written snapshots of all orders, although no command comes.
-func (l *long) snapshots(t *testing.T, p *harness.Limited) {
+// snapshots waits until the processor has written snapshots of all orders, even though it receives no commands.
+func (l *longLogSystem) snapshots(t *testing.T, p *harness.Limited) {
 	t.Helper()
 	began := time.Now()
 	ctx, stop := context.WithTimeout(t.Context(), l.within)
@@ -240,7 +242,7 @@ func (l *long) snapshots(t *testing.T, p *harness.Limited) {
 
 func TestLongLog(t *testing.T) {
 	testmode.RequireFull(t)
-	l := newLong(t)
+	l := newLongLogSystem(t)
 	began := time.Now()
 	l.Fill(t, partitions, l.events/2)
 	l.add(t, "filling the log", time.Since(began), 0)
@@ -270,9 +272,9 @@ func TestLongLog(t *testing.T) {
 	l.disk(t, node.Dir)
 }
 
-// commands tests the role command: without anything but the log, with its local stores, with only snapshots, and when
-// the partitions of a dead process move.
-func (l *long) commands(t *testing.T, node *harness.Limited) {
+// commands tests how the role command starts: from the log alone, from its local stores, from snapshots alone, and when
+// it takes over the partitions of a dead process.
+func (l *longLogSystem) commands(t *testing.T, node *harness.Limited) {
 	served := func(p *harness.Limited) func() error {
 		return func() error { return l.served(t.Context(), p) }
 	}
@@ -304,12 +306,12 @@ func (l *long) commands(t *testing.T, node *harness.Limited) {
 	l.add(t, "command after another died", took, heir.Peak())
 }
 
-// readModels are those that are measured.
+// readModels lists the read models that are measured.
 var readModels = []string{"orders", "daily_sales", "history", "orders_search"}
 
-// project tests the role project, which fills all read models at the same time. Each has a row for when it had caught
-// up; the last is that of the process.
-func (l *long) project(t *testing.T) {
+// project tests the role project, which fills all read models at the same time. The table gets a row for the time at
+// which each read model caught up, and a last row for the process.
+func (l *longLogSystem) project(t *testing.T) {
 	began := time.Now()
 	behind := slices.Clone(readModels)
 	l.run(t, "project", l.Limited(t, l.memory, "project"), "sql, history, search", func() error {
@@ -326,15 +328,15 @@ func (l *long) project(t *testing.T) {
 }
 
 // verify compares the read models with the log.
-func (l *long) verify(t *testing.T) {
+func (l *longLogSystem) verify(t *testing.T) {
 	l.Serve(t, "project").AwaitReady(t)
 	harness.Eventually(t, l.within, "everything is applied", func() error {
 		return l.applied(t.Context(), readModels...)
 	})
 	l.client(t, "stream", "verify", "order/o-0")
-	if l.events > mostVerified {
+	if l.events > maxVerifiedEvents {
 		t.Logf("with more than %d events, `projection verify` takes as long as filling the read models did, and is "+
-			"left out", mostVerified)
+			"left out", maxVerifiedEvents)
 		return
 	}
 
@@ -342,13 +344,13 @@ func (l *long) verify(t *testing.T) {
 }
 
 // client runs a command that reads whole topics.
-func (l *long) client(t *testing.T, args ...string) {
+func (l *longLogSystem) client(t *testing.T, args ...string) {
 	t.Helper()
 	l.measure(t, strings.Join(args, " "), l.System, t.TempDir(), args...)
 }
 
 // measure runs a command of a system with a folder, adds it to the table, and returns its output.
-func (l *long) measure(t *testing.T, what string, s *harness.System, dir string, args ...string) string {
+func (l *longLogSystem) measure(t *testing.T, what string, s *harness.System, dir string, args ...string) string {
 	t.Helper()
 	began := time.Now()
 	out, peak, err := s.RunLimited(t, l.memory, dir, l.within, args...)

@@ -53,13 +53,13 @@ func TestServers(t *testing.T) {
 	for i := range n {
 		a := g.Do(t, http.MethodPost, fmt.Sprintf("/v1/tickets/t-%d/open", i),
 			fmt.Sprintf(`{"subject":"fire","customer":"c-%d","replaces":"%s"}`, i%3, replaced(i)))
-		var answer struct{ Position string }
-		a.Decode(t, &answer)
+		var response struct{ Position string }
+		a.Decode(t, &response)
 		if a.Status != http.StatusOK {
 			t.Fatalf("open: %s", a)
 		}
 
-		after = answer.Position
+		after = response.Position
 	}
 
 	if a := g.Do(t, http.MethodPost, "/v1/orders/o-1/place",
@@ -81,7 +81,7 @@ func TestServers(t *testing.T) {
 		harness.Eventually(t, time.Minute, path, func() error {
 			return g.Get(t.Context(), path, func(b []byte) error {
 				if !strings.Contains(string(b), want) {
-					return fmt.Errorf("the answer lacks %s: %s", want, b)
+					return fmt.Errorf("the response lacks %s: %s", want, b)
 				}
 
 				return nil
@@ -152,7 +152,7 @@ func TestServers(t *testing.T) {
 	}
 }
 
-// replaced returns the ticket that the i-th one replaces. Every second ticket replaces the one before it.
+// replaced returns the ticket that ticket i replaces. Every second ticket replaces its predecessor.
 func replaced(i int) string {
 	if i%2 == 0 {
 		return ""

@@ -24,8 +24,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
-// steady places 20 orders a second, whether or not earlier ones have been answered.
-type steady struct {
+// steadyLoad places 20 orders a second, without waiting for the responses to earlier orders.
+type steadyLoad struct {
 	mu sync.Mutex
 	// waiting has the time at which each order without a response was sent.
 	waiting map[string]time.Time
@@ -34,7 +34,7 @@ type steady struct {
 	slow    int
 }
 
-func (f *steady) run(ctx context.Context, t *testing.T, api string) {
+func (f *steadyLoad) run(ctx context.Context, t *testing.T, api string) {
 	var placing sync.WaitGroup
 	defer placing.Wait()
 	for n, tick := 0, time.Tick(time.Second/20); ctx.Err() == nil; n++ {
@@ -74,8 +74,9 @@ func (f *steady) run(ctx context.Context, t *testing.T, api string) {
 	}
 }
 
-// flows waits until that many more orders have been placed, and none has been waiting for a second.
-func (f *steady) flows(t *testing.T, orders int) {
+// awaitProgress waits until the given number of additional orders has been placed, and no order has been waiting for a
+// second.
+func (f *steadyLoad) awaitProgress(t *testing.T, orders int) {
 	t.Helper()
 	f.mu.Lock()
 	orders += len(f.placed) + len(f.waiting)
@@ -98,7 +99,7 @@ func (f *steady) flows(t *testing.T, orders int) {
 }
 
 // report returns the slowest response, and how many took more than a second, since the last call.
-func (f *steady) report() (slowest time.Duration, slow int) {
+func (f *steadyLoad) report() (slowest time.Duration, slow int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	slowest = f.slowest
@@ -108,9 +109,10 @@ func (f *steady) report() (slowest time.Duration, slow int) {
 	return slowest, slow
 }
 
-// deciding watches the coordinators on some brokers until stop is called. That returns for how long they were writing
-// the markers of one transaction at most. Meanwhile, no client can read it or begin the next.
-func deciding(t *testing.T, brokers []string) (stop func() time.Duration) {
+// watchCoordinators watches the transaction coordinators on some brokers until stop is called. stop returns the longest
+// time that a coordinator spent writing the markers of one transaction. During that time, no client can read the
+// transaction or begin the next one.
+func watchCoordinators(t *testing.T, brokers []string) (stop func() time.Duration) {
 	cl, err := kafkaclient.New(kgo.SeedBrokers(brokers...), kgo.DisableClientMetrics())
 	if err != nil {
 		t.Fatal(err)
@@ -143,9 +145,9 @@ func deciding(t *testing.T, brokers []string) (stop func() time.Duration) {
 	return func() time.Duration { cancel(); return <-longest }
 }
 
-// Each of three brokers is killed, frozen and restarted, so that each fault hits every coordinator. Commands are
-// decided again while the broker is still away, no process stops being ready, and nothing is lost or repeated. The test
-// logs the table in docs/operations.md.
+// Each of three brokers is killed, frozen and restarted, so that each fault hits every coordinator. Command processing
+// resumes while the broker is still unavailable, all processes stay ready, and no command is lost or duplicated. The
+// test logs the table that docs/operations.md shows.
 func TestBrokersFail(t *testing.T) {
 	testmode.RequireFull(t)
 	kafka := containers.Kafka(t, containers.ThreeBrokers())
@@ -162,7 +164,7 @@ func TestBrokersFail(t *testing.T) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer stop()
-	f := &steady{waiting: map[string]time.Time{}, placed: model.Shop{}}
+	f := &steadyLoad{waiting: map[string]time.Time{}, placed: model.Shop{}}
 	running.Go(func() { f.run(ctx, t, s.API) })
 	running.Go(func() {
 		for tick := time.Tick(time.Second); ctx.Err() == nil; <-tick {
@@ -175,37 +177,38 @@ func TestBrokersFail(t *testing.T) {
 			}
 		}
 	})
-	f.flows(t, 200) // until the brokers are warm
+	f.awaitProgress(t, 200) // until the brokers are warm
 	f.report()
-	f.flows(t, 400)
+	f.awaitProgress(t, 400)
 	slowest, slow := f.report()
 	t.Logf("no fault: slowest response %.1f s, %d of 400 over a second", slowest.Seconds(), slow)
 	for _, fault := range faults.BrokerFaults {
 		ok := t.Run(fault.Name, func(t *testing.T) {
 			for victim := range kafka.All {
-				var away, markers time.Duration
+				var duringFault, markers time.Duration
 				began := time.Now()
-				watched := sync.OnceValue(deciding(t, slices.Delete(slices.Clone(kafka.Brokers), victim, victim+1)))
+				watched := sync.OnceValue(
+					watchCoordinators(t, slices.Delete(slices.Clone(kafka.Brokers), victim, victim+1)))
 				t.Cleanup(func() {
 					if t.Failed() {
 						t.Logf("broker %d: the markers of a transaction took %v", victim+1, watched())
 					}
 				})
 				election, err := fault.Apply(ctx, kafka, victim, func() {
-					f.flows(t, 40)
-					away, _ = f.report()
+					f.awaitProgress(t, 40)
+					duringFault, _ = f.report()
 					markers = watched()
 				})
 				if err != nil {
 					t.Fatal(err)
 				}
 
-				f.flows(t, 60)
+				f.awaitProgress(t, 60)
 				back, _ := f.report()
 				t.Logf("%s: broker %d %s: new leaders after %.1f s, markers of a transaction %.1f s, slowest "+
 					"response %.1f s; when it came back, %.1f s",
 					began.Format(time.TimeOnly), victim+1, fault.Name, election.Seconds(), markers.Seconds(),
-					away.Seconds(), back.Seconds())
+					duringFault.Seconds(), back.Seconds())
 			}
 		})
 		if !ok {

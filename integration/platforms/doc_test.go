@@ -1,5 +1,5 @@
-// Package platforms_test runs cqrsflow on servers as companies have them: with ACLs, behind a pooler, of other versions
-// and makers, with brokers that fail. docs/platforms.md has the results.
+// Package platforms_test runs cqrsflow on the kinds of servers that companies have: with ACLs, behind a pooler, in
+// other versions, from other vendors, and with brokers that fail. docs/platforms.md has the results.
 package platforms_test
 
 import (

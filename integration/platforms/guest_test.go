@@ -15,8 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// A team has no rights at first. It gets exactly those that `doctor` asks for, and topics that somebody else has
-// created. Then everything works, through PgBouncer, and nothing is left in its sessions.
+// A team starts without permissions. It gets exactly the permissions that `doctor` lists, and another team creates its
+// topics. Then everything works through PgBouncer, and no state is left in PgBouncer's sessions.
 func TestGuest(t *testing.T) {
 	kafka := containers.Kafka(t, containers.Authorizer(true))
 	database := harness.Database(t, containers.Postgres(t).URL, "company")
@@ -26,13 +26,13 @@ func TestGuest(t *testing.T) {
 		"CQRSFLOW_POSTGRES_URL="+pooled)
 	s.Postgres = database
 	admin := kadm.NewClient(s.Kafka(t))
-	doctor := func(code int, says ...string) (out string) {
+	doctor := func(code int, want ...string) (out string) {
 		t.Helper()
 		// ACLs take a moment
-		harness.Eventually(t, harness.Timeout, "the doctor says "+strings.Join(says, "; "), func() error {
+		harness.Eventually(t, harness.Timeout, "doctor prints "+strings.Join(want, "; "), func() error {
 			r := s.CLI(t, "doctor", "--roles", strings.Join(harness.AllRoles, ","))
 			out = r.Stdout
-			if r.Code != code || slices.ContainsFunc(says, func(text string) bool {
+			if r.Code != code || slices.ContainsFunc(want, func(text string) bool {
 				return !strings.Contains(out, text)
 			}) {
 				return errors.New(r.String())
@@ -66,10 +66,10 @@ func TestGuest(t *testing.T) {
 		t.Errorf("without rights: %s", r)
 	}
 
-	asks := doctor(1, "Kafka: NOT ok", "PostgreSQL: NOT ok", "--transactional-id shop.")
+	advice := doctor(1, "Kafka: NOT ok", "PostgreSQL: NOT ok", "--transactional-id shop.")
 	for _, m := range regexp.MustCompile(
 		`--allow-principal 'User:ANONYMOUS' --operation (\w+) --(\S+) (\S+) --resource-pattern-type prefixed`).
-		FindAllStringSubmatch(asks, -1) {
+		FindAllStringSubmatch(advice, -1) {
 		op, err := kmsg.ParseACLOperation(m[1])
 		if err != nil {
 			t.Fatal(err)
@@ -83,10 +83,10 @@ func TestGuest(t *testing.T) {
 		}[m[2]](m[3]), true)
 	}
 
-	harness.Exec(t, database, regexp.MustCompile(`GRANT .*;`).FindString(asks))
+	harness.Exec(t, database, regexp.MustCompile(`GRANT .*;`).FindString(advice))
 	doctor(1, "21 topics do not exist", "--operation Create", "PostgreSQL: ok", "leads to a pooler")
 
-	// The platform team sets what it must, and leaves the rest to its defaults.
+	// The platform team sets only the required topic settings, and keeps its defaults for the rest.
 	creates := allow(kadm.NewACLs().Topics("shop.").Operations(kadm.OpCreate), true)
 	for _, aggregate := range []string{"user", "experiment", "order", "customer"} {
 		topics := topology.TopicsOf("shop", aggregate)

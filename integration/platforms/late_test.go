@@ -16,8 +16,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
-// With transactions of version 1, a request of a processor or a reactor gets no response, and arrives later, in its own
-// transaction or the next (KAFKA-17754). Nothing is lost or repeated.
+// With transactions of version 1, a request of a processor or a reactor gets no response and reaches the broker late,
+// during the same transaction or the next one (KAFKA-17754). No command is lost or duplicated.
 func TestLateRequests(t *testing.T) {
 	testmode.RequireFull(t)
 	t.Run("3.9", func(t *testing.T) { lateRequests(t, containers.Kafka3()) })

@@ -20,8 +20,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/traffic"
 )
 
-// cqrsflow gets its tokens from a real Keycloak, the broker verifies them, and commands are decided for longer than a
-// token lasts.
+// cqrsflow gets its tokens from a real Keycloak, and the broker verifies them. Commands are still processed after the
+// first token has expired.
 func TestClientCredentials(t *testing.T) {
 	const lifespan = 20 * time.Second
 	addr := harness.FreeAddr(t)

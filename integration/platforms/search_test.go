@@ -54,8 +54,8 @@ func TestOtherSearchServers(t *testing.T) {
 			all.AwaitReady(t)
 			want := shop(t, s, 20)
 			s.Must(t, "projection", "rebuild", "orders_search")
-			// PostgreSQL would give the same answers.
-			harness.Eventually(t, harness.Timeout, "the new index answers", func() error {
+			// PostgreSQL would return the same results.
+			harness.Eventually(t, harness.Timeout, "the new index serves searches", func() error {
 				if err := validate.Search(t.Context(), s.Target, want); err != nil {
 					t.Fatal(err)
 				}

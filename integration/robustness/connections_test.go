@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
-// PostgreSQL accepts only one connection, and answers others with too_many_connections, as can happen while pods are
-// replaced. The role waits, and starts once more connections are allowed.
+// PostgreSQL accepts only one connection, and rejects further connections with too_many_connections, as can happen
+// while pods are replaced. The role waits, and starts once more connections are allowed.
 func TestNoConnectionLeft(t *testing.T) {
 	testmode.RequireFull(t)
 	s := harness.OnContainers(t)

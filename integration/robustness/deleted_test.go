@@ -14,12 +14,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
-// The database is replaced by an empty one, and all search indexes are deleted, while there is work to do. The roles
-// rebuild everything from the log without a restart. Then the same happens again when no events arrive, so the roles
-// must notice the loss without one.
+// The database is replaced by an empty one, and all search indexes are deleted, while events are being processed. The
+// roles rebuild everything from the log without a restart. The test then repeats this while the system is idle, so the
+// roles must detect the loss without a new event.
 func TestStoresDeletedUnderRoles(t *testing.T) {
 	testmode.RequireFull(t)
-	b := newBusy(t, 3000, 100)
+	b := newLoadedSystem(t, 3000, 100)
 	pids := map[string]int{}
 	for name, p := range b.roles {
 		pids[name] = p.PID()
@@ -76,29 +76,29 @@ func deleteDatabase(t *testing.T, s *harness.System) {
 // deleteIndexes deletes the search indexes of all versions.
 func deleteIndexes(t *testing.T, s *harness.System) {
 	t.Helper()
-	ask := func(method, path string) string {
+	request := func(method, path string) string {
 		t.Helper()
 		r, err := http.NewRequestWithContext(t.Context(), method, s.Servers.Elasticsearch+path, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		answer, err := http.DefaultClient.Do(r)
+		response, err := http.DefaultClient.Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer func() { _ = answer.Body.Close() }()
-		body, err := io.ReadAll(answer.Body)
-		if err != nil || answer.StatusCode != http.StatusOK {
-			t.Fatalf("%s %s: %s %s %v", method, path, answer.Status, body, err)
+		defer func() { _ = response.Body.Close() }()
+		body, err := io.ReadAll(response.Body)
+		if err != nil || response.StatusCode != http.StatusOK {
+			t.Fatalf("%s %s: %s %s %v", method, path, response.Status, body, err)
 		}
 
 		return string(body)
 	}
-	indexes := strings.Fields(ask(http.MethodGet, "/_cat/indices/"+s.Prefix+"-*?h=index"))
+	indexes := strings.Fields(request(http.MethodGet, "/_cat/indices/"+s.Prefix+"-*?h=index"))
 	if len(indexes) == 0 {
 		t.Fatal("there are no indexes")
 	}
 
-	ask(http.MethodDelete, "/"+strings.Join(indexes, ","))
+	request(http.MethodDelete, "/"+strings.Join(indexes, ","))
 }

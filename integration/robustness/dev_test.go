@@ -15,12 +15,12 @@ import (
 )
 
 // dev is killed several times during its import. Between two kills, it also starts without an import and stops
-// normally. In the end, everything is as after one undisturbed import.
+// normally. The final result is the same as after one uninterrupted import.
 func TestDevKilledWhileImporting(t *testing.T) {
 	testmode.RequireFull(t)
 	file, want := model.CDNOW(t, cdnow, 10_000)
 	r := faults.Random(t)
-	// fewer than in shortly, because without a network, dev is faster
+	// a lower limit than in smallTransactions, because dev has no network and is faster
 	d := harness.NewDev(t, "--processor-batch-records", "100")
 	total := int64(3 * len(want)) // per order: placed, paid, and recorded for its customer
 	moments := faults.Moments(r, 3, 0.02, 0.6)
@@ -68,7 +68,7 @@ func TestDevKilledWhileImporting(t *testing.T) {
 	}
 
 	g := d.Start(t, "--import", file)
-	says := func(what string) {
+	awaitOutput := func(what string) {
 		t.Helper()
 		harness.Eventually(t, harness.Timeout, "the import ends", func() error {
 			if out := d.Stdout.String(); !strings.Contains(out, what) {
@@ -79,7 +79,7 @@ func TestDevKilledWhileImporting(t *testing.T) {
 		})
 	}
 	// The read models can have all orders while the import still repeats their commands.
-	says("All read models are complete")
+	awaitOutput("All read models are complete")
 	harness.Eventually(t, harness.Timeout, "everything is complete", func() error {
 		return validate.Complete(t.Context(), g, want)
 	})
@@ -95,8 +95,8 @@ func TestDevKilledWhileImporting(t *testing.T) {
 	}
 
 	g = d.Start(t, "--import", file)
-	says("All read models are complete")
-	says("nothing changed")
+	awaitOutput("All read models are complete")
+	awaitOutput("nothing changed")
 	if err := validate.Everything(t.Context(), g, want); err != nil {
 		t.Fatal("after the second import: ", err)
 	}

@@ -11,11 +11,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
-// Clients read their own writes in the rows, by searching and in the history, while each process and each store is
-// killed and the read models are rebuilt. They may have to ask again, but never get an old answer.
+// Clients read their own writes from the rows, the search index and the history, while each process and each store is
+// killed and the read models are rebuilt. A client may have to repeat a query, but never gets a stale response.
 func TestOwnWritesAreRead(t *testing.T) {
 	testmode.RequireFull(t)
-	b := newBusy(t, 100, math.MaxInt32)
+	b := newLoadedSystem(t, 100, math.MaxInt32)
 	stopped := make(chan struct{})
 	stop := sync.OnceFunc(func() { close(stopped) })
 	defer stop()

@@ -18,7 +18,7 @@ import (
 // fewer rows than before, and everything is counted once.
 func TestRebuildUnderLoad(t *testing.T) {
 	testmode.RequireFull(t)
-	b := newBusy(t, 15_000, 100)
+	b := newLoadedSystem(t, 15_000, 100)
 	ctx := t.Context()
 	// With a second projecting process, partitions move when the first is killed.
 	second := b.Serve(t, "project")
@@ -84,16 +84,16 @@ func TestRebuildUnderLoad(t *testing.T) {
 
 	b.roles["project"].Start(t)
 	again := b.Must(t, "projection", "rebuild", "--all", "--json")
-	var asked []struct {
+	var requested []struct {
 		Projection string
 		Version    int
 		State      string
 	}
-	if err := json.Unmarshal([]byte(again.Stdout), &asked); err != nil {
+	if err := json.Unmarshal([]byte(again.Stdout), &requested); err != nil {
 		t.Fatal(err, again)
 	}
 
-	for _, r := range asked {
+	for _, r := range requested {
 		// Versions that were already complete are rebuilt again. Version 2 of orders may have been, while the process
 		// started.
 		if r.State != "active" || r.Version < 2 || r.Version > 3 {
@@ -102,7 +102,7 @@ func TestRebuildUnderLoad(t *testing.T) {
 	}
 
 	const projections = 7
-	if len(asked) != projections {
+	if len(requested) != projections {
 		t.Errorf("%s", again)
 	}
 
@@ -119,7 +119,7 @@ func TestRebuildUnderLoad(t *testing.T) {
 
 // read sends queries until the returned function is called. It fails the test if a query fails or returns less than an
 // earlier one.
-func (b *busy) read() (stop func()) {
+func (b *loadedSystem) read() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	follow := func(path string, count func(body []byte) (int64, error)) {

@@ -18,12 +18,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
-// busy is a system on real servers under load, from an import and from traffic over HTTP.
-type busy struct {
+// loadedSystem is a system on real servers under load, from an import and from traffic over HTTP.
+type loadedSystem struct {
 	*harness.System
 	t     *testing.T
 	roles map[string]*harness.Role
-	// want has the expected orders of the import, and at the end also those of the traffic.
+	// want has the expected orders of the import. At the end, the orders of the HTTP traffic are added.
 	want     model.Shop
 	file     string
 	imports  *harness.Process
@@ -32,16 +32,16 @@ type busy struct {
 	shop     model.Shop
 	err      error
 	progress *validate.Progress
-	// spares is set by a test that makes brokers fail itself. calm ends the faults of three brokers.
+	// spares is set by a test that causes broker failures itself. calm stops the faults of the three brokers.
 	spares bool
 	calm   func()
 }
 
-// newBusy starts one process per role, the role command with the given flags. It prepares the import of this many
-// purchases, and traffic with this many orders. Call begin to start both.
-func newBusy(t *testing.T, purchases, orders int, command ...string) *busy {
+// newLoadedSystem starts one process per role, and passes the given flags to the role command. It prepares an import
+// and HTTP traffic with the given numbers of purchases and orders. Call begin to start both.
+func newLoadedSystem(t *testing.T, purchases, orders int, command ...string) *loadedSystem {
 	t.Helper()
-	b := &busy{
+	b := &loadedSystem{
 		System:  harness.OnContainers(t),
 		t:       t,
 		roles:   map[string]*harness.Role{},
@@ -72,7 +72,7 @@ func newBusy(t *testing.T, purchases, orders int, command ...string) *busy {
 }
 
 // begin starts the import and the traffic.
-func (b *busy) begin() {
+func (b *loadedSystem) begin() {
 	b.t.Helper()
 	b.imports = harness.Start(b.t, "import", b.Settings, "import", "cdnow", "--no-wait", b.file)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -82,22 +82,22 @@ func (b *busy) begin() {
 	}()
 	b.t.Cleanup(func() { cancel(); <-b.traffic })
 	if containers.Platform("three") && !b.spares {
-		b.shake()
+		b.startBrokerFaults()
 	}
 }
 
-// shaken counts the faults of all tests, so that each goes on with the next.
-var shaken int
+// brokerFaultCount counts the faults of all tests, so that each test continues with the next fault.
+var brokerFaultCount int
 
-// shake kills, freezes and restarts the brokers in turn, until calm is called.
-func (b *busy) shake() {
+// startBrokerFaults kills, freezes and restarts the brokers in turn, until calm is called.
+func (b *loadedSystem) startBrokerFaults() {
 	kafka := containers.Kafka(b.t)
 	var shaking sync.WaitGroup
 	var calmed atomic.Bool
 	shaking.Go(func() {
-		for ; !calmed.Load(); shaken++ {
-			f := faults.BrokerFaults[shaken%3]
-			victim := (shaken + shaken/3) % 3
+		for ; !calmed.Load(); brokerFaultCount++ {
+			f := faults.BrokerFaults[brokerFaultCount%3]
+			victim := (brokerFaultCount + brokerFaultCount/3) % 3
 			if _, err := f.Apply(context.Background(), kafka, victim, func() {}); err != nil {
 				b.t.Error(err)
 				return
@@ -111,10 +111,10 @@ func (b *busy) shake() {
 }
 
 // orderEvents returns the total number of events of orders.
-func (b *busy) orderEvents() int64 { return int64(2*len(b.want)) + int64(4*b.web.Orders) }
+func (b *loadedSystem) orderEvents() int64 { return int64(2*len(b.want)) + int64(4*b.web.Orders) }
 
-// worked waits until every command has been answered.
-func (b *busy) worked() {
+// awaitResponses waits until every command has a response.
+func (b *loadedSystem) awaitResponses() {
 	b.t.Helper()
 	if code := b.imports.Exit(b.t); code != 0 {
 		b.t.Fatalf("the import ended with code %d\n%s%s", code, b.imports.Stdout.String(), b.imports.Stderr.String())
@@ -123,7 +123,7 @@ func (b *busy) worked() {
 	select {
 	case <-b.traffic:
 	case <-time.After(2 * harness.Timeout):
-		b.t.Fatalf("the traffic did not end: %d of %d commands were answered", b.web.Acknowledged(), b.web.Total())
+		b.t.Fatalf("the traffic did not end: %d of %d commands got a response", b.web.Acknowledged(), b.web.Total())
 	}
 
 	b.calm()
@@ -135,15 +135,15 @@ func (b *busy) worked() {
 }
 
 // finish waits until all work is done, and compares the results.
-func (b *busy) finish() {
+func (b *loadedSystem) finish() {
 	b.t.Helper()
-	b.worked()
+	b.awaitResponses()
 	b.compare()
-	b.t.Logf("%d requests over HTTP had no answer and were repeated", b.web.Repeated())
+	b.t.Logf("%d requests over HTTP had no response and were repeated", b.web.Repeated())
 }
 
 // compare waits until the read models are complete, and compares them and the log with the expected orders.
-func (b *busy) compare() {
+func (b *loadedSystem) compare() {
 	b.t.Helper()
 	harness.Eventually(b.t, 2*harness.Timeout, "everything completes", func() error {
 		return validate.Complete(b.t.Context(), b.Target, b.want)
@@ -155,14 +155,14 @@ func (b *busy) compare() {
 	verify(b.t, b.Target, "order/cdnow-1", "order/web-0", "customer/web-buyer-0")
 }
 
-// shortly limits the size of transactions. With thousands of commands per transaction, a fast machine would finish
-// before anything can fail in the middle.
-var shortly = []string{"--processor-batch-records", "500"}
+// smallTransactions limits the size of transactions. With thousands of commands per transaction, a fast machine would
+// finish before anything can fail in the middle.
+var smallTransactions = []string{"--processor-batch-records", "500"}
 
 // Each role is killed and restarted at random moments of its work.
 func TestRolesKilled(t *testing.T) {
 	testmode.RequireFull(t)
-	b := newBusy(t, 10_000, 100, shortly...)
+	b := newLoadedSystem(t, 10_000, 100, smallTransactions...)
 	b.begin()
 	r := faults.Random(t)
 	ctx := t.Context()

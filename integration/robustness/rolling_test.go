@@ -11,8 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
-// second starts a second command processor.
-func (b *busy) second() *harness.Role {
+// startSecondProcessor starts a second command processor.
+func (b *loadedSystem) startSecondProcessor() *harness.Role {
 	b.t.Helper()
 	r := b.Serve(b.t, "command", "--processor-instance", "second", "--data", b.t.TempDir())
 	r.AwaitReady(b.t)
@@ -21,8 +21,8 @@ func (b *busy) second() *harness.Role {
 
 var restores = regexp.MustCompile(`(?m)^cqrsflow_restore_seconds_count\{[^}]*\} (\d+)$`)
 
-// restored returns the number of partitions that a processor has restored since its start, which is one for each that
-// it was assigned.
+// restored returns the number of partitions that a processor has restored since its start. Each assignment of a
+// partition causes one restore.
 func restored(t *testing.T, r *harness.Role) (n int) {
 	t.Helper()
 	a, err := harness.Request(t.Context(), http.MethodGet, r.Ops+"/metrics", "")
@@ -42,20 +42,21 @@ func restored(t *testing.T, r *harness.Role) (n int) {
 	return n
 }
 
-// begun starts the work and waits for the first orders.
-func (b *busy) begun() {
+// beginAndAwaitOrders starts the work and waits for the first orders.
+func (b *loadedSystem) beginAndAwaitOrders() {
 	b.t.Helper()
 	b.begin()
 	harness.Eventually(b.t, harness.Timeout, "orders are placed", func() error { return b.web.AtLeast(10) })
 }
 
-// A rolling update under load: on SIGTERM, every process finishes what it has begun and exits with code 0, and another
-// one replaces it.
+// During a rolling update under load, every process finishes its current work on SIGTERM and exits with code 0. A new
+// process replaces it.
 func TestRollingUpdate(t *testing.T) {
 	testmode.RequireFull(t)
-	b := newBusy(t, 10_000, 100, "--processor-instance", "first")
-	first, second := b.roles["command"], b.second()
-	b.begun()
+	b := newLoadedSystem(t, 10_000, 100, "--processor-instance", "first")
+	first := b.roles["command"]
+	second := b.startSecondProcessor()
+	b.beginAndAwaitOrders()
 	for _, restarted := range []*harness.Role{first, second} {
 		harness.AwaitBalanced(t, first, second)
 		restarted.Terminate(t)
@@ -78,11 +79,12 @@ func TestRollingUpdate(t *testing.T) {
 	}
 }
 
-// A processor is killed and does not come back. The other one takes over its partitions, with all unanswered commands.
+// A processor is killed and not restarted. The other processor takes over its partitions and all their pending
+// commands.
 func TestTakeover(t *testing.T) {
 	testmode.RequireFull(t)
-	b := newBusy(t, 10_000, 100, "--processor-instance", "first")
-	second := b.second()
+	b := newLoadedSystem(t, 10_000, 100, "--processor-instance", "first")
+	second := b.startSecondProcessor()
 	harness.Eventually(t, harness.Timeout, "the second has partitions", func() error {
 		if restored(t, second) == 0 {
 			return fmt.Errorf("none")
@@ -91,7 +93,7 @@ func TestTakeover(t *testing.T) {
 		return nil
 	})
 	b.roles["command"].AwaitReady(t)
-	b.begun()
+	b.beginAndAwaitOrders()
 	before := restored(t, second)
 	if err := b.roles["command"].Kill9(); err != nil {
 		t.Fatal(err)

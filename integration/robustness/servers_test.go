@@ -13,11 +13,11 @@ import (
 )
 
 // Servers fail under load. Elasticsearch is paused the whole time. The broker is restarted during the import.
-// PostgreSQL is killed while rows are written, and restarted after all commands have been answered without it. No
-// process of cqrsflow ends, nothing is lost, and everything catches up.
+// PostgreSQL is killed while rows are written, and restarted only after every command has a response. No cqrsflow
+// process exits, nothing is lost, and all read models catch up.
 func TestServersFail(t *testing.T) {
 	testmode.RequireFull(t)
-	b := newBusy(t, 10_000, 100, shortly...)
+	b := newLoadedSystem(t, 10_000, 100, smallTransactions...)
 	b.spares = true
 	r := faults.Random(t)
 	ctx := t.Context()
@@ -68,7 +68,7 @@ func TestServersFail(t *testing.T) {
 	}
 
 	t.Logf("PostgreSQL was killed at %d of %d", at, total)
-	b.worked()
+	b.awaitResponses()
 	if err := postgres.Restart(ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ const (
 	transfer
 )
 
-// op is a command. who is a student; what is a course, an address or the student who is paid.
+// op is a command. The field who is a student. The field what is a course, an address or the student who is paid.
 type op struct {
 	tenant            string
 	kind              kind
@@ -68,7 +68,8 @@ func (o op) request() (path, body string) {
 	return "/v1/" + path, body
 }
 
-// model is one tenant of the school, written again without streams. It keeps every rule after each command.
+// model is an independent implementation of one tenant of the school, without streams. Every rule holds after each
+// command.
 type model struct {
 	address, balance [students]int
 	seated           [students][courses]bool

@@ -38,7 +38,7 @@ func TestMain(m *testing.M) {
 
 const callers = 50
 
-// run is a system with a tenant on each partition, so that every fault hits some.
+// run is a system with a tenant on each partition, so that every fault affects some tenants.
 type run struct {
 	*harness.System
 	t       *testing.T
@@ -82,8 +82,10 @@ func (r *run) do(o op) {
 	r.calls[c.key] = c
 }
 
-// lasts waits for that many more calls.
-func (r *run) lasts(calls int64) { harness.AwaitMore(r.t, "the calls go on", 2*calls, r.clock.Load) }
+// awaitCalls waits until the given number of additional calls has been made.
+func (r *run) awaitCalls(calls int64) {
+	harness.AwaitMore(r.t, "the calls go on", 2*calls, r.clock.Load)
+}
 
 // credit returns the number of a tenant's wallets and their sum, from one read of their list.
 func (r *run) credit(tenant string) (wallets, sum int) {
@@ -119,7 +121,7 @@ func TestRulesHoldUnderFaults(t *testing.T) {
 		}
 	}
 
-	// each with its own store, so a takeover restores
+	// each processor has a separate store, so a takeover needs a restore
 	processors := []*harness.Role{r.Serve(t, "command"), r.Serve(t, "command")}
 	r.Serve(t, "api,project").AwaitReady(t)
 	harness.AwaitBalanced(t, processors...)
@@ -168,28 +170,28 @@ func TestRulesHoldUnderFaults(t *testing.T) {
 		}
 	})
 	for _, p := range processors {
-		r.lasts(500)
+		r.awaitCalls(500)
 		if err := p.Kill9(); err != nil {
 			t.Fatal(err)
 		}
 
-		r.lasts(500)
+		r.awaitCalls(500)
 		p.Start(t)
 		harness.AwaitBalanced(t, processors...)
 	}
 
-	r.lasts(500)
+	r.awaitCalls(500)
 	if err := syscall.Kill(processors[0].PID(), syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
 
-	r.lasts(1000) // soon all callers wait for its tenants, so this includes the takeover
+	r.awaitCalls(1000) // soon all callers wait for its tenants, so this includes the takeover
 	if err := syscall.Kill(processors[0].PID(), syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
 
 	harness.AwaitBalanced(t, processors...)
-	r.lasts(500)
+	r.awaitCalls(500)
 	stop()
 	work.Wait()
 
@@ -248,7 +250,7 @@ func (r *run) check() (codes map[string]int) {
 
 		decided[c.key] = append(before, code)
 		if o.Code != code {
-			return fmt.Errorf("%+v has the outcome %q, but the model says %q", c, o.Code, code)
+			return fmt.Errorf("%+v has the outcome %q, but the model expects %q", c, o.Code, code)
 		}
 
 		return nil
@@ -256,7 +258,7 @@ func (r *run) check() (codes map[string]int) {
 	for _, c := range r.calls {
 		codes[c.code]++
 		if !slices.Contains(decided[c.key], c.code) || c.code != "" && slices.Contains(decided[c.key], "") {
-			t.Errorf("%+v is a false response: the model says %q", c, decided[c.key])
+			t.Errorf("%+v is a false response: the model expects %q", c, decided[c.key])
 		}
 	}
 

@@ -29,7 +29,7 @@ func blocks(t *testing.T, page string) (all []string) {
 	return all
 }
 
-// The service of the tutorial starts, and responds as its comments say.
+// The service of the tutorial starts, and responds as the tutorial's comments describe.
 func TestTutorial(t *testing.T) {
 	containers.Require(t) // it needs none, but it needs the program, which the other tests would not build
 	script := blocks(t, "tutorial/transactions.md")[1]
@@ -53,7 +53,7 @@ func TestTutorial(t *testing.T) {
 	service.Stop(t)
 }
 
-// The drill deletes Kafka and PostgreSQL, and brings one organisation back.
+// The drill deletes Kafka and PostgreSQL, and restores one organisation.
 func TestDrill(t *testing.T) {
 	containers.Require(t) // as above
 	all, dir := blocks(t, "backup.md"), t.TempDir()

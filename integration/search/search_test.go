@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 
 var made atomic.Int64
 
-// client returns a client with a prefix of its own.
+// client returns a client with a unique prefix.
 func client(t testing.TB) *mirror.Client {
 	t.Helper()
 	c, err := mirror.Connect(mirror.ClientConfig{

@@ -16,7 +16,7 @@ func TestMain(m *testing.M) {
 }
 
 // Everything works with TLS, client certificates and each SASL mechanism on Kafka, and with TLS on PostgreSQL and
-// Elasticsearch. If a server refuses the connection, the error names the setting to check.
+// Elasticsearch. If a server rejects the connection, the error names the setting to check.
 func TestServersThatWantTLSAndALogin(t *testing.T) {
 	ca := harness.NewAuthority(t)
 	stranger := harness.NewAuthority(t)
@@ -76,8 +76,8 @@ func TestServersThatWantTLSAndALogin(t *testing.T) {
 
 	_, _, theirCert, theirKey := stranger.Issue(t, "cqrsflow")
 	for name, c := range map[string]struct {
-		settings []string
-		says     []string
+		settings   []string
+		wantOutput []string
 	}{
 		"Kafka: an authority that did not sign the broker": {
 			with(good, "KAFKA_TLS_CA_FILE", stranger.File),
@@ -137,13 +137,13 @@ func TestServersThatWantTLSAndALogin(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			serve := []string{"serve", "--roles", "project", "--ops", harness.FreeAddr(t), "--data", t.TempDir()}
-			said := ""
+			stderr := ""
 			if strings.HasPrefix(name, "Elasticsearch") { // the role starts without it
 				p := harness.Start(t, "serve", c.settings, serve...)
 				harness.Eventually(t, harness.Timeout, "the role starts without search", func() error {
-					said = p.Stderr.String()
-					if !strings.Contains(said, "cannot update version") {
-						return errors.New(said)
+					stderr = p.Stderr.String()
+					if !strings.Contains(stderr, "cannot update version") {
+						return errors.New(stderr)
 					}
 
 					return nil
@@ -156,20 +156,20 @@ func TestServersThatWantTLSAndALogin(t *testing.T) {
 				}
 
 				r := harness.Run(t, c.settings, "", args...)
-				said = r.Stderr
+				stderr = r.Stderr
 				if r.Code == 0 {
 					t.Fatalf("the connection was accepted: %s", r)
 				}
 			}
 
-			for _, want := range c.says {
-				if !strings.Contains(said, want) {
-					t.Errorf("the error lacks %q: %s", want, said)
+			for _, want := range c.wantOutput {
+				if !strings.Contains(stderr, want) {
+					t.Errorf("the error lacks %q: %s", want, stderr)
 				}
 			}
 
-			if strings.Contains(said, password) || strings.Contains(said, apiKey) {
-				t.Errorf("the error contains a secret: %s", said)
+			if strings.Contains(stderr, password) || strings.Contains(stderr, apiKey) {
+				t.Errorf("the error contains a secret: %s", stderr)
 			}
 		})
 	}

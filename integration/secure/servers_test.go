@@ -125,7 +125,7 @@ func postgres(t *testing.T, ca *harness.Authority) string {
 		return fmt.Sprintf("postgres://%s:%s@%s/cqrsflow?sslmode=verify-full&sslrootcert=%s", user, user, hostPort,
 			ca.File)
 	}
-	// The server requires that it owns the key, and that nobody else can read it.
+	// The server requires that it owns the key, and that no other user can read it.
 	start := "cp /certs/server.key /tmp/server.key && chmod 600 /tmp/server.key && { chown postgres /tmp/server.key " +
 		"|| true; } && exec docker-entrypoint.sh postgres" +
 		" -c ssl=on -c ssl_cert_file=/certs/server.crt -c ssl_key_file=/tmp/server.key -c hba_file=/certs/pg_hba.conf"
@@ -149,9 +149,9 @@ func postgres(t *testing.T, ca *harness.Authority) string {
 	return address(fmt.Sprintf("%s:%d", at.Host, at.Port))
 }
 
-// elasticsearch starts a node that requires TLS and a login. It returns its URL, and a URL and an API key to use there.
-// A node that lacks modules, such as the build for tests, refuses wrong keys but cannot create any. Then the second URL
-// is that of a proxy, which requires TLS and the key.
+// elasticsearch starts a node that requires TLS and a login. It returns the node's URL, a second URL, and an API key
+// for the second URL. A node that lacks modules, such as the build for tests, rejects wrong keys but cannot create
+// keys. In that case, the second URL leads to a proxy that requires TLS and the key.
 func elasticsearch(t *testing.T, ca *harness.Authority) (node, door, key string) {
 	t.Helper()
 	cert, private, _, _ := ca.Issue(t, "elasticsearch")

@@ -54,7 +54,7 @@ type shop struct {
 	orders     atomic.Int64
 }
 
-// place places a new order in the partition. done gets the time until its outcome.
+// place places a new order in the partition, and calls done with the time that the outcome took.
 func (s *shop) place(ctx context.Context, partition int32, done func(took time.Duration)) event.StreamID {
 	id := event.StreamID(fmt.Sprint("o", s.orders.Add(1)))
 	for topology.PartitionOf(id, harness.Partitions) != partition {
@@ -118,8 +118,8 @@ func (s *shop) begin() *traffic {
 	return f
 }
 
-// lasts waits until the traffic has gone on for some more seconds.
-func (f *traffic) lasts(seconds int64) {
+// continueFor waits until the traffic has gone on for some more seconds.
+func (f *traffic) continueFor(seconds int64) {
 	f.t.Helper()
 	until := f.rounds.Load() + seconds*perSecond
 	harness.Eventually(f.t, harness.Timeout+time.Duration(seconds)*time.Second, "the traffic goes on", func() error {
@@ -189,17 +189,17 @@ func (s *shop) kill(r *harness.Role) {
 	}
 }
 
-// warm places some orders, because a new broker's first transactions take seconds.
-func (s *shop) warm() {
+// warmUp places some orders, because a new broker's first transactions take seconds.
+func (s *shop) warmUp() {
 	s.t.Helper()
 	const orders = 1000
-	var answered atomic.Int64
+	var completed atomic.Int64
 	for n := range orders {
-		s.place(s.t.Context(), int32(n%harness.Partitions), func(time.Duration) { answered.Add(1) })
+		s.place(s.t.Context(), int32(n%harness.Partitions), func(time.Duration) { completed.Add(1) })
 	}
 
 	harness.Eventually(s.t, harness.Timeout, "the orders are placed", func() error {
-		if n := answered.Load(); n < orders {
+		if n := completed.Load(); n < orders {
 			return fmt.Errorf("%d of %d", n, orders)
 		}
 
@@ -207,8 +207,8 @@ func (s *shop) warm() {
 	})
 }
 
-// open starts two processors with the same data directory, as on one host, and connects the publisher. The log has that
-// many events before.
+// open starts two processors with the same data directory, as on one host, and connects the publisher. It first fills
+// the log with the given number of events.
 func open(t *testing.T, events int) *shop {
 	containers.Require(t)
 	s := &shop{t: t, System: harness.NewSystem(t, harness.Servers{Brokers: containers.Kafka(t).Brokers[0]})}
@@ -244,7 +244,7 @@ func TestFaultsAtRandom(t *testing.T) {
 		case <-ended:
 			harness.AwaitBalanced(s.t, s.processors[:]...)
 			took := f.end()
-			t.Logf("%d orders; the slowest answer took %v", len(took), slices.Max(took))
+			t.Logf("%d orders; the slowest response took %v", len(took), slices.Max(took))
 			l, err := validate.ReadLog(t.Context(), s.Target)
 			if err == nil {
 				err = l.Check()
@@ -263,11 +263,11 @@ func TestFaultsAtRandom(t *testing.T) {
 		switch what {
 		case 0:
 			s.kill(p)
-			f.lasts(wait)
+			f.continueFor(wait)
 			p.Start(t)
 		case 1:
 			s.signal(p, syscall.SIGSTOP)
-			f.lasts(wait)
+			f.continueFor(wait)
 			s.signal(p, syscall.SIGCONT)
 		default:
 			// A process that is stopped before it has started ends with an error.
@@ -280,11 +280,11 @@ func TestFaultsAtRandom(t *testing.T) {
 				return err
 			})
 			p.Terminate(t)
-			f.lasts(wait)
+			f.continueFor(wait)
 			p.Start(t)
 		}
 
-		f.lasts(r.Int64N(8))
+		f.continueFor(r.Int64N(8))
 	}
 }
 
@@ -315,31 +315,31 @@ func TestSlowestAnswer(t *testing.T) {
 		t.Logf("the snapshots took %.0f s", time.Since(began).Seconds())
 	}
 
-	s.warm()
+	s.warmUp()
 	first, second := s.processors[0], s.processors[1]
 	for _, c := range []struct {
 		what string
-		// goal is how long the slowest answer may take on an idle machine. Above most, something does not work, however
-		// busy the machine is.
+		// goal is how long the slowest response may take on an idle machine. A response that takes longer than most
+		// indicates a defect, even on a busy machine.
 		goal, most time.Duration
 		fault      func(*traffic)
 	}{
-		// Without the proof of its death, its partitions would wait for the session timeout, 10 s.
+		// If the processor's death were not detected, its partitions would wait for the session timeout of 10 s.
 		{"one is killed", 3 * time.Second, 9 * time.Second, func(f *traffic) {
 			s.kill(first)
-			f.lasts(15)
+			f.continueFor(15)
 			first.Start(t)
 		}},
 		{"both are killed in turn, every 9 s", 8 * time.Second, 30 * time.Second, func(f *traffic) {
 			for i := range 4 {
 				s.kill(s.processors[i%2])
 				s.processors[i%2].Start(t)
-				f.lasts(9)
+				f.continueFor(9)
 			}
 		}},
 		{fmt.Sprintf("one is frozen for %d s", frozen), 12 * time.Second, 30 * time.Second, func(f *traffic) {
 			s.signal(first, syscall.SIGSTOP)
-			f.lasts(frozen)
+			f.continueFor(frozen)
 			s.signal(first, syscall.SIGCONT)
 		}},
 		{"both are restarted, one after the other", restart, 9 * time.Second, func(f *traffic) {
@@ -347,25 +347,25 @@ func TestSlowestAnswer(t *testing.T) {
 				r.Terminate(t)
 				r.Start(t)
 				harness.AwaitBalanced(s.t, s.processors[:]...)
-				f.lasts(2) // a rolling update waits until the new process is ready
+				f.continueFor(2) // a rolling update waits until the new process is ready
 			}
 		}},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			s.t = t
 			f := s.begin()
-			f.lasts(3)
+			f.continueFor(3)
 			c.fault(f)
 			harness.AwaitBalanced(s.t, s.processors[:]...)
-			f.lasts(3)
+			f.continueFor(3)
 			took := f.end()
 			slices.Sort(took)
 			slowest := took[len(took)-1]
-			t.Logf("the slowest of %d answers took %.2f s (goal: %v), half of them at most %.1f ms, %d more than 1 s",
+			t.Logf("the slowest of %d responses took %.2f s (goal: %v), half of them at most %.1f ms, %d more than 1 s",
 				len(took), slowest.Seconds(), c.goal,
 				took[len(took)/2].Seconds()*1000, len(took)-sortedUpTo(took, time.Second))
 			if slowest > c.most {
-				t.Errorf("an answer took %v", slowest)
+				t.Errorf("a response took %v", slowest)
 			}
 		})
 	}

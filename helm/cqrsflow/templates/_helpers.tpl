@@ -2,8 +2,8 @@
 {{- default .Chart.Name .Values.nameOverride | trunc 36 | trimSuffix "-" -}}
 {{- end -}}
 
-{{/* At most 36 characters, because a StatefulSet adds a hash to a label, which leaves 52 for this name and that of a role
-(up to 15 characters). */}}
+{{/* The name has at most 36 characters. A StatefulSet adds a hash to a label, which leaves 52 characters for this name
+and the role's name (up to 15 characters). */}}
 {{- define "cqrsflow.fullname" -}}
 {{- if .Values.fullnameOverride -}}
 {{- .Values.fullnameOverride | trunc 36 | trimSuffix "-" -}}
@@ -66,13 +66,13 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- $roles | toYaml -}}
 {{- end -}}
 
-{{/* none, hpa or keda. */}}
+{{/* The kind of autoscaling: none, hpa or keda. */}}
 {{- define "cqrsflow.autoscaling" -}}
 {{- .autoscaling.type -}}
 {{- end -}}
 
-{{/* The settings of Kafka and its topics, the same wherever `cqrsflow topology` runs, except for the login. Called with
-root and kafka. */}}
+{{/* The settings of Kafka and its topics. Except for the login, they are the same wherever `cqrsflow topology` runs.
+Called with root and kafka. */}}
 {{- define "cqrsflow.config.kafka" -}}
 prefix: {{ .root.Values.prefix }}
 partitions: {{ int .root.Values.topics.partitions }}
@@ -113,7 +113,7 @@ kafka:
   {{- end }}
 {{- end -}}
 
-{{/* The URL of a role for other roles of this release; empty if it is off. Called with root and name. */}}
+{{/* The URL of a role for other roles of this release; empty if the role is disabled. Called with root and name. */}}
 {{- define "cqrsflow.url" -}}
 {{- with get .root.Values.roles .name -}}
 {{- if dig "enabled" true . -}}
@@ -122,7 +122,7 @@ kafka:
 {{- end -}}
 {{- end -}}
 
-{{/* The name of the ConfigMap with policies; empty if the built-in ones apply. */}}
+{{/* The name of the ConfigMap with policies; empty if the built-in policies apply. */}}
 {{- define "cqrsflow.policies" -}}
 {{- with .Values.policies -}}
 {{- .existingConfigMap | default (ternary (printf "%s-policies" (include "cqrsflow.fullname" $)) "" (not (empty .files))) -}}
@@ -311,7 +311,7 @@ kafka:
 {{- end }}
 {{- end -}}
 
-{{/* What every pod has: no service account token, no root user, no variables of other Services. */}}
+{{/* The restrictions of every pod: no service account token, no root user, no variables of other Services. */}}
 {{- define "cqrsflow.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
@@ -330,7 +330,7 @@ imagePullSecrets:
 {{- end }}
 {{- end -}}
 
-{{/* Where a pod runs. Called with a role or, for pods without one, with defaults. */}}
+{{/* The placement of a pod. Called with a role, or with defaults for pods that have no role. */}}
 {{- define "cqrsflow.placement" -}}
 {{- with .priorityClassName }}
 priorityClassName: {{ . | quote }}
@@ -357,7 +357,7 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end -}}
 
-{{/* What every pod may connect to: DNS and Kafka. */}}
+{{/* The destinations that every pod may connect to: DNS and Kafka. */}}
 {{- define "cqrsflow.egress" -}}
 {{- $brokers := list }}
 {{- range .Values.kafka.brokers }}{{ $brokers = append $brokers (regexFind "[0-9]+$" .) }}{{ end -}}
@@ -446,7 +446,7 @@ spec:
         - {name: http, containerPort: 8080}
         {{- end }}
         - {name: ops, containerPort: 9080}
-      # Allows for the wait for servers and topics, which killing the pod would not bring. Restoring begins afterwards.
+      # Leaves time to wait for servers and topics, because killing the pod would not help. Restoring begins later.
       startupProbe:
         httpGet: {path: /startupz, port: ops}
         periodSeconds: 5
@@ -457,7 +457,7 @@ spec:
         periodSeconds: 5
         timeoutSeconds: 5
         failureThreshold: 2
-      # Only checks that the process responds, not the servers that it depends on, nor a restore.
+      # Checks only that the process responds. It ignores the servers that the process depends on, and any restore.
       livenessProbe:
         httpGet: {path: /livez, port: ops}
         periodSeconds: 10

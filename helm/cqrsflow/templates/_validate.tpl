@@ -12,7 +12,7 @@
 {{- end -}}
 {{- end -}}
 
-{{/* The login to Kafka. Called with at and kafka. */}}
+{{/* Checks the login to Kafka. Called with at and kafka. */}}
 {{- define "cqrsflow.validate.kafka" -}}
 {{- $at := .at -}}
 {{- with .kafka.tls -}}
@@ -41,8 +41,8 @@
 {{- end -}}
 {{- end -}}
 
-{{/* Checks what values.schema.json cannot express, or only with a regular expression. Called with root and roles. The
-first mistake ends the rendering, with a message that explains how to correct it. */}}
+{{/* Checks the rules that values.schema.json cannot express, or only with a regular expression. Called with root and
+roles. The first mistake ends the rendering, with a message that explains how to correct it. */}}
 {{- define "cqrsflow.validate" -}}
 {{- $roles := .roles -}}
 {{- $values := .root.Values -}}

@@ -45,7 +45,7 @@ spec:
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
-      # A retry keeps what has been copied.
+      # A retry keeps the data that has already been copied.
       backoffLimit: 3
       template:
         metadata:

@@ -6,7 +6,7 @@
 {{- $port := regexFind ":[0-9]+" (urlParse . ).host | trimPrefix ":" }}
 {{- $nodes = append $nodes ($port | default (ternary "443" "80" (hasPrefix "https:" .))) }}
 {{- end }}
-# Denies all traffic to and from the pods of the release, except for what the policies below allow.
+# Denies all traffic to and from the pods of the release, unless a policy below allows it.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -72,7 +72,7 @@ spec:
 {{- $public := or (eq $name "gateway") (not $door) $role.ingress.enabled $role.httpRoute.enabled (ne $role.service.type "ClusterIP") }}
 {{- $verifies := and (has $name (list "gateway" "api")) $.Values.identity.issuer }}
 {{- $foreign := and (has $name (list "gateway" "api" "identity")) $providers }}
-{{- /* The roles of the release that it sends HTTP requests to, and those that it gets them from. */}}
+{{- /* The roles to which this role sends HTTP requests, and the roles from which it receives them. */}}
 {{- $asks := list }}
 {{- if eq $name "gateway" }}{{ $asks = list "api" "identity" }}{{ else if and $verifies (not $.Values.identity.jwksURL) }}{{ $asks = list "identity" }}{{ end }}
 {{- $asked := list "test" }}

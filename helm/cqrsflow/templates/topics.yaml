@@ -2,7 +2,7 @@
 {{- $full := printf "%s-topics" (include "cqrsflow.fullname" .) }}
 {{- $roles := include "cqrsflow.roles" . | fromYaml }}
 {{- $of := dict "root" . "needs" (list "kafka") "kafka" .Values.kafka }}
-# The hook runs before the release has any other objects, so it brings its own.
+# The hook runs before the release has any other objects, so it creates the objects that it needs.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -95,7 +95,7 @@ spec:
           volumeMounts:
             {{- include "cqrsflow.mounts" $of | nindent 12 }}
         # Checks the settings of every role before a running pod is replaced by one that cannot start. It is not an init
-        # container, because Helm does not print the logs of those.
+        # container, because Helm does not print the logs of init containers.
         - name: settings
           {{- include "cqrsflow.container" . | nindent 10 }}
           args:

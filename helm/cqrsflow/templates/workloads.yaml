@@ -19,7 +19,7 @@ spec:
       app.kubernetes.io/component: {{ $name }}
   {{- if eq $role.kind "StatefulSet" }}
   serviceName: {{ $full }}-ops
-  # Pods do not depend on each other: partitions go to those that are there.
+  # Pods do not depend on each other: partitions are assigned to the pods that are running.
   podManagementPolicy: Parallel
   updateStrategy: {type: RollingUpdate}
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}

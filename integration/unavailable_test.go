@@ -8,7 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
-// While Elasticsearch is away, all roles are ready, and PostgreSQL finds the words.
+// While Elasticsearch is unavailable, all roles become ready, and PostgreSQL serves text searches.
 func TestStartWithoutElasticsearch(t *testing.T) {
 	t.Parallel()
 	s := harness.OnContainers(t, "CQRSFLOW_ELASTICSEARCH_URL=http://"+harness.FreeAddr(t))
@@ -21,6 +21,6 @@ func TestStartWithoutElasticsearch(t *testing.T) {
 
 	found := s.Do(t, http.MethodGet, "/v1/orders?q=blue", "", "Cqrs-After: "+placed.Header.Get("Cqrs-Position"))
 	if found.Status != 200 || !strings.Contains(string(found.Body), `"id":"o-1"`) {
-		t.Errorf("the search answers %s", found)
+		t.Errorf("the search returned %s, want status 200 and the order o-1", found)
 	}
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 )
 
-// The log has an event that cannot be decoded. The projections that need it park its stream, and all others continue.
-// An operator lists, retries and drops it.
+// The log contains an event that cannot be decoded. The projections that need the event dead-letter its stream, and all
+// other projections continue. An operator lists, retries and drops the dead letter.
 func TestUndecodableEvent(t *testing.T) {
 	onBoth(t, func(t *testing.T, g harness.Target) {
 		f := &flow{t: t, Target: g}
@@ -45,11 +45,11 @@ func TestUndecodableEvent(t *testing.T) {
 			wanted = append(wanted, "orders_search")
 		}
 
-		harness.Eventually(t, harness.Timeout, "it is parked", func() error {
+		harness.Eventually(t, harness.Timeout, "the event is dead-lettered", func() error {
 			var who []string
-			for _, p := range f.parked() {
+			for _, p := range f.deadLetters() {
 				if p.Stream != "bad-1" || p.Attempts < 1 || p.Reason == "" {
-					t.Fatalf("parked: %+v", p)
+					t.Fatalf("unexpected dead letter: %+v", p)
 				}
 
 				who = append(who, p.Projection)
@@ -68,7 +68,7 @@ func TestUndecodableEvent(t *testing.T) {
 		}
 		if a := f.get("/v1/orders/bad-1", &o); o.Status != "paid" || o.Version != 2 ||
 			a.Header.Get("Cqrs-Stale") != "parked" {
-			t.Errorf("the parked order: %s", a)
+			t.Errorf("the dead-lettered order: %s", a)
 		}
 
 		var events struct {
@@ -86,7 +86,7 @@ func TestUndecodableEvent(t *testing.T) {
 
 		f.Must(t, "dead-letters", "retry", "orders", "order/bad-1")
 		harness.Eventually(t, harness.Timeout, "it has been tried again", func() error {
-			for _, p := range f.parked() {
+			for _, p := range f.deadLetters() {
 				if p.Projection == "orders" && p.Attempts > 1 && !p.Retry {
 					return nil
 				}
@@ -95,8 +95,8 @@ func TestUndecodableEvent(t *testing.T) {
 			return errors.New("not yet")
 		})
 		f.Must(t, "dead-letters", "drop", "orders", "order/bad-1") // the index only waited for the row
-		harness.Eventually(t, harness.Timeout, "nothing is parked", func() error {
-			if left := f.parked(); len(left) > 0 {
+		harness.Eventually(t, harness.Timeout, "no dead letters are left", func() error {
+			if left := f.deadLetters(); len(left) > 0 {
 				return fmt.Errorf("%+v", left)
 			}
 
@@ -108,8 +108,8 @@ func TestUndecodableEvent(t *testing.T) {
 	})
 }
 
-// A reactor parks an event that it cannot decode, as projections do, and continues with other orders. An operator's
-// retry and drop reach the process that owns the partition.
+// Like a projection, a reactor dead-letters an event that it cannot decode, and continues with other orders. An
+// operator's requests to retry and to drop reach the process that owns the partition.
 func TestUndecodableEventOfAReactor(t *testing.T) {
 	onBoth(t, func(t *testing.T, g harness.Target) {
 		f := &flow{t: t, Target: g}
@@ -121,8 +121,8 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 			f.post(200, "/v1/orders/"+id+"/pay", `{}`)
 		}
 
-		mine := func() (list []parked) {
-			for _, p := range f.parked() {
+		mine := func() (list []deadLetter) {
+			for _, p := range f.deadLetters() {
 				if p.Projection == "purchases" {
 					list = append(list, p)
 				}
@@ -131,7 +131,7 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 			return list
 		}
 		f.awaitPurchases("ada", 4*harness.Partitions)
-		harness.Eventually(t, harness.Timeout, "it is parked", func() error {
+		harness.Eventually(t, harness.Timeout, "the event is dead-lettered", func() error {
 			if p := mine(); len(p) != 1 || p[0].Stream != "bad-2" || p[0].Attempts != 1 {
 				return fmt.Errorf("%+v", p)
 			}
@@ -161,8 +161,8 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 	})
 }
 
-// A reactor that is killed at any moment neither loses a parked event nor sends a command twice, because its pointers
-// to parked events, its commands and its offset are one transaction.
+// A reactor that is killed at any moment neither loses a dead letter nor sends a command twice, because it writes its
+// pointers to dead letters, its commands and its offset in one transaction.
 func TestReactorKilled(t *testing.T) {
 	const rounds = 4
 	d := harness.NewDev(t)
@@ -191,9 +191,9 @@ func TestReactorKilled(t *testing.T) {
 	}
 
 	f.awaitPurchases("ada", 20*rounds)
-	harness.Eventually(t, harness.Timeout, "all bad ones are parked", func() error {
+	harness.Eventually(t, harness.Timeout, "all invalid events are dead-lettered", func() error {
 		var got []string
-		for _, p := range f.parked() {
+		for _, p := range f.deadLetters() {
 			if p.Projection == "purchases" {
 				got = append(got, p.Stream)
 			}
@@ -231,7 +231,7 @@ func TestReactorKilled(t *testing.T) {
 	d.Stop(t)
 }
 
-type parked struct {
+type deadLetter struct {
 	Projection string
 	Stream     string
 	Reason     string
@@ -239,7 +239,7 @@ type parked struct {
 	Retry      bool
 }
 
-func (f *flow) parked() (list []parked) {
+func (f *flow) deadLetters() (list []deadLetter) {
 	f.t.Helper()
 	out := f.Must(f.t, "dead-letters", "list", "--json")
 	if err := json.Unmarshal([]byte(out.Stdout), &list); err != nil {
@@ -276,7 +276,9 @@ func (f *flow) writeGarbage(stream, typ string, version int) {
 
 	now := time.Now().UTC().Format(time.RFC3339Nano)
 	headers["ce_id"], headers["ce_streamversion"] = fmt.Sprintf("%s/%d", stream, version), strconv.Itoa(version)
-	headers["ce_type"], headers["ce_time"], headers["ce_recordedtime"] = typ, now, now
+	headers["ce_type"] = typ
+	headers["ce_time"] = now
+	headers["ce_recordedtime"] = now
 	r := &kgo.Record{
 		Topic:     f.Topic("order.events"),
 		Key:       []byte(stream),
@@ -301,7 +303,7 @@ func (f *flow) writeGarbage(stream, typ string, version int) {
 	}
 }
 
-// awaitPurchases waits until a customer's row exists, and has that many purchases.
+// awaitPurchases waits until a customer's row exists and has the given number of purchases.
 func (f *flow) awaitPurchases(customer string, want int) {
 	f.t.Helper()
 	harness.Eventually(f.t, harness.Timeout, "the purchases are recorded", func() error {
