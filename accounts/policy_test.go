@@ -11,7 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
-// The service identity may record users, and nothing else. Other services, and users who are no admins, may not.
+// The service "identity" may send RecordUser, and no other command. Other services, and users who are not
+// administrators, may not send RecordUser.
 func TestOnlyIdentityRecordsUsers(t *testing.T) {
 	program, err := app.NewProgram(accounts.Part(), cqrsflow.Aggregate(order.Aggregate))
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
-// Data with another prefix is not taken for lost data.
+// Data with another prefix is reported as a configuration error, so that it is not mistaken for lost data.
 func TestDataWithAnotherPrefix(t *testing.T) {
 	for name, tc := range map[string]struct {
 		topics []string
@@ -35,7 +35,7 @@ func TestDataWithAnotherPrefix(t *testing.T) {
 		switch err := checkPrefix(t.Context(), cfg); {
 		case tc.want == "" && err != nil, tc.want != "" &&
 			(!errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), tc.want)):
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want an error only for another prefix", name, err)
 		}
 	}
 }

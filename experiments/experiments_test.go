@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 	}}, cqrsflow.Aggregate(order.Aggregate), experiments.Part())
 }
 
-// Experiments go from their definition to their end over HTTP, with rejections on the way.
+// Experiments can be defined, started, queried and stopped over HTTP. Invalid requests are rejected.
 func TestOverHTTP(t *testing.T) {
 	testmode.RequireServers(t)
 	system := cqrsflowtest.Start(t)
@@ -66,7 +66,7 @@ func TestOverHTTP(t *testing.T) {
 
 	do(post, "experiments/first/outcomes", `{"unit":"ada","metric":"rating","value":4.5}`, 200)
 	do(post, "experiments/first/outcomes", `{"unit":"ada","metric":"smiles","value":4.5}`, 409, "metric_unknown")
-	// sums cannot hold it
+	// The value is too large to be added up.
 	do(post, "experiments/first/outcomes", `{"unit":"ada","metric":"rating","value":1e80}`, 422, `"field":"value"`)
 	// Results also wait for the positions of the application's aggregate types.
 	do(post, "orders/o-1/place",

@@ -26,7 +26,7 @@ func TestForeignBackendsHaveTheirOwnKeys(t *testing.T) {
 		err := checkBackendKeys(own, []proxy.Backend{{Name: "none"}, {Name: "billing", Keys: ring(keys)}})
 		if (err == nil) != ok ||
 			err != nil && (!errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "billing")) {
-			t.Errorf("%s: %v", keys[:3], err)
+			t.Errorf("key %s: got %v, want ErrConfig only for a key that signs commands", keys[:3], err)
 		}
 	}
 }

@@ -126,8 +126,8 @@ func offsets(t testing.TB, addr, group, topic string, partitions int32) []int64 
 	return at
 }
 
-// image copies the directory of a running broker. The copy is what a kill -9 at this moment would leave, since
-// everything that a process has written survives it.
+// crashImage copies the directory of a running broker. The copy equals the files that a kill -9 at this moment would
+// leave, because everything that a process has written survives the process.
 func image(t testing.TB, dir string) string {
 	t.Helper()
 	dst := t.TempDir()

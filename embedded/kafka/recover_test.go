@@ -71,7 +71,7 @@ func TestOpenTransactionEndsAborted(t *testing.T) {
 		"after the second crash")
 }
 
-// A transaction is open when the broker closes, and still open when the next broker is killed.
+// A transaction is aborted if it is open when the broker closes, and still open when the next broker is killed.
 func TestOpenOverCloseAndCrash(t *testing.T) {
 	dir := t.TempDir()
 	s := start(t, dir)
@@ -254,7 +254,7 @@ func TestTornWrites(t *testing.T) {
 	require.Equal(t, []int64{2, 2, 2}, offsets(t, s.Addr(), group, "commands", parts))
 }
 
-// The process ends between the write of a batch and the write of its index line.
+// Recovery handles a crash between the write of a batch and the write of its index line.
 func TestBatchWithoutIndexLine(t *testing.T) {
 	dir := t.TempDir()
 	s := start(t, dir)
@@ -273,7 +273,7 @@ func TestBatchWithoutIndexLine(t *testing.T) {
 	require.Equal(t, make([][]string, parts), committed(t, s.Addr(), topic, parts))
 }
 
-// Recovery knows these properties of kfake's files. If a new version of kfake changes them, adapt recover.go.
+// Recovery depends on these properties of kfake's files. If a new version of kfake changes them, adapt recover.go.
 func TestFormat(t *testing.T) {
 	dir := t.TempDir()
 	s := start(t, dir)

@@ -210,7 +210,7 @@ func TestGroupFormsAtOnceAfterCrash(t *testing.T) {
 				}
 
 				cl := client(t, addr, opts...)
-				// fails at the context's deadline, long before the session's
+				// If the group is blocked, this fails at the context's deadline, long before the session times out.
 				require.NoError(t, cl.PollFetches(testContext(t)).Err0())
 				return cl
 			}
@@ -224,8 +224,8 @@ func TestGroupFormsAtOnceAfterCrash(t *testing.T) {
 	}
 }
 
-// A broker process is killed several times in a row, in the middle of transactions. Each transaction writes its number
-// to all partitions and commits it as an offset.
+// Transactions stay atomic when a broker process is killed repeatedly while they run. Each transaction writes its
+// number to all partitions and commits the number as an offset.
 func TestKillNine(t *testing.T) {
 	const kills, between = 8, 40
 	dir := t.TempDir()

@@ -34,7 +34,7 @@ func fakeInstallation(t *testing.T, version string) string {
 	return dir
 }
 
-// noLocal hides what is installed on this machine, except dirs.
+// hideInstallations hides all PostgreSQL installations on this machine, except those in dirs.
 func noLocal(t *testing.T, dirs ...string) {
 	t.Helper()
 	before := installPatterns

@@ -44,7 +44,7 @@ func TestRestartKeepsData(t *testing.T) {
 	require.NoError(t, s.Close())
 }
 
-// Nothing listens on a port, and nobody else can enter the directory of the socket.
+// The server listens on no TCP port, and other users cannot enter the directory of its socket.
 func TestOnlyReachableByThisUser(t *testing.T) {
 	dir := dataDir(t)
 	s := serve(t, dir)
@@ -54,7 +54,7 @@ func TestOnlyReachableByThisUser(t *testing.T) {
 	require.Equal(t, os.FileMode(0o700), info.Mode().Perm())
 }
 
-// Root can use a data directory below one that nobody else can access.
+// Root can use a data directory inside a directory that other users cannot access.
 func TestRootsPrivateDirectory(t *testing.T) {
 	needServer(t)
 	needRoot(t)
@@ -80,7 +80,7 @@ func TestRootsPrivateDirectory(t *testing.T) {
 	}
 }
 
-// An ordinary user runs the same code.
+// A user other than root can run the server.
 func TestOrdinaryUser(t *testing.T) {
 	bin := needServer(t)
 	needRoot(t)
@@ -129,7 +129,7 @@ func TestOneProcessADirectory(t *testing.T) {
 	require.Equal(t, 1, query[int](t, s.URL(), "SELECT 1"), "the first one keeps running")
 }
 
-// A terminal's Ctrl-C goes to its foreground process group.
+// The server has a separate process group, because a terminal sends Ctrl-C to its whole foreground process group.
 func TestOwnProcessGroup(t *testing.T) {
 	dir := dataDir(t)
 	serve(t, dir)
@@ -307,7 +307,7 @@ func TestDeathSignal(t *testing.T) {
 	require.ErrorIs(t, err, os.ErrNotExist, "its socket directory is removed at the next start")
 }
 
-// The process ID in a stale postmaster.pid may belong to another process by now.
+// Start does not kill an unrelated process that has reused the process ID in a stale postmaster.pid.
 func TestStalePidFile(t *testing.T) {
 	dir := dataDir(t)
 	require.NoError(t, serve(t, dir).Close())

@@ -89,7 +89,7 @@ func TestCommandsOnOneRowWait(t *testing.T) {
 		case err == nil:
 			begun++
 		case code(err) != "too_many_attempts":
-			t.Errorf("%v", err)
+			t.Errorf("BeginAttempt: got %v, want nil or too_many_attempts", err)
 		}
 	}
 
@@ -101,7 +101,7 @@ func TestCommandsOnOneRowWait(t *testing.T) {
 	}
 }
 
-// Whoever waits for a row that stays locked gets an error soon. Nothing has happened then.
+// A command that waits for a locked row soon fails with ErrUnavailable, and changes nothing.
 func TestLockedRowsDoNotHoldUp(t *testing.T) {
 	s, pool := opened(t, nil)
 	_, err := s.Users.Do(t.Context(), "u-1", register("ada@example.org"))
@@ -112,18 +112,18 @@ func TestLockedRowsDoNotHoldUp(t *testing.T) {
 	must(t, err)
 	if _, err := s.Users.Do(t.Context(), "u-1", &userv1.LockUser{Reason: "lost"}); !errors.Is(err,
 		event.ErrUnavailable) {
-		t.Errorf("%v", err)
+		t.Errorf("command on a locked row: got %v, want ErrUnavailable", err)
 	}
 
 	must(t, tx.Rollback(t.Context()))
 	row, err := s.Users.Do(t.Context(), "u-1", &userv1.RenameUser{Name: "Ada King"})
 	if err != nil || row.State.GetStatus() != userv1.UserStatus_USER_STATUS_ACTIVE || row.Version != 2 {
-		t.Errorf("%v, %v", row, err)
+		t.Errorf("got %v, %v; want an active user at version 2", row, err)
 	}
 }
 
-// The time of a decision is read while the row is locked, and never lies before that of the last one. Otherwise a clock
-// that goes back, as on a new primary, would lift delays and revive sessions.
+// The time of a decision is read while the row is locked, and is never earlier than the time of the previous decision.
+// Otherwise a clock that goes back, as on a new primary, would lift delays and revive sessions.
 func TestTimeDoesNotGoBack(t *testing.T) {
 	now := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
 	s, pool := opened(t, func() time.Time { return now })
@@ -135,7 +135,7 @@ func TestTimeDoesNotGoBack(t *testing.T) {
 		t.Errorf("after %v came %v, %v", first.At, second.At, err)
 	}
 
-	// The server's own clock, by a command that has waited for the lock.
+	// With the server's clock, a command that waited for the lock is decided at a time after the wait.
 	s = accountdb.New(pool, "", nil)
 	tx, err := pool.Begin(t.Context())
 	must(t, err)
@@ -212,8 +212,8 @@ func TestAddressesAreUnique(t *testing.T) {
 	must(t, err)
 }
 
-// The audit has who changed what. Guesses, which anybody can cause, are not in it. Kafka gets only the latest roles of
-// each user, and no change is taken for sent that came later.
+// The audit records who changed what. It omits password guesses, because anybody can cause them. Only the latest roles
+// of each user are pending for Kafka, and marking a change as sent does not affect a later change.
 func TestWhatIsRecorded(t *testing.T) {
 	s, pool := opened(t, nil)
 	for _, command := range []proto.Message{
@@ -235,19 +235,19 @@ func TestWhatIsRecorded(t *testing.T) {
 	pending, err := s.Pending(t.Context(), "")
 	if err != nil || len(pending) != 1 || pending[0].User != "u-1" || pending[0].Version != 4 ||
 		!slices.Equal(pending[0].Roles, []string{"clerk"}) {
-		t.Fatalf("%+v, %v", pending, err)
+		t.Fatalf("pending changes: got %+v, %v; want only version 4 of u-1 with the role clerk", pending, err)
 	}
 
 	_, err = s.Users.Do(t.Context(), "u-1", &userv1.SetRoles{})
 	must(t, err)
 	must(t, s.MarkSent(t.Context(), pending[0]))
 	if pending, err = s.Pending(t.Context(), "u-1"); err != nil || len(pending) != 1 || pending[0].Version != 5 {
-		t.Fatalf("%+v, %v", pending, err)
+		t.Fatalf("pending changes: got %+v, %v; want only version 5", pending, err)
 	}
 
 	must(t, s.MarkSent(t.Context(), pending[0]))
 	if pending, err = s.Pending(t.Context(), ""); err != nil || len(pending) != 0 {
-		t.Errorf("%+v, %v", pending, err)
+		t.Errorf("pending changes: got %+v, %v; want none", pending, err)
 	}
 }
 
@@ -292,7 +292,7 @@ func TestTidy(t *testing.T) {
 	}
 }
 
-// Programs may log in again and again. Lists stay short, and all other sessions end at once.
+// A program may log in very often. The list of its sessions is limited, and one call ends all other sessions.
 func TestManySessions(t *testing.T) {
 	s, pool := opened(t, nil)
 	_, err := s.Users.Do(t.Context(), "u-1", register("ada@example.org"))
@@ -326,7 +326,7 @@ func TestManySessions(t *testing.T) {
 	}
 }
 
-// If the server accepts connections but says nothing, a request fails within seconds, and does not hang.
+// If the server accepts connections but never responds, a request fails within seconds instead of hanging.
 func TestSilentServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, err := accountdb.PoolConfig(pgschema.Database{
@@ -386,6 +386,6 @@ func TestRowsKeepTheirMeaning(t *testing.T) {
 		SessionKept:       "s-1",
 	}
 	if err != nil || row.Version != 7 || !proto.Equal(row.State, want) {
-		t.Errorf("%v, %v", row.State, err)
+		t.Errorf("got the state %v, %v; want the stored fields at version 7", row.State, err)
 	}
 }

@@ -25,7 +25,8 @@ import (
 
 func TestMain(m *testing.M) { pgtest.Main(m) }
 
-// A user whom a backup has brought back is erased again, and all sessions end. Usually there is nothing to do.
+// If restoring a backup has brought an erased user back, the user is erased again and all sessions end. The erasure of
+// a user who has no row changes no accounts.
 func TestErasuresAreRepeated(t *testing.T) {
 	testmode.RequireServers(t)
 	m := postgrestest.Given(t, erasures.Spec(pgschema.Names{}))
@@ -43,7 +44,7 @@ func TestErasuresAreRepeated(t *testing.T) {
 		Then("SELECT user_id FROM cqrsflow_views.erasures ORDER BY user_id", "ada", "eve")
 }
 
-// Events of types that are gone, from before accounts were rows, hold nobody up.
+// Events of removed types, from before accounts were rows, do not block the projection.
 func TestOldTypesArePassedOver(t *testing.T) {
 	url := pgtest.URL(t)
 	quiet := slog.New(slog.DiscardHandler)

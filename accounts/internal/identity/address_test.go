@@ -80,8 +80,9 @@ func TestAddressesOfOthers(t *testing.T) {
 	}
 }
 
-// An attacker who adds somebody else's address to an account of their own gets nothing from the owner's click: the link
-// needs the session of the attacker's account. So no account with another's password and second factor has the address.
+// An attacker requests somebody else's address for the attacker's account. If the owner of the address clicks the link,
+// nothing changes, because the link needs a session of the attacker's account. So the address never belongs to an
+// account whose password and second factor the attacker controls.
 func TestLinksForAddressesNeedTheAccount(t *testing.T) {
 	b, eve, _ := joined(t, options{})
 	eve.enrol()
@@ -113,7 +114,7 @@ func TestUsersAreMadeOnce(t *testing.T) {
 				Roles:    []string{"admin"},
 			})
 			if err != nil {
-				t.Errorf("%v", err)
+				t.Errorf("CreateUser: %v", err)
 			}
 
 			made.Store(id, true)
@@ -130,7 +131,7 @@ func TestUsersAreMadeOnce(t *testing.T) {
 	b.client().login(ada, good).is(200, "")
 }
 
-// Having a session without being able to log in is not enough to delete an account.
+// A session without a recent login can neither change the address nor delete the account.
 func TestOldSessionsKeepTheAccount(t *testing.T) {
 	b, c, _ := joined(t, options{})
 	b.pass(6 * time.Minute)

@@ -42,7 +42,7 @@ func (b *bed) administrator() *client {
 	return c
 }
 
-// Custom policies use custom roles, which users must be able to have.
+// Administrators can assign the custom roles that custom policies use.
 func TestRolesOfYourOwn(t *testing.T) {
 	b, c, id := joined(t, options{change: func(c *identity.Config) { c.Roles = []string{"warehouse"} }})
 	admin := b.administrator()
@@ -100,7 +100,7 @@ func TestAdministration(t *testing.T) {
 	}
 
 	if u := admin.get("/v1/users/"+id).is(200, ""); u.str("name") != "Ada" || u.str("email") != ada {
-		t.Errorf("%s", u.text)
+		t.Errorf("got the user %s, want Ada's name and address", u.text)
 	}
 
 	// Roles apply immediately, also in the existing session.
@@ -150,8 +150,8 @@ func TestASVS_8_3_2_RevokedAdministrators(t *testing.T) {
 	admin.get("/v1/users").is(403, "permission_denied")
 }
 
-// After a user is erased, nobody can log in, nothing is left but the ID, and the address is free. There is a receipt,
-// once Kafka knows it.
+// After a user is erased, logins fail, only the ID is left, and the address is free. The receipt is returned only after
+// the erasure is recorded in Kafka.
 func TestForget(t *testing.T) {
 	b, c, id := joined(t, options{})
 	admin := b.administrator()
@@ -189,7 +189,7 @@ func TestForget(t *testing.T) {
 	}
 }
 
-// Roles reach Kafka, without names and addresses, so that others can follow them.
+// Role changes are published to Kafka for other consumers, without names and addresses.
 func TestKafkaKnowsTheRoles(t *testing.T) {
 	b, _, id := joined(t, options{})
 	admin := b.administrator()
@@ -209,7 +209,7 @@ func TestKafkaKnowsTheRoles(t *testing.T) {
 	}
 }
 
-// Services and clerks see users if a policy permits it, so that somebody can write mails. Nobody else does.
+// Services and clerks can read users only if a policy permits it, for example in order to send mails.
 func TestPoliciesDecideWhoSeesUsers(t *testing.T) {
 	b, c, id := joined(t, options{
 		policies: `@id("mailer") permit (principal == Service::"mailer", action == Action::"users.read", resource);
@@ -218,10 +218,10 @@ func TestPoliciesDecideWhoSeesUsers(t *testing.T) {
 	mailer := b.client()
 	mailer.access = operatorToken
 	if u := mailer.get("/v1/users/"+id).is(200, ""); u.str("email") != ada || u.str("name") != "Ada" {
-		t.Errorf("%s", u.text)
+		t.Errorf("got the user %s, want Ada's name and address", u.text)
 	}
 
-	// only users with an account do that
+	// Only users with an account can lock users.
 	mailer.post("/v1/users/"+id+"/lock", object{"reason": "x"}).is(403, "permission_denied")
 	c.get("/v1/users/"+id).is(403, "permission_denied")
 	b.do(id, &userv1.SetRoles{Roles: []string{"clerk"}})
@@ -230,7 +230,7 @@ func TestPoliciesDecideWhoSeesUsers(t *testing.T) {
 	c.post("/v1/users/"+id+"/lock", object{"reason": "x"}).is(403, "permission_denied")
 }
 
-// Operators create the first users, and learn about their mistakes.
+// Operators can create the first users. Invalid requests get specific error codes.
 func TestOperator(t *testing.T) {
 	b := newBed(t, options{})
 	h := b.services[0].Operator()
@@ -243,7 +243,7 @@ func TestOperator(t *testing.T) {
 	}
 	made := `{"email":"` + ada + `","name":"Ada","password":"` + good + `","roles":["clerk"]}`
 	if w := post("/users", made); w.Code != 201 {
-		t.Fatalf("%d %s", w.Code, w.Body)
+		t.Fatalf("creating a user: got %d %s, want 201", w.Code, w.Body)
 	}
 
 	b.client().login(ada, good).is(200, "")
@@ -260,7 +260,7 @@ func TestOperator(t *testing.T) {
 	}
 
 	if w := post("/users/somebody/forget", ""); w.Code != 404 {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("erasing an unknown user: got %d %s, want 404", w.Code, w.Body)
 	}
 
 	if w := post("/v1/auth/login", "{}"); w.Code != 404 {
@@ -268,8 +268,8 @@ func TestOperator(t *testing.T) {
 	}
 }
 
-// An operator helps a user who has lost the second factor. The user is notified, and whoever has found the factor is
-// logged out.
+// An operator resets the second factor of a user who has lost it. The user is notified, and all sessions end, because
+// somebody else may have found the factor.
 func TestOperatorsResetTheSecondFactor(t *testing.T) {
 	b, c, id := joined(t, options{})
 	b.do(id, &userv1.SetRoles{Roles: []string{"admin"}}) // requires the factor, so the owner cannot remove it
@@ -282,7 +282,7 @@ func TestOperatorsResetTheSecondFactor(t *testing.T) {
 		return w
 	}
 	if w := reset(id); w.Code != 204 {
-		t.Fatalf("%d %s", w.Code, w.Body)
+		t.Fatalf("resetting the factor: got %d %s, want 204", w.Code, w.Body)
 	}
 
 	c.get("/v1/me").is(401, "unauthenticated")
@@ -295,7 +295,7 @@ func TestOperatorsResetTheSecondFactor(t *testing.T) {
 	c.login(ada, good).is(200, "")
 	if me := c.get("/v1/me").is(200, ""); me.body["mfa"].(object)["totp"] != false ||
 		len(me.body["roles"].([]any)) != 0 {
-		t.Errorf("%s", me.text)
+		t.Errorf("got %s, want a user without a second factor and without roles", me.text)
 	}
 
 	c.enrol()

@@ -46,23 +46,23 @@ func TestMain(m *testing.M) {
 	pgtest.Main(m)
 }
 
-// options configure a bed. The zero value has one instance of identity.
+// options configure a fixture. The zero value starts one instance of the service.
 type options struct {
 	instances int
-	// alone means that the test needs the whole machine. All others run in parallel, because they mostly wait.
+	// exclusive means that the test needs the whole machine. All other tests run in parallel, because they mostly wait.
 	alone bool
 	// change modifies the configuration of an instance.
 	change func(*identity.Config)
-	// line is how the instances reach PostgreSQL; nil means a network that never fails.
+	// network connects the instances to PostgreSQL. Nil means a network that never fails.
 	line *line
-	// tracer sees the queries.
+	// tracer observes the queries of the instances.
 	tracer pgx.QueryTracer
 	// policies are added to the built-in ones.
 	policies string
 }
 
-// bed is identity with everything that it needs: PostgreSQL, and a Kafka that only has users. Its clock only moves when
-// a test moves it.
+// fixture is the identity service with its dependencies: PostgreSQL and a fake Kafka. Its clock moves only when a test
+// calls advance.
 type bed struct {
 	t        testing.TB
 	services []*identity.Service
@@ -70,20 +70,20 @@ type bed struct {
 	pool     *pgxpool.Pool
 	kafka    *log
 	log      *lines
-	// mails contains the mails that a test waits for, notices those that notify owners of changes.
+	// notices receives the mails that notify owners of changes. mails receives all other mails.
 	mails, notices chan mail.Message
 	verifier       *token.Verifier
 	ahead          atomic.Int64
 }
 
-// begin is the initial time of a bed's clock. It is in whole seconds, like the times in access tokens.
+// startTime is the initial time of a fixture's clock. It is in whole seconds, like the times in access tokens.
 var begin = time.Now().UTC().Truncate(time.Second)
 
 func (b *bed) now() time.Time { return begin.Add(time.Duration(b.ahead.Load())) }
 
 func (b *bed) pass(d time.Duration) { b.ahead.Add(int64(d)) }
 
-// lines collects the log.
+// logBuffer collects log output. It is safe for concurrent use.
 type lines struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -101,7 +101,7 @@ func (l *lines) String() string {
 	return l.b.String()
 }
 
-// log is a Kafka that decides about users.
+// fakeKafka replaces Kafka and the processor. It decides the commands of the user aggregate in memory.
 type log struct {
 	mu     sync.Mutex
 	users  map[event.StreamID][]proto.Message
@@ -143,7 +143,7 @@ func (l *log) Do(
 	return event.Outcome{Kind: event.Accepted}, err
 }
 
-// of lists the types of a user's events.
+// eventTypes returns the types of a user's events, separated by spaces.
 func (l *log) of(id string) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -255,7 +255,7 @@ func newBed(t *testing.T, o options) *bed {
 // operatorToken identifies the service "mailer".
 const operatorToken = "the token of a service"
 
-// policies returns the built-in policies, and more.
+// policies returns the built-in policies together with the policies in more.
 func policies(t testing.TB, more string) *policy.Set {
 	t.Helper()
 	words, err := policy.NewVocabulary(append(shoptest.Types(), shoptest.Named("user")), "daily_sales")
@@ -265,7 +265,7 @@ func policies(t testing.TB, more string) *policy.Set {
 	return set
 }
 
-// key returns the key for an ID, which is always the same.
+// key returns a key with the given ID. The same ID always gives the same key.
 func key(id string) secret.Keys {
 	k, err := secret.ParseKeys(id + ":" + base64.StdEncoding.EncodeToString([]byte(strings.Repeat(id[:1], 32))))
 	if err != nil {
@@ -282,7 +282,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// until waits, with a deadline, for something that happens asynchronously.
+// waitFor polls until ok returns true. It fails the test after a minute.
 func (b *bed) until(what string, ok func() bool) {
 	b.t.Helper()
 	deadline := time.Now().Add(time.Minute)
@@ -325,7 +325,7 @@ func (b *bed) next(mails chan mail.Message) mail.Message {
 
 var inLink = regexp.MustCompile(`#token=(\S+)`)
 
-// token returns the token in the next mail.
+// nextToken returns the token in the next mail.
 func (b *bed) token() string {
 	b.t.Helper()
 	return tokenIn(b.t, b.mail())
@@ -341,14 +341,14 @@ func tokenIn(t testing.TB, m mail.Message) string {
 	return found[1]
 }
 
-// do sends a command that no path for users offers.
+// do applies a command directly to a user, without HTTP.
 func (b *bed) do(id string, body proto.Message) {
 	b.t.Helper()
 	_, err := b.accounts.Users.Do(b.t.Context(), id, body)
 	must(b.t, err)
 }
 
-// user returns the state of a user, after all tasks that continue after answers.
+// user waits for all background tasks, and then returns the state of a user.
 func (b *bed) user(id string) *userv1.UserState {
 	b.t.Helper()
 	for _, s := range b.services {
@@ -378,7 +378,7 @@ type client struct {
 
 func (b *bed) client() *client { return &client{b: b, source: "192.0.2.1:1234", header: http.Header{}} }
 
-// answer is the answer to a request.
+// response is a recorded HTTP response.
 type answer struct {
 	t      testing.TB
 	status int
@@ -432,7 +432,7 @@ func (c *client) send(method, path string, body any) answer {
 func (c *client) post(path string, body any) answer { return c.send(http.MethodPost, path, body) }
 func (c *client) get(path string) answer            { return c.send(http.MethodGet, path, nil) }
 
-// is checks the status and, unless it is empty, the problem's code.
+// expect fails the test unless the response has the status and the problem code. An empty code means no problem.
 func (a answer) is(status int, code string) answer {
 	a.t.Helper()
 	got, _ := a.body["code"].(string)
@@ -460,7 +460,7 @@ const (
 	other = "nine bells under the pier"
 )
 
-// join registers a user.
+// register registers a user and confirms the address.
 func (b *bed) join(email string) {
 	b.t.Helper()
 	c := b.client()
@@ -468,7 +468,7 @@ func (b *bed) join(email string) {
 	c.post("/v1/auth/confirm", object{"token": b.token(), "name": "Ada", "password": good}).is(204, "")
 }
 
-// login logs in and keeps the tokens.
+// login logs in and stores the tokens in the client.
 func (c *client) login(email, plain string) answer {
 	c.b.t.Helper()
 	c.access = ""

@@ -21,7 +21,7 @@ import (
 
 const ada = "ada@example.org"
 
-// joined returns a bed with a user who is logged in, and the user's ID.
+// newLoggedInFixture returns a fixture, the client of a user who is logged in, and the user's ID.
 func joined(t *testing.T, o options) (*bed, *client, string) {
 	t.Helper()
 	b := newBed(t, o)
@@ -31,8 +31,8 @@ func joined(t *testing.T, o options) (*bed, *client, string) {
 	return b, c, c.get("/v1/me").is(200, "").str("id")
 }
 
-// Without a second factor, a password has at least 15 characters. 64 and more are accepted, as are spaces and Unicode,
-// and all of it counts. Common passwords are refused, and the answer tells why.
+// Without a second factor, a password needs at least 15 characters. Passwords of 64 characters and more, spaces and
+// Unicode are accepted, and nothing is truncated. Common passwords are rejected, and the response gives the reason.
 func TestNIST_3_1_1_2_PasswordLength(t *testing.T) {
 	b := newBed(t, options{})
 	c := b.client()
@@ -44,7 +44,7 @@ func TestNIST_3_1_1_2_PasswordLength(t *testing.T) {
 	} {
 		a := c.post("/v1/auth/confirm", object{"token": token, "password": plain, "name": "Ada Lovelace"}).is(422, code)
 		if strings.Contains(a.text, plain) || len(a.body["errors"].([]any)) != 1 {
-			t.Errorf("%s", a.text)
+			t.Errorf("got %s, want one error that does not quote the password", a.text)
 		}
 	}
 
@@ -62,7 +62,8 @@ func TestASVS_6_2_10_NoForcedRotation(t *testing.T) {
 	c.get("/v1/me").is(200, "")
 }
 
-// Issuer and subject identify a user. The address does not: it is in no token, and its next owner is another user.
+// The issuer and the subject identify a user. The address does not: no token contains it, and the next owner of the
+// address is a different user.
 func TestASVS_10_3_3_IdentityIsIssuerAndSubject(t *testing.T) {
 	b, c, id := joined(t, options{})
 	claims := func() map[string]any {
@@ -75,7 +76,7 @@ func TestASVS_10_3_3_IdentityIsIssuerAndSubject(t *testing.T) {
 	}
 	first := claims()
 	if first["iss"] != "https://id.example" || first["sub"] != id || first["email"] != nil {
-		t.Errorf("%v", first)
+		t.Errorf("got the claims %v, want the issuer, the user's ID and no email", first)
 	}
 
 	for name, v := range first {
@@ -210,7 +211,7 @@ func TestASVS_6_3_8_KnownAndUnknownAlike(t *testing.T) {
 	b.pass(15 * time.Minute)
 	same("register again", known.post("/v1/auth/register", form(ada)),
 		unknown.post("/v1/auth/register", form("new@example.org")))
-	// The owners learn more, by mail: about the reset, and about each registration of a taken address.
+	// Only the owners are informed, by mail: about the reset, and about each registration of a taken address.
 	subjects := map[string]int{}
 	for range 5 {
 		m := b.mail()
@@ -235,7 +236,7 @@ func TestASVS_6_3_3_RolesNeedTheSecondFactor(t *testing.T) {
 
 	claims, err := b.verify(c.access)
 	if err != nil || len(claims.Roles) != 0 {
-		t.Errorf("%v, %v", claims.Roles, err)
+		t.Errorf("got the roles %v, %v; want none", claims.Roles, err)
 	}
 
 	seed, _ := c.enrol()
@@ -247,7 +248,7 @@ func TestASVS_6_3_3_RolesNeedTheSecondFactor(t *testing.T) {
 	}
 
 	if claims, err = b.verify(c.access); err != nil || len(claims.Roles) != 1 || claims.Subject != id {
-		t.Errorf("%v, %v", claims, err)
+		t.Errorf("got the claims %v, %v; want the user's ID and one role", claims, err)
 	}
 
 	c.send("DELETE", "/v1/auth/mfa/totp", nil).is(409, "mfa_required")
@@ -259,7 +260,7 @@ func TestASVS_7_5_1_FactorChangesNeedALogin(t *testing.T) {
 	b.pass(4 * time.Minute)
 	c.post("/v1/auth/mfa/totp", object{}).is(200, "")
 	b.pass(61 * time.Second)
-	// refreshing does not count as a login
+	// Refreshing does not count as a login.
 	c.keep(c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(200, ""))
 	c.post("/v1/auth/mfa/totp", object{}).is(403, "reauthentication_required")
 	c.post("/v1/auth/mfa/totp/activate", object{"code": "123456"}).is(422, "totp_code_invalid")
@@ -277,7 +278,7 @@ func TestASVS_6_4_3_ResetKeepsTheSecondFactor(t *testing.T) {
 	c.post("/v1/auth/mfa", object{"challenge": before, "code": totp.Code(seed, b.now())}).is(401, "challenge_invalid")
 	a := c.login(ada, other).is(200, "")
 	if a.body["mfaRequired"] != true || a.body["accessToken"] != nil {
-		t.Errorf("%s", a.text)
+		t.Errorf("got %s, want mfaRequired and no access token", a.text)
 	}
 
 	b.pass(6 * time.Minute)
@@ -333,7 +334,7 @@ func TestASVS_7_2_4_NewTokens(t *testing.T) {
 	}
 }
 
-// After a logout, after closing the account, and after erasure, none of the tokens work.
+// After a logout, a lock or an erasure, none of the tokens work.
 func TestASVS_7_4_1_TokensDie(t *testing.T) {
 	b, c, id := joined(t, options{})
 	dead := func() {
@@ -382,7 +383,7 @@ func TestASVS_7_5_2_OwnSessions(t *testing.T) {
 	c.get("/v1/me").is(200, "")
 	eve.get("/v1/me").is(200, "")
 
-	// Or all other sessions together.
+	// One request ends all other sessions.
 	others := []*client{b.client(), b.client()}
 	for _, o := range others {
 		o.login(ada, good).is(200, "")
@@ -443,7 +444,8 @@ func TestRFC9700_4_14_2_ReuseRevokes(t *testing.T) {
 	}
 }
 
-// A client's information about its address only counts if it comes from a trusted proxy. Then the last address counts.
+// X-Forwarded-For is used only if the request comes from a trusted proxy. The source is then the last address that is
+// not a trusted proxy.
 func TestASVS_4_1_3_ForwardedIsNotBelieved(t *testing.T) {
 	b := newBed(t, options{
 		change: func(c *identity.Config) { c.Proxies = httpserver.Proxies{netip.MustParsePrefix("10.0.0.0/8")} },
@@ -480,14 +482,14 @@ func TestASVS_4_1_3_ForwardedIsNotBelieved(t *testing.T) {
 	}
 }
 
-// overloaded is a pool without a free place.
+// overloaded is a password pool without a free slot.
 type overloaded struct{ identity.Passwords }
 
 func (overloaded) Enter(context.Context, password.Lane, string) (func(), error) {
 	return nil, password.ErrOverloaded
 }
 
-// If hashing is overloaded, nobody gets in, and the attempts do not count. So the owner is not slowed down.
+// If hashing is overloaded, all logins fail, but the attempts do not count. So the owner is not delayed afterwards.
 func TestASVS_15_2_2_HashingIsBounded(t *testing.T) {
 	n := 0
 	_, c, _ := joined(t, options{instances: 2, change: func(cfg *identity.Config) {
@@ -507,7 +509,7 @@ func TestASVS_15_2_2_HashingIsBounded(t *testing.T) {
 	c.login(ada, good).is(200, "")
 }
 
-// Answers are not cached. Unknown fields, wrong types, wrong methods and wrong paths are answered as problems.
+// Responses are not cached. Unknown fields, wrong types, wrong methods and wrong paths result in problem responses.
 func TestASVS_14_3_2_NoStoreAndProblems(t *testing.T) {
 	b := newBed(t, options{})
 	c := b.client()
@@ -536,7 +538,7 @@ func TestASVS_14_3_2_NoStoreAndProblems(t *testing.T) {
 		a := tc.a.is(tc.status, tc.code)
 		if a.header.Get("Cache-Control") != "no-store" || a.header.Get("Content-Type") != "application/problem+json" ||
 			a.str("traceId") == "" {
-			t.Errorf("%s: %v", a.text, a.header)
+			t.Errorf("%s: got the headers %v; want no-store, the problem content type and a trace ID", a.text, a.header)
 		}
 
 		if strings.Contains(a.text, good) {
@@ -546,7 +548,7 @@ func TestASVS_14_3_2_NoStoreAndProblems(t *testing.T) {
 
 	jwks := c.get("/.well-known/jwks.json").is(200, "")
 	if key := jwks.body["keys"].([]any)[0].(object); key["kty"] != "OKP" || key["d"] != nil {
-		t.Errorf("%s", jwks.text)
+		t.Errorf("got the keys %s, want a public OKP key", jwks.text)
 	}
 }
 
@@ -600,7 +602,7 @@ func TestASVS_3_3_1_DeviceCookie(t *testing.T) {
 	k := c.cookies[0]
 	if !strings.HasPrefix(k.Name, "__Host-") || !k.Secure || !k.HttpOnly || k.SameSite != http.SameSiteStrictMode ||
 		k.Path != "/" || k.Domain != "" {
-		t.Errorf("%v", k)
+		t.Errorf("got the cookie %v, want a host-only cookie with Secure, HttpOnly and SameSite=Strict", k)
 	}
 
 	// An attack on the account slows down every device except this one.
@@ -637,7 +639,7 @@ func TestResetsNeedTheTokenFirst(t *testing.T) {
 	}).is(422, "token_expired")
 }
 
-// Short passwords are for users who have a second factor, not for those who should have one.
+// A user may choose a short password only after setting up a second factor. A role that requires one is not enough.
 func TestShortPasswordsNeedASecondFactor(t *testing.T) {
 	b, c, id := joined(t, options{})
 	b.do(id, &userv1.SetRoles{Roles: []string{"admin"}})
@@ -649,7 +651,7 @@ func TestShortPasswordsNeedASecondFactor(t *testing.T) {
 	c.post("/v1/auth/password", object{"current": good, "new": "quay ox 7"}).is(204, "")
 }
 
-// A refresh token that somebody made up ends nothing, even if it names a session.
+// A forged refresh token does not revoke a session, even if it contains the session's ID.
 func TestForgedRefreshTokensEndNothing(t *testing.T) {
 	_, c, _ := joined(t, options{})
 	text, rest, _ := strings.Cut(c.refresh, ".")
@@ -665,8 +667,8 @@ func TestForgedRefreshTokensEndNothing(t *testing.T) {
 	c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(200, "")
 }
 
-// Nobody can prepare an account for the owner of an address: whoever registers it gets nothing, and the owner chooses
-// the name and the password.
+// An attacker cannot prepare an account for the owner of an address. Registering the address gives the attacker
+// nothing, and the owner chooses the name and the password.
 func TestNobodyPreparesAnAccount(t *testing.T) {
 	b := newBed(t, options{})
 	attacker, owner := b.client(), b.client()
@@ -704,8 +706,8 @@ func TestRegistrationsFloodNobody(t *testing.T) {
 	}
 }
 
-// The token of a password reset goes to the address that the account has when it is recorded. Whoever has a former
-// address could take the account otherwise.
+// The token of a password reset goes to the address that the account has when the reset is recorded. Otherwise the
+// owner of a former address could take over the account.
 func TestResetsGoToTheCurrentAddress(t *testing.T) {
 	b, c, _ := joined(t, options{})
 	c.post("/v1/me/email", object{"email": accountRequired}).is(202, "")
@@ -720,8 +722,8 @@ func TestResetsGoToTheCurrentAddress(t *testing.T) {
 	b.client().post("/v1/auth/password/reset/confirm", object{"token": tokenIn(t, m), "new": other}).is(204, "")
 }
 
-// Setting up a second factor ends the other sessions. The one that has set it up cannot do what needs one, such as
-// changing the password.
+// Setting up a second factor ends the other sessions. The remaining session cannot perform actions that need the second
+// factor, such as changing the password.
 func TestSessionsFromBeforeTheSecondFactor(t *testing.T) {
 	b, c, _ := joined(t, options{})
 	thief := b.client()

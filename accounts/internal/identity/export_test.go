@@ -21,7 +21,7 @@ func (s *Service) CleanUp(ctx context.Context) error { return s.cleanUp(ctx) }
 // PublishChanges publishes all pending changes, as Run does every ten seconds.
 func (s *Service) PublishChanges(ctx context.Context) error { return s.publishChanges(ctx, "") }
 
-// Reset returns the mail of a password reset that was requested for an address before then was called.
+// Reset looks up the account of an address, calls then, and returns the mail that resets the account's password.
 func (s *Service) Reset(ctx context.Context, email string, then func()) (mail.Message, error) {
 	who, err := s.findAccount(ctx, email)
 	if err != nil {
@@ -32,5 +32,5 @@ func (s *Service) Reset(ctx context.Context, email string, then func()) (mail.Me
 	return s.prepareResetMail(ctx, who, nil)
 }
 
-// NormaliseEmail is normaliseEmail.
+// NormaliseEmail exports normaliseEmail for tests.
 var NormaliseEmail = normaliseEmail

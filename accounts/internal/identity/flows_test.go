@@ -18,7 +18,7 @@ func seedOf(t testing.TB, text string) totp.Seed {
 	return seed
 }
 
-// Everything that a user does, from registration on.
+// A user registers, logs in, sets up a second factor, ends sessions and resets the password.
 func TestFlow(t *testing.T) {
 	b := newBed(t, options{})
 	c := b.client()
@@ -31,7 +31,7 @@ func TestFlow(t *testing.T) {
 	c.login("ADA@example.org", good).is(200, "")
 	me := c.get("/v1/me").is(200, "")
 	if me.str("email") != "ada@example.org" || me.str("name") != "Ada" {
-		t.Errorf("%s", me.text)
+		t.Errorf("got %s, want Ada's name and normalised address", me.text)
 	}
 
 	if a := c.get("/v1/auth/sessions").is(200, ""); a.header.Get("Cache-Control") != "no-store" {
@@ -46,7 +46,7 @@ func TestFlow(t *testing.T) {
 		t.Error("a retry got another successor")
 	}
 
-	// A second factor, and a login with it.
+	// Set up a second factor, and log in with it.
 	seed, recovery := c.enrol()
 	c.post("/v1/auth/mfa/totp", object{}).is(403, "reauthentication_required") // now also with the second factor
 	b.pass(time.Minute)
@@ -72,7 +72,7 @@ func TestFlow(t *testing.T) {
 	c.send("DELETE", "/v1/auth/mfa/totp", nil).is(204, "")
 	c.login("ada@example.org", good).is(200, "")
 
-	// The sessions so far, and how they end.
+	// List the sessions, and end them.
 	left := func() int { return len(c.get("/v1/auth/sessions").is(200, "").body["items"].([]any)) }
 	if n := left(); n != 4 {
 		t.Errorf("%d sessions are shown", n)
@@ -92,7 +92,7 @@ func TestFlow(t *testing.T) {
 	c.get("/v1/me").is(401, "unauthenticated")
 	c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(401, "refresh_token_invalid")
 
-	// A forgotten password.
+	// Reset a forgotten password.
 	c.access = ""
 	c.post("/v1/auth/password/reset", object{"email": "ada@example.org"}).is(202, "")
 	reset := b.token()

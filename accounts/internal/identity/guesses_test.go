@@ -18,8 +18,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
-// guesses is the number of parallel guesses. It is smaller in short tests, because the race detector makes them five
-// times as slow.
+// guesses returns how many guesses to send instead of n. It returns fewer under the race detector, which makes them
+// five times as slow.
 func guesses(n int) int {
 	if testmode.Race {
 		return n * 6 / 25
@@ -28,7 +28,7 @@ func guesses(n int) int {
 	return n
 }
 
-// looked counts the passwords that were verified, in all instances.
+// verificationCounter counts the passwords that were verified, in all instances.
 type looked struct {
 	identity.Passwords
 	n *atomic.Int64
@@ -43,8 +43,8 @@ func (l looked) Verify(ctx context.Context, plain secret.Text, phc string) (bool
 	return ok, err
 }
 
-// two returns options for two instances of identity, which would let more guesses through if they did not share what
-// they count. Their timeouts allow for a loaded machine. n counts the passwords that they verify.
+// twoInstances returns options for two instances of the service, which would allow more guesses if they did not share
+// their counters. Their timeouts allow for a loaded machine. n counts the passwords that they verify.
 func two(n *atomic.Int64) options {
 	return options{instances: 2, alone: true, change: func(c *identity.Config) {
 		c.Timeout = time.Minute
@@ -52,8 +52,8 @@ func two(n *atomic.Int64) options {
 	}}
 }
 
-// atOnce sends n requests in parallel, alternating between the instances. It returns how often each status was
-// answered.
+// sendParallel sends n requests in parallel, alternating between the instances. It returns the number of responses for
+// each status.
 func (b *bed) atOnce(n int, send func(i int, c *client) answer) map[int]int {
 	b.t.Helper()
 	statuses := make([]int, n)
@@ -79,9 +79,9 @@ func (b *bed) atOnce(n int, send func(i int, c *client) answer) map[int]int {
 	return count
 }
 
-// judge checks the results of wrong guesses that were sent in parallel, however slow the machine is. Each guess is
-// answered: with 401 if its password was verified, otherwise with 429 or, if the database did not answer in time, with
-// 503. No more are verified than the limit. failures and open are what the row counts afterwards.
+// checkGuesses checks the results of wrong guesses that were sent in parallel, however slow the machine is. A guess
+// gets 401 if its password was verified. Otherwise it gets 429, or 503 if the database did not respond in time. At most
+// limit passwords may be verified. failures and open are the counts in the row afterwards.
 func (b *bed) judge(answers map[int]int, n, limit int, verified int64, failures int32, open int) {
 	b.t.Helper()
 	if answers[401]+answers[429]+answers[503] != n || int64(answers[401]) != verified {
@@ -101,8 +101,8 @@ func (b *bed) judge(answers map[int]int, n, limit int, verified int64, failures 
 	}
 }
 
-// Of 500 parallel guesses from as many addresses, through two instances, only as many are verified as may fail before
-// the first delay. The row proves it, not only the answers.
+// Of 500 parallel guesses from 500 addresses, through two instances, only as many are verified as may fail before the
+// first delay. The test checks the user's row as well as the responses.
 func TestParallelGuessesDoNotExceedTheLimit(t *testing.T) {
 	var verified atomic.Int64
 	b, c, id := joined(t, two(&verified))

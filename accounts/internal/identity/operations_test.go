@@ -100,7 +100,7 @@ func TestProblemsAreDescribed(t *testing.T) {
 	known := map[string]bool{}
 	for _, p := range identity.Problems() {
 		if known[p.Code] || p.Title == "" || p.Text == "" || p.Status < 400 {
-			t.Errorf("%+v", p)
+			t.Errorf("got the problem %+v, want a unique code, a title, a text and an error status", p)
 		}
 
 		known[p.Code] = true

@@ -16,7 +16,7 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-// line connects to PostgreSQL. A test can cut it.
+// faultyNetwork dials connections to PostgreSQL. A test can disconnect it.
 type line struct {
 	mu    sync.Mutex
 	conns []net.Conn
@@ -48,7 +48,7 @@ func (l *line) cut(down bool) {
 	}
 }
 
-// Without PostgreSQL, every answer is 503 and reveals nothing else. Nobody gets in, and no attempt counts as failed.
+// Without PostgreSQL, every response is 503 and reveals no details. No login succeeds, and no attempt counts as failed.
 func TestASVS_16_5_1_FailClosed(t *testing.T) {
 	wire := &line{}
 	b, c, id := joined(t, options{line: wire})
@@ -72,7 +72,7 @@ func TestASVS_16_5_1_FailClosed(t *testing.T) {
 	b.client().login(ada, good).is(200, "")
 }
 
-// Without Kafka, users register and log in as before. Kafka hears of them later.
+// Without Kafka, users can still register and log in. The changes are published later.
 func TestKafkaIsNotNeededToLogIn(t *testing.T) {
 	b := newBed(t, options{})
 	b.kafka.stop(true)
@@ -91,7 +91,7 @@ func TestKafkaIsNotNeededToLogIn(t *testing.T) {
 	}
 }
 
-// Without Kafka, users can delete their account. They get no receipt, and Kafka hears of it later.
+// Without Kafka, users can delete their account. They get no receipt, and the erasure is published later.
 func TestKafkaIsNotNeededToLeave(t *testing.T) {
 	b, c, id := joined(t, options{})
 	b.user(id) // waits for tasks
@@ -108,8 +108,8 @@ func TestKafkaIsNotNeededToLeave(t *testing.T) {
 	}
 }
 
-// After a restore, the versions of accounts are lower than Kafka knows, and have been used for other changes. An
-// erasure is not lost.
+// After a restore, an account's version can be lower than the version in Kafka, so the next version has already been
+// used for another change. An erasure is recorded nevertheless.
 func TestErasureAfterARestore(t *testing.T) {
 	b, _, id := joined(t, options{})
 	b.user(id) // waits for tasks
@@ -124,7 +124,7 @@ func TestErasureAfterARestore(t *testing.T) {
 	}
 }
 
-// The seeds of second factors move to a new key, so the old one can go.
+// The seeds of second factors are re-encrypted with a new key, so that the old key can be removed.
 func TestOldKeysRetire(t *testing.T) {
 	parse := func(text string) secret.Keys {
 		k, err := secret.ParseKeys(text)
@@ -166,8 +166,8 @@ func (i interrupted) Verify(ctx context.Context, plain secret.Text, phc string) 
 	return i.Passwords.Verify(ctx, plain, phc)
 }
 
-// If PostgreSQL goes away while a password is verified, nobody gets in. A right password then counts for nothing, and a
-// wrong one counts as failed all the same.
+// If PostgreSQL becomes unavailable while a password is verified, the login fails. A correct password then does not
+// count as an attempt, but a wrong password still counts as a failure.
 func TestOutageDuringAnAttempt(t *testing.T) {
 	wire := &line{}
 	var cut atomic.Bool

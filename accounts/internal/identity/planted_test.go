@@ -46,7 +46,7 @@ func TestASVS_14_2_4_PlantedValues(t *testing.T) {
 	refused := func(a answer, status int) {
 		t.Helper()
 		if a.status != status {
-			t.Fatalf("%d %s", a.status, a.text)
+			t.Fatalf("got %d %s, want the expected rejection status", a.status, a.text)
 		}
 
 		answers.WriteString(a.text)

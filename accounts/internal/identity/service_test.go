@@ -16,8 +16,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/accounts/internal/mail"
 )
 
-// While a mail server accepts no mails, the permitted number of them waits. Logins, which have tasks after the answer,
-// do not wait for them.
+// While the mail server is stuck, the permitted number of mails waits. These mails do not delay the background tasks of
+// logins.
 func TestMailsThatWaitHoldNobodyUp(t *testing.T) {
 	const most = 3
 	s := &Service{
@@ -62,7 +62,7 @@ func TestTraceOfTheCaller(t *testing.T) {
 	}
 }
 
-// While a mail server does not answer, requests do not wait for it. The mail is dropped, and this is logged.
+// While the mail server does not respond, requests do not wait for it. Excess mails are dropped, and this is logged.
 func TestMailsAreDroppedWhereTooManyWait(t *testing.T) {
 	var log bytes.Buffer
 	s := &Service{

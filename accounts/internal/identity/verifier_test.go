@@ -15,8 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// verifier accepts "<user>" as the token of that user, who is a clerk and a customer. A user idp-… is one of a
-// provider.
+// verifier accepts "<user>" as the token of that user, who is a clerk and a customer.
 type verifier struct{ err error }
 
 func (v verifier) Caller(_ context.Context, t secret.Text) (auth.Caller, error) {
@@ -31,7 +30,7 @@ func (v verifier) Caller(_ context.Context, t secret.Text) (auth.Caller, error) 
 	}, v.err
 }
 
-// provider accepts the tokens of another issuer.
+// provider accepts the tokens of another issuer, which begin with "idp-".
 type provider struct{}
 
 func (provider) Verify(_ context.Context, t secret.Text) (auth.Caller, error) {
@@ -44,7 +43,7 @@ func (provider) Verify(_ context.Context, t secret.Text) (auth.Caller, error) {
 	}, nil
 }
 
-// sessions answers for the session s-ada of ada.
+// sessions is a fake session store that contains only the session s-ada of the user ada.
 type sessions struct {
 	err   error
 	roles []string
@@ -179,7 +178,7 @@ func TestWithoutAnOperatorNobodyIsIt(t *testing.T) {
 		Operator: secret.Of(operator),
 		Service:  "cli",
 	}, "Bearer ada"); !errors.Is(err, auth.ErrUnauthenticated) {
-		t.Errorf("%+v, %v", c, err)
+		t.Errorf("got %+v, %v; want ErrUnauthenticated", c, err)
 	}
 }
 
@@ -190,7 +189,7 @@ func TestConfigIsChecked(t *testing.T) {
 		"a token of nobody":         {Operator: secret.Of(operator)},
 	} {
 		if _, err := auth.New(c); !errors.Is(err, event.ErrConfig) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want ErrConfig", name, err)
 		}
 	}
 }

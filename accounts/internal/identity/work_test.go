@@ -15,13 +15,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// work lists what takes time before an answer: queries and hashes. Tasks after an answer do not count.
+// workRecorder records the queries and hashes that delay a response. It ignores background tasks.
 type work struct {
 	mu  sync.Mutex
 	did []string
 }
 
-// beforeAnswer is a value in the contexts of requests, which tasks after an answer do not inherit.
+// beforeResponse is a key in the contexts of requests. Background tasks do not inherit it.
 type beforeAnswer struct{}
 
 func (w *work) add(ctx context.Context, what string) {
@@ -32,7 +32,7 @@ func (w *work) add(ctx context.Context, what string) {
 	}
 }
 
-// take returns the list since the last call, sorted, because some of it happens in parallel.
+// take returns the work that was recorded since the last call. The list is sorted, because some work runs in parallel.
 func (w *work) take() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -48,7 +48,7 @@ func client(t *testing.T, s *smtpServer, change func(*SMTPConfig)) *SMTP {
 	return c
 }
 
-// check parses a mail as its recipient's program does, and compares it with what was sent.
+// checkMail parses a mail as its recipient's program does, and compares it with what was sent.
 func check(t *testing.T, raw string, want Message) {
 	t.Helper()
 	for line := range strings.SplitSeq(raw, "\r\n") {
@@ -94,7 +94,7 @@ func TestSMTP(t *testing.T) {
 		s := startSMTP(t, func(s *smtpServer) { s.implicit = encryption == ImplicitTLS })
 		c := client(t, s, func(cfg *SMTPConfig) { cfg.Encryption = encryption })
 		if err := c.Send(t.Context(), hello); err != nil {
-			t.Fatalf("%q: %v", encryption, err)
+			t.Fatalf("Send with the encryption %q: %v", encryption, err)
 		}
 
 		mails, plain := s.seen()
@@ -105,7 +105,7 @@ func TestSMTP(t *testing.T) {
 		m := mails[0]
 		if !strings.HasPrefix(m.from, "FROM:<shop@example.org>") || m.to != "TO:<ada@example.org>" ||
 			m.login != "\x00shop\x00hunter2" {
-			t.Errorf("%+v", m)
+			t.Errorf("got the mail %+v, want the configured sender, recipient and login", m)
 		}
 
 		check(t, m.data, hello)
@@ -161,7 +161,7 @@ func TestSMTPRefusals(t *testing.T) {
 		err := client(t, s, nil).Send(t.Context(), hello)
 		if !errors.Is(err, tc.want) || !strings.Contains(err.Error(), tc.answer[:3]) ||
 			strings.Contains(err.Error(), "hunter2") || strings.Contains(err.Error(), "token") {
-			t.Errorf("%s: %v", word, err)
+			t.Errorf("failure at %s: got %v, want an error of the right category with the SMTP code and without secrets", word, err)
 		}
 	}
 
@@ -219,7 +219,7 @@ func TestSMTPConfiguration(t *testing.T) {
 		{Addr: "mail.example.org:587", From: sender, Timeout: -1},
 	} {
 		if _, err := NewSMTP(cfg); !errors.Is(err, event.ErrConfig) {
-			t.Errorf("%+v: %v", cfg, err)
+			t.Errorf("%+v: got %v, want ErrConfig", cfg, err)
 		}
 	}
 
@@ -319,7 +319,7 @@ func TestMessagesThatAreWrong(t *testing.T) {
 		{To: "\"a b\"@example.org", Subject: "x"},
 	} {
 		if err := o.Send(t.Context(), m); !errors.Is(err, event.ErrInvalid) {
-			t.Errorf("%+v: %v", m, err)
+			t.Errorf("%+v: got %v, want ErrInvalid", m, err)
 		}
 	}
 }
@@ -361,11 +361,11 @@ func TestTemplates(t *testing.T) {
 			name == "changed" &&
 				!(strings.HasSuffix(m.Subject, ": the second factor was removed") &&
 					strings.Contains(text, ": the second factor was removed.")) {
-			t.Errorf("%s: %s", name, text)
+			t.Errorf("%s: the mail does not mention the validity or the change: %s", name, text)
 		}
 
 		if _, err := m.compose(mail.Address{Address: "shop@example.org"}, time.Now()); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("cannot compose the mail %s: %v", name, err)
 		}
 	}
 
@@ -375,7 +375,7 @@ func TestTemplates(t *testing.T) {
 	} {
 		if _, err := w.Confirm("ada@example.org", secret.Of(bad), time.Hour); !errors.Is(err, event.ErrInvalid) ||
 			bad != "" && strings.Contains(err.Error(), bad) {
-			t.Errorf("%q: %v", bad, err)
+			t.Errorf("link %q: got %v, want ErrInvalid without the link", bad, err)
 		}
 	}
 
@@ -385,7 +385,7 @@ func TestTemplates(t *testing.T) {
 
 	for _, product := range []string{"", "a\nb"} {
 		if _, err := (Templates{Product: product}).AddressTaken("ada@example.org"); !errors.Is(err, event.ErrInvalid) {
-			t.Errorf("%q: %v", product, err)
+			t.Errorf("product %q: got %v, want ErrInvalid", product, err)
 		}
 	}
 

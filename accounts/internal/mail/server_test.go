@@ -25,7 +25,7 @@ type smtpServer struct {
 	client *tls.Config // trusts the server
 	// answers replaces the answers to commands, by their first word. With "", the server never answers.
 	answers map[string]string
-	// implicit starts with TLS; noStartTLS does not offer STARTTLS.
+	// implicit makes the server start with TLS. noStartTLS keeps it from offering STARTTLS.
 	implicit, noStartTLS bool
 	silent               chan struct{} // closed when it does not answer
 

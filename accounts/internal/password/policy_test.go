@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// refusal checks a password and returns the code of the refusal, or "". The message must not contain the password.
+// rejectionCode checks a password and returns the rejection code, or "". The message must not contain the password.
 func refusal(t *testing.T, p Policy, password string) string {
 	t.Helper()
 	err := p.Check(secret.Of(password))
@@ -20,7 +20,7 @@ func refusal(t *testing.T, p Policy, password string) string {
 
 	var r *Rejection
 	if !errors.As(err, &r) || !errors.Is(err, event.ErrInvalid) {
-		t.Fatalf("%T: %v", err, err)
+		t.Fatalf("got %T (%v), want a *Rejection that matches ErrInvalid", err, err)
 	}
 	if len(password) > 8 && strings.Contains(err.Error(), password) {
 		t.Errorf("the message quotes the password %q", password)
@@ -82,7 +82,7 @@ func TestCommonPasswordsAreRefused(t *testing.T) {
 		"1password1", "charlie1", "administrator",
 	} {
 		if got := refusal(t, Policy{SecondFactor: true}, password); got != "password_common" {
-			t.Errorf("%q: %q", password, got)
+			t.Errorf("%q: got the code %q, want password_common", password, got)
 		}
 	}
 
@@ -91,7 +91,7 @@ func TestCommonPasswordsAreRefused(t *testing.T) {
 		"my cat ate seven tiny lamps", "xkpqjvwz", "Tr0ub4dor&3xkcd936", "3.14 ist keine ganze Zahl",
 	} {
 		if got := refusal(t, Policy{SecondFactor: true}, password); got != "" {
-			t.Errorf("%q: %q", password, got)
+			t.Errorf("%q: got the code %q, want none", password, got)
 		}
 	}
 
@@ -108,19 +108,19 @@ func TestContextWordsAreRefused(t *testing.T) {
 		"mulleR walks seventeen dogs",
 	} {
 		if got := refusal(t, p, password); got != "password_context" {
-			t.Errorf("%q: %q", password, got)
+			t.Errorf("%q: got the code %q, want password_context", password, got)
 		}
 	}
 
 	// "Ada" and "org" are too short to count
 	for _, password := range []string{"seventeen adamant walruses", "organ grinders eat lamps"} {
 		if got := refusal(t, p, password); got != "" {
-			t.Errorf("%q: %q", password, got)
+			t.Errorf("%q: got the code %q, want none", password, got)
 		}
 	}
 }
 
-// The maximum cost of judging a password.
+// BenchmarkPolicyOfALongPassword measures the maximum cost of checking a password.
 func BenchmarkPolicyOfALongPassword(b *testing.B) {
 	password := secret.Of(strings.Repeat("a", MaxBytes))
 	for b.Loop() {

@@ -41,7 +41,7 @@ func TestHashIsVerified(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !strings.HasPrefix(phc, "$argon2id$v=19$m=19456,t=2,p=1$") {
-		t.Errorf("%s", phc)
+		t.Errorf("got the hash %s, want argon2id with the default parameters", phc)
 	}
 
 	again, err := p.Hash(t.Context(), secret.Of(password))
@@ -58,7 +58,7 @@ func TestHashIsVerified(t *testing.T) {
 		password[:17]:        false,
 	} {
 		if ok, err := p.Verify(t.Context(), secret.Of(try), phc); err != nil || ok != want {
-			t.Errorf("%q: %v, %v", try, ok, err)
+			t.Errorf("Verify(%q) = %v, %v; want a match only for the exact password", try, ok, err)
 		}
 	}
 
@@ -77,7 +77,7 @@ func TestPHCString(t *testing.T) {
 	}
 
 	if ok, err := pool(t, Config{}).Verify(t.Context(), secret.Of("walrus"), want); err != nil || !ok {
-		t.Errorf("%v, %v", ok, err)
+		t.Errorf("Verify = %v, %v; want true, nil", ok, err)
 	}
 }
 
@@ -106,7 +106,7 @@ func TestNormalisation(t *testing.T) {
 		"Caf\u00e9\u00a0\u1e9b\u0323": false, // another space
 	} {
 		if got := h.matches(try, argon2id); got != want {
-			t.Errorf("%+q: %v", try, got)
+			t.Errorf("matches(%+q) = %v, want the opposite", try, got)
 		}
 	}
 }
@@ -136,7 +136,7 @@ func TestParametersAreStoredAndRaised(t *testing.T) {
 		{65, 19 << 10, 1},
 	} {
 		if _, err := NewPool(Config{Params: p}); !errors.Is(err, event.ErrConfig) {
-			t.Errorf("%+v: %v", p, err)
+			t.Errorf("%+v: got %v, want ErrConfig", p, err)
 		}
 	}
 
@@ -164,7 +164,7 @@ func TestDamagedHashes(t *testing.T) {
 	} {
 		ok, err := p.Verify(t.Context(), secret.Of("walrus"), phc)
 		if ok || !errors.Is(err, event.ErrUndecodable) {
-			t.Errorf("%q: %v, %v", phc, ok, err)
+			t.Errorf("%q: got %v, %v; want false, ErrUndecodable", phc, ok, err)
 		}
 		if err != nil && strings.Contains(err.Error(), good[25:]) {
 			t.Errorf("the message quotes the hash: %v", err)
@@ -236,7 +236,7 @@ func TestPoolIsBounded(t *testing.T) {
 		wg.Go(hash)
 	}
 
-	// All but the two that compute, two that are next and the three that wait are refused immediately.
+	// Two requests compute, two are next, and three wait. All others are rejected immediately.
 	for range 43 {
 		if err := <-results; !errors.Is(err, ErrOverloaded) || !errors.Is(err, event.ErrUnavailable) ||
 			!event.SafeToRetry(err) {
@@ -277,7 +277,7 @@ func TestWaitingEndsWithTheContext(t *testing.T) {
 	for range 3 { // giving up frees the place in the queue
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		if ok, err := p.Verify(ctx, secret.Of("walrus"), p.Dummy()); ok || !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("%v, %v", ok, err)
+			t.Errorf("Verify = %v, %v; want false, DeadlineExceeded", ok, err)
 		}
 
 		cancel()

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 )
 
-// arrive lets callers queue up one after the other. Each reports its name when it is let in, or "-" and its name if it
-// is refused.
+// enqueue adds a caller to the queue, and returns when the caller is blocked or done. The caller sends its name to
+// results when it is admitted, or "-" and its name if it is rejected.
 func arrive(q *queue, results chan<- string, lane Lane, source, name string) {
 	go func() {
 		if err := q.enter(context.Background(), lane, source); errors.Is(err, ErrOverloaded) {
@@ -29,8 +29,8 @@ func collected(results chan string) (out []string) {
 	return out
 }
 
-// Strangers from eight addresses who fill their places keep neither strangers from other addresses out, nor known
-// devices, nor people who choose a new password.
+// Attackers from eight addresses fill the queue. This does not block unknown devices from other addresses, known
+// devices, or users who choose a new password.
 func TestPlacesAreSharedFairly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := &queue{free: 1, maxWaiting: 16}
@@ -75,7 +75,7 @@ func TestPlacesAreSharedFairly(t *testing.T) {
 	})
 }
 
-// Giving up frees the place in the queue, also if the caller was let in at the same moment.
+// Cancelling frees the place in the queue, even if the caller was admitted at the same moment.
 func TestGivingUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := &queue{free: 0, maxWaiting: 1}
@@ -86,7 +86,7 @@ func TestGivingUp(t *testing.T) {
 			synctest.Wait()
 			cancel()
 			if err := <-done; !errors.Is(err, context.Canceled) {
-				t.Errorf("%v", err)
+				t.Errorf("got %v, want context.Canceled", err)
 			}
 		}
 

@@ -27,7 +27,7 @@ func seed(t testing.TB) Seed {
 	return s
 }
 
-// RFC 6238, appendix B, SHA-1; and RFC 4226, appendix D.
+// The codes match the test vectors of RFC 6238, appendix B (SHA-1), and RFC 4226, appendix D.
 func TestVectors(t *testing.T) {
 	for unix, want := range map[int64]string{
 		59:          "94287082",
@@ -124,7 +124,7 @@ func TestURI(t *testing.T) {
 
 	const want = "otpauth://totp/Acme%20Shop%20&%20Co:ada@example.org?secret=GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ&issuer=Acme%20Shop%20%26%20Co&algorithm=SHA1&digits=6&period=30"
 	if uri.Reveal() != want {
-		t.Errorf("%s", uri.Reveal())
+		t.Errorf("got the URI %s, want the escaped otpauth URI", uri.Reveal())
 	}
 
 	u, err := url.Parse(uri.Reveal())
@@ -139,7 +139,7 @@ func TestURI(t *testing.T) {
 
 	for _, bad := range [][2]string{{"", "a"}, {"a", ""}, {"a:b", "c"}, {"a", "b:c"}} {
 		if _, err := seed(t).URI(bad[0], bad[1]); !errors.Is(err, event.ErrInvalid) {
-			t.Errorf("%q: %v", bad, err)
+			t.Errorf("%q: got %v, want ErrInvalid", bad, err)
 		}
 	}
 }

@@ -33,7 +33,7 @@ func TestUsersAreRecorded(t *testing.T) {
 		Then(&userv1.UserRegistered{AccountVersion: 3, Roles: []string{"clerk", "customer"}, RecordedAt: at})
 	registered.WhenCommand(record(3, false, "admin")).ThenNothing()
 	registered.WhenCommand(record(2, false, "admin")).ThenNothing()
-	// after a restore of the accounts
+	// An erasure can have a lower version after the accounts were restored from a backup.
 	registered.WhenCommand(record(2, true)).Then(&userv1.UserErased{AccountVersion: 2, RecordedAt: at})
 	registered.WhenCommand(record(4, false, "clerk", "customer")).ThenNothing()
 	registered.WhenCommand(record(4, false)).Then(&userv1.UserChanged{AccountVersion: 4, RecordedAt: at})

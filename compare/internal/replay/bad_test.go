@@ -21,7 +21,7 @@ func candidateOf(name string) func(*replay.Config) {
 	return func(c *replay.Config) { c.Candidate = name }
 }
 
-// onPay returns the default variant, with f for payments.
+// onPay returns a decide function that calls f for payments, and the default variant for all other commands.
 func onPay(f decide) decide {
 	return func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
 		if _, ok := c.Body.(*orderv1.PayOrder); ok {
@@ -32,7 +32,7 @@ func onPay(f decide) decide {
 	}
 }
 
-// Whatever a version does, the comparison ends and reports it.
+// The comparison ends and reports the problem if a version rejects, fails, panics, hangs or is nondeterministic.
 func TestBadVersions(t *testing.T) {
 	l := newFixture(t, 2)
 	release := make(chan struct{}) // ends the abandoned goroutines with the test
@@ -108,7 +108,7 @@ func TestBadVersions(t *testing.T) {
 				t.Errorf("%q, want %q", got, want)
 			}
 			if r.Commands != 3*n || r.Agree+r.Differ != 3*n || !r.Deterministic || r.Versions[1].Nondeterministic != 0 {
-				t.Errorf("%+v", r)
+				t.Errorf("got the report %+v, want all commands compared and both versions deterministic", r)
 			}
 
 			if wantPanics := map[bool]int64{true: 2 * n}[name == "panics"]; r.Versions[1].Panics != wantPanics {
@@ -121,7 +121,7 @@ func TestBadVersions(t *testing.T) {
 		r := l.run(typ, candidateOf("panics"))
 		if e := r.Versions[1].Examples["panic"]; e == nil || e.Candidate.Outcome != "panicked" ||
 			e.Candidate.Message != "out of paper" {
-			t.Errorf("%+v", e)
+			t.Errorf("got the example %+v, want the candidate's panic with its message", e)
 		}
 	})
 	t.Run("no threshold lets a broken version pass", func(t *testing.T) {
@@ -149,7 +149,7 @@ func TestBadVersions(t *testing.T) {
 			t.Errorf("%+v, the control deterministic: %v", r.Versions[1], r.Deterministic)
 		}
 
-		// If it is the control, the report says so first.
+		// If the control is nondeterministic, the table reports that.
 		r = l.run(typ, func(c *replay.Config) { c.Control, c.Candidate = "fickle", "v1" })
 		var text strings.Builder
 		if err := r.Table(&text); err != nil || r.Deterministic ||
@@ -180,7 +180,7 @@ func TestBadVersions(t *testing.T) {
 			c.Workers = 1
 		})
 		if r.Versions[0].Stuck != 1 || r.Versions[1].Stuck != 0 {
-			t.Errorf("%+v", r.Versions)
+			t.Errorf("got the versions %+v, want only the control to be stuck, once", r.Versions)
 		}
 	})
 }
@@ -246,19 +246,19 @@ func TestAControlThatHasChanged(t *testing.T) {
 	}))
 	r := l.run(typ)
 	if r.Deterministic || r.Determinism.Checked != 15 || r.Determinism.Differ != 1 || len(r.Determinism.Examples) != 1 {
-		t.Fatalf("%+v", r.Determinism)
+		t.Fatalf("got %+v, want 15 checked decisions and one difference with an example", r.Determinism)
 	}
 
 	e := r.Determinism.Examples[0]
 	if e.Stream != "o-3" || strings.Contains(string(e.Control.Events[0].Data), `"units":2`) ||
 		!strings.Contains(string(e.Candidate.Events[0].Data), `"units":2`) {
-		t.Errorf("%+v", e)
+		t.Errorf("got the example %+v, want o-3 with 2 units only in the replayed event", e)
 	}
 
 	// v2 made no decisions live, so there is nothing to check it against.
 	if r := l.run(typ, func(c *replay.Config) {
 		c.Control, c.Candidate = "v2", "v1"
 	}); !r.Deterministic || r.Determinism.Checked != 0 {
-		t.Errorf("%+v", r.Determinism)
+		t.Errorf("got %+v, want a deterministic control without checked decisions", r.Determinism)
 	}
 }

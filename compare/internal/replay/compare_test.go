@@ -45,7 +45,7 @@ func TestTwoVersionsOfThePrice(t *testing.T) {
 			r := l.run(typ, change)
 			if r.Control != "v1" || r.Candidate != "v2" || r.Commands != 180 || r.Agree != 150 || r.Differ != 30 ||
 				r.Range.Streams != 60 {
-				t.Errorf("%+v", r)
+				t.Errorf("got the report %+v, want v1 and v2 to differ in 30 of 180 commands of 60 streams", r)
 			}
 
 			if !r.Deterministic || r.Determinism.Checked != 180 || r.Determinism.Differ != 0 {
@@ -96,7 +96,8 @@ func TestTwoVersionsOfThePrice(t *testing.T) {
 	}
 }
 
-// After a change of the default, older commands were decided by the earlier one. Served names it.
+// After the default variant has changed, the older commands were decided by the previous default. Config.Served names
+// that variant.
 func TestAfterAPromotion(t *testing.T) {
 	l := newFixture(t, 1)
 	l.history(orders(t, nil), 20)
@@ -114,12 +115,12 @@ func TestAfterAPromotion(t *testing.T) {
 
 	r = l.run(typ, func(c *replay.Config) { c.Served = order.V1 })
 	if r.Control != "v1" || r.Candidate != "v2" || !r.Deterministic || r.Determinism.Checked != 60 || r.Differ != 15 {
-		t.Errorf("%+v", r)
+		t.Errorf("got the report %+v, want a deterministic control v1, 60 checked decisions and 15 differences", r)
 	}
 
 	r = l.run(typ, func(c *replay.Config) { c.Served, c.Control = order.V1, order.V2 })
 	if !r.Deterministic || r.Determinism.Checked != 0 || r.Candidate != "v1" {
-		t.Errorf("%+v", r)
+		t.Errorf("got the report %+v, want the candidate v1 and no checked decisions", r)
 	}
 }
 
@@ -255,7 +256,7 @@ func TestWhatWasNotDecided(t *testing.T) {
 	}
 }
 
-// If commands have expired, but their events have not, states are still correct, and the report says how much is
+// If commands have expired but their events have not, the states are still correct. The report shows how much is
 // missing.
 func TestExpiredCommands(t *testing.T) {
 	l := newFixture(t, 1)

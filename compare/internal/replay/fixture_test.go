@@ -105,12 +105,12 @@ func variant(name string, d decide) aggregates.Variant {
 	}}
 }
 
-// usual decides as the shop does.
+// decideDefault decides with the shop's default variant.
 func usual(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
 	return decidertest.Decide(order.Aggregate, c, s)
 }
 
-// ordersDecided returns the aggregate type order with another default variant.
+// ordersWithDefault returns the aggregate type order with another default variant.
 func ordersDecided(_ testing.TB, d decide) *aggregates.Type {
 	typ := *shoptest.Order
 	typ.Funcs.Variants = append([]aggregates.Variant{variant(order.V1, d)}, typ.Funcs.Variants[1:]...)
@@ -119,7 +119,7 @@ func ordersDecided(_ testing.TB, d decide) *aggregates.Type {
 
 type decide = func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, error)
 
-// live is a running processor with a publisher.
+// liveSystem is a running processor with a publisher.
 type live struct {
 	*fixture
 	pub *producer.Publisher
@@ -186,7 +186,7 @@ func place(amount string) *orderv1.PlaceOrder {
 	}
 }
 
-// history places n orders of 10 to 39 dollars, pays them, and tries to pay them again, which is rejected.
+// writeHistory places n orders of 10 to 39 dollars, pays them, and tries to pay them again, which is rejected.
 func (l *fixture) history(typ *aggregates.Type, n int) {
 	l.t.Helper()
 	l.serve(typ, func(l live) {
@@ -195,7 +195,7 @@ func (l *fixture) history(typ *aggregates.Type, n int) {
 			l.do(id+"-place", id, place(fmt.Sprintf("%d.00", 10+i%30)))
 			l.do(id+"-pay", id, &orderv1.PayOrder{})
 			if o := l.do(id+"-again", id, &orderv1.PayOrder{}); o.Kind != event.Rejected {
-				l.t.Fatalf("%+v", o)
+				l.t.Fatalf("second payment: got the outcome %+v, want a rejection", o)
 			}
 		}
 	})
@@ -228,7 +228,7 @@ func (l *fixture) config(typ *aggregates.Type, change ...func(*replay.Config)) r
 	return cfg
 }
 
-// withShipping decides as the shop's variant does.
+// withShipping decides with the shop's variant v2, which charges for shipping.
 func withShipping(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
 	return decidertest.Decide(order.Aggregate.With(decider.DefaultVariant(order.V2)), c, s)
 }

@@ -27,14 +27,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// byHand writes records to partition 0 that an earlier version of the processor could have written.
+// recordWriter writes records to partition 0 that an earlier version of the processor could have written.
 type byHand struct {
 	*fixture
 	cl       *kgo.Client
 	enc      record.Encoder
 	commands int64
 	versions map[event.StreamID]event.Version
-	// without omits the events, as if their commit marker had not arrived yet.
+	// omitEvents leaves the events out, as if their commit marker had not arrived yet.
 	without bool
 }
 
@@ -52,7 +52,7 @@ func (l *fixture) byHand() *byHand {
 	return &byHand{fixture: l, cl: cl, versions: map[event.StreamID]event.Version{}}
 }
 
-// decided writes a command, its events and its outcome. It must be called within a transaction.
+// writeDecision writes a command, its events and its outcome. It must be called within a transaction.
 func (w *byHand) decided(
 	stream event.StreamID,
 	command proto.Message,
@@ -113,7 +113,7 @@ func (w *byHand) decided(
 	}
 }
 
-// in runs f in a transaction.
+// inTransaction runs f in a transaction.
 func (w *byHand) in(commit kgo.TransactionEndTry, f func()) {
 	w.t.Helper()
 	if err := w.cl.BeginTransaction(); err != nil {
@@ -126,7 +126,7 @@ func (w *byHand) in(commit kgo.TransactionEndTry, f func()) {
 	}
 }
 
-// placedFor returns the event that d decides for a command.
+// firstEvent returns the first event that d decides for a command.
 func placedFor(t *testing.T, d decide, c proto.Message, s *orderv1.OrderState) proto.Message {
 	t.Helper()
 	events, err := d(decidertest.Command{Command: decider.Command{Stream: "o", Time: then}, Body: c}, s)
@@ -137,8 +137,8 @@ func placedFor(t *testing.T, d decide, c proto.Message, s *orderv1.OrderState) p
 	return events[0]
 }
 
-// one writes a decided command in a transaction of its own. The marker of each transaction takes an offset, so the
-// offsets of commands increase by two.
+// commitDecision writes a decided command in a separate transaction. The marker of each transaction takes an offset, so
+// the offsets of commands increase by two.
 func (w *byHand) one(stream event.StreamID, command proto.Message, variant string, events ...proto.Message) {
 	w.t.Helper()
 	w.in(kgo.TryCommit, func() { w.decided(stream, command, variant, 2*w.commands, events...) })
@@ -267,7 +267,7 @@ func TestDecideGetsWhatItGotLive(t *testing.T) {
 	if r := l.run(typ, func(c *replay.Config) {
 		c.Candidate = "v1"
 	}); r.Commands != 15 || r.Differ != 0 || !r.Deterministic {
-		t.Errorf("%+v", r)
+		t.Errorf("got the report %+v, want 15 deterministic commands without differences", r)
 	}
 }
 
@@ -284,7 +284,7 @@ func TestCommandsThatBeganAgain(t *testing.T) {
 	w.in(kgo.TryCommit, func() { w.decided("o-3", place("1.00"), "", 10) })
 	_, err := replay.Run(l.context(), l.config(orders(t, nil)))
 	if !errors.Is(err, event.ErrCorrupt) || !strings.Contains(err.Error(), "was lost and recreated") {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want ErrCorrupt for a recreated topic", err)
 	}
 }
 
@@ -304,7 +304,7 @@ func TestAcceptedLossOfCommands(t *testing.T) {
 	r := l.run(orders(t, nil))
 	if r.Commands != 2 || !r.Deterministic || r.Determinism.Checked != 2 || r.Range.Lost != 1 || r.Range.Expired != 1 ||
 		r.Differ != 1 {
-		t.Errorf("%+v", r)
+		t.Errorf("got the report %+v, want 2 checked commands, 1 difference and 1 lost command", r)
 	}
 
 	var text strings.Builder
@@ -314,7 +314,7 @@ func TestAcceptedLossOfCommands(t *testing.T) {
 	}
 }
 
-// recovered records a recovery of partition 0.
+// writeRecovery records a recovery of partition 0.
 func (l *fixture) recovered(recovery string) {
 	l.t.Helper()
 	cl, err := kgo.NewClient(l.kafka...)

@@ -15,8 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// The variant is one of a step, and the transactions have another type as their subject. Each is decided on the states
-// of its moment.
+// The variant belongs to one step of a transaction whose subject is another aggregate type. Each transaction is
+// replayed on the states that existed when it was decided.
 func TestTransactionsAreCompared(t *testing.T) {
 	overbooked := school.Courses.With(decider.Variant("overbooked",
 		decider.Handle(func(_ decider.Command, s *schoolv1.Course, _ *schoolv1.TakeSeat) (decider.Events, error) {
@@ -62,16 +62,16 @@ func TestTransactionsAreCompared(t *testing.T) {
 	r := l.run(courses, func(c *replay.Config) { c.Log, c.Metrics = logs[0], nil })
 	if r.Commands != 6 || r.Differ != 2 || !r.Deterministic || len(r.Differences) != 1 ||
 		r.Differences[0].Command != "school.v1.Enrol" {
-		t.Errorf("%+v", r)
+		t.Errorf("got the report %+v, want 6 commands, of which 2 enrolments differ", r)
 	}
 
-	// If it goes on from its own decisions, bob has the extra seat, so it rejects eve the first time, too.
+	// With Diverge, bob takes the extra seat, so the candidate also rejects eve's first enrolment.
 	r = l.run(courses, func(c *replay.Config) {
 		c.Log = logs[0]
 		c.Metrics = nil
 		c.Diverge = true
 	})
 	if r.Commands != 6 || len(r.Differences) == 0 || r.Differences[0].Count != 1 {
-		t.Errorf("%+v", r)
+		t.Errorf("got the report %+v, want 6 commands and a first difference that occurs once", r)
 	}
 }

@@ -128,5 +128,5 @@ func TestPairsAreChecked(t *testing.T) {
 	}
 }
 
-// beyond returns two standard errors of a share that is estimated from n simulations.
+// twoStandardErrors returns two standard errors of a share that is estimated from n simulations.
 func beyond(share float64, n int) float64 { return 2 * math.Sqrt(share*(1-share)/float64(n)) }

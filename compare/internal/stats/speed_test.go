@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// took returns random durations as measured on a shared machine: load slows both durations of a pair, and there are
+// randomDurations returns random durations as measured on a shared machine: load slows both durations of a pair, and there are
 // pauses that affect only one.
 func took(r *rand.Rand, n int, factor float64) []Durations {
 	out := make([]Durations, n)
@@ -30,8 +30,8 @@ func took(r *rand.Rand, n int, factor float64) []Durations {
 	return out
 }
 
-// The interval of the median ratio contains the true ratio as often as promised, even if load and pauses make the
-// means useless.
+// The interval of the median ratio contains the true ratio as often as its confidence level states, even if load and
+// pauses make the means useless.
 func TestMedianRatioHoldsTheTruth(t *testing.T) {
 	const runs = 200
 	r := rand.New(rand.NewPCG(8, 0))

@@ -68,10 +68,10 @@ func follow(t *testing.T, l *logtest.Log, log *slog.Logger) (f *assignments.Foll
 
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-// of returns the same unit for every kind.
+// fixedUnit returns a function that returns the same unit for every kind.
 func of(unit string) func(string) string { return func(string) string { return unit } }
 
-// all returns the assignments of some units.
+// assignSample returns the assignments of 50 units.
 func all(f *assignments.Follower) (out []string) {
 	for i := range 50 {
 		out = append(out, f.Assign("order", of(fmt.Sprint("customer-", i))))
@@ -190,8 +190,8 @@ func TestOneExperimentACommand(t *testing.T) {
 	}
 }
 
-// A unit that takes no part is shown the type's default, even if the plan's control is another variant. So is a unit
-// whose variant is not registered.
+// A unit that does not take part is shown the type's default variant, even if the plan's control is another variant.
+// The same applies to a unit whose variant is not registered.
 func TestShownToThoseWhoTakeNoPart(t *testing.T) {
 	l := logtest.New(t, 1, "experiment")
 	turned := func(p *experimentv1.Plan) { p.Control, p.Candidate = "v2", "v1" }
@@ -209,7 +209,7 @@ func TestShownToThoseWhoTakeNoPart(t *testing.T) {
 	f, _ := follow(t, l, quiet())
 	for id, want := range map[event.StreamID]string{"draft": "v1", "tiny": "v1", "typo": "v1"} {
 		if shown, err := f.Variant(id, "ada"); err != nil || shown.Assigned || shown.Variant != want {
-			t.Errorf("%s: %+v, %v", id, shown, err)
+			t.Errorf("%s: got %+v, %v; want v1 without an assignment", id, shown, err)
 		}
 	}
 }

@@ -140,7 +140,7 @@ func TestOutcomes(t *testing.T) {
 	defined.WhenCommand(cmd(1, posted)).ThenRejected(domain.CodeNotRunning)
 	running := given(t, &experimentv1.ExperimentDefined{Plan: plan(nil)}, &experimentv1.ExperimentStarted{})
 	running.WhenCommand(cmd(1, posted)).Then(recorded)
-	// the metric is measured in events
+	// An outcome cannot be posted for a metric that is measured from events.
 	running.WhenCommand(cmd(1, &experimentv1.RecordOutcome{
 		Unit:   "ada",
 		Metric: "revenue",
@@ -156,7 +156,7 @@ func TestOutcomes(t *testing.T) {
 		&experimentv1.ExperimentStopped{}).WhenCommand(cmd(1, posted)).Then(recorded)
 }
 
-// A plan that could not be judged is rejected before it runs. Each line breaks one rule.
+// A plan that cannot be evaluated is rejected before it runs. Each case breaks one rule.
 func TestPlansThatDoNotFit(t *testing.T) {
 	for want, change := range map[string]func(*experimentv1.Plan){
 		"compare two different variants": func(p *experimentv1.Plan) { p.Candidate = "v1" },

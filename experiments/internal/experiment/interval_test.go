@@ -90,8 +90,8 @@ func simulate(draw func(*rand.Rand) float64, effect float64) (decided, covered f
 	return decided / experiments, covered / experiments
 }
 
-// Of experiments without any difference, at most 5 % ever have a verdict, although somebody looks after every 50 units:
-// for common and for rare conversions, for skewed amounts, and for a few enormous ones.
+// Of experiments without any difference, at most 5 % ever have a verdict, although the results are read after every 50
+// units. This holds for common and rare conversions, for skewed amounts, and for a few enormous amounts.
 func TestNothingIsFoundWhereNothingIs(t *testing.T) {
 	happens := func(r *rand.Rand, p float64) float64 {
 		if r.Float64() < p {

@@ -23,12 +23,12 @@ func running() State {
 	}
 }
 
-// spent returns a sample with a standard deviation of 10.
+// revenueSample returns a sample with a standard deviation of 10.
 func spent(units int64, mean float64) Sample {
 	return Sample{Units: units, Measured: units, Mean: mean, Variance: 100}
 }
 
-// converted returns a sample of which n units converted.
+// conversionSample returns a sample of which n units converted.
 func converted(n, units int64) Sample {
 	p := float64(n) / float64(units)
 	return Sample{Units: units, Measured: n, Mean: p, Variance: p * (1 - p) * float64(units) / float64(units-1)}
@@ -132,7 +132,8 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
-// Each metric of the plan makes the others' intervals wider, so that all of them hold together.
+// Each additional metric widens the intervals of the other metrics, so that the confidence level applies to all
+// together.
 func TestMetricsShareTheRisk(t *testing.T) {
 	s := running()
 	measured := [][2]Sample{{spent(1000, 20), spent(1000, 22)}, {converted(20, 1000), converted(20, 1000)}}

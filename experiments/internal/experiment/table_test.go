@@ -2,7 +2,7 @@ package experiment
 
 import "testing"
 
-// People read these numbers: they have no exponents, and no digits that mean nothing.
+// Formatted numbers have no exponents and no insignificant digits.
 func TestNumbersForPeople(t *testing.T) {
 	for v, want := range map[float64]string{
 		0:         "0",
@@ -22,6 +22,6 @@ func TestNumbersForPeople(t *testing.T) {
 
 	difference, interval := (Comparison{Difference: &Interval{Value: 9.3726, Low: -0.5, High: 20}}).Change()
 	if difference != "+9.37" || interval != "-0.5 to +20" {
-		t.Errorf("%s, %s", difference, interval)
+		t.Errorf("got %s and %s, want +9.37 and -0.5 to +20", difference, interval)
 	}
 }

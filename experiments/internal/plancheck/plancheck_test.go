@@ -45,7 +45,7 @@ func TestUnknownNames(t *testing.T) {
 		got := plancheck.CheckPlan(&s.Plan, shoptest.Types())
 		switch {
 		case tc.field == "" && got != nil:
-			t.Errorf("%s: %+v", tc.with, got)
+			t.Errorf("%s: got %+v, want no error", tc.with, got)
 		case tc.field != "" && (got == nil || got.Field != tc.field || !strings.Contains(got.Message, tc.message)):
 			t.Errorf("%s: %+v, want %s with %q", tc.with, got, tc.field, tc.message)
 		}

@@ -33,7 +33,7 @@ import (
 
 func TestMain(m *testing.M) { pgtest.Main(m) }
 
-// side is a database with the read model of a log of orders and experiments.
+// fixture is a log of orders and experiments, and a database with their read model.
 type side struct {
 	t     *testing.T
 	log   *logtest.Log
@@ -95,7 +95,7 @@ func (s *side) results(id string) *experiment.Report {
 	return r
 }
 
-// begin defines and starts an experiment that assigns orders by customer.
+// startExperiment defines and starts an experiment that assigns orders by customer.
 func (s *side) begin(id string) {
 	p := &experimentv1.Plan{
 		Aggregate: "order", Unit: "customer", Control: "v1", Candidate: "v2",
@@ -116,8 +116,8 @@ func (s *side) begin(id string) {
 		}))
 }
 
-// buys places one order per unit, in a single transaction. Units take turns with the variants. amount returns how much
-// is paid, or "" if the order is not paid.
+// placeOrders places one order per unit, in a single transaction. The units alternate between the variants. amount
+// returns how much is paid, or "" if the order is not paid.
 func (s *side) buys(id string, units int, amount func(unit int, variant string) string) {
 	s.t.Helper()
 	var commands []logtest.Command
@@ -184,7 +184,7 @@ func TestResults(t *testing.T) {
 
 func near(a, b float64) bool { return math.Abs(a-b) < 1e-9 }
 
-// Units that were seen in both variants, or in another one, are counted apart and not measured.
+// Units that were seen in both variants, or in a third variant, are counted separately and are not measured.
 func TestCrossedUnits(t *testing.T) {
 	s := newSide(t)
 	s.begin("ship")
@@ -229,7 +229,7 @@ func TestPostedOutcomes(t *testing.T) {
 	s.follow()
 	r := s.results("ship")
 	if m := r.Metrics[2]; r.Verdict != experiment.Worse || !near(m.Control.Mean, 1) || !near(m.Candidate.Mean, 3.98) {
-		t.Errorf("%s: %v, %+v", r.Verdict, r.Reasons, m)
+		t.Errorf("got %s (%v) and the metric %+v; want worse, with the means 1 and 3.98", r.Verdict, r.Reasons, m)
 	}
 }
 
@@ -252,7 +252,7 @@ func TestEnormousOutcomes(t *testing.T) {
 	r := s.results("ship")
 	if m := r.Metrics[2]; r.Verdict != experiment.Blocked || r.Reasons[0].Code != experiment.ValueTooLarge ||
 		m.Control.TooLarge != 1 || m.Control.Mean != experiment.MaxValue/200 {
-		t.Errorf("%s: %v, %+v", r.Verdict, r.Reasons, m)
+		t.Errorf("got %s (%v) and the metric %+v; want blocked by a value that is too large", r.Verdict, r.Reasons, m)
 	}
 
 	if _, err := json.Marshal(r); err != nil {
@@ -286,6 +286,6 @@ func TestOddAssignmentsAreNobodys(t *testing.T) {
 
 	list, err := s.query.List(t.Context(), "running", "", 10)
 	if err != nil || len(list.Items) != 1 || list.Items[0].ID != "ship" || list.Items[0].Version != 2 {
-		t.Errorf("%+v, %v", list, err)
+		t.Errorf("got the list %+v, %v; want only version 2 of ship", list, err)
 	}
 }

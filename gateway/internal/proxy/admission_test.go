@@ -14,8 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
-// Ten accounts whose requests never end lock nobody out, neither those who share their network nor others. This holds
-// for queries of positions that will never be reached, which have places of their own, and for those that hang.
+// Ten accounts whose requests never end do not lock out other users, whether these share their network or not. This
+// holds for queries that wait for an unreachable position, which have separate slots, and for queries that hang.
 func TestTenAccountsLockNobodyOut(t *testing.T) {
 	waits := http.Header{"Cqrs-After": {"", "order/0@999999999"}, "Prefer": {"wait=25"}}
 	for name, polls := range map[string]http.Header{"waiting": waits, "hanging": {}} {
@@ -67,7 +67,8 @@ func TestTenAccountsLockNobodyOut(t *testing.T) {
 	}
 }
 
-// Requests that wait take no slots from others, even if each comes from somebody else. One more is rejected at once.
+// Waiting requests do not take the slots of other requests, even if each comes from a different user. When the slots
+// for waiting are full, a further waiting request is rejected immediately.
 func TestWaitingHasPlacesOfItsOwn(t *testing.T) {
 	b, entered := newCrowd(t)
 	ctx, cancel := withCancel(t)
@@ -105,7 +106,7 @@ func TestWaitingHasPlacesOfItsOwn(t *testing.T) {
 	}
 }
 
-// crowd is the number of places of newCrowd's backend, and of its accounts eve0, eve1 and so on.
+// crowd is the number of slots of newCrowd's backend, and the number of its accounts eve0, eve1 and so on.
 const crowd = 64
 
 // newCrowd returns a gateway for ada, bob and the crowd. Requests with X-Test: hang are reported when they reach the
@@ -134,8 +135,8 @@ func newCrowd(t *testing.T) (*fixture, <-chan struct{}) {
 	}), entered
 }
 
-// A handler in this process that ignores its context keeps its place until it ends, because it is still working. Routes
-// to other backends are not affected, and the place is free again afterwards.
+// An in-process handler that ignores its context keeps its slot until it returns, because it is still working. Routes
+// to other backends are not affected, and the slot is free again afterwards.
 func TestHandlerThatIgnoresItsContext(t *testing.T) {
 	end := make(chan struct{})
 	entered := make(chan struct{}, 2)

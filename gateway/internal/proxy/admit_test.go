@@ -94,8 +94,8 @@ func TestWhoMayAsk(t *testing.T) {
 	}
 }
 
-// Callers who have used up a limit learn when to try again, and others are not affected. If requests cannot be counted,
-// they are rejected.
+// A caller who has used up a limit gets Retry-After, and other callers are not affected. Requests that cannot be
+// counted are rejected.
 func TestLimits(t *testing.T) {
 	b := newFixture(t, func(c *proxy.Config) {
 		c.Limiter = limit.New(nil)
@@ -140,7 +140,7 @@ func TestLimits(t *testing.T) {
 			}
 		}
 
-		// all come from one address, whatever the header claims
+		// These requests all count for one address, whatever the header contains.
 		b.send("GET", "/login", "", "X-Forwarded-For", string(rune('1'+i))+".1.1.1")
 	}
 

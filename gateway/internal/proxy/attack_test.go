@@ -18,13 +18,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
-// documented are the possible statuses for requests that are broken on purpose.
+// documented lists the statuses that a deliberately malformed request may get.
 var documented = []int{
 	200, 400, 401, 403, 404, 405, 408, 411, 413, 414, 415, 417, 421, 422, 429, 431, 501, 502, 503,
 	504, 505,
 }
 
-// Requests whose end two servers could see in different places are rejected, or arrive as a single request.
+// If two servers could disagree on where a request ends, the request is rejected or forwarded as a single request.
 func TestSmuggling(t *testing.T) {
 	var smuggled atomic.Int64
 	b := newFixture(t, func(c *proxy.Config) {

@@ -109,7 +109,7 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// The gateway's own errors are pages for people who look at pages. Programs, and callers of the API, get a problem.
+// If a browser requests a page, the gateway's errors are HTML pages. Other clients, and API routes, get a problem.
 func TestErrorsForPeople(t *testing.T) {
 	const browser = "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8"
 	b := newFixture(t, func(c *proxy.Config) {
@@ -156,7 +156,7 @@ func TestCompression(t *testing.T) {
 	for path, want := range map[string]string{"/large": "gzip", "/small": "", "/png": ""} {
 		g := b.send("GET", path, "", "Accept-Encoding", "gzip, br")
 		if g.status != 200 || g.header.Get("Content-Encoding") != want || g.header.Get("ETag") != `"7"` {
-			t.Errorf("%s: %d %v", path, g.status, g.header)
+			t.Errorf("%s: got %d %v; want 200, the same ETag, and gzip only for large JSON", path, g.status, g.header)
 		}
 
 		if want == "gzip" {

@@ -63,7 +63,7 @@ routes:
 		Errors  map[string]struct{ Status int }
 	}
 	if err := json.Unmarshal(g.body, &all); err != nil || g.status != http.StatusOK || all.Invoice.Due != 3 {
-		t.Fatalf("%s, %v", g, err)
+		t.Fatalf("got %s, %v; want 200 with the invoice", g, err)
 	}
 	if all.Echo.Target != "/echo?customer=a%26admin%3D1" || all.Echo.Header.Get("Cqrs-After") != "order/1@2" {
 		t.Errorf("a part arrived as %+v", all.Echo)

@@ -24,7 +24,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience is the longest that a test waits. Only a test that fails waits that long.
+// testTimeout is the longest that a test waits. Only a test that fails waits that long.
 const testTimeout = 20 * time.Second
 
 // fixture is a gateway behind a real server.
@@ -37,7 +37,7 @@ type fixture struct {
 	log     *logged
 }
 
-// newBed starts a gateway. Unless change sets them, it is Unguarded and has no routes.
+// newFixture starts a gateway. Unless change configures it differently, the gateway is Unguarded and has no routes.
 func newFixture(t *testing.T, change func(*proxy.Config)) *fixture {
 	t.Helper()
 	return newServerFixture(t, change, func(*httpserver.Config) {})
@@ -94,7 +94,7 @@ func newServerFixture(t *testing.T, change func(*proxy.Config), server func(*htt
 	return b
 }
 
-// got is a response.
+// response is an HTTP response with its whole body.
 type got struct {
 	status int
 	header http.Header
@@ -110,7 +110,7 @@ func (g got) code() string {
 	return p.Code
 }
 
-// send sends a request; headers are pairs.
+// send sends a request. headers alternates between names and values.
 func (b *fixture) send(method, path, body string, headers ...string) got {
 	b.t.Helper()
 	g, err := b.try(method, path, strings.NewReader(body), headers...)
@@ -146,7 +146,7 @@ func (b *fixture) try(method, path string, body io.Reader, headers ...string) (g
 	return got{resp.StatusCode, resp.Header, text}, err
 }
 
-// logged collects what is logged.
+// logBuffer collects log output. It is safe for concurrent use.
 type logged struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -164,7 +164,7 @@ func (l *logged) Write(b []byte) (int, error) {
 	return l.text.Write(b)
 }
 
-// line waits for a line with all the texts, because a request is logged after its response.
+// waitForLine waits for a line that contains all the texts, because a request is logged after its response.
 func (l *logged) line(t *testing.T, texts ...string) string {
 	t.Helper()
 	deadline := time.After(testTimeout)
@@ -201,7 +201,7 @@ func has(line string, texts []string) bool {
 	return true
 }
 
-// remote starts a server on another address.
+// startBackend starts an HTTP server and returns its URL.
 func remote(t *testing.T, h http.HandlerFunc) string {
 	t.Helper()
 	s := httptest.NewServer(h)
@@ -209,7 +209,7 @@ func remote(t *testing.T, h http.HandlerFunc) string {
 	return s.URL
 }
 
-// to returns a table that routes every path to one of cqrsflow's own roles.
+// tableTo returns a table that routes every path to a trusted backend at url.
 func to(url string) proxy.Table {
 	return proxy.Table{
 		Backends: []proxy.Backend{{Name: "one", URL: url, Trusted: true}},
@@ -221,7 +221,7 @@ func everything(backend string) proxy.Route {
 	return proxy.Route{Methods: []string{"GET", "POST", "PUT", "PATCH", "DELETE"}, Path: "/{rest...}", Backend: backend}
 }
 
-// problem fails unless the response is the problem with that status and code.
+// expectProblem fails the test unless the response is a problem with that status and code.
 func (g got) problem(t *testing.T, status int, code string) {
 	t.Helper()
 	if g.status != status || g.code() != code || g.header.Get("Content-Type") != "application/problem+json" {
@@ -235,7 +235,7 @@ func withCancel(t *testing.T) (context.Context, context.CancelFunc) {
 	return ctx, cancel
 }
 
-// eventually tries until it succeeds, for conditions that nothing signals.
+// eventually calls try until it returns nil. It is for conditions that nothing signals.
 func (b *fixture) eventually(what string, try func() error) {
 	b.t.Helper()
 	end := time.Now().Add(testTimeout)
@@ -245,7 +245,7 @@ func (b *fixture) eventually(what string, try func() error) {
 			return
 		}
 		if time.Now().After(end) {
-			b.t.Fatalf("%s: %v", what, err)
+			b.t.Fatalf("timed out waiting until %s: %v", what, err)
 		}
 
 		runtime.Gosched()

@@ -42,7 +42,7 @@ func (g got) echo(t *testing.T) echoed {
 	return e
 }
 
-// A request is forwarded as it was sent, except for what a client must not say.
+// A request is forwarded as it was sent, and the gateway adds the X-Forwarded headers.
 func TestHandedOn(t *testing.T) {
 	b := newFixture(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) })
 	e := b.send("PUT", "/v1/a%2Db/c;d?q=%zz&x=1;y", "hello", "X-Custom", "mine", "Authorization", "Bearer t",
@@ -65,8 +65,7 @@ func TestHandedOn(t *testing.T) {
 	}
 }
 
-// spoofed are headers with which a client may try to be somebody else, to come from elsewhere, or to reach something
-// else.
+// spoofed lists the headers with which a client may try to forge its identity, its address or its target.
 var spoofed = []string{
 	"X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Forwarded-Port",
 	"X-Forwarded-User", "X-Forwarded-Prefix", "Forwarded", "X-Real-Ip", "True-Client-Ip",
@@ -75,7 +74,7 @@ var spoofed = []string{
 	"X_user_id", "Upgrade", "Http2-Settings", "Origin", "Sec-Fetch-Site",
 }
 
-// No such header gets through, neither to another host nor within the process.
+// No spoofed header reaches a backend, whether the backend is remote or in the same process.
 func TestSpoofedHeaders(t *testing.T) {
 	away := to(remote(t, echo))
 	here := proxy.Table{Routes: []proxy.Route{everything("one")}}
@@ -109,7 +108,7 @@ func TestSpoofedHeaders(t *testing.T) {
 	}
 }
 
-// A client cannot use Connection to remove headers. Without its key, a command would be a new one each time it is sent.
+// A client cannot use Connection to remove headers. Without its Idempotency-Key, every retry would be a new command.
 func TestConnectionRemovesNothing(t *testing.T) {
 	b := newFixture(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) })
 	e := b.send("POST", "/x", "{}", "Connection", "Idempotency-Key, If-Match",
@@ -153,7 +152,7 @@ func TestTrustedProxies(t *testing.T) {
 	}
 }
 
-// A request has a trace and an ID. They are the client's if these are valid, and the response has them.
+// Every response has a trace ID and a request ID. The gateway uses the client's IDs if they are valid.
 func TestTraceAndRequestID(t *testing.T) {
 	b := newFixture(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) })
 	const trace = "4bf92f3577b34da6a3ce929d0e0e4736"
@@ -232,8 +231,8 @@ func TestProblemsOfBackendsPass(t *testing.T) {
 	b.send("GET", "/", "").problem(t, 503, "projection_behind")
 }
 
-// A request that was forwarded and got no response may have been accepted. The problem says so, and has the command's
-// ID.
+// A command that was forwarded and got no response may have been accepted. The problem is outcome_unknown, and contains
+// the command's ID.
 func TestOutcomeUnknown(t *testing.T) {
 	url := remote(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -324,8 +323,8 @@ func TestTrust(t *testing.T) {
 	}
 }
 
-// A backend on another host accepts the source of a request in the same way. So no setting has to name the gateways,
-// and a client that guesses passwords does not slow down everybody else behind the same gateway.
+// A backend on another host accepts the source address of a request only if it is signed. So no setting has to name the
+// gateways, and a client that guesses passwords does not slow down the other clients of the same gateway.
 func TestTrustedSource(t *testing.T) {
 	keys := readKeyring(t)
 	behind := remote(t, auth.Trust(keys, slog.New(slog.DiscardHandler), http.HandlerFunc(echo)).ServeHTTP)
@@ -376,7 +375,7 @@ func TestCallerInside(t *testing.T) {
 		}
 	})
 	if g := b.send("GET", "/", ""); g.status != 200 || p.String() != "service:react" {
-		t.Errorf("%s: %v", g, p)
+		t.Errorf("got %s and the principal %v, want 200 and service:react", g, p)
 	}
 }
 
@@ -390,15 +389,15 @@ func readKeyring(t *testing.T) *principal.Keyring {
 	return k
 }
 
-// signed is to, with the caller signed.
+// signedTableTo is like tableTo, but the gateway signs the caller with keys.
 func signed(url string, keys *principal.Keyring) proxy.Table {
 	t := to(url)
 	t.Backends[0].Keys = keys
 	return t
 }
 
-// A backend that is not one of cqrsflow's own learns who the caller is from a signature with its own key. It gets
-// neither the caller's token nor cqrsflow's cookies, and cannot set those.
+// A backend that is not part of cqrsflow gets the caller signed with a separate key. It gets neither the caller's token
+// nor cqrsflow's cookies, and it cannot set these cookies.
 func TestForeignBackend(t *testing.T) {
 	own, others := readKeyring(t), readKeyring(t)
 	var seen principal.Principal
@@ -439,7 +438,7 @@ func TestForeignBackend(t *testing.T) {
 	b.send("GET", "/other", "").problem(t, 401, "unauthenticated") // another key
 }
 
-// Only a service without a tenant names one, so a backend can trust the header.
+// Only a service without a tenant can choose the tenant, so a backend can trust the header.
 func TestTenantHeader(t *testing.T) {
 	ada, service := user("ada"), user("billing")
 	ada.Tenant = "acme"

@@ -20,7 +20,7 @@ func TestInformationalResponsesAreNotForwarded(t *testing.T) {
 		}))
 	})
 	for _, expect := range []string{"", "100-continue"} {
-		// more than is read before it is forwarded
+		// The body is larger than the buffer that the gateway fills before it forwards a request.
 		g := b.send("POST", "/", strings.Repeat("x", 100<<10), "Expect", expect)
 		if g.status != 200 || g.header.Get("X-Content-Type-Options") != "nosniff" ||
 			g.header.Get("X-Request-Id") == "" || g.header.Get("Cqrs-Internal") != "" {

@@ -39,13 +39,13 @@ func TestLimitsByNetwork(t *testing.T) {
 	} {
 		if g := b.send("GET", "/", "", "X-Forwarded-For", c.from); (g.status == 200) != c.ok ||
 			!c.ok && g.status != 429 {
-			t.Errorf("%s: %s", c.from, g)
+			t.Errorf("%s: got %s, want 200 for the first request of a network and 429 afterwards", c.from, g)
 		}
 	}
 }
 
-// A batch of n commands counts like n requests, whether the gateway reads all of it before it forwards it or not. It
-// may exceed the limit, and the next one is then rejected as a whole.
+// A batch of n commands counts as n requests, whether or not the gateway reads the whole batch before forwarding it. A
+// batch may exceed the limit. The next batch is then rejected as a whole.
 func TestABatchCountsByLines(t *testing.T) {
 	var arrived atomic.Int64
 	handler := func(w http.ResponseWriter, r *http.Request) {

@@ -14,7 +14,7 @@ func rawRequest(t *testing.T, addr, text string) got {
 	t.Helper()
 	g, err := rawTry(t, addr, text)
 	if err != nil {
-		t.Fatalf("%q: %v", text, err)
+		t.Fatalf("sending %q: %v", text, err)
 	}
 
 	return g

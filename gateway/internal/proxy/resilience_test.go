@@ -99,13 +99,13 @@ func TestRetries(t *testing.T) {
 	}
 }
 
-// A client that stops sending is told so, and the backend is not blamed.
+// A client that stops sending gets 408, not an error that points to the backend.
 func TestSlowClient(t *testing.T) {
 	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = to(remote(t, echo))
 		c.Table.Routes[0].Timeout = 100 * time.Millisecond
 	})
-	// More than is buffered, and then nothing.
+	// The client sends more than the gateway buffers, and then stops.
 	g := rawRequest(t, b.addr,
 		"POST /slow HTTP/1.1\r\nHost: x\r\nContent-Length: 200000\r\n\r\n"+strings.Repeat("x", 100<<10))
 	g.problem(t, 408, "request_timeout")
@@ -141,8 +141,8 @@ func TestCommandsAreSentAgain(t *testing.T) {
 	b.send("POST", "/x", strings.Repeat("x", 100<<10), "Idempotency-Key", "k-2").problem(t, 504, "outcome_unknown")
 }
 
-// A command that may have been accepted is repeated until a backend responds, even if there is none for a while. One
-// that has certainly not been accepted is given up sooner.
+// A command that may have been accepted is retried until a backend responds, even if none does for a while. The gateway
+// gives up sooner on a command that has certainly not been accepted.
 func TestCommandsOutliveTheirBackend(t *testing.T) {
 	var requests atomic.Int64
 	b := newFixture(t, func(c *proxy.Config) {
@@ -169,7 +169,7 @@ func TestCommandsOutliveTheirBackend(t *testing.T) {
 	unreachable.send("POST", "/x", `{}`).problem(t, 503, "unavailable")
 }
 
-// A request's time is its route's timeout, plus what Prefer: wait specifies if the route waits.
+// A request's timeout is its route's timeout. If the route waits, the duration in Prefer: wait is added.
 func TestTimeout(t *testing.T) {
 	var left time.Duration
 	b := newFixture(t, func(c *proxy.Config) {
@@ -202,7 +202,7 @@ func TestTimeout(t *testing.T) {
 	}
 }
 
-// The size of bodies is limited, whatever length their header has.
+// The size of a body is limited, with or without Content-Length.
 func TestBodies(t *testing.T) {
 	b := newFixture(t, func(c *proxy.Config) {
 		c.Table = to(remote(t, echo))
@@ -232,7 +232,7 @@ func TestBodies(t *testing.T) {
 			switch {
 			case err != nil && !c.ok: // the server rejected the body while the client was still sending
 			case err != nil:
-				t.Errorf("%s %d %s: %v", c.path, c.size, name, err)
+				t.Errorf("sending to %s %d bytes (%s): %v", c.path, c.size, name, err)
 			case !c.ok:
 				g.problem(t, 413, "request_too_large")
 			case g.echo(t).Body != text:
@@ -242,8 +242,8 @@ func TestBodies(t *testing.T) {
 	}
 }
 
-// If one process may have accepted a command, a rejection by another one is not a response. Otherwise the client would
-// send it again as a new command.
+// If one process may have accepted a command, the gateway does not return another process's rejection of the retry.
+// Otherwise the client would send the command again as a new command.
 func TestRejectedRetryIsNotAResponse(t *testing.T) {
 	var requests, rejected atomic.Int64
 	b := newFixture(t, func(c *proxy.Config) {
@@ -291,7 +291,7 @@ func TestStoppedWhileChanging(t *testing.T) {
 		<-entered
 		cancel()
 		if w := <-reported; w.Code != want || (w.Header().Get("Retry-After") != "") != (want == 503) {
-			t.Errorf("%s: %d %v %s", method, w.Code, w.Header(), w.Body)
+			t.Errorf("%s: got %d %v %s; want 503 with Retry-After for GET, and 504 without it for POST", method, w.Code, w.Header(), w.Body)
 		}
 	}
 }

@@ -161,7 +161,7 @@ func TestTableMistakes(t *testing.T) {
 		"a backend of nothing":  {Unguarded: true, Backends: []proxy.Backend{{Name: "a"}}},
 	} {
 		if _, err := proxy.New(c); !errors.Is(err, event.ErrConfig) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want ErrConfig", name, err)
 		}
 	}
 }
@@ -231,7 +231,7 @@ func TestOpenRoutesAreLimited(t *testing.T) {
 	}
 }
 
-// The queries that a program adds are treated like the built-in ones.
+// Custom queries are treated like the built-in queries.
 func TestWithQueries(t *testing.T) {
 	table := builtIn(t).WithQueries("/v1/orders")
 	at := func(path string) proxy.Route {
@@ -239,7 +239,7 @@ func TestWithQueries(t *testing.T) {
 	}
 	if own, theirs := at("/v1/orders"), at("/v1/events"); len(own.Limits) != len(theirs.Limits) ||
 		own.Waits != theirs.Waits || own.Open {
-		t.Errorf("%+v", own)
+		t.Errorf("got the route %+v, want the limits and waiting of /v1/events, and authentication", own)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
 )
 
-// session is a login by a header that the gateway removes, until it has ended.
+// session authenticates callers by a header that the gateway removes. It rejects all callers once ended is set.
 type session struct{ ended atomic.Bool }
 
 func (s *session) Authenticate(_ context.Context, r *http.Request) (auth.Caller, error) {
@@ -25,8 +25,8 @@ func (s *session) Authenticate(_ context.Context, r *http.Request) (auth.Caller,
 	return user(r.Header.Get("X-Auth-User")), nil
 }
 
-// A stream outlives its route's timeout and takes no slot of its backend, but it ends with the session. Requesting one
-// gets no other request anything.
+// A stream outlives its route's timeout and takes no slot of its backend, but it ends with the session. An ordinary
+// request does not get these privileges by accepting the content type of streams.
 func TestStreams(t *testing.T) {
 	t.Parallel()
 	for _, place := range []string{"here", "elsewhere"} {

@@ -81,7 +81,7 @@ func TestPoliciesAreReloaded(t *testing.T) {
 		}
 
 		if got := e.Command(about(nobody, "ShipOrder", "ada")); !got.Allowed {
-			t.Fatalf("%+v", got)
+			t.Fatalf("ShipOrder: got %+v, want it to be allowed", got)
 		}
 	}
 	may(true)
@@ -126,7 +126,7 @@ func TestEngineFailsToStart(t *testing.T) {
 		"too often":     {Config{Vocabulary: vocabulary(t), ReloadInterval: time.Millisecond}, "at least 10ms"},
 	} {
 		if _, err := New(c.cfg); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want ErrConfig with the reason", name, err)
 		}
 	}
 

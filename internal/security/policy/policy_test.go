@@ -82,7 +82,7 @@ var (
 	anonymous principal.Principal
 )
 
-// about returns a request to send a command to an order of that owner. If owner is empty, the order does not exist.
+// orderRequest returns a request to send a command to an order of owner. If owner is empty, the order does not exist.
 func about(p principal.Principal, command, owner string, change ...func(*Request)) *Request {
 	r := &Request{
 		Principal:  p,
@@ -104,7 +104,7 @@ func about(p principal.Principal, command, owner string, change ...func(*Request
 func makes(owner string) func(*Request) { return func(r *Request) { r.Owner = owner } }
 func backdated(r *Request)              { r.Backdated = true }
 
-// Who may do what by the built-in policies, and which of them decides it.
+// The built-in policies allow or deny each command as expected, and the decision names the policy.
 func TestWhoMayDoWhat(t *testing.T) {
 	s := builtIn(t)
 	purchase := func(p principal.Principal) *Request {
@@ -251,7 +251,7 @@ func TestScopesOfQueries(t *testing.T) {
 		t.Errorf("an unknown query: %s", got)
 	}
 
-	// A user who may see the rows of others but not their own sees nothing, rather than all.
+	// A user who may see only the rows of other users gets the scope None, not all rows.
 	odd := parse(t,
 		`@id("a") permit (principal, action, resource); @id("b") forbid (principal, action == Action::"orders.read", resource) when { context.own };`)
 	if got := odd.Scope(customer, "orders.read"); got != None {
@@ -355,15 +355,16 @@ func TestWhatIsNotAsDeclaredIsDenied(t *testing.T) {
 		"no attributes at all": {Principal: admin, Command: "order.v1.PayOrder", Stream: "o-1"},
 	} {
 		if d := s.Command(r); d.Allowed || d.Err == nil {
-			t.Errorf("%s: %+v", name, d)
+			t.Errorf("%s: got %+v, want a denial with an error", name, d)
 		}
 	}
 
-	// The schema cannot rule out this error. Cedar would ignore the forbidding policy, and permit.
+	// The schema cannot rule out an overflow. Cedar alone would ignore the failing forbid policy and permit the
+	// command.
 	overflow := parse(t, `@id("a") permit (principal, action, resource);
 		@id("b") forbid (principal, action == Action::"order.v1.PayOrder", resource) when { 9223372036854775807 + 1 > 0 };`)
 	if d := overflow.Command(about(admin, "PayOrder", "ada")); d.Allowed || d.Policy != "b" || d.Err == nil {
-		t.Errorf("%+v", d)
+		t.Errorf("got %+v, want a denial by the policy b, with an error", d)
 	}
 }
 
@@ -381,7 +382,7 @@ func TestAmounts(t *testing.T) {
 		if d := s.Command(about(clerk, "ShipOrder", "ada", func(r *Request) {
 			r.Attributes = placed.Attributes(state)
 		})); d.Allowed != may || d.Err != nil {
-			t.Errorf("%s: %+v", amount, d)
+			t.Errorf("%s: got %+v, want only amounts up to 100.00 to be allowed", amount, d)
 		}
 	}
 }
@@ -390,13 +391,13 @@ func TestExplanation(t *testing.T) {
 	s := builtIn(t)
 	x, err := s.ExplainCommand(about(customer, "PayOrder", "bea"))
 	if err != nil || x.Allowed || x.Policy != DefaultDeny {
-		t.Fatalf("%+v, %v", x, err)
+		t.Fatalf("got %+v, %v; want a denial by default", x, err)
 	}
 
 	why := map[string]string{}
 	for _, c := range x.Policies {
 		if c.Applies || c.Line == 0 || c.File == "" {
-			t.Errorf("%+v", c)
+			t.Errorf("got %+v, want a policy that does not apply, with its file and line", c)
 		}
 
 		why[c.ID] = c.Why
@@ -419,7 +420,7 @@ func TestExplanation(t *testing.T) {
 
 	if x, err := s.ExplainQuery(customer, "orders.read", true); err != nil || !x.Allowed ||
 		x.Policy != "customer-reads-own-orders" {
-		t.Errorf("%+v, %v", x, err)
+		t.Errorf("got %+v, %v; want it to be allowed by customer-reads-own-orders", x, err)
 	}
 
 	if _, err := s.ExplainQuery(customer, "houses.read", true); !errors.Is(err, event.ErrUnknownType) {
@@ -436,7 +437,7 @@ func TestWhatIsPossible(t *testing.T) {
 		for _, command := range vocabulary(t).Commands() {
 			may := s.Possible(p, command)
 			if may.Err != nil || may.Policy == "" {
-				t.Fatalf("%s %s: %+v", p, command, may)
+				t.Fatalf("%s %s: got %+v, want a policy and no error", p, command, may)
 			}
 
 			name, ok := strings.CutPrefix(command, "order.v1.")
@@ -456,12 +457,12 @@ func TestWhatIsPossible(t *testing.T) {
 
 	for _, p := range []principal.Principal{auditor, nobody, stranger, anonymous} {
 		if d := s.Possible(p, "order.v1.PayOrder"); d.Allowed || d.Policy != DefaultDeny {
-			t.Errorf("%s: %+v", p, d)
+			t.Errorf("%s: got %+v, want a denial by default", p, d)
 		}
 	}
 
 	if d := s.Possible(customer, "order.v1.PayOrder"); !d.Allowed || d.Policy != "customer-own-orders" {
-		t.Errorf("%+v", d)
+		t.Errorf("got %+v, want it to be allowed by customer-own-orders", d)
 	}
 
 	forbids := parse(t,
@@ -475,6 +476,6 @@ func TestWhatIsPossible(t *testing.T) {
 	}
 
 	if d := s.Possible(admin, "order.v1.Burn"); d.Allowed || !errors.Is(d.Err, event.ErrUnknownType) {
-		t.Errorf("%+v", d)
+		t.Errorf("got %+v, want a denial with ErrUnknownType", d)
 	}
 }

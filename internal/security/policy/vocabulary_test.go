@@ -64,12 +64,12 @@ func TestVocabularyIsMadeOfTheAggregates(t *testing.T) {
 		Attributes: map[string]any{"owner": "u-1", "locked": false, "logins": int64(2), "the mail": ""},
 	}
 	if d := s.Command(r); !d.Allowed {
-		t.Errorf("%+v", d)
+		t.Errorf("after 2 logins: got %+v, want it to be allowed", d)
 	}
 
 	r.Attributes["logins"] = int64(3)
 	if d := s.Command(r); d.Allowed || d.Err != nil {
-		t.Errorf("%+v", d)
+		t.Errorf("after 3 logins: got %+v, want a denial without an error", d)
 	}
 
 	if _, err := Parse(v, []Source{
@@ -90,7 +90,7 @@ func TestAttributesThatPoliciesCannotKnow(t *testing.T) {
 		if _, err := NewVocabulary([]*aggregates.Type{
 			aggregate(t, "house", attributes),
 		}); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "the aggregate house") {
-			t.Errorf("%v: %v", attributes, err)
+			t.Errorf("%v: got %v, want ErrConfig that names the aggregate", attributes, err)
 		}
 	}
 }

@@ -133,7 +133,7 @@ func TestDerivedKeysAreApart(t *testing.T) {
 		t.Errorf("%d different keys, want 6", len(seen))
 	}
 
-	// A golden value: what was sealed with a derived key must remain readable forever.
+	// This value must never change, because data that was sealed with a derived key must remain readable.
 	if got := fmt.Sprintf("%x",
 		DeriveKey(bytes.Repeat([]byte{1}, 32),
 			"x")); got != "814d070433700ec909ad50a0fbfbb9c9d9343bdbf6a55b679aa5f7b05ad745ac" {

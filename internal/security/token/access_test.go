@@ -98,12 +98,12 @@ func TestNobodyWithoutRoles(t *testing.T) {
 	}
 
 	if c, err := s.verifier.Verify(t.Context(), token); err != nil || len(c.Roles) != 0 {
-		t.Errorf("%v, %v", c, err)
+		t.Errorf("got %v, %v; want claims without roles", c, err)
 	}
 
 	for _, bad := range [][2]string{{"", "s-1"}, {"u-1", ""}, {"u 1", "s-1"}} {
 		if _, _, err := s.issuer.Issue(bad[0], bad[1], nil, nil, now); !errors.Is(err, event.ErrInvalid) {
-			t.Errorf("%q: %v", bad, err)
+			t.Errorf("%q: got %v, want ErrInvalid", bad, err)
 		}
 	}
 
@@ -112,7 +112,7 @@ func TestNobodyWithoutRoles(t *testing.T) {
 	}
 }
 
-// The attacks that RFC 8725 warns about, and every claim missing or wrong.
+// The verifier rejects the attacks that RFC 8725 describes, and tokens with a missing or wrong claim.
 func TestForgedTokensAreRejected(t *testing.T) {
 	s := newSide(t)
 	public := s.key.Public().(ed25519.PublicKey)
@@ -194,7 +194,7 @@ func TestForgedTokensAreRejected(t *testing.T) {
 		token := forge(t, tc.header, tc.claims, tc.sign)
 		c, err := s.verifier.Verify(t.Context(), token)
 		if !errors.Is(err, ErrRejected) || !errors.Is(err, event.ErrInvalid) || !cmp.Equal(c, Claims{}) {
-			t.Errorf("%s: %+v, %v", tc.name, c, err)
+			t.Errorf("%s: got %+v, %v; want no claims and ErrRejected", tc.name, c, err)
 		}
 	}
 }
@@ -279,7 +279,7 @@ func TestConfigurationOfTokens(t *testing.T) {
 		{Issuer: "i", Audience: "a", Keys: keys, Lifetime: -1},
 	} {
 		if _, err := NewIssuer(cfg); !errors.Is(err, event.ErrConfig) {
-			t.Errorf("%+v: %v", cfg, err)
+			t.Errorf("%+v: got %v, want ErrConfig", cfg, err)
 		}
 	}
 
@@ -287,7 +287,7 @@ func TestConfigurationOfTokens(t *testing.T) {
 		{Audience: "a", Keys: s.folder}, {Issuer: "i", Keys: s.folder}, {Issuer: "i", Audience: "a"}, {},
 	} {
 		if _, err := NewVerifier(cfg); !errors.Is(err, event.ErrConfig) {
-			t.Errorf("%+v: %v", cfg, err)
+			t.Errorf("%+v: got %v, want ErrConfig", cfg, err)
 		}
 	}
 }

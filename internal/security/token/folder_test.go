@@ -63,7 +63,7 @@ func TestKeysChangeWithAnOverlap(t *testing.T) {
 	verify := func(token secret.Text, ok bool) {
 		t.Helper()
 		if _, err := v.Verify(t.Context(), token); (err == nil) != ok || err != nil && !errors.Is(err, ErrRejected) {
-			t.Errorf("%v", err)
+			t.Errorf("Verify: got %v, want nil if the token's key is present and ErrRejected otherwise", err)
 		}
 	}
 	old := issue()
@@ -162,7 +162,7 @@ func TestFoldersThatAreWrong(t *testing.T) {
 		_, err := OpenFolder(dir, slog.New(slog.DiscardHandler))
 		if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), tc.want) ||
 			!strings.Contains(err.Error(), dir) || strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%s: %v", tc.name, err)
+			t.Errorf("%s: got %v, want ErrConfig with the reason and the folder, and without file contents", tc.name, err)
 		}
 	}
 
@@ -234,7 +234,7 @@ func TestKeyForDevelopment(t *testing.T) {
 
 	entries, err := os.ReadDir(dir)
 	if err != nil || len(entries) != 1 {
-		t.Fatalf("%v, %v", entries, err)
+		t.Fatalf("got the files %v, %v; want one file", entries, err)
 	}
 
 	info, err := entries[0].Info()
@@ -262,21 +262,21 @@ func TestJWKS(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(parsed.Keys) != 2 {
-		t.Fatalf("%s", doc)
+		t.Fatalf("got %s, want two keys", doc)
 	}
 
 	for i, id := range []string{"a", "b"} {
 		k := parsed.Keys[i]
 		if len(k) != 6 || k["kid"] != id || k["kty"] != "OKP" || k["crv"] != "Ed25519" || k["alg"] != "EdDSA" ||
 			k["use"] != "sig" || k["x"] == "" {
-			t.Errorf("%v", k)
+			t.Errorf("got %v, want a public Ed25519 signing key with six members", k)
 		}
 	}
 
 	keys, err := parseJWKS(doc)
 	if err != nil || !a.Public().(ed25519.PublicKey).Equal(keys["a"]) ||
 		!b.Public().(ed25519.PublicKey).Equal(keys["b"]) || len(keys) != 2 {
-		t.Errorf("%v, %v", keys, err)
+		t.Errorf("got the keys %v, %v; want the public keys a and b", keys, err)
 	}
 }
 
@@ -286,7 +286,7 @@ func TestJWKSOfOthers(t *testing.T) {
 		`{"keys":[` + ok + `]}`: 1,
 		`{"keys":[` + ok +
 			`,{"kty":"RSA","kid":"r","n":"u1SU1LfVLPHCozMxH2Mo4lgOEePzNm0tRgeLezV6ffAt0gunVTLw7onLRnrq0_IzW7yWR7QkrmBL7jTKEn5u-qKhbwKfBstIs-bMY2Zkp18gnTxKLxoS2tFczGkPLPgizskuemMghRniWaoLcyehkd3qqGElvW_VDL5AaWTg0nLVkjRo9z-40RQzuVaE8AkAFmxZzow3x-VJYKdjykkJ0iT9wCS0DRTXu269V264Vf_3jvredZiKRkgwlL9xNAwxXFg0x_XFw005UWVRIkdgcKWTjpBP2dPwVZ4WWC-9aGVd-Gyn1o0CLelf4rEjGoXbAAEgAqeGUxrcIlbjXfbcmw","e":"AQAB"}]}`: 2,
-		// no public key
+		// A symmetric key is not a public key.
 		`{"keys":[{"kty":"oct","kid":"o","k":"c2VjcmV0"}]}`:                                                         0,
 		`{"keys":[` + strings.Replace(ok, `"kid":"a",`, "", 1) + `]}`:                                               0,
 		`{"keys":[` + strings.Replace(ok, `{`, `{"use":"enc",`, 1) + `]}`:                                           0,

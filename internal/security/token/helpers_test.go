@@ -71,7 +71,7 @@ func folder(t testing.TB, dir string) *Folder {
 	return f
 }
 
-// side is an issuer and a verifier with the same key, "k1".
+// fixture is an issuer and a verifier with the same key, "k1".
 type side struct {
 	key      ed25519.PrivateKey
 	folder   *Folder

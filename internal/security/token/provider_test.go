@@ -32,7 +32,7 @@ import (
 
 type object = map[string]any
 
-// testKeys are a key of each kind that providers sign with, by algorithm.
+// testKeys returns a key for each algorithm that providers sign with.
 var testKeys = sync.OnceValue(func() map[string]crypto.Signer {
 	r, err := rsa.GenerateKey(rand.Reader, 2048)
 	e, err2 := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -70,7 +70,8 @@ func newOpenID(t *testing.T) *openID {
 	return p
 }
 
-// publicKeys are the keys as Entra ID lists them, without alg, beside one for encryption and one of an unknown kind.
+// publicKeys returns the signing keys as Entra ID lists them, without alg. It adds keys for encryption, and a key of an
+// unknown type.
 func publicKeys(t *testing.T) []any {
 	out := []any{object{"kty": "XYZ", "kid": "new"}}
 	for _, alg := range []string{"RS256", "ES256", "EdDSA"} {
@@ -90,7 +91,7 @@ func publicKeys(t *testing.T) []any {
 	return out
 }
 
-// sign signs claims with the key for alg. The header has what is given beside alg and kid.
+// sign signs claims with the key for alg. The header contains alg, kid and the members of h.
 func sign(t *testing.T, alg string, h, claims object) secret.Text {
 	t.Helper()
 	headers := jws.NewHeaders()
@@ -156,7 +157,8 @@ func with(claims object, changes ...any) object {
 	return out
 }
 
-// Tokens as the providers send them by default, to a user and to a machine, and the ID token of the same login.
+// For each provider, the default access tokens of a user and of a machine are accepted. The ID token of the same login
+// is rejected.
 func TestTokensOfProviders(t *testing.T) {
 	op := newOpenID(t)
 	iat := now.Unix()
@@ -371,7 +373,7 @@ func TestTokensOfProviders(t *testing.T) {
 
 			want.Subject = c.Subject
 			if diff := cmp.Diff(want, c); err != nil || diff != "" {
-				t.Errorf("%s: %s: %v %s", name, who, err, diff)
+				t.Errorf("%s: %s: error %v, claims (-want +got):\n%s", name, who, err, diff)
 			}
 
 			return c
@@ -392,7 +394,8 @@ func TestTokensOfProviders(t *testing.T) {
 
 const someProvider = `{issuer: %s, audience: api, roles_claim: roles, roles: {clerk: clerk}}`
 
-// A key verifies only what it can have signed, whatever a token says. What a token says about its key is never used.
+// A key verifies only the algorithms of its type, whatever the token's header contains. A key that the token contains
+// or links to is never used.
 func TestAlgorithmsOfProviders(t *testing.T) {
 	op := newOpenID(t)
 	v := verifierOf(t, "idp: "+fmt.Sprintf(someProvider, op.URL+"/"))
@@ -409,7 +412,7 @@ func TestAlgorithmsOfProviders(t *testing.T) {
 	for _, alg := range algs {
 		if c, err := v.Verify(t.Context(), sign(t, alg, nil, claims)); err != nil ||
 			!slices.Equal(c.Roles, []string{"clerk"}) {
-			t.Errorf("%s: %v %v", alg, c.Roles, err)
+			t.Errorf("%s: got the roles %v, %v; want clerk", alg, c.Roles, err)
 		}
 
 		for _, other := range []string{"RS256", "ES256", "EdDSA"} {
@@ -441,7 +444,7 @@ func TestAlgorithmsOfProviders(t *testing.T) {
 		if _, err := v.Verify(t.Context(),
 			sign(t, "RS256", object{name: value}, claims)); !errors.Is(err, ErrRejected) ||
 			!strings.Contains(err.Error(), name) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("header %s: got %v, want ErrRejected that names the header", name, err)
 		}
 	}
 
@@ -452,8 +455,8 @@ func TestAlgorithmsOfProviders(t *testing.T) {
 	}
 }
 
-// Some providers send a single role as a text instead of a list. It counts only as a whole, because names of groups
-// have spaces; only scopes are separated by them.
+// Some providers send a single role as a string instead of a list. The string is not split, because names of groups can
+// contain spaces. Only scopes are separated by spaces.
 func TestNamesOfRoles(t *testing.T) {
 	op := newOpenID(t)
 	for _, tc := range []struct {
@@ -528,7 +531,7 @@ func TestReasonsForRejections(t *testing.T) {
 		_, err := v.Verify(t.Context(), raw)
 		if tc.want == "" && err != nil ||
 			tc.want != "" && (!errors.Is(err, ErrRejected) || !strings.Contains(err.Error(), tc.want)) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want nil for a valid token and otherwise ErrRejected with the reason", name, err)
 		}
 
 		if err != nil && strings.Contains(err.Error(), raw.Reveal()[len(raw.Reveal())-20:]) {
@@ -543,7 +546,7 @@ func TestReasonsForRejections(t *testing.T) {
 	}
 }
 
-// A provider cannot use the keys of others, and one that says that it is another issuer is not believed.
+// A discovery document is not used if it names another issuer, is malformed, or has no secure URL for the keys.
 func TestDiscovery(t *testing.T) {
 	op := newOpenID(t)
 	claims := object{
@@ -564,7 +567,7 @@ func TestDiscovery(t *testing.T) {
 		_, err := verifierOf(t, "idp: "+fmt.Sprintf(someProvider, op.URL+"/")).Verify(t.Context(),
 			sign(t, "RS256", nil, claims))
 		if !errors.Is(err, event.ErrUnavailable) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want ErrUnavailable", name, err)
 		}
 	}
 }
@@ -583,7 +586,7 @@ func TestFileOfProviders(t *testing.T) {
 		"idp: " + strings.Replace(good, "}}", "}, max_lifetime: -1s}", 1): "max_lifetime",
 	} {
 		if _, err := providers(t, text); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("%s: got %v, want ErrConfig with the reason", text, err)
 		}
 	}
 

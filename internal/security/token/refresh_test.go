@@ -18,12 +18,12 @@ func TestRefreshTokens(t *testing.T) {
 
 	text := a.Text().Reveal()
 	if len(text) != 5+43 || !strings.HasPrefix(text, "cqrt_") || event.CheckStreamID(a.Hash().String()) != nil {
-		t.Errorf("%s, %s", text, a.Hash())
+		t.Errorf("got the token %s with the hash %s; want cqrt_ and 43 characters, and a hash that is a valid stream ID", text, a.Hash())
 	}
 
 	again, err := ParseRefresh(secret.Of(text))
 	if err != nil || again.Hash() != a.Hash() {
-		t.Errorf("%v", err)
+		t.Errorf("ParseRefresh: got the error %v or another hash, want the same token", err)
 	}
 
 	s := newSide(t)
@@ -64,7 +64,7 @@ func TestSuccessorIsSealed(t *testing.T) {
 	sealed := presented.Seal(successor)
 	got, err := presented.Open(sealed)
 	if err != nil || got.Hash() != successor.Hash() {
-		t.Fatalf("%v", err)
+		t.Fatalf("Open: got the error %v or another token, want the successor", err)
 	}
 
 	plain := successor.Reveal()
@@ -74,7 +74,7 @@ func TestSuccessorIsSealed(t *testing.T) {
 
 	for _, who := range []Refresh{other, successor, {}} {
 		if _, err := who.Open(sealed); !errors.Is(err, event.ErrInvalid) {
-			t.Errorf("%v", err)
+			t.Errorf("Open with another token: got %v, want ErrInvalid", err)
 		}
 	}
 

@@ -171,12 +171,12 @@ func TestDocumentsThatAreWrong(t *testing.T) {
 		checkKey(t, s, r, "a", nil, 2) // the old keys stay
 		c.forward(time.Hour)
 		if _, err := r.Key(t.Context(), "a"); !errors.Is(err, event.ErrUnavailable) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want ErrUnavailable", name, err)
 		}
 	}
 }
 
-// A caller that waits for another one's fetch waits no longer than its context. A caller whose key is merely not fresh
+// A caller waits for another caller's fetch only until its context ends. A caller whose key is stale but still usable
 // does not wait.
 func TestWaitingForAFetch(t *testing.T) {
 	s := newJWKSServer(t, serve(jwksOf(t, "a")))
@@ -206,7 +206,7 @@ func TestWaitingForAFetch(t *testing.T) {
 	wg.Wait()
 }
 
-// The same path as in the gateway: an issuer's document is fetched, and its token verified.
+// As in the gateway, the issuer's keys are fetched over HTTP, and then its token is verified.
 func TestVerifyOverHTTP(t *testing.T) {
 	side := newSide(t)
 	doc, err := side.folder.Keys().JWKS()
@@ -226,7 +226,7 @@ func TestVerifyOverHTTP(t *testing.T) {
 	}
 
 	if c, err := v.Verify(t.Context(), side.issue(t)); err != nil || c.Subject != "u-1" {
-		t.Errorf("%v, %v", c, err)
+		t.Errorf("got %v, %v; want the subject u-1", c, err)
 	}
 }
 
@@ -240,7 +240,7 @@ func TestRemoteConfiguration(t *testing.T) {
 		{URL: "http://localhost.attacker.example/jwks"},
 	} {
 		if _, err := NewRemote(cfg); !errors.Is(err, event.ErrConfig) || strings.Contains(err.Error(), "secret") {
-			t.Errorf("%+v: %v", cfg, err)
+			t.Errorf("%+v: got %v, want ErrConfig without the password", cfg, err)
 		}
 	}
 

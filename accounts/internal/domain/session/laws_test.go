@@ -12,7 +12,7 @@ import (
 	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
 )
 
-// lives present tokens in any order, but usually the current one.
+// histories generates commands that present refresh tokens in any order, but usually present the current token.
 var lives = rapid.Custom(func(t *rapid.T) []command {
 	life := []command{cmd(10, start)}
 	now := 10
@@ -34,8 +34,8 @@ var lives = rapid.Custom(func(t *rapid.T) []command {
 	return life
 })
 
-// The laws of every decider, and those of sessions: a token is exchanged at most once; after a revocation nothing
-// happens, and after the session's end nothing but a revocation.
+// Sessions satisfy the laws of every decider, and three more. A token is exchanged at most once. No event follows a
+// revocation. Only a revocation can follow the end of the session.
 func TestLaws(t *testing.T) {
 	happened := map[string]int{}
 	rapid.Check(t, func(t *rapid.T) {

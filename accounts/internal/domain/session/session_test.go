@@ -27,7 +27,7 @@ func at(n int) *timestamppb.Timestamp {
 	return timestamppb.New(epoch.Add(time.Duration(n) * time.Second))
 }
 
-// cmd returns a command recorded in the n-th second. Its own time, years later, must not matter.
+// cmd returns a command that is recorded in the n-th second. Its Time is years later, and must not affect decisions.
 func cmd(n int, body proto.Message) command {
 	return command{
 		Command: decider.Command{Stream: "session-1", Time: epoch.AddDate(5, 0, 0), RecordedTime: at(n).AsTime()},
@@ -126,8 +126,8 @@ func TestStartRefreshRevoke(t *testing.T) {
 	given(t).WhenCommand(cmd(5, start)).Then(early)
 }
 
-// Presenting the last token again within ten seconds gives the first answer again. Later, or with an older token, it
-// ends the session.
+// Presenting the previous token again within ten seconds gives the same response as before. Presenting it later, or
+// presenting an older token, revokes the session.
 func TestRFC9700_4_14_2_ReuseRevokes(t *testing.T) {
 	rotated := given(t, started, refreshed(0, 100))
 	rotated.WhenCommand(cmd(100, refresh(0))).ThenNothing()
@@ -145,7 +145,7 @@ func TestRFC9700_4_14_2_ReuseRevokes(t *testing.T) {
 	for _, s := range []*sessionv1.SessionState{revoked.State()} {
 		if s.GetStatus() != sessionv1.SessionStatus_SESSION_STATUS_REVOKED || s.GetReason() != session.ReasonReuse ||
 			s.Token != nil || s.TokenCiphertext != nil {
-			t.Errorf("%v", s)
+			t.Errorf("got the state %v, want a session without tokens that was revoked for reuse", s)
 		}
 	}
 }
@@ -205,7 +205,7 @@ func TestASVS_10_4_8_RefreshHasAbsoluteExpiry(t *testing.T) {
 	}
 }
 
-// A revoked session is dead on every path, and remains so.
+// A revoked session cannot be refreshed or started again, whatever the reason for the revocation.
 func TestASVS_7_4_1_RevokedIsDead(t *testing.T) {
 	for _, reason := range []string{"logout", "ended_by_user", "login_refused"} {
 		revoke := &sessionv1.RevokeSession{Reason: reason}

@@ -27,7 +27,7 @@ func at(n int) *timestamppb.Timestamp {
 	return timestamppb.New(epoch.Add(time.Duration(n) * time.Second))
 }
 
-// cmd returns a command recorded in the n-th second. Its own time, years later, must not matter.
+// cmd returns a command that is recorded in the n-th second. Its Time is years later, and must not affect decisions.
 func cmd(n int, body proto.Message) command {
 	return command{
 		Command: decider.Command{Stream: "hmac-of-address", Time: epoch.AddDate(5, 0, 0), RecordedTime: at(n).AsTime()},
@@ -47,7 +47,7 @@ func begun(n int, attempt string) *sourcev1.AttemptBegun {
 	return &sourcev1.AttemptBegun{Attempt: attempt, BegunAt: at(n), ExpiresAt: at(n + 60)}
 }
 
-// failures returns the events of that many failures in second n.
+// failures returns the events of the given number of failed attempts in second n.
 func failures(times, n int) []proto.Message {
 	var events []proto.Message
 	for i := range times {
@@ -134,7 +134,7 @@ func TestParallelGuessesFromOneSource(t *testing.T) {
 	}
 }
 
-// A withdrawn attempt, in which nothing could be verified, does not count. So an outage locks nobody out.
+// A withdrawn attempt, in which nothing could be verified, does not count. So an outage does not lock users out.
 func TestWithdrawnAttemptsDoNotCount(t *testing.T) {
 	s := given(t, failures(19, 1)...)
 	s.WhenCommand(cmd(2, beginAttempt("a"))).Then(begun(2, "a")).
@@ -147,7 +147,7 @@ func TestWithdrawnAttemptsDoNotCount(t *testing.T) {
 		WhenCommand(cmd(3, beginAttempt("b"))).Then(begun(3, "b"))
 }
 
-// Addresses change hands, so a day without attempts clears all failures.
+// IP addresses are reassigned, so a day without attempts clears all failures.
 func TestFailuresAreForgotten(t *testing.T) {
 	s := given(t, append(failures(40, 1), begun(1, "open"))...)
 	s.WhenCommand(cmd(86_400, beginAttempt("a"))).Then(&sourcev1.AttemptExpired{
@@ -163,7 +163,7 @@ func TestFailuresAreForgotten(t *testing.T) {
 		})
 }
 
-// The laws of every decider, and one more: an attempt ends at most once.
+// Sources satisfy the laws of every decider, and an attempt ends at most once.
 func TestLaws(t *testing.T) {
 	happened := map[string]int{}
 	rapid.Check(t, func(t *rapid.T) {

@@ -95,7 +95,7 @@ func TestChangeOfAddressTakesTooLong(t *testing.T) {
 		WhenCommand(cmd(110, &userv1.ChangeEmail{Token: hash('e')})).ThenRejected(user.CodeTokenExpired)
 }
 
-// Users with a second factor need both factors to change the address or to be forgotten.
+// Users with a second factor need both factors to change their address or to delete their account.
 func TestTheAccountItselfNeedsAllFactors(t *testing.T) {
 	for _, body := range []proto.Message{
 		changeTo('e', 19, "password"),

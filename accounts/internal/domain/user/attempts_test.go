@@ -68,7 +68,7 @@ func TestExpiredAttemptsCount(t *testing.T) {
 		WhenCommand(cmd(64, begin("e", "password"))).ThenRejected(user.CodeTooManyAttempts)
 }
 
-// A withdrawn attempt, in which nothing could be verified, does not count. So an outage locks nobody out.
+// A withdrawn attempt, in which nothing could be verified, does not count. So an outage does not lock users out.
 func TestWithdrawnAttemptsDoNotCount(t *testing.T) {
 	for name, past := range map[string][]proto.Message{"a user": registered, "nobody": nil} {
 		l := live(t, 100, past)
@@ -90,7 +90,7 @@ func TestWithdrawnAttemptsDoNotCount(t *testing.T) {
 	}
 }
 
-// Of 500 simultaneous guesses, no more are let through than one after the other, however they end.
+// Of 500 simultaneous guesses, no more are allowed than if they were sequential, whatever their results.
 func TestParallelGuessesDoNotExceedTheLimit(t *testing.T) {
 	for _, factor := range []string{"password", "totp"} {
 		l := live(t, 100, protected)
@@ -117,7 +117,7 @@ func TestParallelGuessesDoNotExceedTheLimit(t *testing.T) {
 	}
 }
 
-// fail fails as fast as the delays allow, and returns how long that took.
+// fail makes failed attempts as fast as the delays allow, and returns how long they took.
 func (l *life) fail(times int, origin *typev1.Origin) time.Duration {
 	l.t.Helper()
 	from := l.now
@@ -260,7 +260,7 @@ func TestStaleVersion(t *testing.T) {
 		ThenRejected(user.CodeCredentialChanged)
 }
 
-// Unknown accounts answer like existing ones: the same results at the same times, whatever is tried.
+// An unknown account behaves like an existing account: the same attempts have the same results at the same times.
 func TestASVS_6_3_8_UnknownAccountsAlike(t *testing.T) {
 	real := live(t, 100, registered)
 	unknown := live(t, 100, nil)

@@ -13,7 +13,7 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-// Everything in the schema has a handler.
+// Every command and every event in the schema has a handler.
 func TestExhaustive(t *testing.T) {
 	for _, m := range messages(t, "commands") {
 		for status := range userv1.UserStatus_name {

@@ -26,7 +26,7 @@ func TestEnrolTotp(t *testing.T) {
 			Authentication: by(4, "password"),
 			Origin:         laptop,
 		})).Then(protected[1])
-	// A seed only becomes the second factor when a code has registered it.
+	// A seed becomes the second factor only after a code has confirmed it.
 	enrolled.WhenCommand(cmd(6, begin("a", "totp"))).ThenRejected(user.CodeTotpNotActive)
 	enrolled.WhenCommand(cmd(10, activate(2, step(10)))).ThenRejected(user.CodeCredentialChanged)
 	enrolled.WhenCommand(cmd(10, activate(1, step(10)))).Then(protected[2]).
@@ -202,14 +202,14 @@ func TestASVS_7_5_1_FactorChangesNeedFullAuthentication(t *testing.T) {
 			t.Run(name+"/"+tc.name, func(t *testing.T) {
 				l := live(t, 1000, tc.events)
 				if code := l.do(change(tc.a)); (code != user.CodeReauthenticationRequired) != tc.ok {
-					t.Errorf("%q", code)
+					t.Errorf("got the code %q; want reauthentication to be required only for an insufficient authentication", code)
 				}
 			})
 		}
 	}
 }
 
-// Users with a role that requires the second factor cannot remove it. The state tells the service to ask for it.
+// Users with a role that requires the second factor cannot remove the factor. The state records the requirement.
 func TestASVS_6_3_3_RoleDemandsMFA(t *testing.T) {
 	auditor := given(t, protected).WhenCommand(cmd(20, &userv1.SetRoles{
 		Roles: []string{"customer", "auditor"},

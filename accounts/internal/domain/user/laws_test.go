@@ -17,7 +17,7 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-// lives are the first steps of an ordinary life, followed by arbitrary commands, with time passing in between.
+// histories generates the first commands of an ordinary user, followed by arbitrary commands. Time passes in between.
 var lives = rapid.Custom(func(t *rapid.T) []command {
 	usual := []command{
 		cmd(1, register),
@@ -106,8 +106,8 @@ func burst(t *rapid.T, now int) []proto.Message {
 	}).Draw(t, "burst")
 }
 
-// The laws of every decider, and those of users: an attempt ends once; the time steps of a seed are used once each, in
-// order; a recovery code is used once.
+// Users satisfy the laws of every decider, and three more. An attempt ends once. The time steps of a seed are used once
+// each, in order. A recovery code is used once.
 func TestLaws(t *testing.T) {
 	reached := map[userv1.UserStatus]int{}
 	happened := map[string]int{}

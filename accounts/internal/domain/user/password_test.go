@@ -56,7 +56,7 @@ func TestASVS_6_2_3_ChangeNeedsCurrentPassword(t *testing.T) {
 		LastLoginAt:       at(4),
 	})
 	changed.WhenCommand(cmd(5, change("a", 2))).ThenRejected(user.CodeAttemptNotFound)
-	// It invalidates earlier attempts and resets.
+	// The change invalidates earlier attempts and resets.
 	changed.WhenCommand(cmd(5, change("b", 2))).ThenRejected(user.CodeAttemptNotFound)
 	changed.WhenCommand(cmd(5, &userv1.ResetPassword{
 		Token:      hash('t'),
@@ -64,7 +64,7 @@ func TestASVS_6_2_3_ChangeNeedsCurrentPassword(t *testing.T) {
 	})).ThenRejected(user.CodeTokenInvalid)
 }
 
-// A session from before the second factor was set up cannot change the password, and so keep the owner out.
+// A session that began before the second factor was set up cannot change the password, which would lock the owner out.
 func TestChangeNeedsTheSecondFactor(t *testing.T) {
 	change := &userv1.ChangePassword{
 		Attempt:           "a",

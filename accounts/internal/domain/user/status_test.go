@@ -11,7 +11,8 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-// Every command in every status, as in the package documentation: "" is accepted with events, "-" without any.
+// Every command has the documented result in every status. In the table, "" means accepted with events, "-" means
+// accepted without events, and any other value is a rejection code.
 func TestEveryCommandInEveryStatus(t *testing.T) {
 	open := &userv1.AttemptBegun{Attempt: "a", Factor: "password", BegunAt: at(3), ExpiresAt: at(63)}
 	histories := []struct {

@@ -22,12 +22,13 @@ type command = decidertest.Command
 
 var epoch = time.Date(1997, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// at returns the n-th second. Each command and event of a test has a second of its own, so mixed-up times show.
+// at returns the n-th second. Each command and event of a test uses a different second, so that a wrong time is
+// detected.
 func at(n int) *timestamppb.Timestamp {
 	return timestamppb.New(epoch.Add(time.Duration(n) * time.Second))
 }
 
-// cmd returns a command recorded in the n-th second. Its own time, years later, must not matter.
+// cmd returns a command that is recorded in the n-th second. Its Time is years later, and must not affect decisions.
 func cmd(n int, body proto.Message) command {
 	return command{
 		Command: decider.Command{
@@ -52,7 +53,7 @@ var (
 	codes  = [][]byte{hash('1'), hash('2'), hash('3')}
 )
 
-// by returns an authentication in the n-th second.
+// authenticatedAt returns an authentication in the n-th second.
 func by(n int, methods ...string) *typev1.Authentication {
 	return &typev1.Authentication{Session: "session-1", AuthenticatedAt: at(n), Methods: methods}
 }
@@ -119,7 +120,7 @@ func given(t *testing.T, events []proto.Message, more ...proto.Message) *scenari
 	return decidertest.Given(t, user.Aggregate, append(events[:len(events):len(events)], more...)...)
 }
 
-// life is a user who receives many commands. Only their results are checked.
+// simulation applies a sequence of commands to one user. It checks only whether they are accepted, not their events.
 type life struct {
 	t   *testing.T
 	s   *userv1.UserState
@@ -130,7 +131,7 @@ func live(t *testing.T, n int, events []proto.Message) *life {
 	return &life{t: t, s: user.Aggregate.Fold(events...), now: at(n).AsTime()}
 }
 
-// do returns the code of the rejection, or "" if the command was accepted.
+// do decides a command and applies its events. It returns the rejection code, or "" if the command was accepted.
 func (l *life) do(body proto.Message) string {
 	l.t.Helper()
 	events, err := decidertest.Decide(user.Aggregate, command{
