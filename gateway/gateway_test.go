@@ -12,7 +12,11 @@ import (
 
 // A foreign backend never has a key that signs commands, not even an old one.
 func TestForeignBackendsHaveTheirOwnKeys(t *testing.T) {
-	const old, current, other = "old:b2xkb2xkb2xkb2xkb2xkb2xkb2xkb2xkb2xkb2xkb2w=", "new:bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmU=", "new:b3RoZXJvdGhlcm90aGVyb3RoZXJvdGhlcm90aGVyb3Q="
+	const (
+		old     = "old:b2xkb2xkb2xkb2xkb2xkb2xkb2xkb2xkb2xkb2xkb2w="
+		current = "new:bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmU="
+		other   = "new:b3RoZXJvdGhlcm90aGVyb3RoZXJvdGhlcm90aGVyb3Q="
+	)
 	ring := func(text string) *principal.Keyring {
 		k, err := principal.ParseKeyring(text)
 		if err != nil {

@@ -128,14 +128,14 @@ func offsets(t testing.TB, addr, group, topic string, partitions int32) []int64 
 
 // crashImage copies the directory of a running broker. The copy equals the files that a kill -9 at this moment would
 // leave, because everything that a process has written survives the process.
-func image(t testing.TB, dir string) string {
+func crashImage(t testing.TB, dir string) string {
 	t.Helper()
 	dst := t.TempDir()
 	require.NoError(t, os.CopyFS(dst, os.DirFS(dir)))
 	return dst
 }
 
-func same[T any](n int32, v ...T) (all [][]T) {
+func onEachPartition[T any](n int32, v ...T) (all [][]T) {
 	for range n {
 		all = append(all, v)
 	}

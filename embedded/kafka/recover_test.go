@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	topic = "events"
-	group = "readers"
-	parts = 3
+	topic          = "events"
+	group          = "readers"
+	partitionCount = 3
 )
 
 // session is a transactional client that also commits offsets of topic "commands" for group.
@@ -35,14 +35,14 @@ func session(t testing.TB, addr string) *kgo.GroupTransactSession {
 // consume polls until it has a record from each partition of "commands".
 func consume(t testing.TB, s *kgo.GroupTransactSession) {
 	t.Helper()
-	for seen := map[int32]bool{}; len(seen) < parts; {
+	for seen := map[int32]bool{}; len(seen) < partitionCount; {
 		f := s.PollFetches(testContext(t))
 		require.NoError(t, f.Err0())
 		f.EachRecord(func(r *kgo.Record) { seen[r.Partition] = true })
 	}
 }
 
-func end(t testing.TB, s *kgo.GroupTransactSession) {
+func commitTransaction(t testing.TB, s *kgo.GroupTransactSession) {
 	t.Helper()
 	done, err := s.End(testContext(t), kgo.TryCommit)
 	require.NoError(t, err)
@@ -53,21 +53,23 @@ func end(t testing.TB, s *kgo.GroupTransactSession) {
 func TestOpenTransactionEndsAborted(t *testing.T) {
 	dir := t.TempDir()
 	s := start(t, dir)
-	createTopic(t, s.Addr(), topic, parts)
+	createTopic(t, s.Addr(), topic, partitionCount)
 	cl := client(t, s.Addr(), kgo.TransactionalID("one"))
 	require.NoError(t, cl.BeginTransaction())
-	produce(t, cl, topic, parts, "lost")
+	produce(t, cl, topic, partitionCount, "lost")
 
-	dir = image(t, dir)
+	dir = crashImage(t, dir)
 	s = start(t, dir)
 	cl = client(t, s.Addr(), kgo.TransactionalID("one"))
 	require.NoError(t, cl.BeginTransaction())
-	produce(t, cl, topic, parts, "kept")
+	produce(t, cl, topic, partitionCount, "kept")
 	require.NoError(t, cl.EndTransaction(testContext(t), kgo.TryCommit))
 
-	crashed := image(t, dir)
-	require.Equal(t, same(parts, "kept"), committed(t, s.Addr(), topic, parts), "after the first crash")
-	require.Equal(t, same(parts, "kept"), committed(t, start(t, crashed).Addr(), topic, parts),
+	crashed := crashImage(t, dir)
+	require.Equal(t, onEachPartition(partitionCount, "kept"), committed(t, s.Addr(), topic, partitionCount),
+		"after the first crash")
+	require.Equal(t, onEachPartition(partitionCount, "kept"),
+		committed(t, start(t, crashed).Addr(), topic, partitionCount),
 		"after the second crash")
 }
 
@@ -75,15 +77,15 @@ func TestOpenTransactionEndsAborted(t *testing.T) {
 func TestOpenOverCloseAndCrash(t *testing.T) {
 	dir := t.TempDir()
 	s := start(t, dir)
-	createTopic(t, s.Addr(), topic, parts)
+	createTopic(t, s.Addr(), topic, partitionCount)
 	cl := client(t, s.Addr(), kgo.TransactionalID("one"))
 	require.NoError(t, cl.BeginTransaction())
-	produce(t, cl, topic, parts, "lost")
+	produce(t, cl, topic, partitionCount, "lost")
 	require.NoError(t, s.Close())
 
 	start(t, dir)
-	s = start(t, image(t, dir))
-	require.Equal(t, make([][]string, parts), committed(t, s.Addr(), topic, parts))
+	s = start(t, crashImage(t, dir))
+	require.Equal(t, make([][]string, partitionCount), committed(t, s.Addr(), topic, partitionCount))
 }
 
 // A producer from before the crash must not be able to commit half a transaction.
@@ -91,12 +93,12 @@ func TestSurvivingProducerIsFenced(t *testing.T) {
 	dir := t.TempDir()
 	s, err := Start(testContext(t), Config{Listener: freePort(), DataDir: dir, Logger: quiet})
 	require.NoError(t, err)
-	createTopic(t, s.Addr(), topic, parts)
+	createTopic(t, s.Addr(), topic, partitionCount)
 	cl := client(t, s.Addr(), kgo.TransactionalID("one"))
 	require.NoError(t, cl.BeginTransaction())
-	produce(t, cl, topic, parts, "first half")
+	produce(t, cl, topic, partitionCount, "first half")
 
-	crashed := image(t, dir)
+	crashed := crashImage(t, dir)
 	require.NoError(t, s.Close())
 	again, err := net.Listen("tcp", s.Addr())
 	require.NoError(t, err)
@@ -110,7 +112,7 @@ func TestSurvivingProducerIsFenced(t *testing.T) {
 	}
 
 	require.Error(t, err)
-	require.Equal(t, make([][]string, parts), committed(t, s2.Addr(), topic, parts))
+	require.Equal(t, make([][]string, partitionCount), committed(t, s2.Addr(), topic, partitionCount))
 }
 
 // A kill -9 between any two writes of a commit does not leave a partial commit. The test combines the files from before
@@ -118,46 +120,47 @@ func TestSurvivingProducerIsFenced(t *testing.T) {
 func TestCommitIsAtomic(t *testing.T) {
 	dir := t.TempDir()
 	s := start(t, dir)
-	createTopic(t, s.Addr(), "commands", parts)
-	createTopic(t, s.Addr(), topic, parts)
-	produce(t, client(t, s.Addr()), "commands", parts, "command")
+	createTopic(t, s.Addr(), "commands", partitionCount)
+	createTopic(t, s.Addr(), topic, partitionCount)
+	produce(t, client(t, s.Addr()), "commands", partitionCount, "command")
 	gs := session(t, s.Addr())
 	consume(t, gs)
 	require.NoError(t, gs.Begin())
-	produce(t, gs.Client(), topic, parts, "first")
-	end(t, gs)
-	produce(t, client(t, s.Addr()), "commands", parts, "command")
+	produce(t, gs.Client(), topic, partitionCount, "first")
+	commitTransaction(t, gs)
+	produce(t, client(t, s.Addr()), "commands", partitionCount, "command")
 	consume(t, gs)
 	require.NoError(t, gs.Begin())
-	produce(t, gs.Client(), topic, parts, "second")
-	before := image(t, dir)
-	end(t, gs)
-	after := image(t, dir)
+	produce(t, gs.Client(), topic, partitionCount, "second")
+	before := crashImage(t, dir)
+	commitTransaction(t, gs)
+	after := crashImage(t, dir)
 	gs.Close()
 
 	steps := commitSteps(t, before, after)
-	require.Len(t, steps, 1+parts*2+parts+2,
+	require.Len(t, steps, 1+partitionCount*2+partitionCount+2,
 		"the journal; per partition a marker, its index line and an offset; two lines about the producer")
 	for n := range len(steps) + 1 {
 		t.Run(fmt.Sprintf("%d of %d writes", n, len(steps)), func(t *testing.T) {
-			dir := image(t, before)
+			dir := crashImage(t, before)
 			for _, step := range steps[:n] {
 				step.apply(t, dir)
 			}
 
-			want, at := same(parts, "first"), []int64{1, 1, 1}
+			want := onEachPartition(partitionCount, "first")
+			at := []int64{1, 1, 1}
 			if n >= len(steps)-1 { // only the producer's next epoch may be missing
-				want = same(parts, "first", "second")
+				want = onEachPartition(partitionCount, "first", "second")
 				at = []int64{2, 2, 2}
 			}
 
 			s := start(t, dir)
-			crashed := image(t, dir) // recovery's own work must survive a crash as well
-			require.Equal(t, want, committed(t, s.Addr(), topic, parts))
-			require.Equal(t, at, offsets(t, s.Addr(), group, "commands", parts))
+			crashed := crashImage(t, dir) // recovery's own work must survive a crash as well
+			require.Equal(t, want, committed(t, s.Addr(), topic, partitionCount))
+			require.Equal(t, at, offsets(t, s.Addr(), group, "commands", partitionCount))
 			s = start(t, crashed)
-			require.Equal(t, want, committed(t, s.Addr(), topic, parts))
-			require.Equal(t, at, offsets(t, s.Addr(), group, "commands", parts))
+			require.Equal(t, want, committed(t, s.Addr(), topic, partitionCount))
+			require.Equal(t, at, offsets(t, s.Addr(), group, "commands", partitionCount))
 		})
 	}
 }
@@ -188,7 +191,7 @@ func commitSteps(t *testing.T, before, after string) []write {
 	}
 	grown := func(name string) []byte { return read(after, name)[len(read(before, name)):] }
 	steps := []write{{name: journalName, data: read(after, journalName), replace: true}}
-	for p := range parts {
+	for p := range partitionCount {
 		for _, ext := range []string{".dat", ".idx"} {
 			name := filepath.Join(brokerDir, "partitions", fmt.Sprintf("%s-%d", topic, p), "0"+ext)
 			steps = append(steps, write{name: name, data: grown(name)})
@@ -217,17 +220,17 @@ func commitSteps(t *testing.T, before, after string) []write {
 func TestTornWrites(t *testing.T) {
 	dir := t.TempDir()
 	s := start(t, dir)
-	createTopic(t, s.Addr(), "commands", parts)
-	createTopic(t, s.Addr(), topic, parts)
-	produce(t, client(t, s.Addr()), "commands", parts, "command")
+	createTopic(t, s.Addr(), "commands", partitionCount)
+	createTopic(t, s.Addr(), topic, partitionCount)
+	produce(t, client(t, s.Addr()), "commands", partitionCount, "command")
 	gs := session(t, s.Addr())
 	consume(t, gs)
 	require.NoError(t, gs.Begin())
-	produce(t, gs.Client(), topic, parts, "first")
-	end(t, gs)
+	produce(t, gs.Client(), topic, partitionCount, "first")
+	commitTransaction(t, gs)
 	gs.Close()
 
-	dir = image(t, dir)
+	dir = crashImage(t, dir)
 	files := []string{
 		"groups.log", "pids.log",
 		filepath.Join("partitions", topic+"-0", "0.dat"),
@@ -242,35 +245,35 @@ func TestTornWrites(t *testing.T) {
 
 	s = start(t, dir)
 	gs = session(t, s.Addr())
-	produce(t, client(t, s.Addr()), "commands", parts, "command")
+	produce(t, client(t, s.Addr()), "commands", partitionCount, "command")
 	consume(t, gs)
 	require.NoError(t, gs.Begin())
-	produce(t, gs.Client(), topic, parts, "second")
-	end(t, gs)
+	produce(t, gs.Client(), topic, partitionCount, "second")
+	commitTransaction(t, gs)
 	gs.Close()
 
-	s = start(t, image(t, dir))
-	require.Equal(t, same(parts, "first", "second"), committed(t, s.Addr(), topic, parts))
-	require.Equal(t, []int64{2, 2, 2}, offsets(t, s.Addr(), group, "commands", parts))
+	s = start(t, crashImage(t, dir))
+	require.Equal(t, onEachPartition(partitionCount, "first", "second"), committed(t, s.Addr(), topic, partitionCount))
+	require.Equal(t, []int64{2, 2, 2}, offsets(t, s.Addr(), group, "commands", partitionCount))
 }
 
 // Recovery handles a crash between the write of a batch and the write of its index line.
 func TestBatchWithoutIndexLine(t *testing.T) {
 	dir := t.TempDir()
 	s := start(t, dir)
-	createTopic(t, s.Addr(), topic, parts)
+	createTopic(t, s.Addr(), topic, partitionCount)
 	cl := client(t, s.Addr(), kgo.TransactionalID("one"))
 	require.NoError(t, cl.BeginTransaction())
-	produce(t, cl, topic, parts, "lost")
+	produce(t, cl, topic, partitionCount, "lost")
 
-	dir = image(t, dir)
-	for p := range parts {
+	dir = crashImage(t, dir)
+	for p := range partitionCount {
 		require.NoError(t,
 			os.Truncate(filepath.Join(dir, brokerDir, "partitions", fmt.Sprintf("%s-%d", topic, p), "0.idx"), 0))
 	}
 
 	s = start(t, dir)
-	require.Equal(t, make([][]string, parts), committed(t, s.Addr(), topic, parts))
+	require.Equal(t, make([][]string, partitionCount), committed(t, s.Addr(), topic, partitionCount))
 }
 
 // Recovery depends on these properties of kfake's files. If a new version of kfake changes them, adapt recover.go.

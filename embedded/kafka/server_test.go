@@ -65,9 +65,9 @@ func TestRestart(t *testing.T) {
 		"message.timestamp.type": kadm.StringPtr("LogAppendTime"),
 	}
 	run(func(addr string, adm *kadm.Client) {
-		_, err := adm.CreateTopic(ctx, parts, -1, configs, topic)
+		_, err := adm.CreateTopic(ctx, partitionCount, -1, configs, topic)
 		require.NoError(t, err)
-		produce(t, client(t, addr), topic, parts, "kept")
+		produce(t, client(t, addr), topic, partitionCount, "kept")
 		require.NoError(t,
 			adm.CommitAllOffsets(ctx, group, kadm.OffsetsFromRecords(kgo.Record{Topic: topic, Offset: 0})))
 		first, err = adm.ListTopics(ctx)
@@ -81,7 +81,7 @@ func TestRestart(t *testing.T) {
 		again, err := adm.ListTopics(ctx)
 		require.NoError(t, err)
 		require.Equal(t, first[topic].ID, again[topic].ID, "the topic's ID")
-		require.Len(t, again[topic].Partitions, parts)
+		require.Len(t, again[topic].Partitions, partitionCount)
 		rc, err := adm.DescribeTopicConfigs(ctx, topic)
 		require.NoError(t, err)
 		got := map[string]*string{}
@@ -95,8 +95,8 @@ func TestRestart(t *testing.T) {
 		meta, err := adm.BrokerMetadata(ctx)
 		require.NoError(t, err)
 		require.Equal(t, cluster, meta.Cluster)
-		require.Equal(t, same(parts, "kept"), committed(t, addr, topic, parts))
-		require.Equal(t, []int64{1, -1, -1}, offsets(t, addr, group, topic, parts))
+		require.Equal(t, onEachPartition(partitionCount, "kept"), committed(t, addr, topic, partitionCount))
+		require.Equal(t, []int64{1, -1, -1}, offsets(t, addr, group, topic, partitionCount))
 	})
 }
 
@@ -107,7 +107,7 @@ func TestBrokerFeatures(t *testing.T) {
 	ctx := testContext(t)
 	cl := client(t, s.Addr(), kgo.TransactionalID("one"))
 	adm := kadm.NewClient(cl)
-	createTopic(t, s.Addr(), topic, parts)
+	createTopic(t, s.Addr(), topic, partitionCount)
 
 	resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, client(t, s.Addr()))
 	require.NoError(t, err)
@@ -119,7 +119,7 @@ func TestBrokerFeatures(t *testing.T) {
 	require.GreaterOrEqual(t, finalized["transaction.version"], int16(2))
 	t.Log("finalized features:", finalized)
 	require.NoError(t, cl.BeginTransaction())
-	produce(t, cl, topic, parts, "open")
+	produce(t, cl, topic, partitionCount, "open")
 	txns, err := adm.ListTransactions(ctx, nil, []string{"Ongoing"})
 	require.NoError(t, err)
 	require.Equal(t, []string{"one"}, txns.TransactionalIDs())
@@ -149,7 +149,7 @@ func TestCompression(t *testing.T) {
 		want = append(want, value)
 	}
 
-	require.Equal(t, [][]string{want}, committed(t, start(t, image(t, dir)).Addr(), topic, 1))
+	require.Equal(t, [][]string{want}, committed(t, start(t, crashImage(t, dir)).Addr(), topic, 1))
 }
 
 // The broker declines the metrics of clients, on every request.
@@ -181,7 +181,7 @@ func TestAdvertisedAddress(t *testing.T) {
 	createTopic(t, s.Addr(), topic, 1) // the client connects to the advertised address
 }
 
-func TestOneProcessADirectory(t *testing.T) {
+func TestDataDirectoryIsLocked(t *testing.T) {
 	dir := t.TempDir()
 	start(t, dir)
 	_, err := Start(testContext(t), Config{Listener: freePort(), DataDir: dir, Logger: quiet})
@@ -219,7 +219,7 @@ func TestGroupFormsAtOnceAfterCrash(t *testing.T) {
 			createTopic(t, s.Addr(), topic, 1)
 			produce(t, client(t, s.Addr()), topic, 1, "one")
 			join(s.Addr())
-			join(start(t, image(t, dir)).Addr())
+			join(start(t, crashImage(t, dir)).Addr())
 		})
 	}
 }
@@ -231,14 +231,14 @@ func TestKillNine(t *testing.T) {
 	dir := t.TempDir()
 	s, err := Start(testContext(t), Config{Listener: freePort(), DataDir: dir, Logger: quiet})
 	require.NoError(t, err)
-	createTopic(t, s.Addr(), topic, parts)
+	createTopic(t, s.Addr(), topic, partitionCount)
 	require.NoError(t, s.Close())
 
 	next := 1
 	for range kills {
 		next = killWhileCommitting(t, dir, next, between)
-		s := start(t, image(t, dir)) // a copy, so that no broker closes dir between two kills
-		all := committed(t, s.Addr(), topic, parts)
+		s := start(t, crashImage(t, dir)) // a copy, so that no broker closes dir between two kills
+		all := committed(t, s.Addr(), topic, partitionCount)
 		at := offsets(t, s.Addr(), group, topic, 1)[0]
 
 		for _, values := range all {
@@ -303,7 +303,7 @@ func commitOne(ctx context.Context, cl *kgo.Client, n int) error {
 	}
 
 	var records []*kgo.Record
-	for p := range int32(parts) {
+	for p := range int32(partitionCount) {
 		records = append(records, &kgo.Record{Topic: topic, Partition: p, Value: []byte(txnID(n))})
 	}
 

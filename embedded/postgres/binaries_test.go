@@ -35,7 +35,7 @@ func fakeInstallation(t *testing.T, version string) string {
 }
 
 // hideInstallations hides all PostgreSQL installations on this machine, except those in dirs.
-func noLocal(t *testing.T, dirs ...string) {
+func hideInstallations(t *testing.T, dirs ...string) {
 	t.Helper()
 	before := installPatterns
 	t.Cleanup(func() { installPatterns = before })
@@ -56,7 +56,7 @@ func TestBinariesOrder(t *testing.T) {
 	v16 := fakeInstallation(t, "16.1")
 	cl := testCluster(t)
 
-	noLocal(t, old, v15, v16)
+	hideInstallations(t, old, v15, v16)
 	bin, err := findBinaries(testContext(t), Config{}, cl, quiet)
 	require.NoError(t, err)
 	require.Equal(t, binaries{dir: v16, version: "16.1", major: 16}, *bin, "the newest")
@@ -100,7 +100,7 @@ func TestPathVersion(t *testing.T) {
 	}
 }
 
-func TestConfiguredBinariesStandAlone(t *testing.T) {
+func TestConfiguredBinariesHaveNoFallback(t *testing.T) {
 	dir := t.TempDir()
 	_, err := findBinaries(testContext(t), Config{Binaries: dir}, testCluster(t), quiet)
 	require.ErrorIs(t, err, ErrNoBinaries)
@@ -141,7 +141,7 @@ func repository(t *testing.T, corrupt bool) *httptest.Server {
 }
 
 func TestFetch(t *testing.T) {
-	noLocal(t)
+	hideInstallations(t)
 	t.Setenv("PATH", "/bin:/usr/bin:"+os.Getenv("PATH")) // for the scripts' shell; it has no postgres
 	srv := repository(t, false)
 	t.Setenv(RepositoryEnv, srv.URL+"/maven")
@@ -165,7 +165,7 @@ func TestFetch(t *testing.T) {
 }
 
 func TestFetchFails(t *testing.T) {
-	noLocal(t)
+	hideInstallations(t)
 	for name, url := range map[string]string{
 		"corrupt":     repository(t, true).URL + "/maven",
 		"not there":   repository(t, false).URL + "/elsewhere",

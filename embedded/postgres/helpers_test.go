@@ -163,7 +163,7 @@ func connect(t testing.TB, url string) *pgx.Conn {
 	return conn
 }
 
-func exec1(t testing.TB, url, sql string) {
+func execSQL(t testing.TB, url, sql string) {
 	t.Helper()
 	conn := connect(t, url)
 	_, err := conn.Exec(testContext(t), sql)

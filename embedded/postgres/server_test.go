@@ -27,7 +27,7 @@ func TestRestartKeepsData(t *testing.T) {
 	t.Cleanup(func() { goleak.VerifyNone(t, ignore) })
 	dir := t.TempDir()
 	s := serve(t, dir)
-	exec1(t, s.URL(), "CREATE TABLE orders (id text PRIMARY KEY); INSERT INTO orders VALUES ('1')")
+	execSQL(t, s.URL(), "CREATE TABLE orders (id text PRIMARY KEY); INSERT INTO orders VALUES ('1')")
 	require.Equal(t, "cqrsflow", query[string](t, s.URL(), "SELECT current_database()"))
 	require.Equal(t, "UTF8", query[string](t, s.URL(), "SELECT current_setting('server_encoding')"))
 	require.Equal(t, "on off",
@@ -63,8 +63,8 @@ func TestRootsPrivateDirectory(t *testing.T) {
 	dir := filepath.Join(private, "app", ".cqrsflow")
 	for range 2 {
 		s := serve(t, dir)
-		exec1(t, s.URL(), "CREATE TABLE IF NOT EXISTS t (id int); INSERT INTO t VALUES (1); CHECKPOINT")
-		exec1(t, s.URL(), "SELECT pg_reload_conf()") // rereads its files, using the path it was given
+		execSQL(t, s.URL(), "CREATE TABLE IF NOT EXISTS t (id int); INSERT INTO t VALUES (1); CHECKPOINT")
+		execSQL(t, s.URL(), "SELECT pg_reload_conf()") // rereads its files, using the path it was given
 		conn := connect(t, s.URL())
 		var uid int
 		if info, err := os.Stat("/proc/" + strconv.Itoa(postmaster(t, dir))); err == nil {
@@ -100,7 +100,7 @@ func TestOrdinaryUser(t *testing.T) {
 	}
 	for range 2 {
 		c := startChild(t, dir, asNobody, binDirEnv+"="+bin)
-		exec1(t, c.url, "CREATE TABLE IF NOT EXISTS t (id int); INSERT INTO t VALUES (1)")
+		execSQL(t, c.url, "CREATE TABLE IF NOT EXISTS t (id int); INSERT INTO t VALUES (1)")
 		require.NoError(t, c.stdin.Close())
 		require.NoError(t, c.cmd.Wait())
 	}
@@ -114,13 +114,13 @@ func TestOrdinaryUser(t *testing.T) {
 func TestTwoAtOnce(t *testing.T) {
 	a := serve(t, dataDir(t))
 	b := serve(t, t.TempDir())
-	exec1(t, a.URL(), "CREATE TABLE only_in_a ()")
+	execSQL(t, a.URL(), "CREATE TABLE only_in_a ()")
 	require.False(t, query[bool](t, b.URL(), "SELECT to_regclass('only_in_a') IS NOT NULL"))
 	require.NoError(t, a.Close())
 	require.Equal(t, 1, query[int](t, b.URL(), "SELECT 1"))
 }
 
-func TestOneProcessADirectory(t *testing.T) {
+func TestDataDirectoryIsLocked(t *testing.T) {
 	dir := dataDir(t)
 	s := serve(t, dir)
 	_, err := Start(testContext(t), Config{DataDir: dir, Logger: quiet})
@@ -143,7 +143,7 @@ func TestServerEndsOnItsOwn(t *testing.T) {
 	dir := dataDir(t)
 	s := serve(t, dir)
 	// Without this setting, the last transactions may be lost.
-	exec1(t, s.URL(), "SET synchronous_commit = on; CREATE TABLE IF NOT EXISTS kept (id int)")
+	execSQL(t, s.URL(), "SET synchronous_commit = on; CREATE TABLE IF NOT EXISTS kept (id int)")
 	require.NoError(t, syscall.Kill(postmaster(t, dir), syscall.SIGQUIT))
 	select {
 	case <-s.Done():
@@ -254,7 +254,7 @@ func TestServerThatCannotStart(t *testing.T) {
 func TestOrphanIsEnded(t *testing.T) {
 	dir := dataDir(t)
 	c := startChild(t, dir, nil, orphanEnv+"=1")
-	exec1(t, c.url, "CREATE TABLE orphans (id int); INSERT INTO orphans VALUES (1)")
+	execSQL(t, c.url, "CREATE TABLE orphans (id int); INSERT INTO orphans VALUES (1)")
 	busy := connect(t, c.url)
 	go busy.Exec(context.Background(), "SELECT pg_sleep(600)") //nolint:errcheck // it ends with the server
 	pid := postmaster(t, dir)

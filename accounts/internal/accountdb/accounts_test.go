@@ -36,7 +36,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func opened(t *testing.T, clock func() time.Time) (*accountdb.Store, *pgxpool.Pool) {
+func openStore(t *testing.T, clock func() time.Time) (*accountdb.Store, *pgxpool.Pool) {
 	t.Helper()
 	url := pgtest.URL(t)
 	must(t, accountdb.Migrate(t.Context(), pgschema.Database{URL: url}, ""))
@@ -63,7 +63,7 @@ func start(user string) *sessionv1.StartSession {
 	}
 }
 
-func code(err error) string {
+func rejectionCode(err error) string {
 	if r, ok := errors.AsType[*event.Rejection](err); ok {
 		return r.Code
 	}
@@ -73,7 +73,7 @@ func code(err error) string {
 
 // Commands that arrive in parallel are decided one after the other, also those that find no row yet.
 func TestCommandsOnOneRowWait(t *testing.T) {
-	s, _ := opened(t, nil)
+	s, _ := openStore(t, nil)
 	var all sync.WaitGroup
 	errs := make([]error, 40)
 	for i := range errs {
@@ -88,7 +88,7 @@ func TestCommandsOnOneRowWait(t *testing.T) {
 		switch {
 		case err == nil:
 			begun++
-		case code(err) != "too_many_attempts":
+		case rejectionCode(err) != "too_many_attempts":
 			t.Errorf("BeginAttempt: got %v, want nil or too_many_attempts", err)
 		}
 	}
@@ -102,8 +102,8 @@ func TestCommandsOnOneRowWait(t *testing.T) {
 }
 
 // A command that waits for a locked row soon fails with ErrUnavailable, and changes nothing.
-func TestLockedRowsDoNotHoldUp(t *testing.T) {
-	s, pool := opened(t, nil)
+func TestLockedRowTimesOut(t *testing.T) {
+	s, pool := openStore(t, nil)
 	_, err := s.Users.Do(t.Context(), "u-1", register("ada@example.org"))
 	must(t, err)
 	tx, err := pool.Begin(t.Context())
@@ -126,7 +126,7 @@ func TestLockedRowsDoNotHoldUp(t *testing.T) {
 // Otherwise a clock that goes back, as on a new primary, would lift delays and revive sessions.
 func TestTimeDoesNotGoBack(t *testing.T) {
 	now := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
-	s, pool := opened(t, func() time.Time { return now })
+	s, pool := openStore(t, func() time.Time { return now })
 	first, err := s.Users.Do(t.Context(), "u-1", register("ada@example.org"))
 	must(t, err)
 	now = now.Add(-time.Hour)
@@ -162,7 +162,7 @@ func TestTimeDoesNotGoBack(t *testing.T) {
 
 // An address belongs to one user at a time. After an erasure, it is free, and nothing is left of the user but their ID.
 func TestAddressesAreUnique(t *testing.T) {
-	s, pool := opened(t, nil)
+	s, pool := openStore(t, nil)
 	var all sync.WaitGroup
 	errs := make([]error, 8)
 	for i := range errs {
@@ -173,7 +173,7 @@ func TestAddressesAreUnique(t *testing.T) {
 
 	all.Wait()
 	if n := len(slices.DeleteFunc(errs, func(err error) bool {
-		return code(err) == accountdb.CodeEmailTaken
+		return rejectionCode(err) == accountdb.CodeEmailTaken
 	})); n != 1 {
 		t.Fatalf("%d users have the address", n)
 	}
@@ -192,7 +192,7 @@ func TestAddressesAreUnique(t *testing.T) {
 		t.Errorf("the session of an erased user: %v", err)
 	}
 
-	if _, err := s.Sessions.Do(t.Context(), "s-2", start(row.ID)); code(err) != "user_not_found" {
+	if _, err := s.Sessions.Do(t.Context(), "s-2", start(row.ID)); rejectionCode(err) != "user_not_found" {
 		t.Errorf("a new session of an erased user: %v", err)
 	}
 
@@ -214,8 +214,8 @@ func TestAddressesAreUnique(t *testing.T) {
 
 // The audit records who changed what. It omits password guesses, because anybody can cause them. Only the latest roles
 // of each user are pending for Kafka, and marking a change as sent does not affect a later change.
-func TestWhatIsRecorded(t *testing.T) {
-	s, pool := opened(t, nil)
+func TestAuditAndPendingChanges(t *testing.T) {
+	s, pool := openStore(t, nil)
 	for _, command := range []proto.Message{
 		register("ada@example.org"),
 		&userv1.BeginAttempt{Attempt: "a", Factor: "password"},
@@ -252,9 +252,9 @@ func TestWhatIsRecorded(t *testing.T) {
 }
 
 // Sources and sessions are deleted a day after their last change, and sessions in the audit after 90 days. Users stay.
-func TestTidy(t *testing.T) {
+func TestPruneDeletesOldRows(t *testing.T) {
 	now := time.Now()
-	s, pool := opened(t, func() time.Time { return now })
+	s, pool := openStore(t, func() time.Time { return now })
 	_, err := s.Users.Do(t.Context(), "u-1", register("ada@example.org"))
 	must(t, err)
 	_, err = s.Sessions.Do(t.Context(), "s-1", start("u-1"))
@@ -294,7 +294,7 @@ func TestTidy(t *testing.T) {
 
 // A program may log in very often. The list of its sessions is limited, and one call ends all other sessions.
 func TestManySessions(t *testing.T) {
-	s, pool := opened(t, nil)
+	s, pool := openStore(t, nil)
 	_, err := s.Users.Do(t.Context(), "u-1", register("ada@example.org"))
 	must(t, err)
 	_, err = s.Sessions.Do(t.Context(), "s-1", start("u-1"))
@@ -361,8 +361,8 @@ func TestPoolConfig(t *testing.T) {
 }
 
 // Rows that an earlier version has written can be read: fields keep their names, and unknown ones are ignored.
-func TestRowsKeepTheirMeaning(t *testing.T) {
-	s, pool := opened(t, nil)
+func TestRowsOfEarlierVersionsAreReadable(t *testing.T) {
+	s, pool := openStore(t, nil)
 	const ada = `{"status": "USER_STATUS_ACTIVE", "email": "ada@example.org", "name": "Ada", "roles": ["clerk"], "mfaRequired": true, "registeredAt": "2026-05-01T12:00:00Z",
 		"credential": "$argon2id$", "credentialVersion": "3", "totp": {"seed": "k.x", "active": true, "lastStep": "58"}, "recoveryCodes": ["AAEC"],
 		"password": {"failures": 2}, "devices": [{"device": "AAEC", "label": "Firefox"}], "sessionKept": "s-1", "later": 1}`

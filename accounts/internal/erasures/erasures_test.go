@@ -45,7 +45,7 @@ func TestErasuresAreRepeated(t *testing.T) {
 }
 
 // Events of removed types, from before accounts were rows, do not block the projection.
-func TestOldTypesArePassedOver(t *testing.T) {
+func TestRemovedEventTypesAreSkipped(t *testing.T) {
 	url := pgtest.URL(t)
 	quiet := slog.New(slog.DiscardHandler)
 	p := erasures.Projection(pgschema.Names{})

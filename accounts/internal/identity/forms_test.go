@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// The answer to an invalid body explains, in terms of JSON, what is expected.
-func TestWrongFormsAreExplained(t *testing.T) {
-	c := newBed(t, options{}).client()
+// The response to an invalid body explains, in terms of JSON, what is expected.
+func TestInvalidBodiesAreExplained(t *testing.T) {
+	c := newFixture(t, options{}).client()
 	for body, want := range map[string][]string{
 		`{"mail":"ada@example.org"}`: {
 			`"field":"mail","message":"there is no such field; there are token, name, password"`,

@@ -29,12 +29,12 @@ func guesses(n int) int {
 }
 
 // verificationCounter counts the passwords that were verified, in all instances.
-type looked struct {
+type verificationCounter struct {
 	identity.Passwords
 	n *atomic.Int64
 }
 
-func (l looked) Verify(ctx context.Context, plain secret.Text, phc string) (bool, error) {
+func (l verificationCounter) Verify(ctx context.Context, plain secret.Text, phc string) (bool, error) {
 	ok, err := l.Passwords.Verify(ctx, plain, phc)
 	if err == nil {
 		l.n.Add(1)
@@ -45,23 +45,23 @@ func (l looked) Verify(ctx context.Context, plain secret.Text, phc string) (bool
 
 // twoInstances returns options for two instances of the service, which would allow more guesses if they did not share
 // their counters. Their timeouts allow for a loaded machine. n counts the passwords that they verify.
-func two(n *atomic.Int64) options {
-	return options{instances: 2, alone: true, change: func(c *identity.Config) {
+func twoInstances(n *atomic.Int64) options {
+	return options{instances: 2, exclusive: true, change: func(c *identity.Config) {
 		c.Timeout = time.Minute
-		c.Passwords = looked{c.Passwords, n}
+		c.Passwords = verificationCounter{c.Passwords, n}
 	}}
 }
 
 // sendParallel sends n requests in parallel, alternating between the instances. It returns the number of responses for
 // each status.
-func (b *bed) atOnce(n int, send func(i int, c *client) answer) map[int]int {
-	b.t.Helper()
+func (f *fixture) sendParallel(n int, send func(i int, c *client) response) map[int]int {
+	f.t.Helper()
 	statuses := make([]int, n)
 	start := make(chan struct{})
 	var all sync.WaitGroup
 	for i := range n {
-		c := b.client()
-		c.instance = i % len(b.services)
+		c := f.client()
+		c.instance = i % len(f.services)
 		c.source = fmt.Sprintf("198.51.%d.%d:1", i/250, 1+i%250)
 		all.Go(func() {
 			<-start
@@ -82,21 +82,21 @@ func (b *bed) atOnce(n int, send func(i int, c *client) answer) map[int]int {
 // checkGuesses checks the results of wrong guesses that were sent in parallel, however slow the machine is. A guess
 // gets 401 if its password was verified. Otherwise it gets 429, or 503 if the database did not respond in time. At most
 // limit passwords may be verified. failures and open are the counts in the row afterwards.
-func (b *bed) judge(answers map[int]int, n, limit int, verified int64, failures int32, open int) {
-	b.t.Helper()
-	if answers[401]+answers[429]+answers[503] != n || int64(answers[401]) != verified {
-		b.t.Errorf("the answers are %v, and %d passwords were verified; want 401 for each of these, and 429 or 503 "+
-			"for the others", answers, verified)
+func (f *fixture) checkGuesses(responses map[int]int, n, limit int, verified int64, failures int32, open int) {
+	f.t.Helper()
+	if responses[401]+responses[429]+responses[503] != n || int64(responses[401]) != verified {
+		f.t.Errorf("the responses are %v, and %d passwords were verified; want 401 for each of these, and 429 or 503 "+
+			"for the others", responses, verified)
 	}
 
 	if counted := int(failures) + open; int(verified) > limit || counted > limit || counted < int(verified) {
-		b.t.Errorf("%d passwords were verified, and %d attempts count; the limit is %d", verified, counted, limit)
+		f.t.Errorf("%d passwords were verified, and %d attempts count; the limit is %d", verified, counted, limit)
 	}
 
-	if answers[503] > 0 {
-		b.t.Logf("the machine is too slow for %d of %d: %v", answers[503], n, answers)
+	if responses[503] > 0 {
+		f.t.Logf("the machine is too slow for %d of %d: %v", responses[503], n, responses)
 	} else if int(verified) != limit || int(failures) != limit || open != 0 {
-		b.t.Errorf("%d passwords were verified, %d failures count, and %d attempts are open; want %d failures",
+		f.t.Errorf("%d passwords were verified, %d failures count, and %d attempts are open; want %d failures",
 			verified, failures, open, limit)
 	}
 }
@@ -105,46 +105,46 @@ func (b *bed) judge(answers map[int]int, n, limit int, verified int64, failures 
 // first delay. The test checks the user's row as well as the responses.
 func TestParallelGuessesDoNotExceedTheLimit(t *testing.T) {
 	var verified atomic.Int64
-	b, c, id := joined(t, two(&verified))
+	f, c, id := newLoggedInFixture(t, twoInstances(&verified))
 	n := guesses(500)
 	verified.Store(0)
-	guess := func(_ int, c *client) answer { return c.login(ada, other) }
-	first := b.atOnce(n, guess)
-	guard := b.user(id).GetPassword()
-	b.judge(first, n, user.Attempts.DelayAfter, verified.Load(), guard.GetFailures(), len(guard.GetOpen()))
+	guess := func(_ int, c *client) response { return c.login(ada, otherPassword) }
+	first := f.sendParallel(n, guess)
+	guard := f.user(id).GetPassword()
+	f.checkGuesses(first, n, user.Attempts.DelayAfter, verified.Load(), guard.GetFailures(), len(guard.GetOpen()))
 
 	// After the next delay, one more guess gets through, whichever is first. The owner's device is not locked out in
 	// the meantime.
-	b.pass(user.Attempts.InitialDelay)
-	second := b.atOnce(guesses(100), guess)
+	f.advance(user.Attempts.InitialDelay)
+	second := f.sendParallel(guesses(100), guess)
 	if got := int(verified.Load()); got > user.Attempts.DelayAfter+1 ||
 		first[503]+second[503] == 0 && (second[401] != 1 || second[429] != guesses(100)-1) {
-		t.Errorf("after the delay, the answers are %v, and %d passwords have been verified so far; want one 401",
+		t.Errorf("after the delay, the responses are %v, and %d passwords have been verified so far; want one 401",
 			second, got)
 	}
 
-	c.login(ada, good).is(200, "")
+	c.login(ada, goodPassword).expect(200, "")
 }
 
 // Attempts from the owner's device are not delayed, but after 100 failures nobody can guess any more.
 func TestParallelGuessesFromAKnownDevice(t *testing.T) {
 	var verified atomic.Int64
-	b, c, id := joined(t, two(&verified))
+	f, c, id := newLoggedInFixture(t, twoInstances(&verified))
 	n := guesses(500)
-	if len(b.user(id).GetDevices()) != 1 {
+	if len(f.user(id).GetDevices()) != 1 {
 		t.Fatal("the device is not known")
 	}
 
 	verified.Store(0)
-	answers := b.atOnce(n, func(_ int, guesser *client) answer {
+	responses := f.sendParallel(n, func(_ int, guesser *client) response {
 		guesser.cookies = slices.Clone(c.cookies)
-		return guesser.login(ada, other)
+		return guesser.login(ada, otherPassword)
 	})
-	guard := b.user(id).GetPassword()
-	b.judge(answers, n, user.Attempts.Ceiling, verified.Load(), guard.GetFailures(), len(guard.GetOpen()))
-	b.pass(time.Hour) // open attempts have expired by then, and count
+	guard := f.user(id).GetPassword()
+	f.checkGuesses(responses, n, user.Attempts.Ceiling, verified.Load(), guard.GetFailures(), len(guard.GetOpen()))
+	f.advance(time.Hour) // open attempts have expired by then, and count
 	if int(guard.GetFailures())+len(guard.GetOpen()) == user.Attempts.Ceiling {
-		c.login(ada, good).is(429, "too_many_attempts")
+		c.login(ada, goodPassword).expect(429, "too_many_attempts")
 	}
 }
 
@@ -152,46 +152,47 @@ func TestParallelGuessesFromAKnownDevice(t *testing.T) {
 // account has more failures than that.
 func TestParallelGuessesFromOneSource(t *testing.T) {
 	var verified atomic.Int64
-	b, c, id := joined(t, two(&verified))
+	f, c, id := newLoggedInFixture(t, twoInstances(&verified))
 	n := guesses(500)
 	verified.Store(0)
-	answers := b.atOnce(n, func(i int, c *client) answer {
+	responses := f.sendParallel(n, func(i int, c *client) response {
 		c.source = "203.0.113.9:1"
-		return c.login(fmt.Sprintf("nobody-%d@example.org", i), other)
+		return c.login(fmt.Sprintf("nobody-%d@example.org", i), otherPassword)
 	})
-	b.user(id) // waits for tasks
-	log := b.log.String()
+	f.user(id) // waits for tasks
+	log := f.log.String()
 	name, _, _ := strings.Cut(log[strings.LastIndex(log, `"source":"`)+len(`"source":"`):], `"`)
-	row, err := b.accounts.Sources.Get(t.Context(), name)
+	row, err := f.accounts.Sources.Get(t.Context(), name)
 	must(t, err)
-	b.judge(answers, n, source.Attempts.DelayAfter, verified.Load(), row.State.GetFailures(), len(row.State.GetOpen()))
-	c.login(ada, good).is(200, "")
+	f.checkGuesses(responses, n, source.Attempts.DelayAfter, verified.Load(), row.State.GetFailures(),
+		len(row.State.GetOpen()))
+	c.login(ada, goodPassword).expect(200, "")
 }
 
 // A code from the app and a recovery code each log in once, even in 100 parallel requests through two instances, from
 // as many addresses.
 func TestASVS_6_5_1_CodesOnceInParallel(t *testing.T) {
-	b, c, _ := joined(t, two(new(atomic.Int64)))
+	f, c, _ := newLoggedInFixture(t, twoInstances(new(atomic.Int64)))
 	seed, recovery := c.enrol()
-	b.pass(time.Minute)
-	outer := b.t
+	f.advance(time.Minute)
+	outer := f.t
 	for _, tc := range []struct{ factor, code string }{
-		{"totp", totp.Code(seed, b.now())},
+		{"totp", totp.Code(seed, f.now())},
 		{"recovery_code", recovery[2]},
 	} {
 		t.Run(tc.factor, func(t *testing.T) {
-			b.t = t
-			defer func() { b.t = outer }()
-			challenge := c.login(ada, good).str("challenge")
-			answers := b.atOnce(100, func(_ int, c *client) answer {
+			f.t = t
+			defer func() { f.t = outer }()
+			challenge := c.login(ada, goodPassword).str("challenge")
+			responses := f.sendParallel(100, func(_ int, c *client) response {
 				return c.post("/v1/auth/mfa", object{"challenge": challenge, "code": tc.code})
 			})
-			if answers[200]+answers[401]+answers[429]+answers[503] != 100 || answers[200] > 1 ||
-				answers[200] == 0 && answers[503] == 0 {
-				t.Errorf("the answers are %v; want 200 once, and 401 or 429", answers)
+			if responses[200]+responses[401]+responses[429]+responses[503] != 100 || responses[200] > 1 ||
+				responses[200] == 0 && responses[503] == 0 {
+				t.Errorf("the responses are %v; want 200 once, and 401 or 429", responses)
 			}
 
-			b.pass(20 * time.Minute) // the failed guesses slow the factor down
+			f.advance(20 * time.Minute) // the failed guesses slow the factor down
 		})
 	}
 }

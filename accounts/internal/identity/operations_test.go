@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/accounts/internal/identity"
 )
 
-// Every route is documented, and every documented operation is a route, with examples of its body and answer.
+// Every route is documented, and every documented operation is a route, with examples of its body and response.
 func TestOperationsAreTheRoutes(t *testing.T) {
 	routes := identity.Routes()
 	var described []string
@@ -38,7 +38,7 @@ func TestOperationsAreTheRoutes(t *testing.T) {
 
 // Handlers accept the documented bodies, and no operation that needs a body is documented without one.
 func TestExamplesCanBeSent(t *testing.T) {
-	b, c, _ := joined(t, options{})
+	f, c, _ := newLoggedInFixture(t, options{})
 	for _, o := range identity.Operations() {
 		if o.Method != http.MethodPost || o.Role != "" {
 			continue
@@ -54,11 +54,11 @@ func TestExamplesCanBeSent(t *testing.T) {
 			t.Errorf("%s with its example: %d %s", path, a.status, a.text)
 		}
 		if o.Path == "/v1/auth/logout" {
-			c.login(ada, good).is(200, "")
+			c.login(ada, goodPassword).expect(200, "")
 		}
 	}
 
-	admin := b.administrator()
+	admin := f.administrator()
 	for _, o := range identity.Operations() {
 		if o.Method == http.MethodPost && o.Role != "" {
 			if a := admin.send(o.Method, strings.ReplaceAll(o.Path, "{id}", "u-1"), o.Body); a.status != 404 {
@@ -68,10 +68,10 @@ func TestExamplesCanBeSent(t *testing.T) {
 	}
 }
 
-// Answers have the documented fields, and no others.
-func TestAnswersAreAsDescribed(t *testing.T) {
-	b, c, id := joined(t, options{})
-	admin := b.administrator()
+// Responses have the documented fields, and no others.
+func TestResponsesAreAsDocumented(t *testing.T) {
+	f, c, id := newLoggedInFixture(t, options{})
+	admin := f.administrator()
 	for _, o := range identity.Operations() {
 		if o.Method != http.MethodGet {
 			continue
@@ -86,7 +86,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		must(t, err)
 		var fields map[string]any
 		must(t, json.Unmarshal(want, &fields))
-		a := c.get(strings.ReplaceAll(o.Path, "{id}", id)).is(200, "")
+		a := c.get(strings.ReplaceAll(o.Path, "{id}", id)).expect(200, "")
 		for name := range a.body {
 			if _, ok := fields[name]; !ok {
 				t.Errorf("%s: %s is not documented", o.Path, name)
@@ -127,7 +127,7 @@ func TestProblemsAreDescribed(t *testing.T) {
 		for _, m := range made.FindAllStringSubmatch(string(source), -1) {
 			found++
 			if !known[m[1]] {
-				t.Errorf("%s answers with %s, which is not documented", file, m[1])
+				t.Errorf("%s responds with %s, which is not documented", file, m[1])
 			}
 		}
 	}

@@ -17,93 +17,93 @@ import (
 )
 
 // faultyNetwork dials connections to PostgreSQL. A test can disconnect it.
-type line struct {
+type faultyNetwork struct {
 	mu    sync.Mutex
 	conns []net.Conn
 	down  bool
 }
 
-func (l *line) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.down {
+func (n *faultyNetwork) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.down {
 		return nil, errors.New("the line is cut")
 	}
 
 	c, err := (&net.Dialer{}).DialContext(ctx, network, address)
-	l.conns = append(l.conns, c)
+	n.conns = append(n.conns, c)
 	return c, err
 }
 
-func (l *line) cut(down bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.down = down
+func (n *faultyNetwork) setDown(down bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.down = down
 	if down {
-		for _, c := range l.conns {
+		for _, c := range n.conns {
 			_ = c.Close()
 		}
 
-		l.conns = nil
+		n.conns = nil
 	}
 }
 
 // Without PostgreSQL, every response is 503 and reveals no details. No login succeeds, and no attempt counts as failed.
 func TestASVS_16_5_1_FailClosed(t *testing.T) {
-	wire := &line{}
-	b, c, id := joined(t, options{line: wire})
-	b.user(id) // waits for tasks
-	wire.cut(true)
+	wire := &faultyNetwork{}
+	f, c, id := newLoggedInFixture(t, options{network: wire})
+	f.user(id) // waits for tasks
+	wire.setDown(true)
 	for range 10 {
-		a := c.post("/v1/auth/login", object{"email": ada, "password": good}).is(503, "unavailable")
+		a := c.post("/v1/auth/login", object{"email": ada, "password": goodPassword}).expect(503, "unavailable")
 		if strings.Contains(a.text, "line") || strings.Contains(a.text, "accounts") {
-			t.Errorf("the answer reveals too much: %s", a.text)
+			t.Errorf("the response reveals too much: %s", a.text)
 		}
 	}
 
-	c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).is(503, "unavailable")
-	c.post("/v1/auth/password/reset", object{"email": ada}).is(503, "unavailable")
-	c.post("/v1/auth/register", object{"email": ada}).is(503, "unavailable")
-	wire.cut(false)
-	if guard := b.user(id).GetPassword(); guard.GetFailures() != 0 || len(guard.GetOpen()) != 0 {
+	c.post("/v1/auth/refresh", object{"refreshToken": c.refresh}).expect(503, "unavailable")
+	c.post("/v1/auth/password/reset", object{"email": ada}).expect(503, "unavailable")
+	c.post("/v1/auth/register", object{"email": ada}).expect(503, "unavailable")
+	wire.setDown(false)
+	if guard := f.user(id).GetPassword(); guard.GetFailures() != 0 || len(guard.GetOpen()) != 0 {
 		t.Errorf("an outage counts as failures: %v", guard)
 	}
 
-	b.client().login(ada, good).is(200, "")
+	f.client().login(ada, goodPassword).expect(200, "")
 }
 
 // Without Kafka, users can still register and log in. The changes are published later.
 func TestKafkaIsNotNeededToLogIn(t *testing.T) {
-	b := newBed(t, options{})
-	b.kafka.stop(true)
-	b.join(ada)
-	c := b.client()
-	c.login(ada, good).is(200, "")
-	id := c.get("/v1/me").is(200, "").str("id")
-	if got := b.kafka.of(id); got != "" {
+	f := newFixture(t, options{})
+	f.kafka.setDown(true)
+	f.register(ada)
+	c := f.client()
+	c.login(ada, goodPassword).expect(200, "")
+	id := c.get("/v1/me").expect(200, "").str("id")
+	if got := f.kafka.eventTypes(id); got != "" {
 		t.Errorf("Kafka has %s", got)
 	}
 
-	b.kafka.stop(false)
-	must(t, b.services[0].PublishChanges(t.Context()))
-	if got := b.kafka.of(id); got != "UserRegistered" {
+	f.kafka.setDown(false)
+	must(t, f.services[0].PublishChanges(t.Context()))
+	if got := f.kafka.eventTypes(id); got != "UserRegistered" {
 		t.Errorf("Kafka has %q", got)
 	}
 }
 
 // Without Kafka, users can delete their account. They get no receipt, and the erasure is published later.
-func TestKafkaIsNotNeededToLeave(t *testing.T) {
-	b, c, id := joined(t, options{})
-	b.user(id) // waits for tasks
-	b.kafka.stop(true)
-	if a := c.send("DELETE", "/v1/me", nil).is(202, ""); a.body["erasedAt"] != nil {
-		t.Errorf("the answer is %s", a.text)
+func TestKafkaIsNotNeededToDeleteAnAccount(t *testing.T) {
+	f, c, id := newLoggedInFixture(t, options{})
+	f.user(id) // waits for tasks
+	f.kafka.setDown(true)
+	if a := c.send("DELETE", "/v1/me", nil).expect(202, ""); a.body["erasedAt"] != nil {
+		t.Errorf("the response is %s", a.text)
 	}
 
-	c.get("/v1/me").is(401, "unauthenticated")
-	b.kafka.stop(false)
-	must(t, b.services[0].PublishChanges(t.Context()))
-	if got := b.kafka.of(id); got != "UserRegistered UserErased" {
+	c.get("/v1/me").expect(401, "unauthenticated")
+	f.kafka.setDown(false)
+	must(t, f.services[0].PublishChanges(t.Context()))
+	if got := f.kafka.eventTypes(id); got != "UserRegistered UserErased" {
 		t.Errorf("Kafka has %q", got)
 	}
 }
@@ -111,15 +111,15 @@ func TestKafkaIsNotNeededToLeave(t *testing.T) {
 // After a restore, an account's version can be lower than the version in Kafka, so the next version has already been
 // used for another change. An erasure is recorded nevertheless.
 func TestErasureAfterARestore(t *testing.T) {
-	b, _, id := joined(t, options{})
-	b.user(id) // waits for tasks
-	b.do(id, &userv1.SetRoles{Roles: []string{"clerk"}})
-	must(t, b.services[0].PublishChanges(t.Context()))
-	_, err := b.pool.Exec(t.Context(), "UPDATE cqrsflow_accounts.users SET version = version - 1 WHERE id = $1", id)
+	f, _, id := newLoggedInFixture(t, options{})
+	f.user(id) // waits for tasks
+	f.do(id, &userv1.SetRoles{Roles: []string{"clerk"}})
+	must(t, f.services[0].PublishChanges(t.Context()))
+	_, err := f.pool.Exec(t.Context(), "UPDATE cqrsflow_accounts.users SET version = version - 1 WHERE id = $1", id)
 	must(t, err)
-	_, err = b.services[0].Forget(t.Context(), id)
+	_, err = f.services[0].Forget(t.Context(), id)
 	must(t, err)
-	if got := b.kafka.of(id); got != "UserRegistered UserChanged UserErased" {
+	if got := f.kafka.eventTypes(id); got != "UserRegistered UserChanged UserErased" {
 		t.Errorf("Kafka has %q", got)
 	}
 }
@@ -134,25 +134,25 @@ func TestOldKeysRetire(t *testing.T) {
 	a := "a:" + strings.Repeat("a", 43)
 	z := "z:" + strings.Repeat("z", 42) + "w"
 	keys := []secret.Keys{parse(a), parse(z + "," + a), parse(z)}
-	b, c, id := joined(t, options{
+	f, c, id := newLoggedInFixture(t, options{
 		instances: 3,
 		change:    func(cfg *identity.Config) { cfg.Secrets, keys = keys[0], keys[1:] },
 	})
 	seed, _ := c.enrol()
-	b.pass(time.Minute)
-	in := func(instance int) answer {
+	f.advance(time.Minute)
+	in := func(instance int) response {
 		c.instance, c.cookies = instance, nil
-		b.pass(time.Minute)
-		challenge := c.login(ada, good).is(200, "").str("challenge")
-		return c.post("/v1/auth/mfa", object{"challenge": challenge, "code": totp.Code(seed, b.now())})
+		f.advance(time.Minute)
+		challenge := c.login(ada, goodPassword).expect(200, "").str("challenge")
+		return c.post("/v1/auth/mfa", object{"challenge": challenge, "code": totp.Code(seed, f.now())})
 	}
-	must(t, b.services[1].CleanUp(t.Context())) // the service may have done so by itself before
-	if sealed := b.user(id).GetTotp().GetSeed(); !strings.HasPrefix(sealed, "z.") {
+	must(t, f.services[1].CleanUp(t.Context())) // the service may have done so by itself before
+	if sealed := f.user(id).GetTotp().GetSeed(); !strings.HasPrefix(sealed, "z.") {
 		t.Errorf("the seed is encrypted with another key than z: %.2s", sealed)
 	}
 
-	in(1).is(200, "")
-	in(2).is(200, "")
+	in(1).expect(200, "")
+	in(2).expect(200, "")
 }
 
 // interrupted verifies passwords, and calls then before it returns.
@@ -169,25 +169,25 @@ func (i interrupted) Verify(ctx context.Context, plain secret.Text, phc string) 
 // If PostgreSQL becomes unavailable while a password is verified, the login fails. A correct password then does not
 // count as an attempt, but a wrong password still counts as a failure.
 func TestOutageDuringAnAttempt(t *testing.T) {
-	wire := &line{}
+	wire := &faultyNetwork{}
 	var cut atomic.Bool
-	b, _, id := joined(t, options{line: wire, change: func(cfg *identity.Config) {
+	f, _, id := newLoggedInFixture(t, options{network: wire, change: func(cfg *identity.Config) {
 		cfg.Passwords = interrupted{cfg.Passwords, func() {
 			if cut.CompareAndSwap(true, false) {
-				wire.cut(true)
+				wire.setDown(true)
 			}
 		}}
 	}})
-	b.user(id) // waits for tasks
+	f.user(id) // waits for tasks
 	for _, tc := range []struct {
 		plain, code string
 		status      int
 		counted     int
-	}{{good, "unavailable", 503, 0}, {other, "invalid_credentials", 401, 1}} {
+	}{{goodPassword, "unavailable", 503, 0}, {otherPassword, "invalid_credentials", 401, 1}} {
 		cut.Store(true)
-		b.client().login(ada, tc.plain).is(tc.status, tc.code)
-		wire.cut(false)
-		guard := b.user(id).GetPassword()
+		f.client().login(ada, tc.plain).expect(tc.status, tc.code)
+		wire.setDown(false)
+		guard := f.user(id).GetPassword()
 		if n := int(guard.GetFailures()) + len(guard.GetOpen()); n != tc.counted {
 			t.Errorf("after %d, %d attempts count, want %d: %v", tc.status, n, tc.counted, guard)
 		}

@@ -18,17 +18,17 @@ import (
 
 // While the mail server is stuck, the permitted number of mails waits. These mails do not delay the background tasks of
 // logins.
-func TestMailsThatWaitHoldNobodyUp(t *testing.T) {
+func TestWaitingMailsDoNotBlockLogins(t *testing.T) {
 	const most = 3
 	s := &Service{
 		cfg:             Config{Logger: slog.New(slog.NewTextHandler(io.Discard, nil))},
 		backgroundSlots: make(taskSlots, most),
 		mailSlots:       make(taskSlots, most),
 	}
-	answers := make(chan struct{})
+	unblock := make(chan struct{})
 	for range most {
 		s.sendMailLater("mail", func(context.Context) (mail.Message, error) {
-			<-answers
+			<-unblock
 			return mail.Message{}, errors.New("no")
 		})
 	}
@@ -44,7 +44,7 @@ func TestMailsThatWaitHoldNobodyUp(t *testing.T) {
 		t.Error("a login waited for mails")
 	}
 
-	close(answers)
+	close(unblock)
 	s.Wait()
 }
 
@@ -70,9 +70,9 @@ func TestMailsAreDroppedWhereTooManyWait(t *testing.T) {
 		backgroundSlots: make(taskSlots, 1),
 		mailSlots:       make(taskSlots, 1),
 	}
-	answers := make(chan struct{})
+	unblock := make(chan struct{})
 	s.sendMailLater("mail", func(context.Context) (mail.Message, error) {
-		<-answers
+		<-unblock
 		return mail.Message{}, nil
 	})
 	done := make(chan struct{})
@@ -92,12 +92,12 @@ func TestMailsAreDroppedWhereTooManyWait(t *testing.T) {
 		t.Error("a request waited for the mail server")
 	}
 
-	close(answers)
+	close(unblock)
 	s.Wait()
 }
 
 // A recipient is forgotten after the interval, or earlier if there are too many.
-func TestRecentIsBounded(t *testing.T) {
+func TestMailLimiterIsBounded(t *testing.T) {
 	var r mailLimiter
 	now := time.Now()
 	for i := range maxTrackedAddresses + 10 {

@@ -51,7 +51,7 @@ type sessions struct {
 
 func (s sessions) Roles(_ context.Context, user, session string) ([]string, error) {
 	if user != "ada" || session != "s-ada" {
-		return nil, fmt.Errorf("asked for %s, %s", user, session)
+		return nil, fmt.Errorf("unexpected user %s or session %s", user, session)
 	}
 
 	return s.roles, s.err
@@ -59,7 +59,7 @@ func (s sessions) Roles(_ context.Context, user, session string) ([]string, erro
 
 const operator = "a token of the operator"
 
-func ask(t *testing.T, cfg auth.Config, headers ...string) (auth.Caller, error) {
+func authenticate(t *testing.T, cfg auth.Config, headers ...string) (auth.Caller, error) {
 	t.Helper()
 	b, err := auth.New(cfg)
 	if err != nil {
@@ -74,7 +74,7 @@ func ask(t *testing.T, cfg auth.Config, headers ...string) (auth.Caller, error) 
 	return b.Authenticate(t.Context(), r)
 }
 
-func TestWhoAsks(t *testing.T) {
+func TestCallerIsAuthenticated(t *testing.T) {
 	down := errors.New("10.0.0.8")
 	for name, tc := range map[string]struct {
 		verifier verifier
@@ -109,7 +109,7 @@ func TestWhoAsks(t *testing.T) {
 			headers: []string{"Bearer ada", "Bearer bea"},
 			err:     auth.ErrUnauthenticated,
 		},
-		"refused": {
+		"rejected": {
 			verifier: verifier{auth.ErrUnauthenticated},
 			headers:  []string{"Bearer ada"},
 			err:      auth.ErrUnauthenticated,
@@ -124,17 +124,17 @@ func TestWhoAsks(t *testing.T) {
 			headers:  []string{"Bearer ada"},
 			err:      auth.ErrUnauthenticated,
 		},
-		"more roles than the token says": {
+		"more roles than the token contains": {
 			sessions: sessions{roles: []string{"admin", "clerk", "customer"}},
 			headers:  []string{"Bearer ada"},
 			want:     "user:ada s-ada [clerk customer][password]",
 		},
-		"fewer roles than the token says": {
+		"fewer roles than the token contains": {
 			sessions: sessions{roles: []string{"customer"}},
 			headers:  []string{"Bearer ada"},
 			err:      auth.ErrUnauthenticated,
 		},
-		"the database is away": {
+		"the database is unavailable": {
 			sessions: sessions{err: down},
 			headers:  []string{"Bearer ada"},
 			err:      event.ErrUnavailable,
@@ -144,7 +144,7 @@ func TestWhoAsks(t *testing.T) {
 			tc.sessions.roles = []string{"clerk", "customer"}
 		}
 
-		c, err := ask(t, auth.Config{
+		c, err := authenticate(t, auth.Config{
 			Verifiers: []auth.Verifier{provider{}, Verifier{Tokens: tc.verifier, Sessions: tc.sessions}},
 			Operator:  secret.Of(operator),
 			Service:   "cli",
@@ -164,8 +164,8 @@ func TestWhoAsks(t *testing.T) {
 	}
 }
 
-func TestWithoutAnOperatorNobodyIsIt(t *testing.T) {
-	if c, err := ask(t, auth.Config{
+func TestOtherTokensAreNotTheOperator(t *testing.T) {
+	if c, err := authenticate(t, auth.Config{
 		Verifiers: []auth.Verifier{
 			provider{},
 			Verifier{Tokens: verifier{auth.ErrUnauthenticated}, Sessions: sessions{}},
@@ -174,7 +174,7 @@ func TestWithoutAnOperatorNobodyIsIt(t *testing.T) {
 		t.Errorf("an empty token is %+v", c)
 	}
 
-	if c, err := ask(t, auth.Config{
+	if c, err := authenticate(t, auth.Config{
 		Operator: secret.Of(operator),
 		Service:  "cli",
 	}, "Bearer ada"); !errors.Is(err, auth.ErrUnauthenticated) {

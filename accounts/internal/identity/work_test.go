@@ -16,16 +16,16 @@ import (
 )
 
 // workRecorder records the queries and hashes that delay a response. It ignores background tasks.
-type work struct {
+type workRecorder struct {
 	mu  sync.Mutex
 	did []string
 }
 
 // beforeResponse is a key in the contexts of requests. Background tasks do not inherit it.
-type beforeAnswer struct{}
+type beforeResponse struct{}
 
-func (w *work) add(ctx context.Context, what string) {
-	if ctx.Value(beforeAnswer{}) != nil {
+func (w *workRecorder) add(ctx context.Context, what string) {
+	if ctx.Value(beforeResponse{}) != nil {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.did = append(w.did, what)
@@ -33,7 +33,7 @@ func (w *work) add(ctx context.Context, what string) {
 }
 
 // take returns the work that was recorded since the last call. The list is sorted, because some work runs in parallel.
-func (w *work) take() string {
+func (w *workRecorder) take() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	slices.Sort(w.did)
@@ -43,29 +43,29 @@ func (w *work) take() string {
 }
 
 // TraceQueryStart implements pgx.QueryTracer.
-func (w *work) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
+func (w *workRecorder) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
 	w.add(ctx, "query")
 	return ctx
 }
 
 // TraceQueryEnd implements pgx.QueryTracer.
-func (w *work) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
+func (w *workRecorder) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
 
 // TraceBatchStart implements pgx.BatchTracer.
-func (w *work) TraceBatchStart(ctx context.Context, _ *pgx.Conn, b pgx.TraceBatchStartData) context.Context {
+func (w *workRecorder) TraceBatchStart(ctx context.Context, _ *pgx.Conn, b pgx.TraceBatchStartData) context.Context {
 	w.add(ctx, fmt.Sprintf("transaction's part with %d queries", b.Batch.Len()))
 	return ctx
 }
 
 // TraceBatchQuery implements pgx.BatchTracer.
-func (w *work) TraceBatchQuery(context.Context, *pgx.Conn, pgx.TraceBatchQueryData) {}
+func (w *workRecorder) TraceBatchQuery(context.Context, *pgx.Conn, pgx.TraceBatchQueryData) {}
 
 // TraceBatchEnd implements pgx.BatchTracer.
-func (w *work) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBatchEndData) {}
+func (w *workRecorder) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBatchEndData) {}
 
 type countedPasswords struct {
 	identity.Passwords
-	*work
+	*workRecorder
 }
 
 func (c countedPasswords) Hash(ctx context.Context, plain secret.Text) (string, error) {
@@ -79,10 +79,10 @@ func (c countedPasswords) Verify(ctx context.Context, plain secret.Text, phc str
 }
 
 // The duration of a login, a registration or a reset does not reveal whether the account exists, because the same work
-// is done before the answer.
+// is done before the response.
 func TestSameWorkForUnknownAccounts(t *testing.T) {
-	w := &work{}
-	_, c, _ := joined(t, options{
+	w := &workRecorder{}
+	_, c, _ := newLoggedInFixture(t, options{
 		tracer: w,
 		change: func(cfg *identity.Config) { cfg.Passwords = countedPasswords{cfg.Passwords, w} },
 	})
@@ -101,7 +101,7 @@ func TestSameWorkForUnknownAccounts(t *testing.T) {
 				path, a.status, known, b.status, unknown)
 		}
 	}
-	login := func(email string) object { return object{"email": email, "password": other} }
+	login := func(email string) object { return object{"email": email, "password": otherPassword} }
 	for range user.Attempts.DelayAfter {
 		same("/v1/auth/login", "hash with $argon2id$", 401, login)
 	}

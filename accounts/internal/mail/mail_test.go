@@ -49,7 +49,7 @@ func client(t *testing.T, s *smtpServer, change func(*SMTPConfig)) *SMTP {
 }
 
 // checkMail parses a mail as its recipient's program does, and compares it with what was sent.
-func check(t *testing.T, raw string, want Message) {
+func checkMail(t *testing.T, raw string, want Message) {
 	t.Helper()
 	for line := range strings.SplitSeq(raw, "\r\n") {
 		if len(line) > 998 || strings.ContainsFunc(line, func(r rune) bool { return r > 126 || r == '\n' }) {
@@ -108,7 +108,7 @@ func TestSMTP(t *testing.T) {
 			t.Errorf("got the mail %+v, want the configured sender, recipient and login", m)
 		}
 
-		check(t, m.data, hello)
+		checkMail(t, m.data, hello)
 		if strings.Contains(plain, "AUTH") || strings.Contains(plain, "MAIL") {
 			t.Errorf("unencrypted: %s", plain)
 		}
@@ -134,7 +134,7 @@ func TestSMTPWithoutEncryptionIsForThisHost(t *testing.T) {
 	}
 }
 
-func TestSMTPServerThatNobodyKnows(t *testing.T) {
+func TestSMTPUntrustedCertificate(t *testing.T) {
 	s := startSMTP(t, nil)
 	err := client(t, s, func(cfg *SMTPConfig) { cfg.TLS = nil }).Send(t.Context(), hello)
 	if !errors.Is(err, event.ErrUnavailable) {
@@ -146,10 +146,10 @@ func TestSMTPServerThatNobodyKnows(t *testing.T) {
 	}
 }
 
-func TestSMTPRefusals(t *testing.T) {
+func TestSMTPRejections(t *testing.T) {
 	for word, tc := range map[string]struct {
-		answer string
-		want   error
+		response string
+		want     error
 	}{
 		"MAIL": {"451 later", event.ErrUnavailable},
 		"AUTH": {"535 no", event.ErrUnavailable}, // the configuration is wrong, not the mail
@@ -157,27 +157,29 @@ func TestSMTPRefusals(t *testing.T) {
 		"DATA": {"451 later", event.ErrUnavailable},
 		".":    {"554 spam", event.ErrInvalid},
 	} {
-		s := startSMTP(t, func(s *smtpServer) { s.answers = map[string]string{word: tc.answer} })
+		s := startSMTP(t, func(s *smtpServer) { s.responses = map[string]string{word: tc.response} })
 		err := client(t, s, nil).Send(t.Context(), hello)
-		if !errors.Is(err, tc.want) || !strings.Contains(err.Error(), tc.answer[:3]) ||
+		if !errors.Is(err, tc.want) || !strings.Contains(err.Error(), tc.response[:3]) ||
 			strings.Contains(err.Error(), "hunter2") || strings.Contains(err.Error(), "token") {
-			t.Errorf("failure at %s: got %v, want an error of the right category with the SMTP code and without secrets", word, err)
+			t.Errorf(
+				"failure at %s: got %v, want an error of the right category with the SMTP code and without secrets",
+				word, err)
 		}
 	}
 
-	s := startSMTP(t, func(s *smtpServer) { s.answers = map[string]string{"RCPT": "450 later"} })
+	s := startSMTP(t, func(s *smtpServer) { s.responses = map[string]string{"RCPT": "450 later"} })
 	if err := client(t, s, nil).Send(t.Context(), hello); !errors.Is(err, event.ErrUnavailable) {
 		t.Error(err)
 	}
 
-	s = startSMTP(t, func(s *smtpServer) { s.answers = map[string]string{"QUIT": "500 what?"} })
+	s = startSMTP(t, func(s *smtpServer) { s.responses = map[string]string{"QUIT": "500 what?"} })
 	if err := client(t, s, nil).Send(t.Context(), hello); err != nil {
 		t.Errorf("an accepted mail: %v", err)
 	}
 }
 
-func TestSMTPServerThatDoesNotAnswer(t *testing.T) {
-	silent := func(s *smtpServer) { s.answers = map[string]string{"RCPT": ""} }
+func TestSMTPUnresponsiveServer(t *testing.T) {
+	silent := func(s *smtpServer) { s.responses = map[string]string{"RCPT": ""} }
 	s := startSMTP(t, silent)
 	if err := client(t, s, func(cfg *SMTPConfig) {
 		cfg.Timeout = 300 * time.Millisecond
@@ -270,7 +272,7 @@ func TestOutbox(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		check(t, string(raw), hello)
+		checkMail(t, string(raw), hello)
 	}
 
 	if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o700 {
@@ -297,7 +299,7 @@ func TestOutbox(t *testing.T) {
 }
 
 // The contents of a mail cannot add headers or recipients.
-func TestMessagesThatAreWrong(t *testing.T) {
+func TestInvalidMessagesAreRejected(t *testing.T) {
 	o, err := NewOutbox(t.TempDir(), sender)
 	if err != nil {
 		t.Fatal(err)

@@ -23,11 +23,11 @@ type smtpServer struct {
 	addr   string
 	config *tls.Config // of the server
 	client *tls.Config // trusts the server
-	// answers replaces the answers to commands, by their first word. With "", the server never answers.
-	answers map[string]string
+	// responses overrides the responses to commands, by their first word. With "", the server never responds.
+	responses map[string]string
 	// implicit makes the server start with TLS. noStartTLS keeps it from offering STARTTLS.
 	implicit, noStartTLS bool
-	silent               chan struct{} // closed when it does not answer
+	silent               chan struct{} // closed when it does not respond
 
 	mu    sync.Mutex
 	mails []received
@@ -98,8 +98,8 @@ func (s *smtpServer) serve(conn net.Conn) {
 	}
 
 	r := bufio.NewReader(conn)
-	say := func(line string) { _, _ = fmt.Fprint(conn, line+"\r\n") }
-	say("220 test ESMTP")
+	respond := func(line string) { _, _ = fmt.Fprint(conn, line+"\r\n") }
+	respond("220 test ESMTP")
 	var m received
 	for {
 		line, err := r.ReadString('\n')
@@ -115,41 +115,41 @@ func (s *smtpServer) serve(conn net.Conn) {
 			s.mu.Unlock()
 		}
 
-		if answer, ok := s.answers[word]; ok {
-			if answer == "" {
+		if response, ok := s.responses[word]; ok {
+			if response == "" {
 				close(s.silent)
 				_, _ = r.ReadString('\n') // until the client hangs up
 				return
 			}
 
-			say(answer)
+			respond(response)
 			continue
 		}
 
 		switch word {
 		case "EHLO":
-			say("250-test")
+			respond("250-test")
 			if !encrypted && !s.noStartTLS {
-				say("250-STARTTLS")
+				respond("250-STARTTLS")
 			}
 
-			say("250 AUTH PLAIN")
+			respond("250 AUTH PLAIN")
 		case "STARTTLS":
-			say("220 go ahead")
+			respond("220 go ahead")
 			conn = tls.Server(conn, s.config)
 			r, encrypted = bufio.NewReader(conn), true
 		case "AUTH":
 			b, _ := base64.StdEncoding.DecodeString(strings.TrimPrefix(rest, "PLAIN "))
 			m.login = string(b)
-			say("235 welcome")
+			respond("235 welcome")
 		case "MAIL":
 			m.from = rest
-			say("250 ok")
+			respond("250 ok")
 		case "RCPT":
 			m.to = rest
-			say("250 ok")
+			respond("250 ok")
 		case "DATA":
-			say("354 go ahead")
+			respond("354 go ahead")
 			var data strings.Builder
 			for {
 				line, err := r.ReadString('\n')
@@ -163,8 +163,8 @@ func (s *smtpServer) serve(conn net.Conn) {
 				data.WriteString(strings.TrimPrefix(line, "."))
 			}
 
-			if answer, ok := s.answers["."]; ok {
-				say(answer)
+			if response, ok := s.responses["."]; ok {
+				respond(response)
 				continue
 			}
 
@@ -172,12 +172,12 @@ func (s *smtpServer) serve(conn net.Conn) {
 			s.mu.Lock()
 			s.mails = append(s.mails, m)
 			s.mu.Unlock()
-			say("250 taken")
+			respond("250 taken")
 		case "QUIT":
-			say("221 bye")
+			respond("221 bye")
 			return
 		default:
-			say("500 what?")
+			respond("500 what?")
 		}
 	}
 }

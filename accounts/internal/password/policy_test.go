@@ -11,7 +11,7 @@ import (
 )
 
 // rejectionCode checks a password and returns the rejection code, or "". The message must not contain the password.
-func refusal(t *testing.T, p Policy, password string) string {
+func rejectionCode(t *testing.T, p Policy, password string) string {
 	t.Helper()
 	err := p.Check(secret.Of(password))
 	if err == nil {
@@ -51,7 +51,7 @@ func TestLengths(t *testing.T) {
 		{"no text", "kv9#Lm2^tXq&w4Z\xff\xfe", false, "password_not_text"},
 		{"empty", "", true, "password_too_short"},
 	} {
-		if got := refusal(t, Policy{SecondFactor: tc.factor}, tc.password); got != tc.want {
+		if got := rejectionCode(t, Policy{SecondFactor: tc.factor}, tc.password); got != tc.want {
 			t.Errorf("%s: %q, want %q", tc.name, got, tc.want)
 		}
 	}
@@ -66,7 +66,7 @@ func longPassword(n int) string {
 	return b.String()[:n]
 }
 
-func TestCommonPasswordsAreRefused(t *testing.T) {
+func TestCommonPasswordsAreRejected(t *testing.T) {
 	for _, password := range []string{
 		"password", "PASSWORD", "Passw0rd", "p@ssw0rd", "P455w0rd!", "password1", "password123", "Password2026!",
 		"passwordpassword", "password-password-password",
@@ -81,7 +81,7 @@ func TestCommonPasswordsAreRefused(t *testing.T) {
 		"changeme", "hellohello", "computer", "baseball", "jennifer", "michelle", "jordan23", "11223344",
 		"1password1", "charlie1", "administrator",
 	} {
-		if got := refusal(t, Policy{SecondFactor: true}, password); got != "password_common" {
+		if got := rejectionCode(t, Policy{SecondFactor: true}, password); got != "password_common" {
 			t.Errorf("%q: got the code %q, want password_common", password, got)
 		}
 	}
@@ -90,7 +90,7 @@ func TestCommonPasswordsAreRefused(t *testing.T) {
 		"correct horse battery table", "walrus umbrella", "g7Kp2xQz", "toast beast soot east",
 		"my cat ate seven tiny lamps", "xkpqjvwz", "Tr0ub4dor&3xkcd936", "3.14 ist keine ganze Zahl",
 	} {
-		if got := refusal(t, Policy{SecondFactor: true}, password); got != "" {
+		if got := rejectionCode(t, Policy{SecondFactor: true}, password); got != "" {
 			t.Errorf("%q: got the code %q, want none", password, got)
 		}
 	}
@@ -100,21 +100,21 @@ func TestCommonPasswordsAreRefused(t *testing.T) {
 	}
 }
 
-func TestContextWordsAreRefused(t *testing.T) {
+func TestContextWordsAreRejected(t *testing.T) {
 	p := Policy{Context: []string{"Ada Lovelace", "countess.byron@engines.example.org", "Müller-Großmann"}}
 	for _, password := range []string{
 		"i work with cqrsflow daily", "CQRS-is-fun cqrsf10w forever", "seventeen LOVELACE walruses",
 		"l0ve1ace juggles umbrellas", "the countess juggles lamps", "walrus engines overflow",
 		"mulleR walks seventeen dogs",
 	} {
-		if got := refusal(t, p, password); got != "password_context" {
+		if got := rejectionCode(t, p, password); got != "password_context" {
 			t.Errorf("%q: got the code %q, want password_context", password, got)
 		}
 	}
 
 	// "Ada" and "org" are too short to count
 	for _, password := range []string{"seventeen adamant walruses", "organ grinders eat lamps"} {
-		if got := refusal(t, p, password); got != "" {
+		if got := rejectionCode(t, p, password); got != "" {
 			t.Errorf("%q: got the code %q, want none", password, got)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 // enqueue adds a caller to the queue, and returns when the caller is blocked or done. The caller sends its name to
 // results when it is admitted, or "-" and its name if it is rejected.
-func arrive(q *queue, results chan<- string, lane Lane, source, name string) {
+func enqueue(q *queue, results chan<- string, lane Lane, source, name string) {
 	go func() {
 		if err := q.enter(context.Background(), lane, source); errors.Is(err, ErrOverloaded) {
 			name = "-" + name
@@ -21,7 +21,7 @@ func arrive(q *queue, results chan<- string, lane Lane, source, name string) {
 	synctest.Wait()
 }
 
-func collected(results chan string) (out []string) {
+func drainResults(results chan string) (out []string) {
 	for len(results) > 0 {
 		out = append(out, <-results)
 	}
@@ -36,19 +36,19 @@ func TestPlacesAreSharedFairly(t *testing.T) {
 		q := &queue{free: 1, maxWaiting: 16}
 		results := make(chan string, 1000)
 		for i := range 80 {
-			arrive(q, results, UnknownDevice, fmt.Sprint("attacker", i%8), "attack")
+			enqueue(q, results, UnknownDevice, fmt.Sprint("attacker", i%8), "attack")
 		}
 
-		collected(results)
+		drainResults(results)
 		for i := range 8 {
-			arrive(q, results, UnknownDevice, fmt.Sprint("owner", i), "owner")
+			enqueue(q, results, UnknownDevice, fmt.Sprint("owner", i), "owner")
 		}
 
-		arrive(q, results, KnownDevice, "home", "known")
-		arrive(q, results, NewPassword, "elsewhere", "choosing")
-		for _, r := range collected(results) {
+		enqueue(q, results, KnownDevice, "home", "known")
+		enqueue(q, results, NewPassword, "elsewhere", "choosing")
+		for _, r := range drainResults(results) {
 			if r != "-attack" {
-				t.Errorf("%s came in or was refused", r)
+				t.Errorf("%s was admitted or rejected, want only attackers to be rejected", r)
 			}
 		}
 
@@ -56,7 +56,7 @@ func TestPlacesAreSharedFairly(t *testing.T) {
 		for i := range 18 {
 			q.leave()
 			synctest.Wait()
-			for _, r := range collected(results) {
+			for _, r := range drainResults(results) {
 				let[r]++
 				if i == 2 && (let["known"] != 1 || let["choosing"] != 1) {
 					t.Errorf("the other lanes have to wait: %v", let)
@@ -76,7 +76,7 @@ func TestPlacesAreSharedFairly(t *testing.T) {
 }
 
 // Cancelling frees the place in the queue, even if the caller was admitted at the same moment.
-func TestGivingUp(t *testing.T) {
+func TestCancellingFreesTheQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := &queue{free: 0, maxWaiting: 1}
 		for range 3 {

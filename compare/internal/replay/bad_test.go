@@ -28,13 +28,13 @@ func onPay(f decide) decide {
 			return f(c, s)
 		}
 
-		return usual(c, s)
+		return decideDefault(c, s)
 	}
 }
 
 // The comparison ends and reports the problem if a version rejects, fails, panics, hangs or is nondeterministic.
 func TestBadVersions(t *testing.T) {
-	l := newFixture(t, 2)
+	f := newFixture(t, 2)
 	release := make(chan struct{}) // ends the abandoned goroutines with the test
 	t.Cleanup(func() { close(release) })
 	var calls atomic.Int64
@@ -43,14 +43,14 @@ func TestBadVersions(t *testing.T) {
 			return nil, event.Reject("closed", "we are closed")
 		}),
 		"lenient": onPay(func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
-			if events, err := usual(c, s); err == nil {
+			if events, err := decideDefault(c, s); err == nil {
 				return events, nil
 			}
 
 			return nil, nil
 		}),
 		"renamed": onPay(func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
-			events, err := usual(c, s)
+			events, err := decideDefault(c, s)
 			if err != nil {
 				err = event.Reject("paid_before", "no")
 			}
@@ -67,7 +67,7 @@ func TestBadVersions(t *testing.T) {
 			return []proto.Message{&orderv1.PayOrder{}}, nil // not an event
 		}),
 		"fickle": onPay(func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
-			events, err := usual(c, s)
+			events, err := decideDefault(c, s)
 			if err == nil && calls.Add(1)%2 == 0 { // like the random order of a map, but reliably different
 				events[0].(*orderv1.OrderPaid).Units++
 			}
@@ -79,11 +79,11 @@ func TestBadVersions(t *testing.T) {
 				<-release
 			}
 
-			return usual(c, s)
+			return decideDefault(c, s)
 		}),
 	})
 	const n = 40
-	l.history(typ, n)
+	f.writeHistory(typ, n)
 
 	kinds := func(r *replay.Report) (out []string) {
 		for _, d := range r.Differences {
@@ -103,7 +103,7 @@ func TestBadVersions(t *testing.T) {
 		"alien":   {"accepted_rejected " + paid + "/internal 40", "code " + again + "/internal 40"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := l.run(typ, candidateOf(name))
+			r := f.run(typ, candidateOf(name))
 			if got := kinds(r); !slices.Equal(got, want) {
 				t.Errorf("%q, want %q", got, want)
 			}
@@ -118,7 +118,7 @@ func TestBadVersions(t *testing.T) {
 	}
 
 	t.Run("panic is shown", func(t *testing.T) {
-		r := l.run(typ, candidateOf("panics"))
+		r := f.run(typ, candidateOf("panics"))
 		if e := r.Versions[1].Examples["panic"]; e == nil || e.Candidate.Outcome != "panicked" ||
 			e.Candidate.Message != "out of paper" {
 			t.Errorf("got the example %+v, want the candidate's panic with its message", e)
@@ -135,7 +135,7 @@ func TestBadVersions(t *testing.T) {
 			{"fickle", "v1", false},
 			{"v1", "renamed", true},
 		} {
-			r := l.run(typ, func(c *replay.Config) { c.Control, c.Candidate = tc.control, tc.candidate })
+			r := f.run(typ, func(c *replay.Config) { c.Control, c.Candidate = tc.control, tc.candidate })
 			r.Judge(replay.Thresholds{Diff: new(1.0)})
 			if r.Verdict.Passed != tc.passed {
 				t.Errorf("%s and %s: %+v", tc.control, tc.candidate, r.Verdict)
@@ -143,14 +143,14 @@ func TestBadVersions(t *testing.T) {
 		}
 	})
 	t.Run("fickle", func(t *testing.T) {
-		r := l.run(typ, candidateOf("fickle"))
+		r := f.run(typ, candidateOf("fickle"))
 		if r.Versions[1].Nondeterministic == 0 || r.Versions[1].Examples["nondeterministic"] == nil ||
 			!r.Deterministic {
 			t.Errorf("%+v, the control deterministic: %v", r.Versions[1], r.Deterministic)
 		}
 
 		// If the control is nondeterministic, the table reports that.
-		r = l.run(typ, func(c *replay.Config) { c.Control, c.Candidate = "fickle", "v1" })
+		r = f.run(typ, func(c *replay.Config) { c.Control, c.Candidate = "fickle", "v1" })
 		var text strings.Builder
 		if err := r.Table(&text); err != nil || r.Deterministic ||
 			!strings.Contains(text.String(), "fickle is NOT deterministic") {
@@ -158,7 +158,7 @@ func TestBadVersions(t *testing.T) {
 		}
 	})
 	t.Run("loops", func(t *testing.T) {
-		r := l.run(typ, candidateOf("loops"), func(c *replay.Config) { c.Workers = 1 })
+		r := f.run(typ, candidateOf("loops"), func(c *replay.Config) { c.Workers = 1 })
 		v := r.Versions[1]
 		if v.Stuck != 1 || v.Examples["stuck"] == nil || v.Examples["stuck"].Stream != "o-7" || r.Speed != nil {
 			t.Errorf("%+v, speed %v", v, r.Speed)
@@ -174,7 +174,7 @@ func TestBadVersions(t *testing.T) {
 		}
 	})
 	t.Run("the control loops", func(t *testing.T) {
-		r := l.run(typ, func(c *replay.Config) {
+		r := f.run(typ, func(c *replay.Config) {
 			c.Control = "loops"
 			c.Candidate = "v1"
 			c.Workers = 1
@@ -187,8 +187,8 @@ func TestBadVersions(t *testing.T) {
 
 // With Diverge, a batch may end while the next command is being read. If a version does not finish then, it decides
 // nothing more and is counted once.
-func TestLeftBehindWhereVersionsDiverge(t *testing.T) {
-	l := newFixture(t, 1)
+func TestStuckVersionWithDiverge(t *testing.T) {
+	f := newFixture(t, 1)
 	release := make(chan struct{})
 	t.Cleanup(func() { close(release) })
 	typ := orders(t, map[string]decide{
@@ -197,19 +197,19 @@ func TestLeftBehindWhereVersionsDiverge(t *testing.T) {
 				<-release
 			}
 
-			return usual(c, s)
+			return decideDefault(c, s)
 		}),
 	})
 	const n = 5
-	l.history(typ, n)
+	f.writeHistory(typ, n)
 	for i, names := range [][2]string{{"loops", "v1"}, {"v1", "loops"}} {
-		cfg := l.config(typ, func(c *replay.Config) {
+		cfg := f.config(typ, func(c *replay.Config) {
 			c.Control = names[0]
 			c.Candidate = names[1]
 			c.Diverge = true
 			c.Budget = 50 * time.Millisecond
 		})
-		ctx := l.context()
+		ctx := f.context()
 		ended := make(chan *replay.Report, 1)
 		go func() {
 			r, err := replay.Run(ctx, cfg)
@@ -234,17 +234,17 @@ func TestLeftBehindWhereVersionsDiverge(t *testing.T) {
 // A control that decides differently than it did live is detected, even if its decisions are the same when they are
 // repeated.
 func TestAControlThatHasChanged(t *testing.T) {
-	l := newFixture(t, 1)
-	l.history(orders(t, nil), 5)
-	typ := ordersDecided(t, onPay(func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
-		events, err := usual(c, s)
+	f := newFixture(t, 1)
+	f.writeHistory(orders(t, nil), 5)
+	typ := ordersWithDefault(t, onPay(func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
+		events, err := decideDefault(c, s)
 		if err == nil && c.Stream == "o-3" {
 			events[0].(*orderv1.OrderPaid).Units++
 		}
 
 		return events, err
 	}))
-	r := l.run(typ)
+	r := f.run(typ)
 	if r.Deterministic || r.Determinism.Checked != 15 || r.Determinism.Differ != 1 || len(r.Determinism.Examples) != 1 {
 		t.Fatalf("got %+v, want 15 checked decisions and one difference with an example", r.Determinism)
 	}
@@ -256,7 +256,7 @@ func TestAControlThatHasChanged(t *testing.T) {
 	}
 
 	// v2 made no decisions live, so there is nothing to check it against.
-	if r := l.run(typ, func(c *replay.Config) {
+	if r := f.run(typ, func(c *replay.Config) {
 		c.Control, c.Candidate = "v2", "v1"
 	}); !r.Deterministic || r.Determinism.Checked != 0 {
 		t.Errorf("got %+v, want a deterministic control without checked decisions", r.Determinism)

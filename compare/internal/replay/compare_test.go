@@ -28,9 +28,9 @@ import (
 // The report counts the differences, has examples of them, and has the effect on the metrics. It does not depend on
 // how many states fit into memory, or on how many partitions are replayed in parallel.
 func TestTwoVersionsOfThePrice(t *testing.T) {
-	l := newFixture(t, 3)
+	f := newFixture(t, 3)
 	typ := orders(t, nil)
-	l.history(typ, 60)
+	f.writeHistory(typ, 60)
 	for name, change := range map[string]func(*replay.Config){
 		"as it is":    func(*replay.Config) {},
 		"one by one":  func(c *replay.Config) { c.Workers = 1 },
@@ -42,7 +42,7 @@ func TestTwoVersionsOfThePrice(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := l.run(typ, change)
+			r := f.run(typ, change)
 			if r.Control != "v1" || r.Candidate != "v2" || r.Commands != 180 || r.Agree != 150 || r.Differ != 30 ||
 				r.Range.Streams != 60 {
 				t.Errorf("got the report %+v, want v1 and v2 to differ in 30 of 180 commands of 60 streams", r)
@@ -99,26 +99,26 @@ func TestTwoVersionsOfThePrice(t *testing.T) {
 // After the default variant has changed, the older commands were decided by the previous default. Config.Served names
 // that variant.
 func TestAfterAPromotion(t *testing.T) {
-	l := newFixture(t, 1)
-	l.history(orders(t, nil), 20)
+	f := newFixture(t, 1)
+	f.writeHistory(orders(t, nil), 20)
 	typ, err := aggregates.TypeOf(order.Aggregate.With(decider.DefaultVariant(order.V2)))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	r := l.run(typ)
+	r := f.run(typ)
 	var text strings.Builder
 	if err := r.Table(&text); err != nil || r.Control != "v2" || r.Deterministic ||
 		!strings.Contains(text.String(), "name it with --served") {
 		t.Errorf("deterministic %v\n%s", r.Deterministic, text.String())
 	}
 
-	r = l.run(typ, func(c *replay.Config) { c.Served = order.V1 })
+	r = f.run(typ, func(c *replay.Config) { c.Served = order.V1 })
 	if r.Control != "v1" || r.Candidate != "v2" || !r.Deterministic || r.Determinism.Checked != 60 || r.Differ != 15 {
 		t.Errorf("got the report %+v, want a deterministic control v1, 60 checked decisions and 15 differences", r)
 	}
 
-	r = l.run(typ, func(c *replay.Config) { c.Served, c.Control = order.V1, order.V2 })
+	r = f.run(typ, func(c *replay.Config) { c.Served, c.Control = order.V1, order.V2 })
 	if !r.Deterministic || r.Determinism.Checked != 0 || r.Candidate != "v1" {
 		t.Errorf("got the report %+v, want the candidate v1 and no checked decisions", r)
 	}
@@ -127,26 +127,26 @@ func TestAfterAPromotion(t *testing.T) {
 // With Diverge, the control's state differs from the live one after an experiment's variant has decided. That does
 // not make it nondeterministic.
 func TestDivergeAfterAnExperiment(t *testing.T) {
-	l := newFixture(t, 1)
+	f := newFixture(t, 1)
 	typ := orders(t, map[string]decide{
 		"strict": onPay(func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, error) {
 			return nil, event.Reject("closed", "we are closed")
 		}),
 	})
-	l.serve(typ, func(l live) {
+	f.serve(typ, func(f liveSystem) {
 		for _, id := range []event.StreamID{"o-1", "o-2"} {
-			l.do("", string(id), place("30.00"))
+			f.do("", string(id), place("30.00"))
 			c := event.Command{Stream: id, Type: "order.v1.PayOrder"}
 			if id == "o-1" {
 				c.Variant = "trial=strict@ann"
 			}
 
-			if o, err := l.pub.Do(l.context(), c, order.Name, record.Protobuf, nil); err != nil ||
+			if o, err := f.pub.Do(f.context(), c, order.Name, record.Protobuf, nil); err != nil ||
 				(o.Kind == event.Rejected) != (id == "o-1") {
 				t.Fatal(o, err)
 			}
 
-			l.do("", string(id), &orderv1.ShipOrder{}) // the first was not paid
+			f.do("", string(id), &orderv1.ShipOrder{}) // the first was not paid
 		}
 	})
 	for name, tc := range map[string]struct {
@@ -160,7 +160,7 @@ func TestDivergeAfterAnExperiment(t *testing.T) {
 			replay.StateBytesForTest(c, 1)
 		}, 4},
 	} {
-		if r := l.run(typ, tc.change); !r.Deterministic || r.Commands != 6 || r.Determinism.Checked != tc.checked {
+		if r := f.run(typ, tc.change); !r.Deterministic || r.Commands != 6 || r.Determinism.Checked != tc.checked {
 			t.Errorf("%s: deterministic %v, %d commands, %+v", name, r.Deterministic, r.Commands, r.Determinism)
 		}
 	}
@@ -169,28 +169,28 @@ func TestDivergeAfterAnExperiment(t *testing.T) {
 // From and To select commands by the time of their decision; earlier events are still folded. Streams selects the
 // same streams each time.
 func TestPartOfHistory(t *testing.T) {
-	l := newFixture(t, 2)
+	f := newFixture(t, 2)
 	typ := orders(t, nil)
 	var noon, evening time.Time
-	l.serve(typ, func(l live) {
+	f.serve(typ, func(f liveSystem) {
 		hour := func(h int) time.Time {
 			at := time.Date(1997, 1, 1, h, 0, 0, 0, time.UTC)
-			l.at.Store(&at)
+			f.at.Store(&at)
 			return at
 		}
 		hour(8)
 		for i := range 20 {
-			l.do("", fmt.Sprint("o-", i), place("11.77"))
+			f.do("", fmt.Sprint("o-", i), place("11.77"))
 		}
 
 		noon = hour(12)
 		for i := range 20 {
-			l.do("", fmt.Sprint("o-", i), &orderv1.PayOrder{})
+			f.do("", fmt.Sprint("o-", i), &orderv1.PayOrder{})
 		}
 
 		evening = hour(18)
 		for i := range 20 {
-			l.do("", fmt.Sprint("o-", i), &orderv1.ShipOrder{})
+			f.do("", fmt.Sprint("o-", i), &orderv1.ShipOrder{})
 		}
 	})
 	for name, tc := range map[string]struct {
@@ -204,7 +204,7 @@ func TestPartOfHistory(t *testing.T) {
 		"after":   {from: evening.Add(time.Microsecond)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := l.run(typ, func(c *replay.Config) { c.From, c.To = tc.from, tc.to })
+			r := f.run(typ, func(c *replay.Config) { c.From, c.To = tc.from, tc.to })
 			if r.Commands != tc.commands || r.Differ != tc.differ || !r.Deterministic || r.Range.Covered != 1 {
 				t.Errorf("%d commands, %d differ, deterministic %v, %+v",
 					r.Commands, r.Differ, r.Deterministic, r.Range)
@@ -214,7 +214,7 @@ func TestPartOfHistory(t *testing.T) {
 
 	var drawn [2][]string
 	for i := range drawn {
-		r := l.run(typ, func(c *replay.Config) { c.Streams, c.Examples = 7, 20 })
+		r := f.run(typ, func(c *replay.Config) { c.Streams, c.Examples = 7, 20 })
 		if r.Commands != 21 || r.Range.Streams != 7 || r.Differ != 7 || !r.Deterministic {
 			t.Errorf("%d commands of %d streams, %d differ", r.Commands, r.Range.Streams, r.Differ)
 		}
@@ -230,23 +230,23 @@ func TestPartOfHistory(t *testing.T) {
 }
 
 // Commands that the processor completed without a decision are skipped and counted.
-func TestWhatWasNotDecided(t *testing.T) {
-	l := newFixture(t, 1)
+func TestUndecidedCommandsAreSkipped(t *testing.T) {
+	f := newFixture(t, 1)
 	typ := orders(t, nil)
-	l.serve(typ, func(l live) {
-		l.do("place", "o-1", place("11.77"))
-		l.do("place", "o-1", place("11.77")) // a repeat
-		l.do("", "o-1", &orderv1.AddLine{})  // invalid
+	f.serve(typ, func(f liveSystem) {
+		f.do("place", "o-1", place("11.77"))
+		f.do("place", "o-1", place("11.77")) // a repeat
+		f.do("", "o-1", &orderv1.AddLine{})  // invalid
 		c := event.Command{Stream: "o-1", Type: "order.v1.PayOrder", ExpectedVersion: new(event.Version(7))}
-		if o, err := l.pub.Do(l.context(), c, order.Name, record.Protobuf, nil); err != nil ||
+		if o, err := f.pub.Do(f.context(), c, order.Name, record.Protobuf, nil); err != nil ||
 			o.Kind != event.Conflict {
 			t.Fatal(o, err)
 		}
 
-		l.do("", "o-1", &orderv1.CancelOrder{})
-		l.do("", "o-1", &orderv1.CancelOrder{}) // nothing to do
+		f.do("", "o-1", &orderv1.CancelOrder{})
+		f.do("", "o-1", &orderv1.CancelOrder{}) // nothing to do
 	})
-	r := l.run(typ)
+	r := f.run(typ)
 	if want := map[string]int64{
 		"repeated": 1,
 		"invalid":  1,
@@ -259,20 +259,20 @@ func TestWhatWasNotDecided(t *testing.T) {
 // If commands have expired but their events have not, the states are still correct. The report shows how much is
 // missing.
 func TestExpiredCommands(t *testing.T) {
-	l := newFixture(t, 1)
+	f := newFixture(t, 1)
 	typ := orders(t, nil)
-	l.history(typ, 10)
-	cl, err := kgo.NewClient(l.kafka...)
+	f.writeHistory(typ, 10)
+	cl, err := kgo.NewClient(f.kafka...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	if _, err := kadm.NewClient(cl).DeleteRecords(l.context(),
+	if _, err := kadm.NewClient(cl).DeleteRecords(f.context(),
 		kadm.OffsetsFromRecords(kgo.Record{Topic: topics.Commands, Offset: 12})); err != nil {
 		t.Fatal(err)
 	}
 
-	r := l.run(typ) // 3 commands per order: all of the first four orders, and the first one of the fifth, are gone
+	r := f.run(typ) // 3 commands per order: all of the first four orders, and the first one of the fifth, are gone
 	if r.Commands != 17 || !r.Deterministic || r.Range.Expired != 9 || r.Range.Covered != 11.0/20 ||
 		r.Range.Since == nil {
 		t.Errorf("%d commands, %+v, deterministic %v", r.Commands, r.Range, r.Deterministic)
@@ -287,24 +287,24 @@ func TestExpiredCommands(t *testing.T) {
 }
 
 // A comparison adds no records, consumer groups or topics, so it can run beside production.
-func TestItOnlyReads(t *testing.T) {
-	l := newFixture(t, 2)
+func TestComparisonOnlyReads(t *testing.T) {
+	f := newFixture(t, 2)
 	typ := orders(t, nil)
-	l.history(typ, 5)
-	cl, err := kgo.NewClient(l.kafka...)
+	f.writeHistory(typ, 5)
+	cl, err := kgo.NewClient(f.kafka...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer cl.Close()
 	adm := kadm.NewClient(cl)
 	look := func() (out []string) {
-		ends, err := adm.ListEndOffsets(l.context())
+		ends, err := adm.ListEndOffsets(f.context())
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		ends.Each(func(o kadm.ListedOffset) { out = append(out, fmt.Sprint(o.Topic, o.Partition, o.Offset)) })
-		groups, err := adm.ListGroups(l.context())
+		groups, err := adm.ListGroups(f.context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -314,7 +314,7 @@ func TestItOnlyReads(t *testing.T) {
 		return out
 	}
 	before := look()
-	l.run(typ, func(c *replay.Config) { c.Streams = 3 })
+	f.run(typ, func(c *replay.Config) { c.Streams = 3 })
 	if after := look(); !slices.Equal(before, after) {
 		t.Errorf("before %v, after %v", before, after)
 	}

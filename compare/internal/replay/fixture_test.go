@@ -67,14 +67,14 @@ func newFixture(t testing.TB, partitions int32) *fixture {
 	}
 }
 
-func (l *fixture) context() context.Context {
+func (f *fixture) context() context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	l.t.Cleanup(cancel)
+	f.t.Cleanup(cancel)
 	return ctx
 }
 
-func (l *fixture) clock() time.Time {
-	if at := l.at.Load(); at != nil {
+func (f *fixture) clock() time.Time {
+	if at := f.at.Load(); at != nil {
 		return *at
 	}
 
@@ -106,12 +106,12 @@ func variant(name string, d decide) aggregates.Variant {
 }
 
 // decideDefault decides with the shop's default variant.
-func usual(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
+func decideDefault(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
 	return decidertest.Decide(order.Aggregate, c, s)
 }
 
 // ordersWithDefault returns the aggregate type order with another default variant.
-func ordersDecided(_ testing.TB, d decide) *aggregates.Type {
+func ordersWithDefault(_ testing.TB, d decide) *aggregates.Type {
 	typ := *shoptest.Order
 	typ.Funcs.Variants = append([]aggregates.Variant{variant(order.V1, d)}, typ.Funcs.Variants[1:]...)
 	return &typ
@@ -120,50 +120,50 @@ func ordersDecided(_ testing.TB, d decide) *aggregates.Type {
 type decide = func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, error)
 
 // liveSystem is a running processor with a publisher.
-type live struct {
+type liveSystem struct {
 	*fixture
 	pub *producer.Publisher
 }
 
-// serve runs a processor and a publisher while it calls f.
-func (l *fixture) serve(typ *aggregates.Type, f func(live)) {
-	l.t.Helper()
+// serve runs a processor and a publisher while it calls use.
+func (f *fixture) serve(typ *aggregates.Type, use func(liveSystem)) {
+	f.t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
 	cfg := processor.Config{
-		Kafka: l.kafka, Types: []*aggregates.Type{typ}, Dir: l.dir, Workers: 1, Instance: "test",
-		SessionTimeout: 6 * time.Second, Logger: quiet, Clock: l.clock,
+		Kafka: f.kafka, Types: []*aggregates.Type{typ}, Dir: f.dir, Workers: 1, Instance: "test",
+		SessionTimeout: 6 * time.Second, Logger: quiet, Clock: f.clock,
 	}
-	if l.signer != nil {
-		cfg.Principals = l.signer.Keys
+	if f.signer != nil {
+		cfg.Principals = f.signer.Keys
 	}
 
 	p, err := processor.NewProcessor(cfg)
 	if err != nil {
-		l.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 
-	pub, err := producer.NewPublisher(l.context(), producer.PublisherConfig{
-		Kafka:      l.kafka,
+	pub, err := producer.NewPublisher(f.context(), producer.PublisherConfig{
+		Kafka:      f.kafka,
 		Aggregates: []string{typ.Name},
 		Logger:     quiet,
-		Sign:       l.signer.Sign,
+		Sign:       f.signer.Sign,
 	})
 	if err != nil {
-		l.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 
 	ended := make(chan struct{})
 	go func() { _ = p.Run(ctx); close(ended) }()
 	defer func() { pub.Close(); stop(); <-ended }()
-	f(live{l, pub})
+	use(liveSystem{f, pub})
 }
 
 // do publishes a command and waits for its outcome.
-func (l live) do(id, stream string, body proto.Message) event.Outcome {
-	l.t.Helper()
+func (f liveSystem) do(id, stream string, body proto.Message) event.Outcome {
+	f.t.Helper()
 	data, err := proto.Marshal(body)
 	if err != nil {
-		l.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 
 	c := event.Command{
@@ -171,9 +171,9 @@ func (l live) do(id, stream string, body proto.Message) event.Outcome {
 		Stream: event.StreamID(stream),
 		Type:   string(body.ProtoReflect().Descriptor().FullName()),
 	}
-	o, err := l.pub.Do(l.context(), c, order.Name, record.Protobuf, data)
+	o, err := f.pub.Do(f.context(), c, order.Name, record.Protobuf, data)
 	if err != nil {
-		l.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 
 	return o
@@ -187,42 +187,42 @@ func place(amount string) *orderv1.PlaceOrder {
 }
 
 // writeHistory places n orders of 10 to 39 dollars, pays them, and tries to pay them again, which is rejected.
-func (l *fixture) history(typ *aggregates.Type, n int) {
-	l.t.Helper()
-	l.serve(typ, func(l live) {
+func (f *fixture) writeHistory(typ *aggregates.Type, n int) {
+	f.t.Helper()
+	f.serve(typ, func(f liveSystem) {
 		for i := range n {
 			id := fmt.Sprint("o-", i)
-			l.do(id+"-place", id, place(fmt.Sprintf("%d.00", 10+i%30)))
-			l.do(id+"-pay", id, &orderv1.PayOrder{})
-			if o := l.do(id+"-again", id, &orderv1.PayOrder{}); o.Kind != event.Rejected {
-				l.t.Fatalf("second payment: got the outcome %+v, want a rejection", o)
+			f.do(id+"-place", id, place(fmt.Sprintf("%d.00", 10+i%30)))
+			f.do(id+"-pay", id, &orderv1.PayOrder{})
+			if o := f.do(id+"-again", id, &orderv1.PayOrder{}); o.Kind != event.Rejected {
+				f.t.Fatalf("second payment: got the outcome %+v, want a rejection", o)
 			}
 		}
 	})
 }
 
 // run compares two variants and returns the report.
-func (l *fixture) run(typ *aggregates.Type, change ...func(*replay.Config)) *replay.Report {
-	l.t.Helper()
-	r, err := replay.Run(l.context(), l.config(typ, change...))
+func (f *fixture) run(typ *aggregates.Type, change ...func(*replay.Config)) *replay.Report {
+	f.t.Helper()
+	r, err := replay.Run(f.context(), f.config(typ, change...))
 	if err != nil {
-		l.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 
 	return r
 }
 
-func (l *fixture) config(typ *aggregates.Type, change ...func(*replay.Config)) replay.Config {
+func (f *fixture) config(typ *aggregates.Type, change ...func(*replay.Config)) replay.Config {
 	cfg := replay.Config{
-		Kafka: l.kafka,
+		Kafka: f.kafka,
 		Type:  typ,
 		Metrics: append(slices.Clone([]replay.Metric{
 			replay.Sum("revenue", "Revenue (paid)", order.Revenue),
 			replay.Sum("orders", "Orders placed", order.Placed),
 		}), replay.RejectionRate),
 	}
-	for _, f := range change {
-		f(&cfg)
+	for _, apply := range change {
+		apply(&cfg)
 	}
 
 	return cfg

@@ -15,13 +15,13 @@ import (
 
 // The page is self-contained, shows what is in the report, and escapes text from commands.
 func TestPage(t *testing.T) {
-	l := newFixture(t, 1)
+	f := newFixture(t, 1)
 	typ := orders(t, map[string]decide{
 		"rude": onPay(func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, error) {
 			return nil, event.Reject("no", "<script>alert(1)</script>")
 		}),
 	})
-	l.history(typ, 10)
+	f.writeHistory(typ, 10)
 	for candidate, want := range map[string][]string{
 		"v2": {
 			"order: v1 and v2", "Revenue (paid)", "different events", "o-0", "v1 is deterministic",
@@ -29,7 +29,7 @@ func TestPage(t *testing.T) {
 		},
 		"rude": {"accepted → rejected", "&lt;script&gt;alert(1)", "10", "is deterministic"},
 	} {
-		r := l.run(typ, candidateOf(candidate))
+		r := f.run(typ, candidateOf(candidate))
 		r.Judge(replay.Thresholds{Diff: new(0.01)})
 		var b strings.Builder
 		if err := r.HTML(&b); err != nil {

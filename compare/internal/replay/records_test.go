@@ -28,32 +28,32 @@ import (
 )
 
 // recordWriter writes records to partition 0 that an earlier version of the processor could have written.
-type byHand struct {
+type recordWriter struct {
 	*fixture
 	cl       *kgo.Client
 	enc      record.Encoder
 	commands int64
 	versions map[event.StreamID]event.Version
 	// omitEvents leaves the events out, as if their commit marker had not arrived yet.
-	without bool
+	omitEvents bool
 }
 
-var then = time.Date(1997, 1, 1, 8, 0, 0, 0, time.UTC)
+var recordedTime = time.Date(1997, 1, 1, 8, 0, 0, 0, time.UTC)
 
-func (l *fixture) byHand() *byHand {
-	l.t.Helper()
+func (f *fixture) newRecordWriter() *recordWriter {
+	f.t.Helper()
 	cl, err := kgo.NewClient(
-		append(l.kafka, kgo.TransactionalID("by-hand"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+		append(f.kafka, kgo.TransactionalID("by-hand"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
-		l.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 
-	l.t.Cleanup(cl.Close)
-	return &byHand{fixture: l, cl: cl, versions: map[event.StreamID]event.Version{}}
+	f.t.Cleanup(cl.Close)
+	return &recordWriter{fixture: f, cl: cl, versions: map[event.StreamID]event.Version{}}
 }
 
 // writeDecision writes a command, its events and its outcome. It must be called within a transaction.
-func (w *byHand) decided(
+func (w *recordWriter) writeDecision(
 	stream event.StreamID,
 	command proto.Message,
 	variant string,
@@ -79,7 +79,7 @@ func (w *byHand) decided(
 		Stream:        stream,
 		CommandID:     id,
 		Kind:          event.Accepted,
-		RecordedTime:  then,
+		RecordedTime:  recordedTime,
 		CommandOffset: offset,
 		Variant:       variant,
 	}
@@ -90,8 +90,8 @@ func (w *byHand) decided(
 			Stream:        stream,
 			Version:       w.versions[stream],
 			Type:          name(e),
-			Time:          then,
-			RecordedTime:  then,
+			Time:          recordedTime,
+			RecordedTime:  recordedTime,
 			CausationID:   id,
 			CommandOffset: offset,
 			LastOfCommand: i == len(events)-1,
@@ -99,7 +99,7 @@ func (w *byHand) decided(
 			Data:          body(e),
 			Variant:       variant,
 		}
-		if !w.without {
+		if !w.omitEvents {
 			records = append(records, w.enc.Event(&env, topics.Events))
 		}
 
@@ -114,7 +114,7 @@ func (w *byHand) decided(
 }
 
 // inTransaction runs f in a transaction.
-func (w *byHand) in(commit kgo.TransactionEndTry, f func()) {
+func (w *recordWriter) inTransaction(commit kgo.TransactionEndTry, f func()) {
 	w.t.Helper()
 	if err := w.cl.BeginTransaction(); err != nil {
 		w.t.Fatal(err)
@@ -127,9 +127,9 @@ func (w *byHand) in(commit kgo.TransactionEndTry, f func()) {
 }
 
 // firstEvent returns the first event that d decides for a command.
-func placedFor(t *testing.T, d decide, c proto.Message, s *orderv1.OrderState) proto.Message {
+func firstEvent(t *testing.T, d decide, c proto.Message, s *orderv1.OrderState) proto.Message {
 	t.Helper()
-	events, err := d(decidertest.Command{Command: decider.Command{Stream: "o", Time: then}, Body: c}, s)
+	events, err := d(decidertest.Command{Command: decider.Command{Stream: "o", Time: recordedTime}, Body: c}, s)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -139,49 +139,54 @@ func placedFor(t *testing.T, d decide, c proto.Message, s *orderv1.OrderState) p
 
 // commitDecision writes a decided command in a separate transaction. The marker of each transaction takes an offset, so
 // the offsets of commands increase by two.
-func (w *byHand) one(stream event.StreamID, command proto.Message, variant string, events ...proto.Message) {
+func (w *recordWriter) commitDecision(
+	stream event.StreamID,
+	command proto.Message,
+	variant string,
+	events ...proto.Message,
+) {
 	w.t.Helper()
-	w.in(kgo.TryCommit, func() { w.decided(stream, command, variant, 2*w.commands, events...) })
+	w.inTransaction(kgo.TryCommit, func() { w.writeDecision(stream, command, variant, 2*w.commands, events...) })
 }
 
 // The control is only checked against decisions that it made itself, not against those of an experiment's variant.
 // Events of old types count as their current ones.
-func TestWhoDecidedLive(t *testing.T) {
-	l := newFixture(t, 1)
+func TestControlIsCheckedAgainstItsDecisions(t *testing.T) {
+	f := newFixture(t, 1)
 	typ := orders(t, nil)
-	w := l.byHand()
+	w := f.newRecordWriter()
 	paidAs := func(d decide, stream event.StreamID, variant string) {
-		placed := placedFor(t, usual, place("11.77"), &orderv1.OrderState{})
-		w.one(stream, place("11.77"), "", placed)
-		w.one(stream, &orderv1.PayOrder{}, variant,
-			placedFor(t, d, &orderv1.PayOrder{}, order.Aggregate.Evolve(&orderv1.OrderState{}, placed)))
+		placed := firstEvent(t, decideDefault, place("11.77"), &orderv1.OrderState{})
+		w.commitDecision(stream, place("11.77"), "", placed)
+		w.commitDecision(stream, &orderv1.PayOrder{}, variant,
+			firstEvent(t, d, &orderv1.PayOrder{}, order.Aggregate.Evolve(&orderv1.OrderState{}, placed)))
 	}
-	paidAs(usual, "o-1", "")
+	paidAs(decideDefault, "o-1", "")
 	paidAs(withShipping, "o-2", "shipping=v2")
-	paidAs(usual, "o-3", "shipping=v1")
-	w.one("o-1", &orderv1.AnnotateOrder{Text: "ring twice"}, "", &orderv1.OrderAnnotated{
+	paidAs(decideDefault, "o-3", "shipping=v1")
+	w.commitDecision("o-1", &orderv1.AnnotateOrder{Text: "ring twice"}, "", &orderv1.OrderAnnotated{
 		Text:        "ring twice",
-		AnnotatedAt: timestamppb.New(then),
+		AnnotatedAt: timestamppb.New(recordedTime),
 	})
-	r := l.run(typ)
+	r := f.run(typ)
 	if r.Commands != 7 || r.Differ != 3 || !r.Deterministic || r.Determinism.Checked != 6 {
 		t.Errorf("%+v\n%+v", r, r.Determinism)
 	}
 
-	if r := l.run(typ, func(c *replay.Config) {
+	if r := f.run(typ, func(c *replay.Config) {
 		c.Control, c.Candidate = "v2", "v1"
 	}); !r.Deterministic || r.Determinism.Checked != 1 {
 		t.Errorf("of v2: %+v", r.Determinism)
 	}
 
 	// Aborted and open transactions are ignored.
-	w.in(kgo.TryAbort, func() { w.decided("o-4", place("1.00"), "", 2*w.commands) })
+	w.inTransaction(kgo.TryAbort, func() { w.writeDecision("o-4", place("1.00"), "", 2*w.commands) })
 	if err := w.cl.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
 
-	w.decided("o-5", place("1.00"), "", 2*w.commands)
-	if r := l.run(typ); r.Commands != 7 || !r.Deterministic {
+	w.writeDecision("o-5", place("1.00"), "", 2*w.commands)
+	if r := f.run(typ); r.Commands != 7 || !r.Deterministic {
 		t.Errorf("%d commands, %+v", r.Commands, r.Skipped)
 	}
 
@@ -192,30 +197,30 @@ func TestWhoDecidedLive(t *testing.T) {
 
 // An outcome can become visible before its events. The comparison ends there, and does not report a difference.
 func TestATransactionThatIsBeingCommitted(t *testing.T) {
-	l := newFixture(t, 1)
-	w := l.byHand()
-	w.one("o-1", place("1.00"), "", placedFor(t, usual, place("1.00"), &orderv1.OrderState{}))
-	w.without = true
-	w.one("o-2", place("1.00"), "", placedFor(t, usual, place("1.00"), &orderv1.OrderState{}))
-	r := l.run(orders(t, nil))
+	f := newFixture(t, 1)
+	w := f.newRecordWriter()
+	w.commitDecision("o-1", place("1.00"), "", firstEvent(t, decideDefault, place("1.00"), &orderv1.OrderState{}))
+	w.omitEvents = true
+	w.commitDecision("o-2", place("1.00"), "", firstEvent(t, decideDefault, place("1.00"), &orderv1.OrderState{}))
+	r := f.run(orders(t, nil))
 	if r.Commands != 1 || len(r.Skipped) != 0 || !r.Deterministic {
 		t.Errorf("%d commands, skipped %v, %+v", r.Commands, r.Skipped, r.Determinism)
 	}
 }
 
 // In a replay, Decide gets the same command as live, including the signed principal and times to the microsecond.
-func TestDecideGetsWhatItGotLive(t *testing.T) {
-	l := newFixture(t, 2)
+func TestReplayPassesTheOriginalCommand(t *testing.T) {
+	f := newFixture(t, 2)
 	keys, err := principal.ParseKeyring(secret.GenerateText("a"))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	l.signer = &principal.Signer{Keys: keys, As: principal.Principal{Kind: principal.User, ID: "ann"}}
+	f.signer = &principal.Signer{Keys: keys, As: principal.Principal{Kind: principal.User, ID: "ann"}}
 	var mu sync.Mutex
 	got := map[string]event.Command{}
 	replayed := false
-	typ := ordersDecided(t, usual)
+	typ := ordersWithDefault(t, decideDefault)
 	decideUsually := typ.Funcs.Variants[0].Decide
 	typ.Funcs.Variants[0].Decide = func(c event.Command, body, state any) ([]any, error) {
 		mu.Lock()
@@ -228,7 +233,7 @@ func TestDecideGetsWhatItGotLive(t *testing.T) {
 
 		return decideUsually(c, body, state)
 	}
-	l.serve(typ, func(l live) {
+	f.serve(typ, func(f liveSystem) {
 		for i := range 5 {
 			id := event.StreamID(fmt.Sprint("o-", i))
 			body, err := proto.Marshal(place("11.77"))
@@ -242,14 +247,14 @@ func TestDecideGetsWhatItGotLive(t *testing.T) {
 					Stream:          id,
 					Type:            "order.v1.PlaceOrder",
 					ExpectedVersion: new(event.Version(0)),
-					Time:            then.Add(123456789),
+					Time:            recordedTime.Add(123456789),
 					CorrelationID:   "b",
 					TraceParent:     "c",
 				},
 				{ID: string(id) + "-2", Stream: id, Type: "order.v1.PayOrder", ReturnState: true, CausationID: "a"},
 				{ID: string(id) + "-3", Stream: id, Type: "order.v1.PayOrder"},
 			} {
-				if _, err := l.pub.Do(l.context(), c, order.Name, record.Protobuf, body); err != nil {
+				if _, err := f.pub.Do(f.context(), c, order.Name, record.Protobuf, body); err != nil {
 					t.Fatal(err)
 				}
 
@@ -264,7 +269,7 @@ func TestDecideGetsWhatItGotLive(t *testing.T) {
 		t.Fatalf("%d decided live", len(got))
 	}
 
-	if r := l.run(typ, func(c *replay.Config) {
+	if r := f.run(typ, func(c *replay.Config) {
 		c.Candidate = "v1"
 	}); r.Commands != 15 || r.Differ != 0 || !r.Deterministic {
 		t.Errorf("got the report %+v, want 15 deterministic commands without differences", r)
@@ -272,17 +277,17 @@ func TestDecideGetsWhatItGotLive(t *testing.T) {
 }
 
 // If the commands topic was lost and recreated, the offsets of commands are ambiguous, so the comparison fails.
-func TestCommandsThatBeganAgain(t *testing.T) {
-	l := newFixture(t, 1)
-	w := l.byHand()
-	w.in(kgo.TryCommit, func() {
-		w.decided("o-1", place("1.00"), "", 9, placedFor(t, usual, place("1.00"), &orderv1.OrderState{}))
+func TestRecreatedCommandsTopicFails(t *testing.T) {
+	f := newFixture(t, 1)
+	w := f.newRecordWriter()
+	w.inTransaction(kgo.TryCommit, func() {
+		w.writeDecision("o-1", place("1.00"), "", 9, firstEvent(t, decideDefault, place("1.00"), &orderv1.OrderState{}))
 	})
-	w.in(kgo.TryCommit, func() {
-		w.decided("o-2", place("1.00"), "", 2, placedFor(t, usual, place("1.00"), &orderv1.OrderState{}))
+	w.inTransaction(kgo.TryCommit, func() {
+		w.writeDecision("o-2", place("1.00"), "", 2, firstEvent(t, decideDefault, place("1.00"), &orderv1.OrderState{}))
 	})
-	w.in(kgo.TryCommit, func() { w.decided("o-3", place("1.00"), "", 10) })
-	_, err := replay.Run(l.context(), l.config(orders(t, nil)))
+	w.inTransaction(kgo.TryCommit, func() { w.writeDecision("o-3", place("1.00"), "", 10) })
+	_, err := replay.Run(f.context(), f.config(orders(t, nil)))
 	if !errors.Is(err, event.ErrCorrupt) || !strings.Contains(err.Error(), "was lost and recreated") {
 		t.Errorf("got %v, want ErrCorrupt for a recreated topic", err)
 	}
@@ -291,17 +296,17 @@ func TestCommandsThatBeganAgain(t *testing.T) {
 // After a loss of commands and a recovery, the commands decided since are compared, on states that include the
 // earlier events. The report mentions the loss.
 func TestAcceptedLossOfCommands(t *testing.T) {
-	l := newFixture(t, 1)
-	w := l.byHand()
-	placed := placedFor(t, usual, place("1.00"), &orderv1.OrderState{})
-	w.in(kgo.TryCommit, func() { w.decided("o-1", place("1.00"), "", 9, placed) })
-	w.in(kgo.TryCommit, func() { w.decided("o-2", place("1.00"), "", 2, placed) })
-	w.in(kgo.TryCommit, func() {
-		w.decided("o-1", &orderv1.PayOrder{}, "", 4,
-			placedFor(t, usual, &orderv1.PayOrder{}, order.Aggregate.Evolve(&orderv1.OrderState{}, placed)))
+	f := newFixture(t, 1)
+	w := f.newRecordWriter()
+	placed := firstEvent(t, decideDefault, place("1.00"), &orderv1.OrderState{})
+	w.inTransaction(kgo.TryCommit, func() { w.writeDecision("o-1", place("1.00"), "", 9, placed) })
+	w.inTransaction(kgo.TryCommit, func() { w.writeDecision("o-2", place("1.00"), "", 2, placed) })
+	w.inTransaction(kgo.TryCommit, func() {
+		w.writeDecision("o-1", &orderv1.PayOrder{}, "", 4,
+			firstEvent(t, decideDefault, &orderv1.PayOrder{}, order.Aggregate.Evolve(&orderv1.OrderState{}, placed)))
 	})
-	l.recovered(`{"format":1,"generation":5,"lost":{"cqrsflow.order.commands":5},"commands":{"next":2,"events":2,"outcomes":2}}`)
-	r := l.run(orders(t, nil))
+	f.writeRecovery(`{"format":1,"generation":5,"lost":{"cqrsflow.order.commands":5},"commands":{"next":2,"events":2,"outcomes":2}}`)
+	r := f.run(orders(t, nil))
 	if r.Commands != 2 || !r.Deterministic || r.Determinism.Checked != 2 || r.Range.Lost != 1 || r.Range.Expired != 1 ||
 		r.Differ != 1 {
 		t.Errorf("got the report %+v, want 2 checked commands, 1 difference and 1 lost command", r)
@@ -315,31 +320,31 @@ func TestAcceptedLossOfCommands(t *testing.T) {
 }
 
 // writeRecovery records a recovery of partition 0.
-func (l *fixture) recovered(recovery string) {
-	l.t.Helper()
-	cl, err := kgo.NewClient(l.kafka...)
+func (f *fixture) writeRecovery(recovery string) {
+	f.t.Helper()
+	cl, err := kgo.NewClient(f.kafka...)
 	if err != nil {
-		l.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 	defer cl.Close()
 	topic := topology.RecoveriesTopic("")
-	if _, err := kadm.NewClient(cl).CreateTopic(l.context(), 1, 1, nil, topic); err != nil {
-		l.t.Fatal(err)
+	if _, err := kadm.NewClient(cl).CreateTopic(f.context(), 1, 1, nil, topic); err != nil {
+		f.t.Fatal(err)
 	}
 
-	if err := cl.ProduceSync(l.context(), &kgo.Record{
+	if err := cl.ProduceSync(f.context(), &kgo.Record{
 		Topic: topic,
 		Key:   []byte("order/0"),
 		Value: []byte(recovery),
 	}).FirstErr(); err != nil {
-		l.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 }
 
 // On the live state, a version that rejects orders differs only where it rejects them. With Diverge, it also differs
 // in everything that follows.
 func TestDiverge(t *testing.T) {
-	l := newFixture(t, 1)
+	f := newFixture(t, 1)
 	typ := orders(t, map[string]decide{
 		"closed": func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {
 			if _, ok := c.Body.(*orderv1.PlaceOrder); ok && c.Stream != "o-0" {
@@ -349,10 +354,10 @@ func TestDiverge(t *testing.T) {
 				panic("the version is not that of the state")
 			}
 
-			return usual(c, s)
+			return decideDefault(c, s)
 		},
 	})
-	l.history(typ, 20)
+	f.writeHistory(typ, 20)
 	codes := func(r *replay.Report) (out []string) {
 		for _, d := range r.Differences {
 			out = append(out, fmt.Sprint(d.Control, "/", d.Candidate, " ", d.Count))
@@ -361,13 +366,13 @@ func TestDiverge(t *testing.T) {
 		slices.Sort(out)
 		return out
 	}
-	r := l.run(typ, candidateOf("closed"))
+	r := f.run(typ, candidateOf("closed"))
 	if got := codes(r); !slices.Equal(got, []string{"order.v1.OrderPlaced/closed 19"}) {
 		t.Errorf("live: %q", got)
 	}
 
 	for _, bytes := range []int64{0, 1} {
-		r = l.run(typ, candidateOf("closed"), func(c *replay.Config) {
+		r = f.run(typ, candidateOf("closed"), func(c *replay.Config) {
 			c.Diverge = true
 			replay.StateBytesForTest(c, bytes)
 		})

@@ -37,11 +37,11 @@ func TestTransactionsAreCompared(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	l := newFixture(t, 1)
-	l.serve(logs[0], func(l live) {
+	f := newFixture(t, 1)
+	f.serve(logs[0], func(f liveSystem) {
 		do := func(aggregate string, id event.StreamID, body proto.Message) {
 			data, _ := proto.Marshal(body)
-			if _, err := l.pub.Do(l.context(), event.Command{
+			if _, err := f.pub.Do(f.context(), event.Command{
 				Boundary:  "school",
 				Aggregate: aggregate,
 				Stream:    id,
@@ -59,14 +59,14 @@ func TestTransactionsAreCompared(t *testing.T) {
 		do("student", "ada", &schoolv1.Withdraw{Course: "go"})
 		do("student", "eve", &schoolv1.Enrol{Course: "go"})
 	})
-	r := l.run(courses, func(c *replay.Config) { c.Log, c.Metrics = logs[0], nil })
+	r := f.run(courses, func(c *replay.Config) { c.Log, c.Metrics = logs[0], nil })
 	if r.Commands != 6 || r.Differ != 2 || !r.Deterministic || len(r.Differences) != 1 ||
 		r.Differences[0].Command != "school.v1.Enrol" {
 		t.Errorf("got the report %+v, want 6 commands, of which 2 enrolments differ", r)
 	}
 
 	// With Diverge, bob takes the extra seat, so the candidate also rejects eve's first enrolment.
-	r = l.run(courses, func(c *replay.Config) {
+	r = f.run(courses, func(c *replay.Config) {
 		c.Log = logs[0]
 		c.Metrics = nil
 		c.Diverge = true

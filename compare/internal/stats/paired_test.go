@@ -20,7 +20,7 @@ func pairs(ps ...Pair) (out Pairs) {
 }
 
 // With one unit per cluster, the interval is that of the paired t-test. The differences are 1, 2, 3 and 2.
-func TestPairsOfOneAreThePairedT(t *testing.T) {
+func TestSingleUnitClustersMatchPairedTTest(t *testing.T) {
 	p := pairs(Pair{4, 5, 1, 1}, Pair{6, 8, 1, 1}, Pair{1, 4, 1, 1}, Pair{9, 11, 1, 1})
 	c, err := p.Absolute()
 	require.NoError(t, err)
@@ -46,7 +46,7 @@ func TestPairsThatAreAlike(t *testing.T) {
 // Streams have different numbers of commands, and the commands of a stream are correlated. Intervals that are
 // clustered by stream contain the true difference in 95 % of all replays. If every command counted as independent, far
 // fewer would.
-func TestClusteredIntervalsHoldTheTruth(t *testing.T) {
+func TestClusteredIntervalsContainTrueValue(t *testing.T) {
 	const runs, streams, truth = 1000, 60, 0.1
 	r := rand.New(rand.NewPCG(4, 0))
 	covered, naive := 0, 0
@@ -83,7 +83,8 @@ func TestClusteredIntervalsHoldTheTruth(t *testing.T) {
 	}
 
 	t.Logf("clustered %d, naive %d of %d", covered, naive, runs)
-	require.InDelta(t, 0.95, float64(covered)/runs, beyond(0.95, runs)+0.01) // slightly less with few streams
+	// slightly less with few streams
+	require.InDelta(t, 0.95, float64(covered)/runs, twoStandardErrors(0.95, runs)+0.01)
 	require.Less(t, float64(naive)/runs, 0.6)
 }
 
@@ -129,4 +130,6 @@ func TestPairsAreChecked(t *testing.T) {
 }
 
 // twoStandardErrors returns two standard errors of a share that is estimated from n simulations.
-func beyond(share float64, n int) float64 { return 2 * math.Sqrt(share*(1-share)/float64(n)) }
+func twoStandardErrors(share float64, n int) float64 {
+	return 2 * math.Sqrt(share*(1-share)/float64(n))
+}

@@ -10,9 +10,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// randomDurations returns random durations as measured on a shared machine: load slows both durations of a pair, and there are
-// pauses that affect only one.
-func took(r *rand.Rand, n int, factor float64) []Durations {
+// randomDurations returns random durations as measured on a shared machine: load slows both durations of a pair, and
+// there are pauses that affect only one.
+func randomDurations(r *rand.Rand, n int, factor float64) []Durations {
 	out := make([]Durations, n)
 	for i := range out {
 		busy := math.Exp(r.NormFloat64())
@@ -32,12 +32,12 @@ func took(r *rand.Rand, n int, factor float64) []Durations {
 
 // The interval of the median ratio contains the true ratio as often as its confidence level states, even if load and
 // pauses make the means useless.
-func TestMedianRatioHoldsTheTruth(t *testing.T) {
+func TestMedianIntervalContainsTrueRatio(t *testing.T) {
 	const runs = 200
 	r := rand.New(rand.NewPCG(8, 0))
 	covered, slower := 0, 0
 	for range runs {
-		s, err := CompareSpeed(took(r, 200, 1.1), 1)
+		s, err := CompareSpeed(randomDurations(r, 200, 1.1), 1)
 		require.NoError(t, err)
 		if s.Ratio.Low <= 1.1 && 1.1 <= s.Ratio.High {
 			covered++
@@ -47,7 +47,7 @@ func TestMedianRatioHoldsTheTruth(t *testing.T) {
 		}
 	}
 
-	require.GreaterOrEqual(t, float64(covered)/runs, 0.95-beyond(0.95, runs))
+	require.GreaterOrEqual(t, float64(covered)/runs, 0.95-twoStandardErrors(0.95, runs))
 	require.Greater(t, float64(slower)/runs, 0.9)
 }
 
@@ -74,12 +74,12 @@ func TestSpeedIsExactWhereTheRatioIs(t *testing.T) {
 
 // The bootstrap's intervals of P50 and P99 contain the true ratio. With more pairs than the bootstrap draws, they are
 // narrower.
-func TestPercentileRatiosHoldTheTruth(t *testing.T) {
+func TestPercentileIntervalsContainTrueRatio(t *testing.T) {
 	r := rand.New(rand.NewPCG(10, 0))
 	const runs = 60
 	covered := [2]int{}
 	for range runs {
-		s, err := CompareSpeed(took(r, 600, 1.2), 1)
+		s, err := CompareSpeed(randomDurations(r, 600, 1.2), 1)
 		require.NoError(t, err)
 		for i, p := range []Interval{s.P50, s.P99} {
 			if p.Low <= 1.2 && 1.2 <= p.High {
@@ -92,9 +92,9 @@ func TestPercentileRatiosHoldTheTruth(t *testing.T) {
 		require.GreaterOrEqual(t, covered[i], runs*85/100, "%d", i)
 	}
 
-	few, err := CompareSpeed(took(r, maxResampledPairs, 1.2), 1)
+	few, err := CompareSpeed(randomDurations(r, maxResampledPairs, 1.2), 1)
 	require.NoError(t, err)
-	many, err := CompareSpeed(took(r, 4*maxResampledPairs, 1.2), 1)
+	many, err := CompareSpeed(randomDurations(r, 4*maxResampledPairs, 1.2), 1)
 	require.NoError(t, err)
 	require.InEpsilon(t, (few.P50.High-few.P50.Low)/2, many.P50.High-many.P50.Low, 0.3)
 	require.InDelta(t, 1.2, many.P50.Value, 0.03)
@@ -108,7 +108,7 @@ func TestMedianRanks(t *testing.T) {
 }
 
 func TestSpeedIsRepeatable(t *testing.T) {
-	ds := took(rand.New(rand.NewPCG(11, 0)), 300, 1)
+	ds := randomDurations(rand.New(rand.NewPCG(11, 0)), 300, 1)
 	a, err := CompareSpeed(ds, 7)
 	require.NoError(t, err)
 	b, err := CompareSpeed(ds, 7)
@@ -122,7 +122,7 @@ func TestSpeedIsRepeatable(t *testing.T) {
 }
 
 func TestDurationsAreChecked(t *testing.T) {
-	_, err := CompareSpeed(took(rand.New(rand.NewPCG(1, 0)), 5, 1), 1)
+	_, err := CompareSpeed(randomDurations(rand.New(rand.NewPCG(1, 0)), 5, 1), 1)
 	require.ErrorIs(t, err, ErrTooFew)
 	for _, bad := range []Durations{{0, 1}, {1, -1}, {math.NaN(), 1}, {1, math.Inf(1)}} {
 		_, err := CompareSpeed([]Durations{{1, 1}, bad}, 1)

@@ -69,12 +69,12 @@ func follow(t *testing.T, l *logtest.Log, log *slog.Logger) (f *assignments.Foll
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 // fixedUnit returns a function that returns the same unit for every kind.
-func of(unit string) func(string) string { return func(string) string { return unit } }
+func fixedUnit(unit string) func(string) string { return func(string) string { return unit } }
 
 // assignSample returns the assignments of 50 units.
-func all(f *assignments.Follower) (out []string) {
+func assignSample(f *assignments.Follower) (out []string) {
 	for i := range 50 {
-		out = append(out, f.Assign("order", of(fmt.Sprint("customer-", i))))
+		out = append(out, f.Assign("order", fixedUnit(fmt.Sprint("customer-", i))))
 	}
 
 	return out
@@ -85,14 +85,14 @@ func all(f *assignments.Follower) (out []string) {
 func TestStickyAcrossFollowers(t *testing.T) {
 	l := logtest.New(t, 3, "experiment")
 	first, stop := follow(t, l, quiet())
-	if first.Tries("order") || first.Assign("order", of("ada")) != "" {
+	if first.Tries("order") || first.Assign("order", fixedUnit("ada")) != "" {
 		t.Error("something is assigned before there is an experiment")
 	}
 
 	l.Append(t, "experiment", logtest.One("ship", &experimentv1.ExperimentDefined{Plan: plan(nil)}))
 	l.Append(t, "experiment", logtest.One("ship", &experimentv1.ExperimentStarted{StartedAt: logtest.At(1)}))
 	logtest.Until(t, "the start is known", func() bool { return first.Tries("order") })
-	before := strings.Join(all(first), " ")
+	before := strings.Join(assignSample(first), " ")
 	for _, v := range []string{"ship=v1@customer-", "ship=v2@customer-"} {
 		if !strings.Contains(before, v) {
 			t.Errorf("no unit has %s: %s", v, before)
@@ -101,10 +101,10 @@ func TestStickyAcrossFollowers(t *testing.T) {
 
 	stop()
 	second, _ := follow(t, l, quiet())
-	if after := strings.Join(all(second), " "); after != before {
+	if after := strings.Join(assignSample(second), " "); after != before {
 		t.Errorf("after a restart units have other variants\n%s\n%s", before, after)
 	}
-	if second.Tries("customer") || second.Assign("order", of("")) != "" {
+	if second.Tries("customer") || second.Assign("order", fixedUnit("")) != "" {
 		t.Error("another type is tried, or an empty unit is assigned")
 	}
 
@@ -130,14 +130,14 @@ func TestWidenedWhileItRuns(t *testing.T) {
 
 		return n
 	}
-	before := all(f)
+	before := assignSample(f)
 	if n := count(before); n == 0 || n == len(before) {
 		t.Fatalf("%d of %d units take part, want about a fifth", n, len(before))
 	}
 
 	l.Append(t, "experiment", logtest.One("ship", &experimentv1.ExperimentWidened{Coverage: 10_000}))
-	logtest.Until(t, "everybody takes part", func() bool { return count(all(f)) == len(before) })
-	for i, a := range all(f) {
+	logtest.Until(t, "everybody takes part", func() bool { return count(assignSample(f)) == len(before) })
+	for i, a := range assignSample(f) {
 		if before[i] != "" && a != before[i] {
 			t.Errorf("%s became %s", before[i], a)
 		}
@@ -146,7 +146,7 @@ func TestWidenedWhileItRuns(t *testing.T) {
 
 // A command belongs to the experiment that was started first. A later one gets only the units that the first does not
 // cover. Variant and Assign agree.
-func TestOneExperimentACommand(t *testing.T) {
+func TestOneExperimentPerCommand(t *testing.T) {
 	l := logtest.New(t, 3, "experiment")
 	half := int32(5000)
 	l.Append(t, "experiment",
@@ -161,7 +161,7 @@ func TestOneExperimentACommand(t *testing.T) {
 	counts := map[string]int{}
 	for i := range 400 {
 		unit := fmt.Sprint("customer-", i)
-		a, ok := event.ParseAssignment(f.Assign("order", of(unit)))
+		a, ok := event.ParseAssignment(f.Assign("order", fixedUnit(unit)))
 		if !ok || a.Unit != unit {
 			t.Fatalf("%s is not assigned: %+v", unit, a)
 		}
@@ -192,7 +192,7 @@ func TestOneExperimentACommand(t *testing.T) {
 
 // A unit that does not take part is shown the type's default variant, even if the plan's control is another variant.
 // The same applies to a unit whose variant is not registered.
-func TestShownToThoseWhoTakeNoPart(t *testing.T) {
+func TestUnassignedUnitsGetTheDefault(t *testing.T) {
 	l := logtest.New(t, 1, "experiment")
 	turned := func(p *experimentv1.Plan) { p.Control, p.Candidate = "v2", "v1" }
 	nobody := int32(0)
@@ -215,7 +215,7 @@ func TestShownToThoseWhoTakeNoPart(t *testing.T) {
 }
 
 // Assign requests only the kind of unit that the plan uses.
-func TestUnitsAreAskedFor(t *testing.T) {
+func TestOnlyThePlannedUnitIsRequested(t *testing.T) {
 	l := logtest.New(t, 3, "experiment")
 	l.Append(t, "experiment", logtest.One("ship", &experimentv1.ExperimentDefined{
 		Plan: plan(func(p *experimentv1.Plan) { p.Unit = "stream" }),
@@ -231,7 +231,7 @@ func TestUnitsAreAskedFor(t *testing.T) {
 
 // A plan with a variant that is not registered is logged. An experiment with an event that cannot be decoded stops
 // assigning, but others continue.
-func TestFaultsAreTold(t *testing.T) {
+func TestFaultsAreLogged(t *testing.T) {
 	l := logtest.New(t, 1, "experiment")
 	var mu sync.Mutex
 	var b bytes.Buffer
@@ -240,7 +240,7 @@ func TestFaultsAreTold(t *testing.T) {
 		defer mu.Unlock()
 		return b.Write(p)
 	}), nil))
-	said := func() string {
+	logged := func() string {
 		mu.Lock()
 		defer mu.Unlock()
 		return b.String()
@@ -250,8 +250,8 @@ func TestFaultsAreTold(t *testing.T) {
 	},
 		&experimentv1.ExperimentStarted{StartedAt: logtest.At(1)}))
 	f, _ := follow(t, l, log)
-	if !strings.Contains(said(), "not registered") || !strings.Contains(said(), "v9") {
-		t.Errorf("the unregistered variant is not logged:\n%s", said())
+	if !strings.Contains(logged(), "not registered") || !strings.Contains(logged(), "v9") {
+		t.Errorf("the unregistered variant is not logged:\n%s", logged())
 	}
 
 	l.Append(t, "experiment", logtest.Raw("ship", "cqrsflow.experiment.v1.ExperimentStopped", []byte("\xff\xff")),
@@ -259,10 +259,10 @@ func TestFaultsAreTold(t *testing.T) {
 			StartedAt: logtest.At(2),
 		}))
 	logtest.Until(t, "the other one is known", func() bool {
-		return strings.HasPrefix(f.Assign("order", of("ada")), "fine=")
+		return strings.HasPrefix(f.Assign("order", fixedUnit("ada")), "fine=")
 	})
-	if !strings.Contains(said(), "counts as stopped") {
-		t.Errorf("the failure is not logged:\n%s", said())
+	if !strings.Contains(logged(), "counts as stopped") {
+		t.Errorf("the failure is not logged:\n%s", logged())
 	}
 }
 

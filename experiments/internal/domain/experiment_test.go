@@ -157,7 +157,7 @@ func TestOutcomes(t *testing.T) {
 }
 
 // A plan that cannot be evaluated is rejected before it runs. Each case breaks one rule.
-func TestPlansThatDoNotFit(t *testing.T) {
+func TestInvalidPlansAreRejected(t *testing.T) {
 	for want, change := range map[string]func(*experimentv1.Plan){
 		"compare two different variants": func(p *experimentv1.Plan) { p.Candidate = "v1" },
 		"two metrics are called":         func(p *experimentv1.Plan) { p.Guardrails[0].Name = "revenue" },

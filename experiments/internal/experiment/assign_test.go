@@ -66,7 +66,7 @@ func TestHalvesAreIndependent(t *testing.T) {
 }
 
 // Widening adds units, and keeps the variants of those that already took part.
-func TestCoverageMovesNobody(t *testing.T) {
+func TestWideningKeepsVariants(t *testing.T) {
 	small := covering(1000)
 	large := covering(6000)
 	in := 0

@@ -92,7 +92,7 @@ func simulate(draw func(*rand.Rand) float64, effect float64) (decided, covered f
 
 // Of experiments without any difference, at most 5 % ever have a verdict, although the results are read after every 50
 // units. This holds for common and rare conversions, for skewed amounts, and for a few enormous amounts.
-func TestNothingIsFoundWhereNothingIs(t *testing.T) {
+func TestFalsePositiveRateIsBounded(t *testing.T) {
 	happens := func(r *rand.Rand, p float64) float64 {
 		if r.Float64() < p {
 			return 1

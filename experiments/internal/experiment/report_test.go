@@ -24,12 +24,12 @@ func running() State {
 }
 
 // revenueSample returns a sample with a standard deviation of 10.
-func spent(units int64, mean float64) Sample {
+func revenueSample(units int64, mean float64) Sample {
 	return Sample{Units: units, Measured: units, Mean: mean, Variance: 100}
 }
 
 // conversionSample returns a sample of which n units converted.
-func converted(n, units int64) Sample {
+func conversionSample(n, units int64) Sample {
 	p := float64(n) / float64(units)
 	return Sample{Units: units, Measured: n, Mean: p, Variance: p * (1 - p) * float64(units) / float64(units-1)}
 }
@@ -43,10 +43,15 @@ func codes(r *Report) (out []string) {
 }
 
 func TestVerdicts(t *testing.T) {
-	same := [2]Sample{converted(20, 1000), converted(20, 1000)}
-	revenue := func(candidate float64) [2]Sample { return [2]Sample{spent(1000, 20), spent(1000, candidate)} }
+	same := [2]Sample{conversionSample(20, 1000), conversionSample(20, 1000)}
+	revenue := func(candidate float64) [2]Sample {
+		return [2]Sample{revenueSample(1000, 20), revenueSample(1000, candidate)}
+	}
 	few := func(control, candidate int64) [][2]Sample {
-		return [][2]Sample{{spent(control, 20), spent(candidate, 90)}, {converted(1, control), converted(1, candidate)}}
+		return [][2]Sample{
+			{revenueSample(control, 20), revenueSample(candidate, 90)},
+			{conversionSample(1, control), conversionSample(1, candidate)},
+		}
 	}
 	for name, tc := range map[string]struct {
 		crossed  int64
@@ -59,37 +64,37 @@ func TestVerdicts(t *testing.T) {
 		"nothing": {0, [][2]Sample{revenue(20.2), same}, Undecided, nil},
 		"better, with complaints": {
 			0,
-			[][2]Sample{revenue(24), {converted(20, 1000), converted(80, 1000)}},
+			[][2]Sample{revenue(24), {conversionSample(20, 1000), conversionSample(80, 1000)}},
 			Worse,
 			[]string{MetricBetter, MetricWorse},
 		},
 		"fewer complaints only": {
 			0,
-			[][2]Sample{revenue(20.2), {converted(80, 1000), converted(20, 1000)}},
+			[][2]Sample{revenue(20.2), {conversionSample(80, 1000), conversionSample(20, 1000)}},
 			Undecided,
 			[]string{MetricBetter},
 		},
 		"one complaint against none": {
 			0,
-			[][2]Sample{revenue(20.2), {converted(0, 1000), converted(1, 1000)}},
+			[][2]Sample{revenue(20.2), {conversionSample(0, 1000), conversionSample(1, 1000)}},
 			Undecided,
 			nil,
 		},
 		"only one variant posts": {
 			0,
-			[][2]Sample{revenue(20.2), {converted(0, 1000), converted(900, 1000)}},
+			[][2]Sample{revenue(20.2), {conversionSample(0, 1000), conversionSample(900, 1000)}},
 			Undecided,
 			nil,
 		},
 		"no complaints": {
 			0,
-			[][2]Sample{revenue(24), {converted(0, 1000), converted(0, 1000)}},
+			[][2]Sample{revenue(24), {conversionSample(0, 1000), conversionSample(0, 1000)}},
 			Better,
 			[]string{MetricBetter},
 		},
 		"all complain, or nobody": {
 			0,
-			[][2]Sample{revenue(24), {{Units: 1000, Measured: 1}, converted(1000, 1000)}},
+			[][2]Sample{revenue(24), {{Units: 1000, Measured: 1}, conversionSample(1000, 1000)}},
 			Worse,
 			[]string{MetricBetter, MetricWorse},
 		},
@@ -98,7 +103,7 @@ func TestVerdicts(t *testing.T) {
 		"not halves": {0, few(1000, 1158), Blocked, []string{SampleRatioMismatch}},
 		"nearly halves": {
 			0,
-			[][2]Sample{{spent(1000, 20), spent(1146, 24)}, same},
+			[][2]Sample{{revenueSample(1000, 20), revenueSample(1146, 24)}, same},
 			Better,
 			[]string{MetricBetter},
 		},
@@ -108,7 +113,7 @@ func TestVerdicts(t *testing.T) {
 			0,
 			[][2]Sample{
 				{
-					spent(1000, 20),
+					revenueSample(1000, 20),
 					{
 						Units:    1000,
 						Measured: 1000,
@@ -136,7 +141,10 @@ func TestVerdicts(t *testing.T) {
 // together.
 func TestMetricsShareTheRisk(t *testing.T) {
 	s := running()
-	measured := [][2]Sample{{spent(1000, 20), spent(1000, 22)}, {converted(20, 1000), converted(20, 1000)}}
+	measured := [][2]Sample{
+		{revenueSample(1000, 20), revenueSample(1000, 22)},
+		{conversionSample(20, 1000), conversionSample(20, 1000)},
+	}
 	two := NewReport("ship", s, 0, measured).Metrics[0].Difference
 	s.Plan.Guardrails = nil
 	one := NewReport("ship", s, 0, measured[:1]).Metrics[0].Difference
@@ -146,7 +154,10 @@ func TestMetricsShareTheRisk(t *testing.T) {
 
 func TestTable(t *testing.T) {
 	s := running()
-	measured := [][2]Sample{{spent(1000, 20), spent(1000, 24)}, {converted(0, 1000), converted(2, 1000)}}
+	measured := [][2]Sample{
+		{revenueSample(1000, 20), revenueSample(1000, 24)},
+		{conversionSample(0, 1000), conversionSample(2, 1000)},
+	}
 	print := func() string {
 		var out strings.Builder
 		require.NoError(t, NewReport("ship", s, 0, measured).WriteTable(&out))
@@ -160,7 +171,7 @@ func TestTable(t *testing.T) {
 		require.Contains(t, print(), want)
 	}
 
-	measured[0][1] = spent(1000, 20)
+	measured[0][1] = revenueSample(1000, 20)
 	require.Contains(t, print(), "undecided: It is too early to tell.")
 	s.Status = Stopped
 	s.StoppedAt = &at
@@ -170,6 +181,6 @@ func TestTable(t *testing.T) {
 	s = running()
 	s.Status, s.StartedAt = Defined, nil
 	require.Contains(t, print(), "not started")
-	measured[0] = [2]Sample{spent(1000, -20), spent(1000, -16)} // no percentages of a negative mean
+	measured[0] = [2]Sample{revenueSample(1000, -20), revenueSample(1000, -16)} // no percentages of a negative mean
 	require.Contains(t, print(), "revenue     -20     -16     +4 ")
 }

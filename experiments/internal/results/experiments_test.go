@@ -34,7 +34,7 @@ import (
 func TestMain(m *testing.M) { pgtest.Main(m) }
 
 // fixture is a log of orders and experiments, and a database with their read model.
-type side struct {
+type fixture struct {
 	t     *testing.T
 	log   *logtest.Log
 	store *pgstore.Store
@@ -45,7 +45,7 @@ func projection(t *testing.T) pgmodel.Projection {
 	return results.Projection(aggregates.MustTypeOf(domain.Aggregate), "order")
 }
 
-func newSide(t *testing.T) *side {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	url := pgtest.URL(t)
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, projection(t).Model); err != nil {
@@ -57,14 +57,14 @@ func newSide(t *testing.T) *side {
 		t.Fatal(err)
 	}
 	t.Cleanup(store.Close)
-	return &side{t, logtest.New(t, 3, "experiment", "order"), store, results.NewReader(store.Pool())}
+	return &fixture{t, logtest.New(t, 3, "experiment", "order"), store, results.NewReader(store.Pool())}
 }
 
 // follow runs the projection until it has read the whole log.
-func (s *side) follow() {
-	s.t.Helper()
-	r, err := s.store.Runner(projection(s.t), 1, runner.Config{
-		Client: s.log.Client(),
+func (f *fixture) follow() {
+	f.t.Helper()
+	r, err := f.store.Runner(projection(f.t), 1, runner.Config{
+		Client: f.log.Client(),
 		Aggregates: map[string]*aggregates.Type{
 			"experiment": aggregates.MustTypeOf(domain.Aggregate),
 			"order":      shoptest.Order,
@@ -72,31 +72,31 @@ func (s *side) follow() {
 		Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
-		s.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
 	end := make(chan error, 1)
 	go func() { end <- r.Run(ctx) }()
-	logtest.Until(s.t, "the projection is ready", func() bool { ok, _ := r.Ready(); return ok })
+	logtest.Until(f.t, "the projection is ready", func() bool { ok, _ := r.Ready(); return ok })
 	cancel()
 	if err := <-end; err != nil {
-		s.t.Error(err)
+		f.t.Error(err)
 	}
 }
 
-func (s *side) results(id string) *experiment.Report {
-	s.t.Helper()
-	r, err := s.query.Results(s.t.Context(), event.StreamID(id))
+func (f *fixture) results(id string) *experiment.Report {
+	f.t.Helper()
+	r, err := f.query.Results(f.t.Context(), event.StreamID(id))
 	if err != nil {
-		s.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 
 	return r
 }
 
 // startExperiment defines and starts an experiment that assigns orders by customer.
-func (s *side) begin(id string) {
+func (f *fixture) startExperiment(id string) {
 	p := &experimentv1.Plan{
 		Aggregate: "order", Unit: "customer", Control: "v1", Candidate: "v2",
 		Primary: &experimentv1.Metric{
@@ -110,7 +110,7 @@ func (s *side) begin(id string) {
 			{Name: "complaints", Kind: "mean", Lower: true},
 		},
 	}
-	s.log.Append(s.t, "experiment",
+	f.log.Append(f.t, "experiment",
 		logtest.One(id, &experimentv1.ExperimentDefined{Plan: p}, &experimentv1.ExperimentStarted{
 			StartedAt: logtest.At(0),
 		}))
@@ -118,8 +118,8 @@ func (s *side) begin(id string) {
 
 // placeOrders places one order per unit, in a single transaction. The units alternate between the variants. amount
 // returns how much is paid, or "" if the order is not paid.
-func (s *side) buys(id string, units int, amount func(unit int, variant string) string) {
-	s.t.Helper()
+func (f *fixture) placeOrders(id string, units int, amount func(unit int, variant string) string) {
+	f.t.Helper()
 	var commands []logtest.Command
 	for i := range units {
 		unit := fmt.Sprint("customer-", i)
@@ -140,17 +140,17 @@ func (s *side) buys(id string, units int, amount func(unit int, variant string) 
 		}
 	}
 
-	s.log.Append(s.t, "order", commands...)
+	f.log.Append(f.t, "order", commands...)
 }
 
 func usd(amount string) *typev1.Money { return &typev1.Money{Amount: amount, Currency: "USD"} }
 
 // The events of both variants are added up exactly for each unit, and judged. Units without the event count as zero.
 func TestResults(t *testing.T) {
-	s := newSide(t)
-	s.begin("ship")
+	f := newFixture(t)
+	f.startExperiment("ship")
 	var values [2][]float64
-	s.buys("ship", 400, func(i int, variant string) string {
+	f.placeOrders("ship", 400, func(i int, variant string) string {
 		if i%8 < 2 {
 			values[i%2] = append(values[i%2], 0)
 			return "" // placed, and not paid
@@ -160,8 +160,8 @@ func TestResults(t *testing.T) {
 		values[i%2] = append(values[i%2], float64(cents)/100)
 		return fmt.Sprintf("%d.%02d", cents/100, cents%100)
 	})
-	s.follow()
-	r := s.results("ship")
+	f.follow()
+	r := f.results("ship")
 	if r.Verdict != experiment.Better || r.Control != 200 || r.Candidate != 200 || r.Crossed != 0 {
 		t.Errorf("%s, %d and %d seen, %d crossed: %v", r.Verdict, r.Control, r.Candidate, r.Crossed, r.Reasons)
 	}
@@ -177,7 +177,7 @@ func TestResults(t *testing.T) {
 		t.Errorf("buyers are %+v, want 75 %%", got)
 	}
 
-	if _, err := s.query.Results(t.Context(), "none"); !errors.Is(err, event.ErrNotFound) {
+	if _, err := f.query.Results(t.Context(), "none"); !errors.Is(err, event.ErrNotFound) {
 		t.Error(err)
 	}
 }
@@ -186,9 +186,9 @@ func near(a, b float64) bool { return math.Abs(a-b) < 1e-9 }
 
 // Units that were seen in both variants, or in a third variant, are counted separately and are not measured.
 func TestCrossedUnits(t *testing.T) {
-	s := newSide(t)
-	s.begin("ship")
-	s.buys("ship", 400, func(i int, _ string) string { return []string{"9.10", "10.20", "11.30"}[i%3] })
+	f := newFixture(t)
+	f.startExperiment("ship")
+	f.placeOrders("ship", 400, func(i int, _ string) string { return []string{"9.10", "10.20", "11.30"}[i%3] })
 	var again []logtest.Command
 	for i := range 12 {
 		variant := []string{"v1", "v2", "v3"}[i%3]
@@ -199,10 +199,10 @@ func TestCrossedUnits(t *testing.T) {
 		})
 	}
 
-	s.log.Append(t, "order", again...)
-	s.follow()
+	f.log.Append(t, "order", again...)
+	f.follow()
 	// Of every six customers, the first two return to their variant.
-	if r := s.results("ship"); r.Crossed != 8 || r.Control+r.Candidate != 392 || r.Verdict != experiment.Blocked ||
+	if r := f.results("ship"); r.Crossed != 8 || r.Control+r.Candidate != 392 || r.Verdict != experiment.Blocked ||
 		r.Reasons[0].Code != experiment.Crossover {
 		t.Errorf("%d crossed, %d and %d seen, %s: %v", r.Crossed, r.Control, r.Candidate, r.Verdict, r.Reasons)
 	}
@@ -210,9 +210,9 @@ func TestCrossedUnits(t *testing.T) {
 
 // Posted outcomes are added up for units that were seen in events.
 func TestPostedOutcomes(t *testing.T) {
-	s := newSide(t)
-	s.begin("ship")
-	s.buys("ship", 400, func(int, string) string { return "" })
+	f := newFixture(t)
+	f.startExperiment("ship")
+	f.placeOrders("ship", 400, func(int, string) string { return "" })
 	var posts []proto.Message
 	for i := range 400 {
 		for range 1 + 3*(i%2) {
@@ -225,9 +225,9 @@ func TestPostedOutcomes(t *testing.T) {
 	}
 
 	posts = append(posts, &experimentv1.OutcomeRecorded{Unit: "stranger", Metric: "complaints", Value: 1e9})
-	s.log.Append(t, "experiment", logtest.One("ship", posts...))
-	s.follow()
-	r := s.results("ship")
+	f.log.Append(t, "experiment", logtest.One("ship", posts...))
+	f.follow()
+	r := f.results("ship")
 	if m := r.Metrics[2]; r.Verdict != experiment.Worse || !near(m.Control.Mean, 1) || !near(m.Candidate.Mean, 3.98) {
 		t.Errorf("got %s (%v) and the metric %+v; want worse, with the means 1 and 3.98", r.Verdict, r.Reasons, m)
 	}
@@ -235,10 +235,10 @@ func TestPostedOutcomes(t *testing.T) {
 
 // Numbers that are too large to add up, which older versions recorded, block the verdict, but not the response.
 func TestEnormousOutcomes(t *testing.T) {
-	s := newSide(t)
-	s.begin("ship")
-	s.buys("ship", 400, func(int, string) string { return "" })
-	s.log.Append(t, "experiment", logtest.One("ship", &experimentv1.OutcomeRecorded{
+	f := newFixture(t)
+	f.startExperiment("ship")
+	f.placeOrders("ship", 400, func(int, string) string { return "" })
+	f.log.Append(t, "experiment", logtest.One("ship", &experimentv1.OutcomeRecorded{
 		Unit:   "customer-0",
 		Metric: "complaints",
 		Value:  1e80,
@@ -248,8 +248,8 @@ func TestEnormousOutcomes(t *testing.T) {
 			Metric: "complaints",
 			Value:  math.MaxFloat64,
 		}, &experimentv1.OutcomeRecorded{Unit: "customer-1", Metric: "complaints", Value: math.MaxFloat64}))
-	s.follow()
-	r := s.results("ship")
+	f.follow()
+	r := f.results("ship")
 	if m := r.Metrics[2]; r.Verdict != experiment.Blocked || r.Reasons[0].Code != experiment.ValueTooLarge ||
 		m.Control.TooLarge != 1 || m.Control.Mean != experiment.MaxValue/200 {
 		t.Errorf("got %s (%v) and the metric %+v; want blocked by a value that is too large", r.Verdict, r.Reasons, m)
@@ -261,9 +261,9 @@ func TestEnormousOutcomes(t *testing.T) {
 }
 
 // Assignments without a valid experiment or unit are ignored, so a forged header cannot make the projection fail.
-func TestOddAssignmentsAreNobodys(t *testing.T) {
-	s := newSide(t)
-	s.begin("ship")
+func TestInvalidAssignmentsAreIgnored(t *testing.T) {
+	f := newFixture(t)
+	f.startExperiment("ship")
 	var commands []logtest.Command
 	for i, v := range []string{"ship/1=v1@ada", "ship=v1", "ship=v1@no body", "=v1@ada", "nonsense"} {
 		commands = append(commands, logtest.Command{
@@ -278,13 +278,13 @@ func TestOddAssignmentsAreNobodys(t *testing.T) {
 		Variant: "elsewhere=v1@ada",
 		Events:  []proto.Message{&orderv1.OrderPaid{Total: usd("not a number")}},
 	})
-	s.log.Append(t, "order", commands...)
-	s.follow()
-	if r := s.results("ship"); r.Control+r.Candidate+r.Crossed != 0 {
+	f.log.Append(t, "order", commands...)
+	f.follow()
+	if r := f.results("ship"); r.Control+r.Candidate+r.Crossed != 0 {
 		t.Errorf("%d, %d and %d units were seen", r.Control, r.Candidate, r.Crossed)
 	}
 
-	list, err := s.query.List(t.Context(), "running", "", 10)
+	list, err := f.query.List(t.Context(), "running", "", 10)
 	if err != nil || len(list.Items) != 1 || list.Items[0].ID != "ship" || list.Items[0].Version != 2 {
 		t.Errorf("got the list %+v, %v; want only version 2 of ship", list, err)
 	}

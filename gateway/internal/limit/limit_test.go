@@ -141,7 +141,7 @@ func TestKeysThatAreIdleAreForgotten(t *testing.T) {
 	}
 }
 
-func TestALimitThatIsNone(t *testing.T) {
+func TestInvalidLimitsAreRejected(t *testing.T) {
 	for _, bad := range []Limit{{}, {Requests: -1, Window: time.Second}, {Requests: 1, Window: time.Microsecond}} {
 		if d, err := New(nil).Take("k", bad, 1); !errors.Is(err, event.ErrInvalid) || d.Allowed {
 			t.Errorf("%+v: got %+v, %v; want ErrInvalid", bad, d, err)

@@ -20,7 +20,7 @@ func TestTenAccountsLockNobodyOut(t *testing.T) {
 	waits := http.Header{"Cqrs-After": {"", "order/0@999999999"}, "Prefer": {"wait=25"}}
 	for name, polls := range map[string]http.Header{"waiting": waits, "hanging": {}} {
 		t.Run(name, func(t *testing.T) {
-			b, entered := newCrowd(t)
+			f, entered := newCrowd(t)
 			ctx, cancel := withCancel(t)
 			var polling sync.WaitGroup
 			defer polling.Wait()
@@ -29,12 +29,12 @@ func TestTenAccountsLockNobodyOut(t *testing.T) {
 				for more := true; more; { // until there is no place for this account
 					rejected := make(chan int, 1)
 					polling.Go(func() {
-						r, _ := http.NewRequestWithContext(ctx, "GET", b.url+"/v1/orders", nil)
+						r, _ := http.NewRequestWithContext(ctx, "GET", f.url+"/v1/orders", nil)
 						r.Header = polls.Clone()
 						r.Header.Set("Authorization", fmt.Sprint("Bearer eve", i))
 						r.Header.Set("X-Forwarded-For", "203.0.113.7")
 						r.Header.Set("X-Test", "hang")
-						if resp, err := b.client.Do(r); err == nil {
+						if resp, err := f.client.Do(r); err == nil {
 							rejected <- resp.StatusCode
 							_ = resp.Body.Close()
 						}
@@ -53,10 +53,10 @@ func TestTenAccountsLockNobodyOut(t *testing.T) {
 			for who, from := range map[string]string{"ada": "203.0.113.7", "bob": "198.51.100.1"} {
 				as := []string{"Authorization", "Bearer " + who, "X-Forwarded-For", from}
 				after := append(slices.Clone(as), "Cqrs-After", "order/0@1")
-				for _, g := range []got{
-					b.send("GET", "/v1/orders", "", as...),
-					b.send("GET", "/v1/orders", "", after...),
-					b.send("POST", "/v1/orders", "{}", as...),
+				for _, g := range []response{
+					f.send("GET", "/v1/orders", "", as...),
+					f.send("GET", "/v1/orders", "", after...),
+					f.send("POST", "/v1/orders", "{}", as...),
 				} {
 					if g.status != 200 {
 						t.Errorf("%s from %s: %s", who, from, g)
@@ -69,22 +69,22 @@ func TestTenAccountsLockNobodyOut(t *testing.T) {
 
 // Waiting requests do not take the slots of other requests, even if each comes from a different user. When the slots
 // for waiting are full, a further waiting request is rejected immediately.
-func TestWaitingHasPlacesOfItsOwn(t *testing.T) {
-	b, entered := newCrowd(t)
+func TestWaitingRequestsHaveSeparateSlots(t *testing.T) {
+	f, entered := newCrowd(t)
 	ctx, cancel := withCancel(t)
 	var polling sync.WaitGroup
 	defer polling.Wait()
 	defer cancel()
 	for i := range crowd {
 		polling.Go(func() {
-			r, _ := http.NewRequestWithContext(ctx, "GET", b.url+"/v1/orders", nil)
+			r, _ := http.NewRequestWithContext(ctx, "GET", f.url+"/v1/orders", nil)
 			r.Header = http.Header{
 				"Authorization":   {fmt.Sprint("Bearer eve", i)},
 				"X-Forwarded-For": {fmt.Sprint("203.0.113.", i)},
 				"Prefer":          {"wait=25"},
 				"X-Test":          {"hang"},
 			}
-			if resp, err := b.client.Do(r); err == nil {
+			if resp, err := f.client.Do(r); err == nil {
 				t.Errorf("eve%d does not wait: %d", i, resp.StatusCode)
 				_ = resp.Body.Close()
 			}
@@ -95,14 +95,14 @@ func TestWaitingHasPlacesOfItsOwn(t *testing.T) {
 		<-entered
 	}
 
-	if g := b.send("GET", "/v1/orders", "", "Authorization", "Bearer ada"); g.status != 200 {
-		t.Errorf("a query that does not wait: %s", g)
+	if got := f.send("GET", "/v1/orders", "", "Authorization", "Bearer ada"); got.status != 200 {
+		t.Errorf("a query that does not wait: %s", got)
 	}
 
-	g := b.send("GET", "/v1/orders", "", "Authorization", "Bearer ada", "Cqrs-After", "order/0@1")
-	g.problem(t, 503, "unavailable")
-	if g.header.Get("Retry-After") != "1" {
-		t.Errorf("one more that waits: %s", g)
+	got := f.send("GET", "/v1/orders", "", "Authorization", "Bearer ada", "Cqrs-After", "order/0@1")
+	got.expectProblem(t, 503, "unavailable")
+	if got.header.Get("Retry-After") != "1" {
+		t.Errorf("one more that waits: %s", got)
 	}
 }
 
@@ -140,7 +140,7 @@ func newCrowd(t *testing.T) (*fixture, <-chan struct{}) {
 func TestHandlerThatIgnoresItsContext(t *testing.T) {
 	end := make(chan struct{})
 	entered := make(chan struct{}, 2)
-	b := newFixture(t, func(c *proxy.Config) {
+	f := newFixture(t, func(c *proxy.Config) {
 		c.Backends = []proxy.Backend{
 			{Name: "deaf", MaxInFlight: 2, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				entered <- struct{}{}
@@ -154,22 +154,22 @@ func TestHandlerThatIgnoresItsContext(t *testing.T) {
 		}
 	})
 	var waiting sync.WaitGroup
-	waiting.Go(func() { b.send("GET", "/deaf", "") })
+	waiting.Go(func() { f.send("GET", "/deaf", "") })
 	<-entered
-	waiting.Go(func() { b.send("GET", "/deaf", "") })
+	waiting.Go(func() { f.send("GET", "/deaf", "") })
 	<-entered
 	for range 5 {
-		b.send("GET", "/deaf", "").problem(t, 503, "unavailable")
-		if g := b.send("GET", "/other", ""); g.status != 200 {
-			t.Errorf("a route to another backend: %s", g)
+		f.send("GET", "/deaf", "").expectProblem(t, 503, "unavailable")
+		if got := f.send("GET", "/other", ""); got.status != 200 {
+			t.Errorf("a route to another backend: %s", got)
 		}
 	}
 
 	close(end)
 	waiting.Wait()
-	b.eventually("its places are free", func() error {
-		if g := b.send("GET", "/deaf", ""); g.status != 200 {
-			return errStatus(g.status)
+	f.eventually("its places are free", func() error {
+		if got := f.send("GET", "/deaf", ""); got.status != 200 {
+			return errStatus(got.status)
 		}
 
 		<-entered

@@ -45,9 +45,9 @@ func (b byToken) Authenticate(_ context.Context, r *http.Request) (auth.Caller, 
 }
 
 // A route is open, for everybody with a token, or for some roles. Callers that cannot be identified are rejected.
-func TestWhoMayAsk(t *testing.T) {
+func TestRouteAccess(t *testing.T) {
 	reached := 0
-	b := newFixture(t, func(c *proxy.Config) {
+	f := newFixture(t, func(c *proxy.Config) {
 		c.Authenticator = byToken{"ada": user("ada", "customer"), "root": user("root", "auditor", "admin")}
 		c.Backends = []proxy.Backend{
 			{Name: "one", Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { reached++ })},
@@ -75,7 +75,7 @@ func TestWhoMayAsk(t *testing.T) {
 		{"/nowhere", "", 404, "not_found"},
 	} {
 		before := reached
-		g := b.send("GET", c.path, "", "Authorization", "Bearer "+c.token)
+		g := f.send("GET", c.path, "", "Authorization", "Bearer "+c.token)
 		if g.status != c.status || g.code() != c.code || (g.status == 200) != (reached > before) {
 			t.Errorf("%s as %q: %s, want %d %s", c.path, c.token, g, c.status, c.code)
 		}
@@ -97,7 +97,7 @@ func TestWhoMayAsk(t *testing.T) {
 // A caller who has used up a limit gets Retry-After, and other callers are not affected. Requests that cannot be
 // counted are rejected.
 func TestLimits(t *testing.T) {
-	b := newFixture(t, func(c *proxy.Config) {
+	f := newFixture(t, func(c *proxy.Config) {
 		c.Limiter = limit.New(nil)
 		c.Authenticator = byToken{"ada": user("ada"), "bea": user("bea")}
 		c.Backends = []proxy.Backend{
@@ -127,35 +127,35 @@ func TestLimits(t *testing.T) {
 		}
 	})
 	for i, want := range []int{200, 200, 429} {
-		g := b.send("GET", "/a", "", "Authorization", "Bearer ada")
-		if g.status != want || g.header.Get("RateLimit-Policy") != `"two";q=2;w=60` ||
-			!strings.HasPrefix(g.header.Get("RateLimit"), `"two";r=`) {
-			t.Errorf("request %d: %s", i, g)
+		got := f.send("GET", "/a", "", "Authorization", "Bearer ada")
+		if got.status != want || got.header.Get("RateLimit-Policy") != `"two";q=2;w=60` ||
+			!strings.HasPrefix(got.header.Get("RateLimit"), `"two";r=`) {
+			t.Errorf("request %d: %s", i, got)
 		}
 
 		if want == 429 {
-			g.problem(t, 429, "rate_limited")
-			if wait, err := strconv.Atoi(g.header.Get("Retry-After")); err != nil || wait < 50 || wait > 62 {
-				t.Errorf("Retry-After is %q", g.header.Get("Retry-After"))
+			got.expectProblem(t, 429, "rate_limited")
+			if wait, err := strconv.Atoi(got.header.Get("Retry-After")); err != nil || wait < 50 || wait > 62 {
+				t.Errorf("Retry-After is %q", got.header.Get("Retry-After"))
 			}
 		}
 
 		// These requests all count for one address, whatever the header contains.
-		b.send("GET", "/login", "", "X-Forwarded-For", string(rune('1'+i))+".1.1.1")
+		f.send("GET", "/login", "", "X-Forwarded-For", string(rune('1'+i))+".1.1.1")
 	}
 
-	if g := b.send("GET", "/a", "", "Authorization", "Bearer bea"); g.status != 200 {
-		t.Errorf("another caller: %s", g)
+	if got := f.send("GET", "/a", "", "Authorization", "Bearer bea"); got.status != 200 {
+		t.Errorf("another caller: %s", got)
 	}
 
-	b.send("GET", "/login", "").problem(t, 429, "rate_limited")
-	b.send("GET", "/uncountable", "", "Authorization", "Bearer ada").problem(t, 503, "unavailable")
+	f.send("GET", "/login", "").expectProblem(t, 429, "rate_limited")
+	f.send("GET", "/uncountable", "", "Authorization", "Bearer ada").expectProblem(t, 503, "unavailable")
 }
 
 // Paths that could be read in two ways are rejected.
 func TestPathTricks(t *testing.T) {
-	b := newFixture(t, func(c *proxy.Config) {
-		c.Table = to(remote(t, echo))
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = tableTo(startBackend(t, echo))
 		c.Table.Routes = []proxy.Route{
 			{Methods: []string{"GET"}, Path: "/v1/orders/{id}", Backend: "one"},
 			{Methods: []string{"GET"}, Path: "/v1/commands/{id}", Backend: "one", EncodedSlash: true},
@@ -196,7 +196,7 @@ func TestPathTricks(t *testing.T) {
 		"/files//":                   404,
 		"/v1/orders/%252e%252e":      200, // decoded once, this is the text %2e%2e
 	} {
-		r := rawRequest(t, b.addr, "GET "+path+" HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
+		r := rawRequest(t, f.addr, "GET "+path+" HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
 		if r.status != want {
 			t.Errorf("%s: %s, want %d", path, r, want)
 		}
@@ -210,29 +210,29 @@ func TestPathTricks(t *testing.T) {
 }
 
 func TestMethods(t *testing.T) {
-	b := newFixture(t, func(c *proxy.Config) {
-		c.Table = to(remote(t, echo))
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = tableTo(startBackend(t, echo))
 		c.Table.Routes = []proxy.Route{
 			{Methods: []string{"GET"}, Path: "/a", Backend: "one"},
 			{Methods: []string{"POST"}, Path: "/{x}", Backend: "one"},
 		}
 	})
-	g := b.send("DELETE", "/a", "")
-	g.problem(t, 405, "method_not_allowed")
-	if g.header.Get("Allow") != "GET, HEAD, POST" {
-		t.Errorf("Allow is %q", g.header.Get("Allow"))
+	got := f.send("DELETE", "/a", "")
+	got.expectProblem(t, 405, "method_not_allowed")
+	if got.header.Get("Allow") != "GET, HEAD, POST" {
+		t.Errorf("Allow is %q", got.header.Get("Allow"))
 	}
 
-	if g := b.send("HEAD", "/a", ""); g.status != 200 || len(g.body) != 0 {
-		t.Errorf("HEAD: %s", g)
+	if got := f.send("HEAD", "/a", ""); got.status != 200 || len(got.body) != 0 {
+		t.Errorf("HEAD: %s", got)
 	}
 
-	if e := b.send("POST", "/a", "x").echo(t); e.Method != "POST" {
+	if e := f.send("POST", "/a", "x").echo(t); e.Method != "POST" {
 		t.Errorf("POST arrived as %s", e.Method)
 	}
 
 	for _, m := range []string{"TRACE", "CONNECT", "OPTIONS", "BREW"} {
-		b.send(m, "/a", "").problem(t, 405, "method_not_allowed")
+		f.send(m, "/a", "").expectProblem(t, 405, "method_not_allowed")
 	}
 }
 
@@ -240,7 +240,7 @@ func TestMethods(t *testing.T) {
 func TestTenantOnOpenRoutes(t *testing.T) {
 	tenants := make(chan string, 1)
 	record := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { tenants <- r.Header.Get("Cqrs-Tenant") })
-	b := newFixture(t, func(c *proxy.Config) {
+	f := newFixture(t, func(c *proxy.Config) {
 		c.Authenticator = byToken{"service": {Principal: principal.Principal{Kind: principal.Service, ID: "cli"}}}
 		c.Backends = []proxy.Backend{{Name: "one", Handler: record}}
 		c.Table.Routes = []proxy.Route{{Methods: []string{"GET"}, Path: "/open", Backend: "one", Open: true}}
@@ -248,7 +248,7 @@ func TestTenantOnOpenRoutes(t *testing.T) {
 
 	for token, want := range map[string]string{"service": "acme", "invalid": ""} {
 		t.Run(token, func(t *testing.T) {
-			if g := b.send("GET", "/open", "", "Authorization", "Bearer "+token, "Cqrs-Tenant",
+			if g := f.send("GET", "/open", "", "Authorization", "Bearer "+token, "Cqrs-Tenant",
 				"acme"); g.status != 200 {
 				t.Fatalf("got %s, want 200", g)
 			}

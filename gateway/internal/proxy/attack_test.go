@@ -27,8 +27,8 @@ var documented = []int{
 // If two servers could disagree on where a request ends, the request is rejected or forwarded as a single request.
 func TestSmuggling(t *testing.T) {
 	var smuggled atomic.Int64
-	b := newFixture(t, func(c *proxy.Config) {
-		c.Table = to(remote(t, func(w http.ResponseWriter, r *http.Request) {
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = tableTo(startBackend(t, func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/smuggled" {
 				smuggled.Add(1)
 			}
@@ -83,7 +83,7 @@ func TestSmuggling(t *testing.T) {
 		"too many headers":           "GET /a HTTP/1.1\r\nHost: x\r\n" + strings.Repeat("X-A: b\r\n", 8000) + "\r\n",
 		"a path that is too long":    "GET /" + strings.Repeat("a", 64<<10) + " HTTP/1.1\r\nHost: x\r\n\r\n",
 	} {
-		conn, err := net.Dial("tcp", b.addr)
+		conn, err := net.Dial("tcp", f.addr)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -93,18 +93,18 @@ func TestSmuggling(t *testing.T) {
 		_ = conn.(*net.TCPConn).CloseWrite()
 		in := bufio.NewReader(conn)
 		for n := 0; ; n++ {
-			g, err := readResponse(in)
+			got, err := readResponse(in)
 			if err != nil {
 				break // the connection has ended
 			}
-			if !slices.Contains(documented, g.status) {
-				t.Errorf("%s: the response is %s", name, g)
+			if !slices.Contains(documented, got.status) {
+				t.Errorf("%s: the response is %s", name, got)
 			}
 			if n > 0 {
-				t.Errorf("%s: there is a second response: %s", name, g)
+				t.Errorf("%s: there is a second response: %s", name, got)
 			}
-			if strings.Contains(string(g.body), `"root"`) {
-				t.Errorf("%s: the header got through: %s", name, g)
+			if strings.Contains(string(got.body), `"root"`) {
+				t.Errorf("%s: the header got through: %s", name, got)
 			}
 		}
 
@@ -115,13 +115,15 @@ func TestSmuggling(t *testing.T) {
 		t.Errorf("%d requests were smuggled", n)
 	}
 
-	b.send("GET", "/a", "").echo(t)
+	f.send("GET", "/a", "").echo(t)
 }
 
 // Clients that keep connections open, and send a byte now and then or nothing, are disconnected. Others get responses
 // in the meantime.
 func TestSlowloris(t *testing.T) {
-	b := newServerFixture(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) }, func(c *httpserver.Config) {
+	f := newServerFixture(t, func(c *proxy.Config) {
+		c.Table = tableTo(startBackend(t, echo))
+	}, func(c *httpserver.Config) {
 		c.HeaderTimeout = 300 * time.Millisecond
 		c.ReadTimeout = 600 * time.Millisecond
 		c.IdleTimeout = 600 * time.Millisecond
@@ -133,7 +135,7 @@ func TestSlowloris(t *testing.T) {
 			"GET /a HTTP/1.1\r\nHost: x\r\nX-A: ",
 			"POST /a HTTP/1.1\r\nHost: x\r\nContent-Length: 1000\r\n\r\nx",
 		}[i%3]
-		conn, err := net.Dial("tcp", b.addr)
+		conn, err := net.Dial("tcp", f.addr)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -146,8 +148,8 @@ func TestSlowloris(t *testing.T) {
 		clients.Go(func() {
 			in := bufio.NewReader(conn)
 			if i%3 == 2 {
-				if g, err := readResponse(in); err == nil && g.status != 408 {
-					t.Errorf("a slow body: %s", g)
+				if got, err := readResponse(in); err == nil && got.status != 408 {
+					t.Errorf("a slow body: %s", got)
 				}
 			}
 
@@ -158,7 +160,7 @@ func TestSlowloris(t *testing.T) {
 	}
 
 	for range 20 {
-		b.send("GET", "/a", "").echo(t)
+		f.send("GET", "/a", "").echo(t)
 	}
 
 	clients.Wait()
@@ -166,8 +168,8 @@ func TestSlowloris(t *testing.T) {
 
 // A body that never ends is cut off when it is too large, and the request gets a response.
 func TestEndlessBody(t *testing.T) {
-	b := newFixture(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) })
-	conn, err := net.Dial("tcp", b.addr)
+	f := newFixture(t, func(c *proxy.Config) { c.Table = tableTo(startBackend(t, echo)) })
+	conn, err := net.Dial("tcp", f.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,18 +184,18 @@ func TestEndlessBody(t *testing.T) {
 			}
 		}
 	}()
-	g, err := readResponse(bufio.NewReader(conn))
+	got, err := readResponse(bufio.NewReader(conn))
 	if err == nil { // the server may have hung up while the response was on its way
-		g.problem(t, 413, "request_too_large")
+		got.expectProblem(t, 413, "request_too_large")
 	}
 
-	b.send("GET", "/a", "").echo(t)
+	f.send("GET", "/a", "").echo(t)
 }
 
 // Broken requests leave nothing behind. The number of goroutines and the memory in use are as before.
 func TestNothingIsLeftBehind(t *testing.T) {
-	b := newFixture(t, func(c *proxy.Config) {
-		c.Table = to(remote(t, echo))
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = tableTo(startBackend(t, echo))
 		c.Table.Routes[0].MaxBody = 256 << 10
 	})
 	round := func() {
@@ -209,7 +211,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 						"\x00\x01\x02",
 						"GET /a HT",
 					}[(i+n)%6]
-					conn, err := net.Dial("tcp", b.addr)
+					conn, err := net.Dial("tcp", f.addr)
 					if err != nil {
 						t.Error(err)
 						return
@@ -233,18 +235,18 @@ func TestNothingIsLeftBehind(t *testing.T) {
 		return runtime.NumGoroutine(), m.HeapAlloc
 	}
 	round()
-	b.log.mu.Lock()
-	b.log.text.Reset()
-	b.log.mu.Unlock()
+	f.log.mu.Lock()
+	f.log.text.Reset()
+	f.log.mu.Unlock()
 	goroutines, heap := measure()
 	for range 5 {
 		round()
-		b.log.mu.Lock()
-		b.log.text.Reset()
-		b.log.mu.Unlock()
+		f.log.mu.Lock()
+		f.log.text.Reset()
+		f.log.mu.Unlock()
 	}
 
-	b.eventually("goroutines end", func() error {
+	f.eventually("goroutines end", func() error {
 		if n, _ := measure(); n > goroutines+10 {
 			return fmt.Errorf("there are %d goroutines; there were %d", n, goroutines)
 		}

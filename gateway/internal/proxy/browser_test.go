@@ -14,21 +14,21 @@ import (
 // Pages of configured sites may read responses and change things, and those of other sites may not.
 func TestBrowsers(t *testing.T) {
 	const ours, other = "https://shop.example", "https://evil.example"
-	b := newFixture(t, func(c *proxy.Config) {
-		c.Table = to(remote(t, echo))
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = tableTo(startBackend(t, echo))
 		c.Origins = []string{ours}
 	})
-	g := b.send("OPTIONS", "/x", "", "Origin", ours, "Access-Control-Request-Method", "POST",
+	got := f.send("OPTIONS", "/x", "", "Origin", ours, "Access-Control-Request-Method", "POST",
 		"Access-Control-Request-Headers", "authorization,idempotency-key")
-	if g.status != 204 || g.header.Get("Access-Control-Allow-Origin") != ours ||
-		g.header.Get("Access-Control-Allow-Methods") != "POST" ||
-		!strings.Contains(g.header.Get("Access-Control-Allow-Headers"), "authorization") {
-		t.Errorf("a preflight: %s", g)
+	if got.status != 204 || got.header.Get("Access-Control-Allow-Origin") != ours ||
+		got.header.Get("Access-Control-Allow-Methods") != "POST" ||
+		!strings.Contains(got.header.Get("Access-Control-Allow-Headers"), "authorization") {
+		t.Errorf("a preflight: %s", got)
 	}
 
-	if g := b.send("OPTIONS", "/x", "", "Origin", other, "Access-Control-Request-Method",
-		"POST"); g.header.Get("Access-Control-Allow-Origin") != "" {
-		t.Errorf("a preflight of another site: %s", g)
+	if got := f.send("OPTIONS", "/x", "", "Origin", other, "Access-Control-Request-Method",
+		"POST"); got.header.Get("Access-Control-Allow-Origin") != "" {
+		t.Errorf("a preflight of another site: %s", got)
 	}
 
 	for _, c := range []struct {
@@ -50,23 +50,23 @@ func TestBrowsers(t *testing.T) {
 			headers = append(headers, "Sec-Fetch-Site", c.fetch)
 		}
 
-		g := b.send(c.method, "/x", "", headers...)
+		got := f.send(c.method, "/x", "", headers...)
 		if c.ok {
-			if e := g.echo(t); e.Header.Get("Origin") != "" { // a backend would compare it with its own host
+			if e := got.echo(t); e.Header.Get("Origin") != "" { // a backend would compare it with its own host
 				t.Errorf("%+v arrived with %v", c, e.Header)
 			}
 		} else {
-			g.problem(t, 403, "cross_origin")
+			got.expectProblem(t, 403, "cross_origin")
 		}
 
-		if allowed := g.header.Get("Access-Control-Allow-Origin"); (allowed == ours) != (c.origin == ours) {
+		if allowed := got.header.Get("Access-Control-Allow-Origin"); (allowed == ours) != (c.origin == ours) {
 			t.Errorf("%+v may be read by %q", c, allowed)
 		}
 	}
 
-	if g := b.send("GET", "/nowhere/..", "", "Origin", ours); g.status != 400 ||
-		g.header.Get("Access-Control-Allow-Origin") != ours {
-		t.Errorf("a problem can be read, too: %s", g)
+	if got := f.send("GET", "/nowhere/..", "", "Origin", ours); got.status != 400 ||
+		got.header.Get("Access-Control-Allow-Origin") != ours {
+		t.Errorf("a problem can be read, too: %s", got)
 	}
 }
 
@@ -74,9 +74,9 @@ func TestBrowsers(t *testing.T) {
 // pages.
 func TestPages(t *testing.T) {
 	const ours = "https://shop.example"
-	b := newFixture(t, func(c *proxy.Config) {
+	f := newFixture(t, func(c *proxy.Config) {
 		c.Origins = []string{ours}
-		c.Table = to(remote(t, func(w http.ResponseWriter, r *http.Request) {
+		c.Table = tableTo(startBackend(t, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", "text/html")
 			w.WriteHeader(500)
 			_, _ = io.WriteString(w, "<p>sorry")
@@ -98,39 +98,39 @@ func TestPages(t *testing.T) {
 			"/console/users/u-2/forget", "/console/login", "/console/logout",
 			"/console/send", "/account/confirm", "/account/reset",
 		} {
-			b.send("POST", path, "", from...).problem(t, 403, "cross_origin")
+			f.send("POST", path, "", from...).expectProblem(t, 403, "cross_origin")
 		}
 	}
 
-	b.send("POST", "/x", "", "Origin", ours).problem(t, 502, "bad_gateway")
-	if g := b.send("POST", "/console/x", "", "Sec-Fetch-Site", "same-origin"); g.status != 500 ||
-		string(g.body) != "<p>sorry" {
-		t.Errorf("its own page: %s", g)
+	f.send("POST", "/x", "", "Origin", ours).expectProblem(t, 502, "bad_gateway")
+	if got := f.send("POST", "/console/x", "", "Sec-Fetch-Site", "same-origin"); got.status != 500 ||
+		string(got.body) != "<p>sorry" {
+		t.Errorf("its own page: %s", got)
 	}
 }
 
 // If a browser requests a page, the gateway's errors are HTML pages. Other clients, and API routes, get a problem.
 func TestErrorsForPeople(t *testing.T) {
 	const browser = "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8"
-	b := newFixture(t, func(c *proxy.Config) {
-		c.Table = to("http://127.0.0.1:1")
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = tableTo("http://127.0.0.1:1")
 		c.Table.Routes = []proxy.Route{
 			{Methods: []string{"GET"}, Path: "/console/{path...}", Backend: "one", Pages: true},
 			{Methods: []string{"GET"}, Path: "/x", Backend: "one"},
 		}
 	})
-	g := b.send("GET", "/console/streams/order/o-1?version=1", "", "Accept", browser)
-	if g.status != 503 || g.header.Get("Content-Type") != "text/html; charset=utf-8" ||
-		!strings.Contains(string(g.body), `<a href="">Try again</a>`) ||
-		!strings.Contains(string(g.body), "unavailable") || g.header.Get("Retry-After") == "" {
-		t.Errorf("a page: %s", g)
+	got := f.send("GET", "/console/streams/order/o-1?version=1", "", "Accept", browser)
+	if got.status != 503 || got.header.Get("Content-Type") != "text/html; charset=utf-8" ||
+		!strings.Contains(string(got.body), `<a href="">Try again</a>`) ||
+		!strings.Contains(string(got.body), "unavailable") || got.header.Get("Retry-After") == "" {
+		t.Errorf("a page: %s", got)
 	}
 
-	b.send("GET", "/console/", "", "Accept", "*/*").problem(t, 503, "unavailable")
-	b.send("GET", "/x", "", "Accept", browser).problem(t, 503, "unavailable")
-	if g := b.send("GET", "/con/sole", "", "Accept", browser); g.status != 404 ||
-		!strings.HasPrefix(g.header.Get("Content-Type"), "text/html") {
-		t.Errorf("an address that was mistyped: %s", g)
+	f.send("GET", "/console/", "", "Accept", "*/*").expectProblem(t, 503, "unavailable")
+	f.send("GET", "/x", "", "Accept", browser).expectProblem(t, 503, "unavailable")
+	if got := f.send("GET", "/con/sole", "", "Accept", browser); got.status != 404 ||
+		!strings.HasPrefix(got.header.Get("Content-Type"), "text/html") {
+		t.Errorf("an address that was mistyped: %s", got)
 	}
 }
 
@@ -138,8 +138,8 @@ func TestErrorsForPeople(t *testing.T) {
 // versions.
 func TestCompression(t *testing.T) {
 	text := strings.Repeat(`{"a":1}`, 1000)
-	b := newFixture(t, func(c *proxy.Config) {
-		c.Table = to(remote(t, func(w http.ResponseWriter, r *http.Request) {
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = tableTo(startBackend(t, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("ETag", `"7"`)
 			w.Header().Set("Content-Type", map[bool]string{
 				true:  "application/json",
@@ -154,25 +154,26 @@ func TestCompression(t *testing.T) {
 		}))
 	})
 	for path, want := range map[string]string{"/large": "gzip", "/small": "", "/png": ""} {
-		g := b.send("GET", path, "", "Accept-Encoding", "gzip, br")
-		if g.status != 200 || g.header.Get("Content-Encoding") != want || g.header.Get("ETag") != `"7"` {
-			t.Errorf("%s: got %d %v; want 200, the same ETag, and gzip only for large JSON", path, g.status, g.header)
+		got := f.send("GET", path, "", "Accept-Encoding", "gzip, br")
+		if got.status != 200 || got.header.Get("Content-Encoding") != want || got.header.Get("ETag") != `"7"` {
+			t.Errorf("%s: got %d %v; want 200, the same ETag, and gzip only for large JSON",
+				path, got.status, got.header)
 		}
 
 		if want == "gzip" {
-			r, err := gzip.NewReader(bytes.NewReader(g.body))
+			r, err := gzip.NewReader(bytes.NewReader(got.body))
 			if err != nil {
 				t.Fatal(err)
 			}
 
-			if plain, err := io.ReadAll(r); err != nil || string(plain) != text || len(g.body) > len(text)/10 ||
-				!strings.Contains(strings.Join(g.header.Values("Vary"), ","), "Accept-Encoding") {
-				t.Errorf("%s: %d bytes, %v, %v", path, len(g.body), err, g.header)
+			if plain, err := io.ReadAll(r); err != nil || string(plain) != text || len(got.body) > len(text)/10 ||
+				!strings.Contains(strings.Join(got.header.Values("Vary"), ","), "Accept-Encoding") {
+				t.Errorf("%s: %d bytes, %v, %v", path, len(got.body), err, got.header)
 			}
 		}
 	}
 
-	if g := b.send("GET", "/large", ""); g.header.Get("Content-Encoding") != "" || string(g.body) != text {
-		t.Errorf("the client did not request compression: %v", g.header)
+	if got := f.send("GET", "/large", ""); got.header.Get("Content-Encoding") != "" || string(got.body) != text {
+		t.Errorf("the client did not request compression: %v", got.header)
 	}
 }

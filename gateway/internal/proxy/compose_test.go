@@ -48,31 +48,31 @@ routes:
   - {get: /late, auth: open, parts: [{name: slow, get: /slow, timeout: 10ms}]}
   - {get: /lost, auth: open, parts: [{name: lost, get: /nowhere}]}
   - {get: /itself, auth: open, parts: [{name: again, get: /itself}]}
-`, remote(t, meet(`{"customer":"a&admin=1"}`)), remote(t, meet(`{"due":3}`))))
+`, startBackend(t, meet(`{"customer":"a&admin=1"}`)), startBackend(t, meet(`{"due":3}`))))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	b := newFixture(t, func(c *proxy.Config) { c.Table = table })
+	f := newFixture(t, func(c *proxy.Config) { c.Table = table })
 
-	g := b.send("GET", "/all/7", "", "Cqrs-After", "order/1@2")
+	got := f.send("GET", "/all/7", "", "Cqrs-After", "order/1@2")
 	var all struct {
 		Invoice struct{ Due int }
 		Echo    echoed
 		Slow    *struct{}
 		Errors  map[string]struct{ Status int }
 	}
-	if err := json.Unmarshal(g.body, &all); err != nil || g.status != http.StatusOK || all.Invoice.Due != 3 {
-		t.Fatalf("got %s, %v; want 200 with the invoice", g, err)
+	if err := json.Unmarshal(got.body, &all); err != nil || got.status != http.StatusOK || all.Invoice.Due != 3 {
+		t.Fatalf("got %s, %v; want 200 with the invoice", got, err)
 	}
 	if all.Echo.Target != "/echo?customer=a%26admin%3D1" || all.Echo.Header.Get("Cqrs-After") != "order/1@2" {
 		t.Errorf("a part arrived as %+v", all.Echo)
 	}
 	if all.Slow != nil || len(all.Errors) != 1 || all.Errors["slow"].Status != http.StatusGatewayTimeout {
-		t.Errorf("with an optional part that is late: %s", g)
+		t.Errorf("with an optional part that is late: %s", got)
 	}
 
-	b.send("GET", "/late", "").problem(t, http.StatusGatewayTimeout, "gateway_timeout")
-	b.send("GET", "/lost", "").problem(t, http.StatusNotFound, "not_found")
-	b.send("GET", "/itself", "").problem(t, http.StatusInternalServerError, "internal")
+	f.send("GET", "/late", "").expectProblem(t, http.StatusGatewayTimeout, "gateway_timeout")
+	f.send("GET", "/lost", "").expectProblem(t, http.StatusNotFound, "not_found")
+	f.send("GET", "/itself", "").expectProblem(t, http.StatusInternalServerError, "internal")
 }

@@ -34,7 +34,7 @@ type fixture struct {
 	addr    string
 	url     string
 	client  *http.Client
-	log     *logged
+	log     *logBuffer
 }
 
 // newFixture starts a gateway. Unless change configures it differently, the gateway is Unguarded and has no routes.
@@ -45,10 +45,10 @@ func newFixture(t *testing.T, change func(*proxy.Config)) *fixture {
 
 func newServerFixture(t *testing.T, change func(*proxy.Config), server func(*httpserver.Config)) *fixture {
 	t.Helper()
-	b := &fixture{t: t, log: &logged{}}
+	f := &fixture{t: t, log: &logBuffer{}}
 	cfg := proxy.Config{
 		Unguarded: true,
-		Logger:    slog.New(slog.NewJSONHandler(b.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
+		Logger:    slog.New(slog.NewJSONHandler(f.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}
 	change(&cfg)
 	if cfg.Authenticator != nil {
@@ -56,7 +56,7 @@ func newServerFixture(t *testing.T, change func(*proxy.Config), server func(*htt
 	}
 
 	var err error
-	if b.gateway, err = proxy.New(cfg); err != nil {
+	if f.gateway, err = proxy.New(cfg); err != nil {
 		t.Fatal(err)
 	}
 
@@ -65,16 +65,16 @@ func newServerFixture(t *testing.T, change func(*proxy.Config), server func(*htt
 		t.Fatal(err)
 	}
 
-	sc := httpserver.Config{Handler: b.gateway, Listener: l, Grace: time.Second, Logger: cfg.Logger}
+	sc := httpserver.Config{Handler: f.gateway, Listener: l, Grace: time.Second, Logger: cfg.Logger}
 	server(&sc)
 	srv, err := httpserver.New(sc)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	b.addr = srv.Addr()
-	b.url = "http://" + b.addr
-	b.client = &http.Client{
+	f.addr = srv.Addr()
+	f.url = "http://" + f.addr
+	f.client = &http.Client{
 		Transport:     &http.Transport{DisableCompression: true, MaxIdleConnsPerHost: 64},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
@@ -86,47 +86,47 @@ func newServerFixture(t *testing.T, change func(*proxy.Config), server func(*htt
 		}
 	})
 	t.Cleanup(func() {
-		b.client.CloseIdleConnections()
+		f.client.CloseIdleConnections()
 		cancel()
 		running.Wait()
-		b.gateway.Close()
+		f.gateway.Close()
 	})
-	return b
+	return f
 }
 
 // response is an HTTP response with its whole body.
-type got struct {
+type response struct {
 	status int
 	header http.Header
 	body   []byte
 }
 
-func (g got) String() string { return fmt.Sprintf("%d %v\n%s", g.status, g.header, g.body) }
+func (r response) String() string { return fmt.Sprintf("%d %v\n%s", r.status, r.header, r.body) }
 
 // code returns the code of the problem in the response.
-func (g got) code() string {
+func (r response) code() string {
 	var p struct{ Code string }
-	_ = json.Unmarshal(g.body, &p)
+	_ = json.Unmarshal(r.body, &p)
 	return p.Code
 }
 
 // send sends a request. headers alternates between names and values.
-func (b *fixture) send(method, path, body string, headers ...string) got {
-	b.t.Helper()
-	g, err := b.try(method, path, strings.NewReader(body), headers...)
+func (f *fixture) send(method, path, body string, headers ...string) response {
+	f.t.Helper()
+	got, err := f.try(method, path, strings.NewReader(body), headers...)
 	if err != nil {
-		b.t.Fatalf("%s %s: %v", method, path, err)
+		f.t.Fatalf("%s %s: %v", method, path, err)
 	}
 
-	return g
+	return got
 }
 
-func (b *fixture) try(method, path string, body io.Reader, headers ...string) (got, error) {
-	ctx, cancel := context.WithTimeout(b.t.Context(), testTimeout)
+func (f *fixture) try(method, path string, body io.Reader, headers ...string) (response, error) {
+	ctx, cancel := context.WithTimeout(f.t.Context(), testTimeout)
 	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, method, b.url+path, body)
+	r, err := http.NewRequestWithContext(ctx, method, f.url+path, body)
 	if err != nil {
-		return got{}, err
+		return response{}, err
 	}
 
 	for i := 0; i < len(headers); i += 2 {
@@ -137,23 +137,23 @@ func (b *fixture) try(method, path string, body io.Reader, headers ...string) (g
 		r.Header.Add(headers[i], headers[i+1])
 	}
 
-	resp, err := b.client.Do(r)
+	resp, err := f.client.Do(r)
 	if err != nil {
-		return got{}, err
+		return response{}, err
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
-	return got{resp.StatusCode, resp.Header, text}, err
+	return response{resp.StatusCode, resp.Header, text}, err
 }
 
 // logBuffer collects log output. It is safe for concurrent use.
-type logged struct {
+type logBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 	more chan struct{}
 }
 
-func (l *logged) Write(b []byte) (int, error) {
+func (l *logBuffer) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.more != nil {
@@ -165,7 +165,7 @@ func (l *logged) Write(b []byte) (int, error) {
 }
 
 // waitForLine waits for a line that contains all the texts, because a request is logged after its response.
-func (l *logged) line(t *testing.T, texts ...string) string {
+func (l *logBuffer) waitForLine(t *testing.T, texts ...string) string {
 	t.Helper()
 	deadline := time.After(testTimeout)
 	for {
@@ -178,7 +178,7 @@ func (l *logged) line(t *testing.T, texts ...string) string {
 		more := l.more
 		l.mu.Unlock()
 		for line := range strings.Lines(all) {
-			if has(line, texts) {
+			if containsAll(line, texts) {
 				return line
 			}
 		}
@@ -191,7 +191,7 @@ func (l *logged) line(t *testing.T, texts ...string) string {
 	}
 }
 
-func has(line string, texts []string) bool {
+func containsAll(line string, texts []string) bool {
 	for _, text := range texts {
 		if !strings.Contains(line, text) {
 			return false
@@ -202,7 +202,7 @@ func has(line string, texts []string) bool {
 }
 
 // startBackend starts an HTTP server and returns its URL.
-func remote(t *testing.T, h http.HandlerFunc) string {
+func startBackend(t *testing.T, h http.HandlerFunc) string {
 	t.Helper()
 	s := httptest.NewServer(h)
 	t.Cleanup(s.Close)
@@ -210,22 +210,22 @@ func remote(t *testing.T, h http.HandlerFunc) string {
 }
 
 // tableTo returns a table that routes every path to a trusted backend at url.
-func to(url string) proxy.Table {
+func tableTo(url string) proxy.Table {
 	return proxy.Table{
 		Backends: []proxy.Backend{{Name: "one", URL: url, Trusted: true}},
-		Routes:   []proxy.Route{everything("one")},
+		Routes:   []proxy.Route{catchAllRoute("one")},
 	}
 }
 
-func everything(backend string) proxy.Route {
+func catchAllRoute(backend string) proxy.Route {
 	return proxy.Route{Methods: []string{"GET", "POST", "PUT", "PATCH", "DELETE"}, Path: "/{rest...}", Backend: backend}
 }
 
 // expectProblem fails the test unless the response is a problem with that status and code.
-func (g got) problem(t *testing.T, status int, code string) {
+func (r response) expectProblem(t *testing.T, status int, code string) {
 	t.Helper()
-	if g.status != status || g.code() != code || g.header.Get("Content-Type") != "application/problem+json" {
-		t.Errorf("the response is\n%s\nwant %d %s", g, status, code)
+	if r.status != status || r.code() != code || r.header.Get("Content-Type") != "application/problem+json" {
+		t.Errorf("the response is\n%s\nwant %d %s", r, status, code)
 	}
 }
 
@@ -236,8 +236,8 @@ func withCancel(t *testing.T) (context.Context, context.CancelFunc) {
 }
 
 // eventually calls try until it returns nil. It is for conditions that nothing signals.
-func (b *fixture) eventually(what string, try func() error) {
-	b.t.Helper()
+func (f *fixture) eventually(what string, try func() error) {
+	f.t.Helper()
 	end := time.Now().Add(testTimeout)
 	for {
 		err := try()
@@ -245,7 +245,7 @@ func (b *fixture) eventually(what string, try func() error) {
 			return
 		}
 		if time.Now().After(end) {
-			b.t.Fatalf("timed out waiting until %s: %v", what, err)
+			f.t.Fatalf("timed out waiting until %s: %v", what, err)
 		}
 
 		runtime.Gosched()

@@ -32,20 +32,20 @@ type echoed struct {
 	Body                         string
 }
 
-func (g got) echo(t *testing.T) echoed {
+func (r response) echo(t *testing.T) echoed {
 	t.Helper()
 	var e echoed
-	if g.status != http.StatusOK || json.Unmarshal(g.body, &e) != nil {
-		t.Fatalf("no echo: %s", g)
+	if r.status != http.StatusOK || json.Unmarshal(r.body, &e) != nil {
+		t.Fatalf("no echo: %s", r)
 	}
 
 	return e
 }
 
 // A request is forwarded as it was sent, and the gateway adds the X-Forwarded headers.
-func TestHandedOn(t *testing.T) {
-	b := newFixture(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) })
-	e := b.send("PUT", "/v1/a%2Db/c;d?q=%zz&x=1;y", "hello", "X-Custom", "mine", "Authorization", "Bearer t",
+func TestRequestIsForwarded(t *testing.T) {
+	f := newFixture(t, func(c *proxy.Config) { c.Table = tableTo(startBackend(t, echo)) })
+	e := f.send("PUT", "/v1/a%2Db/c;d?q=%zz&x=1;y", "hello", "X-Custom", "mine", "Authorization", "Bearer t",
 		"Cqrs-After", "order/1@2").echo(t)
 	if e.Method != "PUT" || e.Target != "/v1/a%2Db/c;d?q=%zz&x=1;y" || e.Body != "hello" {
 		t.Errorf("it arrived as %+v", e)
@@ -56,7 +56,7 @@ func TestHandedOn(t *testing.T) {
 		"Authorization":     "Bearer t",
 		"Cqrs-After":        "order/1@2",
 		"X-Forwarded-For":   "127.0.0.1",
-		"X-Forwarded-Host":  b.addr,
+		"X-Forwarded-Host":  f.addr,
 		"X-Forwarded-Proto": "http",
 	} {
 		if got := strings.Join(e.Header[name], "|"); got != want {
@@ -76,10 +76,10 @@ var spoofed = []string{
 
 // No spoofed header reaches a backend, whether the backend is remote or in the same process.
 func TestSpoofedHeaders(t *testing.T) {
-	away := to(remote(t, echo))
-	here := proxy.Table{Routes: []proxy.Route{everything("one")}}
+	away := tableTo(startBackend(t, echo))
+	here := proxy.Table{Routes: []proxy.Route{catchAllRoute("one")}}
 	for name, table := range map[string]proxy.Table{"remote": away, "inside": here} {
-		b := newFixture(t, func(c *proxy.Config) {
+		f := newFixture(t, func(c *proxy.Config) {
 			c.Table = table
 			if name == "inside" {
 				c.Backends = []proxy.Backend{{Name: "one", Handler: http.HandlerFunc(echo)}}
@@ -95,7 +95,7 @@ func TestSpoofedHeaders(t *testing.T) {
 			headers = append(headers, h, value)
 		}
 
-		e := b.send("GET", "/x", "", headers...).echo(t)
+		e := f.send("GET", "/x", "", headers...).echo(t)
 		for name, values := range e.Header {
 			if text := strings.Join(values, "|"); strings.Contains(text, "evil") {
 				t.Errorf("%s: %s got through", name, text)
@@ -110,8 +110,8 @@ func TestSpoofedHeaders(t *testing.T) {
 
 // A client cannot use Connection to remove headers. Without its Idempotency-Key, every retry would be a new command.
 func TestConnectionRemovesNothing(t *testing.T) {
-	b := newFixture(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) })
-	e := b.send("POST", "/x", "{}", "Connection", "Idempotency-Key, If-Match",
+	f := newFixture(t, func(c *proxy.Config) { c.Table = tableTo(startBackend(t, echo)) })
+	e := f.send("POST", "/x", "{}", "Connection", "Idempotency-Key, If-Match",
 		"Idempotency-Key", "k-1", "If-Match", `"7"`).echo(t)
 	if e.Header.Get("Idempotency-Key") != "k-1" || e.Header.Get("If-Match") != `"7"` ||
 		e.Header.Get("Connection") != "" {
@@ -120,13 +120,13 @@ func TestConnectionRemovesNothing(t *testing.T) {
 }
 
 // A client cannot use Connection to remove the gateway's own headers.
-func TestConnectionRemovesNothingOfOurs(t *testing.T) {
+func TestConnectionKeepsGatewayHeaders(t *testing.T) {
 	keys := readKeyring(t)
-	b := newFixture(t, func(c *proxy.Config) {
-		c.Table = signed(remote(t, echo), keys)
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = signedTableTo(startBackend(t, echo), keys)
 		c.Authenticator = fixedCaller{user("u-1")}
 	})
-	e := b.send("GET", "/x", "", "Connection", "Cqrs-Principal, X-Forwarded-For").echo(t)
+	e := f.send("GET", "/x", "", "Connection", "Cqrs-Principal, X-Forwarded-For").echo(t)
 	if e.Header.Get("Cqrs-Principal") == "" || e.Header.Get("X-Forwarded-For") != "127.0.0.1" {
 		t.Errorf("it arrived with %v", e.Header)
 	}
@@ -134,7 +134,7 @@ func TestConnectionRemovesNothingOfOurs(t *testing.T) {
 
 // Only trusted proxies determine where a request came from, and only in X-Forwarded-For.
 func TestTrustedProxies(t *testing.T) {
-	url := remote(t, echo)
+	url := startBackend(t, echo)
 	for _, c := range []struct{ trusted, sent, value, want string }{
 		{"127.0.0.0/8", "X-Forwarded-For", "6.6.6.6, 203.0.113.7", "203.0.113.7"},
 		{"127.0.0.0/8", "X-Forwarded-For", "6.6.6.6, 203.0.113.7, 127.0.0.9", "203.0.113.7"},
@@ -142,11 +142,11 @@ func TestTrustedProxies(t *testing.T) {
 		{"127.0.0.0/8", "Forwarded", "for=203.0.113.7", "127.0.0.1"},
 		{"10.0.0.0/8", "X-Forwarded-For", "203.0.113.7", "127.0.0.1"},
 	} {
-		b := newFixture(t, func(g *proxy.Config) {
-			g.Table = to(url)
+		f := newFixture(t, func(g *proxy.Config) {
+			g.Table = tableTo(url)
 			g.Proxies = httpserver.Proxies{netip.MustParsePrefix(c.trusted)}
 		})
-		if e := b.send("GET", "/", "", c.sent, c.value).echo(t); e.Header.Get("X-Forwarded-For") != c.want {
+		if e := f.send("GET", "/", "", c.sent, c.value).echo(t); e.Header.Get("X-Forwarded-For") != c.want {
 			t.Errorf("%+v: it comes from %s", c, e.Header.Get("X-Forwarded-For"))
 		}
 	}
@@ -154,33 +154,34 @@ func TestTrustedProxies(t *testing.T) {
 
 // Every response has a trace ID and a request ID. The gateway uses the client's IDs if they are valid.
 func TestTraceAndRequestID(t *testing.T) {
-	b := newFixture(t, func(c *proxy.Config) { c.Table = to(remote(t, echo)) })
+	f := newFixture(t, func(c *proxy.Config) { c.Table = tableTo(startBackend(t, echo)) })
 	const trace = "4bf92f3577b34da6a3ce929d0e0e4736"
-	g := b.send("GET", "/", "", "Traceparent", "00-"+trace+"-00f067aa0ba902b7-01",
+	got := f.send("GET", "/", "", "Traceparent", "00-"+trace+"-00f067aa0ba902b7-01",
 		"Tracestate", "a=b", "X-Request-Id", "r-1")
-	e := g.echo(t)
+	e := got.echo(t)
 	if p := e.Header.Get("Traceparent"); !strings.HasPrefix(p, "00-"+trace+"-") || !strings.HasSuffix(p, "-01") ||
 		strings.Contains(p, "00f067aa0ba902b7") {
 		t.Errorf("traceparent is %s", p)
 	}
 
 	if e.Header.Get("X-Request-Id") != "r-1" || e.Header.Get("Tracestate") != "a=b" ||
-		g.header.Get("X-Request-Id") != "r-1" || g.header.Get("Cqrs-Trace-Id") != trace {
-		t.Errorf("it arrived with %v and the response has %v", e.Header, g.header)
+		got.header.Get("X-Request-Id") != "r-1" || got.header.Get("Cqrs-Trace-Id") != trace {
+		t.Errorf("it arrived with %v and the response has %v", e.Header, got.header)
 	}
 
-	g = b.send("GET", "/", "", "Traceparent", "00-0-0-0", "Tracestate", "a=b", "X-Request-Id", strings.Repeat("x", 200))
-	e = g.echo(t)
-	if !regexp.MustCompile(`^[0-9a-f]{32}$`).MatchString(g.header.Get("Cqrs-Trace-Id")) ||
-		g.header.Get("X-Request-Id") != g.header.Get("Cqrs-Trace-Id") ||
+	got = f.send("GET", "/", "", "Traceparent", "00-0-0-0", "Tracestate", "a=b", "X-Request-Id",
+		strings.Repeat("x", 200))
+	e = got.echo(t)
+	if !regexp.MustCompile(`^[0-9a-f]{32}$`).MatchString(got.header.Get("Cqrs-Trace-Id")) ||
+		got.header.Get("X-Request-Id") != got.header.Get("Cqrs-Trace-Id") ||
 		e.Header.Get("Tracestate") != "" || e.Header.Get("X-Request-Id") != "" {
-		t.Errorf("it arrived with %v and the response has %v", e.Header, g.header)
+		t.Errorf("it arrived with %v and the response has %v", e.Header, got.header)
 	}
 }
 
 // The gateway reveals nothing internal: no headers, no error pages, and no messages of the system.
 func TestNothingInternalGetsOut(t *testing.T) {
-	url := remote(t, func(w http.ResponseWriter, r *http.Request) {
+	url := startBackend(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Server", "nginx/1.2.3")
 		w.Header().Set("X-Powered-By", "PHP")
 		w.Header().Set("Cqrs-Internal", "x")
@@ -191,8 +192,8 @@ func TestNothingInternalGetsOut(t *testing.T) {
 		w.WriteHeader(status)
 		_, _ = io.WriteString(w, "<h1>db-7.internal: connection refused</h1>")
 	})
-	b := newFixture(t, func(c *proxy.Config) {
-		c.Table = to(url)
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = tableTo(url)
 		c.Table.Backends = append(c.Table.Backends, proxy.Backend{Name: "dead", URL: "http://127.0.0.1:1"})
 		c.Table.Routes = append(c.Table.Routes, proxy.Route{
 			Methods: []string{"GET", "POST"},
@@ -201,45 +202,45 @@ func TestNothingInternalGetsOut(t *testing.T) {
 		})
 	})
 	for _, status := range []int{500, 502, 503, 504, 599} {
-		b.send("GET", fmt.Sprintf("/%d", status), "").problem(t, 502, "bad_gateway")
+		f.send("GET", fmt.Sprintf("/%d", status), "").expectProblem(t, 502, "bad_gateway")
 	}
 
-	b.send("GET", "/dead", "").problem(t, 503, "unavailable")
-	b.send("POST", "/dead", "{}", "Idempotency-Key", "k").problem(t, 503, "unavailable")
-	g := b.send("GET", "/200", "")
-	if g.status != 200 || g.header.Get("Server") != "" || g.header.Get("X-Powered-By") != "" ||
-		g.header.Get("Cqrs-Internal") != "" || g.header.Get("Cqrs-Position") == "" {
-		t.Errorf("the response is %s", g)
+	f.send("GET", "/dead", "").expectProblem(t, 503, "unavailable")
+	f.send("POST", "/dead", "{}", "Idempotency-Key", "k").expectProblem(t, 503, "unavailable")
+	got := f.send("GET", "/200", "")
+	if got.status != 200 || got.header.Get("Server") != "" || got.header.Get("X-Powered-By") != "" ||
+		got.header.Get("Cqrs-Internal") != "" || got.header.Get("Cqrs-Position") == "" {
+		t.Errorf("the response is %s", got)
 	}
 
 	for _, path := range []string{"/500", "/dead"} {
-		if g := b.send("GET", path, ""); regexp.MustCompile(`internal:|127\.0|refused|dial`).Match(g.body) {
-			t.Errorf("the response reveals internals: %s", g)
+		if got := f.send("GET", path, ""); regexp.MustCompile(`internal:|127\.0|refused|dial`).Match(got.body) {
+			t.Errorf("the response reveals internals: %s", got)
 		}
 	}
 }
 
 // Problems of a backend are forwarded unchanged.
 func TestProblemsOfBackendsPass(t *testing.T) {
-	url := remote(t, func(w http.ResponseWriter, _ *http.Request) {
+	url := startBackend(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/problem+json")
 		w.Header().Set("Retry-After", "1")
 		w.WriteHeader(503)
 		_, _ = io.WriteString(w, `{"code":"projection_behind"}`)
 	})
-	b := newFixture(t, func(c *proxy.Config) { c.Table = to(url) })
-	b.send("GET", "/", "").problem(t, 503, "projection_behind")
+	f := newFixture(t, func(c *proxy.Config) { c.Table = tableTo(url) })
+	f.send("GET", "/", "").expectProblem(t, 503, "projection_behind")
 }
 
 // A command that was forwarded and got no response may have been accepted. The problem is outcome_unknown, and contains
 // the command's ID.
 func TestOutcomeUnknown(t *testing.T) {
-	url := remote(t, func(w http.ResponseWriter, r *http.Request) {
+	url := startBackend(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		panic(http.ErrAbortHandler)
 	})
-	b := newFixture(t, func(c *proxy.Config) {
-		c.Table = to(url)
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = tableTo(url)
 		c.Table.Routes[0].Command, c.Table.Routes[0].Timeout = true, 1500*time.Millisecond
 		c.Table.Routes = append(c.Table.Routes, proxy.Route{
 			Methods: []string{"GET"},
@@ -247,22 +248,22 @@ func TestOutcomeUnknown(t *testing.T) {
 			Backend: "one",
 		})
 	})
-	b.send("GET", "/v1/orders", "").problem(t, 503, "unavailable") // it changes nothing
-	g := b.send("POST", "/v1/orders/o-1/place", "{}", "Idempotency-Key", "k-1")
-	g.problem(t, 504, "outcome_unknown")
-	if !strings.Contains(string(g.body), `"commandId":"k-1"`) {
-		t.Errorf("it does not name the command: %s", g)
+	f.send("GET", "/v1/orders", "").expectProblem(t, 503, "unavailable") // it changes nothing
+	got := f.send("POST", "/v1/orders/o-1/place", "{}", "Idempotency-Key", "k-1")
+	got.expectProblem(t, 504, "outcome_unknown")
+	if !strings.Contains(string(got.body), `"commandId":"k-1"`) {
+		t.Errorf("it does not name the command: %s", got)
 	}
 
-	g = b.send("POST", "/v1/orders/o-1/place", "{}", "Idempotency-Key", "")
-	if strings.Contains(string(g.body), `"commandId"`) {
-		t.Errorf("an empty key, which the API rejects, was replaced: %s", g)
+	got = f.send("POST", "/v1/orders/o-1/place", "{}", "Idempotency-Key", "")
+	if strings.Contains(string(got.body), `"commandId"`) {
+		t.Errorf("an empty key, which the API rejects, was replaced: %s", got)
 	}
 
-	g = b.send("POST", "/v1/orders/o-1/place", "{}")
-	g.problem(t, 504, "outcome_unknown")
-	if !regexp.MustCompile(`"commandId":"[0-9a-f-]{36}"`).Match(g.body) {
-		t.Errorf("it does not name the command: %s", g)
+	got = f.send("POST", "/v1/orders/o-1/place", "{}")
+	got.expectProblem(t, 504, "outcome_unknown")
+	if !regexp.MustCompile(`"commandId":"[0-9a-f-]{36}"`).Match(got.body) {
+		t.Errorf("it does not name the command: %s", got)
 	}
 }
 
@@ -275,14 +276,14 @@ func TestTrust(t *testing.T) {
 			seen = principal.FromContext(r.Context())
 			echo(w, r)
 		}))
-	url := remote(t, behind.ServeHTTP)
+	url := startBackend(t, behind.ServeHTTP)
 	caller := user("u-1", "clerk", "auditor")
 	caller.Session = "s-1"
-	b := newFixture(t, func(c *proxy.Config) {
-		c.Table = signed(url, keys)
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = signedTableTo(url, keys)
 		c.Authenticator = fixedCaller{caller}
 	})
-	if e := b.send("GET", "/v1/orders?q=%22a%22&b", "").echo(t); seen.String() != "user:u-1" || seen.Session != "s-1" ||
+	if e := f.send("GET", "/v1/orders?q=%22a%22&b", "").echo(t); seen.String() != "user:u-1" || seen.Session != "s-1" ||
 		!seen.Has("auditor") || e.Header.Get("Cqrs-Principal") != "" {
 		t.Errorf("the backend saw %+v, %v", seen, e.Header)
 	}
@@ -310,7 +311,7 @@ func TestTrust(t *testing.T) {
 		seen = principal.Principal{}
 		r, _ := http.NewRequestWithContext(t.Context(), "GET", url+"/a?b", nil)
 		r.Header.Set("Cqrs-Principal", c.value)
-		resp, err := b.client.Do(r)
+		resp, err := f.client.Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -327,13 +328,13 @@ func TestTrust(t *testing.T) {
 // gateways, and a client that guesses passwords does not slow down the other clients of the same gateway.
 func TestTrustedSource(t *testing.T) {
 	keys := readKeyring(t)
-	behind := remote(t, auth.Trust(keys, slog.New(slog.DiscardHandler), http.HandlerFunc(echo)).ServeHTTP)
-	b := newFixture(t, func(c *proxy.Config) {
-		c.Table = signed(behind, keys)
+	behind := startBackend(t, auth.Trust(keys, slog.New(slog.DiscardHandler), http.HandlerFunc(echo)).ServeHTTP)
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = signedTableTo(behind, keys)
 		c.Proxies = httpserver.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
 	})
 	for _, from := range []string{"192.0.2.7", "2001:db8::7"} {
-		if e := b.send("POST", "/v1/auth/login?x", "", "X-Forwarded-For", from, "Cqrs-Source", "mine").
+		if e := f.send("POST", "/v1/auth/login?x", "", "X-Forwarded-For", from, "Cqrs-Source", "mine").
 			echo(t); !strings.HasPrefix(strings.Trim(e.Remote, "["), from) || e.Header.Get("Cqrs-Source") != "" {
 			t.Errorf("from %s: %+v", from, e)
 		}
@@ -348,7 +349,7 @@ func TestTrustedSource(t *testing.T) {
 	} {
 		r, _ := http.NewRequestWithContext(t.Context(), "GET", behind+"/a", nil)
 		r.Header["Cqrs-Source"] = values
-		resp, err := b.client.Do(r)
+		resp, err := f.client.Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -361,10 +362,10 @@ func TestTrustedSource(t *testing.T) {
 }
 
 // In the same process, the caller is in the context.
-func TestCallerInside(t *testing.T) {
+func TestInProcessBackendGetsCaller(t *testing.T) {
 	var p principal.Principal
-	b := newFixture(t, func(cfg *proxy.Config) {
-		cfg.Table = proxy.Table{Routes: []proxy.Route{everything("one")}}
+	f := newFixture(t, func(cfg *proxy.Config) {
+		cfg.Table = proxy.Table{Routes: []proxy.Route{catchAllRoute("one")}}
 		cfg.Authenticator = fixedCaller{
 			auth.Caller{Principal: principal.Principal{Kind: principal.Service, ID: "react"}},
 		}
@@ -374,8 +375,8 @@ func TestCallerInside(t *testing.T) {
 			})},
 		}
 	})
-	if g := b.send("GET", "/", ""); g.status != 200 || p.String() != "service:react" {
-		t.Errorf("got %s and the principal %v, want 200 and service:react", g, p)
+	if got := f.send("GET", "/", ""); got.status != 200 || p.String() != "service:react" {
+		t.Errorf("got %s and the principal %v, want 200 and service:react", got, p)
 	}
 }
 
@@ -390,8 +391,8 @@ func readKeyring(t *testing.T) *principal.Keyring {
 }
 
 // signedTableTo is like tableTo, but the gateway signs the caller with keys.
-func signed(url string, keys *principal.Keyring) proxy.Table {
-	t := to(url)
+func signedTableTo(url string, keys *principal.Keyring) proxy.Table {
+	t := tableTo(url)
 	t.Backends[0].Keys = keys
 	return t
 }
@@ -402,7 +403,7 @@ func TestForeignBackend(t *testing.T) {
 	own, others := readKeyring(t), readKeyring(t)
 	var seen principal.Principal
 	trust := func(keys *principal.Keyring) string {
-		return remote(t,
+		return startBackend(t,
 			auth.Trust(keys, slog.New(slog.DiscardHandler),
 				http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 					seen = principal.FromContext(r.Context())
@@ -410,7 +411,7 @@ func TestForeignBackend(t *testing.T) {
 					echo(w, r)
 				})).ServeHTTP)
 	}
-	b := newFixture(t, func(c *proxy.Config) {
+	f := newFixture(t, func(c *proxy.Config) {
 		c.Authenticator = fixedCaller{user("u-1", "clerk")}
 		c.Backends = []proxy.Backend{
 			{Name: "billing", URL: trust(own), Keys: own},
@@ -421,7 +422,7 @@ func TestForeignBackend(t *testing.T) {
 			{Methods: []string{"GET"}, Path: "/other", Backend: "other"},
 		}
 	})
-	g := b.send("GET", "/billing", "", "Authorization", "Bearer secret",
+	g := f.send("GET", "/billing", "", "Authorization", "Bearer secret",
 		"Cookie", "__Host-cqrsflow-console=secret; theirs=1; __Host-cqrsflow-device=secret")
 	e := g.echo(t)
 	if seen.String() != "user:u-1" || !seen.Has("clerk") {
@@ -435,7 +436,7 @@ func TestForeignBackend(t *testing.T) {
 		t.Errorf("it set the cookies %v", got)
 	}
 
-	b.send("GET", "/other", "").problem(t, 401, "unauthenticated") // another key
+	f.send("GET", "/other", "").expectProblem(t, 401, "unauthenticated") // another key
 }
 
 // Only a service without a tenant can choose the tenant, so a backend can trust the header.
@@ -443,12 +444,12 @@ func TestTenantHeader(t *testing.T) {
 	ada, service := user("ada"), user("billing")
 	ada.Tenant = "acme"
 	service.Kind = principal.Service
-	b := newFixture(t, func(c *proxy.Config) {
-		c.Table = to(remote(t, echo))
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = tableTo(startBackend(t, echo))
 		c.Authenticator = byToken{"ada": ada, "service": service, "nobody's": user("eve")}
 	})
 	for token, want := range map[string]string{"ada": "acme", "service": "other", "nobody's": ""} {
-		if got := b.send("GET", "/v1/a", "", "Authorization", "Bearer "+token, "Cqrs-Tenant", "other").
+		if got := f.send("GET", "/v1/a", "", "Authorization", "Bearer "+token, "Cqrs-Tenant", "other").
 			echo(t).Header.Get("Cqrs-Tenant"); got != want {
 			t.Errorf("%s arrives with the tenant %q, want %q", token, got, want)
 		}

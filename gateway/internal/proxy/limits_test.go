@@ -17,10 +17,10 @@ import (
 // A client with an IPv6 address has 2^64 of them, so a /64 counts as one address. An IPv4 address counts as itself,
 // however it is written.
 func TestLimitsByNetwork(t *testing.T) {
-	b := newFixture(t, func(c *proxy.Config) {
+	f := newFixture(t, func(c *proxy.Config) {
 		c.Limiter = limit.New(nil)
 		c.Proxies = httpserver.Proxies{netip.MustParsePrefix("127.0.0.0/8")}
-		c.Table = to(remote(t, echo))
+		c.Table = tableTo(startBackend(t, echo))
 		c.Table.Routes[0].Limits = []proxy.RouteLimit{
 			{Limit: limit.Limit{Name: "one", Requests: 1, Window: time.Hour}, By: proxy.ByAddress},
 		}
@@ -37,9 +37,9 @@ func TestLimitsByNetwork(t *testing.T) {
 		{"::ffff:192.0.2.1", false},
 		{"192.0.2.2", true},
 	} {
-		if g := b.send("GET", "/", "", "X-Forwarded-For", c.from); (g.status == 200) != c.ok ||
-			!c.ok && g.status != 429 {
-			t.Errorf("%s: got %s, want 200 for the first request of a network and 429 afterwards", c.from, g)
+		if got := f.send("GET", "/", "", "X-Forwarded-For", c.from); (got.status == 200) != c.ok ||
+			!c.ok && got.status != 429 {
+			t.Errorf("%s: got %s, want 200 for the first request of a network and 429 afterwards", c.from, got)
 		}
 	}
 }
@@ -60,47 +60,47 @@ func TestABatchCountsByLines(t *testing.T) {
 	long := "{" + strings.Repeat("x", 10_000) + "}\r\n\n"
 	for name, line := range map[string]string{"short": short, "long": long} {
 		arrived.Store(0)
-		b := newFixture(t, func(c *proxy.Config) {
+		f := newFixture(t, func(c *proxy.Config) {
 			c.Limiter = limit.New(nil)
-			c.Table = to(remote(t, handler))
+			c.Table = tableTo(startBackend(t, handler))
 			c.Table.Routes[0].Batch = true
 			c.Table.Routes[0].Limits = []proxy.RouteLimit{
 				{Limit: limit.Limit{Name: "hourly", Requests: 100, Window: time.Hour}, By: proxy.ByAddress},
 			}
 		})
 		for i := range 2 {
-			if g := b.send("POST", "/", strings.Repeat(line, 60)); g.status != 200 ||
+			if got := f.send("POST", "/", strings.Repeat(line, 60)); got.status != 200 ||
 				arrived.Load() != int64(60*(i+1)) {
-				t.Errorf("%s: batch %d of 60 lines: %s; %d arrived", name, i, g, arrived.Load())
+				t.Errorf("%s: batch %d of 60 lines: %s; %d arrived", name, i, got, arrived.Load())
 			}
 		}
 
-		b.send("POST", "/", line).problem(t, 429, "rate_limited")
+		f.send("POST", "/", line).expectProblem(t, 429, "rate_limited")
 	}
 
-	b := newFixture(t, func(c *proxy.Config) {
+	f := newFixture(t, func(c *proxy.Config) {
 		c.Limiter = limit.New(nil)
-		c.Table = to(remote(t, handler))
+		c.Table = tableTo(startBackend(t, handler))
 		c.Table.Routes[0].Batch = true
 		c.Table.Routes[0].Limits = []proxy.RouteLimit{
 			{Limit: limit.Limit{Name: "hourly", Requests: 100, Window: time.Hour}, By: proxy.ByAddress},
 		}
 	})
-	if g := b.send("POST", "/", strings.Repeat(short, 100)); g.status != 200 ||
-		!strings.Contains(g.header.Get("RateLimit"), "r=0;") || len(g.header.Values("RateLimit")) != 1 {
-		t.Errorf("exactly 100: %s", g)
+	if got := f.send("POST", "/", strings.Repeat(short, 100)); got.status != 200 ||
+		!strings.Contains(got.header.Get("RateLimit"), "r=0;") || len(got.header.Values("RateLimit")) != 1 {
+		t.Errorf("exactly 100: %s", got)
 	}
 
-	b.send("GET", "/", "").problem(t, 429, "rate_limited")
+	f.send("GET", "/", "").expectProblem(t, 429, "rate_limited")
 }
 
 // Two limits with the same name, for example one in a file and a built-in one, are counted separately. Neither resets
 // the other.
 func TestLimitsOfOneName(t *testing.T) {
-	b := newFixture(t, func(c *proxy.Config) {
+	f := newFixture(t, func(c *proxy.Config) {
 		c.Limiter = limit.New(nil)
 		c.Authenticator = fixedCaller{user("ada")}
-		c.Table = to(remote(t, echo))
+		c.Table = tableTo(startBackend(t, echo))
 		second := limit.Limit{Name: "requests", Requests: 1000, Window: time.Second}
 		hour := limit.Limit{Name: "requests", Requests: 2, Window: time.Hour}
 		c.Table.Routes = []proxy.Route{
@@ -119,9 +119,9 @@ func TestLimitsOfOneName(t *testing.T) {
 		}
 	})
 	for i, want := range []int{200, 200, 429, 429} {
-		b.send("GET", "/many", "").echo(t)
-		if g := b.send("GET", "/few", ""); g.status != want {
-			t.Errorf("request %d: %s", i, g)
+		f.send("GET", "/many", "").echo(t)
+		if got := f.send("GET", "/few", ""); got.status != want {
+			t.Errorf("request %d: %s", i, got)
 		}
 	}
 }

@@ -13,22 +13,22 @@ import (
 // A request is one line of the log, whatever it contains. The line has no secrets: no query, no body and no
 // credentials.
 func TestLog(t *testing.T) {
-	for name, handler := range map[string]func(*logged) slog.Handler{
-		"json": func(l *logged) slog.Handler { return slog.NewJSONHandler(l, nil) },
-		"text": func(l *logged) slog.Handler { return slog.NewTextHandler(l, nil) },
+	for name, handler := range map[string]func(*logBuffer) slog.Handler{
+		"json": func(l *logBuffer) slog.Handler { return slog.NewJSONHandler(l, nil) },
+		"text": func(l *logBuffer) slog.Handler { return slog.NewTextHandler(l, nil) },
 	} {
-		out := &logged{}
-		b := newFixture(t, func(c *proxy.Config) {
-			c.Table = to(remote(t, echo))
+		out := &logBuffer{}
+		f := newFixture(t, func(c *proxy.Config) {
+			c.Table = tableTo(startBackend(t, echo))
 			c.Logger = slog.New(handler(out))
 		})
-		b.send("POST", "/a%20level=ERROR%20msg=forged?token=s3cret&password=s3cret", `{"password":"s3cret"}`,
+		f.send("POST", "/a%20level=ERROR%20msg=forged?token=s3cret&password=s3cret", `{"password":"s3cret"}`,
 			"Authorization", "Bearer s3cret", "Cookie", "s3cret", "X-Request-Id", "r-1")
-		b.send("GET", "/a%0d%0a%7b%22msg%22:%22forged%22%7d", "")
-		b.send("GET", "/"+strings.Repeat("x", 5000), "")
-		out.line(t, "r-1", "/a level=ERROR msg=forged", "200", "127.0.0.1", "POST")
-		out.line(t, "400", "malformed_request")
-		out.line(t, strings.Repeat("x", 200))
+		f.send("GET", "/a%0d%0a%7b%22msg%22:%22forged%22%7d", "")
+		f.send("GET", "/"+strings.Repeat("x", 5000), "")
+		out.waitForLine(t, "r-1", "/a level=ERROR msg=forged", "200", "127.0.0.1", "POST")
+		out.waitForLine(t, "400", "malformed_request")
+		out.waitForLine(t, strings.Repeat("x", 200))
 		out.mu.Lock()
 		text := out.text.String()
 		out.mu.Unlock()
@@ -48,9 +48,9 @@ func TestLog(t *testing.T) {
 // The audit log has rejected requests, with the caller, the address and the route, and all requests to routes with
 // Audit.
 func TestAudit(t *testing.T) {
-	audit := &logged{}
+	audit := &logBuffer{}
 	var reported []proxy.Response
-	b := newFixture(t, func(c *proxy.Config) {
+	f := newFixture(t, func(c *proxy.Config) {
 		c.Audit = slog.New(slog.NewJSONHandler(audit, nil))
 		c.OnResponse = func(a proxy.Response) { reported = append(reported, a) }
 		ada := user("ada")
@@ -71,17 +71,17 @@ func TestAudit(t *testing.T) {
 			{Methods: []string{"GET"}, Path: "/orders", Backend: "one"},
 		}
 	})
-	b.send("POST", "/users/u-1/lock", "", "Authorization", "Bearer ada")
-	audit.line(t, `"level":"WARN"`, `"msg":"audit"`, `"status":403`, `"principal":"user:ada"`, `"session":"s-1"`,
+	f.send("POST", "/users/u-1/lock", "", "Authorization", "Bearer ada")
+	audit.waitForLine(t, `"level":"WARN"`, `"msg":"audit"`, `"status":403`, `"principal":"user:ada"`, `"session":"s-1"`,
 		`"factors":"pwd otp"`, `"route":"/users/{id}/lock"`, `"path":"/users/u-1/lock"`, `"address":"127.0.0.1"`,
 		`"code":"permission_denied"`)
-	b.send("POST", "/users/u-1/lock", "", "Authorization", "Bearer nobody")
-	audit.line(t, `"level":"WARN"`, `"status":401`, `"principal":"anonymous"`, `"code":"unauthenticated"`,
+	f.send("POST", "/users/u-1/lock", "", "Authorization", "Bearer nobody")
+	audit.waitForLine(t, `"level":"WARN"`, `"status":401`, `"principal":"anonymous"`, `"code":"unauthenticated"`,
 		`"reason":"unauthenticated: `)
-	b.send("POST", "/users/u-2/lock", "", "Authorization", "Bearer root")
-	audit.line(t, `"level":"INFO"`, `"status":200`, `"principal":"user:root"`, `"path":"/users/u-2/lock"`)
-	b.send("GET", "/orders", "", "Authorization", "Bearer ada")
-	b.log.line(t, `"msg":"request"`, `"path":"/orders"`, `"status":200`)
+	f.send("POST", "/users/u-2/lock", "", "Authorization", "Bearer root")
+	audit.waitForLine(t, `"level":"INFO"`, `"status":200`, `"principal":"user:root"`, `"path":"/users/u-2/lock"`)
+	f.send("GET", "/orders", "", "Authorization", "Bearer ada")
+	f.log.waitForLine(t, `"msg":"request"`, `"path":"/orders"`, `"status":200`)
 	audit.mu.Lock()
 	defer audit.mu.Unlock()
 	if n := strings.Count(audit.text.String(), "\n"); n != 3 {

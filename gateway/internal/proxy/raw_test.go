@@ -10,37 +10,37 @@ import (
 )
 
 // rawRequest writes bytes to a connection and reads the first response.
-func rawRequest(t *testing.T, addr, text string) got {
+func rawRequest(t *testing.T, addr, text string) response {
 	t.Helper()
-	g, err := rawTry(t, addr, text)
+	got, err := rawTry(t, addr, text)
 	if err != nil {
 		t.Fatalf("sending %q: %v", text, err)
 	}
 
-	return g
+	return got
 }
 
-func rawTry(t *testing.T, addr, text string) (got, error) {
+func rawTry(t *testing.T, addr, text string) (response, error) {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
-		return got{}, err
+		return response{}, err
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(testTimeout))
 	if _, err := io.WriteString(conn, text); err != nil {
-		return got{}, err
+		return response{}, err
 	}
 
 	return readResponse(bufio.NewReader(conn))
 }
 
-func readResponse(r *bufio.Reader) (got, error) {
+func readResponse(r *bufio.Reader) (response, error) {
 	resp, err := http.ReadResponse(r, nil)
 	if err != nil {
-		return got{}, err
+		return response{}, err
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
-	return got{resp.StatusCode, resp.Header, body}, err
+	return response{resp.StatusCode, resp.Header, body}, err
 }

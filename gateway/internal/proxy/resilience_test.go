@@ -31,18 +31,18 @@ func hanging(t *testing.T) (h http.HandlerFunc, entered chan struct{}) {
 
 // A backend that hangs takes up only its own slots. Routes to other backends work, and excess requests are rejected
 // immediately.
-func TestHangingBackendTakesNoOtherDown(t *testing.T) {
+func TestHangingBackendIsIsolated(t *testing.T) {
 	for _, inside := range []bool{false, true} {
 		h, entered := hanging(t)
-		b := newFixture(t, func(c *proxy.Config) {
+		f := newFixture(t, func(c *proxy.Config) {
 			slow := proxy.Backend{Name: "slow", MaxInFlight: 8}
 			if inside {
 				slow.Handler = h
 			} else {
-				slow.URL = remote(t, h)
+				slow.URL = startBackend(t, h)
 			}
 
-			c.Backends = []proxy.Backend{slow, {Name: "fast", URL: remote(t, echo), MaxInFlight: 8}}
+			c.Backends = []proxy.Backend{slow, {Name: "fast", URL: startBackend(t, echo), MaxInFlight: 8}}
 			c.Table.Routes = []proxy.Route{
 				{Methods: []string{"GET"}, Path: "/slow", Backend: "slow", Timeout: testTimeout / 2},
 				{Methods: []string{"GET"}, Path: "/fast", Backend: "fast"},
@@ -52,8 +52,8 @@ func TestHangingBackendTakesNoOtherDown(t *testing.T) {
 		ctx, cancel := withCancel(t)
 		for range 8 {
 			waiting.Go(func() {
-				r, _ := http.NewRequestWithContext(ctx, "GET", b.url+"/slow", nil)
-				if resp, err := b.client.Do(r); err == nil {
+				r, _ := http.NewRequestWithContext(ctx, "GET", f.url+"/slow", nil)
+				if resp, err := f.client.Do(r); err == nil {
 					_ = resp.Body.Close()
 				}
 			})
@@ -61,13 +61,13 @@ func TestHangingBackendTakesNoOtherDown(t *testing.T) {
 		}
 
 		for range 20 {
-			g := b.send("GET", "/slow", "")
-			g.problem(t, 503, "unavailable")
-			if g.header.Get("Retry-After") == "" {
-				t.Errorf("no Retry-After: %s", g)
+			got := f.send("GET", "/slow", "")
+			got.expectProblem(t, 503, "unavailable")
+			if got.header.Get("Retry-After") == "" {
+				t.Errorf("no Retry-After: %s", got)
 			}
 
-			b.send("GET", "/fast", "").echo(t)
+			f.send("GET", "/fast", "").echo(t)
 		}
 
 		cancel()
@@ -78,8 +78,8 @@ func TestHangingBackendTakesNoOtherDown(t *testing.T) {
 // If the connection breaks, a request that changes nothing is sent again. One that may have changed something is not.
 func TestRetries(t *testing.T) {
 	var broken atomic.Int64
-	b := newFixture(t, func(c *proxy.Config) {
-		c.Table = to(remote(t, func(w http.ResponseWriter, r *http.Request) {
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = tableTo(startBackend(t, func(w http.ResponseWriter, r *http.Request) {
 			if broken.Add(1)%2 == 1 {
 				_, _ = io.Copy(io.Discard, r.Body)
 				panic(http.ErrAbortHandler)
@@ -88,12 +88,12 @@ func TestRetries(t *testing.T) {
 			echo(w, r)
 		}))
 	})
-	b.send("GET", "/x", "").echo(t)
+	f.send("GET", "/x", "").echo(t)
 	if broken.Load() != 2 {
 		t.Errorf("the GET was sent %d times", broken.Load())
 	}
 
-	b.send("POST", "/x", "{}").problem(t, 502, "bad_gateway")
+	f.send("POST", "/x", "{}").expectProblem(t, 502, "bad_gateway")
 	if broken.Load() != 3 {
 		t.Errorf("the POST was sent %d times", broken.Load()-2)
 	}
@@ -101,14 +101,14 @@ func TestRetries(t *testing.T) {
 
 // A client that stops sending gets 408, not an error that points to the backend.
 func TestSlowClient(t *testing.T) {
-	b := newFixture(t, func(c *proxy.Config) {
-		c.Table = to(remote(t, echo))
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = tableTo(startBackend(t, echo))
 		c.Table.Routes[0].Timeout = 100 * time.Millisecond
 	})
 	// The client sends more than the gateway buffers, and then stops.
-	g := rawRequest(t, b.addr,
+	got := rawRequest(t, f.addr,
 		"POST /slow HTTP/1.1\r\nHost: x\r\nContent-Length: 200000\r\n\r\n"+strings.Repeat("x", 100<<10))
-	g.problem(t, 408, "request_timeout")
+	got.expectProblem(t, 408, "request_timeout")
 }
 
 // If the connection breaks during a command, it is sent again unchanged. Its ID shows that it is the same command, and
@@ -116,7 +116,7 @@ func TestSlowClient(t *testing.T) {
 func TestCommandsAreSentAgain(t *testing.T) {
 	var broken atomic.Int64
 	seen := map[string]int{}
-	url := remote(t, func(w http.ResponseWriter, r *http.Request) {
+	url := startBackend(t, func(w http.ResponseWriter, r *http.Request) {
 		seen[r.Header.Get("Idempotency-Key")]++
 		if seen[r.Header.Get("Idempotency-Key")] == 1 {
 			broken.Add(1)
@@ -126,27 +126,28 @@ func TestCommandsAreSentAgain(t *testing.T) {
 
 		echo(w, r)
 	})
-	b := newFixture(t, func(c *proxy.Config) {
-		c.Table = to(url)
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = tableTo(url)
 		c.Table.Routes[0].Command, c.Table.Routes[0].MaxBody = true, 1<<20
 	})
 	for i, headers := range [][]string{{"Idempotency-Key", "k-1"}, nil} {
-		if e := b.send("POST", "/x", `{"a":1}`, headers...).echo(t); e.Body != `{"a":1}` ||
+		if e := f.send("POST", "/x", `{"a":1}`, headers...).echo(t); e.Body != `{"a":1}` ||
 			e.Header.Get("Content-Length") == "0" || broken.Load() != int64(i+1) {
 			t.Errorf("after %d failures it arrived as %+v", broken.Load(), e)
 		}
 	}
 
 	// A body that was not completely buffered before it was forwarded cannot be repeated.
-	b.send("POST", "/x", strings.Repeat("x", 100<<10), "Idempotency-Key", "k-2").problem(t, 504, "outcome_unknown")
+	f.send("POST", "/x", strings.Repeat("x", 100<<10), "Idempotency-Key", "k-2").expectProblem(t, 504,
+		"outcome_unknown")
 }
 
 // A command that may have been accepted is retried until a backend responds, even if none does for a while. The gateway
 // gives up sooner on a command that has certainly not been accepted.
 func TestCommandsOutliveTheirBackend(t *testing.T) {
 	var requests atomic.Int64
-	b := newFixture(t, func(c *proxy.Config) {
-		c.Table = to(remote(t, func(w http.ResponseWriter, r *http.Request) {
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = tableTo(startBackend(t, func(w http.ResponseWriter, r *http.Request) {
 			if requests.Add(1) <= 4 {
 				_, _ = io.Copy(io.Discard, r.Body)
 				panic(http.ErrAbortHandler)
@@ -156,23 +157,23 @@ func TestCommandsOutliveTheirBackend(t *testing.T) {
 		}))
 		c.Table.Routes[0].Command, c.Table.Routes[0].MaxBody = true, 1<<20
 	})
-	if e := b.send("POST", "/x", `{"a":1}`).echo(t); e.Body != `{"a":1}` {
+	if e := f.send("POST", "/x", `{"a":1}`).echo(t); e.Body != `{"a":1}` {
 		t.Errorf("it arrived as %+v", e)
 	}
 
 	unreachable := newFixture(t, func(c *proxy.Config) {
-		c.Table = to("http://127.0.0.1:1")
+		c.Table = tableTo("http://127.0.0.1:1")
 		c.Table.Routes[0].Command = true
 		c.Table.Routes[0].MaxBody = 1 << 20
 		c.Table.Routes[0].Timeout = testTimeout
 	})
-	unreachable.send("POST", "/x", `{}`).problem(t, 503, "unavailable")
+	unreachable.send("POST", "/x", `{}`).expectProblem(t, 503, "unavailable")
 }
 
 // A request's timeout is its route's timeout. If the route waits, the duration in Prefer: wait is added.
 func TestTimeout(t *testing.T) {
 	var left time.Duration
-	b := newFixture(t, func(c *proxy.Config) {
+	f := newFixture(t, func(c *proxy.Config) {
 		c.Backends = []proxy.Backend{
 			{Name: "one", Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 				until, _ := r.Context().Deadline()
@@ -195,7 +196,7 @@ func TestTimeout(t *testing.T) {
 		{"/waits", "wait=0", 5 * time.Second},
 		{"/waits", "wait=x", 15 * time.Second},
 	} {
-		b.send("GET", c.path, "", "Prefer", c.prefer)
+		f.send("GET", c.path, "", "Prefer", c.prefer)
 		if left > c.want || left < c.want-2*time.Second {
 			t.Errorf("%s with %q has %v, want %v", c.path, c.prefer, left, c.want)
 		}
@@ -204,8 +205,8 @@ func TestTimeout(t *testing.T) {
 
 // The size of a body is limited, with or without Content-Length.
 func TestBodies(t *testing.T) {
-	b := newFixture(t, func(c *proxy.Config) {
-		c.Table = to(remote(t, echo))
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = tableTo(startBackend(t, echo))
 		c.Table.Routes = []proxy.Route{
 			{Methods: []string{"POST"}, Path: "/small", Backend: "one", MaxBody: 10},
 			{Methods: []string{"POST"}, Path: "/large", Backend: "one", MaxBody: 300 << 10},
@@ -228,14 +229,14 @@ func TestBodies(t *testing.T) {
 	} {
 		text := strings.Repeat("x", c.size)
 		for name, in := range map[string]io.Reader{"with a length": strings.NewReader(text), "chunked": chunked(text)} {
-			g, err := b.try("POST", c.path, in)
+			got, err := f.try("POST", c.path, in)
 			switch {
 			case err != nil && !c.ok: // the server rejected the body while the client was still sending
 			case err != nil:
 				t.Errorf("sending to %s %d bytes (%s): %v", c.path, c.size, name, err)
 			case !c.ok:
-				g.problem(t, 413, "request_too_large")
-			case g.echo(t).Body != text:
+				got.expectProblem(t, 413, "request_too_large")
+			case got.echo(t).Body != text:
 				t.Errorf("%s %d %s: it did not arrive as it was sent", c.path, c.size, name)
 			}
 		}
@@ -246,8 +247,8 @@ func TestBodies(t *testing.T) {
 // Otherwise the client would send the command again as a new command.
 func TestRejectedRetryIsNotAResponse(t *testing.T) {
 	var requests, rejected atomic.Int64
-	b := newFixture(t, func(c *proxy.Config) {
-		c.Table = to(remote(t, func(w http.ResponseWriter, r *http.Request) {
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = tableTo(startBackend(t, func(w http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
 			switch n := requests.Add(1); {
 			case n == 1:
@@ -270,36 +271,37 @@ func TestRejectedRetryIsNotAResponse(t *testing.T) {
 		})
 	})
 	rejected.Store(1)
-	b.send("POST", "/x", "{}").echo(t)
+	f.send("POST", "/x", "{}").echo(t)
 	requests.Store(0)
 	rejected.Store(1000)
-	b.send("POST", "/short", "{}", "Idempotency-Key", "k-1").problem(t, 504, "outcome_unknown")
+	f.send("POST", "/short", "{}", "Idempotency-Key", "k-1").expectProblem(t, 504, "outcome_unknown")
 }
 
 // A gateway that is stopping does not claim that a change was not made if a backend got the request.
-func TestStoppedWhileChanging(t *testing.T) {
+func TestShutdownDuringARequest(t *testing.T) {
 	h, entered := hanging(t)
-	b := newFixture(t, func(c *proxy.Config) { c.Table = to(remote(t, h)) })
+	f := newFixture(t, func(c *proxy.Config) { c.Table = tableTo(startBackend(t, h)) })
 	for method, want := range map[string]int{"GET": 503, "POST": 504} {
 		ctx, cancel := withCancel(t)
 		reported := make(chan *httptest.ResponseRecorder)
 		go func() {
 			w := httptest.NewRecorder()
-			b.gateway.ServeHTTP(w, httptest.NewRequestWithContext(ctx, method, "/x", strings.NewReader("")))
+			f.gateway.ServeHTTP(w, httptest.NewRequestWithContext(ctx, method, "/x", strings.NewReader("")))
 			reported <- w
 		}()
 		<-entered
 		cancel()
 		if w := <-reported; w.Code != want || (w.Header().Get("Retry-After") != "") != (want == 503) {
-			t.Errorf("%s: got %d %v %s; want 503 with Retry-After for GET, and 504 without it for POST", method, w.Code, w.Header(), w.Body)
+			t.Errorf("%s: got %d %v %s; want 503 with Retry-After for GET, and 504 without it for POST",
+				method, w.Code, w.Header(), w.Body)
 		}
 	}
 }
 
 // A route may take longer than the server's write timeout.
 func TestRouteOutlivesTheServersTimeout(t *testing.T) {
-	b := newServerFixture(t, func(c *proxy.Config) {
-		c.Table = to(remote(t, echo))
+	f := newServerFixture(t, func(c *proxy.Config) {
+		c.Table = tableTo(startBackend(t, echo))
 	}, func(c *httpserver.Config) { c.WriteTimeout = time.Nanosecond })
-	b.send("GET", "/x", "").echo(t)
+	f.send("GET", "/x", "").echo(t)
 }

@@ -255,7 +255,7 @@ func TestWithBodies(t *testing.T) {
 		20 << 20: {"/v1/commands": 20 << 20},
 		1 << 10:  {"/v1/orders/o-1/place": 1 << 10},
 	} {
-		b := newFixture(t, func(c *proxy.Config) {
+		f := newFixture(t, func(c *proxy.Config) {
 			c.Table = builtIn(t).WithBodies(most)
 			for _, name := range []string{"api", "identity"} {
 				c.Backends = append(c.Backends, proxy.Backend{
@@ -265,11 +265,11 @@ func TestWithBodies(t *testing.T) {
 			}
 		})
 		for path, size := range want {
-			if g := b.send("POST", path, strings.Repeat(" ", int(size))); g.status != 200 {
-				t.Errorf("%d bytes to %s: %s", size, path, g)
+			if got := f.send("POST", path, strings.Repeat(" ", int(size))); got.status != 200 {
+				t.Errorf("%d bytes to %s: %s", size, path, got)
 			}
 
-			b.send("POST", path, strings.Repeat(" ", int(size)+1)).problem(t, 413, "request_too_large")
+			f.send("POST", path, strings.Repeat(" ", int(size)+1)).expectProblem(t, 413, "request_too_large")
 		}
 	}
 }
@@ -279,7 +279,7 @@ func TestDefaults(t *testing.T) {
 	responses := func(name string) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Via-Backend", name) })
 	}
-	b := newFixture(t, func(c *proxy.Config) {
+	f := newFixture(t, func(c *proxy.Config) {
 		c.Table = builtIn(t).WithQueries("/v1/orders", "/v1/orders/{id}", "/v1/customers", "/v1/customers/{id}")
 		for _, name := range []string{"api", "identity"} {
 			c.Backends = append(c.Backends, proxy.Backend{Name: name, Handler: responses(name)})
@@ -288,10 +288,10 @@ func TestDefaults(t *testing.T) {
 		c.Authenticator = byToken{"some": user("u-1", "customer"), "admin": user("u-2", "admin")}
 	})
 	for line := range strings.Lines(strings.TrimSpace(operations)) {
-		f := strings.Fields(line)
-		method := f[0]
-		path := f[1]
-		needs := f[2]
+		fields := strings.Fields(line)
+		method := fields[0]
+		path := fields[1]
+		needs := fields[2]
 		backend := "api"
 		switch {
 		case strings.HasPrefix(path, "/v1/auth"), strings.HasPrefix(path, "/v1/users"), strings.HasPrefix(path,
@@ -304,9 +304,9 @@ func TestDefaults(t *testing.T) {
 			"some":  map[bool]int{true: 403, false: 200}[needs == "admin"],
 			"admin": 200,
 		} {
-			g := b.send(method, path, "", "Authorization", "Bearer "+token)
-			if g.status != want || want == 200 && g.header.Get("Via-Backend") != backend {
-				t.Errorf("%s %s as %q: %s, want %d of %s", method, path, token, g, want, backend)
+			got := f.send(method, path, "", "Authorization", "Bearer "+token)
+			if got.status != want || want == 200 && got.header.Get("Via-Backend") != backend {
+				t.Errorf("%s %s as %q: %s, want %d of %s", method, path, token, got, want, backend)
 			}
 		}
 	}

@@ -50,20 +50,20 @@ func TestStreams(t *testing.T) {
 				}
 			}
 		}
-		b := newFixture(t, func(c *proxy.Config) {
+		f := newFixture(t, func(c *proxy.Config) {
 			c.Authenticator = login
 			c.Streams = sse.New(sse.Config{PerCaller: 1})
 			c.Backends = []proxy.Backend{{Name: "one", Handler: http.HandlerFunc(backend), MaxInFlight: 1}}
 			if place == "elsewhere" {
-				c.Backends[0].Handler, c.Backends[0].URL = nil, remote(t, backend)
+				c.Backends[0].Handler, c.Backends[0].URL = nil, startBackend(t, backend)
 			}
 
-			c.Table.Routes = []proxy.Route{everything("one")}
+			c.Table.Routes = []proxy.Route{catchAllRoute("one")}
 			c.Table.Routes[0].Timeout = time.Second
 		})
-		ada := livetest.Open(t, 200, b.url+"/live", "X-Auth-User: ada", "Accept-Encoding: gzip")
-		livetest.Open(t, 429, b.url+"/live", "X-Auth-User: ada")
-		if got := b.send("GET", "/hangs", "", "X-Auth-User", "bea", "Accept",
+		ada := livetest.Open(t, 200, f.url+"/live", "X-Auth-User: ada", "Accept-Encoding: gzip")
+		livetest.Open(t, 429, f.url+"/live", "X-Auth-User: ada")
+		if got := f.send("GET", "/hangs", "", "X-Auth-User", "bea", "Accept",
 			sse.ContentType); got.status != map[string]int{"here": 503, "elsewhere": 504}[place] {
 			t.Fatalf("%s, a request that is no stream: %s", place, got)
 		}
@@ -78,13 +78,13 @@ func TestStreams(t *testing.T) {
 }
 
 func TestAFilterWithTooManyValuesGetsAReason(t *testing.T) {
-	b := newFixture(t, func(*proxy.Config) {})
-	got := b.send("GET", "/v1/orders?limit=1"+strings.Repeat("&customer=0198f0d2-6a51-7c3e-9d44-52b1e7a0c6f3", 10_000),
+	f := newFixture(t, func(*proxy.Config) {})
+	got := f.send("GET", "/v1/orders?limit=1"+strings.Repeat("&customer=0198f0d2-6a51-7c3e-9d44-52b1e7a0c6f3", 10_000),
 		"")
-	got.problem(t, 400, "malformed_request")
+	got.expectProblem(t, 400, "malformed_request")
 	if !strings.Contains(string(got.body), "at most 100 values") {
 		t.Error(got)
 	}
 
-	b.send("GET", "/", "", "Cookie", strings.Repeat("x", 33<<10)).problem(t, 431, "malformed_request")
+	f.send("GET", "/", "", "Cookie", strings.Repeat("x", 33<<10)).expectProblem(t, 431, "malformed_request")
 }

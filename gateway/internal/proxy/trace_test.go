@@ -14,24 +14,24 @@ import (
 // its children.
 func TestSpans(t *testing.T) {
 	seen := tracetest.NewSpanRecorder()
-	b := newFixture(t, func(c *proxy.Config) {
-		c.Table = to(remote(t, echo))
+	f := newFixture(t, func(c *proxy.Config) {
+		c.Table = tableTo(startBackend(t, echo))
 		c.Tracer = sdk.NewTracerProvider(sdk.WithSpanProcessor(seen)).Tracer("test")
 	})
 	const id = "4bf92f3577b34da6a3ce929d0e0e4736"
 	for _, sent := range []string{"", "00-" + id + "-00f067aa0ba902b7-01"} {
-		g := b.send("GET", "/x", "", "Traceparent", sent)
-		b.log.line(t, `"traceId":"`+g.header.Get("Cqrs-Trace-Id"))
+		got := f.send("GET", "/x", "", "Traceparent", sent)
+		f.log.waitForLine(t, `"traceId":"`+got.header.Get("Cqrs-Trace-Id"))
 		spans := seen.Ended()
 		span := spans[len(spans)-1]
-		below := g.echo(t).Header.Get("Traceparent")
+		below := got.echo(t).Header.Get("Traceparent")
 		if span.Name() != "GET /{rest...}" || !strings.Contains(below, span.SpanContext().SpanID().String()) ||
-			span.SpanContext().TraceID().String() != g.header.Get("Cqrs-Trace-Id") {
+			span.SpanContext().TraceID().String() != got.header.Get("Cqrs-Trace-Id") {
 			t.Errorf("the span is %s %v; the backend is below %s", span.Name(), span.SpanContext(), below)
 		}
 
 		if sent != "" && (span.Parent().SpanID().String() != "00f067aa0ba902b7" ||
-			g.header.Get("Cqrs-Trace-Id") != id) {
+			got.header.Get("Cqrs-Trace-Id") != id) {
 			t.Errorf("the span's parent is %v", span.Parent())
 		}
 	}

@@ -76,11 +76,11 @@ func TestPoliciesAreReloaded(t *testing.T) {
 	}
 	may := func(want bool) {
 		t.Helper()
-		if got := e.Command(about(nobody, "PayOrder", "ada")); got.Allowed != want {
+		if got := e.Command(orderRequest(nobody, "PayOrder", "ada")); got.Allowed != want {
 			t.Fatalf("%+v, want %v", got, want)
 		}
 
-		if got := e.Command(about(nobody, "ShipOrder", "ada")); !got.Allowed {
+		if got := e.Command(orderRequest(nobody, "ShipOrder", "ada")); !got.Allowed {
 			t.Fatalf("ShipOrder: got %+v, want it to be allowed", got)
 		}
 	}

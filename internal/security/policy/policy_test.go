@@ -83,7 +83,7 @@ var (
 )
 
 // orderRequest returns a request to send a command to an order of owner. If owner is empty, the order does not exist.
-func about(p principal.Principal, command, owner string, change ...func(*Request)) *Request {
+func orderRequest(p principal.Principal, command, owner string, change ...func(*Request)) *Request {
 	r := &Request{
 		Principal:  p,
 		Command:    "order.v1." + command,
@@ -101,11 +101,11 @@ func about(p principal.Principal, command, owner string, change ...func(*Request
 	return r
 }
 
-func makes(owner string) func(*Request) { return func(r *Request) { r.Owner = owner } }
-func backdated(r *Request)              { r.Backdated = true }
+func withNewOwner(owner string) func(*Request) { return func(r *Request) { r.Owner = owner } }
+func backdated(r *Request)                     { r.Backdated = true }
 
 // The built-in policies allow or deny each command as expected, and the decision names the policy.
-func TestWhoMayDoWhat(t *testing.T) {
+func TestBuiltInCommandPermissions(t *testing.T) {
 	s := builtIn(t)
 	purchase := func(p principal.Principal) *Request {
 		return &Request{Principal: p, Command: "customer.v1.RecordPurchase", Stream: "ada"}
@@ -115,43 +115,43 @@ func TestWhoMayDoWhat(t *testing.T) {
 		allowed bool
 		policy  string
 	}{
-		"customer pays own order":       {about(customer, "PayOrder", "ada"), true, "customer-own-orders"},
-		"customer ships own order":      {about(customer, "ShipOrder", "ada"), false, DefaultDeny},
-		"customer pays another's order": {about(customer, "PayOrder", "bea"), false, DefaultDeny},
-		"customer pays no order":        {about(customer, "PayOrder", ""), false, DefaultDeny},
+		"customer pays own order":       {orderRequest(customer, "PayOrder", "ada"), true, "customer-own-orders"},
+		"customer ships own order":      {orderRequest(customer, "ShipOrder", "ada"), false, DefaultDeny},
+		"customer pays another's order": {orderRequest(customer, "PayOrder", "bea"), false, DefaultDeny},
+		"customer pays no order":        {orderRequest(customer, "PayOrder", ""), false, DefaultDeny},
 		"customer places for themselves": {
-			about(customer, "PlaceOrder", "", makes("ada")),
+			orderRequest(customer, "PlaceOrder", "", withNewOwner("ada")),
 			true,
 			"customer-places-order",
 		},
 		"customer places for another": {
-			about(customer, "PlaceOrder", "", makes("bea")),
+			orderRequest(customer, "PlaceOrder", "", withNewOwner("bea")),
 			false,
 			DefaultDeny,
 		},
 		"customer places over another's order": {
-			about(customer, "PlaceOrder", "bea", makes("ada")),
+			orderRequest(customer, "PlaceOrder", "bea", withNewOwner("ada")),
 			false,
 			DefaultDeny,
 		},
 		"customer places own order again": {
-			about(customer, "PlaceOrder", "ada", makes("ada")),
+			orderRequest(customer, "PlaceOrder", "ada", withNewOwner("ada")),
 			true,
 			"customer-places-order",
 		},
 		"customer gives own order to another": {
-			about(customer, "PlaceOrder", "ada", makes("bea")),
+			orderRequest(customer, "PlaceOrder", "ada", withNewOwner("bea")),
 			false,
 			DefaultDeny,
 		},
 		"customer backdates": {
-			about(customer, "PayOrder", "ada", backdated),
+			orderRequest(customer, "PayOrder", "ada", backdated),
 			false,
 			"backdating",
 		},
 		"customer records a purchase": {purchase(customer), false, DefaultDeny},
 		"a customer by role only: a service": {
-			about(principal.Principal{
+			orderRequest(principal.Principal{
 				Kind:  principal.Service,
 				ID:    "ada",
 				Roles: []string{"customer"},
@@ -159,24 +159,28 @@ func TestWhoMayDoWhat(t *testing.T) {
 			false,
 			DefaultDeny,
 		},
-		"clerk ships any order":                    {about(clerk, "ShipOrder", "ada"), true, "clerk-orders"},
-		"clerk ships an order that does not exist": {about(clerk, "ShipOrder", ""), true, "clerk-orders"},
-		"clerk backdates":                          {about(clerk, "ShipOrder", "ada", backdated), false, "backdating"},
-		"clerk records a purchase":                 {purchase(clerk), false, DefaultDeny},
-		"auditor changes nothing":                  {about(auditor, "AnnotateOrder", "cy"), false, DefaultDeny},
-		"admin ships any order":                    {about(admin, "ShipOrder", "ada"), true, "admin"},
-		"admin backdates":                          {about(admin, "ShipOrder", "ada", backdated), true, "admin"},
-		"admin records a purchase":                 {purchase(admin), true, "admin"},
-		"a user without roles":                     {about(nobody, "PayOrder", "eve"), false, DefaultDeny},
-		"the reactor records a purchase":           {purchase(react), true, "reactor-purchases"},
-		"the reactor ships":                        {about(react, "ShipOrder", "ada"), false, DefaultDeny},
+		"clerk ships any order":                    {orderRequest(clerk, "ShipOrder", "ada"), true, "clerk-orders"},
+		"clerk ships an order that does not exist": {orderRequest(clerk, "ShipOrder", ""), true, "clerk-orders"},
+		"clerk backdates": {
+			orderRequest(clerk, "ShipOrder", "ada", backdated),
+			false,
+			"backdating",
+		},
+		"clerk records a purchase":       {purchase(clerk), false, DefaultDeny},
+		"auditor changes nothing":        {orderRequest(auditor, "AnnotateOrder", "cy"), false, DefaultDeny},
+		"admin ships any order":          {orderRequest(admin, "ShipOrder", "ada"), true, "admin"},
+		"admin backdates":                {orderRequest(admin, "ShipOrder", "ada", backdated), true, "admin"},
+		"admin records a purchase":       {purchase(admin), true, "admin"},
+		"a user without roles":           {orderRequest(nobody, "PayOrder", "eve"), false, DefaultDeny},
+		"the reactor records a purchase": {purchase(react), true, "reactor-purchases"},
+		"the reactor ships":              {orderRequest(react, "ShipOrder", "ada"), false, DefaultDeny},
 		"the command line backdates": {
-			about(cli, "PlaceOrder", "", makes("ada"), backdated),
+			orderRequest(cli, "PlaceOrder", "", withNewOwner("ada"), backdated),
 			true,
 			"command-line",
 		},
 		"another service": {purchase(stranger), false, DefaultDeny},
-		"anonymous":       {about(anonymous, "PayOrder", "ada"), false, DefaultDeny},
+		"anonymous":       {orderRequest(anonymous, "PayOrder", "ada"), false, DefaultDeny},
 	} {
 		if d := s.Command(c.r); d.Allowed != c.allowed || d.Policy != c.policy || d.Err != nil {
 			t.Errorf("%s: %+v; want %v by %s", name, d, c.allowed, c.policy)
@@ -259,7 +263,7 @@ func TestScopesOfQueries(t *testing.T) {
 	}
 }
 
-func TestWrongPoliciesSayWhereAndWhy(t *testing.T) {
+func TestPolicyErrorsHaveLocationAndReason(t *testing.T) {
 	const ok = "@id(\"ok\")\npermit (principal, action, resource);\n"
 	for name, c := range map[string]struct{ text, want string }{
 		"no Cedar": {ok + "permit everything;", "test.cedar:3: it cannot be parsed: "},
@@ -330,7 +334,7 @@ func TestWrongPoliciesSayWhereAndWhy(t *testing.T) {
 }
 
 // A request whose command or attributes are not as declared is denied, because the policies were not checked for it.
-func TestWhatIsNotAsDeclaredIsDenied(t *testing.T) {
+func TestUndeclaredRequestsAreDenied(t *testing.T) {
 	s := builtIn(t)
 	for name, r := range map[string]*Request{
 		"an unknown command": {Principal: admin, Command: "house.v1.Burn", Stream: "h-1"},
@@ -363,7 +367,7 @@ func TestWhatIsNotAsDeclaredIsDenied(t *testing.T) {
 	// command.
 	overflow := parse(t, `@id("a") permit (principal, action, resource);
 		@id("b") forbid (principal, action == Action::"order.v1.PayOrder", resource) when { 9223372036854775807 + 1 > 0 };`)
-	if d := overflow.Command(about(admin, "PayOrder", "ada")); d.Allowed || d.Policy != "b" || d.Err == nil {
+	if d := overflow.Command(orderRequest(admin, "PayOrder", "ada")); d.Allowed || d.Policy != "b" || d.Err == nil {
 		t.Errorf("got %+v, want a denial by the policy b, with an error", d)
 	}
 }
@@ -379,7 +383,7 @@ func TestAmounts(t *testing.T) {
 			Status:   orderv1.OrderStatus_ORDER_STATUS_PAID,
 			Total:    &typev1.Money{Amount: amount, Currency: "USD"},
 		}
-		if d := s.Command(about(clerk, "ShipOrder", "ada", func(r *Request) {
+		if d := s.Command(orderRequest(clerk, "ShipOrder", "ada", func(r *Request) {
 			r.Attributes = placed.Attributes(state)
 		})); d.Allowed != may || d.Err != nil {
 			t.Errorf("%s: got %+v, want only amounts up to 100.00 to be allowed", amount, d)
@@ -389,7 +393,7 @@ func TestAmounts(t *testing.T) {
 
 func TestExplanation(t *testing.T) {
 	s := builtIn(t)
-	x, err := s.ExplainCommand(about(customer, "PayOrder", "bea"))
+	x, err := s.ExplainCommand(orderRequest(customer, "PayOrder", "bea"))
 	if err != nil || x.Allowed || x.Policy != DefaultDeny {
 		t.Fatalf("got %+v, %v; want a denial by default", x, err)
 	}
@@ -430,7 +434,7 @@ func TestExplanation(t *testing.T) {
 
 // Possible is true for every command that is permitted on some state, and false for callers whom no policy permits
 // anything.
-func TestWhatIsPossible(t *testing.T) {
+func TestPossibleAgreesWithCommand(t *testing.T) {
 	s := builtIn(t)
 	all := []principal.Principal{customer, clerk, auditor, admin, nobody, react, cli, stranger, anonymous}
 	for _, p := range all {
@@ -446,8 +450,10 @@ func TestWhatIsPossible(t *testing.T) {
 			}
 
 			for _, owner := range []string{"", "ada", "eve"} {
-				for _, change := range []func(*Request){func(*Request) {}, makes("ada"), makes("eve"), backdated} {
-					if d := s.Command(about(p, name, owner, change)); d.Allowed && !may.Allowed {
+				for _, change := range []func(
+					*Request,
+				){func(*Request) {}, withNewOwner("ada"), withNewOwner("eve"), backdated} {
+					if d := s.Command(orderRequest(p, name, owner, change)); d.Allowed && !may.Allowed {
 						t.Errorf("%s may do %s on an order of %q, but Possible denies it", p, command, owner)
 					}
 				}

@@ -79,7 +79,7 @@ func TestVocabularyIsMadeOfTheAggregates(t *testing.T) {
 	}
 }
 
-func TestAttributesThatPoliciesCannotKnow(t *testing.T) {
+func TestUnsupportedAttributesAreRejected(t *testing.T) {
 	for _, attributes := range []map[string]any{
 		{"n": 1},
 		{"owner": true},

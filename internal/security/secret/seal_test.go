@@ -9,12 +9,12 @@ import (
 func TestSeal(t *testing.T) {
 	old, now := Generate("old"), Generate("new")
 	both := Keys{ids: []string{"new", "old"}, keys: map[string]Bytes{"new": now.keys["new"], "old": old.keys["old"]}}
-	sealed := old.Seal([]byte(open))
-	if strings.Contains(sealed, open) || sealed == old.Seal([]byte(open)) {
+	sealed := old.Seal([]byte(plaintext))
+	if strings.Contains(sealed, plaintext) || sealed == old.Seal([]byte(plaintext)) {
 		t.Errorf("sealed is %s", sealed)
 	}
 
-	if plain, ok := both.Open(sealed); !ok || string(plain) != open {
+	if plain, ok := both.Open(sealed); !ok || string(plain) != plaintext {
 		t.Errorf("after a change of keys: %q, %v", plain, ok)
 	}
 

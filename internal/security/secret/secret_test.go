@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-const open = "hunter2-hunter2"
+const plaintext = "hunter2-hunter2"
 
 type holder struct {
 	Public Text
@@ -20,12 +20,12 @@ type holder struct {
 }
 
 func TestSecretsAreMaskedHoweverTheyAreShown(t *testing.T) {
-	keys, err := ParseKeys("k1:" + base64.StdEncoding.EncodeToString([]byte(strings.Repeat(open, 3))))
+	keys, err := ParseKeys("k1:" + base64.StdEncoding.EncodeToString([]byte(strings.Repeat(plaintext, 3))))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	h := holder{Of(open), Of(open), Of([]byte(open)), keys}
+	h := holder{Of(plaintext), Of(plaintext), Of([]byte(plaintext)), keys}
 	var log bytes.Buffer
 	for _, handler := range []slog.Handler{slog.NewTextHandler(&log, nil), slog.NewJSONHandler(&log, nil)} {
 		l := slog.New(handler)
@@ -51,8 +51,8 @@ func TestSecretsAreMaskedHoweverTheyAreShown(t *testing.T) {
 	}
 
 	for _, form := range []string{
-		open, fmt.Sprintf("%x", open), fmt.Sprintf("%X", open),
-		fmt.Sprintf("%d", []byte(open))[1:20], base64.StdEncoding.EncodeToString([]byte(open)),
+		plaintext, fmt.Sprintf("%x", plaintext), fmt.Sprintf("%X", plaintext),
+		fmt.Sprintf("%d", []byte(plaintext))[1:20], base64.StdEncoding.EncodeToString([]byte(plaintext)),
 	} {
 		if strings.Contains(shown, form) {
 			t.Errorf("%q is shown", form)
@@ -61,9 +61,9 @@ func TestSecretsAreMaskedHoweverTheyAreShown(t *testing.T) {
 
 	j, err := json.Marshal(map[string]any{"t": h.Public, "b": h.bytes})
 	if err != nil || string(j) != `{"b":"[secret]","t":"[secret]"}` || !strings.Contains(shown, Masked) {
-		t.Errorf("nothing says that something is hidden: %s, %v", j, err)
+		t.Errorf("got %s, %v; want the mask in place of each secret", j, err)
 	}
-	if h.Public.Reveal() != open || (Text{}).Reveal() != "" {
+	if h.Public.Reveal() != plaintext || (Text{}).Reveal() != "" {
 		t.Error("what was hidden is not what is revealed")
 	}
 }
@@ -115,7 +115,7 @@ func TestKeysOfAConfiguration(t *testing.T) {
 	}
 }
 
-func TestDerivedKeysAreApart(t *testing.T) {
+func TestDerivedKeysDiffer(t *testing.T) {
 	keys, err := ParseKeys("a:" + key(1, 32) + ",b:" + key(2, 32))
 	if err != nil {
 		t.Fatal(err)

@@ -21,8 +21,8 @@ import (
 )
 
 func TestIssuedTokensAreVerified(t *testing.T) {
-	s := newSide(t)
-	token, issued, err := s.issuer.Issue("u-1", "s-1", []string{"clerk", "auditor", "clerk"},
+	f := newFixture(t)
+	token, issued, err := f.issuer.Issue("u-1", "s-1", []string{"clerk", "auditor", "clerk"},
 		[]string{"password", "totp"}, now.Add(700*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
@@ -42,7 +42,7 @@ func TestIssuedTokensAreVerified(t *testing.T) {
 		t.Error(diff)
 	}
 
-	got, err := s.verifier.Verify(t.Context(), token)
+	got, err := f.verifier.Verify(t.Context(), token)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,39 +84,39 @@ func TestIssuedTokensAreVerified(t *testing.T) {
 		t.Error(diff)
 	}
 
-	_, second, err := s.issuer.Issue("u-1", "s-1", nil, nil, now)
+	_, second, err := f.issuer.Issue("u-1", "s-1", nil, nil, now)
 	if err != nil || second.ID == issued.ID || len(issued.ID) != 22 {
 		t.Errorf("IDs %q and %q, %v", issued.ID, second.ID, err)
 	}
 }
 
-func TestNobodyWithoutRoles(t *testing.T) {
-	s := newSide(t)
-	token, _, err := s.issuer.Issue("u-1", "s-1", nil, nil, now)
+func TestRolesAreOptionalAndIDsRequired(t *testing.T) {
+	f := newFixture(t)
+	token, _, err := f.issuer.Issue("u-1", "s-1", nil, nil, now)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	if c, err := s.verifier.Verify(t.Context(), token); err != nil || len(c.Roles) != 0 {
+	if c, err := f.verifier.Verify(t.Context(), token); err != nil || len(c.Roles) != 0 {
 		t.Errorf("got %v, %v; want claims without roles", c, err)
 	}
 
 	for _, bad := range [][2]string{{"", "s-1"}, {"u-1", ""}, {"u 1", "s-1"}} {
-		if _, _, err := s.issuer.Issue(bad[0], bad[1], nil, nil, now); !errors.Is(err, event.ErrInvalid) {
+		if _, _, err := f.issuer.Issue(bad[0], bad[1], nil, nil, now); !errors.Is(err, event.ErrInvalid) {
 			t.Errorf("%q: got %v, want ErrInvalid", bad, err)
 		}
 	}
 
-	if _, _, err := s.issuer.Issue("u-1", "s-1", []string{""}, nil, now); !errors.Is(err, event.ErrInvalid) {
+	if _, _, err := f.issuer.Issue("u-1", "s-1", []string{""}, nil, now); !errors.Is(err, event.ErrInvalid) {
 		t.Error(err)
 	}
 }
 
 // The verifier rejects the attacks that RFC 8725 describes, and tokens with a missing or wrong claim.
 func TestForgedTokensAreRejected(t *testing.T) {
-	s := newSide(t)
-	public := s.key.Public().(ed25519.PublicKey)
-	right := func(b []byte) []byte { return ed25519.Sign(s.key, b) }
+	f := newFixture(t)
+	public := f.key.Public().(ed25519.PublicKey)
+	right := func(b []byte) []byte { return ed25519.Sign(f.key, b) }
 	der, err := x509.MarshalPKIXPublicKey(public)
 	if err != nil {
 		t.Fatal(err)
@@ -126,7 +126,7 @@ func TestForgedTokensAreRejected(t *testing.T) {
 		return func(b []byte) []byte { m := hmac.New(sha256.New, key); m.Write(b); return m.Sum(nil) }
 	}
 	none := func([]byte) []byte { return nil }
-	if _, err := s.verifier.Verify(t.Context(), forge(t, nil, nil, right)); err != nil {
+	if _, err := f.verifier.Verify(t.Context(), forge(t, nil, nil, right)); err != nil {
 		t.Fatalf("a valid token: %v", err)
 	}
 
@@ -192,16 +192,16 @@ func TestForgedTokensAreRejected(t *testing.T) {
 		{"no iat", nil, set{"iat": nil}, right},
 	} {
 		token := forge(t, tc.header, tc.claims, tc.sign)
-		c, err := s.verifier.Verify(t.Context(), token)
+		c, err := f.verifier.Verify(t.Context(), token)
 		if !errors.Is(err, ErrRejected) || !errors.Is(err, event.ErrInvalid) || !cmp.Equal(c, Claims{}) {
 			t.Errorf("%s: got %+v, %v; want no claims and ErrRejected", tc.name, c, err)
 		}
 	}
 }
 
-func TestWhatIsNoToken(t *testing.T) {
-	s := newSide(t)
-	good := s.issue(t).Reveal()
+func TestMalformedTokensAreRejected(t *testing.T) {
+	f := newFixture(t)
+	good := f.issue(t).Reveal()
 	parts := strings.Split(good, ".")
 	for _, raw := range []string{
 		"", ".", "..", "...", good + ".", good + "." + parts[2], good[:len(good)-2], parts[0] + "." + parts[1],
@@ -211,7 +211,7 @@ func TestWhatIsNoToken(t *testing.T) {
 		parts[0] + "=." + parts[1] + "." + parts[2],
 		`{"payload":"` + parts[1] + `","signature":"` + parts[2] + `","protected":"` + parts[0] + `"}`,
 	} {
-		_, err := s.verifier.Verify(t.Context(), secret.Of(raw))
+		_, err := f.verifier.Verify(t.Context(), secret.Of(raw))
 		if !errors.Is(err, ErrRejected) {
 			t.Errorf("%.80q: %v", raw, err)
 		}
@@ -231,7 +231,7 @@ func TestWhatIsNoToken(t *testing.T) {
 			c = 'B'
 		}
 
-		if _, err := s.verifier.Verify(t.Context(), secret.Of(good[:i]+string(c)+good[i+1:])); !errors.Is(err,
+		if _, err := f.verifier.Verify(t.Context(), secret.Of(good[:i]+string(c)+good[i+1:])); !errors.Is(err,
 			ErrRejected) {
 			t.Errorf("character %d changed: %v", i, err)
 		}
@@ -239,8 +239,8 @@ func TestWhatIsNoToken(t *testing.T) {
 }
 
 func TestLifetimeAndLeeway(t *testing.T) {
-	s := newSide(t)
-	token := s.issue(t)
+	f := newFixture(t)
+	token := f.issue(t)
 	for _, tc := range []struct {
 		at time.Duration
 		ok bool
@@ -255,7 +255,7 @@ func TestLifetimeAndLeeway(t *testing.T) {
 		v, err := NewVerifier(VerifierConfig{
 			Issuer:   issuer,
 			Audience: audience,
-			Keys:     s.folder,
+			Keys:     f.folder,
 			Now:      func() time.Time { return now.Add(tc.at) },
 		})
 		if err != nil {
@@ -269,8 +269,8 @@ func TestLifetimeAndLeeway(t *testing.T) {
 }
 
 func TestConfigurationOfTokens(t *testing.T) {
-	s := newSide(t)
-	keys := s.folder.Keys
+	f := newFixture(t)
+	keys := f.folder.Keys
 	for _, cfg := range []IssuerConfig{
 		{Audience: "a", Keys: keys},
 		{Issuer: "i", Keys: keys},
@@ -284,7 +284,7 @@ func TestConfigurationOfTokens(t *testing.T) {
 	}
 
 	for _, cfg := range []VerifierConfig{
-		{Audience: "a", Keys: s.folder}, {Issuer: "i", Keys: s.folder}, {Issuer: "i", Audience: "a"}, {},
+		{Audience: "a", Keys: f.folder}, {Issuer: "i", Keys: f.folder}, {Issuer: "i", Audience: "a"}, {},
 	} {
 		if _, err := NewVerifier(cfg); !errors.Is(err, event.ErrConfig) {
 			t.Errorf("%+v: got %v, want ErrConfig", cfg, err)
@@ -293,14 +293,14 @@ func TestConfigurationOfTokens(t *testing.T) {
 }
 
 func TestTokensAndKeysAreMasked(t *testing.T) {
-	s := newSide(t)
-	token, refresh := s.issue(t), NewRefresh()
-	set := s.folder.Keys()
-	seed := s.key.Seed()
+	f := newFixture(t)
+	token, refresh := f.issue(t), NewRefresh()
+	set := f.folder.Keys()
+	seed := f.key.Seed()
 	raw := refresh.Reveal()
 	var shown strings.Builder
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%x", "%d"} {
-		for _, v := range []any{token, refresh, &refresh, set, *set, s.issuer, s.folder} {
+		for _, v := range []any{token, refresh, &refresh, set, *set, f.issuer, f.folder} {
 			_, _ = fmt.Fprintf(&shown, verb, v)
 		}
 	}
@@ -323,20 +323,20 @@ func TestTokensAndKeysAreMasked(t *testing.T) {
 }
 
 func BenchmarkVerify(b *testing.B) {
-	s := newSide(b)
-	token := s.issue(b)
+	f := newFixture(b)
+	token := f.issue(b)
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := s.verifier.Verify(b.Context(), token); err != nil {
+		if _, err := f.verifier.Verify(b.Context(), token); err != nil {
 			b.Fatal(err)
 		}
 	}
 }
 
 func BenchmarkIssue(b *testing.B) {
-	s := newSide(b)
+	f := newFixture(b)
 	b.ReportAllocs()
 	for b.Loop() {
-		s.issue(b)
+		f.issue(b)
 	}
 }

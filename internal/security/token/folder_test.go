@@ -105,7 +105,7 @@ func TestPublicKeysVerifyOnly(t *testing.T) {
 	}
 }
 
-func TestFoldersThatAreWrong(t *testing.T) {
+func TestInvalidKeyFolders(t *testing.T) {
 	ec, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -162,7 +162,8 @@ func TestFoldersThatAreWrong(t *testing.T) {
 		_, err := OpenFolder(dir, slog.New(slog.DiscardHandler))
 		if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), tc.want) ||
 			!strings.Contains(err.Error(), dir) || strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%s: got %v, want ErrConfig with the reason and the folder, and without file contents", tc.name, err)
+			t.Errorf("%s: got %v, want ErrConfig with the reason and the folder, and without file contents",
+				tc.name, err)
 		}
 	}
 

@@ -72,40 +72,40 @@ func folder(t testing.TB, dir string) *Folder {
 }
 
 // fixture is an issuer and a verifier with the same key, "k1".
-type side struct {
+type fixture struct {
 	key      ed25519.PrivateKey
 	folder   *Folder
 	issuer   *Issuer
 	verifier *Verifier
 }
 
-func newSide(t testing.TB) *side {
+func newFixture(t testing.TB) *fixture {
 	t.Helper()
-	s := &side{key: newKey(t)}
+	f := &fixture{key: newKey(t)}
 	dir := t.TempDir()
-	write(t, dir, "k1.pem", s.key)
-	s.folder = folder(t, dir)
+	write(t, dir, "k1.pem", f.key)
+	f.folder = folder(t, dir)
 	var err error
-	if s.issuer, err = NewIssuer(IssuerConfig{Issuer: issuer, Audience: audience, Keys: s.folder.Keys}); err != nil {
+	if f.issuer, err = NewIssuer(IssuerConfig{Issuer: issuer, Audience: audience, Keys: f.folder.Keys}); err != nil {
 		t.Fatal(err)
 	}
 
-	s.verifier, err = NewVerifier(VerifierConfig{
+	f.verifier, err = NewVerifier(VerifierConfig{
 		Issuer:   issuer,
 		Audience: audience,
-		Keys:     s.folder,
+		Keys:     f.folder,
 		Now:      func() time.Time { return now },
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	return s
+	return f
 }
 
-func (s *side) issue(t testing.TB) secret.Text {
+func (f *fixture) issue(t testing.TB) secret.Text {
 	t.Helper()
-	token, _, err := s.issuer.Issue("u-1", "s-1", []string{"clerk", "auditor"}, nil, now)
+	token, _, err := f.issuer.Issue("u-1", "s-1", []string{"clerk", "auditor"}, nil, now)
 	if err != nil {
 		t.Fatal(err)
 	}

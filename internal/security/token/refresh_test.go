@@ -18,7 +18,9 @@ func TestRefreshTokens(t *testing.T) {
 
 	text := a.Text().Reveal()
 	if len(text) != 5+43 || !strings.HasPrefix(text, "cqrt_") || event.CheckStreamID(a.Hash().String()) != nil {
-		t.Errorf("got the token %s with the hash %s; want cqrt_ and 43 characters, and a hash that is a valid stream ID", text, a.Hash())
+		t.Errorf(
+			"got the token %s with the hash %s; want cqrt_ and 43 characters, and a hash that is a valid stream ID",
+			text, a.Hash())
 	}
 
 	again, err := ParseRefresh(secret.Of(text))
@@ -26,10 +28,10 @@ func TestRefreshTokens(t *testing.T) {
 		t.Errorf("ParseRefresh: got the error %v or another hash, want the same token", err)
 	}
 
-	s := newSide(t)
+	f := newFixture(t)
 	for _, bad := range []string{
 		"", text[5:], text[:47], text + "A", "CQRT_" + text[5:], text + "=",
-		text[:40] + "\n" + text[40:], " " + text, text[:47] + "B" + "", s.issue(t).Reveal(),
+		text[:40] + "\n" + text[40:], " " + text, text[:47] + "B" + "", f.issue(t).Reveal(),
 	} {
 		if bad == text {
 			continue
@@ -46,7 +48,7 @@ func TestRefreshTokens(t *testing.T) {
 }
 
 // A spelling that differs only in unused bits of the last character is not a second token with the same hash.
-func TestOneSpelling(t *testing.T) {
+func TestRefreshTokenHasOneEncoding(t *testing.T) {
 	text := Refresh{secret.Of([32]byte{})}.Text().Reveal()
 	if _, err := ParseRefresh(secret.Of(text)); err != nil {
 		t.Fatal(err)

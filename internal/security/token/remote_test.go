@@ -33,7 +33,7 @@ func newJWKSServer(t *testing.T, h http.HandlerFunc) *jwksServer {
 	return s
 }
 
-func (s *jwksServer) then(h http.HandlerFunc) { s.handler.Store(&h) }
+func (s *jwksServer) setHandler(h http.HandlerFunc) { s.handler.Store(&h) }
 
 func serve(doc []byte) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(doc) }
@@ -100,12 +100,12 @@ func TestKeysAreFetchedOnceAndKept(t *testing.T) {
 	checkKey(t, s, r, "a", nil, 1)
 	c.forward(2 * time.Minute) // no longer fresh
 	checkKey(t, s, r, "a", nil, 2)
-	s.then(serve(jwksOf(t, "b"))) // a is withdrawn
+	s.setHandler(serve(jwksOf(t, "b"))) // a is withdrawn
 	c.forward(6 * time.Minute)
 	checkKey(t, s, r, "a", event.ErrNotFound, 3)
 }
 
-func TestUnknownKeyIsFetchedForOnceInAWhile(t *testing.T) {
+func TestFetchesForUnknownKeysAreLimited(t *testing.T) {
 	s := newJWKSServer(t, serve(jwksOf(t, "a")))
 	r, c := remote(t, s)
 	checkKey(t, s, r, "a", nil, 1)
@@ -124,7 +124,7 @@ func TestUnknownKeyIsFetchedForOnceInAWhile(t *testing.T) {
 	c.forward(9 * time.Second)
 	checkKey(t, s, r, "x", event.ErrNotFound, 2)
 	checkKey(t, s, r, "a", nil, 2)
-	s.then(serve(jwksOf(t, "a", "x")))
+	s.setHandler(serve(jwksOf(t, "a", "x")))
 	c.forward(2 * time.Second)
 	checkKey(t, s, r, "x", nil, 3)
 }
@@ -134,10 +134,10 @@ func TestIssuerThatIsDown(t *testing.T) {
 	r, c := remote(t, s)
 	checkKey(t, s, r, "a", event.ErrUnavailable, 1)
 	checkKey(t, s, r, "a", event.ErrUnavailable, 1) // not fetched again immediately
-	s.then(serve(jwksOf(t, "a")))
+	s.setHandler(serve(jwksOf(t, "a")))
 	c.forward(11 * time.Second)
 	checkKey(t, s, r, "a", nil, 2)
-	s.then(down)
+	s.setHandler(down)
 	c.forward(30 * time.Minute)
 	checkKey(t, s, r, "a", nil, 3) // no longer fresh, but still usable
 	c.forward(31 * time.Minute)
@@ -148,13 +148,13 @@ func TestIssuerThatIsDown(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if _, err := v.Verify(t.Context(), newSide(t).issue(t)); !errors.Is(err, event.ErrUnavailable) ||
+	if _, err := v.Verify(t.Context(), newFixture(t).issue(t)); !errors.Is(err, event.ErrUnavailable) ||
 		errors.Is(err, ErrRejected) {
 		t.Error(err)
 	}
 }
 
-func TestDocumentsThatAreWrong(t *testing.T) {
+func TestInvalidKeyDocuments(t *testing.T) {
 	for name, h := range map[string]http.HandlerFunc{
 		"no JSON":  serve([]byte("<html>")),
 		"no key":   serve([]byte(`{"keys":[]}`)),
@@ -166,7 +166,7 @@ func TestDocumentsThatAreWrong(t *testing.T) {
 		s := newJWKSServer(t, serve(jwksOf(t, "a")))
 		r, c := remote(t, s)
 		checkKey(t, s, r, "a", nil, 1)
-		s.then(h)
+		s.setHandler(h)
 		c.forward(6 * time.Minute)
 		checkKey(t, s, r, "a", nil, 2) // the old keys stay
 		c.forward(time.Hour)
@@ -185,7 +185,7 @@ func TestWaitingForAFetch(t *testing.T) {
 	begun := make(chan struct{})
 	end := make(chan struct{})
 	doc := jwksOf(t, "a")
-	s.then(func(w http.ResponseWriter, _ *http.Request) { close(begun); <-end; _, _ = w.Write(doc) })
+	s.setHandler(func(w http.ResponseWriter, _ *http.Request) { close(begun); <-end; _, _ = w.Write(doc) })
 	c.forward(6 * time.Minute)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -208,8 +208,8 @@ func TestWaitingForAFetch(t *testing.T) {
 
 // As in the gateway, the issuer's keys are fetched over HTTP, and then its token is verified.
 func TestVerifyOverHTTP(t *testing.T) {
-	side := newSide(t)
-	doc, err := side.folder.Keys().JWKS()
+	f := newFixture(t)
+	doc, err := f.folder.Keys().JWKS()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -225,7 +225,7 @@ func TestVerifyOverHTTP(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if c, err := v.Verify(t.Context(), side.issue(t)); err != nil || c.Subject != "u-1" {
+	if c, err := v.Verify(t.Context(), f.issue(t)); err != nil || c.Subject != "u-1" {
 		t.Errorf("got %v, %v; want the subject u-1", c, err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // histories generates commands that present refresh tokens in any order, but usually present the current token.
-var lives = rapid.Custom(func(t *rapid.T) []command {
+var histories = rapid.Custom(func(t *rapid.T) []command {
 	life := []command{cmd(10, start)}
 	now := 10
 	current := 0
@@ -41,7 +41,7 @@ func TestLaws(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := session.Aggregate.Fold()
 		exchanged := map[string]bool{}
-		for _, e := range decidertest.Laws(t, session.Aggregate, lives.Draw(t, "life")...) {
+		for _, e := range decidertest.Laws(t, session.Aggregate, histories.Draw(t, "life")...) {
 			happened[string(e.ProtoReflect().Descriptor().Name())]++
 			if s.GetStatus() == sessionv1.SessionStatus_SESSION_STATUS_REVOKED {
 				t.Fatalf("%T after the session was revoked", e)

@@ -134,7 +134,7 @@ func TestRFC9700_4_14_2_ReuseRevokes(t *testing.T) {
 	rotated.WhenCommand(cmd(110, refresh(0))).ThenNothing()
 	if s := rotated.State(); !bytes.Equal(s.GetTokenCiphertext(), rotation(0).GetSuccessorCiphertext()) ||
 		!bytes.Equal(s.GetToken(), token(1)) {
-		t.Errorf("the state does not contain the answer: %v", s)
+		t.Errorf("the state does not contain the successor token: %v", s)
 	}
 
 	rotated.WhenCommand(cmd(111, refresh(0))).Then(reuse(111)).WhenCommand(cmd(112, refresh(1))).
@@ -151,7 +151,7 @@ func TestRFC9700_4_14_2_ReuseRevokes(t *testing.T) {
 }
 
 // Any older token ends the session, however old it is.
-func TestHoweverOldATokenIsItsReuseRevokes(t *testing.T) {
+func TestReuseOfAnyOldTokenRevokes(t *testing.T) {
 	s := session.Aggregate.Fold(started)
 	size := 0
 	for i := range 5000 {

@@ -26,12 +26,12 @@ func TestDevices(t *testing.T) {
 	begins := begun(5, "a", "password")
 	begins.KnownDevice = true
 	known.WhenCommand(cmd(5, begin("a", "password"))).Then(begins)
-	l := live(t, 10, registered)
+	sim := newSimulation(t, 10, registered)
 	for i := range 12 {
-		l.must(&userv1.RememberDevice{Device: hash(byte(i))})
+		sim.mustAccept(&userv1.RememberDevice{Device: hash(byte(i))})
 	}
 
-	if d := l.s.GetDevices(); len(d) != user.MaxDevices || d[0].GetDevice()[0] != 2 {
+	if d := sim.state.GetDevices(); len(d) != user.MaxDevices || d[0].GetDevice()[0] != 2 {
 		t.Errorf("%d devices, the oldest %v", len(d), d[0])
 	}
 }
@@ -63,7 +63,7 @@ func TestASVS_6_3_4_LockHoldsOnEveryPath(t *testing.T) {
 		Attempt:           "a",
 		CredentialVersion: 1,
 		Credential:        "second",
-		Authentication:    by(4, "password"),
+		Authentication:    authenticatedAt(4, "password"),
 	})).ThenRejected(user.CodeLocked)
 	s.WhenCommand(cmd(5, &userv1.ResetPassword{Token: hash('t'), Credential: "second"})).ThenRejected(user.CodeLocked)
 	s.WhenCommand(cmd(70, &userv1.RequestPasswordReset{

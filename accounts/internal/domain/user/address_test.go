@@ -16,7 +16,7 @@ func changeTo(token byte, authenticated int, methods ...string) *userv1.RequestE
 		Email:          elsewhere,
 		Token:          hash(token),
 		ValidFor:       seconds(100),
-		Authentication: by(authenticated, methods...),
+		Authentication: authenticatedAt(authenticated, methods...),
 		Origin:         laptop,
 	}
 }
@@ -24,22 +24,22 @@ func changeTo(token byte, authenticated int, methods ...string) *userv1.RequestE
 // Changing the address requires a recent login and the mail sent to the new address. Afterwards, a mail that was sent
 // to the old address no longer resets the password.
 func TestChangeOfAddress(t *testing.T) {
-	l := live(t, 1000, registered)
-	l.refused(user.CodeReauthenticationRequired, changeTo('e', 600, "password"))
-	l.must(&userv1.RequestPasswordReset{Token: hash('t'), ValidFor: seconds(1000)})
-	l.must(changeTo('e', 990, "password"))
-	if l.s.GetEmail() != "email" {
+	sim := newSimulation(t, 1000, registered)
+	sim.mustReject(user.CodeReauthenticationRequired, changeTo('e', 600, "password"))
+	sim.mustAccept(&userv1.RequestPasswordReset{Token: hash('t'), ValidFor: seconds(1000)})
+	sim.mustAccept(changeTo('e', 990, "password"))
+	if sim.state.GetEmail() != "email" {
 		t.Error("the address changed before it was registered")
 	}
 
-	l.refused(user.CodeMailSentRecently, changeTo('f', 990, "password"))
-	l.refused(user.CodeTokenInvalid, &userv1.ChangeEmail{Token: hash('t')})
-	l.must(&userv1.ChangeEmail{Token: hash('e')})
-	if l.s.GetEmail() != elsewhere {
-		t.Errorf("the address is %s", l.s.GetEmail())
+	sim.mustReject(user.CodeMailSentRecently, changeTo('f', 990, "password"))
+	sim.mustReject(user.CodeTokenInvalid, &userv1.ChangeEmail{Token: hash('t')})
+	sim.mustAccept(&userv1.ChangeEmail{Token: hash('e')})
+	if sim.state.GetEmail() != elsewhere {
+		t.Errorf("the address is %s", sim.state.GetEmail())
 	}
 
-	l.refused(user.CodeTokenInvalid, &userv1.ResetPassword{Token: hash('t'), Credential: "other"})
+	sim.mustReject(user.CodeTokenInvalid, &userv1.ResetPassword{Token: hash('t'), Credential: "other"})
 	given(t, registered, &userv1.EmailChangeRequested{
 		Email:     elsewhere,
 		Token:     hash('e'),
@@ -61,29 +61,29 @@ func TestDefencesEndTheChangeOfAddress(t *testing.T) {
 			&userv1.ResetPassword{Token: hash('t'), Credential: "other"},
 		},
 		"a second factor": {
-			&userv1.BeginTotpEnrolment{Seed: "seed", Authentication: by(990, "password")},
+			&userv1.BeginTotpEnrolment{Seed: "seed", Authentication: authenticatedAt(990, "password")},
 			&userv1.ActivateTotp{
 				SecondFactorVersion: 1,
 				TotpStep:            step(1000),
 				RecoveryCodes:       codes,
-				Authentication:      by(990, "password"),
+				Authentication:      authenticatedAt(990, "password"),
 			},
 		},
 		"a lock": {&userv1.LockUser{Reason: "x"}, &userv1.UnlockUser{}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := live(t, 1000, registered)
-			l.must(changeTo('e', 990, "password"))
+			sim := newSimulation(t, 1000, registered)
+			sim.mustAccept(changeTo('e', 990, "password"))
 			for _, c := range defend {
-				l.must(c)
+				sim.mustAccept(c)
 			}
 
-			l.refused(user.CodeTokenInvalid, &userv1.ChangeEmail{Token: hash('e')})
+			sim.mustReject(user.CodeTokenInvalid, &userv1.ChangeEmail{Token: hash('e')})
 		})
 	}
 }
 
-func TestChangeOfAddressTakesTooLong(t *testing.T) {
+func TestAddressChangeTokenExpires(t *testing.T) {
 	given(t, registered).WhenCommand(cmd(10, changeTo('e', 9, "password"))).
 		Then(&userv1.EmailChangeRequested{
 			Email:       elsewhere,
@@ -96,15 +96,15 @@ func TestChangeOfAddressTakesTooLong(t *testing.T) {
 }
 
 // Users with a second factor need both factors to change their address or to delete their account.
-func TestTheAccountItselfNeedsAllFactors(t *testing.T) {
+func TestAddressChangeAndErasureNeedAllFactors(t *testing.T) {
 	for _, body := range []proto.Message{
 		changeTo('e', 19, "password"),
-		&userv1.ForgetUser{Authentication: by(19, "password")},
+		&userv1.ForgetUser{Authentication: authenticatedAt(19, "password")},
 	} {
 		given(t, protected).WhenCommand(cmd(20, body)).ThenRejected(user.CodeReauthenticationRequired)
 	}
 
 	given(t, protected).WhenCommand(cmd(20, &userv1.ForgetUser{
-		Authentication: by(19, "password", "totp"),
+		Authentication: authenticatedAt(19, "password", "totp"),
 	})).Then(&userv1.UserErased{ErasedAt: at(20)})
 }

@@ -71,20 +71,20 @@ func TestExpiredAttemptsCount(t *testing.T) {
 // A withdrawn attempt, in which nothing could be verified, does not count. So an outage does not lock users out.
 func TestWithdrawnAttemptsDoNotCount(t *testing.T) {
 	for name, past := range map[string][]proto.Message{"a user": registered, "nobody": nil} {
-		l := live(t, 100, past)
+		sim := newSimulation(t, 100, past)
 		for i := range 200 {
-			l.must(begin(fmt.Sprint(i), "password"))
-			l.must(complete(fmt.Sprint(i), "password", "withdrawn", 0))
+			sim.mustAccept(begin(fmt.Sprint(i), "password"))
+			sim.mustAccept(complete(fmt.Sprint(i), "password", "withdrawn", 0))
 		}
 
 		for i := range user.Attempts.DelayAfter {
-			l.must(begin(fmt.Sprint("f", i), "password"))
+			sim.mustAccept(begin(fmt.Sprint("f", i), "password"))
 		}
 
-		l.refused(user.CodeTooManyAttempts, begin("more", "password"))
-		l.must(complete("f0", "password", "withdrawn", 0))
-		l.refused(user.CodeAttemptNotFound, complete("f0", "password", "withdrawn", 0))
-		if l.do(begin("again", "password")) != "" {
+		sim.mustReject(user.CodeTooManyAttempts, begin("more", "password"))
+		sim.mustAccept(complete("f0", "password", "withdrawn", 0))
+		sim.mustReject(user.CodeAttemptNotFound, complete("f0", "password", "withdrawn", 0))
+		if sim.do(begin("again", "password")) != "" {
 			t.Errorf("%s: a withdrawn attempt still counts", name)
 		}
 	}
@@ -93,10 +93,10 @@ func TestWithdrawnAttemptsDoNotCount(t *testing.T) {
 // Of 500 simultaneous guesses, no more are allowed than if they were sequential, whatever their results.
 func TestParallelGuessesDoNotExceedTheLimit(t *testing.T) {
 	for _, factor := range []string{"password", "totp"} {
-		l := live(t, 100, protected)
+		sim := newSimulation(t, 100, protected)
 		let := 0
 		for i := range 500 {
-			switch code := l.do(begin(fmt.Sprint(i), factor)); code {
+			switch code := sim.do(begin(fmt.Sprint(i), factor)); code {
 			case "":
 				let++
 			case user.CodeTooManyAttempts:
@@ -111,45 +111,45 @@ func TestParallelGuessesDoNotExceedTheLimit(t *testing.T) {
 		}
 
 		for i := range let {
-			l.must(complete(fmt.Sprint(i), factor, "failed", 1))
-			l.refused(user.CodeTooManyAttempts, begin("more", factor))
+			sim.mustAccept(complete(fmt.Sprint(i), factor, "failed", 1))
+			sim.mustReject(user.CodeTooManyAttempts, begin("more", factor))
 		}
 	}
 }
 
 // fail makes failed attempts as fast as the delays allow, and returns how long they took.
-func (l *life) fail(times int, origin *typev1.Origin) time.Duration {
-	l.t.Helper()
-	from := l.now
+func (sim *simulation) fail(times int, origin *typev1.Origin) time.Duration {
+	sim.t.Helper()
+	from := sim.now
 	for i := range times {
-		attempt := fmt.Sprintf("f%d-%d", l.now.Unix(), i)
+		attempt := fmt.Sprintf("f%d-%d", sim.now.Unix(), i)
 		b := begin(attempt, "password")
 		b.Origin = origin
-		if l.do(b) != "" {
-			l.now = l.s.GetPassword().GetRetryAt().AsTime()
-			l.must(b)
+		if sim.do(b) != "" {
+			sim.now = sim.state.GetPassword().GetRetryAt().AsTime()
+			sim.mustAccept(b)
 		}
 
-		l.must(complete(attempt, "password", "failed", l.s.GetCredentialVersion()))
+		sim.mustAccept(complete(attempt, "password", "failed", sim.state.GetCredentialVersion()))
 	}
 
-	return l.now.Sub(from)
+	return sim.now.Sub(from)
 }
 
 // Delays begin with the fourth consecutive failure and double up to 15 minutes. The state and the message report the
 // time of the next possible attempt.
 func TestASVS_6_1_1_DelaysGrow(t *testing.T) {
-	l := live(t, 100, registered)
-	l.fail(4, laptop)
-	if waited := l.now.Sub(at(100).AsTime()); waited != 0 {
+	sim := newSimulation(t, 100, registered)
+	sim.fail(4, laptop)
+	if waited := sim.now.Sub(at(100).AsTime()); waited != 0 {
 		t.Errorf("the first four attempts were delayed by %v", waited)
 	}
 
 	for _, wait := range []time.Duration{1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 900, 900} {
 		wait *= time.Second
-		if got := l.s.GetPassword().GetRetryAt().AsTime().Sub(l.now); got != wait {
+		if got := sim.state.GetPassword().GetRetryAt().AsTime().Sub(sim.now); got != wait {
 			t.Fatalf("after %d failures the state allows the next attempt in %v, want %v",
-				l.s.GetPassword().GetFailures(), got, wait)
+				sim.state.GetPassword().GetFailures(), got, wait)
 		}
 
 		_, err := decidertest.Decide(user.Aggregate, command{
@@ -161,85 +161,91 @@ func TestASVS_6_1_1_DelaysGrow(t *testing.T) {
 		}
 
 		c := cmd(0, begin("now", "password"))
-		c.RecordedTime = l.now
-		_, err = decidertest.Decide(user.Aggregate, c, l.s)
+		c.RecordedTime = sim.now
+		_, err = decidertest.Decide(user.Aggregate, c, sim.state)
 		if r, _ := errors.AsType[*event.Rejection](err); r == nil ||
 			!strings.HasSuffix(r.Message, fmt.Sprintf("try again in %d s", wait/time.Second)) {
 			t.Errorf("the message is %v, want %v in it", r, wait)
 		}
 
-		l.pass(wait - 1)
-		l.refused(user.CodeTooManyAttempts, begin("early", "password"))
-		l.pass(1)
-		if took := l.fail(1, laptop); took != 0 {
+		sim.advance(wait - 1)
+		sim.mustReject(user.CodeTooManyAttempts, begin("early", "password"))
+		sim.advance(1)
+		if took := sim.fail(1, laptop); took != 0 {
 			t.Errorf("delayed for another %v", took)
 		}
 	}
 }
 
-// After 100 consecutive failures, even known devices are refused until the password is reset or the user is unlocked.
+// After 100 consecutive failures, even known devices are rejected until the password is reset or the user is unlocked.
 // Strangers can cause at most 80 of them.
 func TestNIST_3_2_2_AtMost100Failures(t *testing.T) {
 	known := &userv1.DeviceRemembered{Device: hash('l'), RememberedAt: at(3)}
-	for name, ends := range map[string]func(*life){
-		"unlock": func(l *life) { l.must(&userv1.UnlockUser{}) },
-		"reset": func(l *life) {
-			l.must(&userv1.RequestPasswordReset{Token: hash('t'), ValidFor: seconds(60)})
-			l.must(&userv1.ResetPassword{Token: hash('t'), Credential: "second"})
+	for name, ends := range map[string]func(*simulation){
+		"unlock": func(sim *simulation) { sim.mustAccept(&userv1.UnlockUser{}) },
+		"reset": func(sim *simulation) {
+			sim.mustAccept(&userv1.RequestPasswordReset{Token: hash('t'), ValidFor: seconds(60)})
+			sim.mustAccept(&userv1.ResetPassword{Token: hash('t'), Credential: "second"})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := live(t, 100, append(registered[:1:1], known))
-			l.fail(80, &typev1.Origin{Source: hash('x')})
-			l.fail(20, laptop)
-			l.pass(10_000 * time.Hour)
-			l.refused(user.CodeTooManyAttempts, begin("101", "password"))
-			ends(l)
-			l.must(begin("101", "password"))
-			l.must(complete("101", "password", "succeeded", l.s.GetCredentialVersion()))
+			sim := newSimulation(t, 100, append(registered[:1:1], known))
+			sim.fail(80, &typev1.Origin{Source: hash('x')})
+			sim.fail(20, laptop)
+			sim.advance(10_000 * time.Hour)
+			sim.mustReject(user.CodeTooManyAttempts, begin("101", "password"))
+			ends(sim)
+			sim.mustAccept(begin("101", "password"))
+			sim.mustAccept(complete("101", "password", "succeeded", sim.state.GetCredentialVersion()))
 		})
 	}
 }
 
 // An attack on an account does not lock its owner out of known devices.
 func TestKnownDevicesAreNotDelayed(t *testing.T) {
-	l := live(t, 100, append(registered[:1:1], &userv1.DeviceRemembered{Device: hash('l'), RememberedAt: at(3)}))
+	sim := newSimulation(t, 100, append(registered[:1:1], &userv1.DeviceRemembered{
+		Device:       hash('l'),
+		RememberedAt: at(3),
+	}))
 	stranger := begin("stranger", "password")
 	stranger.Origin = &typev1.Origin{Device: hash('x')}
-	l.fail(80, stranger.Origin) // as many as strangers can cause
-	l.pass(10_000 * time.Hour)
-	l.refused(user.CodeTooManyAttempts, stranger)
+	sim.fail(80, stranger.Origin) // as many as strangers can cause
+	sim.advance(10_000 * time.Hour)
+	sim.mustReject(user.CodeTooManyAttempts, stranger)
 	stranger.Origin = nil
-	l.refused(user.CodeTooManyAttempts, stranger)
-	l.must(begin("owner", "password"))
-	l.must(complete("owner", "password", "succeeded", 1))
-	if l.s.GetPassword().GetFailures() != 0 || l.s.GetPassword().GetRetryAt() != nil {
-		t.Errorf("a success left failures behind: %v", l.s.GetPassword())
+	sim.mustReject(user.CodeTooManyAttempts, stranger)
+	sim.mustAccept(begin("owner", "password"))
+	sim.mustAccept(complete("owner", "password", "succeeded", 1))
+	if sim.state.GetPassword().GetFailures() != 0 || sim.state.GetPassword().GetRetryAt() != nil {
+		t.Errorf("a success left failures behind: %v", sim.state.GetPassword())
 	}
 }
 
 // Guessing codes is no faster than guessing passwords, and a known device does not help. A success with one factor does
 // not clear the failures of the other.
 func TestNIST_3_1_4_CodesLimited(t *testing.T) {
-	l := live(t, 100, append(protected[:3:3], &userv1.DeviceRemembered{Device: hash('l'), RememberedAt: at(20)}))
+	sim := newSimulation(t, 100, append(protected[:3:3], &userv1.DeviceRemembered{
+		Device:       hash('l'),
+		RememberedAt: at(20),
+	}))
 	for i := range user.Attempts.Ceiling - user.Attempts.Reserved {
 		factor := []string{"totp", "recovery_code"}[i%2]
 		if i >= user.Attempts.DelayAfter {
-			l.refused(user.CodeTooManyAttempts, begin(fmt.Sprint(i), factor))
-			l.now = l.s.GetSecondFactor().GetRetryAt().AsTime()
+			sim.mustReject(user.CodeTooManyAttempts, begin(fmt.Sprint(i), factor))
+			sim.now = sim.state.GetSecondFactor().GetRetryAt().AsTime()
 		}
 
-		l.must(begin(fmt.Sprint(i), factor))
-		l.must(complete(fmt.Sprint(i), factor, "failed", 1))
-		l.must(begin(fmt.Sprint("p", i), "password"))
-		l.must(complete(fmt.Sprint("p", i), "password", "succeeded", 1))
+		sim.mustAccept(begin(fmt.Sprint(i), factor))
+		sim.mustAccept(complete(fmt.Sprint(i), factor, "failed", 1))
+		sim.mustAccept(begin(fmt.Sprint("p", i), "password"))
+		sim.mustAccept(complete(fmt.Sprint("p", i), "password", "succeeded", 1))
 	}
 
-	l.pass(10_000 * time.Hour)
-	l.refused(user.CodeTooManyAttempts, begin("more", "totp"))
-	l.must(begin("p", "password"))
-	l.must(&userv1.UnlockUser{})
-	l.must(begin("more", "totp"))
+	sim.advance(10_000 * time.Hour)
+	sim.mustReject(user.CodeTooManyAttempts, begin("more", "totp"))
+	sim.mustAccept(begin("p", "password"))
+	sim.mustAccept(&userv1.UnlockUser{})
+	sim.mustAccept(begin("more", "totp"))
 }
 
 // The result of verifying against an older password or seed is rejected.
@@ -262,8 +268,8 @@ func TestStaleVersion(t *testing.T) {
 
 // An unknown account behaves like an existing account: the same attempts have the same results at the same times.
 func TestASVS_6_3_8_UnknownAccountsAlike(t *testing.T) {
-	real := live(t, 100, registered)
-	unknown := live(t, 100, nil)
+	real := newSimulation(t, 100, registered)
+	unknown := newSimulation(t, 100, nil)
 	for i := range 130 {
 		attempt := fmt.Sprint(i)
 		if a, b := real.do(begin(attempt, "password")), unknown.do(begin(attempt, "password")); a != b {
@@ -277,16 +283,16 @@ func TestASVS_6_3_8_UnknownAccountsAlike(t *testing.T) {
 			}
 		}
 
-		if g, u := real.s.GetPassword(), unknown.s.GetPassword(); !proto.Equal(g, u) {
+		if g, u := real.state.GetPassword(), unknown.state.GetPassword(); !proto.Equal(g, u) {
 			t.Fatalf("after attempt %d: %v for a user, %v for nobody", i, g, u)
 		}
 
 		wait := time.Duration(i%5) * 300 * time.Second
-		real.pass(wait)
-		unknown.pass(wait)
+		real.advance(wait)
+		unknown.advance(wait)
 	}
 
-	if real.s.GetPassword().GetFailures() < 50 {
-		t.Errorf("only %d failures, too few to show much", real.s.GetPassword().GetFailures())
+	if real.state.GetPassword().GetFailures() < 50 {
+		t.Errorf("only %d failures, too few to show much", real.state.GetPassword().GetFailures())
 	}
 }

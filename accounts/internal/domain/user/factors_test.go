@@ -16,14 +16,14 @@ func TestEnrolTotp(t *testing.T) {
 			SecondFactorVersion: version,
 			TotpStep:            step,
 			RecoveryCodes:       codes,
-			Authentication:      by(4, "password"),
+			Authentication:      authenticatedAt(4, "password"),
 			Origin:              laptop,
 		}
 	}
 	enrolled := given(t, registered).
 		WhenCommand(cmd(5, &userv1.BeginTotpEnrolment{
 			Seed:           "seed",
-			Authentication: by(4, "password"),
+			Authentication: authenticatedAt(4, "password"),
 			Origin:         laptop,
 		})).Then(protected[1])
 	// A seed becomes the second factor only after a code has confirmed it.
@@ -46,7 +46,7 @@ func TestEnrolTotp(t *testing.T) {
 			SessionKept:         laptop.GetSession(),
 		})
 	late := activate(1, step(905))
-	late.Authentication = by(900, "password")
+	late.Authentication = authenticatedAt(900, "password")
 	enrolled.WhenCommand(cmd(905, late)).ThenRejected(user.CodeTotpEnrolmentExpired)
 	enrolled.WhenCommand(cmd(904, late)).Then(&userv1.TotpActivated{
 		TotpStep:      step(905),
@@ -55,10 +55,13 @@ func TestEnrolTotp(t *testing.T) {
 		ActivatedAt:   at(904),
 	})
 	// Another enrolment replaces the first, and a code verified against the first seed activates nothing.
-	enrolled.WhenCommand(cmd(7, &userv1.BeginTotpEnrolment{Seed: "other", Authentication: by(4, "password")})).
+	enrolled.WhenCommand(cmd(7, &userv1.BeginTotpEnrolment{
+		Seed:           "other",
+		Authentication: authenticatedAt(4, "password"),
+	})).
 		Then(&userv1.TotpEnrolmentBegun{Seed: "other", SecondFactorVersion: 2, ExpiresAt: at(907), BegunAt: at(7)}).
 		WhenCommand(cmd(10, activate(1, step(10)))).ThenRejected(user.CodeCredentialChanged)
-	again := by(11, "password", "totp")
+	again := authenticatedAt(11, "password", "totp")
 	given(t, protected).WhenCommand(cmd(12, &userv1.BeginTotpEnrolment{
 		Seed:           "other",
 		Authentication: again,
@@ -107,7 +110,7 @@ func TestASVS_6_5_1_TOTPOnce(t *testing.T) {
 		ThenRejected(user.CodeTotpCodeNotCurrent)
 	// After the factor has been removed and replaced, time steps count from the code that activates the new one.
 	given(t, protected).WhenCommand(cmd(12, &userv1.RemoveTotp{
-		Authentication: by(11, "password", "recovery_code"),
+		Authentication: authenticatedAt(11, "password", "recovery_code"),
 		Origin:         laptop,
 	})).
 		Then(&userv1.TotpRemoved{
@@ -140,7 +143,7 @@ func TestASVS_6_5_1_RecoveryCodeOnce(t *testing.T) {
 		ThenRejected(user.CodeRecoveryCodeInvalid)
 	replaced := used.WhenCommand(cmd(23, &userv1.ReplaceRecoveryCodes{
 		RecoveryCodes:  [][]byte{hash('9')},
-		Authentication: by(21, "password", "recovery_code"),
+		Authentication: authenticatedAt(21, "password", "recovery_code"),
 		Origin:         laptop,
 	})).
 		Then(&userv1.RecoveryCodesReplaced{RecoveryCodes: [][]byte{hash('9')}, Origin: laptop, ReplacedAt: at(23)})
@@ -176,33 +179,35 @@ func TestASVS_7_5_1_FactorChangesNeedFullAuthentication(t *testing.T) {
 			a      *typev1.Authentication
 			ok     bool
 		}{
-			{"without the second factor", protected, by(999, "password"), false},
-			{"without the password", protected, by(999, "totp", "recovery_code"), false},
-			{"too old", protected, by(699, "password", "totp"), false},
-			{"to come", protected, by(1061, "password", "totp"), false},
+			{"without the second factor", protected, authenticatedAt(999, "password"), false},
+			{"without the password", protected, authenticatedAt(999, "totp", "recovery_code"), false},
+			{"too old", protected, authenticatedAt(699, "password", "totp"), false},
+			{"to come", protected, authenticatedAt(1061, "password", "totp"), false},
 			{"none", protected, &typev1.Authentication{}, false},
 			{
 				"before the password was replaced",
 				append(protected[:3:3], &userv1.PasswordReset{Credential: "n", CredentialVersion: 2, ResetAt: at(950)}),
-				by(949, "password", "totp"),
+				authenticatedAt(949, "password", "totp"),
 				false,
 			},
-			{"none of the factors", registered, by(999, "recovery_code"), false},
-			{"just recent enough", protected, by(700, "password", "totp"), true},
-			{"with a recovery code", protected, by(999, "password", "recovery_code"), true},
-			{"by a clock ahead of ours", protected, by(1060, "password", "totp"), true},
+			{"none of the factors", registered, authenticatedAt(999, "recovery_code"), false},
+			{"just recent enough", protected, authenticatedAt(700, "password", "totp"), true},
+			{"with a recovery code", protected, authenticatedAt(999, "password", "recovery_code"), true},
+			{"by a clock ahead of ours", protected, authenticatedAt(1060, "password", "totp"), true},
 			{
 				"after the password was replaced",
 				append(protected[:3:3], &userv1.PasswordReset{Credential: "n", CredentialVersion: 2, ResetAt: at(950)}),
-				by(950, "password", "totp"),
+				authenticatedAt(950, "password", "totp"),
 				true,
 			},
-			{"all that there are", registered, by(999, "password"), true},
+			{"all that there are", registered, authenticatedAt(999, "password"), true},
 		} {
 			t.Run(name+"/"+tc.name, func(t *testing.T) {
-				l := live(t, 1000, tc.events)
-				if code := l.do(change(tc.a)); (code != user.CodeReauthenticationRequired) != tc.ok {
-					t.Errorf("got the code %q; want reauthentication to be required only for an insufficient authentication", code)
+				sim := newSimulation(t, 1000, tc.events)
+				if code := sim.do(change(tc.a)); (code != user.CodeReauthenticationRequired) != tc.ok {
+					t.Errorf(
+						"got the code %q; want reauthentication to be required only for an insufficient "+
+							"authentication", code)
 				}
 			})
 		}
@@ -218,7 +223,7 @@ func TestASVS_6_3_3_RoleDemandsMFA(t *testing.T) {
 		t.Error("an auditor needs no second factor")
 	}
 
-	remove := cmd(22, &userv1.RemoveTotp{Authentication: by(21, "password", "totp"), Origin: laptop})
+	remove := cmd(22, &userv1.RemoveTotp{Authentication: authenticatedAt(21, "password", "totp"), Origin: laptop})
 	auditor.WhenCommand(remove).ThenRejected(user.CodeMFARequired)
 	customer := auditor.WhenCommand(cmd(21, &userv1.SetRoles{Roles: []string{"customer"}})).Then(&userv1.RolesSet{
 		Roles: []string{"customer"},
@@ -231,9 +236,9 @@ func TestASVS_6_3_3_RoleDemandsMFA(t *testing.T) {
 	customer.WhenCommand(remove).Then(&userv1.TotpRemoved{SecondFactorVersion: 2, Origin: laptop, RemovedAt: at(22)})
 	first := proto.CloneOf(register)
 	first.Roles = []string{"admin"}
-	l := live(t, 1, nil)
-	l.must(first)
-	if !l.s.GetMfaRequired() {
+	sim := newSimulation(t, 1, nil)
+	sim.mustAccept(first)
+	if !sim.state.GetMfaRequired() {
 		t.Error("an administrator needs no second factor")
 	}
 }

@@ -18,15 +18,15 @@ import (
 )
 
 // histories generates the first commands of an ordinary user, followed by arbitrary commands. Time passes in between.
-var lives = rapid.Custom(func(t *rapid.T) []command {
+var histories = rapid.Custom(func(t *rapid.T) []command {
 	usual := []command{
 		cmd(1, register),
-		cmd(5, &userv1.BeginTotpEnrolment{Seed: "seed", Authentication: by(4, "password")}),
+		cmd(5, &userv1.BeginTotpEnrolment{Seed: "seed", Authentication: authenticatedAt(4, "password")}),
 		cmd(10, &userv1.ActivateTotp{
 			SecondFactorVersion: 1,
 			TotpStep:            step(10),
 			RecoveryCodes:       codes,
-			Authentication:      by(4, "password"),
+			Authentication:      authenticatedAt(4, "password"),
 		}),
 	}
 	n := rapid.SampledFrom([]int{0, 0, 1, 1, 1, 1, 1, 3, 3, 3}).Draw(t, "usual")
@@ -48,7 +48,7 @@ func burst(t *rapid.T, now int) []proto.Message {
 	attempt := fmt.Sprint(rapid.IntRange(1, 6).Draw(t, "attempt"))
 	factor := rapid.SampledFrom([]string{"password", "password", "totp", "recovery_code"}).Draw(t, "factor")
 	version := rapid.SampledFrom([]int64{0, 1, 1, 1, 1, 2}).Draw(t, "version")
-	recent := by(now-rapid.SampledFrom([]int{0, 0, 0, 400}).Draw(t, "age"), "password", "totp")
+	recent := authenticatedAt(now-rapid.SampledFrom([]int{0, 0, 0, 400}).Draw(t, "age"), "password", "totp")
 	b := begin(attempt, factor)
 	b.Origin = rapid.SampledFrom([]*typev1.Origin{nil, laptop}).Draw(t, "origin")
 	c := complete(attempt, factor,
@@ -112,7 +112,7 @@ func TestLaws(t *testing.T) {
 	reached := map[userv1.UserStatus]int{}
 	happened := map[string]int{}
 	rapid.Check(t, func(t *rapid.T) {
-		events := decidertest.Laws(t, user.Aggregate, lives.Draw(t, "life")...)
+		events := decidertest.Laws(t, user.Aggregate, histories.Draw(t, "life")...)
 		open := map[string]bool{}
 		last := int64(0)
 		left := map[string]bool{}

@@ -19,7 +19,7 @@ func TestASVS_6_2_3_ChangeNeedsCurrentPassword(t *testing.T) {
 			CredentialVersion: version,
 			Credential:        "second",
 			EndOtherSessions:  true,
-			Authentication:    by(1, "password"),
+			Authentication:    authenticatedAt(1, "password"),
 			Origin:            laptop,
 		}
 	}
@@ -70,12 +70,12 @@ func TestChangeNeedsTheSecondFactor(t *testing.T) {
 		Attempt:           "a",
 		CredentialVersion: 1,
 		Credential:        "second",
-		Authentication:    by(9, "password"),
+		Authentication:    authenticatedAt(9, "password"),
 	}
 	open := given(t, protected, begun(20, "a", "password"))
 	open.WhenCommand(cmd(21, change)).ThenRejected(user.CodeReauthenticationRequired)
 	change = proto.CloneOf(change)
-	change.Authentication = by(9, "password", "totp") // however long ago
+	change.Authentication = authenticatedAt(9, "password", "totp") // however long ago
 	open.WhenCommand(cmd(21, change)).Then(&userv1.AttemptSucceeded{
 		Attempt:     "a",
 		Factor:      "password",
@@ -163,29 +163,32 @@ func TestASVS_6_4_3_ResetKeepsMFA(t *testing.T) {
 // Requesting resets again and again does not invalidate the owner's links, because each token is protected for half of
 // its lifetime. Owners whose mail was lost can request another one then, or after a minute from a known device.
 func TestResetsOfOthersKeepTheToken(t *testing.T) {
-	ask := func(token byte, from *typev1.Origin) *userv1.RequestPasswordReset {
+	requestReset := func(token byte, from *typev1.Origin) *userv1.RequestPasswordReset {
 		return &userv1.RequestPasswordReset{Token: hash(token), ValidFor: seconds(1800), Origin: from}
 	}
 	stranger := &typev1.Origin{Source: hash('x'), Device: hash('x')}
-	l := live(t, 100, append(registered[:1:1], &userv1.DeviceRemembered{Device: hash('l'), RememberedAt: at(3)}))
-	l.must(ask('a', stranger))
+	sim := newSimulation(t, 100, append(registered[:1:1], &userv1.DeviceRemembered{
+		Device:       hash('l'),
+		RememberedAt: at(3),
+	}))
+	sim.mustAccept(requestReset('a', stranger))
 	for range 14 {
-		l.pass(time.Minute)
-		l.refused(user.CodeMailSentRecently, ask('b', stranger))
-		l.refused(user.CodeMailSentRecently, ask('b', nil))
+		sim.advance(time.Minute)
+		sim.mustReject(user.CodeMailSentRecently, requestReset('b', stranger))
+		sim.mustReject(user.CodeMailSentRecently, requestReset('b', nil))
 	}
 
-	l.pass(59 * time.Second)
-	owner := *l
-	owner.must(&userv1.ResetPassword{Token: hash('a'), Credential: "second"})
-	l.refused(user.CodeMailSentRecently, ask('b', stranger))
-	l.pass(time.Second)
-	l.must(ask('b', stranger))
+	sim.advance(59 * time.Second)
+	owner := *sim
+	owner.mustAccept(&userv1.ResetPassword{Token: hash('a'), Credential: "second"})
+	sim.mustReject(user.CodeMailSentRecently, requestReset('b', stranger))
+	sim.advance(time.Second)
+	sim.mustAccept(requestReset('b', stranger))
 
-	l.pass(59 * time.Second)
-	l.refused(user.CodeMailSentRecently, ask('c', laptop))
-	l.pass(time.Second)
-	l.must(ask('c', laptop))
+	sim.advance(59 * time.Second)
+	sim.mustReject(user.CodeMailSentRecently, requestReset('c', laptop))
+	sim.advance(time.Second)
+	sim.mustAccept(requestReset('c', laptop))
 }
 
 // A request that is repeated because its outcome was lost is accepted, without an event, for as long as its token

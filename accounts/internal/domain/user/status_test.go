@@ -47,26 +47,26 @@ func TestEveryCommandInEveryStatus(t *testing.T) {
 				Attempt:           "a",
 				CredentialVersion: 1,
 				Credential:        "second",
-				Authentication:    by(90, "password"),
+				Authentication:    authenticatedAt(90, "password"),
 			},
 			owner(""),
 		},
 		{&userv1.RequestPasswordReset{Token: hash('t'), ValidFor: seconds(60)}, owner("")},
 		{&userv1.ResetPassword{Token: hash('t'), Credential: "second"}, owner(user.CodeTokenInvalid)},
-		{&userv1.BeginTotpEnrolment{Seed: "seed", Authentication: by(90, "password")}, owner("")},
+		{&userv1.BeginTotpEnrolment{Seed: "seed", Authentication: authenticatedAt(90, "password")}, owner("")},
 		{
 			&userv1.ActivateTotp{
 				SecondFactorVersion: 1,
 				TotpStep:            step(100),
 				RecoveryCodes:       codes,
-				Authentication:      by(90, "password"),
+				Authentication:      authenticatedAt(90, "password"),
 			},
 			owner(user.CodeTotpNotEnrolled),
 		},
-		{&userv1.RemoveTotp{Authentication: by(90, "password")}, owner(user.CodeTotpNotActive)},
+		{&userv1.RemoveTotp{Authentication: authenticatedAt(90, "password")}, owner(user.CodeTotpNotActive)},
 		{&userv1.RemoveTotp{}, [3]string{user.CodeNotFound, user.CodeTotpNotActive, user.CodeTotpNotActive}},
 		{
-			&userv1.ReplaceRecoveryCodes{RecoveryCodes: codes, Authentication: by(90, "password")},
+			&userv1.ReplaceRecoveryCodes{RecoveryCodes: codes, Authentication: authenticatedAt(90, "password")},
 			owner(user.CodeTotpNotActive),
 		},
 		{&userv1.RememberDevice{Device: hash('l')}, owner("")},
@@ -80,12 +80,12 @@ func TestEveryCommandInEveryStatus(t *testing.T) {
 				Email:          "else",
 				Token:          hash('e'),
 				ValidFor:       seconds(60),
-				Authentication: by(90, "password"),
+				Authentication: authenticatedAt(90, "password"),
 			},
 			owner(""),
 		},
 		{&userv1.ChangeEmail{Token: hash('e')}, owner(user.CodeTokenInvalid)},
-		{&userv1.ForgetUser{Authentication: by(90, "password")}, owner("")},
+		{&userv1.ForgetUser{Authentication: authenticatedAt(90, "password")}, owner("")},
 		{&userv1.ForgetUser{}, [3]string{user.CodeNotFound, "", ""}},
 	} {
 		for i, h := range histories {
@@ -102,7 +102,7 @@ func TestEveryCommandInEveryStatus(t *testing.T) {
 			t.Run(string(tc.body.ProtoReflect().Descriptor().Name())+"/"+h.name, func(t *testing.T) {
 				switch when := given(t, h.events).WhenCommand(cmd(n, tc.body)); tc.want[i] {
 				case "":
-					accepted(t, h.events, cmd(n, tc.body))
+					expectEvents(t, h.events, cmd(n, tc.body))
 				case "-":
 					when.ThenNothing()
 				default:
@@ -113,7 +113,7 @@ func TestEveryCommandInEveryStatus(t *testing.T) {
 	}
 }
 
-func accepted(t *testing.T, events []proto.Message, c command) {
+func expectEvents(t *testing.T, events []proto.Message, c command) {
 	t.Helper()
 	if got, err := decidertest.Decide(user.Aggregate, c, user.Aggregate.Fold(events...)); err != nil || len(got) == 0 {
 		t.Errorf("%d events, %v", len(got), err)

@@ -54,7 +54,7 @@ var (
 )
 
 // authenticatedAt returns an authentication in the n-th second.
-func by(n int, methods ...string) *typev1.Authentication {
+func authenticatedAt(n int, methods ...string) *typev1.Authentication {
 	return &typev1.Authentication{Session: "session-1", AuthenticatedAt: at(n), Methods: methods}
 }
 
@@ -121,46 +121,46 @@ func given(t *testing.T, events []proto.Message, more ...proto.Message) *scenari
 }
 
 // simulation applies a sequence of commands to one user. It checks only whether they are accepted, not their events.
-type life struct {
-	t   *testing.T
-	s   *userv1.UserState
-	now time.Time
+type simulation struct {
+	t     *testing.T
+	state *userv1.UserState
+	now   time.Time
 }
 
-func live(t *testing.T, n int, events []proto.Message) *life {
-	return &life{t: t, s: user.Aggregate.Fold(events...), now: at(n).AsTime()}
+func newSimulation(t *testing.T, n int, events []proto.Message) *simulation {
+	return &simulation{t: t, state: user.Aggregate.Fold(events...), now: at(n).AsTime()}
 }
 
 // do decides a command and applies its events. It returns the rejection code, or "" if the command was accepted.
-func (l *life) do(body proto.Message) string {
-	l.t.Helper()
+func (sim *simulation) do(body proto.Message) string {
+	sim.t.Helper()
 	events, err := decidertest.Decide(user.Aggregate, command{
-		Command: decider.Command{Stream: "user-1", RecordedTime: l.now},
+		Command: decider.Command{Stream: "user-1", RecordedTime: sim.now},
 		Body:    body,
-	}, l.s)
+	}, sim.state)
 	if r, ok := errors.AsType[*event.Rejection](err); ok {
 		return r.Code
 	}
 	if err != nil {
-		l.t.Fatal(err)
+		sim.t.Fatal(err)
 	}
 
-	l.s = user.Aggregate.Evolve(l.s, events...)
+	sim.state = user.Aggregate.Evolve(sim.state, events...)
 	return ""
 }
 
-func (l *life) must(body proto.Message) {
-	l.t.Helper()
-	if code := l.do(body); code != "" {
-		l.t.Fatalf("%s was rejected with %s", body.ProtoReflect().Descriptor().Name(), code)
+func (sim *simulation) mustAccept(body proto.Message) {
+	sim.t.Helper()
+	if code := sim.do(body); code != "" {
+		sim.t.Fatalf("%s was rejected with %s", body.ProtoReflect().Descriptor().Name(), code)
 	}
 }
 
-func (l *life) refused(code string, body proto.Message) {
-	l.t.Helper()
-	if got := l.do(body); got != code {
-		l.t.Fatalf("%s: %q, want %q", body.ProtoReflect().Descriptor().Name(), got, code)
+func (sim *simulation) mustReject(code string, body proto.Message) {
+	sim.t.Helper()
+	if got := sim.do(body); got != code {
+		sim.t.Fatalf("%s: %q, want %q", body.ProtoReflect().Descriptor().Name(), got, code)
 	}
 }
 
-func (l *life) pass(d time.Duration) { l.now = l.now.Add(d) }
+func (sim *simulation) advance(d time.Duration) { sim.now = sim.now.Add(d) }

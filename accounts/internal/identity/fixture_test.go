@@ -50,11 +50,11 @@ func TestMain(m *testing.M) {
 type options struct {
 	instances int
 	// exclusive means that the test needs the whole machine. All other tests run in parallel, because they mostly wait.
-	alone bool
+	exclusive bool
 	// change modifies the configuration of an instance.
 	change func(*identity.Config)
 	// network connects the instances to PostgreSQL. Nil means a network that never fails.
-	line *line
+	network *faultyNetwork
 	// tracer observes the queries of the instances.
 	tracer pgx.QueryTracer
 	// policies are added to the built-in ones.
@@ -63,46 +63,46 @@ type options struct {
 
 // fixture is the identity service with its dependencies: PostgreSQL and a fake Kafka. Its clock moves only when a test
 // calls advance.
-type bed struct {
+type fixture struct {
 	t        testing.TB
 	services []*identity.Service
 	accounts *accountdb.Store
 	pool     *pgxpool.Pool
-	kafka    *log
-	log      *lines
+	kafka    *fakeKafka
+	log      *logBuffer
 	// notices receives the mails that notify owners of changes. mails receives all other mails.
 	mails, notices chan mail.Message
 	verifier       *token.Verifier
-	ahead          atomic.Int64
+	clockOffset    atomic.Int64
 }
 
 // startTime is the initial time of a fixture's clock. It is in whole seconds, like the times in access tokens.
-var begin = time.Now().UTC().Truncate(time.Second)
+var startTime = time.Now().UTC().Truncate(time.Second)
 
-func (b *bed) now() time.Time { return begin.Add(time.Duration(b.ahead.Load())) }
+func (f *fixture) now() time.Time { return startTime.Add(time.Duration(f.clockOffset.Load())) }
 
-func (b *bed) pass(d time.Duration) { b.ahead.Add(int64(d)) }
+func (f *fixture) advance(d time.Duration) { f.clockOffset.Add(int64(d)) }
 
 // logBuffer collects log output. It is safe for concurrent use.
-type lines struct {
+type logBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
 }
 
-func (l *lines) Write(p []byte) (int, error) {
+func (l *logBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.Write(p)
 }
 
-func (l *lines) String() string {
+func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.String()
 }
 
 // fakeKafka replaces Kafka and the processor. It decides the commands of the user aggregate in memory.
-type log struct {
+type fakeKafka struct {
 	mu     sync.Mutex
 	users  map[event.StreamID][]proto.Message
 	known  map[string]string // bodies by command ID
@@ -110,26 +110,26 @@ type log struct {
 	down   bool
 }
 
-func (l *log) Do(
+func (k *fakeKafka) Do(
 	_ context.Context,
 	c event.Command,
 	aggregate, contentType string,
 	body []byte,
 ) (event.Outcome, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.down {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.down {
 		return event.Outcome{}, fmt.Errorf("%w: down", event.ErrUnavailable)
 	}
 
-	if known, ok := l.known[c.ID]; ok && known != string(body) {
+	if known, ok := k.known[c.ID]; ok && known != string(body) {
 		return event.Outcome{Kind: event.Invalid, Code: "command_id_reused"}, nil
 	} else if ok {
 		return event.Outcome{Kind: event.Accepted}, nil
 	}
 
-	l.known[c.ID] = string(body)
-	l.bodies = append(append(l.bodies, body...), c.ID+" "+string(c.Stream)+"\n"...)
+	k.known[c.ID] = string(body)
+	k.bodies = append(append(k.bodies, body...), c.ID+" "+string(c.Stream)+"\n"...)
 	m, err := aggregates.MustTypeOf(user.Aggregate).Codec.DecodeCommand(c.Type, contentType, body)
 	if err != nil || aggregate != user.Name {
 		return event.Outcome{}, fmt.Errorf("%s of %s: %w", c.Type, aggregate, err)
@@ -138,59 +138,59 @@ func (l *log) Do(
 	events, err := decidertest.Decide(user.Aggregate, decidertest.Command{
 		Command: decider.Command(aggregates.MetadataOf(&c)),
 		Body:    m.(proto.Message),
-	}, user.Aggregate.Fold(l.users[c.Stream]...))
-	l.users[c.Stream] = append(l.users[c.Stream], events...)
+	}, user.Aggregate.Fold(k.users[c.Stream]...))
+	k.users[c.Stream] = append(k.users[c.Stream], events...)
 	return event.Outcome{Kind: event.Accepted}, err
 }
 
 // eventTypes returns the types of a user's events, separated by spaces.
-func (l *log) of(id string) string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (k *fakeKafka) eventTypes(id string) string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	var out []string
-	for _, e := range l.users[event.StreamID(id)] {
+	for _, e := range k.users[event.StreamID(id)] {
 		out = append(out, string(e.ProtoReflect().Descriptor().Name()))
 	}
 
 	return strings.Join(out, " ")
 }
 
-func (l *log) stop(down bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.down = down
+func (k *fakeKafka) setDown(down bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.down = down
 }
 
-func newBed(t *testing.T, o options) *bed {
+func newFixture(t *testing.T, o options) *fixture {
 	t.Helper()
-	if !o.alone {
+	if !o.exclusive {
 		t.Parallel()
 	}
 
-	b := &bed{
+	f := &fixture{
 		t:       t,
-		log:     &lines{},
-		kafka:   &log{users: map[event.StreamID][]proto.Message{}, known: map[string]string{}},
+		log:     &logBuffer{},
+		kafka:   &fakeKafka{users: map[event.StreamID][]proto.Message{}, known: map[string]string{}},
 		mails:   make(chan mail.Message, 1000),
 		notices: make(chan mail.Message, 1000),
 	}
-	logger := slog.New(slog.NewJSONHandler(b.log, nil))
+	logger := slog.New(slog.NewJSONHandler(f.log, nil))
 	database := pgtest.URL(t)
 	must(t, accountdb.Migrate(t.Context(), pgschema.Database{URL: database}, ""))
 	pc, err := accountdb.PoolConfig(pgschema.Database{URL: database})
 	must(t, err)
-	b.pool, err = pgxpool.NewWithConfig(t.Context(), pc.Copy())
+	f.pool, err = pgxpool.NewWithConfig(t.Context(), pc.Copy())
 	must(t, err)
-	t.Cleanup(b.pool.Close)
+	t.Cleanup(f.pool.Close)
 	pc.ConnConfig.Tracer = o.tracer
-	if o.line != nil {
-		pc.ConnConfig.DialFunc = o.line.dial
+	if o.network != nil {
+		pc.ConnConfig.DialFunc = o.network.dial
 	}
 
 	pool, err := pgxpool.NewWithConfig(t.Context(), pc)
 	must(t, err)
 	t.Cleanup(pool.Close)
-	b.accounts = accountdb.New(b.pool, "", b.now)
+	f.accounts = accountdb.New(f.pool, "", f.now)
 
 	folder := t.TempDir()
 	must(t, token.EnsureKey(folder, "dev"))
@@ -198,15 +198,15 @@ func newBed(t *testing.T, o options) *bed {
 	must(t, err)
 	issuer, err := token.NewIssuer(token.IssuerConfig{Issuer: "https://id.example", Audience: "shop", Keys: keys.Keys})
 	must(t, err)
-	b.verifier, err = token.NewVerifier(token.VerifierConfig{
+	f.verifier, err = token.NewVerifier(token.VerifierConfig{
 		Issuer:   "https://id.example",
 		Audience: "shop",
 		Keys:     keys,
-		Now:      b.now,
+		Now:      f.now,
 	})
 	must(t, err)
 	gate, err := auth.New(auth.Config{
-		Verifiers: []auth.Verifier{identity.Verifier{Tokens: b.verifier, Sessions: b.accounts}},
+		Verifiers: []auth.Verifier{identity.Verifier{Tokens: f.verifier, Sessions: f.accounts}},
 		Operator:  secret.Of(operatorToken),
 		Service:   "mailer",
 	})
@@ -215,15 +215,15 @@ func newBed(t *testing.T, o options) *bed {
 	var serving sync.WaitGroup
 	for range max(1, o.instances) {
 		cfg := identity.Config{
-			Accounts:  accountdb.New(pool, "", b.now),
-			Commands:  b.kafka,
-			Mailer:    b,
+			Accounts:  accountdb.New(pool, "", f.now),
+			Commands:  f.kafka,
+			Mailer:    f,
 			Issuer:    issuer,
-			Verifier:  b.verifier,
+			Verifier:  f.verifier,
 			Keys:      keys.Keys,
 			Secrets:   key("identity"),
 			PublicURL: "https://shop.example",
-			Now:       b.now,
+			Now:       f.now,
 			Logger:    logger,
 			Access:    policies(t, o.policies),
 			Authenticate: func(r *http.Request) (context.Context, error) {
@@ -239,7 +239,7 @@ func newBed(t *testing.T, o options) *bed {
 
 		s, err := identity.New(cfg)
 		must(t, err)
-		b.services = append(b.services, s)
+		f.services = append(f.services, s)
 		serving.Go(func() {
 			if err := s.Run(ctx); err != nil {
 				t.Errorf("identity: %v", err)
@@ -249,7 +249,7 @@ func newBed(t *testing.T, o options) *bed {
 		})
 	}
 	t.Cleanup(func() { cancel(); serving.Wait() }) // runs first, as when a process stops
-	return b
+	return f
 }
 
 // operatorToken identifies the service "mailer".
@@ -283,12 +283,12 @@ func must(t testing.TB, err error) {
 }
 
 // waitFor polls until ok returns true. It fails the test after a minute.
-func (b *bed) until(what string, ok func() bool) {
-	b.t.Helper()
+func (f *fixture) waitFor(what string, ok func() bool) {
+	f.t.Helper()
 	deadline := time.Now().Add(time.Minute)
 	for !ok() {
 		if time.Now().After(deadline) {
-			b.t.Fatalf("not within a minute: %s\n%s", what, b.log)
+			f.t.Fatalf("not within a minute: %s\n%s", what, f.log)
 		}
 
 		time.Sleep(2 * time.Millisecond) // only to poll less often
@@ -296,44 +296,44 @@ func (b *bed) until(what string, ok func() bool) {
 }
 
 // Send implements mail.Mailer.
-func (b *bed) Send(_ context.Context, m mail.Message) error {
+func (f *fixture) Send(_ context.Context, m mail.Message) error {
 	if strings.HasPrefix(m.Subject, "Your account") {
-		b.notices <- m
+		f.notices <- m
 	} else {
-		b.mails <- m
+		f.mails <- m
 	}
 
 	return nil
 }
 
 // mail returns the next mail that is not a notice.
-func (b *bed) mail() mail.Message {
-	b.t.Helper()
-	return b.next(b.mails)
+func (f *fixture) mail() mail.Message {
+	f.t.Helper()
+	return f.nextMail(f.mails)
 }
 
-func (b *bed) next(mails chan mail.Message) mail.Message {
-	b.t.Helper()
+func (f *fixture) nextMail(mails chan mail.Message) mail.Message {
+	f.t.Helper()
 	select {
 	case m := <-mails:
 		return m
 	case <-time.After(time.Minute):
-		b.t.Fatalf("no mail\n%s", b.log)
+		f.t.Fatalf("no mail\n%s", f.log)
 		return mail.Message{}
 	}
 }
 
-var inLink = regexp.MustCompile(`#token=(\S+)`)
+var tokenPattern = regexp.MustCompile(`#token=(\S+)`)
 
 // nextToken returns the token in the next mail.
-func (b *bed) token() string {
-	b.t.Helper()
-	return tokenIn(b.t, b.mail())
+func (f *fixture) nextToken() string {
+	f.t.Helper()
+	return tokenIn(f.t, f.mail())
 }
 
 func tokenIn(t testing.TB, m mail.Message) string {
 	t.Helper()
-	found := inLink.FindStringSubmatch(m.Text.Reveal())
+	found := tokenPattern.FindStringSubmatch(m.Text.Reveal())
 	if found == nil {
 		t.Fatalf("the mail %q contains no link", m.Subject)
 	}
@@ -342,32 +342,32 @@ func tokenIn(t testing.TB, m mail.Message) string {
 }
 
 // do applies a command directly to a user, without HTTP.
-func (b *bed) do(id string, body proto.Message) {
-	b.t.Helper()
-	_, err := b.accounts.Users.Do(b.t.Context(), id, body)
-	must(b.t, err)
+func (f *fixture) do(id string, body proto.Message) {
+	f.t.Helper()
+	_, err := f.accounts.Users.Do(f.t.Context(), id, body)
+	must(f.t, err)
 }
 
 // user waits for all background tasks, and then returns the state of a user.
-func (b *bed) user(id string) *userv1.UserState {
-	b.t.Helper()
-	for _, s := range b.services {
+func (f *fixture) user(id string) *userv1.UserState {
+	f.t.Helper()
+	for _, s := range f.services {
 		s.Wait()
 	}
 
-	row, err := b.accounts.Users.Get(b.t.Context(), id)
-	must(b.t, err)
+	row, err := f.accounts.Users.Get(f.t.Context(), id)
+	must(f.t, err)
 	return row.State
 }
 
 // verify checks an access token like a gateway.
-func (b *bed) verify(access string) (token.Claims, error) {
-	return b.verifier.Verify(b.t.Context(), secret.Of(access))
+func (f *fixture) verify(access string) (token.Claims, error) {
+	return f.verifier.Verify(f.t.Context(), secret.Of(access))
 }
 
 // client sends requests from one address to one of the instances, and keeps cookies.
 type client struct {
-	b        *bed
+	fixture  *fixture
 	instance int
 	source   string
 	cookies  []*http.Cookie
@@ -376,10 +376,12 @@ type client struct {
 	refresh  string
 }
 
-func (b *bed) client() *client { return &client{b: b, source: "192.0.2.1:1234", header: http.Header{}} }
+func (f *fixture) client() *client {
+	return &client{fixture: f, source: "192.0.2.1:1234", header: http.Header{}}
+}
 
 // response is a recorded HTTP response.
-type answer struct {
+type response struct {
 	t      testing.TB
 	status int
 	header http.Header
@@ -387,8 +389,8 @@ type answer struct {
 	body   map[string]any
 }
 
-func (c *client) send(method, path string, body any) answer {
-	c.b.t.Helper()
+func (c *client) send(method, path string, body any) response {
+	c.fixture.t.Helper()
 	var b []byte
 	switch body := body.(type) {
 	case nil:
@@ -397,10 +399,10 @@ func (c *client) send(method, path string, body any) answer {
 	default:
 		var err error
 		b, err = json.Marshal(body)
-		must(c.b.t, err)
+		must(c.fixture.t, err)
 	}
 
-	r := httptest.NewRequestWithContext(context.WithValue(c.b.t.Context(), beforeAnswer{}, true), method, path,
+	r := httptest.NewRequestWithContext(context.WithValue(c.fixture.t.Context(), beforeResponse{}, true), method, path,
 		bytes.NewReader(b))
 	r.RemoteAddr = c.source
 	for name, values := range c.header {
@@ -419,8 +421,8 @@ func (c *client) send(method, path string, body any) answer {
 	}
 
 	w := httptest.NewRecorder()
-	c.b.services[c.instance].ServeHTTP(w, r)
-	a := answer{t: c.b.t, status: w.Code, header: w.Header(), text: w.Body.String()}
+	c.fixture.services[c.instance].ServeHTTP(w, r)
+	a := response{t: c.fixture.t, status: w.Code, header: w.Header(), text: w.Body.String()}
 	_ = json.Unmarshal(w.Body.Bytes(), &a.body) // a 204 has none
 	if cookies := w.Result().Cookies(); len(cookies) > 0 {
 		c.cookies = cookies
@@ -429,25 +431,25 @@ func (c *client) send(method, path string, body any) answer {
 	return a
 }
 
-func (c *client) post(path string, body any) answer { return c.send(http.MethodPost, path, body) }
-func (c *client) get(path string) answer            { return c.send(http.MethodGet, path, nil) }
+func (c *client) post(path string, body any) response { return c.send(http.MethodPost, path, body) }
+func (c *client) get(path string) response            { return c.send(http.MethodGet, path, nil) }
 
 // expect fails the test unless the response has the status and the problem code. An empty code means no problem.
-func (a answer) is(status int, code string) answer {
-	a.t.Helper()
-	got, _ := a.body["code"].(string)
-	if a.status != status || got != code {
-		a.t.Fatalf("the answer is %d %s, want %d %s", a.status, a.text, status, code)
+func (r response) expect(status int, code string) response {
+	r.t.Helper()
+	got, _ := r.body["code"].(string)
+	if r.status != status || got != code {
+		r.t.Fatalf("the response is %d %s, want %d %s", r.status, r.text, status, code)
 	}
 
-	return a
+	return r
 }
 
-func (a answer) str(field string) string {
-	a.t.Helper()
-	s, ok := a.body[field].(string)
+func (r response) str(field string) string {
+	r.t.Helper()
+	s, ok := r.body[field].(string)
 	if !ok {
-		a.t.Fatalf("the field %s is missing in %s", field, a.text)
+		r.t.Fatalf("the field %s is missing in %s", field, r.text)
 	}
 
 	return s
@@ -456,40 +458,40 @@ func (a answer) str(field string) string {
 type object = map[string]any
 
 const (
-	good  = "seven lamps over the quay"
-	other = "nine bells under the pier"
+	goodPassword  = "seven lamps over the quay"
+	otherPassword = "nine bells under the pier"
 )
 
 // register registers a user and confirms the address.
-func (b *bed) join(email string) {
-	b.t.Helper()
-	c := b.client()
-	c.post("/v1/auth/register", object{"email": email}).is(202, "")
-	c.post("/v1/auth/confirm", object{"token": b.token(), "name": "Ada", "password": good}).is(204, "")
+func (f *fixture) register(email string) {
+	f.t.Helper()
+	c := f.client()
+	c.post("/v1/auth/register", object{"email": email}).expect(202, "")
+	c.post("/v1/auth/confirm", object{"token": f.nextToken(), "name": "Ada", "password": goodPassword}).expect(204, "")
 }
 
 // login logs in and stores the tokens in the client.
-func (c *client) login(email, plain string) answer {
-	c.b.t.Helper()
+func (c *client) login(email, plain string) response {
+	c.fixture.t.Helper()
 	c.access = ""
 	a := c.post("/v1/auth/login", object{"email": email, "password": plain})
-	c.keep(a)
+	c.storeTokens(a)
 	return a
 }
 
-func (c *client) keep(a answer) {
-	if access, ok := a.body["accessToken"].(string); ok {
+func (c *client) storeTokens(r response) {
+	if access, ok := r.body["accessToken"].(string); ok {
 		c.access = access
-		c.refresh = a.str("refreshToken")
+		c.refresh = r.str("refreshToken")
 	}
 }
 
 // enrol sets up a second factor. It returns the seed and the recovery codes.
 func (c *client) enrol() (seed totp.Seed, recovery []string) {
-	c.b.t.Helper()
-	text := c.post("/v1/auth/mfa/totp", object{}).is(200, "").str("secret")
-	seed = seedOf(c.b.t, text)
-	a := c.post("/v1/auth/mfa/totp/activate", object{"code": totp.Code(seed, c.b.now())}).is(200, "")
+	c.fixture.t.Helper()
+	text := c.post("/v1/auth/mfa/totp", object{}).expect(200, "").str("secret")
+	seed = seedOf(c.fixture.t, text)
+	a := c.post("/v1/auth/mfa/totp/activate", object{"code": totp.Code(seed, c.fixture.now())}).expect(200, "")
 	for _, code := range a.body["recoveryCodes"].([]any) {
 		recovery = append(recovery, code.(string))
 	}
