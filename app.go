@@ -22,7 +22,7 @@ import (
 // App is an [http.Handler]. It serves the HTTP API below /v1/, the API documentation at /docs and /openapi.json, and
 // the paths of its features, such as /console/. In Go, [Client] sends commands, and [Read] and [RunQuery] run queries.
 //
-// Several processes can run the same App on the same servers, and then share the work.
+// Several processes can run the same App with the same Kafka cluster and database, and then share the work.
 type App struct{ app *app.App }
 
 // New returns an App that consists of the given parts. It starts nothing; call [App.Run] for that. Errors wrap
@@ -103,8 +103,8 @@ func FromContext(ctx context.Context) *App {
 func (a *App) Run(ctx context.Context) error { return event.OneCategory(a.app.Run(ctx)) }
 
 // Ready blocks until the App decides commands and its read models are up to date. It does not wait for the backlog of a
-// subscriber, or for a projection or reactor that keeps failing; /readyz reports these cases. It returns the error of
-// ctx if ctx ends first, or event.ErrUnavailable if Run has returned.
+// subscriber, or for a projection or reactor that keeps failing; /readyz reports these cases. It returns ctx.Err() if
+// ctx ends first, or event.ErrUnavailable if Run has returned.
 func (a *App) Ready(ctx context.Context) error { return event.OneCategory(a.app.Ready(ctx)) }
 
 // ServeHTTP implements http.Handler. It responds with 503 until Run has started everything.

@@ -14,28 +14,29 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
-// Config configures an [App]. A field with the zero value is read from its environment variable, then from the YAML
-// file that CQRSFLOW_CONFIG names, and otherwise has its default. docs/configuration.md lists all settings. Each
-// feature has a separate Config in its package.
+// Config configures an [App]. If a field is not set, its value comes from the first of these sources that has one: the
+// field's environment variable, the YAML file that CQRSFLOW_CONFIG names, and the field's default.
+// docs/configuration.md lists all settings. Each feature has a separate Config in its package.
 //
 // Kafka and PostgreSQL are required, unless the application has the part embedded.Servers.
 type Config struct {
 	// Kafka contains the options for connecting to Kafka, such as kgo.SeedBrokers, kgo.DialTLSConfig, kgo.SASL and
-	// kgo.WithHooks. All of cqrsflow's clients use them, after the options from the variables CQRSFLOW_KAFKA_….
-	// Options for producing, consuming and groups are an error, and cqrsflow sets the client ID.
+	// kgo.WithHooks. All of cqrsflow's clients use them, after the options from the variables CQRSFLOW_KAFKA_…. Do not
+	// pass options for producing, consuming or consumer groups: they cause an error. cqrsflow sets the client ID.
 	Kafka []kgo.Opt `key:"kafka.brokers" own:"true"`
 	// Postgres configures the connections to PostgreSQL. It can be pool.Config() of the application's pool. cqrsflow
 	// opens separate connections, up to MaxConns and a few more, so that a rebuild never blocks the application's
 	// handlers. The hooks BeforeConnect and AfterConnect and the tracer apply to all these connections. cqrsflow
 	// creates only schemas whose names begin with Prefix.
 	Postgres *pgxpool.Config `key:"postgres.url" own:"true"`
-	// PostgresDirectURL is the URL of the same database without a pooler such as PgBouncer. The role api opens one
-	// connection to it, to be notified of new rows. Behind a pooler and without this URL, the role polls instead.
+	// PostgresDirectURL is the URL of the same database without a pooler such as PgBouncer. The "api" role opens one
+	// connection to it, to be notified of new rows. If Postgres uses a pooler and this URL is empty, the role polls for
+	// new rows instead.
 	PostgresDirectURL string `key:"postgres.direct_url"`
 
 	// Authenticate returns the sender of a request to the App's handler. An error rejects the request with 401, or with
-	// 503 if it wraps event.ErrUnavailable. Access tokens of the features accounts and oidc are accepted without a call
-	// of Authenticate.
+	// 503 if it wraps event.ErrUnavailable. Access tokens of the accounts and oidc features are accepted without
+	// calling Authenticate.
 	//
 	// Authenticate is called concurrently. It is called again with the same request before each message of a live
 	// query, and the live query ends if the result differs.
@@ -61,8 +62,8 @@ type Config struct {
 	// TracerProvider creates OpenTelemetry spans for requests, commands and projections. By default, there are no
 	// spans.
 	TracerProvider trace.TracerProvider
-	// Metrics, if set, has cqrsflow's Prometheus metrics registered while the App runs. The operations port always
-	// serves them.
+	// Metrics is an optional registry in which the App registers its Prometheus metrics while it runs. The operations
+	// port serves the metrics in any case.
 	Metrics prometheus.Registerer
 
 	// Prefix is the prefix of the names of all topics, consumer groups, PostgreSQL schemas and search indexes. The
@@ -95,7 +96,7 @@ type Config struct {
 	// OpsAddr is the address of the operations port, which serves health checks, metrics and profiles. Never make it
 	// public. The default is "127.0.0.1:9080", or the next free port.
 	OpsAddr string `key:"ops.addr"`
-	// Token is the bearer token that operators' commands send to the operations port. It needs at least 16 characters.
+	// Token is the bearer token that the command line sends to the operations port. It needs at least 16 characters.
 	Token string `key:"token"`
 
 	// Origins are the sites whose pages may use the HTTP API (CORS), such as "https://shop.example".
@@ -113,15 +114,15 @@ type Config struct {
 	// StartWait is how long [App.Run] waits for servers that are unavailable and for topics that do not exist. By
 	// default, Run fails immediately.
 	StartWait time.Duration `key:"start_wait"`
-	// ReactFrom is where reactors begin if they have lost their position: reactor.Start or reactor.End. By default,
+	// ReactFrom is where reactors begin if their committed offsets are lost: reactor.Start or reactor.End. By default,
 	// such reactors fail to start.
 	ReactFrom reactor.From `key:"react.from"`
-	// Processor tunes the role command.
+	// Processor tunes the "command" role.
 	Processor ProcessorConfig
 }
 
 // SchemaRegistryConfig configures a schema registry with Confluent's API, for consumers that look up schemas there (see
-// docs/readers.md). Fields with the zero value are filled in the same way as in [Config].
+// docs/readers.md). Fields that are not set get their values in the same way as in [Config].
 type SchemaRegistryConfig struct {
 	// URL is the base URL of the registry's API, such as "http://registry:8081". Without a URL, no registry is used.
 	URL string `key:"schema_registry.url"`
@@ -134,17 +135,17 @@ type SchemaRegistryConfig struct {
 	IDLocation string `key:"schema_registry.id"`
 }
 
-// ProcessorConfig tunes the command processor. Fields with the zero value are filled in the same way as in [Config].
+// ProcessorConfig tunes the command processor. Fields that are not set get their values in the same way as in [Config].
 type ProcessorConfig struct {
-	// Instance is the unique name of this process in its consumer groups. By default, each process on a host takes a
-	// free number.
+	// Instance is the unique name of this process in its consumer groups. The default consists of the host name, a hash
+	// of the data directory, and a number that no other process uses with that directory.
 	Instance string `key:"processor.instance"`
 	// SessionTimeout is how long a process can be unresponsive before other processes take over its partitions. The
 	// default is 10 s.
 	SessionTimeout time.Duration `key:"processor.session_timeout"`
-	// Workers is the number of concurrent transactions. The default is 2.
+	// Workers is the number of concurrent Kafka transactions. The default is 2.
 	Workers int `key:"processor.workers"`
-	// BatchRecords is the maximum number of commands in one transaction. The default is 5,000.
+	// BatchRecords is the maximum number of commands in one Kafka transaction. The default is 5,000.
 	BatchRecords int `key:"processor.batch_records"`
 	// DedupCount is the number of accepted commands in the deduplication window of each partition. A repetition of a
 	// command in the window is not executed again. The default is 1,000,000.

@@ -113,9 +113,10 @@ func Search(fields ...string) AggregateOption {
 // not set, no command is due, so an event handler should clear the field when the deadline no longer applies. Streams
 // that decider.View hides have no deadlines.
 //
-// The command usually arrives within a second or two after the time. Its handler is called only if the deadline is due
-// in the stream's current state, even if the list lags behind. If the command does not change the time, the command is
-// sent again within a minute. The role api sends it as service:react.
+// The command usually arrives within a second or two after the time. Deadlines are found in the list, which can lag
+// behind. The command's handler is therefore called only if the deadline is still due in the stream's current state. If
+// the command does not change the time, the command is sent again within a minute. The "api" role sends the command,
+// with the principal "service:react".
 func Deadline(field string, command proto.Message) AggregateOption {
 	return AggregateOption{func(p *program.Part) {
 		p.Deadlines = append(p.Deadlines, program.Deadline{Field: field, Command: command})
@@ -126,11 +127,11 @@ func Deadline(field string, command proto.Message) AggregateOption {
 // migrations, rebuilds, a dead-letter queue and metrics, and it supports the header Cqrs-After.
 func Projection(spec postgres.Spec) Part { return newPart(program.Part{Projection: &spec}) }
 
-// Reactor adds a reactor, which runs in the role react.
+// Reactor adds a reactor, which runs in the "react" role.
 func Reactor(s reactor.Spec) Part { return newPart(program.Part{Reactor: &s}) }
 
 // Subscriber adds functions that are called at least once for each event, for example to send mail or to call other
-// systems. A subscriber runs in the role project.
+// systems. A subscriber runs in the "project" role.
 func Subscriber(s subscribe.Spec) Part { return newPart(program.Part{Subscriber: &s}) }
 
 // Query adds an HTTP query on the read model of a custom projection. It has the same authentication, policies and
@@ -148,9 +149,9 @@ func Policies(text string) Part { return newPart(program.Part{Policies: text}) }
 // Tenants adds multi-tenancy. Every stream belongs to a tenant, unless its aggregate is decider.Shared. The same ID in
 // two tenants names two different streams.
 //
-// A caller's tenant is principal.Principal.Tenant, which comes from [Config].Authenticate or from a provider's claim. A
-// service selects a tenant with principal.WithTenant or with the header Cqrs-Tenant. A caller without a tenant gets
-// event.ErrNoTenant, which is 403 over HTTP.
+// A caller's tenant is principal.Principal.Tenant, which comes from [Config].Authenticate or from a claim in an OpenID
+// Connect token. A service selects a tenant with principal.WithTenant or with the header Cqrs-Tenant. A caller without
+// a tenant gets event.ErrNoTenant, which is 403 over HTTP.
 //
 // Commands, lists, search, history, reactors, deadlines, subscribers and custom SQL (see postgres.Spec) stay within the
 // tenant. Tenants do not have to be created. This part cannot be added to or removed from a system whose topics already

@@ -1,4 +1,4 @@
-// Package accounts adds user authentication to an application. In the role identity, users register, log in with a
+// Package accounts adds user authentication to an application. In the "identity" role, users register, log in with a
 // password and a second factor (MFA, by TOTP), and receive sessions and JWTs that carry their roles. Failed attempts
 // are tracked and throttled, and users can be erased (GDPR).
 //
@@ -39,10 +39,10 @@ const (
 	keysFile     = "identity-keys"
 )
 
-// Part adds the accounts, with the default configuration.
+// Part adds the accounts feature, with the default configuration.
 func Part() cqrsflow.Part { return Config{}.Part() }
 
-// Part is the function [Part] with this configuration.
+// Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
 	return app.FeaturePart[cqrsflow.Part](app.Feature{
 		Name: "accounts",
@@ -87,7 +87,7 @@ func (c Config) Part() cqrsflow.Part {
 	})
 }
 
-// createKeys creates the keys of the role identity in dir, and returns their paths.
+// createKeys creates the keys of the "identity" role in dir, and returns their paths.
 func createKeys(dir, id string) ([]string, error) {
 	tokens := filepath.Join(dir, tokenKeysDir)
 	if err := token.EnsureKey(tokens, id); err != nil {

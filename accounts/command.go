@@ -14,7 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
-// userCmd groups the subcommands that manage users. They call the operations port of a process with the role identity.
+// userCmd groups the subcommands that manage users. They call the operations port of a process with the "identity"
+// role.
 type userCmd struct {
 	Create      userCreateCmd      `cmd:"" help:"Create a user, such as the first administrator. The e-mail address does not have to be confirmed."`
 	List        userListCmd        `cmd:"" help:"List users, latest first."`

@@ -10,29 +10,52 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
-// Config configures the accounts. A field with the zero value is read from its environment variable or from the
-// configuration file: see docs/configuration.md. With the embedded Kafka, keys are generated in the data directory, and
-// mails are written to its folder "outbox".
+// Config configures the accounts feature. If a field is not set, its value comes from its environment variable or from
+// the configuration file: see docs/configuration.md. With the embedded Kafka, keys are generated in the data directory,
+// and mails are written to its folder "outbox".
 type Config struct {
-	Issuer         string        `key:"identity.issuer" dev:"https://dev.cqrsflow.invalid" format:"http" help:"Issuer (iss) of access tokens, a URL such as https://shop.example. Do not change it later."`
-	PublicURL      string        `key:"identity.public_url" format:"http" help:"Base URL of the links in mails, such as https://shop.example. In dev it is the HTTP address."`
-	Product        string        `key:"identity.product" default:"cqrsflow" help:"Name of the service in mails and authenticator apps."`
-	TokenKeys      string        `key:"identity.token_keys" format:"path" help:"Folder of the Ed25519 keys for access tokens, as PEM files. The key with the greatest name signs; <name>.next.pem only verifies. Read again every 10s."`
-	JWKS           string        `key:"identity.jwks_url" format:"http" help:"URL from which the roles gateway and api fetch the public keys for access tokens, such as https://shop.example/.well-known/jwks.json. Not needed in a process with the role identity."`
-	JWKSPlainHTTP  bool          `key:"identity.jwks_plain_http" default:"false" help:"Allow plain HTTP for identity.jwks_url to another host, such as http://identity:8080/.well-known/jwks.json in a cluster. Use it only in a network that you trust: an attacker who can impersonate that host can log in as any user."`
-	Keys           string        `key:"identity.keys" secret:"true" format:"keys" help:"Keys that encrypt the seeds of second factors and sign links and refresh tokens, as <id>:<base64 of 32 bytes>, … The first key is used for new values."`
-	Hashing        int           `key:"identity.hashing" default:"2" min:"1" max:"64" help:"Number of passwords hashed at the same time. Each takes one core and 19 MiB. Sixteen times as many requests can wait; further requests are rejected."`
-	Lifetime       time.Duration `key:"identity.session_lifetime" default:"24h" min:"1m" max:"24h" help:"Maximum duration of a session."`
-	Idle           time.Duration `key:"identity.session_idle" default:"1h" min:"1m" max:"1h" help:"Maximum time between two refreshes of a session."`
-	SecondFactor   *bool         `key:"identity.second_factor" default:"true" dev:"false" help:"Whether roles that require a second factor are granted only in sessions that have used one."`
-	Roles          []string      `key:"identity.roles" format:"role" help:"Custom roles for users, such as warehouse, in addition to admin, auditor, clerk and customer. Policies decide what these roles permit."`
-	MailFrom       string        `key:"identity.mail_from" dev:"cqrsflow dev <dev@example.com>" help:"Sender of mails, such as Shop <shop@example.com>."`
-	Outbox         string        `key:"identity.outbox" format:"path" help:"Folder to which mails are written instead of being sent, one file per mail."`
-	SMTPAddr       string        `key:"identity.smtp.addr" format:"hostport" help:"SMTP server, host:port."`
-	SMTPUsername   string        `key:"identity.smtp.username" help:"User name for the SMTP server; empty for no login."`
-	SMTPPassword   string        `key:"identity.smtp.password" secret:"true" help:"Password for the SMTP server."`
-	SMTPEncryption string        `key:"identity.smtp.encryption" default:"starttls" oneof:"starttls,tls,none" help:"Encryption of the connection; none only for a server on this host."`
-	SamplePassword string        `key:"dev.password" secret:"true" help:"Password for the sample users admin@example.com, clerk@…, auditor@… and customer@… when they are created. Without it, 'cqrsflow dev' generates one and prints it once, and an App creates none."`
+	// Issuer is the issuer (iss) of access tokens, such as "https://shop.example". Do not change it later.
+	Issuer string `key:"identity.issuer" dev:"https://dev.cqrsflow.invalid" format:"http" help:"Issuer (iss) of access tokens, a URL such as https://shop.example. Do not change it later."`
+	// PublicURL is the base URL of the links in mails.
+	PublicURL string `key:"identity.public_url" format:"http" help:"Base URL of the links in mails, such as https://shop.example. In dev it is the HTTP address."`
+	// Product is the name of the service in mails and authenticator apps. The default is "cqrsflow".
+	Product string `key:"identity.product" default:"cqrsflow" help:"Name of the service in mails and authenticator apps."`
+	// TokenKeys is the folder of the Ed25519 keys that sign access tokens, as PEM files.
+	TokenKeys string `key:"identity.token_keys" format:"path" help:"Folder of the Ed25519 keys for access tokens, as PEM files. The key with the greatest name signs; <name>.next.pem only verifies. Read again every 10s."`
+	// JWKS is the URL from which the "gateway" and "api" roles fetch the public keys for access tokens. A process with
+	// the "identity" role does not need it.
+	JWKS string `key:"identity.jwks_url" format:"http" help:"URL from which the roles gateway and api fetch the public keys for access tokens, such as https://shop.example/.well-known/jwks.json. Not needed in a process with the role identity."`
+	// JWKSPlainHTTP allows JWKS to be a plain HTTP URL of another host. Use it only in a network that you trust.
+	JWKSPlainHTTP bool `key:"identity.jwks_plain_http" default:"false" help:"Allow plain HTTP for identity.jwks_url to another host, such as http://identity:8080/.well-known/jwks.json in a cluster. Use it only in a network that you trust: an attacker who can impersonate that host can log in as any user."`
+	// Keys encrypt the seeds of second factors, and sign links and refresh tokens. The format is "<id>:<base64 of 32
+	// bytes>". Separate several keys with commas, and put the current key first.
+	Keys string `key:"identity.keys" secret:"true" format:"keys" help:"Keys that encrypt the seeds of second factors and sign links and refresh tokens, as <id>:<base64 of 32 bytes>, … The first key is used for new values."`
+	// Hashing is the maximum number of passwords that are hashed at the same time. The default is 2.
+	Hashing int `key:"identity.hashing" default:"2" min:"1" max:"64" help:"Number of passwords hashed at the same time. Each takes one core and 19 MiB. Sixteen times as many requests can wait; further requests are rejected."`
+	// Lifetime is the maximum duration of a session. The default and upper limit is 24 h.
+	Lifetime time.Duration `key:"identity.session_lifetime" default:"24h" min:"1m" max:"24h" help:"Maximum duration of a session."`
+	// Idle is the maximum time between two refreshes of a session. The default and upper limit is 1 h.
+	Idle time.Duration `key:"identity.session_idle" default:"1h" min:"1m" max:"1h" help:"Maximum time between two refreshes of a session."`
+	// SecondFactor determines whether roles that require a second factor are granted only in sessions that have used
+	// one. The default is true, except in development.
+	SecondFactor *bool `key:"identity.second_factor" default:"true" dev:"false" help:"Whether roles that require a second factor are granted only in sessions that have used one."`
+	// Roles are custom roles for users, in addition to admin, auditor, clerk and customer.
+	Roles []string `key:"identity.roles" format:"role" help:"Custom roles for users, such as warehouse, in addition to admin, auditor, clerk and customer. Policies decide what these roles permit."`
+	// MailFrom is the sender of mails, such as "Shop <shop@example.com>".
+	MailFrom string `key:"identity.mail_from" dev:"cqrsflow dev <dev@example.com>" help:"Sender of mails, such as Shop <shop@example.com>."`
+	// Outbox is a folder to which mails are written instead of being sent.
+	Outbox string `key:"identity.outbox" format:"path" help:"Folder to which mails are written instead of being sent, one file per mail."`
+	// SMTPAddr is the address of the SMTP server, as host:port.
+	SMTPAddr string `key:"identity.smtp.addr" format:"hostport" help:"SMTP server, host:port."`
+	// SMTPUsername is the user name for the SMTP server. Leave it empty if the server needs no login.
+	SMTPUsername string `key:"identity.smtp.username" help:"User name for the SMTP server; empty for no login."`
+	// SMTPPassword is the password for the SMTP server.
+	SMTPPassword string `key:"identity.smtp.password" secret:"true" help:"Password for the SMTP server."`
+	// SMTPEncryption is "starttls" (the default), "tls" or "none". Use "none" only for a server on this host.
+	SMTPEncryption string `key:"identity.smtp.encryption" default:"starttls" oneof:"starttls,tls,none" help:"Encryption of the connection; none only for a server on this host."`
+	// SamplePassword is the password with which the sample users, such as admin@example.com, are created. If it is
+	// empty, `cqrsflow dev` generates a password, and an App creates no sample users.
+	SamplePassword string `key:"dev.password" secret:"true" help:"Password for the sample users admin@example.com, clerk@…, auditor@… and customer@… when they are created. Without it, 'cqrsflow dev' generates one and prints it once, and an App creates none."`
 }
 
 // Check returns an error if settings contradict each other. cqrsflow.New and the command line call it.

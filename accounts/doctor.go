@@ -12,7 +12,7 @@ import (
 )
 
 // doctor checks the schema of the accounts. It returns the subject of the check, or "" if there is nothing to report.
-// The core checks whether the roles that migrate can write to the database. The role gateway only reads two tables.
+// The core checks whether the roles that migrate can write to the database. The "gateway" role only reads two tables.
 func doctor(ctx context.Context, p *app.Process) (string, error) {
 	const subject = "accounts in PostgreSQL"
 	migrates := p.Has(config.RoleProject, config.RoleAPI, role)

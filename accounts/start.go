@@ -34,7 +34,7 @@ type process struct {
 	// tokenKeys sign and verify access tokens. The field is nil if no key folder is configured.
 	tokenKeys *token.Folder
 	db        *accountdb.Store
-	// identityConfig is the configuration of service. service is nil unless the process has the role identity.
+	// identityConfig is the configuration of service. service is nil unless the process has the "identity" role.
 	identityConfig identity.Config
 	service        *identity.Service
 }
@@ -103,7 +103,7 @@ func (p *process) createLocalSecrets(context.Context) error {
 }
 
 // openAccounts creates the connection pool for the accounts, for roles that authenticate users. The pool is separate
-// from the pool for read models. openAccounts does not connect yet and requires no write access, so the role gateway
+// from the pool for read models. openAccounts does not connect yet and requires no write access, so the "gateway" role
 // can use a read-only database user.
 func (p *process) openAccounts(ctx context.Context) error {
 	cfg, err := accountdb.PoolConfig(p.Settings.Postgres.Database())
@@ -163,7 +163,7 @@ func (p *process) addTokenVerifier(context.Context) (err error) {
 	return nil
 }
 
-// prepareIdentity reads the settings of the role identity.
+// prepareIdentity reads the settings of the "identity" role.
 func (p *process) prepareIdentity(context.Context) (err error) {
 	cfg := p.cfg
 	attempts := prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -233,7 +233,7 @@ func (p *process) newMailer() (mailer mail.Mailer, err error) {
 	return mailer, nil
 }
 
-// serveIdentity starts the role identity, where users register and log in.
+// serveIdentity starts the "identity" role, where users register and log in.
 func (p *process) serveIdentity(context.Context) (err error) {
 	serviceConfig := p.identityConfig
 	serviceConfig.Accounts = p.db

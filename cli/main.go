@@ -11,7 +11,7 @@ package cli
 
 import "github.com/cqrsflow/cqrsflow"
 
-// Main runs the command in os.Args and exits with the command's exit code. It never returns.
+// Main runs the subcommand that os.Args names, and exits with the subcommand's exit code. It never returns.
 //
 // If a part is invalid, Main prints the error and exits with 1 before it starts anything. For example, a part is
 // invalid if its name is already in use, or if it handles an event that no aggregate defines.

@@ -3,8 +3,8 @@
 // permissions: every page shows the data that the HTTP API returns to the user. See docs/console.md.
 //
 // Users log in with an account (package accounts) or with a provider (package oidc), or cqrsflow.Config.Authenticate
-// identifies them. An application with its own router passes "/console/" to the App, and also "/account/" if it has the
-// feature accounts.
+// identifies them. An application with its own router must route requests for "/console/" to the App. With the accounts
+// feature, it must also route "/account/" to the App.
 package console
 
 import (
@@ -24,8 +24,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
-// Config configures the console. A field with the zero value is read from its environment variable or from
-// the configuration file. See docs/configuration.md.
+// Config configures the console. If a field is not set, its value comes from its environment variable or from the
+// configuration file. See docs/configuration.md.
 type Config struct {
 	// Keys encrypt the cookies of the console. The format is "<id>:<base64 of 32 bytes>". Separate several keys with
 	// commas, and put the current key first. All processes need the same keys.

@@ -16,7 +16,7 @@
 //		…
 //	}
 //
-// All tests of a package share one system. The first test that needs the system starts it without data, which takes a
-// few seconds. Each test should use its own streams, and should not depend on the rows of other tests. A position
-// covers only the commands of one partition, so the rows of other streams may be out of date.
+// All tests of a package share one system. The first test that needs the system starts it, which takes a few seconds.
+// The system is empty at first. Each test should use its own streams, and should not depend on the rows of other tests.
+// query.After waits only for the partition of its position, so the rows of other streams may be out of date.
 package cqrsflowtest

@@ -58,9 +58,9 @@ var current struct {
 // Main runs the tests of a package and then stops the system that they have started. Call it from TestMain, with the
 // Config and the parts that the application passes to cqrsflow.New, or with the zero Config and the parts for cli.Main.
 //
-// The login, the policies and the other fields apply, but the tests never use the configured servers. Kafka, Postgres,
-// PostgresDirectURL, SchemaRegistry, Replication, Data and OpsAddr are replaced, and the variables CQRSFLOW_… are
-// removed from the environment. Partitions defaults to 2.
+// The tests use the Config, including its Authenticate function and its policies, but never the configured servers. The
+// fields Kafka, Postgres, PostgresDirectURL, SchemaRegistry, Replication, Data and OpsAddr are replaced, and the
+// variables CQRSFLOW_… are removed from the environment. Partitions defaults to 2.
 func Main(m *testing.M, c cqrsflow.Config, parts ...cqrsflow.Part) {
 	current.hasMain = true
 	current.config = c

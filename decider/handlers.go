@@ -25,9 +25,9 @@ func (f optionFunc) applyToAggregate(d *definition) { f(d) }
 // state or the command.
 //
 // The command's endpoint is POST /v1/{plural}/{id}/{name}. By default, {name} is the message's name in lower case with
-// dashes, without a trailing aggregate name. In the aggregate "order", PlaceOrder becomes "place" and AddLine becomes
-// "add-line". The first sentence of the message's comment becomes the endpoint's summary in OpenAPI (see
-// cqrsflow.Schema).
+// dashes. If the message's name ends with the aggregate's name, that ending is removed. In the aggregate "order",
+// PlaceOrder becomes "place" and AddLine becomes "add-line". The first sentence of the message's comment becomes the
+// endpoint's summary in OpenAPI (see cqrsflow.Schema).
 func Handle[S, C proto.Message](
 	f func(c Command, state S, command C) (Events, error),
 	options ...CommandOption,
@@ -165,7 +165,7 @@ func Variant(name string, handlers ...Option) Option {
 }
 
 // BaseVariant sets the variant name of the handlers that are passed directly to [New] or [Aggregate.With]. The default
-// is "v1".
+// is "v1". BaseVariant only names these handlers. To select the variant that decides commands, use [DefaultVariant].
 func BaseVariant(name string) Option {
 	return optionFunc(func(d *definition) { d.baseVariant = name })
 }

@@ -60,8 +60,8 @@ func OwnedByID() Option {
 // AnyFirst declares that the aggregate has no creation event, so any event can be the earliest in its stream. An
 // example is a customer's purchases, which may be recorded in a different order than they happened.
 //
-// The option affects temporal queries. Without it, a stream has no state before the time of its first recorded event,
-// even if events that were recorded later happened earlier.
+// The option affects temporal queries. Without it, the event at version 1 counts as the creation event. A query for an
+// earlier effective time then finds no state, even if other events of the stream happened before that time.
 func AnyFirst() Option {
 	return optionFunc(func(d *definition) { d.typ.AnyFirst = true })
 }

@@ -123,7 +123,8 @@ func (a *Aggregate[S]) stateOf(stream *aggregates.TxStream) (state S, version ev
 
 // Unique adds a unique constraint: within a tenant, no two streams of this type may have the same value in a field of
 // their state. A command or transaction that would create a duplicate appends no events. It is rejected with the code
-// "not_unique" and the field's name. The aggregate needs a [Boundary], which may contain only this aggregate.
+// "not_unique" and the field's name. The aggregate needs a [Boundary], but the boundary does not need any other
+// aggregate.
 //
 // The field must be a string or an integer. Use its name in the schema or in JSON, with dots for nested fields: "email"
 // or "contact.email". In a repeated field, the constraint applies to each element. The empty string and 0 are exempt,
@@ -131,8 +132,8 @@ func (a *Aggregate[S]) stateOf(stream *aggregates.TxStream) (state S, version ev
 // swap their values.
 //
 // The index is kept in the processor's local store, which is rebuilt when a constraint is added or changed. The rebuild
-// logs existing duplicates, and their streams remain usable. With a constraint, each restore of the store must fold the
-// streams that it reads. See docs/limits.md for the cost.
+// logs existing duplicates, and their streams remain usable. With a constraint, restoring the local store takes longer,
+// because the state of each restored stream must be computed from its events. See docs/limits.md for the cost.
 func Unique(field string, options ...UniqueOption) Option {
 	return optionFunc(func(d *definition) {
 		u, err := aggregates.NewUnique(d.state.ProtoReflect().Descriptor(), field)

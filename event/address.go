@@ -36,8 +36,8 @@ type Address struct {
 	Stream    StreamID
 }
 
-// NoTenant is the record key in a boundary without tenants. All streams of such a boundary are on one partition.
-const NoTenant = "*"
+// NoTenantKey is the record key in a boundary without tenants. All streams of such a boundary are on one partition.
+const NoTenantKey = "*"
 
 // String returns "student/s-1" or, with a tenant, "acme/student/s-1".
 func (a Address) String() string {
@@ -54,12 +54,12 @@ func (a Address) Log() string { return cmp.Or(a.Boundary, a.Aggregate) }
 
 // RecordKey returns the Kafka key of the stream's records, which determines their partition.
 //
-// In a boundary, the key is the tenant or [NoTenant], so that one processor owns all streams that a transaction can
+// In a boundary, the key is the tenant or [NoTenantKey], so that one processor owns all streams that a transaction can
 // use. Outside a boundary, the key is "<stream>" or "<tenant>/<stream>".
 func (a Address) RecordKey() string {
 	switch {
 	case a.Boundary != "":
-		return cmp.Or(a.Tenant, NoTenant)
+		return cmp.Or(a.Tenant, NoTenantKey)
 	case a.Tenant != "":
 		return a.Tenant + "/" + string(a.Stream)
 	}
@@ -84,8 +84,8 @@ func (a Address) Key() StreamKey {
 	return StreamKey(a.RecordKey() + "/" + a.Aggregate + "/" + string(a.Stream))
 }
 
-// In returns the address of the stream that has the key k in the named log (see [Address.Log]). It does not validate
-// the address.
+// In converts the key to an address. The argument is the name of the stream's boundary or aggregate type (see
+// [Address.Log]). It does not validate the address.
 func (k StreamKey) In(log string) Address {
 	tenant, rest, found := strings.Cut(string(k), "/")
 	if !found {
@@ -96,7 +96,7 @@ func (k StreamKey) In(log string) Address {
 	if !found {
 		return Address{Tenant: tenant, Aggregate: log, Stream: StreamID(rest)}
 	}
-	if tenant == NoTenant {
+	if tenant == NoTenantKey {
 		tenant = ""
 	}
 
@@ -114,6 +114,6 @@ func (a Address) Check() error {
 	return CheckStreamID(a.Stream)
 }
 
-// Origin returns the system-wide ID of the stream's event at version v. If a client's command appended that event, the
-// ID is the [Command.Origin] of every command that reactors send as a result.
+// Origin returns the system-wide ID of the stream's event at version v. If that event was caused by a client's command,
+// it can begin a chain of reactions. Its ID then becomes the [Command.Origin] of every command in the chain.
 func (a Address) Origin(v Version) string { return EventID(StreamID(a.String()), v) }

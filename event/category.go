@@ -13,9 +13,9 @@ var categories = []error{
 // OneCategory returns an error that matches only the outermost category in err, such as [ErrUnavailable]. Use it when
 // an error wraps a cause of a different category, so that callers do not react to the wrong category.
 //
-// The result has the same text as err, and errors.Is and errors.As still find its causes. The only exceptions are the
-// other categories and their sentinels, such as [ErrNoTenant]. If err is nil or has at most one category, OneCategory
-// returns it unchanged.
+// The result has the same text as err. errors.Is and errors.As still find the causes of err, except for the other
+// categories and the error variables that wrap them, such as [ErrNoTenant]. If err is nil or has at most one category,
+// OneCategory returns it unchanged.
 func OneCategory(err error) error {
 	first := firstCategory(err)
 	for _, other := range categories {

@@ -16,7 +16,7 @@ type Command struct {
 	// stream, principal and ID, the repetition appends no events. Its outcome contains the original events and the
 	// current state. A command that was not accepted is decided again.
 	ID string
-	// Type is the wire name of the body, such as "order.v1.PlaceOrder".
+	// Type is the full protobuf name of the body, such as "order.v1.PlaceOrder".
 	Type string
 	// Tenant, Boundary, Aggregate and Stream form the Address of the command's stream. For a transaction, this stream
 	// is the subject.
@@ -37,8 +37,8 @@ type Command struct {
 	Deadline string
 	// CausationID is the ID of the message that caused the command. Optional.
 	CausationID string
-	// CorrelationID is shared by all commands and events of one conversation. The default is the ID of the command that
-	// began the conversation.
+	// CorrelationID is shared by a client's command and by all events and commands that result from it. The default is
+	// the ID of the client's command.
 	CorrelationID string
 	// Reactions is the length of the chain of reactors that led to the command. It is 0 for a client's command, 1 for a
 	// reaction to the events of that command, and so on.
@@ -83,8 +83,8 @@ func (c *Command) SendTo(a Address) {
 	c.Stream = a.Stream
 }
 
-// Reactors is the name of the service that signs the commands of reactors. Its principal is "service:react".
-const Reactors = "react"
+// ReactorService is the name of the service that signs the commands of reactors. Its principal is "service:react".
+const ReactorService = "react"
 
 // Cause identifies the reactor that sent a command, and the event that triggered the reactor. The zero value means that
 // the command did not come from a reactor.
@@ -113,7 +113,7 @@ func CheckCommandID(id string) error {
 	return nil
 }
 
-// MaxClockSkew is the maximum tolerated difference between the clocks of processors and brokers. A recorded time that
-// is further ahead is attributed to a wrong clock. Such a time does not affect the recorded times of other streams, and
-// projections order its event by the broker's time instead.
+// MaxClockSkew is the maximum tolerated difference between the clocks of processors and brokers. If a recorded time is
+// further in the future than this, cqrsflow assumes that a clock was wrong. Such a time does not affect the recorded
+// times of other streams, and projections order its event by the broker's time instead.
 const MaxClockSkew = time.Minute

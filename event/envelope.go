@@ -14,7 +14,7 @@ type Envelope struct {
 	Stream                      StreamID
 	// Version is the event's version in the stream. Versions begin at 1 and have no gaps.
 	Version Version
-	// Type is the wire name of the body, such as "order.v1.OrderPlaced".
+	// Type is the full protobuf name of the body, such as "order.v1.OrderPlaced".
 	Type string
 	// Time is when the event happened in the real world.
 	Time time.Time
@@ -22,7 +22,7 @@ type Envelope struct {
 	RecordedTime time.Time
 	// CausationID is the ID of the command that caused the event.
 	CausationID string
-	// CorrelationID is shared by all commands and events of one conversation.
+	// CorrelationID is shared by a client's command and by all events and commands that result from it.
 	CorrelationID string
 	// Origin, Reactions, Awaited, TraceParent and Principal come from the Command that caused the event.
 	Origin      string
@@ -53,8 +53,8 @@ type Envelope struct {
 // Transaction identifies a command that may have changed several streams. The zero value means that the command was not
 // a transaction.
 type Transaction struct {
-	// Type is the command's wire name. Aggregate and Stream identify the subject, which is the stream that the command
-	// was sent to.
+	// Type is the full protobuf name of the command. Aggregate and Stream identify the subject, which is the stream
+	// that the command was sent to.
 	Type, Aggregate string
 	Stream          StreamID
 }

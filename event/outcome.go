@@ -98,8 +98,8 @@ type Outcome struct {
 	// Command is the command's type. It is set only if the command appended no events, because otherwise the events
 	// identify the command.
 	Command string
-	// Signature is a hash of the command's signature, and is set if the command was not accepted. The processor uses it
-	// to recognize copies of the command's record.
+	// Signature identifies the signature that the command had. It is a hash, and is set if the command was not
+	// accepted. The processor uses it to recognize copies of the command's record.
 	Signature []byte
 	// DeadLettered is true if a reactor's command failed for a reason other than a rejection by its handler. The
 	// command will be sent again, so this outcome is not final.
@@ -133,9 +133,9 @@ func (o *Outcome) AddressOf(r Ref) Address {
 	return Address{o.Tenant, o.Boundary, r.Aggregate, r.Stream}
 }
 
-// ForStream returns a copy of a transaction's outcome with the address, version and state of the stream a. If the
-// outcome does not contain the state of that stream, State is nil, and Version is the version of the stream's last
-// event in the outcome.
+// ForStream returns a copy of a transaction's outcome that has the address, the version and the state of the given
+// stream. If the outcome does not contain the state of that stream, State is nil, and Version is the version of the
+// stream's last event in the outcome.
 func (o *Outcome) ForStream(a Address) Outcome {
 	out := *o
 	if a == o.Address() {
@@ -162,8 +162,8 @@ func (o *Outcome) ForStream(a Address) Outcome {
 	return out
 }
 
-// Origins returns the [Address.Origin] of each event in the outcome. Every outcome that results from a reaction to
-// these events has one of these values as its Origin.
+// Origins returns the [Address.Origin] of each event in the outcome. If a reactor sends a command because of such an
+// event, the Origin of that command's outcome is one of the returned values.
 func (o *Outcome) Origins() []string {
 	out := make([]string, len(o.Events))
 	for i, e := range o.Events {

@@ -1,6 +1,6 @@
-// Package experiments adds A/B tests of decisions on live traffic. Some customers, streams or users are served by
-// another variant of an aggregate's handlers (decider.Variant), and a sequential statistical test shows which variant
-// is better in a metric.
+// Package experiments adds A/B tests of decisions on live traffic. An experiment assigns each unit (a customer, a
+// stream or a user) to one of two variants of an aggregate's handlers (decider.Variant), and a sequential statistical
+// test shows which variant has the better value of a metric.
 //
 // See docs/experiments.md for a guide. To compare variants on recorded history instead, use package compare.
 package experiments

@@ -43,11 +43,13 @@ type Plan struct {
 // Metric defines a value that is measured for each unit.
 type Metric struct {
 	Name string `json:"name"`
-	// Kind is "mean" for the mean of the units' sums, or "conversion" for the share of units whose sum is above zero.
+	// Kind is "mean" or "conversion". The measured values are first added up for each unit. A "mean" metric is the mean
+	// of these sums. A "conversion" metric is the share of units whose sum is above zero.
 	Kind string `json:"kind"`
 	// Lower reports whether lower values are better.
 	Lower bool `json:"lower,omitempty"`
-	// Event is the type of the events to measure. If it is empty, the metric measures posted outcomes.
+	// Event is the type of the events to measure. If it is empty, the metric uses the values that clients post to
+	// /v1/experiments/{id}/outcomes.
 	Event string `json:"event,omitempty"`
 	// Field is the path of a numeric field of the event, such as "total.amount". If it is empty, events are counted.
 	Field string `json:"field,omitempty"`

@@ -1,6 +1,6 @@
-// Package gateway is the API gateway: the role gateway, the only public entry point. It authenticates callers, limits
-// their rates, routes requests to cqrsflow's roles and to other backends, aggregates responses, and returns errors as
-// RFC 9457 problems. docs/gateway.md explains its file of routes.
+// Package gateway adds the "gateway" role, an API gateway that is the only public entry point. It authenticates
+// callers, applies rate limits, routes requests to cqrsflow's roles and to other backends, aggregates responses, and
+// returns errors as RFC 9457 problems. docs/gateway.md describes the file that configures the routes.
 package gateway
 
 import (
@@ -23,14 +23,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/metrics"
 )
 
-// Config configures the gateway. A field with the zero value is read from its environment variable or from
-// the configuration file. See docs/configuration.md.
+// Config configures the gateway. If a field is not set, its value comes from its environment variable or from the
+// configuration file. See docs/configuration.md.
 type Config struct {
-	// Routes is the path of a YAML file of routes, which override the built-in routes.
+	// Routes is the path of a YAML file with routes that override the built-in routes.
 	Routes string `key:"gateway.routes" format:"path" help:"YAML file of routes, which override the built-in routes."`
-	// API is the base URL of the role api, if that role runs in another process.
+	// API is the base URL of the "api" role, if that role runs in another process.
 	API string `key:"gateway.api" format:"http" help:"Base URL of the role api, such as http://api:8080, if that role runs in another process."`
-	// Identity is the base URL of the role identity, if that role runs in another process.
+	// Identity is the base URL of the "identity" role, if that role runs in another process.
 	Identity string `key:"gateway.identity" format:"http" help:"Base URL of the role identity, if that role runs in another process."`
 }
 

@@ -1,5 +1,6 @@
 // Package oidc accepts the access tokens (JWTs) of OpenID Connect providers such as Keycloak and Entra ID, and maps
-// their claims to roles. It also provides single sign-on for the console. docs/oidc.md explains the file of providers.
+// their claims to roles. It also provides single sign-on for the console. docs/oidc.md describes the file that
+// configures the providers.
 package oidc
 
 import (
@@ -13,14 +14,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
-// Config names the providers. A field with the zero value is read from its environment variable or from
-// the configuration file. See docs/configuration.md.
+// Config configures the oidc feature. If a field is not set, its value comes from its environment variable or from the
+// configuration file. See docs/configuration.md.
 type Config struct {
 	// Providers is the path of the YAML file that lists the providers.
 	Providers string `key:"oidc.providers" format:"path" help:"YAML file of the providers whose access tokens are accepted. The roles gateway, api and identity need it."`
 }
 
-// Part adds the providers, with the default configuration.
+// Part adds the oidc feature, with the default configuration.
 func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is like the function [Part], but uses this configuration.

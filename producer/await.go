@@ -13,7 +13,7 @@ import (
 
 // Until describes what [Publisher.Await] waits for.
 type Until struct {
-	// Events are the wire names of the awaited event types, such as "ticket.v1.Closed". Required.
+	// Events are the full protobuf names of the awaited event types, such as "ticket.v1.Closed". Required.
 	//
 	// The wait ends at the first such event that results from the command, in any stream. It also ends if a resulting
 	// command is rejected by its aggregate. A dead-lettered command does not end the wait, because it will be sent
@@ -69,16 +69,16 @@ func (u *Until) findEnd(ctx context.Context, first event.Outcome, outcomes []eve
 	return event.Outcome{}, false
 }
 
-// Await is like [Publisher.Do], but after the command is accepted, it continues to wait for one of the events in u.
-// Only the command's own events, and events that reactors cause in response to them, end the wait. Await identifies
-// these events by [event.Command.Origin], which other clients cannot forge.
+// Await is like [Publisher.Do], but after the command is accepted, it continues to wait for an event of one of the
+// types in Until.Events. Only the command's own events, and events that reactors cause in response to them, end the
+// wait. Await identifies these events by [event.Command.Origin], which other clients cannot forge.
 //
-// The result first is the command's outcome, and last is the outcome that ended the wait. They are the same if the
-// command itself appended an awaited event. If last belongs to a transaction, it describes the stream of the awaited
-// event (see [event.Outcome.ForStream]).
+// Await returns two outcomes: the outcome of the command itself, and the outcome that ended the wait. They are the same
+// if the command itself appended an awaited event. If the second outcome belongs to a transaction, it describes the
+// stream of the awaited event (see [event.Outcome.ForStream]).
 //
-// If ctx ends after the command was accepted, first is set and the error wraps [event.ErrOutcomeUnknown]. Send the same
-// command again to continue waiting.
+// If ctx ends after the command was accepted, Await returns the command's outcome and an error that wraps
+// [event.ErrOutcomeUnknown]. Send the same command again to continue waiting.
 func (p *Publisher) Await(
 	ctx context.Context,
 	c event.Command,

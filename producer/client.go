@@ -29,8 +29,8 @@ type Commands interface {
 	) (first, last event.Outcome, err error)
 }
 
-// Client sends commands of one aggregate type, whose state is an S. It is safe for concurrent use and need not be
-// closed.
+// Client sends commands of one aggregate type, whose state has the type S. It is safe for concurrent use and need not
+// be closed.
 //
 //	tickets, err := producer.NewClient(publisher, ticket.Aggregate)
 //	…
@@ -107,9 +107,9 @@ func (c *Client[S]) Do(
 // [*event.Rejection]. If ctx ends after the first command was accepted, the error wraps [event.ErrOutcomeUnknown].
 // Repeat the command with the same ID to continue waiting.
 //
-// For a repeated command, a client of a cqrsflow.App or of a test also finds events that happened before the
-// repetition. A client that uses a [Publisher] notices only later events, and [PublisherConfig.Aggregates] must contain
-// the aggregate types of the awaited events.
+// If the command is a repetition, the awaited event may already have happened. A client from cqrsflow.Client or
+// cqrsflowtest.Client finds such an event. A client that uses a [Publisher] notices only later events, and
+// [PublisherConfig.Aggregates] must contain the aggregate types of the awaited events.
 func (c *Client[S]) Await(
 	ctx context.Context,
 	stream event.StreamID,

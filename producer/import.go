@@ -30,7 +30,8 @@ type Imported struct {
 	Time time.Time
 	// Body is a command of one of the application's aggregate types.
 	Body proto.Message
-	// DuplicateCode is the code with which the handler rejects the command if it was already executed, but so long ago
-	// that the processor no longer recognizes its ID. The import does not count that rejection as a failure. Optional.
+	// DuplicateCode is an optional rejection code that means "already imported". After the deduplication window, the
+	// processor no longer recognizes a repeated ID, so the command reaches its handler again. If the handler rejects
+	// the command with this code, the import does not count a failure.
 	DuplicateCode string
 }

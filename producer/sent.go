@@ -12,7 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
-// Sent is a command as it is stored in the log. It exists for cqrsflow's server and is not part of the supported API.
+// Sent is a command as it is stored in the commands topic. It exists for cqrsflow's server and is not part of the
+// supported API.
 type Sent struct {
 	event.Command
 	ContentType string

@@ -1,4 +1,4 @@
-// Package query defines custom queries, and the options of typed reads.
+// Package query defines custom queries, and the options for reading streams, lists and queries from Go.
 //
 // A [Spec] defines a custom query: a function that reads a read model with SQL. The HTTP API serves the query, and
 // cqrsflow.RunQuery runs it from Go.

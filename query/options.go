@@ -70,7 +70,8 @@ func AtVersion(version event.Version) Option {
 	})
 }
 
-// RecordedAt makes Reader.State return the state from the events that had been recorded by a time (a temporal query).
+// RecordedAt makes Reader.State return the state as it was known at time t (a temporal query). The state includes only
+// the events that were recorded up to t.
 func RecordedAt(t time.Time) Option {
 	return single("RecordedAt", func(o *Options) (err error) {
 		o.RecordedAt, err = normalizeTime("RecordedAt", t)
@@ -78,8 +79,8 @@ func RecordedAt(t time.Time) Option {
 	})
 }
 
-// EffectiveAt makes Reader.State return the state from the events that had happened by a time, including events that
-// were recorded later (a bitemporal query).
+// EffectiveAt makes Reader.State return the state as it was in the real world at time t (a bitemporal query). The state
+// includes all events that happened up to t, even if they were recorded later.
 func EffectiveAt(t time.Time) Option {
 	return single("EffectiveAt", func(o *Options) (err error) {
 		o.EffectiveAt, err = normalizeTime("EffectiveAt", t)
@@ -121,7 +122,7 @@ func Sort(field string) Option {
 	})
 }
 
-// Facets makes Reader.Count count the values of fields. The fields are named as in a [Filter], and must be texts,
+// Facets makes Reader.Count count the values of fields. The fields are named as in a [Filter], and must be strings,
 // enums, bools or integers.
 func Facets(fields ...string) Option {
 	return repeatable("Facets", func(o *Options) error {

@@ -25,7 +25,7 @@ type Row[S any] struct {
 	ID      event.StreamID
 	Version event.Version
 	State   S
-	// Updated is the time, in UTC, at which the last event that State includes was recorded.
+	// Updated is the recorded time, in UTC, of the last event in State.
 	Updated time.Time
 	// Highlights contains the passages that match a [Search], as HTML, by field name.
 	Highlights map[string][]string
@@ -42,8 +42,8 @@ type Counts struct {
 	Facets map[string][]Facet
 }
 
-// Facet is a value of a field, as text, and the number of streams that have the value. Empty texts and texts of more
-// than 100 characters are not counted.
+// Facet is a value of a field, as text, and the number of streams that have the value. Empty strings and strings of
+// more than 100 characters are not counted.
 type Facet struct {
 	Value string
 	Count int64

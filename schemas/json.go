@@ -23,7 +23,7 @@ import (
 // JSON encodes m as clients receive it: compact protobuf JSON, with fields in schema order and without unset fields.
 // Equal messages always produce equal bytes. The format differs from protobuf JSON in two ways:
 //
-//   - Enum values are words, such as "placed" for ORDER_STATUS_PLACED (see [Word]).
+//   - Enum values are shortened, such as "placed" for ORDER_STATUS_PLACED (see [Word]).
 //   - A 64-bit integer with the option jstype = JS_NUMBER is a number. Other 64-bit integers remain strings, because
 //     JavaScript and jq would round them.
 //

@@ -6,7 +6,7 @@ import "google.golang.org/protobuf/proto"
 func Name(m proto.Message) string { return string(m.ProtoReflect().Descriptor().FullName()) }
 
 // NameOf returns the wire name of a generated type, such as *orderv1.OrderPlaced. It panics for the interface
-// proto.Message, which has none.
+// proto.Message, because an interface has no wire name.
 func NameOf[M proto.Message]() string {
 	var m M
 	if any(m) == nil {

@@ -23,8 +23,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
-// Config configures the connection to Elasticsearch. A field with the zero value is read from its environment variable
-// or from the configuration file. See docs/configuration.md.
+// Config configures the connection to Elasticsearch. If a field is not set, its value comes from its environment
+// variable or from the configuration file. See docs/configuration.md.
 type Config struct {
 	// URL contains the URLs of the nodes. If it is empty, full-text search uses PostgreSQL.
 	URL []string `key:"elasticsearch.url" format:"http" help:"Elasticsearch node URLs. All processes with the role project or api need the same URLs. If unset, full-text search uses PostgreSQL."`
@@ -34,7 +34,7 @@ type Config struct {
 	CA string `key:"elasticsearch.ca_file" format:"path" help:"PEM file of the certificate authorities to trust."`
 }
 
-// Part adds the indexes, with the default configuration. They are used if a URL is set.
+// Part adds the elasticsearch feature, with the default configuration. Elasticsearch is used only if a URL is set.
 func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is like the function [Part], but uses this configuration.

@@ -25,7 +25,7 @@ func (b *Batch) Follows(e *event.Recorded, stored event.Version) (bool, error) {
 	return batch.Follows(e, stored)
 }
 
-// DeadLetter returns the error with which [Spec].Apply sends an event of its batch to the dead-letter queue, together
-// with the later events of the same stream. The transaction is rolled back, and the batch is applied again without
-// these events.
+// DeadLetter creates an error for [Spec].Apply to return. The error sends the event e to the dead-letter queue,
+// together with the later events of the same stream. The transaction is rolled back, and the batch is applied again
+// without these events.
 func DeadLetter(e *event.Recorded, reason error) error { return runner.Reject(e, reason) }

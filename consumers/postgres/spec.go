@@ -19,8 +19,8 @@ import (
 //
 // If the projection receives events of tenants (cqrsflow.Tenants), each table needs the column "tenant text NOT NULL",
 // which must be part of its unique keys. Statements, views and queries need not mention the column: they see only the
-// rows of one tenant, and new rows get that tenant. The rows of all tenants are in all_<table>. A custom view also
-// shows all tenants if its name begins with all_.
+// rows of one tenant, and new rows get that tenant. To read the rows of all tenants, use all_<table>, or create a view
+// whose name begins with all_.
 type Spec struct {
 	// Name is the name of the projection, such as "open_tickets": lower case letters, digits and underscores.
 	Name string
@@ -29,8 +29,9 @@ type Spec struct {
 	SchemaVersion int
 	// Migrations contains the numbered SQL files that create the tables, in the format of goose.
 	Migrations fs.FS
-	// Views maps the name of each view in the schema <prefix>_views to the table or view of the read model that it
-	// shows. If Views is nil, there is one view, which shows the table or view with the name of the projection.
+	// Views defines the views that readers use, in the schema <prefix>_views. Each key is the name of such a view. Its
+	// value is the table or view of the read model to show. If Views is nil, there is one view, which shows the table
+	// or view that is named after the projection.
 	Views map[string]string
 
 	// On contains the handlers for event types. Events of other types are ignored.
@@ -38,10 +39,10 @@ type Spec struct {
 	// Apply applies a batch of events in Go. Use it instead of On if the projection must read its tables. Apply must
 	// use tx, and must neither commit it nor roll it back.
 	//
-	// For an event that it can never apply, Apply returns the error of [DeadLetter]. It may return PostgreSQL's errors
-	// unchanged. If the data of an event causes such an error, or if Apply panics, cqrsflow finds the event and
-	// dead-letters it. To do so, it calls Apply again with parts of the batch, possibly several times in one
-	// transaction.
+	// If an event can never be applied, Apply should call [DeadLetter] and return the result. It may return
+	// PostgreSQL's errors unchanged. If the data of an event causes such an error, or if Apply panics, cqrsflow finds
+	// the event and dead-letters it. To do so, it calls Apply again with parts of the batch, possibly several times in
+	// one transaction.
 	//
 	// After any other error, the batch is retried until it succeeds, and later events wait. The error is logged, and
 	// after 30 s the process reports that it is not ready.
@@ -78,8 +79,9 @@ type Spec struct {
 	// RetainedTables names the tables that are filled from outcomes, which Kafka keeps only for a limited time. These
 	// tables are skipped when the read model is compared with the log.
 	RetainedTables []string
-	// CopyRetained, if set, copies the rows that can no longer be rebuilt from the log out of the previous version,
-	// whose schema is fromSchema. It is called when readers switch to a rebuilt version with the same SchemaVersion.
+	// CopyRetained, if set, copies rows from the previous version of the read model, which is in the schema fromSchema.
+	// Use it for rows that can no longer be rebuilt from the log. It is called when readers switch to a rebuilt version
+	// with the same SchemaVersion.
 	CopyRetained func(ctx context.Context, tx pgx.Tx, fromSchema string) error
 }
 
@@ -108,7 +110,8 @@ func On[E proto.Message](queue func(q *pgx.Batch, e *event.Recorded, body E)) Ha
 	return h
 }
 
-// HasFunc reports whether the handler was created by [On] with a function. Otherwise, the application fails to start.
+// HasFunc reports whether the handler was created by [On] with a non-nil function. An application fails to start if one
+// of its handlers has no function.
 func (h Handler) HasFunc() bool { return h.queue != nil }
 
 // Queue calls the handlers in s.On for the events, which adds their statements to q. It then passes all string

@@ -36,9 +36,9 @@ type Handler struct {
 // On returns a Handler that sends a command of type C for every event with a body of type E. E must be the current type
 // of the event, because old types are upcast.
 //
-// react returns the command and its stream. If the stream ID is empty, nothing is sent. The command's type determines
-// the aggregate type. react must be a pure function of the event, because it may be called more than once for the same
-// event. If react panics, the event and the later events of its stream are dead-lettered.
+// The function react returns a stream ID and the command to send to that stream. If the stream ID is empty, nothing is
+// sent. The command's type determines the aggregate type. The function must be pure, because it may be called more than
+// once for the same event. If the function panics, the event and the later events of its stream are dead-lettered.
 //
 // The command may be a transaction. It is sent in the event's tenant, and has the event's Time. The reactor does not
 // wait for the outcome. If the sender must learn that a command was declined, the receiving aggregate should record
@@ -120,6 +120,6 @@ const (
 	End         From = "end"   // the reactor reacts only to new events
 )
 
-// HasFunc reports whether the handler was created by [On] or [OnEach] with a function. Otherwise, the application fails
-// to start.
+// HasFunc reports whether the handler was created by [On] or [OnEach] with a non-nil function. An application fails to
+// start if one of its handlers has no function.
 func (h Handler) HasFunc() bool { return h.react != nil }

@@ -18,8 +18,8 @@ import (
 
 // Spec specifies a subscriber.
 type Spec struct {
-	// Name identifies the subscriber: lower case letters, digits and underscores. A subscriber with a new name is a new
-	// subscriber.
+	// Name identifies the subscriber: lower case letters, digits and underscores. If you change the name, the
+	// subscriber starts as if it had never run.
 	Name string
 	// FromStart makes a subscriber that has never run start with the first event of the log. By default, it receives
 	// only new events.
@@ -44,7 +44,7 @@ type Handler struct {
 // because old types are upcast.
 //
 // If f fails, it is called again after a pause, until it succeeds. Meanwhile, the other events of the partition wait.
-// For an event that it can never handle, f must return the error of [DeadLetter].
+// If an event can never be handled, f must call [DeadLetter] and return the result.
 //
 // f can be called more than once for an event, for example after the process was killed. Give the receiving system an
 // idempotency key, such as e.ID().

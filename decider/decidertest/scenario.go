@@ -38,7 +38,7 @@ type TB interface {
 	Fatalf(format string, args ...any)
 }
 
-// Command is a command with its metadata.
+// Command combines the metadata of a command with its message, Body.
 type Command struct {
 	decider.Command
 	Body proto.Message

@@ -13,7 +13,7 @@ import (
 // record.
 type Message struct {
 	CommandID string
-	// Type is the wire name of the body, such as "order.v1.PlaceOrder". It also determines the aggregate type.
+	// Type is the full protobuf name of the body, such as "order.v1.PlaceOrder". It also determines the aggregate type.
 	Type string
 	// Stream includes the tenant, so a command cannot be moved to another tenant.
 	Stream event.StreamKey
@@ -28,7 +28,7 @@ type Message struct {
 	Variant string
 	// Origin is event.Command.Origin. It is empty unless a reactor sends the command.
 	Origin string
-	// Deadline is the field that must be due; empty unless a deadline sends the command.
+	// Deadline is event.Command.Deadline. It is empty unless a deadline sends the command.
 	Deadline string
 	// Body is the record's value. Only its SHA-256 is signed.
 	Body []byte

@@ -19,7 +19,7 @@ const RequestHeader = "Cqrs-Principal"
 const signedRequest = "cqrsflow request v1\n"
 
 // SignRequest returns the value of [RequestHeader] for an HTTP request by p. The target is the path with its query, as
-// in the request line. The signature is valid until expires, with microsecond precision. The roles are sorted and
+// in the request line. The signature expires at the given time, with microsecond precision. The roles are sorted and
 // deduplicated. Errors wrap [event.ErrInvalid].
 func (k *Keyring) SignRequest(p Principal, method, target string, expires time.Time) (string, error) {
 	p.Roles = slices.Compact(slices.Sorted(slices.Values(p.Roles)))

@@ -63,7 +63,7 @@ func ParseKeyring(text string) (*Keyring, error) {
 	return newKeyring(keys)
 }
 
-// Sign returns the value of the header cqrs-auth for the command m, sent by p. The signature is valid until expires,
+// Sign returns the value of the header cqrs-auth for the command m, sent by p. The signature expires at the given time,
 // with microsecond precision. The roles are sorted and deduplicated. Errors wrap [event.ErrInvalid].
 func (k *Keyring) Sign(p Principal, m *Message, expires time.Time) ([]byte, error) {
 	p.Roles = slices.Compact(slices.Sorted(slices.Values(p.Roles)))
@@ -83,8 +83,8 @@ func (k *Keyring) Sign(p Principal, m *Message, expires time.Time) ([]byte, erro
 // Verify verifies the value of the header cqrs-auth for the command m, and returns the principal. An empty value yields
 // the anonymous principal.
 //
-// For now, pass the time at which the broker appended the record. With the current time, commands would expire while
-// they wait in a backlog.
+// The argument now should be the time at which the broker appended the record. With the current time, commands would
+// expire while they wait in a backlog.
 //
 // The error is [ErrSignature], [ErrUnknownKey] or [ErrExpired], or wraps [event.ErrMalformed]. After an error, the
 // returned principal is anonymous.

@@ -20,8 +20,8 @@ const SourceHeader = "Cqrs-Source"
 // signedSource is the prefix of the signed bytes of a client address.
 const signedSource = "cqrsflow source v1\n"
 
-// SignSource returns the value of [SourceHeader] for an HTTP request that came from the address from. The target is the
-// path with its query, as in the request line. The signature is valid until expires, in whole seconds.
+// SignSource returns the value of [SourceHeader] for an HTTP request from the given client address. The target is the
+// path with its query, as in the request line. The signature expires at the given time, in whole seconds.
 func (k *Keyring) SignSource(from netip.Addr, method, target string, expires time.Time) string {
 	id, key := k.keys.Current()
 	fields := version + ";key=" + id + ";from=" + from.String() + ";expires=" + strconv.FormatInt(expires.Unix(), 10)

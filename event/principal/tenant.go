@@ -26,10 +26,10 @@ func Tenant(ctx context.Context) string {
 // may do so.
 func (p Principal) MayChooseTenant() bool { return p.Kind == Service && p.Tenant == "" }
 
-// OutsideTenant returns the form of the principal that applies to resources which all tenants share. User IDs are
-// unique only within a tenant, and a tenant's admin is not an admin of the whole system. The user "ada" of the tenant
-// "acme" with the role "admin" therefore becomes the user "acme/ada" with the role "tenant:admin". This form cannot be
-// signed.
+// OutsideTenant returns the principal with the ID and roles that it has on shared resources, which belong to no tenant.
+// User IDs are unique only within a tenant, and a tenant's admin is not an admin of the whole system. The user "ada" of
+// the tenant "acme" with the role "admin" therefore becomes the user "acme/ada" with the role "tenant:admin". The
+// returned principal cannot be signed.
 //
 // A principal without a tenant is returned unchanged.
 func (p Principal) OutsideTenant() Principal {

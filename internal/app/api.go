@@ -25,8 +25,8 @@ const (
 	maxTracedCommands = 8
 )
 
-// startAPI starts the role api: the HTTP API for commands and queries. In a process without that role, the first query
-// from Go creates a query service.
+// startAPI starts the "api" role: the HTTP API for commands and queries. In a process without that role, the first
+// query from Go creates a query service.
 func (p *Process) startAPI(context.Context) error {
 	p.reads = sync.OnceValues(func() (*queryservice.Service, error) {
 		if p.Store == nil {
@@ -134,8 +134,8 @@ func (p *Process) queryConfig() (api.Config, error) {
 	return cfg, nil
 }
 
-// startDeadlines starts sending the commands of deadlines. It belongs to the role api because that role has the lists,
-// a publisher and the keys.
+// startDeadlines starts sending the commands of deadlines. It belongs to the "api" role because that role has the
+// lists, a publisher and the keys.
 func (p *Process) startDeadlines(pool pgschema.DB) {
 	for _, d := range p.Program.Deadlines {
 		keeper := &deadline.Scheduler{

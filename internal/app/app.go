@@ -113,8 +113,8 @@ func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// awaitStart waits until the roles have started. It returns the error of ctx, or an error that wraps
-// event.ErrUnavailable if Run has returned.
+// awaitStart waits until the roles have started. It returns ctx.Err(), or an error that wraps event.ErrUnavailable if
+// Run has returned.
 func (a *App) awaitStart(ctx context.Context) error {
 	select {
 	case <-a.started:
@@ -131,8 +131,8 @@ func (a *App) awaitStart(ctx context.Context) error {
 	}
 }
 
-// Ready waits until the process is ready. It returns the error of ctx, or an error that wraps event.ErrUnavailable if
-// Run has returned.
+// Ready waits until the process is ready. It returns ctx.Err(), or an error that wraps event.ErrUnavailable if Run has
+// returned.
 func (a *App) Ready(ctx context.Context) error {
 	for {
 		if err := a.awaitStart(ctx); err != nil {

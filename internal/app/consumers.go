@@ -24,7 +24,7 @@ const (
 	Subscriber = consumeradmin.Subscriber
 )
 
-// Consumer is a consumer group of the role project. Its versions, offsets and dead letters are in PostgreSQL, under
+// Consumer is a consumer group of the "project" role. Its versions, offsets and dead letters are in PostgreSQL, under
 // the name of its Model.
 type Consumer struct {
 	pgmodel.Projection

@@ -40,7 +40,7 @@ func (p *Process) connectKafka(context.Context) error {
 	return nil
 }
 
-// checkTopics verifies the topics before any role starts. The role command then keeps watching their retention.
+// checkTopics verifies the topics before any role starts. The "command" role then keeps watching their retention.
 func (p *Process) checkTopics(ctx context.Context) error {
 	check := deployment.TopicCheck{
 		Settings: p.Settings,
@@ -71,7 +71,7 @@ func (p *Process) checkTopics(ctx context.Context) error {
 	return nil
 }
 
-// checkSchemas fails the start if the process would misread recorded events. The role command, which is about to
+// checkSchemas fails the start if the process would misread recorded events. The "command" role, which is about to
 // append events, also records the program's schemas.
 func (p *Process) checkSchemas(ctx context.Context) error {
 	recorded := deployment.SchemaHistory(p.Client, p.Settings)

@@ -69,7 +69,7 @@ type Process struct {
 	Store  *pgstore.Store
 	// Streams are the open live queries.
 	Streams *sse.Streams
-	// API contains the additions of features to the role api.
+	// API contains the additions of features to the "api" role.
 	API api.Extensions
 	// Backends are the handlers behind the gateway, by name.
 	Backends map[string]http.Handler

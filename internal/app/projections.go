@@ -101,7 +101,7 @@ func (c Consumer) open(p *Process, shared runner.Config) (consumeradmin.Projecti
 	}, nil
 }
 
-// startProjections starts the role project, which writes all read models.
+// startProjections starts the "project" role, which writes all read models.
 func (p *Process) startProjections(context.Context) error {
 	for _, projection := range p.consumers.Projections {
 		driver, err := rebuild.New(rebuild.Config{
@@ -134,8 +134,8 @@ func (p *Process) startProjections(context.Context) error {
 	return nil
 }
 
-// openReactors creates the reactors. They run only in the role react. The role api creates them to manage their dead
-// letters, which are in Kafka.
+// openReactors creates the reactors. They run only in the "react" role. The "api" role creates them to manage their
+// dead letters, which are in Kafka.
 func (p *Process) openReactors(context.Context) error {
 	shared := reactors.Config{
 		Prefix:         p.Settings.General.Prefix,
@@ -165,7 +165,7 @@ func (p *Process) openReactors(context.Context) error {
 	return nil
 }
 
-// startReactors starts the role react.
+// startReactors starts the "react" role.
 func (p *Process) startReactors(context.Context) error {
 	for _, r := range p.consumers.Reactors {
 		p.Group.Go(lifecycle.Drain, "reactor "+r.Name(), r.Run)
@@ -176,7 +176,7 @@ func (p *Process) startReactors(context.Context) error {
 	return nil
 }
 
-// createMonitor creates the monitor. The publisher passes outcomes to it, and the role api serves its status.
+// createMonitor creates the monitor. The publisher passes outcomes to it, and the "api" role serves its status.
 func (p *Process) createMonitor(context.Context) error {
 	p.monitor = monitor.New(monitor.Config{
 		Consumers:    p.consumers,

@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer/processor"
 )
 
-// startProcessor starts the role command.
+// startProcessor starts the "command" role.
 func (p *Process) startProcessor(ctx context.Context) error {
 	settings := &p.Settings.Processor
 	format, err := deployment.RecordFormat(ctx, p.Settings, p.Program.Logs)

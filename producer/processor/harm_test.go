@@ -21,7 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-var reactors = principal.Principal{Kind: principal.Service, ID: event.Reactors}
+var reactors = principal.Principal{Kind: principal.Service, ID: event.ReactorService}
 
 // Whoever can read and write the commands topic cannot have a refused command carried out later, also not on the next
 // owner.

@@ -146,7 +146,7 @@ func (s *step) verifySender(
 	cmd.Principal = ""
 	if from.signed {
 		cmd.Principal = from.principal.String()
-		from.reactor = from.principal.Kind == principal.Service && from.principal.ID == event.Reactors
+		from.reactor = from.principal.Kind == principal.Service && from.principal.ID == event.ReactorService
 	}
 
 	if !from.reactor {

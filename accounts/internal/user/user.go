@@ -1,7 +1,7 @@
 // Package user is the aggregate that represents users in Kafka. It contains their IDs and roles, and never personal
 // data. Its events let reactors and projections follow registrations, role changes and erasures. The accounts
-// themselves are rows in PostgreSQL, decided by accounts/internal/domain/user. The role identity records their changes
-// here.
+// themselves are rows in PostgreSQL, decided by accounts/internal/domain/user. The "identity" role records their
+// changes here.
 //
 //	                     no user         registered                              erased
 //	RecordUser           UserRegistered  UserChanged; − with the same roles      −
@@ -29,7 +29,7 @@ const (
 	erased     = userv1.UserStatus_USER_STATUS_ERASED
 )
 
-// Aggregate is the decider for the aggregate "user". Its command is internal, because only the role identity manages
+// Aggregate is the decider for the aggregate "user". Its command is internal, because only the "identity" role manages
 // the accounts.
 var Aggregate = decider.New[*userv1.UserState](Name,
 	decider.Handle(record, decider.Internal),

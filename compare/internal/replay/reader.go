@@ -53,7 +53,7 @@ func newSpanReader(opts []kgo.Opt, s span, read func(int64)) (*spanReader, error
 	return reader, nil
 }
 
-// nextRecord returns the next record, or nil at the end. Errors wrap event.ErrUnavailable, or are the error of ctx.
+// nextRecord returns the next record, or nil at the end. Errors wrap event.ErrUnavailable, or are ctx.Err().
 func (r *spanReader) nextRecord(ctx context.Context) (*kgo.Record, error) {
 	for r.next < r.to {
 		for r.records == nil || r.records.Done() {

@@ -32,7 +32,7 @@ type logs struct {
 //
 // A variant that panics, never finishes or is not deterministic is reported, and does not cause an error. Errors wrap
 // event.ErrConfig, event.ErrUnavailable, event.ErrNotFound if a topic is missing, event.ErrCorrupt if the topics
-// contradict each other, or the error of ctx.
+// contradict each other, or ctx.Err().
 func Run(ctx context.Context, cfg Config) (*Report, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {

@@ -161,7 +161,7 @@ func (c *call) home() error {
 		live = liveInterval
 		var status pipeline
 		err = c.get("/v1/pipeline", &status)
-		// The endpoint is missing if no process with the role api serves it, and custom policies may forbid it.
+		// The endpoint is missing if no process with the "api" role serves it, and custom policies may forbid it.
 		if errors.As(err, &data.Problem) &&
 			(data.Problem.Status == http.StatusNotFound || data.Problem.Status == http.StatusForbidden) {
 			data.Problem, live = nil, 0

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Links is the path prefix of the targets of links in emails. The role identity prepends its public URL.
+// Links is the path prefix of the targets of links in emails. The "identity" role prepends its public URL.
 const Links = "/account"
 
 // linkPage is a page for users who cannot log in yet, or have followed a link. Its form has the fields of the API's

@@ -15,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 )
 
-// deviceCookie is set by the role identity. A device that has logged in before is not slowed down when others guess
+// deviceCookie is set by the "identity" role. A device that has logged in before is not slowed down when others guess
 // passwords. The console passes the cookie on, so the browser keeps it as if it used the API directly.
 const deviceCookie = "__Host-cqrsflow-device"
 

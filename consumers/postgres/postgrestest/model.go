@@ -115,7 +115,7 @@ func (m *Model) In(tenant string) *Model {
 	return m
 }
 
-// When applies events of a stream in one batch, as the role project would. If the projection rejects an event, the
+// When applies events of a stream in one batch, as the "project" role would. If the projection rejects an event, the
 // test fails immediately.
 func (m *Model) When(stream event.StreamID, events ...proto.Message) *Model {
 	m.t.Helper()
@@ -153,8 +153,8 @@ func (m *Model) When(stream event.StreamID, events ...proto.Message) *Model {
 	return m
 }
 
-// Then checks that a query returns the rows want, whose columns are separated by a comma and a space. The order of
-// the rows only matters if the query has an ORDER BY.
+// Then checks that a query returns the wanted rows. Write each row as one string, and separate its columns with a comma
+// and a space. The order of the rows only matters if the query has an ORDER BY.
 func (m *Model) Then(sql string, want ...string) *Model {
 	m.t.Helper()
 	tx, err := m.readers.Begin(m.t.Context())

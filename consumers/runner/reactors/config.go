@@ -20,7 +20,7 @@ import (
 )
 
 // ServiceName identifies reactors as the principal "service:react" in signed commands.
-const ServiceName = event.Reactors
+const ServiceName = event.ReactorService
 
 // Command is a command that an event causes.
 type Command struct {

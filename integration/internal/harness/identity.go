@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
-// Identity has the settings that the role identity needs on real servers, with keys and secrets in files, and mails in
-// a folder. Policies are enforced. Clients on this host are trusted proxies, which report where a request came from.
+// Identity has the settings that the "identity" role needs on real servers, with keys and secrets in files, and mails
+// in a folder. Policies are enforced. Clients on this host are trusted proxies, which report where a request came from.
 type Identity struct {
 	Outbox string
 	// Settings are variables, such as those that name the files.

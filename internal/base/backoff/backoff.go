@@ -8,7 +8,7 @@ import (
 )
 
 // Wait waits before the next attempt. The pause is minPause after attempt 0 and doubles with each further attempt, up
-// to maxPause. Jitter shortens the pause randomly by up to half. If ctx ends first, Wait returns the error of ctx.
+// to maxPause. Jitter shortens the pause randomly by up to half. If ctx ends first, Wait returns ctx.Err().
 func Wait(ctx context.Context, minPause, maxPause time.Duration, attempt int) error {
 	return Sleep(ctx, Pause(minPause, maxPause, attempt))
 }
@@ -18,7 +18,7 @@ func Pause(minPause, maxPause time.Duration, attempt int) time.Duration {
 	return jittered(pause(minPause, maxPause, attempt))
 }
 
-// Sleep waits for d. If ctx ends first, it returns the error of ctx.
+// Sleep waits for d. If ctx ends first, it returns ctx.Err().
 func Sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -80,7 +80,7 @@ const maxAttempts = 3
 // onProgress may be nil. It is called from several goroutines with the number of commands that have newly received an
 // outcome.
 //
-// The error wraps ErrIncomplete, event.ErrConfig or the error of ctx. The report is valid even if there is an error.
+// The error wraps ErrIncomplete, event.ErrConfig or ctx.Err(). The report is valid even if there is an error.
 func Run(
 	ctx context.Context,
 	publisher Publisher,

@@ -14,8 +14,8 @@ import (
 )
 
 // At fetches the records at the given offsets, which have been read before and must be ascending. If an offset no
-// longer holds a committed record, the error wraps event.ErrCorrupt. Other errors wrap event.ErrUnavailable or the
-// error of ctx.
+// longer holds a committed record, the error wraps event.ErrCorrupt. Other errors wrap event.ErrUnavailable or
+// ctx.Err().
 func At(ctx context.Context, opts []kgo.Opt, topic string, partition int32, offsets []int64) ([]*kgo.Record, error) {
 	// The offsets of a stream may be far apart. The client reads through gaps of up to maxGap offsets, and jumps over
 	// larger ones.

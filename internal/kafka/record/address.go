@@ -54,7 +54,7 @@ func addressOf(log string, boundary bool, key, subject []byte, names *Names) (a 
 		}
 
 		tenant = key
-		hasTenant = unsafeString(key) != event.NoTenant
+		hasTenant = unsafeString(key) != event.NoTenantKey
 	} else if at := bytes.IndexByte(key, '/'); at >= 0 {
 		tenant = key[:at]
 		id = key[at+1:]

@@ -34,9 +34,10 @@ type ReadModel interface {
 	// partitions and aggregate types, so only Events, Outcomes and Gaps are meaningful. It must use tx, and neither
 	// commit it nor roll it back. Events up to the stored version have been applied before, and must change nothing.
 	//
-	// For an event that it can never apply, Apply returns the error of postgres.DeadLetter. It may return the server's
-	// errors as they are. If such an error is caused by an event's data, or Apply panics, the caller finds the event by
-	// calling Apply again with parts of the batch, possibly several times in one transaction, and dead-letters it.
+	// If an event can never be applied, Apply should call postgres.DeadLetter and return the result. It may return the
+	// server's errors as they are. If such an error is caused by an event's data, or Apply panics, the caller finds the
+	// event by calling Apply again with parts of the batch, possibly several times in one transaction, and dead-letters
+	// it.
 	//
 	// After any other error, the batch is retried until it succeeds, and later events wait. The error is logged, and
 	// after 30 s the process reports that it is not ready.

@@ -127,9 +127,9 @@ func NewStates(pool pgschema.DB, l *listing.List) *States {
 
 // keyOf returns the event.StreamKey of a row, in SQL.
 func keyOf(t *aggregates.Type) string {
-	before := string(t.At(event.NoTenant, "").Key()) // such as "*/student/"
+	before := string(t.At(event.NoTenantKey, "").Key()) // such as "*/student/"
 	if t.Tenanted {
-		return "listed.tenant || '" + before[len(event.NoTenant):] + "' || listed.id"
+		return "listed.tenant || '" + before[len(event.NoTenantKey):] + "' || listed.id"
 	}
 
 	return "'" + before + "' || listed.id"
