@@ -36,7 +36,7 @@ func TestUndecodableEvent(t *testing.T) {
 
 			var o struct{ Status string }
 			if a := f.get("/v1/orders/"+id, &o); o.Status != "paid" || a.Header.Get("Cqrs-Stale") != "" {
-				t.Errorf("%s: %s", id, a)
+				t.Errorf("%s: got %s, want a paid order without Cqrs-Stale", id, a)
 			}
 		}
 
@@ -85,7 +85,7 @@ func TestUndecodableEvent(t *testing.T) {
 		f.Must(t, "dead-letters", "show", "orders", "order/bad-1")
 
 		f.Must(t, "dead-letters", "retry", "orders", "order/bad-1")
-		harness.Eventually(t, harness.Timeout, "it has been tried again", func() error {
+		harness.Eventually(t, harness.Timeout, "the dead letter has been retried", func() error {
 			for _, p := range f.deadLetters() {
 				if p.Projection == "orders" && p.Attempts > 1 && !p.Retry {
 					return nil
@@ -140,7 +140,7 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 		})
 		f.Must(t, "dead-letters", "show", "purchases", "order/bad-2")
 		f.Must(t, "dead-letters", "retry", "purchases", "order/bad-2")
-		harness.Eventually(t, harness.Timeout, "it has been tried again", func() error {
+		harness.Eventually(t, harness.Timeout, "the dead letter has been retried", func() error {
 			if p := mine(); len(p) != 1 || p[0].Attempts != 2 || p[0].Retry {
 				return fmt.Errorf("%+v", p)
 			}
@@ -156,7 +156,7 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 			return nil
 		})
 		if p := mine(); len(p) > 0 {
-			t.Errorf("%+v", p)
+			t.Errorf("got the dead letters %+v, want none", p)
 		}
 	})
 }

@@ -84,7 +84,7 @@ func (f *flow) get(path string, into any, headers ...string) harness.Response {
 func (f *flow) equal(what string, want, got any) {
 	f.t.Helper()
 	if d := cmp.Diff(want, got); d != "" {
-		f.t.Errorf("%s: %s", what, d)
+		f.t.Errorf("%s differs (-want +got):\n%s", what, d)
 	}
 }
 
@@ -131,13 +131,13 @@ func (f *flow) byHTTP() {
 		[]any{a.Header.Get("Idempotent-Replayed"), again.Version, len(again.Events)})
 	if r, a := f.post(422, "/v1/orders/http-1/place", strings.Replace(placeByAda, "ada", "bob", 1),
 		"Idempotency-Key: place-http-1"); r.Code != "command_id_reused" {
-		f.t.Error(a)
+		f.t.Errorf("got %s, want command_id_reused", a)
 	}
 
 	a = f.Do(f.t, http.MethodPost, "/v1/orders/http-1/annotate", `{"text":"gift"}`, "Prefer: respond-async",
 		"Idempotency-Key: note")
 	if where := a.Header.Get("Location"); a.Status != 202 || where != "/v1/orders/http-1/commands/note" {
-		f.t.Fatal(a)
+		f.t.Fatalf("got %s, want 202 with the command's URL in Location", a)
 	}
 
 	harness.Eventually(f.t, harness.Timeout, "the outcome can be queried", func() error {
@@ -279,12 +279,12 @@ func (f *flow) checkRejections() {
 
 	r, a = f.post(409, "/v1/orders/nowhere/pay", `{}`)
 	if r.Code != "order_not_found" || r.Version != 0 || !strings.Contains(string(a.Body), `"state":null`) {
-		f.t.Error(a)
+		f.t.Errorf("got %s, want order_not_found with version 0 and a null state", a)
 	}
 
 	r, a = f.post(412, "/v1/orders/http-2/pay", `{}`, `If-Match: "7"`)
 	if r.Code != "version_conflict" || r.Version != 1 || r.State["status"] != "placed" {
-		f.t.Error(a)
+		f.t.Errorf("got %s, want version_conflict with the placed order at version 1", a)
 	}
 
 	r, a = f.post(422, "/v1/orders/http-3/place",
@@ -292,7 +292,7 @@ func (f *flow) checkRejections() {
 	if r.Code != "invalid_command" ||
 		!strings.Contains(string(a.Body), "lines[0].quantity") ||
 		!strings.Contains(string(a.Body), "lines[0].price.amount") {
-		f.t.Error(a)
+		f.t.Errorf("got %s, want a validation error that names the quantity and the amount", a)
 	}
 
 	f.post(200, "/v1/orders/http-2/cancel", `{"reason":"changed her mind"}`)
@@ -348,7 +348,7 @@ func (f *flow) checkPastStates() {
 	for _, at := range [][]string{{"effectiveAt", "1996-12-31T00:00:00Z"}, {"recordedAt", "2000-01-01T00:00:00Z"}} {
 		if a := f.Do(f.t, http.MethodGet, harness.Query("/v1/orders/old-1/state", at...), ""); a.Status != 404 ||
 			a.Code() != "not_yet" {
-			f.t.Errorf("%v: %s", at, a)
+			f.t.Errorf("%v: got %s, want 404 not_yet", at, a)
 		}
 	}
 }

@@ -105,7 +105,7 @@ func TestAThousandLiveQueries(t *testing.T) {
 		}[n%10], n/10)
 		stream, err := livetest.Dial(ctx, "http://"+door+"/v1/orders"+path, "Authorization: Bearer "+harness.Token)
 		if err != nil || stream.StatusCode != http.StatusOK {
-			t.Fatalf("%s: %+v, %v", path, stream, err)
+			t.Fatalf("%s: got %+v, %v; want status 200", path, stream, err)
 		}
 
 		readers.Go(func() {

@@ -81,7 +81,7 @@ func TestPythonConsumer(t *testing.T) {
 
 		if placed := e.Sequence == 1; placed != strings.HasSuffix(e.Type, ".OrderPlaced") ||
 			placed && (e.Data.Customer != "ada" || len(e.Data.Lines) != 1 || e.Data.Lines[0].Quantity != 2) {
-			t.Errorf("%s", lines.Text())
+			t.Errorf("unexpected event: %s", lines.Text())
 		}
 	}
 

@@ -21,7 +21,7 @@ func TestSampleUsersExistWhenDevIsReady(t *testing.T) {
 	g := d.Start(t)
 	if a := g.Do(t, http.MethodPost, "/v1/auth/login",
 		`{"email":"customer@example.com","password":"`+password+`"}`); a.Status != http.StatusOK {
-		t.Error(a)
+		t.Errorf("the login returned %s, want status 200", a)
 	}
 
 	d.Stop(t)

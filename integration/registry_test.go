@@ -85,7 +85,7 @@ func TestSchemaRegistry(t *testing.T) {
 	// The rows come from the same records.
 	if a := f.Do(t, http.MethodGet, "/v1/orders/o-1/events", ""); a.Status != http.StatusOK ||
 		!strings.Contains(string(a.Body), "order.v1.OrderPaid") {
-		t.Errorf("%s", a)
+		t.Errorf("got %s, want status 200 and an OrderPaid event", a)
 	}
 
 	// The schemas are registered once, and a schema's address is in the event.
@@ -93,7 +93,7 @@ func TestSchemaRegistry(t *testing.T) {
 		"topology", "plan", "--json")
 	var p struct{ Changes []struct{ Action string } }
 	if err := json.Unmarshal([]byte(plan.Stdout), &p); err != nil || len(p.Changes) != 0 {
-		t.Errorf("%v: %s", err, plan)
+		t.Errorf("got %s, %v; want a plan without changes", plan, err)
 	}
 }
 

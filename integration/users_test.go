@@ -94,7 +94,7 @@ func (w *userJourney) join() {
 	w.ada.Must(w.t, 200, get, "/v1/me", nil, &me)
 	w.id = me.ID
 	if me.ID == "" || me.Email != w.ada.Email {
-		w.t.Fatalf("%+v", me)
+		w.t.Fatalf("got %+v, want a user with an ID and the email %s", me, w.ada.Email)
 	}
 
 	w.ada.Must(w.t, 401, post, "/v1/auth/login", harness.Object{"email": w.ada.Email, "password": wrongPassword}, nil)
@@ -150,7 +150,7 @@ func (w *userJourney) sessions() {
 	ended := 0
 	for _, s := range list.Items {
 		if s.Device != "Harness/1" {
-			w.t.Errorf("%+v", s)
+			w.t.Errorf("got the session %+v, want the device Harness/1", s)
 		}
 
 		if !s.Current {

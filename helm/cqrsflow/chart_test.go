@@ -140,7 +140,7 @@ func TestIdentity(t *testing.T) {
 	}
 
 	if s := got["smtp"].(map[string]any); s["addr"] != "mail:25" || s["encryption"] != "starttls" {
-		t.Errorf("%v", s)
+		t.Errorf("got the SMTP settings %v, want mail:25 with starttls", s)
 	}
 
 	spec := find[appsv1.Deployment](t, objects, "shop-cqrsflow-identity").Spec.Template.Spec
@@ -349,7 +349,7 @@ func checkPod(t *testing.T, p pod) {
 	if c == nil || c.RunAsNonRoot == nil || !*c.RunAsNonRoot || c.RunAsUser == nil || *c.RunAsUser == 0 ||
 		c.FSGroup == nil ||
 		c.SeccompProfile == nil || c.SeccompProfile.Type != corev1.SeccompProfileTypeRuntimeDefault {
-		t.Errorf("%s: %+v", p.of, c)
+		t.Errorf("%s: the pod's security context is not restricted: %+v", p.of, c)
 	}
 
 	if s.HostNetwork || s.HostPID || s.HostIPC || p.role && len(s.Containers) != 1 || len(s.InitContainers) != 0 {
@@ -372,7 +372,7 @@ func checkContainer(t *testing.T, p pod, x corev1.Container) {
 	if sc == nil || *sc.AllowPrivilegeEscalation || *sc.Privileged || !*sc.ReadOnlyRootFilesystem ||
 		!slices.Equal(sc.Capabilities.Drop, []corev1.Capability{"ALL"}) ||
 		len(sc.Capabilities.Add) > 0 {
-		t.Errorf("%s: %+v", p.of, sc)
+		t.Errorf("%s: the container's security context is not restricted: %+v", p.of, sc)
 	}
 
 	if x.Resources.Requests.Cpu().IsZero() || x.Resources.Limits.Memory().IsZero() {
@@ -481,7 +481,7 @@ func checkRole(t *testing.T, p pod) {
 	if len(s.TopologySpreadConstraints) != 2 ||
 		s.TopologySpreadConstraints[0].LabelSelector.MatchLabels["app.kubernetes.io/component"] !=
 			p.labels["app.kubernetes.io/component"] {
-		t.Errorf("%s: %+v", p.of, s.TopologySpreadConstraints)
+		t.Errorf("%s: got %+v, want constraints that spread the role's pods", p.of, s.TopologySpreadConstraints)
 	}
 
 	if p.notes["checksum/config"] == "" {
@@ -496,7 +496,7 @@ func TestCommand(t *testing.T) {
 		s.Spec.VolumeClaimTemplates[0].Name != "data" ||
 		s.Spec.ServiceName != "shop-cqrsflow-command-ops" ||
 		s.Spec.PodManagementPolicy != appsv1.ParallelPodManagement {
-		t.Errorf("%+v", s.Spec)
+		t.Errorf("unexpected StatefulSet: %+v", s.Spec)
 	}
 
 	env := s.Spec.Template.Spec.Containers[0].Env
@@ -536,7 +536,7 @@ func TestCommandsInPods(t *testing.T) {
 		role := p.labels["app.kubernetes.io/component"]
 		if config["ops"].(map[string]any)["url"] != "http://127.0.0.1:9080" ||
 			(config["server"] == "http://127.0.0.1:8080") != (role == "gateway" || role == "api") {
-			t.Errorf("%s: %v", p.of, config)
+			t.Errorf("%s: ops.url or server is wrong in the settings %v", p.of, config)
 		}
 	}
 }
@@ -558,23 +558,23 @@ func TestOthersAreDeployments(t *testing.T) {
 		name := "shop-cqrsflow-" + role
 		d := find[appsv1.Deployment](t, objects, name)
 		if *d.Spec.Replicas != 2 || d.Spec.Strategy.RollingUpdate.MaxUnavailable.IntValue() != 0 {
-			t.Errorf("%s: %+v", name, d.Spec)
+			t.Errorf("%s: got %+v, want 2 replicas and maxUnavailable 0", name, d.Spec)
 		}
 
 		config := settings(t, objects, name)
 		if config["processor"] != nil || !slices.Equal(config["roles"].([]any), []any{role}) ||
 			config["start_wait"] != "3600s" {
-			t.Errorf("%s: %v", name, config)
+			t.Errorf("%s: got %v, want only this role, start_wait 3600s and no processor settings", name, config)
 		}
 
 		if b := find[policyv1.PodDisruptionBudget](t, objects, name); b.Spec.MaxUnavailable.IntValue() != 1 {
-			t.Errorf("%s: %+v", name, b.Spec)
+			t.Errorf("%s: got %+v, want maxUnavailable 1", name, b.Spec)
 		}
 	}
 
 	if s := find[corev1.Service](t, objects, "shop-cqrsflow-api"); s.Spec.Ports[0].Port != 80 ||
 		s.Spec.Ports[0].TargetPort.String() != "http" {
-		t.Errorf("%+v", s.Spec)
+		t.Errorf("got %+v, want port 80 with the target port http", s.Spec)
 	}
 
 	if count[networkingv1.Ingress](objects)+count[autoscalingv2.HorizontalPodAutoscaler](objects)+
@@ -588,7 +588,7 @@ func TestRolesAreData(t *testing.T) {
 	objects := render(t,
 		"roles: {other: {kind: Deployment, needs: [kafka], http: true, replicas: 3}, project: {enabled: false}}")
 	if d := find[appsv1.Deployment](t, objects, "shop-cqrsflow-other"); *d.Spec.Replicas != 3 {
-		t.Errorf("%+v", d.Spec)
+		t.Errorf("got %+v, want 3 replicas", d.Spec)
 	}
 
 	find[corev1.Service](t, objects, "shop-cqrsflow-other")
@@ -738,7 +738,7 @@ func TestKafkaUsers(t *testing.T) {
 
 		if got := config["tls"].(map[string]any); got["cert_file"] != cert ||
 			got["ca_file"] != "/etc/cqrsflow/kafka-tls/ca.crt" {
-			t.Errorf("%s: %v", p.of, got)
+			t.Errorf("%s: got the TLS settings %v, want cert_file %v and the mounted ca.crt", p.of, got, cert)
 		}
 
 		if !slices.ContainsFunc(c.Env, func(e corev1.EnvVar) bool {
@@ -790,7 +790,7 @@ func TestAutoscalersOwnReplicas(t *testing.T) {
 	const name = "a-name-that-is-much-longer-than-anyb"
 	if h := find[autoscalingv2.HorizontalPodAutoscaler](t, objects,
 		name+"-api"); h.Spec.ScaleTargetRef.Name != name+"-api" || h.Spec.MaxReplicas != 1000 {
-		t.Errorf("%+v", h.Spec)
+		t.Errorf("got %+v, want the role api as the target and at most 1000 replicas", h.Spec)
 	}
 
 	for _, role := range []string{"api", "project"} {
@@ -802,7 +802,7 @@ func TestAutoscalersOwnReplicas(t *testing.T) {
 	s := find[scaledObject](t, objects, name+"-project")
 	if s.Spec.MinReplicaCount != 0 || len(s.Spec.Triggers) != 16 ||
 		s.Spec.Triggers[0].AuthenticationRef.Name != "kafka" {
-		t.Errorf("%+v", s.Spec)
+		t.Errorf("got %+v, want a minimum of 0 replicas and 16 triggers with the authentication kafka", s.Spec)
 	}
 
 	for k, want := range map[string]string{
@@ -826,7 +826,7 @@ func TestTopicsHook(t *testing.T) {
 	if j.Annotations["helm.sh/hook"] != "pre-install,pre-upgrade" ||
 		!slices.Equal(j.Spec.Template.Spec.Containers[0].Args[:2], []string{"topology", "apply"}) ||
 		j.Spec.ActiveDeadlineSeconds == nil || j.Spec.Template.Spec.ServiceAccountName != "" {
-		t.Errorf("%+v", j)
+		t.Errorf("unexpected topics Job: %+v", j)
 	}
 
 	c := find[corev1.ConfigMap](t, objects, "shop-cqrsflow-topics")
@@ -845,13 +845,13 @@ func TestTopicsHook(t *testing.T) {
 	}
 
 	if config["partitions"] != 12.0 || config["replication"] != 2.0 || config["command_retention"] != "720h" {
-		t.Errorf("%v", config)
+		t.Errorf("got %v, want 12 partitions, replication 2 and command_retention 720h", config)
 	}
 
 	// The Job fails immediately if a retry cannot help, for example if a role would not start with its settings.
 	if r := j.Spec.PodFailurePolicy.Rules; len(r) != 1 || r[0].Action != batchv1.PodFailurePolicyActionFailJob ||
 		!slices.Equal(r[0].OnExitCodes.Values, []int32{2}) {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want one rule that fails the Job on exit code 2", r)
 	}
 
 	checked := j.Spec.Template.Spec.Containers[1].Args
@@ -916,7 +916,7 @@ func TestHelmTest(t *testing.T) {
 
 	if p.Annotations["helm.sh/hook"] != "test" ||
 		!slices.Equal(p.Spec.Containers[0].Args, []string{"smoke", "--server", "http://shop-cqrsflow-gateway:80"}) {
-		t.Errorf("%v %v", p.Annotations, p.Spec.Containers[0].Args)
+		t.Errorf("got %v %v, want a test hook that runs smoke", p.Annotations, p.Spec.Containers[0].Args)
 	}
 }
 
@@ -925,7 +925,7 @@ func TestNetworkPolicy(t *testing.T) {
 	objects := render(t, extreme, "fullnameOverride: x")
 	deny := find[networkingv1.NetworkPolicy](t, objects, "x-deny")
 	if len(deny.Spec.PolicyTypes) != 2 || deny.Spec.Ingress != nil || deny.Spec.Egress != nil {
-		t.Errorf("%+v", deny.Spec)
+		t.Errorf("got %+v, want a policy that denies all ingress and egress", deny.Spec)
 	}
 
 	for _, p := range pods(objects) {
@@ -1035,7 +1035,7 @@ func TestBackup(t *testing.T) {
 		pod := job.JobTemplate.Spec.Template.Spec
 		if job.Schedule != "17 * * * *" || pod.Containers[0].Args[0] != "backup" ||
 			pod.Volumes[len(pod.Volumes)-1].PersistentVolumeClaim.ClaimName != "saved" {
-			t.Errorf("%+v", job)
+			t.Errorf("got %+v, want a backup at minute 17 of every hour into the claim saved", job)
 		}
 
 		return

@@ -61,7 +61,7 @@ func TestCompose(t *testing.T) {
 			// see TestReactorsWaitToBeTold
 			!slices.Equal(s.Health.Test, []string{"CMD", "/cqrsflow", "ready"}) ||
 			slices.Contains(s.Command, "--from") {
-			t.Errorf("%s: %+v", role, s)
+			t.Errorf("%s: unexpected service in compose.yaml: %+v", role, s)
 		}
 	}
 

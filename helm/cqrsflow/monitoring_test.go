@@ -75,7 +75,7 @@ func TestAlerts(t *testing.T) {
 
 		if a.Labels["severity"] == "" || a.Annotations["summary"] == "" ||
 			strings.Contains(a.Annotations["summary"], "<no value>") {
-			t.Errorf("%s: %v %v", a.Alert, a.Labels, a.Annotations)
+			t.Errorf("%s: got %v %v, want a severity and a complete summary", a.Alert, a.Labels, a.Annotations)
 		}
 
 		page := filepath.Base(a.Annotations["runbook_url"])

@@ -100,7 +100,7 @@ func TestTimeToStop(t *testing.T) {
 			values := fmt.Sprintf("%s{terminationGracePeriodSeconds: %d}%s",
 				of, c.given, strings.Repeat("}", strings.Count(of, "{")))
 			if _, err := texts(t, least, values); (err == nil) != c.taken {
-				t.Errorf("%s: %v", values, err)
+				t.Errorf("%s: got the error %v, want accepted = %v", values, err, c.taken)
 			}
 		}
 	}

@@ -75,7 +75,7 @@ func (b *bank) do(o order) event.Outcome {
 		Type:   schemas.Name(o.body),
 	}, "purse", record.Protobuf, data)
 	if err != nil || out.Kind != event.Accepted {
-		b.t.Errorf("%+v: %+v, %v", o, out, err)
+		b.t.Errorf("%+v: got %+v, %v; want an accepted command", o, out, err)
 	}
 
 	return out
@@ -159,7 +159,7 @@ func backupsUnderLoad(t *testing.T, backups int) {
 		Type:   "school.v1.Transfer",
 	}, "purse", record.JSON, []byte(`{"to": "ghost", "amount": 5}`),
 		producer.Until{Events: []string{"school.v1.Credited"}}); err != nil || last.Kind != event.Rejected {
-		t.Fatalf("%+v, %v", last, err)
+		t.Fatalf("got %+v, %v; want a rejection", last, err)
 	}
 
 	b.do(order{"open", "ghost", &schoolv1.OpenWallet{}})
@@ -266,7 +266,7 @@ func backupsUnderLoad(t *testing.T, backups int) {
 			harness.Eventually(t, 10*time.Second, "nothing has happened twice", check)
 			if again := s.Must(t, "restore", dir, "--increment", strconv.Itoa(n+1), "--partitions",
 				partitions); !strings.Contains(fmt.Sprint(again), "nothing has changed") {
-				t.Error(again)
+				t.Errorf("a repeated restore must report that nothing has changed: %s", again)
 			}
 		})
 	}

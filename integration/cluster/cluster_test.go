@@ -139,7 +139,7 @@ func TestUpgrade(t *testing.T) {
 	}
 
 	if out := r.must(t, "helm", "test", r.name); !strings.Contains(out, "Succeeded") {
-		t.Error(out)
+		t.Errorf("helm test did not succeed: %s", out)
 	}
 
 	r.forbid(t)

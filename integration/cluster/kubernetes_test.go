@@ -255,12 +255,12 @@ func (r *release) secrets(t *testing.T) {
 	t.Helper()
 	keys := t.TempDir()
 	if made := harness.Run(t, nil, "", "keys", keys); made.Code != 0 {
-		t.Fatal(made)
+		t.Fatalf("cannot create the keys: %s", made)
 	}
 
 	pem, err := filepath.Glob(filepath.Join(keys, "token-keys", "*.pem"))
 	if err != nil || len(pem) != 1 {
-		t.Fatalf("%v %v", pem, err)
+		t.Fatalf("got the token keys %v, %v; want one file", pem, err)
 	}
 
 	// Pods reach PostgreSQL by name.

@@ -50,7 +50,7 @@ func TestGuest(t *testing.T) {
 		}
 
 		if made, err := admin.CreateACLs(t.Context(), b); err != nil || made[0].Err != nil {
-			t.Fatal(made, err)
+			t.Fatalf("cannot create the ACLs: %v, %v", made, err)
 		}
 
 		return b
@@ -58,7 +58,7 @@ func TestGuest(t *testing.T) {
 	revoke := func(b *kadm.ACLBuilder) {
 		t.Helper()
 		if gone, err := admin.DeleteACLs(t.Context(), b); err != nil || len(gone[0].Deleted) == 0 {
-			t.Fatal(gone, err)
+			t.Fatalf("cannot delete the ACLs: %v, %v", gone, err)
 		}
 	}
 

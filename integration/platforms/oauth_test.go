@@ -39,7 +39,7 @@ func TestClientCredentials(t *testing.T) {
 	made, err := harness.Request(t.Context(), http.MethodPost, "http://"+addr+"/admin/realms/master/clients",
 		`{"clientId":"shop","secret":"seven lamps&","serviceAccountsEnabled":true,"attributes":{"access.token.lifespan":"20"}}`, "Authorization: Bearer "+admin.AccessToken)
 	if err != nil || made.Status != http.StatusCreated {
-		t.Fatal(made, err)
+		t.Fatalf("cannot create the Keycloak client: %v, %v", made, err)
 	}
 
 	resp, err := http.Get(realm + "/protocol/openid-connect/certs")

@@ -47,7 +47,7 @@ func TestOtherSearchServers(t *testing.T) {
 				Elasticsearch: "http://" + addr,
 			})
 			if r := s.Must(t, "doctor", "--roles", "project,api"); !strings.Contains(r.Stdout, "search: ok") {
-				t.Error(r)
+				t.Errorf("doctor does not report that search is ok: %s", r)
 			}
 
 			all := s.Serve(t, strings.Join(harness.AllRoles, ","))

@@ -103,14 +103,14 @@ func TestRebuildUnderLoad(t *testing.T) {
 
 	const projections = 7
 	if len(requested) != projections {
-		t.Errorf("%s", again)
+		t.Errorf("got %d rebuilds, want %d: %s", len(requested), projections, again)
 	}
 
 	stopReading()
 	b.finish()
 	list := b.Must(t, "projection", "list")
 	if n := strings.Count(list.Stdout, "active"); n != projections {
-		t.Errorf("%s", list)
+		t.Errorf("got %d active projections, want %d: %s", n, projections, list)
 	}
 
 	second.Stop(t)

@@ -57,7 +57,7 @@ func TestServersThatWantTLSAndALogin(t *testing.T) {
 	} {
 		t.Run("everything works together with "+mechanism, func(t *testing.T) {
 			if r := harness.Run(t, settings, "", "topology", "apply"); r.Code != 0 {
-				t.Fatal(r)
+				t.Fatalf("topology apply failed: %s", r)
 			}
 
 			web := harness.FreeAddr(t)
@@ -67,7 +67,7 @@ func TestServersThatWantTLSAndALogin(t *testing.T) {
 			harness.AwaitReady(t, p, "http://"+ops)
 			if r := harness.Run(t, []string{"CQRSFLOW_TOKEN=" + harness.Token}, "", "smoke", "--server",
 				"http://"+web); r.Code != 0 {
-				t.Error(r)
+				t.Errorf("smoke failed: %s", r)
 			}
 
 			p.Stop(t)

@@ -67,7 +67,7 @@ func (s *shop) place(ctx context.Context, partition int32, done func(took time.D
 		Type:   "order.v1.PlaceOrder",
 	}, "order", record.JSON, []byte(order), func(o event.Outcome, err error) {
 		if err != nil || o.Kind != event.Accepted {
-			s.t.Errorf("%s: %+v, %v", id, o, err)
+			s.t.Errorf("%s: got %+v, %v; want an accepted command", id, o, err)
 		}
 
 		done(time.Since(began))

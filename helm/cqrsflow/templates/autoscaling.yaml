@@ -34,7 +34,7 @@ spec:
   maxReplicaCount: {{ int $role.autoscaling.maxReplicas }}
   triggers:
     {{- range $role.autoscaling.groups }}
-    {{- if or $.Values.elasticsearch.urls (not (contains "_search." .group)) }}{{/* else nobody has this group */}}
+    {{- if or $.Values.elasticsearch.urls (not (contains "_search." .group)) }}{{/* otherwise no consumer uses this group */}}
     - type: kafka
       metadata:
         bootstrapServers: {{ join "," $.Values.kafka.brokers | quote }}
