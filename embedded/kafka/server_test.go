@@ -135,6 +135,7 @@ func TestBrokerFeatures(t *testing.T) {
 	require.ErrorIs(t, err, kerr.UnknownTopicOrPartition, "topics are not created by accident")
 }
 
+// Records of every compression codec are readable after a crash.
 func TestCompression(t *testing.T) {
 	dir := t.TempDir()
 	s := start(t, dir)
@@ -169,6 +170,7 @@ func TestClientMetricsAreDeclined(t *testing.T) {
 	}
 }
 
+// A broker that listens on all interfaces advertises the loopback address.
 func TestAdvertisedAddress(t *testing.T) {
 	everywhere, err := net.Listen("tcp", ":0")
 	require.NoError(t, err)

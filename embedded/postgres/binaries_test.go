@@ -50,6 +50,7 @@ func testCluster(t *testing.T) *cluster {
 	return cl
 }
 
+// The binaries in PATH are preferred, then the newest installation. An existing cluster needs its major version.
 func TestBinariesOrder(t *testing.T) {
 	old := fakeInstallation(t, "14.9")
 	v15 := fakeInstallation(t, "15.3 (Debian 15.3-1)")
@@ -140,6 +141,7 @@ func repository(t *testing.T, corrupt bool) *httptest.Server {
 	return srv
 }
 
+// If PostgreSQL is not installed, it is downloaded once and then taken from the cache.
 func TestFetch(t *testing.T) {
 	hideInstallations(t)
 	t.Setenv("PATH", "/bin:/usr/bin:"+os.Getenv("PATH")) // for the scripts' shell; it has no postgres
@@ -164,6 +166,7 @@ func TestFetch(t *testing.T) {
 	require.Equal(t, bin, again)
 }
 
+// If the download fails, the error lists the alternatives, and the cache stays empty.
 func TestFetchFails(t *testing.T) {
 	hideInstallations(t)
 	for name, url := range map[string]string{

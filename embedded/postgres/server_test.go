@@ -111,6 +111,7 @@ func TestOrdinaryUser(t *testing.T) {
 	require.NoError(t, s.Close())
 }
 
+// Two servers with different data directories are independent.
 func TestTwoAtOnce(t *testing.T) {
 	a := serve(t, dataDir(t))
 	b := serve(t, t.TempDir())
@@ -139,6 +140,7 @@ func TestOwnProcessGroup(t *testing.T) {
 	require.Equal(t, pid, group)
 }
 
+// If the server process ends unexpectedly, Done is closed and Close returns an error. The data survives.
 func TestServerEndsOnItsOwn(t *testing.T) {
 	dir := dataDir(t)
 	s := serve(t, dir)
@@ -290,6 +292,7 @@ func TestOrphanedChildIsEnded(t *testing.T) {
 	require.Equal(t, 1, query[int](t, s.URL(), "SELECT 1"))
 }
 
+// The server ends when its parent process is killed, if the operating system supports that.
 func TestDeathSignal(t *testing.T) {
 	if deathSignal == 0 {
 		t.Skip("this operating system has no death signal")

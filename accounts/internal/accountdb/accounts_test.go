@@ -348,6 +348,7 @@ func TestSilentServer(t *testing.T) {
 	})
 }
 
+// The pool has 16 connections unless the URL sets another size, and connecting times out after five seconds.
 func TestPoolConfig(t *testing.T) {
 	for url, want := range map[string]int32{
 		"postgres://127.0.0.1/d":                  16,

@@ -70,6 +70,7 @@ func TestCustomRoles(t *testing.T) {
 	}
 }
 
+// Administrators can list users, set their roles, and lock and unlock them. Other callers cannot.
 func TestAdministration(t *testing.T) {
 	f, c, id := newLoggedInFixture(t, options{})
 	admin := f.administrator()

@@ -63,7 +63,8 @@ func FuzzNormaliseEmail(f *testing.F) {
 		twice, err := identity.NormaliseEmail(once)
 		if err != nil || once != twice || strings.ContainsAny(once, "\r\n \x00") || strings.Count(once, "@") != 1 ||
 			len(once) > 254 {
-			t.Errorf("%q was normalised to %q and then to %q, %v; want the same valid address twice", in, once, twice, err)
+			t.Errorf("%q was normalised to %q and then to %q, %v; want the same valid address twice",
+				in, once, twice, err)
 		}
 	})
 }

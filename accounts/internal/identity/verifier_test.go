@@ -74,6 +74,8 @@ func authenticate(t *testing.T, cfg auth.Config, headers ...string) (auth.Caller
 	return b.Authenticate(t.Context(), r)
 }
 
+// Exactly one bearer token identifies a user or the operator. The token of an account also needs a session that still
+// has the token's roles.
 func TestCallerIsAuthenticated(t *testing.T) {
 	down := errors.New("10.0.0.8")
 	for name, tc := range map[string]struct {

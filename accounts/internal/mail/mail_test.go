@@ -89,6 +89,7 @@ func checkMail(t *testing.T, raw string, want Message) {
 	}
 }
 
+// A mail is delivered with each kind of encryption, and neither the login nor the mail is sent unencrypted.
 func TestSMTP(t *testing.T) {
 	for _, encryption := range []Encryption{"", StartTLS, ImplicitTLS} {
 		s := startSMTP(t, func(s *smtpServer) { s.implicit = encryption == ImplicitTLS })
@@ -146,6 +147,7 @@ func TestSMTPUntrustedCertificate(t *testing.T) {
 	}
 }
 
+// A permanent rejection of the mail is ErrInvalid. Temporary failures and a failed login are ErrUnavailable.
 func TestSMTPRejections(t *testing.T) {
 	for word, tc := range map[string]struct {
 		response string
@@ -236,6 +238,7 @@ func TestSMTPConfiguration(t *testing.T) {
 	}
 }
 
+// The outbox writes each mail to a separate private file, even if mails are sent at the same time.
 func TestOutbox(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "mail")
 	o, err := NewOutbox(dir, sender)
@@ -326,6 +329,7 @@ func TestInvalidMessagesAreRejected(t *testing.T) {
 	}
 }
 
+// Each template names the product, and contains a link only if the mail needs one. Invalid input is rejected.
 func TestTemplates(t *testing.T) {
 	w := Templates{Product: "Käthes Shop <&>"}
 	link := secret.Of("https://shop.example/confirm?x=1&y=2#token=abc")

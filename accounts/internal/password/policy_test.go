@@ -29,6 +29,7 @@ func rejectionCode(t *testing.T, p Policy, password string) string {
 	return r.Code
 }
 
+// The minimum length counts characters and depends on the second factor. The maximum length counts bytes.
 func TestLengths(t *testing.T) {
 	const alone, withFactor = "kv9#Lm2^tXq&w4Z", "kv9#Lm2^"
 	for _, tc := range []struct {

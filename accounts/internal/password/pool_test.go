@@ -97,6 +97,7 @@ func TestNothingIsTruncated(t *testing.T) {
 	}
 }
 
+// Passwords are compared in Unicode's form NFC, not NFKC.
 func TestNormalisation(t *testing.T) {
 	h := newHash("Caf\u00e9 \u1e9b\u0323", cheap, argon2id)
 	for try, want := range map[string]bool{
@@ -145,6 +146,7 @@ func TestParametersAreStoredAndRaised(t *testing.T) {
 	}
 }
 
+// A damaged hash is ErrUndecodable, and the error does not quote the hash.
 func TestDamagedHashes(t *testing.T) {
 	p := pool(t, Config{})
 	// This hash is fixed, because shortening some random ones by a character gives another valid hash.

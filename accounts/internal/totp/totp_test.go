@@ -61,6 +61,7 @@ func TestVectors(t *testing.T) {
 	}
 }
 
+// Only the codes of the current time step and of its two neighbours are accepted.
 func TestWindow(t *testing.T) {
 	s, now := seed(t), time.Unix(1111111111, 0)
 	for steps := int64(-3); steps <= 3; steps++ {
@@ -144,6 +145,7 @@ func TestURI(t *testing.T) {
 	}
 }
 
+// Seeds are random, can be stored and parsed, and never appear in formatted output.
 func TestSeeds(t *testing.T) {
 	a, b := NewSeed(), NewSeed()
 	if len(a.Bytes()) != 20 || string(a.Bytes()) == string(b.Bytes()) {
@@ -175,6 +177,7 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
+// A recovery code matches despite common typing variations, but only for its user.
 func TestRecoveryCodes(t *testing.T) {
 	codes := NewRecoveryCodes(RecoveryCodes)
 	var hashes [][]byte

@@ -133,6 +133,7 @@ func TestCoverageOnlyGrows(t *testing.T) {
 	everybody.WhenCommand(cmd(3, widen(domain.Parts))).ThenRejected(domain.CodeNotWider)
 }
 
+// Outcomes are accepted after the start, even after the stop, but only for the plan's metrics that have no event.
 func TestOutcomes(t *testing.T) {
 	posted := &experimentv1.RecordOutcome{Unit: "ada", Metric: "complaints", Value: 2}
 	recorded := &experimentv1.OutcomeRecorded{Unit: "ada", Metric: "complaints", Value: 2}

@@ -42,6 +42,7 @@ func codes(r *Report) (out []string) {
 	return out
 }
 
+// The verdict and its reasons follow from the metrics, the number of units, and the checks of data quality.
 func TestVerdicts(t *testing.T) {
 	same := [2]Sample{conversionSample(20, 1000), conversionSample(20, 1000)}
 	revenue := func(candidate float64) [2]Sample {

@@ -209,6 +209,7 @@ func TestPathTricks(t *testing.T) {
 	}
 }
 
+// A method without a route gets 405 with the header Allow. A route for GET also serves HEAD.
 func TestMethods(t *testing.T) {
 	f := newFixture(t, func(c *proxy.Config) {
 		c.Table = tableTo(startBackend(t, echo))

@@ -12,6 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
 )
 
+// A composite route requests its parts in parallel, and a part can use the result of another part. A failed part fails
+// the request unless the part is optional.
 func TestCompositeRoutes(t *testing.T) {
 	var both sync.WaitGroup // neither backend responds before the other has received its request
 	both.Add(2)

@@ -25,6 +25,7 @@ func parse(t *testing.T, text string) proxy.Table {
 	return table
 }
 
+// ParseTable reads limits, backends and routes from YAML.
 func TestFile(t *testing.T) {
 	keys := filepath.Join(t.TempDir(), "keys")
 	if err := os.WriteFile(keys, []byte("k:"+strings.Repeat("a", 43)+"="), 0o600); err != nil {

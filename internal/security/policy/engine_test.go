@@ -32,6 +32,7 @@ func (b *buffer) String() string {
 	return b.b.String()
 }
 
+// Changed policy files are reloaded. If the files are invalid or missing, the previous policies stay in use.
 func TestPoliciesAreReloaded(t *testing.T) {
 	dir := t.TempDir()
 	write := func(text string) {

@@ -391,6 +391,7 @@ func TestAmounts(t *testing.T) {
 	}
 }
 
+// An explanation lists the relevant policies, with the reason why each does not apply.
 func TestExplanation(t *testing.T) {
 	s := builtIn(t)
 	x, err := s.ExplainCommand(orderRequest(customer, "PayOrder", "bea"))

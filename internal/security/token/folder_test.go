@@ -211,6 +211,7 @@ func TestRunKeepsKeysThatWork(t *testing.T) {
 	}
 }
 
+// EnsureKey creates exactly one private key file, even if it is called repeatedly or in parallel.
 func TestKeyForDevelopment(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "keys")
 	var wg sync.WaitGroup
@@ -281,6 +282,7 @@ func TestJWKS(t *testing.T) {
 	}
 }
 
+// parseJWKS skips unusable keys. It rejects malformed documents and private keys, which the table marks with -1.
 func TestJWKSOfOthers(t *testing.T) {
 	const ok = `{"kty":"OKP","crv":"Ed25519","kid":"a","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`
 	for doc, want := range map[string]int{

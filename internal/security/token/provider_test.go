@@ -599,6 +599,7 @@ func TestFileOfProviders(t *testing.T) {
 	}
 }
 
+// The tenant claim must contain exactly one valid tenant.
 func TestTenantClaim(t *testing.T) {
 	op := newOpenID(t)
 	v := verifierOf(t,

@@ -59,6 +59,7 @@ func TestRefreshTokenHasOneEncoding(t *testing.T) {
 	}
 }
 
+// Only the presented token can decrypt its successor, and any damage to the ciphertext is detected.
 func TestSuccessorIsSealed(t *testing.T) {
 	presented := NewRefresh()
 	successor := NewRefresh()

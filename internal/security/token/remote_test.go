@@ -129,6 +129,7 @@ func TestFetchesForUnknownKeysAreLimited(t *testing.T) {
 	checkKey(t, s, r, "x", nil, 3)
 }
 
+// While the issuer is unavailable, cached keys stay usable for an hour. After that, the error is ErrUnavailable.
 func TestIssuerThatIsDown(t *testing.T) {
 	s := newJWKSServer(t, down)
 	r, c := remote(t, s)

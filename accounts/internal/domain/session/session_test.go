@@ -94,6 +94,7 @@ func given(t *testing.T, events ...proto.Message) *decidertest.Scenario[*session
 	return decidertest.Given(t, session.Aggregate, events...)
 }
 
+// A session is started once, and can then be refreshed and revoked.
 func TestStartRefreshRevoke(t *testing.T) {
 	given(t).WhenCommand(cmd(10, start)).Then(started).
 		WhenCommand(cmd(100, refresh(0))).Then(refreshed(0, 100)).

@@ -63,6 +63,7 @@ func given(t *testing.T, events ...proto.Message) *decidertest.Scenario[*sourcev
 	return decidertest.Given(t, source.Aggregate, events...)
 }
 
+// An attempt is begun once and completed once. If it is not completed within a minute, it counts as failed.
 func TestAttempts(t *testing.T) {
 	open := given(t).WhenCommand(cmd(1, beginAttempt("a"))).Then(begun(1, "a"))
 	open.WhenCommand(cmd(2, beginAttempt("a"))).ThenRejected(source.CodeAttemptExists)

@@ -45,6 +45,8 @@ func TestDelaysGrowFromTheFourthFailure(t *testing.T) {
 	}
 }
 
+// Check rejects attempts during a delay and at the ceiling. Exempt callers skip the delays and may use the reserved
+// attempts.
 func TestCheck(t *testing.T) {
 	now := time.Date(1997, 1, 1, 12, 0, 0, 0, time.UTC)
 	for _, tc := range []struct {

@@ -10,6 +10,7 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
+// A device is remembered once and can be renamed. Beyond MaxDevices, the oldest devices are forgotten.
 func TestDevices(t *testing.T) {
 	remembered := &userv1.DeviceRemembered{Device: hash('l'), Label: "laptop", RememberedAt: at(3)}
 	known := given(t, registered).WhenCommand(cmd(3, &userv1.RememberDevice{
@@ -36,6 +37,7 @@ func TestDevices(t *testing.T) {
 	}
 }
 
+// Roles are stored sorted, and setting the same roles again causes no event.
 func TestRoles(t *testing.T) {
 	s := given(t, registered)
 	s.WhenCommand(cmd(3, &userv1.SetRoles{Roles: []string{"customer", "clerk"}})).ThenNothing()

@@ -18,6 +18,7 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
+// A successful attempt clears earlier failures and records the time of the login.
 func TestLogin(t *testing.T) {
 	given(t, registered).
 		WhenCommand(cmd(3, begin("a", "password"))).Then(begun(3, "a", "password")).

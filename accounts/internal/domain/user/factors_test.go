@@ -10,6 +10,7 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
+// A second factor is activated with a code for the latest seed, before the enrolment expires.
 func TestEnrolTotp(t *testing.T) {
 	activate := func(version, step int64) *userv1.ActivateTotp {
 		return &userv1.ActivateTotp{
