@@ -22,7 +22,7 @@ func Example() {
 			t.Fatal(err)
 		}
 
-		// as of that command
+		// The query waits until it can see the command's events.
 		row, err := cqrsflowtest.Read(t, order.Aggregate).State(t.Context(), "o-1", query.After(paid.Position))
 		if err != nil || row.State.Status != orderv1.OrderStatus_ORDER_STATUS_PAID {
 			t.Error(row, err)

@@ -57,14 +57,14 @@ func TestSystem(t *testing.T) {
 
 	Await(t, order.Aggregate, "o-1", func(s *orderv1.OrderState) bool { return s.Customer == "ada" })
 
-	// The program's own login, policies and prefix apply.
+	// The application's authentication, policies and prefix apply.
 	for user, want := range map[string]int{"ada": http.StatusOK, "eve": http.StatusNotFound} {
 		r := httptest.NewRequest(http.MethodGet, "/v1/orders/o-1", nil)
 		w := httptest.NewRecorder()
 		r.Header = http.Header{"User": {user}, "Cqrs-After": {placed.Position.String()}}
 		Start(t).App.ServeHTTP(w, r)
 		if w.Code != want {
-			t.Errorf("%s gets %d", user, w.Code)
+			t.Errorf("%s got status %d, want %d", user, w.Code, want)
 		}
 	}
 
@@ -76,7 +76,7 @@ func TestSystem(t *testing.T) {
 	var status string
 	if err := db.QueryRow(t.Context(), "SELECT status FROM shop_views.orders").Scan(&status); err != nil ||
 		status != "placed" {
-		t.Errorf("%q, %v", status, err)
+		t.Errorf("got %q, %v, want the status placed", status, err)
 	}
 }
 
@@ -93,6 +93,6 @@ func TestStop(t *testing.T) {
 	}
 
 	if _, err := os.Stat(s.dir); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("%s: %v", s.dir, err)
+		t.Errorf("%s: got %v, want os.ErrNotExist", s.dir, err)
 	}
 }

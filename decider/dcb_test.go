@@ -18,8 +18,8 @@ import (
 	dcbv1 "github.com/cqrsflow/cqrsflow/internal/testkit/dcb/v1"
 )
 
-// The seven problems by which the Dynamic Consistency Boundary is explained (https://dcb.events/examples/), solved with
-// a boundary.
+// These tests use a boundary to solve the seven example problems of the Dynamic Consistency Boundary
+// (https://dcb.events/examples/).
 
 var (
 	inDCB   = decider.Boundary("dcb")
@@ -84,7 +84,7 @@ func TestDCBInvoiceNumber(t *testing.T) {
 	}
 }
 
-// A name that was given up is taken for three more days. In a program, a cqrsflow.Deadline sends Expire.
+// A released name stays reserved for three more days. In an application, a cqrsflow.Deadline sends Expire.
 func TestDCBUniqueUsername(t *testing.T) {
 	const retention = 72 * time.Hour
 	collect := func(s *dcbv1.Account) {
@@ -239,8 +239,7 @@ func TestDCBPreventRecordDuplication(t *testing.T) {
 		Then(decidertest.In(purchases, "p-2", &dcbv1.Placed{Order: place("form-2").Order}))
 }
 
-// An aggregate in a boundary is still one: its handlers see only its own stream and version, whatever happens around
-// it.
+// An aggregate in a boundary behaves like any other: its handlers see only their own stream and version.
 func TestDCBEventSourcedAggregate(t *testing.T) {
 	open := &schoolv1.OpenCourse{Title: "e", Capacity: 2}
 	s := campus(t, 0).When(school.Courses, "e", open).

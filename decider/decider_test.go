@@ -48,7 +48,7 @@ func TestDecideAndEvolve(t *testing.T) {
 	before := account.Fold(&benchv1.Deposited{Amount: 1}, &benchv1.Deposited{Amount: 2})
 	events, err := account.Decide(decider.Command{}, before, &benchv1.Deposit{Amount: 4})
 	if after := account.Evolve(before, events...); err != nil || after.Balance != 7 || before.Balance != 3 {
-		t.Errorf("from %v to %v, %v", before, after, err)
+		t.Errorf("got the states %v and %v, %v, want the balances 3 and 7", before, after, err)
 	}
 
 	if _, err := account.Decide(decider.Command{}, before,
@@ -57,11 +57,12 @@ func TestDecideAndEvolve(t *testing.T) {
 	}
 
 	if _, err := account.Decide(decider.Command{}, before, &orderv1.PayOrder{}); !errors.Is(err, event.ErrUnknownType) {
-		t.Errorf("a command without a handler: %v", err)
+		t.Errorf("a command without a handler: got %v, want ErrUnknownType", err)
 	}
 }
 
-// An event may have a part of the state, and a handler may keep and modify it. The state before must not change.
+// An event may share memory with the state, and a handler may keep and modify the event. The previous state must not
+// change.
 func TestHandlersGetCopies(t *testing.T) {
 	a := decider.New[*orderv1.OrderState]("order",
 		decider.Handle(func(_ decider.Command, s *orderv1.OrderState, _ *orderv1.PayOrder) (decider.Events, error) {
@@ -72,11 +73,11 @@ func TestHandlersGetCopies(t *testing.T) {
 	events, _ := a.Decide(decider.Command{}, before, &orderv1.PayOrder{})
 	after := aggregates.MustTypeOf(a).Evolve(before, events[0]).(*orderv1.OrderState)
 	if after.Total.Amount != "0" || before.Total.Amount != "7" {
-		t.Errorf("from %v to %v", before, after)
+		t.Errorf("got the states %v and %v, want the amounts 7 and 0", before, after)
 	}
 }
 
-// The engines refuse such an event when they encode it, and log the error.
+// An event without a handler is an error, both when it is decided and when it is encoded.
 func TestEventWithoutAHandler(t *testing.T) {
 	a := decider.New[state]("account", times(1))
 	_, decided := a.Decide(decider.Command{}, a.Fold(), &benchv1.Deposit{})
@@ -107,7 +108,7 @@ func TestExtendIsContiguous(t *testing.T) {
 
 	for _, v := range []event.Version{3, 5} {
 		if got, err := typ.Extend(s, at(v)); !errors.Is(err, event.ErrCorrupt) || got.Version != 3 {
-			t.Errorf("version %d after 3: %+v, %v", v, got, err)
+			t.Errorf("version %d after 3: got %+v, %v, want ErrCorrupt and version 3", v, got, err)
 		}
 	}
 
@@ -115,7 +116,7 @@ func TestExtendIsContiguous(t *testing.T) {
 		t.Error(err)
 	}
 	if s.State.(state).Balance != 6 || s.Version != 3 {
-		t.Errorf("%+v", s)
+		t.Errorf("got %+v, want balance 6 and version 3", s)
 	}
 }
 
@@ -128,7 +129,7 @@ func TestNames(t *testing.T) {
 		"{order.v1.PayOrder settle true false false {}} " +
 		"{google.protobuf.UInt32Value u-int32-value true false false }]"
 	if got := fmt.Sprint(typ.Commands); got != want {
-		t.Error(got)
+		t.Errorf("got %s, want %s", got, want)
 	}
 
 	for name, want := range map[string]string{
@@ -139,7 +140,7 @@ func TestNames(t *testing.T) {
 		"day":     "days",
 	} {
 		if got := aggregates.MustTypeOf(decider.New[state](name, times(1))).Plural; got != want {
-			t.Error(got)
+			t.Errorf("the plural of %s is %s, want %s", name, got, want)
 		}
 	}
 }
@@ -183,7 +184,7 @@ func TestVariants(t *testing.T) {
 			events, _ := v.Decide(event.Command{}, &benchv1.Deposit{Amount: 4}, typ.Initial())
 			got = append(got, fmt.Sprint(name, ":", events[0].(deposited).Amount))
 			if _, err := v.Decide(event.Command{}, &orderv1.PayOrder{}, typ.Initial()); err != nil {
-				t.Errorf("%s with a command that it has no handler of its own for: %v", name, err)
+				t.Errorf("variant %s did not fall back to the default handler: %v", name, err)
 			}
 		}
 
@@ -192,7 +193,7 @@ func TestVariants(t *testing.T) {
 		}
 
 		if _, ok := typ.Variant("v9"); ok {
-			t.Error("a variant that nobody defined")
+			t.Error("an undefined variant was found")
 		}
 	}
 }

@@ -20,7 +20,7 @@ func TestStreamID(t *testing.T) {
 		strings.Repeat("x", MaxStreamID+1),
 	} {
 		if _, err := ParseStreamID(bad); !errors.Is(err, ErrInvalid) {
-			t.Errorf("%q: %v", bad, err)
+			t.Errorf("%q: got %v, want ErrInvalid", bad, err)
 		}
 	}
 }
@@ -60,7 +60,7 @@ func TestPosition(t *testing.T) {
 		"order/9999999999@1",
 	} {
 		if _, err := ParsePosition(bad); !errors.Is(err, ErrMalformed) {
-			t.Errorf("%q: %v", bad, err)
+			t.Errorf("%q: got %v, want ErrMalformed", bad, err)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func TestKindsHaveNames(t *testing.T) {
 		200:      "unknown",
 	} {
 		if k.String() != want {
-			t.Errorf("%d is %s", k, k)
+			t.Errorf("Kind(%d) is %s, want %s", k, k, want)
 		}
 	}
 }
@@ -108,7 +108,7 @@ func TestSafeToRetry(t *testing.T) {
 		{fmt.Errorf("%w: %w", ErrUnavailable, context.DeadlineExceeded), false},
 	} {
 		if SafeToRetry(c.err) != c.want {
-			t.Errorf("%v: %v", c.err, !c.want)
+			t.Errorf("SafeToRetry(%v) = %v, want %v", c.err, !c.want, c.want)
 		}
 	}
 

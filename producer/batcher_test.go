@@ -7,6 +7,7 @@ import (
 	"time"
 )
 
+// A command is sent at once after a quiet period. Commands that follow closely are sent in groups, in order.
 func TestCommandsAreSentAtOnceOrInGroups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var n batcher

@@ -17,7 +17,7 @@ import (
 	samplev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/sample/v1"
 )
 
-// nested returns lists in lists. Each is two messages.
+// nested returns lists that are nested to the given depth. Each list adds two levels of messages.
 func nested(lists int) proto.Message {
 	v := structpb.NewBoolValue(true)
 	for range lists {
@@ -27,7 +27,8 @@ func nested(lists int) proto.Message {
 	return v
 }
 
-func TestWhatReadersCouldNotUse(t *testing.T) {
+// Check and Validate reject messages that readers could not decode or render.
+func TestUnreadableMessagesAreInvalid(t *testing.T) {
 	if err := schemas.Check(nested(schemas.MaxDepth/2 - 1)); err != nil {
 		t.Error(err)
 	}
@@ -40,12 +41,13 @@ func TestWhatReadersCouldNotUse(t *testing.T) {
 			t.Errorf("%v, want %q", err, want)
 		}
 		if len(schemas.Validate(m)) == 0 {
-			t.Errorf("valid as a command, though %s", want)
+			t.Errorf("Validate accepts the message, want the error %s", want)
 		}
 	}
 }
 
-func TestCommandsTakeTheWordsOfResponses(t *testing.T) {
+// A command accepts an enum value by its name, or by the word that responses use.
+func TestCommandsAcceptEnumWords(t *testing.T) {
 	for text, valid := range map[string]bool{`"running"`: true, `"SAMPLE_STATUS_RUNNING"`: true, `"walking"`: false} {
 		var m samplev1.Sample
 		err := schemas.Unmarshal("application/json", []byte(`{"note": "running", "status": `+text+`}`), &m)
@@ -66,7 +68,7 @@ func TestRetiredEvents(t *testing.T) {
 	} {
 		if m, err := aggregates.NewRegistry(entry).DecodeAt(schemas.Name(old), "", nil, time.Time{}); m != nil ||
 			err != nil {
-			t.Errorf("%v, %v", m, err)
+			t.Errorf("got %v, %v, want no message and no error", m, err)
 		}
 	}
 
@@ -74,6 +76,6 @@ func TestRetiredEvents(t *testing.T) {
 		panic("bug")
 	}))
 	if _, err := broken.DecodeAt(schemas.Name(old), "", nil, time.Time{}); !errors.Is(err, event.ErrUndecodable) {
-		t.Errorf("an upcaster that panics: %v", err)
+		t.Errorf("an upcaster that panics: got %v, want ErrUndecodable", err)
 	}
 }

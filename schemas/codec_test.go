@@ -144,7 +144,7 @@ func TestAppendMarshal(t *testing.T) {
 	}
 }
 
-func TestMarshalRefusesTextThatIsNotUTF8(t *testing.T) {
+func TestMarshalRejectsInvalidUTF8(t *testing.T) {
 	m := &orderv1.RemoveLine{Sku: "\xff"}
 	if _, err := schemas.Marshal(m); !errors.Is(err, event.ErrInvalid) {
 		t.Errorf("Marshal: error %v, want event.ErrInvalid", err)

@@ -24,7 +24,7 @@ func sampleOf[M proto.Message](change func(M)) proto.Message {
 	panic("no such sample")
 }
 
-// Each case breaks one rule of a command to experiments, and names the field at fault.
+// Each case breaks one rule of an experiment command, and names the invalid field.
 func TestExperimentRules(t *testing.T) {
 	plan := func(change func(*experimentv1.Plan)) proto.Message {
 		p := sampleOf(func(c *experimentv1.DefineExperiment) { change(c.Plan) })
@@ -61,7 +61,7 @@ func TestExperimentRules(t *testing.T) {
 		}
 
 		if tc.field == "" && fields != nil || tc.field != "" && !slices.Equal(fields, []string{tc.field}) {
-			t.Errorf("%s: the fields at fault are %v, want %q", tc.name, fields, tc.field)
+			t.Errorf("%s: the invalid fields are %v, want %q", tc.name, fields, tc.field)
 		}
 	}
 }

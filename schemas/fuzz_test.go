@@ -31,7 +31,7 @@ func FuzzUnmarshal(f *testing.F) {
 		m := &orderv1.PlaceOrder{Customer: "from before"}
 		if err := schemas.Unmarshal(contentType, data, m); err != nil {
 			if !errors.Is(err, event.ErrMalformed) {
-				t.Fatalf("error %v", err)
+				t.Fatalf("got error %v, want ErrMalformed", err)
 			}
 
 			return
@@ -47,12 +47,12 @@ func FuzzUnmarshal(f *testing.F) {
 			}
 		}
 
-		survives(t, m)
+		checkRoundTrip(t, m)
 	})
 }
 
-// FuzzDecode checks that any input in the log is either read as a current event that survives both encodings, or
-// refused with one of the two error categories.
+// FuzzDecode checks that any input in the log is either read as a current event that survives both encodings, or fails
+// with exactly one of the two error categories.
 func FuzzDecode(f *testing.F) {
 	for _, m := range samples() {
 		name := string(m.ProtoReflect().Descriptor().FullName())
@@ -73,17 +73,18 @@ func FuzzDecode(f *testing.F) {
 		m, err := shoptest.Codec(shoptest.Order).Events.DecodeAt(typ, contentType, data, time.Unix(0, nanos))
 		if err != nil {
 			if errors.Is(err, event.ErrUnknownType) == errors.Is(err, event.ErrUndecodable) {
-				t.Fatalf("error %v", err)
+				t.Fatalf("got error %v, want either ErrUnknownType or ErrUndecodable", err)
 			}
 
 			return
 		}
 
-		survives(t, m)
+		checkRoundTrip(t, m)
 	})
 }
 
-func survives(t *testing.T, m proto.Message) {
+// checkRoundTrip checks that a message can be encoded and decoded again, as protobuf and as JSON.
+func checkRoundTrip(t *testing.T, m proto.Message) {
 	t.Helper()
 	data, err := schemas.Marshal(m)
 	if err != nil {

@@ -95,7 +95,7 @@ func TestWord(t *testing.T) {
 	}
 }
 
-func TestJSONRefusesTimesThatAreNone(t *testing.T) {
+func TestJSONRejectsInvalidTimes(t *testing.T) {
 	_, err := schemas.JSON(&orderv1.OrderShipped{ShippedAt: &timestamppb.Timestamp{Seconds: math.MaxInt64}})
 	if !errors.Is(err, event.ErrInvalid) {
 		t.Fatalf("error %v, want event.ErrInvalid", err)

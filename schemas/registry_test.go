@@ -77,7 +77,7 @@ func TestDecodeErrors(t *testing.T) {
 				t.Fatalf("%v, error %v, want %v", m, err, tt.want)
 			}
 			if errors.Is(err, event.ErrMalformed) {
-				t.Errorf("error %v blames the caller for data in the log", err)
+				t.Errorf("error %v matches ErrMalformed, which is only for a caller's input", err)
 			}
 
 			checkWording(t, err)
@@ -162,7 +162,7 @@ func TestCodec(t *testing.T) {
 		}
 
 		if errs := codec.ValidateCommand(body); errs != nil {
-			t.Errorf("errors %v", errs)
+			t.Errorf("got the errors %v, want none", errs)
 		}
 
 		if errs := codec.ValidateCommand(&orderv1.RemoveLine{}); len(errs) != 1 || errs[0].Field != "sku" {
@@ -170,12 +170,12 @@ func TestCodec(t *testing.T) {
 		}
 
 		if _, err := codec.DecodeCommand("order.v1.OrderPlaced", "", nil); !errors.Is(err, event.ErrUnknownType) {
-			t.Errorf("an event as a command: error %v", err)
+			t.Errorf("an event as a command: got error %v, want ErrUnknownType", err)
 		}
 
 		if _, err := codec.DecodeCommand("order.v1.RemoveLine", "", []byte(`{"skew":1}`)); !errors.Is(err,
 			event.ErrMalformed) {
-			t.Errorf("a bad command: error %v", err)
+			t.Errorf("a bad command: got error %v, want ErrMalformed", err)
 		}
 	})
 	t.Run("event", func(t *testing.T) {
@@ -199,7 +199,7 @@ func TestCodec(t *testing.T) {
 
 		for _, wrong := range []any{&orderv1.PlaceOrder{}, &orderv1.OrderAnnotated{}} {
 			if _, _, _, err := codec.EncodeEvent(nil, wrong); !errors.Is(err, event.ErrUnknownType) {
-				t.Errorf("%T as an event: error %v", wrong, err)
+				t.Errorf("%T as an event: got error %v, want ErrUnknownType", wrong, err)
 			}
 		}
 	})
@@ -235,7 +235,7 @@ func TestCodec(t *testing.T) {
 		}
 
 		if _, err := codec.DecodeState([]byte{0x0a}); !errors.Is(err, event.ErrUndecodable) {
-			t.Errorf("damaged state: error %v", err)
+			t.Errorf("damaged state: got error %v, want ErrUndecodable", err)
 		}
 
 		if text, err := codec.JSON(want); err != nil || string(text) != `{"status":"placed","customer":"customer-17"}` {

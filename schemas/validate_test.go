@@ -50,8 +50,8 @@ func purchase(change func(*customerv1.RecordPurchase)) proto.Message {
 	return m
 }
 
-// at returns errors for pairs of field and message.
-func at(pairs ...string) []event.FieldError {
+// fieldErrors returns errors for pairs of field and message.
+func fieldErrors(pairs ...string) []event.FieldError {
 	var errs []event.FieldError
 	for pair := range slices.Chunk(pairs, 2) {
 		errs = append(errs, event.FieldError{Field: pair[0], Message: pair[1]})
@@ -75,71 +75,75 @@ func TestValidate(t *testing.T) {
 	}{
 		{"order", placeOrder(2), nil},
 		{"order with 1000 lines", placeOrder(1000), nil},
-		{"order without lines", placeOrder(0), at("lines", "must not be empty")},
-		{"order with 1001 lines", placeOrder(1001), at("lines", "must have at most 1000 items")},
-		{"no customer", placed(func(m *orderv1.PlaceOrder) { m.Customer = "" }), at("customer", customerID)},
+		{"order without lines", placeOrder(0), fieldErrors("lines", "must not be empty")},
+		{"order with 1001 lines", placeOrder(1001), fieldErrors("lines", "must have at most 1000 items")},
+		{"no customer", placed(func(m *orderv1.PlaceOrder) { m.Customer = "" }), fieldErrors("customer", customerID)},
 		{"longest customer", placed(func(m *orderv1.PlaceOrder) { m.Customer = strings.Repeat("a", 128) }), nil},
 		{
 			"customer too long",
 			placed(func(m *orderv1.PlaceOrder) { m.Customer = strings.Repeat("a", 129) }),
-			at("customer", customerID),
+			fieldErrors("customer", customerID),
 		},
-		{"customer of dots", placed(func(m *orderv1.PlaceOrder) { m.Customer = ".." }), at("customer", customerID)},
+		{
+			"customer of dots",
+			placed(func(m *orderv1.PlaceOrder) { m.Customer = ".." }),
+			fieldErrors("customer", customerID),
+		},
 		{
 			"customer with a slash",
 			placed(func(m *orderv1.PlaceOrder) { m.Customer = "a/b" }),
-			at("customer", customerID),
+			fieldErrors("customer", customerID),
 		},
 		{
 			"customer with a line end",
 			placed(func(m *orderv1.PlaceOrder) { m.Customer = "a\n" }),
-			at("customer", customerID),
+			fieldErrors("customer", customerID),
 		},
 		{"longest notes", placed(func(m *orderv1.PlaceOrder) { m.Notes = strings.Repeat("ü", 10_000) }), nil},
 		{
 			"notes too long",
 			placed(func(m *orderv1.PlaceOrder) { m.Notes = strings.Repeat("ü", 10_001) }),
-			at("notes", "must be at most 10000 characters"),
+			fieldErrors("notes", "must be at most 10000 characters"),
 		},
 
-		{"no sku", lineOf(func(l *orderv1.Line) { l.Sku = "" }), at("lines[0].sku", "must not be empty")},
+		{"no sku", lineOf(func(l *orderv1.Line) { l.Sku = "" }), fieldErrors("lines[0].sku", "must not be empty")},
 		{"longest sku", lineOf(func(l *orderv1.Line) { l.Sku = strings.Repeat("s", 64) }), nil},
 		{
 			"sku too long",
 			lineOf(func(l *orderv1.Line) { l.Sku = strings.Repeat("s", 65) }),
-			at("lines[0].sku", "must be at most 64 characters"),
+			fieldErrors("lines[0].sku", "must be at most 64 characters"),
 		},
 		{"no name", lineOf(func(l *orderv1.Line) { l.Name = "" }), nil},
 		{
 			"name too long",
 			lineOf(func(l *orderv1.Line) { l.Name = strings.Repeat("n", 201) }),
-			at("lines[0].name", "must be at most 200 characters"),
+			fieldErrors("lines[0].name", "must be at most 200 characters"),
 		},
 		{
 			"no quantity",
 			lineOf(func(l *orderv1.Line) { l.Quantity = 0 }),
-			at("lines[0].quantity", "must be at least 1 and at most 1000000"),
+			fieldErrors("lines[0].quantity", "must be at least 1 and at most 1000000"),
 		},
 		{"largest quantity", lineOf(func(l *orderv1.Line) { l.Quantity = 1_000_000 }), nil},
 		{
 			"quantity too large",
 			lineOf(func(l *orderv1.Line) { l.Quantity = 1_000_001 }),
-			at("lines[0].quantity", "must be at least 1 and at most 1000000"),
+			fieldErrors("lines[0].quantity", "must be at least 1 and at most 1000000"),
 		},
 		{
 			"neither price nor total",
 			lineOf(func(l *orderv1.Line) { l.Price = nil }),
-			at("lines[0]", "one of price, total must be set"),
+			fieldErrors("lines[0]", "one of price, total must be set"),
 		},
 		{
 			"price and total",
 			lineOf(func(l *orderv1.Line) { l.Total = usd("1") }),
-			at("lines[0]", "only one of price, total can be set"),
+			fieldErrors("lines[0]", "only one of price, total can be set"),
 		},
 		{
 			"the second line is wrong",
 			placed(func(m *orderv1.PlaceOrder) { m.Lines[1].Quantity = -1 }),
-			at("lines[1].quantity", "must be at least 1 and at most 1000000"),
+			fieldErrors("lines[1].quantity", "must be at least 1 and at most 1000000"),
 		},
 
 		{"free of charge", priced("0"), nil},
@@ -149,83 +153,83 @@ func TestValidate(t *testing.T) {
 		{
 			"13 digits",
 			priced("1234567890123"),
-			at("lines[0].price.amount", "must have at most 12 digits before the point"),
+			fieldErrors("lines[0].price.amount", "must have at most 12 digits before the point"),
 		},
-		{"3 decimals", priced("1.234"), at("lines[0].price.amount", "must have at most 2 decimals")},
-		{"negative", priced("-1.00"), at("lines[0].price.amount", "must not be negative")},
-		{"no amount", priced(""), at("lines[0].price.amount", decimal)},
-		{"a word", priced("ten"), at("lines[0].price.amount", decimal)},
-		{"a comma", priced("1,50"), at("lines[0].price.amount", decimal)},
-		{"a point and nothing", priced("1."), at("lines[0].price.amount", decimal)},
-		{"an exponent", priced("1e3"), at("lines[0].price.amount", decimal)},
-		{"a line end", priced("1\n"), at("lines[0].price.amount", decimal)},
+		{"3 decimals", priced("1.234"), fieldErrors("lines[0].price.amount", "must have at most 2 decimals")},
+		{"negative", priced("-1.00"), fieldErrors("lines[0].price.amount", "must not be negative")},
+		{"no amount", priced(""), fieldErrors("lines[0].price.amount", decimal)},
+		{"a word", priced("ten"), fieldErrors("lines[0].price.amount", decimal)},
+		{"a comma", priced("1,50"), fieldErrors("lines[0].price.amount", decimal)},
+		{"a point and nothing", priced("1."), fieldErrors("lines[0].price.amount", decimal)},
+		{"an exponent", priced("1e3"), fieldErrors("lines[0].price.amount", decimal)},
+		{"a line end", priced("1\n"), fieldErrors("lines[0].price.amount", decimal)},
 		{
 			"the line's total",
 			lineOf(func(l *orderv1.Line) { l.Price, l.Total = nil, usd("-5") }),
-			at("lines[0].total.amount", "must not be negative"),
+			fieldErrors("lines[0].total.amount", "must not be negative"),
 		},
 		{
 			"no currency",
 			placed(func(m *orderv1.PlaceOrder) { m.Lines = m.Lines[:1]; m.Lines[0].Price.Currency = "" }),
-			at("lines[0].price.currency", currency),
+			fieldErrors("lines[0].price.currency", currency),
 		},
 		{
 			"small letters",
 			placed(func(m *orderv1.PlaceOrder) { m.Lines = m.Lines[:1]; m.Lines[0].Price.Currency = "usd" }),
-			at("lines[0].price.currency", currency),
+			fieldErrors("lines[0].price.currency", currency),
 		},
 		{"several errors, in the schema's order", placed(func(m *orderv1.PlaceOrder) {
 			m.Customer, m.Lines[0].Quantity, m.Lines[1].Price.Amount = "", 0, "x"
-		}), at(
+		}), fieldErrors(
 			"customer", customerID, "lines[0].quantity", "must be at least 1 and at most 1000000",
 			"lines[1].price.amount", decimal,
 		)},
 
 		{"line", added(func(*orderv1.AddLine) {}), nil},
 		{"line with total", added(func(m *orderv1.AddLine) { m.Price, m.Total = nil, usd("0.5") }), nil},
-		{"line without sku", added(func(m *orderv1.AddLine) { m.Sku = "" }), at("sku", "must not be empty")},
+		{"line without sku", added(func(m *orderv1.AddLine) { m.Sku = "" }), fieldErrors("sku", "must not be empty")},
 		{
 			"line with long sku",
 			added(func(m *orderv1.AddLine) { m.Sku = strings.Repeat("s", 65) }),
-			at("sku", "must be at most 64 characters"),
+			fieldErrors("sku", "must be at most 64 characters"),
 		},
 		{
 			"line with long name",
 			added(func(m *orderv1.AddLine) { m.Name = strings.Repeat("n", 201) }),
-			at("name", "must be at most 200 characters"),
+			fieldErrors("name", "must be at most 200 characters"),
 		},
 		{
 			"line without quantity",
 			added(func(m *orderv1.AddLine) { m.Quantity = 0 }),
-			at("quantity", "must be at least 1 and at most 1000000"),
+			fieldErrors("quantity", "must be at least 1 and at most 1000000"),
 		},
 		{
 			"line with large quantity",
 			added(func(m *orderv1.AddLine) { m.Quantity = 1_000_001 }),
-			at("quantity", "must be at least 1 and at most 1000000"),
+			fieldErrors("quantity", "must be at least 1 and at most 1000000"),
 		},
 		{
 			"line without money",
 			added(func(m *orderv1.AddLine) { m.Price = nil }),
-			at("", "one of price, total must be set"),
+			fieldErrors("", "one of price, total must be set"),
 		},
 		{
 			"line with too much money",
 			added(func(m *orderv1.AddLine) { m.Total = usd("1") }),
-			at("", "only one of price, total can be set"),
+			fieldErrors("", "only one of price, total can be set"),
 		},
 		{
 			"line with bad price",
 			added(func(m *orderv1.AddLine) { m.Price.Amount = "-1" }),
-			at("price.amount", "must not be negative"),
+			fieldErrors("price.amount", "must not be negative"),
 		},
 
 		{"remove", &orderv1.RemoveLine{Sku: "sku-1"}, nil},
-		{"remove nothing", &orderv1.RemoveLine{}, at("sku", "must not be empty")},
+		{"remove nothing", &orderv1.RemoveLine{}, fieldErrors("sku", "must not be empty")},
 		{
 			"remove a long sku",
 			&orderv1.RemoveLine{Sku: strings.Repeat("s", 65)},
-			at("sku", "must be at most 64 characters"),
+			fieldErrors("sku", "must be at most 64 characters"),
 		},
 		{"pay", &orderv1.PayOrder{}, nil},
 		{"ship", &orderv1.ShipOrder{}, nil},
@@ -235,14 +239,14 @@ func TestValidate(t *testing.T) {
 		{
 			"cancel with a long reason",
 			&orderv1.CancelOrder{Reason: strings.Repeat("r", 1001)},
-			at("reason", "must be at most 1000 characters"),
+			fieldErrors("reason", "must be at most 1000 characters"),
 		},
 		{"annotate", &orderv1.AnnotateOrder{Text: strings.Repeat("t", 10_000)}, nil},
-		{"annotate nothing", &orderv1.AnnotateOrder{}, at("text", "must not be empty")},
+		{"annotate nothing", &orderv1.AnnotateOrder{}, fieldErrors("text", "must not be empty")},
 		{
 			"annotate too much",
 			&orderv1.AnnotateOrder{Text: strings.Repeat("t", 10_001)},
-			at("text", "must be at most 10000 characters"),
+			fieldErrors("text", "must be at most 10000 characters"),
 		},
 
 		{"purchase", purchase(func(*customerv1.RecordPurchase) {}), nil},
@@ -255,37 +259,41 @@ func TestValidate(t *testing.T) {
 		{
 			"purchase without order",
 			purchase(func(m *customerv1.RecordPurchase) { m.Order = "" }),
-			at("order", streamID),
+			fieldErrors("order", streamID),
 		},
 		{
 			"purchase of a bad order",
 			purchase(func(m *customerv1.RecordPurchase) { m.Order = "a b" }),
-			at("order", streamID),
+			fieldErrors("order", streamID),
 		},
-		{"purchase without total", purchase(func(m *customerv1.RecordPurchase) { m.Total = nil }), at("", total)},
+		{
+			"purchase without total",
+			purchase(func(m *customerv1.RecordPurchase) { m.Total = nil }),
+			fieldErrors("", total),
+		},
 		{
 			"purchase of a negative total",
 			purchase(func(m *customerv1.RecordPurchase) { m.Total.Amount = "-1" }),
-			at("", total),
+			fieldErrors("", total),
 		},
 		{
 			"purchase without currency",
 			purchase(func(m *customerv1.RecordPurchase) { m.Total.Currency = "" }),
-			at("", total),
+			fieldErrors("", total),
 		},
 		{
 			"purchase of less than nothing",
 			purchase(func(m *customerv1.RecordPurchase) { m.Units = -1 }),
-			at("units", "must be at least 0"),
+			fieldErrors("units", "must be at least 0"),
 		},
 		{
 			"purchase at no time",
 			purchase(func(m *customerv1.RecordPurchase) { m.PurchasedAt = nil }),
-			at("purchasedAt", "is required"),
+			fieldErrors("purchasedAt", "is required"),
 		},
 
 		{"deposit", &benchv1.Deposit{}, nil},
-		{"deposit less than nothing", &benchv1.Deposit{Amount: -1}, at("amount", "must be at least 0")},
+		{"deposit less than nothing", &benchv1.Deposit{Amount: -1}, fieldErrors("amount", "must be at least 0")},
 
 		{"a state is not validated", &customerv1.CustomerState{Orders: -1}, nil},
 	}

@@ -14,8 +14,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// provider returns the topics of a cluster whose policy refuses every request that names one of the settings.
-func provider(t *testing.T, forbids ...string) *Topology {
+// withForbiddenSettings returns the topology of a cluster whose policy rejects every request that names one of the
+// settings.
+func withForbiddenSettings(t *testing.T, forbids ...string) *Topology {
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
 	if err != nil {
 		t.Fatal(err)
@@ -26,9 +27,9 @@ func provider(t *testing.T, forbids ...string) *Topology {
 		cluster.KeepControl()
 		req := r.(*kmsg.CreateTopicsRequest)
 		resp := r.ResponseKind().(*kmsg.CreateTopicsResponse)
-		refused := false
+		rejected := false
 		for _, topic := range req.Topics {
-			refused = refused || slices.ContainsFunc(topic.Configs, func(c kmsg.CreateTopicsRequestTopicConfig) bool {
+			rejected = rejected || slices.ContainsFunc(topic.Configs, func(c kmsg.CreateTopicsRequestTopicConfig) bool {
 				return slices.Contains(forbids, c.Name)
 			})
 			resp.Topics = append(resp.Topics, kmsg.CreateTopicsResponseTopic{
@@ -38,7 +39,7 @@ func provider(t *testing.T, forbids ...string) *Topology {
 			})
 		}
 
-		return resp, nil, refused
+		return resp, nil, rejected
 	})
 	cluster.ControlKey(kmsg.IncrementalAlterConfigs.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		cluster.KeepControl()
@@ -54,9 +55,11 @@ func provider(t *testing.T, forbids ...string) *Topology {
 		t.Fatal(err)
 	}
 	t.Cleanup(client.Close)
-	return New(client, single, []string{"order"})
+	return New(client, singleBroker, []string{"order"})
 }
 
+// If the cluster forbids a setting, the topics are created without it. That is a problem only if the broker's default
+// is unsafe.
 func TestForbiddenSettings(t *testing.T) {
 	for setting, c := range map[string]struct {
 		problems []string // the topics
@@ -69,7 +72,7 @@ func TestForbiddenSettings(t *testing.T) {
 		retentionMS:     {problems: []string{"cqrsflow.order.events"}, notes: 2},
 	} {
 		t.Run(setting, func(t *testing.T) {
-			top := provider(t, setting)
+			top := withForbiddenSettings(t, setting)
 			p := apply(t, top)
 			var problems []string
 			for _, f := range p.Problems {
@@ -79,16 +82,16 @@ func TestForbiddenSettings(t *testing.T) {
 			}
 
 			if !slices.Equal(problems, c.problems) || len(p.Problems) != len(problems)+c.notes {
-				t.Errorf("%v", p.Problems)
+				t.Errorf("got %v, want problems for %v and %d notes", p.Problems, c.problems, c.notes)
 			}
 
 			if i := slices.IndexFunc(p.Changes, func(c Change) bool {
 				return strings.Contains(c.String(), setting)
 			}); i >= 0 {
-				t.Errorf("it claims to %s", p.Changes[i])
+				t.Errorf("the plan reports a forbidden change as applied: %s", p.Changes[i])
 			}
 
-			if _, err := top.Check(ctxOf(t)); (err != nil) != (len(c.problems) > 0) {
+			if _, err := top.Check(testContext(t)); (err != nil) != (len(c.problems) > 0) {
 				t.Errorf("a role's check: %v", err)
 			}
 		})
@@ -96,11 +99,11 @@ func TestForbiddenSettings(t *testing.T) {
 }
 
 func TestTopicsThatCannotBeCreatedAtAll(t *testing.T) {
-	top := provider(t, cleanupPolicy)
-	p, err := top.Plan(ctxOf(t))
+	top := withForbiddenSettings(t, cleanupPolicy)
+	p, err := top.Plan(testContext(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	contains(t, top.CheckCreatable(ctxOf(t), "shop", p), event.ErrConfig, "POLICY_VIOLATION", "not here")
+	checkError(t, top.CheckCreatable(testContext(t), "shop", p), event.ErrConfig, "POLICY_VIOLATION", "not here")
 }

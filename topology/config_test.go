@@ -60,7 +60,7 @@ func TestConfigOutOfBounds(t *testing.T) {
 	} {
 		err := tc.in.Validate()
 		if !errors.Is(err, event.ErrConfig) {
-			t.Errorf("%s: error %v is no ErrConfig", name, err)
+			t.Errorf("%s: got error %v, want ErrConfig", name, err)
 			continue
 		}
 

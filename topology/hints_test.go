@@ -15,12 +15,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// A refused connection is reported with the settings to check. integration/secure shows that real brokers refuse in
-// this way.
-func TestAdvice(t *testing.T) {
+// A connection error is reported with the settings to check. integration/secure shows that real brokers fail in these
+// ways.
+func TestConnectionHints(t *testing.T) {
 	for name, c := range map[string]struct {
 		err   error
-		says  string
+		hint  string
 		final bool
 	}{
 		"an authority": {
@@ -57,16 +57,17 @@ func TestAdvice(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			settings, final := connectionHint(fmt.Errorf("unable to dial: %w", c.err))
-			if !strings.Contains(settings, c.says) || c.says == "" && settings != "" || final != c.final {
-				t.Errorf("%q, %v", settings, final)
+			if !strings.Contains(settings, c.hint) || c.hint == "" && settings != "" || final != c.final {
+				t.Errorf("got %q, %v, want %q, %v", settings, final, c.hint, c.final)
 			}
 		})
 	}
 }
 
-// A refused token is worth waiting for, since the file may soon contain another one. The error names its setting.
-func TestRefusedToken(t *testing.T) {
-	top := New(start(t), single, []string{"order"})
+// A rejected token is a temporary error, because the token file may soon contain a new one. The error names the
+// setting.
+func TestRejectedToken(t *testing.T) {
+	top := New(startCluster(t), singleBroker, []string{"order"})
 	err := top.wrapError("reach Kafka", fmt.Errorf(`%w: {"status":"invalid_token"}`, kerr.SaslAuthenticationFailed))
-	contains(t, err, event.ErrUnavailable, "Kafka rejects the request", "invalid_token", "kafka.sasl.token_file")
+	checkError(t, err, event.ErrUnavailable, "Kafka rejects the request", "invalid_token", "kafka.sasl.token_file")
 }

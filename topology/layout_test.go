@@ -10,10 +10,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-func TestALayoutThatDiffersIsRefused(t *testing.T) {
-	client := start(t)
+// Check and Apply fail if an application's tenants or boundaries differ from the recorded layout.
+func TestChangedLayoutIsRejected(t *testing.T) {
+	client := startCluster(t)
 	program := func(layouts map[string]Layout) *Topology {
-		cfg := single
+		cfg := singleBroker
 		cfg.Layouts = layouts
 		return New(client, cfg, slices.Sorted(maps.Keys(layouts)))
 	}
@@ -23,7 +24,8 @@ func TestALayoutThatDiffersIsRefused(t *testing.T) {
 	apply(t, program(map[string]Layout{"shcool": school("invoice")}))
 	apply(t, program(map[string]Layout{"billing": school("invoice")})) // it had no events
 	for _, name := range []string{"order", "school"} {
-		if err := client.ProduceSync(ctxOf(t), &kgo.Record{Topic: TopicsOf("", name).Events}).FirstErr(); err != nil {
+		if err := client.ProduceSync(testContext(t), &kgo.Record{Topic: TopicsOf("", name).Events}).
+			FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -38,16 +40,19 @@ func TestALayoutThatDiffersIsRefused(t *testing.T) {
 	} {
 		top := program(layouts)
 		checkFails(t, top, event.ErrConfig, want, "migrate")
-		p, err := top.Plan(ctxOf(t))
+		p, err := top.Plan(testContext(t))
 		if err == nil {
-			err = top.Apply(ctxOf(t), &p)
+			err = top.Apply(testContext(t), &p)
 		}
 
-		contains(t, err, event.ErrConfig, want)
+		checkError(t, err, event.ErrConfig, want)
 	}
 
 	// as during a rolling update
-	if _, err := program(map[string]Layout{"order": {}, "school": school("student")}).Check(ctxOf(t)); err != nil {
+	if _, err := program(map[string]Layout{
+		"order":  {},
+		"school": school("student"),
+	}).Check(testContext(t)); err != nil {
 		t.Error(err)
 	}
 }

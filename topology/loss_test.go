@@ -17,14 +17,14 @@ func commitBeyond(t *testing.T, adm *kadm.Client, group, topic string, partition
 	t.Helper()
 	var o kadm.Offsets
 	o.AddOffset(topic, partition, at, -1)
-	if err := adm.CommitAllOffsets(ctxOf(t), group, o); err != nil {
+	if err := adm.CommitAllOffsets(testContext(t), group, o); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func recoveries(t *testing.T, top *Topology) Recoveries {
 	t.Helper()
-	a, err := ReadRecoveries(ctxOf(t), top.client, top.client.Opts(), "")
+	a, err := ReadRecoveries(testContext(t), top.client, top.client.Opts(), "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,9 +32,9 @@ func recoveries(t *testing.T, top *Topology) Recoveries {
 	return a
 }
 
-// A topic with the same ID ends earlier than it did. Consumer groups reveal this, until the log is recovered.
-func TestCutOff(t *testing.T) {
-	client, top := applied(t, single, "order", "customer")
+// A truncated topic keeps its ID. Consumer offsets beyond its end reveal the loss until the log is recovered.
+func TestTruncatedPartition(t *testing.T) {
+	client, top := appliedTopology(t, singleBroker, "order", "customer")
 	adm := kadm.NewClient(client)
 	if a := recoveries(t, top); a != nil {
 		t.Errorf("recovered before anything was lost: %v", a)
@@ -43,17 +43,17 @@ func TestCutOff(t *testing.T) {
 	commitBeyond(t, adm, "cqrsflow.orders.v1", orderEvents, 3, 7)
 	commitBeyond(t, adm, "cqrsflow.history.v1", orderEvents, 3, 9)
 	commitBeyond(t, adm, "somebody.else", orderCommands, 2, 5)
-	if found, err := top.Verify(ctxOf(t)); err != nil || len(found) != 1 || found[0].Level != Problem ||
+	if found, err := top.Verify(testContext(t)); err != nil || len(found) != 1 || found[0].Level != Problem ||
 		found[0].Topic != orderEvents || found[0].Want != "9" || found[0].Got != "0" {
 		t.Errorf("verify: %+v, %v", found, err)
 	}
 
-	if _, err := top.Check(ctxOf(t)); err != nil {
-		t.Errorf("a lost partition is no reason for all roles not to start: %v", err)
+	if _, err := top.Check(testContext(t)); err != nil {
+		t.Errorf("Check must not fail because of one lost partition: %v", err)
 	}
 
 	three := int32(3)
-	lost, err := top.Recover(ctxOf(t))
+	lost, err := top.Recover(testContext(t))
 	want := []Loss{
 		{Aggregate: "order", Topic: orderEvents, Partition: &three, Group: "cqrsflow.history.v1", Committed: 9},
 	}
@@ -72,21 +72,21 @@ func TestCutOff(t *testing.T) {
 	id := [16]byte{1}
 	if got.LogID(orderEvents, id) == id || got.LogID(orderCommands, id) != id ||
 		a.Of("order", 2).LogID(orderEvents, id) != id {
-		t.Error("which topics count as others is wrong")
+		t.Error("LogID must change only for the lost partition of the events topic")
 	}
 
-	if lost, err := top.Recover(ctxOf(t)); err != nil || len(lost) > 0 {
-		t.Errorf("once more: %v, %v", lost, err)
+	if lost, err := top.Recover(testContext(t)); err != nil || len(lost) > 0 {
+		t.Errorf("second recovery: got %v, %v, want no losses", lost, err)
 	}
 
-	if found, err := top.Verify(ctxOf(t)); err != nil || len(found) > 0 {
-		t.Errorf("verify after: %v, %v", found, err)
+	if found, err := top.Verify(testContext(t)); err != nil || len(found) > 0 {
+		t.Errorf("verify after: got %v, %v, want no findings", found, err)
 	}
 
 	// Another offset proves another loss.
 	commitBeyond(t, adm, "cqrsflow.orders.v1", orderEvents, 3, 8)
-	if lost, err := top.Recover(ctxOf(t)); err != nil || len(lost) != 1 || lost[0].Committed != 8 {
-		t.Errorf("a second loss: %v, %v", lost, err)
+	if lost, err := top.Recover(testContext(t)); err != nil || len(lost) != 1 || lost[0].Committed != 8 {
+		t.Errorf("a second loss: got %v, %v, want one loss at offset 8", lost, err)
 	}
 
 	if again := recoveries(t, top).Of("order", 3); again.CurrentGeneration() <= got.CurrentGeneration() {
@@ -95,23 +95,23 @@ func TestCutOff(t *testing.T) {
 }
 
 func TestNamedLosses(t *testing.T) {
-	_, top := applied(t, single, "order")
+	_, top := appliedTopology(t, singleBroker, "order")
 	for what, want := range map[string]string{
 		"order":                    "write TOPIC or TOPIC/PARTITION with one of the topics cqrsflow.order.commands",
 		orderEvents + "/4":         "has the partitions 0 to 3",
 		orderEvents + "/x":         "has the partitions 0 to 3",
 		"cqrsflow.order.snapshots": "is a cache",
 	} {
-		_, err := top.Recover(ctxOf(t), orderEvents+"/1", what)
-		contains(t, err, event.ErrConfig, want)
+		_, err := top.Recover(testContext(t), orderEvents+"/1", what)
+		checkError(t, err, event.ErrConfig, want)
 	}
 
 	if a := recoveries(t, top); a != nil {
-		t.Errorf("recovered all the same: %v", a)
+		t.Errorf("a failed recovery was recorded: %v", a)
 	}
 
-	if lost, err := top.Recover(ctxOf(t), orderEvents+"/1", orderOutcomes); err != nil || len(lost) != 2 {
-		t.Errorf("%v, %v", lost, err)
+	if lost, err := top.Recover(testContext(t), orderEvents+"/1", orderOutcomes); err != nil || len(lost) != 2 {
+		t.Errorf("got %v, %v, want two losses", lost, err)
 	}
 
 	a := recoveries(t, top)
@@ -121,7 +121,7 @@ func TestNamedLosses(t *testing.T) {
 	}
 }
 
-// The records of several successive losses.
+// Each successive loss raises the generation and updates the recovery record.
 func TestRecoveries(t *testing.T) {
 	topics := TopicsOf("", "order")
 	o := &observed{topics: map[string]observedTopic{}}

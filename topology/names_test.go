@@ -32,7 +32,7 @@ func TestPartitionOfIsTheClients(t *testing.T) {
 			key := "order-" + string(rune('a'+i%26)) + string(rune('0'+i/26))
 			got := PartitionOf(key, n)
 			if want := int32(client.Partition(&kgo.Record{Key: []byte(key)}, int(n))); got != want {
-				t.Fatalf("PartitionOf(%q, %d) = %d, the client says %d", key, n, got, want)
+				t.Fatalf("PartitionOf(%q, %d) = %d, want the client's %d", key, n, got, want)
 			}
 
 			seen[got] = true

@@ -9,8 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// fine returns a cluster that matches the Config.
-func fine(c Config, aggregate string) *observed {
+// healthyCluster returns the observed state of a cluster that matches the Config.
+func healthyCluster(c Config, aggregate string) *observed {
 	c = c.withDefaults()
 	o := &observed{
 		produceVersion: minProduceVersion,
@@ -45,8 +45,8 @@ func (o *observed) change(topic string, f func(*observedTopic)) *observed {
 	return o
 }
 
-func TestPlanAndVerifyOfWhatIsFine(t *testing.T) {
-	o := fine(Config{}, "order")
+func TestPlanAndVerifyHealthyCluster(t *testing.T) {
+	o := healthyCluster(Config{}, "order")
 	if diff := cmp.Diff(Plan{Changes: []Change{}, Problems: []Finding{}},
 		Config{}.withDefaults().plan(o, []string{"order"})); diff != "" {
 		t.Errorf("plan: %s", diff)
@@ -57,7 +57,7 @@ func TestPlanAndVerifyOfWhatIsFine(t *testing.T) {
 	}
 }
 
-func TestPlanOfNothing(t *testing.T) {
+func TestPlanEmptyCluster(t *testing.T) {
 	o := &observed{produceVersion: minProduceVersion}
 	p := Config{}.withDefaults().plan(o, []string{"order", "customer"})
 	if len(p.Problems) > 0 {
@@ -102,37 +102,37 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 	}
 	for name, tc := range map[string]struct {
 		cfg      Config
-		break_   func(*observed)
+		breakIt  func(*observed)
 		changes  []string
 		problems []string
 		findings []string
 	}{
 		"events expire": {
-			break_:   func(o *observed) { o.change(topic+"events", set("retention.ms", "604800000")) },
+			breakIt:  func(o *observed) { o.change(topic+"events", set("retention.ms", "604800000")) },
 			changes:  []string{"change topic cqrsflow.order.events: retention.ms=-1 (now 604800000)"},
 			findings: []string{"problem: retention.ms of topic cqrsflow.order.events is 604800000; it must be -1"},
 		},
 		"events are bounded in bytes": {
-			break_:   func(o *observed) { o.change(topic+"events", set("retention.bytes", "1000")) },
+			breakIt:  func(o *observed) { o.change(topic+"events", set("retention.bytes", "1000")) },
 			changes:  []string{"change topic cqrsflow.order.events: retention.bytes=-1 (now 1000)"},
 			findings: []string{"problem: retention.bytes of topic cqrsflow.order.events is 1000; it must be -1"},
 		},
 		"events are compacted": {
-			break_:  func(o *observed) { o.change(topic+"events", set("cleanup.policy", "compact,delete")) },
+			breakIt: func(o *observed) { o.change(topic+"events", set("cleanup.policy", "compact,delete")) },
 			changes: []string{"change topic cqrsflow.order.events: cleanup.policy=delete (now compact,delete)"},
 			findings: []string{
 				"problem: cleanup.policy of topic cqrsflow.order.events is compact,delete; it must be delete",
 			},
 		},
 		"snapshots are not compacted": {
-			break_:  func(o *observed) { o.change(topic+"snapshots", set("cleanup.policy", "delete")) },
+			breakIt: func(o *observed) { o.change(topic+"snapshots", set("cleanup.policy", "delete")) },
 			changes: []string{"change topic cqrsflow.order.snapshots: cleanup.policy=compact (now delete)"},
 			findings: []string{
 				"problem: cleanup.policy of topic cqrsflow.order.snapshots is delete; it must be compact",
 			},
 		},
 		"commands have their own time": {
-			break_: func(o *observed) { o.change(topic+"commands", set("message.timestamp.type", "CreateTime")) },
+			breakIt: func(o *observed) { o.change(topic+"commands", set("message.timestamp.type", "CreateTime")) },
 			changes: []string{
 				"change topic cqrsflow.order.commands: message.timestamp.type=LogAppendTime (now CreateTime)",
 			},
@@ -142,14 +142,14 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 			},
 		},
 		"unclean election": {
-			break_:  func(o *observed) { o.change(topic+"outcomes", set("unclean.leader.election.enable", "true")) },
+			breakIt: func(o *observed) { o.change(topic+"outcomes", set("unclean.leader.election.enable", "true")) },
 			changes: []string{"change topic cqrsflow.order.outcomes: unclean.leader.election.enable=false (now true)"},
 			findings: []string{
 				"problem: unclean.leader.election.enable of topic cqrsflow.order.outcomes is true; it must be false",
 			},
 		},
 		"a setting that the brokers do not know": {
-			break_: func(o *observed) {
+			breakIt: func(o *observed) {
 				o.change(topic+"outcomes", func(f *observedTopic) {
 					delete(f.settings, "unclean.leader.election.enable")
 				})
@@ -159,25 +159,25 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 			},
 		},
 		"commands kept shorter": {
-			break_:   func(o *observed) { o.change(topic+"commands", set("retention.ms", "1000")) },
+			breakIt:  func(o *observed) { o.change(topic+"commands", set("retention.ms", "1000")) },
 			changes:  []string{"change topic cqrsflow.order.commands: retention.ms=2592000000 (now 1000)"},
 			findings: []string{"problem: retention.ms of topic cqrsflow.order.commands is 1000; it must be 2592000000"},
 		},
 		"commands kept longer": {
-			break_:   func(o *observed) { o.change(topic+"commands", set("retention.ms", "-1")) },
+			breakIt:  func(o *observed) { o.change(topic+"commands", set("retention.ms", "-1")) },
 			problems: []string{"note: topic cqrsflow.order.commands keeps more than configured"},
 			findings: []string{"note: topic cqrsflow.order.commands keeps more than configured"},
 		},
 		"one replica in sync is enough": {
-			break_:   func(o *observed) { o.change(topic+"events", set("min.insync.replicas", "1")) },
+			breakIt:  func(o *observed) { o.change(topic+"events", set("min.insync.replicas", "1")) },
 			changes:  []string{"change topic cqrsflow.order.events: min.insync.replicas=2 (now 1)"},
 			findings: []string{"problem: min.insync.replicas of topic cqrsflow.order.events is 1; it must be 2"},
 		},
 		"stricter than asked for": {
-			break_: func(o *observed) { o.change(topic+"events", set("min.insync.replicas", "3")) },
+			breakIt: func(o *observed) { o.change(topic+"events", set("min.insync.replicas", "3")) },
 		},
 		"too few replicas": {
-			break_: func(o *observed) {
+			breakIt: func(o *observed) {
 				o.change(topic+"events", func(f *observedTopic) {
 					f.replicas = 1
 					f.inSync = 1
@@ -194,30 +194,30 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 			},
 		},
 		"too few in sync": {
-			break_: func(o *observed) { o.change(topic+"events", func(f *observedTopic) { f.inSync = 1 }) },
+			breakIt: func(o *observed) { o.change(topic+"events", func(f *observedTopic) { f.inSync = 1 }) },
 			findings: []string{
 				"problem: a partition of topic cqrsflow.order.events has 1 replicas in sync, fewer than its " +
 					"min.insync.replicas=2",
 			},
 		},
 		"nobody leads": {
-			break_:   func(o *observed) { o.change(topic+"events", func(f *observedTopic) { f.leaderless = 2 }) },
+			breakIt:  func(o *observed) { o.change(topic+"events", func(f *observedTopic) { f.leaderless = 2 }) },
 			findings: []string{"problem: 2 partitions of topic cqrsflow.order.events have no leader"},
 		},
 		"the brokers' own min ISR": {
-			cfg:    Config{Replication: BrokerDefault},
-			break_: func(o *observed) { o.change(topic+"events", set("min.insync.replicas", "1")) },
+			cfg:     Config{Replication: BrokerDefault},
+			breakIt: func(o *observed) { o.change(topic+"events", set("min.insync.replicas", "1")) },
 			findings: []string{
 				"problem: min.insync.replicas of topic cqrsflow.order.events is 1: with 3 replicas it should be 2",
 			},
 		},
 		"unequal counts": {
-			break_:   func(o *observed) { o.change(topic+"outcomes", func(f *observedTopic) { f.partitions = 4 }) },
+			breakIt:  func(o *observed) { o.change(topic+"outcomes", func(f *observedTopic) { f.partitions = 4 }) },
 			problems: []string{"problem: the topics of order have different partition counts"},
 			findings: []string{"problem: the topics of order have different partition counts"},
 		},
 		"grown": {
-			break_: func(o *observed) {
+			breakIt: func(o *observed) {
 				for _, name := range TopicsOf("", "order").All() {
 					o.change(name, func(f *observedTopic) { f.partitions = 16 })
 				}
@@ -227,7 +227,7 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 		},
 		"another count configured": {
 			cfg: Config{Partitions: 12},
-			break_: func(o *observed) {
+			breakIt: func(o *observed) {
 				for _, name := range TopicsOf("", "order").All() {
 					o.change(name, func(f *observedTopic) { f.partitions = 8 })
 				}
@@ -237,22 +237,22 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 			problems: []string{"note: the topics of order have 8 partitions and keep them, though 12 are configured"},
 		},
 		"never recorded": {
-			break_:   func(o *observed) { o.recorded["order"] = nil },
+			breakIt:  func(o *observed) { o.recorded["order"] = nil },
 			changes:  []string{"record partition count and topic IDs of order in cqrsflow.order.snapshots"},
 			findings: []string{"problem: the partition count of order has never been recorded"},
 		},
 		"recorded by a version without the parked topic": {
-			break_:   func(o *observed) { delete(o.recorded["order"].Topics, topic+"parked") },
+			breakIt:  func(o *observed) { delete(o.recorded["order"].Topics, topic+"parked") },
 			changes:  []string{"record partition count and topic IDs of order in cqrsflow.order.snapshots"},
 			findings: []string{"problem: topics of order that are new in this version have never been recorded"},
 		},
 		"dead letters are deleted by age": {
-			break_:   func(o *observed) { o.change(topic+"parked", set("cleanup.policy", "delete")) },
+			breakIt:  func(o *observed) { o.change(topic+"parked", set("cleanup.policy", "delete")) },
 			changes:  []string{"change topic cqrsflow.order.parked: cleanup.policy=compact (now delete)"},
 			findings: []string{"problem: cleanup.policy of topic cqrsflow.order.parked is delete; it must be compact"},
 		},
 		"the dead-letter topic was recreated": {
-			break_: func(o *observed) { o.change(topic+"parked", func(f *observedTopic) { f.id = [16]byte{9} }) },
+			breakIt: func(o *observed) { o.change(topic+"parked", func(f *observedTopic) { f.id = [16]byte{9} }) },
 			problems: []string{
 				"problem: corrupt: the log of order has lost data: topic cqrsflow.order.parked was deleted and " +
 					"recreated",
@@ -263,7 +263,7 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 			},
 		},
 		"events were made again": {
-			break_: func(o *observed) { o.change(topic+"events", func(f *observedTopic) { f.id = [16]byte{9} }) },
+			breakIt: func(o *observed) { o.change(topic+"events", func(f *observedTopic) { f.id = [16]byte{9} }) },
 			problems: []string{
 				"problem: corrupt: the log of order has lost data: topic cqrsflow.order.events was deleted and " +
 					"recreated",
@@ -275,7 +275,7 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 		},
 		"events were deleted": {
 			cfg:     Config{Partitions: 5},
-			break_:  func(o *observed) { delete(o.topics, topic+"events") },
+			breakIt: func(o *observed) { delete(o.topics, topic+"events") },
 			changes: []string{"create topic cqrsflow.order.events: 5 partitions"},
 			problems: []string{
 				"problem: corrupt: the log of order has lost data: topic cqrsflow.order.events was deleted (ID",
@@ -286,19 +286,19 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 			},
 		},
 		"old brokers": {
-			break_:   func(o *observed) { o.produceVersion = 10 },
+			breakIt:  func(o *observed) { o.produceVersion = 10 },
 			problems: []string{"problem: the brokers are too old"},
 			findings: []string{"problem: the brokers are too old"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := tc.cfg.withDefaults()
-			o := fine(cfg, "order")
-			tc.break_(o)
+			o := healthyCluster(cfg, "order")
+			tc.breakIt(o)
 			p := cfg.plan(o, []string{"order"})
-			startWith(t, "changes", tc.changes, texts(p.Changes))
-			startWith(t, "problems", tc.problems, texts(p.Problems))
-			startWith(t, "findings", tc.findings, texts(cfg.verify(o, []string{"order"})))
+			checkPrefixes(t, "changes", tc.changes, texts(p.Changes))
+			checkPrefixes(t, "problems", tc.problems, texts(p.Problems))
+			checkPrefixes(t, "findings", tc.findings, texts(cfg.verify(o, []string{"order"})))
 		})
 	}
 }
@@ -312,7 +312,8 @@ func texts[T interface{ String() string }](in []T) []string {
 	return out
 }
 
-func startWith(t *testing.T, what string, want, got []string) {
+// checkPrefixes checks that got and want have the same length, and that each text starts with its counterpart in want.
+func checkPrefixes(t *testing.T, what string, want, got []string) {
 	t.Helper()
 	ok := len(want) == len(got)
 	for i := range min(len(want), len(got)) {

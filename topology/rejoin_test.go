@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-func TestLevelOf(t *testing.T) {
+func TestGroupErrorLevel(t *testing.T) {
 	for _, c := range []struct {
 		err  error
 		want slog.Level
@@ -23,7 +23,7 @@ func TestLevelOf(t *testing.T) {
 			slog.LevelInfo,
 		},
 		{&kgo.ErrGroupSession{Err: kerr.GroupAuthorizationFailed}, slog.LevelWarn}, // no member will be able to join
-		// for example of a commit, which then did not happen
+		// For example, this is the error of a commit that did not happen.
 		{kerr.UnknownMemberID, slog.LevelWarn},
 		{errors.New("connection refused"), slog.LevelWarn},
 	} {

@@ -24,9 +24,9 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-var single = Config{Partitions: 4, Replication: 1}
+var singleBroker = Config{Partitions: 4, Replication: 1}
 
-func start(t *testing.T, opts ...kfake.Opt) *kgo.Client {
+func startCluster(t *testing.T, opts ...kfake.Opt) *kgo.Client {
 	t.Helper()
 	cluster, err := kfake.NewCluster(append([]kfake.Opt{kfake.NumBrokers(1)}, opts...)...)
 	if err != nil {
@@ -43,16 +43,16 @@ func start(t *testing.T, opts ...kfake.Opt) *kgo.Client {
 	return client
 }
 
-func ctxOf(t *testing.T) context.Context {
+func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// applied returns a cluster with all topics created.
-func applied(t *testing.T, cfg Config, aggregates ...string) (*kgo.Client, *Topology) {
+// appliedTopology starts a cluster, creates all topics, and returns a client and the topology.
+func appliedTopology(t *testing.T, cfg Config, aggregates ...string) (*kgo.Client, *Topology) {
 	t.Helper()
-	client := start(t)
+	client := startCluster(t)
 	top := New(client, cfg, aggregates)
 	apply(t, top)
 	return client, top
@@ -60,12 +60,12 @@ func applied(t *testing.T, cfg Config, aggregates ...string) (*kgo.Client, *Topo
 
 func apply(t *testing.T, top *Topology) Plan {
 	t.Helper()
-	p, err := top.Plan(ctxOf(t))
+	p, err := top.Plan(testContext(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	if err := top.Apply(ctxOf(t), &p); err != nil {
+	if err := top.Apply(testContext(t), &p); err != nil {
 		t.Fatal(err)
 	}
 
@@ -74,11 +74,12 @@ func apply(t *testing.T, top *Topology) Plan {
 
 func checkFails(t *testing.T, top *Topology, category error, want ...string) {
 	t.Helper()
-	_, err := top.Check(ctxOf(t))
-	contains(t, err, category, want...)
+	_, err := top.Check(testContext(t))
+	checkError(t, err, category, want...)
 }
 
-func contains(t *testing.T, err, category error, want ...string) {
+// checkError checks that err matches the category and contains each of the texts.
+func checkError(t *testing.T, err, category error, want ...string) {
 	t.Helper()
 	if !errors.Is(err, category) {
 		t.Fatalf("error %v is not %q", err, category)
@@ -92,8 +93,8 @@ func contains(t *testing.T, err, category error, want ...string) {
 }
 
 func TestApplyThenCheck(t *testing.T) {
-	client := start(t)
-	top := New(client, single, []string{"order", "customer"})
+	client := startCluster(t)
+	top := New(client, singleBroker, []string{"order", "customer"})
 	checkFails(t, top, event.ErrConfig, "missing topics", "cqrsflow.order.events", "cqrsflow.customer.snapshots",
 		"cqrsflow topology apply")
 
@@ -102,12 +103,12 @@ func TestApplyThenCheck(t *testing.T) {
 		t.Fatalf("plan on an empty cluster: %v", p)
 	}
 
-	actual, err := top.Check(ctxOf(t))
+	actual, err := top.Check(testContext(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	details, err := kadm.NewClient(client).ListTopics(ctxOf(t))
+	details, err := kadm.NewClient(client).ListTopics(testContext(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +119,7 @@ func TestApplyThenCheck(t *testing.T) {
 		for _, name := range w.Topics.All() {
 			w.TopicIDs[name] = details[name].ID
 			if len(details[name].Partitions) != 4 {
-				t.Errorf("topic %s has %d partitions", name, len(details[name].Partitions))
+				t.Errorf("got topic %s has %d partitions, want 4", name, len(details[name].Partitions))
 			}
 		}
 
@@ -130,37 +131,37 @@ func TestApplyThenCheck(t *testing.T) {
 	}
 
 	// A second run has nothing to do, and applying an old plan again does no harm.
-	again, err := top.Plan(ctxOf(t))
+	again, err := top.Plan(testContext(t))
 	if err != nil || len(again.Changes) > 0 || len(again.Problems) > 0 {
-		t.Errorf("second plan: %v, %v", again, err)
+		t.Errorf("second plan: got %v, %v, want no changes and no problems", again, err)
 	}
 
-	if err := top.Apply(ctxOf(t), &p); err != nil {
+	if err := top.Apply(testContext(t), &p); err != nil {
 		t.Errorf("apply the first plan again: %v", err)
 	}
 
-	if found, err := top.Verify(ctxOf(t)); err != nil || len(found) > 0 {
-		t.Errorf("verify: %v, %v", found, err)
+	if found, err := top.Verify(testContext(t)); err != nil || len(found) > 0 {
+		t.Errorf("verify: got %v, %v, want no findings", found, err)
 	}
 
-	if got := recordsUnder(t, client, "cqrsflow.order.snapshots"); got != 1 {
-		t.Errorf("the topology was recorded %d times", got)
+	if got := countTopologyRecords(t, client, "cqrsflow.order.snapshots"); got != 1 {
+		t.Errorf("got the topology was recorded %d times, want 1", got)
 	}
 }
 
 func TestApplySetsConfigs(t *testing.T) {
-	client, top := applied(t, single, "order")
+	client, top := appliedTopology(t, singleBroker, "order")
 	adm := kadm.NewClient(client)
 	spoil := []kadm.AlterConfig{
 		{Op: kadm.SetConfig, Name: "retention.ms", Value: kadm.StringPtr("1000")},
 		{Op: kadm.SetConfig, Name: "message.timestamp.type", Value: kadm.StringPtr("CreateTime")},
 	}
-	if _, err := adm.AlterTopicConfigs(ctxOf(t), spoil, "cqrsflow.order.events"); err != nil {
+	if _, err := adm.AlterTopicConfigs(testContext(t), spoil, "cqrsflow.order.events"); err != nil {
 		t.Fatal(err)
 	}
 
-	if found, err := top.Verify(ctxOf(t)); err != nil || len(found) != 2 {
-		t.Errorf("verify: %v, %v", found, err)
+	if found, err := top.Verify(testContext(t)); err != nil || len(found) != 2 {
+		t.Errorf("verify: got %v, %v, want two findings", found, err)
 	}
 
 	p := apply(t, top)
@@ -173,68 +174,69 @@ func TestApplySetsConfigs(t *testing.T) {
 		t.Error(diff)
 	}
 
-	if found, err := top.Verify(ctxOf(t)); err != nil || len(found) > 0 {
-		t.Errorf("verify after apply: %v, %v", found, err)
+	if found, err := top.Verify(testContext(t)); err != nil || len(found) > 0 {
+		t.Errorf("verify after apply: got %v, %v, want no findings", found, err)
 	}
 }
 
+// Adding partitions to existing topics makes Check fail, and neither Apply nor Recover accepts the change.
 func TestGrownInPlace(t *testing.T) {
-	client, top := applied(t, single, "order")
+	client, top := appliedTopology(t, singleBroker, "order")
 	adm := kadm.NewClient(client)
-	if _, err := adm.UpdatePartitions(ctxOf(t), 6, "cqrsflow.order.events"); err != nil {
+	if _, err := adm.UpdatePartitions(testContext(t), 6, "cqrsflow.order.events"); err != nil {
 		t.Fatal(err)
 	}
 
 	checkFails(t, top, event.ErrConfig, "different partition counts", "cqrsflow.order.events has 6",
 		"cqrsflow.order.commands has 4")
-	if _, err := adm.UpdatePartitions(ctxOf(t), 6, "cqrsflow.order.commands", "cqrsflow.order.outcomes",
+	if _, err := adm.UpdatePartitions(testContext(t), 6, "cqrsflow.order.commands", "cqrsflow.order.outcomes",
 		"cqrsflow.order.snapshots", "cqrsflow.order.parked"); err != nil {
 		t.Fatal(err)
 	}
 
 	checkFails(t, top, event.ErrConfig, "have 6 partitions, but 4 were recorded", "migration")
 	apply(t, top)
-	if losses, err := top.Recover(ctxOf(t)); err != nil || len(losses) > 0 {
-		t.Errorf("recover where nothing was lost: %v, %v", losses, err)
+	if losses, err := top.Recover(testContext(t)); err != nil || len(losses) > 0 {
+		t.Errorf("recover where nothing was lost: got %v, %v, want no losses", losses, err)
 	}
 
 	checkFails(t, top, event.ErrConfig, "have 6 partitions, but 4 were recorded")
 }
 
-func TestTopicMadeAgain(t *testing.T) {
+func TestRecreatedTopic(t *testing.T) {
 	for _, which := range []string{"commands", "events", "outcomes"} {
 		t.Run(which, func(t *testing.T) {
-			client, top := applied(t, single, "order", "customer")
+			client, top := appliedTopology(t, singleBroker, "order", "customer")
 			adm := kadm.NewClient(client)
 			topic := "cqrsflow.order." + which
-			before, err := top.Check(ctxOf(t))
+			before, err := top.Check(testContext(t))
 			if err != nil {
 				t.Fatal(err)
 			}
 
-			if _, err := adm.DeleteTopic(ctxOf(t), topic); err != nil {
+			if _, err := adm.DeleteTopic(testContext(t), topic); err != nil {
 				t.Fatal(err)
 			}
 
 			checkFails(t, top, event.ErrCorrupt, topic+" was deleted", "topology apply", "cqrsflow recover")
-			_, err = top.Recover(ctxOf(t))
-			contains(t, err, event.ErrConfig, "missing topics", topic)
+			_, err = top.Recover(testContext(t))
+			checkError(t, err, event.ErrConfig, "missing topics", topic)
 
 			p := apply(t, top)
 			if len(p.Changes) != 1 || p.Changes[0].Topic != topic || p.Changes[0].Partitions != 4 ||
 				len(p.Problems) != 1 {
-				t.Errorf("plan: %+v", p)
+				t.Errorf("plan: got %+v, want one created topic and one problem", p)
 			}
 
 			// Recreating the topic does not recover the log.
 			checkFails(t, top, event.ErrCorrupt, topic+" was deleted and recreated", "cqrsflow recover")
 
-			losses, err := top.Recover(ctxOf(t))
+			losses, err := top.Recover(testContext(t))
 			if err != nil {
 				t.Fatal(err)
 			}
 
-			after, err := top.Check(ctxOf(t))
+			after, err := top.Check(testContext(t))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -254,61 +256,61 @@ func TestTopicMadeAgain(t *testing.T) {
 				t.Error("the topic ID did not change")
 			}
 
-			if losses, err := top.Recover(ctxOf(t)); err != nil || len(losses) > 0 {
-				t.Errorf("second recovery: %v, %v", losses, err)
+			if losses, err := top.Recover(testContext(t)); err != nil || len(losses) > 0 {
+				t.Errorf("second recovery: got %v, %v, want no losses", losses, err)
 			}
 		})
 	}
 }
 
 // Snapshots are a cache. The recorded topology is lost with them, and apply recreates both.
-func TestSnapshotsMadeAgain(t *testing.T) {
-	client, top := applied(t, single, "order")
-	if _, err := kadm.NewClient(client).DeleteTopic(ctxOf(t), "cqrsflow.order.snapshots"); err != nil {
+func TestRecreatedSnapshotsTopic(t *testing.T) {
+	client, top := appliedTopology(t, singleBroker, "order")
+	if _, err := kadm.NewClient(client).DeleteTopic(testContext(t), "cqrsflow.order.snapshots"); err != nil {
 		t.Fatal(err)
 	}
 
 	checkFails(t, top, event.ErrConfig, "missing topics: cqrsflow.order.snapshots")
 	p := apply(t, top)
 	if len(p.Changes) != 2 || p.Changes[1].Action != RecordTopology {
-		t.Errorf("plan: %+v", p)
+		t.Errorf("plan: got %+v, want the topic and its record", p)
 	}
 
-	if _, err := top.Check(ctxOf(t)); err != nil {
+	if _, err := top.Check(testContext(t)); err != nil {
 		t.Error(err)
 	}
 }
 
-// An installation of an earlier version lacks the parked topic, both on Kafka and in the record. Roles report what to
-// do, and apply does it once.
+// An installation of an earlier version lacks the dead-letter topic, both in Kafka and in the recorded topology. Check
+// reports what to do, and Apply creates the topic once.
 func TestATopicThatIsNewInThisVersion(t *testing.T) {
-	client := start(t)
-	top := New(client, single, []string{"order"})
+	client := startCluster(t)
+	top := New(client, singleBroker, []string{"order"})
 	topics := TopicsOf("", "order")
 	apply(t, top)
-	seen, err := top.observe(ctxOf(t), false)
+	seen, err := top.observe(testContext(t), false)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	earlier := seen.newRecord("order", topics)
 	delete(earlier.Topics, topics.DeadLetters)
-	if err := top.writeRecord(ctxOf(t), topics.Snapshots, earlier); err != nil {
+	if err := top.writeRecord(testContext(t), topics.Snapshots, earlier); err != nil {
 		t.Fatal(err)
 	}
 
 	deleteTopic(t, client, topics.DeadLetters)
 	checkFails(t, top, event.ErrConfig, "missing topics: cqrsflow.order.parked", "topology apply")
 	if p := apply(t, top); len(p.Changes) != 2 {
-		t.Errorf("plan: %+v", p)
+		t.Errorf("plan: got %+v, want two changes", p)
 	}
 
-	if _, err := top.Check(ctxOf(t)); err != nil {
+	if _, err := top.Check(testContext(t)); err != nil {
 		t.Error(err)
 	}
 
-	if again, err := top.Plan(ctxOf(t)); err != nil || len(again.Changes) > 0 {
-		t.Errorf("second plan: %v, %v", again, err)
+	if again, err := top.Plan(testContext(t)); err != nil || len(again.Changes) > 0 {
+		t.Errorf("second plan: got %v, %v, want no changes", again, err)
 	}
 
 	deleteTopic(t, client, topics.DeadLetters)
@@ -317,29 +319,29 @@ func TestATopicThatIsNewInThisVersion(t *testing.T) {
 
 func deleteTopic(t *testing.T, client *kgo.Client, name string) {
 	t.Helper()
-	if _, err := kadm.NewClient(client).DeleteTopic(ctxOf(t), name); err != nil {
+	if _, err := kadm.NewClient(client).DeleteTopic(testContext(t), name); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // Topics that an operator created are accepted as they are, but have to be recorded once.
 func TestTopicsMadeByHand(t *testing.T) {
-	client := start(t)
+	client := startCluster(t)
 	topics := TopicsOf("", "order")
-	if _, err := kadm.NewClient(client).CreateTopics(ctxOf(t), 3, 1, nil, topics.All()...); err != nil {
+	if _, err := kadm.NewClient(client).CreateTopics(testContext(t), 3, 1, nil, topics.All()...); err != nil {
 		t.Fatal(err)
 	}
 
-	top := New(client, single, []string{"order"})
+	top := New(client, singleBroker, []string{"order"})
 	checkFails(t, top, event.ErrConfig, "never been recorded", "topology apply")
 	apply(t, top)
-	actual, err := top.Check(ctxOf(t))
+	actual, err := top.Check(testContext(t))
 	if err != nil || actual["order"].Partitions != 3 {
-		t.Errorf("check: %v, %v", actual, err)
+		t.Errorf("check: got %v, %v, want 3 partitions", actual, err)
 	}
 
 	// kfake does not have this setting, and omits it from its response.
-	found, err := top.Verify(ctxOf(t))
+	found, err := top.Verify(testContext(t))
 	if err != nil || len(found) != len(topics.All()) {
 		t.Errorf("verify: %v, %v", found, err)
 	}
@@ -354,7 +356,7 @@ func TestTopicsMadeByHand(t *testing.T) {
 // The record is found among snapshots, tombstones, and open, committed and aborted transactions. A transactional record
 // with the same key is ignored, because cqrsflow cannot have written it.
 func TestRecordAmongOthers(t *testing.T) {
-	client, top := applied(t, single, "order")
+	client, top := appliedTopology(t, singleBroker, "order")
 	topic := "cqrsflow.order.snapshots"
 	writer := func(id string) *kgo.Client {
 		c, err := kgo.NewClient(
@@ -368,48 +370,48 @@ func TestRecordAmongOthers(t *testing.T) {
 		}
 
 		for i := range 50 {
-			c.Produce(ctxOf(t), &kgo.Record{
+			c.Produce(testContext(t), &kgo.Record{
 				Topic: topic,
 				Key:   fmt.Appendf(nil, "order-%d", i),
 				Value: []byte("x"),
 			}, nil)
 		}
 
-		c.Produce(ctxOf(t), &kgo.Record{
+		c.Produce(testContext(t), &kgo.Record{
 			Topic: topic,
 			Key:   []byte(RecordKey),
 			Value: []byte(`{"format":1,"partitions":99,"topics":{"x":"y"}}`),
 		}, nil)
-		if err := c.Flush(ctxOf(t)); err != nil {
+		if err := c.Flush(testContext(t)); err != nil {
 			t.Fatal(err)
 		}
 
 		return c
 	}
-	if err := writer("commits").EndTransaction(ctxOf(t), kgo.TryCommit); err != nil {
+	if err := writer("commits").EndTransaction(testContext(t), kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
 
-	if _, err := kadm.NewClient(client).DeleteTopic(ctxOf(t), "cqrsflow.order.events"); err != nil {
+	if _, err := kadm.NewClient(client).DeleteTopic(testContext(t), "cqrsflow.order.events"); err != nil {
 		t.Fatal(err)
 	}
 
 	apply(t, top)
-	if _, err := top.Recover(ctxOf(t)); err != nil {
+	if _, err := top.Recover(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
 
-	if err := writer("aborts").EndTransaction(ctxOf(t), kgo.TryAbort); err != nil {
+	if err := writer("aborts").EndTransaction(testContext(t), kgo.TryAbort); err != nil {
 		t.Fatal(err)
 	}
 
 	writer("stays-open")
-	if _, err := top.Check(ctxOf(t)); err != nil {
+	if _, err := top.Check(testContext(t)); err != nil {
 		t.Error(err)
 	}
 
-	// The partition is also read to its end, because nothing agrees any more.
-	if _, err := kadm.NewClient(client).DeleteTopic(ctxOf(t), "cqrsflow.order.events"); err != nil {
+	// The topics no longer match any record, so the partition is read to its end.
+	if _, err := kadm.NewClient(client).DeleteTopic(testContext(t), "cqrsflow.order.events"); err != nil {
 		t.Fatal(err)
 	}
 
@@ -417,7 +419,7 @@ func TestRecordAmongOthers(t *testing.T) {
 }
 
 func TestRecordThatCannotBeRead(t *testing.T) {
-	client, top := applied(t, single, "order")
+	client, top := appliedTopology(t, singleBroker, "order")
 	put := func(value []byte) {
 		t.Helper()
 		c, err := top.newClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
@@ -425,7 +427,7 @@ func TestRecordThatCannotBeRead(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		if err := c.ProduceSync(ctxOf(t), &kgo.Record{
+		if err := c.ProduceSync(testContext(t), &kgo.Record{
 			Topic: "cqrsflow.order.snapshots",
 			Key:   []byte(RecordKey),
 			Value: value,
@@ -433,7 +435,8 @@ func TestRecordThatCannotBeRead(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := kadm.NewClient(client).UpdatePartitions(ctxOf(t), 5, TopicsOf("", "order").All()...); err != nil {
+	if _, err := kadm.NewClient(client).UpdatePartitions(testContext(t), 5,
+		TopicsOf("", "order").All()...); err != nil {
 		t.Fatal(err)
 	}
 
@@ -448,14 +451,14 @@ func TestRecordThatCannotBeRead(t *testing.T) {
 }
 
 func TestOldBrokers(t *testing.T) {
-	client := start(t, kfake.MaxVersions(kversion.V3_7_0()))
-	checkFails(t, New(client, single, []string{"order"}), event.ErrConfig, "too old", "Kafka 3.9")
+	client := startCluster(t, kfake.MaxVersions(kversion.V3_7_0()))
+	checkFails(t, New(client, singleBroker, []string{"order"}), event.ErrConfig, "too old", "Kafka 3.9")
 }
 
 // kfake advertises the features of the broker version that it emulates, so this exercises the real check.
 func TestTransactionVersionLowered(t *testing.T) {
-	client, top := applied(t, single, "order")
-	responses, err := kadm.NewClient(client).UpdateFeatures(ctxOf(t), false, kadm.FeatureUpdate{
+	client, top := appliedTopology(t, singleBroker, "order")
+	responses, err := kadm.NewClient(client).UpdateFeatures(testContext(t), false, kadm.FeatureUpdate{
 		Feature:         "transaction.version",
 		MaxVersionLevel: 1,
 		UpgradeType:     3,
@@ -464,7 +467,7 @@ func TestTransactionVersionLowered(t *testing.T) {
 		t.Fatal(err, responses.Error())
 	}
 
-	if _, err := top.Check(ctxOf(t)); err != nil {
+	if _, err := top.Check(testContext(t)); err != nil {
 		t.Errorf("transactions of version 1: %v", err)
 	}
 }
@@ -482,11 +485,11 @@ func TestUnreachable(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	top := New(client, single, []string{"order"})
+	top := New(client, singleBroker, []string{"order"})
 	began := time.Now()
 	checkFails(t, top, event.ErrUnavailable, addr, "CQRSFLOW_KAFKA_BROKERS")
 	if took := time.Since(began); took > pingTimeout+time.Second {
-		t.Errorf("it took %v", took)
+		t.Errorf("Check took %v, want at most the ping timeout", took)
 	}
 
 	if _, err := top.Check(t.Context()); !event.SafeToRetry(err) {
@@ -496,45 +499,47 @@ func TestUnreachable(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := top.Check(ctx); !errors.Is(err, context.Canceled) || event.SafeToRetry(err) {
-		t.Errorf("cancelled: %v", err)
+		t.Errorf("cancelled: got %v, want context.Canceled, which is not safe to retry", err)
 	}
 }
 
-func TestUnfit(t *testing.T) {
-	client := start(t)
-	contains(t, New(client, Config{Partitions: -1}, []string{"order"}).err, event.ErrConfig, "Partitions")
-	contains(t, New(client, single, nil).err, event.ErrConfig, "no aggregate type")
-	contains(t, New(client, Config{Prefix: strings.Repeat("p", 100)}, []string{strings.Repeat("a", 150)}).err,
+// An invalid configuration or an unsuitable client makes every operation fail with ErrConfig.
+func TestInvalidArguments(t *testing.T) {
+	client := startCluster(t)
+	checkError(t, New(client, Config{Partitions: -1}, []string{"order"}).err, event.ErrConfig, "Partitions")
+	checkError(t, New(client, singleBroker, nil).err, event.ErrConfig, "no aggregate type")
+	checkError(t, New(client, Config{Prefix: strings.Repeat("p", 100)}, []string{strings.Repeat("a", 150)}).err,
 		event.ErrConfig, "249")
 	grouped, err := kgo.NewClient(append(client.Opts(), kgo.ConsumerGroup("g"))...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer grouped.Close()
-	top := New(grouped, single, []string{"order"})
-	_, err = top.Check(ctxOf(t))
-	contains(t, err, event.ErrConfig, "without group")
-	_, err = top.Plan(ctxOf(t))
-	contains(t, err, event.ErrConfig)
-	contains(t, top.Apply(ctxOf(t), &Plan{Changes: []Change{{}}}), event.ErrConfig)
+	top := New(grouped, singleBroker, []string{"order"})
+	_, err = top.Check(testContext(t))
+	checkError(t, err, event.ErrConfig, "without group")
+	_, err = top.Plan(testContext(t))
+	checkError(t, err, event.ErrConfig)
+	checkError(t, top.Apply(testContext(t), &Plan{Changes: []Change{{}}}), event.ErrConfig)
 }
 
 // Kafka may reject the creation of a topic. The error names the topic and is not to be retried.
-func TestCreateRefused(t *testing.T) {
-	client := start(t)
+func TestCreateRejected(t *testing.T) {
+	client := startCluster(t)
 	top := New(client, Config{Partitions: 2, Replication: 3}, []string{"order"})
-	p, err := top.Plan(ctxOf(t))
+	p, err := top.Plan(testContext(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	contains(t, top.Apply(ctxOf(t), &p), event.ErrConfig, "create topics", "topic cqrsflow.order.",
+	checkError(t, top.Apply(testContext(t), &p), event.ErrConfig, "create topics", "topic cqrsflow.order.",
 		"INVALID_REPLICATION_FACTOR")
 }
 
-func recordsUnder(t *testing.T, client *kgo.Client, topic string) (n int) {
+// countTopologyRecords returns how often the topology was recorded in a topic.
+func countTopologyRecords(t *testing.T, client *kgo.Client, topic string) (n int) {
 	t.Helper()
-	ends, err := kadm.NewClient(client).ListEndOffsets(ctxOf(t), topic)
+	ends, err := kadm.NewClient(client).ListEndOffsets(testContext(t), topic)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -547,7 +552,7 @@ func recordsUnder(t *testing.T, client *kgo.Client, topic string) (n int) {
 	}
 	defer c.Close()
 	for at := int64(0); at < end.Offset; {
-		fetches := c.PollFetches(ctxOf(t))
+		fetches := c.PollFetches(testContext(t))
 		if err := fetches.Err(); err != nil {
 			t.Fatal(err)
 		}
@@ -578,13 +583,13 @@ func TestErrorsOfRequests(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(client.Close)
-	top := New(client, single, []string{"order"})
+	top := New(client, singleBroker, []string{"order"})
 	apply(t, top)
 	for _, key := range []kmsg.Key{kmsg.DescribeConfigs, kmsg.ListOffsets} {
 		cluster.ControlKey(int16(key), func(kmsg.Request) (kmsg.Response, error, bool) {
 			return nil, errors.New("broken"), true // closes the connection
 		})
-		_, err := top.Plan(ctxOf(t))
-		contains(t, err, event.ErrUnavailable, cluster.ListenAddrs()[0])
+		_, err := top.Plan(testContext(t))
+		checkError(t, err, event.ErrUnavailable, cluster.ListenAddrs()[0])
 	}
 }

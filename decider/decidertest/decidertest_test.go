@@ -36,7 +36,8 @@ func add(_ decider.Command, _ list, n number) (decider.Events, error) {
 	return decider.Events{n}, nil
 }
 
-func sound(changes ...decider.Option) toy {
+// validToy returns a correct toy aggregate with the given options added.
+func validToy(changes ...decider.Option) toy {
 	return decider.New[list]("list", decider.Handle(add),
 		decider.Apply(func(s list, n number) {
 			s.Values = append(s.Values, structpb.NewNumberValue(float64(n.Value)))
@@ -48,9 +49,11 @@ func listOf(numbers ...any) list {
 	return l
 }
 
-// deciding returns the toy with another handler of its command.
-func deciding(f func(list, number) (decider.Events, error)) toy {
-	return sound(decider.Handle(func(_ decider.Command, s list, n number) (decider.Events, error) { return f(s, n) }))
+// toyDecidedBy returns the toy with another handler of its command.
+func toyDecidedBy(f func(list, number) (decider.Events, error)) toy {
+	return validToy(decider.Handle(func(_ decider.Command, s list, n number) (decider.Events, error) {
+		return f(s, n)
+	}))
 }
 
 // recorder is a TB that records failures.
@@ -66,7 +69,7 @@ func (r *recorder) Fatalf(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// failures runs f with its own TB and returns the failures.
+// failures runs f with a recorder and returns the failures.
 func failures(f func(TB)) string {
 	r := &recorder{}
 	done := make(chan struct{})
@@ -78,125 +81,125 @@ func failures(f func(TB)) string {
 	return strings.Join(r.failures, "\n")
 }
 
-func p(n int) number { return wrapperspb.Int64(int64(n)) }
+func num(n int) number { return wrapperspb.Int64(int64(n)) }
 
 func commands(numbers ...int) (out []Command) {
 	for _, n := range numbers {
-		out = append(out, Command{Body: p(n)})
+		out = append(out, Command{Body: num(n)})
 	}
 
 	return out
 }
 
-// The metadata of a command is that of a possible one: its version is the number of events, whatever the test says.
+// A command's metadata is realistic: its version is the number of given events, even if the test sets another one.
 func TestMetadata(t *testing.T) {
 	var got decider.Command
-	d := sound(decider.Handle(func(c decider.Command, s list, n number) (decider.Events, error) {
+	d := validToy(decider.Handle(func(c decider.Command, s list, n number) (decider.Events, error) {
 		got = c
 		return add(c, s, n)
 	}))
-	s := Given(t, d, p(1), p(2))
-	s.When(p(3)).Then(p(3)).When(p(0)).ThenNothing()
+	s := Given(t, d, num(1), num(2))
+	s.When(num(3)).Then(num(3)).When(num(0)).ThenNothing()
 	if got.Version != 3 || got.ID == "" || got.Stream == "" || got.Time.IsZero() || got.RecordedTime.IsZero() {
-		t.Errorf("When: %+v", got)
+		t.Errorf("When: got %+v, want version 3 and all defaults set", got)
 	}
 
-	s.WhenCommand(Command{Command: decider.Command{Stream: "mine", Version: 7}, Body: p(0)}).ThenNothing()
+	s.WhenCommand(Command{Command: decider.Command{Stream: "mine", Version: 7}, Body: num(0)}).ThenNothing()
 	if want := (decider.Command{Aggregate: "list", Stream: "mine", Version: 2}); got != want {
 		t.Errorf("WhenCommand: %+v", got)
 	}
 
 	Laws(t, d, commands(1, -1, 0, 2, 0)...)
 	if got.Version != 2 {
-		t.Errorf("Laws: %+v", got)
+		t.Errorf("Laws: got %+v, want version 2", got)
 	}
 }
 
 func TestScenarioThatHolds(t *testing.T) {
-	s := Given(t, sound(), p(1), p(2))
+	s := Given(t, validToy(), num(1), num(2))
 	s.ThenState(listOf(1, 2))
-	s.When(p(-1)).ThenRejected("negative")
-	s.When(p(0)).ThenNothing()
-	s.When(p(3)).Then(p(3)).When(p(4)).Then(p(4)).ThenState(listOf(1, 2, 3, 4))
+	s.When(num(-1)).ThenRejected("negative")
+	s.When(num(0)).ThenNothing()
+	s.When(num(3)).Then(num(3)).When(num(4)).Then(num(4)).ThenState(listOf(1, 2, 3, 4))
 	s.ThenState(listOf(1, 2))
 	if got := s.State().Values; len(got) != 2 {
 		t.Errorf("State() has %v", got)
 	}
 
-	if events := Laws(t, sound(), commands(1, -1, 0, 2)...); len(events) != 2 {
-		t.Errorf("Laws returned %d events", len(events))
+	if events := Laws(t, validToy(), commands(1, -1, 0, 2)...); len(events) != 2 {
+		t.Errorf("got Laws returned %d events, want 2", len(events))
 	}
 }
 
 func TestScenarioThatDoesNotHold(t *testing.T) {
 	fails := errors.New("broken")
-	broken := deciding(func(list, number) (decider.Events, error) { return nil, fails })
-	silent := deciding(func(list, number) (decider.Events, error) { return nil, event.Reject("negative", "") })
+	broken := toyDecidedBy(func(list, number) (decider.Events, error) { return nil, fails })
+	silent := toyDecidedBy(func(list, number) (decider.Events, error) { return nil, event.Reject("negative", "") })
 	for name, tc := range map[string]struct {
 		do   func(TB)
 		want string
 	}{
 		"other event": {
-			func(t TB) { Given(t, sound()).When(p(1)).Then(p(2)) },
+			func(t TB) { Given(t, validToy()).When(num(1)).Then(num(2)) },
 			"unexpected events",
 		},
 		"too many events": {
-			func(t TB) { Given(t, sound()).When(p(1)).ThenNothing() },
+			func(t TB) { Given(t, validToy()).When(num(1)).ThenNothing() },
 			"unexpected events",
 		},
 		"no event": {
-			func(t TB) { Given(t, sound()).When(p(0)).Then(p(1)) },
+			func(t TB) { Given(t, validToy()).When(num(0)).Then(num(1)) },
 			"unexpected events",
 		},
 		"rejected, not then": {
-			func(t TB) { Given(t, sound()).When(p(-1)).Then(p(1)) },
+			func(t TB) { Given(t, validToy()).When(num(-1)).Then(num(1)) },
 			"the command was not accepted: negative",
 		},
 		"accepted": {
-			func(t TB) { Given(t, sound()).When(p(1)).ThenRejected("negative") },
+			func(t TB) { Given(t, validToy()).When(num(1)).ThenRejected("negative") },
 			"the command was accepted, with 1 events",
 		},
 		"other code": {
-			func(t TB) { Given(t, sound()).When(p(-1)).ThenRejected("positive") },
+			func(t TB) { Given(t, validToy()).When(num(-1)).ThenRejected("positive") },
 			"with negative (-1 is negative), not with positive",
 		},
 		"no message": {
-			func(t TB) { Given(t, silent).When(p(-1)).ThenRejected("negative") },
+			func(t TB) { Given(t, silent).When(num(-1)).ThenRejected("negative") },
 			"has no message",
 		},
 		"failed, not rejected": {
-			func(t TB) { Given(t, broken).When(p(1)).ThenRejected("negative") },
+			func(t TB) { Given(t, broken).When(num(1)).ThenRejected("negative") },
 			"the command failed with broken",
 		},
 		"did not fail": {
-			func(t TB) { Given(t, sound()).When(p(1)).ThenFails(fails) },
+			func(t TB) { Given(t, validToy()).When(num(1)).ThenFails(fails) },
 			"want the error broken",
 		},
 		"other state": {
-			func(t TB) { Given(t, sound(), p(1)).ThenState(listOf()) },
+			func(t TB) { Given(t, validToy(), num(1)).ThenState(listOf()) },
 			"unexpected state",
 		},
 		"invalid": {
-			func(t TB) { Given(t, sound(decider.Version(0))) },
+			func(t TB) { Given(t, validToy(decider.Version(0))) },
 			"Version must be at least 1",
 		},
 		"given an event without a handler": {
-			func(t TB) { Given(t, sound(), listOf()) },
+			func(t TB) { Given(t, validToy(), listOf()) },
 			"google.protobuf.ListValue has no handler",
 		},
 		"an event without a handler": {func(t TB) {
-			Given(t, deciding(func(list, number) (decider.Events, error) {
+			Given(t, toyDecidedBy(func(list, number) (decider.Events, error) {
 				return decider.Events{listOf()}, nil
-			})).When(p(1))
+			})).When(num(1))
 		}, "google.protobuf.ListValue has no handler"},
 		"laws: it fails": {func(t TB) { Laws(t, broken, commands(1)...) }, "neither accepted nor rejected: broken"},
 	} {
 		if got := failures(tc.do); !strings.Contains(got, tc.want) {
-			t.Errorf("%s: it said %q, want %q", name, got, tc.want)
+			t.Errorf("%s: got the failure %q, want %q", name, got, tc.want)
 		}
 	}
 
-	if got := failures(func(t TB) { Given(t, broken).When(p(1)).ThenFails(fails) }); got != "" {
+	if got := failures(func(t TB) { Given(t, broken).When(num(1)).ThenFails(fails) }); got != "" {
 		t.Errorf("ThenFails: %s", got)
 	}
 }
@@ -205,30 +208,30 @@ func TestScenarioThatDoesNotHold(t *testing.T) {
 func TestImpurityIsFound(t *testing.T) {
 	calls := 0
 	for want, d := range map[string]toy{
-		"changed the state": deciding(func(s list, _ number) (decider.Events, error) {
+		"changed the state": toyDecidedBy(func(s list, _ number) (decider.Events, error) {
 			s.Values = listOf(1).Values
 			return nil, nil
 		}),
-		"changed the command": deciding(func(_ list, n number) (decider.Events, error) {
+		"changed the command": toyDecidedBy(func(_ list, n number) (decider.Events, error) {
 			n.Value++
 			return nil, nil
 		}),
-		"the second call returned other events": deciding(func(list, number) (decider.Events, error) {
+		"the second call returned other events": toyDecidedBy(func(list, number) (decider.Events, error) {
 			calls++
-			return decider.Events{p(calls)}, nil
+			return decider.Events{num(calls)}, nil
 		}),
-		"is not pure: it returned first": deciding(func(list, number) (decider.Events, error) {
+		"is not pure: it returned first": toyDecidedBy(func(list, number) (decider.Events, error) {
 			calls++
 			return nil, event.Reject("odd", "%d", calls)
 		}),
-		"returned both 1 events and the error": deciding(func(_ list, n number) (decider.Events, error) {
+		"returned both 1 events and the error": toyDecidedBy(func(_ list, n number) (decider.Events, error) {
 			return decider.Events{n}, event.Reject("odd", "odd")
 		}),
-		"Int64Value is not pure (": sound(decider.Apply(func(s list, _ number) {
+		"Int64Value is not pure (": validToy(decider.Apply(func(s list, _ number) {
 			calls++
 			s.Values = listOf(calls).Values
 		})),
-		"replaying from version 0": sound(decider.Apply(func(s list, _ number) { // two places have the same message
+		"replaying from version 0": validToy(decider.Apply(func(s list, _ number) { // two places have the same message
 			if s.Values == nil {
 				s.Values = slices.Repeat(listOf(1).Values, 2)
 			} else {
@@ -237,14 +240,14 @@ func TestImpurityIsFound(t *testing.T) {
 		})),
 	} {
 		if got := failures(func(t TB) { Laws(t, d, commands(1, 2, 3)...) }); !strings.Contains(got, want) {
-			t.Errorf("the laws said %q, want %q", got, want)
+			t.Errorf("got the failure %q, want %q", got, want)
 		}
 	}
 }
 
 func TestGoldenFolds(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "testdata", "folds.json")
-	history := map[string][]proto.Message{"one": {p(1)}, "two": {p(1), p(2)}}
+	history := map[string][]proto.Message{"one": {num(1)}, "two": {num(1), num(2)}}
 	run := func(d toy, update bool, version uint32, histories map[string][]proto.Message) string {
 		return failures(func(t TB) {
 			GoldenFolds(t, path, update, d.With(decider.Version(version)), histories)
@@ -253,28 +256,28 @@ func TestGoldenFolds(t *testing.T) {
 	expect := func(what, got, want string) {
 		t.Helper()
 		if want == "" && got != "" || !strings.Contains(got, want) {
-			t.Errorf("%s: it said %q, want %q", what, got, want)
+			t.Errorf("%s: got the failure %q, want %q", what, got, want)
 		}
 	}
-	changed := sound(decider.Apply(func(s list, n number) { s.Values = listOf(n.Value).Values }))
+	changed := validToy(decider.Apply(func(s list, n number) { s.Values = listOf(n.Value).Values }))
 
-	expect("no file", run(sound(), false, 1, history), "run this test with its argument update set to true")
-	expect("first update", run(sound(), true, 1, history), "")
-	expect("nothing changed", run(sound(), false, 1, history), "")
+	expect("no file", run(validToy(), false, 1, history), "run this test with its argument update set to true")
+	expect("first update", run(validToy(), true, 1, history), "")
+	expect("nothing changed", run(validToy(), false, 1, history), "")
 	expect("Evolve changed", run(changed, false, 1, history),
 		"these histories into other states than before, or fields were renamed: two. Raise the aggregate's "+
 			"decider.Version from 1 to 2")
 	before, _ := os.ReadFile(path)
 	expect("Evolve changed, update", run(changed, true, 1, history), "Raise the aggregate's decider.Version")
 	if after, _ := os.ReadFile(path); string(after) != string(before) {
-		t.Error("update wrote what the version does not allow")
+		t.Error("update rewrote the file although the version was not raised")
 	}
 
 	expect("raised", run(changed, false, 2, history), "run this test with its argument update set to true")
 	expect("raised, update", run(changed, true, 2, history), "")
 	expect("raised, updated", run(changed, false, 2, history), "")
-	expect("went back", run(sound(), false, 1, history), "it must never decrease")
-	history["three"] = []proto.Message{p(3)}
+	expect("went back", run(validToy(), false, 1, history), "it must never decrease")
+	history["three"] = []proto.Message{num(3)}
 	expect("a new history", run(changed, false, 2, history), "[three]")
 	expect("a new history, update", run(changed, true, 2, history), "")
 	delete(history, "one")

@@ -7,7 +7,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Without its deadline, a copy of a deadline's command would be decided whether the stream is due or not.
+// The deadline's name is signed. Otherwise, a copy of the command without it would be decided even if the stream is not
+// due.
 func TestDeadlineIsSigned(t *testing.T) {
 	signed := func(deadline string) []byte {
 		message := MessageOf(&event.Command{ID: "c-1", Stream: "s-1", Deadline: deadline}, "", nil)

@@ -55,7 +55,7 @@ func sign(t testing.TB, k *Keyring, p Principal, m Message) []byte {
 	return h
 }
 
-func TestWhatIsSignedIsVerified(t *testing.T) {
+func TestSignAndVerify(t *testing.T) {
 	k := keyring(t, "a")
 	for _, p := range []Principal{
 		ada,
@@ -88,7 +88,7 @@ func TestGoldenBytes(t *testing.T) {
 		"00106170706c69636174696f6e2f6a736f6e010000000069f495c0000000000000000000000003000000016200000000478781d32cd0bfce77964b2e" +
 		"e8759e7a0cbcfb17454a9c4870422c3e17b4e04a"
 	if got := fmt.Sprintf("%x", appendSigned(nil, &m, &ada, "a", expires.UnixMicro())); got != signed {
-		t.Errorf("signed are\n%s, want\n%s", got, signed)
+		t.Errorf("the signed bytes are\n%s, want\n%s", got, signed)
 	}
 }
 
@@ -111,11 +111,11 @@ func TestEveryFieldIsSigned(t *testing.T) {
 		case []byte:
 			f.SetBytes(append(slices.Clone(v), ' '))
 		default:
-			t.Fatalf("a field of type %T: say here how to change it", v)
+			t.Fatalf("add a case that changes a field of type %T", v)
 		}
 
 		if p, err := k.Verify(h, &changed, now); !errors.Is(err, ErrSignature) || p.Kind != Anonymous {
-			t.Errorf("%s changed: %v, %v", reflect.TypeFor[Message]().Field(i).Name, p, err)
+			t.Errorf("%s changed: got %v, %v, want ErrSignature", reflect.TypeFor[Message]().Field(i).Name, p, err)
 		}
 	}
 
@@ -131,11 +131,11 @@ func TestEveryFieldIsSigned(t *testing.T) {
 		changed := place()
 		zero(&changed)
 		if _, err := k.Verify(h, &changed, now); !errors.Is(err, ErrSignature) {
-			t.Errorf("%+v: %v", changed, err)
+			t.Errorf("%+v: got %v, want ErrSignature", changed, err)
 		}
 	}
 
-	// Another zone is the same time.
+	// The same instant in another time zone has the same signature.
 	same := place()
 	same.Time = same.Time.In(time.FixedZone("x", 3600))
 	if _, err := k.Verify(h, &same, now); err != nil {
@@ -163,11 +163,12 @@ func TestEveryPartOfTheHeaderIsSigned(t *testing.T) {
 		}
 
 		if p, err := k.Verify([]byte(changed), &m, now); !errors.Is(err, ErrSignature) || p.Kind != Anonymous {
-			t.Errorf("%s for %s: %v, %v", change[1], change[0], p, err)
+			t.Errorf("%s for %s: got %v, %v, want ErrSignature", change[1], change[0], p, err)
 		}
 	}
 }
 
+// Only the canonical form of a header is accepted. Any other spelling is malformed.
 func TestOneCanonicalForm(t *testing.T) {
 	k, m := keyring(t, "a"), place()
 	h := string(sign(t, k, ada, m))
@@ -185,7 +186,7 @@ func TestOneCanonicalForm(t *testing.T) {
 		h + strings.Repeat("A", MaxHeader),
 	} {
 		if p, err := k.Verify([]byte(changed), &m, now); !errors.Is(err, event.ErrMalformed) || p.Kind != Anonymous {
-			t.Errorf("%.100s: %v, %v", changed, p, err)
+			t.Errorf("%.100s: got %v, %v, want ErrMalformed", changed, p, err)
 		}
 	}
 }
@@ -250,10 +251,10 @@ func TestExpiry(t *testing.T) {
 	}
 }
 
-func TestNobodySigned(t *testing.T) {
+func TestUnsignedIsAnonymous(t *testing.T) {
 	m := place()
 	if p, err := keyring(t, "a").Verify(nil, &m, now); err != nil || p.String() != "anonymous" || p.Kind != Anonymous {
-		t.Errorf("%v, %v", p, err)
+		t.Errorf("got %v, %v, want anonymous", p, err)
 	}
 }
 
@@ -276,14 +277,14 @@ func TestPrincipalsThatCannotBeSigned(t *testing.T) {
 		{Kind: User, ID: "u-1", Roles: roles},
 	} {
 		if h, err := k.Sign(p, &m, expires); !errors.Is(err, event.ErrInvalid) {
-			t.Errorf("%+v: %s, %v", p, h, err)
+			t.Errorf("%+v: got %s, %v, want ErrInvalid", p, h, err)
 		}
 	}
 
 	unsorted := ada
 	unsorted.Roles = []string{"clerk", "auditor", "clerk"}
 	if p, err := k.Verify(sign(t, k, unsorted, m), &m, now); err != nil || !cmp.Equal(p, ada) {
-		t.Errorf("%+v, %v", p, err)
+		t.Errorf("got %+v, %v, want the roles sorted and without duplicates", p, err)
 	}
 	if unsorted.Roles[0] != "clerk" {
 		t.Error("the caller's roles were sorted")
@@ -307,7 +308,7 @@ func TestTheLongestHeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(h) > MaxHeader {
-		t.Errorf("it has %d bytes", len(h))
+		t.Errorf("the header has %d bytes, want at most MaxHeader", len(h))
 	}
 
 	if got, err := k.Verify(h, &m, now); err != nil || !cmp.Equal(got, p) {
@@ -338,7 +339,7 @@ func TestDifferentMessagesAreSignedAsDifferentBytes(t *testing.T) {
 		a, b := message.Draw(t, "a"), message.Draw(t, "b")
 		same := string(appendSigned(nil, &a, &ada, "a", 1)) == string(appendSigned(nil, &b, &ada, "a", 1))
 		if same != cmp.Equal(a, b) {
-			t.Errorf("%+v and %+v", a, b)
+			t.Errorf("%+v and %+v must have the same signed bytes if and only if they are equal", a, b)
 		}
 	})
 }

@@ -54,7 +54,7 @@ func TestSource(t *testing.T) {
 		} {
 			if got, err := c.k.VerifySource(c.value, c.method, c.target, c.now); !errors.Is(err, c.want) ||
 				got.IsValid() {
-				t.Errorf("%s: %v, %v", name, got, err)
+				t.Errorf("%s: got %v, %v, want %v", name, got, err, c.want)
 			}
 		}
 	}

@@ -22,14 +22,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 )
 
-func everything() []*aggregates.Type {
+func allTypes() []*aggregates.Type {
 	return append(shipped(), aggregates.MustTypeOf(account.Aggregate))
 }
 
 // Every message in an aggregate's protobuf packages, of any version, is the state, its view, a registered command or
 // event, or a field of another message. So a new message cannot be forgotten.
 func TestEveryMessageIsRegistered(t *testing.T) {
-	for _, typ := range everything() {
+	for _, typ := range allTypes() {
 		t.Run(typ.Name, func(t *testing.T) {
 			state := typ.Initial().(proto.Message).ProtoReflect().Descriptor()
 			want := []string{string(state.FullName())}
@@ -80,7 +80,7 @@ func roots(family string) []string {
 // Everything that is registered can be decoded, decided, encoded and folded.
 func TestEveryTypeIsHandled(t *testing.T) {
 	const content = "application/protobuf"
-	for _, typ := range everything() {
+	for _, typ := range allTypes() {
 		for _, c := range typ.Commands {
 			body, err := typ.Codec.DecodeCommand(c.Type, content, nil)
 			if err != nil {

@@ -12,14 +12,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// An account's deposit is followed by a reactor's command to another account.
+// Await waits for the outcome that follows from a command. Here, a deposit causes a reactor to send a command to
+// another account.
 func TestAwait(t *testing.T) {
-	l, keys := newLab(t, 2), principal.Unkeyed()
-	l.process(func(c *Config) { c.Principals = keys })
-	// As in a system with several processes, another publisher sends what follows.
+	l, keys := newTestEnv(t, 2), principal.Unkeyed()
+	l.startProcessor(func(c *Config) { c.Principals = keys })
+	// As in a system with several processes, another publisher sends the follow-up commands.
 	p, other := l.publisher(), l.publisher()
 	until := producer.Until{Events: []string{"account.v1.Changed"}}
-	// await sends a deposit, whose own event does not count, and calls follow with the origin of what follows from it.
+	// await sends a deposit, whose own event does not end the wait, and calls follow with the origin that the follow-up
+	// commands must have.
 	await := func(id string, follow func(origin string)) (first, last event.Outcome, err error) {
 		ctx, cancel := context.WithCancel(l.context(30 * time.Second))
 		defer cancel()
@@ -48,29 +50,29 @@ func TestAwait(t *testing.T) {
 	first, last, err := await("c-1", func(origin string) {
 		send(reactors, "theirs", "deposit", "account/from/99") // the same correlation ID, but another cause
 		send(ada, "forged", "deposit", origin)
-		send(reactors, "broken", "panic", origin) // it is parked, and so not final
+		send(reactors, "broken", "panic", origin) // dead-lettered, so its outcome is not final
 		send(reactors, "to", "deposit", origin)
 	})
 	if err != nil || first.Stream != "from" || last.Stream != "to" || state(t, last).Balance != 5 ||
 		string(last.Bodies[0].Data) != `{"delta":5}` {
-		t.Errorf("followed by %+v, %+v, %v", first, last, err)
+		t.Errorf("got %+v, %+v, %v, want the deposit and then the reactor's deposit", first, last, err)
 	}
 
 	first, last, err = await("c-2", func(origin string) { send(reactors, "poor", "withdraw", origin) })
 	if err != nil || first.Kind != event.Accepted || last.Kind != event.Rejected || last.Code != "insufficient_funds" {
-		t.Errorf("a refusal: %+v, %+v, %v", first, last, err)
+		t.Errorf("rejected follow-up: got %+v, %+v, %v, want Accepted and then Rejected", first, last, err)
 	}
 
 	if first, last, err = await("c-3", nil); !errors.Is(err, event.ErrOutcomeUnknown) || first.Kind != event.Accepted ||
 		last.Kind != 0 {
-		t.Errorf("nothing follows: %+v, %+v, %v", first, last, err)
+		t.Errorf("nothing follows: got %+v, %+v, %v, want Accepted and ErrOutcomeUnknown", first, last, err)
 	}
 
-	// A repeat also finds what followed the first time, as soon as the read model has it.
-	asked := 0
+	// A repeated command also finds the follow-up of the original command, as soon as the read model contains it.
+	calls := 0
 	until.History = func(_ context.Context, repeat event.Outcome, _ []string) ([]event.Outcome, error) {
-		asked++
-		if asked == 1 {
+		calls++
+		if calls == 1 {
 			return nil, event.ErrUnavailable
 		}
 
@@ -85,12 +87,12 @@ func TestAwait(t *testing.T) {
 		}, nil
 	}
 	if first, last, err = await("c-3", func(string) {}); err != nil || !first.Replayed || last.Stream != "past" {
-		t.Errorf("repeated: %+v, %+v, %v", first, last, err)
+		t.Errorf("repeated: got %+v, %+v, %v, want a replay and the earlier follow-up", first, last, err)
 	}
 
 	withdraw := command("poor", "withdraw")
 	if first, last, err = p.Await(l.context(30*time.Second), withdraw, "account", record.JSON, amount(1),
 		until); err != nil || first.Kind != event.Rejected || last.Kind != 0 {
-		t.Errorf("the command itself is refused: %+v, %+v, %v", first, last, err)
+		t.Errorf("rejected command: got %+v, %+v, %v, want Rejected and no follow-up", first, last, err)
 	}
 }

@@ -20,7 +20,7 @@ import (
 // cannot end in a batch that fails forever.
 func TestABatchThatFailsIsHalved(t *testing.T) {
 	const commands, most = 300, 40
-	l := newLab(t, 1)
+	l := newTestEnv(t, 1)
 	cl, err := kgo.NewClient(l.kafka...)
 	if err != nil {
 		t.Fatal(err)
@@ -45,7 +45,7 @@ func TestABatchThatFailsIsHalved(t *testing.T) {
 	}
 
 	var mu sync.Mutex
-	refused := 0
+	rejected := 0
 	l.cluster.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		l.cluster.KeepControl()
 		r := req.(*kmsg.ProduceRequest)
@@ -68,11 +68,11 @@ func TestABatchThatFailsIsHalved(t *testing.T) {
 
 		mu.Lock()
 		defer mu.Unlock()
-		refused++
-		return refusal(r, kerr.MessageTooLarge), nil, true
+		rejected++
+		return produceFailure(r, kerr.MessageTooLarge), nil, true
 	})
 	// Without linger, and with many records at once, the client puts a whole transaction into one batch.
-	l.process(func(c *Config) { c.Logger = quiet })
+	l.startProcessor(func(c *Config) { c.Logger = quiet })
 	p := l.publisher()
 	o := l.do(p, command("s0", "deposit"), amount(1))
 	if s := state(t, o); s.Balance != 2 {
@@ -81,11 +81,11 @@ func TestABatchThatFailsIsHalved(t *testing.T) {
 
 	mu.Lock()
 	defer mu.Unlock()
-	if refused == 0 {
+	if rejected == 0 {
 		t.Error("no batch was too large")
 	}
 
-	if n := len(l.logged(accountTopics.Outcomes)); n != commands+1 {
+	if n := len(l.committedRecords(accountTopics.Outcomes)); n != commands+1 {
 		t.Errorf("%d outcomes, want %d", n, commands+1)
 	}
 }
@@ -93,21 +93,21 @@ func TestABatchThatFailsIsHalved(t *testing.T) {
 // The session reports only one revocation until a transaction ends. A worker that loses partitions twice during one
 // batch must notice the second loss as well, or it would keep a store that belongs to another worker.
 func TestASecondRevocationDuringATransaction(t *testing.T) {
-	l := newLab(t, 3, kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"}))
+	l := newTestEnv(t, 3, kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"}))
 	held := make(chan struct{})
 	free := make(chan struct{})
 	var once sync.Once
 	typ := *l.typ
 	typ.Codec = holding{typ.Codec, func() { once.Do(func() { close(held); <-free }) }}
 	member := func(name string) *Processor {
-		p, _ := l.process(func(c *Config) {
+		p, _ := l.startProcessor(func(c *Config) {
 			c.Instance, c.Dir = name, t.TempDir()
 			c.Types = []*aggregates.Type{&typ}
 		})
 		return p
 	}
 	first := member("first")
-	await(t, "the first has all partitions", func() bool { return served(first) == 3 })
+	await(t, "the first member serves all partitions", func() bool { return served(first) == 3 })
 	pub := l.publisher()
 	done := make(chan struct{})
 	go func() {
@@ -116,12 +116,12 @@ func TestASecondRevocationDuringATransaction(t *testing.T) {
 	}()
 	<-held
 	second := member("second")
-	await(t, "the second has one", func() bool { return served(second) == 1 })
+	await(t, "the second member serves a partition", func() bool { return served(second) == 1 })
 	third := member("third")
-	await(t, "the third has one", func() bool { return served(third) == 1 })
+	await(t, "the third member serves a partition", func() bool { return served(third) == 1 })
 	close(free)
 	<-done
-	await(t, "the first has given up what it lost", func() bool {
+	await(t, "the first member has released its lost partitions", func() bool {
 		parts, _, _ := first.Status()
 		return len(parts) == 1
 	})
@@ -138,6 +138,7 @@ func (h holding) DecodeCommand(typ, content string, data []byte) (any, error) {
 	return h.Codec.DecodeCommand(typ, content, data)
 }
 
+// served returns the number of partitions that p serves.
 func served(p *Processor) (n int) {
 	parts, _, _ := p.Status()
 	for _, part := range parts {
@@ -149,6 +150,7 @@ func served(p *Processor) (n int) {
 	return n
 }
 
+// await polls until ok returns true, and fails the test after 30 seconds.
 func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
@@ -158,7 +160,7 @@ func await(t *testing.T, what string, ok func() bool) {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			t.Fatalf("not in time: %s", what)
+			t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }

@@ -50,7 +50,7 @@ func tally(name string, options ...decider.Option) *decider.Aggregate[*schoolv1.
 		decider.Apply(func(s *schoolv1.Counter, e *schoolv1.NumberDrawn) { s.Last = e.Number }))...)
 }
 
-// script is a transaction that does what its command says, such as "draw n; set bob b@x.org; reject". It ignores all
+// script is a transaction that runs the steps in its command, such as "draw n; set bob b@x.org; reject". It ignores all
 // errors of its steps.
 func script(tx *decider.Tx, cmd *schoolv1.Enrol) error {
 	for step := range strings.SplitSeq(cmd.Course, "; ") {
@@ -86,23 +86,23 @@ func script(tx *decider.Tx, cmd *schoolv1.Enrol) error {
 	return nil
 }
 
-// class is a lab with the boundary "class", in which the streams belong to tenants.
-type class struct {
-	*lab
+// classEnv is a testEnv with the boundary "class", in which the streams belong to tenants.
+type classEnv struct {
+	*testEnv
 	pub *producer.Publisher
 }
 
 var classTopics = topology.TopicsOf("", "class")
 
-func newClass(t *testing.T, change ...func(*producer.PublisherConfig)) *class {
-	c := &class{lab: newLab(t, 1, kfake.SeedTopics(1, classTopics.All()...))}
-	c.with(decider.Unique("email", decider.IgnoreCase))
+func newClassEnv(t *testing.T, change ...func(*producer.PublisherConfig)) *classEnv {
+	c := &classEnv{testEnv: newTestEnv(t, 1, kfake.SeedTopics(1, classTopics.All()...))}
+	c.setPupilOptions(decider.Unique("email", decider.IgnoreCase))
 	c.pub = c.publisher(append(change, func(cfg *producer.PublisherConfig) { cfg.Aggregates = []string{"class"} })...)
 	return c
 }
 
-// with sets the options of the pupils for the next processor.
-func (c *class) with(options ...decider.Option) {
+// setPupilOptions sets the options of the pupil aggregate for the next processor.
+func (c *classEnv) setPupilOptions(options ...decider.Option) {
 	types := []*aggregates.Type{
 		new(*aggregates.MustTypeOf(pupils.With(append(options, decider.Transaction(script))...))),
 		new(*aggregates.MustTypeOf(tallies)),
@@ -116,8 +116,8 @@ func (c *class) with(options ...decider.Option) {
 	c.typ = logs[0]
 }
 
-// to returns a command for "acme/pupil/ada".
-func to(address, id string, body proto.Message) (event.Command, []byte) {
+// commandFor returns a command and its encoded body for an address such as "acme/pupil/ada".
+func commandFor(address, id string, body proto.Message) (event.Command, []byte) {
 	a := event.StreamKey(address).In("class")
 	data, _ := proto.Marshal(body)
 	return event.Command{
@@ -132,9 +132,9 @@ func to(address, id string, body proto.Message) (event.Command, []byte) {
 }
 
 // expect sends a command, and checks the code of its outcome, which is empty if it is accepted.
-func (c *class) expect(code, address, id string, body proto.Message) event.Outcome {
+func (c *classEnv) expect(code, address, id string, body proto.Message) event.Outcome {
 	c.t.Helper()
-	cmd, data := to(address, id, body)
+	cmd, data := commandFor(address, id, body)
 	o, err := c.pub.Do(c.context(30*time.Second), cmd, cmd.Aggregate, record.Protobuf, data)
 	if err != nil || o.Code != code || (code == "") != (o.Kind == event.Accepted) {
 		c.t.Fatalf("%s %.200v: want %q, got %s %s: %s, %v", address, body, code, o.Kind, o.Code, o.Message, err)
@@ -143,14 +143,14 @@ func (c *class) expect(code, address, id string, body proto.Message) event.Outco
 	return o
 }
 
-func (c *class) script(code, text string) event.Outcome {
+func (c *classEnv) script(code, text string) event.Outcome {
 	c.t.Helper()
 	return c.expect(code, "acme/pupil/ada", "", &schoolv1.Enrol{Course: text})
 }
 
 // log returns the committed events as "acme/tally/n@1".
-func (c *class) log() (all []string) {
-	for _, r := range c.logged(classTopics.Events) {
+func (c *classEnv) log() (all []string) {
+	for _, r := range c.committedRecords(classTopics.Events) {
 		var e event.Envelope
 		if err := record.ParseEvent(r, "class", nil, &e); err != nil {
 			c.t.Fatal(err)
@@ -162,9 +162,11 @@ func (c *class) log() (all []string) {
 	return all
 }
 
+// A transaction that fails leaves no events, and does not affect the other commands of its batch.
 func TestTransactionsThatFailLeaveNothing(t *testing.T) {
-	c := newClass(t)
-	// They are published first, so that they are in one batch with the command that has changed the same streams.
+	c := newClassEnv(t)
+	// The commands are published before the processor starts, so that they share a batch with the first command, which
+	// changes the same streams.
 	const begin = "draw n; set bob b@x.org; "
 	var pending sync.WaitGroup
 	for _, s := range [][2]string{
@@ -181,7 +183,7 @@ func TestTransactionsThatFailLeaveNothing(t *testing.T) {
 		{"set eve a@x.org", producer.CodeNotUnique},
 		{"streams 997; draw n; set eve b@x.org", ""},
 	} {
-		cmd, data := to("acme/pupil/ada", "", &schoolv1.Enrol{Course: s[0]})
+		cmd, data := commandFor("acme/pupil/ada", "", &schoolv1.Enrol{Course: s[0]})
 		pending.Add(1)
 		if err := c.pub.Enqueue(c.context(30*time.Second), cmd, cmd.Aggregate, record.Protobuf, data,
 			func(o event.Outcome, err error) {
@@ -194,7 +196,7 @@ func TestTransactionsThatFailLeaveNothing(t *testing.T) {
 		}
 	}
 
-	c.process(func(cfg *Config) { cfg.Logger = quiet })
+	c.startProcessor(func(cfg *Config) { cfg.Logger = quiet })
 	pending.Wait()
 	c.expect(producer.CodeStepOnly, "acme/pupil/ada", "", &schoolv1.JoinCourse{})
 	c.expect(producer.CodeTenantRequired, "*/tally/n", "", &schoolv1.DrawNumber{})
@@ -209,20 +211,21 @@ func TestTransactionsThatFailLeaveNothing(t *testing.T) {
 	}
 }
 
-// The subject has no event of its own here, and the last event is in another stream.
+// A repeated transaction is replayed, even if the addressed stream got no event and the last event is in another
+// stream.
 func TestARepeatedTransactionDoesNothing(t *testing.T) {
-	c := newClass(t)
+	c := newClassEnv(t)
 	body := &schoolv1.Enrol{Course: "draw n; set bob b@x.org; draw n"}
-	_, stop := c.process()
+	_, stop := c.startProcessor()
 	first := c.expect("", "acme/pupil/ada", "key", body)
 	if len(first.Events) != 3 || len(first.Streams) != 2 || first.Version != 0 {
-		t.Fatalf("%+v", first)
+		t.Fatalf("got %+v, want 3 events in 2 streams, and version 0", first)
 	}
 
 	repeat := func(when string) {
 		if again := c.expect("", "acme/pupil/ada", "key", body); !again.Replayed ||
 			!cmp.Equal(again.Events, first.Events) || !cmp.Equal(again.Streams, first.Streams) {
-			t.Errorf("%s: %+v", when, again)
+			t.Errorf("%s: got %+v, want a replay of the first outcome", when, again)
 		}
 
 		c.expect(producer.CodeCommandIDReused, "acme/pupil/ada", "key", &schoolv1.Enrol{Course: "draw n"})
@@ -234,13 +237,13 @@ func TestARepeatedTransactionDoesNothing(t *testing.T) {
 			c.dir = t.TempDir()
 		}
 
-		_, stop = c.process(func(cfg *Config) {
+		_, stop = c.startProcessor(func(cfg *Config) {
 			if when == "with snapshots" {
 				cfg.RoundEvents = 1
 			}
 		})
 		repeat(when)
-		for when == "with snapshots" && len(c.logged(classTopics.Snapshots)) < 4 {
+		for when == "with snapshots" && len(c.committedRecords(classTopics.Snapshots)) < 4 {
 			c.expect("", "third/tally/n", "", &schoolv1.DrawNumber{})
 		}
 
@@ -249,22 +252,23 @@ func TestARepeatedTransactionDoesNothing(t *testing.T) {
 
 	for _, other := range []string{"other/pupil/ada", "acme/pupil/bob"} {
 		if c.expect("", other, "key", body).Replayed {
-			t.Errorf("%s has got the outcome of acme/pupil/ada", other)
+			t.Errorf("%s got the outcome of acme/pupil/ada, want a new decision", other)
 		}
 	}
 }
 
+// A unique value can be swapped, changed and released, and the index stays correct when the partition changes owners.
 func TestUniqueValuesChangeHands(t *testing.T) {
-	c := newClass(t)
-	_, stop := c.process()
+	c := newClassEnv(t)
+	_, stop := c.startProcessor()
 	c.script("", "set ada a; set bob b")
 	if o := c.script(producer.CodeNotUnique, "set ada B"); len(o.Fields) != 1 || o.Fields[0].Field != "email" ||
 		strings.Contains(o.Message, "bob") {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v, want one error for the field email that does not name bob", o)
 	}
 
 	c.script("", "set ada b; set bob a") // swapped
-	c.script("", "set ada B")            // its own
+	c.script("", "set ada B")            // already held by the same stream
 	c.script("", "set bob c")            // changed
 	c.script("", "set eve a; set ada")   // released
 	c.script("", "set bob")              // empty values are no duplicates
@@ -272,25 +276,26 @@ func TestUniqueValuesChangeHands(t *testing.T) {
 
 	// Another processor moves a value, and the first one comes back with its store.
 	stop()
-	_, stop = c.process(func(cfg *Config) { cfg.Dir = t.TempDir() })
+	_, stop = c.startProcessor(func(cfg *Config) { cfg.Dir = t.TempDir() })
 	c.script(producer.CodeNotUnique, "set ada a")
 	c.script("", "set eve d; set ada b")
 	stop()
-	c.process()
+	c.startProcessor()
 	c.script(producer.CodeNotUnique, "set bob d")
 	c.script(producer.CodeNotUnique, "set bob b")
 	c.script("", "set bob a")
 }
 
+// Unique can be added to an aggregate that already has duplicates. They are logged, and no new duplicates are accepted.
 func TestUniqueIsAddedToDuplicates(t *testing.T) {
-	c := newClass(t)
-	c.with()
-	_, stop := c.process()
+	c := newClassEnv(t)
+	c.setPupilOptions()
+	_, stop := c.startProcessor()
 	c.script("", "set ada a; set bob a")
 	stop()
-	c.with(decider.Unique("email"))
-	var said strings.Builder
-	_, stop = c.process(func(cfg *Config) { cfg.Logger = slog.New(slog.NewTextHandler(&said, nil)) })
+	c.setPupilOptions(decider.Unique("email"))
+	var logs strings.Builder
+	_, stop = c.startProcessor(func(cfg *Config) { cfg.Logger = slog.New(slog.NewTextHandler(&logs, nil)) })
 	c.script("", "set bob a")
 	c.script("", "set ada b")
 	c.script(producer.CodeNotUnique, "set eve a")
@@ -298,20 +303,20 @@ func TestUniqueIsAddedToDuplicates(t *testing.T) {
 	c.script("", "set eve A; set bob")
 	c.script("", "set ada a")
 	stop()
-	if !strings.Contains(said.String(), "email of acme/pupil/ada and acme/pupil/bob") {
-		t.Errorf("the duplicate is not reported: %s", &said)
+	if !strings.Contains(logs.String(), "email of acme/pupil/ada and acme/pupil/bob") {
+		t.Errorf("the duplicate is not reported: %s", &logs)
 	}
 }
 
-// Whoever can write to the topic can change a record's key and subject, but not its signature.
+// An attacker with write access to the topic can change a record's key and subject, but the signature then fails.
 func TestASignatureIsOnlyForItsAddress(t *testing.T) {
 	keys, err := principal.ParseKeyring(secret.GenerateText("test"))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	c := newClass(t)
-	c.process(func(cfg *Config) { cfg.Principals, cfg.Logger = keys, quiet })
+	c := newClassEnv(t)
+	c.startProcessor(func(cfg *Config) { cfg.Principals, cfg.Logger = keys, quiet })
 	signer := principal.Signer{
 		Keys: keys,
 		As:   principal.Principal{Kind: principal.User, ID: "eve", Tenant: "evil", Roles: []string{"admin"}},
@@ -325,12 +330,12 @@ func TestASignatureIsOnlyForItsAddress(t *testing.T) {
 		{"evil/pupil/n", "evil/tally/n", false},
 		{"acme/tally/n", "acme/tally/n", false},
 	} {
-		cmd, data := to(s.signed, producer.NewCommandID(), &schoolv1.DrawNumber{})
+		cmd, data := commandFor(s.signed, producer.NewCommandID(), &schoolv1.DrawNumber{})
 		if err := signer.Sign(&cmd, record.Protobuf, data); err != nil && !s.accepted {
 			continue
 		}
 
-		moved, _ := to(s.sent, "", &schoolv1.DrawNumber{})
+		moved, _ := commandFor(s.sent, "", &schoolv1.DrawNumber{})
 		cmd.Tenant = moved.Tenant
 		cmd.Aggregate = moved.Aggregate
 		if o, err := c.pub.Do(c.context(30*time.Second), cmd, cmd.Aggregate, record.Protobuf, data); err != nil ||

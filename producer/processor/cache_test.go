@@ -7,8 +7,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// The caches of all open partitions share one budget. Each has less when another is opened, and more when one is
-// closed.
+// The caches of all open partitions share one budget. Each cache shrinks when another one is opened, and grows when
+// another one is closed.
 func TestCachesShareABudget(t *testing.T) {
 	const size, entries = 1000, 40
 	b := &budget{bytes: entries * (size + entryOverhead)}
@@ -25,12 +25,12 @@ func TestCachesShareABudget(t *testing.T) {
 	}
 	first := newCache(b)
 	if n := fill(first); n != entries {
-		t.Errorf("alone it keeps %d, want %d", n, entries)
+		t.Errorf("a single cache keeps %d entries, want %d", n, entries)
 	}
 
 	second := newCache(b)
 	if n := fill(second) + fill(first); n != entries {
-		t.Errorf("two keep %d, want %d", n, entries)
+		t.Errorf("two caches keep %d entries, want %d", n, entries)
 	}
 
 	if _, ok := first.get("0"); ok {
@@ -39,6 +39,6 @@ func TestCachesShareABudget(t *testing.T) {
 
 	second.close()
 	if n := fill(first); n != entries {
-		t.Errorf("alone again it keeps %d, want %d", n, entries)
+		t.Errorf("the remaining cache keeps %d entries, want %d", n, entries)
 	}
 }

@@ -15,17 +15,17 @@ import (
 	benchv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1"
 )
 
-// A client uses the spec's own types: bodies go in, states come out, and refusals are errors with the state that caused
-// them.
+// A client uses the aggregate's own types for commands and states. A rejection is returned as an error, together with
+// the state that caused it.
 func TestClient(t *testing.T) {
-	l := newLab(t, 2)
+	l := newTestEnv(t, 2)
 	spec := account.Aggregate
 	typ, err := aggregates.TypeOf(spec)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	l.process(func(c *Config) { c.Types = []*aggregates.Type{typ} })
+	l.startProcessor(func(c *Config) { c.Types = []*aggregates.Type{typ} })
 	accounts, err := producer.NewClient(l.publisher(), spec)
 	if err != nil {
 		t.Fatal(err)
@@ -76,11 +76,11 @@ func TestClient(t *testing.T) {
 	}
 
 	if _, err := accounts.Do(ctx, "no stream", &benchv1.Deposit{}); !errors.Is(err, event.ErrInvalid) {
-		t.Errorf("a stream ID that is none: %v", err)
+		t.Errorf("invalid stream ID: got %v, want ErrInvalid", err)
 	}
 
 	spec = decider.New[*benchv1.AccountState]("other", decider.Handle(account.Deposit))
 	if _, err := producer.NewClient(l.publisher(), spec); !errors.Is(err, event.ErrConfig) {
-		t.Errorf("a type that the publisher does not know: %v", err)
+		t.Errorf("aggregate that the publisher is not configured for: got %v, want ErrConfig", err)
 	}
 }

@@ -11,12 +11,12 @@ func skewed(by *atomic.Int64) func(*Config) {
 	return func(c *Config) { c.Clock = func() time.Time { return time.Now().Add(time.Duration(by.Load())) } }
 }
 
-// Recorded times do not go back within a partition: not in another stream, and not under another owner, whether that
-// has the store or restores it.
+// Recorded times never decrease within a partition. This holds across streams, and for a new owner, whether it has the
+// local store or restores it.
 func TestClockGoesBack(t *testing.T) {
-	l := newLab(t, 1)
+	l := newTestEnv(t, 1)
 	var skew atomic.Int64
-	_, stop := l.process(skewed(&skew))
+	_, stop := l.startProcessor(skewed(&skew))
 	p := l.publisher()
 	last := l.do(p, command("a", "deposit"), amount(1)).RecordedTime
 	skew.Store(-int64(time.Hour))
@@ -27,31 +27,31 @@ func TestClockGoesBack(t *testing.T) {
 				l.dir = t.TempDir()
 			}
 
-			_, stop = l.process(skewed(&skew))
+			_, stop = l.startProcessor(skewed(&skew))
 		}
 
 		if at := l.do(p, command(stream, "deposit"), amount(1)).RecordedTime; at.Before(last) {
-			t.Errorf("%s is recorded %v, after %v", stream, at, last)
+			t.Errorf("%s was recorded at %v, want no earlier than %v", stream, at, last)
 		}
 	}
 
 	if events := l.events()["b"]; len(events) != 1 || events[0].RecordedTime.Before(last) {
-		t.Errorf("%+v", events)
+		t.Errorf("got %+v, want one event whose time has not gone back", events)
 	}
 }
 
-// A clock that was years ahead leaves its time only in the streams that it has touched.
+// A clock that was years ahead affects only the streams that were written during that time.
 func TestWrongClockPoisonsNoPartition(t *testing.T) {
-	l := newLab(t, 1)
+	l := newTestEnv(t, 1)
 	var skew atomic.Int64
-	_, stop := l.process(skewed(&skew))
+	_, stop := l.startProcessor(skewed(&skew))
 	p := l.publisher()
 	skew.Store(int64(70 * 365 * 24 * time.Hour))
 	wrong := l.do(p, command("a", "deposit"), amount(1)).RecordedTime
 	skew.Store(0)
 	for _, stream := range []string{"b", "c"} {
 		if at := l.do(p, command(stream, "deposit"), amount(1)).RecordedTime; at.After(time.Now()) {
-			t.Errorf("%s is recorded %v", stream, at)
+			t.Errorf("%s was recorded at %v, want a time that is not in the future", stream, at)
 		}
 
 		if at := l.do(p, command("a", "deposit"), amount(1)).RecordedTime; at.Before(wrong) {
@@ -60,13 +60,14 @@ func TestWrongClockPoisonsNoPartition(t *testing.T) {
 
 		stop()
 		l.dir = t.TempDir()
-		_, stop = l.process()
+		_, stop = l.startProcessor()
 	}
 }
 
+// An event is recorded after its cause, unless the time of the cause is implausibly far in the future.
 func TestReactionIsRecordedAfterItsCause(t *testing.T) {
-	l := newLab(t, 1)
-	l.process()
+	l := newTestEnv(t, 1)
+	l.startProcessor()
 	p := l.publisher()
 	c := command("a", "deposit")
 	c.After = time.Now().AddDate(70, 0, 0)
@@ -76,6 +77,6 @@ func TestReactionIsRecordedAfterItsCause(t *testing.T) {
 
 	c.After = time.Now().Add(50 * time.Second).Truncate(time.Microsecond)
 	if at := l.do(p, c, amount(1)).RecordedTime; !at.After(c.After) {
-		t.Errorf("recorded %v, its cause %v", at, c.After)
+		t.Errorf("recorded at %v, want after its cause at %v", at, c.After)
 	}
 }

@@ -13,13 +13,13 @@ import (
 
 // Close ends the waits for outcomes, and no command is accepted after it.
 func TestClosedPublisher(t *testing.T) {
-	l := newLab(t, 1)
+	l := newTestEnv(t, 1)
 	p := l.publisher(func(c *producer.PublisherConfig) { c.InFlight = 1 })
 	ctx := l.context(30 * time.Second)
-	answered := make(chan error, 1)
+	result := make(chan error, 1)
 	if err := p.Enqueue(ctx, command("s1", "deposit"), "account", record.JSON, amount(1),
 		func(_ event.Outcome, err error) {
-			answered <- err
+			result <- err
 		}); err != nil {
 		t.Fatal(err)
 	}
@@ -29,27 +29,27 @@ func TestClosedPublisher(t *testing.T) {
 	defer cancel()
 	if err := p.Enqueue(short, command("s2", "deposit"), "account", record.JSON, amount(1),
 		never); !errors.Is(err, event.ErrUnavailable) || !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("too many commands in flight: %v", err)
+		t.Errorf("too many commands in flight: got %v, want ErrUnavailable and DeadlineExceeded", err)
 	}
 
 	p.Close()
 	p.Close()
-	if err := <-answered; !errors.Is(err, event.ErrOutcomeUnknown) {
-		t.Errorf("in flight: %v", err)
+	if err := <-result; !errors.Is(err, event.ErrOutcomeUnknown) {
+		t.Errorf("in flight: got %v, want ErrOutcomeUnknown", err)
 	}
 
 	if err := p.Enqueue(ctx, command("s1", "deposit"), "account", record.JSON, amount(1), never); !errors.Is(err,
 		event.ErrUnavailable) {
-		t.Errorf("Enqueue after Close: %v", err)
+		t.Errorf("Enqueue after Close: got %v, want ErrUnavailable", err)
 	}
 
 	if _, err := p.Do(ctx, command("s1", "deposit"), "account", record.JSON, amount(1)); !errors.Is(err,
 		event.ErrUnavailable) {
-		t.Errorf("Do after Close: %v", err)
+		t.Errorf("Do after Close: got %v, want ErrUnavailable", err)
 	}
 
 	if _, err := p.Publish(ctx, command("s1", "deposit"), "account", record.JSON, amount(1)); !errors.Is(err,
 		event.ErrUnavailable) {
-		t.Errorf("Publish after Close: %v", err)
+		t.Errorf("Publish after Close: got %v, want ErrUnavailable", err)
 	}
 }

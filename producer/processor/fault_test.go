@@ -25,9 +25,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// traffic sends n deposits to a few streams and waits for their outcomes. If an outcome is unknown, it retries with the
-// same ID, as a client should.
-func (l *lab) traffic(p *producer.Publisher, prefix string, n int) {
+// sendDeposits sends n deposits to a few streams and waits for their outcomes. If an outcome is unknown, it retries
+// with the same ID, as a client should.
+func (l *testEnv) sendDeposits(p *producer.Publisher, prefix string, n int) {
 	l.t.Helper()
 	ctx := l.context(60 * time.Second)
 	var wg sync.WaitGroup
@@ -45,7 +45,7 @@ func (l *lab) traffic(p *producer.Publisher, prefix string, n int) {
 					continue
 				}
 
-				l.t.Errorf("%s: %v %s, %v", c.ID, o.Kind, o.Code, err)
+				l.t.Errorf("%s: got %v %s, %v, want Accepted", c.ID, o.Kind, o.Code, err)
 				return
 			}
 		})
@@ -54,8 +54,8 @@ func (l *lab) traffic(p *producer.Publisher, prefix string, n int) {
 	wg.Wait()
 }
 
-// exactlyOnce checks that every command of traffic has exactly one event.
-func (l *lab) exactlyOnce(want int) {
+// checkExactlyOnce checks that want commands have events, and that each of them has exactly one.
+func (l *testEnv) checkExactlyOnce(want int) {
 	l.t.Helper()
 	seen := map[string]int{}
 	for _, events := range l.events() {
@@ -66,7 +66,7 @@ func (l *lab) exactlyOnce(want int) {
 
 	for id, n := range seen {
 		if n != 1 {
-			l.t.Errorf("command %s has %d events", id, n)
+			l.t.Errorf("command %s has %d events, want 1", id, n)
 		}
 	}
 
@@ -75,42 +75,42 @@ func (l *lab) exactlyOnce(want int) {
 	}
 }
 
-// If a coordinator is away for longer than a transaction may last, the session ends and reports it, instead of retrying
-// forever.
-func TestCommitThatNobodyAnswers(t *testing.T) {
-	l := newLab(t, 1)
-	proc, _ := l.process(func(c *Config) {
+// If the coordinator is unavailable for longer than the transaction timeout, the session ends and reports the error
+// instead of retrying forever.
+func TestCommitWithoutACoordinator(t *testing.T) {
+	l := newTestEnv(t, 1)
+	proc, _ := l.startProcessor(func(c *Config) {
 		c.TransactionTimeout = time.Second
 		c.Logger = quiet
 	})
 	p := l.publisher()
-	l.traffic(p, "calm", 5)
-	var away atomic.Bool
-	away.Store(true)
+	l.sendDeposits(p, "calm", 5)
+	var unavailable atomic.Bool
+	unavailable.Store(true)
 	l.cluster.ControlKey(int16(kmsg.EndTxn), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		l.cluster.KeepControl()
 		resp := req.ResponseKind().(*kmsg.EndTxnResponse)
 		resp.ErrorCode = kerr.CoordinatorNotAvailable.Code
-		return resp, nil, away.Load()
+		return resp, nil, unavailable.Load()
 	})
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		l.traffic(p, "storm", 5)
+		l.sendDeposits(p, "storm", 5)
 	}()
-	await(t, "it says that the transaction does not end", func() bool {
+	await(t, "the status reports that the transaction does not end", func() bool {
 		_, _, why := proc.Status()
 		return why != nil && strings.Contains(why.Error(), "end a transaction")
 	})
-	away.Store(false)
+	unavailable.Store(false)
 	<-done
-	l.exactlyOnce(10)
+	l.checkExactlyOnce(10)
 }
 
-// Events of a partition without a leader wait for one. Those of the worker's other partitions do not.
+// A partition without a leader does not block the worker's other partitions. Its own events wait for a new leader.
 func TestPartitionWithoutLeader(t *testing.T) {
-	l := newLab(t, 2)
-	l.process(func(c *Config) {
+	l := newTestEnv(t, 2)
+	l.startProcessor(func(c *Config) {
 		c.TransactionTimeout = time.Second
 		c.Logger = quiet
 	})
@@ -135,19 +135,19 @@ func TestPartitionWithoutLeader(t *testing.T) {
 	}
 
 	if o := l.do(p, of[1], amount(1)); o.Kind != event.Accepted {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v, want Accepted", o)
 	}
 
 	gone.Remove()
 	if o := <-waiting; o.Kind != event.Accepted {
-		t.Errorf("once the leader is back: %+v", o)
+		t.Errorf("once the leader is back: got %+v, want Accepted", o)
 	}
 
-	l.exactlyOnce(2)
+	l.checkExactlyOnce(2)
 }
 
-// Every request of a transaction fails several times: with an error, with the answer lost after it was applied, or with
-// a closed connection. Each command still has its events exactly once.
+// Every request of a transaction fails several times: with an error, with a response that is lost after the request was
+// applied, or with a closed connection. Each command still has its events exactly once.
 func TestFaultsInATransaction(t *testing.T) {
 	keys := map[string]kmsg.Key{
 		"Produce":         kmsg.Produce,
@@ -173,17 +173,17 @@ func TestFaultsInATransaction(t *testing.T) {
 	for keyName, key := range keys {
 		for errName, kafkaErr := range errs {
 			t.Run(keyName+"/"+errName, func(t *testing.T) {
-				l := newLab(t, 2)
-				_, stop := l.process(func(c *Config) { c.Logger = quiet })
+				l := newTestEnv(t, 2)
+				_, stop := l.startProcessor(func(c *Config) { c.Logger = quiet })
 				p := l.publisher()
-				l.traffic(p, "calm", 10)
+				l.sendDeposits(p, "calm", 10)
 				var hits func() int
 				if kafkaErr != nil {
 					hits = l.cluster.Fault(kfake.Fault{
 						Keys:  []kmsg.Key{key},
 						Err:   kafkaErr,
 						Count: 3,
-						When:  l.ofProcessor,
+						When:  l.isFromProcessor,
 					}).Hits
 				} else {
 					var mu sync.Mutex
@@ -193,7 +193,7 @@ func TestFaultsInATransaction(t *testing.T) {
 						l.cluster.KeepControl()
 						mu.Lock()
 						defer mu.Unlock()
-						if left == 0 || !l.ofProcessor(req) {
+						if left == 0 || !l.isFromProcessor(req) {
 							return nil, nil, false
 						}
 
@@ -204,13 +204,13 @@ func TestFaultsInATransaction(t *testing.T) {
 				}
 
 				for round := range 3 {
-					l.traffic(p, fmt.Sprint("storm", round), 20)
+					l.sendDeposits(p, fmt.Sprint("storm", round), 20)
 				}
 
-				stop() // restoreAgain after a restart, which restores the partitions
-				l.process(func(c *Config) { c.Logger = quiet })
-				l.traffic(p, "after", 10)
-				l.exactlyOnce(80)
+				stop() // the restart restores the partitions
+				l.startProcessor(func(c *Config) { c.Logger = quiet })
+				l.sendDeposits(p, "after", 10)
+				l.checkExactlyOnce(80)
 				if key != kmsg.Heartbeat && key != kmsg.AddOffsetsToTxn && hits() == 0 {
 					t.Error("the fault did not happen")
 				}
@@ -219,8 +219,8 @@ func TestFaultsInATransaction(t *testing.T) {
 	}
 }
 
-// ofProcessor excludes the publisher's own requests from faults.
-func (l *lab) ofProcessor(req kmsg.Request) bool {
+// isFromProcessor reports false for the publisher's produce requests, to exclude them from faults.
+func (l *testEnv) isFromProcessor(req kmsg.Request) bool {
 	if r, ok := req.(*kmsg.ProduceRequest); ok {
 		return r.TransactionID != nil
 	}
@@ -229,10 +229,10 @@ func (l *lab) ofProcessor(req kmsg.Request) bool {
 }
 
 // A broker that is killed between the markers of two partitions leaves a torn commit: the events exist, but the outcome
-// and the offset do not. The command is not decided again, but it is answered.
+// and the offset do not. The command is not decided again, but it gets an outcome.
 func TestTornCommitIsNotRunAgain(t *testing.T) {
-	l := newLab(t, 1)
-	_, stop := l.process()
+	l := newTestEnv(t, 1)
+	_, stop := l.startProcessor()
 	p := l.publisher()
 	l.do(p, command("torn", "deposit"), amount(1))
 	stop()
@@ -259,14 +259,14 @@ func TestTornCommitIsNotRunAgain(t *testing.T) {
 		Data:          []byte(`{"delta":5}`),
 	}
 	l.writeEvents(ctx, env)
-	l.process()
+	l.startProcessor()
 	o := l.do(p, c, amount(5))
 	if o.Kind != event.Accepted || o.Version != 2 || state(t, o).Balance != 6 || !o.Replayed {
-		t.Fatalf("%+v", o)
+		t.Fatalf("got %+v, want a replay with version 2 and balance 6", o)
 	}
 
 	outcomes := map[int64]event.Outcome{}
-	for _, r := range l.logged(accountTopics.Outcomes) {
+	for _, r := range l.committedRecords(accountTopics.Outcomes) {
 		o, err := record.ParseOutcome(r, "account", nil)
 		if err != nil {
 			t.Fatal(err)
@@ -276,7 +276,7 @@ func TestTornCommitIsNotRunAgain(t *testing.T) {
 	}
 
 	if first := outcomes[receipt.Offset]; first.Kind != event.Accepted || first.Version != 2 || first.Replayed {
-		t.Fatalf("the torn command's outcome: %+v", first)
+		t.Fatalf("the torn command's outcome: got %+v, want Accepted with version 2, not replayed", first)
 	}
 
 	if n := len(l.events()["torn"]); n != 2 {
@@ -284,7 +284,8 @@ func TestTornCommitIsNotRunAgain(t *testing.T) {
 	}
 }
 
-func (l *lab) writeEvents(ctx context.Context, envs ...event.Envelope) {
+// writeEvents commits events to the log in a transaction, bypassing the processor.
+func (l *testEnv) writeEvents(ctx context.Context, envs ...event.Envelope) {
 	l.t.Helper()
 	cl, err := kgo.NewClient(
 		append(l.kafka, kgo.TransactionalID("test-writer"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
@@ -311,8 +312,8 @@ func (l *lab) writeEvents(ctx context.Context, envs ...event.Envelope) {
 // Committed offsets expire. Without one, the processor continues after the last command in the log, instead of deciding
 // all commands again.
 func TestAbsentOffsetIsNotZero(t *testing.T) {
-	l := newLab(t, 1)
-	_, stop := l.process(func(c *Config) { c.WindowCount = 1 }) // so that the window cannot hide it
+	l := newTestEnv(t, 1)
+	_, stop := l.startProcessor(func(c *Config) { c.WindowCount = 1 }) // so that the window cannot hide it
 	p := l.publisher()
 	for range 5 {
 		l.do(p, command("eve", "deposit"), amount(1))
@@ -331,9 +332,9 @@ func TestAbsentOffsetIsNotZero(t *testing.T) {
 
 	for _, dir := range []string{l.dir, t.TempDir()} {
 		l.dir = dir
-		_, stop := l.process(func(c *Config) { c.WindowCount = 1 })
+		_, stop := l.startProcessor(func(c *Config) { c.WindowCount = 1 })
 		if o := l.do(p, command("fay", "deposit"), amount(1)); o.Kind != event.Accepted {
-			t.Fatalf("%+v", o)
+			t.Fatalf("got %+v, want Accepted", o)
 		}
 
 		stop()
@@ -341,8 +342,8 @@ func TestAbsentOffsetIsNotZero(t *testing.T) {
 			t.Fatalf("%d events, want 5", n)
 		}
 
-		if n := len(l.logged(accountTopics.Outcomes)); n != 7 && n != 8 {
-			t.Fatalf("%d outcomes", n)
+		if n := len(l.committedRecords(accountTopics.Outcomes)); n != 7 && n != 8 {
+			t.Fatalf("got %d outcomes, want 7 or 8", n)
 		}
 
 		if _, err := kadm.NewClient(cl).DeleteGroup(l.context(10*time.Second), "cqrsflow.processor"); err != nil {
@@ -353,22 +354,22 @@ func TestAbsentOffsetIsNotZero(t *testing.T) {
 
 // A log that lost data stops the partition, and the error is reported.
 func TestLostLogStopsThePartition(t *testing.T) {
-	for name, lose := range map[string]func(*lab) error{
-		"topic made again": func(l *lab) error {
+	for name, lose := range map[string]func(*testEnv) error{
+		"topic made again": func(l *testEnv) error {
 			if err := l.cluster.DeleteTopic(accountTopics.Events); err != nil {
 				return err
 			}
 
 			return l.cluster.CreateTopic(accountTopics.Events, 1, nil)
 		},
-		"a gap": func(l *lab) error {
+		"a gap": func(l *testEnv) error {
 			l.dir = l.t.TempDir() // without a local store
 			return l.cluster.DeleteRecords(accountTopics.Events, 0, 2)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newLab(t, 1)
-			_, stop := l.process()
+			l := newTestEnv(t, 1)
+			_, stop := l.startProcessor()
 			p := l.publisher()
 			for range 4 {
 				l.do(p, command("gil", "deposit"), amount(1))
@@ -379,17 +380,17 @@ func TestLostLogStopsThePartition(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			proc, _ := l.process()
+			proc, _ := l.startProcessor()
 			part := l.await(proc, func(p Partition) bool { return p.State == stopped })
 			if !errors.Is(part.Err, event.ErrCorrupt) {
-				t.Fatalf("%+v", part)
+				t.Fatalf("got %+v, want ErrCorrupt", part)
 			}
 		})
 	}
 }
 
 // await polls the processor's status until a partition satisfies want.
-func (l *lab) await(p *Processor, want func(Partition) bool) Partition {
+func (l *testEnv) await(p *Processor, want func(Partition) bool) Partition {
 	l.t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
@@ -405,7 +406,7 @@ func (l *lab) await(p *Processor, want func(Partition) bool) Partition {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			l.t.Fatalf("partitions: %+v", parts)
+			l.t.Fatalf("timed out waiting for a partition; the partitions are %+v", parts)
 		}
 	}
 }
@@ -414,7 +415,7 @@ func (l *lab) await(p *Processor, want func(Partition) bool) Partition {
 // still missing. Reading the events only up to the last stable offset would miss them. The new owner waits for the
 // marker, or ends a transaction that can no longer be committed.
 func TestRestoreWaitsForOpenTransactions(t *testing.T) {
-	l := newLab(t, 1)
+	l := newTestEnv(t, 1)
 	p := l.publisher()
 	ctx := l.context(30 * time.Second)
 	// A departed owner has left a transaction with an event open.
@@ -446,10 +447,10 @@ func TestRestoreWaitsForOpenTransactions(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	l.process() // the timeout is ten minutes, so the processor has to end that transaction itself
+	l.startProcessor() // the timeout is ten minutes, so the processor has to end that transaction itself
 	if o := l.do(p, command("hal", "deposit"), amount(1)); o.Kind != event.Accepted || o.Version != 1 ||
 		state(t, o).Balance != 1 {
-		t.Fatalf("%+v", o)
+		t.Fatalf("got %+v, want Accepted with version 1 and balance 1", o)
 	}
 
 	if err := cl.EndTransaction(ctx, kgo.TryCommit); err == nil {
@@ -461,10 +462,10 @@ func TestRestoreWaitsForOpenTransactions(t *testing.T) {
 	}
 }
 
-// Invalid records are answered or skipped, and the others continue.
+// Invalid records get an Invalid outcome or are skipped, and later commands are still decided.
 func TestForeignRecords(t *testing.T) {
-	l := newLab(t, 1)
-	_, stop := l.process()
+	l := newTestEnv(t, 1)
+	_, stop := l.startProcessor()
 	p := l.publisher()
 	ctx := l.context(20 * time.Second)
 	cl, err := kgo.NewClient(append(l.kafka, kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
@@ -523,11 +524,11 @@ func TestForeignRecords(t *testing.T) {
 	}
 
 	if o := l.do(p, command("ida", "deposit"), amount(1)); o.Kind != event.Accepted || o.Version != 1 {
-		t.Fatalf("%+v", o)
+		t.Fatalf("got %+v, want Accepted with version 1", o)
 	}
 
 	invalid := 0
-	for _, r := range l.logged(accountTopics.Outcomes) {
+	for _, r := range l.committedRecords(accountTopics.Outcomes) {
 		o, err := record.ParseOutcome(r, "account", nil)
 		if err != nil {
 			t.Fatal(err)
@@ -538,22 +539,22 @@ func TestForeignRecords(t *testing.T) {
 	}
 
 	if invalid != len(bad) {
-		t.Fatalf("%d of %d bad commands were answered as invalid", invalid, len(bad))
+		t.Fatalf("%d of %d bad commands got an Invalid outcome, want all", invalid, len(bad))
 	}
 
 	stop()
 	l.dir = t.TempDir() // restoring skips it as well
-	l.process()
+	l.startProcessor()
 	if o := l.do(p, command("ida", "deposit"), amount(1)); o.Kind != event.Accepted || o.Version != 2 {
-		t.Fatalf("%+v", o)
+		t.Fatalf("got %+v, want Accepted with version 2", o)
 	}
 }
 
-// An event that cannot be read rejects all commands of its stream. Other streams continue.
+// If an event cannot be decoded, all commands of its stream are rejected. Other streams continue.
 func TestUndecodableEvent(t *testing.T) {
-	l := newLab(t, 1)
+	l := newTestEnv(t, 1)
 	ctx := l.context(20 * time.Second)
-	_, stop := l.process()
+	_, stop := l.startProcessor()
 	p := l.publisher()
 	l.do(p, command("kim", "deposit"), amount(1))
 	stop()
@@ -570,21 +571,21 @@ func TestUndecodableEvent(t *testing.T) {
 		ContentType:   record.JSON,
 		Data:          []byte(`{"delta":`),
 	})
-	l.process()
+	l.startProcessor()
 	if o := l.do(p, command("jan", "deposit"), amount(1)); o.Kind != event.Rejected ||
 		o.Code != producer.CodeStreamUndecodable {
-		t.Fatalf("%+v", o)
+		t.Fatalf("got %+v, want Rejected with CodeStreamUndecodable", o)
 	}
 
 	if o := l.do(p, command("kim", "deposit"), amount(1)); o.Kind != event.Accepted {
-		t.Fatalf("%+v", o)
+		t.Fatalf("got %+v, want Accepted", o)
 	}
 }
 
-// The client stops reading at a batch that would take too much memory when it is decompressed. The partition says so,
-// and how to go on, instead of being silent.
-func TestBombStopsItsPartition(t *testing.T) {
-	l := newLab(t, 1)
+// The client stops reading at a batch that would take too much memory when it is decompressed. The partition stops with
+// an error that explains how to continue.
+func TestDecompressionBombStopsItsPartition(t *testing.T) {
+	l := newTestEnv(t, 1)
 	cl, err := kgo.NewClient(append(l.kafka, kgo.ProducerBatchCompression(kgo.ZstdCompression()))...)
 	if err != nil {
 		t.Fatal(err)
@@ -605,16 +606,16 @@ func TestBombStopsItsPartition(t *testing.T) {
 		}
 	}
 
-	proc, _ := l.process(func(c *Config) {
+	proc, _ := l.startProcessor(func(c *Config) {
 		c.Kafka = append(l.kafka[:len(l.kafka):len(l.kafka)], kgo.MaxDecompressBatchBytes(8<<10))
 		c.Logger = quiet
 	})
 	p := l.await(proc, func(p Partition) bool { return p.State == stopped })
 	if !errors.Is(p.Err, event.ErrCorrupt) || !strings.Contains(p.Err.Error(), "delete the records before offset 2 ") {
-		t.Errorf("it stopped because of %v", p.Err)
+		t.Errorf("the partition stopped with %v, want ErrCorrupt and the offset to delete up to", p.Err)
 	}
 
-	if n := len(l.logged(accountTopics.Outcomes)); n != 1 {
-		t.Errorf("%d commands were decided before it stopped", n)
+	if n := len(l.committedRecords(accountTopics.Outcomes)); n != 1 {
+		t.Errorf("%d commands were decided before the partition stopped, want 1", n)
 	}
 }

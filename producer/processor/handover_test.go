@@ -14,8 +14,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
 )
 
-// Two processes share a folder. A partition that moves from one to the other brings its store along, unless its last
-// owner hangs. A spare store then takes the place of the first one, but only if it was restored.
+// Two processes share a folder. When a partition moves between them, the new owner reuses the store, unless the last
+// owner hangs and the new owner needs a spare store. The spare store later replaces the first one, but only if it was
+// restored successfully.
 func TestAStoreMovesWithItsPartition(t *testing.T) {
 	t.Parallel()
 	typ := accountType()
@@ -76,11 +77,11 @@ func TestAStoreMovesWithItsPartition(t *testing.T) {
 	}
 }
 
-// The last owner closes its store late, but before a spare one is built. The next owner serves with the first one.
+// The last owner closes its store late, but before a spare store is built. The next owner then uses the original store.
 func TestAStoreThatIsClosedLate(t *testing.T) {
-	l := newLab(t, 1)
+	l := newTestEnv(t, 1)
 	p := l.publisher()
-	_, stop := l.process()
+	_, stop := l.startProcessor()
 	l.do(p, command("s", "deposit"), amount(1))
 	stop()
 	first := filepath.Join(l.dir, "account", "0")
@@ -108,6 +109,6 @@ func TestAStoreThatIsClosedLate(t *testing.T) {
 	}
 
 	if o := l.do(p, command("s", "deposit"), amount(1)); o.Version != 2 {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v, want version 2", o)
 	}
 }

@@ -23,50 +23,53 @@ import (
 
 var reactors = principal.Principal{Kind: principal.Service, ID: event.ReactorService}
 
-// Whoever can read and write the commands topic cannot have a refused command carried out later, also not on the next
-// owner.
+// An attacker who can read and write the commands topic cannot replay the record of an unsuccessful command later, even
+// after the partition has changed owners.
 func TestCopiesOfRefusedCommands(t *testing.T) {
-	l, keys := newLab(t, 1), principal.Unkeyed()
+	l, keys := newTestEnv(t, 1), principal.Unkeyed()
 	withKeys := func(c *Config) { c.Principals, c.Dir = keys, t.TempDir() }
-	_, stop := l.process(withKeys)
+	_, stop := l.startProcessor(withKeys)
 	p := l.publisher()
 	conflicting := command("ada", "deposit")
 	conflicting.ExpectedVersion = new(event.Version(1))
-	var refused []event.Command
+	var unsuccessful []event.Command
 	for _, c := range []event.Command{command("ada", "withdraw"), conflicting} {
-		refused = append(refused, signed(t, keys, ada, time.Now(), c, amount(3)))
-		if o := l.do(p, refused[len(refused)-1], amount(3)); o.Kind == event.Accepted {
-			t.Fatalf("%+v", o)
+		unsuccessful = append(unsuccessful, signed(t, keys, ada, time.Now(), c, amount(3)))
+		if o := l.do(p, unsuccessful[len(unsuccessful)-1], amount(3)); o.Kind == event.Accepted {
+			t.Fatalf("got %+v, want an unsuccessful outcome", o)
 		}
 	}
 
 	l.do(p, command("ada", "deposit"), amount(10))
 	for _, owner := range []string{"the same", "one that has restored from the log"} {
-		for _, c := range refused {
+		for _, c := range unsuccessful {
 			if o := l.do(p, c, amount(3)); o.Kind != event.Denied || o.Code != producer.CodePrincipalInvalid ||
 				o.Principal != "" {
-				t.Errorf("a copy of %s, on %s owner: %+v", c.Type, owner, o)
+				t.Errorf("a copy of %s, on %s owner: got %+v, want Denied with CodePrincipalInvalid", c.Type, owner, o)
 			}
 		}
 
 		if owner == "the same" {
 			stop()
-			l.process(withKeys)
+			l.startProcessor(withKeys)
 		}
 	}
 
-	if o := l.do(p, signed(t, keys, ada, time.Now(), refused[0], amount(3)), amount(3)); o.Kind != event.Accepted ||
+	if o := l.do(p, signed(t, keys, ada, time.Now(), unsuccessful[0], amount(3)),
+		amount(3)); o.Kind != event.Accepted ||
 		state(t, o).Balance != 7 {
-		t.Errorf("the caller's own repeat: %+v", o)
+		t.Errorf("the caller's own repeat: got %+v, want Accepted with balance 7", o)
 	}
 }
 
-func TestReactorsCommandsAreParked(t *testing.T) {
-	l, keys := newLab(t, 1), principal.Unkeyed()
-	r := &rules{may: func(a *AuthorizationRequest) Decision {
+// A reactor's unsuccessful command is dead-lettered, unless the aggregate itself rejected it. A successful retry
+// removes the dead letter.
+func TestReactorCommandsAreDeadLettered(t *testing.T) {
+	l, keys := newTestEnv(t, 1), principal.Unkeyed()
+	r := &fakeAuthorizer{decide: func(a *AuthorizationRequest) Decision {
 		return Decision{Allowed: a.Stream != "forbidden" && a.Principal.ID != ""}
 	}}
-	l.process(func(c *Config) {
+	l.startProcessor(func(c *Config) {
 		c.Principals = keys
 		c.Authorize = r
 		c.Reject = []string{"account/poisoned"}
@@ -98,16 +101,16 @@ func TestReactorsCommandsAreParked(t *testing.T) {
 		send(caused(stream, op, 0), time.Now())
 	}
 
-	// the aggregate's own rejection, and a copy of its record
+	// The aggregate rejects this command, and then a copy of its record arrives.
 	l.do(p, send(caused("poor", "withdraw", 0), time.Now()), amount(1))
 	send(caused("expired", "deposit", 0), time.Now().Add(-time.Hour))
 	l.do(p, caused("unsigned", "deposit", 0), amount(1))
 	send(caused("mended", "deposit", 1), time.Now())
 	send(caused("bug", "panic", 1), time.Now())
 
-	parked := map[string]record.DeadLetter{}
-	for _, rec := range l.logged(topology.TopicsOf("", "account").DeadLetters) {
-		delete(parked, string(rec.Key))
+	deadLetters := map[string]record.DeadLetter{}
+	for _, rec := range l.committedRecords(topology.TopicsOf("", "account").DeadLetters) {
+		delete(deadLetters, string(rec.Key))
 		if rec.Value == nil {
 			continue
 		}
@@ -118,7 +121,7 @@ func TestReactorsCommandsAreParked(t *testing.T) {
 			t.Fatalf("%+v, %v", c, err)
 		}
 
-		parked[string(rec.Key)] = c
+		deadLetters[string(rec.Key)] = c
 	}
 
 	want := map[event.StreamID]struct {
@@ -132,22 +135,23 @@ func TestReactorsCommandsAreParked(t *testing.T) {
 		"expired":   {1, false},
 		"unsigned":  {1, false},
 	}
-	for _, c := range parked {
+	for _, c := range deadLetters {
 		if w, ok := want[event.StreamID(c.Stream)]; !ok || w.failures != c.Cause.Failures ||
 			w.automatic != c.Automatic {
-			t.Errorf("parked: %+v, want %+v", c, w)
+			t.Errorf("got dead letter %+v, want %+v", c, w)
 		}
 	}
 
-	if len(parked) != len(want) {
-		t.Errorf("%d are parked: %+v", len(parked), parked)
+	if len(deadLetters) != len(want) {
+		t.Errorf("got %d dead letters, want %d: %+v", len(deadLetters), len(want), deadLetters)
 	}
 }
 
+// Config.Reject rejects commands by position, by stream or by type. A mistyped entry is a configuration error.
 func TestAnOperatorRejectsCommands(t *testing.T) {
-	l := newLab(t, 1)
+	l := newTestEnv(t, 1)
 	l.typ.Commands = append(l.typ.Commands, aggregates.Command{Type: "account.v1.withdraw", Name: "withdraw"})
-	l.process(func(c *Config) { c.Reject = []string{"account/0@1", "account/eve", "account.v1.withdraw"} })
+	l.startProcessor(func(c *Config) { c.Reject = []string{"account/0@1", "account/eve", "account.v1.withdraw"} })
 	p := l.publisher()
 	for i, c := range []event.Command{
 		command("ada", "deposit"), command("ada", "deposit"), command("eve", "deposit"),
@@ -162,18 +166,18 @@ func TestAnOperatorRejectsCommands(t *testing.T) {
 		if _, err := NewProcessor(l.config(func(c *Config) {
 			c.Reject = []string{typo}
 		})); !errors.Is(err, event.ErrConfig) {
-			t.Errorf("%s: %v", typo, err)
+			t.Errorf("%s: got %v, want ErrConfig", typo, err)
 		}
 	}
 }
 
-// While a command is not decided to its end, the processor is not ready, and says how to reject it.
-func TestALoopIsNamed(t *testing.T) {
-	l := newLab(t, 1)
+// While a decision hangs, the partition is reported as stuck, with an error that explains how to reject the command.
+func TestStuckCommandIsReported(t *testing.T) {
+	l := newTestEnv(t, 1)
 	entered := make(chan struct{})
 	release := make(chan struct{})
-	hangs := &rules{may: func(*AuthorizationRequest) Decision { return Decision{Allowed: true} }}
-	hangs.become(func(*AuthorizationRequest) Decision {
+	hangs := &fakeAuthorizer{decide: func(*AuthorizationRequest) Decision { return Decision{Allowed: true} }}
+	hangs.setDecision(func(*AuthorizationRequest) Decision {
 		select {
 		case <-release:
 		case entered <- struct{}{}:
@@ -182,7 +186,7 @@ func TestALoopIsNamed(t *testing.T) {
 
 		return Decision{Allowed: true}
 	})
-	proc, _ := l.process(func(c *Config) {
+	proc, _ := l.startProcessor(func(c *Config) {
 		c.Authorize = hangs
 		c.TransactionTimeout = time.Second
 		c.CheckInterval = 20 * time.Millisecond
@@ -213,7 +217,7 @@ func TestALoopIsNamed(t *testing.T) {
 
 func recurse(n int) int { return recurse(n+1) + 1 } //nolint:staticcheck // it is meant to overflow the stack
 
-// After a stack overflow, which nothing can recover from, the next start names the command.
+// A stack overflow cannot be recovered from, so the next start logs the command that caused it.
 func TestACrashIsNamed(t *testing.T) {
 	const inChild = "CRASH_IN"
 	var log bytes.Buffer
@@ -254,6 +258,6 @@ func TestACrashIsNamed(t *testing.T) {
 	_, closeTrail = open()
 	closeTrail()
 	if log.Len() > 0 {
-		t.Errorf("after an orderly end: %s", &log)
+		t.Errorf("after an orderly shutdown: got the log %s, want none", &log)
 	}
 }

@@ -32,8 +32,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// TestMain runs more tests at a time than there are cores, because they mostly wait: for brokers, groups and retries.
-// Under the race detector, which -short is for, they mostly compute.
+// TestMain runs more tests at a time than there are cores, because they mostly wait for brokers, groups and retries.
+// This does not apply with -short, which is meant for the race detector, where the tests mostly compute.
 func TestMain(m *testing.M) {
 	testmode.SetParallelism(8)
 	m.Run()
@@ -119,7 +119,7 @@ func (accountCodec) ValidateCommand(body any) []event.FieldError {
 	return nil
 }
 
-// unwritable is the amount of an event that the codec refuses.
+// unwritable is the amount of an event that the codec cannot encode.
 const unwritable = math.MinInt64
 
 func (accountCodec) EncodeEvent(buf []byte, body any) (string, string, []byte, error) {
@@ -186,8 +186,9 @@ func accountType(more ...aggregates.Variant) *aggregates.Type {
 
 var accountTopics = topology.TopicsOf("", "account")
 
-// lab is a Kafka cluster with the account's topics, and a folder for local stores. Tests that have one run in parallel.
-type lab struct {
+// testEnv is a Kafka cluster with the account's topics, and a folder for local stores. Tests that create a testEnv run
+// in parallel.
+type testEnv struct {
 	t          testing.TB
 	cluster    *kfake.Cluster
 	kafka      []kgo.Opt
@@ -196,7 +197,7 @@ type lab struct {
 	typ        *aggregates.Type
 }
 
-func newLab(t testing.TB, partitions int32, opts ...kfake.Opt) *lab {
+func newTestEnv(t testing.TB, partitions int32, opts ...kfake.Opt) *testEnv {
 	t.Helper()
 	if t, ok := t.(*testing.T); ok { // benchmarks run alone
 		t.Parallel()
@@ -213,7 +214,7 @@ func newLab(t testing.TB, partitions int32, opts ...kfake.Opt) *lab {
 
 	embedded.LimitByPartition(cluster)
 	t.Cleanup(cluster.Close)
-	return &lab{
+	return &testEnv{
 		t:          t,
 		cluster:    cluster,
 		kafka:      []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.MetadataMinAge(10 * time.Millisecond)},
@@ -223,13 +224,13 @@ func newLab(t testing.TB, partitions int32, opts ...kfake.Opt) *lab {
 	}
 }
 
-func (l *lab) context(d time.Duration) context.Context {
+func (l *testEnv) context(d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	l.t.Cleanup(cancel)
 	return ctx
 }
 
-func (l *lab) config(change ...func(*Config)) Config {
+func (l *testEnv) config(change ...func(*Config)) Config {
 	cfg := Config{
 		Kafka:          l.kafka,
 		Types:          []*aggregates.Type{l.typ},
@@ -256,8 +257,8 @@ func (w testLog) Write(b []byte) (int, error) {
 
 var quiet = slog.New(slog.NewTextHandler(io.Discard, nil))
 
-// process runs a processor until stop is called, which waits for Run to return.
-func (l *lab) process(change ...func(*Config)) (p *Processor, stop func()) {
+// startProcessor runs a processor until stop is called, which waits for Run to return.
+func (l *testEnv) startProcessor(change ...func(*Config)) (p *Processor, stop func()) {
 	l.t.Helper()
 	p, err := NewProcessor(l.config(change...))
 	if err != nil {
@@ -267,8 +268,8 @@ func (l *lab) process(change ...func(*Config)) (p *Processor, stop func()) {
 	return p, l.run(p)
 }
 
-// run is process for a processor that exists.
-func (l *lab) run(p *Processor) (stop func()) {
+// run is like startProcessor, but runs an existing processor.
+func (l *testEnv) run(p *Processor) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
@@ -292,7 +293,7 @@ func (l *lab) run(p *Processor) (stop func()) {
 }
 
 // publisher runs a publisher until the test ends.
-func (l *lab) publisher(change ...func(*producer.PublisherConfig)) *producer.Publisher {
+func (l *testEnv) publisher(change ...func(*producer.PublisherConfig)) *producer.Publisher {
 	l.t.Helper()
 	cfg := producer.PublisherConfig{Kafka: l.kafka, Aggregates: []string{"account"}, Logger: quiet}
 	for _, f := range change {
@@ -308,8 +309,8 @@ func (l *lab) publisher(change ...func(*producer.PublisherConfig)) *producer.Pub
 	return p
 }
 
-// refusal returns the response to a produce request that the broker refuses.
-func refusal(r *kmsg.ProduceRequest, why *kerr.Error) *kmsg.ProduceResponse {
+// produceFailure returns a response that fails every partition of a produce request with the given error.
+func produceFailure(r *kmsg.ProduceRequest, why *kerr.Error) *kmsg.ProduceResponse {
 	resp := r.ResponseKind().(*kmsg.ProduceResponse)
 	for _, topic := range r.Topics {
 		rt := kmsg.NewProduceResponseTopic()
@@ -333,7 +334,7 @@ func command(stream, op string) event.Command {
 func amount(n int) []byte { return fmt.Appendf(nil, `{"amount":%d}`, n) }
 
 // do publishes a command and returns its outcome.
-func (l *lab) do(p *producer.Publisher, c event.Command, body []byte) event.Outcome {
+func (l *testEnv) do(p *producer.Publisher, c event.Command, body []byte) event.Outcome {
 	l.t.Helper()
 	o, err := p.Do(l.context(30*time.Second), c, "account", record.JSON, body)
 	if err != nil {
@@ -354,8 +355,8 @@ func state(t testing.TB, o event.Outcome) accountState {
 	return s
 }
 
-// logged returns a topic's committed records.
-func (l *lab) logged(topic string) []*kgo.Record {
+// committedRecords returns a topic's committed records.
+func (l *testEnv) committedRecords(topic string) []*kgo.Record {
 	l.t.Helper()
 	ctx := l.context(30 * time.Second)
 	cl, err := kgo.NewClient(l.kafka...)
@@ -388,10 +389,10 @@ func (l *lab) logged(topic string) []*kgo.Record {
 }
 
 // events returns the committed events by stream. It fails the test if versions have a gap or a duplicate.
-func (l *lab) events() map[event.StreamID][]event.Envelope {
+func (l *testEnv) events() map[event.StreamID][]event.Envelope {
 	l.t.Helper()
 	out := map[event.StreamID][]event.Envelope{}
-	for _, r := range l.logged(accountTopics.Events) {
+	for _, r := range l.committedRecords(accountTopics.Events) {
 		var e event.Envelope
 		if err := record.ParseEvent(r, "account", nil, &e); err != nil {
 			l.t.Fatal(err)

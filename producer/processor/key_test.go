@@ -11,12 +11,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
-// A command with an oversized key is answered, and the ones after it are decided.
+// A command with an oversized key does not block its partition: later commands are still decided.
 func TestOversizedKey(t *testing.T) {
 	for name, size := range map[string]int{"compressed": 3 << 20, "just below the broker's bound": 1<<20 - 300} {
 		t.Run(name, func(t *testing.T) {
-			l := newLab(t, 1)
-			l.process()
+			l := newTestEnv(t, 1)
+			l.startProcessor()
 			p := l.publisher()
 			l.do(p, command("s0", "deposit"), amount(1))
 			cl, err := kgo.NewClient(append(l.kafka, kgo.ProducerBatchMaxBytes(8<<20),
@@ -42,7 +42,7 @@ func TestOversizedKey(t *testing.T) {
 			ctx := l.context(15 * time.Second)
 			o, err := p.Do(ctx, command("s0", "deposit"), "account", record.JSON, amount(1))
 			if err != nil || o.Kind != event.Accepted {
-				t.Fatal("the partition does not flow on:", o.Kind, err)
+				t.Fatal("the next command was not accepted:", o.Kind, err)
 			}
 		})
 	}

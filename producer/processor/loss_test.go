@@ -14,11 +14,11 @@ import (
 )
 
 // Topics are deleted and recreated, one by one and together. The partition stops and decides nothing. After a recovery,
-// it continues with what the log has.
-func TestTopicsMadeAgain(t *testing.T) {
+// it continues with the records that remain in the log.
+func TestRecreatedTopics(t *testing.T) {
 	for name, c := range map[string]struct {
 		topics []string
-		// version is that of stream s0 after the next deposit. It was eight before the loss.
+		// version is the version of stream s0 after the next deposit. It was eight before the loss.
 		version event.Version
 		running bool
 		// named are the losses that Kafka does not show, because the recorded IDs are lost with the snapshots.
@@ -48,8 +48,8 @@ func TestTopicsMadeAgain(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newLossLab(t)
-			proc, stop := l.process(l.looking)
+			l := newLossEnv(t)
+			proc, stop := l.startProcessor(l.detectLosses)
 			l.fill(l.publisher())
 			if !c.running {
 				stop()
@@ -68,17 +68,17 @@ func TestTopicsMadeAgain(t *testing.T) {
 					l.check()
 				}
 
-				proc, stop = l.process(l.looking)
+				proc, stop = l.startProcessor(l.detectLosses)
 			}
 
-			why := l.stopped(proc)
+			why := l.awaitStopped(proc)
 			if !strings.Contains(why, "`cqrsflow recover --lost "+accountTopics.Commands[:len("cqrsflow.account.")]) {
-				t.Errorf("it says %s", why)
+				t.Errorf("the partition stopped with %s, want the command to recover", why)
 			}
 
 			before := l.end(accountTopics.Events) + l.end(accountTopics.Outcomes)
-			if len(l.asides()) > 0 {
-				t.Error("the store was set aside before the log was recovered")
+			if len(l.archivedStores()) > 0 {
+				t.Error("the store was archived before the log was recovered")
 			}
 
 			stop()
@@ -90,10 +90,10 @@ func TestTopicsMadeAgain(t *testing.T) {
 				t.Error("something was written while the partition had stopped")
 			}
 
-			proc, stop = l.process(l.looking)
-			l.serves(proc)
-			if len(l.asides()) != 1 {
-				t.Errorf("set aside: %v", l.asides())
+			proc, stop = l.startProcessor(l.detectLosses)
+			l.awaitServing(proc)
+			if len(l.archivedStores()) != 1 {
+				t.Errorf("got the archived stores %v, want one", l.archivedStores())
 			}
 
 			// The waiting command was decided first, then this one.
@@ -109,13 +109,13 @@ func TestTopicsMadeAgain(t *testing.T) {
 
 			stop()
 			if lost := l.recover(); len(lost) > 0 {
-				t.Errorf("lost again: %v", lost)
+				t.Errorf("second recovery: got %v, want no losses", lost)
 			}
 
 			l.events() // checks that there are no gaps
 			// A process without a local store arrives at the same result.
 			l.dir = t.TempDir()
-			l.process(l.looking)
+			l.startProcessor(l.detectLosses)
 			if o := l.do(l.publisher(), command("s0", "deposit"), amount(1)); o.Version != want+1 {
 				t.Fatalf("without a store: %+v, want version %d", o, want+1)
 			}
@@ -123,50 +123,50 @@ func TestTopicsMadeAgain(t *testing.T) {
 	}
 }
 
-// Topics with other IDs than the recorded ones also stop a partition without a local store, which nothing else would
-// do.
+// If the topic IDs differ from the recorded IDs, the partition stops even without a local store. No other check would
+// detect this loss.
 func TestOtherTopicsThanRecorded(t *testing.T) {
-	l := newLossLab(t)
+	l := newLossEnv(t)
 	l.delete(accountTopics.All()...)
 	l.apply()
-	proc, stop := l.process(l.looking)
-	if why := l.stopped(proc); !strings.Contains(why, "was deleted and recreated") {
-		t.Errorf("it says %s", why)
+	proc, stop := l.startProcessor(l.detectLosses)
+	if why := l.awaitStopped(proc); !strings.Contains(why, "was deleted and recreated") {
+		t.Errorf("the partition stopped with %s, want a recreated topic as the reason", why)
 	}
 
 	stop()
 	l.recover(accountTopics.Events)
-	proc, _ = l.process(l.looking)
-	l.serves(proc)
+	proc, _ = l.startProcessor(l.detectLosses)
+	l.awaitServing(proc)
 	if o := l.do(l.publisher(), command("s0", "deposit"), amount(1)); o.Version != 1 {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v, want version 1", o)
 	}
 }
 
 // Recovering from a loss that did not happen costs no data: the partition's store is rebuilt.
 func TestRecoveredThoughNothingWasLost(t *testing.T) {
-	l := newLossLab(t)
-	_, stop := l.process(l.looking)
+	l := newLossEnv(t)
+	_, stop := l.startProcessor(l.detectLosses)
 	l.fill(l.publisher())
 	if _, err := l.top.Recover(l.context(20*time.Second),
 		accountTopics.Events+"/0"); !errors.Is(err, event.ErrConfig) ||
 		!strings.Contains(err.Error(), "stop every role first") {
-		t.Errorf("while a processor runs: %v", err)
+		t.Errorf("while a processor runs: got %v, want ErrConfig", err)
 	}
 
 	stop()
 	l.recover(accountTopics.Events + "/0")
-	proc, _ := l.process(l.looking)
-	l.await(proc, func(p Partition) bool { return p.State == serving && len(l.asides()) == 1 })
+	proc, _ := l.startProcessor(l.detectLosses)
+	l.await(proc, func(p Partition) bool { return p.State == serving && len(l.archivedStores()) == 1 })
 	if o := l.do(l.publisher(), command("s0", "deposit"), amount(1)); o.Version != 9 {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v, want version 9", o)
 	}
 }
 
 // Snapshots are a cache, so losing them stops nothing.
-func TestSnapshotsMadeAgain(t *testing.T) {
-	l := newLossLab(t)
-	_, stop := l.process(l.looking)
+func TestRecreatedSnapshotsTopic(t *testing.T) {
+	l := newLossEnv(t)
+	_, stop := l.startProcessor(l.detectLosses)
 	l.fill(l.publisher())
 	stop()
 	l.delete(accountTopics.Snapshots)
@@ -174,24 +174,24 @@ func TestSnapshotsMadeAgain(t *testing.T) {
 	l.check()
 	for _, dir := range []string{l.dir, t.TempDir()} {
 		l.dir = dir
-		proc, stop := l.process(l.looking)
-		l.serves(proc)
+		proc, stop := l.startProcessor(l.detectLosses)
+		l.awaitServing(proc)
 		stop()
 	}
 
 	if lost := l.recover(); len(lost) > 0 {
-		t.Errorf("recovered: %v", lost)
+		t.Errorf("recovered: got %v, want no losses", lost)
 	}
 }
 
 // The topic is the same, but ends before what was processed. A second loss stops the partition again.
 func TestTruncatedEvents(t *testing.T) {
-	l := newLossLab(t)
-	_, stop := l.process(l.looking)
+	l := newLossEnv(t)
+	_, stop := l.startProcessor(l.detectLosses)
 	l.fill(l.publisher())
 	stop()
-	cutBack := l.mark(accountTopics.Events)
-	_, stop = l.process(l.looking)
+	cutBack := l.backUp(accountTopics.Events)
+	_, stop = l.startProcessor(l.detectLosses)
 	p := l.publisher()
 	l.fill(p)
 	repeated := command("fresh", "deposit")
@@ -200,26 +200,26 @@ func TestTruncatedEvents(t *testing.T) {
 	stop()
 	for round := range 2 {
 		cutBack()
-		proc, stop := l.process(l.looking)
-		if why := l.stopped(proc); !strings.Contains(why, "recover --lost "+accountTopics.Events+"/0") {
-			t.Errorf("it says %s", why)
+		proc, stop := l.startProcessor(l.detectLosses)
+		if why := l.awaitStopped(proc); !strings.Contains(why, "recover --lost "+accountTopics.Events+"/0") {
+			t.Errorf("the partition stopped with %s, want the command to recover", why)
 		}
 
 		stop()
 		before := l.end(accountTopics.Events)
 		// No other group proves the loss, so it has to be named.
 		if lost := l.recover(); len(lost) > 0 {
-			t.Errorf("recovered without being named: %v", lost)
+			t.Errorf("recovered without being named: got %v, want no losses", lost)
 		}
 
 		if lost := l.recover(accountTopics.Events + "/0"); len(lost) != 1 {
-			t.Errorf("recovered: %v", lost)
+			t.Errorf("recovered: got %v, want one loss", lost)
 		}
 
-		proc, stop = l.process(l.looking)
-		l.serves(proc)
-		if got := len(l.asides()); got == 0 {
-			t.Error("no store was set aside")
+		proc, stop = l.startProcessor(l.detectLosses)
+		l.awaitServing(proc)
+		if got := len(l.archivedStores()); got == 0 {
+			t.Error("no store was archived")
 		}
 
 		if end := l.end(accountTopics.Events); end != before {
@@ -229,11 +229,11 @@ func TestTruncatedEvents(t *testing.T) {
 		// Eight events of each stream remain, and none of "fresh", whose command is forgotten.
 		p := l.publisher()
 		if o := l.do(p, command("s0", "deposit"), amount(1)); o.Version != 9 || state(t, o).Balance != 9 {
-			t.Errorf("round %d: %+v", round, o)
+			t.Errorf("round %d: got %+v, want version 9 and balance 9", round, o)
 		}
 
 		if o := l.do(p, repeated, amount(1)); o.Version != 1 || o.Replayed {
-			t.Errorf("round %d: %+v", round, o)
+			t.Errorf("round %d: got %+v, want version 1, not replayed", round, o)
 		}
 
 		l.fill(p) // beyond the offsets of the lost ones
@@ -241,9 +241,9 @@ func TestTruncatedEvents(t *testing.T) {
 		l.events()
 		// Snapshots of lost events are still in the topic. An owner without a local store must not use them.
 		l.dir = t.TempDir()
-		_, stop = l.process(l.looking)
+		_, stop = l.startProcessor(l.detectLosses)
 		if o := l.do(l.publisher(), command("s1", "deposit"), amount(0)); o.Version != 17 || state(t, o).Balance != 16 {
-			t.Errorf("round %d, without a store: %+v", round, o)
+			t.Errorf("round %d, without a store: got %+v, want version 17 and balance 16", round, o)
 		}
 
 		stop()
@@ -252,62 +252,62 @@ func TestTruncatedEvents(t *testing.T) {
 
 // A snapshot of an event that the log does not have stops an owner without a local store.
 func TestSnapshotsNewerThanTheEvents(t *testing.T) {
-	l := newLossLab(t)
-	_, stop := l.process(l.looking)
+	l := newLossEnv(t)
+	_, stop := l.startProcessor(l.detectLosses)
 	l.fill(l.publisher())
 	stop()
-	cutBack := l.mark(accountTopics.Events)
-	_, stop = l.process(l.looking)
+	cutBack := l.backUp(accountTopics.Events)
+	_, stop = l.startProcessor(l.detectLosses)
 	l.fill(l.publisher())
 	stop()
 	cutBack()
 	l.dir = t.TempDir()
-	proc, stop := l.process(l.looking)
-	if why := l.stopped(proc); !strings.Contains(why, "snapshot") {
-		t.Errorf("it says %s", why)
+	proc, stop := l.startProcessor(l.detectLosses)
+	if why := l.awaitStopped(proc); !strings.Contains(why, "snapshot") {
+		t.Errorf("the partition stopped with %s, want a snapshot as the reason", why)
 	}
 
 	stop()
 	l.recover(accountTopics.Events)
-	proc, _ = l.process(l.looking)
-	l.serves(proc)
+	proc, _ = l.startProcessor(l.detectLosses)
+	l.awaitServing(proc)
 	if o := l.do(l.publisher(), command("s0", "deposit"), amount(1)); o.Version != 9 {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v, want version 9", o)
 	}
 }
 
 // Truncated records may come back. A restarted processor then continues with its store.
 func TestTheLogIsWholeAgain(t *testing.T) {
-	l := newLossLab(t)
-	_, stop := l.process(l.looking)
+	l := newLossEnv(t)
+	_, stop := l.startProcessor(l.detectLosses)
 	l.fill(l.publisher())
 	stop()
-	cutBack := l.mark(accountTopics.Events)
-	_, stop = l.process(l.looking)
+	cutBack := l.backUp(accountTopics.Events)
+	_, stop = l.startProcessor(l.detectLosses)
 	l.fill(l.publisher())
 	stop()
-	putBack := l.mark(accountTopics.Events)
+	putBack := l.backUp(accountTopics.Events)
 	cutBack()
-	proc, stop := l.process(l.looking)
-	l.stopped(proc)
+	proc, stop := l.startProcessor(l.detectLosses)
+	l.awaitStopped(proc)
 	stop()
 	putBack()
-	proc, _ = l.process(l.looking)
-	l.serves(proc)
-	if o := l.do(l.publisher(), command("s0", "deposit"), amount(1)); o.Version != 17 || len(l.asides()) > 0 {
-		t.Errorf("%+v, set aside: %v", o, l.asides())
+	proc, _ = l.startProcessor(l.detectLosses)
+	l.awaitServing(proc)
+	if o := l.do(l.publisher(), command("s0", "deposit"), amount(1)); o.Version != 17 || len(l.archivedStores()) > 0 {
+		t.Errorf("got %+v and the archived stores %v, want version 17 and no archived store", o, l.archivedStores())
 	}
 }
 
 // The log is truncated while a partition serves. The transaction that notices is aborted, and the partition stops. It
 // remains stopped even when the log has grown beyond the lost offsets.
 func TestCutOffWhileServing(t *testing.T) {
-	l := newLossLab(t)
-	_, stop := l.process(l.looking)
+	l := newLossEnv(t)
+	_, stop := l.startProcessor(l.detectLosses)
 	l.fill(l.publisher())
 	stop()
-	cutBack := l.mark(accountTopics.Events)
-	proc, stop := l.process(l.looking)
+	cutBack := l.backUp(accountTopics.Events)
+	proc, stop := l.startProcessor(l.detectLosses)
 	p := l.publisher()
 	for range 3 {
 		l.do(p, command("s0", "deposit"), amount(1))
@@ -328,34 +328,34 @@ func TestCutOffWhileServing(t *testing.T) {
 		}
 	}
 
-	l.stopped(proc)
+	l.awaitStopped(proc)
 	if got := len(l.events()["s0"]); got != 8 {
 		t.Errorf("stream s0 has %d events, want the 8 that are left", got)
 	}
 
 	stop()
 	for l.end(accountTopics.Events) < 200 { // as if others had also aborted transactions
-		l.aborted(20)
+		l.writeAborted(20)
 	}
 
-	proc, stop = l.process(l.looking)
-	l.stopped(proc)
+	proc, stop = l.startProcessor(l.detectLosses)
+	l.awaitStopped(proc)
 	stop()
 	l.recover(accountTopics.Events + "/0")
-	proc, _ = l.process(l.looking)
-	l.serves(proc)
+	proc, _ = l.startProcessor(l.detectLosses)
+	l.awaitServing(proc)
 	if o := l.do(l.publisher(), command("s0", "deposit"), amount(1)); o.Version < 9 {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v, want at least version 9", o)
 	}
 
 	l.events()
 }
 
-// A gap in the log itself stops the partition. The error says what an operator can do, which does not include a
+// A gap in a stream's versions stops the partition. The error lists the operator's options, which do not include a
 // recovery.
 func TestGapInTheLog(t *testing.T) {
-	l := newLossLab(t)
-	_, stop := l.process(l.looking)
+	l := newLossEnv(t)
+	_, stop := l.startProcessor(l.detectLosses)
 	l.do(l.publisher(), command("a", "deposit"), amount(1))
 	stop()
 	cl, err := kgo.NewClient(
@@ -390,22 +390,22 @@ func TestGapInTheLog(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	proc, _ := l.process(l.looking)
-	why := l.stopped(proc)
+	proc, _ := l.startProcessor(l.detectLosses)
+	why := l.awaitStopped(proc)
 	for _, want := range []string{
 		accountTopics.Events + "/0", "stream a has version 3", "after version 1",
 		"topology verify", "restart the processor",
 	} {
 		if !strings.Contains(why, want) {
-			t.Errorf("it says %s, without %q", why, want)
+			t.Errorf("the partition stopped with %s, want it to contain %q", why, want)
 		}
 	}
 }
 
-// A log without its beginning is no loss if there are snapshots. Otherwise nothing can recover it.
+// The beginning of the log may be missing if snapshots cover it. Without snapshots, the loss cannot be recovered.
 func TestBeginningIsGone(t *testing.T) {
-	l := newLossLab(t)
-	_, stop := l.process(l.looking)
+	l := newLossEnv(t)
+	_, stop := l.startProcessor(l.detectLosses)
 	l.fill(l.publisher())
 	stop()
 	if err := l.cluster.DeleteRecords(accountTopics.Events, 0, 3); err != nil {
@@ -413,9 +413,9 @@ func TestBeginningIsGone(t *testing.T) {
 	}
 
 	l.dir = t.TempDir()
-	_, stop = l.process(l.looking)
+	_, stop = l.startProcessor(l.detectLosses)
 	if o := l.do(l.publisher(), command("s0", "deposit"), amount(1)); o.Version != 9 {
-		t.Errorf("with snapshots: %+v", o)
+		t.Errorf("with snapshots: got %+v, want version 9", o)
 	}
 
 	stop()
@@ -423,18 +423,18 @@ func TestBeginningIsGone(t *testing.T) {
 	l.apply()
 	l.check()
 	l.dir = t.TempDir()
-	proc, _ := l.process(l.looking)
-	if why := l.stopped(proc); !strings.Contains(why, "begins at offset 3") ||
+	proc, _ := l.startProcessor(l.detectLosses)
+	if why := l.awaitStopped(proc); !strings.Contains(why, "begins at offset 3") ||
 		strings.Contains(why, "cqrsflow recover") {
-		t.Errorf("it says %s", why)
+		t.Errorf("the partition stopped with %s, want the first offset and no advice to recover", why)
 	}
 }
 
-// Accepting one loss does not accept the next: the beginning of the log that was left is missed like any other.
+// Accepting one loss does not accept later losses. If the remaining log loses its beginning, the partition stops again.
 func TestBeginningIsGoneAfterARecovery(t *testing.T) {
-	l := newLossLab(t)
+	l := newLossEnv(t)
 	l.recover(accountTopics.Events)
-	_, stop := l.process()
+	_, stop := l.startProcessor()
 	p := l.publisher()
 	l.do(p, command("forgotten", "deposit"), amount(1))
 	l.do(p, command("s", "deposit"), amount(1))
@@ -444,60 +444,60 @@ func TestBeginningIsGoneAfterARecovery(t *testing.T) {
 	}
 
 	l.dir = t.TempDir()
-	proc, stop := l.process()
-	if why := l.stopped(proc); !strings.Contains(why, "begins at offset 1") {
-		t.Errorf("it says %s", why)
+	proc, stop := l.startProcessor()
+	if why := l.awaitStopped(proc); !strings.Contains(why, "begins at offset 1") {
+		t.Errorf("the partition stopped with %s, want the first offset", why)
 	}
 
 	stop()
 	l.recover(accountTopics.Events)
-	l.process()
+	l.startProcessor()
 	if o := l.do(p, command("s", "deposit"), amount(1)); o.Version != 2 {
-		t.Errorf("once this loss is accepted, too: %+v", o)
+		t.Errorf("once this loss is accepted, too: got %+v, want version 2", o)
 	}
 }
 
-// The log was truncated and has grown beyond its old end by the time that a transaction fails. Its end shows nothing,
-// but the last event is gone.
+// The log was truncated and has grown beyond its old end by the time that a transaction fails. The end offset does not
+// show the loss, but the missing last event does.
 func TestCutOffAndGrown(t *testing.T) {
-	l := newLossLab(t)
-	_, stop := l.process(l.looking)
+	l := newLossEnv(t)
+	_, stop := l.startProcessor(l.detectLosses)
 	l.fill(l.publisher())
 	stop()
-	cutBack := l.mark(accountTopics.Events)
-	proc, _ := l.process(l.looking)
+	cutBack := l.backUp(accountTopics.Events)
+	proc, _ := l.startProcessor(l.detectLosses)
 	for range 3 {
 		l.do(l.publisher(), command("s0", "deposit"), amount(1))
 	}
 
 	cutBack()
-	l.aborted(50)
-	l.outOfOrder()
+	l.writeAborted(50)
+	l.failOutOfOrder()
 	if _, err := l.publisher().Publish(l.context(10*time.Second), command("s0", "deposit"), "account", record.JSON,
 		amount(1)); err != nil {
 		t.Fatal(err)
 	}
 
-	if why := l.stopped(proc); !strings.Contains(why, "version 11 of stream s0 was written") {
-		t.Errorf("it says %s", why)
+	if why := l.awaitStopped(proc); !strings.Contains(why, "version 11 of stream s0 was written") {
+		t.Errorf("the partition stopped with %s, want the lost version 11 of s0", why)
 	}
 }
 
-// If a broker has only forgotten what a producer wrote last, the next producer continues.
+// If a broker has lost only a producer's sequence numbers, the next producer continues.
 func TestOutOfOrder(t *testing.T) {
-	l := newLossLab(t)
-	proc, _ := l.process(l.looking)
+	l := newLossEnv(t)
+	proc, _ := l.startProcessor(l.detectLosses)
 	l.fill(l.publisher())
-	l.outOfOrder()
+	l.failOutOfOrder()
 	if o := l.do(l.publisher(), command("s0", "deposit"), amount(1)); o.Version != 9 {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v, want version 9", o)
 	}
 
-	l.serves(proc)
+	l.awaitServing(proc)
 	l.events()
 }
 
-// Some records of a transaction can fail, and the others be written at offsets that were used before.
+// An offset regression is detected even if some records of the transaction failed and have no offset.
 func TestRegressedAfterFailedRecords(t *testing.T) {
 	at := func(offset int64) *kgo.Record { return &kgo.Record{Offset: offset} }
 	p := &partition{typ: accountType(), topics: accountTopics}

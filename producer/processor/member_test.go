@@ -18,20 +18,20 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// patient configures a member with a long session.
-func patient(c *Config) {
+// longSession configures a member with a long session timeout.
+func longSession(c *Config) {
 	c.SessionTimeout = 4 * time.Minute
 	c.TransactionTimeout = time.Second
 }
 
-// another configures a second process.
-func another(l *lab) func(*Config) {
+// secondProcess returns an option that configures a second process.
+func secondProcess(l *testEnv) func(*Config) {
 	dir := l.t.TempDir()
 	return func(c *Config) { c.Instance, c.Dir = "another", dir }
 }
 
 // member returns a client in the processor's group, which dies without leaving it when ctx ends.
-func (l *lab) member(ctx context.Context, p *Processor, opts ...kgo.Opt) *kgo.Client {
+func (l *testEnv) member(ctx context.Context, p *Processor, opts ...kgo.Opt) *kgo.Client {
 	l.t.Helper()
 	cl, err := kgo.NewClient(append(append([]kgo.Opt{
 		kgo.WithContext(ctx),
@@ -49,11 +49,11 @@ func (l *lab) member(ctx context.Context, p *Processor, opts ...kgo.Opt) *kgo.Cl
 	return cl
 }
 
-// A member that was removed from the group although it lives commits nothing any more, not even the transaction that it
-// was just committing. Every command still has its events exactly once.
-func TestRemovedAlthoughItLives(t *testing.T) {
+// A member that is removed from the group while it is still running commits nothing more, not even the transaction that
+// it was committing. Every command still has its events exactly once.
+func TestRemovedRunningMemberCannotCommit(t *testing.T) {
 	const removals = 5
-	l := newLab(t, 2)
+	l := newTestEnv(t, 2)
 	var aborted, removed atomic.Int32
 	count := func(c *Config) {
 		c.Logger = quiet
@@ -63,10 +63,10 @@ func TestRemovedAlthoughItLives(t *testing.T) {
 			}
 		}
 	}
-	l.process(count)
-	l.process(count, another(l))
+	l.startProcessor(count)
+	l.startProcessor(count, secondProcess(l))
 	p := l.publisher()
-	l.traffic(p, "calm", 10)
+	l.sendDeposits(p, "calm", 10)
 	before := aborted.Load()
 	cl, err := kgo.NewClient(l.kafka...)
 	if err != nil {
@@ -88,7 +88,7 @@ func TestRemovedAlthoughItLives(t *testing.T) {
 	})
 	commands := 10
 	for round := 0; removed.Load() < removals; round++ {
-		l.traffic(p, fmt.Sprint("storm", round), 20)
+		l.sendDeposits(p, fmt.Sprint("storm", round), 20)
 		commands += 20
 	}
 
@@ -97,14 +97,15 @@ func TestRemovedAlthoughItLives(t *testing.T) {
 			n, removals)
 	}
 
-	l.exactlyOnce(commands)
+	l.checkExactlyOnce(commands)
 }
 
-// While a member has died and another one joins, the rest continue. They do not wait until its session times out.
+// When one member has died and another one joins, the remaining members continue without waiting for the dead member's
+// session timeout.
 func TestMissingMember(t *testing.T) {
-	l := newLab(t, 2)
-	first, _ := l.process(patient)
-	await(t, "it serves", func() bool { return served(first) == 2 })
+	l := newTestEnv(t, 2)
+	first, _ := l.startProcessor(longSession)
+	await(t, "the processor serves all partitions", func() bool { return served(first) == 2 })
 	ctx, kill := context.WithCancel(t.Context())
 	defer kill()
 	assigned := make(chan struct{})
@@ -116,10 +117,10 @@ func TestMissingMember(t *testing.T) {
 		}))
 	defer dead.Close()
 	<-assigned
-	await(t, "they share", func() bool { return served(first) == 1 })
+	await(t, "the members share the partitions", func() bool { return served(first) == 1 })
 	mine, _, _ := first.Status()
 	kill()
-	l.process(patient, another(l))
+	l.startProcessor(longSession, secondProcess(l))
 	stream := "s0"
 	for n := 1; topology.PartitionOf(event.StreamID(stream), 2) != mine[0].Number; n++ {
 		stream = fmt.Sprint("s", n)
@@ -131,9 +132,10 @@ func TestMissingMember(t *testing.T) {
 	}
 }
 
-// A process that stops while the group waits for a member does not wait as well, and the others do not wait for it.
+// A processor can stop while a rebalance waits for another member. It does not wait for the rebalance, and it leaves
+// the group.
 func TestEndWhileTheGroupWaits(t *testing.T) {
-	l := newLab(t, 3)
+	l := newTestEnv(t, 3)
 	var joins atomic.Int64
 	var mine atomic.Value // the processor's member ID
 	l.cluster.ControlKey(int16(kmsg.JoinGroup), func(r kmsg.Request) (kmsg.Response, error, bool) {
@@ -144,8 +146,8 @@ func TestEndWhileTheGroupWaits(t *testing.T) {
 
 		return nil, nil, false
 	})
-	p, stop := l.process(patient)
-	await(t, "it serves", func() bool { return served(p) == 3 })
+	p, stop := l.startProcessor(longSession)
+	await(t, "the processor serves all partitions", func() bool { return served(p) == 3 })
 	cl, err := kgo.NewClient(l.kafka...)
 	if err != nil {
 		t.Fatal(err)
@@ -175,14 +177,14 @@ func TestEndWhileTheGroupWaits(t *testing.T) {
 	defer deaf.Close()
 	defer kill() // before closing them, or they would wait for each other
 	<-assigned
-	await(t, "they share", func() bool { return served(p) == 2 })
+	await(t, "the members share the partitions", func() bool { return served(p) == 2 })
 	before := joins.Load()
 	other := l.member(ctx, p)
 	defer other.Close()
 	defer kill()
 	await(t, "the processor waits for the group", func() bool { return joins.Load() > before })
 	pub := l.publisher()
-	for n := range 10 { // what is decided now cannot be committed
+	for n := range 10 { // these commands cannot be committed
 		if _, err := pub.Publish(t.Context(), command(fmt.Sprint("s", n), "deposit"), "account", record.JSON,
 			amount(n)); err != nil {
 			t.Fatal(err)
@@ -201,6 +203,6 @@ func TestEndWhileTheGroupWaits(t *testing.T) {
 	}
 
 	if left := members(); slices.Contains(left, mine.Load().(string)) {
-		t.Errorf("the group waits for who has ended: %v", left)
+		t.Errorf("the stopped processor is still a member of the group: %v", left)
 	}
 }

@@ -18,34 +18,34 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// rules is an Authorizer whose answer can be changed, and that records its questions.
-type rules struct {
-	mu    sync.Mutex
-	may   func(*AuthorizationRequest) Decision
-	asked []AuthorizationRequest
+// fakeAuthorizer is an Authorizer whose decision can be changed, and that records its requests.
+type fakeAuthorizer struct {
+	mu       sync.Mutex
+	decide   func(*AuthorizationRequest) Decision
+	requests []AuthorizationRequest
 }
 
-func (r *rules) Authorize(a *AuthorizationRequest) Decision {
+func (r *fakeAuthorizer) Authorize(a *AuthorizationRequest) Decision {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.asked = append(r.asked, *a)
-	return r.may(a)
+	r.requests = append(r.requests, *a)
+	return r.decide(a)
 }
 
-func (r *rules) become(may func(*AuthorizationRequest) Decision) {
+func (r *fakeAuthorizer) setDecision(may func(*AuthorizationRequest) Decision) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.may = may
+	r.decide = may
 }
 
-func (r *rules) all() []AuthorizationRequest {
+func (r *fakeAuthorizer) all() []AuthorizationRequest {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return append([]AuthorizationRequest(nil), r.asked...)
+	return append([]AuthorizationRequest(nil), r.requests...)
 }
 
-func everything(*AuthorizationRequest) Decision { return Decision{Allowed: true, Policy: "all"} }
-func nothing(*AuthorizationRequest) Decision    { return Decision{Policy: "none-at-all"} }
+func allowAll(*AuthorizationRequest) Decision { return Decision{Allowed: true, Policy: "all"} }
+func denyAll(*AuthorizationRequest) Decision  { return Decision{Policy: "none-at-all"} }
 
 func keyring(t testing.TB, keys string) *principal.Keyring {
 	t.Helper()
@@ -84,14 +84,15 @@ func signed(
 	return c
 }
 
+// A denied command leaves no event. The denial is logged and reported once, and the caller does not learn the policy.
 func TestDeniedLeavesNoEvent(t *testing.T) {
-	l := newLab(t, 1)
-	r := &rules{may: func(a *AuthorizationRequest) Decision {
+	l := newTestEnv(t, 1)
+	r := &fakeAuthorizer{decide: func(a *AuthorizationRequest) Decision {
 		return Decision{Allowed: a.Command == "account.v1.deposit", Policy: "deposits-only"}
 	}}
 	told := make(chan Denial, 10)
 	var log bytes.Buffer
-	_, stop := l.process(func(c *Config) {
+	_, stop := l.startProcessor(func(c *Config) {
 		c.Authorize = r
 		c.Hooks.Denied = func(d Denial) { told <- d }
 		c.Logger = slog.New(slog.NewTextHandler(&log, nil))
@@ -101,11 +102,11 @@ func TestDeniedLeavesNoEvent(t *testing.T) {
 	o := l.do(p, command("alice", "withdraw"), amount(3))
 	if o.Kind != event.Denied || o.Code != producer.CodePermissionDenied || o.Version != 1 || o.State != nil ||
 		len(o.Events) > 0 || o.Replayed {
-		t.Fatalf("%+v", o)
+		t.Fatalf("got %+v, want Denied with version 1 and no state or events", o)
 	}
 
 	if strings.Contains(o.Message, "deposits-only") {
-		t.Errorf("the caller is told of the policy: %s", o.Message)
+		t.Errorf("the message reveals the policy: %s", o.Message)
 	}
 
 	d := <-told
@@ -123,12 +124,12 @@ func TestDeniedLeavesNoEvent(t *testing.T) {
 	}
 
 	if o := l.do(p, command("alice", "deposit"), amount(1)); o.Version != 2 || state(t, o).Balance != 6 {
-		t.Errorf("after a denial: %+v", o)
+		t.Errorf("after a denial: got %+v, want version 2 and balance 6", o)
 	}
 
 	stop()
 	if n := len(l.events()["alice"]); n != 2 {
-		t.Errorf("%d events", n)
+		t.Errorf("got %d events, want 2", n)
 	}
 
 	var lines []string
@@ -141,39 +142,39 @@ func TestDeniedLeavesNoEvent(t *testing.T) {
 	if len(lines) != 1 || !strings.Contains(lines[0], "level=WARN") ||
 		!strings.Contains(lines[0], "policy=deposits-only") ||
 		!strings.Contains(lines[0], "principal=anonymous") || strings.Contains(lines[0], "amount") {
-		t.Errorf("%q", lines)
+		t.Errorf("got %q, want one warning with the policy and the principal, and without the body", lines)
 	}
 
 	if len(told) > 0 {
-		t.Errorf("one denial, told more than once: %+v", <-told)
+		t.Errorf("the denial was reported more than once: %+v", <-told)
 	}
 }
 
 // The order of the steps: permission is not checked for commands that cannot be read, and a denied caller learns
 // nothing from the later steps.
 func TestThePermissionCheckIsTheThirdStep(t *testing.T) {
-	l := newLab(t, 1)
-	r := &rules{may: everything}
-	l.process(func(c *Config) { c.Authorize = r })
+	l := newTestEnv(t, 1)
+	r := &fakeAuthorizer{decide: allowAll}
+	l.startProcessor(func(c *Config) { c.Authorize = r })
 	p := l.publisher()
 	first := command("alice", "deposit")
 	first.ID = "key-1"
 	l.do(p, first, amount(5))
-	r.become(nothing)
+	r.setDecision(denyAll)
 
 	n := len(r.all())
 	if o := l.do(p, command("alice", "deposit"), []byte(`{"amount":`)); o.Kind != event.Invalid ||
 		o.Code != producer.CodeMalformed {
-		t.Errorf("malformed: %+v", o)
+		t.Errorf("malformed: got %+v, want CodeMalformed", o)
 	}
 
 	if o := l.do(p, command("alice", "deposit"), []byte(`{"amount":-1}`)); o.Kind != event.Invalid ||
 		o.Code != producer.CodeInvalid {
-		t.Errorf("invalid: %+v", o)
+		t.Errorf("invalid: got %+v, want CodeInvalid", o)
 	}
 
 	if len(r.all()) != n {
-		t.Error("it was asked about what cannot be read")
+		t.Error("the authorizer was called for a malformed or invalid command")
 	}
 
 	stale := command("alice", "deposit")
@@ -191,21 +192,21 @@ func TestThePermissionCheckIsTheThirdStep(t *testing.T) {
 	} {
 		if o := l.do(p, c.c, c.body); o.Kind != event.Denied || o.Code != producer.CodePermissionDenied ||
 			o.State != nil || o.Replayed || len(o.Events) > 0 {
-			t.Errorf("%s: %+v", name, o)
+			t.Errorf("%s: got %+v, want Denied without a state or events", name, o)
 		}
 	}
 
-	r.become(everything)
+	r.setDecision(allowAll)
 	if o := l.do(p, first, amount(5)); !o.Replayed || o.Kind != event.Accepted {
-		t.Errorf("a denial has made the process forget: %+v", o)
+		t.Errorf("repeat after a denial: got %+v, want a replay", o)
 	}
 }
 
 // The check uses the state that the command is decided on, even if an earlier command of the same transaction has
 // changed it.
 func TestTheCheckSeesTheStateThatIsDecidedOn(t *testing.T) {
-	l := newLab(t, 1)
-	r := &rules{may: func(a *AuthorizationRequest) Decision {
+	l := newTestEnv(t, 1)
+	r := &fakeAuthorizer{decide: func(a *AuthorizationRequest) Decision {
 		return Decision{Allowed: a.Attributes["balance"].(int64) < 5, Policy: "poor"}
 	}}
 	p := l.publisher()
@@ -218,7 +219,7 @@ func TestTheCheckSeesTheStateThatIsDecidedOn(t *testing.T) {
 	}
 
 	batches := make(chan int, 10)
-	l.process(func(c *Config) {
+	l.startProcessor(func(c *Config) {
 		c.Authorize = r
 		c.Hooks.Transaction = func(n int, _ time.Duration, committed bool) {
 			if committed {
@@ -227,16 +228,16 @@ func TestTheCheckSeesTheStateThatIsDecidedOn(t *testing.T) {
 		}
 	})
 	if o := l.do(p, command("alice", "deposit"), amount(1)); o.Kind != event.Denied || o.Version != 1 {
-		t.Fatalf("%+v", o)
+		t.Fatalf("got %+v, want Denied with version 1", o)
 	}
 
 	if n := <-batches; n < 2 {
-		t.Fatalf("a transaction of %d commands: nothing is shown", n)
+		t.Fatalf("the transaction had %d commands, but the test needs at least 2", n)
 	}
 
 	all := r.all()
 	if len(all) != 3 {
-		t.Fatalf("asked %d times", len(all))
+		t.Fatalf("the authorizer was called %d times, want 3", len(all))
 	}
 
 	want := []AuthorizationRequest{
@@ -267,72 +268,73 @@ func TestTheCheckSeesTheStateThatIsDecidedOn(t *testing.T) {
 	}
 	for i := range want {
 		if diff := cmp.Diff(want[i], all[i]); diff != "" {
-			t.Errorf("question %d: %s", i, diff)
+			t.Errorf("request %d: %s", i, diff)
 		}
 	}
 }
 
 // A command that waits in its topic is checked against the rules at the time of the decision, not of the signature.
 func TestAQueuedCommandIsJudgedWhenItIsDecided(t *testing.T) {
-	l := newLab(t, 1)
+	l := newTestEnv(t, 1)
 	k := keyring(t, secret.GenerateText("a"))
-	r := &rules{may: everything}
+	r := &fakeAuthorizer{decide: allowAll}
 	cfg := func(c *Config) { c.Authorize, c.Principals = r, k }
-	_, stop := l.process(cfg)
+	_, stop := l.startProcessor(cfg)
 	p := l.publisher()
 	if o := l.do(p, signed(t, k, ada, time.Now(), command("alice", "deposit"), amount(5)),
 		amount(5)); o.Kind != event.Accepted {
-		t.Fatalf("%+v", o)
+		t.Fatalf("got %+v, want Accepted", o)
 	}
 
 	stop()
 	queued := signed(t, k, ada, time.Now(), command("alice", "deposit"), amount(5))
-	answer := make(chan event.Outcome, 1)
+	outcome := make(chan event.Outcome, 1)
 	err := p.Enqueue(l.context(30*time.Second), queued, "account", record.JSON, amount(5),
 		func(o event.Outcome, err error) {
 			if err != nil {
 				t.Error(err)
 			}
 
-			answer <- o
+			outcome <- o
 		})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	r.become(func(a *AuthorizationRequest) Decision {
+	r.setDecision(func(a *AuthorizationRequest) Decision {
 		return Decision{Allowed: a.Principal.ID != "ada", Policy: "not-ada"}
 	})
-	l.process(cfg)
-	if o := <-answer; o.Kind != event.Denied || o.Principal != "user:ada" {
-		t.Errorf("%+v", o)
+	l.startProcessor(cfg)
+	if o := <-outcome; o.Kind != event.Denied || o.Principal != "user:ada" {
+		t.Errorf("got %+v, want Denied for user:ada", o)
 	}
 
 	if n := len(l.events()["alice"]); n != 1 {
-		t.Errorf("%d events", n)
+		t.Errorf("got %d events, want 1", n)
 	}
 }
 
+// A signature proves the principal of exactly one command. Forged, copied and expired signatures are denied.
 func TestPrincipalsAreVerified(t *testing.T) {
-	l := newLab(t, 1)
+	l := newTestEnv(t, 1)
 	k := keyring(t, secret.GenerateText("a"))
 	old := keyring(t, secret.GenerateText("b"))
-	r := &rules{may: everything}
-	_, stop := l.process(func(c *Config) { c.Authorize, c.Principals = r, k })
+	r := &fakeAuthorizer{decide: allowAll}
+	_, stop := l.startProcessor(func(c *Config) { c.Authorize, c.Principals = r, k })
 	p := l.publisher()
 	now := time.Now()
 	good := signed(t, k, ada, now, command("alice", "deposit"), amount(5))
 	o := l.do(p, good, amount(5))
 	if o.Kind != event.Accepted || o.Principal != "user:ada" {
-		t.Fatalf("%+v", o)
+		t.Fatalf("got %+v, want Accepted for user:ada", o)
 	}
 
 	if got := r.all(); len(got) != 1 || got[0].Principal.String() != "user:ada" || !got[0].Principal.Has("customer") {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want one request of user:ada with the role customer", got)
 	}
 
 	if e := l.events()["alice"]; len(e) != 1 || e[0].Principal != "user:ada" {
-		t.Errorf("%+v", e)
+		t.Errorf("got %+v, want one event of user:ada", e)
 	}
 
 	with := func(auth string, change func(*event.Command)) event.Command {
@@ -361,54 +363,54 @@ func TestPrincipalsAreVerified(t *testing.T) {
 	for name, c := range bad {
 		if o := l.do(p, c, amount(5)); o.Kind != event.Denied || o.Code != producer.CodePrincipalInvalid ||
 			o.Principal != "" || o.State != nil {
-			t.Errorf("%s: %+v", name, o)
+			t.Errorf("%s: got %+v, want Denied with CodePrincipalInvalid", name, o)
 		}
 	}
 
 	if o := l.do(p, good, amount(6)); o.Kind != event.Denied || o.Code != producer.CodePrincipalInvalid {
-		t.Errorf("another body: %+v", o)
+		t.Errorf("another body: got %+v, want Denied with CodePrincipalInvalid", o)
 	}
 
 	late := signed(t, k, ada, now.Add(-2*time.Minute), command("alice", "deposit"), amount(5))
 	if o := l.do(p, late, amount(5)); o.Kind != event.Denied || o.Code != producer.CodePrincipalExpired ||
 		o.Principal != "" || o.State != nil {
-		t.Errorf("expired: %+v", o)
+		t.Errorf("expired: got %+v, want Denied with CodePrincipalExpired", o)
 	}
 
 	if got := r.all(); len(got) != 1 {
-		t.Errorf("what proves nothing was asked about: %+v", got[1:])
+		t.Errorf("the authorizer was called for commands without a valid signature: %+v", got[1:])
 	}
 
 	again := command("bea", "deposit")
 	again.ID = late.ID
 	if o := l.do(p, signed(t, k, ada, now, again, amount(5)), amount(5)); o.Kind != event.Accepted || o.Replayed {
-		t.Errorf("the expired command, sent again: %+v", o)
+		t.Errorf("the expired command, sent again: got %+v, want Accepted, not replayed", o)
 	}
 
 	// An unsigned command is anonymous. It can use the ID of ada's command, and so can bob.
 	for _, c := range []event.Command{with("", nil), signed(t, k, bob, now, with("", nil), amount(5))} {
 		if o := l.do(p, c, amount(5)); o.Kind != event.Accepted || o.Replayed {
-			t.Errorf("%+v", o)
+			t.Errorf("got %+v, want Accepted, not replayed", o)
 		}
 
 		if o := l.do(p, c, amount(5)); o.Kind != event.Accepted || !o.Replayed {
-			t.Errorf("repeated: %+v", o)
+			t.Errorf("repeated: got %+v, want a replay", o)
 		}
 	}
 
 	if e := l.events()["alice"]; len(e) != 3 || e[1].Principal != "" || e[2].Principal != "user:bob" {
-		t.Errorf("%+v", e)
+		t.Errorf("got %+v, want events of ada, an anonymous caller and bob", e)
 	}
 
 	stop()
 }
 
-// A repeated command is recognised by its principal, even if only the log is left and the command has no event with it.
-func TestARepeatIsKnownByWhoAskedAfterLosingTheStore(t *testing.T) {
-	l := newLab(t, 1)
+// A principal's repeated command is recognised after the local store was lost, even if the command has no events.
+func TestSignedRepeatIsRecognisedAfterLosingTheStore(t *testing.T) {
+	l := newTestEnv(t, 1)
 	k := keyring(t, secret.GenerateText("a"))
 	cfg := func(c *Config) { c.Principals = k }
-	_, stop := l.process(cfg)
+	_, stop := l.startProcessor(cfg)
 	p := l.publisher()
 	silent := signed(t, k, ada, time.Now(), command("alice", "nothing"), amount(0))
 	loud := signed(t, k, ada, time.Now(), command("alice", "deposit"), amount(3))
@@ -417,53 +419,53 @@ func TestARepeatIsKnownByWhoAskedAfterLosingTheStore(t *testing.T) {
 		body []byte
 	}{{silent, amount(0)}, {loud, amount(3)}} {
 		if o := l.do(p, c.c, c.body); o.Kind != event.Accepted || o.Replayed {
-			t.Fatalf("%+v", o)
+			t.Fatalf("got %+v, want Accepted, not replayed", o)
 		}
 	}
 
 	stop()
 	l.dir = t.TempDir()
-	l.process(cfg)
+	l.startProcessor(cfg)
 	if o := l.do(p, silent, amount(0)); !o.Replayed {
-		t.Errorf("without events: %+v", o)
+		t.Errorf("without events: got %+v, want a replay", o)
 	}
 
 	if o := l.do(p, loud, amount(3)); !o.Replayed {
-		t.Errorf("with events: %+v", o)
+		t.Errorf("with events: got %+v, want a replay", o)
 	}
 }
 
 // Without keys every command is anonymous, and a signature that cannot be verified changes nothing.
 func TestWithoutKeysEverybodyIsAnonymous(t *testing.T) {
-	l := newLab(t, 1)
-	r := &rules{may: everything}
-	l.process(func(c *Config) { c.Authorize = r })
+	l := newTestEnv(t, 1)
+	r := &fakeAuthorizer{decide: allowAll}
+	l.startProcessor(func(c *Config) { c.Authorize = r })
 	p := l.publisher()
 	c := signed(t, keyring(t, secret.GenerateText("a")), ada, time.Now(), command("alice", "deposit"), amount(5))
 	if o := l.do(p, c, amount(5)); o.Kind != event.Accepted || o.Principal != "" {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v, want Accepted without a principal", o)
 	}
 
 	c.Auth = ""
 	if o := l.do(p, c, amount(5)); !o.Replayed {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v, want a replay", o)
 	}
 
 	if a := r.all()[0]; a.Principal.Kind != principal.Anonymous {
-		t.Errorf("%+v", a)
+		t.Errorf("got %+v, want an anonymous principal", a)
 	}
 }
 
 func TestAnAuthorizerThatPanicsDenies(t *testing.T) {
-	l := newLab(t, 1)
+	l := newTestEnv(t, 1)
 	panicked := make(chan string, 1)
-	l.process(func(c *Config) {
-		c.Authorize = &rules{may: func(*AuthorizationRequest) Decision { panic("out of order") }}
+	l.startProcessor(func(c *Config) {
+		c.Authorize = &fakeAuthorizer{decide: func(*AuthorizationRequest) Decision { panic("out of order") }}
 		c.Hooks.Panicked = func(aggregate string) { panicked <- aggregate }
 	})
 	if o := l.do(l.publisher(), command("alice", "deposit"), amount(5)); o.Kind != event.Denied ||
 		o.Code != producer.CodePermissionDenied {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v, want Denied", o)
 	}
 
 	if got := <-panicked; got != "account" {
@@ -471,12 +473,12 @@ func TestAnAuthorizerThatPanicsDenies(t *testing.T) {
 	}
 }
 
-// A signature covers the command's variant. Without keys or a signature, nothing does.
-func TestWhoSignsVouchesForTheVariant(t *testing.T) {
-	l := newLab(t, 1)
+// A command's variant is honoured only if a signature covers it.
+func TestVariantNeedsASignature(t *testing.T) {
+	l := newTestEnv(t, 1)
 	k := keyring(t, secret.GenerateText("a"))
 	became := make(chan string, 1)
-	l.process(func(c *Config) {
+	l.startProcessor(func(c *Config) {
 		c.Principals = k
 		c.Hooks.Variant = func(_, result string) { became <- result }
 	})
@@ -485,17 +487,17 @@ func TestWhoSignsVouchesForTheVariant(t *testing.T) {
 	c.Variant = "checkout=v9"
 	l.do(p, c, amount(1))
 	if got := <-became; got != variantUnsigned {
-		t.Errorf("unsigned: %s", got)
+		t.Errorf("unsigned: got %s, want variantUnsigned", got)
 	}
 
 	l.do(p, signed(t, k, ada, time.Now(), c, amount(1)), amount(1))
 	if got := <-became; got != variantUnknown { // it was looked for
-		t.Errorf("signed: %s", got)
+		t.Errorf("signed: got %s, want variantUnknown", got)
 	}
 }
 
-// Commands do not expire in a backlog, because what counts is when the broker received them. Timestamps from the
-// producer are ignored.
+// Commands do not expire in a backlog, because expiry uses the time at which the broker received them. Timestamps from
+// the producer are ignored.
 func TestExpiryIsJudgedByTheBrokersTime(t *testing.T) {
 	k := keyring(t, secret.GenerateText("a"))
 	then := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -535,18 +537,19 @@ func TestExpiryIsJudgedByTheBrokersTime(t *testing.T) {
 	}
 }
 
+// A publisher signs unsigned commands, and keeps existing signatures.
 func TestPublisherSigns(t *testing.T) {
-	l := newLab(t, 1)
+	l := newTestEnv(t, 1)
 	k := keyring(t, secret.GenerateText("a"))
-	l.process(func(c *Config) { c.Principals = k })
+	l.startProcessor(func(c *Config) { c.Principals = k })
 	cli := principal.Signer{Keys: k, As: principal.Principal{Kind: principal.Service, ID: "cli"}}
 	p := l.publisher(func(c *producer.PublisherConfig) { c.Sign = cli.Sign })
 	if o := l.do(p, command("alice", "deposit"), amount(5)); o.Principal != "service:cli" {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v, want the principal service:cli", o)
 	}
 
 	if o := l.do(p, signed(t, k, ada, time.Now(), command("alice", "deposit"), amount(5)),
 		amount(5)); o.Principal != "user:ada" {
-		t.Errorf("what was signed is signed anew: %+v", o)
+		t.Errorf("signed command: got %+v, want the original principal user:ada", o)
 	}
 }

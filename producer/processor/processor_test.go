@@ -17,23 +17,23 @@ import (
 )
 
 func TestCommandBecomesEventsAndOutcome(t *testing.T) {
-	l := newLab(t, 4)
-	l.process()
+	l := newTestEnv(t, 4)
+	l.startProcessor()
 	p := l.publisher()
 	o := l.do(p, command("alice", "deposit"), amount(5))
 	if o.Kind != event.Accepted || o.Version != 1 || state(t, o).Balance != 5 || len(o.Events) != 1 ||
 		o.Position.IsZero() {
-		t.Fatalf("deposit: %+v", o)
+		t.Fatalf("deposit: got %+v, want Accepted with version 1 and balance 5", o)
 	}
 
 	o = l.do(p, command("alice", "withdraw"), amount(7))
 	if o.Kind != event.Rejected || o.Code != "insufficient_funds" || o.Version != 1 || state(t, o).Balance != 5 {
-		t.Fatalf("withdraw: %+v", o)
+		t.Fatalf("withdraw: got %+v, want Rejected with version 1 and balance 5", o)
 	}
 
 	o = l.do(p, command("alice", "twice"), amount(2))
 	if o.Kind != event.Accepted || o.Version != 3 || len(o.Events) != 2 || o.Events[1].Version != 3 {
-		t.Fatalf("twice: %+v", o)
+		t.Fatalf("twice: got %+v, want Accepted with two events and version 3", o)
 	}
 
 	events := l.events()["alice"]
@@ -42,17 +42,17 @@ func TestCommandBecomesEventsAndOutcome(t *testing.T) {
 		t.Fatalf("events: %+v", events)
 	}
 
-	if got := len(l.logged(accountTopics.Outcomes)); got != 3 {
+	if got := len(l.committedRecords(accountTopics.Outcomes)); got != 3 {
 		t.Fatalf("%d outcomes, want 3", got)
 	}
 }
 
-// A caller waits for its command's outcome, but a reactor does not. If a reactor's command is not accepted, Unheard is
-// called.
-func TestARefusedCommandThatNobodyWaitsForIsTold(t *testing.T) {
-	l := newLab(t, 1)
+// A caller waits for its command's outcome, but a reactor does not. So Hooks.ReactionRejected is called if a reactor's
+// command is not accepted.
+func TestRejectedReactionIsReported(t *testing.T) {
+	l := newTestEnv(t, 1)
 	told := make(chan string, 10)
-	l.process(func(c *Config) {
+	l.startProcessor(func(c *Config) {
 		c.Hooks.ReactionRejected = func(aggregate, code string) { told <- aggregate + " " + code }
 	})
 	p := l.publisher()
@@ -62,27 +62,27 @@ func TestARefusedCommandThatNobodyWaitsForIsTold(t *testing.T) {
 	l.do(p, caused, amount(5))
 	caused.Type = "account.v1.withdraw"
 	if o := l.do(p, caused, amount(7)); o.Kind != event.Rejected {
-		t.Fatalf("%+v", o)
+		t.Fatalf("got %+v, want Rejected", o)
 	}
 
 	l.do(p, command("alice", "deposit"), amount(5)) // its outcome arrives after the hook was called
 	if got := <-told; got != "account insufficient_funds" || len(told) > 0 {
-		t.Errorf("told of %q and %d more", got, len(told))
+		t.Errorf("the hook got %q and %d more calls, want only insufficient_funds", got, len(told))
 	}
 }
 
 // The number of streams that had to be read from the store shows whether the cache is large enough.
 func TestLoadsAreCounted(t *testing.T) {
-	l := newLab(t, 1)
+	l := newTestEnv(t, 1)
 	type loads struct{ cached, read int }
 	told := make(chan loads, 10)
 	cfg := func(c *Config) { c.Hooks.Loaded = func(_ string, cached, read int) { told <- loads{cached, read} } }
-	_, stop := l.process(cfg)
+	_, stop := l.startProcessor(cfg)
 	p := l.publisher()
 	for i, want := range []loads{{0, 0}, {1, 0}, {0, 1}} { // a new stream, the same one, and again after a restart
 		if i == 2 {
 			stop()
-			l.process(cfg)
+			l.startProcessor(cfg)
 		}
 
 		l.do(p, command("alice", "deposit"), amount(5))
@@ -92,9 +92,10 @@ func TestLoadsAreCounted(t *testing.T) {
 	}
 }
 
-func TestBadCommandsAreAnswered(t *testing.T) {
-	l := newLab(t, 4)
-	l.process()
+// Malformed, invalid, unknown and panicking commands get an unsuccessful outcome and leave no events.
+func TestBadCommandsGetAnOutcome(t *testing.T) {
+	l := newTestEnv(t, 4)
+	l.startProcessor()
 	p := l.publisher()
 	for _, c := range []struct {
 		name, op, body string
@@ -120,7 +121,7 @@ func TestBadCommandsAreAnswered(t *testing.T) {
 	c := command("bob", "deposit")
 	c.Type = "order.v1.PlaceOrder"
 	if o := l.do(p, c, amount(1)); o.Kind != event.Invalid || o.Code != producer.CodeUnknownCommand {
-		t.Fatalf("unknown command: %+v", o)
+		t.Fatalf("unknown command: got %+v, want CodeUnknownCommand", o)
 	}
 
 	if n := len(l.events()); n != 0 {
@@ -128,29 +129,30 @@ func TestBadCommandsAreAnswered(t *testing.T) {
 	}
 
 	if o := l.do(p, command("bob", "deposit"), amount(1)); o.Kind != event.Accepted {
-		t.Fatalf("after bad ones: %+v", o)
+		t.Fatalf("after bad ones: got %+v, want Accepted", o)
 	}
 }
 
-// Callers do not learn what is wrong with an aggregate, so it has to be logged.
+// An aggregate's internal error is logged, because the outcome does not reveal it to the caller.
 func TestFailureOfAnAggregateIsLogged(t *testing.T) {
-	l := newLab(t, 1)
+	l := newTestEnv(t, 1)
 	var log bytes.Buffer
-	_, stop := l.process(func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+	_, stop := l.startProcessor(func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	p := l.publisher()
 	l.do(p, command("bob", "unheard-of"), []byte(`{}`))
 	l.do(p, command("bob", "unwritable"), []byte(`{}`))
 	stop()
 	for _, want := range []string{"no such operation", "encode an event: it cannot be written"} {
 		if !strings.Contains(log.String(), want) {
-			t.Errorf("the log does not say %q:\n%s", want, log.String())
+			t.Errorf("the log does not contain %q:\n%s", want, log.String())
 		}
 	}
 }
 
-func TestRepeatIsAnsweredAsTheFirst(t *testing.T) {
-	l := newLab(t, 2)
-	_, stop := l.process()
+// A repeated command gets the events of the original command, also after a restart and after the local store was lost.
+func TestRepeatGetsTheOriginalOutcome(t *testing.T) {
+	l := newTestEnv(t, 2)
+	_, stop := l.startProcessor()
 	p := l.publisher()
 	c := command("carol", "deposit")
 	c.ID = "key-1"
@@ -161,59 +163,59 @@ func TestRepeatIsAnsweredAsTheFirst(t *testing.T) {
 		again := l.do(p, c, amount(3))
 		if again.Kind != event.Accepted || !again.Replayed || len(again.Events) != 1 ||
 			again.Events[0] != first.Events[0] || state(t, again).Balance != 13 {
-			t.Fatalf("%s: repeat: %+v", when, again)
+			t.Fatalf("%s: repeat: got %+v, want a replay with balance 13", when, again)
 		}
 
 		if o := l.do(p, c, amount(4)); o.Kind != event.Invalid || o.Code != producer.CodeCommandIDReused {
-			t.Fatalf("%s: other body: %+v", when, o)
+			t.Fatalf("%s: other body: got %+v, want CodeCommandIDReused", when, o)
 		}
 	}
 	check("at once")
 	stop()
-	_, stop = l.process()
+	_, stop = l.startProcessor()
 	check("after a restart")
 	stop()
 	l.dir = t.TempDir()
-	l.process()
+	l.startProcessor()
 	check("after losing the local store")
 	// A command that was not accepted is decided again.
 	w := command("carol", "withdraw")
 	w.ID = "key-2"
 	if o := l.do(p, w, amount(50)); o.Kind != event.Rejected {
-		t.Fatalf("%+v", o)
+		t.Fatalf("got %+v, want Rejected", o)
 	}
 
 	l.do(p, command("carol", "deposit"), amount(100))
 	if o := l.do(p, w, amount(50)); o.Kind != event.Accepted || o.Replayed {
-		t.Fatalf("%+v", o)
+		t.Fatalf("got %+v, want Accepted, not replayed", o)
 	}
 }
 
 func TestExpectedVersion(t *testing.T) {
-	l := newLab(t, 1)
-	l.process()
+	l := newTestEnv(t, 1)
+	l.startProcessor()
 	p := l.publisher()
 	c := command("dora", "deposit")
 	c.ExpectedVersion = new(event.Version(0))
 	if o := l.do(p, c, amount(1)); o.Kind != event.Accepted {
-		t.Fatalf("%+v", o)
+		t.Fatalf("got %+v, want Accepted", o)
 	}
 
 	if o := l.do(p, c, amount(1)); o.Kind != event.Conflict || o.Code != producer.CodeVersionConflict ||
 		o.Version != 1 || state(t, o).Balance != 1 {
-		t.Fatalf("%+v", o)
+		t.Fatalf("got %+v, want Conflict with version 1 and balance 1", o)
 	}
 
 	c.ExpectedVersion = new(event.Version(1))
 	if o := l.do(p, c, amount(1)); o.Kind != event.Accepted || o.Version != 2 {
-		t.Fatalf("%+v", o)
+		t.Fatalf("got %+v, want Accepted with version 2", o)
 	}
 }
 
-// A client may partition by another rule.
-func TestWrongPartitionIsRefused(t *testing.T) {
-	l := newLab(t, 4)
-	l.process()
+// A command that a client has written to the wrong partition is invalid.
+func TestWrongPartitionIsInvalid(t *testing.T) {
+	l := newTestEnv(t, 4)
+	l.startProcessor()
 	cl, err := kgo.NewClient(append(slices.Clip(l.kafka), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ConsumeTopics(accountTopics.Outcomes), kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
 	if err != nil {
@@ -241,11 +243,11 @@ func TestWrongPartitionIsRefused(t *testing.T) {
 
 	if o, err := record.ParseOutcome(outcomes[0], "account", nil); err != nil || o.Kind != event.Invalid ||
 		o.Code != producer.CodeWrongPartition {
-		t.Fatalf("%+v, %v", o, err)
+		t.Fatalf("got %+v, %v, want CodeWrongPartition", o, err)
 	}
 
 	if got := l.do(l.publisher(), command("a", "deposit"), amount(1)); got.Kind != event.Accepted || got.Version != 1 {
-		t.Fatalf("%+v", got)
+		t.Fatalf("got %+v, want Accepted with version 1", got)
 	}
 }
 
@@ -261,7 +263,7 @@ func TestSnapshotsAndRestore(t *testing.T) {
 }
 
 func testSnapshotsAndRestore(t *testing.T, inline int) {
-	l := newLab(t, 2)
+	l := newTestEnv(t, 2)
 	small := func(c *Config) {
 		c.SnapshotEvents = 7
 		c.RoundEvents = 20
@@ -269,7 +271,7 @@ func testSnapshotsAndRestore(t *testing.T, inline int) {
 		c.InlineBytes = inline
 		c.CacheBytes = 1 << 20
 	}
-	_, stop := l.process(small)
+	_, stop := l.startProcessor(small)
 	p := l.publisher()
 	streams := []string{"s0", "s1", "s2", "s3", "s4", "s5", "s6", "s7", "s8"}
 	for i := range 30 {
@@ -282,7 +284,7 @@ func testSnapshotsAndRestore(t *testing.T, inline int) {
 	}
 
 	markers, snapshots := 0, 0
-	for _, r := range l.logged(accountTopics.Snapshots) {
+	for _, r := range l.committedRecords(accountTopics.Snapshots) {
 		if string(r.Key) == markerKey {
 			markers++
 		} else {
@@ -305,35 +307,36 @@ func testSnapshotsAndRestore(t *testing.T, inline int) {
 			}
 		}
 	}
-	_, stop = l.process(small)
+	_, stop = l.startProcessor(small)
 	check("warm restart", 31)
 	stop()
 	// The next process has a store that lags behind the log.
 	behind := l.dir
 	l.dir = t.TempDir()
-	_, stop = l.process(small)
+	_, stop = l.startProcessor(small)
 	check("another store", 32)
 	check("another store", 33)
 	stop()
 	l.dir = behind
-	_, stop = l.process(small)
+	_, stop = l.startProcessor(small)
 	check("caught up", 34)
 	check("caught up", 35)
 	stop()
 	l.dir = t.TempDir()
-	_, stop = l.process(small)
+	_, stop = l.startProcessor(small)
 	check("restored from the snapshots topic", 36)
 	stop()
 	l.dir = t.TempDir()
 	l.typ.Version++ // as if Evolve had changed, so snapshots must not be used
-	l.process(small)
+	l.startProcessor(small)
 	check("refolded from the events", 37)
 	l.events()
 }
 
+// Every command is decided exactly once while processors join and leave.
 func TestPartitionsMoveBetweenWorkers(t *testing.T) {
-	l := newLab(t, 6)
-	_, stop1 := l.process()
+	l := newTestEnv(t, 6)
+	_, stop1 := l.startProcessor()
 	p := l.publisher()
 	ctx := l.context(60 * time.Second)
 	const n = 300
@@ -354,7 +357,7 @@ func TestPartitionsMoveBetweenWorkers(t *testing.T) {
 	}
 	send()
 	other := t.TempDir()
-	_, stop2 := l.process(func(c *Config) {
+	_, stop2 := l.startProcessor(func(c *Config) {
 		c.Instance = "other"
 		c.Dir = other
 		c.Workers = 2
@@ -366,7 +369,7 @@ func TestPartitionsMoveBetweenWorkers(t *testing.T) {
 		select {
 		case o := <-results:
 			if o.Kind != event.Accepted || o.Replayed {
-				t.Fatalf("%+v", o)
+				t.Fatalf("got %+v, want Accepted, not replayed", o)
 			}
 		case <-ctx.Done():
 			t.Fatal("outcomes are missing")
@@ -385,8 +388,8 @@ func TestPartitionsMoveBetweenWorkers(t *testing.T) {
 }
 
 // A Decide that never returns cannot be stopped, but it is logged together with its stream.
-func TestACommandThatIsNeverDecidedIsTold(t *testing.T) {
-	l := newLab(t, 1)
+func TestHangingDecisionIsLogged(t *testing.T) {
+	l := newTestEnv(t, 1)
 	release := make(chan struct{})
 	l.typ.Funcs.Variants[0] = accountVariant("v1", func(c accountCommand, _ accountState) ([]accountEvent, error) {
 		if c.Op == "loop" {
@@ -396,7 +399,7 @@ func TestACommandThatIsNeverDecidedIsTold(t *testing.T) {
 		return []accountEvent{{1}}, nil
 	})
 	told := make(chan string, 100)
-	l.process(func(c *Config) {
+	l.startProcessor(func(c *Config) {
 		c.CheckInterval = 10 * time.Millisecond
 		c.TransactionTimeout = time.Second
 		c.Logger = slog.New(slog.NewTextHandler(lines(told), &slog.HandlerOptions{Level: slog.LevelError}))
@@ -417,12 +420,12 @@ func TestACommandThatIsNeverDecidedIsTold(t *testing.T) {
 			}
 		case <-deadline.Done():
 			close(release)
-			t.Fatal("nobody is told")
+			t.Fatal("the hanging decision was not logged")
 		}
 	}
 }
 
-// lines sends what is written to the channel, and drops it if the channel is full.
+// lines sends each write to the channel, and drops it if the channel is full.
 type lines chan string
 
 func (l lines) Write(b []byte) (int, error) {

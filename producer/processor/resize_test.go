@@ -2,7 +2,7 @@ package processor
 
 import "testing"
 
-// The batch size adapts to what the commands write, so that a transaction can be written in time.
+// The batch size adapts to the number of bytes that the commands write, so that a transaction can be written in time.
 func TestBatchesFitWhatTheyWrite(t *testing.T) {
 	const most, bytes = 5000, 16 << 20
 	for _, tc := range []struct {
@@ -24,7 +24,7 @@ func TestBatchesFitWhatTheyWrite(t *testing.T) {
 		w.output.bytes = tc.written
 		w.resizeBatch(tc.committed)
 		if w.batchLimit != tc.want {
-			t.Errorf("%+v: the next has %d", tc, w.batchLimit)
+			t.Errorf("%+v: got the batch limit %d", tc, w.batchLimit)
 		}
 	}
 }

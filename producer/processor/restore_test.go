@@ -28,12 +28,12 @@ import (
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
-func rounds(c *Config) { c.RoundEvents, c.RoundStep = 10, 100 }
+func frequentRounds(c *Config) { c.RoundEvents, c.RoundStep = 10, 100 }
 
-// A restore without a local store begins with the snapshots, and still knows the commands before the marker.
+// A restore without a local store begins with the snapshots, and still recognises the commands before the marker.
 func TestRestoreFromTheMarker(t *testing.T) {
-	l := newLab(t, 1)
-	_, stop := l.process(rounds)
+	l := newTestEnv(t, 1)
+	_, stop := l.startProcessor(frequentRounds)
 	p := l.publisher()
 	c := command("carol", "deposit")
 	c.ID = "key-1"
@@ -80,7 +80,7 @@ func TestRestoreFromTheMarker(t *testing.T) {
 	}
 
 	if h, ok, err := headOf(part.store, "s0"); !ok || err != nil || h.Version < 5 {
-		t.Fatalf("%+v %v %v", h, ok, err)
+		t.Fatalf("got %+v %v %v, want at least version 5", h, ok, err)
 	}
 
 	// The events after the marker follow the snapshots without a gap.
@@ -100,39 +100,39 @@ func TestRestoreFromTheMarker(t *testing.T) {
 	}
 
 	if h, ok, err := headOf(part.store, "s0"); !ok || err != nil || h.Version != 8 {
-		t.Fatalf("%+v %v %v", h, ok, err)
+		t.Fatalf("got %+v %v %v, want version 8", h, ok, err)
 	}
 
 	l.dir = t.TempDir()
-	l.process(rounds)
+	l.startProcessor(frequentRounds)
 	if o := l.do(p, c, amount(3)); !o.Replayed || o.Version != 1 {
-		t.Fatalf("%+v", o)
+		t.Fatalf("got %+v, want a replay with version 1", o)
 	}
 }
 
-// If a stream got no snapshot, there is no marker.
+// If a stream is too large for a snapshot, the snapshot round writes no marker.
 func TestStreamTooLargeForASnapshot(t *testing.T) {
-	l := newLab(t, 1)
+	l := newTestEnv(t, 1)
 	grow := func(c *Config) {
-		rounds(c)
+		frequentRounds(c)
 		c.EventBytes = 1 << 10
 	}
 	l.typ.Codec = paddedCodec{} // its states are larger than the maximum size of events
-	_, stop := l.process(grow)
+	_, stop := l.startProcessor(grow)
 	p := l.publisher()
 	for i := range 40 {
 		l.do(p, command("s"+strconv.Itoa(i%5), "deposit"), amount(1))
 	}
 
 	stop()
-	for _, r := range l.logged(accountTopics.Snapshots) {
+	for _, r := range l.committedRecords(accountTopics.Snapshots) {
 		if string(r.Key) == markerKey && r.Value != nil {
 			t.Fatal("a round that left streams out has a marker")
 		}
 	}
 
 	l.dir = t.TempDir()
-	l.process(grow)
+	l.startProcessor(grow)
 	if o := l.do(p, command("s0", "deposit"), amount(1)); o.Version != 9 {
 		t.Fatalf("version %d of a stream that had 8 events", o.Version)
 	}
@@ -147,8 +147,8 @@ func (c paddedCodec) EncodeState(buf []byte, s any) ([]byte, error) {
 
 // Retention may have emptied the outcomes topic. The store is then ahead of it, which is not a loss.
 func TestOutcomesAreGone(t *testing.T) {
-	l := newLab(t, 1)
-	_, stop := l.process()
+	l := newTestEnv(t, 1)
+	_, stop := l.startProcessor()
 	p := l.publisher()
 	for range 3 {
 		l.do(p, command("a", "deposit"), amount(1))
@@ -171,16 +171,16 @@ func TestOutcomesAreGone(t *testing.T) {
 
 	for _, dir := range []string{l.dir, t.TempDir()} {
 		l.dir = dir
-		proc, stop := l.process()
+		proc, stop := l.startProcessor()
 		l.await(proc, func(p Partition) bool { return p.State == serving })
 		stop()
 	}
 }
 
-// A record whose outcome would be too large for the broker is answered, and the next one is decided.
+// A record whose outcome would be too large for the broker does not block its partition: the next command is decided.
 func TestPoisonRecord(t *testing.T) {
-	l := newLab(t, 1)
-	l.process()
+	l := newTestEnv(t, 1)
+	l.startProcessor()
 	p := l.publisher()
 	cl, err := kgo.NewClient(append(l.kafka, kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
@@ -211,20 +211,20 @@ func TestPoisonRecord(t *testing.T) {
 	}
 
 	if o := l.do(p, command("a", "deposit"), amount(1)); o.Kind != event.Accepted || o.Version != 1 {
-		t.Fatalf("%+v", o)
+		t.Fatalf("got %+v, want Accepted with version 1", o)
 	}
 }
 
-// A processor stops when asked to, even if the brokers no longer accept its transaction's records.
+// A processor stops when its context is cancelled, even if the brokers no longer accept its transaction's records.
 func TestStopWhileKafkaIsDown(t *testing.T) {
-	l := newLab(t, 1)
+	l := newTestEnv(t, 1)
 	began := make(chan struct{}, 1)
-	_, stop := l.process(func(c *Config) { c.Logger = quiet })
+	_, stop := l.startProcessor(func(c *Config) { c.Logger = quiet })
 	p := l.publisher()
 	l.do(p, command("a", "deposit"), amount(1))
 	l.cluster.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		l.cluster.KeepControl()
-		if !l.ofProcessor(req) {
+		if !l.isFromProcessor(req) {
 			return nil, nil, false
 		}
 
@@ -255,10 +255,10 @@ func TestStopWhileKafkaIsDown(t *testing.T) {
 
 // Workers lose partitions while they own none, and later while they own some. No worker keeps a partition that was
 // assigned to another.
-func TestLossesAreNotMissed(t *testing.T) {
-	l := newLab(t, 4)
+func TestLostPartitionsAreReleased(t *testing.T) {
+	l := newTestEnv(t, 4)
 	l.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.JoinGroup}, Err: kerr.GroupAuthorizationFailed, Count: 2})
-	proc, _ := l.process(func(c *Config) { c.Workers, c.Logger = 2, quiet })
+	proc, _ := l.startProcessor(func(c *Config) { c.Workers, c.Logger = 2, quiet })
 	allServed := func() {
 		t.Helper()
 		tick := time.NewTicker(10 * time.Millisecond)
@@ -299,7 +299,7 @@ func TestLossesAreNotMissed(t *testing.T) {
 		p := l.publisher()
 		for i := range 8 { // every partition, wherever it is now
 			if o := l.do(p, command("s"+strconv.Itoa(i), "deposit"), amount(1)); o.Kind != event.Accepted {
-				t.Fatalf("%+v", o)
+				t.Fatalf("got %+v, want Accepted", o)
 			}
 		}
 
@@ -395,12 +395,12 @@ func TestWindowAfterRestore(t *testing.T) {
 	}
 }
 
-// A round ends although no command comes, however many streams have changed. A new owner then reads no event before the
-// marker, and still knows the commands.
+// A snapshot round ends without further commands, however many streams have changed. A new owner then reads no event
+// before the marker, and still recognises repeated commands.
 func TestRoundsEndWithoutCommands(t *testing.T) {
 	const streams = 3 * idleStepSnapshots / 2
-	l := newLab(t, 1)
-	_, stop := l.process(func(c *Config) { c.RoundEvents = 1 })
+	l := newTestEnv(t, 1)
+	_, stop := l.startProcessor(func(c *Config) { c.RoundEvents = 1 })
 	p := l.publisher()
 	var last event.Command
 	for i := range streams {
@@ -423,7 +423,7 @@ func TestRoundsEndWithoutCommands(t *testing.T) {
 			t.Fatalf("the snapshots cover %d of %d commands", marker.CommandOffset, streams)
 		}
 
-		for _, r := range l.logged(accountTopics.Snapshots) {
+		for _, r := range l.committedRecords(accountTopics.Snapshots) {
 			if string(r.Key) != markerKey {
 				snapshots[string(r.Key)] = true
 			} else if proto.Unmarshal(r.Value, marker) != nil {
@@ -447,21 +447,21 @@ func TestRoundsEndWithoutCommands(t *testing.T) {
 	}
 
 	l.dir = t.TempDir()
-	l.process()
+	l.startProcessor()
 	if o := l.do(p, last, amount(3)); !o.Replayed || o.Version != 1 {
-		t.Errorf("the last command, repeated: %+v", o)
+		t.Errorf("the last command, repeated: got %+v, want a replay with version 1", o)
 	}
 
 	if o := l.do(p, command("s0", "deposit"), amount(4)); o.Version != 2 || state(t, o).Balance != 7 {
-		t.Errorf("a stream from the snapshots: %+v", o)
+		t.Errorf("a stream from the snapshots: got %+v, want version 2 and balance 7", o)
 	}
 }
 
 // After Evolve has changed, the log has to be read once. The next round's snapshots are used although the topic still
 // has older ones.
 func TestSnapshotsAfterAnUpgrade(t *testing.T) {
-	l := newLab(t, 1)
-	_, stop := l.process(rounds)
+	l := newTestEnv(t, 1)
+	_, stop := l.startProcessor(frequentRounds)
 	p := l.publisher()
 	fill := func() {
 		for i := range 40 {
@@ -471,24 +471,24 @@ func TestSnapshotsAfterAnUpgrade(t *testing.T) {
 	fill()
 	stop()
 	l.typ.Version++
-	_, stop = l.process(rounds)
+	_, stop = l.startProcessor(frequentRounds)
 	fill()
 	stop()
 	l.dir = t.TempDir()
-	var said bytes.Buffer
-	proc, stop := l.process(func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&said, nil)) })
+	var logs bytes.Buffer
+	proc, stop := l.startProcessor(func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&logs, nil)) })
 	l.await(proc, func(p Partition) bool { return p.State == serving })
 	if o := l.do(p, command("s0", "deposit"), amount(1)); o.Version != 17 {
 		t.Errorf("version %d of a stream that had 16 events", o.Version)
 	}
 
 	stop()
-	if strings.Contains(said.String(), "no usable snapshots") {
-		t.Error(said.String())
+	if strings.Contains(logs.String(), "no usable snapshots") {
+		t.Error(logs.String())
 	}
 }
 
-// Snapshots are read as the generated code writes them, also those of a later version with more fields.
+// parseSnapshot reads the encoding of the generated code, including snapshots of a later version with more fields.
 func TestParseSnapshot(t *testing.T) {
 	cp := &store.Checkpoint{StateVersion: 4, Generation: 9}
 	s := &cqrsflowv1.Snapshot{
@@ -539,14 +539,14 @@ func TestParseSnapshot(t *testing.T) {
 	}
 
 	if _, _, is := parseSnapshot(&kgo.Record{Value: []byte{0x0a, 0xff}}, cp); is != recordDamaged {
-		t.Errorf("what is no snapshot: %v", is)
+		t.Errorf("malformed snapshot: got %v, want recordDamaged", is)
 	}
 }
 
 // A round ends even if the group has never committed an offset of the partition, and no command is left to be read.
 func TestRoundWithoutACommittedOffset(t *testing.T) {
-	l := newLab(t, 1)
-	_, stop := l.process()
+	l := newTestEnv(t, 1)
+	_, stop := l.startProcessor()
 	p := l.publisher()
 	for range 20 {
 		l.do(p, command("a", "deposit"), amount(1))
@@ -557,11 +557,11 @@ func TestRoundWithoutACommittedOffset(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	l.process(rounds, func(c *Config) { c.group = "another" })
+	l.startProcessor(frequentRounds, func(c *Config) { c.group = "another" })
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for ctx := l.context(20 * time.Second); ; {
-		for _, r := range l.logged(accountTopics.Snapshots) {
+		for _, r := range l.committedRecords(accountTopics.Snapshots) {
 			if string(r.Key) == markerKey && r.Value != nil {
 				return
 			}
@@ -575,11 +575,11 @@ func TestRoundWithoutACommittedOffset(t *testing.T) {
 	}
 }
 
-// A partition comes back to a former owner, whose store knows only an earlier round. Its next round overwrites pages of
-// known commands that the rounds of the other owner need, and compaction removes what was overwritten. So the last
-// marker must be that of the earlier round, and whoever continues from there knows all commands.
-func TestAnOldStoreTakesBackLaterRounds(t *testing.T) {
-	l := newLab(t, 1)
+// A partition returns to a former owner, whose store contains only an earlier snapshot round. The next round overwrites
+// pages of known commands that the other owner's rounds need, and compaction removes the overwritten pages. So the last
+// marker must be reset to the earlier round, from which any owner can restore all commands.
+func TestOldStoreRevokesLaterRounds(t *testing.T) {
+	l := newTestEnv(t, 1)
 	p := l.publisher()
 	first, second := l.dir, t.TempDir()
 	var known []event.Command
@@ -593,7 +593,7 @@ func TestAnOldStoreTakesBackLaterRounds(t *testing.T) {
 	}
 	process := func(dir string, roundEvents int) (stop func()) {
 		l.dir = dir
-		_, stop = l.process(func(c *Config) { c.RoundEvents, c.RoundStep = roundEvents, 100 })
+		_, stop = l.startProcessor(func(c *Config) { c.RoundEvents, c.RoundStep = roundEvents, 100 })
 		return stop
 	}
 	stop := process(first, 10)
@@ -606,7 +606,7 @@ func TestAnOldStoreTakesBackLaterRounds(t *testing.T) {
 	fill(30)
 	stop()
 
-	// The former owner begins a round: its first transaction takes the later markers back and writes a page.
+	// The former owner begins a round. Its first transaction revokes the later markers and writes a page.
 	l.dir = first
 	cl, err := kgo.NewClient(
 		append(l.kafka, kgo.TransactionalID("old"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
@@ -648,7 +648,7 @@ func TestAnOldStoreTakesBackLaterRounds(t *testing.T) {
 	}
 
 	last := map[string]*kgo.Record{}
-	for _, r := range l.logged(accountTopics.Snapshots) {
+	for _, r := range l.committedRecords(accountTopics.Snapshots) {
 		last[string(r.Key)] = r
 	}
 

@@ -16,8 +16,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 )
 
-// roundLab runs a partition's transactions without Kafka.
-type roundLab struct {
+// roundEnv runs a partition's transactions without Kafka.
+type roundEnv struct {
 	t    *testing.T
 	p    *partition
 	step step
@@ -28,8 +28,8 @@ type roundLab struct {
 	markers int
 }
 
-func newRoundLab(t *testing.T) *roundLab {
-	l := &roundLab{t: t, p: scratchPartition(t, 1000), saved: map[string][]event.Version{}}
+func newRoundEnv(t *testing.T) *roundEnv {
+	l := &roundEnv{t: t, p: scratchPartition(t, 1000), saved: map[string][]event.Version{}}
 	l.p.limits.roundEvents = 4
 	l.p.limits.roundAge = time.Hour
 	l.step = step{enc: &encoder{}, emit: func(r *kgo.Record) {
@@ -49,7 +49,7 @@ func newRoundLab(t *testing.T) *roundLab {
 }
 
 // restore forgets the round in progress.
-func (l *roundLab) restore() {
+func (l *roundEnv) restore() {
 	var err error
 	if l.p.round, err = l.p.lastRound(time.Now()); err != nil {
 		l.t.Fatal(err)
@@ -57,7 +57,7 @@ func (l *roundLab) restore() {
 }
 
 // transaction writes up to two snapshots, and makes a deposit to each of the streams.
-func (l *roundLab) transaction(streams ...string) {
+func (l *roundEnv) transaction(streams ...string) {
 	l.t.Helper()
 	l.p.begin()
 	err := l.p.advanceRound(time.Now(), 2, l.step.emit)
@@ -77,10 +77,10 @@ func (l *roundLab) transaction(streams ...string) {
 	}
 }
 
-// A round that is interrupted leaves to the next one the streams that it has not written, and those that have changed
-// since.
+// After an interrupted snapshot round, the next round writes the streams that were left out and the streams that have
+// changed since.
 func TestInterruptedRound(t *testing.T) {
-	l := newRoundLab(t)
+	l := newRoundEnv(t)
 	l.transaction("a", "b", "c", "d", "e", "f")
 	l.transaction()    // the page of known commands
 	l.transaction("a") // a and b
@@ -101,7 +101,7 @@ func TestInterruptedRound(t *testing.T) {
 
 // A stream that got no snapshot is in the next round, although it has not changed.
 func TestRoundAfterAnIncompleteOne(t *testing.T) {
-	l := newRoundLab(t)
+	l := newRoundEnv(t)
 	l.transaction("a", "b", "c", "d")
 	l.p.limits.eventBytes = 1
 	for l.p.isRoundDue(time.Now()) {
@@ -119,6 +119,6 @@ func TestRoundAfterAnIncompleteOne(t *testing.T) {
 	}
 
 	if len(l.saved) != 4 || l.markers != 1 {
-		t.Errorf("%d markers, and snapshots of %v", l.markers, l.saved)
+		t.Errorf("got %d markers, and snapshots of %v, want 1 marker and 4 streams", l.markers, l.saved)
 	}
 }

@@ -14,63 +14,63 @@ import (
 
 // Events count the reactors that led to them, so a loop of reactors can be found.
 func TestEventsCountReactions(t *testing.T) {
-	l := newLab(t, 1)
-	l.process()
+	l := newTestEnv(t, 1)
+	l.startProcessor()
 	c := command("a", "deposit")
 	c.Reactions = 7
 	if o := l.do(l.publisher(), c, amount(5)); o.Kind != event.Accepted {
-		t.Fatalf("%+v", o)
+		t.Fatalf("got %+v, want Accepted", o)
 	}
 
 	if e := l.events()["a"]; len(e) != 1 || e[0].Reactions != 7 {
-		t.Errorf("%+v", e)
+		t.Errorf("got %+v, want one event with 7 reactions", e)
 	}
 }
 
 // The outcome has the command's type if no event identifies it.
-func TestOutcomeSaysWhatWasAsked(t *testing.T) {
-	l := newLab(t, 1)
-	l.process()
+func TestOutcomeNamesTheCommandType(t *testing.T) {
+	l := newTestEnv(t, 1)
+	l.startProcessor()
 	p := l.publisher()
 	c := command("a", "withdraw")
 	if o := l.do(p, c, amount(5)); o.Kind != event.Rejected || o.Command != c.Type {
-		t.Errorf("refused: %+v", o)
+		t.Errorf("rejected: got %+v, want the command's type", o)
 	}
 
 	if o := l.do(p, command("a", "deposit"), amount(5)); o.Kind != event.Accepted || o.Command != "" {
-		t.Errorf("accepted: %+v", o)
+		t.Errorf("accepted: got %+v, want no command type", o)
 	}
 }
 
 // A command's outcome lists its events, and must not be too large for Kafka.
 func TestMostEvents(t *testing.T) {
-	l := newLab(t, 1)
-	l.process()
+	l := newTestEnv(t, 1)
+	l.startProcessor()
 	p := l.publisher()
 	if o := l.do(p, command("a", "many"), amount(maxEvents+1)); o.Kind != event.Rejected ||
 		o.Code != producer.CodeEventTooLarge {
-		t.Errorf("%s %s, version %d", o.Kind, o.Code, o.Version)
+		t.Errorf("got %s %s, version %d, want Rejected with CodeEventTooLarge", o.Kind, o.Code, o.Version)
 	}
 
 	if o := l.do(p, command("a", "many"), amount(maxEvents)); o.Kind != event.Accepted || o.Version != maxEvents ||
 		len(o.Events) != maxEvents {
-		t.Errorf("%s %s, version %d", o.Kind, o.Code, o.Version)
+		t.Errorf("got %s %s, version %d, want Accepted with maxEvents events", o.Kind, o.Code, o.Version)
 	}
 }
 
 // An event that is too large for the broker is rejected when it is decided, and leaves no trace.
 func TestEventTooLarge(t *testing.T) {
-	l := newLab(t, 1)
+	l := newTestEnv(t, 1)
 	l.typ.Codec = largeEvents{}
-	l.process(func(c *Config) { c.EventBytes = 1 << 10 })
+	l.startProcessor(func(c *Config) { c.EventBytes = 1 << 10 })
 	p := l.publisher()
 	if o := l.do(p, command("a", "deposit"), amount(2000)); o.Kind != event.Rejected ||
 		o.Code != producer.CodeEventTooLarge || o.Version != 0 {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v, want Rejected with CodeEventTooLarge", o)
 	}
 
 	if o := l.do(p, command("a", "deposit"), amount(10)); o.Kind != event.Accepted || o.Version != 1 {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v, want Accepted with version 1", o)
 	}
 
 	if n := len(l.events()["a"]); n != 1 {
@@ -87,8 +87,8 @@ func (c largeEvents) EncodeEvent(buf []byte, body any) (string, string, []byte, 
 }
 
 // A restore requests only stable offsets (KIP-447). Otherwise it would miss one that a transaction is about to commit.
-func TestRestoreAsksForStableOffsets(t *testing.T) {
-	l := newLab(t, 1)
+func TestRestoreRequestsStableOffsets(t *testing.T) {
+	l := newTestEnv(t, 1)
 	var stable, unstable atomic.Int64
 	l.cluster.ControlKey(int16(kmsg.OffsetFetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		l.cluster.KeepControl()
@@ -100,20 +100,21 @@ func TestRestoreAsksForStableOffsets(t *testing.T) {
 
 		return nil, nil, false
 	})
-	l.process()
+	l.startProcessor()
 	l.do(l.publisher(), command("a", "deposit"), amount(1))
 	if stable.Load() == 0 || unstable.Load() > 0 {
-		t.Errorf("%d requests for stable offsets, %d for others", stable.Load(), unstable.Load())
+		t.Errorf("got %d requests for stable offsets, %d for others, want only the former",
+			stable.Load(), unstable.Load())
 	}
 }
 
 // Brokers count the time of a transaction from its first record, so a decision may take longer.
 func TestDecisionLongerThanATransaction(t *testing.T) {
-	l := newLab(t, 1)
-	l.process(func(c *Config) { c.TransactionTimeout = time.Second })
+	l := newTestEnv(t, 1)
+	l.startProcessor(func(c *Config) { c.TransactionTimeout = time.Second })
 	if o := l.do(l.publisher(), command("a", "slowly"), amount(1100)); o.Kind != event.Accepted {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v, want Accepted", o)
 	}
 
-	l.exactlyOnce(1)
+	l.checkExactlyOnce(1)
 }

@@ -9,11 +9,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// A command can be read from the log by what its outcome says, and every outcome is seen, also those of others'
-// commands.
+// Sent reads the command that belongs to an outcome from the log. OnOutcome receives every outcome, including those of
+// other publishers' commands.
 func TestSent(t *testing.T) {
-	l := newLab(t, 2)
-	l.process()
+	l := newTestEnv(t, 2)
+	l.startProcessor()
 	seen := make(chan event.Outcome, 9)
 	watcher := l.publisher(func(c *producer.PublisherConfig) { c.OnOutcome = func(o event.Outcome) { seen <- o } })
 	<-watcher.Ready()
@@ -31,10 +31,10 @@ func TestSent(t *testing.T) {
 	got, err := watcher.Sent(ctx, o)
 	if err != nil || got.ID != o.CommandID || string(got.Data) != string(amount(7)) || got.Stream != "a-1" ||
 		time.Since(got.At) > time.Minute {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("got %+v, %v, want the deposit that was sent", got, err)
 	}
 
 	if _, err := watcher.Sent(ctx, event.Outcome{Aggregate: "ledger"}); !errors.Is(err, event.ErrUnknownType) {
-		t.Errorf("an unknown type: %v", err)
+		t.Errorf("an unknown type: got %v, want ErrUnknownType", err)
 	}
 }

@@ -11,13 +11,13 @@ import (
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
-// The snapshots are lost, but not the local store, whose next rounds only have what changes. An owner without a store
-// notices that, and reads the log.
+// The snapshots topic is lost, but the local store is not, so the next rounds contain only the changed streams. An
+// owner without a store detects that the snapshots are incomplete, and reads the log.
 func TestRoundsContinueLostSnapshots(t *testing.T) {
 	for name, c := range map[string]struct {
-		// stream has a command before the loss. Only s0 to s4 have some afterwards.
+		// stream gets a command before the loss. Only s0 to s4 get commands afterwards.
 		stream string
-		// window is so small, or so large, that the pages of known commands before the loss do not matter, or do.
+		// window determines whether the lost pages of known commands still matter. With a small window, they do not.
 		window int
 		want   event.Outcome
 	}{
@@ -25,23 +25,23 @@ func TestRoundsContinueLostSnapshots(t *testing.T) {
 		"a known command": {"s0", 1000, event.Outcome{Version: 1 + 8 + 8, Replayed: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newLossLab(t)
-			config := func(cfg *Config) { l.looking(cfg); cfg.WindowCount = c.window }
+			l := newLossEnv(t)
+			config := func(cfg *Config) { l.detectLosses(cfg); cfg.WindowCount = c.window }
 			p := l.publisher()
 			early := command(c.stream, "deposit")
 			early.ID = "key-1"
-			_, stop := l.process(config)
+			_, stop := l.startProcessor(config)
 			l.do(p, early, amount(3))
 			l.fill(p)
 			stop()
 			l.delete(accountTopics.Snapshots)
 			l.apply()
 			l.check()
-			_, stop = l.process(config)
+			_, stop = l.startProcessor(config)
 			l.fill(p)
 			stop()
 			l.dir = t.TempDir()
-			l.process(config)
+			l.startProcessor(config)
 			if o := l.do(p, early, amount(3)); o.Version != c.want.Version || o.Replayed != c.want.Replayed {
 				t.Errorf("version %d, replayed %v; want %d, %v", o.Version, o.Replayed, c.want.Version, c.want.Replayed)
 			}
@@ -49,8 +49,9 @@ func TestRoundsContinueLostSnapshots(t *testing.T) {
 	}
 }
 
-// Two owners write other commands to the same page. Compaction keeps only one of them.
-func TestOverwrittenPageIsMissed(t *testing.T) {
+// Two owners write different commands to the same page, and compaction keeps only one version. A restore detects that
+// the page is not the marker's.
+func TestOverwrittenPageIsDetected(t *testing.T) {
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -79,7 +80,7 @@ func TestOverwrittenPageIsMissed(t *testing.T) {
 		_, err = loadPage(b, page, 0, read)
 		must(err)
 		if got := lacksPages(marker.Window, read); got != want {
-			t.Errorf("the page was overwritten: %v; it is missed: %v", want, got)
+			t.Errorf("page overwritten: %v, but lacksPages returned %v", want, got)
 		}
 
 		must(b.Close())

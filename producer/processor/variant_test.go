@@ -30,7 +30,7 @@ func withVariants() *aggregates.Type {
 // A command is decided by its assigned variant. If the assignment is not signed, or the variant is unknown, the default
 // decides, so an experiment never makes a command fail. Events and outcomes record the variant that decided.
 func TestTheAssignedVariantDecides(t *testing.T) {
-	l := newLab(t, 1)
+	l := newTestEnv(t, 1)
 	l.typ = withVariants()
 	var mu sync.Mutex
 	counted := map[string]int{}
@@ -98,18 +98,18 @@ func TestTheAssignedVariantDecides(t *testing.T) {
 	}
 }
 
-// If there are keys, a variant only counts if its command is signed. Without keys, it always counts.
-func TestAVariantCountsWhereItsCommandDoes(t *testing.T) {
+// With keys, a variant is used only if its command is signed. Without keys, it is always used.
+func TestVariantIsUsedOnlyIfTrusted(t *testing.T) {
 	for _, tc := range []struct {
 		name         string
 		keys, signed bool
 		balance      int64
 	}{{"no keys", false, false, 2}, {"unsigned", true, false, 1}, {"signed", true, true, 2}} {
 		t.Run(tc.name, func(t *testing.T) {
-			l := newLab(t, 1)
+			l := newTestEnv(t, 1)
 			l.typ = withVariants()
 			keys := keyring(t, secret.GenerateText("a"))
-			l.process(func(c *Config) {
+			l.startProcessor(func(c *Config) {
 				if tc.keys {
 					c.Principals = keys
 				}
@@ -126,13 +126,15 @@ func TestAVariantCountsWhereItsCommandDoes(t *testing.T) {
 			if tc.balance == 2 {
 				want = c.Variant
 			}
+
 			if o.Kind != event.Accepted || o.Variant != want || state(t, o).Balance != tc.balance {
-				t.Errorf("%v %q, balance %d", o.Kind, o.Variant, state(t, o).Balance)
+				t.Errorf("got %v, variant %q and balance %d, which does not match the test case",
+					o.Kind, o.Variant, state(t, o).Balance)
 			}
 
 			for _, e := range l.events()["s1"] {
 				if e.Variant != want {
-					t.Errorf("the event carries %q", e.Variant)
+					t.Errorf("the event has the variant %q, want %q", e.Variant, want)
 				}
 			}
 		})
@@ -142,9 +144,9 @@ func TestAVariantCountsWhereItsCommandDoes(t *testing.T) {
 // If a variant panics, fails or never returns, the default decides, and the result is not attributed to the variant. A
 // variant that does not return is not called again, or the worker would wait for it each time.
 func TestTheDefaultDecidesForABrokenVariant(t *testing.T) {
-	l := newLab(t, 1)
+	l := newTestEnv(t, 1)
 	release := make(chan struct{})
-	asked := make(chan struct{}, 10)
+	calls := make(chan struct{}, 10)
 	variant := func(name string, f func() ([]accountEvent, error)) aggregates.Variant {
 		return accountVariant(name, func(accountCommand, accountState) ([]accountEvent, error) { return f() })
 	}
@@ -152,7 +154,7 @@ func TestTheDefaultDecidesForABrokenVariant(t *testing.T) {
 		variant("panics", func() ([]accountEvent, error) { panic("out of paper") }),
 		variant("fails", func() ([]accountEvent, error) { return nil, errors.New("no such thing") }),
 		variant("loops", func() ([]accountEvent, error) {
-			asked <- struct{}{}
+			calls <- struct{}{}
 			<-release
 			return []accountEvent{{100}}, nil
 		}),
@@ -187,15 +189,15 @@ func TestTheDefaultDecidesForABrokenVariant(t *testing.T) {
 		}
 
 		if got := <-results; got != variantFailed {
-			t.Errorf("%s is counted as %s", name, got)
+			t.Errorf("%s is counted as %s, want variantFailed", name, got)
 		}
 	}
 
-	if len(asked) != 1 {
-		t.Errorf("the variant that did not end was asked %d times", len(asked))
+	if len(calls) != 1 {
+		t.Errorf("the variant that did not end was called %d times, want 1", len(calls))
 	}
 	if len(panics) != 1 {
-		t.Errorf("%d panics were told of", len(panics))
+		t.Errorf("%d panics were reported, want 1", len(panics))
 	}
 
 	for _, e := range l.events()["s1"] {
@@ -213,7 +215,7 @@ func TestTheDefaultDecidesForABrokenVariant(t *testing.T) {
 			break
 		}
 		if ctx.Err() != nil {
-			t.Fatal("a variant that has ended is not asked again")
+			t.Fatal("the variant is not used again after it has returned")
 		}
 	}
 }

@@ -12,8 +12,8 @@ import (
 	benchv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1"
 )
 
-// Two bodies have the same digest if and only if they say the same, however they are written.
-func TestDigestIsOfTheMeaning(t *testing.T) {
+// Two bodies have the same digest if and only if they decode to the same message, however they are encoded.
+func TestDigestIgnoresTheEncoding(t *testing.T) {
 	var s scratch
 	of := func(m proto.Message, contentType, data string) store.Digest {
 		t.Helper()
@@ -50,7 +50,7 @@ func TestDigestIsOfTheMeaning(t *testing.T) {
 	} {
 		for i, d := range same {
 			if d != same[0] {
-				t.Errorf("%s: number %d has another digest", name, i)
+				t.Errorf("%s: body %d has a different digest than the first body", name, i)
 			}
 		}
 	}

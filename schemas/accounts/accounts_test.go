@@ -25,8 +25,8 @@ func hash(c byte) []byte { return bytes.Repeat([]byte{c}, 32) }
 
 func hours(n int) *durationpb.Duration { return durationpb.New(time.Duration(n) * time.Hour) }
 
-// at returns errors for pairs of field and message.
-func at(pairs ...string) []event.FieldError {
+// fieldErrors returns errors for pairs of field and message.
+func fieldErrors(pairs ...string) []event.FieldError {
 	var errs []event.FieldError
 	for pair := range slices.Chunk(pairs, 2) {
 		errs = append(errs, event.FieldError{Field: pair[0], Message: pair[1]})
@@ -149,12 +149,16 @@ func TestValidate(t *testing.T) {
 		message proto.Message
 		want    []event.FieldError
 	}{
-		{"attempt without ID", &sourcev1.BeginAttempt{}, at("attempt", attemptID)},
-		{"attempt with a long ID", &sourcev1.BeginAttempt{Attempt: strings.Repeat("a", 65)}, at("attempt", attemptID)},
+		{"attempt without ID", &sourcev1.BeginAttempt{}, fieldErrors("attempt", attemptID)},
+		{
+			"attempt with a long ID",
+			&sourcev1.BeginAttempt{Attempt: strings.Repeat("a", 65)},
+			fieldErrors("attempt", attemptID),
+		},
 		{
 			"attempt that went well",
 			sampleOf(func(m *sourcev1.CompleteAttempt) { m.Result = "well" }),
-			at("result", "must be in list [failed, succeeded, withdrawn]"),
+			fieldErrors("result", "must be in list [failed, succeeded, withdrawn]"),
 		},
 
 		{
@@ -165,17 +169,17 @@ func TestValidate(t *testing.T) {
 		{
 			"session of a second more",
 			sampleOf(func(m *sessionv1.StartSession) { m.Lifetime.Seconds++ }),
-			at("lifetime", "must be greater than 0s and at most 86400s"),
+			fieldErrors("lifetime", "must be greater than 0s and at most 86400s"),
 		},
 		{
 			"session of no time",
 			sampleOf(func(m *sessionv1.StartSession) { m.Lifetime = &durationpb.Duration{} }),
-			at("lifetime", "must be greater than 0s and at most 86400s"),
+			fieldErrors("lifetime", "must be greater than 0s and at most 86400s"),
 		},
 		{
 			"idle for a second more than an hour",
 			sampleOf(func(m *sessionv1.StartSession) { m.Idle.Seconds++ }),
-			at("idle", "must be greater than 0s and at most 3600s"),
+			fieldErrors("idle", "must be greater than 0s and at most 3600s"),
 		},
 		{
 			"session of nobody, without methods or token", sampleOf(func(m *sessionv1.StartSession) {
@@ -184,47 +188,48 @@ func TestValidate(t *testing.T) {
 				m.Token = nil
 				m.AuthenticatedAt = nil
 			}),
-			at("user", streamID, "methods", "must not be empty", "authenticatedAt", "is required", "token", hashed),
+			fieldErrors("user", streamID, "methods", "must not be empty", "authenticatedAt", "is required",
+				"token", hashed),
 		},
 		{
 			"session by a wink",
 			sampleOf(func(m *sessionv1.StartSession) { m.Methods = []string{"wink"} }),
-			at("methods[0]", factors),
+			fieldErrors("methods[0]", factors),
 		},
 		{
 			"session by a password twice",
 			sampleOf(func(m *sessionv1.StartSession) { m.Methods = []string{"password", "password"} }),
-			at("methods", "repeated value must contain unique items"),
+			fieldErrors("methods", "repeated value must contain unique items"),
 		},
 		{
 			"a token in clear",
 			sampleOf(func(m *sessionv1.RefreshSession) { m.Rotation.Presented = []byte("secret") }),
-			at("rotation.presented", hashed),
+			fieldErrors("rotation.presented", hashed),
 		},
 		{
 			"no successor", sampleOf(func(m *sessionv1.RefreshSession) {
 				m.Rotation.Successor = nil
 				m.Rotation.SuccessorCiphertext = nil
 			}),
-			at("rotation.successor", hashed, "rotation.successorCiphertext", "must be at least 1 bytes"),
+			fieldErrors("rotation.successor", hashed, "rotation.successorCiphertext", "must be at least 1 bytes"),
 		},
-		{"no rotation", &sessionv1.RefreshSession{}, at("rotation", "is required")},
+		{"no rotation", &sessionv1.RefreshSession{}, fieldErrors("rotation", "is required")},
 		{"revoked for anybody", sampleOf(func(m *sessionv1.RevokeSession) { m.User, m.Origin = "", nil }), nil},
 		{
 			"revoked for a bad user",
 			sampleOf(func(m *sessionv1.RevokeSession) { m.User = "a b" }),
-			at("user", "must be at most 128 of the characters A-Z a-z 0-9 . _ : -"),
+			fieldErrors("user", "must be at most 128 of the characters A-Z a-z 0-9 . _ : -"),
 		},
 
 		{
 			"an address in clear",
 			sampleOf(func(m *userv1.BeginAttempt) { m.Origin.Source = []byte("192.0.2.1") }),
-			at("origin.source", hashed),
+			fieldErrors("origin.source", hashed),
 		},
 		{
 			"a device's token in clear",
 			sampleOf(func(m *userv1.BeginAttempt) { m.Origin.Device = []byte("token") }),
-			at("origin.device", hashed),
+			fieldErrors("origin.device", hashed),
 		},
 		{
 			"an origin of which nothing is known",
@@ -234,29 +239,33 @@ func TestValidate(t *testing.T) {
 		{
 			"a bad session",
 			sampleOf(func(m *userv1.BeginAttempt) { m.Origin.Session = "a/b" }),
-			at("origin.session", "must be at most 128 of the characters A-Z a-z 0-9 . _ : -"),
+			fieldErrors("origin.session", "must be at most 128 of the characters A-Z a-z 0-9 . _ : -"),
 		},
 		{
 			"a role twice",
 			sampleOf(func(m *userv1.SetRoles) { m.Roles = []string{"clerk", "clerk"} }),
-			at("roles", "repeated value must contain unique items"),
+			fieldErrors("roles", "repeated value must contain unique items"),
 		},
 		{"no role", &userv1.SetRoles{}, nil},
 		{
 			"totp that succeeded without a step",
 			sampleOf(func(m *userv1.CompleteAttempt) { m.TotpStep = 0 }),
-			at("", proof),
+			fieldErrors("", proof),
 		},
 		{
 			"totp that failed with a step",
 			sampleOf(func(m *userv1.CompleteAttempt) { m.Result = "failed" }),
-			at("", proof),
+			fieldErrors("", proof),
 		},
-		{"a password with a step", sampleOf(func(m *userv1.CompleteAttempt) { m.Factor = "password" }), at("", proof)},
+		{
+			"a password with a step",
+			sampleOf(func(m *userv1.CompleteAttempt) { m.Factor = "password" }),
+			fieldErrors("", proof),
+		},
 		{
 			"a recovery code that is none",
 			sampleOf(func(m *userv1.CompleteAttempt) { m.Factor, m.TotpStep = "recovery_code", 0 }),
-			at("", proof),
+			fieldErrors("", proof),
 		},
 		{"a recovery code", sampleOf(func(m *userv1.CompleteAttempt) {
 			m.Factor = "recovery_code"
@@ -267,48 +276,52 @@ func TestValidate(t *testing.T) {
 		{
 			"a version below nothing",
 			sampleOf(func(m *userv1.CompleteAttempt) { m.CredentialVersion = -1 }),
-			at("credentialVersion", "must be at least 0"),
+			fieldErrors("credentialVersion", "must be at least 0"),
 		},
 		{
 			"the same of no version",
 			&userv1.RehashPassword{Credential: "x"},
-			at("credentialVersion", "must be greater than 0"),
+			fieldErrors("credentialVersion", "must be greater than 0"),
 		},
 		{
 			"a change to a large password",
 			sampleOf(func(m *userv1.ChangePassword) { m.Credential = strings.Repeat("x", 4097) }),
-			at("credential", "must be at most 4096 characters"),
+			fieldErrors("credential", "must be at most 4096 characters"),
 		},
 		{
 			"a reset that holds for more than an hour",
 			sampleOf(func(m *userv1.RequestPasswordReset) { m.ValidFor.Nanos = 1 }),
-			at("validFor", "must be greater than 0s and at most 3600s"),
+			fieldErrors("validFor", "must be greater than 0s and at most 3600s"),
 		},
-		{"a reset with nothing", &userv1.ResetPassword{}, at("token", hashed, "credential", "must not be empty")},
+		{
+			"a reset with nothing",
+			&userv1.ResetPassword{},
+			fieldErrors("token", hashed, "credential", "must not be empty"),
+		},
 		{
 			"an enrolment of no seed by nobody",
 			&userv1.BeginTotpEnrolment{},
-			at("seed", "must not be empty", "authentication", "is required"),
+			fieldErrors("seed", "must not be empty", "authentication", "is required"),
 		},
 		{
 			"an activation without recovery codes",
 			sampleOf(func(m *userv1.ActivateTotp) { m.RecoveryCodes = nil }),
-			at("recoveryCodes", "must not be empty"),
+			fieldErrors("recoveryCodes", "must not be empty"),
 		},
 		{
 			"recovery codes in clear",
 			sampleOf(func(m *userv1.ReplaceRecoveryCodes) { m.RecoveryCodes = [][]byte{[]byte("code")} }),
-			at("recoveryCodes[0]", hashed),
+			fieldErrors("recoveryCodes[0]", hashed),
 		},
 		{
 			"a removal by a session that is none",
 			sampleOf(func(m *userv1.RemoveTotp) { m.Authentication = &typev1.Authentication{} }),
-			at("authentication.session", streamID, "authentication.authenticatedAt", "is required",
+			fieldErrors("authentication.session", streamID, "authentication.authenticatedAt", "is required",
 				"authentication.methods", "must not be empty"),
 		},
-		{"no device", &userv1.RememberDevice{}, at("device", hashed)},
-		{"a lock with a sentence", &userv1.LockUser{Reason: "Ann called."}, at("reason", word)},
-		{"a lock without a reason", &userv1.LockUser{}, at("reason", word)},
+		{"no device", &userv1.RememberDevice{}, fieldErrors("device", hashed)},
+		{"a lock with a sentence", &userv1.LockUser{Reason: "Ann called."}, fieldErrors("reason", word)},
+		{"a lock without a reason", &userv1.LockUser{}, fieldErrors("reason", word)},
 		{
 			"reset for a second",
 			&userv1.RequestPasswordReset{Token: hash('t'), ValidFor: durationpb.New(time.Second)},

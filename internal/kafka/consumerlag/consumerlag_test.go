@@ -49,7 +49,7 @@ func TestMeasureAndWait(t *testing.T) {
 
 	groups := []string{"p.orders.v1", "p.nobody.v1"}
 	now := func(context.Context) ([]string, error) { return groups, nil }
-	is := func(want lag) {
+	checkLag := func(want lag) {
 		t.Helper()
 		if got, err := measure(ctx, plain, groups); err != nil || got != want {
 			t.Errorf("%+v, %v, want %+v", got, err, want)
@@ -59,26 +59,26 @@ func TestMeasureAndWait(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	is(lag{done: 1, total: 10, remaining: 9})
+	checkLag(lag{done: 1, total: 10, remaining: 9})
 
 	short, stop := context.WithTimeout(ctx, 2*pollInterval)
 	defer stop()
 	if err := Wait(short, plain, now, nil, nil); err == nil {
-		t.Error("it did not wait for the group")
+		t.Error("Wait returned although the group lags behind")
 	}
 
 	if err := consumer.CommitRecords(ctx, read...); err != nil {
 		t.Fatal(err)
 	}
 
-	is(lag{done: 10, total: 10})
+	checkLag(lag{done: 10, total: 10})
 	var done, total int64
-	looks := 0
-	busy := func() bool { looks++; return looks < 3 }
+	polls := 0
+	busy := func() bool { polls++; return polls < 3 }
 	if err := Wait(ctx, plain, now, busy, func(d, n int64) {
 		done, total = d, n
-	}); err != nil || done != 10 || total != 10 || looks < 3+quietPolls-1 {
-		t.Errorf("%d of %d, %v after %d looks", done, total, err, looks)
+	}); err != nil || done != 10 || total != 10 || polls < 3+quietPolls-1 {
+		t.Errorf("got %d of %d, %v after %d polls, want 10 of 10 after the quiet polls", done, total, err, polls)
 	}
 
 	// Two transactions at the same time leave two markers at the end, which no group reads.
@@ -102,7 +102,7 @@ func TestMeasureAndWait(t *testing.T) {
 		}
 	}
 
-	is(lag{done: 10, total: 14, remaining: 4})
+	checkLag(lag{done: 10, total: 14, remaining: 4})
 	for left := 2; left > 0; {
 		fetches := consumer.PollFetches(ctx)
 		if err := errors.Join(fetches.Err(), consumer.CommitRecords(ctx, fetches.Records()...)); err != nil {
@@ -112,7 +112,7 @@ func TestMeasureAndWait(t *testing.T) {
 		left -= fetches.NumRecords()
 	}
 
-	is(lag{done: 12, total: 14})
+	checkLag(lag{done: 12, total: 14})
 }
 
 func TestUnavailable(t *testing.T) {
@@ -124,6 +124,6 @@ func TestUnavailable(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	if _, err := measure(ctx, cl, []string{"a"}); !errors.Is(err, event.ErrUnavailable) {
-		t.Errorf("error %v", err)
+		t.Errorf("got error %v, want ErrUnavailable", err)
 	}
 }

@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// at returns the n-th process that was started. Its operations port listens on all addresses.
-func at(n int) Process {
+// nthProcess returns the n-th process that was started. Its operations port listens on all addresses.
+func nthProcess(n int) Process {
 	return Process{System: "shop", Instance: "p" + strconv.Itoa(n), Ops: "[::]:9080", Nonce: "nonce-" + strconv.Itoa(n)}
 }
 
-// on returns a member of the n-th process on the host 10.0.0.n.
-func on(n int, id string) member {
-	return member{Process: at(n), id: id, host: netip.AddrFrom4([4]byte{10, 0, 0, byte(n)})}
+// memberOf returns a member of the n-th process on the host 10.0.0.n.
+func memberOf(n int, id string) member {
+	return member{Process: nthProcess(n), id: id, host: netip.AddrFrom4([4]byte{10, 0, 0, byte(n)})}
 }
 
 func TestClientID(t *testing.T) {
@@ -41,30 +41,31 @@ func TestClientID(t *testing.T) {
 
 // Each process of a group is probed by exactly one other, the one before it.
 func TestNext(t *testing.T) {
-	group := []member{on(2, "c"), on(1, "b"), on(3, "d"), on(1, "a"), on(3, "e")} // two have several members
+	// two have several members
+	group := []member{memberOf(2, "c"), memberOf(1, "b"), memberOf(3, "d"), memberOf(1, "a"), memberOf(3, "e")}
 	for self, want := range map[int]string{1: "10.0.0.2:9080", 2: "10.0.0.3:9080", 3: "10.0.0.1:9080"} {
-		if p, ok := newDetector(at(self)).next(group); !ok || p.addr != want {
+		if p, ok := newDetector(nthProcess(self)).next(group); !ok || p.addr != want {
 			t.Errorf("%d probes %s, %v; want %s", self, p.addr, ok, want)
 		}
 	}
 
 	for name, members := range map[string][]member{
 		"nobody":      nil,
-		"only others": {on(2, "a")},
-		"alone":       {on(4, "a"), on(4, "b")},
+		"only others": {memberOf(2, "a")},
+		"alone":       {memberOf(4, "a"), memberOf(4, "b")},
 	} {
-		if p, ok := newDetector(at(4)).next(members); ok {
-			t.Errorf("%s: it probes %+v", name, p)
+		if p, ok := newDetector(nthProcess(4)).next(members); ok {
+			t.Errorf("%s: the detector probes %+v, want no peer", name, p)
 		}
 	}
 
 	// The same process in several groups is probed once.
-	if got := newDetector(at(1)).peers(map[string][]member{
+	if got := newDetector(nthProcess(1)).peers(map[string][]member{
 		"x": group,
 		"y": group,
-		"z": {on(1, "z"), on(3, "z")},
+		"z": {memberOf(1, "z"), memberOf(3, "z")},
 	}, time.Now()); len(got) != 2 {
-		t.Errorf("it probes %+v", got)
+		t.Errorf("the detector probes %+v, want two peers", got)
 	}
 }
 
@@ -114,8 +115,10 @@ func TestHostOf(t *testing.T) {
 	}
 }
 
+// A process is dead only if it has responded before, and then its port refuses two consecutive connections or another
+// process responds there.
 func TestProof(t *testing.T) {
-	p := peer{at(2), "10.0.0.2:9080"}
+	p := peer{nthProcess(2), "10.0.0.2:9080"}
 	hello := probeResult{nonce: p.Nonce}
 	refused := probeResult{refused: true}
 	other := probeResult{nonce: "nonce-3"}
@@ -134,37 +137,37 @@ func TestProof(t *testing.T) {
 		"it never responded, and refuses":      {[]probeResult{refused, refused, refused}, false},
 		"it never responded, and another does": {[]probeResult{other, other}, false},
 	} {
-		d := newDetector(at(1))
-		d.peers(map[string][]member{"g": {on(1, "a"), on(2, "b")}}, time.Now())
+		d := newDetector(nthProcess(1))
+		d.peers(map[string][]member{"g": {memberOf(1, "a"), memberOf(2, "b")}}, time.Now())
 		dead := false
 		for _, a := range c.results {
 			dead = d.recordProbe(p, a)
 		}
 
 		if dead != c.dead {
-			t.Errorf("%s: dead is %v", name, dead)
+			t.Errorf("%s: dead is %v, want %v", name, dead, c.dead)
 		}
 	}
 }
 
 // The responses of an address count only while the same process is probed there.
 func TestProofIsForgotten(t *testing.T) {
-	d := newDetector(at(1))
-	p := peer{at(2), "10.0.0.2:9080"}
+	d := newDetector(nthProcess(1))
+	p := peer{nthProcess(2), "10.0.0.2:9080"}
 	d.recordProbe(p, probeResult{nonce: p.Nonce})
 	d.recordProbe(p, probeResult{refused: true})
 	if !d.hasSuspect() {
-		t.Error("a refusal is not followed up")
+		t.Error("a refused connection does not make the process a suspect")
 	}
 
-	d.peers(map[string][]member{"g": {on(1, "a"), on(3, "c")}}, time.Now())
+	d.peers(map[string][]member{"g": {memberOf(1, "a"), memberOf(3, "c")}}, time.Now())
 	if d.hasSuspect() || d.recordProbe(p, probeResult{refused: true}) {
-		t.Error("it is removed because of outdated probes")
+		t.Error("the process is suspected because of outdated probes")
 	}
 }
 
 func TestReplaced(t *testing.T) {
-	self := at(2)
+	self := nthProcess(2)
 	for name, c := range map[string]struct {
 		change func(*Process)
 		want   bool
@@ -178,7 +181,7 @@ func TestReplaced(t *testing.T) {
 		p := self
 		c.change(&p)
 		if got := newDetector(self).replaces(p); got != c.want {
-			t.Errorf("%s: %v", name, got)
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
 
@@ -190,44 +193,44 @@ func TestReplaced(t *testing.T) {
 // All members of a dead process are removed at once. If one returns, the proof was wrong, and no member is removed for
 // ten minutes.
 func TestRemoveAndReturn(t *testing.T) {
-	d, now := newDetector(at(1)), time.Now()
-	group := []member{on(1, "a"), on(2, "b"), on(2, "c"), on(3, "d")}
-	if ids := d.toRemove("g", group, []Process{at(2)}, now); !slices.Equal(ids, []string{"b", "c"}) {
-		t.Fatalf("removes %v", ids)
+	d, now := newDetector(nthProcess(1)), time.Now()
+	group := []member{memberOf(1, "a"), memberOf(2, "b"), memberOf(2, "c"), memberOf(3, "d")}
+	if ids := d.toRemove("g", group, []Process{nthProcess(2)}, now); !slices.Equal(ids, []string{"b", "c"}) {
+		t.Fatalf("toRemove returned %v, want b and c", ids)
 	}
 
 	if p, ok := d.findRejoined("g", group, now); ok { // they are still listed
 		t.Fatalf("%+v has returned", p)
 	}
 
-	// it has not been removed there yet
-	if p, ok := d.findRejoined("another", []member{on(1, "f"), on(2, "g")}, now); ok {
+	// The process has not been removed from this group yet.
+	if p, ok := d.findRejoined("another", []member{memberOf(1, "f"), memberOf(2, "g")}, now); ok {
 		t.Fatalf("%+v has returned", p)
 	}
 
-	group = []member{on(1, "a"), on(2, "e"), on(3, "d")}
-	if p, ok := d.findRejoined("g", group, now); !ok || p != at(2) {
+	group = []member{memberOf(1, "a"), memberOf(2, "e"), memberOf(3, "d")}
+	if p, ok := d.findRejoined("g", group, now); !ok || p != nthProcess(2) {
 		t.Fatalf("%+v has returned, %v", p, ok)
 	}
 
 	if _, ok := d.findRejoined("g", group, now); ok {
-		t.Error("it is reported twice")
+		t.Error("the rejoined process is reported twice")
 	}
 
 	for after, want := range map[time.Duration]int{0: 0, removalPause - 1: 0, removalPause: 1} {
-		if ids := d.toRemove("g", group, []Process{at(3)}, now.Add(after)); len(ids) != want {
-			t.Errorf("%v later, it removes %v", after, ids)
+		if ids := d.toRemove("g", group, []Process{nthProcess(3)}, now.Add(after)); len(ids) != want {
+			t.Errorf("after %v, toRemove returned %v, want %d members", after, ids, want)
 		}
 	}
 }
 
-// A process whose operations port is out of reach, although it lives, is removed once, not whenever proofs count again.
-// Meanwhile, no peer is probed or suspected.
+// A running process whose operations port is unreachable is removed only once, not again after every pause. During the
+// pause, no peer is probed or suspected.
 func TestLivingProcessIsRemovedOnce(t *testing.T) {
-	self := at(1)
+	self := nthProcess(1)
 	self.Instance = "p2" // so the other one also seems to have been replaced
 	d, now := newDetector(self), time.Now()
-	other := at(0)
+	other := nthProcess(0)
 	other.Instance = self.Instance
 	lives := func(id string) map[string][]member {
 		return map[string][]member{
@@ -240,7 +243,7 @@ func TestLivingProcessIsRemovedOnce(t *testing.T) {
 	before := lives("b")
 	probed := d.peers(before, now)
 	if len(probed) != 1 {
-		t.Fatalf("it probes %+v", probed)
+		t.Fatalf("the detector probes %+v, want one peer", probed)
 	}
 
 	dead := false
@@ -249,7 +252,7 @@ func TestLivingProcessIsRemovedOnce(t *testing.T) {
 	}
 
 	if !dead || !d.replaces(other) || len(d.toRemove("g", before["g"], []Process{other}, now)) != 1 {
-		t.Fatal("it is not removed")
+		t.Fatal("the unreachable process is not removed")
 	}
 
 	after := lives("c")
@@ -259,14 +262,14 @@ func TestLivingProcessIsRemovedOnce(t *testing.T) {
 
 	for _, later := range []time.Duration{0, removalPause - 1, removalPause, 2 * removalPause} {
 		if probed := d.peers(after, now.Add(later)); len(probed) > 0 || d.hasSuspect() || d.replaces(other) {
-			t.Errorf("%v later, it probes %+v, or suspects the other one", later, probed)
+			t.Errorf("after %v, the detector probes %+v or suspects the rejoined process", later, probed)
 		}
 	}
 
-	third := map[string][]member{"g": {{Process: self, id: "a"}, on(3, "d")}}
+	third := map[string][]member{"g": {{Process: self, id: "a"}, memberOf(3, "d")}}
 	for later, want := range map[time.Duration]int{removalPause - 1: 0, removalPause: 1} {
 		if probed := d.peers(third, now.Add(later)); len(probed) != want {
-			t.Errorf("%v later, it probes %+v, want %d others", later, probed, want)
+			t.Errorf("after %v, the detector probes %+v, want %d peers", later, probed, want)
 		}
 	}
 }

@@ -20,7 +20,7 @@ type process struct {
 	// owns receives the number of partitions after each assignment, probed a value for each request for the nonce.
 	owns   chan int
 	probed chan struct{}
-	// kill ends it as kill -9 does.
+	// kill ends the process without leaving the group, as kill -9 does.
 	kill func()
 }
 
@@ -77,7 +77,7 @@ func (p *process) await(t *testing.T, partitions int) {
 		select {
 		case n = <-p.owns:
 		case <-deadline:
-			t.Fatalf("it does not get %d partitions", partitions)
+			t.Fatalf("timed out waiting for the process to own %d partitions", partitions)
 		}
 	}
 }
@@ -95,7 +95,7 @@ func cluster(t *testing.T) []string {
 	return c.ListenAddrs()
 }
 
-// The living take over from a dead process without waiting for its session timeout.
+// The remaining processes take over from a dead process without waiting for its session timeout.
 func TestDeadProcessIsRemoved(t *testing.T) {
 	brokers := cluster(t)
 	first := join(t, brokers, "first")
@@ -110,8 +110,7 @@ func TestDeadProcessIsRemoved(t *testing.T) {
 	first.await(t, 2)
 }
 
-// A process that restarts does not wait for the session timeout of the one that it replaces, although nobody else
-// lives.
+// A restarted process does not wait for the session timeout of its predecessor, even if no other process runs.
 func TestRestartedProcessIsNotKeptWaiting(t *testing.T) {
 	brokers := cluster(t)
 	first := join(t, brokers, "same")
@@ -120,11 +119,11 @@ func TestRestartedProcessIsNotKeptWaiting(t *testing.T) {
 	join(t, brokers, "same").await(t, 2)
 }
 
-func TestAsk(t *testing.T) {
+func TestProbe(t *testing.T) {
 	t.Parallel()
 	w := NewWatcher(New("", "", ""), slog.New(slog.DiscardHandler))
 	nonce := New("", "", "").Nonce
-	says := func(status int, body string) string {
+	serve := func(status int, body string) string {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(status)
 			_, _ = io.WriteString(w, body)
@@ -137,7 +136,7 @@ func TestAsk(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer frozen.Close()
-	// Nobody listens at the port of a client, and no other test can get it, as it could a closed one.
+	// A client's port has no listener. Unlike a closed port, it cannot be taken by another test.
 	client, err := net.Dial("tcp", frozen.Addr().String())
 	if err != nil {
 		t.Fatal(err)
@@ -147,9 +146,9 @@ func TestAsk(t *testing.T) {
 		addr string
 		want probeResult
 	}{
-		"a process":             {says(200, nonce), probeResult{nonce: nonce}},
-		"something else":        {says(200, "welcome"), probeResult{}},
-		"something that fails":  {says(500, nonce), probeResult{}},
+		"a process":             {serve(200, nonce), probeResult{nonce: nonce}},
+		"something else":        {serve(200, "welcome"), probeResult{}},
+		"something that fails":  {serve(500, nonce), probeResult{}},
 		"a frozen process":      {frozen.Addr().String(), probeResult{}},
 		"nobody":                {client.LocalAddr().String(), probeResult{refused: true}},
 		"an address without IP": {"nobody.invalid:1", probeResult{}},

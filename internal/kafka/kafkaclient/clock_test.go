@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// A broker's clock counts if it is ahead of this machine's. Producers' timestamps prove nothing.
+// Now follows a broker's clock if that is ahead of the local clock. Producers' timestamps are ignored.
 func TestNowIsNotBehindTheBrokers(t *testing.T) {
 	t.Cleanup(func() { newestBrokerTime.Store(0) })
 	const producers, brokers = 0, 1
@@ -18,12 +18,12 @@ func TestNowIsNotBehindTheBrokers(t *testing.T) {
 	}
 	read(ahead.Add(time.Hour), producers)
 	if now := Now(); now.After(ahead) {
-		t.Errorf("a producer's timestamp made it %v", now)
+		t.Errorf("a producer's timestamp moved Now to %v", now)
 	}
 
 	read(ahead, brokers)
 	read(ahead.Add(-2*time.Hour), brokers)
 	if now := Now(); !now.Equal(ahead) {
-		t.Errorf("it is %v, but a broker has said %v", now, ahead)
+		t.Errorf("Now is %v, want the broker's time %v", now, ahead)
 	}
 }

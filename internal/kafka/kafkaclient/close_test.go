@@ -11,7 +11,7 @@ import (
 )
 
 // A reader can be closed at any moment, even while it is discovering its partitions. The race detector checks this.
-func TestCloseWhileItLearns(t *testing.T) {
+func TestCloseDuringDiscovery(t *testing.T) {
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	if err != nil {
 		t.Fatal(err)

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Connections to a broker that the cluster no longer lists end, and so do those to seeds, which may lead to it. It
-// cannot be dialed until it is back.
+// Connections to a broker that the cluster no longer lists are closed. So are connections to seeds, which may lead to
+// that broker. The broker cannot be dialed until it is listed again.
 func TestDroppedBroker(t *testing.T) {
 	silent := kgo.Dialer(func(context.Context, string, string) (net.Conn, error) {
 		conn, _ := net.Pipe()
@@ -54,18 +54,18 @@ func TestDroppedBroker(t *testing.T) {
 		return conn.Close()
 	}
 	if err := errors.Join(dial("seed:1"), dial("stays:1")); err != nil || !errors.Is(dial("freezes:1"), errDropped) {
-		t.Errorf("while it is away: %v, %v", err, dial("freezes:1"))
+		t.Errorf("while the broker is dropped: got %v and %v, want nil and errDropped", err, dial("freezes:1"))
 	}
 
 	w.updateBrokers(both)
 	if dial("freezes:1") != nil {
-		t.Error("it is back, but cannot be dialed")
+		t.Error("the broker is listed again, but cannot be dialed")
 	}
 
 	w.updateBrokers(both[:1])
 	w.addrs["freezes:1"].listedAt = time.Now().Add(-2 * droppedExpiry)
 	w.updateBrokers(both[:1])
 	if dial("freezes:1") != nil {
-		t.Error("its address can never be used again")
+		t.Error("the address of a dropped broker does not expire")
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// written returns the options for connecting to a broker whose topic "t" has 128 MiB in four partitions, compressed to
-// about one percent.
-func written(t *testing.T) []kgo.Opt {
+// filledBroker returns the options for connecting to a broker whose topic "t" has 128 MiB in four partitions,
+// compressed to about one percent.
+func filledBroker(t *testing.T) []kgo.Opt {
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(4, "t"))
 	if err != nil {
 		t.Fatal(err)
@@ -48,9 +48,9 @@ func written(t *testing.T) []kgo.Opt {
 
 const records = 128 << 20 / 65000
 
-// What a client has fetched stays within its share of the budget, however well it was compressed.
+// The records that a client has fetched stay within its share of the memory budget, however well they were compressed.
 func TestFetchesAreBoundedInMemory(t *testing.T) {
-	connection := written(t)
+	connection := filledBroker(t)
 	for name, open := range map[string]func() (*kgo.Client, func(), error){
 		"reader": func() (*kgo.Client, func(), error) {
 			r, err := NewReader(connection, kgo.ConsumeTopics("t"))

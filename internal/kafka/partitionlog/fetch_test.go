@@ -15,10 +15,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Read returns what the client's own consumer returns: committed records of all codecs, with their headers, nulls and
-// times, and none of aborted transactions.
-func TestReadIsWhatTheClientReads(t *testing.T) {
-	cluster, opts := log(t)
+// Read returns the same records as the Kafka client's consumer: committed records of all codecs, with their headers,
+// nulls and times, and no records of aborted transactions.
+func TestReadMatchesTheClient(t *testing.T) {
+	cluster, opts := startCluster(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	text := func(n int) []byte {
 		n = r.IntN(n+2) - 2
@@ -134,13 +134,13 @@ func TestReadIsWhatTheClientReads(t *testing.T) {
 
 	err = Read(t.Context(), opts, Span{Topic: "t", From: end + 10, To: end + 20}, nil, nil)
 	if !errors.Is(err, event.ErrUnavailable) {
-		t.Errorf("records that do not exist: %v", err)
+		t.Errorf("records that do not exist: got %v, want ErrUnavailable", err)
 	}
 }
 
-// An open transaction is waited for, and its end decides about its records. Meanwhile, stuck is called.
+// Read waits for an open transaction, and returns its records once it commits. While it waits, Read calls stuck.
 func TestReadWaitsForTransactions(t *testing.T) {
-	cluster, opts := log(t)
+	cluster, opts := startCluster(t)
 	cl, err := kgo.NewClient(append(opts, kgo.TransactionalID("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
 		t.Fatal(err)
@@ -166,12 +166,12 @@ func TestReadWaitsForTransactions(t *testing.T) {
 		return nil
 	})
 	if err != nil || calls != 1 || read != 2 {
-		t.Errorf("read %d records after %d calls: %v", read, calls, err)
+		t.Errorf("read %d records after %d calls, %v, want 2 records after 1 call", read, calls, err)
 	}
 }
 
-// log returns a cluster with the topic "t", which has one partition.
-func log(t *testing.T) (*kfake.Cluster, []kgo.Opt) {
+// startCluster returns a cluster with the topic "t", which has one partition.
+func startCluster(t *testing.T) (*kfake.Cluster, []kgo.Opt) {
 	t.Helper()
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	if err != nil {

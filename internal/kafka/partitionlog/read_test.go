@@ -51,18 +51,18 @@ func TestOtherPartitions(t *testing.T) {
 	if at, err := StableOffset(ctx, adm, "g", "t", 0, func(context.Context) error {
 		return nil
 	}); err != nil || at.At != 5 {
-		t.Errorf("the committed offset: %+v, %v", at, err)
+		t.Errorf("the committed offset: got %+v, %v, want 5", at, err)
 	}
 
 	if at, err := StableOffset(ctx, adm, "nobody", "t", 0, nil); err != nil || at.At != -1 {
-		t.Errorf("of a group that is not there: %+v, %v", at, err)
+		t.Errorf("unknown group: got %+v, %v, want -1", at, err)
 	}
 
 	if ends, err := Ends(ctx, adm, 0, "t"); err != nil || ends["t"] != 0 {
-		t.Errorf("the end: %v, %v", ends, err)
+		t.Errorf("the end: got %v, %v, want 0", ends, err)
 	}
 
 	if _, err := Ends(ctx, adm, 1, "t"); err == nil {
-		t.Error("nobody knows the end of the other one")
+		t.Error("Ends succeeded for the failing partition")
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // Equal events of two systems have different sources, which together with the ID must be unique in CloudEvents.
-func TestSourceTellsSystemsApart(t *testing.T) {
+func TestSourceDiffersBetweenSystems(t *testing.T) {
 	for _, c := range []struct{ source, topic, want string }{
 		{"", "cqrsflow.order.events", "/cqrsflow/order"},
 		{"", "shop.test.order.events", "/shop.test/order"},
@@ -99,8 +99,8 @@ func TestSchemaIDs(t *testing.T) {
 	}
 }
 
-// Programs that use a serializer of Confluent's publish commands with the ID of a schema. For cqrsflow, they are the
-// same as without one.
+// Clients that use a Confluent serializer publish commands with the ID of a schema. These commands are parsed like
+// commands without an ID.
 func TestCommandWithASchemaID(t *testing.T) {
 	for name, c := range map[string]struct {
 		value []byte
@@ -123,7 +123,7 @@ func TestCommandWithASchemaID(t *testing.T) {
 		_, content, err := ParseCommand(r, "order", false, &Names{})
 		if c.want == nil {
 			if !errors.Is(err, event.ErrMalformed) {
-				t.Errorf("%s: %v", name, err)
+				t.Errorf("%s: got %v, want ErrMalformed", name, err)
 			}
 
 			continue

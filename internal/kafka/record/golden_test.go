@@ -14,8 +14,7 @@ import (
 
 var update = flag.Bool("update", false, "write golden files")
 
-// Every kind of record, byte by byte, as logs contain it today: with a variant, and without one as before variants
-// existed.
+// The encoding of every kind of record must not change, with and without a variant.
 func TestGoldenRecords(t *testing.T) {
 	var enc Encoder
 	var b strings.Builder
@@ -119,7 +118,7 @@ func TestGoldenRecords(t *testing.T) {
 
 // A value that is not an assignment, or is far too long, does not make a command malformed. The default variant decides
 // it.
-func TestAnOddVariantIsNoMistake(t *testing.T) {
+func TestInvalidVariantIsNotMalformed(t *testing.T) {
 	for _, v := range []string{"", "v2", "=", "a=@b", strings.Repeat("x", 10_000)} {
 		r := &kgo.Record{
 			Key:   []byte("o-1"),

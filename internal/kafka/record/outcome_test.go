@@ -12,7 +12,7 @@ import (
 )
 
 // The hand-written encoder and decoder must agree with the generated code for any outcome.
-func TestOutcomesAsTheGeneratedCodeHasThem(t *testing.T) {
+func TestOutcomeEncodingMatchesGeneratedCode(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := rapid.String()
 		data := rapid.SliceOf(rapid.Byte())

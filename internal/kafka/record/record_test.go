@@ -67,7 +67,7 @@ func TestCommandRoundTrip(t *testing.T) {
 	}
 }
 
-// A record without a valid address still has one that an outcome can carry.
+// A record without a valid address is an error, but ParseCommand still returns an address that an outcome can carry.
 func TestBadAddresses(t *testing.T) {
 	long := strings.Repeat("x", 5000)
 	for _, c := range []struct {
@@ -103,6 +103,7 @@ func TestBadAddresses(t *testing.T) {
 	}
 }
 
+// A hand-written record needs only a key, a type and a body. Its position becomes the command ID.
 func TestCommandByHand(t *testing.T) {
 	r := &kgo.Record{
 		Key:       []byte("o-1"),
@@ -121,8 +122,8 @@ func TestCommandByHand(t *testing.T) {
 	}
 }
 
-// In Go, the first of these times means that the command has none, so it would happen now. No event could be read with
-// the others, because they are outside the years 1 to 9999 in UTC.
+// The first of these times is Go's zero time, which would mean that the command has no time. No event could be read
+// with the others, because they are outside the years 1 to 9999 in UTC.
 func TestTimeOutOfRangeIsRejected(t *testing.T) {
 	for _, at := range []string{
 		"0001-01-01T00:00:00Z", "0001-01-01T00:00:00.0000001Z", "0001-01-01T00:00:00+01:00",
@@ -136,7 +137,7 @@ func TestTimeOutOfRangeIsRejected(t *testing.T) {
 			},
 		}
 		if _, _, err := ParseCommand(r, "order", false, nil); !errors.Is(err, event.ErrMalformed) {
-			t.Errorf("%s: %v", at, err)
+			t.Errorf("%s: got %v, want ErrMalformed", at, err)
 		}
 	}
 }
@@ -187,7 +188,7 @@ func TestEventRoundTrip(t *testing.T) {
 		r.Headers = append([]kgo.RecordHeader(nil), r.Headers...)
 		spoil(r)
 		if err := ParseEvent(r, "order", nil, &got); !errors.Is(err, event.ErrForeign) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want ErrForeign", name, err)
 		}
 	}
 }
@@ -329,19 +330,19 @@ func FuzzParse(f *testing.F) {
 		})
 		c, _, err := ParseCommand(r, "order", false, &Names{})
 		if event.CheckCommandID(c.ID) != nil {
-			t.Errorf("command ID %q", c.ID)
+			t.Errorf("got the invalid command ID %q", c.ID)
 		}
 		if err == nil && (event.CheckStreamID(c.Stream) != nil || c.Type == "") {
-			t.Errorf("%+v", c)
+			t.Errorf("parsed the invalid command %+v", c)
 		}
 
 		var env event.Envelope
 		if ParseEvent(r, "order", nil, &env) == nil && (env.Version < 1 || event.CheckStreamID(env.Stream) != nil) {
-			t.Errorf("%+v", env)
+			t.Errorf("parsed the invalid event %+v", env)
 		}
 
 		if o, err := ParseOutcome(r, "order", nil); err == nil && o.CommandID == "" {
-			t.Errorf("%+v", o)
+			t.Errorf("parsed an outcome without a command ID: %+v", o)
 		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // The hanging transaction is that of producer 7 in epoch 3, in partition 1 of topic "events".
-func TestDecided(t *testing.T) {
+func TestFindDecision(t *testing.T) {
 	const (
 		empty   = kmsg.TransactionStateEmpty
 		ongoing = kmsg.TransactionStateOngoing
@@ -102,13 +102,13 @@ func TestDecided(t *testing.T) {
 			ProducerEpoch: 3,
 		})
 		if v.commit != c.commit || errors.Is(err, errUndecided) != c.undecided {
-			t.Errorf("%s: commit %t, %v", name, v.commit, err)
+			t.Errorf("%s: got commit %t, %v, want commit %t, undecided %t", name, v.commit, err, c.commit, c.undecided)
 		}
 	}
 }
 
 // The hashes were computed by Java.
-func TestCoordinating(t *testing.T) {
+func TestCoordinatorPartition(t *testing.T) {
 	for name, want := range map[string]int32{
 		"":                   0,
 		"hello":              99162322 % 50,

@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
+// The filter contains every command of the window, stays bounded in size, and has few false positives.
 func TestFilterForgetsNothingOfTheWindow(t *testing.T) {
 	const window = 20_000
 	f := newFilter(window)
@@ -19,14 +20,14 @@ func TestFilterForgetsNothingOfTheWindow(t *testing.T) {
 			// all epochs that are still there
 			for j := max(0, i-windowEpochs*window/epochsPerLimit+window/epochsPerLimit); j <= i; j += 101 {
 				if !f.mayContain(key(j)) {
-					t.Fatalf("after %d: %d is not in it", i, j)
+					t.Fatalf("after adding key %d, the filter lacks key %d", i, j)
 				}
 			}
 		}
 	}
 
 	if n := len(f.generations); n > windowEpochs/epochsPerLimit+1 {
-		t.Errorf("it has %d generations", n)
+		t.Errorf("the filter has %d generations, which is too many", n)
 	}
 
 	wrong := 0
@@ -41,8 +42,8 @@ func TestFilterForgetsNothingOfTheWindow(t *testing.T) {
 	}
 }
 
-// While the commands in the store are being read, every command may be one of them. Then the filter has them, and those
-// that came meanwhile.
+// While the store's commands are being read, the filter reports every command as possibly known. Afterwards, it
+// contains the store's commands and those that were added in the meantime.
 func TestFilterOfAStore(t *testing.T) {
 	s := open(t, Window{Count: 100})
 	old := keyOf("old")
@@ -63,6 +64,6 @@ func TestFilterOfAStore(t *testing.T) {
 	f.add(recent, 4)
 	s.filling.Wait()
 	if f.mayContain(unknown) || !f.mayContain(old) || !f.mayContain(recent) {
-		t.Error("it does not have what the store had and what came later")
+		t.Error("the filter must contain exactly the stored key and the key that was added later")
 	}
 }

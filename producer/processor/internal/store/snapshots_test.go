@@ -9,8 +9,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// A store that is built from snapshots has the last snapshot of each stream, whichever run it is in, and replaces the
-// store. Streams with events after the marker are in the next round, also if a snapshot included these events.
+// A store that is built from snapshots contains the last snapshot of each stream, whichever sorted run it is in, and
+// replaces the old store. Streams with events after the marker are in the next round, even if a snapshot included these
+// events.
 func TestSnapshotLoader(t *testing.T) {
 	st := open(t, Window{Count: 1000, Age: time.Hour})
 	cp := Checkpoint{NextEvent: 6, Round: 6}
@@ -92,6 +93,6 @@ func TestSnapshotLoader(t *testing.T) {
 
 	marks, err := st.Changed(FirstMark(), 7, 10)
 	if len(marks) != 1 || marks[0].Stream() != "b" || err != nil {
-		t.Errorf("in the next round: %q %v", marks, err)
+		t.Errorf("the next round contains %q, %v, want only stream b", marks, err)
 	}
 }

@@ -40,6 +40,6 @@ func TestSorter(t *testing.T) {
 		}
 	})
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
-		t.Errorf("left: %v, %v", left, err)
+		t.Errorf("the folder contains %v, %v, want no files", left, err)
 	}
 }

@@ -56,7 +56,7 @@ func TestChangesReachTheDisk(t *testing.T) {
 		{2 * FlushAfter, 0},
 	} {
 		if left := s.FlushDue(now.Add(c.after)); left != c.left {
-			t.Errorf("%v later, there are %v left", c.after, left)
+			t.Errorf("after %v, FlushDue returned %v, want %v", c.after, left, c.left)
 		}
 	}
 
@@ -66,17 +66,17 @@ func TestChangesReachTheDisk(t *testing.T) {
 
 	<-s.flushed
 	if n := s.db.Metrics().Flush.Count; n != 1 || s.FlushDue(now.Add(2*FlushAfter)) != FlushAfter {
-		t.Errorf("it was written %d times, and is to be written again in %v", n, s.FlushDue(now))
+		t.Errorf("the store was flushed %d times and is due in %v, want one flush and FlushAfter", n, s.FlushDue(now))
 	}
 
 	stuck := make(chan struct{})
 	s.dirtySince, s.flushed = now, stuck
 	if err := s.Flush(); err != nil || s.dirtySince != now {
-		t.Errorf("it is written again although the last attempt has not ended: %v", err)
+		t.Errorf("a flush began although the last one has not ended: %v", err)
 	}
 }
 
-// What is not on disk yet does not leave the stores without a cache.
+// Pebble's memtables do not use up the block cache.
 func TestWritingLeavesACache(t *testing.T) {
 	s := open(t, Window{Count: 100})
 	flush := func() {
@@ -118,7 +118,7 @@ func TestWritingLeavesACache(t *testing.T) {
 	}
 
 	if !cached {
-		t.Error("what was just read is read from disk again")
+		t.Error("a key that was just read is read from disk again")
 	}
 }
 
@@ -139,7 +139,7 @@ func TestCheckpointFormat(t *testing.T) {
 	}
 	b := cp.append(nil)
 	if got, err := parseCheckpoint(b); err != nil || got != cp {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("got %+v, %v, want the checkpoint that was written", got, err)
 	}
 
 	if _, err := parseCheckpoint(b[1:]); err == nil {

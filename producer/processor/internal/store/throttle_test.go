@@ -14,8 +14,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// On a busy machine, commands would wait for as long as the background work of the stores takes.
-func TestBackgroundWorkRests(t *testing.T) {
+// The stores' background work pauses, so that it does not delay commands on a busy machine.
+func TestBackgroundWorkPauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := newThrottledFS(vfs.NewMem(), new(throttle))
 		write := func(took time.Duration) time.Duration {
@@ -35,11 +35,12 @@ func TestBackgroundWorkRests(t *testing.T) {
 			return time.Since(began)
 		}
 		if waited := write(10 * time.Millisecond); waited != 40*time.Millisecond {
-			t.Errorf("after 10 ms of work, it rested for %v, want 40ms", waited)
+			t.Errorf("after 10 ms of work, the write paused for %v, want 40ms", waited)
 		}
 
 		if waited := write(time.Hour); waited != pauseFactor*maxWorkDuration {
-			t.Errorf("after the process had been stopped for an hour, it rested for %v", waited)
+			t.Errorf("after the process was stopped for an hour, the write paused for %v, want the maximum pause",
+				waited)
 		}
 
 		both := make(chan time.Duration, 2)
@@ -48,19 +49,19 @@ func TestBackgroundWorkRests(t *testing.T) {
 		}
 
 		if first, second := <-both, <-both; first != 40*time.Millisecond || second != 80*time.Millisecond {
-			t.Errorf("two stores rested for %v and %v; they must share a fifth of a core", first, second)
+			t.Errorf("two stores paused for %v and %v; they must share a fifth of a core", first, second)
 		}
 
 		if first, second := write(time.Millisecond), write(time.Millisecond); first != 0 ||
 			second != 7*time.Millisecond {
-			t.Errorf("it rested for %v and %v, want 0 and 7ms", first, second)
+			t.Errorf("the writes paused for %v and %v, want 0 and 7ms", first, second)
 		}
 
-		debt := fs.throttle.resumeAt
+		resumeAt := fs.throttle.resumeAt
 		fs.close()
-		if waited := write(10 * time.Millisecond); waited != 0 || fs.throttle.resumeAt != debt {
+		if waited := write(10 * time.Millisecond); waited != 0 || fs.throttle.resumeAt != resumeAt {
 			t.Errorf("a store that is closed waited for %v, and let the others wait for %v",
-				waited, fs.throttle.resumeAt.Sub(debt))
+				waited, fs.throttle.resumeAt.Sub(resumeAt))
 		}
 	})
 }
@@ -109,11 +110,11 @@ func TestPebblesWorkIsThrottled(t *testing.T) {
 		t.Error("rewriting the store is not paced")
 	}
 	if s.fs.isBehind() {
-		t.Error("a store at rest is said to be behind")
+		t.Error("an idle store is reported as behind")
 	}
 }
 
-// watchedFS reports what is written to rewrite a store.
+// watchedFS calls write for each write of a compaction.
 type watchedFS struct {
 	vfs.FS
 	write func()
@@ -138,8 +139,8 @@ func (f watchedFile) Write(b []byte) (int, error) {
 	return f.File.Write(b)
 }
 
-// The next owner of a partition waits for its store. It does not wait until Pebble has rewritten it.
-func TestClosingAbandonsARewrite(t *testing.T) {
+// Close abandons a running compaction, because the next owner of the partition waits for the store.
+func TestCloseAbandonsACompaction(t *testing.T) {
 	dir := t.TempDir()
 	s, err := newPool(t, Window{}).Open(dir)
 	if err != nil {
@@ -189,7 +190,7 @@ func TestClosingAbandonsARewrite(t *testing.T) {
 	}
 
 	if n := late.Load(); n != 0 {
-		t.Errorf("it went on with %d writes", n)
+		t.Errorf("the compaction continued with %d writes, want 0", n)
 	}
 
 	if s, err = newPool(t, Window{}).Open(dir); err != nil {
@@ -198,7 +199,7 @@ func TestClosingAbandonsARewrite(t *testing.T) {
 	defer func() { _ = s.Close() }()
 	if there, err := s.get(key(63), func(b []byte) error {
 		if !bytes.Equal(b, value) {
-			t.Error("the last value is another")
+			t.Error("the last value differs from the one that was written")
 		}
 
 		return nil

@@ -101,6 +101,6 @@ func TestWindowOfMixedEpochs(t *testing.T) {
 	}
 
 	if _, ok, err := s.Accepted(b.Checkpoint.Epoch, keyOf("a249")); !ok || err != nil {
-		t.Fatal("503 commands and 12 hours later it is forgotten", err)
+		t.Fatal("the command is forgotten after only 503 commands and 12 hours", err)
 	}
 }

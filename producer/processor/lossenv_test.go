@@ -25,9 +25,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// lossLab is a lab with a recorded topology. Its brokers store their data on disk, so that they can lose some of it.
-type lossLab struct {
-	*lab
+// lossEnv is a testEnv with a recorded topology. Its brokers store their data on disk, so that they can lose some of
+// it.
+type lossEnv struct {
+	*testEnv
 	data string
 	opts []kfake.Opt
 	adm  *kadm.Client
@@ -36,11 +37,11 @@ type lossLab struct {
 	recorded map[string][16]byte
 }
 
-func newLossLab(t *testing.T) *lossLab {
+func newLossEnv(t *testing.T) *lossEnv {
 	t.Helper()
 	t.Parallel()
 	data := t.TempDir()
-	network := &kfake.VirtualNetwork{} // where nobody else takes the port while the brokers are down
+	network := &kfake.VirtualNetwork{} // so that no other process takes the port while the brokers are down
 	opts := []kfake.Opt{
 		kfake.NumBrokers(1),
 		kfake.Ports(9092),
@@ -59,10 +60,10 @@ func newLossLab(t *testing.T) *lossLab {
 		kgo.Dialer(network.DialContext),
 		kgo.MetadataMinAge(10 * time.Millisecond),
 	}
-	l := &lossLab{
-		lab:  &lab{t: t, cluster: cluster, kafka: kafka, partitions: 1, dir: t.TempDir(), typ: accountType()},
-		data: data,
-		opts: opts,
+	l := &lossEnv{
+		testEnv: &testEnv{t: t, cluster: cluster, kafka: kafka, partitions: 1, dir: t.TempDir(), typ: accountType()},
+		data:    data,
+		opts:    opts,
 	}
 	t.Cleanup(func() { l.cluster.Close() })
 	l.connect()
@@ -72,7 +73,7 @@ func newLossLab(t *testing.T) *lossLab {
 }
 
 // connect creates new clients, without connections from before the brokers were restarted.
-func (l *lossLab) connect() {
+func (l *lossEnv) connect() {
 	l.t.Helper()
 	cl, err := kgo.NewClient(l.kafka...)
 	if err != nil {
@@ -84,7 +85,7 @@ func (l *lossLab) connect() {
 	l.top = topology.New(cl, topology.Config{Partitions: 1, Replication: 1}, []string{"account"})
 }
 
-func (l *lossLab) apply() {
+func (l *lossEnv) apply() {
 	l.t.Helper()
 	plan, err := l.top.Plan(l.context(20 * time.Second))
 	if err == nil {
@@ -96,7 +97,7 @@ func (l *lossLab) apply() {
 }
 
 // check runs topology.Check, as a starting process does.
-func (l *lossLab) check() {
+func (l *lossEnv) check() {
 	l.t.Helper()
 	actual, err := l.top.Check(l.context(20 * time.Second))
 	if err != nil {
@@ -107,7 +108,7 @@ func (l *lossLab) check() {
 }
 
 // recover recovers the log while no processor runs.
-func (l *lossLab) recover(named ...string) []topology.Loss {
+func (l *lossEnv) recover(named ...string) []topology.Loss {
 	l.t.Helper()
 	lost, err := l.top.Recover(l.context(20*time.Second), named...)
 	if err != nil {
@@ -118,21 +119,22 @@ func (l *lossLab) recover(named ...string) []topology.Loss {
 	return lost
 }
 
-func (l *lossLab) delete(topics ...string) {
+func (l *lossEnv) delete(topics ...string) {
 	l.t.Helper()
 	if _, err := l.adm.DeleteTopics(l.context(20*time.Second), topics...); err != nil {
 		l.t.Fatal(err)
 	}
 }
 
-func (l *lossLab) looking(c *Config) {
-	rounds(c)
+// detectLosses configures a processor with frequent snapshot rounds, frequent checks and the recorded topic IDs.
+func (l *lossEnv) detectLosses(c *Config) {
+	frequentRounds(c)
 	c.CheckInterval = 20 * time.Millisecond
 	c.TopicIDs = l.recorded
 }
 
-// stopped waits until the partition has stopped, and returns why.
-func (l *lossLab) stopped(p *Processor) string {
+// awaitStopped waits until the partition has stopped, and returns the reason.
+func (l *lossEnv) awaitStopped(p *Processor) string {
 	l.t.Helper()
 	why := ""
 	l.await(p, func(p Partition) bool {
@@ -145,12 +147,12 @@ func (l *lossLab) stopped(p *Processor) string {
 	return why
 }
 
-func (l *lossLab) serves(p *Processor) {
+func (l *lossEnv) awaitServing(p *Processor) {
 	l.t.Helper()
 	l.await(p, func(p Partition) bool { return p.State == serving })
 }
 
-func (l *lossLab) end(topic string) int64 {
+func (l *lossEnv) end(topic string) int64 {
 	l.t.Helper()
 	end, err := partitionlog.Ends(l.context(10*time.Second), l.adm, 0, topic)
 	if err != nil {
@@ -160,17 +162,18 @@ func (l *lossLab) end(topic string) int64 {
 	return end[topic]
 }
 
-// fill has 40 deposits decided on five streams, with snapshot rounds in between.
-func (l *lossLab) fill(p *producer.Publisher) {
+// fill sends 40 deposits to five streams and waits for each outcome, so that snapshot rounds run in between.
+func (l *lossEnv) fill(p *producer.Publisher) {
 	l.t.Helper()
 	for i := range 40 {
 		if o := l.do(p, command("s"+strconv.Itoa(i%5), "deposit"), amount(1)); o.Kind != event.Accepted {
-			l.t.Fatalf("%+v", o)
+			l.t.Fatalf("got %+v, want Accepted", o)
 		}
 	}
 }
 
-func (l *lossLab) asides() []string {
+// archivedStores returns the folders of the stores that were renamed after a loss.
+func (l *lossEnv) archivedStores() []string {
 	l.t.Helper()
 	found, err := filepath.Glob(filepath.Join(l.dir, "account", "0.lost-*"))
 	if err != nil {
@@ -180,9 +183,9 @@ func (l *lossLab) asides() []string {
 	return found
 }
 
-// mark copies a partition's files while the brokers are down. cutBack puts them back later, as if a broker's disk had
+// backUp copies a partition's files while the brokers are down. cutBack puts them back later, as if a broker's disk had
 // been restored from a backup.
-func (l *lossLab) mark(topic string) (cutBack func()) {
+func (l *lossEnv) backUp(topic string) (cutBack func()) {
 	l.t.Helper()
 	dir := filepath.Join(l.data, "partitions", topic+"-0")
 	saved := filepath.Join(l.t.TempDir(), "saved")
@@ -209,7 +212,7 @@ func (l *lossLab) mark(topic string) (cutBack func()) {
 }
 
 // restart stops the brokers, calls between, and starts them again on the same port.
-func (l *lossLab) restart(between func()) {
+func (l *lossEnv) restart(between func()) {
 	l.t.Helper()
 	l.cluster.Close()
 	between()
@@ -222,8 +225,8 @@ func (l *lossLab) restart(between func()) {
 	l.connect()
 }
 
-// unnamed publishes a deposit without a command ID, and checks its offset.
-func (l *lossLab) unnamed(at int64, n int) {
+// publishWithoutID publishes a deposit without a command ID, and checks its offset.
+func (l *lossEnv) publishWithoutID(at int64, n int) {
 	l.t.Helper()
 	cl, err := kgo.NewClient(append(l.kafka, kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
@@ -244,8 +247,8 @@ func (l *lossLab) unnamed(at int64, n int) {
 	}
 }
 
-// aborted writes events in a transaction that it aborts.
-func (l *lossLab) aborted(n int) {
+// writeAborted writes n events in a transaction and aborts it.
+func (l *lossEnv) writeAborted(n int) {
 	l.t.Helper()
 	cl, err := kgo.NewClient(
 		append(l.kafka, kgo.TransactionalID("aborts"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
@@ -274,11 +277,12 @@ func (l *lossLab) aborted(n int) {
 	}
 }
 
-// outOfOrder makes the broker refuse events of the current transactional producer. It accepts those of the next epoch.
-func (l *lossLab) outOfOrder() {
+// failOutOfOrder makes the broker reject the events of the current transactional producer as out of order. The broker
+// accepts events of the next epoch.
+func (l *lossEnv) failOutOfOrder() {
 	l.t.Helper()
-	var refused atomic.Int32
-	refused.Store(-1)
+	var rejectedEpoch atomic.Int32
+	rejectedEpoch.Store(-1)
 	l.cluster.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		l.cluster.KeepControl()
 		r := req.(*kmsg.ProduceRequest)
@@ -290,11 +294,11 @@ func (l *lossLab) outOfOrder() {
 
 		const epochAt = 51 // offset of the producer's epoch in a batch, KIP-98
 		epoch := int32(binary.BigEndian.Uint16(r.Topics[0].Partitions[0].Records[epochAt:]))
-		refused.CompareAndSwap(-1, epoch)
-		if epoch != refused.Load() {
+		rejectedEpoch.CompareAndSwap(-1, epoch)
+		if epoch != rejectedEpoch.Load() {
 			return nil, nil, false
 		}
 
-		return refusal(r, kerr.OutOfOrderSequenceNumber), nil, true
+		return produceFailure(r, kerr.OutOfOrderSequenceNumber), nil, true
 	})
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// Answered is called for commands that nobody decides, and for those that are decided.
-func TestAnswered(t *testing.T) {
-	l := newLab(t, 1)
+// OnWaitEnd is called both when the wait for an outcome times out and when the command is decided.
+func TestOnWaitEnd(t *testing.T) {
+	l := newTestEnv(t, 1)
 	type wait struct {
 		took time.Duration
 		err  error
@@ -28,12 +28,12 @@ func TestAnswered(t *testing.T) {
 	_, err := p.Do(ctx, command("s1", "deposit"), "account", record.JSON, amount(1))
 	if w := <-waits; !errors.Is(err, event.ErrOutcomeUnknown) || !errors.Is(w.err, context.DeadlineExceeded) ||
 		w.took <= 0 {
-		t.Errorf("nobody decides: %v, told %v", err, w)
+		t.Errorf("without a processor: got %v and OnWaitEnd(%v), want ErrOutcomeUnknown and DeadlineExceeded", err, w)
 	}
 
-	l.process()
+	l.startProcessor()
 	l.do(p, command("s2", "deposit"), amount(1))
 	if w := <-waits; w.err != nil || w.took <= 0 {
-		t.Errorf("decided, and told %v", w)
+		t.Errorf("with a processor: got OnWaitEnd(%v), want a positive duration and no error", w)
 	}
 }
