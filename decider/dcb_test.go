@@ -176,7 +176,8 @@ func TestDCBDynamicProductPrice(t *testing.T) {
 		{0, map[string]int32{"pot": 0}, false},
 	} {
 		order := &dcbv1.Order{Prices: c.prices}
-		if o := s.WhenCommand(carts, after(c.after, "p-1", &dcbv1.Checkout{Order: order})); c.valid {
+		o := s.WhenCommand(carts, after(c.after, "p-1", &dcbv1.Checkout{Order: order}))
+		if c.valid {
 			o.Then(decidertest.In(carts, "p-1", &dcbv1.Placed{Order: order}))
 		} else {
 			o.ThenRejected("price_invalid")

@@ -179,7 +179,9 @@ func TestValidate(t *testing.T) {
 			fieldErrors("lines[0].price.currency", currency),
 		},
 		{"several errors, in the schema's order", placed(func(m *orderv1.PlaceOrder) {
-			m.Customer, m.Lines[0].Quantity, m.Lines[1].Price.Amount = "", 0, "x"
+			m.Customer = ""
+			m.Lines[0].Quantity = 0
+			m.Lines[1].Price.Amount = "x"
 		}), fieldErrors(
 			"customer", customerID, "lines[0].quantity", "must be at least 1 and at most 1000000",
 			"lines[1].price.amount", decimal,

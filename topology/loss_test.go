@@ -10,7 +10,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-const orderEvents, orderCommands, orderOutcomes = "cqrsflow.order.events", "cqrsflow.order.commands", "cqrsflow.order.outcomes"
+const (
+	orderEvents   = "cqrsflow.order.events"
+	orderCommands = "cqrsflow.order.commands"
+	orderOutcomes = "cqrsflow.order.outcomes"
+)
 
 // commitBeyond commits an offset of a group beyond the end of a partition, as if the log had been truncated.
 func commitBeyond(t *testing.T, adm *kadm.Client, group, topic string, partition int32, at int64) {

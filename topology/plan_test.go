@@ -173,7 +173,7 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 			changes:  []string{"change topic cqrsflow.order.events: min.insync.replicas=2 (now 1)"},
 			findings: []string{"problem: min.insync.replicas of topic cqrsflow.order.events is 1; it must be 2"},
 		},
-		"stricter than asked for": {
+		"stricter than configured": {
 			breakIt: func(o *observed) { o.change(topic+"events", set("min.insync.replicas", "3")) },
 		},
 		"too few replicas": {
@@ -200,7 +200,7 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 					"min.insync.replicas=2",
 			},
 		},
-		"nobody leads": {
+		"partitions without a leader": {
 			breakIt:  func(o *observed) { o.change(topic+"events", func(f *observedTopic) { f.leaderless = 2 }) },
 			findings: []string{"problem: 2 partitions of topic cqrsflow.order.events have no leader"},
 		},
@@ -241,7 +241,7 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 			changes:  []string{"record partition count and topic IDs of order in cqrsflow.order.snapshots"},
 			findings: []string{"problem: the partition count of order has never been recorded"},
 		},
-		"recorded by a version without the parked topic": {
+		"recorded by a version without the dead-letter topic": {
 			breakIt:  func(o *observed) { delete(o.recorded["order"].Topics, topic+"parked") },
 			changes:  []string{"record partition count and topic IDs of order in cqrsflow.order.snapshots"},
 			findings: []string{"problem: topics of order that are new in this version have never been recorded"},
@@ -262,7 +262,7 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 					"recreated",
 			},
 		},
-		"events were made again": {
+		"events were recreated": {
 			breakIt: func(o *observed) { o.change(topic+"events", func(f *observedTopic) { f.id = [16]byte{9} }) },
 			problems: []string{
 				"problem: corrupt: the log of order has lost data: topic cqrsflow.order.events was deleted and " +

@@ -96,7 +96,7 @@ func (l *lossEnv) apply() {
 	}
 }
 
-// check runs topology.Check, as a starting process does.
+// check runs Topology.Check, as a starting process does.
 func (l *lossEnv) check() {
 	l.t.Helper()
 	actual, err := l.top.Check(l.context(20 * time.Second))

@@ -90,11 +90,11 @@ func TestDeniedLeavesNoEvent(t *testing.T) {
 	r := &fakeAuthorizer{decide: func(a *AuthorizationRequest) Decision {
 		return Decision{Allowed: a.Command == "account.v1.deposit", Policy: "deposits-only"}
 	}}
-	told := make(chan Denial, 10)
+	reported := make(chan Denial, 10)
 	var log bytes.Buffer
 	_, stop := l.startProcessor(func(c *Config) {
 		c.Authorize = r
-		c.Hooks.Denied = func(d Denial) { told <- d }
+		c.Hooks.Denied = func(d Denial) { reported <- d }
 		c.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	})
 	p := l.publisher()
@@ -109,7 +109,7 @@ func TestDeniedLeavesNoEvent(t *testing.T) {
 		t.Errorf("the message reveals the policy: %s", o.Message)
 	}
 
-	d := <-told
+	d := <-reported
 	if want := (Denial{
 		Principal: "anonymous",
 		Aggregate: "account",
@@ -145,8 +145,8 @@ func TestDeniedLeavesNoEvent(t *testing.T) {
 		t.Errorf("got %q, want one warning with the policy and the principal, and without the body", lines)
 	}
 
-	if len(told) > 0 {
-		t.Errorf("the denial was reported more than once: %+v", <-told)
+	if len(reported) > 0 {
+		t.Errorf("the denial was reported more than once: %+v", <-reported)
 	}
 }
 
@@ -510,11 +510,11 @@ func TestExpiryIsJudgedByTheBrokersTime(t *testing.T) {
 		at, now  time.Time
 		accepted bool
 	}{
-		"taken in time, decided in time":              {1, then, then, true},
-		"taken in time, decided days later":           {1, then.Add(time.Minute), then.Add(72 * time.Hour), true},
-		"taken too late":                              {1, then.Add(2 * time.Minute), then, false},
-		"the producer says that it was taken in time": {0, then, then.Add(72 * time.Hour), false},
-		"the producer's clock is wrong":               {0, then.Add(72 * time.Hour), then, true},
+		"taken in time, decided in time":                {1, then, then, true},
+		"taken in time, decided days later":             {1, then.Add(time.Minute), then.Add(72 * time.Hour), true},
+		"taken too late":                                {1, then.Add(2 * time.Minute), then, false},
+		"the producer claims that it was taken in time": {0, then, then.Add(72 * time.Hour), false},
+		"the producer's clock is wrong":                 {0, then.Add(72 * time.Hour), then, true},
 	} {
 		r := &kgo.Record{
 			Value:     body,

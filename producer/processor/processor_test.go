@@ -51,9 +51,9 @@ func TestCommandBecomesEventsAndOutcome(t *testing.T) {
 // command is not accepted.
 func TestRejectedReactionIsReported(t *testing.T) {
 	l := newTestEnv(t, 1)
-	told := make(chan string, 10)
+	reported := make(chan string, 10)
 	l.startProcessor(func(c *Config) {
-		c.Hooks.ReactionRejected = func(aggregate, code string) { told <- aggregate + " " + code }
+		c.Hooks.ReactionRejected = func(aggregate, code string) { reported <- aggregate + " " + code }
 	})
 	p := l.publisher()
 	l.do(p, command("alice", "withdraw"), amount(7))
@@ -66,8 +66,8 @@ func TestRejectedReactionIsReported(t *testing.T) {
 	}
 
 	l.do(p, command("alice", "deposit"), amount(5)) // its outcome arrives after the hook was called
-	if got := <-told; got != "account insufficient_funds" || len(told) > 0 {
-		t.Errorf("the hook got %q and %d more calls, want only insufficient_funds", got, len(told))
+	if got := <-reported; got != "account insufficient_funds" || len(reported) > 0 {
+		t.Errorf("the hook got %q and %d more calls, want only insufficient_funds", got, len(reported))
 	}
 }
 
@@ -75,8 +75,8 @@ func TestRejectedReactionIsReported(t *testing.T) {
 func TestLoadsAreCounted(t *testing.T) {
 	l := newTestEnv(t, 1)
 	type loads struct{ cached, read int }
-	told := make(chan loads, 10)
-	cfg := func(c *Config) { c.Hooks.Loaded = func(_ string, cached, read int) { told <- loads{cached, read} } }
+	reported := make(chan loads, 10)
+	cfg := func(c *Config) { c.Hooks.Loaded = func(_ string, cached, read int) { reported <- loads{cached, read} } }
 	_, stop := l.startProcessor(cfg)
 	p := l.publisher()
 	for i, want := range []loads{{0, 0}, {1, 0}, {0, 1}} { // a new stream, the same one, and again after a restart
@@ -86,7 +86,7 @@ func TestLoadsAreCounted(t *testing.T) {
 		}
 
 		l.do(p, command("alice", "deposit"), amount(5))
-		if got := <-told; got != want {
+		if got := <-reported; got != want {
 			t.Errorf("command %d: %+v, want %+v", i, got, want)
 		}
 	}
@@ -110,7 +110,7 @@ func TestBadCommandsGetAnOutcome(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			o := l.do(p, command("bob", c.op), []byte(c.body))
 			if o.Kind != c.kind || o.Code != c.code || o.Version != 0 {
-				t.Fatalf("%+v", o)
+				t.Fatalf("got %+v, want %v with the code %s and version 0", o, c.kind, c.code)
 			}
 			if c.field != "" && (len(o.Fields) != 1 || o.Fields[0].Field != c.field) {
 				t.Fatalf("fields %+v", o.Fields)
@@ -398,11 +398,11 @@ func TestHangingDecisionIsLogged(t *testing.T) {
 
 		return []accountEvent{{1}}, nil
 	})
-	told := make(chan string, 100)
+	reported := make(chan string, 100)
 	l.startProcessor(func(c *Config) {
 		c.CheckInterval = 10 * time.Millisecond
 		c.TransactionTimeout = time.Second
-		c.Logger = slog.New(slog.NewTextHandler(lines(told), &slog.HandlerOptions{Level: slog.LevelError}))
+		c.Logger = slog.New(slog.NewTextHandler(lines(reported), &slog.HandlerOptions{Level: slog.LevelError}))
 	})
 	pub := l.publisher()
 	if _, err := pub.Publish(l.context(10*time.Second), command("s1", "loop"), "account", record.JSON,
@@ -413,7 +413,7 @@ func TestHangingDecisionIsLogged(t *testing.T) {
 	deadline := l.context(30 * time.Second)
 	for {
 		select {
-		case line := <-told:
+		case line := <-reported:
 			if strings.Contains(line, "not decided to its end") && strings.Contains(line, "stream=s1") {
 				close(release)
 				return

@@ -54,7 +54,7 @@ func TestWindowBounds(t *testing.T) {
 				case err != nil:
 					t.Fatal(err)
 				case ok && (k.Offset != int64(i) || len(k.Refs()) != 2 || k.Refs()[0].Version != 6):
-					t.Fatalf("%+v", k)
+					t.Fatalf("got %+v, want offset %d and the versions 6 and 7", k, i)
 				case ok:
 					found++
 				case i >= 900:
