@@ -117,22 +117,22 @@ func TestProblemsAreDescribed(t *testing.T) {
 
 	files, err := filepath.Glob("*.go")
 	must(t, err)
-	more, err := filepath.Glob("password/*.go")
+	more, err := filepath.Glob("../password/*.go")
 	must(t, err)
-	made := regexp.MustCompile(`(?:newProblem\(http\.Status\w+, |&Refused\{)"([a-z_]+)"`)
-	found := 0
+	made := regexp.MustCompile(`(?:newProblem\(http\.Status\w+,\s+|&Rejection\{\s*Code:\s+)"([a-z_]+)"`)
+	found := map[string]bool{}
 	for _, file := range append(files, more...) {
 		source, err := os.ReadFile(file)
 		must(t, err)
 		for _, m := range made.FindAllStringSubmatch(string(source), -1) {
-			found++
+			found[m[1]] = true
 			if !known[m[1]] {
 				t.Errorf("%s responds with %s, which is not documented", file, m[1])
 			}
 		}
 	}
 
-	if found < 20 {
-		t.Errorf("only %d codes were found; the test is broken", found)
+	if len(found) < 15 || !found["password_too_short"] {
+		t.Errorf("found only the codes %v: adapt the test's pattern to the source", found)
 	}
 }

@@ -104,6 +104,11 @@ func TestLaws(t *testing.T) {
 		}
 	})
 	t.Logf("histories by status: %v", reached)
+
+	if testing.Short() { // rapid generates a fifth of the histories, which may not cover every case
+		return
+	}
+
 	for status, name := range orderv1.OrderStatus_name {
 		if reached[orderv1.OrderStatus(status)] == 0 {
 			t.Errorf("no history led to %s: the generator does not cover this status", name)

@@ -202,6 +202,11 @@ func TestLaws(t *testing.T) {
 			}
 		}
 	})
+
+	if testing.Short() { // rapid generates a fifth of the histories, which may not cover every case
+		return
+	}
+
 	for _, typ := range aggregates.MustTypeOf(domain.Aggregate).Events {
 		if happened[typ] == 0 {
 			t.Errorf("%s never happened, so the generator does not cover it; %v", typ, happened)

@@ -66,6 +66,11 @@ func TestLaws(t *testing.T) {
 			}
 		}
 	})
+
+	if testing.Short() { // rapid generates a fifth of the histories, which may not cover every case
+		return
+	}
+
 	for _, e := range []proto.Message{
 		&sessionv1.SessionStarted{}, &sessionv1.SessionRefreshed{},
 		&sessionv1.SessionRevoked{},

@@ -200,6 +200,11 @@ func TestLaws(t *testing.T) {
 		}
 	})
 	t.Logf("events: %v", happened)
+
+	if testing.Short() { // rapid generates a fifth of the histories, which may not cover every case
+		return
+	}
+
 	for _, e := range []proto.Message{
 		&sourcev1.AttemptBegun{}, &sourcev1.AttemptFailed{},
 		&sourcev1.AttemptSucceeded{}, &sourcev1.AttemptExpired{},
