@@ -31,7 +31,8 @@ func run(t *testing.T, environ []string, args ...string) (code int, stdout, stde
 	cmd.Env = append(environ, asProgram+"=1")
 	cmd.Stdout = &out
 	cmd.Stderr = &errs
-	if err := cmd.Run(); cmd.ProcessState == nil {
+	err := cmd.Run()
+	if cmd.ProcessState == nil { // the program did not start
 		t.Fatal(err)
 	}
 

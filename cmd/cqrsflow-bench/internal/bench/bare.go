@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -17,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// bareLoop is the limit to measure against. It consumes the commands, keeps one counter per stream in a map, and
+// bareLoop is the baseline for the processor. It consumes the commands, keeps one counter per stream in a map, and
 // produces an event and an outcome of the same size for each command, in transactions that also commit the offsets. It
 // decodes and checks nothing, and its counters do not survive a restart.
 type bareLoop struct {
@@ -34,8 +35,8 @@ type bareLoop struct {
 	cpu   time.Duration
 }
 
-// more is what an order's events have besides their commands' bodies, such as the total and the time.
-var more = []byte("$120.58 2026-01-01T00:00:00Z$")
+// eventPadding stands in for the data that an order's event adds to the command's body, such as the total and the time.
+var eventPadding = []byte("$120.58 2026-01-01T00:00:00Z$")
 
 func (t *traffic) newBare(batch int) *bareLoop {
 	return &bareLoop{traffic: t, from: t.topics.Commands, to: t.bare, batch: batch, state: map[string]int64{}}
@@ -43,12 +44,19 @@ func (t *traffic) newBare(batch int) *bareLoop {
 
 // open creates a session, which continues where the last one stopped.
 func (l *bareLoop) open() (err error) {
-	name := "-" + strconv.Itoa(l.batch)
-	l.sess, err = kafkaclient.NewSession(append(l.kafka[:len(l.kafka):len(l.kafka)],
-		kgo.TransactionalID(l.barePrefix()+name), kgo.ConsumerGroup(l.barePrefix()+name), kgo.ConsumeTopics(l.from),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-		kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MaxBufferedRecords(1<<20),
-		kgo.ConcurrentTransactionsBackoff(2*time.Millisecond))...)
+	name := l.barePrefix() + "-" + strconv.Itoa(l.batch)
+	opts := append(slices.Clip(l.kafka),
+		kgo.TransactionalID(name),
+		kgo.ConsumerGroup(name),
+		kgo.ConsumeTopics(l.from),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.ProducerLinger(0),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.MaxBufferedRecords(1<<20),
+		kgo.ConcurrentTransactionsBackoff(2*time.Millisecond),
+	)
+	l.sess, err = kafkaclient.NewSession(opts...)
 	if err != nil {
 		return fmt.Errorf("%w: %w", event.ErrConfig, err)
 	}
@@ -101,12 +109,12 @@ func (l *bareLoop) produce(ctx context.Context, fetches kgo.Fetches, promise fun
 		r := it.Next()
 		key := string(r.Key)
 		l.state[key]++
-		v := event.Version(l.state[key])
+		version := event.Version(l.state[key])
 		id := commandID(r)
 		env := event.Envelope{
 			Aggregate:     l.typ.Name,
 			Stream:        event.StreamID(key),
-			Version:       v,
+			Version:       version,
 			Type:          "order.v1.OrderPlaced",
 			ContentType:   record.Protobuf,
 			Time:          now,
@@ -115,18 +123,18 @@ func (l *bareLoop) produce(ctx context.Context, fetches kgo.Fetches, promise fun
 			CommandOffset: r.Offset,
 			LastOfCommand: true,
 			Partition:     r.Partition,
-			Data:          append(r.Value[:len(r.Value):len(r.Value)], more...),
+			Data:          append(r.Value[:len(r.Value):len(r.Value)], eventPadding...),
 		}
 		l.sess.Produce(ctx, l.enc.Event(&env, l.to.Events), promise)
-		// A digest is 16 bytes that do not compress. Random bytes do here.
+		// A real digest is 16 bytes that do not compress, so random bytes can stand in for it.
 		digest := binary.NativeEndian.AppendUint64(make([]byte, 0, 16), rand.Uint64())
 		o := event.Outcome{
 			Aggregate:     env.Aggregate,
 			Stream:        env.Stream,
 			CommandID:     id,
 			Kind:          event.Accepted,
-			Version:       v,
-			Events:        []event.Ref{{Type: env.Type, Version: v}},
+			Version:       version,
+			Events:        []event.Ref{{Type: env.Type, Version: version}},
 			Position:      env.Position(),
 			RecordedTime:  now,
 			Partition:     r.Partition,
@@ -160,14 +168,16 @@ func (l *bareLoop) catchUp(ctx context.Context, total int) error {
 	defer l.sess.Close()
 	var took time.Duration
 	var first time.Time
-	used := cpu()
-	began := l.done
+	cpuBefore := processCPU()
+	doneBefore := l.done
 	for l.done < total {
 		n, err := l.step(ctx)
-		if err != nil && (ctx.Err() == nil || l.done == began) {
+		if err != nil {
+			if ctx.Err() != nil && l.done > doneBefore {
+				break // the time is up, and there is a partial measurement
+			}
+
 			return fmt.Errorf("bare loop: %w", err)
-		} else if err != nil {
-			break
 		}
 
 		if n == 0 {
@@ -182,9 +192,9 @@ func (l *bareLoop) catchUp(ctx context.Context, total int) error {
 		l.Progress("bare loop, "+strconv.Itoa(l.batch)+" per transaction", l.done, l.Count)
 	}
 
-	l.cpu += cpu() - used
-	if l.done > began {
-		l.rates = append(l.rates, rate(l.done-began, took))
+	l.cpu += processCPU() - cpuBefore
+	if l.done > doneBefore {
+		l.rates = append(l.rates, rate(l.done-doneBefore, took))
 	}
 
 	return nil
@@ -197,9 +207,11 @@ func (l *bareLoop) run(ctx context.Context) error {
 	}
 	defer l.sess.Close()
 	for {
-		if _, err := l.step(ctx); ctx.Err() != nil {
+		_, err := l.step(ctx)
+		if ctx.Err() != nil {
 			return nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return fmt.Errorf("bare loop: %w", err)
 		}
 	}

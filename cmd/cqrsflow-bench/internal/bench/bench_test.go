@@ -250,7 +250,7 @@ func TestStopwatch(t *testing.T) {
 	}
 }
 
-// The benchmark fails by itself unless all commands are accepted, and the restored index refuses a duplicate.
+// The benchmark fails by itself unless all commands are accepted, and the restored index rejects a duplicate.
 func TestBoundary(t *testing.T) {
 	t.Parallel()
 	c := tiny(t, new(atomic.Int64))

@@ -22,20 +22,20 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// wallets is how many streams the deposits and the transfers are among.
+// wallets is the number of streams that the deposits and the transfers are spread over.
 const wallets = 1_000
 
 // BoundaryReport is the result of the benchmark "boundary".
 type BoundaryReport struct {
-	// Command is a deposit into one wallet, Transaction a transfer between two, Unique a new student with a unique
-	// address.
+	// Command measures a deposit into one wallet. Transaction measures a transfer between two wallets. Unique measures
+	// the registration of a student with a unique address.
 	Command     Figures `json:"command"`
 	Transaction Figures `json:"transaction"`
 	Unique      Figures `json:"unique"`
 	// Ratio is the CPU time of a transaction divided by that of a command.
 	Ratio float64 `json:"ratio"`
-	// Values is the number of unique values. RestoreSeconds is how long a processor without a store then took to answer
-	// a command.
+	// Values is the number of unique values. RestoreSeconds is the time that a processor without a local store then
+	// needed to decide a command.
 	Values         int     `json:"values"`
 	RestoreSeconds float64 `json:"restoreSeconds"`
 }
@@ -43,98 +43,157 @@ type BoundaryReport struct {
 // Table writes the report as a table.
 func (r *BoundaryReport) Table(w io.Writer) error {
 	tw := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	fmt.Fprintf(tw,
-		"one tenant\trate/s\tCPU µs\ncommand\t%.0f\t%.1f\ntransaction over two streams\t%.0f\t%.1f\ncommand with a "+
-			"unique value\t%.0f\t%.1f\n",
-		r.Command.Rate, r.Command.CPU, r.Transaction.Rate, r.Transaction.CPU, r.Unique.Rate, r.Unique.CPU)
+	fmt.Fprintln(tw, "one tenant\trate/s\tCPU µs")
+	fmt.Fprintf(tw, "command\t%.0f\t%.1f\n", r.Command.Rate, r.Command.CPU)
+	fmt.Fprintf(tw, "transaction over two streams\t%.0f\t%.1f\n", r.Transaction.Rate, r.Transaction.CPU)
+	fmt.Fprintf(tw, "command with a unique value\t%.0f\t%.1f\n", r.Unique.Rate, r.Unique.CPU)
 	fmt.Fprintf(tw,
 		"\nA transaction takes %.2f times the CPU time of a command. The restore with %d unique values took "+
 			"%.1f s.\n", r.Ratio, r.Values, r.RestoreSeconds)
 	return tw.Flush()
 }
 
-// RunBoundary measures the single writer of one tenant of the sample school, on a backlog: c.Count commands and as many
-// transactions in alternating rounds, then that many unique values, and then a restore of it all.
+// RunBoundary measures how fast the single writer of one tenant of the sample school works through a backlog. It
+// alternates between commands and transactions, c.Count of each. It then registers the given number of unique values,
+// and finally measures a restore of the whole state.
 func RunBoundary(ctx context.Context, c Commands, values int) (*BoundaryReport, error) {
 	c = c.withDefaults()
 	c.Partitions, c.Workers = 1, 1
-	deposits := school.Wallets.With(decider.Handle(func(
-		_ decider.Command,
-		_ *schoolv1.Wallet,
-		cmd *schoolv1.Credited,
-	) (decider.Events, error) {
+	deposit := func(_ decider.Command, _ *schoolv1.Wallet, cmd *schoolv1.Credited) (decider.Events, error) {
 		return decider.Events{cmd}, nil
-	}))
-	types := []*aggregates.Type{new(*aggregates.MustTypeOf(deposits)), new(*aggregates.MustTypeOf(school.Students))}
-	types[0].Tenanted, types[1].Tenanted = true, true
-	logs, err := aggregates.Logs(types)
+	}
+
+	// Copy the types, because Tenanted is changed.
+	walletType := new(*aggregates.MustTypeOf(school.Wallets.With(decider.Handle(deposit))))
+	walletType.Tenanted = true
+	studentType := new(*aggregates.MustTypeOf(school.Students))
+	studentType.Tenanted = true
+	logs, err := aggregates.Logs([]*aggregates.Type{walletType, studentType})
 	if err != nil {
 		return nil, err
 	}
 
-	b, err := c.lay(ctx, c.Kafka, logs[0], c.Partitions, c.Replication)
+	env, err := c.newEnvironment(ctx, c.Kafka, logs[0], c.Partitions, c.Replication)
 	if err != nil {
 		return nil, err
 	}
-	defer b.close()
-	t := &traffic{bed: b, Commands: c}
-	random := rand.New(rand.NewPCG(1, 2))
+	defer env.close()
+
+	t := &traffic{environment: env, Commands: c}
 	t.Count = wallets + 2*c.Count + values + 1
-	// measure has n commands decided. It does nothing after an error.
-	measure := func(n int, of *aggregates.Type, next func(i int) (stream int, body proto.Message)) (f Figures) {
-		first, before := t.published, t.cpu
-		t.source = func() (event.Command, proto.Message) {
-			stream, body := next(t.published - first - 1)
-			return event.Command{
-				Tenant:    "acme",
-				Boundary:  of.Boundary,
-				Aggregate: of.Name,
-				Stream:    event.StreamID(strconv.Itoa(stream)),
-				Type:      schemas.Name(body),
-			}, body
-		}
-		if err == nil {
-			err = t.publish(ctx, first+n)
-		}
-		if err == nil {
-			f.Rate, err = t.decide(ctx)
-		}
-
-		f.CPU = perRecord(t.cpu-before, n)
-		return f
-	}
-	measure(wallets, types[0], func(i int) (int, proto.Message) { return i, &schoolv1.OpenWallet{Balance: 1_000_000} })
-	var single, double []Figures
-	for range c.Rounds {
-		single = append(single, measure(max(1, c.Count/c.Rounds), types[0], func(int) (int, proto.Message) {
-			return random.IntN(wallets), &schoolv1.Credited{Amount: 1}
-		}))
-		double = append(double, measure(max(1, c.Count/c.Rounds), types[0], func(int) (int, proto.Message) {
-			return random.IntN(wallets), &schoolv1.Transfer{To: strconv.Itoa(random.IntN(wallets)), Amount: 1}
-		}))
+	report := &BoundaryReport{Values: values}
+	if err := t.measureWallets(ctx, report, walletType, max(1, c.Count/c.Rounds)); err != nil {
+		return nil, err
 	}
 
-	student := func(id, address int) (int, proto.Message) {
-		return id, &schoolv1.RegisterStudent{Name: "Student", Email: fmt.Sprintf("student-%d@example.org", address)}
+	if err := t.measureStudents(ctx, report, studentType); err != nil {
+		return nil, err
 	}
-	r := &BoundaryReport{
-		Command: medians(single), Transaction: medians(double), Values: values,
-		Unique: measure(values, types[1], func(i int) (int, proto.Message) { return student(i, i) }),
+
+	if n := t.unsuccessful.Load(); n != 1 {
+		return nil, fmt.Errorf("%d commands were not accepted, want 1: the duplicate address after the restore", n)
 	}
-	r.Ratio = math.Round(100*r.Transaction.CPU/max(r.Command.CPU, 0.1)) / 100
-	if err == nil {
-		err = os.RemoveAll(b.dir)
+
+	return report, nil
+}
+
+// measureWallets opens the wallets, and then alternates between batches of deposits and batches of transfers.
+func (t *traffic) measureWallets(
+	ctx context.Context,
+	report *BoundaryReport,
+	typ *aggregates.Type,
+	batchSize int,
+) error {
+	random := rand.New(rand.NewPCG(1, 2))
+	open := func(i int) (int, proto.Message) { return i, &schoolv1.OpenWallet{Balance: 1_000_000} }
+	deposit := func(int) (int, proto.Message) { return random.IntN(wallets), &schoolv1.Credited{Amount: 1} }
+	transfer := func(int) (int, proto.Message) {
+		return random.IntN(wallets), &schoolv1.Transfer{To: strconv.Itoa(random.IntN(wallets)), Amount: 1}
+	}
+	if _, err := t.measureBacklog(ctx, wallets, typ, open); err != nil {
+		return err
+	}
+
+	var deposits, transfers []Figures
+	for range t.Rounds {
+		figures, err := t.measureBacklog(ctx, batchSize, typ, deposit)
+		if err != nil {
+			return err
+		}
+
+		deposits = append(deposits, figures)
+		figures, err = t.measureBacklog(ctx, batchSize, typ, transfer)
+		if err != nil {
+			return err
+		}
+
+		transfers = append(transfers, figures)
+	}
+
+	report.Command = medians(deposits)
+	report.Transaction = medians(transfers)
+	report.Ratio = math.Round(100*report.Transaction.CPU/max(report.Command.CPU, 0.1)) / 100
+	return nil
+}
+
+// measureStudents registers report.Values students with unique addresses. It then deletes the local store and measures
+// how long the processor needs to decide one more registration, which has a duplicate address.
+func (t *traffic) measureStudents(ctx context.Context, report *BoundaryReport, typ *aggregates.Type) error {
+	register := func(address int) proto.Message {
+		return &schoolv1.RegisterStudent{Name: "Student", Email: fmt.Sprintf("student-%d@example.org", address)}
+	}
+	unique := func(i int) (int, proto.Message) { return i, register(i) }
+	duplicate := func(int) (int, proto.Message) { return report.Values, register(report.Values / 2) }
+
+	figures, err := t.measureBacklog(ctx, report.Values, typ, unique)
+	if err != nil {
+		return err
+	}
+
+	report.Unique = figures
+	if err := os.RemoveAll(t.dir); err != nil {
+		return err
 	}
 
 	began := time.Now()
-	measure(1, types[1], func(int) (int, proto.Message) { return student(values, values/2) })
-	r.RestoreSeconds = math.Round(10*time.Since(began).Seconds()) / 10
-	if refused := t.refused.Load(); err == nil && refused != 1 {
-		err = fmt.Errorf(
-			"%d commands were refused, but only the duplicate address after the restore should have been", refused)
+	if _, err := t.measureBacklog(ctx, 1, typ, duplicate); err != nil {
+		return err
 	}
 
-	return r, err
+	report.RestoreSeconds = math.Round(10*time.Since(began).Seconds()) / 10
+	return nil
+}
+
+// measureBacklog publishes n commands for one tenant and measures how fast the processor decides them. next returns the
+// stream and the body of the command with index i.
+func (t *traffic) measureBacklog(
+	ctx context.Context,
+	n int,
+	typ *aggregates.Type,
+	next func(i int) (stream int, body proto.Message),
+) (Figures, error) {
+	first := t.published
+	cpuBefore := t.cpu
+	t.source = func() (event.Command, proto.Message) {
+		stream, body := next(t.published - first - 1)
+		return event.Command{
+			Tenant:    "acme",
+			Boundary:  typ.Boundary,
+			Aggregate: typ.Name,
+			Stream:    event.StreamID(strconv.Itoa(stream)),
+			Type:      schemas.Name(body),
+		}, body
+	}
+	if err := t.publish(ctx, first+n); err != nil {
+		return Figures{}, err
+	}
+
+	perSecond, err := t.decide(ctx)
+	if err != nil {
+		return Figures{}, err
+	}
+
+	return Figures{Rate: perSecond, CPU: perRecord(t.cpu-cpuBefore, n)}, nil
 }
 
 func medians(all []Figures) Figures {
@@ -156,11 +215,8 @@ type benchBoundaryCmd struct {
 }
 
 func (c *benchBoundaryCmd) Run(e *subcommand.Env) error {
-	if err := positive(map[string]int{
-		"--commands": c.Commands,
-		"--values":   c.Values,
-		"--rounds":   c.Rounds,
-	}); err != nil {
+	err := checkNotNegative(map[string]int{"--commands": c.Commands, "--values": c.Values, "--rounds": c.Rounds})
+	if err != nil {
 		return err
 	}
 

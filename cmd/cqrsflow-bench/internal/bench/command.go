@@ -17,15 +17,15 @@ import (
 )
 
 type benchCmd struct {
-	Commands benchCommandsCmd `cmd:"" help:"Measure exactly-once commands per second, against a bare transaction loop; or their latency, with one in flight or at a constant rate."`
+	Commands benchCommandsCmd `cmd:"" help:"Measure exactly-once commands per second, compared with a bare transaction loop. With --latency or --rate, measure their latency instead."`
 	Boundary benchBoundaryCmd `cmd:"" help:"Measure one tenant of the sample school: commands, transactions over two streams, unique values, and their restore."`
 	SQL      benchSQLCmd      `cmd:"" name:"sql" help:"Measure how fast orders are projected into PostgreSQL, against upserting the same rows."`
 	Shop     benchShopCmd     `cmd:"" help:"Measure the sample shop from HTTP to its rows, at several loads, against a table of events in PostgreSQL."`
 	kong.Plugins
 }
 
-// Grammar returns the commands of cqrsflow-bench, for kong. Each plugin is the grammar of the benchmarks of a feature
-// that this package does not import.
+// Grammar returns the kong grammar of cqrsflow-bench. Each plugin adds the benchmarks of a feature that this package
+// does not import.
 func Grammar(plugins ...any) any {
 	return &benchCmd{
 		Commands: benchCommandsCmd{Settings: subcommand.NewSettings("General", "Kafka")},
@@ -71,17 +71,16 @@ func (f *benchFlags) Measure(e *subcommand.Env, run func(Run) (Result, error)) e
 	}
 
 	bars.End()
-	var broken error
-	err = f.Print(e, r, func(w io.Writer) { broken = r.Table(w) })
-	if err == nil {
-		err = broken
+	var tableErr error
+	if err := f.Print(e, r, func(w io.Writer) { tableErr = r.Table(w) }); err != nil {
+		return err
 	}
 
-	return err
+	return tableErr
 }
 
-// positive refuses negative numbers; 0 means the default.
-func positive(flags map[string]int) error {
+// checkNotNegative returns a usage error if a flag is negative. Zero selects the default.
+func checkNotNegative(flags map[string]int) error {
 	for name, v := range flags {
 		if v < 0 {
 			return subcommand.UsageError{Err: fmt.Errorf("%s is %d; it must be at least 1", name, v)}
@@ -93,10 +92,10 @@ func positive(flags map[string]int) error {
 
 type benchCommandsCmd struct {
 	benchFlags
-	Commands    int                 `help:"Number of commands. The default is 1,000,000, or with --rate as many as are sent in 20 s."`
-	Rate        int                 `xor:"latency" help:"Measure latency at that many commands per second, whether or not earlier ones have been answered (an open loop)."`
-	Latency     int                 `xor:"latency" help:"Measure the latency of that many commands, with one in flight at a time."`
-	Guarded     bool                `help:"Sign the commands as a user, so that signature and permission are checked before they are decided."`
+	Commands    int                 `help:"Number of commands. The default is 1,000,000, or with --rate the number that is sent in 20 s."`
+	Rate        int                 `xor:"latency" help:"Measure latency at this many commands per second, without waiting for earlier responses (an open loop)."`
+	Latency     int                 `xor:"latency" help:"Measure the latency of this many commands, with one in flight at a time."`
+	Guarded     bool                `help:"Sign the commands as a user, so that the processor verifies the signature and the permission of each command."`
 	Partitions  int                 `default:"8" help:"Partitions of each topic."`
 	Workers     int                 `default:"2" help:"Concurrent transactions of the processor."`
 	Replication int                 `default:"1" help:"Replicas of the benchmark's topics."`
@@ -106,7 +105,7 @@ type benchCommandsCmd struct {
 }
 
 func (c *benchCommandsCmd) Run(e *subcommand.Env) error {
-	err := positive(map[string]int{
+	err := checkNotNegative(map[string]int{
 		"--commands":   c.Commands,
 		"--partitions": c.Partitions,
 		"--workers":    c.Workers,
@@ -143,13 +142,14 @@ type OrdersFlags struct {
 	Orders     int           `default:"100000" help:"Number of orders, each of which is placed and then paid."`
 	Partitions int           `default:"8" help:"Number of partitions, each with its own worker."`
 	Rounds     int           `default:"5" help:"How often each side is measured; the figures are medians."`
-	Limit      time.Duration `default:"3m" help:"Time after which no round begins."`
+	Limit      time.Duration `default:"3m" help:"Time after which no further iteration starts."`
 }
 
-// Parse checks the flags.
+// Parse validates the flags and returns them as Orders.
 func (f *OrdersFlags) Parse() (Orders, error) {
-	return Orders{Count: f.Orders, Partitions: f.Partitions, Rounds: f.Rounds, Limit: f.Limit},
-		positive(map[string]int{"--orders": f.Orders, "--partitions": f.Partitions, "--rounds": f.Rounds})
+	orders := Orders{Count: f.Orders, Partitions: f.Partitions, Rounds: f.Rounds, Limit: f.Limit}
+	err := checkNotNegative(map[string]int{"--orders": f.Orders, "--partitions": f.Partitions, "--rounds": f.Rounds})
+	return orders, err
 }
 
 type benchSQLCmd struct {
@@ -175,16 +175,16 @@ func (c *benchSQLCmd) Run(e *subcommand.Env) error {
 
 type benchShopCmd struct {
 	benchFlags
-	Clients     []int               `default:"1,32,512" help:"Closed loops: so many clients, each of which sends a command when its last one is done."`
-	Rates       []int               `default:"0,20,100,1000" help:"Open loops: so many commands per second, whether or not earlier ones are done. 0 measures the idle system."`
+	Clients     []int               `default:"1,32,512" help:"Numbers of clients (closed loops). Each client sends a command when its previous command is done."`
+	Rates       []int               `default:"0,20,100,1000" help:"Commands per second, sent without waiting for earlier responses (open loops). 0 measures the idle system."`
 	Turns       int                 `default:"3" help:"How often each side is measured at each load."`
-	Turn        time.Duration       `default:"5s" help:"Length of a turn."`
+	Turn        time.Duration       `default:"5s" help:"Duration of each measurement."`
 	Replication int                 `default:"1" help:"Replicas of the benchmark's topics."`
 	Settings    subcommand.Settings `embed:""`
 }
 
 func (c *benchShopCmd) Run(e *subcommand.Env) error {
-	err := positive(map[string]int{
+	err := checkNotNegative(map[string]int{
 		"--turns":   c.Turns,
 		"--turn":    int(c.Turn),
 		"--clients": slices.Min(append(c.Clients, 0)),
@@ -212,7 +212,7 @@ func (c *benchShopCmd) Run(e *subcommand.Env) error {
 		shop.Loads = append(shop.Loads, Load{Clients: n})
 	}
 
-	// Of the features, only experiments have a part in the shop's commands.
+	// Experiments are the only feature that takes part in processing the shop's commands.
 	shop.Features = slices.DeleteFunc(slices.Clone(e.Program.Features), func(f *app.Feature) bool {
 		return f.Name != "experiments"
 	})

@@ -22,25 +22,30 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Commands configures the benchmark "commands". Zero values mean the defaults, which are in the comments.
+// Commands configures the benchmark "commands". A zero field selects its default.
 type Commands struct {
 	Run
 	// Kafka has the client options for the brokers. Required.
 	Kafka []kgo.Opt
-	// Count is the number of commands; 1,000,000. They place half as many orders, on Partitions (8), and pay for them.
-	Count, Partitions int
-	// Workers is the processor's number of workers; 2.
+	// Count is the number of commands. Half of them place orders, and the other half pay for them. The default is
+	// 1,000,000.
+	Count int
+	// Partitions is the number of partitions of each topic. The default is 8.
+	Partitions int
+	// Workers is the number of the processor's workers. The default is 2.
 	Workers int
-	// Replication is that of the topics; 1.
+	// Replication is the replication factor of the topics. The default is 1.
 	Replication int16
-	// Rounds is the number of parts that the commands are divided into, each decided by both sides; 3.
+	// Rounds is the number of batches that the commands are divided into. Both sides decide each batch. The default is
+	// 3.
 	Rounds int
-	// Limit is the time limit of the whole benchmark; 3 minutes. If it is too short, fewer commands are measured.
+	// Limit is the time limit of the whole benchmark. If it is too short, fewer commands are measured. The default is 3
+	// minutes.
 	Limit time.Duration
 	// Latency, if not 0, measures the latency of that many commands instead, with one in flight at a time.
 	Latency int
-	// Rate, if not 0, measures latency instead while sending that many commands per second, whether or not earlier ones
-	// have been answered (an open loop). The default of Count is then the number of commands in 20 s.
+	// Rate, if not 0, measures latency instead. The benchmark sends that many commands per second without unpaidOrders
+	// for earlier responses (an open loop). Count then defaults to the number of commands in 20 s.
 	Rate int
 	// Guarded signs the commands as a user. The processor then checks signature and permission before it decides them.
 	Guarded bool
@@ -49,15 +54,15 @@ type Commands struct {
 func (c Commands) withDefaults() Commands {
 	c.Run = c.Run.withDefaults()
 	if c.Rate > 0 {
-		def(&c.Count, 20*c.Rate)
+		setDefault(&c.Count, 20*c.Rate)
 	}
 
-	def(&c.Count, 1_000_000)
-	def(&c.Partitions, 8)
-	def(&c.Workers, 2)
-	def(&c.Replication, 1)
-	def(&c.Rounds, 3)
-	def(&c.Limit, 3*time.Minute)
+	setDefault(&c.Count, 1_000_000)
+	setDefault(&c.Partitions, 8)
+	setDefault(&c.Workers, 2)
+	setDefault(&c.Replication, 1)
+	setDefault(&c.Rounds, 3)
+	setDefault(&c.Limit, 3*time.Minute)
 	return c
 }
 
@@ -74,78 +79,78 @@ func (c Commands) inputs() map[string]any {
 // one in flight or at a constant rate.
 func RunCommands(ctx context.Context, c Commands) (*Report, error) {
 	c = c.withDefaults()
-	b, err := c.lay(ctx, c.Kafka, orderType, c.Partitions, c.Replication)
+	b, err := c.newEnvironment(ctx, c.Kafka, orderType, c.Partitions, c.Replication)
 	if err != nil {
 		return nil, err
 	}
 	defer b.close()
-	t := &traffic{bed: b, Commands: c, customers: customers{rand.New(rand.NewPCG(1, 2))}}
+	t := &traffic{environment: b, Commands: c, customers: orderGenerator{rand.New(rand.NewPCG(1, 2))}}
 	t.source = t.order
 	if c.Guarded {
-		if err := t.guarded(); err != nil {
+		if err := t.enableGuard(); err != nil {
 			return nil, err
 		}
 	}
 
 	switch {
 	case c.Latency > 0:
-		return t.oneInFlight(ctx)
+		return t.latencyOneInFlight(ctx)
 	case c.Rate > 0:
-		return t.atRate(ctx)
+		return t.latencyAtRate(ctx)
 	}
 
 	return t.throughput(ctx)
 }
 
-// traffic generates commands for orders and has them decided.
+// traffic generates commands and sends them to the processor and to the bare loop.
 type traffic struct {
-	*bed
+	*environment
 	Commands
 	// guard signs and checks commands; nil if they are not guarded.
 	guard *guard
-	// source returns the next command; by default one for an order.
+	// source returns the next command. By default, it generates commands for orders.
 	source func() (event.Command, proto.Message)
-	// refused counts the commands that were not accepted.
-	refused atomic.Int64
+	// unsuccessful counts the commands that were not accepted.
+	unsuccessful atomic.Int64
 
-	customers customers
-	orders    int           // placed so far
-	unpaid    []int         // orders
-	published int           // commands so far
-	decided   int           // by the processor
-	cpu       time.Duration // that it took for them
+	customers orderGenerator
+	orders    int           // number of orders placed so far
+	unpaid    []int         // numbers of the unpaid orders
+	published int           // number of commands published so far
+	decided   int           // number of commands that the processor has decided
+	cpu       time.Duration // CPU time that the processor used for the decided commands
 }
 
-// throughput publishes the commands in parts. Each part is then decided by the processor and by the bare loop, with
-// small and with large transactions, in changing order.
+// throughput publishes the commands in batches. Each batch is then decided three times, in changing order: by the
+// processor, by the bare loop with small transactions, and by the bare loop with large transactions.
 func (t *traffic) throughput(ctx context.Context) (*Report, error) {
-	r := &Report{Bench: "commands", Inputs: t.inputs()}
+	report := &Report{Bench: "commands", Inputs: t.inputs()}
 	small := t.newBare(2_000)
 	large := t.newBare(10_000)
 	var ours []float64
-	const steps = 4
-	left := budget{time.Now().Add(t.Limit), t.Rounds * steps}
-	for round := range t.Rounds {
-		if err := t.within(ctx, &left, func(ctx context.Context) error {
-			return t.publish(ctx, t.Count*(round+1)/t.Rounds)
-		}); err != nil {
+	const steps = 4 // publishing, and the three measurements
+	timeLeft := budget{end: time.Now().Add(t.Limit), steps: t.Rounds * steps}
+	for iteration := range t.Rounds {
+		publish := func(ctx context.Context) error { return t.publish(ctx, t.Count*(iteration+1)/t.Rounds) }
+		if err := t.runStep(ctx, &timeLeft, publish); err != nil {
 			return nil, err
 		}
 
 		turns := []func(context.Context) error{
 			func(ctx context.Context) error {
 				rate, err := t.decide(ctx)
-				if err == nil {
-					ours = append(ours, rate)
+				if err != nil {
+					return err
 				}
 
-				return err
+				ours = append(ours, rate)
+				return nil
 			},
 			func(ctx context.Context) error { return small.catchUp(ctx, t.published) },
 			func(ctx context.Context) error { return large.catchUp(ctx, t.published) },
 		}
 		for i := range turns {
-			if err := t.within(ctx, &left, turns[(i+round)%len(turns)]); err != nil {
+			if err := t.runStep(ctx, &timeLeft, turns[(i+iteration)%len(turns)]); err != nil {
 				return nil, err
 			}
 		}
@@ -155,17 +160,17 @@ func (t *traffic) throughput(ctx context.Context) (*Report, error) {
 		return nil, fmt.Errorf("no measurements within the limit of %v", t.Limit)
 	}
 
-	r.Inputs["commands"] = t.decided
-	r.Ours.CPU = perRecord(t.cpu, t.decided)
-	r.Bare.CPU = perRecord(small.cpu+large.cpu, small.done+large.done)
-	r.Ours.Rate = median(ours)
-	r.Bare.Rate = max(median(small.rates), median(large.rates))
-	return r.finish(), nil
+	report.Inputs["commands"] = t.decided
+	report.Ours.CPU = perRecord(t.cpu, t.decided)
+	report.Bare.CPU = perRecord(small.cpu+large.cpu, small.done+large.done)
+	report.Ours.Rate = median(ours)
+	report.Bare.Rate = max(median(small.rates), median(large.rates))
+	return report.finish(), nil
 }
 
-// within runs a step with its share of the time. It is not an error if that is too short.
-func (t *traffic) within(ctx context.Context, left *budget, step func(context.Context) error) error {
-	run, stop := left.next(ctx)
+// runStep runs a step with its share of the time. A step that runs out of time is logged and is not an error.
+func (t *traffic) runStep(ctx context.Context, timeLeft *budget, step func(context.Context) error) error {
+	run, stop := timeLeft.next(ctx)
 	defer stop()
 	err := step(run)
 	if ctx.Err() == nil && run.Err() != nil && errors.Is(err, context.DeadlineExceeded) {
@@ -176,10 +181,10 @@ func (t *traffic) within(ctx context.Context, left *budget, step func(context.Co
 	return err
 }
 
-// publish publishes commands until there are total.
+// publish publishes commands until total commands have been published.
 func (t *traffic) publish(ctx context.Context, total int) error {
 	var failed atomic.Pointer[error]
-	sent := context.WithoutCancel(ctx)
+	produceCtx := context.WithoutCancel(ctx)
 	for t.published < total && ctx.Err() == nil && failed.Load() == nil {
 		c, body, err := t.next()
 		if err != nil {
@@ -187,9 +192,9 @@ func (t *traffic) publish(ctx context.Context, total int) error {
 		}
 
 		var enc record.Encoder
-		rec := enc.Command(&c, t.topics.Commands, topology.PartitionOf(c.Address().RecordKey(), int32(t.Partitions)),
-			record.Protobuf, body)
-		t.cl.Produce(sent, rec, func(_ *kgo.Record, err error) {
+		partition := topology.PartitionOf(c.Address().RecordKey(), int32(t.Partitions))
+		rec := enc.Command(&c, t.topics.Commands, partition, record.Protobuf, body)
+		t.client.Produce(produceCtx, rec, func(_ *kgo.Record, err error) {
 			if err != nil {
 				failed.CompareAndSwap(nil, &err)
 			}
@@ -199,7 +204,7 @@ func (t *traffic) publish(ctx context.Context, total int) error {
 		}
 	}
 
-	if err := t.cl.Flush(sent); err != nil {
+	if err := t.client.Flush(produceCtx); err != nil {
 		return err
 	}
 
@@ -210,16 +215,21 @@ func (t *traffic) publish(ctx context.Context, total int) error {
 	return ctx.Err()
 }
 
-// waiting is how many orders are unpaid at any time. Each payment is for one of them at random, so about that many
-// orders are placed between an order and its payment.
-const waiting = 8_000
+// unpaidOrders is the number of orders that are unpaid at any time. Each payment is for a random unpaid order, so about
+// that many orders are placed between an order and its payment.
+const unpaidOrders = 8_000
 
 // next returns a new command.
 func (t *traffic) next() (c event.Command, body []byte, err error) {
 	t.published++
 	c, m := t.source()
 	c.ID = "c-" + strconv.Itoa(t.published)
-	if body, err = proto.Marshal(m); err == nil && t.guard != nil {
+	body, err = proto.Marshal(m)
+	if err != nil {
+		return c, body, err
+	}
+
+	if t.guard != nil {
 		err = t.guard.signer.Sign(&c, record.Protobuf, body)
 	}
 
@@ -229,20 +239,23 @@ func (t *traffic) next() (c event.Command, body []byte, err error) {
 // order returns a command that places an order or pays for one.
 func (t *traffic) order() (c event.Command, body proto.Message) {
 	order := t.orders
-	if len(t.unpaid) <= min(waiting, t.published/10) {
+	if len(t.unpaid) <= min(unpaidOrders, t.published/10) {
 		body = t.customers.place()
 		t.unpaid = append(t.unpaid, order)
 		t.orders++
 	} else {
 		i := t.customers.IntN(len(t.unpaid))
 		last := len(t.unpaid) - 1
-		body, order, t.unpaid[i], t.unpaid = &orderv1.PayOrder{}, t.unpaid[i], t.unpaid[last], t.unpaid[:last]
+		body = &orderv1.PayOrder{}
+		order = t.unpaid[i]
+		t.unpaid[i] = t.unpaid[last]
+		t.unpaid = t.unpaid[:last]
 	}
 
 	return event.Command{Type: schemas.Name(body), Stream: event.StreamID("order-" + strconv.Itoa(order))}, body
 }
 
-func (t *traffic) processor(hooks processor.Hooks) (*processor.Processor, error) {
+func (t *traffic) newProcessor(hooks processor.Hooks) (*processor.Processor, error) {
 	cfg := processor.Config{
 		Kafka:    t.kafka,
 		Prefix:   t.prefix,
@@ -253,7 +266,7 @@ func (t *traffic) processor(hooks processor.Hooks) (*processor.Processor, error)
 		Hooks:    hooks,
 		Logger:   t.Logger,
 	}
-	t.guard.on(&cfg)
+	t.guard.configure(&cfg)
 	return processor.NewProcessor(cfg)
 }
 
@@ -262,15 +275,16 @@ func (t *traffic) processor(hooks processor.Hooks) (*processor.Processor, error)
 func (t *traffic) decide(ctx context.Context) (float64, error) {
 	var mu sync.Mutex
 	var clock stopwatch
-	done, todo := 0, t.published-t.decided
+	done := 0
+	todo := t.published - t.decided
 	finished := make(chan struct{})
 	var p *processor.Processor
-	p, err := t.processor(processor.Hooks{Transaction: func(commands int, took time.Duration, committed bool) {
+	onTransaction := func(commands int, took time.Duration, committed bool) {
 		if !committed || commands == 0 {
 			return
 		}
 
-		steady := serving(p, t.Partitions)
+		steady := servesAll(p, t.Partitions)
 		mu.Lock()
 		defer mu.Unlock()
 		clock.transaction(commands, took, steady)
@@ -280,16 +294,18 @@ func (t *traffic) decide(ctx context.Context) (float64, error) {
 		}
 
 		t.Progress("deciding", t.decided+done, t.Count)
-	}, Outcome: func(_ string, kind event.Kind, _ bool) {
+	}
+	onOutcome := func(_ string, kind event.Kind, _ bool) {
 		if kind != event.Accepted {
-			t.refused.Add(1)
+			t.unsuccessful.Add(1)
 		}
-	}})
+	}
+	p, err := t.newProcessor(processor.Hooks{Transaction: onTransaction, Outcome: onOutcome})
 	if err != nil {
 		return 0, err
 	}
 
-	began := cpu()
+	cpuBefore := processCPU()
 	run, stop := context.WithCancel(ctx)
 	defer stop()
 	ended := make(chan error, 1)
@@ -304,7 +320,7 @@ func (t *traffic) decide(ctx context.Context) (float64, error) {
 	mu.Lock()
 	defer mu.Unlock()
 	t.decided += done
-	t.cpu += cpu() - began
+	t.cpu += processCPU() - cpuBefore
 	switch {
 	case err != nil:
 		return 0, err
@@ -315,9 +331,9 @@ func (t *traffic) decide(ctx context.Context) (float64, error) {
 	return clock.rate(), nil
 }
 
-// serving reports whether all partitions are served. That takes a moment, because the workers join the group one by
-// one.
-func serving(p *processor.Processor, partitions int) bool {
+// servesAll reports whether the processor serves all partitions. That takes a moment, because the workers join the
+// group one by one.
+func servesAll(p *processor.Processor, partitions int) bool {
 	parts, joined, _ := p.Status()
 	n := 0
 	for _, part := range parts {
@@ -329,10 +345,10 @@ func serving(p *processor.Processor, partitions int) bool {
 	return joined && n == partitions
 }
 
-// stopwatch measures the transactions after the state is steady. If those are less than half of all, it counts all of
-// them.
+// stopwatch measures the rate of commands in the steady state, in which all partitions are served. If fewer than half
+// of the commands were decided in that state, it measures the rate of all commands.
 type stopwatch struct {
-	first, last time.Time // begin of the first transaction, end of the last
+	first, last time.Time // start of the first transaction, end of the last
 	all         int
 	steady      time.Time
 	counted     int // commands since steady

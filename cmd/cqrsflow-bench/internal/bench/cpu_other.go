@@ -4,5 +4,5 @@ package bench
 
 import "time"
 
-// cpu is not known here.
-func cpu() time.Duration { return 0 }
+// processCPU returns 0, because the CPU time is unavailable on this platform.
+func processCPU() time.Duration { return 0 }

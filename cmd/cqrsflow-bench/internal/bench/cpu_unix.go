@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// cpu returns the CPU time that this process has taken.
-func cpu() time.Duration {
+// processCPU returns the CPU time that this process has used.
+func processCPU() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		return 0

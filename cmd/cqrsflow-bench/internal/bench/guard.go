@@ -10,16 +10,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer/processor"
 )
 
-// guard makes the processor check users' commands before it decides them: it verifies the signature, and evaluates the
-// policies.
+// guard makes the processor verify the signature of each command and evaluate the policies before it decides the
+// command.
 type guard struct {
 	keys     *principal.Keyring
 	signer   *principal.Signer
 	policies *policy.Engine
 }
 
-// guarded turns on the signing of commands and the checks.
-func (t *traffic) guarded() error {
+// enableGuard turns on the signing of commands and the checks.
+func (t *traffic) enableGuard() error {
 	g := &guard{}
 	var err error
 	if g.keys, err = principal.ParseKeyring(secret.GenerateText("bench")); err != nil {
@@ -30,12 +30,12 @@ func (t *traffic) guarded() error {
 		Keys: g.keys,
 		As:   principal.Principal{Kind: principal.User, ID: "bench", Session: "bench", Roles: []string{"admin"}},
 	}
-	words, err := app.Vocabulary(&program.Set{Types: []*aggregates.Type{t.typ}})
+	vocabulary, err := app.Vocabulary(&program.Set{Types: []*aggregates.Type{t.typ}})
 	if err != nil {
 		return err
 	}
 
-	if g.policies, err = policy.New(policy.Config{Vocabulary: words, Logger: t.Logger}); err != nil {
+	if g.policies, err = policy.New(policy.Config{Vocabulary: vocabulary, Logger: t.Logger}); err != nil {
 		return err
 	}
 
@@ -43,8 +43,8 @@ func (t *traffic) guarded() error {
 	return nil
 }
 
-// on configures a processor with the checks. A nil guard does nothing.
-func (g *guard) on(c *processor.Config) {
+// configure adds the checks to the configuration of a processor. A nil guard does nothing.
+func (g *guard) configure(c *processor.Config) {
 	if g == nil {
 		return
 	}

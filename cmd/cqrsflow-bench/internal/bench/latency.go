@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"sync"
 	"time"
 
@@ -19,86 +18,94 @@ import (
 // turns is how often each side of a latency benchmark is measured.
 const turns = 4
 
-// oneInFlight measures latency with one command in flight, from publishing a command to reading its outcome.
-func (t *traffic) oneInFlight(ctx context.Context) (*Report, error) {
+// latencyOneInFlight measures latency with one command in flight, from publishing a command to reading its outcome.
+func (t *traffic) latencyOneInFlight(ctx context.Context) (*Report, error) {
 	r := &Report{Bench: "commands-latency", Inputs: t.inputs()}
-	maps.DeleteFunc(r.Inputs, func(k string, _ any) bool { return k == "commands" || k == "rounds" })
-	r.Inputs["inFlight"], r.Inputs["samples"] = 1, t.Latency
-	return r, t.bothSides(ctx, r, t.Latency,
-		func(ctx context.Context, pub *producer.Publisher, n int) ([]time.Duration, error) {
-			var took []time.Duration
-			for i := range n + 1 {
-				c, body, err := t.next()
-				if err != nil {
-					return nil, err
-				}
-
-				began := time.Now()
-				o, err := pub.Do(ctx, c, t.typ.Name, record.Protobuf, body)
-				if err != nil {
-					return nil, err
-				}
-				if o.Kind != event.Accepted {
-					return nil, fmt.Errorf("a command was %s: %s", o.Kind, o.Message)
-				}
-				if i > 0 { // the first one waits for the processor to join its group
-					took = append(took, time.Since(began))
-				}
-			}
-
-			return took, nil
-		})
+	delete(r.Inputs, "commands")
+	delete(r.Inputs, "rounds")
+	r.Inputs["inFlight"] = 1
+	r.Inputs["samples"] = t.Latency
+	return r, t.measureLatencies(ctx, r, t.Latency, t.sendSequentially)
 }
 
-// atRate measures latency at a constant rate, from the time when a command was due to reading its outcome. So the
-// latency of a command that was delayed by earlier ones includes the delay.
-func (t *traffic) atRate(ctx context.Context) (*Report, error) {
+// sendSequentially sends each command after the outcome of the previous command, and returns n latencies.
+func (t *traffic) sendSequentially(ctx context.Context, pub *producer.Publisher, n int) ([]time.Duration, error) {
+	var took []time.Duration
+	for i := range n + 1 {
+		c, body, err := t.next()
+		if err != nil {
+			return nil, err
+		}
+
+		began := time.Now()
+		o, err := pub.Do(ctx, c, t.typ.Name, record.Protobuf, body)
+		if err != nil {
+			return nil, err
+		}
+		if o.Kind != event.Accepted {
+			return nil, fmt.Errorf("a command was %s: %s", o.Kind, o.Message)
+		}
+		if i > 0 { // the first command waits for the processor to join its group
+			took = append(took, time.Since(began))
+		}
+	}
+
+	return took, nil
+}
+
+// latencyAtRate measures latency at a constant rate, from the time when a command was due to reading its outcome. So
+// the latency of a command that was delayed by earlier ones includes the delay.
+func (t *traffic) latencyAtRate(ctx context.Context) (*Report, error) {
 	r := &Report{Bench: "commands-latency", Inputs: t.inputs()}
 	delete(r.Inputs, "rounds")
 	r.Inputs["rate"] = t.Rate
-	return r, t.bothSides(ctx, r, t.Count,
-		func(ctx context.Context, pub *producer.Publisher, n int) ([]time.Duration, error) {
-			c, body, err := t.next()
-			if err == nil {
-				_, err = pub.Do(ctx, c, t.typ.Name, record.Protobuf, body) // waits for the processor to join its group
-			}
+	return r, t.measureLatencies(ctx, r, t.Count, t.sendAtRate)
+}
+
+// sendAtRate sends commands at the configured rate without waiting for their outcomes, and returns n latencies.
+func (t *traffic) sendAtRate(ctx context.Context, pub *producer.Publisher, n int) ([]time.Duration, error) {
+	c, body, err := t.next()
+	if err != nil {
+		return nil, err
+	}
+
+	// The first command waits for the processor to join its group.
+	if _, err := pub.Do(ctx, c, t.typ.Name, record.Protobuf, body); err != nil {
+		return nil, err
+	}
+
+	warmUp := min(n/4, t.Rate) // these commands take at most a second and are not measured
+	var mu sync.Mutex
+	took := make([]time.Duration, 0, n)
+	var failure error
+	var pending sync.WaitGroup
+	defer pending.Wait()
+	err = pace(ctx, t.Rate, n+warmUp, func(i int, due time.Time) error {
+		c, body, err := t.next()
+		if err != nil {
+			return err
+		}
+
+		pending.Add(1)
+		err = pub.Enqueue(ctx, c, t.typ.Name, record.Protobuf, body, func(_ event.Outcome, err error) {
+			defer pending.Done()
+			d := time.Since(due)
+			mu.Lock()
+			defer mu.Unlock()
 			if err != nil {
-				return nil, err
+				failure = cmp.Or(failure, err)
+			} else if i >= warmUp {
+				took = append(took, d)
 			}
-
-			warm := min(n/4, t.Rate) // at most a second, not counted
-			var mu sync.Mutex
-			took := make([]time.Duration, 0, n)
-			var failure error
-			var answers sync.WaitGroup
-			defer answers.Wait()
-			err = pace(ctx, t.Rate, n+warm, func(i int, due time.Time) error {
-				c, body, err := t.next()
-				if err != nil {
-					return err
-				}
-
-				answers.Add(1)
-				err = pub.Enqueue(ctx, c, t.typ.Name, record.Protobuf, body, func(_ event.Outcome, err error) {
-					defer answers.Done()
-					d := time.Since(due)
-					mu.Lock()
-					defer mu.Unlock()
-					if err != nil {
-						failure = cmp.Or(failure, err)
-					} else if i >= warm {
-						took = append(took, d)
-					}
-				})
-				if err != nil {
-					answers.Done()
-				}
-
-				return err
-			})
-			answers.Wait()
-			return took, errors.Join(err, failure)
 		})
+		if err != nil {
+			pending.Done()
+		}
+
+		return err
+	})
+	pending.Wait()
+	return took, errors.Join(err, failure)
 }
 
 // pace calls f n times, rate times per second, with the time at which each call was due. Late calls do not delay later
@@ -121,8 +128,8 @@ func pace(ctx context.Context, rate, n int, f func(i int, due time.Time) error) 
 	return nil
 }
 
-// bothSides sends n commands each to the processor and to the bare loop, in alternating turns.
-func (t *traffic) bothSides(
+// measureLatencies sends n commands each to the processor and to the bare loop, in alternating turns.
+func (t *traffic) measureLatencies(
 	ctx context.Context,
 	r *Report,
 	n int,
@@ -132,7 +139,8 @@ func (t *traffic) bothSides(
 		fmt.Errorf("not done within %v: %w", t.Limit, context.DeadlineExceeded))
 	defer cancel()
 	bare := t.newBare(10_000)
-	bare.from = t.bare.Commands // its own topics, which have only its outcomes
+	bare.from = t.bare.Commands // separate topics, which contain only the bare loop's outcomes
+	const processorSide, bareSide = 0, 1
 	var took [2][]time.Duration
 	for turn := range turns {
 		for i := range 2 {
@@ -140,45 +148,46 @@ func (t *traffic) bothSides(
 			prefix := t.barePrefix()
 			run := bare.run
 			steady := func() bool { return true }
-			if side == 0 {
-				p, err := t.processor(processor.Hooks{})
+			if side == processorSide {
+				p, err := t.newProcessor(processor.Hooks{})
 				if err != nil {
 					return err
 				}
 
 				prefix = t.prefix
 				run = p.Run
-				steady = func() bool { return serving(p, t.Partitions) }
+				steady = func() bool { return servesAll(p, t.Partitions) }
 			}
 
-			d, err := t.turn(ctx, prefix, run,
-				func(ctx context.Context, pub *producer.Publisher) ([]time.Duration, error) {
-					if err := until(ctx, steady); err != nil {
-						return nil, err
-					}
+			count := n*(turn+1)/turns - n*turn/turns
+			sendWhenSteady := func(ctx context.Context, pub *producer.Publisher) ([]time.Duration, error) {
+				if err := waitUntil(ctx, steady); err != nil {
+					return nil, err
+				}
 
-					return send(ctx, pub, n*(turn+1)/turns-n*turn/turns)
-				})
+				return send(ctx, pub, count)
+			}
+			latencies, err := t.turn(ctx, prefix, run, sendWhenSteady)
 			if err != nil {
 				return err
 			}
 
-			took[side] = append(took[side], d...)
+			took[side] = append(took[side], latencies...)
 			t.Progress("measuring", 2*turn+i+1, 2*turns)
 		}
 	}
 
-	r.Ours = percentiles(took[0])
-	r.Bare = percentiles(took[1])
+	r.Ours = percentiles(took[processorSide])
+	r.Bare = percentiles(took[bareSide])
 	r.finish()
 	return nil
 }
 
-// turn runs one side, which decides commands, and a publisher for send.
+// turn takes one measurement. It calls run, which decides commands, while send publishes commands.
 func (t *traffic) turn(ctx context.Context, prefix string, run func(context.Context) error,
 	send func(context.Context, *producer.Publisher) ([]time.Duration, error),
 ) (took []time.Duration, err error) {
-	t.unpaid = nil // the other side does not know them
+	t.unpaid = nil // these orders exist only on the other side
 	pub, err := producer.NewPublisher(ctx, producer.PublisherConfig{
 		Kafka:      t.kafka,
 		Prefix:     prefix,
@@ -192,19 +201,21 @@ func (t *traffic) turn(ctx context.Context, prefix string, run func(context.Cont
 	defer pub.Close()
 	all, stop := context.WithCancel(ctx)
 	defer stop()
-	return took, Each(all, 2, func(ctx context.Context, i int) error {
+	err = Each(all, 2, func(ctx context.Context, i int) error {
 		if i == 0 {
-			return ended(all, "the decider", run(ctx))
+			return checkEarlyExit(all, "the decider", run(ctx))
 		}
 
-		took, err = send(ctx, pub)
+		var sendErr error
+		took, sendErr = send(ctx, pub)
 		stop()
-		return err
+		return sendErr
 	})
+	return took, err
 }
 
-// until waits until holds returns true. The time in which workers join their group must not be measured.
-func until(ctx context.Context, holds func() bool) error {
+// waitUntil waits until holds returns true. The time in which workers join their group must not be measured.
+func waitUntil(ctx context.Context, holds func() bool) error {
 	for !holds() {
 		if backoff.Sleep(ctx, 10*time.Millisecond) != nil {
 			return fmt.Errorf("not ready: %w", context.Cause(ctx))
@@ -214,8 +225,8 @@ func until(ctx context.Context, holds func() bool) error {
 	return nil
 }
 
-// ended returns an error if something ended too early.
-func ended(all context.Context, what string, err error) error {
+// checkEarlyExit returns err, or a new error if the named task returned nil before the context ended.
+func checkEarlyExit(all context.Context, what string, err error) error {
 	if err == nil && all.Err() == nil {
 		return fmt.Errorf("%s ended early", what)
 	}

@@ -23,8 +23,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// Load is a closed loop of Clients, each of which sends a command as soon as its last one is done, or an open loop of
-// Rate commands per second. The zero Load sends nothing.
+// Load is either a closed loop of Clients or an open loop of Rate commands per second. In a closed loop, each client
+// sends a command as soon as its previous command is done. The zero Load sends nothing.
 type Load struct {
 	Clients int `json:"clients,omitempty"`
 	Rate    int `json:"rate,omitempty"`
@@ -44,12 +44,12 @@ func (l Load) String() string {
 	return "idle"
 }
 
-// target is a server that takes the shop's commands.
+// target is a server that accepts the shop's commands.
 type target struct {
 	url string
-	// kafka counts its requests to Kafka, and settled waits for what it does after its responses. Both are nil for the
-	// table.
-	kafka   *requests
+	// kafka counts the server's requests to Kafka. settled waits for the work that the server does after it has
+	// responded. Both are nil for the table of events.
+	kafka   *requestCounter
 	settled func(ctx context.Context, commands int64) error
 
 	sent   atomic.Int64
@@ -72,7 +72,7 @@ func (t *target) command(ctx context.Context) error {
 	t.mu.Unlock()
 	if id == "" {
 		var err error
-		if body, err = schemas.JSON(customers{rand.New(rand.NewPCG(1, uint64(n)))}.place()); err != nil {
+		if body, err = schemas.JSON(orderGenerator{rand.New(rand.NewPCG(1, uint64(n)))}.place()); err != nil {
 			return err
 		}
 
@@ -83,17 +83,23 @@ func (t *target) command(ctx context.Context) error {
 		"Content-Type":    {"application/json"},
 		"Idempotency-Key": {fmt.Sprint("c-", n)},
 	})
-	if position := header.Get("Cqrs-Position"); err == nil && position != "" {
-		_, err = t.call(ctx, http.MethodGet, id, nil, http.Header{"Cqrs-After": {position}})
+	if err != nil {
+		return err
 	}
 
-	if err == nil && name == "place" {
+	if position := header.Get("Cqrs-Position"); position != "" {
+		if _, err := t.call(ctx, http.MethodGet, id, nil, http.Header{"Cqrs-After": {position}}); err != nil {
+			return err
+		}
+	}
+
+	if name == "place" {
 		t.mu.Lock()
 		t.unpaid = append(t.unpaid, id)
 		t.mu.Unlock()
 	}
 
-	return err
+	return nil
 }
 
 func (t *target) call(ctx context.Context, method, path string, body []byte, header http.Header) (http.Header, error) {
@@ -109,19 +115,22 @@ func (t *target) call(ctx context.Context, method, path string, body []byte, hea
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
-	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s %s: %s: %s", method, r.URL.Path, resp.Status, text)
+	if err != nil {
+		return resp.Header, err
+	}
+	if resp.StatusCode != http.StatusOK {
+		return resp.Header, fmt.Errorf("%s %s: %s: %s", method, r.URL.Path, resp.Status, text)
 	}
 
-	return resp.Header, err
+	return resp.Header, nil
 }
 
-// send applies a load for some time, and returns how long each command took. In an open loop, that counts from when it
-// was due.
+// send applies a load for the given length of time and returns the latency of each command. In an open loop, latency
+// counts from the time when the command was due.
 func (t *target) send(ctx context.Context, load Load, length time.Duration) (took []time.Duration, err error) {
 	var mu sync.Mutex
 	all, ctx := errgroup.WithContext(ctx)
-	one := func(due time.Time) error {
+	timeCommand := func(due time.Time) error {
 		err := t.command(ctx)
 		mu.Lock()
 		defer mu.Unlock()
@@ -130,20 +139,24 @@ func (t *target) send(ctx context.Context, load Load, length time.Duration) (too
 	}
 	began := time.Now()
 	for range load.Clients {
-		all.Go(func() (err error) {
-			for err == nil && time.Since(began) < length {
-				err = one(time.Now())
+		all.Go(func() error {
+			for time.Since(began) < length {
+				if err := timeCommand(time.Now()); err != nil {
+					return err
+				}
 			}
 
-			return err
+			return nil
 		})
 	}
 
 	all.Go(func() error {
-		if err := pace(ctx, load.Rate, int(length.Seconds()*float64(load.Rate)), func(_ int, due time.Time) error {
-			all.Go(func() error { return one(due) })
+		count := int(length.Seconds() * float64(load.Rate))
+		startCommand := func(_ int, due time.Time) error {
+			all.Go(func() error { return timeCommand(due) })
 			return nil
-		}); err != nil {
+		}
+		if err := pace(ctx, load.Rate, count, startCommand); err != nil {
 			return err
 		}
 
@@ -166,9 +179,10 @@ type turn struct {
 	took   []time.Duration
 }
 
+// meter takes measurements. It reads the transaction counter from db.
 type meter struct{ db pgschema.DB }
 
-// turn applies a load, and counts until the read models have caught up.
+// turn applies a load and measures its cost until the read models have caught up.
 func (m meter) turn(ctx context.Context, t *target, load Load, length time.Duration) (out turn, err error) {
 	before, err := m.read(ctx, t)
 	if err != nil {
@@ -189,16 +203,18 @@ func (m meter) turn(ctx context.Context, t *target, load Load, length time.Durat
 	out.length = time.Since(began)
 	after, err := m.read(ctx, t)
 	out.counters = counters{
-		after.cpu - before.cpu, after.machine - before.machine, after.requests - before.requests,
-		after.transactions - before.transactions,
+		cpu:          after.cpu - before.cpu,
+		machine:      after.machine - before.machine,
+		requests:     after.requests - before.requests,
+		transactions: after.transactions - before.transactions,
 	}
 	return out, err
 }
 
-// read reads the counters. A transaction of PostgreSQL gets an ID when it first writes, so IDs count them, for the
-// whole server.
+// read returns the current counters. PostgreSQL assigns an ID to a transaction when it first writes, so the next ID
+// counts the writing transactions of the whole server.
 func (m meter) read(ctx context.Context, t *target) (c counters, err error) {
-	c.cpu, c.machine = cpu(), machineCPU()
+	c.cpu, c.machine = processCPU(), machineCPU()
 	if t.kafka != nil {
 		c.requests = t.kafka.Load()
 	}
@@ -231,21 +247,21 @@ type ShopReport struct {
 	Loads  []LoadReport   `json:"loads"`
 }
 
-// LoadReport has both sides at one load. The table is not measured while it is idle.
+// LoadReport holds the costs of both sides at one load. The table of events is not measured while it is idle.
 type LoadReport struct {
 	Load  Load  `json:"load"`
 	Ours  Costs `json:"ours"`
 	Table Costs `json:"table,omitzero"`
 }
 
-// Costs are the figures of all turns of one side together. CPU time and counts are per command or, without any, per
-// second.
+// Costs are the combined figures of all turns of one side. CPU time and counts are per command. If no command was sent,
+// they are per second.
 type Costs struct {
 	Figures
 	// MachineCPU is the CPU time of the whole machine in µs, which includes the servers if they run there; 0 if it is
 	// not known.
 	MachineCPU float64 `json:"machineCpuUs,omitempty"`
-	// Requests counts those to Kafka, Transactions those of PostgreSQL that write.
+	// Requests counts the requests to Kafka. Transactions counts the PostgreSQL transactions that write.
 	Requests     float64 `json:"kafkaRequests"`
 	Transactions float64 `json:"sqlTransactions"`
 }
@@ -257,19 +273,22 @@ func costsOf(turns []turn) Costs {
 
 	var all turn
 	for _, t := range turns {
-		all = turn{
-			counters{
-				all.cpu + t.cpu, all.machine + t.machine, all.requests + t.requests,
-				all.transactions + t.transactions,
-			},
-			all.length + t.length,
-			append(all.took, t.took...),
-		}
+		all.cpu += t.cpu
+		all.machine += t.machine
+		all.requests += t.requests
+		all.transactions += t.transactions
+		all.length += t.length
+		all.took = append(all.took, t.took...)
 	}
 
 	units := cmp.Or(float64(len(all.took)), all.length.Seconds())
 	per := func(n int64) float64 { return math.Round(100*float64(n)/units) / 100 }
-	c := Costs{percentiles(all.took), per(all.machine.Microseconds()), per(all.requests), per(all.transactions)}
+	c := Costs{
+		Figures:      percentiles(all.took),
+		MachineCPU:   per(all.machine.Microseconds()),
+		Requests:     per(all.requests),
+		Transactions: per(all.transactions),
+	}
 	c.Rate = rate(len(all.took), all.length)
 	c.CPU = per(all.cpu.Microseconds())
 	return c
@@ -279,12 +298,14 @@ func costsOf(turns []turn) Costs {
 func (r *ShopReport) Table(w io.Writer) error {
 	tw := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
 	fmt.Fprintln(tw, "shop\t\trate/s\tp50 ms\tp99 ms\tCPU ms\twith servers\tKafka requests\tSQL transactions")
+	sideNames := []string{"cqrsflow", "table"}
 	for _, l := range r.Loads {
 		for i, c := range []Costs{l.Ours, l.Table} {
 			if c != (Costs{}) {
-				fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", l.Load, []string{"cqrsflow", "table"}[i],
-					cell(c.Rate, 0), cell(c.P50Ms, 1), cell(c.P99Ms, 1),
-					cell(c.CPU/1000, 2), cell(c.MachineCPU/1000, 2), cell(c.Requests, 2), cell(c.Transactions, 2))
+				fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", l.Load, sideNames[i],
+					formatCell(c.Rate, 0), formatCell(c.P50Ms, 1), formatCell(c.P99Ms, 1),
+					formatCell(c.CPU/1000, 2), formatCell(c.MachineCPU/1000, 2), formatCell(c.Requests, 2),
+					formatCell(c.Transactions, 2))
 			}
 		}
 	}

@@ -14,11 +14,11 @@ import (
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
-// orderType is the aggregate type of all benchmarks: that of the sample shop.
+// orderType is the order aggregate of the sample shop, which the benchmarks use.
 var orderType = aggregates.MustTypeOf(shop.Aggregate)
 
-// listed is how the orders are listed and searched.
-var listed = listing.Options{List: shop.Fields, Search: shop.Texts}
+// listOptions configure the list of orders and its search.
+var listOptions = listing.Options{List: shop.Fields, Search: shop.Texts}
 
 func money(cents int64, currency string) *typev1.Money {
 	amount := strconv.AppendInt(make([]byte, 0, 24), cents/100, 10)
@@ -28,14 +28,14 @@ func money(cents int64, currency string) *typev1.Money {
 	}
 }
 
-// customers place orders.
-type customers struct{ *rand.Rand }
+// orderGenerator generates random orders.
+type orderGenerator struct{ *rand.Rand }
 
 var words = strings.Fields("amber birch cedar delta ember fjord grove harbor indigo juniper kelp linen maple north " +
 	"olive pine quartz river slate timber")
 
 // place returns an order of one to three lines, 110 bytes on average.
-func (c customers) place() *orderv1.PlaceOrder {
+func (c orderGenerator) place() *orderv1.PlaceOrder {
 	word := func() string { return words[c.IntN(len(words))] }
 	o := &orderv1.PlaceOrder{Customer: fmt.Sprintf("c-%05d", c.IntN(20_000))}
 	for i := range 1 + c.IntN(3) {

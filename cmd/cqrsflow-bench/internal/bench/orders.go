@@ -16,29 +16,31 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
-// Orders configures the log of orders that the benchmarks of read models use. Zero values mean the defaults, which are
-// in the comments.
+// Orders configures the log of orders that the benchmarks of projections use. A zero field selects its default.
 type Orders struct {
-	// Count is the number of orders; 100,000. They are on Partitions (8), placed with one to three lines each, and then
-	// paid.
-	Count, Partitions int
-	// Batch is the maximum number of events that are applied together; 5,000, like the runner's.
+	// Count is the number of orders. Each is placed with one to three lines, and then paid. The default is 100,000.
+	Count int
+	// Partitions is the number of partitions. The default is 8.
+	Partitions int
+	// Batch is the maximum number of events that are applied together. The default is 5,000, as in the runner.
 	Batch int
-	// Apart is the maximum number of orders of a partition that are placed between an order and its payment; 1,000.
-	// About that many rows and documents are written twice, because their payment is in a later batch.
-	Apart int
-	// Rounds is how often each side projects everything; 5. No round begins after Limit; 3 minutes.
+	// PaymentDelay is the maximum number of orders of a partition that are placed between an order and its payment.
+	// About that many rows and documents are written twice, because their payment is in a later batch. The default is
+	// 1,000.
+	PaymentDelay int
+	// Rounds is how often each side projects the whole log. The default is 5.
 	Rounds int
-	Limit  time.Duration
+	// Limit is the time after which no further iteration starts. The default is 3 minutes.
+	Limit time.Duration
 }
 
 func (o Orders) withDefaults() Orders {
-	def(&o.Count, 100_000)
-	def(&o.Partitions, 8)
-	def(&o.Batch, 5_000)
-	def(&o.Apart, 1_000)
-	def(&o.Rounds, 5)
-	def(&o.Limit, 3*time.Minute)
+	setDefault(&o.Count, 100_000)
+	setDefault(&o.Partitions, 8)
+	setDefault(&o.Batch, 5_000)
+	setDefault(&o.PaymentDelay, 1_000)
+	setDefault(&o.Rounds, 5)
+	setDefault(&o.Limit, 3*time.Minute)
 	return o
 }
 
@@ -46,8 +48,8 @@ func (o Orders) inputs(log [][]batch, written [][][]Row) map[string]any {
 	events, writes := 0, 0
 	for p, part := range log {
 		for i := range part {
-			events = events + len(part[i].events)
-			writes = writes + len(written[p][i])
+			events += len(part[i].events)
+			writes += len(written[p][i])
 		}
 	}
 
@@ -57,12 +59,12 @@ func (o Orders) inputs(log [][]batch, written [][][]Row) map[string]any {
 		"writes":     writes,
 		"partitions": o.Partitions,
 		"batch":      o.Batch,
-		"apart":      o.Apart,
+		"apart":      o.PaymentDelay,
 		"rounds":     o.Rounds,
 	}
 }
 
-// order is an order while its events are made.
+// order is the state of an order while its events are generated.
 type order struct {
 	id      event.StreamID
 	version event.Version
@@ -83,17 +85,17 @@ type Row struct {
 	Created time.Time
 }
 
-// rows returns the rows that each batch results in, sorted by ID.
-func rows(typ *aggregates.Type, log [][]batch) ([][][]Row, error) {
+// rowsByBatch returns the rows that each batch writes, by partition and batch. The rows of a batch are sorted by ID.
+func rowsByBatch(typ *aggregates.Type, log [][]batch) ([][][]Row, error) {
 	out := make([][][]Row, len(log))
 	for p := range log {
-		now := map[event.StreamID]Row{}
+		current := map[event.StreamID]Row{}
 		for i := range log[p] {
 			changed := map[event.StreamID]bool{}
 			for j := range log[p][i].events {
 				e := &log[p][i].events[j]
-				r, there := now[e.Stream]
-				if !there {
+				r, exists := current[e.Stream]
+				if !exists {
 					r = Row{ID: e.Stream, Snapshot: typ.EmptySnapshot(), Created: e.RecordedTime}
 				}
 
@@ -102,12 +104,13 @@ func rows(typ *aggregates.Type, log [][]batch) ([][][]Row, error) {
 					return nil, err
 				}
 
-				now[e.Stream], changed[e.Stream] = r, true
+				current[e.Stream] = r
+				changed[e.Stream] = true
 			}
 
 			written := make([]Row, 0, len(changed))
 			for id := range changed {
-				written = append(written, now[id])
+				written = append(written, current[id])
 			}
 
 			slices.SortFunc(written, func(a, b Row) int { return cmp.Compare(a.ID, b.ID) })
@@ -120,7 +123,7 @@ func rows(typ *aggregates.Type, log [][]batch) ([][][]Row, error) {
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// log returns the batches of each partition. They are the same each time.
+// log generates the batches of each partition. The result is deterministic.
 func (o Orders) log() ([][]batch, error) {
 	parts := make([][]batch, o.Partitions)
 	for p := range parts {
@@ -136,11 +139,11 @@ func (o Orders) log() ([][]batch, error) {
 }
 
 func (o Orders) part(p int) ([]batch, error) {
-	w := partWriter{p: p, batchSize: o.Batch, customers: customers{rand.New(rand.NewPCG(uint64(p), 3))}}
+	w := partitionWriter{p: p, batchSize: o.Batch, orderGenerator: orderGenerator{rand.New(rand.NewPCG(uint64(p), 3))}}
 	due := map[int][]int{} // orders to be paid, by step
 	n := (o.Count + o.Partitions - 1 - p) / o.Partitions
 	w.orders = make([]order, 0, n)
-	for step := 0; step < n+o.Apart; step++ {
+	for step := 0; step < n+o.PaymentDelay; step++ {
 		if step < n {
 			placed := start.Add(time.Duration(step) * time.Second)
 			w.orders = append(w.orders, order{
@@ -152,7 +155,7 @@ func (o Orders) part(p int) ([]batch, error) {
 				return nil, err
 			}
 
-			at := step + w.IntN(o.Apart)
+			at := step + w.IntN(o.PaymentDelay)
 			due[at] = append(due[at], step)
 		}
 
@@ -165,12 +168,13 @@ func (o Orders) part(p int) ([]batch, error) {
 		delete(due, step)
 	}
 
-	w.cut()
+	w.endBatch()
 	return w.done, nil
 }
 
-type partWriter struct {
-	customers
+// partitionWriter generates the batches of one partition.
+type partitionWriter struct {
+	orderGenerator
 	p, batchSize int
 	orders       []order
 	batch        batch
@@ -179,7 +183,7 @@ type partWriter struct {
 }
 
 // decide appends the events of a command to the nth order.
-func (w *partWriter) decide(n int, at time.Time, body proto.Message) error {
+func (w *partitionWriter) decide(n int, at time.Time, body proto.Message) error {
 	o := &w.orders[n]
 	events, err := orderType.Decide(event.Command{Stream: o.id, Time: at}, body, o.state)
 	if err != nil {
@@ -213,14 +217,14 @@ func (w *partWriter) decide(n int, at time.Time, body proto.Message) error {
 	}
 
 	if len(w.batch.events) >= w.batchSize {
-		w.cut()
+		w.endBatch()
 	}
 
 	return nil
 }
 
-// cut ends the batch.
-func (w *partWriter) cut() {
+// endBatch completes the current batch, unless it is empty.
+func (w *partitionWriter) endBatch() {
 	if len(w.batch.events) == 0 {
 		return
 	}
@@ -242,8 +246,8 @@ func partition(p int) runner.Partition {
 	}
 }
 
-// Project applies the log to a sink like the runner, with one session per partition, all at the same time. It decodes
-// the events of each batch just before applying it, unless raw is true.
+// Project applies the log to a sink as the runner does, with one concurrent session per partition. It decodes the
+// events of each batch just before applying it, unless raw is true.
 func (d *Database) Project(ctx context.Context, sink runner.Sink, raw bool) (time.Duration, error) {
 	sessions := make([]runner.Session, len(d.log))
 	for p := range d.log {
@@ -257,12 +261,12 @@ func (d *Database) Project(ctx context.Context, sink runner.Sink, raw bool) (tim
 
 	began := time.Now()
 	err := Each(ctx, len(d.log), func(ctx context.Context, p int) error {
-		return projectPart(ctx, sessions[p], p, d.log[p], raw)
+		return projectPartition(ctx, sessions[p], p, d.log[p], raw)
 	})
 	return time.Since(began), err
 }
 
-func projectPart(ctx context.Context, s runner.Session, p int, part []batch, raw bool) error {
+func projectPartition(ctx context.Context, s runner.Session, p int, part []batch, raw bool) error {
 	b := runner.Batch{Partition: partition(p), To: runner.Checkpoint{TopicID: topicID, CommandOffset: -1}}
 	for i := range part {
 		b.Events = b.Events[:0]

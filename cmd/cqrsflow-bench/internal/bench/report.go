@@ -17,22 +17,22 @@ type Report struct {
 	Inputs map[string]any `json:"inputs"`
 	Ours   Figures        `json:"ours"`
 	Bare   Figures        `json:"bare"`
-	// Ratio is Ours divided by Bare, of the rates if there are any, and otherwise of the median latencies.
+	// Ratio is Ours divided by Bare. It compares the rates if they were measured, and otherwise the median latencies.
 	Ratio float64 `json:"ratio"`
 }
 
-// Figures are the measurements of one side. Rate is in records per second, the others are in milliseconds. Fields that
-// do not apply are 0.
+// Figures are the measurements of one side. Rate is in records per second, and the percentiles are in milliseconds.
+// Fields that do not apply are 0.
 type Figures struct {
 	Rate  float64 `json:"rate,omitempty"`
 	P50Ms float64 `json:"p50Ms,omitempty"`
 	P99Ms float64 `json:"p99Ms,omitempty"`
 	P999  float64 `json:"p999Ms,omitempty"`
-	// CPU is this process's CPU time per record in µs. Unlike the rate, it hardly depends on what else the machine
-	// does.
+	// CPU is this process's CPU time per record in µs. Unlike the rate, it hardly depends on other load on the machine.
 	CPU float64 `json:"cpuUs,omitempty"`
 }
 
+// finish computes the ratio and returns r.
 func (r *Report) finish() *Report {
 	switch {
 	case r.Bare.Rate > 0:
@@ -53,15 +53,16 @@ func (r *Report) Table(w io.Writer) error {
 		name string
 		f    Figures
 	}{{"cqrsflow", r.Ours}, {"bare loop", r.Bare}} {
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\n", side.name, cell(side.f.Rate, 0), cell(side.f.CPU, 1),
-			cell(side.f.P50Ms, 2), cell(side.f.P99Ms, 2), cell(side.f.P999, 2))
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\n", side.name, formatCell(side.f.Rate, 0), formatCell(side.f.CPU, 1),
+			formatCell(side.f.P50Ms, 2), formatCell(side.f.P99Ms, 2), formatCell(side.f.P999, 2))
 	}
 
 	fmt.Fprintf(tw, "ratio\t%.2f\n", r.Ratio)
 	return tw.Flush()
 }
 
-func cell(v float64, digits int) string {
+// formatCell formats a figure for a table. A figure of 0 is shown as a dash.
+func formatCell(v float64, digits int) string {
 	if v == 0 {
 		return "–"
 	}
@@ -69,6 +70,7 @@ func cell(v float64, digits int) string {
 	return fmt.Sprintf("%.*f", digits, v)
 }
 
+// percentiles sorts took and returns its percentiles in milliseconds, rounded to two decimals.
 func percentiles(took []time.Duration) Figures {
 	if len(took) == 0 {
 		return Figures{}

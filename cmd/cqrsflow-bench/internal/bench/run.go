@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Run has the options of all benchmarks.
+// Run holds the options that all benchmarks share.
 type Run struct {
 	// Progress is called with a description of the current step and its progress. It is called concurrently. Optional.
 	Progress func(what string, done, total int)
@@ -32,7 +32,8 @@ func (r Run) withDefaults() Run {
 	return r
 }
 
-func def[T comparable](v *T, d T) {
+// setDefault sets *v to d if *v is zero.
+func setDefault[T comparable](v *T, d T) {
 	var zero T
 	if *v == zero {
 		*v = d
@@ -44,7 +45,7 @@ func Name(separator string) string {
 	return "cqrsflow" + separator + "bench" + separator + strconv.FormatUint(rand.Uint64(), 36)
 }
 
-// side is one of the two things that are compared.
+// side is one of the two implementations that a benchmark compares.
 type side struct {
 	name string
 	// run prepares the work, does it once, and returns how long it took without the preparation.
@@ -52,21 +53,21 @@ type side struct {
 	rates []float64
 }
 
-// alternate runs all sides rounds times, in changing order, so that caches and a varying disk speed affect all of them.
-// It appends each round's rate, n divided by the duration, to the side's rates. Except for the first, no round begins
-// after the limit.
-func (r Run) alternate(ctx context.Context, rounds int, limit time.Duration, n int, sides ...*side) error {
+// alternate measures every side once per iteration. The order changes, so that caches and a varying disk speed affect
+// all sides alike. It appends each measured rate, n divided by the duration, to the side's rates. The first iteration
+// always runs, but no other iteration starts after the limit.
+func (r Run) alternate(ctx context.Context, iterations int, limit time.Duration, n int, sides ...*side) error {
 	began := time.Now()
-	for round := range rounds {
-		if round > 0 && time.Since(began) > limit {
-			r.Logger.Warn("fewer rounds were measured, because of the time limit",
-				"rounds", round, "limit", limit.String())
+	for iteration := range iterations {
+		if iteration > 0 && time.Since(began) > limit {
+			r.Logger.Warn("fewer iterations were measured, because of the time limit",
+				"iterations", iteration, "limit", limit.String())
 			break
 		}
 
 		for i := range sides {
-			s := sides[(i+round)%len(sides)]
-			r.Progress("measuring", round*len(sides)+i, rounds*len(sides))
+			s := sides[(i+iteration)%len(sides)]
+			r.Progress("measuring", iteration*len(sides)+i, iterations*len(sides))
 			runtime.GC() // so that the garbage of one side does not slow down the next
 			took, err := s.run(ctx)
 			if err != nil {
@@ -77,11 +78,11 @@ func (r Run) alternate(ctx context.Context, rounds int, limit time.Duration, n i
 		}
 	}
 
-	r.Progress("measuring", rounds*len(sides), rounds*len(sides))
+	r.Progress("measuring", iterations*len(sides), iterations*len(sides))
 	return nil
 }
 
-// Each runs f for every number below n, all at the same time. It returns the first error, which cancels the others.
+// Each calls f concurrently for every number from 0 to n-1. The first error cancels the other calls and is returned.
 func Each(ctx context.Context, n int, f func(ctx context.Context, i int) error) error {
 	all, ctx := errgroup.WithContext(ctx)
 	for i := range n {

@@ -26,7 +26,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Shop configures the benchmark "shop". Zero values mean the defaults, which are in the comments.
+// Shop configures the benchmark "shop". A zero field selects its default.
 type Shop struct {
 	// SQL has the URL of the database. Its Orders are not used.
 	SQL
@@ -36,27 +36,28 @@ type Shop struct {
 	Features []*app.Feature
 	// Loads are measured one after the other. Required.
 	Loads []Load
-	// Each side has Turns (3) of the length Turn (5 s) at each load.
+	// Turns is how often each side is measured at each load. The default is 3.
 	Turns int
-	Turn  time.Duration
-	// Replication is that of the topics; 1.
+	// Turn is the duration of each measurement. The default is 5 seconds.
+	Turn time.Duration
+	// Replication is the replication factor of the topics. The default is 1.
 	Replication int16
 }
 
-// RunShop measures the sample shop with all its roles in this process, from the request over HTTP until the order's row
-// can be read, in turns with a table of events that has the same decider and the same rows.
+// RunShop measures the sample shop, with all its roles in this process, from the HTTP request until the order's row can
+// be read. It alternates between the shop and a table of events that has the same decider and the same rows.
 func RunShop(ctx context.Context, c Shop) (*ShopReport, error) {
-	def(&c.Turns, 3)
-	def(&c.Turn, 5*time.Second)
-	def(&c.Replication, 1)
+	setDefault(&c.Turns, 3)
+	setDefault(&c.Turn, 5*time.Second)
+	setDefault(&c.Replication, 1)
 	c.Orders = Orders{Count: 1}
-	d, err := c.Open(ctx)
+	db, err := c.Open(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer d.Close()
-	c.Run = d.Run
-	handler, err := newTable(ctx, d)
+	defer db.Close()
+	c.Run = db.Run
+	handler, err := newTable(ctx, db)
 	if err != nil {
 		return nil, err
 	}
@@ -64,15 +65,18 @@ func RunShop(ctx context.Context, c Shop) (*ShopReport, error) {
 	server := httptest.NewServer(handler)
 	defer server.Close()
 	table := &target{url: server.URL}
-	ours, stop, err := c.start(ctx, d)
+	ours, stop, err := c.start(ctx, db)
 	defer stop()
 	if err != nil {
 		return nil, err
 	}
 
-	m := meter{db: d.Store.Pool()}
-	// so that neither is measured while it prepares statements and compiles rules
-	for _, t := range []*target{ours, table} {
+	m := meter{db: db.Store.Pool()}
+	const oursSide, tableSide = 0, 1
+	targets := []*target{oursSide: ours, tableSide: table}
+
+	// Warm up, so that neither side is measured while it prepares statements and compiles rules.
+	for _, t := range targets {
 		if _, err := m.turn(ctx, t, Load{Clients: 4}, min(c.Turn, 2*time.Second)); err != nil {
 			return nil, err
 		}
@@ -83,12 +87,12 @@ func RunShop(ctx context.Context, c Shop) (*ShopReport, error) {
 		var turns [2][]turn
 		for n := range 2 * c.Turns {
 			c.Progress("measuring", 2*i*c.Turns+n, 2*len(c.Loads)*c.Turns)
-			side := (n + n/2) % 2
-			if side == 1 && load == (Load{}) {
+			side := (n + n/2) % 2 // 0, 1, 1, 0, and so on, so that the sides take turns to go first
+			if side == tableSide && load == (Load{}) {
 				continue
 			}
 
-			done, err := m.turn(ctx, []*target{ours, table}[side], load, c.Turn)
+			done, err := m.turn(ctx, targets[side], load, c.Turn)
 			if err != nil {
 				return nil, err
 			}
@@ -96,25 +100,30 @@ func RunShop(ctx context.Context, c Shop) (*ShopReport, error) {
 			turns[side] = append(turns[side], done)
 		}
 
-		r.Loads = append(r.Loads, LoadReport{Load: load, Ours: costsOf(turns[0]), Table: costsOf(turns[1])})
+		r.Loads = append(r.Loads, LoadReport{
+			Load:  load,
+			Ours:  costsOf(turns[oursSide]),
+			Table: costsOf(turns[tableSide]),
+		})
 	}
 
 	return r, nil
 }
 
-// requests is a hook that counts the requests to Kafka.
-type requests struct{ atomic.Int64 }
+// requestCounter is a hook that counts the requests to Kafka.
+type requestCounter struct{ atomic.Int64 }
 
 // OnBrokerWrite implements kgo.HookBrokerWrite.
-func (r *requests) OnBrokerWrite(kgo.BrokerMetadata, int16, int, time.Duration, time.Duration, error) {
+func (r *requestCounter) OnBrokerWrite(kgo.BrokerMetadata, int16, int, time.Duration, time.Duration, error) {
 	r.Add(1)
 }
 
-// start runs the shop on topics of its own. stop ends it and removes them; it must also be called after an error.
-func (c Shop) start(ctx context.Context, d *Database) (_ *target, stop func(), err error) {
-	var undo []func()
+// start runs the shop on new topics. stop ends the shop and removes the topics. The caller must call stop even after an
+// error.
+func (c Shop) start(ctx context.Context, db *Database) (_ *target, stop func(), err error) {
+	var cleanups []func()
 	stop = func() {
-		for _, f := range slices.Backward(undo) {
+		for _, f := range slices.Backward(cleanups) {
 			f()
 		}
 	}
@@ -123,9 +132,9 @@ func (c Shop) start(ctx context.Context, d *Database) (_ *target, stop func(), e
 		return nil, stop, err
 	}
 
-	b := &bed{run: c.Run, prefix: Name("-"), cl: cl, adm: kadm.NewClient(cl)}
-	undo = append(undo, b.close)
-	if b.dir, err = os.MkdirTemp("", "cqrsflow-bench-"); err != nil {
+	env := &environment{run: c.Run, prefix: Name("-"), client: cl, admin: kadm.NewClient(cl)}
+	cleanups = append(cleanups, env.close)
+	if env.dir, err = os.MkdirTemp("", "cqrsflow-bench-"); err != nil {
 		return nil, stop, err
 	}
 
@@ -140,7 +149,7 @@ func (c Shop) start(ctx context.Context, d *Database) (_ *target, stop func(), e
 	}
 
 	topics := topology.New(cl, topology.Config{
-		Prefix:      b.prefix,
+		Prefix:      env.prefix,
 		Partitions:  8,
 		Replication: c.Replication,
 	}, program.Names())
@@ -157,13 +166,13 @@ func (c Shop) start(ctx context.Context, d *Database) (_ *target, stop func(), e
 		return nil, stop, err
 	}
 
-	t := &target{kafka: new(requests)}
+	t := &target{kafka: new(requestCounter)}
 	running, err := cqrsflow.New(cqrsflow.Config{
 		Kafka:         append(slices.Clip(c.Kafka), kgo.WithHooks(t.kafka)),
-		Postgres:      d.Store.Pool().Config(),
-		Prefix:        b.prefix,
+		Postgres:      db.Store.Pool().Config(),
+		Prefix:        env.prefix,
 		Partitions:    8,
-		Data:          b.dir,
+		Data:          env.dir,
 		OpsAddr:       "127.0.0.1:0",
 		Logger:        c.Logger,
 		Roles:         []string{"command", "project", "react", "api"},
@@ -177,38 +186,38 @@ func (c Shop) start(ctx context.Context, d *Database) (_ *target, stop func(), e
 		return nil, stop, err
 	}
 
-	alive, end := context.WithCancelCause(ctx)
+	runCtx, cancel := context.WithCancelCause(ctx)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		end(running.Run(alive))
+		cancel(running.Run(runCtx))
 	}()
 	server := httptest.NewServer(running)
-	undo = append(undo, func() { end(nil); <-ended }, server.Close)
-	if err := running.Ready(alive); err != nil {
-		return nil, stop, errors.Join(err, context.Cause(alive))
+	cleanups = append(cleanups, func() { cancel(nil); <-ended }, server.Close)
+	if err := running.Ready(runCtx); err != nil {
+		return nil, stop, errors.Join(err, context.Cause(runCtx))
 	}
 
 	t.url = server.URL
-	t.settled = settled(pgschema.DB{Pool: d.Store.Pool().Pool, Names: pgschema.Names{Prefix: b.prefix}})
+	t.settled = historyWaiter(pgschema.DB{Pool: db.Store.Pool().Pool, Names: pgschema.Names{Prefix: env.prefix}})
 	return t, stop, nil
 }
 
-// settled returns a function that waits until the history has a number of events.
-func settled(db pgschema.DB) func(ctx context.Context, events int64) error {
+// historyWaiter returns a function that waits until the history contains the given number of events.
+func historyWaiter(db pgschema.DB) func(ctx context.Context, events int64) error {
 	return func(ctx context.Context, events int64) error {
 		for {
-			var there int64
+			var applied int64
 			err := db.QueryRow(ctx,
 				`SELECT coalesce(sum(last + 1), 0) FROM (SELECT max(command_offset) AS last FROM {meta}.checkpoints
 				WHERE projection = 'history' AND source = 'events' AND aggregate = 'order' GROUP BY partition) p`).
-				Scan(&there)
-			if err != nil || there >= events {
+				Scan(&applied)
+			if err != nil || applied >= events {
 				return err
 			}
 
 			if err := backoff.Sleep(ctx, 20*time.Millisecond); err != nil {
-				return fmt.Errorf("the history has %d of %d events: %w", there, events, err)
+				return fmt.Errorf("the history has %d of %d events: %w", applied, events, err)
 			}
 		}
 	}

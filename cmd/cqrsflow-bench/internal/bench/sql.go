@@ -17,16 +17,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
-// SQL configures the benchmark "sql". Zero values mean the defaults, which are in the comments.
+// SQL configures the benchmark "sql". A zero field selects its default.
 type SQL struct {
 	Run
 	Orders
-	// URL is that of a PostgreSQL database whose user may create others. The benchmark uses its own database, which it
-	// removes afterwards. Required.
+	// URL is the connection URL of a PostgreSQL user who may create databases. The benchmark creates a database and
+	// removes it afterwards. Required.
 	URL string
 }
 
-// RunSQL measures how many orders per second the read model "orders" projects into PostgreSQL, against only upserting
+// RunSQL measures how many orders per second the list "orders" projects into PostgreSQL, against only upserting
 // the resulting rows, batch by batch.
 func RunSQL(ctx context.Context, c SQL) (*Report, error) {
 	d, err := c.Open(ctx)
@@ -65,7 +65,7 @@ func (d *Database) throughput(ctx context.Context) (*Report, error) {
 			return 0, err
 		}
 
-		d.settle(ctx)
+		d.checkpoint(ctx)
 		return d.Project(ctx, sink, false)
 	}
 	bare := func(ctx context.Context) (time.Duration, error) {
@@ -73,7 +73,7 @@ func (d *Database) throughput(ctx context.Context) (*Report, error) {
 			return 0, err
 		}
 
-		d.settle(ctx)
+		d.checkpoint(ctx)
 		began := time.Now()
 		err := Each(ctx, len(bareRows), func(ctx context.Context, p int) error {
 			for _, columns := range bareRows[p] {
@@ -111,7 +111,7 @@ func (d *Database) Compare(
 	return r.finish(), nil
 }
 
-// Database is a benchmark's own database, and the log of orders to project into it.
+// Database is the temporary database of a benchmark, with the log of orders to project into it.
 type Database struct {
 	// SQL has the URL of this database.
 	SQL
@@ -129,7 +129,7 @@ type Database struct {
 func (c SQL) Open(ctx context.Context) (d *Database, err error) {
 	u, err := url.Parse(c.URL)
 	if err != nil {
-		// it may contain a password, so it is not quoted
+		// The error does not quote the URL, which may contain a password.
 		return nil, fmt.Errorf("%w: the PostgreSQL URL is not valid", event.ErrConfig)
 	}
 
@@ -139,11 +139,11 @@ func (c SQL) Open(ctx context.Context) (d *Database, err error) {
 		return nil, err
 	}
 
-	if d.Written, err = rows(orderType, d.log); err != nil {
+	if d.Written, err = rowsByBatch(orderType, d.log); err != nil {
 		return nil, err
 	}
 
-	if d.List, err = listing.New(orderType, listed); err != nil {
+	if d.List, err = listing.New(orderType, listOptions); err != nil {
 		return nil, err
 	}
 
@@ -192,13 +192,13 @@ func (d *Database) Close() {
 	}
 
 	if err = errors.Join(err, d.admin.Close(ctx)); err != nil {
-		d.Logger.Warn("removing the benchmark's database", "database", d.name, "error", err)
+		d.Logger.Warn("cannot remove the benchmark's database", "database", d.name, "error", err)
 	}
 }
 
-// settle makes the server write pending data of one side to disk, so that this does not slow down the next. If the user
-// lacks the permission, the measurements are noisier.
-func (d *Database) settle(ctx context.Context) { _, _ = d.Store.Pool().Exec(ctx, "CHECKPOINT") }
+// checkpoint makes the server write the pending data of one side to disk, so that those writes do not slow down the
+// next side. If the user lacks the permission, the measurements are noisier.
+func (d *Database) checkpoint(ctx context.Context) { _, _ = d.Store.Pool().Exec(ctx, "CHECKPOINT") }
 
 // bareTable creates a table like that of the list.
 const bareTable = `CREATE SCHEMA bare; CREATE TABLE bare.states (LIKE cqrsflow_orders_v1.states INCLUDING ALL)`
@@ -206,39 +206,42 @@ const bareTable = `CREATE SCHEMA bare; CREATE TABLE bare.states (LIKE cqrsflow_o
 // bareUpsert writes the rows of a batch, given as one array per column.
 const bareUpsert = `INSERT INTO bare.states (id, version, owner, state, created_at, updated_at, snapshot, words, bytes)
 	SELECT id, version, owner, state::jsonb, created_at, updated_at, snapshot, words::tsvector, octet_length(state)
-	FROM unnest($1::text[], $2::bigint[], $3::text[], $4::text[], $5::timestamptz[], $6::timestamptz[], $7::bytea[], $8::text[])
+	FROM unnest($1::text[], $2::bigint[], $3::text[], $4::text[], $5::timestamptz[], $6::timestamptz[],
+		$7::bytea[], $8::text[])
 		AS u (id, version, owner, state, created_at, updated_at, snapshot, words)
 	ON CONFLICT (id, tenant) DO UPDATE SET version = excluded.version, owner = excluded.owner, state = excluded.state,
 		updated_at = excluded.updated_at, snapshot = excluded.snapshot, words = excluded.words, bytes = excluded.bytes`
 
-// columnsOf returns what the read model stores of the rows, as one array per column.
-func columnsOf(of *listing.List, rows []Row) ([]any, error) {
+// columnsOf returns the values that the list stores for the rows, as one array per column.
+func columnsOf(list *listing.List, rows []Row) ([]any, error) {
 	n := len(rows)
 	ids := make([]string, n)
 	versions := make([]int64, n)
 	owners := make([]string, n)
-	shown := make([]string, n)
+	views := make([]string, n)
 	created := make([]time.Time, n)
 	updated := make([]time.Time, n)
 	snapshots := make([][]byte, n)
 	words := make([]string, n)
 	for i, r := range rows {
-		state, err := of.Type.Codec.JSON(of.Type.View(r.State))
-		if err == nil {
-			snapshots[i], err = of.Type.Codec.EncodeState(nil, r.State)
+		state, err := list.Type.Codec.JSON(list.Type.View(r.State))
+		if err != nil {
+			return nil, err
 		}
+
+		snapshots[i], err = list.Type.Codec.EncodeState(nil, r.State)
 		if err != nil {
 			return nil, err
 		}
 
 		ids[i] = string(r.ID)
 		versions[i] = int64(r.Version)
-		owners[i] = of.Type.OwnerOf(r.ID, r.State)
-		shown[i] = string(state)
+		owners[i] = list.Type.OwnerOf(r.ID, r.State)
+		views[i] = string(state)
 		created[i] = r.Created
 		updated[i] = r.RecordedTime
-		words[i] = of.Vector(r.ID, of.Type.View(r.State).(proto.Message))
+		words[i] = list.Vector(r.ID, list.Type.View(r.State).(proto.Message))
 	}
 
-	return []any{ids, versions, owners, shown, created, updated, snapshots, words}, nil
+	return []any{ids, versions, owners, views, created, updated, snapshots, words}, nil
 }

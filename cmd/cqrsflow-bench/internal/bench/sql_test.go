@@ -30,7 +30,7 @@ func server(t *testing.T) string {
 	return url
 }
 
-var few = Orders{Count: 300, Partitions: 3, Batch: 40, Apart: 30, Rounds: 2}
+var few = Orders{Count: 300, Partitions: 3, Batch: 40, PaymentDelay: 30, Rounds: 2}
 
 func TestSQL(t *testing.T) {
 	var steps atomic.Int64

@@ -15,15 +15,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// table is the rival: a table of events in PostgreSQL, behind the same endpoints for commands. A command takes two
-// round trips. One reads the order's row, which is also its snapshot. The other appends the events and writes the row,
-// in one durable transaction. The primary key refuses concurrent commands, and the unique key repeated ones. The rows
-// and their indexes are those of the shop's list. It has no policies, and no other read models.
+// table is the baseline of the benchmark "shop": a table of events in PostgreSQL, behind the same command endpoints. A
+// command takes two round trips. The first reads the order's row, which is also its snapshot. The second appends the
+// events and writes the row, in one durable transaction. The primary key rejects concurrent commands, and the unique
+// key rejects repeated commands. The rows and their indexes match the shop's list. There are no policies and no other
+// read models.
 type table struct{ *Database }
 
 func newTable(ctx context.Context, d *Database) (http.Handler, error) {
 	sql := bareTable +
-		`; CREATE TABLE bare.events (position bigserial, stream text, version bigint, type text NOT NULL, data bytea NOT NULL,
+		`; CREATE TABLE bare.events (position bigserial, stream text, version bigint, type text NOT NULL,
+		data bytea NOT NULL,
 		command_id text, recorded_at timestamptz NOT NULL, PRIMARY KEY (stream, version), UNIQUE (stream, command_id))`
 	for _, index := range (states.Model{List: d.List}).Indexes() {
 		sql += "; CREATE INDEX ON bare." + index
@@ -41,12 +43,12 @@ func newTable(ctx context.Context, d *Database) (http.Handler, error) {
 			return
 		}
 
-		_, _ = w.Write(state) // the client reports it
+		_, _ = w.Write(state) // the client reports a failed write
 	})
 	return mux, nil
 }
 
-// handle carries out a command, and returns the state after it.
+// handle executes a command and returns the resulting state as JSON.
 func (t table) handle(r *http.Request) ([]byte, error) {
 	command, _ := orderType.Command(r.PathValue("command"))
 	text, err := io.ReadAll(r.Body)
@@ -59,8 +61,8 @@ func (t table) handle(r *http.Request) ([]byte, error) {
 		return nil, err
 	}
 
-	if broken := orderType.Codec.ValidateCommand(body); broken != nil {
-		return nil, fmt.Errorf("%w: %v", event.ErrInvalid, broken)
+	if violations := orderType.Codec.ValidateCommand(body); violations != nil {
+		return nil, fmt.Errorf("%w: %v", event.ErrInvalid, violations)
 	}
 
 	row, err := t.load(r.Context(), event.StreamID(r.PathValue("id")))
@@ -73,7 +75,7 @@ func (t table) handle(r *http.Request) ([]byte, error) {
 		return nil, err
 	}
 
-	var q pgx.Batch // one transaction
+	var tx pgx.Batch // one transaction
 	id := new(r.Header.Get("Idempotency-Key"))
 	for _, e := range events {
 		typ, _, data, err := orderType.Codec.EncodeEvent(nil, e)
@@ -82,8 +84,9 @@ func (t table) handle(r *http.Request) ([]byte, error) {
 		}
 
 		row.State = orderType.Funcs.Apply(row.State, e)
-		row.Version = row.Version + 1
-		q.Queue(`INSERT INTO bare.events (stream, version, type, data, command_id, recorded_at) VALUES ($1, $2, $3, $4, $5, $6)`,
+		row.Version++
+		tx.Queue(`INSERT INTO bare.events (stream, version, type, data, command_id, recorded_at)
+			VALUES ($1, $2, $3, $4, $5, $6)`,
 			string(row.ID), int64(row.Version), typ, data, id, row.RecordedTime)
 		id = nil
 	}
@@ -93,22 +96,26 @@ func (t table) handle(r *http.Request) ([]byte, error) {
 		return nil, err
 	}
 
-	q.Queue(bareUpsert, columns...)
-	return []byte(columns[3].([]string)[0]), t.Store.Pool().SendBatch(r.Context(), &q).Close()
+	tx.Queue(bareUpsert, columns...)
+	const stateColumn = 3
+	state := columns[stateColumn].([]string)[0]
+	return []byte(state), t.Store.Pool().SendBatch(r.Context(), &tx).Close()
 }
 
-// load returns an order's row, with the current time as the recorded one.
+// load returns an order's row, with RecordedTime set to the current time. A missing order has an empty row.
 func (t table) load(ctx context.Context, id event.StreamID) (row Row, err error) {
 	row = Row{ID: id, Snapshot: orderType.EmptySnapshot(), Created: time.Now()}
 	row.RecordedTime = row.Created
 	var snapshot []byte
 	err = t.Store.Pool().QueryRow(ctx, `SELECT version, snapshot, created_at FROM bare.states WHERE id = $1`,
 		string(id)).Scan(&row.Version, &snapshot, &row.Created)
-	if err == nil {
-		row.State, err = orderType.Codec.DecodeState(snapshot)
-	} else if errors.Is(err, pgx.ErrNoRows) {
-		err = nil
+	if errors.Is(err, pgx.ErrNoRows) {
+		return row, nil
+	}
+	if err != nil {
+		return row, err
 	}
 
+	row.State, err = orderType.Codec.DecodeState(snapshot)
 	return row, err
 }

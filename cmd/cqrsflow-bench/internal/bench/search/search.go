@@ -1,5 +1,5 @@
-// Package search has the benchmark of the projection into Elasticsearch. It is a package of its own, so that the others
-// do not need that feature.
+// Package search benchmarks the projection into Elasticsearch. It is a separate package, so that the other benchmarks
+// do not depend on that feature.
 package search
 
 import (
@@ -43,10 +43,10 @@ func (c *searchCmd) Run(e *subcommand.Env) error {
 		return err
 	}
 
-	given := config.Of[elasticsearch.Config](s)
-	server := mirror.ClientConfig{URLs: given.URL, APIKey: given.APIKey}
-	if given.CA != "" {
-		if server.CA, err = os.ReadFile(given.CA); err != nil {
+	cfg := config.Of[elasticsearch.Config](s)
+	server := mirror.ClientConfig{URLs: cfg.URL, APIKey: cfg.APIKey}
+	if cfg.CA != "" {
+		if server.CA, err = os.ReadFile(cfg.CA); err != nil {
 			return s.InvalidValue("elasticsearch.ca_file", err)
 		}
 	}
@@ -56,8 +56,8 @@ func (c *searchCmd) Run(e *subcommand.Env) error {
 	})
 }
 
-// measure measures how many orders per second are indexed in Elasticsearch from the log and the rows, against only
-// sending the resulting documents in bulk requests that were built before. It uses its own prefix, and removes its
+// measure measures how many orders per second are indexed in Elasticsearch from the log and the rows. The bare loop
+// only sends the resulting documents, in prebuilt bulk requests. measure uses a unique index prefix and removes its
 // indexes afterwards.
 func measure(ctx context.Context, c bench.SQL, server mirror.ClientConfig) (*bench.Report, error) {
 	d, err := c.Open(ctx)
@@ -65,12 +65,12 @@ func measure(ctx context.Context, c bench.SQL, server mirror.ClientConfig) (*ben
 		return nil, err
 	}
 	defer d.Close()
-	filled, err := d.Store.Sink(states.Model{List: d.List}, 1)
+	listSink, err := d.Store.Sink(states.Model{List: d.List}, 1)
 	if err != nil {
 		return nil, err
 	}
 
-	if _, err := d.Project(ctx, filled, false); err != nil {
+	if _, err := d.Project(ctx, listSink, false); err != nil {
 		return nil, err
 	}
 
@@ -81,7 +81,7 @@ func measure(ctx context.Context, c bench.SQL, server mirror.ClientConfig) (*ben
 		return nil, err
 	}
 	defer client.Close()
-	requests, err := requestsOf(d)
+	requests, err := documentsOf(d)
 	if err != nil {
 		return nil, err
 	}
@@ -130,19 +130,19 @@ func removeIndexes(ctx context.Context, run bench.Run, client *mirror.Client) {
 	}
 
 	if err != nil {
-		run.Logger.Warn("removing the benchmark's indexes", "error", err)
+		run.Logger.Warn("cannot remove the benchmark's indexes", "error", err)
 	}
 }
 
-// document is what is sent of a row.
+// document is the Elasticsearch document of a row.
 type document struct {
 	id      event.StreamID
 	version event.Version
 	body    []byte
 }
 
-// requestsOf returns the documents of the last row of each order, by partition and batch.
-func requestsOf(d *bench.Database) ([][][]document, error) {
+// documentsOf returns the documents of the last row of each order, by partition and batch.
+func documentsOf(d *bench.Database) ([][][]document, error) {
 	out := make([][][]document, len(d.Written))
 	for p := range d.Written {
 		last := map[event.StreamID]event.Version{}

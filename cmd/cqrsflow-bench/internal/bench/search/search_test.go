@@ -17,7 +17,7 @@ func TestMain(m *testing.M) { pgtest.Main(m) }
 func few(t *testing.T) bench.SQL {
 	return bench.SQL{
 		Run:    bench.Run{Logger: slog.New(slog.DiscardHandler)},
-		Orders: bench.Orders{Count: 300, Partitions: 3, Batch: 40, Apart: 30, Rounds: 2},
+		Orders: bench.Orders{Count: 300, Partitions: 3, Batch: 40, PaymentDelay: 30, Rounds: 2},
 		URL:    pgtest.URL(t),
 	}
 }
