@@ -24,7 +24,7 @@ import (
 // The tests also run their own binary as another process, in one of two modes.
 const (
 	leaveEnv = "CONTAINERS_TEST_LEAVE" // if set, creates a container and ends without removing it
-	noneEnv  = "CONTAINERS_TEST_NONE"  // if set, behaves as if Docker did not answer
+	noneEnv  = "CONTAINERS_TEST_NONE"  // if set, behaves as if Docker were unavailable
 )
 
 func TestMain(m *testing.M) {
@@ -163,7 +163,7 @@ func TestElasticsearch(t *testing.T) {
 	require.NoError(t, err)
 	es, err := elastictransport.NewClient(elastictransport.WithURLs(node))
 	require.NoError(t, err)
-	ask := func(request esapi.Request) string {
+	send := func(request esapi.Request) string {
 		res, err := request.Do(ctx, es)
 		require.NoError(t, err)
 		defer res.Body.Close()
@@ -172,20 +172,20 @@ func TestElasticsearch(t *testing.T) {
 		require.False(t, res.IsError(), "%s", body)
 		return string(body)
 	}
-	ask(esapi.IndexRequest{
+	send(esapi.IndexRequest{
 		Index:      "orders",
 		DocumentID: "1",
 		Refresh:    "true",
 		Body:       strings.NewReader(`{"customer":"Grace Hopper","cents":1250}`),
 	})
-	found := ask(esapi.SearchRequest{
+	found := send(esapi.SearchRequest{
 		Index: []string{"orders"},
 		Body:  strings.NewReader(`{"query":{"match":{"customer":"hopper"}}}`),
 	})
 	require.Contains(t, found, `"_id":"1"`)
 
 	require.NoError(t, s.Restart(ctx))
-	require.Contains(t, ask(esapi.GetRequest{Index: "orders", DocumentID: "1"}), `"cents":1250`)
+	require.Contains(t, send(esapi.GetRequest{Index: "orders", DocumentID: "1"}), `"cents":1250`)
 }
 
 func TestProgramIsKilledForItsMemory(t *testing.T) {
@@ -269,13 +269,13 @@ func (v *verdict) Fatalf(f string, args ...any) { v.failed = fmt.Sprintf(f, args
 func TestDemand(t *testing.T) {
 	gone := errors.New("connection refused")
 	var v verdict
-	demand(&v, nil, "require")
+	skipOrFail(&v, nil, "require")
 	require.Equal(t, verdict{}, v)
-	demand(&v, gone, "")
-	require.Equal(t, verdict{skipped: "needs Docker, and Docker does not answer: connection refused"}, v)
+	skipOrFail(&v, gone, "")
+	require.Equal(t, verdict{skipped: "needs Docker, but Docker is unavailable: connection refused"}, v)
 	v = verdict{}
-	demand(&v, gone, "require")
-	require.Equal(t, verdict{failed: "CQRSFLOW_INTEGRATION=require, but Docker does not answer: connection refused"}, v)
+	skipOrFail(&v, gone, "require")
+	require.Equal(t, verdict{failed: "CQRSFLOW_INTEGRATION=require, but Docker is unavailable: connection refused"}, v)
 }
 
 // Without Docker, tests are skipped, or fail if it is required.
@@ -288,7 +288,7 @@ func TestWithoutDocker(t *testing.T) {
 		child.Env = append(os.Environ(), noneEnv+"=1", "CQRSFLOW_INTEGRATION="+mode)
 		out, _ := child.CombinedOutput() // fails in one of the cases
 		require.Contains(t, string(out), want)
-		require.Contains(t, string(out), "Docker does not answer: nobody there")
+		require.Contains(t, string(out), "Docker is unavailable: nobody there")
 	}
 }
 

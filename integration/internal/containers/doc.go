@@ -3,14 +3,14 @@
 //	func TestMain(m *testing.M) { containers.Main(m, containers.WithKafka()) } // optional: shares one Kafka
 //
 //	func TestX(t *testing.T) {
-//		kafka := containers.Kafka(t) // skips the test if Docker does not answer
+//		kafka := containers.Kafka(t) // skips the test if Docker is unavailable
 //		...
 //	}
 //
-// A server runs until its test ends. Those that are passed to Main run until all tests of the package have ended. If
-// CQRSFLOW_INTEGRATION is "require", tests fail instead of being skipped when Docker is missing. CQRSFLOW_KAFKA_IMAGE,
-// CQRSFLOW_POSTGRES_IMAGE and CQRSFLOW_ELASTICSEARCH_IMAGE set other images, and CQRSFLOW_PLATFORM other kinds of
-// Kafka: see Platform.
+// A server runs until its test ends. The servers that are passed to Main run until all tests of the package have ended.
+// If CQRSFLOW_INTEGRATION is "require", tests fail instead of being skipped when Docker is missing.
+// CQRSFLOW_KAFKA_IMAGE, CQRSFLOW_POSTGRES_IMAGE and CQRSFLOW_ELASTICSEARCH_IMAGE set other images, and
+// CQRSFLOW_PLATFORM other kinds of Kafka: see Platform.
 //
 // Run runs a program of this machine in a container, too, where the kernel limits its memory.
 //
@@ -23,8 +23,8 @@
 // markers, and cannot reach the advertised address from inside the container. With one listener, transactions would
 // hang.
 //
-// A server is ready when it answers in its own protocol. Its log does not show that, because after a restart it still
-// has the lines of the first start.
+// A server is ready when it responds in its own protocol. Its log cannot show readiness, because after a restart the
+// log still contains the lines of the first start.
 //
 // Labels record which process created a container. A test cannot always remove its containers (after a panic, a timeout
 // or kill -9), so the next test process on the same machine removes those of dead processes. This replaces

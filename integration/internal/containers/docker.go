@@ -33,30 +33,32 @@ var docker struct {
 	err    error
 }
 
-// Require skips the test, with the reason, if Docker does not answer. If CQRSFLOW_INTEGRATION is "require", it fails
+// Require skips the test if Docker is unavailable, and logs the reason. If CQRSFLOW_INTEGRATION is "require", it fails
 // the test instead.
 func Require(t testing.TB) {
 	t.Helper()
 	testmode.RequireServers(t)
 	_, err := connect()
-	demand(t, err, os.Getenv("CQRSFLOW_INTEGRATION"))
+	skipOrFail(t, err, os.Getenv("CQRSFLOW_INTEGRATION"))
 }
 
-// reporter has the methods of testing.TB that demand uses.
+// reporter has the methods of testing.TB that skipOrFail uses.
 type reporter interface {
 	Helper()
 	Skipf(format string, args ...any)
 	Fatalf(format string, args ...any)
 }
 
-func demand(t reporter, err error, mode string) {
+func skipOrFail(t reporter, err error, mode string) {
 	t.Helper()
-	switch {
-	case err == nil:
-	case mode == "require":
-		t.Fatalf("CQRSFLOW_INTEGRATION=require, but Docker does not answer: %v", err)
-	default:
-		t.Skipf("needs Docker, and Docker does not answer: %v", err)
+	if err == nil {
+		return
+	}
+
+	if mode == "require" {
+		t.Fatalf("CQRSFLOW_INTEGRATION=require, but Docker is unavailable: %v", err)
+	} else {
+		t.Skipf("needs Docker, but Docker is unavailable: %v", err)
 	}
 }
 
@@ -109,8 +111,8 @@ func labels(test string) map[string]string {
 	return map[string]string{labelHost: host, labelPID: strconv.Itoa(os.Getpid()), labelTest: test}
 }
 
-// removeLeftovers removes the containers of test processes on this machine that have ended. It ignores errors, which
-// are no reason not to test.
+// removeLeftovers removes the containers that ended test processes on this machine have left behind. It ignores errors,
+// because the tests can run anyway.
 func removeLeftovers(cli *testcontainers.DockerClient) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
@@ -129,7 +131,7 @@ func removeLeftovers(cli *testcontainers.DockerClient) {
 
 	for _, c := range found.Items {
 		pid, err := strconv.Atoi(c.Labels[labelPID])
-		if err != nil || alive(pid) {
+		if err != nil || processExists(pid) {
 			continue
 		}
 
@@ -137,8 +139,8 @@ func removeLeftovers(cli *testcontainers.DockerClient) {
 	}
 }
 
-// alive reports whether a process with this ID exists. It may be another one that got the same ID.
-func alive(pid int) bool {
+// processExists reports whether a process with this ID exists. The ID may have been reused by another process.
+func processExists(pid int) bool {
 	p, err := os.FindProcess(pid)
 	if err != nil {
 		return false
@@ -147,7 +149,7 @@ func alive(pid int) bool {
 	return !errors.Is(p.Signal(syscall.Signal(0)), os.ErrProcessDone)
 }
 
-// noLog discards testcontainers' log messages, because its errors have what matters.
+// noLog discards the log messages of testcontainers, whose errors contain the relevant details.
 type noLog struct{}
 
 func (noLog) Printf(string, ...any) {}

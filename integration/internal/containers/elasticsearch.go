@@ -33,7 +33,7 @@ func elasticsearchSpec() *spec {
 			// Above 85%, a node accepts no shards, and developers' disks are often fuller than that.
 			"cluster.routing.allocation.disk.threshold_enabled": "false",
 		},
-		// Not every build answers GET /.
+		// Not every build responds to GET /.
 		ready: func(ctx context.Context, hostPort string) error {
 			req, err := http.NewRequestWithContext(ctx, http.MethodGet,
 				"http://"+hostPort+"/_cluster/health?wait_for_status=yellow&timeout=2s", nil)

@@ -18,7 +18,8 @@ const kafkaName = "Kafka"
 type KafkaServer struct {
 	*Server
 	Brokers []string // addresses for clients, host:port
-	// All are the brokers in the order of their addresses and node IDs, from 1 on. Only ThreeBrokers has more than one.
+	// All are the brokers, in the same order as Brokers. Their node IDs start at 1. There is more than one broker only
+	// with ThreeBrokers.
 	All []*Server
 }
 
@@ -72,8 +73,8 @@ func kafkaSpec() *spec {
 	}
 }
 
-// KafkaReady asks for the coordinators of a group and of a transactional ID. The broker has them once the internal
-// topics exist and have leaders; it answers metadata requests long before that.
+// KafkaReady returns nil if the broker can name the coordinators of a group and of a transactional ID. It can do so
+// once the internal topics exist and have leaders. It responds to metadata requests long before that.
 func KafkaReady(ctx context.Context, hostPort string) error {
 	cl, err := kafkaclient.New(kgo.SeedBrokers(hostPort), kgo.DisableClientMetrics())
 	if err != nil {
@@ -95,7 +96,7 @@ func KafkaReady(ctx context.Context, hostPort string) error {
 		find.CoordinatorType = int8(kind)
 		find.CoordinatorKey = key
 		find.CoordinatorKeys = []string{key}
-		// Ask the broker directly, because the client would answer from its cache, and retry for a long time.
+		// Send the request directly to the broker, because the client would use its cache and retry for a long time.
 		resp, err := cl.Broker(int(meta.Brokers[0].NodeID)).Request(ctx, find)
 		if err != nil {
 			return err

@@ -16,7 +16,7 @@ func File(path string, content []byte) Option {
 // Command replaces the command that the container runs.
 func Command(cmd ...string) Option { return func(s *spec) { s.cmd = cmd } }
 
-// Ready replaces the check whether the server is ready, which returns nil once it is.
+// Ready replaces the readiness check. The check returns nil once the server is ready.
 func Ready(ready func(ctx context.Context, hostPort string) error) Option {
 	return func(s *spec) { s.ready = ready }
 }

@@ -20,8 +20,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
-// Platform reports whether CQRSFLOW_PLATFORM, a list with commas, has a name. With "acl", "kafka3" or "three", a Kafka
-// without options is one with Authorizer, Kafka3 or ThreeBrokers. Package harness knows "pgbouncer".
+// Platform reports whether the comma-separated list in CQRSFLOW_PLATFORM contains name. The names "acl", "kafka3" and
+// "three" apply Authorizer, Kafka3 and ThreeBrokers to every Kafka that has no options. Package harness also supports
+// "pgbouncer".
 func Platform(name string) bool {
 	return slices.Contains(strings.Split(os.Getenv("CQRSFLOW_PLATFORM"), ","), name)
 }
@@ -72,27 +73,30 @@ func Upgraded() Option {
 	}
 }
 
-// Advertise makes a broker tell its clients another address, such as that of a proxy.
+// Advertise makes a broker advertise another address, such as the address of a proxy.
 func Advertise(addr string) Option {
 	return Env("KAFKA_ADVERTISED_LISTENERS", "CLIENT://"+addr+",BROKER://localhost:9094")
 }
 
-// PermittedPrefix begins the names that clients may use with Authorizer.
+// PermittedPrefix is the prefix of the names that clients may use with Authorizer.
 const PermittedPrefix = "t"
 
-// Authorizer lets clients do everything to the topics, groups and transactional IDs that begin with Permitted, and
-// nothing else, except with admin to change ACLs. Nobody logs in: the broker recognizes itself by its address.
+// Authorizer restricts clients to the topics, groups and transactional IDs that begin with PermittedPrefix. If admin is
+// true, clients may also change ACLs. There is no authentication: the broker's own connections are identified by their
+// address.
 func Authorizer(admin bool) Option {
 	return func(s *spec) {
 		s.env["KAFKA_AUTHORIZER_CLASS_NAME"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
-		s.env["KAFKA_ALLOW_EVERYONE_IF_NO_ACL_FOUND"] = "true" // until the first of these, which covers everything
+		// This applies only until prepare has created the ACLs, which cover all resources.
+		s.env["KAFKA_ALLOW_EVERYONE_IF_NO_ACL_FOUND"] = "true"
 		s.prepare = func(ctx context.Context, hostPort string) error {
 			cl, err := kafkaclient.New(kgo.SeedBrokers(hostPort), kgo.DisableClientMetrics())
 			if err != nil {
 				return err
 			}
 			defer cl.Close()
-			// one request, because the first ACL would keep the broker from forwarding another
+			// Create all ACLs in one request, because the first ACL would keep the broker from forwarding a second
+			// request.
 			req := kmsg.NewPtrCreateACLsRequest()
 			allow := func(
 				host string,
@@ -127,11 +131,17 @@ func Authorizer(admin bool) Option {
 			}
 
 			resp, err := req.RequestWith(ctx, cl)
-			for i := 0; err == nil && i < len(resp.Results); i++ {
-				err = kerr.ErrorForCode(resp.Results[i].ErrorCode)
+			if err != nil {
+				return err
 			}
 
-			return err
+			for _, result := range resp.Results {
+				if err := kerr.ErrorForCode(result.ErrorCode); err != nil {
+					return err
+				}
+			}
+
+			return nil
 		}
 	}
 }
@@ -151,7 +161,7 @@ func ThreeBrokers() Option {
 		}
 
 		s.env["KAFKA_MIN_INSYNC_REPLICAS"] = "2"
-		// three compilers would have the machine to themselves
+		// The optimizing compilers of three JVMs would use all CPU time of the machine.
 		s.env["KAFKA_HEAP_OPTS"] = "-Xmx384m -XX:+UseSerialGC -XX:TieredStopAtLevel=1"
 		for range 2 {
 			peer := *s

@@ -27,7 +27,8 @@ type Program struct {
 type Limits struct {
 	// Memory is the maximum in bytes, without swap.
 	Memory int64
-	// Env are its only variables. Dirs are the folders that it may write to, under the same paths.
+	// Env is the program's whole environment. Dirs are the directories that the program may write to. They have the
+	// same paths inside the container.
 	Env, Dirs []string
 }
 
@@ -54,9 +55,9 @@ func Run(t testing.TB, name string, limits Limits, path string, args ...string) 
 	}
 
 	ctx := t.Context()
-	made, err := cli.ContainerCreate(ctx, client.ContainerCreateOptions{
+	created, err := cli.ContainerCreate(ctx, client.ContainerCreateOptions{
 		Config: &container.Config{
-			Image:      postgresSpec().imageName(), // needed anyway, and has the C library
+			Image:      postgresSpec().imageName(), // the tests need this image anyway, and it has the C library
 			User:       fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid()),
 			Entrypoint: []string{path},
 			Cmd:        args,
@@ -73,7 +74,7 @@ func Run(t testing.TB, name string, limits Limits, path string, args ...string) 
 		t.Fatalf("run %s: %v", name, err)
 	}
 
-	p := &Program{Server: &Server{spec: &spec{name: name}, docker: cli, id: made.ID}}
+	p := &Program{Server: &Server{spec: &spec{name: name}, docker: cli, id: created.ID}}
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("the end of the log of %s (%v):\n%s", name, p.Ended(context.Background()),
@@ -97,10 +98,10 @@ func Run(t testing.TB, name string, limits Limits, path string, args ...string) 
 	return p
 }
 
-// Exit is how a program has ended.
+// Exit describes how a program has ended.
 type Exit struct {
 	Code int
-	// OutOfMemory is true if the kernel killed it because it needed too much.
+	// OutOfMemory is true if the kernel killed the program because it exceeded its memory limit.
 	OutOfMemory bool
 }
 
@@ -116,7 +117,7 @@ func (e *Exit) Error() string {
 func (p *Program) Ended(ctx context.Context) error {
 	state, err := p.docker.ContainerInspect(ctx, p.id, client.ContainerInspectOptions{})
 	if err != nil {
-		return p.failed("inspect", err)
+		return p.wrapError("inspect", err)
 	}
 
 	if s := state.Container.State; !s.Running {
@@ -126,11 +127,11 @@ func (p *Program) Ended(ctx context.Context) error {
 	return nil
 }
 
-// Terminate asks the program to end, as Kubernetes does, and returns nil if its exit code is 0.
+// Terminate sends SIGTERM, as Kubernetes does, and returns nil if the program exits with code 0.
 func (p *Program) Terminate(ctx context.Context) error {
-	patience := 60 // seconds until it is killed
-	if _, err := p.docker.ContainerStop(ctx, p.id, client.ContainerStopOptions{Timeout: &patience}); err != nil {
-		return p.failed("stop", err)
+	timeout := 60 // seconds until it is killed
+	if _, err := p.docker.ContainerStop(ctx, p.id, client.ContainerStopOptions{Timeout: &timeout}); err != nil {
+		return p.wrapError("stop", err)
 	}
 
 	err := p.Ended(ctx)
@@ -138,13 +139,13 @@ func (p *Program) Terminate(ctx context.Context) error {
 		return nil
 	}
 
-	return p.failed("stop", err)
+	return p.wrapError("stop", err)
 }
 
 var highWater = regexp.MustCompile(`(?m)^VmHWM:\s+(\d+) kB$`)
 
-// Peak returns the most memory that the program has had resident so far, in bytes, without the page cache. After its
-// end, this is what the last call before returned.
+// Peak returns the program's peak resident memory so far, in bytes, without the page cache. After the program has
+// ended, Peak returns the last value that it read.
 func (p *Program) Peak() int64 {
 	status, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(p.pid), "status"))
 	if err != nil {
@@ -152,7 +153,7 @@ func (p *Program) Peak() int64 {
 	}
 
 	if m := highWater.FindSubmatch(status); m != nil {
-		kib, _ := strconv.ParseInt(string(m[1]), 10, 64) // digits
+		kib, _ := strconv.ParseInt(string(m[1]), 10, 64) // the pattern matches only digits
 		p.peak = max(p.peak, kib<<10)
 	}
 

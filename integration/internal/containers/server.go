@@ -3,6 +3,7 @@ package containers
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -43,11 +44,11 @@ type spec struct {
 	files    []file
 	// advertise adds the variables that depend on the server's address on the host.
 	advertise func(env map[string]string, hostPort string)
-	// ready returns nil if the server answers.
+	// ready returns nil if the server responds.
 	ready func(ctx context.Context, hostPort string) error
 	// prepare, if not nil, runs once, when the server is ready.
 	prepare func(ctx context.Context, hostPort string) error
-	// peers are the other servers of its cluster. alias is the name by which they reach it.
+	// peers are the other servers of the cluster. alias is the host name by which they reach this server.
 	peers []*spec
 	alias string
 }
@@ -62,13 +63,13 @@ type Server struct {
 	peers    []*Server
 }
 
-// Pause freezes all processes of the server. Connections stay open, but nothing answers.
+// Pause freezes all processes of the server. Connections stay open, but the server does not respond.
 func (s *Server) Pause(ctx context.Context) error {
-	const tries = 10 // the kernel cannot always freeze processes that are starting others
-	for try := 1; ; try++ {
+	const maxAttempts = 10 // the kernel cannot always freeze processes that are starting others
+	for attempt := 1; ; attempt++ {
 		_, err := s.docker.ContainerPause(ctx, s.id, client.ContainerPauseOptions{})
-		if err == nil || try == tries || !strings.Contains(err.Error(), "unable to freeze") {
-			return s.failed("pause", err)
+		if err == nil || attempt == maxAttempts || !strings.Contains(err.Error(), "unable to freeze") {
+			return s.wrapError("pause", err)
 		}
 	}
 }
@@ -76,14 +77,14 @@ func (s *Server) Pause(ctx context.Context) error {
 // Unpause ends a Pause. It does not wait until the server is ready.
 func (s *Server) Unpause(ctx context.Context) error {
 	_, err := s.docker.ContainerUnpause(ctx, s.id, client.ContainerUnpauseOptions{})
-	return s.failed("unpause", err)
+	return s.wrapError("unpause", err)
 }
 
 // Kill ends the server like kill -9. Restart starts it again with its files.
 func (s *Server) Kill(ctx context.Context) error {
 	_, err := s.docker.ContainerKill(ctx, s.id, client.ContainerKillOptions{Signal: "KILL"})
 	if err != nil {
-		return s.failed("kill", err)
+		return s.wrapError("kill", err)
 	}
 
 	wait := s.docker.ContainerWait(ctx, s.id, client.ContainerWaitOptions{Condition: container.WaitConditionNotRunning})
@@ -91,15 +92,15 @@ func (s *Server) Kill(ctx context.Context) error {
 	case <-wait.Result:
 		return nil
 	case err := <-wait.Error:
-		return s.failed("kill", err)
+		return s.wrapError("kill", err)
 	}
 }
 
 // Stop stops the server cleanly if it runs.
 func (s *Server) Stop(ctx context.Context) error {
-	patience := 30 // seconds until it is killed
-	_, err := s.docker.ContainerStop(ctx, s.id, client.ContainerStopOptions{Timeout: &patience})
-	return s.failed("stop", err)
+	timeout := 30 // seconds until it is killed
+	_, err := s.docker.ContainerStop(ctx, s.id, client.ContainerStopOptions{Timeout: &timeout})
+	return s.wrapError("stop", err)
 }
 
 // Restart stops the server, starts it with the same files and address, and returns when it is ready.
@@ -109,7 +110,7 @@ func (s *Server) Restart(ctx context.Context) error {
 	}
 
 	if _, err := s.docker.ContainerStart(ctx, s.id, client.ContainerStartOptions{}); err != nil {
-		return s.failed("start", err)
+		return s.wrapError("start", err)
 	}
 
 	return s.awaitReady(ctx)
@@ -138,7 +139,7 @@ func (s *Server) Logs(ctx context.Context) string {
 func demultiplex(raw []byte) string {
 	var b strings.Builder
 	for len(raw) >= 8 {
-		n := int(raw[4])<<24 | int(raw[5])<<16 | int(raw[6])<<8 | int(raw[7])
+		n := int(binary.BigEndian.Uint32(raw[4:8]))
 		raw = raw[8:]
 		n = min(n, len(raw))
 		b.Write(raw[:n])
@@ -148,7 +149,7 @@ func demultiplex(raw []byte) string {
 	return b.String()
 }
 
-func (s *Server) failed(what string, err error) error {
+func (s *Server) wrapError(what string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -161,21 +162,21 @@ func (s *Server) awaitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	for {
-		attempt, done := context.WithTimeout(ctx, 5*time.Second)
-		err := s.spec.ready(attempt, s.hostPort)
+		checkCtx, done := context.WithTimeout(ctx, 5*time.Second)
+		err := s.spec.ready(checkCtx, s.hostPort)
 		done()
 		if err == nil {
 			return nil
 		}
 
-		if state, inspectErr := s.docker.ContainerInspect(ctx, s.id,
-			client.ContainerInspectOptions{}); inspectErr == nil && !state.Container.State.Running {
+		state, inspectErr := s.docker.ContainerInspect(ctx, s.id, client.ContainerInspectOptions{})
+		if inspectErr == nil && !state.Container.State.Running {
 			return fmt.Errorf("%s ended with exit code %d:\n%s",
 				s.spec.name, state.Container.State.ExitCode, s.Logs(ctx))
 		}
 
 		if backoff.Sleep(ctx, 100*time.Millisecond) != nil {
-			return fmt.Errorf("%s does not answer at %s: %w (last: %w)\n%s",
+			return fmt.Errorf("%s does not respond at %s: %w (last: %w)\n%s",
 				s.spec.name, s.hostPort, ctx.Err(), err, s.Logs(context.WithoutCancel(ctx)))
 		}
 	}
@@ -186,7 +187,7 @@ func run(ctx context.Context, sp *spec, test string) (*Server, error) {
 	all := append([]*spec{sp}, sp.peers...)
 	servers := make([]*Server, len(all))
 	errs := make([]error, len(all))
-	var starting sync.WaitGroup // none is ready without the others
+	var starting sync.WaitGroup // start all servers at once, because none becomes ready alone
 	for i := range all {
 		starting.Go(func() { servers[i], errs[i] = runOne(ctx, all[i], test) })
 	}
@@ -210,20 +211,20 @@ func runOne(ctx context.Context, sp *spec, test string) (*Server, error) {
 		return nil, err
 	}
 
-	const tries = 3 // another process may take the port first
-	for try := 1; ; try++ {
+	const maxAttempts = 3 // another process may take the port first
+	for attempt := 1; ; attempt++ {
 		s, err := create(ctx, cli, sp, test)
 		if err == nil {
-			if err = s.awaitReady(ctx); err == nil {
-				return s, nil
+			if err := s.awaitReady(ctx); err != nil {
+				return nil, errors.Join(err, s.remove())
 			}
 
-			return nil, errors.Join(err, s.remove())
+			return s, nil
 		}
 
-		if try == tries ||
-			!strings.Contains(err.Error(), "port is already allocated") &&
-				!strings.Contains(err.Error(), "address already in use") {
+		portTaken := strings.Contains(err.Error(), "port is already allocated") ||
+			strings.Contains(err.Error(), "address already in use")
+		if attempt == maxAttempts || !portTaken {
 			return nil, fmt.Errorf("run %s from image %s (%s sets another): %w",
 				sp.name, sp.imageName(), sp.imageEnv, err)
 		}
@@ -261,8 +262,8 @@ func create(ctx context.Context, cli *testcontainers.DockerClient, sp *spec, tes
 			return nil
 		}
 
-		r.Networks = []string{clusters}
-		r.NetworkAliases = map[string][]string{clusters: {sp.alias}}
+		r.Networks = []string{clusterNetwork}
+		r.NetworkAliases = map[string][]string{clusterNetwork: {sp.alias}}
 		return ensureNetwork(ctx, cli)
 	})
 	c, err := testcontainers.Run(ctx, sp.imageName(), join,
@@ -290,19 +291,20 @@ func create(ctx context.Context, cli *testcontainers.DockerClient, sp *spec, tes
 	return s, nil
 }
 
-// clusters is the network of all servers that have peers. It stays, so that no test has to clean it up after a crash.
-const clusters = "cqrsflow-tests"
+// clusterNetwork is the Docker network of all servers that have peers. It is never removed, so that no test has to
+// clean it up after a crash.
+const clusterNetwork = "cqrsflow-tests"
 
-var networking sync.Mutex
+var networkMu sync.Mutex
 
 func ensureNetwork(ctx context.Context, cli *testcontainers.DockerClient) error {
-	networking.Lock()
-	defer networking.Unlock()
-	if _, err := cli.NetworkInspect(ctx, clusters, client.NetworkInspectOptions{}); err == nil {
+	networkMu.Lock()
+	defer networkMu.Unlock()
+	if _, err := cli.NetworkInspect(ctx, clusterNetwork, client.NetworkInspectOptions{}); err == nil {
 		return nil
 	}
 
-	_, err := cli.NetworkCreate(ctx, clusters, client.NetworkCreateOptions{})
+	_, err := cli.NetworkCreate(ctx, clusterNetwork, client.NetworkCreateOptions{})
 	return err
 }
 
@@ -322,8 +324,8 @@ func (s *Server) remove() (err error) {
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	_, removing := s.docker.ContainerRemove(ctx, s.id, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
-	return errors.Join(err, s.failed("remove", removing))
+	_, removeErr := s.docker.ContainerRemove(ctx, s.id, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
+	return errors.Join(err, s.wrapError("remove", removeErr))
 }
 
 func (sp *spec) imageName() string {

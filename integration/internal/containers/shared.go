@@ -24,8 +24,8 @@ func share(kind string) Shared {
 	return func(s *sharedServers) { s.kinds[kind] = &sharedServer{} }
 }
 
-// Main runs the tests of a package, which share one server of each given kind. It starts when a test first needs it,
-// and is removed after all tests. Call Main from TestMain. Tests that share a server must use different names for
+// Main runs the tests of a package, which share one server of each given kind. A server starts when a test first needs
+// it, and is removed after all tests. Call Main from TestMain. Tests that share a server must use different names for
 // topics, tables and indexes.
 func Main(m *testing.M, kinds ...Shared) {
 	for _, k := range kinds {

@@ -16,36 +16,39 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
-// BrokerFault is one way for a broker to fail, and to come back.
+// BrokerFault is one way for a broker to fail (Begin) and to recover (End).
 type BrokerFault struct {
 	Name       string
 	Begin, End func(*containers.Server, context.Context) error
 }
 
-// BrokerFaults are all of them.
+// BrokerFaults lists all kinds of broker faults.
 var BrokerFaults = []BrokerFault{
 	{"killed", (*containers.Server).Kill, (*containers.Server).Restart},
 	{"frozen", (*containers.Server).Pause, (*containers.Server).Unpause},
 	{"restarted", (*containers.Server).Stop, (*containers.Server).Restart},
 }
 
-// Apply makes the broker with an index fail until the others lead all its partitions and meanwhile has returned. It
-// returns how long that election took, once the broker is in sync and leads its partitions again.
+// Apply makes the broker with the index victim fail, waits until other brokers lead all its partitions, and calls
+// meanwhile. It then ends the fault and waits until the broker is in sync and leads its partitions again. It returns
+// how long the election of the other leaders took.
 func (f BrokerFault) Apply(
 	ctx context.Context,
 	kafka *containers.KafkaServer,
 	victim int,
 	meanwhile func(),
 ) (election time.Duration, err error) {
-	began, begun := time.Now(), make(chan error, 1)
-	// a broker that stops hands its partitions over long before it ends
+	began := time.Now()
+	begun := make(chan error, 1)
+	// Begin runs concurrently, because a broker that stops hands its partitions over long before it exits.
 	go func() { begun <- f.Begin(kafka.All[victim], ctx) }()
 	healthy := kafka.Brokers[(victim+1)%len(kafka.All)]
-	err = partitions(ctx, healthy, func(p partition) bool { return p.Leader > 0 && int(p.Leader) != victim+1 })
+	err = awaitPartitions(ctx, healthy, func(p partition) bool { return p.Leader > 0 && int(p.Leader) != victim+1 })
 	election = time.Since(began)
 	func() {
-		defer func() { err = errors.Join(err, f.End(kafka.All[victim], ctx)) }() // also if the test ends
-		if err = errors.Join(err, <-begun); err == nil {
+		defer func() { err = errors.Join(err, f.End(kafka.All[victim], ctx)) }() // runs even if meanwhile ends the test
+		err = errors.Join(err, <-begun)
+		if err == nil {
 			meanwhile()
 		}
 	}()
@@ -53,7 +56,9 @@ func (f BrokerFault) Apply(
 		return election, err
 	}
 
-	if err := partitions(ctx, healthy, func(p partition) bool { return len(p.ISR) == len(p.Replicas) }); err != nil {
+	if err := awaitPartitions(ctx, healthy, func(p partition) bool {
+		return len(p.ISR) == len(p.Replicas)
+	}); err != nil {
 		return election, err
 	}
 
@@ -66,20 +71,20 @@ func (f BrokerFault) Apply(
 		return election, err
 	}
 
-	return election, partitions(ctx, healthy, func(p partition) bool { return p.Leader == p.Replicas[0] })
+	return election, awaitPartitions(ctx, healthy, func(p partition) bool { return p.Leader == p.Replicas[0] })
 }
 
 type partition = kmsg.MetadataResponseTopicPartition
 
-// partitions waits until one broker says that all partitions are as wanted.
-func partitions(ctx context.Context, broker string, wanted func(partition) bool) error {
+// awaitPartitions waits until the metadata from one broker shows that all partitions satisfy wanted.
+func awaitPartitions(ctx context.Context, broker string, wanted func(partition) bool) error {
 	cl, err := kafkaclient.New(kgo.SeedBrokers(broker), kgo.DisableClientMetrics())
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
 	return harness.Until(harness.Timeout, func() error {
-		// the client would also ask the broken one
+		// Send the request to the seed broker, because the client might choose the failed broker.
 		all, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, cl.SeedBrokers()[0])
 		if err != nil {
 			return err

@@ -10,12 +10,12 @@ import (
 // Victim is a process to be killed while it works.
 type Victim struct {
 	Name string
-	// Moments are the shares of Total, in ascending order, at which it is killed.
+	// Moments are the fractions of Total at which the process is killed, in ascending order.
 	Moments []float64
-	// Done returns how much of Total it has done. It must also work while the process is dead.
+	// Done returns how much of Total the process has done. It must also work while the process is dead.
 	Done  func() (int64, error)
 	Total int64
-	// Kill kills it. Start restarts it without waiting until it is ready.
+	// Kill kills the process. Start restarts the process without waiting until it is ready.
 	Kill  func() error
 	Start func()
 }
@@ -29,8 +29,9 @@ type KillRecord struct {
 	Total  int64
 }
 
-func (b KillRecord) String() string {
-	return fmt.Sprintf("%s killed at %d to %d of %d", b.Victim, b.Before, b.After, b.Total)
+func (k KillRecord) String() string {
+	return fmt.Sprintf("%s killed at %d to %d of %d",
+		k.Victim, k.Before, k.After, k.Total)
 }
 
 // KillAll kills each victim at each of its moments and restarts it immediately. It fails the test if a kill comes too
@@ -38,13 +39,13 @@ func (b KillRecord) String() string {
 func KillAll(t testing.TB, within time.Duration, victims ...*Victim) []KillRecord {
 	t.Helper()
 	deadline := time.After(within)
-	var blows []KillRecord
-	left := 0
+	var kills []KillRecord
+	remaining := 0
 	for _, v := range victims {
-		left += len(v.Moments)
+		remaining += len(v.Moments)
 	}
 
-	for left > 0 {
+	for remaining > 0 {
 		var status strings.Builder
 		for _, v := range victims {
 			if len(v.Moments) == 0 {
@@ -55,27 +56,27 @@ func KillAll(t testing.TB, within time.Duration, victims ...*Victim) []KillRecor
 			done, err := v.Done()
 			fmt.Fprintf(&status, "%s: %d of %d, to be killed at %d (%v); ", v.Name, done, v.Total, at, err)
 			if err != nil || done < at || done == 0 {
-				continue // try again if a server is slow to answer
+				continue // try again if a server is slow to respond
 			}
 
 			if err := v.Kill(); err != nil {
 				t.Fatal(err)
 			}
 
-			b := KillRecord{Victim: v.Name, Before: done, Total: v.Total}
-			if b.After, err = v.Done(); err != nil {
+			kill := KillRecord{Victim: v.Name, Before: done, Total: v.Total}
+			if kill.After, err = v.Done(); err != nil {
 				t.Fatalf("progress of %s after its kill: %v", v.Name, err)
 			}
 
 			v.Start()
-			t.Log(b)
-			if b.After >= b.Total {
-				t.Fatalf("%s came too late to find any work left", b)
+			t.Log(kill)
+			if kill.After >= kill.Total {
+				t.Fatalf("%s came too late to find any work left", kill)
 			}
 
-			blows = append(blows, b)
+			kills = append(kills, kill)
 			v.Moments = v.Moments[1:]
-			left--
+			remaining--
 		}
 
 		select {
@@ -85,5 +86,5 @@ func KillAll(t testing.TB, within time.Duration, victims ...*Victim) []KillRecor
 		}
 	}
 
-	return blows
+	return kills
 }

@@ -15,20 +15,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// LateRequest describes a transactional request that gets no response, and arrives later.
+// LateRequest describes a fault in which a transactional request gets no response and reaches the broker later.
 type LateRequest struct {
-	// IDContains is a part of the transactional ID.
+	// IDContains selects the producers whose transactional ID contains this text.
 	IDContains string
 	Key        kmsg.Key
-	// Aborts chooses a transaction that is aborted, because the proxy spoils its offsets. Key must be EndTxn.
+	// Aborts selects an aborted transaction. The proxy causes the abort by making the offset commit invalid. Key must
+	// be EndTxn.
 	Aborts bool
-	// Doubled lets the request arrive in time as well.
+	// Doubled delivers the request on time as well as late.
 	Doubled bool
-	// At is when it arrives. It does so only once, because a second time could undo the harm of the first.
+	// At is when the late request arrives. It arrives late only once, because a second delivery could undo the harm of
+	// the first.
 	At Moment
 }
 
-// Moment is the request of the same producer before which a late one arrives.
+// Moment identifies a request of the same producer. The late request arrives just before that request.
 type Moment int
 
 // The moments.
@@ -37,18 +39,21 @@ const (
 	OwnEnd Moment = iota
 	// NextOffsets adds the offsets to the next transaction, whose records have been written.
 	NextOffsets
-	// NextEnd ends that.
+	// NextEnd ends the next transaction.
 	NextEnd
 )
 
-// Proxy is in front of a broker that advertises its address.
+// momentKeys maps each moment to the kind of its request.
+var momentKeys = [...]kmsg.Key{OwnEnd: kmsg.EndTxn, NextOffsets: kmsg.AddOffsetsToTxn, NextEnd: kmsg.EndTxn}
+
+// Proxy sits in front of a broker and injects faults. The broker must advertise the proxy's address.
 type Proxy struct {
 	listener net.Listener
 
 	mu     sync.Mutex
 	broker string
-	// fault is nil if none is being injected. held is its request once it has been seen, id its transactional ID, and
-	// next the moment to come.
+	// fault is the fault that is being injected, or nil. held is the delayed request, once the proxy has seen it. id is
+	// that request's transactional ID. next is the moment that the proxy expects next.
 	fault *LateRequest
 	held  []byte
 	id    string
@@ -56,7 +61,7 @@ type Proxy struct {
 	done  chan struct{}
 }
 
-// NewProxy listens until the test ends.
+// NewProxy starts a proxy that listens until the test ends.
 func NewProxy(t testing.TB) *Proxy {
 	t.Helper()
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -70,14 +75,19 @@ func NewProxy(t testing.TB) *Proxy {
 	ctx, stop := context.WithCancel(context.Background())
 	t.Cleanup(stop)
 	serving.Go(func() {
-		for client, err := l.Accept(); err == nil; client, err = l.Accept() {
+		for {
+			client, err := l.Accept()
+			if err != nil {
+				return
+			}
+
 			serving.Go(func() { p.serve(ctx, client) })
 		}
 	})
 	return p
 }
 
-// Addr returns its address.
+// Addr returns the address that the proxy listens on.
 func (p *Proxy) Addr() string { return p.listener.Addr().String() }
 
 // Forward sets the broker's address.
@@ -87,7 +97,8 @@ func (p *Proxy) Forward(broker string) {
 	p.broker = broker
 }
 
-// Inject applies a fault to the next such request. The channel is closed when the transaction after it ends.
+// Inject applies the fault to the next matching request. The returned channel is closed when the following transaction
+// ends.
 func (p *Proxy) Inject(l LateRequest) <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -136,8 +147,8 @@ func (p *Proxy) serve(ctx context.Context, client net.Conn) {
 	}
 }
 
-// decide returns what to deliver first, on a connection of its own, and what to forward then; nil to cut the
-// connection.
+// decide returns a request to deliver first, on a separate connection, and the request to forward afterwards. If
+// forward is nil, the caller closes the connection.
 func (p *Proxy) decide(frame []byte) (before, forward []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -149,7 +160,7 @@ func (p *Proxy) decide(frame []byte) (before, forward []byte) {
 
 	key := kmsg.Key(req.Key())
 	if p.held != nil {
-		if id != p.id || key != [...]kmsg.Key{kmsg.EndTxn, kmsg.AddOffsetsToTxn, kmsg.EndTxn}[p.next] {
+		if id != p.id || key != momentKeys[p.next] {
 			return nil, frame
 		}
 		if p.next == f.At {
@@ -191,16 +202,21 @@ func (p *Proxy) decide(frame []byte) (before, forward []byte) {
 
 // deliver sends a request and drops its response.
 func (p *Proxy) deliver(ctx context.Context, frame []byte) {
-	if conn, err := p.dial(ctx); err == nil {
-		defer conn.Close()
-		_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
-		if _, err := conn.Write(frame); err == nil {
-			_, _ = readFrame(conn)
-		}
+	conn, err := p.dial(ctx)
+	if err != nil {
+		return
 	}
+	defer conn.Close()
+
+	_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
+	if _, err := conn.Write(frame); err != nil {
+		return
+	}
+
+	_, _ = readFrame(conn)
 }
 
-// readFrame reads a message with its length.
+// readFrame reads a message, including its length prefix.
 func readFrame(r io.Reader) ([]byte, error) {
 	frame := make([]byte, 4)
 	if _, err := io.ReadFull(r, frame); err != nil {
@@ -217,14 +233,14 @@ func readFrame(r io.Reader) ([]byte, error) {
 	return frame, err
 }
 
-// parse returns a copy of what precedes a request's body, the request, and its transactional ID, which is empty if it
-// is not transactional.
+// parse returns a copy of the bytes before the request's body, the decoded request, and its transactional ID. The ID is
+// empty if the request is not transactional.
 func parse(frame []byte) (header []byte, req kmsg.Request, id string) {
 	r := kbin.Reader{Src: frame[4:]}
 	req = kmsg.RequestForKey(r.Int16())
 	req.SetVersion(r.Int16())
-	r.Int32()
-	r.NullableString()
+	r.Int32()          // correlation ID
+	r.NullableString() // client ID
 	if req.IsFlexible() {
 		kmsg.SkipTags(&r)
 	}

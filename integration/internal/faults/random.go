@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// SeedEnv is the variable with the seed of an earlier run, to repeat its moments.
+// SeedEnv names the environment variable that sets the seed. Use the seed of an earlier run to repeat its moments.
 const SeedEnv = "CQRSFLOW_SEED"
 
 // Random returns a random number generator, and logs its seed.
@@ -28,7 +28,7 @@ func Random(t testing.TB) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, 1))
 }
 
-// Moments returns n random shares of the work, from first to last, in ascending order.
+// Moments returns n random fractions of the work between first and last, in ascending order.
 func Moments(r *rand.Rand, n int, first, last float64) []float64 {
 	at := make([]float64, n)
 	for i := range at { // one in each of n equal parts, so there is work between them

@@ -17,7 +17,7 @@ import (
 
 // Authority is a certificate authority of a test.
 type Authority struct {
-	// File is the path of its certificate, PEM the content of that file.
+	// File is the path of the authority's certificate. PEM is the content of that file.
 	File string
 	PEM  []byte
 
@@ -41,9 +41,11 @@ func NewAuthority(t testing.TB) *Authority {
 		KeyUsage:              x509.KeyUsageCertSign,
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &a.key.PublicKey, a.key)
-	if err == nil {
-		a.cert, err = x509.ParseCertificate(der)
+	if err != nil {
+		t.Fatal(err)
 	}
+
+	a.cert, err = x509.ParseCertificate(der)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +55,8 @@ func NewAuthority(t testing.TB) *Authority {
 	return a
 }
 
-// Issue issues a certificate for both local servers and clients, and returns it and its PKCS#8 key as PEM and as files.
+// Issue creates a certificate that is valid for local servers and for clients. It returns the certificate and its
+// PKCS#8 key, both in PEM form and as file paths.
 func (a *Authority) Issue(t testing.TB, name string) (cert, key []byte, certFile, keyFile string) {
 	t.Helper()
 	private := newKey(t)

@@ -10,13 +10,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testprogram"
 )
 
-// BinaryEnv is the variable with the path of a binary to test, instead of one built from this source.
+// BinaryEnv names the environment variable with the path of a binary to test. If it is not set, the binary is built
+// from this source.
 const BinaryEnv = "CQRSFLOW_BINARY"
 
-// Program is the main package that Binary builds. A TestMain may set another.
+// Program is the main package that Binary builds. A TestMain may change it.
 var Program = "github.com/cqrsflow/cqrsflow/cmd/cqrsflow"
 
-// Clean removes what Binary has built. TestMain calls it after all tests.
+// Clean removes the binary that Binary has built. TestMain calls it after all tests.
 func Clean() {
 	if built.dir != "" {
 		_ = os.RemoveAll(built.dir)

@@ -7,7 +7,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 )
 
-// OnContainers creates a System on servers in containers, or skips the test if Docker does not answer. The tests of a
+// OnContainers creates a System on servers in containers, or skips the test if Docker is unavailable. The tests of a
 // package share the servers that TestMain passes to containers.Main. The settings apply to every process.
 func OnContainers(t testing.TB, settings ...string) *System {
 	t.Helper()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -34,7 +35,7 @@ func NewDev(t testing.TB, flags ...string) *Dev {
 	// After dev was killed, its embedded PostgreSQL ends a little later. Wait for that before the directory is removed.
 	t.Cleanup(func() {
 		Eventually(t, Timeout, "the embedded PostgreSQL ends", func() error {
-			// it is gone, or left by a killed server
+			// The file is missing after a clean stop, but a killed server leaves it behind.
 			text, _ := os.ReadFile(filepath.Join(d.Dir, "postgres", "pgdata", "postmaster.pid"))
 			line, _, _ := strings.Cut(string(text), "\n")
 			if pid, err := strconv.Atoi(line); err == nil && !errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
@@ -52,7 +53,7 @@ func (d *Dev) Launch(t testing.TB, flags ...string) {
 	t.Helper()
 	// Tests publish unsigned commands to Kafka, which are anonymous. Over HTTP, the gateway's routes need a token.
 	settings := []string{"CQRSFLOW_TOKEN=" + Token, "CQRSFLOW_POLICY_ANONYMOUS_ROLES=admin"}
-	d.Process = Start(t, "dev", settings, append(d.args[:len(d.args):len(d.args)], flags...)...)
+	d.Process = Start(t, "dev", settings, slices.Concat(d.args, flags)...)
 }
 
 // Start starts the process and waits until it is ready.
@@ -75,11 +76,15 @@ func (d *Dev) Target(t testing.TB) Target {
 			t.Fatalf("dev has ended: %s\n%s", d.state(), tail(d.Stderr.String()))
 		}
 
-		if f, err = devfile.Find(d.Dir); err == nil && (f == nil || f.PID != d.PID()) {
-			err = errors.New("it does not exist yet")
+		f, err = devfile.Find(d.Dir)
+		if err != nil {
+			return err
+		}
+		if f == nil || f.PID != d.PID() {
+			return errors.New("this process has not written the file yet")
 		}
 
-		return err
+		return nil
 	})
 	return Target{
 		API:      f.Server,
@@ -100,6 +105,6 @@ func AwaitReady(t testing.TB, p *Process, ops string) {
 			t.Fatalf("%s has ended: %s\n%s", p.Name, p.state(), tail(p.Stderr.String()))
 		}
 
-		return readyAt(t.Context(), ops)
+		return checkReady(t.Context(), ops)
 	})
 }

@@ -27,15 +27,15 @@ import (
 )
 
 const (
-	// apart is the maximum number of orders of a partition that are placed between an order and its payment.
-	apart = 1_000
-	// perTransaction is the number of commands in a transaction, the processor's default.
-	perTransaction = 5_000
+	// maxPaymentDelay is the maximum number of orders of a partition that are placed between an order and its payment.
+	maxPaymentDelay = 1_000
+	// commandsPerTransaction is the number of commands in a transaction, the processor's default.
+	commandsPerTransaction = 5_000
 )
 
-// Fill writes the log that a processor would have written: that many orders, each placed and then paid, on topics with
-// that many partitions. The orders' own Decide makes the events. A processor's local stores, which would take longer
-// than everything else, are left out. No processor may be running.
+// Fill writes the log that a processor would have written for the given number of orders, each placed and then paid.
+// partitions must be the number of partitions of the topics. The order aggregate's Decide creates the events. Fill does
+// not write the processor's local stores, which would take longer than everything else. No processor may be running.
 func (s *System) Fill(t *testing.T, partitions, orders int) {
 	t.Helper()
 	typ, ok := shoptest.Lookup("order")
@@ -97,7 +97,7 @@ type writer struct {
 	rand       *rand.Rand
 	customers  int
 
-	// next is the offset of the next command, now the time of the current transaction.
+	// next is the offset of the next command. now is the time of the current transaction.
 	next int64
 	now  time.Time
 	enc  record.Encoder
@@ -114,16 +114,16 @@ type order struct {
 }
 
 func (w *writer) run(ctx context.Context, orders int) error {
-	due := make([][]order, apart) // orders to be paid, by step modulo apart
+	due := make([][]order, maxPaymentDelay) // orders to be paid, by step modulo maxPaymentDelay
 	step := 0
 	pay := func() error {
-		for _, o := range due[step%apart] {
+		for _, o := range due[step%maxPaymentDelay] {
 			if err := w.decide(ctx, &o, o.placed.Add(time.Hour), "order.v1.PayOrder", &orderv1.PayOrder{}); err != nil {
 				return err
 			}
 		}
 
-		due[step%apart] = due[step%apart][:0]
+		due[step%maxPaymentDelay] = due[step%maxPaymentDelay][:0]
 		step++
 		return nil
 	}
@@ -134,19 +134,20 @@ func (w *writer) run(ctx context.Context, orders int) error {
 			continue
 		}
 
+		// Spread the orders over the last three years.
 		o.placed = began.Add(time.Duration(float64(n) / float64(orders) * 3 * 364 * 24 * float64(time.Hour)))
 		if err := w.decide(ctx, &o, o.placed, "order.v1.PlaceOrder", w.place()); err != nil {
 			return err
 		}
 
-		at := (step + w.rand.IntN(apart)) % apart
+		at := (step + w.rand.IntN(maxPaymentDelay)) % maxPaymentDelay
 		due[at] = append(due[at], o)
 		if err := pay(); err != nil {
 			return err
 		}
 	}
 
-	for range apart {
+	for range maxPaymentDelay {
 		if err := pay(); err != nil {
 			return err
 		}
@@ -247,14 +248,14 @@ func (w *writer) decide(ctx context.Context, o *order, at time.Time, typ string,
 
 	w.results.Produce(ctx, w.enc.Outcome(&out, w.topics.Outcomes), w.written.Promise())
 	w.next++
-	if w.next%perTransaction == 0 {
+	if w.next%commandsPerTransaction == 0 {
 		return w.commit(ctx)
 	}
 
 	return nil
 }
 
-// commit waits until the brokers have everything, and ends the transaction.
+// commit waits until the brokers have acknowledged all records, and then commits the transaction.
 func (w *writer) commit(ctx context.Context) error {
 	if w.written == nil {
 		return nil

@@ -11,34 +11,34 @@ import (
 	"time"
 )
 
-// Token is the operator's token in all tests. Ask sends it, unless the headers have another.
+// Token is the operator's token in all tests. Request sends it, unless the caller passes an Authorization header.
 const Token = "operator of the tests"
 
-// web is the client of all tests. Its timeout turns a missing answer into a failure.
-var web = &http.Client{Timeout: 70 * time.Second}
+// httpClient is the client of all tests. Its timeout turns a missing response into a failure.
+var httpClient = &http.Client{Timeout: 70 * time.Second}
 
-// Response is the answer of an HTTP server.
+// Response is the response of an HTTP server.
 type Response struct {
 	Status int
 	Header http.Header
 	Body   []byte
 }
 
-// String returns the whole answer, for failures.
-func (a Response) String() string { return fmt.Sprintf("%d %v\n%s", a.Status, a.Header, a.Body) }
+// String returns the whole response, for failure messages.
+func (r Response) String() string { return fmt.Sprintf("%d %v\n%s", r.Status, r.Header, r.Body) }
 
-// Code returns the code of a problem, or an empty string.
-func (a Response) Code() string {
+// Code returns the error code of a problem response, or an empty string for any other response.
+func (r Response) Code() string {
 	var p struct{ Code string }
-	_ = json.Unmarshal(a.Body, &p) // no JSON, no code
+	_ = json.Unmarshal(r.Body, &p) // a body that is not JSON has no code
 	return p.Code
 }
 
 // Decode decodes the JSON body into v.
-func (a Response) Decode(t testing.TB, v any) {
+func (r Response) Decode(t testing.TB, v any) {
 	t.Helper()
-	if err := json.Unmarshal(a.Body, v); err != nil {
-		t.Fatalf("%v in %s", err, a)
+	if err := json.Unmarshal(r.Body, v); err != nil {
+		t.Fatalf("%v in %s", err, r)
 	}
 }
 
@@ -63,23 +63,23 @@ func Request(ctx context.Context, method, url, body string, headers ...string) (
 		r.Header.Set(name, value)
 	}
 
-	resp, err := web.Do(r)
+	resp, err := httpClient.Do(r)
 	if err != nil {
 		return Response{}, err
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
-	return Response{resp.StatusCode, resp.Header, b}, err
+	return Response{Status: resp.StatusCode, Header: resp.Header, Body: b}, err
 }
 
-// readyAt returns nil if the process with this operations port is ready, or else an error with the reason.
-func readyAt(ctx context.Context, ops string) error {
-	a, err := Request(ctx, http.MethodGet, ops+"/readyz", "")
+// checkReady returns nil if the process with this operations URL is ready. Otherwise its error contains the reason.
+func checkReady(ctx context.Context, ops string) error {
+	resp, err := Request(ctx, http.MethodGet, ops+"/readyz", "")
 	if err != nil {
 		return err
 	}
-	if a.Status != http.StatusOK || strings.Contains(string(a.Body), `"waiting":true`) {
-		return fmt.Errorf("not ready: %s", a.Body)
+	if resp.Status != http.StatusOK || strings.Contains(string(resp.Body), `"waiting":true`) {
+		return fmt.Errorf("not ready: %s", resp.Body)
 	}
 
 	return nil

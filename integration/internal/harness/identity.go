@@ -10,11 +10,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
-// Identity has the settings that the "identity" role needs on real servers, with keys and secrets in files, and mails
-// in a folder. Policies are enforced. Clients on this host are trusted proxies, which report where a request came from.
+// Identity holds the settings that the "identity" role needs on real servers. Keys and secrets are in files, mails are
+// written to the directory Outbox, and policies are enforced. Clients on this host are trusted proxies, so they can
+// report where a request came from.
 type Identity struct {
 	Outbox string
-	// Settings are variables, such as those that name the files.
+	// Settings are environment variables in the form NAME=value.
 	Settings []string
 }
 

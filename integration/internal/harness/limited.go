@@ -12,14 +12,15 @@ import (
 // Limited is a process with limited memory. The kernel kills it if it needs more.
 type Limited struct {
 	*containers.Program
-	// Ops is the base URL of its operations port, Dir its data directory.
+	// Ops is the base URL of the operations port. Dir is the data directory.
 	Ops, Dir string
 
 	role   *Role
 	memory int64
 }
 
-// Limited returns a process with the roles, like Serve, that may only use that many bytes of memory. Start starts it.
+// Limited is like Serve, but the process may use only the given number of bytes of memory, and it does not run until
+// Start is called.
 func (s *System) Limited(t testing.TB, memory int64, roles string, flags ...string) *Limited {
 	t.Helper()
 	r := s.role(t, roles, flags)
@@ -44,7 +45,7 @@ func (l *Limited) Await(t testing.TB, within time.Duration, what string, check f
 			t.Fatalf("%s, which had %d MiB resident: %v", l.role.name, l.Peak()>>20, err)
 		}
 
-		l.Peak()
+		l.Peak() // sample the memory while the process is alive
 		return check()
 	})
 }
@@ -52,11 +53,12 @@ func (l *Limited) Await(t testing.TB, within time.Duration, what string, check f
 // AwaitReady waits until the process is ready.
 func (l *Limited) AwaitReady(t testing.TB, within time.Duration) {
 	t.Helper()
-	l.Await(t, within, l.role.name+" becomes ready", func() error { return readyAt(t.Context(), l.Ops) })
+	l.Await(t, within, l.role.name+" becomes ready", func() error { return checkReady(t.Context(), l.Ops) })
 }
 
-// RunLimited runs a client command with limited memory until it ends. It may use the folder dir, and is given that for
-// its temporary files. It returns its output, its peak resident memory in bytes, and how it has ended.
+// RunLimited runs a client command with limited memory and waits until it ends. The command may write to dir, which is
+// also its TMPDIR. RunLimited returns the output, the peak resident memory in bytes, and a *containers.Exit that
+// describes how the command ended.
 func (s *System) RunLimited(
 	t testing.TB,
 	memory int64,
@@ -71,7 +73,7 @@ func (s *System) RunLimited(
 		Dirs:   []string{dir},
 	}, Binary(t), args...)
 	Eventually(t, within, fmt.Sprintf("%v ends", args), func() error {
-		p.Peak()
+		p.Peak() // sample the memory while the process is alive
 		if err = p.Ended(t.Context()); err == nil {
 			return errors.New("it is running")
 		}

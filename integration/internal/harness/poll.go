@@ -9,9 +9,12 @@ import (
 // Timeout is how long a test waits for something that must happen. It is long enough for a busy machine.
 const Timeout = 2 * time.Minute
 
-// lookLeast and lookMost limit the interval between two checks of Eventually. It is a hundredth of the time waited,
-// because checks take time from what they wait for.
-const lookLeast, lookMost = 50 * time.Millisecond, time.Second
+// minPollInterval and maxPollInterval limit the interval between two checks of Eventually. Within these limits, the
+// interval is a hundredth of the time waited so far, because checks take CPU time from the work that they wait for.
+const (
+	minPollInterval = 50 * time.Millisecond
+	maxPollInterval = time.Second
+)
 
 // Eventually repeats check until it returns nil, or fails the test with check's last error.
 func Eventually(t testing.TB, within time.Duration, what string, check func() error) {
@@ -21,11 +24,13 @@ func Eventually(t testing.TB, within time.Duration, what string, check func() er
 	}
 }
 
-// Until is like Eventually, but returns check's last error, for goroutines, which may not end the test.
+// Until is like Eventually, but returns check's last error. Use it in goroutines, which must not end the test.
 func Until(within time.Duration, check func() error) error {
-	began, deadline := time.Now(), time.After(within)
+	began := time.Now()
+	deadline := time.After(within)
 	for {
-		next := time.After(min(max(time.Since(began)/100, lookLeast), lookMost))
+		interval := min(max(time.Since(began)/100, minPollInterval), maxPollInterval)
+		next := time.After(interval)
 		err := check()
 		if err == nil {
 			return nil

@@ -8,30 +8,31 @@ import (
 	"testing"
 )
 
-// The ports are below the range for outgoing connections, so no connection takes one between its choice and its use, or
-// while its process restarts.
+// These ports are below the range for outgoing connections. No connection can therefore take a port between the time
+// when it is chosen and the time when it is used, or while its process restarts.
 const (
 	firstPort = 20_000
 	lastPort  = 32_000
 )
 
-var given struct {
+// reserved holds the ports that FreeAddr has returned.
+var reserved struct {
 	sync.Mutex
 	ports map[int]bool
 }
 
-// FreeAddr returns a local address that nobody listens on. It never returns the same one twice.
+// FreeAddr returns an unused local address. It never returns the same address twice.
 func FreeAddr(t testing.TB) string {
 	t.Helper()
-	given.Lock()
-	defer given.Unlock()
-	if given.ports == nil {
-		given.ports = map[int]bool{}
+	reserved.Lock()
+	defer reserved.Unlock()
+	if reserved.ports == nil {
+		reserved.ports = map[int]bool{}
 	}
 
 	for range 1000 {
 		port := firstPort + rand.IntN(lastPort-firstPort)
-		if given.ports[port] {
+		if reserved.ports[port] {
 			continue
 		}
 
@@ -42,7 +43,7 @@ func FreeAddr(t testing.TB) string {
 		}
 
 		_ = l.Close()
-		given.ports[port] = true
+		reserved.ports[port] = true
 		return addr
 	}
 

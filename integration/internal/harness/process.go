@@ -14,13 +14,13 @@ import (
 	"time"
 )
 
-// environ returns this process's environment with the given settings instead of its own settings of cqrsflow.
+// environ returns this process's environment, with all CQRSFLOW_ variables replaced by the given settings.
 func environ(settings ...string) []string {
-	mine := slices.DeleteFunc(os.Environ(), func(s string) bool { return strings.HasPrefix(s, "CQRSFLOW_") })
-	return append(mine, settings...)
+	inherited := slices.DeleteFunc(os.Environ(), func(s string) bool { return strings.HasPrefix(s, "CQRSFLOW_") })
+	return append(inherited, settings...)
 }
 
-// Output collects what a process writes. It is safe for concurrent use.
+// Output collects the output of a process. It is safe for concurrent use.
 type Output struct {
 	mu struct {
 		sync.Mutex
@@ -42,11 +42,11 @@ func (o *Output) String() string {
 	return o.mu.b.String()
 }
 
-// tail returns the end of s, for failures.
+// tail returns the end of s, for failure messages.
 func tail(s string) string {
-	const most = 8 << 10
-	if len(s) > most {
-		return "…" + s[len(s)-most:]
+	const maxBytes = 8 << 10
+	if len(s) > maxBytes {
+		return "…" + s[len(s)-maxBytes:]
 	}
 
 	return s
@@ -64,8 +64,8 @@ type Process struct {
 	err error
 }
 
-// Start starts the binary. If it still runs when the test ends, it is killed. If the test has failed, the end of its
-// output is logged.
+// Start starts the binary. The process is killed if it still runs when the test ends. If the test has failed, the end
+// of the process's output is logged.
 func Start(t testing.TB, name string, settings []string, args ...string) *Process {
 	t.Helper()
 	p := &Process{Name: name, cmd: exec.Command(Binary(t), args...), ended: make(chan struct{})}
@@ -125,15 +125,15 @@ func (p *Process) Kill9() error {
 	}
 
 	<-p.ended
-	if ws, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus); !ok || !ws.Signaled() ||
-		ws.Signal() != syscall.SIGKILL {
+	status, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
+	if !ok || !status.Signaled() || status.Signal() != syscall.SIGKILL {
 		return fmt.Errorf("%s was not killed: %s", p.Name, p.state())
 	}
 
 	return nil
 }
 
-// Stop asks the process to end, as Ctrl-C does, and expects exit code 0.
+// Stop sends SIGINT, as Ctrl-C does, and expects the process to exit with code 0.
 func (p *Process) Stop(t testing.TB) {
 	t.Helper()
 	if code := p.Interrupt(t); code != 0 {
@@ -141,7 +141,7 @@ func (p *Process) Stop(t testing.TB) {
 	}
 }
 
-// Terminate asks the process to end, as Kubernetes does, and expects exit code 0.
+// Terminate sends SIGTERM, as Kubernetes does, and expects the process to exit with code 0.
 func (p *Process) Terminate(t testing.TB) {
 	t.Helper()
 	if !p.Running() {
@@ -157,7 +157,7 @@ func (p *Process) Terminate(t testing.TB) {
 	}
 }
 
-// Interrupt asks the process to end and returns its exit code.
+// Interrupt sends SIGINT, waits for the process to end, and returns its exit code.
 func (p *Process) Interrupt(t testing.TB) int {
 	t.Helper()
 	if !p.Running() {
@@ -190,7 +190,7 @@ type Result struct {
 	Stderr string
 }
 
-// String returns the exit code and the end of the output, for failures.
+// String returns the exit code and the end of the output, for failure messages.
 func (r Result) String() string {
 	return fmt.Sprintf("exit code %d\nstdout: %s\nstderr: %s", r.Code, tail(r.Stdout), tail(r.Stderr))
 }
@@ -204,9 +204,10 @@ func Run(t testing.TB, settings []string, stdin string, args ...string) Result {
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	err := cmd.Run()
-	if exit := (*exec.ExitError)(nil); err != nil && !errors.As(err, &exit) {
+	_, exited := errors.AsType[*exec.ExitError](err)
+	if err != nil && !exited {
 		t.Fatalf("run %v: %v", args, err)
 	}
 
-	return Result{cmd.ProcessState.ExitCode(), out.String(), errs.String()}
+	return Result{Code: cmd.ProcessState.ExitCode(), Stdout: out.String(), Stderr: errs.String()}
 }

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// CreateRestrictedUser creates a user who may only connect to the database of an administrator's URL, and has the
-// privileges on it, and returns their URL.
+// CreateRestrictedUser creates a PostgreSQL user for the database of the admin URL and returns the user's URL. The user
+// has only CONNECT and the given privileges on that database.
 func CreateRestrictedUser(t testing.TB, admin string, privileges ...string) string {
 	t.Helper()
 	u, err := url.Parse(admin)
@@ -24,24 +24,41 @@ func CreateRestrictedUser(t testing.TB, admin string, privileges ...string) stri
 	}
 
 	name := strings.TrimPrefix(u.Path, "/")
-	Exec(t, admin,
-		fmt.Sprintf("CREATE ROLE %[1]s_guest LOGIN PASSWORD 'guest'; REVOKE ALL ON DATABASE %[1]s FROM PUBLIC; "+
-			"GRANT %[2]s ON DATABASE %[1]s TO %[1]s_guest",
-			name, strings.Join(append(privileges, "CONNECT"), ", ")))
+	granted := strings.Join(append(privileges, "CONNECT"), ", ")
+	Exec(t, admin, fmt.Sprintf(`CREATE ROLE %[1]s_guest LOGIN PASSWORD 'guest';
+		REVOKE ALL ON DATABASE %[1]s FROM PUBLIC;
+		GRANT %[2]s ON DATABASE %[1]s TO %[1]s_guest`, name, granted))
 	u.User = url.UserPassword(name+"_guest", "guest")
 	return u.String()
 }
 
-// PgBouncer runs one in front of a URL, pooling by transaction, and returns the URL that leads through it. Without the
-// program, the test is skipped, or fails if CQRSFLOW_INTEGRATION=require.
+// pgBouncerConfig is the format of pgbouncer.ini. With server_round_robin, consecutive transactions are sure to get
+// different sessions.
+const pgBouncerConfig = `[databases]
+* = host=%s port=%s
+[pgbouncer]
+listen_addr = %s
+listen_port = %s
+unix_socket_dir =
+pool_mode = transaction
+server_round_robin = 1
+server_login_retry = 1
+auth_type = scram-sha-256
+auth_file = %s/users
+`
+
+// PgBouncer runs PgBouncer in transaction mode in front of the server URL, and returns the URL that connects through
+// it. If PgBouncer is not installed, the test is skipped, or fails if CQRSFLOW_INTEGRATION=require.
 func PgBouncer(t testing.TB, server string) string {
 	t.Helper()
 	onPath, _ := exec.LookPath("pgbouncer")
 	program, err := exec.LookPath(cmp.Or(onPath, "/usr/sbin/pgbouncer"))
-	if err != nil && os.Getenv("CQRSFLOW_INTEGRATION") == "require" {
-		t.Fatal("CQRSFLOW_INTEGRATION=require, but there is no pgbouncer")
-	} else if err != nil {
-		t.Skip("there is no pgbouncer")
+	if err != nil {
+		if os.Getenv("CQRSFLOW_INTEGRATION") == "require" {
+			t.Fatal("CQRSFLOW_INTEGRATION=require, but pgbouncer is not installed")
+		}
+
+		t.Skip("pgbouncer is not installed")
 	}
 
 	u, err := url.Parse(server)
@@ -49,14 +66,11 @@ func PgBouncer(t testing.TB, server string) string {
 		t.Fatal(err)
 	}
 
-	dir, addr := t.TempDir(), FreeAddr(t)
+	dir := t.TempDir()
+	addr := FreeAddr(t)
 	host, port, _ := net.SplitHostPort(addr)
 	password, _ := u.User.Password()
-	// With server_round_robin, consecutive transactions are sure to get different sessions.
-	ini := fmt.Sprintf("[databases]\n* = host=%s port=%s\n[pgbouncer]\nlisten_addr = %s\nlisten_port = "+
-		"%s\nunix_socket_dir =\npool_mode = transaction\n"+
-		"server_round_robin = 1\nserver_login_retry = 1\nauth_type = scram-sha-256\nauth_file = %s/users\n",
-		u.Hostname(), u.Port(), host, port, dir)
+	ini := fmt.Sprintf(pgBouncerConfig, u.Hostname(), u.Port(), host, port, dir)
 	for name, text := range map[string]string{
 		"pgbouncer.ini": ini,
 		"users":         fmt.Sprintf("%q %q\n", u.User.Username(), password),
@@ -67,35 +81,37 @@ func PgBouncer(t testing.TB, server string) string {
 	}
 
 	args := []string{filepath.Join(dir, "pgbouncer.ini")}
-	if os.Geteuid() == 0 { // it refuses to run as root
-		if out, err := exec.CommandContext(t.Context(), "chmod", "-R", "a+rX", filepath.Dir(dir)).
-			CombinedOutput(); err != nil {
+	if os.Geteuid() == 0 { // PgBouncer does not run as root
+		chmod := exec.CommandContext(t.Context(), "chmod", "-R", "a+rX", filepath.Dir(dir))
+		if out, err := chmod.CombinedOutput(); err != nil {
 			t.Fatal(err, string(out))
 		}
 
 		args = append([]string{"-u", "nobody"}, args...)
 	}
 
-	RunExternalServer(t, func() error {
+	isListening := func() error {
 		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", addr)
 		if err != nil {
 			return err
 		}
 
 		return conn.Close()
-	}, program, args...)
+	}
+	RunExternalServer(t, isListening, program, args...)
 	u.Host = addr
 	return u.String()
 }
 
-// ServerScript returns the path of a script that runs a server, in the folder that CQRSFLOW_SERVERS names. Without
-// that, the test is skipped.
+// ServerScript returns the path of a script that runs a server. The script is in the directory that CQRSFLOW_SERVERS
+// names. If that variable is not set, the test is skipped.
 func ServerScript(t testing.TB, name string) string {
 	t.Helper()
 	folder := os.Getenv("CQRSFLOW_SERVERS")
 	if folder == "" {
-		t.Skipf("CQRSFLOW_SERVERS is not set: it names a folder with %s, which runs that server on the port that it "+
-			"is given", name)
+		t.Skipf(
+			"CQRSFLOW_SERVERS is not set: set it to a directory with %s, a script that runs the server on a "+
+				"given port", name)
 	}
 
 	return filepath.Join(folder, name)
@@ -104,10 +120,10 @@ func ServerScript(t testing.TB, name string) string {
 // RunExternalServer runs a server that is not cqrsflow until the test ends, and waits until ready returns nil.
 func RunExternalServer(t testing.TB, ready func() error, program string, args ...string) {
 	t.Helper()
-	var said Output
+	var output Output
 	cmd := exec.CommandContext(t.Context(), program, args...)
-	cmd.Stdout = &said
-	cmd.Stderr = &said
+	cmd.Stdout = &output
+	cmd.Stderr = &output
 	cmd.WaitDelay = 20 * time.Second
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	if err := cmd.Start(); err != nil {
@@ -116,13 +132,13 @@ func RunExternalServer(t testing.TB, ready func() error, program string, args ..
 
 	ended := make(chan struct{})
 	go func() {
-		_ = cmd.Wait() // it is killed
+		_ = cmd.Wait() // an error is expected, because the server is terminated
 		close(ended)
 	}()
 	t.Cleanup(func() {
 		<-ended
 		if t.Failed() {
-			text := said.String()
+			text := output.String()
 			t.Logf("the end of the output of %s:\n%s", program, text[max(0, len(text)-4000):])
 		}
 	})
@@ -137,7 +153,7 @@ func RunExternalServer(t testing.TB, ready func() error, program string, args ..
 	})
 }
 
-// File returns the path of a new file with the text.
+// File writes the text to a new temporary file and returns the file's path.
 func File(t testing.TB, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "file")

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// AwaitSnapshots waits until that many partitions of orders have a complete round of snapshots, or ended returns an
-// error.
+// AwaitSnapshots waits until the given number of partitions of orders have completed a snapshot round. It returns early
+// if ended returns an error.
 func (s *System) AwaitSnapshots(
 	ctx context.Context,
 	t testing.TB,
@@ -28,7 +28,7 @@ func (s *System) AwaitSnapshots(
 		}
 
 		fetches.EachRecord(func(r *kgo.Record) {
-			if string(r.Key) == "!checkpoint" && r.Value != nil { // it is null when a round begins
+			if string(r.Key) == "!checkpoint" && r.Value != nil { // the value is null when a snapshot round begins
 				markers[r.Partition] = true
 			}
 		})

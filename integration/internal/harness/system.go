@@ -14,7 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 )
 
-// Servers are the real servers that a System runs on. Without PostgreSQL and Elasticsearch, it has only commands.
+// Servers are the real servers that a System runs on. Without PostgreSQL and Elasticsearch, the System only processes
+// commands.
 type Servers struct {
 	Brokers       string
 	Postgres      string
@@ -28,16 +29,16 @@ type System struct {
 	Target
 	Servers Servers
 
-	settings []string
-	http     string
-	dir      string
-	served   int
+	settings  []string
+	http      string
+	dir       string
+	processes int
 }
 
-// Partitions is the number of partitions of each topic of a System, unless its settings have another.
+// Partitions is the number of partitions of each topic of a System, unless its settings override it.
 const Partitions = 4
 
-// NewSystem creates the database and the topics. Serve then starts roles, to which the settings apply.
+// NewSystem creates the database and the topics. The settings apply to every role that Serve starts later.
 func NewSystem(t testing.TB, servers Servers, settings ...string) *System {
 	t.Helper()
 	s := NewSystemWithoutTopics(t, fmt.Sprintf(containers.PermittedPrefix+"%08x", rand.Uint32()), servers, settings...)
@@ -45,7 +46,7 @@ func NewSystem(t testing.TB, servers Servers, settings ...string) *System {
 	return s
 }
 
-// NewSystemWithoutTopics is NewSystem with a prefix, and without topics.
+// NewSystemWithoutTopics is like NewSystem, but uses name as the prefix and does not create the topics.
 func NewSystemWithoutTopics(t testing.TB, name string, servers Servers, settings ...string) *System {
 	t.Helper()
 	s := &System{Servers: servers, http: FreeAddr(t), dir: t.TempDir()}
@@ -77,7 +78,8 @@ func NewSystemWithoutTopics(t testing.TB, name string, servers Servers, settings
 	return s
 }
 
-// Database creates an empty database on the server of the URL, and removes it when the test ends. It returns its URL.
+// Database creates an empty database on the server at the base URL and returns the URL of the new database. The
+// database is dropped when the test ends.
 func Database(t testing.TB, base, name string) string {
 	t.Helper()
 	Exec(t, base, "CREATE DATABASE "+name)
@@ -91,18 +93,19 @@ func Database(t testing.TB, base, name string) string {
 	return u.String()
 }
 
-// Exec runs statements in the database of a URL.
+// Exec runs SQL statements in the database at url. An error fails the test but does not stop it.
 func Exec(t testing.TB, url, sql string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	c, err := pgx.Connect(ctx, url)
-	if err == nil {
-		defer func() { _ = c.Close(ctx) }()
-		_, err = c.Exec(ctx, sql)
-	}
-
 	if err != nil {
+		t.Errorf("%s: %v", sql, err)
+		return
+	}
+	defer func() { _ = c.Close(ctx) }()
+
+	if _, err := c.Exec(ctx, sql); err != nil {
 		t.Errorf("%s: %v", sql, err)
 	}
 }
@@ -110,7 +113,8 @@ func Exec(t testing.TB, url, sql string) {
 // Role is a process that serves one or more roles. It keeps its addresses and its data across restarts.
 type Role struct {
 	*Process
-	// Ops is the base URL of its operations port, API that of its public port, or empty if it has none.
+	// Ops is the base URL of the operations port. API is the base URL of the public port, or empty if the process has
+	// no public port.
 	Ops string
 	API string
 	// Dir is its data directory.
@@ -121,7 +125,8 @@ type Role struct {
 	args     []string
 }
 
-// Serve starts a process with the roles, which are separated by commas. AwaitReady waits until it is ready.
+// Serve starts a process with the comma-separated roles. It does not wait until the process is ready; call AwaitReady
+// for that.
 func (s *System) Serve(t testing.TB, roles string, flags ...string) *Role {
 	t.Helper()
 	r := s.role(t, roles, flags)
@@ -133,8 +138,8 @@ func (s *System) Serve(t testing.TB, roles string, flags ...string) *Role {
 func (s *System) role(t testing.TB, roles string, flags []string) *Role {
 	t.Helper()
 	ops := FreeAddr(t)
-	s.served++
-	r := &Role{Ops: "http://" + ops, name: roles, settings: s.settings, Dir: fmt.Sprintf("%s/%d", s.dir, s.served)}
+	s.processes++
+	r := &Role{Ops: "http://" + ops, name: roles, settings: s.settings, Dir: fmt.Sprintf("%s/%d", s.dir, s.processes)}
 	r.args = append([]string{"serve", "--roles", roles, "--ops", ops, "--data", r.Dir}, flags...)
 	http := ""
 	if strings.Contains(roles, "api") {

@@ -18,39 +18,41 @@ import (
 
 // Target has the addresses of a running cqrsflow, on any kind of servers.
 type Target struct {
-	// API is the base URL of the HTTP API, Ops that of the operations port of a process that uses all stores.
+	// API is the base URL of the HTTP API. Ops is the base URL of the operations port of a process that uses all
+	// stores.
 	API string
 	Ops string
-	// Brokers are Kafka's addresses, with commas, Prefix the prefix of the topics, Postgres the connection URL.
+	// Brokers are the comma-separated addresses of Kafka. Prefix is the prefix of the topics. Postgres is the
+	// connection URL.
 	Brokers  string
 	Prefix   string
 	Postgres string
-	// Settings are the variables with which client commands find it.
+	// Settings are the environment variables that client commands need to connect to the target.
 	Settings []string
 }
 
-// Do sends a request to the API; see Ask.
+// Do sends a request to the API and fails the test if there is no response. See Request for the arguments.
 func (g Target) Do(t testing.TB, method, path, body string, headers ...string) Response {
 	t.Helper()
-	a, err := Request(t.Context(), method, g.API+path, body, headers...)
+	resp, err := Request(t.Context(), method, g.API+path, body, headers...)
 	if err != nil {
 		t.Fatalf("%s %s: %v", method, path, err)
 	}
 
-	return a
+	return resp
 }
 
 // Get sends a GET request to the API and passes the body to into. A status other than 200 is an error.
 func (g Target) Get(ctx context.Context, path string, into func(b []byte) error, headers ...string) error {
-	a, err := Request(ctx, http.MethodGet, g.API+path, "", headers...)
+	resp, err := Request(ctx, http.MethodGet, g.API+path, "", headers...)
 	if err != nil {
 		return err
 	}
-	if a.Status != http.StatusOK {
-		return fmt.Errorf("GET %s: %s", path, a)
+	if resp.Status != http.StatusOK {
+		return fmt.Errorf("GET %s: %s", path, resp)
 	}
 
-	return into(a.Body)
+	return into(resp.Body)
 }
 
 // CLI runs a client command.
@@ -87,7 +89,8 @@ func (g Target) Kafka(t testing.TB, opts ...kgo.Opt) *kgo.Client {
 // Topic returns the full name of a topic, such as "order.events".
 func (g Target) Topic(name string) string { return g.Prefix + "." + name }
 
-// SearchPath returns that with which the views, and the tables of checkpoints and accounts, need no schema.
+// SearchPath returns a search_path with which queries can name the views and the tables of checkpoints and accounts
+// without a schema.
 func (g Target) SearchPath() string {
 	return pgschema.Names{Prefix: g.Prefix}.SQL("{views}, {meta}, {accounts}")
 }

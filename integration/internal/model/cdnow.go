@@ -15,7 +15,7 @@ import (
 // CDNOWTotals has the totals of the whole CDNOW file, as published with it.
 var CDNOWTotals = Totals{Orders: 69_659, Customers: 23_570, Units: 167_881, Cents: 250_031_563}
 
-// CDNOWEnv is the variable that makes tests import the whole file if it is set to "full".
+// CDNOWEnv names the environment variable that makes tests import the whole file if it is set to "full".
 const CDNOWEnv = "CQRSFLOW_CDNOW"
 
 // CDNOW copies the first n purchases of the compressed CDNOW file, or all if n is 0, to a new file. It returns the
@@ -62,28 +62,28 @@ func parse(r io.Reader) (Shop, error) {
 			continue
 		}
 
-		f := strings.Fields(s.Text())
-		if len(f) != 4 || len(f[1]) != 8 {
+		fields := strings.Fields(s.Text())
+		if len(fields) != 4 || len(fields[1]) != 8 {
 			return nil, fmt.Errorf("data line %d is %q", len(shop)+1, s.Text())
 		}
 
-		units, err := strconv.ParseInt(f[2], 10, 64)
+		units, err := strconv.ParseInt(fields[2], 10, 64)
 		if err != nil {
 			return nil, err
 		}
 
-		cents, err := strconv.ParseInt(strings.Replace(f[3], ".", "", 1), 10, 64) // always two decimals
+		cents, err := strconv.ParseInt(strings.Replace(fields[3], ".", "", 1), 10, 64) // always two decimals
 		if err != nil {
 			return nil, err
 		}
 
 		shop[fmt.Sprintf("cdnow-%d", len(shop)+1)] = Order{
-			Customer: "cdnow-" + f[0],
+			Customer: "cdnow-" + fields[0],
 			Status:   "paid",
 			Version:  2,
 			Units:    units,
 			Cents:    cents,
-			Day:      f[1][:4] + "-" + f[1][4:6] + "-" + f[1][6:],
+			Day:      fields[1][:4] + "-" + fields[1][4:6] + "-" + fields[1][6:],
 		}
 	}
 

@@ -18,7 +18,7 @@ type Order struct {
 	Day string
 }
 
-// Customer has the totals of a customer's paid orders, and the days of the first and the last one.
+// Customer holds the totals of a customer's paid orders, and the days of the first and the last payment.
 type Customer struct {
 	Orders int64
 	Units  int64
@@ -34,7 +34,7 @@ type Day struct {
 	Cents  int64
 }
 
-// Totals has the totals of all orders. Customers counts those with a paid order.
+// Totals holds the totals of all orders. Customers is the number of customers with a paid order.
 type Totals struct {
 	Orders    int64
 	Customers int64
@@ -96,7 +96,7 @@ func (s Shop) Totals() Totals {
 // Add adds the orders of another shop.
 func (s Shop) Add(other Shop) { maps.Copy(s, other) }
 
-// BestCustomer returns the customer with the most paid orders, or the first of them by ID.
+// BestCustomer returns the customer with the most paid orders. In a tie, the lowest ID wins.
 func (s Shop) BestCustomer() (id string, c Customer) {
 	all := s.Customers()
 	id = slices.MaxFunc(slices.Sorted(maps.Keys(all)), func(a, b string) int {

@@ -1,5 +1,5 @@
 // Package traffic sends commands over HTTP while servers and processes fail. Like a careful client, it gives every
-// command an idempotency key, and repeats it until it gets an answer.
+// command an idempotency key, and repeats the command until it gets a response.
 package traffic
 
 import (
@@ -30,10 +30,10 @@ type HTTP struct {
 	Name    string
 	// Wait is how many seconds the server may wait for an outcome. If 0, it is 5.
 	Wait int
-	// RetryTimeout is how long a request is repeated until it has an answer.
+	// RetryTimeout is how long a request is repeated while it gets no final response.
 	RetryTimeout time.Duration
-	// Read makes the clients read each order as of its last command: its row, by a search, and its history. They then
-	// wait until the read models are available.
+	// Read makes the clients read each order after its last command: as a row, through a search, and as a history. The
+	// clients then also wait until the read models are available.
 	Read bool
 	// OnRetry, if set, is called with the reason before a request is repeated. Clients call it concurrently.
 	OnRetry func(path string, took time.Duration, why error)
@@ -51,13 +51,13 @@ type HTTP struct {
 
 // steps are the commands for each order. The first ship is rejected.
 var steps = []struct {
-	command string
-	body    string
-	refused string
-	version int64
+	command   string
+	body      string
+	rejection string
+	version   int64
 }{
 	{command: "place", version: 1},
-	{command: "ship", body: `{}`, refused: "order_not_paid", version: 1},
+	{command: "ship", body: `{}`, rejection: "order_not_paid", version: 1},
 	{command: "pay", body: `{}`, version: 2},
 	{command: "annotate", body: `{"text":"ring twice"}`, version: 3},
 	{command: "ship", body: `{}`, version: 4},
@@ -66,38 +66,38 @@ var steps = []struct {
 // Total returns the number of commands that Run sends.
 func (h *HTTP) Total() int64 { return int64(h.Orders * len(steps)) }
 
-// Acknowledged returns the number of commands that were answered.
+// Acknowledged returns the number of commands that got a final response.
 func (h *HTTP) Acknowledged() int64 { return h.acknowledged.Load() }
 
-// Repeated returns the number of requests that got no answer and were repeated.
+// Repeated returns the number of requests that got no final response and were repeated.
 func (h *HTTP) Repeated() int64 { return h.Unavailable() + h.TimedOut() + h.Broken() }
 
-// Unavailable returns the number of requests that were answered 503.
+// Unavailable returns the number of responses with status 503.
 func (h *HTTP) Unavailable() int64 { return h.unavailable.Load() }
 
-// TimedOut returns the number of requests that were answered 504.
+// TimedOut returns the number of responses with status 504.
 func (h *HTTP) TimedOut() int64 { return h.timedOut.Load() }
 
 // Broken returns the number of requests whose connection failed.
 func (h *HTTP) Broken() int64 { return h.broken.Load() }
 
-// Slowest returns how long the slowest answer took, without repeated requests.
+// Slowest returns the duration of the slowest request that got a final response.
 func (h *HTTP) Slowest() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.mu.slowest
 }
 
-// AtLeast returns an error if fewer than n commands were answered.
+// AtLeast returns an error if fewer than n commands were acknowledged.
 func (h *HTTP) AtLeast(n int64) error {
 	if got := h.Acknowledged(); got < n {
-		return fmt.Errorf("%d of %d commands were answered", got, n)
+		return fmt.Errorf("%d of %d commands were acknowledged", got, n)
 	}
 
 	return nil
 }
 
-// Run places the orders and returns the expected result. Its error lists the wrong answers.
+// Run places the orders and returns the expected result. Its error lists the unexpected responses.
 func (h *HTTP) Run(ctx context.Context) (model.Shop, error) {
 	h.mu.shop = model.Shop{}
 	numbers := make(chan int)
@@ -106,7 +106,7 @@ func (h *HTTP) Run(ctx context.Context) (model.Shop, error) {
 		clients.Go(func() {
 			for n := range numbers {
 				id := fmt.Sprintf("%s-%d", h.Name, n)
-				o, err := h.order(ctx, id, n)
+				o, err := h.sendOrder(ctx, id, n)
 				h.mu.Lock()
 				h.mu.shop[id] = o
 				if err != nil {
@@ -117,14 +117,14 @@ func (h *HTTP) Run(ctx context.Context) (model.Shop, error) {
 		})
 	}
 
-	h.number(numbers)
+	h.dispatch(numbers)
 	close(numbers)
 	clients.Wait()
 	return h.mu.shop, errors.Join(h.mu.errs...)
 }
 
-// number sends the numbers of the orders to the clients.
-func (h *HTTP) number(to chan<- int) {
+// dispatch sends the numbers of the orders to the clients.
+func (h *HTTP) dispatch(to chan<- int) {
 	for n := range h.Orders {
 		select {
 		case to <- n:
@@ -134,8 +134,8 @@ func (h *HTTP) number(to chan<- int) {
 	}
 }
 
-// order sends all commands of one order.
-func (h *HTTP) order(ctx context.Context, id string, n int) (model.Order, error) {
+// sendOrder sends all commands of one order.
+func (h *HTTP) sendOrder(ctx context.Context, id string, n int) (model.Order, error) {
 	units, price := int64(1+n%3), int64(100+n)
 	o := model.Order{
 		Customer: fmt.Sprintf("%s-buyer-%d", h.Name, n%7),
@@ -144,8 +144,9 @@ func (h *HTTP) order(ctx context.Context, id string, n int) (model.Order, error)
 		Units:    units,
 		Cents:    units * price,
 	}
-	place := fmt.Sprintf(`{"customer":%q,"lines":[{"sku":"cd","name":"Thing","quantity":%d,"price":{"amount":"%d.%02d","currency":"USD"}}]}`,
-		o.Customer, units, price/100, price%100)
+	line := fmt.Sprintf(`{"sku":"cd","name":"Thing","quantity":%d,"price":{"amount":"%d.%02d","currency":"USD"}}`,
+		units, price/100, price%100)
+	place := fmt.Sprintf(`{"customer":%q,"lines":[%s]}`, o.Customer, line)
 	position := ""
 	for i, s := range steps {
 		body := s.body
@@ -153,7 +154,7 @@ func (h *HTTP) order(ctx context.Context, id string, n int) (model.Order, error)
 			body = place
 		}
 
-		answer, err := h.send(ctx, http.MethodPost, "/v1/orders/"+id+"/"+s.command, body,
+		resp, err := h.send(ctx, http.MethodPost, "/v1/orders/"+id+"/"+s.command, body,
 			fmt.Sprintf("Idempotency-Key: %s-%d", id, i))
 		if err != nil {
 			return o, err
@@ -165,22 +166,22 @@ func (h *HTTP) order(ctx context.Context, id string, n int) (model.Order, error)
 			Code    string
 			State   struct{ PaidAt string }
 		}
-		if err := json.Unmarshal(answer.Body, &got); err != nil {
-			return o, fmt.Errorf("%s: %w: %s", s.command, err, answer)
+		if err := json.Unmarshal(resp.Body, &got); err != nil {
+			return o, fmt.Errorf("%s: %w: %s", s.command, err, resp)
 		}
 
 		want := http.StatusOK
-		if s.refused != "" {
+		if s.rejection != "" {
 			want = http.StatusConflict
 		}
-		if answer.Status != want || got.Code != s.refused || got.Version != s.version {
-			return o, fmt.Errorf("%s: want %d %q and version %d: %s", s.command, want, s.refused, s.version, answer)
+		if resp.Status != want || got.Code != s.rejection || got.Version != s.version {
+			return o, fmt.Errorf("%s: want %d %q and version %d: %s", s.command, want, s.rejection, s.version, resp)
 		}
 		if s.command == "pay" {
 			o.Day = got.State.PaidAt[:len("2026-01-31")]
 		}
 
-		position = answer.Header.Get("Cqrs-Position")
+		position = resp.Header.Get("Cqrs-Position")
 	}
 
 	if !h.Read {
@@ -190,8 +191,8 @@ func (h *HTTP) order(ctx context.Context, id string, n int) (model.Order, error)
 	return o, h.read(ctx, id, n, position)
 }
 
-// read checks that the row, a search and the history have an order's last event, at one position. They take turns to be
-// first, because the others catch up meanwhile.
+// read verifies that the row, a search and the history all contain an order's last event at the given position. The
+// order of the three reads rotates, because the later read models catch up while the first read waits.
 func (h *HTTP) read(ctx context.Context, id string, n int, position string) error {
 	row := fmt.Sprintf(`"id":%q,"version":4,`, id)
 	reads := []struct{ path, want string }{
@@ -201,36 +202,36 @@ func (h *HTTP) read(ctx context.Context, id string, n int, position string) erro
 	}
 	for i := range reads {
 		r := reads[(n+i)%len(reads)]
-		a, err := h.send(ctx, http.MethodGet, r.path, "", "Cqrs-After: "+position)
+		resp, err := h.send(ctx, http.MethodGet, r.path, "", "Cqrs-After: "+position)
 		if err != nil {
 			return err
 		}
-		if a.Status != http.StatusOK || !strings.Contains(string(a.Body), r.want) {
-			return fmt.Errorf("%s after the command at %s lacks %s: %s", r.path, position, r.want, a)
+		if resp.Status != http.StatusOK || !strings.Contains(string(resp.Body), r.want) {
+			return fmt.Errorf("%s after the command at %s lacks %s: %s", r.path, position, r.want, resp)
 		}
 	}
 
 	return nil
 }
 
-// send repeats a request until it has an answer. 503, 504 and a broken connection are none.
-func (h *HTTP) send(ctx context.Context, method, path, body, header string) (a harness.Response, err error) {
+// send repeats a request until it gets a final response. Status 503, status 504 and a broken connection are not final.
+func (h *HTTP) send(ctx context.Context, method, path, body, header string) (resp harness.Response, err error) {
 	err = harness.Until(h.RetryTimeout, func() error {
 		if ctx.Err() != nil {
 			return nil
 		}
 
 		began := time.Now()
-		a, err = harness.Request(ctx, method, h.API+path, body, header,
+		resp, err = harness.Request(ctx, method, h.API+path, body, header,
 			fmt.Sprintf("Prefer: wait=%d", cmp.Or(h.Wait, 5)))
 		switch {
 		case err != nil:
 			h.broken.Add(1)
-		case a.Status == http.StatusServiceUnavailable:
+		case resp.Status == http.StatusServiceUnavailable:
 			h.unavailable.Add(1)
-		case a.Status == http.StatusGatewayTimeout:
+		case resp.Status == http.StatusGatewayTimeout:
 			h.timedOut.Add(1)
-		default: // the caller checks whether it is right
+		default: // the caller checks whether the response is correct
 			h.mu.Lock()
 			h.mu.slowest = max(h.mu.slowest, time.Since(began))
 			h.mu.Unlock()
@@ -238,7 +239,7 @@ func (h *HTTP) send(ctx context.Context, method, path, body, header string) (a h
 		}
 
 		if err == nil {
-			err = fmt.Errorf("no answer: %s", a)
+			err = fmt.Errorf("no final response: %s", resp)
 		}
 		if h.OnRetry != nil {
 			h.OnRetry(path, time.Since(began), err)
@@ -246,5 +247,5 @@ func (h *HTTP) send(ctx context.Context, method, path, body, header string) (a h
 
 		return err
 	})
-	return a, errors.Join(err, ctx.Err())
+	return resp, errors.Join(err, ctx.Err())
 }

@@ -37,16 +37,16 @@ func (p *problems) join() error {
 	return errors.Join(p.list...)
 }
 
-type commandAt struct {
+type commandPosition struct {
 	aggregate string
 	partition int32
 	offset    int64
 }
 
-type streamOf struct{ aggregate, id string }
+type streamKey struct{ aggregate, id string }
 
-type commandOf struct {
-	streamOf
+type commandKey struct {
+	streamKey
 	commandID string
 }
 
@@ -59,10 +59,10 @@ type commandOf struct {
 //   - All records of a stream are on its partition.
 func (l *Log) Check() error {
 	p := &problems{}
-	commands := map[commandAt]*Record{}
+	commands := map[commandPosition]*Record{}
 	for i := range l.Commands {
 		c := &l.Commands[i]
-		commands[commandAt{c.Aggregate, c.Partition, c.Offset}] = c
+		commands[commandPosition{c.Aggregate, c.Partition, c.Offset}] = c
 	}
 
 	events := l.checkEvents(p, commands)
@@ -70,13 +70,13 @@ func (l *Log) Check() error {
 	return p.join()
 }
 
-// checkEvents returns the events of each command.
-func (l *Log) checkEvents(p *problems, commands map[commandAt]*Record) map[commandAt][]*Record {
-	versions := map[streamOf]int64{}
-	recorded := map[streamOf]time.Time{}
-	by := map[commandAt][]*Record{}
-	cause := map[commandOf]commandAt{}
-	last := map[string]commandAt{} // by partition
+// checkEvents checks the rules for events and returns the events of each command.
+func (l *Log) checkEvents(p *problems, commands map[commandPosition]*Record) map[commandPosition][]*Record {
+	versions := map[streamKey]int64{}
+	recorded := map[streamKey]time.Time{}
+	eventsByCommand := map[commandPosition][]*Record{}
+	cause := map[commandKey]commandPosition{}
+	last := map[string]commandPosition{} // by partition
 	for i := range l.Events {
 		e := &l.Events[i]
 		if !e.Transactional {
@@ -84,7 +84,7 @@ func (l *Log) checkEvents(p *problems, commands map[commandAt]*Record) map[comma
 			continue
 		}
 
-		stream := streamOf{e.Aggregate, e.Key}
+		stream := streamKey{e.Aggregate, e.Key}
 		version, err := e.number("ce_streamversion")
 		if err != nil {
 			p.add("%w", err)
@@ -116,7 +116,7 @@ func (l *Log) checkEvents(p *problems, commands map[commandAt]*Record) map[comma
 			continue
 		}
 
-		command := commandAt{e.Aggregate, e.Partition, offset}
+		command := commandPosition{e.Aggregate, e.Partition, offset}
 		c := commands[command]
 		if c == nil || c.Key != e.Key {
 			p.add("%s: its stream has no command at offset %d", e, offset)
@@ -127,34 +127,37 @@ func (l *Log) checkEvents(p *problems, commands map[commandAt]*Record) map[comma
 			p.add("%s: caused by %q, but the command at offset %d is %q", e, e.Headers["ce_causationid"], offset, id)
 		}
 
-		byID := commandOf{stream, commandID(c)}
+		byID := commandKey{stream, commandID(c)}
 		if earlier, ok := cause[byID]; ok && earlier != command {
 			p.add("%s: command %q has events from both offset %d and %d", e, byID.commandID, earlier.offset, offset)
 		}
 
 		cause[byID] = command
 		partition := fmt.Sprintf("%s/%d", e.Aggregate, e.Partition)
-		if before, ok := last[partition]; ok &&
-			(before.offset > command.offset || before.offset == command.offset && ended(by[before])) {
-			p.add("%s: an event of command %d follows those of command %d", e, command.offset, before.offset)
-		} else if ok && before != command && !ended(by[before]) {
-			p.add("%s: the previous command, %d, has no event marked as last", e, before.offset)
+		if before, ok := last[partition]; ok {
+			complete := endsWithLastEvent(eventsByCommand[before])
+			switch {
+			case before.offset > command.offset, before.offset == command.offset && complete:
+				p.add("%s: an event of command %d follows those of command %d", e, command.offset, before.offset)
+			case before != command && !complete:
+				p.add("%s: the previous command, %d, has no event marked as last", e, before.offset)
+			}
 		}
 
 		last[partition] = command
-		by[command] = append(by[command], e)
+		eventsByCommand[command] = append(eventsByCommand[command], e)
 	}
 
 	for partition, command := range last {
-		if !ended(by[command]) {
+		if !endsWithLastEvent(eventsByCommand[command]) {
 			p.add("%s: the last command, %d, has no event marked as last", partition, command.offset)
 		}
 	}
 
-	return by
+	return eventsByCommand
 }
 
-func ended(events []*Record) bool {
+func endsWithLastEvent(events []*Record) bool {
 	return events[len(events)-1].Headers["ce_lastofcommand"] == "1"
 }
 
@@ -166,8 +169,8 @@ func commandID(c *Record) string {
 	return fmt.Sprintf("%d-%d", c.Partition, c.Offset)
 }
 
-func (l *Log) checkOutcomes(p *problems, commands map[commandAt]*Record, events map[commandAt][]*Record) {
-	seen := map[commandAt]bool{}
+func (l *Log) checkOutcomes(p *problems, commands map[commandPosition]*Record, events map[commandPosition][]*Record) {
+	seen := map[commandPosition]bool{}
 	for i := range l.Outcomes {
 		o := &l.Outcomes[i]
 		offset, err := o.number("ce_commandoffset")
@@ -176,7 +179,7 @@ func (l *Log) checkOutcomes(p *problems, commands map[commandAt]*Record, events 
 			continue
 		}
 
-		at := commandAt{o.Aggregate, o.Partition, offset}
+		at := commandPosition{o.Aggregate, o.Partition, offset}
 		c := commands[at]
 		switch {
 		case !o.Transactional:
@@ -210,10 +213,10 @@ func (l *Log) checkOutcomes(p *problems, commands map[commandAt]*Record, events 
 		}
 
 		for i, e := range m.Events {
-			if got := fmt.Sprintf("%s/%d", o.Key, e.Sequence); appended[i].Headers["ce_id"] != got ||
-				appended[i].Headers["ce_type"] != e.Type {
-				p.add("%s: the outcome names %s %s, the log has %s %s",
-					o, e.Type, got, appended[i].Headers["ce_type"], appended[i].Headers["ce_id"])
+			id := fmt.Sprintf("%s/%d", o.Key, e.Sequence)
+			headers := appended[i].Headers
+			if headers["ce_id"] != id || headers["ce_type"] != e.Type {
+				p.add("%s: the outcome names %s %s, the log has %s %s", o, e.Type, id, headers["ce_type"], headers["ce_id"])
 			}
 		}
 	}

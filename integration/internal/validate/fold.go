@@ -14,7 +14,7 @@ import (
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
-// Shop folds the orders out of their events.
+// Shop computes the orders from their events.
 func (l *Log) Shop() (model.Shop, error) {
 	shop := model.Shop{}
 	for i := range l.Events {
@@ -74,7 +74,7 @@ func (l *Log) Shop() (model.Shop, error) {
 	return shop, nil
 }
 
-// Customers folds the customers out of their events. It returns an error if an order is recorded twice.
+// Customers computes the customers from their events. It returns an error if an order is recorded twice.
 func (l *Log) Customers() (map[string]model.Customer, error) {
 	out := map[string]model.Customer{}
 	orders := map[string]string{}

@@ -43,7 +43,7 @@ func (r *Record) number(header string) (int64, error) {
 	return n, nil
 }
 
-// Log has the committed records of the topics. Those of a partition are in the order of their offsets.
+// Log holds the committed records of the topics. The records of a partition are in the order of their offsets.
 type Log struct {
 	Commands []Record
 	Events   []Record
@@ -53,17 +53,18 @@ type Log struct {
 }
 
 // Ends returns the sum of the end offsets of topics such as "order.events", as a cheap measure of progress.
-func Ends(ctx context.Context, admin *kadm.Client, g harness.Target, topics ...string) (sum int64, err error) {
+func Ends(ctx context.Context, admin *kadm.Client, system harness.Target, topics ...string) (sum int64, err error) {
 	names := make([]string, len(topics))
 	for i, topic := range topics {
-		names[i] = g.Topic(topic)
+		names[i] = system.Topic(topic)
 	}
 
 	listed, err := admin.ListEndOffsets(ctx, names...)
-	if err == nil {
-		err = listed.Error()
-	}
 	if err != nil {
+		return 0, err
+	}
+
+	if err := listed.Error(); err != nil {
 		return 0, err
 	}
 
@@ -72,7 +73,7 @@ func Ends(ctx context.Context, admin *kadm.Client, g harness.Target, topics ...s
 }
 
 // ReadLog reads all topics up to their current ends. No transaction may be open.
-func ReadLog(ctx context.Context, g harness.Target) (*Log, error) {
+func ReadLog(ctx context.Context, system harness.Target) (*Log, error) {
 	ctx, cancel := context.WithTimeout(ctx, harness.Timeout)
 	defer cancel()
 	l := &Log{}
@@ -88,13 +89,13 @@ func ReadLog(ctx context.Context, g harness.Target) (*Log, error) {
 			"events":   &l.Events,
 			"outcomes": &l.Outcomes,
 		} {
-			topic := g.Topic(a + "." + name)
+			topic := system.Topic(a + "." + name)
 			targets[topic] = target{a, into}
 			topics = append(topics, topic)
 		}
 	}
 
-	cl, err := kafkaclient.NewReader([]kgo.Opt{kgo.SeedBrokers(g.Seeds()...), kgo.DisableClientMetrics()},
+	cl, err := kafkaclient.NewReader([]kgo.Opt{kgo.SeedBrokers(system.Seeds()...), kgo.DisableClientMetrics()},
 		kgo.ConsumeTopics(topics...),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.KeepControlRecords(),
 		kgo.FetchMaxWait(100*time.Millisecond))
@@ -103,28 +104,29 @@ func ReadLog(ctx context.Context, g harness.Target) (*Log, error) {
 	}
 	defer cl.Close()
 	ends, err := kadm.NewClient(cl.Client).ListEndOffsets(ctx, topics...)
-	if err == nil {
-		err = ends.Error()
-	}
 	if err != nil {
 		return nil, err
 	}
 
-	left := map[string]map[int32]bool{}
+	if err := ends.Error(); err != nil {
+		return nil, err
+	}
+
+	unread := map[string]map[int32]bool{}
 	ends.Each(func(o kadm.ListedOffset) {
 		l.partitions = max(l.partitions, o.Partition+1)
 		if o.Offset > 0 {
-			if left[o.Topic] == nil {
-				left[o.Topic] = map[int32]bool{}
+			if unread[o.Topic] == nil {
+				unread[o.Topic] = map[int32]bool{}
 			}
 
-			left[o.Topic][o.Partition] = true
+			unread[o.Topic][o.Partition] = true
 		}
 	})
-	for len(left) > 0 {
+	for len(unread) > 0 {
 		fetches := cl.PollFetches(ctx)
 		if err := ctx.Err(); err != nil {
-			return nil, fmt.Errorf("read the log, partitions left: %v: %w", left, err)
+			return nil, fmt.Errorf("read the log, partitions left: %v: %w", unread, err)
 		}
 
 		if err := fetches.Err(); err != nil {
@@ -138,10 +140,10 @@ func ReadLog(ctx context.Context, g harness.Target) (*Log, error) {
 				*to.into = append(*to.into, record(to.aggregate, r))
 			}
 
-			if r.Offset >= end.Offset-1 { // on transactional topics, the last one is a marker
-				delete(left[r.Topic], r.Partition)
-				if len(left[r.Topic]) == 0 {
-					delete(left, r.Topic)
+			if r.Offset >= end.Offset-1 { // on transactional topics, the last record is a marker
+				delete(unread[r.Topic], r.Partition)
+				if len(unread[r.Topic]) == 0 {
+					delete(unread, r.Topic)
 				}
 			}
 		})

@@ -15,8 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/model"
 )
 
-// Everything compares the log, the SQL read models, history and search with the expected orders, and checks the rules
-// of the log. All events must have been applied before.
+// Everything compares the log, the SQL read models, the history and the search with the expected orders, and checks the
+// rules of the log. All events must already have been applied.
 func Everything(ctx context.Context, g harness.Target, want model.Shop) error {
 	l, err := ReadLog(ctx, g)
 	if err != nil {
@@ -24,32 +24,32 @@ func Everything(ctx context.Context, g harness.Target, want model.Shop) error {
 	}
 
 	var all []error
-	part := func(name string, err error) {
+	report := func(name string, err error) {
 		if err != nil {
 			all = append(all, fmt.Errorf("%s:\n%w", name, err))
 		}
 	}
-	part("the log", l.Check())
+	report("the log", l.Check())
 	shop, err := l.Shop()
-	part("orders folded from the log", errors.Join(err, differ(want, shop)))
+	report("orders folded from the log", errors.Join(err, diff(want, shop)))
 	customers, err := l.Customers()
-	part("customers folded from the log", errors.Join(err, differ(want.Customers(), customers)))
-	part("SQL", SQL(ctx, g, want))
-	part("history", l.history(ctx, g))
-	part("search", Search(ctx, g, want))
+	report("customers folded from the log", errors.Join(err, diff(want.Customers(), customers)))
+	report("SQL", SQL(ctx, g, want))
+	report("history", l.history(ctx, g))
+	report("search", Search(ctx, g, want))
 	return errors.Join(all...)
 }
 
-// differ compares two maps and lists the first differences.
-func differ[V comparable](want, got map[string]V) error {
+// diff compares two maps and lists the first differences.
+func diff[V comparable](want, got map[string]V) error {
 	p := &problems{}
 	keys := maps.Clone(want)
 	maps.Copy(keys, got)
 	for _, k := range slices.Sorted(maps.Keys(keys)) {
 		w, wanted := want[k]
-		g, there := got[k]
+		g, exists := got[k]
 		switch {
-		case !there:
+		case !exists:
 			p.add("%s is missing", k)
 		case !wanted:
 			p.add("%s should not exist: %+v", k, g)
@@ -61,8 +61,8 @@ func differ[V comparable](want, got map[string]V) error {
 	return p.join()
 }
 
-// rows returns the rows of a query by their first column.
-func rows[V any](ctx context.Context, c *pgx.Conn, sql string, scan func(*V) []any) (map[string]V, error) {
+// queryByKey returns the rows of a query by their first column.
+func queryByKey[V any](ctx context.Context, c *pgx.Conn, sql string, scan func(*V) []any) (map[string]V, error) {
 	found, err := c.Query(ctx, sql)
 	if err != nil {
 		return nil, err
@@ -93,25 +93,27 @@ func SQL(ctx context.Context, g harness.Target, want model.Shop) error {
 		return err
 	}
 	defer func() { _ = c.Close(ctx) }()
-	orders, err := rows(ctx, c, `SELECT id, customer, status, version,
+	orders, err := queryByKey(ctx, c, `SELECT id, customer, status, version,
 			(SELECT sum((l->>'quantity')::bigint)::bigint FROM jsonb_array_elements(state->'lines') AS l),
 			(100 * total)::bigint, coalesce(to_char(paid_at AT TIME ZONE 'UTC', 'YYYY-MM-DD'), '')
 		FROM orders WHERE total_currency = 'USD'`, func(o *model.Order) []any {
 		return []any{&o.Customer, &o.Status, &o.Version, &o.Units, &o.Cents, &o.Day}
 	})
-	all := []error{err, differ(want, orders)}
-	customers, err := rows(ctx, c,
-		`SELECT id, orders::bigint, units::bigint, (100 * spent)::bigint, to_char(first_purchase AT TIME ZONE 'UTC', 'YYYY-MM-DD'),
+	all := []error{err, diff(want, orders)}
+	customers, err := queryByKey(ctx, c,
+		`SELECT id, orders::bigint, units::bigint, (100 * spent)::bigint,
+		to_char(first_purchase AT TIME ZONE 'UTC', 'YYYY-MM-DD'),
 		to_char(last_purchase AT TIME ZONE 'UTC', 'YYYY-MM-DD') FROM customers WHERE spent_currency = 'USD'`,
 		func(c *model.Customer) []any { return []any{&c.Orders, &c.Units, &c.Cents, &c.First, &c.Last} })
-	all = append(all, err, differ(want.Customers(), customers))
-	days, err := rows(ctx, c, `SELECT day::text, orders, units, revenue_cents FROM daily_sales WHERE currency = 'USD'`,
+	all = append(all, err, diff(want.Customers(), customers))
+	days, err := queryByKey(ctx, c,
+		`SELECT day::text, orders, units, revenue_cents FROM daily_sales WHERE currency = 'USD'`,
 		func(d *model.Day) []any { return []any{&d.Orders, &d.Units, &d.Cents} })
-	return errors.Join(append(all, err, differ(want.Days(), days))...)
+	return errors.Join(append(all, err, diff(want.Days(), days))...)
 }
 
-// history compares the history of all streams with the log. It must have every event with its position, and every
-// outcome once.
+// history compares the history of all streams with the log. The history must contain every event with its position, and
+// every outcome exactly once.
 func (l *Log) history(ctx context.Context, g harness.Target) error {
 	c, err := g.SQL(ctx)
 	if err != nil {
@@ -135,29 +137,31 @@ func (l *Log) history(ctx context.Context, g harness.Target) error {
 		want[e.Aggregate+"/"+e.Headers["ce_id"]] = place{e.Headers["ce_type"], e.Partition, e.Offset, command}
 	}
 
-	got, err := rows(ctx, c,
-		`SELECT aggregate || '/' || stream || '/' || version, type, partition, event_offset, command_offset FROM history_events WHERE aggregate IN ('order', 'customer')`,
+	got, err := queryByKey(ctx, c,
+		`SELECT aggregate || '/' || stream || '/' || version, type, partition, event_offset, command_offset
+		FROM history_events WHERE aggregate IN ('order', 'customer')`,
 		func(p *place) []any { return []any{&p.Type, &p.Partition, &p.Offset, &p.Command} })
-	all := []error{err, differ(want, got)}
+	all := []error{err, diff(want, got)}
 	outcomes := map[string]string{}
 	for i := range l.Outcomes {
 		o := &l.Outcomes[i]
-		outcomes[fmt.Sprintf("%s/%d@%s", o.Aggregate, o.Partition,
-			o.Headers["ce_commandoffset"])] = o.Headers["ce_causationid"]
+		key := fmt.Sprintf("%s/%d@%s", o.Aggregate, o.Partition, o.Headers["ce_commandoffset"])
+		outcomes[key] = o.Headers["ce_causationid"]
 	}
 
 	// Only the log has the number of outcomes, so Complete cannot wait for them.
 	err = harness.Until(30*time.Second, func() error {
-		there, err := rows(ctx, c,
-			`SELECT aggregate || '/' || partition || '@' || command_offset, command_id FROM history_outcomes WHERE aggregate IN ('order', 'customer')`,
+		found, err := queryByKey(ctx, c,
+			`SELECT aggregate || '/' || partition || '@' || command_offset, command_id
+			FROM history_outcomes WHERE aggregate IN ('order', 'customer')`,
 			func(id *string) []any { return []any{id} })
-		return errors.Join(err, differ(outcomes, there))
+		return errors.Join(err, diff(outcomes, found))
 	})
 	return errors.Join(append(all, err)...)
 }
 
-// everyOrder is a search that finds every order of the tests: what they sell is a "cd", or its customer is called
-// cdnow.
+// everyOrder is a search term that finds every order of the tests. Each order either contains the article "cd" or has a
+// customer whose name starts with "cdnow".
 const everyOrder = "cd"
 
 // Search compares all orders that a search finds, page by page, with the expected ones.
@@ -204,15 +208,15 @@ func Search(ctx context.Context, g harness.Target, want model.Shop) error {
 		}
 
 		if page.Cursor == "" {
-			return differ(want, got)
+			return diff(want, got)
 		}
 
 		path = harness.Query("/v1/orders", append(query, "cursor", page.Cursor)...)
 	}
 }
 
-// Complete returns an error until the read models have all expected orders. It is a cheap check to wait for before a
-// call of Everything.
+// Complete returns an error until the read models contain all expected orders. It is cheap, so tests poll it before
+// they call Everything.
 func Complete(ctx context.Context, g harness.Target, want model.Shop) error {
 	c, err := g.SQL(ctx)
 	if err != nil {
@@ -256,10 +260,8 @@ func Complete(ctx context.Context, g harness.Target, want model.Shop) error {
 			}
 		}
 	}
-	if err := g.Get(ctx, harness.Query("/v1/orders", "q", everyOrder, "facets", "status", "limit", "1"),
-		func(b []byte) error {
-			return json.Unmarshal(b, &found)
-		}); err != nil {
+	path := harness.Query("/v1/orders", "q", everyOrder, "facets", "status", "limit", "1")
+	if err := g.Get(ctx, path, func(b []byte) error { return json.Unmarshal(b, &found) }); err != nil {
 		return err
 	}
 
@@ -284,7 +286,7 @@ func Complete(ctx context.Context, g harness.Target, want model.Shop) error {
 	return nil
 }
 
-// Sales is the API's answer about daily sales.
+// Sales is the API's response with the daily sales.
 type Sales struct{ Items []struct{ Orders int64 } }
 
 // Orders returns the number of orders of all days.

@@ -9,9 +9,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
-// Progress measures the progress of the roles of a system. It asks the servers, so it also works while a role is dead.
-// Some methods count offsets. There are at least as many offsets as records, because of transaction markers and aborted
-// records, so a role that has processed fewer offsets than there are records has not finished.
+// Progress measures the progress of the roles of a system. It queries Kafka and PostgreSQL, so it also works while a
+// role is dead. Some methods count offsets. Because of transaction markers and aborted records, there are at least as
+// many offsets as records. A role that has processed fewer offsets than there are records has therefore not finished.
 type Progress struct {
 	target harness.Target
 	admin  *kadm.Client
@@ -51,7 +51,8 @@ func (p *Progress) Orders(ctx context.Context) (n int64, err error) {
 // Search returns the offsets that the search index has processed.
 func (p *Progress) Search(ctx context.Context) (n int64, err error) {
 	err = p.sql.QueryRow(ctx, `SELECT coalesce(sum(c.next_offset), 0)::bigint FROM checkpoints c
-		JOIN projections p ON p.projection = c.projection AND p.active_version = c.version WHERE c.projection = 'orders_search'`).Scan(&n)
+		JOIN projections p ON p.projection = c.projection AND p.active_version = c.version
+		WHERE c.projection = 'orders_search'`).Scan(&n)
 	return n, err
 }
 

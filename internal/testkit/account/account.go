@@ -1,5 +1,5 @@
-// Package account is the smallest aggregate that does something: an account that accepts deposits. Only tests use it,
-// where the sample shop would be too much.
+// Package account is a minimal aggregate: an account that accepts deposits. Only tests use it, where the sample shop
+// would be too complex.
 package account
 
 import (
@@ -40,6 +40,6 @@ func Deposit(c decider.Command, s *benchv1.AccountState, cmd *benchv1.Deposit) (
 }
 
 func deposited(s *benchv1.AccountState, e *benchv1.Deposited) {
-	s.Balance = s.Balance + e.Amount
+	s.Balance += e.Amount
 	s.Padding = make([]byte, StateSize)
 }

@@ -1,5 +1,5 @@
-// Package elastictest has a fake of the parts of Elasticsearch that cqrsflow uses. It answers searches as a
-// test says.
+// Package elastictest provides a fake of the parts of Elasticsearch that cqrsflow uses. The test supplies the responses
+// to searches.
 package elastictest
 
 import (
@@ -24,15 +24,15 @@ type Server struct {
 	t    testing.TB
 	http *httptest.Server
 
-	mu      sync.Mutex
-	indexes map[string]*index
-	made    int
-	deleted []map[string]string
-	refuse  func(id string) int
-	search  func(body string) string
-	bulks   int
-	fresh   int
-	partial int // the number of the refresh that fails
+	mu             sync.Mutex
+	indexes        map[string]*index
+	created        int
+	deleted        []map[string]string
+	reject         func(id string) int
+	search         func(body string) string
+	bulks          int
+	refreshes      int
+	failingRefresh int // the number of the refresh that fails
 }
 
 type index struct {
@@ -65,18 +65,19 @@ func (s *Server) Client() *mirror.Client {
 	return c
 }
 
-// Reject sets what answers for each document that is sent: an HTTP status, or 0 to accept it.
+// Reject sets the function that chooses the result for each document in a bulk request. The function returns an HTTP
+// status, or 0 to accept the document.
 func (s *Server) Reject(status func(id string) int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.refuse = status
+	s.reject = status
 }
 
-// Search sets what answers searches, in JSON.
-func (s *Server) Search(answer func(body string) string) {
+// Search sets the function that returns the JSON response to a search request.
+func (s *Server) Search(respond func(body string) string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.search = answer
+	s.search = respond
 }
 
 // Names returns the names of all indexes, sorted.
@@ -90,14 +91,14 @@ func (s *Server) Names() []string {
 func (s *Server) Documents(name string) map[string]string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if x := s.indexes[name]; x != nil {
-		return maps.Clone(x.documents)
+	if idx := s.indexes[name]; idx != nil {
+		return maps.Clone(idx.documents)
 	}
 
 	return nil
 }
 
-// Deleted returns what was in the indexes that have been deleted, in that order.
+// Deleted returns the documents of each deleted index, in the order of deletion.
 func (s *Server) Deleted() []map[string]string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -115,14 +116,14 @@ func (s *Server) Bulks() int {
 func (s *Server) Refreshes() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.fresh
+	return s.refreshes
 }
 
 // FailRefresh makes the nth refresh from now fail on one shard.
 func (s *Server) FailRefresh(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.partial = s.fresh + n
+	s.failingRefresh = s.refreshes + n
 }
 
 // ServeHTTP implements http.Handler.
@@ -133,7 +134,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 
 	s.mu.Lock()
-	status, out := s.answer(r, strings.Trim(r.URL.Path, "/"), body)
+	status, out := s.handle(r, strings.Trim(r.URL.Path, "/"), body)
 	s.mu.Unlock()
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
@@ -142,11 +143,11 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 type object = map[string]any
 
-func refused(status int, typ string) (int, any) {
+func errorResponse(status int, typ string) (int, any) {
 	return status, object{"status": status, "error": object{"type": typ, "reason": "no"}}
 }
 
-func (s *Server) answer(r *http.Request, path string, body []byte) (int, any) {
+func (s *Server) handle(r *http.Request, path string, body []byte) (int, any) {
 	name, rest, _ := strings.Cut(path, "/")
 	if prefix, ok := strings.CutSuffix(name, "*"); ok {
 		found := object{}
@@ -164,42 +165,42 @@ func (s *Server) answer(r *http.Request, path string, body []byte) (int, any) {
 		return s.bulk(s.indexes[strings.TrimSuffix(name, "-write")], body)
 	}
 
-	x := s.indexes[name]
+	idx := s.indexes[name]
 	switch {
-	case r.Method == http.MethodPut && rest == "" && x != nil:
-		return refused(http.StatusBadRequest, "resource_already_exists_exception")
+	case r.Method == http.MethodPut && rest == "" && idx != nil:
+		return errorResponse(http.StatusBadRequest, "resource_already_exists_exception")
 	case r.Method == http.MethodPut && rest == "":
-		s.made++
+		s.created++
 		s.indexes[name] = &index{
-			uuid:      fmt.Sprint("uuid-", s.made),
+			uuid:      fmt.Sprint("uuid-", s.created),
 			documents: map[string]string{},
 			versions:  map[string]int64{},
 		}
-	case x == nil && r.Method == http.MethodDelete: // ignore_unavailable
-	case x == nil:
-		return refused(http.StatusNotFound, "index_not_found_exception")
+	case idx == nil && r.Method == http.MethodDelete: // ignore_unavailable
+	case idx == nil:
+		return errorResponse(http.StatusNotFound, "index_not_found_exception")
 	case r.Method == http.MethodDelete:
-		s.deleted = append(s.deleted, x.documents)
+		s.deleted = append(s.deleted, idx.documents)
 		delete(s.indexes, name)
 	case rest == "_refresh":
-		s.fresh++
-		if s.fresh == s.partial {
+		s.refreshes++
+		if s.refreshes == s.failingRefresh {
 			return http.StatusOK, object{"_shards": object{"failed": 1}}
 		}
 	case rest == "_search" && s.search != nil:
 		return http.StatusOK, json.RawMessage(s.search(string(body)))
 	case rest == "_settings":
-		return http.StatusOK, object{name: object{"settings": object{"index": object{"uuid": x.uuid}}}}
+		return http.StatusOK, object{name: object{"settings": object{"index": object{"uuid": idx.uuid}}}}
 	default:
-		s.t.Errorf("the fake of Elasticsearch does not know %s %s", r.Method, path)
+		s.t.Errorf("the fake of Elasticsearch does not support %s %s", r.Method, path)
 	}
 
 	return http.StatusOK, object{}
 }
 
-// bulk applies actions as Elasticsearch does for external versions, also of the same one. If the alias does not exist,
-// x is nil, and each action fails.
-func (s *Server) bulk(x *index, body []byte) (int, any) {
+// bulk applies actions as Elasticsearch does with the version type external_gte, which also accepts an equal version.
+// If the alias does not exist, idx is nil and every action fails.
+func (s *Server) bulk(idx *index, body []byte) (int, any) {
 	items := []object{}
 	lines := bytes.Split(bytes.TrimSuffix(body, []byte("\n")), []byte("\n"))
 	for i := 0; i < len(lines); i++ {
@@ -214,25 +215,29 @@ func (s *Server) bulk(x *index, body []byte) (int, any) {
 
 		for name, a := range action {
 			status := http.StatusOK
-			if x == nil {
+			switch {
+			case idx == nil:
 				status = http.StatusNotFound
-			} else if s.refuse != nil && s.refuse(a.ID) != 0 {
-				status = s.refuse(a.ID)
-			} else if a.Type != "external_gte" || a.Version < x.versions[a.ID] {
+			case s.reject != nil && s.reject(a.ID) != 0:
+				status = s.reject(a.ID)
+			case a.Type != "external_gte" || a.Version < idx.versions[a.ID]:
 				status = http.StatusConflict
 			}
 
 			if name == "index" {
-				i++
+				i++ // the next line is the document
 			}
 
 			item := object{"status": status}
-			if status != http.StatusOK {
-				item["error"] = object{"type": "no", "reason": "refused by the fake"}
-			} else if x.versions[a.ID] = a.Version; name == "index" {
-				x.documents[a.ID] = string(lines[i])
-			} else {
-				delete(x.documents, a.ID)
+			switch {
+			case status != http.StatusOK:
+				item["error"] = object{"type": "no", "reason": "rejected by the fake"}
+			case name == "index":
+				idx.versions[a.ID] = a.Version
+				idx.documents[a.ID] = string(lines[i])
+			default:
+				idx.versions[a.ID] = a.Version
+				delete(idx.documents, a.ID)
 			}
 
 			items = append(items, object{name: item})

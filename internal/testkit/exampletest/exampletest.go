@@ -1,5 +1,5 @@
-// Package exampletest builds docs/examples/ticket for tests, in a separate module, as its users do. There it cannot
-// import internal packages.
+// Package exampletest builds docs/examples/ticket for tests. It builds the example in a separate module, as users do,
+// so the example cannot import internal packages.
 package exampletest
 
 import (
@@ -13,10 +13,10 @@ import (
 	"strings"
 )
 
-const us = "github.com/cqrsflow/cqrsflow"
+const module = "github.com/cqrsflow/cqrsflow"
 
-// Build builds the example's program in the empty folder dir and returns its path. If shop is true, it has the sample
-// shop. Otherwise it is the program as it is documented, and its tests run first.
+// Build builds the example's program in the empty directory dir and returns the program's path. If shop is true, the
+// program also contains the sample shop. Otherwise it is exactly the documented program, and its tests run first.
 func Build(dir string, shop bool) (string, error) {
 	_, file, _, _ := runtime.Caller(0)
 	root := filepath.Join(filepath.Dir(file), "../../..")
@@ -31,16 +31,18 @@ func Build(dir string, shop bool) (string, error) {
 			return "", err
 		}
 
-		with := strings.NewReplacer("Main(parts...)",
-			"Main(append(append(parts, elasticsearch.Part()), shop.Parts()...)...)", "import (",
-			"import (\n\t"+strconv.Quote(us+"/examples/shop")+"\n\t"+strconv.Quote(us+"/consumers/elasticsearch")).
-			Replace(string(text))
-		if err := os.WriteFile(parts, []byte(with), 0o644); err != nil {
+		imports := "import (\n\t" + strconv.Quote(module+"/examples/shop") +
+			"\n\t" + strconv.Quote(module+"/consumers/elasticsearch")
+		withShop := strings.NewReplacer(
+			"Main(parts...)", "Main(append(append(parts, elasticsearch.Part()), shop.Parts()...)...)",
+			"import (", imports,
+		).Replace(string(text))
+		if err := os.WriteFile(parts, []byte(withShop), 0o644); err != nil {
 			return "", err
 		}
 	}
 
-	// This module's own versions replace `go mod tidy`, which would need a network.
+	// Copy this module's dependency versions instead of running `go mod tidy`, which would need a network.
 	mod, err := os.ReadFile(filepath.Join(root, "go.mod"))
 	if err != nil {
 		return "", err
@@ -51,8 +53,8 @@ func Build(dir string, shop bool) (string, error) {
 		return "", err
 	}
 
-	mod = bytes.Replace(mod, []byte("module "+us), []byte("module example.com/shop"), 1)
-	mod = fmt.Appendf(mod, "\nrequire %s v0.0.0\n\nreplace %s => %q\n", us, us, root)
+	mod = bytes.Replace(mod, []byte("module "+module), []byte("module example.com/shop"), 1)
+	mod = fmt.Appendf(mod, "\nrequire %s v0.0.0\n\nreplace %s => %q\n", module, module, root)
 	for name, data := range map[string][]byte{"go.mod": mod, "go.sum": sum} {
 		if err := os.WriteFile(filepath.Join(dir, name), data, 0o644); err != nil {
 			return "", err

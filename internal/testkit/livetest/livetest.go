@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// patience only ends a test that fails.
-const patience = 2 * time.Minute
+// timeout limits the lifetime of a stream. Only a failing test reaches it.
+const timeout = 2 * time.Minute
 
 // Stream is the response to a request for server-sent events.
 type Stream struct {
@@ -34,7 +34,7 @@ func Dial(ctx context.Context, url string, headers ...string) (*Stream, error) {
 		r.Header.Set(name, value)
 	}
 
-	resp, err := http.DefaultClient.Do(r) //nolint:bodyclose // ctx does
+	resp, err := http.DefaultClient.Do(r) //nolint:bodyclose // canceling ctx closes the body
 	if err != nil {
 		return nil, err
 	}
@@ -42,10 +42,10 @@ func Dial(ctx context.Context, url string, headers ...string) (*Stream, error) {
 	return &Stream{resp, bufio.NewReader(resp.Body)}, nil
 }
 
-// Open is Dial for a stream that ends with the test. It fails unless the response has that status.
+// Open is like Dial, but the stream ends with the test. It fails the test unless the response has the given status.
 func Open(t testing.TB, status int, url string, headers ...string) *Stream {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	t.Cleanup(cancel)
 	s, err := Dial(ctx, url, headers...)
 	if err != nil {
@@ -60,8 +60,8 @@ func Open(t testing.TB, status int, url string, headers ...string) *Stream {
 	return s
 }
 
-// Next returns the data of the next event; after its type and a space, unless it is a message. At the end, the error is
-// io.EOF.
+// Next returns the data of the next event. If the event has an explicit type, the type and a space precede the data. At
+// the end of the stream, the error is io.EOF.
 func (s *Stream) Next() (text string, err error) {
 	for {
 		line, err := s.lines.ReadString('\n')
@@ -69,7 +69,8 @@ func (s *Stream) Next() (text string, err error) {
 			return "", err
 		}
 
-		switch name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ": "); {
+		name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ": ")
+		switch {
 		case name == "event":
 			text = value + " "
 		case name == "data":
@@ -83,7 +84,8 @@ func (s *Stream) Next() (text string, err error) {
 // Until returns the first event that contains want.
 func (s *Stream) Until(t testing.TB, want string) string {
 	t.Helper()
-	for last := ""; ; {
+	last := ""
+	for {
 		text, err := s.Next()
 		if err != nil {
 			t.Fatalf("no event has %s: %v, after %s", want, err, last)
@@ -96,14 +98,17 @@ func (s *Stream) Until(t testing.TB, want string) string {
 	}
 }
 
-// Ends fails unless there is only a problem with that code before the end; nothing if code is empty.
+// Ends expects a problem event with the given code, followed by the end of the stream. If code is empty, it expects
+// only the end.
 func (s *Stream) Ends(t testing.TB, code string) {
 	t.Helper()
 	text, err := s.Next()
-	if code != "" && strings.HasPrefix(text, "problem ") && strings.Contains(text, fmt.Sprintf(`"code":%q`, code)) {
+	if code != "" {
+		if !strings.HasPrefix(text, "problem ") || !strings.Contains(text, fmt.Sprintf(`"code":%q`, code)) {
+			t.Fatalf("want the problem %s, got %q, %v", code, text, err)
+		}
+
 		text, err = s.Next()
-	} else if code != "" {
-		t.Fatalf("want the problem %s, got %q, %v", code, text, err)
 	}
 
 	if !errors.Is(err, io.EOF) {

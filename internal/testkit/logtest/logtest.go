@@ -36,22 +36,22 @@ type Log struct {
 	}
 }
 
-// Command is what one command appends to a stream.
+// Command describes the events that one command appends to a stream.
 type Command struct {
 	Stream string
 	Events []proto.Message
-	// Type and Data, if set, are appended as an event as they are, before Events.
+	// Type and Data, if set, are appended unchanged as one event before Events.
 	Type string
 	Data []byte
-	// At is when the events happened; zero means when they are recorded.
+	// At is when the events happened. The default is the time when they are recorded.
 	At time.Time
-	// Recorded is when they are recorded; zero means a second after the last command, from Epoch on.
+	// Recorded is when the events are recorded. The default is Epoch plus one second for each earlier command.
 	Recorded time.Time
 	// Outcome, if set, is a command ID for which an accepted outcome is written, too.
 	Outcome string
 	// Variant is the variant that decided the command.
 	Variant string
-	// Reactions is that of the events.
+	// Reactions is copied to the envelope of each event.
 	Reactions int
 	// Skip is the number of versions to leave out before the first event.
 	Skip int
@@ -151,11 +151,11 @@ func finish(t testing.TB, writer *kgo.Client, end kgo.TransactionEndTry) {
 	}
 }
 
-// write begins a transaction with the commands' events. keep says that it will be committed.
+// write begins a transaction and writes the commands' events. willCommit reports whether the caller will commit it.
 func (l *Log) write(
 	t testing.TB,
 	writer *kgo.Client,
-	keep bool,
+	willCommit bool,
 	aggregate string,
 	commands []Command,
 ) []event.Envelope {
@@ -170,7 +170,7 @@ func (l *Log) write(
 	var recs []*kgo.Record
 	var out []event.Envelope
 	for _, c := range commands {
-		events, outcome := l.envelopes(t, aggregate, c, keep)
+		events, outcome := l.envelopes(t, aggregate, c, willCommit)
 		for i := range events {
 			recs = append(recs, enc.Event(&events[i], topology.TopicsOf("", aggregate).Events))
 		}
@@ -202,20 +202,20 @@ func (l *Log) write(
 	return out
 }
 
-func (l *Log) envelopes(t testing.TB, aggregate string, c Command, keep bool) ([]event.Envelope, *event.Outcome) {
+func (l *Log) envelopes(t testing.TB, aggregate string, c Command, willCommit bool) ([]event.Envelope, *event.Outcome) {
 	t.Helper()
 	partition := topology.PartitionOf(c.Stream, l.Partitions)
 	stream := aggregate + "/" + c.Stream
-	place := aggregate + "#" + string('0'+partition)
+	partitionKey := aggregate + "#" + string('0'+partition)
 	recorded := cmp.Or(c.Recorded, Epoch.Add(time.Duration(l.mu.n)*time.Second))
 	l.mu.n++
-	at := c.At
-	if at.IsZero() {
-		at = recorded
+	happened := c.At
+	if happened.IsZero() {
+		happened = recorded
 	}
 
 	version := l.mu.versions[stream] + event.Version(c.Skip)
-	offset := l.mu.commands[place]
+	offset := l.mu.commands[partitionKey]
 	type body struct {
 		typ  string
 		data []byte
@@ -243,7 +243,7 @@ func (l *Log) envelopes(t testing.TB, aggregate string, c Command, keep bool) ([
 			Stream:        event.StreamID(c.Stream),
 			Version:       version,
 			Type:          b.typ,
-			Time:          at,
+			Time:          happened,
 			RecordedTime:  recorded,
 			CausationID:   c.Outcome,
 			Variant:       c.Variant,
@@ -274,9 +274,9 @@ func (l *Log) envelopes(t testing.TB, aggregate string, c Command, keep bool) ([
 		}
 	}
 
-	if keep {
+	if willCommit {
 		l.mu.versions[stream] = version
-		l.mu.commands[place] = offset + 1
+		l.mu.commands[partitionKey] = offset + 1
 	}
 
 	return events, outcome

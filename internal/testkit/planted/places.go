@@ -32,26 +32,28 @@ func Records(ctx context.Context, kafka []kgo.Opt, wanted func(topic string) boo
 		return nil, err
 	}
 
-	left := map[string]map[int32]int64{}
-	at := map[string]map[int32]kgo.Offset{}
+	unreadEnds := map[string]map[int32]int64{}
+	startOffsets := map[string]map[int32]kgo.Offset{}
 	for _, topic := range topics.Names() {
 		if !wanted(topic) {
 			continue
 		}
 
 		starts, err := admin.ListStartOffsets(ctx, topic)
-		if err == nil {
-			err = starts.Error()
-		}
 		if err != nil {
 			return nil, err
 		}
 
-		ends, err := admin.ListEndOffsets(ctx, topic)
-		if err == nil {
-			err = ends.Error()
+		if err := starts.Error(); err != nil {
+			return nil, err
 		}
+
+		ends, err := admin.ListEndOffsets(ctx, topic)
 		if err != nil {
+			return nil, err
+		}
+
+		if err := ends.Error(); err != nil {
 			return nil, err
 		}
 
@@ -60,28 +62,28 @@ func Records(ctx context.Context, kafka []kgo.Opt, wanted func(topic string) boo
 				return
 			}
 
-			if left[topic] == nil {
-				left[topic] = map[int32]int64{}
-				at[topic] = map[int32]kgo.Offset{}
+			if unreadEnds[topic] == nil {
+				unreadEnds[topic] = map[int32]int64{}
+				startOffsets[topic] = map[int32]kgo.Offset{}
 			}
 
-			left[topic][o.Partition] = o.Offset
-			at[topic][o.Partition] = kgo.NewOffset().AtStart()
+			unreadEnds[topic][o.Partition] = o.Offset
+			startOffsets[topic][o.Partition] = kgo.NewOffset().AtStart()
 		})
 	}
 
-	if len(left) == 0 {
+	if len(unreadEnds) == 0 {
 		return nil, nil
 	}
 
-	reader, err := kafkaclient.NewReader(kafka, kgo.ConsumePartitions(at),
+	reader, err := kafkaclient.NewReader(kafka, kgo.ConsumePartitions(startOffsets),
 		kgo.FetchIsolationLevel(kgo.ReadUncommitted()), kgo.KeepControlRecords())
 	if err != nil {
 		return nil, err
 	}
 	defer reader.Close()
 	var out bytes.Buffer
-	for len(left) > 0 {
+	for len(unreadEnds) > 0 {
 		fetches := reader.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
 			return nil, err
@@ -97,10 +99,10 @@ func Records(ctx context.Context, kafka []kgo.Opt, wanted func(topic string) boo
 			}
 
 			out.WriteByte('\n')
-			if r.Offset+1 >= left[r.Topic][r.Partition] {
-				delete(left[r.Topic], r.Partition)
-				if len(left[r.Topic]) == 0 {
-					delete(left, r.Topic)
+			if r.Offset+1 >= unreadEnds[r.Topic][r.Partition] {
+				delete(unreadEnds[r.Topic], r.Partition)
+				if len(unreadEnds[r.Topic]) == 0 {
+					delete(unreadEnds, r.Topic)
 				}
 			}
 		})
@@ -148,7 +150,7 @@ func Stores(dirs ...string) (files, entries []byte, err error) {
 
 // entriesOf returns the keys and values of a store.
 func entriesOf(path string) (entries []byte, err error) {
-	db, err := pebble.Open(path, &pebble.Options{ReadOnly: true, Logger: quiet{}})
+	db, err := pebble.Open(path, &pebble.Options{ReadOnly: true, Logger: quietLogger{}})
 	if err != nil {
 		return nil, err
 	}
@@ -159,18 +161,18 @@ func entriesOf(path string) (entries []byte, err error) {
 	}
 
 	for it.First(); it.Valid(); it.Next() {
-		entries = append(append(append(append(entries, it.Key()...), '\n'), it.Value()...), '\n')
+		entries = fmt.Appendf(entries, "%s\n%s\n", it.Key(), it.Value())
 	}
 
 	return entries, errors.Join(it.Close(), db.Close())
 }
 
-// quiet is a pebble.Logger that discards everything but fatal errors.
-type quiet struct{}
+// quietLogger is a pebble.Logger that discards everything but fatal errors.
+type quietLogger struct{}
 
-func (quiet) Infof(string, ...any)           {}
-func (quiet) Errorf(string, ...any)          {}
-func (quiet) Fatalf(format string, a ...any) { panic(fmt.Sprintf(format, a...)) }
+func (quietLogger) Infof(string, ...any)           {}
+func (quietLogger) Errorf(string, ...any)          {}
+func (quietLogger) Fatalf(format string, a ...any) { panic(fmt.Sprintf(format, a...)) }
 
 // Querier is a connection to PostgreSQL, or a pool of them.
 type Querier interface {

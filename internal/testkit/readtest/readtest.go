@@ -30,7 +30,7 @@ import (
 // Partition is the partition of all streams.
 const Partition = 3
 
-// Side is the read side of one test.
+// Side is the read side of one test: a database with the read models, and the streams that fill them.
 type Side struct {
 	t        testing.TB
 	store    *pgstore.Store
@@ -44,7 +44,7 @@ type Side struct {
 // Projections are the names of the read models that a Side fills.
 var Projections = []string{"orders", "customers", "daily_sales", "history"}
 
-// List returns the collection of the shop's orders or customers.
+// List returns the definition of the shop's list of orders or customers.
 func List(t testing.TB, aggregate string) *listing.List {
 	t.Helper()
 	typ, ok := shoptest.Lookup(aggregate)
@@ -91,11 +91,11 @@ func New(t testing.TB) *Side {
 
 	s.store = store
 	ctx, cancel := context.WithCancel(context.Background())
-	told := make(chan error, 1)
-	go func() { told <- store.Run(ctx) }()
+	done := make(chan error, 1)
+	go func() { done <- store.Run(ctx) }()
 	t.Cleanup(func() {
 		cancel()
-		if err := <-told; err != nil {
+		if err := <-done; err != nil {
 			t.Errorf("notifier: %v", err)
 		}
 
@@ -103,10 +103,11 @@ func New(t testing.TB) *Side {
 	})
 	for _, p := range projections {
 		versions, err := store.Versions(p.Model)
-		if err == nil {
-			err = versions.Index(t.Context(), 1)
-		}
 		if err != nil {
+			t.Fatal(err)
+		}
+
+		if err := versions.Index(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}
 
@@ -136,14 +137,14 @@ func New(t testing.TB) *Side {
 	return s
 }
 
-// Pool returns the connections to its database.
+// Pool returns the connection pool of the database.
 func (s *Side) Pool() pgschema.DB { return s.store.Pool() }
 
 func key(projection, aggregate string, source runner.Source) string {
 	return projection + "/" + aggregate + "/" + string(source)
 }
 
-// Exec changes the database without the sinks.
+// Exec runs an SQL statement directly, bypassing the sinks.
 func (s *Side) Exec(sql string, args ...any) {
 	s.t.Helper()
 	if _, err := s.store.Pool().Exec(s.t.Context(), sql, args...); err != nil {
@@ -151,8 +152,8 @@ func (s *Side) Exec(sql string, args ...any) {
 	}
 }
 
-// Command decides a command that happened and was recorded at the time at, and applies its events and its outcome to
-// the read models. It returns the outcome, with the state.
+// Command decides a command and applies its events and its outcome to the read models. The command happens and is
+// recorded at the given time. The returned outcome includes the state.
 func (s *Side) Command(aggregate, stream string, body proto.Message, at time.Time) event.Outcome {
 	s.t.Helper()
 	events, o := s.Decide(aggregate, stream, body, at, at)
@@ -203,10 +204,10 @@ func (s *Side) Decide(
 		Digest:        []byte{1},
 	}
 	bodies, err := t.Decide(c, body, before.State)
-	if no, ok := errors.AsType[*event.Rejection](err); ok {
+	if rejection, ok := errors.AsType[*event.Rejection](err); ok {
 		o.Kind = event.Rejected
-		o.Code = no.Code
-		o.Message = no.Message
+		o.Code = rejection.Code
+		o.Message = rejection.Message
 	} else if err != nil {
 		s.t.Fatal(err)
 	}
@@ -278,7 +279,8 @@ func (s *Side) Apply(projection string, events ...event.Recorded) {
 	s.apply(projection, b)
 }
 
-// ApplyOutcome adds an outcome to the history. Like the runner, it leaves out what the events tell.
+// ApplyOutcome adds an outcome to the history. Like the runner, it skips an outcome that the history can derive from
+// the events.
 func (s *Side) ApplyOutcome(o event.Outcome) {
 	s.t.Helper()
 	b := s.batch("history", o.Aggregate, runner.Outcomes, o.Offset+1)
@@ -290,7 +292,7 @@ func (s *Side) ApplyOutcome(o event.Outcome) {
 	s.apply("history", b)
 }
 
-// DeadLetter parks an event of a stream in a projection.
+// DeadLetter adds a dead letter for an event of a stream to a projection.
 func (s *Side) DeadLetter(projection, aggregate, stream string) {
 	s.t.Helper()
 	b := s.batch(projection, aggregate, runner.Events, s.next[key(projection, aggregate, runner.Events)]+1)
@@ -341,8 +343,8 @@ func (s *Side) batch(projection, aggregate string, source runner.Source, next in
 
 func (s *Side) apply(projection string, b *runner.Batch) {
 	s.t.Helper()
-	if err := s.sessions[key(projection, b.Partition.Aggregate, b.Partition.Source)].Apply(s.t.Context(),
-		b); err != nil {
+	session := s.sessions[key(projection, b.Partition.Aggregate, b.Partition.Source)]
+	if err := session.Apply(s.t.Context(), b); err != nil {
 		s.t.Fatal(err)
 	}
 }

@@ -1,5 +1,5 @@
-// Package saga is a program for tests, whose transfers between purses are a saga: the payer's event causes the payee's
-// credit.
+// Package saga is a test program in which a transfer between two purses is a saga: the payer's event causes a credit to
+// the payee.
 package saga
 
 import (
@@ -10,14 +10,15 @@ import (
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 )
 
-// In a faulty program, the reactor panics on transfers of ParksEvent, and the purse on credits of ParksCommand.
+// In a faulty program, the reactor panics on a transfer of PoisonEventAmount, and the purse panics on a credit of
+// PoisonCommandAmount. The event or the command is then dead-lettered.
 const (
 	PoisonEventAmount   = 13
 	PoisonCommandAmount = 17
 )
 
-// Parts returns the program. options are those of the aggregate "purse". A credit to one that is not open is rejected;
-// opening it again does nothing.
+// Parts returns the parts of the program. The options apply to the aggregate "purse". A credit to a purse that is not
+// open is rejected. Opening a purse again does nothing.
 func Parts(faulty bool, options ...decider.Option) []cqrsflow.Part {
 	purses := decider.New[*schoolv1.Wallet]("purse", append(options,
 		decider.Handle(func(c decider.Command, _ *schoolv1.Wallet, cmd *schoolv1.OpenWallet) (decider.Events, error) {
@@ -33,7 +34,8 @@ func Parts(faulty bool, options ...decider.Option) []cqrsflow.Part {
 		decider.Handle(func(c decider.Command, _ *schoolv1.Wallet, cmd *schoolv1.Credit) (decider.Events, error) {
 			if faulty && cmd.Amount == PoisonCommandAmount {
 				panic("a fault")
-			} else if c.Version == 0 {
+			}
+			if c.Version == 0 {
 				return nil, event.Reject("purse_unknown", "it is not open")
 			}
 

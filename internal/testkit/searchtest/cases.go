@@ -35,8 +35,8 @@ import (
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
-// Run searches. url returns an empty database, and client a client with a prefix of its own, or nil if PostgreSQL finds
-// the words.
+// Run runs all search tests. url returns the URL of an empty database. client returns an Elasticsearch client with a
+// unique prefix, or nil to test full-text search in PostgreSQL.
 func Run(t *testing.T, url func(testing.TB) string, client func(testing.TB) *mirror.Client) {
 	t.Run("words", func(t *testing.T) { findWords(t, articles(t, url(t), client(t))) })
 	t.Run("matches", func(t *testing.T) { describeMatches(t, articles(t, url(t), client(t))) })
@@ -56,7 +56,7 @@ func Run(t *testing.T, url func(testing.TB) string, client func(testing.TB) *mir
 	})
 }
 
-// Sales returns an aggregate type with texts in lists. Orders that are cancelled are not shown, and reasons neither.
+// Sales returns an aggregate type with texts in repeated fields. Its view hides cancelled orders and the reasons.
 func Sales(t testing.TB) *aggregates.Type {
 	t.Helper()
 	return readtest.Latest(t, "lab-test", &orderv1.OrderState{}, (*orderv1.OrderState).GetCustomer,
@@ -105,7 +105,7 @@ func articles(t testing.TB, url string, client *mirror.Client) *Side {
 // find returns a page, and the IDs in it.
 func (s *Side) find(f readstore.StateFilter, q string) (readstore.Found, string) {
 	s.t.Helper()
-	asked, err := fulltext.Parse(q)
+	query, err := fulltext.Parse(q)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -113,7 +113,7 @@ func (s *Side) find(f readstore.StateFilter, q string) (readstore.Found, string)
 		s.Refresh()
 	}
 
-	f.Words, f.Limit = asked, cmp.Or(f.Limit, 10)
+	f.Words, f.Limit = query, cmp.Or(f.Limit, 10)
 	page, err := s.States.List(principal.WithTenant(s.t.Context(), s.tenant), f)
 	if err != nil {
 		s.t.Fatalf("%s with %+v: %v", q, f, err)
@@ -188,7 +188,8 @@ func findWords(t *testing.T, s *Side) {
 	}
 }
 
-// Matches, totals, facets and pages are those of one tenant, although both have the same IDs.
+// separateTenants verifies that matches, totals, facets and pages belong to one tenant, although both tenants use the
+// same IDs.
 func separateTenants(t *testing.T, url string, client *mirror.Client) {
 	typ := new(*Sales(t))
 	typ.Tenanted = true
@@ -221,7 +222,7 @@ func separateTenants(t *testing.T, url string, client *mirror.Client) {
 	}
 }
 
-// Enums sort as they are declared, not by their words.
+// sortEnums verifies that enum values sort in the order of their declaration, not by name.
 func sortEnums(t *testing.T, s *Side) {
 	placed := Sale("ada", "1.00", "USD", "Blue", "")
 	placed.Status = orderv1.OrderStatus_ORDER_STATUS_PLACED
@@ -231,7 +232,7 @@ func sortEnums(t *testing.T, s *Side) {
 	}
 }
 
-// A page ends at its byte budget, and the next one continues there.
+// limitBytes verifies that a page ends at its byte budget, and that the next page continues there.
 func limitBytes(t *testing.T, s *Side) {
 	large := Sale("zoe", "1.00", "USD", "Anvil", "")
 	large.Lines[0].Sku = strings.Repeat("x", readstore.PageBytes*2/5)
@@ -311,11 +312,11 @@ func describeMatches(t *testing.T, s *Side) {
 	}
 
 	page, _ = s.find(readstore.StateFilter{Sort: "id", Limit: 1}, "blue")
-	asked, _ := fulltext.Parse("train")
+	query, _ := fulltext.Parse("train")
 	if _, err := s.States.List(t.Context(), readstore.StateFilter{
 		Sort:   "id",
 		Limit:  1,
-		Words:  asked,
+		Words:  query,
 		Cursor: page.Cursor,
 	}); !errors.Is(err, readstore.ErrBadCursor) {
 		t.Errorf("a cursor of another search: %v", err)
@@ -345,7 +346,7 @@ func (s *Side) field(name string) listing.Field {
 	return s.List.Fields[i]
 }
 
-// at is a time after the first event.
+// at returns the time that is the given number of seconds after the first event.
 func at(seconds int64) time.Time { return began.Add(time.Duration(seconds) * time.Second) }
 
 // compareFields tries every kind of field, with and without words to find. The pages of a list contain each matching

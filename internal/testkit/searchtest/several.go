@@ -97,10 +97,11 @@ func filterBySeveral(t *testing.T, url string, client *mirror.Client) {
 			{[]readstore.Condition{is("tags", "blue"), not(is("tags", "red")), not(is("number", "1"))}, "c"},
 		} {
 			f := readstore.StateFilter{Sort: "id", Where: tc.where, Limit: 1, Count: true}
-			if page, _ := s.find(f, q); strings.Join(s.pages(f, q), " ") != tc.want ||
-				page.Total != len(strings.Fields(tc.want)) {
+			page, _ := s.find(f, q)
+			ids := s.pages(f, q)
+			if strings.Join(ids, " ") != tc.want || page.Total != len(strings.Fields(tc.want)) {
 				t.Errorf("%q with %s %.20v: %v of %d, want %s",
-					q, tc.where[0].Field.Name, tc.where[0].Values, s.pages(f, q), page.Total, tc.want)
+					q, tc.where[0].Field.Name, tc.where[0].Values, ids, page.Total, tc.want)
 			}
 		}
 
@@ -134,15 +135,15 @@ func filterBySeveral(t *testing.T, url string, client *mirror.Client) {
 		}
 	}
 
-	if _, err := s.States.List(t.Context(), readstore.StateFilter{Sort: "tags", Limit: 1}); !errors.As(err,
-		new(*readstore.BadSortError)) {
+	_, err := s.States.List(t.Context(), readstore.StateFilter{Sort: "tags", Limit: 1})
+	if !errors.As(err, new(*readstore.BadSortError)) {
 		t.Errorf("sorted by a repeated field: %v", err)
 	}
 
 	var tags string
-	if err := s.Store.Pool().QueryRow(t.Context(),
-		`SELECT tags::text || counts[1] + 1 FROM {views}.lab_tests WHERE 'red' = ANY (tags)`).Scan(&tags); err != nil ||
-		tags != "{red,blue,red}8" {
+	const query = `SELECT tags::text || counts[1] + 1 FROM {views}.lab_tests WHERE 'red' = ANY (tags)`
+	err = s.Store.Pool().QueryRow(t.Context(), query).Scan(&tags)
+	if err != nil || tags != "{red,blue,red}8" {
 		t.Errorf("the view has %s, %v", tags, err)
 	}
 }

@@ -1,5 +1,5 @@
-// Package searchtest has the searches that must find the same whether PostgreSQL or Elasticsearch finds the words, and
-// the collections that they search.
+// Package searchtest contains the search tests that must give the same results on PostgreSQL and on Elasticsearch, and
+// the lists that they search.
 package searchtest
 
 import (
@@ -23,24 +23,24 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
-// Side is a collection in PostgreSQL and, if there is a client, its index in Elasticsearch. States are those of a type
-// such as readtest.Latest, whose events are its states.
+// Side is a list in PostgreSQL and, if there is an Elasticsearch client, its search index. The aggregate type must use
+// its states as events, as readtest.Latest does.
 type Side struct {
 	t     testing.TB
 	List  *listing.List
 	Store *pgstore.Store
-	// Index is the read model of the index. Without a client, there are no Versions of it.
+	// Index is the read model of the search index. Versions is nil without a client.
 	Index    mirror.Index
 	Versions *mirror.Versions
 	States   api.States
 	// Rows and Mirror apply events. Mirror is nil without a client.
 	Rows, Mirror runner.Session
 	offset       int64
-	// tenant is the one that searches.
+	// tenant is the tenant that runs the searches.
 	tenant string
 }
 
-// New creates the tables in an empty database. client is nil if PostgreSQL finds the words.
+// New creates the tables in an empty database. If client is nil, full-text search uses PostgreSQL.
 func New(t testing.TB, url string, client *mirror.Client, typ *aggregates.Type, o listing.Options) *Side {
 	t.Helper()
 	c, err := listing.New(typ, o)
@@ -88,10 +88,11 @@ func New(t testing.TB, url string, client *mirror.Client, typ *aggregates.Type, 
 func (s *Side) Open(v rebuild.Store) runner.Session {
 	s.t.Helper()
 	sink, err := v.Prepare(s.t.Context(), 1)
-	if err == nil {
-		err = v.Index(s.t.Context(), 1)
-	}
 	if err != nil {
+		s.t.Fatal(err)
+	}
+
+	if err := v.Index(s.t.Context(), 1); err != nil {
 		s.t.Fatal(err)
 	}
 
@@ -107,7 +108,7 @@ func (s *Side) Open(v rebuild.Store) runner.Session {
 	return session
 }
 
-// began is when the first event was recorded. The others follow each second.
+// began is when the first event was recorded. Each further event is recorded a second later.
 var began = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // Event returns the next event of the log.
@@ -153,7 +154,8 @@ func (s *Side) Apply(events ...event.Recorded) {
 func (s *Side) Refresh() {
 	s.t.Helper()
 	names, err := s.Index.Client.List(s.t.Context(), s.Index.Name()+"-")
-	for range 2 { // it has everything that there was at the first call
+	// The second call finds that the index contains everything that existed at the first call.
+	for range 2 {
 		_, verr := s.Versions.Versions(s.t.Context())
 		err = errors.Join(err, verr)
 	}

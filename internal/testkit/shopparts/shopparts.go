@@ -1,5 +1,5 @@
-// Package shopparts has the parts of examples/shop for tests of packages that the module's root imports. They cannot
-// import examples/shop, which imports the root.
+// Package shopparts provides the parts of examples/shop to the tests of packages that the root package imports. Those
+// tests cannot import examples/shop, because it imports the root package.
 package shopparts
 
 import (
@@ -17,7 +17,7 @@ var (
 	Customers = listing.Options{List: customer.Fields}
 )
 
-// Sales is the read model of daily sales.
+// Sales is the custom projection of daily sales.
 var Sales = pgmodel.Projection{
 	Model:      pgmodel.FromSpec(sales.Daily),
 	Aggregates: []string{"order"},
@@ -28,7 +28,7 @@ var Sales = pgmodel.Projection{
 func Comments() map[string]string {
 	s, err := program.New(program.Builtins{}, program.Part{Schema: order.Schema}, program.Part{Schema: customer.Schema})
 	if err != nil {
-		panic(err) // they are compiled in
+		panic(err) // the schemas are compiled in, so this is a programming error
 	}
 
 	return s.Comments

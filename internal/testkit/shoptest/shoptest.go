@@ -14,7 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/account"
 )
 
-// Order and Customer are the types of the shop. Account is the smallest aggregate type, and not among Types.
+// Order and Customer are the aggregate types of the shop. Account is the smallest aggregate type. Types does not
+// include it.
 var (
 	Order    = aggregates.MustTypeOf(order.Aggregate)
 	Customer = aggregates.MustTypeOf(customer.Aggregate)
@@ -46,7 +47,7 @@ func Lookup(name string) (*aggregates.Type, bool) {
 // Codec returns the registries of a type.
 func Codec(t *aggregates.Type) aggregates.Protobuf { return t.Codec.(aggregates.Protobuf) }
 
-// Named returns an aggregate type that has nothing but names, for tests of policies and of names.
+// Named returns an aggregate type that has only a name and command names, for tests of policies and of naming rules.
 func Named(name string, commands ...string) *aggregates.Type {
 	t := &aggregates.Type{
 		Name:   name,
