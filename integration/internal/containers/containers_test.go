@@ -272,7 +272,7 @@ func TestDemand(t *testing.T) {
 	skipOrFail(&v, nil, "require")
 	require.Equal(t, verdict{}, v)
 	skipOrFail(&v, gone, "")
-	require.Equal(t, verdict{skipped: "needs Docker, but Docker is unavailable: connection refused"}, v)
+	require.Equal(t, verdict{skipped: "this test needs Docker, but Docker is unavailable: connection refused"}, v)
 	v = verdict{}
 	skipOrFail(&v, gone, "require")
 	require.Equal(t, verdict{failed: "CQRSFLOW_INTEGRATION=require, but Docker is unavailable: connection refused"}, v)

@@ -57,9 +57,10 @@ func skipOrFail(t reporter, err error, mode string) {
 
 	if mode == "require" {
 		t.Fatalf("CQRSFLOW_INTEGRATION=require, but Docker is unavailable: %v", err)
-	} else {
-		t.Skipf("needs Docker, but Docker is unavailable: %v", err)
+		return // a fake reporter does not end the test
 	}
+
+	t.Skipf("this test needs Docker, but Docker is unavailable: %v", err)
 }
 
 func connect() (*testcontainers.DockerClient, error) {

@@ -20,8 +20,8 @@ type Victim struct {
 	Start func()
 }
 
-// KillRecord records one kill, with how much the victim had done before and after it. After was read when the process
-// was dead, so if it is less than Total, there was work left.
+// KillRecord describes one kill. Before and After are the victim's progress before and after the kill. After is read
+// while the process is dead, so work was left if After is less than Total.
 type KillRecord struct {
 	Victim string
 	Before int64

@@ -95,10 +95,10 @@ func articles(t testing.TB, url string, client *mirror.Client) *Side {
 	s.Put("c", Sale("cleo", "not a number", "USD", "Smørrebrød", "Łódź, Đà Nẵng, straße"))
 	s.Put("d", Sale("ada", "11.00", "USD", "Blue Train", ""))
 	s.Put("e-12", Sale("eve", "100", "USD", "O’Brien's printer is on fire, again", "東京タワー"))
-	gone := Sale("ada", "1.00", "USD", "Blue", "")
-	s.Put("f", gone)
-	gone.Status = orderv1.OrderStatus_ORDER_STATUS_CANCELLED
-	s.Apply(s.Event("f", 2, gone))
+	cancelled := Sale("ada", "1.00", "USD", "Blue", "")
+	s.Put("f", cancelled)
+	cancelled.Status = orderv1.OrderStatus_ORDER_STATUS_CANCELLED
+	s.Apply(s.Event("f", 2, cancelled))
 	return s
 }
 
@@ -164,7 +164,7 @@ func findWords(t *testing.T, s *Side) {
 		`"e 1"`:           "",
 		"secret":          "",
 		"ada":             "",
-		"x":               "", // what is not shown, and what is not searched
+		"x":               "", // hidden fields and fields that are not searchable never match
 		"&":               "",
 		"water":           "",
 		`the \ ' "`:       "",
@@ -266,9 +266,9 @@ func describeMatches(t *testing.T, s *Side) {
 		t.Errorf("%d, %v: %s", page.Total, page.More, diff)
 	}
 
-	if page, _ := s.find(readstore.StateFilter{}, "ribbon"); len(page.Items) != 1 || gocmp.Diff(map[string][]string{
-		"notes.text": {"blue paper, blue <em>ribbon</em>"},
-	}, page.Items[0].Highlights) != "" {
+	page, _ = s.find(readstore.StateFilter{}, "ribbon")
+	highlights := map[string][]string{"notes.text": {"blue paper, blue <em>ribbon</em>"}}
+	if len(page.Items) != 1 || !gocmp.Equal(highlights, page.Items[0].Highlights) {
 		t.Errorf("the highlights are %+v", page.Items)
 	}
 
@@ -313,12 +313,8 @@ func describeMatches(t *testing.T, s *Side) {
 
 	page, _ = s.find(readstore.StateFilter{Sort: "id", Limit: 1}, "blue")
 	query, _ := fulltext.Parse("train")
-	if _, err := s.States.List(t.Context(), readstore.StateFilter{
-		Sort:   "id",
-		Limit:  1,
-		Words:  query,
-		Cursor: page.Cursor,
-	}); !errors.Is(err, readstore.ErrBadCursor) {
+	otherSearch := readstore.StateFilter{Sort: "id", Limit: 1, Words: query, Cursor: page.Cursor}
+	if _, err := s.States.List(t.Context(), otherSearch); !errors.Is(err, readstore.ErrBadCursor) {
 		t.Errorf("a cursor of another search: %v", err)
 	}
 }
@@ -327,8 +323,8 @@ func describeMatches(t *testing.T, s *Side) {
 func (s *Side) pages(f readstore.StateFilter, q string) (ids []string) {
 	s.t.Helper()
 	for {
-		page, on := s.find(f, q)
-		ids = append(ids, strings.Fields(on)...)
+		page, pageIDs := s.find(f, q)
+		ids = append(ids, strings.Fields(pageIDs)...)
 		f.Cursor = page.Cursor
 		if f.Cursor == "" {
 			return ids
@@ -349,8 +345,8 @@ func (s *Side) field(name string) listing.Field {
 // at returns the time that is the given number of seconds after the first event.
 func at(seconds int64) time.Time { return began.Add(time.Duration(seconds) * time.Second) }
 
-// compareFields tries every kind of field, with and without words to find. The pages of a list contain each matching
-// row once, in order.
+// compareFields sorts and filters by every kind of field, with and without search terms. The pages of a list must
+// contain each matching row once, in order.
 func compareFields(t *testing.T, s *Side) {
 	long := strings.Repeat("ü", 101)
 	bodies := map[string]*samplev1.Sample{
@@ -399,8 +395,8 @@ func compareFields(t *testing.T, s *Side) {
 		}
 
 		for _, by := range []string{"owner", "-owner"} { // the order depends on the server's locale
-			if got := s.pages(readstore.StateFilter{Sort: by, Limit: 2},
-				q); !slices.Equal(slices.Sorted(slices.Values(got)), ids) {
+			got := s.pages(readstore.StateFilter{Sort: by, Limit: 2}, q)
+			if !slices.Equal(slices.Sorted(slices.Values(got)), ids) {
 				t.Errorf("%q by %s: %v", q, by, got)
 			}
 		}
@@ -427,11 +423,8 @@ func compareFields(t *testing.T, s *Side) {
 			{"measuredAt", "<", at(5).Add(time.Microsecond), "b c e"},
 		} {
 			where := []readstore.Condition{{Field: s.field(tc.name), Compare: tc.compare, Values: []any{tc.value}}}
-			if got := strings.Join(s.pages(readstore.StateFilter{
-				Sort:  "id",
-				Where: where,
-				Limit: 2,
-			}, q), " "); got != tc.want {
+			filter := readstore.StateFilter{Sort: "id", Where: where, Limit: 2}
+			if got := strings.Join(s.pages(filter, q), " "); got != tc.want {
 				t.Errorf("%q with %s %s %.20v: %s, want %s", q, tc.name, tc.compare, tc.value, got, tc.want)
 			}
 		}

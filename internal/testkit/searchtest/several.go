@@ -13,7 +13,7 @@ import (
 	samplev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/sample/v1"
 )
 
-// filterBySeveral tries filters with several values, and repeated fields, with and without words to find.
+// filterBySeveral tests filters with several values and filters on repeated fields, with and without search terms.
 func filterBySeveral(t *testing.T, url string, client *mirror.Client) {
 	s := New(t, url, client, readtest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner),
 		listing.Options{
