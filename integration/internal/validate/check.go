@@ -216,7 +216,8 @@ func (l *Log) checkOutcomes(p *problems, commands map[commandPosition]*Record, e
 			id := fmt.Sprintf("%s/%d", o.Key, e.Sequence)
 			headers := appended[i].Headers
 			if headers["ce_id"] != id || headers["ce_type"] != e.Type {
-				p.add("%s: the outcome names %s %s, the log has %s %s", o, e.Type, id, headers["ce_type"], headers["ce_id"])
+				p.add("%s: the outcome names %s %s, the log has %s %s",
+					o, e.Type, id, headers["ce_type"], headers["ce_id"])
 			}
 		}
 	}
