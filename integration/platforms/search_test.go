@@ -77,8 +77,8 @@ func TestOtherSearchServers(t *testing.T) {
 				return fmt.Errorf("%+v", stats)
 			})
 			all.Stop(t)
-			if log := all.Stderr.String(); strings.Contains(log, "refused the request") ||
-				strings.Contains(log, "does not answer") {
+			if log := all.Stderr.String(); strings.Contains(log, "rejected the request") ||
+				strings.Contains(log, "does not respond") {
 				t.Errorf("the log:\n%s", log)
 			}
 		})

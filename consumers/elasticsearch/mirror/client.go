@@ -2,7 +2,7 @@ package mirror
 
 import "github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
 
-// What benchmarks and tests need to send documents themselves.
+// These aliases let benchmarks and tests send documents directly.
 type (
 	Client       = elastic.Client
 	ClientConfig = elastic.Config
@@ -10,7 +10,7 @@ type (
 	Row          = elastic.Row
 )
 
-// Connect returns a Client; AppendDocument renders a Row.
+// Connect returns a Client, and AppendDocument renders a Row.
 var (
 	Connect        = elastic.Connect
 	AppendDocument = elastic.AppendDocument

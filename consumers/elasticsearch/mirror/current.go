@@ -15,18 +15,23 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
-// tolerated is how many records of a partition the index may be behind the rows.
-const tolerated = 10_000
+// maxLag is the number of records per partition by which the index may lag behind the list.
+const maxLag = 10_000
 
-// usable finds the index of the active version, and its positions. There is none if the index is still being filled, is
-// far behind the rows, or was made of rows of another schema version.
-const usable = `WITH active AS (SELECT v.* FROM {meta}.projections p JOIN {meta}.versions v ON v.projection = p.projection AND v.version = p.active_version)
-	SELECT suffix, ARRAY(SELECT (i.aggregate, i.partition, i.command_offset) FROM {meta}.checkpoints i WHERE (i.projection, i.version) = (x.projection, x.version))
+// usableIndexSQL selects the index of the active version, and its positions. It returns no row if the index is still being
+// filled, is far behind the list, or was built from rows of another schema version.
+const usableIndexSQL = `WITH active AS (SELECT v.* FROM {meta}.projections p
+		JOIN {meta}.versions v ON v.projection = p.projection AND v.version = p.active_version)
+	SELECT suffix, ARRAY(SELECT (i.aggregate, i.partition, i.command_offset) FROM {meta}.checkpoints i
+		WHERE (i.projection, i.version) = (x.projection, x.version))
 	FROM %s, active AS rows, active AS x
-	WHERE filled AND rows.projection = $1 AND x.projection = $2 AND x.schema_version = rows.schema_version + $3 AND NOT EXISTS (
+	WHERE filled AND rows.projection = $1 AND x.projection = $2 AND x.schema_version = rows.schema_version + $3
+	AND NOT EXISTS (
 		SELECT FROM {meta}.checkpoints r LEFT JOIN {meta}.checkpoints i
-			ON i.projection = x.projection AND i.version = x.version AND (i.aggregate, i.source, i.partition) = (r.aggregate, r.source, r.partition)
-		WHERE r.projection = rows.projection AND r.version = rows.version AND r.next_offset > coalesce(i.next_offset, 0) + $4)`
+			ON i.projection = x.projection AND i.version = x.version
+			AND (i.aggregate, i.source, i.partition) = (r.aggregate, r.source, r.partition)
+		WHERE r.projection = rows.projection AND r.version = rows.version
+			AND r.next_offset > coalesce(i.next_offset, 0) + $4)`
 
 // indexAt is an index, and the positions that it has applied.
 type indexAt struct {
@@ -34,13 +39,13 @@ type indexAt struct {
 	through []event.Position
 }
 
-// current returns the index to search.
-func (s *States) current(ctx context.Context) (indexAt, error) {
+// activeIndex returns the index to search.
+func (s *States) activeIndex(ctx context.Context) (indexAt, error) {
 	var suffix string
 	var through []event.Position
-	name := s.of.Name() + pgmodel.MirrorSuffix
-	err := s.pool.QueryRow(ctx, fmt.Sprintf(usable, pgx.Identifier{s.pool.Views(), name}.Sanitize()), s.of.Name(),
-		name, elastic.Definition, tolerated).Scan(&suffix, &through)
+	name := s.list.Name() + pgmodel.MirrorSuffix
+	sql := fmt.Sprintf(usableIndexSQL, pgx.Identifier{s.pool.Views(), name}.Sanitize())
+	err := s.pool.QueryRow(ctx, sql, s.list.Name(), name, elastic.Definition, maxLag).Scan(&suffix, &through)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return indexAt{}, fmt.Errorf("%w: the search index is being filled", event.ErrUnavailable)
 	}
@@ -48,67 +53,72 @@ func (s *States) current(ctx context.Context) (indexAt, error) {
 	return indexAt{s.index.Name(name + "-" + suffix), through}, readstore.StoreError(ctx, "find the index", err)
 }
 
-// searchProgress tells how far a list is for searches by words.
+// searchProgress implements readstore.Progress for full-text searches.
 type searchProgress struct {
 	index, rows readstore.Tracker
-	of          *States
+	states          *States
 }
 
-// Searched returns how far the list is for searches by words.
+// Searched returns the progress of the read model that serves full-text searches.
 func (s *States) Searched(w *readstore.Waiter) readstore.Progress {
 	return searchProgress{w.Of(s.Model(true)), w.Of(s.Model(false)), s}
 }
 
-// Wait is Waiter.Wait for the index, or for the rows if there is none to use. A later search with the positions in
-// StateFilter.After finds everything up to them.
+// Wait waits for the index, or for the list if the index is not usable. A later search that has the positions in
+// StateFilter.After includes all events up to these positions.
 func (s searchProgress) Wait(ctx context.Context, after []event.Position) ([]event.Position, error) {
 	if len(after) == 0 {
 		return s.index.Wait(ctx, after)
 	}
 
-	if last := s.of.fresh.last.Load(); last != nil && readstore.Covers(last.through, s.of.Model(true), after) {
-		// it shows them already; should it have been replaced since, PostgreSQL will find the words
+	if last := s.states.refresher.last.Load(); last != nil && readstore.Covers(last.through, s.states.Model(true), after) {
+		// The index already shows the positions. If it has been replaced since, the search falls back to PostgreSQL.
 		return s.rows.Wait(ctx, after)
 	}
 
-	if s.of.refresh(ctx) == nil { // it answers
-		if through, err := s.index.Wait(ctx, after); err != nil || s.of.refresh(ctx) == nil {
+	// The first refresh verifies that the index is available. The second makes the awaited documents visible.
+	if s.states.refresh(ctx) == nil {
+		through, err := s.index.Wait(ctx, after)
+		if err != nil {
 			return through, err
+		}
+		if s.states.refresh(ctx) == nil {
+			return through, nil
 		}
 	}
 
-	return s.rows.Wait(ctx, after) // PostgreSQL will find the words
+	return s.rows.Wait(ctx, after) // the search falls back to PostgreSQL
 }
 
-// refresh makes everything that the index has visible to searches.
+// refresh makes all documents of the index visible to searches.
 func (s *States) refresh(ctx context.Context) error {
-	return s.fresh.do(func() (indexAt, error) {
-		ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), patience) // others share the result
-		defer stop()
-		now, err := s.current(ctx)
-		if err == nil {
-			err = s.index.Refresh(ctx, now.name)
+	return s.refresher.do(func() (indexAt, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), indexTimeout) // other callers share the result
+		defer cancel()
+		active, err := s.activeIndex(ctx)
+		if err != nil {
+			return active, err
 		}
 
-		return now, err
+		return active, s.index.Refresh(ctx, active.name)
 	})
 }
 
-// refresher lets those who wait for a refresh at the same time share one.
+// refresher lets concurrent callers share one refresh.
 type refresher struct {
 	begun atomic.Int64
-	last  atomic.Pointer[indexAt] // before the last one that has succeeded
+	last  atomic.Pointer[indexAt] // the state of the index before the last successful refresh
 	mu    sync.Mutex
-	err   error // of the last one
+	err   error // of the last refresh
 }
 
-// do refreshes, unless a refresh has begun after the call. Its failure counts, too, or callers would wait in turn for
-// an index that hangs.
+// do calls refresh, unless another refresh has begun since do was called. In that case it returns the other refresh's
+// result, even a failure. Otherwise, callers would wait one after the other for an index that hangs.
 func (r *refresher) do(refresh func() (indexAt, error)) error {
-	asked := r.begun.Load()
+	begunAtCall := r.begun.Load()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.begun.Load() == asked {
+	if r.begun.Load() == begunAtCall {
 		r.begun.Add(1)
 		var before indexAt
 		before, r.err = refresh()
@@ -120,8 +130,8 @@ func (r *refresher) do(refresh func() (indexAt, error)) error {
 	return r.err
 }
 
-// shown returns the positions that searches in an index are known to see.
-func (r *refresher) shown(index string) []event.Position {
+// visiblePositions returns the positions that searches in an index are known to see.
+func (r *refresher) visiblePositions(index string) []event.Position {
 	if last := r.last.Load(); last != nil && last.name == index {
 		return last.through
 	}

@@ -1,11 +1,12 @@
-// Package mirror is the engine of package elasticsearch, and not for programs. It mirrors the rows of collections in
-// Elasticsearch, for searches.
+// Package mirror implements package elasticsearch, and is not a supported API. It mirrors the rows of lists in
+// Elasticsearch, for full-text search.
 //
-// The index is a read model like the others: a consumer group reads the events, and its versions, checkpoints and
-// parked events are in PostgreSQL (package postgres). But what it applies are not the events. For each stream in a
-// batch, it waits until the rows include the event, and sends the row. So there is no second fold, and both kinds of
-// query show the same. Documents carry the stream's version, so sending one twice, or late, does no harm.
+// The index is a read model like any other: a consumer group reads the events, and the versions, checkpoints and dead
+// letters are stored in PostgreSQL (package pgstore). However, the projection does not apply the events. For each stream
+// in a batch, it waits until the list's row includes the event, and then sends the row. So there is no second fold, and
+// searches agree with other queries. Documents carry the stream's version, so it is harmless to send a document twice
+// or late.
 //
-// A stream that the rows have parked keeps its document, as it keeps its row. When its events have been applied after
-// all, it is marked to be healed here (see pgmodel.Mirror).
+// If the list has dead-lettered a stream, the stream keeps its stale row and its stale document, and the index
+// dead-letters the same events. The index retries these events as soon as the list has applied them.
 package mirror

@@ -18,7 +18,7 @@ import (
 //go:embed migrations
 var migrations embed.FS
 
-// Index is the read model that mirrors the rows of a collection.
+// Index is the read model that mirrors the rows of a list.
 type Index struct {
 	List   *listing.List
 	Client *elastic.Client
@@ -34,10 +34,10 @@ func (x Index) Projection() pgmodel.Projection {
 	return pgmodel.Projection{Model: x, Aggregates: []string{x.List.Type.Name}, Raw: true}
 }
 
-// Name returns the name of the collection, with "_search" at its end.
+// Name returns the name of the list, with "_search" at its end.
 func (x Index) Name() string { return x.List.Name() + pgmodel.MirrorSuffix }
 
-// SchemaVersion returns that of the rows, raised when the documents change.
+// SchemaVersion returns the schema version of the list plus the version of the document format.
 func (x Index) SchemaVersion() int {
 	return elastic.Definition + states.Model{List: x.List}.SchemaVersion()
 }
@@ -69,10 +69,11 @@ func (x Index) Views() map[string]string { return map[string]string{x.Name(): "d
 // the transaction that stores the progress.
 func (x Index) Apply(context.Context, pgx.Tx, *runner.Batch) error { return nil }
 
-// Queue implements pgmodel.Queued, and does nothing either.
+// Queue implements pgmodel.Queued. Like Apply, it does nothing.
 func (Index) Queue(context.Context, *pgx.Batch, *runner.Batch, pgmodel.Tables) error { return nil }
 
-func (x Index) named(suffix string) string { return x.Client.Name(x.Name() + "-" + suffix) }
+// indexName returns the name in Elasticsearch of the index with a suffix.
+func (x Index) indexName(suffix string) string { return x.Client.Name(x.Name() + "-" + suffix) }
 
 // Parallel implements pgmodel.Parallel: it changes no rows.
 func (Index) Parallel() {}

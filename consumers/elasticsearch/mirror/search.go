@@ -22,54 +22,55 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
-// States is a list whose words the index finds, unless it is far behind or does not answer. It is safe for concurrent
-// use.
+// States reads a list, and uses the index for full-text search. It falls back to PostgreSQL if the index is far behind
+// or unavailable. It is safe for concurrent use.
 type States struct {
 	*readstore.States
-	of    *listing.List
+	list    *listing.List
 	pool  pgschema.DB
 	index *elastic.Client
-	fresh refresher
+	refresher refresher
 }
 
 // NewStates returns the States for a list that can be searched.
 func NewStates(rows *readstore.States, index *elastic.Client) *States {
 	s := &States{States: rows, index: index}
-	s.of, s.pool = rows.Source()
+	s.list, s.pool = rows.Source()
 	return s
 }
 
-// Model returns the read model to wait for: that of the rows or, to search them, that of the index.
+// Model returns the read model to wait for: the index for a search, and otherwise the list.
 func (s *States) Model(search bool) readstore.Model {
 	m := s.States.Model(false)
 	if search {
-		m.Name, m.Mirrors = m.Name+pgmodel.MirrorSuffix, m.Name
+		m.Mirrors = m.Name
+		m.Name += pgmodel.MirrorSuffix
 	}
 
 	return m
 }
 
-// List is that of readstore.States.
-func (s *States) List(ctx context.Context, f readstore.StateFilter) (readstore.Found, error) {
+// List returns a page of streams, like the List method of readstore.States.
+func (s *States) List(ctx context.Context, filter readstore.StateFilter) (readstore.Found, error) {
 	// The index has the values as they were written, so only PostgreSQL can ignore their case.
-	caseless := slices.ContainsFunc(f.Where, func(c readstore.Condition) bool { return c.Field.IgnoreCase })
-	if len(f.Words) > 0 && !caseless {
-		if err := s.CheckFields(ctx, f); err != nil {
+	caseless := slices.ContainsFunc(filter.Where, func(c readstore.Condition) bool { return c.Field.IgnoreCase })
+	if len(filter.Words) > 0 && !caseless {
+		if err := s.CheckFields(ctx, filter); err != nil {
 			return readstore.Found{}, err
 		}
 
-		if out, err := s.search(ctx, f); !errors.Is(err, errNotIndexed) {
-			return out, err
+		if found, err := s.search(ctx, filter); !errors.Is(err, errNotIndexed) {
+			return found, err
 		}
 	}
 
-	return s.States.List(ctx, f)
+	return s.States.List(ctx, filter)
 }
 
 type object = map[string]any
 
-// answer is Elasticsearch's answer to a search.
-type answer struct {
+// searchResponse is Elasticsearch's response to a search.
+type searchResponse struct {
 	TimedOut bool `json:"timed_out"`
 	Shards   struct {
 		Failed int `json:"failed"`
@@ -90,140 +91,146 @@ type answer struct {
 	}
 }
 
-// errNotIndexed means that PostgreSQL must find the words.
+// errNotIndexed means that the search must fall back to PostgreSQL.
 var errNotIndexed = errors.New("the index cannot be used")
 
-// patience is how long an index may take to answer before PostgreSQL is asked.
-const patience = 3 * time.Second
+// indexTimeout limits the wait for the index before a search falls back to PostgreSQL.
+const indexTimeout = 3 * time.Second
 
-// search finds streams by words in the index, and reads their rows. The same streams match as in PostgreSQL, but in
-// another order, so the following pages come from where the first one came from. The error is errNotIndexed if that is
-// PostgreSQL, or must be.
-func (s *States) search(ctx context.Context, f readstore.StateFilter) (readstore.Found, error) {
-	tenant, err := s.of.Type.Tenant(ctx)
+// search finds streams in the index, and reads their rows. The index matches the same streams as PostgreSQL, but in a
+// different order, so all pages must come from the same store as the first page. The error is errNotIndexed if
+// PostgreSQL must serve the page.
+func (s *States) search(ctx context.Context, filter readstore.StateFilter) (readstore.Found, error) {
+	tenant, err := s.list.Type.Tenant(ctx)
 	if err != nil {
 		return readstore.Found{}, err
 	}
 
-	key, ours, err := s.ParseIndexCursor(tenant, f)
+	key, fromIndex, err := s.ParseIndexCursor(tenant, filter)
 	if err != nil {
 		return readstore.Found{}, err
 	}
 
 	var after []json.RawMessage
-	if f.Cursor != "" && (!ours || json.Unmarshal([]byte(key), &after) != nil) {
+	if filter.Cursor != "" && (!fromIndex || json.Unmarshal([]byte(key), &after) != nil) {
 		return readstore.Found{}, errNotIndexed
 	}
 
-	body, err := s.request(tenant, f, after)
+	body, err := s.searchRequest(tenant, filter, after)
 	if err != nil {
 		return readstore.Found{}, err
 	}
 
-	asking, stop := ctx, func() {}
-	if f.Cursor == "" { // then PostgreSQL still has the time to answer
-		asking, stop = context.WithTimeout(ctx, patience)
+	searchCtx, cancel := ctx, func() {}
+	if filter.Cursor == "" { // leave time for the fallback to PostgreSQL
+		searchCtx, cancel = context.WithTimeout(ctx, indexTimeout)
 	}
-	defer stop()
-	a, err := s.ask(asking, f, body)
-	if f.Cursor == "" && ctx.Err() == nil && (errors.Is(err, event.ErrUnavailable) || asking.Err() != nil) {
+	defer cancel()
+	response, err := s.sendSearch(searchCtx, filter, body)
+	canFallBack := filter.Cursor == "" && ctx.Err() == nil
+	if canFallBack && (errors.Is(err, event.ErrUnavailable) || searchCtx.Err() != nil) {
 		return readstore.Found{}, errNotIndexed
 	}
 	if err != nil {
-		return readstore.Found{}, fmt.Errorf("search %s: %w", s.of.Type.Plural, err)
+		return readstore.Found{}, fmt.Errorf("search %s: %w", s.list.Type.Plural, err)
 	}
 
-	out := readstore.Found{
-		Total:  min(a.Hits.Total.Value, readstore.MaxTotal),
-		More:   a.Hits.Total.Value > readstore.MaxTotal,
-		Facets: s.facets(f, a),
+	result := readstore.Found{
+		Total:  min(response.Hits.Total.Value, readstore.MaxTotal),
+		More:   response.Hits.Total.Value > readstore.MaxTotal,
+		Facets: s.facets(filter, response),
 	}
-	hits := make([]readstore.Hit, len(a.Hits.Hits))
-	for i, h := range a.Hits.Hits {
-		key, err := json.Marshal(h.Sort)
+	hits := make([]readstore.Hit, len(response.Hits.Hits))
+	for i, hit := range response.Hits.Hits {
+		key, err := json.Marshal(hit.Sort)
 		if err != nil {
 			return readstore.Found{}, err
 		}
 
-		hits[i] = readstore.Hit{ID: string(event.StreamKey(h.ID).In("").Stream), Key: string(key)}
+		hits[i] = readstore.Hit{ID: string(event.StreamKey(hit.ID).In("").Stream), Key: string(key)}
 	}
 
-	out.Page, err = s.Rows(ctx, tenant, f, hits)
-	return out, err
+	result.Page, err = s.Rows(ctx, tenant, filter, hits)
+	return result, err
 }
 
-// ask sends the search to the index of the active version.
-func (s *States) ask(ctx context.Context, f readstore.StateFilter, body []byte) (a answer, err error) {
-	now, err := s.current(ctx)
+// sendSearch sends the search to the index of the active version.
+func (s *States) sendSearch(ctx context.Context, filter readstore.StateFilter, body []byte) (response searchResponse, err error) {
+	active, err := s.activeIndex(ctx)
 	if err != nil {
-		return a, err
+		return response, err
 	}
 
-	// The caller may have waited for the rows, because the index could not be used, or for the index of an earlier
+	// The caller may have waited for the list because the index was not usable, or for the index of an earlier
 	// version.
-	if !readstore.Covers(s.fresh.shown(now.name), s.Model(true), f.After) {
-		return a, fmt.Errorf("%w: the search index is behind", event.ErrUnavailable)
+	if !readstore.Covers(s.refresher.visiblePositions(active.name), s.Model(true), filter.After) {
+		return response, fmt.Errorf("%w: the search index is behind", event.ErrUnavailable)
 	}
 
-	same := fnv.New32a() // all pages of a search ask the same replicas
-	_, _ = same.Write([]byte(listing.Query(f.Words)))
-	err = s.index.Search(ctx, now.name, "q"+strconv.FormatUint(uint64(same.Sum32()), 36), body, &a)
+	queryHash := fnv.New32a() // so that all pages of a search use the same replicas
+	_, _ = queryHash.Write([]byte(listing.Query(filter.Words)))
+	preference := "q" + strconv.FormatUint(uint64(queryHash.Sum32()), 36)
+	err = s.index.Search(ctx, active.name, preference, body, &response)
 	switch {
 	case elastic.IsStatus(err, http.StatusNotFound):
-		return a, fmt.Errorf("%w: the search index is being built: %w", event.ErrUnavailable, err)
-	case elastic.IsStatus(err, http.StatusBadRequest) && f.Cursor != "":
-		return a, fmt.Errorf("%w: %w", readstore.ErrBadCursor, err)
-	case err == nil && (a.TimedOut || a.Shards.Failed > 0):
-		return a, fmt.Errorf("%w: %d shards of the index do not answer", event.ErrUnavailable, a.Shards.Failed)
+		return response, fmt.Errorf("%w: the search index is being built: %w", event.ErrUnavailable, err)
+	case elastic.IsStatus(err, http.StatusBadRequest) && filter.Cursor != "":
+		return response, fmt.Errorf("%w: %w", readstore.ErrBadCursor, err)
+	case err == nil && (response.TimedOut || response.Shards.Failed > 0):
+		return response, fmt.Errorf("%w: %d shards of the index do not respond", event.ErrUnavailable, response.Shards.Failed)
 	}
 
-	return a, err
+	return response, err
 }
 
-// request translates a filter.
-func (s *States) request(tenant string, f readstore.StateFilter, after []json.RawMessage) ([]byte, error) {
+// searchRequest returns the body of the search request for a filter. after is the sort key of the previous hit, or nil.
+func (s *States) searchRequest(tenant string, filter readstore.StateFilter, after []json.RawMessage) ([]byte, error) {
 	filters := []object{}
 	if tenant != "" {
 		filters = append(filters, object{"term": object{elastic.Tenant: tenant}})
 	}
-	if f.Owner != "" {
-		filters = append(filters, object{"term": object{elastic.Owner: f.Owner}})
+	if filter.Owner != "" {
+		filters = append(filters, object{"term": object{elastic.Owner: filter.Owner}})
 	}
 
-	for _, condition := range f.Where {
+	for _, condition := range filter.Where {
 		filters = append(filters, conditionFilter(condition))
 	}
 
 	musts := []object{}
-	for _, w := range f.Words {
-		if len(w.Terms) == 0 {
+	for _, word := range filter.Words {
+		if len(word.Terms) == 0 {
 			musts = append(musts, object{"match_none": object{}})
 		}
 
-		musts = append(musts, found(w)...)
+		musts = append(musts, wordQueries(word)...)
 	}
 
-	r := object{
+	body := object{
 		"query":            object{"bool": object{"filter": filters, "must": musts}},
-		"size":             f.Limit + 1,
+		"size":             filter.Limit + 1,
 		"track_total_hits": readstore.MaxTotal + 1,
 		"_source":          false,
 	}
-	by := []object{{"_score": object{"order": "desc"}}, {elastic.ID: object{"order": "desc"}}}
-	if f.Sort != "" {
-		name, desc := strings.CutPrefix(f.Sort, "-")
-		dir := object{"order": map[bool]string{true: "desc", false: "asc"}[desc]}
-		by = []object{{s.sorted(name): dir}, {elastic.ID: dir}}
+	sortOrder := []object{{"_score": object{"order": "desc"}}, {elastic.ID: object{"order": "desc"}}}
+	if filter.Sort != "" {
+		name, desc := strings.CutPrefix(filter.Sort, "-")
+		direction := object{"order": "asc"}
+		if desc {
+			direction = object{"order": "desc"}
+		}
+
+		sortOrder = []object{{s.sortField(name): direction}, {elastic.ID: direction}}
 	}
 
-	r["sort"] = by
+	body["sort"] = sortOrder
 	if after != nil {
-		r["search_after"] = after
+		body["search_after"] = after
 	}
 
-	if len(f.Facets) > 0 && after == nil {
+	if len(filter.Facets) > 0 && after == nil {
 		counts := object{}
-		for _, field := range f.Facets {
+		for _, field := range filter.Facets {
 			// Each shard counts more values than are needed, so that the sums are right for all but the rarest.
 			terms := object{
 				"field":      elastic.Field(field),
@@ -238,90 +245,95 @@ func (s *States) request(tenant string, f readstore.StateFilter, after []json.Ra
 			counts[field.Column] = object{"terms": terms}
 		}
 
-		r["aggs"] = counts
+		body["aggs"] = counts
 	}
 
-	return json.Marshal(r)
+	return json.Marshal(body)
 }
 
-// sorted returns the name in documents of what rows are sorted by.
-func (s *States) sorted(name string) string {
-	for _, f := range s.of.Fields {
+// sortField returns the name of the document field for a sort order.
+func (s *States) sortField(name string) string {
+	for _, f := range s.list.Fields {
 		if f.Name == name {
 			return elastic.Field(f)
 		}
 	}
 
-	return map[string]string{
-		"id":              elastic.ID,
-		listing.CreatedAt: elastic.Created,
-		listing.UpdatedAt: elastic.Updated,
-	}[name]
+	switch name {
+	case "id":
+		return elastic.ID
+	case listing.CreatedAt:
+		return elastic.Created
+	case listing.UpdatedAt:
+		return elastic.Updated
+	}
+
+	return ""
 }
 
-// weights are how much a word counts in a text of each rank, as in PostgreSQL's ts_rank.
+// weights are the scores of a match in a text of each rank, as in PostgreSQL's ts_rank.
 var weights = [listing.Ranks]float64{10, 4, 2, 1}
 
-// found returns queries that must all match for a word to be found, in any text. Within a rank, all texts count the
-// same. If rare words counted more, the order would change between two pages, and reveal to callers who may see only
-// some rows what the others contain.
-func found(w fulltext.Word) (all []object) {
-	anywhere := func(q func(field string) object) {
-		var places []object
+// wordQueries returns the queries that must all match for a word to be found in any text. All matches within a rank have the
+// same score. If rare words scored higher, the order would change between two pages, and would reveal the content of
+// rows that the caller may not see.
+func wordQueries(word fulltext.Word) (queries []object) {
+	addQuery := func(inField func(field string) object) {
+		var alternatives []object
 		for rank, weight := range weights {
-			places = append(places, object{"constant_score": object{"filter": q(elastic.Texts(rank)), "boost": weight}})
+			alternatives = append(alternatives, object{"constant_score": object{"filter": inField(elastic.Texts(rank)), "boost": weight}})
 		}
 
-		all = append(all, object{"dis_max": object{"queries": places}})
+		queries = append(queries, object{"dis_max": object{"queries": alternatives}})
 	}
-	if !w.Prefix {
-		anywhere(func(field string) object {
-			return object{"match_phrase": object{field: object{"query": strings.Join(w.Terms, " ")}}}
+	if !word.Prefix {
+		addQuery(func(field string) object {
+			return object{"match_phrase": object{field: object{"query": strings.Join(word.Terms, " ")}}}
 		})
-		return all
+		return queries
 	}
 
-	for i, term := range w.Terms {
+	for i, term := range word.Terms {
 		kind := "term"
-		if i == len(w.Terms)-1 {
+		if i == len(word.Terms)-1 {
 			kind = "prefix"
 		}
 
-		anywhere(func(field string) object { return object{kind: object{field: object{"value": term}}} })
+		addQuery(func(field string) object { return object{kind: object{field: object{"value": term}}} })
 	}
 
-	return all
+	return queries
 }
 
-func (s *States) facets(f readstore.StateFilter, a answer) map[string][]readstore.Facet {
-	if len(f.Facets) == 0 || f.Cursor != "" {
+func (s *States) facets(filter readstore.StateFilter, response searchResponse) map[string][]readstore.Facet {
+	if len(filter.Facets) == 0 || filter.Cursor != "" {
 		return nil
 	}
 
-	out := map[string][]readstore.Facet{}
-	for _, field := range f.Facets {
-		out[field.Name] = []readstore.Facet{}
-		for _, b := range a.Aggregations[field.Column].Buckets {
+	facets := map[string][]readstore.Facet{}
+	for _, field := range filter.Facets {
+		facets[field.Name] = []readstore.Facet{}
+		for _, bucket := range response.Aggregations[field.Column].Buckets {
 			var text string
-			if json.Unmarshal(b.Key, &text) != nil { // a number or a bool
-				text = cmp.Or(b.Text, string(b.Key))
+			if json.Unmarshal(bucket.Key, &text) != nil { // a number or a bool
+				text = cmp.Or(bucket.Text, string(bucket.Key))
 			}
 			if field.Kind == listing.Enum {
 				text = field.Word(text)
 			}
 			if text != "" {
-				out[field.Name] = append(out[field.Name], readstore.Facet{Value: text, Count: b.Count})
+				facets[field.Name] = append(facets[field.Name], readstore.Facet{Value: text, Count: bucket.Count})
 			}
 		}
 
-		if field.Kind == listing.Enum { // equal counts in the order of the words, as in PostgreSQL
-			slices.SortFunc(out[field.Name], func(a, b readstore.Facet) int {
+		if field.Kind == listing.Enum { // break ties by word, as in PostgreSQL
+			slices.SortFunc(facets[field.Name], func(a, b readstore.Facet) int {
 				return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Value, b.Value))
 			})
 		}
 	}
 
-	return out
+	return facets
 }
 
 // conditionFilter translates a condition to a query that selects the same documents as the condition does in SQL.

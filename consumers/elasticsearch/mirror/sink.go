@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	// atOnce is how many rows are read at once, and so in memory.
-	atOnce = 500
-	// bulkBytes is the approximate size of a request. Proxies often refuse more than 1 MiB.
+	// rowsPerRead is the number of rows that are read, and held in memory, at a time.
+	rowsPerRead = 500
+	// bulkBytes is the approximate size of a request. Proxies often reject more than 1 MiB.
 	bulkBytes = 900 << 10
 )
 
@@ -32,8 +32,10 @@ type sink struct {
 	store   *pgstore.Store
 	index   Index
 	version int
-	// name is that of the index, table where PostgreSQL records it.
-	name, table string
+	// name is the name of the index.
+	name string
+	// table is the PostgreSQL table that records the index.
+	table string
 }
 
 // Open implements runner.Sink.
@@ -49,110 +51,115 @@ func (s sink) Open(ctx context.Context, p runner.Partition) (runner.Session, err
 type session struct {
 	runner.Session
 	sink
-	p runner.Partition
+	partition runner.Partition
 }
 
-// rowIsParked is why a stream is parked here whose row does not include its latest events.
-const rowIsParked = "its row is parked, and has to be updated first"
+// staleRowReason is the reason of a dead letter for a stream whose row does not include its latest events. The text is
+// stored with dead letters and identifies them later, so it must not change.
+const staleRowReason = "its row is parked, and has to be updated first"
 
-// DeadLetters implements runner.Session. Streams that were parked because of their rows are retried once these are up
-// to date.
+// DeadLetters implements runner.Session. Streams that were dead-lettered because of their rows are retried once the
+// rows are up to date.
 func (s session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) {
-	all, err := s.Session.DeadLetters(ctx)
+	letters, err := s.Session.DeadLetters(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	var waiting []string
-	for _, p := range all {
-		if strings.Contains(p.Reason, rowIsParked) {
-			waiting = append(waiting, string(p.Stream))
+	for _, letter := range letters {
+		if strings.Contains(letter.Reason, staleRowReason) {
+			waiting = append(waiting, string(letter.Stream))
 		}
 	}
 
 	if len(waiting) == 0 {
-		return all, nil
+		return letters, nil
 	}
 
-	parked, err := s.parkedRows(ctx, waiting)
-	for i := range all {
-		if _, still := parked[all[i].Stream]; !still && strings.Contains(all[i].Reason, rowIsParked) {
-			all[i].Retry = true
+	staleRows, err := s.deadLetteredRows(ctx, waiting)
+	for i := range letters {
+		_, stillStale := staleRows[letters[i].Stream]
+		if !stillStale && strings.Contains(letters[i].Reason, staleRowReason) {
+			letters[i].Retry = true
 		}
 	}
 
-	return all, err
+	return letters, err
 }
 
-// refuse refuses the events that the rows do not include because their streams are parked.
-func (s session) refuse(ctx context.Context, b *runner.Batch) error {
-	ids := make([]string, len(b.Events))
-	for i := range b.Events {
-		ids[i] = string(b.Events[i].Key())
+// rejectStale rejects the events that the rows do not include because the list has dead-lettered their streams.
+func (s session) rejectStale(ctx context.Context, batch *runner.Batch) error {
+	ids := make([]string, len(batch.Events))
+	for i := range batch.Events {
+		ids[i] = string(batch.Events[i].Key())
 	}
 
-	parked, err := s.parkedRows(ctx, ids)
+	staleFrom, err := s.deadLetteredRows(ctx, ids)
 	if err != nil {
 		return err
 	}
 
-	var refusals []error
-	for i := range b.Events {
-		if from, is := parked[b.Events[i].Key()]; is && b.Events[i].Offset >= from {
-			refusals = append(refusals, runner.Reject(&b.Events[i], errors.New(rowIsParked)))
+	var rejections []error
+	for i := range batch.Events {
+		from, isStale := staleFrom[batch.Events[i].Key()]
+		if isStale && batch.Events[i].Offset >= from {
+			rejections = append(rejections, runner.Reject(&batch.Events[i], errors.New(staleRowReason)))
 		}
 	}
 
-	return errors.Join(refusals...)
+	return errors.Join(rejections...)
 }
 
-// parkedRows returns which of the streams are parked in the rows, and from which offset.
-func (s session) parkedRows(ctx context.Context, streams []string) (map[event.StreamKey]int64, error) {
-	out := map[event.StreamKey]int64{}
+// deadLetteredRows returns the streams that the list has dead-lettered, each with the offset of its first dead letter.
+func (s session) deadLetteredRows(ctx context.Context, streams []string) (map[event.StreamKey]int64, error) {
+	offsets := map[event.StreamKey]int64{}
 	rows, _ := s.store.Pool().Query(ctx, `SELECT k.stream, min(k."offset") FROM {meta}.parked k
 		JOIN {meta}.projections p ON p.projection = k.projection AND p.active_version = k.version
-		WHERE k.projection = $1 AND k.aggregate = $2 AND k.source = 'events' AND k.partition = $3 AND k.stream = ANY($4) GROUP BY k.stream`,
-		s.index.List.Name(), s.p.Aggregate, s.p.Number, streams)
+		WHERE k.projection = $1 AND k.aggregate = $2 AND k.source = 'events' AND k.partition = $3
+			AND k.stream = ANY($4) GROUP BY k.stream`,
+		s.index.List.Name(), s.partition.Aggregate, s.partition.Number, streams)
 	var stream event.StreamKey
 	var from int64
-	if _, err := pgx.ForEachRow(rows, []any{&stream, &from}, func() error {
-		out[stream] = from
+	_, err := pgx.ForEachRow(rows, []any{&stream, &from}, func() error {
+		offsets[stream] = from
 		return nil
-	}); err != nil {
-		return nil, s.failed(ctx, "look for parked rows", err)
+	})
+	if err != nil {
+		return nil, s.wrapError(ctx, "look for the dead letters", err)
 	}
 
-	return out, nil
+	return offsets, nil
 }
 
 // Apply implements runner.Session.
-func (s session) Apply(ctx context.Context, b *runner.Batch) error {
-	if len(b.Events) > 0 {
-		searched, err := s.await(ctx, b)
+func (s session) Apply(ctx context.Context, batch *runner.Batch) error {
+	if len(batch.Events) > 0 {
+		inUse, err := s.checkRowsReady(ctx, batch)
 		if err != nil {
 			return err
 		}
 
-		if err := s.mirror(ctx, b, searched); err != nil {
+		if err := s.mirror(ctx, batch, inUse); err != nil {
 			return err
 		}
 
-		if err := s.current(ctx); err != nil {
+		if err := s.checkIndexUnchanged(ctx); err != nil {
 			return err
 		}
 	}
 
-	return s.Session.Apply(ctx, b)
+	return s.Session.Apply(ctx, batch)
 }
 
-// current returns runner.ErrHeld if the version has another index by now, because the database was lost and made again.
-// Progress stored there would vouch for documents that only the former index has. The sink is replaced once that loss
-// has been noticed.
-func (s session) current(ctx context.Context) error {
+// checkIndexUnchanged returns runner.ErrHeld if the version now has a different index, because the database was lost and recreated.
+// A checkpoint in the new database would claim documents that only the former index contains. The sink is replaced
+// once the loss has been detected.
+func (s session) checkIndexUnchanged(ctx context.Context) error {
 	var same bool
-	if err := s.store.Pool().QueryRow(ctx, `SELECT EXISTS (SELECT FROM `+s.table+` WHERE $1 || suffix = $2)`,
-		s.index.named(""), s.name).Scan(&same); err != nil {
-		return s.failed(ctx, "look for the index", err)
+	sql := `SELECT EXISTS (SELECT FROM ` + s.table + ` WHERE $1 || suffix = $2)`
+	if err := s.store.Pool().QueryRow(ctx, sql, s.index.indexName(""), s.name).Scan(&same); err != nil {
+		return s.wrapError(ctx, "look for the index", err)
 	}
 
 	if !same {
@@ -162,66 +169,70 @@ func (s session) current(ctx context.Context) error {
 	return nil
 }
 
-// await returns runner.ErrHeld until the rows include the batch's events, and refuses those that they have parked. Rows
-// of an earlier schema version than this program's would leave old documents in a new index, and so would rows that are
-// being replaced. It reports whether searches use the index.
-func (s session) await(ctx context.Context, b *runner.Batch) (searched bool, err error) {
-	rows := states.Model{List: s.index.List}
-	var there, parked bool
+// checkRowsReady returns runner.ErrHeld until the rows include the batch's events, and rejects the events that the list has
+// dead-lettered. It also returns runner.ErrHeld while the rows have an earlier schema version than this program, or are
+// being replaced, because such rows would leave outdated documents in a new index. inUse reports whether searches use
+// the index.
+func (s session) checkRowsReady(ctx context.Context, batch *runner.Batch) (inUse bool, err error) {
+	list := states.Model{List: s.index.List}
+	var rowsReady, hasDeadLetters bool
 	err = s.store.Pool().QueryRow(ctx, `SELECT EXISTS (SELECT FROM {meta}.checkpoints c
 			JOIN {meta}.projections p ON p.projection = c.projection AND p.active_version = c.version
 			JOIN {meta}.versions v ON v.projection = c.projection AND v.version = c.version
-			WHERE c.projection = $1 AND c.aggregate = $2 AND c.source = 'events' AND c.partition = $3 AND c.topic_id = $4 AND c.next_offset > $5 AND v.schema_version >= $6)
+			WHERE c.projection = $1 AND c.aggregate = $2 AND c.source = 'events' AND c.partition = $3
+				AND c.topic_id = $4 AND c.next_offset > $5 AND v.schema_version >= $6)
 		AND NOT EXISTS (SELECT FROM {meta}.versions v JOIN {meta}.versions x ON x.state = v.state
 			WHERE v.state = 'building' AND v.projection = $1 AND x.projection = $7 AND x.version = $8),
 		EXISTS (SELECT FROM {meta}.parked WHERE projection = $1 AND partition = $3),
 		EXISTS (SELECT FROM `+s.table+` WHERE filled)`,
-		rows.Name(), b.Partition.Aggregate, b.Partition.Number, b.To.TopicID, b.Events[len(b.Events)-1].Offset,
-		rows.SchemaVersion(), s.index.Name(), s.version).Scan(&there, &parked, &searched)
+		list.Name(), batch.Partition.Aggregate, batch.Partition.Number, batch.To.TopicID, batch.Events[len(batch.Events)-1].Offset,
+		list.SchemaVersion(), s.index.Name(), s.version).Scan(&rowsReady, &hasDeadLetters, &inUse)
 	switch {
 	case err != nil:
-		return false, s.failed(ctx, "look for the rows", err)
-	case !there:
+		return false, s.wrapError(ctx, "look for the rows", err)
+	case !rowsReady:
 		return false, runner.ErrHeld
-	case parked:
-		return searched, s.refuse(ctx, b)
+	case hasDeadLetters:
+		return inUse, s.rejectStale(ctx, batch)
 	}
 
-	return searched, nil
+	return inUse, nil
 }
 
-// settled is the age from which an event is not sent to a new index if its stream has later ones, because one of these
-// will be. So it gets most documents once. A stream that changes all the time is sent nevertheless, and so is every
-// stream once searches use the index, because they trust its checkpoint.
-const settled = time.Hour
+// skipAge is the age after which an event is skipped while a new index is filled, if the stream has later events. One of
+// the later events sends the document, so most documents are sent only once. Recent events are never skipped, so that a
+// stream that changes constantly is sent, too. Once searches use the index, no event is skipped, because searches rely
+// on the checkpoint.
+const skipAge = time.Hour
 
-// mirror sends the rows of the batch's streams, in as few requests as possible: the server waits for its disk after
-// each.
-func (s session) mirror(ctx context.Context, b *runner.Batch, searched bool) error {
-	last := make(map[string]*event.Recorded, len(b.Events)) // it stands for the other events of its stream
-	for i := range b.Events {
-		last[string(b.Events[i].Key())] = &b.Events[i]
+// mirror sends the rows of the batch's streams, in as few requests as possible, because the server waits for its disk
+// after each request.
+func (s session) mirror(ctx context.Context, batch *runner.Batch, inUse bool) error {
+	last := make(map[string]*event.Recorded, len(batch.Events)) // the last event of each stream
+	for i := range batch.Events {
+		last[string(batch.Events[i].Key())] = &batch.Events[i]
 	}
 
-	all := searched || len(b.RemoveDeadLetters) > 0 // later events of these streams may have been read before
+	// When dead letters are retried, the later events of their streams may already have been read.
+	sendAll := inUse || len(batch.RemoveDeadLetters) > 0
 	var bulk elastic.Bulk
 	var document []byte
 	rejected := map[event.StreamKey]error{}
-	for ids := range slices.Chunk(slices.Sorted(maps.Keys(last)), atOnce) {
-		rows, err := s.rows(ctx, ids, last)
+	for ids := range slices.Chunk(slices.Sorted(maps.Keys(last)), rowsPerRead) {
+		rows, err := s.readRows(ctx, ids, last)
 		if err != nil {
 			return err
 		}
 
 		for _, id := range ids {
-			e := last[id]
-			row, there := rows[event.StreamKey(id)]
-			if row.Version > e.Version && !all && time.Since(e.RecordedTime) > settled {
+			lastEvent := last[id]
+			row, exists := rows[event.StreamKey(id)]
+			if row.Version > lastEvent.Version && !sendAll && time.Since(lastEvent.RecordedTime) > skipAge {
 				continue
 			}
 
 			document = document[:0]
-			if there {
+			if exists {
 				document = elastic.AppendDocument(document, s.index.List, row)
 			}
 
@@ -231,7 +242,7 @@ func (s session) mirror(ctx context.Context, b *runner.Batch, searched bool) err
 				}
 			}
 
-			bulk.Add(event.StreamKey(id), max(e.Version, row.Version), document)
+			bulk.Add(event.StreamKey(id), max(lastEvent.Version, row.Version), document)
 		}
 	}
 
@@ -239,23 +250,24 @@ func (s session) mirror(ctx context.Context, b *runner.Batch, searched bool) err
 		return err
 	}
 
-	return refuseRejected(b, rejected)
+	return rejectEvents(batch, rejected)
 }
 
-// refuseRejected refuses the events of the streams whose documents the index has rejected. Each of a stream's events
-// would send the same document.
-func refuseRejected(b *runner.Batch, rejected map[event.StreamKey]error) error {
-	var refusals []error
-	for i := range b.Events {
-		if why := rejected[b.Events[i].Key()]; why != nil {
-			refusals = append(refusals, runner.Reject(&b.Events[i], why))
+// rejectEvents rejects all events of the streams whose documents the index has rejected, because each event of a
+// stream would send the same document.
+func rejectEvents(batch *runner.Batch, rejected map[event.StreamKey]error) error {
+	var rejections []error
+	for i := range batch.Events {
+		if reason := rejected[batch.Events[i].Key()]; reason != nil {
+			rejections = append(rejections, runner.Reject(&batch.Events[i], reason))
 		}
 	}
 
-	return errors.Join(refusals...)
+	return errors.Join(rejections...)
 }
 
-func (s session) rows(
+// readRows reads the rows of the streams with these keys. last contains an event of each stream.
+func (s session) readRows(
 	ctx context.Context,
 	keys []string,
 	last map[string]*event.Recorded,
@@ -267,54 +279,55 @@ func (s session) rows(
 		tenants[i] = last[key].Tenant
 	}
 
-	out := make(map[event.StreamKey]elastic.Row, len(ids))
-	var q pgx.Batch // one transaction
-	// a plan made for a nearly empty table would stay for a while
-	q.Queue(`SELECT set_config('enable_seqscan', 'off', true)`)
-	q.Queue(`SELECT id, tenant, version, owner, state, created_at, updated_at FROM `+
-		pgx.Identifier{s.store.Views(), s.index.List.AllRowsView()}.Sanitize()+`
-		WHERE (id, tenant) IN (SELECT * FROM unnest($1::text[], $2::text[]))`, ids, tenants).
-		Query(func(rows pgx.Rows) error {
-			var r elastic.Row
-			_, err := pgx.ForEachRow(rows,
-				[]any{(*string)(&r.ID), &r.Tenant, (*int64)(&r.Version), &r.Owner, &r.State, &r.Created, &r.Updated},
-				func() error {
-					out[s.index.List.Type.At(r.Tenant, r.ID).Key()] = r
-					return nil
-				})
-			return err
+	rowsByKey := make(map[event.StreamKey]elastic.Row, len(ids))
+	var batch pgx.Batch // one transaction
+	// A plan that was made for a nearly empty table would stay cached for a while.
+	batch.Queue(`SELECT set_config('enable_seqscan', 'off', true)`)
+	view := pgx.Identifier{s.store.Views(), s.index.List.AllRowsView()}.Sanitize()
+	sql := `SELECT id, tenant, version, owner, state, created_at, updated_at FROM ` + view + `
+		WHERE (id, tenant) IN (SELECT * FROM unnest($1::text[], $2::text[]))`
+	batch.Queue(sql, ids, tenants).Query(func(rows pgx.Rows) error {
+		var row elastic.Row
+		targets := []any{
+			(*string)(&row.ID), &row.Tenant, (*int64)(&row.Version), &row.Owner, &row.State, &row.Created, &row.Updated,
+		}
+		_, err := pgx.ForEachRow(rows, targets, func() error {
+			rowsByKey[s.index.List.Type.At(row.Tenant, row.ID).Key()] = row
+			return nil
 		})
-	if err := s.store.Pool().SendBatch(ctx, &q).Close(); err != nil {
-		return nil, s.failed(ctx, "read the rows", err)
+		return err
+	})
+	if err := s.store.Pool().SendBatch(ctx, &batch).Close(); err != nil {
+		return nil, s.wrapError(ctx, "read the rows", err)
 	}
 
-	return out, nil
+	return rowsByKey, nil
 }
 
-// send sends a request. It adds invalid documents to rejected. Everything else may pass: the server has no
-// room, or the index was deleted, or cannot be written because a disk is full.
+// send sends a bulk request, and adds invalid documents to rejected. All other failures may be temporary: the server is
+// overloaded, or the index was deleted, or the index is read-only because a disk is full.
 func (s session) send(ctx context.Context, bulk *elastic.Bulk, rejected map[event.StreamKey]error) error {
 	failures, err := bulk.Send(ctx, s.index.Client, s.name)
 	if err != nil {
 		return err
 	}
 
-	for _, f := range failures {
-		if f.Status != http.StatusBadRequest {
-			return fmt.Errorf("%w: the search index %s takes no documents: %d %w",
-				event.ErrUnavailable, s.name, f.Status, f.Error)
+	for _, failure := range failures {
+		if failure.Status != http.StatusBadRequest {
+			return fmt.Errorf("%w: the search index %s does not accept documents: %d %w",
+				event.ErrUnavailable, s.name, failure.Status, failure.Error)
 		}
 
-		rejected[f.ID] = fmt.Errorf("the search index refuses it: %w", f.Error)
+		rejected[failure.ID] = fmt.Errorf("the search index rejected the document: %w", failure.Error)
 	}
 
 	return nil
 }
 
-func (s session) failed(ctx context.Context, doing string, err error) error {
+func (s session) wrapError(ctx context.Context, action string, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 
-	return fmt.Errorf("%w: PostgreSQL: %s of %s: %w", event.ErrUnavailable, doing, s.index.List.Name(), err)
+	return fmt.Errorf("%w: PostgreSQL: %s of %s: %w", event.ErrUnavailable, action, s.index.List.Name(), err)
 }

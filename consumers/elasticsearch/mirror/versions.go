@@ -18,8 +18,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Versions manages the versions of an Index. They are recorded in PostgreSQL, like those of other read models; it also
-// sees when an index was deleted in Elasticsearch, and deletes those of former versions. It is safe for concurrent use.
+// Versions manages the versions of an Index. They are recorded in PostgreSQL, like the versions of other read models.
+// Versions also detects that an index was deleted in Elasticsearch, and deletes the indexes of former versions. It is
+// safe for concurrent use.
 type Versions struct {
 	*recorded
 	store *pgstore.Store
@@ -27,18 +28,18 @@ type Versions struct {
 	log   *slog.Logger
 
 	mu sync.Mutex
-	// rows is how far the rows were in each partition when Versions was last called.
-	rows map[int32]int64
-	// looked is when indexes of former versions were last looked for.
-	looked time.Time
+	// listOffsets contains the list's offset in each partition from when Versions was last called.
+	listOffsets map[int32]int64
+	// lastSweep is the time of the last search for indexes of former versions.
+	lastSweep time.Time
 }
 
-// recorded are the versions as PostgreSQL has them.
+// recorded manages the records of the versions in PostgreSQL.
 type recorded = pgstore.Versions
 
 var _ rebuild.Store = (*Versions)(nil)
 
-// NewVersions returns the Versions of an index, which must also be passed to postgres.Migrate.
+// NewVersions returns the Versions of an index, which must also be passed to pgstore.Migrate.
 func NewVersions(s *pgstore.Store, v *pgstore.Versions, x Index, log *slog.Logger) *Versions {
 	return &Versions{recorded: v, store: s, index: x, log: log}
 }
@@ -57,18 +58,19 @@ func (v *Versions) Prepare(ctx context.Context, version int) (runner.Sink, error
 	}
 
 	suffix := owner + "-" + uuid.NewString()[:8]
-	if _, err := v.store.Pool().Exec(ctx,
-		`INSERT INTO `+v.table(version)+` (suffix) VALUES ($1) ON CONFLICT DO NOTHING`, suffix); err != nil {
+	insertSQL := `INSERT INTO ` + v.table(version) + ` (suffix) VALUES ($1) ON CONFLICT DO NOTHING`
+	if _, err := v.store.Pool().Exec(ctx, insertSQL, suffix); err != nil {
 		return nil, fmt.Errorf("PostgreSQL: name the search index of %s: %w", v.index.Name(), err)
 	}
 
-	name, made, _, err := v.indexOf(ctx, version)
+	name, indexUUID, _, err := v.indexOf(ctx, version)
 	if err != nil {
 		return nil, err
 	}
 
-	sink := sink{stored, v.store, v.index, version, name, v.table(version)}
-	if made != "" { // ask for it nevertheless, so that a wrong setting is reported now, and not with the next event
+	sink := sink{Sink: stored, store: v.store, index: v.index, version: version, name: name, table: v.table(version)}
+	if indexUUID != "" {
+		// The index exists. Contact the server anyway, so that a wrong setting is reported before the next event.
 		if _, err := v.index.Client.UUID(ctx, name); err != nil {
 			return nil, err
 		}
@@ -76,126 +78,132 @@ func (v *Versions) Prepare(ctx context.Context, version int) (runner.Sink, error
 		return sink, nil
 	}
 
-	if made, err = v.index.Client.Create(ctx, name, v.index.List); err != nil {
+	if indexUUID, err = v.index.Client.Create(ctx, name, v.index.List); err != nil {
 		return nil, err
 	}
 
-	if _, err := v.store.Pool().Exec(ctx, `UPDATE `+v.table(version)+` SET uuid = $1 WHERE uuid = ''`,
-		made); err != nil {
+	updateSQL := `UPDATE ` + v.table(version) + ` SET uuid = $1 WHERE uuid = ''`
+	if _, err := v.store.Pool().Exec(ctx, updateSQL, indexUUID); err != nil {
 		return nil, fmt.Errorf("PostgreSQL: record the search index %s: %w", name, err)
 	}
 
 	return sink, nil
 }
 
-// Versions implements rebuild.Store. A version whose index was deleted counts as deleted. If Elasticsearch does not
-// answer, nothing is known to be wrong.
+// Versions implements rebuild.Store. A version whose index was deleted counts as deleted. If Elasticsearch is
+// unavailable, the indexes are assumed to exist.
 func (v *Versions) Versions(ctx context.Context) ([]rebuild.Version, error) {
-	all, err := v.recorded.Versions(ctx)
+	versions, err := v.recorded.Versions(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	gone := false
-	for _, one := range all {
-		if one.StorageID == "" || one.State == rebuild.Retired {
+	anyDeleted := false
+	for _, version := range versions {
+		if version.StorageID == "" || version.State == rebuild.Retired {
 			continue
 		}
 
-		name, made, filled, err := v.indexOf(ctx, one.Number)
+		name, recordedUUID, filled, err := v.indexOf(ctx, version.Number)
 		if err != nil {
 			return nil, err
 		}
-		if made == "" {
+		if recordedUUID == "" {
 			continue
 		}
 
-		if now, err := v.index.Client.UUID(ctx, name); err == nil && now != made {
+		if actualUUID, err := v.index.Client.UUID(ctx, name); err == nil && actualUUID != recordedUUID {
 			v.log.Warn("the search index was deleted or replaced", "index", name)
-			if _, err := v.store.Pool().Exec(ctx, "DROP TABLE IF EXISTS "+v.table(one.Number)+" CASCADE"); err != nil {
+			if _, err := v.store.Pool().Exec(ctx, "DROP TABLE IF EXISTS "+v.table(version.Number)+" CASCADE"); err != nil {
 				return nil, fmt.Errorf("PostgreSQL: forget the search index %s: %w", name, err)
 			}
 
-			gone = true
+			anyDeleted = true
 			continue
 		}
 
 		if !filled {
-			if err := v.complete(ctx, one.Number, name); err != nil {
+			if err := v.markIfFilled(ctx, version.Number, name); err != nil {
 				return nil, err
 			}
 		}
 	}
 
-	if gone {
+	if anyDeleted {
 		return v.recorded.Versions(ctx)
 	}
 
 	v.sweep(ctx)
-	return all, nil
+	return versions, nil
 }
 
-// complete lets searches use an index once it has everything that the rows had at an earlier call, and is hardly behind
-// them now: rows that are themselves being rebuilt are far ahead within seconds. Until then, it would find less than
-// there is. If Elasticsearch does not answer, the next call will do.
-func (v *Versions) complete(ctx context.Context, version int, name string) error {
+// maxLagDivisor defines when an index is close to its list: it lags by at most a thousandth of the list's offsets.
+const maxLagDivisor = 1000
+
+// markIfFilled lets searches use an index once it is filled. Until then, searches would miss streams. The index must have
+// reached the list's offsets from the previous call, and must also be close to the list's current offsets, because a
+// list that is being rebuilt gets far ahead within seconds. If Elasticsearch is unavailable, the next call tries again.
+func (v *Versions) markIfFilled(ctx context.Context, version int, name string) error {
 	pool := v.store.Pool()
-	rows := map[int32]int64{}
-	index := map[int32]int64{}
-	found, _ := pool.Query(ctx,
-		`SELECT c.projection = $1, c.partition, c.command_offset FROM {meta}.checkpoints c JOIN {meta}.projections p USING (projection)
-		WHERE c.source = 'events' AND (c.projection = $1 AND c.version = p.active_version OR c.projection = $2 AND c.version = $3)`,
+	listOffsets := map[int32]int64{}
+	indexOffsets := map[int32]int64{}
+	rows, _ := pool.Query(ctx,
+		`SELECT c.projection = $1, c.partition, c.command_offset
+		FROM {meta}.checkpoints c JOIN {meta}.projections p USING (projection)
+		WHERE c.source = 'events'
+			AND (c.projection = $1 AND c.version = p.active_version OR c.projection = $2 AND c.version = $3)`,
 		v.index.List.Name(), v.index.Name(), version)
-	var ofRows bool
+	var isList bool
 	var partition int32
-	var at int64
-	_, err := pgx.ForEachRow(found, []any{&ofRows, &partition, &at}, func() error {
-		if ofRows {
-			rows[partition] = at
+	var offset int64
+	_, err := pgx.ForEachRow(rows, []any{&isList, &partition, &offset}, func() error {
+		if isList {
+			listOffsets[partition] = offset
 		} else {
-			index[partition] = at
+			indexOffsets[partition] = offset
 		}
 
 		return nil
 	})
 	if err != nil {
-		return v.failed("read the progress of", err)
+		return v.wrapError("read the progress of", err)
 	}
 
 	v.mu.Lock()
-	before := v.rows
-	v.rows = rows
+	previous := v.listOffsets
+	v.listOffsets = listOffsets
 	v.mu.Unlock()
-	if len(before) == 0 {
+	if len(previous) == 0 {
 		return nil
 	}
 
-	for partition, at := range before {
-		if has, there := index[partition]; !there || has < at {
+	for partition, offset := range previous {
+		if indexed, ok := indexOffsets[partition]; !ok || indexed < offset {
 			return nil
 		}
 	}
 
-	var all, behind int64
-	for partition, at := range rows {
-		all, behind = all+at, behind+at-index[partition]
+	var total, lag int64
+	for partition, offset := range listOffsets {
+		total += offset
+		lag += offset - indexOffsets[partition]
 	}
 
-	if behind > all/1000 {
+	if lag > total/maxLagDivisor {
 		return nil
 	}
 
 	if err := v.index.Client.Refresh(ctx, name); err != nil {
-		return nil //nolint:nilerr // it is away, and PostgreSQL finds the words
+		return nil //nolint:nilerr // Elasticsearch is unavailable, so searches keep using PostgreSQL
 	}
 
 	_, err = pool.Exec(ctx, `UPDATE `+v.table(version)+` SET filled = true`)
-	return v.failed("complete the search index of", err)
+	return v.wrapError("complete the search index of", err)
 }
 
-func (v *Versions) failed(doing string, err error) error {
+func (v *Versions) wrapError(action string, err error) error {
 	if err != nil {
-		err = fmt.Errorf("%w: PostgreSQL: %s %s: %w", event.ErrUnavailable, doing, v.index.Name(), err)
+		err = fmt.Errorf("%w: PostgreSQL: %s %s: %w", event.ErrUnavailable, action, v.index.Name(), err)
 	}
 
 	return err
@@ -206,7 +214,7 @@ func (v *Versions) table(version int) string {
 }
 
 // indexOf returns the name and the UUID of a version's index, and whether searches use it. Name and UUID are empty if
-// there is none yet.
+// there is no index yet.
 func (v *Versions) indexOf(ctx context.Context, version int) (name, uuid string, filled bool, err error) {
 	err = v.store.Pool().QueryRow(ctx, `SELECT suffix, uuid, filled FROM `+v.table(version)).Scan(&name, &uuid, &filled)
 	if errors.Is(err, pgx.ErrNoRows) {
@@ -216,26 +224,26 @@ func (v *Versions) indexOf(ctx context.Context, version int) (name, uuid string,
 		return "", "", false, fmt.Errorf("PostgreSQL: find the search index of %s: %w", v.index.Name(), err)
 	}
 
-	return v.index.named(name), uuid, filled, nil
+	return v.index.indexName(name), uuid, filled, nil
 }
 
-// owner returns what the names of this projection's indexes have in common. Those of another system have something
-// else, even if it has the same prefix.
+// owner returns the ID that the names of this projection's indexes share. Another system has a different ID, even if it
+// uses the same prefix.
 func (v *Versions) owner(ctx context.Context) (id string, err error) {
 	err = v.store.Pool().QueryRow(ctx, `SELECT left(id::text, 8) FROM {meta}.projections WHERE projection = $1`,
 		v.index.Name()).Scan(&id)
-	return id, v.failed("identify", err)
+	return id, v.wrapError("identify", err)
 }
 
-// between is how often indexes of former versions are looked for.
-const between = 10 * time.Minute
+// sweepInterval is the interval between two searches for indexes of former versions.
+const sweepInterval = 10 * time.Minute
 
-// sweep deletes the indexes of former versions. The name of an index is recorded before it exists, so one that is
-// listed first and not recorded afterwards is not needed.
+// sweep deletes the indexes of former versions. The name of an index is recorded before the index is created. So an
+// index is unused if Elasticsearch lists it and a later read of the records does not contain it.
 func (v *Versions) sweep(ctx context.Context) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if time.Since(v.looked) < between {
+	if time.Since(v.lastSweep) < sweepInterval {
 		return
 	}
 
@@ -244,31 +252,34 @@ func (v *Versions) sweep(ctx context.Context) {
 		return
 	}
 
-	there, err := v.index.Client.List(ctx, v.index.Name()+"-"+owner+"-")
+	existing, err := v.index.Client.List(ctx, v.index.Name()+"-"+owner+"-")
 	if err != nil {
 		return
 	}
 
-	all, err := v.recorded.Versions(ctx)
+	versions, err := v.recorded.Versions(ctx)
+	if err != nil {
+		return
+	}
+
 	var used []string
-	for _, one := range all {
-		name, _, _, rerr := v.indexOf(ctx, one.Number)
-		err = errors.Join(err, rerr)
+	for _, version := range versions {
+		name, _, _, err := v.indexOf(ctx, version.Number)
+		if err != nil {
+			return // a version is being created or dropped, and the next call tries again
+		}
+
 		used = append(used, name)
 	}
 
-	if err != nil {
-		return // a version is just being created or dropped; the next time will do
-	}
-
-	v.looked = time.Now()
-	for _, name := range there {
+	v.lastSweep = time.Now()
+	for _, name := range existing {
 		if slices.Contains(used, name) {
 			continue
 		}
 
 		if err := v.index.Client.Delete(ctx, name); err != nil {
-			v.log.Warn("a search index that is no longer used is left", "error", err)
+			v.log.Warn("cannot delete an unused search index", "error", err)
 		}
 	}
 }

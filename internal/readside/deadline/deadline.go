@@ -1,6 +1,6 @@
-// Package deadline sends commands when they are due. A field of a stream's state has the time, and the rows of the
-// type's list are the only record of it. So nothing is lost when a process ends, and changing the state is all it
-// takes to move or cancel a deadline.
+// Package deadline sends commands when they are due. A field of a stream's state contains the due time, and the rows of
+// the type's list are the only schedule. So nothing is lost when a process ends, and a change of the state is enough to
+// move or cancel a deadline.
 //
 // Rows can lag behind the log by any amount, so they only select candidates. Each command names its deadline, and the
 // processor decides the command only if the stream's current state is due.
@@ -34,8 +34,8 @@ type Deadline struct {
 // Name identifies the deadline, such as "booking.payUntil". The commands' IDs are derived from it.
 func (d Deadline) Name() string { return d.List.Type.Name + "." + d.Field.Name }
 
-// Scheduler sends the commands of one deadline. Several processes may do so at the same time, because they give a
-// command the same ID.
+// Scheduler sends the commands of one deadline. Several processes may run a Scheduler at the same time, because they
+// all derive the same ID for a command.
 type Scheduler struct {
 	Deadline Deadline
 	// States reads the list.
@@ -46,35 +46,38 @@ type Scheduler struct {
 	Do     func(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error)
 	Logger *slog.Logger
 
-	tried map[string]try
+	// attempts contains the streams that were due in the last sweep, keyed by tenant and ID.
+	attempts map[string]attemptState
 }
 
-// try records the attempts for a stream that is due. A stream can stay due because its row is behind, or because the
-// command changed nothing.
-type try struct {
-	version event.Version
-	times   int
-	next    time.Time
+// attemptState records the attempts for a stream that is due. A stream can stay due because its row is behind, or
+// because the command changed nothing.
+type attemptState struct {
+	version event.Version // of the row
+	decided int           // the number of commands that were decided at this version
+	next    time.Time     // the earliest time of the next attempt
 }
 
 const (
-	// every is the interval between two sweeps.
-	every = time.Second
-	// again is the longest pause before a command that left its stream due is sent again.
-	again = time.Minute
-	// page is how many rows are read at a time, and how many commands are in flight.
-	page = 500
-	// patience is how long a command may take. A partition that cannot decide delays the others by no more than that.
-	patience = 10 * time.Second
+	// sweepInterval is the interval between two sweeps.
+	sweepInterval = time.Second
+	// maxResendDelay is the longest pause before a command that left its stream due is sent again.
+	maxResendDelay = time.Minute
+	// maxDoublings limits the exponent of that pause, so that the computation cannot overflow.
+	maxDoublings = 10
+	// pageSize is the number of rows that are read at a time, and the maximum number of commands in flight.
+	pageSize = 500
+	// commandTimeout limits the wait for an outcome, and so how long a stalled partition delays the other partitions.
+	commandTimeout = 10 * time.Second
 )
 
 // Run calls Sweep every second until ctx ends.
-func (k *Scheduler) Run(ctx context.Context) error {
+func (s *Scheduler) Run(ctx context.Context) error {
 	failing := false
-	for backoff.Sleep(ctx, every) == nil {
-		err := k.Sweep(ctx, time.Now())
+	for backoff.Sleep(ctx, sweepInterval) == nil {
+		err := s.Sweep(ctx, time.Now())
 		if err != nil && !failing && ctx.Err() == nil {
-			k.Logger.Warn("deadlines cannot be met; trying again", "deadline", k.Deadline.Name(), "error", err)
+			s.Logger.Warn("deadlines cannot be met; trying again", "deadline", s.Deadline.Name(), "error", err)
 		}
 
 		failing = err != nil
@@ -83,98 +86,97 @@ func (k *Scheduler) Run(ctx context.Context) error {
 	return nil
 }
 
-// Sweep sends the commands that are due at now. It must not be called concurrently. If a command is not decided, the
-// others are sent all the same, the first such error is returned, and a later sweep sends the command again, with the
+// Sweep sends the commands that are due at now. It must not be called concurrently. If a command is not decided, Sweep
+// still sends the other commands and returns the first such error. A later sweep sends the command again, with the
 // same ID.
-func (k *Scheduler) Sweep(ctx context.Context, now time.Time) error {
-	d := k.Deadline
-	body, err := schemas.Marshal(d.Command)
+func (s *Scheduler) Sweep(ctx context.Context, now time.Time) error {
+	body, err := schemas.Marshal(s.Deadline.Command)
 	if err != nil {
 		return err
 	}
 
-	var (
-		mu     sync.Mutex
-		seen   = map[string]try{}
-		failed error
-		f      = readstore.StateFilter{
-			AllTenants: true,
-			Sort:       d.Field.Name,
-			Limit:      page,
-			Where:      []readstore.Condition{{Field: d.Field, Compare: "<=", Values: []any{now}}},
-		}
-	)
+	filter := readstore.StateFilter{
+		AllTenants: true,
+		Sort:       s.Deadline.Field.Name,
+		Limit:      pageSize,
+		Where:      []readstore.Condition{{Field: s.Deadline.Field, Compare: "<=", Values: []any{now}}},
+	}
+	var mu sync.Mutex // guards attempts
+	attempts := map[string]attemptState{}
+	var firstErr error
 	for {
-		rows, err := k.States.List(ctx, f)
+		page, err := s.States.List(ctx, filter)
 		if err != nil {
 			return err
 		}
 
-		var sending errgroup.Group // without a context: an error does not stop the others
-		for _, row := range rows.Items {
+		var sending errgroup.Group // without a context, so that an error does not stop the other commands
+		for _, row := range page.Items {
 			key := row.Tenant + "/" + row.ID
-			t := k.tried[key]
-			if t.version != row.Version {
-				t = try{version: row.Version}
+			attempt := s.attempts[key]
+			if attempt.version != row.Version {
+				attempt = attemptState{version: row.Version}
 			}
 
-			if now.Before(t.next) {
+			if now.Before(attempt.next) {
 				mu.Lock()
-				seen[key] = t
+				attempts[key] = attempt
 				mu.Unlock()
 				continue
 			}
 
 			sending.Go(func() error {
-				err := k.send(ctx, row, t.times, body)
+				err := s.send(ctx, row, attempt.decided, body)
 				if err != nil {
-					t.next = now.Add(patience)
+					attempt.next = now.Add(commandTimeout)
 				} else {
-					t.next = now.Add(min(every<<min(t.times, 10), again))
-					t.times++
+					delay := sweepInterval << min(attempt.decided, maxDoublings)
+					attempt.next = now.Add(min(delay, maxResendDelay))
+					attempt.decided++
 				}
 
 				mu.Lock()
 				defer mu.Unlock()
-				seen[key] = t
+				attempts[key] = attempt
 				return err
 			})
 		}
 
-		if err := sending.Wait(); failed == nil {
-			failed = err
+		err = sending.Wait()
+		if firstErr == nil {
+			firstErr = err
 		}
 
-		f.Cursor = rows.Cursor
-		if f.Cursor == "" || ctx.Err() != nil {
-			k.tried = seen
-			return failed
+		filter.Cursor = page.Cursor
+		if filter.Cursor == "" || ctx.Err() != nil {
+			s.attempts = attempts
+			return firstErr
 		}
 	}
 }
 
 // send publishes the command and waits for its outcome. The processor logs rejections, as for all commands that have
 // a cause.
-func (k *Scheduler) send(ctx context.Context, row readstore.State, times int, body []byte) error {
-	d := k.Deadline
+func (s *Scheduler) send(ctx context.Context, row readstore.State, attempt int, body []byte) error {
+	deadline := s.Deadline
 	latest := event.Envelope{
 		Tenant:    row.Tenant,
-		Boundary:  d.List.Type.Boundary,
-		Aggregate: d.List.Type.Name,
+		Boundary:  deadline.List.Type.Boundary,
+		Aggregate: deadline.List.Type.Name,
 		Stream:    event.StreamID(row.ID),
 		Version:   row.Version,
 	}
-	c := event.Command{
-		ID:          reactors.CommandID(d.Name(), &latest, times),
-		Type:        schemas.Name(d.Command),
+	command := event.Command{
+		ID:          reactors.CommandID(deadline.Name(), &latest, attempt),
+		Type:        schemas.Name(deadline.Command),
 		CausationID: latest.ID(),
+		Deadline:    deadline.Field.Name,
 	}
-	c.Deadline = d.Field.Name
-	c.SendTo(latest.Address())
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	command.SendTo(latest.Address())
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	if _, err := k.Do(ctx, c, latest.Aggregate, schemas.ContentTypeProtobuf, body); err != nil {
-		return fmt.Errorf("send %s to %s: %w", c.Type, latest.Address(), err)
+	if _, err := s.Do(ctx, command, latest.Aggregate, schemas.ContentTypeProtobuf, body); err != nil {
+		return fmt.Errorf("send %s to %s: %w", command.Type, latest.Address(), err)
 	}
 
 	return nil

@@ -104,19 +104,19 @@ func TestSweep(t *testing.T) {
 		t.Errorf("asked for %+v", f)
 	}
 
-	sweep(every / 2)
-	second := sweep(every, "o-1", "o-2")
-	sweep(2 * every)
+	sweep(sweepInterval / 2)
+	second := sweep(sweepInterval, "o-1", "o-2")
+	sweep(2 * sweepInterval)
 	if first[0] == second[0] || first[0] == first[1] {
 		t.Errorf("the IDs are %v, then %v", first, second)
 	}
 
 	w.rows[0].Version++ // a new deadline, which has passed, too
-	sweep(2*every, "o-1")
+	sweep(2*sweepInterval, "o-1")
 	w.rows = nil
 	sweep(time.Hour)
-	if len(k.tried) != 0 {
-		t.Errorf("it still remembers %v", k.tried)
+	if len(k.attempts) != 0 {
+		t.Errorf("it still remembers %v", k.attempts)
 	}
 
 	again := keeper(t, w) // another process
@@ -154,7 +154,7 @@ func TestSweepAfterAFailure(t *testing.T) {
 	}
 
 	w.refuses = ""
-	if err := k.Sweep(t.Context(), now.Add(patience)); err != nil {
+	if err := k.Sweep(t.Context(), now.Add(commandTimeout)); err != nil {
 		t.Error(err)
 	}
 

@@ -1,6 +1,6 @@
-// Package fulltext turns text into search terms, and parses search queries. Text is analyzed here, in Go, and not by
-// the stores: PostgreSQL and Elasticsearch get the same terms, of texts and of queries, so they find the same for the
-// same words (ADR 6). The stores only look up terms, count and rank.
+// Package fulltext turns text into search terms, and parses search queries. Texts and queries are analyzed in Go, not
+// by the stores. PostgreSQL and Elasticsearch therefore receive the same terms and return the same matches (ADR 6). The
+// stores only look up terms, count and rank.
 package fulltext
 
 import (
@@ -13,7 +13,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// maxTerm is the longest term, in runes. Longer words are truncated, in texts and queries alike.
+// maxTerm is the maximum length of a term, in runes. Longer words are truncated, in texts and queries alike.
 const maxTerm = 64
 
 // Token is a word of a text: its term, and where it begins and ends in the text, in bytes. A term has no spaces,
@@ -23,12 +23,15 @@ type Token struct {
 	Start, End int
 }
 
-// Tokens appends the words of a text to dst. A word is a run of letters, digits and their marks; an apostrophe inside a
-// word is dropped, but separates a French or Italian article from its noun. In scripts that are written without spaces
-// (Chinese, Japanese, Thai, Lao, Khmer, Burmese), every character is a word, and adjacent ones are found as phrases. So
-// is every pictograph. Terms ignore case, compatibility forms (NFKC, UAX #15) and the marks that writers may leave out
-// (see optional): "Ｍüller" and "muller" are the same term. Full Unicode text segmentation (UAX #29) would need a
-// dictionary, for little gain.
+// Tokens appends the words of a text to dst.
+//
+// A word is a run of letters, digits and their marks. An apostrophe inside a word is dropped, except that it separates
+// a French or Italian article from its noun. In scripts that are written without spaces (Chinese, Japanese, Thai, Lao,
+// Khmer, Burmese), every character is a word, and adjacent characters are found as phrases. Every pictograph is a word,
+// too. Full Unicode text segmentation (UAX #29) would need a dictionary, for little gain.
+//
+// Terms ignore case, compatibility forms (NFKC, UAX #15) and the marks that writers may leave out (see isOptionalMark),
+// so "Ｍüller" and "muller" are the same term.
 func Tokens(dst []Token, text string) []Token {
 	if norm.NFKC.QuickSpanString(text) == len(text) {
 		return segment(dst, text)
@@ -36,28 +39,29 @@ func Tokens(dst []Token, text string) []Token {
 
 	// A compatibility form can stand for several words ("㍿"), or for a part of one character ("ｶﾞ"), so it must be
 	// replaced first.
-	var plain []byte
-	var from, to []int32 // for each byte of plain, the part of the text that it stands for
-	for at := 0; at < len(text); {
-		end := at + max(1, norm.NFKC.NextBoundaryInString(text[at:], true))
-		if part := text[at:end]; part == "™" || part == "℠" { // "Acme™" is not "acmetm"
-			plain = append(plain, ' ')
+	var normalized []byte
+	var starts, ends []int32 // for each byte of normalized, the range of text from which it comes
+	for offset := 0; offset < len(text); {
+		end := offset + max(1, norm.NFKC.NextBoundaryInString(text[offset:], true))
+		if part := text[offset:end]; part == "™" || part == "℠" { // "Acme™" is not "acmetm"
+			normalized = append(normalized, ' ')
 		} else {
-			plain = norm.NFKC.AppendString(plain, part)
+			normalized = norm.NFKC.AppendString(normalized, part)
 		}
 
-		for len(from) < len(plain) {
-			from = append(from, int32(at))
-			to = append(to, int32(end))
+		for len(starts) < len(normalized) {
+			starts = append(starts, int32(offset))
+			ends = append(ends, int32(end))
 		}
 
-		at = end
+		offset = end
 	}
 
 	first := len(dst)
-	dst = segment(dst, string(plain))
+	dst = segment(dst, string(normalized))
 	for i := first; i < len(dst); i++ {
-		dst[i].Start, dst[i].End = int(from[dst[i].Start]), int(to[dst[i].End-1])
+		dst[i].Start = int(starts[dst[i].Start])
+		dst[i].End = int(ends[dst[i].End-1])
 	}
 
 	return dst
@@ -66,15 +70,16 @@ func Tokens(dst []Token, text string) []Token {
 // segment is Tokens for a text without compatibility forms.
 func segment(dst []Token, text string) []Token {
 	start := -1 // of the current word; -1 between words
-	last := -1  // its end so far
+	end := -1   // of the current word so far
 	ascii := true
 	flush := func() {
 		if start >= 0 {
-			if term := normalize(text[start:last], ascii); term != "" {
-				dst = append(dst, Token{Term: term, Start: start, End: last})
+			if term := normalize(text[start:end], ascii); term != "" {
+				dst = append(dst, Token{Term: term, Start: start, End: end})
 			}
 
-			start, ascii = -1, true
+			start = -1
+			ascii = true
 		}
 	}
 	for i, r := range text {
@@ -92,45 +97,48 @@ func segment(dst []Token, text string) []Token {
 				start = i
 			}
 
-			last, ascii = i+size, ascii && r < utf8.RuneSelf
+			end = i + size
+			ascii = ascii && r < utf8.RuneSelf
 		case single:
 			flush()
 			start = i
-			last = i + size
+			end = i + size
 			ascii = false
 			// The marks that follow belong to this character.
-			j := last
-			for j < len(text) {
-				m, n := utf8.DecodeRuneInString(text[j:])
-				if !unicode.Is(unicode.M, m) {
+			for end < len(text) {
+				next, nextSize := utf8.DecodeRuneInString(text[end:])
+				if !unicode.Is(unicode.M, next) {
 					break
 				}
 
-				j += n
+				end += nextSize
 			}
 
-			last = j
 			flush()
 		case mark:
 			if start >= 0 {
-				last, ascii = i+size, false
+				end = i + size
+				ascii = false
 			}
 		case joiner:
-			// It belongs to the word only between two of its characters.
-			if start < 0 || last != i {
+			// An apostrophe belongs to a word only if it is between two of the word's characters.
+			if start < 0 || end != i {
 				flush()
 				continue
 			}
 
-			if next, _ := utf8.DecodeRuneInString(text[i+size:]); classify(next) != word || elided(text[start:i]) {
+			next, _ := utf8.DecodeRuneInString(text[i+size:])
+			if classify(next) != word || isElision(text[start:i]) {
 				flush()
 				continue
 			}
 
-			last, ascii = i+size, false
+			end = i + size
+			ascii = false
 		case invisible:
-			if start >= 0 && last == i {
-				last, ascii = i+size, false
+			if start >= 0 && end == i {
+				end = i + size
+				ascii = false
 			}
 		default:
 			flush()
@@ -141,7 +149,7 @@ func segment(dst []Token, text string) []Token {
 	return dst
 }
 
-// elisions are what is shortened before a vowel in French, Italian and Catalan, in "l'écume" or "dell'arte".
+// elisions are the words that are shortened before a vowel in French, Italian and Catalan, in "l'écume" or "dell'arte".
 var elisions = map[string]bool{
 	"l":      true,
 	"d":      true,
@@ -168,17 +176,18 @@ var elisions = map[string]bool{
 	"quest":  true,
 }
 
-func elided(s string) bool { return len(s) <= len("lorsqu") && elisions[strings.ToLower(s)] }
+func isElision(s string) bool { return len(s) <= len("lorsqu") && elisions[strings.ToLower(s)] }
 
+// class is the role of a character in the segmentation of a text.
 type class int
 
 const (
-	separator class = iota
-	word
-	single
-	mark
-	joiner
-	invisible
+	separator class = iota // ends a word
+	word                   // a letter or a digit
+	single                 // a word by itself, such as a Chinese character or a pictograph
+	mark                   // a combining mark
+	joiner                 // an apostrophe
+	invisible              // a formatting character
 )
 
 func classify(r rune) class {
@@ -220,12 +229,12 @@ func classify(r rune) class {
 // normalize returns the term of a word: compatibility forms decomposed, optional marks removed, case folded.
 func normalize(s string, ascii bool) string {
 	if ascii {
-		return cut(strings.ToLower(s))
+		return truncate(strings.ToLower(s))
 	}
 
 	s = norm.NFKD.String(s)
 	s = strings.Map(func(r rune) rune {
-		if optional(r) {
+		if isOptionalMark(r) {
 			return -1
 		}
 
@@ -236,49 +245,73 @@ func normalize(s string, ascii bool) string {
 
 		return r
 	}, s)
-	return cut(fold(s))
+	return truncate(fold(s))
 }
 
-// optional reports whether a word is the same without a mark: accents, the vowel points of Hebrew, Arabic and Syriac,
-// the nukta of Indic scripts, and the Arabic tatweel, which only stretches a word. Marks that are part of the spelling
-// stay: Indic and Southeast Asian vowels, viramas and tones, and the voicing of kana. The canonical combining class
-// (UAX #44, section 5.7.4) tells them apart.
-func optional(r rune) bool {
+// isOptionalMark reports whether a word is the same without a mark: accents, the vowel points of Hebrew, Arabic and
+// Syriac, the nukta of Indic scripts, and the Arabic tatweel, which only stretches a word. Marks that are part of the
+// spelling are kept: Indic and Southeast Asian vowels, viramas and tones, and the voicing of kana. The canonical
+// combining class (UAX #44, section 5.7.4) distinguishes the two groups.
+func isOptionalMark(r rune) bool {
+	const (
+		arabicTatweel    = 0x640
+		graphemeJoiner   = 0x34F
+		kanaVoicingClass = 8
+		viramaClass      = 9
+	)
+
 	if !unicode.Is(unicode.M, r) {
-		return r == 0x640
+		return r == arabicTatweel
 	}
 
 	switch class := norm.NFD.PropertiesString(string(r)).CCC(); {
 	case class == 0:
-		return r == 0x34F || unicode.In(r, unicode.Me, unicode.Variation_Selector)
-	case class == 8, class == 9, class >= 84 && class <= 132:
+		return r == graphemeJoiner || unicode.In(r, unicode.Me, unicode.Variation_Selector)
+	case class == kanaVoicingClass, class == viramaClass:
+		return false
+	case class >= 84 && class <= 132: // vowels and tones of Telugu, Thai, Lao and Tibetan
 		return false
 	}
 
 	return true
 }
 
-// unspaced reports whether a term is a character of a script without spaces, or a pictograph.
-func unspaced(term string) bool {
+// isUnspaced reports whether a term is a character of a script without spaces, or a pictograph.
+func isUnspaced(term string) bool {
 	r, _ := utf8.DecodeRuneInString(term)
 	return classify(r) == single
 }
 
-// letters are the Latin ones that Unicode does not decompose into a plain letter and a mark.
-var letters = strings.NewReplacer("ø", "o", "Ø", "o", "ł", "l", "Ł", "l", "đ", "d", "Đ", "d", "ð", "d", "Ð", "d", "ħ",
-	"h", "Ħ", "h",
-	"ŧ", "t", "Ŧ", "t", "ı", "i", "æ", "ae", "Æ", "ae", "œ", "oe", "Œ", "oe", "þ", "th", "Þ", "th",
-	"ŋ", "n", "Ŋ", "n", "ə", "e", "Ə", "e", "ɛ", "e", "Ɛ", "e", "ɔ", "o", "Ɔ", "o", "ɨ", "i", "Ɨ", "i", "ɓ", "b", "Ɓ",
-	"b",
-	"ɗ", "d", "Ɗ", "d", "ƙ", "k", "Ƙ", "k", "ƴ", "y", "Ƴ", "y", "ƶ", "z", "Ƶ", "z")
+// plainLetters replaces the Latin letters that Unicode does not decompose into a plain letter and a mark.
+var plainLetters = strings.NewReplacer(
+	"ø", "o", "Ø", "o",
+	"ł", "l", "Ł", "l",
+	"đ", "d", "Đ", "d", "ð", "d", "Ð", "d",
+	"ħ", "h", "Ħ", "h",
+	"ŧ", "t", "Ŧ", "t",
+	"ı", "i",
+	"æ", "ae", "Æ", "ae",
+	"œ", "oe", "Œ", "oe",
+	"þ", "th", "Þ", "th",
+	"ŋ", "n", "Ŋ", "n",
+	"ə", "e", "Ə", "e", "ɛ", "e", "Ɛ", "e",
+	"ɔ", "o", "Ɔ", "o",
+	"ɨ", "i", "Ɨ", "i",
+	"ɓ", "b", "Ɓ", "b",
+	"ɗ", "d", "Ɗ", "d",
+	"ƙ", "k", "Ƙ", "k",
+	"ƴ", "y", "Ƴ", "y",
+	"ƶ", "z", "Ƶ", "z",
+)
 
 // fold ignores case, and replaces letters by their plain forms.
 func fold(s string) string {
 	// A Caser must not be shared between goroutines; creating one is cheap.
-	return norm.NFC.String(cases.Fold().String(letters.Replace(s)))
+	return norm.NFC.String(cases.Fold().String(plainLetters.Replace(s)))
 }
 
-func cut(s string) string {
+// truncate shortens a term to maxTerm runes.
+func truncate(s string) string {
 	if len(s) <= maxTerm {
 		return s
 	}

@@ -10,13 +10,13 @@ import (
 // passageBytes is about how much of a long text is shown around its first match, in bytes.
 const passageBytes = 160
 
-// Highlight returns the passage of a text where words were found, as HTML: matches are in <em>, and everything else is
-// escaped. It is empty if none was found.
-func Highlight(text string, asked []Word) string {
+// Highlight returns the passage of a text that contains the words, as HTML: matches are in <em>, and everything else is
+// escaped. The result is empty if the text contains none of the words.
+func Highlight(text string, words []Word) string {
 	tokens := Tokens(nil, text)
 	marked := make([]bool, len(tokens))
-	for i := range asked {
-		asked[i].mark(tokens, marked)
+	for i := range words {
+		words[i].mark(tokens, marked)
 	}
 
 	first := slices.Index(marked, true)
@@ -25,58 +25,62 @@ func Highlight(text string, asked []Word) string {
 	}
 
 	from, to := passage(text, tokens, first)
-	var b strings.Builder
+	var out strings.Builder
 	if from > 0 {
-		b.WriteString("… ")
+		out.WriteString("… ")
 	}
 
-	at := from // several words can stand for one character, such as "㍿"
-	for i, t := range tokens {
-		if !marked[i] || t.Start < at || t.End > to {
+	written := from // several words can stand for one character, such as "㍿"
+	for i, token := range tokens {
+		if !marked[i] || token.Start < written || token.End > to {
 			continue
 		}
 
-		b.WriteString(html.EscapeString(text[at:t.Start]))
-		b.WriteString("<em>")
-		b.WriteString(html.EscapeString(text[t.Start:t.End]))
-		b.WriteString("</em>")
-		at = t.End
+		out.WriteString(html.EscapeString(text[written:token.Start]))
+		out.WriteString("<em>")
+		out.WriteString(html.EscapeString(text[token.Start:token.End]))
+		out.WriteString("</em>")
+		written = token.End
 	}
 
-	b.WriteString(html.EscapeString(text[at:to]))
+	out.WriteString(html.EscapeString(text[written:to]))
 	if to < len(text) {
-		b.WriteString(" …")
+		out.WriteString(" …")
 	}
 
-	return strings.ToValidUTF8(b.String(), string(utf8.RuneError))
+	return strings.ToValidUTF8(out.String(), string(utf8.RuneError))
 }
 
 // mark marks the tokens that the word matches.
 func (w *Word) mark(tokens []Token, marked []bool) {
-	// The parts of a prefix may be anywhere, those of other words must be next to each other.
-	for i := range tokens {
-		if w.Prefix {
+	if w.Prefix {
+		// The terms of a prefix may be anywhere in the text.
+		for i, token := range tokens {
 			for j, term := range w.Terms {
-				last := j == len(w.Terms)-1
-				marked[i] = marked[i] || tokens[i].Term == term || last && strings.HasPrefix(tokens[i].Term, term)
+				isLast := j == len(w.Terms)-1
+				if token.Term == term || (isLast && strings.HasPrefix(token.Term, term)) {
+					marked[i] = true
+				}
 			}
-
-			continue
 		}
 
-		n := len(w.Terms)
-		if n > 0 && i+n <= len(tokens) && slices.EqualFunc(tokens[i:i+n], w.Terms, func(t Token, term string) bool {
-			return t.Term == term
-		}) {
-			for j := range n {
-				marked[i+j] = true
+		return
+	}
+
+	// The terms of other words must be next to each other.
+	hasTerm := func(token Token, term string) bool { return token.Term == term }
+	length := len(w.Terms)
+	for start := 0; start+length <= len(tokens); start++ {
+		if slices.EqualFunc(tokens[start:start+length], w.Terms, hasTerm) {
+			for i := range length {
+				marked[start+i] = true
 			}
 		}
 	}
 }
 
-// passage returns which part of a text to show: all of a short one, and of a long one what begins shortly before the
-// first match. It begins and ends between words.
+// passage returns the byte range of a text to show. A short text is shown completely. The passage of a long text begins
+// shortly before the first match, and begins and ends between words.
 func passage(text string, tokens []Token, first int) (from, to int) {
 	if len(text) <= passageBytes {
 		return 0, len(text)

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// MaxQuery is the longest query, in characters.
+	// MaxQuery is the maximum length of a query, in characters.
 	MaxQuery = 1000
-	// MaxWords is the most words that a query may have.
+	// MaxWords is the maximum number of words in a query.
 	MaxWords = 32
 )
 
@@ -22,18 +22,19 @@ type Word struct {
 	// Terms are its parts, which must be next to each other in a text. A Word without terms, such as "&", matches
 	// nothing.
 	Terms []string
-	// Prefix means that the last of Terms also matches longer terms that begin with it. The other Terms then need only
-	// be somewhere in the texts, so it is never set for a word in a script without spaces.
+	// Prefix reports whether the last term also matches longer terms that begin with it. The other terms may then be
+	// anywhere in the texts, so Prefix is never set for several characters of a script without spaces.
 	Prefix bool
 }
 
 // Parse splits a query into words. Text in quotes is one phrase. The last word, unless it is quoted, and words that
 // end with a * match as prefixes. Errors wrap event.ErrMalformed and begin with "q".
 func Parse(q string) ([]Word, error) {
-	switch n := utf8.RuneCountInString(q); {
-	case !utf8.ValidString(q):
+	if !utf8.ValidString(q) {
 		return nil, fmt.Errorf("%w: q is not UTF-8", event.ErrMalformed)
-	case n > MaxQuery:
+	}
+
+	if n := utf8.RuneCountInString(q); n > MaxQuery {
 		return nil, fmt.Errorf("%w: q has %d characters; at most %d are allowed", event.ErrMalformed, n, MaxQuery)
 	}
 
@@ -45,50 +46,55 @@ func Parse(q string) ([]Word, error) {
 	return words, nil
 }
 
-func split(q string) []Word {
+func split(query string) []Word {
 	var words []Word
-	var bare []Word // without terms; used only if the query has no other words
+	var withoutTerms []Word // used only if the query has no other words
 	add := func(text string, prefix bool) {
-		w := Word{Terms: Terms(text), Prefix: prefix}
+		if strings.TrimSpace(text) == "" {
+			return
+		}
+
+		parsed := Word{Terms: Terms(text), Prefix: prefix}
 		switch {
-		case strings.TrimSpace(text) == "":
-		case len(w.Terms) == 0:
-			bare = append(bare, w)
-		case !prefix || !slices.ContainsFunc(w.Terms, unspaced) || len(w.Terms) == 1:
-			words = append(words, w)
-		case unspaced(w.Terms[len(w.Terms)-1]): // its characters must be adjacent, and the last one is whole
-			words = append(words, Word{Terms: w.Terms})
+		case len(parsed.Terms) == 0:
+			withoutTerms = append(withoutTerms, parsed)
+		case !prefix || !slices.ContainsFunc(parsed.Terms, isUnspaced) || len(parsed.Terms) == 1:
+			words = append(words, parsed)
+		// its characters must be adjacent, and the last character is a complete term
+		case isUnspaced(parsed.Terms[len(parsed.Terms)-1]):
+			words = append(words, Word{Terms: parsed.Terms})
 		default:
-			last := len(w.Terms) - 1
-			words = append(words, Word{Terms: w.Terms[:last]}, Word{Terms: w.Terms[last:], Prefix: true})
+			last := len(parsed.Terms) - 1
+			words = append(words, Word{Terms: parsed.Terms[:last]}, Word{Terms: parsed.Terms[last:], Prefix: true})
 		}
 	}
-	for q = strings.TrimSpace(q); q != ""; q = strings.TrimLeftFunc(q, unicode.IsSpace) {
-		if quote, size := utf8.DecodeRuneInString(q); isQuote(quote) {
-			text, rest := q[size:], ""
+	for query = strings.TrimSpace(query); query != ""; query = strings.TrimLeftFunc(query, unicode.IsSpace) {
+		if quote, size := utf8.DecodeRuneInString(query); isQuote(quote) {
+			text, rest := query[size:], ""
 			if end := strings.IndexFunc(text, isQuote); end >= 0 {
 				_, size := utf8.DecodeRuneInString(text[end:])
 				text, rest = text[:end], text[end+size:]
 			}
 
 			add(text, false)
-			q = rest
+			query = rest
 			continue
 		}
 
-		end := strings.IndexFunc(q, func(r rune) bool { return unicode.IsSpace(r) || isQuote(r) })
-		text, rest := q, ""
+		end := strings.IndexFunc(query, func(r rune) bool { return unicode.IsSpace(r) || isQuote(r) })
+		text, rest := query, ""
 		if end >= 0 {
-			text, rest = q[:end], q[end:]
+			text, rest = query[:end], query[end:]
 		}
 
 		stem := strings.TrimRight(text, "*")
-		add(stem, stem != text || rest == "")
-		q = rest
+		isPrefix := stem != text || rest == ""
+		add(stem, isPrefix)
+		query = rest
 	}
 
 	if len(words) == 0 {
-		return bare
+		return withoutTerms
 	}
 
 	return words

@@ -11,11 +11,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
-// CaselessValue returns the text that the expression of Caseless has for all values that equal this one.
+// CaselessValue returns the normalized form of a text, which is the same for texts that differ only in case.
 func CaselessValue(text string) string { return norm.NFKD.String(aggregates.Caseless(text)) }
 
-// Caseless returns the SQL expression for a text in the form of CaselessValue. PostgreSQL's lower depends on the
-// locale and does not fold ß, so the expression has its own table. After decomposition, only ß folds to two letters.
+// Caseless returns an SQL expression that computes CaselessValue of the SQL expression text. PostgreSQL's lower depends
+// on the locale and does not fold ß, so the expression contains a folding table. After decomposition, only ß folds to
+// two letters.
 func Caseless(text string) string {
 	tables := foldTables()
 	visible := fmt.Sprintf("regexp_replace(%s, '[[:cntrl:]%s]', '', 'g')", text, tables.invisible)
@@ -27,11 +28,11 @@ func Caseless(text string) string {
 	return fmt.Sprintf("CASE WHEN octet_length(%[1]s) = length(%[1]s) THEN %[2]s ELSE %[3]s END", text, ascii, folded)
 }
 
-// Folds reports whether Caseless ignores the case of a letter. A table of all letters would exceed the 8 kB that
-// PostgreSQL has for the definition of an index, so it ends before the blocks of rare and historic letters.
+// Folds reports whether Caseless ignores the case of a letter. A table of all letters would exceed PostgreSQL's limit
+// of 8 kB for an index definition, so the table ends before the Unicode blocks of rare and historic letters.
 func Folds(letter rune) bool { return letter < 0x2000 && !unicode.Is(unicode.Cherokee, letter) }
 
-// folding has the arguments of PostgreSQL's translate, and the invisible characters as a regular expression's class.
+// folding contains the arguments of PostgreSQL's translate, and a character class of the invisible characters.
 type folding struct{ from, to, invisible string }
 
 var foldTables = sync.OnceValue(func() folding {

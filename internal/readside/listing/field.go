@@ -26,26 +26,27 @@ const (
 	Money
 )
 
-// Field is a field by which a collection can be filtered and, unless it is Repeated, sorted.
+// Field is a field by which a list can be filtered and, unless it is Repeated, sorted.
 type Field struct {
-	// Name is the field's JSON name, with dots if it is in another message: "dueAt", "address.city".
+	// Name is the field's JSON name, with dots if it is in a nested message: "dueAt", "address.city".
 	Name string
 	Kind Kind
 	// Schema is the descriptor of the field itself.
 	Schema protoreflect.FieldDescriptor
 	// Column is the field's name in the SQL view, such as "due_at".
 	Column string
-	// Repeated means that the field, or a message that it is in, is a list: "tags", "lines.sku". A stream then has any
-	// number of values. It matches a filter if one of them does, and cannot be sorted by them.
+	// Repeated reports whether the field, or a message that contains it, is repeated: "tags", "lines.sku". A stream
+	// then has any number of values, and matches a filter if one of the values matches. Such a field is not sortable.
 	Repeated bool
-	// IgnoreCase means that the field is a unique text that ignores case, so filters ignore it, too.
+	// IgnoreCase reports whether the field is a case-insensitive unique text. Filters then ignore case, too.
 	IgnoreCase bool
 
 	path path
 }
 
-func kindOf(d protoreflect.FieldDescriptor) (Kind, bool) {
-	switch d.Kind() {
+// kindOf returns the Kind of a field, or false if the field cannot be listed.
+func kindOf(field protoreflect.FieldDescriptor) (Kind, bool) {
+	switch field.Kind() {
 	case protoreflect.StringKind:
 		return Text, true
 	case protoreflect.EnumKind:
@@ -57,7 +58,7 @@ func kindOf(d protoreflect.FieldDescriptor) (Kind, bool) {
 	case protoreflect.BytesKind, protoreflect.GroupKind:
 		return 0, false
 	case protoreflect.MessageKind:
-		switch d.Message().FullName() {
+		switch field.Message().FullName() {
 		case "google.protobuf.Timestamp":
 			return Time, true
 		case "cqrsflow.type.v1.Money":
@@ -70,11 +71,11 @@ func kindOf(d protoreflect.FieldDescriptor) (Kind, bool) {
 	return Integer, true
 }
 
-// PrefixLength is the number of characters of a text that are indexed and sorted by. PostgreSQL refuses index entries
-// of more than 2,704 bytes, and a cursor contains the text.
+// PrefixLength is the number of leading characters of a text that are indexed and sorted by. It is limited because
+// PostgreSQL rejects index entries of more than 2,704 bytes, and because a cursor contains the text.
 const PrefixLength = "100"
 
-// text returns the expression for the field in a row with the column state, as text; NULL if it is not set.
+// text returns the SQL expression that reads the field as text from the column state. It is NULL if the field is unset.
 func (f Field) text() string {
 	parts := strings.Split(f.Name, ".")
 	if f.Kind == Money {
@@ -82,34 +83,38 @@ func (f Field) text() string {
 	}
 
 	last := len(parts) - 1
-	e := "state"
-	for _, p := range parts[:last] {
-		e += "->'" + p + "'"
+	expression := "state"
+	for _, part := range parts[:last] {
+		expression += "->'" + part + "'"
 	}
 
-	return e + "->>'" + parts[last] + "'"
+	return expression + "->>'" + parts[last] + "'"
 }
 
-// SQL returns the expression for the field's value in a row with the column state, exactly as in its index, and the
-// SQL type to cast its text form to. Unset fields are missing in the JSON, and count as the type's zero value. An
-// index requires immutable expressions, so times are compared as texts. Without the Z at the end, a time with a
-// fraction sorts after the same time without one.
+// SQL returns the expression that reads the field's value from the column state, exactly as the field's index defines
+// it. cast is the SQL type to which the text form of a value must be cast for a comparison.
+//
+// Unset fields are missing in the JSON, and count as the type's zero value. An index requires immutable expressions, so
+// times are compared as texts. The trailing Z is removed, so that a time with a fraction of a second sorts after the
+// same time without a fraction.
 func (f Field) SQL() (expression, cast string) {
 	switch f.Kind {
 	case Bool:
 		return "coalesce((" + f.text() + ")::boolean, false)", "boolean"
 	case Enum: // by number, so that low, medium and high keep their order
+		enum := f.Schema.Enum()
 		cases := ""
-		for i := range f.Schema.Enum().Values().Len() {
-			n := f.Schema.Enum().Values().Get(i).Number()
-			cases += fmt.Sprintf("WHEN '%s' THEN %d ", schemas.WordOf(f.Schema.Enum(), n), n)
+		for i := range enum.Values().Len() {
+			number := enum.Values().Get(i).Number()
+			cases += fmt.Sprintf("WHEN '%s' THEN %d ", schemas.WordOf(enum, number), number)
 		}
 
 		return "CASE " + f.text() + " " + cases + "ELSE coalesce(substring(" + f.text() +
 			` FROM '^-{0,1}[0-9]{1,10}$')::bigint, 0) END`, "bigint"
 	case Integer:
 		return "coalesce((" + f.text() + ")::numeric, 0)", "numeric"
-	case Money: // an aggregate may record any text as an amount; there is no ? because it stands for arguments
+	case Money:
+		// An aggregate may record any text as an amount. The pattern avoids ?, which is the placeholder for arguments.
 		return "CASE WHEN " + f.text() + ` ~ '^-{0,1}[0-9]{1,60}([.][0-9]{1,20}){0,1}$' THEN (` + f.text() +
 			")::numeric ELSE 0 END", "numeric"
 	case Float: // NaN and the infinities are texts
@@ -121,28 +126,29 @@ func (f Field) SQL() (expression, cast string) {
 	return "left(" + f.UntruncatedSQL() + ", " + PrefixLength + ")", "text"
 }
 
-// Elements returns the expression for the values of a Repeated field, as a JSON array, exactly as in its index. Unset
-// fields of messages have none.
+// Elements returns the SQL expression for the values of a Repeated field as a JSON array, exactly as the field's index
+// defines it. Unset fields of messages contribute no value.
 func (f Field) Elements() string {
 	return `jsonb_path_query_array(state, 'lax $."` + strings.ReplaceAll(f.Name, ".", `"."`) + `"[*]')`
 }
 
-// Element returns a value of a Repeated field as JSON, as Elements has it.
+// Element returns a value of a Repeated field as JSON, in the form in which the array of Elements contains it.
 func (f Field) Element(text string) string {
-	wide := f.Schema.Kind() == protoreflect.Int64Kind || f.Schema.Kind() == protoreflect.Sint64Kind ||
-		f.Schema.Kind() == protoreflect.Sfixed64Kind ||
-		f.Schema.Kind() == protoreflect.Uint64Kind || f.Schema.Kind() == protoreflect.Fixed64Kind
-	if f.Kind == Integer && (!wide || schemas.IsNumber(f.Schema)) {
+	kind := f.Schema.Kind()
+	is64Bit := kind == protoreflect.Int64Kind || kind == protoreflect.Sint64Kind || kind == protoreflect.Sfixed64Kind ||
+		kind == protoreflect.Uint64Kind || kind == protoreflect.Fixed64Kind
+	if f.Kind == Integer && (!is64Bit || schemas.IsNumber(f.Schema)) {
 		return text
 	}
 
 	return string(gjson.AppendJSONString(nil, text))
 }
 
-// Values calls each with the values of a Repeated field in a row.
-func (f Field) Values(row gjson.Result, each func(string)) { f.path.inJSON(row, each) }
+// Values calls the function each for every value of a Repeated field in a row.
+func (f Field) Values(row gjson.Result, each func(string)) { f.path.eachInJSON(row, each) }
 
-// UntruncatedSQL returns the expression for a text that SQL truncates, at its full length, or for the word of an enum.
+// UntruncatedSQL returns the SQL expression for the full text of a field, which the method SQL truncates. For an enum,
+// the expression yields the word of the value.
 func (f Field) UntruncatedSQL() string {
 	unset := ""
 	if f.Kind == Enum {
@@ -182,8 +188,8 @@ func (f Field) columns() []string {
 // Unspecified is the word of an enum's zero value if that only means that the field is not set.
 const Unspecified = "unspecified"
 
-// Number returns the number of an enum's value as JSON has it: a word, a number that the schema does not define, or
-// nothing.
+// Number returns the number of an enum value. text is the JSON form of the value: a word, a number that the schema does
+// not define, or empty if the field is unset.
 func (f Field) Number(text string) int32 {
 	if v := schemas.ValueOf(f.Schema.Enum(), text); v != nil {
 		return int32(v.Number())
@@ -193,7 +199,7 @@ func (f Field) Number(text string) int32 {
 	return int32(n)
 }
 
-// Word returns the word for the number of an enum's value; "" for Unspecified.
+// Word returns the word for the number of an enum value. It returns "" for Unspecified.
 func (f Field) Word(number string) string {
 	if word := schemas.WordOf(f.Schema.Enum(), protoreflect.EnumNumber(f.Number(number))); word != Unspecified {
 		return word
@@ -202,13 +208,13 @@ func (f Field) Word(number string) string {
 	return ""
 }
 
-// FormatTime formats a time as SQL compares it.
+// FormatTime formats a time as the text that SQL compares.
 func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.999999999") }
 
-// Param is a request parameter that filters rows: by values equal to it, at least it, or at most it.
+// Param is a request parameter that filters rows by an exact value, a minimum or a maximum.
 type Param struct {
 	Name string
-	// Compare is "=", ">=" or "<=". With "=", the parameter may be repeated, and a row needs one of its values.
+	// Compare is "=", ">=" or "<=". With "=", the parameter may be repeated, and a row must match one value.
 	Compare string
 }
 
@@ -221,12 +227,12 @@ func (f Field) Params() []Param {
 
 	switch f.Kind {
 	case Integer, Float, Money:
-		capital := strings.ToUpper(f.Name[:1]) + f.Name[1:]
-		return []Param{{f.Name, "="}, {"min" + capital, ">="}, {"max" + capital, "<="}}
+		capitalized := strings.ToUpper(f.Name[:1]) + f.Name[1:]
+		return []Param{{f.Name, "="}, {"min" + capitalized, ">="}, {"max" + capitalized, "<="}}
 	case Time:
 		stem := f.Name
-		if s, ok := strings.CutSuffix(stem, "At"); ok && s != "" {
-			stem = s
+		if trimmed, ok := strings.CutSuffix(stem, "At"); ok && trimmed != "" {
+			stem = trimmed
 		}
 
 		return []Param{{stem + "From", ">="}, {stem + "To", "<="}}

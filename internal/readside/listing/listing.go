@@ -11,8 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
-// JSON names of the times at which the first and the latest event of a stream were recorded. Collections can always be
-// sorted by them, unless streams have a field of that name.
+// CreatedAt and UpdatedAt are the JSON names of the times at which the first and the latest event of a stream were
+// recorded. Every list can be sorted by these times, unless the view has a field of the same name.
 const (
 	CreatedAt = "createdAt"
 	UpdatedAt = "updatedAt"
@@ -21,160 +21,181 @@ const (
 // List defines how the streams of an aggregate type are listed and searched. It is immutable.
 type List struct {
 	Type *aggregates.Type
-	// Fields are those by which it can be filtered and sorted.
+	// Fields are the fields by which the list can be filtered and sorted.
 	Fields []Field
-	// SearchFields are what is searched, the most important first. Without any, it cannot be searched.
+	// SearchFields are the text fields that are searched, the most important first. If there are none, the list cannot
+	// be searched.
 	SearchFields []SearchField
-	// Owned reports whether streams have owners, whose rows others may not see.
+	// Owned reports whether streams have owners. Other users may not see the rows of an owner.
 	Owned bool
-	// alike is true if no text was named, so that none counts more than another.
-	alike bool
-	view  protoreflect.MessageDescriptor
+	// equalRanks is true if no search field was named, so that all text fields have the same rank.
+	equalRanks bool
+	view       protoreflect.MessageDescriptor
 }
 
-// Options say what a collection has. Fields are named as in JSON or in the schema, with dots for those of messages in
+// Options select the fields of a list. A field is named as in JSON or in the schema, with dots for the fields of nested
 // messages: "dueAt", "address.city".
 type Options struct {
 	// List are the fields to filter and sort by: texts, numbers, bools, enums, times and money. Repeated texts, enums
 	// and integers can be filtered by, too.
 	List []string
-	// Search are the texts to search, the most important first, also those in lists: "title", "notes.text". Nil turns
-	// searching off; with an empty slice, all texts are searched.
+	// Search are the text fields to search, the most important first. They may be repeated: "title", "notes.text". Nil
+	// disables search, and an empty slice selects all text fields.
 	Search []string
 }
 
 var (
-	// reserved are the parameters that every collection has.
-	reserved = []string{"q", "sort", "limit", "cursor", "facets", "id", "version"}
-	// always are the columns that its view always has.
-	always = []string{"id", "version", "owner", "state", "created_at", "updated_at", "words", "bytes", "tenant"}
+	// reservedParams are the parameters that every list has.
+	reservedParams = []string{"q", "sort", "limit", "cursor", "facets", "id", "version"}
+	// standardColumns are the columns that the SQL view of every list has.
+	standardColumns = []string{"id", "version", "owner", "state", "created_at", "updated_at", "words", "bytes",
+		"tenant"}
 )
 
-// New returns the collection of an aggregate type. Errors wrap event.ErrConfig.
-func New(t *aggregates.Type, o Options) (*List, error) {
-	bad := func(format string, args ...any) (*List, error) {
-		return nil, fmt.Errorf("%w: the list of %s: "+format, append([]any{event.ErrConfig, t.Plural}, args...)...)
-	}
-	c := &List{Type: t, Owned: t.Owned(), view: t.Viewed().ProtoReflect().Descriptor()}
-	taken := map[string]string{}
-	columns := slices.Clone(always)
-	for _, name := range reserved {
-		taken[name] = "every list"
+// New returns the list of an aggregate type. Errors wrap event.ErrConfig.
+func New(typ *aggregates.Type, options Options) (*List, error) {
+	l := &List{Type: typ, Owned: typ.Owned(), view: typ.Viewed().ProtoReflect().Descriptor()}
+	if err := l.addFields(options.List); err != nil {
+		return nil, fmt.Errorf("%w: the list of %s: %w", event.ErrConfig, typ.Plural, err)
 	}
 
-	for _, name := range o.List {
-		f, err := c.field(name)
+	if err := l.addSearchFields(options.Search); err != nil {
+		return nil, fmt.Errorf("%w: the list of %s: %w", event.ErrConfig, typ.Plural, err)
+	}
+
+	return l, nil
+}
+
+// addFields adds the fields of Options.List, and gives each field a unique column name.
+func (l *List) addFields(names []string) error {
+	columns := slices.Clone(standardColumns)
+	paramOwners := map[string]string{}
+	for _, name := range reservedParams {
+		paramOwners[name] = "every list"
+	}
+
+	for _, name := range names {
+		field, err := l.newField(name)
 		if err != nil {
-			return bad("%w", err)
+			return err
 		}
 
-		f.IgnoreCase = f.Kind == Text && slices.ContainsFunc(t.Unique, func(u aggregates.Unique) bool {
-			return u.IgnoreCase && u.Field == f.Name
+		field.IgnoreCase = field.Kind == Text && slices.ContainsFunc(l.Type.Unique, func(u aggregates.Unique) bool {
+			return u.IgnoreCase && u.Field == field.Name
 		})
-		for _, p := range f.Params() {
-			if by, twice := taken[p.Name]; twice {
-				return bad("the field %q would add a parameter %q, which %s already has", name, p.Name, by)
+		for _, param := range field.Params() {
+			if owner, taken := paramOwners[param.Name]; taken {
+				return fmt.Errorf("the field %q would add a parameter %q, which %s already has",
+					name, param.Name, owner)
 			}
 
-			taken[p.Name] = "the field " + f.Name
+			paramOwners[param.Name] = "the field " + field.Name
 		}
 
-		for slices.Contains(columns, f.Column) || f.Kind == Money && slices.Contains(columns, f.Column+"_currency") {
-			f.Column = "state_" + f.Column
+		for slices.Contains(columns, field.Column) ||
+			(field.Kind == Money && slices.Contains(columns, field.Column+"_currency")) {
+			field.Column = "state_" + field.Column
 		}
 
-		columns = append(columns, f.Column, f.Column+"_currency")
-		c.Fields = append(c.Fields, f)
+		columns = append(columns, field.Column, field.Column+"_currency")
+		l.Fields = append(l.Fields, field)
 	}
 
-	if o.Search == nil {
-		return c, nil
-	}
-	if len(o.Search) == 0 {
-		c.SearchFields, c.alike = texts(c.view), true
+	return nil
+}
+
+// addSearchFields adds the fields of Options.Search.
+func (l *List) addSearchFields(names []string) error {
+	if names == nil {
+		return nil
 	}
 
-	for _, name := range o.Search {
-		p, err := find(c.view, name)
+	if len(names) == 0 {
+		l.SearchFields = allTextFields(l.view)
+		l.equalRanks = true
+	}
+
+	for _, name := range names {
+		fieldPath, err := findPath(l.view, name)
 		if err != nil {
-			return bad("%w", err)
+			return err
 		}
 
-		if p.last().Kind() != protoreflect.StringKind {
-			if p.last().Message() == nil {
-				return bad("the field %q cannot be searched: it is not a text; List can filter by it", name)
-			}
-
-			return bad("the field %q cannot be searched: it is not a text; name its parts, such as %q",
+		if fieldPath.last().Message() != nil {
+			return fmt.Errorf("the field %q cannot be searched: it is not a text; name its parts, such as %q",
 				name, name+".text")
 		}
 
-		c.SearchFields = append(c.SearchFields, SearchField{Name: p.name(), path: p})
+		if fieldPath.last().Kind() != protoreflect.StringKind {
+			return fmt.Errorf("the field %q cannot be searched: it is not a text; List can filter by it", name)
+		}
+
+		l.SearchFields = append(l.SearchFields, SearchField{Name: fieldPath.name(), path: fieldPath})
 	}
 
-	if len(c.SearchFields) == 0 {
-		return bad("there is nothing to search: %s has no texts", c.view.FullName())
+	if len(l.SearchFields) == 0 {
+		return fmt.Errorf("there is nothing to search: %s has no texts", l.view.FullName())
 	}
 
-	return c, nil
+	return nil
 }
 
-// Name is the name of the projection, and of the view with the rows: the type's plural, as an SQL identifier.
-func (c *List) Name() string { return strings.ReplaceAll(c.Type.Plural, "-", "_") }
+// Name returns the name of the projection and of its SQL view: the type's plural, as an SQL identifier.
+func (l *List) Name() string { return strings.ReplaceAll(l.Type.Plural, "-", "_") }
 
-// AllRowsView is the name of the view with the rows of all tenants. Without tenants, it is Name.
-func (c *List) AllRowsView() string {
-	if c.Type.Tenanted {
-		return "all_" + c.Name()
+// AllRowsView returns the name of the SQL view with the rows of all tenants. Without tenants, it equals Name.
+func (l *List) AllRowsView() string {
+	if l.Type.Tenanted {
+		return "all_" + l.Name()
 	}
 
-	return c.Name()
+	return l.Name()
 }
 
-// HasField reports whether streams have a field with that JSON name.
-func (c *List) HasField(name string) bool { return c.view.Fields().ByJSONName(name) != nil }
+// HasField reports whether the view of a stream has a field with the JSON name.
+func (l *List) HasField(name string) bool { return l.view.Fields().ByJSONName(name) != nil }
 
 // Columns returns the columns that the SQL view has for the fields, as in a SELECT.
-func (c *List) Columns() []string {
-	var out []string
-	for _, f := range c.Fields {
-		out = append(out, f.columns()...)
+func (l *List) Columns() []string {
+	var columns []string
+	for _, field := range l.Fields {
+		columns = append(columns, field.columns()...)
 	}
 
-	return out
+	return columns
 }
 
-func (c *List) field(name string) (Field, error) {
-	p, err := find(c.view, name)
+// newField returns the Field with a name from Options.List.
+func (l *List) newField(name string) (Field, error) {
+	fieldPath, err := findPath(l.view, name)
 	if err != nil {
 		return Field{}, err
 	}
 
-	d := p.last()
-	k, ok := kindOf(d)
-	switch {
-	case !ok:
-		return Field{},
-			fmt.Errorf("it cannot be filtered or sorted by the field %q: that must be a string, number, bool, enum, "+
-				"google.protobuf.Timestamp or cqrsflow.type.v1.Money. "+
-				"Of another message, name a field, as in \"lines.sku\"", name)
-	case !p.single() && k != Text && k != Enum && k != Integer:
-		return Field{}, fmt.Errorf(
-			"it cannot be filtered by the field %q: the values of a repeated field must be strings, enums or "+
-				"integers", name)
+	kind, ok := kindOf(fieldPath.last())
+	if !ok {
+		return Field{}, fmt.Errorf("it cannot be filtered or sorted by the field %q: the field must be a string, "+
+			"number, bool, enum, google.protobuf.Timestamp or cqrsflow.type.v1.Money. "+
+			"For another message, name one of its fields, as in \"lines.sku\"", name)
 	}
 
-	var column []string
-	for _, f := range p {
-		column = append(column, strings.ToLower(string(f.Name())))
+	repeated := !fieldPath.isSingular()
+	if repeated && kind != Text && kind != Enum && kind != Integer {
+		return Field{}, fmt.Errorf("it cannot be filtered by the field %q: "+
+			"the values of a repeated field must be strings, enums or integers", name)
+	}
+
+	var columnParts []string
+	for _, step := range fieldPath {
+		columnParts = append(columnParts, strings.ToLower(string(step.Name())))
 	}
 
 	return Field{
-		Name:     p.name(),
-		Kind:     k,
-		Schema:   d,
-		Column:   strings.Join(column, "_"),
-		Repeated: !p.single(),
-		path:     p,
+		Name:     fieldPath.name(),
+		Kind:     kind,
+		Schema:   fieldPath.last(),
+		Column:   strings.Join(columnParts, "_"),
+		Repeated: repeated,
+		path:     fieldPath,
 	}, nil
 }

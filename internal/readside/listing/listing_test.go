@@ -59,7 +59,7 @@ func TestFields(t *testing.T) {
 func TestMistakes(t *testing.T) {
 	for want, o := range map[string]Options{
 		`has no field "colour"; it has cancelReason, cancelledAt, customer,`: {List: []string{"colour"}},
-		`by the field "lines": that must be a string, number`:                {List: []string{"lines"}},
+		`by the field "lines": the field must be a string, number`:           {List: []string{"lines"}},
 		`"lines.total": the values of a repeated field must be strings`:      {List: []string{"lines.total"}},
 		`has no field "nam"; it has name, quantity, sku, total`:              {Search: []string{"lines.nam"}},
 		`customer in "customer.name" has no fields`:                          {Search: []string{"customer.name"}},

@@ -9,45 +9,51 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// plain matches JSON names that need no quoting in SQL or in a query string.
-var plain = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_]*$`)
+// plainName matches JSON names that need no quoting in SQL or in a query string.
+var plainName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_]*$`)
 
-// path is a field of a message, or of a message in it: the fields on the way to it.
+// path identifies a field of a message or of a nested message. It contains the fields that lead there, outermost first.
 type path []protoreflect.FieldDescriptor
 
-// find returns the path with a name such as "total" or "address.city". Its parts are named as in JSON or in the schema.
-func find(m protoreflect.MessageDescriptor, name string) (path, error) {
-	var p path
+// findPath returns the path with a name such as "total" or "address.city". Its parts are named as in JSON or in the
+// schema.
+func findPath(message protoreflect.MessageDescriptor, name string) (path, error) {
+	var found path
 	for part := range strings.SplitSeq(name, ".") {
-		if m == nil {
-			return nil, fmt.Errorf("%s in %q has no fields", p.name(), name)
+		if message == nil {
+			return nil, fmt.Errorf("%s in %q has no fields", found.name(), name)
 		}
 
-		f := m.Fields().ByJSONName(part)
-		if f == nil {
-			f = m.Fields().ByName(protoreflect.Name(part))
+		field := message.Fields().ByJSONName(part)
+		if field == nil {
+			field = message.Fields().ByName(protoreflect.Name(part))
 		}
-		if f == nil {
-			return nil, fmt.Errorf("%s has no field %q; it has %s", m.FullName(), part, strings.Join(names(m), ", "))
+
+		if field == nil {
+			return nil, fmt.Errorf("%s has no field %q; it has %s",
+				message.FullName(), part, strings.Join(fieldNames(message), ", "))
 		}
-		if f.IsMap() || !plain.MatchString(f.JSONName()) {
+
+		if field.IsMap() || !plainName.MatchString(field.JSONName()) {
 			return nil, fmt.Errorf("the field %q cannot be used: it is a map, or its JSON name is not a word", name)
 		}
 
-		p, m = append(p, f), f.Message()
+		found = append(found, field)
+		message = field.Message()
 	}
 
-	return p, nil
+	return found, nil
 }
 
-func names(m protoreflect.MessageDescriptor) []string {
-	var out []string
-	for i := range m.Fields().Len() {
-		out = append(out, m.Fields().Get(i).JSONName())
+// fieldNames returns the sorted JSON names of the fields of a message.
+func fieldNames(message protoreflect.MessageDescriptor) []string {
+	var names []string
+	for i := range message.Fields().Len() {
+		names = append(names, message.Fields().Get(i).JSONName())
 	}
 
-	slices.Sort(out)
-	return out
+	slices.Sort(names)
+	return names
 }
 
 func (p path) last() protoreflect.FieldDescriptor { return p[len(p)-1] }
@@ -62,7 +68,7 @@ func (p path) name() string {
 	return strings.Join(parts, ".")
 }
 
-// single reports whether a message has at most one value at the path.
-func (p path) single() bool {
+// isSingular reports whether a message has at most one value at the path.
+func (p path) isSingular() bool {
 	return !slices.ContainsFunc(p, protoreflect.FieldDescriptor.IsList)
 }

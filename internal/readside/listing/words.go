@@ -1,6 +1,7 @@
 package listing
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -12,219 +13,224 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
 )
 
-// SearchField is a text that is searched, or the same text of each element of a list.
+// SearchField is a text field that is searched. It may be repeated, or belong to a repeated message.
 type SearchField struct {
 	// Name is its JSON name, such as "title" or "notes.text".
 	Name string
 	path path
 }
 
-// texts returns all texts of a message and of the messages in it, in the order of the schema. Messages that contain
-// themselves are entered once.
-func texts(m protoreflect.MessageDescriptor) (out []SearchField) {
-	var enter func(m protoreflect.MessageDescriptor, at path)
-	enter = func(m protoreflect.MessageDescriptor, at path) {
-		for _, f := range at {
-			if f.ContainingMessage() == m {
+// allTextFields returns all text fields of a message and its nested messages, in the order of the schema. A recursive
+// message is visited only once.
+func allTextFields(message protoreflect.MessageDescriptor) (fields []SearchField) {
+	var visit func(message protoreflect.MessageDescriptor, parent path)
+	visit = func(message protoreflect.MessageDescriptor, parent path) {
+		for _, field := range parent {
+			if field.ContainingMessage() == message {
 				return
 			}
 		}
 
-		for i := range m.Fields().Len() {
-			f := m.Fields().Get(i)
-			p := append(at[:len(at):len(at)], f)
+		for i := range message.Fields().Len() {
+			field := message.Fields().Get(i)
+			fieldPath := append(slices.Clip(parent), field)
 			switch {
-			case f.IsMap() || !plain.MatchString(f.JSONName()):
-			case f.Kind() == protoreflect.StringKind:
-				out = append(out, SearchField{Name: p.name(), path: p})
-			case f.Kind() == protoreflect.MessageKind && f.Message().ParentFile().Package() != "google.protobuf":
-				enter(f.Message(), p)
+			case field.IsMap() || !plainName.MatchString(field.JSONName()):
+				continue
+			case field.Kind() == protoreflect.StringKind:
+				fields = append(fields, SearchField{Name: fieldPath.name(), path: fieldPath})
+			case field.Kind() == protoreflect.MessageKind &&
+				field.Message().ParentFile().Package() != "google.protobuf":
+				visit(field.Message(), fieldPath)
 			}
 		}
 	}
-	enter(m, nil)
-	return out
+	visit(message, nil)
+	return fields
 }
 
-// in calls f with each text at the path.
-func (p path) in(m protoreflect.Message, f func(string)) {
-	if len(p) == 0 || !m.Has(p[0]) {
+// eachInMessage calls yield for each text at the path in a message.
+func (p path) eachInMessage(message protoreflect.Message, yield func(string)) {
+	if len(p) == 0 || !message.Has(p[0]) {
 		return
 	}
 
-	value := func(v protoreflect.Value) {
+	visit := func(v protoreflect.Value) {
 		if len(p) == 1 {
-			f(v.String())
+			yield(v.String())
 		} else {
-			p[1:].in(v.Message(), f)
+			p[1:].eachInMessage(v.Message(), yield)
 		}
 	}
-	if v := m.Get(p[0]); p[0].IsList() {
-		for i := range v.List().Len() {
-			value(v.List().Get(i))
-		}
-	} else {
-		value(v)
+
+	field := message.Get(p[0])
+	if !p[0].IsList() {
+		visit(field)
+		return
+	}
+
+	for i := range field.List().Len() {
+		visit(field.List().Get(i))
 	}
 }
 
-// inJSON is in for a message as JSON.
-func (p path) inJSON(value gjson.Result, f func(string)) {
+// eachInJSON calls yield for each text or number at the path in the JSON form of a message.
+func (p path) eachInJSON(value gjson.Result, yield func(string)) {
 	switch {
 	case value.Type == gjson.String, value.Type == gjson.Number:
-		f(value.String())
+		yield(value.String())
 	case value.IsArray():
 		value.ForEach(func(_, element gjson.Result) bool {
-			p.inJSON(element, f)
+			p.eachInJSON(element, yield)
 			return true
 		})
 	case value.IsObject() && len(p) > 0:
-		p[1:].inJSON(value.Get(p[0].JSONName()), f)
+		p[1:].eachInJSON(value.Get(p[0].JSONName()), yield)
 	}
 }
 
-// A stream can be found by its first words only: a tsvector has no positions after 16,383, and PostgreSQL refuses one
-// of more than a megabyte.
+// Only the first words of a stream are indexed, because a tsvector has no positions after 16,383, and PostgreSQL
+// rejects a tsvector of more than a megabyte.
 const (
 	maxWords = 10_000
 	maxBytes = 500_000
 )
 
-// Ranks is the number of ranks of texts. A word in a text of the first rank counts most.
+// Ranks is the number of ranks that search fields can have. A match in a field of the first rank has the most weight.
 const Ranks = 4
 
-// rank returns the rank of the i-th of Texts, from 0. The fourth and all later ones have the last.
-func (c *List) rank(i int) int {
-	if c.alike {
+// rank returns the zero-based rank of SearchFields[i]. The fourth field and all later fields share the last rank.
+func (l *List) rank(i int) int {
+	if l.equalRanks {
 		return Ranks - 1
 	}
 
 	return min(i, Ranks-1)
 }
 
-// Source calls f with each text of a stream that Searched names.
-type Source func(t SearchField, f func(string))
+// Source calls yield for each text that a stream has in a search field.
+type Source func(field SearchField, yield func(string))
 
-// inMessage returns the texts of a message.
+// inMessage returns a Source that reads a message.
 func inMessage(view proto.Message) Source {
-	m := view.ProtoReflect()
-	return func(t SearchField, f func(string)) { t.path.in(m, f) }
+	message := view.ProtoReflect()
+	return func(field SearchField, yield func(string)) { field.path.eachInMessage(message, yield) }
 }
 
-// InJSON returns the texts of a row, which must be valid JSON.
+// InJSON returns a Source that reads a row, which must be valid JSON.
 func InJSON(row gjson.Result) Source {
-	return func(t SearchField, f func(string)) { t.path.inJSON(row, f) }
+	return func(field SearchField, yield func(string)) { field.path.eachInJSON(row, yield) }
 }
 
-// Words calls f with the terms of a stream's ID and of each text that is searched, and its rank, in the order of the
-// ranks.
-func (c *List) Words(id event.StreamID, from Source, f func(rank int, terms []fulltext.Token)) {
+// Words calls yield with the rank and the terms of a stream's ID, and then of each searched text, in the order of the
+// ranks. yield must not retain terms.
+func (l *List) Words(id event.StreamID, source Source, yield func(rank int, terms []fulltext.Token)) {
 	tokens := make([]fulltext.Token, 0, 8)
-	left := maxWords
+	wordsLeft := maxWords
 	add := func(rank int, text string) {
 		tokens = fulltext.Tokens(tokens[:0], text)
-		tokens = tokens[:min(len(tokens), left)]
-		left -= len(tokens)
+		tokens = tokens[:min(len(tokens), wordsLeft)]
+		wordsLeft -= len(tokens)
 		if len(tokens) > 0 {
-			f(rank, tokens)
+			yield(rank, tokens)
 		}
 	}
 	add(0, string(id))
-	for i, t := range c.SearchFields {
-		from(t, func(text string) { add(c.rank(i), text) })
+	for i, field := range l.SearchFields {
+		source(field, func(text string) { add(l.rank(i), text) })
 	}
 }
 
-// Vector returns the same words in the text form of a tsvector. Between two texts, a position is left out, so that no
-// phrase spans them.
-func (c *List) Vector(id event.StreamID, view proto.Message) string {
-	if len(c.SearchFields) == 0 {
+// Vector returns the result of Words in the text form of a tsvector. It skips a position between two texts, so that no
+// phrase spans both texts.
+func (l *List) Vector(id event.StreamID, view proto.Message) string {
+	if len(l.SearchFields) == 0 {
 		return ""
 	}
 
-	var b strings.Builder
-	place := 0
-	c.Words(id, inMessage(view), func(rank int, terms []fulltext.Token) {
-		for _, t := range terms {
-			place++
-			if b.Len() > maxBytes {
+	var vector strings.Builder
+	position := 0
+	l.Words(id, inMessage(view), func(rank int, terms []fulltext.Token) {
+		for _, token := range terms {
+			position++
+			if vector.Len() > maxBytes {
 				return
 			}
 
-			lexeme(&b, t.Term)
-			b.WriteByte(':')
-			b.WriteString(strconv.Itoa(place))
-			b.WriteByte("ABCD"[rank])
-			b.WriteByte(' ')
+			writeLexeme(&vector, token.Term)
+			vector.WriteByte(':')
+			vector.WriteString(strconv.Itoa(position))
+			vector.WriteByte("ABCD"[rank])
+			vector.WriteByte(' ')
 		}
 
-		place++
+		position++
 	})
-	return b.String()
+	return vector.String()
 }
 
 // Query returns the text form of a tsquery that matches rows with all these words. A query without terms, such as
 // "&", matches nothing.
-func Query(asked []fulltext.Word) string {
-	if len(asked) > 0 && len(asked[0].Terms) == 0 { // then no word has terms
+func Query(words []fulltext.Word) string {
+	if len(words) > 0 && len(words[0].Terms) == 0 { // then no word has terms
 		return ""
 	}
 
-	var q strings.Builder
-	for i, w := range asked {
+	var query strings.Builder
+	for i, word := range words {
 		if i > 0 {
-			q.WriteString(" & ")
+			query.WriteString(" & ")
 		}
 
-		q.WriteByte('(')
-		for j, term := range w.Terms {
+		query.WriteByte('(')
+		for j, term := range word.Terms {
 			switch {
-			case j > 0 && w.Prefix:
-				q.WriteString(" & ")
+			case j > 0 && word.Prefix:
+				query.WriteString(" & ")
 			case j > 0:
-				q.WriteString(" <-> ")
+				query.WriteString(" <-> ")
 			}
 
-			lexeme(&q, term)
+			writeLexeme(&query, term)
 		}
 
-		if w.Prefix {
-			q.WriteString(":*")
+		if word.Prefix {
+			query.WriteString(":*")
 		}
 
-		q.WriteByte(')')
+		query.WriteByte(')')
 	}
 
-	return q.String()
+	return query.String()
 }
 
-// lexeme writes a term in quotes. It needs no escaping: terms consist of letters, digits, marks and pictographs.
-func lexeme(to *strings.Builder, term string) {
+// writeLexeme writes a term in quotes. It needs no escaping: terms consist of letters, digits, marks and pictographs.
+func writeLexeme(to *strings.Builder, term string) {
 	to.WriteByte('\'')
 	to.WriteString(term)
 	to.WriteByte('\'')
 }
 
-// Highlights returns the passages of a row where words were found, as HTML by the text's name: matches are in <em>, and
-// everything else is escaped. row is what the outside sees of a stream, as JSON.
-func (c *List) Highlights(id event.StreamID, row []byte, asked []fulltext.Word) map[string][]string {
-	const most = 3   // passages of a text
-	left := maxBytes // what comes later is not found
-	out := map[string][]string{}
+// Highlights returns the passages of a row that contain the words, keyed by field name. The passages are HTML: matches
+// are in <em>, and everything else is escaped. row is the stream's view as JSON.
+func (l *List) Highlights(id event.StreamID, row []byte, words []fulltext.Word) map[string][]string {
+	const maxPassages = 3 // per field
+	bytesLeft := maxBytes // later text is not indexed
+	passages := map[string][]string{}
 	mark := func(name, text string) {
-		if len(out[name]) < most && left > 0 {
-			text = text[:min(len(text), left)]
-			left -= len(text)
-			if passage := fulltext.Highlight(text, asked); passage != "" {
-				out[name] = append(out[name], passage)
+		if len(passages[name]) < maxPassages && bytesLeft > 0 {
+			text = text[:min(len(text), bytesLeft)]
+			bytesLeft -= len(text)
+			if passage := fulltext.Highlight(text, words); passage != "" {
+				passages[name] = append(passages[name], passage)
 			}
 		}
 	}
 	mark("id", string(id))
 	view := gjson.ParseBytes(row)
-	for _, t := range c.SearchFields {
-		t.path.inJSON(view, func(text string) { mark(t.Name, text) })
+	for _, field := range l.SearchFields {
+		field.path.eachInJSON(view, func(text string) { mark(field.Name, text) })
 	}
 
-	return out
+	return passages
 }

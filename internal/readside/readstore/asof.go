@@ -16,16 +16,16 @@ type At struct {
 	Version event.Version
 	// RecordedAt selects the state as it was known at that time, from all events recorded by then.
 	RecordedAt time.Time
-	// EffectiveAt selects the state as it was at that time, according to what is known now: from all events that
-	// happened by then, in the order of their versions. An event that was backdated to before one that it builds on
-	// counts without it: an order can be shipped then, and not yet paid. Before the stream's first event happened,
-	// there was none, except for aggregates with decider.AnyFirst.
+	// EffectiveAt selects the state as it was at that time, according to what is known now. It folds all events that
+	// happened by then, in the order of their versions. A backdated event is included even if an event that it depends
+	// on is not, so an order can appear shipped but not yet paid. Before the time of its first event, a stream has no
+	// state, except for aggregates with decider.AnyFirst.
 	EffectiveAt time.Time
 }
 
-// where limits the events to read. Within a stream, recorded times never decrease, so that they select a prefix, as
-// versions do. Effective times can decrease, so that every event has to be checked.
-func (a At) where(w *where) {
+// addConditions limits the events to read. Within a stream, recorded times never decrease, so that they select a
+// prefix, as versions do. Effective times can decrease, so that every event has to be checked.
+func (a At) addConditions(w *where) {
 	switch {
 	case a.Version > 0:
 		w.add("version <= ?", int64(a.Version))
@@ -48,7 +48,7 @@ type EventError struct {
 	Err error
 }
 
-// Error names the event, and says what is wrong with it.
+// Error names the event, and describes the problem.
 func (e *EventError) Error() string {
 	return fmt.Sprintf("state of %s/%s at version %d (%s): %v", e.Aggregate, e.Stream, e.Version, e.Type, e.Err)
 }
@@ -56,91 +56,94 @@ func (e *EventError) Error() string {
 // Unwrap returns Err.
 func (e *EventError) Unwrap() error { return e.Err }
 
-// State folds a stream, with its aggregate's own decider, up to a point in its history. The snapshot has the version
-// and the recorded time of the last event folded. If the stream has no events, the error is event.ErrNotFound; if it
-// has none at that time, or has not reached the version, query.ErrNotYet. An event that this version of the program
-// cannot read is an *EventError, a gap event.ErrCorrupt.
+// State folds a stream with its aggregate's decider, up to a point in its history. The snapshot has the version and the
+// recorded time of the last folded event. The error is:
+//   - event.ErrNotFound if the stream has no events
+//   - query.ErrNotYet if the stream had no events at that time, or has not reached the version
+//   - an *EventError if this version of the program cannot read an event
+//   - event.ErrCorrupt if a version is missing
 func (h *History) State(
 	ctx context.Context,
 	aggregate string,
 	stream event.StreamID,
 	at At,
 ) (aggregates.Snapshot, error) {
-	typ, address, err := h.find(ctx, aggregate, stream)
+	typ, address, err := h.resolveStream(ctx, aggregate, stream)
 	if err != nil {
 		return aggregates.Snapshot{}, err
 	}
 
-	doing := fmt.Sprintf("state of %s/%s", aggregate, stream)
-	var w where
-	w.add("aggregate = ?", aggregate)
-	w.add("stream = ?", string(stream))
-	w.add("tenant = ?", address.Tenant)
-	at.where(&w)
-	snapshot := h.folds.before(typ, address, at)
+	action := fmt.Sprintf("state of %s/%s", aggregate, stream)
+	var clause where
+	clause.add("aggregate = ?", aggregate)
+	clause.add("stream = ?", string(stream))
+	clause.add("tenant = ?", address.Tenant)
+	at.addConditions(&clause)
+	snapshot := h.cache.latestBefore(typ, address, at)
 	if snapshot.Version > 0 {
-		w.add("version > ?", int64(snapshot.Version))
+		clause.add("version > ?", int64(snapshot.Version))
 	}
 
 	// Rows are folded as they arrive, so that a long stream is never in memory as a whole.
-	rows, _ := h.pool.Query(ctx, eventSelect+w.String()+` ORDER BY version`, w.args...)
+	rows, _ := h.pool.Query(ctx, eventSelect+clause.String()+` ORDER BY version`, clause.args...)
 	defer rows.Close()
-	seen := snapshot.Version
+	lastVersion := snapshot.Version
 	for rows.Next() {
-		var e event.Envelope
-		if err := scanEnvelope(rows, &e); err != nil {
-			return aggregates.Snapshot{}, StoreError(ctx, doing, err)
+		var envelope event.Envelope
+		if err := scanEnvelope(rows, &envelope); err != nil {
+			return aggregates.Snapshot{}, StoreError(ctx, action, err)
 		}
 
-		if e.Version != seen+1 {
+		if envelope.Version != lastVersion+1 {
 			return aggregates.Snapshot{}, fmt.Errorf("%s: %w: version %d follows %d",
-				doing, event.ErrCorrupt, e.Version, seen)
+				action, event.ErrCorrupt, envelope.Version, lastVersion)
 		}
 
-		seen = e.Version
-		if !at.includes(&e) {
-			if seen == 1 && !typ.AnyFirst { // the state that later events make without it never was
-				return aggregates.Snapshot{}, fmt.Errorf("%s: %w", doing, query.ErrNotYet)
+		lastVersion = envelope.Version
+		if !at.includes(&envelope) {
+			// without the first event, later events would produce an impossible state
+			if lastVersion == 1 && !typ.AnyFirst {
+				return aggregates.Snapshot{}, fmt.Errorf("%s: %w", action, query.ErrNotYet)
 			}
 
 			continue
 		}
 
-		if snapshot.State, err = typ.Replay(snapshot.State, &e); err != nil {
+		if snapshot.State, err = typ.Replay(snapshot.State, &envelope); err != nil {
 			return aggregates.Snapshot{}, &EventError{
 				Aggregate: aggregate,
 				Stream:    stream,
-				Version:   e.Version,
-				Type:      e.Type,
+				Version:   envelope.Version,
+				Type:      envelope.Type,
 				Err:       err,
 			}
 		}
 
-		snapshot.Version = e.Version
-		snapshot.RecordedTime = e.RecordedTime
+		snapshot.Version = envelope.Version
+		snapshot.RecordedTime = envelope.RecordedTime
 		if at.EffectiveAt.IsZero() {
-			h.folds.keep(typ, address, snapshot)
+			h.cache.add(typ, address, snapshot)
 		}
 	}
 
 	if err := rows.Err(); err != nil {
-		return aggregates.Snapshot{}, StoreError(ctx, doing, err)
+		return aggregates.Snapshot{}, StoreError(ctx, action, err)
 	}
 	if snapshot.Version > 0 && snapshot.Version >= at.Version {
 		return snapshot, nil
 	}
 
-	if seen == 0 {
-		began, err := h.began(ctx, address)
-		if err == nil && (at.RecordedAt.IsZero() || !began.After(at.RecordedAt)) {
-			// its first event has arrived since the query above, which would have returned it
-			err = notFound(aggregate, stream)
-		}
-
+	if lastVersion == 0 {
+		created, err := h.createdAt(ctx, address)
 		if err != nil {
 			return aggregates.Snapshot{}, err
 		}
+
+		if at.RecordedAt.IsZero() || !created.After(at.RecordedAt) {
+			// The query above would have returned the first event, so the event has arrived only since then.
+			return aggregates.Snapshot{}, notFound(aggregate, stream)
+		}
 	}
 
-	return aggregates.Snapshot{}, fmt.Errorf("%s: %w", doing, query.ErrNotYet)
+	return aggregates.Snapshot{}, fmt.Errorf("%s: %w", action, query.ErrNotYet)
 }

@@ -2,6 +2,7 @@ package readstore
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,10 +12,10 @@ import (
 // Condition compares a field of the list with values.
 type Condition struct {
 	Field listing.Field
-	// Compare is =, >=, <= or <. A time that is not set meets no condition; other fields count as their zero value.
+	// Compare is =, >=, <= or <. An unset time meets no condition. Other unset fields count as their zero value.
 	Compare string
-	// Values are strings for texts, enums, integers and money, or else of the type float64, bool or time.Time. There is
-	// one, or with "=" at least one, of which the field must have any.
+	// Values are strings for texts, enums, integers and money, and otherwise of the type float64, bool or time.Time.
+	// With "=", there may be several values, and the field must equal one of them. Otherwise there is exactly one.
 	Values []any
 	// All requires a repeated field to contain all of the Values. Compare must be "=".
 	All bool
@@ -23,93 +24,96 @@ type Condition struct {
 }
 
 // add adds the condition to a WHERE clause.
-func (c Condition) add(w *where) {
-	first := len(w.conditions)
+func (c Condition) add(clause *where) {
+	first := len(clause.conditions)
 	if c.All {
 		for _, value := range c.Values {
-			Condition{Field: c.Field, Compare: c.Compare, Values: []any{value}}.addComparison(w)
+			Condition{Field: c.Field, Compare: c.Compare, Values: []any{value}}.addComparison(clause)
 		}
 	} else {
-		c.addComparison(w)
+		c.addComparison(clause)
 	}
 
 	if c.Negated {
 		// NOT would also exclude the rows for which the comparison is NULL.
-		negation := "(" + strings.Join(w.conditions[first:], " AND ") + ") IS NOT TRUE"
-		w.conditions = append(w.conditions[:first], negation)
+		negation := "(" + strings.Join(clause.conditions[first:], " AND ") + ") IS NOT TRUE"
+		clause.conditions = append(clause.conditions[:first], negation)
 	}
 }
 
 // addComparison adds the condition, but ignores All and Negated. It uses the same expression as the field's index.
-func (c Condition) addComparison(w *where) {
-	f, texts := c.Field, make([]string, len(c.Values))
-	for i, v := range c.Values {
-		switch t, isTime := v.(time.Time); {
-		case f.Repeated:
-			texts[i] = "[" + f.Element(fmt.Sprint(v)) + "]"
+func (c Condition) addComparison(clause *where) {
+	field := c.Field
+	texts := make([]string, len(c.Values))
+	for i, value := range c.Values {
+		t, isTime := value.(time.Time)
+		switch {
+		case field.Repeated:
+			texts[i] = "[" + field.Element(fmt.Sprint(value)) + "]"
 		case isTime:
 			texts[i] = listing.FormatTime(t)
-		case f.Kind == listing.Enum:
-			texts[i] = fmt.Sprint(f.Number(fmt.Sprint(v)))
+		case field.Kind == listing.Enum:
+			texts[i] = fmt.Sprint(field.Number(fmt.Sprint(value)))
 		default:
-			texts[i] = fmt.Sprint(v)
+			texts[i] = fmt.Sprint(value)
 		}
 	}
 
-	if f.IgnoreCase {
-		c.addCaseless(w)
+	if field.IgnoreCase {
+		c.addCaseless(clause)
 		return
 	}
 
-	if f.Repeated {
-		w.add(f.Elements()+" @> ANY (?::text[]::jsonb[])", texts)
+	if field.Repeated {
+		clause.add(field.Elements()+" @> ANY (?::text[]::jsonb[])", texts)
 		return
 	}
 
-	// PostgreSQL reads IN with one value as =, for which the index also has the rows in order; an array would need a
+	// PostgreSQL treats IN with one value as =, for which the index returns the rows in order. An array would need a
 	// sort.
-	compare := func(column, value string) {
-		args := make([]any, len(texts))
-		operator := c.Compare
-		for i := range args {
-			args[i] = texts[i]
-		}
-
-		if operator == "=" {
-			operator = "IN"
-		}
-
-		w.add(fmt.Sprintf("%s %s (%s)", column, operator, strings.Repeat(value+", ", len(args)-1)+value), args...)
+	operator := c.Compare
+	if operator == "=" {
+		operator = "IN"
 	}
-	column, cast := f.SQL()
-	switch f.Kind {
+
+	args := make([]any, len(texts))
+	for i, text := range texts {
+		args[i] = text
+	}
+
+	compare := func(column, placeholder string) {
+		placeholders := slices.Repeat([]string{placeholder}, len(args))
+		clause.add(fmt.Sprintf("%s %s (%s)", column, operator, strings.Join(placeholders, ", ")), args...)
+	}
+	column, cast := field.SQL()
+	switch field.Kind {
 	case listing.Text:
 		compare(column, "left(?, "+listing.PrefixLength+")")
-		column = f.UntruncatedSQL()
+		column = field.UntruncatedSQL()
 	case listing.Float:
-		w.add(column + " <> 'NaN'") // PostgreSQL treats NaN as greater than all numbers
+		clause.add(column + " <> 'NaN'") // PostgreSQL treats NaN as greater than all numbers
 	case listing.Time:
-		w.add(column+" > ?", "") // unset times sort before all others
+		clause.add(column+" > ?", "") // unset times sort before all others
 	}
 
 	compare(column, "?::text::"+cast)
 }
 
 // addCaseless adds the condition for a text that ignores case. Only a field that is not repeated has an index for it.
-func (c Condition) addCaseless(w *where) {
+func (c Condition) addCaseless(clause *where) {
 	wanted := make([]string, len(c.Values))
 	for i, v := range c.Values {
 		// A value of only invisible characters must not find the rows in which the field is empty.
-		wanted[i] = "nullif(" + w.arg(listing.CaselessValue(fmt.Sprint(v))) + "::text, '')"
+		wanted[i] = "nullif(" + clause.arg(listing.CaselessValue(fmt.Sprint(v))) + "::text, '')"
 	}
 
 	in := " IN (" + strings.Join(wanted, ", ") + ")"
 
 	if c.Field.Repeated {
 		elements := "jsonb_array_elements_text(" + c.Field.Elements() + ") AS element"
-		w.add("EXISTS (SELECT FROM " + elements + " WHERE " + listing.Caseless("element") + in + ")")
+		clause.add("EXISTS (SELECT FROM " + elements + " WHERE " + listing.Caseless("element") + in + ")")
 		return
 	}
 
-	w.add(listing.Caseless(c.Field.UntruncatedSQL()) + in)
+	clause.add(listing.Caseless(c.Field.UntruncatedSQL()) + in)
 }

@@ -20,9 +20,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
-// cursor is the end of a page: the sort key and the ID of its last row. The next page has the rows after both. So pages
-// neither repeat nor skip a row that keeps its place, whatever is written in between. Callers must treat the text form
-// as opaque.
+// cursor is the end of a page: the sort key and the ID of its last row. The next page begins after this pair. So pages
+// neither repeat nor skip a row whose sort key is unchanged, even with concurrent writes. Callers must treat the text
+// form as opaque.
 type cursor struct {
 	// Query ties the cursor to its filters and its order.
 	Query uint32 `json:"q"`
@@ -30,7 +30,7 @@ type cursor struct {
 	ID    string `json:"i"`
 }
 
-// maxCursor limits what is decoded. The longest key and ID fit easily.
+// maxCursor limits the size of a cursor, in bytes. The longest key and ID fit easily.
 const maxCursor = 1 << 10
 
 func (c cursor) String() string {
@@ -38,22 +38,22 @@ func (c cursor) String() string {
 	return base64.RawURLEncoding.EncodeToString(b)
 }
 
-// parseCursor parses a cursor that String returned for the same query. Everything else is ErrBadCursor.
-func parseCursor(text string, query uint32, key sortKey) (cursor, error) {
-	var c cursor
+// parseCursor parses a cursor that String returned for the same query. It returns ErrBadCursor for any other text.
+func parseCursor(text string, queryHash uint32, key sortKey) (cursor, error) {
+	var parsed cursor
 	if len(text) > maxCursor {
-		return c, ErrBadCursor
+		return parsed, ErrBadCursor
 	}
 
-	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
-	if err != nil || json.Unmarshal(b, &c) != nil || c.String() != text {
-		return c, ErrBadCursor
+	data, err := base64.RawURLEncoding.Strict().DecodeString(text)
+	if err != nil || json.Unmarshal(data, &parsed) != nil || parsed.String() != text {
+		return parsed, ErrBadCursor
 	}
-	if c.Query != query || event.StreamKey(c.ID).In("").Check() != nil || !key.valid(c.Key) {
-		return c, ErrBadCursor
+	if parsed.Query != queryHash || event.StreamKey(parsed.ID).In("").Check() != nil || !key.isValid(parsed.Key) {
+		return parsed, ErrBadCursor
 	}
 
-	return c, nil
+	return parsed, nil
 }
 
 // fingerprint returns a hash of a query: of the read model, the order and every filter.
@@ -77,7 +77,8 @@ type sortKey struct {
 	cast string
 }
 
-func (k sortKey) valid(text string) bool {
+// isValid reports whether PostgreSQL accepts a text from a cursor as a value of this key.
+func (k sortKey) isValid(text string) bool {
 	switch k.cast {
 	case "timestamptz":
 		t, err := time.Parse(time.RFC3339Nano, text)
@@ -89,11 +90,17 @@ func (k sortKey) valid(text string) bool {
 		_, err := strconv.ParseInt(text, 10, 64)
 		return err == nil
 	case "numeric":
-		return whole.MatchString(text)
+		return numericPattern.MatchString(text)
 	case "double precision", "real":
-		// PostgreSQL refuses numbers that are too large or too small for the type.
-		f, err := strconv.ParseFloat(text, map[string]int{"real": 32, "double precision": 64}[k.cast])
-		return float.MatchString(text) && err == nil && (f != 0 || strings.TrimPrefix(text, "-") == "0")
+		bitSize := 64
+		if k.cast == "real" {
+			bitSize = 32
+		}
+
+		// PostgreSQL rejects numbers that are too large or too small for the type.
+		number, err := strconv.ParseFloat(text, bitSize)
+		underflows := number == 0 && strings.TrimPrefix(text, "-") != "0"
+		return floatPattern.MatchString(text) && err == nil && !underflows
 	case "boolean":
 		return text == "true" || text == "false"
 	case "text":
@@ -103,16 +110,16 @@ func (k sortKey) valid(text string) bool {
 	return text == "" // sorted by ID alone
 }
 
-// Numbers as PostgreSQL writes them.
+// These patterns match numbers as PostgreSQL writes them.
 var (
-	whole = regexp.MustCompile(`^-?[0-9]{1,80}([.][0-9]{1,20})?$`)
-	float = regexp.MustCompile(`^(-?[0-9]{1,20}(\.[0-9]{1,20})?(e[-+][0-9]{1,3})?|NaN|-?Infinity)$`)
+	numericPattern = regexp.MustCompile(`^-?[0-9]{1,80}([.][0-9]{1,20})?$`)
+	floatPattern   = regexp.MustCompile(`^(-?[0-9]{1,20}(\.[0-9]{1,20})?(e[-+][0-9]{1,3})?|NaN|-?Infinity)$`)
 )
 
 // BadSortError means that a list does not have the sort order. It wraps event.ErrInvalid.
 type BadSortError struct {
 	Sort string
-	// Allowed has the valid names. Each may have a leading "-" for descending order.
+	// Allowed contains the valid names. Each may have a leading "-" for descending order.
 	Allowed []string
 }
 
@@ -142,7 +149,8 @@ func parseSort(text string, keys map[string]sortKey) (order, error) {
 	return order{key: key, desc: desc}, nil
 }
 
-func (o order) by(id string) string {
+// orderBy returns the content of the ORDER BY clause. id is the SQL expression that breaks ties.
+func (o order) orderBy(id string) string {
 	dir := ""
 	if o.desc {
 		dir = " DESC"
@@ -154,8 +162,8 @@ func (o order) by(id string) string {
 	return o.key.column + dir + ", " + id + dir
 }
 
-// after adds the condition that selects the rows after the cursor.
-func (o order) after(c cursor, id string, w *where) {
+// addAfterCursor adds the condition that selects the rows after the cursor.
+func (o order) addAfterCursor(c cursor, id string, w *where) {
 	op := ">"
 	if o.desc {
 		op = "<"
@@ -169,7 +177,7 @@ func (o order) after(c cursor, id string, w *where) {
 	w.add(fmt.Sprintf("(%s, %s) %s (?::text::%s, ?)", o.key.column, id, op, o.key.cast), c.Key, c.ID)
 }
 
-// where collects conditions and their arguments; ? stands for the next argument.
+// where collects conditions and their arguments. In a condition, each ? stands for the next argument.
 type where struct {
 	conditions []string
 	args       []any
@@ -197,15 +205,15 @@ func (w *where) String() string {
 	return "WHERE " + strings.Join(w.conditions, " AND ")
 }
 
-// Page is a page of a list. Cursor is that of the next page; it is empty on the last one.
+// Page is a page of a list. Cursor selects the next page, and is empty on the last page.
 type Page[T any] struct {
 	Items  []T
 	Cursor string
 }
 
-// PageBytes is about how large the items of a page may be together, in bytes. A page ends before the item that would
-// exceed that, whatever its limit, but it has at least one. So only the absence of a cursor tells that a page is the
-// last.
+// PageBytes is the approximate maximum size of the items of a page, in bytes. A page ends before the item that would
+// exceed this size, but contains at least one item. A page can therefore be shorter than its limit, and only an empty
+// cursor marks the last page.
 const PageBytes = 1 << 20
 
 // collect reads a page from the rows of a query with a limit of limit+1, and reports whether there are more. size
@@ -238,8 +246,8 @@ func collect[T any](
 	return items, false, rows.Err()
 }
 
-// page returns a page with the first limit rows, and a cursor if there are more.
-func page[T any](rows []T, limit int, query uint32, last func(T) (key, id string)) Page[T] {
+// newPage returns a page with the first limit rows, and a cursor if there are more.
+func newPage[T any](rows []T, limit int, query uint32, last func(T) (key, id string)) Page[T] {
 	if len(rows) <= limit {
 		return Page[T]{Items: rows}
 	}
@@ -251,7 +259,8 @@ func page[T any](rows []T, limit int, query uint32, last func(T) (key, id string
 
 // Latest is a query for a page of rows, latest first.
 type Latest[T any] struct {
-	// Select has no WHERE. Time and ID are the columns to sort by, and Key returns their values in a row.
+	// Select is the statement without a WHERE clause. Time and ID are the columns to sort by, and Key returns their
+	// values in a row.
 	Select, Time, ID string
 	Key              func(T) (time.Time, string)
 	Scan             pgx.RowToFunc[T]
@@ -260,29 +269,32 @@ type Latest[T any] struct {
 	Args  []any
 }
 
-// Page returns the page after a cursor, or the first. A cursor from another query is ErrBadCursor.
+// Page returns the page after a cursor, or the first page if after is empty. It returns ErrBadCursor for a cursor
+// from another query.
 func (l Latest[T]) Page(ctx context.Context, pool pgschema.DB, after string, limit int) (Page[T], error) {
-	by := order{key: sortKey{column: l.Time, cast: "timestamptz"}, desc: true}
-	hash := fingerprint(append([]any{l.Select}, l.Args...)...)
-	var w where
+	sortOrder := order{key: sortKey{column: l.Time, cast: "timestamptz"}, desc: true}
+	queryHash := fingerprint(append([]any{l.Select}, l.Args...)...)
+	var clause where
 	if l.Where != "" {
-		w.add(l.Where, l.Args...)
+		clause.add(l.Where, l.Args...)
 	}
 
 	if after != "" {
-		c, err := parseCursor(after, hash, by.key)
+		c, err := parseCursor(after, queryHash, sortOrder.key)
 		if err != nil {
 			return Page[T]{}, err
 		}
 
-		by.after(c, l.ID, &w)
+		sortOrder.addAfterCursor(c, l.ID, &clause)
 	}
 
-	rows, _ := pool.Query(ctx, fmt.Sprintf("%s %s ORDER BY %s LIMIT %s", l.Select, &w, by.by(l.ID), w.arg(limit+1)),
-		w.args...)
-	list, err := pgx.CollectRows(rows, l.Scan)
-	return page(list, limit, hash, func(row T) (string, string) {
+	limitArg := clause.arg(limit + 1)
+	sql := fmt.Sprintf("%s %s ORDER BY %s LIMIT %s", l.Select, &clause, sortOrder.orderBy(l.ID), limitArg)
+	rows, _ := pool.Query(ctx, sql, clause.args...) // CollectRows returns its error
+	items, err := pgx.CollectRows(rows, l.Scan)
+	result := newPage(items, limit, queryHash, func(row T) (string, string) {
 		at, id := l.Key(row)
 		return at.UTC().Format(time.RFC3339Nano), id
-	}), StoreError(ctx, "read a page", err)
+	})
+	return result, StoreError(ctx, "read a page", err)
 }

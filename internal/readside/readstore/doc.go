@@ -1,7 +1,7 @@
-// Package readstore reads what the projections have written: rows of the SQL read models, the history of streams, and
-// how far each read model is. It does not depend on any aggregate. Rows have types of their own, and past states are
-// folded with the aggregate's registered decider.
+// Package readstore reads the data that projections have written: the rows of SQL read models, the history of streams,
+// and the progress of each read model. It does not depend on any aggregate. Rows have generic types, and past states
+// are folded with the aggregate's registered decider.
 //
-// A read model lags behind the log. To read their own writes, callers pass the positions from the answers to their
-// commands to Waiter.Wait, which returns once the read model has applied them.
+// A read model lags behind the log. To read their own writes, callers pass the positions from the responses to their
+// commands to Waiter.Wait, which returns once the read model has applied these positions.
 package readstore

@@ -18,22 +18,23 @@ var (
 // still being filled.
 const undefinedColumn = "42703"
 
-// StoreError puts an error of Postgres or the network into a category. If the caller's context has ended, that is the
-// error. What may work later is event.ErrUnavailable. Everything else is a bug in the program, and has no category.
-func StoreError(ctx context.Context, doing string, err error) error {
+// StoreError assigns a category to an error of PostgreSQL or the network, and prefixes it with the action that failed.
+// If ctx has ended, it wraps the context's error instead. A temporary failure wraps event.ErrUnavailable. Any other
+// error is a bug in the program, and has no category. StoreError returns nil if err is nil.
+func StoreError(ctx context.Context, action string, err error) error {
 	if err == nil {
 		return nil
 	}
 
 	if cause := ctx.Err(); cause != nil {
-		return fmt.Errorf("%s: %w", doing, cause)
+		return fmt.Errorf("%s: %w", action, cause)
 	}
 
 	// Missing tables, or a missing database, may exist at the next attempt.
-	if code := pgerror.Code(err); pgerror.Unreachable(err) || pgerror.Transient(code) || pgerror.Conflict(code) ||
-		pgerror.Missing(code) {
-		return fmt.Errorf("%s: %w: %w", doing, event.ErrUnavailable, err)
+	code := pgerror.Code(err)
+	if pgerror.Unreachable(err) || pgerror.Transient(code) || pgerror.Conflict(code) || pgerror.Missing(code) {
+		return fmt.Errorf("%s: %w: %w", action, event.ErrUnavailable, err)
 	}
 
-	return fmt.Errorf("%s: %w", doing, err)
+	return fmt.Errorf("%s: %w", action, err)
 }

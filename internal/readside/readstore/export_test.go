@@ -3,6 +3,6 @@ package readstore
 // These are exported for tests of PostgreSQL's plans for them.
 const (
 	RelatedSQL               = relatedSQL
-	UnsuccessfulFollowUpsSQL = refusedSQL
-	UnsuccessfulCommandsSQL  = refusedCommandsSQL
+	UnsuccessfulFollowUpsSQL = unsuccessfulFollowUpsSQL
+	UnsuccessfulCommandsSQL  = unsuccessfulCommandsSQL
 )

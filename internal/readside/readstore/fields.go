@@ -1,7 +1,6 @@
 package readstore
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -20,78 +19,83 @@ const otherSchemaSQL = `SELECT version FROM {meta}.versions
 
 // CheckFields returns event.ErrUnavailable if a filter uses a field that the active version of the list does not have
 // in the same form, as during the rebuild after a rename. Every row would otherwise seem to have the zero value.
-func (s *States) CheckFields(ctx context.Context, f StateFilter) error {
-	if len(s.fieldsOf(f)) == 0 {
+func (s *States) CheckFields(ctx context.Context, filter StateFilter) error {
+	if len(s.fieldsOf(filter)) == 0 {
 		return nil
 	}
 
 	rows, _ := s.pool.Query(ctx, s.otherSchema)
 	versions, err := pgx.CollectRows(rows, pgx.RowTo[int])
 	if err != nil {
-		return s.failed(StoreError(ctx, "read the active version", err))
+		return s.wrapError(StoreError(ctx, "read the active version", err))
 	}
 
-	return s.checkVersion(ctx, f, versions)
+	return s.checkVersion(ctx, filter, versions)
 }
 
-// readChecked is read and CheckFields. Unless the list is being rebuilt, it needs only one round trip.
+// readChecked combines read and CheckFields. Unless the list is being rebuilt, it needs only one round trip.
 func (s *States) readChecked(
-	ctx context.Context, f StateFilter, by sortKey, rest string, args []any,
+	ctx context.Context, filter StateFilter, sortBy sortKey, clauses string, args []any,
 ) ([]stateRow, error) {
-	if len(s.fieldsOf(f)) == 0 {
-		found, err := s.read(ctx, by, rest, args...)
-		return found, s.failed(err)
+	if len(s.fieldsOf(filter)) == 0 {
+		found, err := s.read(ctx, sortBy, clauses, args...)
+		return found, s.wrapError(err)
 	}
 
 	// The version is read first. Otherwise, a switch between the two statements would approve the old version's rows.
-	var q pgx.Batch
+	var batch pgx.Batch
 	var versions []int
-	q.Queue(s.pool.SQL(s.otherSchema)).Query(func(rows pgx.Rows) (err error) {
+	batch.Queue(s.pool.SQL(s.otherSchema)).Query(func(rows pgx.Rows) (err error) {
 		versions, err = pgx.CollectRows(rows, pgx.RowTo[int])
 		return err
 	})
 	var found []stateRow
-	q.Queue(s.pool.SQL(s.rowsSQL(by, rest)), args...).Query(func(rows pgx.Rows) (err error) {
-		found, err = collectStates(rows, by)
+	batch.Queue(s.pool.SQL(s.rowsSQL(sortBy, clauses)), args...).Query(func(rows pgx.Rows) (err error) {
+		found, err = collectStates(rows, sortBy)
 		return err
 	})
-	if err := s.pool.SendBatch(ctx, &q).Close(); err != nil {
-		return nil, s.explain(ctx, f, s.failed(StoreError(ctx, "read rows", err)))
+	if err := s.pool.SendBatch(ctx, &batch).Close(); err != nil {
+		return nil, s.explainConversionError(ctx, filter, s.wrapError(StoreError(ctx, "read rows", err)))
 	}
 
-	return found, s.checkVersion(ctx, f, versions)
+	return found, s.checkVersion(ctx, filter, versions)
 }
 
-// explain returns a *RebuildingError instead of err if a statement has failed because a field has changed its type.
-func (s *States) explain(ctx context.Context, f StateFilter, err error) error {
+// explainConversionError returns a *RebuildingError instead of err if a statement has failed because a field has
+// changed its type.
+func (s *States) explainConversionError(ctx context.Context, filter StateFilter, err error) error {
 	if !strings.HasPrefix(pgerror.Code(err), dataException) {
 		return err
 	}
 
-	return cmp.Or(s.CheckFields(ctx, f), err)
+	if fieldErr := s.CheckFields(ctx, filter); fieldErr != nil {
+		return fieldErr
+	}
+
+	return err
 }
 
 // dataException is the class of SQLSTATEs for values that cannot be converted.
 const dataException = "22"
 
-// checkVersion is CheckFields for the result of otherSchemaSQL.
-func (s *States) checkVersion(ctx context.Context, f StateFilter, versions []int) error {
+// checkVersion implements CheckFields. versions is the result of otherSchemaSQL.
+func (s *States) checkVersion(ctx context.Context, filter StateFilter, versions []int) error {
 	s.rebuilding.Store(len(versions) > 0)
 	if len(versions) == 0 {
 		return nil
 	}
 
 	// The name of an index is a checksum of the field's expression, so the names identify the version's fields.
-	schema := s.pool.Version(s.of.Name(), versions[0])
+	schema := s.pool.Version(s.list.Name(), versions[0])
 	rows, _ := s.pool.Query(ctx, `SELECT indexname FROM pg_indexes WHERE schemaname = $1`, schema)
 	indexes, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	if err != nil {
-		return s.failed(StoreError(ctx, "read the indexes", err))
+		return s.wrapError(StoreError(ctx, "read the indexes", err))
 	}
 
-	for _, field := range s.fieldsOf(f) {
-		if !slices.Contains(indexes, listing.IndexName(s.of.FieldIndex(field))) {
-			return s.failed(&RebuildingError{Field: field.Name})
+	for _, field := range s.fieldsOf(filter) {
+		if !slices.Contains(indexes, listing.IndexName(s.list.FieldIndex(field))) {
+			return s.wrapError(&RebuildingError{Field: field.Name})
 		}
 	}
 
@@ -99,14 +103,14 @@ func (s *States) checkVersion(ctx context.Context, f StateFilter, versions []int
 }
 
 // fieldsOf returns the fields that a filter compares, sorts by or counts.
-func (s *States) fieldsOf(f StateFilter) []listing.Field {
-	fields := slices.Clone(f.Facets)
-	for _, c := range f.Where {
-		fields = append(fields, c.Field)
+func (s *States) fieldsOf(filter StateFilter) []listing.Field {
+	fields := slices.Clone(filter.Facets)
+	for _, condition := range filter.Where {
+		fields = append(fields, condition.Field)
 	}
 
-	for _, field := range s.of.Fields {
-		if field.Name == strings.TrimPrefix(f.Sort, "-") {
+	for _, field := range s.list.Fields {
+		if field.Name == strings.TrimPrefix(filter.Sort, "-") {
 			fields = append(fields, field)
 		}
 	}
@@ -122,5 +126,5 @@ func (e *RebuildingError) Error() string {
 	return fmt.Sprintf("%v: the field %s cannot be used until the list is rebuilt", event.ErrUnavailable, e.Field)
 }
 
-// Unwrap returns the category.
+// Unwrap returns event.ErrUnavailable.
 func (e *RebuildingError) Unwrap() error { return event.ErrUnavailable }

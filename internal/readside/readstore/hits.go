@@ -8,12 +8,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
-// This file has what a search index needs to find streams in PostgreSQL's place.
+// This file contains the methods that a search index needs to find streams instead of PostgreSQL.
 
-// Source returns the list's collection and its database.
-func (s *States) Source() (*listing.List, pgschema.DB) { return s.of, s.pool }
+// Source returns the definition of the list and its database.
+func (s *States) Source() (*listing.List, pgschema.DB) { return s.list, s.pool }
 
-// Hit is a stream that an index has found, and the index's own key for the stream's place in the order.
+// Hit is a stream that a search index has found. Key is the index's sort key for the stream.
 type Hit struct{ ID, Key string }
 
 func (s *States) searchHash(tenant string, f StateFilter) uint32 {
@@ -21,44 +21,49 @@ func (s *States) searchHash(tenant string, f StateFilter) uint32 {
 	return fingerprint(append(parts, f.Sort, "index")...)
 }
 
-// ParseIndexCursor checks the order of a filter, and returns the Key of the last hit before its cursor. ours is false
-// if the cursor is not one of Rows for this filter.
-func (s *States) ParseIndexCursor(tenant string, f StateFilter) (key string, ours bool, err error) {
-	if f.Sort != "" {
-		_, err = parseSort(f.Sort, s.keys)
+// ParseIndexCursor validates the sort order of a filter, and returns the Key of the last hit before the filter's
+// cursor. fromIndex is false unless Rows has returned the cursor for the same filter.
+func (s *States) ParseIndexCursor(tenant string, filter StateFilter) (key string, fromIndex bool, err error) {
+	if filter.Sort != "" {
+		if _, err := parseSort(filter.Sort, s.sortKeys); err != nil {
+			return "", false, err
+		}
 	}
 
-	c, bad := parseCursor(f.Cursor, s.searchHash(tenant, f), sortKey{cast: "text"})
-	return c.Key, bad == nil, err
+	after, cursorErr := parseCursor(filter.Cursor, s.searchHash(tenant, filter), sortKey{cast: "text"})
+	return after.Key, cursorErr == nil, nil
 }
 
-// Rows returns the page with the rows of hits, of which there are more than the filter's Limit if another page follows.
-func (s *States) Rows(ctx context.Context, tenant string, f StateFilter, hits []Hit) (out Page[State], err error) {
-	ids := make([]string, min(len(hits), f.Limit))
+// Rows returns a page with the rows of the hits. If another page follows, there must be more hits than filter.Limit.
+func (s *States) Rows(ctx context.Context, tenant string, filter StateFilter, hits []Hit) (Page[State], error) {
+	var result Page[State]
+	ids := make([]string, min(len(hits), filter.Limit))
 	for i := range ids {
 		ids[i] = hits[i].ID
 	}
 
-	// The row may have another owner since it was indexed.
+	// The owner of a row may have changed since the row was indexed.
 	rows, err := s.read(ctx, sortKey{},
 		`WHERE id = ANY($1) AND ($2 = '' OR owner = $2) AND tenant = $3 ORDER BY array_position($1, id)`,
-		ids, f.Owner, tenant)
+		ids, filter.Owner, tenant)
 	if err != nil {
-		return out, s.failed(err)
+		return result, s.wrapError(err)
 	}
 
-	if n := fitting(rows, len(rows)); n < len(rows) {
-		rows, ids = rows[:n], ids[:slices.Index(ids, rows[n-1].ID)+1]
+	if n := countFitting(rows, len(rows)); n < len(rows) {
+		rows = rows[:n]
+		lastHit := slices.Index(ids, rows[n-1].ID)
+		ids = ids[:lastHit+1]
 	}
 
 	if len(ids) < len(hits) {
 		last := hits[len(ids)-1]
-		out.Cursor = cursor{Query: s.searchHash(tenant, f), Key: last.Key, ID: last.ID}.String()
+		result.Cursor = cursor{Query: s.searchHash(tenant, filter), Key: last.Key, ID: last.ID}.String()
 	}
 
-	for _, r := range rows {
-		out.Items = append(out.Items, r.State)
+	for _, row := range rows {
+		result.Items = append(result.Items, row.State)
 	}
 
-	return out, s.highlight(ctx, out.Items, f.Words)
+	return result, s.highlight(ctx, result.Items, filter.Words)
 }

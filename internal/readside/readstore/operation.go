@@ -20,36 +20,38 @@ type Operation struct {
 	Owned   bool
 	Summary string
 	Params  map[string]string
-	// Type is the type of the answer.
+	// Type is the type of the response.
 	Type   reflect.Type
-	answer func(context.Context, *query.Request) (any, error)
+	handle func(context.Context, *query.Request) (any, error)
 }
 
 // OperationOf returns the Spec with its Go type erased.
-func OperationOf[T any](s query.Spec[T]) Operation {
-	o := Operation{
-		Path:    s.Path,
-		Model:   s.Model,
-		Owned:   s.Owned,
-		Summary: s.Summary,
-		Params:  s.Params,
+func OperationOf[T any](spec query.Spec[T]) Operation {
+	operation := Operation{
+		Path:    spec.Path,
+		Model:   spec.Model,
+		Owned:   spec.Owned,
+		Summary: spec.Summary,
+		Params:  spec.Params,
 		Type:    reflect.TypeFor[T](),
 	}
-	if s.Handle != nil {
-		o.answer = func(ctx context.Context, r *query.Request) (any, error) { return s.Handle(ctx, r) }
+	if spec.Handle != nil {
+		operation.handle = func(ctx context.Context, r *query.Request) (any, error) { return spec.Handle(ctx, r) }
 	}
 
-	return o
+	return operation
 }
 
 // HasHandler reports whether the Spec has a Handle.
-func (o Operation) HasHandler() bool { return o.answer != nil }
+func (o Operation) HasHandler() bool { return o.handle != nil }
 
-// Run sets the request's Tx, in which views have only the rows of its Tenant, and answers it.
-func (o Operation) Run(ctx context.Context, pool pgschema.DB, r *query.Request) (answer any, err error) {
-	begin := pool.SQL(`BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SELECT set_config('search_path', concat_ws(', ', '{views}', nullif(current_setting('search_path'), '')), true)`)
+// Run calls the handler in a read-only transaction, which it stores in r.Tx. In this transaction, the views contain
+// only the rows of r.Tenant.
+func (o Operation) Run(ctx context.Context, pool pgschema.DB, r *query.Request) (response any, err error) {
+	begin := pool.SQL(`BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY;
+		SELECT set_config('search_path', concat_ws(', ', '{views}', nullif(current_setting('search_path'), '')), true)`)
 	if r.Tenant != "" {
-		if err := event.CheckTenant(r.Tenant); err != nil { // so it needs no escaping
+		if err := event.CheckTenant(r.Tenant); err != nil { // a valid tenant needs no escaping
 			return nil, err
 		}
 
@@ -58,12 +60,12 @@ func (o Operation) Run(ctx context.Context, pool pgschema.DB, r *query.Request) 
 
 	err = pgx.BeginTxFunc(ctx, pool, pgx.TxOptions{BeginQuery: begin}, func(tx pgx.Tx) error {
 		r.Tx = tx
-		answer, err = o.answer(ctx, r)
+		response, err = o.handle(ctx, r)
 		return err
 	})
 	if pgerror.Code(err) == undefinedColumn {
 		err = fmt.Errorf("%w: the read model %s may be being rebuilt: %w", event.ErrUnavailable, o.Model, err)
 	}
 
-	return answer, StoreError(ctx, "answer "+o.Path, err)
+	return response, StoreError(ctx, "run the query "+o.Path, err)
 }

@@ -16,7 +16,8 @@ import (
 )
 
 const relatedSQL = eventSelect + `
-WHERE (correlation_id = $1 OR causation_id = $1) AND aggregate = ANY ($2) AND tenant IN ($8, '') AND (recorded_time, aggregate, stream, version) > ($3, $4, $5, $6)
+WHERE (correlation_id = $1 OR causation_id = $1) AND aggregate = ANY ($2) AND tenant IN ($8, '')
+	AND (recorded_time, aggregate, stream, version) > ($3, $4, $5, $6)
 ORDER BY recorded_time, aggregate, stream, version LIMIT $7`
 
 // newestRelatedSQL is relatedSQL in reverse. The first page has the version 0, which no event has.
@@ -41,9 +42,9 @@ func (c relatedCursor) String() string {
 }
 
 // Related returns the events with a correlation ID, from all streams of the given aggregate types, in the order of
-// recording. It includes the events of the command with that ID. Commands of reactors keep the
-// correlation ID of the events that they follow from, so their events are included as well. If no event has the ID, the
-// page is empty. A cursor from another query is ErrBadCursor.
+// recording. It includes the events of the command with that ID. A command from a reactor keeps the correlation ID of
+// the event that caused it, so its events are included as well. If no event has the ID, the page is empty. Related
+// returns ErrBadCursor for a cursor from another query.
 func (h *History) Related(
 	ctx context.Context,
 	correlation string,
@@ -68,9 +69,13 @@ func (h *History) related(
 	query := fingerprint("related", correlation, tenant, sql == newestRelatedSQL)
 	after := relatedCursor{}
 	if cursor != "" {
-		b, err := base64.RawURLEncoding.Strict().DecodeString(cursor)
-		if err != nil || len(b) > maxCursor || json.Unmarshal(b, &after) != nil || after.String() != cursor ||
-			after.Query != query || strings.ContainsRune(after.Aggregate+after.Stream, 0) {
+		data, err := base64.RawURLEncoding.Strict().DecodeString(cursor)
+		if err != nil || len(data) > maxCursor || json.Unmarshal(data, &after) != nil {
+			return Page[Event]{}, ErrBadCursor
+		}
+
+		containsNUL := strings.ContainsRune(after.Aggregate+after.Stream, 0)
+		if after.String() != cursor || after.Query != query || containsNUL {
 			return Page[Event]{}, ErrBadCursor
 		}
 	}
@@ -96,65 +101,69 @@ func (h *History) related(
 	return Page[Event]{Items: events, Cursor: next.String()}, nil
 }
 
-// The planner leaves out the outcomes of accepted commands, because their kind is 1.
-const refusedCommandsSQL = outcomeSelect +
-	`WHERE (command_id = $1 OR correlation_id COLLATE "C" = $1) AND kind > 1 AND aggregate = ANY ($2) AND tenant IN ($4, '') ORDER BY recorded_time LIMIT $3`
+// unsuccessfulCommandsSQL excludes the outcomes of accepted commands, whose kind is 1, so the planner can skip them.
+const unsuccessfulCommandsSQL = outcomeSelect + `
+WHERE (command_id = $1 OR correlation_id COLLATE "C" = $1) AND kind > 1
+	AND aggregate = ANY ($2) AND tenant IN ($4, '')
+ORDER BY recorded_time LIMIT $3`
 
-// UnsuccessfulCommands returns the outcomes of refused commands with an ID, or with it as their correlation ID, to
-// streams of the given aggregate types, in the order of recording and without State. There are 100 at most.
+// UnsuccessfulCommands returns the outcomes of commands that were not accepted and that have id as their command ID or
+// correlation ID. It covers the streams of the given aggregate types, and returns at most 100 outcomes, in the order of
+// recording and without State.
 func (h *History) UnsuccessfulCommands(ctx context.Context, id string, aggregates []string) ([]event.Outcome, error) {
-	rows, _ := h.pool.Query(ctx, refusedCommandsSQL, id, aggregates, maxFollowed, principal.Tenant(ctx))
+	rows, _ := h.pool.Query(ctx, unsuccessfulCommandsSQL, id, aggregates, maxFollowed, principal.Tenant(ctx))
 	all, _, err := collect(rows, maxFollowed, scanOutcome, outcomeBytes)
-	return all, StoreError(ctx, fmt.Sprintf("refused commands with the ID %q", id), err)
+	return all, StoreError(ctx, fmt.Sprintf("unsuccessful commands with the ID %q", id), err)
 }
 
 const followedSQL = eventSelect +
 	`WHERE origin = ANY ($1) AND type = ANY ($2) ORDER BY recorded_time, aggregate, stream, version LIMIT $3`
 
-const refusedSQL = outcomeSelect + `WHERE origin = ANY ($1) AND kind > 1 AND NOT parked ORDER BY recorded_time LIMIT $2`
+const unsuccessfulFollowUpsSQL = outcomeSelect + `
+WHERE origin = ANY ($1) AND kind > 1 AND NOT parked ORDER BY recorded_time LIMIT $2`
 
-// maxFollowed limits the events, and the refused commands, that Followed returns.
+// maxFollowed limits the events, and the unsuccessful outcomes, that Followed returns.
 const maxFollowed = 100
 
-// Followed returns what reactors have done because of the events of an accepted command: the outcomes that appended
-// events of these types, with no other events, and those of rejected commands, in the order of recording and without
-// State.
-func (h *History) Followed(ctx context.Context, o event.Outcome, events []string) ([]event.Outcome, error) {
-	doing := fmt.Sprintf("what followed from command %q", o.CommandID)
-	rows, _ := h.pool.Query(ctx, followedSQL, o.Origins(), events, maxFollowed)
-	all, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (event.Outcome, error) {
-		var e event.Envelope
-		err := scanEnvelope(row, &e)
+// Followed returns the outcomes of the commands that reactors have sent in response to the events of an accepted
+// command. The result contains an accepted outcome for each resulting event of the given types, with only that event,
+// and the outcomes of rejected commands. The outcomes are in the order of recording and have no State.
+func (h *History) Followed(ctx context.Context, cause event.Outcome, eventTypes []string) ([]event.Outcome, error) {
+	action := fmt.Sprintf("what followed from command %q", cause.CommandID)
+	rows, _ := h.pool.Query(ctx, followedSQL, cause.Origins(), eventTypes, maxFollowed)
+	outcomes, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (event.Outcome, error) {
+		var envelope event.Envelope
+		err := scanEnvelope(row, &envelope)
 		return event.Outcome{
-			Tenant:        e.Tenant,
-			Boundary:      e.Boundary,
-			Aggregate:     e.Aggregate,
-			Stream:        e.Stream,
-			CommandID:     e.CausationID,
+			Tenant:        envelope.Tenant,
+			Boundary:      envelope.Boundary,
+			Aggregate:     envelope.Aggregate,
+			Stream:        envelope.Stream,
+			CommandID:     envelope.CausationID,
 			Kind:          event.Accepted,
-			Version:       e.Version,
-			Events:        []event.Ref{{Type: e.Type, Version: e.Version}},
-			Bodies:        []event.Body{{ContentType: e.ContentType, Data: e.Data}},
-			Origin:        e.Origin,
-			Position:      e.Position(),
-			CorrelationID: e.CorrelationID,
-			Principal:     e.Principal,
-			RecordedTime:  e.RecordedTime,
-			Partition:     e.Partition,
-			CommandOffset: e.CommandOffset,
+			Version:       envelope.Version,
+			Events:        []event.Ref{{Type: envelope.Type, Version: envelope.Version}},
+			Bodies:        []event.Body{{ContentType: envelope.ContentType, Data: envelope.Data}},
+			Origin:        envelope.Origin,
+			Position:      envelope.Position(),
+			CorrelationID: envelope.CorrelationID,
+			Principal:     envelope.Principal,
+			RecordedTime:  envelope.RecordedTime,
+			Partition:     envelope.Partition,
+			CommandOffset: envelope.CommandOffset,
 		}, err
 	})
 	if err != nil {
-		return nil, StoreError(ctx, doing, err)
+		return nil, StoreError(ctx, action, err)
 	}
 
-	rows, _ = h.pool.Query(ctx, refusedSQL, o.Origins(), maxFollowed)
-	refused, err := pgx.CollectRows(rows, scanOutcome)
+	rows, _ = h.pool.Query(ctx, unsuccessfulFollowUpsSQL, cause.Origins(), maxFollowed)
+	unsuccessful, err := pgx.CollectRows(rows, scanOutcome)
 	if err != nil {
-		return nil, StoreError(ctx, doing, err)
+		return nil, StoreError(ctx, action, err)
 	}
 
-	all = append(all, refused...)
-	slices.SortStableFunc(all, func(a, b event.Outcome) int { return a.RecordedTime.Compare(b.RecordedTime) })
-	return all, nil
+	outcomes = append(outcomes, unsuccessful...)
+	slices.SortStableFunc(outcomes, func(a, b event.Outcome) int { return a.RecordedTime.Compare(b.RecordedTime) })
+	return outcomes, nil
 }

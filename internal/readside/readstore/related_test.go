@@ -108,7 +108,7 @@ func TestFollowed(t *testing.T) {
 	for id, want := range map[string]int{"first": 1, "no-first": 1, "no-other": 1, "nobody": 0} {
 		if got, err := h.UnsuccessfulCommands(t.Context(), id, []string{"order"}); err != nil || len(got) != want ||
 			want > 0 && got[0].Stream != "o1" {
-			t.Errorf("refused commands with the ID %s: %+v, %v", id, got, err)
+			t.Errorf("unsuccessful commands with the ID %s: %+v, %v", id, got, err)
 		}
 	}
 

@@ -30,47 +30,50 @@ type State struct {
 	JSON json.RawMessage
 	// Created and Updated are when the first and the latest event were recorded, in UTC.
 	Created, Updated time.Time
-	// DeadLettered reports whether the stream is parked, so that the row is stale.
+	// DeadLettered reports whether the stream is dead-lettered, so that the row is stale.
 	DeadLettered bool
 	// OtherSchema reports whether the row was written for another version of the aggregate type, as during a rebuild.
 	OtherSchema bool
-	// Highlights are the passages in which words were found: see listing.Collection.Highlights.
+	// Highlights are the passages that contain the searched words. See listing.List.Highlights.
 	Highlights map[string][]string
 }
 
 // StateFilter selects streams. The zero value selects all, sorted by ID.
 type StateFilter struct {
-	// AllTenants selects the rows of all tenants, instead of those of the one in the context. It is never for a caller.
+	// AllTenants selects the rows of all tenants, instead of the tenant in the context. Never set it for the request of
+	// a client.
 	AllTenants bool
 	// Owner selects the rows of one owner; empty for all.
 	Owner string
 	// Words must all be found in the ID or in a text of the state.
 	Words []fulltext.Word
-	// After are the positions for which the caller has waited with Searched. Only an index that shows them is asked for
-	// Words.
+	// After are the positions for which the caller has waited with Searched. A search index is used for Words only if
+	// it includes these positions.
 	After []event.Position
-	// Where has conditions that must all hold.
+	// Where contains conditions that must all hold.
 	Where []Condition
-	// Sort is id, createdAt, updatedAt or a field of the list, with a leading "-" for descending. If it is empty, the
-	// best matches of Words come first; without words, it is id.
+	// Sort is id, createdAt, updatedAt or a field of the list, with a leading "-" for descending order. If Sort is
+	// empty, the best matches of Words come first, and without Words the rows are sorted by ID.
 	Sort string
-	// Count counts all streams that match, and Facets the values of fields, for the first page.
+	// Count requests the number of matching streams, and Facets requests the most frequent values of fields. Both apply
+	// only to the first page.
 	Count  bool
 	Facets []listing.Field
-	// Limit is the maximum number of rows to return; large ones are fewer (PageBytes). It must be positive.
+	// Limit is the maximum number of rows to return. It must be positive. A page of large rows ends earlier (see
+	// PageBytes).
 	Limit int
-	// Cursor is that of the previous page, with the same filters and order; empty for the first page.
+	// Cursor comes from the previous page, which must have the same filters and order. It is empty for the first page.
 	Cursor string
 }
 
-// Found is a page of streams. Total and Facets are those of all pages.
+// Found is a page of streams. Total and Facets cover all pages.
 type Found struct {
 	Page[State]
 	// Total is the number of streams that match, up to MaxTotal. More reports that there are more.
 	Total int
 	More  bool
-	// Facets has the most frequent values of each field in StateFilter.Facets, by the field's name. If PostgreSQL
-	// counts them, it counts those of MaxCounted streams.
+	// Facets contains the most frequent values of each field in StateFilter.Facets, keyed by field name. PostgreSQL
+	// counts the values of at most MaxCounted streams.
 	Facets map[string][]Facet
 }
 
@@ -78,10 +81,9 @@ type Found struct {
 type Facet = query.Facet
 
 const (
-	// MaxTotal is up to where matches are counted.
+	// MaxTotal is the number of matches at which counting stops.
 	MaxTotal = 1000
-	// MaxCounted limits the streams whose facets PostgreSQL counts, so that a list of millions does not read all of
-	// them.
+	// MaxCounted limits the streams whose facets PostgreSQL counts, so that a request does not read millions of rows.
 	MaxCounted = 100_000
 	// MaxFacet is the maximum number of values of a facet.
 	MaxFacet = 10
@@ -89,11 +91,13 @@ const (
 
 // States reads the read model of a list. It is safe for concurrent use.
 type States struct {
-	pool   pgschema.DB
-	of     *listing.List
-	from   string
-	keys   map[string]sortKey
-	parked string
+	pool pgschema.DB
+	list *listing.List
+	// from is the FROM clause for the rows of all tenants.
+	from     string
+	sortKeys map[string]sortKey
+	// deadLettered is DeadLetteredSQL for a row of this list.
+	deadLettered string
 	// otherSchema is otherSchemaSQL for this list.
 	otherSchema string
 	// rebuilding reports whether the last result of otherSchema had a version.
@@ -101,38 +105,39 @@ type States struct {
 }
 
 // NewStates returns a States that reads through the pool.
-func NewStates(pool pgschema.DB, l *listing.List) *States {
+func NewStates(pool pgschema.DB, definition *listing.List) *States {
 	s := &States{
 		pool: pool,
-		of:   l,
-		from: " FROM " + pgx.Identifier{pool.Views(), l.AllRowsView()}.Sanitize() + " AS listed ",
-		keys: map[string]sortKey{
+		list: definition,
+		from: " FROM " + pgx.Identifier{pool.Views(), definition.AllRowsView()}.Sanitize() + " AS listed ",
+		sortKeys: map[string]sortKey{
 			"id":              {column: "id"},
 			listing.CreatedAt: {"created_at", "timestamptz"},
 			listing.UpdatedAt: {"updated_at", "timestamptz"},
 		},
-		// names are checked when they are registered
-		parked: fmt.Sprintf(DeadLetteredSQL, "'"+l.Name()+"'", keyOf(l.Type), "'"+l.Type.Log()+"'"),
+		// The names need no escaping, because they were validated when they were registered.
+		deadLettered: fmt.Sprintf(DeadLetteredSQL, "'"+definition.Name()+"'",
+			streamKeySQL(definition.Type), "'"+definition.Type.Log()+"'"),
 	}
-	s.otherSchema = fmt.Sprintf(otherSchemaSQL, l.Name(), l.SchemaVersion())
-	for _, f := range l.Fields {
-		if !f.Repeated {
-			column, cast := f.SQL()
-			s.keys[f.Name] = sortKey{column, cast}
+	s.otherSchema = fmt.Sprintf(otherSchemaSQL, definition.Name(), definition.SchemaVersion())
+	for _, field := range definition.Fields {
+		if !field.Repeated {
+			column, cast := field.SQL()
+			s.sortKeys[field.Name] = sortKey{column, cast}
 		}
 	}
 
 	return s
 }
 
-// keyOf returns the event.StreamKey of a row, in SQL.
-func keyOf(t *aggregates.Type) string {
-	before := string(t.At(event.NoTenantKey, "").Key()) // such as "*/student/"
-	if t.Tenanted {
-		return "listed.tenant || '" + before[len(event.NoTenantKey):] + "' || listed.id"
+// streamKeySQL returns the event.StreamKey of a row, in SQL.
+func streamKeySQL(typ *aggregates.Type) string {
+	prefix := string(typ.At(event.NoTenantKey, "").Key()) // such as "*/student/"
+	if typ.Tenanted {
+		return "listed.tenant || '" + prefix[len(event.NoTenantKey):] + "' || listed.id"
 	}
 
-	return "'" + before + "' || listed.id"
+	return "'" + prefix + "' || listed.id"
 }
 
 // Progress reports how far a read model is.
@@ -142,197 +147,207 @@ type Progress interface {
 	Wait(ctx context.Context, after []event.Position) ([]event.Position, error)
 }
 
-// Model returns the read model to wait for. It is the same for searches.
+// Model returns the read model to wait for. The argument reports whether the request is a search, which makes no
+// difference without a search index.
 func (s *States) Model(bool) Model {
-	return Model{Name: s.of.Name(), Aggregates: []string{s.of.Type.Log()}, Tenanted: s.of.Type.Tenanted}
+	return Model{Name: s.list.Name(), Aggregates: []string{s.list.Type.Log()}, Tenanted: s.list.Type.Tenanted}
 }
 
-// Searched returns how far the list is for searches.
+// Searched returns the progress of the read model that serves searches.
 func (s *States) Searched(w *Waiter) Progress { return w.Of(s.Model(true)) }
 
 // Sorts returns the names that List can sort by.
-func (s *States) Sorts() []string { return slices.Sorted(maps.Keys(s.keys)) }
+func (s *States) Sorts() []string { return slices.Sorted(maps.Keys(s.sortKeys)) }
 
 // Get returns a stream's row, or event.ErrNotFound. If owner is not empty, it finds only that owner's streams.
 func (s *States) Get(ctx context.Context, id event.StreamID, owner string) (State, error) {
-	tenant, err := s.of.Type.Tenant(ctx)
+	tenant, err := s.list.Type.Tenant(ctx)
 	if err != nil {
 		return State{}, err
 	}
 
 	rows, err := s.read(ctx, sortKey{}, `WHERE id = $1 AND ($2 = '' OR owner = $2) AND tenant = $3`,
 		string(id), owner, tenant)
-	switch {
-	case err != nil:
-		return State{}, fmt.Errorf("%s/%s: %w", s.of.Type.Name, id, err)
-	case len(rows) == 0:
-		return State{}, fmt.Errorf("%s/%s: %w", s.of.Type.Name, id, event.ErrNotFound)
+	if err != nil {
+		return State{}, fmt.Errorf("%s/%s: %w", s.list.Type.Name, id, err)
+	}
+	if len(rows) == 0 {
+		return State{}, fmt.Errorf("%s/%s: %w", s.list.Type.Name, id, event.ErrNotFound)
 	}
 
 	return rows[0].State, nil
 }
 
-// List returns a page of streams. An unknown sort order is a *BadSortError, a cursor from another query ErrBadCursor.
-func (s *States) List(ctx context.Context, f StateFilter) (Found, error) {
-	tenant, err := s.of.Type.Tenant(ctx)
-	id := "id"
-	across := f.AllTenants && s.of.Type.Tenanted
-	if across {
-		id = "tenant || '/' || id"
-	} else if err != nil {
+// List returns a page of streams. The error is a *BadSortError for an unknown sort order, and ErrBadCursor for a cursor
+// from another query.
+func (s *States) List(ctx context.Context, filter StateFilter) (Found, error) {
+	acrossTenants := filter.AllTenants && s.list.Type.Tenanted
+	tenant, err := s.list.Type.Tenant(ctx)
+	if err != nil && !acrossTenants {
 		return Found{}, err
 	}
 
-	w, parts := s.conditions(tenant, f)
-	by := order{key: sortKey{column: "id"}}
-	hash := fingerprint(append(parts, f.Sort)...)
-	if f.Sort != "" || len(f.Words) == 0 {
-		if by, err = parseSort(cmp.Or(f.Sort, "id"), s.keys); err != nil {
+	idSQL := "id"
+	if acrossTenants {
+		idSQL = "tenant || '/' || id"
+	}
+
+	clause, hashParts := s.conditions(tenant, filter)
+	queryHash := fingerprint(append(hashParts, filter.Sort)...)
+	sortOrder := order{key: sortKey{column: "id"}}
+	if filter.Sort != "" || len(filter.Words) == 0 {
+		sortOrder, err = parseSort(cmp.Or(filter.Sort, "id"), s.sortKeys)
+		if err != nil {
 			return Found{}, err
 		}
 	}
 
-	if s.rebuilding.Load() { // a changed field has no index yet, so it is rejected before the whole table is read
-		if err := s.CheckFields(ctx, f); err != nil {
+	// During a rebuild, a changed field has no index yet. Reject the field before a query reads the whole table.
+	if s.rebuilding.Load() {
+		if err := s.CheckFields(ctx, filter); err != nil {
 			return Found{}, err
 		}
 	}
 
-	var out Found
-	if f.Cursor == "" && (f.Count || len(f.Facets) > 0) {
-		if err := s.count(ctx, f, w, &out); err != nil {
-			return out, s.explain(ctx, f, err)
+	var found Found
+	if filter.Cursor == "" && (filter.Count || len(filter.Facets) > 0) {
+		if err := s.count(ctx, filter, clause, &found); err != nil {
+			return found, s.explainConversionError(ctx, filter, err)
 		}
 	}
 
-	if text := listing.Query(f.Words); text != "" && f.Sort == "" {
-		by = order{
-			key: sortKey{
-				column: "ts_rank('{0.1, 0.2, 0.4, 1}', words, " + w.arg(text) + "::text::tsquery)",
-				cast:   "real",
-			},
-			desc: true,
-		}
+	if tsquery := listing.Query(filter.Words); tsquery != "" && filter.Sort == "" {
+		relevance := "ts_rank('{0.1, 0.2, 0.4, 1}', words, " + clause.arg(tsquery) + "::text::tsquery)"
+		sortOrder = order{key: sortKey{column: relevance, cast: "real"}, desc: true}
 	}
 
-	if f.Cursor != "" {
-		c, err := parseCursor(f.Cursor, hash, by.key)
+	if filter.Cursor != "" {
+		after, err := parseCursor(filter.Cursor, queryHash, sortOrder.key)
 		if err != nil {
 			return Found{}, err
 		}
 
-		by.after(c, id, w)
+		sortOrder.addAfterCursor(after, idSQL, clause)
 	}
 
-	rest := fmt.Sprintf("%s ORDER BY %s LIMIT %s", w, by.by(id), w.arg(f.Limit+1))
-	rows, err := s.readChecked(ctx, f, by.key, rest, w.args)
+	limit := clause.arg(filter.Limit + 1)
+	clauses := fmt.Sprintf("%s ORDER BY %s LIMIT %s", clause, sortOrder.orderBy(idSQL), limit)
+	rows, err := s.readChecked(ctx, filter, sortOrder.key, clauses, clause.args)
 	if err != nil {
 		return Found{}, err
 	}
 
-	keyed := page(rows, fitting(rows, f.Limit), hash, func(r stateRow) (string, string) {
-		if across {
-			return r.key, r.Tenant + "/" + r.ID
+	rowPage := newPage(rows, countFitting(rows, filter.Limit), queryHash, func(row stateRow) (string, string) {
+		if acrossTenants {
+			return row.key, row.Tenant + "/" + row.ID
 		}
 
-		return r.key, r.ID
+		return row.key, row.ID
 	})
-	out.Items = make([]State, len(keyed.Items))
-	out.Cursor = keyed.Cursor
-	for i, r := range keyed.Items {
-		out.Items[i] = r.State
+	found.Cursor = rowPage.Cursor
+	found.Items = make([]State, len(rowPage.Items))
+	for i, row := range rowPage.Items {
+		found.Items[i] = row.State
 	}
 
-	return out, s.highlight(ctx, out.Items, f.Words)
+	err = s.highlight(ctx, found.Items, filter.Words)
+	return found, err
 }
 
-func (s *States) highlight(ctx context.Context, rows []State, asked []fulltext.Word) error {
-	if len(asked) == 0 {
+// highlight sets the Highlights of the rows.
+func (s *States) highlight(ctx context.Context, rows []State, words []fulltext.Word) error {
+	if len(words) == 0 {
 		return nil
 	}
 
-	for i, r := range rows {
+	for i, row := range rows {
 		if err := ctx.Err(); err != nil {
-			return s.failed(err)
+			return s.wrapError(err)
 		}
 
-		rows[i].Highlights = s.of.Highlights(event.StreamID(r.ID), r.JSON, asked)
+		rows[i].Highlights = s.list.Highlights(event.StreamID(row.ID), row.JSON, words)
 	}
 
 	return nil
 }
 
-// conditions returns the conditions of a filter, and what identifies them in a cursor.
-func (s *States) conditions(tenant string, f StateFilter) (*where, []any) {
-	w, parts := &where{}, []any{s.of.Name(), f.Owner}
-	if s.of.Type.Tenanted && !f.AllTenants {
+// conditions returns the conditions of a filter, and the values from which the fingerprint of a cursor is computed.
+func (s *States) conditions(tenant string, filter StateFilter) (*where, []any) {
+	clause := &where{}
+	parts := []any{s.list.Name(), filter.Owner}
+	if s.list.Type.Tenanted && !filter.AllTenants {
 		parts = append(parts, tenant)
-		w.add("tenant = ?", tenant)
+		clause.add("tenant = ?", tenant)
 	}
 
-	if f.Owner != "" {
-		w.add("owner = ?", f.Owner)
+	if filter.Owner != "" {
+		clause.add("owner = ?", filter.Owner)
 	}
 
-	if len(f.Words) > 0 {
-		text := listing.Query(f.Words)
+	if len(filter.Words) > 0 {
+		text := listing.Query(filter.Words)
 		parts = append(parts, text)
-		w.add("words @@ ?::text::tsquery", text)
+		clause.add("words @@ ?::text::tsquery", text)
 	}
 
-	for _, c := range f.Where {
-		parts = append(append(parts, c.Field.Name, c.Compare, len(c.Values)), c.Values...)
-		if c.All || c.Negated { // only then, so that the cursors of other queries stay the same
-			parts = append(parts, c.All, c.Negated)
+	for _, condition := range filter.Where {
+		parts = append(parts, condition.Field.Name, condition.Compare, len(condition.Values))
+		parts = append(parts, condition.Values...)
+		if condition.All || condition.Negated { // only then, so that the cursors of other queries stay the same
+			parts = append(parts, condition.All, condition.Negated)
 		}
 
-		c.add(w)
+		condition.add(clause)
 	}
 
-	return w, parts
+	return clause, parts
 }
 
 // count counts the streams that match, and the values of the facets.
-func (s *States) count(ctx context.Context, f StateFilter, w *where, out *Found) error {
-	var q pgx.Batch
-	for _, field := range f.Facets {
-		ties := `value COLLATE "C"` // as in a search index
+func (s *States) count(ctx context.Context, filter StateFilter, clause *where, found *Found) error {
+	var batch pgx.Batch
+	for _, field := range filter.Facets {
+		tieBreaker := `value COLLATE "C"` // as in a search index
 		if field.Kind == listing.Integer {
-			ties = "value::numeric"
+			tieBreaker = "value::numeric"
 		}
 
-		q.Queue(fmt.Sprintf("SELECT value, count(*) FROM %s WHERE length(value) BETWEEN 1 AND %s GROUP BY 1 ORDER "+
-			"BY 2 DESC, %s LIMIT %d",
-			values(field, fmt.Sprintf("%s%s LIMIT %d", s.from, w, MaxCounted)), listing.PrefixLength, ties, MaxFacet),
-			w.args...).Query(func(rows pgx.Rows) error {
+		counted := facetValuesSQL(field, fmt.Sprintf("%s%s LIMIT %d", s.from, clause, MaxCounted))
+		facetSQL := fmt.Sprintf(
+			"SELECT value, count(*) FROM %s WHERE length(value) BETWEEN 1 AND %s "+
+				"GROUP BY 1 ORDER BY 2 DESC, %s LIMIT %d",
+			counted, listing.PrefixLength, tieBreaker, MaxFacet)
+		batch.Queue(facetSQL, clause.args...).Query(func(rows pgx.Rows) error {
 			counts, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Facet])
-			if out.Facets == nil {
-				out.Facets = map[string][]Facet{}
+			if found.Facets == nil {
+				found.Facets = map[string][]Facet{}
 			}
 
-			out.Facets[field.Name] = counts
+			found.Facets[field.Name] = counts
 			return err
 		})
 	}
 
-	// To start workers takes longer than to count.
-	q.Queue("SELECT set_config('max_parallel_workers_per_gather', '0', true)")
-	q.Queue(fmt.Sprintf("SELECT count(*) FROM (SELECT%s%s LIMIT %d) AS found", s.from, w, MaxTotal+1), w.args...).
-		QueryRow(func(row pgx.Row) error {
-			err := row.Scan(&out.Total)
-			out.More = out.Total > MaxTotal
-			out.Total = min(out.Total, MaxTotal)
-			return err
-		})
-	return s.failed(StoreError(ctx, "count rows", s.pool.SendBatch(ctx, &q).Close()))
+	// Starting parallel workers takes longer than counting.
+	batch.Queue("SELECT set_config('max_parallel_workers_per_gather', '0', true)")
+	totalSQL := fmt.Sprintf("SELECT count(*) FROM (SELECT%s%s LIMIT %d) AS found", s.from, clause, MaxTotal+1)
+	batch.Queue(totalSQL, clause.args...).QueryRow(func(row pgx.Row) error {
+		err := row.Scan(&found.Total)
+		found.More = found.Total > MaxTotal
+		found.Total = min(found.Total, MaxTotal)
+		return err
+	})
+
+	err := s.pool.SendBatch(ctx, &batch).Close()
+	return s.wrapError(StoreError(ctx, "count rows", err))
 }
 
-// values returns a table with the column value, which has each value of a field once for each row that has it. from
-// selects the rows.
-func values(f listing.Field, from string) string {
-	if f.Repeated {
-		elements := f.Elements()
-		if f.Kind == listing.Enum {
+// facetValuesSQL returns a subquery with the column value, which contains each value of a field once for each row that
+// has the value. The SQL in from selects the rows.
+func facetValuesSQL(field listing.Field, from string) string {
+	if field.Repeated {
+		elements := field.Elements()
+		if field.Kind == listing.Enum {
 			elements += " - '" + listing.Unspecified + "'"
 		}
 
@@ -340,34 +355,35 @@ func values(f listing.Field, from string) string {
 			") AS found, LATERAL (SELECT DISTINCT jsonb_array_elements_text(elements) AS value) AS one"
 	}
 
-	value, _ := f.SQL()
-	if f.Kind == listing.Text || f.Kind == listing.Enum {
-		value = f.UntruncatedSQL()
+	value, _ := field.SQL()
+	if field.Kind == listing.Text || field.Kind == listing.Enum {
+		value = field.UntruncatedSQL()
 	}
 
 	return "(SELECT (" + value + ")::text AS value" + from + ") AS found"
 }
 
-// failed wraps an error of a list.
-func (s *States) failed(err error) error {
+// wrapError adds the name of the list to an error. It returns nil for nil.
+func (s *States) wrapError(err error) error {
+	if err == nil {
+		return nil
+	}
+
 	if pgerror.Code(err) == undefinedColumn {
 		err = fmt.Errorf("%w: the read model is being rebuilt: %w", event.ErrUnavailable, err)
 	}
-	if err != nil {
-		err = fmt.Errorf("list %s: %w", s.of.Type.Plural, err)
-	}
 
-	return err
+	return fmt.Errorf("list %s: %w", s.list.Type.Plural, err)
 }
 
-// stateRow is a row with the text form of what it is sorted by.
+// stateRow is a row with the text form of its sort key.
 type stateRow struct {
 	State
 	key string
 }
 
-// fitting returns how many of the rows that read has returned belong on a page of at most limit.
-func fitting(rows []stateRow, limit int) int {
+// countFitting returns how many rows from read fit on a page, given the limit and PageBytes.
+func countFitting(rows []stateRow, limit int) int {
 	if i := slices.IndexFunc(rows, func(r stateRow) bool { return r.JSON == nil }); i >= 0 {
 		return min(i, limit)
 	}
@@ -375,42 +391,43 @@ func fitting(rows []stateRow, limit int) int {
 	return limit
 }
 
-// read returns rows. Those beyond PageBytes have no JSON: the server does not even read their states.
-func (s *States) read(ctx context.Context, by sortKey, rest string, args ...any) ([]stateRow, error) {
-	rows, _ := s.pool.Query(ctx, s.rowsSQL(by, rest), args...) // collectStates returns its error
-	out, err := collectStates(rows, by)
-	return out, StoreError(ctx, "read rows", err)
+// read returns rows. The rows beyond PageBytes have no JSON, so the server does not read their states.
+func (s *States) read(ctx context.Context, sortBy sortKey, clauses string, args ...any) ([]stateRow, error) {
+	rows, _ := s.pool.Query(ctx, s.rowsSQL(sortBy, clauses), args...) // collectStates returns its error
+	states, err := collectStates(rows, sortBy)
+	return states, StoreError(ctx, "read rows", err)
 }
 
-// rowsSQL returns the statement of read. rest has its conditions, order and limit.
-func (s *States) rowsSQL(by sortKey, rest string) string {
+// rowsSQL returns the statement of read. clauses contains the conditions, the order and the limit.
+func (s *States) rowsSQL(sortBy sortKey, clauses string) string {
 	key := "''"
-	if by.cast != "" && by.cast != "timestamptz" {
-		key = "(" + by.column + ")::text"
+	if sortBy.cast != "" && sortBy.cast != "timestamptz" {
+		key = "(" + sortBy.column + ")::text"
 	}
 
 	return `SELECT id, tenant, version, CASE WHEN sum(bytes) OVER so_far <= ` + strconv.Itoa(PageBytes) +
 		` OR count(*) OVER so_far = 1 THEN state END, created_at, updated_at, key, parked,
 			EXISTS (` + s.otherSchema + `)
-		FROM (SELECT id, tenant, version, state, bytes, created_at, updated_at, ` + key + " AS key, " + s.parked +
-		" AS parked" + s.from + rest + `) AS found
+		FROM (SELECT id, tenant, version, state, bytes, created_at, updated_at, ` + key + " AS key, " + s.deadLettered +
+		" AS parked" + s.from + clauses + `) AS found
 		WINDOW so_far AS (ROWS UNBOUNDED PRECEDING)`
 }
 
 // collectStates reads the result of rowsSQL.
-func collectStates(rows pgx.Rows, by sortKey) ([]stateRow, error) {
+func collectStates(rows pgx.Rows, sortBy sortKey) ([]stateRow, error) {
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (stateRow, error) {
-		var r stateRow
-		err := row.Scan(&r.ID, &r.Tenant, &r.Version, &r.JSON, &r.Created, &r.Updated, &r.key, &r.DeadLettered,
-			&r.OtherSchema)
-		r.Created, r.Updated = r.Created.UTC(), r.Updated.UTC()
-		switch by.column {
+		var state stateRow
+		err := row.Scan(&state.ID, &state.Tenant, &state.Version, &state.JSON, &state.Created, &state.Updated,
+			&state.key, &state.DeadLettered,
+			&state.OtherSchema)
+		state.Created, state.Updated = state.Created.UTC(), state.Updated.UTC()
+		switch sortBy.column {
 		case "created_at":
-			r.key = r.Created.Format(time.RFC3339Nano)
+			state.key = state.Created.Format(time.RFC3339Nano)
 		case "updated_at":
-			r.key = r.Updated.Format(time.RFC3339Nano)
+			state.key = state.Updated.Format(time.RFC3339Nano)
 		}
 
-		return r, err
+		return state, err
 	})
 }

@@ -27,11 +27,11 @@ const Channel = "cqrsflow_checkpoints"
 // for it ignores positions of other aggregate types.
 type Model struct {
 	Name string
-	// Aggregates has the aggregate types that it reads, as positions name them; none means all.
+	// Aggregates are the aggregate types that the projection reads, named as in positions. Empty means all types.
 	Aggregates []string
 	// Tenanted reports whether its rows belong to tenants.
 	Tenanted bool
-	// Mirrors is, for a search index, the name of the read model whose rows it has.
+	// Mirrors is set for a search index. It is the name of the read model whose rows the index contains.
 	Mirrors string
 }
 
@@ -43,13 +43,14 @@ func (m Model) reads(aggregate string) bool {
 type WaiterConfig struct {
 	// Pool reads the checkpoints. Required. The Waiter opens one more connection, with the pool's settings.
 	Pool pgschema.DB
-	// Direct, if it has a URL, replaces the settings of that connection, where the pool's lead to a pooler. Without it,
-	// there are no notifications then, and the checkpoints are read every 10 ms while callers wait.
+	// Direct, if it has a URL, replaces the settings of that connection. It is needed if the pool connects through a
+	// pooler, which delivers no notifications. Without notifications, the checkpoints are read every 10 ms while
+	// callers wait.
 	Direct pgschema.Database
 	// Recheck is the interval at which the checkpoints are read while callers wait, because notifications can be lost.
 	// The default is 250 ms, the minimum 1 ms.
 	Recheck time.Duration
-	// IdleRecheck is the interval while nobody waits. The default is 1 s.
+	// IdleRecheck is the interval while no caller waits. The default is 1 s.
 	IdleRecheck time.Duration
 	// Logger defaults to slog.Default().
 	Logger *slog.Logger
@@ -75,30 +76,33 @@ func (c *WaiterConfig) validate() error {
 	return nil
 }
 
-// Waiter tracks how far the SQL read models are, and lets callers wait until one has applied some positions. One
-// Waiter, with one LISTEN connection, is enough for a process. It works while Run runs. It is safe for concurrent use.
+// Waiter tracks the progress of the SQL read models, and lets callers wait until a read model has applied given
+// positions. One Waiter, with one LISTEN connection, is enough for a process. It works only while Run is running. It is
+// safe for concurrent use.
 type Waiter struct {
 	cfg     WaiterConfig
-	kick    chan struct{}
+	wakeup  chan struct{}
 	waiting atomic.Int64
-	// news is set if the checkpoints may have moved since the last read began: after a notification, and always while
-	// there are none because listening is false.
-	news, listening atomic.Bool
-	// polls is set while the pool works, but there are no notifications.
-	polls atomic.Bool
+	// stale is set if the checkpoints may have moved since the last read began. That is the case after a notification,
+	// and whenever listening is false.
+	stale atomic.Bool
+	// listening is set while the LISTEN connection works.
+	listening atomic.Bool
+	// polling is set while the pool works, but there are no notifications.
+	polling atomic.Bool
 
 	mu struct {
 		sync.Mutex
-		marks   marks         // nil after an error
-		err     error         // of the last attempt to read
-		changed chan struct{} // closed and replaced after every attempt
-		watches []watch
+		checkpoints checkpoints   // nil after an error
+		err         error         // of the last attempt to read
+		changed     chan struct{} // closed and replaced after every attempt
+		watches     []watch
 	}
 }
 
-// marks has the command offsets of the active checkpoints by projection, sorted by aggregate and partition. It is nil
-// before the first read.
-type marks map[string][]event.Position
+// checkpoints contains the command offsets of the active checkpoints by projection, sorted by aggregate and partition.
+// It is nil before the first read.
+type checkpoints map[string][]event.Position
 
 // NewWaiter returns a Waiter. Its errors wrap event.ErrConfig.
 func NewWaiter(cfg WaiterConfig) (*Waiter, error) {
@@ -106,12 +110,12 @@ func NewWaiter(cfg WaiterConfig) (*Waiter, error) {
 		return nil, err
 	}
 
-	w := &Waiter{cfg: cfg, kick: make(chan struct{}, 1)}
+	w := &Waiter{cfg: cfg, wakeup: make(chan struct{}, 1)}
 	w.mu.changed = make(chan struct{})
 	return w, nil
 }
 
-// Run follows the checkpoints until the context ends, and then returns nil. If it loses Postgres, it tries again.
+// Run follows the checkpoints until the context ends, and then returns nil. It reconnects if the connection is lost.
 func (w *Waiter) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { w.listen(ctx); return nil })
@@ -119,17 +123,17 @@ func (w *Waiter) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// Wait waits until the read model has applied the positions. It returns how far the read model is then, with one
-// position for each partition that has applied any. If the context's deadline passes first, the error is
-// query.ErrBehind, or event.ErrUnavailable if the checkpoints cannot be read. If the context is canceled, the error is
-// the context's.
-func (w *Waiter) Wait(ctx context.Context, m Model, after []event.Position) ([]event.Position, error) {
+// Wait waits until the read model has applied the positions. It returns the read model's progress at that time, with
+// one position for each partition in which anything was applied. If the context's deadline passes first, the error is
+// query.ErrBehind, or event.ErrUnavailable if the checkpoints cannot be read. If the context is canceled, Wait returns
+// the context's error.
+func (w *Waiter) Wait(ctx context.Context, model Model, after []event.Position) ([]event.Position, error) {
 	w.waiting.Add(1)
 	defer w.waiting.Add(-1)
 	for first := true; ; first = false {
-		known, changed, err := w.state()
-		if known != nil && Covers(known[m.Name], m, after) {
-			return through(known[m.Name], m), nil
+		known, changed, readErr := w.state()
+		if known != nil && Covers(known[model.Name], model, after) {
+			return appliedPositions(known[model.Name], model), nil
 		}
 		if first {
 			w.wake()
@@ -140,71 +144,96 @@ func (w *Waiter) Wait(ctx context.Context, m Model, after []event.Position) ([]e
 		case <-ctx.Done():
 			switch {
 			case !errors.Is(ctx.Err(), context.DeadlineExceeded):
-				return nil, fmt.Errorf("wait for read model %s: %w", m.Name, ctx.Err())
-			case known == nil || err != nil:
-				return nil, fmt.Errorf("wait for read model %s: %w", m.Name, cmp.Or(err, event.ErrUnavailable))
+				return nil, fmt.Errorf("wait for read model %s: %w", model.Name, ctx.Err())
+			case readErr != nil:
+				return nil, fmt.Errorf("wait for read model %s: %w", model.Name, readErr)
+			case known == nil:
+				return nil, fmt.Errorf("wait for read model %s: %w", model.Name, event.ErrUnavailable)
 			}
 
-			return through(known[m.Name], m), fmt.Errorf("wait for read model %s: %w", m.Name, query.ErrBehind)
+			return appliedPositions(known[model.Name], model), fmt.Errorf("wait for read model %s: %w",
+				model.Name, query.ErrBehind)
 		}
 	}
 }
 
-// state returns what was last read, a channel that is closed after the next attempt, and the error of the last one.
-func (w *Waiter) state() (marks, <-chan struct{}, error) {
+// state returns the checkpoints from the last read, a channel that is closed after the next read, and the error of the
+// last read.
+func (w *Waiter) state() (checkpoints, <-chan struct{}, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.mu.marks, w.mu.changed, w.mu.err
+	return w.mu.checkpoints, w.mu.changed, w.mu.err
 }
 
 func (w *Waiter) wake() {
 	select {
-	case w.kick <- struct{}{}:
-	default: // one is pending already
+	case w.wakeup <- struct{}{}:
+	default: // a signal is already pending
 	}
 }
 
-// poll is Recheck without notifications.
-const poll = 10 * time.Millisecond
+const (
+	// pollInterval replaces Recheck when there are no notifications.
+	pollInterval = 10 * time.Millisecond
+	// readTimeout limits one read of the checkpoints.
+	readTimeout = 5 * time.Second
+	// connectTimeout and closeTimeout limit opening and closing the LISTEN connection.
+	connectTimeout = 10 * time.Second
+	closeTimeout   = time.Second
+	// minReconnectDelay and maxReconnectDelay bound the pause before the LISTEN connection is opened again.
+	minReconnectDelay = 100 * time.Millisecond
+	maxReconnectDelay = 5 * time.Second
+)
 
-// errPooled means that LISTEN would stay in a session that others get.
+// errPooled means that LISTEN cannot be used, because the pooler gives the session to other clients.
 var errPooled = errors.New("the connection goes through a pooler")
 
-// follow reads the checkpoints when there is news for somebody who waits, and at intervals. While nobody waits, or only
-// watches, it reads them at most once per Recheck, so that a busy projection does not cost one query per notification.
+// follow reads the checkpoints at intervals, and immediately if they may have moved while a caller waits. If no caller
+// waits, it reads them at most once per Recheck, even for watchers, so that a busy projection does not cost one query
+// per notification.
 func (w *Waiter) follow(ctx context.Context) {
-	var last time.Time
 	for {
-		w.news.Store(!w.listening.Load())
+		w.stale.Store(!w.listening.Load())
 		w.read(ctx)
-		last = time.Now()
-		for {
-			every := w.cfg.IdleRecheck
-			if w.waiting.Load() > 0 {
-				every = w.cfg.Recheck
-				if w.polls.Load() {
-					every = min(every, poll)
-				}
-			}
+		if !w.waitForNextRead(ctx, time.Now()) {
+			return
+		}
+	}
+}
 
-			if w.news.Load() && w.watched() {
-				every = min(every, w.cfg.Recheck)
-			}
-
-			kicked := false
-			select {
-			case <-ctx.Done():
-				return
-			case <-w.kick:
-				kicked = true
-			case <-time.After(time.Until(last.Add(every))):
-			}
-
-			if !kicked || w.waiting.Load() > 0 && w.news.Load() || time.Since(last) >= w.cfg.Recheck {
-				break
+// waitForNextRead blocks until the checkpoints must be read again. It returns false if ctx ends first.
+func (w *Waiter) waitForNextRead(ctx context.Context, lastRead time.Time) bool {
+	for {
+		due := lastRead.Add(w.readInterval())
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(time.Until(due)):
+			return true
+		case <-w.wakeup:
+			urgent := w.waiting.Load() > 0 && w.stale.Load()
+			if urgent || time.Since(lastRead) >= w.cfg.Recheck {
+				return true
 			}
 		}
 	}
+}
+
+// readInterval returns the current interval between two reads of the checkpoints.
+func (w *Waiter) readInterval() time.Duration {
+	interval := w.cfg.IdleRecheck
+	if w.waiting.Load() > 0 {
+		interval = w.cfg.Recheck
+		if w.polling.Load() {
+			interval = min(interval, pollInterval)
+		}
+	}
+
+	if w.stale.Load() && w.hasWatchers() {
+		interval = min(interval, w.cfg.Recheck)
+	}
+
+	return interval
 }
 
 const checkpointsSQL = `
@@ -215,9 +244,9 @@ WHERE c.source = 'events'
 ORDER BY c.projection, c.aggregate, c.partition`
 
 func (w *Waiter) read(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	known := marks{}
+	known := checkpoints{}
 	var name string
 	var p event.Position
 	rows, _ := w.cfg.Pool.Query(ctx, checkpointsSQL) // ForEachRow returns its error
@@ -233,28 +262,27 @@ func (w *Waiter) read(ctx context.Context) {
 		err = fmt.Errorf("read checkpoints: %w: %w", event.ErrUnavailable, err)
 	}
 
-	w.learn(known, err)
+	w.storeCheckpoints(known, err)
 }
 
-// learn records the checkpoints and wakes who waits. An error makes w forget them, because a server that has crashed
-// may have lost the last transactions.
-func (w *Waiter) learn(known marks, err error) {
+// storeCheckpoints stores the checkpoints and wakes the waiting callers. After an error, it discards the checkpoints,
+// because a server that has crashed may have lost the last transactions.
+func (w *Waiter) storeCheckpoints(known checkpoints, err error) {
 	if err != nil {
 		known = nil
-		w.news.Store(true)
+		w.stale.Store(true)
 	}
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.notify(known)
-	w.mu.marks, w.mu.err = known, err
+	w.mu.checkpoints, w.mu.err = known, err
 	close(w.mu.changed)
 	w.mu.changed = make(chan struct{})
 }
 
-// listen turns notifications into kicks. If it loses the connection, it connects again, with growing pauses.
+// listen wakes follow for each notification. If the connection is lost, it reconnects with exponential backoff.
 func (w *Waiter) listen(ctx context.Context) {
-	const first, most = 100 * time.Millisecond, 5 * time.Second
 	for attempt := 0; ; attempt++ {
 		connected, err := w.listenOnce(ctx)
 		if ctx.Err() != nil {
@@ -262,7 +290,7 @@ func (w *Waiter) listen(ctx context.Context) {
 		}
 
 		pooled := errors.Is(err, errPooled)
-		w.polls.Store(pooled || w.cfg.Direct.URL != "")
+		w.polling.Store(pooled || w.cfg.Direct.URL != "")
 		w.wake()
 		if pooled {
 			w.cfg.Logger.Info("PostgreSQL is behind a pooler, so waiting for read models polls; postgres.direct_url " +
@@ -272,47 +300,47 @@ func (w *Waiter) listen(ctx context.Context) {
 
 		if connected {
 			attempt = 0
-			w.learn(nil, fmt.Errorf("follow the checkpoints: %w: %w", event.ErrUnavailable, err))
+			w.storeCheckpoints(nil, fmt.Errorf("follow the checkpoints: %w: %w", event.ErrUnavailable, err))
 		}
 
 		w.cfg.Logger.Warn("notifications of checkpoints are interrupted", "error", err)
-		if backoff.Wait(ctx, first, most, attempt) != nil {
+		if backoff.Wait(ctx, minReconnectDelay, maxReconnectDelay, attempt) != nil {
 			return
 		}
 	}
 }
 
 func (w *Waiter) listenOnce(ctx context.Context) (connected bool, err error) {
-	dial, cancel := context.WithTimeout(ctx, 10*time.Second)
+	connectCtx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	var conn *pgx.Conn
 	if w.cfg.Direct.URL != "" {
-		conn, err = w.cfg.Direct.ConnectDirectly(dial, w.cfg.Pool)
+		conn, err = w.cfg.Direct.ConnectDirectly(connectCtx, w.cfg.Pool)
 	} else {
-		conn, err = pgschema.Connect(dial, w.cfg.Pool.Config())
+		conn, err = pgschema.Connect(connectCtx, w.cfg.Pool.Config())
 	}
 
 	if err != nil {
 		return false, err
 	}
 	defer func() {
-		bye, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		closeCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 		defer cancel()
-		_ = conn.Close(bye) // the connection is lost or no longer needed, so an error does not matter
+		_ = conn.Close(closeCtx) // the connection is lost or no longer needed, so an error does not matter
 	}()
 	if pgschema.Pooled(conn) {
 		return false, errPooled
 	}
 
-	if _, err := conn.Exec(dial, "LISTEN "+Channel); err != nil {
+	if _, err := conn.Exec(connectCtx, "LISTEN "+Channel); err != nil {
 		return false, err
 	}
 
-	w.polls.Store(false)
+	w.polling.Store(false)
 	w.listening.Store(true)
 	defer w.listening.Store(false)
 	for {
-		w.news.Store(true) // the first time for whatever was missed before
+		w.stale.Store(true) // in the first iteration, for notifications that were missed before LISTEN
 		w.wake()
 		if _, err := conn.WaitForNotification(ctx); err != nil {
 			return true, err
@@ -321,15 +349,16 @@ func (w *Waiter) listenOnce(ctx context.Context) (connected bool, err error) {
 }
 
 // Covers reports whether the model has applied all positions of the aggregate types that it reads.
-func Covers(known []event.Position, m Model, after []event.Position) bool {
+func Covers(known []event.Position, model Model, after []event.Position) bool {
 	for _, want := range after {
-		if want.IsZero() || !m.reads(want.Aggregate) {
+		if want.IsZero() || !model.reads(want.Aggregate) {
 			continue
 		}
 
-		if !slices.ContainsFunc(known, func(p event.Position) bool {
+		applied := slices.ContainsFunc(known, func(p event.Position) bool {
 			return p.Aggregate == want.Aggregate && p.Partition == want.Partition && p.Offset >= want.Offset
-		}) {
+		})
+		if !applied {
 			return false
 		}
 	}
@@ -337,8 +366,8 @@ func Covers(known []event.Position, m Model, after []event.Position) bool {
 	return true
 }
 
-// through returns the positions of the partitions that have applied anything.
-func through(known []event.Position, m Model) []event.Position {
+// appliedPositions returns the positions of the partitions that have applied anything.
+func appliedPositions(known []event.Position, m Model) []event.Position {
 	out := make([]event.Position, 0, len(known))
 	for _, p := range known {
 		if p.Offset >= 0 && m.reads(p.Aggregate) {

@@ -6,44 +6,46 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// watch is a read model that somebody watches. All who watch the same one share it, and it is forgotten when it has
-// moved.
+// watch is a subscription to the progress of a read model. All watchers of a read model share one watch, which is
+// removed when the read model advances.
 type watch struct {
 	model Model
 	moved chan struct{}
 }
 
-// Watch returns how far a read model is, and a channel that is closed when that has changed, within Recheck. So whoever
-// reads the model after the call misses no event. The channel is also closed when PostgreSQL is lost, and when it is
-// back. A rebuild, or a retry of parked events, changes rows without that.
-func (w *Waiter) Watch(m Model) (at []event.Position, moved <-chan struct{}) {
+// Watch returns the positions of a read model, and a channel that is closed within Recheck after the positions change.
+// A caller that reads the model after the call therefore misses no event. The channel is also closed when PostgreSQL
+// becomes unavailable or available again. It is not closed when a rebuild or a retry of dead letters changes rows.
+func (w *Waiter) Watch(model Model) (at []event.Position, moved <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	i := slices.IndexFunc(w.mu.watches, func(x watch) bool {
-		return x.model.Name == m.Name && slices.Equal(x.model.Aggregates, m.Aggregates)
+	i := slices.IndexFunc(w.mu.watches, func(entry watch) bool {
+		return entry.model.Name == model.Name && slices.Equal(entry.model.Aggregates, model.Aggregates)
 	})
 	if i < 0 {
 		i = len(w.mu.watches)
-		w.mu.watches = append(w.mu.watches, watch{m, make(chan struct{})})
+		w.mu.watches = append(w.mu.watches, watch{model, make(chan struct{})})
 		w.wake()
 	}
 
-	return through(w.mu.marks[m.Name], m), w.mu.watches[i].moved
+	return appliedPositions(w.mu.checkpoints[model.Name], model), w.mu.watches[i].moved
 }
 
-func (w *Waiter) watched() bool {
+func (w *Waiter) hasWatchers() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.mu.watches) > 0
 }
 
-// notify closes the channels of the read models that have moved. The caller holds the lock, and has not stored the new
-// marks yet.
-func (w *Waiter) notify(now marks) {
-	w.mu.watches = slices.DeleteFunc(w.mu.watches, func(x watch) bool {
-		moved := !slices.Equal(through(w.mu.marks[x.model.Name], x.model), through(now[x.model.Name], x.model))
+// notify closes the channels of the read models whose positions have changed. The caller holds the lock, and has not
+// stored the latest checkpoints yet.
+func (w *Waiter) notify(latest checkpoints) {
+	w.mu.watches = slices.DeleteFunc(w.mu.watches, func(entry watch) bool {
+		before := appliedPositions(w.mu.checkpoints[entry.model.Name], entry.model)
+		after := appliedPositions(latest[entry.model.Name], entry.model)
+		moved := !slices.Equal(before, after)
 		if moved {
-			close(x.moved)
+			close(entry.moved)
 		}
 
 		return moved

@@ -22,20 +22,21 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// Setting is the variable with the server's URLs. Errors name it.
+// Setting is the environment variable that contains the server's URLs. Error messages mention it.
 const Setting = "CQRSFLOW_ELASTICSEARCH_URL"
 
 // Config configures the connection to Elasticsearch.
 type Config struct {
 	// URLs are the base URLs of nodes. Required.
 	URLs []string
-	// APIKey, encoded as Elasticsearch returns it. Optional; a URL may have a user and a password instead.
+	// APIKey is an API key, encoded as Elasticsearch returns it. It is optional, because a URL may contain a user and a
+	// password instead.
 	APIKey string
-	// CA is the PEM of the certificate authorities to trust; empty trusts the system's.
+	// CA contains the certificate authorities to trust, in PEM form. If it is empty, the system's are trusted.
 	CA []byte
-	// Prefix starts the names of indexes; default "cqrsflow".
+	// Prefix starts the names of indexes. The default is "cqrsflow".
 	Prefix string
-	// Timeout of a request; default 30 s.
+	// Timeout limits a request. The default is 30 s.
 	Timeout time.Duration
 }
 
@@ -49,14 +50,14 @@ func (c Config) withDefaults() (Config, error) {
 		c.Timeout = 30 * time.Second
 	}
 
-	bad := func(field, value, bound string) (Config, error) {
-		return c, fmt.Errorf("%w: Elasticsearch: %s is %s; it must be %s", event.ErrConfig, field, value, bound)
+	invalid := func(field, value, expected string) (Config, error) {
+		return c, fmt.Errorf("%w: Elasticsearch: %s is %s; it must be %s", event.ErrConfig, field, value, expected)
 	}
 	switch {
 	case len(c.URLs) == 0:
-		return bad("URLs", "empty", "the base URLs of nodes ("+Setting+")")
+		return invalid("URLs", "empty", "the base URLs of nodes ("+Setting+")")
 	case !prefixPattern.MatchString(c.Prefix):
-		return bad("Prefix", c.Prefix, "lower case letters, digits, dots, dashes and underscores")
+		return invalid("Prefix", c.Prefix, "lower case letters, digits, dots, dashes and underscores")
 	}
 
 	return c, nil
@@ -109,7 +110,8 @@ func Connect(cfg Config) (*Client, error) {
 		MaxIdleConnsPerHost: 32, // for one worker per partition, and queries
 		IdleConnTimeout:     90 * time.Second,
 	}
-	if len(cfg.CA) > 0 { // not by the library: it would copy the transport, and Close would not reach the copy
+	if len(cfg.CA) > 0 {
+		// The library's option for this would copy the transport, and Close would not reach the copy.
 		roots := x509.NewCertPool()
 		if !roots.AppendCertsFromPEM(cfg.CA) {
 			return nil, fmt.Errorf(
@@ -149,7 +151,7 @@ func Connect(cfg Config) (*Client, error) {
 // Close closes idle connections.
 func (c *Client) Close() { c.pool.CloseIdleConnections() }
 
-// Do sends a request and decodes the response into out, unless out is nil. The error is a *Refused for an error
+// Do sends a request and decodes the response into out, unless out is nil. The error is a *ResponseError for an error
 // response. It wraps event.ErrUnavailable if the same request may succeed later: the server cannot be reached, is
 // overloaded or fails, or does not accept the credentials.
 func (c *Client) Do(ctx context.Context, request esapi.Request, out any) error {
@@ -160,34 +162,34 @@ func (c *Client) Do(ctx context.Context, request esapi.Request, out any) error {
 		return c.unreachable(ctx, err)
 	}
 	defer func() { _ = res.Body.Close() }() // it has been read, or failed to be
-	answer, err := io.ReadAll(res.Body)
+	body, err := io.ReadAll(res.Body)
 	if err != nil {
 		return c.unreachable(ctx, err)
 	}
-	if res.StatusCode >= 300 {
-		return c.refused(res.StatusCode, answer)
+	if res.StatusCode >= http.StatusMultipleChoices {
+		return c.responseError(res.StatusCode, body)
 	}
 	if out == nil {
 		out = &struct{}{}
 	}
 
-	if err := json.Unmarshal(answer, out); err != nil {
+	if err := json.Unmarshal(body, out); err != nil {
 		return fmt.Errorf(
-			"%w: the server at %s does not answer %T as Elasticsearch or OpenSearch would (set %s to use "+
+			"%w: the server at %s does not respond to %T as Elasticsearch or OpenSearch would (set %s to use "+
 				"another): %w", event.ErrUnavailable, c.server, request, Setting, err)
 	}
 
 	return nil
 }
 
-var errTimeout = errors.New("it does not answer")
+var errTimeout = errors.New("it does not respond")
 
 func (c *Client) unreachable(ctx context.Context, err error) error {
 	switch cause := context.Cause(ctx); {
 	case errors.Is(cause, errTimeout):
 		err = fmt.Errorf("%w within %v", errTimeout, c.cfg.Timeout)
 	case errors.Is(cause, context.DeadlineExceeded):
-		return fmt.Errorf("request to Elasticsearch at %s, which does not answer in time: %w", c.server, cause)
+		return fmt.Errorf("request to Elasticsearch at %s, which does not respond in time: %w", c.server, cause)
 	case cause != nil:
 		return fmt.Errorf("request to Elasticsearch: %w", cause)
 	}
@@ -211,34 +213,38 @@ type ResponseError struct {
 
 // Error implements error.
 func (r *ResponseError) Error() string {
-	return fmt.Sprintf("Elasticsearch refused the request (%d %s): %s", r.Status, r.Type, r.Reason)
+	return fmt.Sprintf("Elasticsearch rejected the request (%d %s): %s", r.Status, r.Type, r.Reason)
 }
 
-func (c *Client) refused(status int, answer []byte) error {
+// maxQuotedBytes limits how much of an unrecognized response an error quotes.
+const maxQuotedBytes = 200
+
+// responseError returns the error for an error response.
+func (c *Client) responseError(status int, response []byte) error {
 	var body struct {
 		Error json.RawMessage `json:"error"`
 	}
-	r := &ResponseError{Status: status}
-	if json.Unmarshal(answer, &body) == nil {
-		var e ItemError
-		if json.Unmarshal(body.Error, &e) == nil {
-			r.Type, r.Reason = e.Type, e.reason()
+	responseErr := &ResponseError{Status: status}
+	if json.Unmarshal(response, &body) == nil {
+		var item ItemError
+		if json.Unmarshal(body.Error, &item) == nil {
+			responseErr.Type, responseErr.Reason = item.Type, item.reason()
 		}
 	}
 
-	if r.Type == "" {
-		r.Reason = strings.ToValidUTF8(string(answer[:min(len(answer), 200)]), "")
+	if responseErr.Type == "" {
+		responseErr.Reason = strings.ToValidUTF8(string(response[:min(len(response), maxQuotedBytes)]), "")
 	}
 
 	switch {
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
-		return fmt.Errorf("%w: Elasticsearch at %s refuses the login; check the setting elasticsearch.api_key: %w",
-			event.ErrUnavailable, c.server, r)
-	case status == http.StatusTooManyRequests, status >= 500:
-		return fmt.Errorf("%w: Elasticsearch at %s: %w", event.ErrUnavailable, c.server, r)
+		return fmt.Errorf("%w: Elasticsearch at %s rejected the credentials; check the setting elasticsearch.api_key: %w",
+			event.ErrUnavailable, c.server, responseErr)
+	case status == http.StatusTooManyRequests, status >= http.StatusInternalServerError:
+		return fmt.Errorf("%w: Elasticsearch at %s: %w", event.ErrUnavailable, c.server, responseErr)
 	}
 
-	return r
+	return responseErr
 }
 
 // ItemError is an error inside a response.

@@ -1,7 +1,7 @@
-// Package elastic is shared by what fills the search index in Elasticsearch (consumers/elasticsearch) and what reads it
-// (package query): the connection, the mapping, and the documents.
+// Package elastic contains the Elasticsearch connection, the mapping and the documents. The code that fills the search
+// index and the code that searches it share this package.
 //
-// A document mirrors a row of a collection. It has the words of its texts, and the fields by which rows are filtered
-// and sorted, but not the row: searches return IDs, and the rows come from PostgreSQL. No scripts, no ingest pipelines
-// and no analyzer except "whitespace" are used: texts are indexed as the terms of package words, like everywhere else.
+// A document mirrors a row of a list. It contains the terms of the row's texts and the fields for filtering and sorting,
+// but not the row itself: searches return IDs, and the rows come from PostgreSQL. The index uses no scripts, no ingest
+// pipelines and no analyzer except "whitespace", because package fulltext computes the terms.
 package elastic

@@ -18,64 +18,65 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
-// Row is a row of a collection.
+// Row is a row of a list.
 type Row struct {
 	ID      event.StreamID
 	Version event.Version
 	Owner   string
 	Tenant  string
-	// State is what the outside sees of the stream, as valid JSON.
+	// State is the view of the stream, as valid JSON.
 	State            string
 	Created, Updated time.Time
 }
 
-// AppendDocument appends what is indexed of a row, as JSON. It reads only what it needs of the state: decoding all of
-// it would take a third as long as Elasticsearch needs to index it.
-func AppendDocument(b []byte, of *listing.List, r Row) []byte {
-	state := gjson.Parse(r.State)
-	b = append(b, '{')
-	b = gjson.AppendJSONString(member(b, ID), string(r.ID))
-	b = gjson.AppendJSONString(member(b, Owner), r.Owner)
-	if r.Tenant != "" {
-		b = gjson.AppendJSONString(member(b, Tenant), r.Tenant)
+// AppendDocument appends the JSON document for a row to buf. It reads only the needed fields of the state, because
+// decoding the whole state would take a third of the time that Elasticsearch needs to index the document.
+func AppendDocument(buf []byte, list *listing.List, row Row) []byte {
+	state := gjson.Parse(row.State)
+	buf = append(buf, '{')
+	buf = gjson.AppendJSONString(appendKey(buf, ID), string(row.ID))
+	buf = gjson.AppendJSONString(appendKey(buf, Owner), row.Owner)
+	if row.Tenant != "" {
+		buf = gjson.AppendJSONString(appendKey(buf, Tenant), row.Tenant)
 	}
 
-	b = strconv.AppendInt(member(b, Created), r.Created.UnixMicro(), 10)
-	b = strconv.AppendInt(member(b, Updated), r.Updated.UnixMicro(), 10)
-	b = append(member(b, "fields"), '{')
-	for _, f := range of.Fields {
-		if f.Repeated {
-			b = append(member(b, f.Column), '[')
-			f.Values(state, func(text string) { b = append(appendValue(b, f, text), ',') })
-			b = append(bytes.TrimSuffix(b, []byte(",")), ']')
+	buf = strconv.AppendInt(appendKey(buf, Created), row.Created.UnixMicro(), 10)
+	buf = strconv.AppendInt(appendKey(buf, Updated), row.Updated.UnixMicro(), 10)
+	buf = append(appendKey(buf, "fields"), '{')
+	for _, field := range list.Fields {
+		if field.Repeated {
+			buf = append(appendKey(buf, field.Column), '[')
+			field.Values(state, func(text string) { buf = append(appendValue(buf, field, text), ',') })
+			buf = append(bytes.TrimSuffix(buf, []byte(",")), ']')
 			continue
 		}
 
-		value := state.Get(f.Name)
-		if f.Kind == listing.Money {
+		value := state.Get(field.Name)
+		if field.Kind == listing.Money {
 			value = value.Get("amount")
 		}
 
-		b = appendValue(member(b, f.Column), f, value.String())
+		buf = appendValue(appendKey(buf, field.Column), field, value.String())
 	}
 
-	b = append(member(append(b, '}'), "texts"), '{')
-	last := -1
-	of.Words(r.ID, listing.InJSON(state), func(rank int, terms []fulltext.Token) {
-		if rank == last {
-			b[len(b)-1] = ',' // the list goes on
+	buf = append(buf, '}')
+	buf = append(appendKey(buf, "texts"), '{')
+	lastRank := -1
+	list.Words(row.ID, listing.InJSON(state), func(rank int, terms []fulltext.Token) {
+		if rank == lastRank {
+			buf[len(buf)-1] = ',' // continue the array of this rank
 		} else {
-			b = append(member(b, ranks[rank]), '[')
-			last = rank
+			buf = append(appendKey(buf, ranks[rank]), '[')
+			lastRank = rank
 		}
 
-		b = append(appendTerms(b, terms), ']')
+		buf = append(appendTerms(buf, terms), ']')
 	})
-	return append(b, "}}"...)
+	return append(buf, "}}"...)
 }
 
-// member begins a member of the object that b ends in.
-func member(b []byte, name string) []byte {
+// appendKey appends the name of a member to the open JSON object at the end of b.
+func appendKey(b []byte, name string) []byte {
 	if b[len(b)-1] != '{' {
 		b = append(b, ',')
 	}
@@ -118,7 +119,7 @@ func appendValue(b []byte, f listing.Field, text string) []byte {
 		n, _ := strconv.ParseInt(text, 10, 64) // 0 if it is not a number, and the closest one if it is too large
 		return strconv.AppendInt(b, n, 10)
 	case listing.Float, listing.Money:
-		return strconv.AppendFloat(b, float(text), 'g', -1, 64)
+		return strconv.AppendFloat(b, parseFloat(text), 'g', -1, 64)
 	case listing.Time:
 		return gjson.AppendJSONString(b, strings.TrimRight(text, "Z"))
 	}
@@ -129,7 +130,7 @@ func appendValue(b []byte, f listing.Field, text string) []byte {
 // maxTerm is the number of characters of a text that are indexed as they are.
 const maxTerm = 100
 
-// Term returns the term for the whole of a text. Long ones end in a hash, because Lucene refuses terms of more than
+// Term returns the term for the whole of a text. A long text is shortened and ends in a hash, because Lucene rejects terms of more than
 // 32,766 bytes.
 func Term(text string) string {
 	if utf8.RuneCountInString(text) <= maxTerm {
@@ -137,11 +138,11 @@ func Term(text string) string {
 	}
 
 	sum := sha256.Sum256([]byte(text))
-	return short(text) + fmt.Sprintf("#%x", sum[:8])
+	return truncate(text) + fmt.Sprintf("#%x", sum[:8])
 }
 
-// short returns the beginning of a long text, as SQL indexes it.
-func short(text string) string {
+// truncate returns the beginning of a long text, as SQL indexes it.
+func truncate(text string) string {
 	n := 0
 	for i := range text {
 		n++
@@ -153,11 +154,11 @@ func short(text string) string {
 	return text
 }
 
-// NaN is the indexed value of NaN, and of no number.
+// NaN is the value that represents NaN in the index. No number is indexed as this value.
 const NaN = math.MaxFloat64
 
-// float returns a number, or the closest one that JSON can hold. NaN is greater than all others, as in PostgreSQL.
-func float(text string) float64 {
+// parseFloat parses a number, and limits it to the range that JSON can hold. NaN is greater than all numbers, as in PostgreSQL.
+func parseFloat(text string) float64 {
 	f, _ := strconv.ParseFloat(text, 64) // 0 if it is not a number, and infinite if it is too large
 	if math.IsNaN(f) {
 		return NaN

@@ -13,12 +13,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
-// Definition numbers the mapping and the documents. Raise it when they change, and the indexes are built anew.
+// Definition is the version of the mapping and the document format. Raise it when they change, to rebuild the indexes.
 const Definition = 5
 
 type object = map[string]any
 
-// Names of a document's own fields. Those of a collection have the names of their columns, which Field returns.
+// These are the fields that every document has. The fields of a list are named after their columns (see Field).
 const (
 	ID      = "id"
 	Owner   = "owner"
@@ -30,7 +30,7 @@ const (
 // ranks names the fields with the texts of each rank.
 var ranks = [listing.Ranks]string{"a", "b", "c", "d"}
 
-// Field returns the name of a collection's field in documents.
+// Field returns the name of a list's field in documents.
 func Field(f listing.Field) string { return "fields." + f.Column }
 
 // Texts returns the name of the field with the texts of a rank.
@@ -39,12 +39,12 @@ func Texts(rank int) string { return "texts." + ranks[rank] }
 // Name returns the name of an index with that suffix.
 func (c *Client) Name(suffix string) string { return c.cfg.Prefix + "-" + suffix }
 
-// Create creates an index for the documents of a collection, unless it exists, and returns its UUID.
-func (c *Client) Create(ctx context.Context, name string, of *listing.List) (uuid string, err error) {
+// Create creates an index for the documents of a list, unless it exists, and returns its UUID.
+func (c *Client) Create(ctx context.Context, name string, list *listing.List) (uuid string, err error) {
 	fields := object{}
-	for _, f := range of.Fields {
+	for _, field := range list.Fields {
 		kind := "keyword"
-		switch f.Kind {
+		switch field.Kind {
 		case listing.Bool:
 			kind = "boolean"
 		case listing.Integer, listing.Enum:
@@ -53,7 +53,7 @@ func (c *Client) Create(ctx context.Context, name string, of *listing.List) (uui
 			kind = "double"
 		}
 
-		fields[f.Column] = object{"type": kind}
+		fields[field.Column] = object{"type": kind}
 	}
 
 	words := object{"type": "text", "analyzer": "whitespace", "index_prefixes": object{"min_chars": 1, "max_chars": 5}}
@@ -65,7 +65,7 @@ func (c *Client) Create(ctx context.Context, name string, of *listing.List) (uui
 	body, err := json.Marshal(object{
 		// Facets are exact only with one shard.
 		"settings": object{"number_of_shards": 1, "auto_expand_replicas": "0-1"},
-		"aliases":  object{writes(name): object{}},
+		"aliases":  object{writeAlias(name): object{}},
 		"mappings": object{"dynamic": "strict", "_source": object{"enabled": false}, "properties": object{
 			ID:       object{"type": "keyword"},
 			Owner:    object{"type": "keyword"},
@@ -85,19 +85,23 @@ func (c *Client) Create(ctx context.Context, name string, of *listing.List) (uui
 		return "", fmt.Errorf("create search index %s: %w", name, err)
 	}
 
-	if uuid, err = c.UUID(ctx, name); err == nil && uuid == "" {
-		err = fmt.Errorf("%w: the server at %s does not have the search index %s that it has just created",
+	uuid, err = c.UUID(ctx, name)
+	if err != nil {
+		return "", err
+	}
+	if uuid == "" {
+		return "", fmt.Errorf("%w: the server at %s does not have the search index %s that it has just created",
 			event.ErrUnavailable, c.server, name)
 	}
 
-	return uuid, err
+	return uuid, nil
 }
 
-// writes returns the alias through which documents are written. A late request that needs an alias does not make
-// Elasticsearch create an index that somebody has deleted.
-func writes(name string) string { return name + "-write" }
+// writeAlias returns the alias through which documents are written. Requests require the alias, so that a late request does
+// not make Elasticsearch recreate a deleted index.
+func writeAlias(name string) string { return name + "-write" }
 
-// UUID returns the UUID of an index, which differs if it was recreated; empty if there is no such index.
+// UUID returns the UUID of an index, which differs if it was recreated. It is empty if there is no such index.
 func (c *Client) UUID(ctx context.Context, name string) (string, error) {
 	var found map[string]struct {
 		Settings struct {
@@ -120,8 +124,8 @@ func (c *Client) UUID(ctx context.Context, name string) (string, error) {
 	return found[name].Settings.Index.UUID, nil
 }
 
-// List returns the names of the indexes whose suffix begins with that, and that Create has made. A copy that somebody
-// has made under a similar name lacks the alias.
+// List returns the names of the indexes that Create has created and whose suffix begins with the given text. It ignores
+// a manual copy with a similar name, because the copy lacks the alias.
 func (c *Client) List(ctx context.Context, suffix string) (names []string, err error) {
 	var found map[string]struct{ Aliases map[string]any }
 	err = c.Do(ctx, esapi.IndicesGetAliasRequest{Index: []string{c.Name(suffix) + "*"}}, &found)
@@ -130,7 +134,7 @@ func (c *Client) List(ctx context.Context, suffix string) (names []string, err e
 	}
 
 	for name, index := range found {
-		if _, ours := index.Aliases[writes(name)]; ours {
+		if _, ours := index.Aliases[writeAlias(name)]; ours {
 			names = append(names, name)
 		}
 	}
@@ -140,17 +144,15 @@ func (c *Client) List(ctx context.Context, suffix string) (names []string, err e
 
 // Delete deletes an index, if it exists.
 func (c *Client) Delete(ctx context.Context, name string) error {
-	if err := c.Do(ctx, esapi.IndicesDeleteRequest{
-		Index:             []string{name},
-		IgnoreUnavailable: new(true),
-	}, nil); err != nil {
+	request := esapi.IndicesDeleteRequest{Index: []string{name}, IgnoreUnavailable: new(true)}
+	if err := c.Do(ctx, request, nil); err != nil {
 		return fmt.Errorf("delete search index %s: %w", name, err)
 	}
 
 	return nil
 }
 
-// Search sends a search and decodes its answer into out. Searches with the same preference ask the same copies of the
+// Search sends a search and decodes its response into out. Searches with the same preference use the same copies of the
 // shards, so that scores stay the same from one page to the next.
 func (c *Client) Search(ctx context.Context, name, preference string, body []byte, out any) error {
 	return c.Do(ctx, esapi.SearchRequest{
@@ -163,14 +165,17 @@ func (c *Client) Search(ctx context.Context, name, preference string, body []byt
 
 // Refresh makes everything that was written to an index visible to searches.
 func (c *Client) Refresh(ctx context.Context, name string) error {
-	var answer struct {
+	var response struct {
 		Shards struct{ Failed int } `json:"_shards"`
 	}
-	err := c.Do(ctx, esapi.IndicesRefreshRequest{Index: []string{name}}, &answer)
-	if err == nil && answer.Shards.Failed > 0 {
-		return fmt.Errorf("%w: %d shards of the search index %s were not refreshed",
-			event.ErrUnavailable, answer.Shards.Failed, name)
+	if err := c.Do(ctx, esapi.IndicesRefreshRequest{Index: []string{name}}, &response); err != nil {
+		return err
 	}
 
-	return err
+	if response.Shards.Failed > 0 {
+		return fmt.Errorf("%w: %d shards of the search index %s were not refreshed",
+			event.ErrUnavailable, response.Shards.Failed, name)
+	}
+
+	return nil
 }

@@ -19,10 +19,10 @@ func orders() *aggregates.Type {
 // The nearest kept state that belongs to a moment is where folding begins.
 func TestKeptStates(t *testing.T) {
 	typ := orders()
-	var f folds
+	var f stateCache
 	at := func(v event.Version) time.Time { return time.Unix(int64(v), 0).UTC() }
-	for v := event.Version(1); v <= 3*stride+1; v++ {
-		f.keep(typ, event.Address{Stream: "o1"}, aggregates.Snapshot{
+	for v := event.Version(1); v <= 3*cacheInterval+1; v++ {
+		f.add(typ, event.Address{Stream: "o1"}, aggregates.Snapshot{
 			State:        &orderv1.OrderState{Customer: at(v).String()},
 			Version:      v,
 			RecordedTime: at(v),
@@ -33,20 +33,20 @@ func TestKeptStates(t *testing.T) {
 		at   At
 		want event.Version
 	}{
-		{At{}, 3 * stride},
-		{At{Version: 2*stride + 1}, 2 * stride},
-		{At{Version: stride}, stride},
-		{At{Version: stride - 1}, 0},
-		{At{RecordedAt: at(2*stride - 1)}, stride},
-		{At{EffectiveAt: at(5 * stride)}, 0},
+		{At{}, 3 * cacheInterval},
+		{At{Version: 2*cacheInterval + 1}, 2 * cacheInterval},
+		{At{Version: cacheInterval}, cacheInterval},
+		{At{Version: cacheInterval - 1}, 0},
+		{At{RecordedAt: at(2*cacheInterval - 1)}, cacheInterval},
+		{At{EffectiveAt: at(5 * cacheInterval)}, 0},
 	} {
-		s := f.before(typ, event.Address{Stream: "o1"}, c.at)
+		s := f.latestBefore(typ, event.Address{Stream: "o1"}, c.at)
 		if s.Version != c.want || c.want > 0 && s.State.(*orderv1.OrderState).Customer != at(c.want).String() {
 			t.Errorf("%+v: %+v", c.at, s)
 		}
 	}
 
-	if s := f.before(typ, event.Address{Stream: "o2"}, At{}); s.Version != 0 {
+	if s := f.latestBefore(typ, event.Address{Stream: "o2"}, At{}); s.Version != 0 {
 		t.Errorf("another stream: %+v", s)
 	}
 }
@@ -54,16 +54,16 @@ func TestKeptStates(t *testing.T) {
 // Memory is bounded. The streams that were read last stay.
 func TestKeptStatesAreFew(t *testing.T) {
 	typ := orders()
-	var f folds
-	large := &orderv1.OrderState{Customer: string(make([]byte, keptBytes/10))}
+	var f stateCache
+	large := &orderv1.OrderState{Customer: string(make([]byte, maxCacheBytes/10))}
 	for i := range 30 {
-		f.keep(typ, event.Address{
+		f.add(typ, event.Address{
 			Stream: event.StreamID(rune('a' + i)),
-		}, aggregates.Snapshot{State: large, Version: stride})
-		f.before(typ, event.Address{Stream: "a"}, At{})
+		}, aggregates.Snapshot{State: large, Version: cacheInterval})
+		f.latestBefore(typ, event.Address{Stream: "a"}, At{})
 	}
 
-	if f.bytes > keptBytes || len(f.streams) != len(f.used) || len(f.streams) < 5 ||
+	if f.bytes > maxCacheBytes || len(f.streams) != len(f.used) || len(f.streams) < 5 ||
 		f.streams[event.Address{Stream: "a"}] == nil {
 		t.Errorf("%d bytes of %d streams: %v", f.bytes, len(f.streams), f.used)
 	}
