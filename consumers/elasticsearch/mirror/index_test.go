@@ -86,8 +86,8 @@ func TestRequestsAreFilled(t *testing.T) {
 	}
 }
 
-// An event whose document is refused is poison, so that the runner parks its stream. If Elasticsearch has no room at
-// the moment, the batch fails as a whole, to be sent again.
+// An event whose document is rejected is poison, so that the runner dead-letters its stream. If Elasticsearch has no
+// room at the moment, the batch fails as a whole, to be sent again.
 func TestRefusedDocuments(t *testing.T) {
 	s, server := open(t)
 	events := []event.Recorded{s.Event("a", 1, blue("ada")), s.Event("b", 1, blue("bea"))}
@@ -108,12 +108,12 @@ func TestRefusedDocuments(t *testing.T) {
 	var poison *runner.RejectionError
 	if err := s.Mirror.Apply(t.Context(), batch); !errors.As(err, &poison) || poison.Stream != "b" ||
 		poison.Offset != 1 {
-		t.Errorf("a refused document: %v", err)
+		t.Errorf("a rejected document: %v", err)
 	}
 
 	server.Reject(func(string) int { return http.StatusBadRequest })
-	if refused := runner.Rejections(s.Mirror.Apply(t.Context(), batch)); len(refused) != len(events) {
-		t.Errorf("one attempt refused %v, want all %d events", refused, len(events))
+	if rejected := runner.Rejections(s.Mirror.Apply(t.Context(), batch)); len(rejected) != len(events) {
+		t.Errorf("one attempt rejected %v, want all %d events", rejected, len(events))
 	}
 
 	if at, found := s.Mirror.Checkpoint(); found {
@@ -220,7 +220,7 @@ func TestParkedRows(t *testing.T) {
 	var poison *runner.RejectionError
 	if err := s.Mirror.Apply(t.Context(), searchtest.Batch(s.Mirror, second, third)); !errors.As(err, &poison) ||
 		poison.Offset != second.Offset {
-		t.Fatalf("an event whose row is parked: %v", err)
+		t.Fatalf("an event whose row is dead-lettered: %v", err)
 	}
 
 	park(s.Mirror, poison.Err.Error())

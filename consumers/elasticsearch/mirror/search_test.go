@@ -118,12 +118,12 @@ func TestSearchWithoutTheIndex(t *testing.T) {
 			set(`UPDATE cqrsflow_meta.versions SET schema_version = schema_version - 1 WHERE projection = 'lab_tests'`),
 		},
 		{
-			"a part of it does not answer",
+			"a part of it does not respond",
 			func() { server.Search(func(string) string { return `{"_shards":{"failed":1}}` }) },
 			func() {},
 		},
 		{"it was deleted", func() { must(t, s.Index.Client.Delete(t.Context(), server.Names()[0])) }, func() {}},
-		{"nothing answers", server.Stop, func() {}},
+		{"nothing responds", server.Stop, func() {}},
 	} {
 		c.break_()
 		page, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{Limit: 1, Count: true}))
@@ -157,7 +157,7 @@ func TestWaitedForIsFound(t *testing.T) {
 	ctx := t.Context()
 	w := waiter(t, readstore.WaiterConfig{Pool: s.Store.Pool()})
 	before := server.Refreshes()
-	// one shows that it answers
+	// one shows that it responds
 	if _, err := s.States.Searched(w).Wait(ctx, []event.Position{
 		{Aggregate: "lab-test", Offset: 1},
 	}); err != nil || server.Refreshes() != before+2 {

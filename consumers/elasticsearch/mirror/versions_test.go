@@ -122,7 +122,7 @@ func TestFilled(t *testing.T) {
 	}
 }
 
-// While Elasticsearch does not answer, an index does not count as lost.
+// While Elasticsearch does not respond, an index does not count as lost.
 func TestElasticsearchIsAway(t *testing.T) {
 	s, server := open(t)
 	s.Put("a", blue("ada"))

@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// A refused login names the setting to check. It may be corrected at the server, so the request is worth repeating.
+// A rejected login names the setting to check. It may be corrected at the server, so the request is worth repeating.
 func TestRefusedLogin(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusUnauthorized)
