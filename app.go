@@ -66,7 +66,7 @@ func newApp(c Config, parts []Part) (*App, error) {
 
 // loadSettings combines c with the environment, the configuration file and the defaults.
 func loadSettings(c Config, schema *config.Schema, hasEmbeddedServers bool) (*config.Settings, error) {
-	input := config.Input{Schema: schema, Program: c, Kafka: c.Kafka, Postgres: c.Postgres, Environ: os.Environ()}
+	input := config.Input{Schema: schema, AppConfig: c, Kafka: c.Kafka, Postgres: c.Postgres, Environ: os.Environ()}
 	settings, err := config.Load(input)
 	if err != nil {
 		return nil, err
@@ -113,6 +113,6 @@ func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) { a.app.ServeHTT
 // Client returns a client that sends commands to an aggregate type of the App. A command is sent as the principal in
 // its context (principal.NewContext), or as the service "app" if there is none. Calls wait until the App has started.
 // Policies apply as they do over HTTP, so a result contains no state that the principal may not read.
-func Client[S proto.Message](a *App, s *decider.Aggregate[S]) (*producer.Client[S], error) {
-	return producer.NewClient(a.app, s)
+func Client[S proto.Message](a *App, aggregate *decider.Aggregate[S]) (*producer.Client[S], error) {
+	return producer.NewClient(a.app, aggregate)
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 )
 
-// printImportReport prints the counts of an import of another store's events, and everything that it has changed.
+// printImportReport prints the result of an import from another event store: the counts, and the adjustments that
+// the import made to the events.
 func printImportReport(w io.Writer, report *backup.ImportReport) {
 	fmt.Fprintln(w, "Lines read:")
 	for _, file := range report.Files {
@@ -33,7 +34,7 @@ func printImportReport(w io.Writer, report *backup.ImportReport) {
 
 	if report.Raised.Events > 0 {
 		fmt.Fprintf(w, "Recorded times raised to keep the order: %s, by at most %s (%s).\n",
-			progress.Count(report.Raised.Events), report.Raised.Largest, report.Raised.LargestAt)
+			progress.Count(report.Raised.Events), report.Raised.LargestIncrease, report.Raised.LargestIncreaseAt)
 	}
 
 	if report.TruncatedTimes > 0 {

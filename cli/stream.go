@@ -123,7 +123,7 @@ func (c *streamShowCmd) Run(env *subcommand.Env) error {
 	return errors.Join(err, decodeErr)
 }
 
-// shownEvent has the fields of an event that are printed.
+// shownEvent contains the fields of an event that are printed.
 type shownEvent struct {
 	Type         string          `json:"type"`
 	RecordedType string          `json:"recordedType"`

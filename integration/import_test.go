@@ -68,12 +68,12 @@ func runImport(t *testing.T, g harness.Target, file string) (r imported) {
 func compareStatesWithFile(t *testing.T, g harness.Target, want model.Shop) {
 	t.Helper()
 	id, best := want.BestCustomer()
-	first, err := time.Parse(time.DateOnly, best.First)
+	first, err := time.Parse(time.DateOnly, best.FirstDay)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	last, err := time.Parse(time.DateOnly, best.Last)
+	last, err := time.Parse(time.DateOnly, best.LastDay)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +106,7 @@ func compareStatesWithFile(t *testing.T, g harness.Target, want model.Shop) {
 		s := got.State
 		spent := fmt.Sprintf("%d.%02d", c.Cents/100, c.Cents%100)
 		if s.Orders != c.Orders || s.Units != c.Units || s.Spent.Amount != spent ||
-			s.FirstPurchase.Format(time.DateOnly) != c.First || s.LastPurchase.Format(time.DateOnly) != c.Last {
+			s.FirstPurchase.Format(time.DateOnly) != c.FirstDay || s.LastPurchase.Format(time.DateOnly) != c.LastDay {
 			t.Errorf("%s at %s is %+v, want %+v", id, at.Format(time.DateOnly), s, c)
 		}
 

@@ -24,8 +24,8 @@ import (
 type Spec struct {
 	// Name is the name of the projection, such as "open_tickets": lower case letters, digits and underscores.
 	Name string
-	// SchemaVersion numbers the layout of the tables and the way in which events change them, starting at 1. Raise it
-	// when either changes. A new version of the read model is then built before readers see it.
+	// SchemaVersion is the version number of the projection, starting at 1. Raise it when you change the tables or the
+	// way in which events are applied. A new version of the read model is then built before readers see it.
 	SchemaVersion int
 	// Migrations contains the numbered SQL files that create the tables, in the format of goose.
 	Migrations fs.FS
@@ -69,8 +69,8 @@ type Spec struct {
 
 	// Indexes maps the names of indexes to their definitions, such as "orders (customer, id)". They are created when a
 	// version has caught up with the log, because filling a table is several times faster without them. Adding an index
-	// requires no new SchemaVersion. The definition of a name must never change. An index that is removed here remains
-	// until its version is dropped.
+	// requires no new SchemaVersion. To change a definition, give the index a new name. An index that is removed here
+	// remains until its version is dropped.
 	Indexes map[string]string
 	// ViewColumns are computed columns that the views have in addition to the columns of the tables, written as in a
 	// SELECT: "(state->>'dueAt')::timestamptz AS due_at". Changing them requires no new SchemaVersion.
@@ -132,7 +132,8 @@ func (s Spec) Queue(q *pgx.Batch, events []event.Recorded) {
 		}
 	}
 
-	// Without this, any caller could get a stream dead-lettered by sending U+0000.
+	// PostgreSQL rejects text that contains U+0000. Without Text, any caller could send that character to get a stream
+	// dead-lettered.
 	for _, statement := range q.QueuedQueries {
 		for i, argument := range statement.Arguments {
 			if text, ok := argument.(string); ok {

@@ -32,11 +32,11 @@ const (
 type Input struct {
 	// Schema defaults to Core.
 	Schema *Schema
-	// Program is the cqrsflow.Config of an application that does not use package cli, or nil. Its fields have the key
+	// AppConfig is the cqrsflow.Config of an application that does not use package cli, or nil. Its fields have the key
 	// tag. Fields that are not read as text also have the own tag, and their values are passed in Kafka and Postgres.
-	Program  any
-	Kafka    []kgo.Opt
-	Postgres *pgxpool.Config
+	AppConfig any
+	Kafka     []kgo.Opt
+	Postgres  *pgxpool.Config
 	// Flags are the values of the flags that were given, by name without the leading dashes.
 	Flags map[string]string
 	// Environ is the result of os.Environ. An empty value counts as not set, since compose files write it that way.
@@ -66,12 +66,12 @@ func Load(in Input) (*Settings, error) {
 		settings.values = append(settings.values, sectionValue)
 	}
 
-	if in.Program != nil {
-		structs = append(structs, in.Program)
+	if in.AppConfig != nil {
+		structs = append(structs, in.AppConfig)
 	}
 
 	programLayer, fields := readFields(structs)
-	if in.Program != nil {
+	if in.AppConfig != nil {
 		settings.fields = fields
 	}
 

@@ -12,9 +12,9 @@ import (
 type loader struct {
 	*store.Loader
 	p *partition
-	// command has the event types of the current command.
+	// command contains the event types of the current command.
 	command []string
-	// steps has the events of the current command if it is a transaction. The field command is empty then.
+	// steps contains the events of the current command if it is a transaction. The field command is empty then.
 	steps []event.Ref
 }
 

@@ -63,7 +63,7 @@ type partition struct {
 	cacheHits, storeReads int
 }
 
-// overlay has the changes of the current transaction.
+// overlay contains the changes of the current transaction.
 type overlay struct {
 	streams map[event.StreamKey]*loadedStream
 	events  []appendedEvent

@@ -195,7 +195,7 @@ func isResourceError(err error) bool {
 // many files are open.
 var resourceErrors = []error{fs.ErrPermission, syscall.ENOSPC, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM}
 
-// topicInfo has the properties of an aggregate type's topics that a partition must agree with.
+// topicInfo contains the properties of an aggregate type's topics that a partition must agree with.
 type topicInfo struct {
 	// count is the number of partitions of each topic.
 	count int32

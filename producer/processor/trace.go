@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 )
 
-// traces has the spans of a transaction's commands. Each span lasts from the decision to the commit.
+// traces contains the spans of a transaction's commands. Each span lasts from the decision to the commit.
 type traces struct {
 	tracer trace.Tracer
 	group  string

@@ -82,7 +82,7 @@ func (s *Service) writeTokens(
 		AccessToken:  access.Reveal(),
 		TokenType:    "Bearer",
 		ExpiresIn:    int(claims.Expires.Sub(claims.IssuedAt) / time.Second),
-		RefreshToken: refresh.Text().Reveal() + "." + session + "." + refresh.Mark(s.keys.refresh, session),
+		RefreshToken: refresh.Text().Reveal() + "." + session + "." + refresh.SessionMAC(s.keys.refresh, session),
 	})
 }
 
@@ -96,9 +96,9 @@ func (s *Service) parseRefresh(text string) (refresh token.Refresh, session stri
 	}
 
 	session = parts[1]
-	mark := parts[2]
+	mac := parts[2]
 	refresh, err := token.ParseRefresh(secret.Of(parts[0]))
-	return refresh, session, err == nil && refresh.VerifyMark(s.keys.refresh, session, mark)
+	return refresh, session, err == nil && refresh.VerifySessionMAC(s.keys.refresh, session, mac)
 }
 
 // refresh handles POST /v1/auth/refresh.

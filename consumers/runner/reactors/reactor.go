@@ -30,11 +30,12 @@ type Reactor struct {
 	topics map[string]string // aggregate by events topic
 	// wants contains the event types to react to, and knownTypes all registered event types, both by aggregate.
 	wants, knownTypes map[string]map[string]bool
-	// partitions has the number of partitions of each target's commands topic. It is set before the first session.
+	// partitions contains the number of partitions of each target's commands topic. It is set before the first session.
 	partitions map[string]int32
 	// topicIDs are the topics' IDs when they were first seen.
 	topicIDs map[string][16]byte
-	// uncommittedStarts has the start offsets of partitions without a committed one, if prepare could not commit them.
+	// uncommittedStarts contains the start offsets of partitions without a committed one, if prepare could not commit
+	// them.
 	uncommittedStarts kadm.Offsets
 
 	mu struct {
@@ -67,7 +68,7 @@ type Status struct {
 	// zero while it works.
 	Reason  string
 	Failing time.Time
-	// Partitions has the latest measurement of the whole group's lag; it is empty if that failed. It must not be
+	// Partitions contains the latest measurement of the whole group's lag; it is empty if that failed. It must not be
 	// modified.
 	Partitions []PartitionLag
 }

@@ -23,12 +23,12 @@ var Aggregate = decider.New[*customerv1.CustomerState](Name,
 	decider.Handle(recordPurchase, decider.Internal), decider.Apply(purchaseRecorded),
 	decider.View(view), decider.OwnedByID(), decider.AnyFirst())
 
-// Schema has the schemas, whose comments appear in the API's documentation.
+// Schema contains the schemas, whose comments appear in the API's documentation.
 //
 //go:embed v1/*.proto
 var Schema embed.FS
 
-// Policies has the Cedar policies.
+// Policies contains the Cedar policies.
 //
 //go:embed customer.cedar
 var Policies string

@@ -62,12 +62,12 @@ var (
 	Texts  = []string{"lines.name", "lines.sku", "customer", "notes.text"}
 )
 
-// Schema has the schemas, whose comments appear in the API's documentation.
+// Schema contains the schemas, whose comments appear in the API's documentation.
 //
 //go:embed v1/*.proto v2/*.proto
 var Schema embed.FS
 
-// Policies has the Cedar policies.
+// Policies contains the Cedar policies.
 //
 //go:embed order.cedar
 var Policies string

@@ -37,7 +37,7 @@ var Daily = postgres.Spec{
 	},
 }
 
-// Day has the orders that were paid on a day in one currency.
+// Day contains the orders that were paid on a day in one currency.
 type Day struct {
 	Date    string `json:"date" format:"date"`
 	Orders  int64  `json:"orders"`

@@ -15,8 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/experiments"
 )
 
-// patience is how long an experiment that has been started may take until every part of the shop knows it.
-const patience = 10 * time.Second
+// startTimeout is how long an experiment that has been started may take until every part of the shop knows it.
+const startTimeout = 10 * time.Second
 
 // Try lets the customers come to a shop that runs an experiment on orders by customer. If the experiment has just been
 // started, it waits until the shop assigns variants.
@@ -31,7 +31,9 @@ func (v *Visits) Try(ctx context.Context, shop Server, id string) (r Report, err
 		if err := shop.get(ctx, "/v1/experiments/"+id+"/assignment?unit=shopper", &shown); err != nil {
 			return r, err
 		}
-		if x.Status == "running" && shown.Status == "running" || x.Status == "stopped" || time.Since(began) > patience {
+
+		if x.Status == "running" && shown.Status == "running" || x.Status == "stopped" ||
+			time.Since(began) > startTimeout {
 			break
 		}
 

@@ -20,7 +20,7 @@ import (
 
 // Config configures a Gateway.
 type Config struct {
-	// Table has the routes, and the backends on other hosts. A route to an unknown backend is an error, except for
+	// Table contains the routes, and the backends on other hosts. A route to an unknown backend is an error, except for
 	// built-in routes (see Defaults), which are left out.
 	Table Table
 	// Backends are added to the table's backends. They replace backends with the same name.

@@ -129,7 +129,7 @@ func (p *Program) Ended(ctx context.Context) error {
 
 // Terminate sends SIGTERM, as Kubernetes does, and returns nil if the program exits with code 0.
 func (p *Program) Terminate(ctx context.Context) error {
-	timeout := 60 // seconds until it is killed
+	timeout := 60
 	if _, err := p.docker.ContainerStop(ctx, p.id, client.ContainerStopOptions{Timeout: &timeout}); err != nil {
 		return p.wrapError("stop", err)
 	}

@@ -98,7 +98,7 @@ func (s *Server) Kill(ctx context.Context) error {
 
 // Stop stops the server cleanly if it runs.
 func (s *Server) Stop(ctx context.Context) error {
-	timeout := 30 // seconds until it is killed
+	timeout := 30
 	_, err := s.docker.ContainerStop(ctx, s.id, client.ContainerStopOptions{Timeout: &timeout})
 	return s.wrapError("stop", err)
 }

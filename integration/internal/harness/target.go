@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
-// Target has the addresses of a running cqrsflow, on any kind of servers.
+// Target contains the addresses of a running cqrsflow, on any kind of servers.
 type Target struct {
 	// API is the base URL of the HTTP API. Ops is the base URL of the operations port of a process that uses all
 	// stores.

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// CDNOWTotals has the totals of the whole CDNOW file, as published with it.
+// CDNOWTotals contains the totals of the whole CDNOW file, as published with it.
 var CDNOWTotals = Totals{Orders: 69_659, Customers: 23_570, Units: 167_881, Cents: 250_031_563}
 
 // CDNOWEnv names the environment variable that makes tests import the whole file if it is set to "full".

@@ -20,14 +20,14 @@ type Order struct {
 
 // Customer holds the totals of a customer's paid orders, and the days of the first and the last payment.
 type Customer struct {
-	Orders int64
-	Units  int64
-	Cents  int64
-	First  string
-	Last   string
+	Orders   int64
+	Units    int64
+	Cents    int64
+	FirstDay string
+	LastDay  string
 }
 
-// Day has the totals of the orders that were paid on one day.
+// Day contains the totals of the orders that were paid on one day.
 type Day struct {
 	Orders int64
 	Units  int64
@@ -42,7 +42,7 @@ type Totals struct {
 	Cents     int64
 }
 
-// Shop has all orders by ID.
+// Shop contains all orders by ID.
 type Shop map[string]Order
 
 // Customers returns the totals of the paid orders by customer.
@@ -55,14 +55,14 @@ func (s Shop) Customers() map[string]Customer {
 
 		c, ok := out[o.Customer]
 		if !ok {
-			c.First, c.Last = o.Day, o.Day
+			c.FirstDay, c.LastDay = o.Day, o.Day
 		}
 
 		c.Orders++
 		c.Units += o.Units
 		c.Cents += o.Cents
-		c.First = min(c.First, o.Day)
-		c.Last = max(c.Last, o.Day)
+		c.FirstDay = min(c.FirstDay, o.Day)
+		c.LastDay = max(c.LastDay, o.Day)
 		out[o.Customer] = c
 	}
 
@@ -75,7 +75,7 @@ func (s Shop) Days() map[string]Day {
 	for _, o := range s {
 		if o.Day != "" {
 			d := out[o.Day]
-			out[o.Day] = Day{d.Orders + 1, d.Units + o.Units, d.Cents + o.Cents}
+			out[o.Day] = Day{Orders: d.Orders + 1, Units: d.Units + o.Units, Cents: d.Cents + o.Cents}
 		}
 	}
 

@@ -102,12 +102,12 @@ func (l *Log) Customers() (map[string]model.Customer, error) {
 		day := m.GetPurchasedAt().AsTime().UTC().Format(time.DateOnly)
 		c, ok := out[e.Key]
 		if !ok {
-			c.First, c.Last = day, day
+			c.FirstDay, c.LastDay = day, day
 		}
 
 		out[e.Key] = model.Customer{
 			Orders: c.Orders + 1, Units: c.Units + int64(m.GetUnits()), Cents: c.Cents + cents,
-			First: min(c.First, day), Last: max(c.Last, day),
+			FirstDay: min(c.FirstDay, day), LastDay: max(c.LastDay, day),
 		}
 	}
 

@@ -104,7 +104,7 @@ func SQL(ctx context.Context, g harness.Target, want model.Shop) error {
 		`SELECT id, orders::bigint, units::bigint, (100 * spent)::bigint,
 		to_char(first_purchase AT TIME ZONE 'UTC', 'YYYY-MM-DD'),
 		to_char(last_purchase AT TIME ZONE 'UTC', 'YYYY-MM-DD') FROM customers WHERE spent_currency = 'USD'`,
-		func(c *model.Customer) []any { return []any{&c.Orders, &c.Units, &c.Cents, &c.First, &c.Last} })
+		func(c *model.Customer) []any { return []any{&c.Orders, &c.Units, &c.Cents, &c.FirstDay, &c.LastDay} })
 	all = append(all, err, diff(want.Customers(), customers))
 	days, err := queryByKey(ctx, c,
 		`SELECT day::text, orders, units, revenue_cents FROM daily_sales WHERE currency = 'USD'`,

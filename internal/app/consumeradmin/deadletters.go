@@ -24,7 +24,7 @@ type DeadLetter struct {
 	Offset     int64           `json:"offset"`
 	Reason     string          `json:"reason"`
 	Attempts   int             `json:"attempts"`
-	// Retry is true if the event is marked, so that the worker of its partition will retry it.
+	// Retry is true if the event is marked for a retry. The worker of the event's partition runs the retry.
 	Retry          bool      `json:"retry"`
 	DeadLetteredAt time.Time `json:"parkedAt"`
 }
@@ -103,7 +103,7 @@ func (a *Admin) RetryDeadLetters(ctx context.Context, request DeadLetterRequest)
 		return newDeadLetterResult(reactor.Retry(ctx, request.Aggregate, request.Stream))
 	}
 
-	selection, err := a.selectInStore(request)
+	selection, err := a.storeSelection(request)
 	if err != nil {
 		return DeadLetterResult{}, err
 	}
@@ -120,7 +120,7 @@ func (a *Admin) dropDeadLetters(ctx context.Context, request DeadLetterRequest) 
 		return newDeadLetterResult(reactor.Drop(ctx, request.Aggregate, request.Stream))
 	}
 
-	selection, err := a.selectInStore(request)
+	selection, err := a.storeSelection(request)
 	if err != nil {
 		return DeadLetterResult{}, err
 	}
@@ -148,8 +148,8 @@ func (a *Admin) findReactor(name string) *reactors.Reactor {
 	return nil
 }
 
-// selectInStore converts a request for the dead letters of a projection, which are in PostgreSQL.
-func (a *Admin) selectInStore(request DeadLetterRequest) (pgstore.Selection, error) {
+// storeSelection converts a request to a selection for a.Store, which keeps the dead letters of projections.
+func (a *Admin) storeSelection(request DeadLetterRequest) (pgstore.Selection, error) {
 	known := slices.ContainsFunc(a.Projections, func(p Projection) bool { return p.Runner.Name == request.Projection })
 	if !known || a.Store == nil {
 		return pgstore.Selection{}, fmt.Errorf("%w: this process has no projection or reactor %q",

@@ -22,7 +22,7 @@ type backlog struct {
 	lastHandled map[event.Position]eventIndex
 	// markers are the events whose new offsets the subscriber needs. They are found when the topics are read back.
 	markers map[eventKey]*marker
-	// resumed has the partitions that already have a marker of the kind resumeHere.
+	// resumed contains the partitions that already have a marker of the kind resumeHere.
 	resumed map[event.Position]bool
 }
 

@@ -92,7 +92,7 @@ func checkNoEventFiles(dir string, entries []os.DirEntry) error {
 // folderWalk lists the files below a folder. Unlike filepath.WalkDir, it follows symbolic links.
 type folderWalk struct {
 	files []string
-	// unreadable has the path of each entry that cannot be imported, with the reason.
+	// unreadable contains the path of each entry that cannot be imported, with the reason.
 	unreadable []string
 }
 

@@ -256,7 +256,11 @@ func TestImportReport(t *testing.T) {
 		OutcomeLines:   1,
 		Reordered:      1,
 		TruncatedTimes: 1,
-		Raised:         RaisedTimes{Events: 1, Largest: 5 * time.Second, LargestAt: "acme/student/eve/2"},
-		Duplicates:     []Duplicate{{Field: "email", Streams: []string{"acme/student/ada", "acme/student/bob"}}},
+		Raised: RaisedTimes{
+			Events:            1,
+			LargestIncrease:   5 * time.Second,
+			LargestIncreaseAt: "acme/student/eve/2",
+		},
+		Duplicates: []Duplicate{{Field: "email", Streams: []string{"acme/student/ada", "acme/student/bob"}}},
 	}, r.Import)
 }

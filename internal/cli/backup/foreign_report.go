@@ -40,10 +40,10 @@ type ImportedFile struct {
 // RaisedTimes describes the events whose recorded times were raised to keep their order.
 type RaisedTimes struct {
 	Events int64 `json:"events"`
-	// Largest is the largest increase (nanoseconds in JSON). LargestAt is the event with that increase, as
-	// stream/version.
-	Largest   time.Duration `json:"largestNanoseconds,omitempty"`
-	LargestAt string        `json:"largestAt,omitempty"`
+	// LargestIncrease is the largest increase (nanoseconds in JSON). LargestIncreaseAt is the event with that increase,
+	// as stream/version.
+	LargestIncrease   time.Duration `json:"largestNanoseconds,omitempty"`
+	LargestIncreaseAt string        `json:"largestAt,omitempty"`
 }
 
 func (r *RaisedTimes) add(e *event.Envelope, increase time.Duration) {
@@ -52,9 +52,9 @@ func (r *RaisedTimes) add(e *event.Envelope, increase time.Duration) {
 	}
 
 	r.Events++
-	if increase > r.Largest {
-		r.Largest = increase
-		r.LargestAt = fmt.Sprintf("%s/%d", e.Address(), e.Version)
+	if increase > r.LargestIncrease {
+		r.LargestIncrease = increase
+		r.LargestIncreaseAt = fmt.Sprintf("%s/%d", e.Address(), e.Version)
 	}
 }
 
@@ -70,7 +70,7 @@ type importSurvey struct {
 	streams map[string]int64
 	events  map[string]int64
 	states  map[event.Address]any
-	// failed has the error of each stream that could not be folded.
+	// failed contains the error of each stream that could not be folded.
 	failed map[event.Address]string
 }
 

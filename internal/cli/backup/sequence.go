@@ -23,7 +23,7 @@ const maxMetadataBytes = 16 << 10
 type sequence struct {
 	*verifier
 	at event.Position
-	// versions has the last version of each stream. Its keys are hashes, so that millions fit into memory.
+	// versions contains the last version of each stream. Its keys are hashes, so that millions fit into memory.
 	versions map[[2]uint64]event.Version
 	events   int64
 	// nextOffset is the lowest offset that the next event may have, and nextEventless the lowest command offset of the

@@ -40,7 +40,8 @@ const (
 type verifier struct {
 	types      map[string]*aggregates.Type
 	eventBytes int
-	// partitions has the number of partitions of each log, and logs has the log in which each aggregate type was found.
+	// partitions contains the number of partitions of each log, and logs has the log in which each aggregate type was
+	// found.
 	partitions map[string]int32
 	logs       map[string]string
 	// mergeLimit is the memory that a restore may need for all partitions, and mergeBytes is the memory that the

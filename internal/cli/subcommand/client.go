@@ -156,14 +156,14 @@ func (c Client) Send(
 	return nil
 }
 
-// OpsFlags are the flags of commands that call a process's operations port.
+// OpsFlags are the flags of subcommands that call a process's operations port.
 type OpsFlags struct {
 	OutputFlags
 	Settings Settings `embed:""`
 }
 
 // Ops returns a client for the operations port. The process must have the projection's store, or, for reactors, the
-// api or react role. command is the name of the calling command, for error messages.
+// api or react role. command is the name of the calling subcommand, for error messages.
 func (f *OpsFlags) Ops(env *Env, command string) (Client, error) {
 	settings, err := f.Settings.Find(env, command, "ops.url", "token")
 	if err != nil {

@@ -15,14 +15,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
-// Settings are a command's flags for the settings that it uses.
+// Settings are a subcommand's flags for the settings that it uses.
 type Settings struct {
 	Plugins kong.Plugins `embed:""`
 	flags   *config.Flags
 }
 
 // NewSettings returns flags for sections of the core's settings, which are named like the fields of config.Settings.
-// Client commands need the General section, because they find a running dev through --data.
+// Client subcommands need the General section, because they find a running dev through --data.
 func NewSettings(sections ...string) Settings { return SettingsOf(config.Core, sections...) }
 
 // SettingsOf is like NewSettings for a program's schema, which also contains the sections of features.
@@ -32,7 +32,7 @@ func SettingsOf(schema *config.Schema, sections ...string) Settings {
 		except = append(except, "policy.mode")
 	}
 	if !slices.Contains(sections, "Roles") {
-		except = append(except, "log.level", "log.format") // only commands that serve write logs
+		except = append(except, "log.level", "log.format") // only subcommands that serve write logs
 	}
 
 	flags := schema.NewFlags(sections, except...)
@@ -56,8 +56,8 @@ func (s *Settings) Load(env *Env, dev bool) (*config.Settings, error) {
 	return settings, nil
 }
 
-// Find reads the settings of a client command that requires the given keys. If a key is missing, Find falls back to the
-// settings of the dev that runs on the data directory. command is the command's name, for error messages.
+// Find reads the settings of a client subcommand that requires the given keys. If a key is missing, Find falls back to
+// the settings of the dev that runs on the data directory. command is the subcommand's name, for error messages.
 func (s *Settings) Find(env *Env, command string, keys ...string) (*config.Settings, error) {
 	settings, err := s.Load(env, false)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 )
 
-// Env contains the arguments, environment variables and standard streams of a command. Tests replace them.
+// Env contains the arguments, environment variables and standard streams of a subcommand. Tests replace them.
 type Env struct {
 	Args    []string
 	Environ []string
@@ -21,22 +21,23 @@ type Env struct {
 	Stdout  io.Writer
 	Stderr  io.Writer
 	Program *app.Program
-	Ctx     context.Context // the context of the running command
+	Ctx     context.Context // the context of the running subcommand
 }
 
 // UsageError is an error in the command line or the settings.
 type UsageError struct{ Err error }
 
-func (env UsageError) Error() string { return env.Err.Error() }
+func (e UsageError) Error() string { return e.Err.Error() }
 
-func (env UsageError) Unwrap() error { return env.Err }
+func (e UsageError) Unwrap() error { return e.Err }
 
-// Failed ends a command with exit code 1 without a message, because the command has already printed one.
+// Failed is the error of a subcommand that has already printed why it failed. The process exits with code 1 and prints
+// no further message.
 type Failed struct{}
 
 func (Failed) Error() string { return "failed" }
 
-// OutputFlags are for commands that print a table.
+// OutputFlags are for subcommands that print a table.
 type OutputFlags struct {
 	JSON bool `help:"Print JSON."`
 }

@@ -21,7 +21,7 @@ func (e *Env) Aggregate(name string) (*aggregates.Type, error) {
 }
 
 // Target parses a stream such as "order/o-1" or, with tenants, "acme/order/o-1". It also stores the tenant in e.Ctx, so
-// that later requests of the command use that tenant.
+// that later requests of the subcommand use that tenant.
 func (e *Env) Target(text string) (*aggregates.Type, event.Address, error) {
 	parts := strings.Split(text, "/")
 	if len(parts) != 2 && len(parts) != 3 {

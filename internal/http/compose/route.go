@@ -32,7 +32,7 @@ type Part struct {
 	Timeout  time.Duration
 }
 
-// errorsMember is the member of the response with the problems of optional parts.
+// errorsMember is the JSON key under which the response lists the errors of optional parts.
 const errorsMember = "errors"
 
 // maxParts limits how many requests a single request can cause.
@@ -62,14 +62,19 @@ func (r Route) Check() error {
 }
 
 func (r Route) checkPart(part Part, earlier []Part) error {
-	find := func(name string) int { return slices.IndexFunc(earlier, func(e Part) bool { return e.Name == name }) }
+	indexOfEarlier := func(name string) int {
+		return slices.IndexFunc(earlier, func(p Part) bool { return p.Name == name })
+	}
+	isNameTaken := part.Name == errorsMember || indexOfEarlier(part.Name) >= 0
+	isLocalPath := strings.HasPrefix(part.Get, "/") && !strings.HasPrefix(part.Get, "//")
+	withoutPlaceholders := placeholder.ReplaceAllString(part.Get, "")
+
 	switch {
-	case !partName.MatchString(part.Name) || part.Name == errorsMember || find(part.Name) >= 0:
+	case !partName.MatchString(part.Name) || isNameTaken:
 		return fmt.Errorf(
 			"it needs a unique name of letters, digits and underscores that begins in lower case and is not %q",
 			errorsMember)
-	case !strings.HasPrefix(part.Get, "/") || strings.HasPrefix(part.Get, "//") ||
-		strings.ContainsAny(placeholder.ReplaceAllString(part.Get, ""), "{}# "):
+	case !isLocalPath || strings.ContainsAny(withoutPlaceholders, "{}# "):
 		return fmt.Errorf(
 			"%q must be a path of this server, such as /v1/orders/{id} or /v1/customers/{order.customer}", part.Get)
 	case part.Timeout < 0:
@@ -88,7 +93,7 @@ func (r Route) checkPart(part Part, earlier []Part) error {
 			continue
 		}
 
-		index := find(name)
+		index := indexOfEarlier(name)
 		if index < 0 {
 			return fmt.Errorf("%s needs a part %q before this one", text, name)
 		}

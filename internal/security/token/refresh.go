@@ -19,6 +19,7 @@ const (
 	refreshBytes  = 32
 	refreshPrefix = "cqrt_" // lets scanners find leaked tokens, and distinguishes them from JWTs
 	sealInfo      = "cqrsflow refresh successor v1"
+	sealKeyBytes  = 32 // AES-256
 )
 
 // Refresh is a refresh token: 256 random bits. It is masked wherever it is printed.
@@ -64,16 +65,17 @@ func (r Refresh) Hash() RefreshHash {
 	return sha256.Sum256(b[:])
 }
 
-// Mark returns a MAC that proves that the refresh token was issued for a session. The mark distinguishes a replaced
-// token of any age from a forged token, so old tokens need not be stored.
-func (r Refresh) Mark(keys secret.Keys, session string) string {
+// SessionMAC returns a MAC that proves that the refresh token was issued for a session. With the MAC, the server can
+// distinguish a token that was replaced long ago from a forged token, without storing old tokens.
+func (r Refresh) SessionMAC(keys secret.Keys, session string) string {
 	_, key := keys.Current()
 	return base64.RawURLEncoding.EncodeToString(r.mac(key, session))
 }
 
-// VerifyMark reports whether mark is the result of Mark for this token and the session, with any of the keys.
-func (r Refresh) VerifyMark(keys secret.Keys, session, mark string) bool {
-	given, err := base64.RawURLEncoding.Strict().DecodeString(mark)
+// VerifySessionMAC reports whether mac is the result of SessionMAC for this token and the session, with any of the
+// keys.
+func (r Refresh) VerifySessionMAC(keys secret.Keys, session, mac string) bool {
+	given, err := base64.RawURLEncoding.Strict().DecodeString(mac)
 	if err != nil {
 		return false
 	}
@@ -92,9 +94,10 @@ func (r Refresh) mac(key []byte, session string) []byte {
 	return sum.Sum(nil)
 }
 
-// Seal encrypts the successor of r so that only the holder of r can read it. The result is stored beside the hashes,
-// for clients that missed the response. It consists of a 12-byte nonce, followed by AES-256-GCM with a key derived from
-// r by HKDF-SHA-256.
+// Seal encrypts successor, the token that replaces r, so that only the holder of r can read it. The result is stored
+// with the hashes, so that a client can get the successor again if the response to its refresh request was lost.
+//
+// The result is a 12-byte nonce, followed by the AES-256-GCM ciphertext. The key is derived from r by HKDF-SHA-256.
 func (r Refresh) Seal(successor Refresh) []byte {
 	aead := r.aead()
 	nonce := make([]byte, aead.NonceSize(), aead.NonceSize()+refreshBytes+aead.Overhead())
@@ -121,9 +124,9 @@ func (r Refresh) Open(sealed []byte) (Refresh, error) {
 
 func (r Refresh) aead() cipher.AEAD {
 	b := r.Reveal()
-	key, err := hkdf.Key(sha256.New, b[:], nil, sealInfo, 32)
+	key, err := hkdf.Key(sha256.New, b[:], nil, sealInfo, sealKeyBytes)
 	if err != nil {
-		panic(err) // only fails for other lengths
+		panic(err) // hkdf.Key fails only for an invalid key length
 	}
 
 	return secret.AEAD(key)

@@ -105,9 +105,10 @@ func TestMarks(t *testing.T) {
 	old := secret.Generate("old")
 	now := secret.Generate("new")
 	r := NewRefresh()
-	mark := r.Mark(old, "s-1")
-	if !r.VerifyMark(old, "s-1", mark) || r.VerifyMark(old, "s-2", mark) || NewRefresh().VerifyMark(old, "s-1", mark) ||
-		r.VerifyMark(now, "s-1", mark) || r.VerifyMark(old, "s-1", "") {
+	mark := r.SessionMAC(old, "s-1")
+	if !r.VerifySessionMAC(old, "s-1", mark) || r.VerifySessionMAC(old, "s-2", mark) ||
+		NewRefresh().VerifySessionMAC(old, "s-1", mark) ||
+		r.VerifySessionMAC(now, "s-1", mark) || r.VerifySessionMAC(old, "s-1", "") {
 		t.Error("a mark fits another token, session or key, or not its own")
 	}
 }

@@ -25,7 +25,7 @@ import (
 // Commands configures the benchmark "commands". A zero field selects its default.
 type Commands struct {
 	Run
-	// Kafka has the client options for the brokers. Required.
+	// Kafka contains the client options for the brokers. Required.
 	Kafka []kgo.Opt
 	// Count is the number of commands. Half of them place orders, and the other half pay for them. The default is
 	// 1,000,000.

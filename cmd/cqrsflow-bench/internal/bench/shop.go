@@ -28,9 +28,9 @@ import (
 
 // Shop configures the benchmark "shop". A zero field selects its default.
 type Shop struct {
-	// SQL has the URL of the database. Its Orders are not used.
+	// SQL contains the URL of the database. Its Orders are not used.
 	SQL
-	// Kafka has the options for connecting to Kafka. Required.
+	// Kafka contains the options for connecting to Kafka. Required.
 	Kafka []kgo.Opt
 	// Features are added to the shop.
 	Features []*app.Feature

@@ -113,11 +113,11 @@ func (d *Database) Compare(
 
 // Database is the temporary database of a benchmark, with the log of orders to project into it.
 type Database struct {
-	// SQL has the URL of this database.
+	// SQL contains the URL of this database.
 	SQL
 	Store *pgstore.Store
 	List  *listing.List
-	// Written has the rows that result from the log, by partition and batch.
+	// Written contains the rows that result from the log, by partition and batch.
 	Written [][][]Row
 
 	log   [][]batch

@@ -18,7 +18,7 @@ import (
 //go:embed *.sql
 var tables embed.FS
 
-// Policies has the Cedar policies for tickets and for the query.
+// Policies contains the Cedar policies for tickets and for the query.
 //
 //go:embed desk.cedar
 var Policies string

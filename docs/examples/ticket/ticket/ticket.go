@@ -10,7 +10,7 @@ import (
 	ticketv1 "example.com/shop/ticket/v1"
 )
 
-// Schema has the schema, whose comments appear in the API's documentation.
+// Schema contains the schema, whose comments appear in the API's documentation.
 //
 //go:embed v1/*.proto
 var Schema embed.FS
