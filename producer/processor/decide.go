@@ -455,7 +455,9 @@ func (s *step) decodeBody(
 				s.reportPanic(part, cmd, "", reason, debug.Stack())
 			}
 
-			body, fields, err = nil, nil, fmt.Errorf("%w: the body could not be read", event.ErrMalformed)
+			body = nil
+			fields = nil
+			err = fmt.Errorf("%w: the body could not be read", event.ErrMalformed)
 		}
 	}()
 

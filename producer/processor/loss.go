@@ -22,7 +22,7 @@ import (
 // The log is the source of truth, so a store that contradicts it is rebuilt. But if the log contains less than was read
 // from it before, the log itself has lost data. Continuing would mean deciding on states that no client has ever seen,
 // and reusing versions that have been assigned before. So the partition stops. An operator then either brings the data
-// back, or stops everything and recovers the remaining data (topology.Recover), which begins a new generation.
+// back, or stops everything and recovers the remaining data (topology.Topology.Recover), which begins a new generation.
 //
 // All data that was derived in an earlier generation is then ignored. The local store is moved aside, and snapshots and
 // markers are skipped. If commands were lost, the command offsets in events and outcomes are ignored as well.

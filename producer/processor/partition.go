@@ -197,11 +197,13 @@ func (p *partition) load(id event.StreamKey) (stream *loadedStream, err error) {
 			stream.State, err = typ.Codec.DecodeState(b)
 			return err
 		})
-		if err == nil && !found {
-			err = fmt.Errorf("%w: no snapshot at version %d", event.ErrCorrupt, head.Snapshot)
-		}
 		if err != nil {
 			return nil, fmt.Errorf("load %s/%s: %w", p.typ.Name, id, err)
+		}
+
+		if !found {
+			return nil, fmt.Errorf("load %s/%s: %w: no snapshot at version %d",
+				p.typ.Name, id, event.ErrCorrupt, head.Snapshot)
 		}
 
 		stream.Version = head.Snapshot
@@ -212,13 +214,13 @@ func (p *partition) load(id event.StreamKey) (stream *loadedStream, err error) {
 		stream.Snapshot, err = typ.Extend(stream.Snapshot, e)
 		return err
 	})
-	if err == nil && stream.Version != head.Version {
-		err = fmt.Errorf("%w: the store has events up to version %d of %d",
-			event.ErrCorrupt, stream.Version, head.Version)
-	}
-
 	if err != nil {
 		return nil, fmt.Errorf("load %s/%s: %w", p.typ.Name, id, err)
+	}
+
+	if stream.Version != head.Version {
+		return nil, fmt.Errorf("load %s/%s: %w: the store has events up to version %d of %d",
+			p.typ.Name, id, event.ErrCorrupt, stream.Version, head.Version)
 	}
 
 	stream.RecordedTime = time.Unix(0, head.RecordedTime).UTC()

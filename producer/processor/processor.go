@@ -277,7 +277,8 @@ func (p *Processor) describe(ctx context.Context, typ *aggregates.Type) (topicIn
 				event.ErrUnavailable, name, err)
 		}
 
-		if n := int32(len(topic.Partitions)); info.count == 0 {
+		n := int32(len(topic.Partitions))
+		if info.count == 0 {
 			info.count = n
 		} else if n != info.count {
 			return info, fmt.Errorf("%w: topic %s has %d partitions, another of %s has %d: all topics of an aggregate "+

@@ -175,7 +175,7 @@ func operationDocs() []apidoc.Operation {
 			ID:      "requestEmailChange",
 			Summary: "Request a change of your address",
 			About: "The address changes once the mail sent to the new one has been read. The response is the same " +
-				"whether or not somebody else has that address.",
+				"whether or not another user has that address.",
 			Body:     EmailForm{"ada@example.net"},
 			Status:   202,
 			Response: Nothing{},

@@ -10,7 +10,7 @@ import (
 
 // The projection of daily sales counts only orders that have been paid.
 func ExampleGiven() {
-	_ = func(t *testing.T) { // func TestUnpaidOrder(t *testing.T)
+	_ = func(t *testing.T) { // the body of a test function
 		postgrestest.Given(t, sales.Daily).
 			When("o-1", &orderv1.OrderPlaced{Customer: "ada"}).
 			Then("SELECT count(*) FROM daily_sales", "0")

@@ -199,7 +199,11 @@ func (v *Versions) watch(ctx context.Context, r *runner.Runner, version int, sto
 		}
 
 		all, err := v.Versions(ctx)
-		if err == nil && !slices.ContainsFunc(all, func(o rebuild.Version) bool { return o.Number == version }) {
+		if err != nil {
+			continue // the next iteration tries again
+		}
+
+		if !slices.ContainsFunc(all, func(o rebuild.Version) bool { return o.Number == version }) {
 			stop(fmt.Errorf("%w: another verification of %s has begun, or version %d was dropped",
 				event.ErrUnavailable, v.model.Name(), version))
 		}
@@ -297,8 +301,12 @@ func (c *cursor) next() error {
 
 // merge compares the rows of a table that readers see with the expected ones.
 func (c *Comparison) merge(table string, seen, expected *cursor) error {
-	err := errors.Join(seen.next(), expected.next())
-	for err == nil && (seen.more || expected.more) {
+	if err := errors.Join(seen.next(), expected.next()); err != nil {
+		return err
+	}
+
+	for seen.more || expected.more {
+		var err error
 		switch {
 		case !expected.more || seen.more && seen.key < expected.key:
 			c.Seen++
@@ -317,9 +325,13 @@ func (c *Comparison) merge(table string, seen, expected *cursor) error {
 
 			err = errors.Join(seen.next(), expected.next())
 		}
+
+		if err != nil {
+			return err
+		}
 	}
 
-	return err
+	return nil
 }
 
 func (c *Comparison) addDifference(table, key, detail string) {

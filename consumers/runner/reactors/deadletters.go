@@ -63,22 +63,27 @@ func (p *deadLetterIndex) apply(r *kgo.Record) error {
 	}
 
 	eventOffset, err := strconv.ParseInt(offset, 10, 64)
-	var ptr pointer
-	if err == nil && r.Value != nil {
-		ptr, err = parsePointer(eventOffset, r.Value)
+	if err != nil {
+		return unreadablePointerError(r, err)
 	}
 
-	switch {
-	case err != nil:
-		return fmt.Errorf("%w: the pointer %q at %s/%d@%d cannot be read: %w; run the version that wrote it",
-			event.ErrCorrupt, r.Key, r.Topic, r.Partition, r.Offset, err)
-	case r.Value == nil:
+	if r.Value == nil {
 		p.remove(eventOffset)
-	default:
-		p.put(ptr)
+		return nil
 	}
 
+	ptr, err := parsePointer(eventOffset, r.Value)
+	if err != nil {
+		return unreadablePointerError(r, err)
+	}
+
+	p.put(ptr)
 	return nil
+}
+
+func unreadablePointerError(r *kgo.Record, cause error) error {
+	return fmt.Errorf("%w: the pointer %q at %s/%d@%d cannot be read: %w; run the version that wrote it",
+		event.ErrCorrupt, r.Key, r.Topic, r.Partition, r.Offset, cause)
 }
 
 func (p *deadLetterIndex) put(ptr pointer) {

@@ -219,10 +219,11 @@ func (r *Reactor) readDeadLetters(
 	for _, aggregate := range r.topics {
 		topic := topology.TopicsOf(r.cfg.Prefix, aggregate).DeadLetters
 		ends, err := upTo(adm, ctx, topic)
-		if err == nil {
-			err = ends.Error()
-		}
 		if err != nil {
+			return fail(err)
+		}
+
+		if err := ends.Error(); err != nil {
 			return fail(err)
 		}
 

@@ -124,9 +124,12 @@ func (p topicPartition) mark(reactor string, stream event.StreamKey, m mark) (*k
 
 func parsePointer(at int64, value []byte) (pointer, error) {
 	var v pointerValue
-	err := parse(value, &v, &v.Format)
-	if err == nil {
-		err = v.Stream.In("").Check()
+	if err := parse(value, &v, &v.Format); err != nil {
+		return pointer{}, err
+	}
+
+	if err := v.Stream.In("").Check(); err != nil {
+		return pointer{}, err
 	}
 
 	return pointer{
@@ -136,17 +139,20 @@ func parsePointer(at int64, value []byte) (pointer, error) {
 			Stream: v.Stream, Offset: at, Reason: v.Reason, Attempts: v.Attempts,
 			Retry: v.Retry, DeadLetteredAt: v.DeadLetteredAt,
 		},
-	}, err
+	}, nil
 }
 
 func parseMark(value []byte) (mark, error) {
 	var v markValue
-	err := parse(value, &v, &v.Format)
-	if err == nil && v.Action != retry && v.Action != drop {
-		err = fmt.Errorf("its action is %q", v.Action)
+	if err := parse(value, &v, &v.Format); err != nil {
+		return mark{}, err
 	}
 
-	return mark{v.Action, v.Offset, v.Attempts}, err
+	if v.Action != retry && v.Action != drop {
+		return mark{}, fmt.Errorf("its action is %q", v.Action)
+	}
+
+	return mark{v.Action, v.Offset, v.Attempts}, nil
 }
 
 // parse decodes value into v, and verifies the format. got must point to the field Format of v.

@@ -130,11 +130,15 @@ func (a *Admin) dropDeadLetters(ctx context.Context, request DeadLetterRequest) 
 
 // newDeadLetterResult returns the result of a retry or a drop. It is an error if no event was affected.
 func newDeadLetterResult(events int, err error) (DeadLetterResult, error) {
-	if err == nil && events == 0 {
+	if err != nil {
+		return DeadLetterResult{Events: events}, err
+	}
+
+	if events == 0 {
 		return DeadLetterResult{}, fmt.Errorf("%w: there are no such dead letters", event.ErrNotFound)
 	}
 
-	return DeadLetterResult{Events: events}, err
+	return DeadLetterResult{Events: events}, nil
 }
 
 // findReactor returns the reactor with the given name, or nil.

@@ -51,7 +51,7 @@ type Customer struct {
 	Until *time.Time `json:"until" doc:"When the next of them is closed."`
 }
 
-// Customers is the answer of Busiest.
+// Customers is the response of Busiest.
 type Customers struct {
 	Items []Customer `json:"items"`
 }

@@ -10,7 +10,7 @@ import (
 	ticketv1 "example.com/shop/ticket/v1"
 )
 
-// Surveys is a subscriber that asks how it went when a ticket is closed.
+// Surveys is a subscriber that sends a survey when a ticket is closed.
 var Surveys = subscribe.Spec{Name: "surveys", On: []subscribe.Handler{
 	subscribe.On(func(ctx context.Context, e *event.Recorded, _ *ticketv1.Closed) error {
 		return Send(ctx, e.ID(), "How did we do with ticket "+string(e.Stream)+"?")

@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
-// complaints is one of the program's own handlers. It opens a ticket as the caller.
+// complaints is a custom HTTP handler. It opens a ticket as the caller.
 func complaints(app *cqrsflow.App) http.HandlerFunc {
 	tickets, err := cqrsflow.Client(app, ticket.Aggregate)
 	if err != nil {

@@ -1,4 +1,4 @@
-// Command service is a program with a router and a login of its own, which gets its tickets from cqrsflow.
+// Command service is an application with a custom router and login, which gets its tickets from cqrsflow.
 package main
 
 import (

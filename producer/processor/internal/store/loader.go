@@ -32,7 +32,7 @@ type Loader struct {
 }
 
 const (
-	// streamSortBytes and sortedKnown are how many bytes a loader sorts in memory.
+	// streamSortBytes and acceptedSortBytes are how many bytes a loader sorts in memory.
 	streamSortBytes   = 16 << 20
 	acceptedSortBytes = 8 << 20
 	// loadBatch is the approximate size of the batches in which a small load is written.
