@@ -29,8 +29,8 @@ type AuthorizationRequest struct {
 	Command   string
 	Aggregate string
 	Stream    event.StreamID
-	// Exists reports whether the stream has events. Attributes are the attributes (see decider.Spec) of the state that
-	// the command is decided on.
+	// Exists reports whether the stream has events. Attributes are the attributes (see decider.Attributes) of the state
+	// that the command is decided on.
 	Exists     bool
 	Attributes map[string]any
 	// Owner is the user that the command makes the owner, or empty if there is none.

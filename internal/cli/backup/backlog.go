@@ -131,7 +131,7 @@ func (b *backlog) fillBatch(batch *runner.Batch) {
 		case unreadEarlier: // with no attempts, it is due unless an earlier event of its stream is dead-lettered
 			letter.Reason = "it had not been handled at the time of the backup"
 		case deadLetteredEarlier:
-			letter.Reason = "it was dead-lettered at the time of the backup"
+			letter.Reason = "it was parked at the time of the backup"
 			letter.Attempts = 1
 		}
 

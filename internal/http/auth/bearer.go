@@ -49,7 +49,8 @@ func New(cfg Config) (*Chain, error) {
 	operator := cfg.Operator.Reveal()
 	switch {
 	case len(cfg.Verifiers) == 0 && operator == "" && cfg.Login == nil:
-		return nil, fmt.Errorf("%w: authentication: set Verifiers, Operator or Login; otherwise every request is rejected",
+		return nil, fmt.Errorf(
+			"%w: authentication: set Verifiers, Operator or Login; otherwise every request is rejected",
 			event.ErrConfig)
 	case operator != "" && len(operator) < MinOperator:
 		return nil, fmt.Errorf("%w: authentication: the operator's token has %d characters; it needs at least %d",
