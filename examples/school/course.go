@@ -6,7 +6,7 @@ import (
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 )
 
-// Courses know how many of their seats are taken, but not by whom: that is in the students, and in the [Roster].
+// Courses count their taken seats. The students and the [Roster] record which student takes which course.
 var Courses = decider.New[*schoolv1.Course]("course", boundary,
 	decider.Handle(open, decider.Example(`{"title": "Go", "capacity": 20, "price": 9900}`)),
 	decider.Handle(takeSeat, decider.Step), decider.Handle(freeSeat, decider.Step),

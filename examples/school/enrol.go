@@ -10,7 +10,7 @@ import (
 var Students = students.With(
 	decider.Transaction(enrol, decider.Example(`{"course": "go"}`)), decider.Transaction(withdraw))
 
-// enrol needs no rule of its own. Each aggregate keeps its own, and if one rejects its step, nothing has happened.
+// enrol contains no rules. Each aggregate enforces its own rules, and if one step is rejected, no event is recorded.
 func enrol(tx *decider.Tx, cmd *schoolv1.Enrol) error {
 	if _, err := students.Do(tx, tx.Stream, &schoolv1.JoinCourse{Course: cmd.Course}); err != nil {
 		return err // too_many_courses

@@ -9,7 +9,7 @@ import (
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 )
 
-// Counters give out the numbers of invoices. There is a stream for each year.
+// Counters assign the numbers of invoices. There is a stream for each year.
 var Counters = decider.New[*schoolv1.Counter]("counter", boundary,
 	decider.Handle(func(_ decider.Command, s *schoolv1.Counter, _ *schoolv1.DrawNumber) (decider.Events, error) {
 		return decider.Events{&schoolv1.NumberDrawn{Number: s.Last + 1}}, nil
@@ -36,7 +36,7 @@ func issue(tx *decider.Tx, invoice *schoolv1.Invoice) error {
 		return err
 	}
 
-	_, err = Invoices.Do(tx, event.StreamID(fmt.Sprintf("%s-%d", year, counter.Last)),
-		&schoolv1.IssueInvoice{Invoice: invoice})
+	id := event.StreamID(fmt.Sprintf("%s-%d", year, counter.Last))
+	_, err = Invoices.Do(tx, id, &schoolv1.IssueInvoice{Invoice: invoice})
 	return err
 }

@@ -16,8 +16,8 @@ import (
 //go:embed *.sql
 var migrations embed.FS
 
-// Roster joins students and courses. Its SQL is written as for one organisation, and sees only that of the event or the
-// caller.
+// Roster joins students and courses. Its SQL is written as if there were one organisation. It sees only the rows of the
+// event's or the caller's organisation.
 var Roster = postgres.Spec{Name: "roster", SchemaVersion: 1, Migrations: migrations, On: []postgres.Handler{
 	postgres.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.StudentRegistered) {
 		q.Queue(`INSERT INTO person (id, name) VALUES ($1, $2)`, e.Stream, body.Name)
@@ -41,7 +41,7 @@ type Seat struct {
 	Since   time.Time `json:"since"`
 }
 
-// RosterOfCourse lists who takes a course.
+// RosterOfCourse lists the students of a course.
 var RosterOfCourse = query.Spec[[]Seat]{
 	Path:    "/v1/rosters/{id}",
 	Model:   Roster.Name,

@@ -22,7 +22,7 @@ var Policies string
 //go:embed v1/*.proto
 var protos embed.FS
 
-// Parts returns the school. Each organisation is a tenant.
+// Parts returns the parts of the school. Each organisation is a tenant.
 func Parts() []cqrsflow.Part {
 	return []cqrsflow.Part{
 		cqrsflow.Tenants(),

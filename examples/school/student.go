@@ -11,7 +11,7 @@ import (
 // maxCourses is how many courses a student may take at a time.
 const maxCourses = 3
 
-// students are without their transactions, which name them. The program gets [Students].
+// students is the aggregate without its transactions, because they refer to it. The application registers [Students].
 var students = decider.New[*schoolv1.Student]("student", boundary, decider.OwnedByID(),
 	decider.Unique("email", decider.IgnoreCase),
 	decider.Handle(register, decider.Example(`{"name": "Ada", "email": "ada@example.org"}`)),

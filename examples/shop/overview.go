@@ -6,8 +6,8 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 )
 
-// overview is everything that the page of an order shows, in one request. Only the order itself is required: customers
-// may not see the history, and somebody who has not paid yet has no row in customers.
+// overview returns all data for the page of an order in one request. Only the order is required, because customers may
+// not see the history, and a customer who has not paid yet has no row in the list of customers.
 var overview = cqrsflow.Composite{
 	Path:    "/v1/orders/{id}/overview",
 	Summary: "Get an order with its customer, its history and the customer's latest orders.",

@@ -1,4 +1,4 @@
-// Package shop is an example: a shop with orders and customers. It uses only what any program can import.
+// Package shop is an example: a shop with orders and customers. It uses only the public API.
 package shop
 
 import (

@@ -18,8 +18,8 @@ import (
 // maxLag is the number of records per partition by which the index may lag behind the list.
 const maxLag = 10_000
 
-// usableIndexSQL selects the index of the active version, and its positions. It returns no row if the index is still being
-// filled, is far behind the list, or was built from rows of another schema version.
+// usableIndexSQL selects the index of the active version, and its positions. It returns no row if the index is still
+// being filled, is far behind the list, or was built from rows of another schema version.
 const usableIndexSQL = `WITH active AS (SELECT v.* FROM {meta}.projections p
 		JOIN {meta}.versions v ON v.projection = p.projection AND v.version = p.active_version)
 	SELECT suffix, ARRAY(SELECT (i.aggregate, i.partition, i.command_offset) FROM {meta}.checkpoints i
@@ -56,7 +56,7 @@ func (s *States) activeIndex(ctx context.Context) (indexAt, error) {
 // searchProgress implements readstore.Progress for full-text searches.
 type searchProgress struct {
 	index, rows readstore.Tracker
-	states          *States
+	states      *States
 }
 
 // Searched returns the progress of the read model that serves full-text searches.
@@ -71,7 +71,8 @@ func (s searchProgress) Wait(ctx context.Context, after []event.Position) ([]eve
 		return s.index.Wait(ctx, after)
 	}
 
-	if last := s.states.refresher.last.Load(); last != nil && readstore.Covers(last.through, s.states.Model(true), after) {
+	if last := s.states.refresher.last.Load(); last != nil &&
+		readstore.Covers(last.through, s.states.Model(true), after) {
 		// The index already shows the positions. If it has been replaced since, the search falls back to PostgreSQL.
 		return s.rows.Wait(ctx, after)
 	}

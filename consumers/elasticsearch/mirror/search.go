@@ -26,9 +26,9 @@ import (
 // or unavailable. It is safe for concurrent use.
 type States struct {
 	*readstore.States
-	list    *listing.List
-	pool  pgschema.DB
-	index *elastic.Client
+	list      *listing.List
+	pool      pgschema.DB
+	index     *elastic.Client
 	refresher refresher
 }
 
@@ -155,7 +155,11 @@ func (s *States) search(ctx context.Context, filter readstore.StateFilter) (read
 }
 
 // sendSearch sends the search to the index of the active version.
-func (s *States) sendSearch(ctx context.Context, filter readstore.StateFilter, body []byte) (response searchResponse, err error) {
+func (s *States) sendSearch(
+	ctx context.Context,
+	filter readstore.StateFilter,
+	body []byte,
+) (response searchResponse, err error) {
 	active, err := s.activeIndex(ctx)
 	if err != nil {
 		return response, err
@@ -177,7 +181,8 @@ func (s *States) sendSearch(ctx context.Context, filter readstore.StateFilter, b
 	case elastic.IsStatus(err, http.StatusBadRequest) && filter.Cursor != "":
 		return response, fmt.Errorf("%w: %w", readstore.ErrBadCursor, err)
 	case err == nil && (response.TimedOut || response.Shards.Failed > 0):
-		return response, fmt.Errorf("%w: %d shards of the index do not respond", event.ErrUnavailable, response.Shards.Failed)
+		return response, fmt.Errorf("%w: %d shards of the index do not respond",
+			event.ErrUnavailable, response.Shards.Failed)
 	}
 
 	return response, err
@@ -274,14 +279,16 @@ func (s *States) sortField(name string) string {
 // weights are the scores of a match in a text of each rank, as in PostgreSQL's ts_rank.
 var weights = [listing.Ranks]float64{10, 4, 2, 1}
 
-// wordQueries returns the queries that must all match for a word to be found in any text. All matches within a rank have the
-// same score. If rare words scored higher, the order would change between two pages, and would reveal the content of
-// rows that the caller may not see.
+// wordQueries returns the queries that must all match for a word to be found in any text. All matches within a rank
+// have the same score. If rare words scored higher, the order would change between two pages, and would reveal the
+// content of rows that the caller may not see.
 func wordQueries(word fulltext.Word) (queries []object) {
 	addQuery := func(inField func(field string) object) {
 		var alternatives []object
 		for rank, weight := range weights {
-			alternatives = append(alternatives, object{"constant_score": object{"filter": inField(elastic.Texts(rank)), "boost": weight}})
+			alternatives = append(alternatives, object{
+				"constant_score": object{"filter": inField(elastic.Texts(rank)), "boost": weight},
+			})
 		}
 
 		queries = append(queries, object{"dis_max": object{"queries": alternatives}})

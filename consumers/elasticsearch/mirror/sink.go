@@ -152,9 +152,9 @@ func (s session) Apply(ctx context.Context, batch *runner.Batch) error {
 	return s.Session.Apply(ctx, batch)
 }
 
-// checkIndexUnchanged returns runner.ErrHeld if the version now has a different index, because the database was lost and recreated.
-// A checkpoint in the new database would claim documents that only the former index contains. The sink is replaced
-// once the loss has been detected.
+// checkIndexUnchanged returns runner.ErrHeld if the version now has a different index, because the database was lost
+// and recreated. A checkpoint in the new database would claim documents that only the former index contains. The sink
+// is replaced once the loss has been detected.
 func (s session) checkIndexUnchanged(ctx context.Context) error {
 	var same bool
 	sql := `SELECT EXISTS (SELECT FROM ` + s.table + ` WHERE $1 || suffix = $2)`
@@ -169,10 +169,10 @@ func (s session) checkIndexUnchanged(ctx context.Context) error {
 	return nil
 }
 
-// checkRowsReady returns runner.ErrHeld until the rows include the batch's events, and rejects the events that the list has
-// dead-lettered. It also returns runner.ErrHeld while the rows have an earlier schema version than this program, or are
-// being replaced, because such rows would leave outdated documents in a new index. inUse reports whether searches use
-// the index.
+// checkRowsReady returns runner.ErrHeld until the rows include the batch's events, and rejects the events that the list
+// has dead-lettered. It also returns runner.ErrHeld while the rows have an earlier schema version than this program, or
+// are being replaced, because such rows would leave outdated documents in a new index. inUse reports whether searches
+// use the index.
 func (s session) checkRowsReady(ctx context.Context, batch *runner.Batch) (inUse bool, err error) {
 	list := states.Model{List: s.index.List}
 	var rowsReady, hasDeadLetters bool
@@ -185,7 +185,8 @@ func (s session) checkRowsReady(ctx context.Context, batch *runner.Batch) (inUse
 			WHERE v.state = 'building' AND v.projection = $1 AND x.projection = $7 AND x.version = $8),
 		EXISTS (SELECT FROM {meta}.parked WHERE projection = $1 AND partition = $3),
 		EXISTS (SELECT FROM `+s.table+` WHERE filled)`,
-		list.Name(), batch.Partition.Aggregate, batch.Partition.Number, batch.To.TopicID, batch.Events[len(batch.Events)-1].Offset,
+		list.Name(), batch.Partition.Aggregate, batch.Partition.Number, batch.To.TopicID,
+		batch.Events[len(batch.Events)-1].Offset,
 		list.SchemaVersion(), s.index.Name(), s.version).Scan(&rowsReady, &hasDeadLetters, &inUse)
 	switch {
 	case err != nil:
@@ -199,10 +200,10 @@ func (s session) checkRowsReady(ctx context.Context, batch *runner.Batch) (inUse
 	return inUse, nil
 }
 
-// skipAge is the age after which an event is skipped while a new index is filled, if the stream has later events. One of
-// the later events sends the document, so most documents are sent only once. Recent events are never skipped, so that a
-// stream that changes constantly is sent, too. Once searches use the index, no event is skipped, because searches rely
-// on the checkpoint.
+// skipAge is the age after which an event is skipped while a new index is filled, if the stream has later events. One
+// of the later events sends the document, so most documents are sent only once. Recent events are never skipped, so
+// that a stream that changes constantly is sent, too. Once searches use the index, no event is skipped, because
+// searches rely on the checkpoint.
 const skipAge = time.Hour
 
 // mirror sends the rows of the batch's streams, in as few requests as possible, because the server waits for its disk

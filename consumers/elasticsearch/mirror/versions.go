@@ -114,7 +114,8 @@ func (v *Versions) Versions(ctx context.Context) ([]rebuild.Version, error) {
 
 		if actualUUID, err := v.index.Client.UUID(ctx, name); err == nil && actualUUID != recordedUUID {
 			v.log.Warn("the search index was deleted or replaced", "index", name)
-			if _, err := v.store.Pool().Exec(ctx, "DROP TABLE IF EXISTS "+v.table(version.Number)+" CASCADE"); err != nil {
+			if _, err := v.store.Pool().Exec(ctx,
+				"DROP TABLE IF EXISTS "+v.table(version.Number)+" CASCADE"); err != nil {
 				return nil, fmt.Errorf("PostgreSQL: forget the search index %s: %w", name, err)
 			}
 
@@ -140,9 +141,10 @@ func (v *Versions) Versions(ctx context.Context) ([]rebuild.Version, error) {
 // maxLagDivisor defines when an index is close to its list: it lags by at most a thousandth of the list's offsets.
 const maxLagDivisor = 1000
 
-// markIfFilled lets searches use an index once it is filled. Until then, searches would miss streams. The index must have
-// reached the list's offsets from the previous call, and must also be close to the list's current offsets, because a
-// list that is being rebuilt gets far ahead within seconds. If Elasticsearch is unavailable, the next call tries again.
+// markIfFilled lets searches use an index once it is filled. Until then, searches would miss streams. The index must
+// have reached the list's offsets from the previous call, and must also be close to the list's current offsets, because
+// a list that is being rebuilt gets far ahead within seconds. If Elasticsearch is unavailable, the next call tries
+// again.
 func (v *Versions) markIfFilled(ctx context.Context, version int, name string) error {
 	pool := v.store.Pool()
 	listOffsets := map[int32]int64{}

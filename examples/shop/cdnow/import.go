@@ -14,26 +14,26 @@ import (
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
-// Import makes an order of each purchase, which is placed and paid on its date.
+// Import turns each purchase into an order that is placed and paid on the date of the purchase.
 var Import = producer.Import{Name: "cdnow", Read: func(r io.Reader) ([]producer.Imported, error) {
-	all, err := Parse(r)
-	out := make([]producer.Imported, 0, 2*len(all))
-	for i := range all {
-		out = append(out, all[i].commands()...)
+	purchases, err := Parse(r)
+	commands := make([]producer.Imported, 0, 2*len(purchases))
+	for i := range purchases {
+		commands = append(commands, purchases[i].commands()...)
 	}
 
-	return out, err
+	return commands, err
 }}
 
 func (p *Purchase) commands() []producer.Imported {
 	id := "cdnow-" + strconv.Itoa(p.N)
-	command := func(name string, body proto.Message, done string) producer.Imported {
+	command := func(name string, body proto.Message, duplicateCode string) producer.Imported {
 		return producer.Imported{
 			ID:            id + "-" + name,
 			Stream:        event.StreamID(id),
 			Time:          p.Date,
 			Body:          body,
-			DuplicateCode: done,
+			DuplicateCode: duplicateCode,
 		}
 	}
 	return []producer.Imported{

@@ -39,109 +39,122 @@ var header = []string{"customer_id", "date", "number_of_cds", "dollar_value"}
 const (
 	maxQuantity = 1_000_000 // limit of an order line
 	maxDollars  = 12        // limit of a money amount, in digits
-	maxCustomer = 32
-	maxLine     = 64 << 10
+	maxCustomer = 32        // in digits
+	maxLine     = 64 << 10  // in bytes
+	maxQuoted   = 40        // limit of the input that an error quotes, in bytes
 )
+
+// gzipMagic starts every gzip file.
+var gzipMagic = []byte{0x1f, 0x8b}
 
 // Parse reads a whole file, gzipped or plain, so that mistakes are found before anything is published. Its errors name
 // the line, counted from 1 and including the header, and wrap event.ErrMalformed.
 func Parse(r io.Reader) ([]Purchase, error) {
 	buffered := bufio.NewReader(r)
-	if magic, _ := buffered.Peek(2); bytes.Equal(magic, []byte{0x1f, 0x8b}) {
-		z, err := gzip.NewReader(buffered)
+	if magic, _ := buffered.Peek(len(gzipMagic)); bytes.Equal(magic, gzipMagic) {
+		unzipped, err := gzip.NewReader(buffered)
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", event.ErrMalformed, err)
 		}
-		defer func() { _ = z.Close() }() // it only repeats an error that reading has returned
-		buffered = bufio.NewReader(z)
+		defer func() { _ = unzipped.Close() }() // it only repeats an error that reading has returned
+		buffered = bufio.NewReader(unzipped)
 	}
 
 	lines := bufio.NewScanner(buffered)
 	lines.Buffer(nil, maxLine)
-	var all []Purchase
-	n := 0
-	bad := func(format string, args ...any) ([]Purchase, error) {
-		return nil, fmt.Errorf("%w: line %d: "+format, append([]any{event.ErrMalformed, n}, args...)...)
+	var purchases []Purchase
+	lineNumber := 0
+	malformed := func(format string, args ...any) ([]Purchase, error) {
+		return nil, fmt.Errorf("%w: line %d: "+format, append([]any{event.ErrMalformed, lineNumber}, args...)...)
 	}
 	for lines.Scan() {
-		n++
+		lineNumber++
 		fields := strings.Fields(lines.Text())
 		switch {
-		case n == 1:
+		case lineNumber == 1:
 			if !slices.Equal(fields, header) {
-				return bad("the file must begin with the header %q", strings.Join(header, " "))
+				return malformed("the file must begin with the header %q", strings.Join(header, " "))
 			}
 
 			continue
 		case len(fields) == 0:
 			continue
 		case len(fields) != len(header):
-			return bad("there are %d fields; there must be %d: %s",
+			return malformed("there are %d fields; there must be %d: %s",
 				len(fields), len(header), strings.Join(header, ", "))
 		}
 
-		p, err := parseLine(fields)
+		purchase, err := parseLine(fields)
 		if err != nil {
-			return bad("%w", err)
+			return malformed("%w", err)
 		}
 
-		p.N = len(all) + 1
-		all = append(all, p)
+		purchase.N = len(purchases) + 1
+		purchases = append(purchases, purchase)
 	}
 
 	if err := lines.Err(); err != nil {
-		n++
+		lineNumber++
 		if errors.Is(err, bufio.ErrTooLong) {
-			return bad("it has more than %d bytes", maxLine)
+			return malformed("it has more than %d bytes", maxLine)
 		}
 
-		return bad("%w", err)
+		return malformed("%w", err)
 	}
 
-	if n == 0 {
+	if lineNumber == 0 {
 		return nil, fmt.Errorf("%w: the file is empty", event.ErrMalformed)
 	}
 
-	return all, nil
+	return purchases, nil
 }
 
-func parseLine(f []string) (p Purchase, err error) {
-	if len(f[0]) > maxCustomer || !digits(f[0]) {
-		return p, fmt.Errorf("customer_id %q must be 1 to %d digits, such as 00001", clip(f[0]), maxCustomer)
+// parseLine parses the fields of a data line. It does not set N.
+func parseLine(fields []string) (Purchase, error) {
+	customer := fields[0]
+	if len(customer) > maxCustomer || !isDigits(customer) {
+		return Purchase{}, fmt.Errorf("customer_id %q must be 1 to %d digits, such as 00001",
+			truncate(customer), maxCustomer)
 	}
 
-	p.Customer = f[0]
-	if p.Date, err = time.Parse("20060102", f[1]); err != nil || !digits(f[1]) || p.Date.Year() < 1 {
-		return p, fmt.Errorf("date %q must be a date such as 19970101", clip(f[1]))
+	date, err := time.Parse("20060102", fields[1])
+	if err != nil || !isDigits(fields[1]) || date.Year() < 1 {
+		return Purchase{}, fmt.Errorf("date %q must be a date such as 19970101", truncate(fields[1]))
 	}
 
-	q, err := strconv.ParseInt(f[2], 10, 32)
-	if err != nil || q < 1 || q > maxQuantity || !digits(f[2]) {
-		return p, fmt.Errorf("number_of_cds %q must be a number from 1 to %d", clip(f[2]), maxQuantity)
+	quantity, err := strconv.ParseInt(fields[2], 10, 32)
+	if err != nil || quantity < 1 || quantity > maxQuantity || !isDigits(fields[2]) {
+		return Purchase{}, fmt.Errorf("number_of_cds %q must be a number from 1 to %d",
+			truncate(fields[2]), maxQuantity)
 	}
 
-	p.Quantity = int32(q)
-	if p.Cents, err = cents(f[3]); err != nil {
-		return p, err
+	price, err := parseCents(fields[3])
+	if err != nil {
+		return Purchase{}, err
 	}
 
-	return p, nil
+	return Purchase{Customer: customer, Date: date, Quantity: int32(quantity), Cents: price}, nil
 }
 
-// cents parses an amount in dollars with up to two decimals. It avoids floating-point numbers, which cannot represent
-// cents exactly.
-func cents(s string) (int64, error) {
-	whole, fraction, point := strings.Cut(s, ".")
-	if !digits(whole) || len(whole) > maxDollars || point && (!digits(fraction) || len(fraction) > 2) {
+// parseCents parses an amount in dollars with up to two decimals. It avoids floating-point numbers, which cannot
+// represent cents exactly.
+func parseCents(text string) (int64, error) {
+	whole, fraction, hasPoint := strings.Cut(text, ".")
+	validFraction := !hasPoint || (isDigits(fraction) && len(fraction) <= 2)
+	if !isDigits(whole) || len(whole) > maxDollars || !validFraction {
 		return 0, fmt.Errorf(
 			"dollar_value %q must be an amount such as 11.77, not negative and with at most %d digits before "+
-				"the point", clip(s), maxDollars)
+				"the point", truncate(text), maxDollars)
 	}
 
-	return strconv.ParseInt(whole+(fraction + "00")[:2], 10, 64)
+	for len(fraction) < 2 {
+		fraction += "0"
+	}
+
+	return strconv.ParseInt(whole+fraction, 10, 64)
 }
 
-func digits(s string) bool {
+func isDigits(s string) bool {
 	for i := range len(s) {
 		if s[i] < '0' || s[i] > '9' {
 			return false
@@ -151,9 +164,9 @@ func digits(s string) bool {
 	return s != ""
 }
 
-func clip(s string) string {
-	if len(s) > 40 {
-		return s[:40] + "…"
+func truncate(s string) string {
+	if len(s) > maxQuoted {
+		return s[:maxQuoted] + "…"
 	}
 
 	return s

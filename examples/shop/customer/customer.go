@@ -1,5 +1,5 @@
-// Package customer is the aggregate of customers and what they have bought. Its commands come only from a reactor to
-// paid orders.
+// Package customer is the aggregate of customers and their purchases. Its commands come only from a reactor that
+// handles paid orders.
 package customer
 
 import (
@@ -18,12 +18,12 @@ const Name = "customer"
 // 92,233,720,368,547,758.07. The meaning of the code never changes.
 const CodeAmountTooLarge = "amount_too_large"
 
-// Aggregate is the aggregate. The state of a customer without purchases has no orders.
+// Aggregate is the aggregate of customers. The state of a customer without purchases has no orders.
 var Aggregate = decider.New[*customerv1.CustomerState](Name,
 	decider.Handle(recordPurchase, decider.Internal), decider.Apply(purchaseRecorded),
 	decider.View(view), decider.OwnedByID(), decider.AnyFirst())
 
-// Schema contains the schemas, whose comments appear in the API's documentation.
+// Schema contains the .proto files, whose comments appear in the API's documentation.
 //
 //go:embed v1/*.proto
 var Schema embed.FS
@@ -33,51 +33,53 @@ var Schema embed.FS
 //go:embed customer.cedar
 var Policies string
 
-// Fields are what customers can be filtered and sorted by.
+// Fields are the fields by which customers can be filtered and sorted.
 var Fields = []string{"spent", "orders", "units", "first_purchase", "last_purchase"}
 
-// recordPurchase does not count an order again, even if the
-// command has another ID: a reactor that restarts from the beginning may send its commands twice.
+// recordPurchase counts each order only once, even if the command has a new ID, because a reactor that restarts from
+// the beginning may send its commands twice.
 func recordPurchase(
 	_ decider.Command,
-	s *customerv1.CustomerState,
-	c *customerv1.RecordPurchase,
+	state *customerv1.CustomerState,
+	cmd *customerv1.RecordPurchase,
 ) (decider.Events, error) {
-	if _, counted := slices.BinarySearch(s.GetOrderIds(), c.GetOrder()); counted {
+	if _, counted := slices.BinarySearch(state.GetOrderIds(), cmd.GetOrder()); counted {
 		return nil, nil
 	}
 
-	total, err := money.Of(c.GetTotal())
+	total, err := money.Of(cmd.GetTotal())
 	if err != nil {
-		return nil, rejectAmount(c.GetOrder(), err)
+		return nil, rejectAmount(cmd.GetOrder(), err)
 	}
 
-	if i := indexOf(s, total.Currency); i >= 0 {
-		spent, err := money.Of(s.GetSpent()[i])
-		if err == nil {
-			_, err = spent.Add(total)
-		}
+	if i := indexOf(state, total.Currency); i >= 0 {
+		spent, err := money.Of(state.GetSpent()[i])
 		if err != nil {
-			return nil, rejectAmount(c.GetOrder(), err)
+			return nil, rejectAmount(cmd.GetOrder(), err)
+		}
+
+		if _, err := spent.Add(total); err != nil {
+			return nil, rejectAmount(cmd.GetOrder(), err)
 		}
 	}
 
 	return decider.Events{&customerv1.PurchaseRecorded{
-		Order: c.GetOrder(), Total: total.Proto(), Units: c.GetUnits(), PurchasedAt: c.GetPurchasedAt(),
+		Order: cmd.GetOrder(), Total: total.Proto(), Units: cmd.GetUnits(), PurchasedAt: cmd.GetPurchasedAt(),
 	}}, nil
 }
 
 // view leaves out the counted orders, and separates the main currency, so that customers can be sorted by it.
-func view(s *customerv1.CustomerState) *customerv1.Customer {
-	c := &customerv1.Customer{
-		Orders:        s.GetOrders(),
-		Units:         s.GetUnits(),
-		FirstPurchase: s.GetFirstPurchase(),
-		LastPurchase:  s.GetLastPurchase(),
+func view(state *customerv1.CustomerState) *customerv1.Customer {
+	customer := &customerv1.Customer{
+		Orders:        state.GetOrders(),
+		Units:         state.GetUnits(),
+		FirstPurchase: state.GetFirstPurchase(),
+		LastPurchase:  state.GetLastPurchase(),
 	}
-	if spent := s.GetSpent(); len(spent) > 0 {
-		c.Spent, c.SpentOther = spent[0], spent[1:]
+	if spent := state.GetSpent(); len(spent) > 0 {
+		customer.Spent = spent[0]
+		customer.SpentOther = spent[1:]
 	}
 
-	return c
+	return customer
 }

@@ -15,11 +15,11 @@ import (
 
 // Errors of parsing and arithmetic.
 var (
-	// ErrTooLarge: the result does not fit into 63 bits of cents (92,233,720,368,547,758.07).
+	// ErrTooLarge means that the result does not fit into 63 bits of cents (92,233,720,368,547,758.07).
 	ErrTooLarge = errors.New("amount too large")
-	// ErrCurrency: the amounts have different currencies.
+	// ErrCurrency means that the amounts have different currencies.
 	ErrCurrency = errors.New("different currencies")
-	// ErrSyntax: the text is not an amount.
+	// ErrSyntax means that the text is not an amount.
 	ErrSyntax = errors.New("not an amount such as 11.77")
 )
 
@@ -35,7 +35,7 @@ func Of(m *typev1.Money) (Amount, error) {
 	return Amount{Cents: cents, Currency: m.GetCurrency()}, err
 }
 
-// Proto returns a as a message, always with two decimals.
+// Proto returns the amount as a message, always with two decimals.
 func (a Amount) Proto() *typev1.Money {
 	return &typev1.Money{Amount: Format(a.Cents), Currency: a.Currency}
 }
@@ -55,7 +55,7 @@ func (a Amount) Add(b Amount) (Amount, error) {
 	return Amount{Cents: a.Cents + b.Cents, Currency: a.Currency}, nil
 }
 
-// Times returns n times a; n must not be negative. Its error is ErrTooLarge.
+// Times multiplies the amount by n, which must not be negative. Its error is ErrTooLarge.
 func (a Amount) Times(n int64) (Amount, error) {
 	high, low := bits.Mul64(uint64(a.Cents), uint64(n))
 	if high != 0 || low > math.MaxInt64 {
@@ -67,24 +67,26 @@ func (a Amount) Times(n int64) (Amount, error) {
 
 // Parse parses "11.77", "11.7" or "11" into cents: decimal digits, optionally followed by a point and one or two more.
 // Its error is ErrSyntax or ErrTooLarge.
-func Parse(s string) (int64, error) {
-	whole, fraction, point := strings.Cut(s, ".")
-	if !digits(whole) || point && (!digits(fraction) || len(fraction) > 2) {
-		return 0, fmt.Errorf("%w: %.40q", ErrSyntax, s)
+func Parse(text string) (int64, error) {
+	whole, fraction, hasPoint := strings.Cut(text, ".")
+	validFraction := !hasPoint || (isDigits(fraction) && len(fraction) <= 2)
+	if !isDigits(whole) || !validFraction {
+		return 0, fmt.Errorf("%w: %.40q", ErrSyntax, text)
 	}
-	if len(fraction) < 2 {
-		fraction += "00"[len(fraction):]
+
+	for len(fraction) < 2 {
+		fraction += "0"
 	}
 
 	cents, err := strconv.ParseInt(whole+fraction, 10, 64)
 	if err != nil {
-		return 0, fmt.Errorf("%w: %.40s", ErrTooLarge, s)
+		return 0, fmt.Errorf("%w: %.40s", ErrTooLarge, text)
 	}
 
 	return cents, nil
 }
 
-func digits(s string) bool {
+func isDigits(s string) bool {
 	for i := range len(s) {
 		if s[i] < '0' || s[i] > '9' {
 			return false
@@ -104,5 +106,12 @@ func Format(cents int64) string {
 	}
 
 	b = strconv.AppendUint(b, magnitude/100, 10)
-	return string(append(b, '.', '0'+byte(magnitude%100/10), '0'+byte(magnitude%10)))
+	b = append(b, '.')
+	fraction := magnitude % 100
+	if fraction < 10 {
+		b = append(b, '0')
+	}
+
+	b = strconv.AppendUint(b, fraction, 10)
+	return string(b)
 }

@@ -102,7 +102,8 @@ func annotate(c decider.Command, s *State, cmd *orderv1.AnnotateOrder) (decider.
 	}, nil
 }
 
-// notNow rejects a command that the order's status does not allow. tooLate is the code if the order has gone further.
+// notNow rejects a command that the order's status does not allow. tooLate is the code if the order is past the
+// required status.
 func notNow(c decider.Command, s *State, tooLate string) error {
 	switch s.Status {
 	case absent:

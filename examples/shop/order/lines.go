@@ -13,7 +13,7 @@ import (
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
-// ordered is what AddLine and the lines of PlaceOrder have in common.
+// ordered contains the fields that AddLine and the lines of PlaceOrder share.
 type ordered interface {
 	GetSku() string
 	GetName() string
@@ -23,37 +23,44 @@ type ordered interface {
 }
 
 // lineOf returns the line with its total, which is either given or quantity times price.
-func lineOf(l ordered) (*orderv1.LineItem, money.Amount, error) {
-	amount, err := money.Amount{}, error(nil)
-	if l.GetTotal() != nil {
-		amount, err = money.Of(l.GetTotal())
-	} else if amount, err = money.Of(l.GetPrice()); err == nil {
-		amount, err = amount.Times(int64(l.GetQuantity()))
-	}
-
+func lineOf(line ordered) (*orderv1.LineItem, money.Amount, error) {
+	amount, err := lineTotal(line)
 	if err != nil {
-		return nil, money.Amount{}, rejectAmount("line "+l.GetSku(), err)
+		return nil, money.Amount{}, rejectAmount("line "+line.GetSku(), err)
 	}
 
 	return &orderv1.LineItem{
-		Sku:      l.GetSku(),
-		Name:     l.GetName(),
-		Quantity: l.GetQuantity(),
+		Sku:      line.GetSku(),
+		Name:     line.GetName(),
+		Quantity: line.GetQuantity(),
 		Total:    amount.Proto(),
 	}, amount, nil
+}
+
+func lineTotal(line ordered) (money.Amount, error) {
+	if line.GetTotal() != nil {
+		return money.Of(line.GetTotal())
+	}
+
+	price, err := money.Of(line.GetPrice())
+	if err != nil {
+		return money.Amount{}, err
+	}
+
+	return price.Times(int64(line.GetQuantity()))
 }
 
 // linesOf returns the lines of a new order, and their sum.
 func linesOf(ordered []*orderv1.Line) (lines []*orderv1.LineItem, total money.Amount, err error) {
 	lines = make([]*orderv1.LineItem, 0, len(ordered))
 	seen := make(map[string]bool, len(ordered))
-	for i, l := range ordered {
-		if seen[l.GetSku()] {
-			return nil, total, event.Reject(CodeLineExists, "sku %s appears twice", l.GetSku())
+	for i, requested := range ordered {
+		if seen[requested.GetSku()] {
+			return nil, total, event.Reject(CodeLineExists, "sku %s appears twice", requested.GetSku())
 		}
 
-		seen[l.GetSku()] = true
-		line, amount, err := lineOf(l)
+		seen[requested.GetSku()] = true
+		line, amount, err := lineOf(requested)
 		if err != nil {
 			return nil, total, err
 		}
@@ -62,7 +69,7 @@ func linesOf(ordered []*orderv1.Line) (lines []*orderv1.LineItem, total money.Am
 		}
 
 		if total, err = total.Add(amount); err != nil {
-			return nil, total, rejectAmount("line "+l.GetSku(), err)
+			return nil, total, rejectAmount("line "+requested.GetSku(), err)
 		}
 
 		lines = append(lines, line)
@@ -73,15 +80,15 @@ func linesOf(ordered []*orderv1.Line) (lines []*orderv1.LineItem, total money.Am
 
 // rejectAmount turns errors about the size and currency of amounts into rejections. Text that is not an amount does not
 // get here, because the schema's rules are checked first.
-func rejectAmount(what string, err error) error {
+func rejectAmount(subject string, err error) error {
 	switch {
 	case errors.Is(err, money.ErrTooLarge):
-		return event.Reject(CodeAmountTooLarge, "%s: %v", what, err)
+		return event.Reject(CodeAmountTooLarge, "%s: %v", subject, err)
 	case errors.Is(err, money.ErrCurrency):
-		return event.Reject(CodeCurrencyMismatch, "%s: all lines must have one currency: %v", what, err)
+		return event.Reject(CodeCurrencyMismatch, "%s: all lines must have one currency: %v", subject, err)
 	}
 
-	return fmt.Errorf("%s: %w", what, err)
+	return fmt.Errorf("%s: %w", subject, err)
 }
 
 func addLine(c decider.Command, s *State, cmd *orderv1.AddLine) (decider.Events, error) {
@@ -121,9 +128,9 @@ func removeLine(c decider.Command, s *State, cmd *orderv1.RemoveLine) (decider.E
 		return nil, notNow(c, s, CodeAlreadyPaid)
 	}
 
-	gone := indexOf(s, cmd.GetSku())
+	removed := indexOf(s, cmd.GetSku())
 	switch {
-	case gone < 0:
+	case removed < 0:
 		return nil, event.Reject(CodeLineNotFound, "order %s has no line with sku %s", c.Stream, cmd.GetSku())
 	case len(s.GetLines()) == 1:
 		return nil, event.Reject(CodeHasOneLine, "sku %s is the only line of order %s; cancel the order instead",
@@ -131,17 +138,19 @@ func removeLine(c decider.Command, s *State, cmd *orderv1.RemoveLine) (decider.E
 	}
 
 	total := money.Amount{Currency: s.GetTotal().GetCurrency()}
-	for i, l := range s.GetLines() {
-		if i == gone {
+	for i, line := range s.GetLines() {
+		if i == removed {
 			continue
 		}
 
-		amount, err := money.Of(l.GetTotal())
-		if err == nil {
-			total, err = total.Add(amount)
-		}
+		amount, err := money.Of(line.GetTotal())
 		if err != nil {
-			return nil, fmt.Errorf("line %s: %w", l.GetSku(), err)
+			return nil, fmt.Errorf("line %s: %w", line.GetSku(), err)
+		}
+
+		total, err = total.Add(amount)
+		if err != nil {
+			return nil, fmt.Errorf("line %s: %w", line.GetSku(), err)
 		}
 	}
 

@@ -7,13 +7,16 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 )
 
-// Revenue is a metric of decisions: what was paid.
+// Revenue is a metric of decisions: the sum of the payments.
 func Revenue(events []proto.Message) (sum float64) {
 	for _, e := range events {
-		if p, ok := e.(*orderv1.OrderPaid); ok {
-			if total, err := money.Of(p.GetTotal()); err == nil {
-				sum += float64(total.Cents) / 100
-			}
+		payment, ok := e.(*orderv1.OrderPaid)
+		if !ok {
+			continue
+		}
+
+		if total, err := money.Of(payment.GetTotal()); err == nil {
+			sum += float64(total.Cents) / 100
 		}
 	}
 

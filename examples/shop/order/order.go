@@ -18,13 +18,13 @@ const Name = "order"
 const MaxLines = 1000
 
 // MaxNotes is the maximum number of notes in an order. Without a limit, anyone who may add notes could make an order so
-// large that its commands become slow, and others queued behind them, too.
+// large that its commands become slow, and delay the commands that are queued behind them.
 const MaxNotes = 50
 
-// State is the state of an order. That of one that does not exist has no status.
+// State is the state of an order. An order that does not exist has no status.
 type State = orderv1.OrderState
 
-// Aggregate is the aggregate. Rejections have the codes of this package.
+// Aggregate is the aggregate of orders. Rejections have the codes of this package.
 var Aggregate = decider.New[*State](Name,
 	decider.Handle(place, decider.Example(example)),
 	decider.Handle(addLine), decider.Handle(removeLine),
@@ -38,9 +38,11 @@ var Aggregate = decider.New[*State](Name,
 
 	decider.Attributes(attributes), decider.Owner((*orderv1.PlaceOrder).GetCustomer))
 
-const example = `{"customer":"ada","lines":[{"sku":"cd-1","name":"Kind of Blue","quantity":2,"price":{"amount":"11.77","currency":"USD"}}],"notes":"leave it with the neighbour"}`
+const example = `{"customer":"ada",` +
+	`"lines":[{"sku":"cd-1","name":"Kind of Blue","quantity":2,"price":{"amount":"11.77","currency":"USD"}}],` +
+	`"notes":"leave it with the neighbour"}`
 
-// attributes are what policies know about an order.
+// attributes returns the attributes of an order that policies can use.
 func attributes(s *State) map[string]any {
 	total, _ := money.Of(s.GetTotal()) // zero before the order is placed
 	status := ""
@@ -56,13 +58,13 @@ func attributes(s *State) map[string]any {
 	}
 }
 
-// Fields and Texts are what orders can be filtered, sorted and searched by.
+// Fields and Texts name the fields of the list of orders: Fields for filtering and sorting, and Texts for search.
 var (
 	Fields = []string{"customer", "status", "total", "placed_at", "paid_at"}
 	Texts  = []string{"lines.name", "lines.sku", "customer", "notes.text"}
 )
 
-// Schema contains the schemas, whose comments appear in the API's documentation.
+// Schema contains the .proto files, whose comments appear in the API's documentation.
 //
 //go:embed v1/*.proto v2/*.proto
 var Schema embed.FS

@@ -6,7 +6,7 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 )
 
-// The variants. V1 serves. V2 exists to be compared with it.
+// These are the variants of the aggregate. V1 is the default, and V2 exists to be compared with it.
 const (
 	// V1 charges what the lines cost.
 	V1 = "v1"

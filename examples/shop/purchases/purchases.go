@@ -1,4 +1,4 @@
-// Package purchases has the reactor that records paid orders as purchases of their customers.
+// Package purchases contains the reactor that records paid orders as purchases of their customers.
 package purchases
 
 import (

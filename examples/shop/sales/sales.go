@@ -1,4 +1,4 @@
-// Package sales has the read model of what was paid on each day, and the query for it.
+// Package sales contains the projection of the sales of each day, and its query.
 package sales
 
 import (
@@ -19,8 +19,8 @@ import (
 //go:embed *.sql
 var tables embed.FS
 
-// Daily is the read model of paid orders by day and currency. Each partition adds to its own rows, so they need no
-// order.
+// Daily is the projection of paid orders by day and currency. Each partition updates separate rows, so partitions can
+// be applied in parallel.
 var Daily = postgres.Spec{
 	Name:          "daily_sales",
 	SchemaVersion: 1,
@@ -30,14 +30,15 @@ var Daily = postgres.Spec{
 		postgres.On(func(q *pgx.Batch, e *event.Recorded, paid *orderv1.OrderPaid) {
 			q.Queue(`INSERT INTO partition_sales AS s (day, currency, partition, orders, units, revenue_cents)
 			VALUES ($1::timestamp::date, $2, $3, 1, $4, (100 * $5::text::numeric)::bigint)
-			ON CONFLICT (day, currency, partition) DO UPDATE SET orders = s.orders + 1, units = s.units + excluded.units,
+			ON CONFLICT (day, currency, partition) DO UPDATE
+			SET orders = s.orders + 1, units = s.units + excluded.units,
 				revenue_cents = s.revenue_cents + excluded.revenue_cents`,
 				e.Time.UTC(), paid.GetTotal().GetCurrency(), e.Partition, paid.GetUnits(), paid.GetTotal().GetAmount())
 		}),
 	},
 }
 
-// Day contains the orders that were paid on a day in one currency.
+// Day summarizes the orders that were paid on a day in one currency.
 type Day struct {
 	Date    string `json:"date" format:"date"`
 	Orders  int64  `json:"orders"`
@@ -51,28 +52,29 @@ type Money struct {
 	Currency string `json:"currency"`
 }
 
-// Days is the answer of ByDay.
+// Days is the response of ByDay.
 type Days struct {
 	Items []Day `json:"items" doc:"By date and currency. Days without sales are left out."`
 }
 
-// ByDay is the query for the sales of some days.
+// ByDay is the query for the sales of a range of days.
 var ByDay = query.Spec[Days]{
 	Path: "/v1/sales/daily", Model: Daily.Name, Summary: "Get paid orders by the day on which they were paid, in UTC.",
 	Params: map[string]string{"from": "First day, such as 1997-01-31.", "to": "Last day, inclusive."},
 	Handle: func(ctx context.Context, r *query.Request) (Days, error) {
-		from, err := day(r, "from", "0001-01-01")
+		from, err := dateParam(r, "from", "0001-01-01")
 		if err != nil {
 			return Days{}, err
 		}
 
-		to, err := day(r, "to", "9999-12-31")
+		to, err := dateParam(r, "to", "9999-12-31")
 		if err != nil {
 			return Days{}, err
 		}
 
 		rows, _ := r.Tx.Query(ctx,
-			`SELECT day::text, orders, units, revenue_cents, currency FROM daily_sales WHERE day BETWEEN $1 AND $2 ORDER BY day, currency`, from, to)
+			`SELECT day::text, orders, units, revenue_cents, currency FROM daily_sales
+			WHERE day BETWEEN $1 AND $2 ORDER BY day, currency`, from, to)
 		items, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (d Day, err error) {
 			var cents int64
 			err = row.Scan(&d.Date, &d.Orders, &d.Units, &cents, &d.Revenue.Currency)
@@ -83,17 +85,17 @@ var ByDay = query.Spec[Days]{
 	},
 }
 
-// day returns the parameter with that name.
-func day(r *query.Request, name, otherwise string) (time.Time, error) {
-	text := otherwise
+// dateParam parses the date in a request parameter, or fallback if the parameter is missing.
+func dateParam(r *query.Request, name, fallback string) (time.Time, error) {
+	text := fallback
 	if r.Params.Has(name) {
 		text = r.Params.Get(name)
 	}
 
-	t, err := time.Parse(time.DateOnly, text)
+	date, err := time.Parse(time.DateOnly, text)
 	if err != nil {
-		return t, fmt.Errorf("%w: %s: %.40q is not a date such as 1997-01-31", event.ErrMalformed, name, text)
+		return date, fmt.Errorf("%w: %s: %.40q is not a date such as 1997-01-31", event.ErrMalformed, name, text)
 	}
 
-	return t, nil
+	return date, nil
 }

@@ -46,23 +46,30 @@ type Shopper struct {
 	buys, adds, leaves float64
 }
 
+// A basket contains 1 to maxItems items, whose prices are uniformly distributed. The prices are in cents.
+const (
+	maxItems   = 3
+	minPrice   = 400
+	priceRange = 1100
+)
+
 // New returns the n-th customer of a seed.
 func New(seed uint64, n int) Shopper {
-	r := rand.New(rand.NewPCG(seed, uint64(n)))
+	random := rand.New(rand.NewPCG(seed, uint64(n)))
 	name := strconv.FormatUint(seed, 10) + "-" + strconv.Itoa(n)
-	s := Shopper{ID: "shopper-" + name, Order: "shop-" + name}
-	for range 1 + r.IntN(3) {
-		s.Items = append(s.Items, 400+r.Int64N(1100))
+	shopper := Shopper{ID: "shopper-" + name, Order: "shop-" + name}
+	for range 1 + random.IntN(maxItems) {
+		shopper.Items = append(shopper.Items, minPrice+random.Int64N(priceRange))
 	}
 
-	s.extra = 400 + r.Int64N(1100)
-	s.buys = r.Float64()
-	s.adds = r.Float64()
-	s.leaves = r.Float64()
-	return s
+	shopper.extra = minPrice + random.Int64N(priceRange)
+	shopper.buys = random.Float64()
+	shopper.adds = random.Float64()
+	shopper.leaves = random.Float64()
+	return shopper
 }
 
-// Response is what a customer does after seeing what the order costs.
+// Response is a customer's reaction to the cost of the order.
 type Response struct {
 	// Add is the price of an additional item, in cents; 0 if there is none.
 	Add int64
@@ -72,24 +79,24 @@ type Response struct {
 
 // Respond returns what the customer does under a variant of order. With order.V2, there is a fee below
 // order.FreeShippingFrom.
-func (s Shopper) Respond(variant string, p People) Response {
+func (s Shopper) Respond(variant string, people People) Response {
 	total := int64(0)
-	for _, i := range s.Items {
-		total += i
+	for _, price := range s.Items {
+		total += price
 	}
 
-	out := Response{Pays: s.buys < p.Buy}
-	if variant != order.V2 || total >= order.FreeShippingFrom || !out.Pays {
-		return out
+	response := Response{Pays: s.buys < people.Buy}
+	if variant != order.V2 || total >= order.FreeShippingFrom || !response.Pays {
+		return response
 	}
 
-	if s.adds < p.TopUp && total+s.extra >= order.FreeShippingFrom {
-		out.Add = s.extra
-		return out
+	if s.adds < people.TopUp && total+s.extra >= order.FreeShippingFrom {
+		response.Add = s.extra
+		return response
 	}
 
-	out.Pays = s.leaves >= p.Leave
-	return out
+	response.Pays = s.leaves >= people.Leave
+	return response
 }
 
 // amount returns a price in the form that the API expects.

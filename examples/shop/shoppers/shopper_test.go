@@ -86,12 +86,12 @@ func TestResponses(t *testing.T) {
 	}
 }
 
-// shop answers batches of commands.
+// shop responds to batches of commands.
 type shop struct {
 	mu      sync.Mutex
 	lines   []line
 	refuses string
-	// late is the number of requests that are answered with a timeout.
+	// late is the number of requests that end with a timeout.
 	late int
 }
 
@@ -175,7 +175,7 @@ func TestVisits(t *testing.T) {
 	}
 }
 
-// If the shop does not answer in time, the same commands are sent again, up to a maximum number of attempts.
+// If the shop does not respond in time, the same commands are sent again, up to a maximum number of attempts.
 func TestABusyShopIsAskedAgain(t *testing.T) {
 	s := &shop{late: 2}
 	v := Visits{Seed: 1, Customers: 3, People: people, Variant: func(string) string { return order.V1 }, Send: s.send}
@@ -183,7 +183,7 @@ func TestABusyShopIsAskedAgain(t *testing.T) {
 		t.Errorf("%+v, %v", r, err)
 	}
 
-	s.late = attempts
+	s.late = maxAttempts
 	if _, err := v.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "outcome_unknown") {
 		t.Error(err)
 	}

@@ -17,10 +17,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 )
 
-// batch is the number of customers per request. Each sends at most three commands.
-const batch = 100
+// batchSize is the number of customers per request. Each sends at most three commands.
+const batchSize = 100
 
-// Visits lets customers come to a shop.
+// Visits simulates the visits of customers to a shop.
 type Visits struct {
 	// Seed and Customers determine the customers, who are the same each time.
 	Seed      uint64
@@ -31,7 +31,7 @@ type Visits struct {
 	Occasion string
 	// Variant returns the variant that a customer sees.
 	Variant func(customer string) string
-	// Send sends a batch of commands to the HTTP API, one per line, and returns an answer for each, also one per line.
+	// Send sends a batch of commands to the HTTP API, one per line, and returns one line of response for each.
 	Send func(ctx context.Context, lines []byte) ([]byte, error)
 	// Concurrent is the number of concurrent requests (default 1).
 	Concurrent int
@@ -58,15 +58,15 @@ type line struct {
 	Data      any    `json:"data,omitempty"`
 }
 
-// answer has the fields of an answer that are used here.
-type answer struct {
+// commandResult contains the fields of the response to a command that this package uses.
+type commandResult struct {
 	Status   int    `json:"status"`
 	Code     string `json:"code"`
 	Detail   string `json:"detail"`
 	Position string `json:"position"`
 }
 
-// Run lets the customers come. A run that was interrupted can be repeated, because commands have the same IDs each
+// Run simulates the visits. A run that was interrupted can be repeated, because commands have the same IDs each
 // time and are applied only once. It returns an error if a request fails or a command is not accepted.
 func (v *Visits) Run(ctx context.Context) (Report, error) {
 	if err := v.People.Check(); err != nil {
@@ -75,11 +75,11 @@ func (v *Visits) Run(ctx context.Context) (Report, error) {
 
 	var mu sync.Mutex
 	report := Report{Latest: map[string]event.Position{}}
-	group, going := errgroup.WithContext(ctx)
+	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(max(1, v.Concurrent))
-	for from := 0; from < v.Customers && going.Err() == nil; from += batch {
+	for from := 0; from < v.Customers && groupCtx.Err() == nil; from += batchSize {
 		group.Go(func() error {
-			part, err := v.visit(going, from, min(from+batch, v.Customers))
+			part, err := v.visit(groupCtx, from, min(from+batchSize, v.Customers))
 			mu.Lock()
 			defer mu.Unlock()
 			report.add(part)
@@ -87,22 +87,21 @@ func (v *Visits) Run(ctx context.Context) (Report, error) {
 		})
 	}
 
-	err := group.Wait()
-	if err == nil {
-		err = ctx.Err()
+	if err := group.Wait(); err != nil {
+		return report, err
 	}
 
-	return report, err
+	return report, ctx.Err()
 }
 
-func (r *Report) add(p Report) {
-	r.Customers += p.Customers
-	r.Paid += p.Paid
-	r.Cancelled += p.Cancelled
-	r.ToppedUp += p.ToppedUp
-	for partition, at := range p.Latest {
-		if r.Latest[partition].Offset <= at.Offset {
-			r.Latest[partition] = at
+func (r *Report) add(other Report) {
+	r.Customers += other.Customers
+	r.Paid += other.Paid
+	r.Cancelled += other.Cancelled
+	r.ToppedUp += other.ToppedUp
+	for partition, position := range other.Latest {
+		if r.Latest[partition].Offset <= position.Offset {
+			r.Latest[partition] = position
 		}
 	}
 }
@@ -110,50 +109,50 @@ func (r *Report) add(p Report) {
 // visit sends one request with the commands of the customers from (inclusive) to to (exclusive).
 func (v *Visits) visit(ctx context.Context, from, to int) (Report, error) {
 	var lines bytes.Buffer
-	out := json.NewEncoder(&lines)
+	encoder := json.NewEncoder(&lines)
 	sent := []line{}
-	r := Report{Latest: map[string]event.Position{}}
+	report := Report{Latest: map[string]event.Position{}}
 	for n := from; n < to; n++ {
-		s := New(v.Seed, n)
+		shopper := New(v.Seed, n)
 		if v.Occasion != "" {
-			s.Order += "-" + v.occasion()
+			shopper.Order += "-" + v.occasion()
 		}
 
-		all, response := s.lines(v.Variant(s.ID), v.People)
-		for _, l := range all {
-			if err := out.Encode(l); err != nil {
-				return r, err
+		commands, response := shopper.lines(v.Variant(shopper.ID), v.People)
+		for _, command := range commands {
+			if err := encoder.Encode(command); err != nil {
+				return report, err
 			}
 		}
 
-		sent = append(sent, all...)
-		r.Customers++
+		sent = append(sent, commands...)
+		report.Customers++
 		switch {
 		case !response.Pays:
-			r.Cancelled++
+			report.Cancelled++
 		case response.Add > 0:
-			r.ToppedUp++
-			fallthrough
+			report.ToppedUp++
+			report.Paid++
 		default:
-			r.Paid++
+			report.Paid++
 		}
 	}
 
-	answers, err := v.ask(ctx, lines.Bytes(), sent)
+	results, err := v.sendUntilAccepted(ctx, lines.Bytes(), sent)
 	if err != nil {
 		return Report{}, err
 	}
 
-	for _, a := range answers {
-		at, err := event.ParsePosition(a.Position)
+	for _, result := range results {
+		position, err := event.ParsePosition(result.Position)
 		if err != nil {
 			return Report{}, err
 		}
 
-		r.add(Report{Latest: map[string]event.Position{strconv.Itoa(int(at.Partition)): at}})
+		report.add(Report{Latest: map[string]event.Position{strconv.Itoa(int(position.Partition)): position}})
 	}
 
-	return r, nil
+	return report, nil
 }
 
 // occasion returns a short hash of Occasion, because it is part of the command IDs.
@@ -163,60 +162,64 @@ func (v *Visits) occasion() string {
 	return fmt.Sprintf("%08x", h.Sum32())
 }
 
-// attempts is how often a request is sent if its commands are not decided in time, because the shop is busy.
-const attempts = 5
+// maxAttempts is how often a request is sent if its commands are not decided in time, because the shop is busy.
+const maxAttempts = 5
 
-// ask sends the commands until all are accepted. They have the same IDs each time, so none is applied twice. It
-// returns an error if a request fails or a command is refused.
-func (v *Visits) ask(ctx context.Context, lines []byte, sent []line) ([]answer, error) {
+// retryDelay is the pause after the first attempt. The pause grows linearly.
+const retryDelay = 200 * time.Millisecond
+
+// sendUntilAccepted sends the commands until all are accepted. They have the same IDs each time, so none is applied
+// twice. It returns an error if a request fails or a command is not accepted.
+func (v *Visits) sendUntilAccepted(ctx context.Context, lines []byte, sent []line) ([]commandResult, error) {
 	for attempt := 1; ; attempt++ {
 		text, err := v.Send(ctx, lines)
 		if err != nil {
 			return nil, err
 		}
 
-		answers, late, err := read(text, sent)
-		if err == nil || !late || attempt == attempts {
-			return answers, err
+		results, temporary, err := parseResults(text, sent)
+		if err == nil || !temporary || attempt == maxAttempts {
+			return results, err
 		}
 
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
-		case <-time.After(time.Duration(attempt) * 200 * time.Millisecond):
+		case <-time.After(time.Duration(attempt) * retryDelay):
 		}
 	}
 }
 
-// read parses the answers to the commands in sent. late reports that the error may be temporary, so that the same
-// commands can be sent again.
-func read(text []byte, sent []line) (answers []answer, late bool, err error) {
-	all := bytes.Split(bytes.TrimSpace(text), []byte("\n"))
-	if len(all) != len(sent) {
-		return nil, false, fmt.Errorf("%w: %d lines were sent, but %d were answered",
-			event.ErrCorrupt, len(sent), len(all))
+// parseResults parses the responses to the commands in sent. temporary reports that the error may be temporary, so that
+// the same commands can be sent again.
+func parseResults(text []byte, sent []line) (results []commandResult, temporary bool, err error) {
+	lines := bytes.Split(bytes.TrimSpace(text), []byte("\n"))
+	if len(lines) != len(sent) {
+		return nil, false, fmt.Errorf("%w: %d lines were sent, but the response has %d",
+			event.ErrCorrupt, len(sent), len(lines))
 	}
 
-	for i, b := range all {
-		var a answer
-		if err := json.Unmarshal(b, &a); err != nil {
-			return nil, false, fmt.Errorf("answer to %s of %s: %w", sent[i].Command, sent[i].ID, err)
+	for i, data := range lines {
+		var result commandResult
+		if err := json.Unmarshal(data, &result); err != nil {
+			return nil, false, fmt.Errorf("response to %s of %s: %w", sent[i].Command, sent[i].ID, err)
 		}
 
-		if a.Status != http.StatusOK {
-			late := a.Status == http.StatusServiceUnavailable || a.Status == http.StatusGatewayTimeout
-			return nil, late, fmt.Errorf("%s of %s: %s (%s)", sent[i].Command, sent[i].ID, a.Detail, a.Code)
+		if result.Status != http.StatusOK {
+			temporary := result.Status == http.StatusServiceUnavailable || result.Status == http.StatusGatewayTimeout
+			return nil, temporary, fmt.Errorf("%s of %s: %s (%s)",
+				sent[i].Command, sent[i].ID, result.Detail, result.Code)
 		}
 
-		answers = append(answers, a)
+		results = append(results, result)
 	}
 
-	return answers, false, nil
+	return results, false, nil
 }
 
 // lines returns the commands of a customer, who places the order, sees what it costs, and responds.
-func (s Shopper) lines(variant string, p People) ([]line, Response) {
-	send := func(command string, data any) line {
+func (s Shopper) lines(variant string, people People) ([]line, Response) {
+	newLine := func(command string, data any) line {
 		return line{
 			Aggregate: order.Name,
 			ID:        s.Order,
@@ -236,20 +239,20 @@ func (s Shopper) lines(variant string, p People) ([]line, Response) {
 		})
 	}
 
-	r := s.Respond(variant, p)
-	all := []line{send("place", map[string]any{"customer": s.ID, "lines": items})}
-	if r.Add > 0 {
-		all = append(all, send("add-line", map[string]any{
+	response := s.Respond(variant, people)
+	commands := []line{newLine("place", map[string]any{"customer": s.ID, "lines": items})}
+	if response.Add > 0 {
+		commands = append(commands, newLine("add-line", map[string]any{
 			"sku":      "cd-more",
 			"name":     "CD",
 			"quantity": 1,
-			"price":    amount(r.Add),
+			"price":    amount(response.Add),
 		}))
 	}
 
-	if r.Pays {
-		return append(all, send("pay", nil)), r
+	if response.Pays {
+		return append(commands, newLine("pay", nil)), response
 	}
 
-	return append(all, send("cancel", map[string]any{"reason": "too expensive"})), r
+	return append(commands, newLine("cancel", map[string]any{"reason": "too expensive"})), response
 }

@@ -35,7 +35,8 @@ func (c *Client) CheckAccess(ctx context.Context, needsWrite bool) error {
 	_, err = c.List(ctx, "")
 	if lacksPrivileges || IsStatus(err, http.StatusForbidden) {
 		role, _ := json.Marshal(object{"indices": []object{needed}}) // cannot fail: needed was marshaled above
-		return fmt.Errorf("%w: the user at %s lacks privileges; it needs this role:\n%s", event.ErrConfig, c.server, role)
+		return fmt.Errorf("%w: the user at %s lacks privileges; it needs this role:\n%s",
+			event.ErrConfig, c.server, role)
 	}
 
 	return err

@@ -228,7 +228,8 @@ func (c *Client) responseError(status int, response []byte) error {
 	if json.Unmarshal(response, &body) == nil {
 		var item ItemError
 		if json.Unmarshal(body.Error, &item) == nil {
-			responseErr.Type, responseErr.Reason = item.Type, item.reason()
+			responseErr.Type = item.Type
+			responseErr.Reason = item.reason()
 		}
 	}
 
@@ -238,7 +239,8 @@ func (c *Client) responseError(status int, response []byte) error {
 
 	switch {
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
-		return fmt.Errorf("%w: Elasticsearch at %s rejected the credentials; check the setting elasticsearch.api_key: %w",
+		return fmt.Errorf(
+			"%w: Elasticsearch at %s rejected the credentials; check the setting elasticsearch.api_key: %w",
 			event.ErrUnavailable, c.server, responseErr)
 	case status == http.StatusTooManyRequests, status >= http.StatusInternalServerError:
 		return fmt.Errorf("%w: Elasticsearch at %s: %w", event.ErrUnavailable, c.server, responseErr)

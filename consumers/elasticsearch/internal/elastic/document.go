@@ -130,8 +130,8 @@ func appendValue(b []byte, f listing.Field, text string) []byte {
 // maxTerm is the number of characters of a text that are indexed as they are.
 const maxTerm = 100
 
-// Term returns the term for the whole of a text. A long text is shortened and ends in a hash, because Lucene rejects terms of more than
-// 32,766 bytes.
+// Term returns the term for the whole of a text. A long text is shortened and ends in a hash, because Lucene rejects
+// terms of more than 32,766 bytes.
 func Term(text string) string {
 	if utf8.RuneCountInString(text) <= maxTerm {
 		return text
@@ -157,7 +157,8 @@ func truncate(text string) string {
 // NaN is the value that represents NaN in the index. No number is indexed as this value.
 const NaN = math.MaxFloat64
 
-// parseFloat parses a number, and limits it to the range that JSON can hold. NaN is greater than all numbers, as in PostgreSQL.
+// parseFloat parses a number, and limits it to the range that JSON can hold. NaN is greater than all numbers, as in
+// PostgreSQL.
 func parseFloat(text string) float64 {
 	f, _ := strconv.ParseFloat(text, 64) // 0 if it is not a number, and infinite if it is too large
 	if math.IsNaN(f) {

@@ -89,6 +89,7 @@ func (c *Client) Create(ctx context.Context, name string, list *listing.List) (u
 	if err != nil {
 		return "", err
 	}
+
 	if uuid == "" {
 		return "", fmt.Errorf("%w: the server at %s does not have the search index %s that it has just created",
 			event.ErrUnavailable, c.server, name)
@@ -97,8 +98,8 @@ func (c *Client) Create(ctx context.Context, name string, list *listing.List) (u
 	return uuid, nil
 }
 
-// writeAlias returns the alias through which documents are written. Requests require the alias, so that a late request does
-// not make Elasticsearch recreate a deleted index.
+// writeAlias returns the alias through which documents are written. Requests require the alias, so that a late request
+// does not make Elasticsearch recreate a deleted index.
 func writeAlias(name string) string { return name + "-write" }
 
 // UUID returns the UUID of an index, which differs if it was recreated. It is empty if there is no such index.

@@ -1,4 +1,4 @@
-// Package desk adds a read model, a query, a reactor and policies to the tickets of a help desk.
+// Package desk adds a projection, a query, a reactor and policies to the tickets of a help desk.
 package desk
 
 import (
@@ -23,7 +23,7 @@ var tables embed.FS
 //go:embed desk.cedar
 var Policies string
 
-// OpenTickets is a read model that counts each customer's open tickets.
+// OpenTickets is a projection that counts each customer's open tickets.
 var OpenTickets = postgres.Spec{
 	// raise SchemaVersion when the tables or the statements change
 	Name: "open_tickets", SchemaVersion: 1, Migrations: tables,

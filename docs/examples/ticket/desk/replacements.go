@@ -7,7 +7,7 @@ import (
 	ticketv1 "example.com/shop/ticket/v1"
 )
 
-// Replacements is a reactor that closes the ticket that a new one replaces. It ignores events from before its first
+// Replacements is a reactor that closes a ticket when a new ticket replaces it. It ignores events from before its first
 // start.
 var Replacements = reactor.Spec{Name: "replacements", First: reactor.End, On: []reactor.Handler{
 	reactor.On(func(_ *event.Recorded, opened *ticketv1.Opened) (event.StreamID, *ticketv1.Close) {

@@ -7,8 +7,8 @@ import (
 	devicev1 "example.com/shop/device/v1"
 )
 
-// Serials is a reactor that keeps serial numbers unique: it claims that of a new device, and withdraws the device if
-// another one has it.
+// Serials is a reactor that keeps serial numbers unique. It claims the number of a new device, and withdraws the
+// device if another device already has the number.
 var Serials = reactor.Spec{Name: "serial_numbers", First: reactor.Start, On: []reactor.Handler{
 	reactor.On(func(e *event.Recorded, registered *devicev1.Registered) (event.StreamID, *devicev1.Claim) {
 		return event.StreamID(registered.GetSerialNumber()), &devicev1.Claim{Device: string(e.Stream)}

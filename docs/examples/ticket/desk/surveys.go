@@ -17,7 +17,7 @@ var Surveys = subscribe.Spec{Name: "surveys", On: []subscribe.Handler{
 	}),
 }}
 
-// Send sends a mail. It can get one twice, with the same ID.
+// Send sends a mail. It may be called twice with the same ID.
 var Send = func(ctx context.Context, id, text string) error {
 	slog.InfoContext(ctx, text, "id", id)
 	return nil

@@ -10,7 +10,7 @@ import (
 	devicev1 "example.com/shop/device/v1"
 )
 
-// Schema contains the schema, whose comments appear in the API's documentation.
+// Schema contains the .proto files, whose comments appear in the API's documentation.
 //
 //go:embed v1/*.proto
 var Schema embed.FS
@@ -30,7 +30,7 @@ func register(c decider.Command, _ *devicev1.Device, cmd *devicev1.Register) (de
 	if c.Version > 0 {
 		return nil, event.Reject("device_exists", "device %s already exists", c.Stream)
 	}
-	if event.CheckStreamID(cmd.SerialNumber) != nil { // it names a stream
+	if event.CheckStreamID(cmd.SerialNumber) != nil { // the number becomes a stream ID
 		return nil, event.Reject("serial_number_invalid", "%q is not a valid serial number", cmd.SerialNumber)
 	}
 

@@ -21,6 +21,6 @@ func claim(_ decider.Command, s *devicev1.Serial, cmd *devicev1.Claim) (decider.
 		return decider.Events{&devicev1.Claimed{Device: cmd.Device}}, nil
 	}
 
-	// This is an event and no rejection, because a reactor waits for it.
+	// This is an event instead of a rejection, because a reactor must handle it.
 	return decider.Events{&devicev1.Refused{Device: cmd.Device, TakenBy: s.Device}}, nil
 }

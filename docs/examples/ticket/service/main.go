@@ -1,4 +1,4 @@
-// Command service is an application with a custom router and login, which gets its tickets from cqrsflow.
+// Command service is an application with a custom router and login that uses cqrsflow for its tickets.
 package main
 
 import (
@@ -37,7 +37,7 @@ func main() {
 	}
 }
 
-// login is a STUB: it believes any name, and checks no password. Put your own login here.
+// login is a STUB: it accepts any name, and checks no password. Put your own login here.
 func login(r *http.Request) (principal.Principal, error) {
 	name, _, ok := r.BasicAuth()
 	if !ok {

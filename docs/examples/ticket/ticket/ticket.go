@@ -10,7 +10,7 @@ import (
 	ticketv1 "example.com/shop/ticket/v1"
 )
 
-// Schema contains the schema, whose comments appear in the API's documentation.
+// Schema contains the .proto files, whose comments appear in the API's documentation.
 //
 //go:embed v1/*.proto
 var Schema embed.FS
@@ -60,5 +60,6 @@ func opened(s *ticketv1.State, e *ticketv1.Opened) {
 }
 
 func closed(s *ticketv1.State, _ *ticketv1.Closed) {
-	s.Closed, s.Until = true, nil // the deadline is gone
+	s.Closed = true
+	s.Until = nil // cancels the deadline
 }

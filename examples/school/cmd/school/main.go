@@ -1,4 +1,4 @@
-// Command school is the sample school inside a service with a router and a login of its own, at http://localhost:8000.
+// Command school is the sample school inside a service with a custom router and login, at http://localhost:8000.
 // With arguments, it is the school's command line instead: `school publish acme/student/ada enrol '{"course": "go"}'`.
 package main
 
@@ -22,7 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/school"
 )
 
-// pages has a roster that updates itself by a live query. It is a static file.
+// pages contains a roster that updates itself by a live query. It is a static file.
 //
 //go:embed roster.html
 var pages embed.FS
@@ -46,14 +46,14 @@ func serve(parts []cqrsflow.Part) error {
 
 	mux := http.NewServeMux()
 	mux.Handle("/", app)
-	mux.Handle("GET /login", askBrowser(http.RedirectHandler("/console/", http.StatusSeeOther)))
-	mux.Handle("GET /roster.html", askBrowser(http.FileServerFS(pages)))
+	mux.Handle("GET /login", requireLogin(http.RedirectHandler("/console/", http.StatusSeeOther)))
+	mux.Handle("GET /roster.html", requireLogin(http.FileServerFS(pages)))
 	server := &http.Server{Addr: "localhost:8000", Handler: mux, ReadHeaderTimeout: 10 * time.Second}
 	go func() { log.Fatal(server.ListenAndServe()) }()
 	return app.Run(ctx)
 }
 
-// login is a STUB: it believes any name of the form user@organisation, and checks no password. Put your own login here.
+// login is a STUB: it accepts any name of the form user@organisation, and checks no password. Put your own login here.
 func login(r *http.Request) (principal.Principal, error) {
 	name, _, _ := r.BasicAuth()
 	user, organisation, ok := strings.Cut(name, "@")
@@ -69,8 +69,8 @@ func login(r *http.Request) (principal.Principal, error) {
 	return who, nil
 }
 
-// askBrowser makes a browser ask for a name before it gets a page.
-func askBrowser(page http.Handler) http.Handler {
+// requireLogin makes the browser prompt for a name before the page is served.
+func requireLogin(page http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, err := login(r); err != nil {
 			w.Header().Set("WWW-Authenticate", `Basic realm="user@organisation"`)

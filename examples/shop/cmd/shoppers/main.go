@@ -1,5 +1,5 @@
-// Command shoppers lets simulated customers come to a running shop that tries a shipping fee in an experiment. With the
-// same seed, the same customers come, and change nothing.
+// Command shoppers sends simulated customers to a running shop that tests a shipping fee in an experiment. A second run
+// with the same seed sends the same commands, and changes nothing.
 package main
 
 import (
@@ -13,13 +13,14 @@ import (
 )
 
 func main() {
-	v := shoppers.Visits{Concurrent: 4}
-	flag.IntVar(&v.Customers, "customers", 6000, "number of customers, with one order each")
-	flag.Uint64Var(&v.Seed, "seed", 1, "determines the customers")
-	flag.Float64Var(&v.People.Buy, "buy", 0.55, "share of customers who pay if there is no fee")
-	flag.Float64Var(&v.People.TopUp, "top-up", 0.4,
+	visits := shoppers.Visits{Concurrent: 4}
+	flag.IntVar(&visits.Customers, "customers", 6000, "number of customers, with one order each")
+	flag.Uint64Var(&visits.Seed, "seed", 1, "determines the customers")
+	flag.Float64Var(&visits.People.Buy, "buy", 0.55, "share of customers who pay if there is no fee")
+	flag.Float64Var(&visits.People.TopUp, "top-up", 0.4,
 		"share of the customers facing a fee who buy one more item to avoid it")
-	flag.Float64Var(&v.People.Leave, "leave", 0.03, "share of the customers charged a fee who leave instead of paying")
+	flag.Float64Var(&visits.People.Leave, "leave", 0.03,
+		"share of the customers charged a fee who leave instead of paying")
 	flag.Usage = func() {
 		fmt.Fprintln(flag.CommandLine.Output(), "usage: shoppers [flags] EXPERIMENT")
 		flag.PrintDefaults()
@@ -30,35 +31,45 @@ func main() {
 		os.Exit(2)
 	}
 
-	shop, err := find()
-	var r shoppers.Report
-	if err == nil {
-		r, err = v.Try(context.Background(), shop, flag.Arg(0))
-	}
-
-	if err != nil {
+	if err := run(&visits, flag.Arg(0)); err != nil {
 		fmt.Fprintln(os.Stderr, "shoppers:", err)
 		os.Exit(1)
 	}
-
-	fmt.Printf("%d customers came: %d paid, of whom %d bought one more item, and %d left.\n",
-		r.Customers, r.Paid, r.ToppedUp, r.Cancelled)
 }
 
-// find takes the shop from the environment, or else from a running dev.
-func find() (s shoppers.Server, err error) {
-	s = shoppers.Server{Server: os.Getenv("CQRSFLOW_SERVER"), Token: os.Getenv("CQRSFLOW_TOKEN")}
-	if s.Server != "" {
-		return s, nil
-	}
-
-	b, err := os.ReadFile(".cqrsflow/dev.json")
-	if err == nil {
-		err = json.Unmarshal(b, &s)
-	}
+// run simulates the visits in an experiment, and prints a summary.
+func run(visits *shoppers.Visits, experiment string) error {
+	shop, err := findShop()
 	if err != nil {
-		err = fmt.Errorf("set CQRSFLOW_SERVER and CQRSFLOW_TOKEN, or run this where dev runs: %w", err)
+		return err
 	}
 
-	return s, err
+	report, err := visits.Try(context.Background(), shop, experiment)
+	if err != nil {
+		return err
+	}
+
+	fmt.Printf("%d customers came: %d paid, of whom %d bought one more item, and %d left.\n",
+		report.Customers, report.Paid, report.ToppedUp, report.Cancelled)
+	return nil
+}
+
+// findShop reads the shop's address and token from the environment, or else from the file of a running dev command.
+func findShop() (shoppers.Server, error) {
+	shop := shoppers.Server{Server: os.Getenv("CQRSFLOW_SERVER"), Token: os.Getenv("CQRSFLOW_TOKEN")}
+	if shop.Server != "" {
+		return shop, nil
+	}
+
+	const hint = "set CQRSFLOW_SERVER and CQRSFLOW_TOKEN, or run this where dev runs"
+	data, err := os.ReadFile(".cqrsflow/dev.json")
+	if err != nil {
+		return shoppers.Server{}, fmt.Errorf("%s: %w", hint, err)
+	}
+
+	if err := json.Unmarshal(data, &shop); err != nil {
+		return shoppers.Server{}, fmt.Errorf("%s: %w", hint, err)
+	}
+
+	return shop, nil
 }
