@@ -27,7 +27,7 @@ func TestAttackFromAnotherTenant(t *testing.T) {
 	var api struct {
 		Paths map[string]map[string]json.RawMessage
 	}
-	if err := json.Unmarshal([]byte(ask(t, attacker, "GET /openapi.json").is(t, 200).body), &api); err != nil {
+	if err := json.Unmarshal([]byte(call(t, attacker, "GET /openapi.json").is(t, 200).body), &api); err != nil {
 		t.Fatal(err)
 	}
 
@@ -57,7 +57,7 @@ func TestAttackFromAnotherTenant(t *testing.T) {
 	see := func(who string, headers ...string) map[string]string {
 		seen := map[string]string{}
 		for _, path := range reads {
-			r := ask(t, who, "GET "+path, headers...)
+			r := call(t, who, "GET "+path, headers...)
 			seen[path] = fmt.Sprint(r.status, " ", varying.ReplaceAllString(r.body, ""))
 			if r.status >= 500 {
 				t.Errorf("%s: %s", path, seen[path])
@@ -90,7 +90,7 @@ func TestAttackFromAnotherTenant(t *testing.T) {
 		}
 
 		bodies[path] = body
-		if p := ask(t, victim, "POST "+path+" "+body, "Idempotency-Key: "+key).header.Get("Cqrs-Position"); p != "" {
+		if p := call(t, victim, "POST "+path+" "+body, "Idempotency-Key: "+key).header.Get("Cqrs-Position"); p != "" {
 			positions = append(positions, p)
 		}
 	}
@@ -111,8 +111,8 @@ func TestAttackFromAnotherTenant(t *testing.T) {
 		"/v1/students?limit=1", "/v1/students?limit=1&q=secret",
 		"/v1/students/x/events?limit=1", "/v1/students/x/commands?limit=1", "/v1/events?correlation=enrol&limit=1",
 	} {
-		cursor := ask(t, victim, "GET "+list, after).is(t, 200).field("cursor")
-		if r := ask(t, attacker, "GET "+list+"&cursor="+url.QueryEscape(cursor)); cursor == "" || r.status >= 500 ||
+		cursor := call(t, victim, "GET "+list, after).is(t, 200).field("cursor")
+		if r := call(t, attacker, "GET "+list+"&cursor="+url.QueryEscape(cursor)); cursor == "" || r.status >= 500 ||
 			strings.Contains(r.body, "school.v1") || strings.Contains(r.body, "secret") {
 			t.Errorf("%s with the cursor %q: %+v", list, cursor, r)
 		}
@@ -130,16 +130,16 @@ func TestAttackFromAnotherTenant(t *testing.T) {
 		// accounts have no tenants
 		if strings.HasPrefix(path, "/v1/auth/") || strings.HasPrefix(path, "/v1/me/") ||
 			strings.HasPrefix(path, "/v1/users/") {
-			if r := ask(t, attacker, request); r.status < 400 && strings.HasPrefix(path, "/v1/users/") {
+			if r := call(t, attacker, request); r.status < 400 && strings.HasPrefix(path, "/v1/users/") {
 				t.Errorf("%s: %+v", request, r)
 			}
 
 			continue
 		}
 
-		ask(t, attacker, request, "Cqrs-Tenant: victim").is(t, 403)
+		call(t, attacker, request, "Cqrs-Tenant: victim").is(t, 403)
 		for _, key := range []string{"key", path[strings.LastIndex(path, "/")+1:]} {
-			r := ask(t, attacker, request, "Idempotency-Key: "+key)
+			r := call(t, attacker, request, "Idempotency-Key: "+key)
 			if r.status >= 500 || strings.HasPrefix(path, "/v1/pipeline") && r.status != 403 ||
 				key == "key" && r.header.Get("Idempotent-Replayed") != "" || r.field("code") == "not_unique" {
 				t.Errorf("%s: %+v", request, r)
@@ -147,11 +147,11 @@ func TestAttackFromAnotherTenant(t *testing.T) {
 		}
 	}
 
-	ask(t, attacker,
+	call(t, attacker,
 		`POST /v1/commands {"aggregate": "wallet", "id": "y", "command": "transfer", "data": {"to": "x", "amount": 1}}`, "Content-Type: application/x-ndjson").is(t, 200, "wallet_unknown")
-	ask(t, attacker, `POST /v1/students/z/register {"name": "z", "email": "y@example.org"}`).is(t, 200)
+	call(t, attacker, `POST /v1/students/z/register {"name": "z", "email": "y@example.org"}`).is(t, 200)
 	// it has no event
-	after = ask(t, victim, `POST /v1/students/y/change-email {"email": "y@example.org"}`).is(t, 200).after()
+	after = call(t, victim, `POST /v1/students/y/change-email {"email": "y@example.org"}`).is(t, 200).after()
 	if diff := cmp.Diff(own, see(victim, after)); diff != "" {
 		t.Errorf("the attacker changes something (-before +after):\n%s", diff)
 	}

@@ -22,9 +22,9 @@ func TestLiveQueries(t *testing.T) {
 			"Authorization: Basic "+base64.StdEncoding.EncodeToString([]byte(who+":")))
 	}
 	for _, tenant := range []string{"live", "rival"} {
-		ask(t, "admin@"+tenant, `POST /v1/courses/go/open {"title": "Go", "capacity": 9}`).is(t, 200)
+		call(t, "admin@"+tenant, `POST /v1/courses/go/open {"title": "Go", "capacity": 9}`).is(t, 200)
 		for _, name := range []string{"ada", "bob"} {
-			ask(t, "admin@"+tenant,
+			call(t, "admin@"+tenant,
 				fmt.Sprintf(`POST /v1/students/%s/register {"name": "%[1]s of %s", "email": "%[1]s@example.org"}`,
 					name, tenant), "Cqrs-Wait-For: sql, history").is(t, 200)
 		}
@@ -44,13 +44,13 @@ func TestLiveQueries(t *testing.T) {
 		s.Until(t, "")
 	}
 
-	ask(t, "ada@rival", `POST /v1/students/ada/enrol {"course": "go"}`).is(t, 200)
-	ask(t, "bob@live", `POST /v1/students/bob/enrol {"course": "go"}`).is(t, 200)
+	call(t, "ada@rival", `POST /v1/students/ada/enrol {"course": "go"}`).is(t, 200)
+	call(t, "bob@live", `POST /v1/students/bob/enrol {"course": "go"}`).is(t, 200)
 	if got := roster.Until(t, ""); !strings.Contains(got, "bob of live") || strings.Contains(got, "ada") {
 		t.Errorf("the roster is %s", got)
 	}
 
-	enrolled := ask(t, "ada@live", `POST /v1/students/ada/enrol {"course": "go"}`).is(t, 200)
+	enrolled := call(t, "ada@live", `POST /v1/students/ada/enrol {"course": "go"}`).is(t, 200)
 	roster.Until(t, "ada of live")
 	seats.Until(t, `"taken":2`)
 	for _, s := range own {
@@ -60,7 +60,7 @@ func TestLiveQueries(t *testing.T) {
 		}
 	}
 
-	ask(t, "admin@live", "GET /v1/students?courses=go&courses=sql&facets=courses", enrolled.after()).is(t, 200,
+	call(t, "admin@live", "GET /v1/students?courses=go&courses=sql&facets=courses", enrolled.after()).is(t, 200,
 		`"facets":{"courses":[{"value":"go","count":2}]}`)
 	counts, err := cqrsflowtest.Read(t, school.Students).Count(cqrsflowtest.As(t, "live/ada"),
 		query.In("courses", "go", "sql"), query.Facets("courses"))

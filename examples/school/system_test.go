@@ -96,8 +96,8 @@ type response struct {
 	body   string
 }
 
-// ask sends a request such as `POST /v1/students/ada/enrol {"course": "go"}`, with headers such as "Prefer: wait=1".
-func ask(t *testing.T, who, request string, headers ...string) response {
+// call sends a request such as `POST /v1/students/ada/enrol {"course": "go"}`, with headers such as "Prefer: wait=1".
+func call(t *testing.T, who, request string, headers ...string) response {
 	t.Helper()
 	method, rest, _ := strings.Cut(request, " ")
 	path, body, _ := strings.Cut(rest, " ")
@@ -142,20 +142,20 @@ func (r response) field(name string) string {
 func TestEnrolment(t *testing.T) {
 	testmode.RequireServers(t)
 	const admin, ada, bob = "admin@one", "ada@one", "bob@one"
-	ask(t, admin, `POST /v1/courses/go/open {"title": "Go", "capacity": 1, "price": 500}`).is(t, 200)
-	ask(t, ada, `POST /v1/students/ada/register {"name": "Ada", "email": "ada@example.org"}`).is(t, 200)
-	ask(t, bob, `POST /v1/students/bob/register {"name": "Bob", "email": "ADA@example.org"}`).
+	call(t, admin, `POST /v1/courses/go/open {"title": "Go", "capacity": 1, "price": 500}`).is(t, 200)
+	call(t, ada, `POST /v1/students/ada/register {"name": "Ada", "email": "ada@example.org"}`).is(t, 200)
+	call(t, bob, `POST /v1/students/bob/register {"name": "Bob", "email": "ADA@example.org"}`).
 		is(t, 409, `"not_unique"`, `"email"`, `!"ada"`, "!/ada", "!ada@", "! ada") // a hexadecimal ID may contain "ada"
-	ask(t, bob, `POST /v1/students/bob/register {"name": "Bob", "email": "bob@example.org"}`).is(t, 200)
-	ask(t, bob, `POST /v1/students/ada/enrol {"course": "go"}`).is(t, 403)
-	ask(t, admin, `POST /v1/courses/go/take-seat {}`).is(t, 404)
+	call(t, bob, `POST /v1/students/bob/register {"name": "Bob", "email": "bob@example.org"}`).is(t, 200)
+	call(t, bob, `POST /v1/students/ada/enrol {"course": "go"}`).is(t, 403)
+	call(t, admin, `POST /v1/courses/go/take-seat {}`).is(t, 404)
 
 	// The response has the states that the student may read: the course and the invoice, but not the counter.
-	enrolled := ask(t, ada, `POST /v1/students/ada/enrol {"course": "go"}`, "Idempotency-Key: k").is(t, 200,
+	enrolled := call(t, ada, `POST /v1/students/ada/enrol {"course": "go"}`, "Idempotency-Key: k").is(t, 200,
 		`"taken":1`, `"amount":500`, `!"last"`)
-	ask(t, ada, `POST /v1/students/ada/enrol {"course": "go"}`, "Idempotency-Key: k").is(t, 200, "InvoiceIssued",
+	call(t, ada, `POST /v1/students/ada/enrol {"course": "go"}`, "Idempotency-Key: k").is(t, 200, "InvoiceIssued",
 		`"taken":1`)
-	ask(t, bob, `POST /v1/students/bob/enrol {"course": "go"}`).is(t, 409, `"course_full"`, `"taken":1`)
+	call(t, bob, `POST /v1/students/bob/enrol {"course": "go"}`).is(t, 409, `"course_full"`, `"taken":1`)
 	for request, want := range map[string]string{
 		"/v1/rosters/go":                          `"name":"Ada"`,
 		"/v1/invoices?student=ada":                `-1"`,
@@ -169,20 +169,20 @@ func TestEnrolment(t *testing.T) {
 		"/console/streams/course/go":              "student/ada",
 		"/console/outcomes/student/ada?command=k": "/streams/course/go",
 	} {
-		t.Run(request, func(t *testing.T) { ask(t, admin, "GET "+request, enrolled.after()).is(t, 200, want) })
+		t.Run(request, func(t *testing.T) { call(t, admin, "GET "+request, enrolled.after()).is(t, 200, want) })
 	}
 
 	// A payer needs no right to the other wallet, and does not see it.
-	ask(t, admin, `POST /v1/wallets/ada/open {"balance": 100}`).is(t, 200)
-	ask(t, admin, `POST /v1/wallets/bob/open {"balance": 7000}`).is(t, 200)
-	paid := ask(t, ada, `POST /v1/wallets/ada/transfer {"to": "bob", "amount": 30}`, "Idempotency-Key: pay").is(t,
+	call(t, admin, `POST /v1/wallets/ada/open {"balance": 100}`).is(t, 200)
+	call(t, admin, `POST /v1/wallets/bob/open {"balance": 7000}`).is(t, 200)
+	paid := call(t, ada, `POST /v1/wallets/ada/transfer {"to": "bob", "amount": 30}`, "Idempotency-Key: pay").is(t,
 		200, `"balance":70`, `!"bob"`)
-	ask(t, ada, "GET /v1/wallets/ada/commands/pay", paid.after()).is(t, 200, `!"bob"`)
-	ask(t, ada, "GET /v1/wallets/bob/commands/pay", paid.after()).is(t, 404)
-	ask(t, bob, "GET /v1/wallets/bob/commands/pay?content=true", paid.after()).is(t, 200, `!"sent"`)
-	ask(t, ada, `POST /v1/wallets/ada/transfer {"to": "nobody", "amount": 30}`).is(t, 409, "wallet_unknown",
+	call(t, ada, "GET /v1/wallets/ada/commands/pay", paid.after()).is(t, 200, `!"bob"`)
+	call(t, ada, "GET /v1/wallets/bob/commands/pay", paid.after()).is(t, 404)
+	call(t, bob, "GET /v1/wallets/bob/commands/pay?content=true", paid.after()).is(t, 200, `!"sent"`)
+	call(t, ada, `POST /v1/wallets/ada/transfer {"to": "nobody", "amount": 30}`).is(t, 409, "wallet_unknown",
 		`"balance":70`)
-	ask(t, ada, `POST /v1/wallets/ada/transfer {"to": "../bob", "amount": 30}`).is(t, 422, "invalid_command")
+	call(t, ada, `POST /v1/wallets/ada/transfer {"to": "../bob", "amount": 30}`).is(t, 422, "invalid_command")
 
 	result, err := cqrsflowtest.Client(t, school.Wallets).Do(cqrsflowtest.As(t, "one/admin", "admin"), "bob",
 		&schoolv1.Transfer{To: "ada", Amount: 30})
@@ -217,11 +217,11 @@ func TestConsequencesStayInTheTenant(t *testing.T) {
 	testmode.RequireServers(t)
 	for _, tenant := range []string{"two", "three"} {
 		admin := "admin@" + tenant
-		ask(t, admin, `POST /v1/courses/intro/open {"title": "Introduction", "capacity": 1}`).is(t, 200)
-		ask(t, admin, `POST /v1/students/ada/register {"name": "new", "email": "ada@example.org"}`,
+		call(t, admin, `POST /v1/courses/intro/open {"title": "Introduction", "capacity": 1}`).is(t, 200)
+		call(t, admin, `POST /v1/students/ada/register {"name": "new", "email": "ada@example.org"}`,
 			"Cqrs-Await: school.v1.SeatTaken").is(t, 200, "SeatTaken")
-		ask(t, admin, "POST /v1/orders/o-1/place "+fmt.Sprintf(placeOrder, tenant)).is(t, 200)
-		ask(t, admin, "POST /v1/orders/o-1/pay {}").is(t, 200)
+		call(t, admin, "POST /v1/orders/o-1/place "+fmt.Sprintf(placeOrder, tenant)).is(t, 200)
+		call(t, admin, "POST /v1/orders/o-1/pay {}").is(t, 200)
 	}
 
 	for _, tenant := range []event.StreamID{"two", "three"} {
@@ -240,9 +240,9 @@ func TestACallerWithoutATenantGetsNothing(t *testing.T) {
 		open, "GET /v1/courses", "GET /v1/courses/c", "GET /v1/courses/c/events",
 		"GET /v1/rosters/c", "GET /v1/orders",
 	} {
-		ask(t, "admin", request).is(t, 403, "tenant_required")
-		ask(t, "service", request).is(t, 403, "tenant_required")
-		ask(t, "admin", request, "Cqrs-Tenant: four").is(t, 403)
+		call(t, "admin", request).is(t, 403, "tenant_required")
+		call(t, "service", request).is(t, 403, "tenant_required")
+		call(t, "admin", request, "Cqrs-Tenant: four").is(t, 403)
 	}
 
 	if _, err := cqrsflowtest.Client(t, school.Courses).Do(t.Context(), "c",
@@ -255,11 +255,11 @@ func TestACallerWithoutATenantGetsNothing(t *testing.T) {
 		t.Error(err)
 	}
 
-	ask(t, "service", open, "Cqrs-Tenant: a/b").is(t, 400)
-	opened := ask(t, "service", open, "Cqrs-Tenant: four").is(t, 200)
+	call(t, "service", open, "Cqrs-Tenant: a/b").is(t, 400)
+	opened := call(t, "service", open, "Cqrs-Tenant: four").is(t, 200)
 	// a cache may have that version of another tenant
-	ask(t, "ada@four", "GET /v1/courses/c", opened.after(), `If-None-Match: "1"`).is(t, 200)
-	ask(t, "admin@four", "GET /v1/users").is(t, 403)
-	ask(t, "admin@four", "GET /v1/customers").is(t, 403) // the admin of a tenant is not that of what all share
-	ask(t, "admin", "GET /v1/customers").is(t, 200)
+	call(t, "ada@four", "GET /v1/courses/c", opened.after(), `If-None-Match: "1"`).is(t, 200)
+	call(t, "admin@four", "GET /v1/users").is(t, 403)
+	call(t, "admin@four", "GET /v1/customers").is(t, 403) // the admin of a tenant is not that of what all share
+	call(t, "admin", "GET /v1/customers").is(t, 200)
 }

@@ -71,8 +71,8 @@ func (s searchProgress) Wait(ctx context.Context, after []event.Position) ([]eve
 		return s.index.Wait(ctx, after)
 	}
 
-	if last := s.states.refresher.last.Load(); last != nil &&
-		readstore.Covers(last.through, s.states.Model(true), after) {
+	last := s.states.refresher.last.Load()
+	if last != nil && readstore.Covers(last.through, s.states.Model(true), after) {
 		// The index already shows the positions. If it has been replaced since, the search falls back to PostgreSQL.
 		return s.rows.Wait(ctx, after)
 	}

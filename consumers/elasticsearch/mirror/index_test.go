@@ -198,7 +198,7 @@ func TestOldEventsOfStreamsThatHaveChanged(t *testing.T) {
 	}
 }
 
-// An event that the rows have parked is parked here, too, and retried once the row includes it.
+// An event that the rows have dead-lettered is dead-lettered here, too, and retried once the row includes it.
 func TestParkedRows(t *testing.T) {
 	s, server := open(t)
 	first := s.Event("a", 1, blue("ada"))
@@ -234,7 +234,7 @@ func TestParkedRows(t *testing.T) {
 		return all[0].Retry
 	}
 	if retried() {
-		t.Error("it is retried although its row is still parked")
+		t.Error("it is retried although its row is still dead-lettered")
 	}
 
 	drain := func(to runner.Session) {

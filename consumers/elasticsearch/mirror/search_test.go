@@ -32,9 +32,9 @@ func indexed(t *testing.T) (*searchtest.Side, *elastictest.Server, func() string
 	s.Put("a", searchtest.Sale("ada", "1.00", "USD", "Kind of Blue", ""))
 	s.Put("b", searchtest.Sale("bea", "1.00", "USD", "Blue Train", ""))
 	s.Refresh()
-	asked := ""
-	server.Search(func(body string) string { asked = body; return twoHits })
-	return s, server, func() string { return asked }
+	lastRequest := ""
+	server.Search(func(body string) string { lastRequest = body; return twoHits })
+	return s, server, func() string { return lastRequest }
 }
 
 func forBlue(t *testing.T, f readstore.StateFilter) readstore.StateFilter {
@@ -58,7 +58,7 @@ func listed(rows []readstore.State) string {
 
 // The index finds and counts streams, and their rows come from PostgreSQL.
 func TestSearchInAnIndex(t *testing.T) {
-	s, _, asked := indexed(t)
+	s, _, lastRequest := indexed(t)
 	page, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{
 		Limit:  2,
 		Count:  true,
@@ -83,14 +83,14 @@ func TestSearchInAnIndex(t *testing.T) {
 	if _, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{
 		Limit:  1,
 		Cursor: page.Cursor,
-	})); err != nil || !strings.Contains(asked(), `"search_after":[1.25,"b"]`) {
-		t.Errorf("the next page is asked for as %s, %v", asked(), err)
+	})); err != nil || !strings.Contains(lastRequest(), `"search_after":[1.25,"b"]`) {
+		t.Errorf("the next page is requested as %s, %v", lastRequest(), err)
 	}
 }
 
 // Without a usable index, PostgreSQL finds the words. Only the following pages of what the index has found need it.
 func TestSearchWithoutTheIndex(t *testing.T) {
-	s, server, asked := indexed(t)
+	s, server, lastRequest := indexed(t)
 	first, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{Limit: 1}))
 	if err != nil || first.Cursor == "" {
 		t.Fatalf("%+v, %v", first, err)
@@ -146,8 +146,8 @@ func TestSearchWithoutTheIndex(t *testing.T) {
 		c.fix()
 	}
 
-	if asked() == "" {
-		t.Error("the index was never asked")
+	if lastRequest() == "" {
+		t.Error("the index was never searched")
 	}
 }
 
@@ -224,15 +224,15 @@ func must(t *testing.T, err error) {
 
 // A word counts the same however many others have it, and a row that belongs to somebody else by now is left out.
 func TestScoresTellNothingAboutOthers(t *testing.T) {
-	s, _, asked := indexed(t)
+	s, _, lastRequest := indexed(t)
 	page, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{Limit: 2, Owner: "ada"}))
 	if err != nil || listed(page.Items) != "a" {
 		t.Errorf("%+v, %v", page, err)
 	}
 
-	if body := asked(); !strings.Contains(body, `{"term":{"owner":"ada"}}`) ||
+	if body := lastRequest(); !strings.Contains(body, `{"term":{"owner":"ada"}}`) ||
 		strings.Count(body, `"constant_score"`) != strings.Count(body, `"boost"`) {
-		t.Errorf("it is asked for as %s", body)
+		t.Errorf("it is requested as %s", body)
 	}
 }
 

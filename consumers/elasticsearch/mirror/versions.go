@@ -114,8 +114,8 @@ func (v *Versions) Versions(ctx context.Context) ([]rebuild.Version, error) {
 
 		if actualUUID, err := v.index.Client.UUID(ctx, name); err == nil && actualUUID != recordedUUID {
 			v.log.Warn("the search index was deleted or replaced", "index", name)
-			if _, err := v.store.Pool().Exec(ctx,
-				"DROP TABLE IF EXISTS "+v.table(version.Number)+" CASCADE"); err != nil {
+			dropSQL := "DROP TABLE IF EXISTS " + v.table(version.Number) + " CASCADE"
+			if _, err := v.store.Pool().Exec(ctx, dropSQL); err != nil {
 				return nil, fmt.Errorf("PostgreSQL: forget the search index %s: %w", name, err)
 			}
 

@@ -30,7 +30,7 @@ func TestDailySales(t *testing.T) {
 		Then("SELECT day::text, currency, orders, units, revenue_cents FROM daily_sales", "2026-01-01, EUR, 1, 1, 50",
 			"2026-01-01, USD, 2, 9, 1877")
 
-	ask := func(params string) (days sales.Days, err error) {
+	runQuery := func(params string) (days sales.Days, err error) {
 		values, _ := url.ParseQuery(params)
 		err = pgx.BeginFunc(t.Context(), model.Pool(), func(tx pgx.Tx) error {
 			days, err = sales.ByDay.Handle(t.Context(), &query.Request{Tx: tx, Params: values})
@@ -48,13 +48,13 @@ func TestDailySales(t *testing.T) {
 		"from=2026-01-02":               {},
 		"to=2025-12-31":                 {},
 	} {
-		if got, err := ask(params); err != nil || !cmp.Equal(want, got.Items) {
+		if got, err := runQuery(params); err != nil || !cmp.Equal(want, got.Items) {
 			t.Errorf("%q: %v, %v", params, got, err)
 		}
 	}
 
 	for _, params := range []string{"from=", "to=yesterday", "from=2026-01-01T00:00:00Z"} {
-		if _, err := ask(params); !errors.Is(err, event.ErrMalformed) {
+		if _, err := runQuery(params); !errors.Is(err, event.ErrMalformed) {
 			t.Errorf("%q: %v", params, err)
 		}
 	}

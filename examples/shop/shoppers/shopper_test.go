@@ -90,7 +90,7 @@ func TestResponses(t *testing.T) {
 type shop struct {
 	mu      sync.Mutex
 	lines   []line
-	refuses string
+	rejects string
 	// late is the number of requests that end with a timeout.
 	late int
 }
@@ -112,7 +112,7 @@ func (s *shop) send(_ context.Context, lines []byte) ([]byte, error) {
 			continue
 		}
 
-		if l.CommandID == s.refuses {
+		if l.CommandID == s.rejects {
 			fmt.Fprintln(&out, `{"status":409,"code":"order_cancelled","detail":"it is cancelled"}`)
 			continue
 		}
@@ -149,7 +149,7 @@ func TestVisits(t *testing.T) {
 		t.Errorf("%v, %+v", lives, r)
 	}
 
-	s.refuses = "shop-1-7-place"
+	s.rejects = "shop-1-7-place"
 	if _, err := v.Run(t.Context()); err == nil ||
 		!strings.Contains(err.Error(), "place of shop-1-7: it is cancelled (order_cancelled)") {
 		t.Error(err)

@@ -20,16 +20,16 @@ import (
 
 // world has rows that are due, one per page, and accepts commands.
 type world struct {
-	mu    sync.Mutex
-	rows  []readstore.State
-	asked []readstore.StateFilter
-	sent  []event.Command
-	// refuses is the stream whose commands are not decided.
-	refuses event.StreamID
+	mu      sync.Mutex
+	rows    []readstore.State
+	filters []readstore.StateFilter
+	sent    []event.Command
+	// undecided is the stream whose commands are not decided.
+	undecided event.StreamID
 }
 
 func (w *world) List(_ context.Context, f readstore.StateFilter) (p readstore.Found, err error) {
-	w.asked = append(w.asked, f)
+	w.filters = append(w.filters, f)
 	at := len(f.Cursor)
 	if at < len(w.rows) {
 		p.Items = w.rows[at : at+1]
@@ -44,7 +44,7 @@ func (w *world) List(_ context.Context, f readstore.StateFilter) (p readstore.Fo
 func (w *world) Do(_ context.Context, c event.Command, _, _ string, _ []byte) (event.Outcome, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if c.Stream == w.refuses {
+	if c.Stream == w.undecided {
 		return event.Outcome{}, event.ErrUnavailable
 	}
 
@@ -99,9 +99,9 @@ func TestSweep(t *testing.T) {
 		return ids
 	}
 	first := sweep(0, "o-1", "o-2")
-	if f := w.asked[0]; f.Sort != "placedAt" || len(f.Where) != 1 || f.Where[0].Compare != "<=" ||
+	if f := w.filters[0]; f.Sort != "placedAt" || len(f.Where) != 1 || f.Where[0].Compare != "<=" ||
 		f.Where[0].Values[0] != now {
-		t.Errorf("asked for %+v", f)
+		t.Errorf("the filter is %+v", f)
 	}
 
 	sweep(sweepInterval / 2)
@@ -143,7 +143,7 @@ func TestCommandsNameTheirDeadline(t *testing.T) {
 }
 
 func TestSweepAfterAFailure(t *testing.T) {
-	w := &world{rows: []readstore.State{{ID: "o-1", Version: 1}, {ID: "o-2", Version: 1}}, refuses: "o-1"}
+	w := &world{rows: []readstore.State{{ID: "o-1", Version: 1}, {ID: "o-2", Version: 1}}, undecided: "o-1"}
 	k := keeper(t, w)
 	if err := k.Sweep(t.Context(), now); !errors.Is(err, event.ErrUnavailable) {
 		t.Fatal(err)
@@ -153,7 +153,7 @@ func TestSweepAfterAFailure(t *testing.T) {
 		t.Errorf("beside one that cannot be decided, commands go to %v", streams)
 	}
 
-	w.refuses = ""
+	w.undecided = ""
 	if err := k.Sweep(t.Context(), now.Add(commandTimeout)); err != nil {
 		t.Error(err)
 	}

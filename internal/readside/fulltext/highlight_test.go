@@ -17,14 +17,14 @@ func TestHighlight(t *testing.T) {
 		{"green", "Kind of Blue", ""},
 		{"&", "&", ""},
 	} {
-		asked, err := Parse(c.q)
+		words, err := Parse(c.q)
 		require.NoError(t, err)
-		require.Equal(t, c.want, Highlight(c.text, asked), "%s in %s", c.q, c.text)
+		require.Equal(t, c.want, Highlight(c.text, words), "%s in %s", c.q, c.text)
 	}
 
-	asked, err := Parse("blue")
+	words, err := Parse("blue")
 	require.NoError(t, err)
-	got := Highlight(long, asked)
+	got := Highlight(long, words)
 	require.Contains(t, got, "&lt;b&gt;<em>blue</em>&lt;/b&gt; shirt")
 	require.True(t, strings.HasPrefix(got, "… ") && strings.HasSuffix(got, " …") && len(got) < 2*passageBytes, got)
 }

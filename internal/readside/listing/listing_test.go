@@ -55,7 +55,7 @@ func TestFields(t *testing.T) {
 	}
 }
 
-// The error for a field that a collection cannot have says why, and names what there is.
+// The error for a field that a list cannot have gives the reason and names the available fields.
 func TestMistakes(t *testing.T) {
 	for want, o := range map[string]Options{
 		`has no field "colour"; it has cancelReason, cancelledAt, customer,`: {List: []string{"colour"}},

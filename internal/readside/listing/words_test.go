@@ -65,25 +65,25 @@ func TestQuery(t *testing.T) {
 		"& !":                   "",
 		`it's \ ' "quoted\'\""`: "('its') & ('quoted')",
 	} {
-		asked, err := fulltext.Parse(q)
+		words, err := fulltext.Parse(q)
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		if got := Query(asked); got != want {
+		if got := Query(words); got != want {
 			t.Errorf("%s: %s, not %s", q, got, want)
 		}
 	}
 }
 
 func TestHighlights(t *testing.T) {
-	asked, err := fulltext.Parse("blu")
+	words, err := fulltext.Parse("blu")
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	row := `{"customer":"blue","lines":[{"name":"Kind of Blue"},{"name":"red"},{"name":"<Blues>"}],"notes":[{"text":"none"}]}`
-	got := searched(t, "lines.name", "notes.text").Highlights("blue-1", []byte(row), asked)
+	got := searched(t, "lines.name", "notes.text").Highlights("blue-1", []byte(row), words)
 	if diff := cmp.Diff(map[string][]string{
 		"id":         {"<em>blue</em>-1"},
 		"lines.name": {"Kind of <em>Blue</em>", "&lt;<em>Blues</em>&gt;"},

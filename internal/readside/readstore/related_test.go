@@ -86,7 +86,7 @@ func TestRelated(t *testing.T) {
 	}
 }
 
-// What has followed from a command are the events of the given types, and the commands that were refused.
+// What has followed from a command are the events of the given types, and the commands that were rejected.
 func TestFollowed(t *testing.T) {
 	s, pool := side(t)
 	h := readstore.NewHistory(pool, shoptest.Types()...)
@@ -97,12 +97,12 @@ func TestFollowed(t *testing.T) {
 	bought[0].CorrelationID, bought[0].Origin = "first", "order/o1/1"
 	s.Apply("history", bought...)
 	for correlation, recorded := range map[string]int{"first": 2, "other": 1} {
-		_, refused := s.Decide("order", "o1", place("c1", "1.00"), day(1), day(recorded))
-		refused.CommandID = "no-" + correlation
-		refused.CorrelationID = correlation
-		refused.Origin = "order/o1/1"
-		refused.DeadLettered = correlation == "other"
-		s.ApplyOutcome(refused)
+		_, rejected := s.Decide("order", "o1", place("c1", "1.00"), day(1), day(recorded))
+		rejected.CommandID = "no-" + correlation
+		rejected.CorrelationID = correlation
+		rejected.Origin = "order/o1/1"
+		rejected.DeadLettered = correlation == "other"
+		s.ApplyOutcome(rejected)
 	}
 
 	for id, want := range map[string]int{"first": 1, "no-first": 1, "no-other": 1, "nobody": 0} {

@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
 )
 
-// Elasticsearch answers the same searches in integration/search.
+// Elasticsearch runs the same searches in integration/search.
 func TestSearchInPostgres(t *testing.T) {
 	searchtest.Run(t, pgtest.URL, func(testing.TB) *mirror.Client { return nil })
 }

@@ -37,7 +37,7 @@ func TestCA(t *testing.T) {
 	}))
 	defer node.Close()
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: node.Certificate().Raw})
-	ask := func(ca []byte) error {
+	connect := func(ca []byte) error {
 		c, err := Connect(Config{URLs: []string{node.URL}, CA: ca})
 		if err != nil {
 			return err
@@ -45,16 +45,16 @@ func TestCA(t *testing.T) {
 		defer c.Close()
 		return c.Do(t.Context(), esapi.InfoRequest{}, nil)
 	}
-	if err := ask(ca); err != nil {
+	if err := connect(ca); err != nil {
 		t.Error(err)
 	}
 
-	if err := ask(nil); !errors.Is(err, event.ErrUnavailable) ||
+	if err := connect(nil); !errors.Is(err, event.ErrUnavailable) ||
 		!strings.Contains(err.Error(), "elasticsearch.ca_file") {
 		t.Errorf("without the authority: %v", err)
 	}
 
-	if err := ask([]byte("no PEM")); !errors.Is(err, event.ErrConfig) ||
+	if err := connect([]byte("no PEM")); !errors.Is(err, event.ErrConfig) ||
 		!strings.Contains(err.Error(), "elasticsearch.ca_file") {
 		t.Errorf("no authority: %v", err)
 	}
