@@ -77,11 +77,15 @@ func (c *compareCmd) Run(e *subcommand.Env) error {
 	if c.HTML != "" { // afterwards, so that a path that is not writable does not lose the result
 		err = errors.Join(err, writeAtomically(c.HTML, report.HTML))
 	}
-	if err == nil && report.Verdict != nil && !report.Verdict.Passed {
+	if err != nil {
+		return err
+	}
+
+	if report.Verdict != nil && !report.Verdict.Passed {
 		return subcommand.Failed{}
 	}
 
-	return err
+	return nil
 }
 
 // config returns the configuration from all flags except the settings.

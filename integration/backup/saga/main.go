@@ -1,4 +1,4 @@
-// Command saga is the program of package saga. With the variable FAULTY, it parks events and commands.
+// Command saga is the program of package saga. With the variable FAULTY, it dead-letters events and commands.
 package main
 
 import (

@@ -2,6 +2,6 @@
 // the registered aggregates. The policies are evaluated before a command is decided and before a query runs. A request
 // is denied unless a policy permits it.
 //
-// Decisions depend only on the request and the policies. No server is involved. A Set is an immutable group of
-// policies. An Engine holds the current Set and reloads it when the files change.
+// Decisions depend only on the request and the policies. No server is involved. A Set contains policies, and is
+// immutable. An Engine holds the current Set and reloads it when the files change.
 package policy
