@@ -65,8 +65,8 @@ type Config struct {
 	RoundAge    time.Duration
 	// RoundStep is how many snapshots of a round each transaction writes, 1 to 10,000. Default 500.
 	RoundStep int
-	// TopicIDs are the recorded topic IDs by name (see topology.Topology.RecordedTopicIDs). A topic with a different ID has lost its
-	// log. For a topic without an entry, the first ID that the Processor reads counts as the recorded ID.
+	// TopicIDs are the recorded topic IDs by name (see topology.Topology.RecordedTopicIDs). A topic with a different ID
+	// has lost its log. For a topic without an entry, the first ID that the Processor reads counts as the recorded ID.
 	TopicIDs map[string][16]byte
 	// CheckInterval is how often a worker checks whether the topics were recreated, 10 ms to 1 min. Default 5 s.
 	CheckInterval time.Duration

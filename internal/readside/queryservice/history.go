@@ -32,7 +32,7 @@ type History interface {
 		ctx context.Context,
 		aggregate string,
 		stream event.StreamID,
-		commandID, asker string,
+		commandID, caller string,
 	) (event.Outcome, error)
 	NewestRelated(
 		ctx context.Context,

@@ -340,9 +340,9 @@ func TestOutcomes(t *testing.T) {
 		t.Errorf("the list for user:ada is %v, %v; want %v", offsets, err, want)
 	}
 
-	for asker, want := range map[string]int64{"user:ada": 105, "user:eve": 106, "user:bea": 102} {
-		if got, err := h.Outcome(t.Context(), "order", "o1", "k", asker); err != nil || got.CommandOffset != want {
-			t.Errorf("for %s: %+v, %v", asker, got, err)
+	for caller, want := range map[string]int64{"user:ada": 105, "user:eve": 106, "user:bea": 102} {
+		if got, err := h.Outcome(t.Context(), "order", "o1", "k", caller); err != nil || got.CommandOffset != want {
+			t.Errorf("for %s: %+v, %v", caller, got, err)
 		}
 	}
 }
