@@ -117,7 +117,7 @@ func backupSystem(env *subcommand.Env, settings *config.Settings, steps *progres
 	}
 }
 
-// restoreFlags are the flags that the restore and dev commands share.
+// restoreFlags are the flags that the restore and dev subcommands share.
 type restoreFlags struct {
 	Increment        int      `placeholder:"N" help:"Restore up to this increment, instead of the latest. 'backup --verify' lists them."`
 	Tenant           string   `help:"Tenant to assign to restored streams that have no tenant but need one in this program."`

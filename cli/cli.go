@@ -11,7 +11,7 @@ import (
 // commandLine defines the cqrsflow command-line tool.
 var commandLine = tool.Tool{Name: "cqrsflow", Description: "CQRS and event sourcing on Kafka.", Grammar: grammar}
 
-// cli is the grammar of the core's commands. --help lists the groups in the order in which they first appear here.
+// cli is the grammar of the core's subcommands. --help lists the groups in the order in which they first appear here.
 type cli struct {
 	Dev   devCmd   `cmd:"" group:"Run" help:"Run all roles on this machine, with embedded servers. Nothing has to be installed."`
 	Serve serveCmd `cmd:"" group:"Run" help:"Run selected roles against external Kafka and PostgreSQL servers."`
@@ -58,7 +58,7 @@ func newCLI(program *app.Program) *cli {
 	}
 }
 
-// grammar returns the commands of the core, and parser options that add the commands of the program's features.
+// grammar returns the subcommands of the core, and parser options that add the subcommands of the program's features.
 func grammar(program *app.Program) (any, []kong.Option) {
 	var options []kong.Option
 	for _, feature := range program.Features {
@@ -81,7 +81,7 @@ func grammar(program *app.Program) (any, []kong.Option) {
 	return newCLI(program), append(options, hideUnusedImport)
 }
 
-// newOpsFlags returns the flags of a command that calls the operations port, including the flags of extra sections.
+// newOpsFlags returns the flags of a subcommand that calls the operations port, including the flags of extra sections.
 func newOpsFlags(extraSections ...string) subcommand.OpsFlags {
 	sections := append([]string{"General", "Client"}, extraSections...)
 	return subcommand.OpsFlags{Settings: subcommand.NewSettings(sections...)}

@@ -108,7 +108,7 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 	return application.Run(env.Ctx)
 }
 
-// dev holds the state for the steps of the dev command that follow the start of the roles.
+// dev holds the state for the steps of the dev subcommand that follow the start of the roles.
 type dev struct {
 	*subcommand.Env
 	startTime time.Time

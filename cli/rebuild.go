@@ -33,7 +33,7 @@ func newRebuildCmd() rebuildCmd {
 type rebuildResult struct {
 	Projection string `json:"projection"`
 	Version    int    `json:"version"`
-	// State is active, or building if the command did not wait.
+	// State is active, or building if the subcommand did not wait.
 	State rebuild.State `json:"state"`
 	// DeadLetters is the number of events that the version has dead-lettered.
 	DeadLetters int `json:"parked"`
@@ -203,7 +203,7 @@ func (r *rebuildResult) printTables(w io.Writer) {
 		r.Projection, r.Tables[0].FormerVersion)
 }
 
-// printUnfinished explains that rebuilds continue although the command has been interrupted.
+// printUnfinished explains that rebuilds continue although the subcommand has been interrupted.
 func printUnfinished(w io.Writer, results []*rebuildResult) {
 	var names []string
 	for _, r := range results {

@@ -16,7 +16,7 @@ func newServeCmd(program *app.Program) serveCmd {
 	return serveCmd{Settings: allSettings(program, "embedded")}
 }
 
-// allSettings returns the flags of a command that runs roles: the flags of all sections except the named sections.
+// allSettings returns the flags of a subcommand that runs roles: the flags of all sections except the named sections.
 func allSettings(program *app.Program, except ...string) subcommand.Settings {
 	var sections []string
 	for _, section := range program.Schema.Sections {

@@ -161,7 +161,7 @@ func (t *Topology) CanEndHangingTransactions(ctx context.Context) bool {
 // CheckCreatable returns the error that Apply would return if the topics of a plan cannot be created. It changes
 // nothing on Kafka, but it may remove rejected settings from the plan.
 func (t *Topology) CheckCreatable(ctx context.Context, user string, p Plan) error {
-	switch _, _, err := t.createTopics(ctx, p.Changes, true); {
+	switch _, _, err := t.createTopics(ctx, p.Changes, checkOnly); {
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return fmt.Errorf(
 			"%w: this user may not create them; ask for the topics that `cqrsflow topology plan` lists, or for:\n%s",
@@ -174,7 +174,7 @@ func (t *Topology) CheckCreatable(ctx context.Context, user string, p Plan) erro
 	return nil
 }
 
-// operations has a bit for each allowed operation, by topic. A topic is missing if the brokers did not report its
+// operations contains a bit for each allowed operation, by topic. A topic is missing if the brokers did not report its
 // operations.
 type operations map[string]int32
 

@@ -22,6 +22,12 @@ func isSettingRejected(err error) bool {
 	return errors.Is(err, kerr.PolicyViolation) || errors.Is(err, kerr.InvalidConfig)
 }
 
+// Values for the parameter dryRun of createTopics.
+const (
+	checkOnly    = true
+	applyChanges = false
+)
+
 // createTopics creates the topics of all CreateTopic changes and returns their names. With dryRun, it only checks that
 // they can be created. If it has to leave settings out, it deletes them from the changes and sets omittedSettings.
 func (t *Topology) createTopics(

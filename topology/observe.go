@@ -43,6 +43,12 @@ type observedTopic struct {
 // pingTimeout limits the wait for the first response. Later requests are limited by the client's own retry timeout.
 const pingTimeout = 10 * time.Second
 
+// Values for the parameter withSettings of observe.
+const (
+	includeSettings = true
+	skipSettings    = false
+)
+
 func (t *Topology) observe(ctx context.Context, withSettings bool) (*observed, error) {
 	if t.err != nil {
 		return nil, t.err

@@ -83,7 +83,7 @@ type Plan struct {
 // shortens retention, and never changes the number of partitions or replicas of a topic. If that would be necessary, it
 // reports a problem instead.
 func (t *Topology) Plan(ctx context.Context) (Plan, error) {
-	seen, err := t.observe(ctx, true)
+	seen, err := t.observe(ctx, includeSettings)
 	if err != nil {
 		return Plan{}, err
 	}
@@ -273,7 +273,7 @@ func (t *Topology) Apply(ctx context.Context, plan *Plan) error {
 		return err
 	}
 
-	created, omittedSettings, err := t.createTopics(ctx, plan.Changes, false)
+	created, omittedSettings, err := t.createTopics(ctx, plan.Changes, applyChanges)
 	if err != nil {
 		return t.wrapError("create topics", err)
 	}
@@ -319,7 +319,7 @@ func (t *Topology) applyRecords(ctx context.Context, changes []Change) error {
 		return nil
 	}
 
-	seen, err := t.observe(ctx, false)
+	seen, err := t.observe(ctx, skipSettings)
 	if err != nil {
 		return err
 	}

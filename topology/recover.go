@@ -79,7 +79,7 @@ func (t *Topology) recover(
 		return nil, err
 	}
 
-	seen, err := t.observe(ctx, false)
+	seen, err := t.observe(ctx, skipSettings)
 	if err != nil {
 		return nil, err
 	}
@@ -280,7 +280,7 @@ func (t *Topology) writeRecoveries(
 	cfg := Config{Prefix: t.cfg.Prefix, Replication: int16(replicas)}.withDefaults()
 	topic := RecoveriesTopic(t.cfg.Prefix)
 	create := cfg.createChange("", topic, snapshotsKind, 1)
-	if _, _, err := t.createTopics(ctx, []Change{create}, false); err != nil {
+	if _, _, err := t.createTopics(ctx, []Change{create}, applyChanges); err != nil {
 		return t.wrapError("create topic "+topic, err)
 	}
 

@@ -90,7 +90,7 @@ func (t *Topology) checkRestoreComplete(ctx context.Context) error {
 // CheckEmpty verifies that a restore can begin: no role is running, and the topics either do not exist or are unused
 // and match the configuration. Otherwise it returns an error that wraps event.ErrConfig.
 func (t *Topology) CheckEmpty(ctx context.Context) error {
-	seen, err := t.observe(ctx, false)
+	seen, err := t.observe(ctx, skipSettings)
 	if err != nil {
 		return err
 	}

@@ -85,7 +85,7 @@ type Actual struct {
 // It returns event.ErrCorrupt if a topic was deleted, or deleted and recreated, because its log is then lost. It
 // returns event.ErrUnavailable if Kafka does not respond. Use Verify to check the other settings.
 func (t *Topology) Check(ctx context.Context) (map[string]Actual, error) {
-	seen, err := t.observe(ctx, false)
+	seen, err := t.observe(ctx, skipSettings)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +104,7 @@ func (t *Topology) Check(ctx context.Context) (map[string]Actual, error) {
 // RecordedTopicIDs returns the recorded topic IDs by topic name. It returns the same errors as Check, except that lost
 // or missing topics are not errors.
 func (t *Topology) RecordedTopicIDs(ctx context.Context) (map[string][16]byte, error) {
-	seen, err := t.observe(ctx, false)
+	seen, err := t.observe(ctx, skipSettings)
 	if err != nil {
 		return nil, err
 	}

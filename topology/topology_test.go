@@ -288,7 +288,7 @@ func TestATopicThatIsNewInThisVersion(t *testing.T) {
 	top := New(client, singleBroker, []string{"order"})
 	topics := TopicsOf("", "order")
 	apply(t, top)
-	seen, err := top.observe(testContext(t), false)
+	seen, err := top.observe(testContext(t), skipSettings)
 	if err != nil {
 		t.Fatal(err)
 	}

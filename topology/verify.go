@@ -57,7 +57,7 @@ func (o *observed) transactionsProblem() string {
 // partition count, still contains the records that consumer groups have read, has enough replicas in sync, and has the
 // configured settings.
 func (t *Topology) Verify(ctx context.Context) ([]Finding, error) {
-	seen, err := t.observe(ctx, true)
+	seen, err := t.observe(ctx, includeSettings)
 	if err != nil {
 		return nil, err
 	}

@@ -37,6 +37,12 @@ func (r *Runner) onAssigned(_ context.Context, _ *kgo.Client, partitions map[str
 	r.mu.groupError = ""
 }
 
+// Values for the parameter graceful of onRemoved.
+const (
+	removeGracefully  = true
+	removeImmediately = false
+)
+
 // onRemoved returns the callback for revoked partitions if graceful is true, and otherwise for lost partitions. Revoked
 // partitions may finish their current batches, and their offsets are committed before other members take over. Lost
 // partitions may already have another owner.
@@ -113,7 +119,7 @@ func (r *Runner) watchEnds(ctx context.Context) {
 			continue
 		}
 
-		ends, err := r.kafka.ends(ctx, false, r.topics...)
+		ends, err := r.kafka.ends(ctx, readUncommitted, r.topics...)
 		if err != nil {
 			continue // lag is out of date until the next attempt
 		}
@@ -130,7 +136,7 @@ func (r *Runner) watchEnds(ctx context.Context) {
 // succeeds, and returns false if ctx ends first.
 func (r *Runner) fetchTargets(ctx context.Context) bool {
 	for attempt := 0; ; attempt++ {
-		ends, err := r.kafka.ends(ctx, true, r.topics...)
+		ends, err := r.kafka.ends(ctx, readCommitted, r.topics...)
 		if err == nil {
 			r.setTargets(ends)
 			return true

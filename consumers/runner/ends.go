@@ -51,7 +51,7 @@ func endsOf(ctx context.Context, adm *kadm.Client, p Partition) ([]End, error) {
 		return nil, unavailable("get the start offsets of "+p.Topic, err)
 	}
 
-	ends, err := kafka{adm}.ends(ctx, true, p.Topic)
+	ends, err := kafka{adm}.ends(ctx, readCommitted, p.Topic)
 	if err != nil {
 		return nil, err
 	}

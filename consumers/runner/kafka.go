@@ -30,6 +30,12 @@ func (k kafka) topicID(ctx context.Context, p Partition) ([16]byte, error) {
 	return topics[p.Topic].ID, nil
 }
 
+// Values for the parameter committed of ends.
+const (
+	readCommitted   = true
+	readUncommitted = false
+)
+
 // ends returns the offsets after the last record of all partitions of the topics. If committed is true, that is the
 // last record visible to a reader of committed records.
 func (k kafka) ends(ctx context.Context, committed bool, topics ...string) (kadm.ListedOffsets, error) {

@@ -131,7 +131,7 @@ func (l *lane) refreshWatermark(w *worker, newestQueued time.Time) {
 	ctx, cancel := context.WithTimeout(w.serving, endsTimeout)
 	defer cancel()
 
-	ends, err := l.runner.kafka.ends(ctx, false, l.runner.topics...)
+	ends, err := l.runner.kafka.ends(ctx, readUncommitted, l.runner.topics...)
 	if err != nil {
 		w.retryLater(err)
 		return

@@ -24,7 +24,7 @@ func (w *worker) subscribe(offset int64) {
 	w.mu.interrupt = nil
 	w.mu.partial = nil
 	w.mu.sub = &subscription{feed: w.runner.ownFeed, worker: w, next: w.mu.next}
-	w.chooseFeedLocked(true)
+	w.chooseFeedLocked(endJustObserved)
 }
 
 // unsubscribe stops filling the queue, and empties it.
@@ -38,6 +38,12 @@ func (w *worker) unsubscribe() {
 	w.mu.full = false
 	w.setQueuedBytesLocked(0)
 }
+
+// Values for the parameter endIsCurrent of chooseFeedLocked.
+const (
+	endJustObserved = true
+	endMayBeStale   = false
+)
 
 // chooseFeedLocked chooses the partition's feed. A partition that keeps up with the log uses the shared feed. A
 // partition that is behind, whose queue is full, or whose sink fails uses its runner's private feed, where it can be
@@ -99,7 +105,7 @@ func (w *worker) enqueue(from *subscription, records []*kgo.Record, end int64) {
 	w.mu.next = from.next
 	w.mu.status.End = max(w.mu.status.End, end)
 	w.setQueuedBytesLocked(size)
-	w.chooseFeedLocked(true)
+	w.chooseFeedLocked(endJustObserved)
 	w.lane.signal()
 }
 
@@ -132,7 +138,7 @@ func (w *worker) observeEnd(end int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.status.End = max(w.mu.status.End, end)
-	w.chooseFeedLocked(true)
+	w.chooseFeedLocked(endJustObserved)
 }
 
 // fetchFailed handles an error of the feed, which was reading at an offset.
@@ -212,5 +218,5 @@ func (w *worker) consume(n int) {
 
 	w.mu.queue = slices.Delete(w.mu.queue, 0, n)
 	w.setQueuedBytesLocked(size)
-	w.chooseFeedLocked(false)
+	w.chooseFeedLocked(endMayBeStale)
 }

@@ -163,8 +163,8 @@ func (r *Runner) groupOptions(ctx context.Context) []kgo.Opt {
 		kgo.DisableAutoCommit(),
 		kgo.AdjustFetchOffsetsFn(fetchNothing),
 		kgo.OnPartitionsAssigned(r.onAssigned),
-		kgo.OnPartitionsRevoked(r.onRemoved(true)),
-		kgo.OnPartitionsLost(r.onRemoved(false)),
+		kgo.OnPartitionsRevoked(r.onRemoved(removeGracefully)),
+		kgo.OnPartitionsLost(r.onRemoved(removeImmediately)),
 	)
 }
 

@@ -71,7 +71,7 @@ func (w *worker) publishState(state State, reason string) {
 		w.mu.status.FailingSince = time.Time{}
 	}
 
-	w.chooseFeedLocked(false)
+	w.chooseFeedLocked(endMayBeStale)
 }
 
 // onSessionOpened sets the state in which a session begins.

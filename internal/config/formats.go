@@ -22,8 +22,8 @@ var formats = map[string]func(string) error{
 		"1 to 128 letters, digits, dots, dashes and underscores, starting with a letter or digit"),
 	"role":     patternCheck(`^[a-z0-9_]{1,32}$`, "1 to 32 of the characters a-z, 0-9 and _"),
 	"path":     checkPath,
-	"listen":   func(s string) error { return checkHostPort(s, true) },
-	"hostport": func(s string) error { return checkHostPort(s, false) },
+	"listen":   func(s string) error { return checkHostPort(s, forListening) },
+	"hostport": func(s string) error { return checkHostPort(s, forConnecting) },
 	"keys":     checkKeys,
 	"network":  checkNetwork,
 	"http":     func(s string) error { return checkURL(s, "http", "https") },
@@ -84,6 +84,12 @@ func patternCheck(expr, description string) func(string) error {
 		return nil
 	}
 }
+
+// Values for the parameter listen of checkHostPort.
+const (
+	forListening  = true
+	forConnecting = false
+)
 
 // checkHostPort checks an address. In a listen address, the host may be empty (all interfaces) and the port may be 0
 // (any free port).

@@ -18,6 +18,12 @@ type loader struct {
 	steps []event.Ref
 }
 
+// Values for the parameter fresh of newLoader.
+const (
+	replaceStore = true
+	extendStore  = false
+)
+
 // newLoader returns a loader that must be closed. Set fresh to rebuild the store from scratch.
 func newLoader(p *partition, cp store.Checkpoint, fresh bool) (*loader, error) {
 	l, err := p.store.NewLoader(cp, fresh)

@@ -46,7 +46,7 @@ const (
 // other partitions keep serving.
 func (w *worker) onAssigned(life context.Context, cl *kgo.Client, partitions map[string][]int32) {
 	cl.PauseFetchPartitions(partitions)
-	w.onRevoked(partitions, false) // give up partitions whose loss was not reported
+	w.onRevoked(partitions, sessionNotDisarmed) // give up partitions whose loss was not reported
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.joined = true
@@ -61,6 +61,12 @@ func (w *worker) onAssigned(life context.Context, cl *kgo.Client, partitions map
 		}
 	}
 }
+
+// Values for the parameter disarmed of onRevoked.
+const (
+	sessionDisarmed    = true
+	sessionNotDisarmed = false
+)
 
 // onRevoked releases partitions. During a transaction, they are released when the transaction ends. onRevoked must not
 // end a transaction itself, because the session's lock is held. disarmed means that the session reports no further
@@ -112,7 +118,7 @@ func (w *worker) reconcile() {
 	w.mu.Unlock()
 	if len(gone) > 0 {
 		w.log.Info("giving up partitions that were revoked during a transaction", "partitions", gone)
-		w.onRevoked(gone, false)
+		w.onRevoked(gone, sessionNotDisarmed)
 	}
 }
 

@@ -179,7 +179,7 @@ type bounds struct {
 
 // catchUp reads the log from the store's checkpoint on.
 func (rs *restorer) catchUp(ctx context.Context, p *partition, log bounds) error {
-	l, err := newLoader(p, p.cp, false)
+	l, err := newLoader(p, p.cp, extendStore)
 	if err != nil {
 		return err
 	}
@@ -193,13 +193,13 @@ func (rs *restorer) catchUp(ctx context.Context, p *partition, log bounds) error
 
 // rebuild rebuilds the store from snapshots. If the result has a gap, it reads all events instead.
 func (rs *restorer) rebuild(ctx context.Context, p *partition, log bounds) error {
-	err := rs.rebuildOnce(ctx, p, log, true)
+	err := rs.rebuildOnce(ctx, p, log, startFromSnapshots)
 	if !errors.Is(err, store.ErrGap) {
 		return err
 	}
 
 	rs.log.Warn("no usable snapshots: reading all events", "partition", p.String(), "error", err)
-	err = rs.rebuildOnce(ctx, p, log, false)
+	err = rs.rebuildOnce(ctx, p, log, ignoreSnapshots)
 	if !errors.Is(err, store.ErrGap) {
 		return err
 	}
@@ -209,6 +209,12 @@ func (rs *restorer) rebuild(ctx context.Context, p *partition, log bounds) error
 		"check who may write to the topic, run `cqrsflow topology verify`, restore the missing records, and "+
 		"restart the processor", err)
 }
+
+// Values for the parameter useSnapshots of rebuildOnce.
+const (
+	startFromSnapshots = true
+	ignoreSnapshots    = false
+)
 
 // rebuildOnce makes one attempt to rebuild the store from the log. It begins with the snapshots topic if useSnapshots
 // is true.
@@ -242,7 +248,7 @@ func (rs *restorer) rebuildOnce(ctx context.Context, part *partition, log bounds
 		return newMissingStartError(part, first)
 	}
 
-	load, err := newLoader(part, begin, true)
+	load, err := newLoader(part, begin, replaceStore)
 	if err != nil {
 		return err
 	}

@@ -95,7 +95,7 @@ func TestRestoreFromTheMarker(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if err := rs.rebuildOnce(ctx, part, log, true); err != nil {
+	if err := rs.rebuildOnce(ctx, part, log, startFromSnapshots); err != nil {
 		t.Fatalf("from the snapshots: %v", err)
 	}
 
@@ -344,7 +344,7 @@ func scratchPartition(t *testing.T, window int64) *partition {
 func TestWindowAfterRestore(t *testing.T) {
 	const window, total = 2_000, 20_000
 	p := scratchPartition(t, window)
-	w, err := newLoader(p, p.cp, false)
+	w, err := newLoader(p, p.cp, extendStore)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -158,7 +158,9 @@ func (w *worker) options(alive, life context.Context) []kgo.Opt {
 			w.onRevoked(m, len(m) > 0)
 		}),
 		// Even an empty loss disarms the session.
-		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, m map[string][]int32) { w.onRevoked(m, true) }),
+		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, m map[string][]int32) {
+			w.onRevoked(m, sessionDisarmed)
+		}),
 	)
 	return opts
 }

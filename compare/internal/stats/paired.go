@@ -134,11 +134,17 @@ func (p *Pairs) ratioCovariance(a, b ratio) (covariance float64) {
 // depends on how much the difference varies between clusters, not on the number of units (Student's t with clusters−1
 // degrees of freedom; the delta method for the ratios). If the variants do the same in all clusters, the interval has
 // no width. Errors wrap event.ErrInvalid, and include ErrTooFew and ErrNoUnits.
-func (p Pairs) Absolute() (Interval, error) { return p.compare(false) }
+func (p Pairs) Absolute() (Interval, error) { return p.compare(absoluteDifference) }
 
 // Relative returns the difference relative to the control, so 0.05 is 5 % more. If the control is not above zero, the
 // error is ErrBaseline. Everything else is as in Absolute.
-func (p Pairs) Relative() (Interval, error) { return p.compare(true) }
+func (p Pairs) Relative() (Interval, error) { return p.compare(relativeDifference) }
+
+// Values for the parameter relative of compare.
+const (
+	relativeDifference = true
+	absoluteDifference = false
+)
 
 func (p *Pairs) compare(relative bool) (Interval, error) {
 	switch {

@@ -20,6 +20,8 @@ const maxLag = 10_000
 
 // usableIndexSQL selects the index of the active version, and its positions. It returns no row if the index is still
 // being filled, is far behind the list, or was built from rows of another schema version.
+//
+// The aliases rows and r are the version and the checkpoints of the list, and x and i are those of the index.
 const usableIndexSQL = `WITH active AS (SELECT v.* FROM {meta}.projections p
 		JOIN {meta}.versions v ON v.projection = p.projection AND v.version = p.active_version)
 	SELECT suffix, ARRAY(SELECT (i.aggregate, i.partition, i.command_offset) FROM {meta}.checkpoints i
@@ -33,24 +35,25 @@ const usableIndexSQL = `WITH active AS (SELECT v.* FROM {meta}.projections p
 		WHERE r.projection = rows.projection AND r.version = rows.version
 			AND r.next_offset > coalesce(i.next_offset, 0) + $4)`
 
-// indexAt is an index, and the positions that it has applied.
-type indexAt struct {
+// indexState contains the name of an index, and the positions that it has applied.
+type indexState struct {
 	name    string
 	through []event.Position
 }
 
 // activeIndex returns the index to search.
-func (s *States) activeIndex(ctx context.Context) (indexAt, error) {
+func (s *States) activeIndex(ctx context.Context) (indexState, error) {
 	var suffix string
 	var through []event.Position
 	name := s.list.Name() + pgmodel.MirrorSuffix
 	sql := fmt.Sprintf(usableIndexSQL, pgx.Identifier{s.pool.Views(), name}.Sanitize())
 	err := s.pool.QueryRow(ctx, sql, s.list.Name(), name, elastic.Definition, maxLag).Scan(&suffix, &through)
 	if errors.Is(err, pgx.ErrNoRows) {
-		return indexAt{}, fmt.Errorf("%w: the search index is being filled", event.ErrUnavailable)
+		return indexState{}, fmt.Errorf("%w: the search index is being filled", event.ErrUnavailable)
 	}
 
-	return indexAt{s.index.Name(name + "-" + suffix), through}, readstore.StoreError(ctx, "find the index", err)
+	index := indexState{name: s.index.Name(name + "-" + suffix), through: through}
+	return index, readstore.StoreError(ctx, "find the index", err)
 }
 
 // searchProgress implements readstore.Progress for full-text searches.
@@ -59,9 +62,9 @@ type searchProgress struct {
 	states      *States
 }
 
-// Searched returns the progress of the read model that serves full-text searches.
-func (s *States) Searched(w *readstore.Waiter) readstore.Progress {
-	return searchProgress{w.Of(s.Model(true)), w.Of(s.Model(false)), s}
+// SearchProgress returns the progress of the read model that serves full-text searches.
+func (s *States) SearchProgress(w *readstore.Waiter) readstore.Progress {
+	return searchProgress{index: w.Of(s.SearchModel()), rows: w.Of(s.Model()), states: s}
 }
 
 // Wait waits for the index, or for the list if the index is not usable. A later search that has the positions in
@@ -72,7 +75,7 @@ func (s searchProgress) Wait(ctx context.Context, after []event.Position) ([]eve
 	}
 
 	last := s.states.refresher.last.Load()
-	if last != nil && readstore.Covers(last.through, s.states.Model(true), after) {
+	if last != nil && readstore.Covers(last.through, s.states.SearchModel(), after) {
 		// The index already shows the positions. If it has been replaced since, the search falls back to PostgreSQL.
 		return s.rows.Wait(ctx, after)
 	}
@@ -93,7 +96,7 @@ func (s searchProgress) Wait(ctx context.Context, after []event.Position) ([]eve
 
 // refresh makes all documents of the index visible to searches.
 func (s *States) refresh(ctx context.Context) error {
-	return s.refresher.do(func() (indexAt, error) {
+	return s.refresher.do(func() (indexState, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), indexTimeout) // other callers share the result
 		defer cancel()
 		active, err := s.activeIndex(ctx)
@@ -108,20 +111,20 @@ func (s *States) refresh(ctx context.Context) error {
 // refresher lets concurrent callers share one refresh.
 type refresher struct {
 	begun atomic.Int64
-	last  atomic.Pointer[indexAt] // the state of the index before the last successful refresh
+	last  atomic.Pointer[indexState] // the state of the index before the last successful refresh
 	mu    sync.Mutex
 	err   error // of the last refresh
 }
 
 // do calls refresh, unless another refresh has begun since do was called. In that case it returns the other refresh's
 // result, even a failure. Otherwise, callers would wait one after the other for an index that hangs.
-func (r *refresher) do(refresh func() (indexAt, error)) error {
+func (r *refresher) do(refresh func() (indexState, error)) error {
 	begunAtCall := r.begun.Load()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.begun.Load() == begunAtCall {
 		r.begun.Add(1)
-		var before indexAt
+		var before indexState
 		before, r.err = refresh()
 		if r.err == nil {
 			r.last.Store(&before)

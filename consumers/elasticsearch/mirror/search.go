@@ -39,14 +39,11 @@ func NewStates(rows *readstore.States, index *elastic.Client) *States {
 	return s
 }
 
-// Model returns the read model to wait for: the index for a search, and otherwise the list.
-func (s *States) Model(search bool) readstore.Model {
-	m := s.States.Model(false)
-	if search {
-		m.Mirrors = m.Name
-		m.Name += pgmodel.MirrorSuffix
-	}
-
+// SearchModel returns the read model that a full-text search must wait for, which is the index.
+func (s *States) SearchModel() readstore.Model {
+	m := s.Model()
+	m.Mirrors = m.Name
+	m.Name += pgmodel.MirrorSuffix
 	return m
 }
 
@@ -167,7 +164,7 @@ func (s *States) sendSearch(
 
 	// The caller may have waited for the list because the index was not usable, or for the index of an earlier
 	// version.
-	if !readstore.Covers(s.refresher.visiblePositions(active.name), s.Model(true), filter.After) {
+	if !readstore.Covers(s.refresher.visiblePositions(active.name), s.SearchModel(), filter.After) {
 		return response, fmt.Errorf("%w: the search index is behind", event.ErrUnavailable)
 	}
 

@@ -158,14 +158,16 @@ func TestWaitedForIsFound(t *testing.T) {
 	w := waiter(t, readstore.WaiterConfig{Pool: s.Store.Pool()})
 	before := server.Refreshes()
 	// one shows that it responds
-	if _, err := s.States.Searched(w).Wait(ctx, []event.Position{
+	if _, err := s.States.SearchProgress(w).Wait(ctx, []event.Position{
 		{Aggregate: "lab-test", Offset: 1},
 	}); err != nil || server.Refreshes() != before+2 {
 		t.Errorf("%d refreshes, not two: %v", server.Refreshes()-before, err)
 	}
 
 	server.Stop()
-	if _, err := s.States.Searched(w).Wait(ctx, []event.Position{{Aggregate: "lab-test", Offset: 1}}); err != nil {
+	if _, err := s.States.SearchProgress(w).Wait(ctx, []event.Position{
+		{Aggregate: "lab-test", Offset: 1},
+	}); err != nil {
 		t.Errorf("without Elasticsearch: %v", err)
 	}
 }
@@ -174,7 +176,10 @@ func TestWaitedForIsFound(t *testing.T) {
 // wrote.
 func TestIndexComesBackAfterTheWait(t *testing.T) {
 	s, server, _ := indexed(t)
-	searched := s.States.Searched(waiter(t, readstore.WaiterConfig{Pool: s.Store.Pool(), Recheck: time.Millisecond}))
+	searched := s.States.SearchProgress(waiter(t, readstore.WaiterConfig{
+		Pool:    s.Store.Pool(),
+		Recheck: time.Millisecond,
+	}))
 	e := s.Event("c", 1, searchtest.Sale("cleo", "1.00", "USD", "Blue Moon", ""))
 	must(t, s.Rows.Apply(t.Context(), searchtest.Batch(s.Rows, e)))
 	after := []event.Position{e.Position()}

@@ -27,7 +27,7 @@ type ImportReport struct {
 	Raised         RaisedTimes `json:"raisedTimes"`
 	// Duplicates are the violations of unique constraints in the states after the last event.
 	Duplicates []Duplicate `json:"duplicates,omitempty"`
-	// Unchecked has an error for each stream with unique fields whose state could not be computed.
+	// Unchecked contains an error for each stream with unique fields whose state could not be computed.
 	Unchecked []string `json:"unchecked,omitempty"`
 }
 

@@ -75,7 +75,7 @@ type Restorer struct {
 	runs []*run
 	// lastManifest is the manifest of the last increment; nil for another store's events.
 	lastManifest *manifest
-	// misread has an error for each event type whose schema is incompatible with the one in the backup.
+	// misread contains an error for each event type whose schema is incompatible with the one in the backup.
 	misread map[string]error
 	// want is the expected tally of each new partition.
 	want map[event.Position]tally
@@ -85,7 +85,7 @@ type Restorer struct {
 	// planChecksum is the checksum of the plan; empty before Check.
 	planChecksum string
 	state        restoreState
-	// backlogs has an entry for each subscriber that gets checkpoints.
+	// backlogs contains an entry for each subscriber that gets checkpoints.
 	backlogs []*backlog
 }
 

@@ -66,7 +66,7 @@ func (s *system) topics(log string) topology.Topics { return topology.TopicsOf(s
 
 func (s *system) processorGroup() string { return s.prefix + ".processor" }
 
-// offsets has an offset for each partition of some topics.
+// offsets contains an offset for each partition of some topics.
 type offsets struct{ kadm.ListedOffsets }
 
 func (o offsets) of(topic string, partition int32) int64 {

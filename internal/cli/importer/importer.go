@@ -119,7 +119,7 @@ type importer struct {
 	aggregates map[string]*aggregates.Type
 	onProgress func(int)
 	commands   []producer.Imported
-	// results has one element per command. Each is written by the command's callback, and read after the attempt.
+	// results contains one element per command. Each is written by the command's callback, and read after the attempt.
 	results []result
 
 	firstErrOnce sync.Once

@@ -1,4 +1,4 @@
-// Package tool runs a command-line program: it parses the arguments, runs the selected command, prints its error and
+// Package tool runs a command-line program: it parses the arguments, runs the selected subcommand, prints its error and
 // chooses the exit code. Package cli and cqrsflow-bench share it.
 package tool
 
@@ -31,11 +31,12 @@ type Tool struct {
 	// Name is the name of the executable. It prefixes error messages.
 	Name        string
 	Description string
-	// Grammar returns a pointer to the struct with the commands, and additional options for the parser.
+	// Grammar returns a pointer to the struct with the subcommands, and additional options for the parser.
 	Grammar func(*app.Program) (any, []kong.Option)
 }
 
-// Main runs the command in os.Args for the program that consists of parts, and exits with the command's exit code.
+// Main runs the subcommand in os.Args for the program that consists of parts, and exits with the subcommand's exit
+// code.
 func (t Tool) Main(parts ...cqrsflow.Part) {
 	program, err := app.NewProgram(parts...)
 	if err != nil {
@@ -63,7 +64,7 @@ func (t Tool) Main(parts ...cqrsflow.Part) {
 // exitCode is the panic value that carries an exit of kong, such as the exit after --help, to Run.
 type exitCode int
 
-// Parser returns the parser of the tool's commands.
+// Parser returns the parser of the tool's subcommands.
 func (t Tool) Parser(env *subcommand.Env) (*kong.Kong, error) {
 	grammar, options := t.Grammar(env.Program)
 	common := []kong.Option{
@@ -78,7 +79,7 @@ func (t Tool) Parser(env *subcommand.Env) (*kong.Kong, error) {
 	return kong.New(grammar, append(common, options...)...)
 }
 
-// Run runs the command in env.Args and returns its exit code.
+// Run runs the subcommand in env.Args and returns its exit code.
 func (t Tool) Run(ctx context.Context, env *subcommand.Env) (code int) {
 	env.Ctx = ctx
 	defer func() {
@@ -99,7 +100,7 @@ func (t Tool) Run(ctx context.Context, env *subcommand.Env) (code int) {
 
 	args := env.Args
 	if len(args) > 0 && args[0] == "--version" && hasCommand(parser, "version") {
-		// As a flag of the root, --version would conflict with commands that have their own flag --version.
+		// As a flag of the root, --version would conflict with subcommands that have their own flag --version.
 		args = slices.Concat([]string{"version"}, args[1:])
 	}
 
@@ -129,9 +130,9 @@ func (t Tool) Run(ctx context.Context, env *subcommand.Env) (code int) {
 	return 0
 }
 
-// report prints the error of a command and returns the exit code for it.
+// report prints the error of a subcommand and returns the exit code for it.
 func (t Tool) report(ctx context.Context, env *subcommand.Env, parsed *kong.Context, err error) int {
-	if errors.Is(err, subcommand.Failed{}) { // The command has already printed the reason.
+	if errors.Is(err, subcommand.Failed{}) { // The subcommand has already printed the reason.
 		return ExitFailure
 	}
 

@@ -112,8 +112,8 @@ func (c *Config) ReadPostgres(pool pgschema.DB, waiter *readstore.Waiter) {
 
 	for _, list := range c.Lists {
 		// A search reads the search index if there is one, and otherwise the rows of the list.
-		searchModel := list.States.Model(true)
-		c.Progress[searchModel.Name] = list.States.Searched(waiter)
+		searchModel := list.States.SearchModel()
+		c.Progress[searchModel.Name] = list.States.SearchProgress(waiter)
 	}
 }
 
@@ -140,7 +140,7 @@ func (c *Config) defaultWaitFor() map[string][]string {
 	waitFor := map[string][]string{"sql": sqlModels, "history": {readstore.HistoryModel.Name}}
 	for _, list := range c.Lists {
 		if len(list.SearchFields) > 0 {
-			waitFor["search"] = append(waitFor["search"], list.States.Model(true).Name)
+			waitFor["search"] = append(waitFor["search"], list.States.SearchModel().Name)
 		}
 	}
 
@@ -184,7 +184,7 @@ func (c *Config) queriedModels() []string {
 	}
 
 	for _, list := range c.Lists {
-		names = append(names, list.States.Model(false).Name, list.States.Model(true).Name)
+		names = append(names, list.States.Model().Name, list.States.SearchModel().Name)
 	}
 
 	for _, custom := range c.CustomQueries {

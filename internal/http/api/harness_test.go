@@ -268,16 +268,18 @@ type rows struct {
 	requested string
 }
 
-func (r *rows) Model(search bool) readstore.Model {
+func (r *rows) Model() readstore.Model { return r.model }
+
+func (r *rows) SearchModel() readstore.Model {
 	m := r.model
-	if search && r.indexed {
+	if r.indexed {
 		m.Name += "_search"
 	}
 
 	return m
 }
 
-func (*rows) Searched(*readstore.Waiter) Progress { return nil }
+func (*rows) SearchProgress(*readstore.Waiter) Progress { return nil }
 
 func (*rows) Sorts() []string { return []string{"createdAt", "id", "total"} }
 

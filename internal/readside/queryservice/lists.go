@@ -22,10 +22,12 @@ import (
 
 // States reads the read model of a list. *readstore.States implements it.
 type States interface {
-	// Model returns the read model that a query must wait for. A full-text search may use a different one.
-	Model(search bool) readstore.Model
-	// Searched returns the progress of Model(true).
-	Searched(w *readstore.Waiter) readstore.Progress
+	// Model returns the read model that a query must wait for.
+	Model() readstore.Model
+	// SearchModel returns the read model that a full-text search must wait for.
+	SearchModel() readstore.Model
+	// SearchProgress returns the progress of SearchModel.
+	SearchProgress(w *readstore.Waiter) readstore.Progress
 	// Get returns the row of a stream. If owner is not empty, Get finds only that owner's streams.
 	Get(ctx context.Context, id event.StreamID, owner string) (readstore.State, error)
 	// List returns a page of rows.
@@ -58,7 +60,7 @@ func (s *Service) Row(ctx context.Context, req Request, list List, id event.Stre
 		return readstore.State{}, err
 	}
 
-	ctx, cancel, err := s.BeginRead(ctx, req, list.States.Model(false))
+	ctx, cancel, err := s.BeginRead(ctx, req, list.States.Model())
 	if err != nil {
 		return readstore.State{}, err
 	}
@@ -121,8 +123,12 @@ func (s *Service) Rows(ctx context.Context, req Request, list List, q ListQuery)
 		return readstore.Found{}, err
 	}
 
-	isSearch := len(filter.Words) > 0
-	ctx, cancel, err := s.BeginRead(ctx, req, list.States.Model(isSearch))
+	model := list.States.Model()
+	if len(filter.Words) > 0 {
+		model = list.States.SearchModel()
+	}
+
+	ctx, cancel, err := s.BeginRead(ctx, req, model)
 	if err != nil {
 		return readstore.Found{}, err
 	}

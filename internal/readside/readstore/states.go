@@ -47,8 +47,8 @@ type StateFilter struct {
 	Owner string
 	// Words must all be found in the ID or in a text of the state.
 	Words []fulltext.Word
-	// After are the positions for which the caller has waited with Searched. A search index is used for Words only if
-	// it includes these positions.
+	// After are the positions for which the caller has waited with SearchProgress. A search index is used for Words
+	// only if it includes these positions.
 	After []event.Position
 	// Where contains conditions that must all hold.
 	Where []Condition
@@ -147,14 +147,16 @@ type Progress interface {
 	Wait(ctx context.Context, after []event.Position) ([]event.Position, error)
 }
 
-// Model returns the read model to wait for. The argument reports whether the request is a search, which makes no
-// difference without a search index.
-func (s *States) Model(bool) Model {
+// Model returns the read model that a query must wait for.
+func (s *States) Model() Model {
 	return Model{Name: s.list.Name(), Aggregates: []string{s.list.Type.Log()}, Tenanted: s.list.Type.Tenanted}
 }
 
-// Searched returns the progress of the read model that serves searches.
-func (s *States) Searched(w *Waiter) Progress { return w.Of(s.Model(true)) }
+// SearchModel returns the read model that a full-text search must wait for. Without a search index, it equals Model.
+func (s *States) SearchModel() Model { return s.Model() }
+
+// SearchProgress returns the progress of the read model that serves searches.
+func (s *States) SearchProgress(w *Waiter) Progress { return w.Of(s.SearchModel()) }
 
 // Sorts returns the names that List can sort by.
 func (s *States) Sorts() []string { return slices.Sorted(maps.Keys(s.sortKeys)) }

@@ -140,11 +140,12 @@ func (s *Set) Scope(p principal.Principal, query string) Scope {
 		return err == nil && s.decide(eval).Allowed
 	}
 
+	const ownRows, othersRows = true, false
 	isUser := p.Kind == principal.User
-	if isUser && !maySee(true) {
+	if isUser && !maySee(ownRows) {
 		return None
 	}
-	if maySee(false) {
+	if maySee(othersRows) {
 		return All
 	}
 	if isUser {
