@@ -111,7 +111,8 @@ func (c *rollbackCmd) Run(env *subcommand.Env) error {
 	}
 
 	result := &rebuildResult{Projection: c.Projection, Version: response.Version, State: rebuild.Building}
-	return reportRebuilds(c.OpsFlags, env, api, []*rebuildResult{result}, true)
+	const wait = true
+	return reportRebuilds(c.OpsFlags, env, api, []*rebuildResult{result}, wait)
 }
 
 // reportRebuilds prints the state of the requested versions. If wait is true, it first waits until they are live.

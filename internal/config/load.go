@@ -152,8 +152,9 @@ func (in Input) fileName() string {
 
 // find returns the layer's value of a setting and the name under which it was given. A secret may be in a file.
 func (l *layer) find(setting *Setting, errs *problems) (raw, givenAs string, ok bool) {
+	const ofValue, ofFile = false, true
 	raw, ok = l.values[setting.Key]
-	givenAs = l.name(setting, false)
+	givenAs = l.name(setting, ofValue)
 	if !setting.Secret {
 		return raw, givenAs, ok
 	}
@@ -165,11 +166,11 @@ func (l *layer) find(setting *Setting, errs *problems) (raw, givenAs string, ok 
 	}
 
 	if ok {
-		errs.add("both %s and %s are given; set only one of them", givenAs, l.name(setting, true))
+		errs.add("both %s and %s are given; set only one of them", givenAs, l.name(setting, ofFile))
 		return "", givenAs, false
 	}
 
-	givenAs = l.name(setting, true)
+	givenAs = l.name(setting, ofFile)
 	content, err := os.ReadFile(path)
 	if err != nil {
 		errs.add("%s: %w", givenAs, secret.RedactError(err)) // the URL may have been given instead of its file

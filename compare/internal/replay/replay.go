@@ -78,7 +78,8 @@ func (r *replay) foldWithoutCommand(e *event.Envelope) error {
 		return err
 	}
 
-	return r.flushAndTrim(false)
+	const batchIsFull = false
+	return r.flushAndTrim(batchIsFull)
 }
 
 // flushAndTrim decides the batch and then frees memory, if the batch is full or the states exceed their memory limit.

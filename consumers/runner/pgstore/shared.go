@@ -172,7 +172,8 @@ func (g *groupCommit) send(all []*share) (err error) {
 	}
 	const setup = setTransactionOptions + `, set_config('statement_timeout', '` + statementTimeout + `', true)` +
 		`, pg_notify('` + Channel + `', '')`
-	q.Queue(setup, g.store.synchronousCommit(false))
+	const durable = false
+	q.Queue(setup, g.store.synchronousCommit(durable))
 	recordSender(nil)
 	for _, s := range all {
 		s.sink.queueAdvance(&q, s.steps)

@@ -138,7 +138,8 @@ func (l *SnapshotLoader) Load(ctx context.Context, cp Checkpoint, marker []byte)
 		return err
 	}
 
-	if err := l.tables.ingest(ctx, true); err != nil {
+	const replaceContents = true
+	if err := l.tables.ingest(ctx, replaceContents); err != nil {
 		return err
 	}
 
