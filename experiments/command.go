@@ -54,7 +54,7 @@ type experimentChange struct {
 }
 
 // send publishes a command to the experiment.
-func (c *experimentChange) send(e *subcommand.Env, name string, body any) error {
+func (c *experimentChange) send(env *subcommand.Env, name string, body any) error {
 	text, err := json.Marshal(body)
 	if err != nil {
 		return err
@@ -66,11 +66,11 @@ func (c *experimentChange) send(e *subcommand.Env, name string, body any) error 
 		Command:         name,
 		Body:            string(text),
 		ID:              c.ID,
-		ExpectedVersion: -1,
+		ExpectedVersion: -1, // any version
 		Wait:            c.Wait,
 		Settings:        c.Settings,
 	}
-	return publish.Run(e)
+	return publish.Run(env)
 }
 
 type experimentDefineCmd struct {
@@ -78,26 +78,26 @@ type experimentDefineCmd struct {
 	Plan string `arg:"" help:"File with the plan as JSON, or - for standard input. docs/experiments.md explains plans."`
 }
 
-func (c *experimentDefineCmd) Run(e *subcommand.Env) error {
-	text, err := readPlan(e, c.Plan)
+func (c *experimentDefineCmd) Run(env *subcommand.Env) error {
+	text, err := readPlan(env, c.Plan)
 	if err != nil {
 		return err
 	}
 
 	body := map[string]json.RawMessage{"plan": text}
-	if err := checkNames(e, body); err != nil {
+	if err := checkNames(env, body); err != nil {
 		return err
 	}
 
-	return c.send(e, "define", body)
+	return c.send(env, "define", body)
 }
 
 // maxPlanBytes limits how much of a plan file is read.
 const maxPlanBytes = 1 << 20
 
 // readPlan reads a plan from a file, or from standard input if path is "-".
-func readPlan(e *subcommand.Env, path string) ([]byte, error) {
-	in := e.Stdin
+func readPlan(env *subcommand.Env, path string) ([]byte, error) {
+	in := env.Stdin
 	if path != "-" {
 		f, err := os.Open(path)
 		if err != nil {
@@ -118,9 +118,10 @@ func readPlan(e *subcommand.Env, path string) ([]byte, error) {
 	return text, nil
 }
 
-// checkNames returns an error for an unknown name in a plan. The command processor reports all other mistakes.
-func checkNames(e *subcommand.Env, define any) error {
-	typ, err := e.Aggregate("experiment")
+// checkNames returns an error if the plan names an unknown aggregate type, variant, event or field. The command
+// processor reports all other mistakes.
+func checkNames(env *subcommand.Env, body any) error {
+	typ, err := env.Aggregate("experiment")
 	if err != nil {
 		return err
 	}
@@ -130,7 +131,7 @@ func checkNames(e *subcommand.Env, define any) error {
 		return err
 	}
 
-	text, err := json.Marshal(define)
+	text, err := json.Marshal(body)
 	if err != nil {
 		return err
 	}
@@ -140,7 +141,7 @@ func checkNames(e *subcommand.Env, define any) error {
 		return nil //nolint:nilerr // the command is sent anyway, and its outcome reports all errors
 	}
 
-	if unknown := plancheck.CheckCommand(decoded, typ.Codec, e.Program.Types); unknown != nil {
+	if unknown := plancheck.CheckCommand(decoded, typ.Codec, env.Program.Types); unknown != nil {
 		return subcommand.UsageError{Err: fmt.Errorf("%s: %s", unknown.Field, unknown.Message)}
 	}
 
@@ -149,7 +150,7 @@ func checkNames(e *subcommand.Env, define any) error {
 
 type experimentStartCmd struct{ experimentChange }
 
-func (c *experimentStartCmd) Run(e *subcommand.Env) error { return c.send(e, "start", struct{}{}) }
+func (c *experimentStartCmd) Run(env *subcommand.Env) error { return c.send(env, "start", struct{}{}) }
 
 type experimentWidenCmd struct {
 	experimentChange
@@ -157,6 +158,7 @@ type experimentWidenCmd struct {
 }
 
 func (c *experimentWidenCmd) Run(e *subcommand.Env) error {
+	// The command expects the coverage as a whole number of ten-thousandths.
 	parts := math.Round(float64(c.Coverage) * experiment.Parts)
 	if c.Coverage <= 0 || c.Coverage > 1 || parts < 1 {
 		return subcommand.UsageError{
@@ -173,8 +175,8 @@ type experimentStopCmd struct {
 	Reason string `help:"Reason for stopping, such as what was decided."`
 }
 
-func (c *experimentStopCmd) Run(e *subcommand.Env) error {
-	return c.send(e, "stop", map[string]string{"reason": c.Reason})
+func (c *experimentStopCmd) Run(env *subcommand.Env) error {
+	return c.send(env, "stop", map[string]string{"reason": c.Reason})
 }
 
 // experimentQuery contains the flags of the subcommands that query experiments.
@@ -184,8 +186,8 @@ type experimentQuery struct {
 }
 
 // api returns a client for the HTTP API.
-func (c *experimentQuery) api(e *subcommand.Env, name string) (subcommand.Client, error) {
-	settings, err := c.Settings.Find(e, "experiment "+name, "server")
+func (c *experimentQuery) api(env *subcommand.Env, name string) (subcommand.Client, error) {
+	settings, err := c.Settings.Find(env, "experiment "+name, "server")
 	if err != nil {
 		return subcommand.Client{}, err
 	}
@@ -213,8 +215,8 @@ type listItem struct {
 	experiment.State
 }
 
-func (c *experimentListCmd) Run(e *subcommand.Env) error {
-	api, err := c.api(e, "list")
+func (c *experimentListCmd) Run(env *subcommand.Env) error {
+	api, err := c.api(env, "list")
 	if err != nil {
 		return err
 	}
@@ -224,12 +226,12 @@ func (c *experimentListCmd) Run(e *subcommand.Env) error {
 		query.Set("status", c.Status)
 	}
 
-	all, err := subcommand.AllPages[listItem](e.Ctx, api, "/v1/experiments", query)
+	all, err := subcommand.AllPages[listItem](env.Ctx, api, "/v1/experiments", query)
 	if err != nil {
 		return err
 	}
 
-	return c.Print(e, all, func(w io.Writer) {
+	return c.Print(env, all, func(w io.Writer) {
 		fmt.Fprintln(w, "EXPERIMENT\tSTATUS\tTRIES\tUNIT\tCOVERS\tCONTROL\tCANDIDATE\tSTARTED")
 		for _, item := range all {
 			coverage, started := experiment.Parts, ""
@@ -252,8 +254,8 @@ type experimentResultsCmd struct {
 	Experiment string `arg:"" help:"The experiment's ID."`
 }
 
-func (c *experimentResultsCmd) Run(e *subcommand.Env) error {
-	api, err := c.api(e, "results")
+func (c *experimentResultsCmd) Run(env *subcommand.Env) error {
+	api, err := c.api(env, "results")
 	if err != nil {
 		return err
 	}
@@ -264,14 +266,14 @@ func (c *experimentResultsCmd) Run(e *subcommand.Env) error {
 	}
 
 	report := new(experiment.Report)
-	if err := api.Call(e.Ctx, http.MethodGet, path, nil, nil, report); err != nil {
+	if err := api.Call(env.Ctx, http.MethodGet, path, nil, nil, report); err != nil {
 		return err
 	}
 	if c.JSON {
-		return c.Print(e, report, nil)
+		return c.Print(env, report, nil)
 	}
 
-	return report.WriteTable(e.Stdout)
+	return report.WriteTable(env.Stdout)
 }
 
 type experimentAssignmentCmd struct {
@@ -280,8 +282,8 @@ type experimentAssignmentCmd struct {
 	Unit       string `arg:"" help:"The unit: the ID of a customer, stream or user, depending on the plan."`
 }
 
-func (c *experimentAssignmentCmd) Run(e *subcommand.Env) error {
-	api, err := c.api(e, "assignment")
+func (c *experimentAssignmentCmd) Run(env *subcommand.Env) error {
+	api, err := c.api(env, "assignment")
 	if err != nil {
 		return err
 	}
@@ -292,11 +294,11 @@ func (c *experimentAssignmentCmd) Run(e *subcommand.Env) error {
 	}
 
 	var shown experiment.Shown
-	if err := api.Call(e.Ctx, http.MethodGet, path, url.Values{"unit": {c.Unit}}, nil, &shown); err != nil {
+	if err := api.Call(env.Ctx, http.MethodGet, path, url.Values{"unit": {c.Unit}}, nil, &shown); err != nil {
 		return err
 	}
 
-	return c.Print(e, shown, func(w io.Writer) {
+	return c.Print(env, shown, func(w io.Writer) {
 		note := ""
 		if !shown.Assigned {
 			note = "\tnot assigned: the unit does not take part"

@@ -49,7 +49,8 @@ func endpoints(model readstore.Model, reader results.Reader, follower *assignmen
 				return api.Response{Body: report}, err
 			}
 
-			// An experiment may have no verdict because earlier experiments take its units.
+			// A unit, such as a customer, takes part only in the earliest experiment that covers it. Earlier
+			// experiments may therefore be the reason why this experiment has too few units for a verdict.
 			if report.Verdict == experiment.Undecided || report.Verdict == experiment.Blocked {
 				for _, other := range follower.StartedBefore(r.Stream) {
 					detail := "experiment " + other + " was started before this one, and takes the units that it covers"
@@ -70,7 +71,7 @@ func endpoints(model readstore.Model, reader results.Reader, follower *assignmen
 		Params: []api.Param{
 			{Name: "unit", About: "The ID of the customer, stream or user, depending on the unit of the plan."},
 		},
-		Self: "unit",
+		Self: "unit", // users need no permission to query their own variant
 		Handle: func(_ context.Context, r api.Request) (api.Response, error) {
 			shown, err := follower.Variant(r.Stream, r.Params["unit"])
 			return api.Response{Body: shown}, err

@@ -60,13 +60,14 @@ func Part() cqrsflow.Part {
 	})
 }
 
+// aggregate is the aggregate type "experiment".
 var aggregate = aggregates.MustTypeOf(domain.Aggregate)
 
-// projection returns the projection of experiments. It also reads the events of all other open aggregate types, because
-// an experiment can test their variants.
-func projection(open []*aggregates.Type) pgmodel.Projection {
+// projection returns the projection of experiments. It also reads the events of the other aggregate types that the API
+// exposes, because an experiment can test their variants.
+func projection(exposedTypes []*aggregates.Type) pgmodel.Projection {
 	var others []string
-	for _, t := range open {
+	for _, t := range exposedTypes {
 		if t != aggregate {
 			others = append(others, t.Name)
 		}
@@ -77,31 +78,32 @@ func projection(open []*aggregates.Type) pgmodel.Projection {
 
 // serve adds experiments to the API. The API becomes ready only after it has read the running experiments, so that a
 // restart does not change the variant of any unit.
-func serve(p *app.Process) error {
+func serve(process *app.Process) error {
 	follower, err := assignments.New(assignments.Config{
-		Kafka:      p.Kafka,
-		Prefix:     p.Settings.General.Prefix,
+		Kafka:      process.Kafka,
+		Prefix:     process.Settings.General.Prefix,
 		Experiment: aggregate,
-		Types:      program.ByName(p.Program.Types),
-		Logger:     p.Log,
+		Types:      program.ByName(process.Program.Types),
+		Logger:     process.Log,
 	})
 	if err != nil {
 		return err
 	}
 
-	p.Group.Go(lifecycle.Last, "experiments", follower.Run)
-	p.Ops.Register("experiments", follower.Ready)
-	open := p.Program.Open()
-	model := readstore.Model{Name: results.Name, Aggregates: projection(open).Aggregates}
-	p.API.MoreModels = append(p.API.MoreModels, model)
-	p.API.Endpoints = append(p.API.Endpoints, endpoints(model, results.NewReader(p.Store.Pool()), follower)...)
-	p.API.Assigner = assigner{follower}
-	p.API.Check = func(t *aggregates.Type, command any) *event.FieldError {
+	process.Group.Go(lifecycle.Last, "experiments", follower.Run)
+	process.Ops.Register("experiments", follower.Ready)
+	exposedTypes := process.Program.Open()
+	model := readstore.Model{Name: results.Name, Aggregates: projection(exposedTypes).Aggregates}
+	process.API.MoreModels = append(process.API.MoreModels, model)
+	reader := results.NewReader(process.Store.Pool())
+	process.API.Endpoints = append(process.API.Endpoints, endpoints(model, reader, follower)...)
+	process.API.Assigner = assigner{follower}
+	process.API.Check = func(t *aggregates.Type, command any) *event.FieldError {
 		if t != aggregate {
 			return nil
 		}
 
-		return plancheck.CheckCommand(command, t.Codec, open)
+		return plancheck.CheckCommand(command, t.Codec, exposedTypes)
 	}
 	return nil
 }
@@ -109,6 +111,7 @@ func serve(p *app.Process) error {
 // assigner is the api.Assigner of the running experiments.
 type assigner struct{ *assignments.Follower }
 
+// Assign returns the assignment of a command in text form, or "" if no running experiment covers the command.
 func (a assigner) Assign(aggregate string, units api.Units) string {
 	return a.Follower.Assign(aggregate, func(kind string) string {
 		switch kind {

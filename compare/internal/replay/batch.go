@@ -22,13 +22,13 @@ func (r *replay) flush() error {
 	}
 
 	for i := range tasks {
-		t := &tasks[i]
-		t.entry.inBatch = false
+		current := &tasks[i]
+		current.entry.inBatch = false
 		controlResult := &stuckResult
 		candidateResult := &stuckResult
 		if i < len(controlResults) {
 			controlResult = &controlResults[i]
-			r.checkDeterminism(t, controlResult)
+			r.checkDeterminism(current, controlResult)
 		}
 
 		if i < len(candidateResults) {
@@ -37,11 +37,12 @@ func (r *replay) flush() error {
 
 		switch {
 		case i < len(candidateResults):
-			r.compare(t, controlResult, candidateResult)
+			r.compare(current, controlResult, candidateResult)
+		// The first task without a result is the task on which a variant got stuck. Later tasks were not decided.
 		case i == len(controlResults) && controlStuck:
-			r.countStuck(t, control, controlResult, candidateResult)
+			r.countStuck(current, control, controlResult, candidateResult)
 		case i == len(candidateResults) && candidateStuck:
-			r.countStuck(t, candidate, controlResult, candidateResult)
+			r.countStuck(current, candidate, controlResult, candidateResult)
 		default:
 			r.tally.uncompared++
 		}
@@ -49,7 +50,7 @@ func (r *replay) flush() error {
 
 	r.samples.offer(tasks[:len(candidateResults)])
 	if len(candidateResults) < len(tasks) {
-		r.batch = nil // an abandoned goroutine may still read it
+		r.batch = nil // an abandoned goroutine may still read the old batch
 	} else {
 		clear(tasks)
 		r.batch = tasks[:0]
@@ -81,6 +82,7 @@ func (r *replay) countStuck(t *task, side int, controlResult, candidateResult *r
 	r.tally.differences.add(key, r.cfg.Examples, func() Example { return example })
 }
 
+// groupOf returns the key of the group of differences that the two results belong to.
 func groupOf(kind string, t *task, controlResult, candidateResult *result) group {
 	return group{
 		kind:      kind,
@@ -92,37 +94,38 @@ func groupOf(kind string, t *task, controlResult, candidateResult *result) group
 
 // checkDeterminism compares the control's decision with the live decision, if the same variant made both. With Diverge,
 // a stream is checked only until the control's state first differs from the live state.
-func (r *replay) checkDeterminism(t *task, replayed *result) {
+func (r *replay) checkDeterminism(decided *task, replayed *result) {
 	served := r.cfg.Served
-	if a, ok := event.ParseAssignment(t.assignment); ok {
-		served = a.Variant
+	if assignment, ok := event.ParseAssignment(decided.assignment); ok {
+		served = assignment.Variant
 	}
 
-	differs := false
-	for e := range t.entries {
-		differs = differs || e.differsFromLive
+	stateDiffers := false
+	for stream := range decided.entries {
+		stateDiffers = stateDiffers || stream.differsFromLive
 	}
 
 	// Once one state differs from the live state, all states that result from it differ as well.
 	defer func() {
-		for e := range t.entries {
-			e.differsFromLive = differs
+		for stream := range decided.entries {
+			stream.differsFromLive = stateDiffers
 		}
 	}()
 
-	if differs || (served != r.cfg.Control && !r.cfg.Diverge) {
+	if stateDiffers || (served != r.cfg.Control && !r.cfg.Diverge) {
 		return
 	}
 
-	live := t.live
+	live := decided.live
 	same := replayed.equal(&live)
 	if !same {
-		live = r.upcast(t)
+		// The live events may have old types. Compare again after converting them to the current types.
+		live = r.upcast(decided)
 		same = replayed.equal(&live)
 	}
 
 	bothRejected := replayed.rejected && live.rejected // rejections change no state, whatever their codes
-	differs = r.cfg.Diverge && !same && !bothRejected
+	stateDiffers = r.cfg.Diverge && !same && !bothRejected
 	if served != r.cfg.Control {
 		return
 	}
@@ -134,16 +137,16 @@ func (r *replay) checkDeterminism(t *task, replayed *result) {
 
 	r.tally.mismatches++
 	if len(r.tally.mismatchExamples) < r.cfg.Examples {
-		r.tally.mismatchExamples = append(r.tally.mismatchExamples, r.newExample(t, &live, replayed))
+		r.tally.mismatchExamples = append(r.tally.mismatchExamples, r.newExample(decided, &live, replayed))
 	}
 }
 
 // upcast returns the live decision with its events converted to their current types.
-func (r *replay) upcast(t *task) (live result) {
-	live = t.live
+func (r *replay) upcast(decided *task) (live result) {
+	live = decided.live
 	live.events, live.bodies = nil, nil
 	defer func() { _ = recover() }() // after a panic, live contains the events that were converted so far
-	for _, encoded := range t.live.events {
+	for _, encoded := range decided.live.events {
 		address := encoded.stream.In(r.cfg.Log.Name)
 		env := event.Envelope{
 			Aggregate:   address.Aggregate,
@@ -151,17 +154,17 @@ func (r *replay) upcast(t *task) (live result) {
 			Type:        encoded.typ,
 			ContentType: encoded.contentType,
 			Data:        encoded.data,
-			Time:        t.command[control].Time,
+			Time:        decided.command[control].Time,
 		}
 		body, err := r.cfg.Log.DecodeEvent(&env)
 		if err != nil {
-			return t.live
+			return decided.live
 		}
 
 		codec := r.cfg.Log.Member(address.Aggregate).Codec
 		encoded.typ, encoded.contentType, encoded.data, err = codec.EncodeEvent(nil, body)
 		if err != nil {
-			return t.live
+			return decided.live
 		}
 
 		live.events = append(live.events, encoded)
@@ -194,8 +197,8 @@ func (r *replay) compare(t *task, controlResult, candidateResult *result) {
 }
 
 // addToMetrics adds both decisions to the metrics.
-func (r *replay) addToMetrics(t *task, controlResult, candidateResult *result) {
-	stream := t.entry
+func (r *replay) addToMetrics(decided *task, controlResult, candidateResult *result) {
+	stream := decided.entry
 	if stream.sums == nil {
 		stream.sums = make([]sums, len(r.cfg.Metrics))
 		r.tally.streams++
@@ -205,18 +208,21 @@ func (r *replay) addToMetrics(t *task, controlResult, candidateResult *result) {
 		updated := stream.sums[i]
 		for side, res := range []*result{controlResult, candidateResult} {
 			value, units := metric.Of(&Decision{
-				Command:  &t.command[side],
-				Body:     t.body,
+				Command:  &decided.command[side],
+				Body:     decided.body,
 				Rejected: res.rejected,
 				Code:     res.code,
 				Events:   res.bodies,
 			})
+			// Each side has two elements: the value, followed by the units.
 			updated[2*side] += value
 			updated[2*side+1] += units
 		}
 
 		if !metric.Rate { // each stream is one unit, for both variants
-			updated[1], updated[3] = 1, 1
+			const controlUnits, candidateUnits = 1, 3 // indexes in sums
+			updated[controlUnits] = 1
+			updated[candidateUnits] = 1
 		}
 
 		if updated != stream.sums[i] {
@@ -226,12 +232,13 @@ func (r *replay) addToMetrics(t *task, controlResult, candidateResult *result) {
 	}
 }
 
-// advanceStates sets the states of each variant to the states after its decision.
-func (r *replay) advanceStates(t *task, same bool, controlResult, candidateResult *result) {
+// advanceStates sets the states of each variant to the states after its decision. The variants share the state of a
+// stream until a decision that differs between them changes that stream.
+func (r *replay) advanceStates(t *task, decisionsEqual bool, controlResult, candidateResult *result) {
 	for stream := range t.entries {
 		_, changedByControl := controlResult.after[stream.stream]
 		_, changedByCandidate := candidateResult.after[stream.stream]
-		if !same && !stream.split && (changedByControl || changedByCandidate) {
+		if !decisionsEqual && !stream.split && (changedByControl || changedByCandidate) {
 			stream.split = true
 			stream.snapshots[candidate] = stream.snapshots[control]
 		}
@@ -253,6 +260,7 @@ func (r *replay) advanceStates(t *task, same bool, controlResult, candidateResul
 	}
 }
 
+// newExample describes a command and the decisions of both variants for the report.
 func (r *replay) newExample(t *task, controlResult, candidateResult *result) Example {
 	command := &t.command[control]
 	return Example{

@@ -43,12 +43,12 @@ func (s *selection) offerPartition(ctx context.Context, cfg *Config, outcomes sp
 
 	var names record.Names
 	for {
-		r, err := reader.nextRecord(ctx)
-		if err != nil || r == nil {
+		outcomeRecord, err := reader.nextRecord(ctx)
+		if err != nil || outcomeRecord == nil {
 			return err
 		}
 
-		outcome, err := record.ParseOutcome(r, cfg.Log.Name, &names)
+		outcome, err := record.ParseOutcome(outcomeRecord, cfg.Log.Name, &names)
 		if err != nil {
 			continue
 		}
@@ -60,14 +60,14 @@ func (s *selection) offerPartition(ctx context.Context, cfg *Config, outcomes sp
 	}
 }
 
-// offer selects a stream if its hash is among the size smallest hashes so far.
-func (s *selection) offer(id event.StreamKey, size int) {
+// offer selects a stream if its hash is one of the smallest so far. At most maxStreams streams stay selected.
+func (s *selection) offer(id event.StreamKey, maxStreams int) {
 	if s.selected[id] {
 		return
 	}
 
 	streamHash := hashStream(id)
-	if len(s.heap) >= size {
+	if len(s.heap) >= maxStreams {
 		if streamHash >= s.heap[0].hash {
 			return
 		}
@@ -92,6 +92,7 @@ func hashStream(id event.StreamKey) uint64 {
 	return h ^ h>>33
 }
 
+// hashedStream is the key of a stream with the result of hashStream.
 type hashedStream struct {
 	hash uint64
 	id   event.StreamKey

@@ -15,6 +15,19 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
+// The defaults and limits of Config.
+const (
+	defaultExamples   = 3
+	defaultSamples    = 1_000
+	defaultStateBytes = 48 << 20
+	defaultEventBytes = 900 << 10
+	defaultWorkers    = 2
+
+	examplesLimit = 100
+	minStateBytes = 1 << 20
+	maxWorkers    = 64
+)
+
 // Config configures a comparison. Kafka and Type are required.
 type Config struct {
 	// Kafka are the options of the Kafka client.
@@ -27,8 +40,8 @@ type Config struct {
 	// Control and Candidate are the names of the variants to compare. Control defaults to Served, and Candidate to
 	// the first other variant.
 	Control, Candidate string
-	// Served is the variant that decided live if a command had no assignment. It defaults to the type's default
-	// variant. Set it for history from before the default was changed.
+	// Served is the variant that originally decided the commands that were not part of an experiment. It defaults to
+	// the type's default variant. Set Served to replay history from a time when another variant was the default.
 	Served string
 	// From (inclusive) and To (exclusive) limit the time at which commands were decided (the recorded time). Zero
 	// means no limit.
@@ -37,7 +50,7 @@ type Config struct {
 	// streams. 0 means all.
 	Streams int
 	// Diverge makes each variant continue from the state that results from its own decisions. By default, every command
-	// is decided on the state that was live.
+	// is decided on the state that the stream had when the command was originally decided.
 	Diverge bool
 	// Metrics are the metrics to compare.
 	Metrics []Metric
@@ -80,11 +93,11 @@ func (c Config) withDefaults() (Config, error) {
 
 	c.Prefix = cmp.Or(c.Prefix, topology.DefaultPrefix)
 	c.Budget = cmp.Or(c.Budget, time.Second)
-	c.Examples = cmp.Or(c.Examples, 3)
-	c.Samples = cmp.Or(c.Samples, 1_000)
-	c.StateBytes = cmp.Or(c.StateBytes, 48<<20)
-	c.EventBytes = cmp.Or(c.EventBytes, 900<<10)
-	c.Workers = cmp.Or(c.Workers, 2)
+	c.Examples = cmp.Or(c.Examples, defaultExamples)
+	c.Samples = cmp.Or(c.Samples, defaultSamples)
+	c.StateBytes = cmp.Or(c.StateBytes, defaultStateBytes)
+	c.EventBytes = cmp.Or(c.EventBytes, defaultEventBytes)
+	c.Workers = cmp.Or(c.Workers, defaultWorkers)
 	if c.Candidate == "" {
 		return invalid("%s has only one variant, %s; add another with decider.Variant", c.Type.Name, names[0])
 	}
@@ -103,13 +116,13 @@ func (c Config) withDefaults() (Config, error) {
 		return invalid("Streams is %d; it must be at least 1, or 0 for all", c.Streams)
 	case c.Budget < time.Millisecond:
 		return invalid("Budget is %v; it must be at least 1ms", c.Budget)
-	case c.Examples < 1 || c.Examples > 100:
+	case c.Examples < 1 || c.Examples > examplesLimit:
 		return invalid("Examples is %d; it must be 1 to 100", c.Examples)
 	case c.Samples < 1:
 		return invalid("Samples is %d; it must be at least 1", c.Samples)
-	case c.StateBytes < 1<<20 && !c.allowSmallStateBytes:
+	case c.StateBytes < minStateBytes && !c.allowSmallStateBytes:
 		return invalid("StateBytes is %d; it must be at least 1 MiB", c.StateBytes)
-	case c.Workers < 1 || c.Workers > 64:
+	case c.Workers < 1 || c.Workers > maxWorkers:
 		return invalid("Workers is %d; it must be 1 to 64", c.Workers)
 	}
 
@@ -120,6 +133,7 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
+// inRange reports whether a time is in the range that From and To define.
 func (c *Config) inRange(t time.Time) bool {
 	return (c.From.IsZero() || !t.Before(c.From)) && (c.To.IsZero() || t.Before(c.To))
 }

@@ -71,21 +71,21 @@ type ExampleEvent struct {
 	Data json.RawMessage `json:"data,omitempty"`
 }
 
-// stuckResult represents a decision that did not finish. It is identified by its address.
+// stuckResult represents a decision that did not finish. Callers recognize it by comparing pointers.
 var stuckResult = result{rejected: true, code: KindStuck}
 
-// kindOf returns the kind of difference between the results of the control (a) and the candidate (b).
-func kindOf(a, b *result) string {
+// kindOf returns the kind of difference between the results of the control and the candidate.
+func kindOf(controlResult, candidateResult *result) string {
 	switch {
-	case a == &stuckResult || b == &stuckResult:
+	case controlResult == &stuckResult || candidateResult == &stuckResult:
 		return KindStuck
-	case a.panicked != "" || b.panicked != "":
+	case controlResult.panicked != "" || candidateResult.panicked != "":
 		return KindPanic
-	case a.rejected && b.rejected:
+	case controlResult.rejected && candidateResult.rejected:
 		return KindCode
-	case a.rejected:
+	case controlResult.rejected:
 		return KindAccepts
-	case b.rejected:
+	case candidateResult.rejected:
 		return KindRejects
 	}
 
@@ -182,6 +182,7 @@ func (d differences) add(key group, maxExamples int, newExample func() Example) 
 	}
 }
 
+// merge adds the counts and examples of another partition. Each group keeps at most maxExamples examples.
 func (d differences) merge(other differences, maxExamples int) {
 	for key, added := range other {
 		known, ok := d[key]
@@ -217,6 +218,7 @@ func (d differences) sorted(commands int64) []Difference {
 	return out
 }
 
+// share returns n divided by total, or 0 if total is 0.
 func share(n, total int64) float64 {
 	if total == 0 {
 		return 0

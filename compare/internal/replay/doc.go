@@ -1,6 +1,7 @@
 // Package replay tests a new variant of an aggregate's handlers before the variant serves live traffic. It replays the
 // commands in Kafka through two variants, the control and the candidate. It reports where their decisions differ, how
-// the differences change the metrics, and which variant is faster. It never writes to Kafka.
+// the differences change the metrics, and which variant is faster. It never writes to Kafka. In this package, a "live"
+// decision or state is the original one, which the command processor produced.
 //
 // One goroutine replays each partition, in four steps. First, a join matches commands with their outcomes and events by
 // the offsets of the commands. Second, the events are folded into states, of which only a limited number stays in

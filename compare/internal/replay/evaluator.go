@@ -38,12 +38,13 @@ type result struct {
 	code, message string
 	// panicked is the value of the panic. It is empty if there was none.
 	panicked string
-	bodies   []any
-	events   []encodedEvent
-	// unstable reports that the decision was different when it was repeated. after contains the resulting states, with
-	// Diverge.
+	// bodies are the events as Go values, and events are the same events after encoding.
+	bodies []any
+	events []encodedEvent
+	// unstable reports that the decision was different when it was repeated.
 	unstable bool
-	after    map[event.StreamKey]aggregates.Snapshot
+	// after contains the states that result from the decision. It is set only with Config.Diverge.
+	after map[event.StreamKey]aggregates.Snapshot
 }
 
 // equal reports whether both results have the same rejection code or the same events. Messages may differ, because they
@@ -58,10 +59,11 @@ func (r *result) equal(other *result) bool {
 	})
 }
 
-// task is a command for both variants to decide, as Decide gets it, with a state for each variant and the live
-// decision.
+// task is a recorded command that both variants must decide.
 type task struct {
-	entry   *entry
+	// entry is the stream that the command is addressed to.
+	entry *entry
+	// command, body and state are the arguments of Decide. The arrays contain one element for each variant.
 	command [2]event.Command
 	body    any
 	state   [2]any
@@ -72,7 +74,8 @@ type task struct {
 	// live is the live decision, and assignment is the experiment assignment under which it was made.
 	live       result
 	assignment string
-	offset     int64
+	// offset is the offset of the command in the commands topic.
+	offset int64
 }
 
 // evaluator runs a variant under test in a separate goroutine. If a decision does not return, the goroutine
@@ -81,8 +84,9 @@ type evaluator struct {
 	side       int
 	name       string
 	variant    aggregates.Variant
-	eventBytes int
+	eventBytes int // the maximum size of an event's body
 
+	// work passes a batch to the goroutine, and done signals that the batch has been decided.
 	work chan job
 	done chan struct{}
 	// progress is the index of the decision in progress.
@@ -113,8 +117,8 @@ func newEvaluator(side int, variant aggregates.Variant, cfg *Config, excluded *a
 	return e
 }
 
-// repeatInterval is the distance between the decisions of a batch that are repeated even if they match the live
-// decision.
+// repeatInterval selects the decisions that are always repeated to check determinism: one in every repeatInterval
+// decisions of a batch.
 const repeatInterval = 16
 
 // run decides batches until work is closed or the evaluator has been abandoned.
@@ -156,6 +160,7 @@ func (e *evaluator) decideBatch(tasks []task, budget time.Duration) []result {
 			return results
 		case <-timer.C:
 			current := e.progress.Load()
+			// Without progress since the previous tick, one decision has taken at least the whole budget.
 			if current == last && current < int64(len(tasks)) {
 				e.abandoned.Store(true)
 				e.excluded.Store(true)
@@ -172,20 +177,20 @@ func (e *evaluator) decideBatch(tasks []task, budget time.Duration) []result {
 func (e *evaluator) close() { close(e.work) }
 
 // decide decides a command as the processor does after its checks. For example, a panic counts as a rejection.
-func (e *evaluator) decide(t *task) (res result) {
+func (e *evaluator) decide(pending *task) (res result) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			res = result{rejected: true, code: codeInternal, panicked: fmt.Sprint(reason)}
 		}
 	}()
-	command := &t.command[e.side]
+	command := &pending.command[e.side]
 	var bodies []any
 	var err error
 	var tx *aggregates.Tx
-	if t.tx == nil {
-		bodies, err = e.variant.Decide(*command, t.body, t.state[e.side])
+	if pending.tx == nil {
+		bodies, err = e.variant.Decide(*command, pending.body, pending.state[e.side])
 	} else {
-		tx, err = t.tx.run(e.side, e.name, *command, t.body)
+		tx, err = pending.tx.run(e.side, e.name, *command, pending.body)
 		for _, ev := range tx.Events {
 			bodies = append(bodies, ev.Body)
 		}
@@ -200,14 +205,14 @@ func (e *evaluator) decide(t *task) (res result) {
 
 	res.bodies = bodies
 	res.events = make([]encodedEvent, len(bodies))
-	if t.needsStates {
+	if pending.needsStates {
 		res.after = map[event.StreamKey]aggregates.Snapshot{}
 	}
 
 	for i, body := range bodies {
 		encoded := &res.events[i]
-		typ := t.entry.typ
-		encoded.stream = t.entry.stream
+		typ := pending.entry.typ
+		encoded.stream = pending.entry.stream
 		if tx != nil {
 			typ = tx.Events[i].Stream.Type
 			encoded.stream = typ.At(command.Tenant, tx.Events[i].Stream.ID).Key()
@@ -227,14 +232,14 @@ func (e *evaluator) decide(t *task) (res result) {
 			}
 		}
 
-		if t.needsStates && tx != nil {
+		if pending.needsStates && tx != nil {
 			res.after[encoded.stream] = tx.Events[i].Stream.Snapshot
 		}
 	}
 
-	if t.needsStates && tx == nil && len(bodies) > 0 {
-		res.after[t.entry.stream] = aggregates.Snapshot{
-			State:        t.entry.typ.Evolve(t.state[e.side], bodies...),
+	if pending.needsStates && tx == nil && len(bodies) > 0 {
+		res.after[pending.entry.stream] = aggregates.Snapshot{
+			State:        pending.entry.typ.Evolve(pending.state[e.side], bodies...),
 			Version:      command.Version + event.Version(len(bodies)),
 			RecordedTime: command.RecordedTime,
 		}

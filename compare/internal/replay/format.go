@@ -22,6 +22,7 @@ func formatCount(n int64) string {
 	return s
 }
 
+// formatPercent formats a share as a percentage. Tiny shares keep two significant digits, so they do not appear as 0.
 func formatPercent(v float64) string {
 	switch {
 	case v == 0:
@@ -47,29 +48,32 @@ func formatSignedPercent(v float64) string {
 	return strings.Replace(formatPercent(v), "-", "−", 1)
 }
 
+// maxPlainAmount is the size from which an amount is written with an exponent.
+const maxPlainAmount = 1e15
+
 // formatAmount formats a value of the metric, with commas between thousands, at most two decimals, and its unit.
-func (e *Effect) formatAmount(v float64) string {
-	var s string
+func (e *Effect) formatAmount(amount float64) string {
+	var text string
 	switch {
 	case e.Rate:
-		s = formatPercent(v)
-	case v == math.Trunc(v) && math.Abs(v) < 1e15:
-		s = formatCount(int64(v))
-	case math.Abs(v) < 1e15:
-		whole, part := math.Modf(math.Abs(math.Round(v*100) / 100))
-		s = formatCount(int64(whole)) + strconv.FormatFloat(part, 'f', 2, 64)[1:]
-		if v < 0 {
-			s = "-" + s
+		text = formatPercent(amount)
+	case amount == math.Trunc(amount) && math.Abs(amount) < maxPlainAmount:
+		text = formatCount(int64(amount))
+	case math.Abs(amount) < maxPlainAmount:
+		whole, fraction := math.Modf(math.Abs(math.Round(amount*100) / 100))
+		text = formatCount(int64(whole)) + strconv.FormatFloat(fraction, 'f', 2, 64)[1:]
+		if amount < 0 {
+			text = "-" + text
 		}
 	default:
-		s = fmt.Sprintf("%.6g", v)
+		text = fmt.Sprintf("%.6g", amount)
 	}
 
 	if e.Unit != "" && !e.Rate {
-		s += " " + e.Unit
+		text += " " + e.Unit
 	}
 
-	return strings.Replace(s, "-", "−", 1)
+	return strings.Replace(text, "-", "−", 1)
 }
 
 // formatChange formats a difference with its sign. Differences of rates are in percentage points.
@@ -86,7 +90,7 @@ func (e *Effect) formatChange(v float64) string {
 }
 
 // formatInterval formats the interval of the difference, or explains why there is none. The interval has no width if
-// the difference is the same in all streams, which includes zero.
+// the difference is the same in all streams, for example zero.
 func (e *Effect) formatInterval() string {
 	if e.Note != "" {
 		return e.Note
@@ -108,6 +112,7 @@ func (e *Effect) formatRelative() string {
 
 func formatRatio(v float64) string { return fmt.Sprintf("%.2f×", v) }
 
+// formatRatioInterval formats a ratio with its interval. It returns a dash if the ratio was not computed.
 func formatRatioInterval(i stats.Interval) string {
 	if i.Value == 0 {
 		return "–"
@@ -161,6 +166,7 @@ var skipExplanations = map[string]string{
 	"version_left_behind": "skipped, because a variant did not finish an earlier decision",
 }
 
+// explainSkip returns the explanation of a key of Report.Skipped, or the key itself if it is unknown.
 func explainSkip(key string) string {
 	if s, ok := skipExplanations[key]; ok {
 		return s
@@ -169,7 +175,7 @@ func explainSkip(key string) string {
 	return key
 }
 
-// trimPackages returns event types without their packages.
+// trimPackages removes the package from each type name. Several names are separated by " + ".
 func trimPackages(typ string) string {
 	parts := strings.Split(typ, " + ")
 	for i, p := range parts {

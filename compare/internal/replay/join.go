@@ -19,14 +19,16 @@ type join struct {
 	commands, outcomes, events *spanReader
 	names                      record.Names
 
-	// outcome and event have been read, but belong to a later command. lastOutcome and lastEvent are the last command
-	// offsets, to check that they never decrease.
-	outcome                *event.Outcome
-	event                  *event.Envelope
+	// outcome and event have been read, but belong to a later command.
+	outcome *event.Outcome
+	event   *event.Envelope
+	// lastOutcome and lastEvent are the command offsets in the last outcome and the last event. They must never
+	// decrease.
 	lastOutcome, lastEvent int64
-	foreign                int64
-	// lostBefore is the offset in the events topic at which commands were last lost. The commands of
-	// earlier events are lost, and their offsets now belong to other commands.
+	// foreign is the number of records that were skipped because cqrsflow did not write them.
+	foreign int64
+	// lostBefore is an offset in the events topic. The commands of all earlier events were lost with the commands
+	// topic. The command offsets in these events are invalid, because new commands have reused them.
 	lostBefore int64
 }
 
@@ -41,7 +43,7 @@ type recordedCommand struct {
 	// events are the events of the command.
 	events []event.Envelope
 	// incomplete reports that the outcome was read, but its events are past the end of their topic, because the
-	// transaction was being committed at that moment.
+	// Kafka transaction was being committed at that moment.
 	incomplete bool
 }
 
@@ -119,13 +121,13 @@ func (j *join) drainEvents(ctx context.Context, onOrphan func(*event.Envelope) e
 // peekEvent returns the next event without consuming it, or nil at the end.
 func (j *join) peekEvent(ctx context.Context) (*event.Envelope, error) {
 	for j.event == nil {
-		r, err := j.events.nextRecord(ctx)
-		if r == nil || err != nil {
+		eventRecord, err := j.events.nextRecord(ctx)
+		if eventRecord == nil || err != nil {
 			return nil, err
 		}
 
 		var env event.Envelope
-		if err := record.ParseEvent(r, j.aggregate, &j.names, &env); err != nil {
+		if err := record.ParseEvent(eventRecord, j.aggregate, &j.names, &env); err != nil {
 			if errors.Is(err, event.ErrForeign) {
 				j.foreign++
 				continue
@@ -134,9 +136,9 @@ func (j *join) peekEvent(ctx context.Context) (*event.Envelope, error) {
 			return nil, err
 		}
 
-		if r.Offset < j.lostBefore {
+		if eventRecord.Offset < j.lostBefore {
 			env.CommandOffset = lostCommand
-		} else if err := checkOrder(r, &j.lastEvent, env.CommandOffset); err != nil {
+		} else if err := checkOrder(eventRecord, &j.lastEvent, env.CommandOffset); err != nil {
 			return nil, err
 		}
 
@@ -149,12 +151,12 @@ func (j *join) peekEvent(ctx context.Context) (*event.Envelope, error) {
 // peekOutcome returns the next outcome without consuming it, or nil at the end.
 func (j *join) peekOutcome(ctx context.Context) (*event.Outcome, error) {
 	for j.outcome == nil {
-		r, err := j.outcomes.nextRecord(ctx)
-		if r == nil || err != nil {
+		outcomeRecord, err := j.outcomes.nextRecord(ctx)
+		if outcomeRecord == nil || err != nil {
 			return nil, err
 		}
 
-		o, err := record.ParseOutcome(r, j.aggregate, &j.names)
+		outcome, err := record.ParseOutcome(outcomeRecord, j.aggregate, &j.names)
 		if errors.Is(err, event.ErrForeign) {
 			j.foreign++
 			continue
@@ -164,18 +166,18 @@ func (j *join) peekOutcome(ctx context.Context) (*event.Outcome, error) {
 			return nil, err
 		}
 
-		if err := checkOrder(r, &j.lastOutcome, o.CommandOffset); err != nil {
+		if err := checkOrder(outcomeRecord, &j.lastOutcome, outcome.CommandOffset); err != nil {
 			return nil, err
 		}
 
-		j.outcome = &o
+		j.outcome = &outcome
 	}
 
 	return j.outcome, nil
 }
 
-// checkOrder stores offset in last, or fails if the offset is smaller than last. Offsets decrease if the commands topic
-// was lost and recreated, and the log has not been recovered.
+// checkOrder stores a command offset in *last, or fails if it is smaller than *last. Offsets decrease if the commands
+// topic was lost and recreated, and the log has not been recovered.
 func checkOrder(r *kgo.Record, last *int64, offset int64) error {
 	if offset < *last {
 		return fmt.Errorf("%w: %s/%d@%d refers to command %d, after a record that refers to command %d: the "+

@@ -7,8 +7,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Metric is a number that is added up over decisions. Sums are kept per stream, because the interval assumes that
-// streams are independent of each other. Commands of the same stream need not be independent.
+// Metric is a number that is added up over decisions. Sums are kept per stream, because the confidence interval assumes
+// that streams are independent of each other. Commands of the same stream need not be independent.
 type Metric struct {
 	// Name is lower case, such as "revenue". Title is shown in reports.
 	Name  string
@@ -50,17 +50,18 @@ type sums [4]float64
 
 // updateSums updates the sums over all streams after the sums of one stream have changed. It does not count the
 // streams.
-func updateSums(all *stats.Sums, from, to *sums) {
-	k := 0
-	for i := range to {
-		all.Sum[i] += to[i] - from[i]
-		for j := i; j < len(to); j++ {
-			all.Products[k] += to[i]*to[j] - from[i]*from[j]
-			k++
+func updateSums(all *stats.Sums, before, after *sums) {
+	product := 0
+	for i := range after {
+		all.Sum[i] += after[i] - before[i]
+		for j := i; j < len(after); j++ {
+			all.Products[product] += after[i]*after[j] - before[i]*before[j]
+			product++
 		}
 	}
 }
 
+// mergeSums adds the sums of another partition. It does not count the streams.
 func mergeSums(into *stats.Sums, other *stats.Sums) {
 	for i := range other.Sum {
 		into.Sum[i] += other.Sum[i]

@@ -13,6 +13,7 @@ import (
 //go:embed page.html
 var pageText string
 
+// page is the template of the HTML report.
 var page = template.Must(template.New("page").Funcs(template.FuncMap{
 	"style":   svgchart.Style,
 	"count":   formatCount,
@@ -23,7 +24,9 @@ var page = template.Must(template.New("page").Funcs(template.FuncMap{
 	"ns":      formatNanoseconds,
 	"times":   formatRatioInterval,
 	"kind":    func(k string) string { return kindLabels[k] },
-	"example": func(e Example, a, b string) exampleView { return exampleView{&e, a, b} },
+	"example": func(example Example, controlLabel, candidateLabel string) exampleView {
+		return exampleView{Example: &example, ControlLabel: controlLabel, CandidateLabel: candidateLabel}
+	},
 	"pretty": func(raw json.RawMessage) string {
 		var v any
 		if json.Unmarshal(raw, &v) != nil {
@@ -75,7 +78,8 @@ func (r *Report) HTML(w io.Writer) error {
 
 	if r.Speed != nil && r.Speed.Note == "" {
 		const title = "Distribution of the candidate's time for a decision, relative to the control's"
-		data.Ratios = svgchart.Histogram(title, r.Speed.Ratios, 1, formatRatio)
+		const equalSpeed = 1
+		data.Ratios = svgchart.Histogram(title, r.Speed.Ratios, equalSpeed, formatRatio)
 	}
 
 	return page.Execute(w, data)
@@ -108,9 +112,10 @@ func (r *Report) decisionsChart() template.HTML {
 // view is the data of the page.
 type view struct {
 	*Report
-	DeterminismSummary          string
-	Warnings                    []string
-	AgreeShare, DifferShare     string
+	DeterminismSummary      string
+	Warnings                []string
+	AgreeShare, DifferShare string
+	// These are the charts of the decisions, of the relative differences in the metrics, and of the speed ratios.
 	Decisions, Relative, Ratios template.HTML
 	HasEstimates                bool
 	Effects                     []effectView
@@ -122,6 +127,7 @@ type exampleView struct {
 	ControlLabel, CandidateLabel string
 }
 
+// effectView is a row of the table of metrics, with its numbers already formatted.
 type effectView struct{ Title, Control, Candidate, Change, Relative, Interval string }
 
 // SkipReasons returns the reasons why commands were not compared.

@@ -26,7 +26,7 @@ type spanReader struct {
 	span
 	client  *kafkaclient.Reader // nil if the span is empty
 	records *kgo.FetchesRecordIter
-	next    int64
+	next    int64 // the offset of the next record to read
 	// onRead is called with the number of offsets that have been read since the last call.
 	onRead func(n int64)
 }
@@ -35,21 +35,23 @@ type spanReader struct {
 // forever.
 const stallTimeout = 30 * time.Second
 
-func newSpanReader(opts []kgo.Opt, s span, read func(int64)) (*spanReader, error) {
-	reader := &spanReader{span: s, next: s.from, onRead: read}
-	if s.from >= s.to {
+func newSpanReader(opts []kgo.Opt, offsets span, onRead func(int64)) (*spanReader, error) {
+	reader := &spanReader{span: offsets, next: offsets.from, onRead: onRead}
+	if offsets.from >= offsets.to {
 		return reader, nil
 	}
 
-	cl, err := kafkaclient.NewReader(opts,
-		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{s.topic: {s.partition: kgo.NewOffset().At(s.from)}}),
+	client, err := kafkaclient.NewReader(opts,
+		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{
+			offsets.topic: {offsets.partition: kgo.NewOffset().At(offsets.from)},
+		}),
 		kgo.KeepControlRecords(), // the last record may be a transaction marker
 		kgo.FetchMaxWait(250*time.Millisecond))
 	if err != nil {
-		return nil, fmt.Errorf("read %s/%d: %w", s.topic, s.partition, err)
+		return nil, fmt.Errorf("read %s/%d: %w", offsets.topic, offsets.partition, err)
 	}
 
-	reader.client = cl
+	reader.client = client
 	return reader, nil
 }
 

@@ -28,8 +28,9 @@ type replay struct {
 	samples    *reservoir
 
 	names record.Names
+	// batch contains the tasks that the next call of flush decides.
 	batch []task
-	// begun reports whether a command has been read.
+	// begun reports whether a command with a known decision time has been read.
 	begun bool
 }
 
@@ -61,20 +62,20 @@ func (r *replay) run(ctx context.Context) error {
 }
 
 // foldWithoutCommand folds an event whose command no longer exists.
-func (r *replay) foldWithoutCommand(e *event.Envelope) error {
-	if !r.needsState(e.Key()) {
+func (r *replay) foldWithoutCommand(envelope *event.Envelope) error {
+	if !r.needsState(envelope.Key()) {
 		return nil
 	}
 
-	isCompared := e.Aggregate == r.cfg.Type.Name || e.Transaction.Type != ""
-	if isCompared && e.LastOfCommand && r.cfg.inRange(e.RecordedTime) {
+	isCompared := envelope.Aggregate == r.cfg.Type.Name || envelope.Transaction.Type != ""
+	if isCompared && envelope.LastOfCommand && r.cfg.inRange(envelope.RecordedTime) {
 		r.tally.expired++
-		if e.CommandOffset == lostCommand {
+		if envelope.CommandOffset == lostCommand {
 			r.tally.lost++
 		}
 	}
 
-	if err := r.fold(e); err != nil {
+	if err := r.fold(envelope); err != nil {
 		return err
 	}
 
@@ -95,7 +96,8 @@ func (r *replay) flushAndTrim(full bool) error {
 	return r.states.trim()
 }
 
-// needsState reports whether the state of a stream is needed. A transaction may need any stream.
+// needsState reports whether the state of a stream is needed. In a boundary, all states are needed, because a
+// transaction may load any stream.
 func (r *replay) needsState(stream event.StreamKey) bool {
 	return r.chosen == nil || r.chosen[stream] || r.cfg.Log.Members != nil
 }
@@ -133,7 +135,7 @@ func (r *replay) addCommand(rec *recordedCommand) error {
 	decidedAt, skipReason := r.decisionTime(rec)
 	if !r.begun && !decidedAt.IsZero() {
 		r.begun = true
-		if r.join.commands.from > 0 {
+		if r.join.commands.from > 0 { // earlier commands no longer exist
 			r.tally.since = decidedAt
 		}
 	}
@@ -142,7 +144,7 @@ func (r *replay) addCommand(rec *recordedCommand) error {
 		return r.skip(rec, decidedAt, skipReason)
 	}
 
-	t, skipReason, err := r.newTask(rec, decidedAt)
+	added, skipReason, err := r.newTask(rec, decidedAt)
 	if err != nil {
 		return err
 	}
@@ -151,7 +153,7 @@ func (r *replay) addCommand(rec *recordedCommand) error {
 	}
 
 	if isTransaction {
-		t.tx, err = r.newTransaction(rec, &t)
+		added.tx, err = r.newTransaction(rec, &added)
 		if err != nil {
 			return err
 		}
@@ -162,8 +164,8 @@ func (r *replay) addCommand(rec *recordedCommand) error {
 		r.tally.withEvents++
 	}
 
-	t.entry.inBatch = true
-	r.batch = append(r.batch, t)
+	added.entry.inBatch = true
+	r.batch = append(r.batch, added)
 	if isTransaction {
 		if err := r.flush(); err != nil {
 			return err
@@ -187,6 +189,7 @@ func (r *replay) skip(rec *recordedCommand, decidedAt time.Time, skipReason stri
 	return r.foldAll(rec.events)
 }
 
+// foldAll folds the events of those streams whose states are needed.
 func (r *replay) foldAll(events []event.Envelope) error {
 	for i := range events {
 		if !r.needsState(events[i].Key()) {
@@ -201,7 +204,8 @@ func (r *replay) foldAll(events []event.Envelope) error {
 	return nil
 }
 
-// decisionTime returns when a command was decided, and the reason why it cannot be compared, or "".
+// decisionTime returns the time at which a command was decided. skipReason is empty if the command can be compared.
+// Otherwise, it is a key of Report.Skipped.
 func (r *replay) decisionTime(rec *recordedCommand) (decidedAt time.Time, skipReason string) {
 	outcome := rec.outcome
 	if len(rec.events) > 0 {
@@ -230,38 +234,38 @@ func (r *replay) decisionTime(rec *recordedCommand) (decidedAt time.Time, skipRe
 }
 
 // newTask returns the command as the processor saw it, or the reason why it cannot be compared.
-func (r *replay) newTask(rec *recordedCommand, decidedAt time.Time) (t task, skipReason string, err error) {
+func (r *replay) newTask(rec *recordedCommand, decidedAt time.Time) (built task, skipReason string, err error) {
 	if r.evaluators[candidate].excluded.Load() {
 		r.tally.uncompared++
-		return t, "version_left_behind", nil
+		return built, "version_left_behind", nil
 	}
 
 	command, contentType, err := record.ParseCommand(rec.command, r.cfg.Log.Name, r.cfg.Log.Members != nil, &r.names)
 	if err != nil {
-		return t, "unreadable", nil //nolint:nilerr // the format must have changed since it was decided
+		return built, "unreadable", nil //nolint:nilerr // the format must have changed since it was decided
 	}
 
 	body, err := r.decode(&command, contentType, rec.command.Value)
 	if err != nil {
-		return t, "unreadable", nil //nolint:nilerr // as above
+		return built, "unreadable", nil //nolint:nilerr // as above
 	}
 
 	stream, err := r.states.get(command.Address().Key())
 	if err != nil {
-		return t, "", err
+		return built, "", err
 	}
 	if stream.broken != "" {
-		return t, codeUndecodable, nil
+		return built, codeUndecodable, nil
 	}
 
 	if r.cfg.Diverge && stream.inBatch { // its state is still being decided
 		if err := r.flush(); err != nil {
-			return t, "", err
+			return built, "", err
 		}
 
 		if r.evaluators[candidate].excluded.Load() { // the candidate got stuck, so the state has not advanced
 			r.tally.uncompared++
-			return t, "version_left_behind", nil
+			return built, "version_left_behind", nil
 		}
 	}
 
@@ -273,30 +277,35 @@ func (r *replay) newTask(rec *recordedCommand, decidedAt time.Time) (t task, ski
 	command.RecordedTime = decidedAt
 	command.Principal = rec.principal()
 	command.Auth = ""
-	t = task{entry: stream, body: body, needsStates: r.cfg.Diverge, offset: rec.command.Offset}
-	for i := range t.command {
-		snap := stream.snapshot(i)
-		command.Version = snap.Version
-		t.command[i] = command
-		t.state[i] = snap.State
+	built = task{entry: stream, body: body, needsStates: r.cfg.Diverge, offset: rec.command.Offset}
+	for i := range built.command {
+		snapshot := stream.snapshot(i)
+		command.Version = snapshot.Version
+		built.command[i] = command
+		built.state[i] = snapshot.State
 	}
 
 	if outcome := rec.outcome; outcome != nil {
-		t.assignment = outcome.Variant
-		t.live = result{rejected: outcome.Kind == event.Rejected, code: outcome.Code, message: outcome.Message}
+		built.assignment = outcome.Variant
+		built.live = result{rejected: outcome.Kind == event.Rejected, code: outcome.Code, message: outcome.Message}
 	} else {
-		t.assignment = rec.events[0].Variant
+		built.assignment = rec.events[0].Variant
 	}
 
 	if len(rec.events) > 0 {
-		t.live.events = make([]encodedEvent, len(rec.events))
+		built.live.events = make([]encodedEvent, len(rec.events))
 		for i := range rec.events {
 			ev := &rec.events[i]
-			t.live.events[i] = encodedEvent{stream: ev.Key(), typ: ev.Type, contentType: ev.ContentType, data: ev.Data}
+			built.live.events[i] = encodedEvent{
+				stream:      ev.Key(),
+				typ:         ev.Type,
+				contentType: ev.ContentType,
+				data:        ev.Data,
+			}
 		}
 	}
 
-	return t, "", nil
+	return built, "", nil
 }
 
 // principal returns the principal that the processor had verified.
@@ -363,7 +372,7 @@ func (r *replay) extend(
 			err = fmt.Errorf("%w: fold %s: panic: %v", event.ErrUndecodable, env.ID(), reason)
 		}
 	}()
-	snapshot.State = typ.Funcs.Copy(snapshot.State) // variants may still be deciding on it
+	snapshot.State = typ.Funcs.Copy(snapshot.State) // variants may still be reading the old state
 	if !ignoreVersion {
 		return typ.Extend(snapshot, env)
 	}

@@ -46,7 +46,7 @@ type Determinism struct {
 	Examples []Example `json:"examples"`
 }
 
-// Version reports how a variant behaved.
+// Version reports how one variant behaved in the replay. It is not related to the version of a stream.
 type Version struct {
 	Name     string `json:"name"`
 	Accepted int64  `json:"accepted"`
@@ -58,7 +58,8 @@ type Version struct {
 	Nondeterministic int64 `json:"nondeterministic"`
 	// Stuck is the number of decisions that did not finish within the budget. After the first such decision, the
 	// variant is excluded. Stuck can be more than 1, because partitions are replayed in parallel.
-	Stuck    int64               `json:"stuck"`
+	Stuck int64 `json:"stuck"`
+	// Examples contains at most one example for each of the keys "panic", "stuck" and "nondeterministic".
 	Examples map[string]*Example `json:"examples,omitempty"`
 }
 
@@ -83,17 +84,19 @@ type Effect struct {
 
 // Range describes which part of the requested history was compared.
 type Range struct {
+	// From and To are the requested limits. Nil means no limit.
 	From *time.Time `json:"from"`
 	To   *time.Time `json:"to"`
 	// First and Last are the times at which the first and the last compared command were decided.
 	First *time.Time `json:"first"`
 	Last  *time.Time `json:"last"`
 	// Expired is the number of commands in the range that no longer exist, although their events do. Expired commands
-	// without events leave no trace. Covered is the share of commands with events that still exist. Since is the time
-	// from which all commands exist.
-	Expired int64      `json:"expired"`
-	Covered float64    `json:"covered"`
-	Since   *time.Time `json:"since"`
+	// without events leave no trace.
+	Expired int64 `json:"expired"`
+	// Covered is the share of commands that still exist, among the commands that led to events.
+	Covered float64 `json:"covered"`
+	// Since is the time from which all commands exist. It is nil if no command has been deleted.
+	Since *time.Time `json:"since"`
 	// Lost is the number of expired commands that were lost with their topic.
 	Lost int64 `json:"lost,omitempty"`
 	// Streams is the number of streams with a compared command. Folded is the number of events that were folded into
@@ -102,55 +105,58 @@ type Range struct {
 	Folded  int64 `json:"folded"`
 }
 
-func newReport(cfg *Config, t *tally) *Report {
-	r := &Report{
+func newReport(cfg *Config, totals *tally) *Report {
+	report := &Report{
 		Aggregate:     cfg.Type.Name,
 		Control:       cfg.Control,
 		Candidate:     cfg.Candidate,
 		Mode:          "live",
-		Commands:      t.commands,
-		Agree:         t.agree,
-		Differ:        t.differ,
-		Deterministic: t.mismatches == 0 && t.variants[control].unstable == 0,
+		Commands:      totals.commands,
+		Agree:         totals.agree,
+		Differ:        totals.differ,
+		Deterministic: totals.mismatches == 0 && totals.variants[control].unstable == 0,
 		Determinism: Determinism{
-			Checked:  t.checked,
-			Differ:   t.mismatches,
-			Examples: append([]Example{}, t.mismatchExamples...),
+			Checked:  totals.checked,
+			Differ:   totals.mismatches,
+			Examples: append([]Example{}, totals.mismatchExamples...),
 		},
-		Differences: t.differences.sorted(t.commands),
-		Skipped:     t.skipped,
+		Differences: totals.differences.sorted(totals.commands),
+		Skipped:     totals.skipped,
 	}
 	if cfg.Diverge {
-		r.Mode = "diverge"
+		report.Mode = "diverge"
 	}
-	if t.uncompared > 0 {
-		r.Skipped["version_left_behind"] = t.uncompared
-	}
-
-	r.Versions = []Version{t.variants[control].report(cfg.Control), t.variants[candidate].report(cfg.Candidate)}
-
-	r.Metrics = []Effect{}
-	for i, m := range cfg.Metrics {
-		r.Metrics = append(r.Metrics, newEffect(m, t.metrics[i], t.streams))
+	if totals.uncompared > 0 {
+		report.Skipped["version_left_behind"] = totals.uncompared
 	}
 
-	r.Range = Range{
+	report.Versions = []Version{
+		totals.variants[control].report(cfg.Control),
+		totals.variants[candidate].report(cfg.Candidate),
+	}
+
+	report.Metrics = []Effect{}
+	for i, metric := range cfg.Metrics {
+		report.Metrics = append(report.Metrics, newEffect(metric, totals.metrics[i], totals.streams))
+	}
+
+	report.Range = Range{
 		From:    timeOrNil(cfg.From),
 		To:      timeOrNil(cfg.To),
-		First:   timeOrNil(t.first),
-		Last:    timeOrNil(t.last),
-		Expired: t.expired,
-		Lost:    t.lost,
+		First:   timeOrNil(totals.first),
+		Last:    timeOrNil(totals.last),
+		Expired: totals.expired,
+		Lost:    totals.lost,
 		Covered: 1,
-		Since:   timeOrNil(t.since),
-		Streams: t.streams,
-		Folded:  t.folded,
+		Since:   timeOrNil(totals.since),
+		Streams: totals.streams,
+		Folded:  totals.folded,
 	}
-	if t.expired > 0 {
-		r.Range.Covered = float64(t.withEvents) / float64(t.withEvents+t.expired)
+	if totals.expired > 0 {
+		report.Range.Covered = float64(totals.withEvents) / float64(totals.withEvents+totals.expired)
 	}
 
-	return r
+	return report
 }
 
 // timeOrNil returns nil for the zero time.
@@ -223,6 +229,7 @@ func newEffect(metric Metric, all stats.Sums, streams int64) Effect {
 	return out
 }
 
+// explainNoInterval converts an error of package stats into the text of Effect.Note.
 func explainNoInterval(err error) string {
 	switch {
 	case errors.Is(err, stats.ErrTooFew):

@@ -53,12 +53,14 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 
 	onRead := func(n int64) {
 		now := done.Add(n)
-		if now/progressInterval != (now-n)/progressInterval {
+		crossedInterval := now/progressInterval != (now-n)/progressInterval
+		if crossedInterval {
 			cfg.Progress(now, total.Load())
 		}
 	}
 	var chosen map[event.StreamKey]bool
 	if cfg.Streams > 0 {
+		// Choosing the streams reads the outcomes one more time.
 		for _, s := range topics.outcomes {
 			total.Add(max(0, s.to-s.from))
 		}
@@ -151,16 +153,16 @@ func (r *replay) runPartition(
 	return r.run(ctx)
 }
 
-// openLogs reads the offsets of the topics. Outcomes come first, so that the events of these outcomes are included in
-// the offsets of the events topic. The exception is a transaction that is being committed at that moment (see
-// recordedCommand.incomplete).
+// openLogs reads the offsets of the topics. It reads the end of the outcomes topic first, so that the events of all
+// these outcomes are before the end that it then reads for the events topic. The exception is a Kafka transaction that
+// is being committed at that moment (see recordedCommand.incomplete).
 func openLogs(ctx context.Context, cfg *Config) (*logs, error) {
-	cl, err := kafkaclient.New(cfg.Kafka...)
+	client, err := kafkaclient.New(cfg.Kafka...)
 	if err != nil {
 		return nil, fmt.Errorf("%w: compare: %w", event.ErrConfig, err)
 	}
-	defer cl.Close()
-	admin := kadm.NewClient(cl)
+	defer client.Close()
+	admin := kadm.NewClient(client)
 	topics := topology.TopicsOf(cfg.Prefix, cfg.Log.Name)
 	out := &logs{}
 	if out.outcomes, err = listSpans(ctx, admin, topics.Outcomes); err != nil {
@@ -175,7 +177,7 @@ func openLogs(ctx context.Context, cfg *Config) (*logs, error) {
 		return nil, err
 	}
 
-	if out.recoveries, err = topology.ReadRecoveries(ctx, cl, cfg.Kafka, cfg.Prefix); err != nil {
+	if out.recoveries, err = topology.ReadRecoveries(ctx, client, cfg.Kafka, cfg.Prefix); err != nil {
 		return nil, err
 	}
 
@@ -189,8 +191,9 @@ func openLogs(ctx context.Context, cfg *Config) (*logs, error) {
 	return out, nil
 }
 
-// skipLostCommands skips commands from before a loss, and their outcomes, because their offsets now belong to
-// other commands. Their events are still read, because later states depend on them.
+// skipLostCommands skips the commands and outcomes from before a loss of the commands topic, because new commands have
+// reused the offsets of the lost commands. The events from that time are still read, because later states depend on
+// them.
 func (l *logs) skipLostCommands(aggregate string) {
 	for partition := range l.commands {
 		recovery := l.recoveries.Of(aggregate, partition)

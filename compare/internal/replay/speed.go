@@ -53,6 +53,7 @@ type Cost struct {
 
 // measurement contains the measurements of one decision under both variants.
 type measurement struct {
+	// Each array contains one element for each variant. The unit of took is nanoseconds.
 	took, allocations, bytes [2]float64
 }
 
@@ -81,10 +82,10 @@ func measureSpeed(ctx context.Context, cfg *Config, variants [2]aggregates.Varia
 		case <-done:
 			return speedOf(all[:finished.Load()])
 		case <-ticker.C:
-			if now := finished.Load(); now == last {
-				s := speedOf(all[:now])
-				s.Note = "a decision did not finish while it was being measured"
-				return s
+			if count := finished.Load(); count == last { // no progress since the previous tick
+				speed := speedOf(all[:count])
+				speed.Note = "a decision did not finish while it was being measured"
+				return speed
 			}
 
 			last = finished.Load()
@@ -103,6 +104,7 @@ func (s *sample) measure(variants [2]aggregates.Variant, index int) (out measure
 
 		_, _ = variants[side].Decide(s.command[side], s.body, s.state[side])
 	}
+	// repeat is the number of calls that each variant needs for a timing to last at least minTiming.
 	repeat := [2]int{1, 1}
 	for side := range repeat {
 		began := time.Now()
@@ -145,24 +147,25 @@ func speedOf(all []measurement) *Speed {
 	pairs := make([]stats.Durations, len(all))
 	var allocations stats.Pairs
 	costs := [2]*Cost{&out.Control, &out.Candidate}
-	for i, m := range all {
-		pairs[i] = stats.Durations{Control: m.took[control], Candidate: m.took[candidate]}
+	for i, measured := range all {
+		pairs[i] = stats.Durations{Control: measured.took[control], Candidate: measured.took[candidate]}
 		allocations.Add(stats.Pair{
-			Control:        m.allocations[control],
-			Candidate:      m.allocations[candidate],
+			Control:        measured.allocations[control],
+			Candidate:      measured.allocations[candidate],
 			ControlUnits:   1,
 			CandidateUnits: 1,
 		})
 		for side, cost := range costs {
-			cost.Allocations += m.allocations[side] / float64(len(all))
-			cost.Bytes += m.bytes[side] / float64(len(all))
+			cost.Allocations += measured.allocations[side] / float64(len(all))
+			cost.Bytes += measured.bytes[side] / float64(len(all))
 		}
 
-		out.Ratios = append(out.Ratios, m.took[candidate]/m.took[control])
+		out.Ratios = append(out.Ratios, measured.took[candidate]/measured.took[control])
 	}
 
 	slices.Sort(out.Ratios)
-	speed, err := stats.CompareSpeed(pairs, 1)
+	const seed = 1 // fixed, so that the same measurements give the same intervals
+	speed, err := stats.CompareSpeed(pairs, seed)
 	if err != nil {
 		out.Note = "too few decisions for a comparison"
 		return out

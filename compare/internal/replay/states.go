@@ -58,15 +58,16 @@ func (e *entry) snapshotCount() int {
 // are encoded in a Pebble database in a temporary folder. It is not safe for concurrent use.
 type states struct {
 	typ     *aggregates.Type
-	metrics int
-	limit   int
-	used    int
+	metrics int // the number of metrics
+	limit   int // the memory limit, in bytes
+	used    int // the estimated memory of the entries, in bytes
 	entries map[event.StreamKey]*list.Element
 	order   list.List // front: most recently used
 
+	// dir and db are the temporary folder and its database. They are created when the first entry leaves memory.
 	dir     string
 	db      *pebble.DB
-	scratch []byte
+	scratch []byte // a buffer that is reused for encoding
 }
 
 // entryOverhead is the approximate memory of an entry without its states.
@@ -78,26 +79,26 @@ func newStates(t *aggregates.Type, metrics int, limit int64) *states {
 
 // get returns the entry of a stream, or a new one if there is none.
 func (s *states) get(id event.StreamKey) (*entry, error) {
-	if el, ok := s.entries[id]; ok {
-		s.order.MoveToFront(el)
-		return el.Value.(*entry), nil
+	if element, ok := s.entries[id]; ok {
+		s.order.MoveToFront(element)
+		return element.Value.(*entry), nil
 	}
 
-	e := &entry{stream: id, typ: s.typ.Member(id.In(s.typ.Name).Aggregate)}
-	found, err := s.load(e)
+	stream := &entry{stream: id, typ: s.typ.Member(id.In(s.typ.Name).Aggregate)}
+	found, err := s.load(stream)
 	if err != nil {
 		return nil, fmt.Errorf("state of %s/%s: %w", s.typ.Name, id, err)
 	}
 
-	if e.typ == nil {
-		e.broken = "its aggregate type is not registered"
+	if stream.typ == nil {
+		stream.broken = "its aggregate type is not registered"
 	} else if !found {
-		e.snapshots[0] = e.typ.EmptySnapshot()
+		stream.snapshots[control] = stream.typ.EmptySnapshot()
 	}
 
-	s.entries[e.stream] = s.order.PushFront(e)
-	s.used += e.bytes + entryOverhead
-	return e, nil
+	s.entries[stream.stream] = s.order.PushFront(stream)
+	s.used += stream.bytes + entryOverhead
+	return stream, nil
 }
 
 // load fills e from the temporary database, and reports whether the stream was stored there.
@@ -147,18 +148,23 @@ func (s *states) trim() error {
 }
 
 // spill writes an entry to the temporary database, which it creates on first use.
-func (s *states) spill(e *entry) (err error) {
+func (s *states) spill(stream *entry) (err error) {
 	if s.db == nil {
 		if s.dir, err = tempDir(); err != nil {
 			return err
 		}
 
 		// There is one database for each partition, so its buffers are small.
-		cache := pebble.NewCache(4 << 20)
+		const (
+			cacheBytes      = 4 << 20
+			memTableBytes   = 2 << 20
+			bloomBitsPerKey = 10
+		)
+		cache := pebble.NewCache(cacheBytes)
 		defer cache.Unref()
-		opts := &pebble.Options{Cache: cache, DisableWAL: true, MemTableSize: 2 << 20, Logger: silentLogger{}}
+		opts := &pebble.Options{Cache: cache, DisableWAL: true, MemTableSize: memTableBytes, Logger: silentLogger{}}
 		for i := range opts.Levels {
-			opts.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
+			opts.Levels[i].FilterPolicy = bloom.FilterPolicy(bloomBitsPerKey)
 		}
 
 		if s.db, err = pebble.Open(s.dir, opts); err != nil {
@@ -166,11 +172,11 @@ func (s *states) spill(e *entry) (err error) {
 		}
 	}
 
-	if s.scratch, err = s.encode(s.scratch[:0], e); err != nil {
+	if s.scratch, err = s.encode(s.scratch[:0], stream); err != nil {
 		return err
 	}
 
-	return s.db.Set([]byte(e.stream), s.scratch, pebble.NoSync)
+	return s.db.Set([]byte(stream.stream), s.scratch, pebble.NoSync)
 }
 
 // The flags in the first byte of an encoded entry.
@@ -183,29 +189,29 @@ const (
 
 // encode appends an entry to buf: first the flags, then the version, recorded time and state of each snapshot in use,
 // and then the sums. A broken entry consists of the flags and the reason.
-func (s *states) encode(buf []byte, e *entry) ([]byte, error) {
+func (s *states) encode(buf []byte, stream *entry) ([]byte, error) {
 	var flags byte
-	if e.split {
+	if stream.split {
 		flags |= flagSplit
 	}
-	if e.sums != nil {
+	if stream.sums != nil {
 		flags |= flagSums
 	}
-	if e.differsFromLive {
+	if stream.differsFromLive {
 		flags |= flagDiffersFromLive
 	}
 
-	if e.broken != "" {
+	if stream.broken != "" {
 		buf = append(buf, flags|flagBroken)
-		return append(buf, e.broken...), nil
+		return append(buf, stream.broken...), nil
 	}
 
 	buf = append(buf, flags)
-	for i := range e.snapshotCount() {
-		snap := &e.snapshots[i]
+	for i := range stream.snapshotCount() {
+		snap := &stream.snapshots[i]
 		buf = binary.AppendUvarint(buf, uint64(snap.Version))
 		buf = binary.AppendVarint(buf, snap.RecordedTime.UnixMicro())
-		data, err := e.typ.Codec.EncodeState(nil, snap.State)
+		data, err := stream.typ.Codec.EncodeState(nil, snap.State)
 		if err != nil {
 			return buf, err
 		}
@@ -214,8 +220,8 @@ func (s *states) encode(buf []byte, e *entry) ([]byte, error) {
 		buf = append(buf, data...)
 	}
 
-	for i := range e.sums {
-		for _, v := range e.sums[i] {
+	for i := range stream.sums {
+		for _, v := range stream.sums[i] {
 			buf = binary.LittleEndian.AppendUint64(buf, math.Float64bits(v))
 		}
 	}
@@ -223,17 +229,18 @@ func (s *states) encode(buf []byte, e *entry) ([]byte, error) {
 	return buf, nil
 }
 
-func (s *states) decode(buf []byte, e *entry) error {
+// decode fills an entry from the bytes that encode has written.
+func (s *states) decode(buf []byte, stream *entry) error {
 	flags := buf[0]
 	buf = buf[1:]
 	if flags&flagBroken != 0 {
-		e.broken = string(buf)
+		stream.broken = string(buf)
 		return nil
 	}
 
-	e.differsFromLive = flags&flagDiffersFromLive != 0
-	e.split = flags&flagSplit != 0
-	for i := range e.snapshotCount() {
+	stream.differsFromLive = flags&flagDiffersFromLive != 0
+	stream.split = flags&flagSplit != 0
+	for i := range stream.snapshotCount() {
 		version, n := binary.Uvarint(buf)
 		buf = buf[n:]
 		micros, n := binary.Varint(buf)
@@ -241,25 +248,25 @@ func (s *states) decode(buf []byte, e *entry) error {
 		size, n := binary.Uvarint(buf)
 		buf = buf[n:]
 
-		state, err := e.typ.Codec.DecodeState(buf[:size:size])
+		state, err := stream.typ.Codec.DecodeState(buf[:size:size])
 		if err != nil {
 			return err
 		}
 
-		e.snapshots[i] = aggregates.Snapshot{State: state, Version: event.Version(version)}
+		stream.snapshots[i] = aggregates.Snapshot{State: state, Version: event.Version(version)}
 		if version > 0 {
-			e.snapshots[i].RecordedTime = time.UnixMicro(micros).UTC()
+			stream.snapshots[i].RecordedTime = time.UnixMicro(micros).UTC()
 		}
 
-		e.bytes += decodedSizeFactor * int(size)
+		stream.bytes += decodedSizeFactor * int(size)
 		buf = buf[size:]
 	}
 
 	if flags&flagSums != 0 {
-		e.sums = make([]sums, s.metrics)
-		for i := range e.sums {
-			for k := range e.sums[i] {
-				e.sums[i][k] = math.Float64frombits(binary.LittleEndian.Uint64(buf))
+		stream.sums = make([]sums, s.metrics)
+		for i := range stream.sums {
+			for k := range stream.sums[i] {
+				stream.sums[i][k] = math.Float64frombits(binary.LittleEndian.Uint64(buf))
 				buf = buf[8:]
 			}
 		}
@@ -268,6 +275,7 @@ func (s *states) decode(buf []byte, e *entry) error {
 	return nil
 }
 
+// close closes the temporary database and deletes its folder.
 func (s *states) close() error {
 	if s.db == nil {
 		if s.dir != "" {

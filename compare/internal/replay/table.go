@@ -108,6 +108,7 @@ func (r *Report) printNumbers(w io.Writer) error {
 	return tw.Flush()
 }
 
+// printExample prints a command and its two decisions, each after its label.
 func printExample(w io.Writer, example *Example, controlLabel, candidateLabel string) {
 	fmt.Fprintf(w, "  %s at version %d, %s (command %s, partition %d offset %d)\n",
 		example.Stream, example.Version, example.Time, example.CommandID, example.Partition, example.Offset)

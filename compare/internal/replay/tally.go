@@ -12,10 +12,14 @@ import (
 
 // tally contains the results of one partition.
 type tally struct {
+	// commands is the number of compared commands, which is agree + differ. uncompared is the number of commands that
+	// were left out because a variant had got stuck.
 	commands, agree, differ, uncompared int64
 	differences                         differences
-	metrics                             []stats.Sums
-	streams                             int64
+	// metrics contains the sums of each metric, in the order of Config.Metrics.
+	metrics []stats.Sums
+	// streams is the number of streams with a compared command.
+	streams int64
 	// variants contains the tallies of the control and the candidate.
 	variants [2]variantTally
 
@@ -23,19 +27,25 @@ type tally struct {
 	// number of these decisions that differ from the live decisions.
 	checked, mismatches int64
 	mismatchExamples    []Example
-	skipped             map[string]int64
-	// expired is the number of commands in the range that no longer exist, although their events do. since is the time
-	// at which the first existing command was decided. It is zero if no command is missing before it.
+	// skipped counts the commands that were not compared, by reason.
+	skipped map[string]int64
+	// expired is the number of commands in the range that no longer exist, although their events do.
 	expired int64
-	// lost is the number of expired commands that were lost.
+	// lost is the number of expired commands that were lost with their topic.
 	lost int64
 	// withEvents is the number of compared commands that have events.
-	withEvents  int64
-	since       time.Time
+	withEvents int64
+	// since is the time at which the oldest existing command was decided. It is zero if no older command has been
+	// deleted.
+	since time.Time
+	// first and last are the earliest and the latest time at which a compared command was decided.
 	first, last time.Time
-	folded      int64
+	// folded is the number of events that were applied to states.
+	folded int64
 }
 
+// variantTally counts the decisions of one variant. A decision is unstable if it was different when it was repeated,
+// and stuck if it did not finish in time.
 type variantTally struct {
 	accepted, rejected, panics, unstable, stuck int64
 	panicExample, stuckExample, unstableExample *Example
@@ -79,6 +89,7 @@ func newTally(metrics int) *tally {
 	return &tally{differences: differences{}, metrics: make([]stats.Sums, metrics), skipped: map[string]int64{}}
 }
 
+// merge adds the tally of another partition.
 func (t *tally) merge(other *tally, maxExamples int) {
 	t.commands += other.commands
 	t.agree += other.agree
@@ -136,12 +147,12 @@ type sample struct {
 	tx      *transaction
 }
 
-// reservoir selects size decisions at random, all with the same probability (Vitter's algorithm R). It is safe for
-// concurrent use.
+// reservoir selects a fixed number of decisions at random, all with the same probability (Vitter's algorithm R). It is
+// safe for concurrent use.
 type reservoir struct {
 	mu      sync.Mutex
-	size    int
-	seen    uint64
+	size    int    // the number of decisions to select
+	seen    uint64 // the number of decisions that have been offered
 	rand    *rand.Rand
 	samples []sample
 }
@@ -150,6 +161,7 @@ func newReservoir(size int) *reservoir {
 	return &reservoir{size: size, rand: rand.New(rand.NewPCG(1, 2))}
 }
 
+// offer considers each task for the sample. Once the sample is full, a selected task replaces an earlier one.
 func (r *reservoir) offer(tasks []task) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

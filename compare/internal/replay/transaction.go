@@ -12,6 +12,7 @@ import (
 // only while it is decided, and may differ between the variants. A transaction is therefore alone in its batch, and
 // loads its streams before any later event is folded.
 type transaction struct {
+	// log is the boundary that contains the aggregate types of the transaction.
 	log *aggregates.Type
 	// comparedType is the aggregate type that is compared. If the command is addressed to another type, servedVariant
 	// is the variant of that type that decided live.
@@ -19,12 +20,15 @@ type transaction struct {
 
 	// mu guards the fields below, because an abandoned goroutine may continue to run.
 	mu sync.Mutex
-	// states is nil once the batch is done. loaded keeps the snapshots that each variant has loaded, to measure its
-	// speed.
-	states  *states
-	loaded  [2]map[event.StreamKey]aggregates.Snapshot
+	// states is nil once the batch is done.
+	states *states
+	// loaded keeps the snapshots that each variant has loaded, so that the transaction can be repeated later to measure
+	// its speed.
+	loaded [2]map[event.StreamKey]aggregates.Snapshot
+	// entries are the streams that the transaction has loaded in the replay or changed live.
 	entries map[event.StreamKey]*entry
-	err     error
+	// err is the last error from loading a state.
+	err error
 }
 
 var errNotLoaded = errors.New("the transaction loads a stream that it did not load in its first run")
@@ -43,6 +47,7 @@ func (x *transaction) run(side int, variant string, command event.Command, body 
 	return tx, tx.Run(body)
 }
 
+// load returns the state of a stream under the variant on the given side. Repeated calls return the same state.
 func (x *transaction) load(side int, key event.StreamKey) (aggregates.Snapshot, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -79,7 +84,7 @@ func (x *transaction) close() error {
 // newTransaction returns the transaction of a recorded command. Its initial entries are the streams that the command
 // changed live.
 func (r *replay) newTransaction(rec *recordedCommand, t *task) (*transaction, error) {
-	x := &transaction{
+	tx := &transaction{
 		log:          r.cfg.Log,
 		comparedType: r.cfg.Type.Name,
 		states:       r.states,
@@ -89,24 +94,24 @@ func (r *replay) newTransaction(rec *recordedCommand, t *task) (*transaction, er
 
 	// If the command is addressed to another type, its assignment selects a variant of that type.
 	assigned, ok := event.ParseAssignment(t.assignment)
-	if ok && t.entry.typ.Name != x.comparedType {
-		x.servedVariant = assigned.Variant
+	if ok && t.entry.typ.Name != tx.comparedType {
+		tx.servedVariant = assigned.Variant
 		t.assignment = ""
 	}
 
 	for i := range rec.events {
-		e, err := r.states.get(rec.events[i].Key())
+		stream, err := r.states.get(rec.events[i].Key())
 		if err != nil {
 			return nil, err
 		}
 
-		x.entries[e.stream] = e
+		tx.entries[stream.stream] = stream
 	}
 
-	return x, nil
+	return tx, nil
 }
 
-// entries returns the streams that a task involves.
+// entries iterates over the streams that a task involves.
 func (t *task) entries(yield func(*entry) bool) {
 	if t.tx == nil {
 		yield(t.entry)

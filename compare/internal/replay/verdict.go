@@ -12,6 +12,7 @@ type Thresholds struct {
 
 // Verdict is the result of checking the thresholds.
 type Verdict struct {
+	// MaxDiff and MaxSlowdown repeat the Thresholds that were checked.
 	MaxDiff     *float64 `json:"maxDiff,omitempty"`
 	MaxSlowdown *float64 `json:"maxSlowdown,omitempty"`
 	Passed      bool     `json:"passed"`
@@ -21,9 +22,12 @@ type Verdict struct {
 
 // Judge checks the thresholds and sets r.Verdict. Without any threshold, there is no verdict.
 //
-// The candidate also fails if there was nothing to compare, if a variant did not finish, if the control is not
-// deterministic, if the candidate is not deterministic, or if it panics on more commands than the control. The
-// candidate is too slow only if the whole interval of the ratio is above the threshold.
+// The candidate is too slow only if the whole confidence interval of the ratio is above the threshold. Whatever the
+// thresholds, the candidate fails if:
+//   - there was nothing to compare,
+//   - a variant did not finish a decision,
+//   - a variant is not deterministic, or
+//   - the candidate panics on more commands than the control.
 func (r *Report) Judge(limits Thresholds) {
 	if limits.Diff == nil && limits.Slowdown == nil {
 		return

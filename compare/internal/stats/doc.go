@@ -1,6 +1,6 @@
 // Package stats compares two variants that decided the same commands: by the totals of their decisions (Pairs), and by
-// their durations (CompareSpeed). It is pure, and its random numbers come from a seed. docs/compare.md has the
-// formulas and their sources.
+// their durations (CompareSpeed). Its functions are pure, and their random numbers come from a seed. docs/compare.md
+// contains the formulas and their sources.
 package stats
 
 import (
@@ -14,7 +14,7 @@ const alpha = 0.05
 
 // The reasons why there is no interval. All of them wrap event.ErrInvalid.
 var (
-	// ErrTooFew means that there are too few clusters or durations.
+	// ErrTooFew means that there are too few clusters (see Pair) or durations.
 	ErrTooFew = fmt.Errorf("%w: too few for an interval", event.ErrInvalid)
 	// ErrNoUnits means that the totals cannot be divided, because there are no units.
 	ErrNoUnits = fmt.Errorf("%w: no units", event.ErrInvalid)

@@ -7,8 +7,8 @@ import (
 	"gonum.org/v1/gonum/mathext"
 )
 
-// Pair contains the totals of one cluster under both variants, such as a stream whose recorded commands were replayed
-// through each of them. Values within a cluster may be correlated, but clusters must be independent.
+// Pair contains the totals of one cluster under both variants. A cluster is a group of related observations, such as
+// the commands of one stream. Values within a cluster may be correlated, but clusters must be independent.
 type Pair struct {
 	// Control and Candidate are totals of the cluster, such as revenue or rejections.
 	Control, Candidate float64
@@ -27,6 +27,7 @@ const (
 	candidateUnits
 	columns
 
+	// products is the number of pairs of columns, including the pair of each column with itself.
 	products = columns * (columns + 1) / 2
 )
 
@@ -89,6 +90,7 @@ func (p *Pairs) Add(pair Pair) {
 // covariance returns the sample covariance of two columns.
 func (p *Pairs) covariance(i, j int) float64 {
 	i, j = min(i, j), max(i, j)
+	// products stores the upper triangle of a matrix row by row. The index is the start of row i, plus j-i.
 	return p.products[i*columns-i*(i-1)/2+j-i] / float64(p.n-1)
 }
 
@@ -107,7 +109,7 @@ func (p *Pairs) isFinite() bool {
 }
 
 // ratio is a total divided by its units. The delta method approximates its changes by a linear function of both, whose
-// weights are the derivatives 1/x̄ and −ȳ/x̄².
+// weights are the derivatives 1/x̄ and −ȳ/x̄². Here ȳ is the mean total, and x̄ is the mean number of units.
 type ratio struct {
 	value   float64
 	total   int // the column of the total. The units are in the next column
@@ -146,6 +148,7 @@ const (
 	absoluteDifference = false
 )
 
+// compare implements Absolute and Relative.
 func (p *Pairs) compare(relative bool) (Interval, error) {
 	switch {
 	case !p.isFinite():
@@ -156,30 +159,33 @@ func (p *Pairs) compare(relative bool) (Interval, error) {
 		return Interval{}, ErrNoUnits
 	}
 
-	a, b := p.ratio(control), p.ratio(candidate)
-	difference := b.value - a.value
+	controlRatio := p.ratio(control)
+	candidateRatio := p.ratio(candidate)
+	difference := candidateRatio.value - controlRatio.value
 
-	// byA and byB are the derivatives of the difference with respect to a and b.
-	byA := -1.0
-	byB := 1.0
+	// The slopes are the derivatives of the difference with respect to each ratio.
+	controlSlope := -1.0
+	candidateSlope := 1.0
 	if relative {
-		if a.value <= 0 {
-			return Interval{}, fmt.Errorf("%w: %v", ErrBaseline, a.value)
+		if controlRatio.value <= 0 {
+			return Interval{}, fmt.Errorf("%w: %v", ErrBaseline, controlRatio.value)
 		}
 
-		difference = difference / a.value
-		byA = -b.value / (a.value * a.value)
-		byB = 1 / a.value
+		difference = difference / controlRatio.value
+		controlSlope = -candidateRatio.value / (controlRatio.value * controlRatio.value)
+		candidateSlope = 1 / controlRatio.value
 	}
 
-	scale := byA * byA * p.ratioCovariance(a, a)
-	variance := scale + byB*byB*p.ratioCovariance(b, b) + 2*byA*byB*p.ratioCovariance(a, b)
-	if variance > roundingError*scale && variance > 0 { // otherwise only a rounding error is left
+	controlTerm := controlSlope * controlSlope * p.ratioCovariance(controlRatio, controlRatio)
+	variance := controlTerm +
+		candidateSlope*candidateSlope*p.ratioCovariance(candidateRatio, candidateRatio) +
+		2*controlSlope*candidateSlope*p.ratioCovariance(controlRatio, candidateRatio)
+	if variance > roundingError*controlTerm && variance > 0 { // otherwise only a rounding error is left
 		width := studentCriticalValue(float64(p.n-1), alpha) * math.Sqrt(variance/float64(p.n))
 		return Interval{Value: difference, Low: difference - width, High: difference + width}, nil
 	}
 
-	if math.Abs(difference) <= roundingError*max(1, math.Abs(a.value)) {
+	if math.Abs(difference) <= roundingError*max(1, math.Abs(controlRatio.value)) {
 		difference = 0
 	}
 

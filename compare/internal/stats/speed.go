@@ -53,18 +53,21 @@ func CompareSpeed(pairs []Durations, seed uint64) (Speed, error) {
 	control := make([]float64, len(pairs))
 	candidate := make([]float64, len(pairs))
 	slower := 0.0
-	for i, d := range pairs {
-		if !(d.Control > 0) || !(d.Candidate > 0) || math.IsInf(d.Control, 0) || math.IsInf(d.Candidate, 0) {
-			return Speed{}, invalid("pair %d took %v and %v; durations must be above zero", i, d.Control, d.Candidate)
+	for i, pair := range pairs {
+		// The comparisons are negated so that they also reject NaN.
+		if !(pair.Control > 0) || !(pair.Candidate > 0) || math.IsInf(pair.Control, 0) ||
+			math.IsInf(pair.Candidate, 0) {
+			return Speed{}, invalid("pair %d took %v and %v; durations must be above zero",
+				i, pair.Control, pair.Candidate)
 		}
 
-		control[i] = d.Control
-		candidate[i] = d.Candidate
-		ratios[i] = d.Candidate / d.Control
+		control[i] = pair.Control
+		candidate[i] = pair.Candidate
+		ratios[i] = pair.Candidate / pair.Control
 		switch {
-		case d.Candidate > d.Control:
+		case pair.Candidate > pair.Control:
 			slower++
-		case d.Candidate == d.Control:
+		case pair.Candidate == pair.Control:
 			slower += 0.5
 		}
 	}
@@ -74,21 +77,21 @@ func CompareSpeed(pairs []Durations, seed uint64) (Speed, error) {
 		return Speed{}, fmt.Errorf("%w: %d pairs; the median needs 6", ErrTooFew, len(pairs))
 	}
 
-	for _, x := range [][]float64{ratios, control, candidate} {
-		slices.Sort(x)
+	for _, values := range [][]float64{ratios, control, candidate} {
+		slices.Sort(values)
 	}
 
-	s := Speed{
+	speed := Speed{
 		Pairs:     len(pairs),
 		Slower:    slower / float64(len(pairs)),
 		Ratio:     Interval{Value: quantile(ratios, 0.5), Low: ratios[rank-1], High: ratios[len(ratios)-rank]},
 		Control:   quantilesOf(control),
 		Candidate: quantilesOf(candidate),
 	}
-	s.P50.Value = s.Candidate.P50 / s.Control.P50
-	s.P99.Value = s.Candidate.P99 / s.Control.P99
-	bootstrap(&s, pairs, seed)
-	return s, nil
+	speed.P50.Value = speed.Candidate.P50 / speed.Control.P50
+	speed.P99.Value = speed.Candidate.P99 / speed.Control.P99
+	bootstrap(&speed, pairs, seed)
+	return speed, nil
 }
 
 func quantilesOf(sorted []float64) Quantiles {
@@ -117,8 +120,8 @@ func medianRank(n int, alpha float64) int {
 }
 
 // bootstrap sets the intervals of the P50 and P99 ratios, by drawing whole pairs with replacement. If there are more
-// than maxResampledPairs pairs, it uses a random sample of that size. The interval of a sample is wider by the square
-// root of the ratio of the sizes, so it is narrowed by that factor.
+// than maxResampledPairs pairs, it uses a random sample of that size. Fewer pairs give a wider interval, by the square
+// root of the ratio of the two sizes. The result is therefore narrowed by the same factor.
 func bootstrap(speed *Speed, pairs []Durations, seed uint64) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	narrowing := 1.0
@@ -136,7 +139,7 @@ func bootstrap(speed *Speed, pairs []Durations, seed uint64) {
 	candidate := newRanking(pairs, func(d Durations) float64 { return d.Candidate })
 	var p50, p99 [resamples]float64
 	draws := make([]int32, len(pairs)) // how often each pair was drawn
-	for b := range resamples {
+	for resample := range resamples {
 		clear(draws)
 		for range pairs {
 			draws[random.IntN(len(pairs))]++
@@ -144,8 +147,8 @@ func bootstrap(speed *Speed, pairs []Durations, seed uint64) {
 
 		controlQuantiles := control.quantiles(draws)
 		candidateQuantiles := candidate.quantiles(draws)
-		p50[b] = candidateQuantiles.P50 / controlQuantiles.P50
-		p99[b] = candidateQuantiles.P99 / controlQuantiles.P99
+		p50[resample] = candidateQuantiles.P50 / controlQuantiles.P50
+		p99[resample] = candidateQuantiles.P99 / controlQuantiles.P99
 	}
 
 	setBounds := func(i *Interval, ratios []float64) {
@@ -181,26 +184,28 @@ func newRanking(pairs []Durations, durationOf func(Durations) float64) ranking {
 // quantiles returns the quantiles of a bootstrap sample, in which each value occurs as often as its pair was drawn.
 // The sample has as many values as r.
 func (r ranking) quantiles(draws []int32) Quantiles {
-	n := len(r.values)
+	size := len(r.values)
 	var found [4]float64 // the values on both sides of each quantile
-	p50Rank := int(0.5 * float64(n-1))
-	p99Rank := int(0.99 * float64(n-1))
-	ranks := [4]int{p50Rank, min(n-1, p50Rank+1), p99Rank, min(n-1, p99Rank+1)}
-	seen, k := 0, 0
-	for i, v := range r.values {
+	p50Rank := int(0.5 * float64(size-1))
+	p99Rank := int(0.99 * float64(size-1))
+	ranks := [4]int{p50Rank, min(size-1, p50Rank+1), p99Rank, min(size-1, p99Rank+1)}
+	// Walk through the values in ascending order. seen counts the draws so far, so a value is at a wanted rank as soon
+	// as seen exceeds that rank.
+	seen, nextRank := 0, 0
+	for i, value := range r.values {
 		seen += int(draws[r.pair[i]])
-		for k < len(ranks) && ranks[k] < seen {
-			found[k] = v
-			k++
+		for nextRank < len(ranks) && ranks[nextRank] < seen {
+			found[nextRank] = value
+			nextRank++
 		}
 
-		if k == len(ranks) {
+		if nextRank == len(ranks) {
 			break
 		}
 	}
 
 	interpolate := func(low, high, q float64) float64 {
-		at := q * float64(n-1)
+		at := q * float64(size-1)
 		return low + (at-math.Floor(at))*(high-low)
 	}
 	return Quantiles{P50: interpolate(found[0], found[1], 0.5), P99: interpolate(found[2], found[3], 0.99)}

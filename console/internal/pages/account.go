@@ -17,7 +17,7 @@ type profile struct {
 	ID, Email, Name string
 	Roles           []string
 	Tenant          string
-	MFA             struct {
+	MFA             struct { // multi-factor authentication
 		Required, TOTP    bool
 		RecoveryCodesLeft int
 	}
@@ -37,8 +37,10 @@ type accountData struct {
 		Methods                        []string
 		StartedAt, LastSeenAt, Expires time.Time
 	}
+	// Enrolment is set only on the page that shows the secret key of a new second factor.
 	Enrolment *enrolment
-	// Activating is set while a code is needed to activate a key that was shown before.
+	// Activating is true if the page must show the form for the activation code again, because the last code was
+	// rejected.
 	Activating    bool
 	RecoveryCodes []string
 	Problem       *problem
@@ -46,6 +48,7 @@ type accountData struct {
 
 func (c *call) account() error { return c.accountPage(&accountData{}) }
 
+// accountPage loads the user's profile and sessions into data, and renders the page.
 func (c *call) accountPage(data *accountData) error {
 	sessions := struct{ Items any }{Items: &data.Sessions}
 	err := c.concurrently(
@@ -56,6 +59,7 @@ func (c *call) accountPage(data *accountData) error {
 		return err
 	}
 
+	// The page has the status of the problem, if there is one. Zero means 200 OK.
 	status := 0
 	if data.Problem != nil {
 		status = min(data.Problem.Status, http.StatusInternalServerError)

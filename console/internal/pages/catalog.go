@@ -43,7 +43,7 @@ type customQuery struct {
 // filter is a parameter that selects rows of a list.
 type filter struct {
 	Name, Description string
-	In                string
+	In                string // the location of the parameter in OpenAPI, such as "query"
 	Schema            *schema
 }
 
@@ -84,24 +84,24 @@ type schema struct {
 
 // UnmarshalJSON implements json.Unmarshaler. In OpenAPI 3.1, a schema can also be a boolean, its type a list such as
 // ["string", "null"], and an enum can have values of any type.
-func (s *schema) UnmarshalJSON(b []byte) error {
-	if b[0] != '{' {
+func (s *schema) UnmarshalJSON(data []byte) error {
+	if data[0] != '{' { // a boolean schema has no fields
 		return nil
 	}
 
-	type plain schema
-	v := struct {
+	type plain schema // has no UnmarshalJSON method, which avoids infinite recursion
+	decoded := struct {
 		*plain
 		Type any
 		Enum []any
 	}{plain: (*plain)(s)}
-	if err := json.Unmarshal(b, &v); err != nil {
+	if err := json.Unmarshal(data, &decoded); err != nil {
 		return err
 	}
 
-	types, isList := v.Type.([]any)
+	types, isList := decoded.Type.([]any)
 	if !isList {
-		types = []any{v.Type}
+		types = []any{decoded.Type}
 	}
 
 	for _, t := range types {
@@ -110,7 +110,7 @@ func (s *schema) UnmarshalJSON(b []byte) error {
 		}
 	}
 
-	for _, value := range v.Enum {
+	for _, value := range decoded.Enum {
 		if value != nil {
 			s.Enum = append(s.Enum, fmt.Sprint(value))
 		}
@@ -165,9 +165,10 @@ func (c *catalog) resolve(s *schema) *schema {
 type catalogCache struct {
 	mu   sync.Mutex
 	last *catalog
-	at   time.Time
+	at   time.Time // when last was fetched
 }
 
+// catalogAge is how long a catalog is used before the OpenAPI document is fetched again.
 const catalogAge = time.Minute
 
 // cachedCatalog returns the catalog without calling the API, or nil if no catalog has been loaded yet.
@@ -222,6 +223,7 @@ func (o *operations) UnmarshalJSON(b []byte) error {
 	return err
 }
 
+// operation is an OpenAPI operation: one HTTP method of a path.
 type operation struct {
 	OperationID, Summary, Description string
 	Parameters                        []filter
@@ -236,19 +238,20 @@ type operation struct {
 // catalog builds the catalog. It recognizes an aggregate by the operation that lists its events, and a command by its
 // path.
 func (d *document) catalog() *catalog {
-	c := &catalog{schemas: d.Components.Schemas}
+	result := &catalog{schemas: d.Components.Schemas}
 	for path, ops := range d.Paths {
 		plural, ok := strings.CutSuffix(strings.TrimPrefix(path, "/v1/"), "/{id}/events")
 		if ok && ops["get"] != nil {
-			c.Aggregates = append(c.Aggregates, aggregate{
+			result.Aggregates = append(result.Aggregates, aggregate{
 				Name:   strings.TrimPrefix(ops["get"].OperationID, "listEventsOf_"),
 				Plural: plural,
 			})
 		}
 
+		// The operation IDs of custom queries start with "own_". Queries with path parameters are left out.
 		if op := ops["get"]; op != nil && strings.HasPrefix(op.OperationID, "own_") && !strings.Contains(path, "{") {
 			params := slices.DeleteFunc(slices.Clone(op.Parameters), func(f filter) bool { return f.In != "query" })
-			c.Queries = append(c.Queries, customQuery{
+			result.Queries = append(result.Queries, customQuery{
 				Name:    strings.TrimPrefix(path, "/v1/"),
 				Summary: op.Summary,
 				Params:  params,
@@ -256,36 +259,36 @@ func (d *document) catalog() *catalog {
 		}
 	}
 
-	slices.SortFunc(c.Queries, func(a, b customQuery) int { return cmp.Compare(a.Name, b.Name) })
-	slices.SortFunc(c.Aggregates, func(a, b aggregate) int { return cmp.Compare(b.Name, a.Name) })
-	for i := range c.Aggregates {
-		a := &c.Aggregates[i]
-		a.HasStateEndpoint = d.Paths["/v1/"+a.Plural+"/{id}"]["get"] != nil
+	slices.SortFunc(result.Queries, func(a, b customQuery) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(result.Aggregates, func(a, b aggregate) int { return cmp.Compare(b.Name, a.Name) })
+	for i := range result.Aggregates {
+		agg := &result.Aggregates[i]
+		agg.HasStateEndpoint = d.Paths["/v1/"+agg.Plural+"/{id}"]["get"] != nil
 		for path, ops := range d.Paths {
-			name, ok := strings.CutPrefix(path, "/v1/"+a.Plural+"/{id}/")
+			name, ok := strings.CutPrefix(path, "/v1/"+agg.Plural+"/{id}/")
 			op := ops["post"]
 			if !ok || op == nil || op.RequestBody == nil || strings.Contains(name, "/") {
 				continue
 			}
 
 			body := op.RequestBody.Content["application/json"]
-			a.Commands = append(a.Commands, command{
+			agg.Commands = append(agg.Commands, command{
 				Name:    name,
 				Summary: op.Summary,
 				About:   op.Description,
-				Schema:  c.resolve(body.Schema),
+				Schema:  result.resolve(body.Schema),
 				Example: body.Example,
 			})
 		}
 
-		if op := d.Paths["/v1/"+a.Plural]["get"]; op != nil && op.OperationID == "list_"+a.Name {
-			a.setList(op)
+		if op := d.Paths["/v1/"+agg.Plural]["get"]; op != nil && op.OperationID == "list_"+agg.Name {
+			agg.setList(op)
 		}
 
-		slices.SortFunc(a.Commands, func(a, b command) int { return cmp.Compare(a.Name, b.Name) })
+		slices.SortFunc(agg.Commands, func(a, b command) int { return cmp.Compare(a.Name, b.Name) })
 	}
 
-	return c
+	return result
 }
 
 // setList takes the filters and facets from the operation that returns the aggregate's list.
@@ -296,7 +299,7 @@ func (a *aggregate) setList(op *operation) {
 		case param.In != "query" || param.Name == "limit" || param.Name == "cursor":
 		// These parameters are not filters.
 		case strings.HasSuffix(param.Name, ".not") || strings.HasSuffix(param.Name, ".all"):
-		// The form has one control for each field.
+		// These are additional forms of a field's filter. The page shows only one control for each field.
 		case param.Name == "facets":
 			a.Facets = param.Choices()
 		default:

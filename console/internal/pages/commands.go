@@ -41,13 +41,15 @@ type outcome struct {
 		// Aggregate and Stream are set for the events of a transaction.
 		Aggregate, Stream string
 	}
-	State  json.RawMessage
+	State json.RawMessage
+	// Behind lists the read models that the request waited for, but that did not apply the command in time.
 	Behind []string
 	// These fields are set if the command was not accepted.
 	Code, Title, Detail string
 	Status              int
 	Errors              []fieldError
-	Replayed            bool `json:"-"`
+	// Replayed is true if the command was a duplicate, and the API repeated its first response.
+	Replayed bool `json:"-"`
 	// Sent is the command itself, if the log still contains it.
 	Sent *sentCommand
 }
@@ -59,12 +61,13 @@ type sentCommand struct {
 	Data                           json.RawMessage
 }
 
-// Lines returns the command's body.
+// Lines returns the command's body as lines to display.
 func (s *sentCommand) Lines() []line { return plainLines(parseTree(s.Data)) }
 
 // Lines returns the state after the command, or the state in which the command was rejected.
 func (o *outcome) Lines() []line { return plainLines(parseTree(o.State).without("id", "version")) }
 
+// outcomeData is the data of the page that shows a command. ID is the ID of the command's stream.
 type outcomeData struct {
 	Aggregate *aggregate
 	ID        string

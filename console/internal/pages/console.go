@@ -44,8 +44,8 @@ type Config struct {
 	Now func() time.Time
 }
 
-// Console is an http.Handler that serves all pages. It is safe for concurrent use. It must be behind a gateway or
-// auth.Origins, which reject forms from pages of other sites.
+// Console is an http.Handler that serves all pages. It is safe for concurrent use. It does not protect itself against
+// cross-site request forgery, so it must be behind a gateway or auth.Origins. Both reject forms from other sites.
 type Console struct {
 	cfg     Config
 	client  *http.Client
@@ -59,7 +59,7 @@ type Console struct {
 
 // New returns a console. Its errors wrap event.ErrConfig.
 func New(cfg Config) (*Console, error) {
-	c := &Console{cfg: cfg}
+	console := &Console{cfg: cfg}
 	switch {
 	case cfg.Keys.Empty():
 		return nil, fmt.Errorf("%w: console: Keys are required", event.ErrConfig)
@@ -67,32 +67,32 @@ func New(cfg Config) (*Console, error) {
 		return nil, fmt.Errorf("%w: console: API is required", event.ErrConfig)
 	}
 
-	if c.cfg.Logger == nil {
-		c.cfg.Logger = slog.Default()
+	if console.cfg.Logger == nil {
+		console.cfg.Logger = slog.Default()
 	}
-	if c.cfg.Now == nil {
-		c.cfg.Now = time.Now
+	if console.cfg.Now == nil {
+		console.cfg.Now = time.Now
 	}
-	if c.cfg.Product == "" {
-		c.cfg.Product = "cqrsflow"
+	if console.cfg.Product == "" {
+		console.cfg.Product = "cqrsflow"
 	}
-	if c.cfg.Timeout == 0 {
-		c.cfg.Timeout = 30 * time.Second
+	if console.cfg.Timeout == 0 {
+		console.cfg.Timeout = 30 * time.Second
 	}
 
-	c.keys = cfg.Keys.Derive("console cookie")
-	c.client = &http.Client{
+	console.keys = cfg.Keys.Derive("console cookie")
+	console.client = &http.Client{
 		Transport:     inProcess{cfg.API},
-		Timeout:       c.cfg.Timeout,
+		Timeout:       console.cfg.Timeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	var err error
-	if c.views, err = parseViews(); err != nil {
+	if console.views, err = parseViews(); err != nil {
 		return nil, err
 	}
 
-	c.handler = c.routes()
-	return c, nil
+	console.handler = console.routes()
+	return console, nil
 }
 
 // ServeHTTP implements http.Handler.
@@ -106,6 +106,7 @@ const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 
 // maxForm is the size limit of a form's body, in bytes.
 const maxForm = 1 << 20
 
+// routes returns the handler of all pages. Private pages require a login.
 func (c *Console) routes() http.Handler {
 	mux := http.NewServeMux()
 	public := func(pattern string, h func(*call) error) {

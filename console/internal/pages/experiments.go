@@ -50,15 +50,16 @@ type results struct {
 	Experiment, Status, Verdict, Summary string
 	Plan                                 map[string]any
 	Reasons                              []struct{ Detail string }
-	Control, Candidate, Crossed          int64
-	Metrics                              []struct {
+	// These are the numbers of units, such as customers, that saw the control, the candidate, or both variants.
+	Control, Candidate, Crossed int64
+	Metrics                     []struct {
 		Metric   struct{ Name string }
 		Relative *struct{ Value, Low, High float64 }
 		Text     struct{ Control, Candidate, Difference, Interval string }
 	}
 }
 
-// Lines returns the plan.
+// Lines returns the plan as lines to display.
 func (r *results) Lines() ([]line, error) {
 	text, err := json.Marshal(r.Plan)
 	return plainLines(parseTree(text)), err

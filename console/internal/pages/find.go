@@ -12,7 +12,7 @@ import (
 // findData is the data of the search results page.
 type findData struct {
 	Text    string
-	Streams []string // as type/id
+	Streams []string // the streams whose ID is the text, such as order/o-1
 	// Related is true if events have the text as their correlation ID, or belong to the command with that ID.
 	Related bool
 	// Lists contain the streams that match the words.
@@ -45,6 +45,7 @@ func (c *call) find() error {
 	data := &findData{Text: text}
 	streamExists := make([]bool, len(known.Aggregates))
 	lists := make([]*listData, len(known.Aggregates))
+	// The first search looks for related events and commands. The loop adds the searches in each aggregate type.
 	searches := []func(*call) error{func(c *call) error {
 		var found struct {
 			Items    []struct{}

@@ -15,14 +15,15 @@ import (
 type field struct {
 	// Path is the field's place in the body, such as lines[0].sku. It is also the name of the input.
 	Path, Label, About string
-	// Kind is text, area, number, yes, choice, json, group or list.
+	// Kind selects the control: "text", "area" (a text area), "number", "yes" (yes or no), "choice", "json", "group"
+	// (an object) or "list".
 	Kind     string
 	Value    string
 	Required bool
 	Choices  []string
 	Pattern  string
 	Min, Max string
-	Fields   []field
+	Fields   []field // the members of a group, or the items of a list
 }
 
 // fields returns the form of an object, filled in with a value.
@@ -36,6 +37,7 @@ const maxFormDepth = 5
 // maxInputLength is the longest maxLength for which a string gets a single-line input instead of a text area.
 const maxInputLength = 1000
 
+// members returns one field for each property of an object. path and depth locate the object in the form.
 func (c *catalog) members(s *schema, value any, path string, depth int) []field {
 	members, _ := value.(map[string]any)
 	var out []field
@@ -76,19 +78,26 @@ func (c *catalog) fieldOrder(s *schema) []string {
 	})
 }
 
+// field returns the input or the group of inputs for a schema, filled in with a value.
 func (c *catalog) field(ref *schema, value any, path string, depth int) field {
-	s := c.resolve(ref)
-	result := field{Path: path, About: s.Description, Kind: "text", Pattern: s.Pattern, Choices: s.Enum}
+	resolved := c.resolve(ref)
+	result := field{
+		Path:    path,
+		About:   resolved.Description,
+		Kind:    "text",
+		Pattern: resolved.Pattern,
+		Choices: resolved.Enum,
+	}
 	if ref.Description != "" {
 		result.About = ref.Description
 	}
 
 	switch {
-	case s.Type == "object" && len(s.Properties) > 0 && depth < maxFormDepth:
+	case resolved.Type == "object" && len(resolved.Properties) > 0 && depth < maxFormDepth:
 		result.Kind = "group"
-		result.Fields = c.members(s, value, path, depth+1)
+		result.Fields = c.members(resolved, value, path, depth+1)
 		return result
-	case s.Type == "array" && depth < maxFormDepth:
+	case resolved.Type == "array" && depth < maxFormDepth:
 		items, _ := value.([]any)
 		if len(items) == 0 {
 			items = []any{nil}
@@ -97,13 +106,13 @@ func (c *catalog) field(ref *schema, value any, path string, depth int) field {
 		result.Kind = "list"
 		for i, item := range items {
 			itemPath := fmt.Sprintf("%s[%d]", path, i)
-			itemField := c.field(s.Items, item, itemPath, depth+1)
+			itemField := c.field(resolved.Items, item, itemPath, depth+1)
 			itemField.Label = strconv.Itoa(i + 1)
 			result.Fields = append(result.Fields, itemField)
 		}
 
 		return result
-	case s.Type == "object" || s.Type == "array" || s.Type == "": // the user types JSON
+	case resolved.Type == "object" || resolved.Type == "array" || resolved.Type == "": // the user types JSON
 		result.Kind = "json"
 		if text, ok := value.(userInput); ok {
 			result.Value = string(text)
@@ -113,19 +122,19 @@ func (c *catalog) field(ref *schema, value any, path string, depth int) field {
 		}
 
 		return result
-	case len(s.Enum) > 0:
+	case len(resolved.Enum) > 0:
 		result.Kind = "choice"
-	case s.Type == "boolean":
+	case resolved.Type == "boolean":
 		result.Kind = "yes"
-	case s.Type == "integer", s.Type == "number":
+	case resolved.Type == "integer", resolved.Type == "number":
 		result.Kind = "number"
-		if s.Minimum != nil {
-			result.Min = strconv.FormatFloat(*s.Minimum, 'f', -1, 64)
+		if resolved.Minimum != nil {
+			result.Min = strconv.FormatFloat(*resolved.Minimum, 'f', -1, 64)
 		}
-		if s.Maximum != nil {
-			result.Max = strconv.FormatFloat(*s.Maximum, 'f', -1, 64)
+		if resolved.Maximum != nil {
+			result.Max = strconv.FormatFloat(*resolved.Maximum, 'f', -1, 64)
 		}
-	case s.MaxLength != nil && *s.MaxLength > maxInputLength:
+	case resolved.MaxLength != nil && *resolved.MaxLength > maxInputLength:
 		result.Kind = "area"
 	}
 
@@ -141,18 +150,18 @@ type userInput string
 
 // readForm returns the form's inputs in the shape of a message, with nil for empty fields. If the user pressed the
 // "more" button of a list, that list gets one more item.
-func (c *catalog) readForm(s *schema, form url.Values, path string) any {
+func (c *catalog) readForm(valueSchema *schema, form url.Values, path string) any {
 	tooDeep := strings.Count(path, ".")+strings.Count(path, "[") >= maxFormDepth
 	switch {
-	case s.Type == "object" && len(s.Properties) > 0 && !tooDeep:
+	case valueSchema.Type == "object" && len(valueSchema.Properties) > 0 && !tooDeep:
 		out := map[string]any{}
-		for name, ref := range s.Properties {
+		for name, ref := range valueSchema.Properties {
 			out[name] = c.readForm(c.resolve(ref), form, memberPath(path, name))
 		}
 
 		return out
-	case s.Type == "array" && !tooDeep:
-		return c.readFormItems(s, form, path)
+	case valueSchema.Type == "array" && !tooDeep:
+		return c.readFormItems(valueSchema, form, path)
 	}
 
 	if text := strings.TrimSpace(form.Get(path)); text != "" {
@@ -165,6 +174,7 @@ func (c *catalog) readForm(s *schema, form url.Values, path string) any {
 // maxItems is how many items a list in a form can have.
 const maxItems = 1000
 
+// readFormItems is readForm for a list. It stops at the first index for which the form has no input.
 func (c *catalog) readFormItems(s *schema, form url.Values, path string) (out []any) {
 	for i := range maxItems {
 		itemPath := fmt.Sprintf("%s[%d]", path, i)
@@ -182,6 +192,7 @@ func (c *catalog) readFormItems(s *schema, form url.Values, path string) (out []
 	return out
 }
 
+// hasPrefix reports whether the name of any input starts with path.
 func hasPrefix(form url.Values, path string) bool {
 	for name := range form {
 		if strings.HasPrefix(name, path) {
@@ -194,23 +205,23 @@ func hasPrefix(form url.Values, path string) bool {
 
 // toJSON converts the result of readForm to JSON values. It leaves out empty fields, and returns nil if all fields are
 // empty.
-func (c *catalog) toJSON(s *schema, in any, path string) (any, []fieldError) {
-	switch in := in.(type) {
+func (c *catalog) toJSON(valueSchema *schema, input any, path string) (any, []fieldError) {
+	switch input := input.(type) {
 	case userInput:
-		v, message := s.parse(string(in))
+		value, message := valueSchema.parse(string(input))
 		if message != "" {
 			return nil, []fieldError{{Field: path, Message: message}}
 		}
 
-		return v, nil
+		return value, nil
 	case map[string]any:
 		out := map[string]any{}
 		var invalid []fieldError
-		for _, name := range c.fieldOrder(s) {
-			v, errs := c.toJSON(c.resolve(s.Properties[name]), in[name], memberPath(path, name))
+		for _, name := range c.fieldOrder(valueSchema) {
+			value, errs := c.toJSON(c.resolve(valueSchema.Properties[name]), input[name], memberPath(path, name))
 			invalid = append(invalid, errs...)
-			if v != nil {
-				out[name] = v
+			if value != nil {
+				out[name] = value
 			}
 		}
 
@@ -222,11 +233,11 @@ func (c *catalog) toJSON(s *schema, in any, path string) (any, []fieldError) {
 	case []any:
 		var out []any
 		var invalid []fieldError
-		for i, item := range in {
-			v, errs := c.toJSON(c.resolve(s.Items), item, fmt.Sprintf("%s[%d]", path, i))
+		for i, item := range input {
+			value, errs := c.toJSON(c.resolve(valueSchema.Items), item, fmt.Sprintf("%s[%d]", path, i))
 			invalid = append(invalid, errs...)
-			if v != nil {
-				out = append(out, v)
+			if value != nil {
+				out = append(out, value)
 			}
 		}
 
@@ -241,7 +252,7 @@ func (c *catalog) toJSON(s *schema, in any, path string) (any, []fieldError) {
 }
 
 // parse converts the text of a field, or returns an error message for the user.
-func (s *schema) parse(text string) (v any, message string) {
+func (s *schema) parse(text string) (value any, message string) {
 	switch s.Type {
 	case "integer", "number":
 		n, ok := parseNumber(text)
@@ -253,11 +264,11 @@ func (s *schema) parse(text string) (v any, message string) {
 	case "boolean":
 		return text == "true", ""
 	case "object", "array", "":
-		if json.Unmarshal([]byte(text), &v) != nil {
+		if json.Unmarshal([]byte(text), &value) != nil {
 			return nil, "must be JSON"
 		}
 
-		return v, ""
+		return value, ""
 	}
 
 	return text, ""
@@ -269,7 +280,7 @@ func parseNumber(text string) (json.Number, bool) {
 	if err != nil {
 		return "", false
 	}
-	if json.Valid([]byte(text)) { // unchanged, because it may have more digits than f
+	if json.Valid([]byte(text)) { // keep the text, because a float64 may lose digits
 		return json.Number(text), true
 	}
 

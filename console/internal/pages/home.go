@@ -21,11 +21,11 @@ type pipeline struct {
 // flow contains the statistics of command processing for one aggregate type.
 type flow struct {
 	Aggregate        string
-	Commands, Events float64
-	P50, P99         float64
-	Minute           []int
-	Waiting          int64
-	Rejected         int `json:"refused"`
+	Commands, Events float64 // per second
+	P50, P99         float64 // percentiles of the time that callers waited for an outcome, in seconds
+	Minute           []int   // the number of events in each second of the last minute
+	Waiting          int64   // the number of commands that have not been decided yet
+	Rejected         int     `json:"refused"`
 	Partitions       []partition
 	Rejections       []struct {
 		Stream, CommandID, Command, Code, Detail string
@@ -33,6 +33,7 @@ type flow struct {
 	} `json:"refusals"`
 }
 
+// partition is the status of a Kafka partition. Owner is empty if no process handles the partition.
 type partition struct {
 	Partition int32
 	Owner     string
@@ -41,10 +42,11 @@ type partition struct {
 
 // consumer is the status of an event consumer, such as a projection or a reactor.
 type consumer struct {
-	Name, Kind     string
-	Running        bool
-	Reads          []consumerInput
-	Lag            int64
+	Name, Kind string
+	Running    bool
+	Reads      []consumerInput
+	Lag        int64
+	// Rate is in records per second. P50 and P99 are percentiles of the time until an event is applied, in seconds.
 	Rate, P50, P99 float64
 	DeadLettered   int `json:"parked"` // the number of dead-lettered streams
 	Streams        []struct {
@@ -53,17 +55,20 @@ type consumer struct {
 		Since                     time.Time
 		Retry                     bool
 	}
+	// Rebuild is the progress of the current rebuild, or nil.
 	Rebuild     *struct{ Version, Done, Total int64 }
 	Rebuildable bool
 }
 
+// consumerInput is an aggregate type whose events a consumer reads, with the consumer's lag in these events.
 type consumerInput struct {
 	Aggregate  string
 	Lag        int64
 	Partitions []partition
 }
 
-// lagThreshold is the lag, in records, at which a stage counts as behind. A smaller lag is normal.
+// lagThreshold is the lag, in records, at which command processing or a consumer counts as behind. A smaller lag is
+// normal.
 const lagThreshold = 100
 
 // liveInterval is the time between two refreshes of a live page, in seconds.
@@ -114,18 +119,23 @@ func (f *flow) State() string {
 	return "fine"
 }
 
-// Line returns the events of the last minute as the points of a line, from 0,0 to 100,20.
+// Line returns the events of the last minute as the points of an SVG polyline that is 100 wide and 20 high.
 func (f *flow) Line() string {
+	const (
+		width      = 100
+		baseline   = 19 // the y coordinate of zero; y grows downwards
+		peakHeight = 18
+	)
 	peak := max(1, slices.Max(append([]int{1}, f.Minute...)))
 	var b strings.Builder
 	for i, n := range f.Minute {
-		fmt.Fprintf(&b, "%d,%d ", i*100/max(1, len(f.Minute)-1), 19-18*n/peak)
+		fmt.Fprintf(&b, "%d,%d ", i*width/max(1, len(f.Minute)-1), baseline-peakHeight*n/peak)
 	}
 
 	return strings.TrimSpace(b.String())
 }
 
-// lane is an aggregate type with all consumers of its events.
+// lane is a row of the overview: an aggregate type with all consumers of its events.
 type lane struct {
 	*flow
 	CatalogEntry *aggregate
@@ -141,6 +151,7 @@ type laneConsumer struct {
 // concern is a condition that needs attention, with a link to the details.
 type concern struct{ State, Text, Link string }
 
+// homeData is the data of the overview page.
 type homeData struct {
 	Catalog  *catalog
 	Lanes    []lane
@@ -175,34 +186,34 @@ func (c *call) home() error {
 	return c.render("home", page{Title: "Overview", Active: "home", Live: live, Data: data})
 }
 
-// addLanes groups the pipeline's status into lanes, and collects the concerns. The application's aggregates, which have
-// lists, come first.
+// addLanes groups the pipeline's status into lanes, and collects the concerns. Aggregates with a list come first,
+// because they are usually the application's aggregates and not built-in ones.
 func (d *homeData) addLanes(status *pipeline) {
 	for i := range status.Aggregates {
-		f := &status.Aggregates[i]
-		l := lane{flow: f, CatalogEntry: d.Catalog.findAggregate(f.Aggregate)}
+		stats := &status.Aggregates[i]
+		row := lane{flow: stats, CatalogEntry: d.Catalog.findAggregate(stats.Aggregate)}
 		for j := range status.Consumers {
-			for _, r := range status.Consumers[j].Reads {
-				if r.Aggregate == f.Aggregate {
-					l.Consumers = append(l.Consumers, laneConsumer{&status.Consumers[j], r.Lag})
+			for _, input := range status.Consumers[j].Reads {
+				if input.Aggregate == stats.Aggregate {
+					row.Consumers = append(row.Consumers, laneConsumer{&status.Consumers[j], input.Lag})
 				}
 			}
 		}
 
-		d.Lanes = append(d.Lanes, l)
-		link := Root + "/pipeline/" + url.PathEscape(f.Aggregate) + "/commands"
-		switch f.State() {
+		d.Lanes = append(d.Lanes, row)
+		link := Root + "/pipeline/" + url.PathEscape(stats.Aggregate) + "/commands"
+		switch stats.State() {
 		case "stopped":
-			text := "No process handles the commands of some " + f.Aggregate + " partitions"
+			text := "No process handles the commands of some " + stats.Aggregate + " partitions"
 			d.Concerns = append(d.Concerns, concern{State: "stopped", Text: text, Link: link})
 		case "behind":
-			text := groupDigits(fmt.Sprint(f.Waiting)) + " commands wait for a decision on " + f.Aggregate
+			text := groupDigits(fmt.Sprint(stats.Waiting)) + " commands wait for a decision on " + stats.Aggregate
 			d.Concerns = append(d.Concerns, concern{State: "behind", Text: text, Link: link})
 		}
 	}
 
-	rank := func(l lane) int {
-		if l.CatalogEntry != nil && l.CatalogEntry.HasList {
+	rank := func(row lane) int {
+		if row.CatalogEntry != nil && row.CatalogEntry.HasList {
 			return 0
 		}
 
@@ -212,27 +223,27 @@ func (d *homeData) addLanes(status *pipeline) {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(b.Aggregate, a.Aggregate))
 	})
 	for i := range status.Consumers {
-		c := &status.Consumers[i]
+		reader := &status.Consumers[i]
 		text := ""
-		switch c.State() {
+		switch reader.State() {
 		case "stopped":
-			text = c.Name + " is not running in any process"
+			text = reader.Name + " is not running in any process"
 		case "dead-lettered":
-			text = fmt.Sprintf("%s has %d dead-lettered stream", c.Name, c.DeadLettered)
-			if c.DeadLettered > 1 {
+			text = fmt.Sprintf("%s has %d dead-lettered stream", reader.Name, reader.DeadLettered)
+			if reader.DeadLettered > 1 {
 				text += "s"
 			}
 		case "behind":
-			text = c.Name + " has a consumer lag of " + groupDigits(fmt.Sprint(c.Lag)) + " records"
-			if left := c.TimeLeft(); left != "" {
+			text = reader.Name + " has a consumer lag of " + groupDigits(fmt.Sprint(reader.Lag)) + " records"
+			if left := reader.TimeLeft(); left != "" {
 				text += ", for another " + left
 			}
 		default:
 			continue
 		}
 
-		link := Root + "/pipeline/" + url.PathEscape(c.Name)
-		d.Concerns = append(d.Concerns, concern{State: c.State(), Text: text, Link: link})
+		link := Root + "/pipeline/" + url.PathEscape(reader.Name)
+		d.Concerns = append(d.Concerns, concern{State: reader.State(), Text: text, Link: link})
 	}
 }
 

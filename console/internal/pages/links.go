@@ -9,11 +9,12 @@ import (
 // Links is the path prefix of the targets of links in emails. The "identity" role prepends its public URL.
 const Links = "/account"
 
-// linkPage is a page for users who cannot log in yet, or have followed a link. Its form has the fields of the API's
-// request, with the same names.
+// linkPage is a page that requests a link by email, or that such a link leads to.
 type linkPage struct {
+	// api is the API path that the form is sent to.
 	title, api string
-	fields     []string
+	// fields are the names of the form's inputs. The API request uses the same names.
+	fields []string
 	// needsLogin is true if only the user who requested the link can use it.
 	needsLogin bool
 }
@@ -40,6 +41,7 @@ var linkPages = map[string]linkPage{
 	"forgot": {title: "Forgot your password?", api: "/v1/auth/password/reset", fields: []string{"email"}},
 }
 
+// link shows the form of a linkPage.
 func (c *call) link() error {
 	name := c.r.PathValue("page")
 	l, ok := linkPages[name]
@@ -50,6 +52,7 @@ func (c *call) link() error {
 	return c.render(name, page{Title: l.title, Data: loginData{}})
 }
 
+// followLink sends the submitted form of a linkPage to the API.
 func (c *call) followLink() error {
 	name := c.r.PathValue("page")
 	target, ok := linkPages[name]
@@ -78,7 +81,7 @@ func (c *call) followLink() error {
 		body[f] = given[f]
 	}
 
-	err := errSessionEnded
+	err := errSessionEnded // remains if the page needs a login and there is no session
 	if !target.needsLogin {
 		_, err = c.request(http.MethodPost, target.api, body, nil)
 	} else if c.session != nil && c.session.Access != "" {

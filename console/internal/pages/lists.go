@@ -17,12 +17,12 @@ type listData struct {
 	Aggregate *aggregate
 	Problem   *problem // set if the value of a filter is invalid
 	table
-	Values url.Values
-	Next   string
+	Values url.Values // the values of the filters
+	Next   string     // the URL of the next page, or empty
 	listResponse
 }
 
-// listResponse is the API's response. Only the first page has a total and facets.
+// listResponse is the API's response. Only the first page contains a total and facets.
 type listResponse struct {
 	Items  []map[string]json.RawMessage
 	Total  *int64
@@ -31,6 +31,7 @@ type listResponse struct {
 	Cursor string
 }
 
+// count is an entry of a facet: a value of a field, and the number of rows with that value.
 type count struct {
 	Value string
 	Count int64
@@ -41,7 +42,7 @@ type money struct{ Amount, Currency string }
 
 func (m money) String() string { return groupDigits(m.Amount) + " " + m.Currency }
 
-// table has columns with their names, and rows.
+// table is an HTML table: the names of its columns, and its rows.
 type table struct {
 	Columns []string
 	Rows    []tableRow
@@ -53,7 +54,7 @@ type tableRow struct {
 	Cells []cell
 }
 
-// Number reports whether a column has numbers.
+// Number reports whether the column with index i contains a number.
 func (t *table) Number(i int) bool {
 	return slices.ContainsFunc(t.Rows, func(r tableRow) bool { return r.Cells[i].Number })
 }
@@ -86,6 +87,7 @@ func (d *listData) With(name, value string) string {
 // Controls returns the value of each control of a filter. If the filter accepts several values, the last control is
 // empty so that the user can add a value.
 func (d *listData) Controls(f filter) []string {
+	// The two schemas are the same only if the filter accepts a single value.
 	if values := d.Values[f.Name]; len(values) > 0 && f.valueSchema() == f.Schema {
 		return values
 	}
@@ -95,7 +97,7 @@ func (d *listData) Controls(f filter) []string {
 
 // Narrowed reports whether the list has a filter or a sort order other than the full-text search.
 func (d *listData) Narrowed() bool {
-	return len(d.Values) > 1 || len(d.Values) == 1 && !d.Values.Has("q")
+	return len(d.Values) > 1 || (len(d.Values) == 1 && !d.Values.Has("q"))
 }
 
 func newList(a *aggregate) *listData {
@@ -171,7 +173,8 @@ func (d *listData) chooseColumns() {
 	for _, item := range d.Items {
 		for name, value := range item {
 			_, isMoney := amountOf(value)
-			scalar[name] = isMoney || len(value) > 0 && value[0] != '{' && value[0] != '['
+			isPrimitive := len(value) > 0 && value[0] != '{' && value[0] != '['
+			scalar[name] = isMoney || isPrimitive
 		}
 	}
 
@@ -220,7 +223,7 @@ func cellOf(name string, value json.RawMessage) cell {
 		return cell{}
 	case json.Unmarshal(value, &text) == nil:
 		return cell{Text: text, At: timeOf(text), Status: name == "status" && text != ""}
-	case value[0] == '-' || value[0] >= '0' && value[0] <= '9':
+	case value[0] == '-' || (value[0] >= '0' && value[0] <= '9'): // a JSON number
 		return cell{Text: groupDigits(plainNumber(string(value))), Number: true}
 	}
 

@@ -10,6 +10,7 @@ import (
 
 // loginData is the data of the login pages, and of the targets of links in emails.
 type loginData struct {
+	// Next is the page to open after the login. Why is a text from loginMessages, or empty.
 	Email, Name, Next, Why string
 	// Token is the token from a link in an email.
 	Token   string
@@ -66,8 +67,8 @@ func (c *call) login() error {
 	return c.startSession(&issued, data.Next)
 }
 
-// startSession starts a session and redirects the user to next. The redirect goes through the login page, which detects
-// a browser that has not stored the cookie.
+// startSession starts a session and redirects the user to the URL in next, by way of the login page. If the browser has
+// stored the cookie, the login page redirects again at once. Otherwise, it shows a message about the cookie.
 func (c *call) startSession(t *tokens, next string) error {
 	c.session = nil
 	if err := c.setTokens(t); err != nil {
@@ -87,6 +88,7 @@ func (c *call) renderFormError(view, title string, d loginData, err error) error
 	return c.render(view, page{Title: title, Status: d.Problem.Status, Data: d})
 }
 
+// codePage shows the form for the code of the second factor.
 func (c *call) codePage() error {
 	if c.session == nil || c.session.Challenge == "" {
 		return c.toLogin("cookie")
@@ -95,6 +97,7 @@ func (c *call) codePage() error {
 	return c.render("code", page{Title: "Second factor", Data: loginData{Next: c.r.URL.Query().Get("next")}})
 }
 
+// submitCode completes a login with the code of the second factor.
 func (c *call) submitCode() error {
 	if c.session == nil || c.session.Challenge == "" {
 		return c.toLogin("")
@@ -142,7 +145,8 @@ func (c *call) logout() error {
 	return c.toLogin(reason)
 }
 
-// safeRedirectTarget returns next if it is a page of the console, and otherwise the overview.
+// safeRedirectTarget returns the given URL if it is a page of the console, and otherwise the URL of the overview. This
+// prevents redirects to other sites. Backslashes are rejected because browsers treat them as slashes.
 func safeRedirectTarget(next string) string {
 	u, err := url.Parse(next)
 	if err != nil || u.IsAbs() || u.Host != "" || !strings.HasPrefix(path.Clean(u.Path), Root+"/") ||

@@ -20,12 +20,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
 
-// providerLoginPath is the path prefix of logins with a provider. Followed by the provider's name, it is the path of
-// the redirect URI.
+// providerLoginPath is the path prefix of logins with an OpenID Connect provider. The path of a provider's redirect URI
+// is this prefix followed by the provider's name.
 const providerLoginPath = Root + "/with/"
 
-// loginCookie holds a pendingLogin. Unlike the session cookie, the browser must also send it when it follows a link
-// from the provider's site.
+// loginCookie holds a pendingLogin. Unlike the session cookie, it uses SameSite=Lax, because the browser must send it
+// when the provider redirects the user back to the console.
 const loginCookie = "__Host-cqrsflow-login"
 
 // pendingLogin is an unfinished login with a provider. State and Verifier bind the login to this browser.
@@ -36,6 +36,7 @@ type pendingLogin struct {
 // providerLoginTimeout is how long a login with a provider may take.
 const providerLoginTimeout = 10 * time.Minute
 
+// provider returns the provider with the given name, or nil.
 func (c *Console) provider(name string) *token.Provider {
 	i := slices.IndexFunc(c.cfg.Providers, func(p *token.Provider) bool { return p.Name == name })
 	if i < 0 {
@@ -134,7 +135,8 @@ func (c *call) finishProviderLogin(ctx context.Context, provider *token.Provider
 		}
 	}
 
-	c.setLoginCookie("", -1)
+	const deleteCookie = -1 // as a MaxAge
+	c.setLoginCookie("", deleteCookie)
 	if pending.State == "" || pending.State != query.Get("state") || pending.Provider != provider.Name {
 		return c.toLogin("late")
 	}
@@ -170,12 +172,12 @@ func (c *Console) providerContext(ctx context.Context) (context.Context, context
 	return context.WithTimeout(ctx, c.cfg.Timeout)
 }
 
-func (c *call) setLoginCookie(value string, age int) {
+func (c *call) setLoginCookie(value string, maxAgeSeconds int) {
 	http.SetCookie(c.w, &http.Cookie{
 		Name:     loginCookie,
 		Value:    value,
 		Path:     "/",
-		MaxAge:   age,
+		MaxAge:   maxAgeSeconds,
 		Secure:   true,
 		HttpOnly: true,
 		SameSite: http.SameSiteLaxMode,
@@ -189,6 +191,7 @@ func (c *call) failLogin(p *token.Provider, err error) error {
 	return c.toLogin("refused")
 }
 
+// tokensOf converts a provider's tokens into the form that the API uses.
 func (c *Console) tokensOf(t *oauth2.Token) *tokens {
 	out := &tokens{AccessToken: t.AccessToken, RefreshToken: t.RefreshToken, ExpiresIn: int(t.ExpiresIn)}
 	if out.ExpiresIn == 0 { // the expiry is optional, and a rejected token is refreshed anyway
@@ -203,7 +206,7 @@ func (c *Console) tokensOf(t *oauth2.Token) *tokens {
 func displayName(t *oauth2.Token) string {
 	raw, _ := t.Extra("id_token").(string)
 	parts := strings.Split(raw, ".")
-	if len(parts) != 3 {
+	if len(parts) != 3 { // a JWT consists of a header, the claims and a signature
 		return ""
 	}
 
@@ -231,29 +234,30 @@ func (c *call) refreshAtProvider() error {
 	return c.setTokens(t)
 }
 
-func (c *call) renew(p *token.Provider, refresh string) (*tokens, error) {
+// renew exchanges a refresh token for new tokens. It returns errSessionEnded if the provider rejects the token.
+func (c *call) renew(provider *token.Provider, refreshToken string) (*tokens, error) {
 	ctx, cancel := c.providerContext(context.WithoutCancel(c.r.Context())) // other requests may wait for this renewal
 	defer cancel()
-	client, err := c.oauthConfig(ctx, p)
+	client, err := c.oauthConfig(ctx, provider)
 	if err != nil {
 		return nil, c.unavailable(c.r, err)
 	}
 
-	t, err := client.TokenSource(ctx, &oauth2.Token{RefreshToken: refresh}).Token()
+	issued, err := client.TokenSource(ctx, &oauth2.Token{RefreshToken: refreshToken}).Token()
 	var rejection *oauth2.RetrieveError
 	switch {
 	case errors.As(err, &rejection) && rejection.Response.StatusCode < http.StatusInternalServerError:
-		c.cfg.Logger.Info("a provider has ended a session", "provider", p.Name, "error", rejection.ErrorCode)
+		c.cfg.Logger.Info("a provider has ended a session", "provider", provider.Name, "error", rejection.ErrorCode)
 		return nil, errSessionEnded
 	case err != nil:
 		return nil, c.unavailable(c.r, err)
 	}
 
-	return c.tokensOf(t), nil
+	return c.tokensOf(issued), nil
 }
 
 // revoke revokes the session's refresh token at its provider. Otherwise, a copy of the cookie would outlive the logout.
-// Some providers do not support it.
+// If the provider does not support revocation, revoke does nothing.
 func (c *call) revoke() error {
 	provider := c.provider(c.session.Provider)
 	if provider == nil || c.session.Refresh == "" {

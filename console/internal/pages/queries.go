@@ -21,7 +21,7 @@ type queryData struct {
 	Problem *problem // set if the value of a parameter is invalid
 	Values  url.Values
 	table
-	// Charts show the numbers of rows that have a date or a name.
+	// Charts show the numeric columns. There are charts only if each row has a date or a unique name.
 	Charts []chart
 }
 
@@ -106,34 +106,34 @@ func (d *queryData) setResponse(response map[string]json.RawMessage) {
 // maxBars is the maximum number of columns or bars in a chart.
 const maxBars = 62
 
-// addCharts adds one chart for each numeric column, and for each currency of an amount, if the rows have a date or a
-// name.
+// addCharts adds one chart for each numeric column. A column of amounts gets one chart for each currency. The labels
+// come from the first column that contains only dates or only unique names. Without such a column, there are no charts.
 func (d *queryData) addCharts(items []map[string]json.RawMessage) {
-	for i := range d.Columns {
+	for column := range d.Columns {
 		days := make([]time.Time, len(items))
 		names := map[string]bool{}
-		dated := len(items) > 0
-		for j := range items {
-			c := d.Rows[j].Cells[i]
-			days[j] = c.At
-			if c.At.IsZero() {
+		allDates := len(items) > 0
+		for row := range items {
+			label := d.Rows[row].Cells[column]
+			days[row] = label.At
+			if label.At.IsZero() {
 				var err error
-				days[j], err = time.Parse(time.DateOnly, c.Text)
-				dated = dated && err == nil
+				days[row], err = time.Parse(time.DateOnly, label.Text)
+				allDates = allDates && err == nil
 			}
 
-			if !c.Number && c.Text != "" {
-				names[c.Text] = true
+			if !label.Number && label.Text != "" {
+				names[label.Text] = true
 			}
 		}
 
-		named := len(items) >= 2 && len(items) <= maxBars && len(names) >= len(items)
-		if !dated && !named {
+		allUniqueNames := len(items) >= 2 && len(items) <= maxBars && len(names) >= len(items)
+		if !allDates && !allUniqueNames {
 			continue
 		}
 
-		d.eachSeries(items, i, func(title string, values []float64) {
-			if dated {
+		d.eachSeries(items, column, func(title string, values []float64) {
+			if allDates {
 				d.Charts = append(d.Charts, chart{
 					title,
 					svgchart.Columns(title, sumByPeriod(days, values), formatAxisNumber),
@@ -142,8 +142,12 @@ func (d *queryData) addCharts(items []map[string]json.RawMessage) {
 			}
 
 			var bars []svgchart.Bar
-			for j, v := range values {
-				bars = append(bars, svgchart.Bar{Label: d.Rows[j].Cells[i].Text, Value: v, Text: formatNumber(v)})
+			for row, v := range values {
+				bars = append(bars, svgchart.Bar{
+					Label: d.Rows[row].Cells[column].Text,
+					Value: v,
+					Text:  formatNumber(v),
+				})
 			}
 
 			d.Charts = append(d.Charts, chart{title, svgchart.Bars(title, bars)})
@@ -152,23 +156,23 @@ func (d *queryData) addCharts(items []map[string]json.RawMessage) {
 	}
 }
 
-// eachSeries calls f with the numbers of each column, except for the column with the index labelColumn.
+// eachSeries calls visit with the numbers of each column, except for the column with the index labelColumn.
 func (d *queryData) eachSeries(
 	items []map[string]json.RawMessage,
 	labelColumn int,
-	f func(title string, values []float64),
+	visit func(title string, values []float64),
 ) {
-	for i, name := range d.Columns {
+	for column, name := range d.Columns {
 		var titles []string
 		values := map[string][]float64{}
-		for j, item := range items {
+		for row, item := range items {
 			title, text := name, string(item[name])
 			if m, ok := amountOf(item[name]); ok {
 				title, text = name+", "+m.Currency, m.Amount
 			}
 
-			v, err := strconv.ParseFloat(text, 64)
-			if i == labelColumn || err != nil {
+			number, err := strconv.ParseFloat(text, 64)
+			if column == labelColumn || err != nil {
 				continue
 			}
 
@@ -177,11 +181,11 @@ func (d *queryData) eachSeries(
 				values[title] = make([]float64, len(items))
 			}
 
-			values[title][j] = v
+			values[title][row] = number
 		}
 
 		for _, title := range titles {
-			f(title, values[title])
+			visit(title, values[title])
 		}
 	}
 }
@@ -204,6 +208,7 @@ func sumByPeriod(days []time.Time, values []float64) []svgchart.Bar {
 		var bars []svgchart.Bar
 		barIndex := map[string]int{}
 		next := func(t time.Time) time.Time { return t.AddDate(unit.year, unit.month, unit.day) }
+		// Years are the longest period, so their number is not limited.
 		for t := begin; !t.After(last) && (len(bars) < maxBars || unit.year > 0); t = next(t) {
 			label := t.Format(unit.layout)
 			barIndex[label] = len(bars)
@@ -237,10 +242,10 @@ func formatNumber(v float64) string {
 func formatAxisNumber(v float64) string {
 	for _, unit := range []struct {
 		name string
-		of   float64
+		size float64
 	}{{"G", 1e9}, {"M", 1e6}, {"k", 1e3}} {
-		if v >= unit.of {
-			return strconv.FormatFloat(v/unit.of, 'f', -1, 64) + unit.name
+		if v >= unit.size {
+			return strconv.FormatFloat(v/unit.size, 'f', -1, 64) + unit.name
 		}
 	}
 

@@ -19,7 +19,7 @@ func (e *relatedEvent) name() string {
 	return e.Aggregate + "/" + e.Stream + "/" + strconv.FormatInt(e.Sequence, 10)
 }
 
-// cause is a command with its events.
+// cause is a command with the events that it caused.
 type cause struct {
 	CommandID, Aggregate, Stream, Principal string
 	// Transaction is the type of a transaction, whose events can be in other streams.
@@ -27,11 +27,12 @@ type cause struct {
 	Events      []*relatedEvent
 }
 
+// relatedData is the data of the page of related events. ID is their correlation ID.
 type relatedData struct {
 	ID       string
 	Causes   []*cause
 	Rejected []rejectedCommand
-	Count    int
+	Count    int    // the number of events and rejected commands on this page
 	Next     string // the cursor of the next page
 	Continue bool   // this is not the first page
 }
@@ -72,36 +73,41 @@ func (c *call) related() error {
 // commands that no event in the list has caused, in the order of the events.
 func buildCausalTree(events []*relatedEvent) (roots []*cause) {
 	byName := make(map[string]*relatedEvent, len(events))
-	for _, e := range events {
-		byName[e.name()] = e
+	for _, related := range events {
+		byName[related.name()] = related
 	}
 
 	type key struct{ aggregate, stream, command string }
 	commands := map[key]*cause{}
-	for _, e := range events {
-		k := key{e.Aggregate, e.Stream, e.CausationID}
+	for _, related := range events {
+		commandKey := key{related.Aggregate, related.Stream, related.CausationID}
 		// The API omits the transaction's stream if the user may not read it.
-		if e.Transaction != nil && e.Transaction.Stream != "" {
-			k.aggregate = e.Transaction.Aggregate
-			k.stream = e.Transaction.Stream
+		if related.Transaction != nil && related.Transaction.Stream != "" {
+			commandKey.aggregate = related.Transaction.Aggregate
+			commandKey.stream = related.Transaction.Stream
 		}
 
-		command := commands[k]
+		command := commands[commandKey]
 		if command == nil {
-			command = &cause{CommandID: e.CausationID, Aggregate: k.aggregate, Stream: k.stream, Principal: e.Principal}
-			if e.Transaction != nil {
-				command.Transaction = e.Transaction.Type
+			command = &cause{
+				CommandID: related.CausationID,
+				Aggregate: commandKey.aggregate,
+				Stream:    commandKey.stream,
+				Principal: related.Principal,
+			}
+			if related.Transaction != nil {
+				command.Transaction = related.Transaction.Type
 			}
 
-			commands[k] = command
-			if parent := byName[e.CausedBy]; parent != nil {
+			commands[commandKey] = command
+			if parent := byName[related.CausedBy]; parent != nil {
 				parent.Caused = append(parent.Caused, command)
 			} else {
 				roots = append(roots, command)
 			}
 		}
 
-		command.Events = append(command.Events, e)
+		command.Events = append(command.Events, related)
 	}
 
 	return roots

@@ -16,13 +16,13 @@ type sendData struct {
 	Catalog   *catalog
 	Aggregate *aggregate
 	Command   *command
-	ID        string
+	ID        string // the stream's ID
 	Key       string // the command's ID, so that a form that is sent twice takes effect once
-	Expected  string
+	Expected  string // the version that the stream must have, or empty for any version
 	Fields    []field
 	Problem   *problem
 	Outcome   *outcome
-	Path      string
+	Path      string // the API path that the command is sent to
 	// Back is true if the user returns to the stream's page after an accepted command.
 	Back bool
 }
@@ -43,14 +43,17 @@ func (c *call) sendPage() error {
 	if _, ok := example["customer"]; ok && c.session.Has("customer") {
 		example["customer"] = c.session.User // customers may place only their own orders
 	}
+
 	if data.ID == "" { // suggest an unused ID for a new stream
-		data.ID = data.Aggregate.Name[:1] + "-" + data.Key[len(data.Key)-6:]
+		const randomDigits = 6 // the end of a generated command ID is random
+		data.ID = data.Aggregate.Name[:1] + "-" + data.Key[len(data.Key)-randomDigits:]
 	}
 
 	data.Fields = data.Catalog.fields(data.Command.Schema, example)
 	return c.render("send", page{Title: data.Command.Summary, Active: data.Aggregate.Plural, Data: data})
 }
 
+// sendData builds the page's data from URL or form parameters. Its Command is nil if there is no such command.
 func (c *call) sendData(params url.Values) (*sendData, error) {
 	known, err := c.loadCatalog()
 	if err != nil {
@@ -151,11 +154,11 @@ func (c *call) send() error {
 	})
 }
 
-// deliver sends the command, and sets its outcome or the problem. It returns only errors that are not about the
-// command.
+// deliver sends the command, and sets data.Outcome or data.Problem. A problem that the page can show next to the form
+// is not returned as an error.
 func (c *call) deliver(data *sendData, body any) error {
 	header := []string{"Idempotency-Key", data.Key, "Cqrs-Wait-For", "sql, history"}
-	if data.Expected == "0" {
+	if data.Expected == "0" { // the stream must not exist yet
 		header = append(header, "If-None-Match", "*")
 	} else if data.Expected != "" {
 		header = append(header, "If-Match", `"`+data.Expected+`"`)

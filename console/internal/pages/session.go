@@ -17,12 +17,13 @@ import (
 // session is valid.
 const sessionCookie = "__Host-cqrsflow-console"
 
-// session contains the logged-in user, and the tokens for requests in that user's name. The browser stores it but can
-// neither read nor change it. So any console with the same keys can continue it, and a restart loses nothing.
+// session contains the logged-in user, and the tokens for requests in that user's name. It is stored in an encrypted
+// cookie, which the browser can neither read nor change. The server stores nothing, so any console with the same keys
+// can continue the session, also after a restart.
 type session struct {
 	Access  string    `json:"a,omitempty"`
 	Refresh string    `json:"r,omitempty"`
-	Expires time.Time `json:"e,omitzero"` // of Access
+	Expires time.Time `json:"e,omitzero"` // when the access token expires
 	User    string    `json:"u,omitempty"`
 	Name    string    `json:"n,omitempty"`
 	Roles   []string  `json:"o,omitempty"`
@@ -53,11 +54,12 @@ var sectionRoles = map[string][]string{
 // even if the result is false.
 func (s *session) Sees(section string) bool {
 	roles, restricted := sectionRoles[section]
-	return !restricted || s.Tenant == "" && slices.ContainsFunc(roles, s.Has)
+	return !restricted || (s.Tenant == "" && slices.ContainsFunc(roles, s.Has))
 }
 
-// MayReadHistory reports whether the console should request the history of an aggregate type. Only the API can decide
-// who may read it, and each rejection adds a line to the audit log. So the console stops after the first rejection.
+// MayReadHistory reports whether the console should request the history of an aggregate type. The console can find out
+// whether the user may read the history only by trying. Each denied request adds a line to the audit log, so the
+// console does not try again after the first denial.
 func (s *session) MayReadHistory(aggregate string) bool {
 	return !slices.Contains(s.NoHistory, aggregate)
 }
@@ -80,7 +82,7 @@ func (c *call) customLoginSession() *session {
 	}
 
 	return &session{
-		Access: "none",
+		Access: "none", // a placeholder, because an empty token means that no user is logged in
 		User:   caller.ID,
 		Name:   caller.ID,
 		Roles:  caller.Roles,
@@ -92,6 +94,7 @@ func (c *call) customLoginSession() *session {
 // errSessionEnded means that the API no longer accepts the session.
 var errSessionEnded = errors.New("the session has ended")
 
+// readSession joins and decrypts the parts of the session cookie. It returns nil if they are missing or invalid.
 func (c *call) readSession() *session {
 	value, more := "", true
 	for i := 0; more; i++ {
@@ -121,7 +124,7 @@ func (c *call) writeCookies() {
 		c.device = nil
 	}
 
-	if !c.sessionChanged || c.session != nil && c.session.Custom != nil {
+	if !c.sessionChanged || (c.session != nil && c.session.Custom != nil) {
 		return
 	}
 
@@ -151,7 +154,7 @@ func (c *call) writeCookies() {
 				return
 			}
 
-			cookie.MaxAge = -1 // a part of the previous session
+			cookie.MaxAge = -1 // delete a part that is left over from the previous session
 		}
 
 		http.SetCookie(c.w, cookie)
@@ -187,11 +190,11 @@ type tokens struct {
 }
 
 // setTokens stores new tokens in the session, and loads the user that they belong to.
-func (c *call) setTokens(t *tokens) error {
+func (c *call) setTokens(issued *tokens) error {
 	next := session{
-		Access:  t.AccessToken,
-		Refresh: t.RefreshToken,
-		Expires: c.cfg.Now().Add(time.Duration(t.ExpiresIn) * time.Second),
+		Access:  issued.AccessToken,
+		Refresh: issued.RefreshToken,
+		Expires: c.cfg.Now().Add(time.Duration(issued.ExpiresIn) * time.Second),
 	}
 	if old := c.session; old != nil {
 		next.User = old.User
@@ -239,8 +242,10 @@ func (c *call) refresh() error {
 		return c.refreshAtProvider()
 	}
 
-	var t tokens
-	_, err := c.request(http.MethodPost, "/v1/auth/refresh", map[string]string{"refreshToken": c.session.Refresh}, &t)
+	var issued tokens
+	_, err := c.request(http.MethodPost, "/v1/auth/refresh", map[string]string{
+		"refreshToken": c.session.Refresh,
+	}, &issued)
 	if p, ok := errors.AsType[*problem](err); ok && p.Status == http.StatusUnauthorized {
 		return errSessionEnded
 	}
@@ -248,5 +253,5 @@ func (c *call) refresh() error {
 		return err
 	}
 
-	return c.setTokens(&t)
+	return c.setTokens(&issued)
 }

@@ -46,6 +46,7 @@ func (e *streamEvent) Name() string {
 // Backdated reports whether the event happened more than a minute before it was recorded.
 func (e *streamEvent) Backdated() bool { return e.RecordedTime.Sub(e.Time) > time.Minute }
 
+// stateAt is the state of a stream at one version, as the API returns it.
 type stateAt struct {
 	Version    int64
 	RecordedAt time.Time
@@ -55,7 +56,7 @@ type stateAt struct {
 // Status returns the state's "status" field, or "" if there is none.
 func (s *stateAt) Status() string {
 	var state struct{ Status string }
-	_ = json.Unmarshal(s.State, &state) // most states have none
+	_ = json.Unmarshal(s.State, &state) // a state need not have a status
 	return state.Status
 }
 
@@ -63,10 +64,10 @@ func (s *stateAt) Status() string {
 type streamData struct {
 	Aggregate *aggregate
 	ID        string
-	Latest    int64
-	LatestAt  time.Time
-	Now       summary
-	Version   int64 // the selected version
+	Latest    int64     // the stream's current version
+	LatestAt  time.Time // when that version was recorded
+	Now       summary   // the stream's current status
+	Version   int64     // the selected version
 	State     []line
 	Events    []streamEvent
 	Event     *streamEvent // the event that led to Version
@@ -78,22 +79,24 @@ type streamData struct {
 	Effective bool
 	// With is the version that Version is compared with side by side, or 0.
 	With   int64
-	Note   string
-	Folded bool // parts of the state are left out
-	// Stale is true if the history has dead-lettered the stream, so that later events are missing.
+	Note   string // a message about the selected version or time
+	Folded bool   // parts of the state are left out
+	// Stale is true if the history projection has dead-lettered an event of the stream, so later events are missing.
 	Stale bool
 	// RejectedCursor is the cursor of the next page of rejected commands, which are older than the listed commands.
 	RejectedCursor string
-	Previews       previews
-	rejected       map[int64][]streamRejection
+	// Previews are the outcomes that the aggregate's commands would have now.
+	Previews previews
+	// rejected contains the rejected commands, by the version that the stream had at the time.
+	rejected map[int64][]streamRejection
 }
 
 // summary contains the data for the sentence that describes the stream's current status.
 type summary struct {
 	Status string
-	// Since is the event that led to this status, or the last event if the state has none. Longer is true if the status
-	// may be older than that.
-	Since  *streamEvent
+	// Since is the event that led to this status, or the last event if the state has no status.
+	Since *streamEvent
+	// Longer is true if the search ended after maxStatusLookback versions, so the status may be older than Since.
 	Longer bool
 	// Rejected is the last rejected command.
 	Rejected *streamRejection
@@ -152,19 +155,21 @@ const eventsPerPage = 100
 // rarely moves while the user goes from version to version.
 func firstListed(version, latest int64) int64 {
 	const step = eventsPerPage / 2
+	// Round the version down to a multiple of step, and begin half a step earlier to show some preceding events.
 	aroundVersion := (version-1)/step*step - step/2 + 1
 	lastPage := latest - eventsPerPage + 1
 	return max(1, min(aroundVersion, lastPage))
 }
 
+// aggregate returns the aggregate type and the stream ID in the request's path.
 func (c *call) aggregate() (*aggregate, string, error) {
 	known, err := c.loadCatalog()
 	if err != nil {
 		return nil, "", err
 	}
 
-	a := known.findAggregate(c.r.PathValue("aggregate"))
-	if a == nil {
+	agg := known.findAggregate(c.r.PathValue("aggregate"))
+	if agg == nil {
 		names := make([]string, len(known.Aggregates))
 		for i, k := range known.Aggregates {
 			names[i] = k.Name
@@ -173,7 +178,7 @@ func (c *call) aggregate() (*aggregate, string, error) {
 		return nil, "", notFound("This type does not exist. The types are " + strings.Join(names, ", ") + ".")
 	}
 
-	return a, c.r.PathValue("id"), nil
+	return agg, c.r.PathValue("id"), nil
 }
 
 // stream shows a stream's events, and its state at any version or time.
@@ -283,8 +288,8 @@ func (c *call) stream() error {
 	return c.render("stream", result)
 }
 
-// setLines sets the lines of the selected event and of the chosen state, which is compared with the state before. Long
-// runs of unchanged items are folded unless showAll is true.
+// setLines sets the lines of the selected event and of the chosen state. The lines mark the changes since the state in
+// the "before" parameter. Long runs of unchanged items are folded unless showAll is true.
 func (d *streamData) setLines(known *catalog, before, chosen stateAt, showAll bool) {
 	if d.Event != nil {
 		d.EventData = known.addStreamLinks(plainLines(parseTree(d.Event.Data)))
@@ -302,8 +307,8 @@ func (d *streamData) setLines(known *catalog, before, chosen stateAt, showAll bo
 	d.Folded = slices.ContainsFunc(d.State, func(l line) bool { return l.Change == "folded" })
 }
 
-// ignoreRejection returns nil if err is a problem with a status below 500. It is for requests whose result a page can
-// do without.
+// ignoreRejection returns nil if err is a problem with a status below 500. It is for requests whose result is optional
+// for a page.
 func ignoreRejection(err error) error {
 	if p, ok := errors.AsType[*problem](err); ok && p.Status < http.StatusInternalServerError {
 		return nil
@@ -379,40 +384,40 @@ func (c *call) previews(path string) (previews, error) {
 const maxStatusLookback = 10
 
 // summarize finds the event that gave the stream its current status.
-func (c *call) summarize(d *streamData, path string, latest stateAt) error {
-	d.Now.Status = latest.Status()
-	from := latest.Version
-	for ; d.Now.Status != "" && from > 1; from-- {
-		d.Now.Longer = latest.Version-from == maxStatusLookback
-		if d.Now.Longer {
+func (c *call) summarize(data *streamData, path string, latest stateAt) error {
+	data.Now.Status = latest.Status()
+	firstVersion := latest.Version
+	for ; data.Now.Status != "" && firstVersion > 1; firstVersion-- {
+		data.Now.Longer = latest.Version-firstVersion == maxStatusLookback
+		if data.Now.Longer {
 			break
 		}
 
-		var s stateAt
-		if err := c.get(fmt.Sprintf("%s/state?version=%d", path, from-1), &s); err != nil {
+		var previous stateAt
+		if err := c.get(fmt.Sprintf("%s/state?version=%d", path, firstVersion-1), &previous); err != nil {
 			return err
 		}
-		if s.Status() != d.Now.Status {
+		if previous.Status() != data.Now.Status {
 			break
 		}
 	}
 
 	var events struct{ Items []streamEvent }
-	err := c.get(fmt.Sprintf("%s/events?after=%d&limit=1", path, from-1), &events)
+	err := c.get(fmt.Sprintf("%s/events?after=%d&limit=1", path, firstVersion-1), &events)
 	if len(events.Items) > 0 {
-		d.Now.Since = &events.Items[0]
+		data.Now.Since = &events.Items[0]
 	}
 
 	return err
 }
 
 // renderCurrentState shows the current state of a stream to users who may not see its history.
-func (c *call) renderCurrentState(a *aggregate, id, path string) error {
-	d := &streamData{Aggregate: a, ID: id}
+func (c *call) renderCurrentState(agg *aggregate, id, path string) error {
+	data := &streamData{Aggregate: agg, ID: id}
 	var state json.RawMessage
 	loadState := func(c *call) error { return c.get(path, &state) }
 	loadPreviews := func(c *call) (err error) {
-		d.Previews, err = c.previews(path)
+		data.Previews, err = c.previews(path)
 		return err
 	}
 	err := c.concurrently(loadState, loadPreviews)
@@ -420,9 +425,10 @@ func (c *call) renderCurrentState(a *aggregate, id, path string) error {
 		return err
 	}
 
-	d.State = plainLines(parseTree(state))
-	d.Now.Status = (&stateAt{State: state}).Status()
-	return c.render("stream", page{Title: a.Name + "/" + id, Active: a.Plural, Live: 5, Data: d})
+	data.State = plainLines(parseTree(state))
+	data.Now.Status = (&stateAt{State: state}).Status()
+	const refreshSeconds = 5
+	return c.render("stream", page{Title: agg.Name + "/" + id, Active: agg.Plural, Live: refreshSeconds, Data: data})
 }
 
 // selectedState returns the state that the URL parameters select. If they are missing or invalid, it returns the latest
@@ -454,28 +460,29 @@ func (c *call) selectedState(data *streamData, path string, latest stateAt) (sta
 		return state, err
 	}
 
-	version := func(name string) int64 {
+	// versionParam returns the version in a URL parameter, or 0 if the parameter is missing or invalid.
+	versionParam := func(name string) int64 {
 		text := strings.TrimSpace(query.Get(name))
 		if text == "" {
 			return 0
 		}
 
-		v, err := strconv.ParseInt(text, 10, 64)
-		if err == nil && v >= 1 && v <= latest.Version {
-			return v
+		number, err := strconv.ParseInt(text, 10, 64)
+		if err == nil && number >= 1 && number <= latest.Version {
+			return number
 		}
 
 		data.Note = fmt.Sprintf("There is no version “%s”. The versions are 1 to %d.", text, latest.Version)
 		return 0
 	}
-	data.With = version("with")
-	v := version("version")
-	if v == 0 || v == latest.Version {
+	data.With = versionParam("with")
+	number := versionParam("version")
+	if number == 0 || number == latest.Version {
 		return latest, nil
 	}
 
 	var state stateAt
-	err := c.get(fmt.Sprintf("%s/state?version=%d", path, v), &state)
+	err := c.get(fmt.Sprintf("%s/state?version=%d", path, number), &state)
 	return state, err
 }
 

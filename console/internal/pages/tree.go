@@ -16,13 +16,13 @@ import (
 type node struct {
 	// Key is the member's name; empty in lists.
 	Key string
-	// Text is a value without parts, formatted for people.
+	// Text is a scalar value, formatted for people. It is empty for objects and lists.
 	Text string
 	// At is set if Text is a time.
 	At time.Time
 	// Items are the members of an object or the items of a list.
 	Items []*node
-	list  bool
+	list  bool // true for a list, false for an object or a scalar
 }
 
 // parseTree parses JSON. It returns nil for null and for invalid JSON.
@@ -37,25 +37,26 @@ func parseTree(text []byte) *node {
 	return n
 }
 
+// parseNode reads the next JSON value, including all values nested in it.
 func parseNode(decoder *json.Decoder) (*node, error) {
-	t, err := decoder.Token()
+	token, err := decoder.Token()
 	if err != nil {
 		return nil, err
 	}
 
-	n := &node{}
-	switch t := t.(type) {
+	result := &node{}
+	switch token := token.(type) {
 	case json.Delim:
-		n.list = t == '['
+		result.list = token == '['
 		for decoder.More() {
 			key := ""
-			if !n.list {
-				k, err := decoder.Token()
+			if !result.list {
+				keyToken, err := decoder.Token()
 				if err != nil {
 					return nil, err
 				}
 
-				key, _ = k.(string)
+				key, _ = keyToken.(string)
 			}
 
 			item, err := parseNode(decoder)
@@ -64,30 +65,30 @@ func parseNode(decoder *json.Decoder) (*node, error) {
 			}
 
 			item.Key = key
-			n.Items = append(n.Items, item)
+			result.Items = append(result.Items, item)
 		}
 
 		_, err = decoder.Token()
-		if money := n.money(); money != "" {
+		if money := result.money(); money != "" {
 			return &node{Text: money}, err
 		}
 	case string:
-		n.Text = t
-		if at := timeOf(t); !at.IsZero() {
-			n.Text, n.At = formatTime(at), at
+		result.Text = token
+		if at := timeOf(token); !at.IsZero() {
+			result.Text, result.At = formatTime(at), at
 		}
 	case json.Number:
-		n.Text = plainNumber(t.String())
+		result.Text = plainNumber(token.String())
 	case bool:
-		n.Text = "no"
-		if t {
-			n.Text = "yes"
+		result.Text = "no"
+		if token {
+			result.Text = "yes"
 		}
 	case nil:
-		n.Text = "null"
+		result.Text = "null"
 	}
 
-	return n, err
+	return result, err
 }
 
 // money returns an object with amount and currency as one text, and "" for anything else.
@@ -102,7 +103,9 @@ func (n *node) money() string {
 
 // timeOf parses an RFC 3339 time. It returns the zero time for any other string.
 func timeOf(s string) time.Time {
-	if len(s) < len("2006-01-02T15:04:05Z") || len(s) > 40 || s[10] != 'T' {
+	// Most strings are not times. This check excludes them without the cost of parsing.
+	const maxLength = 40
+	if len(s) < len("2006-01-02T15:04:05Z") || len(s) > maxLength || s[len(time.DateOnly)] != 'T' {
 		return time.Time{}
 	}
 
@@ -114,7 +117,7 @@ func timeOf(s string) time.Time {
 	return t.UTC()
 }
 
-// plainNumber writes a number without an exponent, and otherwise as it is.
+// plainNumber writes a number without its exponent. Numbers that have no exponent or are very large stay unchanged.
 func plainNumber(text string) string {
 	if f, err := strconv.ParseFloat(text, 64); err == nil && strings.ContainsAny(text, "eE") && math.Abs(f) < 1e21 {
 		return strconv.FormatFloat(f, 'f', -1, 64)
@@ -153,10 +156,11 @@ func plainLines(n *node) []line {
 	return (&differ{}).itemsLines(0, "", n.Items)
 }
 
-// diffLines returns the lines of after, and marks what has changed since before. Items of lists are matched by the
-// first value in them, wherever they are in the list. Long runs of unchanged items are shortened, unless all is set.
-func diffLines(before, after *node, all bool) []line {
-	d := &differ{fold: !all}
+// diffLines returns the lines of the new tree, and marks the changes from the old tree. Items of lists are matched by
+// the first value in them, wherever they are in the list. Long runs of unchanged items are shortened, unless showAll is
+// true.
+func diffLines(before, after *node, showAll bool) []line {
+	d := &differ{fold: !showAll}
 	switch {
 	case after == nil:
 		return nil
@@ -167,6 +171,7 @@ func diffLines(before, after *node, all bool) []line {
 	return d.diffMembers(0, before, after)
 }
 
+// differ converts trees into lines. If fold is true, it shortens long runs of unchanged list items.
 type differ struct{ fold bool }
 
 // itemsLines returns the lines of items that are new, removed or unchanged as a whole.
@@ -178,6 +183,7 @@ func (d *differ) itemsLines(depth int, change string, items []*node) (out []line
 	return out
 }
 
+// itemLines returns the lines of a node and its children, all marked with the same change.
 func (d *differ) itemLines(n *node, depth int, change string) []line {
 	if n.Key == "" && n.Items != nil { // a list's item has no line of its own
 		return markFirst(d.itemsLines(depth, change, n.Items))
@@ -214,7 +220,7 @@ func (d *differ) diffMembers(depth int, before, after *node) []line {
 	}
 
 	var parts [][]line
-	next := 0
+	next := 0                         // the index of the first old item that has not been checked for removal
 	addRemovedUpTo := func(end int) { // removed parts stay where they were
 		for ; next < end; next++ {
 			if !kept[beforeIDs[next]] {
@@ -241,7 +247,7 @@ func (d *differ) diffMembers(depth int, before, after *node) []line {
 	return slices.Concat(parts...)
 }
 
-// diffNode compares a part that exists before and after.
+// diffNode compares a member or list item that exists in both trees.
 func (d *differ) diffNode(depth int, before, after *node) []line {
 	switch {
 	case before.Items == nil && after.Items == nil:

@@ -15,8 +15,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 )
 
-// deviceCookie is set by the "identity" role. A device that has logged in before is not slowed down when others guess
-// passwords. The console passes the cookie on, so the browser keeps it as if it used the API directly.
+// deviceCookie is set by the "identity" role. It exempts a device that has logged in before from the throttling that
+// starts when an attacker guesses passwords. The console passes the cookie on, so the browser keeps it as if it used
+// the API directly.
 const deviceCookie = "__Host-cqrsflow-device"
 
 // maxResponse is the maximum number of bytes that are read from a response.
@@ -67,19 +68,19 @@ func (c *call) requestAsUser(method, path string, in, out any, header ...string)
 
 	for {
 		authorized := append(slices.Clone(header), "Authorization", "Bearer "+c.session.Access)
-		h, err := c.request(method, path, in, out, authorized...)
-		var p *problem
+		responseHeader, err := c.request(method, path, in, out, authorized...)
+		var rejection *problem
 		switch {
-		case !errors.As(err, &p) || p.Code != "unauthenticated":
-			return h, err
+		case !errors.As(err, &rejection) || rejection.Code != "unauthenticated":
+			return responseHeader, err
 		case c.refreshed: // new tokens do not help, because the session has ended
-			return h, errSessionEnded
+			return responseHeader, errSessionEnded
 		}
 
 		// The API rejected the token before it did anything, for example because the user has lost a role. New tokens
 		// have the remaining roles.
 		if err := c.refresh(); err != nil {
-			return h, err
+			return responseHeader, err
 		}
 	}
 }
@@ -97,37 +98,37 @@ func (c *call) request(method, path string, in, out any, header ...string) (http
 		body = bytes.NewReader(b)
 	}
 
-	r, err := http.NewRequestWithContext(c.r.Context(), method, "http://api.invalid"+path, body)
+	req, err := http.NewRequestWithContext(c.r.Context(), method, "http://api.invalid"+path, body)
 	if err != nil {
 		return nil, badRequest("This address is not valid.")
 	}
 	if in != nil {
-		r.Header.Set("Content-Type", "application/json")
+		req.Header.Set("Content-Type", "application/json")
 	}
 
 	for i := 0; i+1 < len(header); i += 2 {
-		r.Header.Set(header[i], header[i+1])
+		req.Header.Set(header[i], header[i+1])
 	}
 
 	if method == http.MethodGet { // read-your-writes applies to a page as it does to a query
 		for _, position := range c.r.Header.Values("Cqrs-After") {
-			r.Header.Add("Cqrs-After", position)
+			req.Header.Add("Cqrs-After", position)
 		}
 	}
 
-	c.copyClientInfo(r)
+	c.copyClientInfo(req)
 	if c.session != nil && c.session.Custom != nil {
-		r = r.WithContext(auth.WithAuthenticated(r.Context(), *c.session.Custom))
+		req = req.WithContext(auth.WithAuthenticated(req.Context(), *c.session.Custom))
 	}
 
-	resp, err := c.client.Do(r)
+	resp, err := c.client.Do(req)
 	if err != nil {
-		return nil, c.unavailable(r, err)
+		return nil, c.unavailable(req, err)
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 	if err != nil {
-		return nil, c.unavailable(r, err)
+		return nil, c.unavailable(req, err)
 	}
 
 	c.keepDeviceCookie(resp)
@@ -150,20 +151,25 @@ func (c *call) unavailable(r *http.Request, err error) *problem {
 	}
 }
 
+// decode stores the body of a successful response in out. For any other response, it returns a *problem.
 func decode(resp *http.Response, text []byte, out any) error {
 	if resp.StatusCode >= http.StatusMultipleChoices {
-		p := &problem{Title: "No response", Detail: "The API returned an unexpected response.", Code: "bad_answer"}
+		failure := &problem{
+			Title:  "No response",
+			Detail: "The API returned an unexpected response.",
+			Code:   "bad_answer",
+		}
 		mediaType, _, err := mime.ParseMediaType(resp.Header.Get("Content-Type"))
 		if err == nil && mediaType == "application/problem+json" {
-			_ = json.Unmarshal(text, p) // missing fields keep their defaults
+			_ = json.Unmarshal(text, failure) // missing fields keep their defaults
 		}
 
-		p.Status = resp.StatusCode
-		if wait := resp.Header.Get("Retry-After"); wait != "" && p.Status == http.StatusTooManyRequests {
-			p.Detail += " Wait " + wait + " s."
+		failure.Status = resp.StatusCode
+		if wait := resp.Header.Get("Retry-After"); wait != "" && failure.Status == http.StatusTooManyRequests {
+			failure.Detail += " Wait " + wait + " s."
 		}
 
-		return p
+		return failure
 	}
 
 	switch out := out.(type) {
@@ -210,26 +216,26 @@ func (c *call) keepDeviceCookie(resp *http.Response) {
 // the application's custom login may identify the caller.
 type inProcess struct{ http.Handler }
 
-// RoundTrip returns when the response is complete.
+// RoundTrip implements http.RoundTripper. It buffers the whole response, so it does not support streaming.
 func (t inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	defer context.AfterFunc(r.Context(), cancel)()
-	in := r.Clone(ctx)
-	if who, ok := auth.Authenticated(r.Context()); ok {
-		in = in.WithContext(auth.WithAuthenticated(ctx, who))
+	incoming := r.Clone(ctx)
+	if caller, ok := auth.Authenticated(r.Context()); ok {
+		incoming = incoming.WithContext(auth.WithAuthenticated(ctx, caller))
 	}
 
-	in.RequestURI = r.URL.RequestURI()
-	in.Proto = "HTTP/1.1"
-	in.ProtoMajor = 1
-	in.ProtoMinor = 1
-	if in.Body == nil {
-		in.Body = http.NoBody
+	incoming.RequestURI = r.URL.RequestURI()
+	incoming.Proto = "HTTP/1.1"
+	incoming.ProtoMajor = 1
+	incoming.ProtoMinor = 1
+	if incoming.Body == nil {
+		incoming.Body = http.NoBody
 	}
 
 	w := &recorder{header: http.Header{}}
-	t.ServeHTTP(w, in)
+	t.ServeHTTP(w, incoming)
 	if err := r.Context().Err(); err != nil {
 		return nil, err
 	}
@@ -247,7 +253,7 @@ func (t inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 	}, nil
 }
 
-// recorder stores a response.
+// recorder is an http.ResponseWriter that stores the response in memory.
 type recorder struct {
 	header http.Header
 	status int

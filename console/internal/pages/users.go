@@ -21,6 +21,7 @@ type user struct {
 // Has reports whether the user has a role.
 func (u *user) Has(role string) bool { return slices.Contains(u.Roles, role) }
 
+// users shows a page of users, or the user with a given email address.
 func (c *call) users() error {
 	query := url.Values{"limit": {"50"}}
 	if cursor := c.r.URL.Query().Get("cursor"); cursor != "" {
@@ -61,8 +62,10 @@ type userData struct {
 
 func (c *call) user() error { return c.userPage(nil) }
 
+// userPage shows a user. rejection is the reason why the administrator's last action failed, or nil.
 func (c *call) userPage(rejection *problem) error {
 	data := &userData{Problem: rejection}
+	// The list of users is requested only because its response contains the roles that can be assigned.
 	var all struct{ Roles []string }
 	if err := c.get("/v1/users?limit=1", &all); err != nil {
 		return err

@@ -50,6 +50,7 @@ type page struct {
 	Lists []aggregate
 }
 
+// parseViews parses the embedded templates, with the functions that they can call.
 func parseViews() (views, error) {
 	funcs := template.FuncMap{
 		"asset":  assetPath,
@@ -74,7 +75,8 @@ func parseViews() (views, error) {
 
 			return id
 		},
-		// "stream" converts the log and key that the pipeline reports to a stream's address.
+		// "stream" returns a stream's address, from the aggregate or boundary name and the key in the pipeline's
+		// status.
 		"stream": func(log, key string) event.Address { return event.StreamKey(key).In(log) },
 		"group":  func(n int64) string { return groupDigits(strconv.FormatInt(n, 10)) },
 		"device": deviceName,
@@ -129,17 +131,19 @@ func groupDigits(n string) string {
 
 // deviceName shortens a User-Agent to a name such as "Firefox on Linux". It returns unusual ones unchanged.
 func deviceName(agent string) string {
-	first := func(names ...string) string { // pairs of a text in agent and the name it stands for
-		for i := 0; i < len(names); i += 2 {
-			if strings.Contains(agent, names[i]) {
-				return names[i+1]
+	// The arguments of firstMatch are pairs: a text to look for in the User-Agent, and the name to return for it.
+	firstMatch := func(pairs ...string) string {
+		for i := 0; i < len(pairs); i += 2 {
+			if strings.Contains(agent, pairs[i]) {
+				return pairs[i+1]
 			}
 		}
 
 		return ""
 	}
-	browser := first("Edg/", "Edge", "OPR/", "Opera", "Firefox/", "Firefox", "Chrome/", "Chrome", "Safari/", "Safari")
-	system := first("iPhone", "iPhone", "iPad", "iPad", "Android", "Android", "Windows", "Windows", "Mac OS",
+	browser := firstMatch("Edg/", "Edge", "OPR/", "Opera", "Firefox/", "Firefox", "Chrome/", "Chrome", "Safari/",
+		"Safari")
+	system := firstMatch("iPhone", "iPhone", "iPad", "iPad", "Android", "Android", "Windows", "Windows", "Mac OS",
 		"macOS", "Linux", "Linux")
 	if browser == "" || system == "" {
 		return agent
@@ -148,7 +152,8 @@ func deviceName(agent string) string {
 	return browser + " on " + system
 }
 
-// dict combines several values for a template that takes one.
+// dict builds a map from pairs of a key and a value. A template takes only one argument, so several values are passed
+// to it as a map.
 func dict(pairs ...any) (map[string]any, error) {
 	out := map[string]any{}
 	for i := 0; i+1 < len(pairs); i += 2 {
@@ -164,33 +169,34 @@ func dict(pairs ...any) (map[string]any, error) {
 }
 
 // render writes a page. It executes the template before it writes anything, so that an error can still be reported.
-func (c *call) render(view string, p page) error {
+func (c *call) render(view string, data page) error {
 	for _, provider := range c.cfg.Providers {
-		p.Providers = append(p.Providers, provider.Name)
+		data.Providers = append(data.Providers, provider.Name)
 	}
 
-	p.Accounts = !c.cfg.WithoutAccounts
-	p.Experiments = !c.cfg.WithoutExperiments
-	p.Session, p.Product = c.session, c.cfg.Product
+	data.Accounts = !c.cfg.WithoutAccounts
+	data.Experiments = !c.cfg.WithoutExperiments
+	data.Session = c.session
+	data.Product = c.cfg.Product
 	if c.session != nil && c.session.Access != "" {
 		if known := c.cachedCatalog(); known != nil {
-			p.Lists = slices.DeleteFunc(slices.Clone(known.Aggregates), func(a aggregate) bool { return !a.HasList })
+			data.Lists = slices.DeleteFunc(slices.Clone(known.Aggregates), func(a aggregate) bool { return !a.HasList })
 		}
 	}
 
-	if p.Done == "" {
-		p.Done = doneMessages[c.r.URL.Query().Get("done")]
+	if data.Done == "" {
+		data.Done = doneMessages[c.r.URL.Query().Get("done")]
 	}
 
-	var b bytes.Buffer
-	if err := c.views[view].ExecuteTemplate(&b, "layout", p); err != nil {
+	var html bytes.Buffer
+	if err := c.views[view].ExecuteTemplate(&html, "layout", data); err != nil {
 		return fmt.Errorf("page %s: %w", view, err)
 	}
 
 	c.writeCookies()
 	c.w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	c.w.WriteHeader(max(p.Status, http.StatusOK))
-	_, _ = c.w.Write(b.Bytes()) // fails only if the caller has gone
+	c.w.WriteHeader(max(data.Status, http.StatusOK))
+	_, _ = c.w.Write(html.Bytes()) // fails only if the caller has gone
 	return nil
 }
 
@@ -219,10 +225,10 @@ var doneMessages = map[string]string{
 
 // fail renders an error page. It shows problems of the API; other errors are only logged.
 func (c *call) fail(err error) {
-	var p *problem
-	if !errors.As(err, &p) {
+	var shown *problem
+	if !errors.As(err, &shown) {
 		c.cfg.Logger.Error("page failed", "method", c.r.Method, "path", c.r.URL.Path, "error", err)
-		p = &problem{
+		shown = &problem{
 			Status: http.StatusInternalServerError,
 			Code:   "internal",
 			Title:  "Something went wrong",
@@ -230,14 +236,14 @@ func (c *call) fail(err error) {
 		}
 	}
 
-	status := p.Status
+	status := shown.Status
 	if status >= http.StatusInternalServerError {
 		status = http.StatusInternalServerError // to a proxy, 502 to 504 would mean that the console is unavailable
 	}
 
-	if err := c.render("problem", page{Title: p.Title, Status: status, Data: p}); err != nil {
+	if err := c.render("problem", page{Title: shown.Title, Status: status, Data: shown}); err != nil {
 		c.cfg.Logger.Error("page failed", "error", err)
-		http.Error(c.w, p.Title, status)
+		http.Error(c.w, shown.Title, status)
 	}
 }
 

@@ -21,7 +21,7 @@ type plans struct {
 type entry struct {
 	id     string
 	state  experiment.State
-	broken bool
+	broken bool // an event could not be applied, so the experiment counts as stopped
 }
 
 // newEntry converts the folded state of an experiment. It logs a warning for each variant of a running experiment that
@@ -56,8 +56,9 @@ func (f *Follower) newEntry(id event.StreamID, folded *stream) (*entry, error) {
 
 func (e *entry) isRunning() bool { return e.state.Status == experiment.Running && !e.broken }
 
-// compareByStart orders experiments by their start time. In this order, a new experiment takes no units from running
-// experiments, but widening an earlier experiment may take units from a later one.
+// compareByStart orders experiments by their start time. A unit belongs to the first experiment that covers it. A new
+// experiment therefore takes no units from running experiments. However, raising the coverage of an earlier experiment
+// may take units from a later one.
 func compareByStart(a, b *entry) int {
 	return cmp.Or(startTime(a).Compare(startTime(b)), cmp.Compare(a.id, b.id))
 }
@@ -113,7 +114,8 @@ func (f *Follower) Variant(id event.StreamID, unit string) (experiment.Shown, er
 }
 
 // StartedBefore returns the IDs of the running experiments on the same aggregate type that were started before the
-// given experiment. They take the units that they cover. It returns nil if the given experiment is not running.
+// given experiment. A unit that one of them covers cannot take part in the given experiment. It returns nil if the
+// given experiment is not running.
 func (f *Follower) StartedBefore(id event.StreamID) (earlier []string) {
 	current := f.current.Load()
 	exp := current.all[id]

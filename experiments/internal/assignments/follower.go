@@ -1,7 +1,7 @@
 // Package assignments assigns variants to commands. It follows the events of experiments from the beginning, and keeps
-// the running experiments in memory. An assignment is a function of the plans and the unit, so it is the same in every
-// process and after every restart. Until a process has read that an experiment was started or stopped, it continues to
-// assign as before.
+// the running experiments in memory. An assignment depends only on the plans and the unit (a customer, stream or user),
+// so it is the same in every process and after every restart. Until a process has read that an experiment was started
+// or stopped, it continues to assign as before.
 package assignments
 
 import (
@@ -47,7 +47,8 @@ type Follower struct {
 	topic string
 	// current contains the current experiments. It is replaced, never modified.
 	current atomic.Pointer[plans]
-	mu      struct {
+	// mu guards the result of Ready.
+	mu struct {
 		sync.Mutex
 		ready  bool
 		reason string
@@ -101,7 +102,7 @@ func (f *Follower) setReady(ready bool, reason string) {
 
 // Run follows the events until ctx ends, and then returns nil.
 func (f *Follower) Run(ctx context.Context) error {
-	cl, err := kafkaclient.NewReader(f.cfg.Kafka,
+	client, err := kafkaclient.NewReader(f.cfg.Kafka,
 		kgo.ConsumeTopics(f.topic),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.KeepControlRecords(), // the last record is a transaction marker
@@ -109,10 +110,11 @@ func (f *Follower) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: assignments: Kafka client: %w", event.ErrConfig, err)
 	}
-	defer cl.Close()
+	defer client.Close()
 
-	// unread contains the end offset of each partition that has not yet been read up to that offset.
-	unread := f.waitForEndOffsets(ctx, kadm.NewClient(cl.Client))
+	// unread contains the end offset of each partition that has not been read to its end yet. The Follower is ready
+	// once the map is empty.
+	unread := f.waitForEndOffsets(ctx, kadm.NewClient(client.Client))
 	for ctx.Err() == nil {
 		if len(unread) == 0 {
 			if ready, _ := f.Ready(); !ready {
@@ -120,7 +122,7 @@ func (f *Follower) Run(ctx context.Context) error {
 			}
 		}
 
-		fetches := cl.PollFetches(ctx)
+		fetches := client.PollFetches(ctx)
 		if ctx.Err() != nil || fetches.IsClientClosed() {
 			break
 		}
@@ -156,7 +158,11 @@ func (f *Follower) waitForEndOffsets(ctx context.Context, admin *kadm.Client) ma
 		}
 
 		f.setReady(false, err.Error())
-		_ = backoff.Wait(ctx, 100*time.Millisecond, 5*time.Second, attempt) // the next attempt checks ctx
+		const (
+			firstDelay = 100 * time.Millisecond
+			maxDelay   = 5 * time.Second
+		)
+		_ = backoff.Wait(ctx, firstDelay, maxDelay, attempt) // the next attempt checks ctx
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
 
+// define sets or replaces the plan of an experiment that has not been started.
 func define(
 	cmd decider.Command,
 	state *experimentv1.ExperimentState,
@@ -28,6 +29,7 @@ func define(
 	})
 }
 
+// start starts an experiment that has been defined.
 func start(
 	cmd decider.Command,
 	state *experimentv1.ExperimentState,
@@ -40,6 +42,7 @@ func start(
 	return singleEvent(&experimentv1.ExperimentStarted{StartedAt: timestamppb.New(cmd.RecordedTime)})
 }
 
+// widen raises the coverage of a running experiment, which is the share of units (such as customers) that take part.
 func widen(
 	cmd decider.Command,
 	state *experimentv1.ExperimentState,
@@ -63,6 +66,7 @@ func widen(
 	return singleEvent(&experimentv1.ExperimentWidened{Coverage: body.GetCoverage()})
 }
 
+// stop ends a running experiment.
 func stop(
 	cmd decider.Command,
 	state *experimentv1.ExperimentState,
@@ -78,6 +82,8 @@ func stop(
 	})
 }
 
+// record stores a value that a client has posted for a metric. Only metrics that do not measure an event accept such
+// values.
 func record(
 	cmd decider.Command,
 	state *experimentv1.ExperimentState,
@@ -141,7 +147,7 @@ func checkPlan(plan *experimentv1.Plan) error {
 	return nil
 }
 
-// metrics returns the primary metric, followed by the guardrails.
+// metrics returns the primary metric, followed by the guardrails, which are the metrics that must not get worse.
 func metrics(p *experimentv1.Plan) []*experimentv1.Metric {
 	return append([]*experimentv1.Metric{p.GetPrimary()}, p.GetGuardrails()...)
 }

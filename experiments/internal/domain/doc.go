@@ -10,7 +10,8 @@
 //
 // All commands except DefineExperiment can also be rejected with experiment_not_found.
 //
-// DefineExperiment sets the plan, and replaces it before the start. While the experiment runs, only the coverage can
-// change, and it can only grow. An experiment runs only once, so a different plan needs a new experiment. Outcomes can
-// be recorded while it is running or stopped, because some outcomes arrive late.
+// DefineExperiment sets the plan, and replaces it before the start. While the experiment runs, only the coverage (the
+// share of customers, streams or users that take part) can change, and it can only grow. An experiment runs only once,
+// so a different plan needs a new experiment. RecordOutcome stores a value that a client has measured for a metric. It
+// is also accepted after the experiment has stopped, because some values arrive late.
 package domain

@@ -8,7 +8,7 @@ import (
 // Name is the name of the aggregate type.
 const Name = "experiment"
 
-// Parts is the denominator of a coverage: a coverage of Parts includes all units.
+// Parts is the coverage that includes all units (customers, streams or users). A coverage of 1 includes 0.01 % of them.
 const Parts = 10_000
 
 // The codes of rejections. They are part of the API, so their meaning never changes.

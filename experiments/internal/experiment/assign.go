@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 )
 
-// Parts is the denominator of a coverage: a coverage of Parts includes all units, and one part is 0.01 %.
+// Parts is the coverage that includes all units (customers, streams or users). A coverage of 1 includes 0.01 % of them.
 const Parts = 10_000
 
 // Variant returns the variant of a unit in the experiment with this ID. It is a pure function, so every process
@@ -25,12 +25,13 @@ func (p *Plan) Variant(id, unit string) (variant string, covered bool) {
 	input = append(input, unit...)
 	digest := sha256.Sum256(input)
 
-	// The product is below 2^53, so JavaScript's numbers can represent it exactly.
+	// Four bytes of the hash place the unit in the range from 0 to Parts-1, which is compared with the coverage. The
+	// product is below 2^53, so JavaScript's numbers can represent it exactly.
 	part := uint64(binary.BigEndian.Uint32(digest[4:8])) * Parts >> 32
 	if p.Coverage != nil && part >= uint64(max(0, *p.Coverage)) {
 		return "", false
 	}
-	if digest[0] < 128 {
+	if digest[0] < 128 { // the first bit of the hash selects the variant
 		return p.Control, true
 	}
 

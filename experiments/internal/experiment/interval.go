@@ -29,7 +29,7 @@ type Interval struct {
 }
 
 // tuningUnits is the number of units of both variants together at which the interval is narrowest, relative to the
-// standard error. gbstats has the same default.
+// standard error. GrowthBook's statistics library, gbstats, has the same default.
 const tuningUnits = 5000
 
 // difference returns candidate − control with its confidence interval. In a share of 1−alpha of all experiments, the
@@ -39,9 +39,9 @@ const tuningUnits = 5000
 // It is the asymptotic confidence sequence of Waudby-Smith, Arbour, Sinha, Kennedy and Ramdas, "Time-uniform central
 // limit theory and asymptotic confidence sequences", arXiv 2103.06476v7: equation 9, with the ρ² of equation 161.
 func difference(control, candidate Sample, alpha float64) Interval {
-	l := -2 * math.Log(alpha)
-	x := float64(control.Units+candidate.Units) * (l + math.Log(l+1)) / tuningUnits // n·ρ²
-	bound := math.Sqrt(2 * (x + 1) / x * math.Log(math.Sqrt(x+1)/alpha))
+	logTerm := -2 * math.Log(alpha)
+	scaledUnits := float64(control.Units+candidate.Units) * (logTerm + math.Log(logTerm+1)) / tuningUnits // n·ρ²
+	bound := math.Sqrt(2 * (scaledUnits + 1) / scaledUnits * math.Log(math.Sqrt(scaledUnits+1)/alpha))
 	standardError := math.Sqrt(control.Variance/float64(control.Units) + candidate.Variance/float64(candidate.Units))
 	width := bound * standardError
 	value := candidate.Mean - control.Mean

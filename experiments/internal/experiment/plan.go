@@ -8,7 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Units that a plan can assign.
+// The kinds of units. A unit is the entity that an experiment assigns to a variant.
 const (
 	// Customer is the owner in the command's body or, if the body has no owner, the customer that the caller specifies.
 	Customer = "customer"
@@ -35,23 +35,26 @@ const (
 
 // Plan defines an experiment. It is fixed before the first unit takes part. docs/experiments.md explains each field.
 type Plan struct {
-	Hypothesis string   `json:"hypothesis,omitempty"`
-	Aggregate  string   `json:"aggregate"`
-	Unit       string   `json:"unit"`
-	Control    string   `json:"control"`
-	Candidate  string   `json:"candidate"`
-	Coverage   *int     `json:"coverage,omitempty"`
+	Hypothesis string `json:"hypothesis,omitempty"`
+	Aggregate  string `json:"aggregate"`
+	Unit       string `json:"unit"`
+	Control    string `json:"control"`
+	Candidate  string `json:"candidate"`
+	// Coverage is the number of units out of Parts that take part. Nil means all units.
+	Coverage *int `json:"coverage,omitempty"`
+	// The candidate must be better in the Primary metric, and must not be worse in any of the Guardrails.
 	Primary    Metric   `json:"primary"`
 	Guardrails []Metric `json:"guardrails,omitempty"`
 }
 
 // Metric defines a value that is measured for each unit.
 type Metric struct {
-	Name  string `json:"name"`
-	Kind  string `json:"kind"`
-	Lower bool   `json:"lower,omitempty"`
-	// Event is the type of the events to measure, or empty for posted outcomes. Field is the numeric field of these
-	// events. If Field is empty, the events are counted.
+	Name string `json:"name"`
+	Kind string `json:"kind"`
+	// Lower is true if lower values are better.
+	Lower bool `json:"lower,omitempty"`
+	// Event is the type of the events to measure, or empty if clients post the values. Field is the numeric field of
+	// these events. If Field is empty, the events are counted.
 	Event string `json:"event,omitempty"`
 	Field string `json:"field,omitempty"`
 }

@@ -10,6 +10,6 @@ func sampleRatio(control, candidate int64) float64 {
 		return 1
 	}
 
-	d := float64(control - candidate)
-	return math.Erfc(math.Sqrt(d * d / float64(control+candidate) / 2))
+	imbalance := float64(control - candidate)
+	return math.Erfc(math.Sqrt(imbalance * imbalance / float64(control+candidate) / 2))
 }

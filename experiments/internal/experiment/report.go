@@ -36,8 +36,8 @@ const (
 	ValueTooLarge = "value_too_large"
 	// TooFewUnits means that a variant has fewer units than MinUnits.
 	TooFewUnits = "too_few_units"
-	// UnitsTaken means that an experiment that was started earlier takes units that the plan covers. The HTTP API adds
-	// it.
+	// UnitsTaken means that an experiment that was started earlier takes units that the plan covers. This reason is
+	// added by the HTTP API, not by NewReport.
 	UnitsTaken = "units_taken"
 	// MetricBetter and MetricWorse mean that the candidate is better or worse in a metric.
 	MetricBetter = "metric_better"
@@ -139,7 +139,7 @@ func compare(metric Metric, control, candidate Sample, alpha float64) Comparison
 		return comparison
 	case control.Variance+candidate.Variance == 0 && control.Mean == candidate.Mean: // nothing has happened yet
 		return comparison
-	// perhaps only one variant posts outcomes
+	// Clients may post values for only one variant, which would look like a difference.
 	case metric.Event == "" && min(control.Measured, candidate.Measured) == 0:
 		return comparison
 	}
@@ -195,7 +195,7 @@ func (r *Report) decideVerdict() Verdict {
 			verdict = Worse
 		case better:
 			addReason(MetricBetter, "%s: %s (%s)", m.Metric.Name, difference, interval)
-			if i == 0 {
+			if i == 0 { // only the primary metric can make the candidate better
 				verdict = Better
 			}
 		}
@@ -204,7 +204,8 @@ func (r *Report) decideVerdict() Verdict {
 	return verdict
 }
 
-// direction reports whether the whole interval is on one side of zero.
+// direction reports whether the candidate is better or worse. Both results are false if the interval is missing or
+// includes zero.
 func (c *Comparison) direction() (better, worse bool) {
 	if c.Difference == nil {
 		return false, false

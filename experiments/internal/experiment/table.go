@@ -94,7 +94,8 @@ func formatSigned(v float64) string {
 	return formatNumber(v)
 }
 
-// Change returns the difference and its interval as text: in percent of the control, if that is possible.
+// Change returns the difference and its interval as text. They are in percent of the control's mean if that mean is
+// above zero, and absolute otherwise.
 func (c Comparison) Change() (difference, interval string) {
 	estimate, format := c.Difference, formatSigned
 	if c.Relative != nil {

@@ -34,8 +34,9 @@ func CheckCommand(command any, codec aggregates.Codec, types []*aggregates.Type)
 // type, the variants, and the events and numeric fields of the metrics. A plan with a typo would measure nothing, and
 // the mistake would be noticed only after units had been assigned.
 //
-// Events must belong to the plan's aggregate type, because no other commands are decided under the plan. types are
-// the registered aggregate types. Only events with a protobuf schema have fields that can be measured.
+// Events must belong to the plan's aggregate type, because the experiment assigns variants only to commands of that
+// type. The "types" parameter lists the registered aggregate types. Only events with a protobuf schema have fields that
+// can be measured.
 func CheckPlan(plan *experiment.Plan, types []*aggregates.Type) *event.FieldError {
 	fieldError := func(field, format string, args ...any) *event.FieldError {
 		return &event.FieldError{Field: field, Message: fmt.Sprintf(format, args...)}

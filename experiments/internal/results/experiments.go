@@ -29,8 +29,9 @@ const Name = "experiments"
 // Aggregate is the aggregate type of experiments.
 const Aggregate = "experiment"
 
-// Model writes the tables of the projection. The rows of units and their values have no version. The checkpoint ensures
-// that each event counts once, and only a rebuild can repair these rows.
+// Model writes the tables of the projection. The rows of units and their values store no stream version, so they cannot
+// detect a repeated event. Only the checkpoint ensures that each event counts once. If these rows are wrong, the
+// projection must be rebuilt.
 type Model struct {
 	// Type is the aggregate type of experiments, which folds their states. If its Evolve changes, SchemaVersion must be
 	// raised.
@@ -64,7 +65,7 @@ func (Model) Migrations() fs.FS {
 	return sub
 }
 
-// Views returns the tables.
+// Views returns the views through which queries read the tables. Each view has the name of its table.
 func (Model) Views() map[string]string {
 	return map[string]string{
 		"experiments":         "experiments",
@@ -95,26 +96,26 @@ func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 }
 
 // applyPartition is Apply for the events of one partition.
-func (m Model) applyPartition(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
-	if b.Partition.Aggregate == Aggregate {
-		if err := m.fold(ctx, tx, b); err != nil {
+func (m Model) applyPartition(ctx context.Context, tx pgx.Tx, batch *runner.Batch) error {
+	if batch.Partition.Aggregate == Aggregate {
+		if err := m.fold(ctx, tx, batch); err != nil {
 			return err
 		}
 	}
 
 	var sums sums
-	for i := range b.Events {
-		e := &b.Events[i]
-		if outcome, ok := e.Body.(*experimentv1.OutcomeRecorded); ok {
-			sums.addOutcome(e, outcome)
+	for i := range batch.Events {
+		recorded := &batch.Events[i]
+		if outcome, ok := recorded.Body.(*experimentv1.OutcomeRecorded); ok {
+			sums.addOutcome(recorded, outcome)
 		}
 
-		if assignment, ok := event.ParseAssignment(e.Variant); ok {
-			sums.addEvent(assignment, e)
+		if assignment, ok := event.ParseAssignment(recorded.Variant); ok {
+			sums.addEvent(assignment, recorded)
 		}
 	}
 
-	return sums.store(ctx, tx, b.Partition)
+	return sums.store(ctx, tx, batch.Partition)
 }
 
 // Parallel implements pgmodel.Parallel: each partition has its own rows of sums.

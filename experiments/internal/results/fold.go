@@ -15,22 +15,23 @@ import (
 
 // row is an experiment while events are folded into it.
 type row struct {
+	// version includes the events of the current batch. storedVersion is the version in the table.
 	version, storedVersion event.Version
 	state                  any
 	definedAt              time.Time
 }
 
 // fold applies the events of experiments to their rows.
-func (m Model) fold(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
-	rows, err := m.load(ctx, tx, b)
+func (m Model) fold(ctx context.Context, tx pgx.Tx, batch *runner.Batch) error {
+	rows, err := m.load(ctx, tx, batch)
 	if err != nil {
 		return err
 	}
 
-	for i := range b.Events {
-		e := &b.Events[i]
-		r := rows[e.Stream]
-		isNext, err := b.Follows(e, r.version)
+	for i := range batch.Events {
+		recorded := &batch.Events[i]
+		current := rows[recorded.Stream]
+		isNext, err := batch.Follows(recorded, current.version)
 		if err != nil {
 			return err
 		}
@@ -38,10 +39,10 @@ func (m Model) fold(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 			continue
 		}
 
-		r.state = m.Type.Evolve(r.state, e.Body)
-		r.version = e.Version
-		if r.definedAt.IsZero() {
-			r.definedAt = e.RecordedTime
+		current.state = m.Type.Evolve(current.state, recorded.Body)
+		current.version = recorded.Version
+		if current.definedAt.IsZero() {
+			current.definedAt = recorded.RecordedTime
 		}
 	}
 
@@ -89,22 +90,22 @@ const upsertExperiment = `INSERT INTO experiments (id, version, state, document,
 func (m Model) store(ctx context.Context, tx pgx.Tx, rows map[event.StreamID]*row) error {
 	var batch pgx.Batch
 	for _, id := range slices.Sorted(maps.Keys(rows)) { // always in the same order, to avoid deadlocks
-		r := rows[id]
-		if r.version == r.storedVersion {
+		current := rows[id]
+		if current.version == current.storedVersion {
 			continue
 		}
 
-		state, err := m.Type.Codec.EncodeState(nil, r.state)
+		state, err := m.Type.Codec.EncodeState(nil, current.state)
 		if err != nil {
 			return fmt.Errorf("state of experiment %s: %w", id, err)
 		}
 
-		text, err := m.Type.Codec.JSON(r.state)
+		text, err := m.Type.Codec.JSON(current.state)
 		if err != nil {
 			return fmt.Errorf("state of experiment %s: %w", id, err)
 		}
 
-		batch.Queue(upsertExperiment, string(id), int64(r.version), state, string(text), r.definedAt)
+		batch.Queue(upsertExperiment, string(id), int64(current.version), state, string(text), current.definedAt)
 	}
 
 	if batch.Len() == 0 {

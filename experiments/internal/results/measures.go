@@ -32,6 +32,7 @@ func (q Reader) Results(ctx context.Context, id event.StreamID) (*experiment.Rep
 	return report, nil
 }
 
+// readReport reads the plan and the samples of each metric. It returns pgx.ErrNoRows for an unknown experiment.
 func (q Reader) readReport(ctx context.Context, tx pgx.Tx, id event.StreamID) (*experiment.Report, error) {
 	query := q.pool.SQL(`SELECT document::text FROM {views}.experiments WHERE id = $1`)
 	var document string
@@ -62,6 +63,8 @@ func (q Reader) readReport(ctx context.Context, tx pgx.Tx, id event.StreamID) (*
 // selectSamples summarises the units of each variant. Units that were seen in several variants get an empty variant.
 // Sums are decimals, so the result does not depend on the order of rows. The query uses a union instead of a join,
 // because PostgreSQL has no statistics for tables that have just been filled, and would choose a bad plan.
+//
+// $1 is the experiment, $2 the event type, and $3 the field. $4 is true for a conversion metric. $5 is MaxValue.
 const selectSamples = `SELECT variant, count(*), count(total), avg(value)::float8,
 		coalesce(var_samp(value), 0)::float8, count(*) FILTER (WHERE abs(total) > $5)
 	FROM (
@@ -88,7 +91,7 @@ func (q Reader) samples(
 	metric experiment.Metric,
 ) (both [2]experiment.Sample, crossed int64, err error) {
 	field := metric.Field
-	if metric.Event == "" {
+	if metric.Event == "" { // posted values are stored under the metric's name
 		field = metric.Name
 	}
 

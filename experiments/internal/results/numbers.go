@@ -59,6 +59,7 @@ func formatField(field protoreflect.FieldDescriptor, value protoreflect.Value) s
 	return ""
 }
 
+// amountPattern matches an amount of money, such as "12.50".
 var amountPattern = regexp.MustCompile(`^-?[0-9]{1,18}(\.[0-9]{1,9})?$`)
 
 // formatDecimal formats a number for PostgreSQL's numeric. NaN and infinities count as zero, because they would spoil

@@ -12,12 +12,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
-// Reader reads the read model.
+// Reader queries experiments and their results in PostgreSQL.
 type Reader struct{ pool pgschema.DB }
 
 // NewReader returns a Reader that reads through the pool.
 func NewReader(pool pgschema.DB) Reader { return Reader{pool} }
 
+// selectExperiments selects the rows of experiments. The last column reports whether the stream is dead-lettered.
 var selectExperiments = "SELECT e.id, e.version, e.document::text, e.defined_at, " +
 	fmt.Sprintf(readstore.DeadLetteredSQL, "'"+Name+"'", "e.id", "'"+Aggregate+"'") + " FROM {views}.experiments e"
 
@@ -27,7 +28,7 @@ func (q Reader) List(ctx context.Context, status, cursor string, limit int) (rea
 	return latestFirst("? IN ('', e.status)", status).Page(ctx, q.pool, cursor, limit)
 }
 
-// Get returns an experiment, or event.ErrNotFound.
+// Get returns a slice with one experiment. The error wraps event.ErrNotFound if there is no such experiment.
 func (q Reader) Get(ctx context.Context, id event.StreamID) ([]readstore.State, error) {
 	found, err := latestFirst("e.id = ?", string(id)).Page(ctx, q.pool, "", 1)
 	if err != nil {
@@ -40,6 +41,8 @@ func (q Reader) Get(ctx context.Context, id event.StreamID) ([]readstore.State, 
 	return found.Items, nil
 }
 
+// latestFirst returns the query for the experiments that match a condition, latest first. The condition contains one
+// placeholder, for the value.
 func latestFirst(where, value string) readstore.Latest[readstore.State] {
 	return readstore.Latest[readstore.State]{
 		Select: selectExperiments,

@@ -41,7 +41,7 @@ func (s *sums) addEvent(assignment event.Assignment, e *event.Recorded) {
 		return
 	}
 
-	// Plans use the current types of events.
+	// Plans name the current type of an event. The body has that type, but e.Type may be an old type that was upcast.
 	typ := string(message.ProtoReflect().Descriptor().FullName())
 	s.addMeasure(assignment.Experiment, typ, "", assignment.Unit, "1")
 	forEachNumber(message.ProtoReflect(), "", func(field, number string) {
@@ -54,6 +54,8 @@ func (s *sums) addOutcome(e *event.Recorded, o *experimentv1.OutcomeRecorded) {
 	s.addMeasure(string(e.Stream), "", o.GetMetric(), o.GetUnit(), formatDecimal(o.GetValue()))
 }
 
+// addMeasure adds a number to a unit's total. source is the event type, or empty for a posted value. field is the path
+// of the event's field, the metric's name for a posted value, or empty to count events.
 func (s *sums) addMeasure(experiment, source, field, unit, number string) {
 	measured := &s.measured
 	measured.experiments = append(measured.experiments, experiment)

@@ -12,9 +12,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
-// Check returns an error that wraps event.ErrConfig, and names each field, if a program with these aggregate types
-// would misread events, commands or stored states. It changes nothing. Other errors wrap event.ErrUnavailable, or
-// event.ErrCorrupt if a record of the history cannot be decoded.
+// Check verifies that a program with these aggregate types can read the recorded events, commands and states. It
+// changes nothing. If the program would misread them, the error wraps event.ErrConfig and names each affected field.
+// Other errors wrap event.ErrUnavailable, or event.ErrCorrupt if a record of the history cannot be decoded.
 //
 // A release that has run before may lack event types and fields of later releases, so that a rollback works. Check
 // returns a warning for each of them.
@@ -25,7 +25,8 @@ func (h History) Check(ctx context.Context, types []*aggregates.Type) (warnings 
 	return result.warnings, err
 }
 
-// Record is Check, and then adds the program's schemas to the history. A process must call it before it appends events.
+// Record runs the same checks as Check, and then adds the program's schemas to the history. A process must call Record
+// before it appends events.
 func (h History) Record(ctx context.Context, types []*aggregates.Type) (warnings []string, err error) {
 	result, err := h.check(ctx, types)
 	if err != nil || len(result.changed) == 0 {
@@ -42,6 +43,7 @@ type checkResult struct {
 	changed map[string]*release
 }
 
+// check implements Check, and also collects the releases that Record must write.
 func (h History) check(ctx context.Context, types []*aggregates.Type) (checkResult, error) {
 	recorded, err := h.releases(ctx)
 	if err != nil {
@@ -49,14 +51,14 @@ func (h History) check(ctx context.Context, types []*aggregates.Type) (checkResu
 	}
 
 	result := checkResult{changed: map[string]*release{}}
-	for _, t := range types {
-		own, err := releaseOf(t)
+	for _, typ := range types {
+		current, err := releaseOf(typ)
 		if err != nil {
 			return checkResult{}, err
 		}
 
-		conflicts, tolerated := compareWithHistory(own, recorded)
-		if err := h.checkUnused(ctx, t, conflicts); err != nil {
+		conflicts, tolerated := compareWithHistory(current, recorded)
+		if err := h.checkUnused(ctx, typ, conflicts); err != nil {
 			return checkResult{}, err
 		}
 
@@ -67,21 +69,21 @@ func (h History) check(ctx context.Context, types []*aggregates.Type) (checkResu
 			result.changed[conflict.recorded.key()] = conflict.recorded
 		}
 
-		if !reflect.DeepEqual(recorded[own.key()], own) {
-			result.changed[own.key()] = own
+		if !reflect.DeepEqual(recorded[current.key()], current) {
+			result.changed[current.key()] = current
 		}
 
 		result.warnings = append(result.warnings, messagesOf(tolerated)...)
-		if highest := highestVersion(t.Name, recorded); highest > t.Version {
-			result.warnings = append(result.warnings, fmt.Sprintf(lowerVersionWarning, t.Name, t.Version, highest))
+		if highest := highestVersion(typ.Name, recorded); highest > typ.Version {
+			result.warnings = append(result.warnings, fmt.Sprintf(lowerVersionWarning, typ.Name, typ.Version, highest))
 		}
 	}
 
 	return result, nil
 }
 
-// lowerVersionWarning is for a rollback across decider.Version. Lists do not switch back automatically, because old and
-// new processes would undo each other's switch during a rolling update.
+// lowerVersionWarning is the warning after a rollback to a lower decider.Version. Lists do not switch back to their
+// earlier version automatically, because old and new processes would undo each other's switch during a rolling update.
 const lowerVersionWarning = "the aggregate %s has decider.Version %d, but a release with %d has run; if its list was " +
 	"rebuilt, the list and its deadlines stand still until you run `cqrsflow projection rebuild` with this release"
 
@@ -98,7 +100,7 @@ func highestVersion(aggregate string, recorded map[string]*release) uint32 {
 }
 
 // compareWithHistory compares the program's release with all recorded releases of the same aggregate type. If the
-// release has run before, the findings that are Missing are tolerated.
+// release has run before, this is a rollback or a restart, so findings with Missing set are tolerated.
 func compareWithHistory(own *release, recorded map[string]*release) (conflicts, tolerated []finding) {
 	_, ranBefore := recorded[own.key()]
 	for _, key := range slices.Sorted(maps.Keys(recorded)) {
@@ -118,23 +120,23 @@ func compareWithHistory(own *release, recorded map[string]*release) (conflicts, 
 	return append(conflicts, reusedNumbers(own, recorded)...), tolerated
 }
 
-// checkUnused returns an error if the log has an event or a command that a conflict affects, or if a running process
-// could still write one that would be misread.
-func (h History) checkUnused(ctx context.Context, t *aggregates.Type, conflicts []finding) error {
+// checkUnused returns an error if the log contains an event or a command that a conflict affects, or if a running
+// process could still write one that would be misread.
+func (h History) checkUnused(ctx context.Context, typ *aggregates.Type, conflicts []finding) error {
 	if len(conflicts) == 0 {
 		return nil
 	}
 
 	list := "\n  " + strings.Join(messagesOf(conflicts), "\n  ")
 
-	example, err := h.findAffected(ctx, t, conflicts)
+	example, err := h.findAffected(ctx, typ, conflicts)
 	if err != nil {
-		return fmt.Errorf("find the records of %s that these schema changes affect:%s\n%w", t.Name, list, err)
+		return fmt.Errorf("find the records of %s that these schema changes affect:%s\n%w", typ.Name, list, err)
 	}
 
 	if example != "" {
 		return fmt.Errorf("%w: this program would misread the recorded data of the aggregate %s, such as %s:%s\n"+
-			"In development, `dev --reset` deletes all events instead", event.ErrConfig, t.Name, example, list)
+			"In development, `dev --reset` deletes all events instead", event.ErrConfig, typ.Name, example, list)
 	}
 
 	misreads := slices.ContainsFunc(conflicts, func(f finding) bool { return !f.Missing })
@@ -149,11 +151,11 @@ func (h History) checkUnused(ctx context.Context, t *aggregates.Type, conflicts 
 
 	return fmt.Errorf("%w: this program would misread data of the aggregate %s that running processes can still "+
 		"write:%s\n"+
-		"No such record exists yet, so you can also stop the role command first", event.ErrConfig, t.Name, list)
+		"No such record exists yet, so you can also stop the role command first", event.ErrConfig, typ.Name, list)
 }
 
 // findAffected returns a description of an event or a command that a conflict affects, or "" if there is none.
-func (h History) findAffected(ctx context.Context, t *aggregates.Type, conflicts []finding) (string, error) {
+func (h History) findAffected(ctx context.Context, typ *aggregates.Type, conflicts []finding) (string, error) {
 	events := map[string]bool{}
 	commands := map[string]bool{}
 	for _, conflict := range conflicts {
@@ -165,7 +167,7 @@ func (h History) findAffected(ctx context.Context, t *aggregates.Type, conflicts
 	}
 
 	if len(events) > 0 {
-		example, err := h.findEvent(ctx, t, func(eventType string) bool {
+		example, err := h.findEvent(ctx, typ, func(eventType string) bool {
 			return events[eventType] || events[anyEvent]
 		})
 		if err != nil || example != "" {
@@ -177,7 +179,7 @@ func (h History) findAffected(ctx context.Context, t *aggregates.Type, conflicts
 		return "", nil
 	}
 
-	return h.findCommand(ctx, t, commands)
+	return h.findCommand(ctx, typ, commands)
 }
 
 // messagesOf returns the messages of findings, sorted. Several releases usually cause the same message.

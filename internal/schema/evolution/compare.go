@@ -14,8 +14,8 @@ type Difference struct {
 	Missing bool
 }
 
-// CompareEvent returns the reasons why a program with the schema current cannot read an event that was written with the
-// schema recorded.
+// CompareEvent returns the reasons why a program with the current schema cannot read an event that was written with the
+// recorded schema.
 //
 // Except for differences that are Missing, the rules are symmetric. So if a release is accepted, its predecessor can
 // still run beside it, and can replace it again.
@@ -37,8 +37,10 @@ func compareState(recorded, current Schema) []Difference {
 // comparison walks two schemas in parallel. It follows field numbers, so nested types may be renamed.
 type comparison struct {
 	recorded, current Schema
-	// exact also reports added, removed and renamed fields, and omits the remedies, which apply only to events.
-	exact       bool
+	// exact is true when states are compared. Added, removed and renamed fields are then reported as well. The messages
+	// omit the remedies, which apply only to events.
+	exact bool
+	// visited contains the pairs of type names that have been compared, because a type can contain itself.
 	visited     map[[2]string]bool
 	differences []Difference
 }
@@ -72,16 +74,19 @@ func (c *comparison) compareTypes(recordedName, currentName string) {
 	}
 }
 
+// compareMember finds a recorded field or enum value in the current type, by name or else by number, and reports how it
+// has changed.
 func (c *comparison) compareMember(path string, old Member, before, after Type) {
-	now, found := after.byName(old.Name)
-	if found && now.Number != old.Number {
-		c.reportConflict(fmt.Sprintf("%s has the number %d, but was recorded with %d", path, now.Number, old.Number),
+	current, found := after.byName(old.Name)
+	if found && current.Number != old.Number {
+		c.reportConflict(fmt.Sprintf("%s has the number %d, but was recorded with %d",
+			path, current.Number, old.Number),
 			"restore the number")
 		return
 	}
 
 	if !found {
-		now, found = after.byNumber(old.Number)
+		current, found = after.byNumber(old.Number)
 	}
 
 	if !found {
@@ -89,27 +94,28 @@ func (c *comparison) compareMember(path string, old Member, before, after Type) 
 		return
 	}
 
-	// A rename and a reused number look alike. Reserving the old name while its number stays in use declares a rename.
-	// The recorded schema has that declaration if the program is a rollback.
-	declared := after.reservesName(old.Name) || before.reservesName(now.Name)
-	if now.Name != old.Name && (c.exact || !declared) {
-		c.reportConflict(fmt.Sprintf("%s was recorded with the number %d, which is now %s", path, old.Number, now.Name),
+	// A rename and a reused number look alike. A schema declares a rename by reserving the old name while it still uses
+	// the number. After a rollback, that declaration is in the recorded schema, so both schemas are checked.
+	declared := after.reservesName(old.Name) || before.reservesName(current.Name)
+	if current.Name != old.Name && (c.exact || !declared) {
+		c.reportConflict(fmt.Sprintf("%s was recorded with the number %d, which is now %s",
+			path, old.Number, current.Name),
 			fmt.Sprintf("give %s an unused number or, if only the name has changed, add `reserved %q;`",
-				now.Name, old.Name))
+				current.Name, old.Name))
 		return
 	}
 
-	if !sameType(old, now) {
-		problem := fmt.Sprintf("%s has the type %s, but was recorded as %s", path, now.typeText(), old.typeText())
+	if !sameType(old, current) {
+		problem := fmt.Sprintf("%s has the type %s, but was recorded as %s", path, current.typeText(), old.typeText())
 		c.reportConflict(problem, "restore the type, and add a field with an unused number")
 		return
 	}
 
-	if c.exact && now.JSONName != old.JSONName {
-		c.reportConflict(fmt.Sprintf("%s has the JSON name %s, but had %s", path, now.JSONName, old.JSONName), "")
+	if c.exact && current.JSONName != old.JSONName {
+		c.reportConflict(fmt.Sprintf("%s has the JSON name %s, but had %s", path, current.JSONName, old.JSONName), "")
 	}
 	if old.TypeName != "" {
-		c.compareTypes(old.TypeName, now.TypeName)
+		c.compareTypes(old.TypeName, current.TypeName)
 	}
 }
 
@@ -117,7 +123,7 @@ func (c *comparison) compareMember(path string, old Member, before, after Type) 
 // declaration, a field that got both a new name and a new number would silently be read as empty.
 func (c *comparison) reportRemoved(path string, old Member, after Type) {
 	switch {
-	case c.exact && old.isEnumValue(): // the counterpart of a new value, in a rollback
+	case c.exact && old.isEnumValue(): // adding a value is allowed, so a rollback may remove it
 	case c.exact:
 		c.reportConflict(path+" was removed", "")
 	case !after.reservesNumber(old.Number):
@@ -143,6 +149,7 @@ func (c *comparison) compareOneofs(name string, before, after Type) {
 	}
 }
 
+// reportConflict adds a difference that would make the program read a wrong value.
 func (c *comparison) reportConflict(problem, remedy string) {
 	if !c.exact {
 		problem += ": " + remedy

@@ -86,21 +86,21 @@ func (h History) write(ctx context.Context, releases map[string]*release) error 
 // errFound ends a search of the log.
 var errFound = errors.New("found")
 
-// findEvent returns a description of a recorded event of the aggregate type t whose type is wanted, or "" if there is
-// none. In the second case it has read the whole events topic.
+// findEvent returns a description of an event of the aggregate type for which isWanted returns true. If there is no
+// such event, it reads the whole events topic and returns "".
 func (h History) findEvent(
 	ctx context.Context,
-	t *aggregates.Type,
-	wanted func(eventType string) bool,
+	typ *aggregates.Type,
+	isWanted func(eventType string) bool,
 ) (string, error) {
 	var (
 		names    record.Names
 		envelope event.Envelope
 		found    string
 	)
-	err := h.readTopic(ctx, topology.TopicsOf(h.Prefix, t.Log()).Events, func(r *kgo.Record) error {
-		isEvent := record.ParseEvent(r, t.Log(), &names, &envelope) == nil
-		if !isEvent || envelope.Aggregate != t.Name || !wanted(envelope.Type) {
+	err := h.readTopic(ctx, topology.TopicsOf(h.Prefix, typ.Log()).Events, func(r *kgo.Record) error {
+		isEvent := record.ParseEvent(r, typ.Log(), &names, &envelope) == nil
+		if !isEvent || envelope.Aggregate != typ.Name || !isWanted(envelope.Type) {
 			return nil
 		}
 
@@ -114,15 +114,15 @@ func (h History) findEvent(
 	return "", err
 }
 
-// findCommand is findEvent for the commands that Kafka still retains. Commands that were decided count, too, because
-// `compare` decides them again.
-func (h History) findCommand(ctx context.Context, t *aggregates.Type, wanted map[string]bool) (string, error) {
+// findCommand is like findEvent, but searches the commands that Kafka still retains. Commands that were decided count,
+// too, because `cqrsflow compare` decides them again.
+func (h History) findCommand(ctx context.Context, typ *aggregates.Type, wanted map[string]bool) (string, error) {
 	var (
 		names record.Names
 		found string
 	)
-	err := h.readTopic(ctx, topology.TopicsOf(h.Prefix, t.Log()).Commands, func(r *kgo.Record) error {
-		command, _, _ := record.ParseCommand(r, t.Log(), t.Boundary != "", &names) // only the type is needed
+	err := h.readTopic(ctx, topology.TopicsOf(h.Prefix, typ.Log()).Commands, func(r *kgo.Record) error {
+		command, _, _ := record.ParseCommand(r, typ.Log(), typ.Boundary != "", &names) // only the type is needed
 		if !wanted[command.Type] {
 			return nil
 		}

@@ -27,48 +27,49 @@ type release struct {
 	States []Schema `json:"states,omitempty"`
 	// Events are the schemas of all event types by name, including those that are upcast or retired.
 	Events map[string]Schema `json:"events"`
-	// Retired are the names of the event types that do not reach the state.
+	// Retired are the names of the event types that are no longer applied to the state (decider.Retire).
 	Retired []string `json:"retired,omitempty"`
 	// Commands are the schemas of all command types by name.
 	Commands map[string]Schema `json:"commands,omitempty"`
 }
 
 // releaseOf describes an aggregate type of the running program.
-func releaseOf(t *aggregates.Type) (*release, error) {
-	r := &release{Format: releaseFormat, Aggregate: t.Name, Version: t.Version, Events: map[string]Schema{}}
-	r.Retired = t.Retired
-	for _, state := range []any{t.Initial(), t.Viewed()} {
+func releaseOf(typ *aggregates.Type) (*release, error) {
+	result := &release{Format: releaseFormat, Aggregate: typ.Name, Version: typ.Version, Events: map[string]Schema{}}
+	result.Retired = typ.Retired
+	for _, state := range []any{typ.Initial(), typ.Viewed()} {
 		descriptor := state.(proto.Message).ProtoReflect().Descriptor()
-		r.States = append(r.States, Describe(descriptor))
+		result.States = append(result.States, Describe(descriptor))
 	}
 
-	for _, name := range t.Events {
-		r.Events[name] = Describe(t.Messages[name].Descriptor())
+	for _, name := range typ.Events {
+		result.Events[name] = Describe(typ.Messages[name].Descriptor())
 	}
 
 	commands := map[string]Schema{}
-	for _, command := range t.Commands {
-		commands[command.Type] = Describe(t.Messages[command.Type].Descriptor())
+	for _, command := range typ.Commands {
+		commands[command.Type] = Describe(typ.Messages[command.Type].Descriptor())
 	}
 
-	encoded, err := json.Marshal([]any{r, commands})
+	encoded, err := json.Marshal([]any{result, commands})
 	if err != nil {
-		return nil, fmt.Errorf("encode the schemas of %s: %w", t.Name, err)
+		return nil, fmt.Errorf("encode the schemas of %s: %w", typ.Name, err)
 	}
 
 	sum := sha256.Sum256(encoded)
-	r.Fingerprint = fmt.Sprintf("%x", sum[:16])
+	result.Fingerprint = fmt.Sprintf("%x", sum[:16])
 	if len(commands) > 0 {
-		r.Commands = commands
+		result.Commands = commands
 	}
 
-	return r, nil
+	return result, nil
 }
 
 // key returns the key of the release's record.
 func (r *release) key() string { return r.Aggregate + "/" + r.Fingerprint }
 
-// anyEvent is the subject of a finding about the state, which matters as soon as the aggregate has any event.
+// anyEvent is the messageType of a finding about the state. Such a finding matters as soon as the aggregate has an
+// event of any type.
 const anyEvent = ""
 
 // finding is a difference between the program and a recorded release.

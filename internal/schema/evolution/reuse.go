@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// reusedNumbers finds members of events that take the number of a removed member. If the old name is still reserved,
-// a comparison of two releases sees a declared rename. Only a release that reserved the number shows the reuse.
+// reusedNumbers finds fields and enum values of events that use the number of a removed member. Comparing two releases
+// is not enough: if the old name is still reserved, the reuse looks like a declared rename. The evidence is a release
+// that reserved the number, so the whole history is searched.
 func reusedNumbers(own *release, recorded map[string]*release) []finding {
 	var history []*release
 	for _, key := range slices.Sorted(maps.Keys(recorded)) {
@@ -28,8 +29,9 @@ func reusedNumbers(own *release, recorded map[string]*release) []finding {
 	return findings
 }
 
-// reusesOf returns a finding for each release that had another member with the number of member, provided that some
-// release has reserved that number. A member that any release has had is restored, which is permitted.
+// reusesOf returns a finding for each release in which another member had this member's number, provided that some
+// release has reserved that number. If some release had a member with the same name and number, the member is only
+// being restored, so there are no findings.
 func reusesOf(member Member, eventType, typeName string, history []*release) []finding {
 	const format = "%s.%s reuses the number %d of %s, which was removed: give %[2]s an unused number"
 

@@ -30,7 +30,8 @@ type Member struct {
 	Name   string `json:"name"`
 	// JSONName is the field's name in JSON.
 	JSONName string `json:"jsonName,omitempty"`
-	// Kind is a scalar type such as "int64", or "message" or "enum", after "repeated " if the field is a list or a map.
+	// Kind is a scalar type such as "int64", or "message" or "enum". For a list or a map, it has the prefix "repeated
+	// ".
 	Kind string `json:"kind,omitempty"`
 	// TypeName is the key of a message or an enum in Schema.Types.
 	TypeName string `json:"typeName,omitempty"`
@@ -45,6 +46,7 @@ func Describe(message protoreflect.MessageDescriptor) Schema {
 	return schema
 }
 
+// addMessage adds a message to s.Types, with all the types that its fields use.
 func (s Schema) addMessage(message protoreflect.MessageDescriptor) {
 	name := string(message.FullName())
 	if _, added := s.Types[name]; added {
@@ -67,6 +69,7 @@ func (s Schema) addMessage(message protoreflect.MessageDescriptor) {
 	s.add(name, described)
 }
 
+// addField returns the description of a field, and adds the field's message or enum type to s.Types.
 func (s Schema) addField(field protoreflect.FieldDescriptor) Member {
 	member := Member{
 		Number:   int32(field.Number()),
@@ -110,7 +113,7 @@ func (s Schema) addEnum(enum protoreflect.EnumDescriptor) {
 	s.add(string(enum.FullName()), described)
 }
 
-// add sorts the members of a type, so that their order in the .proto file does not matter.
+// add stores a type in s.Types. It sorts the members, so that their order in the .proto file does not matter.
 func (s Schema) add(name string, described Type) {
 	slices.SortStableFunc(described.Members, func(a, b Member) int { return int(a.Number) - int(b.Number) })
 	s.Types[name] = described

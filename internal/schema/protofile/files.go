@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
-// Files collects the .proto files of messages, and the files that they import. The files keep their comments but lose
-// their options, which would need files of other projects. It is not safe for concurrent use.
+// Files collects the .proto files of messages, and the files that they import. The files keep their comments. Their
+// options are removed, because options would need imports from other projects. Files is not safe for concurrent use.
 type Files struct {
 	comments map[string]string
 	byPath   map[string]*descriptorpb.FileDescriptorProto
@@ -52,30 +52,32 @@ func (f *Files) Add(m protoreflect.MessageDescriptor) string {
 	return m.ParentFile().Path()
 }
 
-func (f *Files) addFile(fd protoreflect.FileDescriptor) {
-	if isCommon(fd.Path()) {
-		f.common[fd.Path()] = fd
+// addFile adds a file and its imports. Files of google/protobuf are only kept to resolve imports, and files with
+// validation rules are skipped.
+func (f *Files) addFile(descriptor protoreflect.FileDescriptor) {
+	if isCommon(descriptor.Path()) {
+		f.common[descriptor.Path()] = descriptor
 	}
 
-	if _, added := f.byPath[fd.Path()]; added || isCommon(fd.Path()) || isRules(fd.Path()) {
+	if _, added := f.byPath[descriptor.Path()]; added || isCommon(descriptor.Path()) || isRules(descriptor.Path()) {
 		return
 	}
 
-	p := protodesc.ToFileDescriptorProto(fd)
-	f.byPath[fd.Path()] = p
-	for i := range fd.Imports().Len() {
-		f.addFile(fd.Imports().Get(i).FileDescriptor)
+	file := protodesc.ToFileDescriptorProto(descriptor)
+	f.byPath[descriptor.Path()] = file
+	for i := range descriptor.Imports().Len() {
+		f.addFile(descriptor.Imports().Get(i).FileDescriptor)
 	}
 
-	p.Options = nil
-	p.Dependency = slices.DeleteFunc(p.Dependency, isRules)
-	p.SourceCodeInfo = &descriptorpb.SourceCodeInfo{}
-	for i, m := range p.MessageType {
-		f.prepareMessage(p, m, p.GetPackage(), []int32{fileMessageField, int32(i)})
+	file.Options = nil
+	file.Dependency = slices.DeleteFunc(file.Dependency, isRules)
+	file.SourceCodeInfo = &descriptorpb.SourceCodeInfo{}
+	for i, m := range file.MessageType {
+		f.prepareMessage(file, m, file.GetPackage(), []int32{fileMessageField, int32(i)})
 	}
 
-	for i, e := range p.EnumType {
-		f.prepareEnum(p, e, p.GetPackage(), []int32{fileEnumField, int32(i)})
+	for i, e := range file.EnumType {
+		f.prepareEnum(file, e, file.GetPackage(), []int32{fileEnumField, int32(i)})
 	}
 }
 
@@ -83,34 +85,35 @@ func (f *Files) addFile(fd protoreflect.FileDescriptor) {
 // SourceCodeInfo.Location defines it.
 func (f *Files) prepareMessage(
 	file *descriptorpb.FileDescriptorProto,
-	m *descriptorpb.DescriptorProto,
+	message *descriptorpb.DescriptorProto,
 	scope string,
 	path []int32,
 ) {
-	name := scope + "." + m.GetName()
+	name := scope + "." + message.GetName()
 	f.addComment(file, name, path)
-	if !m.GetOptions().GetMapEntry() {
-		m.Options = nil
+	if !message.GetOptions().GetMapEntry() {
+		message.Options = nil
 	}
 
-	for i, field := range m.Field {
+	for i, field := range message.Field {
 		field.Options = nil
 		f.addComment(file, name+"."+field.GetName(), append(slices.Clone(path), messageFieldField, int32(i)))
 	}
 
-	for _, o := range m.OneofDecl {
-		o.Options = nil
+	for _, oneof := range message.OneofDecl {
+		oneof.Options = nil
 	}
 
-	for i, nested := range m.NestedType {
+	for i, nested := range message.NestedType {
 		f.prepareMessage(file, nested, name, append(slices.Clone(path), messageNestedField, int32(i)))
 	}
 
-	for i, e := range m.EnumType {
+	for i, e := range message.EnumType {
 		f.prepareEnum(file, e, name, append(slices.Clone(path), messageEnumField, int32(i)))
 	}
 }
 
+// prepareEnum is like prepareMessage, for an enum.
 func (f *Files) prepareEnum(
 	file *descriptorpb.FileDescriptorProto,
 	e *descriptorpb.EnumDescriptorProto,
@@ -124,6 +127,8 @@ func (f *Files) prepareEnum(
 	}
 }
 
+// addComment attaches the comment of the named declaration, if it has one. A location must have a Span, but there is no
+// source text, so the span is zero.
 func (f *Files) addComment(file *descriptorpb.FileDescriptorProto, name string, path []int32) {
 	if text := f.comments[name]; text != "" {
 		file.SourceCodeInfo.Location = append(file.SourceCodeInfo.Location, &descriptorpb.SourceCodeInfo_Location{

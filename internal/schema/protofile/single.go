@@ -11,47 +11,48 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
-// Single returns a self-contained .proto file without comments. The file contains the message m, followed by only the
-// types that m uses, so it changes only if m changes. It imports only google/protobuf. Types of other packages are
-// copied into the file, under names such as shop_type_v1_Money.
-func Single(m protoreflect.MessageDescriptor) (string, error) {
-	c := typeCollector{
-		file:   m.ParentFile(),
+// Single returns a self-contained .proto file without comments. The file contains the message, followed by the types
+// that the message uses. Changes to unrelated types therefore do not change the file. It imports only google/protobuf.
+// Types of other packages are copied into the file, under names such as shop_type_v1_Money.
+func Single(message protoreflect.MessageDescriptor) (string, error) {
+	collector := typeCollector{
+		file:   message.ParentFile(),
 		common: map[string]protoreflect.FileDescriptor{},
 		names:  map[protoreflect.FullName]string{},
 	}
-	c.add(m)
-	slices.SortFunc(c.types[1:], func(a, b protoreflect.Descriptor) int {
+	collector.add(message)
+	// The requested message is at index 0, and stays first.
+	slices.SortFunc(collector.types[1:], func(a, b protoreflect.Descriptor) int {
 		return strings.Compare(string(a.FullName()), string(b.FullName()))
 	})
 
-	original := protodesc.ToFileDescriptorProto(c.file)
-	p := &descriptorpb.FileDescriptorProto{
+	original := protodesc.ToFileDescriptorProto(collector.file)
+	file := &descriptorpb.FileDescriptorProto{
 		Name:       original.Name,
 		Package:    original.Package,
 		Syntax:     original.Syntax,
 		Edition:    original.Edition,
-		Dependency: slices.Sorted(maps.Keys(c.common)),
+		Dependency: slices.Sorted(maps.Keys(collector.common)),
 	}
-	files := Files{byPath: map[string]*descriptorpb.FileDescriptorProto{p.GetName(): p}, common: c.common}
-	for _, d := range c.types {
+	files := Files{byPath: map[string]*descriptorpb.FileDescriptorProto{file.GetName(): file}, common: collector.common}
+	for _, d := range collector.types {
 		switch d := d.(type) {
 		case protoreflect.MessageDescriptor:
 			copied := protodesc.ToDescriptorProto(d)
-			files.prepareMessage(p, copied, "", nil)
-			copied.Name = proto.String(c.names[d.FullName()])
-			c.rename(copied)
-			p.MessageType = append(p.MessageType, copied)
+			files.prepareMessage(file, copied, "", nil)
+			copied.Name = proto.String(collector.names[d.FullName()])
+			collector.rename(copied)
+			file.MessageType = append(file.MessageType, copied)
 		case protoreflect.EnumDescriptor:
 			copied := protodesc.ToEnumDescriptorProto(d)
-			files.prepareEnum(p, copied, "", nil)
-			copied.Name = proto.String(c.names[d.FullName()])
-			p.EnumType = append(p.EnumType, copied)
+			files.prepareEnum(file, copied, "", nil)
+			copied.Name = proto.String(collector.names[d.FullName()])
+			file.EnumType = append(file.EnumType, copied)
 		}
 	}
 
 	texts, err := files.Texts()
-	return texts[p.GetName()], err
+	return texts[file.GetName()], err
 }
 
 // typeCollector collects the types that a message needs.
@@ -64,6 +65,7 @@ type typeCollector struct {
 	common map[string]protoreflect.FileDescriptor
 }
 
+// add collects a message or an enum, and all the types that it uses.
 func (c *typeCollector) add(d protoreflect.Descriptor) {
 	d = outermost(d) // a nested type is copied with its enclosing type
 	file := d.ParentFile()
@@ -87,6 +89,7 @@ func (c *typeCollector) add(d protoreflect.Descriptor) {
 	}
 }
 
+// outermost returns the top-level type that contains d, or d itself if it is not nested.
 func outermost(d protoreflect.Descriptor) protoreflect.Descriptor {
 	for d.Parent() != d.ParentFile() {
 		d = d.Parent()
@@ -95,6 +98,7 @@ func outermost(d protoreflect.Descriptor) protoreflect.Descriptor {
 	return d
 }
 
+// addFieldTypes collects the types of the fields of a message and of its nested messages.
 func (c *typeCollector) addFieldTypes(m protoreflect.MessageDescriptor) {
 	for i := range m.Fields().Len() {
 		f := m.Fields().Get(i)

@@ -28,7 +28,7 @@ type Config struct {
 	URL string
 	// Username and Password are used for basic authentication if Username is set.
 	Username, Password string
-	// Prefix starts the names of the topics.
+	// Prefix is the prefix of the topic names.
 	Prefix string
 	// Types are the aggregate types whose records have schemas.
 	Types []*aggregates.Type
@@ -66,6 +66,7 @@ type topic struct {
 	types           []protoreflect.MessageDescriptor
 }
 
+// topics returns the commands, events and outcomes topics of all aggregate types.
 func (r *Registry) topics() []topic {
 	outcome := (*cqrsflowv1.Outcome)(nil).ProtoReflect().Descriptor()
 	var all []topic
@@ -86,7 +87,7 @@ func (r *Registry) topics() []topic {
 	return all
 }
 
-// findMessages returns the messages with these names.
+// findMessages returns the messages with these names. It skips names that are not registered protobuf types.
 func findMessages(names []string) []protoreflect.MessageDescriptor {
 	var all []protoreflect.MessageDescriptor
 	for _, name := range names {
@@ -100,15 +101,15 @@ func findMessages(names []string) []protoreflect.MessageDescriptor {
 
 // Plan adds the schemas that are not registered yet to the plan. A schema that is incompatible with its earlier
 // versions is added as a problem. The registry's settings define compatibility.
-func (r *Registry) Plan(ctx context.Context, p *topology.Plan) error {
+func (r *Registry) Plan(ctx context.Context, plan *topology.Plan) error {
 	if r == nil {
 		return nil
 	}
 
-	for _, t := range r.topics() {
-		change := topology.Change{Action: topology.RegisterSchemas, Aggregate: t.aggregate, Topic: t.name}
-		for _, m := range t.types {
-			subject, schema, err := subjectAndSchema(t.name, m)
+	for _, topic := range r.topics() {
+		change := topology.Change{Action: topology.RegisterSchemas, Aggregate: topic.aggregate, Topic: topic.name}
+		for _, message := range topic.types {
+			subject, schema, err := subjectAndSchema(topic.name, message)
 			if err != nil {
 				return err
 			}
@@ -127,20 +128,20 @@ func (r *Registry) Plan(ctx context.Context, p *topology.Plan) error {
 			}
 
 			if !compatible {
-				p.Problems = append(p.Problems, topology.Finding{
+				plan.Problems = append(plan.Problems, topology.Finding{
 					Level:     topology.Problem,
-					Aggregate: t.aggregate,
-					Topic:     t.name,
+					Aggregate: topic.aggregate,
+					Topic:     topic.name,
 					Message:   incompatibleMessage(subject),
 				})
 				continue
 			}
 
-			change.Schemas = append(change.Schemas, string(m.FullName()))
+			change.Schemas = append(change.Schemas, string(message.FullName()))
 		}
 
 		if change.Schemas != nil {
-			p.Changes = append(p.Changes, change)
+			plan.Changes = append(plan.Changes, change)
 		}
 	}
 
@@ -162,18 +163,18 @@ func (r *Registry) isCompatible(ctx context.Context, subject string, schema sr.S
 }
 
 // Apply registers the schemas of a plan.
-func (r *Registry) Apply(ctx context.Context, p topology.Plan) error {
+func (r *Registry) Apply(ctx context.Context, plan topology.Plan) error {
 	if r == nil {
 		return nil
 	}
 
-	for _, c := range p.Changes {
-		if c.Action != topology.RegisterSchemas {
+	for _, change := range plan.Changes {
+		if change.Action != topology.RegisterSchemas {
 			continue
 		}
 
-		for _, m := range findMessages(c.Schemas) {
-			subject, schema, err := subjectAndSchema(c.Topic, m)
+		for _, message := range findMessages(change.Schemas) {
+			subject, schema, err := subjectAndSchema(change.Topic, message)
 			if err != nil {
 				return err
 			}
@@ -200,13 +201,13 @@ func (r *Registry) Schemas(ctx context.Context) (map[string]record.Schema, error
 	}
 
 	out := map[string]record.Schema{}
-	for _, t := range r.topics() {
-		if t.name == topology.TopicsOf(r.cfg.Prefix, t.aggregate).Commands {
+	for _, topic := range r.topics() {
+		if topic.name == topology.TopicsOf(r.cfg.Prefix, topic.aggregate).Commands {
 			continue
 		}
 
-		for _, m := range t.types {
-			subject, schema, err := subjectAndSchema(t.name, m)
+		for _, message := range topic.types {
+			subject, schema, err := subjectAndSchema(topic.name, message)
 			if err != nil {
 				return nil, err
 			}
@@ -221,7 +222,7 @@ func (r *Registry) Schemas(ctx context.Context) (map[string]record.Schema, error
 				return nil, r.categorize(err)
 			}
 
-			out[string(m.FullName())] = record.NewSchema(r.cfg.URL, found.ID)
+			out[string(message.FullName())] = record.NewSchema(r.cfg.URL, found.ID)
 		}
 	}
 
@@ -242,6 +243,7 @@ func incompatibleMessage(subject string) string {
 // isNotFound reports whether the registry has no such subject or schema.
 func isNotFound(err error) bool { return statusCode(err) == http.StatusNotFound }
 
+// statusCode returns the HTTP status of an error response from the registry, or 0 for any other error.
 func statusCode(err error) int {
 	if r, ok := errors.AsType[*sr.ResponseError](err); ok {
 		return r.StatusCode
@@ -250,7 +252,8 @@ func statusCode(err error) int {
 	return 0
 }
 
-// categorize wraps an error in its category. If the registry rejects a request, a change of configuration can fix it.
+// categorize wraps event.ErrConfig around an error if the registry has rejected the request, because a retry would not
+// help. All other errors get event.ErrUnavailable.
 func (r *Registry) categorize(err error) error {
 	category := event.ErrUnavailable
 	code := statusCode(err)
