@@ -68,61 +68,65 @@ func (c Config) connect(prefix string) (*elastic.Client, error) {
 // searcher is the app.Searcher of a process.
 type searcher struct{ client *elastic.Client }
 
+// Search returns a reader of the list that uses the index for full-text search.
 func (s searcher) Search(rows *readstore.States) api.States { return mirror.NewStates(rows, s.client) }
 
-func start(p *app.Process) error {
-	c := config.Of[Config](p.Settings)
-	if len(c.URL) == 0 || !p.Has(config.RoleProject, config.RoleAPI) {
+// start creates the client, if Elasticsearch is configured and the process fills or searches the indexes.
+func start(process *app.Process) error {
+	cfg := config.Of[Config](process.Settings)
+	if len(cfg.URL) == 0 || !process.Has(config.RoleProject, config.RoleAPI) {
 		return nil
 	}
 
-	client, err := c.connect(p.Settings.General.Prefix)
+	client, err := cfg.connect(process.Settings.General.Prefix)
 	if err != nil {
 		return err
 	}
 
-	p.Group.OnClose("Elasticsearch connections", func() error {
+	process.Group.OnClose("Elasticsearch connections", func() error {
 		client.Close()
 		return nil
 	})
-	p.Searcher = searcher{client}
+	process.Searcher = searcher{client}
 	return nil
 }
 
-func doctor(ctx context.Context, p *app.Process) (string, error) {
-	c := config.Of[Config](p.Settings)
-	if len(c.URL) == 0 || !p.Has(config.RoleProject, config.RoleAPI) {
+// doctor checks the connection and the privileges, for the "doctor" subcommand. It returns the name of the check, or ""
+// if the process does not use Elasticsearch.
+func doctor(ctx context.Context, process *app.Process) (string, error) {
+	cfg := config.Of[Config](process.Settings)
+	if len(cfg.URL) == 0 || !process.Has(config.RoleProject, config.RoleAPI) {
 		return "", nil
 	}
 
-	client, err := c.connect(p.Settings.General.Prefix)
+	client, err := cfg.connect(process.Settings.General.Prefix)
 	if err != nil {
 		return "search", err
 	}
 	defer client.Close()
 
-	return "search", client.CheckAccess(ctx, p.Has(config.RoleProject))
+	return "search", client.CheckAccess(ctx, process.Has(config.RoleProject))
 }
 
-// indexes returns the consumers that mirror the lists that can be searched.
-func indexes(_ []*aggregates.Type, lists []*listing.List, s *config.Settings) (out []app.Consumer) {
-	for _, l := range lists {
-		if len(l.SearchFields) == 0 {
+// indexes returns one consumer for each list that can be searched. The consumer copies the list's rows to an index.
+func indexes(_ []*aggregates.Type, lists []*listing.List, settings *config.Settings) (consumers []app.Consumer) {
+	for _, list := range lists {
+		if len(list.SearchFields) == 0 {
 			continue
 		}
 
-		out = append(out, app.Consumer{
-			Projection: mirror.Index{List: l}.Projection(),
+		consumers = append(consumers, app.Consumer{
+			Projection: mirror.Index{List: list}.Projection(),
 			Kind:       app.Index,
-			Off:        !s.Has("elasticsearch.url"),
-			Sink: func(p *app.Process, recorded *pgstore.Versions, _ *runner.Config) rebuild.Store {
-				return mirror.NewVersions(p.Store, recorded, mirror.Index{
-					List:   l,
-					Client: p.Searcher.(searcher).client,
-				}, p.Log)
+			Off:        !settings.Has("elasticsearch.url"),
+			Sink: func(process *app.Process, recorded *pgstore.Versions, _ *runner.Config) rebuild.Store {
+				return mirror.NewVersions(process.Store, recorded, mirror.Index{
+					List:   list,
+					Client: process.Searcher.(searcher).client,
+				}, process.Log)
 			},
 		})
 	}
 
-	return out
+	return consumers
 }

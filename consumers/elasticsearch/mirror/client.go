@@ -10,7 +10,7 @@ type (
 	Row          = elastic.Row
 )
 
-// Connect returns a Client, and AppendDocument renders a Row.
+// Connect returns a Client, and AppendDocument converts a Row to a JSON document.
 var (
 	Connect        = elastic.Connect
 	AppendDocument = elastic.AppendDocument

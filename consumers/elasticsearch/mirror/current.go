@@ -21,7 +21,11 @@ const maxLag = 10_000
 // usableIndexSQL selects the index of the active version, and its positions. It returns no row if the index is still
 // being filled, is far behind the list, or was built from rows of another schema version.
 //
-// The aliases rows and r are the version and the checkpoints of the list, and x and i are those of the index.
+// The statement uses these aliases:
+//   - rows: the active version of the list
+//   - r: the checkpoints of the list
+//   - x: the active version of the index
+//   - i: the checkpoints of the index
 const usableIndexSQL = `WITH active AS (SELECT v.* FROM {meta}.projections p
 		JOIN {meta}.versions v ON v.projection = p.projection AND v.version = p.active_version)
 	SELECT suffix, ARRAY(SELECT (i.aggregate, i.partition, i.command_offset) FROM {meta}.checkpoints i
@@ -38,28 +42,29 @@ const usableIndexSQL = `WITH active AS (SELECT v.* FROM {meta}.projections p
 // indexState contains the name of an index, and the positions that it has applied.
 type indexState struct {
 	name    string
-	through []event.Position
+	applied []event.Position
 }
 
 // activeIndex returns the index to search.
 func (s *States) activeIndex(ctx context.Context) (indexState, error) {
 	var suffix string
-	var through []event.Position
+	var applied []event.Position
 	name := s.list.Name() + pgmodel.MirrorSuffix
 	sql := fmt.Sprintf(usableIndexSQL, pgx.Identifier{s.pool.Views(), name}.Sanitize())
-	err := s.pool.QueryRow(ctx, sql, s.list.Name(), name, elastic.Definition, maxLag).Scan(&suffix, &through)
+	err := s.pool.QueryRow(ctx, sql, s.list.Name(), name, elastic.Definition, maxLag).Scan(&suffix, &applied)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return indexState{}, fmt.Errorf("%w: the search index is being filled", event.ErrUnavailable)
 	}
 
-	index := indexState{name: s.index.Name(name + "-" + suffix), through: through}
+	index := indexState{name: s.index.Name(name + "-" + suffix), applied: applied}
 	return index, readstore.StoreError(ctx, "find the index", err)
 }
 
 // searchProgress implements readstore.Progress for full-text searches.
 type searchProgress struct {
-	index, rows readstore.Tracker
-	states      *States
+	index  readstore.Tracker // the progress of the search index
+	rows   readstore.Tracker // the progress of the list in PostgreSQL
+	states *States
 }
 
 // SearchProgress returns the progress of the read model that serves full-text searches.
@@ -67,27 +72,28 @@ func (s *States) SearchProgress(w *readstore.Waiter) readstore.Progress {
 	return searchProgress{index: w.Of(s.SearchModel()), rows: w.Of(s.Model()), states: s}
 }
 
-// Wait waits for the index, or for the list if the index is not usable. A later search that has the positions in
-// StateFilter.After includes all events up to these positions.
+// Wait waits for the index, or for the list if the index is not usable. If a later search passes the same positions in
+// StateFilter.After, its result includes all events up to these positions.
 func (s searchProgress) Wait(ctx context.Context, after []event.Position) ([]event.Position, error) {
 	if len(after) == 0 {
 		return s.index.Wait(ctx, after)
 	}
 
 	last := s.states.refresher.last.Load()
-	if last != nil && readstore.Covers(last.through, s.states.SearchModel(), after) {
-		// The index already shows the positions. If it has been replaced since, the search falls back to PostgreSQL.
+	if last != nil && readstore.Covers(last.applied, s.states.SearchModel(), after) {
+		// Searches in the index already include the positions. Wait for the list anyway, because the search falls back
+		// to PostgreSQL if the index has been replaced since the last refresh.
 		return s.rows.Wait(ctx, after)
 	}
 
 	// The first refresh verifies that the index is available. The second makes the awaited documents visible.
 	if s.states.refresh(ctx) == nil {
-		through, err := s.index.Wait(ctx, after)
+		applied, err := s.index.Wait(ctx, after)
 		if err != nil {
-			return through, err
+			return applied, err
 		}
 		if s.states.refresh(ctx) == nil {
-			return through, nil
+			return applied, nil
 		}
 	}
 
@@ -110,14 +116,15 @@ func (s *States) refresh(ctx context.Context) error {
 
 // refresher lets concurrent callers share one refresh.
 type refresher struct {
-	begun atomic.Int64
+	begun atomic.Int64               // the number of refreshes that have begun
 	last  atomic.Pointer[indexState] // the state of the index before the last successful refresh
-	mu    sync.Mutex
-	err   error // of the last refresh
+	mu    sync.Mutex                 // held during a refresh; guards err
+	err   error                      // the result of the last refresh
 }
 
 // do calls refresh, unless another refresh has begun since do was called. In that case it returns the other refresh's
-// result, even a failure. Otherwise, callers would wait one after the other for an index that hangs.
+// result, even a failure. If each caller tried again after a failure, the callers would wait one after the other for an
+// index that hangs.
 func (r *refresher) do(refresh func() (indexState, error)) error {
 	begunAtCall := r.begun.Load()
 	r.mu.Lock()
@@ -137,7 +144,7 @@ func (r *refresher) do(refresh func() (indexState, error)) error {
 // visiblePositions returns the positions that searches in an index are known to see.
 func (r *refresher) visiblePositions(index string) []event.Position {
 	if last := r.last.Load(); last != nil && last.name == index {
-		return last.through
+		return last.applied
 	}
 
 	return nil

@@ -29,7 +29,8 @@ var (
 	_ pgmodel.Declared  = Index{}
 )
 
-// Projection returns the projection for the Index. It is raw, because documents are made of rows and not of events.
+// Projection returns the projection for the Index. The projection is raw (its events are not decoded), because
+// documents are built from rows.
 func (x Index) Projection() pgmodel.Projection {
 	return pgmodel.Projection{Model: x, Aggregates: []string{x.List.Type.Name}, Raw: true}
 }
@@ -42,7 +43,7 @@ func (x Index) SchemaVersion() int {
 	return elastic.Definition + states.Model{List: x.List}.SchemaVersion()
 }
 
-// Declares returns the fields that documents have.
+// Declares implements pgmodel.Declared. It describes the fields that the documents contain.
 func (x Index) Declares() string {
 	names := []string{states.Model{List: x.List}.Declares(), "by"}
 	for _, f := range x.List.Fields {
@@ -52,7 +53,7 @@ func (x Index) Declares() string {
 	return strings.Join(names, " ")
 }
 
-// Migrations returns the migration that creates the record of the index.
+// Migrations returns the migration that creates the PostgreSQL table in which the name of the index is recorded.
 func (x Index) Migrations() fs.FS {
 	sub, err := fs.Sub(migrations, "migrations")
 	if err != nil {
@@ -62,7 +63,7 @@ func (x Index) Migrations() fs.FS {
 	return sub
 }
 
-// Views returns the view with the record of the index that readers use.
+// Views returns the SQL view of that table. Searches read the view to find the active index.
 func (x Index) Views() map[string]string { return map[string]string{x.Name(): "documents"} }
 
 // Apply implements pgmodel.ReadModel. It does nothing: the sink of Versions.Prepare has sent the documents, outside
@@ -75,5 +76,5 @@ func (Index) Queue(context.Context, *pgx.Batch, *runner.Batch, pgmodel.Tables) e
 // indexName returns the name in Elasticsearch of the index with a suffix.
 func (x Index) indexName(suffix string) string { return x.Client.Name(x.Name() + "-" + suffix) }
 
-// Parallel implements pgmodel.Parallel: it changes no rows.
+// Parallel implements pgmodel.Parallel. Batches can be applied in parallel, because Apply changes no rows.
 func (Index) Parallel() {}

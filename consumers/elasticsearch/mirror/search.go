@@ -41,15 +41,15 @@ func NewStates(rows *readstore.States, index *elastic.Client) *States {
 
 // SearchModel returns the read model that a full-text search must wait for, which is the index.
 func (s *States) SearchModel() readstore.Model {
-	m := s.Model()
-	m.Mirrors = m.Name
-	m.Name += pgmodel.MirrorSuffix
-	return m
+	model := s.Model()
+	model.Mirrors = model.Name
+	model.Name += pgmodel.MirrorSuffix
+	return model
 }
 
 // List returns a page of streams, like the List method of readstore.States.
 func (s *States) List(ctx context.Context, filter readstore.StateFilter) (readstore.Found, error) {
-	// The index has the values as they were written, so only PostgreSQL can ignore their case.
+	// The index contains the values as they were written, so only PostgreSQL can ignore their case.
 	caseless := slices.ContainsFunc(filter.Where, func(c readstore.Condition) bool { return c.Field.IgnoreCase })
 	if len(filter.Words) > 0 && !caseless {
 		if err := s.CheckFields(ctx, filter); err != nil {
@@ -64,6 +64,7 @@ func (s *States) List(ctx context.Context, filter readstore.StateFilter) (readst
 	return s.States.List(ctx, filter)
 }
 
+// object is a JSON object in a request.
 type object = map[string]any
 
 // searchResponse is Elasticsearch's response to a search.
@@ -162,8 +163,8 @@ func (s *States) sendSearch(
 		return response, err
 	}
 
-	// The caller may have waited for the list because the index was not usable, or for the index of an earlier
-	// version.
+	// The caller has waited for the positions, but not necessarily in this index. It may have waited for the list,
+	// because the index was not usable, or for the index of an earlier version.
 	if !readstore.Covers(s.refresher.visiblePositions(active.name), s.SearchModel(), filter.After) {
 		return response, fmt.Errorf("%w: the search index is behind", event.ErrUnavailable)
 	}
@@ -185,8 +186,13 @@ func (s *States) sendSearch(
 	return response, err
 }
 
-// searchRequest returns the body of the search request for a filter. after is the sort key of the previous hit, or nil.
-func (s *States) searchRequest(tenant string, filter readstore.StateFilter, after []json.RawMessage) ([]byte, error) {
+// searchRequest returns the body of the search request for a filter. previousKey is the sort key of the previous hit,
+// or nil for the first page.
+func (s *States) searchRequest(
+	tenant string,
+	filter readstore.StateFilter,
+	previousKey []json.RawMessage,
+) ([]byte, error) {
 	filters := []object{}
 	if tenant != "" {
 		filters = append(filters, object{"term": object{elastic.Tenant: tenant}})
@@ -226,14 +232,15 @@ func (s *States) searchRequest(tenant string, filter readstore.StateFilter, afte
 	}
 
 	body["sort"] = sortOrder
-	if after != nil {
-		body["search_after"] = after
+	if previousKey != nil {
+		body["search_after"] = previousKey
 	}
 
-	if len(filter.Facets) > 0 && after == nil {
+	if len(filter.Facets) > 0 && previousKey == nil {
 		counts := object{}
 		for _, field := range filter.Facets {
-			// Each shard counts more values than are needed, so that the sums are right for all but the rarest.
+			// With shard_size, each shard counts more values than are returned. The sums over the shards are then
+			// exact, except for the rarest values.
 			terms := object{
 				"field":      elastic.Field(field),
 				"size":       readstore.MaxFacet,
@@ -309,6 +316,7 @@ func wordQueries(word fulltext.Word) (queries []object) {
 	return queries
 }
 
+// facets converts the aggregations of a response to facets. Only the first page has facets.
 func (s *States) facets(filter readstore.StateFilter, response searchResponse) map[string][]readstore.Facet {
 	if len(filter.Facets) == 0 || filter.Cursor != "" {
 		return nil
@@ -352,7 +360,7 @@ func conditionFilter(condition readstore.Condition) object {
 	switch condition.Field.Kind {
 	case listing.Time: // unset times sort before all others
 		clauses = append(clauses, object{"range": object{field: object{"gt": ""}}})
-	case listing.Float:
+	case listing.Float: // NaN meets no condition
 		clauses = append(clauses, object{"range": object{field: object{"lt": elastic.NaN}}})
 	}
 

@@ -26,7 +26,7 @@ const (
 	bulkBytes = 900 << 10
 )
 
-// sink sends rows to an index, and then stores the progress in another sink.
+// sink sends rows to an index, and then stores the progress in PostgreSQL, through the embedded Sink.
 type sink struct {
 	runner.Sink
 	store   *pgstore.Store
@@ -45,9 +45,10 @@ func (s sink) Open(ctx context.Context, p runner.Partition) (runner.Session, err
 		return nil, err
 	}
 
-	return session{stored, s, p}, nil
+	return session{Session: stored, sink: s, partition: p}, nil
 }
 
+// session is the sink's runner.Session for one partition.
 type session struct {
 	runner.Session
 	sink
@@ -88,7 +89,7 @@ func (s session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) {
 	return letters, err
 }
 
-// rejectStale rejects the events that the rows do not include because the list has dead-lettered their streams.
+// rejectStale rejects the events that the list has dead-lettered, because the rows do not include these events.
 func (s session) rejectStale(ctx context.Context, batch *runner.Batch) error {
 	ids := make([]string, len(batch.Events))
 	for i := range batch.Events {
@@ -152,9 +153,9 @@ func (s session) Apply(ctx context.Context, batch *runner.Batch) error {
 	return s.Session.Apply(ctx, batch)
 }
 
-// checkIndexUnchanged returns runner.ErrHeld if the version now has a different index, because the database was lost
-// and recreated. A checkpoint in the new database would claim documents that only the former index contains. The sink
-// is replaced once the loss has been detected.
+// checkIndexUnchanged returns runner.ErrHeld if PostgreSQL now records a different index for this version. That happens
+// when the database was lost and recreated. A checkpoint must not be stored then, because it would count documents that
+// only the former index contains. The sink is replaced once the loss has been detected.
 func (s session) checkIndexUnchanged(ctx context.Context) error {
 	var same bool
 	sql := `SELECT EXISTS (SELECT FROM ` + s.table + ` WHERE $1 || suffix = $2)`
@@ -171,10 +172,12 @@ func (s session) checkIndexUnchanged(ctx context.Context) error {
 
 // checkRowsReady returns runner.ErrHeld until the rows include the batch's events, and rejects the events that the list
 // has dead-lettered. It also returns runner.ErrHeld while the rows have an earlier schema version than this program, or
-// are being replaced, because such rows would leave outdated documents in a new index. inUse reports whether searches
-// use the index.
+// are being rebuilt. Such rows would leave outdated documents in a new index. inUse reports whether searches use the
+// index.
 func (s session) checkRowsReady(ctx context.Context, batch *runner.Batch) (inUse bool, err error) {
 	list := states.Model{List: s.index.List}
+	// The statement selects three values: whether the list has applied the batch and is not being rebuilt together with
+	// this index, whether the list has dead letters in the partition, and whether the index is filled.
 	var rowsReady, hasDeadLetters bool
 	err = s.store.Pool().QueryRow(ctx, `SELECT EXISTS (SELECT FROM {meta}.checkpoints c
 			JOIN {meta}.projections p ON p.projection = c.projection AND p.active_version = c.version
@@ -200,10 +203,10 @@ func (s session) checkRowsReady(ctx context.Context, batch *runner.Batch) (inUse
 	return inUse, nil
 }
 
-// skipAge is the age after which an event is skipped while a new index is filled, if the stream has later events. One
-// of the later events sends the document, so most documents are sent only once. Recent events are never skipped, so
-// that a stream that changes constantly is sent, too. Once searches use the index, no event is skipped, because
-// searches rely on the checkpoint.
+// skipAge speeds up the filling of a new index. An event that is older than skipAge is skipped if its stream has later
+// events. The document is then sent for one of the later events, so most documents are sent only once. Recent events
+// are never skipped, so that a stream that changes constantly is sent, too. Once searches use the index, no event is
+// skipped, because searches rely on the checkpoint.
 const skipAge = time.Hour
 
 // mirror sends the rows of the batch's streams, in as few requests as possible, because the server waits for its disk
@@ -214,7 +217,8 @@ func (s session) mirror(ctx context.Context, batch *runner.Batch, inUse bool) er
 		last[string(batch.Events[i].Key())] = &batch.Events[i]
 	}
 
-	// When dead letters are retried, the later events of their streams may already have been read.
+	// Skip nothing when dead letters are retried. The later events of their streams may already have been read, so they
+	// would not cause the document to be sent.
 	sendAll := inUse || len(batch.RemoveDeadLetters) > 0
 	var bulk elastic.Bulk
 	var document []byte
@@ -267,22 +271,23 @@ func rejectEvents(batch *runner.Batch, rejected map[event.StreamKey]error) error
 	return errors.Join(rejections...)
 }
 
-// readRows reads the rows of the streams with these keys. last contains an event of each stream.
+// readRows reads the rows of the streams with these keys. lastEvents contains an event of each stream, by key.
 func (s session) readRows(
 	ctx context.Context,
 	keys []string,
-	last map[string]*event.Recorded,
+	lastEvents map[string]*event.Recorded,
 ) (map[event.StreamKey]elastic.Row, error) {
 	ids := make([]string, len(keys))
 	tenants := make([]string, len(keys))
 	for i, key := range keys {
-		ids[i] = string(last[key].Stream)
-		tenants[i] = last[key].Tenant
+		ids[i] = string(lastEvents[key].Stream)
+		tenants[i] = lastEvents[key].Tenant
 	}
 
 	rowsByKey := make(map[event.StreamKey]elastic.Row, len(ids))
 	var batch pgx.Batch // one transaction
-	// A plan that was made for a nearly empty table would stay cached for a while.
+	// Force the use of an index. PostgreSQL would plan a sequential scan while the table is nearly empty, and would
+	// keep that plan for a while after the table has grown.
 	batch.Queue(`SELECT set_config('enable_seqscan', 'off', true)`)
 	view := pgx.Identifier{s.store.Views(), s.index.List.AllRowsView()}.Sanitize()
 	sql := `SELECT id, tenant, version, owner, state, created_at, updated_at FROM ` + view + `
@@ -305,8 +310,9 @@ func (s session) readRows(
 	return rowsByKey, nil
 }
 
-// send sends a bulk request, and adds invalid documents to rejected. All other failures may be temporary: the server is
-// overloaded, or the index was deleted, or the index is read-only because a disk is full.
+// send sends a bulk request, and adds invalid documents to the "rejected" map. Any other failure is returned as an
+// error, because it may be temporary: the server is overloaded, or the index was deleted, or the index is read-only
+// because a disk is full.
 func (s session) send(ctx context.Context, bulk *elastic.Bulk, rejected map[event.StreamKey]error) error {
 	failures, err := bulk.Send(ctx, s.index.Client, s.name)
 	if err != nil {
@@ -325,6 +331,7 @@ func (s session) send(ctx context.Context, bulk *elastic.Bulk, rejected map[even
 	return nil
 }
 
+// wrapError marks an error of PostgreSQL as temporary. If ctx has ended, it returns the context's error instead.
 func (s session) wrapError(ctx context.Context, action string, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()

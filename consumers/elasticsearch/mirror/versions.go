@@ -28,7 +28,7 @@ type Versions struct {
 	log   *slog.Logger
 
 	mu sync.Mutex
-	// listOffsets contains the list's offset in each partition from when Versions was last called.
+	// listOffsets contains the list's offset in each partition at the last call of markIfFilled.
 	listOffsets map[int32]int64
 	// lastSweep is the time of the last search for indexes of former versions.
 	lastSweep time.Time
@@ -40,12 +40,12 @@ type recorded = pgstore.Versions
 var _ rebuild.Store = (*Versions)(nil)
 
 // NewVersions returns the Versions of an index, which must also be passed to pgstore.Migrate.
-func NewVersions(s *pgstore.Store, v *pgstore.Versions, x Index, log *slog.Logger) *Versions {
-	return &Versions{recorded: v, store: s, index: x, log: log}
+func NewVersions(store *pgstore.Store, versions *pgstore.Versions, index Index, log *slog.Logger) *Versions {
+	return &Versions{recorded: versions, store: store, index: index, log: log}
 }
 
-// Prepare implements rebuild.Store. It also creates the index. The name is recorded first, so that a process that is
-// killed in between leaves nothing behind.
+// Prepare implements rebuild.Store. It also creates the index. The name of the index is recorded before the index is
+// created, so a process that is killed between these steps leaves no unknown index behind.
 func (v *Versions) Prepare(ctx context.Context, version int) (runner.Sink, error) {
 	stored, err := v.recorded.Prepare(ctx, version)
 	if err != nil {
@@ -142,7 +142,7 @@ func (v *Versions) Versions(ctx context.Context) ([]rebuild.Version, error) {
 const maxLagDivisor = 1000
 
 // markIfFilled lets searches use an index once it is filled. Until then, searches would miss streams. The index must
-// have reached the list's offsets from the previous call, and must also be close to the list's current offsets, because
+// have reached the list's offsets from the previous call. It must also be close to the list's current offsets, because
 // a list that is being rebuilt gets far ahead within seconds. If Elasticsearch is unavailable, the next call tries
 // again.
 func (v *Versions) markIfFilled(ctx context.Context, version int, name string) error {
@@ -203,6 +203,7 @@ func (v *Versions) markIfFilled(ctx context.Context, version int, name string) e
 	return v.wrapError("complete the search index of", err)
 }
 
+// wrapError marks an error of PostgreSQL as temporary. It returns nil for nil.
 func (v *Versions) wrapError(action string, err error) error {
 	if err != nil {
 		err = fmt.Errorf("%w: PostgreSQL: %s %s: %w", event.ErrUnavailable, action, v.index.Name(), err)
@@ -211,6 +212,7 @@ func (v *Versions) wrapError(action string, err error) error {
 	return err
 }
 
+// table returns the quoted name of the PostgreSQL table that records a version's index.
 func (v *Versions) table(version int) string {
 	return pgx.Identifier{v.store.Version(v.index.Name(), version), "documents"}.Sanitize()
 }
@@ -229,8 +231,8 @@ func (v *Versions) indexOf(ctx context.Context, version int) (name, uuid string,
 	return v.index.indexName(name), uuid, filled, nil
 }
 
-// owner returns the ID that the names of this projection's indexes share. Another system has a different ID, even if it
-// uses the same prefix.
+// owner returns the ID that the names of this projection's indexes share. An installation with another database has a
+// different ID, even if it uses the same prefix.
 func (v *Versions) owner(ctx context.Context) (id string, err error) {
 	err = v.store.Pool().QueryRow(ctx, `SELECT left(id::text, 8) FROM {meta}.projections WHERE projection = $1`,
 		v.index.Name()).Scan(&id)

@@ -2,8 +2,8 @@
 // the type's list are the only schedule. So nothing is lost when a process ends, and a change of the state is enough to
 // move or cancel a deadline.
 //
-// Rows can lag behind the log by any amount, so they only select candidates. Each command names its deadline, and the
-// processor decides the command only if the stream's current state is due.
+// Rows can lag behind the log by any amount, so a row that is due only shows that its stream may be due. Each command
+// names its deadline, and the processor decides the command only if the stream's current state is due.
 package deadline
 
 import (
@@ -26,8 +26,11 @@ import (
 
 // Deadline sends a command to each stream of a list when the time in a field of its state has come.
 type Deadline struct {
-	List    *listing.List
-	Field   listing.Field
+	// List contains the streams.
+	List *listing.List
+	// Field contains the due time.
+	Field listing.Field
+	// Command is sent to each stream that is due.
 	Command proto.Message
 }
 
@@ -53,13 +56,13 @@ type Scheduler struct {
 // attemptState records the attempts for a stream that is due. A stream can stay due because its row is behind, or
 // because the command changed nothing.
 type attemptState struct {
-	version event.Version // of the row
+	version event.Version // the version of the stream's row
 	decided int           // the number of commands that were decided at this version
 	next    time.Time     // the earliest time of the next attempt
 }
 
 const (
-	// sweepInterval is the interval between two sweeps.
+	// sweepInterval is the interval between two sweeps. A sweep is one pass over the rows that are due.
 	sweepInterval = time.Second
 	// maxResendDelay is the longest pause before a command that left its stream due is sent again.
 	maxResendDelay = time.Minute
@@ -67,7 +70,8 @@ const (
 	maxDoublings = 10
 	// pageSize is the number of rows that are read at a time, and the maximum number of commands in flight.
 	pageSize = 500
-	// commandTimeout limits the wait for an outcome, and so how long a stalled partition delays the other partitions.
+	// commandTimeout limits the wait for an outcome, and thus how long a stalled partition can delay the commands to
+	// other partitions.
 	commandTimeout = 10 * time.Second
 )
 
@@ -130,6 +134,7 @@ func (s *Scheduler) Sweep(ctx context.Context, now time.Time) error {
 				if err != nil {
 					attempt.next = now.Add(commandTimeout)
 				} else {
+					// The pause doubles with each command that leaves the stream due.
 					delay := sweepInterval << min(attempt.decided, maxDoublings)
 					attempt.next = now.Add(min(delay, maxResendDelay))
 					attempt.decided++
@@ -159,6 +164,7 @@ func (s *Scheduler) Sweep(ctx context.Context, now time.Time) error {
 // a cause.
 func (s *Scheduler) send(ctx context.Context, row readstore.State, attempt int, body []byte) error {
 	deadline := s.Deadline
+	// The stream's latest event counts as the cause of the command, so all processes derive the same command ID.
 	latest := event.Envelope{
 		Tenant:    row.Tenant,
 		Boundary:  deadline.List.Type.Boundary,

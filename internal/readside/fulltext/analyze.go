@@ -23,7 +23,7 @@ type Token struct {
 	Start, End int
 }
 
-// Tokens appends the words of a text to dst.
+// Tokens appends the words of a text to dst, and returns the extended slice.
 //
 // A word is a run of letters, digits and their marks. An apostrophe inside a word is dropped, except that it separates
 // a French or Italian article from its noun. In scripts that are written without spaces (Chinese, Japanese, Thai, Lao,
@@ -37,8 +37,8 @@ func Tokens(dst []Token, text string) []Token {
 		return segment(dst, text)
 	}
 
-	// A compatibility form can stand for several words ("㍿"), or for a part of one character ("ｶﾞ"), so it must be
-	// replaced first.
+	// A compatibility form can stand for several words ("㍿"), or for a part of one character ("ｶﾞ"). These forms must
+	// therefore be replaced before the text is split into words.
 	var normalized []byte
 	var starts, ends []int32 // for each byte of normalized, the range of text from which it comes
 	for offset := 0; offset < len(text); {
@@ -57,6 +57,7 @@ func Tokens(dst []Token, text string) []Token {
 		offset = end
 	}
 
+	// Split the normalized text, and then map the offsets of the new tokens back to the original text.
 	first := len(dst)
 	dst = segment(dst, string(normalized))
 	for i := first; i < len(dst); i++ {
@@ -69,9 +70,11 @@ func Tokens(dst []Token, text string) []Token {
 
 // segment is Tokens for a text without compatibility forms.
 func segment(dst []Token, text string) []Token {
-	start := -1 // of the current word; -1 between words
-	end := -1   // of the current word so far
-	ascii := true
+	start := -1   // the offset at which the current word begins; -1 between words
+	end := -1     // the offset at which the current word ends so far
+	ascii := true // whether the current word contains only ASCII characters
+
+	// flush ends the current word, if there is one, and appends its token.
 	flush := func() {
 		if start >= 0 {
 			if term := normalize(text[start:end], ascii); term != "" {
@@ -82,23 +85,23 @@ func segment(dst []Token, text string) []Token {
 			ascii = true
 		}
 	}
-	for i, r := range text {
+	for i, char := range text {
 		size := 1
-		if r >= utf8.RuneSelf {
-			size = utf8.RuneLen(r)
-			if r == utf8.RuneError {
+		if char >= utf8.RuneSelf {
+			size = utf8.RuneLen(char)
+			if char == utf8.RuneError {
 				_, size = utf8.DecodeRuneInString(text[i:])
 			}
 		}
 
-		switch classify(r) {
+		switch classify(char) {
 		case word:
 			if start < 0 {
 				start = i
 			}
 
 			end = i + size
-			ascii = ascii && r < utf8.RuneSelf
+			ascii = ascii && char < utf8.RuneSelf
 		case single:
 			flush()
 			start = i
@@ -176,6 +179,7 @@ var elisions = map[string]bool{
 	"quest":  true,
 }
 
+// isElision reports whether s is one of the elisions. "lorsqu" is the longest of them.
 func isElision(s string) bool { return len(s) <= len("lorsqu") && elisions[strings.ToLower(s)] }
 
 // class is the role of a character in the segmentation of a text.
@@ -190,6 +194,7 @@ const (
 	invisible              // a formatting character
 )
 
+// classify returns the class of a character.
 func classify(r rune) class {
 	if r < utf8.RuneSelf {
 		switch {
@@ -209,7 +214,8 @@ func classify(r rune) class {
 		return invisible // variation selectors, soft hyphens, joiners
 	case unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Thai, unicode.Lao, unicode.Khmer,
 		unicode.Myanmar),
-		r >= 0x3005 && r <= 0x3007, r >= 0x30FC && r <= 0x30FE:
+		r >= 0x3005 && r <= 0x3007, // ideographic iteration mark, closing mark and zero
+		r >= 0x30FC && r <= 0x30FE: // Katakana prolonged sound mark and iteration marks
 		if unicode.Is(unicode.M, r) {
 			return mark
 		}
@@ -226,14 +232,15 @@ func classify(r rune) class {
 	return separator
 }
 
-// normalize returns the term of a word: compatibility forms decomposed, optional marks removed, case folded.
-func normalize(s string, ascii bool) string {
+// normalize returns the term of a word. It decomposes compatibility forms, removes optional marks and folds the case.
+// If ascii is true, the word contains only ASCII characters, and needs only lower case.
+func normalize(text string, ascii bool) string {
 	if ascii {
-		return truncate(strings.ToLower(s))
+		return truncate(strings.ToLower(text))
 	}
 
-	s = norm.NFKD.String(s)
-	s = strings.Map(func(r rune) rune {
+	text = norm.NFKD.String(text)
+	text = strings.Map(func(r rune) rune {
 		if isOptionalMark(r) {
 			return -1
 		}
@@ -244,8 +251,8 @@ func normalize(s string, ascii bool) string {
 		}
 
 		return r
-	}, s)
-	return truncate(fold(s))
+	}, text)
+	return truncate(fold(text))
 }
 
 // isOptionalMark reports whether a word is the same without a mark: accents, the vowel points of Hebrew, Arabic and
@@ -304,7 +311,7 @@ var plainLetters = strings.NewReplacer(
 	"ƶ", "z", "Ƶ", "z",
 )
 
-// fold ignores case, and replaces letters by their plain forms.
+// fold removes differences of case, and replaces letters by their plain forms.
 func fold(s string) string {
 	// A Caser must not be shared between goroutines; creating one is cheap.
 	return norm.NFC.String(cases.Fold().String(plainLetters.Replace(s)))

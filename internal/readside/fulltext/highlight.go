@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// passageBytes is about how much of a long text is shown around its first match, in bytes.
+// passageBytes is the approximate number of bytes of a long text that are shown around its first match.
 const passageBytes = 160
 
 // Highlight returns the passage of a text that contains the words, as HTML: matches are in <em>, and everything else is
@@ -30,7 +30,9 @@ func Highlight(text string, words []Word) string {
 		out.WriteString("… ")
 	}
 
-	written := from // several words can stand for one character, such as "㍿"
+	// Tokens that begin before this offset are skipped. Tokens can overlap, because one character such as "㍿" can stand
+	// for several words.
+	written := from
 	for i, token := range tokens {
 		if !marked[i] || token.Start < written || token.End > to {
 			continue
@@ -67,7 +69,7 @@ func (w *Word) mark(tokens []Token, marked []bool) {
 		return
 	}
 
-	// The terms of other words must be next to each other.
+	// The terms of a word that is not a prefix must be next to each other.
 	hasTerm := func(token Token, term string) bool { return token.Term == term }
 	length := len(w.Terms)
 	for start := 0; start+length <= len(tokens); start++ {
@@ -80,26 +82,26 @@ func (w *Word) mark(tokens []Token, marked []bool) {
 }
 
 // passage returns the byte range of a text to show. A short text is shown completely. The passage of a long text begins
-// shortly before the first match, and begins and ends between words.
-func passage(text string, tokens []Token, first int) (from, to int) {
+// shortly before the first match, and never cuts a word. firstMatch is the index of the first matching token.
+func passage(text string, tokens []Token, firstMatch int) (from, to int) {
 	if len(text) <= passageBytes {
 		return 0, len(text)
 	}
 
-	begin := tokens[first].Start - passageBytes/3
-	for i := first; i >= 0 && tokens[i].Start >= begin; i-- {
+	earliestStart := tokens[firstMatch].Start - passageBytes/3
+	for i := firstMatch; i >= 0 && tokens[i].Start >= earliestStart; i-- {
 		from = tokens[i].Start
 	}
 
-	if begin <= 0 {
+	if earliestStart <= 0 {
 		from = 0
 	}
 	if from+passageBytes >= len(text) {
 		return from, len(text)
 	}
 
-	to = tokens[first].End
-	for i := first; i < len(tokens) && tokens[i].End <= from+passageBytes; i++ {
+	to = tokens[firstMatch].End
+	for i := firstMatch; i < len(tokens) && tokens[i].End <= from+passageBytes; i++ {
 		to = tokens[i].End
 	}
 

@@ -19,16 +19,17 @@ const (
 
 // Word is a word or a phrase that must be found.
 type Word struct {
-	// Terms are its parts, which must be next to each other in a text. A Word without terms, such as "&", matches
-	// nothing.
+	// Terms are the normalized parts of the word. They must be next to each other in a text. A Word without terms, such
+	// as "&", matches nothing.
 	Terms []string
 	// Prefix reports whether the last term also matches longer terms that begin with it. The other terms may then be
-	// anywhere in the texts, so Prefix is never set for several characters of a script without spaces.
+	// anywhere in the texts. In a script without spaces, each character is a term and the characters must be adjacent,
+	// so Prefix is never set for several such characters.
 	Prefix bool
 }
 
 // Parse splits a query into words. Text in quotes is one phrase. The last word, unless it is quoted, and words that
-// end with a * match as prefixes. Errors wrap event.ErrMalformed and begin with "q".
+// end with a * match as prefixes. Errors wrap event.ErrMalformed and call the query "q", after the HTTP parameter.
 func Parse(q string) ([]Word, error) {
 	if !utf8.ValidString(q) {
 		return nil, fmt.Errorf("%w: q is not UTF-8", event.ErrMalformed)
@@ -46,6 +47,7 @@ func Parse(q string) ([]Word, error) {
 	return words, nil
 }
 
+// split implements Parse, without the checks of the limits.
 func split(query string) []Word {
 	var words []Word
 	var withoutTerms []Word // used only if the query has no other words
@@ -60,10 +62,11 @@ func split(query string) []Word {
 			withoutTerms = append(withoutTerms, parsed)
 		case !prefix || !slices.ContainsFunc(parsed.Terms, isUnspaced) || len(parsed.Terms) == 1:
 			words = append(words, parsed)
-		// its characters must be adjacent, and the last character is a complete term
+		// The remaining cases are prefixes with characters of a script without spaces, which must be adjacent. If the
+		// last term is such a character, it is complete, so no prefix is needed.
 		case isUnspaced(parsed.Terms[len(parsed.Terms)-1]):
 			words = append(words, Word{Terms: parsed.Terms})
-		default:
+		default: // a phrase, followed by a separate prefix
 			last := len(parsed.Terms) - 1
 			words = append(words, Word{Terms: parsed.Terms[:last]}, Word{Terms: parsed.Terms[last:], Prefix: true})
 		}
@@ -76,7 +79,8 @@ func split(query string) []Word {
 				text, rest = text[:end], text[end+size:]
 			}
 
-			add(text, false)
+			const isPrefix = false // a quoted phrase must match exactly
+			add(text, isPrefix)
 			query = rest
 			continue
 		}

@@ -15,15 +15,15 @@ import (
 func CaselessValue(text string) string { return norm.NFKD.String(aggregates.Caseless(text)) }
 
 // Caseless returns an SQL expression that computes CaselessValue of the SQL expression text. PostgreSQL's lower depends
-// on the locale and does not fold ß, so the expression contains a folding table. After decomposition, only ß folds to
-// two letters.
+// on the locale and does not fold ß, so the expression contains a folding table. That table maps one letter to one
+// letter. After Unicode decomposition, only ß folds to two letters, so ß is replaced separately.
 func Caseless(text string) string {
 	tables := foldTables()
 	visible := fmt.Sprintf("regexp_replace(%s, '[[:cntrl:]%s]', '', 'g')", text, tables.invisible)
 	folded := fmt.Sprintf("translate(normalize(%s, NFKD), '%s', '%s')", visible, tables.from, tables.to)
 	folded = fmt.Sprintf("replace(replace(%s, 'ß', 'ss'), 'ẞ', 'ss')", folded)
 
-	// translate searches its table for each character, so ASCII texts avoid it.
+	// PostgreSQL's translate is slow, because it searches its table for each character. ASCII texts use lower instead.
 	ascii := fmt.Sprintf(`lower(regexp_replace(%s COLLATE "C", '[[:cntrl:]]', '', 'g'))`, text)
 	return fmt.Sprintf("CASE WHEN octet_length(%[1]s) = length(%[1]s) THEN %[2]s ELSE %[3]s END", text, ascii, folded)
 }
@@ -35,6 +35,7 @@ func Folds(letter rune) bool { return letter < 0x2000 && !unicode.Is(unicode.Che
 // folding contains the arguments of PostgreSQL's translate, and a character class of the invisible characters.
 type folding struct{ from, to, invisible string }
 
+// foldTables returns the tables that Caseless writes into its SQL expression. They are computed once.
 var foldTables = sync.OnceValue(func() folding {
 	var from, to strings.Builder
 	for _, cased := range unicode.CaseRanges {

@@ -30,6 +30,7 @@ const (
 type Field struct {
 	// Name is the field's JSON name, with dots if it is in a nested message: "dueAt", "address.city".
 	Name string
+	// Kind determines how the values are compared.
 	Kind Kind
 	// Schema is the descriptor of the field itself.
 	Schema protoreflect.FieldDescriptor
@@ -41,6 +42,7 @@ type Field struct {
 	// IgnoreCase reports whether the field is a case-insensitive unique text. Filters then ignore case, too.
 	IgnoreCase bool
 
+	// path leads from the view of a stream to the field.
 	path path
 }
 
@@ -71,8 +73,9 @@ func kindOf(field protoreflect.FieldDescriptor) (Kind, bool) {
 	return Integer, true
 }
 
-// PrefixLength is the number of leading characters of a text that are indexed and sorted by. It is limited because
-// PostgreSQL rejects index entries of more than 2,704 bytes, and because a cursor contains the text.
+// PrefixLength is the number of leading characters of a text that are indexed and sorted by. It is a string, because it
+// is inserted into SQL. The length is limited because PostgreSQL rejects index entries of more than 2,704 bytes, and
+// because a cursor contains the text.
 const PrefixLength = "100"
 
 // text returns the SQL expression that reads the field as text from the column state. It is NULL if the field is unset.
@@ -109,15 +112,17 @@ func (f Field) SQL() (expression, cast string) {
 			cases += fmt.Sprintf("WHEN '%s' THEN %d ", schemas.WordOf(enum, number), number)
 		}
 
+		// JSON contains a number instead of a word if the schema does not define the value.
 		return "CASE " + f.text() + " " + cases + "ELSE coalesce(substring(" + f.text() +
 			` FROM '^-{0,1}[0-9]{1,10}$')::bigint, 0) END`, "bigint"
 	case Integer:
 		return "coalesce((" + f.text() + ")::numeric, 0)", "numeric"
 	case Money:
-		// An aggregate may record any text as an amount. The pattern avoids ?, which is the placeholder for arguments.
+		// An aggregate may record any text as an amount, so only texts that look like numbers are cast. The pattern
+		// uses {0,1} instead of ?, because ? is the placeholder for arguments.
 		return "CASE WHEN " + f.text() + ` ~ '^-{0,1}[0-9]{1,60}([.][0-9]{1,20}){0,1}$' THEN (` + f.text() +
 			")::numeric ELSE 0 END", "numeric"
-	case Float: // NaN and the infinities are texts
+	case Float: // JSON contains NaN and the infinities as texts, which the cast accepts
 		return "coalesce((" + f.text() + ")::double precision, 0)", "double precision"
 	case Time:
 		return "rtrim(" + f.UntruncatedSQL() + `, 'Z') COLLATE "C"`, "text"
@@ -134,6 +139,7 @@ func (f Field) Elements() string {
 
 // Element returns a value of a Repeated field as JSON, in the form in which the array of Elements contains it.
 func (f Field) Element(text string) string {
+	// JSON contains 64-bit integers as strings, unless the schema marks the field as a number.
 	kind := f.Schema.Kind()
 	is64Bit := kind == protoreflect.Int64Kind || kind == protoreflect.Sint64Kind || kind == protoreflect.Sfixed64Kind ||
 		kind == protoreflect.Uint64Kind || kind == protoreflect.Fixed64Kind
@@ -144,11 +150,11 @@ func (f Field) Element(text string) string {
 	return string(gjson.AppendJSONString(nil, text))
 }
 
-// Values calls the function each for every value of a Repeated field in a row.
-func (f Field) Values(row gjson.Result, each func(string)) { f.path.eachInJSON(row, each) }
+// Values calls yield for each value of a Repeated field in a row.
+func (f Field) Values(row gjson.Result, yield func(string)) { f.path.eachInJSON(row, yield) }
 
-// UntruncatedSQL returns the SQL expression for the full text of a field, which the method SQL truncates. For an enum,
-// the expression yields the word of the value.
+// UntruncatedSQL returns the SQL expression for the full text of a field, whereas Field.SQL truncates the text. For an
+// enum, the expression yields the word of the value.
 func (f Field) UntruncatedSQL() string {
 	unset := ""
 	if f.Kind == Enum {
@@ -185,7 +191,7 @@ func (f Field) columns() []string {
 	return []string{value + " AS " + f.Column}
 }
 
-// Unspecified is the word of an enum's zero value if that only means that the field is not set.
+// Unspecified is the word (the name in JSON) of an enum's zero value, if that value only means "not set".
 const Unspecified = "unspecified"
 
 // Number returns the number of an enum value. text is the JSON form of the value: a word, a number that the schema does
@@ -199,7 +205,7 @@ func (f Field) Number(text string) int32 {
 	return int32(n)
 }
 
-// Word returns the word for the number of an enum value. It returns "" for Unspecified.
+// Word returns the word (the name in JSON) for the number of an enum value. It returns "" for Unspecified.
 func (f Field) Word(number string) string {
 	if word := schemas.WordOf(f.Schema.Enum(), protoreflect.EnumNumber(f.Number(number))); word != Unspecified {
 		return word
@@ -218,8 +224,10 @@ type Param struct {
 	Compare string
 }
 
-// Params returns the parameters that filter by the field, such as customer; total, minTotal and maxTotal; or
-// openedFrom and openedTo for openedAt.
+// Params returns the parameters that filter by the field, for example:
+//   - for the text "customer": customer
+//   - for the number "total": total, minTotal and maxTotal
+//   - for the time "openedAt": openedFrom and openedTo
 func (f Field) Params() []Param {
 	if f.Repeated {
 		return []Param{{f.Name, "="}}

@@ -20,6 +20,7 @@ const (
 
 // List defines how the streams of an aggregate type are listed and searched. It is immutable.
 type List struct {
+	// Type is the aggregate type whose streams are listed.
 	Type *aggregates.Type
 	// Fields are the fields by which the list can be filtered and sorted.
 	Fields []Field
@@ -30,7 +31,8 @@ type List struct {
 	Owned bool
 	// equalRanks is true if no search field was named, so that all text fields have the same rank.
 	equalRanks bool
-	view       protoreflect.MessageDescriptor
+	// view describes the message that callers see instead of the state (decider.View).
+	view protoreflect.MessageDescriptor
 }
 
 // Options select the fields of a list. A field is named as in JSON or in the schema, with dots for the fields of nested
@@ -54,22 +56,22 @@ var (
 
 // New returns the list of an aggregate type. Errors wrap event.ErrConfig.
 func New(typ *aggregates.Type, options Options) (*List, error) {
-	l := &List{Type: typ, Owned: typ.Owned(), view: typ.Viewed().ProtoReflect().Descriptor()}
-	if err := l.addFields(options.List); err != nil {
+	list := &List{Type: typ, Owned: typ.Owned(), view: typ.Viewed().ProtoReflect().Descriptor()}
+	if err := list.addFields(options.List); err != nil {
 		return nil, fmt.Errorf("%w: the list of %s: %w", event.ErrConfig, typ.Plural, err)
 	}
 
-	if err := l.addSearchFields(options.Search); err != nil {
+	if err := list.addSearchFields(options.Search); err != nil {
 		return nil, fmt.Errorf("%w: the list of %s: %w", event.ErrConfig, typ.Plural, err)
 	}
 
-	return l, nil
+	return list, nil
 }
 
 // addFields adds the fields of Options.List, and gives each field a unique column name.
 func (l *List) addFields(names []string) error {
 	columns := slices.Clone(standardColumns)
-	paramOwners := map[string]string{}
+	paramOwners := map[string]string{} // for each parameter, a description of what already uses its name
 	for _, name := range reservedParams {
 		paramOwners[name] = "every list"
 	}
@@ -92,6 +94,7 @@ func (l *List) addFields(names []string) error {
 			paramOwners[param.Name] = "the field " + field.Name
 		}
 
+		// Add a prefix until the name is unused. A Money field also needs a column for its currency.
 		for slices.Contains(columns, field.Column) ||
 			(field.Kind == Money && slices.Contains(columns, field.Column+"_currency")) {
 			field.Column = "state_" + field.Column

@@ -15,8 +15,8 @@ var plainName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_]*$`)
 // path identifies a field of a message or of a nested message. It contains the fields that lead there, outermost first.
 type path []protoreflect.FieldDescriptor
 
-// findPath returns the path with a name such as "total" or "address.city". Its parts are named as in JSON or in the
-// schema.
+// findPath returns the path to a field such as "total" or "address.city". Each segment of the name may be the field's
+// name in JSON or in the schema.
 func findPath(message protoreflect.MessageDescriptor, name string) (path, error) {
 	var found path
 	for part := range strings.SplitSeq(name, ".") {

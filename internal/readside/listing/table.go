@@ -8,7 +8,8 @@ import (
 // layoutVersion is the version of the table layout in package states. Raise it when the tables change.
 const layoutVersion = 8
 
-// SchemaVersion returns a number that grows with the type's version, so that raising it rebuilds the rows.
+// SchemaVersion returns the schema version of the list. It includes the version of the aggregate type, so raising the
+// type's version rebuilds the rows.
 func (l *List) SchemaVersion() int { return layoutVersion + int(l.Type.Version) }
 
 // FieldIndex returns the definition of a field's index. It depends on the field's name, kind and enum values.
@@ -30,7 +31,7 @@ func (l *List) SortIndex(expression string) string {
 	return "states ((" + expression + "), id)"
 }
 
-// IndexName returns the name of the index with a definition.
+// IndexName derives the name of an index from its definition. A changed definition therefore has a new name.
 func IndexName(definition string) string {
 	return fmt.Sprintf("states_%08x", crc32.ChecksumIEEE([]byte(definition)))
 }

@@ -15,13 +15,13 @@ import (
 
 // SearchField is a text field that is searched. It may be repeated, or belong to a repeated message.
 type SearchField struct {
-	// Name is its JSON name, such as "title" or "notes.text".
+	// Name is the field's JSON name, such as "title" or "notes.text".
 	Name string
 	path path
 }
 
-// allTextFields returns all text fields of a message and its nested messages, in the order of the schema. A recursive
-// message is visited only once.
+// allTextFields returns all text fields of a message and its nested messages, in the order of the schema. A message
+// that contains itself is visited only once.
 func allTextFields(message protoreflect.MessageDescriptor) (fields []SearchField) {
 	var visit func(message protoreflect.MessageDescriptor, parent path)
 	visit = func(message protoreflect.MessageDescriptor, parent path) {
@@ -89,14 +89,15 @@ func (p path) eachInJSON(value gjson.Result, yield func(string)) {
 	}
 }
 
-// Only the first words of a stream are indexed, because a tsvector has no positions after 16,383, and PostgreSQL
-// rejects a tsvector of more than a megabyte.
+// Only the first words of a stream are indexed, because a tsvector (PostgreSQL's type for searchable text) stores no
+// word positions after 16,383, and PostgreSQL rejects a tsvector of more than a megabyte.
 const (
 	maxWords = 10_000
 	maxBytes = 500_000
 )
 
-// Ranks is the number of ranks that search fields can have. A match in a field of the first rank has the most weight.
+// Ranks is the number of ranks, or levels of importance, that search fields can have. A match in a field of the first
+// rank has the most weight.
 const Ranks = 4
 
 // rank returns the zero-based rank of SearchFields[i]. The fourth field and all later fields share the last rank.
@@ -122,8 +123,8 @@ func InJSON(row gjson.Result) Source {
 	return func(field SearchField, yield func(string)) { field.path.eachInJSON(row, yield) }
 }
 
-// Words calls yield with the rank and the terms of a stream's ID, and then of each searched text, in the order of the
-// ranks. yield must not retain terms.
+// Words splits a stream's ID and its searched texts into terms. It calls yield first for the ID, and then for each
+// text, in the order of the ranks. yield must not retain terms.
 func (l *List) Words(id event.StreamID, source Source, yield func(rank int, terms []fulltext.Token)) {
 	tokens := make([]fulltext.Token, 0, 8)
 	wordsLeft := maxWords
@@ -140,6 +141,9 @@ func (l *List) Words(id event.StreamID, source Source, yield func(rank int, term
 		source(field, func(text string) { add(l.rank(i), text) })
 	}
 }
+
+// rankLabels contains the letter by which a tsvector marks each rank.
+const rankLabels = "ABCD"
 
 // Vector returns the result of Words in the text form of a tsvector. It skips a position between two texts, so that no
 // phrase spans both texts.
@@ -160,7 +164,7 @@ func (l *List) Vector(id event.StreamID, view proto.Message) string {
 			writeLexeme(&vector, token.Term)
 			vector.WriteByte(':')
 			vector.WriteString(strconv.Itoa(position))
-			vector.WriteByte("ABCD"[rank])
+			vector.WriteByte(rankLabels[rank])
 			vector.WriteByte(' ')
 		}
 
@@ -172,7 +176,7 @@ func (l *List) Vector(id event.StreamID, view proto.Message) string {
 // Query returns the text form of a tsquery that matches rows with all these words. A query without terms, such as
 // "&", matches nothing.
 func Query(words []fulltext.Word) string {
-	if len(words) > 0 && len(words[0].Terms) == 0 { // then no word has terms
+	if len(words) > 0 && len(words[0].Terms) == 0 { // fulltext.Parse returns such a word only if no word has terms
 		return ""
 	}
 
@@ -188,7 +192,7 @@ func Query(words []fulltext.Word) string {
 			case j > 0 && word.Prefix:
 				query.WriteString(" & ")
 			case j > 0:
-				query.WriteString(" <-> ")
+				query.WriteString(" <-> ") // "is followed by"
 			}
 
 			writeLexeme(&query, term)

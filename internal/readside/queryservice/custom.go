@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
-// CustomQuery is a query that the application defines. Its path has variables in braces.
+// CustomQuery is a query that the application defines. Its path may contain variables in braces.
 type CustomQuery struct {
 	readstore.Operation
 	// Reads is the read model that the query reads.
@@ -47,6 +47,7 @@ func (s *Service) FindCustomQuery(path string) (CustomQuery, error) {
 		event.ErrConfig, path)
 }
 
+// pathVariable matches a variable in a path, such as "{id}".
 var pathVariable = regexp.MustCompile(`\{(\w+)\}`)
 
 // SplitArguments divides named values into the variables of the query's path and its parameters.
@@ -66,36 +67,37 @@ func (q CustomQuery) SplitArguments(values map[string]string) (Arguments, error)
 }
 
 // RunCustomQuery runs a custom query. Permissions, positions and quotas apply as for every other query.
-func (s *Service) RunCustomQuery(ctx context.Context, req Request, q CustomQuery, args Arguments) (any, error) {
+func (s *Service) RunCustomQuery(ctx context.Context, req Request, custom CustomQuery, args Arguments) (any, error) {
 	input := &query.Request{
 		Path:      args.Path,
 		Params:    url.Values{},
-		Principal: s.callerFor(ctx, q.Action),
+		Principal: s.callerFor(ctx, custom.Action),
 		Tenant:    principal.Tenant(ctx),
 	}
 	for _, name := range slices.Sorted(maps.Keys(args.Params)) {
-		if err := q.checkParam(name, args.Params[name]); err != nil {
+		if err := custom.checkParam(name, args.Params[name]); err != nil {
 			return nil, invalidArgument(name, "%v", err)
 		}
 
 		input.Params.Set(name, args.Params[name])
 	}
 
-	owner, err := s.authorizeCustomQuery(ctx, req.Origin, q)
+	owner, err := s.authorizeCustomQuery(ctx, req.Origin, custom)
 	if err != nil {
 		return nil, err
 	}
 
 	input.Owner = owner
-	ctx, cancel, err := s.BeginRead(ctx, req, q.Reads)
+	ctx, cancel, err := s.BeginRead(ctx, req, custom.Reads)
 	if err != nil {
 		return nil, err
 	}
 	defer cancel()
 
-	return q.Handle(ctx, input)
+	return custom.Handle(ctx, input)
 }
 
+// checkParam verifies that the query declares the parameter, and that the value is valid.
 func (q CustomQuery) checkParam(name, value string) error {
 	if _, isDeclared := q.Params[name]; !isDeclared {
 		declared := slices.Sorted(maps.Keys(q.Params))
@@ -110,21 +112,21 @@ func (q CustomQuery) checkParam(name, value string) error {
 }
 
 // MayBeEmpty reports whether a parameter may have an empty value. Most may not, because a filter that is empty by
-// mistake would select everything. A search form sends an empty q, and the first page has an empty cursor.
+// mistake would select everything. A search form may send an empty "q", and the first page has an empty "cursor".
 func MayBeEmpty(param string) bool { return param == "q" || param == "cursor" }
 
 // authorizeCustomQuery checks the caller's tenant and permission. It returns the owner whose rows the caller may see,
 // or "" for all rows.
-func (s *Service) authorizeCustomQuery(ctx context.Context, origin Origin, q CustomQuery) (string, error) {
-	if q.Reads.Tenanted {
-		if _, err := aggregates.TenantOf(ctx, "the rows of "+q.Reads.Name); err != nil {
+func (s *Service) authorizeCustomQuery(ctx context.Context, origin Origin, custom CustomQuery) (string, error) {
+	if custom.Reads.Tenanted {
+		if _, err := aggregates.TenantOf(ctx, "the rows of "+custom.Reads.Name); err != nil {
 			return "", err
 		}
 	}
 
-	if q.Owned {
-		return s.visibleOwner(ctx, origin, q.Action)
+	if custom.Owned {
+		return s.visibleOwner(ctx, origin, custom.Action)
 	}
 
-	return "", s.CheckAllRows(ctx, origin, q.Action)
+	return "", s.CheckAllRows(ctx, origin, custom.Action)
 }

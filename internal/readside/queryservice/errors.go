@@ -37,11 +37,13 @@ func (e *ArgumentError) Error() string {
 // Unwrap returns event.ErrInvalid.
 func (e *ArgumentError) Unwrap() error { return event.ErrInvalid }
 
+// invalidArgument returns an *ArgumentError with a formatted message.
 func invalidArgument(name, format string, args ...any) error {
 	return &ArgumentError{Name: name, Message: fmt.Sprintf(format, args...)}
 }
 
-// Names of arguments that the HTTP API receives in headers. An ArgumentError has the name of the header.
+// Names of arguments that the HTTP API receives in headers. An ArgumentError for such an argument contains the name of
+// the header.
 const (
 	argumentAfter  = "Cqrs-After"
 	argumentTenant = "Cqrs-Tenant"

@@ -107,7 +107,7 @@ func comparison(field listing.Field, operator query.Operator) (string, error) {
 			return "", errors.New("query.AtMost needs a number, an amount or a time that is not repeated")
 		}
 		if isTime {
-			return "<", nil // parseOperand returns the end of the day or microsecond
+			return "<", nil // parseOperand returns the exclusive end of the day or microsecond
 		}
 
 		return "<=", nil
@@ -152,7 +152,7 @@ func parseOperand(field listing.Field, operator query.Operator, text string) (an
 	return text, CheckText(text)
 }
 
-// EnumWords returns the names of an enum's values as JSON contains them, except for listing.Unspecified.
+// EnumWords returns the names of an enum's values as they appear in JSON, except for listing.Unspecified.
 func EnumWords(enum protoreflect.EnumDescriptor) []string {
 	var words []string
 	for i := range enum.Values().Len() {

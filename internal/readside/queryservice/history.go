@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
-// History reads events, outcomes and states. *readstore.History implements it.
+// History reads events, outcomes and states. *readstore.History implements it, and documents the methods.
 type History interface {
 	Events(
 		ctx context.Context,
@@ -58,7 +58,7 @@ type History interface {
 		limit int,
 	) (readstore.Page[readstore.Event], error)
 	UnsuccessfulCommands(ctx context.Context, id string, aggregates []string) ([]event.Outcome, error)
-	Followed(ctx context.Context, o event.Outcome, events []string) ([]event.Outcome, error)
+	Followed(ctx context.Context, cause event.Outcome, eventTypes []string) ([]event.Outcome, error)
 	State(ctx context.Context, aggregate string, stream event.StreamID, at readstore.At) (aggregates.Snapshot, error)
 }
 
@@ -108,8 +108,8 @@ func (s *Service) CurrentState(ctx context.Context, req Request, stream Stream) 
 	return snapshot, nil
 }
 
-// StateAt returns the state of a stream at a version or time. At most one field of at may be set, and the zero value
-// selects the current state. StateAt always needs the permission ReadHistory.
+// StateAt returns the state of a stream at a version or time. At most one field of the readstore.At may be set, and the
+// zero value selects the current state. StateAt always needs the permission ReadHistory.
 func (s *Service) StateAt(
 	ctx context.Context, req Request, stream Stream, at readstore.At,
 ) (aggregates.Snapshot, error) {
@@ -135,6 +135,7 @@ func (s *Service) StateAt(
 	return snapshot, nil
 }
 
+// checkPointInTime verifies that at most one field of the readstore.At is set.
 func checkPointInTime(at readstore.At) error {
 	const message = "only one of version, recordedAt and effectiveAt can be given"
 	hasVersion := at.Version != 0
@@ -188,6 +189,7 @@ func (s *Service) Events(ctx context.Context, req Request, q EventsQuery) ([]rea
 	return events, more, nil
 }
 
+// readEvents implements Events, after the permission has been checked.
 func (s *Service) readEvents(ctx context.Context, q EventsQuery) (events []readstore.Event, more bool, err error) {
 	after := q.After
 	if q.LastPage || q.NewestFirst {
@@ -204,9 +206,11 @@ func (s *Service) readEvents(ctx context.Context, q EventsQuery) (events []reads
 		return events, more, err
 	}
 
+	// The page was read forwards, so it may extend beyond Before.
 	events = slices.DeleteFunc(events, func(e readstore.Event) bool { return q.Before > 0 && e.Version >= q.Before })
 	slices.Reverse(events)
-	return events, after > q.After && len(events) > 0, nil
+	hasOlderEvents := after > q.After && len(events) > 0
+	return events, hasOlderEvents, nil
 }
 
 // RelatedQuery selects a page of the events that have one correlation ID, from all streams.
@@ -214,19 +218,22 @@ type RelatedQuery struct {
 	// Correlation is a correlation ID, or the ID of a command.
 	Correlation string
 	// Cursor comes from the previous page. It is empty for the first page.
-	Cursor      string
-	Limit       int
+	Cursor string
+	// Limit is the maximum number of events.
+	Limit int
+	// NewestFirst reverses the order, which is otherwise the order of recording.
 	NewestFirst bool
 }
 
 // RelatedPage is the result of a RelatedQuery.
 type RelatedPage struct {
 	readstore.Page[readstore.Event]
-	// Unsuccessful contains the outcomes of the commands that were not accepted. Only the first page has them.
+	// Unsuccessful contains the outcomes of the commands that were not accepted. It is set only on the first page.
 	Unsuccessful []event.Outcome
 }
 
-// RelatedEvents returns related events of the aggregate types whose whole history the caller may see.
+// RelatedEvents returns a page of the events with a correlation ID. It covers only the aggregate types whose whole
+// history the caller may see.
 func (s *Service) RelatedEvents(ctx context.Context, req Request, q RelatedQuery) (RelatedPage, error) {
 	visible, err := s.visibleHistories(ctx, req.Origin)
 	if err != nil {

@@ -166,24 +166,30 @@ func (e *SearchError) Error() string {
 func (e *SearchError) Unwrap() error { return event.ErrInvalid }
 
 // stateFilter validates a query and converts it for package readstore.
-func (l List) stateFilter(q ListQuery) (readstore.StateFilter, error) {
-	filter := readstore.StateFilter{Where: q.Where, Sort: q.Sort, Count: q.Count, Limit: q.Limit, Cursor: q.Cursor}
-	if err := checkLimit(q.Limit); err != nil {
+func (l List) stateFilter(listQuery ListQuery) (readstore.StateFilter, error) {
+	filter := readstore.StateFilter{
+		Where:  listQuery.Where,
+		Sort:   listQuery.Sort,
+		Count:  listQuery.Count,
+		Limit:  listQuery.Limit,
+		Cursor: listQuery.Cursor,
+	}
+	if err := checkLimit(listQuery.Limit); err != nil {
 		return filter, err
 	}
 
-	if err := CheckText(q.Sort); err != nil {
+	if err := CheckText(listQuery.Sort); err != nil {
 		return filter, invalidArgument("sort", "%v", err)
 	}
 
-	if err := CheckText(q.Search); err != nil {
+	if err := CheckText(listQuery.Search); err != nil {
 		return filter, &SearchError{Message: err.Error()}
 	}
-	if q.Search != "" && len(l.SearchFields) == 0 {
+	if listQuery.Search != "" && len(l.SearchFields) == 0 {
 		return filter, &SearchError{Message: "the list has no texts to search; add cqrsflow.Search to the aggregate"}
 	}
 
-	words, err := fulltext.Parse(q.Search)
+	words, err := fulltext.Parse(listQuery.Search)
 	if err != nil {
 		return filter, &SearchError{Message: strings.TrimPrefix(err.Error(), event.ErrMalformed.Error()+": ")}
 	}
@@ -193,12 +199,12 @@ func (l List) stateFilter(q ListQuery) (readstore.StateFilter, error) {
 		filter.Sort = "-" + listing.CreatedAt
 	}
 
-	for i, name := range q.Facets {
+	for i, name := range listQuery.Facets {
 		if err := checkOneOf(name, l.FacetNames()); err != nil {
 			return filter, invalidArgument("facets", "%v", err)
 		}
 
-		if !slices.Contains(q.Facets[:i], name) {
+		if !slices.Contains(listQuery.Facets[:i], name) {
 			field, _ := l.field(name) // every facet is a field
 			filter.Facets = append(filter.Facets, field)
 		}
@@ -207,8 +213,8 @@ func (l List) stateFilter(q ListQuery) (readstore.StateFilter, error) {
 	return filter, nil
 }
 
-// FacetNames returns the fields whose values can be counted. Times and fractions are excluded, because their values
-// rarely repeat.
+// FacetNames returns the fields whose values can be counted. Times, floating-point numbers and money are excluded,
+// because their values rarely repeat.
 func (l List) FacetNames() []string {
 	var names []string
 	for _, field := range l.Fields {
@@ -238,14 +244,15 @@ func (l List) field(name string) (listing.Field, error) {
 // historyRetryInterval is the pause before the history is read again, if the history is behind a list.
 const historyRetryInterval = 50 * time.Millisecond
 
-// refold replaces the state of a row that does not match the current schema, as during the rebuild after a rename. It
-// folds the stream's events, because a client would read the renamed fields as unset. isVisible is false if the
-// aggregate's view now hides the stream.
+// refold recomputes the state of a row from the stream's events, if the row does not match the current schema. That
+// happens while a list is rebuilt after a field was renamed. A client would otherwise read the renamed field as unset.
+// isVisible is false if the aggregate's view now hides the stream.
 func (s *Service) refold(ctx context.Context, list List, row *readstore.State) (isVisible bool, err error) {
 	if !row.OtherSchema {
 		return true, nil
 	}
 
+	// A row from another schema version can be used as it is if the current schema can decode it.
 	empty := list.Type.Viewed().ProtoReflect().New().Interface()
 	if schemas.Unmarshal(schemas.ContentTypeJSON, row.JSON, empty) == nil {
 		return true, nil
@@ -265,8 +272,9 @@ func (s *Service) refold(ctx context.Context, list List, row *readstore.State) (
 	return true, err
 }
 
-// stateOfRow folds a stream up to the row's version, because the query has checked the owner and the fields of that
-// version. It waits for the history, which is projected independently of the list.
+// stateOfRow computes the state of a stream at the row's version. A later version would be wrong, because the query has
+// checked the owner and the filters only for the row's version. stateOfRow waits for the history, which is projected
+// independently of the list.
 func (s *Service) stateOfRow(ctx context.Context, list List, row *readstore.State) (aggregates.Snapshot, error) {
 	at := readstore.At{Version: row.Version}
 	for {

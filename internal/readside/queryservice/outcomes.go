@@ -17,7 +17,8 @@ import (
 // This file decides which outcomes a caller sees. The permission to read a stream is not enough, because any caller can
 // send a command to any stream, and because the outcome of a transaction also describes other streams.
 
-// LookupTimeout limits how long a response is delayed by data that did not arrive with an outcome.
+// LookupTimeout limits how long a response waits for data that must be looked up, because the data did not arrive with
+// the outcome.
 const LookupTimeout = time.Second
 
 // ErrNoOutcome means that a command has no outcome yet, or none that the caller may see.
@@ -30,16 +31,18 @@ type OutcomesQuery struct {
 	Kinds []event.Kind
 	// Before selects the commands with a smaller offset.
 	Before int64
-	Limit  int
+	// Limit is the maximum number of outcomes.
+	Limit int
 }
 
-// ReadOutcomes calls use with a page of the outcomes that the caller may see, and with whether more follow. The context
-// passed to use holds the query's quota, so use can read further data. ReadOutcomes needs the permission ReadHistory.
+// ReadOutcomes passes a page of the outcomes that the caller may see to the callback, and reports to it whether more
+// pages follow. The callback's context holds the query's quota, so the callback can read further data. ReadOutcomes
+// needs the permission ReadHistory.
 func (s *Service) ReadOutcomes(
 	ctx context.Context,
 	req Request,
 	q OutcomesQuery,
-	use func(ctx context.Context, outcomes []event.Outcome, more bool) error,
+	callback func(ctx context.Context, outcomes []event.Outcome, more bool) error,
 ) error {
 	ctx, cancel, err := s.beginHistoryRead(ctx, req, q.Stream)
 	if err != nil {
@@ -54,17 +57,17 @@ func (s *Service) ReadOutcomes(
 		return err
 	}
 
-	return use(ctx, outcomes, more)
+	return callback(ctx, outcomes, more)
 }
 
-// ReadOutcome calls use with the outcome of one command, or returns ErrNoOutcome. The context passed to use holds the
-// query's quota, so use can read further data. ReadOutcome needs the permission Read.
+// ReadOutcome passes the outcome of one command to the callback, or returns ErrNoOutcome. The callback's context holds
+// the query's quota, so the callback can read further data. ReadOutcome needs the permission Read.
 func (s *Service) ReadOutcome(
 	ctx context.Context,
 	req Request,
 	stream Stream,
 	commandID string,
-	use func(ctx context.Context, outcome event.Outcome) error,
+	callback func(ctx context.Context, outcome event.Outcome) error,
 ) error {
 	owner, err := s.visibleOwner(ctx, req.Origin, Read.action(stream.Type))
 	if err != nil {
@@ -94,13 +97,15 @@ func (s *Service) ReadOutcome(
 		return ErrNoOutcome
 	}
 
-	return use(ctx, outcome)
+	return callback(ctx, outcome)
 }
 
-// senderFilter returns the caller's name as outcomes record it. The caller sees a command without events only if the
-// command has that sender. The result is "" for a caller who may see the history of all streams, and so every command.
+// senderFilter returns the caller's name as outcomes record it. A command that appended no events is visible only to
+// its sender, so the history is filtered by this name. The result is "" (no filter) if the caller may see the history
+// of all streams.
 //
-// Anonymous callers cannot be distinguished. Their commands are recorded without a sender, so their name matches none.
+// Anonymous callers cannot be distinguished. Their commands are recorded without a sender, so the name of an anonymous
+// caller matches no command.
 func (s *Service) senderFilter(ctx context.Context, typ *aggregates.Type) string {
 	caller := typ.Caller(principal.FromContext(ctx))
 	if s.Scope(caller, ReadHistory.action(typ)) == policy.All {
@@ -115,7 +120,8 @@ func (s *Service) senderFilter(ctx context.Context, typ *aggregates.Type) string
 func (s *Service) canSeeOutcome(ctx context.Context, stream Stream, outcome event.Outcome, owner string) (bool, error) {
 	sender := s.senderFilter(ctx, stream.Type)
 
-	// A transaction is recorded for each stream that it has changed, including streams that its sender may not read.
+	// Senders may see their commands. Transactions are an exception: a transaction is recorded for each stream that it
+	// has changed, including streams that its sender may not read.
 	if sender != "" && outcome.Principal == sender && !hasTransactionEvents(outcome) {
 		return true, nil
 	}
@@ -126,8 +132,9 @@ func (s *Service) canSeeOutcome(ctx context.Context, stream Stream, outcome even
 	return s.ownsStream(ctx, stream, owner)
 }
 
-// hasTransactionEvents reports whether an outcome from the history belongs to a transaction that appended events. In
-// the subject's outcome, the events name their streams. In the other outcomes, only Command marks the transaction.
+// hasTransactionEvents reports whether an outcome from the history belongs to a transaction that appended events. Such
+// a transaction has an outcome for each stream. In the outcome of its subject (the stream that it was sent to), the
+// events name their streams. The outcomes of the other streams can be recognized only by the field Command.
 func hasTransactionEvents(outcome event.Outcome) bool {
 	if len(outcome.Events) == 0 {
 		return false
@@ -161,7 +168,8 @@ func (s *Service) CanSeeStreamOf(ctx context.Context, outcome event.Outcome, per
 }
 
 // StateOfOutcome returns the state that arrived with an outcome. If the state was too large for that, it is read from
-// the history. The result is nil if there is no state, or if the history does not have it in time.
+// the history. The result is nil if there is no state, or if the history does not contain the state within
+// LookupTimeout.
 //
 // StateOfOutcome checks no permissions. Call CanSee before you show the state.
 func (s *Service) StateOfOutcome(ctx context.Context, typ *aggregates.Type, outcome event.Outcome) (any, error) {
@@ -192,6 +200,7 @@ func (s *Service) StateOfOutcome(ctx context.Context, typ *aggregates.Type, outc
 	return snapshot.State, nil
 }
 
+// lookUpState reads the state at the outcome's version from the history, within LookupTimeout.
 func (s *Service) lookUpState(
 	ctx context.Context, typ *aggregates.Type, outcome event.Outcome,
 ) (aggregates.Snapshot, error) {
@@ -249,12 +258,13 @@ func (s *Service) RecordedState(ctx context.Context, req Request, stream Stream,
 	return snapshot.State, nil
 }
 
+// waitForHistory waits until the history includes the command at the position.
 func (s *Service) waitForHistory(ctx context.Context, position event.Position) error {
 	_, err := s.cfg.Progress[readstore.HistoryModel.Name].Wait(ctx, []event.Position{position})
 	return err
 }
 
-// CatchPanic calls f, which calls functions of an aggregate, and turns a panic into an error.
+// CatchPanic calls f, and turns a panic into an error. Use it around code that calls the functions of an aggregate.
 func CatchPanic[T any](f func() (T, error)) (result T, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {

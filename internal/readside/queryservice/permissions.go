@@ -22,8 +22,8 @@ type Access interface {
 	// Scope returns which rows of a read model a principal may see. An example of a query is "orders.read", or
 	// "orders.history" for events and earlier states.
 	Scope(p principal.Principal, query string) policy.Scope
-	// DeniedBy returns, for the audit log, the ID of the policy that denies a principal their own rows or those of
-	// other owners.
+	// DeniedBy returns, for the audit log, the ID of the policy that denies the query. If own is true, the denial
+	// concerns the principal's own rows, and otherwise the rows of other owners.
 	DeniedBy(p principal.Principal, query string, own bool) string
 	// PermitsAnonymous reports whether the anonymous principal may do anything at all.
 	PermitsAnonymous() bool
@@ -45,7 +45,8 @@ func (p Permission) action(typ *aggregates.Type) string { return typ.Plural + ".
 // codeDenied is the code of a denial in the audit log.
 const codeDenied = "permission_denied"
 
-// findTenantActions returns the actions of policies that take place within a tenant.
+// findTenantActions returns the actions that take place within a tenant. An action is the name of a query or a command
+// in policies.
 func findTenantActions(cfg Config) map[string]bool {
 	actions := map[string]bool{}
 	for _, typ := range cfg.Aggregates {
@@ -103,18 +104,20 @@ func (s *Service) callerFor(ctx context.Context, action string) principal.Princi
 	return caller.OutsideTenant()
 }
 
-// EnterTenant checks the tenant of a request. named is the tenant that the request names, and hasName reports whether
-// it names one. Only a service may name a tenant other than its own. The returned context then contains that tenant.
-func (s *Service) EnterTenant(ctx context.Context, origin Origin, named string, hasName bool) (context.Context, error) {
+// EnterTenant checks the tenant of a request. If isRequested is true, the request explicitly selects requestedTenant.
+// Only a service may select a tenant other than its own. The returned context then contains that tenant.
+func (s *Service) EnterTenant(
+	ctx context.Context, origin Origin, requestedTenant string, isRequested bool,
+) (context.Context, error) {
 	caller := principal.FromContext(ctx)
-	if !s.HasTenants() && (hasName || caller.Tenant != "") {
+	if !s.HasTenants() && (isRequested || caller.Tenant != "") {
 		// Otherwise, all tenants would share all data.
 		s.LogDenial(ctx, origin, "", codeDenied,
 			"the caller has a tenant, but the program lacks the part cqrsflow.Tenants")
 		return nil, &DeniedError{Detail: "This system has no tenants."}
 	}
 
-	if !hasName || named == caller.Tenant {
+	if !isRequested || requestedTenant == caller.Tenant {
 		return ctx, nil
 	}
 
@@ -125,16 +128,16 @@ func (s *Service) EnterTenant(ctx context.Context, origin Origin, named string, 
 		}
 	}
 
-	if err := event.CheckTenant(named); err != nil {
+	if err := event.CheckTenant(requestedTenant); err != nil {
 		return nil, invalidArgument(argumentTenant, "%s",
 			strings.TrimPrefix(err.Error(), event.ErrInvalid.Error()+": "))
 	}
 
-	return principal.WithTenant(ctx, named), nil
+	return principal.WithTenant(ctx, requestedTenant), nil
 }
 
-// CheckCommand denies a command that the caller may not send in any state. The processor checks the permission for the
-// current state.
+// CheckCommand denies a command that the caller may not send in any state. This is only an early check: the processor
+// later checks the permission against the stream's current state.
 func (s *Service) CheckCommand(ctx context.Context, origin Origin, command string) error {
 	if !s.HasPolicies() {
 		return nil
@@ -161,7 +164,8 @@ func (s *Service) visibleOwner(ctx context.Context, origin Origin, action string
 		return caller.ID, nil
 	}
 
-	policyID := s.cfg.Access.DeniedBy(caller, action, caller.Kind == principal.User)
+	forOwnRows := caller.Kind == principal.User
+	policyID := s.cfg.Access.DeniedBy(caller, action, forOwnRows)
 	return "", s.denyRead(ctx, origin, action, policyID)
 }
 
@@ -233,12 +237,13 @@ func (s *Service) CanSeeHistory(ctx context.Context, stream Stream) (bool, error
 	return scope == policy.All, nil
 }
 
-// CanSeeSubject reports whether the caller may know the subject of the transaction that appended an event. That is the
-// case if the event is in the subject's stream, if the caller sent the transaction, or if the caller may read the
-// subject. CanSeeSubject loads no state, so it ignores an owner that only the state names.
-func (s *Service) CanSeeSubject(ctx context.Context, e *event.Envelope) bool {
-	subject := e.Transaction
-	isInSubject := subject.Aggregate == e.Aggregate && subject.Stream == e.Stream
+// CanSeeSubject reports whether the caller may know the subject of the transaction that appended an event. The subject
+// is the stream to which the transaction was sent. The caller may know it if the event is in the subject's stream, if
+// the caller sent the transaction, or if the caller may read the subject. CanSeeSubject loads no state, so it ignores
+// an owner that only the state names.
+func (s *Service) CanSeeSubject(ctx context.Context, envelope *event.Envelope) bool {
+	subject := envelope.Transaction
+	isInSubject := subject.Aggregate == envelope.Aggregate && subject.Stream == envelope.Stream
 	if !s.HasPolicies() || isInSubject {
 		return true
 	}
@@ -248,7 +253,7 @@ func (s *Service) CanSeeSubject(ctx context.Context, e *event.Envelope) bool {
 		return false
 	}
 
-	isSender := e.Principal == typ.Caller(principal.FromContext(ctx)).String()
+	isSender := envelope.Principal == typ.Caller(principal.FromContext(ctx)).String()
 	return isSender || s.CanSee(ctx, Stream{Type: typ, ID: subject.Stream}, Read, typ.Initial())
 }
 
@@ -286,7 +291,8 @@ func (s *Service) visibleHistories(ctx context.Context, origin Origin) ([]string
 
 // denyAllRows logs and returns the denial of an action that needs the rows of all owners.
 func (s *Service) denyAllRows(ctx context.Context, origin Origin, action string) error {
-	policyID := s.cfg.Access.DeniedBy(s.callerFor(ctx, action), action, false)
+	const forOwnRows = false
+	policyID := s.cfg.Access.DeniedBy(s.callerFor(ctx, action), action, forOwnRows)
 	return s.denyRead(ctx, origin, action, policyID)
 }
 

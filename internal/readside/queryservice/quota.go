@@ -9,56 +9,58 @@ import (
 
 // callerQuota limits the concurrent reads of each caller. It is safe for concurrent use.
 type callerQuota struct {
-	limit int
+	limit int // the number of concurrent reads per caller
 
 	mu     sync.Mutex
-	shares map[string]*share
+	shares map[string]*share // by caller; only for callers with running or waiting reads
 }
 
-// share has a slot for each running read of one caller. users counts both running and waiting reads.
+// share is the quota of one caller.
 type share struct {
-	slots chan struct{}
-	users int
+	slots chan struct{} // contains one element for each running read
+	reads int           // the number of running and waiting reads
 }
 
 func newCallerQuota(limit int) *callerQuota {
 	return &callerQuota{limit: max(1, limit), shares: map[string]*share{}}
 }
 
-// acquire waits for one of the key's slots. The empty key has no limit.
+// acquire waits for a free slot of the caller that the key identifies. The empty key has no limit.
 func (q *callerQuota) acquire(ctx context.Context, key string) (release func(), err error) {
 	if key == "" {
 		return func() {}, nil
 	}
 
-	s := q.addUsers(key, 1)
+	callerShare := q.addReads(key, 1)
 	select {
-	case s.slots <- struct{}{}:
+	case callerShare.slots <- struct{}{}:
 		return func() {
-			<-s.slots
-			q.addUsers(key, -1)
+			<-callerShare.slots
+			q.addReads(key, -1)
 		}, nil
 	case <-ctx.Done():
-		q.addUsers(key, -1)
+		q.addReads(key, -1)
 		return nil, ctx.Err()
 	}
 }
 
-func (q *callerQuota) addUsers(key string, n int) *share {
+// addReads changes the number of a caller's reads, and returns the caller's share. It creates the share for the first
+// read, and removes it after the last read.
+func (q *callerQuota) addReads(key string, delta int) *share {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	s := q.shares[key]
-	if s == nil {
-		s = &share{slots: make(chan struct{}, q.limit)}
-		q.shares[key] = s
+	callerShare := q.shares[key]
+	if callerShare == nil {
+		callerShare = &share{slots: make(chan struct{}, q.limit)}
+		q.shares[key] = callerShare
 	}
 
-	s.users += n
-	if s.users == 0 {
+	callerShare.reads += delta
+	if callerShare.reads == 0 {
 		delete(q.shares, key)
 	}
 
-	return s
+	return callerShare
 }
 
 // exemptKey marks a context whose reads are not limited by quotas.

@@ -54,7 +54,7 @@ type Config struct {
 	Lists []List
 	// CustomQueries are the queries that the application defines.
 	CustomQueries []CustomQuery
-	// Progress contains every read model that can be read, by the name of its projection.
+	// Progress contains the progress of every read model that can be queried, by the name of its projection.
 	Progress map[string]readstore.Progress
 	// Connections is the size of the PostgreSQL pool. A caller may use a quarter of the pool, and a tenant at most
 	// half. Zero means no limits.
@@ -82,12 +82,15 @@ type Service struct {
 	waits tenantWaits
 }
 
+// callerShareDivisor limits one caller to a quarter of the connections.
+const callerShareDivisor = 4
+
 // New returns a Service.
 func New(cfg Config) *Service {
 	return &Service{
 		cfg:           cfg,
 		tenantActions: findTenantActions(cfg),
-		callerReads:   newCallerQuota(cfg.Connections / 4),
+		callerReads:   newCallerQuota(cfg.Connections / callerShareDivisor),
 		tenantReads:   newTenantQuota(cfg.Connections),
 	}
 }
@@ -109,7 +112,7 @@ type Request struct {
 	Origin Origin
 	// After are the positions that the read model must reach before it is read.
 	After []event.Position
-	// Timeout limits the wait for After. The default is DefaultWait, and the maximum is MaxWait.
+	// Timeout limits the wait for these positions. The default is DefaultWait, and the maximum is MaxWait.
 	Timeout time.Duration
 	// Live is set if the query is one run of a live query.
 	Live LiveRun
@@ -134,10 +137,12 @@ type Observer interface {
 
 // LiveRun is one run of a live query.
 type LiveRun interface {
-	// WaitForTurn is called before the run reads a model. A run that holds one of the Turns is exempt from the quotas.
+	// WaitForTurn is called before the run accesses a read model. A run that holds a turn (see Turns) is exempt from
+	// the quotas.
 	WaitForTurn(ctx context.Context, model readstore.Model) (holdsTurn bool, err error)
 }
 
+// markStale notifies the Observer, if there is one, that the result lacks dead-lettered events.
 func (r Request) markStale() {
 	if r.Observer != nil {
 		r.Observer.Stale()

@@ -6,13 +6,13 @@ import (
 	"sync"
 )
 
-// tenantQuota divides a number of slots among tenants. A tenant gets a slot only while it holds fewer slots than are
-// free, so it can use half of the slots that the other tenants leave. With a fixed half, two tenants could take all
-// slots. It is safe for concurrent use.
+// tenantQuota divides a number of slots among tenants. A tenant gets another slot only while it holds fewer slots than
+// are free. Each tenant can therefore use half of the slots that the other tenants leave. If the limit were half of all
+// slots, two tenants could take every slot. A tenantQuota is safe for concurrent use.
 type tenantQuota struct {
 	mu   sync.Mutex
-	free int
-	used map[string]int
+	free int            // the number of unused slots
+	used map[string]int // the number of slots that each tenant holds
 	// waiting contains the requests in the order of their arrival.
 	waiting []*slotRequest
 }
@@ -43,6 +43,7 @@ func (q *tenantQuota) acquire(ctx context.Context, tenant string) (release func(
 	}
 }
 
+// request creates a request for a slot. It grants the request at once if possible, and queues it otherwise.
 func (q *tenantQuota) request(tenant string) *slotRequest {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -54,19 +55,20 @@ func (q *tenantQuota) request(tenant string) *slotRequest {
 	return r
 }
 
-// release withdraws a request that is still waiting, or else passes its slot to the next request.
-func (q *tenantQuota) release(r *slotRequest) {
+// release withdraws a request that is still waiting, or frees the slot of a granted request. A freed slot goes to the
+// first waiting request whose tenant is within its share.
+func (q *tenantQuota) release(released *slotRequest) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if i := slices.Index(q.waiting, r); i >= 0 {
+	if i := slices.Index(q.waiting, released); i >= 0 {
 		q.waiting = slices.Delete(q.waiting, i, i+1)
 		return
 	}
 
 	q.free++
-	q.used[r.tenant]--
-	if q.used[r.tenant] == 0 {
-		delete(q.used, r.tenant)
+	q.used[released.tenant]--
+	if q.used[released.tenant] == 0 {
+		delete(q.used, released.tenant)
 	}
 
 	remaining := q.waiting[:0]

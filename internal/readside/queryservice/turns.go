@@ -9,14 +9,18 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
-// Turns limits the live queries that are run again at the same time. Callers and tenants take turns, so that a caller
-// with many slow queries does not hold up the others. It is safe for concurrent use.
+// Turns limits the live queries that are run again at the same time. A turn is the permission for one run. Each caller
+// and each tenant gets only a share of the turns, so that a caller with many slow queries does not hold up the others.
+// It is safe for concurrent use.
 type Turns struct {
-	all     *semaphore.Weighted
+	// all limits the total number of turns.
+	all *semaphore.Weighted
+	// tenants divides the turns among the tenants.
 	tenants *tenantQuota
-	// callers limits each caller without a tenant. members limits each caller within a tenant, to half of the tenant's
-	// largest share.
-	callers, members *callerQuota
+	// callers limits each caller without a tenant to all turns but one.
+	callers *callerQuota
+	// members limits each caller within a tenant to a quarter of the turns, which is half of a tenant's largest share.
+	members *callerQuota
 }
 
 // maxRest limits the pause after a turn.
@@ -32,8 +36,9 @@ func NewTurns(n int) *Turns {
 	}
 }
 
-// Take waits for a turn of the principal in ctx. After end is called, the turn stays unused for as long as it was in
-// use, up to maxRest. That leaves time for the rest of the system, no matter how many live queries are due.
+// Take waits for a turn of the principal in ctx. Call the returned function to end the turn. The turn then stays unused
+// for as long as it was in use, up to maxRest. That leaves time for the rest of the system, no matter how many live
+// queries are due.
 func (t *Turns) Take(ctx context.Context) (end func(), err error) {
 	tenant := principal.Tenant(ctx)
 	callers := t.callers

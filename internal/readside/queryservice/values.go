@@ -51,8 +51,8 @@ func isDigits(text string, maxDigits int) bool {
 	return text != "" && len(text) <= maxDigits && strings.Trim(text, "0123456789") == ""
 }
 
-// parseInteger parses a whole number in the range of any protobuf type. It returns the number without leading zeros,
-// as JSON contains it.
+// parseInteger parses a whole number in the range of any protobuf type. It returns the number as it appears in JSON,
+// without leading zeros.
 func parseInteger(text string) (string, error) {
 	const maxDigits = 20
 	if !isDigits(strings.TrimPrefix(text, "-"), maxDigits) {
@@ -94,8 +94,8 @@ func ParseTime(text string) (t time.Time, ok bool) {
 	return t, err == nil && !t.IsZero() && t.Year() >= 1 && t.Year() <= 9999
 }
 
-// parseTimeSpan returns the inclusive start and the exclusive end of a date or a time. A time lasts one microsecond,
-// which is the precision of the read models.
+// parseTimeSpan returns the inclusive start and the exclusive end of a date or a time. The span of a date is the whole
+// day. The span of a time is one microsecond, which is the precision of the read models.
 func parseTimeSpan(text string) (start, end time.Time, err error) {
 	if day, err := time.Parse(time.DateOnly, text); err == nil && day.Year() >= 1 {
 		return day, day.AddDate(0, 0, 1), nil

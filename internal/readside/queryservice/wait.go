@@ -19,7 +19,8 @@ const (
 	DefaultWait = 10 * time.Second
 	// MaxWait is the longest time that a query waits for positions.
 	MaxWait = 60 * time.Second
-	// MinWait is long enough to find out that a read model has already reached the positions.
+	// MinWait is the shortest useful timeout. It is just long enough to find out that a read model has already reached
+	// the positions.
 	MinWait = 100 * time.Millisecond
 	// ReadTimeout limits how long a query reads after it has waited for positions.
 	ReadTimeout = 15 * time.Second
@@ -82,9 +83,9 @@ func positionsOf(model readstore.Model, positions []event.Position) []event.Posi
 
 // waitForPositions waits until a read model has reached the request's positions, and returns its current positions.
 //
-// If the tenant has too many waiting queries, the query waits only for MinWait. It is not rejected, because one user
-// could then make the reads of a whole tenant fail. Live queries have separate limits, and the application's reads have
-// no limits.
+// If the tenant has too many waiting queries, the query waits only for MinWait. The query is not rejected, because one
+// user with many waiting queries could then make the reads of a whole tenant fail. Live queries have separate limits,
+// and the application's reads have no limits.
 func (s *Service) waitForPositions(ctx context.Context, req Request, model readstore.Model) ([]event.Position, error) {
 	if err := s.checkPositions(req.After); err != nil {
 		return nil, err
@@ -147,15 +148,15 @@ type tenantWaits struct {
 	counts map[string]int
 }
 
-// add changes a tenant's count, and returns the new count.
-func (w *tenantWaits) add(tenant string, n int) int {
+// add changes a tenant's count by delta, and returns the new count.
+func (w *tenantWaits) add(tenant string, delta int) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.counts == nil {
 		w.counts = map[string]int{}
 	}
 
-	count := w.counts[tenant] + n
+	count := w.counts[tenant] + delta
 	w.counts[tenant] = count
 	if count == 0 {
 		delete(w.counts, tenant)

@@ -23,8 +23,9 @@ type At struct {
 	EffectiveAt time.Time
 }
 
-// addConditions limits the events to read. Within a stream, recorded times never decrease, so that they select a
-// prefix, as versions do. Effective times can decrease, so that every event has to be checked.
+// addConditions limits the events to read. Within a stream, recorded times never decrease, so a recorded time selects
+// the first events of the stream, as a version does. Effective times can decrease, so all events are read, and the
+// method includes checks each of them.
 func (a At) addConditions(w *where) {
 	switch {
 	case a.Version > 0:
@@ -34,6 +35,7 @@ func (a At) addConditions(w *where) {
 	}
 }
 
+// includes reports whether an event had happened by EffectiveAt. It is true if EffectiveAt is not set.
 func (a At) includes(e *event.Envelope) bool {
 	return a.EffectiveAt.IsZero() || !e.Time.After(a.EffectiveAt)
 }
@@ -101,7 +103,7 @@ func (h *History) State(
 
 		lastVersion = envelope.Version
 		if !at.includes(&envelope) {
-			// without the first event, later events would produce an impossible state
+			// Without the first event, later events would produce an impossible state
 			if lastVersion == 1 && !typ.AnyFirst {
 				return aggregates.Snapshot{}, fmt.Errorf("%s: %w", action, query.ErrNotYet)
 			}
@@ -133,6 +135,7 @@ func (h *History) State(
 		return snapshot, nil
 	}
 
+	// No event was read. Either the stream does not exist, or it was created after RecordedAt.
 	if lastVersion == 0 {
 		created, err := h.createdAt(ctx, address)
 		if err != nil {
@@ -140,7 +143,8 @@ func (h *History) State(
 		}
 
 		if at.RecordedAt.IsZero() || !created.After(at.RecordedAt) {
-			// The query above would have returned the first event, so the event has arrived only since then.
+			// The first event matches the query above, but that query did not return it. The stream was therefore
+			// created only after that query had run.
 			return aggregates.Snapshot{}, notFound(aggregate, stream)
 		}
 	}

@@ -35,7 +35,7 @@ func (c Condition) add(clause *where) {
 	}
 
 	if c.Negated {
-		// NOT would also exclude the rows for which the comparison is NULL.
+		// IS NOT TRUE also selects the rows for which the comparison is NULL. A plain NOT would exclude them.
 		negation := "(" + strings.Join(clause.conditions[first:], " AND ") + ") IS NOT TRUE"
 		clause.conditions = append(clause.conditions[:first], negation)
 	}
@@ -69,8 +69,8 @@ func (c Condition) addComparison(clause *where) {
 		return
 	}
 
-	// PostgreSQL treats IN with one value as =, for which the index returns the rows in order. An array would need a
-	// sort.
+	// Use IN instead of "= ANY (array)". PostgreSQL treats IN with one value as =, and then reads the rows from the
+	// index in sorted order. With an array, it would have to sort them.
 	operator := c.Compare
 	if operator == "=" {
 		operator = "IN"
@@ -88,6 +88,7 @@ func (c Condition) addComparison(clause *where) {
 	column, cast := field.SQL()
 	switch field.Kind {
 	case listing.Text:
+		// The index contains only the beginning of the text. Compare that first, and the full text below.
 		compare(column, "left(?, "+listing.PrefixLength+")")
 		column = field.UntruncatedSQL()
 	case listing.Float:
@@ -99,7 +100,8 @@ func (c Condition) addComparison(clause *where) {
 	compare(column, "?::text::"+cast)
 }
 
-// addCaseless adds the condition for a text that ignores case. Only a field that is not repeated has an index for it.
+// addCaseless adds the condition for a text that ignores case. An index supports this condition only if the field is
+// not repeated.
 func (c Condition) addCaseless(clause *where) {
 	wanted := make([]string, len(c.Values))
 	for i, v := range c.Values {

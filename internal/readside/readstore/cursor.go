@@ -24,7 +24,7 @@ import (
 // neither repeat nor skip a row whose sort key is unchanged, even with concurrent writes. Callers must treat the text
 // form as opaque.
 type cursor struct {
-	// Query ties the cursor to its filters and its order.
+	// Query is the fingerprint of the filters and the order. The cursor is valid only for that query.
 	Query uint32 `json:"q"`
 	Key   string `json:"k"`
 	ID    string `json:"i"`
@@ -33,6 +33,7 @@ type cursor struct {
 // maxCursor limits the size of a cursor, in bytes. The longest key and ID fit easily.
 const maxCursor = 1 << 10
 
+// String returns the text form that callers receive.
 func (c cursor) String() string {
 	b, _ := json.Marshal(c) // cannot fail: strings and a number
 	return base64.RawURLEncoding.EncodeToString(b)
@@ -72,8 +73,9 @@ func fingerprint(parts ...any) uint32 {
 
 // sortKey is a column that a list can be sorted by. Ties are broken by ID, in the same direction.
 type sortKey struct {
+	// column is the SQL expression to sort by.
 	column string
-	// cast is the SQL type to which a cursor's text is cast.
+	// cast is the SQL type to which a cursor's text is cast. It is empty if the rows are sorted by ID alone.
 	cast string
 }
 
@@ -116,7 +118,7 @@ var (
 	floatPattern   = regexp.MustCompile(`^(-?[0-9]{1,20}(\.[0-9]{1,20})?(e[-+][0-9]{1,3})?|NaN|-?Infinity)$`)
 )
 
-// BadSortError means that a list does not have the sort order. It wraps event.ErrInvalid.
+// BadSortError means that a list cannot be sorted in the requested order. It wraps event.ErrInvalid.
 type BadSortError struct {
 	Sort string
 	// Allowed contains the valid names. Each may have a leading "-" for descending order.
@@ -138,6 +140,7 @@ type order struct {
 	desc bool
 }
 
+// parseSort parses the name of a sort key, with a leading "-" for descending order.
 func parseSort(text string, keys map[string]sortKey) (order, error) {
 	name, desc := strings.CutPrefix(text, "-")
 	key, ok := keys[name]
@@ -177,12 +180,14 @@ func (o order) addAfterCursor(c cursor, id string, w *where) {
 	w.add(fmt.Sprintf("(%s, %s) %s (?::text::%s, ?)", o.key.column, id, op, o.key.cast), c.Key, c.ID)
 }
 
-// where collects conditions and their arguments. In a condition, each ? stands for the next argument.
+// where collects the conditions of an SQL WHERE clause, and their arguments. In a condition, each ? stands for the next
+// argument.
 type where struct {
 	conditions []string
 	args       []any
 }
 
+// add adds a condition, and replaces each ? by the numbered placeholder of an argument.
 func (w *where) add(condition string, args ...any) {
 	for _, a := range args {
 		condition = strings.Replace(condition, "?", w.arg(a), 1)
@@ -197,6 +202,7 @@ func (w *where) arg(a any) string {
 	return fmt.Sprintf("$%d", len(w.args))
 }
 
+// String returns the WHERE clause, or "" if there are no conditions.
 func (w *where) String() string {
 	if len(w.conditions) == 0 {
 		return ""
@@ -216,13 +222,13 @@ type Page[T any] struct {
 // cursor marks the last page.
 const PageBytes = 1 << 20
 
-// collect reads a page from the rows of a query with a limit of limit+1, and reports whether there are more. size
-// returns the bytes of an item.
+// collect reads a page of at most limit items, and reports whether more items follow. To detect that, the query must
+// request limit+1 rows. sizeOf returns the size of an item in bytes.
 func collect[T any](
 	rows pgx.Rows,
 	limit int,
 	scan pgx.RowToFunc[T],
-	size func(*T) int,
+	sizeOf func(*T) int,
 ) (items []T, more bool, err error) {
 	defer rows.Close()
 	for bytes := 0; rows.Next(); {
@@ -235,7 +241,7 @@ func collect[T any](
 			return nil, false, err
 		}
 
-		bytes += size(&item)
+		bytes += sizeOf(&item)
 		if bytes > PageBytes && len(items) > 0 {
 			return items, true, nil
 		}
@@ -246,32 +252,36 @@ func collect[T any](
 	return items, false, rows.Err()
 }
 
-// newPage returns a page with the first limit rows, and a cursor if there are more.
-func newPage[T any](rows []T, limit int, query uint32, last func(T) (key, id string)) Page[T] {
+// newPage returns a page with the first limit rows, and a cursor if there are more rows. keyOf returns the sort key and
+// the ID of a row.
+func newPage[T any](rows []T, limit int, queryHash uint32, keyOf func(T) (key, id string)) Page[T] {
 	if len(rows) <= limit {
 		return Page[T]{Items: rows}
 	}
 
 	rows = rows[:limit]
-	key, id := last(rows[limit-1])
-	return Page[T]{Items: rows, Cursor: cursor{Query: query, Key: key, ID: id}.String()}
+	key, id := keyOf(rows[limit-1])
+	return Page[T]{Items: rows, Cursor: cursor{Query: queryHash, Key: key, ID: id}.String()}
 }
 
 // Latest is a query for a page of rows, latest first.
 type Latest[T any] struct {
-	// Select is the statement without a WHERE clause. Time and ID are the columns to sort by, and Key returns their
-	// values in a row.
-	Select, Time, ID string
-	Key              func(T) (time.Time, string)
-	Scan             pgx.RowToFunc[T]
+	// Select is the statement without a WHERE clause.
+	Select string
+	// Time and ID are the columns to sort by.
+	Time, ID string
+	// Key returns the values of these two columns in a row.
+	Key func(T) (time.Time, string)
+	// Scan reads a row.
+	Scan pgx.RowToFunc[T]
 	// Where is a condition with a ? for each of Args; empty for none.
 	Where string
 	Args  []any
 }
 
-// Page returns the page after a cursor, or the first page if after is empty. It returns ErrBadCursor for a cursor
+// Page returns the page after a cursor, or the first page if the cursor is empty. It returns ErrBadCursor for a cursor
 // from another query.
-func (l Latest[T]) Page(ctx context.Context, pool pgschema.DB, after string, limit int) (Page[T], error) {
+func (l Latest[T]) Page(ctx context.Context, pool pgschema.DB, cursorText string, limit int) (Page[T], error) {
 	sortOrder := order{key: sortKey{column: l.Time, cast: "timestamptz"}, desc: true}
 	queryHash := fingerprint(append([]any{l.Select}, l.Args...)...)
 	var clause where
@@ -279,8 +289,8 @@ func (l Latest[T]) Page(ctx context.Context, pool pgschema.DB, after string, lim
 		clause.add(l.Where, l.Args...)
 	}
 
-	if after != "" {
-		c, err := parseCursor(after, queryHash, sortOrder.key)
+	if cursorText != "" {
+		c, err := parseCursor(cursorText, queryHash, sortOrder.key)
 		if err != nil {
 			return Page[T]{}, err
 		}

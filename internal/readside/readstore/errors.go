@@ -14,8 +14,8 @@ var (
 	ErrBadCursor = fmt.Errorf("%w: the cursor does not belong to this query", event.ErrMalformed)
 )
 
-// undefinedColumn is the SQLSTATE for a column that the view does not have, because the version with that column is
-// still being filled.
+// undefinedColumn is the SQLSTATE for a missing column. It occurs when a query needs a column of a new version of a
+// read model, and that version is still being filled.
 const undefinedColumn = "42703"
 
 // StoreError assigns a category to an error of PostgreSQL or the network, and prefixes it with the action that failed.
@@ -30,7 +30,7 @@ func StoreError(ctx context.Context, action string, err error) error {
 		return fmt.Errorf("%s: %w", action, cause)
 	}
 
-	// Missing tables, or a missing database, may exist at the next attempt.
+	// A missing table or database counts as temporary, because it may have been created by the next attempt.
 	code := pgerror.Code(err)
 	if pgerror.Unreachable(err) || pgerror.Transient(code) || pgerror.Conflict(code) || pgerror.Missing(code) {
 		return fmt.Errorf("%s: %w: %w", action, event.ErrUnavailable, err)

@@ -17,8 +17,9 @@ import (
 const otherSchemaSQL = `SELECT version FROM {meta}.versions
 	WHERE projection = '%s' AND state = 'active' AND schema_version <> %d`
 
-// CheckFields returns event.ErrUnavailable if a filter uses a field that the active version of the list does not have
-// in the same form, as during the rebuild after a rename. Every row would otherwise seem to have the zero value.
+// CheckFields returns event.ErrUnavailable if a filter uses a field that is missing or different in the active version
+// of the list. That happens while the list is rebuilt after a field was renamed. Without this check, the field would
+// seem to have the zero value in every row.
 func (s *States) CheckFields(ctx context.Context, filter StateFilter) error {
 	if len(s.fieldsOf(filter)) == 0 {
 		return nil
@@ -42,7 +43,8 @@ func (s *States) readChecked(
 		return found, s.wrapError(err)
 	}
 
-	// The version is read first. Otherwise, a switch between the two statements would approve the old version's rows.
+	// The version is read first. Otherwise, a rebuild could finish between the two statements, and rows of the old
+	// version would pass the check of the new version.
 	var batch pgx.Batch
 	var versions []int
 	batch.Queue(s.pool.SQL(s.otherSchema)).Query(func(rows pgx.Rows) (err error) {

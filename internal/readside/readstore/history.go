@@ -107,22 +107,25 @@ func (h *History) LastPage(
 	return events[len(events)-1].Version - 1, nil
 }
 
+// eventBytes returns the size that an event adds to a page (see PageBytes).
 func eventBytes(e *Event) int { return len(e.Data) }
 
-func (h *History) scanEvent(row pgx.CollectableRow) (e Event, err error) {
-	if err := scanEnvelope(row, &e.Envelope); err != nil {
-		return e, err
+// scanEvent reads a row of eventSelect, and decodes the event. A decoding error is stored in Event.Err.
+func (h *History) scanEvent(row pgx.CollectableRow) (scanned Event, err error) {
+	if err := scanEnvelope(row, &scanned.Envelope); err != nil {
+		return scanned, err
 	}
 
-	typ, err := h.typeByName(e.Aggregate)
+	typ, err := h.typeByName(scanned.Aggregate)
 	if err != nil {
-		return e, err
+		return scanned, err
 	}
 
-	e.Body, e.Err = typ.Codec.DecodeEvent(&e.Envelope)
-	return e, nil
+	scanned.Body, scanned.Err = typ.Codec.DecodeEvent(&scanned.Envelope)
+	return scanned, nil
 }
 
+// scanEnvelope reads a row of eventSelect.
 func scanEnvelope(row pgx.CollectableRow, e *event.Envelope) error {
 	err := row.Scan(&e.Aggregate, &e.Stream, &e.Version, &e.Type, &e.Time, &e.RecordedTime, &e.ContentType, &e.Data,
 		&e.CausationID, &e.CorrelationID, &e.TraceParent, &e.Principal, &e.CommandOffset, &e.LastOfCommand,
@@ -146,13 +149,13 @@ func (h *History) resolveStream(
 	aggregate string,
 	stream event.StreamID,
 ) (*aggregates.Type, event.Address, error) {
-	t, err := h.typeByName(aggregate)
+	typ, err := h.typeByName(aggregate)
 	if err != nil {
 		return nil, event.Address{}, err
 	}
 
-	tenant, err := t.Tenant(ctx)
-	return t, t.At(tenant, stream), err
+	tenant, err := typ.Tenant(ctx)
+	return typ, typ.At(tenant, stream), err
 }
 
 // whereStream selects the events or outcomes of a stream.
@@ -180,16 +183,16 @@ func notFound(aggregate string, stream event.StreamID) error {
 }
 
 // outcomeSQL selects one outcome of a command ID, which can have several outcomes, even of different principals. It
-// prefers the caller's outcomes. Among these, it prefers the first accepted outcome, which is not a replay and has the
-// events. If no attempt was accepted, it selects the last attempt.
+// prefers the caller's outcomes. Among these, it prefers the first accepted outcome, because only that outcome is not a
+// repeated response and contains the events. If no attempt was accepted, it selects the last attempt.
 const outcomeSQL = outcomeSelect + whereStream + `AND command_id = $6
 ORDER BY coalesce(principal, '') = $5 DESC, kind = $4 DESC, replayed,
 	CASE WHEN kind = $4 THEN command_offset ELSE -command_offset END
 LIMIT 1`
 
 // Outcome returns the outcome of a command, without State, Digest and Offset, or event.ErrNotFound. If there were
-// several attempts with the same ID, it returns the accepted attempt, or else the last attempt. Attempts of the
-// principal caller, such as "user:u-1", take precedence over the attempts of other principals.
+// several attempts with the same ID, it returns the accepted attempt, or else the last attempt. The caller is a
+// principal, such as "user:u-1". The caller's attempts take precedence over the attempts of other principals.
 func (h *History) Outcome(
 	ctx context.Context,
 	aggregate string,
@@ -215,6 +218,7 @@ func (h *History) Outcome(
 	return outcomes[0], nil
 }
 
+// scanOutcome reads a row of outcomeSelect.
 func scanOutcome(row pgx.CollectableRow) (outcome event.Outcome, err error) {
 	var kind int16
 	var position string

@@ -8,7 +8,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
-// This file contains the methods that a search index needs to find streams instead of PostgreSQL.
+// This file contains the methods for searches that use a search index. The index finds the IDs of the streams, and
+// PostgreSQL supplies their rows.
 
 // Source returns the definition of the list and its database.
 func (s *States) Source() (*listing.List, pgschema.DB) { return s.list, s.pool }
@@ -16,13 +17,15 @@ func (s *States) Source() (*listing.List, pgschema.DB) { return s.list, s.pool }
 // Hit is a stream that a search index has found. Key is the index's sort key for the stream.
 type Hit struct{ ID, Key string }
 
+// searchHash returns the fingerprint for the cursors of a search index. It differs from the fingerprint that List uses,
+// so a cursor shows which store has served the first page.
 func (s *States) searchHash(tenant string, f StateFilter) uint32 {
 	_, parts := s.conditions(tenant, f)
 	return fingerprint(append(parts, f.Sort, "index")...)
 }
 
 // ParseIndexCursor validates the sort order of a filter, and returns the Key of the last hit before the filter's
-// cursor. fromIndex is false unless Rows has returned the cursor for the same filter.
+// cursor. fromIndex reports whether States.Rows has created the cursor, for the same filter.
 func (s *States) ParseIndexCursor(tenant string, filter StateFilter) (key string, fromIndex bool, err error) {
 	if filter.Sort != "" {
 		if _, err := parseSort(filter.Sort, s.sortKeys); err != nil {
@@ -34,7 +37,8 @@ func (s *States) ParseIndexCursor(tenant string, filter StateFilter) (key string
 	return after.Key, cursorErr == nil, nil
 }
 
-// Rows returns a page with the rows of the hits. If another page follows, there must be more hits than filter.Limit.
+// Rows returns a page with the rows of the hits. To indicate that another page follows, pass more hits than
+// filter.Limit.
 func (s *States) Rows(ctx context.Context, tenant string, filter StateFilter, hits []Hit) (Page[State], error) {
 	var result Page[State]
 	ids := make([]string, min(len(hits), filter.Limit))
@@ -42,7 +46,7 @@ func (s *States) Rows(ctx context.Context, tenant string, filter StateFilter, hi
 		ids[i] = hits[i].ID
 	}
 
-	// The owner of a row may have changed since the row was indexed.
+	// Check the owner again, because it may have changed since the row was indexed.
 	rows, err := s.read(ctx, sortKey{},
 		`WHERE id = ANY($1) AND ($2 = '' OR owner = $2) AND tenant = $3 ORDER BY array_position($1, id)`,
 		ids, filter.Owner, tenant)

@@ -15,13 +15,15 @@ import (
 
 // Operation is a query.Spec with its Go type erased, as the API serves it.
 type Operation struct {
+	// Path, Model, Owned, Summary and Params are copied from the query.Spec, which documents them.
 	Path    string
 	Model   string
 	Owned   bool
 	Summary string
 	Params  map[string]string
 	// Type is the type of the response.
-	Type   reflect.Type
+	Type reflect.Type
+	// handle calls the Spec's Handle. It is nil if the Spec has none.
 	handle func(context.Context, *query.Request) (any, error)
 }
 
@@ -48,6 +50,7 @@ func (o Operation) HasHandler() bool { return o.handle != nil }
 // Run calls the handler in a read-only transaction, which it stores in r.Tx. In this transaction, the views contain
 // only the rows of r.Tenant.
 func (o Operation) Run(ctx context.Context, pool pgschema.DB, r *query.Request) (response any, err error) {
+	// Put the schema of the views first in the search path, so that the handler can use unqualified names.
 	begin := pool.SQL(`BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY;
 		SELECT set_config('search_path', concat_ws(', ', '{views}', nullif(current_setting('search_path'), '')), true)`)
 	if r.Tenant != "" {

@@ -7,6 +7,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
+// outcomeSelect selects the columns that scanOutcome reads. The column "parked" means dead-lettered.
 const outcomeSelect = `
 SELECT aggregate, stream, command_id, kind, coalesce(code, ''), coalesce(message, ''), fields, version, events,
        coalesce(position, ''), replayed, coalesce(correlation_id, ''), coalesce(principal, ''), recorded_time,
@@ -14,6 +15,7 @@ SELECT aggregate, stream, command_id, kind, coalesce(code, ''), coalesce(message
        boundary
 FROM {views}.all_history_outcomes `
 
+// outcomesSQL is the statement of History.Outcomes. Kind 1 is event.Accepted.
 const outcomesSQL = outcomeSelect + whereStream + `
 AND ($6::smallint[] IS NULL OR kind = ANY ($6)) AND command_offset < $4
 AND ($7 = '' OR principal = $7 OR kind = 1 AND events <> '[]')
@@ -23,17 +25,17 @@ ORDER BY command_offset DESC LIMIT $5`
 // kinds is not empty, it returns only outcomes of these kinds. A command that was sent several times has one outcome
 // for each attempt. The query scans all of the stream's commands that have such outcomes.
 //
-// Only outcomes with a CommandOffset less than before are returned. more reports whether there are earlier outcomes for
-// a next page.
+// Only outcomes with a CommandOffset less than beforeOffset are returned. The result "more" reports whether there are
+// earlier outcomes for a next page.
 //
-// If sender is not empty, commands that appended no events are returned only if they have that principal, such as
-// "user:u-1".
+// If sender is not empty, commands that appended no events are returned only if that principal has sent them. An
+// example of a sender is "user:u-1".
 func (h *History) Outcomes(
 	ctx context.Context,
 	aggregate string,
 	stream event.StreamID,
 	kinds []event.Kind,
-	before int64,
+	beforeOffset int64,
 	limit int,
 	sender string,
 ) (outcomes []event.Outcome, more bool, err error) {
@@ -47,7 +49,8 @@ func (h *History) Outcomes(
 		kindNumbers = append(kindNumbers, int16(kind))
 	}
 
-	rows, _ := h.pool.Query(ctx, outcomesSQL, aggregate, string(stream), address.Tenant, before, limit+1, kindNumbers,
+	rows, _ := h.pool.Query(ctx, outcomesSQL, aggregate, string(stream), address.Tenant, beforeOffset, limit+1,
+		kindNumbers,
 		sender)
 	outcomes, more, err = collect(rows, limit, scanOutcome, outcomeBytes)
 	if err != nil {
@@ -57,15 +60,16 @@ func (h *History) Outcomes(
 	return outcomes, more, nil
 }
 
-func outcomeBytes(o *event.Outcome) int {
-	n := len(o.Message)
-	for _, f := range o.Fields {
-		n += len(f.Field) + len(f.Message)
+// outcomeBytes estimates the size that an outcome adds to a page (see PageBytes).
+func outcomeBytes(outcome *event.Outcome) int {
+	size := len(outcome.Message)
+	for _, field := range outcome.Fields {
+		size += len(field.Field) + len(field.Message)
 	}
 
-	for _, e := range o.Events {
-		n += len(e.Type) + len(e.Aggregate) + len(e.Stream)
+	for _, ref := range outcome.Events {
+		size += len(ref.Type) + len(ref.Aggregate) + len(ref.Stream)
 	}
 
-	return n
+	return size
 }

@@ -15,12 +15,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
+// relatedSQL selects the events with the correlation ID or command ID $1 that follow the cursor ($3 to $6).
 const relatedSQL = eventSelect + `
 WHERE (correlation_id = $1 OR causation_id = $1) AND aggregate = ANY ($2) AND tenant IN ($8, '')
 	AND (recorded_time, aggregate, stream, version) > ($3, $4, $5, $6)
 ORDER BY recorded_time, aggregate, stream, version LIMIT $7`
 
-// newestRelatedSQL is relatedSQL in reverse. The first page has the version 0, which no event has.
+// newestRelatedSQL is relatedSQL in reverse. For the first page, the cursor's version ($6) is 0, which is not the
+// version of any event.
 const newestRelatedSQL = eventSelect + `
 WHERE (correlation_id = $1 OR causation_id = $1) AND aggregate = ANY ($2) AND tenant IN ($8, '')
 	AND ($6::bigint = 0 OR (recorded_time, aggregate, stream, version) < ($3, $4, $5, $6))
@@ -28,7 +30,7 @@ ORDER BY recorded_time DESC, aggregate DESC, stream DESC, version DESC LIMIT $7`
 
 // relatedCursor is the last event of a page.
 type relatedCursor struct {
-	// Query ties the cursor to the requested ID.
+	// Query is the fingerprint of the requested ID, the tenant and the order. The other fields are the sort key.
 	Query     uint32        `json:"q"`
 	Time      time.Time     `json:"t"`
 	Aggregate string        `json:"a"`
@@ -62,11 +64,12 @@ func (h *History) NewestRelated(
 	return h.related(ctx, newestRelatedSQL, correlation, aggregates, cursor, limit)
 }
 
+// related implements Related and NewestRelated. sql is relatedSQL or newestRelatedSQL.
 func (h *History) related(
 	ctx context.Context, sql, correlation string, aggregates []string, cursor string, limit int,
 ) (Page[Event], error) {
 	tenant := principal.Tenant(ctx)
-	query := fingerprint("related", correlation, tenant, sql == newestRelatedSQL)
+	queryHash := fingerprint("related", correlation, tenant, sql == newestRelatedSQL)
 	after := relatedCursor{}
 	if cursor != "" {
 		data, err := base64.RawURLEncoding.Strict().DecodeString(cursor)
@@ -75,7 +78,7 @@ func (h *History) related(
 		}
 
 		containsNUL := strings.ContainsRune(after.Aggregate+after.Stream, 0)
-		if after.String() != cursor || after.Query != query || containsNUL {
+		if after.String() != cursor || after.Query != queryHash || containsNUL {
 			return Page[Event]{}, ErrBadCursor
 		}
 	}
@@ -92,7 +95,7 @@ func (h *History) related(
 
 	last := &events[len(events)-1]
 	next := relatedCursor{
-		Query:     query,
+		Query:     queryHash,
 		Time:      last.RecordedTime,
 		Aggregate: last.Aggregate,
 		Stream:    string(last.Stream),
@@ -101,7 +104,8 @@ func (h *History) related(
 	return Page[Event]{Items: events, Cursor: next.String()}, nil
 }
 
-// unsuccessfulCommandsSQL excludes the outcomes of accepted commands, whose kind is 1, so the planner can skip them.
+// unsuccessfulCommandsSQL excludes the outcomes of accepted commands, whose kind is 1. The number is a literal, so that
+// PostgreSQL's planner can skip these outcomes.
 const unsuccessfulCommandsSQL = outcomeSelect + `
 WHERE (command_id = $1 OR correlation_id COLLATE "C" = $1) AND kind > 1
 	AND aggregate = ANY ($2) AND tenant IN ($4, '')
@@ -116,9 +120,12 @@ func (h *History) UnsuccessfulCommands(ctx context.Context, id string, aggregate
 	return all, StoreError(ctx, fmt.Sprintf("unsuccessful commands with the ID %q", id), err)
 }
 
+// followedSQL selects the events of the types $2 that were caused by the origins $1 (see event.Outcome.Origins).
 const followedSQL = eventSelect +
 	`WHERE origin = ANY ($1) AND type = ANY ($2) ORDER BY recorded_time, aggregate, stream, version LIMIT $3`
 
+// unsuccessfulFollowUpsSQL selects the commands from the origins $1 that were neither accepted (kind 1) nor
+// dead-lettered ("parked").
 const unsuccessfulFollowUpsSQL = outcomeSelect + `
 WHERE origin = ANY ($1) AND kind > 1 AND NOT parked ORDER BY recorded_time LIMIT $2`
 
@@ -126,8 +133,8 @@ WHERE origin = ANY ($1) AND kind > 1 AND NOT parked ORDER BY recorded_time LIMIT
 const maxFollowed = 100
 
 // Followed returns the outcomes of the commands that reactors have sent in response to the events of an accepted
-// command. The result contains an accepted outcome for each resulting event of the given types, with only that event,
-// and the outcomes of rejected commands. The outcomes are in the order of recording and have no State.
+// command. For each resulting event of the given types, the result contains an accepted outcome with only that event.
+// It also contains the outcomes of rejected commands. The outcomes are in the order of recording and have no State.
 func (h *History) Followed(ctx context.Context, cause event.Outcome, eventTypes []string) ([]event.Outcome, error) {
 	action := fmt.Sprintf("what followed from command %q", cause.CommandID)
 	rows, _ := h.pool.Query(ctx, followedSQL, cause.Origins(), eventTypes, maxFollowed)

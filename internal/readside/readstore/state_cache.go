@@ -23,7 +23,7 @@ type stateCache struct {
 	mu      sync.Mutex
 	streams map[event.Address][]cachedState // in the order of versions
 	used    []event.Address                 // the least recently used stream first
-	bytes   int
+	bytes   int                             // the total size of the cached states
 }
 
 // cachedState is a snapshot whose state is encoded.
@@ -32,8 +32,10 @@ type cachedState struct {
 	state               []byte
 }
 
-// latestBefore returns the latest cached state that is not after at, or else the initial state.
+// latestBefore returns the latest cached state that is not later than the given point in the history, or else the
+// initial state.
 func (c *stateCache) latestBefore(typ *aggregates.Type, key event.Address, at At) aggregates.Snapshot {
+	// A cached state may include events that took effect after EffectiveAt, so the cache cannot be used.
 	if !at.EffectiveAt.IsZero() {
 		return typ.EmptySnapshot()
 	}
@@ -86,7 +88,7 @@ func (c *stateCache) add(typ *aggregates.Type, key event.Address, snapshot aggre
 		c.used = append(c.used, key)
 	}
 
-	c.streams[key] = append(slices.Clip(cached), cachedState{snapshot, state}) // a reader may have the old slice
+	c.streams[key] = append(slices.Clip(cached), cachedState{snapshot, state}) // readers may still use the old slice
 	c.bytes += len(state)
 	for c.bytes > maxCacheBytes {
 		for _, old := range c.streams[c.used[0]] {

@@ -69,7 +69,7 @@ type StateFilter struct {
 // Found is a page of streams. Total and Facets cover all pages.
 type Found struct {
 	Page[State]
-	// Total is the number of streams that match, up to MaxTotal. More reports that there are more.
+	// Total is the number of streams that match, up to MaxTotal. More reports whether more than MaxTotal streams match.
 	Total int
 	More  bool
 	// Facets contains the most frequent values of each field in StateFilter.Facets, keyed by field name. PostgreSQL
@@ -100,7 +100,7 @@ type States struct {
 	deadLettered string
 	// otherSchema is otherSchemaSQL for this list.
 	otherSchema string
-	// rebuilding reports whether the last result of otherSchema had a version.
+	// rebuilding reports whether the active version had another schema version when it was last checked.
 	rebuilding atomic.Bool
 }
 
@@ -140,7 +140,7 @@ func streamKeySQL(typ *aggregates.Type) string {
 	return "'" + prefix + "' || listed.id"
 }
 
-// Progress reports how far a read model is.
+// Progress reports which positions a read model has applied.
 type Progress interface {
 	// Wait waits until the positions are applied, and returns the positions that the read model has reached. At the
 	// deadline it returns query.ErrBehind.
@@ -219,6 +219,7 @@ func (s *States) List(ctx context.Context, filter StateFilter) (Found, error) {
 	}
 
 	if tsquery := listing.Query(filter.Words); tsquery != "" && filter.Sort == "" {
+		// The array contains the weights of the four ranks of search fields, from the last rank to the first.
 		relevance := "ts_rank('{0.1, 0.2, 0.4, 1}', words, " + clause.arg(tsquery) + "::text::tsquery)"
 		sortOrder = order{key: sortKey{column: relevance, cast: "real"}, desc: true}
 	}
@@ -295,7 +296,8 @@ func (s *States) conditions(tenant string, filter StateFilter) (*where, []any) {
 	for _, condition := range filter.Where {
 		parts = append(parts, condition.Field.Name, condition.Compare, len(condition.Values))
 		parts = append(parts, condition.Values...)
-		if condition.All || condition.Negated { // only then, so that the cursors of other queries stay the same
+		// Add the flags only if one is set, so that the fingerprints of queries without them do not change.
+		if condition.All || condition.Negated {
 			parts = append(parts, condition.All, condition.Negated)
 		}
 
@@ -309,7 +311,7 @@ func (s *States) conditions(tenant string, filter StateFilter) (*where, []any) {
 func (s *States) count(ctx context.Context, filter StateFilter, clause *where, found *Found) error {
 	var batch pgx.Batch
 	for _, field := range filter.Facets {
-		tieBreaker := `value COLLATE "C"` // as in a search index
+		tieBreaker := `value COLLATE "C"` // the same order as in a search index
 		if field.Kind == listing.Integer {
 			tieBreaker = "value::numeric"
 		}
@@ -344,16 +346,16 @@ func (s *States) count(ctx context.Context, filter StateFilter, clause *where, f
 	return s.wrapError(StoreError(ctx, "count rows", err))
 }
 
-// facetValuesSQL returns a subquery with the column value, which contains each value of a field once for each row that
-// has the value. The SQL in from selects the rows.
-func facetValuesSQL(field listing.Field, from string) string {
+// facetValuesSQL returns a subquery with one column, "value". The column contains each value of the field once for each
+// row in which the value occurs. fromClause selects the rows.
+func facetValuesSQL(field listing.Field, fromClause string) string {
 	if field.Repeated {
 		elements := field.Elements()
 		if field.Kind == listing.Enum {
 			elements += " - '" + listing.Unspecified + "'"
 		}
 
-		return "(SELECT " + elements + " AS elements" + from +
+		return "(SELECT " + elements + " AS elements" + fromClause +
 			") AS found, LATERAL (SELECT DISTINCT jsonb_array_elements_text(elements) AS value) AS one"
 	}
 
@@ -362,7 +364,7 @@ func facetValuesSQL(field listing.Field, from string) string {
 		value = field.UntruncatedSQL()
 	}
 
-	return "(SELECT (" + value + ")::text AS value" + from + ") AS found"
+	return "(SELECT (" + value + ")::text AS value" + fromClause + ") AS found"
 }
 
 // wrapError adds the name of the list to an error. It returns nil for nil.
@@ -384,7 +386,8 @@ type stateRow struct {
 	key string
 }
 
-// countFitting returns how many rows from read fit on a page, given the limit and PageBytes.
+// countFitting returns how many rows fit on a page, given the limit and PageBytes. It relies on States.read, which
+// returns the rows beyond PageBytes without JSON.
 func countFitting(rows []stateRow, limit int) int {
 	if i := slices.IndexFunc(rows, func(r stateRow) bool { return r.JSON == nil }); i >= 0 {
 		return min(i, limit)
@@ -393,20 +396,22 @@ func countFitting(rows []stateRow, limit int) int {
 	return limit
 }
 
-// read returns rows. The rows beyond PageBytes have no JSON, so the server does not read their states.
+// read returns the rows that the clauses select. Rows beyond PageBytes are returned without JSON, so that the server
+// need not load their states.
 func (s *States) read(ctx context.Context, sortBy sortKey, clauses string, args ...any) ([]stateRow, error) {
 	rows, _ := s.pool.Query(ctx, s.rowsSQL(sortBy, clauses), args...) // collectStates returns its error
 	states, err := collectStates(rows, sortBy)
 	return states, StoreError(ctx, "read rows", err)
 }
 
-// rowsSQL returns the statement of read. clauses contains the conditions, the order and the limit.
+// rowsSQL returns the statement that States.read runs. clauses contains the conditions, the order and the limit.
 func (s *States) rowsSQL(sortBy sortKey, clauses string) string {
 	key := "''"
 	if sortBy.cast != "" && sortBy.cast != "timestamptz" {
 		key = "(" + sortBy.column + ")::text"
 	}
 
+	// The window so_far adds up the sizes of the rows. The first row always gets its state, however large it is.
 	return `SELECT id, tenant, version, CASE WHEN sum(bytes) OVER so_far <= ` + strconv.Itoa(PageBytes) +
 		` OR count(*) OVER so_far = 1 THEN state END, created_at, updated_at, key, parked,
 			EXISTS (` + s.otherSchema + `)

@@ -44,10 +44,10 @@ type WaiterConfig struct {
 	// Pool reads the checkpoints. Required. The Waiter opens one more connection, with the pool's settings.
 	Pool pgschema.DB
 	// Direct, if it has a URL, replaces the settings of that connection. It is needed if the pool connects through a
-	// pooler, which delivers no notifications. Without notifications, the checkpoints are read every 10 ms while
-	// callers wait.
+	// connection pooler such as PgBouncer, because a pooler delivers no notifications. Without notifications, the
+	// checkpoints are read every 10 ms while callers wait.
 	Direct pgschema.Database
-	// Recheck is the interval at which the checkpoints are read while callers wait, because notifications can be lost.
+	// Recheck is the interval at which the checkpoints are read while callers wait, in case a notification is lost.
 	// The default is 250 ms, the minimum 1 ms.
 	Recheck time.Duration
 	// IdleRecheck is the interval while no caller waits. The default is 1 s.
@@ -56,6 +56,7 @@ type WaiterConfig struct {
 	Logger *slog.Logger
 }
 
+// validate sets the defaults, and then checks the configuration.
 func (c *WaiterConfig) validate() error {
 	c.Recheck = cmp.Or(c.Recheck, 250*time.Millisecond)
 	c.IdleRecheck = cmp.Or(c.IdleRecheck, time.Second)
@@ -80,8 +81,10 @@ func (c *WaiterConfig) validate() error {
 // positions. One Waiter, with one LISTEN connection, is enough for a process. It works only while Run is running. It is
 // safe for concurrent use.
 type Waiter struct {
-	cfg     WaiterConfig
-	wakeup  chan struct{}
+	cfg WaiterConfig
+	// wakeup makes the goroutine that reads the checkpoints check whether a read is due.
+	wakeup chan struct{}
+	// waiting is the number of callers that are in Wait.
 	waiting atomic.Int64
 	// stale is set if the checkpoints may have moved since the last read began. That is the case after a notification,
 	// and whenever listening is false.
@@ -94,14 +97,14 @@ type Waiter struct {
 	mu struct {
 		sync.Mutex
 		checkpoints checkpoints   // nil after an error
-		err         error         // of the last attempt to read
+		err         error         // the error of the last attempt to read the checkpoints
 		changed     chan struct{} // closed and replaced after every attempt
-		watches     []watch
+		watches     []watch       // see Watch
 	}
 }
 
-// checkpoints contains the command offsets of the active checkpoints by projection, sorted by aggregate and partition.
-// It is nil before the first read.
+// checkpoints maps the name of a projection to the positions that its active version has reached, sorted by aggregate
+// and partition. It is nil before the first read.
 type checkpoints map[string][]event.Position
 
 // NewWaiter returns a Waiter. Its errors wrap event.ErrConfig.
@@ -117,10 +120,10 @@ func NewWaiter(cfg WaiterConfig) (*Waiter, error) {
 
 // Run follows the checkpoints until the context ends, and then returns nil. It reconnects if the connection is lost.
 func (w *Waiter) Run(ctx context.Context) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { w.listen(ctx); return nil })
-	g.Go(func() error { w.follow(ctx); return nil })
-	return g.Wait()
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { w.listen(ctx); return nil })
+	group.Go(func() error { w.follow(ctx); return nil })
+	return group.Wait()
 }
 
 // Wait waits until the read model has applied the positions. It returns the read model's progress at that time, with
@@ -165,6 +168,7 @@ func (w *Waiter) state() (checkpoints, <-chan struct{}, error) {
 	return w.mu.checkpoints, w.mu.changed, w.mu.err
 }
 
+// wake signals the wakeup channel, without blocking.
 func (w *Waiter) wake() {
 	select {
 	case w.wakeup <- struct{}{}:
@@ -189,8 +193,8 @@ const (
 var errPooled = errors.New("the connection goes through a pooler")
 
 // follow reads the checkpoints at intervals, and immediately if they may have moved while a caller waits. If no caller
-// waits, it reads them at most once per Recheck, even for watchers, so that a busy projection does not cost one query
-// per notification.
+// waits, it reads them at most once per Recheck, even if there are watchers (see Watch). Otherwise, a busy projection
+// would cost one query per notification.
 func (w *Waiter) follow(ctx context.Context) {
 	for {
 		w.stale.Store(!w.listening.Load())
@@ -236,6 +240,7 @@ func (w *Waiter) readInterval() time.Duration {
 	return interval
 }
 
+// checkpointsSQL selects the positions that the active version of each projection has reached.
 const checkpointsSQL = `
 SELECT c.projection, c.aggregate, c.partition, c.command_offset
 FROM {meta}.checkpoints c
@@ -243,17 +248,19 @@ JOIN {meta}.projections p ON p.projection = c.projection AND p.active_version = 
 WHERE c.source = 'events'
 ORDER BY c.projection, c.aggregate, c.partition`
 
+// read reads the checkpoints from PostgreSQL, and stores them or the error.
 func (w *Waiter) read(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	known := checkpoints{}
-	var name string
-	var p event.Position
+	var projection string
+	var position event.Position
 	rows, _ := w.cfg.Pool.Query(ctx, checkpointsSQL) // ForEachRow returns its error
-	_, err := pgx.ForEachRow(rows, []any{&name, &p.Aggregate, &p.Partition, &p.Offset}, func() error {
-		known[name] = append(known[name], p)
-		return nil
-	})
+	_, err := pgx.ForEachRow(rows, []any{&projection, &position.Aggregate, &position.Partition, &position.Offset},
+		func() error {
+			known[projection] = append(known[projection], position)
+			return nil
+		})
 	if err != nil {
 		if ctx.Err() == nil {
 			w.cfg.Logger.Warn("checkpoints cannot be read", "error", err)
@@ -281,7 +288,8 @@ func (w *Waiter) storeCheckpoints(known checkpoints, err error) {
 	w.mu.changed = make(chan struct{})
 }
 
-// listen wakes follow for each notification. If the connection is lost, it reconnects with exponential backoff.
+// listen receives notifications, and wakes the goroutine that reads the checkpoints (Waiter.follow). If the connection
+// is lost, it reconnects with exponential backoff.
 func (w *Waiter) listen(ctx context.Context) {
 	for attempt := 0; ; attempt++ {
 		connected, err := w.listenOnce(ctx)
@@ -310,6 +318,8 @@ func (w *Waiter) listen(ctx context.Context) {
 	}
 }
 
+// listenOnce opens a connection and receives notifications until the connection fails or ctx ends. The result
+// "connected" reports whether LISTEN had succeeded before that.
 func (w *Waiter) listenOnce(ctx context.Context) (connected bool, err error) {
 	connectCtx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
@@ -348,14 +358,15 @@ func (w *Waiter) listenOnce(ctx context.Context) (connected bool, err error) {
 	}
 }
 
-// Covers reports whether the model has applied all positions of the aggregate types that it reads.
-func Covers(known []event.Position, model Model, after []event.Position) bool {
-	for _, want := range after {
+// Covers reports whether the positions that a read model has reached include all required positions. It ignores the
+// positions of aggregate types that the model does not read.
+func Covers(reached []event.Position, model Model, required []event.Position) bool {
+	for _, want := range required {
 		if want.IsZero() || !model.reads(want.Aggregate) {
 			continue
 		}
 
-		applied := slices.ContainsFunc(known, func(p event.Position) bool {
+		applied := slices.ContainsFunc(reached, func(p event.Position) bool {
 			return p.Aggregate == want.Aggregate && p.Partition == want.Partition && p.Offset >= want.Offset
 		})
 		if !applied {

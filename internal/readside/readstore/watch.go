@@ -10,7 +10,7 @@ import (
 // removed when the read model advances.
 type watch struct {
 	model Model
-	moved chan struct{}
+	moved chan struct{} // closed when the read model advances
 }
 
 // Watch returns the positions of a read model, and a channel that is closed within Recheck after the positions change.

@@ -32,6 +32,7 @@ func (c *Client) CheckAccess(ctx context.Context, needsWrite bool) error {
 	}
 	privilegesErr := c.Do(ctx, esapi.SecurityHasPrivilegesRequest{Body: bytes.NewReader(body)}, &response)
 	lacksPrivileges := privilegesErr == nil && response.Has != nil && !*response.Has
+	// Listing the indexes also works on servers that do not report privileges.
 	_, err = c.List(ctx, "")
 	if lacksPrivileges || IsStatus(err, http.StatusForbidden) {
 		role, _ := json.Marshal(object{"indices": []object{needed}}) // cannot fail: needed was marshaled above

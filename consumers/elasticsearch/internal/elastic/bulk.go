@@ -15,8 +15,8 @@ import (
 
 // Bulk collects documents for one bulk request. The zero value is empty. It is not safe for concurrent use.
 type Bulk struct {
-	buf []byte
-	ids []event.StreamKey
+	buf []byte            // the body of the request
+	ids []event.StreamKey // the IDs of the documents, in the order of the body
 }
 
 // Bytes returns the size of the request.
@@ -50,15 +50,16 @@ type Failure struct {
 	Error  *ItemError
 }
 
-// Send sends the documents, if there are any, to an index, which must exist. Afterwards, b is empty, also after an
-// error.
+// Send sends the documents, if there are any, to an index, which must exist. Afterwards the Bulk is empty, even after
+// an error.
 func (b *Bulk) Send(ctx context.Context, client *Client, index string) ([]Failure, error) {
 	if len(b.ids) == 0 {
 		return nil, nil
 	}
 
 	sent := *b
-	*b = Bulk{} // without a response, the transport may still be reading the buffer
+	// The buffer is reused only after a response. Without a response, the transport may still be reading it.
+	*b = Bulk{}
 	var response struct {
 		Items []struct{ Index, Delete Failure }
 	}
@@ -86,6 +87,6 @@ func (b *Bulk) Send(ctx context.Context, client *Client, index string) ([]Failur
 		}
 	}
 
-	*b = Bulk{sent.buf[:0], sent.ids[:0]}
+	*b = Bulk{buf: sent.buf[:0], ids: sent.ids[:0]}
 	return failures, nil
 }

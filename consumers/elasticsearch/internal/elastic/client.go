@@ -32,9 +32,10 @@ type Config struct {
 	// APIKey is an API key, encoded as Elasticsearch returns it. It is optional, because a URL may contain a user and a
 	// password instead.
 	APIKey string
-	// CA contains the certificate authorities to trust, in PEM form. If it is empty, the system's are trusted.
+	// CA contains the certificate authorities to trust, in PEM form. If it is empty, the system's certificate
+	// authorities are trusted.
 	CA []byte
-	// Prefix starts the names of indexes. The default is "cqrsflow".
+	// Prefix is the beginning of all index names. The default is "cqrsflow".
 	Prefix string
 	// Timeout limits a request. The default is 30 s.
 	Timeout time.Duration
@@ -42,6 +43,7 @@ type Config struct {
 
 var prefixPattern = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,80}$`)
 
+// withDefaults sets the defaults, and then checks the configuration.
 func (c Config) withDefaults() (Config, error) {
 	if c.Prefix == "" {
 		c.Prefix = "cqrsflow"
@@ -63,7 +65,7 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// nodes parses the URLs. Nodes without user and password get those of the first, unless there is an API key.
+// nodes parses the URLs. Unless there is an API key, a URL without credentials gets the credentials of the first URL.
 func (c *Config) nodes() ([]*url.URL, error) {
 	nodes := make([]*url.URL, len(c.URLs))
 	for i, u := range c.URLs {
@@ -85,9 +87,9 @@ func (c *Config) nodes() ([]*url.URL, error) {
 // Client is a connection to Elasticsearch. It is safe for concurrent use.
 type Client struct {
 	cfg    Config
-	es     *elastictransport.Client
-	server string
-	pool   *http.Transport
+	es     *elastictransport.Client // sends requests to the nodes
+	server string                   // the URLs without passwords, for error messages
+	pool   *http.Transport          // holds the connections
 }
 
 // Connect returns a client. It does not contact the server yet. Errors wrap
@@ -111,7 +113,8 @@ func Connect(cfg Config) (*Client, error) {
 		IdleConnTimeout:     90 * time.Second,
 	}
 	if len(cfg.CA) > 0 {
-		// The library's option for this would copy the transport, and Close would not reach the copy.
+		// The library has an option for certificates, but it copies the transport. Close could then not close the
+		// connections of the copy.
 		roots := x509.NewCertPool()
 		if !roots.AppendCertsFromPEM(cfg.CA) {
 			return nil, fmt.Errorf(
@@ -157,17 +160,17 @@ func (c *Client) Close() { c.pool.CloseIdleConnections() }
 func (c *Client) Do(ctx context.Context, request esapi.Request, out any) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.cfg.Timeout, errTimeout)
 	defer cancel()
-	res, err := request.Do(ctx, c.es)
+	response, err := request.Do(ctx, c.es)
 	if err != nil {
 		return c.unreachable(ctx, err)
 	}
-	defer func() { _ = res.Body.Close() }() // it has been read, or failed to be
-	body, err := io.ReadAll(res.Body)
+	defer func() { _ = response.Body.Close() }() // an error does not matter after the body was read
+	body, err := io.ReadAll(response.Body)
 	if err != nil {
 		return c.unreachable(ctx, err)
 	}
-	if res.StatusCode >= http.StatusMultipleChoices {
-		return c.responseError(res.StatusCode, body)
+	if response.StatusCode >= http.StatusMultipleChoices {
+		return c.responseError(response.StatusCode, body)
 	}
 	if out == nil {
 		out = &struct{}{}
@@ -182,8 +185,11 @@ func (c *Client) Do(ctx context.Context, request esapi.Request, out any) error {
 	return nil
 }
 
+// errTimeout is the cause with which a request is canceled after Config.Timeout.
 var errTimeout = errors.New("it does not respond")
 
+// unreachable returns the error for a request without a response. The error wraps event.ErrUnavailable, unless the
+// caller's context has ended.
 func (c *Client) unreachable(ctx context.Context, err error) error {
 	switch cause := context.Cause(ctx); {
 	case errors.Is(cause, errTimeout):

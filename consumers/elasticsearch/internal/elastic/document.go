@@ -30,7 +30,7 @@ type Row struct {
 }
 
 // AppendDocument appends the JSON document for a row to buf. It reads only the needed fields of the state, because
-// decoding the whole state would take a third of the time that Elasticsearch needs to index the document.
+// decoding the whole state is expensive: it would take a third as long as indexing the document.
 func AppendDocument(buf []byte, list *listing.List, row Row) []byte {
 	state := gjson.Parse(row.State)
 	buf = append(buf, '{')
@@ -84,7 +84,8 @@ func appendKey(b []byte, name string) []byte {
 	return append(gjson.AppendJSONString(b, name), ':')
 }
 
-// appendTerms appends one text with spaces between the terms. They need no escaping (fulltext.Token).
+// appendTerms appends the terms as one JSON string, with spaces between them. Terms need no escaping (see
+// fulltext.Token).
 func appendTerms(b []byte, terms []fulltext.Token) []byte {
 	b = append(b, '"')
 	for i, t := range terms {
@@ -98,7 +99,7 @@ func appendTerms(b []byte, terms []fulltext.Token) []byte {
 	return append(b, '"')
 }
 
-// Value returns the value of a condition as the field is indexed.
+// Value returns the value of a condition in the form in which the index contains the field.
 func Value(f listing.Field, value any) json.RawMessage {
 	if t, ok := value.(time.Time); ok {
 		value = listing.FormatTime(t)
@@ -109,29 +110,29 @@ func Value(f listing.Field, value any) json.RawMessage {
 
 // appendValue appends a field's value as it is indexed. The text of an unset field is empty, and counts as the type's
 // zero value, as in SQL.
-func appendValue(b []byte, f listing.Field, text string) []byte {
-	switch f.Kind {
+func appendValue(buf []byte, field listing.Field, text string) []byte {
+	switch field.Kind {
 	case listing.Enum:
-		return strconv.AppendInt(b, int64(f.Number(text)), 10)
+		return strconv.AppendInt(buf, int64(field.Number(text)), 10)
 	case listing.Bool:
-		return strconv.AppendBool(b, text == "true")
+		return strconv.AppendBool(buf, text == "true")
 	case listing.Integer:
-		n, _ := strconv.ParseInt(text, 10, 64) // 0 if it is not a number, and the closest one if it is too large
-		return strconv.AppendInt(b, n, 10)
+		n, _ := strconv.ParseInt(text, 10, 64) // 0 for an invalid number; the nearest int64 if it is out of range
+		return strconv.AppendInt(buf, n, 10)
 	case listing.Float, listing.Money:
-		return strconv.AppendFloat(b, parseFloat(text), 'g', -1, 64)
+		return strconv.AppendFloat(buf, parseFloat(text), 'g', -1, 64)
 	case listing.Time:
-		return gjson.AppendJSONString(b, strings.TrimRight(text, "Z"))
+		return gjson.AppendJSONString(buf, strings.TrimRight(text, "Z"))
 	}
 
-	return gjson.AppendJSONString(b, Term(text))
+	return gjson.AppendJSONString(buf, Term(text))
 }
 
 // maxTerm is the number of characters of a text that are indexed as they are.
 const maxTerm = 100
 
-// Term returns the term for the whole of a text. A long text is shortened and ends in a hash, because Lucene rejects
-// terms of more than 32,766 bytes.
+// Term returns the single term under which a whole text is indexed, for filtering and sorting. A long text is shortened
+// and ends in a hash, because Lucene rejects terms of more than 32,766 bytes.
 func Term(text string) string {
 	if utf8.RuneCountInString(text) <= maxTerm {
 		return text
@@ -154,7 +155,7 @@ func truncate(text string) string {
 	return text
 }
 
-// NaN is the value that represents NaN in the index. No number is indexed as this value.
+// NaN is the value that represents NaN in the index. parseFloat keeps all real numbers below this value.
 const NaN = math.MaxFloat64
 
 // parseFloat parses a number, and limits it to the range that JSON can hold. NaN is greater than all numbers, as in

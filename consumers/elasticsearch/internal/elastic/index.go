@@ -16,6 +16,7 @@ import (
 // Definition is the version of the mapping and the document format. Raise it when they change, to rebuild the indexes.
 const Definition = 5
 
+// object is a JSON object in a request.
 type object = map[string]any
 
 // These are the fields that every document has. The fields of a list are named after their columns (see Field).
@@ -36,7 +37,7 @@ func Field(f listing.Field) string { return "fields." + f.Column }
 // Texts returns the name of the field with the texts of a rank.
 func Texts(rank int) string { return "texts." + ranks[rank] }
 
-// Name returns the name of an index with that suffix.
+// Name returns the full name of an index: the configured prefix, followed by the suffix.
 func (c *Client) Name(suffix string) string { return c.cfg.Prefix + "-" + suffix }
 
 // Create creates an index for the documents of a list, unless it exists, and returns its UUID.
@@ -102,7 +103,8 @@ func (c *Client) Create(ctx context.Context, name string, list *listing.List) (u
 // does not make Elasticsearch recreate a deleted index.
 func writeAlias(name string) string { return name + "-write" }
 
-// UUID returns the UUID of an index, which differs if it was recreated. It is empty if there is no such index.
+// UUID returns the UUID of an index, which changes when the index is recreated. The UUID is empty if there is no such
+// index.
 func (c *Client) UUID(ctx context.Context, name string) (string, error) {
 	var found map[string]struct {
 		Settings struct {
@@ -125,8 +127,8 @@ func (c *Client) UUID(ctx context.Context, name string) (string, error) {
 	return found[name].Settings.Index.UUID, nil
 }
 
-// List returns the names of the indexes that Create has created and whose suffix begins with the given text. It ignores
-// a manual copy with a similar name, because the copy lacks the alias.
+// List returns the names of the indexes that Create has created and whose suffix begins with the given text. It
+// recognizes these indexes by their write alias, so it ignores a manual copy with a similar name.
 func (c *Client) List(ctx context.Context, suffix string) (names []string, err error) {
 	var found map[string]struct{ Aliases map[string]any }
 	err = c.Do(ctx, esapi.IndicesGetAliasRequest{Index: []string{c.Name(suffix) + "*"}}, &found)
