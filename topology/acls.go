@@ -40,9 +40,11 @@ func (u Usage) writes(kind topicKind) bool {
 }
 
 // MissingACLs returns a finding for each ACL that the client's Kafka user lacks, with the command that adds the ACL.
-// user is the principal's name in these commands. MissingACLs changes nothing: it queries the allowed operations
-// (KIP-430), and sends requests that always fail. It returns the same errors as Check.
-func (t *Topology) MissingACLs(ctx context.Context, user string, usage Usage) (found []Finding, err error) {
+// userName is the name of the Kafka user in these commands.
+//
+// MissingACLs changes nothing. It queries the allowed operations (KIP-430), and sends requests that always fail but
+// whose error shows whether they were permitted. It returns the same errors as Check.
+func (t *Topology) MissingACLs(ctx context.Context, userName string, usage Usage) (found []Finding, err error) {
 	if t.err != nil {
 		return nil, t.err
 	}
@@ -56,43 +58,43 @@ func (t *Topology) MissingACLs(ctx context.Context, user string, usage Usage) (f
 			Level:   Problem,
 			Setting: "ACL",
 			Want:    acl,
-			Message: problem + "; ask for:\n" + t.grantCommand(user, acl),
+			Message: problem + "; ask for:\n" + t.grantCommand(userName, acl),
 		})
 	}
 	pattern := t.prefixPatternArgs()
-	var all, written []string
+	var allTopics, writtenTopics []string
 	for _, aggregate := range t.aggregates {
 		for kind, name := range TopicsOf(t.cfg.Prefix, aggregate).All() {
-			all = append(all, name)
+			allTopics = append(allTopics, name)
 			if usage.writes(topicKind(kind)) {
-				written = append(written, name)
+				writtenTopics = append(writtenTopics, name)
 			}
 		}
 	}
 
-	if usage.Decides { // the role "command" records the application's schemas
-		all = append(all, SchemasTopic(t.cfg.Prefix))
-		written = append(written, SchemasTopic(t.cfg.Prefix))
+	if usage.Decides { // the "command" role records the application's schemas
+		allTopics = append(allTopics, SchemasTopic(t.cfg.Prefix))
+		writtenTopics = append(writtenTopics, SchemasTopic(t.cfg.Prefix))
 	}
 
-	allowed, broker, err := t.allowedOperations(ctx, all)
+	allowed, broker, err := t.allowedOperations(ctx, allTopics)
 	if err != nil {
 		return nil, t.wrapError("query the allowed operations", err)
 	}
 
-	read := append(all, RecoveriesTopic(t.cfg.Prefix), SchemasTopic(t.cfg.Prefix))
-	if len(allowed.denied(kmsg.ACLOperationRead, read)) > 0 {
+	readTopics := append(allTopics, RecoveriesTopic(t.cfg.Prefix), SchemasTopic(t.cfg.Prefix))
+	if len(allowed.denied(kmsg.ACLOperationRead, readTopics)) > 0 {
 		addMissing("this user may not read the topics", "--operation Read --topic"+pattern)
 	}
 
-	if topics := allowed.denied(kmsg.ACLOperationWrite, written); len(topics) == len(all) {
+	if topics := allowed.denied(kmsg.ACLOperationWrite, writtenTopics); len(topics) == len(allTopics) {
 		addMissing("this user may not write the topics", "--operation Write --topic"+pattern)
 	} else if len(topics) > 0 {
 		addMissing("this user may not write some topics",
 			"--operation Write --topic "+strings.Join(topics, " --topic "))
 	}
 
-	if len(allowed.denied(kmsg.ACLOperationDescribeConfigs, all)) > 0 {
+	if len(allowed.denied(kmsg.ACLOperationDescribeConfigs, allTopics)) > 0 {
 		addMissing("this user may not see the settings of the topics, so events could expire unnoticed",
 			"--operation DescribeConfigs --topic"+pattern)
 	}
@@ -154,6 +156,7 @@ func (t *Topology) CanEndHangingTransactions(ctx context.Context) bool {
 		return true
 	}
 
+	// Either of these two permissions is enough.
 	const sufficient = 1<<kmsg.ACLOperationAlter | 1<<kmsg.ACLOperationClusterAction
 	return cluster.ClusterAuthorizedOperations&sufficient != 0
 }

@@ -12,9 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// optionalSettings are the settings that are left out if the brokers reject a new topic. The brokers' errors name the
-// rejected setting only in free text, so each attempt leaves out one more. The settings that providers forbid most
-// often come first. The cleanup policy is not optional, because some providers do not allow changing it later.
+// optionalSettings are the settings that createTopics leaves out if the brokers reject a new topic. The brokers' errors
+// name the rejected setting only in free text, so createTopics cannot identify it, and leaves out one more setting with
+// each attempt. The settings that Kafka hosting providers forbid most often come first. The cleanup policy is not
+// optional, because some providers do not allow changing it later.
 var optionalSettings = []string{uncleanElection, minISR, timestampType, retentionBytes, retentionMS}
 
 // isSettingRejected reports whether err means that the brokers reject a setting or its value.
@@ -129,6 +130,7 @@ func (t *Topology) alterSettings(ctx context.Context, change Change) (rejected [
 	return rejected, nil
 }
 
+// alterSetting changes one setting of a topic.
 func (t *Topology) alterSetting(ctx context.Context, topic, name, value string) error {
 	configs := []kadm.AlterConfig{{Op: kadm.SetConfig, Name: name, Value: &value}}
 	responses, err := kadm.NewClient(t.client).AlterTopicConfigs(ctx, configs, topic)

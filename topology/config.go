@@ -25,15 +25,17 @@ const Forever time.Duration = -1
 // Limits of Config.
 const (
 	maxPartitions = 10_000
-	// The window of known command IDs is restored from outcomes that are up to 24 h old.
+	// minCommandRetention is needed for the deduplication window, which is restored from outcomes that are up to 24 h
+	// old.
 	minCommandRetention = 24 * time.Hour
-	// Kafka's limit for the length of a topic name.
+	// maxTopicName is Kafka's limit for the length of a topic name.
 	maxTopicName = 249
 )
 
 // Config describes the topics. A field with the zero value gets its default.
 type Config struct {
-	// Prefix starts the name of every topic: letters, digits, dots, underscores and dashes. Default DefaultPrefix.
+	// Prefix is the beginning of every topic's name. It consists of letters, digits, dots, underscores and dashes.
+	// Default DefaultPrefix.
 	Prefix string
 	// Partitions is the number of partitions of every new topic, 1 to 10,000. Default DefaultPartitions. The partition
 	// count of an existing topic never changes.
@@ -48,6 +50,7 @@ type Config struct {
 	Layouts map[string]Layout
 }
 
+// withDefaults returns a copy of the Config in which the zero fields have their default values.
 func (c Config) withDefaults() Config {
 	if c.Prefix == "" {
 		c.Prefix = DefaultPrefix

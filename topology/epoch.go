@@ -10,9 +10,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// TruncatedOffsets finds the committed offsets whose partition was truncated below them, for example by an unclean
-// leader election. It finds them even if the partition has grown beyond the offset since. In the result, At is the
-// offset at which the partition was truncated.
+// TruncatedOffsets finds the committed offsets that point to lost records. Records are lost if a partition is
+// truncated, for example by an unclean leader election. Such an offset is found even if the partition has since grown
+// beyond it again. In the result, At is the offset at which the partition was truncated.
 //
 // TruncatedOffsets queries the brokers for the end of the leader epoch that each offset was committed with (KIP-320).
 // It ignores offsets without an epoch, and epochs that the brokers no longer store. Errors wrap event.ErrUnavailable.

@@ -40,6 +40,7 @@ func (t *Topology) loadSettingsIfAllowed(ctx context.Context, topics map[string]
 	return nil
 }
 
+// findExpiring implements FindExpiring for one aggregate type.
 func (o *observed) findExpiring(aggregate string, topics Topics) (found []Finding) {
 	requirements := []struct{ topic, setting, want, loses string }{
 		{topics.Events, retentionMS, "-1", "older events"},
@@ -48,18 +49,18 @@ func (o *observed) findExpiring(aggregate string, topics Topics) (found []Findin
 		{topics.Commands, cleanupPolicy, "delete", "commands that have not been decided"},
 		{topics.DeadLetters, cleanupPolicy, "compact", "old dead letters"},
 	}
-	for _, need := range requirements {
-		if got, known := o.topics[need.topic].settings[need.setting]; known && got != need.want {
+	for _, required := range requirements {
+		if got, known := o.topics[required.topic].settings[required.setting]; known && got != required.want {
 			found = append(found, Finding{
 				Level:     Problem,
 				Aggregate: aggregate,
-				Topic:     need.topic,
-				Setting:   need.setting,
-				Want:      need.want,
+				Topic:     required.topic,
+				Setting:   required.setting,
+				Want:      required.want,
 				Got:       got,
 				Message: fmt.Sprintf("%s of topic %s is %s, so Kafka would delete %s permanently; it must be %s: run "+
 					"`cqrsflow topology apply`",
-					need.setting, need.topic, got, need.loses, need.want),
+					required.setting, required.topic, got, required.loses, required.want),
 			})
 		}
 	}

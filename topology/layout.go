@@ -22,13 +22,14 @@ type Layout struct {
 	Tenants bool `json:"tenants,omitempty"`
 }
 
-// includes reports whether the recorded layout l covers want, so that nothing more has to be recorded.
-func (l Layout) includes(want Layout) bool {
-	if l.Tenants != want.Tenants || l.isBoundary() != want.isBoundary() {
+// includes reports whether the recorded layout l already contains everything in the wanted layout, so that no new
+// record is needed.
+func (l Layout) includes(wanted Layout) bool {
+	if l.Tenants != wanted.Tenants || l.isBoundary() != wanted.isBoundary() {
 		return false
 	}
 
-	for _, member := range want.Members {
+	for _, member := range wanted.Members {
 		if !slices.Contains(l.Members, member) {
 			return false
 		}
@@ -39,7 +40,8 @@ func (l Layout) includes(want Layout) bool {
 
 func (l Layout) isBoundary() bool { return l.Members != nil }
 
-// types returns the aggregate types of the log with the given name.
+// types returns the aggregate types of the log with the given name: the members of a boundary, or else the single type
+// that the log is named after.
 func (l Layout) types(name string) []string {
 	if !l.isBoundary() {
 		return []string{name}
@@ -67,17 +69,17 @@ func (o *observed) checkLayouts(names []string) error {
 // there is no conflict.
 func (o *observed) layoutConflict(name string) string {
 	want := o.layouts[name]
-	switch r := o.recorded[name]; {
-	case r == nil: // a new log can conflict only with other logs
-	case r.Tenants && !want.Tenants:
+	switch existing := o.recorded[name]; {
+	case existing == nil: // a new log can conflict only with other logs
+	case existing.Tenants && !want.Tenants:
 		return fmt.Sprintf("the streams in the topics of %s belong to tenants, but in this program they do not "+
 			"(cqrsflow.Tenants, decider.Shared)%s", name, migrationHint)
-	case !r.Tenants && want.Tenants:
+	case !existing.Tenants && want.Tenants:
 		return fmt.Sprintf("the streams in the topics of %s have no tenants, but in this program they do "+
 			"(cqrsflow.Tenants, decider.Shared)%s", name, migrationHint)
-	case r.isBoundary() != want.isBoundary():
+	case existing.isBoundary() != want.isBoundary():
 		return fmt.Sprintf("the topics of %s are those of %s, but this program has %s there%s",
-			name, strings.Join(r.types(name), ", "), strings.Join(want.types(name), ", "), migrationHint)
+			name, strings.Join(existing.types(name), ", "), strings.Join(want.types(name), ", "), migrationHint)
 	}
 
 	for _, other := range slices.Sorted(maps.Keys(o.recorded)) {
@@ -97,9 +99,11 @@ func (o *observed) layoutConflict(name string) string {
 	return ""
 }
 
-// readOtherLogs adds the last topology records of all logs under the prefix. It does so only if one of the
-// application's aggregate types is not recorded in its log, because all topics have to be listed. Such a type may be
-// new, or it may have been moved from another log.
+// readOtherLogs adds the last topology records of all logs under the prefix to seen. They show whether an aggregate
+// type is new, or was moved from another log.
+//
+// This requires listing all topics, which is expensive. So readOtherLogs does nothing if each of the application's
+// aggregate types is already recorded in its log.
 func (t *Topology) readOtherLogs(ctx context.Context, seen *observed) error {
 	isUnrecorded := func(aggregate string) bool {
 		record := seen.recorded[aggregate]
@@ -118,7 +122,8 @@ func (t *Topology) readOtherLogs(ctx context.Context, seen *observed) error {
 	for topic, detail := range allTopics {
 		name := strings.TrimSuffix(strings.TrimPrefix(topic, t.cfg.Prefix+"."), ".snapshots")
 		isSnapshotsTopic := topic == TopicsOf(t.cfg.Prefix, name).Snapshots && !strings.Contains(name, ".")
-		// The application's logs have been read already. Only for a boundary can later records add anything.
+		// The application's logs have been read already. A boundary is read again, because later records may add
+		// members.
 		record := seen.recorded[name]
 		alreadyRead := slices.Contains(t.aggregates, name) && (record == nil || !record.isBoundary())
 		if detail.Err == nil && isSnapshotsTopic && !alreadyRead {

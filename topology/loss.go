@@ -22,8 +22,8 @@ type Loss struct {
 	// Both are empty if the topic kept its ID but was truncated.
 	Recorded string `json:"recorded,omitempty"`
 	Actual   string `json:"actual,omitempty"`
-	// Group had committed the offset Committed, although the partition ends at End. The three fields are set only if a
-	// committed offset revealed the loss.
+	// Group is the consumer group whose committed offset revealed the loss. Committed is that offset, and End is the
+	// lower offset at which the partition was cut off. The three fields are empty for other losses.
 	Group     string `json:"group,omitempty"`
 	Committed int64  `json:"committed,omitempty"`
 	End       int64  `json:"end,omitempty"`
@@ -81,6 +81,8 @@ func (o *observed) losses(aggregate string, topics Topics) []Loss {
 	return losses
 }
 
+// lossError returns an error that describes the losses and how to recover from them, or nil if there are none. The
+// error wraps event.ErrCorrupt.
 func lossError(aggregate string, losses []Loss) error {
 	if len(losses) == 0 {
 		return nil
@@ -171,7 +173,8 @@ func (t *Topology) listGroups(ctx context.Context) ([]string, error) {
 	return names, nil
 }
 
-// findTruncated finds the partitions that were truncated and have grown beyond the committed offsets again.
+// findTruncated sets committed.truncated. It uses leader epochs, so it also finds a partition that was truncated and
+// has since grown beyond the committed offsets again.
 func (t *Topology) findTruncated(ctx context.Context, committed *groupOffsets) (err error) {
 	committed.truncated = map[string]kadm.Offsets{}
 	for group, offsets := range committed.groups {
@@ -242,6 +245,7 @@ func (o *observed) truncations(aggregate string, topics Topics, committed *group
 		for partition := range o.topics[name].partitions {
 			loss := Loss{Aggregate: aggregate, Topic: name, Partition: &partition}
 			for group, offset := range committed.committedBeyondEnd(name, partition) {
+				// Report the group with the highest offset. Among equal offsets, report the first group by name.
 				if offset > loss.Committed || offset == loss.Committed && group < loss.Group {
 					loss.Group, loss.Committed = group, offset
 				}
@@ -276,13 +280,13 @@ func (t *Topology) parseLoss(seen *observed, text string) (Loss, error) {
 			return loss, nil
 		}
 
-		n, err := strconv.ParseInt(number, 10, 32)
-		if count := seen.topics[topic].partitions; err != nil || n < 0 || int32(n) >= count {
+		parsed, err := strconv.ParseInt(number, 10, 32)
+		if count := seen.topics[topic].partitions; err != nil || parsed < 0 || int32(parsed) >= count {
 			return Loss{}, fmt.Errorf("%w: the loss %q: topic %s has the partitions 0 to %d",
 				event.ErrConfig, text, topic, count-1)
 		}
 
-		partition := int32(n)
+		partition := int32(parsed)
 		loss.Partition = &partition
 		return loss, nil
 	}

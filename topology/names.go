@@ -17,8 +17,8 @@ type Topics struct {
 	Outcomes string
 	// Snapshots holds the states of streams, and checkpoint markers. It is compacted.
 	Snapshots string
-	// DeadLetters holds pointers to the events that reactors have dead-lettered, operators' marks, and reactors' failed
-	// commands. It is compacted, and its name ends in ".parked".
+	// DeadLetters holds the dead letters of reactors: references to events, and commands that failed. It also holds the
+	// requests of operators to retry or drop them. It is compacted, and its name ends in ".parked".
 	DeadLetters string
 }
 
@@ -51,36 +51,36 @@ func PartitionOf[K ~string | ~[]byte](key K, partitions int32) int32 {
 
 // murmur2 is Austin Appleby's MurmurHash2, 32 bits, with the seed that Kafka's clients share
 // (org.apache.kafka.common.utils.Utils.murmur2).
-func murmur2(b []byte) uint32 {
+func murmur2(data []byte) uint32 {
 	const (
-		seed = 0x9747b28c
-		m    = 0x5bd1e995
-		r    = 24
+		seed       = 0x9747b28c
+		multiplier = 0x5bd1e995
+		shift      = 24
 	)
-	h := uint32(seed) ^ uint32(len(b))
-	for ; len(b) >= 4; b = b[4:] {
-		k := uint32(b[0]) | uint32(b[1])<<8 | uint32(b[2])<<16 | uint32(b[3])<<24
-		k *= m
-		k ^= k >> r
-		k *= m
-		h *= m
-		h ^= k
+	hash := uint32(seed) ^ uint32(len(data))
+	for ; len(data) >= 4; data = data[4:] {
+		word := uint32(data[0]) | uint32(data[1])<<8 | uint32(data[2])<<16 | uint32(data[3])<<24
+		word *= multiplier
+		word ^= word >> shift
+		word *= multiplier
+		hash *= multiplier
+		hash ^= word
 	}
 
-	switch len(b) {
+	switch len(data) {
 	case 3:
-		h ^= uint32(b[2]) << 16
+		hash ^= uint32(data[2]) << 16
 		fallthrough
 	case 2:
-		h ^= uint32(b[1]) << 8
+		hash ^= uint32(data[1]) << 8
 		fallthrough
 	case 1:
-		h ^= uint32(b[0])
-		h *= m
+		hash ^= uint32(data[0])
+		hash *= multiplier
 	}
 
-	h ^= h >> 13
-	h *= m
-	h ^= h >> 15
-	return h
+	hash ^= hash >> 13
+	hash *= multiplier
+	hash ^= hash >> 15
+	return hash
 }

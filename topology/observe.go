@@ -18,17 +18,18 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// observed describes the state of Kafka. The pure functions (check, plan, verify) work on it.
+// observed is the state of Kafka at one moment. It is read first, so that check, plan and verify need no I/O.
 type observed struct {
 	// produceVersion is the latest version of the Produce request that the brokers support.
 	produceVersion int16
 	topics         map[string]observedTopic
-	// recorded contains the topology record of each aggregate type, or nil if the type has no record.
+	// recorded contains the topology record (see RecordKey) of each aggregate type, or nil if the type has no record.
 	recorded map[string]*recorded
 	// layouts are the application's layouts.
 	layouts map[string]Layout
 }
 
+// observedTopic is the state of one topic.
 type observedTopic struct {
 	id         [16]byte
 	partitions int32
@@ -49,6 +50,7 @@ const (
 	skipSettings    = false
 )
 
+// observe reads the state of the topics and their topology records from Kafka.
 func (t *Topology) observe(ctx context.Context, withSettings bool) (*observed, error) {
 	if t.err != nil {
 		return nil, t.err
@@ -124,7 +126,7 @@ func (t *Topology) wrapError(operation string, err error) error {
 	}
 
 	brokers, _ := t.client.OptValue(kgo.SeedBrokers).([]string)
-	//nolint:errorlint // the cause is text only: a timeout of ours must not look like the end of the caller's context
+	//nolint:errorlint // the cause is text only: an internal timeout must not look like the end of the caller's context
 	return fmt.Errorf("%w: %s: no response from the brokers %s (setting CQRSFLOW_KAFKA_BROKERS): %v%s",
 		event.ErrUnavailable, operation, strings.Join(brokers, ","), err, hint)
 }
@@ -215,18 +217,18 @@ func (t *Topology) loadSettings(ctx context.Context, topics map[string]observedT
 		return err
 	}
 
-	for _, d := range described {
-		if d.Err != nil {
-			return fmt.Errorf("topic %s: %w %s", d.Name, d.Err, d.ErrMessage)
+	for _, topic := range described {
+		if topic.Err != nil {
+			return fmt.Errorf("topic %s: %w %s", topic.Name, topic.Err, topic.ErrMessage)
 		}
 
-		found := topics[d.Name]
-		found.settings = make(map[string]string, len(d.Configs))
-		for _, c := range d.Configs {
-			found.settings[c.Key] = c.MaybeValue()
+		found := topics[topic.Name]
+		found.settings = make(map[string]string, len(topic.Configs))
+		for _, config := range topic.Configs {
+			found.settings[config.Key] = config.MaybeValue()
 		}
 
-		topics[d.Name] = found
+		topics[topic.Name] = found
 	}
 
 	return nil

@@ -38,7 +38,8 @@ type Change struct {
 	Partitions  int32             `json:"partitions,omitempty"`
 	Replication int16             `json:"replication,omitempty"`
 	Settings    map[string]string `json:"settings,omitempty"`
-	Was         map[string]string `json:"was,omitempty"`
+	// Was contains the current values of the Settings that SetConfig changes.
+	Was map[string]string `json:"was,omitempty"`
 	// Schemas are the types of the topic's records whose schemas are registered.
 	Schemas []string `json:"schemas,omitempty"`
 }
@@ -96,6 +97,7 @@ func (t *Topology) Plan(ctx context.Context) (Plan, error) {
 	return t.cfg.plan(seen, t.aggregates), nil
 }
 
+// plan implements Topology.Plan for the observed state.
 func (c Config) plan(seen *observed, aggregates []string) Plan {
 	plan := Plan{Changes: []Change{}, Problems: []Finding{}}
 	if problem := seen.transactionsProblem(); problem != "" {
@@ -151,8 +153,8 @@ func (c Config) planRecord(plan *Plan, seen *observed, aggregate string, topics 
 	}
 }
 
-// needsRecord reports whether a new topology record should be written. The record of lost topics is kept until they are
-// recovered.
+// needsRecord reports whether a new topology record should be written. If topics were lost, the old record is kept
+// until Recover runs, because it is the evidence of the loss.
 func (o *observed) needsRecord(aggregate string, topics Topics) bool {
 	return o.unrecordedProblem(aggregate, topics) != "" && len(o.losses(aggregate, topics)) == 0
 }
@@ -176,13 +178,13 @@ func (c Config) createChange(aggregate, topic string, kind topicKind, partitions
 
 // partitionsForNewTopic returns the partition count for a new topic. If the aggregate type has other topics, the new
 // topic gets the same count.
-func (c Config) partitionsForNewTopic(o *observed, aggregate string, topics Topics) int32 {
-	if r := o.recorded[aggregate]; r != nil {
+func (c Config) partitionsForNewTopic(seen *observed, aggregate string, topics Topics) int32 {
+	if r := seen.recorded[aggregate]; r != nil {
 		return r.Partitions
 	}
 
 	for _, name := range topics.All() {
-		if found, ok := o.topics[name]; ok {
+		if found, ok := seen.topics[name]; ok {
 			return found.partitions
 		}
 	}
@@ -190,6 +192,8 @@ func (c Config) partitionsForNewTopic(o *observed, aggregate string, topics Topi
 	return c.Partitions
 }
 
+// planSettings adds a change for the settings of an existing topic that differ from the configuration. If changing a
+// setting would be unsafe, it adds a finding instead.
 func (c Config) planSettings(plan *Plan, aggregate, name string, kind topicKind, found observedTopic) {
 	change := Change{
 		Action:    SetConfig,
@@ -244,10 +248,10 @@ func (c Config) planSettings(plan *Plan, aggregate, name string, kind topicKind,
 	}
 }
 
-// isLonger reports whether the retention got is longer than want. Negative values mean forever.
-func isLonger(got, want string) bool {
-	actual := parseNumber(got)
-	configured := parseNumber(want)
+// isLonger reports whether the actual retention is longer than the configured retention. Negative values mean forever.
+func isLonger(actualText, configuredText string) bool {
+	actual := parseNumber(actualText)
+	configured := parseNumber(configuredText)
 	return configured >= 0 && (actual < 0 || actual > configured)
 }
 

@@ -55,7 +55,8 @@ func (o *observed) newRecord(aggregate string, topics Topics) *recorded {
 	return record
 }
 
-// covers reports whether all of the topics were recorded. Earlier versions of cqrsflow had fewer.
+// covers reports whether all of the topics were recorded. A record from an earlier version of cqrsflow may lack topics
+// that were introduced later.
 func (r *recorded) covers(topics Topics) bool {
 	for _, name := range topics.All() {
 		if _, ok := r.Topics[name]; !ok {
@@ -96,28 +97,29 @@ func (o *observed) matchesRecord(r *recorded) bool {
 	return true
 }
 
+// parseRecorded decodes and validates the value of a topology record. It returns nil if the record was deleted.
 func parseRecorded(value []byte) (*recorded, error) {
 	if value == nil {
 		return nil, nil // a tombstone, written by hand
 	}
 
-	var r recorded
-	if err := json.Unmarshal(value, &r); err != nil {
+	var record recorded
+	if err := json.Unmarshal(value, &record); err != nil {
 		return nil, fmt.Errorf("%w: it is not JSON: %w", event.ErrCorrupt, err)
 	}
 
 	switch {
-	case r.Format > recordFormat:
+	case record.Format > recordFormat:
 		return nil, fmt.Errorf("%w: it has format %d, which a later cqrsflow wrote; this one reads up to %d",
-			event.ErrConfig, r.Format, recordFormat)
-	case r.Format < 1 || r.Partitions < 1 || len(r.Topics) == 0:
+			event.ErrConfig, record.Format, recordFormat)
+	case record.Format < 1 || record.Partitions < 1 || len(record.Topics) == 0:
 		return nil, fmt.Errorf("%w: it lacks a format, partitions or topics", event.ErrCorrupt)
 	}
 
-	return &r, nil
+	return &record, nil
 }
 
-// stallTimeout ends a scan that receives nothing more.
+// stallTimeout limits the wait for Kafka when a read, a write or the creation of topics makes no progress.
 const stallTimeout = 30 * time.Second
 
 // readRecords finds the topology record of each aggregate type. The record is usually at the start of its partition,
@@ -140,20 +142,21 @@ func (t *Topology) readRecords(ctx context.Context, seen *observed) error {
 	return t.readOtherLogs(ctx, seen)
 }
 
+// readScans runs the scans, which are given by topic name, and stores the topology records that they find in seen.
 func (t *Topology) readScans(ctx context.Context, seen *observed, scans map[string]*recordScan) error {
 	if err := t.loadBounds(ctx, scans); err != nil {
 		return err
 	}
 
-	from := map[string]map[int32]kgo.Offset{}
+	startOffsets := map[string]map[int32]kgo.Offset{}
 	for name, scan := range scans {
 		if scan.next < scan.end {
-			from[name] = map[int32]kgo.Offset{0: kgo.NewOffset().At(scan.next)}
+			startOffsets[name] = map[int32]kgo.Offset{0: kgo.NewOffset().At(scan.next)}
 		}
 	}
 
-	if len(from) > 0 {
-		if err := t.scanPartitions(ctx, seen, from, scans); err != nil {
+	if len(startOffsets) > 0 {
+		if err := t.scanPartitions(ctx, seen, startOffsets, scans); err != nil {
 			return err
 		}
 	}
@@ -182,14 +185,14 @@ type recordScan struct {
 	membersOnly bool
 }
 
-// isFinalRecord reports whether a scan can stop at a record, because no later record can change the result. Only a
-// boundary can gain members.
-func (o *observed) isFinalRecord(s *recordScan, r *recorded, topics Topics) bool {
-	if s.membersOnly {
-		return !r.isBoundary()
+// isFinalRecord reports whether a scan can stop at a record, because no later record can change the result. A scan for
+// members must continue in a boundary, because a later record may add members.
+func (o *observed) isFinalRecord(scan *recordScan, record *recorded, topics Topics) bool {
+	if scan.membersOnly {
+		return !record.isBoundary()
 	}
 
-	return r.covers(topics) && o.matchesRecord(r) && r.includes(o.layouts[s.aggregate])
+	return record.covers(topics) && o.matchesRecord(record) && record.includes(o.layouts[scan.aggregate])
 }
 
 // scanPartitions reads partition 0 of the topics. It reads uncommitted records, because an open transaction must not
@@ -197,11 +200,11 @@ func (o *observed) isFinalRecord(s *recordScan, r *recorded, topics Topics) bool
 func (t *Topology) scanPartitions(
 	ctx context.Context,
 	seen *observed,
-	from map[string]map[int32]kgo.Offset,
+	startOffsets map[string]map[int32]kgo.Offset,
 	scans map[string]*recordScan,
 ) error {
 	client, err := kafkaclient.NewReader(t.client.Opts(),
-		kgo.ConsumePartitions(from),
+		kgo.ConsumePartitions(startOffsets),
 		kgo.FetchIsolationLevel(kgo.ReadUncommitted()),
 		kgo.KeepControlRecords(), // the last record of a partition is often a transaction's marker
 		kgo.FetchMinBytes(1),
@@ -210,7 +213,7 @@ func (t *Topology) scanPartitions(
 		return err
 	}
 	defer client.Close()
-	unfinished := len(from)
+	unfinished := len(startOffsets)
 	for unfinished > 0 {
 		pollCtx, cancel := context.WithTimeout(ctx, stallTimeout)
 		fetches := client.PollFetches(pollCtx)
@@ -227,17 +230,17 @@ func (t *Topology) scanPartitions(
 			return fetchErr
 		}
 
-		fetches.EachRecord(func(r *kgo.Record) {
-			scan := scans[r.Topic]
+		fetches.EachRecord(func(rec *kgo.Record) {
+			scan := scans[rec.Topic]
 			if scan.next >= scan.end {
 				return // done with this partition, or past the end that it had at the start
 			}
 
-			scan.next = r.Offset + 1
-			if string(r.Key) == RecordKey && !r.Attrs.IsTransactional() && !r.Attrs.IsControl() {
-				scan.value = r.Value
+			scan.next = rec.Offset + 1
+			if string(rec.Key) == RecordKey && !rec.Attrs.IsTransactional() && !rec.Attrs.IsControl() {
+				scan.value = rec.Value
 				topics := TopicsOf(t.cfg.Prefix, scan.aggregate)
-				found, err := parseRecorded(r.Value)
+				found, err := parseRecorded(rec.Value)
 				if err == nil && found != nil && seen.isFinalRecord(scan, found, topics) {
 					scan.next = scan.end
 				}
@@ -245,7 +248,7 @@ func (t *Topology) scanPartitions(
 
 			if scan.next >= scan.end {
 				unfinished--
-				client.PauseFetchPartitions(map[string][]int32{r.Topic: {0}})
+				client.PauseFetchPartitions(map[string][]int32{rec.Topic: {0}})
 			}
 		})
 	}
@@ -255,6 +258,7 @@ func (t *Topology) scanPartitions(
 
 // loadBounds sets where partition 0 of each topic starts and ends.
 func (t *Topology) loadBounds(ctx context.Context, scans map[string]*recordScan) error {
+	// In a ListOffsets request, these special timestamps select the end and the start of a partition.
 	const latest, earliest = -1, -2
 	for _, timestamp := range []int64{earliest, latest} {
 		req := kmsg.NewPtrListOffsetsRequest()
@@ -294,9 +298,9 @@ func (t *Topology) loadBounds(ctx context.Context, scans map[string]*recordScan)
 	return nil
 }
 
-// writeRecord durably writes r to partition 0 of the snapshots topic.
-func (t *Topology) writeRecord(ctx context.Context, topic string, r *recorded) error {
-	value, err := json.Marshal(r)
+// writeRecord durably writes record to partition 0 of the snapshots topic.
+func (t *Topology) writeRecord(ctx context.Context, topic string, record *recorded) error {
+	value, err := json.Marshal(record)
 	if err != nil {
 		return fmt.Errorf("encode: %w", err)
 	}

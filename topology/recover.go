@@ -16,19 +16,19 @@ import (
 )
 
 // Recover lets roles continue with the remaining data after the log has lost data. It finds the topics that were
-// deleted and recreated, and the partitions that end before a consumer group's committed offset. declared lists further
-// losses as "TOPIC" or "TOPIC/PARTITION", for losses that only a role's local store reveals. Declaring an intact
-// partition loses no data: everything that was built from the partition is rebuilt.
+// deleted and recreated, and the partitions that end before a consumer group's committed offset. Some losses show only
+// in a role's local store. The operator lists these in declaredLosses, as "TOPIC" or "TOPIC/PARTITION". Declaring an
+// intact partition loses no data: everything that was built from the partition is rebuilt.
 //
-// Recover begins a new generation for each partition that lost data, and removes the consumer groups' offsets in that
-// partition. It returns the losses. If nothing was lost, it changes nothing.
+// Recover begins a new generation (see Recovery.Generation) for each partition that lost data, and removes the consumer
+// groups' offsets in that partition. It returns the losses. If nothing was lost, it changes nothing.
 //
 // No role may be running. Recover returns event.ErrConfig if a group under the prefix has members or if a topic is
 // missing. Do not start any role until Recover has succeeded. It is safe to call Recover again.
-func (t *Topology) Recover(ctx context.Context, declared ...string) ([]Loss, error) {
+func (t *Topology) Recover(ctx context.Context, declaredLosses ...string) ([]Loss, error) {
 	find := func(seen *observed, aggregate string, topics Topics, committed *groupOffsets) ([]Loss, error) {
 		losses := append(seen.losses(aggregate, topics), seen.truncations(aggregate, topics, committed)...)
-		for _, text := range declared {
+		for _, text := range declaredLosses {
 			loss, err := t.parseLoss(seen, text)
 			if err != nil {
 				return nil, err
@@ -70,10 +70,11 @@ func (t *Topology) RecoverCopy(ctx context.Context) ([]Loss, error) {
 	})
 }
 
-// recover begins a new generation for the partitions with the losses that find returns.
+// recover implements Recover and RecoverCopy. It calls findLosses for each aggregate type, and begins a new generation
+// for each partition that has lost data.
 func (t *Topology) recover(
 	ctx context.Context,
-	find func(*observed, string, Topics, *groupOffsets) ([]Loss, error),
+	findLosses func(*observed, string, Topics, *groupOffsets) ([]Loss, error),
 ) ([]Loss, error) {
 	if err := t.CheckIdle(ctx); err != nil {
 		return nil, err
@@ -89,10 +90,10 @@ func (t *Topology) recover(
 		return nil, err
 	}
 
-	var all []Loss
+	var allLosses []Loss
 	for _, aggregate := range t.aggregates {
 		topics := TopicsOf(t.cfg.Prefix, aggregate)
-		fail := func(err error) ([]Loss, error) { return all, fmt.Errorf("recover %s: %w", aggregate, err) }
+		fail := func(err error) ([]Loss, error) { return allLosses, fmt.Errorf("recover %s: %w", aggregate, err) }
 		if absent := seen.missing(topics); len(absent) > 0 {
 			return fail(fmt.Errorf("%w: missing topics: %s; run `cqrsflow topology apply` first",
 				event.ErrConfig, strings.Join(absent, ", ")))
@@ -107,7 +108,7 @@ func (t *Topology) recover(
 			return fail(err)
 		}
 
-		losses, err := find(seen, aggregate, topics, committed)
+		losses, err := findLosses(seen, aggregate, topics, committed)
 		if err != nil {
 			return fail(err)
 		}
@@ -120,8 +121,8 @@ func (t *Topology) recover(
 		}
 
 		// Nothing is built from the dead-letter topic, so its loss needs only a new record of the topics.
-		logs := slices.DeleteFunc(slices.Clone(losses), func(l Loss) bool { return l.Topic == topics.DeadLetters })
-		recoveries := seen.recoveries(aggregate, topics, logs, committed, previous, time.Now())
+		logLosses := slices.DeleteFunc(slices.Clone(losses), func(l Loss) bool { return l.Topic == topics.DeadLetters })
+		recoveries := seen.recoveries(aggregate, topics, logLosses, committed, previous, time.Now())
 		if err := t.writeRecoveries(ctx, seen.topics[topics.Events].replicas, recoveries); err != nil {
 			return fail(err)
 		}
@@ -135,24 +136,25 @@ func (t *Topology) recover(
 			return fail(err)
 		}
 
-		all = append(all, losses...)
+		allLosses = append(allLosses, losses...)
 	}
 
 	// Check again, because a role that started in the meantime has not seen the recoveries.
-	return all, t.CheckIdle(ctx)
+	return allLosses, t.CheckIdle(ctx)
 }
 
-// recoveries returns the new recoveries of an aggregate type's partitions, by key.
+// recoveries returns a new Recovery for each partition of an aggregate type that is affected by the losses. Each new
+// Recovery also keeps the earlier losses of its partition.
 func (o *observed) recoveries(
 	aggregate string,
 	topics Topics,
 	losses []Loss,
 	committed *groupOffsets,
-	before Recoveries,
+	earlier Recoveries,
 	now time.Time,
 ) Recoveries {
 	generation := now.UnixMilli()
-	for _, r := range before {
+	for _, r := range earlier {
 		generation = max(generation, r.Generation+1) // never lower, even if the clock was set back
 	}
 
@@ -163,7 +165,7 @@ func (o *observed) recoveries(
 		}
 
 		recovery := &Recovery{Format: recoveryFormat, Generation: generation, Lost: map[string]int64{}}
-		previous := before.Of(aggregate, partition)
+		previous := earlier.Of(aggregate, partition)
 		for _, name := range topics.logs() {
 			if lostAt := previous.LostAt(name); lostAt > 0 {
 				recovery.Lost[name] = lostAt
@@ -229,17 +231,17 @@ func (t *Topology) correctGroupOffsets(
 	for group, offsets := range committed.groups {
 		toCommit := kadm.Offsets{}
 		toDelete := kadm.TopicsSet{}
-		offsets.Each(func(o kadm.Offset) {
-			affectsOffset := func(l Loss) bool { return l.Topic == o.Topic && l.affects(o.Partition) }
+		offsets.Each(func(offset kadm.Offset) {
+			affectsOffset := func(l Loss) bool { return l.Topic == offset.Topic && l.affects(offset.Partition) }
 			if !slices.ContainsFunc(losses, affectsOffset) {
 				return
 			}
 
-			if o.Topic == topics.Commands {
-				recovery := recoveries.Of(losses[0].Aggregate, o.Partition)
-				toCommit.AddOffset(o.Topic, o.Partition, recovery.Commands.Next, -1)
+			if offset.Topic == topics.Commands {
+				recovery := recoveries.Of(losses[0].Aggregate, offset.Partition)
+				toCommit.AddOffset(offset.Topic, offset.Partition, recovery.Commands.Next, -1)
 			} else {
-				toDelete.Add(o.Topic, o.Partition)
+				toDelete.Add(offset.Topic, offset.Partition)
 			}
 		})
 		if len(toCommit) > 0 {

@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
 
-// RecoveriesTopic returns the name of the topic with the recoveries of logs that lost data. It has one compacted
+// RecoveriesTopic returns the name of the topic that stores each Recovery. It has one compacted
 // partition, with a record for each partition of an aggregate type that was ever recovered. Recover creates it. While
 // the topic does not exist, ReadRecoveries costs only one small request.
 func RecoveriesTopic(prefix string) string {
@@ -37,7 +37,8 @@ const recoveryFormat = 1
 type Recovery struct {
 	Format int `json:"format"`
 	// Generation is the time of the partition's last recovery, in milliseconds since 1970. It is higher than the
-	// generation of any earlier recovery. Data that was built in an earlier generation may contradict the log.
+	// generation of any earlier recovery. Data that was built in an earlier generation may contradict the log, and must
+	// be built again.
 	Generation int64 `json:"generation"`
 	// Lost maps each topic that ever lost data to the generation that began with its last loss.
 	Lost map[string]int64 `json:"lost"`
@@ -47,12 +48,13 @@ type Recovery struct {
 	Commands *CommandsLoss `json:"commands,omitempty"`
 }
 
-// CommandsLoss distinguishes command offsets from before a loss of the commands topic from later ones.
+// CommandsLoss describes a loss in the commands topic. After such a loss, Kafka assigns the offsets of the lost
+// commands to new commands, so the two must be distinguished.
 type CommandsLoss struct {
 	// Next is the first offset of the commands topic to decide.
 	Next int64 `json:"next"`
-	// Events and Outcomes are offsets in the events topic and the outcomes topic. In earlier records, the command
-	// offset refers to a lost command.
+	// Events and Outcomes are the end offsets of the events topic and the outcomes topic at the time of the recovery.
+	// The command offset in a record before these offsets may refer to a lost command.
 	Events   int64 `json:"events"`
 	Outcomes int64 `json:"outcomes"`
 }
@@ -152,26 +154,28 @@ func ReadRecoveries(ctx context.Context, client *kgo.Client, opts []kgo.Opt, pre
 	return recoveries, nil
 }
 
+// readRecoveries reads the offsets [from, to) of the recoveries topic. The last record of each key counts.
 func readRecoveries(ctx context.Context, opts []kgo.Opt, topic string, from, to int64) (Recoveries, error) {
 	recoveries := Recoveries{}
 	span := partitionlog.Span{Topic: topic, From: from, To: to}
-	err := partitionlog.Read(ctx, opts, span, nil, func(r *kgo.Record) error {
-		if r.Value == nil || string(r.Key) == restoreKey {
+	err := partitionlog.Read(ctx, opts, span, nil, func(rec *kgo.Record) error {
+		if rec.Value == nil || string(rec.Key) == restoreKey {
 			return nil
 		}
 
 		recovery := &Recovery{}
-		if err := json.Unmarshal(r.Value, recovery); err != nil {
-			return fmt.Errorf("%w: the record %s at offset %d is not JSON: %w", event.ErrCorrupt, r.Key, r.Offset, err)
+		if err := json.Unmarshal(rec.Value, recovery); err != nil {
+			return fmt.Errorf("%w: the record %s at offset %d is not JSON: %w",
+				event.ErrCorrupt, rec.Key, rec.Offset, err)
 		}
 
 		if recovery.Format > recoveryFormat {
 			return fmt.Errorf(
 				"%w: the record %s has format %d, which a later cqrsflow wrote; this one reads up to %d",
-				event.ErrConfig, r.Key, recovery.Format, recoveryFormat)
+				event.ErrConfig, rec.Key, recovery.Format, recoveryFormat)
 		}
 
-		recoveries[string(r.Key)] = recovery
+		recoveries[string(rec.Key)] = recovery
 		return nil
 	})
 	return recoveries, err
@@ -182,9 +186,9 @@ func readRecoveries(ctx context.Context, opts []kgo.Opt, topic string, from, to 
 func Exists(ctx context.Context, client *kgo.Client, topic string) (bool, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation = false
-	t := kmsg.NewMetadataRequestTopic()
-	t.Topic = kmsg.StringPtr(topic)
-	req.Topics = append(req.Topics, t)
+	requested := kmsg.NewMetadataRequestTopic()
+	requested.Topic = kmsg.StringPtr(topic)
+	req.Topics = append(req.Topics, requested)
 	resp, err := req.RequestWith(ctx, client)
 	if err != nil {
 		return false, err

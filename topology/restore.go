@@ -14,15 +14,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
 
-// restoreKey is the key of the record in the recoveries topic that has the progress of `cqrsflow restore`.
+// restoreKey is the key of the record in the recoveries topic that contains the progress of `cqrsflow restore`.
 const restoreKey = "!restore"
 
 // RestoreRecord returns the record that stores the progress of a restore. progress is a JSON object. Roles do not start
-// until its member "done" is true.
+// until the object's "done" field is true.
 func RestoreRecord(prefix string, progress []byte) *kgo.Record {
 	return jsonRecord(RecoveriesTopic(prefix), restoreKey, progress)
 }
 
+// jsonRecord returns a Kafka record whose value is JSON.
 func jsonRecord(topic, key string, value []byte) *kgo.Record {
 	return &kgo.Record{
 		Topic:   topic,
@@ -133,9 +134,9 @@ func (t *Topology) CheckEmpty(ctx context.Context) error {
 func (t *Topology) BeginRestore(ctx context.Context, progress []byte) error {
 	all := Recoveries{}
 	generation := time.Now().UnixMilli()
-	for _, a := range t.aggregates {
-		for n := range t.cfg.Partitions {
-			all[recoveryKey(a, n)] = &Recovery{Format: recoveryFormat, Generation: generation}
+	for _, aggregate := range t.aggregates {
+		for partition := range t.cfg.Partitions {
+			all[recoveryKey(aggregate, partition)] = &Recovery{Format: recoveryFormat, Generation: generation}
 		}
 	}
 

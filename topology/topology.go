@@ -21,7 +21,8 @@ type Topology struct {
 	client     *kgo.Client
 	cfg        Config
 	aggregates []string
-	err        error
+	// err is the result of validate. Every method returns it.
+	err error
 }
 
 // New returns a Topology without contacting Kafka. The caller keeps ownership of the client. The client must have no
@@ -33,6 +34,7 @@ func New(client *kgo.Client, cfg Config, aggregates []string) *Topology {
 	return t
 }
 
+// validate checks the arguments of New.
 func (t *Topology) validate() error {
 	if err := t.cfg.Validate(); err != nil {
 		return err
@@ -41,8 +43,8 @@ func (t *Topology) validate() error {
 		return fmt.Errorf("%w: topology: there is no aggregate type", event.ErrConfig)
 	}
 
-	for _, a := range t.aggregates {
-		for _, topic := range TopicsOf(t.cfg.Prefix, a).All() {
+	for _, aggregate := range t.aggregates {
+		for _, topic := range TopicsOf(t.cfg.Prefix, aggregate).All() {
 			if len(topic) > maxTopicName {
 				return fmt.Errorf("%w: topology: the topic name %q has %d characters; Kafka allows %d",
 					event.ErrConfig, topic, len(topic), maxTopicName)
@@ -101,6 +103,9 @@ func (t *Topology) Check(ctx context.Context) (map[string]Actual, error) {
 	return seen.check(t.cfg.Prefix, t.aggregates)
 }
 
+// topicIDBytes is the length of a Kafka topic ID.
+const topicIDBytes = 16
+
 // RecordedTopicIDs returns the recorded topic IDs by topic name. It returns the same errors as Check, except that lost
 // or missing topics are not errors.
 func (t *Topology) RecordedTopicIDs(ctx context.Context) (map[string][16]byte, error) {
@@ -117,7 +122,7 @@ func (t *Topology) RecordedTopicIDs(ctx context.Context) (map[string][16]byte, e
 
 		for name, text := range record.Topics {
 			id, err := base64.RawURLEncoding.DecodeString(text)
-			if err != nil || len(id) != 16 {
+			if err != nil || len(id) != topicIDBytes {
 				return nil, fmt.Errorf("%w: the record %s of %s: %q is not a topic ID",
 					event.ErrCorrupt, RecordKey, aggregate, text)
 			}
@@ -129,6 +134,7 @@ func (t *Topology) RecordedTopicIDs(ctx context.Context) (map[string][16]byte, e
 	return ids, nil
 }
 
+// check implements Topology.Check for the observed state.
 func (o *observed) check(prefix string, aggregates []string) (map[string]Actual, error) {
 	if problem := o.transactionsProblem(); problem != "" {
 		return nil, fmt.Errorf("%w: %s", event.ErrConfig, problem)

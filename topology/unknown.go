@@ -27,7 +27,8 @@ func (t *Topology) UnknownLogs(ctx context.Context) ([]string, error) {
 			continue
 		}
 
-		// Another application may have a topic with such a name, but not the topics that accompany a log.
+		// Another application may have a topic whose name ends in ".events". It is a log only if one of a log's other
+		// topics exists, too.
 		topics := TopicsOf(t.cfg.Prefix, name)
 		if !slices.ContainsFunc([]string{topics.Outcomes, topics.Snapshots, topics.DeadLetters}, all.Has) {
 			continue
@@ -46,8 +47,9 @@ func (t *Topology) UnknownLogs(ctx context.Context) ([]string, error) {
 	return unknown, nil
 }
 
-// logOfEvents returns the name of the log whose events topic is topic. Names of logs have no dots, so
-// "shop.eu.order.events" belongs to the prefix "shop.eu", and not to "shop".
+// logOfEvents returns the name of the log that an events topic belongs to. ok is false if the topic is not an events
+// topic under the prefix. Names of logs contain no dots, so "shop.eu.order.events" belongs to the prefix "shop.eu", and
+// not to "shop".
 func logOfEvents(prefix, topic string) (name string, ok bool) {
 	name = strings.TrimSuffix(strings.TrimPrefix(topic, prefix+"."), ".events")
 	return name, topic == TopicsOf(prefix, name).Events && !strings.Contains(name, ".")

@@ -37,8 +37,8 @@ const SettingExistence = "existence"
 // String returns the level and the message.
 func (f Finding) String() string { return string(f.Level) + ": " + f.Message }
 
-// minProduceVersion is the version of Produce that completed the first part of KIP-890, in Kafka 3.8. Such brokers
-// reject records that arrive after their transaction has ended.
+// minProduceVersion is the lowest version of the Produce request that brokers must support. Brokers with this version
+// (Kafka 3.8) implement the first part of KIP-890: they reject records that arrive after their transaction has ended.
 const minProduceVersion = 11
 
 // transactionsProblem describes why the brokers' transactions are unsafe. It returns "" if they are safe.
@@ -101,6 +101,7 @@ func (t *Topology) findTruncations(ctx context.Context, seen *observed) ([]Findi
 	return findings, nil
 }
 
+// verify returns the findings that follow from the observed state alone.
 func (c Config) verify(seen *observed, aggregates []string) []Finding {
 	var findings []Finding
 	add := func(f Finding) { findings = append(findings, f) }
@@ -148,6 +149,7 @@ func (c Config) verify(seen *observed, aggregates []string) []Finding {
 	return findings
 }
 
+// verifyTopic checks the replicas, the leaders and the settings of one existing topic.
 func (c Config) verifyTopic(aggregate, name string, kind topicKind, found observedTopic) []Finding {
 	var findings []Finding
 	add := func(level Level, setting, want, got, message string, args ...any) {
@@ -212,13 +214,14 @@ func (c Config) verifyTopic(aggregate, name string, kind topicKind, found observ
 	return findings
 }
 
-// isHarmless reports whether all guarantees hold although a setting has the value got instead of the configured value.
-func isHarmless(kind topicKind, name, got string) bool {
+// isHarmless reports whether all guarantees still hold if the named setting has actualValue instead of the configured
+// value.
+func isHarmless(kind topicKind, name, actualValue string) bool {
 	switch name {
 	case timestampType: // cqrsflow itself does not backdate records
 		return kind != commandsKind
 	case retentionMS:
-		return kind != eventsKind && parseNumber(got) >= minCommandRetention.Milliseconds()
+		return kind != eventsKind && parseNumber(actualValue) >= minCommandRetention.Milliseconds()
 	}
 
 	return false
@@ -235,6 +238,7 @@ var settingReasons = map[string]string{
 	uncleanElection: "a replica that lags behind must not become the leader, or the records that it lacks are lost",
 }
 
+// lossFindings returns a finding for each topic of an aggregate type that was deleted or recreated.
 func (o *observed) lossFindings(aggregate string, topics Topics) []Finding {
 	losses := o.losses(aggregate, topics)
 	findings := make([]Finding, 0, len(losses))

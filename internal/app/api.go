@@ -21,12 +21,13 @@ import (
 const (
 	// minBatchBodyLimit is the lowest size limit, in bytes, for a request with a batch of commands.
 	minBatchBodyLimit = 16 << 20
-	// maxTracedCommands is how many commands of one reaction can be traced. Most reactions send only one command.
+	// maxTracedCommands is how many of a reactor's commands for one event reactionIDs returns. Most reactors send only
+	// one command per event.
 	maxTracedCommands = 8
 )
 
-// startAPI starts the "api" role: the HTTP API for commands and queries. In a process without that role, the first
-// query from Go creates a query service.
+// startAPI starts the "api" role: the HTTP API for commands and queries. It also runs in a process without that role,
+// because the application can run queries from Go there. The query service is then created by the first query.
 func (p *Process) startAPI(context.Context) error {
 	p.reads = sync.OnceValues(func() (*queryservice.Service, error) {
 		if p.Store == nil {
@@ -61,10 +62,10 @@ func (p *Process) startAPI(context.Context) error {
 	cfg.MaxBody = int64(p.Settings.Roles.MaxBody)
 	cfg.Live.Streams = p.Streams
 	cfg.MaxBatchBody = max(minBatchBodyLimit, cfg.MaxBody)
-	for _, t := range p.Program.Logs {
-		names := topology.TopicsOf(p.Settings.General.Prefix, t.Name)
+	for _, aggregateType := range p.Program.Logs {
+		names := topology.TopicsOf(p.Settings.General.Prefix, aggregateType.Name)
 		cfg.Topics = append(cfg.Topics, api.Topics{
-			Type:     t,
+			Type:     aggregateType,
 			Commands: names.Commands,
 			Events:   names.Events,
 			Outcomes: names.Outcomes,
@@ -103,12 +104,12 @@ func (p *Process) queryConfig() (api.Config, error) {
 
 	for _, list := range p.Program.Lists {
 		rows := readstore.NewStates(pool, list)
-		listed := api.List{List: list, States: rows}
+		apiList := api.List{List: list, States: rows}
 		if p.Searcher != nil && len(list.SearchFields) > 0 {
-			listed.States = p.Searcher.Search(rows)
+			apiList.States = p.Searcher.Search(rows)
 		}
 
-		cfg.Lists = append(cfg.Lists, listed)
+		cfg.Lists = append(cfg.Lists, apiList)
 	}
 
 	for _, custom := range p.Program.Queries {
@@ -134,17 +135,17 @@ func (p *Process) queryConfig() (api.Config, error) {
 	return cfg, nil
 }
 
-// startDeadlines starts sending the commands of deadlines. It belongs to the "api" role because that role has the
-// lists, a publisher and the keys.
+// startDeadlines starts sending the commands of deadlines. This is part of the "api" role, because that role has
+// everything that is needed: the lists, a publisher and the signing keys.
 func (p *Process) startDeadlines(pool pgschema.DB) {
 	for _, d := range p.Program.Deadlines {
-		keeper := &deadline.Scheduler{
+		scheduler := &deadline.Scheduler{
 			Deadline: d,
 			States:   readstore.NewStates(pool, d.List),
 			Do:       p.As(reactors.ServiceName).Do,
 			Logger:   p.Log,
 		}
-		p.Group.Go(lifecycle.Drain, "deadline "+d.Name(), keeper.Run)
+		p.Group.Go(lifecycle.Drain, "deadline "+d.Name(), scheduler.Run)
 	}
 }
 

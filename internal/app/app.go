@@ -22,10 +22,11 @@ import (
 
 // Options are the inputs of a process that do not come from the settings.
 type Options struct {
-	// Standalone means that cqrsflow has the process to itself, and opens the public port. Otherwise, the application
+	// Standalone is true if cqrsflow controls the whole process and opens the public port. Otherwise, the application
 	// serves the App as an http.Handler.
 	Standalone bool
-	// Embed lets the part embedded run the servers that the settings do not name. Reset deletes their data first.
+	// Embed lets the "embedded" feature start Kafka and PostgreSQL, unless the settings contain their addresses. Reset
+	// deletes the data of these embedded servers first.
 	Embed, Reset bool
 	// Login is the application's custom authentication. It may be nil.
 	Login  func(*http.Request) (principal.Principal, error)
@@ -47,7 +48,8 @@ func (o Options) local(s *config.Settings) bool { return o.Embed && !s.Has("kafk
 // App runs the roles of a program. It is the http.Handler of the public port, and safe for concurrent use.
 type App struct {
 	process *Process
-	hasRun  atomic.Bool
+	// hasRun is set by the first call of Run.
+	hasRun atomic.Bool
 	// started is closed when the roles have started. ended is closed when Run returns.
 	started, ended chan struct{}
 }
@@ -59,19 +61,19 @@ func New(program *Program, settings *config.Settings, options Options) (*App, er
 		return nil, err
 	}
 
-	a := &App{started: make(chan struct{}), ended: make(chan struct{})}
-	a.process = &Process{
+	created := &App{started: make(chan struct{}), ended: make(chan struct{})}
+	created.process = &Process{
 		Program:  program,
 		Settings: settings,
 		Options:  options,
 		Local:    options.local(settings),
 		Log:      options.Logger,
-		app:      a,
+		app:      created,
 		Group:    lifecycle.New(lifecycle.Config{Logger: options.Logger}),
 		Backends: map[string]http.Handler{},
 		mounted:  map[string]http.Handler{},
 	}
-	return a, nil
+	return created, nil
 }
 
 // Run runs the roles until ctx ends. It must be called only once.
@@ -81,22 +83,22 @@ func (a *App) Run(ctx context.Context) error {
 	}
 	defer close(a.ended)
 
-	p := a.process
-	err := p.start(ctx)
+	process := a.process
+	err := process.start(ctx)
 	if err == nil {
 		close(a.started)
-		return p.Group.Wait(ctx)
+		return process.Group.Wait(ctx)
 	}
 
 	// Waiting with a canceled context stops the components that have already started.
 	canceled, cancel := context.WithCancel(context.Background())
 	cancel()
-	if stopErr := p.Group.Wait(canceled); stopErr != nil {
-		p.Log.Error("while stopping", "error", stopErr)
+	if stopErr := process.Group.Wait(canceled); stopErr != nil {
+		process.Log.Error("while stopping", "error", stopErr)
 	}
 
 	stoppedDuringStart := ctx.Err() != nil && errors.Is(err, context.Canceled)
-	if stoppedDuringStart && !p.Standalone {
+	if stoppedDuringStart && !process.Standalone {
 		return nil
 	}
 
@@ -116,6 +118,7 @@ func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // awaitStart waits until the roles have started. It returns ctx.Err(), or an error that wraps event.ErrUnavailable if
 // Run has returned.
 func (a *App) awaitStart(ctx context.Context) error {
+	// Both channels may be closed, and select then picks either one. So the second select checks ended again.
 	select {
 	case <-a.started:
 	case <-a.ended:
@@ -149,6 +152,7 @@ func (a *App) Ready(ctx context.Context) error {
 	}
 }
 
+// appKey is the context key under which a subscriber's context contains the App.
 type appKey struct{}
 
 // FromContext returns the App that has called a subscriber with ctx, or nil.

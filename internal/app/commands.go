@@ -16,7 +16,8 @@ import (
 
 var _ producer.Commands = (*App)(nil)
 
-// errNoTenants prevents a program without tenants from mixing the streams of callers that expect to be separated.
+// errNoTenants is returned if the caller has a tenant but the application has no tenants. Ignoring the tenant would mix
+// streams that the callers expect to be separate.
 var errNoTenants = fmt.Errorf("%w: the caller has a tenant, but the program lacks the part cqrsflow.Tenants",
 	event.ErrConfig)
 
@@ -25,7 +26,7 @@ var errNoTenants = fmt.Errorf("%w: the caller has a tenant, but the program lack
 const appService = "app"
 
 // Do implements producer.Commands. It waits until the App has started. It sends the command as the principal in ctx,
-// or as the service app if ctx has no principal.
+// or as "service:app" if ctx has no principal.
 func (a *App) Do(
 	ctx context.Context,
 	command event.Command,
@@ -42,7 +43,7 @@ func (a *App) Do(
 }
 
 // Await implements producer.Commands, like Do. It skips streams that the principal may not read. The error wraps
-// event.ErrUnknownType if no aggregate appends one of the awaited event types.
+// event.ErrUnknownType if an awaited event type belongs to no aggregate.
 func (a *App) Await(
 	ctx context.Context,
 	command event.Command,
@@ -65,11 +66,12 @@ func (a *App) Await(
 		until.History = readstore.NewHistory(a.process.Store.Pool(), a.process.Program.Types...).Followed
 	}
 
-	until.Visible = func(ctx context.Context, o event.Outcome) bool {
-		return o.Kind != event.Accepted || a.maySee(ctx, o, actionRead)
+	until.Visible = func(ctx context.Context, outcome event.Outcome) bool {
+		return outcome.Kind != event.Accepted || a.maySee(ctx, outcome, actionRead)
 	}
 	first, last, err = sender.Await(ctx, command, aggregate, contentType, body, until)
-	if last.Kind > event.Accepted && !a.maySee(ctx, last, actionRead) {
+	lastUnsuccessful := last.Kind > event.Accepted
+	if lastUnsuccessful && !a.maySee(ctx, last, actionRead) {
 		last = event.Outcome{Kind: last.Kind, Code: "rejected", Message: "a command that followed was rejected"}
 	}
 
@@ -128,6 +130,8 @@ func (a *App) maySee(ctx context.Context, outcome event.Outcome, action string) 
 
 	caller = aggregateType.Caller(caller)
 	scope := a.process.Policies.Scope(caller, aggregateType.Plural+"."+action)
+	// The scope is the set of streams on which the policies permit the action. Only for the scope policy.Own is it
+	// necessary to look up the owner of the stream.
 	if scope != policy.Own || caller.ID == "" {
 		return scope == policy.All
 	}
@@ -137,26 +141,26 @@ func (a *App) maySee(ctx context.Context, outcome event.Outcome, action string) 
 }
 
 // ownerOf returns the ID of the owner of an outcome's stream.
-func (a *App) ownerOf(ctx context.Context, t *aggregates.Type, outcome event.Outcome) (string, error) {
+func (a *App) ownerOf(ctx context.Context, aggregateType *aggregates.Type, outcome event.Outcome) (string, error) {
 	switch {
 	case outcome.State != nil:
-		state, err := t.Codec.DecodeState(outcome.State)
+		state, err := aggregateType.Codec.DecodeState(outcome.State)
 		if err != nil {
 			return "", err
 		}
 
-		return t.OwnerOf(outcome.Stream, state), nil
+		return aggregateType.OwnerOf(outcome.Stream, state), nil
 	case outcome.Version > 0 && a.process.Store != nil:
 		// An outcome has no state if the state is large, or if the command was a duplicate.
-		history := readstore.NewHistory(a.process.Store.Pool(), t)
-		snapshot, err := history.State(ctx, t.Name, outcome.Stream, readstore.At{})
+		history := readstore.NewHistory(a.process.Store.Pool(), aggregateType)
+		snapshot, err := history.State(ctx, aggregateType.Name, outcome.Stream, readstore.At{})
 		if err != nil {
 			return "", err
 		}
 
-		return t.OwnerOf(outcome.Stream, snapshot.State), nil
+		return aggregateType.OwnerOf(outcome.Stream, snapshot.State), nil
 	default:
-		return t.OwnerOf(outcome.Stream, t.Initial()), nil
+		return aggregateType.OwnerOf(outcome.Stream, aggregateType.Initial()), nil
 	}
 }
 
@@ -208,7 +212,7 @@ func (a *App) Partitions(aggregate string) int32 {
 }
 
 // Reads returns the service that runs queries from Go, and the context for those queries. If ctx has no principal, the
-// returned context has the service app. Reads waits until the App has started.
+// returned context contains the principal "service:app". Reads waits until the App has started.
 func (a *App) Reads(ctx context.Context) (*queryservice.Service, context.Context, error) {
 	if err := a.awaitStart(ctx); err != nil {
 		return nil, ctx, err

@@ -34,11 +34,12 @@ type Consumer struct {
 	// Off means that the settings disable the consumer. Its name stays reserved.
 	Off bool
 	// Sink returns the store that receives the events. It is nil if the events go only into the tables of the Model.
-	// Sink may change the configuration of the runners.
-	Sink func(p *Process, recorded *pgstore.Versions, runners *runner.Config) rebuild.Store
+	// The parameter versions is the consumer's state in PostgreSQL. Sink may change runnerConfig.
+	Sink func(p *Process, versions *pgstore.Versions, runnerConfig *runner.Config) rebuild.Store
 }
 
-// Consumers returns the consumers of the features, the history, and the application's projections and subscribers.
+// Consumers returns all consumers of the "project" role: the consumers of the features, the built-in "history"
+// projection, and the application's projections and subscribers.
 func (p *Program) Consumers(settings *config.Settings) (all []Consumer) {
 	for _, feature := range p.Features {
 		if feature.Consumers != nil {
@@ -55,11 +56,11 @@ func (p *Program) Consumers(settings *config.Settings) (all []Consumer) {
 		all = append(all, Consumer{
 			Projection: subscriber.Projection,
 			Kind:       Subscriber,
-			Sink: func(process *Process, recorded *pgstore.Versions, runners *runner.Config) rebuild.Store {
-				runners.Once = true
-				runners.FromEnd = !subscriber.FromStart
-				runners.BatchRecords = subscribers.BatchRecords
-				return subscribers.NewVersions(recorded, subscriber.Spec, func(ctx context.Context) context.Context {
+			Sink: func(process *Process, versions *pgstore.Versions, runnerConfig *runner.Config) rebuild.Store {
+				runnerConfig.Once = true
+				runnerConfig.FromEnd = !subscriber.FromStart
+				runnerConfig.BatchRecords = subscribers.BatchRecords
+				return subscribers.NewVersions(versions, subscriber.Spec, func(ctx context.Context) context.Context {
 					return context.WithValue(ctx, appKey{}, process.app)
 				})
 			},
@@ -72,7 +73,7 @@ func (p *Program) Consumers(settings *config.Settings) (all []Consumer) {
 	return all
 }
 
-// kindOrder is the order of consumers. An index comes after the rows that it mirrors.
+// kindOrder is the order of consumers. A search index comes after the projection whose rows it copies.
 var kindOrder = []Kind{Rows, Subscriber, Index}
 
 // Verifiable returns the projections whose rows depend only on the events, so that they can be compared with the

@@ -12,8 +12,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
-// Feature describes an extension of cqrsflow. It is the only way in which a package can extend the core. All fields
-// except Name are optional. A Feature must not have state, because several Apps may share it.
+// Feature describes an extension of cqrsflow. It is the only way in which a package can extend the core, which is
+// cqrsflow without any feature. All fields except Name are optional. A Feature must not have state, because several
+// Apps may share it.
 type Feature struct {
 	// Name is the name of the feature's package.
 	Name string
@@ -26,9 +27,11 @@ type Feature struct {
 	Check func(s *config.Settings, local bool) error
 	// Aggregates are served by the HTTP API like the application's aggregates. Closed aggregates are not served.
 	Aggregates, Closed []*aggregates.Type
-	// Consumers returns the feature's consumers of the log. open are the aggregate types that the HTTP API serves.
-	Consumers func(open []*aggregates.Type, lists []*listing.List, s *config.Settings) []Consumer
-	Policies  []policy.Source
+	// Consumers returns the feature's consumers of the log. The parameter served contains the aggregate types that the
+	// HTTP API serves.
+	Consumers func(served []*aggregates.Type, lists []*listing.List, s *config.Settings) []Consumer
+	// Policies are added to the built-in policies.
+	Policies []policy.Source
 	// Routes are the feature's routes at the gateway, in YAML. Other parts cannot use the same paths.
 	Routes string
 	// Commands returns the feature's subcommands, for package cli. See package subcommand.
@@ -41,7 +44,8 @@ type Feature struct {
 	Doctor func(context.Context, *Process) (subject string, problem error)
 	// Start is called before a process starts anything. It registers steps with Process.At.
 	Start func(*Process) error
-	// Offline starts the embedded Kafka of a process that is not running, for `cqrsflow recover`, and sets its address.
+	// Offline starts the embedded Kafka of a process that is not running, for `cqrsflow recover`, and sets the broker's
+	// address in the settings.
 	Offline func(context.Context, *config.Settings, *slog.Logger) (stop func() error, err error)
 }
 
@@ -51,11 +55,12 @@ type Searcher interface {
 	Search(rows *readstore.States) api.States
 }
 
-// Command is a subcommand. Grammar points to a struct for kong.
+// Command is a subcommand of the command line.
 type Command struct {
 	Name, Help string
 	// Group is the heading under which --help lists the command, such as "Security".
-	Group   string
+	Group string
+	// Grammar points to a struct that declares the flags and arguments for kong, the command-line parser.
 	Grammar any
 }
 
@@ -64,26 +69,28 @@ type Phase int
 
 // The phases, in order.
 const (
-	// Servers starts embedded servers, and sets their addresses in the settings.
+	// In the Servers phase, features start embedded servers, and set their addresses in the settings.
 	Servers Phase = iota
-	// Configure reads files, so that nothing starts if a file contains a mistake. It also sets Tracer, Verifiers and
-	// Searcher.
+	// In the Configure phase, features read their files, so that no role starts if a file contains a mistake. They also
+	// set Tracer, Verifiers and Searcher of the Process.
 	Configure
-	// Connect prepares the database for consumers. The topics exist by then.
+	// In the Connect phase, features prepare the database for consumers. The topics exist by then.
 	Connect
-	// Serve adds to API and Backends. The core's roles are running by then, and the publisher exists if a role needs
-	// it.
+	// In the Serve phase, features add to Process.API and Process.Backends. The core's roles are running by then, and
+	// the publisher exists if a role needs it.
 	Serve
-	// Front may replace Handler. All Backends exist by then.
+	// In the Front phase, a feature may replace Process.Handler, to put itself in front of the backends. All Backends
+	// exist by then.
 	Front
-	// Ready runs when all components are ready, while the process is already serving. An error stops the process.
+	// The Ready phase runs when all components are ready, while the process is already serving. An error stops the
+	// process.
 	Ready
 	// phases is the number of phases.
 	phases
 )
 
-// At registers a step. A step that fails because a server is unavailable is repeated for the duration of the setting
-// start_wait, so it must clean up after itself when it fails.
+// At registers a step for a phase of the start sequence. If the step fails because a server is unavailable, it is
+// repeated until the time in the "start_wait" setting has passed. A step must therefore clean up when it fails.
 func (p *Process) At(phase Phase, step func(context.Context) error) {
 	p.steps[phase] = append(p.steps[phase], step)
 }

@@ -30,8 +30,8 @@ func (p *Process) Mount(name string, h http.Handler, paths ...string) {
 	}
 }
 
-// route passes a request to the handler that is mounted at its path, or at a path above it that ends in a slash. It
-// does not normalize paths.
+// route passes a request to the handler that is mounted at its path, or at a path above it that ends in a slash. All
+// other requests go to the "api" role. route does not normalize paths.
 func (p *Process) route(w http.ResponseWriter, r *http.Request) {
 	for path, handler := range p.mounted {
 		isBelow := strings.HasSuffix(path, "/") && strings.HasPrefix(r.URL.Path, path)
@@ -49,8 +49,8 @@ func (p *Process) route(w http.ResponseWriter, r *http.Request) {
 	p.Backends[config.RoleAPI].ServeHTTP(w, r)
 }
 
-// openStreams prepares live queries. When the process stops, they end first, and their clients connect to another
-// process.
+// openStreams creates p.Streams, which tracks the connections of live queries. When the process stops, these
+// connections are closed first, and their clients reconnect to another process.
 func (p *Process) openStreams(context.Context) error {
 	p.Streams = sse.New(sse.Config{
 		Max:       p.Settings.Roles.MaxLiveQueries,
@@ -70,8 +70,8 @@ func (p *Process) openStreams(context.Context) error {
 	return p.Register(prometheus.NewGaugeFunc(opts, func() float64 { return float64(p.Streams.Len()) }))
 }
 
-// startHTTP starts serving the backends on the public port. The gateway is either in this process, where it has set
-// Handler, or on another host.
+// startHTTP starts serving the backends on the public port. If the gateway runs in this process, it has already set
+// p.Handler. Otherwise, startHTTP creates a handler that passes requests directly to the backends.
 func (p *Process) startHTTP(context.Context) error {
 	if p.Handler == nil {
 		origins, err := auth.NewOrigins(p.Settings.Roles.Origins)
@@ -93,8 +93,8 @@ func (p *Process) startHTTP(context.Context) error {
 // AwaitRequests waits until the public port has finished its last request. Call it while the process is stopping.
 func (p *Process) AwaitRequests() { p.public.serving.Wait() }
 
-// Authenticator returns the authenticator for requests on the public port. It uses the Verifiers, and either the
-// application's login or, if there is none, the operator's token.
+// Authenticator returns the authenticator for requests on the public port. It accepts the tokens that p.Verifiers
+// accept. It also uses the application's Login function or, if there is none, accepts the operator's token.
 func (p *Process) Authenticator() (auth.Authenticator, error) {
 	settings := p.Settings
 	cfg := auth.Config{Verifiers: p.Verifiers, Login: p.Login}
@@ -103,7 +103,8 @@ func (p *Process) Authenticator() (auth.Authenticator, error) {
 		cfg.Service = CommandLine
 	}
 
-	if p.Login == nil && settings.Client.Token == "" && len(p.Verifiers) == 0 {
+	cannotAuthenticate := p.Login == nil && settings.Client.Token == "" && len(p.Verifiers) == 0
+	if cannotAuthenticate {
 		var alternatives []string
 		if !p.Standalone {
 			alternatives = append(alternatives, "cqrsflow.Config.Authenticate")

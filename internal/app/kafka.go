@@ -71,21 +71,21 @@ func (p *Process) checkTopics(ctx context.Context) error {
 	return nil
 }
 
-// checkSchemas fails the start if the process would misread recorded events. The "command" role, which is about to
-// append events, also records the program's schemas.
+// checkSchemas returns an error if the process would misread recorded events. A process with the "command" role also
+// records the program's schemas, because it is about to append events with these schemas.
 func (p *Process) checkSchemas(ctx context.Context) error {
-	recorded := deployment.SchemaHistory(p.Client, p.Settings)
-	if p.Local { // No other process uses an embedded Kafka.
-		recorded.Writing = nil
+	schemaHistory := deployment.SchemaHistory(p.Client, p.Settings)
+	if p.Local { // No other process can be writing to an embedded Kafka, so skip that check.
+		schemaHistory.Writing = nil
 	}
 
-	check := recorded.Check
+	check := schemaHistory.Check
 	if p.Has(config.RoleCommand) {
 		if err := p.Program.Topology(p.Client, p.Settings).CheckSchemasTopic(ctx); err != nil {
 			return err
 		}
 
-		check = recorded.Record
+		check = schemaHistory.Record
 	}
 
 	warnings, err := check(ctx, p.Program.Types)

@@ -9,9 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// kafkaLog passes the messages of Kafka clients to a slog.Logger. The clients' warnings are about connections that the
-// clients retry. They are logged at the level debug, because the components report lasting problems themselves. The
-// clients' errors are logged as warnings, but each message at most once per warningInterval.
+// kafkaLog passes the messages of Kafka clients to a slog.Logger, at a lower level.
+//
+// A client's warnings are about connections that it retries. They are logged at the debug level, because the components
+// that use the client report lasting problems themselves. A client's errors are logged as warnings, but each message at
+// most once per warningInterval.
 type kafkaLog struct {
 	log *slog.Logger
 
@@ -20,9 +22,11 @@ type kafkaLog struct {
 	lastWarning map[string]time.Time
 }
 
+// warningInterval is the shortest time between two warnings with the same message.
 const warningInterval = 10 * time.Second
 
-// groupLoopError is the message for an error that the client also returns from a poll, where it is handled.
+// groupLoopError is the message with which a client logs an error of its consumer group. It needs no warning, because
+// the client also returns the error from a poll, whose caller handles it.
 const groupLoopError = "group manage loop errored"
 
 // Level implements kgo.Logger.

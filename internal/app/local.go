@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 )
 
-// Secret fills in an empty setting of a Local process from a file in the data directory. If the file does not exist,
-// Secret generates a secret that begins with prefix.
+// Secret sets *value to the content of a file in the data directory. If the file does not exist, Secret creates it with
+// a random secret that begins with prefix. Secret does nothing unless the process is Local and *value is empty.
 func (p *Process) Secret(value *string, file, prefix string) (err error) {
 	if !p.Local || *value != "" {
 		return nil

@@ -12,8 +12,9 @@ type Part struct {
 
 // AnyPart is a Part or a cqrsflow.Part.
 //
-// It is the bridge to the root package, which this package cannot import. cqrsflow.Part embeds Part, and so has the
-// methods get and set. Only this package can call them, so cqrsflow.Part stays opaque for applications.
+// The interface is needed because this package cannot import the root package. cqrsflow.Part embeds Part, and therefore
+// has the unexported methods get and set. Only this package can call these methods, so applications cannot look inside
+// a cqrsflow.Part.
 type AnyPart interface{ get() Part }
 
 func (p Part) get() Part { return p }

@@ -27,33 +27,33 @@ import (
 const CommandLine = "cli"
 
 // Vocabulary returns all names that a program's policies can refer to.
-func Vocabulary(s *program.Set) (*policy.Vocabulary, error) {
+func Vocabulary(set *program.Set) (*policy.Vocabulary, error) {
 	var names []string // Custom projections do not belong to a single aggregate, so policies name them separately.
-	for _, p := range s.Projections {
+	for _, p := range set.Projections {
 		names = append(names, p.Model.Name())
 	}
 
-	return policy.NewVocabulary(s.Types, names...)
+	return policy.NewVocabulary(set.Types, names...)
 }
 
 // BuiltInPolicies returns the policies that apply even without a folder of policies: the policies of cqrsflow, of the
 // features and of the application. Each reactor and deadline also gets a policy that permits its commands.
-func BuiltInPolicies(p *Program) []policy.Source {
+func BuiltInPolicies(prog *Program) []policy.Source {
 	sources := policy.Defaults()
-	for _, f := range p.Features {
-		sources = append(sources, f.Policies...)
+	for _, feature := range prog.Features {
+		sources = append(sources, feature.Policies...)
 	}
 
-	for _, r := range p.Reactors {
+	for _, r := range prog.Reactors {
 		commands := slices.Sorted(maps.Keys(r.Targets))
 		sources = append(sources, permitCommands("reactor", r.Name, commands...))
 	}
 
-	for _, d := range p.Deadlines {
+	for _, d := range prog.Deadlines {
 		sources = append(sources, permitCommands("deadline", d.Name(), schemas.Name(d.Command)))
 	}
 
-	for i, text := range p.Policies {
+	for i, text := range prog.Policies {
 		sources = append(sources, policy.Source{
 			Name: fmt.Sprintf("cqrsflow.Policies (call %d)", i+1),
 			Text: []byte(text),
@@ -102,8 +102,8 @@ func policyID(name string) string {
 	return id.String()[:maxLength-len(suffix)] + suffix
 }
 
-// readPolicies reads the principal keys and the policies. It runs early, because no role may start if a policy contains
-// a mistake.
+// readPolicies reads the keys that sign principals, and the policies. It runs early, because no role may start if a
+// policy contains a mistake.
 func (p *Process) readPolicies() (err error) {
 	if p.Keys, err = p.Settings.Principals.Keyring(); err != nil {
 		return err
@@ -112,6 +112,7 @@ func (p *Process) readPolicies() (err error) {
 	settings := &p.Settings.Policies
 	p.commandKeys = p.Keys
 	if settings.Mode == "off" {
+		// Without policies, keys are optional.
 		p.commandKeys = cmp.Or(p.Keys, principal.Unkeyed())
 		if p.Public() {
 			p.Log.Warn("no policies are enforced: anyone who has a token may do and see everything",
@@ -164,12 +165,13 @@ func (a Authorizer) Authorize(request *processor.AuthorizationRequest) processor
 	return processor.Decision{Allowed: decision.Allowed, Policy: decision.Policy}
 }
 
-// devSignatureValidity is how long signatures are valid in `cqrsflow dev`. The embedded Kafka does not record when it
-// received a command, so with the normal validity a command would expire while dev is stopped.
+// devSignatureValidity is how long signatures are valid in `cqrsflow dev`. A signature's expiry is normally checked
+// against the time at which Kafka received the command. The embedded Kafka does not record that time, so with the
+// normal validity, a waiting command would expire while `cqrsflow dev` is stopped.
 const devSignatureValidity = 24 * time.Hour
 
-// signer returns a signer for the service. It returns nil if there are no keys, which happens only in roles that do not
-// need them.
+// signer returns a signer that signs commands as the named service. It returns nil if there are no keys, which happens
+// only in roles that do not need keys.
 func (p *Process) signer(service string) *principal.Signer {
 	if p.commandKeys == nil {
 		return nil
@@ -194,7 +196,7 @@ type Signing struct {
 	signer    *principal.Signer
 }
 
-// As returns a publisher that signs as the service.
+// As returns a publisher that signs commands as the named service.
 func (p *Process) As(service string) Signing {
 	return Signing{publisher: p.publisher, signer: p.signer(service)}
 }
@@ -202,53 +204,53 @@ func (p *Process) As(service string) Signing {
 // Enqueue signs a command and passes it to the publisher.
 func (s Signing) Enqueue(
 	ctx context.Context,
-	c event.Command,
+	command event.Command,
 	aggregate, contentType string,
 	body []byte,
 	done func(event.Outcome, error),
 ) error {
-	if err := s.sign(&c, aggregate, contentType, body); err != nil {
+	if err := s.sign(&command, aggregate, contentType, body); err != nil {
 		return err
 	}
 
-	return s.publisher.Enqueue(ctx, c, aggregate, contentType, body, done)
+	return s.publisher.Enqueue(ctx, command, aggregate, contentType, body, done)
 }
 
 // Do signs a command and passes it to the publisher.
 func (s Signing) Do(
 	ctx context.Context,
-	c event.Command,
+	command event.Command,
 	aggregate, contentType string,
 	body []byte,
 ) (event.Outcome, error) {
-	if err := s.sign(&c, aggregate, contentType, body); err != nil {
+	if err := s.sign(&command, aggregate, contentType, body); err != nil {
 		return event.Outcome{}, err
 	}
 
-	return s.publisher.Do(ctx, c, aggregate, contentType, body)
+	return s.publisher.Do(ctx, command, aggregate, contentType, body)
 }
 
 // Await signs a command and passes it to the publisher.
 func (s Signing) Await(
 	ctx context.Context,
-	c event.Command,
+	command event.Command,
 	aggregate, contentType string,
 	body []byte,
-	u producer.Until,
+	until producer.Until,
 ) (first, last event.Outcome, err error) {
-	if err := s.sign(&c, aggregate, contentType, body); err != nil {
+	if err := s.sign(&command, aggregate, contentType, body); err != nil {
 		return first, last, err
 	}
 
-	return s.publisher.Await(ctx, c, aggregate, contentType, body, u)
+	return s.publisher.Await(ctx, command, aggregate, contentType, body, until)
 }
 
 // sign signs a command. The signature covers the command ID, so sign generates an ID if there is none.
-func (s Signing) sign(c *event.Command, aggregate, contentType string, body []byte) error {
-	c.Aggregate = aggregate
-	if c.ID == "" {
-		c.ID = producer.NewCommandID()
+func (s Signing) sign(command *event.Command, aggregate, contentType string, body []byte) error {
+	command.Aggregate = aggregate
+	if command.ID == "" {
+		command.ID = producer.NewCommandID()
 	}
 
-	return s.signer.Sign(c, contentType, body)
+	return s.signer.Sign(command, contentType, body)
 }

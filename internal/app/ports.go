@@ -17,8 +17,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
-// Listen opens the port at addr, which is the value of the setting key. If addr is the default and is in use, Listen
-// takes the next free port. It never changes an address that was set explicitly.
+// Listen opens the port at addr. key names the setting that addr comes from, such as "http.addr". If addr is the
+// default and is in use, Listen takes the next free port. It never changes an address that was set explicitly.
 func (p *Process) Listen(key, addr string) (net.Listener, error) {
 	setting := p.Settings.Name(key)
 	listener, err := net.Listen("tcp", addr)
@@ -60,8 +60,9 @@ func listenOnNextFreePort(addr string) (net.Listener, error) {
 	}
 }
 
-// publicPort is the HTTP server of the public port. server is nil if the application serves the App itself.
+// publicPort is the port on which clients reach the HTTP API.
 type publicPort struct {
+	// server is nil if the application serves the App with a custom HTTP server.
 	server *httpserver.Server
 	// certificate is nil if the port does not use TLS.
 	certificate *httpserver.Certificate
@@ -82,10 +83,11 @@ func (p *publicPort) start(group *lifecycle.Group) {
 	})
 }
 
-// listenPublic opens the public port. The last step of the start begins serving it.
+// listenPublic opens the public port, but does not serve it yet. startHTTP does that later in the start sequence.
 func (p *Process) listenPublic() (err error) {
 	settings := &p.Settings.Roles
 	cfg := httpserver.Config{
+		// p.Handler is not set yet, so it is looked up for each request.
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { p.Handler.ServeHTTP(w, r) }),
 		Grace:   drainTimeout,
 	}

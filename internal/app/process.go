@@ -46,13 +46,18 @@ type Process struct {
 	// directory.
 	Local bool
 	Log   *slog.Logger
+	// Group runs the goroutines of the process, and stops them in order.
 	Group *lifecycle.Group
 	// URL is the address of the public port for clients on this machine. It is empty if the application serves the App.
 	URL string
 
 	// The following fields are set from the phase Configure on.
 
-	Ops   *ops.Server
+	// The following fields are set before the Configure phase, or during it.
+	//
+	// Ops serves the operations port: health checks, metrics and the requests of operators.
+	Ops *ops.Server
+	// Kafka contains the options for creating Kafka clients.
 	Kafka []kgo.Opt
 	// Keys sign and verify principals. The field is nil if no keys are configured.
 	Keys *principal.Keyring
@@ -65,8 +70,12 @@ type Process struct {
 
 	// The following fields are set from the phase Serve on, if a role needs them.
 
+	// The following fields are set before the Serve phase, or during it, if a role needs them.
+	//
+	// Client is the shared Kafka client for administrative requests.
 	Client *kgo.Client
-	Store  *pgstore.Store
+	// Store is the PostgreSQL database with the read models.
+	Store *pgstore.Store
 	// Streams are the open live queries.
 	Streams *sse.Streams
 	// API contains the additions of features to the "api" role.
@@ -75,10 +84,11 @@ type Process struct {
 	Backends map[string]http.Handler
 	// Handler serves the public port.
 	Handler http.Handler
-	// Notes are lines for the first screen of `cqrsflow dev`. Steps of the phase Ready add them.
+	// Notes are lines for the first screen of `cqrsflow dev`. Steps of the Ready phase add them.
 	Notes []string
 
-	app   *App
+	app *App
+	// steps contains the steps that features have registered with At, by phase.
 	steps [phases][]func(context.Context) error
 
 	public  publicPort
@@ -100,14 +110,15 @@ type Process struct {
 	// publisher is nil until a role or the application publishes commands. publisherMu guards its creation.
 	publisher   *producer.Publisher
 	publisherMu sync.Mutex
-	// commandKeys sign and verify commands. They are Keys, or principal.Unkeyed.
+	// commandKeys sign and verify commands. The field equals Keys, but is principal.Unkeyed if policies are off and no
+	// keys are configured.
 	commandKeys *principal.Keyring
-	// reads returns the API for queries from Go.
+	// reads returns the service for queries from Go.
 	reads func() (*queryservice.Service, error)
 }
 
-// drainTimeout is how long requests and batches may continue when the process stops. It leaves time to close the
-// remaining components.
+// drainTimeout is how long requests and batches may continue when the process stops. It is shorter than the timeout of
+// the whole stop, so that there is time to close the remaining components.
 const drainTimeout = lifecycle.DefaultStopTimeout * 4 / 5
 
 // Has reports whether the process has at least one of the roles.
@@ -123,6 +134,7 @@ func (p *Process) Public() bool {
 // start runs the start sequence. The caller must wait for p.Group, even after an error.
 func (p *Process) start(ctx context.Context) error {
 	type step = func(context.Context) error
+	// when returns the steps if they are needed, and otherwise no steps.
 	when := func(needed bool, steps ...step) []step {
 		if needed {
 			return steps
@@ -179,8 +191,8 @@ func (p *Process) start(ctx context.Context) error {
 	return nil
 }
 
-// open locks the data directory, opens the ports, and lets the features register their steps. Its error names every
-// port that cannot be opened, because often several ports are in use.
+// open locks the data directory, opens the ports, and lets the features register their steps. It continues after an
+// error, so that the user learns about all ports that are in use at once.
 func (p *Process) open() error {
 	embedsServers := p.Embed && (p.Local || !p.Settings.Has("postgres.url"))
 	if embedsServers {
@@ -191,7 +203,7 @@ func (p *Process) open() error {
 
 		p.Group.OnClose("data directory", lock.Release)
 
-		// A killed process may have left the file, and client commands would use it.
+		// A killed process may have left its addresses in this file, and the command line would try to use them.
 		if err := devfile.Remove(p.Settings.General.Data); err != nil {
 			return err
 		}
@@ -250,7 +262,7 @@ func (p *Process) configure(context.Context) error {
 		kafkaOptions = slices.Concat(kafkaOptions, brokers.Options())
 	}
 
-	// Clip makes every user that appends to the options get a copy.
+	// Many components append to these options. Clip removes the spare capacity, so that each append makes a copy.
 	p.Kafka = slices.Clip(slices.Concat(
 		[]kgo.Opt{kgo.WithLogger(&kafkaLog{log: p.Log})},
 		kafkaOptions,

@@ -22,13 +22,13 @@ type Program struct {
 var (
 	// apiPaths are the fixed path prefixes of the core's API. The application's parts cannot use them.
 	apiPaths = []string{"/v1/commands", "/v1/events", "/v1/pipeline", "/v1/principal"}
-	// v1Paths finds such prefixes in the routes of a feature.
+	// v1Paths matches the path prefixes in the routes of a feature, which are reserved, too.
 	v1Paths = regexp.MustCompile(`/v1/[a-z-]+`)
 )
 
 // NewProgram checks the parts, and connects them. Errors wrap event.ErrConfig.
 func NewProgram[P AnyPart](parts ...P) (*Program, error) {
-	p := &Program{}
+	prog := &Program{}
 	builtIn := program.Builtins{ReservedNames: []string{"processor"}, Paths: slices.Clone(apiPaths)}
 	var domainParts []program.Part
 	var sections []config.Section
@@ -46,11 +46,11 @@ func NewProgram[P AnyPart](parts ...P) (*Program, error) {
 			continue
 		}
 
-		if p.Feature(feature.Name) != nil {
+		if prog.Feature(feature.Name) != nil {
 			return nil, fmt.Errorf("%w: the program has the part %s twice", event.ErrConfig, feature.Name)
 		}
 
-		p.Features = append(p.Features, feature)
+		prog.Features = append(prog.Features, feature)
 		builtIn.Types = slices.Concat(builtIn.Types, feature.Closed, feature.Aggregates)
 		builtIn.Closed = append(builtIn.Closed, feature.Closed...)
 		builtIn.Paths = append(builtIn.Paths, v1Paths.FindAllString(feature.Routes, -1)...)
@@ -63,27 +63,28 @@ func NewProgram[P AnyPart](parts ...P) (*Program, error) {
 		}
 	}
 
-	p.Schema = config.NewSchema(sections, roles)
-	defaults, err := config.Load(config.Input{Schema: p.Schema})
+	prog.Schema = config.NewSchema(sections, roles)
+	defaults, err := config.Load(config.Input{Schema: prog.Schema})
 	if err != nil {
 		return nil, err
 	}
 
-	// A preliminary set without the application's parts yields the built-in consumers, whose names are reserved.
-	p.Set = &program.Set{Types: builtIn.Types, Closed: builtIn.Closed}
-	for _, c := range p.Consumers(defaults) {
+	// The application's parts must not use the names of the built-in consumers. To find these consumers, start with a
+	// preliminary set that contains none of the application's parts.
+	prog.Set = &program.Set{Types: builtIn.Types, Closed: builtIn.Closed}
+	for _, c := range prog.Consumers(defaults) {
 		builtIn.Projections = append(builtIn.Projections, c.Projection)
 	}
 
-	if p.Set, err = program.New(builtIn, domainParts...); err != nil {
+	if prog.Set, err = program.New(builtIn, domainParts...); err != nil {
 		return nil, err
 	}
 
-	if len(p.Open()) == 0 {
+	if len(prog.Open()) == 0 {
 		return nil, fmt.Errorf("%w: this program has no aggregates: add cqrsflow.Aggregate", event.ErrConfig)
 	}
 
-	return p, nil
+	return prog, nil
 }
 
 // Feature returns the feature with the given name, or nil.
@@ -100,6 +101,7 @@ func (p *Program) Feature(name string) *Feature {
 // Check returns an error that lists the settings that the roles of a process need but lack, and the validation rules
 // that do not compile. The error wraps event.ErrConfig.
 func (p *Program) Check(settings *config.Settings, options Options) error {
+	// These settings may be missing now, because the start sequence fills them in.
 	var setDuringStart []string
 	if options.Embed {
 		setDuringStart = []string{"kafka.brokers", "postgres.url"}

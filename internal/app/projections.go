@@ -76,9 +76,10 @@ func (p *Process) openStore(ctx context.Context) error {
 	return nil
 }
 
-// open connects a consumer to the store of a process. shared is the configuration that all runners have in common.
-func (c Consumer) open(p *Process, shared runner.Config) (consumeradmin.Projection, error) {
-	versions, err := p.Store.Versions(c.Model)
+// open connects a consumer to the store of a process. The parameter shared contains the configuration that all runners
+// have in common. A runner is the loop that reads the log for one version of a projection.
+func (c Consumer) open(process *Process, shared runner.Config) (consumeradmin.Projection, error) {
+	versions, err := process.Store.Versions(c.Model)
 	if err != nil {
 		return consumeradmin.Projection{}, err
 	}
@@ -90,7 +91,7 @@ func (c Consumer) open(p *Process, shared runner.Config) (consumeradmin.Projecti
 
 	var store rebuild.Store = versions
 	if c.Sink != nil {
-		store = c.Sink(p, versions, &runnerConfig)
+		store = c.Sink(process, versions, &runnerConfig)
 	}
 
 	return consumeradmin.Projection{
@@ -123,8 +124,9 @@ func (p *Process) startProjections(context.Context) error {
 		case Rows:
 			p.Ops.RegisterConsumer(checkName, driver.Ready, driver.Waiting, driver.Degraded)
 		case Subscriber:
-			// No request reads from a subscriber, so its backlog does not matter. But a new subscriber starts at the
-			// end of the log, and would miss the events of commands that were accepted before its partitions were open.
+			// No request reads from a subscriber, so its lag does not affect readiness. But a new subscriber starts at
+			// the end of the log. The process is therefore not ready until the subscriber has opened its partitions.
+			// Otherwise the subscriber would miss the events of the first commands.
 			p.Ops.RegisterConsumer(checkName, driver.Ready, driver.Waiting, driver.Opened)
 		case Index: // Readiness does not depend on an index, because PostgreSQL can search in the meantime.
 		}
@@ -149,6 +151,7 @@ func (p *Process) openReactors(context.Context) error {
 	}
 	for _, definition := range p.Program.Reactors {
 		cfg := definition.Configure(shared)
+		// With an embedded Kafka, a new reactor begins at the start of the log by default.
 		if p.Local && cfg.First == reactor.Unspecified {
 			cfg.First = reactor.Start
 		}
@@ -176,7 +179,8 @@ func (p *Process) startReactors(context.Context) error {
 	return nil
 }
 
-// createMonitor creates the monitor. The publisher passes outcomes to it, and the "api" role serves its status.
+// createMonitor creates the monitor, which measures command rates and consumer lag. The publisher passes outcomes to
+// the monitor, and the "api" role serves the measurements.
 func (p *Process) createMonitor(context.Context) error {
 	p.monitor = monitor.New(monitor.Config{
 		Consumers:    p.consumers,

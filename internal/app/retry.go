@@ -19,8 +19,9 @@ const (
 	maxRetryPause = 5 * time.Second
 )
 
-// retryStep runs a start step, and repeats it until the timeout while one of its dependencies is unavailable. In the
-// meantime, /readyz shows the error. Errors that only a different configuration can fix are returned immediately.
+// retryStep runs a step of the start sequence. While a dependency is unavailable, it repeats the step until the timeout
+// has passed. In the meantime, /readyz shows the error. Errors that only a different configuration can fix are returned
+// immediately.
 //
 // opsServer is nil for the steps that start the embedded servers and the operations port. Those steps run only once.
 func retryStep(

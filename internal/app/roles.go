@@ -25,6 +25,7 @@ func (p *Process) startProcessor(ctx context.Context) error {
 		return err
 	}
 
+	// The memory for caches is split evenly between the processor's cache and the cache of its local store.
 	cfg := processor.Config{
 		Kafka:           p.Kafka,
 		Prefix:          p.Settings.General.Prefix,
@@ -60,6 +61,7 @@ func (p *Process) startProcessor(ctx context.Context) error {
 	p.Group.Go(lifecycle.Drain, "command processor", proc.Run)
 
 	isReady := func() (bool, string) { return processorReady(proc.Status()) }
+	// onlyWaitsForServers reports whether no partition has an error other than an unavailable server.
 	onlyWaitsForServers := func() bool {
 		partitions, _, _ := proc.Status()
 		return !slices.ContainsFunc(partitions, func(partition processor.Partition) bool {
@@ -95,8 +97,8 @@ func processorReady(partitions []processor.Partition, joined bool, joinErr error
 	return true, fmt.Sprintf("%d partitions", len(partitions))
 }
 
-// startPublisher starts the publisher of commands, unless it is already running. The publisher is ready when it has
-// begun to read outcomes.
+// startPublisher starts the publisher, which writes commands to Kafka and waits for their outcomes. It does nothing if
+// the publisher is already running. The publisher is ready when it has begun to read outcomes.
 func (p *Process) startPublisher(ctx context.Context) error {
 	p.publisherMu.Lock()
 	defer p.publisherMu.Unlock()
@@ -135,6 +137,7 @@ func (p *Process) startPublisher(ctx context.Context) error {
 	return nil
 }
 
+// closePublisher closes the publisher if it was started.
 func (p *Process) closePublisher() error {
 	p.publisherMu.Lock()
 	defer p.publisherMu.Unlock()

@@ -28,8 +28,8 @@ type Kind string
 const (
 	// Rows is a projection into PostgreSQL tables.
 	Rows Kind = "rows"
-	// Index is a search index that mirrors rows. A process is ready without it, because PostgreSQL can search in the
-	// meantime.
+	// Index is a search index that contains a copy of a projection's rows. A process can be ready before the index is
+	// complete, because PostgreSQL can search in the meantime.
 	Index Kind = "index"
 	// Subscriber calls functions. It is never rebuilt, because that would repeat its side effects.
 	Subscriber Kind = "subscriber"
@@ -43,7 +43,8 @@ type Projection struct {
 	Kind          Kind
 	SchemaVersion int
 	Store         rebuild.Store
-	// Runner is the configuration of the projection's runners, without a version and a sink.
+	// Runner configures the loops that read the log for this projection. Its version and its sink are not set, because
+	// they differ for each version of the projection.
 	Runner runner.Config
 }
 
@@ -54,10 +55,12 @@ type Admin struct {
 	Prefix string
 	// Names are the names of all consumers that the program can have. Other consumers in Store count as removed.
 	Names []string
-	// Projections are the projections whose store is open. Drivers run the projections that this process writes.
+	// Projections are the projections whose store is open in this process.
 	Projections []Projection
-	Drivers     []*rebuild.Driver
-	Reactors    []*reactors.Reactor
+	// Drivers contains a driver for each projection that this process writes. A driver starts and stops the runners of
+	// the projection's versions.
+	Drivers  []*rebuild.Driver
+	Reactors []*reactors.Reactor
 	// Store is nil if no role of the process uses PostgreSQL.
 	Store *pgstore.Store
 	Kafka *kadm.Client

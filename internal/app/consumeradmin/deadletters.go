@@ -19,11 +19,13 @@ type DeadLetter struct {
 	Version    int             `json:"version"`
 	Aggregate  string          `json:"aggregate"`
 	Stream     event.StreamKey `json:"stream"`
-	Source     runner.Source   `json:"source"`
-	Partition  int32           `json:"partition"`
-	Offset     int64           `json:"offset"`
-	Reason     string          `json:"reason"`
-	Attempts   int             `json:"attempts"`
+	// Source, Partition and Offset locate the record in Kafka.
+	Source    runner.Source `json:"source"`
+	Partition int32         `json:"partition"`
+	Offset    int64         `json:"offset"`
+	// Reason is the error message, and Attempts is the number of failed attempts.
+	Reason   string `json:"reason"`
+	Attempts int    `json:"attempts"`
 	// Retry is true if the event is marked for a retry. The worker of the event's partition runs the retry.
 	Retry          bool      `json:"retry"`
 	DeadLetteredAt time.Time `json:"parkedAt"`
@@ -41,6 +43,8 @@ type DeadLetterResult struct {
 	Events int `json:"events"`
 }
 
+// listDeadLetters returns the dead letters of the projections, which are in PostgreSQL, and the dead letters of the
+// reactors, which are in Kafka.
 func (a *Admin) listDeadLetters(ctx context.Context) ([]DeadLetter, error) {
 	list := []DeadLetter{}
 	if a.Store != nil {
@@ -111,6 +115,7 @@ func (a *Admin) RetryDeadLetters(ctx context.Context, request DeadLetterRequest)
 	return newDeadLetterResult(a.Store.Retry(ctx, selection))
 }
 
+// dropDeadLetters discards the dead letters of one stream. The error wraps event.ErrNotFound if there are none.
 func (a *Admin) dropDeadLetters(ctx context.Context, request DeadLetterRequest) (DeadLetterResult, error) {
 	if request.Projection == "" || request.Stream == "" {
 		return DeadLetterResult{}, fmt.Errorf("%w: projection and stream are required", event.ErrInvalid)

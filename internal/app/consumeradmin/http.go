@@ -54,13 +54,14 @@ func actionHandler[In, Out any](action func(context.Context, In) (Out, error)) h
 	})
 }
 
-func decodeBody(w http.ResponseWriter, r *http.Request, into any) error {
+// decodeBody decodes the JSON body of a request strictly, and stores the result in target.
+func decodeBody(w http.ResponseWriter, r *http.Request, target any) error {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRequestBytes))
 	if err != nil {
 		return err
 	}
 
-	return strictjson.Decode(body, into)
+	return strictjson.Decode(body, target)
 }
 
 // respond writes body as JSON, or a problem document if err is not nil.

@@ -16,8 +16,8 @@ import (
 const removedCheckInterval = 5 * time.Second
 
 // findRemoved returns the versions of the projections and subscribers that are in the database, but not in this
-// program. running has an entry for each of their names. The entry is true if a process of another release still runs
-// the consumer, as during a rolling update.
+// program. The map running contains an entry for each such consumer, by name. The entry is true if a process of another
+// release still runs the consumer, as during a rolling update.
 func (a *Admin) findRemoved(
 	ctx context.Context,
 ) (versions []pgstore.StoredVersion, running map[string]bool, err error) {
@@ -49,8 +49,9 @@ func (a *Admin) findRemoved(
 	return versions, running, nil
 }
 
-// WithdrawRemoved withdraws the views of each removed projection when no process runs that projection any more. It
-// returns nil when nothing is left to withdraw, or when ctx ends.
+// WithdrawRemoved withdraws the SQL views of each projection that was removed from the program, so that queries fail
+// instead of reading outdated rows. It waits until no process runs the projection any more. It returns nil when nothing
+// is left to withdraw, or when ctx ends.
 //
 // A projection must be idle in two consecutive checks, because a process that has just started needs a moment to join
 // its consumer groups.
@@ -68,7 +69,8 @@ func (a *Admin) WithdrawRemoved(ctx context.Context) error {
 		})
 		for _, version := range onePerProjection {
 			wasRunning, checkedBefore := runningBefore[version.Projection]
-			if checkedBefore && !wasRunning && !running[version.Projection] {
+			idleTwice := checkedBefore && !wasRunning && !running[version.Projection]
+			if idleTwice {
 				err = a.withdraw(ctx, version.Projection)
 			}
 		}
@@ -84,6 +86,7 @@ func (a *Admin) WithdrawRemoved(ctx context.Context) error {
 	}
 }
 
+// withdraw withdraws the SQL views of one removed projection, and logs how to delete its tables.
 func (a *Admin) withdraw(ctx context.Context, name string) error {
 	if err := a.Store.Withdraw(ctx, name); err != nil {
 		return err

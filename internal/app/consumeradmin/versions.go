@@ -19,18 +19,22 @@ type ProjectionVersion struct {
 	// SchemaVersion is the schema version of the program that writes this version.
 	SchemaVersion int           `json:"schemaVersion"`
 	State         rebuild.State `json:"state"`
-	// Done and Total count records in the log, including transaction markers, and Lag is their difference. Done comes
-	// from the store's checkpoints. The committed offsets of the consumer group are from a different moment, and would
-	// not match under a high write load.
+	// Done is the number of records that the version has processed, Total is the number of records in the log, and Lag
+	// is their difference. The numbers include Kafka's transaction markers.
+	//
+	// Done comes from the checkpoints in the store, not from the consumer group's committed offsets. Those offsets are
+	// from a different moment, and would not match under a high write load.
 	Done  int64 `json:"done"`
 	Total int64 `json:"total"`
 	Lag   int64 `json:"lag"`
 	// Group is the consumer group that writes this version. GroupState and Members describe that group.
-	Group      string     `json:"group"`
-	GroupState string     `json:"groupState"`
-	Members    int        `json:"members"`
-	Began      time.Time  `json:"beganAt"`
-	Switched   *time.Time `json:"switchedAt,omitempty"`
+	Group      string `json:"group"`
+	GroupState string `json:"groupState"`
+	Members    int    `json:"members"`
+	// Began is when this version was requested.
+	Began time.Time `json:"beganAt"`
+	// Switched is when this version became active, or nil if it has not.
+	Switched *time.Time `json:"switchedAt,omitempty"`
 	// Subscriber is true for a subscriber, which cannot be rebuilt.
 	Subscriber bool `json:"subscriber,omitempty"`
 	// Removed is true if the program no longer contains the projection. Then only Projection, Version and State are
@@ -53,6 +57,8 @@ type VersionResult struct {
 	Began bool `json:"began,omitempty"`
 }
 
+// listVersions returns the versions of all projections, including the projections that were removed from the program
+// but are still in the database.
 func (a *Admin) listVersions(ctx context.Context) ([]ProjectionVersion, error) {
 	list := []ProjectionVersion{}
 	for i := range a.Projections {
@@ -135,7 +141,7 @@ func (a *Admin) versionsOf(ctx context.Context, projection *Projection) ([]Proje
 // addGroupStates sets GroupState and Members of each version.
 func (a *Admin) addGroupStates(ctx context.Context, versions []ProjectionVersion) error {
 	if len(versions) == 0 {
-		return nil // the process may have no Kafka client, as with only the role gateway
+		return nil // a process with only the "gateway" role has no Kafka client
 	}
 
 	var ids []string
@@ -154,6 +160,7 @@ func (a *Admin) addGroupStates(ctx context.Context, versions []ProjectionVersion
 			return fmt.Errorf("%w: describe the consumer group %s: %w", event.ErrUnavailable, id, group.Err)
 		}
 
+		// "Dead" is Kafka's name for the state of a group that does not exist.
 		versions[i].GroupState = cmp.Or(group.State, "Dead")
 		versions[i].Members = len(group.Members)
 	}
@@ -173,6 +180,7 @@ func (a *Admin) Rebuild(ctx context.Context, request VersionRequest) (VersionRes
 	return VersionResult{Projection: request.Projection, Version: version.Number, Began: began}, err
 }
 
+// rollBack requests that queries return to the previous version of a projection.
 func (a *Admin) rollBack(ctx context.Context, request VersionRequest) (VersionResult, error) {
 	projection, err := a.Projection(request.Projection)
 	if err != nil {
@@ -184,6 +192,7 @@ func (a *Admin) rollBack(ctx context.Context, request VersionRequest) (VersionRe
 	return VersionResult{Projection: request.Projection, Version: version, Began: true}, err
 }
 
+// cancelRebuild cancels the version of a projection that is being built.
 func (a *Admin) cancelRebuild(ctx context.Context, request VersionRequest) (VersionResult, error) {
 	projection, err := a.Projection(request.Projection)
 	if err != nil {
@@ -195,6 +204,8 @@ func (a *Admin) cancelRebuild(ctx context.Context, request VersionRequest) (Vers
 	return VersionResult{Projection: request.Projection, Version: version}, err
 }
 
+// countRows counts the rows of a projection's tables, in the active version and in the version that it replaced. It
+// returns nil for a search index.
 func (a *Admin) countRows(ctx context.Context, request VersionRequest) ([]pgstore.Count, error) {
 	projection, err := a.Projection(request.Projection)
 	if err != nil {
@@ -208,6 +219,8 @@ func (a *Admin) countRows(ctx context.Context, request VersionRequest) ([]pgstor
 	return a.Store.Counts(ctx, request.Projection)
 }
 
+// dropVersion drops one retired version of a projection. If the request names no version, it drops all versions of a
+// projection that was removed from the program.
 func (a *Admin) dropVersion(ctx context.Context, request VersionRequest) (VersionResult, error) {
 	projection, lookupErr := a.Projection(request.Projection)
 	if lookupErr != nil && request.Version == 0 {

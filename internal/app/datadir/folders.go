@@ -18,7 +18,8 @@ const (
 	// Kafka and Postgres contain the data of the embedded servers.
 	Kafka    = "kafka"
 	Postgres = "postgres"
-	// Secrets contains the generated secrets of a local process, and Outbox contains its emails.
+	// Secrets contains the generated secrets of a process with an embedded Kafka. Outbox contains the emails of such a
+	// process.
 	Secrets = "identity"
 	Outbox  = "outbox"
 	// Stores contains the local stores of command processors.
@@ -59,8 +60,8 @@ func Contents(settings *config.Settings, folder string) ([]string, error) {
 	return names, nil
 }
 
-// Claim creates folders in the data directory and marks them, unless they are already marked. Several processes may
-// call it concurrently.
+// Claim creates folders in the data directory and puts the marker file into each, unless that has been done before.
+// Several processes may call it concurrently.
 func Claim(settings *config.Settings, folders ...string) error {
 	for _, folder := range folders {
 		if _, err := Contents(settings, folder); err != nil {

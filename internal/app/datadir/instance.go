@@ -17,8 +17,9 @@ import (
 // LockInstance gives the process a name that no other running process has, so that several processes can share a data
 // directory. The name is reserved until the lock is released or the process ends.
 //
-// If processor.instance is empty, LockInstance sets it to <host>-<hash of the data directory>-<number>, with the first
-// free number. A restarted process therefore gets its old name, and ends the transactions that it had left open.
+// If the "processor.instance" setting is empty, LockInstance sets it to <host>-<hash of the data directory>-<number>,
+// with the first free number. A restarted process therefore gets its old name, which lets it end the Kafka transactions
+// that it had left open.
 func LockInstance(settings *config.Settings) (*dirlock.Lock, error) {
 	if err := Claim(settings, instances, Stores); err != nil {
 		return nil, err
@@ -34,16 +35,16 @@ func LockInstance(settings *config.Settings) (*dirlock.Lock, error) {
 		return lock, err
 	}
 
-	data, err := filepath.Abs(settings.General.Data)
+	dataDir, err := filepath.Abs(settings.General.Data)
 	if err != nil {
 		return nil, err
 	}
 
 	host, _ := os.Hostname() // Without a host name, the name still contains the hash.
 	hash := fnv.New32a()
-	_, _ = hash.Write([]byte(data))
+	_, _ = hash.Write([]byte(dataDir))
 	for number := 0; ; number++ {
-		lock, err := lockFile(settings, filepath.Join(data, instances), strconv.Itoa(number))
+		lock, err := lockFile(settings, filepath.Join(dataDir, instances), strconv.Itoa(number))
 		if errors.Is(err, dirlock.ErrLocked) {
 			continue
 		}

@@ -29,6 +29,7 @@ func EnsureSecret(path, prefix string) (string, error) {
 	_, _ = rand.Read(key) // Read never fails.
 	text := prefix + base64.StdEncoding.EncodeToString(key)
 
+	// Write to a temporary file first, so that a crash cannot leave an incomplete key at path.
 	file, err := os.CreateTemp(filepath.Dir(path), ".key-*")
 	if err != nil {
 		return "", err

@@ -48,9 +48,9 @@ func describeGroupError(id string, err error) error {
 	return fmt.Errorf("%w: describe the group %s: %w", event.ErrUnavailable, id, err)
 }
 
-// CheckPrefix returns an error if another system with the same prefix is running. Otherwise the processors of both
-// systems would share the commands but decide them with different policies, and the read models of each system would
-// receive only some of the events.
+// CheckPrefix returns an error if another system with the same prefix is running. Two such systems would join the same
+// consumer groups. Their processors would share the commands, but decide them with different policies. The read models
+// of each system would receive only some of the events.
 func CheckPrefix(ctx context.Context, settings *config.Settings, admin *kadm.Client, log *slog.Logger) error {
 	id := CommandGroup(settings)
 	group, err := describeGroup(ctx, admin, id)

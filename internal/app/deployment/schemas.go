@@ -16,7 +16,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/schema/schemaregistry"
 )
 
-// RollbackWarning introduces a difference between the program's schemas and the schemas of a later release.
+// RollbackWarning is the log message for a difference between the program's schemas and the schemas that a later
+// release has recorded.
 const RollbackWarning = "this program is older than a release that has run"
 
 // SchemaHistory returns the recorded schemas of the system that the settings describe.
@@ -38,8 +39,8 @@ func SchemaHistory(client *kgo.Client, settings *config.Settings) evolution.Hist
 	return evolution.History{Client: client, Prefix: settings.General.Prefix, Writing: processorIsRunning}
 }
 
-// RecordFormat returns the additions to the records of events and outcomes that the settings request: a source URL and
-// schema IDs. It returns nil if there are no additions.
+// RecordFormat returns the optional parts of the record format for events and outcomes: a source URL and schema IDs. It
+// returns nil if the settings request neither.
 func RecordFormat(ctx context.Context, settings *config.Settings, types []*aggregates.Type) (*record.Format, error) {
 	registry, err := newSchemaRegistry(settings, types)
 	if err != nil {

@@ -90,8 +90,9 @@ type TopicCheck struct {
 
 // Run verifies the topics, and returns their recorded IDs by name.
 //
-// A local process creates its topics first. It also starts if the topics have lost data, because the loss can be
-// accepted only while the embedded Kafka runs. Consumers that had read beyond the loss stop by themselves.
+// If Kafka is embedded, Run creates the topics first. Lost data is then logged instead of returned as an error, because
+// an operator can accept the loss only while the embedded Kafka runs. Consumers that had read beyond the loss stop by
+// themselves.
 func (c TopicCheck) Run(ctx context.Context) (map[string][16]byte, error) {
 	if c.Local {
 		if err := c.createTopics(ctx); err != nil {
@@ -106,7 +107,8 @@ func (c TopicCheck) Run(ctx context.Context) (map[string][16]byte, error) {
 		return nil, err
 	}
 
-	// This comes after verify, whose error names the relevant settings if Kafka is unavailable.
+	// CheckPrefix runs after verify, because verify has the more helpful error if Kafka is unavailable: it names the
+	// relevant settings.
 	if !c.Local {
 		if err := CheckPrefix(ctx, c.Settings, c.Admin, c.Log); err != nil {
 			return nil, err
@@ -126,6 +128,7 @@ func (c TopicCheck) Run(ctx context.Context) (map[string][16]byte, error) {
 	return ids, nil
 }
 
+// createTopics creates the topics in the embedded Kafka, and logs the problems that remain.
 func (c TopicCheck) createTopics(ctx context.Context) error {
 	plan, err := ApplyTopology(ctx, c.Settings, c.Topics, c.Program.Logs)
 	if err != nil {

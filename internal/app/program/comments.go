@@ -14,9 +14,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// readComments adds the comments of the messages, fields and enums in all .proto files to the map into, by full name.
-// The files are needed because the descriptors in generated code contain no comments.
-func readComments(files fs.FS, into map[string]string) error {
+// readComments reads the comments of the messages, fields and enums in all .proto files, and stores them in comments by
+// full name. The files are needed because the descriptors in generated code contain no comments.
+func readComments(files fs.FS, comments map[string]string) error {
 	err := fs.WalkDir(files, ".", func(name string, _ fs.DirEntry, err error) error {
 		if err != nil || path.Ext(name) != ".proto" {
 			return err
@@ -27,7 +27,7 @@ func readComments(files fs.FS, into map[string]string) error {
 			return err
 		}
 
-		return readFile(name, text, into)
+		return readFile(name, text, comments)
 	})
 	if err != nil {
 		return fmt.Errorf("%w: cqrsflow.Schema: %w", event.ErrConfig, err)
@@ -36,22 +36,23 @@ func readComments(files fs.FS, into map[string]string) error {
 	return nil
 }
 
-func readFile(name string, text []byte, into map[string]string) error {
+// readFile reads the comments of one .proto file. It also checks that the file matches the generated code.
+func readFile(name string, text []byte, comments map[string]string) error {
 	file, err := parser.Parse(name, bytes.NewReader(text), reporter.NewHandler(nil))
 	if err != nil {
 		return err
 	}
 
 	scope := ""
-	for _, d := range file.Decls {
-		if p, ok := d.(*ast.PackageNode); ok {
+	for _, declaration := range file.Decls {
+		if p, ok := declaration.(*ast.PackageNode); ok {
 			scope = string(p.Name.AsIdentifier())
 		}
 	}
 
-	r := commentReader{file, into}
-	for _, d := range file.Decls {
-		r.read(d, scope)
+	reader := commentReader{file: file, comments: comments}
+	for _, declaration := range file.Decls {
+		reader.read(declaration, scope)
 	}
 
 	return checkGenerated(name, scope, text)
@@ -59,34 +60,36 @@ func readFile(name string, text []byte, into map[string]string) error {
 
 // commentReader collects the comments of one .proto file.
 type commentReader struct {
-	file *ast.FileNode
-	into map[string]string
+	file     *ast.FileNode
+	comments map[string]string
 }
 
-func (r commentReader) read(n ast.Node, scope string) {
-	switch n := n.(type) {
+// read records the comments of a node and of the nodes inside it. scope is the full name of the enclosing package or
+// message.
+func (r commentReader) read(node ast.Node, scope string) {
+	switch node := node.(type) {
 	case *ast.MessageNode:
-		for _, d := range n.Decls {
-			r.read(d, r.recordComment(n, scope, n.Name.Val))
+		for _, d := range node.Decls {
+			r.read(d, r.recordComment(node, scope, node.Name.Val))
 		}
 	case *ast.OneofNode:
-		for _, d := range n.Decls {
+		for _, d := range node.Decls {
 			r.read(d, scope)
 		}
 	case *ast.EnumNode:
-		r.recordComment(n, scope, n.Name.Val)
+		r.recordComment(node, scope, node.Name.Val)
 	case *ast.FieldNode:
-		r.recordComment(n, scope, n.Name.Val)
+		r.recordComment(node, scope, node.Name.Val)
 	case *ast.MapFieldNode:
-		r.recordComment(n, scope, n.Name.Val)
+		r.recordComment(node, scope, node.Name.Val)
 	}
 }
 
 // recordComment records the comment above a node as one line, and returns the node's full name.
-func (r commentReader) recordComment(n ast.Node, scope, name string) string {
-	full := strings.TrimPrefix(scope+"."+name, ".")
+func (r commentReader) recordComment(node ast.Node, scope, name string) string {
+	fullName := strings.TrimPrefix(scope+"."+name, ".")
 	var lines []string
-	above := r.file.NodeInfo(n).LeadingComments()
+	above := r.file.NodeInfo(node).LeadingComments()
 	for i := range above.Len() {
 		text := above.Index(i).RawText()
 		text = strings.TrimPrefix(text, "//")
@@ -101,8 +104,8 @@ func (r commentReader) recordComment(n ast.Node, scope, name string) string {
 	}
 
 	if len(lines) > 0 {
-		r.into[full] = strings.Join(lines, " ")
+		r.comments[fullName] = strings.Join(lines, " ")
 	}
 
-	return full
+	return fullName
 }

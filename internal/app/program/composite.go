@@ -4,14 +4,14 @@ import (
 	"strings"
 )
 
-// addComposite adds a composite route. It must run after lists and queries were added, because the route must not use
-// their paths.
-func (r *resolver) addComposite(p Part) error {
-	if p.Composite == nil {
+// addComposite adds the part's composite route, if there is one. Such a route combines the responses of several other
+// routes. addComposite must run after the lists and queries were added, because the route must not use their paths.
+func (r *resolver) addComposite(part Part) error {
+	if part.Composite == nil {
 		return nil
 	}
 
-	route := *p.Composite
+	route := *part.Composite
 	segments, err := splitPath(route.Path, "composite route")
 	if err != nil {
 		return err

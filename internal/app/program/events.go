@@ -12,20 +12,22 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// sources returns the recorded event types, by log, that are decoded to one of the types in events. These are the types
-// themselves and the old types that are upcast to them. If an upcaster needs a real event to choose the new type, its
-// old type is included, too. That is harmless, because handlers are called only for the resulting type.
+// recordedEventTypes returns, by log, the recorded event types that a consumer must read to receive the types in
+// eventTypes. The result contains these types themselves, and the old types that are upcast to them.
 //
-// If no event is decoded to one of the types, missing contains that type's name and the reason.
-func sources(types []*aggregates.Type, events []string) (out map[string][]string, missing string) {
-	out = map[string][]string{}
+// Some upcasters need a real event to choose the new type. Their old types are always included. That is harmless,
+// because a handler is called only if the upcaster returns the handler's type.
+//
+// If one of eventTypes can never be received, the result missing contains that type's name and the reason.
+func recordedEventTypes(types []*aggregates.Type, eventTypes []string) (byLog map[string][]string, missing string) {
+	byLog = map[string][]string{}
 	found := map[string]bool{}
-	for _, t := range types {
+	for _, aggregateType := range types {
 		var wanted, undetermined []string
-		for _, recorded := range t.Events {
-			current := decodedType(t, recorded)
-			if i := slices.Index(events, cmp.Or(current, recorded)); i >= 0 {
-				found[events[i]] = true
+		for _, recorded := range aggregateType.Events {
+			current := decodedType(aggregateType, recorded)
+			if i := slices.Index(eventTypes, cmp.Or(current, recorded)); i >= 0 {
+				found[eventTypes[i]] = true
 				wanted = append(wanted, recorded)
 			} else if current == "" {
 				undetermined = append(undetermined, recorded)
@@ -33,17 +35,17 @@ func sources(types []*aggregates.Type, events []string) (out map[string][]string
 		}
 
 		if len(wanted) > 0 {
-			out[t.Log()] = slices.Concat(out[t.Log()], wanted, undetermined)
+			byLog[aggregateType.Log()] = slices.Concat(byLog[aggregateType.Log()], wanted, undetermined)
 		}
 	}
 
-	for _, name := range events {
+	for _, name := range eventTypes {
 		if !found[name] {
 			return nil, name + ", " + explainMissing(types, name)
 		}
 	}
 
-	return out, ""
+	return byLog, ""
 }
 
 // explainMissing explains why no event is decoded to the type with that name.
@@ -59,19 +61,19 @@ func explainMissing(types []*aggregates.Type, name string) string {
 
 // decodedType returns the type to which the codec decodes an empty event of a recorded type. It returns "" if decoding
 // fails, for example because an upcaster requires a field.
-func decodedType(t *aggregates.Type, recorded string) string {
-	body, err := t.Codec.DecodeEvent(&event.Envelope{
-		Aggregate:   t.Name,
+func decodedType(aggregateType *aggregates.Type, recorded string) string {
+	body, err := aggregateType.Codec.DecodeEvent(&event.Envelope{
+		Aggregate:   aggregateType.Name,
 		Stream:      "s",
 		Version:     1,
 		Type:        recorded,
 		ContentType: schemas.ContentTypeProtobuf,
 		Time:        time.Unix(0, 0),
 	})
-	m, ok := body.(proto.Message)
+	message, ok := body.(proto.Message)
 	if err != nil || !ok {
 		return ""
 	}
 
-	return schemas.Name(m)
+	return schemas.Name(message)
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // If an empty event of an old type cannot be upcast, its resulting type is unknown. The old type is then included in
-// the sources, and handlers are called for the resulting type.
+// the recorded types to read, and handlers are called for the resulting type.
 func TestSourcesIncludeOldTypesWithAnUnknownResult(t *testing.T) {
 	order, _ := shoptest.Lookup("order")
 	old := aggregates.Old(&orderv1.OrderCancelled{}, func(m proto.Message, _ time.Time) (proto.Message, error) {
@@ -30,7 +30,7 @@ func TestSourcesIncludeOldTypesWithAnUnknownResult(t *testing.T) {
 			aggregates.Current(&orderv1.OrderShipped{})),
 	}
 	typ.Events = []string{"order.v1.OrderCancelled", "order.v1.OrderPaid", "order.v1.OrderShipped"}
-	got, missing := sources([]*aggregates.Type{&typ}, []string{"order.v1.OrderPaid"})
+	got, missing := recordedEventTypes([]*aggregates.Type{&typ}, []string{"order.v1.OrderPaid"})
 	if diff := cmp.Diff(map[string][]string{
 		"order": {"order.v1.OrderPaid", "order.v1.OrderCancelled"},
 	}, got); diff != "" || missing != "" {

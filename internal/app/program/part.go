@@ -25,6 +25,7 @@ type Deadline struct {
 
 // Part is one addition to an application. Only the fields for that kind of addition are set.
 type Part struct {
+	// Type is an aggregate type.
 	Type *aggregates.Type
 	// Err is the error that prevented the creation of Type. New returns it.
 	Err error
@@ -38,7 +39,7 @@ type Part struct {
 	Subscriber *subscribe.Spec
 	Query      *readstore.Operation
 	Composite  *compose.Route
-	// Tenants gives every aggregate type tenants, unless it is shared.
+	// Tenants turns on multi-tenancy for all aggregate types, except those that are declared with decider.Shared.
 	Tenants bool
 	// Policies is the text of Cedar policies, which are added to the built-in ones.
 	Policies string

@@ -26,8 +26,8 @@ type Set struct {
 	Types, Closed []*aggregates.Type
 	// Tenants reports whether the application has tenants.
 	Tenants bool
-	// Logs are the owners of topics: the boundaries, and the aggregate types outside of boundaries (see
-	// aggregates.Logs).
+	// Logs contains one entry for each set of topics: each boundary, and each aggregate type that is in no boundary
+	// (see aggregates.Logs).
 	Logs  []*aggregates.Type
 	Lists []*listing.List
 	// Projections are the PostgreSQL projections other than Lists.
@@ -44,12 +44,12 @@ type Set struct {
 	Comments map[string]string
 }
 
-// Reactor is a reactor with the aggregate types that it reads and commands.
+// Reactor is a reactor, together with the event types that it reads and the aggregate types that receive its commands.
 type Reactor struct {
 	reactor.Spec
-	// Wants are the event types that it reads, by log. Targets are the aggregate types that accept its
-	// commands, by command type.
-	Wants   map[string][]string
+	// Wants contains the event types that the reactor reads, by the name of their log.
+	Wants map[string][]string
+	// Targets contains the aggregate type that handles each of the reactor's commands, by command type.
 	Targets map[string]*aggregates.Type
 }
 
@@ -62,8 +62,9 @@ type Subscriber struct {
 // Query is a query with its read model.
 type Query struct {
 	readstore.Operation
+	// Reads is the read model that the query reads.
 	Reads readstore.Model
-	// Action is its name in policies.
+	// Action is the action that policies must permit for the query, such as "orders.read".
 	Action string
 }
 
@@ -124,19 +125,19 @@ func (s *Set) Paths() []string {
 	return out
 }
 
-// Open returns the aggregate types whose streams are open to every caller of the API.
+// Open returns the aggregate types that the HTTP API serves: all Types that are not Closed.
 func (s *Set) Open() []*aggregates.Type {
 	return slices.DeleteFunc(slices.Clone(s.Types), func(t *aggregates.Type) bool {
 		return slices.Contains(s.Closed, t)
 	})
 }
 
-// Names returns the names of the logs, as topology.New takes them.
+// Names returns the names of the logs, which are the argument for topology.New.
 func (s *Set) Names() []string { return namesOf(s.Logs) }
 
 // CheckRules compiles the validation rules of all commands. A rule that does not compile would reject every command of
-// its type. New does not call CheckRules, because only a process that starts should pay for the compilation. Errors
-// wrap event.ErrConfig.
+// its type. New does not call CheckRules, because the compilation takes time, and only a process that runs roles needs
+// it. Errors wrap event.ErrConfig.
 func (s *Set) CheckRules() error {
 	for _, t := range s.Types {
 		for _, c := range t.Commands {
@@ -196,49 +197,50 @@ type Builtins struct {
 
 // New combines the built-in parts with the added parts, whose order does not matter. Errors wrap event.ErrConfig, and
 // explain which part is wrong and how to correct it.
-func New(b Builtins, parts ...Part) (*Set, error) {
-	types := slices.Clone(b.Types)
+func New(builtins Builtins, parts ...Part) (*Set, error) {
+	types := slices.Clone(builtins.Types)
 	parts = slices.Clone(parts)
-	tenants := slices.ContainsFunc(parts, func(p Part) bool { return p.Tenants })
-	for i, p := range parts {
-		if p.Err != nil {
-			return nil, p.Err
+	hasTenants := slices.ContainsFunc(parts, func(part Part) bool { return part.Tenants })
+	for i, part := range parts {
+		if part.Err != nil {
+			return nil, part.Err
 		}
-		if p.Type == nil {
+		if part.Type == nil {
 			continue
 		}
 
-		if err := checkNamesUnused(types, p.Type); err != nil {
+		if err := checkNamesUnused(types, part.Type); err != nil {
 			return nil, err
 		}
 
-		if anyPathStartsWith(b.Paths, p.Type.Plural) {
+		if anyPathStartsWith(builtins.Paths, part.Type.Plural) {
 			return nil, configErrorf("the aggregate type %s needs another plural than %q: cqrsflow already uses /v1/%s",
-				p.Type.Name, p.Type.Plural, p.Type.Plural)
+				part.Type.Name, part.Type.Plural, part.Type.Plural)
 		}
 
-		if err := checkFields(p.Type.Viewed().ProtoReflect().Descriptor()); err != nil {
+		if err := checkFields(part.Type.Viewed().ProtoReflect().Descriptor()); err != nil {
 			return nil, err
 		}
 
-		if tenants && !p.Type.Shared { // copy the type, because another application may use it, too
-			parts[i].Type = new(*p.Type)
+		if hasTenants && !part.Type.Shared { // copy the type, because another application may use it, too
+			parts[i].Type = new(*part.Type)
 			parts[i].Type.Tenanted = true
 		}
 
 		types = append(types, parts[i].Type)
 	}
 
-	set, err := resolve(b, types, parts)
+	set, err := resolve(builtins, types, parts)
 	if err != nil {
 		return nil, err
 	}
 
-	set.Tenants = tenants
+	set.Tenants = hasTenants
 	return &set, nil
 }
 
-// checkFields returns an error if the view of a state has a field whose name responses reserve for the stream.
+// checkFields returns an error if the view of a state has a field "id" or "version". Responses use these names for the
+// ID and the version of the stream.
 func checkFields(view protoreflect.MessageDescriptor) error {
 	for _, name := range []string{"id", "version"} {
 		if view.Fields().ByJSONName(name) != nil {
@@ -252,13 +254,13 @@ func checkFields(view protoreflect.MessageDescriptor) error {
 }
 
 // checkNamesUnused returns an error if one of the type's names is taken.
-func checkNamesUnused(types []*aggregates.Type, t *aggregates.Type) error {
+func checkNamesUnused(types []*aggregates.Type, added *aggregates.Type) error {
 	for _, other := range types {
-		for _, name := range []string{t.Name, t.Plural} {
+		for _, name := range []string{added.Name, added.Plural} {
 			if name == other.Name || name == other.Plural {
 				return configErrorf(
 					"the aggregate types %s (%s) and %s (%s) cannot both be called %q: rename the one that you add",
-					other.Name, other.Plural, t.Name, t.Plural, name)
+					other.Name, other.Plural, added.Name, added.Plural, name)
 			}
 		}
 	}

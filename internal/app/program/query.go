@@ -10,61 +10,65 @@ import (
 )
 
 var (
-	pathWord      = regexp.MustCompile(`^[a-z0-9][a-z0-9-]*$`)
+	// pathWord matches a fixed segment of a path, such as "open-tickets".
+	pathWord = regexp.MustCompile(`^[a-z0-9][a-z0-9-]*$`)
+	// pathParameter matches a variable segment of a path, such as "{id}".
 	pathParameter = regexp.MustCompile(`^\{[a-z][A-Za-z0-9]*\}$`)
 )
 
-func (r *resolver) addQuery(p Part) error {
-	if p.Query == nil {
+// addQuery checks and adds the part's custom query, if there is one. It must run after all read models were added.
+func (r *resolver) addQuery(part Part) error {
+	if part.Query == nil {
 		return nil
 	}
 
-	q := Query{Operation: *p.Query}
-	segments, err := splitPath(q.Path, "query")
+	resolved := Query{Operation: *part.Query}
+	segments, err := splitPath(resolved.Path, "query")
 	if err != nil {
 		return err
 	}
 
+	// The segments of "/v1/word" are "", "v1" and "word".
 	firstWord := segments[2]
 	isPlural := slices.ContainsFunc(r.set.Types, func(t *aggregates.Type) bool { return t.Plural == firstWord })
 	if isPlural || anyPathStartsWith(r.builtinPaths, firstWord) {
 		return configErrorf("the path %q of a query needs another first word: cqrsflow already uses /v1/%s",
-			q.Path, firstWord)
+			resolved.Path, firstWord)
 	}
 
 	for _, other := range r.set.Queries {
 		if overlap(strings.Split(other.Path, "/"), segments) {
 			return configErrorf("the queries %s and %s could both match the same request: change one of the paths",
-				other.Path, q.Path)
+				other.Path, resolved.Path)
 		}
 	}
 
-	if !q.HasHandler() {
-		return configErrorf("the query %s has no Handle", q.Path)
+	if !resolved.HasHandler() {
+		return configErrorf("the query %s has no Handle", resolved.Path)
 	}
 
 	var modelNames []string
-	for _, m := range r.set.Models() {
-		if m.Name == q.Model {
-			q.Reads = m
-			q.Action = m.Name + ".read"
+	for _, model := range r.set.Models() {
+		if model.Name == resolved.Model {
+			resolved.Reads = model
+			resolved.Action = model.Name + ".read"
 		}
 
-		modelNames = append(modelNames, m.Name)
+		modelNames = append(modelNames, model.Name)
 	}
 
-	if q.Reads.Name == "" {
+	if resolved.Reads.Name == "" {
 		return configErrorf("the query %s reads the read model %q, which this program does not add; it adds %s",
-			q.Path, q.Model, cmp.Or(strings.Join(modelNames, ", "), "none"))
+			resolved.Path, resolved.Model, cmp.Or(strings.Join(modelNames, ", "), "none"))
 	}
 
-	for _, l := range r.set.Lists {
-		if l.Name() == q.Model {
-			q.Action = l.Type.Plural + ".read"
+	for _, list := range r.set.Lists {
+		if list.Name() == resolved.Model {
+			resolved.Action = list.Type.Plural + ".read"
 		}
 	}
 
-	r.set.Queries = append(r.set.Queries, q)
+	r.set.Queries = append(r.set.Queries, resolved)
 	return nil
 }
 
@@ -73,7 +77,7 @@ func anyPathStartsWith(paths []string, word string) bool {
 	return slices.ContainsFunc(paths, func(path string) bool { return strings.HasPrefix(path+"/", "/v1/"+word+"/") })
 }
 
-// overlap reports whether a request can match the paths of two queries.
+// overlap reports whether one request can match both paths. The paths are given as segments.
 func overlap(a, b []string) bool {
 	return slices.EqualFunc(a, b, func(a, b string) bool {
 		return a == b || pathParameter.MatchString(a) || pathParameter.MatchString(b)
@@ -88,11 +92,11 @@ func splitPath(path, kind string) ([]string, error) {
 			"digits and dashes, such as /v1/open-tickets", path, kind)
 	}
 
-	for _, s := range segments[1:] {
-		isParameter := pathParameter.MatchString(s) && s != "{aggregates}"
-		if !isParameter && !pathWord.MatchString(s) {
+	for _, segment := range segments[1:] {
+		isParameter := pathParameter.MatchString(segment) && segment != "{aggregates}"
+		if !isParameter && !pathWord.MatchString(segment) {
 			return nil, configErrorf("the path %q of a %s has the segment %q, which is neither a word of lowercase "+
-				"letters, digits and dashes nor a name in braces", path, kind, s)
+				"letters, digits and dashes nor a name in braces", path, kind, segment)
 		}
 	}
 

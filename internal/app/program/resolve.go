@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// resolver connects the parts with each other and with the built-in ones.
+// resolver checks the application's parts, and connects them with each other and with the built-in parts.
 type resolver struct {
 	// names maps the names of consumer groups to a description of their owner, such as "a read model of cqrsflow".
 	names map[string]string
@@ -26,28 +26,29 @@ type resolver struct {
 	views map[string]string
 	// builtinPaths are the paths of the built-in API.
 	builtinPaths []string
-	set          Set
+	// set is the result so far.
+	set Set
 }
 
 // resolve checks the parts and returns them as a Set. Errors wrap event.ErrConfig.
-func resolve(b Builtins, types []*aggregates.Type, parts []Part) (Set, error) {
+func resolve(builtins Builtins, types []*aggregates.Type, parts []Part) (Set, error) {
 	r := &resolver{
-		builtinPaths: b.Paths,
+		builtinPaths: builtins.Paths,
 		names:        map[string]string{},
 		views:        map[string]string{},
-		set:          Set{Types: types, Closed: b.Closed, Comments: map[string]string{}},
+		set:          Set{Types: types, Closed: builtins.Closed, Comments: map[string]string{}},
 	}
 	var err error
 	if r.set.Logs, err = aggregates.Logs(types); err != nil {
 		return Set{}, err
 	}
 
-	for _, name := range b.ReservedNames {
+	for _, name := range builtins.ReservedNames {
 		r.names[name] = "cqrsflow"
 	}
 
-	for _, p := range b.Projections {
-		if err := r.reserveModel("cqrsflow", p.Model); err != nil {
+	for _, projection := range builtins.Projections {
+		if err := r.reserveModel("cqrsflow", projection.Model); err != nil {
 			return Set{}, err
 		}
 	}
@@ -55,23 +56,23 @@ func resolve(b Builtins, types []*aggregates.Type, parts []Part) (Set, error) {
 	// The order matters: queries refer to read models, and composite routes must not use the paths of queries.
 	steps := []func(Part) error{r.addList, r.addProjection, r.addReactor, r.addSubscriber, r.addQuery, r.addComposite}
 	for _, step := range steps {
-		for _, p := range parts {
-			if err := step(p); err != nil {
+		for _, part := range parts {
+			if err := step(part); err != nil {
 				return Set{}, err
 			}
 		}
 	}
 
-	for _, p := range parts {
-		if p.Policies != "" {
-			r.set.Policies = append(r.set.Policies, p.Policies)
+	for _, part := range parts {
+		if part.Policies != "" {
+			r.set.Policies = append(r.set.Policies, part.Policies)
 		}
-		if p.Import != nil {
-			r.set.Imports = append(r.set.Imports, *p.Import)
+		if part.Import != nil {
+			r.set.Imports = append(r.set.Imports, *part.Import)
 		}
 
-		if p.Schema != nil {
-			if err := readComments(p.Schema, r.set.Comments); err != nil {
+		if part.Schema != nil {
+			if err := readComments(part.Schema, r.set.Comments); err != nil {
 				return Set{}, err
 			}
 		}
@@ -86,18 +87,18 @@ func configErrorf(format string, args ...any) error {
 }
 
 // reserveModel reserves a read model's name and views.
-func (r *resolver) reserveModel(owner string, m pgmodel.ReadModel) error {
-	if err := r.reserveName(owner, "read model", m.Name()); err != nil {
+func (r *resolver) reserveModel(owner string, model pgmodel.ReadModel) error {
+	if err := r.reserveName(owner, "read model", model.Name()); err != nil {
 		return err
 	}
 
-	for _, view := range slices.Sorted(maps.Keys(m.Views())) {
-		if by, taken := r.views[view]; taken {
+	for _, view := range slices.Sorted(maps.Keys(model.Views())) {
+		if takenBy, taken := r.views[view]; taken {
 			return configErrorf("the read models %s and %s cannot both have the view %q: rename one",
-				by, m.Name(), view)
+				takenBy, model.Name(), view)
 		}
 
-		r.views[view] = m.Name()
+		r.views[view] = model.Name()
 	}
 
 	return nil
@@ -105,31 +106,32 @@ func (r *resolver) reserveModel(owner string, m pgmodel.ReadModel) error {
 
 // reserveName reserves the name of a consumer group. owner and kind describe the consumer in errors.
 func (r *resolver) reserveName(owner, kind, name string) error {
-	if by, taken := r.names[name]; taken {
-		return configErrorf("the %s %q needs another name: %s has this one", kind, name, by)
+	if takenBy, taken := r.names[name]; taken {
+		return configErrorf("the %s %q needs another name: %s has this one", kind, name, takenBy)
 	}
 
 	r.names[name] = fmt.Sprintf("a %s of %s", kind, owner)
 	return nil
 }
 
-func (r *resolver) addList(p Part) error {
-	if p.List == nil {
-		if len(p.Deadlines) > 0 {
+// addList adds the part's list and the list's deadlines, if the part contains a list.
+func (r *resolver) addList(part Part) error {
+	if part.List == nil {
+		if len(part.Deadlines) > 0 {
 			return configErrorf("the deadline %s of %s needs a list of the aggregate's streams: add cqrsflow.List(%q)",
-				p.Deadlines[0].Field, p.Type.Plural, p.Deadlines[0].Field)
+				part.Deadlines[0].Field, part.Type.Plural, part.Deadlines[0].Field)
 		}
 
 		return nil
 	}
 
-	list, err := listing.New(p.Type, p.Options)
+	list, err := listing.New(part.Type, part.Options)
 	if err != nil {
 		return err
 	}
 
-	for _, d := range p.Deadlines {
-		resolved, err := resolveDeadline(list, d)
+	for _, declared := range part.Deadlines {
+		resolved, err := resolveDeadline(list, declared)
 		if err != nil {
 			return err
 		}
@@ -137,7 +139,7 @@ func (r *resolver) addList(p Part) error {
 		sameField := func(other deadline.Deadline) bool { return other.Name() == resolved.Name() }
 		if slices.ContainsFunc(r.set.Deadlines, sameField) { // both commands would get the same ID
 			return configErrorf("the deadline %s of %s is defined twice: a field can have only one command",
-				d.Field, list.Type.Plural)
+				declared.Field, list.Type.Plural)
 		}
 
 		r.set.Deadlines = append(r.set.Deadlines, resolved)
@@ -153,46 +155,48 @@ func (r *resolver) addList(p Part) error {
 	return r.reserveModel("this program", states.Model{List: list})
 }
 
-func resolveDeadline(list *listing.List, d Deadline) (deadline.Deadline, error) {
-	resolved := deadline.Deadline{List: list, Command: d.Command}
-	if d.Command == nil {
-		return resolved, configErrorf("the deadline %s of %s has no command", d.Field, list.Type.Plural)
+// resolveDeadline finds the field of a deadline in the list, and checks the deadline's command.
+func resolveDeadline(list *listing.List, declared Deadline) (deadline.Deadline, error) {
+	resolved := deadline.Deadline{List: list, Command: declared.Command}
+	if declared.Command == nil {
+		return resolved, configErrorf("the deadline %s of %s has no command", declared.Field, list.Type.Plural)
 	}
 
-	for _, f := range list.Fields {
-		if f.Name == d.Field || f.Column == d.Field {
-			resolved.Field = f
+	for _, field := range list.Fields {
+		if field.Name == declared.Field || field.Column == declared.Field {
+			resolved.Field = field
 		}
 	}
 
-	c, known := list.Type.CommandOf(schemas.Name(d.Command))
+	command, known := list.Type.CommandOf(schemas.Name(declared.Command))
 	switch {
 	case resolved.Field.Name == "":
 		return resolved, configErrorf("the deadline %s of %s must be a field of their list: cqrsflow.List(%q, …)",
-			d.Field, list.Type.Plural, d.Field)
+			declared.Field, list.Type.Plural, declared.Field)
 	case resolved.Field.Kind != listing.Time:
 		return resolved, configErrorf("the deadline %s of %s must be a google.protobuf.Timestamp",
-			d.Field, list.Type.Plural)
+			declared.Field, list.Type.Plural)
 	case !known:
 		return resolved, configErrorf("the deadline %s of %s sends %s, which is not one of their commands",
-			d.Field, list.Type.Plural, schemas.Name(d.Command))
-	case c.Step:
+			declared.Field, list.Type.Plural, schemas.Name(declared.Command))
+	case command.Step:
 		return resolved, configErrorf(
 			"the deadline %s of %s sends %s, which is only a decider.Step: send a transaction",
-			d.Field, list.Type.Plural, c.Type)
+			declared.Field, list.Type.Plural, command.Type)
 	}
 
-	if violations := list.Type.Codec.ValidateCommand(d.Command); len(violations) > 0 {
+	if violations := list.Type.Codec.ValidateCommand(declared.Command); len(violations) > 0 {
 		return resolved, configErrorf(
 			"the deadline %s of %s sends a command that violates the rules of its schema: %s %s",
-			d.Field, list.Type.Plural, violations[0].Field, violations[0].Message)
+			declared.Field, list.Type.Plural, violations[0].Field, violations[0].Message)
 	}
 
 	return resolved, nil
 }
 
-func (r *resolver) addProjection(p Part) error {
-	spec := p.Projection
+// addProjection checks and adds the part's custom projection, if there is one.
+func (r *resolver) addProjection(part Part) error {
+	spec := part.Projection
 	if spec == nil {
 		return nil
 	}
@@ -209,12 +213,13 @@ func (r *resolver) addProjection(p Part) error {
 	name := resolved.Model.Name()
 	if spec.Apply == nil {
 		var events []string
-		for _, h := range spec.On {
-			if !h.HasFunc() {
-				return configErrorf("the read model %s has no function for %s: pass one to postgres.On", name, h.Event)
+		for _, handler := range spec.On {
+			if !handler.HasFunc() {
+				return configErrorf("the read model %s has no function for %s: pass one to postgres.On",
+					name, handler.Event)
 			}
 
-			events = append(events, h.Event)
+			events = append(events, handler.Event)
 		}
 
 		if len(events) == 0 {
@@ -222,7 +227,7 @@ func (r *resolver) addProjection(p Part) error {
 		}
 
 		var missing string
-		resolved.Wants, missing = sources(r.set.Types, events)
+		resolved.Wants, missing = recordedEventTypes(r.set.Types, events)
 		if missing != "" {
 			return configErrorf(
 				"the read model %s reads events of the type %s; is their aggregate among the parts of the program?",
@@ -232,15 +237,15 @@ func (r *resolver) addProjection(p Part) error {
 		resolved.Aggregates = slices.Sorted(maps.Keys(resolved.Wants))
 	}
 
-	for _, a := range resolved.Aggregates {
-		if aggregates.LogOf(r.set.Logs, a) == nil {
+	for _, aggregate := range resolved.Aggregates {
+		if aggregates.LogOf(r.set.Logs, aggregate) == nil {
 			return configErrorf(
 				"the read model %s reads the aggregate type %q, which is not registered; registered are %s",
-				name, a, strings.Join(r.set.TypeNames(), ", "))
+				name, aggregate, strings.Join(r.set.TypeNames(), ", "))
 		}
 	}
 
-	for _, t := range r.set.Types { // in policies, the name would be ambiguous
+	for _, t := range r.set.Types { // policies refer to both read models and plurals by name
 		if t.Plural == name {
 			return configErrorf("the read model %q needs another name: it is the plural of %s", name, t.Name)
 		}
@@ -254,24 +259,28 @@ func (r *resolver) addProjection(p Part) error {
 	return r.reserveModel("this program", resolved.Model)
 }
 
-func (r *resolver) addSubscriber(p Part) error {
-	if p.Subscriber == nil {
+// addSubscriber checks and adds the part's subscriber, if there is one.
+func (r *resolver) addSubscriber(part Part) error {
+	if part.Subscriber == nil {
 		return nil
 	}
 
-	resolved := Subscriber{Spec: *p.Subscriber, Projection: pgmodel.Projection{Model: subscribers.Model(*p.Subscriber)}}
+	resolved := Subscriber{
+		Spec:       *part.Subscriber,
+		Projection: pgmodel.Projection{Model: subscribers.Model(*part.Subscriber)},
+	}
 	if err := pgmodel.CheckModel(resolved.Projection.Model); err != nil {
 		return err
 	}
 
 	var events []string
-	for _, h := range resolved.On {
-		if h.Call == nil {
+	for _, handler := range resolved.On {
+		if handler.Call == nil {
 			return configErrorf("the subscriber %s has no function for %s: pass one to subscribe.On",
-				resolved.Name, h.Event)
+				resolved.Name, handler.Event)
 		}
 
-		events = append(events, h.Event)
+		events = append(events, handler.Event)
 	}
 
 	if resolved.Timeout < 0 {
@@ -284,7 +293,7 @@ func (r *resolver) addSubscriber(p Part) error {
 	}
 
 	var missing string
-	resolved.Projection.Wants, missing = sources(r.set.Types, events)
+	resolved.Projection.Wants, missing = recordedEventTypes(r.set.Types, events)
 	if missing != "" {
 		return configErrorf("the subscriber %s gets events of the type %s", resolved.Name, missing)
 	}
@@ -294,59 +303,63 @@ func (r *resolver) addSubscriber(p Part) error {
 	return r.reserveName("this program", "subscriber", resolved.Name)
 }
 
-func (r *resolver) addReactor(p Part) error {
-	if p.Reactor == nil {
+// addReactor checks and adds the part's reactor, if there is one. It finds the aggregate type that handles each of the
+// reactor's commands.
+func (r *resolver) addReactor(part Part) error {
+	if part.Reactor == nil {
 		return nil
 	}
 
-	resolved := Reactor{Spec: *p.Reactor, Targets: map[string]*aggregates.Type{}}
+	resolved := Reactor{Spec: *part.Reactor, Targets: map[string]*aggregates.Type{}}
 	var events []string
-	for _, h := range resolved.On {
-		if !h.HasFunc() {
-			return configErrorf("the reactor %s has no function for %s: pass one to reactor.On", resolved.Name, h.Event)
+	for _, handler := range resolved.On {
+		if !handler.HasFunc() {
+			return configErrorf("the reactor %s has no function for %s: pass one to reactor.On",
+				resolved.Name, handler.Event)
 		}
 
-		events = append(events, h.Event)
-		for _, t := range r.set.Types {
-			c, ok := t.CommandOf(h.Command)
+		events = append(events, handler.Event)
+		for _, aggregateType := range r.set.Types {
+			command, ok := aggregateType.CommandOf(handler.Command)
 			if !ok {
 				continue
 			}
 
-			if c.Step {
+			if command.Step {
 				return configErrorf("the reactor %s sends %s, which is only a decider.Step: send a transaction",
-					resolved.Name, h.Command)
+					resolved.Name, handler.Command)
 			}
 
-			if other := resolved.Targets[h.Command]; other != nil && other != t {
+			if other := resolved.Targets[handler.Command]; other != nil && other != aggregateType {
 				return configErrorf(
 					"the reactor %s sends %s, which both %s and %s handle: give each aggregate its own command",
-					resolved.Name, h.Command, other.Name, t.Name)
+					resolved.Name, handler.Command, other.Name, aggregateType.Name)
 			}
 
-			resolved.Targets[h.Command] = t
+			resolved.Targets[handler.Command] = aggregateType
 		}
 
-		target := resolved.Targets[h.Command]
+		target := resolved.Targets[handler.Command]
 		if target == nil {
 			return configErrorf("the reactor %s sends %s, a command that no aggregate registers",
-				resolved.Name, h.Command)
+				resolved.Name, handler.Command)
 		}
 
-		source, err := aggregates.FindAppender(r.set.Types, h.Event)
+		source, err := aggregates.FindAppender(r.set.Types, handler.Event)
 		if err == nil && !source.Tenanted && target.Tenanted {
 			return configErrorf("the reactor %s cannot send %s for %s: %s belong to tenants, but %s do not; use a "+
 				"subscriber with principal.WithTenant",
-				resolved.Name, h.Command, h.Event, target.Plural, source.Plural)
+				resolved.Name, handler.Command, handler.Event, target.Plural, source.Plural)
 		}
 	}
 
 	var missing string
-	resolved.Wants, missing = sources(r.set.Types, events)
+	resolved.Wants, missing = recordedEventTypes(r.set.Types, events)
 	if missing != "" {
 		return configErrorf("the reactor %s reacts to events of the type %s", resolved.Name, missing)
 	}
 
+	// The reactor is created only to validate its configuration.
 	if _, err := reactors.New(resolved.Configure(reactors.Config{Aggregates: r.set.ByName()})); err != nil {
 		return err
 	}

@@ -40,12 +40,13 @@ func checkGenerated(name, protoPackage string, text []byte) error {
 	return nil
 }
 
-// findLinked returns the descriptor of a .proto file from the generated code, or nil. name and the descriptor's path
-// may be relative to different directories.
-func findLinked(name, protoPackage string) protoreflect.FileDescriptor {
+// findLinked returns the descriptor of a .proto file from the generated code that is linked into the binary, or nil. It
+// compares only the ends of the paths, because fileName and the descriptor's path may be relative to different
+// directories.
+func findLinked(fileName, protoPackage string) protoreflect.FileDescriptor {
 	var found protoreflect.FileDescriptor
 	visit := func(file protoreflect.FileDescriptor) bool {
-		if strings.HasSuffix("/"+file.Path(), "/"+name) || strings.HasSuffix(name, "/"+file.Path()) {
+		if strings.HasSuffix("/"+file.Path(), "/"+fileName) || strings.HasSuffix(fileName, "/"+file.Path()) {
 			found = file
 		}
 
@@ -55,7 +56,8 @@ func findLinked(name, protoPackage string) protoreflect.FileDescriptor {
 	return found
 }
 
-// typesOf returns the messages and enums of a file. Encoding them makes compiled options the same as linked ones.
+// typesOf returns the messages and enums of a file, in a form that can be compared. A freshly compiled file represents
+// its options differently from generated code. Encoding and decoding removes that difference.
 func typesOf(file protoreflect.FileDescriptor) *descriptorpb.FileDescriptorProto {
 	all := protodesc.ToFileDescriptorProto(file)
 	types := &descriptorpb.FileDescriptorProto{}

@@ -1,5 +1,5 @@
 // Package consumerlag measures how far consumer groups are behind the log, so that a user can wait until the read
-// models are up to date. Programs use positions instead.
+// models are up to date. A program that must read its own writes waits for a command's position instead.
 package consumerlag
 
 import (
@@ -16,50 +16,52 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
 
-// lag is how far groups are behind.
+// lag is how far some consumer groups are behind the log, in total.
 type lag struct {
-	// done and total are sums of offsets over all partitions. They include transaction markers, so a group that has
-	// processed everything can be a few offsets behind.
+	// done and total are sums of offsets over all partitions. They include the markers that Kafka writes at the end of
+	// each transaction. Consumers never receive markers, so a group that has processed everything can be a few offsets
+	// behind.
 	done, total int64
 	// remaining is the lag without the partitions in which only markers are left.
 	remaining int64
 }
 
-// measure returns how far all groups with members are behind. Its error wraps event.ErrUnavailable.
+// measure returns the total lag of the groups. It ignores groups without members. Its error wraps event.ErrUnavailable.
 func measure(ctx context.Context, client *kgo.Client, groups []string) (sum lag, err error) {
 	found, err := kadm.NewClient(client).Lag(ctx, groups...)
 	if err != nil {
 		return sum, fmt.Errorf("%w: measure lag: %w", event.ErrUnavailable, err)
 	}
 
-	for id, g := range found {
-		if err := g.Error(); err != nil && g.State != "Dead" {
+	for id, group := range found {
+		if err := group.Error(); err != nil && group.State != "Dead" {
 			return sum, fmt.Errorf("%w: measure lag of group %s: %w", event.ErrUnavailable, id, err)
 		}
-		if len(g.Members) == 0 {
+		if len(group.Members) == 0 {
 			continue
 		}
 
-		for _, topic := range g.Lag {
-			for _, p := range topic {
-				if p.Err != nil || p.Lag < 0 {
+		for _, topic := range group.Lag {
+			for _, partition := range topic {
+				if partition.Err != nil || partition.Lag < 0 {
 					continue
 				}
 
-				sum.total += p.End.Offset
-				sum.done += p.End.Offset - p.Lag
-				if p.Lag <= 1 {
+				sum.total += partition.End.Offset
+				sum.done += partition.End.Offset - partition.Lag
+				// A single remaining offset is the marker of the last transaction.
+				if partition.Lag <= 1 {
 					continue
 				}
 
 				unread := partitionlog.Span{
-					Topic:     p.Topic,
-					Partition: p.Partition,
-					From:      p.End.Offset - p.Lag,
-					To:        p.End.Offset,
+					Topic:     partition.Topic,
+					Partition: partition.Partition,
+					From:      partition.End.Offset - partition.Lag,
+					To:        partition.End.Offset,
 				}
 				if hasRecords, err := HasRecords(ctx, client, unread); hasRecords || err != nil {
-					sum.remaining += p.Lag
+					sum.remaining += partition.Lag
 				}
 			}
 		}
@@ -71,20 +73,20 @@ func measure(ctx context.Context, client *kgo.Client, groups []string) (sum lag,
 // errRecordFound ends the search of HasRecords.
 var errRecordFound = errors.New("there is a record")
 
-// HasRecords reports whether the span has any record, not only markers. Each process that writes to a partition can
-// leave a marker at its end.
-func HasRecords(ctx context.Context, client *kgo.Client, s partitionlog.Span) (bool, error) {
+// HasRecords reports whether the span contains a record that is not a transaction marker. A partition can end with
+// several markers, one for each process that writes to it.
+func HasRecords(ctx context.Context, client *kgo.Client, span partitionlog.Span) (bool, error) {
 	const (
 		maxMarkers = 100 // a longer span is assumed to contain records
 		timeout    = time.Second
 	)
-	if s.To-s.From > maxMarkers {
+	if span.To-span.From > maxMarkers {
 		return true, nil
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err := partitionlog.Read(ctx, client.Opts(), s, nil, func(*kgo.Record) error { return errRecordFound })
+	err := partitionlog.Read(ctx, client.Opts(), span, nil, func(*kgo.Record) error { return errRecordFound })
 	if errors.Is(err, errRecordFound) {
 		return true, nil
 	}
@@ -102,18 +104,18 @@ const (
 // Wait blocks until all groups with members have caught up and no new records arrive. The second condition matters
 // because one group may read the records that another group writes.
 //
-// groups returns the IDs of the current groups. Wait continues as long as busy returns true, and passes the total
-// progress to onProgress. busy and onProgress may be nil.
+// listGroups returns the IDs of the current groups. Wait continues as long as isBusy returns true, and passes the total
+// progress to onProgress. isBusy and onProgress may be nil.
 func Wait(
 	ctx context.Context,
 	client *kgo.Client,
-	groups func(context.Context) ([]string, error),
-	busy func() bool,
+	listGroups func(context.Context) ([]string, error),
+	isBusy func() bool,
 	onProgress func(done, total int64),
 ) error {
 	var lastTotal int64
 	for quiet := 0; quiet < quietPolls; {
-		groupIDs, err := groups(ctx)
+		groupIDs, err := listGroups(ctx)
 		if err != nil {
 			return err
 		}
@@ -127,7 +129,8 @@ func Wait(
 		}
 
 		quiet++
-		if sum.remaining > 0 || sum.total != lastTotal || busy != nil && busy() {
+		stillWorking := sum.remaining > 0 || sum.total != lastTotal || (isBusy != nil && isBusy())
+		if stillWorking {
 			quiet = 0
 			lastTotal = sum.total
 		}

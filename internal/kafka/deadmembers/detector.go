@@ -12,13 +12,14 @@ import (
 const (
 	// refusalsForProof is how many refused connections in a row prove that a process has died.
 	refusalsForProof = 2
-	// removalPause is how long no member is removed after a proof was wrong.
+	// removalPause is how long no member is removed after a removed process has turned out to be alive.
 	removalPause = 10 * time.Minute
 )
 
 // member is a member of a consumer group.
 type member struct {
 	Process
+	// id is the member ID that Kafka has assigned.
 	id string
 	// host is the source address of the member's connections, as the broker sees it.
 	host netip.Addr
@@ -33,7 +34,8 @@ type peer struct {
 // probeResult is the result of requesting a peer's nonce. The zero value stands for a timeout or any other result that
 // proves nothing.
 type probeResult struct {
-	nonce   string
+	nonce string
+	// refused is true if the peer's host refused the connection, so no process listens on the port.
 	refused bool
 }
 
@@ -55,6 +57,7 @@ type detector struct {
 	pausedUntil time.Time
 }
 
+// newDetector returns a detector for the current process, which self identifies.
 func newDetector(self Process) *detector {
 	return &detector{
 		self:           self,
@@ -64,8 +67,8 @@ func newDetector(self Process) *detector {
 	}
 }
 
-// peers returns the processes to probe, which are the next process of each group. It discards the counts of all other
-// processes. It returns no peers while removals are paused.
+// peers returns the processes to probe: in each group, the process that follows the current process (see next). It
+// discards the counts of refused connections for all other processes. It returns no peers while removals are paused.
 func (d *detector) peers(groups map[string][]member, now time.Time) []peer {
 	next := map[peer]bool{}
 	for _, members := range groups {
@@ -94,14 +97,13 @@ func (d *detector) next(members []member) (peer, bool) {
 		return cmp.Or(cmp.Compare(side(a), side(b)), cmp.Compare(a.Nonce, b.Nonce))
 	})
 	addr, ok := address(next, members[self].host)
-	return peer{next.Process, addr}, ok
+	return peer{Process: next.Process, addr: addr}, ok
 }
 
-// address returns the address at which a process on the host self reaches the operations port of a member. If the port
-// listens on a loopback address, or the member connects to its broker from a loopback address, only the member's host
-// can reach the port.
-func address(m member, self netip.Addr) (string, bool) {
-	host, port, err := net.SplitHostPort(m.Ops)
+// address returns the address of a member's operations port, and reports whether a process on ownHost can reach that
+// address. A loopback address can be reached only from the member's host.
+func address(target member, ownHost netip.Addr) (string, bool) {
+	host, port, err := net.SplitHostPort(target.Ops)
 	if err != nil {
 		return "", false
 	}
@@ -110,28 +112,30 @@ func address(m member, self netip.Addr) (string, bool) {
 	if err != nil {
 		return "", false
 	}
+
 	if ip.IsUnspecified() {
-		ip = m.host
+		// The port listens on all interfaces, so use the address from which the member connects to its broker.
+		ip = target.host
 	}
 
-	reachable := ip.IsValid() && (!ip.IsLoopback() || m.host == self)
+	reachable := ip.IsValid() && (!ip.IsLoopback() || target.host == ownHost)
 	return net.JoinHostPort(ip.String(), port), reachable
 }
 
 // recordProbe records the result of a probe, and reports whether it proves that the peer has died.
-func (d *detector) recordProbe(p peer, a probeResult) bool {
-	refusals, wasReachable := d.refusals[p]
+func (d *detector) recordProbe(probed peer, result probeResult) bool {
+	refusals, wasReachable := d.refusals[probed]
 	switch {
-	case a.nonce == p.Nonce:
-		d.refusals[p] = 0
+	case result.nonce == probed.Nonce:
+		d.refusals[probed] = 0
 	case !wasReachable: // the peer may never have been reachable at this address
-	case a.refused:
-		d.refusals[p] = refusals + 1
+	case result.refused:
+		d.refusals[probed] = refusals + 1
 		return refusals+1 >= refusalsForProof
-	case a.nonce != "": // another process has its address
+	case result.nonce != "": // another process has its address
 		return true
 	default:
-		d.refusals[p] = 0
+		d.refusals[probed] = 0
 	}
 
 	return false
@@ -148,11 +152,11 @@ func (d *detector) hasSuspect() bool {
 	return false
 }
 
-// replaces reports whether the current process is a successor of p with the same instance name. Two processes never
-// have the same name at the same time, so p must be dead.
-func (d *detector) replaces(p Process) bool {
-	sameInstance := p.Instance != "" && p.Instance == d.self.Instance && p.System == d.self.System
-	return sameInstance && p.Nonce < d.self.Nonce && !d.wronglyRemoved[p.Nonce]
+// replaces reports whether the current process started later than other, and has the same instance name. Two running
+// processes never have the same name, so other must be dead.
+func (d *detector) replaces(other Process) bool {
+	sameInstance := other.Instance != "" && other.Instance == d.self.Instance && other.System == d.self.System
+	return sameInstance && other.Nonce < d.self.Nonce && !d.wronglyRemoved[other.Nonce]
 }
 
 // toRemove returns the IDs of a group's members that belong to dead processes, and records them as removed.
@@ -164,8 +168,8 @@ func (d *detector) toRemove(group string, members []member, dead []Process, now 
 	for _, m := range members {
 		if slices.Contains(dead, m.Process) {
 			ids = append(ids, m.id)
-			at := membership{group, m.Nonce}
-			d.removed[at] = append(d.removed[at], m.id)
+			key := membership{group: group, nonce: m.Nonce}
+			d.removed[key] = append(d.removed[key], m.id)
 		}
 	}
 
@@ -176,7 +180,7 @@ func (d *detector) toRemove(group string, members []member, dead []Process, now 
 // detector never removes that process again, and pauses all other removals for removalPause.
 func (d *detector) findRejoined(group string, members []member, now time.Time) (Process, bool) {
 	for _, m := range members {
-		removedIDs, wasRemoved := d.removed[membership{group, m.Nonce}]
+		removedIDs, wasRemoved := d.removed[membership{group: group, nonce: m.Nonce}]
 		rejoined := wasRemoved && !slices.Contains(removedIDs, m.id)
 		if rejoined && !d.wronglyRemoved[m.Nonce] {
 			d.wronglyRemoved[m.Nonce] = true

@@ -1,14 +1,15 @@
 // Package deadmembers removes dead processes from consumer groups, so that the other members need not wait for the
 // session timeout.
 //
-// A process's Kafka client ID contains a nonce and the address of its operations port, and that port returns the nonce.
-// About every second, each process probes the next process in each of its groups. It removes a member only if it has
-// proof of its death: an address that has returned the member's nonce before now refuses two connections, or returns
-// another nonce. A timeout proves nothing. Even a wrong proof does no harm, because the removed process's writes are
-// rejected, and the process joins the group again ([ADR 29]).
+// A process's Kafka client ID contains a nonce, which is a unique ID of the process, and the address of its operations
+// port. That port returns the nonce. About every second, each process probes the next process in each of its groups. It
+// removes a member only with proof that the member is dead. The proof is that the member's address, which returned the
+// right nonce earlier, refuses two connections in a row or returns another nonce. A timeout proves nothing. Even a
+// wrong proof does no harm, because the removed process's writes are rejected, and the process joins the group again
+// ([ADR 29]).
 //
-// Only clients with that client ID take part. The groups must fence their members, as transactions that commit offsets
-// and sinks that compare checkpoints do.
+// Only clients with that client ID take part. The groups must reject the writes of removed members. Transactions that
+// commit offsets do that, and so do stores that compare checkpoints.
 //
 // [ADR 29]: https://github.com/cqrsflow/cqrsflow/blob/main/docs/adr/0029-dead-members-are-removed-on-proof.md
 package deadmembers

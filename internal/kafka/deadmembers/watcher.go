@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// probeInterval is how often peers are probed.
+	// probeInterval is how often peers are probed. A probe is an HTTP request for the peer's nonce.
 	probeInterval = time.Second
 	// suspectProbeInterval replaces probeInterval after a peer has refused a connection.
 	suspectProbeInterval = 200 * time.Millisecond
@@ -31,6 +31,8 @@ const (
 	probeTimeout = time.Second
 	// brokerTimeout limits requests to the brokers.
 	brokerTimeout = 5 * time.Second
+	// maxNonceBytes limits how much of a peer's response is read.
+	maxNonceBytes = 100
 )
 
 // Watcher watches the other members of the process's consumer groups, and removes the members that have died. Register
@@ -42,7 +44,7 @@ type Watcher struct {
 	mu      sync.Mutex
 	clients map[*kgo.Client]string // the consumer group of each client
 
-	// Only Run uses the rest.
+	// Only Run uses the following fields, so they need no lock.
 	kafka    *kgo.Client
 	detector *detector
 	// groups contains the members of each group. described contains the group's generation at the time when the members
@@ -65,11 +67,11 @@ func NewWatcher(self Process, log *slog.Logger) *Watcher {
 }
 
 // OnNewClient implements kgo.HookNewClient.
-func (w *Watcher) OnNewClient(cl *kgo.Client) {
-	if group, _ := cl.OptValue(kgo.ConsumerGroup).(string); group != "" {
+func (w *Watcher) OnNewClient(client *kgo.Client) {
+	if group, _ := client.OptValue(kgo.ConsumerGroup).(string); group != "" {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.clients[cl] = group
+		w.clients[client] = group
 	}
 }
 
@@ -99,13 +101,14 @@ func (w *Watcher) Run(ctx context.Context, kafka *kgo.Client) error {
 	}
 }
 
-// generations returns the generation of each group. It is negative while this process has not joined yet.
+// generations returns the generation of each group, a number that Kafka raises with each rebalance. It is negative
+// while this process has not joined the group yet.
 func (w *Watcher) generations() map[string]int32 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	out := map[string]int32{}
-	for cl, group := range w.clients {
-		_, generation := cl.GroupMetadata()
+	for client, group := range w.clients {
+		_, generation := client.GroupMetadata()
 		if latest, ok := out[group]; !ok || generation > latest {
 			out[group] = generation
 		}
@@ -123,7 +126,8 @@ func (w *Watcher) checkMembers(ctx context.Context) error {
 	})
 	var changed []string
 	for group, generation := range generations {
-		// A process that has not joined yet may be waiting for dead members.
+		// Read the members if they are unknown or the group has rebalanced. Also read them while this process has not
+		// joined yet, because the group may be waiting for dead members.
 		if _, known := w.groups[group]; !known || generation < 0 || generation != w.described[group] {
 			changed = append(changed, group)
 		}
@@ -165,7 +169,7 @@ func (w *Watcher) checkMembers(ctx context.Context) error {
 	return w.remove(ctx, dead)
 }
 
-// describe reads the members of groups.
+// describe reads the members of the groups from Kafka, and stores them in w.groups.
 func (w *Watcher) describe(ctx context.Context, groups []string) error {
 	if len(groups) == 0 {
 		return nil
@@ -178,24 +182,29 @@ func (w *Watcher) describe(ctx context.Context, groups []string) error {
 		return err
 	}
 
-	for group, g := range described {
-		if g.Err != nil { // the group does not exist yet, or its coordinator is moving; the next check retries
+	for group, description := range described {
+		// the group does not exist yet, or its coordinator is moving; the next check retries
+		if description.Err != nil {
 			delete(w.groups, group)
 			continue
 		}
 
-		members := make([]member, 0, len(g.Members))
-		for _, m := range g.Members {
-			if p, ok := Parse(m.ClientID); ok {
-				members = append(members, member{Process: p, id: m.MemberID, host: hostOf(m.ClientHost)})
+		members := make([]member, 0, len(description.Members))
+		for _, groupMember := range description.Members {
+			if process, ok := Parse(groupMember.ClientID); ok {
+				members = append(members, member{
+					Process: process,
+					id:      groupMember.MemberID,
+					host:    hostOf(groupMember.ClientHost),
+				})
 			}
 		}
 
 		w.groups[group] = members
-		if p, ok := w.detector.findRejoined(group, members, time.Now()); ok {
+		if process, ok := w.detector.findRejoined(group, members, time.Now()); ok {
 			w.log.Warn("a process was removed from a consumer group although it lives; for a while, only session "+
 				"timeouts remove members",
-				"group", group, "instance", p.Instance, "ops", p.Ops, "for", removalPause)
+				"group", group, "instance", process.Instance, "ops", process.Ops, "for", removalPause)
 		}
 	}
 
@@ -225,7 +234,7 @@ func (w *Watcher) probe(ctx context.Context, addr string) probeResult {
 		return probeResult{refused: errors.Is(err, syscall.ECONNREFUSED)}
 	}
 	defer resp.Body.Close()
-	nonce, err := io.ReadAll(io.LimitReader(resp.Body, 100))
+	nonce, err := io.ReadAll(io.LimitReader(resp.Body, maxNonceBytes))
 	if err != nil || resp.StatusCode != http.StatusOK || uuid.Validate(string(nonce)) != nil {
 		return probeResult{}
 	}

@@ -1,5 +1,5 @@
-// Package kafkaclient creates the Kafka clients of cqrsflow. It bounds the memory that fetched records take, and the
-// time that a broker's failure costs.
+// Package kafkaclient creates the Kafka clients of cqrsflow. It limits the memory for fetched records, and shortens the
+// delay after a broker has failed.
 //
 // The Kafka client itself limits only the number of bytes that the brokers send. The records take many times as much
 // memory, because batches are decompressed and each record takes about 500 bytes in addition to its content.
@@ -13,11 +13,12 @@ import (
 )
 
 // maxBatch is the maximum size of a decompressed batch, in bytes. It has room for the largest event that can be
-// configured, 100 MiB. A larger batch would be a mistake or an attack: a few kilobytes can become gigabytes. Polls then
-// return kgo.ErrDecompressTooLarge, and the client reads no further in that partition.
+// configured, 100 MiB. A larger batch would be a mistake or an attack: a few compressed kilobytes can become gigabytes.
+// For such a batch, polls return kgo.ErrDecompressTooLarge, and the client reads no further in that partition.
 const maxBatch = 128 << 20
 
-// New returns a client with the options. kgo.FetchMaxBytes remains an upper limit.
+// New returns a client with the options. The client adjusts the size of its fetches to the memory budget, but never
+// exceeds kgo.FetchMaxBytes.
 func New(options ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(withDefaults(options)...)
 }
@@ -27,6 +28,7 @@ func NewSession(options ...kgo.Opt) (*kgo.GroupTransactSession, error) {
 	return kgo.NewGroupTransactSession(withDefaults(options)...)
 }
 
+// withDefaults puts the default options of cqrsflow before the given options, which can therefore override them.
 func withDefaults(options []kgo.Opt) []kgo.Opt {
 	return append([]kgo.Opt{
 		kgo.MaxDecompressBatchBytes(maxBatch), kgo.WithHooks(new(fetchLimiter)),

@@ -22,17 +22,17 @@ func Now() time.Time {
 	return now
 }
 
-// OnFetchRecordBuffered implements kgo.HookFetchRecordBuffered.
+// OnFetchRecordBuffered implements kgo.HookFetchRecordBuffered. It keeps newestBrokerTime up to date.
 func (*fetchLimiter) OnFetchRecordBuffered(r *kgo.Record) {
-	const logAppendTime = 1
+	const logAppendTime = 1 // the type of a timestamp that the broker has set
 	if r.Attrs.TimestampType() != logAppendTime {
 		return
 	}
 
-	at := r.Timestamp.UnixNano()
+	stamped := r.Timestamp.UnixNano()
 	for {
 		seen := newestBrokerTime.Load()
-		if at <= seen || newestBrokerTime.CompareAndSwap(seen, at) {
+		if stamped <= seen || newestBrokerTime.CompareAndSwap(seen, stamped) {
 			return
 		}
 	}

@@ -23,18 +23,20 @@ const (
 	pollInterval = time.Second
 	// singleBrokerPollInterval replaces pollInterval if the cluster has only one broker.
 	singleBrokerPollInterval = 10 * time.Second
-	// maxFailedPolls is the number of failed polls after which no broker counts as dropped.
+	// maxFailedPolls is the number of failed polls after which the last list of brokers is considered outdated. Clients
+	// may then try every broker again.
 	maxFailedPolls = 5
 	// droppedExpiry is how long a broker counts as dropped at most, because its address may later lead to other
 	// brokers.
 	droppedExpiry = time.Minute
 )
 
-// Watcher ends the connections to brokers that the cluster has dropped (ADR 38).
+// Watcher ends the connections to brokers that the cluster has dropped, which means that its metadata no longer lists
+// them (ADR 38).
 //
 // A broker that is frozen, or whose host has failed, does not close its connections. The cluster elects other leaders
-// after some seconds, but each request to the failed broker waits for its timeout, and the client then retries the same
-// coordinator. Shorter timeouts would fail requests to brokers that are only busy.
+// after some seconds, but each request to the failed broker waits for its timeout, and the client then tries the same
+// broker again. Shorter timeouts would fail requests to brokers that are only busy.
 //
 // A Watcher is safe for concurrent use.
 type Watcher struct {
@@ -46,7 +48,8 @@ type Watcher struct {
 
 	mu      sync.Mutex
 	clients map[*kgo.Client]bool
-	addrs   map[string]*address
+	// addrs contains the known addresses, by "host:port".
+	addrs map[string]*address
 }
 
 // address is a broker, or a seed address that may lead to any broker.
@@ -80,7 +83,7 @@ func NewWatcher(options []kgo.Opt, log *slog.Logger) (*Watcher, error) {
 // Options returns the options that each client needs in addition. They must follow the options that were passed to
 // NewWatcher.
 func (w *Watcher) Options() []kgo.Opt {
-	return []kgo.Opt{kgo.DialTLSConfig(nil), kgo.Dialer(w.connect), kgo.WithHooks(w)} // dial includes TLS
+	return []kgo.Opt{kgo.DialTLSConfig(nil), kgo.Dialer(w.connect), kgo.WithHooks(w)} // w.dial already does TLS
 }
 
 // OnNewClient implements kgo.HookNewClient.
@@ -103,44 +106,44 @@ var errDropped = errors.New("the cluster has dropped this broker")
 // coordinator.
 func (w *Watcher) connect(ctx context.Context, network, addr string) (net.Conn, error) {
 	w.mu.Lock()
-	a := *w.addressLocked(addr)
+	entry := *w.addressLocked(addr)
 	w.mu.Unlock()
 	droppedErr := &net.OpError{Op: "dial", Net: network, Err: errDropped}
-	if a.dropped {
+	if entry.dropped {
 		return nil, droppedErr
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stopCancel := context.AfterFunc(a.alive, cancel)
+	stopCancel := context.AfterFunc(entry.alive, cancel)
 	defer stopCancel()
 
 	conn, err := w.dial(ctx, network, addr)
 	if err != nil {
-		if a.alive.Err() != nil {
+		if entry.alive.Err() != nil {
 			return nil, droppedErr
 		}
 
 		return nil, err
 	}
 
-	stopWatching := context.AfterFunc(a.alive, func() { _ = conn.Close() })
+	stopWatching := context.AfterFunc(entry.alive, func() { _ = conn.Close() })
 	return watchedConn{Conn: conn, stopWatching: stopWatching}, nil
 }
 
 // addressLocked returns the entry of an address, with a context that has not ended. The caller must hold mu.
 func (w *Watcher) addressLocked(addr string) *address {
-	a := w.addrs[addr]
-	if a == nil {
-		a = &address{}
-		w.addrs[addr] = a
+	entry := w.addrs[addr]
+	if entry == nil {
+		entry = &address{}
+		w.addrs[addr] = entry
 	}
 
-	if a.alive == nil || a.alive.Err() != nil {
-		a.alive, a.disconnect = context.WithCancel(context.Background())
+	if entry.alive == nil || entry.alive.Err() != nil {
+		entry.alive, entry.disconnect = context.WithCancel(context.Background())
 	}
 
-	return a
+	return entry
 }
 
 // watchedConn is a connection that is closed when its broker is dropped.
@@ -198,35 +201,36 @@ func (w *Watcher) Run(ctx context.Context) error {
 func (w *Watcher) updateBrokers(brokers []kmsg.MetadataResponseBroker) (members int) {
 	w.mu.Lock()
 	listed := map[*address]bool{}
-	for _, b := range brokers {
-		a := w.addressLocked(net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))))
-		a.member = true
-		a.dropped = false
-		a.listedAt = time.Now()
-		listed[a] = true
+	for _, broker := range brokers {
+		entry := w.addressLocked(net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port))))
+		entry.member = true
+		entry.dropped = false
+		entry.listedAt = time.Now()
+		listed[entry] = true
 	}
 
 	var newlyDropped []string
-	for addr, a := range w.addrs {
-		if a.dropped && time.Since(a.listedAt) > droppedExpiry {
-			a.member = false
-			a.dropped = false
+	for addr, entry := range w.addrs {
+		if entry.dropped && time.Since(entry.listedAt) > droppedExpiry {
+			entry.member = false
+			entry.dropped = false
 		}
 
-		if a.member {
+		if entry.member {
 			members++
 		}
 
-		if a.member && !a.dropped && !listed[a] {
-			a.dropped = true
+		if entry.member && !entry.dropped && !listed[entry] {
+			entry.dropped = true
 			newlyDropped = append(newlyDropped, addr)
 		}
 	}
 
 	clients := slices.Collect(maps.Keys(w.clients))
-	for _, a := range w.addrs {
-		if len(newlyDropped) > 0 && !listed[a] {
-			a.disconnect()
+	for _, entry := range w.addrs {
+		// This also closes the connections to seed addresses, because they may lead to a dropped broker.
+		if len(newlyDropped) > 0 && !listed[entry] {
+			entry.disconnect()
 		}
 	}
 	w.mu.Unlock()

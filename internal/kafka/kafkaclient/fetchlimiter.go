@@ -15,9 +15,10 @@ const (
 	// heldFetches is how many fetches a client holds per broker: the fetch that is being processed and the fetch that
 	// was read ahead.
 	heldFetches = 2
-	// firstFetch is the size of the first fetch, in bytes. It shows how much memory a fetched byte becomes.
+	// firstFetch is the size of the first fetch, in bytes. It is small, because it is not yet known how much memory the
+	// records need per fetched byte.
 	firstFetch = 4 << 10
-	// window is how many fetched bytes determine the size of the next fetch.
+	// window is how many recently fetched bytes are used to estimate the memory per fetched byte.
 	window = 256 << 10
 	// batchOverhead is the size of a batch's header. recordOverhead is the memory that a record and its headers take in
 	// addition to their content. Both are in bytes.
@@ -44,18 +45,18 @@ type fetchLimiter struct {
 }
 
 // OnNewClient implements kgo.HookNewClient.
-func (b *fetchLimiter) OnNewClient(cl *kgo.Client) {
+func (b *fetchLimiter) OnNewClient(client *kgo.Client) {
 	if b.client != nil {
-		return // cl was created from the options of b.client, and has a separate fetchLimiter
+		return // client was created from the options of b.client, and has a separate fetchLimiter
 	}
 
-	b.client = cl
+	b.client = client
 	b.brokers = map[int32]bool{}
-	b.limit = cl.OptValue(kgo.FetchMaxBytes).(int32)
-	b.partitionLimit = cl.OptValue(kgo.FetchMaxPartitionBytes).(int32)
+	b.limit = client.OptValue(kgo.FetchMaxBytes).(int32)
+	b.partitionLimit = client.OptValue(kgo.FetchMaxPartitionBytes).(int32)
 	b.setFetchSize(firstFetch)
-	topics := cl.OptValue(kgo.ConsumeTopics).([]string)
-	partitions := cl.OptValue(kgo.ConsumePartitions).(map[string]map[int32]kgo.Offset)
+	topics := client.OptValue(kgo.ConsumeTopics).([]string)
+	partitions := client.OptValue(kgo.ConsumePartitions).(map[string]map[int32]kgo.Offset)
 	b.consumes = len(topics)+len(partitions) > 0
 	if b.consumes {
 		consumers.Add(1)
@@ -73,20 +74,22 @@ func (b *fetchLimiter) OnClientClosed(cl *kgo.Client) {
 }
 
 // OnFetchBatchRead implements kgo.HookFetchBatchRead. The client calls it before it prepares the broker's next fetch.
-func (b *fetchLimiter) OnFetchBatchRead(broker kgo.BrokerMetadata, _ string, _ int32, m kgo.FetchBatchMetrics) {
-	memory := m.UncompressedBytes + m.NumRecords*recordOverhead
-	if m.CompressionType != 0 {
-		memory = max(memory, m.CompressedBytes*minRatio)
+func (b *fetchLimiter) OnFetchBatchRead(broker kgo.BrokerMetadata, _ string, _ int32, batch kgo.FetchBatchMetrics) {
+	memory := batch.UncompressedBytes + batch.NumRecords*recordOverhead
+	if batch.CompressionType != 0 {
+		memory = max(memory, batch.CompressedBytes*minRatio)
 	}
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.brokers[broker.NodeID] = true
-	b.fetched += m.CompressedBytes + batchOverhead
+	b.fetched += batch.CompressedBytes + batchOverhead
 	b.memory += memory + batchOverhead
 	share := budget / (heldFetches * len(b.brokers) * int(max(consumers.Load(), 1)))
 	share = min(max(share, minShare), maxShare)
+	// Convert the share of memory to fetched bytes, with the ratio of the recent fetches.
 	b.setFetchSize(share * b.fetched / b.memory)
+	// Halving both sums keeps their ratio, and gives later batches more weight.
 	if b.fetched > window {
 		b.fetched /= 2
 		b.memory /= 2

@@ -10,35 +10,35 @@ import (
 // Reader reads partitions without a consumer group.
 type Reader struct{ *kgo.Client }
 
-// NewReader returns a reader. connection contains the options for reaching the brokers. options selects the records to
-// read, with kgo.ConsumePartitions or kgo.ConsumeTopics. The reader returns only committed records unless an option
-// overrides this.
-func NewReader(connection []kgo.Opt, options ...kgo.Opt) (*Reader, error) {
-	opts := append([]kgo.Opt{}, connection...)
+// NewReader returns a reader. connectionOptions are the options for reaching the brokers. readOptions select the
+// records to read, with kgo.ConsumePartitions or kgo.ConsumeTopics. The reader returns only committed records unless an
+// option overrides this.
+func NewReader(connectionOptions []kgo.Opt, readOptions ...kgo.Opt) (*Reader, error) {
+	opts := append([]kgo.Opt{}, connectionOptions...)
 	opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	cl, err := New(append(opts, options...)...)
+	client, err := New(append(opts, readOptions...)...)
 	if err != nil {
 		return nil, err
 	}
 
-	return &Reader{cl}, nil
+	return &Reader{client}, nil
 }
 
 // Close stops reading, and then closes the client. Without the first step, a client that is just discovering its
 // partitions would begin to read them while it is being closed. That is a data race in franz-go (v1.22.4).
 func (r *Reader) Close() {
-	reads := map[string][]int32{}
+	consumed := map[string][]int32{}
 	for _, topic := range r.OptValue(kgo.ConsumeTopics).([]string) {
-		reads[topic] = []int32{0} // for a topic that is read as a whole, one partition removes all
+		consumed[topic] = []int32{0} // if a whole topic is read, removing one partition removes all of them
 	}
 
 	for topic, partitions := range r.OptValue(kgo.ConsumePartitions).(map[string]map[int32]kgo.Offset) {
 		for p := range partitions {
-			reads[topic] = append(reads[topic], p)
+			consumed[topic] = append(consumed[topic], p)
 		}
 	}
 
-	r.RemoveConsumePartitions(reads)
+	r.RemoveConsumePartitions(consumed)
 	r.Client.Close()
 }
 

@@ -13,9 +13,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
-// At fetches the records at the given offsets, which have been read before and must be ascending. If an offset no
-// longer holds a committed record, the error wraps event.ErrCorrupt. Other errors wrap event.ErrUnavailable or
-// ctx.Err().
+// At fetches the records at the given offsets. The offsets must be ascending, and must come from records that were read
+// earlier. If an offset no longer holds a committed record, the error wraps event.ErrCorrupt. Other errors wrap
+// event.ErrUnavailable or ctx.Err().
 func At(ctx context.Context, opts []kgo.Opt, topic string, partition int32, offsets []int64) ([]*kgo.Record, error) {
 	// The offsets of a stream may be far apart. The client reads through gaps of up to maxGap offsets, and jumps over
 	// larger ones.
@@ -54,10 +54,10 @@ func At(ctx context.Context, opts []kgo.Opt, topic string, partition int32, offs
 			return nil, fmt.Errorf("%w: read %s/%d again: %w", event.ErrUnavailable, topic, partition, err)
 		}
 
-		last := int64(-1)
+		lastRead := int64(-1)
 		for it := fetches.RecordIter(); !it.Done() && len(records) < len(offsets); {
 			rec := it.Next()
-			last = rec.Offset
+			lastRead = rec.Offset
 			want := offsets[len(records)]
 			if rec.Offset < want {
 				continue // between two wanted offsets
@@ -71,7 +71,8 @@ func At(ctx context.Context, opts []kgo.Opt, topic string, partition int32, offs
 			records = append(records, kafkaclient.CloneRecord(rec))
 		}
 
-		if len(records) < len(offsets) && last >= 0 && offsets[len(records)] > last+maxGap {
+		// Jump to the next wanted offset if it is far ahead.
+		if len(records) < len(offsets) && lastRead >= 0 && offsets[len(records)] > lastRead+maxGap {
 			reader.RemoveConsumePartitions(map[string][]int32{topic: {partition}})
 			reader.AddConsumePartitions(startAt(offsets[len(records)]))
 		}

@@ -36,18 +36,18 @@ const (
 	logAppendTime = 1
 )
 
-// nextOffset returns the offset after the last complete batch.
+// nextOffset returns the offset after the last complete batch. The result is never lower than next.
 func nextOffset(batches []byte, next int64) (int64, error) {
 	for {
-		b, rest, err := firstBatch(batches)
-		if b == nil || err != nil {
+		batch, rest, err := firstBatch(batches)
+		if batch == nil || err != nil {
 			return next, err
 		}
 
-		r := kbin.Reader{Src: b}
-		base := r.Int64()
-		r.Src = b[lastOffsetDeltaAt:]
-		lastOffset := base + int64(r.Int32())
+		reader := kbin.Reader{Src: batch}
+		firstOffset := reader.Int64()
+		reader.Src = batch[lastOffsetDeltaAt:]
+		lastOffset := firstOffset + int64(reader.Int32())
 		next = max(next, lastOffset+1)
 		batches = rest
 	}
@@ -72,12 +72,13 @@ func firstBatch(batches []byte) (batch, rest []byte, err error) {
 	return batches[:size], batches[size:], nil
 }
 
-// decoder decodes batches into one record, which it reuses.
+// decoder decodes the records of batches. To avoid allocations, it reuses one kgo.Record for all of them.
 type decoder struct {
 	decompress kgo.Decompressor
-	buf        []byte
-	record     kgo.Record
-	batch      kmsg.RecordBatch
+	// buf is the reused buffer for decompressed batches.
+	buf    []byte
+	record kgo.Record
+	batch  kmsg.RecordBatch
 	// aborting contains the IDs of the producers whose current transaction is aborted.
 	aborting map[int64]bool
 }
@@ -94,42 +95,45 @@ func (d *decoder) GetDecompressBytes([]byte, kgo.CompressionCodecType) []byte { 
 // PutDecompressBytes implements kgo.PoolDecompressBytes. It is called if decompressing fails.
 func (d *decoder) PutDecompressBytes([]byte) {}
 
+// castagnoli is the table for CRC-32C, the checksum of batches.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// decodeResponse calls f with the committed records of a response, in order. The record is valid only during the call.
-func (d *decoder) decodeResponse(r response, f func(*kgo.Record) error) error {
+// decodeResponse calls visit with the committed records of a response, in order. The record is valid only during the
+// call.
+func (d *decoder) decodeResponse(fetched response, visit func(*kgo.Record) error) error {
 	clear(d.aborting)
-	for batches := r.batches; ; {
+	for batches := fetched.batches; ; {
 		raw, rest, err := firstBatch(batches)
 		if raw == nil || err != nil {
 			return err
 		}
 
 		batches = rest
-		b := &d.batch
-		if err := b.UnsafeReadFrom(raw); err != nil {
+		batch := &d.batch
+		if err := batch.UnsafeReadFrom(raw); err != nil {
 			return fmt.Errorf("a batch of %d bytes: %w", len(raw), err)
 		}
 
-		if sum := crc32.Checksum(raw[checksummedFrom:], castagnoli); uint32(b.CRC) != sum {
+		if sum := crc32.Checksum(raw[checksummedFrom:], castagnoli); uint32(batch.CRC) != sum {
 			return fmt.Errorf("the batch at offset %d is damaged: its checksum is %x, not %x",
-				b.FirstOffset, sum, uint32(b.CRC))
+				batch.FirstOffset, sum, uint32(batch.CRC))
 		}
 
-		lastOffset := b.FirstOffset + int64(b.LastOffsetDelta)
-		for len(r.aborted) > 0 && r.aborted[0].FirstOffset <= lastOffset {
-			d.aborting[r.aborted[0].ProducerID] = true
-			r.aborted = r.aborted[1:]
+		lastOffset := batch.FirstOffset + int64(batch.LastOffsetDelta)
+		// Mark the producers whose aborted transaction begins in this batch or before it.
+		for len(fetched.aborted) > 0 && fetched.aborted[0].FirstOffset <= lastOffset {
+			d.aborting[fetched.aborted[0].ProducerID] = true
+			fetched.aborted = fetched.aborted[1:]
 		}
 
-		attrs := uint16(b.Attributes)
+		attrs := uint16(batch.Attributes)
 		if attrs&controlBit != 0 {
-			delete(d.aborting, b.ProducerID) // whether it commits or aborts, the transaction has ended
+			delete(d.aborting, batch.ProducerID) // whether it commits or aborts, the transaction has ended
 			continue
 		}
 
 		transactional := attrs&transactionalBit != 0
-		if transactional && d.aborting[b.ProducerID] {
+		if transactional && d.aborting[batch.ProducerID] {
 			continue
 		}
 
@@ -137,61 +141,62 @@ func (d *decoder) decodeResponse(r response, f func(*kgo.Record) error) error {
 			Transactional: transactional,
 			TimestampType: int8(attrs >> timestampTypeShift & 1),
 		})
-		if err := d.decodeBatch(f); err != nil {
+		if err := d.decodeBatch(visit); err != nil {
 			return err
 		}
 	}
 }
 
-// decodeBatch decodes the current batch (KIP-98, "RecordBatch" and "Record").
-func (d *decoder) decodeBatch(f func(*kgo.Record) error) error {
-	b := &d.batch
+// decodeBatch calls visit with each record of d.batch. KIP-98 describes the format under "RecordBatch" and "Record".
+func (d *decoder) decodeBatch(visit func(*kgo.Record) error) error {
+	batch := &d.batch
 	rec := &d.record
-	data := b.Records
-	if codec := kgo.CompressionCodecType(b.Attributes & codecMask); codec != kgo.CodecNone {
+	data := batch.Records
+	if codec := kgo.CompressionCodecType(batch.Attributes & codecMask); codec != kgo.CodecNone {
 		var err error
 		if data, err = d.decompress.Decompress(data, codec); err != nil {
-			return fmt.Errorf("the batch at offset %d: %w", b.FirstOffset, err)
+			return fmt.Errorf("the batch at offset %d: %w", batch.FirstOffset, err)
 		}
 
 		d.buf = data[:0]
 	}
 
-	all := kbin.Reader{Src: data}
-	for range b.NumRecords {
-		size := int(all.Varint())
-		r := kbin.Reader{Src: all.Span(size)}
-		r.Int8() // attributes, which are not used
-		elapsed := r.Varlong()
-		rec.Offset = b.FirstOffset + int64(r.Varint())
-		rec.Timestamp = time.UnixMilli(b.FirstTimestamp + elapsed)
+	records := kbin.Reader{Src: data}
+	for range batch.NumRecords {
+		size := int(records.Varint())
+		fields := kbin.Reader{Src: records.Span(size)}
+		fields.Int8() // attributes, which are not used
+		timestampDelta := fields.Varlong()
+		rec.Offset = batch.FirstOffset + int64(fields.Varint())
+		rec.Timestamp = time.UnixMilli(batch.FirstTimestamp + timestampDelta)
 		if rec.Attrs.TimestampType() == logAppendTime {
-			rec.Timestamp = time.UnixMilli(b.MaxTimestamp)
+			rec.Timestamp = time.UnixMilli(batch.MaxTimestamp)
 		}
 
-		rec.Key = r.VarintBytes()
-		rec.Value = r.VarintBytes()
-		headers := int(r.VarintArrayLen())
-		if headers > len(r.Src) {
-			return fmt.Errorf("the record at offset %d has %d headers in %d bytes", rec.Offset, headers, len(r.Src))
+		rec.Key = fields.VarintBytes()
+		rec.Value = fields.VarintBytes()
+		headerCount := int(fields.VarintArrayLen())
+		if headerCount > len(fields.Src) {
+			return fmt.Errorf("the record at offset %d has %d headers in %d bytes",
+				rec.Offset, headerCount, len(fields.Src))
 		}
 
-		rec.Headers = slices.Grow(rec.Headers[:0], headers)[:headers]
+		rec.Headers = slices.Grow(rec.Headers[:0], headerCount)[:headerCount]
 		for i := range rec.Headers {
-			h := &rec.Headers[i]
+			header := &rec.Headers[i]
 			// The key usually equals the key in the previous record, so comparing saves an allocation.
-			if key := r.VarintBytes(); h.Key != string(key) {
-				h.Key = string(key)
+			if key := fields.VarintBytes(); header.Key != string(key) {
+				header.Key = string(key)
 			}
 
-			h.Value = r.VarintBytes()
+			header.Value = fields.VarintBytes()
 		}
 
-		if !all.Ok() || !r.Ok() {
+		if !records.Ok() || !fields.Ok() {
 			return fmt.Errorf("the record at offset %d is damaged", rec.Offset)
 		}
 
-		if err := f(rec); err != nil {
+		if err := visit(rec); err != nil {
 			return err
 		}
 	}

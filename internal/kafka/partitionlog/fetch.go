@@ -24,7 +24,7 @@ type fetcher struct {
 	topic     string
 	partition int32
 	topicID   [16]byte
-	leader    int32 // -1 while it is not known
+	leader    int32 // the ID of the partition's leader, or unknownLeader
 }
 
 const (
@@ -37,9 +37,13 @@ const (
 	fetchRetryTimeout = 10 * time.Second
 )
 
+// unknownLeader is the value of fetcher.leader until the leader has been looked up.
+const unknownLeader = -1
+
 // response contains the batches of one fetch.
 type response struct {
 	batches []byte
+	// aborted lists the aborted transactions among the batches, ordered by their first offset.
 	aborted []kmsg.FetchResponseTopicPartitionAbortedTransaction
 	// next is the offset after the batches.
 	next int64
@@ -48,19 +52,20 @@ type response struct {
 	err    error
 }
 
-// run fetches the partition between two offsets, one response ahead of its reader, until ctx ends.
+// run fetches the offsets [from, to), and sends the responses to out. It fetches the next response while the receiver
+// decodes the previous one. It closes out when it is done, after an error, or when ctx ends.
 func (f *fetcher) run(ctx context.Context, from, to int64, out chan<- response) {
 	defer close(out)
 	for next := from; next < to; {
-		r := f.fetch(ctx, next)
-		next = r.next
+		fetched := f.fetch(ctx, next)
+		next = fetched.next
 		select {
-		case out <- r:
+		case out <- fetched:
 		case <-ctx.Done():
 			return
 		}
 
-		if r.err != nil {
+		if fetched.err != nil {
 			return
 		}
 	}
@@ -70,9 +75,9 @@ func (f *fetcher) run(ctx context.Context, from, to int64, out chan<- response) 
 func (f *fetcher) fetch(ctx context.Context, offset int64) response {
 	began := time.Now()
 	for attempt := 0; ; attempt++ {
-		r, err := f.fetchOnce(ctx, offset)
+		fetched, err := f.fetchOnce(ctx, offset)
 		if err == nil {
-			return r
+			return fetched
 		}
 
 		kafkaErr, isKafkaErr := errors.AsType[*kerr.Error](err)
@@ -82,72 +87,79 @@ func (f *fetcher) fetch(ctx context.Context, offset int64) response {
 			return response{next: offset, err: fmt.Errorf("%w: %w", event.ErrUnavailable, err)}
 		}
 
-		f.leader = -1
+		f.leader = unknownLeader // the leader may have changed
 	}
 }
 
-func (f *fetcher) fetchOnce(ctx context.Context, offset int64) (r response, err error) {
+// fetchOnce sends one fetch request to the partition's leader.
+func (f *fetcher) fetchOnce(ctx context.Context, offset int64) (fetched response, err error) {
 	if f.leader < 0 {
 		if err := f.findLeader(ctx); err != nil {
-			return r, err
+			return fetched, err
 		}
 	}
 
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxWaitMillis = int32(fetchWait.Milliseconds())
 	req.MinBytes = 1
-	// The partition's limit must be reached first: kfake omits the aborted transactions if a response reaches MaxBytes.
+	// The partition's limit must be reached first, because kfake, the embedded Kafka, omits the aborted transactions if
+	// a response reaches MaxBytes.
 	req.MaxBytes = 2 * fetchBytes
 	req.IsolationLevel = 1 // read committed
 	req.SessionEpoch = -1  // no fetch session
 	topic := kmsg.NewFetchRequestTopic()
-	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition = f.partition
-	part.FetchOffset = offset
-	part.PartitionMaxBytes = fetchBytes
+	partition := kmsg.NewFetchRequestTopicPartition()
+	partition.Partition = f.partition
+	partition.FetchOffset = offset
+	partition.PartitionMaxBytes = fetchBytes
 	topic.Topic = f.topic
 	topic.TopicID = f.topicID
-	topic.Partitions = append(topic.Partitions, part)
+	topic.Partitions = append(topic.Partitions, partition)
 	req.Topics = append(req.Topics, topic)
 
 	resp, err := req.RequestWith(ctx, f.client.Broker(int(f.leader)))
 	if err != nil {
-		return r, err
+		return fetched, err
 	}
 
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-		return r, err
+		return fetched, err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return r, errors.New("the broker's fetch response does not contain the partition")
+		return fetched, errors.New("the broker's fetch response does not contain the partition")
 	}
 
-	p := &resp.Topics[0].Partitions[0]
-	err = kerr.ErrorForCode(p.ErrorCode)
+	result := &resp.Topics[0].Partitions[0]
+	err = kerr.ErrorForCode(result.ErrorCode)
 	if errors.Is(err, kerr.OffsetOutOfRange) {
 		return f.skipDeleted(ctx, offset, err)
 	}
 	if err != nil {
-		return r, err
+		return fetched, err
 	}
 
-	r = response{batches: p.RecordBatches, aborted: p.AbortedTransactions, next: offset, stable: p.LastStableOffset}
-	slices.SortFunc(r.aborted, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
+	fetched = response{
+		batches: result.RecordBatches,
+		aborted: result.AbortedTransactions,
+		next:    offset,
+		stable:  result.LastStableOffset,
+	}
+	slices.SortFunc(fetched.aborted, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return int(a.FirstOffset - b.FirstOffset)
 	})
-	r.next, err = nextOffset(r.batches, offset)
-	return r, err
+	fetched.next, err = nextOffset(fetched.batches, offset)
+	return fetched, err
 }
 
 // skipDeleted continues at the start of the log if retention has deleted the record at offset. Otherwise it returns
-// outOfRange.
-func (f *fetcher) skipDeleted(ctx context.Context, offset int64, outOfRange error) (response, error) {
+// outOfRangeErr.
+func (f *fetcher) skipDeleted(ctx context.Context, offset int64, outOfRangeErr error) (response, error) {
 	starts, err := Starts(ctx, kadm.NewClient(f.client), f.partition, f.topic)
 	if err != nil {
 		return response{}, err
 	}
 	if starts[f.topic] <= offset {
-		return response{}, outOfRange
+		return response{}, outOfRangeErr
 	}
 
 	return response{next: starts[f.topic]}, nil
@@ -160,20 +172,20 @@ func (f *fetcher) findLeader(ctx context.Context) error {
 		return err
 	}
 
-	t := topics[f.topic]
-	if t.Err != nil {
-		return t.Err
+	topic := topics[f.topic]
+	if topic.Err != nil {
+		return topic.Err
 	}
 
-	p, ok := t.Partitions[f.partition]
+	partition, ok := topic.Partitions[f.partition]
 	if !ok {
 		return kerr.UnknownTopicOrPartition
 	}
-	if p.Err != nil {
-		return p.Err
+	if partition.Err != nil {
+		return partition.Err
 	}
 
-	f.topicID = t.ID
-	f.leader = p.Leader
+	f.topicID = topic.ID
+	f.leader = partition.Leader
 	return nil
 }

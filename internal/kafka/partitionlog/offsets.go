@@ -14,38 +14,38 @@ import (
 )
 
 // Ends returns the end offset of the partition in each topic, including open transactions.
-func Ends(ctx context.Context, adm *kadm.Client, partition int32, topics ...string) (map[string]int64, error) {
-	listed, err := adm.ListEndOffsets(ctx, topics...)
+func Ends(ctx context.Context, admin *kadm.Client, partition int32, topics ...string) (map[string]int64, error) {
+	listed, err := admin.ListEndOffsets(ctx, topics...)
 	return partitionOffsets(listed, err, partition, topics)
 }
 
 // Starts returns the first offset of the partition in each topic.
-func Starts(ctx context.Context, adm *kadm.Client, partition int32, topics ...string) (map[string]int64, error) {
-	listed, err := adm.ListStartOffsets(ctx, topics...)
+func Starts(ctx context.Context, admin *kadm.Client, partition int32, topics ...string) (map[string]int64, error) {
+	listed, err := admin.ListStartOffsets(ctx, topics...)
 	return partitionOffsets(listed, err, partition, topics)
 }
 
-// Since returns the offset of the first record in each topic that is not older than ms, in milliseconds since 1970.
+// Since returns, for each topic, the offset of the partition's first record whose timestamp is unixMillis or later.
 func Since(
 	ctx context.Context,
-	adm *kadm.Client,
+	admin *kadm.Client,
 	partition int32,
-	ms int64,
+	unixMillis int64,
 	topics ...string,
 ) (map[string]int64, error) {
-	listed, err := adm.ListOffsetsAfterMilli(ctx, ms, topics...)
+	listed, err := admin.ListOffsetsAfterMilli(ctx, unixMillis, topics...)
 	return partitionOffsets(listed, err, partition, topics)
 }
 
 // Settled reports whether no transaction is open before the end of the span.
-func Settled(ctx context.Context, adm *kadm.Client, s Span) (bool, error) {
-	listed, err := adm.ListCommittedOffsets(ctx, s.Topic)
-	stable, err := partitionOffsets(listed, err, s.Partition, []string{s.Topic})
+func Settled(ctx context.Context, admin *kadm.Client, span Span) (bool, error) {
+	listed, err := admin.ListCommittedOffsets(ctx, span.Topic)
+	stable, err := partitionOffsets(listed, err, span.Partition, []string{span.Topic})
 	if err != nil {
 		return false, err
 	}
 
-	return stable[s.Topic] >= s.To, nil
+	return stable[span.Topic] >= span.To, nil
 }
 
 // partitionOffsets returns the offset of one partition in each topic. It ignores err if the partition is listed,
@@ -56,34 +56,34 @@ func partitionOffsets(
 	partition int32,
 	topics []string,
 ) (map[string]int64, error) {
-	out := make(map[string]int64, len(topics))
-	for _, t := range topics {
-		o, ok := listed.Lookup(t, partition)
+	offsets := make(map[string]int64, len(topics))
+	for _, topic := range topics {
+		offset, ok := listed.Lookup(topic, partition)
 		if !ok && err != nil {
 			return nil, fmt.Errorf("%w: list offsets: %w", event.ErrUnavailable, err)
 		}
 		if !ok {
-			return nil, fmt.Errorf("%w: list offsets: %s has no partition %d", event.ErrUnavailable, t, partition)
+			return nil, fmt.Errorf("%w: list offsets: %s has no partition %d", event.ErrUnavailable, topic, partition)
 		}
-		if o.Err != nil {
-			return nil, fmt.Errorf("%w: list offsets of %s/%d: %w", event.ErrUnavailable, t, partition, o.Err)
+		if offset.Err != nil {
+			return nil, fmt.Errorf("%w: list offsets of %s/%d: %w", event.ErrUnavailable, topic, partition, offset.Err)
 		}
 
-		out[t] = o.Offset
+		offsets[topic] = offset.Offset
 	}
 
-	return out, nil
+	return offsets, nil
 }
 
-// StableOffset returns the group's committed offset of a partition. Its field At is -1 if the group has no offset
-// there.
+// StableOffset returns the group's committed offset of a partition. The result's field At is -1 if the group has no
+// offset there.
 //
 // StableOffset waits until no transaction that commits an offset of the partition is pending (KIP-447). While it waits,
 // it calls onStuck after half a second and then every second. onStuck must not be nil. It can end the transaction of a
 // former owner of the partition.
 func StableOffset(
 	ctx context.Context,
-	adm *kadm.Client,
+	admin *kadm.Client,
 	group, topic string,
 	partition int32,
 	onStuck func(context.Context) error,
@@ -94,19 +94,19 @@ func StableOffset(
 	}
 	nextStuckCall := time.Now().Add(500 * time.Millisecond)
 	for wait := time.Millisecond; ; wait = min(2*wait, 50*time.Millisecond) {
-		// Other partitions have pending transactions all the time. Fetching the offsets of all partitions gives each
-		// partition a separate error.
-		resp, err := adm.FetchOffsets(kadm.RequireStable(ctx), group)
+		// Other partitions of the group have pending transactions all the time. That does not fail this request,
+		// because the response contains a separate error for each partition.
+		resp, err := admin.FetchOffsets(kadm.RequireStable(ctx), group)
 		if err == nil || errors.Is(err, kerr.GroupIDNotFound) {
-			o, ok := resp.Lookup(topic, partition)
+			committed, ok := resp.Lookup(topic, partition)
 			switch {
 			case !ok:
 				return kadm.Offset{Topic: topic, Partition: partition, At: -1, LeaderEpoch: -1}, nil
-			case o.Err == nil:
-				return o.Offset, nil
+			case committed.Err == nil:
+				return committed.Offset, nil
 			}
 
-			err = o.Err
+			err = committed.Err
 		}
 
 		if !errors.Is(err, kerr.UnstableOffsetCommit) {

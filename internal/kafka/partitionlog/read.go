@@ -7,7 +7,8 @@
 //     the stable offset automatically.)
 //  2. Call Ends, whose result includes open transactions.
 //  3. Call Read up to these ends. A transaction's offset can become visible before the markers of its records
-//     (KAFKA-10167), so reading only up to the committed end would miss those records.
+//     (KAFKA-10167), so reading only up to the committed end would miss those records. (A marker is the control record
+//     that ends a transaction in a partition.)
 package partitionlog
 
 import (
@@ -34,72 +35,73 @@ func (s Span) String() string {
 	return fmt.Sprintf("%s/%d [%d, %d)", s.Topic, s.Partition, s.From, s.To)
 }
 
-// Read calls f with the committed records of the span, in order, and returns when it has read the whole span. A record
-// and its bytes are valid only during the call of f.
+// Read calls visit with the committed records of the span, in order, and returns when it has read the whole span. A
+// record and its bytes are valid only during the call of visit.
 //
-// Read may have to wait until an open transaction has ended. Meanwhile it calls onStuck about every second, which can
-// end the transaction. onStuck may be nil.
+// Read may have to wait until an open transaction has ended. Meanwhile it calls onStuck about every second, so that the
+// caller can end the transaction. onStuck may be nil.
 //
 // Read skips records that retention has deleted. It also returns when the broker has no more records before the end
 // of the span, because compaction has removed the last records.
 //
-// Errors wrap event.ErrUnavailable, or come from ctx, onStuck or f.
+// Errors wrap event.ErrUnavailable, or come from ctx, onStuck or visit.
 func Read(
 	ctx context.Context,
 	opts []kgo.Opt,
-	s Span,
+	span Span,
 	onStuck func(context.Context) error,
-	f func(*kgo.Record) error,
+	visit func(*kgo.Record) error,
 ) error {
-	if s.From >= s.To {
+	if span.From >= span.To {
 		return nil
 	}
 
-	cl, err := kafkaclient.New(opts...)
+	kafkaClient, err := kafkaclient.New(opts...)
 	if err != nil {
-		return fmt.Errorf("read %v: %w", s, err)
+		return fmt.Errorf("read %v: %w", span, err)
 	}
-	defer cl.Close()
+	defer kafkaClient.Close()
 	var fetching sync.WaitGroup
 	defer fetching.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	responses := make(chan response)
-	source := &fetcher{client: cl, topic: s.Topic, partition: s.Partition, leader: -1}
-	fetching.Go(func() { source.run(ctx, s.From, s.To, responses) })
-	dec := newDecoder(s)
-	next := s.From
+	source := &fetcher{client: kafkaClient, topic: span.Topic, partition: span.Partition, leader: unknownLeader}
+	fetching.Go(func() { source.run(ctx, span.From, span.To, responses) })
+	records := newDecoder(span)
+	next := span.From
 	emptyFetches := 0
 	waitingSince := time.Now()
-	for r := range responses {
-		if r.err != nil && ctx.Err() == nil {
-			return fmt.Errorf("read %v: %w", s, r.err)
+	for fetched := range responses {
+		if fetched.err != nil && ctx.Err() == nil {
+			return fmt.Errorf("read %v: %w", span, fetched.err)
 		}
 
-		if r.next > next {
+		if fetched.next > next {
 			var callbackErr error
-			err := dec.decodeResponse(r, func(rec *kgo.Record) error {
-				if rec.Offset < next || rec.Offset >= s.To {
+			err := records.decodeResponse(fetched, func(rec *kgo.Record) error {
+				if rec.Offset < next || rec.Offset >= span.To {
 					return nil
 				}
 
-				callbackErr = f(rec)
+				callbackErr = visit(rec)
 				return callbackErr
 			})
 			if callbackErr != nil {
 				return callbackErr
 			}
 			if err != nil {
-				return fmt.Errorf("%w: read %v: %w", event.ErrUnavailable, s, err)
+				return fmt.Errorf("%w: read %v: %w", event.ErrUnavailable, span, err)
 			}
 
-			next = r.next
+			next = fetched.next
 			emptyFetches = 0
 			waitingSince = time.Now()
 			continue
 		}
 
-		if r.stable >= s.To {
+		// The response contains nothing new. If no open transaction is in the way, the remaining records do not exist.
+		if fetched.stable >= span.To {
 			emptyFetches++
 		}
 		if emptyFetches > 1 { // the first empty fetch may have been sent before the last transaction ended
@@ -109,13 +111,13 @@ func Read(
 		if onStuck != nil && time.Since(waitingSince) >= time.Second {
 			waitingSince = time.Now()
 			if err := onStuck(ctx); err != nil {
-				return fmt.Errorf("read %v: %w", s, err)
+				return fmt.Errorf("read %v: %w", span, err)
 			}
 		}
 	}
 
 	if err := ctx.Err(); err != nil {
-		return fmt.Errorf("read %v: %w", s, err)
+		return fmt.Errorf("read %v: %w", span, err)
 	}
 
 	return nil

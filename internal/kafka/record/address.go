@@ -34,51 +34,54 @@ func (e *Encoder) addJoined(key string, parts ...string) {
 	e.addAppended(key, from)
 }
 
-// addressOf returns the address of a record in a log. The address comes from the record's key and, in a boundary, from
-// its subject. An invalid address is returned together with the first error. It is still printable and no longer than a
-// valid address, because an outcome that contains it must fit the limits of the broker and the stores.
-func addressOf(log string, boundary bool, key, subject []byte, names *Names) (a event.Address, err error) {
+// addressOf returns the address of the stream that a record belongs to. Outside of a boundary, the record's key is
+// "[tenant/]stream". In a boundary, the key is the tenant, and the subject header is "aggregate/stream".
+//
+// If the address is invalid, addressOf returns it together with the first error. The address is then still printable
+// and no longer than a valid address, because the command's outcome contains it and must fit the limits of the broker
+// and the stores.
+func addressOf(logName string, isBoundary bool, key, subject []byte, names *Names) (address event.Address, err error) {
 	var tenant []byte
-	id := key
+	streamID := key
 	hasTenant := false
-	a.Aggregate = log
-	if boundary {
+	address.Aggregate = logName
+	if isBoundary {
 		aggregate, rest, found := bytes.Cut(subject, []byte("/"))
-		a.Boundary = log
-		id = rest
+		address.Boundary = logName
+		streamID = rest
 		if found && len(aggregate) > 0 {
-			a.Aggregate = names.intern([]byte(printable(aggregate, maxName)))
+			address.Aggregate = names.intern([]byte(printable(aggregate, maxName)))
 		} else {
 			err = fmt.Errorf("%w: the header ce_subject is %q; in the boundary %s it must name the aggregate type "+
-				"and the stream, such as order/o-1", event.ErrMalformed, clip(subject), log)
+				"and the stream, such as order/o-1", event.ErrMalformed, clip(subject), logName)
 		}
 
 		tenant = key
 		hasTenant = unsafeString(key) != event.NoTenantKey
-	} else if at := bytes.IndexByte(key, '/'); at >= 0 {
-		tenant = key[:at]
-		id = key[at+1:]
+	} else if slash := bytes.IndexByte(key, '/'); slash >= 0 {
+		tenant = key[:slash]
+		streamID = key[slash+1:]
 		hasTenant = true
 	}
 
 	if hasTenant {
-		a.Tenant = printable(tenant, event.MaxTenant)
+		address.Tenant = printable(tenant, event.MaxTenant)
 		if err == nil {
 			err = event.CheckTenant(unsafeString(tenant))
 		}
 	}
 
-	if idErr := event.CheckStreamID(id); idErr != nil {
-		a.Stream = event.StreamID(printable(id, event.MaxStreamID))
+	if idErr := event.CheckStreamID(streamID); idErr != nil {
+		address.Stream = event.StreamID(printable(streamID, event.MaxStreamID))
 		if err == nil {
 			err = idErr
 		}
 
-		return a, err
+		return address, err
 	}
 
-	a.Stream = event.StreamID(id)
-	return a, err
+	address.Stream = event.StreamID(streamID)
+	return address, err
 }
 
 // maxName is the longest name of an aggregate type, in bytes.
@@ -131,13 +134,13 @@ func (e *Encoder) addTransaction(t *event.Transaction) {
 
 // parseTransaction parses the header ce_transaction, and reports whether it is valid.
 func parseTransaction(text []byte, names *Names) (event.Transaction, bool) {
-	typ, subject, _ := bytes.Cut(text, []byte(";"))
+	typeName, subject, _ := bytes.Cut(text, []byte(";"))
 	aggregate, id, _ := bytes.Cut(subject, []byte("/"))
 	transaction := event.Transaction{
-		Type:      names.intern(typ),
+		Type:      names.intern(typeName),
 		Aggregate: names.intern(aggregate),
 		Stream:    event.StreamID(id),
 	}
-	valid := len(typ) > 0 && event.CheckStreamID(id) == nil
+	valid := len(typeName) > 0 && event.CheckStreamID(id) == nil
 	return transaction, valid
 }

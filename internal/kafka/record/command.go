@@ -11,193 +11,207 @@ import (
 )
 
 // Command returns the record of a command for the given topic and partition. data must not change afterwards.
-func (e *Encoder) Command(c *event.Command, topic string, partition int32, content string, data []byte) *kgo.Record {
+func (e *Encoder) Command(
+	command *event.Command,
+	topic string,
+	partition int32,
+	mediaType string,
+	data []byte,
+) *kgo.Record {
 	const maxHeaders = 21
 	e.reserve(maxHeaders, 2*maxNumber+2*maxTime)
-	from := len(e.headers.cur)
-	e.addText(hID, c.ID)
-	e.addText(hType, c.Type)
-	e.add(hContentType, contentType(content))
-	if !c.Time.IsZero() {
-		e.addTime(hTime, c.Time)
+	firstHeader := len(e.headers.cur)
+	e.addText(hID, command.ID)
+	e.addText(hType, command.Type)
+	e.add(hContentType, contentType(mediaType))
+	if !command.Time.IsZero() {
+		e.addTime(hTime, command.Time)
 	}
-	if c.ExpectedVersion != nil {
-		e.addNumber(hExpectedVersion, int64(*c.ExpectedVersion))
-	}
-
-	e.addText(hDeadline, c.Deadline)
-	e.addText(hCausationID, c.CausationID)
-	e.addText(hCorrelationID, c.CorrelationID)
-	e.addText(hTraceParent, c.TraceParent)
-	e.addText(hAuth, c.Auth)
-	e.addText(hVariant, c.Variant)
-	if c.Reactions > 0 {
-		e.addNumber(hReactions, int64(c.Reactions))
+	if command.ExpectedVersion != nil {
+		e.addNumber(hExpectedVersion, int64(*command.ExpectedVersion))
 	}
 
-	e.addText(hOrigin, c.Origin)
-	if c.Cause.Reactor != "" {
-		e.addText(hCause, causeText(c.Cause))
+	e.addText(hDeadline, command.Deadline)
+	e.addText(hCausationID, command.CausationID)
+	e.addText(hCorrelationID, command.CorrelationID)
+	e.addText(hTraceParent, command.TraceParent)
+	e.addText(hAuth, command.Auth)
+	e.addText(hVariant, command.Variant)
+	if command.Reactions > 0 {
+		e.addNumber(hReactions, int64(command.Reactions))
 	}
-	if !c.After.IsZero() {
-		e.addTime(hAfter, c.After)
+
+	e.addText(hOrigin, command.Origin)
+	if command.Cause.Reactor != "" {
+		e.addText(hCause, causeText(command.Cause))
 	}
-	if c.ReturnState {
+	if !command.After.IsZero() {
+		e.addTime(hAfter, command.After)
+	}
+	if command.ReturnState {
 		e.add(hReturn, returnState)
 	}
-	if c.Awaited {
+	if command.Awaited {
 		e.add(hAwaited, one)
 	}
 	if data == nil {
 		data = []byte{} // a null value would be a deletion on a compacted topic
 	}
 
-	return e.record(topic, partition, c.Address(), data, from)
+	return e.record(topic, partition, command.Address(), data, firstHeader)
 }
 
-// ParseCommand reads a record from the commands topic of a log, which may be a boundary. It returns the command's
-// metadata and content type. It ignores unknown headers, because other programs may add headers.
+// ParseCommand reads a record from the commands topic of the named log. isBoundary is true if the log belongs to a
+// boundary. It returns the command's metadata and content type. It ignores unknown headers, because other programs may
+// add headers.
 //
 // Errors wrap event.ErrMalformed. After an error, the command still contains an ID and everything that could be read,
 // so that an outcome can be written.
-func ParseCommand(r *kgo.Record, log string, boundary bool, names *Names) (c event.Command, content string, err error) {
+func ParseCommand(
+	rec *kgo.Record,
+	logName string,
+	isBoundary bool,
+	names *Names,
+) (command event.Command, mediaType string, err error) {
 	// Only the first problem is reported, but parsing continues.
-	malformed := func(header string, v []byte, want string) {
+	malformed := func(header string, value []byte, want string) {
 		if err == nil {
-			err = fmt.Errorf("%w: header %s is %q; it must be %s", event.ErrMalformed, header, clip(v), want)
+			err = fmt.Errorf("%w: header %s is %q; it must be %s", event.ErrMalformed, header, clip(value), want)
 		}
 	}
-	content = JSON
+	mediaType = JSON
 	var subject []byte
-	for i := range r.Headers {
-		h := &r.Headers[i]
-		switch h.Key {
+	for i := range rec.Headers {
+		hdr := &rec.Headers[i]
+		switch hdr.Key {
 		case hID:
-			if event.CheckCommandID(unsafeString(h.Value)) != nil {
-				malformed(hID, h.Value, "1 to 64 printable ASCII characters")
+			if event.CheckCommandID(unsafeString(hdr.Value)) != nil {
+				malformed(hID, hdr.Value, "1 to 64 printable ASCII characters")
 				continue
 			}
 
-			c.ID = string(h.Value)
+			command.ID = string(hdr.Value)
 		case hSubject:
-			subject = h.Value
+			subject = hdr.Value
 		case hType:
-			if len(h.Value) > maxText {
-				malformed(hType, h.Value, "a type's name, such as order.v1.PlaceOrder")
+			if len(hdr.Value) > maxText {
+				malformed(hType, hdr.Value, "a type's name, such as order.v1.PlaceOrder")
 				continue
 			}
 
-			c.Type = names.intern(h.Value)
+			command.Type = names.intern(hdr.Value)
 		case hContentType:
-			if len(h.Value) > maxText {
-				malformed(hContentType, h.Value, Protobuf+" or "+JSON)
+			if len(hdr.Value) > maxText {
+				malformed(hContentType, hdr.Value, Protobuf+" or "+JSON)
 				continue
 			}
 
-			if !unframe(r, h) {
-				malformed(hContentType, h.Value, Protobuf+", because the value does not begin with the ID of a schema")
+			if !unframe(rec, hdr) {
+				malformed(hContentType, hdr.Value,
+					Protobuf+", because the value does not begin with the ID of a schema")
 				continue
 			}
 
-			content = names.intern(h.Value)
+			mediaType = names.intern(hdr.Value)
 		case hTime:
-			t, parseErr := time.Parse(time.RFC3339Nano, unsafeString(h.Value))
-			t = t.UTC()
+			parsed, parseErr := time.Parse(time.RFC3339Nano, unsafeString(hdr.Value))
+			parsed = parsed.UTC()
 			// Events store times in microseconds, so the time must not become zero when it is truncated.
-			if parseErr != nil || t.Truncate(time.Microsecond).IsZero() || t.Year() < 1 || t.Year() > 9999 {
-				malformed(hTime, h.Value, "an RFC 3339 time such as 1997-01-01T00:00:00Z")
+			if parseErr != nil || parsed.Truncate(time.Microsecond).IsZero() || parsed.Year() < 1 ||
+				parsed.Year() > 9999 {
+				malformed(hTime, hdr.Value, "an RFC 3339 time such as 1997-01-01T00:00:00Z")
 				continue
 			}
 
-			c.Time = t
+			command.Time = parsed
 		case hExpectedVersion:
-			v, ok := parseDigits(h.Value)
+			value, ok := parseDigits(hdr.Value)
 			if !ok {
-				malformed(hExpectedVersion, h.Value, "a version, 0 or more")
+				malformed(hExpectedVersion, hdr.Value, "a version, 0 or more")
 				continue
 			}
 
-			c.ExpectedVersion = new(event.Version(v))
+			command.ExpectedVersion = new(event.Version(value))
 		case hCausationID, hCorrelationID, hTraceParent, hOrigin, hDeadline:
-			if len(h.Value) > maxText {
-				malformed(h.Key, h.Value, "at most 256 bytes")
+			if len(hdr.Value) > maxText {
+				malformed(hdr.Key, hdr.Value, "at most 256 bytes")
 				continue
 			}
 
-			switch h.Key {
+			switch hdr.Key {
 			case hCausationID:
-				c.CausationID = string(h.Value)
+				command.CausationID = string(hdr.Value)
 			case hCorrelationID:
-				c.CorrelationID = string(h.Value)
+				command.CorrelationID = string(hdr.Value)
 			case hTraceParent:
-				c.TraceParent = string(h.Value)
+				command.TraceParent = string(hdr.Value)
 			case hOrigin:
-				c.Origin = string(h.Value)
+				command.Origin = string(hdr.Value)
 			case hDeadline:
-				c.Deadline = string(h.Value)
+				command.Deadline = string(hdr.Value)
 			}
 		case hCause:
 			var ok bool
-			c.Cause, ok = parseCause(h.Value)
+			command.Cause, ok = parseCause(hdr.Value)
 			if !ok {
-				malformed(hCause, h.Value, "left to reactors")
+				malformed(hCause, hdr.Value, "left to reactors")
 			}
 		case hAfter:
 			var ok bool
-			c.After, ok = names.recordedTime(h.Value)
+			command.After, ok = names.recordedTime(hdr.Value)
 			if !ok {
-				malformed(hAfter, h.Value, "left to reactors")
+				malformed(hAfter, hdr.Value, "left to reactors")
 			}
 		case hAuth:
-			c.Auth = string(h.Value) // its length is checked when it is verified
+			command.Auth = string(hdr.Value) // its length is checked when it is verified
 		case hVariant:
-			// An experiment must never make a command fail, so anything that is not an assignment counts as an unknown
-			// variant. Overlong values are cut to a length that is still too long for an assignment.
-			c.Variant = string(h.Value[:min(len(h.Value), event.MaxAssignment+1)])
+			// An experiment must never make a command fail, so an invalid value is not an error, and later counts as an
+			// unknown variant. An overlong value is cut to one byte more than the limit, so that it stays invalid.
+			command.Variant = string(hdr.Value[:min(len(hdr.Value), event.MaxAssignment+1)])
 		case hReactions:
-			n, ok := parseDigits(h.Value)
+			n, ok := parseDigits(hdr.Value)
 			if !ok {
-				malformed(hReactions, h.Value, "a number, 0 or more")
+				malformed(hReactions, hdr.Value, "a number, 0 or more")
 				continue
 			}
 
-			c.Reactions = int(n)
+			command.Reactions = int(n)
 		case hReturn:
-			c.ReturnState = unsafeString(h.Value) == "state"
+			command.ReturnState = unsafeString(hdr.Value) == "state"
 		case hAwaited:
-			c.Awaited = unsafeString(h.Value) == "1"
+			command.Awaited = unsafeString(hdr.Value) == "1"
 		case hSpecVersion:
-			if unsafeString(h.Value) != "1.0" {
-				malformed(hSpecVersion, h.Value, "1.0")
+			if unsafeString(hdr.Value) != "1.0" {
+				malformed(hSpecVersion, hdr.Value, "1.0")
 			}
 		}
 	}
 
-	if c.ID == "" {
-		c.ID = DefaultCommandID(r.Partition, r.Offset)
+	if command.ID == "" {
+		command.ID = DefaultCommandID(rec.Partition, rec.Offset)
 	}
 
-	a, addressErr := addressOf(log, boundary, r.Key, subject, names)
-	c.SendTo(a)
+	address, addressErr := addressOf(logName, isBoundary, rec.Key, subject, names)
+	command.SendTo(address)
 	if err != nil {
-		return c, content, err
+		return command, mediaType, err
 	}
 	if addressErr != nil {
-		return c, content, addressErr
+		return command, mediaType, addressErr
 	}
 
-	if c.Type == "" {
-		return c, content, fmt.Errorf(
+	if command.Type == "" {
+		return command, mediaType, fmt.Errorf(
 			"%w: the header ce_type is missing; it must name the command, such as order.v1.PlaceOrder",
 			event.ErrMalformed)
 	}
 
-	if r.Value == nil {
-		return c, content, fmt.Errorf(
+	if rec.Value == nil {
+		return command, mediaType, fmt.Errorf(
 			"%w: the value is null; an empty command must have zero bytes", event.ErrMalformed)
 	}
 
-	return c, content, nil
+	return command, mediaType, nil
 }
 
 // DefaultCommandID returns the ID of a command that was sent without an ID: "<partition>-<offset>".

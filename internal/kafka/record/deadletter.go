@@ -13,13 +13,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// causeText returns the header cqrs-cause: "purchases;order/3@17;0".
+// causeText returns the value of the cqrs-cause header. It consists of the reactor, the position of the event and the
+// number of failed attempts, such as "purchases;order/3@17;0".
 func causeText(c event.Cause) string {
 	return c.Reactor + ";" + c.Event.String() + ";" + strconv.Itoa(c.Failures)
 }
 
+// causePattern matches the result of causeText.
 var causePattern = regexp.MustCompile(`^([a-z][a-z0-9_]{0,40});([^;]{1,100});([0-9]{1,9})$`)
 
+// parseCause parses the result of causeText, and reports whether the text is valid.
 func parseCause(text []byte) (event.Cause, bool) {
 	parts := causePattern.FindSubmatch(text)
 	if parts == nil {
@@ -64,9 +67,10 @@ type deadLetterValue struct {
 }
 
 const (
+	// deadLetterFormat is the version of the JSON.
 	deadLetterFormat = 1
-	// keySeparator separates the parts of a key. The topic's other records have a different character after the
-	// reactor's name.
+	// keySeparator separates the parts of a key. It also distinguishes these keys from the other keys in the topic, in
+	// which a different character follows the reactor's name.
 	keySeparator = "#"
 )
 
@@ -96,13 +100,13 @@ func IsDeadLetter(r *kgo.Record, reactor string) bool {
 }
 
 // ParseDeadLetter reads a record that contains a dead letter. Its error wraps event.ErrCorrupt.
-func ParseDeadLetter(r *kgo.Record, aggregate string) (DeadLetter, error) {
-	letter := DeadLetter{Aggregate: aggregate, Partition: r.Partition}
+func ParseDeadLetter(rec *kgo.Record, aggregate string) (DeadLetter, error) {
+	letter := DeadLetter{Aggregate: aggregate, Partition: rec.Partition}
 	value := deadLetterValue{DeadLetter: &letter}
-	decodeErr := stdjson.Unmarshal(r.Value, &value)
+	decodeErr := stdjson.Unmarshal(rec.Value, &value)
 
 	// The parts of the key are returned even if the value is corrupt.
-	reactor, rest, _ := strings.Cut(string(r.Key), keySeparator)
+	reactor, rest, _ := strings.Cut(string(rec.Key), keySeparator)
 	position, commandID, _ := strings.Cut(rest, keySeparator)
 	letter.Cause.Reactor = reactor
 	letter.Cause.Failures = value.Attempts
@@ -110,7 +114,7 @@ func ParseDeadLetter(r *kgo.Record, aggregate string) (DeadLetter, error) {
 
 	corrupt := func(err error) error {
 		return fmt.Errorf("%w: the dead letter %q at %s/%d@%d cannot be read: %w",
-			event.ErrCorrupt, r.Key, r.Topic, r.Partition, r.Offset, err)
+			event.ErrCorrupt, rec.Key, rec.Topic, rec.Partition, rec.Offset, err)
 	}
 	if decodeErr != nil {
 		return letter, corrupt(decodeErr)

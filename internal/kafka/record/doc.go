@@ -2,5 +2,5 @@
 // headers around a body. Everything that reads or writes cqrsflow's topics uses it.
 //
 // Reading does not allocate for known headers, and interns the names of types. Writing uses an Encoder, which allocates
-// headers and their bytes in slabs that live as long as a batch.
+// headers and their bytes in large blocks (slabs) that live as long as a batch.
 package record

@@ -13,7 +13,7 @@ import (
 func (e *Encoder) Event(env *event.Envelope, topic string) *kgo.Record {
 	const maxHeaders = 22
 	e.reserve(maxHeaders, len(env.Stream)+4*maxNumber+2*maxTime)
-	from := len(e.headers.cur)
+	firstHeader := len(e.headers.cur)
 	e.add(hSpecVersion, specVersion)
 	e.addEventSource(env, topic)
 	idStart := len(e.bytes.cur)
@@ -44,11 +44,11 @@ func (e *Encoder) Event(env *event.Envelope, topic string) *kgo.Record {
 
 	e.addTransaction(&env.Transaction)
 	value := e.addBodyHeaders(env.Type, env.ContentType, env.Data)
-	return e.record(topic, env.Partition, env.Address(), value, from)
+	return e.record(topic, env.Partition, env.Address(), value, firstHeader)
 }
 
-// PeekEvent returns the type and the recorded time of an event. It is much faster than ParseEvent, but validates less:
-// ok is false for only some of the records that are not events.
+// PeekEvent returns the type and the recorded time of an event. It is much faster than ParseEvent, but validates less.
+// If ok is false, the record is not an event. If ok is true, ParseEvent may still reject the record.
 func PeekEvent(r *kgo.Record, names *Names) (typ string, recorded time.Time, ok bool) {
 	if !r.Attrs.IsTransactional() {
 		return "", time.Time{}, false
@@ -66,91 +66,92 @@ func PeekEvent(r *kgo.Record, names *Names) (typ string, recorded time.Time, ok 
 	return typ, recorded, ok
 }
 
-// ParseEvent reads a record from the events topic of a log into env, which it overwrites. env.Data aliases the record,
-// and the body is not examined.
+// ParseEvent reads a record from the events topic of a log into env, which it overwrites. env.Data aliases the record's
+// value, which means that it is not a copy. The body is not examined.
 //
 // The error wraps event.ErrForeign if the record is not transactional or lacks headers, which means that the processor
 // did not write it. Readers skip and count such records.
-func ParseEvent(r *kgo.Record, log string, names *Names, env *event.Envelope) error {
-	foreign := func(reason string) error {
-		return fmt.Errorf("%w: %s/%d@%d: %s", event.ErrForeign, r.Topic, r.Partition, r.Offset, reason)
+func ParseEvent(rec *kgo.Record, logName string, names *Names, env *event.Envelope) error {
+	foreignError := func(reason string) error {
+		return fmt.Errorf("%w: %s/%d@%d: %s", event.ErrForeign, rec.Topic, rec.Partition, rec.Offset, reason)
 	}
-	if !r.Attrs.IsTransactional() {
-		return foreign("it is not transactional")
+	if !rec.Attrs.IsTransactional() {
+		return foreignError("it is not transactional")
 	}
 
-	*env = event.Envelope{Partition: r.Partition, Offset: r.Offset, CommandOffset: -1, ContentType: Protobuf}
-	var id, subject []byte
-	for i := range r.Headers {
-		h := &r.Headers[i]
+	*env = event.Envelope{Partition: rec.Partition, Offset: rec.Offset, CommandOffset: -1, ContentType: Protobuf}
+	var eventID, subject []byte
+	for i := range rec.Headers {
+		hdr := &rec.Headers[i]
 		ok := true
-		switch h.Key {
+		switch hdr.Key {
 		case hID:
-			id = h.Value
+			eventID = hdr.Value
 		case hSubject:
-			subject = h.Value
+			subject = hdr.Value
 		case hTransaction:
-			env.Transaction, ok = parseTransaction(h.Value, names)
+			env.Transaction, ok = parseTransaction(hdr.Value, names)
 		case hType:
-			env.Type = names.intern(h.Value)
+			env.Type = names.intern(hdr.Value)
 		case hContentType:
-			ok = unframe(r, h)
-			env.ContentType = names.intern(h.Value)
+			ok = unframe(rec, hdr)
+			env.ContentType = names.intern(hdr.Value)
 		case hTime:
-			env.Time, ok = names.effectiveTime(h.Value)
+			env.Time, ok = names.effectiveTime(hdr.Value)
 		case hRecordedTime:
-			env.RecordedTime, ok = names.recordedTime(h.Value)
+			env.RecordedTime, ok = names.recordedTime(hdr.Value)
 		case hStreamVersion:
 			var v int64
-			v, ok = parseDigits(h.Value)
+			v, ok = parseDigits(hdr.Value)
 			env.Version = event.Version(v)
 		case hCommandOffset:
-			env.CommandOffset, ok = parseDigits(h.Value)
+			env.CommandOffset, ok = parseDigits(hdr.Value)
 		case hLastOfCommand:
-			env.LastOfCommand = unsafeString(h.Value) == "1"
+			env.LastOfCommand = unsafeString(hdr.Value) == "1"
 		case hCausationID:
-			env.CausationID = string(h.Value)
+			env.CausationID = string(hdr.Value)
 		case hCorrelationID:
-			env.CorrelationID = string(h.Value)
+			env.CorrelationID = string(hdr.Value)
 		case hTraceParent:
-			env.TraceParent = string(h.Value)
+			env.TraceParent = string(hdr.Value)
 		case hAuth:
-			env.Principal = string(h.Value)
+			env.Principal = string(hdr.Value)
 		case hVariant:
-			env.Variant = string(h.Value) // not interned: it contains a unit, and rarely repeats
+			// not interned: it contains the ID of a user or another unit of the experiment
+			env.Variant = string(hdr.Value)
 		case hReactions:
 			var n int64
-			n, ok = parseDigits(h.Value)
+			n, ok = parseDigits(hdr.Value)
 			env.Reactions = int(n)
 		case hOrigin:
-			env.Origin = string(h.Value)
+			env.Origin = string(hdr.Value)
 		case hAwaited:
-			env.Awaited = unsafeString(h.Value) == "1"
+			env.Awaited = unsafeString(hdr.Value) == "1"
 		}
 
 		if !ok {
-			return foreign(fmt.Sprintf("header %s is %q", h.Key, clip(h.Value)))
+			return foreignError(fmt.Sprintf("header %s is %q", hdr.Key, clip(hdr.Value)))
 		}
 	}
 
-	a, addressErr := addressOf(log, subject != nil, r.Key, subject, names)
+	address, addressErr := addressOf(logName, subject != nil, rec.Key, subject, names)
 	switch {
 	case addressErr != nil:
-		return foreign("its key is not that of a stream")
+		return foreignError("its key is not that of a stream")
 	case env.Type == "" || env.Version < 1 || env.CommandOffset < 0 || env.RecordedTime.IsZero():
-		return foreign("a header is missing")
-	case r.Value == nil:
-		return foreign("its value is null")
+		return foreignError("a header is missing")
+	case rec.Value == nil:
+		return foreignError("its value is null")
 	}
 
-	env.Tenant = a.Tenant
-	env.Boundary = a.Boundary
-	env.Aggregate = a.Aggregate
-	env.Stream = a.Stream
-	env.Data = r.Value
+	env.Tenant = address.Tenant
+	env.Boundary = address.Boundary
+	env.Aggregate = address.Aggregate
+	env.Stream = address.Stream
+	env.Data = rec.Value
 	var buf [event.MaxStreamID + maxNumber + 1]byte
-	if want := event.AppendEventID(buf[:0], env.Stream, env.Version); string(want) != unsafeString(id) {
-		return foreign(fmt.Sprintf("header ce_id is %q", clip(id)))
+	if want := event.AppendEventID(buf[:0], env.Stream, env.Version); string(want) != unsafeString(eventID) {
+		return foreignError(fmt.Sprintf("header ce_id is %q", clip(eventID)))
 	}
 	if env.Time.IsZero() {
 		env.Time = env.RecordedTime

@@ -22,7 +22,7 @@ type Format struct {
 	Framed bool
 }
 
-// Schema is the schema of a body in a registry.
+// Schema identifies the schema of a body in a schema registry. It contains the encoded ID and the URI of the schema.
 type Schema struct{ id, uri []byte }
 
 // NewSchema returns the schema with the given ID in the registry with the given base URL. The type of the body must be
@@ -36,50 +36,50 @@ func NewSchema(registry string, id int) Schema {
 	}
 }
 
-// Framed is the content type of a protobuf body that follows the ID of its schema.
+// Framed is the content type of a protobuf body that is preceded by the ID of its schema.
 const Framed = "application/protobuf; framing=confluent"
 
 var framed = []byte(Framed)
 
 // addBodyHeaders adds the content-type header and the schema headers, and returns the record's value.
-func (e *Encoder) addBodyHeaders(typ, content string, data []byte) []byte {
+func (e *Encoder) addBodyHeaders(typeName, mediaType string, data []byte) []byte {
 	if data == nil {
 		data = []byte{} // a null value would be a deletion on a compacted topic
 	}
 
-	if e.Format == nil || content != Protobuf {
-		e.add(hContentType, contentType(content))
+	if e.Format == nil || mediaType != Protobuf {
+		e.add(hContentType, contentType(mediaType))
 		return data
 	}
 
-	s, ok := e.Format.Schemas[typ]
+	schema, ok := e.Format.Schemas[typeName]
 	switch {
 	case !ok:
 		e.add(hContentType, protobuf)
 		return data
 	case e.Format.Framed:
 		e.add(hContentType, framed)
-		data, _ = e.Body(len(s.id)+len(data), func(b []byte) ([]byte, error) {
-			return append(append(b, s.id...), data...), nil
+		data, _ = e.Body(len(schema.id)+len(data), func(b []byte) ([]byte, error) {
+			return append(append(b, schema.id...), data...), nil
 		})
 	default:
 		e.add(hContentType, protobuf)
-		e.add(hSchemaID, s.id)
+		e.add(hSchemaID, schema.id)
 	}
 
-	e.add(hDataSchema, s.uri)
+	e.add(hDataSchema, schema.uri)
 	return data
 }
 
 // unframe removes the schema ID from a framed value, so that later code sees only the message. It returns false if the
 // content type declares a framing that the value does not have.
-func unframe(r *kgo.Record, content *kgo.RecordHeader) bool {
-	if len(content.Value) != len(framed) || !bytes.Equal(content.Value, framed) {
+func unframe(rec *kgo.Record, typeHeader *kgo.RecordHeader) bool {
+	if len(typeHeader.Value) != len(framed) || !bytes.Equal(typeHeader.Value, framed) {
 		return true
 	}
 
 	const idBytes = 4
-	rest, ok := bytes.CutPrefix(r.Value, []byte{0})
+	rest, ok := bytes.CutPrefix(rec.Value, []byte{0})
 	if !ok || len(rest) <= idBytes {
 		return false
 	}
@@ -87,18 +87,18 @@ func unframe(r *kgo.Record, content *kgo.RecordHeader) bool {
 	rest = rest[idBytes:]
 	// The path to the message is a count followed by that many numbers. Skip it, because ce_type already names the
 	// message.
-	steps, n := binary.Varint(rest)
-	for i := int64(0); n > 0 && i < steps; i++ {
-		rest = rest[n:]
-		_, n = binary.Varint(rest)
+	pathLength, size := binary.Varint(rest)
+	for i := int64(0); size > 0 && i < pathLength; i++ {
+		rest = rest[size:]
+		_, size = binary.Varint(rest)
 	}
 
-	if n <= 0 {
+	if size <= 0 {
 		return false
 	}
 
-	r.Value = rest[n:]
-	content.Value = protobuf // so that parsing the record again gives the same result
+	rec.Value = rest[size:]
+	typeHeader.Value = protobuf // so that parsing the record again gives the same result
 	return true
 }
 
@@ -128,19 +128,19 @@ func (e *Encoder) source(topic string) []byte {
 		e.sources = map[string][]byte{}
 	}
 
-	system, kind := cutLast(topic)
-	prefix, aggregate := cutLast(system)
-	s := "/" + prefix
+	logName, kind := cutLast(topic)
+	prefix, aggregate := cutLast(logName)
+	uri := "/" + prefix
 	if e.Format != nil && e.Format.Source != "" {
-		s = e.Format.Source
+		uri = e.Format.Source
 	}
 
-	s += "/" + aggregate
+	uri += "/" + aggregate
 	if kind != "events" {
-		s += "/" + kind
+		uri += "/" + kind
 	}
 
-	e.sources[topic] = []byte(s)
+	e.sources[topic] = []byte(uri)
 	return e.sources[topic]
 }
 
@@ -150,8 +150,8 @@ func cutLast(name string) (before, last string) {
 	return name[:i], strings.TrimPrefix(name[i:], ".")
 }
 
-// Unframe removes the framing of a schema registry from a record's value. Parsing does the same, and so modifies a
-// framed record. Call Unframe before goroutines share a record.
+// Unframe removes the schema ID that precedes the body in a Framed record. The Parse functions do the same, which means
+// that they modify such a record. To avoid a data race, call Unframe before several goroutines parse the same record.
 func Unframe(r *kgo.Record) {
 	for i := range r.Headers {
 		if h := &r.Headers[i]; h.Key == hContentType {

@@ -10,13 +10,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Header names from the CloudEvents Kafka binding (section 3.2). Extension attributes follow the same naming rules.
+// Header names from the CloudEvents Kafka binding (section 3.2). Extension attributes follow the same naming rules. The
+// prefix h stands for "header".
 const (
 	hContentType     = "content-type"
 	hSpecVersion     = "ce_specversion"
 	hSource          = "ce_source"
 	hDataSchema      = "ce_dataschema"
-	hSchemaID        = "__value_schema_id" // of Confluent's clients
+	hSchemaID        = "__value_schema_id" // the name that Confluent's clients use
 	hID              = "ce_id"
 	hType            = "ce_type"
 	hSubject         = "ce_subject"
@@ -50,6 +51,7 @@ const (
 	JSON     = "application/json"
 )
 
+// Header values that all records share, so that they are not allocated for each record.
 var (
 	specVersion = []byte("1.0")
 	one         = []byte("1")
@@ -69,9 +71,10 @@ type Encoder struct {
 	Format *Format
 	// sources caches ce_source by topic.
 	sources map[string][]byte
-	// last is the last time that was written, and lastText is its text. Most records of a batch have the same time.
-	last     time.Time
-	lastText []byte
+	// lastWritten is the most recently written time, and lastText is its text. Most records of a batch have the same
+	// time.
+	lastWritten time.Time
+	lastText    []byte
 }
 
 // Reset reclaims the memory of all records for the next ones.
@@ -82,54 +85,62 @@ func (e *Encoder) Reset() {
 	e.lastText = nil
 }
 
-// Forget leaves all records to the garbage collector. Use it instead of Reset if they may still be in use.
+// Forget is like Reset, but leaves the memory of the records to the garbage collector instead of reusing it. Use it if
+// the records may still be in use.
 func (e *Encoder) Forget() { *e = Encoder{Format: e.Format, sources: e.sources} }
 
-// The maximum sizes of blocks, in elements.
+// The maximum sizes of the blocks that an Encoder allocates (see slabs), in elements.
 const (
 	maxHeaderSlab = 4 << 10
 	maxByteSlab   = 64 << 10
 	maxRecordSlab = 512
 )
 
-// reserve makes room for n headers whose values need at most size bytes.
-func (e *Encoder) reserve(n, size int) {
-	e.headers.reserve(n, maxHeaderSlab)
-	e.bytes.reserve(size, maxByteSlab)
+// reserve makes room for headerCount headers whose values need at most valueBytes bytes.
+func (e *Encoder) reserve(headerCount, valueBytes int) {
+	e.headers.reserve(headerCount, maxHeaderSlab)
+	e.bytes.reserve(valueBytes, maxByteSlab)
 }
 
 // Body calls encode with a buffer in the encoder's memory, and returns the result. encode should append about size
 // bytes at most. The result remains valid as long as the records do.
 func (e *Encoder) Body(size int, encode func([]byte) ([]byte, error)) ([]byte, error) {
 	e.bytes.reserve(size, maxByteSlab)
-	from := len(e.bytes.cur)
-	b, err := encode(e.bytes.cur[from:from])
+	start := len(e.bytes.cur)
+	body, err := encode(e.bytes.cur[start:start])
 	// If the result is still in the slab, mark its bytes as used. Otherwise encode has allocated a new buffer.
-	if n := len(b); n > 0 && from+n <= cap(e.bytes.cur) {
-		if extended := e.bytes.cur[:from+n]; &extended[from] == &b[0] {
+	if n := len(body); n > 0 && start+n <= cap(e.bytes.cur) {
+		if extended := e.bytes.cur[:start+n]; &extended[start] == &body[0] {
 			e.bytes.cur = extended
-			b = b[:n:n]
+			body = body[:n:n]
 		}
 	}
 
-	return b, err
+	return body, err
 }
 
-// record returns a record with the headers that start at index from.
-func (e *Encoder) record(topic string, partition int32, a event.Address, value []byte, from int) *kgo.Record {
-	e.addSubject(&a)
+// record returns a new record. Its headers are those that were added since index firstHeader of the current block.
+func (e *Encoder) record(
+	topic string,
+	partition int32,
+	address event.Address,
+	value []byte,
+	firstHeader int,
+) *kgo.Record {
+	e.addSubject(&address)
 	e.records.reserve(1, maxRecordSlab)
-	h := e.headers.cur
+	headers := e.headers.cur
 	e.records.cur = append(e.records.cur, kgo.Record{
 		Topic:     topic,
 		Partition: partition,
-		Key:       keyBytes(a.RecordKey()),
+		Key:       keyBytes(address.RecordKey()),
 		Value:     value,
-		Headers:   h[from:len(h):len(h)],
+		Headers:   headers[firstHeader:len(headers):len(headers)],
 	})
 	return &e.records.cur[len(e.records.cur)-1]
 }
 
+// add adds a header to the record that is being built. It does not copy value.
 func (e *Encoder) add(key string, value []byte) {
 	e.headers.cur = append(e.headers.cur, kgo.RecordHeader{Key: key, Value: value})
 }
@@ -143,19 +154,21 @@ func (e *Encoder) addText(key, value string) {
 	e.add(key, unsafe.Slice(unsafe.StringData(value), len(value))) // safe, because kgo never writes to values
 }
 
-// addAppended adds a header whose value was appended to the current byte slab, starting at index from.
-func (e *Encoder) addAppended(key string, from int) {
-	e.add(key, e.bytes.cur[from:len(e.bytes.cur):len(e.bytes.cur)])
+// addAppended adds a header whose value was appended to the current byte slab, starting at index start.
+func (e *Encoder) addAppended(key string, start int) {
+	e.add(key, e.bytes.cur[start:len(e.bytes.cur):len(e.bytes.cur)])
 }
 
+// addNumber adds a header with a decimal number.
 func (e *Encoder) addNumber(key string, n int64) {
 	from := len(e.bytes.cur)
 	e.bytes.cur = strconv.AppendInt(e.bytes.cur, n, 10)
 	e.addAppended(key, from)
 }
 
+// addTime adds a header with a time in RFC 3339. It reuses the previous text if the time is the same.
 func (e *Encoder) addTime(key string, t time.Time) {
-	if e.lastText != nil && t.Equal(e.last) {
+	if e.lastText != nil && t.Equal(e.lastWritten) {
 		e.add(key, e.lastText)
 		return
 	}
@@ -163,16 +176,18 @@ func (e *Encoder) addTime(key string, t time.Time) {
 	from := len(e.bytes.cur)
 	e.bytes.cur = t.UTC().AppendFormat(e.bytes.cur, time.RFC3339Nano)
 	e.addAppended(key, from)
-	e.last = t
+	e.lastWritten = t
 	e.lastText = e.bytes.cur[from:len(e.bytes.cur):len(e.bytes.cur)]
 }
 
-// The maximum lengths of numbers and times.
+// The maximum lengths of a number and of a time in a header, in bytes.
 const (
 	maxNumber = 20
 	maxTime   = 36
 )
 
+// contentType returns the header value for a content type, without allocating for the common types. An empty content
+// type means JSON.
 func contentType(s string) []byte {
 	switch s {
 	case Protobuf:
@@ -206,4 +221,5 @@ func parseDigits(b []byte) (int64, bool) {
 // unsafeString returns b as a string without copying. The string must not outlive b.
 func unsafeString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
+// keyBytes returns the bytes of key without copying. They must not be changed.
 func keyBytes(key string) []byte { return unsafe.Slice(unsafe.StringData(key), len(key)) }

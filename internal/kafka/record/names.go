@@ -2,8 +2,9 @@ package record
 
 import "time"
 
-// Names interns strings that repeat in every record: types, content types and times. The zero value is ready to use. It
-// is not safe for concurrent use. A nil *Names interns nothing.
+// Names is a cache for values that repeat in many records: type names, content types and times. Parsing reuses
+// (interns) a cached value instead of allocating it again. The zero value is ready to use. It is not safe for
+// concurrent use. A nil *Names interns nothing.
 type Names struct {
 	interned map[string]string
 	// recorded and effective are the last times read. Many consecutive records have the same ones.
@@ -35,44 +36,47 @@ func (n *Names) effectiveTime(b []byte) (time.Time, bool) {
 	return n.effective.parse(b)
 }
 
-func (l *lastTime) parse(b []byte) (time.Time, bool) {
-	if l.size > 0 && string(l.text[:l.size]) == string(b) {
+// parse parses an RFC 3339 time, and reports whether it is valid. It reuses the last result if the text is the same.
+func (l *lastTime) parse(text []byte) (time.Time, bool) {
+	if l.size > 0 && string(l.text[:l.size]) == string(text) {
 		return l.at, true
 	}
 
-	t, err := time.Parse(time.RFC3339Nano, unsafeString(b))
+	parsed, err := time.Parse(time.RFC3339Nano, unsafeString(text))
 	if err != nil {
 		return time.Time{}, false
 	}
 
-	t = t.UTC()
-	if len(b) <= maxTime {
-		l.at = t
-		l.size = copy(l.text[:], b)
+	parsed = parsed.UTC()
+	if len(text) <= maxTime {
+		l.at = parsed
+		l.size = copy(l.text[:], text)
 	}
 
-	return t, true
+	return parsed, true
 }
 
-// internLimit limits the table's size, in case the input contains arbitrary type names.
+// internLimit is the maximum number of interned strings. Without a limit, records with arbitrary type names could fill
+// the memory.
 const internLimit = 256
 
+// intern returns b as a string. It allocates only if the string is not in the cache.
 func (n *Names) intern(b []byte) string {
 	if n == nil {
 		return string(b)
 	}
 
-	if s, ok := n.interned[string(b)]; ok {
-		return s
+	if text, ok := n.interned[string(b)]; ok {
+		return text
 	}
 
-	s := string(b)
+	text := string(b)
 	if n.interned == nil {
 		n.interned = map[string]string{}
 	}
 	if len(n.interned) < internLimit {
-		n.interned[s] = s
+		n.interned[text] = text
 	}
 
-	return s
+	return text
 }

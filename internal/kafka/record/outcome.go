@@ -11,51 +11,89 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
+// The protobuf field numbers of cqrsflow.v1.Outcome and of its nested messages.
+const (
+	outcomeKindNum         = 1
+	outcomeCodeNum         = 2
+	outcomeMessageNum      = 3
+	outcomeFieldsNum       = 4
+	outcomeVersionNum      = 5
+	outcomeEventsNum       = 6
+	outcomePositionNum     = 7
+	outcomeReplayedNum     = 8
+	outcomeStateNum        = 9
+	outcomeDigestNum       = 10
+	outcomeCommandNum      = 11
+	outcomeBodiesNum       = 12
+	outcomeSignatureNum    = 13
+	outcomeDeadLetteredNum = 14
+	outcomeStreamsNum      = 15
+
+	fieldErrorFieldNum   = 1
+	fieldErrorMessageNum = 2
+
+	eventRefTypeNum      = 1
+	eventRefVersionNum   = 2
+	eventRefAggregateNum = 3
+	eventRefStreamNum    = 4
+
+	bodyContentTypeNum = 1
+	bodyDataNum        = 2
+
+	streamStateAggregateNum = 1
+	streamStateStreamNum    = 2
+	streamStateVersionNum   = 3
+	streamStateStateNum     = 4
+)
+
 // Outcome returns the record of an outcome for the given topic.
-func (e *Encoder) Outcome(o *event.Outcome, topic string) *kgo.Record {
+func (e *Encoder) Outcome(outcome *event.Outcome, topic string) *kgo.Record {
 	const maxHeaders = 17
 	e.reserve(maxHeaders, 4*maxNumber+maxTime)
-	from := len(e.headers.cur)
+	firstHeader := len(e.headers.cur)
 	e.add(hSpecVersion, specVersion)
 	e.add(hSource, e.source(topic))
 	idStart := len(e.bytes.cur)
-	e.bytes.cur = strconv.AppendInt(e.bytes.cur, int64(o.Partition), 10)
+	e.bytes.cur = strconv.AppendInt(e.bytes.cur, int64(outcome.Partition), 10)
 	e.bytes.cur = append(e.bytes.cur, '-')
-	e.bytes.cur = strconv.AppendInt(e.bytes.cur, o.CommandOffset, 10)
+	e.bytes.cur = strconv.AppendInt(e.bytes.cur, outcome.CommandOffset, 10)
 	e.addAppended(hID, idStart)
 	e.add(hType, outcomeType)
-	e.addTime(hRecordedTime, o.RecordedTime)
-	e.addNumber(hStreamVersion, int64(o.Version))
-	e.addNumber(hCommandOffset, o.CommandOffset)
-	e.addText(hCausationID, o.CommandID)
-	e.addText(hCorrelationID, o.CorrelationID)
-	e.addText(hTraceParent, o.TraceParent)
-	e.addText(hAuth, o.Principal)
-	e.addText(hVariant, o.Variant)
-	e.addText(hOrigin, o.Origin)
+	e.addTime(hRecordedTime, outcome.RecordedTime)
+	e.addNumber(hStreamVersion, int64(outcome.Version))
+	e.addNumber(hCommandOffset, outcome.CommandOffset)
+	e.addText(hCausationID, outcome.CommandID)
+	e.addText(hCorrelationID, outcome.CorrelationID)
+	e.addText(hTraceParent, outcome.TraceParent)
+	e.addText(hAuth, outcome.Principal)
+	e.addText(hVariant, outcome.Variant)
+	e.addText(hOrigin, outcome.Origin)
 
-	body, _ := e.Body(estimateOutcomeSize(o), func(b []byte) ([]byte, error) { return appendOutcome(b, o), nil })
+	body, _ := e.Body(estimateOutcomeSize(outcome), func(b []byte) ([]byte, error) {
+		return appendOutcome(b, outcome), nil
+	})
 	value := e.addBodyHeaders(OutcomeType, Protobuf, body)
-	return e.record(topic, o.Partition, o.Address(), value, from)
+	return e.record(topic, outcome.Partition, outcome.Address(), value, firstHeader)
 }
 
 // estimateOutcomeSize returns the approximate size of an encoded outcome in bytes. The constants allow for tags,
 // lengths and numbers.
-func estimateOutcomeSize(o *event.Outcome) int {
-	size := 64 + len(o.Code) + len(o.Message) + len(o.State) + len(o.Digest) + len(o.Command) + len(o.Signature)
-	for _, f := range o.Fields {
+func estimateOutcomeSize(outcome *event.Outcome) int {
+	size := 64 + len(outcome.Code) + len(outcome.Message) + len(outcome.State) + len(outcome.Digest) +
+		len(outcome.Command) + len(outcome.Signature)
+	for _, f := range outcome.Fields {
 		size += len(f.Field) + len(f.Message) + 12
 	}
 
-	for _, ref := range o.Events {
+	for _, ref := range outcome.Events {
 		size += len(ref.Type) + len(ref.Aggregate) + len(ref.Stream) + 20
 	}
 
-	for _, s := range o.Streams {
+	for _, s := range outcome.Streams {
 		size += len(s.Aggregate) + len(s.Stream) + len(s.State) + 24
 	}
 
-	for _, body := range o.Bodies {
+	for _, body := range outcome.Bodies {
 		size += len(body.ContentType) + len(body.Data) + 16
 	}
 
@@ -63,57 +101,56 @@ func estimateOutcomeSize(o *event.Outcome) int {
 }
 
 // appendOutcome appends the protobuf encoding of cqrsflow.v1.Outcome. The encoder is written by hand for speed, because
-// every command has an outcome. A test compares it with the generated code. The numbers are the field numbers of the
-// schema.
-func appendOutcome(b []byte, o *event.Outcome) []byte {
-	b = appendNumber(b, 1, int64(o.Kind))
-	b = appendString(b, 2, o.Code)
-	b = appendString(b, 3, o.Message)
+// every command has an outcome. A test compares it with the generated code.
+func appendOutcome(buf []byte, outcome *event.Outcome) []byte {
+	buf = appendNumber(buf, outcomeKindNum, int64(outcome.Kind))
+	buf = appendString(buf, outcomeCodeNum, outcome.Code)
+	buf = appendString(buf, outcomeMessageNum, outcome.Message)
 
 	var scratch [64]byte // nested messages that fit need no allocation
-	for _, f := range o.Fields {
-		nested := appendString(scratch[:0], 1, f.Field)
-		nested = appendString(nested, 2, f.Message)
-		b = appendBytes(b, 4, nested)
+	for _, fieldErr := range outcome.Fields {
+		nested := appendString(scratch[:0], fieldErrorFieldNum, fieldErr.Field)
+		nested = appendString(nested, fieldErrorMessageNum, fieldErr.Message)
+		buf = appendBytes(buf, outcomeFieldsNum, nested)
 	}
 
-	b = appendNumber(b, 5, int64(o.Version))
-	for _, ref := range o.Events {
-		nested := appendString(scratch[:0], 1, ref.Type)
-		nested = appendNumber(nested, 2, int64(ref.Version))
-		nested = appendString(nested, 3, ref.Aggregate)
-		nested = appendString(nested, 4, string(ref.Stream))
-		b = appendBytes(b, 6, nested)
+	buf = appendNumber(buf, outcomeVersionNum, int64(outcome.Version))
+	for _, ref := range outcome.Events {
+		nested := appendString(scratch[:0], eventRefTypeNum, ref.Type)
+		nested = appendNumber(nested, eventRefVersionNum, int64(ref.Version))
+		nested = appendString(nested, eventRefAggregateNum, ref.Aggregate)
+		nested = appendString(nested, eventRefStreamNum, string(ref.Stream))
+		buf = appendBytes(buf, outcomeEventsNum, nested)
 	}
 
-	b = appendBytes(b, 7, o.Position.Append(scratch[:0]))
-	if o.Replayed {
-		b = appendNumber(b, 8, 1)
+	buf = appendBytes(buf, outcomePositionNum, outcome.Position.Append(scratch[:0]))
+	if outcome.Replayed {
+		buf = appendNumber(buf, outcomeReplayedNum, 1)
 	}
 
-	b = appendOptionalBytes(b, 9, o.State)
-	b = appendBytes(b, 10, o.Digest)
-	b = appendString(b, 11, o.Command)
-	for _, body := range o.Bodies {
-		nested := appendString(scratch[:0], 1, body.ContentType)
-		nested = appendBytes(nested, 2, body.Data)
-		b = appendBytes(b, 12, nested)
+	buf = appendOptionalBytes(buf, outcomeStateNum, outcome.State)
+	buf = appendBytes(buf, outcomeDigestNum, outcome.Digest)
+	buf = appendString(buf, outcomeCommandNum, outcome.Command)
+	for _, body := range outcome.Bodies {
+		nested := appendString(scratch[:0], bodyContentTypeNum, body.ContentType)
+		nested = appendBytes(nested, bodyDataNum, body.Data)
+		buf = appendBytes(buf, outcomeBodiesNum, nested)
 	}
 
-	b = appendBytes(b, 13, o.Signature)
-	if o.DeadLettered {
-		b = appendNumber(b, 14, 1)
+	buf = appendBytes(buf, outcomeSignatureNum, outcome.Signature)
+	if outcome.DeadLettered {
+		buf = appendNumber(buf, outcomeDeadLetteredNum, 1)
 	}
 
-	for _, s := range o.Streams {
-		nested := appendString(scratch[:0], 1, s.Aggregate)
-		nested = appendString(nested, 2, string(s.Stream))
-		nested = appendNumber(nested, 3, int64(s.Version))
-		nested = appendOptionalBytes(nested, 4, s.State)
-		b = appendBytes(b, 15, nested)
+	for _, stream := range outcome.Streams {
+		nested := appendString(scratch[:0], streamStateAggregateNum, stream.Aggregate)
+		nested = appendString(nested, streamStateStreamNum, string(stream.Stream))
+		nested = appendNumber(nested, streamStateVersionNum, int64(stream.Version))
+		nested = appendOptionalBytes(nested, streamStateStateNum, stream.State)
+		buf = appendBytes(buf, outcomeStreamsNum, nested)
 	}
 
-	return b
+	return buf
 }
 
 // appendString appends a string field unless it is empty. Protobuf requires valid UTF-8.
@@ -157,145 +194,151 @@ func appendOptionalBytes(b []byte, field protowire.Number, value []byte) []byte 
 
 // ParseOutcome reads a record from the outcomes topic of a log. The error is event.ErrForeign if the processor did not
 // write the record, and event.ErrUndecodable if its body cannot be read.
-func ParseOutcome(r *kgo.Record, log string, names *Names) (event.Outcome, error) {
-	subject := header(r, hSubject)
+func ParseOutcome(rec *kgo.Record, logName string, names *Names) (event.Outcome, error) {
+	subject := header(rec, hSubject)
 	// A command with an invalid address also has an outcome, so the error is ignored.
-	a, _ := addressOf(log, subject != nil, r.Key, subject, names)
-	o := event.Outcome{
-		Tenant:        a.Tenant,
-		Boundary:      a.Boundary,
-		Aggregate:     a.Aggregate,
-		Stream:        a.Stream,
-		Partition:     r.Partition,
+	address, _ := addressOf(logName, subject != nil, rec.Key, subject, names)
+	outcome := event.Outcome{
+		Tenant:        address.Tenant,
+		Boundary:      address.Boundary,
+		Aggregate:     address.Aggregate,
+		Stream:        address.Stream,
+		Partition:     rec.Partition,
 		CommandOffset: -1,
-		Offset:        r.Offset,
+		Offset:        rec.Offset,
 	}
-	foreign := func(reason string) (event.Outcome, error) {
-		return o, fmt.Errorf("%w: %s/%d@%d: %s", event.ErrForeign, r.Topic, r.Partition, r.Offset, reason)
+	foreignError := func(reason string) (event.Outcome, error) {
+		return outcome, fmt.Errorf("%w: %s/%d@%d: %s", event.ErrForeign, rec.Topic, rec.Partition, rec.Offset, reason)
 	}
-	if !r.Attrs.IsTransactional() {
-		return foreign("it is not transactional")
+	if !rec.Attrs.IsTransactional() {
+		return foreignError("it is not transactional")
 	}
 
 	isOutcome := false
-	for i := range r.Headers {
-		h := &r.Headers[i]
+	for i := range rec.Headers {
+		hdr := &rec.Headers[i]
 		ok := true
-		switch h.Key {
+		switch hdr.Key {
 		case hType:
-			isOutcome = unsafeString(h.Value) == OutcomeType
+			isOutcome = unsafeString(hdr.Value) == OutcomeType
 		case hContentType:
-			ok = unframe(r, h)
+			ok = unframe(rec, hdr)
 		case hRecordedTime:
-			o.RecordedTime, ok = names.recordedTime(h.Value)
+			outcome.RecordedTime, ok = names.recordedTime(hdr.Value)
 		case hCommandOffset:
-			o.CommandOffset, ok = parseDigits(h.Value)
+			outcome.CommandOffset, ok = parseDigits(hdr.Value)
 		case hCausationID:
-			o.CommandID = string(h.Value)
+			outcome.CommandID = string(hdr.Value)
 		case hCorrelationID:
-			o.CorrelationID = string(h.Value)
+			outcome.CorrelationID = string(hdr.Value)
 		case hTraceParent:
-			o.TraceParent = string(h.Value)
+			outcome.TraceParent = string(hdr.Value)
 		case hAuth:
-			o.Principal = string(h.Value)
+			outcome.Principal = string(hdr.Value)
 		case hOrigin:
-			o.Origin = string(h.Value)
+			outcome.Origin = string(hdr.Value)
 		case hVariant:
-			o.Variant = string(h.Value) // not interned: it contains a unit, and rarely repeats
+			// not interned: it contains the ID of a user or another unit of the experiment
+			outcome.Variant = string(hdr.Value)
 		}
 
 		if !ok {
-			return foreign(fmt.Sprintf("header %s is %q", h.Key, clip(h.Value)))
+			return foreignError(fmt.Sprintf("header %s is %q", hdr.Key, clip(hdr.Value)))
 		}
 	}
 
-	if !isOutcome || o.CommandOffset < 0 || o.CommandID == "" {
-		return foreign("a header is missing")
+	if !isOutcome || outcome.CommandOffset < 0 || outcome.CommandID == "" {
+		return foreignError("a header is missing")
 	}
 
-	if err := parseOutcome(r.Value, names, &o); err != nil {
-		return o, fmt.Errorf("%w: outcome %s/%d@%d: %w", event.ErrUndecodable, r.Topic, r.Partition, r.Offset, err)
-	}
-	if len(o.Bodies) != len(o.Events) {
-		o.Bodies = nil
+	if err := parseOutcome(rec.Value, names, &outcome); err != nil {
+		return outcome, fmt.Errorf("%w: outcome %s/%d@%d: %w",
+			event.ErrUndecodable, rec.Topic, rec.Partition, rec.Offset, err)
 	}
 
-	return o, nil
+	if len(outcome.Bodies) != len(outcome.Events) {
+		outcome.Bodies = nil
+	}
+
+	return outcome, nil
 }
 
-// parseOutcome is the counterpart of appendOutcome. A test compares it with the generated code, too.
-func parseOutcome(b []byte, names *Names, o *event.Outcome) error {
-	return forEachField(b, func(field protowire.Number, n uint64, v []byte) (err error) {
+// parseOutcome is the counterpart of appendOutcome.  A test
+// compares it with the generated code, too.
+func parseOutcome(data []byte, names *Names, outcome *event.Outcome) error {
+	return forEachField(data, func(field protowire.Number, number uint64, value []byte) (err error) {
 		switch field {
-		case 1:
-			o.Kind = event.Kind(n)
-		case 2:
-			o.Code = string(v)
-		case 3:
-			o.Message = string(v)
-		case 4:
-			var f event.FieldError
-			f, err = parseFieldError(v)
-			o.Fields = append(o.Fields, f)
-		case 5:
-			o.Version = event.Version(n)
-		case 6:
+		case outcomeKindNum:
+			outcome.Kind = event.Kind(number)
+		case outcomeCodeNum:
+			outcome.Code = string(value)
+		case outcomeMessageNum:
+			outcome.Message = string(value)
+		case outcomeFieldsNum:
+			var fieldErr event.FieldError
+			fieldErr, err = parseFieldError(value)
+			outcome.Fields = append(outcome.Fields, fieldErr)
+		case outcomeVersionNum:
+			outcome.Version = event.Version(number)
+		case outcomeEventsNum:
 			var ref event.Ref
-			ref, err = parseEventRef(v, names)
-			o.Events = append(o.Events, ref)
-		case 7:
-			o.Position, err = event.ParsePosition(string(v))
-		case 8:
-			o.Replayed = n != 0
-		case 9:
-			o.State = append([]byte{}, v...)
-		case 10:
-			o.Digest = append([]byte(nil), v...)
-		case 11:
-			o.Command = names.intern(v)
-		case 12:
+			ref, err = parseEventRef(value, names)
+			outcome.Events = append(outcome.Events, ref)
+		case outcomePositionNum:
+			outcome.Position, err = event.ParsePosition(string(value))
+		case outcomeReplayedNum:
+			outcome.Replayed = number != 0
+		case outcomeStateNum:
+			outcome.State = append([]byte{}, value...)
+		case outcomeDigestNum:
+			outcome.Digest = append([]byte(nil), value...)
+		case outcomeCommandNum:
+			outcome.Command = names.intern(value)
+		case outcomeBodiesNum:
 			var body event.Body
-			body, err = parseBody(v, names)
-			o.Bodies = append(o.Bodies, body)
-		case 13:
-			o.Signature = append([]byte(nil), v...)
-		case 14:
-			o.DeadLettered = n != 0
-		case 15:
-			var s event.StreamState
-			s, err = parseStreamState(v, names)
-			o.Streams = append(o.Streams, s)
+			body, err = parseBody(value, names)
+			outcome.Bodies = append(outcome.Bodies, body)
+		case outcomeSignatureNum:
+			outcome.Signature = append([]byte(nil), value...)
+		case outcomeDeadLetteredNum:
+			outcome.DeadLettered = number != 0
+		case outcomeStreamsNum:
+			var stream event.StreamState
+			stream, err = parseStreamState(value, names)
+			outcome.Streams = append(outcome.Streams, stream)
 		}
 
 		return err
 	})
 }
 
-func parseFieldError(b []byte) (f event.FieldError, err error) {
-	err = forEachField(b, func(field protowire.Number, _ uint64, v []byte) error {
+// parseFieldError decodes one element of an outcome's Fields.
+func parseFieldError(data []byte) (fieldErr event.FieldError, err error) {
+	err = forEachField(data, func(field protowire.Number, _ uint64, value []byte) error {
 		switch field {
-		case 1:
-			f.Field = string(v)
-		case 2:
-			f.Message = string(v)
+		case fieldErrorFieldNum:
+			fieldErr.Field = string(value)
+		case fieldErrorMessageNum:
+			fieldErr.Message = string(value)
 		}
 
 		return nil
 	})
-	return f, err
+	return fieldErr, err
 }
 
-func parseEventRef(b []byte, names *Names) (ref event.Ref, err error) {
-	err = forEachField(b, func(field protowire.Number, n uint64, v []byte) error {
+// parseEventRef decodes one element of an outcome's Events.
+func parseEventRef(data []byte, names *Names) (ref event.Ref, err error) {
+	err = forEachField(data, func(field protowire.Number, number uint64, value []byte) error {
 		switch field {
-		case 1:
-			ref.Type = names.intern(v)
-		case 2:
-			ref.Version = event.Version(n)
-		case 3:
-			ref.Aggregate = names.intern(v)
-		case 4:
-			ref.Stream = event.StreamID(v)
+		case eventRefTypeNum:
+			ref.Type = names.intern(value)
+		case eventRefVersionNum:
+			ref.Version = event.Version(number)
+		case eventRefAggregateNum:
+			ref.Aggregate = names.intern(value)
+		case eventRefStreamNum:
+			ref.Stream = event.StreamID(value)
 		}
 
 		return nil
@@ -303,13 +346,14 @@ func parseEventRef(b []byte, names *Names) (ref event.Ref, err error) {
 	return ref, err
 }
 
-func parseBody(b []byte, names *Names) (body event.Body, err error) {
-	err = forEachField(b, func(field protowire.Number, _ uint64, v []byte) error {
+// parseBody decodes one element of an outcome's Bodies.
+func parseBody(data []byte, names *Names) (body event.Body, err error) {
+	err = forEachField(data, func(field protowire.Number, _ uint64, value []byte) error {
 		switch field {
-		case 1:
-			body.ContentType = names.intern(v)
-		case 2:
-			body.Data = append([]byte(nil), v...)
+		case bodyContentTypeNum:
+			body.ContentType = names.intern(value)
+		case bodyDataNum:
+			body.Data = append([]byte(nil), value...)
 		}
 
 		return nil
@@ -317,43 +361,44 @@ func parseBody(b []byte, names *Names) (body event.Body, err error) {
 	return body, err
 }
 
-func parseStreamState(b []byte, names *Names) (s event.StreamState, err error) {
-	err = forEachField(b, func(field protowire.Number, n uint64, v []byte) error {
+// parseStreamState decodes one element of an outcome's Streams.
+func parseStreamState(data []byte, names *Names) (stream event.StreamState, err error) {
+	err = forEachField(data, func(field protowire.Number, number uint64, value []byte) error {
 		switch field {
-		case 1:
-			s.Aggregate = names.intern(v)
-		case 2:
-			s.Stream = event.StreamID(v)
-		case 3:
-			s.Version = event.Version(n)
-		case 4:
-			s.State = append([]byte{}, v...)
+		case streamStateAggregateNum:
+			stream.Aggregate = names.intern(value)
+		case streamStateStreamNum:
+			stream.Stream = event.StreamID(value)
+		case streamStateVersionNum:
+			stream.Version = event.Version(number)
+		case streamStateStateNum:
+			stream.State = append([]byte{}, value...)
 		}
 
 		return nil
 	})
-	return s, err
+	return stream, err
 }
 
-// forEachField calls f with each field of a protobuf message. n is the value of a varint field, and v is the value of a
-// length-delimited field.
-func forEachField(b []byte, f func(field protowire.Number, n uint64, v []byte) error) error {
-	for len(b) > 0 {
-		field, typ, size := protowire.ConsumeTag(b)
+// forEachField calls visit with each field of a protobuf message. number is the value of a varint field, and value is
+// the value of a length-delimited field.
+func forEachField(data []byte, visit func(field protowire.Number, number uint64, value []byte) error) error {
+	for len(data) > 0 {
+		field, wireType, size := protowire.ConsumeTag(data)
 		if size < 0 {
 			return protowire.ParseError(size)
 		}
 
-		b = b[size:]
-		var n uint64
-		var v []byte
-		switch typ {
+		data = data[size:]
+		var number uint64
+		var value []byte
+		switch wireType {
 		case protowire.VarintType:
-			n, size = protowire.ConsumeVarint(b)
+			number, size = protowire.ConsumeVarint(data)
 		case protowire.BytesType:
-			v, size = protowire.ConsumeBytes(b)
-		default: // a later version wrote this field; f ignores the number 0
-			size = protowire.ConsumeFieldValue(field, typ, b)
+			value, size = protowire.ConsumeBytes(data)
+		default: // a later release wrote this field; pass it as field 0, which visit ignores
+			size = protowire.ConsumeFieldValue(field, wireType, data)
 			if size >= 0 {
 				field = 0
 			}
@@ -363,11 +408,11 @@ func forEachField(b []byte, f func(field protowire.Number, n uint64, v []byte) e
 			return protowire.ParseError(size)
 		}
 
-		if err := f(field, n, v); err != nil {
+		if err := visit(field, number, value); err != nil {
 			return err
 		}
 
-		b = b[size:]
+		data = data[size:]
 	}
 
 	return nil

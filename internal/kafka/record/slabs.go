@@ -2,17 +2,20 @@ package record
 
 // slabs allocates from blocks that are reused from one batch to the next. The zero value is ready to use.
 type slabs[T any] struct {
-	cur        []T
+	// cur is the block that is being filled.
+	cur []T
+	// used contains the full blocks of this batch. free contains the empty blocks from earlier batches.
 	used, free [][]T
 }
 
 // keptBlocks is the maximum number of blocks kept for the next batch. The others are left to the garbage collector.
 const keptBlocks = 64
 
-// reserve makes room for n more elements in cur, without moving earlier ones. Blocks start at the first requested size
-// and double up to maxSize. So a single record is cheap, and a batch needs few blocks.
-func (s *slabs[T]) reserve(n, maxSize int) {
-	if cap(s.cur)-len(s.cur) >= n {
+// reserve makes room for count more elements in cur. If cur is too full, reserve switches to another block, so earlier
+// elements never move. Blocks start at the first requested size and double up to maxSize. So a single record is cheap,
+// and a batch needs few blocks.
+func (s *slabs[T]) reserve(count, maxSize int) {
+	if cap(s.cur)-len(s.cur) >= count {
 		return
 	}
 
@@ -21,13 +24,13 @@ func (s *slabs[T]) reserve(n, maxSize int) {
 		s.used = append(s.used, s.cur)
 	}
 
-	if i := len(s.free) - 1; i >= 0 && cap(s.free[i]) >= n {
+	if i := len(s.free) - 1; i >= 0 && cap(s.free[i]) >= count {
 		s.cur = s.free[i]
 		s.free = s.free[:i]
 		return
 	}
 
-	s.cur = make([]T, 0, max(n, min(2*lastSize, maxSize)))
+	s.cur = make([]T, 0, max(count, min(2*lastSize, maxSize)))
 }
 
 // reset reclaims everything that was allocated.

@@ -3,8 +3,8 @@ package txn
 import "github.com/twmb/franz-go/pkg/kgo"
 
 // ReportingBalancer is a balancer that reports every assignment as soon as the group sends it, before any partition is
-// revoked because of it. A transactional session is not enough for this purpose: until its transaction has ended, it
-// reports only the first revocation.
+// revoked because of it. The callbacks of a kgo.GroupTransactSession cannot do this: while a transaction is open, they
+// report only the first revocation.
 type ReportingBalancer struct {
 	kgo.GroupBalancer
 	// Assigned is called with the whole assignment, from the client's goroutine.

@@ -13,14 +13,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Fence binds a transaction to the ownership of a partition from which nothing was polled. This is necessary because a
-// session commits only the offsets of polled records, and a transaction without offsets is not bound to the group's
-// generation (KIP-447).
+// Fence makes sure that only the current owner of a partition can commit a transaction.
+//
+// Kafka checks the ownership only if a transaction commits offsets (KIP-447). A session commits only the offsets of
+// records that it has polled. So a transaction without polled records needs Fence.Commit to get that check.
 type Fence struct {
 	// Session is the client that runs the transaction. Admin is any other client.
 	Session, Admin         *kgo.Client
 	Group, TransactionalID string
-	// Late is the session's hook. After the first write, it shows which version of the transaction protocol is in use.
+	// Late is the hook of the Session client. After the client's first write, the hook shows which version of the
+	// transaction protocol is in use.
 	Late *Late
 }
 
@@ -33,16 +35,17 @@ type Fence struct {
 func (f Fence) Commit(ctx context.Context, topic string, partition int32, offset int64) error {
 	fail := func(err error) error {
 		category := event.ErrUnavailable
-		if kerr.IsRetriable(err) || errors.Is(err, kerr.IllegalGeneration) || errors.Is(err, kerr.UnknownMemberID) ||
-			errors.Is(err, kerr.RebalanceInProgress) {
+		groupChanged := errors.Is(err, kerr.IllegalGeneration) || errors.Is(err, kerr.UnknownMemberID) ||
+			errors.Is(err, kerr.RebalanceInProgress)
+		if kerr.IsRetriable(err) || groupChanged {
 			category = event.ErrFenced
 		}
 
 		return fmt.Errorf("%w: commit the offset of %s/%d again: %w", category, topic, partition, err)
 	}
-	epoch := int32(-1)
-	if at, ok := f.Session.CommittedOffsets()[topic][partition]; ok && at.Offset == offset {
-		epoch = at.Epoch
+	leaderEpoch := int32(-1) // unknown
+	if committed, ok := f.Session.CommittedOffsets()[topic][partition]; ok && committed.Offset == offset {
+		leaderEpoch = committed.Epoch
 	}
 
 	topics, err := kadm.NewClient(f.Admin).ListTopics(ctx, topic)
@@ -64,23 +67,23 @@ func (f Fence) Commit(ctx context.Context, topic string, partition int32, offset
 	}
 
 	req.MemberID, req.Generation = f.Session.GroupMetadata()
-	rp := kmsg.NewTxnOffsetCommitRequestTopicPartition()
-	rp.Partition = partition
-	rp.Offset = offset
-	rp.LeaderEpoch = epoch
-	rt := kmsg.NewTxnOffsetCommitRequestTopic()
-	rt.Topic = topic
-	rt.TopicID = topics[topic].ID
-	rt.Partitions = append(rt.Partitions, rp)
-	req.Topics = append(req.Topics, rt)
+	reqPartition := kmsg.NewTxnOffsetCommitRequestTopicPartition()
+	reqPartition.Partition = partition
+	reqPartition.Offset = offset
+	reqPartition.LeaderEpoch = leaderEpoch
+	reqTopic := kmsg.NewTxnOffsetCommitRequestTopic()
+	reqTopic.Topic = topic
+	reqTopic.TopicID = topics[topic].ID
+	reqTopic.Partitions = append(reqTopic.Partitions, reqPartition)
+	req.Topics = append(req.Topics, reqTopic)
 	resp, err := req.RequestWith(ctx, f.Session)
 	if err != nil {
 		return fail(err)
 	}
 
-	for _, rt := range resp.Topics {
-		for _, rp := range rt.Partitions {
-			if err := kerr.ErrorForCode(rp.ErrorCode); err != nil {
+	for _, respTopic := range resp.Topics {
+		for _, respPartition := range respTopic.Partitions {
+			if err := kerr.ErrorForCode(respPartition.ErrorCode); err != nil {
 				return fail(err)
 			}
 		}

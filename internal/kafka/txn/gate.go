@@ -13,8 +13,8 @@ import (
 )
 
 // Gate is a hook for a transactional client. It blocks new connections while the client's last transaction hangs, so
-// that the next transaction cannot join the hanging transaction. Checking new connections is enough, because a broker
-// skips markers only while it is stopping, and the client must then reconnect.
+// that the next transaction cannot join the hanging transaction. Checking new connections is enough, because a
+// transaction can begin to hang only while a broker is stopping, and the client must then reconnect.
 type Gate struct {
 	Hanging
 	Late
@@ -27,9 +27,10 @@ type Gate struct {
 
 // Begin begins a transaction. It returns an error such as ErrLate if the client must not begin one.
 //
-// With version 1 of the transaction protocol, Begin first checks for a hanging transaction if a connection has ended.
-// After the next transaction has begun, the two transactions cannot be distinguished.
-func (g *Gate) Begin(ctx context.Context, sess *kgo.GroupTransactSession) error {
+// If a connection has ended and the client uses version 1 of the transaction protocol, Begin first checks for a hanging
+// transaction. A later check would be too late: with version 1, both transactions have the same epoch and cannot be
+// distinguished.
+func (g *Gate) Begin(ctx context.Context, session *kgo.GroupTransactSession) error {
 	if err := g.Check(); err != nil {
 		return err
 	}
@@ -40,7 +41,7 @@ func (g *Gate) Begin(ctx context.Context, sess *kgo.GroupTransactSession) error 
 		}
 	}
 
-	return sess.Begin()
+	return session.Begin()
 }
 
 // OnBrokerDisconnect implements kgo.HookBrokerDisconnect.

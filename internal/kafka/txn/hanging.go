@@ -22,8 +22,9 @@ import (
 // coordinator has completed it or has no record of it. Such a transaction would stay open forever (KIP-664).
 //
 // This happens with Kafka 4.3. A broker that is stopped during a commit treats partitions without a leader as deleted,
-// and skips their markers. Readers of committed records then stop at the open transaction. Worse, the producer's next
-// transaction joins the open transaction. If the next transaction aborts, the committed records are aborted with it.
+// and skips their markers. (A marker is the control record that commits or aborts a transaction in one partition.)
+// Readers of committed records then stop at the open transaction. Worse, the producer's next transaction joins the open
+// transaction. If the next transaction aborts, the committed records are aborted with it.
 //
 // Hanging reads the coordinator's decision from the transaction log, and writes the missing markers. If Kafka has an
 // authorizer, it must allow ClusterAction or Alter on the cluster, and reading __transaction_state.
@@ -32,7 +33,7 @@ type Hanging struct {
 	// required.
 	Admin *kgo.Client
 	Kafka []kgo.Opt
-	// Prefix starts the system's transactional IDs. Other transactions are ignored.
+	// Prefix is the common prefix of the system's transactional IDs. Other transactions are ignored.
 	Prefix string
 	Log    *slog.Logger
 }
@@ -49,19 +50,19 @@ var errUndecided = errors.New("the transaction log no longer shows whether it wa
 
 // End ends the transactions that hang in the partitions. It ignores transactions that are still running or are being
 // completed. It is safe for concurrent use, because writing a marker twice changes nothing.
-func (h Hanging) End(ctx context.Context, in kadm.TopicsSet) error {
-	if len(in) == 0 {
+func (h Hanging) End(ctx context.Context, partitions kadm.TopicsSet) error {
+	if len(partitions) == 0 {
 		return nil
 	}
 
-	adm := kadm.NewClient(h.Admin)
-	open, ours, err := h.listOpen(ctx, adm, in, nil)
+	admin := kadm.NewClient(h.Admin)
+	open, ours, err := h.listOpen(ctx, admin, partitions, nil)
 	if err != nil {
 		return err
 	}
 
 	for _, txn := range ours {
-		current, err := describeTransaction(ctx, adm, txn.TxnID)
+		current, err := describeTransaction(ctx, admin, txn.TxnID)
 		if err != nil {
 			return fmt.Errorf("describe the transaction of %s: %w", txn.TxnID, err)
 		}
@@ -70,32 +71,37 @@ func (h Hanging) End(ctx context.Context, in kadm.TopicsSet) error {
 		}
 
 		completed := strings.HasPrefix(current.State, "Complete")
-		ended := slices.DeleteFunc(slices.Clone(open), func(p kadm.DescribedProducer) bool {
-			sameProducer := p.ProducerID == current.ProducerID
+		// ended are the partitions in which this producer has an open transaction that the coordinator has already
+		// ended.
+		ended := slices.DeleteFunc(slices.Clone(open), func(producer kadm.DescribedProducer) bool {
+			sameProducer := producer.ProducerID == current.ProducerID
 			// With version 1 of the transaction protocol, the epoch does not change when a transaction ends.
-			stillRunning := p.ProducerEpoch > current.ProducerEpoch ||
-				p.ProducerEpoch == current.ProducerEpoch && !completed
+			stillRunning := producer.ProducerEpoch > current.ProducerEpoch ||
+				producer.ProducerEpoch == current.ProducerEpoch && !completed
 			return !sameProducer || stillRunning
 		})
 		if len(ended) == 0 {
 			continue
 		}
 
-		// A transaction that was open before, and was then decided, has its marker by now unless it hangs.
-		stillOpen, err := openProducers(ctx, adm, in)
+		// The markers may have been written since the first listing, so list again. A transaction that is still open
+		// now, although the coordinator has ended it, hangs.
+		stillOpen, err := openProducers(ctx, admin, partitions)
 		if err != nil {
 			return err
 		}
 
-		for _, p := range ended {
-			if !slices.ContainsFunc(stillOpen, func(s kadm.DescribedProducer) bool { return sameTransaction(s, p) }) {
+		for _, producer := range ended {
+			if !slices.ContainsFunc(stillOpen, func(other kadm.DescribedProducer) bool {
+				return sameTransaction(other, producer)
+			}) {
 				continue
 			}
 
-			sameEpoch := p.ProducerEpoch == current.ProducerEpoch
-			if err := h.writeMarkers(ctx, adm, txn.TxnID, p, sameEpoch); err != nil {
+			sameEpoch := producer.ProducerEpoch == current.ProducerEpoch
+			if err := h.writeMarkers(ctx, admin, txn.TxnID, producer, sameEpoch); err != nil {
 				return fmt.Errorf("end the hanging transaction of %s at offset %d of %s/%d: %w",
-					txn.TxnID, p.CurrentTxnStartOffset, p.Topic, p.Partition, err)
+					txn.TxnID, producer.CurrentTxnStartOffset, producer.Topic, producer.Partition, err)
 			}
 		}
 	}
@@ -103,15 +109,16 @@ func (h Hanging) End(ctx context.Context, in kadm.TopicsSet) error {
 	return nil
 }
 
-// listOpen returns the producers that have an open transaction in the partitions. It also returns their transactions
-// whose IDs start with Prefix and whose state is in states. An empty list of states matches every state.
+// listOpen returns the producers that have an open transaction in the partitions. The result ours contains the
+// transactions of these producers that belong to this system, and whose state is in states. An empty list of states
+// matches every state.
 func (h Hanging) listOpen(
 	ctx context.Context,
-	adm *kadm.Client,
-	in kadm.TopicsSet,
+	admin *kadm.Client,
+	partitions kadm.TopicsSet,
 	states []string,
 ) (open []kadm.DescribedProducer, ours []kadm.ListedTransaction, err error) {
-	open, err = openProducers(ctx, adm, in)
+	open, err = openProducers(ctx, admin, partitions)
 	if err != nil || len(open) == 0 {
 		return nil, nil, err
 	}
@@ -121,7 +128,7 @@ func (h Hanging) listOpen(
 		ids = append(ids, p.ProducerID)
 	}
 
-	known, err := adm.ListTransactions(ctx, ids, states)
+	known, err := admin.ListTransactions(ctx, ids, states)
 	if err != nil {
 		return nil, nil, fmt.Errorf("list open transactions: %w", err)
 	}
@@ -133,8 +140,8 @@ func (h Hanging) listOpen(
 }
 
 // describeTransaction returns the coordinator's current state of a transactional ID.
-func describeTransaction(ctx context.Context, adm *kadm.Client, id string) (kadm.DescribedTransaction, error) {
-	described, err := adm.DescribeTransactions(ctx, id)
+func describeTransaction(ctx context.Context, admin *kadm.Client, id string) (kadm.DescribedTransaction, error) {
+	described, err := admin.DescribeTransactions(ctx, id)
 	if err != nil {
 		return kadm.DescribedTransaction{}, err
 	}
@@ -142,16 +149,17 @@ func describeTransaction(ctx context.Context, adm *kadm.Client, id string) (kadm
 	return described[id], described[id].Err
 }
 
-// writeMarkers writes the markers of a transaction to all partitions that lack them. If the producer still has the
-// same epoch, it is fenced first, because the markers would also end a part of its next transaction.
+// writeMarkers writes the markers of a transaction to all partitions that lack them. If the producer still has the same
+// epoch, writeMarkers first raises the epoch (see fence). Otherwise the markers would also end a part of its next
+// transaction.
 func (h Hanging) writeMarkers(
 	ctx context.Context,
-	adm *kadm.Client,
-	id string,
-	p kadm.DescribedProducer,
+	admin *kadm.Client,
+	transactionalID string,
+	producer kadm.DescribedProducer,
 	sameEpoch bool,
 ) error {
-	decided, err := h.readDecision(ctx, adm, id, p)
+	decided, err := h.readDecision(ctx, admin, transactionalID, producer)
 	if err != nil {
 		return err
 	}
@@ -159,52 +167,56 @@ func (h Hanging) writeMarkers(
 	if sameEpoch {
 		// Reading the log takes time. If the producer has begun another transaction meanwhile, fencing would abort
 		// both transactions.
-		described, err := adm.DescribeTransactions(ctx, id)
+		described, err := admin.DescribeTransactions(ctx, transactionalID)
 		if err != nil {
 			return err
 		}
-		if !strings.HasPrefix(described[id].State, "Complete") {
+		if !strings.HasPrefix(described[transactionalID].State, "Complete") {
 			return nil
 		}
 
-		if err := h.fence(ctx, id); err != nil {
+		if err := h.fence(ctx, transactionalID); err != nil {
 			return err
 		}
 
-		decided, err = h.readDecision(ctx, adm, id, p)
+		decided, err = h.readDecision(ctx, admin, transactionalID, producer)
 		if err != nil {
 			return err
 		}
 	}
 
-	decided.partitions.Add(p.Topic, p.Partition)
-	open, err := openProducers(ctx, adm, decided.partitions)
+	decided.partitions.Add(producer.Topic, producer.Partition)
+	open, err := openProducers(ctx, admin, decided.partitions)
 	if err != nil {
 		return err
 	}
 
-	for _, o := range open {
-		if o.ProducerID != p.ProducerID || o.ProducerEpoch != p.ProducerEpoch {
+	for _, unmarked := range open {
+		if unmarked.ProducerID != producer.ProducerID || unmarked.ProducerEpoch != producer.ProducerEpoch {
 			continue
 		}
 
-		h.Log.Warn("ending a hanging transaction", "transactionalId", id, "commit", decided.commit, "topic", o.Topic,
-			"partition", o.Partition,
-			"offset", o.CurrentTxnStartOffset, "producerId", o.ProducerID, "epoch", o.ProducerEpoch)
-		at := kadm.TopicsSet{}
-		at.Add(o.Topic, o.Partition)
-		written, err := adm.WriteTxnMarkers(ctx, kadm.TxnMarkers{
-			ProducerID:       o.ProducerID,
-			ProducerEpoch:    o.ProducerEpoch,
+		h.Log.Warn("ending a hanging transaction", "transactionalId", transactionalID, "commit", decided.commit,
+			"topic", unmarked.Topic,
+			"partition", unmarked.Partition,
+			"offset", unmarked.CurrentTxnStartOffset, "producerId", unmarked.ProducerID,
+			"epoch", unmarked.ProducerEpoch)
+		target := kadm.TopicsSet{}
+		target.Add(unmarked.Topic, unmarked.Partition)
+		written, err := admin.WriteTxnMarkers(ctx, kadm.TxnMarkers{
+			ProducerID:       unmarked.ProducerID,
+			ProducerEpoch:    unmarked.ProducerEpoch,
 			Commit:           decided.commit,
-			CoordinatorEpoch: max(o.CoordinatorEpoch, 0),
-			Topics:           at,
+			CoordinatorEpoch: max(unmarked.CoordinatorEpoch, 0),
+			Topics:           target,
 		})
 		if err == nil {
-			err = written[o.ProducerID].Topics[o.Topic].Partitions[o.Partition].Err
+			err = written[unmarked.ProducerID].Topics[unmarked.Topic].Partitions[unmarked.Partition].Err
 		}
+
 		if err != nil {
-			return fmt.Errorf("write its marker (commit: %t) to %s/%d: %w", decided.commit, o.Topic, o.Partition, err)
+			return fmt.Errorf("write its marker (commit: %t) to %s/%d: %w",
+				decided.commit, unmarked.Topic, unmarked.Partition, err)
 		}
 	}
 
@@ -218,7 +230,7 @@ func sameTransaction(a, b kadm.DescribedProducer) bool {
 		a.CurrentTxnStartOffset == b.CurrentTxnStartOffset
 }
 
-// decision is a coordinator's decision, and the partitions that it is about.
+// decision is a coordinator's decision to commit or abort a transaction, with the partitions of that transaction.
 type decision struct {
 	commit     bool
 	partitions kadm.TopicsSet
@@ -229,33 +241,33 @@ type decision struct {
 // decided and must be aborted.
 func (h Hanging) readDecision(
 	ctx context.Context,
-	adm *kadm.Client,
-	id string,
-	p kadm.DescribedProducer,
+	admin *kadm.Client,
+	transactionalID string,
+	producer kadm.DescribedProducer,
 ) (decision, error) {
-	partitions, err := countPartitions(ctx, adm, transactionLog)
+	partitions, err := countPartitions(ctx, admin, transactionLog)
 	if err != nil {
 		return decision{}, fmt.Errorf("describe %s: %w", transactionLog, err)
 	}
 
-	s := partitionlog.Span{Topic: transactionLog, Partition: coordinatorPartition(id, partitions)}
-	starts, err := partitionlog.Starts(ctx, adm, s.Partition, transactionLog)
+	span := partitionlog.Span{Topic: transactionLog, Partition: coordinatorPartition(transactionalID, partitions)}
+	starts, err := partitionlog.Starts(ctx, admin, span.Partition, transactionLog)
 	if err != nil {
 		return decision{}, err
 	}
 
-	ends, err := partitionlog.Ends(ctx, adm, s.Partition, transactionLog)
+	ends, err := partitionlog.Ends(ctx, admin, span.Partition, transactionLog)
 	if err != nil {
 		return decision{}, err
 	}
 
-	s.From = starts[transactionLog]
-	s.To = ends[transactionLog]
+	span.From = starts[transactionLog]
+	span.To = ends[transactionLog]
 	var states []kmsg.TxnMetadataValue
-	err = partitionlog.Read(ctx, h.Kafka, s, nil, func(r *kgo.Record) error {
+	err = partitionlog.Read(ctx, h.Kafka, span, nil, func(r *kgo.Record) error {
 		var key kmsg.TxnMetadataKey
 		var value kmsg.TxnMetadataValue
-		if key.ReadFrom(r.Key) == nil && key.TransactionalID == id && value.ReadFrom(r.Value) == nil {
+		if key.ReadFrom(r.Key) == nil && key.TransactionalID == transactionalID && value.ReadFrom(r.Value) == nil {
 			states = append(states, value)
 		}
 
@@ -265,48 +277,54 @@ func (h Hanging) readDecision(
 		return decision{}, err
 	}
 
-	return findDecision(states, p)
+	return findDecision(states, producer)
 }
 
 // findDecision finds the decision about the producer's transaction among the states of its transactional ID, which are
 // ordered from old to new. With version 1 of the transaction protocol, one epoch has many transactions. The last
 // decision about the partition then applies, because any later decision would have left a marker.
-func findDecision(states []kmsg.TxnMetadataValue, p kadm.DescribedProducer) (decision, error) {
+func findDecision(states []kmsg.TxnMetadataValue, producer kadm.DescribedProducer) (decision, error) {
 	// historyComplete is set if the log contains a state from before the decision, so compaction cannot have removed
 	// the decision.
 	historyComplete := false
-	for _, s := range slices.Backward(states) {
-		if s.ProducerID != p.ProducerID {
+	for _, state := range slices.Backward(states) {
+		if state.ProducerID != producer.ProducerID {
 			continue
 		}
 
-		began := s.State == kmsg.TransactionStateEmpty || s.ClientTransactionVersion >= 2
-		earlier := s.ProducerEpoch < p.ProducerEpoch || s.ProducerEpoch == p.ProducerEpoch && began
-		isDecision := s.State == kmsg.TransactionStatePrepareCommit || s.State == kmsg.TransactionStatePrepareAbort
-		if earlier && !isDecision {
+		// With version 2 of the protocol, each transaction has a new epoch. With version 1, an epoch starts with the
+		// empty state.
+		epochStartsHere := state.State == kmsg.TransactionStateEmpty || state.ClientTransactionVersion >= 2
+		precedesDecision := state.ProducerEpoch < producer.ProducerEpoch ||
+			state.ProducerEpoch == producer.ProducerEpoch && epochStartsHere
+		isDecision := state.State == kmsg.TransactionStatePrepareCommit ||
+			state.State == kmsg.TransactionStatePrepareAbort
+		if precedesDecision && !isDecision {
 			historyComplete = true
 		}
 
 		// KIP-890: with transactions of version 2, and when a producer is fenced, the decision also raises the epoch.
-		raised := int16(0)
-		if s.ClientTransactionVersion >= 2 {
-			raised = 1
+		epochIncrease := int16(0)
+		if state.ClientTransactionVersion >= 2 {
+			epochIncrease = 1
 		}
 
-		commit := s.State == kmsg.TransactionStatePrepareCommit && s.ProducerEpoch == p.ProducerEpoch+raised
-		abort := s.State == kmsg.TransactionStatePrepareAbort &&
-			(s.ProducerEpoch == p.ProducerEpoch+raised || s.ProducerEpoch == p.ProducerEpoch+1)
+		commit := state.State == kmsg.TransactionStatePrepareCommit &&
+			state.ProducerEpoch == producer.ProducerEpoch+epochIncrease
+		abort := state.State == kmsg.TransactionStatePrepareAbort &&
+			(state.ProducerEpoch == producer.ProducerEpoch+epochIncrease ||
+				state.ProducerEpoch == producer.ProducerEpoch+1)
 		if !commit && !abort {
 			continue
 		}
 
-		in := kadm.TopicsSet{}
-		for _, t := range s.Topics {
-			in.Add(t.Topic, t.Partitions...)
+		decidedPartitions := kadm.TopicsSet{}
+		for _, t := range state.Topics {
+			decidedPartitions.Add(t.Topic, t.Partitions...)
 		}
 
-		if in.Lookup(p.Topic, p.Partition) {
-			return decision{commit: commit, partitions: in}, nil
+		if decidedPartitions.Lookup(producer.Topic, producer.Partition) {
+			return decision{commit: commit, partitions: decidedPartitions}, nil
 		}
 	}
 
@@ -318,8 +336,12 @@ func findDecision(states []kmsg.TxnMetadataValue, p kadm.DescribedProducer) (dec
 }
 
 // openProducers returns the producers that have an open transaction in the partitions.
-func openProducers(ctx context.Context, adm *kadm.Client, in kadm.TopicsSet) ([]kadm.DescribedProducer, error) {
-	described, err := adm.DescribeProducers(ctx, in)
+func openProducers(
+	ctx context.Context,
+	admin *kadm.Client,
+	partitions kadm.TopicsSet,
+) ([]kadm.DescribedProducer, error) {
+	described, err := admin.DescribeProducers(ctx, partitions)
 	if err != nil {
 		return nil, fmt.Errorf("describe producers: %w", err)
 	}
@@ -339,8 +361,8 @@ func openProducers(ctx context.Context, adm *kadm.Client, in kadm.TopicsSet) ([]
 
 // OffsetsOf returns the partition of __consumer_offsets that contains a group's offsets. The set is empty if the topic
 // does not exist yet or the Kafka user may not read it.
-func OffsetsOf(ctx context.Context, adm *kadm.Client, group string) (kadm.TopicsSet, error) {
-	partitions, err := countPartitions(ctx, adm, offsetsLog)
+func OffsetsOf(ctx context.Context, admin *kadm.Client, group string) (kadm.TopicsSet, error) {
+	partitions, err := countPartitions(ctx, admin, offsetsLog)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.TopicAuthorizationFailed) {
 		return kadm.TopicsSet{}, nil
 	}
@@ -350,7 +372,7 @@ func OffsetsOf(ctx context.Context, adm *kadm.Client, group string) (kadm.Topics
 
 	set := kadm.TopicsSet{}
 	set.Add(offsetsLog, coordinatorPartition(group, partitions))
-	if _, err := openProducers(ctx, adm, set); errors.Is(err, kerr.TopicAuthorizationFailed) {
+	if _, err := openProducers(ctx, admin, set); errors.Is(err, kerr.TopicAuthorizationFailed) {
 		return kadm.TopicsSet{}, nil
 	}
 
@@ -358,8 +380,8 @@ func OffsetsOf(ctx context.Context, adm *kadm.Client, group string) (kadm.Topics
 }
 
 // countPartitions returns the number of partitions of a topic.
-func countPartitions(ctx context.Context, adm *kadm.Client, topic string) (int, error) {
-	details, err := adm.ListTopics(ctx, topic)
+func countPartitions(ctx context.Context, admin *kadm.Client, topic string) (int, error) {
+	details, err := admin.ListTopics(ctx, topic)
 	if err != nil {
 		return 0, err
 	}

@@ -16,14 +16,16 @@ var ErrLate = errors.New("a transactional request got no response, and must not 
 // Late is a hook for a transactional client. It detects requests that got no response and may therefore still arrive.
 //
 // With version 2 of the transaction protocol, each transaction has a new producer epoch, and the brokers reject a late
-// request (KIP-890). With version 1, the brokers treat a late request as part of whichever transaction is open: a late
-// abort removes records that were acknowledged, and the rest is committed (KAFKA-17754). A late request is harmless
-// within the transaction that sent it, because it only repeats the client's retry. So the epoch must change before the
-// next transaction (ADR 38).
+// request (KIP-890). With version 1, the brokers treat a late request as part of whichever transaction is open. For
+// example, a late abort removes the first records of the next transaction, whose remaining records are then committed
+// (KAFKA-17754). A late request is harmless within the transaction that sent it, because it only repeats the client's
+// retry. So after a request without a response, the epoch must change before the next transaction (ADR 38).
 //
 // The zero value is ready to use.
 type Late struct {
-	outstanding  atomic.Int64
+	// outstanding counts the transactional requests that have got no response.
+	outstanding atomic.Int64
+	// usesVersion1 is set once the client has sent a request that only version 1 of the protocol needs.
 	usesVersion1 atomic.Bool
 }
 
@@ -54,6 +56,7 @@ func (l *Late) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Du
 	}
 }
 
+// isTransactional reports whether requests with this Kafka API key are part of a transaction.
 func isTransactional(key int16) bool {
 	k := kmsg.Key(key)
 	return k == kmsg.Produce || k == kmsg.AddPartitionsToTxn || k == kmsg.AddOffsetsToTxn ||

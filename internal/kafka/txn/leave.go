@@ -35,39 +35,39 @@ type Member struct {
 // So after Timeout, Leave kills the client and removes it from the group. If the removal fails, the error wraps
 // event.ErrUnavailable, and the other members wait until the client's session times out.
 func (m Member) Leave() error {
-	id, _ := m.Client.GroupMetadata()
+	memberID, _ := m.Client.GroupMetadata()
 	killTimer := time.AfterFunc(m.Timeout, m.Kill)
 	m.Client.CloseAllowingRebalance()
-	if killTimer.Stop() || id == "" {
+	if killTimer.Stop() || memberID == "" {
 		return nil
 	}
 
-	cl, err := kafkaclient.New(m.Kafka...)
+	client, err := kafkaclient.New(m.Kafka...)
 	if err != nil {
 		return fmt.Errorf("%w: leave the group %s: %w", event.ErrConfig, m.Group, err)
 	}
-	defer cl.Close()
+	defer client.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
-	return Remove(ctx, cl, m.Group, "it has ended", id)
+	return Remove(ctx, client, m.Group, "it has ended", memberID)
 }
 
-// Remove removes members from a group with one request (KIP-345), so that it rebalances only once. cl need not be a
+// Remove removes members from a group with one request (KIP-345), so that it rebalances only once. client need not be a
 // member. Members that have already left are ignored. Errors wrap event.ErrUnavailable.
-func Remove(ctx context.Context, cl *kgo.Client, group, reason string, ids ...string) error {
+func Remove(ctx context.Context, client *kgo.Client, group, reason string, memberIDs ...string) error {
 	req := kmsg.NewPtrLeaveGroupRequest()
 	req.Group = group
-	for _, id := range ids {
-		m := kmsg.NewLeaveGroupRequestMember()
-		m.MemberID = id
-		m.Reason = kmsg.StringPtr(reason)
-		req.Members = append(req.Members, m)
+	for _, id := range memberIDs {
+		leaving := kmsg.NewLeaveGroupRequestMember()
+		leaving.MemberID = id
+		leaving.Reason = kmsg.StringPtr(reason)
+		req.Members = append(req.Members, leaving)
 	}
 
 	fail := func(err error) error {
 		return fmt.Errorf("%w: remove members from the group %s: %w", event.ErrUnavailable, group, err)
 	}
-	resp, err := req.RequestWith(ctx, cl)
+	resp, err := req.RequestWith(ctx, client)
 	if err != nil {
 		return fail(err)
 	}

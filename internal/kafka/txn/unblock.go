@@ -9,17 +9,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Unblock ends the transactions that former owners left open in a partition. It initializes their transactional IDs
-// instead of waiting for the transaction timeout. It also ends hanging transactions. It affects only transactional IDs
-// that start with Prefix.
+// Unblock ends the transactions that former owners left open in a partition. Instead of waiting for the transaction
+// timeout, it initializes their transactional IDs again, which aborts the transactions. It also ends hanging
+// transactions (see Hanging). It affects only transactional IDs that start with Prefix.
 //
 // Only the partition's new owner may call Unblock, and only after partitionlog.StableOffset. The group then has a new
 // generation, so no former owner can commit its open transaction.
 func (h Hanging) Unblock(ctx context.Context, topic string, partition int32) error {
-	adm := kadm.NewClient(h.Admin)
+	admin := kadm.NewClient(h.Admin)
 	partitions := kadm.TopicsSet{}
 	partitions.Add(topic, partition)
-	open, ours, err := h.listOpen(ctx, adm, partitions, []string{"Ongoing"})
+	open, ours, err := h.listOpen(ctx, admin, partitions, []string{"Ongoing"})
 	if err != nil || len(open) == 0 {
 		return err
 	}

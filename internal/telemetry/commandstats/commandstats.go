@@ -19,7 +19,8 @@ const (
 	rateSeconds = 10
 )
 
-// Meter collects statistics by name. The zero value is ready to use. It is safe for concurrent use.
+// Meter collects statistics by name, such as the name of an aggregate type or a projection. The zero value is ready to
+// use. It is safe for concurrent use.
 type Meter struct {
 	// Now defaults to time.Now.
 	Now func() time.Time
@@ -28,18 +29,22 @@ type Meter struct {
 	byName map[string]*minute
 }
 
+// minute contains the statistics of one name for the last minute.
 type minute struct {
+	// seconds is a ring buffer, indexed by the Unix time modulo 60.
 	seconds      [60]second
-	samples      []sample // a ring that begins at next
+	samples      []sample // a ring buffer whose oldest element is at index next
 	next         int
 	unsuccessful []event.Outcome // the latest first
 }
 
+// second contains the counts of the second that begins at the Unix time unix.
 type second struct {
 	unix                           int64
 	commands, events, unsuccessful int
 }
 
+// sample is the duration of one operation, and the time at which it was recorded.
 type sample struct {
 	at   time.Time
 	took time.Duration
@@ -55,7 +60,8 @@ type Numbers struct {
 	Unsuccessful int
 	// LatestUnsuccessful contains the latest unsuccessful outcomes of any age, newest first, without their states.
 	LatestUnsuccessful []event.Outcome
-	// P50 and P99 are percentiles of the last minute, or of its latest 512 durations; 0 if there were none.
+	// P50 and P99 are percentiles of the durations in the last minute. Only the latest 512 durations count. Both are 0
+	// if there were none.
 	P50, P99 time.Duration
 }
 
@@ -80,84 +86,85 @@ func (m *Meter) minuteLocked(name string) *minute {
 }
 
 // Decided counts an outcome for its aggregate type.
-func (m *Meter) Decided(o event.Outcome) {
+func (m *Meter) Decided(outcome event.Outcome) {
 	unix := m.now().Unix()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	stats := m.minuteLocked(o.Address().Log())
-	s := &stats.seconds[unix%int64(len(stats.seconds))]
-	if s.unix != unix {
-		*s = second{unix: unix}
+	stats := m.minuteLocked(outcome.Address().Log())
+	counts := &stats.seconds[unix%int64(len(stats.seconds))]
+	// The slot may still contain the counts of an earlier minute.
+	if counts.unix != unix {
+		*counts = second{unix: unix}
 	}
 
-	s.commands++
-	if !o.Replayed {
-		s.events += len(o.Events)
+	counts.commands++
+	if !outcome.Replayed {
+		counts.events += len(outcome.Events)
 	}
 
-	if o.Kind != event.Accepted {
-		s.unsuccessful++
-		o.State = nil
-		o.Digest = nil
+	if outcome.Kind != event.Accepted {
+		counts.unsuccessful++
+		outcome.State = nil
+		outcome.Digest = nil
 		older := stats.unsuccessful[:min(len(stats.unsuccessful), maxUnsuccessful-1)]
-		stats.unsuccessful = append([]event.Outcome{o}, older...)
+		stats.unsuccessful = append([]event.Outcome{outcome}, older...)
 	}
 }
 
 // Took records the duration of an operation.
 func (m *Meter) Took(name string, took time.Duration) {
-	s := sample{m.now(), took}
+	latest := sample{at: m.now(), took: took}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	stats := m.minuteLocked(name)
 	if len(stats.samples) < maxSamples {
-		stats.samples = append(stats.samples, s)
+		stats.samples = append(stats.samples, latest)
 		return
 	}
 
-	stats.samples[stats.next] = s
+	stats.samples[stats.next] = latest
 	stats.next = (stats.next + 1) % maxSamples
 }
 
-// Of returns the numbers of a name.
-func (m *Meter) Of(name string) (n Numbers) {
+// Of returns the current statistics of a name.
+func (m *Meter) Of(name string) (numbers Numbers) {
 	now := m.now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	stats := m.byName[name]
-	n.Minute = make([]int, len(minute{}.seconds)-1)
+	numbers.Minute = make([]int, len(minute{}.seconds)-1)
 	if stats == nil {
-		return n
+		return numbers
 	}
 
-	for _, s := range stats.seconds {
-		age := now.Unix() - s.unix
+	for _, entry := range stats.seconds {
+		age := now.Unix() - entry.unix
 		if age >= 0 && age < int64(len(stats.seconds)) {
-			n.Unsuccessful += s.unsuccessful
+			numbers.Unsuccessful += entry.unsuccessful
 		}
-		if age >= 1 && age <= int64(len(n.Minute)) {
-			n.Minute[len(n.Minute)-int(age)] = s.events
+		if age >= 1 && age <= int64(len(numbers.Minute)) {
+			numbers.Minute[len(numbers.Minute)-int(age)] = entry.events
 		}
 
 		if age >= 1 && age <= rateSeconds { // without the current second, which is not over
-			n.Commands += float64(s.commands) / rateSeconds
-			n.Events += float64(s.events) / rateSeconds
+			numbers.Commands += float64(entry.commands) / rateSeconds
+			numbers.Events += float64(entry.events) / rateSeconds
 		}
 	}
 
-	n.LatestUnsuccessful = slices.Clone(stats.unsuccessful)
-	var took []time.Duration
-	for _, s := range stats.samples {
-		if now.Sub(s.at) < time.Minute {
-			took = append(took, s.took)
+	numbers.LatestUnsuccessful = slices.Clone(stats.unsuccessful)
+	var durations []time.Duration
+	for _, entry := range stats.samples {
+		if now.Sub(entry.at) < time.Minute {
+			durations = append(durations, entry.took)
 		}
 	}
 
-	if len(took) > 0 {
-		slices.Sort(took)
-		n.P50 = took[len(took)/2]
-		n.P99 = took[len(took)*99/100]
+	if len(durations) > 0 {
+		slices.Sort(durations)
+		numbers.P50 = durations[len(durations)/2]
+		numbers.P99 = durations[len(durations)*99/100]
 	}
 
-	return n
+	return numbers
 }

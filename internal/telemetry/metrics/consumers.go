@@ -85,6 +85,7 @@ func collectReactor(out chan<- prometheus.Metric, status reactors.Status) {
 	}
 }
 
+// collectRunner reports the progress of one version of a projection.
 func collectRunner(out chan<- prometheus.Metric, status runner.Status) {
 	var deadLetterStreams int
 	var foreignRecords int64

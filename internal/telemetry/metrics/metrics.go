@@ -1,5 +1,5 @@
 // Package metrics exports the Prometheus metrics of the command processor, the publisher, projections and reactors.
-// Those engines do not depend on Prometheus: they call hooks when something happens, and their state is read at each
+// Those components do not depend on Prometheus: they call hooks when something happens, and their state is read at each
 // scrape. Labels never contain IDs.
 package metrics
 
@@ -113,7 +113,7 @@ func (m *Metrics) Collectors() []prometheus.Collector {
 
 // ProcessorHooks returns the hooks for a command processor of the given aggregate types.
 func (m *Metrics) ProcessorHooks(aggregateNames []string) processor.Hooks {
-	// Prometheus counts the first restore as an increase only if it has scraped a 0 before.
+	// Create each series now, with the value 0. Otherwise Prometheus would not see the first restore as an increase.
 	for _, aggregate := range aggregateNames {
 		m.restoreSeconds.WithLabelValues(aggregate)
 	}
@@ -141,8 +141,8 @@ func (m *Metrics) ProcessorHooks(aggregateNames []string) processor.Hooks {
 	}
 }
 
-// minTimeout is the shortest wait after which a missing outcome means that no processor decides the command. Some
-// callers wait for less time than a normal decision takes.
+// minTimeout is how long a caller must have waited before a missing outcome counts as a timeout. Shorter waits are not
+// counted, because some callers give up sooner than a normal decision takes.
 const minTimeout = 5 * time.Second
 
 // ObserveCommand records the end of a caller's wait for a command. err is nil if the outcome has arrived.

@@ -81,6 +81,7 @@ type groupPartition struct {
 
 // lagSample is the lag of a groupPartition at one measurement.
 type lagSample struct {
+	// next is the next offset that the group will read, and end is the partition's end offset.
 	next, end int64
 	lag       int64
 	// verified is true if the records between next and end were read, to see whether they are only transaction markers.
@@ -89,7 +90,8 @@ type lagSample struct {
 
 // lagCounter calculates how far consumers are behind. It is not safe for concurrent use.
 type lagCounter struct {
-	client   *kgo.Client
+	client *kgo.Client
+	// previous contains the samples of the last measurement.
 	previous map[groupPartition]lagSample
 }
 
@@ -118,9 +120,11 @@ func (c *lagCounter) ofGroup(ctx context.Context, data *readings, groupID, topic
 	return partitions
 }
 
-// count returns the number of records between the offsets next and end, or 0 if they are all transaction markers,
-// which an idle consumer may never pass. Recognizing markers requires reading the records, so count does that only for
-// a partition whose offsets have not changed, and only once.
+// count returns the number of records between the offsets next and end. It returns 0 if these records are all Kafka
+// transaction markers, because an idle consumer may never move past them.
+//
+// Recognizing markers requires reading the records, which is slow. So count reads them only if the offsets have not
+// changed since the last measurement, and then remembers the result.
 func (c *lagCounter) count(ctx context.Context, key groupPartition, next, end int64) int64 {
 	previous, measuredBefore := c.previous[key]
 	changed := measuredBefore && (previous.next != next || previous.end != end)
@@ -144,6 +148,7 @@ func (c *lagCounter) count(ctx context.Context, key groupPartition, next, end in
 
 func comparePartitions(a, b api.FlowPartition) int { return cmp.Compare(a.Partition, b.Partition) }
 
+// totalLag returns the sum of the lags of the partitions.
 func totalLag(partitions []api.FlowPartition) int64 {
 	var total int64
 	for _, partition := range partitions {

@@ -34,6 +34,7 @@ type readings struct {
 	offsets kadm.FetchOffsetsResponses
 }
 
+// measure reads the current state from PostgreSQL and Kafka, and builds the status. The caller must hold mu.
 func (m *Monitor) measure(ctx context.Context) (*api.PipelineStatus, error) {
 	data := &readings{}
 	if err := m.readProgress(ctx, data); err != nil {
@@ -126,6 +127,7 @@ func (m *Monitor) readGroups(ctx context.Context, data *readings) error {
 	return nil
 }
 
+// reactorGroup returns the ID of a reactor's consumer group.
 func (m *Monitor) reactorGroup(name string) string {
 	return runner.GroupID(m.consumers.Prefix, name, consumeradmin.ReactorVersion)
 }
@@ -148,9 +150,9 @@ func (m *Monitor) aggregateStatus(ctx context.Context, data *readings, aggregate
 	}
 	for i := range stats.LatestUnsuccessful {
 		outcome := &stats.LatestUnsuccessful[i]
-		rejection := api.UnsuccessfulCommandOf(outcome)
-		rejection.Stream = string(outcome.Address().Key()) // The status names a stream by its key in this log.
-		status.LatestUnsuccessful = append(status.LatestUnsuccessful, rejection)
+		unsuccessful := api.UnsuccessfulCommandOf(outcome)
+		unsuccessful.Stream = string(outcome.Address().Key()) // The status names a stream by its key in this log.
+		status.LatestUnsuccessful = append(status.LatestUnsuccessful, unsuccessful)
 	}
 
 	return status
@@ -190,6 +192,7 @@ func (m *Monitor) projectionStatus(
 
 		group := data.groups[runner.GroupID(projection.Runner.Prefix, status.Name, progress.Version)]
 		status.Running = group.hasMembers
+		// The aggregate is empty if the version has no checkpoints yet.
 		if progress.Aggregate == "" {
 			continue
 		}
@@ -265,7 +268,7 @@ func (m *Monitor) reactorStatus(ctx context.Context, data *readings, name string
 	return status
 }
 
-// newInput returns the status of a consumer in the log of one aggregate type.
+// newInput returns the progress of a consumer in one of the logs that it reads.
 func newInput(aggregate string, partitions []api.FlowPartition) api.ConsumerOf {
 	return api.ConsumerOf{Aggregate: aggregate, Lag: totalLag(partitions), Partitions: partitions}
 }

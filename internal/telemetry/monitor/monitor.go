@@ -49,15 +49,17 @@ type Monitor struct {
 	logs         []*aggregates.Type
 	commandGroup string
 
-	// commands measures by aggregate type. visibility measures, by projection, the time until an event can be read.
+	// commands contains the statistics of commands, by aggregate type. visibility contains, by projection, the delays
+	// from recording an event until queries can read it.
 	commands, visibility commandstats.Meter
 	// lastRequest is the time of the last call of Status, in Unix nanoseconds.
 	lastRequest atomic.Int64
-	// samples passes an outcome to Run, which times it.
+	// samples passes outcomes to Run, which measures when their events become visible.
 	samples chan event.Outcome
 
 	// mu guards the fields below. It is held during a measurement, so that other callers wait for the result.
-	mu   sync.Mutex
+	mu sync.Mutex
+	// last is the result of the last successful measurement, or nil.
 	last *api.PipelineStatus
 	// lastErr is the error of the measurement that ended at lastAttempt.
 	lastErr     error

@@ -38,13 +38,14 @@ func (m *Monitor) ObserveOutcome(outcome event.Outcome) {
 	}
 }
 
+// recentlyRequested reports whether Status was called within samplingWindow.
 func (m *Monitor) recentlyRequested() bool {
 	return time.Since(time.Unix(0, m.lastRequest.Load())) < samplingWindow
 }
 
 // Run measures how long it takes until a recorded event is in each read model. It times one event per second, and only
-// while clients request the status. progress contains the projections that can be timed, by name. Run returns nil when
-// ctx ends.
+// while clients request the status. The map progress contains the projections that can be timed, by name. Run returns
+// nil when ctx ends.
 func (m *Monitor) Run(ctx context.Context, progress map[string]api.Progress) error {
 	for {
 		select {
@@ -66,6 +67,8 @@ func (m *Monitor) Run(ctx context.Context, progress map[string]api.Progress) err
 	}
 }
 
+// timeVisibility waits until each projection has applied the events of an outcome, and records the delays. A wait that
+// times out is recorded, too, so that a stalled projection shows a long delay.
 func (m *Monitor) timeVisibility(ctx context.Context, outcome event.Outcome, progress map[string]api.Progress) {
 	ctx, cancel := context.WithTimeout(ctx, maxVisibilityDelay)
 	defer cancel()

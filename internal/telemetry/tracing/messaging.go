@@ -9,7 +9,7 @@ import (
 
 // Send describes the span for a record that is sent to a topic. The attributes follow OpenTelemetry's conventions for
 // messaging.
-func Send(topic string, partition int32, more ...attribute.KeyValue) SpanConfig {
+func Send(topic string, partition int32, extraAttributes ...attribute.KeyValue) SpanConfig {
 	return SpanConfig{
 		Name: "send " + topic,
 		Kind: trace.SpanKindProducer,
@@ -18,23 +18,24 @@ func Send(topic string, partition int32, more ...attribute.KeyValue) SpanConfig 
 			attribute.String("messaging.operation.type", "send"),
 			attribute.String("messaging.destination.name", topic),
 			attribute.Int("messaging.destination.partition.id", int(partition)),
-		}, more...),
+		}, extraAttributes...),
 	}
 }
 
-// Process describes the span for a record that a member of a consumer group processes. at is the start time.
+// Process describes the span for a record that a member of a consumer group processes. startTime is when the processing
+// began.
 func Process(
 	topic string,
 	partition int32,
 	offset int64,
 	group string,
-	at time.Time,
-	more ...attribute.KeyValue,
+	startTime time.Time,
+	extraAttributes ...attribute.KeyValue,
 ) SpanConfig {
 	return SpanConfig{
 		Name: "process " + topic,
 		Kind: trace.SpanKindConsumer,
-		At:   at,
+		At:   startTime,
 		Attributes: append([]attribute.KeyValue{
 			attribute.String("messaging.system", "kafka"),
 			attribute.String("messaging.operation.type", "process"),
@@ -42,6 +43,6 @@ func Process(
 			attribute.Int("messaging.destination.partition.id", int(partition)),
 			attribute.Int64("messaging.kafka.offset", offset),
 			attribute.String("messaging.consumer.group.name", group),
-		}, more...),
+		}, extraAttributes...),
 	}
 }

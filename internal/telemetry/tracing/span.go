@@ -13,7 +13,8 @@ import (
 // Span wraps an optional OpenTelemetry span. The methods of the zero Span do nothing. It is not safe for concurrent
 // use.
 type Span struct {
-	span   trace.Span
+	span trace.Span
+	// parent is the traceparent that Span.Parent returns.
 	parent string
 }
 
@@ -28,9 +29,9 @@ type SpanConfig struct {
 	Attributes []attribute.KeyValue
 }
 
-// Start begins a span as a child of the traceparent parent. If parent is empty or invalid, it begins a new trace,
-// subject to the tracer's sampler. If tracer is nil or the trace is not sampled, Start creates no span, and Span.Parent
-// returns the given parent.
+// Start begins a span as a child of parent, which is a W3C traceparent. If parent is empty or invalid, it begins a new
+// trace, subject to the tracer's sampler. If tracer is nil or the trace is not sampled, Start creates no span, and
+// Span.Parent returns the given parent.
 func Start(tracer trace.Tracer, parent string, cfg SpanConfig) Span {
 	if tracer == nil {
 		return Span{parent: parent}
@@ -113,7 +114,7 @@ func Parse(traceparent string) (trace.SpanContext, bool) {
 	return c, c.IsValid()
 }
 
-// header is a propagation.TextMapCarrier that has only a traceparent.
+// header is a propagation.TextMapCarrier that contains only a traceparent.
 type header string
 
 func (h header) Get(key string) string {
@@ -127,6 +128,7 @@ func (h header) Get(key string) string {
 func (header) Set(string, string) {}
 func (header) Keys() []string     { return []string{"traceparent"} }
 
+// formatTraceparent returns the W3C traceparent of a span, or "" if the span context is invalid.
 func formatTraceparent(c trace.SpanContext) string {
 	if !c.IsValid() {
 		return ""
