@@ -10,18 +10,19 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
-// draft is a partition's next batch, and the information that is needed to advance past it.
+// draft is the batch that a worker will pass to the sink next. It also contains the information that the worker needs
+// to move on once the batch is stored. To "draft" a batch means to fill this struct.
 type draft struct {
 	batch Batch
 	// recordCount is how many records of the queue the batch covers.
 	recordCount int
-	// foreignCount is how many of these records cqrsflow did not write.
+	// foreignCount is how many of these records are foreign, which means that cqrsflow did not write them.
 	foreignCount int
 	// retryCount is how many of the worker's retries the batch covers.
 	retryCount int
 	// newlyBlocked contains the streams that the batch dead-letters, with the offset of their first dead letter.
 	newlyBlocked map[event.StreamKey]int64
-	// removals becomes Batch.RemoveDeadLetters.
+	// removals contains the offsets of the dead letters to remove, by stream. It becomes Batch.RemoveDeadLetters.
 	removals map[event.StreamKey][]int64
 	// hadRejection reports whether the sink has rejected an event of the batch.
 	hadRejection bool
@@ -37,27 +38,28 @@ type attempts struct {
 	notBefore time.Time
 }
 
-// resetDraft drops the last batch, and returns an empty batch at the checkpoint.
+// resetDraft drops the last batch, and returns an empty batch at the checkpoint. The new batch reuses the memory of the
+// last batch.
 func (w *worker) resetDraft() *Batch {
-	b := &w.batch
-	clear(b.Events)
-	clear(b.Outcomes)
-	clear(b.AddDeadLetters)
-	clear(b.Gaps)
+	batch := &w.batch
+	clear(batch.Events)
+	clear(batch.Outcomes)
+	clear(batch.AddDeadLetters)
+	clear(batch.Gaps)
 	clear(w.newlyBlocked)
 	clear(w.removals)
 
 	partition := w.partition
 	partition.TopicID = w.topicID
-	*b = Batch{
+	*batch = Batch{
 		Partition:         partition,
 		From:              w.checkpoint,
 		To:                w.checkpoint,
-		Events:            b.Events[:0],
-		Outcomes:          b.Outcomes[:0],
-		AddDeadLetters:    b.AddDeadLetters[:0],
-		RemoveDeadLetters: b.RemoveDeadLetters[:0],
-		Gaps:              b.Gaps,
+		Events:            batch.Events[:0],
+		Outcomes:          batch.Outcomes[:0],
+		AddDeadLetters:    batch.AddDeadLetters[:0],
+		RemoveDeadLetters: batch.RemoveDeadLetters[:0],
+		Gaps:              batch.Gaps,
 	}
 
 	w.recordCount = 0
@@ -65,30 +67,31 @@ func (w *worker) resetDraft() *Batch {
 	w.retryCount = 0
 	w.hadRejection = false
 	w.haltErr = nil
-	return b
+	return batch
 }
 
-// draftCheckpoint drafts a batch that only moves the checkpoint to the position.
+// draftCheckpoint drafts a batch that only moves the stored checkpoint to w.position, past the skipped records.
 func (w *worker) draftCheckpoint() {
 	b := w.resetDraft()
 	b.To = w.position
 	w.becomeDrafted()
 }
 
-// draftConfirmation drafts a batch that compares the checkpoint and makes it durable.
+// draftConfirmation drafts an empty batch. The sink verifies that the store still contains the worker's checkpoint, and
+// waits until that checkpoint is on disk.
 func (w *worker) draftConfirmation() {
 	w.resetDraft()
 	w.becomeDrafted()
 }
 
-// draftComparison drafts a batch that only compares the checkpoint.
+// draftComparison drafts an empty batch. The sink only verifies that the store still contains the worker's checkpoint.
 func (w *worker) draftComparison() {
 	b := w.resetDraft()
 	b.CompareOnly = true
 	w.becomeDrafted()
 }
 
-// copyRemovalsToBatch sets Batch.RemoveDeadLetters.
+// copyRemovalsToBatch sets Batch.RemoveDeadLetters to the sorted offsets in w.removals.
 func (w *worker) copyRemovalsToBatch() {
 	all := w.batch.RemoveDeadLetters[:0]
 	for _, offsets := range w.removals {
@@ -126,8 +129,8 @@ func (w *worker) handleResult(err error, began time.Time) {
 }
 
 // finishBatch updates the worker after the sink has stored the batch.
-func (w *worker) finishBatch(b *Batch, took time.Duration) {
-	for _, letter := range b.AddDeadLetters {
+func (w *worker) finishBatch(batch *Batch, took time.Duration) {
+	for _, letter := range batch.AddDeadLetters {
 		w.deadLetters.add(letter)
 	}
 
@@ -135,37 +138,37 @@ func (w *worker) finishBatch(b *Batch, took time.Duration) {
 		w.deadLetters.remove(stream, offsets)
 	}
 
-	w.checkpoint = b.To
-	w.onBatchStored(b)
+	w.checkpoint = batch.To
+	w.onBatchStored(batch)
 
 	cfg := &w.runner.cfg
 	progress := Progress{
 		Projection:  cfg.Name,
 		Version:     cfg.Version,
-		Partition:   b.Partition,
-		Events:      len(b.Events),
-		Outcomes:    len(b.Outcomes),
-		DeadLetters: len(b.AddDeadLetters),
+		Partition:   batch.Partition,
+		Events:      len(batch.Events),
+		Outcomes:    len(batch.Outcomes),
+		DeadLetters: len(batch.AddDeadLetters),
 		Took:        took,
-		Checkpoint:  b.To,
+		Checkpoint:  batch.To,
 	}
-	if n := len(b.Events); n > 0 {
-		progress.RecordedTime = b.Events[n-1].RecordedTime
+	if n := len(batch.Events); n > 0 {
+		progress.RecordedTime = batch.Events[n-1].RecordedTime
 	}
 
-	if n := len(b.Outcomes); n > 0 {
-		progress.RecordedTime = b.Outcomes[n-1].RecordedTime
+	if n := len(batch.Outcomes); n > 0 {
+		progress.RecordedTime = batch.Outcomes[n-1].RecordedTime
 	}
 
 	w.recordSuccess()
 
 	w.mu.Lock()
 	status := &w.mu.status
-	status.Checkpoint.TopicID = b.To.TopicID
-	status.Checkpoint.CommandOffset = b.To.CommandOffset
+	status.Checkpoint.TopicID = batch.To.TopicID
+	status.Checkpoint.CommandOffset = batch.To.CommandOffset
 	status.DeadLetteredStreams = w.deadLetters.blockedStreams
 	status.AppliedThrough = w.lastRecorded
-	status.Applied += int64(len(b.Events) + len(b.Outcomes))
+	status.Applied += int64(len(batch.Events) + len(batch.Outcomes))
 	w.mu.Unlock()
 
 	w.advance()
@@ -176,7 +179,8 @@ func (w *worker) finishBatch(b *Batch, took time.Duration) {
 
 // advance moves past the records of a batch that has been applied or has nothing to store.
 func (w *worker) advance() {
-	// A batch of retries ends at the checkpoint, which may be before records that were skipped.
+	// A batch of retries ends at the stored checkpoint. The position may be further ahead, because skipped records do
+	// not move the checkpoint. The position must not move back in that case.
 	if w.batch.To.Next >= w.position.Next {
 		w.position = w.batch.To
 	}
@@ -235,7 +239,8 @@ func (w *worker) recordFailure(err error) time.Duration {
 	return time.Since(w.mu.status.FailingSince)
 }
 
-// logFailure logs the first failure, and then about one failure every thirty seconds.
+// logFailure logs the first failure, and then every third failure. With the default RetryMax, that is about one log
+// line in thirty seconds.
 func (w *worker) logFailure(err error, attempt int, failingFor time.Duration) {
 	const attemptsPerLogLine = 3
 	reminderDue := attempt%attemptsPerLogLine == 0 && failingFor > w.runner.cfg.RetryMax

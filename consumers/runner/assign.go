@@ -43,9 +43,10 @@ const (
 	removeImmediately = false
 )
 
-// onRemoved returns the callback for revoked partitions if graceful is true, and otherwise for lost partitions. Revoked
-// partitions may finish their current batches, and their offsets are committed before other members take over. Lost
-// partitions may already have another owner.
+// onRemoved returns the callback for revoked partitions if graceful is true, and otherwise for lost partitions.
+//
+// A revoked partition may finish its current batch, and its offset is committed before another member takes over. A
+// lost partition stops immediately, because it may already have another owner.
 func (r *Runner) onRemoved(graceful bool) func(context.Context, *kgo.Client, map[string][]int32) {
 	return func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
 		<-r.initialized
@@ -63,7 +64,9 @@ func (r *Runner) ownedWorkers() []*worker {
 	return slices.Collect(maps.Values(r.mu.workers))
 }
 
-// stopWorkers stops workers and waits for them. After it has returned, nothing is committed for their partitions.
+// stopWorkers stops workers and waits for them. After it has returned, nothing is committed for their partitions. If
+// graceful is true, the workers may finish their current batches within Config.RevokeTimeout, and their offsets are
+// committed first.
 func (r *Runner) stopWorkers(workers []*worker, graceful bool) {
 	for _, w := range workers {
 		w.release()
@@ -103,19 +106,21 @@ func (r *Runner) stopWorkers(workers []*worker, graceful bool) {
 	r.assigned.Store(int64(len(r.mu.workers)))
 }
 
-// watchEnds fetches the log's ends, once at the start for Ready, and then regularly for the lag. Partitions that keep
-// up receive the end with their records. While all partitions keep up, the ends are fetched less often, only in case a
-// hanging transaction holds the records back.
+// watchEnds fetches the end offsets of the log: once at the start for Ready, and then regularly to compute the lag.
+//
+// A partition that keeps up with the log receives the end offset together with its records. So while all partitions
+// keep up, watchEnds fetches less often. It must still fetch, because a Kafka transaction that is never finished may
+// hold the records back.
 func (r *Runner) watchEnds(ctx context.Context) {
 	if !r.fetchTargets(ctx) {
 		return
 	}
 
 	const intervalsWhileKeepingUp = 6
-	for n := 1; backoff.Sleep(ctx, r.cfg.EndsInterval) == nil; n++ {
+	for interval := 1; backoff.Sleep(ctx, r.cfg.EndsInterval) == nil; interval++ {
 		workers := r.ownedWorkers()
 		anyBehind := slices.ContainsFunc(workers, func(w *worker) bool { return !w.usesSharedFeed() })
-		if !anyBehind && n%intervalsWhileKeepingUp != 0 {
+		if !anyBehind && interval%intervalsWhileKeepingUp != 0 {
 			continue
 		}
 
@@ -125,8 +130,8 @@ func (r *Runner) watchEnds(ctx context.Context) {
 		}
 
 		for _, w := range workers {
-			if o, ok := ends.Lookup(w.partition.Topic, w.partition.Number); ok {
-				w.observeEnd(o.Offset)
+			if end, ok := ends.Lookup(w.partition.Topic, w.partition.Number); ok {
+				w.observeEnd(end.Offset)
 			}
 		}
 	}
@@ -151,6 +156,7 @@ func (r *Runner) fetchTargets(ctx context.Context) bool {
 	}
 }
 
+// setTargets records the end offsets that the partitions must reach before the runner is ready.
 func (r *Runner) setTargets(ends kadm.ListedOffsets) {
 	targets := map[partitionKey]int64{}
 	for topic, partitions := range ends {

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// balancer returns how the group divides the partitions.
+// balancer returns the strategy by which the consumer group assigns partitions to its members.
 func (c Config) balancer() kgo.GroupBalancer {
 	if c.Ordered {
 		return singleMemberBalancer{kgo.CooperativeStickyBalancer()}
@@ -34,33 +34,34 @@ func (s singleMemberBalancer) MemberBalancer(
 
 // Balance implements kgo.ConsumerBalancerBalance. The member with the most partitions keeps them. A hash of the member
 // ID breaks ties, so that different projections run in different processes.
-func (singleMemberBalancer) Balance(b *kgo.ConsumerBalancer, partitions map[string]int32) kgo.IntoSyncAssignment {
+func (singleMemberBalancer) Balance(group *kgo.ConsumerBalancer, partitions map[string]int32) kgo.IntoSyncAssignment {
 	var chosen *kmsg.JoinGroupResponseMember
 	var topics []string
 	var bestRank uint64
-	b.EachMember(func(m *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
-		h := fnv.New32a()
-		_, _ = h.Write([]byte(m.MemberID)) // it cannot fail
+	group.EachMember(func(member *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
+		hasher := fnv.New32a()
+		_, _ = hasher.Write([]byte(member.MemberID)) // it cannot fail
 
 		// The number of partitions is in the upper half of the rank, and the hash is in the lower half.
-		rank := uint64(h.Sum32())
+		const hashBits = 32
+		rank := uint64(hasher.Sum32())
 		for _, owned := range meta.OwnedPartitions {
-			rank += uint64(len(owned.Partitions)) << 32
+			rank += uint64(len(owned.Partitions)) << hashBits
 		}
 
 		if chosen == nil || rank > bestRank {
-			chosen = m
+			chosen = member
 			topics = meta.Topics
 			bestRank = rank
 		}
 	})
-	plan := b.NewPlan()
+	plan := group.NewPlan()
 	for _, topic := range topics {
 		for n := range partitions[topic] {
 			plan.AddPartition(chosen, topic, n)
 		}
 	}
 
-	plan.AdjustCooperative(b)
+	plan.AdjustCooperative(group)
 	return plan
 }

@@ -15,10 +15,13 @@ import (
 const (
 	// maxReasonBytes is the maximum length of the reason that is stored with a dead letter.
 	maxReasonBytes = 1000
+	// firstAttempt is the value of DeadLetter.Attempts for an event that has failed once.
+	firstAttempt = 1
 	// maxUnstoredOffsets is the number of offsets after which the checkpoint is stored even if there is nothing else to
 	// store.
 	maxUnstoredOffsets = 10_000
-	// foreignLogInterval is the minimum time between two log lines about foreign records of a partition.
+	// foreignLogInterval is the minimum time between two log lines about a partition's foreign records, which are
+	// records that cqrsflow did not write.
 	foreignLogInterval = 10 * time.Second
 )
 
@@ -40,16 +43,16 @@ func (w *worker) draftRecords(records []*kgo.Record) {
 		return
 	}
 
-	b := w.resetDraft()
-	b.To = w.position
+	batch := w.resetDraft()
+	batch.To = w.position
 	w.recordCount = len(records)
 	if w.partition.Source == Outcomes {
-		w.addOutcomes(b, records)
+		w.addOutcomes(batch, records)
 	} else {
-		w.haltErr = w.addEvents(b, records)
+		w.haltErr = w.addEvents(batch, records)
 	}
 
-	if !b.mustBeStored(exact) {
+	if !batch.mustBeStored(exact) {
 		w.advance()
 		return
 	}
@@ -63,7 +66,8 @@ func (b *Batch) mustBeStored(exactCheckpoints bool) bool {
 		return true
 	}
 
-	// Callers wait for the command offset of events, even if the projection does not want these events.
+	// A query that reads its own writes waits until the stored CommandOffset reaches its command. So a new
+	// CommandOffset must be stored even if the projection does not want the command's events.
 	if b.Partition.Source == Events && b.To.CommandOffset != b.From.CommandOffset {
 		return true
 	}
@@ -74,56 +78,58 @@ func (b *Batch) mustBeStored(exactCheckpoints bool) bool {
 
 // addEvents adds records to the batch, as events or dead letters. An error stops the partition after the preceding
 // records have been applied.
-func (w *worker) addEvents(b *Batch, records []*kgo.Record) error {
-	complete := *b // the batch before the current transaction, which is restored if the partition halts
+func (w *worker) addEvents(batch *Batch, records []*kgo.Record) error {
+	// complete is the batch as it was before the current transaction over several streams. If the partition must
+	// stop, the batch is cut back to complete, so that no transaction is applied in part.
+	complete := *batch
 	for _, rec := range records {
 		if rec.Attrs.IsControl() {
-			b.To.Next = rec.Offset + 1
+			batch.To.Next = rec.Offset + 1
 			complete.To.Next = rec.Offset + 1
 			continue
 		}
 
-		b.Events = extend(b.Events)
-		recorded := &b.Events[len(b.Events)-1]
+		batch.Events = extend(batch.Events)
+		recorded := &batch.Events[len(batch.Events)-1]
 		verdict, err := w.reader.parseEnvelope(rec, &recorded.Envelope)
 		if verdict == verdictApply {
-			verdict = w.decodeOrDeadLetter(b, recorded)
+			verdict = w.decodeOrDeadLetter(batch, recorded)
 		}
 
 		inTransaction := verdict != verdictForeign && recorded.Transaction.Type != "" && !recorded.LastOfCommand
 		switch verdict {
 		case verdictHalt:
-			b.Events = b.Events[:len(complete.Events)]
-			b.AddDeadLetters = b.AddDeadLetters[:len(complete.AddDeadLetters)]
-			b.To = complete.To
+			batch.Events = batch.Events[:len(complete.Events)]
+			batch.AddDeadLetters = batch.AddDeadLetters[:len(complete.AddDeadLetters)]
+			batch.To = complete.To
 			return err
 		case verdictForeign:
 			w.reportForeign(err)
 		case verdictSkip, verdictApply, verdictDeadLetter:
 			w.lastRecorded = recorded.RecordedTime
 			if recorded.LastOfCommand {
-				b.To.CommandOffset = recorded.CommandOffset
+				batch.To.CommandOffset = recorded.CommandOffset
 			}
 		}
 
 		if verdict == verdictApply {
-			b.correctTime(recorded, rec)
+			batch.correctTime(recorded, rec)
 		} else {
-			b.Events = b.Events[:len(b.Events)-1]
+			batch.Events = batch.Events[:len(batch.Events)-1]
 		}
 
-		b.To.Next = rec.Offset + 1
+		batch.To.Next = rec.Offset + 1
 		if !inTransaction {
-			complete.Events = b.Events
-			complete.AddDeadLetters = b.AddDeadLetters
-			complete.To = b.To
+			complete.Events = batch.Events
+			complete.AddDeadLetters = batch.AddDeadLetters
+			complete.To = batch.To
 		}
 	}
 
 	return nil
 }
 
-// correctTime records the time by which an event is merged, if that differs from its recorded time.
+// correctTime records an event's merge time (see mergeTime), if the merge time differs from the recorded time.
 func (b *Batch) correctTime(e *event.Recorded, rec *kgo.Record) {
 	at := mergeTime(e.RecordedTime, rec)
 	if at.Equal(e.RecordedTime) {
@@ -139,28 +145,28 @@ func (b *Batch) correctTime(e *event.Recorded, rec *kgo.Record) {
 
 // decodeOrDeadLetter decodes a wanted event, or dead-letters it. It returns verdictApply if the event stays in the
 // batch.
-func (w *worker) decodeOrDeadLetter(b *Batch, e *event.Recorded) verdict {
-	stream := e.Key()
+func (w *worker) decodeOrDeadLetter(batch *Batch, recorded *event.Recorded) verdict {
+	stream := recorded.Key()
 	if firstOffset, blocked := w.newlyBlocked[stream]; blocked {
-		b.addDeadLetter(blockedLetter(stream, e.Offset, firstOffset))
+		batch.addDeadLetter(blockedLetter(stream, recorded.Offset, firstOffset))
 		return verdictDeadLetter
 	}
 
 	if w.deadLetters.isBlocked(stream) {
 		firstOffset := w.deadLetters.lettersOf(stream)[0].Offset
-		b.addDeadLetter(blockedLetter(stream, e.Offset, firstOffset))
+		batch.addDeadLetter(blockedLetter(stream, recorded.Offset, firstOffset))
 		return verdictDeadLetter
 	}
 
-	if err := w.reader.decodeBody(e); err != nil {
-		w.newlyBlocked[stream] = e.Offset
-		b.addDeadLetter(rejectedLetter(stream, e.Offset, err, 1))
+	if err := w.reader.decodeBody(recorded); err != nil {
+		w.newlyBlocked[stream] = recorded.Offset
+		batch.addDeadLetter(rejectedLetter(stream, recorded.Offset, err, firstAttempt))
 		w.log.Error("event cannot be decoded; its stream is dead-lettered",
-			"stream", stream, "offset", e.Offset, "error", err)
+			"stream", stream, "offset", recorded.Offset, "error", err)
 		return verdictDeadLetter
 	}
 
-	w.allowGapIfDropped(b, stream)
+	w.allowGapIfDropped(batch, stream)
 	return verdictApply
 }
 
@@ -181,9 +187,9 @@ func (w *worker) allowGapIfDropped(b *Batch, stream event.StreamKey) {
 }
 
 // addOutcomes adds records to the batch, as outcomes or dead letters.
-func (w *worker) addOutcomes(b *Batch, records []*kgo.Record) {
+func (w *worker) addOutcomes(batch *Batch, records []*kgo.Record) {
 	for _, rec := range records {
-		b.To.Next = rec.Offset + 1
+		batch.To.Next = rec.Offset + 1
 		if rec.Attrs.IsControl() {
 			continue
 		}
@@ -192,12 +198,12 @@ func (w *worker) addOutcomes(b *Batch, records []*kgo.Record) {
 		switch verdict {
 		case verdictApply, verdictSkip:
 			w.lastRecorded = outcome.RecordedTime
-			b.To.CommandOffset = outcome.CommandOffset
+			batch.To.CommandOffset = outcome.CommandOffset
 			if verdict == verdictApply {
-				b.Outcomes = append(b.Outcomes, outcome)
+				batch.Outcomes = append(batch.Outcomes, outcome)
 			}
 		case verdictDeadLetter:
-			b.addDeadLetter(rejectedLetter(record.KeyOf(rec), rec.Offset, err, 1))
+			batch.addDeadLetter(rejectedLetter(record.KeyOf(rec), rec.Offset, err, firstAttempt))
 			w.log.Error("outcome cannot be decoded; it is dead-lettered",
 				"stream", string(rec.Key), "offset", rec.Offset, "error", err)
 		default:
@@ -208,13 +214,13 @@ func (w *worker) addOutcomes(b *Batch, records []*kgo.Record) {
 
 // deadLetter removes the rejected events and the later events of their streams from the batch, and dead-letters them.
 func (w *worker) deadLetter(rejections []*RejectionError) {
-	b := &w.batch
+	batch := &w.batch
 	w.hadRejection = true
 
 	// Outcomes do not depend on each other, so only the rejected outcomes are dead-lettered.
 	if w.partition.Source == Outcomes {
 		for _, rejection := range rejections {
-			w.deadLetterOutcome(b, rejection)
+			w.deadLetterOutcome(batch, rejection)
 		}
 
 		return
@@ -228,50 +234,53 @@ func (w *worker) deadLetter(rejections []*RejectionError) {
 	}
 
 	keepsEvents := map[event.StreamKey]bool{} // streams with events before their first rejection
-	kept := b.Events[:0]
-	for _, e := range b.Events {
-		stream := e.Key()
+	kept := batch.Events[:0]
+	for _, recorded := range batch.Events {
+		stream := recorded.Key()
 		rejection := firstRejection[stream]
 		switch {
 		case rejection == nil:
-			kept = append(kept, e)
-		case e.Offset < rejection.Offset:
+			kept = append(kept, recorded)
+		case recorded.Offset < rejection.Offset:
 			keepsEvents[stream] = true
-			kept = append(kept, e)
-		case e.Offset == rejection.Offset:
-			previous, _ := w.deadLetters.find(stream, e.Offset)
-			b.addDeadLetter(rejectedLetter(stream, e.Offset, rejection.Err, previous.Attempts+1))
+			kept = append(kept, recorded)
+		case recorded.Offset == rejection.Offset:
+			previous, _ := w.deadLetters.find(stream, recorded.Offset)
+			batch.addDeadLetter(rejectedLetter(stream, recorded.Offset, rejection.Err, previous.Attempts+1))
 		default:
-			previous, _ := w.deadLetters.find(stream, e.Offset)
-			letter := blockedLetter(stream, e.Offset, rejection.Offset)
+			previous, _ := w.deadLetters.find(stream, recorded.Offset)
+			letter := blockedLetter(stream, recorded.Offset, rejection.Offset)
 			letter.Attempts = previous.Attempts
-			b.addDeadLetter(letter)
+			batch.addDeadLetter(letter)
 		}
 	}
 
-	clear(b.Events[len(kept):])
-	b.Events = kept
+	clear(batch.Events[len(kept):])
+	batch.Events = kept
 
 	for stream, rejection := range firstRejection {
 		w.newlyBlocked[stream] = rejection.Offset
+		// The batch was going to remove some dead letters of this stream. Cancel the removals that the rejection has
+		// made wrong.
 		w.removals[stream] = slices.DeleteFunc(w.removals[stream], func(offset int64) bool {
 			if _, isRetried := w.deadLetters.find(stream, offset); isRetried {
 				return offset >= rejection.Offset // these events stay dead-lettered
 			}
 
-			return !keepsEvents[stream] // the event was dropped, and no event has crossed its gap yet
+			return !keepsEvents[stream] // a dropped event's entry stays until a later event is applied
 		})
 		if !keepsEvents[stream] {
-			delete(b.Gaps, stream)
+			delete(batch.Gaps, stream)
 		}
 
 		w.log.Error("event was rejected; its stream is dead-lettered",
 			"stream", stream, "offset", rejection.Offset, "error", rejection.Err)
 	}
 
-	w.clearRetryMarks(b)
+	w.clearRetryMarks(batch)
 }
 
+// deadLetterOutcome removes a rejected outcome from the batch, and dead-letters it.
 func (w *worker) deadLetterOutcome(b *Batch, rejection *RejectionError) {
 	stream := rejection.Stream
 	offset := rejection.Offset
@@ -283,12 +292,12 @@ func (w *worker) deadLetterOutcome(b *Batch, rejection *RejectionError) {
 	w.log.Error("outcome was rejected; it is dead-lettered", "stream", stream, "offset", offset, "error", rejection.Err)
 }
 
-// clearRetryMarks removes the operator's marks from the streams that the batch dead-letters again, so that a stream is
-// retried once for each mark, and not forever.
-func (w *worker) clearRetryMarks(b *Batch) {
-	inBatch := make(map[int64]bool, len(b.AddDeadLetters))
-	for i := range b.AddDeadLetters {
-		letter := &b.AddDeadLetters[i]
+// clearRetryMarks clears DeadLetter.Retry for the streams that the batch dead-letters again. A stream is thus retried
+// once for each request of an operator, and not forever.
+func (w *worker) clearRetryMarks(batch *Batch) {
+	inBatch := make(map[int64]bool, len(batch.AddDeadLetters))
+	for i := range batch.AddDeadLetters {
+		letter := &batch.AddDeadLetters[i]
 		inBatch[letter.Offset] = true
 		if _, blocked := w.newlyBlocked[letter.Stream]; blocked {
 			letter.Retry = false
@@ -299,12 +308,12 @@ func (w *worker) clearRetryMarks(b *Batch) {
 		for _, letter := range w.deadLetters.lettersOf(stream) {
 			if letter.Retry && letter.Offset >= firstOffset && !inBatch[letter.Offset] {
 				letter.Retry = false
-				b.addDeadLetter(letter)
+				batch.addDeadLetter(letter)
 			}
 		}
 	}
 
-	slices.SortFunc(b.AddDeadLetters, compareLetters)
+	slices.SortFunc(batch.AddDeadLetters, compareLetters)
 }
 
 func (b *Batch) addDeadLetter(letter DeadLetter) {

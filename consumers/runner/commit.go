@@ -17,25 +17,29 @@ import (
 // commitTimeout limits one commit to the consumer group.
 const commitTimeout = 3 * time.Second
 
+// unknownEpoch is Kafka's value for an offset whose leader epoch is not known.
+const unknownEpoch = -1
+
 // commits commits the sinks' progress to the consumer group. These offsets are mainly for lag tools, because a runner
 // continues from the sinks' checkpoints. Commits are therefore batched, and failures are only logged.
 type commits struct {
 	client *kgo.Client
 	log    *slog.Logger
 
-	// sending is held during a commit, so that a revocation can wait for one in flight.
+	// sending is held during a commit, so that a revocation can wait until the current commit has ended.
 	sending sync.Mutex
 
 	mu struct {
 		sync.Mutex
+		// dirty contains the offsets that have not been committed yet, by topic and partition number.
 		dirty map[string]map[int32]kgo.EpochOffset
-		// forgotten contains the partitions that were forgotten since the last commit began. That commit may include
-		// them.
+		// forgotten contains the partitions for which forget was called since the last commit began. If that commit
+		// fails, their offsets must not be marked again.
 		forgotten map[partitionKey]bool
 	}
 }
 
-// mark records that a partition has been applied up to next, exclusive.
+// mark records the offset to commit for a partition. All records before the offset next have been applied.
 func (c *commits) mark(p Partition, next int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -46,10 +50,10 @@ func (c *commits) mark(p Partition, next int64) {
 		c.mu.dirty[p.Topic] = map[int32]kgo.EpochOffset{}
 	}
 
-	c.mu.dirty[p.Topic][p.Number] = kgo.EpochOffset{Epoch: -1, Offset: next}
+	c.mu.dirty[p.Topic][p.Number] = kgo.EpochOffset{Epoch: unknownEpoch, Offset: next}
 }
 
-// forget drops the mark of a partition that is no longer owned.
+// forget drops the uncommitted offset of a partition that this member no longer owns.
 func (c *commits) forget(p Partition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -110,8 +114,9 @@ func firstCommitError(resp *kmsg.OffsetCommitResponse) error {
 	return nil
 }
 
-// restore marks the offsets of a failed commit again, unless a newer one is marked or the partition is no longer
-// owned. In the latter case, another member may have committed more by then.
+// restore marks the offsets of a failed commit again, so that the next commit includes them. A newer offset of the same
+// partition takes priority. Partitions that this member no longer owns are left out, because their new owner may have
+// committed a higher offset.
 func (c *commits) restore(dirty map[string]map[int32]kgo.EpochOffset) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -131,6 +136,7 @@ func (c *commits) restore(dirty map[string]map[int32]kgo.EpochOffset) {
 	c.mu.dirty = dirty
 }
 
+// run commits the marked offsets at the given interval until ctx ends.
 func (c *commits) run(ctx context.Context, interval time.Duration) {
 	for backoff.Sleep(ctx, interval) == nil {
 		c.flush(ctx)

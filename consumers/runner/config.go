@@ -25,15 +25,15 @@ type Config struct {
 	Version int
 	// Prefix starts the names of the topics and the group; empty means topology.DefaultPrefix.
 	Prefix string
-	// Client are options of the Kafka client: seed brokers, TLS, SASL, hooks. The runner's own options, such as group,
-	// isolation level and offsets, override them.
+	// Client contains the options of the Kafka client: seed brokers, TLS, SASL, hooks. The runner's own options, such
+	// as group, isolation level and offsets, override them.
 	Client []kgo.Opt
 	// SharedFeed fetches all partitions that keep up with the log, so that a process fetches each record once for all
 	// its runners. If it is nil, the runner creates a feed that it does not share.
 	SharedFeed *Feed
-	// Aggregates are the aggregate types and boundaries to read, by name (see aggregates.Logs).
+	// Aggregates contains the aggregate types and consistency boundaries to read, by name (see aggregates.Logs).
 	Aggregates map[string]*aggregates.Type
-	// Wants are the event types to apply, by aggregate. If an aggregate has no entries, all its types are applied.
+	// Wants contains the event types to apply, by aggregate. If an aggregate has no entries, all its types are applied.
 	Wants map[string][]string
 	// Filter, if set, selects among the wanted events by their metadata. Events for which it returns false are not
 	// decoded, and only move the checkpoint.
@@ -51,14 +51,16 @@ type Config struct {
 	// Once is for sinks that must not get events again, even if their checkpoints are lost. A partition without a
 	// checkpoint then continues at the offset that the consumer group has committed.
 	Once bool
-	// FromEnd applies with Once to a partition that has neither a checkpoint nor a committed offset, and so has never
-	// been processed. The partition then starts at the log's end instead of its start.
+	// FromEnd has an effect only together with Once. If it is set, a partition that has never been processed starts at
+	// the log's end instead of its start. Such a partition has neither a checkpoint nor a committed offset.
 	FromEnd bool
 
-	// BatchRecords (default 5,000) limits a partition's batch, which also takes at most 8 MiB of memory.
+	// BatchRecords (default 5,000) is the maximum number of records in a partition's batch. A batch is also limited to
+	// 8 MiB of memory.
 	BatchRecords int
-	// QueueBytes (default 8 MiB) is how far a partition may read ahead of its sink before it is paused. All runners of
-	// a process share 64 MiB equally, and a queue is also limited to half of its runner's share.
+	// QueueBytes (default 8 MiB) is how far a partition may read ahead of its sink before it is paused. The actual
+	// limit may be lower: the runners of a process share 64 MiB equally, and one partition may use at most half of its
+	// runner's share.
 	QueueBytes int
 	// RetryMin (default 100 ms) and RetryMax (default 10 s) limit the pause before a failed batch is retried.
 	RetryMin, RetryMax time.Duration
@@ -97,7 +99,8 @@ type Progress struct {
 	Took time.Duration
 	// RecordedTime is the recorded time of the last event or outcome, or zero if there is none.
 	RecordedTime time.Time
-	Checkpoint   Checkpoint
+	// Checkpoint is the partition's checkpoint after the batch.
+	Checkpoint Checkpoint
 }
 
 func (c Config) withDefaults() Config {
@@ -127,8 +130,10 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
+// projectionName matches the valid values of Config.Name.
 var projectionName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,40}$`)
 
+// validate returns an error that wraps event.ErrConfig for the first invalid field.
 func (c Config) validate() error {
 	invalid := func(field string, value any, requirement string) error {
 		return fmt.Errorf("%w: projection %q: %s is %v; it must be %s",
@@ -157,26 +162,26 @@ func (c Config) validate() error {
 		return invalid("RebalanceTimeout", c.RebalanceTimeout, "longer than RevokeTimeout, "+c.RevokeTimeout.String())
 	}
 
-	for _, s := range c.Sources {
-		if s != Events && s != Outcomes {
-			return invalid("Sources", s, "events or outcomes")
+	for _, source := range c.Sources {
+		if source != Events && source != Outcomes {
+			return invalid("Sources", source, "events or outcomes")
 		}
 	}
 
-	for name, t := range c.Aggregates {
-		if t == nil || t.Name != name {
+	for name, aggregate := range c.Aggregates {
+		if aggregate == nil || aggregate.Name != name {
 			return invalid("Aggregates", name, "the registration of that name")
 		}
 	}
 
 	for name, types := range c.Wants {
-		t, ok := c.Aggregates[name]
+		aggregate, ok := c.Aggregates[name]
 		if !ok {
 			return invalid("Wants", name, "one of its Aggregates")
 		}
 
 		for _, typ := range types {
-			if !slices.Contains(t.Events, typ) {
+			if !slices.Contains(aggregate.Events, typ) {
 				return invalid("Wants", typ, "an event type that "+name+" registers")
 			}
 		}

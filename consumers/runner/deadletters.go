@@ -16,8 +16,10 @@ type deadLetterIndex struct {
 
 // streamLetters contains the dead letters of one stream.
 type streamLetters struct {
-	letters []DeadLetter // not dropped
-	dropped []int64      // offsets
+	// letters contains the dead letters that block the stream, in offset order.
+	letters []DeadLetter
+	// dropped contains the offsets of the events that an operator has dropped.
+	dropped []int64
 }
 
 // load replaces the contents of the index.
@@ -115,8 +117,8 @@ func (d *deadLetterIndex) droppedOffsets(stream event.StreamKey) []int64 {
 	return nil
 }
 
-// due returns up to limit dead letters of the streams to retry. They are in offset order, so the result contains the
-// first dead letters of each stream.
+// due returns up to limit dead letters of the streams that must be retried. The result is in offset order, so the limit
+// cuts off only the later dead letters of a stream.
 func (d *deadLetterIndex) due(limit int) []DeadLetter {
 	var due []DeadLetter
 	for _, entry := range d.byStream {
@@ -145,6 +147,7 @@ func (s *streamLetters) isDue() bool {
 	return s.letters[0].Attempts == 0 || slices.ContainsFunc(s.letters, isMarked)
 }
 
+// compareLetters orders dead letters by offset.
 func compareLetters(a, b DeadLetter) int { return cmp.Compare(a.Offset, b.Offset) }
 
 // searchOffset is slices.BinarySearch for dead letters in offset order.

@@ -3,6 +3,15 @@
 //
 // The package is part of the engine of cqrsflow. Applications do not import it, and its API is not supported.
 //
+// # Terms
+//
+//   - A feed is a Kafka client that fetches records for the workers.
+//   - A worker owns one partition, with its queue of records and its checkpoint.
+//   - A lane is the goroutine that passes the batches of one or more workers to the sink.
+//   - To draft a batch means to assemble it from queued records or from dead letters.
+//   - Housekeeping means batches without events, which only store, compare or confirm a checkpoint.
+//   - A session is fenced if the stored checkpoint is not the expected one, usually because of another owner.
+//
 // # Data flow
 //
 //	Kafka → feed (feed.go) → a queue per partition (queue.go) → a lane plans an iteration (lane.go, merge.go)

@@ -24,12 +24,12 @@ func (c Config) Ends(ctx context.Context, adm *kadm.Client) ([]End, error) {
 	var out []End
 	for name := range c.Aggregates {
 		for _, source := range c.Sources {
-			p := Partition{Aggregate: name, Source: source, Topic: topology.TopicsOf(c.Prefix, name).Events}
+			partition := Partition{Aggregate: name, Source: source, Topic: topology.TopicsOf(c.Prefix, name).Events}
 			if source == Outcomes {
-				p.Topic = topology.TopicsOf(c.Prefix, name).Outcomes
+				partition.Topic = topology.TopicsOf(c.Prefix, name).Outcomes
 			}
 
-			ends, err := endsOf(ctx, adm, p)
+			ends, err := endsOf(ctx, adm, partition)
 			if err != nil {
 				return nil, err
 			}
@@ -41,31 +41,32 @@ func (c Config) Ends(ctx context.Context, adm *kadm.Client) ([]End, error) {
 	return out, nil
 }
 
-func endsOf(ctx context.Context, adm *kadm.Client, p Partition) ([]End, error) {
-	starts, err := adm.ListStartOffsets(ctx, p.Topic)
+// endsOf returns an End for each partition of the given partition's topic. partition.Number is ignored.
+func endsOf(ctx context.Context, adm *kadm.Client, partition Partition) ([]End, error) {
+	starts, err := adm.ListStartOffsets(ctx, partition.Topic)
 	if err != nil {
-		return nil, unavailable("get the start offsets of "+p.Topic, err)
+		return nil, unavailable("get the start offsets of "+partition.Topic, err)
 	}
 
 	if err := starts.Error(); err != nil {
-		return nil, unavailable("get the start offsets of "+p.Topic, err)
+		return nil, unavailable("get the start offsets of "+partition.Topic, err)
 	}
 
-	ends, err := kafka{adm}.ends(ctx, readCommitted, p.Topic)
+	ends, err := kafka{adm}.ends(ctx, readCommitted, partition.Topic)
 	if err != nil {
 		return nil, err
 	}
 
 	var out []End
-	for number, end := range ends[p.Topic] {
-		start, ok := starts.Lookup(p.Topic, number)
+	for number, end := range ends[partition.Topic] {
+		start, ok := starts.Lookup(partition.Topic, number)
 		if !ok {
 			return nil, fmt.Errorf("%w: Kafka returned no start offset for %s/%d",
-				event.ErrUnavailable, p.Topic, number)
+				event.ErrUnavailable, partition.Topic, number)
 		}
 
-		p.Number = number
-		out = append(out, End{Partition: p, Start: start.Offset, End: end.Offset})
+		partition.Number = number
+		out = append(out, End{Partition: partition, Start: start.Offset, End: end.Offset})
 	}
 
 	return out, nil

@@ -20,9 +20,11 @@ import (
 // Feed fetches partitions with one Kafka client, and passes each record to every worker that has subscribed to its
 // partition. It has a client and a goroutine only while it has subscriptions. It is safe for concurrent use.
 type Feed struct {
+	// connection contains the application's options for the Kafka client, and options contains the feed's additions.
 	connection, options []kgo.Opt
 	log                 *slog.Logger
-	shared              bool
+	// shared is true for a feed from NewFeed, and false for the private feed of a runner.
+	shared bool
 	// awaitMemory waits until there is memory for more records. It returns the maximum number of records to poll, or 0
 	// for no limit.
 	awaitMemory func(context.Context) int
@@ -43,18 +45,21 @@ type Feed struct {
 func NewFeed(connection []kgo.Opt, log *slog.Logger) *Feed {
 	noLimit := func(context.Context) int { return 0 }
 
-	// Fetches may wait long, because this feed never resumes a partition: a partition that cannot keep up leaves the
-	// feed. Only a partition that has moved to another broker waits for the fetch in flight.
+	// A resumed partition must wait until the current fetch returns. This feed never pauses or resumes a partition,
+	// because a partition that cannot keep up leaves the feed. So its fetches may wait long. That only delays a
+	// partition that has moved to another broker.
 	f := newFeed(connection, log, noLimit, kgo.FetchMaxWait(time.Second))
 	f.shared = true
 	return f
 }
 
+// newFeed returns a feed that is not shared. options are added to the options of its Kafka client.
 func newFeed(connection []kgo.Opt, log *slog.Logger, awaitMemory func(context.Context) int, options ...kgo.Opt) *Feed {
 	options = append(options,
 		// Reading starts at the sinks' checkpoints. Any other offset is an error.
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
-		// With the markers of transactions, a checkpoint can pass them, and the lag becomes 0.
+		// The commit markers of Kafka transactions occupy offsets. They must be delivered, so that a checkpoint can
+		// move past them and the lag becomes 0.
 		kgo.KeepControlRecords(),
 	)
 
@@ -68,7 +73,7 @@ func newFeed(connection []kgo.Opt, log *slog.Logger, awaitMemory func(context.Co
 type subscription struct {
 	feed   *Feed
 	worker *worker
-	// next is after the last record that was delivered. It belongs to the feed's goroutine.
+	// next is the offset after the last delivered record. Only the feed's goroutine uses it.
 	next kgo.EpochOffset
 }
 
@@ -89,6 +94,7 @@ func (s *subscription) start(paused bool) {
 	}
 }
 
+// cancel removes the subscription from its feed.
 func (s *subscription) cancel() {
 	s.feed.mu.Lock()
 	defer s.feed.mu.Unlock()
@@ -96,6 +102,8 @@ func (s *subscription) cancel() {
 	s.feed.notifyChangeLocked()
 }
 
+// notifyChangeLocked interrupts the current poll, so that the goroutine reads the subscriptions again. f.mu must be
+// held.
 func (f *Feed) notifyChangeLocked() {
 	f.mu.changed = true
 	if f.mu.wake != nil {
@@ -123,15 +131,19 @@ func (f *Feed) awaitClose() {
 
 // cursor is a partition that the client reads, starting at the offset next.
 type cursor struct {
-	next    int64
+	next int64
+	// readers are the subscriptions to the partition.
 	readers []*subscription
-	paused  bool
+	// paused is true if all readers are paused.
+	paused bool
 }
 
 // fetcher is the state of a feed's goroutine.
 type fetcher struct {
 	*Feed
-	client  *kafkaclient.Reader
+	// client is nil while the feed is not connected.
+	client *kafkaclient.Reader
+	// started is when the client was created.
 	started time.Time
 	cursors map[partitionKey]*cursor
 }
@@ -193,13 +205,14 @@ func cursorsOf(isPaused map[*subscription]bool) map[partitionKey]*cursor {
 	return cursors
 }
 
-// adjust makes the client read the wanted cursors, and reports whether there is a client. To add a partition, or to go
-// back in a partition, it replaces the client. That is rare, and unlike a seek it leaves no fetch in flight and no ID
-// of a former topic.
+// adjust makes the client read the wanted cursors, and reports whether there is a client to poll.
+//
+// To add a partition, or to go back in a partition, adjust replaces the client. That is rarely needed, and it is safer
+// than a seek: a new client has no fetch in flight, and has not cached the ID of a topic that was deleted.
 func (f *fetcher) adjust(wanted map[partitionKey]*cursor) bool {
 	canKeepClient := len(wanted) > 0
-	for k, c := range wanted {
-		canKeepClient = canKeepClient && f.cursors[k] != nil && f.cursors[k].next <= c.next
+	for key, target := range wanted {
+		canKeepClient = canKeepClient && f.cursors[key] != nil && f.cursors[key].next <= target.next
 	}
 
 	if !canKeepClient && f.client != nil {
@@ -219,16 +232,16 @@ func (f *fetcher) adjust(wanted map[partitionKey]*cursor) bool {
 
 	pause := map[string][]int32{}
 	resume := map[string][]int32{}
-	for k, old := range f.cursors {
-		c := wanted[k]
-		if c != nil {
-			c.next = old.next
+	for key, current := range f.cursors {
+		target := wanted[key]
+		if target != nil {
+			target.next = current.next
 		}
 
-		if c == nil || c.paused {
-			pause[k.topic] = append(pause[k.topic], k.number)
-		} else if old.paused {
-			resume[k.topic] = append(resume[k.topic], k.number)
+		if target == nil || target.paused {
+			pause[key.topic] = append(pause[key.topic], key.number)
+		} else if current.paused {
+			resume[key.topic] = append(resume[key.topic], key.number)
 		}
 	}
 
@@ -241,20 +254,20 @@ func (f *fetcher) adjust(wanted map[partitionKey]*cursor) bool {
 // connect creates the client, and reports whether that succeeded.
 func (f *fetcher) connect(wanted map[partitionKey]*cursor) bool {
 	from := map[string]map[int32]kgo.Offset{}
-	for k, c := range wanted {
-		if from[k.topic] == nil {
-			from[k.topic] = map[int32]kgo.Offset{}
+	for key, target := range wanted {
+		if from[key.topic] == nil {
+			from[key.topic] = map[int32]kgo.Offset{}
 		}
 
 		// With the leader epoch of the last record, the client detects if the log has lost that record during a pause
-		// (KIP-320). A shared feed omits the epoch, because the partitions that are checked would wait for the first
-		// fetch of the other partitions, which are the quiet ones.
-		epoch := int32(-1)
+		// (KIP-320). A shared feed omits the epoch. The check would make a partition miss the client's first fetch, and
+		// that fetch waits long if the other partitions have no new records.
+		epoch := int32(unknownEpoch)
 		if !f.shared {
-			epoch = c.readers[0].next.Epoch
+			epoch = target.readers[0].next.Epoch
 		}
 
-		from[k.topic][k.number] = kgo.NewOffset().At(c.next).WithEpoch(epoch)
+		from[key.topic][key.number] = kgo.NewOffset().At(target.next).WithEpoch(epoch)
 	}
 
 	options := append(slices.Clip(f.options), kgo.ConsumePartitions(from))

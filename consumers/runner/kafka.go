@@ -12,6 +12,7 @@ import (
 // kafka queries the brokers for topics and offsets.
 type kafka struct{ adm *kadm.Client }
 
+// unavailable returns the error for a failed request to Kafka. It wraps event.ErrUnavailable.
 func unavailable(operation string, err error) error {
 	return fmt.Errorf("%w: %s: %w", event.ErrUnavailable, operation, err)
 }
@@ -36,8 +37,8 @@ const (
 	readUncommitted = false
 )
 
-// ends returns the offsets after the last record of all partitions of the topics. If committed is true, that is the
-// last record visible to a reader of committed records.
+// ends returns the offset after the last record, for all partitions of the topics. If committed is true, each partition
+// ends before its first open Kafka transaction (the last stable offset).
 func (k kafka) ends(ctx context.Context, committed bool, topics ...string) (kadm.ListedOffsets, error) {
 	list := k.adm.ListEndOffsets
 	if committed {
@@ -58,20 +59,21 @@ func (k kafka) ends(ctx context.Context, committed bool, topics ...string) (kadm
 }
 
 // committed returns the offset that a group has committed for a partition, or -1 if there is none.
-func (k kafka) committed(ctx context.Context, group string, p Partition) (int64, error) {
-	all, err := k.adm.FetchOffsets(ctx, group)
+func (k kafka) committed(ctx context.Context, group string, partition Partition) (int64, error) {
+	offsets, err := k.adm.FetchOffsets(ctx, group)
 	if err != nil {
 		return 0, unavailable("get the offsets of the consumer group "+group, err)
 	}
 
-	o, ok := all.Lookup(p.Topic, p.Number)
+	offset, ok := offsets.Lookup(partition.Topic, partition.Number)
 	switch {
 	case !ok:
 		return -1, nil
-	case o.Err != nil:
-		operation := fmt.Sprintf("get the offset of %s/%d in the consumer group %s", p.Topic, p.Number, group)
-		return 0, unavailable(operation, o.Err)
+	case offset.Err != nil:
+		operation := fmt.Sprintf("get the offset of %s/%d in the consumer group %s",
+			partition.Topic, partition.Number, group)
+		return 0, unavailable(operation, offset.Err)
 	}
 
-	return o.At, nil
+	return offset.At, nil
 }

@@ -10,9 +10,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// lane applies the batches of a set of partitions. Each iteration takes the records that all of them have queued. A
-// JointSink has one lane for all its partitions, and any other sink has one lane for each partition. A lane has a
+// lane applies the batches of a set of partitions. Each iteration takes the records that these partitions have queued.
+// A JointSink has one lane for all its partitions, and any other sink has one lane for each partition. A lane has a
 // goroutine while it has partitions.
+//
+// A worker lends its partition to the lane. The lane "returns" the partition to the worker's goroutine when the
+// partition is revoked or its session fails.
 type lane struct {
 	runner *Runner
 	// wake signals that a partition has records or must be returned. Its capacity is 1.
@@ -22,7 +25,8 @@ type lane struct {
 	lastApplied   time.Time // when the last attempt to apply batches ended
 	lastFlushed   time.Time // when the checkpoints of outcomes were last added to an iteration
 	lastConfirmed time.Time // when the last confirmation began
-	watermark     watermark
+	// watermark is used only if the runner is ordered. See merge.go.
+	watermark watermark
 	// ctx ends when a partition must be returned immediately, which abandons the iteration.
 	ctx context.Context
 
@@ -57,12 +61,13 @@ type iteration struct {
 }
 
 const (
-	// quietPeriod is how long a lane must have been idle before it confirms its transactions.
+	// quietPeriod is how long a lane must have been idle before it confirms that its checkpoints are on disk. See
+	// addHousekeeping.
 	quietPeriod = time.Second
 	// maxConfirmDelay is how long a busy lane may postpone the confirmation.
 	maxConfirmDelay = 10 * time.Second
-	// minParallelEvents is the number of events from which each partition is applied in a separate, parallel
-	// transaction.
+	// minParallelEvents is the size of a large iteration. With at least this many events, the partitions are applied in
+	// parallel, each in a separate transaction.
 	minParallelEvents = 2000
 )
 
@@ -122,6 +127,7 @@ func (l *lane) run() {
 	}
 }
 
+// stepPlanning drafts the next batches, and stores the plan in the iteration.
 func (l *lane) stepPlanning(it *iteration) laneState {
 	it.workers = l.returnLeavingWorkers(it.workers[:0])
 	if len(it.workers) == 0 {
@@ -139,6 +145,7 @@ func (l *lane) stepPlanning(it *iteration) laneState {
 	}
 }
 
+// stepApplying passes the drafted batches to the sink.
 func (l *lane) stepApplying(it *iteration) laneState {
 	if l.runner.cfg.Ordered {
 		l.applyInOrder(it.drafted, it.workers)
@@ -150,6 +157,7 @@ func (l *lane) stepApplying(it *iteration) laneState {
 	return lanePlanning
 }
 
+// stepWaiting waits for a signal, or until the planned time has passed.
 func (l *lane) stepWaiting(it *iteration) laneState {
 	select {
 	case <-l.wake:
@@ -159,8 +167,9 @@ func (l *lane) stepWaiting(it *iteration) laneState {
 	return lanePlanning
 }
 
-// returnLeavingWorkers returns the partitions that must leave to their goroutines, and appends the remaining workers to
-// buffer. If none remains, the goroutine must end without touching the lane again, because add may start another.
+// returnLeavingWorkers gives the partitions that must leave the lane back to their workers' goroutines. It appends the
+// remaining workers to buffer. If no worker remains, the lane's goroutine must end without using the lane again,
+// because add may already start a new goroutine.
 func (l *lane) returnLeavingWorkers(buffer []*worker) []*worker {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -216,7 +225,7 @@ func (l *lane) plan(workers []*worker, now time.Time) (drafted []*worker, wait t
 		drafted = append(drafted, w)
 	}
 
-	if ordered && len(drafted) > 0 { // dead letters are older than all other events
+	if ordered && len(drafted) > 0 { // retries go first, because they are older than all queued events
 		return l.addHousekeeping(drafted, available, now), 0
 	}
 
@@ -255,14 +264,15 @@ func (l *lane) windows(workers []*worker) []window {
 // addHousekeeping drafts overdue checkpoint writes and durability checks for the workers without a batch, and appends
 // these workers to drafted.
 //
-// A checkpoint write is needed after outcomes that left nothing to store. A confirmation is a batch that only compares
-// the checkpoint and waits for the disk. If the store has crashed and undone transactions, the confirmation fails with
-// event.ErrFenced, and the partition is opened again. Without confirmations, only the next event would reveal the
-// crash, and there may be no next event.
+// A checkpoint write is needed after outcomes were skipped, because skipping does not store the checkpoint. A
+// confirmation is a batch that only compares the checkpoint and waits for the disk. If the store has crashed and undone
+// transactions, the confirmation fails with event.ErrFenced, and the partition is opened again. Without confirmations,
+// only the next event would reveal the crash, and there may be no next event.
 //
 // An ordered lane cannot wait for a confirmation, because the next event may depend on an event that was undone in
-// another partition. Each of its iterations therefore also compares the checkpoint of a witness, which is a partition
-// of the previous iteration. A crash undoes the latest transactions, so one witness is enough.
+// another partition. Each of its iterations therefore also compares the checkpoint of a witness, which is one of the
+// partitions whose checkpoints the previous iteration has moved. A crash always undoes the latest transactions first.
+// So if the witness's checkpoint is intact, all earlier checkpoints are intact, too.
 func (l *lane) addHousekeeping(drafted, withoutBatch []*worker, now time.Time) []*worker {
 	isBusy := len(drafted) > 0
 	isQuiet := !isBusy && now.Sub(l.lastApplied) >= quietPeriod
@@ -339,10 +349,12 @@ func (l *lane) applySeparately(drafted []*worker) {
 	wg.Wait()
 }
 
-// applyInOrder stores either all batches of an iteration or none of them.
+// applyInOrder stores either all batches of an iteration or none of them. all contains every worker of the lane,
+// including those without a batch.
 func (l *lane) applyInOrder(drafted, all []*worker) {
 	began := time.Now()
 	err := l.submit(drafted)
+	// The first partition whose checkpoint moves becomes the next witness. See addHousekeeping.
 	firstMoved := slices.IndexFunc(drafted, func(w *worker) bool { return w.batch.From != w.batch.To })
 	for _, w := range drafted {
 		w.handleResult(err, began)

@@ -22,14 +22,16 @@ func (r *Runner) dataLossError(p Partition, reason string) error {
 		errLost, p, reason, p.Topic, p.Number)
 }
 
-// outdatedRowsError returns the error for a partition whose rows are from an earlier generation of the log.
+// outdatedRowsError returns the error for a partition whose rows were written before the log was recovered from a loss.
+// generation is the time of the recovery, in Unix milliseconds.
 func (r *Runner) outdatedRowsError(p Partition, generation int64) error {
 	return fmt.Errorf("%w of %s: it was recovered at %s, but the rows are older; "+
 		"to rebuild them, run `cqrsflow projection rebuild %s`; until then, queries return the old rows",
 		errLost, p, time.UnixMilli(generation).UTC().Format(time.RFC3339), r.cfg.Name)
 }
 
-// rewindError is the error for a record with a lower offset than the previous record.
+// rewindError is the error for a record with a lower offset than the previous record. The field after contains the
+// offset of the previous record.
 type rewindError struct{ offset, after int64 }
 
 func (e rewindError) Error() string {

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// maxQueuedBytes is how many bytes the runners of this process may hold together. Each runner has the same share. A
-	// runner that exceeds its share does not poll, so a failing store does not take the memory of the other runners.
+	// maxQueuedBytes is how many bytes the runners of this process may hold together. Each runner gets an equal share.
+	// A runner that exceeds its share does not poll, so a failing store does not take the memory of the other runners.
 	maxQueuedBytes = 64 << 20
 	// minOrderedQueueBytes is the least memory that each partition of an ordered runner gets.
 	minOrderedQueueBytes = 256 << 10
@@ -27,8 +27,9 @@ func recordSize(rec *kgo.Record) int { return len(rec.Value) + len(rec.Key) + re
 // memoryShare returns how many bytes a runner may hold.
 func memoryShare() int { return maxQueuedBytes / int(max(runnerCount.Load(), 1)) }
 
-// queueLimit returns how many bytes a partition may queue. It leaves part of the runner's share to other partitions.
-// The partitions of an ordered runner all need their queues at the same time.
+// queueLimit returns how many bytes a partition may queue. Normally that is half of the runner's share, so that memory
+// remains for other partitions. An ordered runner divides its share equally, because it needs records of all partitions
+// at the same time.
 func (r *Runner) queueLimit() int {
 	if r.cfg.Ordered {
 		partitions := int(max(r.assigned.Load(), 2))
@@ -39,7 +40,8 @@ func (r *Runner) queueLimit() int {
 	return min(r.cfg.QueueBytes, memoryShare()/2)
 }
 
-// setQueuedBytesLocked sets the size of the queue, including the batch that is being applied.
+// setQueuedBytesLocked sets the size of the queue, including the batch that is being applied. It also wakes
+// awaitMemory. w.mu must be held.
 func (w *worker) setQueuedBytesLocked(size int) {
 	w.runner.queued.Add(int64(size - w.mu.bytes))
 	w.mu.bytes = size

@@ -17,14 +17,14 @@ import (
 // watermark lets an ordered lane decide whether a record that has not arrived yet may precede a queued event.
 //
 // An event may be applied once it is certain that no other partition contains an earlier event. Times do not decrease
-// within a partition, so a later event in a partition's queue proves this. A quiet partition has no such event, so the
-// lane requests the end offsets of the partitions from the brokers. Every record that was acknowledged before one of
-// the queued events was recorded lies before these ends. A partition that has been read up to its end therefore
-// contains nothing more that must precede the queued events. This is the watermark of stream processing, derived from
-// offsets instead of a timeout.
+// within a partition, so a later event in a partition's queue proves that no earlier event will come from that
+// partition. A partition without new records offers no such proof, so the lane requests the end offsets of the
+// partitions from the brokers. Every record that was acknowledged before one of the queued events was recorded lies
+// before these ends. A partition that has been read up to its end therefore contains nothing more that must precede the
+// queued events. This is the watermark of stream processing, derived from offsets instead of a timeout.
 type watermark struct {
-	// ends are Kafka's high watermarks. They include open transactions, because a caller may get its response before
-	// the last of the transaction's markers is written.
+	// ends contains Kafka's high watermarks, which include open transactions. That is necessary because a caller may
+	// get its response before all commit markers of its transaction are written, and may then cause the next event.
 	ends kadm.ListedOffsets
 	// newestQueued is the time of the newest event that was queued when the ends were requested.
 	newestQueued time.Time
@@ -43,8 +43,8 @@ func (l *lane) limitToWatermark(workers []*worker, windows []window) {
 	haltTime := endOfTime                     // a partition will halt here, so no later event may be applied
 	for i, w := range workers {
 		for _, rec := range windows[i].records {
-			at, verdict := w.reader.peek(rec)
-			newest[i] = later(newest[i], at)
+			eventTime, verdict := w.reader.peek(rec)
+			newest[i] = later(newest[i], eventTime)
 			if verdict == verdictHalt {
 				haltTime = earlier(haltTime, newest[i])
 			}
@@ -71,23 +71,23 @@ func (l *lane) limitToWatermark(workers []*worker, windows []window) {
 		}
 	}
 
-	mustWait := func(rec *kgo.Record, at time.Time) bool {
+	mustWait := func(rec *kgo.Record, eventTime time.Time) bool {
 		switch {
-		case !hasAllPartitions, at.After(haltTime):
+		case !hasAllPartitions, eventTime.After(haltTime):
 			return true
-		case !at.After(queuedThrough):
+		case !eventTime.After(queuedThrough):
 			return false
 		default:
-			return at.After(readThrough) || !l.watermark.covers(rec, at)
+			return eventTime.After(readThrough) || !l.watermark.covers(rec, eventTime)
 		}
 	}
 
 	for i, w := range workers {
 		inTransaction := false // once an event of a transaction may be applied, its other events follow
 		for n, rec := range windows[i].records {
-			at, verdict := w.reader.peek(rec)
+			eventTime, verdict := w.reader.peek(rec)
 			isWanted := verdict != verdictSkip
-			if isWanted && !inTransaction && mustWait(rec, at) {
+			if isWanted && !inTransaction && mustWait(rec, eventTime) {
 				windows[i].records = windows[i].records[:n]
 				break
 			}
@@ -97,24 +97,25 @@ func (l *lane) limitToWatermark(workers []*worker, windows []window) {
 	}
 }
 
-// covers reports whether all records that must precede an event lie before the ends. The time alone is not enough after
-// an event from a clock that is ahead. The offset alone is not enough if one broker responded later than another.
-func (m *watermark) covers(rec *kgo.Record, at time.Time) bool {
+// covers reports whether all records that must precede an event lie before the ends. eventTime is the event's merge
+// time. Both the event's offset and its time are checked. The time alone would mislead if an earlier event came from a
+// clock that is ahead. The offset alone would mislead if one broker reported its ends later than another.
+func (m *watermark) covers(rec *kgo.Record, eventTime time.Time) bool {
 	end, ok := m.ends.Lookup(rec.Topic, rec.Partition)
-	return ok && rec.Offset < end.Offset && !at.After(m.newestQueued)
+	return ok && rec.Offset < end.Offset && !eventTime.After(m.newestQueued)
 }
 
-// needsRefresh reports whether there are queued events, and all of them wait for new ends. Ends that are still useful
-// are kept, because new ends would move away as fast as the lane approaches them.
+// needsRefresh reports whether there are queued events, and none of them can be applied with the current ends. Ends are
+// not refreshed earlier, because in a busy log the lane would never reach the latest ends.
 func (m *watermark) needsRefresh(workers []*worker, windows []window, queuedThrough time.Time) bool {
 	anyWaiting := false
 	for i, w := range workers {
 		for _, rec := range windows[i].records {
-			at, verdict := w.reader.peek(rec)
+			eventTime, verdict := w.reader.peek(rec)
 			if verdict == verdictSkip {
 				continue
 			}
-			if !at.After(queuedThrough) || m.covers(rec, at) {
+			if !eventTime.After(queuedThrough) || m.covers(rec, eventTime) {
 				return false
 			}
 
@@ -157,9 +158,10 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// mergeTime returns the time by which an event is merged. That is its recorded time, unless the broker's clock shows
-// that the recorded time is wrong. In every rebuild, an event from the future would otherwise hold back its partition
-// until all other partitions have been applied.
+// mergeTime returns the time by which an event is ordered among the events of other partitions. That is normally its
+// recorded time. If the recorded time is far ahead of the broker's timestamp, the writer's clock was wrong, and the
+// broker's timestamp is used. Otherwise, in every rebuild, such an event would block its partition until all other
+// partitions have been applied.
 func mergeTime(recorded time.Time, rec *kgo.Record) time.Time {
 	if recorded.Sub(rec.Timestamp) > event.MaxClockSkew {
 		return rec.Timestamp

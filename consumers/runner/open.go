@@ -38,10 +38,13 @@ func (w *worker) open(ctx context.Context) (int64, error) {
 // logRange describes a partition of the log at the time when it is opened.
 type logRange struct {
 	start, end int64
-	// recoveredAt is the generation of the recovery after the partition's last loss of records, or 0.
+	// recoveredAt is when the partition was last recovered after a loss of records, in Unix milliseconds, or 0 if it
+	// never was. This number is also called the generation of the recovery.
 	recoveredAt int64
 }
 
+// openOnce is one attempt of open. It reads the checkpoint and the dead letters, and verifies that the log still
+// matches the checkpoint.
 func (w *worker) openOnce(ctx context.Context) (int64, error) {
 	r := w.runner
 	topicID, err := r.kafka.topicID(ctx, w.partition)
@@ -76,33 +79,33 @@ func (w *worker) openOnce(ctx context.Context) (int64, error) {
 		return 0, err
 	}
 
-	log := logRange{
+	bounds := logRange{
 		start:       starts[partition.Topic],
 		end:         ends[partition.Topic],
 		recoveredAt: recovery.LostAt(partition.Topic),
 	}
 	switch {
 	case !found && r.cfg.Once:
-		checkpoint, err = w.storeInitialCheckpoint(ctx, partition, log)
+		checkpoint, err = w.storeInitialCheckpoint(ctx, partition, bounds)
 		found = true
 	case !found:
-		checkpoint = Checkpoint{TopicID: partition.TopicID, Next: log.start, CommandOffset: -1}
-	case r.cfg.Once && checkpoint.TopicID != partition.TopicID && log.recoveredAt > 0:
-		checkpoint, err = w.skipLostRecords(ctx, partition, checkpoint, log.recoveredAt)
+		checkpoint = Checkpoint{TopicID: partition.TopicID, Next: bounds.start, CommandOffset: noCommand}
+	case r.cfg.Once && checkpoint.TopicID != partition.TopicID && bounds.recoveredAt > 0:
+		checkpoint, err = w.skipLostRecords(ctx, partition, checkpoint, bounds.recoveredAt)
 	}
 
 	if err != nil {
 		return 0, err
 	}
 
-	if err := w.checkForDataLoss(partition, checkpoint, log); err != nil {
+	if err := w.checkForDataLoss(partition, checkpoint, bounds); err != nil {
 		return 0, err
 	}
 
 	readFrom := checkpoint.Next
-	if readFrom < log.start {
-		w.log.Warn("outcomes expired before they were read", "from", readFrom, "to", log.start)
-		readFrom = log.start
+	if readFrom < bounds.start {
+		w.log.Warn("outcomes expired before they were read", "from", readFrom, "to", bounds.start)
+		readFrom = bounds.start
 	}
 
 	letters, err := session.DeadLetters(ctx)
@@ -128,35 +131,35 @@ func (w *worker) openOnce(ctx context.Context) (int64, error) {
 	status.Checkpoint = checkpoint
 	status.Checkpoint.Next = readFrom
 	status.DeadLetteredStreams = w.deadLetters.blockedStreams
-	status.End = log.end
+	status.End = bounds.end
 	return readFrom, nil
 }
 
 // checkForDataLoss returns an error that wraps errLost if the log cannot be continued from the checkpoint.
-func (w *worker) checkForDataLoss(p Partition, checkpoint Checkpoint, log logRange) error {
+func (w *worker) checkForDataLoss(partition Partition, checkpoint Checkpoint, bounds logRange) error {
 	w.mu.Lock()
 	outOfRange := w.mu.outOfRange
 	w.mu.outOfRange = 0
 	w.mu.Unlock()
 
-	isOtherTopic := checkpoint.TopicID != p.TopicID
+	isOtherTopic := checkpoint.TopicID != partition.TopicID
 	switch {
-	case outOfRange > log.start: // the offset was beyond the end, even if the log has grown past it since
+	case outOfRange > bounds.start: // the offset was beyond the end, even if the log has grown past it since
 		reason := fmt.Sprintf("it ended before offset %d, up to which it had been read", outOfRange)
-		return w.runner.dataLossError(p, reason)
-	case isOtherTopic && log.recoveredAt > 0:
-		return w.runner.outdatedRowsError(p, log.recoveredAt)
+		return w.runner.dataLossError(partition, reason)
+	case isOtherTopic && bounds.recoveredAt > 0:
+		return w.runner.outdatedRowsError(partition, bounds.recoveredAt)
 	case isOtherTopic:
-		return w.runner.dataLossError(p, "the topic is not the one that the checkpoint is for: "+
+		return w.runner.dataLossError(partition, "the topic is not the one that the checkpoint is for: "+
 			"it was deleted and recreated, or another installation writes to the same tables "+
 			"(each installation needs its own database, whatever its prefix)")
-	case checkpoint.Next > log.end:
-		reason := fmt.Sprintf("the checkpoint, %d, is beyond the log's end, %d", checkpoint.Next, log.end)
-		return w.runner.dataLossError(p, reason)
-	case checkpoint.Next < log.start && p.Source == Events:
+	case checkpoint.Next > bounds.end:
+		reason := fmt.Sprintf("the checkpoint, %d, is beyond the log's end, %d", checkpoint.Next, bounds.end)
+		return w.runner.dataLossError(partition, reason)
+	case checkpoint.Next < bounds.start && partition.Source == Events:
 		return fmt.Errorf("%w of %s: the log starts at %d, after the checkpoint, %d; correct its retention with "+
 			"`cqrsflow topology apply`, and restore the missing records",
-			errLost, p, log.start, checkpoint.Next)
+			errLost, partition, bounds.start, checkpoint.Next)
 	}
 
 	return nil
@@ -170,7 +173,7 @@ func (w *worker) storeInitialCheckpoint(ctx context.Context, p Partition, log lo
 		return Checkpoint{}, err
 	}
 
-	checkpoint := Checkpoint{TopicID: p.TopicID, Next: next, CommandOffset: -1}
+	checkpoint := Checkpoint{TopicID: p.TopicID, Next: next, CommandOffset: noCommand}
 	if err := w.session.Apply(ctx, &Batch{Partition: p, To: checkpoint}); err != nil {
 		return Checkpoint{}, fmt.Errorf("start %s at %d: %w", p, next, err)
 	}
@@ -194,33 +197,38 @@ func (r *Runner) initialOffset(ctx context.Context, p Partition, start, end int6
 }
 
 // skipLostRecords handles a loss of the log's last records for a sink that cannot be rebuilt. It moves the checkpoint
-// to the first record after the recovery with the given generation, unless earlier records have not been read yet.
+// back to the first record that was written after the recovery with the given generation. A checkpoint that is before
+// that record keeps its offset.
 func (w *worker) skipLostRecords(
 	ctx context.Context,
-	p Partition,
+	partition Partition,
 	from Checkpoint,
 	generation int64,
 ) (Checkpoint, error) {
-	afterRecovery, err := partitionlog.Since(ctx, w.runner.kafka.adm, p.Number, generation, p.Topic)
+	afterRecovery, err := partitionlog.Since(ctx, w.runner.kafka.adm, partition.Number, generation, partition.Topic)
 	if err != nil {
 		return from, err
 	}
 
 	letters, err := w.session.DeadLetters(ctx)
 	if err != nil {
-		return from, fmt.Errorf("read the dead letters of %s: %w", p, err)
+		return from, fmt.Errorf("read the dead letters of %s: %w", partition, err)
 	}
 
-	to := Checkpoint{TopicID: p.TopicID, Next: min(from.Next, afterRecovery[p.Topic]), CommandOffset: -1}
-	b := Batch{Partition: p, From: from, To: to}
+	to := Checkpoint{
+		TopicID:       partition.TopicID,
+		Next:          min(from.Next, afterRecovery[partition.Topic]),
+		CommandOffset: noCommand,
+	}
+	batch := Batch{Partition: partition, From: from, To: to}
 	for _, letter := range letters {
 		if letter.Offset >= to.Next { // its record was lost
-			b.RemoveDeadLetters = append(b.RemoveDeadLetters, letter.Offset)
+			batch.RemoveDeadLetters = append(batch.RemoveDeadLetters, letter.Offset)
 		}
 	}
 
-	if err := w.session.Apply(ctx, &b); err != nil {
-		return from, fmt.Errorf("continue %s after its loss: %w", p, err)
+	if err := w.session.Apply(ctx, &batch); err != nil {
+		return from, fmt.Errorf("continue %s after its loss: %w", partition, err)
 	}
 
 	w.log.Warn("the log was recovered after a loss; continuing with the later records",

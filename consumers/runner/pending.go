@@ -2,7 +2,8 @@ package runner
 
 import "github.com/cqrsflow/cqrsflow/event"
 
-// Pending is the unfinished work of a consumer, as a backup records it. Its positions are positions of events.
+// Pending is the unfinished work of a reactor or subscriber, as a backup records it. Its positions refer to the events
+// topics, not to commands.
 type Pending struct {
 	// Offsets contains the first unread event of each partition. It is empty if the consumer has never run.
 	Offsets []event.Position `json:"offsets"`

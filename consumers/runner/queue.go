@@ -12,15 +12,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
-// maxSharedFeedLag is how many offsets a partition may be behind the log's end and still use the shared feed. The
-// shared feed then goes back to the partition's offset.
+// maxSharedFeedLag is how many offsets a partition may be behind the log's end and still use the shared feed. When such
+// a partition joins, the shared feed fetches again from the partition's offset.
 const maxSharedFeedLag = 200
 
 // subscribe starts to fill the queue from an offset.
 func (w *worker) subscribe(offset int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.mu.next = kgo.EpochOffset{Epoch: -1, Offset: offset}
+	w.mu.next = kgo.EpochOffset{Epoch: unknownEpoch, Offset: offset}
 	w.mu.interrupt = nil
 	w.mu.partial = nil
 	w.mu.sub = &subscription{feed: w.runner.ownFeed, worker: w, next: w.mu.next}
@@ -54,6 +54,8 @@ func (w *worker) chooseFeedLocked(endIsCurrent bool) {
 	}
 
 	limit := w.runner.queueLimit()
+	// A full queue counts as full until it is half empty, so that the partition is not paused and resumed for every
+	// batch.
 	isHalfEmpty := w.mu.bytes <= limit/2
 	if isHalfEmpty {
 		w.mu.full = false
@@ -80,16 +82,18 @@ func (w *worker) chooseFeedLocked(endIsCurrent bool) {
 		w.mu.sub = &subscription{feed: feed, worker: w, next: w.mu.next}
 	}
 
-	// A fetch at the log's end would wait, and would delay the partitions that are resumed meanwhile.
+	// At the log's end, a fetch waits for new records, and partitions that are resumed meanwhile would wait for that
+	// fetch. So the private feed pauses a partition that has reached the end.
 	isAtEndOfOwnFeed := feed == w.runner.ownFeed && hasRecords && lag <= 0
 	w.mu.sub.start(mustPause || isAtEndOfOwnFeed)
 }
 
-// enqueue adds records to the queue. end is the partition's high watermark. It never blocks.
-func (w *worker) enqueue(from *subscription, records []*kgo.Record, end int64) {
+// enqueue adds records to the queue. end is the partition's high watermark. It never blocks. It ignores the records of
+// a subscription that has been replaced.
+func (w *worker) enqueue(sub *subscription, records []*kgo.Record, end int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if from != w.mu.sub {
+	if sub != w.mu.sub {
 		return
 	}
 	if w.isBoundary {
@@ -102,28 +106,28 @@ func (w *worker) enqueue(from *subscription, records []*kgo.Record, end int64) {
 	}
 
 	w.mu.queue = append(w.mu.queue, records...)
-	w.mu.next = from.next
+	w.mu.next = sub.next
 	w.mu.status.End = max(w.mu.status.End, end)
 	w.setQueuedBytesLocked(size)
 	w.chooseFeedLocked(endJustObserved)
 	w.lane.signal()
 }
 
-// completeTransactionsLocked returns the records that can be queued. It holds back the beginning of a transaction until
-// its end arrives, so the queue contains only complete transactions. The held records do not count towards any limit,
-// because a paused partition would never receive the rest.
+// completeTransactionsLocked returns the records that can be queued. It holds back the beginning of a transaction over
+// several streams until its end arrives, so the queue contains only complete transactions. The held records do not
+// count towards any limit, because a paused partition would never receive the rest.
 func (w *worker) completeTransactionsLocked(records []*kgo.Record) []*kgo.Record {
 	if len(w.mu.partial) > 0 {
 		records = append(w.mu.partial, records...)
 	}
 
-	n := len(records)
-	for n > 0 && record.Continues(records[n-1]) {
-		n--
+	completeCount := len(records)
+	for completeCount > 0 && record.Continues(records[completeCount-1]) {
+		completeCount--
 	}
 
-	w.mu.partial = slices.Clone(records[n:])
-	return records[:n]
+	w.mu.partial = slices.Clone(records[completeCount:])
+	return records[:completeCount]
 }
 
 // usesSharedFeed reports whether the partition uses the shared feed.
@@ -142,10 +146,10 @@ func (w *worker) observeEnd(end int64) {
 }
 
 // fetchFailed handles an error of the feed, which was reading at an offset.
-func (w *worker) fetchFailed(from *subscription, err error, offset int64) {
+func (w *worker) fetchFailed(sub *subscription, err error, offset int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if from != w.mu.sub || w.mu.interrupt != nil {
+	if sub != w.mu.sub || w.mu.interrupt != nil {
 		return
 	}
 
@@ -190,6 +194,7 @@ func (w *worker) peek() window {
 
 		previous := w.mu.queue[n-1]
 		isFull := n >= w.runner.cfg.BatchRecords || size > maxBatchBytes
+		// A full batch may not end within a transaction over several streams.
 		if (isFull && !record.Continues(previous)) || w.isThrottledAt(n, previous) {
 			return window{records: w.mu.queue[:n], through: rec.Offset}
 		}

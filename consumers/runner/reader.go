@@ -24,29 +24,35 @@ const (
 	verdictForeign
 	// verdictDeadLetter means that the record cannot be decoded, or that its stream has dead letters.
 	verdictDeadLetter
-	// verdictHalt means that the event's type is not registered, and the projection wants every event.
+	// verdictHalt means that the partition must stop, because the projection wants every event but this event's type is
+	// not registered.
 	verdictHalt
 )
 
 // reader turns the records of one partition into events or outcomes. It is not safe for concurrent use.
 type reader struct {
-	partition  Partition
-	aggregate  *aggregates.Type
-	raw        bool
-	wants      map[string]bool            // nil wants everything
-	filter     func(*event.Envelope) bool // nil wants everything
+	partition Partition
+	aggregate *aggregates.Type
+	// raw is Config.Raw.
+	raw bool
+	// wants contains the event types to apply. If it is nil, all types are applied.
+	wants map[string]bool
+	// filter is Config.Filter, and may be nil.
+	filter func(*event.Envelope) bool
+	// registered contains the event types that the aggregate type can decode.
 	registered map[string]bool
-	names      record.Names
+	// names caches strings that occur in many records, to save allocations.
+	names record.Names
 }
 
-func newReader(c *Config, p Partition) *reader {
-	aggregate := c.Aggregates[p.Aggregate]
-	r := &reader{partition: p, aggregate: aggregate, raw: c.Raw, filter: c.Filter, registered: map[string]bool{}}
+func newReader(cfg *Config, p Partition) *reader {
+	aggregate := cfg.Aggregates[p.Aggregate]
+	r := &reader{partition: p, aggregate: aggregate, raw: cfg.Raw, filter: cfg.Filter, registered: map[string]bool{}}
 	for _, typ := range aggregate.Events {
 		r.registered[typ] = true
 	}
 
-	if wants := c.Wants[p.Aggregate]; len(wants) > 0 {
+	if wants := cfg.Wants[p.Aggregate]; len(wants) > 0 {
 		r.wants = map[string]bool{}
 		for _, typ := range wants {
 			r.wants[typ] = true
@@ -56,20 +62,20 @@ func newReader(c *Config, p Partition) *reader {
 	return r
 }
 
-// parseEnvelope parses a record's headers into e, and returns whether the projection wants the event.
-func (r *reader) parseEnvelope(rec *kgo.Record, e *event.Envelope) (verdict, error) {
-	if err := record.ParseEvent(rec, r.partition.Aggregate, &r.names, e); err != nil {
+// parseEnvelope parses a record's headers into envelope, and returns the verdict for the event.
+func (r *reader) parseEnvelope(rec *kgo.Record, envelope *event.Envelope) (verdict, error) {
+	if err := record.ParseEvent(rec, r.partition.Aggregate, &r.names, envelope); err != nil {
 		return verdictForeign, err
 	}
 
-	v := r.verdictForType(e.Type)
+	typeVerdict := r.verdictForType(envelope.Type)
 	switch {
-	case v == verdictSkip, r.filter != nil && !r.filter(e):
+	case typeVerdict == verdictSkip, r.filter != nil && !r.filter(envelope):
 		return verdictSkip, nil
-	case v == verdictHalt:
+	case typeVerdict == verdictHalt:
 		return verdictHalt, fmt.Errorf("%w: event %s of %s at offset %d has type %s, which is not registered; "+
 			"this projection needs every event, so it waits for a release that registers the type",
-			event.ErrUnknownType, e.ID(), r.partition.Aggregate, e.Offset, e.Type)
+			event.ErrUnknownType, envelope.ID(), r.partition.Aggregate, envelope.Offset, envelope.Type)
 	}
 
 	return verdictApply, nil
@@ -113,17 +119,17 @@ func (r *reader) decodeBody(e *event.Recorded) error {
 	return nil
 }
 
-// parseOutcome parses an outcome.
+// parseOutcome parses the record of an outcome, and returns the verdict for it.
 func (r *reader) parseOutcome(rec *kgo.Record) (event.Outcome, verdict, error) {
-	o, err := record.ParseOutcome(rec, r.partition.Aggregate, &r.names)
+	outcome, err := record.ParseOutcome(rec, r.partition.Aggregate, &r.names)
 	switch {
-	case err == nil && len(o.Events) > 0 && !o.Replayed:
-		return o, verdictSkip, nil // the outcome can be derived from its events
+	case err == nil && len(outcome.Events) > 0 && !outcome.Replayed:
+		return outcome, verdictSkip, nil // the outcome can be derived from its events
 	case err == nil:
-		return o, verdictApply, nil
+		return outcome, verdictApply, nil
 	case errors.Is(err, event.ErrForeign):
-		return o, verdictForeign, err
+		return outcome, verdictForeign, err
 	}
 
-	return o, verdictDeadLetter, err
+	return outcome, verdictDeadLetter, err
 }

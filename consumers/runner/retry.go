@@ -80,7 +80,8 @@ func (w *worker) readDueRetries(ctx context.Context) {
 		w.becomeFailed(err)
 	case w.serving.Err() == nil:
 		w.log.Warn("cannot read dead-lettered events from the log", "error", err)
-		// The next poll is postponed for as long as the lane's other partitions had to wait.
+		// The failed read has blocked the lane's other partitions. Postpone the next poll by the same time, so that
+		// they can make progress.
 		w.deadLettersRead = time.Now().Add(time.Since(began))
 	}
 }
@@ -96,8 +97,10 @@ func (w *worker) consumeRetries(n int) {
 	w.retries = slices.DeleteFunc(w.retries, func(r retry) bool { return !w.deadLetters.byStream[r.Stream].isDue() })
 }
 
-// retryCounts returns how many of its retries each worker may put into its next batch. In an ordered lane, no event
-// overtakes an earlier event that a throttled partition has left for a later iteration. At least one count is positive.
+// retryCounts returns how many retries each worker may put into its next batch. At least one count is positive.
+//
+// If the throttle postpones a retry in an ordered lane, all later retries of the other partitions are postponed, too,
+// so that the order is kept.
 func (l *lane) retryCounts(workers []*worker) []int {
 	counts := make([]int, len(workers))
 	for i, w := range workers {
@@ -207,73 +210,74 @@ func (w *worker) readRecords(ctx context.Context, due []DeadLetter) ([]retry, er
 
 // draftRetries drafts a batch from the first n retries. The batch's From and To are equal.
 func (w *worker) draftRetries(n int) {
-	b := w.resetDraft()
+	batch := w.resetDraft()
 	w.retryCount = n
 
 	var retried []DeadLetter
-	for _, r := range w.retries[:n] {
-		if r.rec == nil {
-			w.removeDeadLetter(r.DeadLetter)
+	for _, next := range w.retries[:n] {
+		if next.rec == nil {
+			w.removeDeadLetter(next.DeadLetter)
 			continue
 		}
 
-		retried = append(retried, r.DeadLetter)
+		retried = append(retried, next.DeadLetter)
 		if w.partition.Source == Outcomes {
-			w.retryOutcome(b, r)
+			w.retryOutcome(batch, next)
 		} else {
-			w.retryEvent(b, r)
+			w.retryEvent(batch, next)
 		}
 	}
 
-	w.carryRetryMarks(b, retried)
-	w.clearRetryMarks(b)
+	w.carryRetryMarks(batch, retried)
+	w.clearRetryMarks(batch)
 	w.becomeDrafted()
 }
 
 // retryOutcome adds a dead-lettered outcome to the batch, or dead-letters it again.
-func (w *worker) retryOutcome(b *Batch, r retry) {
-	outcome, verdict, err := w.reader.parseOutcome(r.rec)
+func (w *worker) retryOutcome(batch *Batch, due retry) {
+	outcome, verdict, err := w.reader.parseOutcome(due.rec)
 	switch verdict {
 	case verdictApply:
-		b.Outcomes = append(b.Outcomes, outcome)
-		w.removeDeadLetter(r.DeadLetter)
+		batch.Outcomes = append(batch.Outcomes, outcome)
+		w.removeDeadLetter(due.DeadLetter)
 	case verdictSkip:
-		w.removeDeadLetter(r.DeadLetter)
+		w.removeDeadLetter(due.DeadLetter)
 	default:
-		b.addDeadLetter(rejectedLetter(r.Stream, r.Offset, err, r.Attempts+1))
+		batch.addDeadLetter(rejectedLetter(due.Stream, due.Offset, err, due.Attempts+1))
 	}
 }
 
 // retryEvent adds a dead-lettered event to the batch, or dead-letters it again.
-func (w *worker) retryEvent(b *Batch, r retry) {
-	if firstOffset, blocked := w.newlyBlocked[r.Stream]; blocked {
-		letter := blockedLetter(r.Stream, r.Offset, firstOffset)
-		letter.Attempts = r.Attempts
-		b.addDeadLetter(letter)
+func (w *worker) retryEvent(batch *Batch, due retry) {
+	if firstOffset, blocked := w.newlyBlocked[due.Stream]; blocked {
+		letter := blockedLetter(due.Stream, due.Offset, firstOffset)
+		letter.Attempts = due.Attempts
+		batch.addDeadLetter(letter)
 		return
 	}
 
-	b.Events = extend(b.Events)
-	recorded := &b.Events[len(b.Events)-1]
-	verdict, err := w.reader.parseEnvelope(r.rec, &recorded.Envelope)
+	batch.Events = extend(batch.Events)
+	recorded := &batch.Events[len(batch.Events)-1]
+	verdict, err := w.reader.parseEnvelope(due.rec, &recorded.Envelope)
 	if verdict == verdictSkip || verdict == verdictForeign { // the current code does not want the event
-		b.Events = b.Events[:len(b.Events)-1]
-		w.removeDeadLetter(r.DeadLetter)
+		batch.Events = batch.Events[:len(batch.Events)-1]
+		w.removeDeadLetter(due.DeadLetter)
 		return
 	}
 
 	if verdict == verdictApply {
 		err = w.reader.decodeBody(recorded)
 	}
+
 	if err != nil {
-		b.Events = b.Events[:len(b.Events)-1]
-		w.newlyBlocked[r.Stream] = r.Offset
-		b.addDeadLetter(rejectedLetter(r.Stream, r.Offset, err, r.Attempts+1))
+		batch.Events = batch.Events[:len(batch.Events)-1]
+		w.newlyBlocked[due.Stream] = due.Offset
+		batch.addDeadLetter(rejectedLetter(due.Stream, due.Offset, err, due.Attempts+1))
 		return
 	}
 
-	w.removeDeadLetter(r.DeadLetter)
-	w.allowGapIfDropped(b, r.Stream)
+	w.removeDeadLetter(due.DeadLetter)
+	w.allowGapIfDropped(batch, due.Stream)
 }
 
 // removeDeadLetter makes the batch remove a dead letter from the store.
@@ -293,17 +297,17 @@ func (w *worker) splitExpired(ctx context.Context, due []DeadLetter) (available,
 	}
 
 	start := starts[w.partition.Topic]
-	n, _ := searchOffset(due, start)
-	if n > 0 {
+	expiredCount, _ := searchOffset(due, start)
+	if expiredCount > 0 {
 		w.log.Warn("dead-lettered outcomes expired before they could be retried; they are dropped",
-			"count", n, "from", due[0].Offset, "start", start)
+			"count", expiredCount, "from", due[0].Offset, "start", start)
 	}
 
-	return due[n:], due[:n], nil
+	return due[expiredCount:], due[:expiredCount], nil
 }
 
-// carryRetryMarks marks, for each stream, the first dead letter that did not fit into this batch, so that the retry
-// continues there, even after a restart.
+// carryRetryMarks sets DeadLetter.Retry on each stream's first dead letter that did not fit into this batch. The retry
+// then continues there, even after a restart.
 func (w *worker) carryRetryMarks(b *Batch, retried []DeadLetter) {
 	lastOffsets := map[event.StreamKey]int64{}
 	for _, letter := range retried {

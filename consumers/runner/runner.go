@@ -19,13 +19,17 @@ import (
 // Runner runs one projection. It is a member of the projection's consumer group, with a worker for each partition
 // that it is assigned. Create it with New.
 type Runner struct {
-	cfg              Config
+	cfg Config
+	// exactCheckpoints is set by SetExactCheckpoints.
 	exactCheckpoints atomic.Bool
-	topics           []string
-	partitionByTopic map[string]Partition // by topic; Number is not set
-	client           *kgo.Client
-	kafka            kafka
-	commits          commits
+	// topics are the names of the topics to read.
+	topics []string
+	// partitionByTopic contains a template for the partitions of each topic. Number is not set.
+	partitionByTopic map[string]Partition
+	// client is the member of the consumer group. It does not fetch records.
+	client  *kgo.Client
+	kafka   kafka
+	commits commits
 
 	// ownFeed is the private feed for partitions that are behind.
 	ownFeed *Feed
@@ -45,8 +49,8 @@ type Runner struct {
 	mu struct {
 		sync.Mutex
 		workers       map[partitionKey]*worker
-		running       bool
-		joined        bool
+		running       bool                   // whether Run has been called
+		joined        bool                   // whether the consumer group has been joined
 		targets       map[partitionKey]int64 // the log's ends at the start; nil until they are known
 		reachedTarget map[partitionKey]bool  // partitions that have reached their target
 		groupError    string                 // the last error of the group's client
@@ -54,7 +58,8 @@ type Runner struct {
 }
 
 const (
-	// ownFeedMaxWait is short, because a resumed partition waits for the fetch in flight.
+	// ownFeedMaxWait is how long a fetch of the private feed waits for new records. It is short, because a resumed
+	// partition must wait until the current fetch returns.
 	ownFeedMaxWait = 250 * time.Millisecond
 	// orderedFetchBytes limits a fetch for each partition. An ordered runner needs some records of every partition, not
 	// many records of one.
@@ -63,6 +68,7 @@ const (
 	maxHeartbeatInterval = 1500 * time.Millisecond
 )
 
+// partitionKey identifies a partition in maps.
 type partitionKey struct {
 	topic  string
 	number int32
@@ -210,7 +216,7 @@ func (r *Runner) leaveGroup(cancelClient context.CancelFunc) {
 	}
 
 	// There is no callback for partitions that were assigned while the group was still being joined.
-	r.stopWorkers(r.ownedWorkers(), false)
+	r.stopWorkers(r.ownedWorkers(), removeImmediately)
 	r.lanes.Wait()
 	r.ownFeed.awaitClose()
 	r.cfg.SharedFeed.awaitClose()

@@ -41,14 +41,19 @@ func (p Partition) compare(q Partition) int {
 	return cmp.Or(cmp.Compare(p.Topic, q.Topic), cmp.Compare(p.Number, q.Number))
 }
 
-// Checkpoint is how far a projection has durably processed a partition. The zero Checkpoint is the start.
+// Checkpoint is how far a projection has processed a partition, according to its store. The zero Checkpoint is the
+// start.
 type Checkpoint struct {
+	// TopicID is the Partition.TopicID of the log to which the offsets refer.
 	TopicID [16]byte
 	// Next is the offset to read next.
 	Next int64
 	// CommandOffset is the offset of the last command whose last event has been applied, or -1 if there is none.
 	CommandOffset int64
 }
+
+// noCommand is the Checkpoint.CommandOffset of a partition in which no command has been applied.
+const noCommand = -1
 
 // Batch contains the changes, dead letters and checkpoint that a sink stores in one step. A sink must not keep
 // references to a batch or its contents after Apply returns.
@@ -57,7 +62,8 @@ type Batch struct {
 	// From is the checkpoint that the store must still contain. To is the checkpoint after the batch. They are equal if
 	// the batch retries dead letters, and in an empty batch, for which the store only compares the checkpoint.
 	From, To Checkpoint
-	// CompareOnly is set in an empty batch that does not need to make earlier batches durable.
+	// CompareOnly is set in an empty batch for which the sink only compares From with the stored checkpoint. For any
+	// other empty batch, the sink also waits until the earlier batches are on disk.
 	CompareOnly bool
 	// Events are the decoded events of the types that the projection wants, in offset order. The events of a
 	// transaction over several streams are in one batch, unless some of them are dead-lettered.
@@ -78,18 +84,19 @@ type Batch struct {
 }
 
 // contains reports whether the batch contains the rejected event or outcome.
-func (b *Batch) contains(r *RejectionError) bool {
-	if r.Aggregate != "" && r.Aggregate != b.Partition.Aggregate {
+func (b *Batch) contains(rejection *RejectionError) bool {
+	if rejection.Aggregate != "" && rejection.Aggregate != b.Partition.Aggregate {
 		return false
 	}
 
-	if r.Outcome {
-		i := sort.Search(len(b.Outcomes), func(i int) bool { return b.Outcomes[i].Offset >= r.Offset })
-		return i < len(b.Outcomes) && b.Outcomes[i].Offset == r.Offset && b.Outcomes[i].Address().Key() == r.Stream
+	if rejection.Outcome {
+		i := sort.Search(len(b.Outcomes), func(i int) bool { return b.Outcomes[i].Offset >= rejection.Offset })
+		return i < len(b.Outcomes) && b.Outcomes[i].Offset == rejection.Offset &&
+			b.Outcomes[i].Address().Key() == rejection.Stream
 	}
 
-	i := sort.Search(len(b.Events), func(i int) bool { return b.Events[i].Offset >= r.Offset })
-	return i < len(b.Events) && b.Events[i].Offset == r.Offset && b.Events[i].Key() == r.Stream
+	i := sort.Search(len(b.Events), func(i int) bool { return b.Events[i].Offset >= rejection.Offset })
+	return i < len(b.Events) && b.Events[i].Offset == rejection.Offset && b.Events[i].Key() == rejection.Stream
 }
 
 // DeadLetter is an entry of the dead-letter queue. It contains an event's place in the log, and the reason why the
@@ -127,8 +134,9 @@ func (e *RejectionError) Error() string {
 // Unwrap returns the reason.
 func (e *RejectionError) Unwrap() error { return e.Err }
 
-// ErrHeld is a sink's error for a batch that it can only apply a little later, although nothing has failed. Either the
-// version is being compared for a switch, or the data from which the sink derives its rows is not ready.
+// ErrHeld is a sink's error for a batch that it can only apply a little later, although nothing has failed. Either a
+// rebuild blocks writes while it switches readers to a new version, or the data from which the sink derives its rows is
+// not ready.
 var ErrHeld = errors.New("the batch must wait")
 
 // Reject returns the error that Apply must return for an event that the read model cannot apply.
@@ -176,8 +184,9 @@ type Session interface {
 	Checkpoint() (Checkpoint, bool)
 	// DeadLetters returns the partition's dead letters, in offset order.
 	DeadLetters(ctx context.Context) ([]DeadLetter, error)
-	// Apply stores the batch. A crash of the store may undo the batch together with its checkpoint, until Apply has
-	// stored a later batch whose From equals its To and whose CompareOnly is false.
+	// Apply stores the batch. Apply need not wait for the disk, so a crash of the store may undo the batch together
+	// with its checkpoint. The exception is a batch in which From equals To and CompareOnly is false: it makes itself
+	// and all earlier batches durable.
 	//
 	// After an error, either nothing has been stored, or a repetition corrects the partial result. The error is one of
 	// the following:

@@ -78,7 +78,8 @@ func (w *worker) publishState(state State, reason string) {
 func (w *worker) onSessionOpened(hasCheckpoint bool) {
 	w.becomePolling()
 
-	// The previous owner may not have confirmed its last batch, and any partition may have been the last one stored.
+	// The previous owner may not have confirmed its last batch, so a stored checkpoint counts as unconfirmed. In an
+	// ordered lane, it is not known which partition was stored last, so every partition begins as a witness.
 	switch {
 	case !hasCheckpoint:
 		w.state.durability = checkpointDurable

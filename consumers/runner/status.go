@@ -28,7 +28,8 @@ type Status struct {
 	Version    int
 	// Ordered is Config.Ordered.
 	Ordered bool
-	Ready   bool
+	// Ready is the result of Runner.Ready.
+	Ready bool
 	// Reason explains why the runner is not ready.
 	Reason string
 	// Partitions are the partitions that this member owns, ordered by topic and number.
@@ -37,8 +38,9 @@ type Status struct {
 
 // PartitionStatus is the status of a partition.
 type PartitionStatus struct {
-	Partition  Partition
-	State      State
+	Partition Partition
+	State     State
+	// Reason describes the last error of the partition, if any.
 	Reason     string
 	Checkpoint Checkpoint
 	// End is the last known end of the log. Lag is how many offsets the checkpoint is behind it. They are -1 if
@@ -150,8 +152,8 @@ func (r *Runner) Ready() (bool, string) {
 	return s.Ready, s.Reason
 }
 
-// Waiting reports whether the runner needs only time to become ready, because it waits at most for an unavailable
-// server or for a backlog.
+// Waiting reports whether the runner will become ready without an operator's help. That is the case if it only waits
+// for an unavailable server, or is still catching up with the log.
 func (r *Runner) Waiting() bool {
 	return !slices.ContainsFunc(r.Status().Partitions, func(p PartitionStatus) bool {
 		isFailing := !p.FailingSince.IsZero()
@@ -160,7 +162,7 @@ func (r *Runner) Waiting() bool {
 }
 
 // Degraded reports whether an open partition is not expected to catch up without help: it has stopped, its sink fails
-// for a reason other than a server, or it has been failing for longer than Config.UnreadyAfter.
+// for a reason other than an unavailable server, or it has been failing for longer than Config.UnreadyAfter.
 func (r *Runner) Degraded() bool {
 	return slices.ContainsFunc(r.Status().Partitions, func(p PartitionStatus) bool {
 		if p.State == Retrying {

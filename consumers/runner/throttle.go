@@ -30,7 +30,8 @@ func (w *worker) throttle() {
 	w.batchLimit = 1
 }
 
-// growBatchLimit raises the limit after the current batch has been applied or skipped.
+// growBatchLimit raises the limit to twice the size of the batch that has just been applied or skipped. It does nothing
+// if the sink has rejected an event of that batch.
 func (w *worker) growBatchLimit() {
 	if w.hadRejection {
 		return
@@ -41,7 +42,8 @@ func (w *worker) growBatchLimit() {
 }
 
 // isThrottledAt reports whether a batch of n records must end after its last record because the partition is throttled.
-// A batch does not end within a command, because a deferred constraint may hold only after all of the command's events.
+// A batch does not end within a command, because a deferred SQL constraint may hold only after all of the command's
+// events.
 func (w *worker) isThrottledAt(n int, last *kgo.Record) bool {
 	return n >= w.batchLimit && (w.partition.Source == Outcomes || !record.MidCommand(last))
 }

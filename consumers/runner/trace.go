@@ -10,7 +10,7 @@ import (
 
 // addSpans adds a span to the trace of each event and outcome that was just stored, including retries. The span
 // covers the time that the sink took for the batch.
-func (w *worker) addSpans(b *Batch, began time.Time) {
+func (w *worker) addSpans(batch *Batch, began time.Time) {
 	cfg := &w.runner.cfg
 	if cfg.Tracer == nil {
 		return
@@ -19,25 +19,26 @@ func (w *worker) addSpans(b *Batch, began time.Time) {
 	batchAttributes := []attribute.KeyValue{
 		attribute.String("cqrsflow.projection", cfg.Name),
 		attribute.Int("cqrsflow.projection.version", cfg.Version),
-		attribute.Int("messaging.batch.message_count", len(b.Events)+len(b.Outcomes)),
+		attribute.Int("messaging.batch.message_count", len(batch.Events)+len(batch.Outcomes)),
 	}
 	addSpan := func(parent string, offset int64, attributes ...attribute.KeyValue) {
-		// No trace is started for a record without one, because a trace that begins at a projection would be useless.
+		// A record without a trace gets no span, because a trace that begins at a projection would be useless.
 		if parent == "" || !tracing.Wanted(cfg.Tracer, parent) {
 			return
 		}
 
 		attributes = append(attributes, batchAttributes...)
-		span := tracing.Process(b.Partition.Topic, b.Partition.Number, offset, cfg.group(), began, attributes...)
+		span := tracing.Process(batch.Partition.Topic, batch.Partition.Number, offset, cfg.group(), began,
+			attributes...)
 		tracing.Start(cfg.Tracer, parent, span).End()
 	}
 
-	for i := range b.Events {
-		e := &b.Events[i]
+	for i := range batch.Events {
+		e := &batch.Events[i]
 		addSpan(e.TraceParent, e.Offset, attribute.String("cqrsflow.event", e.Type))
 	}
 
-	for i := range b.Outcomes {
-		addSpan(b.Outcomes[i].TraceParent, b.Outcomes[i].Offset)
+	for i := range batch.Outcomes {
+		addSpan(batch.Outcomes[i].TraceParent, batch.Outcomes[i].Offset)
 	}
 }

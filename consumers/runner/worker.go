@@ -38,8 +38,8 @@ type worker struct {
 	// The following fields belong to the lane's goroutine while the lane has the partition, and otherwise to the
 	// worker's goroutine.
 	state            workerState
-	topicID          [16]byte
-	session          Session
+	topicID          [16]byte   // the Partition.TopicID of the current session
+	session          Session    // nil while the partition is not open
 	position         Checkpoint // after the last record that was read
 	checkpoint       Checkpoint // after the last record that was stored
 	lastRecorded     time.Time  // the recorded time of the last event or outcome that was read
@@ -47,7 +47,7 @@ type worker struct {
 	deadLettersRead  time.Time // when deadLetters was last read from the store
 	retries          []retry   // the dead letters that are being retried, in offset order
 	batchLimit       int       // how many records the next batch may contain; see throttle.go
-	lastForeignLogAt time.Time
+	lastForeignLogAt time.Time // when reportForeign last wrote a log line
 	attempts         attempts
 	draft
 
@@ -66,20 +66,22 @@ type worker struct {
 		full bool
 		// interrupt is the reason why the feed cannot continue.
 		interrupt error
-		status    PartitionStatus
+		// status is the partition's entry in Runner.Status.
+		status PartitionStatus
 		// outOfRange is the offset that the brokers reported as out of range, or 0.
 		outOfRange int64
 	}
 }
 
-func newWorker(r *Runner, p Partition) *worker {
+func newWorker(r *Runner, assigned Partition) *worker {
 	w := &worker{
 		runner:     r,
-		partition:  p,
-		isBoundary: r.cfg.Aggregates[p.Aggregate].Members != nil,
+		partition:  assigned,
+		isBoundary: r.cfg.Aggregates[assigned.Aggregate].Members != nil,
 		lane:       r.lane,
-		reader:     newReader(&r.cfg, p),
-		log:        r.cfg.Logger.With("projection", r.cfg.Name, "version", r.cfg.Version, "partition", p.String()),
+		reader:     newReader(&r.cfg, assigned),
+		log: r.cfg.Logger.With("projection", r.cfg.Name, "version", r.cfg.Version,
+			"partition", assigned.String()),
 		returned:   make(chan error, 1),
 		done:       make(chan struct{}),
 		batchLimit: r.cfg.BatchRecords,
@@ -92,7 +94,12 @@ func newWorker(r *Runner, p Partition) *worker {
 	w.removals = map[event.StreamKey][]int64{}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.serving, w.release = context.WithCancel(w.ctx)
-	w.mu.status = PartitionStatus{Partition: p, State: Opening, Checkpoint: Checkpoint{CommandOffset: -1}, End: -1}
+	w.mu.status = PartitionStatus{
+		Partition:  assigned,
+		State:      Opening,
+		Checkpoint: Checkpoint{CommandOffset: noCommand},
+		End:        -1, // not known yet
+	}
 	return w
 }
 
@@ -163,6 +170,7 @@ func (w *worker) reasonToLeave() error {
 	return w.mu.interrupt
 }
 
+// closeSession closes the sink's session, if there is one.
 func (w *worker) closeSession() {
 	if w.session == nil {
 		return

@@ -21,7 +21,8 @@ import (
 //go:embed migrations/*.sql
 var migrations embed.FS
 
-// Model is the read model "history".
+// Model is the "history" read model. The "events" table contains all events. The "eventless" table contains the
+// outcomes of commands that appended no events.
 type Model struct{}
 
 var (
@@ -38,7 +39,7 @@ func Projection() pgmodel.Projection {
 // Name returns "history".
 func (Model) Name() string { return "history" }
 
-// SchemaVersion returns 6.
+// SchemaVersion returns the version of the tables' layout. Raising it causes a rebuild.
 func (Model) SchemaVersion() int { return 6 }
 
 // Migrations returns the migrations that create the tables.
@@ -63,8 +64,8 @@ func (Model) Views() map[string]string {
 }
 
 // Indexes returns the indexes for readers. Events are indexed by command, correlation ID and origin, and events of
-// transactions also by subject. Outcomes without events are indexed by stream and command. Unsuccessful outcomes (kind
-// > 1) are also indexed by command ID alone, correlation ID and origin.
+// transactions also by subject. Outcomes without events are indexed by stream and command. Unsuccessful outcomes, whose
+// "kind" column is greater than 1, are also indexed by command ID alone, correlation ID and origin.
 func (Model) Indexes() map[string]string {
 	return map[string]string{
 		"events_causation":   "events (causation_id)",
@@ -78,13 +79,15 @@ func (Model) Indexes() map[string]string {
 	}
 }
 
-// RetainedTables implements pgmodel.Retained.
+// RetainedTables implements pgmodel.Retained. Outcomes expire from the log, so a rebuild cannot restore all rows of the
+// "eventless" table.
 func (Model) RetainedTables() []string { return []string{"eventless"} }
 
-// Inherit implements pgmodel.Retained. It copies the outcomes that have expired from the log.
-func (Model) Inherit(ctx context.Context, tx pgx.Tx, from string) error {
-	old := pgx.Identifier{from, "eventless"}.Sanitize()
-	_, err := tx.Exec(ctx, `INSERT INTO eventless SELECT o.* FROM `+old+` o WHERE NOT EXISTS (
+// Inherit implements pgmodel.Retained. It copies the outcomes that have expired from the log. They are taken from
+// oldSchema, which contains the tables of the previous version.
+func (Model) Inherit(ctx context.Context, tx pgx.Tx, oldSchema string) error {
+	oldTable := pgx.Identifier{oldSchema, "eventless"}.Sanitize()
+	_, err := tx.Exec(ctx, `INSERT INTO eventless SELECT o.* FROM `+oldTable+` o WHERE NOT EXISTS (
 		SELECT FROM eventless n
 		WHERE n.aggregate = o.aggregate AND n.partition = o.partition AND n.outcome_offset <= o.outcome_offset)`)
 	if err != nil {
@@ -95,47 +98,47 @@ func (Model) Inherit(ctx context.Context, tx pgx.Tx, from string) error {
 }
 
 // Apply appends the batch.
-func (Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
-	if err := checkContiguous(b); err != nil {
+func (Model) Apply(ctx context.Context, tx pgx.Tx, batch *runner.Batch) error {
+	if err := checkContiguous(batch); err != nil {
 		return err
 	}
 
-	if len(b.Events) > 0 {
+	if len(batch.Events) > 0 {
 		fill := func(i int, row []any) error {
-			fillEventRow(&b.Events[i].Envelope, row)
+			fillEventRow(&batch.Events[i].Envelope, row)
 			return nil
 		}
-		if err := appendRows(ctx, tx, "events", eventColumns, len(b.Events), fill); err != nil {
+		if err := appendRows(ctx, tx, "events", eventColumns, len(batch.Events), fill); err != nil {
 			return err
 		}
 	}
 
-	if len(b.Outcomes) == 0 {
+	if len(batch.Outcomes) == 0 {
 		return nil
 	}
 
-	fill := func(i int, row []any) error { return fillOutcomeRow(&b.Outcomes[i], row) }
-	return appendRows(ctx, tx, "eventless", outcomeColumns, len(b.Outcomes), fill)
+	fill := func(i int, row []any) error { return fillOutcomeRow(&batch.Outcomes[i], row) }
+	return appendRows(ctx, tx, "eventless", outcomeColumns, len(batch.Outcomes), fill)
 }
 
-// Queue implements pgmodel.Queued.
-func (Model) Queue(_ context.Context, q *pgx.Batch, b *runner.Batch, _ pgmodel.Tables) error {
-	for i := range b.Events {
+// Queue implements pgmodel.Queued. It queues one INSERT statement for each event and outcome.
+func (Model) Queue(_ context.Context, statements *pgx.Batch, batch *runner.Batch, _ pgmodel.Tables) error {
+	for i := range batch.Events {
 		row := make([]any, len(eventColumns))
-		fillEventRow(&b.Events[i].Envelope, row)
-		q.Queue(insertEvent, row...)
+		fillEventRow(&batch.Events[i].Envelope, row)
+		statements.Queue(insertEvent, row...)
 	}
 
-	for i := range b.Outcomes {
+	for i := range batch.Outcomes {
 		row := make([]any, len(outcomeColumns))
-		if err := fillOutcomeRow(&b.Outcomes[i], row); err != nil {
+		if err := fillOutcomeRow(&batch.Outcomes[i], row); err != nil {
 			return err
 		}
 
-		q.Queue(insertOutcome, row...)
+		statements.Queue(insertOutcome, row...)
 	}
 
-	return checkContiguous(b)
+	return checkContiguous(batch)
 }
 
 var (
@@ -206,6 +209,7 @@ func appendRows(
 	return nil
 }
 
+// eventColumns lists the columns of the "events" table, in the order in which fillEventRow writes their values.
 var eventColumns = []string{
 	"aggregate",
 	"stream",
@@ -233,39 +237,40 @@ var eventColumns = []string{
 }
 
 // fillEventRow writes the values of eventColumns to row.
-func fillEventRow(e *event.Envelope, row []any) {
-	data := e.Data
+func fillEventRow(envelope *event.Envelope, row []any) {
+	data := envelope.Data
 	if data == nil {
 		data = []byte{}
 	}
 
 	copy(row, []any{
-		e.Aggregate,
-		string(e.Stream),
-		int64(e.Version),
-		postgres.Text(e.Type),
-		e.Time,
-		e.RecordedTime,
-		postgres.Text(e.ContentType),
+		envelope.Aggregate,
+		string(envelope.Stream),
+		int64(envelope.Version),
+		postgres.Text(envelope.Type),
+		envelope.Time,
+		envelope.RecordedTime,
+		postgres.Text(envelope.ContentType),
 		data,
-		nullableText(e.CausationID),
-		nullableText(e.CorrelationID),
-		nullableText(e.TraceParent),
-		nullableText(e.Principal),
-		e.CommandOffset,
-		e.LastOfCommand,
-		e.Partition,
-		e.Offset,
-		nullableText(e.Variant),
-		nullableText(e.Origin),
-		e.Tenant,
-		e.Boundary,
-		nullableText(e.Transaction.Type),
-		nullableText(e.Transaction.Aggregate),
-		nullableText(string(e.Transaction.Stream)),
+		nullableText(envelope.CausationID),
+		nullableText(envelope.CorrelationID),
+		nullableText(envelope.TraceParent),
+		nullableText(envelope.Principal),
+		envelope.CommandOffset,
+		envelope.LastOfCommand,
+		envelope.Partition,
+		envelope.Offset,
+		nullableText(envelope.Variant),
+		nullableText(envelope.Origin),
+		envelope.Tenant,
+		envelope.Boundary,
+		nullableText(envelope.Transaction.Type),
+		nullableText(envelope.Transaction.Aggregate),
+		nullableText(string(envelope.Transaction.Stream)),
 	})
 }
 
+// outcomeColumns lists the columns of the "eventless" table, in the order in which fillOutcomeRow writes their values.
 var outcomeColumns = []string{
 	"aggregate",
 	"stream",
@@ -293,71 +298,72 @@ var outcomeColumns = []string{
 }
 
 // fillOutcomeRow writes the values of outcomeColumns to row.
-func fillOutcomeRow(o *event.Outcome, row []any) error {
+func fillOutcomeRow(outcome *event.Outcome, row []any) error {
 	type eventRef struct {
 		Type      string         `json:"type"`
 		Sequence  event.Version  `json:"sequence"`
 		Aggregate string         `json:"aggregate,omitempty"`
 		Stream    event.StreamID `json:"stream,omitempty"`
 	}
+	// Each of these stays nil, which is stored as NULL, or becomes JSON.
 	var fields, events any
-	if len(o.Fields) > 0 {
-		clean := make([]event.FieldError, len(o.Fields))
-		for i, f := range o.Fields {
+	if len(outcome.Fields) > 0 {
+		clean := make([]event.FieldError, len(outcome.Fields))
+		for i, f := range outcome.Fields {
 			clean[i] = event.FieldError{Field: postgres.Text(f.Field), Message: postgres.Text(f.Message)}
 		}
 
 		encoded, err := json.Marshal(clean)
 		if err != nil {
-			return fmt.Errorf("field errors of command %s: %w", o.CommandID, err)
+			return fmt.Errorf("field errors of command %s: %w", outcome.CommandID, err)
 		}
 
 		fields = encoded
 	}
 
-	if len(o.Events) > 0 {
-		refs := make([]eventRef, len(o.Events))
-		for i, r := range o.Events {
+	if len(outcome.Events) > 0 {
+		refs := make([]eventRef, len(outcome.Events))
+		for i, ref := range outcome.Events {
 			refs[i] = eventRef{
-				Type:      postgres.Text(r.Type),
-				Sequence:  r.Version,
-				Aggregate: r.Aggregate,
-				Stream:    r.Stream,
+				Type:      postgres.Text(ref.Type),
+				Sequence:  ref.Version,
+				Aggregate: ref.Aggregate,
+				Stream:    ref.Stream,
 			}
 		}
 
 		encoded, err := json.Marshal(refs)
 		if err != nil {
-			return fmt.Errorf("events of command %s: %w", o.CommandID, err)
+			return fmt.Errorf("events of command %s: %w", outcome.CommandID, err)
 		}
 
 		events = encoded
 	}
 
 	copy(row, []any{
-		o.Aggregate,
-		postgres.Text(string(o.Stream)),
-		postgres.Text(o.CommandID),
-		int16(o.Kind),
-		nullableText(o.Code),
-		nullableText(o.Message),
+		outcome.Aggregate,
+		postgres.Text(string(outcome.Stream)),
+		postgres.Text(outcome.CommandID),
+		int16(outcome.Kind),
+		nullableText(outcome.Code),
+		nullableText(outcome.Message),
 		fields,
-		int64(o.Version),
+		int64(outcome.Version),
 		events,
-		nullableText(o.Position.String()),
-		o.Replayed,
-		nullableText(o.CorrelationID),
-		nullableText(o.Principal),
-		o.RecordedTime,
-		o.Partition,
-		o.CommandOffset,
-		o.Offset,
-		nullableText(o.Variant),
-		nullableText(o.Command),
-		nullableText(o.Origin),
-		o.DeadLettered,
-		o.Tenant,
-		o.Boundary,
+		nullableText(outcome.Position.String()),
+		outcome.Replayed,
+		nullableText(outcome.CorrelationID),
+		nullableText(outcome.Principal),
+		outcome.RecordedTime,
+		outcome.Partition,
+		outcome.CommandOffset,
+		outcome.Offset,
+		nullableText(outcome.Variant),
+		nullableText(outcome.Command),
+		nullableText(outcome.Origin),
+		outcome.DeadLettered,
+		outcome.Tenant,
+		outcome.Boundary,
 	})
 	return nil
 }

@@ -10,16 +10,21 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// boundedSink is a sink that applies each partition up to an end offset, and ignores later records.
+// boundedSink is a sink that applies each partition up to an end offset, and ignores later records. Verify uses it to
+// fill a temporary version exactly as far as the active version.
 type boundedSink struct {
 	runner.JointSink
+	// progress, if not nil, is called with the number of offsets that have been applied, and their total.
 	progress func(done, total int64)
-	reached  func()
+	// reached is called once, when all partitions have reached their end offsets.
+	reached func()
 
 	mu struct {
 		sync.Mutex
-		// ends contains the end offsets of all partitions, and left those of the partitions that have not reached them.
-		ends, left  map[partitionKey]int64
+		// ends contains the end offset of each partition. unfinished contains only the partitions that have not reached
+		// their end offsets yet.
+		ends, unfinished map[partitionKey]int64
+		// done and total are the arguments for progress.
 		done, total int64
 	}
 }
@@ -41,17 +46,17 @@ func newBoundedSink(
 ) *boundedSink {
 	bs := &boundedSink{JointSink: s, progress: progress, reached: reached}
 	bs.mu.ends = map[partitionKey]int64{}
-	bs.mu.left = map[partitionKey]int64{}
-	for _, c := range checkpoints {
-		if c.Next > 0 {
-			at := partitionKey{c.Aggregate, c.Source, c.Partition}
-			bs.mu.ends[at] = c.Next
-			bs.mu.left[at] = c.Next
-			bs.mu.total += c.Next
+	bs.mu.unfinished = map[partitionKey]int64{}
+	for _, checkpoint := range checkpoints {
+		if checkpoint.Next > 0 {
+			key := partitionKey{checkpoint.Aggregate, checkpoint.Source, checkpoint.Partition}
+			bs.mu.ends[key] = checkpoint.Next
+			bs.mu.unfinished[key] = checkpoint.Next
+			bs.mu.total += checkpoint.Next
 		}
 	}
 
-	if len(bs.mu.left) == 0 {
+	if len(bs.mu.unfinished) == 0 {
 		return nil
 	}
 
@@ -60,26 +65,29 @@ func newBoundedSink(
 
 // Open implements runner.Sink.
 func (bs *boundedSink) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
-	s, err := bs.JointSink.Open(ctx, p)
+	session, err := bs.JointSink.Open(ctx, p)
 	if err != nil {
 		return nil, err
 	}
 
-	at := partitionKey{p.Aggregate, p.Source, p.Number}
+	partition := partitionKey{p.Aggregate, p.Source, p.Number}
 	bs.mu.Lock()
-	end := bs.mu.ends[at]
+	end := bs.mu.ends[partition]
 	bs.mu.Unlock()
-	if c, _ := s.Checkpoint(); end > 0 && c.Next >= end { // the last batch was committed, but the response was lost
-		bs.advance(at, 0, true)
+	if c, _ := session.Checkpoint(); end > 0 && c.Next >= end {
+		// The last batch was committed, but the response was lost, so the partition was not counted as finished.
+		const isFinished = true
+		bs.advance(partition, 0, isFinished)
 	}
 
-	return &boundedSession{Session: s, sink: bs, at: at, end: end}, nil
+	return &boundedSession{Session: session, sink: bs, key: partition, end: end}, nil
 }
 
+// boundedSession is the session of a boundedSink for one partition. end is the offset at which it stops applying.
 type boundedSession struct {
 	runner.Session
 	sink *boundedSink
-	at   partitionKey
+	key  partitionKey
 	end  int64
 }
 
@@ -88,16 +96,16 @@ func (s *boundedSession) Apply(ctx context.Context, b *runner.Batch) error {
 	return s.sink.ApplyAll(ctx, []runner.Step{{Session: s, Batch: b}})
 }
 
-// ApplyAll implements runner.JointSink. It applies the parts of the batches before the ends.
+// ApplyAll implements runner.JointSink. It applies only the records before each partition's end offset.
 func (bs *boundedSink) ApplyAll(ctx context.Context, steps []runner.Step) error {
 	var parts []runner.Step
 	var sessions []*boundedSession
-	for _, st := range steps {
+	for _, step := range steps {
 		// A batch after the end is ignored. Holding it would use memory that slower partitions need.
-		s := st.Session.(*boundedSession)
-		if st.Batch.From.Next < s.end {
-			parts = append(parts, runner.Step{Session: s.Session, Batch: truncateBatch(*st.Batch, s.end)})
-			sessions = append(sessions, s)
+		session := step.Session.(*boundedSession)
+		if step.Batch.From.Next < session.end {
+			parts = append(parts, runner.Step{Session: session.Session, Batch: truncateBatch(*step.Batch, session.end)})
+			sessions = append(sessions, session)
 		}
 	}
 
@@ -109,9 +117,9 @@ func (bs *boundedSink) ApplyAll(ctx context.Context, steps []runner.Step) error 
 		return err
 	}
 
-	for i, s := range sessions {
+	for i, session := range sessions {
 		b := parts[i].Batch
-		bs.advance(s.at, b.To.Next-b.From.Next, b.To.Next == s.end)
+		bs.advance(session.key, b.To.Next-b.From.Next, b.To.Next == session.end)
 	}
 
 	return nil
@@ -128,23 +136,24 @@ func truncateBatch(b runner.Batch, end int64) *runner.Batch {
 		b.Outcomes = b.Outcomes[:i]
 	}
 
-	b.AddDeadLetters = slices.DeleteFunc(slices.Clone(b.AddDeadLetters), func(p runner.DeadLetter) bool {
-		return p.Offset >= end
+	b.AddDeadLetters = slices.DeleteFunc(slices.Clone(b.AddDeadLetters), func(letter runner.DeadLetter) bool {
+		return letter.Offset >= end
 	})
 	return &b
 }
 
-func (bs *boundedSink) advance(at partitionKey, by int64, reached bool) {
+// advance adds offsetCount to the progress. isFinished reports whether the partition has reached its end offset.
+func (bs *boundedSink) advance(key partitionKey, offsetCount int64, isFinished bool) {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
-	bs.mu.done += by
+	bs.mu.done += offsetCount
 	if bs.progress != nil {
 		bs.progress(bs.mu.done, bs.mu.total)
 	}
 
-	if _, left := bs.mu.left[at]; left && reached {
-		delete(bs.mu.left, at)
-		if len(bs.mu.left) == 0 {
+	if _, wasUnfinished := bs.mu.unfinished[key]; wasUnfinished && isFinished {
+		delete(bs.mu.unfinished, key)
+		if len(bs.mu.unfinished) == 0 {
 			bs.reached()
 		}
 	}

@@ -24,7 +24,7 @@ func (s *Store) EventCheckpoints(ctx context.Context, projection string, version
 	rows, _ := s.pool.Query(ctx, `SELECT aggregate, partition, topic_id, next_offset FROM {meta}.checkpoints
 		WHERE projection = $1 AND version = $2 AND source = 'events'`, projection, version)
 	checkpoints, err := pgx.CollectRows(rows, pgx.RowToStructByPos[EventCheckpoint])
-	if pgerror.Code(err) == "42P01" { // undefined_table
+	if pgerror.Code(err) == codeUndefinedTable {
 		return nil, nil
 	}
 	if err != nil {

@@ -28,38 +28,41 @@ type DeadLetter struct {
 	runner.DeadLetter
 }
 
+// whereSelected is the WHERE clause for a Selection. The stored name of the dead letters' table is "parked".
 const whereSelected = ` WHERE ($1 = '' OR projection = $1) AND ($2 = 0 OR version = $2)
 	AND ($3 = '' OR aggregate = $3) AND ($4 = '' OR stream = $4)`
 
+// args returns the parameters of whereSelected.
 func (s Selection) args() []any {
 	return []any{s.Projection, s.Version, s.Aggregate, string(s.Stream)}
 }
 
 // DeadLetters returns the selected dead letters, ordered by stream and offset. They include the events that wait behind
 // a rejected event.
-func (s *Store) DeadLetters(ctx context.Context, sel Selection) ([]DeadLetter, error) {
+func (s *Store) DeadLetters(ctx context.Context, selection Selection) ([]DeadLetter, error) {
 	rows, _ := s.pool.Query(ctx,
 		`SELECT projection, version, aggregate, source, partition, stream, "offset", reason, attempts, retry, parked_at
 		FROM {meta}.parked`+whereSelected+
 			` ORDER BY projection, version, aggregate, source, partition, stream, "offset"`,
-		sel.args()...)
-	out, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (DeadLetter, error) {
-		var p DeadLetter
-		err := row.Scan(&p.Projection, &p.Version, &p.Aggregate, &p.Source, &p.Partition, &p.Stream, &p.Offset,
-			&p.Reason, &p.Attempts, &p.Retry, &p.DeadLetteredAt)
-		return p, err
+		selection.args()...)
+	letters, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (DeadLetter, error) {
+		var letter DeadLetter
+		err := row.Scan(&letter.Projection, &letter.Version, &letter.Aggregate, &letter.Source, &letter.Partition,
+			&letter.Stream, &letter.Offset,
+			&letter.Reason, &letter.Attempts, &letter.Retry, &letter.DeadLetteredAt)
+		return letter, err
 	})
 	if err != nil {
 		return nil, s.wrapError("list dead letters", err)
 	}
 
-	return out, nil
+	return letters, nil
 }
 
 // Retry marks dead letters, so that the workers of their partitions retry them in order. It returns the number of
 // marked events.
-func (s *Store) Retry(ctx context.Context, sel Selection) (int, error) {
-	tag, err := s.pool.Exec(ctx, `UPDATE {meta}.parked SET retry = true`+whereSelected, sel.args()...)
+func (s *Store) Retry(ctx context.Context, selection Selection) (int, error) {
+	tag, err := s.pool.Exec(ctx, `UPDATE {meta}.parked SET retry = true`+whereSelected, selection.args()...)
 	if err != nil {
 		return 0, s.wrapError("mark dead letters", err)
 	}
@@ -69,13 +72,14 @@ func (s *Store) Retry(ctx context.Context, sel Selection) (int, error) {
 
 // Drop drops the first dead letter of each selected stream, which is the rejected event, and marks the events behind it
 // to be retried. The selection must have a projection and a stream. Drop returns the number of dropped events.
-func (s *Store) Drop(ctx context.Context, sel Selection) (int, error) {
-	if sel.Projection == "" || sel.Stream == "" {
+func (s *Store) Drop(ctx context.Context, selection Selection) (int, error) {
+	if selection.Projection == "" || selection.Stream == "" {
 		return 0, fmt.Errorf("%w: dropping dead letters needs a projection and a stream", event.ErrInvalid)
 	}
 
 	var dropped int
 	err := pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
+		// Move each stream's first dead letter to the "dropped" table, where it permits a gap in the stream's versions.
 		tag, err := tx.Exec(ctx, s.SQL(`WITH first AS (
 				SELECT DISTINCT ON (projection, version, aggregate, source, partition, stream) *
 				FROM {meta}.parked`+whereSelected+`
@@ -89,13 +93,13 @@ func (s *Store) Drop(ctx context.Context, sel Selection) (int, error) {
 			INSERT INTO {meta}.dropped
 				(projection, version, aggregate, source, partition, "offset", stream, reason, attempts)
 			SELECT projection, version, aggregate, source, partition, "offset", stream, reason, attempts FROM gone`),
-			sel.args()...)
+			selection.args()...)
 		if err != nil {
 			return err
 		}
 
 		dropped = int(tag.RowsAffected())
-		_, err = tx.Exec(ctx, s.SQL(`UPDATE {meta}.parked SET retry = true`+whereSelected), sel.args()...)
+		_, err = tx.Exec(ctx, s.SQL(`UPDATE {meta}.parked SET retry = true`+whereSelected), selection.args()...)
 		return err
 	})
 	if err != nil {

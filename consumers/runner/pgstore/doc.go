@@ -9,7 +9,7 @@
 // A transaction begins by comparing and setting the checkpoint. The lock on the checkpoint's row also serializes two
 // processes that both consider themselves the owner of a partition. A retry of dead letters does not move the
 // checkpoint, so its transaction checks instead that all its dead letters still exist. If an operator drops a dead
-// letter, its row moves to the table dropped, which allows one gap in the event's stream.
+// letter, its row moves to the "dropped" table. That row permits one gap in the versions of the event's stream.
 //
 // Each batch holds a shared lock on its version. A switch and a drop take that lock exclusively. A batch that does not
 // get the lock is retried from the beginning, so that it does not occupy a connection while it waits.

@@ -9,14 +9,25 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
 )
 
+// SQLSTATEs that are handled individually (PostgreSQL documentation, appendix A).
+const (
+	codeUndefinedTable         = "42P01"
+	codeInvalidTableDefinition = "42P16"
+	codeLockNotAvailable       = "55P03"
+	codeRaiseException         = "P0001"
+)
+
+// sqlStateLength is the number of characters of an SQLSTATE. The first two characters are its class.
+const sqlStateLength = 5
+
 // errorClass determines how an error of a transaction is handled.
 type errorClass int
 
 const (
 	// classUnknown means that the cause is unknown, so the runner retries the batch with growing pauses.
 	classUnknown errorClass = iota
-	// classConflict means that the transaction collided with another one (40001, 40P01), so the whole batch is retried
-	// immediately.
+	// classConflict means that the transaction collided with another transaction (a serialization failure or a
+	// deadlock), so the whole batch is retried immediately.
 	classConflict
 	// classUnavailable means that the server cannot be reached, or cannot work now, so the batch waits.
 	classUnavailable
@@ -29,6 +40,7 @@ type panicError struct{ value any }
 
 func (p *panicError) Error() string { return "the read model panicked" }
 
+// classify returns the class of an error from PostgreSQL or from a read model.
 func classify(err error) errorClass {
 	var panicErr *panicError
 	code := pgerror.Code(err)
@@ -57,13 +69,13 @@ func classOf(code string) errorClass {
 		return classConflict
 	case pgerror.Transient(code):
 		return classUnavailable
-	case len(code) != 5:
+	case len(code) != sqlStateLength:
 		return classUnknown
 	}
 
 	switch code {
-	// lock_not_available, read_only_sql_transaction, idle timeout, aborted transaction
-	case "55P03", "25006", "25P03", "25P02":
+	// The other codes are read_only_sql_transaction, idle_in_transaction_session_timeout and in_failed_sql_transaction.
+	case codeLockNotAvailable, "25006", "25P03", "25P02":
 		return classUnavailable
 	}
 
@@ -72,8 +84,8 @@ func classOf(code string) errorClass {
 		return classUnavailable
 	case "P0": // PL/pgSQL: a trigger or function of the read model has raised an exception
 		return classData
-	// data exception, integrity constraint violation, a row of another tenant, program limit exceeded (a text too long
-	// for an index)
+	// 22 is a data exception, 23 a violated constraint, 44 a violated check option (a row of another tenant), and 54 an
+	// exceeded limit, such as a text that is too long for an index.
 	case "22", "23", "44", "54":
 		return classData
 	}

@@ -16,7 +16,8 @@ func (s *Sink) findFailingEvent(ctx context.Context, b *runner.Batch, cause erro
 	prefixes := &prefixSearch{sink: s, batch: b}
 	defer prefixes.rollback(ctx)
 
-	// Whole commands come first, because a deferred constraint may hold only after all events of a command.
+	// First find the failing command, by trying only prefixes that end with a whole command. A deferred constraint may
+	// hold only after all events of a command.
 	if err := prefixes.search(ctx, commandEnds(b)); err != nil {
 		return err
 	}
@@ -24,8 +25,9 @@ func (s *Sink) findFailingEvent(ctx context.Context, b *runner.Batch, cause erro
 		return s.wrapError(ctx, "apply a batch, although none of its events fails again", cause)
 	}
 
+	// Then find the failing event within that command.
 	var withinCommand []int
-	for n := prefixes.good + 1; n < prefixes.bad; n++ {
+	for n := prefixes.longestGood + 1; n < prefixes.shortestBad; n++ {
 		withinCommand = append(withinCommand, n)
 	}
 
@@ -33,15 +35,16 @@ func (s *Sink) findFailingEvent(ctx context.Context, b *runner.Batch, cause erro
 		return err
 	}
 
-	if prefixes.good < len(b.Events) {
-		return runner.Reject(&b.Events[prefixes.good], withPanicValue(prefixes.fault))
+	// The item directly after the longest successful prefix has caused the failure. Outcomes follow the events.
+	if prefixes.longestGood < len(b.Events) {
+		return runner.Reject(&b.Events[prefixes.longestGood], withPanicValue(prefixes.fault))
 	}
 
-	o := &b.Outcomes[prefixes.good-len(b.Events)]
+	outcome := &b.Outcomes[prefixes.longestGood-len(b.Events)]
 	return &runner.RejectionError{
-		Aggregate: o.Address().Log(),
-		Stream:    o.Address().Key(),
-		Offset:    o.Offset,
+		Aggregate: outcome.Address().Log(),
+		Stream:    outcome.Address().Key(),
+		Offset:    outcome.Offset,
 		Outcome:   true,
 		Err:       withPanicValue(prefixes.fault),
 	}
@@ -59,10 +62,12 @@ func commandEnds(b *runner.Batch) []int {
 	return ends
 }
 
+// sameCommand reports whether one command has appended both events.
 func sameCommand(a, b *event.Recorded) bool {
 	return a.CommandOffset == b.CommandOffset && a.Partition == b.Partition && a.Address().Log() == b.Address().Log()
 }
 
+// isDataError reports whether an error is caused by the content of an event, so that retrying would not help.
 func isDataError(err error) bool {
 	return errors.As(err, new(*runner.RejectionError)) || classify(err) == classData
 }

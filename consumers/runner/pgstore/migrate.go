@@ -32,23 +32,24 @@ var migrations embed.FS
 // Errors wrap event.ErrUnavailable if the server cannot be reached, and event.ErrConfig if a required schema or view
 // does not belong to this system.
 func Migrate(ctx context.Context, cfg Config, models ...pgmodel.ReadModel) error {
-	pool, err := pgschema.Database{URL: cfg.URL, PoolConfig: cfg.PoolConfig}.Config()
+	poolConfig, err := pgschema.Database{URL: cfg.URL, PoolConfig: cfg.PoolConfig}.Config()
 	if err != nil {
 		return err
 	}
 
-	for _, m := range models {
-		if err := pgmodel.CheckModel(m); err != nil {
+	for _, model := range models {
+		if err := pgmodel.CheckModel(model); err != nil {
 			return err
 		}
 	}
 
-	return catalog{pgschema.Names{Prefix: cfg.Prefix}}.migrate(ctx, pool, models...)
+	return catalog{pgschema.Names{Prefix: cfg.Prefix}}.migrate(ctx, poolConfig, models...)
 }
 
+// migrate does the work of Migrate, while it holds the lock for migrations.
 func (s catalog) migrate(ctx context.Context, cfg *pgxpool.Config, models ...pgmodel.ReadModel) error {
 	return pgmigrate.WithLock(ctx, cfg, s.Meta(), func(_ pgx.Tx, conn *pgx.Conn) error {
-		sub, err := fs.Sub(migrations, "migrations")
+		files, err := fs.Sub(migrations, "migrations")
 		if err != nil {
 			return err
 		}
@@ -57,12 +58,12 @@ func (s catalog) migrate(ctx context.Context, cfg *pgxpool.Config, models ...pgm
 			return err
 		}
 
-		if _, err := pgmigrate.Apply(ctx, conn, cfg, s.Names, s.Meta(), sub); err != nil {
+		if _, err := pgmigrate.Apply(ctx, conn, cfg, s.Names, s.Meta(), files); err != nil {
 			return err
 		}
 
-		for _, m := range models {
-			if err := s.migrateModel(ctx, conn, cfg, m); err != nil {
+		for _, model := range models {
+			if err := s.migrateModel(ctx, conn, cfg, model); err != nil {
 				return err
 			}
 		}
@@ -73,28 +74,28 @@ func (s catalog) migrate(ctx context.Context, cfg *pgxpool.Config, models ...pgm
 
 // migrateModel updates the tables and views of the active version, if that version has the model's schema version.
 // Versions.Prepare updates a version that is being built.
-func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, m pgmodel.ReadModel) error {
-	versions, err := s.register(ctx, conn, m)
+func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, model pgmodel.ReadModel) error {
+	versions, err := s.register(ctx, conn, model)
 	if err != nil {
-		return fmt.Errorf("versions of %s: %w", m.Name(), err)
+		return fmt.Errorf("versions of %s: %w", model.Name(), err)
 	}
 
-	for _, v := range versions {
-		if v.SchemaVersion != m.SchemaVersion() || v.State != rebuild.Active {
+	for _, version := range versions {
+		if version.SchemaVersion != model.SchemaVersion() || version.State != rebuild.Active {
 			continue
 		}
 
-		changed, err := s.createTables(ctx, conn, cfg, m, v.Number)
+		changed, err := s.createTables(ctx, conn, cfg, model, version.Number)
 		if err != nil {
 			return err
 		}
 
-		if err := s.checkUnchanged(ctx, conn, m, v.Number); err != nil {
+		if err := s.checkUnchanged(ctx, conn, model, version.Number); err != nil {
 			return err
 		}
 
-		if err := s.publish(ctx, conn, m, v.Number, changed); err != nil {
-			return fmt.Errorf("views of %s: %w", m.Name(), err)
+		if err := s.publish(ctx, conn, model, version.Number, changed); err != nil {
+			return fmt.Errorf("views of %s: %w", model.Name(), err)
 		}
 	}
 
@@ -102,38 +103,38 @@ func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.
 }
 
 // prepare creates the tables of a requested version.
-func (s catalog) prepare(ctx context.Context, cfg *pgxpool.Config, m pgmodel.ReadModel, version int) error {
+func (s catalog) prepare(ctx context.Context, cfg *pgxpool.Config, model pgmodel.ReadModel, version int) error {
 	return pgmigrate.WithLock(ctx, cfg, s.Meta(), func(lock pgx.Tx, conn *pgx.Conn) error {
 		// Hold the version's row until the tables exist, so that a concurrent drop waits and then drops them, too.
 		var exists bool
 		err := lock.QueryRow(ctx,
 			s.SQL(`SELECT true FROM {meta}.versions WHERE projection = $1 AND version = $2 FOR SHARE`),
-			pgx.QueryExecModeSimpleProtocol, m.Name(), version).Scan(&exists)
+			pgx.QueryExecModeSimpleProtocol, model.Name(), version).Scan(&exists)
 		if errors.Is(err, pgx.ErrNoRows) {
-			return fmt.Errorf("%w: there is no version %d of %s", event.ErrNotFound, version, m.Name())
+			return fmt.Errorf("%w: there is no version %d of %s", event.ErrNotFound, version, model.Name())
 		}
 		if err != nil {
 			return err
 		}
 
-		if _, err = s.createTables(ctx, conn, cfg, m, version); err != nil {
+		if _, err = s.createTables(ctx, conn, cfg, model, version); err != nil {
 			return err
 		}
 
-		return s.checkUnchanged(ctx, conn, m, version)
+		return s.checkUnchanged(ctx, conn, model, version)
 	})
 }
 
 // index creates the missing indexes of a version. Meanwhile, the version's writers wait, but its readers do not.
-func (s catalog) index(ctx context.Context, conn *pgx.Conn, m pgmodel.Indexed, version int) error {
-	schema := s.Version(m.Name(), version)
+func (s catalog) index(ctx context.Context, conn *pgx.Conn, model pgmodel.Indexed, version int) error {
+	schema := s.Version(model.Name(), version)
 	rows, _ := conn.Query(ctx, `SELECT indexname FROM pg_indexes WHERE schemaname = $1`, schema)
 	existing, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	if err != nil {
 		return fmt.Errorf("indexes of %s: %w", schema, err)
 	}
 
-	wanted := m.Indexes()
+	wanted := model.Indexes()
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		if slices.Contains(existing, name) {
 			continue
@@ -155,87 +156,99 @@ func (s catalog) index(ctx context.Context, conn *pgx.Conn, m pgmodel.Indexed, v
 	return nil
 }
 
-// register records a projection's first version as active. If the model has a later schema version than the active
-// version, register requests a new version, and drops any version of an earlier schema version that is being built.
+// register records a projection's first version as active, and returns all versions.
+//
+// If the model has a later schema version than the active version, register requests a new version. A version that is
+// still being built for an earlier schema version is dropped.
 func (s catalog) register(
 	ctx context.Context,
 	conn *pgx.Conn,
-	m pgmodel.ReadModel,
+	model pgmodel.ReadModel,
 ) (versions []rebuild.Version, err error) {
 	err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		tag, err := tx.Exec(ctx,
 			s.SQL(`INSERT INTO {meta}.projections (projection, active_version, last_version) VALUES ($1, 1, 1)
-			ON CONFLICT (projection) DO NOTHING`), m.Name())
+			ON CONFLICT (projection) DO NOTHING`), model.Name())
 		if err != nil {
 			return err
 		}
 
+		// The projection is new if the row was inserted.
 		if tag.RowsAffected() > 0 {
 			if _, err := tx.Exec(ctx,
 				s.SQL(`INSERT INTO {meta}.versions (projection, version, schema_version, state, switched_at)
-				VALUES ($1, 1, $2, 'active', now())`), m.Name(), m.SchemaVersion()); err != nil {
+				VALUES ($1, 1, $2, 'active', now())`), model.Name(), model.SchemaVersion()); err != nil {
 				return err
 			}
 
-			if err := s.Names.Drop(ctx, tx, s.Version(m.Name(), 1)); err != nil {
+			// An old schema may exist if the table of versions was lost. Its rows would have no checkpoints.
+			if err := s.Names.Drop(ctx, tx, s.Version(model.Name(), 1)); err != nil {
 				return err
 			}
 		}
 
-		if versions, err = s.lock(ctx, tx, m, dropTimeout); err != nil {
+		if versions, err = s.lock(ctx, tx, model, dropTimeout); err != nil {
 			return err
 		}
 
 		active, _ := rebuild.Of(versions, rebuild.Active)
 		building, isBuilding := rebuild.Of(versions, rebuild.Building)
-		alreadyRequested := isBuilding && building.SchemaVersion >= m.SchemaVersion()
-		if active.SchemaVersion >= m.SchemaVersion() || alreadyRequested {
+		alreadyRequested := isBuilding && building.SchemaVersion >= model.SchemaVersion()
+		if active.SchemaVersion >= model.SchemaVersion() || alreadyRequested {
 			return nil
 		}
 
 		if isBuilding {
-			if err := s.drop(ctx, tx, m.Name(), building.Number); err != nil {
+			if err := s.drop(ctx, tx, model.Name(), building.Number); err != nil {
 				return err
 			}
 		}
 
-		if _, err := s.insertVersion(ctx, tx, m.Name(), m.SchemaVersion(), rebuild.Building); err != nil {
+		if _, err := s.insertVersion(ctx, tx, model.Name(), model.SchemaVersion(), rebuild.Building); err != nil {
 			return err
 		}
 
-		versions, err = s.versionsOf(ctx, tx, m)
+		versions, err = s.versionsOf(ctx, tx, model)
 		return err
 	})
 	return versions, err
 }
 
-// publish creates the views of the active version if one is missing or withdrawn, or the tables have changed.
-func (s catalog) publish(ctx context.Context, conn *pgx.Conn, m pgmodel.ReadModel, version int, changed bool) error {
+// publish creates or replaces the views of the active version. It does nothing unless the tables have changed, a view
+// is missing, or Store.Withdraw has disabled the views.
+func (s catalog) publish(
+	ctx context.Context,
+	conn *pgx.Conn,
+	model pgmodel.ReadModel,
+	version int,
+	tablesChanged bool,
+) error {
 	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		restored, err := tx.Exec(ctx,
-			s.SQL(`UPDATE {meta}.projections SET withdrawn = false WHERE projection = $1 AND withdrawn`), m.Name())
+			s.SQL(`UPDATE {meta}.projections SET withdrawn = false WHERE projection = $1 AND withdrawn`), model.Name())
 		if err != nil {
 			return err
 		}
 
-		if !changed && restored.RowsAffected() == 0 {
-			missing, err := s.missingViews(ctx, tx, m)
+		if !tablesChanged && restored.RowsAffected() == 0 {
+			missing, err := s.missingViews(ctx, tx, model)
 			if err != nil || !missing {
 				return err
 			}
 		}
 
-		return s.createViewsWithRetry(ctx, tx, m, version)
+		return s.createViewsWithRetry(ctx, tx, model, version)
 	})
 }
 
 // missingViews reports whether a view does not exist, does not belong to the read model, or lacks one of the model's
 // computed columns.
-func (s catalog) missingViews(ctx context.Context, tx pgx.Tx, m pgmodel.ReadModel) (bool, error) {
-	names := viewNames(m)
+func (s catalog) missingViews(ctx context.Context, tx pgx.Tx, model pgmodel.ReadModel) (bool, error) {
+	names := viewNames(model)
 	columns := []string{}
-	for _, c := range computedColumns(m) {
-		alias := c[strings.LastIndexByte(c, ' ')+1:]
+	for _, column := range computedColumns(model) {
+		// Each computed column is an SQL expression that ends with its name.
+		alias := column[strings.LastIndexByte(column, ' ')+1:]
 		columns = append(columns, alias)
 	}
 
@@ -246,13 +259,14 @@ func (s catalog) missingViews(ctx context.Context, tx pgx.Tx, m pgmodel.ReadMode
 			AND obj_description(oid, 'pg_class') = $4) = cardinality($1)
 		AND NOT EXISTS (SELECT FROM unnest($1) AS v, unnest($2::text[]) AS c WHERE NOT EXISTS (
 			SELECT FROM information_schema.columns WHERE table_schema = $3 AND table_name = v AND column_name = c))`,
-		names, columns, s.Views(), s.markOf(m.Name())).Scan(&complete)
+		names, columns, s.Views(), s.markOf(model.Name())).Scan(&complete)
 	return !complete, err
 }
 
-// markOf returns the comment on the views of a read model.
+// markOf returns the SQL comment that marks a view as belonging to a projection.
 func (s catalog) markOf(projection string) string { return s.Mark() + " " + projection }
 
+// viewNames returns the sorted names of the model's views.
 func viewNames(m pgmodel.ReadModel) []string {
 	names := []string{} // nil would be NULL in a query
 	for view := range m.Views() {

@@ -18,14 +18,19 @@ const Channel = "cqrsflow_checkpoints"
 // minNotifyInterval is the minimum time between two announcements.
 const minNotifyInterval = 10 * time.Millisecond
 
+// closeTimeout limits the time for closing the notifier's connection.
+const closeTimeout = time.Second
+
 // minNotifyBackoff and maxNotifyBackoff limit the pause after a failed announcement.
 const (
 	minNotifyBackoff = 100 * time.Millisecond
 	maxNotifyBackoff = 5 * time.Second
 )
 
-// notifier announces the checkpoints of transactions that are not shared. It combines announcements and sends them on a
-// separate connection. These transactions run in parallel, and with NOTIFY each commit would take a server-wide lock.
+// notifier announces with NOTIFY that checkpoints have moved, so that waiting readers need not poll. It serves the
+// transactions that are not shared (see shared.go). These transactions run in parallel, and must not send NOTIFY
+// themselves, because each commit would then take a server-wide lock. The notifier combines their announcements, and
+// sends them on a separate connection.
 type notifier struct {
 	cfg  *pgxpool.Config
 	log  *slog.Logger
@@ -44,11 +49,12 @@ func (n *notifier) signal() {
 	}
 }
 
+// run sends an announcement after each signal, until ctx ends. After a failure, it reconnects and tries again.
 func (n *notifier) run(ctx context.Context) error {
 	var conn *pgx.Conn
 	disconnect := func() {
 		if conn != nil {
-			closeCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+			closeCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 			defer cancel()
 			_ = conn.Close(closeCtx)
 			conn = nil
@@ -83,6 +89,7 @@ func (n *notifier) run(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return nil
 		case err != nil:
+			// Log only the first of several consecutive failures.
 			if pause == minNotifyInterval {
 				n.log.Warn("announcing checkpoints failed; readers poll for them meanwhile", "error", err)
 			}

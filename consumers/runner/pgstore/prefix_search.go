@@ -8,35 +8,40 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 )
 
-// prefixSearch applies prefixes of a batch in a transaction that is never committed. A prefix counts the batch's events
-// and then its outcomes. The longest prefix that has succeeded stays in the transaction. To try a longer prefix, only
-// the remainder is applied, after a savepoint. So a search costs a few times the batch's size.
+// prefixSearch finds the shortest prefix of a batch that fails. A prefix of length n consists of the first n items of
+// the batch, where the events come first and the outcomes follow.
+//
+// The prefixes are applied in a transaction that is never committed. The longest prefix that has succeeded stays in the
+// transaction. To try a longer prefix, only the additional items are applied, after a savepoint. A whole search
+// therefore costs only a few times as much as applying the batch once.
 type prefixSearch struct {
 	sink  *Sink
 	batch *runner.Batch
 
-	// good is the length of the longest prefix that has succeeded. bad is the length of the shortest prefix that has
-	// failed, and fault is its error. fault is nil if no prefix has failed.
-	good, bad int
-	fault     error
+	// longestGood is the length of the longest prefix that has succeeded. shortestBad is the length of the shortest
+	// prefix that has failed, and fault is its error. fault is nil if no prefix has failed.
+	longestGood, shortestBad int
+	fault                    error
 
 	// tx is nil before the first attempt and after rollback. applied is the length of the prefix that it contains.
 	tx      pgx.Tx
 	applied int
 }
 
-// search tries prefixes until good and bad have none of the given lengths between them. The lengths must ascend.
+// search narrows the range between longestGood and shortestBad until none of the given lengths lies inside it. The
+// lengths must be in ascending order.
 func (r *prefixSearch) search(ctx context.Context, lengths []int) error {
-	// Short prefixes come first: if a read model has a bug, most events fail.
+	// This is a binary search that begins with small steps. If a read model has a bug, most events fail, so the first
+	// failure is usually near the start.
 	for step := 1; len(lengths) > 0; step = min(2*step, len(lengths)) {
 		i := min(step-1, len(lengths)/2)
 		err := r.try(ctx, lengths[i])
 		switch {
 		case err == nil:
-			r.good = lengths[i]
+			r.longestGood = lengths[i]
 			lengths = lengths[i+1:]
 		case isDataError(err):
-			r.bad = lengths[i]
+			r.shortestBad = lengths[i]
 			r.fault = err
 			lengths = lengths[:i]
 		case isHandledByRunner(err):
@@ -49,24 +54,25 @@ func (r *prefixSearch) search(ctx context.Context, lengths []int) error {
 	return nil
 }
 
-// try returns the error of the prefix of length n.
-func (r *prefixSearch) try(ctx context.Context, n int) error {
+// try applies the prefix of the given length, and returns its error.
+func (r *prefixSearch) try(ctx context.Context, length int) error {
 	continued := r.applied > 0
-	err := r.extend(ctx, n)
+	err := r.extend(ctx, length)
 	if err == nil || isDataError(err) || !continued {
 		return err
 	}
 
 	// The read model may not support a second call in one transaction, for example if it creates a temporary table.
 	r.rollback(ctx)
-	return r.extend(ctx, n)
+	return r.extend(ctx, length)
 }
 
 // checkDeferred checks deferred constraints as a commit would. The rollback makes them deferred again.
 const checkDeferred = `SAVEPOINT deferred; SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK TO SAVEPOINT deferred`
 
-// extend adds to the transaction until it contains the prefix of length n. After an error, it has added nothing.
-func (r *prefixSearch) extend(ctx context.Context, n int) error {
+// extend applies items until the transaction contains the prefix of the given length. After an error, it has added
+// nothing.
+func (r *prefixSearch) extend(ctx context.Context, length int) error {
 	if err := r.begin(ctx); err != nil {
 		return err
 	}
@@ -75,9 +81,9 @@ func (r *prefixSearch) extend(ctx context.Context, n int) error {
 		return err
 	}
 
-	err := r.applyUpTo(ctx, n)
+	err := r.applyUpTo(ctx, length)
 	if err == nil {
-		r.applied = n
+		r.applied = length
 		return nil
 	}
 

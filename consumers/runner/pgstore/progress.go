@@ -11,8 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Progress is how far a version of a projection has processed a partition. Next is the next offset to read. A version
-// that has processed nothing yet has a single Progress without an Aggregate.
+// Progress is how far a version of a projection has processed a partition. Next is the next offset to read. For a
+// version that has processed nothing yet, there is a single Progress whose Aggregate is empty.
 type Progress struct {
 	Projection string
 	Version    int
@@ -50,12 +50,13 @@ type DeadLetteredStream struct {
 	Since time.Time
 	// Retry reports whether the stream is marked to be retried.
 	Retry bool
-	// All is how many streams the projection has dead-lettered.
+	// All is the total number of streams that the projection has dead-lettered, including those beyond the limit of
+	// DeadLetteredStreams.
 	All int
 }
 
-// DeadLetteredStreams returns the first streams that each active version has dead-lettered, at most limit for each
-// projection.
+// DeadLetteredStreams returns the dead-lettered streams of the active versions. For each projection, it returns at most
+// limit streams, oldest first.
 func (s *Store) DeadLetteredStreams(ctx context.Context, limit int) ([]DeadLetteredStream, error) {
 	rows, _ := s.pool.Query(ctx, `SELECT projection, aggregate, stream, events, reason, since, retry, of FROM (
 			SELECT *, count(*) OVER (PARTITION BY projection) AS of,

@@ -19,7 +19,7 @@ type StoredVersion struct {
 	Withdrawn bool
 }
 
-// OtherVersions returns the versions of all projections except the named ones, by name and number.
+// OtherVersions returns the versions of all projections whose names are not in known, ordered by name and number.
 func (s *Store) OtherVersions(ctx context.Context, known []string) ([]StoredVersion, error) {
 	rows, _ := s.pool.Query(ctx,
 		`SELECT projection, version, state, withdrawn FROM {meta}.versions JOIN {meta}.projections USING (projection)
@@ -33,8 +33,8 @@ func (s *Store) OtherVersions(ctx context.Context, known []string) ([]StoredVers
 }
 
 // Withdraw makes the views of a projection that is no longer updated fail with an explanatory error, instead of showing
-// stale rows. The projection's tables, the privileges and external views remain. Starting an application that has the
-// projection restores the views.
+// stale rows. The projection's tables remain, as do the privileges on the views and any user-defined views that depend
+// on them. Starting an application that contains the projection restores the views.
 func (s *Store) Withdraw(ctx context.Context, projection string) error {
 	return s.withViews(ctx, "withdraw", projection, func(tx pgx.Tx, views []view) error {
 		tag, err := tx.Exec(ctx,
@@ -60,8 +60,8 @@ func (s *Store) Withdraw(ctx context.Context, projection string) error {
 	})
 }
 
-// Remove drops a projection with all its views and versions. If an external object depends on them, nothing is
-// dropped.
+// Remove drops a projection with all its views and versions. If a database object that cqrsflow did not create depends
+// on them, nothing is dropped.
 func (s *Store) Remove(ctx context.Context, projection string) error {
 	return s.withViews(ctx, "drop", projection, func(tx pgx.Tx, _ []view) error {
 		rows, _ := tx.Query(ctx, s.SQL(`SELECT version FROM {meta}.versions WHERE projection = $1`), projection)
@@ -85,8 +85,9 @@ func (s *Store) Remove(ctx context.Context, projection string) error {
 // view is a view for readers, with its quoted name.
 type view struct{ Name, Definition string }
 
-// withViews calls f in a transaction that has locked a projection, with the views that are marked as the projection's.
-func (s *Store) withViews(ctx context.Context, operation, projection string, f func(pgx.Tx, []view) error) error {
+// withViews begins a transaction, locks the projection's row, and calls change with the projection's views. operation
+// is a verb for the error message.
+func (s *Store) withViews(ctx context.Context, operation, projection string, change func(pgx.Tx, []view) error) error {
 	err := pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
 		if err := setLockTimeout(ctx, tx, dropTimeout); err != nil {
 			return err
@@ -105,7 +106,7 @@ func (s *Store) withViews(ctx context.Context, operation, projection string, f f
 			return err
 		}
 
-		return f(tx, views)
+		return change(tx, views)
 	})
 	if err != nil {
 		return s.wrapError(operation+" the read model "+projection, err)

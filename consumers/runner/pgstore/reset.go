@@ -12,14 +12,14 @@ import (
 
 // Reset empties a version of a projection: its tables, checkpoints and dead letters. A runner of that version then
 // starts again from the log's start.
-func (s *Store) Reset(ctx context.Context, m pgmodel.ReadModel, version int) error {
+func (s *Store) Reset(ctx context.Context, model pgmodel.ReadModel, version int) error {
 	err := pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
-		if err := s.deleteProgress(ctx, tx, m.Name(), version); err != nil {
+		if err := s.deleteProgress(ctx, tx, model.Name(), version); err != nil {
 			return err
 		}
 
 		rows, _ := tx.Query(ctx, `SELECT quote_ident(schemaname) || '.' || quote_ident(tablename) FROM pg_tables
-			WHERE schemaname = $1 AND tablename <> 'migrations'`, s.Version(m.Name(), version))
+			WHERE schemaname = $1 AND tablename <> 'migrations'`, s.Version(model.Name(), version))
 		tables, err := pgx.CollectRows(rows, pgx.RowTo[string])
 		if err != nil || len(tables) == 0 {
 			return err
@@ -29,7 +29,7 @@ func (s *Store) Reset(ctx context.Context, m pgmodel.ReadModel, version int) err
 		return err
 	})
 	if err != nil {
-		return s.wrapError(fmt.Sprintf("empty projection %s version %d", m.Name(), version), err)
+		return s.wrapError(fmt.Sprintf("empty projection %s version %d", model.Name(), version), err)
 	}
 
 	return nil

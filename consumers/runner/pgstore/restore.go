@@ -40,57 +40,59 @@ func (s catalog) createTables(
 	ctx context.Context,
 	conn *pgx.Conn,
 	cfg *pgxpool.Config,
-	m pgmodel.ReadModel,
+	model pgmodel.ReadModel,
 	version int,
 ) (bool, error) {
-	schema := s.Version(m.Name(), version)
+	schema := s.Version(model.Name(), version)
 	hasMigrations, err := hasTables(ctx, conn, schema, "migrations")
 	if err != nil {
 		return false, err
 	}
 
 	if !hasMigrations {
-		if err := s.clearVersion(ctx, conn, m, version); err != nil {
+		if err := s.clearVersion(ctx, conn, model, version); err != nil {
 			return false, err
 		}
 	}
 
-	changed, err := s.applyMigrations(ctx, conn, cfg, m, schema)
+	changed, err := s.applyMigrations(ctx, conn, cfg, model, schema)
 	if err != nil {
 		return false, err
 	}
 
 	// Check this only now, because a migration may have added a table.
-	complete, err := hasTables(ctx, conn, schema, requiredTables(m)...)
+	complete, err := hasTables(ctx, conn, schema, requiredTables(model)...)
 	if err != nil || complete {
 		return changed, err
 	}
 
-	// If a migration was edited, the missing table was never created, so the version must not be cleared.
-	if err := s.checkUnchanged(ctx, conn, m, version); err != nil {
+	// A table is missing. The cause may be that a migration file was edited after it had run, and not that the table
+	// was deleted. In that case, report the edit instead of clearing the version.
+	if err := s.checkUnchanged(ctx, conn, model, version); err != nil {
 		return false, err
 	}
 
-	if err := s.clearVersion(ctx, conn, m, version); err != nil {
+	if err := s.clearVersion(ctx, conn, model, version); err != nil {
 		return false, err
 	}
 
-	return s.applyMigrations(ctx, conn, cfg, m, schema)
+	return s.applyMigrations(ctx, conn, cfg, model, schema)
 }
 
-// applyMigrations applies the missing migrations, and reports whether there were any. If a migration raises an
-// exception, as the tenant check does, the error wraps event.ErrConfig.
+// applyMigrations applies the missing migrations, and reports whether there were any. A migration can raise an
+// exception to report a wrong definition, as the check for tenant isolation does. The error then wraps event.ErrConfig.
 func (s catalog) applyMigrations(
 	ctx context.Context, conn *pgx.Conn, cfg *pgxpool.Config, m pgmodel.ReadModel, schema string,
 ) (bool, error) {
 	changed, err := pgmigrate.Apply(ctx, conn, cfg, s.Names, schema, m.Migrations())
-	if pgerror.Code(err) == "P0001" { // raise_exception
+	if pgerror.Code(err) == codeRaiseException {
 		return false, fmt.Errorf("%w: %w", event.ErrConfig, err)
 	}
 
 	return changed, err
 }
 
+// hasTables reports whether the schema contains all the named tables or views.
 func hasTables(ctx context.Context, conn *pgx.Conn, schema string, names ...string) (complete bool, err error) {
 	err = conn.QueryRow(ctx,
 		`SELECT NOT EXISTS (SELECT FROM unnest($2::text[]) AS t

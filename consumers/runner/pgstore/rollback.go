@@ -15,15 +15,15 @@ import (
 func (v *Versions) Rollback(ctx context.Context) (version int, err error) {
 	name := v.model.Name()
 	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
-		all, err := v.store.lock(ctx, tx, v.model, dropTimeout)
+		versions, err := v.store.lock(ctx, tx, v.model, dropTimeout)
 		if err != nil {
 			return err
 		}
 
-		building, isBuilding := rebuild.Of(all, rebuild.Building)
-		old, hasRetired := lastRetired(all)
+		building, isBuilding := rebuild.Of(versions, rebuild.Building)
+		retired, hasRetired := lastRetired(versions)
 		switch {
-		case isBuilding && !building.Switched.IsZero(): // this rollback was already requested
+		case isBuilding && !building.Switched.IsZero(): // it was active before, so this is a repeated request
 			version = building.Number
 			return nil
 		case isBuilding:
@@ -33,15 +33,15 @@ func (v *Versions) Rollback(ctx context.Context) (version int, err error) {
 		case !hasRetired:
 			return fmt.Errorf("%w: %s has no retired version to go back to; one is kept until it is dropped, or the "+
 				"next rebuild begins", event.ErrNotFound, name)
-		case old.SchemaVersion != v.model.SchemaVersion():
+		case retired.SchemaVersion != v.model.SchemaVersion():
 			return fmt.Errorf("%w: version %d of %s has schema version %d, and this program fills schema version "+
 				"%d: deploy the release that built it, and run this again",
-				event.ErrInvalid, old.Number, name, old.SchemaVersion, v.model.SchemaVersion())
-		case old.StorageID == "":
-			return fmt.Errorf("%w: tables of version %d of %s were deleted", event.ErrNotFound, old.Number, name)
+				event.ErrInvalid, retired.Number, name, retired.SchemaVersion, v.model.SchemaVersion())
+		case retired.StorageID == "":
+			return fmt.Errorf("%w: tables of version %d of %s were deleted", event.ErrNotFound, retired.Number, name)
 		}
 
-		version = old.Number
+		version = retired.Number
 		return v.setState(ctx, tx, version, rebuild.Building)
 	})
 	if err != nil {
@@ -63,10 +63,11 @@ func lastRetired(all []rebuild.Version) (last rebuild.Version, found bool) {
 	return last, found
 }
 
-func (v *Versions) setState(ctx context.Context, tx pgx.Tx, version int, to rebuild.State) error {
+// setState changes the state of a version, and resets the time at which the version began.
+func (v *Versions) setState(ctx context.Context, tx pgx.Tx, version int, state rebuild.State) error {
 	_, err := tx.Exec(ctx,
 		v.store.SQL(`UPDATE {meta}.versions SET state = $3, began_at = now() WHERE projection = $1 AND version = $2`),
-		v.model.Name(), version, string(to))
+		v.model.Name(), version, string(state))
 	return err
 }
 
@@ -95,27 +96,28 @@ func (s *Store) Counts(ctx context.Context, projection string) ([]Count, error) 
 		return nil, nil
 	}
 
-	active := s.Version(projection, versions[0])
-	former := s.Version(projection, versions[1])
+	// The query has sorted the active version before the retired version.
+	activeSchema := s.Version(projection, versions[0])
+	formerSchema := s.Version(projection, versions[1])
 	rows, _ = s.pool.Query(ctx,
 		`SELECT tablename FROM pg_tables WHERE schemaname IN ($1, $2) AND tablename <> 'migrations'
-		GROUP BY 1 HAVING count(*) = 2`, active, former)
+		GROUP BY 1 HAVING count(*) = 2`, activeSchema, formerSchema)
 	tables, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	if err != nil {
-		return nil, s.wrapError("list the tables of "+active, err)
+		return nil, s.wrapError("list the tables of "+activeSchema, err)
 	}
 
 	slices.Sort(tables)
 	var out []Count
 	for _, table := range tables {
-		c := Count{Table: table, FormerVersion: versions[1]}
-		both := fmt.Sprintf("SELECT (SELECT count(*) FROM %s), (SELECT count(*) FROM %s)",
-			pgx.Identifier{active, table}.Sanitize(), pgx.Identifier{former, table}.Sanitize())
-		if err := s.pool.QueryRow(ctx, both).Scan(&c.Rows, &c.Former); err != nil {
+		count := Count{Table: table, FormerVersion: versions[1]}
+		countBoth := fmt.Sprintf("SELECT (SELECT count(*) FROM %s), (SELECT count(*) FROM %s)",
+			pgx.Identifier{activeSchema, table}.Sanitize(), pgx.Identifier{formerSchema, table}.Sanitize())
+		if err := s.pool.QueryRow(ctx, countBoth).Scan(&count.Rows, &count.Former); err != nil {
 			return nil, s.wrapError("count the rows of "+table, err)
 		}
 
-		out = append(out, c)
+		out = append(out, count)
 	}
 
 	return out, nil

@@ -16,19 +16,20 @@ func Models(projections ...pgmodel.Projection) []pgmodel.ReadModel {
 }
 
 // Runner returns a runner for a version of a projection. The version's tables must exist: Migrate creates them for the
-// active version, and Versions.Prepare for later versions. base is passed to pgmodel.Projection.Config.
-func (s *Store) Runner(p pgmodel.Projection, version int, base runner.Config) (*runner.Runner, error) {
-	sink, err := s.Sink(p.Model, version)
+// active version, and Versions.Prepare for later versions. base contains the settings that all projections share;
+// pgmodel.Projection.Config completes it.
+func (s *Store) Runner(projection pgmodel.Projection, version int, base runner.Config) (*runner.Runner, error) {
+	sink, err := s.Sink(projection.Model, version)
 	if err != nil {
 		return nil, err
 	}
 
-	c, err := p.Config(base)
+	cfg, err := projection.Config(base)
 	if err != nil {
 		return nil, err
 	}
 
-	c.Version = version
-	c.Sink = sink
-	return runner.New(c)
+	cfg.Version = version
+	cfg.Sink = sink
+	return runner.New(cfg)
 }

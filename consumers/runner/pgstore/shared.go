@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// maxShared is the maximum number of events and outcomes of a batch in a shared transaction. A larger batch gets
-	// a separate transaction.
+	// maxShared is the maximum number of events and outcomes that a batch may contain to take part in a shared
+	// transaction. A larger batch gets a separate transaction.
 	maxShared = 100
-	// gatherDelay is how long a batch with changes waits for the batches that other read models create from the same
-	// poll.
+	// gatherDelay is how long a batch that changes rows waits for the batches of other read models. All read models
+	// receive the same events at about the same time.
 	gatherDelay = 500 * time.Microsecond
-	// checkpointOnlyDelay is how long a batch waits that only moves checkpoints. The delay is longer, so that the batch
-	// can join the transaction of any read model that wants its events.
+	// checkpointOnlyDelay replaces gatherDelay for a batch that only moves checkpoints. It is longer, so that the batch
+	// can join the transaction of a read model that does store rows for these events.
 	checkpointOnlyDelay = 10 * time.Millisecond
 	// slowThreshold is how long a read model's statements may take before it is excluded from shared transactions.
 	slowThreshold = 50 * time.Millisecond
@@ -42,64 +42,71 @@ const (
 // No code of a read model runs while other read models wait, because each has queued its statements in advance.
 type groupCommit struct {
 	store *Store
-	// turn is held by the caller that sends the next transaction, on behalf of all waiting callers.
+	// turn is a lock that can be used in a select statement. Its holder sends the next transaction, on behalf of all
+	// waiting callers.
 	turn chan struct{}
 
 	mu struct {
 		sync.Mutex
+		// waiting contains the shares for the next transaction.
 		waiting []*share
 	}
 }
 
 // share is one sink's part of a shared transaction.
 type share struct {
-	sink    *Sink
-	steps   []runner.Step
+	sink  *Sink
+	steps []runner.Step
+	// changes are the read model's statements. There are none if the steps only move checkpoints.
 	changes []*pgx.QueuedQuery
 	// result receives whether the share was committed.
 	result chan bool
 }
 
-// newShare returns the sink's share of the next transaction, or nil if the steps need a separate transaction.
-func (s *Sink) newShare(ctx context.Context, steps []runner.Step, all *runner.Batch) *share {
-	size := len(all.Events) + len(all.Outcomes)
-	changesDeadLetters := func(st runner.Step) bool {
-		return len(st.Batch.AddDeadLetters)+len(st.Batch.RemoveDeadLetters) > 0
+// newShare returns the sink's share of the next transaction, or nil if the steps need a separate transaction. merged is
+// the result of runner.Merge for the steps.
+func (s *Sink) newShare(ctx context.Context, steps []runner.Step, merged *runner.Batch) *share {
+	size := len(merged.Events) + len(merged.Outcomes)
+	changesDeadLetters := func(step runner.Step) bool {
+		return len(step.Batch.AddDeadLetters)+len(step.Batch.RemoveDeadLetters) > 0
 	}
 	if size > maxShared || s.exclusion.isActive() || s.needsDurableCommit(steps) ||
 		slices.ContainsFunc(steps, changesDeadLetters) {
 		return nil
 	}
 
-	out := &share{sink: s, steps: steps, result: make(chan bool, 1)}
+	own := &share{sink: s, steps: steps, result: make(chan bool, 1)}
 	if size == 0 {
-		return out
+		return own
 	}
 
-	m, ok := s.model.(pgmodel.Queued)
+	queued, ok := s.model.(pgmodel.Queued)
 	if !ok || s.store.pooled { // sharing needs prepared statements, which a pooler does not keep
 		return nil
 	}
 	defer func() { _ = recover() }() // the result is then nil, and the separate transaction reports the panic
-	var q pgx.Batch
-	if m.Queue(ctx, &q, all, pgmodel.Tables{DB: s.store.pool, Schema: s.schema}) != nil {
+	var statements pgx.Batch
+	if queued.Queue(ctx, &statements, merged, pgmodel.Tables{DB: s.store.pool, Schema: s.schema}) != nil {
 		return nil
 	}
 
-	for _, statement := range q.QueuedQueries {
-		// A callback's error would come after the commit, and named arguments change the text that has to be prepared.
+	for _, statement := range statements.QueuedQueries {
+		// Two kinds of statements cannot be shared. A callback could return an error only after the commit. Named
+		// arguments change the SQL text, so the text cannot be prepared in advance.
 		if statement.Fn != nil || slices.ContainsFunc(statement.Arguments, isQueryRewriter) {
 			return nil
 		}
 
-		// If two schemas had the same prepared statement, the server would plan it again whenever they take turns.
+		// Make the text unique for each schema. Otherwise, two schemas could use the same prepared statement, and the
+		// server would plan it again whenever the search path changes.
 		statement.SQL = "/* " + s.schema + " */ " + statement.SQL
 	}
 
-	out.changes = q.QueuedQueries
-	return out
+	own.changes = statements.QueuedQueries
+	return own
 }
 
+// isQueryRewriter reports whether an argument, such as pgx.NamedArgs, makes pgx change the text of its statement.
 func isQueryRewriter(argument any) bool {
 	_, ok := argument.(pgx.QueryRewriter)
 	return ok
@@ -118,14 +125,14 @@ func (g *groupCommit) commit(own *share) bool {
 	}
 
 	select {
-	case done := <-own.result:
-		return done
+	case committed := <-own.result:
+		return committed
 	case <-time.After(wait):
 	}
 
 	select {
-	case done := <-own.result:
-		return done
+	case committed := <-own.result:
+		return committed
 	case g.turn <- struct{}{}:
 	}
 	defer func() { <-g.turn }()
@@ -133,11 +140,11 @@ func (g *groupCommit) commit(own *share) bool {
 	// The previous holder of the turn may have sent this share already.
 	if len(own.result) == 0 {
 		g.mu.Lock()
-		all := g.mu.waiting
+		shares := g.mu.waiting
 		g.mu.waiting = nil
 		g.mu.Unlock()
-		err := g.send(all)
-		for _, s := range all {
+		err := g.send(shares)
+		for _, s := range shares {
 			s.result <- err == nil
 		}
 	}
@@ -147,7 +154,7 @@ func (g *groupCommit) commit(own *share) bool {
 
 // send stores shares in one transaction. A pgx.Batch without BEGIN is an implicit transaction, which ends with the
 // protocol's Sync message.
-func (g *groupCommit) send(all []*share) (err error) {
+func (g *groupCommit) send(shares []*share) (err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), sharedTimeout)
 	defer cancel()
 	conn, err := g.store.pool.Acquire(ctx)
@@ -162,50 +169,51 @@ func (g *groupCommit) send(all []*share) (err error) {
 	}()
 
 	// All processes lock rows in this order, which prevents deadlocks.
-	slices.SortFunc(all, func(a, b *share) int { return cmp.Compare(a.sink.schema, b.sink.schema) })
-	var q pgx.Batch
+	slices.SortFunc(shares, func(a, b *share) int { return cmp.Compare(a.sink.schema, b.sink.schema) })
+	var statements pgx.Batch
 	var senders []*Sink // the sink of each queued statement
-	recordSender := func(s *Sink) {
-		for len(senders) < q.Len() {
-			senders = append(senders, s)
+	recordSender := func(member *Sink) {
+		for len(senders) < statements.Len() {
+			senders = append(senders, member)
 		}
 	}
 	const setup = setTransactionOptions + `, set_config('statement_timeout', '` + statementTimeout + `', true)` +
 		`, pg_notify('` + Channel + `', '')`
 	const durable = false
-	q.Queue(setup, g.store.synchronousCommit(durable))
+	statements.Queue(setup, g.store.synchronousCommit(durable))
 	recordSender(nil)
-	for _, s := range all {
-		s.sink.queueAdvance(&q, s.steps)
-		recordSender(s.sink)
+	for _, member := range shares {
+		member.sink.queueAdvance(&statements, member.steps)
+		recordSender(member.sink)
 	}
 
-	for _, s := range all {
-		if len(s.changes) == 0 {
+	for _, member := range shares {
+		if len(member.changes) == 0 {
 			continue
 		}
 
-		if err := prepareStatements(ctx, conn.Conn(), s); err != nil {
-			s.sink.exclusion.extend()
+		if err := prepareStatements(ctx, conn.Conn(), member); err != nil {
+			member.sink.exclusion.extend()
 			return err
 		}
 
+		// The server's clock measures how long the read model's statements take.
 		var began time.Time
-		q.Queue(setSearchPath+`, clock_timestamp()`, s.sink.schema).QueryRow(func(row pgx.Row) error {
+		statements.Queue(setSearchPath+`, clock_timestamp()`, member.sink.schema).QueryRow(func(row pgx.Row) error {
 			return row.Scan(nil, &began)
 		})
-		q.QueuedQueries = append(q.QueuedQueries, s.changes...)
-		q.Queue(`SELECT clock_timestamp()`).QueryRow(func(row pgx.Row) error {
+		statements.QueuedQueries = append(statements.QueuedQueries, member.changes...)
+		statements.Queue(`SELECT clock_timestamp()`).QueryRow(func(row pgx.Row) error {
 			var ended time.Time
 			err := row.Scan(&ended)
-			s.sink.exclusion.recordSpeed(ended.Sub(began) <= slowThreshold)
+			member.sink.exclusion.recordSpeed(ended.Sub(began) <= slowThreshold)
 			return err
 		})
-		recordSender(s.sink)
+		recordSender(member.sink)
 	}
 
-	results := conn.SendBatch(ctx, &q)
-	for i, statement := range q.QueuedQueries {
+	results := conn.SendBatch(ctx, &statements)
+	for i, statement := range statements.QueuedQueries {
 		if statement.Fn != nil {
 			err = statement.Fn(results)
 		} else {
@@ -228,16 +236,17 @@ func (g *groupCommit) send(all []*share) (err error) {
 // forever if a read model puts values into the SQL text.
 const maxPrepared = 256
 
-// prepareStatements prepares the statements that the connection has not prepared yet. pgx would do that before the
-// search path is set.
-func prepareStatements(ctx context.Context, conn *pgx.Conn, s *share) error {
+// prepareStatements prepares those statements of a share that the connection has not prepared yet. This cannot be left
+// to pgx, which would prepare them before the search path is set, and so would not find the tables.
+func prepareStatements(ctx context.Context, conn *pgx.Conn, member *share) error {
+	// The connection stores the set of its prepared statements. Channel only serves as a unique key here.
 	prepared, _ := conn.PgConn().CustomData()[Channel].(map[string]bool)
 	if prepared == nil {
 		prepared = map[string]bool{}
 		conn.PgConn().CustomData()[Channel] = prepared
 	}
 
-	if !slices.ContainsFunc(s.changes, func(q *pgx.QueuedQuery) bool { return !prepared[q.SQL] }) {
+	if !slices.ContainsFunc(member.changes, func(q *pgx.QueuedQuery) bool { return !prepared[q.SQL] }) {
 		return nil
 	}
 	if len(prepared) > maxPrepared {
@@ -246,11 +255,11 @@ func prepareStatements(ctx context.Context, conn *pgx.Conn, s *share) error {
 
 	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		const setup = setSearchPath + `, set_config('statement_timeout', '` + statementTimeout + `', true)`
-		if _, err := tx.Exec(ctx, setup, s.sink.schema); err != nil {
+		if _, err := tx.Exec(ctx, setup, member.sink.schema); err != nil {
 			return err
 		}
 
-		for _, change := range s.changes {
+		for _, change := range member.changes {
 			_, err := tx.Prepare(ctx, change.SQL, change.SQL)
 			prepared[change.SQL] = err == nil
 			if err != nil {
@@ -264,9 +273,9 @@ func prepareStatements(ctx context.Context, conn *pgx.Conn, s *share) error {
 
 // exclusion keeps a sink out of shared transactions for a while. It is safe for concurrent use.
 type exclusion struct {
-	mu    sync.Mutex
-	until time.Time
-	span  time.Duration
+	mu       sync.Mutex
+	until    time.Time     // when the exclusion ends
+	duration time.Duration // the length of the last exclusion, reduced by recordSpeed
 }
 
 func (e *exclusion) isActive() bool {
@@ -280,8 +289,8 @@ func (e *exclusion) extend() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if now := time.Now(); !now.Before(e.until) {
-		e.span = min(max(2*e.span, minExclusion), maxExclusion)
-		e.until = now.Add(e.span)
+		e.duration = min(max(2*e.duration, minExclusion), maxExclusion)
+		e.until = now.Add(e.duration)
 	}
 }
 
@@ -294,5 +303,5 @@ func (e *exclusion) recordSpeed(quick bool) {
 
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.span /= 2
+	e.duration /= 2
 }

@@ -29,7 +29,8 @@ type Sink struct {
 	model   pgmodel.ReadModel
 	version int
 	// schema contains the version's tables.
-	schema    string
+	schema string
+	// exclusion keeps the sink out of shared transactions after it was slow or has failed.
 	exclusion exclusion
 }
 
@@ -45,7 +46,7 @@ func (s *Store) Sink(m pgmodel.ReadModel, version int) (*Sink, error) {
 }
 
 // Open takes over a partition by reading its checkpoint. If the version was retired or dropped, the error wraps
-// event.ErrUnavailable, because the driver will soon stop its runner.
+// event.ErrUnavailable. The runner then keeps retrying until the rebuild.Driver notices the change and stops it.
 func (s *Sink) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
 	session := &session{sink: s, partition: p}
 	var state string
@@ -90,7 +91,8 @@ type session struct {
 	sink       *Sink
 	partition  runner.Partition
 	checkpoint runner.Checkpoint
-	found      bool
+	// found reports whether the database contains a checkpoint for the partition.
+	found bool
 }
 
 // key returns the primary key of the partition's checkpoint.
@@ -114,16 +116,17 @@ func (s *session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) 
 		SELECT stream, "offset", reason, attempts, dropped_at, false, true FROM {meta}.dropped
 		WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5
 		ORDER BY 2`, s.key()...)
-	out, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (runner.DeadLetter, error) {
-		var p runner.DeadLetter
-		err := row.Scan(&p.Stream, &p.Offset, &p.Reason, &p.Attempts, &p.DeadLetteredAt, &p.Retry, &p.Dropped)
-		return p, err
+	letters, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (runner.DeadLetter, error) {
+		var letter runner.DeadLetter
+		err := row.Scan(&letter.Stream, &letter.Offset, &letter.Reason, &letter.Attempts, &letter.DeadLetteredAt,
+			&letter.Retry, &letter.Dropped)
+		return letter, err
 	})
 	if err != nil {
 		return nil, s.sink.wrapError(ctx, "read the dead letters", err)
 	}
 
-	return out, nil
+	return letters, nil
 }
 
 // Apply implements runner.Session.
@@ -134,11 +137,11 @@ func (s *session) Apply(ctx context.Context, b *runner.Batch) error {
 // ApplyAll implements runner.JointSink. It commits the changes, the dead letters and the checkpoints in one
 // transaction, which other sinks may share.
 func (s *Sink) ApplyAll(ctx context.Context, steps []runner.Step) error {
-	all := runner.Merge(steps)
-	own := s.newShare(ctx, steps, all)
+	merged := runner.Merge(steps)
+	own := s.newShare(ctx, steps, merged)
 	committed := own != nil && s.store.groupCommit.commit(own)
 	if !committed {
-		if err := s.applyAlone(ctx, steps, all); err != nil {
+		if err := s.applyAlone(ctx, steps, merged); err != nil {
 			s.exclusion.extend()
 			return err
 		}
@@ -146,9 +149,9 @@ func (s *Sink) ApplyAll(ctx context.Context, steps []runner.Step) error {
 		s.store.notify.signal()
 	}
 
-	for _, st := range steps {
-		owner := st.Session.(*session)
-		owner.checkpoint = st.Batch.To
+	for _, step := range steps {
+		owner := step.Session.(*session)
+		owner.checkpoint = step.Batch.To
 		owner.found = true
 	}
 
@@ -159,28 +162,32 @@ func (s *Sink) ApplyAll(ctx context.Context, steps []runner.Step) error {
 // error.
 const maxConflictRetries = 10
 
-// applyAlone applies the steps in a separate transaction. It updates the checkpoints first. The locks on their rows
-// make another owner's batch wait, and then fail as a whole.
-func (s *Sink) applyAlone(ctx context.Context, steps []runner.Step, all *runner.Batch) error {
+// conflictPauseStep is how much the longest pause grows with each of these retries.
+const conflictPauseStep = 5 * time.Millisecond
+
+// applyAlone applies the steps in a separate transaction. It updates the checkpoints first, which locks their rows. If
+// another process applies a batch to the same partition, that batch waits for the lock, finds a changed checkpoint, and
+// fails as a whole.
+func (s *Sink) applyAlone(ctx context.Context, steps []runner.Step, merged *runner.Batch) error {
 	for attempt := 0; ; attempt++ {
 		err := pgx.BeginFunc(ctx, s.store.pool, func(tx pgx.Tx) error {
 			if err := s.advance(ctx, tx, steps); err != nil {
 				return err
 			}
 
-			return s.applyToModel(ctx, tx, all)
+			return s.applyToModel(ctx, tx, merged)
 		})
 		class := classify(err)
 		switch {
 		case err == nil, ctx.Err() == nil && isHandledByRunner(err):
 			return err
 		case class == classConflict && attempt < maxConflictRetries:
-			maxPause := time.Duration(attempt+1) * 5 * time.Millisecond
+			maxPause := time.Duration(attempt+1) * conflictPauseStep
 			if err := backoff.Sleep(ctx, rand.N(maxPause)); err != nil {
 				return err
 			}
 		case class == classData:
-			return s.findFailingEvent(ctx, all, err)
+			return s.findFailingEvent(ctx, merged, err)
 		default:
 			return s.wrapError(ctx, "apply a batch", err)
 		}
@@ -210,9 +217,12 @@ func (s *Sink) applyToModel(ctx context.Context, tx pgx.Tx, b *runner.Batch) (er
 	return s.model.Apply(ctx, tx, b)
 }
 
-// setTransactionOptions is the first statement of a transaction. It disables sequential scans. A connection caches the
-// plans of prepared statements, and a plan made while a table was nearly empty would compare each of a batch's keys
-// with every row, for a minute or more while the table fills.
+// setTransactionOptions is the first statement of a transaction. It sets synchronous_commit, and disables sequential
+// scans.
+//
+// A connection caches the plans of prepared statements. A plan from the time when a table was nearly empty would use a
+// sequential scan. While the table fills, that plan would compare each key of a batch with every row, and would stay in
+// use for a minute or more.
 const setTransactionOptions = `SELECT set_config('enable_seqscan', 'off', true),
 	set_config('synchronous_commit', $1::text, true)`
 
@@ -223,13 +233,14 @@ const setSearchPath = `SELECT set_config('search_path', quote_ident($1), true)`
 // needsDurableCommit reports whether the commit of the steps must wait until they are on disk.
 func (s *Sink) needsDurableCommit(steps []runner.Step) bool {
 	_, isDurable := s.model.(pgmodel.Durable)
-	return slices.ContainsFunc(steps, func(st runner.Step) bool {
-		// A checkpoint that does not move would not show that a crash has undone its batch.
-		if st.Batch.From == st.Batch.To && !st.Batch.CompareOnly {
+	return slices.ContainsFunc(steps, func(step runner.Step) bool {
+		// A crash is detected by a checkpoint that has moved back. That does not work for a batch that leaves the
+		// checkpoint unchanged, so such a batch must be on disk.
+		if step.Batch.From == step.Batch.To && !step.Batch.CompareOnly {
 			return true
 		}
 
-		return isDurable && (len(st.Batch.Events) > 0 || !st.Session.(*session).found)
+		return isDurable && (len(step.Batch.Events) > 0 || !step.Session.(*session).found)
 	})
 }
 
@@ -243,27 +254,29 @@ func (s *Store) synchronousCommit(durable bool) string {
 	return commit
 }
 
-// The SQLSTATEs of the function advance.
+// The SQLSTATEs that the SQL function "advance" raises. The migrations define that function.
 const (
-	codeHeld   = "CQ001"
+	// codeHeld means that a switch or a drop has locked the version.
+	codeHeld = "CQ001"
+	// codeFenced means that the stored checkpoint is not the expected one, or that the version was retired or dropped.
 	codeFenced = "CQ002"
 )
 
-// queueAdvance queues the statement that compares and sets the checkpoints of the steps: see the function advance in
-// the migrations.
-func (s *Sink) queueAdvance(q *pgx.Batch, steps []runner.Step) {
-	n := len(steps)
-	aggregates := make([]string, n)
-	sources := make([]string, n)
-	numbers := make([]int32, n)
-	topics := make([]pgtype.UUID, n)
-	offsets := make([]int64, 0, 4*n)
-	for i, st := range steps {
-		owner := st.Session.(*session)
-		from := st.Batch.From
-		to := st.Batch.To
+// queueAdvance queues a call of the SQL function "advance", which compares and sets the checkpoints of the steps.
+func (s *Sink) queueAdvance(statements *pgx.Batch, steps []runner.Step) {
+	stepCount := len(steps)
+	aggregates := make([]string, stepCount)
+	sources := make([]string, stepCount)
+	numbers := make([]int32, stepCount)
+	topics := make([]pgtype.UUID, stepCount)
+	const offsetsPerStep = 4
+	offsets := make([]int64, 0, offsetsPerStep*stepCount)
+	for i, step := range steps {
+		owner := step.Session.(*session)
+		from := step.Batch.From
+		to := step.Batch.To
 		if !owner.found {
-			from.Next = -1
+			from.Next = -1 // the function then expects that there is no checkpoint
 		}
 
 		aggregates[i] = owner.partition.Aggregate
@@ -273,31 +286,31 @@ func (s *Sink) queueAdvance(q *pgx.Batch, steps []runner.Step) {
 		offsets = append(offsets, from.Next, from.CommandOffset, to.Next, to.CommandOffset)
 	}
 
-	q.Queue(s.store.SQL(`SELECT {meta}.advance($1, $2, $3, $4, $5, $6, $7, $8)`), s.store.Of(s.model.Name()),
+	statements.Queue(s.store.SQL(`SELECT {meta}.advance($1, $2, $3, $4, $5, $6, $7, $8)`), s.store.Of(s.model.Name()),
 		s.model.Name(), s.version,
 		aggregates, sources, numbers, topics, offsets)
 }
 
-// advance updates the checkpoints and the dead letters, if they still are as the steps expect, and sets the search
-// path.
+// advance updates the checkpoints and the dead letters, and sets the search path for the read model. It returns
+// event.ErrFenced if another process has changed them, and runner.ErrHeld if the version is locked.
 func (s *Sink) advance(ctx context.Context, tx pgx.Tx, steps []runner.Step) error {
-	var q pgx.Batch
-	q.Queue(setTransactionOptions, s.store.synchronousCommit(s.needsDurableCommit(steps)))
-	s.queueAdvance(&q, steps)
-	for _, st := range steps {
-		owner := st.Session.(*session)
-		b := st.Batch
-		if len(b.RemoveDeadLetters) > 0 {
-			s.queueRemoveDeadLetters(&q, owner.key(), b)
+	var statements pgx.Batch
+	statements.Queue(setTransactionOptions, s.store.synchronousCommit(s.needsDurableCommit(steps)))
+	s.queueAdvance(&statements, steps)
+	for _, step := range steps {
+		owner := step.Session.(*session)
+		batch := step.Batch
+		if len(batch.RemoveDeadLetters) > 0 {
+			s.queueRemoveDeadLetters(&statements, owner.key(), batch)
 		}
 
-		if len(b.AddDeadLetters) > 0 {
-			s.store.queueDeadLetters(&q, owner.key(), b.AddDeadLetters)
+		if len(batch.AddDeadLetters) > 0 {
+			s.store.queueDeadLetters(&statements, owner.key(), batch.AddDeadLetters)
 		}
 	}
 
-	q.Queue(setSearchPath, s.schema)
-	err := tx.SendBatch(ctx, &q).Close()
+	statements.Queue(setSearchPath, s.schema)
+	err := tx.SendBatch(ctx, &statements).Close()
 	switch pgerror.Code(err) {
 	case codeHeld:
 		return runner.ErrHeld
@@ -331,7 +344,7 @@ func (s *Sink) queueRemoveDeadLetters(q *pgx.Batch, key []any, b *runner.Batch) 
 }
 
 // queueDeadLetters queues the statement that inserts or updates the dead letters of a partition.
-func (s catalog) queueDeadLetters(q *pgx.Batch, key []any, letters []runner.DeadLetter) {
+func (s catalog) queueDeadLetters(statements *pgx.Batch, key []any, letters []runner.DeadLetter) {
 	n := len(letters)
 	offsets := make([]int64, n)
 	streams := make([]string, n)
@@ -339,16 +352,16 @@ func (s catalog) queueDeadLetters(q *pgx.Batch, key []any, letters []runner.Dead
 	attempts := make([]int32, n)
 	retries := make([]bool, n)
 	times := make([]time.Time, n)
-	for i, p := range letters {
-		offsets[i] = p.Offset
-		streams[i] = postgres.Text(string(p.Stream))
-		reasons[i] = postgres.Text(p.Reason)
-		attempts[i] = int32(p.Attempts)
-		retries[i] = p.Retry
-		times[i] = p.DeadLetteredAt
+	for i, letter := range letters {
+		offsets[i] = letter.Offset
+		streams[i] = postgres.Text(string(letter.Stream))
+		reasons[i] = postgres.Text(letter.Reason)
+		attempts[i] = int32(letter.Attempts)
+		retries[i] = letter.Retry
+		times[i] = letter.DeadLetteredAt
 	}
 
-	q.Queue(s.SQL(`INSERT INTO {meta}.parked
+	statements.Queue(s.SQL(`INSERT INTO {meta}.parked
 			(projection, version, aggregate, source, partition, "offset", stream, reason, attempts, retry, parked_at)
 		SELECT $1, $2, $3, $4, $5, u.*
 		FROM unnest($6::bigint[], $7::text[], $8::text[], $9::int[], $10::bool[], $11::timestamptz[]) AS u

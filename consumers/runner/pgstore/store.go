@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
-// Config configures a Store. URL or Own is required.
+// Config configures a Store. URL or PoolConfig is required.
 type Config struct {
 	// URL is the database's URL, in libpq's format. Its parameter pool_max_conns (default 16) limits the number of
 	// connections, and therefore the number of batches that are applied concurrently. Its parameter synchronous_commit
@@ -32,7 +32,7 @@ type Config struct {
 type Store struct {
 	catalog
 	pool        pgschema.DB
-	pooled      bool // see pgschema.Pooled
+	pooled      bool // whether connections go through a pooler, such as PgBouncer
 	cfg         *pgxpool.Config
 	notify      *notifier
 	groupCommit groupCommit
@@ -42,27 +42,29 @@ type Store struct {
 	migrateMu sync.Mutex
 }
 
-// catalog creates, finds and removes the schemas, views and records of versions of one system.
+// catalog manages the versions of read models in the database: their schemas, their views, and their rows in the
+// engine's tables. It works on the schemas with one prefix, and has no connection of its own.
 type catalog struct{ pgschema.Names }
 
-// setIdleTimeout makes the server end a transaction that is idle for long. Without it, a process that hangs in one
-// would block the new owner of its partition.
+// setIdleTimeout makes the server end a transaction that stays idle for 20 seconds. Without the timeout, a process that
+// hangs in a transaction would block the new owner of its partition.
 const setIdleTimeout = "SET LOCAL idle_in_transaction_session_timeout = '20s'"
 
-// ReleaseIdle makes a pool close idle connections within about a minute, because all pods share the server's limited
-// number of connections. By default, pgx keeps them for half an hour. If the URL sets pool_max_conn_idle_time, that
-// remains in effect.
+// ReleaseIdle makes a pool close idle connections within about a minute, because all processes share the server's
+// limited number of connections. By default, pgx keeps them for half an hour. If the URL sets pool_max_conn_idle_time,
+// that remains in effect.
 func ReleaseIdle(c *pgxpool.Config) {
 	const pgxDefault = 30 * time.Minute
 	if c.MaxConnIdleTime == pgxDefault {
-		// Each health check reverses the order in which idle connections are reused. If checks came more often than the
-		// timeout, all connections would stay in use.
+		// Each health check reverses the order in which idle connections are reused. If checks were more frequent than
+		// the idle timeout, the connections would be used in turn, and none would be idle long enough to be closed.
 		c.MaxConnIdleTime = 20 * time.Second
 		c.HealthCheckPeriod = 30 * time.Second
 	}
 }
 
-// Open connects to the database. Errors wrap event.ErrConfig, or event.ErrUnavailable, and then name the server.
+// Open connects to the database. Errors wrap event.ErrConfig or event.ErrUnavailable. In the latter case, the message
+// names the server.
 func Open(ctx context.Context, cfg Config) (*Store, error) {
 	poolConfig, err := pgschema.Database{URL: cfg.URL, PoolConfig: cfg.PoolConfig}.Config()
 	if err != nil {

@@ -16,29 +16,29 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 )
 
-// errBehind ends a transaction that cannot switch yet.
+// errBehind rolls back the transaction of a switch if the new version cannot become active yet.
 var errBehind = errors.New("not caught up")
 
 // Switch implements rebuild.Store. The old version's writers wait during the comparison, for at most
 // rebuild.SwitchTimeout. Readers wait while the views are replaced.
 func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (switched bool, err error) {
-	near, active, err := v.isNearlyCaughtUp(ctx, version, ends)
-	if err != nil || active || !near {
-		return active, err
+	isNear, isActive, err := v.isNearlyCaughtUp(ctx, version, ends)
+	if err != nil || isActive || !isNear {
+		return isActive, err
 	}
 
 	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
-		// If another process is switching, it already blocks the old version's writers. Give up soon, because
-		// blocking them again immediately afterwards would not let them continue in between.
-		all, err := v.store.lock(ctx, tx, v.model, viewTimeout)
+		// Use a short timeout for the lock. If the lock is taken, another process is probably switching, and blocks the
+		// old version's writers. Waiting for that process would block the writers a second time, without a break.
+		versions, err := v.store.lock(ctx, tx, v.model, viewTimeout)
 		if err != nil {
 			return err
 		}
 
-		building, ok := rebuild.Of(all, rebuild.Building)
-		old, _ := rebuild.Of(all, rebuild.Active)
+		building, ok := rebuild.Of(versions, rebuild.Building)
+		old, _ := rebuild.Of(versions, rebuild.Active)
 		if !ok || building.Number != version {
-			switched = old.Number == version // by another process
+			switched = old.Number == version // true if another process has switched already
 			return errBehind
 		}
 
@@ -91,12 +91,12 @@ func (v *Versions) isNearlyCaughtUp(
 	version int,
 	ends rebuild.Ends,
 ) (near, active bool, err error) {
-	all, err := v.Versions(ctx)
+	versions, err := v.Versions(ctx)
 	if err != nil {
 		return false, false, err
 	}
 
-	old, _ := rebuild.Of(all, rebuild.Active)
+	old, _ := rebuild.Of(versions, rebuild.Active)
 	if old.Number == version {
 		return false, true, nil
 	}
@@ -119,54 +119,61 @@ func (v *Versions) isNearlyCaughtUp(
 	return rebuild.CaughtUp(logEnds, oldCheckpoints, newCheckpoints, rebuild.MaxSwitchLag), false, nil
 }
 
-func (v *Versions) inherit(ctx context.Context, tx pgx.Tx, m pgmodel.Retained, old, version int) error {
-	if _, err := tx.Exec(ctx, setSearchPath, v.store.Version(m.Name(), version)); err != nil {
+// inherit lets the model copy the rows of its retained tables from the old version to the new version.
+func (v *Versions) inherit(ctx context.Context, tx pgx.Tx, model pgmodel.Retained, oldVersion, newVersion int) error {
+	if _, err := tx.Exec(ctx, setSearchPath, v.store.Version(model.Name(), newVersion)); err != nil {
 		return err
 	}
 
-	return m.Inherit(ctx, tx, v.store.Version(m.Name(), old))
+	return model.Inherit(ctx, tx, v.store.Version(model.Name(), oldVersion))
 }
 
-func (v *Versions) activate(ctx context.Context, tx pgx.Tx, old, version int) error {
+// activate retires the old version, makes the new version active, and points the views to it.
+func (v *Versions) activate(ctx context.Context, tx pgx.Tx, oldVersion, newVersion int) error {
 	statements := []struct {
 		sql  string
 		args []any
 	}{
 		{
 			`UPDATE {meta}.versions SET state = 'retired' WHERE projection = $1 AND version = $2`,
-			[]any{v.model.Name(), old},
+			[]any{v.model.Name(), oldVersion},
 		},
 		{
 			`UPDATE {meta}.versions SET state = 'active', switched_at = now() WHERE projection = $1 AND version = $2`,
-			[]any{v.model.Name(), version},
+			[]any{v.model.Name(), newVersion},
 		},
-		{`UPDATE {meta}.projections SET active_version = $2 WHERE projection = $1`, []any{v.model.Name(), version}},
+		{`UPDATE {meta}.projections SET active_version = $2 WHERE projection = $1`, []any{v.model.Name(), newVersion}},
 	}
-	for _, s := range statements {
-		if _, err := tx.Exec(ctx, v.store.SQL(s.sql), s.args...); err != nil {
+	for _, statement := range statements {
+		if _, err := tx.Exec(ctx, v.store.SQL(statement.sql), statement.args...); err != nil {
 			return err
 		}
 	}
 
-	if err := v.renewMirror(ctx, tx, old, version); err != nil {
+	if err := v.renewMirror(ctx, tx, oldVersion, newVersion); err != nil {
 		return err
 	}
 
-	return v.store.createViewsWithRetry(ctx, tx, v.model, version)
+	return v.store.createViewsWithRetry(ctx, tx, v.model, newVersion)
 }
 
-// renewMirror requests a new version of the read model that mirrors this read model, if there is such a mirror. A
-// mirror version that is being built is kept if it was requested after this version, because it has waited for this
-// version.
-func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, old, version int) error {
+// renewMirror requests a new version of this read model's mirror, if it has one. A mirror is a read model that copies
+// the rows of another read model, as the search index of a list does (see pgmodel.MirrorSuffix).
+//
+// A mirror version that is already being built is kept if it was requested after newVersion. Such a mirror version has
+// waited for newVersion, so it contains no outdated rows.
+func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, oldVersion, newVersion int) error {
 	mirror := v.model.Name() + pgmodel.MirrorSuffix
-	var schemaVersion int // changes with the schema version of the mirrored read model
+
+	// The mirror's schema version changes by the same amount as that of the mirrored read model. In the query, m is the
+	// mirror's active version, o is the old version, and n is the new version.
+	var schemaVersion int
 	err := tx.QueryRow(ctx,
 		v.store.SQL(`SELECT m.schema_version - o.schema_version + n.schema_version FROM {meta}.projections p
 		JOIN {meta}.versions m ON m.projection = p.projection AND m.version = p.active_version
 		JOIN {meta}.versions o ON o.projection = $2 AND o.version = $3
 		JOIN {meta}.versions n ON n.projection = $2 AND n.version = $4
-		WHERE p.projection = $1 FOR UPDATE OF p`), mirror, v.model.Name(), old, version).Scan(&schemaVersion)
+		WHERE p.projection = $1 FOR UPDATE OF p`), mirror, v.model.Name(), oldVersion, newVersion).Scan(&schemaVersion)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil
 	}
@@ -176,13 +183,13 @@ func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, old, version int)
 
 	type mirrorVersion struct {
 		Version int
-		Waited  bool
+		Waited  bool // whether it is being built, and was requested after newVersion
 	}
 	rows, _ := tx.Query(ctx,
 		v.store.SQL(`SELECT m.version, m.state = 'building' AND m.began_at >= n.began_at
 		FROM {meta}.versions m, {meta}.versions n
 		WHERE m.projection = $1 AND m.state IN ('building', 'retired') AND n.projection = $2 AND n.version = $3`),
-		mirror, v.model.Name(), version)
+		mirror, v.model.Name(), newVersion)
 	others, err := pgx.CollectRows(rows, pgx.RowToStructByPos[mirrorVersion])
 	if err != nil {
 		return err
@@ -191,8 +198,8 @@ func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, old, version int)
 		return nil
 	}
 
-	for _, o := range others {
-		if err := v.store.drop(ctx, tx, mirror, o.Version); err != nil {
+	for _, other := range others {
+		if err := v.store.drop(ctx, tx, mirror, other.Version); err != nil {
 			return err
 		}
 	}
@@ -209,13 +216,14 @@ const (
 	viewTimeout  = 100 * time.Millisecond
 )
 
+// createViewsWithRetry calls createViews, and tries again if a query holds the lock on a view for too long.
 func (s catalog) createViewsWithRetry(ctx context.Context, tx pgx.Tx, m pgmodel.ReadModel, version int) error {
 	if err := setLockTimeout(ctx, tx, viewTimeout); err != nil {
 		return err
 	}
 
 	for attempt := 1; ; attempt++ {
-		// a savepoint
+		// The nested transaction is a savepoint, so a lock timeout does not abort the outer transaction.
 		err := pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error { return s.createViews(ctx, tx, m, version) })
 		if !isLockTimeout(err) || attempt == viewAttempts {
 			return err
@@ -229,32 +237,32 @@ func (s catalog) createViewsWithRetry(ctx context.Context, tx pgx.Tx, m pgmodel.
 
 // createViews creates the model's views, or replaces the views of another version. It uses one transaction, so readers
 // never see a mix of two versions.
-func (s catalog) createViews(ctx context.Context, tx pgx.Tx, m pgmodel.ReadModel, version int) error {
-	schema := quote(s.Version(m.Name(), version))
-	columns := strings.Join(append([]string{"*"}, computedColumns(m)...), ", ")
-	for _, view := range viewNames(m) {
+func (s catalog) createViews(ctx context.Context, tx pgx.Tx, model pgmodel.ReadModel, version int) error {
+	schema := quote(s.Version(model.Name(), version))
+	columns := strings.Join(append([]string{"*"}, computedColumns(model)...), ", ")
+	for _, view := range viewNames(model) {
 		name := pgx.Identifier{s.Views(), view}.Sanitize()
-		var foreign bool
+		var hasOtherOwner bool
 		err := tx.QueryRow(ctx, `SELECT to_regclass($1) IS NOT NULL
 			AND NOT starts_with(coalesce(obj_description(to_regclass($1), 'pg_class'), ''), $2)`,
-			name, s.Mark()).Scan(&foreign)
+			name, s.Mark()).Scan(&hasOtherOwner)
 		if err != nil {
 			return fmt.Errorf("view %s: %w", view, err)
 		}
-		if foreign {
+		if hasOtherOwner {
 			return s.NameConflict("the table or view " + s.Views() + "." + view)
 		}
 
-		query := fmt.Sprintf("SELECT %s FROM %s.%s", columns, schema, quote(m.Views()[view]))
+		query := fmt.Sprintf("SELECT %s FROM %s.%s", columns, schema, quote(model.Views()[view]))
 		err = replaceView(ctx, tx, name, query)
-		if pgerror.Code(err) == "42P01" { // undefined_table
+		if pgerror.Code(err) == codeUndefinedTable {
 			err = fmt.Errorf("%w; readers see the table or view of that name, so add one in a new migration", err)
 		}
 		if err != nil {
 			return fmt.Errorf("view %s: %w", view, err)
 		}
 
-		if _, err := tx.Exec(ctx, s.Comment("VIEW "+name, m.Name())); err != nil {
+		if _, err := tx.Exec(ctx, s.Comment("VIEW "+name, model.Name())); err != nil {
 			return fmt.Errorf("view %s: %w", view, err)
 		}
 	}
@@ -270,7 +278,7 @@ func replaceView(ctx context.Context, tx pgx.Tx, name, query string) error {
 		_, err := savepoint.Exec(ctx, "CREATE OR REPLACE "+definition)
 		return err
 	})
-	if pgerror.Code(err) != "42P16" { // invalid_table_definition
+	if pgerror.Code(err) != codeInvalidTableDefinition { // this code means that the columns differ
 		return err
 	}
 
@@ -282,7 +290,7 @@ func replaceView(ctx context.Context, tx pgx.Tx, name, query string) error {
 	return err
 }
 
-// computedColumns returns the columns that the views have besides those of the tables.
+// computedColumns returns the columns that the views contain in addition to those of the tables.
 func computedColumns(m pgmodel.ReadModel) []string {
 	if t, ok := m.(pgmodel.Typed); ok {
 		return t.Columns()
@@ -291,4 +299,4 @@ func computedColumns(m pgmodel.ReadModel) []string {
 	return nil
 }
 
-func isLockTimeout(err error) bool { return pgerror.Code(err) == "55P03" } // lock_not_available
+func isLockTimeout(err error) bool { return pgerror.Code(err) == codeLockNotAvailable }

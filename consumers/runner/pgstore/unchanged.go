@@ -15,16 +15,18 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 )
 
-// checkUnchanged returns an error if a migration file of a Spec, or the declaration of a model, has changed since the
-// version was created. A migration does not run twice, so the change would silently have no effect. The checksums are
-// stored in the comment on the version's schema.
-func (s catalog) checkUnchanged(ctx context.Context, conn *pgx.Conn, m pgmodel.ReadModel, version int) error {
-	declared, ok := m.(pgmodel.Declared)
+// checkUnchanged returns an error if the definition of a model has changed since the version was created. For a list,
+// the definition is the result of pgmodel.Declared.Declares. For a custom projection, it is the migration files. A
+// migration does not run twice, so without this check the change would silently have no effect.
+//
+// The checksums are stored in the SQL comment on the version's schema, as words of the form "<number>=<checksum>".
+func (s catalog) checkUnchanged(ctx context.Context, conn *pgx.Conn, model pgmodel.ReadModel, version int) error {
+	declared, ok := model.(pgmodel.Declared)
 	if !ok {
 		return nil
 	}
 
-	schema := s.Version(m.Name(), version)
+	schema := s.Version(model.Name(), version)
 	comment, _, err := s.Note(ctx, conn, schema)
 	if err != nil {
 		return err
@@ -37,15 +39,15 @@ func (s catalog) checkUnchanged(ctx context.Context, conn *pgx.Conn, m pgmodel.R
 		}
 	}
 
-	current, err := checksumMigrations(m.Migrations())
+	current, err := checksumMigrations(model.Migrations())
 	if err != nil {
-		return fmt.Errorf("migrations of %s: %w", m.Name(), err)
+		return fmt.Errorf("migrations of %s: %w", model.Name(), err)
 	}
 
 	hasDeclaration := declared.Declares() != ""
 	if hasDeclaration {
 		sum := sha256.Sum256([]byte(declared.Declares()))
-		current = map[string]migrationFile{"declared": {sum: fmt.Sprintf("%x", sum[:8])}}
+		current = map[string]migrationFile{"declared": {sum: fmt.Sprintf("%x", sum[:checksumBytes])}}
 	}
 
 	for number, file := range current {
@@ -55,11 +57,11 @@ func (s catalog) checkUnchanged(ctx context.Context, conn *pgx.Conn, m pgmodel.R
 
 		if hasDeclaration {
 			return fmt.Errorf("%w: %s was filled for other fields (List, Search) than this program declares; raise "+
-				"decider.Version of the aggregate to rebuild it", event.ErrConfig, m.Name())
+				"decider.Version of the aggregate to rebuild it", event.ErrConfig, model.Name())
 		}
 
 		return fmt.Errorf("%w: read model %s: its tables were created with another %s; raise its SchemaVersion "+
-			"to have them rebuilt, or put the change into a new file", event.ErrConfig, m.Name(), file.name)
+			"to have them rebuilt, or put the change into a new file", event.ErrConfig, model.Name(), file.name)
 	}
 
 	words := []string{"migrations"}
@@ -80,6 +82,9 @@ func (s catalog) checkUnchanged(ctx context.Context, conn *pgx.Conn, m pgmodel.R
 	return nil
 }
 
+// checksumBytes is how many bytes of a SHA-256 hash are stored.
+const checksumBytes = 8
+
 // migrationFile is a migration file. sum is the checksum of its statements, without comments and extra spaces.
 type migrationFile struct{ name, sum string }
 
@@ -97,17 +102,18 @@ func checksumMigrations(files fs.FS) (map[string]migrationFile, error) {
 			return nil, err
 		}
 
-		h := sha256.New()
+		hasher := sha256.New()
 		for line := range strings.Lines(string(text)) {
 			line = strings.Join(strings.Fields(line), " ")
 			isComment := strings.HasPrefix(line, "--") && !strings.HasPrefix(line, "-- +goose")
 			if line != "" && !isComment {
-				fmt.Fprintln(h, line)
+				fmt.Fprintln(hasher, line)
 			}
 		}
 
+		// The number consists of the digits at the start of the file name.
 		number := name[:len(name)-len(strings.TrimLeft(name, "0123456789"))]
-		out[number] = migrationFile{name, fmt.Sprintf("%x", h.Sum(nil)[:8])}
+		out[number] = migrationFile{name, fmt.Sprintf("%x", hasher.Sum(nil)[:checksumBytes])}
 	}
 
 	return out, nil

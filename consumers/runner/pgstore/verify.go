@@ -24,7 +24,8 @@ import (
 // Comparison is the result of Verify.
 type Comparison struct {
 	Projection string `json:"projection"`
-	// Rows is the number of rows that the log results in. Seen is the number of rows that readers see.
+	// Rows is the number of rows after a replay of the log. Seen is the number of rows in the active version, which
+	// readers see.
 	Rows int64 `json:"rows"`
 	Seen int64 `json:"seen"`
 	// Drift is the number of rows that differ. Differences contains the first MaxListed of them.
@@ -32,10 +33,13 @@ type Comparison struct {
 	Differences []Difference `json:"differences"`
 }
 
+// cleanupTimeout limits the time for dropping the temporary version of a verification.
+const cleanupTimeout = 10 * time.Second
+
 // MaxListed is how many differences a Comparison lists.
 const MaxListed = 20
 
-// Difference is a row whose visible content differs from the result of the log.
+// Difference is a row that differs between the active version and a replay of the log.
 type Difference struct {
 	Table string `json:"table"`
 	// Key is the row's primary key. A key with several columns is a JSON array. Without a primary key, Key is the whole
@@ -53,24 +57,25 @@ func (d Difference) String() string { return fmt.Sprintf("%s %s: %s", d.Table, d
 // passed to pgmodel.Projection.Config. progress, if not nil, is called with the number of offsets that have been read,
 // and their total.
 //
-// Verify works for models whose rows depend only on the events. It skips the retained tables of a pgmodel.Retained
-// model. If a verification of the same read model begins while another is in progress, the earlier one fails.
+// Verify works for models whose rows depend only on the events. It skips the tables that outlive the log's retention
+// (pgmodel.Retained). If a verification of the same read model begins while another is in progress, the earlier one
+// fails.
 func (s *Store) Verify(
 	ctx context.Context,
-	p pgmodel.Projection,
+	projection pgmodel.Projection,
 	base runner.Config,
 	progress func(done, total int64),
 ) (Comparison, error) {
-	out := Comparison{Projection: p.Model.Name(), Differences: []Difference{}}
-	v, err := s.Versions(p.Model)
+	result := Comparison{Projection: projection.Model.Name(), Differences: []Difference{}}
+	manager, err := s.Versions(projection.Model)
 	if err != nil {
-		return out, err
+		return result, err
 	}
 
 	// This transaction keeps a snapshot of the rows until the comparison has ended.
 	conn, err := pgschema.Connect(ctx, s.cfg)
 	if err != nil {
-		return out, pgschema.Unreachable(s.cfg, err)
+		return result, pgschema.Unreachable(s.cfg, err)
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	snapshot, err := conn.BeginTx(ctx, pgx.TxOptions{
@@ -78,43 +83,43 @@ func (s *Store) Verify(
 			"idle_in_transaction_session_timeout = 0",
 	})
 	if err != nil {
-		return out, s.wrapError("verify "+out.Projection, err)
+		return result, s.wrapError("verify "+result.Projection, err)
 	}
 
-	all, err := s.versionsOf(ctx, snapshot, p.Model)
+	versions, err := s.versionsOf(ctx, snapshot, projection.Model)
 	if err != nil {
-		return out, s.wrapError("list the versions of "+out.Projection, err)
+		return result, s.wrapError("list the versions of "+result.Projection, err)
 	}
 
-	active, _ := rebuild.Of(all, rebuild.Active)
-	if active.SchemaVersion != p.Model.SchemaVersion() {
-		return out, fmt.Errorf(
+	active, _ := rebuild.Of(versions, rebuild.Active)
+	if active.SchemaVersion != projection.Model.SchemaVersion() {
+		return result, fmt.Errorf(
 			"%w: readers see version %d of %s, which another release of the program fills; this one cannot verify it",
-			event.ErrInvalid, active.Number, out.Projection)
+			event.ErrInvalid, active.Number, result.Projection)
 	}
 
-	ends, err := s.checkpointsOf(ctx, snapshot, out.Projection, active.Number)
+	ends, err := s.checkpointsOf(ctx, snapshot, result.Projection, active.Number)
 	if err != nil {
-		return out, s.wrapError("read the checkpoints of "+out.Projection, err)
+		return result, s.wrapError("read the checkpoints of "+result.Projection, err)
 	}
 
 	ends = slices.DeleteFunc(ends, func(c rebuild.Checkpoint) bool { return c.Source != runner.Events })
-	version, err := v.beginVerifying(ctx)
+	version, err := manager.beginVerifying(ctx)
 	if err != nil {
-		return out, err
+		return result, err
 	}
 	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
 		// If this fails, the next verification drops the version.
-		_ = pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error { return s.drop(ctx, tx, out.Projection, version) })
+		_ = pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error { return s.drop(ctx, tx, result.Projection, version) })
 	}()
-	if err := v.fill(ctx, p, base, version, ends, progress); err != nil {
-		return out, err
+	if err := manager.fill(ctx, projection, base, version, ends, progress); err != nil {
+		return result, err
 	}
 
-	err = out.compare(ctx, snapshot, s, p.Model, active.Number, version)
-	return out, err
+	err = result.compare(ctx, snapshot, s, projection.Model, active.Number, version)
+	return result, err
 }
 
 // beginVerifying creates a version for Verify, and removes a version that an earlier call may have left.
@@ -145,7 +150,7 @@ func (v *Versions) beginVerifying(ctx context.Context) (version int, err error) 
 // fill fills a version up to the checkpoints in ends.
 func (v *Versions) fill(
 	ctx context.Context,
-	p pgmodel.Projection,
+	projection pgmodel.Projection,
 	base runner.Config,
 	version int,
 	ends []rebuild.Checkpoint,
@@ -163,22 +168,22 @@ func (v *Versions) fill(
 		return nil
 	}
 
-	c, err := p.Config(base)
+	cfg, err := projection.Config(base)
 	if err != nil {
 		return err
 	}
 
-	c.Version = version
-	c.Sink = bounded
-	c.Sources = []runner.Source{runner.Events}
-	r, err := runner.New(c)
+	cfg.Version = version
+	cfg.Sink = bounded
+	cfg.Sources = []runner.Source{runner.Events}
+	filler, err := runner.New(cfg)
 	if err != nil {
 		return err
 	}
 
-	r.SetExactCheckpoints(true)
-	go v.watch(running, r, version, stop)
-	if err := r.Run(running); err != nil {
+	filler.SetExactCheckpoints(true)
+	go v.watch(running, filler, version, stop)
+	if err := filler.Run(running); err != nil {
 		return err
 	}
 
@@ -189,7 +194,8 @@ func (v *Versions) fill(
 	return ctx.Err()
 }
 
-// watch stops a verification that cannot continue, because the runner would keep waiting.
+// watch stops a verification if a partition has stopped or the temporary version was dropped. The runner would
+// otherwise wait forever.
 func (v *Versions) watch(ctx context.Context, r *runner.Runner, version int, stop context.CancelCauseFunc) {
 	for backoff.Sleep(ctx, time.Second) == nil {
 		for _, p := range r.Status().Partitions {
@@ -198,12 +204,12 @@ func (v *Versions) watch(ctx context.Context, r *runner.Runner, version int, sto
 			}
 		}
 
-		all, err := v.Versions(ctx)
+		versions, err := v.Versions(ctx)
 		if err != nil {
 			continue // the next iteration tries again
 		}
 
-		if !slices.ContainsFunc(all, func(o rebuild.Version) bool { return o.Number == version }) {
+		if !slices.ContainsFunc(versions, func(other rebuild.Version) bool { return other.Number == version }) {
 			stop(fmt.Errorf("%w: another verification of %s has begun, or version %d was dropped",
 				event.ErrUnavailable, v.model.Name(), version))
 		}
@@ -214,17 +220,18 @@ func (v *Versions) watch(ctx context.Context, r *runner.Runner, version int, sto
 func (c *Comparison) compare(
 	ctx context.Context,
 	snapshot pgx.Tx,
-	s *Store,
-	m pgmodel.ReadModel,
-	active, built int,
+	store *Store,
+	model pgmodel.ReadModel,
+	activeVersion, rebuiltVersion int,
 ) error {
 	skipped := []string{"migrations"}
-	if l, ok := m.(pgmodel.Retained); ok {
-		skipped = append(skipped, l.RetainedTables()...)
+	if retained, ok := model.(pgmodel.Retained); ok {
+		skipped = append(skipped, retained.RetainedTables()...)
 	}
 
-	activeSchema := s.Version(c.Projection, active)
-	builtSchema := s.Version(c.Projection, built)
+	activeSchema := store.Version(c.Projection, activeVersion)
+	rebuiltSchema := store.Version(c.Projection, rebuiltVersion)
+	// List the tables, each with the columns of its primary key.
 	found, _ := snapshot.Query(ctx,
 		`SELECT t.relname, coalesce((
 				SELECT array_agg(quote_ident(a.attname) ORDER BY array_position(i.indkey::int2[], a.attnum))
@@ -240,7 +247,7 @@ func (c *Comparison) compare(
 	}
 	tables, err := pgx.CollectRows(found, pgx.RowToStructByPos[table])
 	if err != nil {
-		return s.wrapError("list the tables of "+activeSchema, err)
+		return store.wrapError("list the tables of "+activeSchema, err)
 	}
 
 	for _, t := range tables {
@@ -251,10 +258,10 @@ func (c *Comparison) compare(
 		}
 		seen, err := snapshot.Query(ctx, selectRows(activeSchema))
 		if err != nil {
-			return s.wrapError("read "+activeSchema, err)
+			return store.wrapError("read "+activeSchema, err)
 		}
 
-		expected, err := s.pool.Query(ctx, selectRows(builtSchema))
+		expected, err := store.pool.Query(ctx, selectRows(rebuiltSchema))
 		if err == nil {
 			err = c.merge(t.Name, &cursor{rows: seen}, &cursor{rows: expected})
 			expected.Close()
@@ -262,14 +269,15 @@ func (c *Comparison) compare(
 
 		seen.Close()
 		if err != nil {
-			return s.wrapError(fmt.Sprintf("compare the table %s of %s", t.Name, c.Projection), err)
+			return store.wrapError(fmt.Sprintf("compare the table %s of %s", t.Name, c.Projection), err)
 		}
 	}
 
 	return nil
 }
 
-// keyExpression returns the SQL expression for Difference.Key of the row t, given the columns of the primary key.
+// keyExpression returns the SQL expression for Difference.Key of a row with the alias "t". key contains the columns of
+// the primary key.
 func keyExpression(key []string) string {
 	switch {
 	case len(key) == 0:
@@ -285,34 +293,38 @@ func keyExpression(key []string) string {
 
 // cursor reads rows in the order of their keys.
 type cursor struct {
-	rows     pgx.Rows
+	rows pgx.Rows
+	// key and row are the current row's key and its JSON.
 	key, row string
-	more     bool
+	// hasRow is false after the last row.
+	hasRow bool
 }
 
+// next moves to the next row.
 func (c *cursor) next() error {
-	c.more = c.rows.Next()
-	if !c.more {
+	c.hasRow = c.rows.Next()
+	if !c.hasRow {
 		return c.rows.Err()
 	}
 
 	return c.rows.Scan(&c.key, &c.row)
 }
 
-// merge compares the rows of a table that readers see with the expected ones.
+// merge compares the rows of a table in the active version (seen) with the rows from the replay (expected). Both
+// cursors are sorted by key, so it always advances the cursor with the lower key.
 func (c *Comparison) merge(table string, seen, expected *cursor) error {
 	if err := errors.Join(seen.next(), expected.next()); err != nil {
 		return err
 	}
 
-	for seen.more || expected.more {
+	for seen.hasRow || expected.hasRow {
 		var err error
 		switch {
-		case !expected.more || seen.more && seen.key < expected.key:
+		case !expected.hasRow || (seen.hasRow && seen.key < expected.key):
 			c.Seen++
 			c.addDifference(table, seen.key, "the log has no such row")
 			err = seen.next()
-		case !seen.more || expected.key < seen.key:
+		case !seen.hasRow || expected.key < seen.key:
 			c.Rows++
 			c.addDifference(table, expected.key, "it is missing")
 			err = expected.next()
@@ -334,10 +346,11 @@ func (c *Comparison) merge(table string, seen, expected *cursor) error {
 	return nil
 }
 
+// addDifference counts a difference, and lists it unless the list is full.
 func (c *Comparison) addDifference(table, key, detail string) {
 	c.Drift++
 	if len(c.Differences) < MaxListed {
-		c.Differences = append(c.Differences, Difference{table, key, detail})
+		c.Differences = append(c.Differences, Difference{Table: table, Key: key, Detail: detail})
 	}
 }
 
@@ -347,7 +360,7 @@ func describeColumns(seen, expected string) string {
 	seenErr := json.Unmarshal([]byte(seen), &seenColumns)
 	expectedErr := json.Unmarshal([]byte(expected), &expectedColumns)
 	if err := errors.Join(seenErr, expectedErr); err != nil {
-		return err.Error() // PostgreSQL wrote them, so this does not happen
+		return err.Error() // PostgreSQL has produced the JSON, so this does not happen
 	}
 
 	var out []string

@@ -33,8 +33,8 @@ func (s *Store) Versions(m pgmodel.ReadModel) (*Versions, error) {
 	return &Versions{store: s, model: m}, nil
 }
 
-// versionColumns selects the fields of rebuild.Version. The last column, the storage ID, is empty if the projection is
-// withdrawn or a required table is missing.
+// versionColumns selects the fields of rebuild.Version. The last column, the storage ID, is the OID of the version's
+// schema. It is empty if Store.Withdraw has disabled the projection, or if a required table is missing.
 const versionColumns = `version, schema_version, state, began_at, coalesce(switched_at, '0001-01-01 00:00:00Z'),
 	CASE WHEN (SELECT withdrawn FROM {meta}.projections p WHERE p.projection = v.projection)
 			OR EXISTS (SELECT FROM unnest($2::text[]) AS t
@@ -62,17 +62,20 @@ func (v *Versions) Index(ctx context.Context, version int) error {
 		return nil
 	}
 
-	// The lock makes other processes wait. It is not the lock for migrations, because creating indexes can take long.
+	// The lock makes other processes wait until the indexes exist. It is separate from the lock for migrations, because
+	// creating indexes can take long, and must not block migrations.
 	return pgmigrate.WithLock(ctx, v.store.cfg, "the indexes of "+v.store.Version(m.Name(), version),
 		func(_ pgx.Tx, conn *pgx.Conn) error {
 			return v.store.index(ctx, conn, m, version)
 		})
 }
 
+// querier is a pool or a transaction.
 type querier interface {
 	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
 }
 
+// versionsOf returns the versions of a read model, oldest first.
 func (s catalog) versionsOf(ctx context.Context, q querier, m pgmodel.ReadModel) ([]rebuild.Version, error) {
 	rows, _ := q.Query(ctx,
 		s.SQL(`SELECT `+versionColumns+` FROM {meta}.versions v WHERE v.projection = $1 ORDER BY v.version`),
@@ -83,18 +86,18 @@ func (s catalog) versionsOf(ctx context.Context, q querier, m pgmodel.ReadModel)
 // Begin implements rebuild.Store.
 func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bool, err error) {
 	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
-		all, err := v.store.lock(ctx, tx, v.model, dropTimeout)
+		versions, err := v.store.lock(ctx, tx, v.model, dropTimeout)
 		if err != nil {
 			return err
 		}
 
 		var isBuilding bool
-		version, isBuilding = rebuild.Of(all, rebuild.Building)
+		version, isBuilding = rebuild.Of(versions, rebuild.Building)
 		if isBuilding {
 			return nil
 		}
 
-		for _, old := range all {
+		for _, old := range versions {
 			if old.State == rebuild.Retired {
 				if err := v.store.drop(ctx, tx, v.model.Name(), old.Number); err != nil {
 					return err
@@ -139,18 +142,18 @@ func (s catalog) insertVersion(
 // Cancel implements rebuild.Store.
 func (v *Versions) Cancel(ctx context.Context) (version int, err error) {
 	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
-		all, err := v.store.lock(ctx, tx, v.model, dropTimeout)
+		versions, err := v.store.lock(ctx, tx, v.model, dropTimeout)
 		if err != nil {
 			return err
 		}
 
-		building, ok := rebuild.Of(all, rebuild.Building)
+		building, ok := rebuild.Of(versions, rebuild.Building)
 		if !ok {
 			return fmt.Errorf("%w: no version of %s is being built", event.ErrNotFound, v.model.Name())
 		}
 
 		version = building.Number
-		if !building.Switched.IsZero() { // a rollback: the version is worth keeping
+		if !building.Switched.IsZero() { // it was active before, so keep it for another rollback
 			return v.setState(ctx, tx, version, rebuild.Retired)
 		}
 
@@ -166,12 +169,12 @@ func (v *Versions) Cancel(ctx context.Context) (version int, err error) {
 // Drop implements rebuild.Store.
 func (v *Versions) Drop(ctx context.Context, version int) error {
 	err := pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
-		all, err := v.store.lock(ctx, tx, v.model, dropTimeout)
+		versions, err := v.store.lock(ctx, tx, v.model, dropTimeout)
 		if err != nil {
 			return err
 		}
 
-		if err := rebuild.CheckDroppable(all, v.model.Name(), version); err != nil {
+		if err := rebuild.CheckDroppable(versions, v.model.Name(), version); err != nil {
 			return err
 		}
 
@@ -192,7 +195,7 @@ const dropTimeout = 10 * time.Second
 func (s catalog) lock(
 	ctx context.Context,
 	tx pgx.Tx,
-	m pgmodel.ReadModel,
+	model pgmodel.ReadModel,
 	timeout time.Duration,
 ) ([]rebuild.Version, error) {
 	if err := setLockTimeout(ctx, tx, timeout); err != nil {
@@ -201,19 +204,20 @@ func (s catalog) lock(
 
 	var active int
 	err := tx.QueryRow(ctx, s.SQL(`SELECT active_version FROM {meta}.projections WHERE projection = $1 FOR UPDATE`),
-		m.Name()).Scan(&active)
+		model.Name()).Scan(&active)
 	if errors.Is(err, pgx.ErrNoRows) {
-		return nil, fmt.Errorf("%w: there is no projection %s in this database", event.ErrNotFound, m.Name())
+		return nil, fmt.Errorf("%w: there is no projection %s in this database", event.ErrNotFound, model.Name())
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	return s.versionsOf(ctx, tx, m)
+	return s.versionsOf(ctx, tx, model)
 }
 
-func setLockTimeout(ctx context.Context, tx pgx.Tx, d time.Duration) error {
-	_, err := tx.Exec(ctx, `SELECT set_config('lock_timeout', $1::text, true)`, fmt.Sprint(d.Milliseconds()))
+// setLockTimeout limits how long each further statement of the transaction waits for a lock.
+func setLockTimeout(ctx context.Context, tx pgx.Tx, timeout time.Duration) error {
+	_, err := tx.Exec(ctx, `SELECT set_config('lock_timeout', $1::text, true)`, fmt.Sprint(timeout.Milliseconds()))
 	return err
 }
 
@@ -273,6 +277,7 @@ func (v *Versions) Checkpoints(ctx context.Context, version int) ([]rebuild.Chec
 	return out, nil
 }
 
+// checkpointsOf returns the checkpoints of all partitions of a version.
 func (s catalog) checkpointsOf(
 	ctx context.Context,
 	q querier,
@@ -284,7 +289,8 @@ func (s catalog) checkpointsOf(
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[rebuild.Checkpoint])
 }
 
-// wrapError adds the operation and the projection to an error, unless the error's category concerns the request.
+// wrapError adds the operation and the projection's name to an error of the database. Errors about the caller's request
+// or the configuration are returned unchanged, because they already explain the problem.
 func (v *Versions) wrapError(operation string, err error) error {
 	if errors.Is(err, event.ErrNotFound) || errors.Is(err, event.ErrInvalid) || errors.Is(err, event.ErrConfig) {
 		return err

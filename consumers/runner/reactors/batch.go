@@ -25,11 +25,16 @@ const maxCommandBytes = 900 << 10
 // transaction is the state of one Kafka transaction: the records that it has sent, and the changes to the dead letters
 // that take effect when it is committed.
 type transaction struct {
-	changes          map[*assignment]*change
+	// changes contains the changes to the dead letters of each partition.
+	changes map[*assignment]*change
+	// events counts the events that caused commands, and commands counts these commands.
 	events, commands int
-	deadLettered     int
+	// deadLettered counts the events that the transaction dead-letters.
+	deadLettered int
 
-	sent   sync.WaitGroup
+	// sent waits until the result of every produced record is known.
+	sent sync.WaitGroup
+	// failed contains the errors of the records that could not be written.
 	failed struct {
 		sync.Mutex
 		err error
@@ -38,8 +43,11 @@ type transaction struct {
 
 // change is how a transaction changes the dead letters of a partition.
 type change struct {
-	put    []pointer
+	// put contains the dead letters to add or replace.
+	put []pointer
+	// remove contains the event offsets of the dead letters to remove.
 	remove []int64
+	// unmark contains the streams for which an operator's request (a mark) has been carried out.
 	unmark []event.StreamKey
 	// newlyBlocked are the streams that this transaction dead-letters, with the offset of their first dead letter.
 	newlyBlocked map[event.StreamKey]int64
@@ -47,6 +55,7 @@ type change struct {
 
 func newTransaction() *transaction { return &transaction{changes: map[*assignment]*change{}} }
 
+// change returns the transaction's changes for a partition, and creates the entry if necessary.
 func (tx *transaction) change(assigned *assignment) *change {
 	c := tx.changes[assigned]
 	if c == nil {
@@ -98,74 +107,77 @@ func (t *transactor) processBatch(ctx context.Context, fetches kgo.Fetches) erro
 
 // processEvent reacts to an event, or dead-letters it. An error aborts the transaction.
 func (t *transactor) processEvent(tx *transaction, assigned *assignment, rec *kgo.Record) error {
-	var e event.Recorded
-	if wanted, err := t.parseIfWanted(assigned, rec, &e); err != nil || !wanted {
+	var recorded event.Recorded
+	if wanted, err := t.parseIfWanted(assigned, rec, &recorded); err != nil || !wanted {
 		return err
 	}
 
-	t.awaited = t.awaited || e.Awaited
-	c := tx.change(assigned)
-	ptr, known := assigned.deadLetters.at(rec.Offset)
+	t.awaited = t.awaited || recorded.Awaited
+	changes := tx.change(assigned)
+	existing, exists := assigned.deadLetters.at(rec.Offset)
 	switch {
-	case known && ptr.Stream == e.Key() && ptr.version == e.Version:
-		return nil // dead-lettered by a transaction that seemed to be aborted
-	case known: // the pointer is from a lost log, and would hide this event if it stayed
+	case exists && existing.Stream == recorded.Key() && existing.version == recorded.Version:
+		return nil // an earlier transaction has dead-lettered the event, although it seemed to be aborted
+	case exists:
+		// The dead letter refers to another event, which had this offset before the log lost records. Remove it from
+		// the topic, unless this event is dead-lettered below and so replaces it.
 		assigned.deadLetters.remove(rec.Offset)
 		defer func() {
-			if len(c.put) == 0 || c.put[len(c.put)-1].Offset != rec.Offset {
-				c.remove = append(c.remove, rec.Offset)
+			if len(changes.put) == 0 || changes.put[len(changes.put)-1].Offset != rec.Offset {
+				changes.remove = append(changes.remove, rec.Offset)
 			}
 		}()
 	}
 
-	first, blocked := c.newlyBlocked[e.Key()]
+	firstOffset, blocked := changes.newlyBlocked[recorded.Key()]
 	if !blocked {
-		first, blocked = assigned.deadLetters.firstOffset(e.Key())
+		firstOffset, blocked = assigned.deadLetters.firstOffset(recorded.Key())
 	}
 
 	if blocked {
-		c.put = append(c.put, blockedPointer(e.Key(), e.Offset, e.Version, first))
+		changes.put = append(changes.put,
+			blockedPointer(recorded.Key(), recorded.Offset, recorded.Version, firstOffset))
 		tx.deadLettered++
 		return nil
 	}
 
-	recs, err := t.commandRecords(&e, nil)
+	commands, err := t.commandRecords(&recorded, nil)
 	if err != nil {
-		c.newlyBlocked[e.Key()] = e.Offset
-		c.put = append(c.put, failedPointer(e.Key(), e.Offset, e.Version, err, 1))
+		changes.newlyBlocked[recorded.Key()] = recorded.Offset
+		changes.put = append(changes.put, failedPointer(recorded.Key(), recorded.Offset, recorded.Version, err, 1))
 		tx.deadLettered++
 		t.reactor.cfg.Logger.Error("reacting to an event failed; its stream is dead-lettered",
-			"aggregate", assigned.aggregate, "stream", e.Key(),
-			"partition", assigned.partition, "offset", e.Offset, "error", err)
+			"aggregate", assigned.aggregate, "stream", recorded.Key(),
+			"partition", assigned.partition, "offset", recorded.Offset, "error", err)
 		return nil
 	}
 
-	t.send(tx, recs)
+	t.send(tx, commands)
 	return nil
 }
 
-// parseIfWanted parses an event's headers, and reports whether the reactor wants the event. An event of an unknown type
-// is an error and not skipped, because the next version of the program, which is probably being deployed, may react to
-// it.
-func (t *transactor) parseIfWanted(assigned *assignment, rec *kgo.Record, e *event.Recorded) (bool, error) {
+// parseIfWanted parses an event's headers into recorded, and reports whether the reactor wants the event. An event of
+// an unknown type causes an error. It must not be skipped, because a new release of the application is probably being
+// deployed, and that release may react to the event.
+func (t *transactor) parseIfWanted(assigned *assignment, rec *kgo.Record, recorded *event.Recorded) (bool, error) {
 	if rec.Attrs.IsControl() {
 		return false, nil
 	}
 
-	if err := record.ParseEvent(rec, assigned.aggregate, &t.names, &e.Envelope); err != nil {
+	if err := record.ParseEvent(rec, assigned.aggregate, &t.names, &recorded.Envelope); err != nil {
 		t.reactor.mu.Lock()
 		t.reactor.mu.status.Foreign++
 		t.reactor.mu.Unlock()
 		return false, nil
 	}
 
-	if !t.reactor.knownTypes[assigned.aggregate][e.Type] {
+	if !t.reactor.knownTypes[assigned.aggregate][recorded.Type] {
 		return false, fmt.Errorf(
 			"%w: event %s of %s at offset %d has type %s; the reactor waits for a program that has the type",
-			event.ErrUnknownType, e.ID(), assigned.aggregate, e.Offset, e.Type)
+			event.ErrUnknownType, recorded.ID(), assigned.aggregate, recorded.Offset, recorded.Type)
 	}
 
-	return t.reactor.wants[assigned.aggregate][e.Type], nil
+	return t.reactor.wants[assigned.aggregate][recorded.Type], nil
 }
 
 // outgoing is a signed command with its body.
@@ -174,17 +186,19 @@ type outgoing struct {
 	body Command
 }
 
-// record returns the command's record. partitions has the number of partitions of each target.
+// record returns the command's record. partitions contains the number of partitions of each target.
 func (o *outgoing) record(enc *record.Encoder, prefix string, partitions map[string]int32) *kgo.Record {
 	return enc.Command(&o.Command, topology.TopicsOf(prefix, o.body.To.Log()).Commands,
 		topology.PartitionOf(o.body.To.RecordKey(), partitions[o.body.To.Log()]), o.body.ContentType, o.body.Data)
 }
 
-// commandRecords returns the records of the commands that an event causes. If only is not nil, it selects the commands
-// by ID.
-func (t *transactor) commandRecords(e *event.Recorded, only []string) ([]*kgo.Record, error) {
+// commandRecords returns the records of the commands that an event causes. If onlyIDs is not nil, it returns only the
+// commands with these IDs.
+func (t *transactor) commandRecords(e *event.Recorded, onlyIDs []string) ([]*kgo.Record, error) {
 	caused, err := t.reactor.deriveCommands(e)
-	caused = slices.DeleteFunc(caused, func(o outgoing) bool { return only != nil && !slices.Contains(only, o.ID) })
+	caused = slices.DeleteFunc(caused, func(o outgoing) bool {
+		return onlyIDs != nil && !slices.Contains(onlyIDs, o.ID)
+	})
 	out := make([]*kgo.Record, len(caused))
 	for i := range caused {
 		out[i] = caused[i].record(&t.enc, t.reactor.cfg.Prefix, t.reactor.partitions)
@@ -194,68 +208,72 @@ func (t *transactor) commandRecords(e *event.Recorded, only []string) ([]*kgo.Re
 }
 
 // deriveCommands returns the commands that an event causes.
-func (r *Reactor) deriveCommands(e *event.Recorded) ([]outgoing, error) {
-	caused, err := r.react(e)
+func (r *Reactor) deriveCommands(recorded *event.Recorded) ([]outgoing, error) {
+	caused, err := r.react(recorded)
 	if err != nil {
 		return nil, err
 	}
 
-	if len(caused) > 0 && e.Reactions >= r.cfg.MaxReactions {
+	if len(caused) > 0 && recorded.Reactions >= r.cfg.MaxReactions {
 		return nil, fmt.Errorf("%w: %d reactors in a row led to event %s: they probably trigger each other in a "+
 			"loop. If they do not, raise MaxReactions",
-			event.ErrInvalid, e.Reactions, e.ID())
+			event.ErrInvalid, recorded.Reactions, recorded.ID())
 	}
 
 	out := make([]outgoing, 0, len(caused))
-	for i, c := range caused {
+	for i, command := range caused {
 		switch {
-		case !slices.Contains(r.cfg.Targets, c.To.Log()):
+		case !slices.Contains(r.cfg.Targets, command.To.Log()):
 			return nil, fmt.Errorf("%w: it caused a command for %q, which is not one of the targets",
-				event.ErrConfig, c.To.Log())
-		case len(c.Data) > maxCommandBytes:
+				event.ErrConfig, command.To.Log())
+		case len(command.Data) > maxCommandBytes:
 			return nil, fmt.Errorf("%w: it caused a %s of %d bytes; at most %d are allowed",
-				event.ErrInvalid, c.Type, len(c.Data), maxCommandBytes)
+				event.ErrInvalid, command.Type, len(command.Data), maxCommandBytes)
 		}
 
-		if err := c.To.Check(); err != nil {
-			return nil, fmt.Errorf("it caused a %s: %w", c.Type, err)
+		if err := command.To.Check(); err != nil {
+			return nil, fmt.Errorf("it caused a %s: %w", command.Type, err)
 		}
 
-		cmd := event.Command{
-			ID:            CommandID(r.cfg.Name, &e.Envelope, i),
-			Type:          c.Type,
-			Time:          e.Time,
-			After:         e.RecordedTime,
-			CausationID:   e.ID(),
-			CorrelationID: cmp.Or(e.CorrelationID, e.CausationID),
-			Reactions:     e.Reactions + 1,
-			Awaited:       e.Awaited,
-			ReturnState:   e.Awaited,
-			TraceParent:   e.TraceParent,
-			Origin:        e.ChainOrigin(),
+		envelope := event.Command{
+			ID:            CommandID(r.cfg.Name, &recorded.Envelope, i),
+			Type:          command.Type,
+			Time:          recorded.Time,
+			After:         recorded.RecordedTime,
+			CausationID:   recorded.ID(),
+			CorrelationID: cmp.Or(recorded.CorrelationID, recorded.CausationID),
+			Reactions:     recorded.Reactions + 1,
+			Awaited:       recorded.Awaited,
+			ReturnState:   recorded.Awaited,
+			TraceParent:   recorded.TraceParent,
+			Origin:        recorded.ChainOrigin(),
 			Cause: event.Cause{
 				Reactor: r.cfg.Name,
-				Event:   event.Position{Aggregate: e.Address().Log(), Partition: e.Partition, Offset: e.Offset},
+				Event: event.Position{
+					Aggregate: recorded.Address().Log(),
+					Partition: recorded.Partition,
+					Offset:    recorded.Offset,
+				},
 			},
 		}
-		cmd.SendTo(c.To)
+		envelope.SendTo(command.To)
 		if r.cfg.Sign != nil {
-			if err := r.cfg.Sign(&cmd, c.ContentType, c.Data); err != nil {
-				return nil, fmt.Errorf("it caused a %s: %w", c.Type, err)
+			if err := r.cfg.Sign(&envelope, command.ContentType, command.Data); err != nil {
+				return nil, fmt.Errorf("it caused a %s: %w", command.Type, err)
 			}
 		}
 
-		out = append(out, outgoing{cmd, c})
+		out = append(out, outgoing{envelope, command})
 	}
 
 	return out, nil
 }
 
 // react decodes the event and calls the reaction. If either panics, it returns an error.
-func (r *Reactor) react(e *event.Recorded) (caused []Command, err error) {
-	stream := e.Address()
-	version := e.Version
-	typ := e.Type
+func (r *Reactor) react(recorded *event.Recorded) (caused []Command, err error) {
+	stream := recorded.Address()
+	version := recorded.Version
+	typ := recorded.Type
 	watchdog := time.AfterFunc(transactionTimeout, func() {
 		message := fmt.Sprintf("the reaction to event %s (%s) does not return, and all other events wait",
 			stream.Origin(version), typ)
@@ -267,20 +285,21 @@ func (r *Reactor) react(e *event.Recorded) (caused []Command, err error) {
 		if value := recover(); value != nil {
 			caused = nil
 			err = fmt.Errorf("the reaction panicked: %v", value)
-			r.cfg.Logger.Error("the reaction panicked", "event", e.ID(), "type", e.Type, "panic", fmt.Sprint(value),
+			r.cfg.Logger.Error("the reaction panicked", "event", recorded.ID(), "type", recorded.Type,
+				"panic", fmt.Sprint(value),
 				"stack", string(debug.Stack()))
 		}
 	}()
 
-	e.Body, err = r.cfg.Aggregates[stream.Log()].DecodeEvent(&e.Envelope)
+	recorded.Body, err = r.cfg.Aggregates[stream.Log()].DecodeEvent(&recorded.Envelope)
 	if err != nil {
 		return nil, err
 	}
-	if e.Body == nil { // the event type is retired
+	if recorded.Body == nil { // the application no longer uses this event type
 		return nil, nil
 	}
 
-	return r.cfg.React(e)
+	return r.cfg.React(recorded)
 }
 
 // send produces the commands of an event.
@@ -311,6 +330,7 @@ func (tx *transaction) awaitRecords(ctx context.Context) error {
 	}
 }
 
+// produce sends a record in the background, and records its error in the transaction.
 func (t *transactor) produce(tx *transaction, rec *kgo.Record) {
 	tx.sent.Add(1)
 	t.session.Produce(context.Background(), rec, func(_ *kgo.Record, err error) {
@@ -327,9 +347,9 @@ func (t *transactor) produce(tx *transaction, rec *kgo.Record) {
 // the records that succeeded even if others failed.
 func (t *transactor) flush(ctx context.Context, tx *transaction) error {
 	var err error
-	for assigned, c := range tx.changes {
-		for i := range c.put {
-			rec, encodeErr := assigned.deadLetterPartition.put(t.reactor.cfg.Name, &c.put[i])
+	for assigned, changes := range tx.changes {
+		for i := range changes.put {
+			rec, encodeErr := assigned.deadLetterPartition.put(t.reactor.cfg.Name, &changes.put[i])
 			if encodeErr != nil {
 				err = errors.Join(err, encodeErr)
 				continue
@@ -338,11 +358,11 @@ func (t *transactor) flush(ctx context.Context, tx *transaction) error {
 			t.produce(tx, rec)
 		}
 
-		for _, offset := range c.remove {
+		for _, offset := range changes.remove {
 			t.produce(tx, assigned.deadLetterPartition.record(pointerKey(t.reactor.cfg.Name, offset), nil))
 		}
 
-		for _, stream := range c.unmark {
+		for _, stream := range changes.unmark {
 			t.produce(tx, assigned.deadLetterPartition.record(markKey(t.reactor.cfg.Name, stream), nil))
 		}
 	}
@@ -392,16 +412,16 @@ func (t *transactor) end(ctx context.Context, tx *transaction, err error) error 
 		return nil
 	}
 
-	for assigned, c := range tx.changes {
-		for _, ptr := range c.put {
+	for assigned, changes := range tx.changes {
+		for _, ptr := range changes.put {
 			assigned.deadLetters.put(ptr)
 		}
 
-		for _, offset := range c.remove {
+		for _, offset := range changes.remove {
 			assigned.deadLetters.remove(offset)
 		}
 
-		for _, stream := range c.unmark {
+		for _, stream := range changes.unmark {
 			delete(assigned.deadLetters.marks, stream)
 		}
 
@@ -412,7 +432,8 @@ func (t *transactor) end(ctx context.Context, tx *transaction, err error) error 
 	return nil
 }
 
-// clearFailure is called when a poll returned nothing to react to. It clears the last error.
+// clearFailure clears the last error, provided that the group has been joined. It is called after a poll that returned
+// no event to react to.
 func (r *Reactor) clearFailure() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

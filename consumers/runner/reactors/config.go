@@ -19,7 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// ServiceName identifies reactors as the principal "service:react" in signed commands.
+// ServiceName is the name of the service that signs the commands of reactors. Their principal is "service:react".
 const ServiceName = event.ReactorService
 
 // Command is a command that an event causes.
@@ -55,15 +55,18 @@ type Config struct {
 	Wants      map[string][]string
 	// Targets are the aggregate types and boundaries to which commands are sent.
 	Targets []string
-	React   Reaction
+	// React returns the commands that an event causes.
+	React Reaction
 	// From is where to start if a partition has no committed offset, because the reactor has never run, or the log was
 	// recovered after a loss.
 	From reactor.From
-	// First is used if From is not set and the reactor has no committed offsets at all, because it is new to a running
-	// system. Expired offsets look the same. First is ignored if the log was ever recovered.
+	// First is where to start in a topic for which the reactor has no committed offsets at all, because the reactor is
+	// new to a running system. It also applies if the offsets have expired, which cannot be distinguished. First is
+	// ignored if From is set, or if the log was ever recovered after a loss.
 	First reactor.From
-	// MaxReactions (default 1,000) is how many reactors in a row may lead to an event before it is dead-lettered
-	// instead of causing more commands. It ends loops of reactors that trigger each other.
+	// MaxReactions (default 1,000) limits a chain of reactions, in which an event causes a command whose event causes
+	// the next command. An event at the end of such a long chain is dead-lettered instead of causing more commands.
+	// This ends loops of reactors that trigger each other.
 	MaxReactions int
 	// BatchRecords (default 1,000) is the maximum number of events in a transaction.
 	BatchRecords int
@@ -73,7 +76,8 @@ type Config struct {
 	RetryMin, RetryMax time.Duration
 	// UnreadyAfter (default 30 s) is how long the reactor may fail before it reports that it is not ready.
 	UnreadyAfter time.Duration
-	// DeadLetterPollInterval (default 1 s) is how often the reactor reads operators' marks while it has dead letters.
+	// DeadLetterPollInterval (default 1 s) is how often the reactor checks for operators' requests to retry or drop,
+	// while it has dead letters.
 	DeadLetterPollInterval time.Duration
 	// LagInterval (default 15 s) is how often the lag of the consumer group is measured.
 	LagInterval time.Duration
@@ -110,8 +114,10 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
+// reactorName matches the valid values of Config.Name.
 var reactorName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,40}$`)
 
+// validate returns an error that wraps event.ErrConfig for the first invalid field.
 func (c Config) validate() error {
 	invalid := func(field string, value any, expected string) error {
 		return fmt.Errorf("%w: reactor %q: %s is %v; it must be %s", event.ErrConfig, c.Name, field, value, expected)
@@ -160,9 +166,11 @@ func (c Config) validate() error {
 // namespace is the UUID namespace of command IDs (RFC 9562, section 5.5).
 var namespace = uuid.MustParse("6f1c1c1e-6a57-5d0b-9b1e-2f7a0a3f4c55")
 
-// CommandID returns the ID of the n-th command, from 0, that an event causes. It is the UUIDv5 of the reactor's name,
-// the event's source, the event's ID, and n if it is not 0, separated by zero bytes. So it is the same every time the
-// reactor processes the event.
+// CommandID returns the ID of one of the commands that an event causes. n is the index of the command, starting at 0.
+// The ID is the same every time the reactor processes the event.
+//
+// The ID is a UUIDv5 of these values, separated by zero bytes: the reactor's name, the event's source, the event's ID,
+// and n. The index is omitted if it is 0.
 func CommandID(reactor string, e *event.Envelope, n int) string {
 	source := e.Aggregate
 	if e.Tenant != "" {
@@ -179,18 +187,18 @@ func CommandID(reactor string, e *event.Envelope, n int) string {
 
 // ReactionOf returns the Reaction for the spec. targets maps the types of its commands to their aggregate types.
 // Commands stay in the tenant of their event.
-func ReactionOf(s reactor.Spec, targets map[string]*aggregates.Type) Reaction {
+func ReactionOf(spec reactor.Spec, targets map[string]*aggregates.Type) Reaction {
 	return func(e *event.Recorded) ([]Command, error) {
 		var out []Command
-		for _, c := range s.React(e) {
-			data, err := schemas.Marshal(c.Body)
+		for _, command := range spec.React(e) {
+			data, err := schemas.Marshal(command.Body)
 			if err != nil {
 				return nil, err
 			}
 
-			name := schemas.Name(c.Body)
+			name := schemas.Name(command.Body)
 			out = append(out, Command{
-				To:          targets[name].At(e.Tenant, c.Stream),
+				To:          targets[name].At(e.Tenant, command.Stream),
 				Type:        name,
 				ContentType: schemas.ContentTypeProtobuf,
 				Data:        data,

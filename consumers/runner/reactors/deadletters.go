@@ -15,10 +15,14 @@ import (
 // deadLetterIndex contains the dead letters of a partition. It is built by applying the reactor's records in the same
 // partition of the dead-letter topic. It is not safe for concurrent use.
 type deadLetterIndex struct {
+	// reactor is the reactor's name, with which the keys of its records begin.
 	reactor string
-	queues  map[event.StreamKey]*streamQueue
-	streams map[int64]event.StreamKey // by offset of a pointer
-	marks   map[event.StreamKey]mark
+	// queues contains the dead letters of each dead-lettered stream.
+	queues map[event.StreamKey]*streamQueue
+	// streams maps the offset of each dead-lettered event to its stream.
+	streams map[int64]event.StreamKey
+	// marks contains the latest request of an operator for each stream.
+	marks map[event.StreamKey]mark
 	// next is the offset in the dead-letter topic of the next record to read.
 	next int64
 }
@@ -35,46 +39,51 @@ func newDeadLetterIndex(reactor string) *deadLetterIndex {
 	}
 }
 
-// apply applies a record of the dead-letter topic. Pointers are only valid in transactions, and marks only outside of
-// them, except that a transaction may remove a mark. Records of other reactors and unreadable marks are ignored. An
-// unreadable pointer is event.ErrCorrupt, because ignoring it would lose the event.
-func (p *deadLetterIndex) apply(r *kgo.Record) error {
-	p.next = max(p.next, r.Offset+1)
-	rest, ok := strings.CutPrefix(string(r.Key), p.reactor)
+// apply updates the index with a record of the dead-letter topic. A record contains a pointer (a dead letter) or a mark
+// (an operator's request). A record without a value removes the pointer or mark.
+//
+// Only the reactor writes pointers, so they are valid only in Kafka transactions. Only operators write marks, so they
+// are valid only outside of transactions, although a transaction may remove a mark.
+//
+// Records of other reactors and unreadable marks are ignored. An unreadable pointer causes event.ErrCorrupt, because
+// ignoring it would lose the event.
+func (p *deadLetterIndex) apply(rec *kgo.Record) error {
+	p.next = max(p.next, rec.Offset+1)
+	rest, ok := strings.CutPrefix(string(rec.Key), p.reactor)
 	if !ok {
 		return nil
 	}
 
 	if stream, ok := strings.CutPrefix(rest, markSeparator); ok {
-		m, err := parseMark(r.Value)
+		request, err := parseMark(rec.Value)
 		switch {
-		case r.Value == nil:
+		case rec.Value == nil:
 			delete(p.marks, event.StreamKey(stream))
-		case err == nil && !r.Attrs.IsTransactional():
-			p.marks[event.StreamKey(stream)] = m
+		case err == nil && !rec.Attrs.IsTransactional():
+			p.marks[event.StreamKey(stream)] = request
 		}
 
 		return nil
 	}
 
 	offset, ok := strings.CutPrefix(rest, pointerSeparator)
-	if !ok || !r.Attrs.IsTransactional() {
+	if !ok || !rec.Attrs.IsTransactional() {
 		return nil
 	}
 
 	eventOffset, err := strconv.ParseInt(offset, 10, 64)
 	if err != nil {
-		return unreadablePointerError(r, err)
+		return unreadablePointerError(rec, err)
 	}
 
-	if r.Value == nil {
+	if rec.Value == nil {
 		p.remove(eventOffset)
 		return nil
 	}
 
-	ptr, err := parsePointer(eventOffset, r.Value)
+	ptr, err := parsePointer(eventOffset, rec.Value)
 	if err != nil {
-		return unreadablePointerError(r, err)
+		return unreadablePointerError(rec, err)
 	}
 
 	p.put(ptr)
@@ -86,8 +95,10 @@ func unreadablePointerError(r *kgo.Record, cause error) error {
 		event.ErrCorrupt, r.Key, r.Topic, r.Partition, r.Offset, cause)
 }
 
+// put adds a dead letter, or replaces the dead letter at the same offset.
 func (p *deadLetterIndex) put(ptr pointer) {
-	if s, ok := p.streams[ptr.Offset]; ok && s != ptr.Stream { // from a lost log
+	if s, ok := p.streams[ptr.Offset]; ok && s != ptr.Stream {
+		// Another stream's event had this offset before the log lost records.
 		p.remove(ptr.Offset)
 	}
 
@@ -98,17 +109,18 @@ func (p *deadLetterIndex) put(ptr pointer) {
 	}
 
 	p.streams[ptr.Offset] = ptr.Stream
-	at, found := slices.BinarySearchFunc(*queue, ptr.Offset, func(q pointer, o int64) int {
+	i, found := slices.BinarySearchFunc(*queue, ptr.Offset, func(q pointer, o int64) int {
 		return cmp.Compare(q.Offset, o)
 	})
 	if found {
-		(*queue)[at] = ptr
+		(*queue)[i] = ptr
 		return
 	}
 
-	*queue = slices.Insert(*queue, at, ptr)
+	*queue = slices.Insert(*queue, i, ptr)
 }
 
+// remove removes the dead letter of the event at an offset, if there is one.
 func (p *deadLetterIndex) remove(offset int64) {
 	stream, ok := p.streams[offset]
 	if !ok {
@@ -123,7 +135,7 @@ func (p *deadLetterIndex) remove(offset int64) {
 	}
 }
 
-// at returns the pointer to an offset.
+// at returns the dead letter of the event at an offset, and false if there is none.
 func (p *deadLetterIndex) at(offset int64) (pointer, bool) {
 	queue := p.queues[p.streams[offset]]
 	if queue == nil {
@@ -139,7 +151,7 @@ func (p *deadLetterIndex) at(offset int64) (pointer, bool) {
 }
 
 // firstOffset reports whether the stream is dead-lettered, and returns the offset of its first dead letter.
-func (p *deadLetterIndex) firstOffset(stream event.StreamKey) (first int64, held bool) {
+func (p *deadLetterIndex) firstOffset(stream event.StreamKey) (first int64, isBlocked bool) {
 	if queue := p.queues[stream]; queue != nil {
 		return (*queue)[0].Offset, true
 	}
@@ -148,7 +160,7 @@ func (p *deadLetterIndex) firstOffset(stream event.StreamKey) (first int64, held
 }
 
 // requestedAction returns the action that an operator has requested for the stream, or "" if there is none. A mark is
-// only valid for the event that it was made for, and until the next attempt.
+// valid only while its event is the stream's first dead letter, and only until that event is retried.
 func (p *deadLetterIndex) requestedAction(stream event.StreamKey) action {
 	queue := p.queues[stream]
 	if queue == nil {
@@ -172,14 +184,14 @@ func (p *deadLetterIndex) requestedAction(stream event.StreamKey) action {
 func (p *deadLetterIndex) due(limit int) []pointer {
 	var out []pointer
 	for stream, queue := range p.queues {
-		if a := p.requestedAction(stream); a != "" {
-			at := len(out)
+		if requested := p.requestedAction(stream); requested != "" {
+			first := len(out)
 			out = append(out, *queue...)
-			out[at].Dropped = a == drop
+			out[first].Dropped = requested == drop
 		}
 	}
 
-	slices.SortFunc(out, func(a, b pointer) int { return cmp.Compare(a.Offset, b.Offset) })
+	slices.SortFunc(out, func(requested, b pointer) int { return cmp.Compare(requested.Offset, b.Offset) })
 	return out[:min(limit, len(out))]
 }
 
@@ -187,14 +199,14 @@ func (p *deadLetterIndex) due(limit int) []pointer {
 func (p *deadLetterIndex) list() []pointer {
 	var out []pointer
 	for stream, queue := range p.queues {
-		a := p.requestedAction(stream)
+		requested := p.requestedAction(stream)
 		for i, ptr := range *queue {
-			ptr.Retry = a == retry || (a == drop && i > 0)
-			ptr.Dropped = a == drop && i == 0
+			ptr.Retry = requested == retry || (requested == drop && i > 0)
+			ptr.Dropped = requested == drop && i == 0
 			out = append(out, ptr)
 		}
 	}
 
-	slices.SortFunc(out, func(a, b pointer) int { return cmp.Compare(a.Offset, b.Offset) })
+	slices.SortFunc(out, func(requested, b pointer) int { return cmp.Compare(requested.Offset, b.Offset) })
 	return out
 }

@@ -12,15 +12,17 @@
 // # Dead-lettered events
 //
 // If an event cannot be decoded, or the reaction returns an error or panics, the event and all later events of its
-// stream are dead-lettered. Pointers to them are written to the dead-letter topic of the aggregate type, to the
-// partition with the same number, in the transaction that commits the offset past the event (deadletters.go,
-// pointer.go). When a partition is assigned, its dead letters are restored from that topic, behind the same barrier as
-// the processor's restore (restore.go).
+// stream are dead-lettered. For each of these events, the reactor writes a pointer, which is a record with the event's
+// offset. The pointer goes to the aggregate type's dead-letter topic, into the partition with the same number as the
+// event's partition. It is part of the transaction that commits the offset past the event (deadletters.go, pointer.go).
+// When a partition is assigned, its dead letters are restored from that topic, as soon as no former owner can commit
+// any more (restore.go).
 //
-// To retry or drop dead letters, operators write marks to the same topic, outside transactions (operator.go). Between
-// batches, the partition's owner reads the marks, reads the events of the marked streams again, and reacts to them in
-// order. Pointers, marks and commands change in one transaction (drain.go). That transaction has no new offset to
-// commit, so it commits the old offset again. This fences a member that is no longer in the group (txn.Fence).
+// To retry or drop dead letters, operators write requests, which are called marks, to the same topic, outside
+// transactions (operator.go). Between batches, the partition's owner reads the marks, reads the events of the marked
+// streams again, and reacts to them in order. Pointers, marks and commands change in one transaction (drain.go). That
+// transaction has no new offset to commit, so it commits the old offset again. That commit makes the transaction fail
+// if the member is no longer in the group (txn.Fence).
 //
 // # Dead-lettered commands
 //
@@ -29,6 +31,6 @@
 // aggregate type. The reactor derives the command from its event again, with the same ID and a new signature
 // (resend.go). Later commands do not wait for a dead-lettered command.
 //
-// Replays must not cause commands. So a reactor without a committed offset fails to start unless Config.From or
-// Config.First is set.
+// Reading old events again must not cause commands by accident. So a reactor without a committed offset fails to start
+// unless Config.From or Config.First is set.
 package reactors

@@ -17,7 +17,8 @@ import (
 // drainLimit is how many dead letters are retried in one transaction.
 const drainLimit = 500
 
-// drain retries the dead letters that operators marked, in separate transactions between those for polled events.
+// drain carries out the operators' requests to retry or drop dead letters, until none is left. It uses separate
+// transactions, between those for polled events.
 func (t *transactor) drain(ctx context.Context) error {
 	for _, assigned := range t.reactor.assignments.all() {
 		for ctx.Err() == nil {
@@ -33,6 +34,8 @@ func (t *transactor) drain(ctx context.Context) error {
 			}
 
 			recs, err := t.reread(ctx, assigned, due)
+			// event.ErrCorrupt means that the log has lost events. retryEvents stores that error as the reason of the
+			// dead letters.
 			if err != nil && !errors.Is(err, event.ErrCorrupt) {
 				if ctx.Err() == nil {
 					t.reactor.cfg.Logger.Warn("reading dead letters again failed; retrying", "error", err)
@@ -53,7 +56,7 @@ func (t *transactor) drain(ctx context.Context) error {
 	return nil
 }
 
-// reread reads the events that are to be retried.
+// reread reads the events of the dead letters from the log, except for dropped events, and returns them by offset.
 func (t *transactor) reread(ctx context.Context, assigned *assignment, due []pointer) (map[int64]*kgo.Record, error) {
 	var offsets []int64
 	for _, ptr := range due {
@@ -71,7 +74,8 @@ func (t *transactor) reread(ctx context.Context, assigned *assignment, due []poi
 	return out, err
 }
 
-// retryEvents retries dead letters in one transaction. lostErr is not nil if the log no longer has all of them.
+// retryEvents retries dead letters in one transaction. lostErr is not nil if the log no longer contains all their
+// events.
 func (t *transactor) retryEvents(
 	ctx context.Context,
 	assigned *assignment,
@@ -84,44 +88,44 @@ func (t *transactor) retryEvents(
 	}
 
 	tx := newTransaction()
-	c := tx.change(assigned)
-	last := map[event.StreamKey]int64{}
+	changes := tx.change(assigned)
+	lastOffsets := map[event.StreamKey]int64{}
 	for _, ptr := range due {
-		last[ptr.Stream] = ptr.Offset
-		if first, isBlocked := c.newlyBlocked[ptr.Stream]; isBlocked {
-			blocked := blockedPointer(ptr.Stream, ptr.Offset, ptr.version, first)
+		lastOffsets[ptr.Stream] = ptr.Offset
+		if firstOffset, isBlocked := changes.newlyBlocked[ptr.Stream]; isBlocked {
+			blocked := blockedPointer(ptr.Stream, ptr.Offset, ptr.version, firstOffset)
 			blocked.Attempts = ptr.Attempts
 			blocked.DeadLetteredAt = ptr.DeadLetteredAt
 			blocked.commandIDs = ptr.commandIDs
-			c.put = append(c.put, blocked)
+			changes.put = append(changes.put, blocked)
 			continue
 		}
 
 		if ptr.Dropped {
-			c.remove = append(c.remove, ptr.Offset)
+			changes.remove = append(changes.remove, ptr.Offset)
 			t.reactor.cfg.Logger.Warn("a dead letter was dropped by an operator",
 				"aggregate", assigned.aggregate, "stream", ptr.Stream, "offset", ptr.Offset)
 			continue
 		}
 
-		cmds, err := t.reactAgain(assigned, &ptr, recs[ptr.Offset], lostErr)
+		commands, err := t.reactAgain(assigned, &ptr, recs[ptr.Offset], lostErr)
 		if err != nil {
-			c.newlyBlocked[ptr.Stream] = ptr.Offset
+			changes.newlyBlocked[ptr.Stream] = ptr.Offset
 			failed := failedPointer(ptr.Stream, ptr.Offset, ptr.version, err, ptr.Attempts+1)
 			failed.DeadLetteredAt = ptr.DeadLetteredAt
 			failed.commandIDs = ptr.commandIDs
-			c.put = append(c.put, failed)
+			changes.put = append(changes.put, failed)
 			t.reactor.cfg.Logger.Error("reacting to a dead letter failed again",
 				"aggregate", assigned.aggregate, "stream", ptr.Stream, "offset", ptr.Offset, "error", err)
 			continue
 		}
 
-		c.remove = append(c.remove, ptr.Offset)
-		t.send(tx, cmds)
+		changes.remove = append(changes.remove, ptr.Offset)
+		t.send(tx, commands)
 	}
 
-	for stream, offset := range last {
-		c.continueRetry(assigned.deadLetters, stream, offset)
+	for stream, offset := range lastOffsets {
+		changes.continueRetry(assigned.deadLetters, stream, offset)
 	}
 
 	if err := t.flush(ctx, tx); err != nil {
@@ -179,25 +183,25 @@ func (t *transactor) reactAgain(
 	return t.commandRecords(&e, ptr.commandIDs)
 }
 
-// continueRetry removes the operator's mark from a stream that was retried up to the offset tried. If the stream has
-// more dead letters than fit into one transaction, the next dead letter is marked, so that the retry continues there,
-// even after a restart. It is not marked if the stream has failed again, so that a stream is retried once per mark and
-// not forever.
-func (c *change) continueRetry(p *deadLetterIndex, stream event.StreamKey, tried int64) {
-	if _, marked := p.marks[stream]; marked {
+// continueRetry removes the operator's mark from a stream that was retried up to lastOffset. If the stream has more
+// dead letters than fit into one transaction, it sets Retry on the next dead letter. The retry then continues there,
+// even after a restart. Retry is not set if the stream has failed again, so that a stream is retried once for each
+// mark, and not forever.
+func (c *change) continueRetry(index *deadLetterIndex, stream event.StreamKey, lastOffset int64) {
+	if _, marked := index.marks[stream]; marked {
 		c.unmark = append(c.unmark, stream)
 	}
 
 	_, isBlocked := c.newlyBlocked[stream]
-	rest := *p.queues[stream]
-	i := slices.IndexFunc(rest, func(q pointer) bool { return q.Offset > tried })
+	letters := *index.queues[stream]
+	i := slices.IndexFunc(letters, func(q pointer) bool { return q.Offset > lastOffset })
 	if i < 0 {
 		return
 	}
 
-	for j, ptr := range rest[i:] {
-		if want := !isBlocked && j == 0; ptr.Retry != want {
-			ptr.Retry = want
+	for j, ptr := range letters[i:] {
+		if mustRetry := !isBlocked && j == 0; ptr.Retry != mustRetry {
+			ptr.Retry = mustRetry
 			c.put = append(c.put, ptr)
 		}
 	}

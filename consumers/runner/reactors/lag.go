@@ -20,8 +20,8 @@ type PartitionLag struct {
 	Next, Lag int64
 }
 
-// watchLag keeps Status.Partitions up to date until ctx ends. It is independent of the session, and covers all
-// partitions, because a reactor that keeps failing has none assigned.
+// watchLag keeps Status.Partitions up to date until ctx ends. It measures all partitions of the group, not only the
+// assigned ones. A reactor that keeps failing has no assigned partitions, and its lag must still be visible.
 func (r *Reactor) watchLag(ctx context.Context) {
 	for backoff.Sleep(ctx, r.cfg.LagInterval) == nil {
 		partitions, err := r.measureLag(ctx)
@@ -35,15 +35,16 @@ func (r *Reactor) watchLag(ctx context.Context) {
 	}
 }
 
+// measureLag returns the lag of every partition for which the group has a committed offset.
 func (r *Reactor) measureLag(ctx context.Context) ([]PartitionLag, error) {
 	ctx, cancel := context.WithTimeout(ctx, transactionTimeout)
 	defer cancel()
-	cl, err := kafkaclient.New(r.cfg.Client...)
+	client, err := kafkaclient.New(r.cfg.Client...)
 	if err != nil {
 		return nil, fmt.Errorf("create a Kafka client: %w", err)
 	}
-	defer cl.Close()
-	adm := kadm.NewClient(cl)
+	defer client.Close()
+	adm := kadm.NewClient(client)
 
 	committed, err := adm.FetchOffsets(ctx, r.group)
 	if err != nil {

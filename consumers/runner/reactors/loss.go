@@ -17,24 +17,26 @@ import (
 
 // logState contains the facts that are needed to verify the committed offsets.
 type logState struct {
+	// ends contains the end offsets of the events topics.
 	ends kadm.ListedOffsets
 	// recovered reports whether the log was ever recovered from a loss.
 	recovered bool
-	// truncated are partitions that were truncated before the committed offset, even if they have grown past it since.
+	// truncated contains the partitions that were cut off before the committed offset, each with the offset of the cut.
+	// It includes partitions that have grown past the committed offset again.
 	truncated kadm.Offsets
 }
 
-// readLogState returns the logState of the topics, except for the field truncated. It also checks that the topics have
-// not been recreated.
-func (r *Reactor) readLogState(ctx context.Context, cl *kgo.Client, topics []string) (state logState, err error) {
-	adm := kadm.NewClient(cl)
-	recoveries, err := topology.ReadRecoveries(ctx, cl, r.cfg.Client, r.cfg.Prefix)
+// readLogState returns the logState of the topics, but does not set logState.truncated. It also checks that the topics
+// have not been recreated.
+func (r *Reactor) readLogState(ctx context.Context, client *kgo.Client, topics []string) (state logState, err error) {
+	adm := kadm.NewClient(client)
+	recoveries, err := topology.ReadRecoveries(ctx, client, r.cfg.Client, r.cfg.Prefix)
 	if err != nil {
 		return state, err
 	}
 
 	for _, recovery := range recoveries {
-		state.recovered = state.recovered || len(recovery.Lost) > 0 // a restore has lost nothing
+		state.recovered = state.recovered || len(recovery.Lost) > 0 // Lost is empty for a restored backup
 	}
 
 	unavailable := func(err error) error {
@@ -62,7 +64,7 @@ func (r *Reactor) readLogState(ctx context.Context, cl *kgo.Client, topics []str
 		id := [16]byte(details[topic].ID)
 		switch known, ok := r.topicIDs[topic]; {
 		case !ok:
-			r.topicIDs[topic] = id // the process has compared it with the recorded ID at startup
+			r.topicIDs[topic] = id // trusted, because the process has verified the IDs at startup
 		case known != id:
 			return state, r.dataLossError(topic, "it was deleted and recreated")
 		}
@@ -73,15 +75,15 @@ func (r *Reactor) readLogState(ctx context.Context, cl *kgo.Client, topics []str
 
 // checkCommittedOffset returns an error that wraps event.ErrCorrupt if the log no longer contains all records before a
 // committed offset.
-func (r *Reactor) checkCommittedOffset(state logState, topic string, n int32, committed kadm.Offset) error {
-	at := fmt.Sprintf("%s/%d", topic, n)
-	if cut, ok := state.truncated.Lookup(topic, n); ok {
-		return r.dataLossError(at,
+func (r *Reactor) checkCommittedOffset(state logState, topic string, partition int32, committed kadm.Offset) error {
+	place := fmt.Sprintf("%s/%d", topic, partition)
+	if cut, ok := state.truncated.Lookup(topic, partition); ok {
+		return r.dataLossError(place,
 			fmt.Sprintf("it was cut off at offset %d, but events up to %d were reacted to", cut.At, committed.At))
 	}
 
-	if end, ok := state.ends.Lookup(topic, n); ok && committed.At > end.Offset {
-		return r.dataLossError(at,
+	if end, ok := state.ends.Lookup(topic, partition); ok && committed.At > end.Offset {
+		return r.dataLossError(place,
 			fmt.Sprintf("it ends at offset %d, but events up to %d were reacted to", end.Offset, committed.At))
 	}
 

@@ -23,8 +23,8 @@ import (
 type DeadLetter struct {
 	Aggregate string
 	Partition int32
-	// Source is runner.Events, or Commands. For a command, the aggregate, stream and offset refer to the command, not
-	// to its event.
+	// Source is runner.Events for an event, and the constant Commands for a command. For a command, the aggregate,
+	// stream and offset refer to the command, not to its event.
 	Source runner.Source
 	// DeadLetter has Retry or Dropped set if an operator has marked the event, and the partition's owner has not
 	// processed the mark yet.
@@ -41,7 +41,12 @@ func (r *Reactor) DeadLetters(ctx context.Context) ([]DeadLetter, error) {
 	var out []DeadLetter
 	addEvents := func(aggregate string, at topicPartition, index *deadLetterIndex) {
 		for _, ptr := range index.list() {
-			out = append(out, DeadLetter{aggregate, at.partition, runner.Events, ptr.DeadLetter})
+			out = append(out, DeadLetter{
+				Aggregate:  aggregate,
+				Partition:  at.partition,
+				Source:     runner.Events,
+				DeadLetter: ptr.DeadLetter,
+			})
 		}
 	}
 	addCommands := func(_ *kgo.Client, commands []record.DeadLetter) error {
@@ -53,7 +58,12 @@ func (r *Reactor) DeadLetters(ctx context.Context) ([]DeadLetter, error) {
 				Reason:         c.Command + ": " + c.Reason,
 				DeadLetteredAt: c.DeadLetteredAt,
 			}
-			out = append(out, DeadLetter{c.Aggregate, c.Partition, Commands, letter})
+			out = append(out, DeadLetter{
+				Aggregate:  c.Aggregate,
+				Partition:  c.Partition,
+				Source:     Commands,
+				DeadLetter: letter,
+			})
 		}
 
 		return nil
@@ -63,7 +73,8 @@ func (r *Reactor) DeadLetters(ctx context.Context) ([]DeadLetter, error) {
 		return sortDeadLetters(out), err
 	}
 
-	err := r.withCommands(ctx, "", "", addCommands)
+	const anyAggregate, anyStream = "", ""
+	err := r.withCommands(ctx, anyAggregate, anyStream, addCommands)
 	return sortDeadLetters(out), err
 }
 
@@ -77,46 +88,49 @@ func sortDeadLetters(letters []DeadLetter) []DeadLetter {
 }
 
 // Retry marks the dead letters of a stream, or of all streams if aggregate and stream are empty. The owner of their
-// partition then retries them in order. It returns the number of events to be retried, without dropped ones.
-// It also sends the dead-lettered commands to the stream again, and counts them.
+// partition then retries them in order. Retry also resends the dead-lettered commands that are addressed to the stream.
+// It returns the number of these events and commands, not counting dropped events.
 func (r *Reactor) Retry(ctx context.Context, aggregate string, stream event.StreamKey) (int, error) {
-	n, err := r.writeMarks(ctx, retry, aggregate, stream)
+	count, err := r.writeMarks(ctx, retry, aggregate, stream)
 	if err != nil {
-		return n, err
+		return count, err
 	}
 
-	err = r.withCommands(ctx, aggregate, stream, func(cl *kgo.Client, all []record.DeadLetter) error {
-		n += len(all)
-		return r.resend(ctx, cl, all)
+	err = r.withCommands(ctx, aggregate, stream, func(cl *kgo.Client, commands []record.DeadLetter) error {
+		count += len(commands)
+		return r.resend(ctx, cl, commands)
 	})
-	return n, err
+	return count, err
 }
 
 // Drop skips the first dead-lettered event of a stream permanently, and marks the events behind it to be retried. If
 // the stream has no dead-lettered event, Drop drops the first dead-lettered command to the stream. It returns 1, or 0
-// if there was nothing to drop. If several operators drop the same event, only that event is dropped.
+// if there was nothing to drop. If several operators drop the same event at the same time, the next event is not
+// dropped as well.
 func (r *Reactor) Drop(ctx context.Context, aggregate string, stream event.StreamKey) (int, error) {
 	if aggregate == "" || stream == "" {
 		return 0, fmt.Errorf("%w: dropping a dead letter needs an aggregate type and a stream", event.ErrInvalid)
 	}
 
-	n, err := r.writeMarks(ctx, drop, aggregate, stream)
-	if err != nil || n > 0 {
-		return n, err
+	count, err := r.writeMarks(ctx, drop, aggregate, stream)
+	if err != nil || count > 0 {
+		return count, err
 	}
 
-	err = r.withCommands(ctx, aggregate, stream, func(cl *kgo.Client, all []record.DeadLetter) error {
-		if len(all) == 0 {
+	err = r.withCommands(ctx, aggregate, stream, func(cl *kgo.Client, commands []record.DeadLetter) error {
+		if len(commands) == 0 {
 			return nil
 		}
 
-		n = 1
-		return r.write(ctx, cl, all[0].Tombstone(topology.TopicsOf(r.cfg.Prefix, aggregate).DeadLetters))
+		count = 1
+		return r.write(ctx, cl, commands[0].Tombstone(topology.TopicsOf(r.cfg.Prefix, aggregate).DeadLetters))
 	})
-	return n, err
+	return count, err
 }
 
-// writeMarks writes marks, outside any transaction. Only the partition's owner changes pointers.
+// writeMarks writes an operator's request (a mark) for each selected stream, and returns the number of affected events.
+// An empty aggregate or stream selects all. It does not change the dead letters, because only the partition's owner may
+// do that.
 func (r *Reactor) writeMarks(
 	ctx context.Context,
 	requested action,
@@ -125,9 +139,9 @@ func (r *Reactor) writeMarks(
 ) (int, error) {
 	var recs []*kgo.Record
 	var encodeErr error
-	n := 0
-	addMarks := func(current string, at topicPartition, index *deadLetterIndex) {
-		if aggregate != "" && current != aggregate {
+	eventCount := 0
+	addMarks := func(indexAggregate string, partition topicPartition, index *deadLetterIndex) {
+		if aggregate != "" && indexAggregate != aggregate {
 			return
 		}
 
@@ -138,12 +152,13 @@ func (r *Reactor) writeMarks(
 
 			// The first event stays dropped, and the events behind it are retried anyway.
 			if requested == retry && index.requestedAction(key) == drop {
-				n += len(*queue) - 1
+				eventCount += len(*queue) - 1
 				continue
 			}
 
 			first := (*queue)[0]
-			rec, err := at.mark(r.cfg.Name, key, mark{requested, first.Offset, first.Attempts})
+			request := mark{action: requested, offset: first.Offset, attempts: first.Attempts}
+			rec, err := partition.mark(r.cfg.Name, key, request)
 			if err != nil {
 				encodeErr = err
 				continue
@@ -151,9 +166,9 @@ func (r *Reactor) writeMarks(
 
 			recs = append(recs, rec)
 			if requested == drop {
-				n++
+				eventCount++
 			} else {
-				n += len(*queue)
+				eventCount += len(*queue)
 			}
 		}
 	}
@@ -164,19 +179,19 @@ func (r *Reactor) writeMarks(
 		return 0, encodeErr
 	}
 	if len(recs) == 0 {
-		return n, nil
+		return eventCount, nil
 	}
 
-	cl, err := r.newWriter()
+	client, err := r.newWriter()
 	if err != nil {
 		return 0, err
 	}
-	defer cl.Close()
-	if err := r.write(ctx, cl, recs...); err != nil {
+	defer client.Close()
+	if err := r.write(ctx, client, recs...); err != nil {
 		return 0, err
 	}
 
-	return n, nil
+	return eventCount, nil
 }
 
 // newWriter returns a client that writes outside transactions.
@@ -189,6 +204,7 @@ func (r *Reactor) newWriter() (*kgo.Client, error) {
 	return cl, nil
 }
 
+// write produces records outside any transaction, and waits for the result.
 func (r *Reactor) write(ctx context.Context, cl *kgo.Client, recs ...*kgo.Record) error {
 	if err := cl.ProduceSync(ctx, recs...).FirstErr(); err != nil {
 		return fmt.Errorf("%w: reactor %s: retry or drop dead letters: %w", event.ErrUnavailable, r.cfg.Name, err)
@@ -197,28 +213,29 @@ func (r *Reactor) write(ctx context.Context, cl *kgo.Client, recs ...*kgo.Record
 	return nil
 }
 
-// lister lists the offsets up to which topics are read. With ListEndOffsets, reading waits for open transactions.
+// lister is a method of kadm.Client that returns the offsets up to which topics are read. With ListEndOffsets, reading
+// waits for open transactions. With ListCommittedOffsets, it stops before them.
 type lister func(*kadm.Client, context.Context, ...string) (kadm.ListedOffsets, error)
 
-// readDeadLetters reads the committed records of the dead-letter topics, and calls f with the dead letters of each
+// readDeadLetters reads the committed records of the dead-letter topics, and calls visit with the dead letters of each
 // partition.
 func (r *Reactor) readDeadLetters(
 	ctx context.Context,
-	upTo lister,
-	f func(aggregate string, at topicPartition, p *deadLetterIndex),
+	listEnds lister,
+	visit func(aggregate string, at topicPartition, p *deadLetterIndex),
 ) error {
 	fail := func(err error) error {
 		return fmt.Errorf("%w: reactor %s: dead letters: %w", event.ErrUnavailable, r.cfg.Name, err)
 	}
-	cl, err := kafkaclient.New(r.cfg.Client...)
+	client, err := kafkaclient.New(r.cfg.Client...)
 	if err != nil {
 		return fmt.Errorf("%w: reactor %s: Kafka client: %w", event.ErrConfig, r.cfg.Name, err)
 	}
-	defer cl.Close()
-	adm := kadm.NewClient(cl)
+	defer client.Close()
+	adm := kadm.NewClient(client)
 	for _, aggregate := range r.topics {
 		topic := topology.TopicsOf(r.cfg.Prefix, aggregate).DeadLetters
-		ends, err := upTo(adm, ctx, topic)
+		ends, err := listEnds(adm, ctx, topic)
 		if err != nil {
 			return fail(err)
 		}
@@ -242,7 +259,7 @@ func (r *Reactor) readDeadLetters(
 		}
 
 		for i, partition := range partitions {
-			f(aggregate, partition, indexes[i])
+			visit(aggregate, partition, indexes[i])
 		}
 	}
 

@@ -19,46 +19,47 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Pending returns the work that the reactor has not finished for the events of a cut of the log. The cut must have been
-// read before the call. decided maps each partition (as a position with offset 0) to the offset of the first command
-// that is not decided within the cut. The reactor may be running.
+// Pending returns the reactor's unfinished work, for a backup. A backup contains a cut of the log, which means all
+// events up to a fixed offset in each partition. The cut must have been read before the call. decided maps each
+// partition (as a position with offset 0) to the offset of the first command that is not decided within the cut. The
+// reactor may be running.
 //
 // Work moves from the events topics to the dead-letter topics, and from both to the commands topics. Pending reads them
 // in that order, so it misses no work that moves meanwhile. It never reads outcomes, because they expire.
 func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64) (pending runner.Pending, err error) {
-	cl, err := r.newWriter()
+	client, err := r.newWriter()
 	if err != nil {
 		return pending, err
 	}
-	defer cl.Close()
-	adm := kadm.NewClient(cl)
+	defer client.Close()
+	adm := kadm.NewClient(client)
 
 	partitions := slices.SortedFunc(maps.Keys(decided), comparePositions)
 	keepWaiting := func(context.Context) error { return nil }
-	for _, at := range partitions {
-		if r.wants[at.Aggregate] == nil {
+	for _, position := range partitions {
+		if r.wants[position.Aggregate] == nil {
 			continue
 		}
 
-		topic := topology.TopicsOf(r.cfg.Prefix, at.Aggregate).Events
-		committed, err := partitionlog.StableOffset(ctx, adm, r.group, topic, at.Partition, keepWaiting)
+		topic := topology.TopicsOf(r.cfg.Prefix, position.Aggregate).Events
+		committed, err := partitionlog.StableOffset(ctx, adm, r.group, topic, position.Partition, keepWaiting)
 		if err != nil {
 			return pending, fmt.Errorf("reactor %s: %w", r.cfg.Name, err)
 		}
 
-		at.Offset = committed.At
+		position.Offset = committed.At
 		if committed.At >= 0 {
-			pending.Offsets = append(pending.Offsets, at)
+			pending.Offsets = append(pending.Offsets, position)
 		}
 	}
 
 	// commandIDs maps each pending event to the IDs of its pending commands. nil stands for all its commands.
 	commandIDs := map[event.Position][]string{}
-	addEvents := func(aggregate string, in topicPartition, index *deadLetterIndex) {
+	addEvents := func(aggregate string, partition topicPartition, index *deadLetterIndex) {
 		for _, ptr := range index.list() {
-			if !ptr.Dropped { // by an operator
-				at := event.Position{Aggregate: aggregate, Partition: in.partition, Offset: ptr.Offset}
-				commandIDs[at] = ptr.commandIDs
+			if !ptr.Dropped { // an operator has not dropped the event
+				position := event.Position{Aggregate: aggregate, Partition: partition.partition, Offset: ptr.Offset}
+				commandIDs[position] = ptr.commandIDs
 			}
 		}
 	}
@@ -74,7 +75,7 @@ func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64)
 		}
 	}
 	letters := r.newDeadLetteredCommands()
-	if err := letters.read(ctx, cl, (*kadm.Client).ListEndOffsets); err != nil {
+	if err := letters.read(ctx, client, (*kadm.Client).ListEndOffsets); err != nil {
 		return pending, err
 	}
 
@@ -82,47 +83,47 @@ func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64)
 		addCommand(c.Cause, c.CommandID)
 	}
 
-	for _, at := range partitions {
-		if !slices.Contains(r.cfg.Targets, at.Aggregate) {
+	for _, position := range partitions {
+		if !slices.Contains(r.cfg.Targets, position.Aggregate) {
 			continue
 		}
 
-		if err := r.readUndecided(ctx, adm, at, decided[at], addCommand); err != nil {
+		if err := r.readUndecided(ctx, adm, position, decided[position], addCommand); err != nil {
 			return pending, fmt.Errorf("reactor %s: read its undecided commands: %w", r.cfg.Name, err)
 		}
 	}
 
-	for _, at := range slices.SortedFunc(maps.Keys(commandIDs), comparePositions) {
-		pending.Events = append(pending.Events, runner.PendingEvent{Event: at, Commands: commandIDs[at]})
+	for _, position := range slices.SortedFunc(maps.Keys(commandIDs), comparePositions) {
+		pending.Events = append(pending.Events, runner.PendingEvent{Event: position, Commands: commandIDs[position]})
 	}
 
 	return pending, nil
 }
 
-// readUndecided calls visit for each command in a partition of a commands topic, starting at the offset from.
+// readUndecided calls visit for each command in a partition of a commands topic, starting at firstOffset.
 func (r *Reactor) readUndecided(
 	ctx context.Context,
 	adm *kadm.Client,
-	at event.Position,
-	from int64,
+	partition event.Position,
+	firstOffset int64,
 	visit func(cause event.Cause, id string),
 ) error {
-	topic := topology.TopicsOf(r.cfg.Prefix, at.Aggregate).Commands
-	starts, err := partitionlog.Starts(ctx, adm, at.Partition, topic)
+	topic := topology.TopicsOf(r.cfg.Prefix, partition.Aggregate).Commands
+	starts, err := partitionlog.Starts(ctx, adm, partition.Partition, topic)
 	if err != nil {
 		return err
 	}
 
-	ends, err := partitionlog.Ends(ctx, adm, at.Partition, topic)
+	ends, err := partitionlog.Ends(ctx, adm, partition.Partition, topic)
 	if err != nil {
 		return err
 	}
 
-	from = max(from, starts[topic]) // the commands of an idle log may have expired
-	span := partitionlog.Span{Topic: topic, Partition: at.Partition, From: from, To: ends[topic]}
+	firstOffset = max(firstOffset, starts[topic]) // the commands of an idle log may have expired
+	span := partitionlog.Span{Topic: topic, Partition: partition.Partition, From: firstOffset, To: ends[topic]}
 	return partitionlog.Read(ctx, r.cfg.Client, span, nil, func(rec *kgo.Record) error {
-		isBoundary := r.cfg.Aggregates[at.Aggregate].Members != nil
-		if c, _, err := record.ParseCommand(rec, at.Aggregate, isBoundary, nil); err == nil {
+		isBoundary := r.cfg.Aggregates[partition.Aggregate].Members != nil
+		if c, _, err := record.ParseCommand(rec, partition.Aggregate, isBoundary, nil); err == nil {
 			visit(c.Cause, c.ID)
 		}
 
@@ -130,17 +131,19 @@ func (r *Reactor) readUndecided(
 	})
 }
 
+// comparePositions orders positions by aggregate type, partition and offset.
 func comparePositions(a, b event.Position) int {
 	return cmp.Or(strings.Compare(a.Aggregate, b.Aggregate), cmp.Compare(a.Partition, b.Partition),
 		cmp.Compare(a.Offset, b.Offset))
 }
 
-// maxCaused limits the search for command IDs. No event causes that many commands in practice.
+// maxCaused limits how many command IDs of one event PendingRecord computes. No event causes that many commands in
+// practice.
 const maxCaused = 100_000
 
-// PendingRecord returns the record that makes a reactor react to a restored event, although the reactor's offset is
-// beyond the event. The record must be written in a transaction. original is the event in the backup, and commands
-// contains the command IDs of its runner.PendingEvent.
+// PendingRecord returns a dead letter that is marked to be retried. It makes a reactor react to a restored event,
+// although the reactor's offset is beyond the event. The record must be written in a transaction. original is the event
+// in the backup, and commands contains the command IDs of its runner.PendingEvent.
 func PendingRecord(prefix, reactor string, original, restored *event.Envelope, commands []string) *kgo.Record {
 	ptr := pointer{
 		version:    restored.Version,
@@ -153,7 +156,9 @@ func PendingRecord(prefix, reactor string, original, restored *event.Envelope, c
 			DeadLetteredAt: time.Now(),
 		},
 	}
-	if commands != nil && original.Tenant != restored.Tenant { // command IDs depend on the tenant
+	if commands != nil && original.Tenant != restored.Tenant {
+		// Command IDs depend on the tenant, so they must be computed again. An ID does not reveal the index of its
+		// command, so the loop tries the indexes in turn.
 		ptr.commandIDs = slices.Clone(commands)
 		for n, left := 0, len(commands); n < maxCaused && left > 0; n++ {
 			if i := slices.Index(commands, CommandID(reactor, original, n)); i >= 0 {

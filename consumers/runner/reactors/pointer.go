@@ -13,15 +13,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// pointer is a dead letter. It contains the offset of the event and the reason for the failure. The event is in the
-// partition that has the same number as the pointer's partition.
+// pointer is a dead letter of a reactor. It does not contain the event, but points to it: it contains the event's
+// offset, and the reason for the failure. The event is in the events topic, in the partition with the same number as
+// the partition of the dead-letter topic that contains the pointer.
 type pointer struct {
 	runner.DeadLetter
 	// version is the event's version. It distinguishes the event from another one at the same offset of a recreated
 	// topic.
 	version event.Version
-	// commandIDs selects the commands to send, if the event's other commands were decided before a backup. nil selects
-	// all commands.
+	// commandIDs contains the IDs of the commands that remain to be sent. It is set after a backup was restored in
+	// which the event's other commands had been decided. nil means all commands.
 	commandIDs []string
 }
 
@@ -29,14 +30,15 @@ type pointer struct {
 type action string
 
 const (
-	retry action = "retry"
-	drop  action = "drop"
+	retry action = "retry" // react to the stream's dead letters again
+	drop  action = "drop"  // skip the first dead letter, and retry the others
 )
 
-// mark is an operator's request for the first dead letter of a stream. It is void if that event has been retried or
-// dropped since.
+// mark is an operator's request for the first dead letter of a stream. It has no effect if that event has been retried
+// or dropped since.
 type mark struct {
-	action   action
+	action action
+	// offset and attempts are those of the dead letter at the time of the request.
 	offset   int64
 	attempts int
 }
@@ -44,7 +46,7 @@ type mark struct {
 // format is the version of the format in docs/format/parked.md. Readers reject later versions.
 const format = 1
 
-// pointerValue and markValue are the JSON of the records.
+// pointerValue is the JSON value of a pointer's record.
 type pointerValue struct {
 	Format         int             `json:"format"`
 	Stream         event.StreamKey `json:"stream"`
@@ -56,6 +58,7 @@ type pointerValue struct {
 	Commands       []string        `json:"commands,omitempty"`
 }
 
+// markValue is the JSON value of a mark's record.
 type markValue struct {
 	Format   int    `json:"format"`
 	Action   action `json:"action"`
@@ -70,10 +73,12 @@ const (
 	markSeparator    = "!"
 )
 
+// pointerKey returns the record key of a pointer, such as "purchases@42".
 func pointerKey(reactor string, offset int64) []byte {
 	return strconv.AppendInt([]byte(reactor+pointerSeparator), offset, 10)
 }
 
+// markKey returns the record key of a mark, such as "purchases!o-1".
 func markKey(reactor string, stream event.StreamKey) []byte {
 	return []byte(reactor + markSeparator + string(stream))
 }
@@ -84,6 +89,7 @@ type topicPartition struct {
 	partition int32
 }
 
+// record returns a record for this partition. A nil value removes the pointer or mark with that key.
 func (p topicPartition) record(key, value []byte) *kgo.Record {
 	r := &kgo.Record{Topic: p.topic, Partition: p.partition, Key: key, Value: value}
 	if value != nil {
@@ -95,7 +101,7 @@ func (p topicPartition) record(key, value []byte) *kgo.Record {
 
 // put returns the record for a pointer.
 func (p topicPartition) put(reactor string, ptr *pointer) (*kgo.Record, error) {
-	v, err := json.Marshal(pointerValue{
+	value, err := json.Marshal(pointerValue{
 		Format:         format,
 		Stream:         ptr.Stream,
 		Version:        ptr.version,
@@ -109,12 +115,12 @@ func (p topicPartition) put(reactor string, ptr *pointer) (*kgo.Record, error) {
 		return nil, fmt.Errorf("encode the pointer to offset %d: %w", ptr.Offset, err)
 	}
 
-	return p.record(pointerKey(reactor, ptr.Offset), v), nil
+	return p.record(pointerKey(reactor, ptr.Offset), value), nil
 }
 
 // mark returns the record for a mark.
 func (p topicPartition) mark(reactor string, stream event.StreamKey, m mark) (*kgo.Record, error) {
-	v, err := json.Marshal(markValue{format, m.action, m.offset, m.attempts})
+	v, err := json.Marshal(markValue{Format: format, Action: m.action, Offset: m.offset, Attempts: m.attempts})
 	if err != nil {
 		return nil, fmt.Errorf("encode the mark of %s: %w", stream, err)
 	}
@@ -122,26 +128,28 @@ func (p topicPartition) mark(reactor string, stream event.StreamKey, m mark) (*k
 	return p.record(markKey(reactor, stream), v), nil
 }
 
-func parsePointer(at int64, value []byte) (pointer, error) {
-	var v pointerValue
-	if err := parse(value, &v, &v.Format); err != nil {
+// parsePointer decodes the value of a pointer's record. eventOffset comes from the record's key.
+func parsePointer(eventOffset int64, value []byte) (pointer, error) {
+	var decoded pointerValue
+	if err := parse(value, &decoded, &decoded.Format); err != nil {
 		return pointer{}, err
 	}
 
-	if err := v.Stream.In("").Check(); err != nil {
+	if err := decoded.Stream.In("").Check(); err != nil {
 		return pointer{}, err
 	}
 
 	return pointer{
-		version:    v.Version,
-		commandIDs: v.Commands,
+		version:    decoded.Version,
+		commandIDs: decoded.Commands,
 		DeadLetter: runner.DeadLetter{
-			Stream: v.Stream, Offset: at, Reason: v.Reason, Attempts: v.Attempts,
-			Retry: v.Retry, DeadLetteredAt: v.DeadLetteredAt,
+			Stream: decoded.Stream, Offset: eventOffset, Reason: decoded.Reason, Attempts: decoded.Attempts,
+			Retry: decoded.Retry, DeadLetteredAt: decoded.DeadLetteredAt,
 		},
 	}, nil
 }
 
+// parseMark decodes the value of a mark's record.
 func parseMark(value []byte) (mark, error) {
 	var v markValue
 	if err := parse(value, &v, &v.Format); err != nil {
@@ -152,16 +160,17 @@ func parseMark(value []byte) (mark, error) {
 		return mark{}, fmt.Errorf("its action is %q", v.Action)
 	}
 
-	return mark{v.Action, v.Offset, v.Attempts}, nil
+	return mark{action: v.Action, offset: v.Offset, attempts: v.Attempts}, nil
 }
 
-// parse decodes value into v, and verifies the format. got must point to the field Format of v.
-func parse(value []byte, v any, got *int) error {
-	if err := json.Unmarshal(value, v); err != nil {
+// parse decodes the JSON in value into target, and verifies the format version. targetFormat must point to the Format
+// field of target.
+func parse(value []byte, target any, targetFormat *int) error {
+	if err := json.Unmarshal(value, target); err != nil {
 		return err
 	}
-	if *got < 1 || *got > format {
-		return fmt.Errorf("it has format %d; this program reads up to %d", *got, format)
+	if *targetFormat < 1 || *targetFormat > format {
+		return fmt.Errorf("it has format %d; this program reads up to %d", *targetFormat, format)
 	}
 
 	return nil
@@ -189,10 +198,10 @@ func failedPointer(stream event.StreamKey, offset int64, version event.Version, 
 	}
 }
 
-// blockedPointer returns the pointer to an event that waits behind the failed event at the offset first.
-func blockedPointer(stream event.StreamKey, offset int64, version event.Version, first int64) pointer {
+// blockedPointer returns the pointer to an event that waits behind the failed event at firstOffset.
+func blockedPointer(stream event.StreamKey, offset int64, version event.Version, firstOffset int64) pointer {
 	return pointer{version: version, DeadLetter: runner.DeadLetter{
 		Stream: stream, Offset: offset, DeadLetteredAt: time.Now(),
-		Reason: fmt.Sprintf("behind the event at offset %d", first),
+		Reason: fmt.Sprintf("behind the event at offset %d", firstOffset),
 	}}
 }

@@ -27,24 +27,25 @@ import (
 type Reactor struct {
 	cfg    Config
 	group  string
-	topics map[string]string // aggregate by events topic
+	topics map[string]string // maps each events topic to its aggregate type or boundary
 	// wants contains the event types to react to, and knownTypes all registered event types, both by aggregate.
 	wants, knownTypes map[string]map[string]bool
 	// partitions contains the number of partitions of each target's commands topic. It is set before the first session.
 	partitions map[string]int32
 	// topicIDs are the topics' IDs when they were first seen.
 	topicIDs map[string][16]byte
-	// uncommittedStarts contains the start offsets of partitions without a committed one, if prepare could not commit
-	// them.
+	// uncommittedStarts contains the start offsets that prepare has chosen but was not allowed to commit. The session
+	// commits them after it has joined the group.
 	uncommittedStarts kadm.Offsets
 
 	mu struct {
 		sync.Mutex
 		status       Status
 		failingSince time.Time
-		// serverFault reports whether the last error was caused by a server.
+		// serverFault reports whether the last error was caused by Kafka, and not by the application or its data.
 		serverFault bool
 	}
+	// assignments contains the partitions that this member owns.
 	assignments assignments
 	// commandDeadLetters counts the dead-lettered commands for events of the assigned partitions.
 	commandDeadLetters atomic.Int64
@@ -141,7 +142,9 @@ func (r *Reactor) Run(ctx context.Context) error {
 			continue
 		}
 
-		if time.Since(started) > time.Minute {
+		// After a session that has worked for a while, the pauses start again at their minimum.
+		const healthySession = time.Minute
+		if time.Since(started) > healthySession {
 			attempt = 0
 		}
 		if r.pause(ctx, attempt, err) != nil {
@@ -180,12 +183,12 @@ func (r *Reactor) recordFailure(err error) {
 // prepare finds the targets' partition counts, and ensures that every partition has a valid committed offset, from
 // which the client can start.
 func (r *Reactor) prepare(ctx context.Context) error {
-	cl, err := kafkaclient.New(r.cfg.Client...)
+	client, err := kafkaclient.New(r.cfg.Client...)
 	if err != nil {
 		return fmt.Errorf("%w: reactor %s: Kafka client: %w", event.ErrConfig, r.cfg.Name, err)
 	}
-	defer cl.Close()
-	adm := kadm.NewClient(cl)
+	defer client.Close()
+	adm := kadm.NewClient(client)
 	r.partitions, err = r.countTargetPartitions(ctx, adm)
 	if err != nil {
 		return err
@@ -202,7 +205,7 @@ func (r *Reactor) prepare(ctx context.Context) error {
 	}
 
 	topics := slices.Collect(maps.Keys(r.topics))
-	state, err := r.readLogState(ctx, cl, topics)
+	state, err := r.readLogState(ctx, client, topics)
 	if err != nil {
 		return err
 	}
@@ -225,7 +228,8 @@ func (r *Reactor) prepare(ctx context.Context) error {
 
 	err = adm.CommitAllOffsets(ctx, r.group, missing)
 	if errors.Is(err, kerr.UnknownMemberID) {
-		// The group has members of an older release that does not read this topic, so only a member may commit.
+		// The group has members of an older release that does not read this topic. Kafka only accepts commits from
+		// members while a group has any.
 		r.uncommittedStarts = missing
 		return nil
 	}
@@ -262,19 +266,19 @@ func (r *Reactor) chooseStartOffsets(
 	var lossErr error
 	missing := kadm.Offsets{}
 	unspecified := false
-	starts.Each(func(o kadm.ListedOffset) {
-		if c, ok := committed.Lookup(o.Topic, o.Partition); ok && c.At >= 0 {
-			lossErr = errors.Join(lossErr, r.checkCommittedOffset(state, o.Topic, o.Partition, c.Offset))
+	starts.Each(func(start kadm.ListedOffset) {
+		if c, ok := committed.Lookup(start.Topic, start.Partition); ok && c.At >= 0 {
+			lossErr = errors.Join(lossErr, r.checkCommittedOffset(state, start.Topic, start.Partition, c.Offset))
 			return
 		}
 
-		from := r.startingPoint(state, committed, o.Topic)
+		from := r.startingPoint(state, committed, start.Topic)
 		if from == reactor.End {
-			o, _ = ends.Lookup(o.Topic, o.Partition)
+			start, _ = ends.Lookup(start.Topic, start.Partition)
 		}
 
 		unspecified = unspecified || from == reactor.Unspecified
-		missing.Add(kadm.Offset{Topic: o.Topic, Partition: o.Partition, At: o.Offset, LeaderEpoch: -1})
+		missing.Add(kadm.Offset{Topic: start.Topic, Partition: start.Partition, At: start.Offset, LeaderEpoch: -1})
 	})
 	if lossErr != nil {
 		return nil, lossErr
@@ -298,6 +302,8 @@ func (r *Reactor) startingPoint(state logState, committed kadm.OffsetResponses, 
 	}
 
 	hasOffset := func(o kadm.OffsetResponse) bool { return o.Topic == topic && o.At >= 0 }
+	// If other partitions of the topic have offsets, the reactor is not new to the topic, and Config.First does not
+	// apply.
 	if slices.ContainsFunc(committed.Sorted(), hasOffset) {
 		return reactor.Unspecified
 	}
@@ -352,7 +358,8 @@ func (r *Reactor) Ready() (bool, string) {
 	return true, ""
 }
 
-// Waiting reports whether Kafka is the only possible reason for the reactor not being ready.
+// Waiting reports whether the reactor will become ready without an operator's help. That is the case if it is not
+// failing, or if Kafka has caused the failure.
 func (r *Reactor) Waiting() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -30,54 +30,59 @@ const maxAutomaticResends = 10
 // deadLetteredCommands contains the reactor's dead-lettered commands. It is built from the dead-letter topics of the
 // reactor's targets. It is not safe for concurrent use.
 type deadLetteredCommands struct {
-	r        *Reactor
+	reactor  *Reactor
 	commands map[commandKey]record.DeadLetter
-	// next is how far each partition has been read, exclusive.
+	// next contains the offset of the next record to read in each partition.
 	next map[topicPartition]int64
 }
 
+// commandKey identifies a dead-lettered command by the partition and the key of its record.
 type commandKey struct {
 	topicPartition
 	key string
 }
 
 func (r *Reactor) newDeadLetteredCommands() *deadLetteredCommands {
-	return &deadLetteredCommands{r: r, commands: map[commandKey]record.DeadLetter{}, next: map[topicPartition]int64{}}
+	return &deadLetteredCommands{
+		reactor:  r,
+		commands: map[commandKey]record.DeadLetter{},
+		next:     map[topicPartition]int64{},
+	}
 }
 
-// read reads the records that have been committed since the last call. Usually there are none, and it takes one
-// request.
-func (d *deadLetteredCommands) read(ctx context.Context, cl *kgo.Client, upTo lister) error {
+// read reads the records that have been committed since the last call. Usually there are no new records, and read then
+// needs only one request to Kafka.
+func (d *deadLetteredCommands) read(ctx context.Context, client *kgo.Client, listEnds lister) error {
 	targets := map[string]string{}
-	for _, aggregate := range d.r.cfg.Targets {
-		targets[topology.TopicsOf(d.r.cfg.Prefix, aggregate).DeadLetters] = aggregate
+	for _, aggregate := range d.reactor.cfg.Targets {
+		targets[topology.TopicsOf(d.reactor.cfg.Prefix, aggregate).DeadLetters] = aggregate
 	}
 
-	ends, err := upTo(kadm.NewClient(cl), ctx, slices.Collect(maps.Keys(targets))...)
+	ends, err := listEnds(kadm.NewClient(client), ctx, slices.Collect(maps.Keys(targets))...)
 	if err == nil {
 		err = ends.Error()
 	}
 	if err != nil {
-		return fmt.Errorf("%w: reactor %s: dead-lettered commands: %w", event.ErrUnavailable, d.r.cfg.Name, err)
+		return fmt.Errorf("%w: reactor %s: dead-lettered commands: %w", event.ErrUnavailable, d.reactor.cfg.Name, err)
 	}
 
 	ends.Each(func(end kadm.ListedOffset) {
-		at := topicPartition{end.Topic, end.Partition}
-		if err != nil || end.Offset == d.next[at] {
+		partition := topicPartition{end.Topic, end.Partition}
+		if err != nil || end.Offset == d.next[partition] {
 			return
 		}
 
-		span := partitionlog.Span{Topic: end.Topic, Partition: end.Partition, From: d.next[at], To: end.Offset}
+		span := partitionlog.Span{Topic: end.Topic, Partition: end.Partition, From: d.next[partition], To: end.Offset}
 		if span.From > span.To { // the topic was recreated
 			span.From = 0
 		}
 
-		err = partitionlog.Read(ctx, d.r.cfg.Client, span, nil, func(rec *kgo.Record) (err error) {
-			if !record.IsDeadLetter(rec, d.r.cfg.Name) {
+		err = partitionlog.Read(ctx, d.reactor.cfg.Client, span, nil, func(rec *kgo.Record) (err error) {
+			if !record.IsDeadLetter(rec, d.reactor.cfg.Name) {
 				return nil
 			}
 
-			key := commandKey{at, string(rec.Key)}
+			key := commandKey{partition, string(rec.Key)}
 			if rec.Value == nil {
 				delete(d.commands, key)
 				return nil
@@ -87,7 +92,7 @@ func (d *deadLetteredCommands) read(ctx context.Context, cl *kgo.Client, upTo li
 			return err
 		})
 		if err == nil {
-			d.next[at] = end.Offset
+			d.next[partition] = end.Offset
 		}
 	})
 	return err
@@ -108,25 +113,25 @@ func (d *deadLetteredCommands) list(keep func(record.DeadLetter) bool) (out []re
 	return out
 }
 
-// withCommands calls f with a writer and the dead-lettered commands to a stream. If aggregate and stream are empty, it
-// passes all dead-lettered commands.
+// withCommands calls visit with a client for writing, and with the dead-lettered commands that are addressed to a
+// stream. If aggregate and stream are empty, it passes all dead-lettered commands.
 func (r *Reactor) withCommands(
 	ctx context.Context,
 	aggregate string,
 	stream event.StreamKey,
-	f func(*kgo.Client, []record.DeadLetter) error,
+	visit func(*kgo.Client, []record.DeadLetter) error,
 ) error {
-	cl, err := r.newWriter()
+	client, err := r.newWriter()
 	if err != nil {
 		return err
 	}
-	defer cl.Close()
-	d := r.newDeadLetteredCommands()
-	if err := d.read(ctx, cl, (*kadm.Client).ListCommittedOffsets); err != nil {
+	defer client.Close()
+	letters := r.newDeadLetteredCommands()
+	if err := letters.read(ctx, client, (*kadm.Client).ListCommittedOffsets); err != nil {
 		return err
 	}
 
-	return f(cl, d.list(func(c record.DeadLetter) bool {
+	return visit(client, letters.list(func(c record.DeadLetter) bool {
 		return (aggregate == "" || c.Aggregate == aggregate) && (stream == "" || c.Stream == stream)
 	}))
 }
@@ -134,42 +139,44 @@ func (r *Reactor) withCommands(
 // retryCommands sends dead-lettered commands again when they are due, until ctx ends. A command is sent by the member
 // that owns its event's partition. If two members send it, the processor recognizes the duplicate by its ID.
 func (r *Reactor) retryCommands(ctx context.Context) {
-	cl, err := r.newWriter()
+	client, err := r.newWriter()
 	if err != nil { // Run fails for the same reason
 		return
 	}
-	defer cl.Close()
-	d := r.newDeadLetteredCommands()
-	sent := map[record.DeadLetter]bool{} // a command stays dead-lettered until the processor has decided its retry
+	defer client.Close()
+	letters := r.newDeadLetteredCommands()
+
+	// A command stays dead-lettered until the processor has decided it again. sent prevents another resend meanwhile.
+	sent := map[record.DeadLetter]bool{}
 	for backoff.Sleep(ctx, r.cfg.ResendAfter) == nil {
-		if err := d.read(ctx, cl, (*kadm.Client).ListCommittedOffsets); err != nil {
+		if err := letters.read(ctx, client, (*kadm.Client).ListCommittedOffsets); err != nil {
 			r.cfg.Logger.Log(ctx, topology.GroupErrorLevel(err), "cannot look for dead-lettered commands", "error", err)
 			continue
 		}
 
-		own := d.list(func(c record.DeadLetter) bool {
-			from := c.Cause.Event
-			topic := topology.TopicsOf(r.cfg.Prefix, from.Aggregate).Events
-			return r.assignments.get(topicPartition{topic, from.Partition}) != nil
+		own := letters.list(func(command record.DeadLetter) bool {
+			cause := command.Cause.Event
+			topic := topology.TopicsOf(r.cfg.Prefix, cause.Aggregate).Events
+			return r.assignments.get(topicPartition{topic, cause.Partition}) != nil
 		})
 		r.commandDeadLetters.Store(int64(len(own)))
 		var due []record.DeadLetter
 		stillSent := map[record.DeadLetter]bool{}
-		for _, c := range own {
-			stillSent[c] = sent[c]
-			if !sent[c] && r.isResendDue(c) {
-				due = append(due, c)
+		for _, command := range own {
+			stillSent[command] = sent[command]
+			if !sent[command] && r.isResendDue(command) {
+				due = append(due, command)
 			}
 		}
 
 		sent = stillSent
-		err := r.resend(ctx, cl, due)
+		err := r.resend(ctx, client, due)
 		if err != nil && ctx.Err() == nil {
 			r.cfg.Logger.Warn("dead-lettered commands could not be sent again", "error", err)
 		}
 
-		for _, c := range due {
-			sent[c] = !errors.Is(err, event.ErrUnavailable)
+		for _, command := range due {
+			sent[command] = !errors.Is(err, event.ErrUnavailable)
 		}
 	}
 }
@@ -187,12 +194,12 @@ func (r *Reactor) isResendDue(c record.DeadLetter) bool {
 
 // resend derives commands from their events again, with the current code, and sends them in order. If some commands
 // cannot be derived, it sends the others and returns an error about the first failure.
-func (r *Reactor) resend(ctx context.Context, cl *kgo.Client, letters []record.DeadLetter) error {
+func (r *Reactor) resend(ctx context.Context, client *kgo.Client, letters []record.DeadLetter) error {
 	if len(letters) == 0 {
 		return nil
 	}
 
-	partitions, err := r.countTargetPartitions(ctx, kadm.NewClient(cl))
+	partitions, err := r.countTargetPartitions(ctx, kadm.NewClient(client))
 	if err != nil {
 		return err
 	}
@@ -205,30 +212,33 @@ func (r *Reactor) resend(ctx context.Context, cl *kgo.Client, letters []record.D
 		}
 
 		var enc record.Encoder
-		var commands, moved []*kgo.Record
-		for _, c := range chunk {
-			command, err := r.deriveAgain(c, events[c.Cause.Event])
+		var commands, tombstones []*kgo.Record
+		for _, letter := range chunk {
+			command, err := r.deriveAgain(letter, events[letter.Cause.Event])
 			if err != nil {
 				if firstErr == nil {
 					firstErr = fmt.Errorf("%w: the dead-lettered command %s to %s cannot be sent again: %w",
-						event.ErrInvalid, c.Command, c.Stream.In(c.Aggregate), err)
+						event.ErrInvalid, letter.Command, letter.Stream.In(letter.Aggregate), err)
 				}
 
 				continue
 			}
 
 			commands = append(commands, command.record(&enc, r.cfg.Prefix, partitions))
-			// If the target has changed, the processor would remove the dead letter from the wrong partition.
-			if command.body.To != c.Stream.In(c.Aggregate) {
-				moved = append(moved, c.Tombstone(topology.TopicsOf(r.cfg.Prefix, c.Aggregate).DeadLetters))
+			// Normally, the processor removes the dead letter when it decides the command. If the current code sends
+			// the command to another stream, the processor may look in the wrong partition, so the dead letter is
+			// removed here.
+			if command.body.To != letter.Stream.In(letter.Aggregate) {
+				tombstones = append(tombstones,
+					letter.Tombstone(topology.TopicsOf(r.cfg.Prefix, letter.Aggregate).DeadLetters))
 			}
 		}
 
-		if err := r.write(ctx, cl, commands...); err != nil {
+		if err := r.write(ctx, client, commands...); err != nil {
 			return err
 		}
 
-		if err := r.write(ctx, cl, moved...); err != nil {
+		if err := r.write(ctx, client, tombstones...); err != nil {
 			return err
 		}
 	}
@@ -238,56 +248,58 @@ func (r *Reactor) resend(ctx context.Context, cl *kgo.Client, letters []record.D
 
 // readCauses reads the events that caused dead-lettered commands. Events that are not in the log are left out.
 func (r *Reactor) readCauses(ctx context.Context, letters []record.DeadLetter) (map[event.Position]*kgo.Record, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute) // reading a forged offset at the log's end would block
+	// A dead letter may name an offset at which there is no event yet. Without a timeout, reading would wait for it.
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	offsets := map[event.Position][]int64{} // by partition
 	for _, c := range letters {
 		if e := c.Cause.Event; r.wants[e.Aggregate] != nil {
-			in := event.Position{Aggregate: e.Aggregate, Partition: e.Partition}
-			offsets[in] = append(offsets[in], e.Offset)
+			partition := event.Position{Aggregate: e.Aggregate, Partition: e.Partition}
+			offsets[partition] = append(offsets[partition], e.Offset)
 		}
 	}
 
 	out := map[event.Position]*kgo.Record{}
-	for at, all := range offsets {
-		slices.Sort(all)
-		recs, err := partitionlog.At(ctx, r.cfg.Client, topology.TopicsOf(r.cfg.Prefix, at.Aggregate).Events,
-			at.Partition, slices.Compact(all))
+	for position, eventOffsets := range offsets {
+		slices.Sort(eventOffsets)
+		recs, err := partitionlog.At(ctx, r.cfg.Client, topology.TopicsOf(r.cfg.Prefix, position.Aggregate).Events,
+			position.Partition, slices.Compact(eventOffsets))
 		if err != nil && !errors.Is(err, event.ErrCorrupt) {
 			return nil, fmt.Errorf("reactor %s: the events of dead-lettered commands: %w", r.cfg.Name, err)
 		}
 
 		for _, rec := range recs {
-			at.Offset = rec.Offset
-			out[at] = rec
+			position.Offset = rec.Offset
+			out[position] = rec
 		}
 	}
 
 	return out, nil
 }
 
-// deriveAgain returns a dead-lettered command as its event causes it now. rec is nil if the event was not found.
-func (r *Reactor) deriveAgain(c record.DeadLetter, rec *kgo.Record) (*outgoing, error) {
+// deriveAgain reacts to the event of a dead-lettered command with the current code, and returns the command with the
+// same ID. rec is the event's record, or nil if the log does not contain it.
+func (r *Reactor) deriveAgain(letter record.DeadLetter, rec *kgo.Record) (*outgoing, error) {
 	if rec == nil {
-		return nil, fmt.Errorf("the log has no event at %s; drop the command", c.Cause.Event)
+		return nil, fmt.Errorf("the log has no event at %s; drop the command", letter.Cause.Event)
 	}
 
-	var e event.Recorded
-	if err := record.ParseEvent(rec, c.Cause.Event.Aggregate, nil, &e.Envelope); err != nil {
+	var recorded event.Recorded
+	if err := record.ParseEvent(rec, letter.Cause.Event.Aggregate, nil, &recorded.Envelope); err != nil {
 		return nil, err
 	}
 
-	caused, err := r.deriveCommands(&e)
+	caused, err := r.deriveCommands(&recorded)
 	if err != nil {
 		return nil, err
 	}
 
-	i := slices.IndexFunc(caused, func(o outgoing) bool { return o.ID == c.CommandID })
+	i := slices.IndexFunc(caused, func(o outgoing) bool { return o.ID == letter.CommandID })
 	if i < 0 {
 		return nil, fmt.Errorf("in this release of the program, event %s does not cause it; retry it with the "+
-			"release that sent it, or drop the command", e.ID())
+			"release that sent it, or drop the command", recorded.ID())
 	}
 
-	caused[i].Cause.Failures = c.Cause.Failures
+	caused[i].Cause.Failures = letter.Cause.Failures
 	return &caused[i], nil
 }

@@ -19,54 +19,56 @@ import (
 )
 
 // assignment is an assigned partition of an events topic, with its dead letters. Once it has been added to assignments,
-// only the session's goroutine may use it, except for the field streams.
+// only the session's goroutine may use it, except for streamCount.
 type assignment struct {
 	topicPartition
 	aggregate string
-	// deadLetterPartition is the partition with the pointers.
+	// deadLetterPartition is the partition of the dead-letter topic that stores this partition's dead letters.
 	deadLetterPartition topicPartition
 	deadLetters         *deadLetterIndex
 	// stale means that the dead letters must be read again, because it is not certain that the last transaction was
 	// aborted.
-	stale   bool
-	streams atomic.Int64
+	stale bool
+	// streamCount is the number of dead-lettered streams, for Status.
+	streamCount atomic.Int64
 }
 
 // updateStreamCount updates the number of streams for Status.
-func (s *assignment) updateStreamCount() { s.streams.Store(int64(len(s.deadLetters.queues))) }
+func (s *assignment) updateStreamCount() { s.streamCount.Store(int64(len(s.deadLetters.queues))) }
 
 // assignments contains the assigned partitions. It is safe for concurrent use, because the client's callbacks change
 // it.
 type assignments struct {
-	mu sync.Mutex
-	m  map[topicPartition]*assignment
+	mu          sync.Mutex
+	byPartition map[topicPartition]*assignment
 }
 
+// get returns the assignment of a partition, or nil if this member does not own the partition.
 func (s *assignments) get(p topicPartition) *assignment {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.m[p]
+	return s.byPartition[p]
 }
 
 func (s *assignments) add(all []*assignment) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.m == nil {
-		s.m = map[topicPartition]*assignment{}
+	if s.byPartition == nil {
+		s.byPartition = map[topicPartition]*assignment{}
 	}
 
 	for _, assigned := range all {
-		s.m[assigned.topicPartition] = assigned
+		s.byPartition[assigned.topicPartition] = assigned
 	}
 }
 
-// keep removes the partitions that are no longer assigned.
+// keep removes all partitions except the assigned ones. A nil map removes all partitions.
 func (s *assignments) keep(assigned map[string][]int32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for p := range s.m {
+	for p := range s.byPartition {
 		if !slices.Contains(assigned[p.topic], p.partition) {
-			delete(s.m, p)
+			delete(s.byPartition, p)
 		}
 	}
 }
@@ -74,8 +76,8 @@ func (s *assignments) keep(assigned map[string][]int32) {
 func (s *assignments) all() []*assignment {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := make([]*assignment, 0, len(s.m))
-	for _, assigned := range s.m {
+	out := make([]*assignment, 0, len(s.byPartition))
+	for _, assigned := range s.byPartition {
 		out = append(out, assigned)
 	}
 
@@ -86,32 +88,32 @@ func (s *assignments) all() []*assignment {
 func (s *assignments) deadLetteredStreams() int {
 	n := int64(0)
 	for _, assigned := range s.all() {
-		n += assigned.streams.Load()
+		n += assigned.streamCount.Load()
 	}
 
 	return int(n)
 }
 
-// restoreAssigned restores the dead letters of newly assigned partitions. Their committed offsets are stable by now, so
-// no former owner can commit any more. The dead-letter topic is therefore complete when it has been read up to its end,
-// including open transactions.
+// restoreAssigned restores the dead letters of newly assigned partitions. The Kafka client calls it only after all
+// pending offset commits of these partitions have ended, so no former owner can commit any more. The dead-letter topic
+// is therefore complete when it has been read up to its end, including open transactions.
 func (t *transactor) restoreAssigned(ctx context.Context, offsets map[string]map[int32]kgo.Offset) error {
 	var all []*assignment
 	reading, ctx := errgroup.WithContext(ctx)
 	for topic, partitions := range offsets {
 		aggregate := t.reactor.topics[topic]
-		for n, o := range partitions {
-			if o.EpochOffset().Offset < 0 {
+		for number, offset := range partitions {
+			if offset.EpochOffset().Offset < 0 {
 				return fmt.Errorf("%w: reactor %s no longer has a committed offset on %s/%d",
-					event.ErrConfig, t.reactor.cfg.Name, topic, n)
+					event.ErrConfig, t.reactor.cfg.Name, topic, number)
 			}
 
 			assigned := &assignment{
-				topicPartition: topicPartition{topic, n},
+				topicPartition: topicPartition{topic, number},
 				aggregate:      aggregate,
 				deadLetterPartition: topicPartition{
 					topology.TopicsOf(t.reactor.cfg.Prefix, aggregate).DeadLetters,
-					n,
+					number,
 				},
 				deadLetters: newDeadLetterIndex(t.reactor.cfg.Name),
 			}
@@ -152,23 +154,29 @@ func (t *transactor) catchUp(ctx context.Context, assigned *assignment, onBlocke
 
 // unreadSpan returns the unread part of the partition's dead-letter topic, including open transactions.
 func (t *transactor) unreadSpan(ctx context.Context, assigned *assignment) (partitionlog.Span, error) {
-	p := assigned.deadLetterPartition
-	end, err := partitionlog.Ends(ctx, kadm.NewClient(t.admin), p.partition, p.topic)
+	source := assigned.deadLetterPartition
+	end, err := partitionlog.Ends(ctx, kadm.NewClient(t.admin), source.partition, source.topic)
 	if err != nil {
 		return partitionlog.Span{}, fmt.Errorf("reactor %s: dead letters: %w", t.reactor.cfg.Name, err)
 	}
 
-	span := partitionlog.Span{Topic: p.topic, Partition: p.partition, From: assigned.deadLetters.next, To: end[p.topic]}
+	span := partitionlog.Span{
+		Topic:     source.topic,
+		Partition: source.partition,
+		From:      assigned.deadLetters.next,
+		To:        end[source.topic],
+	}
 	if span.To < span.From {
 		return span, fmt.Errorf("%w: reactor %s: %s/%d ends at offset %d, but was read up to %d: it lost pointers "+
 			"to dead letters; check the brokers first",
-			event.ErrCorrupt, t.reactor.cfg.Name, p.topic, p.partition, span.To, span.From)
+			event.ErrCorrupt, t.reactor.cfg.Name, source.topic, source.partition, span.To, span.From)
 	}
 
 	return span, nil
 }
 
-// unblock ends transactions that departed members left open in the partition, instead of waiting until they time out.
+// unblock returns the onBlocked function for catchUp. That function ends transactions that former members have left
+// open in the partition, so that reading need not wait until they time out.
 func (t *transactor) unblock(p topicPartition) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if err := t.reactor.hanging(t.admin).Unblock(ctx, p.topic, p.partition); err != nil && ctx.Err() == nil {
@@ -180,8 +188,8 @@ func (t *transactor) unblock(p topicPartition) func(context.Context) error {
 	}
 }
 
-// readMarks reads operators' marks for partitions with dead letters. If there is an open transaction, which may be
-// another reactor's, it does not wait for its end, but leaves the partition to the next call.
+// readMarks reads the operators' requests (marks) for the partitions that have dead letters. It skips a partition with
+// an open transaction, which may belong to another reactor. A later call reads that partition.
 func (t *transactor) readMarks(ctx context.Context) error {
 	t.marksReadAt = time.Now()
 	for _, assigned := range t.reactor.assignments.all() {

@@ -31,6 +31,7 @@ const (
 	leaveTimeout = 2 * time.Second
 )
 
+// transactionalID returns the Kafka transactional ID of this member.
 func (r *Reactor) transactionalID() string { return r.group + "-" + r.cfg.Instance }
 
 // runSession runs one transactional member of the group until ctx ends or an error occurs.
@@ -43,7 +44,8 @@ func (r *Reactor) runSession(ctx context.Context) error {
 		return fmt.Errorf("%w: reactor %s: Kafka client: %w", event.ErrConfig, r.cfg.Name, err)
 	}
 	defer admin.Close()
-	// Hanging transactions in commands topics would stay forever, because no other role writes transactions there.
+	// A hanging transaction is still open in a partition although its coordinator has completed it (see txn.Hanging).
+	// The reactor must end those in the commands topics itself, because no other role writes transactions there.
 	written, err := r.writtenPartitions(ctx, kadm.NewClient(admin))
 	if err != nil {
 		return err
@@ -54,10 +56,10 @@ func (r *Reactor) runSession(ctx context.Context) error {
 		admin:   admin,
 		gate:    &txn.Gate{Hanging: r.hanging(admin), Committed: func() kadm.TopicsSet { return written }},
 	}
-	alive, kill := context.WithCancel(context.WithoutCancel(ctx))
-	defer kill()
+	clientCtx, cancelClient := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancelClient()
 	opts := append(slices.Clone(r.cfg.Client),
-		kgo.WithContext(alive),
+		kgo.WithContext(clientCtx),
 		kgo.ConsumerGroup(r.group),
 		kgo.ConsumeTopics(topics...),
 		kgo.SessionTimeout(r.cfg.SessionTimeout),
@@ -104,14 +106,14 @@ func (r *Reactor) runSession(ctx context.Context) error {
 	}
 	defer r.assignments.keep(nil)
 	defer func() {
-		m := txn.Member{
+		member := txn.Member{
 			Client:  session.Client(),
-			Kill:    kill,
+			Kill:    cancelClient,
 			Kafka:   r.cfg.Client,
 			Group:   r.group,
 			Timeout: leaveTimeout,
 		}
-		if err := m.Leave(); err != nil {
+		if err := member.Leave(); err != nil {
 			r.cfg.Logger.Info(
 				"leaving the consumer group failed; its other members wait until this one's session times out",
 				"reactor", r.cfg.Name, "error", err)
@@ -143,10 +145,10 @@ func (r *Reactor) runSession(ctx context.Context) error {
 func (t *transactor) commitStartOffsets(ctx context.Context, offsets map[string]map[int32]kgo.Offset) error {
 	starts := kadm.Offsets{}
 	for topic, partitions := range offsets {
-		for n, o := range partitions {
-			if at, ok := t.reactor.uncommittedStarts.Lookup(topic, n); ok && o.EpochOffset().Offset < 0 {
-				starts.Add(at)
-				partitions[n] = kgo.NewOffset().At(at.At)
+		for number, offset := range partitions {
+			if start, ok := t.reactor.uncommittedStarts.Lookup(topic, number); ok && offset.EpochOffset().Offset < 0 {
+				starts.Add(start)
+				partitions[number] = kgo.NewOffset().At(start.At)
 			}
 		}
 	}
@@ -160,17 +162,17 @@ func (t *transactor) commitStartOffsets(ctx context.Context, offsets map[string]
 	req.MemberID = t.member.id
 	req.Generation = t.member.generation
 	for topic, partitions := range starts {
-		rt := kmsg.NewOffsetCommitRequestTopic()
-		rt.Topic = topic
-		for n, o := range partitions {
-			rp := kmsg.NewOffsetCommitRequestTopicPartition()
-			rp.Partition = n
-			rp.Offset = o.At
-			rp.Metadata = kmsg.StringPtr(o.Metadata)
-			rt.Partitions = append(rt.Partitions, rp)
+		requestTopic := kmsg.NewOffsetCommitRequestTopic()
+		requestTopic.Topic = topic
+		for number, offset := range partitions {
+			requestPartition := kmsg.NewOffsetCommitRequestTopicPartition()
+			requestPartition.Partition = number
+			requestPartition.Offset = offset.At
+			requestPartition.Metadata = kmsg.StringPtr(offset.Metadata)
+			requestTopic.Partitions = append(requestTopic.Partitions, requestPartition)
 		}
 
-		req.Topics = append(req.Topics, rt)
+		req.Topics = append(req.Topics, requestTopic)
 	}
 
 	if err := sendOffsetCommit(ctx, t.admin, req); err != nil {
@@ -198,24 +200,25 @@ func sendOffsetCommit(ctx context.Context, cl *kgo.Client, req *kmsg.OffsetCommi
 	return errors.Join(errs...)
 }
 
+// hanging returns the helper that finds and ends the hanging transactions of this reactor's members.
 func (r *Reactor) hanging(admin *kgo.Client) txn.Hanging {
 	return txn.Hanging{Admin: admin, Kafka: r.cfg.Client, Prefix: r.group + "-", Log: r.cfg.Logger}
 }
 
 // writtenPartitions returns the partitions to which the reactor's transactions may have written.
 func (r *Reactor) writtenPartitions(ctx context.Context, adm *kadm.Client) (kadm.TopicsSet, error) {
-	in, err := txn.OffsetsOf(ctx, adm, r.group)
+	written, err := txn.OffsetsOf(ctx, adm, r.group)
 	if err != nil {
 		return nil, fmt.Errorf("%w: reactor %s: %w", event.ErrUnavailable, r.cfg.Name, err)
 	}
 
 	for target, partitions := range r.partitions {
 		for n := range partitions {
-			in.Add(topology.TopicsOf(r.cfg.Prefix, target).Commands, n)
+			written.Add(topology.TopicsOf(r.cfg.Prefix, target).Commands, n)
 		}
 	}
 
-	return in, nil
+	return written, nil
 }
 
 // transactor runs the transactions of one session. Only one goroutine uses it, except for commitStartOffsets and
@@ -223,10 +226,14 @@ func (r *Reactor) writtenPartitions(ctx context.Context, adm *kadm.Client) (kadm
 type transactor struct {
 	reactor *Reactor
 	session *kgo.GroupTransactSession
-	admin   *kgo.Client
-	gate    *txn.Gate
-	enc     record.Encoder
-	names   record.Names
+	// admin is a second client, for requests outside the session's transactions.
+	admin *kgo.Client
+	// gate keeps a new transaction from joining an earlier transaction that hangs.
+	gate *txn.Gate
+	// enc encodes commands. It reuses its memory after each transaction.
+	enc record.Encoder
+	// names caches strings that occur in many records, to save allocations.
+	names record.Names
 	// member is the session's identity in the group. It is only used by the client's callbacks.
 	member struct {
 		id         string
@@ -240,14 +247,15 @@ type transactor struct {
 	// reactions to these events.
 	ended   time.Time
 	awaited bool
-	// skippedSince is since when offsets of unwanted events have been waiting to be committed; zero if there are none.
+	// skippedSince is when the oldest skipped event whose offset is not committed yet was polled. It is zero if there
+	// is no such event.
 	skippedSince time.Time
 }
 
 // pollOnce polls a batch and processes it in one transaction. Then it retries dead letters that operators have marked.
 func (t *transactor) pollOnce(ctx context.Context) error {
-	// The timeout applies even if there are no dead letters, because partitions with dead letters may be assigned
-	// meanwhile.
+	// The poll ends regularly, so that operators' marks are read even if no event arrives. This is done even if there
+	// are no dead letters now, because a partition with dead letters may be assigned during the poll.
 	waiting, cancel := context.WithTimeout(ctx, t.reactor.cfg.DeadLetterPollInterval)
 	fetches := t.session.PollRecords(waiting, t.reactor.cfg.BatchRecords)
 	cancel()
@@ -255,9 +263,10 @@ func (t *transactor) pollOnce(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 
-	for _, fe := range fetches.Errors() {
-		if !errors.Is(fe.Err, context.DeadlineExceeded) {
-			return fmt.Errorf("%w: read %s/%d: %w", event.ErrUnavailable, fe.Topic, fe.Partition, fe.Err)
+	for _, fetchErr := range fetches.Errors() {
+		if !errors.Is(fetchErr.Err, context.DeadlineExceeded) {
+			return fmt.Errorf("%w: read %s/%d: %w", event.ErrUnavailable, fetchErr.Topic, fetchErr.Partition,
+				fetchErr.Err)
 		}
 	}
 
@@ -295,8 +304,8 @@ const (
 )
 
 // pauseIfBusy lets the next batch of a busy reactor grow. Each transaction of the reactor causes a transaction in a
-// processor and another in the read models, and these cost the same for one command as for a hundred. There is no pause
-// while a caller waits for reactions.
+// processor and another in the read models, and a transaction costs about the same for one command as for a hundred.
+// There is no pause while a caller waits for reactions.
 func (t *transactor) pauseIfBusy(ctx context.Context, records int) {
 	busy := time.Since(t.ended) < busyInterval && records < largeBatch && !t.awaited
 	t.ended = time.Now()

@@ -9,8 +9,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
-// skippedCommitDelay is how long the offsets of events that the reactor does not want wait for a transaction that
-// commits them, too.
+// skippedCommitDelay is how long the reactor waits before it commits the offsets of unwanted events separately. If a
+// transaction happens within that time, it commits these offsets, too.
 const skippedCommitDelay = time.Second
 
 // wantsNone reports whether all records are transaction markers, or events of known types to which the reactor does not
@@ -33,9 +33,9 @@ func (t *transactor) wantsNone(fetches kgo.Fetches) bool {
 // skipUnwanted handles a poll without events to react to. Such a poll needs no transaction: its offsets are committed
 // with the next transaction, or separately after skippedCommitDelay. If that commit fails, the events are at worst read
 // again.
-func (t *transactor) skipUnwanted(ctx context.Context, records int) {
+func (t *transactor) skipUnwanted(ctx context.Context, recordCount int) {
 	t.reactor.clearFailure()
-	if records > 0 && t.skippedSince.IsZero() {
+	if recordCount > 0 && t.skippedSince.IsZero() {
 		t.skippedSince = time.Now()
 	}
 	if t.skippedSince.IsZero() || time.Since(t.skippedSince) < skippedCommitDelay {

@@ -23,7 +23,8 @@ type Config struct {
 	Runner runner.Config
 	// SchemaVersion is the schema version that the application's code builds.
 	SchemaVersion int
-	Store         Store
+	// Store contains the versions of the read model.
+	Store Store
 	// Admin is used to find the log's ends.
 	Admin *kadm.Client
 	// PollInterval (default 1 s) is how often the driver checks the store's versions.
@@ -33,8 +34,9 @@ type Config struct {
 // Driver runs a projection in one process, with a runner for each version that the process updates. Create it with New.
 // Its methods are safe for concurrent use.
 type Driver struct {
-	cfg  Config
-	log  *slog.Logger
+	cfg Config
+	log *slog.Logger
+	// wake makes Run check the versions before the next poll. Its capacity is 1.
 	wake chan struct{}
 	// failed receives the error of a runner that ended unexpectedly.
 	failed chan error
@@ -45,11 +47,11 @@ type Driver struct {
 
 	mu struct {
 		sync.Mutex
-		// hasVersions reports whether versions has been read from the store.
+		// hasVersions reports whether the versions have been read from the store at least once.
 		hasVersions bool
 		versions    []Version
-		runners     map[int]*versionRunner
-		lastError   string // of the store, or of a version
+		runners     map[int]*versionRunner // by version number
+		lastError   string                 // the reason for Ready; empty after a successful check
 	}
 }
 
@@ -59,7 +61,7 @@ type versionRunner struct {
 	stop context.CancelFunc
 	// storageID is the version's StorageID. It is empty until the storage exists.
 	storageID string
-	// isIndexed reports whether the version has its indexes.
+	// isIndexed reports whether Store.Index has succeeded for the version.
 	isIndexed bool
 }
 
@@ -134,25 +136,25 @@ func (d *Driver) reconcile(ctx context.Context) (switched bool) {
 	d.stopOutdatedRunners(versions)
 
 	anyFailed := false
-	for _, v := range versions {
-		if !d.updates(v) {
+	for _, version := range versions {
+		if !d.canUpdate(version) {
 			continue
 		}
 
 		var ok bool
-		switched, ok = d.advanceVersion(ctx, v)
+		switched, ok = d.advanceVersion(ctx, version)
 		if !ok {
 			anyFailed = true
 		}
 
 		if switched {
-			d.log.Info("readers see another version now", "version", v.Number)
+			d.log.Info("readers see another version now", "version", version.Number)
 			break
 		}
 	}
 
 	if !anyFailed {
-		d.recordError(ctx, "", nil)
+		d.recordError(ctx, "", nil) // clears the last error
 	}
 
 	return switched
@@ -160,35 +162,35 @@ func (d *Driver) reconcile(ctx context.Context) (switched bool) {
 
 // advanceVersion starts a version's runner, creates its indexes, and switches readers to it, as far as each step is
 // due. If a step fails, it records the error and ok is false.
-func (d *Driver) advanceVersion(ctx context.Context, v Version) (switched, ok bool) {
-	r, err := d.ensureRunner(ctx, v)
+func (d *Driver) advanceVersion(ctx context.Context, version Version) (switched, ok bool) {
+	running, err := d.ensureRunner(ctx, version)
 	if err != nil {
-		d.recordError(ctx, fmt.Sprintf("cannot update version %d", v.Number), err)
+		d.recordError(ctx, fmt.Sprintf("cannot update version %d", version.Number), err)
 		return false, false
 	}
 
-	r.SetExactCheckpoints(v.State == Building)
-	if ready, _ := r.Ready(); ready && !r.isIndexed {
-		if err := d.cfg.Store.Index(ctx, v.Number); err != nil {
-			d.recordError(ctx, fmt.Sprintf("cannot index version %d", v.Number), err)
+	running.SetExactCheckpoints(version.State == Building)
+	if ready, _ := running.Ready(); ready && !running.isIndexed {
+		if err := d.cfg.Store.Index(ctx, version.Number); err != nil {
+			d.recordError(ctx, fmt.Sprintf("cannot index version %d", version.Number), err)
 			return false, false
 		}
 
-		r.isIndexed = true
+		running.isIndexed = true
 	}
 
-	if v.State != Building || !r.isIndexed || !d.switchBackoff.allows(v.Number, time.Now()) {
+	if version.State != Building || !running.isIndexed || !d.switchBackoff.allows(version.Number, time.Now()) {
 		return false, true
 	}
 
 	began := time.Now()
-	switched, err = d.cfg.Store.Switch(ctx, v.Number, d.ends)
+	switched, err = d.cfg.Store.Switch(ctx, version.Number, d.ends)
 	if !switched {
 		d.switchBackoff.recordFailure(began, time.Now())
 	}
 
 	if err != nil {
-		d.recordError(ctx, fmt.Sprintf("cannot switch to version %d", v.Number), err)
+		d.recordError(ctx, fmt.Sprintf("cannot switch to version %d", version.Number), err)
 		return false, false
 	}
 
@@ -226,7 +228,7 @@ func (d *Driver) describeDeletion(versions []Version, err error) string {
 	switch {
 	case errors.Is(err, ErrGone), err == nil && !ok:
 		return "the record of versions was deleted"
-	case err == nil && active.StorageID == "" && d.updates(active):
+	case err == nil && active.StorageID == "" && d.canUpdate(active):
 		return fmt.Sprintf("the active version, %d, was deleted", active.Number)
 	}
 
@@ -267,7 +269,7 @@ func (d *Driver) stopOutdatedRunners(versions []Version) {
 	d.mu.hasVersions = true
 	d.mu.versions = versions
 	for number, r := range d.mu.runners {
-		i := slices.IndexFunc(versions, func(v Version) bool { return v.Number == number && d.updates(v) })
+		i := slices.IndexFunc(versions, func(v Version) bool { return v.Number == number && d.canUpdate(v) })
 		switch {
 		case i < 0:
 			d.log.Info("a version is no longer updated", "version", number)
@@ -283,47 +285,49 @@ func (d *Driver) stopOutdatedRunners(versions []Version) {
 	}
 }
 
+// ends implements Ends for the projection's topics.
 func (d *Driver) ends(ctx context.Context) ([]runner.End, error) {
 	return d.cfg.Runner.Ends(ctx, d.cfg.Admin)
 }
 
-// updates reports whether this process applies events to a version.
-func (d *Driver) updates(v Version) bool {
+// canUpdate reports whether this process applies events to a version. The version must be active or being built, and
+// must have this release's schema version.
+func (d *Driver) canUpdate(v Version) bool {
 	return (v.State == Building || v.State == Active) && v.SchemaVersion == d.cfg.SchemaVersion
 }
 
 // ensureRunner returns the runner of a version, and starts it if there is none yet.
-func (d *Driver) ensureRunner(ctx context.Context, v Version) (*versionRunner, error) {
+func (d *Driver) ensureRunner(ctx context.Context, version Version) (*versionRunner, error) {
 	d.mu.Lock()
-	existing := d.mu.runners[v.Number]
+	existing := d.mu.runners[version.Number]
 	d.mu.Unlock()
 	if existing != nil {
 		return existing, nil
 	}
 
-	sink, err := d.cfg.Store.Prepare(ctx, v.Number)
+	sink, err := d.cfg.Store.Prepare(ctx, version.Number)
 	if err != nil {
 		return nil, err
 	}
 
 	cfg := d.cfg.Runner
-	cfg.Version = v.Number
+	cfg.Version = version.Number
 	cfg.Sink = sink
-	r, err := runner.New(cfg)
+	created, err := runner.New(cfg)
 	if err != nil {
 		d.fail(err)
 		return nil, err
 	}
 
-	if v.State == Building {
-		d.log.Info("a version is being built", "version", v.Number)
+	if version.State == Building {
+		d.log.Info("a version is being built", "version", version.Number)
 	}
 
 	serving, stop := context.WithCancel(ctx)
-	r.SetExactCheckpoints(v.State == Building) // before its first batch
+	created.SetExactCheckpoints(version.State == Building) // before its first batch
 	d.goroutines.Go(func() {
 		defer stop()
-		err := r.Run(serving)
+		err := created.Run(serving)
 		if err == nil && serving.Err() == nil {
 			err = fmt.Errorf("projection %s: the runner ended unexpectedly", d.cfg.Runner.Name)
 		}
@@ -333,11 +337,12 @@ func (d *Driver) ensureRunner(ctx context.Context, v Version) (*versionRunner, e
 	})
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	started := &versionRunner{Runner: r, stop: stop, storageID: v.StorageID}
-	d.mu.runners[v.Number] = started
+	started := &versionRunner{Runner: created, stop: stop, storageID: version.StorageID}
+	d.mu.runners[version.Number] = started
 	return started, nil
 }
 
+// fail makes Run return the error. Only the first error is kept.
 func (d *Driver) fail(err error) {
 	select {
 	case d.failed <- err:
@@ -347,7 +352,8 @@ func (d *Driver) fail(err error) {
 
 // recordError records an error for Ready, and logs it if it is new. A nil error clears the last one.
 func (d *Driver) recordError(ctx context.Context, problem string, err error) {
-	if ctx.Err() != nil || errors.Is(err, event.ErrNotFound) { // the version was dropped meanwhile
+	wasDropped := errors.Is(err, event.ErrNotFound) // another process has dropped the version meanwhile
+	if ctx.Err() != nil || wasDropped {
 		return
 	}
 
@@ -417,7 +423,8 @@ func (d *Driver) Ready() (bool, string) {
 	return r.Ready()
 }
 
-// Waiting is runner.Runner.Waiting for the active version, if this release can update that version.
+// Waiting reports whether the active version will become ready without an operator's help (see runner.Runner.Waiting).
+// It is false if this release cannot update that version.
 func (d *Driver) Waiting() bool {
 	d.mu.Lock()
 	active, _ := Of(d.mu.versions, Active)

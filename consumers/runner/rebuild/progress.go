@@ -16,9 +16,11 @@ const (
 	SwitchTimeout = 2 * time.Second
 )
 
-// CaughtUp reports whether the version that is being built has reached the old version, or the log's end, in every
-// partition. It may be up to maxLag records behind. If the old version has read another log, or is beyond the log's end
-// (as after an accepted data loss), only the log's end counts.
+// CaughtUp reports whether the version that is being built is at most maxLag records behind its target in every
+// partition. old and building contain the checkpoints of the two versions.
+//
+// The target is the old version's checkpoint. It is the log's end instead if that checkpoint is beyond the end, or
+// belongs to another topic ID. Both can happen after the log has lost records.
 func CaughtUp(ends []runner.End, old, building []Checkpoint, maxLag int64) bool {
 	for _, end := range ends {
 		target := end.End
@@ -52,17 +54,18 @@ func isWithinLog(ends []runner.End, checkpoints []Checkpoint) bool {
 
 // Progress returns how many records of the log a version has processed, and how many there are.
 func Progress(ends []runner.End, checkpoints []Checkpoint) (done, total int64) {
-	for _, e := range ends {
-		total += e.End - e.Start
-		if checkpoint, ok := findCheckpoint(checkpoints, e.Partition); ok {
-			next := min(max(checkpoint.Next, e.Start), e.End)
-			done += next - e.Start
+	for _, end := range ends {
+		total += end.End - end.Start
+		if checkpoint, ok := findCheckpoint(checkpoints, end.Partition); ok {
+			next := min(max(checkpoint.Next, end.Start), end.End)
+			done += next - end.Start
 		}
 	}
 
 	return done, total
 }
 
+// findCheckpoint returns the checkpoint of a partition, and false if there is none.
 func findCheckpoint(checkpoints []Checkpoint, p runner.Partition) (Checkpoint, bool) {
 	for _, checkpoint := range checkpoints {
 		if checkpoint.Aggregate == p.Aggregate && checkpoint.Source == p.Source && checkpoint.Partition == p.Number {
@@ -74,32 +77,33 @@ func findCheckpoint(checkpoints []Checkpoint, p runner.Partition) (Checkpoint, b
 }
 
 // Await waits until a version has caught up with the old version, whose writers the caller has blocked. It returns
-// false and no error if that takes longer than SwitchTimeout.
+// false and no error if that takes longer than SwitchTimeout. old contains the old version's checkpoints, and
+// readCheckpoints reads those of the new version.
 func Await(
 	ctx context.Context,
-	ends Ends,
+	readEnds Ends,
 	old []Checkpoint,
-	building func(context.Context) ([]Checkpoint, error),
+	readCheckpoints func(context.Context) ([]Checkpoint, error),
 ) (bool, error) {
 	const pollInterval = 10 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, SwitchTimeout)
 	defer cancel()
 
-	// Only the new version will process the records that are written after this point.
-	logEnds, err := ends(ctx)
+	// The old version is blocked, so it cannot get beyond these ends. They need to be read only once.
+	logEnds, err := readEnds(ctx)
 	if err != nil {
 		return false, ignoreTimeout(ctx, err)
 	}
 
 	for {
-		checkpoints, err := building(ctx)
+		checkpoints, err := readCheckpoints(ctx)
 		if err != nil {
 			return false, ignoreTimeout(ctx, err)
 		}
 
 		if CaughtUp(logEnds, old, checkpoints, 0) {
 			// Meanwhile, the log may have lost records that the new version has read.
-			logEnds, err = ends(ctx)
+			logEnds, err = readEnds(ctx)
 			if err != nil {
 				return false, ignoreTimeout(ctx, err)
 			}

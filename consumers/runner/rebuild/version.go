@@ -28,6 +28,7 @@ const (
 
 // Version is one build of a read model.
 type Version struct {
+	// Number identifies the version within its projection. The first version has the number 1.
 	Number int
 	// SchemaVersion is the schema version of the code that fills it.
 	SchemaVersion int
@@ -56,8 +57,10 @@ type Checkpoint struct {
 	Aggregate string
 	Source    runner.Source
 	Partition int32
-	TopicID   [16]byte
-	Next      int64
+	// TopicID identifies the log to which Next refers, as in runner.Partition.
+	TopicID [16]byte
+	// Next is the offset to read next.
+	Next int64
 }
 
 // ErrGone reports that the store has no record of versions. Either the record was deleted, or this is a different
@@ -88,8 +91,8 @@ type Store interface {
 	// Prepare creates a version's missing tables or indexes, and returns the sink that writes to them. The error wraps
 	// event.ErrNotFound if the version has been dropped.
 	Prepare(ctx context.Context, version int) (runner.Sink, error)
-	// Index creates the missing objects that only the readers of a version need, such as indexes. It is called when a
-	// process has caught up with the log, also for versions that were already complete.
+	// Index creates the missing objects that only the readers of a version need, such as indexes. Each process calls it
+	// once it has caught up with the log, so the objects may already exist.
 	Index(ctx context.Context, version int) error
 	// Checkpoints returns how far a version has processed its partitions.
 	Checkpoints(ctx context.Context, version int) ([]Checkpoint, error)

@@ -39,14 +39,15 @@ var (
 )
 
 // Projection returns the projection for the list's Model.
-func Projection(c *listing.List) pgmodel.Projection {
-	return pgmodel.Projection{Model: Model{c}, Aggregates: []string{c.Type.Name}}
+func Projection(list *listing.List) pgmodel.Projection {
+	return pgmodel.Projection{Model: Model{list}, Aggregates: []string{list.Type.Name}}
 }
 
-// Name returns the plural name of the aggregate type.
+// Name returns the plural name of the aggregate type, such as "orders".
 func (m Model) Name() string { return m.List.Name() }
 
-// SchemaVersion returns a number that grows with the type's version, so that a higher version rebuilds the rows.
+// SchemaVersion returns a number that grows with the decider.Version of the aggregate type, so that a higher version
+// rebuilds the rows.
 func (m Model) SchemaVersion() int {
 	return m.List.SchemaVersion()
 }
@@ -61,8 +62,9 @@ func (m Model) Migrations() fs.FS {
 	return sub
 }
 
-// Views returns the views for readers. They contain all columns except snapshot, which only this package uses. With
-// tenants, the first view contains the rows of one tenant, and the second contains the rows of all tenants.
+// Views returns the views for readers. They contain all columns except "snapshot", which only this package uses. With
+// multi-tenancy, the view with the list's name contains the rows of one tenant, and the view that List.AllRowsView
+// names contains the rows of all tenants.
 func (m Model) Views() map[string]string {
 	views := map[string]string{m.Name(): "tenant_rows"}
 	views[m.List.AllRowsView()] = "rows"
@@ -72,7 +74,7 @@ func (m Model) Views() map[string]string {
 // Columns implements pgmodel.Typed. The view has a column for each field of the list.
 func (m Model) Columns() []string { return m.List.Columns() }
 
-// Declares implements pgmodel.Declared. It returns the names of the texts that are indexed for search.
+// Declares implements pgmodel.Declared. It returns the names of the fields that are indexed for search.
 func (m Model) Declares() string {
 	names := []string{"search"}
 	for _, t := range m.List.SearchFields {
@@ -87,8 +89,8 @@ func (m Model) Declares() string {
 func (m Model) Indexes() map[string]string {
 	indexes := map[string]string{}
 	if len(m.List.SearchFields) > 0 {
-		// With fastupdate, a transaction would occasionally spend half a second on writing the pending words of
-		// thousands of other transactions.
+		// With fastupdate, PostgreSQL collects new words in a pending list. Occasionally, one transaction would then
+		// spend half a second on moving the words of thousands of other transactions into the index.
 		indexes["states_words_idx"] = "states USING gin (words) WITH (fastupdate = off)"
 	}
 
@@ -104,14 +106,14 @@ func (m Model) Indexes() map[string]string {
 		addIndex(m.List.SortIndex("owner"))
 	}
 
-	for _, f := range m.List.Fields {
-		addIndex(m.List.FieldIndex(f))
-		if f.IgnoreCase && !f.Repeated { // a hash index, so that values of any length fit
-			addIndex("states USING hash ((" + listing.Caseless(f.UntruncatedSQL()) + "))")
+	for _, field := range m.List.Fields {
+		addIndex(m.List.FieldIndex(field))
+		if field.IgnoreCase && !field.Repeated { // a hash index, so that values of any length fit
+			addIndex("states USING hash ((" + listing.Caseless(field.UntruncatedSQL()) + "))")
 		}
 
-		if tenanted && f.Kind == listing.Time { // for deadlines, which are queried across all tenants
-			expression, _ := f.SQL()
+		if tenanted && field.Kind == listing.Time { // for deadlines, which are queried across all tenants
+			expression, _ := field.SQL()
 			addIndex("states ((" + expression + "))")
 		}
 	}
@@ -135,13 +137,13 @@ func streamIDOf(e *event.Recorded) streamID { return streamID{e.Stream, e.Tenant
 type row struct {
 	aggregates.Snapshot
 	streamID
-	stored  event.Version
-	created time.Time
-	last    *event.Recorded // the last event applied to it
+	stored  event.Version   // the version in the table, or 0 for a new row
+	created time.Time       // the recorded time of the stream's first event
+	last    *event.Recorded // the last event that the batch has applied to the row
 }
 
 // maxStreamsInMemory is how many streams are processed at a time. Their states may be large, and each state is in
-// memory three times.
+// memory three times: decoded, as a snapshot, and as the JSON of its view.
 const maxStreamsInMemory = 500
 
 // Apply implements pgmodel.ReadModel.
@@ -166,20 +168,20 @@ func (m Model) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current
 	return m.fold(ctx, q, b, groups[0], current)
 }
 
-// groupByStream divides events into groups of at most n streams. All events of a stream are in the same group, so that
-// each row is written once.
-func groupByStream(events []event.Recorded, n int) (groups [][]*event.Recorded) {
+// groupByStream divides events into groups of at most maxStreams streams. All events of a stream are in the same group,
+// so that each row is written once.
+func groupByStream(events []event.Recorded, maxStreams int) (groups [][]*event.Recorded) {
 	groupOf := make(map[streamID]int, len(events))
 	for i := range events {
 		e := &events[i]
 		group, seen := groupOf[streamIDOf(e)]
 		if !seen {
-			group = len(groupOf) / n
+			group = len(groupOf) / maxStreams
 			groupOf[streamIDOf(e)] = group
 		}
 
 		if group == len(groups) {
-			groups = append(groups, make([]*event.Recorded, 0, min(len(events), 2*n)))
+			groups = append(groups, make([]*event.Recorded, 0, min(len(events), 2*maxStreams)))
 		}
 
 		groups[group] = append(groups[group], e)
@@ -191,42 +193,42 @@ func groupByStream(events []event.Recorded, n int) (groups [][]*event.Recorded) 
 // fold applies the events to their rows, and queues the statement that stores the rows.
 func (m Model) fold(
 	ctx context.Context,
-	q *pgx.Batch,
-	b *runner.Batch,
+	statements *pgx.Batch,
+	batch *runner.Batch,
 	events []*event.Recorded,
-	current pgmodel.Tables,
+	tables pgmodel.Tables,
 ) error {
-	rows, err := m.load(ctx, current, events)
+	rows, err := m.load(ctx, tables, events)
 	if err != nil {
 		return err
 	}
 
-	for _, e := range events {
-		r := rows[streamIDOf(e)]
-		isNew, err := b.Follows(e, r.Version)
+	for _, recorded := range events {
+		target := rows[streamIDOf(recorded)]
+		isNew, err := batch.Follows(recorded, target.Version)
 		if err != nil {
 			return err
 		}
 		if !isNew {
 			continue
 		}
-		if r.created.IsZero() {
-			r.created = e.RecordedTime
+		if target.created.IsZero() {
+			target.created = recorded.RecordedTime
 		}
 
-		r.last = e
-		r.Snapshot = aggregates.Snapshot{
-			State:        m.List.Type.Update(r.State, e.Body),
-			Version:      e.Version,
-			RecordedTime: e.RecordedTime,
+		target.last = recorded
+		target.Snapshot = aggregates.Snapshot{
+			State:        m.List.Type.Update(target.State, recorded.Body),
+			Version:      recorded.Version,
+			RecordedTime: recorded.RecordedTime,
 		}
 	}
 
-	return m.store(q, rows)
+	return m.store(statements, rows)
 }
 
 // load returns the rows as they are before the events. A stream whose first event is among the events needs no query.
-func (m Model) load(ctx context.Context, from pgmodel.Tables, events []*event.Recorded) (map[streamID]*row, error) {
+func (m Model) load(ctx context.Context, tables pgmodel.Tables, events []*event.Recorded) (map[streamID]*row, error) {
 	rows := make(map[streamID]*row, min(len(events), maxStreamsInMemory))
 	var stored []streamID
 	for _, e := range events {
@@ -258,25 +260,26 @@ func (m Model) load(ctx context.Context, from pgmodel.Tables, events []*event.Re
 		args = append(args, tenants)
 	}
 
-	var q pgx.Batch
+	var statements pgx.Batch
 	table := "states"
-	if from.Schema != "" {
-		table = pgx.Identifier{from.Schema, table}.Sanitize()
+	if tables.Schema != "" {
+		table = pgx.Identifier{tables.Schema, table}.Sanitize()
 		// PostgreSQL would keep using a plan that it created while the table was nearly empty.
-		q.Queue(`SELECT set_config('enable_seqscan', 'off', true)`)
+		statements.Queue(`SELECT set_config('enable_seqscan', 'off', true)`)
 	}
 
-	q.Queue(`SELECT id, tenant, version, snapshot, created_at FROM `+table+` WHERE `+where, args...).
+	statements.Queue(`SELECT id, tenant, version, snapshot, created_at FROM `+table+` WHERE `+where, args...).
 		Query(func(stored pgx.Rows) error {
 			return m.scan(stored, rows)
 		})
-	if err := from.DB.SendBatch(ctx, &q).Close(); err != nil {
+	if err := tables.DB.SendBatch(ctx, &statements).Close(); err != nil {
 		return nil, fmt.Errorf("load %s: %w", m.Name(), err)
 	}
 
 	return rows, nil
 }
 
+// scan copies the stored states from the result of a query into rows.
 func (m Model) scan(stored pgx.Rows, rows map[streamID]*row) error {
 	var id streamID
 	var version event.Version
@@ -300,47 +303,47 @@ func (m Model) scan(stored pgx.Rows, rows map[streamID]*row) error {
 }
 
 // store queues the statement that writes the changed rows.
-func (m Model) store(q *pgx.Batch, rows map[streamID]*row) error {
+func (m Model) store(statements *pgx.Batch, rows map[streamID]*row) error {
 	changed := make([]*row, 0, len(rows))
-	for _, r := range rows {
-		if r.Version > r.stored {
-			changed = append(changed, r)
+	for _, changedRow := range rows {
+		if changedRow.Version > changedRow.stored {
+			changed = append(changed, changedRow)
 		}
 	}
 
-	n := len(changed)
-	if n == 0 {
+	count := len(changed)
+	if count == 0 {
 		return nil
 	}
 
 	slices.SortFunc(changed, func(a, b *row) int { return a.compare(b.streamID) })
-	ids := make([]string, n)
-	versions := make([]int64, n)
-	owners := make([]string, n)
-	states := make([]*string, n)
-	created := make([]time.Time, n)
-	updated := make([]time.Time, n)
-	snapshots := make([][]byte, n)
-	words := make([]string, n)
-	tenants := make([]string, n)
-	for i, r := range changed {
-		encoded, err := m.encode(r)
+	ids := make([]string, count)
+	versions := make([]int64, count)
+	owners := make([]string, count)
+	states := make([]*string, count)
+	created := make([]time.Time, count)
+	updated := make([]time.Time, count)
+	snapshots := make([][]byte, count)
+	words := make([]string, count)
+	tenants := make([]string, count)
+	for i, changedRow := range changed {
+		encoded, err := m.encode(changedRow)
 		if err != nil { // such as a time after the year 9999
-			return runner.Reject(r.last, fmt.Errorf("the resulting state cannot be encoded: %w", err))
+			return runner.Reject(changedRow.last, fmt.Errorf("the resulting state cannot be encoded: %w", err))
 		}
 
 		snapshots[i] = encoded.snapshot
 		states[i] = encoded.view
 		words[i] = encoded.words
-		ids[i] = string(r.id)
-		versions[i] = int64(r.Version)
-		owners[i] = postgres.Text(m.List.Type.OwnerOf(r.id, r.State))
-		created[i] = r.created
-		updated[i] = r.RecordedTime
-		tenants[i] = r.tenant
+		ids[i] = string(changedRow.id)
+		versions[i] = int64(changedRow.Version)
+		owners[i] = postgres.Text(m.List.Type.OwnerOf(changedRow.id, changedRow.State))
+		created[i] = changedRow.created
+		updated[i] = changedRow.RecordedTime
+		tenants[i] = changedRow.tenant
 	}
 
-	q.Queue(`INSERT INTO states (id, version, owner, state, created_at, updated_at, snapshot, words, bytes, tenant)
+	statements.Queue(`INSERT INTO states (id, version, owner, state, created_at, updated_at, snapshot, words, bytes, tenant)
 		SELECT id, version, owner, state::jsonb, created_at, updated_at, snapshot, words::tsvector,
 			coalesce(octet_length(state), 0), tenant
 		FROM unnest($1::text[], $2::bigint[], $3::text[], $4::text[], $5::timestamptz[], $6::timestamptz[],
@@ -357,11 +360,12 @@ func (m Model) store(q *pgx.Batch, rows map[streamID]*row) error {
 
 // encodedState contains the values of the columns that are derived from a stream's state.
 type encodedState struct {
-	snapshot []byte
+	snapshot []byte  // the complete state, from which the next batch continues
 	view     *string // JSON, or nil if the state has no view
-	words    string
+	words    string  // the tsvector for full-text search
 }
 
+// encode returns the columns that are derived from a row's state.
 func (m Model) encode(r *row) (encodedState, error) {
 	aggregate := m.List.Type
 	snapshot, err := aggregate.Codec.EncodeState(nil, r.State)

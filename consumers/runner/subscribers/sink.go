@@ -47,6 +47,7 @@ func (s sink) Open(ctx context.Context, p runner.Partition) (runner.Session, err
 	return &session{Session: stored, spec: s.spec, handlerContext: s.handlerContext, handled: map[int64]bool{}}, nil
 }
 
+// session calls the subscriber's handlers for the events of one partition.
 type session struct {
 	runner.Session
 	spec           subscribe.Spec
@@ -96,7 +97,8 @@ func (s *session) Apply(ctx context.Context, b *runner.Batch) error {
 		return err
 	}
 
-	// The batch may be smaller than an earlier attempt, whose other events must remain marked as handled.
+	// Forget only the events of this batch. An earlier, larger attempt may have handled further events, and these must
+	// not be handled again.
 	for i := range b.Events {
 		delete(s.handled, b.Events[i].Offset)
 	}
@@ -115,10 +117,12 @@ func (s *session) handleAll(ctx context.Context, events []*event.Recorded) error
 	return nil
 }
 
-func (s *session) handle(ctx context.Context, e *event.Recorded) error {
-	body, ok := e.Body.(proto.Message)
+// handle calls the handlers for the event's type, unless an earlier attempt has handled the event. A handler's
+// subscribe.DeadLetterError dead-letters the event. After any other error, the runner retries the batch.
+func (s *session) handle(ctx context.Context, recorded *event.Recorded) error {
+	body, ok := recorded.Body.(proto.Message)
 	s.mu.Lock()
-	isHandled := s.handled[e.Offset]
+	isHandled := s.handled[recorded.Offset]
 	s.mu.Unlock()
 	if !ok || isHandled {
 		return nil
@@ -132,33 +136,38 @@ func (s *session) handle(ctx context.Context, e *event.Recorded) error {
 			return ctx.Err()
 		}
 
-		handlerCtx := principal.WithTenant(s.handlerContext(ctx), e.Tenant)
+		handlerCtx := principal.WithTenant(s.handlerContext(ctx), recorded.Tenant)
 		timeout := cmp.Or(s.spec.Timeout, defaultTimeout)
-		err := callWithTimeout(handlerCtx, timeout, handler, e)
+		err := callWithTimeout(handlerCtx, timeout, handler, recorded)
 		var deadLetter *subscribe.DeadLetterError
 		switch {
 		case errors.As(err, &deadLetter):
-			return runner.Reject(e, deadLetter.Err)
+			return runner.Reject(recorded, deadLetter.Err)
 		case err != nil:
 			return fmt.Errorf("%w: the subscriber %s, for event %s of %s: %w",
-				event.ErrUnavailable, s.spec.Name, e.ID(), e.Aggregate, err)
+				event.ErrUnavailable, s.spec.Name, recorded.ID(), recorded.Aggregate, err)
 		}
 	}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.handled[e.Offset] = true
+	s.handled[recorded.Offset] = true
 	return nil
 }
 
-// callWithTimeout calls a handler with a timeout. If the handler ignores the timeout, the event is dead-lettered.
-// Calling the handler again would leak one more goroutine each time, and the partition's other streams would wait
-// forever.
-func callWithTimeout(ctx context.Context, timeout time.Duration, handler subscribe.Handler, e *event.Recorded) error {
+// callWithTimeout calls a handler with a timeout. If the handler does not return within the grace period after the
+// timeout, the event is dead-lettered instead of retried. Each retry would leak another goroutine, and the partition's
+// other streams would wait forever.
+func callWithTimeout(
+	ctx context.Context,
+	timeout time.Duration,
+	handler subscribe.Handler,
+	recorded *event.Recorded,
+) error {
 	callCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	copied := *e // the batch's memory is reused, and the handler may outlive it
-	copied.Data = bytes.Clone(e.Data)
+	copied := *recorded // the batch's memory is reused, and the handler may outlive it
+	copied.Data = bytes.Clone(recorded.Data)
 	done := make(chan error, 1)
 	go func() { done <- call(callCtx, handler, &copied) }()
 	select {

@@ -23,6 +23,7 @@ var migrations embed.FS
 // Model returns a read model without tables. The subscriber's progress is stored under its name.
 func Model(s subscribe.Spec) pgmodel.ReadModel { return progress{s.Name} }
 
+// progress is the read model of a subscriber. It stores no rows, so only its checkpoints and dead letters exist.
 type progress struct{ name string }
 
 var _ pgmodel.Durable = progress{}
@@ -44,7 +45,8 @@ func (progress) Views() map[string]string { return nil }
 
 func (progress) Apply(context.Context, pgx.Tx, *runner.Batch) error { return nil }
 
-// Durable implements pgmodel.Durable. Otherwise the handlers would be called again after a crash of PostgreSQL.
+// Durable implements pgmodel.Durable. Checkpoints must be on disk, because otherwise the handlers would be called again
+// after a crash of PostgreSQL.
 func (progress) Durable() {}
 
 // Versions is the rebuild.Store with which a rebuild.Driver runs a subscriber.
@@ -54,7 +56,8 @@ type Versions struct {
 	handlerContext func(context.Context) context.Context
 }
 
-// storedVersions is an alias, so that the embedded field does not hide the method Versions.
+// storedVersions gives the embedded field another name. A field that is named Versions would hide the method
+// pgstore.Versions.Versions.
 type storedVersions = pgstore.Versions
 
 // NewVersions returns the Versions of a subscriber, whose Model must also be passed to pgstore.Migrate. handlerContext
