@@ -22,11 +22,11 @@ type Decision struct {
 	Allowed bool
 	// Limit is the number of requests per window. Remaining is the number of requests that are still allowed.
 	Limit, Remaining int
-	// Reset is the time until more requests are available. If none remain, it is when to try again.
+	// Reset is the time until more requests are available. If Remaining is 0, the caller should try again after Reset.
 	Reset time.Duration
 }
 
-// MaxKeys is how many keys a process counts at a time. Without a maximum, a client could fill its memory.
+// MaxKeys is the largest number of keys that a Limiter holds. Without it, a client could exhaust the memory.
 const MaxKeys = 1 << 20
 
 const (
@@ -41,12 +41,15 @@ const (
 // Limiter counts requests by key. It is divided into shards, so that callers rarely wait for each other. Create it
 // with New; the zero value is not usable. It is safe for concurrent use.
 type Limiter struct {
-	seed   maphash.Seed
+	// seed is for the hash that selects the shard of a key.
+	seed maphash.Seed
+	// began is when the Limiter was created. All other times are durations since then.
 	began  time.Time
 	clock  func() time.Time
 	shards [shardCount]shard
 }
 
+// shard holds a share of a Limiter's keys, under a separate lock.
 type shard struct {
 	mu      sync.Mutex
 	entries map[string]*entry
@@ -54,6 +57,7 @@ type shard struct {
 	sweepAt int
 }
 
+// entry holds the counts of one key.
 type entry struct {
 	// length is the length of the limit's window. If it changes, the entry starts again from zero.
 	length time.Duration
@@ -94,8 +98,8 @@ func (l *Limiter) Take(key string, limit Limit, n int) (Decision, error) {
 }
 
 // entry returns the entry of a key, and creates it if necessary. The caller must hold the shard's lock.
-func (s *shard) entry(key string, length, now time.Duration) (*entry, error) {
-	if e := s.entries[key]; e != nil && e.length == length {
+func (s *shard) entry(key string, windowLength, now time.Duration) (*entry, error) {
+	if e := s.entries[key]; e != nil && e.length == windowLength {
 		return e, nil
 	}
 
@@ -104,6 +108,7 @@ func (s *shard) entry(key string, length, now time.Duration) (*entry, error) {
 		s.sweepAt = minSweepSize
 	}
 
+	// A sweep visits every entry. To keep that cheap, the next sweep waits until the number of entries has doubled.
 	if len(s.entries) >= s.sweepAt {
 		for k, e := range s.entries {
 			if e.window.idle(now, e.length) {
@@ -118,7 +123,7 @@ func (s *shard) entry(key string, length, now time.Duration) (*entry, error) {
 		return nil, fmt.Errorf("%w: more than %d keys are in use", event.ErrUnavailable, MaxKeys)
 	}
 
-	e := &entry{length: length}
+	e := &entry{length: windowLength}
 	s.entries[key] = e
 	return e, nil
 }

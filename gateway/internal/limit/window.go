@@ -5,9 +5,10 @@ import "time"
 // slots is the number of slots in a window.
 const slots = 32
 
-// window counts the requests of one key, by slot. It has one extra slot, because a window that begins inside a slot
-// overlaps that many.
+// window counts the requests of one key, by slot. A window usually begins in the middle of a slot, so it overlaps
+// one more slot than its length suggests.
 type window struct {
+	// counts is a ring buffer. The index is the number of the slot, modulo the length of the buffer.
 	counts [slots + 1]int32
 	// newest is the number of the latest slot. sum is the total of all slots that have not expired.
 	newest int64
@@ -37,6 +38,7 @@ func (w *window) advance(slot int64) {
 func (w *window) take(now, length time.Duration, limit, n int) (allowed bool, remaining int, reset time.Duration) {
 	size := slotLength(length)
 	w.advance(int64(now / size))
+	// toExpire is the number of counted requests that must expire before one more request becomes available.
 	toExpire := 1
 	if w.sum < limit {
 		w.counts[w.newest%(slots+1)] += int32(n)
@@ -46,6 +48,7 @@ func (w *window) take(now, length time.Duration, limit, n int) (allowed bool, re
 		toExpire = w.sum + 1 - limit
 	}
 
+	// Go through the slots, oldest first, to find the time at which that many requests have expired.
 	for slot := max(0, w.newest-slots); slot <= w.newest && toExpire > 0; slot++ {
 		if freed := int(w.counts[slot%(slots+1)]); freed > 0 {
 			reset = time.Duration(slot+slots+1)*size - now

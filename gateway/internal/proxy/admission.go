@@ -10,10 +10,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 )
 
-// admission limits the number of requests to a backend that are in progress. When all slots are taken, one request is
-// dropped, which may be the new request: the request whose caller and network hold the most slots. Network switches
-// share their buffers in the same way (longest queue drop). A caller with few requests therefore always gets a slot,
-// however many users or addresses another caller has.
+// admission limits the number of requests to a backend that are in progress. Each request holds one slot.
+//
+// When all slots are taken, admission drops the request whose caller and network hold the most slots. This may be the
+// new request. A caller with few requests therefore always gets a slot, even if an attacker uses many accounts or
+// addresses. Network switches share their buffers in the same way ("longest queue drop").
 type admission struct {
 	capacity int
 	mu       sync.Mutex
@@ -23,7 +24,8 @@ type admission struct {
 // slot is one request's share of the concurrency limit. It must be released.
 type slot struct {
 	owner *admission
-	// caller and network share the concurrency limit. Both are zero if callers are not distinguished.
+	// caller and network identify the sender, so that the slots can be shared fairly. Both are zero if callers are not
+	// distinguished.
 	caller  string
 	network netip.Addr
 	// mutating is true if the request may change something. In a tie, a read-only request is dropped first.
@@ -34,7 +36,9 @@ type slot struct {
 
 // Reasons why a request got no slot.
 var (
-	errFull      = errors.New("the backend has its maximum of requests in progress")
+	// errFull means that the backend is overloaded, and that the caller is not the cause.
+	errFull = errors.New("the backend has its maximum of requests in progress")
+	// errOverShare means that the caller already holds more than a fair share of the slots.
 	errOverShare = errors.New("the backend has its maximum of requests in progress, and no caller has more of them")
 )
 
@@ -64,8 +68,8 @@ func (a *admission) acquire(s *slot) error {
 	return nil
 }
 
-// chooseVictim returns the request to drop, which may be newcomer itself. held is the number of requests of newcomer's
-// caller, including newcomer.
+// chooseVictim returns the request to drop, which may be newcomer itself. held is the number of requests
+// from the same caller as the new request, including the new request.
 func (a *admission) chooseVictim(newcomer *slot) (victim *slot, held int) {
 	callers := map[string]int{newcomer.caller: 1}
 	networks := map[netip.Addr]int{newcomer.network: 1}
@@ -75,8 +79,8 @@ func (a *admission) chooseVictim(newcomer *slot) (victim *slot, held int) {
 	}
 
 	victim = newcomer
-	// The score is twice the number of slots, plus one to break ties. Only a read-only request or the newcomer gets the
-	// extra point.
+	// The request with the highest score is dropped. Each slot of its caller and of its network counts two points.
+	// One extra point breaks ties, so that the new request or a read-only request is dropped before a running write.
 	highest := 2*(callers[newcomer.caller]+networks[newcomer.network]) + 1
 	for other := range a.taken {
 		score := 2 * (callers[other.caller] + networks[other.network])
@@ -98,20 +102,20 @@ func (s *slot) release() {
 	delete(s.owner.taken, s)
 }
 
-// acquireSlot takes a slot at a backend for the request. Its error is a problem.
-func (g *Gateway) acquireSlot(c *call, b *backend) (*slot, error) {
-	s := &slot{mutating: !isSafeMethod(c.r.Method), cancel: c.cancel}
+// acquireSlot takes a slot at a backend for the request. The error is a *problem for the client.
+func (g *Gateway) acquireSlot(call *call, b *backend) (*slot, error) {
+	requestSlot := &slot{mutating: !isSafeMethod(call.r.Method), cancel: call.cancel}
 	if !g.cfg.Unguarded {
-		s.caller = c.callerKey()
-		s.network = httpserver.Network(c.source)
+		requestSlot.caller = call.callerKey()
+		requestSlot.network = httpserver.Network(call.source)
 	}
 
 	limit := b.inFlight
-	if c.mayWait() {
+	if call.mayWait() {
 		limit = b.waiting
 	}
 
-	err := limit.acquire(s)
+	err := limit.acquire(requestSlot)
 	if errors.Is(err, errOverShare) {
 		return nil, rateLimited().With("Retry-After", "1").Because(err)
 	}
@@ -119,14 +123,14 @@ func (g *Gateway) acquireSlot(c *call, b *backend) (*slot, error) {
 		return nil, unavailable().Because(err)
 	}
 
-	return s, nil
+	return requestSlot, nil
 }
 
-// mayWait reports whether the backend may wait before it responds, either for the outcome of a command or because a
-// query requests it. Such requests have a separate concurrency limit, because they can take up to a minute.
+// mayWait reports whether the backend may wait before it responds, either for the outcome of a command or for a
+// read model to catch up. Such requests have a separate concurrency limit, because they can take up to a minute.
 func (c *call) mayWait() bool {
-	return c.route.Waits &&
-		(!isSafeMethod(c.r.Method) || len(c.r.Header["Cqrs-After"]) > 0 || len(c.r.Header["Prefer"]) > 0)
+	hasWaitHeader := len(c.r.Header["Cqrs-After"]) > 0 || len(c.r.Header["Prefer"]) > 0
+	return c.route.Waits && (!isSafeMethod(c.r.Method) || hasWaitHeader)
 }
 
 // callerKey identifies the caller: by the principal, or by the address if the caller is anonymous.

@@ -15,6 +15,7 @@ import (
 // backend is a Backend in use, with the requests in progress.
 type backend struct {
 	Backend
+	// url is the parsed Backend.URL. It is nil for a backend in this process.
 	url *url.URL
 	// inFlight is the concurrency limit for requests that get an immediate response. waiting is the limit for requests
 	// that may wait.
@@ -22,49 +23,54 @@ type backend struct {
 	transport         *http.Transport
 }
 
-func newBackend(b Backend) (*backend, error) {
+// newBackend validates the configuration of a backend and creates its transport. Errors wrap event.ErrConfig.
+func newBackend(cfg Backend) (*backend, error) {
 	configError := func(format string, args ...any) error {
-		return fmt.Errorf("%w: the backend %s: "+format, append([]any{event.ErrConfig, b.Name}, args...)...)
+		return fmt.Errorf("%w: the backend %s: "+format, append([]any{event.ErrConfig, cfg.Name}, args...)...)
 	}
-	b.MaxInFlight = cmp.Or(b.MaxInFlight, DefaultMaxInFlight)
+	cfg.MaxInFlight = cmp.Or(cfg.MaxInFlight, DefaultMaxInFlight)
 	switch {
-	case !isName(b.Name):
+	case !isName(cfg.Name):
 		return nil, configError("its name must have 1 to 64 of the characters a-z 0-9 _ -")
-	case (b.Handler == nil) == (b.URL == ""):
+	case (cfg.Handler == nil) == (cfg.URL == ""):
 		return nil, configError("it needs either a Handler or a URL")
-	case b.MaxInFlight < 1:
+	case cfg.MaxInFlight < 1:
 		return nil, configError("MaxInFlight must not be negative")
 	}
 
-	out := &backend{Backend: b, inFlight: newAdmission(b.MaxInFlight), waiting: newAdmission(b.MaxInFlight)}
-	if b.URL != "" {
-		text, err := parseBaseURL(b.URL)
+	out := &backend{Backend: cfg, inFlight: newAdmission(cfg.MaxInFlight), waiting: newAdmission(cfg.MaxInFlight)}
+	if cfg.URL != "" {
+		text, err := parseBaseURL(cfg.URL)
 		if err != nil {
-			return nil, configError("the address %q %w", secret.RedactURL(b.URL), err)
+			return nil, configError("the address %q %w", secret.RedactURL(cfg.URL), err)
 		}
 
 		out.url, err = url.Parse(text)
 		if err != nil {
-			return nil, configError("the address %q %w", secret.RedactURL(b.URL), err)
+			return nil, configError("the address %q %w", secret.RedactURL(cfg.URL), err)
 		}
 	}
 
 	out.transport = &http.Transport{
-		DialContext:           (&net.Dialer{Timeout: dialTimeout, KeepAlive: 30 * time.Second}).DialContext,
-		TLSHandshakeTimeout:   dialTimeout,
-		MaxIdleConns:          0,
-		MaxIdleConnsPerHost:   2 * b.MaxInFlight,
+		DialContext:         (&net.Dialer{Timeout: dialTimeout, KeepAlive: 30 * time.Second}).DialContext,
+		TLSHandshakeTimeout: dialTimeout,
+		MaxIdleConns:        0, // no limit
+		// One connection for each slot of inFlight and of waiting.
+		MaxIdleConnsPerHost:   2 * cfg.MaxInFlight,
 		IdleConnTimeout:       90 * time.Second,
 		ExpectContinueTimeout: time.Second,
 		// Bodies are passed on as the backend has encoded them.
 		DisableCompression:     true,
-		MaxResponseHeaderBytes: 64 << 10,
+		MaxResponseHeaderBytes: maxResponseHeaderBytes,
 		ForceAttemptHTTP2:      true,
 		// Backends are internal, so the environment's proxy is not used.
 		Proxy: nil,
 	}
 	return out, nil
 }
+
+// maxResponseHeaderBytes limits the header of a backend's response.
+const maxResponseHeaderBytes = 64 << 10
 
 // dialTimeout limits how long it takes to connect.
 const dialTimeout = 2 * time.Second

@@ -12,9 +12,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 )
 
-// bufferedBodySize is the number of bytes of a body that are read before the request is forwarded. Until then, a slow
-// client does not occupy a backend.
+// bufferedBodySize is the number of bytes of a body that are read before the request is forwarded. A slow client
+// does not occupy a backend while it sends these bytes.
 const bufferedBodySize = 64 << 10
+
+// initialBufferSize limits the memory that is allocated for a body before any of its bytes have arrived.
+const initialBufferSize = 4 << 10
 
 // body is the body of a request to a backend.
 type body struct {
@@ -30,8 +33,8 @@ type body struct {
 	reading, expired, clientTooSlow atomic.Bool
 }
 
-// Read records the end of the body and its errors. A transport's error does not show whether the client or the backend
-// is at fault.
+// Read records the end of the body and its errors. This is necessary because the error of an http.Transport does not
+// show whether the client or the backend is at fault.
 func (b *body) Read(p []byte) (int, error) {
 	b.reading.Store(true)
 	n, err := b.Reader.Read(p)
@@ -52,11 +55,12 @@ func (b *body) interruptWhenDone(ctx context.Context, conn http.ResponseWriter) 
 	return context.AfterFunc(ctx, func() {
 		b.clientTooSlow.Store(b.reading.Load())
 		b.expired.Store(true)
-		// if this fails, the server's own deadline applies
+		// A deadline in the past ends the read. If it cannot be set, the server's own deadline applies.
 		_ = http.NewResponseController(conn).SetReadDeadline(time.Unix(1, 0))
 	})
 }
 
+// bodyProblem converts an error from reading a request's body into the problem for the client.
 func bodyProblem(err error) *problem {
 	var large *http.MaxBytesError
 	var timeout interface{ Timeout() bool }
@@ -85,37 +89,37 @@ func takeBody(w http.ResponseWriter, r *http.Request, maxSize int64, count func(
 		return tooLarge()
 	}
 
-	in := http.MaxBytesReader(w, r.Body, maxSize)
+	source := http.MaxBytesReader(w, r.Body, maxSize)
 	size := int64(bufferedBodySize)
 	if r.ContentLength > 0 {
 		size = min(size, r.ContentLength)
 	}
 
-	first := bytes.NewBuffer(make([]byte, 0, min(size+bytes.MinRead, 4<<10)))
-	n, err := io.CopyN(first, in, size)
-	b := &body{Reader: first, Closer: in}
-	if rejection := count(first.Bytes()); rejection != nil {
+	beginning := bytes.NewBuffer(make([]byte, 0, min(size+bytes.MinRead, initialBufferSize)))
+	bytesRead, err := io.CopyN(beginning, source, size)
+	limitedBody := &body{Reader: beginning, Closer: source}
+	if rejection := count(beginning.Bytes()); rejection != nil {
 		return rejection
 	}
 
 	switch {
-	case errors.Is(err, io.EOF), err == nil && n == r.ContentLength:
-		// The body is complete, whatever length the header has.
-		b.complete.Store(true)
-		b.buffered = first.Bytes()
-		r.ContentLength = n
+	case errors.Is(err, io.EOF), err == nil && bytesRead == r.ContentLength:
+		// The body is complete, so its real length replaces the length that the client declared.
+		limitedBody.complete.Store(true)
+		limitedBody.buffered = beginning.Bytes()
+		r.ContentLength = bytesRead
 		r.TransferEncoding = nil
-		if n == 0 {
+		if bytesRead == 0 {
 			r.Body = http.NoBody
 			return nil
 		}
 	case err != nil:
 		return bodyProblem(err)
 	default:
-		b.Reader = io.MultiReader(first, countedReader{in, count})
+		limitedBody.Reader = io.MultiReader(beginning, countedReader{source, count})
 	}
 
-	r.Body = b
+	r.Body = limitedBody
 	return nil
 }
 

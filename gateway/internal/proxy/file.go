@@ -30,6 +30,8 @@ type Table struct {
 	WithoutBuiltin bool
 }
 
+// defaults is the YAML text of the core's routes.
+//
 //go:embed defaults/routes.yaml
 var defaults []byte
 
@@ -48,18 +50,19 @@ func Defaults(features ...string) Table {
 	return t
 }
 
-// WithQueries returns the table with routes for more queries, which are treated like GET /v1/events.
+// WithQueries returns the table with a route for each of the paths. The routes copy their backend and limits from
+// GET /v1/events. If the table lacks that route, WithQueries adds nothing.
 func (t Table) WithQueries(paths ...string) Table {
 	i := slices.IndexFunc(t.Routes, func(rt Route) bool { return rt.Path == "/v1/events" })
 	if i < 0 {
 		return t
 	}
 
-	like := t.Routes[i]
+	queryRoute := t.Routes[i]
 	t.Routes = slices.Clone(t.Routes)
 	for _, path := range paths {
-		like.Path = path
-		t.Routes = append(t.Routes, like)
+		queryRoute.Path = path
+		t.Routes = append(t.Routes, queryRoute)
 	}
 
 	return t
@@ -70,6 +73,7 @@ func (t Table) WithComposites(composites ...compose.Route) Table {
 	for _, c := range composites {
 		before := len(t.Routes)
 		t = t.WithQueries(c.Path)
+		// If WithQueries has added a route, turn that route into the composite route.
 		if len(t.Routes) > before {
 			rt := &t.Routes[before]
 			rt.Backend = ""
@@ -81,8 +85,8 @@ func (t Table) WithComposites(composites ...compose.Route) Table {
 	return t
 }
 
-// WithBodies returns the table with another size limit for the bodies of commands, in bytes. The limit for batches is
-// at least as high.
+// WithBodies returns the table with another size limit for the bodies of commands, in bytes. If the limit for batches
+// is lower, it is raised to the same size.
 func (t Table) WithBodies(maxSize int64) Table {
 	t.Routes = slices.Clone(t.Routes)
 	for i := range t.Routes {
@@ -107,7 +111,7 @@ func ReadTable(path string) (Table, error) {
 	return ParseTable(path, text)
 }
 
-// ParseTable parses the text of a routes file. The errors contain name.
+// ParseTable parses the text of a routes file. The name parameter identifies the file in error messages.
 func ParseTable(name string, text []byte) (Table, error) {
 	var doc yaml.Node
 	if err := yaml.Unmarshal(text, &doc); err != nil {
@@ -122,24 +126,24 @@ func ParseTable(name string, text []byte) (Table, error) {
 	return f.table, errors.Join(f.errs...)
 }
 
-// Over adds the backends and routes of below to those of t. If both have the same name, or the same method and path,
-// the entry of t is used.
-func (t Table) Over(below Table) Table {
+// Over merges two tables, and t takes precedence. A backend of the other table is left out if t contains a backend
+// with the same name. A route is left out if t contains a route with the same method and path.
+func (t Table) Over(base Table) Table {
 	out := Table{Backends: slices.Clone(t.Backends), Routes: slices.Clone(t.Routes)}
 	if t.WithoutBuiltin {
 		return out
 	}
 
-	for _, b := range below.Backends {
-		if !slices.ContainsFunc(t.Backends, func(o Backend) bool { return o.Name == b.Name }) {
+	for _, b := range base.Backends {
+		if !slices.ContainsFunc(t.Backends, func(own Backend) bool { return own.Name == b.Name }) {
 			out.Backends = append(out.Backends, b)
 		}
 	}
 
-	for _, rt := range below.Routes {
-		rt.Methods = slices.DeleteFunc(slices.Clone(rt.Methods), func(m string) bool {
-			return slices.ContainsFunc(t.Routes, func(o Route) bool {
-				return o.Path == rt.Path && slices.Contains(o.Methods, m)
+	for _, rt := range base.Routes {
+		rt.Methods = slices.DeleteFunc(slices.Clone(rt.Methods), func(method string) bool {
+			return slices.ContainsFunc(t.Routes, func(own Route) bool {
+				return own.Path == rt.Path && slices.Contains(own.Methods, method)
 			})
 		})
 		if len(rt.Methods) > 0 {
@@ -152,8 +156,9 @@ func (t Table) Over(below Table) Table {
 
 // fileParser is a routes file while it is parsed. All errors are collected, so that they can be fixed together.
 type fileParser struct {
-	name   string
-	table  Table
+	name  string
+	table Table
+	// limits contains the limits that the file defines, by name.
 	limits map[string]RouteLimit
 	errs   []error
 }
@@ -164,72 +169,73 @@ func (f *fileParser) errorf(n *yaml.Node, format string, args ...any) {
 }
 
 // fields reads a map with known keys. Unknown and repeated keys are errors.
-func (f *fileParser) fields(n *yaml.Node, what string, known map[string]func(*yaml.Node)) {
-	f.eachEntry(n, what, func(key, value *yaml.Node) {
-		if read := known[key.Value]; read != nil {
+func (f *fileParser) fields(n *yaml.Node, label string, readers map[string]func(*yaml.Node)) {
+	f.eachEntry(n, label, func(key, value *yaml.Node) {
+		if read := readers[key.Value]; read != nil {
 			read(value)
 			return
 		}
 
-		f.errorf(key, "%s has no key %q; the keys are %s", what, key.Value,
-			strings.Join(slices.Sorted(maps.Keys(known)), ", "))
+		f.errorf(key, "%s has no key %q; the keys are %s", label, key.Value,
+			strings.Join(slices.Sorted(maps.Keys(readers)), ", "))
 	})
 }
 
-// eachEntry calls read for each entry of a map. what names the map in errors.
-func (f *fileParser) eachEntry(n *yaml.Node, what string, read func(key, value *yaml.Node)) {
-	if n.Kind == yaml.AliasNode {
-		n = n.Alias
+// eachEntry calls read for each entry of a map. The label names the map in errors.
+func (f *fileParser) eachEntry(mapping *yaml.Node, label string, read func(key, value *yaml.Node)) {
+	if mapping.Kind == yaml.AliasNode {
+		mapping = mapping.Alias
 	}
 
-	if n.Kind != yaml.MappingNode {
-		f.errorf(n, "%s must be a map", what)
+	if mapping.Kind != yaml.MappingNode {
+		f.errorf(mapping, "%s must be a map", label)
 		return
 	}
 
 	seen := map[string]bool{}
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		key := n.Content[i]
+	// Content alternates between keys and values.
+	for i := 0; i+1 < len(mapping.Content); i += 2 {
+		key := mapping.Content[i]
 		if seen[key.Value] {
 			f.errorf(key, "the key %q appears twice", key.Value)
 		}
 
 		seen[key.Value] = true
-		read(key, n.Content[i+1])
+		read(key, mapping.Content[i+1])
 	}
 }
 
-// list calls read for each item of a list. what names the list in errors.
-func (f *fileParser) list(n *yaml.Node, what string, read func(*yaml.Node)) {
-	if n.Kind == yaml.AliasNode {
-		n = n.Alias
+// list calls read for each item of a list. The label names the list in errors.
+func (f *fileParser) list(sequence *yaml.Node, label string, read func(*yaml.Node)) {
+	if sequence.Kind == yaml.AliasNode {
+		sequence = sequence.Alias
 	}
 
-	if n.Kind != yaml.SequenceNode {
-		f.errorf(n, "%s must be a list", what)
+	if sequence.Kind != yaml.SequenceNode {
+		f.errorf(sequence, "%s must be a list", label)
 		return
 	}
 
-	for _, item := range n.Content {
+	for _, item := range sequence.Content {
 		read(item)
 	}
 }
 
-// scalarReader returns a function that reads a scalar with parse.
-func scalarReader[T any](f *fileParser, into *T, what string, parse func(string) (T, error)) func(*yaml.Node) {
+// scalarReader returns a function that parses a YAML scalar and stores the result in *target.
+func scalarReader[T any](f *fileParser, target *T, label string, parse func(string) (T, error)) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		if n.Kind != yaml.ScalarNode {
-			f.errorf(n, "%s must be a single value", what)
+			f.errorf(n, "%s must be a single value", label)
 			return
 		}
 
 		v, err := parse(n.Value)
 		if err != nil {
-			f.errorf(n, "%s is %q; it %v", what, secret.RedactURL(n.Value), err)
+			f.errorf(n, "%s is %q; it %v", label, secret.RedactURL(n.Value), err)
 			return
 		}
 
-		*into = v
+		*target = v
 	}
 }
 
@@ -246,6 +252,7 @@ func parseBool(s string) (bool, error) {
 	return false, errors.New("must be true or false")
 }
 
+// parseSize parses a positive size, and returns it in bytes.
 func parseSize(s string) (int64, error) {
 	n, err := config.ParseSize(s)
 	if err != nil {
@@ -267,14 +274,14 @@ func parseDuration(s string) (time.Duration, error) {
 	return d, nil
 }
 
-// parseIntBetween returns a parser for whole numbers from least to most, written without a sign.
-func parseIntBetween(least, most int) func(string) (int, error) {
+// parseIntBetween returns a parser for whole numbers within the inclusive bounds, written without a sign.
+func parseIntBetween(minimum, maximum int) func(string) (int, error) {
 	return func(s string) (int, error) {
 		const maxDigits = 9
 		onlyDigits := len(s) <= maxDigits && strings.Trim(s, "0123456789") == ""
 		n, err := strconv.Atoi(s)
-		if !onlyDigits || err != nil || n < least || n > most {
-			return 0, fmt.Errorf("must be a whole number from %d to %d", least, most)
+		if !onlyDigits || err != nil || n < minimum || n > maximum {
+			return 0, fmt.Errorf("must be a whole number from %d to %d", minimum, maximum)
 		}
 
 		return n, nil
@@ -296,6 +303,7 @@ func readKeyring(path string) (*principal.Keyring, error) {
 	return keys, nil
 }
 
+// parseBaseURL validates the address of a backend, and returns it without a trailing slash.
 func parseBaseURL(s string) (string, error) {
 	u, err := url.Parse(s)
 	if err != nil || !isBaseURL(u) {
@@ -312,8 +320,8 @@ func isBaseURL(u *url.URL) bool {
 	return isHTTP && u.Host != "" && !hasExtras
 }
 
-// methods are the HTTP methods of routes. In lower case, each method is also a key of a route, whose value is the
-// path. Routes with several methods have the keys methods and path instead.
+// methods are the HTTP methods of routes. In a routes file, a route with one method is written as
+// "get: /v1/orders". A route with several methods uses the keys "methods" and "path" instead.
 var methods = []string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
 
 func parseMethod(s string) (string, error) {

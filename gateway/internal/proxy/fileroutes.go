@@ -29,15 +29,17 @@ func (f *fileParser) document(root *yaml.Node) {
 	}
 }
 
+// parseNegatedBool parses a boolean and inverts it, because the key "builtin" is stored as Table.WithoutBuiltin.
 func parseNegatedBool(s string) (bool, error) {
 	b, err := parseBool(s)
 	return !b && err == nil, err
 }
 
+// limit reads one entry of the "limits" map.
 func (f *fileParser) limit(key, n *yaml.Node) {
 	routeLimit := RouteLimit{Limit: limit.Limit{Name: key.Value}, By: ByPrincipal}
 	f.fields(n, "the limit "+key.Value, map[string]func(*yaml.Node){
-		"requests": scalarReader(f, &routeLimit.Requests, "requests", parseIntBetween(1, 1_000_000)),
+		"requests": scalarReader(f, &routeLimit.Requests, "requests", parseIntBetween(1, maxLimitRequests)),
 		"window":   scalarReader(f, &routeLimit.Window, "window", parseDuration),
 		"by": scalarReader(f, &routeLimit.By, "by", func(s string) (string, error) {
 			if choices := []string{ByPrincipal, ByAddress, ByRoute}; !slices.Contains(choices, s) {
@@ -57,27 +59,37 @@ func (f *fileParser) limit(key, n *yaml.Node) {
 	f.limits[key.Value] = routeLimit
 }
 
+// Upper bounds of the values in a routes file.
+const (
+	maxNameLength      = 64
+	maxLimitRequests   = 1_000_000
+	maxBackendInFlight = 100_000
+)
+
+// isName reports whether s is valid as the name of a limit or a backend.
 func isName(s string) bool {
-	return s != "" && len(s) <= 64 && strings.Trim(s, "abcdefghijklmnopqrstuvwxyz0123456789_-") == ""
+	return s != "" && len(s) <= maxNameLength && strings.Trim(s, "abcdefghijklmnopqrstuvwxyz0123456789_-") == ""
 }
 
+// backend reads one entry of the "backends" map.
 func (f *fileParser) backend(key, n *yaml.Node) {
-	b := Backend{Name: key.Value}
+	parsed := Backend{Name: key.Value}
 	f.fields(n, "the backend "+key.Value, map[string]func(*yaml.Node){
-		"address":       scalarReader(f, &b.URL, "address", parseBaseURL),
-		"keys_file":     scalarReader(f, &b.Keys, "keys_file", readKeyring),
-		"max_in_flight": scalarReader(f, &b.MaxInFlight, "max_in_flight", parseIntBetween(1, 100_000)),
+		"address":       scalarReader(f, &parsed.URL, "address", parseBaseURL),
+		"keys_file":     scalarReader(f, &parsed.Keys, "keys_file", readKeyring),
+		"max_in_flight": scalarReader(f, &parsed.MaxInFlight, "max_in_flight", parseIntBetween(1, maxBackendInFlight)),
 	})
-	if !isName(b.Name) {
-		f.errorf(key, "the name of the backend %q must have 1 to 64 of the characters a-z 0-9 _ -", b.Name)
+	if !isName(parsed.Name) {
+		f.errorf(key, "the name of the backend %q must have 1 to 64 of the characters a-z 0-9 _ -", parsed.Name)
 	}
-	if b.URL == "" {
-		f.errorf(key, "the backend %s needs an address, such as http://10.0.0.7:8080", b.Name)
+	if parsed.URL == "" {
+		f.errorf(key, "the backend %s needs an address, such as http://10.0.0.7:8080", parsed.Name)
 	}
 
-	f.table.Backends = append(f.table.Backends, b)
+	f.table.Backends = append(f.table.Backends, parsed)
 }
 
+// route reads one item of the "routes" list.
 func (f *fileParser) route(n *yaml.Node) {
 	rt := Route{source: fmt.Sprintf("%s:%d", f.name, n.Line)}
 	readPath := func(key string) func(*yaml.Node) {
@@ -92,9 +104,9 @@ func (f *fileParser) route(n *yaml.Node) {
 	readers := map[string]func(*yaml.Node){
 		"methods": func(n *yaml.Node) {
 			f.list(n, "methods", func(n *yaml.Node) {
-				var m string
-				scalarReader(f, &m, "a method", parseMethod)(n)
-				rt.Methods = append(rt.Methods, m)
+				var method string
+				scalarReader(f, &method, "a method", parseMethod)(n)
+				rt.Methods = append(rt.Methods, method)
 			})
 		},
 		"path":    readPath("path"),
@@ -113,25 +125,25 @@ func (f *fileParser) route(n *yaml.Node) {
 		"pages":         scalarReader(f, &rt.Pages, "pages", parseBool),
 		"limits": func(n *yaml.Node) {
 			f.list(n, "limits", func(n *yaml.Node) {
-				l, ok := f.limits[n.Value]
+				routeLimit, ok := f.limits[n.Value]
 				if !ok {
 					f.errorf(n, "there is no limit %q in this file", n.Value)
 				}
 
-				rt.Limits = append(rt.Limits, l)
+				rt.Limits = append(rt.Limits, routeLimit)
 			})
 		},
 	}
-	for _, m := range methods {
-		readers[strings.ToLower(m)] = func(n *yaml.Node) {
-			rt.Methods = append(rt.Methods, m)
-			readPath(strings.ToLower(m))(n)
+	for _, method := range methods {
+		readers[strings.ToLower(method)] = func(n *yaml.Node) {
+			rt.Methods = append(rt.Methods, method)
+			readPath(strings.ToLower(method))(n)
 		}
 	}
 
-	previous := len(f.errs)
+	errorsBefore := len(f.errs)
 	f.fields(n, "a route", readers)
-	if len(f.errs) == previous {
+	if len(f.errs) == errorsBefore { // otherwise the check would only report the consequences of those errors
 		if err := rt.check(); err != nil {
 			f.errorf(n, "%v", err)
 		}
@@ -140,6 +152,7 @@ func (f *fileParser) route(n *yaml.Node) {
 	f.table.Routes = append(f.table.Routes, rt)
 }
 
+// part reads one item of the "parts" list of a composite route.
 func (f *fileParser) part(n *yaml.Node) (p compose.Part) {
 	f.fields(n, "a part", map[string]func(*yaml.Node){
 		"name":     scalarReader(f, &p.Name, "name", parseString),
@@ -155,7 +168,7 @@ func (rt *Route) composite() compose.Route {
 	return compose.Route{Path: rt.Path, Timeout: rt.Timeout, Parts: rt.Parts}
 }
 
-// auth reads open, token, or a list of roles.
+// auth reads the "auth" key of a route. Its value is "open", "token", or a list of roles.
 func (f *fileParser) auth(n *yaml.Node, rt *Route) {
 	switch {
 	case n.Kind == yaml.SequenceNode && len(n.Content) > 0:

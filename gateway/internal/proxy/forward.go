@@ -19,36 +19,38 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 )
 
-// forward sends the request to the backend of its route, or its parts to the gateway itself.
-func (g *Gateway) forward(c *call, w http.ResponseWriter) {
-	if c.route.Parts != nil { // each part takes a slot at its own backend
-		if p := c.route.composite().Serve(w, c.inProcessRequest(), g); p != nil {
-			g.fail(c, w, p)
+// forward sends the request to the backend of its route. A composite route has no backend. Each of its parts is
+// a separate request, which passes through the gateway again.
+func (g *Gateway) forward(call *call, w http.ResponseWriter) {
+	if call.route.Parts != nil { // each part takes a slot at its own backend
+		if p := call.route.composite().Serve(w, call.inProcessRequest(), g); p != nil {
+			g.fail(call, w, p)
 		}
 
 		return
 	}
 
-	b := c.route.backend
+	target := call.route.backend
 	var err error
-	c.slot, err = g.acquireSlot(c, b)
+	call.slot, err = g.acquireSlot(call, target)
 	if err != nil {
-		g.fail(c, w, err)
+		g.fail(call, w, err)
 		return
 	}
-	defer c.slot.release()
-	if b.Handler != nil {
-		b.Handler.ServeHTTP(w, c.inProcessRequest())
+	defer call.slot.release()
+	if target.Handler != nil {
+		target.Handler.ServeHTTP(w, call.inProcessRequest())
 		return
 	}
 
-	proxy := c.route.proxy
-	if c.wantsStream {
+	proxy := call.route.proxy
+	if call.wantsStream {
+		// Change a copy, because all requests of the route share the proxy.
 		proxy = new(*proxy)
 		proxy.BufferPool = streamBuffers{}
 	}
 
-	proxy.ServeHTTP(w, c.r)
+	proxy.ServeHTTP(w, call.r)
 }
 
 // inProcessRequest returns the request for a handler in this process. Its RemoteAddr is the client's address, and its
@@ -75,8 +77,8 @@ func (g *Gateway) newReverseProxy(rt *route) *httputil.ReverseProxy {
 		},
 		ModifyResponse: rt.filterResponse,
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
-			c := callOf(r.Context())
-			g.fail(c, w, c.upstreamProblem(err))
+			call := callOf(r.Context())
+			g.fail(call, w, call.upstreamProblem(err))
 		},
 		BufferPool: buffers{},
 		// Errors while a body is copied are logged with the request.
@@ -85,25 +87,26 @@ func (g *Gateway) newReverseProxy(rt *route) *httputil.ReverseProxy {
 }
 
 // setOutboundHeaders sets the header for a server on another host. ReverseProxy has removed the hop-by-hop headers.
-func (g *Gateway) setOutboundHeaders(c *call, out *http.Request) {
+func (g *Gateway) setOutboundHeaders(call *call, out *http.Request) {
 	out.Host = "" // the backend's own host
-	h := out.Header
-	h.Del("Connection")
-	h.Del("Upgrade")
-	if c.source.IsValid() {
-		h.Set("X-Forwarded-For", c.source.String())
+	header := out.Header
+	header.Del("Connection")
+	header.Del("Upgrade")
+	if call.source.IsValid() {
+		header.Set("X-Forwarded-For", call.source.String())
 	}
 
-	h.Set("X-Forwarded-Host", c.r.Host)
-	h.Set("X-Forwarded-Proto", "http")
-	if c.r.TLS != nil {
-		h.Set("X-Forwarded-Proto", "https")
+	header.Set("X-Forwarded-Host", call.r.Host)
+	header.Set("X-Forwarded-Proto", "http")
+	if call.r.TLS != nil {
+		header.Set("X-Forwarded-Proto", "https")
 	}
 
-	if !c.route.backend.Trusted {
-		h.Del("Authorization")
-		cookies := c.r.Cookies()
-		h.Del("Cookie")
+	// An untrusted backend must not receive credentials with which it could act as the caller.
+	if !call.route.backend.Trusted {
+		header.Del("Authorization")
+		cookies := call.r.Cookies()
+		header.Del("Cookie")
 		for _, cookie := range cookies {
 			if !strings.HasPrefix(cookie.Name, cookiePrefix) {
 				out.AddCookie(cookie)
@@ -111,7 +114,7 @@ func (g *Gateway) setOutboundHeaders(c *call, out *http.Request) {
 		}
 	}
 
-	g.signRequest(c, out)
+	g.signRequest(call, out)
 }
 
 // cookiePrefix is the name prefix of cqrsflow's cookies. The console's cookie contains the user's tokens.
@@ -140,15 +143,16 @@ func (rt *route) filterResponse(resp *http.Response) error {
 // upstreamProblem returns the problem for the client if a backend did not respond.
 func (c *call) upstreamProblem(err error) *problem {
 	var netErr net.Error
-	timeout := errors.Is(err, context.DeadlineExceeded) || (errors.As(err, &netErr) && netErr.Timeout())
-	switch p := c.clientFault(err); {
-	case p != nil:
-		return p
+	timedOut := errors.Is(err, context.DeadlineExceeded) || (errors.As(err, &netErr) && netErr.Timeout())
+	switch clientProblem := c.clientFault(err); {
+	case clientProblem != nil:
+		return clientProblem
 	case notSent(err):
 		return unavailable().Because(err)
 	case !isSafeMethod(c.r.Method) && (c.commandID != "" || errors.Is(err, context.Canceled)):
+		// The request may have reached the backend and changed something.
 		return outcomeUnknown(c.commandID).Because(err)
-	case timeout:
+	case timedOut:
 		return gatewayTimeout().Because(err)
 	// The request changed nothing. The client may have disconnected, or the gateway may be stopping.
 	case isSafeMethod(c.r.Method) && isConnectionLost(err), errors.Is(err, context.Canceled):
@@ -174,16 +178,17 @@ func (rt *route) wait(h http.Header) time.Duration {
 	}
 
 	wait := defaultWait
-	for part := range strings.SplitSeq(strings.Join(h.Values("Prefer"), ","), ",") {
-		part, _, _ = strings.Cut(part, ";")
-		name, value, _ := strings.Cut(part, "=")
+	for preference := range strings.SplitSeq(strings.Join(h.Values("Prefer"), ","), ",") {
+		preference, _, _ = strings.Cut(preference, ";")
+		name, value, _ := strings.Cut(preference, "=")
 		if !strings.EqualFold(strings.TrimSpace(name), "wait") {
 			continue
 		}
 
 		value = strings.Trim(strings.TrimSpace(value), `"`)
-		if n, err := strconv.ParseUint(value, 10, 31); err == nil {
-			wait = min(time.Duration(n)*time.Second, maxWait)
+		// The limit of 31 bits keeps the multiplication from overflowing.
+		if seconds, err := strconv.ParseUint(value, 10, 31); err == nil {
+			wait = min(time.Duration(seconds)*time.Second, maxWait)
 		}
 
 		break // only the first preference counts

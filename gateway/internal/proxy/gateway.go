@@ -31,7 +31,7 @@ type Config struct {
 	Unguarded bool
 	// Limiter counts requests. If it is nil, there are no limits.
 	Limiter *limit.Limiter
-	// Streams limits and checks server-sent events. The default has the default limits.
+	// Streams limits and checks server-sent events. If it is nil, the default limits of package sse apply.
 	Streams *sse.Streams
 	// Proxies are the trusted proxies in front of the gateway.
 	Proxies httpserver.Proxies
@@ -44,7 +44,7 @@ type Config struct {
 	Tracer oteltrace.Tracer
 	// Logger defaults to slog.Default(). Requests are logged at level info.
 	Logger *slog.Logger
-	// Audit logs rejected requests, and all requests to routes with Audit. It defaults to Logger.
+	// Audit logs rejected requests, and all requests to routes that set Route.Audit. It defaults to Logger.
 	Audit *slog.Logger
 	// Now defaults to time.Now.
 	Now func() time.Time
@@ -52,7 +52,7 @@ type Config struct {
 
 // Response describes a finished request, for metrics.
 type Response struct {
-	// Route is the path of its route, as configured; empty if there was none.
+	// Route is the configured path of the request's route. It is empty if no route matched.
 	Route string
 	// Method is the request's method, or "other" for an unusual method.
 	Method string
@@ -70,7 +70,8 @@ type Gateway struct {
 	// same origin.
 	origins    *auth.Origins
 	sameOrigin *http.CrossOriginProtection
-	compress   func(http.Handler) http.HandlerFunc
+	// compress wraps a handler so that its responses are compressed with gzip.
+	compress func(http.Handler) http.HandlerFunc
 }
 
 // New returns a gateway. Its errors wrap event.ErrConfig, and name the file and line if a route comes from a file.
@@ -110,23 +111,24 @@ func New(cfg Config) (*Gateway, error) {
 	return g, g.setUpMiddleware()
 }
 
-func (g *Gateway) add(r Route) error {
-	r.Timeout = cmp.Or(r.Timeout, DefaultTimeout)
-	r.MaxBody = cmp.Or(r.MaxBody, DefaultMaxBody)
-	r.source = cmp.Or(r.source, "gateway")
-	rt := &route{Route: r, backend: g.backends[r.Backend]}
-	if err := r.check(); err != nil {
-		return fmt.Errorf("%w: %s: %w", event.ErrConfig, r.source, err)
+// add applies the defaults to a route, validates it, and registers it with the router.
+func (g *Gateway) add(cfg Route) error {
+	cfg.Timeout = cmp.Or(cfg.Timeout, DefaultTimeout)
+	cfg.MaxBody = cmp.Or(cfg.MaxBody, DefaultMaxBody)
+	cfg.source = cmp.Or(cfg.source, "gateway")
+	rt := &route{Route: cfg, backend: g.backends[cfg.Backend]}
+	if err := cfg.check(); err != nil {
+		return fmt.Errorf("%w: %s: %w", event.ErrConfig, cfg.source, err)
 	}
 
 	switch {
-	case r.Parts != nil:
+	case cfg.Parts != nil:
 		return g.router.add(rt)
-	case rt.backend == nil && r.builtin:
-		return nil
+	case rt.backend == nil && cfg.builtin:
+		return nil // this process does not offer the feature that the route belongs to
 	case rt.backend == nil:
 		return fmt.Errorf("%w: %s: the route %s has the backend %q, which is not configured",
-			event.ErrConfig, r.source, r.Path, r.Backend)
+			event.ErrConfig, cfg.source, cfg.Path, cfg.Backend)
 	}
 
 	if rt.backend.Handler == nil {
@@ -142,7 +144,7 @@ func (g *Gateway) setUpMiddleware() (err error) {
 		return err
 	}
 
-	g.compress, err = gzhttp.NewWrapper(gzhttp.MinSize(minCompressed), gzhttp.CompressionLevel(1),
+	g.compress, err = gzhttp.NewWrapper(gzhttp.MinSize(minCompressed), gzhttp.CompressionLevel(fastestCompression),
 		gzhttp.ContentTypes(compressible))
 	return err
 }
@@ -150,6 +152,10 @@ func (g *Gateway) setUpMiddleware() (err error) {
 // minCompressed is the size in bytes from which responses are compressed.
 const minCompressed = 1400
 
+// fastestCompression is the gzip level that needs the least CPU time.
+const fastestCompression = 1
+
+// compressible lists the content types that are compressed.
 var compressible = []string{
 	"application/json", "application/problem+json", "application/x-ndjson",
 	"application/jwk-set+json", "text/html", "text/css", "text/plain",

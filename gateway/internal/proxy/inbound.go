@@ -17,8 +17,8 @@ var publicRequestHeaders = map[string]bool{
 // publicResponseHeaders are the Cqrs-* headers of responses that clients may see.
 var publicResponseHeaders = map[string]bool{"Cqrs-Position": true, "Cqrs-Stale": true, "Cqrs-Trace-Id": true}
 
-// internalHeader reports whether a client's header must be removed, because backends would trust it as the gateway's,
-// or because it is about this connection. Some servers treat underscores as dashes.
+// internalHeader reports whether a client's header must be removed. A backend would assume that the gateway has set
+// such a header, or the header applies only to the client's connection.
 func internalHeader(name string) bool {
 	switch name {
 	case "Forwarded", "X-Real-Ip", "True-Client-Ip", "Cf-Connecting-Ip", "X-Client-Ip", "X-Cluster-Client-Ip", "Via",
@@ -27,13 +27,16 @@ func internalHeader(name string) bool {
 		return true
 	}
 
-	return strings.HasPrefix(name, "X-Forwarded-") || strings.HasPrefix(name, "X-User-") ||
-		strings.HasPrefix(name, "X-Auth-") ||
-		strings.HasPrefix(name, "Cqrs-") && !publicRequestHeaders[name] || strings.IndexByte(name, '_') >= 0
+	isSetByProxies := strings.HasPrefix(name, "X-Forwarded-") || strings.HasPrefix(name, "X-User-") ||
+		strings.HasPrefix(name, "X-Auth-")
+	isPrivate := strings.HasPrefix(name, "Cqrs-") && !publicRequestHeaders[name]
+	// Some servers treat underscores as dashes, so Cqrs_Tenant could pass for Cqrs-Tenant.
+	hasUnderscore := strings.IndexByte(name, '_') >= 0
+	return isSetByProxies || isPrivate || hasUnderscore
 }
 
-// removeInternalRequestHeaders removes the headers that a client must not send to backends. net/http has made the names
-// canonical.
+// removeInternalRequestHeaders removes the headers that a client must not send to backends. net/http has already
+// converted valid names to their canonical form. Any other name is removed, because the checks would not recognize it.
 func removeInternalRequestHeaders(h http.Header) {
 	for name := range h {
 		if internalHeader(name) || name != textproto.CanonicalMIMEHeaderKey(name) {

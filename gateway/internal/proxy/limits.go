@@ -11,18 +11,18 @@ import (
 
 // checkLimits counts the request against its route's limits. If byPrincipal is false, it uses the limits by address and
 // by route, which are checked before the expensive authentication. Otherwise, it uses the limits by principal.
-func (g *Gateway) checkLimits(c *call, w http.ResponseWriter, byPrincipal bool) error {
+func (g *Gateway) checkLimits(call *call, w http.ResponseWriter, byPrincipal bool) error {
 	if g.cfg.Limiter == nil {
 		return nil
 	}
 
-	for i := range c.route.Limits {
-		l := &c.route.Limits[i]
+	for i := range call.route.Limits {
+		l := &call.route.Limits[i]
 		if (l.By == ByPrincipal) != byPrincipal {
 			continue
 		}
 
-		if err := g.take(c, l, w.Header(), 1); err != nil {
+		if err := g.take(call, l, w.Header(), 1); err != nil {
 			return err
 		}
 	}
@@ -31,22 +31,23 @@ func (g *Gateway) checkLimits(c *call, w http.ResponseWriter, byPrincipal bool) 
 }
 
 // take counts n requests against a limit, and reports the result in the header.
-func (g *Gateway) take(c *call, l *RouteLimit, h http.Header, n int) error {
-	d, err := g.cfg.Limiter.Take(c.limitKey(l), l.Limit, n)
+func (g *Gateway) take(call *call, routeLimit *RouteLimit, header http.Header, n int) error {
+	decision, err := g.cfg.Limiter.Take(call.limitKey(routeLimit), routeLimit.Limit, n)
 	if err != nil {
-		return unavailable().Because(fmt.Errorf("count against the limit %s: %w", l.Name, err))
+		return unavailable().Because(fmt.Errorf("count against the limit %s: %w", routeLimit.Name, err))
 	}
 
-	setLimitHeaders(h, l, d)
-	if !d.Allowed {
-		return rateLimited().With("Retry-After", strconv.FormatInt(max(1, seconds(d.Reset)), 10))
+	setLimitHeaders(header, routeLimit, decision)
+	if !decision.Allowed {
+		return rateLimited().With("Retry-After", strconv.FormatInt(max(1, seconds(decision.Reset)), 10))
 	}
 
 	return nil
 }
 
-// limitKey returns the key that a limit is counted for. It contains the window, because a file may use the name of
-// another limit with a different window. With the same key, each limit would reset the other's count.
+// limitKey returns the key that a limit is counted for. The key includes the window, because a routes file may define a
+// limit with the same name as a built-in limit, but another window. If both shared a key, they would keep resetting
+// each other's count.
 func (c *call) limitKey(l *RouteLimit) string {
 	name := l.Name + " " + l.Window.String() + " "
 	switch l.By {
@@ -59,7 +60,8 @@ func (c *call) limitKey(l *RouteLimit) string {
 	return name + c.callerKey()
 }
 
-// setLimitHeaders adds the headers of draft-ietf-httpapi-ratelimit-headers.
+// setLimitHeaders adds the headers that draft-ietf-httpapi-ratelimit-headers defines. In them, q is the quota, w is the
+// window in seconds, r is the number of remaining requests, and t is the number of seconds until the reset.
 func setLimitHeaders(h http.Header, l *RouteLimit, d limit.Decision) {
 	h.Add("RateLimit-Policy", fmt.Sprintf("%q;q=%d;w=%d", l.Name, d.Limit, max(1, seconds(l.Window))))
 	h.Add("RateLimit", fmt.Sprintf("%q;r=%d;t=%d", l.Name, max(0, d.Remaining), seconds(d.Reset)))

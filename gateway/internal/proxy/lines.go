@@ -9,31 +9,31 @@ import (
 // request. The first line has already been counted as the request itself.
 //
 // The function is first called with the beginning of the body, before the request is forwarded. Only that call can
-// reject the batch. Later calls receive the rest while the backend reads it. A batch may exceed the limit, so that a
-// batch of any size can succeed. The next request then has to wait.
-func (g *Gateway) lineLimit(c *call, w http.ResponseWriter) func(text []byte) error {
-	if !c.route.Batch || g.cfg.Limiter == nil {
+// reject the batch. Later calls receive the rest while the backend reads it. Those calls may exceed the limit, because
+// a batch that is larger than the limit could otherwise never succeed. The caller's next request then has to wait.
+func (g *Gateway) lineLimit(call *call, w http.ResponseWriter) func(text []byte) error {
+	if !call.route.Batch || g.cfg.Limiter == nil {
 		return func([]byte) error { return nil }
 	}
 
 	lines := lineCounter{}
-	h := w.Header()
-	first := true
+	nextHeader := w.Header()
+	isFirstChunk := true
 	return func(text []byte) error {
-		into := h
-		mayReject := first
+		header := nextHeader
+		mayReject := isFirstChunk
 		// Later calls must not write to the real header, because the response may have begun.
-		h = http.Header{}
-		first = false
-		n := lines.count(text)
-		if n == 0 {
+		nextHeader = http.Header{}
+		isFirstChunk = false
+		newLines := lines.count(text)
+		if newLines == 0 {
 			return nil
 		}
 
-		into.Del("RateLimit")
-		into.Del("RateLimit-Policy")
-		for i := range c.route.Limits {
-			if err := g.take(c, &c.route.Limits[i], into, n); err != nil && mayReject {
+		header.Del("RateLimit")
+		header.Del("RateLimit-Policy")
+		for i := range call.route.Limits {
+			if err := g.take(call, &call.route.Limits[i], header, newLines); err != nil && mayReject {
 				return err
 			}
 		}
@@ -42,10 +42,15 @@ func (g *Gateway) lineLimit(c *call, w http.ResponseWriter) func(text []byte) er
 	}
 }
 
-// lineCounter counts lines that are not blank, in a text that comes in parts.
-type lineCounter struct{ inLine, seenLine bool }
+// lineCounter counts lines that are not blank, in a text that arrives in chunks.
+type lineCounter struct {
+	// inLine is set if the current line has already been counted.
+	inLine bool
+	// seenLine is set once the first line of the whole text has begun.
+	seenLine bool
+}
 
-// count returns how many lines begin in text, without the very first one.
+// count returns how many lines begin in text, not counting the first line of the first chunk.
 func (l *lineCounter) count(text []byte) (n int) {
 	for _, b := range text {
 		switch {
@@ -63,8 +68,8 @@ func (l *lineCounter) count(text []byte) (n int) {
 	return n
 }
 
-// countedReader counts the lines that it reads. It reads the rest of a body whose beginning was admitted, so it passes
-// everything on.
+// countedReader counts the lines that it reads. It never rejects a line, because the gateway has already admitted the
+// beginning of the body.
 type countedReader struct {
 	io.Reader
 	count func([]byte) error

@@ -11,78 +11,80 @@ import (
 )
 
 // logRequest logs a request and reports it to the metrics. It never logs queries, bodies, or headers other than
-// X-Request-Id, because they may be secret. Texts from clients are attributes, which slog's handlers quote, so a line
-// break in them cannot forge a line.
-func (g *Gateway) logRequest(c *call) {
-	took := g.cfg.Now().Sub(c.began)
-	path, pattern := c.r.URL.Path, ""
-	if c.route != nil {
-		pattern = c.route.Path
+// X-Request-Id, because they may be secret. Text from a client is logged only in attributes. slog quotes attributes, so
+// a client cannot forge a log line by sending a line break.
+func (g *Gateway) logRequest(call *call) {
+	took := g.cfg.Now().Sub(call.began)
+	path, pattern := call.r.URL.Path, ""
+	if call.route != nil {
+		pattern = call.route.Path
 	}
 
-	method := c.r.Method
+	method := call.r.Method
 	if !slices.Contains(methods, method) && method != http.MethodHead && method != http.MethodOptions {
-		method = "other"
+		method = "other" // otherwise clients could create any number of metric labels
 	}
 
-	trace.End(c.span, method, pattern, c.w.status)
+	trace.End(call.span, method, pattern, call.w.status)
 	if g.cfg.OnResponse != nil {
-		a := Response{Route: pattern, Method: method, Status: c.w.status, Took: took}
-		if !c.streamBegan.IsZero() {
-			a.Took = c.streamBegan.Sub(c.began)
+		response := Response{Route: pattern, Method: method, Status: call.w.status, Took: took}
+		if !call.streamBegan.IsZero() {
+			response.Took = call.streamBegan.Sub(call.began)
 		}
 
-		g.cfg.OnResponse(a)
+		g.cfg.OnResponse(response)
 	}
 
-	rejected := c.w.status == http.StatusUnauthorized || c.w.status == http.StatusForbidden ||
-		c.w.status == http.StatusTooManyRequests
-	audit := rejected || c.route != nil && c.route.Audit
-	failed := c.w.status >= http.StatusInternalServerError && c.err != nil && c.r.Context().Err() == nil
-	ctx := context.WithoutCancel(c.r.Context())
+	rejected := call.w.status == http.StatusUnauthorized || call.w.status == http.StatusForbidden ||
+		call.w.status == http.StatusTooManyRequests
+	logAudit := rejected || call.route != nil && call.route.Audit
+	// A request that the client has cancelled is not a failure of the server.
+	failed := call.w.status >= http.StatusInternalServerError && call.err != nil && call.r.Context().Err() == nil
+	ctx := context.WithoutCancel(call.r.Context())
 	level := slog.LevelInfo
 	if failed {
 		level = slog.LevelWarn
 	}
 
 	logAccess := g.cfg.Logger.Enabled(ctx, level)
-	if !audit && !logAccess {
+	if !logAudit && !logAccess {
 		return
 	}
 
 	attrs := []slog.Attr{
-		slog.String("method", truncate(c.r.Method)),
+		slog.String("method", truncate(call.r.Method)),
 		slog.String("path", truncate(path)),
 		slog.String("route", pattern),
-		slog.Int("status", c.w.status),
-		slog.Int64("bytes", c.w.bytes),
+		slog.Int("status", call.w.status),
+		slog.Int64("bytes", call.w.bytes),
 		slog.Duration("took", took),
-		slog.String("address", c.source.String()),
-		slog.String("principal", c.caller.OutsideTenant().String()),
-		slog.String("requestId", c.requestID()),
-		slog.String("traceId", c.trace.TraceID),
+		slog.String("address", call.source.String()),
+		slog.String("principal", call.caller.OutsideTenant().String()),
+		slog.String("requestId", call.requestID()),
+		slog.String("traceId", call.trace.TraceID),
 	}
-	if c.code != "" {
-		attrs = append(attrs, slog.String("code", c.code))
+	if call.code != "" {
+		attrs = append(attrs, slog.String("code", call.code))
 	}
 
 	if logAccess {
-		more := attrs
-		if c.err != nil && !rejected {
-			more = append(slices.Clip(attrs), slog.String("error", c.err.Error()))
+		accessAttrs := attrs
+		if call.err != nil && !rejected {
+			accessAttrs = append(slices.Clip(attrs), slog.String("error", call.err.Error()))
 		}
 
-		g.cfg.Logger.LogAttrs(ctx, level, "request", more...)
+		g.cfg.Logger.LogAttrs(ctx, level, "request", accessAttrs...)
 	}
 
-	if audit {
-		if c.w.status == http.StatusUnauthorized && c.err != nil { // the reason is logged, but not sent to the caller
-			attrs = append(attrs, slog.String("reason", c.err.Error()))
+	if logAudit {
+		// the reason is logged, but not sent to the caller
+		if call.w.status == http.StatusUnauthorized && call.err != nil {
+			attrs = append(attrs, slog.String("reason", call.err.Error()))
 		}
 
-		if c.caller.Session != "" {
-			attrs = append(attrs, slog.String("session", c.caller.Session),
-				slog.String("factors", strings.Join(c.caller.Factors, " ")))
+		if call.caller.Session != "" {
+			attrs = append(attrs, slog.String("session", call.caller.Session),
+				slog.String("factors", strings.Join(call.caller.Factors, " ")))
 		}
 
 		level := slog.LevelInfo

@@ -8,8 +8,8 @@ import (
 // responseWriter records the status and size of a response, and removes internal headers from it.
 type responseWriter struct {
 	http.ResponseWriter
-	status int
-	bytes  int64
+	status int   // 0 until the header has been written
+	bytes  int64 // size of the body so far
 }
 
 // WriteHeader records the status. A status below 200 is only informational, and is not recorded.
@@ -35,7 +35,7 @@ func (w *responseWriter) Write(b []byte) (int, error) {
 // Unwrap lets http.ResponseController reach the connection.
 func (w *responseWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// removeInternalResponseHeaders removes headers that reveal internals.
+// removeInternalResponseHeaders removes headers that reveal the software or the infrastructure behind the gateway.
 func removeInternalResponseHeaders(h http.Header) {
 	for name := range h {
 		switch {

@@ -15,24 +15,27 @@ import (
 var retryDelays = [...]time.Duration{100 * time.Millisecond, 300 * time.Millisecond, 900 * time.Millisecond,
 	3 * time.Second}
 
-// waitForRetry waits before retry number n, counted from 0, and reports whether to retry. A request that was certainly
-// not accepted gets only a few retries, and then its client learns that it can try again. A request that may have been
-// accepted is retried until its timeout, because only the backend can provide the command's outcome.
-func waitForRetry(ctx context.Context, n int, maybeAccepted bool) bool {
-	if n >= len(retryDelays)-1 {
+// waitForRetry waits before a retry, and reports whether to retry. The first retry has the number 0.
+//
+// A request that was certainly not accepted gets only a few retries, because its client can safely send it again. A
+// request that may have been accepted is retried until its timeout, because only the backend can provide the command's
+// outcome.
+func waitForRetry(ctx context.Context, retry int, maybeAccepted bool) bool {
+	// The last delay is only for requests that may have been accepted. It is repeated as often as necessary.
+	if retry >= len(retryDelays)-1 {
 		if !maybeAccepted {
 			return false
 		}
 
-		n = len(retryDelays) - 1
+		retry = len(retryDelays) - 1
 	}
 
-	return backoff.Sleep(ctx, retryDelays[n]) == nil
+	return backoff.Sleep(ctx, retryDelays[retry]) == nil
 }
 
 // canRetry reports whether a request that failed with err may be sent again. That is true if the request certainly has
-// not arrived, changes nothing, or is a command, which the backend deduplicates by its ID. The whole body must have
-// been buffered.
+// not arrived, changes nothing, or is a command, which the backend deduplicates by its ID. In each case, the whole
+// body must have been buffered, because it has to be sent again.
 func (c *call) canRetry(err error) bool {
 	if b, ok := c.r.Body.(*body); ok && b.buffered == nil {
 		return false

@@ -13,7 +13,7 @@ import (
 type Route struct {
 	// Methods are the HTTP methods of the route. GET includes HEAD.
 	Methods []string
-	// Path can have variables: {name} matches one segment, and {name...} at the end all that follow.
+	// Path can have variables: {name} matches one segment. A final {name...} matches all remaining segments.
 	Path string
 	// Backend is the name of the backend that handles the requests.
 	Backend string
@@ -43,8 +43,8 @@ type Route struct {
 	// EncodedSlash allows %2F inside a segment.
 	EncodedSlash bool
 
-	// Pages means that the backend serves people in browsers, who are identified by a cookie. Its own error pages are
-	// shown. Pages of other sites cannot change anything, not even those of Config.Origins.
+	// Pages means that the backend serves people in browsers, who are identified by a cookie. The backend's error pages
+	// are passed on. Mutating requests from other sites are rejected, even from the sites in Config.Origins.
 	Pages bool
 
 	// source is the file and line of the route. builtin is true for the routes of Defaults.
@@ -52,7 +52,7 @@ type Route struct {
 	builtin bool
 }
 
-// RouteLimit is a rate limit with the kind of key that it counts by.
+// RouteLimit is a rate limit together with the way in which requests are grouped for counting.
 type RouteLimit struct {
 	limit.Limit
 	// By is ByPrincipal, ByAddress or ByRoute.
@@ -66,9 +66,9 @@ const (
 	ByRoute     = "route"
 )
 
-// Backend is a server, or several behind one address.
+// Backend is a server that the gateway forwards requests to, or a group of servers behind one address.
 type Backend struct {
-	// Name is the name by which routes refer to it.
+	// Name is the name by which routes refer to the backend.
 	Name string
 	// Handler handles the requests in this process. Set either Handler or URL.
 	Handler http.Handler
@@ -78,8 +78,8 @@ type Backend struct {
 	// does not learn who the caller is. The keys can sign for any principal, so each external backend needs separate
 	// keys.
 	Keys *principal.Keyring
-	// Trusted is for cqrsflow's own roles on other hosts. Only trusted backends receive the caller's access token and
-	// cqrsflow's cookies.
+	// Trusted marks a cqrsflow process on another host, such as one with the "api" role. Only trusted backends receive
+	// the caller's access token and cqrsflow's cookies.
 	Trusted bool
 	// MaxInFlight limits the requests in progress. The same number of additional requests may wait, either for the
 	// outcome of a command or because of Cqrs-After or Prefer. Default 512.

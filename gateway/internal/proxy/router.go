@@ -12,11 +12,13 @@ import (
 )
 
 // router finds routes by path and method. It replaces http.ServeMux, which responds with plain text and redirects paths
-// that are not canonical. If two routes match a path, the route whose first differing segment is more specific wins.
+// that are not canonical. If two routes match a path, the first segment in which they differ decides: plain text
+// wins over {name}, and {name} wins over {name...}.
 type router struct{ root node }
 
-// node is a prefix of one or more paths.
+// node is a node in the tree of paths. It stands for the segments that lead to it from the root.
 type node struct {
+	// literal contains the children for plain segments, by segment. variable is the child for a {name} segment.
 	literal  map[string]*node
 	variable *node
 	// exact contains the routes that end at this node, by method. rest contains the routes that match everything below
@@ -27,6 +29,7 @@ type node struct {
 // route is a parsed Route.
 type route struct {
 	Route
+	// backend is nil for a composite route. proxy is nil unless the backend is on another host.
 	backend *backend
 	proxy   *httputil.ReverseProxy
 }
@@ -38,24 +41,25 @@ func (rt *route) parse() ([]string, error) {
 	}
 
 	segments := strings.Split(rt.Path[1:], "/")
-	for i, s := range segments {
-		name, ok := strings.CutPrefix(s, "{")
+	for i, segment := range segments {
+		name, isVariable := strings.CutPrefix(segment, "{")
 		switch {
-		case s == "" && len(segments) > 1:
+		case segment == "" && len(segments) > 1:
 			return nil, fmt.Errorf("the path %q has an empty segment", rt.Path)
-		case !ok && (strings.ContainsAny(s, "{}%?#") || ambiguous(s)):
-			return nil, fmt.Errorf("the segment %q of the path %q must be plain text or a name in braces", s, rt.Path)
-		case !ok:
+		case !isVariable && (strings.ContainsAny(segment, "{}%?#") || ambiguous(segment)):
+			return nil, fmt.Errorf("the segment %q of the path %q must be plain text or a name in braces",
+				segment, rt.Path)
+		case !isVariable:
 			continue
 		}
 
-		name, ok = strings.CutSuffix(name, "}")
-		name, rest := strings.CutSuffix(name, "...")
+		name, isClosed := strings.CutSuffix(name, "}")
+		name, matchesRest := strings.CutSuffix(name, "...")
 		switch {
-		case !ok || name == "" || strings.ContainsAny(name, "{}."):
-			return nil, fmt.Errorf("the segment %q of the path %q is not a name in braces", s, rt.Path)
-		case rest && i != len(segments)-1:
-			return nil, fmt.Errorf("%s of the path %q must be its last segment", s, rt.Path)
+		case !isClosed || name == "" || strings.ContainsAny(name, "{}."):
+			return nil, fmt.Errorf("the segment %q of the path %q is not a name in braces", segment, rt.Path)
+		case matchesRest && i != len(segments)-1:
+			return nil, fmt.Errorf("%s of the path %q must be its last segment", segment, rt.Path)
 		}
 	}
 
@@ -69,32 +73,33 @@ func (r *router) add(rt *route) error {
 		return fmt.Errorf("%w: %s: %w", event.ErrConfig, rt.source, err)
 	}
 
-	n := &r.root
-	for _, s := range segments {
+	current := &r.root
+	for _, segment := range segments {
 		switch {
-		case strings.HasSuffix(s, "...}"):
-			return rt.register(&n.rest)
-		case strings.HasPrefix(s, "{"):
-			if n.variable == nil {
-				n.variable = &node{}
+		case strings.HasSuffix(segment, "...}"):
+			return rt.register(&current.rest)
+		case strings.HasPrefix(segment, "{"):
+			if current.variable == nil {
+				current.variable = &node{}
 			}
 
-			n = n.variable
+			current = current.variable
 		default:
-			if n.literal == nil {
-				n.literal = map[string]*node{}
+			if current.literal == nil {
+				current.literal = map[string]*node{}
 			}
-			if n.literal[s] == nil {
-				n.literal[s] = &node{}
+			if current.literal[segment] == nil {
+				current.literal[segment] = &node{}
 			}
 
-			n = n.literal[s]
+			current = current.literal[segment]
 		}
 	}
 
-	return rt.register(&n.exact)
+	return rt.register(&current.exact)
 }
 
+// register adds the route to a node's map, once for each method. It creates the map if necessary.
 func (rt *route) register(byMethod *map[string]*route) error {
 	if *byMethod == nil {
 		*byMethod = map[string]*route{}
@@ -135,6 +140,8 @@ func (r *router) find(method string, segments []string) (*route, error) {
 		"The path supports only "+allow+".").With("Allow", allow)
 }
 
+// find returns the most specific route below n for the remaining segments, or nil. If a path matches only for other
+// methods, find appends those methods to *allowed.
 func (n *node) find(method string, segments []string, allowed *[]string) *route {
 	if len(segments) == 0 {
 		return routeForMethod(n.exact, method, allowed)

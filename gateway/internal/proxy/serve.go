@@ -25,12 +25,14 @@ type call struct {
 	w *responseWriter
 	// conn is the server's own ResponseWriter. http.MaxBytesReader needs it to close the connection if a body is too
 	// large.
-	conn   http.ResponseWriter
-	r      *http.Request
-	trace  trace.Context
-	span   tracing.Span
+	conn  http.ResponseWriter
+	r     *http.Request
+	trace trace.Context
+	span  tracing.Span
+	// source is the client's address. It is the zero Addr if the address is unknown.
 	source netip.Addr
 	began  time.Time
+	// route is nil until the router has found it. caller is anonymous until the request has been authenticated.
 	route  *route
 	caller auth.Caller
 	// commandID is the Idempotency-Key, from the client or added by the gateway.
@@ -47,13 +49,15 @@ type call struct {
 	err  error
 }
 
+// callKey is the context key of the *call.
 type callKey struct{}
 
+// callOf returns the call that a context belongs to. It panics if there is none.
 func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 
 // ServeHTTP rejects a request or forwards it.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	c := &call{
+	call := &call{
 		w:           &responseWriter{ResponseWriter: w},
 		conn:        w,
 		r:           r,
@@ -62,74 +66,75 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		began:       g.cfg.Now(),
 		wantsStream: sse.Requested(r),
 	}
-	c.span = c.trace.Begin(g.cfg.Tracer, r, "gateway")
-	h := c.w.Header()
-	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set("Cqrs-Trace-Id", c.trace.TraceID)
-	h.Set("X-Request-Id", c.requestID())
+	call.span = call.trace.Begin(g.cfg.Tracer, r, "gateway")
+	header := call.w.Header()
+	header.Set("X-Content-Type-Options", "nosniff")
+	header.Set("Cqrs-Trace-Id", call.trace.TraceID)
+	header.Set("X-Request-Id", call.requestID())
 	if r.TLS != nil {
-		h.Set("Strict-Transport-Security", "max-age=31536000")
+		header.Set("Strict-Transport-Security", "max-age=31536000")
 	}
-	defer g.logRequest(c)
+	defer g.logRequest(call)
 	defer func() {
-		if p := recover(); p != nil {
-			if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
-				c.err = err
-				panic(p)
+		if recovered := recover(); recovered != nil {
+			if err, ok := recovered.(error); ok && errors.Is(err, http.ErrAbortHandler) {
+				call.err = err
+				panic(recovered)
 			}
 
-			g.handlePanic(c, p)
+			g.handlePanic(call, recovered)
 		}
 	}()
 	if g.origins.CORS != nil {
-		g.origins.CORS.HandlerFunc(c.w, r)
-		if c.w.status != 0 { // it was a preflight
+		g.origins.CORS.HandlerFunc(call.w, r)
+		if call.w.status != 0 { // the CORS handler has responded to a preflight request
 			return
 		}
 	}
 
-	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") && !c.wantsStream {
-		g.compress(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { g.serve(c, w) }))(c.w, r)
+	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") && !call.wantsStream {
+		g.compress(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { g.serve(call, w) }))(call.w, r)
 	} else {
-		g.serve(c, c.w)
+		g.serve(call, call.w)
 	}
 
-	if c.w.status == 0 { // as in net/http, a handler that writes nothing responds with 200
-		c.w.WriteHeader(http.StatusOK)
+	if call.w.status == 0 { // as in net/http, a handler that writes nothing responds with 200
+		call.w.WriteHeader(http.StatusOK)
 	}
 }
 
-// serve writes to w, which may compress the response before it reaches c.w.
-func (g *Gateway) serve(c *call, w http.ResponseWriter) {
+// serve writes to w, which may compress the response before it reaches call.w.
+func (g *Gateway) serve(call *call, w http.ResponseWriter) {
+	// A stream is authenticated again while it is open. That needs the header as it is before admit changes it.
 	var original *http.Request
-	if c.wantsStream {
-		original = c.r.Clone(c.r.Context())
+	if call.wantsStream {
+		original = call.r.Clone(call.r.Context())
 	}
 
-	if err := g.admit(c, w); err != nil {
-		g.fail(c, w, err)
+	if err := g.admit(call, w); err != nil {
+		g.fail(call, w, err)
 		return
 	}
 
-	if c.wantsStream {
-		g.serveStream(c, w, original)
+	if call.wantsStream {
+		g.serveStream(call, w, original)
 		return
 	}
 
-	timeout := c.route.totalTimeout(c.r.Header)
-	ctx := context.WithValue(c.r.Context(), callKey{}, c)
+	timeout := call.route.totalTimeout(call.r.Header)
+	ctx := context.WithValue(call.r.Context(), callKey{}, call)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	stop := c.setDeadline(ctx, cancel, timeout)
+	stop := call.setDeadline(ctx, cancel, timeout)
 	defer stop()
-	g.forward(c, w)
+	g.forward(call, w)
 }
 
 // setDeadline makes the request end with ctx, which expires after timeout. The caller must call stop after the
 // response.
 func (c *call) setDeadline(ctx context.Context, cancel context.CancelFunc, timeout time.Duration) (stop func() bool) {
 	c.r, c.cancel = c.r.WithContext(ctx), cancel
-	// The server's write timeout may be shorter than the route's. If it cannot be changed, there is none.
+	// The server's write timeout may be shorter than the route's. An error means that the writer has no deadline.
 	_ = http.NewResponseController(c.conn).SetWriteDeadline(time.Now().Add(timeout + writeGracePeriod))
 	if b, ok := c.r.Body.(*body); ok && !b.complete.Load() {
 		return b.interruptWhenDone(ctx, c.conn)
@@ -142,106 +147,108 @@ func (c *call) setDeadline(ctx context.Context, cancel context.CancelFunc, timeo
 const writeGracePeriod = 100 * time.Second
 
 // admit finds the route and decides whether the request may use it.
-func (g *Gateway) admit(c *call, w http.ResponseWriter) error {
-	segments, hasEncodedSlash, err := segmentsOf(c.r.URL)
+func (g *Gateway) admit(call *call, w http.ResponseWriter) error {
+	segments, hasEncodedSlash, err := segmentsOf(call.r.URL)
 	if err != nil {
 		return err
 	}
 
-	if c.route, err = g.router.find(c.r.Method, segments); err != nil {
+	if call.route, err = g.router.find(call.r.Method, segments); err != nil {
 		return err
 	}
-	if hasEncodedSlash && !c.route.EncodedSlash {
+	if hasEncodedSlash && !call.route.EncodedSlash {
 		return httpproblem.Malformed("The path must not contain an encoded slash.")
 	}
 
 	sites := g.origins.Sites
-	if c.route.Pages {
+	if call.route.Pages {
 		sites = g.sameOrigin
 	}
 
-	if err := sites.Check(c.r); err != nil {
+	if err := sites.Check(call.r); err != nil {
 		return httpproblem.CrossOrigin().Because(err)
 	}
 
-	if err := g.checkLimits(c, w, false /* byPrincipal */); err != nil {
+	if err := g.checkLimits(call, w, false /* byPrincipal */); err != nil {
 		return err
 	}
 
-	if err := g.authenticate(c); err != nil {
+	if err := g.authenticate(call); err != nil {
 		return err
 	}
 
-	if err := g.checkLimits(c, w, true /* byPrincipal */); err != nil {
+	if err := g.checkLimits(call, w, true /* byPrincipal */); err != nil {
 		return err
 	}
 
-	if err := takeBody(c.conn, c.r, c.route.MaxBody, g.lineLimit(c, w)); err != nil {
+	if err := takeBody(call.conn, call.r, call.route.MaxBody, g.lineLimit(call, w)); err != nil {
 		return err
 	}
 
-	g.prepare(c)
+	g.prepare(call)
 	return nil
 }
 
 // authenticate identifies the caller, and rejects callers who may not use the route.
-func (g *Gateway) authenticate(c *call) error {
+func (g *Gateway) authenticate(call *call) error {
+	// Authentication is skipped if its result is not needed.
 	// An open route needs the caller only to decide whether the header Cqrs-Tenant is passed on.
-	if g.cfg.Unguarded || c.route.Open && c.r.Header.Get("Cqrs-Tenant") == "" {
+	if g.cfg.Unguarded || call.route.Open && call.r.Header.Get("Cqrs-Tenant") == "" {
 		return nil
 	}
 
-	caller, err := g.cfg.Authenticator.Authenticate(c.r.Context(), c.r)
-	if c.route.Open && err != nil {
+	caller, err := g.cfg.Authenticator.Authenticate(call.r.Context(), call.r)
+	if call.route.Open && err != nil {
 		return nil
 	}
 
-	_, token, _ := strings.Cut(c.r.Header.Get("Authorization"), " ")
+	_, token, _ := strings.Cut(call.r.Header.Get("Authorization"), " ")
 	switch {
 	case errors.Is(err, auth.ErrUnauthenticated) && token != "":
 		return tokenRejected().Because(err)
-	case errors.Is(err, auth.ErrUnauthenticated), err == nil && caller.Kind == principal.Anonymous && !c.route.Open:
+	case errors.Is(err, auth.ErrUnauthenticated), err == nil && caller.Kind == principal.Anonymous && !call.route.Open:
 		return httpproblem.Unauthenticated().Because(err)
 	case err != nil: // callers that cannot be identified are rejected
 		return unavailable().Because(err)
 	}
 
-	c.caller = caller
-	if len(c.route.Roles) > 0 && !slices.ContainsFunc(c.route.Roles, caller.OutsideTenant().Has) {
-		return denied(c.route.Roles)
+	call.caller = caller
+	if len(call.route.Roles) > 0 && !slices.ContainsFunc(call.route.Roles, caller.OutsideTenant().Has) {
+		return denied(call.route.Roles)
 	}
 
 	return nil
 }
 
 // prepare sets the header for the backend. It removes the headers that only the gateway may set.
-func (g *Gateway) prepare(c *call) {
-	h := c.r.Header
-	tenant := []string{c.caller.Tenant}
-	if c.caller.MayChooseTenant() {
-		tenant = h.Values("Cqrs-Tenant")
+func (g *Gateway) prepare(call *call) {
+	header := call.r.Header
+	tenant := []string{call.caller.Tenant}
+	if call.caller.MayChooseTenant() {
+		tenant = header.Values("Cqrs-Tenant")
 	}
 
-	removeInternalRequestHeaders(h)
-	if len(tenant) > 0 && tenant[0] != "" { // so every backend can trust it
-		h["Cqrs-Tenant"] = tenant
+	removeInternalRequestHeaders(header)
+	if len(tenant) > 0 && tenant[0] != "" { // the caller may use this tenant, so backends can trust the header
+		header["Cqrs-Tenant"] = tenant
 	}
 
-	h.Set("Traceparent", c.trace.Parent)
-	if !c.trace.Continued {
-		h.Del("Tracestate")
+	header.Set("Traceparent", call.trace.Parent)
+	if !call.trace.Continued {
+		header.Del("Tracestate")
 	}
-	if c.trace.RequestID != "" {
-		h.Set("X-Request-Id", c.trace.RequestID)
-	}
-
-	c.commandID = h.Get("Idempotency-Key")
-	if c.route.Command && len(h.Values("Idempotency-Key")) == 0 { // the backend rejects an empty key
-		c.commandID = uuid.Must(uuid.NewV7()).String()
-		h.Set("Idempotency-Key", c.commandID)
+	if call.trace.RequestID != "" {
+		header.Set("X-Request-Id", call.trace.RequestID)
 	}
 
-	auth.WithoutOrigin(h)
+	call.commandID = header.Get("Idempotency-Key")
+	// Only a missing key is generated. An empty key is passed on, and the backend rejects it.
+	if call.route.Command && len(header.Values("Idempotency-Key")) == 0 {
+		call.commandID = uuid.Must(uuid.NewV7()).String()
+		header.Set("Idempotency-Key", call.commandID)
+	}
+
+	auth.WithoutOrigin(header)
 }
 
 // requestID returns the client's request ID, or the trace ID if there is none.
@@ -254,27 +261,28 @@ func (c *call) requestID() string {
 }
 
 // fail responds with the problem in err.
-func (g *Gateway) fail(c *call, w http.ResponseWriter, err error) {
+func (g *Gateway) fail(call *call, w http.ResponseWriter, err error) {
 	var p *problem
 	if !errors.As(err, &p) {
 		p = httpproblem.Internal().Because(err)
 	}
 
-	c.code, c.err = p.Code, err
-	if c.w.status != 0 {
+	call.code, call.err = p.Code, err
+	if call.w.status != 0 {
 		panic(http.ErrAbortHandler) // the response has begun, and only a broken connection shows that it is incomplete
 	}
 
-	if (c.route == nil || c.route.Pages) && httpproblem.AcceptsHTML(c.r) {
-		p.WritePage(w, c.r, c.trace.TraceID)
+	if (call.route == nil || call.route.Pages) && httpproblem.AcceptsHTML(call.r) {
+		p.WritePage(w, call.r, call.trace.TraceID)
 		return
 	}
 
-	p.Write(w, c.r, c.trace.TraceID)
+	p.Write(w, call.r, call.trace.TraceID)
 }
 
-func (g *Gateway) handlePanic(c *call, p any) {
+// handlePanic logs a panic with its stack, and responds with an internal error.
+func (g *Gateway) handlePanic(c *call, recovered any) {
 	g.cfg.Logger.Error("request panicked", "method", c.r.Method, "path", c.r.URL.Path, "traceId", c.trace.TraceID,
-		"panic", p, "stack", string(debug.Stack()))
+		"panic", recovered, "stack", string(debug.Stack()))
 	g.fail(c, c.w, httpproblem.Internal())
 }

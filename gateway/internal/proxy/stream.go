@@ -11,46 +11,55 @@ import (
 )
 
 // serveStream forwards a request for server-sent events, within the limits of Config.Streams. Once the backend responds
-// with a stream, the route's timeout and the backend's concurrency limit no longer apply. original is the request
-// before the gateway changed its header.
-func (g *Gateway) serveStream(c *call, w http.ResponseWriter, original *http.Request) {
-	if c.route.Parts != nil {
-		g.fail(c, w, httpproblem.New(http.StatusNotAcceptable, "not_acceptable", "Not acceptable",
+// with a stream, the route's timeout and the backend's concurrency limit no longer apply. The original request is a
+// copy from before the gateway changed its header.
+func (g *Gateway) serveStream(call *call, w http.ResponseWriter, original *http.Request) {
+	if call.route.Parts != nil {
+		g.fail(call, w, httpproblem.New(http.StatusNotAcceptable, "not_acceptable", "Not acceptable",
 			"A composite route cannot be a live query; its parts can."))
 		return
 	}
 
-	ctx, end := context.WithCancelCause(context.WithValue(c.r.Context(), callKey{}, c))
-	cancel := func() { end(nil) }
+	ctx, cancelWithCause := context.WithCancelCause(context.WithValue(call.r.Context(), callKey{}, call))
+	cancel := func() { cancelWithCause(nil) }
 	defer cancel()
-	timeout := c.route.totalTimeout(c.r.Header)
-	timer := time.AfterFunc(timeout, func() { end(context.DeadlineExceeded) })
+	timeout := call.route.totalTimeout(call.r.Header)
+	// Unlike the deadline of a context, a timer can be stopped when the stream begins.
+	timer := time.AfterFunc(timeout, func() { cancelWithCause(context.DeadlineExceeded) })
 	defer timer.Stop()
-	stop := c.setDeadline(ctx, cancel, timeout)
+	stop := call.setDeadline(ctx, cancel, timeout)
 	defer stop()
-	r := sse.Request{Request: c.r, Caller: c.caller.Principal, TraceID: c.trace.TraceID, Began: func() {
-		timer.Stop()
-		c.slot.release()
-		c.streamBegan = g.cfg.Now()
-	}}
-	if c.caller.Kind != principal.Anonymous {
-		r.Authenticate = func(ctx context.Context) (principal.Principal, error) {
+	streamRequest := sse.Request{
+		Request: call.r,
+		Caller:  call.caller.Principal,
+		TraceID: call.trace.TraceID,
+		Began: func() {
+			timer.Stop()
+			call.slot.release()
+			call.streamBegan = g.cfg.Now()
+		},
+	}
+	if call.caller.Kind != principal.Anonymous {
+		streamRequest.Authenticate = func(ctx context.Context) (principal.Principal, error) {
 			caller, err := g.cfg.Authenticator.Authenticate(ctx, original.WithContext(ctx))
 			return caller.Principal, err
 		}
 	}
 
 	forward := func(ctx context.Context, w http.ResponseWriter) {
-		c.r = c.r.WithContext(ctx)
-		g.forward(c, w)
+		call.r = call.r.WithContext(ctx)
+		g.forward(call, w)
 	}
-	if p := g.cfg.Streams.Serve(w, r, forward); p != nil {
-		g.fail(c, w, p)
+	if p := g.cfg.Streams.Serve(w, streamRequest, forward); p != nil {
+		g.fail(call, w, p)
 	}
 }
 
-// streamBuffers are small, because a stream keeps its buffer while it is open.
+// streamBufferSize is small, because a stream keeps its buffer while it is open.
+const streamBufferSize = 4 << 10
+
+// streamBuffers provides the buffers through which streams are copied. They are not reused.
 type streamBuffers struct{}
 
-func (streamBuffers) Get() []byte { return make([]byte, 4<<10) }
+func (streamBuffers) Get() []byte { return make([]byte, streamBufferSize) }
 func (streamBuffers) Put([]byte)  {}

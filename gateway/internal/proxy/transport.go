@@ -24,21 +24,21 @@ var (
 	// a proxy.
 	errForeignResponse = errors.New("the response does not come from the backend")
 	// errRetryRejected means that a process has rejected a retried command with 503. Another process may have accepted
-	// it before.
+	// an earlier attempt, so the client must not see that 503, which would mean that nothing has changed.
 	errRetryRejected = errors.New("the backend has rejected the retried command")
 )
 
 // RoundTrip sends a request to the backend. If there is no response, it retries requests for which that is safe. A
 // proxy's error page about an unavailable backend counts as no response.
 func (u *upstream) RoundTrip(r *http.Request) (*http.Response, error) {
-	c := callOf(r.Context())
+	call := callOf(r.Context())
 	var lastSentErr error // the error of the last attempt that may have arrived
 	for attempt := 0; ; attempt++ {
 		resp, err := u.route.backend.transport.RoundTrip(r.WithContext(finalResponsesOnly{r.Context()}))
 		switch {
 		case err == nil && isProxyError(resp):
 			err = errForeignResponse
-		case err == nil && lastSentErr != nil && c.route.Command && resp.StatusCode == http.StatusServiceUnavailable:
+		case err == nil && lastSentErr != nil && call.route.Command && resp.StatusCode == http.StatusServiceUnavailable:
 			err = errRetryRejected
 		case err == nil:
 			return resp, nil
@@ -51,33 +51,34 @@ func (u *upstream) RoundTrip(r *http.Request) (*http.Response, error) {
 			lastSentErr = err
 		}
 
-		maybeAccepted := lastSentErr != nil && c.route.Command
-		if r.Context().Err() != nil || !c.canRetry(err) || !waitForRetry(r.Context(), attempt, maybeAccepted) {
+		maybeAccepted := lastSentErr != nil && call.route.Command
+		if r.Context().Err() != nil || !call.canRetry(err) || !waitForRetry(r.Context(), attempt, maybeAccepted) {
 			return nil, cmp.Or(lastSentErr, err)
 		}
 
-		r = c.cloneForRetry(r)
-		u.gateway.signRequest(c, r) // the signature of the last attempt may have expired
+		r = call.cloneForRetry(r)
+		u.gateway.signRequest(call, r) // the signature of the last attempt may have expired
 	}
 }
 
-// finalResponsesOnly is a context that hides informational responses (1xx) from ReverseProxy. It would forward them,
-// and then drop every header that the gateway has set.
+// finalResponsesOnly is a context that hides informational responses (1xx) from ReverseProxy. ReverseProxy would
+// forward them, and then drop every header that the gateway has set.
 type finalResponsesOnly struct{ context.Context }
 
 // Value hides the ClientTrace with which ReverseProxy listens for informational responses.
 func (f finalResponsesOnly) Value(key any) any {
 	v := f.Context.Value(key)
-	if _, listens := v.(*httptrace.ClientTrace); listens {
+	if _, isClientTrace := v.(*httptrace.ClientTrace); isClientTrace {
 		return nil
 	}
 
 	return v
 }
 
-// discard reads an unwanted response, so that the connection can be reused, but not more than 4 KiB of it.
+// discard reads an unwanted response, so that the connection can be reused. It gives up on a long body.
 func discard(resp *http.Response) {
-	_, _ = io.CopyN(io.Discard, resp.Body, 4<<10)
+	const maxBytes = 4 << 10
+	_, _ = io.CopyN(io.Discard, resp.Body, maxBytes)
 	_ = resp.Body.Close()
 }
 
@@ -88,6 +89,7 @@ func isProxyError(resp *http.Response) bool {
 		!isProblem(resp.Header)
 }
 
+// isProblem reports whether the header belongs to a problem document (RFC 9457).
 func isProblem(h http.Header) bool {
 	t, _, err := mime.ParseMediaType(h.Get("Content-Type"))
 	return err == nil && t == httpproblem.ContentType

@@ -12,26 +12,26 @@ import (
 const signatureLifetime = time.Minute
 
 // signRequest adds the signed caller and source address to a request for a backend on another host.
-func (g *Gateway) signRequest(c *call, out *http.Request) {
-	keys := c.route.backend.Keys
+func (g *Gateway) signRequest(call *call, out *http.Request) {
+	keys := call.route.backend.Keys
 	if keys == nil {
 		return
 	}
 
-	until := g.cfg.Now().Add(signatureLifetime)
+	expiry := g.cfg.Now().Add(signatureLifetime)
 	target := out.URL.RequestURI()
-	if c.source.IsValid() {
-		out.Header.Set(principal.SourceHeader, keys.SignSource(c.source, out.Method, target, until))
+	if call.source.IsValid() {
+		out.Header.Set(principal.SourceHeader, keys.SignSource(call.source, out.Method, target, expiry))
 	}
-	if c.caller.Kind == principal.Anonymous {
+	if call.caller.Kind == principal.Anonymous {
 		return
 	}
 
-	value, err := keys.SignRequest(c.caller.Principal, out.Method, target, until)
+	signedCaller, err := keys.SignRequest(call.caller.Principal, out.Method, target, expiry)
 	if err != nil { // an invalid ID or role; the backend sees an anonymous request
-		g.cfg.Logger.Error("the caller cannot be signed for a backend", "error", err, "traceId", c.trace.TraceID)
+		g.cfg.Logger.Error("the caller cannot be signed for a backend", "error", err, "traceId", call.trace.TraceID)
 		return
 	}
 
-	out.Header.Set(principal.RequestHeader, value)
+	out.Header.Set(principal.RequestHeader, signedCaller)
 }

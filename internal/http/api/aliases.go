@@ -10,7 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
-// The types that a Config refers to. The aliases let other packages configure the API with a single import.
+// The types that a Config refers to. The aliases let other packages configure the API with a single import. Each
+// type is documented where it is declared.
 type (
 	Access      = queryservice.Access
 	History     = queryservice.History

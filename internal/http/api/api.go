@@ -14,8 +14,9 @@ import (
 type API struct {
 	cfg Config
 	// service checks permissions and runs queries.
-	service    *queryservice.Service
-	server     *apicore.Server
+	service *queryservice.Service
+	server  *apicore.Server
+	// operations are the routes with their descriptions. The documents are built from them.
 	operations []documents.Operation
 	documents  documents.Documents
 }
@@ -46,14 +47,14 @@ func newWithoutDocuments(cfg Config) (*API, error) {
 		return nil, err
 	}
 
-	a := &API{cfg: cfg, service: cfg.newQueryService()}
-	a.server = apicore.NewServer(apicore.Config{
+	result := &API{cfg: cfg, service: cfg.newQueryService()}
+	result.server = apicore.NewServer(apicore.Config{
 		Aggregates:   cfg.Aggregates,
 		Authenticate: cfg.Authenticate,
 		ForeignLogin: cfg.ForeignLogin,
 		Tracer:       cfg.Tracer,
 		Logger:       cfg.Logger,
-	}, a.service)
+	}, result.service)
 	commands := commandapi.New(commandapi.Config{
 		Aggregates:   cfg.Aggregates,
 		Commands:     cfg.Commands,
@@ -66,17 +67,17 @@ func newWithoutDocuments(cfg Config) (*API, error) {
 		MaxBody:      cfg.MaxBody,
 		MaxBatchBody: cfg.MaxBatchBody,
 		Logger:       cfg.Logger,
-	}, a.service)
+	}, result.service)
 	queries := queryapi.New(queryapi.Config{
 		Authenticate: cfg.Authenticate,
 		Live:         cfg.Live,
 		Reactions:    cfg.Reactions,
-		Server:       a.server,
-	}, a.service)
+		Server:       result.server,
+	}, result.service)
 
-	a.addRoutes(commands, queries)
-	a.server.HandleLive(queries.ServeLive)
-	return a, nil
+	result.addRoutes(commands, queries)
+	result.server.HandleLive(queries.ServeLive)
+	return result, nil
 }
 
 // buildDocuments builds the documents from the routes.

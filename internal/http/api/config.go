@@ -19,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
+// The defaults of Config.MaxBody and Config.MaxBatchBody.
 const (
 	defaultMaxBody      = 1 << 20
 	defaultMaxBatchBody = 16 << 20
@@ -27,9 +28,10 @@ const (
 // Progress reports the positions that a read model has reached.
 type Progress = readstore.Progress
 
-// Config configures an API. A part that is nil has no endpoints. At least one part must be set.
+// Config configures an API. The endpoints of a field that is nil, such as Commands or History, are not served. At
+// least one of Commands, History, Lists and CustomQueries must be set.
 type Config struct {
-	// Aggregates are the registered types. Required.
+	// Aggregates are the registered aggregate types. Required.
 	Aggregates []*aggregates.Type
 	// Topics are described by the AsyncAPI document. If Topics is empty, that document is not served.
 	Topics []Topics
@@ -45,8 +47,8 @@ type Config struct {
 	ForeignLogin bool
 	// Access decides the permissions of callers. If nil, every caller may do and see everything.
 	Access Access
-	// Partitions returns the number of partitions of an aggregate type's topics. Positions in other partitions are
-	// rejected. If nil, all partitions are accepted.
+	// Partitions returns the number of partitions of an aggregate type's topics. A position in a partition that does
+	// not exist is rejected. If nil, all partitions are accepted.
 	Partitions func(aggregate string) int32
 	// History reads the events, past states and outcomes of streams.
 	History History
@@ -68,10 +70,11 @@ type Config struct {
 	Models []readstore.Model
 	// DeadLetters reports whether a stream is dead-lettered. It is required if Lists or History is set.
 	DeadLetters DeadLetters
-	// Progress contains every read model that is read or can be waited for, by the projection's name.
+	// Progress reports how far each read model has advanced, by the projection's name. It needs an entry for every
+	// read model that a query reads or that a caller can wait for.
 	Progress map[string]Progress
 	// WaitFor maps each value of the header Cqrs-Wait-For to read models. The default values are sql, history and, if a
-	// list can be searched, search. A read model without Progress is reported as behind.
+	// list can be searched, search. A read model without an entry in Progress is reported as behind.
 	WaitFor map[string][]string
 	// Signer signs commands on behalf of the request's principal (principal.FromContext). If nil, no command is signed.
 	// The commands of anonymous callers are never signed.
@@ -92,8 +95,8 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// ReadPostgres configures the parts that are read from PostgreSQL for all aggregates: the history, the dead letters and
-// the progress of all read models. Live queries get a quarter of the connections.
+// ReadPostgres sets the fields that are backed by PostgreSQL and shared by all aggregates: the history, the dead
+// letters and the progress of all read models. Live queries get a quarter of the connections.
 func (c *Config) ReadPostgres(pool pgschema.DB, waiter *readstore.Waiter) {
 	history := readstore.NewHistory(pool, c.Aggregates...)
 	c.History = history
@@ -131,6 +134,7 @@ func (c *Config) setDefaults() {
 	}
 }
 
+// defaultWaitFor returns the default of Config.WaitFor.
 func (c *Config) defaultWaitFor() map[string][]string {
 	var sqlModels []string
 	for _, model := range slices.Concat(c.MoreModels, c.Models) {

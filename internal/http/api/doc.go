@@ -7,9 +7,9 @@
 //   - apicore: the router, authentication, request parsing and problems.
 //   - commandapi: commands and their outcomes.
 //   - queryapi: queries and live queries.
-//   - pipelineapi: the status and repair of the pipeline.
+//   - pipelineapi: the status and repair of the pipeline (the command processors and the consumers of events).
 //   - documents: OpenAPI, AsyncAPI and /docs.
 //
-// Package queryservice checks all permissions. JSON responses have dedicated types, so wire messages and rows are never
-// exposed.
+// Package queryservice checks all permissions. JSON responses have dedicated types, so the formats of Kafka records
+// and of database rows are never exposed.
 package api

@@ -48,13 +48,15 @@ func (a *API) addRoutes(commands *commandapi.Handler, queries *queryapi.Handler)
 	a.addDocumentRoutes()
 }
 
-// add adds a route. describe is nil for a route that the OpenAPI document omits.
+// add registers a route with the server and with the documents. The describe function is nil for a route that the
+// OpenAPI document omits.
 func (a *API) add(describe func(*documents.Builder, *apicore.Route), route apicore.Route) {
 	a.server.Add(route)
 	a.operations = append(a.operations, documents.Operation{Route: route, Describe: describe})
 }
 
-// noAnonymous is Route.Anonymous for operations that no policy restricts.
+// noAnonymous is a Route.Anonymous function that always requires a login. It is for operations that check no policy,
+// and would otherwise be open to everyone.
 func noAnonymous() bool { return false }
 
 func (a *API) addPipelineRoutes() {
@@ -90,7 +92,7 @@ func (a *API) addConfiguredQueries(queries *queryapi.Handler) {
 			Method: http.MethodGet,
 			Path:   endpoint.Path,
 			Query:  endpoint.QueryParams(),
-			Handle: func(c *apicore.Call) error { return queries.ServeEndpoint(c, endpoint) },
+			Handle: func(call *apicore.Call) error { return queries.ServeEndpoint(call, endpoint) },
 		})
 	}
 
@@ -101,13 +103,13 @@ func (a *API) addConfiguredQueries(queries *queryapi.Handler) {
 			Path:   path,
 			Query:  queryapi.ListParams(list),
 			Live:   true,
-			Handle: func(c *apicore.Call) error { return queries.ListRows(c, list) },
+			Handle: func(call *apicore.Call) error { return queries.ListRows(call, list) },
 		})
 		a.add(documents.DescribeListItem(list), apicore.Route{
 			Method: http.MethodGet,
 			Path:   path + "/{id}",
 			Live:   true,
-			Handle: func(c *apicore.Call) error { return queries.GetRow(c, list) },
+			Handle: func(call *apicore.Call) error { return queries.GetRow(call, list) },
 		})
 	}
 
@@ -117,7 +119,7 @@ func (a *API) addConfiguredQueries(queries *queryapi.Handler) {
 			Path:   custom.Path,
 			Query:  queryapi.CustomQueryParams(custom),
 			Live:   true,
-			Handle: func(c *apicore.Call) error { return queries.RunCustomQuery(c, custom) },
+			Handle: func(call *apicore.Call) error { return queries.RunCustomQuery(call, custom) },
 		})
 	}
 
@@ -126,11 +128,12 @@ func (a *API) addConfiguredQueries(queries *queryapi.Handler) {
 		a.add(documents.DescribeComposite(composite), apicore.Route{
 			Method: http.MethodGet,
 			Path:   composite.Path,
-			Handle: func(c *apicore.Call) error { return queries.ServeComposite(c, composite) },
+			Handle: func(call *apicore.Call) error { return queries.ServeComposite(call, composite) },
 		})
 	}
 }
 
+// addHistoryRoutes adds the operations that read the history: the events, past states and outcomes of streams.
 func (a *API) addHistoryRoutes(commands *commandapi.Handler, queries *queryapi.Handler) {
 	a.add(documents.DescribeRelated, apicore.Route{
 		Method: http.MethodGet,

@@ -25,10 +25,11 @@ type Config struct {
 	// Verifiers check the token in the Authorization header (RFC 6750). The first verifier that accepts the token
 	// identifies the caller.
 	Verifiers []Verifier
-	// Operator is an optional token that is valid until the process ends. It identifies the caller as the service that
-	// Service names.
+	// Operator is an optional token that is valid until the process ends. A caller with this token is a service
+	// principal.
 	Operator secret.Text
-	Service  string
+	// Service is the ID of that principal. It is required if Operator is set.
+	Service string
 	// Login is the application's custom authentication, for requests without one of these tokens. Optional.
 	Login func(*http.Request) (principal.Principal, error)
 }
@@ -36,8 +37,8 @@ type Config struct {
 // MinOperator is the minimum length of the operator's token, in bytes.
 const MinOperator = 16
 
-// Chain is an Authenticator that tries each method of a Config. It ignores tokens in URLs. It is safe for concurrent
-// use.
+// Chain is an Authenticator that tries the operator's token, then Config.Verifiers, and then Config.Login. It ignores
+// tokens in URLs. It is safe for concurrent use.
 type Chain struct {
 	cfg Config
 	// operator is the SHA-256 of the operator's token, so that comparing takes constant time.
@@ -64,8 +65,8 @@ func New(cfg Config) (*Chain, error) {
 
 // Authenticate implements Authenticator.
 func (c *Chain) Authenticate(ctx context.Context, r *http.Request) (Caller, error) {
-	if who, ok := Authenticated(r.Context()); ok {
-		return Caller{Principal: who}, nil
+	if known, ok := Authenticated(r.Context()); ok { // for example, by a gateway
+		return Caller{Principal: known}, nil
 	}
 
 	caller, err := c.bearer(ctx, r)
@@ -112,13 +113,13 @@ func (c *Chain) bearer(ctx context.Context, r *http.Request) (Caller, error) {
 		return Caller{}, Reject("the request has %d Authorization headers", len(values))
 	}
 
-	value := bearerToken(r)
-	if value == "" {
+	token := bearerToken(r)
+	if token == "" {
 		return Caller{}, Reject("the Authorization header has no bearer token")
 	}
 
-	given := sha256.Sum256([]byte(value))
-	if subtle.ConstantTimeCompare(given[:], c.operator[:]) == 1 {
+	tokenHash := sha256.Sum256([]byte(token))
+	if subtle.ConstantTimeCompare(tokenHash[:], c.operator[:]) == 1 {
 		return Caller{Principal: principal.Principal{Kind: principal.Service, ID: c.cfg.Service}}, nil
 	}
 	if len(c.cfg.Verifiers) == 0 {
@@ -127,7 +128,7 @@ func (c *Chain) bearer(ctx context.Context, r *http.Request) (Caller, error) {
 
 	var rejections []error
 	for _, verifier := range c.cfg.Verifiers {
-		caller, err := verifier.Verify(ctx, secret.Of(value))
+		caller, err := verifier.Verify(ctx, secret.Of(token))
 		if !errors.Is(err, ErrUnauthenticated) {
 			return caller, err
 		}

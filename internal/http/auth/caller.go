@@ -11,9 +11,10 @@ import (
 
 // Authenticator identifies the callers of requests.
 type Authenticator interface {
-	// Authenticate returns the caller that a request's credentials identify. Its error wraps ErrUnauthenticated if they
-	// are missing or invalid, and event.ErrUnavailable if they cannot be checked at the moment. In both cases, the
-	// request is rejected. Authenticate is called concurrently. It neither reads the body nor changes the request.
+	// Authenticate returns the caller that a request's credentials identify. Its error wraps ErrUnauthenticated if the
+	// credentials are missing or invalid, and event.ErrUnavailable if they cannot be checked at the moment. In both
+	// cases, the request is rejected. Authenticate is called concurrently. It neither reads the body nor changes the
+	// request.
 	Authenticate(ctx context.Context, r *http.Request) (Caller, error)
 }
 
@@ -27,10 +28,12 @@ var ErrNoCredentials = fmt.Errorf("%w: the request has no credentials", ErrUnaut
 // Caller is the sender of a request. The zero value is an anonymous caller, as in requests to open routes.
 type Caller struct {
 	principal.Principal
-	// Factors lists how the caller logged in ("password", "totp"), for the audit log. It is nil if that is unknown.
+	// Factors lists how the caller logged in ("password", "totp"), for the audit log. It is nil if the method is
+	// unknown.
 	Factors []string
 }
 
+// authenticatedKey is the context key of the principal that WithAuthenticated stores.
 type authenticatedKey struct{}
 
 // WithAuthenticated returns a context with a principal that cqrsflow has already authenticated for this request, for

@@ -17,23 +17,25 @@ const preflightMaxAge = 600
 // Origins lists the sites whose pages may read responses and send requests that change data. It is safe for concurrent
 // use.
 type Origins struct {
-	CORS  *cors.Cors // nil if there are no such sites
+	// CORS sets the headers that let those pages read responses. It is nil if no site is listed.
+	CORS *cors.Cors
+	// Sites rejects mutating requests from the pages of all other sites.
 	Sites *http.CrossOriginProtection
 }
 
 // NewOrigins returns the Origins for sites such as https://shop.example. If the list is empty, only pages of the same
 // origin can use the API. Errors wrap event.ErrConfig.
 func NewOrigins(origins []string) (*Origins, error) {
-	o := &Origins{Sites: http.NewCrossOriginProtection()}
+	result := &Origins{Sites: http.NewCrossOriginProtection()}
 	for _, origin := range origins {
-		if err := o.Sites.AddTrustedOrigin(origin); err != nil {
+		if err := result.Sites.AddTrustedOrigin(origin); err != nil {
 			return nil, fmt.Errorf("%w: the origin %q must look like https://shop.example: %w",
 				event.ErrConfig, origin, err)
 		}
 	}
 
 	if len(origins) > 0 {
-		o.CORS = cors.New(cors.Options{
+		result.CORS = cors.New(cors.Options{
 			AllowedOrigins: origins,
 			AllowedMethods: []string{
 				http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch,
@@ -53,7 +55,7 @@ func NewOrigins(origins []string) (*Origins, error) {
 		})
 	}
 
-	return o, nil
+	return result, nil
 }
 
 // Protect returns a handler for an API that is not behind a gateway. Pages of the listed sites may use the API. Pages
@@ -76,7 +78,7 @@ func (o *Origins) Protect(next http.Handler) http.Handler {
 }
 
 // WithoutOrigin removes the origin headers after they have been checked. Otherwise backends would compare the origin
-// with their own host.
+// with their own host, and reject the request.
 func WithoutOrigin(h http.Header) {
 	h.Del("Origin")
 	h.Del("Sec-Fetch-Site")

@@ -39,7 +39,10 @@ const errorsMember = "errors"
 const maxParts = 32
 
 var (
-	partName    = regexp.MustCompile(`^[a-z][A-Za-z0-9_]*$`)
+	// partName matches a valid Part.Name.
+	partName = regexp.MustCompile(`^[a-z][A-Za-z0-9_]*$`)
+	// placeholder matches a variable of the path, such as {id}, or a field in the response of another part, such as
+	// {order.customer}. Group 1 is the first name, and group 2 is the rest, with its dots.
 	placeholder = regexp.MustCompile(`\{([A-Za-z0-9_]+)((?:\.[A-Za-z0-9_]+)*)\}`)
 )
 
@@ -61,6 +64,7 @@ func (r Route) Check() error {
 	return nil
 }
 
+// checkPart validates a part. A part may refer only to earlier parts, so that parts cannot wait for each other.
 func (r Route) checkPart(part Part, earlier []Part) error {
 	indexOfEarlier := func(name string) int {
 		return slices.IndexFunc(earlier, func(p Part) bool { return p.Name == name })

@@ -20,7 +20,7 @@ import (
 // maxPartBytes is the maximum size of a part's response.
 const maxPartBytes = 4 << 20
 
-// result is the outcome of a part. Its fields may be read after done is closed.
+// result is the response or the problem of a part. Its fields may be read after done is closed.
 type result struct {
 	done    chan struct{}
 	body    []byte
@@ -31,9 +31,9 @@ type result struct {
 // partKey is the context key that marks the requests of parts.
 type partKey struct{}
 
-// Serve responds to a request whose path matches the route. The route must have passed Check. Serve sends each part to
-// next as soon as the parts that it refers to have finished. If a required part fails, Serve writes nothing and returns
-// that part's problem.
+// Serve responds to a request whose path matches the route. The route must have passed Check. Serve sends the request
+// of each part to the next handler. A part that refers to other parts waits until they have finished. If a required
+// part fails, Serve writes nothing and returns that part's problem.
 func (r Route) Serve(w http.ResponseWriter, req *http.Request, next http.Handler) *httpproblem.Problem {
 	if req.Context().Value(partKey{}) != nil {
 		return httpproblem.Internal().Because(
@@ -97,7 +97,7 @@ func (r Route) write(w http.ResponseWriter, results map[string]*result) {
 	_, _ = w.Write(append(out.Bytes(), "}\n"...)) // fails only if the client has disconnected
 }
 
-// fetch sets the result of a part. It returns at the part's timeout, even if next does not.
+// fetch sets the result of a part. It returns at the part's timeout, even if the next handler is still running.
 func (r Route) fetch(
 	ctx context.Context,
 	part Part,
@@ -120,36 +120,36 @@ func (r Route) fetch(
 		return
 	}
 
-	sub := req.Clone(ctx)
-	sub.Method = http.MethodGet
-	sub.URL = target
-	sub.RequestURI = target.RequestURI()
-	sub.Body = http.NoBody
-	sub.ContentLength = 0
+	partRequest := req.Clone(ctx)
+	partRequest.Method = http.MethodGet
+	partRequest.URL = target
+	partRequest.RequestURI = target.RequestURI()
+	partRequest.Body = http.NoBody
+	partRequest.ContentLength = 0
 	for _, name := range []string{
 		"Accept-Encoding", "If-None-Match", "If-Match", "If-Modified-Since",
 		"If-Unmodified-Since", "If-Range", "Range",
 	} {
-		sub.Header.Del(name) // these headers apply to the composed response
+		partRequest.Header.Del(name) // these headers apply to the composed response
 	}
 
-	sub.Header.Set("Accept", "application/json")
-	w := &recorder{header: http.Header{}}
+	partRequest.Header.Set("Accept", "application/json")
+	response := &recorder{header: http.Header{}}
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
 		defer func() {
 			if recover() != nil { // a reverse proxy aborts a response by panicking
-				w.incomplete = true
+				response.incomplete = true
 			}
 		}()
-		next.ServeHTTP(w, sub)
+		next.ServeHTTP(response, partRequest)
 	}()
 	select {
 	case <-served:
-		res.body = w.body.Bytes()
-		res.header = w.header
-		res.problem = w.problem(part)
+		res.body = response.body.Bytes()
+		res.header = response.header
+		res.problem = response.problem(part)
 	case <-ctx.Done():
 		res.problem = timeoutProblem(part)
 	}
@@ -168,7 +168,7 @@ func timeoutProblem(p Part) *httpproblem.Problem {
 // change which route is requested or add parameters.
 func (r Route) target(
 	ctx context.Context,
-	p Part,
+	part Part,
 	requestURL *url.URL,
 	results map[string]*result,
 ) (*url.URL, *httpproblem.Problem) {
@@ -176,11 +176,13 @@ func (r Route) target(
 
 	// fill replaces the placeholders in text. A value is unusable if it is empty or consists only of unusableChars.
 	fill := func(text, unusableChars string, escape func(string) string) string {
-		return placeholder.ReplaceAllStringFunc(text, func(ref string) string {
-			value, failure := r.value(ctx, p, ref, requestURL, results)
+		return placeholder.ReplaceAllStringFunc(text, func(reference string) string {
+			value, failure := r.value(ctx, part, reference, requestURL, results)
 			if failure == nil && strings.Trim(value, unusableChars) == "" {
-				failure = httpproblem.NotFound("The part " + p.Name + " needs " + ref + ", which has no usable value.")
+				failure = httpproblem.NotFound(
+					"The part " + part.Name + " needs " + reference + ", which has no usable value.")
 			}
+
 			if problem == nil {
 				problem = failure
 			}
@@ -189,7 +191,7 @@ func (r Route) target(
 		})
 	}
 
-	path, query, _ := strings.Cut(p.Get, "?")
+	path, query, _ := strings.Cut(part.Get, "?")
 	path = fill(path, ".", url.PathEscape) // ".." would lead to another path
 	query = fill(query, "", url.QueryEscape)
 	if problem != nil {
@@ -209,15 +211,15 @@ func (r Route) target(
 // another part.
 func (r Route) value(
 	ctx context.Context,
-	p Part,
-	ref string,
+	part Part,
+	reference string,
 	requestURL *url.URL,
 	results map[string]*result,
 ) (string, *httpproblem.Problem) {
-	name, field, refersToPart := strings.Cut(strings.Trim(ref, "{}"), ".")
+	name, field, refersToPart := strings.Cut(strings.Trim(reference, "{}"), ".")
 	if !refersToPart {
 		// The request matched the route, so its path has this segment, and the segment is escaped correctly.
-		index := slices.Index(strings.Split(r.Path, "/"), ref)
+		index := slices.Index(strings.Split(r.Path, "/"), reference)
 		segments := strings.Split(requestURL.EscapedPath(), "/")
 		value, _ := url.PathUnescape(segments[index])
 		return value, nil
@@ -227,7 +229,7 @@ func (r Route) value(
 	select {
 	case <-source.done:
 	case <-ctx.Done():
-		return "", timeoutProblem(p)
+		return "", timeoutProblem(part)
 	}
 
 	if source.problem != nil {

@@ -12,6 +12,7 @@ import (
 const pagePolicy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'; base-uri 'none'; " +
 	"form-action 'none'"
 
+// page shows a problem to a person in a browser.
 var page = template.Must(template.New("problem").Parse(`<!doctype html>
 <html lang="en">
 <head>

@@ -15,6 +15,7 @@ const ContentType = "application/problem+json"
 
 // Problem is an error as callers see it. Create it with New.
 type Problem struct {
+	// Type, Title, Status, Detail and Instance are the standard members of RFC 9457.
 	Type     string `json:"type"`
 	Title    string `json:"title"`
 	Status   int    `json:"status"`
@@ -28,6 +29,7 @@ type Problem struct {
 	// CommandID is the ID of the command that the problem is about.
 	CommandID string `json:"commandId,omitempty"`
 
+	// header contains additional headers of the response. cause appears only in logs.
 	header http.Header
 	cause  error
 }
@@ -85,7 +87,7 @@ func (p Problem) Write(w http.ResponseWriter, r *http.Request, traceID string) {
 	_, _ = w.Write(append(body, '\n')) // fails only if the client has disconnected
 }
 
-// writeHeader writes everything but the body.
+// writeHeader writes the headers and the status of the response.
 func (p *Problem) writeHeader(w http.ResponseWriter, contentType string) {
 	h := w.Header()
 	for name, values := range p.header {

@@ -14,8 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
-// Certificate is a TLS certificate whose files may be replaced while it is in use. Run watches them. It is safe for
-// concurrent use.
+// Certificate is a TLS certificate whose files may be replaced while it is in use. Run watches the files. A Certificate
+// is safe for concurrent use.
 type Certificate struct {
 	certFile, keyFile string
 	interval          time.Duration
@@ -24,11 +24,14 @@ type Certificate struct {
 	certPEM, keyPEM   []byte // the file contents that current was parsed from
 }
 
+// defaultCheckInterval is the default time between two checks of the files.
+const defaultCheckInterval = 10 * time.Second
+
 // OpenCertificate reads a certificate chain and its key, both as PEM. Run checks the files at the given interval, which
 // defaults to 10 s. Errors wrap event.ErrConfig.
 func OpenCertificate(certFile, keyFile string, interval time.Duration, log *slog.Logger) (*Certificate, error) {
 	if interval == 0 {
-		interval = 10 * time.Second
+		interval = defaultCheckInterval
 	}
 
 	c := &Certificate{certFile: certFile, keyFile: keyFile, interval: interval, log: log}
@@ -44,8 +47,8 @@ func (c *Certificate) Get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	return c.current.Load(), nil
 }
 
-// Run reads the files again whenever they have changed, until the context ends. If they cannot be used, for example
-// because only one of them has been replaced so far, the previous certificate stays in use.
+// Run reads the files again whenever they have changed, until the context ends. If the files cannot be used, for
+// example because only one file has been replaced so far, the previous certificate stays in use.
 func (c *Certificate) Run(ctx context.Context) error {
 	for backoff.Sleep(ctx, c.interval) == nil {
 		changed, err := c.read()

@@ -7,8 +7,10 @@ import (
 	"net/http"
 )
 
+// connKey is the context key of a request's net.Conn.
 type connKey struct{}
 
+// withConn stores the connection in the context, for LimitSendBuffer. It is the server's ConnContext.
 func withConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }

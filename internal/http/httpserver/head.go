@@ -12,7 +12,9 @@ import (
 // rejects a request above the read limit without an explanation. A client whose filter has too many values needs that
 // explanation.
 const (
-	maxHead  = 32 << 10
+	// maxHead is the largest URL, and the largest header, that the server accepts.
+	maxHead = 32 << 10
+	// readHead is how much the server reads of the URL and the header together.
 	readHead = 512 << 10 // half of what net/http reads by default; enough for 10,000 UUIDs
 )
 

@@ -29,7 +29,7 @@ func (p Proxies) SourceOf(r *http.Request) netip.Addr {
 	for _, hop := range slices.Backward(hops) {
 		next, err := parseHop(strings.TrimSpace(hop))
 		if err != nil {
-			return addr // without a readable report, the proxy itself is the source
+			return addr // the proxy reported no valid address, so the proxy itself counts as the source
 		}
 
 		addr = next
@@ -47,14 +47,16 @@ func (p Proxies) SourceOf(r *http.Request) netip.Addr {
 func Network(a netip.Addr) netip.Addr {
 	a = a.Unmap().WithZone("")
 	if a.Is6() {
-		if p, err := a.Prefix(64); err == nil {
-			return p.Addr()
+		const customerPrefixBits = 64
+		if prefix, err := a.Prefix(customerPrefixBits); err == nil {
+			return prefix.Addr()
 		}
 	}
 
 	return a
 }
 
+// trusts reports whether an address belongs to a trusted proxy.
 func (p Proxies) trusts(a netip.Addr) bool {
 	return slices.ContainsFunc(p, func(n netip.Prefix) bool { return n.Contains(a) })
 }

@@ -19,7 +19,7 @@ import (
 type Config struct {
 	// Handler serves the requests. Required.
 	Handler http.Handler
-	// Listener accepts the connections. Required. Run and Close close it.
+	// Listener accepts the connections. Required. Server.Run and Server.Close close the listener.
 	Listener net.Listener
 	// HeaderTimeout limits the time to read a request's header; default 5 s.
 	HeaderTimeout time.Duration
@@ -41,18 +41,20 @@ type Config struct {
 }
 
 // stalledWriteTimeout is the time after which an HTTP/2 connection that accepts no bytes is closed. Write deadlines do
-// not end the handlers of such a connection, because a deadline only queues a frame.
+// not end the handlers of such a connection, because an expired deadline only queues a frame that resets the stream,
+// and that frame cannot be sent either.
 const stalledWriteTimeout = 8 * time.Second
 
 // finalResponseTimeout is how long handlers may still respond after their contexts have been cancelled.
 const finalResponseTimeout = 2 * time.Second
 
+// validate checks the configuration and sets the defaults.
 func (c *Config) validate() error {
 	if c.Handler == nil || c.Listener == nil {
 		return fmt.Errorf("%w: HTTP server: Handler and Listener are required", event.ErrConfig)
 	}
 
-	for _, d := range []struct {
+	for _, setting := range []struct {
 		name     string
 		value    *time.Duration
 		fallback time.Duration
@@ -63,11 +65,12 @@ func (c *Config) validate() error {
 		{"IdleTimeout", &c.IdleTimeout, 120 * time.Second},
 		{"Grace", &c.Grace, 15 * time.Second},
 	} {
-		if *d.value < 0 {
-			return fmt.Errorf("%w: HTTP server: %s is %v; it must not be negative", event.ErrConfig, d.name, *d.value)
+		if *setting.value < 0 {
+			return fmt.Errorf("%w: HTTP server: %s is %v; it must not be negative",
+				event.ErrConfig, setting.name, *setting.value)
 		}
 
-		*d.value = cmp.Or(*d.value, d.fallback)
+		*setting.value = cmp.Or(*setting.value, setting.fallback)
 	}
 
 	if c.Logger == nil {
@@ -136,6 +139,7 @@ func (s *Server) Run(ctx context.Context) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		s.cfg.Logger.Warn("requests have run longer than the grace period, and are ended", "grace", s.cfg.Grace)
 		cancelRequests()
+		// Give the cancelled handlers a moment to respond, and then close their connections.
 		finalCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalResponseTimeout)
 		defer cancel()
 		if err = srv.Shutdown(finalCtx); err != nil {

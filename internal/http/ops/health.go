@@ -10,20 +10,21 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Register adds a part to /readyz and to the metric cqrsflow_ready. It replaces a part with the same name.
+// Register adds a part of the process, such as a projection, to /readyz and to the metric cqrsflow_ready. It replaces a
+// part with the same name.
 func (s *Server) Register(name string, check Check) { s.RegisterDependent(name, check, nil) }
 
-// RegisterDependent is like Register, for a part that depends on other servers. waiting reports whether the part is
-// only waiting for those servers or catching up. A process that has been ready once stays ready while waiting reports
-// true. The reason is that all processes wait at the same time, and a Kubernetes Service without a ready process could
-// not even serve queries.
+// RegisterDependent is like Register, for a part that depends on other servers. The waiting function reports whether
+// the part is only waiting for those servers or catching up. A process that has been ready once stays ready while that
+// function returns true. The reason is that all processes wait at the same time, and a Kubernetes Service without a
+// ready process could not even serve queries.
 func (s *Server) RegisterDependent(name string, check Check, waiting func() bool) {
 	s.RegisterConsumer(name, check, waiting, nil)
 }
 
-// RegisterConsumer is like RegisterDependent, for a consumer of events. While optional reports true, the process is
-// ready without the part, even if the process has never been ready. A failing consumer fails in every process, and
-// would otherwise keep all processes from serving after a restart.
+// RegisterConsumer is like RegisterDependent, for a consumer of events. While the optional function returns true, the
+// process is ready without the part, even if the process has never been ready. The reason is that a failing consumer
+// fails in every process. If it were required, no process would become ready after a restart.
 func (s *Server) RegisterConsumer(name string, check Check, waiting, optional func() bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -37,7 +38,8 @@ type probe struct {
 	optional func() bool
 }
 
-// tolerated reports whether the process may be ready although the part is not.
+// tolerated reports whether the process may be ready although the part is not. wasReady is true if the process
+// has been ready before.
 func (p probe) tolerated(wasReady bool) bool {
 	if p.optional != nil && p.optional() {
 		return true
@@ -53,7 +55,7 @@ func (s *Server) Started() { s.started.Store(true) }
 // means that startup is not waiting for anything specific.
 func (s *Server) Starting(reason string) { s.startReason.Store(&reason) }
 
-// startPart is the name of the part that stands for the start of the process.
+// startPart is the name under which /readyz reports a startup that has not finished.
 const startPart = "start"
 
 // Part is the readiness of a part of the process.
@@ -117,6 +119,7 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 
 // publicReason returns as much of a part's reason as a request without the token may see.
 func publicReason(part Part, r *http.Request) string {
+	// The request may come from a website, through a user's browser. See guardAgainstRebinding.
 	if hasDomainName(r) {
 		return ""
 	}
@@ -133,39 +136,41 @@ func publicReason(part Part, r *http.Request) string {
 // livez only shows that the process responds. A process must not be restarted because a server that it depends on is
 // down.
 func (s *Server) livez(w http.ResponseWriter, _ *http.Request) {
-	writeProbeResponse(w, true, map[string]bool{"alive": true})
+	writeProbeResponse(w, true /* healthy */, map[string]bool{"alive": true})
 }
 
+// startupz reports whether Started has been called.
 func (s *Server) startupz(w http.ResponseWriter, _ *http.Request) {
 	started := s.started.Load()
 	writeProbeResponse(w, started, map[string]bool{"started": started})
 }
 
-func writeProbeResponse(w http.ResponseWriter, ok bool, body any) {
+// writeProbeResponse writes the body as JSON. The status is 200 for a healthy process, and otherwise 503.
+func writeProbeResponse(w http.ResponseWriter, healthy bool, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
-	if !ok {
+	if !healthy {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
 
 	_ = json.NewEncoder(w).Encode(body)
 }
 
-// readyCollector collects cqrsflow_ready.
-type readyCollector struct{ s *Server }
+// readyCollector is the prometheus.Collector of the metric cqrsflow_ready.
+type readyCollector struct{ server *Server }
 
 var readyDesc = prometheus.NewDesc("cqrsflow_ready", "1 if the part of the process is ready, as reported by /readyz.",
 	[]string{"part"}, nil)
 
 func (r readyCollector) Describe(c chan<- *prometheus.Desc) { c <- readyDesc }
 
-func (r readyCollector) Collect(c chan<- prometheus.Metric) {
-	for _, p := range r.s.Readiness().Parts {
-		v := 0.0
-		if p.Ready {
-			v = 1
+func (r readyCollector) Collect(metrics chan<- prometheus.Metric) {
+	for _, part := range r.server.Readiness().Parts {
+		value := 0.0
+		if part.Ready {
+			value = 1
 		}
 
-		c <- prometheus.MustNewConstMetric(readyDesc, prometheus.GaugeValue, v, p.Name)
+		metrics <- prometheus.MustNewConstMetric(readyDesc, prometheus.GaugeValue, value, part.Name)
 	}
 }

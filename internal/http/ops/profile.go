@@ -41,7 +41,8 @@ func profile(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// record responds with a recording whose duration is the request's parameter "seconds", or else defaultSeconds.
+// record responds with a CPU profile or an execution trace, which it records by calling start and stop. The "seconds"
+// parameter of the request sets the duration. Without that parameter, defaultSeconds applies.
 func record(w http.ResponseWriter, r *http.Request, defaultSeconds string, start func(io.Writer) error, stop func()) {
 	seconds, err := strconv.ParseUint(cmp.Or(r.FormValue("seconds"), defaultSeconds), 10, 16)
 	if err != nil {
@@ -49,7 +50,7 @@ func record(w http.ResponseWriter, r *http.Request, defaultSeconds string, start
 		return
 	}
 
-	// A writer that does not support deadlines has no deadline to remove.
+	// The recording may outlast the server's write timeout, so remove the deadline. An error means that there is none.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Time{})
 	if err := start(w); err != nil {
 		Problem(w, http.StatusConflict, "unavailable", err.Error())

@@ -29,11 +29,11 @@ type Config struct {
 	// Registry contains the metrics that /metrics serves. The default is a new registry with the collectors for the Go
 	// runtime and the process.
 	Registry *prometheus.Registry
-	// Token is the token that the endpoints of Handle require, as "Authorization: Bearer TOKEN". If it is empty, they
-	// always respond with 403.
+	// Token is the token that the endpoints of Handle require, as "Authorization: Bearer TOKEN". If it is empty, these
+	// endpoints always respond with 403.
 	Token string
-	// Nonce is the response of /nonce. Other processes use it to verify that this process is alive (see
-	// internal/kafka/deadmembers).
+	// Nonce is a value that is unique to this process, and is served at /nonce. Other processes use it to verify that
+	// this process is alive (see internal/kafka/deadmembers).
 	Nonce string
 }
 
@@ -47,6 +47,7 @@ type Server struct {
 	cfg      Config
 	registry *prometheus.Registry
 	mux      *http.ServeMux
+	// started is set by Started. wasReady is set once a readiness check has succeeded.
 	started  atomic.Bool
 	wasReady atomic.Bool
 	// startReason describes what startup is waiting for.
@@ -54,7 +55,7 @@ type Server struct {
 
 	mu struct {
 		sync.RWMutex
-		checks map[string]probe
+		checks map[string]probe // by the name of the part
 	}
 }
 
@@ -85,9 +86,9 @@ func New(cfg Config) *Server {
 // Registry returns the registry for the metrics of all parts.
 func (s *Server) Registry() *prometheus.Registry { return s.registry }
 
-// guardAgainstRebinding passes a request on only if its Host is not a domain name or if it has the token. Otherwise a
-// website could point its domain name at this host, and read profiles through the browser of a user who can reach this
-// port (DNS rebinding).
+// guardAgainstRebinding passes a request on only if the request contains the token, or if its Host is not a domain
+// name. Otherwise a website could point its domain name at this host, and read profiles through the browser of a user
+// who can reach this port (DNS rebinding).
 func (s *Server) guardAgainstRebinding(h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if hasDomainName(r) && !s.hasToken(r) {
@@ -109,7 +110,7 @@ func hasDomainName(r *http.Request) bool {
 	return strings.Contains(host, ".") && net.ParseIP(host) == nil
 }
 
-// hasToken reports whether a request has the token.
+// hasToken reports whether a request contains Config.Token as its bearer token.
 func (s *Server) hasToken(r *http.Request) bool {
 	if s.cfg.Token == "" {
 		return false
@@ -143,8 +144,9 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	server, err := httpserver.New(httpserver.Config{
 		Handler:  s,
 		Listener: l,
-		Grace:    5 * time.Second,
-		Logger:   s.cfg.Logger,
+		// After the grace period, httpserver allows another 2 s for final responses.
+		Grace:  5 * time.Second,
+		Logger: s.cfg.Logger,
 	})
 	if err != nil {
 		return err

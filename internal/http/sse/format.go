@@ -17,7 +17,7 @@ const ContentType = "text/event-stream"
 const Problem = "problem"
 
 // Requested reports whether a request is for a stream. Such a request is a GET whose Accept header prefers ContentType
-// to JSON, by weight or else by order.
+// to JSON, because ContentType has a higher weight (q), or has the same weight and comes first.
 func Requested(r *http.Request) bool {
 	if r.Method != http.MethodGet {
 		return false
@@ -57,7 +57,8 @@ func Begin(w http.ResponseWriter) {
 
 // Send writes an event of the given type, or a plain message if typ is empty. data must be one line.
 func Send(w io.Writer, typ string, data []byte) error {
-	text := make([]byte, 0, len(data)+32)
+	const framingBytes = 32 // room for the field names, the type and the line breaks
+	text := make([]byte, 0, len(data)+framingBytes)
 	if typ != "" {
 		text = append(text, "event: "+typ+"\n"...)
 	}

@@ -29,16 +29,19 @@ const (
 // stream is the ResponseWriter of a handler within Streams.Serve.
 type stream struct {
 	http.ResponseWriter
+	// tenant and caller are the keys under which the stream counts against the limits.
 	tenant  string
+	caller  string
 	streams *Streams
 	request Request
-	caller  string
-	server  *http.Server
-	ctx     context.Context
-	cancel  context.CancelFunc
+	// server is the server that received the request. It is nil if the request did not come through an http.Server.
+	server *http.Server
+	// ctx is the handler's context. cancel ends it, and thereby the stream.
+	ctx    context.Context
+	cancel context.CancelFunc
 
 	wroteHeader bool
-	// silence is nil unless the response is a stream.
+	// silence ends the stream after maxSilence without a write. It is nil unless the response is a stream.
 	silence *time.Timer
 	// midMessage is set if the last write did not end a message.
 	midMessage bool
@@ -46,6 +49,8 @@ type stream struct {
 	rejection *httpproblem.Problem
 }
 
+// WriteHeader begins the stream if the response is a 200 with the content type of a stream. Any other response is
+// passed on unchanged.
 func (s *stream) WriteHeader(status int) {
 	beginsStream := !s.wroteHeader && status == http.StatusOK &&
 		strings.HasPrefix(s.Header().Get("Content-Type"), ContentType)
@@ -62,11 +67,11 @@ func (s *stream) WriteHeader(status int) {
 
 	httpserver.LimitSendBuffer(s.request.Request, sendBuffer)
 	if s.request.ProtoMajor == 1 {
-		s.Header().Set("Connection", "close") // other responses should not get that buffer
+		s.Header().Set("Connection", "close") // later responses must not inherit the small send buffer
 	}
 
 	s.ResponseWriter.WriteHeader(status)
-	if s.send(nil) != nil {
+	if s.send(nil) != nil { // flushes the header
 		s.cancel()
 	}
 }
@@ -92,7 +97,7 @@ func (s *stream) Write(b []byte) (int, error) {
 
 // checkAndSend authenticates the caller again, and then sends b in chunks.
 func (s *stream) checkAndSend(b []byte) error {
-	// Only a write in the middle of a line is covered by the previous check.
+	// The check is skipped only if the write merely continues a line, because such a write cannot begin a new message.
 	if !s.midMessage || bytes.ContainsAny(b, "\r\n") {
 		if err := s.reauthenticate(); err != nil {
 			return err
@@ -165,13 +170,14 @@ func (s *stream) reauthenticate() error {
 	return s.rejection
 }
 
+// samePrincipal reports whether two principals are equal. The order of their roles does not matter.
 func samePrincipal(a, b principal.Principal) bool {
 	return a.Kind == b.Kind && a.ID == b.ID && a.Session == b.Session && a.Tenant == b.Tenant &&
 		slices.Equal(slices.Sorted(slices.Values(a.Roles)), slices.Sorted(slices.Values(b.Roles)))
 }
 
-// finish runs after the handler's last write. If the caller was rejected, finish sends the reason, unless that would
-// complete a partial message.
+// finish runs after the handler's last write. If the caller was rejected, finish sends the reason. It sends nothing in
+// the middle of a message, because the client would then take the incomplete message for a complete one.
 func (s *stream) finish() {
 	if s.silence == nil {
 		return

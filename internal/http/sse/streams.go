@@ -21,6 +21,9 @@ const (
 	// maxConcurrentChecks limits how many callers are authenticated again at the same time. A check may use a
 	// PostgreSQL connection, and new requests also need connections.
 	maxConcurrentChecks = 4
+	// The defaults of Config.Max and Config.PerCaller.
+	defaultMax       = 5000
+	defaultPerCaller = 32
 )
 
 // Config configures Streams. The zero value is valid.
@@ -34,11 +37,13 @@ type Config struct {
 
 // Streams manages the open streams of a process. It is safe for concurrent use.
 type Streams struct {
-	cfg    Config
+	cfg Config
+	// checks is a semaphore that enforces maxConcurrentChecks.
 	checks chan struct{}
 
-	mu       sync.Mutex
-	open     map[*stream]struct{}
+	mu   sync.Mutex
+	open map[*stream]struct{}
+	// byCaller and byTenant count the open streams.
 	byCaller map[string]int
 	byTenant map[string]int
 	// closed records, for each server that a stream has come through, whether the server has been shut down. The key
@@ -48,8 +53,8 @@ type Streams struct {
 
 // New returns a Streams without open streams.
 func New(cfg Config) *Streams {
-	cfg.Max = cmp.Or(cfg.Max, 5000)
-	cfg.PerCaller = cmp.Or(cfg.PerCaller, 32)
+	cfg.Max = cmp.Or(cfg.Max, defaultMax)
+	cfg.PerCaller = cmp.Or(cfg.PerCaller, defaultPerCaller)
 	return &Streams{
 		cfg:      cfg,
 		checks:   make(chan struct{}, maxConcurrentChecks),
@@ -65,7 +70,8 @@ type Request struct {
 	*http.Request
 	Caller principal.Principal
 	// Authenticate checks the request's credentials again and returns the current caller. Its error wraps
-	// event.ErrUnavailable if they cannot be checked. It is nil if the request needs no authentication.
+	// event.ErrUnavailable if the credentials cannot be checked. Authenticate is nil if the request needs no
+	// authentication.
 	Authenticate func(context.Context) (principal.Principal, error)
 	// Began is called if the response turns out to be a stream. Optional.
 	Began func()
@@ -99,36 +105,38 @@ func (s *Streams) Serve(
 			"a stream needs Flush, which %T lacks: give the middleware's ResponseWriter a method Unwrap", writer))
 	}
 
-	str := &stream{ResponseWriter: w, streams: s, request: r, caller: r.Caller.OutsideTenant().String()}
-	str.tenant = r.Caller.Tenant
-	str.ctx, str.cancel = context.WithTimeout(context.WithValue(r.Context(), streamKey{}, str), maxLifetime)
-	defer str.cancel()
+	current := &stream{ResponseWriter: w, streams: s, request: r, caller: r.Caller.OutsideTenant().String()}
+	current.tenant = r.Caller.Tenant
+	current.ctx, current.cancel = context.WithTimeout(context.WithValue(r.Context(), streamKey{}, current), maxLifetime)
+	defer current.cancel()
 	if r.Caller.Kind == principal.Anonymous {
-		str.caller = httpserver.Network(s.cfg.Proxies.SourceOf(r.Request)).String()
+		current.caller = httpserver.Network(s.cfg.Proxies.SourceOf(r.Request)).String()
 	}
 
-	str.server, _ = r.Context().Value(http.ServerContextKey).(*http.Server)
-	if problem := s.add(str); problem != nil {
+	current.server, _ = r.Context().Value(http.ServerContextKey).(*http.Server)
+	if problem := s.add(current); problem != nil {
 		return problem
 	}
-	defer s.remove(str)
+	defer s.remove(current)
 	defer func() {
-		// A reverse proxy panics to abort a response that it cannot finish. A stream needs no abort, because it has no
-		// regular end that a client could mistake the failure for, and the client must still receive the reason.
+		// A reverse proxy panics to abort a response that it cannot finish. The abort shows the client that a body is
+		// incomplete. A stream is never complete, so it needs no abort. The panic is therefore stopped here, and the
+		// client still receives the reason why the stream ends.
 		recovered := recover()
 		err, _ := recovered.(error)
-		isAbortedStream := str.silence != nil && errors.Is(err, http.ErrAbortHandler)
+		isAbortedStream := current.silence != nil && errors.Is(err, http.ErrAbortHandler)
 		if recovered != nil && !isAbortedStream {
 			panic(recovered)
 		}
 
-		str.finish()
+		current.finish()
 	}()
-	handle(str.ctx, str)
+	handle(current.ctx, current)
 	return nil
 }
 
-// withoutFlush returns the writer at which an http.ResponseController would give up flushing; nil if there is none.
+// withoutFlush returns nil if w can be flushed. Otherwise it returns the wrapped writer that has neither a Flush nor
+// an Unwrap method.
 func withoutFlush(w http.ResponseWriter) http.ResponseWriter {
 	switch w := w.(type) {
 	case http.Flusher, interface{ FlushError() error }:
@@ -140,45 +148,48 @@ func withoutFlush(w http.ResponseWriter) http.ResponseWriter {
 	return w
 }
 
-func (s *Streams) add(str *stream) *httpproblem.Problem {
+// add registers a stream. It returns a problem if a limit has been reached, or if the server is stopping.
+func (s *Streams) add(opened *stream) *httpproblem.Problem {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	closed, known := s.closed[str.server]
+	closed, known := s.closed[opened.server]
 	switch {
 	case closed || s.closed[nil]:
 		return httpproblem.Unavailable("This server is stopping.")
-	case s.byCaller[str.caller] >= s.cfg.PerCaller:
+	case s.byCaller[opened.caller] >= s.cfg.PerCaller:
 		return httpproblem.RateLimited(fmt.Sprintf("You have %d live queries open, which is the limit; close one.",
 			s.cfg.PerCaller)).With("Retry-After", "5")
 	case len(s.open) >= s.cfg.Max:
 		return httpproblem.Unavailable("This server has its maximum of live queries.").
 			Because(fmt.Errorf("%d streams are open: see http.live_queries", len(s.open)))
-	case str.tenant != "" && s.byTenant[str.tenant] >= s.cfg.Max-len(s.open): // half of the slots left by others
+	case opened.tenant != "" && s.byTenant[opened.tenant] >= s.cfg.Max-len(s.open):
+		// A tenant may hold as many streams as there are free slots. That is half of what the others leave free.
 		return httpproblem.RateLimited("Your tenant has its maximum of live queries.").With("Retry-After", "5")
-	case !known && str.server != nil: // Shutdown would wait forever for its streams
-		server := str.server
+	case !known && opened.server != nil:
+		// This is the first stream of its server. Without the hook, Shutdown would wait forever for the streams.
+		server := opened.server
 		s.closed[server] = false
 		server.RegisterOnShutdown(func() { s.close(server) })
 	}
 
-	s.open[str] = struct{}{}
-	s.byCaller[str.caller]++
-	s.byTenant[str.tenant]++
+	s.open[opened] = struct{}{}
+	s.byCaller[opened.caller]++
+	s.byTenant[opened.tenant]++
 	return nil
 }
 
-func (s *Streams) remove(str *stream) {
+func (s *Streams) remove(removed *stream) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.open, str)
-	s.byTenant[str.tenant]--
-	if s.byTenant[str.tenant] == 0 {
-		delete(s.byTenant, str.tenant)
+	delete(s.open, removed)
+	s.byTenant[removed.tenant]--
+	if s.byTenant[removed.tenant] == 0 {
+		delete(s.byTenant, removed.tenant)
 	}
 
-	s.byCaller[str.caller]--
-	if s.byCaller[str.caller] == 0 {
-		delete(s.byCaller, str.caller)
+	s.byCaller[removed.caller]--
+	if s.byCaller[removed.caller] == 0 {
+		delete(s.byCaller, removed.caller)
 	}
 }
 
@@ -193,13 +204,14 @@ func (s *Streams) Len() int {
 // server.
 func (s *Streams) Close() { s.close(nil) }
 
+// close ends the streams of one server, or of all servers if the argument is nil.
 func (s *Streams) close(server *http.Server) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed[server] = true
-	for str := range s.open {
-		if server == nil || str.server == server {
-			str.cancel()
+	for openStream := range s.open {
+		if server == nil || openStream.server == server {
+			openStream.cancel()
 		}
 	}
 }

@@ -11,8 +11,8 @@ import (
 )
 
 // Begin starts a span for the request, in the caller's trace if there is one. It sets Parent, so that later spans are
-// children of this span. service distinguishes the services that a request passes through. There is no span if tracer
-// is nil or the trace is not sampled.
+// children of this span. The service parameter, such as "gateway" or "api", distinguishes the spans of one request.
+// There is no span if tracer is nil or the trace is not sampled.
 func (t *Context) Begin(tracer oteltrace.Tracer, r *http.Request, service string) tracing.Span {
 	parent := ""
 	if t.Continued {
@@ -36,8 +36,8 @@ func (t *Context) Begin(tracer oteltrace.Tracer, r *http.Request, service string
 	return span
 }
 
-// End ends a request's span with the status of the response. The span is named after the route, not after the path, so
-// that there are few names. pattern is empty if there is no route.
+// End ends a request's span with the status of the response. The span is named after the route, not after the path,
+// because tracing tools group spans by name. pattern is empty if there is no route.
 func End(span tracing.Span, method, pattern string, status int) {
 	if pattern != "" {
 		span.Rename(method + " " + pattern)

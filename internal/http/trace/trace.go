@@ -15,7 +15,7 @@ import (
 // or starts a new trace, and has a span ID for this request.
 type Context struct {
 	TraceID string
-	// Parent is the traceparent to pass on.
+	// Parent is the value of the Traceparent header for the requests and commands that this request causes.
 	Parent string
 	// RequestID is the caller's X-Request-Id; empty if there is none, or if it is not safe to log.
 	RequestID string
@@ -25,25 +25,26 @@ type Context struct {
 
 // Of returns the trace context for the header of a request.
 func Of(h http.Header) Context {
-	t := Context{RequestID: requestID(h)}
-	var span [8]byte
-	_, _ = rand.Read(span[:]) // it never fails
-	id := oteltrace.TraceID{}
+	result := Context{RequestID: requestID(h)}
+	var spanID [8]byte
+	_, _ = rand.Read(spanID[:]) // it never fails
+	traceID := oteltrace.TraceID{}
 	flags := oteltrace.TraceFlags(0)
 	if parents := h.Values("Traceparent"); len(parents) == 1 {
 		var parent oteltrace.SpanContext
-		parent, t.Continued = tracing.Parse(parents[0])
-		id = parent.TraceID()
+		parent, result.Continued = tracing.Parse(parents[0])
+		traceID = parent.TraceID()
 		flags = parent.TraceFlags()
 	}
 
-	if !t.Continued {
-		_, _ = rand.Read(id[:])
+	if !result.Continued {
+		_, _ = rand.Read(traceID[:])
 	}
 
-	t.TraceID = id.String()
-	t.Parent = "00-" + t.TraceID + "-" + hex.EncodeToString(span[:]) + "-" + flags.String()
-	return t
+	result.TraceID = traceID.String()
+	// The format is version-traceID-spanID-flags.
+	result.Parent = "00-" + result.TraceID + "-" + hex.EncodeToString(spanID[:]) + "-" + flags.String()
+	return result
 }
 
 // requestID accepts only printable ASCII without spaces, so that an ID cannot forge log lines.

@@ -9,7 +9,7 @@ import (
 
 // admitsAnonymous reports whether a request that failed authentication with err continues as the anonymous principal.
 // The operation then checks the policies as for any caller. Invalid credentials are never treated as missing
-// credentials. Anonymous requests also require policies, because nothing else would restrict them.
+// credentials. Without policies, anonymous requests are not admitted, because nothing would restrict them.
 func (s *Server) admitsAnonymous(rt *Route, err error) bool {
 	if !errors.Is(err, auth.ErrNoCredentials) || !s.service.PermitsAnonymous() {
 		return false
@@ -21,8 +21,11 @@ func (s *Server) admitsAnonymous(rt *Route, err error) bool {
 // requireLogin turns the denial of an anonymous request into 401, because a login may help. It returns other
 // errors, and the recorded outcomes of commands, unchanged.
 func (s *Server) requireLogin(err error) error {
-	p := ProblemOf(err)
-	if p.Outcome == "" && (p.Code == CodeDenied || p.Code == CodeNoTenant || p.Status == http.StatusUnauthorized) {
+	problem := ProblemOf(err)
+	isOutcome := problem.Outcome != ""
+	loginMayHelp := problem.Code == CodeDenied || problem.Code == CodeNoTenant ||
+		problem.Status == http.StatusUnauthorized
+	if loginMayHelp && !isOutcome {
 		return s.unauthenticated(err)
 	}
 

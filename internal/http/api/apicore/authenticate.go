@@ -9,13 +9,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
-// authenticate puts the principal into the request's context. It is called for all operations that are not open.
-func (s *Server) authenticate(c *Call, rt *Route) error {
+// authenticate puts the principal into the request's context. It is called for every route except those with
+// Route.Open.
+func (s *Server) authenticate(call *Call, route *Route) error {
 	if s.cfg.Authenticate == nil {
 		return nil
 	}
 
-	ctx, err := s.cfg.Authenticate(c.Request)
+	ctx, err := s.cfg.Authenticate(call.Request)
 	switch {
 	case errors.Is(err, event.ErrUnavailable): // fail closed if the credentials cannot be verified
 		return &CausedProblem{
@@ -23,16 +24,16 @@ func (s *Server) authenticate(c *Call, rt *Route) error {
 				WithHeader("Retry-After", "1"),
 			Cause: err,
 		}
-	case s.admitsAnonymous(rt, err):
-		c.NoCredentials = true
-		ctx = principal.NewContext(c.Request.Context(), principal.Principal{})
+	case s.admitsAnonymous(route, err):
+		call.NoCredentials = true
+		ctx = principal.NewContext(call.Request.Context(), principal.Principal{})
 	case err != nil:
-		s.service.LogDenial(c.Request.Context(), c.Origin(), "", CodeUnauthenticated, err.Error())
+		s.service.LogDenial(call.Request.Context(), call.Origin(), "", CodeUnauthenticated, err.Error())
 		return s.unauthenticated(err)
 	}
 
-	c.anonymous = principal.FromContext(ctx).Kind == principal.Anonymous
-	c.Request = c.Request.WithContext(ctx)
+	call.anonymous = principal.FromContext(ctx).Kind == principal.Anonymous
+	call.Request = call.Request.WithContext(ctx)
 	return nil
 }
 
@@ -52,20 +53,21 @@ type Authenticate func(r *http.Request) (context.Context, error)
 // TenantHeader is the header in which a service names the tenant on whose behalf it acts.
 const TenantHeader = "Cqrs-Tenant"
 
-// enterTenant checks the request's tenant, and puts the tenant that a service names into the request's context.
-func (s *Server) enterTenant(c *Call) error {
-	tenant, hasHeader, err := SingleHeader(c.Request.Header, TenantHeader)
+// enterTenant checks the request's tenant, which a service may choose with TenantHeader. If that header is present,
+// enterTenant puts the chosen tenant into the request's context.
+func (s *Server) enterTenant(call *Call) error {
+	tenant, hasHeader, err := SingleHeader(call.Request.Header, TenantHeader)
 	if err != nil {
 		return err
 	}
 
-	ctx, err := s.service.EnterTenant(c.Request.Context(), c.Origin(), tenant, hasHeader)
+	ctx, err := s.service.EnterTenant(call.Request.Context(), call.Origin(), tenant, hasHeader)
 	if err != nil {
 		return err
 	}
 
 	if hasHeader {
-		c.Request = c.Request.WithContext(ctx)
+		call.Request = call.Request.WithContext(ctx)
 	}
 
 	return nil

@@ -32,7 +32,8 @@ type Event struct {
 	Problem       *Problem        `json:"problem,omitempty" doc:"Why this version of the server cannot read the event."`
 }
 
-// The types of events without data.
+// The values of Event.Type for events without data. A retired event has a type that the application no longer uses.
+// An unreadable event cannot be decoded or rendered by this version of the server.
 const (
 	TypeRetired    = "retired"
 	TypeUnreadable = "unreadable"
@@ -45,7 +46,7 @@ type Transaction struct {
 	Stream    string `json:"stream,omitempty" doc:"The ID of the subject. The outcome in that stream lists all events of the transaction." example:"s-1"`
 }
 
-// StreamState is another stream of a transaction.
+// StreamState is the state of a stream that a transaction used, other than the stream that it was sent to.
 type StreamState struct {
 	Aggregate string          `json:"aggregate" example:"course"`
 	Stream    string          `json:"stream" example:"c-1"`
@@ -59,7 +60,7 @@ type Assignment struct {
 	Unit       string `json:"unit,omitempty" doc:"The customer, stream or user that sees the variant." example:"ada"`
 }
 
-// AssignmentOf parses a record's assignment. It returns nil if the record has no assignment.
+// AssignmentOf parses the Variant field of an event or an outcome. It returns nil if no variant was assigned.
 func AssignmentOf(text string) *Assignment {
 	a, ok := event.ParseAssignment(text)
 	if !ok {
@@ -115,9 +116,9 @@ type Awaited struct {
 // Null is the state of an aggregate that does not exist, or that the caller may not read.
 var Null = json.RawMessage("null")
 
-// StateJSON renders the view of an aggregate's state (aggregates.Type's View), with the ID and the version. The result
-// is null at version 0, and for a stream without a view. The rows of lists have the same format, so that tools can
-// compare a state with its row.
+// StateJSON renders the view of an aggregate's state (see aggregates.Type.View), with the ID and the version. The
+// result is null at version 0, and for a stream without a view. The rows of lists have the same format, so that tools
+// can compare a state with its row.
 func StateJSON(typ *aggregates.Type, id event.StreamID, version event.Version, state any) (json.RawMessage, error) {
 	if version == 0 {
 		return Null, nil
@@ -137,11 +138,11 @@ func StateJSON(typ *aggregates.Type, id event.StreamID, version event.Version, s
 }
 
 // WithIdentity inserts the ID and the version before the fields of a state. body must be a JSON object.
-func WithIdentity(id event.StreamID, v event.Version, body []byte) json.RawMessage {
+func WithIdentity(id event.StreamID, version event.Version, body []byte) json.RawMessage {
 	out := []byte(`{"id":"` + string(id) + `","version":`) // nothing in a stream ID needs escaping
-	out = strconv.AppendInt(out, int64(v), 10)
-	rest := body[1:] // after the {
-	if len(rest) > 1 {
+	out = strconv.AppendInt(out, int64(version), 10)
+	rest := body[1:]          // after the {
+	if len(rest) > len("}") { // the object has fields
 		out = append(out, ',')
 	}
 
@@ -172,6 +173,7 @@ func EventOf(typ *aggregates.Type, recorded *readstore.Event) Event {
 		out.Transaction = &Transaction{Type: tx.Type, Aggregate: tx.Aggregate, Stream: string(tx.Stream)}
 	}
 
+	// The event counts as unreadable until its body has been rendered.
 	out.Type = TypeUnreadable
 	out.Recorded = recorded.Type
 	if recorded.Err != nil {

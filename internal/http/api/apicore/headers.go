@@ -27,12 +27,13 @@ func SingleHeader(h http.Header, name string) (string, bool, error) {
 // Preferences contains the supported preferences of the header Prefer (RFC 7240). Other preferences are ignored, as the
 // RFC requires.
 type Preferences struct {
+	// wait is the value of "wait=N", or the default. See Timeout.
 	wait time.Duration
 	// Async is set by "respond-async".
 	Async bool
-	// HasWait distinguishes "wait=10" from the default.
+	// HasWait is set if the header contains "wait", even with the default value.
 	HasWait bool
-	// Minimal omits the state from the response.
+	// Minimal is set by "return=minimal". It omits the state from the response.
 	Minimal bool
 }
 
@@ -40,9 +41,9 @@ type Preferences struct {
 func ParsePreferences(h http.Header) (Preferences, error) {
 	prefer := Preferences{wait: queryservice.DefaultWait}
 	returnValue := ""
-	for _, part := range SplitList(h.Values("Prefer")) {
-		part, _, _ = strings.Cut(part, ";")
-		name, value, _ := strings.Cut(part, "=")
+	for _, preference := range SplitList(h.Values("Prefer")) {
+		preference, _, _ = strings.Cut(preference, ";")
+		name, value, _ := strings.Cut(preference, "=")
 		switch strings.ToLower(strings.TrimSpace(name)) {
 		case "respond-async":
 			prefer.Async = true
@@ -57,7 +58,7 @@ func ParsePreferences(h http.Header) (Preferences, error) {
 			}
 
 			value = strings.Trim(strings.TrimSpace(value), `"`)
-			seconds, err := strconv.ParseUint(value, 10, 31)
+			seconds, err := strconv.ParseUint(value, 10, 31) // 31 bits, so that the duration cannot overflow
 			if err != nil {
 				return prefer, Malformed("Prefer",
 					fmt.Sprintf("wait is %s; it must be a whole number of seconds, 0 to %d",

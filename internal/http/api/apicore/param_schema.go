@@ -15,7 +15,7 @@ type QueryParam struct {
 // SchemaOf returns a pointer to a copy of the parameter's schema.
 func (p QueryParam) SchemaOf() *huma.Schema { return &p.Schema }
 
-// Repeated returns the parameter as one that may be given several times.
+// Repeated returns a copy of the parameter that may be given several times.
 func (p QueryParam) Repeated() QueryParam {
 	array := huma.Schema{
 		Type:     huma.TypeArray,
@@ -46,8 +46,8 @@ func ChoiceParam(name, description string, values ...string) QueryParam {
 	return QueryParam{Name: name, Description: description, Schema: s}
 }
 
-// NumberParam returns an integer parameter. If maximum or defaultValue is zero, the parameter has no maximum or no
-// default.
+// NumberParam returns an integer parameter. A maximum of zero means that there is no maximum. A defaultValue of zero
+// means that there is no default.
 func NumberParam(name, description string, minimum, maximum, defaultValue int) QueryParam {
 	schema := huma.Schema{Type: huma.TypeInteger}
 	schema.Minimum = new(float64(minimum))

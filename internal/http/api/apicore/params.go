@@ -33,16 +33,18 @@ type Params struct {
 
 // parseParams parses a query string. It rejects unknown parameters, empty parameters, and repeated parameters that are
 // not arrays. A filter that is empty by mistake, for example because of an unset shell variable, would select
-// everything. Only q and cursor may be empty: a search form sends an empty q, and the first page has no cursor.
-func parseParams(raw string, known []QueryParam) (*Params, error) {
-	// This check comes first, because url.ParseQuery also has a limit.
-	if n := strings.Count(raw, "&") + 1; n > maxParams {
+// everything. Only "q" (the search text) and "cursor" may be empty: a search form sends an empty "q", and the first
+// page has no cursor.
+func parseParams(rawQuery string, known []QueryParam) (*Params, error) {
+	// This check comes first, because url.ParseQuery has a limit too, and its error would be reported as a syntax
+	// error.
+	if count := strings.Count(rawQuery, "&") + 1; count > maxParams {
 		return nil, NewProblem(CodeMalformed,
 			fmt.Sprintf("The query has %d parameters; at most %d are allowed, and %d values for one filter.",
-				n, maxParams, queryservice.MaxValues))
+				count, maxParams, queryservice.MaxValues))
 	}
 
-	values, err := url.ParseQuery(raw)
+	values, err := url.ParseQuery(rawQuery)
 	if err != nil {
 		return nil, NewProblem(CodeMalformed,
 			"The query string cannot be parsed: it has a broken percent-encoding or a semicolon.")
@@ -50,15 +52,15 @@ func parseParams(raw string, known []QueryParam) (*Params, error) {
 
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		i := slices.IndexFunc(known, func(p QueryParam) bool { return p.Name == name })
-		n := len(values[name])
+		count := len(values[name])
 		switch {
 		case i < 0:
 			return nil, unknownParam(name, known)
-		case n > 1 && known[i].Schema.Type != huma.TypeArray:
+		case count > 1 && known[i].Schema.Type != huma.TypeArray:
 			return nil, Malformed(name, "it may be given only once")
-		case n > queryservice.MaxValues:
+		case count > queryservice.MaxValues:
 			return nil, Malformed(name,
-				fmt.Sprintf("it has %d values; at most %d are allowed", n, queryservice.MaxValues))
+				fmt.Sprintf("it has %d values; at most %d are allowed", count, queryservice.MaxValues))
 		case slices.Contains(values[name], "") && !queryservice.MayBeEmpty(name):
 			return nil, Malformed(name, "it is empty; give it a value, or leave it out")
 		}
@@ -67,6 +69,7 @@ func parseParams(raw string, known []QueryParam) (*Params, error) {
 	return &Params{Values: values}, nil
 }
 
+// unknownParam returns the problem for a parameter that the route does not accept. It lists the known parameters.
 func unknownParam(name string, known []QueryParam) *Problem {
 	message := "there is no such parameter"
 	separator := "; there are "
@@ -118,7 +121,8 @@ func (p *Params) Stream(name string) string {
 	return s
 }
 
-// ValidationMessage returns the text of an error that wraps event.ErrInvalid, without the category.
+// ValidationMessage returns the text of an error that wraps event.ErrInvalid, without the text of event.ErrInvalid
+// itself.
 func ValidationMessage(err error) string {
 	return strings.TrimPrefix(err.Error(), event.ErrInvalid.Error()+": ")
 }
@@ -134,7 +138,8 @@ func (p *Params) OneOf(name string, allowed ...string) string {
 	return s
 }
 
-// ManyOf returns the values of a parameter that is repeated, or has commas, without duplicates.
+// ManyOf returns the values of a parameter, without duplicates. The caller may repeat the parameter, or separate the
+// values with commas. Each value must be one of the allowed values.
 func (p *Params) ManyOf(name string, allowed ...string) []string {
 	var out []string
 	for part := range strings.SplitSeq(strings.Join(p.Values[name], ","), ",") {
@@ -152,7 +157,7 @@ func (p *Params) ManyOf(name string, allowed ...string) []string {
 	return out
 }
 
-// Limit returns the page size in the parameter limit, or DefaultLimit.
+// Limit returns the page size in the "limit" parameter, or DefaultLimit.
 func (p *Params) Limit() int {
 	if !p.Values.Has("limit") {
 		return DefaultLimit
@@ -200,7 +205,8 @@ func (p *Params) Time(name string) time.Time {
 	return t
 }
 
-// PlusHint explains the most common mistake in times: in a query string, "+" means a space.
+// PlusHint returns a hint for an error message if a time contains a space, and otherwise "". The space is usually the
+// "+" of a time zone offset, which a query string decodes as a space.
 func PlusHint(s string) string {
 	if strings.Contains(s, " ") {
 		return "; write + as %2B"

@@ -35,13 +35,14 @@ type Problem struct {
 	Sent     *Sent         `json:"sent,omitempty" doc:"The command itself. Present only if the outcome is requested by the command's ID."`
 	Accepted *Accepted     `json:"accepted,omitempty" doc:"The response to the original command, if it was accepted. The problem then belongs to a command that followed while the caller waited (Cqrs-Await)."`
 
+	// header contains additional headers of the response. See WithHeader.
 	header http.Header
 }
 
 // Error returns the code and the detail, for logs.
 func (p *Problem) Error() string { return p.Code + ": " + p.Detail }
 
-// Codes of the problems that do not come from a domain.
+// Codes of the problems that cqrsflow itself defines. Aggregates define their own codes for rejections.
 const (
 	CodeMalformed        = "malformed_request"
 	CodeUnknownAggregate = "unknown_aggregate"
@@ -88,7 +89,7 @@ type ProblemKind struct {
 	Text   string
 }
 
-// ProblemKinds contains all codes except the codes of domains, in the order in which /docs lists them.
+// ProblemKinds contains all codes except the rejection codes of aggregates, in the order in which /docs lists them.
 var ProblemKinds = []ProblemKind{
 	{
 		CodeMalformed,
@@ -245,9 +246,9 @@ func NewProblem(code, detail string, errs ...event.FieldError) *Problem {
 	return NewProblem(CodeInternal, "")
 }
 
-// Malformed returns a 400 for an invalid header, parameter or part of the path. where is the name of that part.
-func Malformed(where, message string) *Problem {
-	return NewProblem(CodeMalformed, where+": "+message, event.FieldError{Field: where, Message: message})
+// Malformed returns a 400 for an invalid header, parameter or part of the path. The field parameter is its name.
+func Malformed(field, message string) *Problem {
+	return NewProblem(CodeMalformed, field+": "+message, event.FieldError{Field: field, Message: message})
 }
 
 // WithHeader sets a header of the problem's response, and returns the problem.
@@ -327,14 +328,15 @@ func IsUnavailable(err error) bool {
 // Unreadable returns the 400 for a body that the codec cannot decode. The codec's messages are written for callers.
 func Unreadable(err error) *Problem {
 	text := strings.TrimPrefix(err.Error(), event.ErrMalformed.Error()+": ")
-	p := NewProblem(CodeMalformed, text)
+	problem := NewProblem(CodeMalformed, text)
+	// The codec reports an unknown field only in the text of its error.
 	if _, rest, ok := strings.Cut(text, `unknown field "`); ok {
 		if field, _, ok := strings.Cut(rest, `"`); ok {
-			p.Errors = []event.FieldError{{Field: field, Message: "there is no such field"}}
+			problem.Errors = []event.FieldError{{Field: field, Message: "there is no such field"}}
 		}
 	}
 
-	return p
+	return problem
 }
 
 // TooLarge returns the 413 for a body that exceeds a limit in bytes.

@@ -9,24 +9,24 @@ import (
 )
 
 // QueryRequest reads the headers that all queries have in common.
-func QueryRequest(c *Call) (queryservice.Request, error) {
-	after, err := event.ParsePositions(strings.Join(c.Request.Header.Values("Cqrs-After"), ","))
+func QueryRequest(call *Call) (queryservice.Request, error) {
+	after, err := event.ParsePositions(strings.Join(call.Request.Header.Values("Cqrs-After"), ","))
 	if err != nil {
 		return queryservice.Request{}, Malformed("Cqrs-After",
 			"it must be a comma-separated list of positions such as order/3@1024")
 	}
 
-	prefer, err := ParsePreferences(c.Request.Header)
+	prefer, err := ParsePreferences(call.Request.Header)
 	if err != nil {
 		return queryservice.Request{}, err
 	}
 
 	return queryservice.Request{
-		Origin:   c.Origin(),
+		Origin:   call.Origin(),
 		After:    after,
 		Timeout:  prefer.Timeout(),
-		Live:     c.Live,
-		Observer: FreshnessHeaders(c.Writer.Header()),
+		Live:     call.Live,
+		Observer: FreshnessHeaders(call.Writer.Header()),
 	}, nil
 }
 
@@ -40,5 +40,6 @@ func (h FreshnessHeaders) Reached(positions []event.Position) {
 	}
 }
 
-// Stale sets Cqrs-Stale.
+// Stale sets Cqrs-Stale, which shows that the result lacks dead-lettered events. "parked" is the API's fixed value
+// for dead-lettered.
 func (h FreshnessHeaders) Stale() { http.Header(h).Set("Cqrs-Stale", "parked") }

@@ -14,29 +14,32 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 )
 
-// Route is an operation: its path, its parameters and its handler. http.ServeMux could do the matching, but it reports
-// errors in plain text and redirects paths that are not clean.
+// Route is an operation: its path, its parameters and its handler. The API does not match routes with http.ServeMux,
+// which reports errors in plain text and redirects paths that are not clean.
 type Route struct {
 	Method string
-	// Path has variables as segments in braces. {aggregates} is the plural of a registered aggregate type and {id} a
-	// stream ID; both are checked before the handler is called.
+	// Path may contain variables, which are segments in braces. {aggregates} is the plural of a registered aggregate
+	// type and {id} a stream ID; both are checked before the handler is called.
 	Path     string
-	segments []string
-	Query    []QueryParam
+	segments []string // Path, split at its slashes; set by Server.Add
+	// Query lists the accepted query parameters. Any other parameter is rejected.
+	Query []QueryParam
 	// Open operations need no token.
 	Open bool
 	// Anonymous reports whether a request without credentials may reach the handler. If nil, it may, and the handler
 	// must check the policies.
 	Anonymous func() bool
-	// Live operations can be live queries. They read one model, after one call of queryservice.Service.BeginRead.
-	Live   bool
+	// Live operations can be live queries. The handler must read a single read model, and must call
+	// queryservice.Service.BeginRead exactly once before it reads.
+	Live bool
+	// Handle writes the response. If it returns an error, the server responds with the corresponding problem.
 	Handle func(*Call) error
 }
 
 // Call is the state of one request while a handler serves it.
 type Call struct {
-	// NoStore keeps the response out of caches, because its entity tag is a version, and the same version is a
-	// different state in each tenant.
+	// NoStore keeps the response out of caches. A handler sets it if the entity tag is the version of a tenant's
+	// stream. Two tenants can have the same path and version, so a cache could confuse their states.
 	NoStore bool
 	// NoCredentials is set if the request is anonymous because it has no credentials.
 	NoCredentials bool
@@ -64,6 +67,7 @@ type Call struct {
 	ReleaseMemory func()
 }
 
+// match reports whether the segments of a request's path fit the route. A variable matches any segment.
 func (rt *Route) match(segments []string) bool {
 	if len(segments) != len(rt.segments) {
 		return false
@@ -78,9 +82,10 @@ func (rt *Route) match(segments []string) bool {
 	return true
 }
 
-// find returns the first route, in order of registration, that matches the path and the method.
-func (s *Server) find(method, escaped string) (*Route, []string, error) {
-	segments := strings.Split(strings.TrimPrefix(escaped, "/"), "/")
+// find returns the first route, in order of registration, that matches the path and the method. It also returns the
+// decoded segments of the path.
+func (s *Server) find(method, escapedPath string) (*Route, []string, error) {
+	segments := strings.Split(strings.TrimPrefix(escapedPath, "/"), "/")
 	for i, segment := range segments {
 		unescaped, err := url.PathUnescape(segment)
 		if err != nil {
@@ -116,6 +121,7 @@ func (s *Server) find(method, escaped string) (*Route, []string, error) {
 		return nil, nil, NewProblem(CodeMethod, "The path supports only "+allow+".").WithHeader("Allow", allow)
 	}
 
+	// An unknown name after /v1/ is probably a misspelled aggregate type.
 	if len(segments) > 1 && segments[0] == "v1" && !s.resources[segments[1]] {
 		return nil, nil, s.unknownAggregate(segments[1])
 	}
@@ -123,20 +129,20 @@ func (s *Server) find(method, escaped string) (*Route, []string, error) {
 	return nil, nil, NewProblem(CodeNotFound, "There is no such path; see /docs.")
 }
 
-// Bind parses the path's variables and the query parameters.
-func (s *Server) Bind(c *Call, rt *Route, segments []string) error {
-	c.Vars = map[string]string{}
-	for i, name := range rt.segments {
+// Bind parses the path's variables and the query parameters, and stores them in the call.
+func (s *Server) Bind(call *Call, route *Route, segments []string) error {
+	call.Vars = map[string]string{}
+	for i, name := range route.segments {
 		if name[0] != '{' {
 			continue
 		}
 
 		name = strings.Trim(name, "{}")
-		c.Vars[name] = segments[i]
+		call.Vars[name] = segments[i]
 		switch name {
 		case "aggregates":
-			c.Aggregate = s.aggregateByPlural(segments[i])
-			if c.Aggregate == nil {
+			call.Aggregate = s.aggregateByPlural(segments[i])
+			if call.Aggregate == nil {
 				return s.unknownAggregate(segments[i])
 			}
 		case "id":
@@ -145,12 +151,12 @@ func (s *Server) Bind(c *Call, rt *Route, segments []string) error {
 				return Malformed("id", ValidationMessage(err))
 			}
 
-			c.Stream = id
+			call.Stream = id
 		}
 	}
 
 	var err error
-	c.Params, err = parseParams(c.Request.URL.RawQuery, rt.Query)
+	call.Params, err = parseParams(call.Request.URL.RawQuery, route.Query)
 	return err
 }
 
@@ -164,6 +170,7 @@ func (s *Server) aggregateByPlural(name string) *aggregates.Type {
 	return nil
 }
 
+// unknownAggregate returns the problem for an unknown aggregate type. It lists the known types.
 func (s *Server) unknownAggregate(plural string) *Problem {
 	names := make([]string, len(s.cfg.Aggregates))
 	for i, t := range s.cfg.Aggregates {

@@ -19,15 +19,15 @@ import (
 // problems, and logs the request at debug level.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
-	c := &Call{Conn: w, Trace: trace.Of(r.Header)}
-	c.span = c.Trace.Begin(s.cfg.Tracer, r, "api")
+	call := &Call{Conn: w, Trace: trace.Of(r.Header)}
+	call.span = call.Trace.Begin(s.cfg.Tracer, r, "api")
 	out := &recorder{ResponseWriter: w}
-	c.Writer, c.Request = out, r
+	call.Writer, call.Request = out, r
 	header := out.Header()
 	header.Set("X-Content-Type-Options", "nosniff")
-	header.Set("Cqrs-Trace-Id", c.Trace.TraceID)
-	if c.Trace.RequestID != "" {
-		header.Set("X-Request-Id", c.Trace.RequestID)
+	header.Set("Cqrs-Trace-Id", call.Trace.TraceID)
+	if call.Trace.RequestID != "" {
+		header.Set("X-Request-Id", call.Trace.RequestID)
 	}
 
 	var failure error
@@ -37,76 +37,77 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 				panic(recovered)
 			}
 
-			failure = s.handlePanic(c, out, recovered)
+			failure = s.handlePanic(call, out, recovered)
 		}
 
-		trace.End(c.span, r.Method, c.pattern, out.status)
-		s.logAccess(c, out, start, failure)
+		trace.End(call.span, r.Method, call.pattern, out.status)
+		s.logAccess(call, out, start, failure)
 	}()
 	defer func() {
-		if c.ReleaseMemory != nil {
-			c.ReleaseMemory()
+		if call.ReleaseMemory != nil {
+			call.ReleaseMemory()
 		}
 	}()
-	failure = s.serve(c)
-	if failure != nil && c.anonymous {
+	failure = s.serve(call)
+	if failure != nil && call.anonymous {
 		failure = s.requireLogin(failure)
 	}
 	if failure != nil {
-		s.writeProblem(c, out, failure)
+		s.writeProblem(call, out, failure)
 	}
 }
 
-func (s *Server) serve(c *Call) error {
-	route, segments, err := s.find(c.Request.Method, c.Request.URL.EscapedPath())
+// serve finds the route, authenticates the caller, parses the URL and calls the route's handler.
+func (s *Server) serve(call *Call) error {
+	route, segments, err := s.find(call.Request.Method, call.Request.URL.EscapedPath())
 	if err != nil {
 		return err
 	}
 
-	c.pattern = route.Path
-	unauthenticated := c.Request
+	call.pattern = route.Path
+	unauthenticated := call.Request // a live query authenticates this request again while it is open
 	if !route.Open {
-		if err := s.authenticate(c, route); err != nil {
+		if err := s.authenticate(call, route); err != nil {
 			return err
 		}
 
-		if err := s.enterTenant(c); err != nil {
+		if err := s.enterTenant(call); err != nil {
 			return err
 		}
 	}
 
-	if err := s.Bind(c, route, segments); err != nil {
+	if err := s.Bind(call, route, segments); err != nil {
 		return err
 	}
-	if sse.Requested(c.Request) {
-		return s.serveLive(c, route, segments, unauthenticated)
+	if sse.Requested(call.Request) {
+		return s.serveLive(call, route, segments, unauthenticated)
 	}
 
-	return route.Handle(c)
+	return route.Handle(call)
 }
 
 // Report returns the problem for err, and logs it if it is a server error (5xx).
-func (s *Server) Report(c *Call, err error) Problem {
+func (s *Server) Report(call *Call, err error) Problem {
 	problem := *ProblemOf(err)
-	if problem.Status >= http.StatusInternalServerError && c.Request.Context().Err() == nil {
+	if problem.Status >= http.StatusInternalServerError && call.Request.Context().Err() == nil {
 		level := slog.LevelWarn
 		if problem.Code == CodeInternal {
 			level = slog.LevelError
 		}
 
-		s.cfg.Logger.LogAttrs(c.Request.Context(), level, "request failed",
-			slog.String("method", c.Request.Method), slog.String("path", c.Request.URL.Path),
-			slog.String("code", problem.Code), slog.String("traceId", c.Trace.TraceID), slog.Any("error", err))
+		s.cfg.Logger.LogAttrs(call.Request.Context(), level, "request failed",
+			slog.String("method", call.Request.Method), slog.String("path", call.Request.URL.Path),
+			slog.String("code", problem.Code), slog.String("traceId", call.Trace.TraceID), slog.Any("error", err))
 	}
 
-	problem.TraceID = c.Trace.TraceID
-	problem.Instance = c.Request.URL.EscapedPath()
+	problem.TraceID = call.Trace.TraceID
+	problem.Instance = call.Request.URL.EscapedPath()
 	return problem
 }
 
 // writeProblem responds with the problem for err.
-func (s *Server) writeProblem(c *Call, out *recorder, err error) {
-	problem := s.Report(c, err)
+func (s *Server) writeProblem(call *Call, out *recorder, err error) {
+	problem := s.Report(call, err)
 	if out.status != 0 {
 		// The response has already begun, so only a broken connection can show that it is incomplete.
 		panic(http.ErrAbortHandler)
@@ -121,7 +122,7 @@ func (s *Server) writeProblem(c *Call, out *recorder, err error) {
 	header.Set("Cache-Control", "no-store")
 	body, err := json.Marshal(&problem)
 	if err != nil {
-		s.cfg.Logger.Error("problem cannot be encoded", "error", err, "traceId", c.Trace.TraceID)
+		s.cfg.Logger.Error("problem cannot be encoded", "error", err, "traceId", call.Trace.TraceID)
 		body = []byte(`{"type":"/docs#problem-internal","title":"Internal error","status":500,"code":"internal"}`)
 		problem.Status = http.StatusInternalServerError
 	}
@@ -130,6 +131,7 @@ func (s *Server) writeProblem(c *Call, out *recorder, err error) {
 	_, _ = out.Write(append(body, '\n')) // fails only if the caller has disconnected
 }
 
+// handlePanic logs a panic with its stack, responds with an internal error, and returns that error.
 func (s *Server) handlePanic(c *Call, out *recorder, recovered any) error {
 	s.cfg.Logger.Error("request panicked", "method", c.Request.Method, "path", c.Request.URL.Path,
 		"traceId", c.Trace.TraceID, "panic", recovered, "stack", string(debug.Stack()))
@@ -138,22 +140,23 @@ func (s *Server) handlePanic(c *Call, out *recorder, recovered any) error {
 	return err
 }
 
-func (s *Server) logAccess(c *Call, out *recorder, start time.Time, err error) {
-	ctx := c.Request.Context()
+// logAccess logs a finished request at debug level.
+func (s *Server) logAccess(call *Call, out *recorder, start time.Time, err error) {
+	ctx := call.Request.Context()
 	if !s.cfg.Logger.Enabled(ctx, slog.LevelDebug) {
 		return
 	}
 
 	attrs := []slog.Attr{
-		slog.String("method", c.Request.Method),
-		slog.String("path", c.Request.URL.Path),
+		slog.String("method", call.Request.Method),
+		slog.String("path", call.Request.URL.Path),
 		slog.Int("status", out.status),
 		slog.Int64("bytes", out.bytes),
 		slog.Duration("took", time.Since(start)),
-		slog.String("traceId", c.Trace.TraceID),
+		slog.String("traceId", call.Trace.TraceID),
 	}
-	if c.Trace.RequestID != "" {
-		attrs = append(attrs, slog.String("requestId", c.Trace.RequestID))
+	if call.Trace.RequestID != "" {
+		attrs = append(attrs, slog.String("requestId", call.Trace.RequestID))
 	}
 
 	if err != nil {
@@ -244,30 +247,31 @@ func (c *Call) WriteTagged(etag string, body any) error {
 
 // Encode returns a body as one line of JSON, without escaping HTML.
 func Encode(body any) ([]byte, error) {
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	err := e.Encode(body)
-	return b.Bytes(), err
+	var buf bytes.Buffer
+	encoder := json.NewEncoder(&buf)
+	encoder.SetEscapeHTML(false)
+	err := encoder.Encode(body)
+	return buf.Bytes(), err
 }
 
 // hashTag returns an entity tag that is derived from the body.
 func hashTag(body []byte) string {
+	const tagBytes = 16 // enough to make collisions negligible
 	sum := sha256.Sum256(body)
-	return `"` + base64.RawURLEncoding.EncodeToString(sum[:16]) + `"`
+	return `"` + base64.RawURLEncoding.EncodeToString(sum[:tagBytes]) + `"`
 }
 
 // WriteStatic responds with a body that was built at startup, or with 304 if the caller already has that body.
 func (c *Call) WriteStatic(contentType string, body []byte) error {
-	h := c.Writer.Header()
-	h.Set("ETag", hashTag(body))
-	h.Set("Cache-Control", "no-cache")
-	if notModified(c.Request.Header, h.Get("ETag")) {
+	header := c.Writer.Header()
+	header.Set("ETag", hashTag(body))
+	header.Set("Cache-Control", "no-cache")
+	if notModified(c.Request.Header, header.Get("ETag")) {
 		c.Writer.WriteHeader(http.StatusNotModified)
 		return nil
 	}
 
-	h.Set("Content-Type", contentType)
+	header.Set("Content-Type", contentType)
 	c.Writer.WriteHeader(http.StatusOK)
 	_, _ = c.Writer.Write(body) // fails only if the caller has disconnected
 	return nil

@@ -1,5 +1,5 @@
-// Package apicore contains what all operations of the HTTP API share: the router, authentication, the parsing of
-// requests, problems, and the response types that problems refer to.
+// Package apicore contains the code that all operations of the HTTP API share: the router, authentication, the parsing
+// of requests, problems (error responses as in RFC 9457), and the response types that problems refer to.
 //
 // Handlers return errors. Only ProblemOf decides how much of an error a caller sees.
 package apicore
@@ -52,7 +52,8 @@ func NewServer(cfg Config, service *queryservice.Service) *Server {
 // Add adds a route. If two routes match a request, the one that was added first is used.
 func (s *Server) Add(rt Route) {
 	rt.segments = strings.Split(strings.TrimPrefix(rt.Path, "/"), "/")
-	if len(rt.segments) > 1 && rt.segments[0] == "v1" && rt.segments[1][0] != '{' {
+	isBelowV1 := len(rt.segments) > 1 && rt.segments[0] == "v1"
+	if isBelowV1 && rt.segments[1][0] != '{' { // a fixed name, not a variable
 		s.resources[rt.segments[1]] = true
 	}
 

@@ -11,35 +11,38 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
-// UnitHeader names the customer that a command is for, if its body does not.
+// This file assigns commands to the variants of experiments (A/B tests). The "unit" of an experiment is the customer,
+// user or stream that always gets the same variant.
+
+// UnitHeader names the customer that a command is for, if the command's body does not name the customer.
 const UnitHeader = "Cqrs-Unit"
 
-// isCustomer reports whether a principal is a user who may read only their own streams, unlike staff. A customer is
-// always their own unit, because they could otherwise choose their variant.
+// isCustomer reports whether a principal is a user who may read only their own streams, unlike staff. The unit of such
+// a user is always the user's ID. If customers could name another unit, they could choose their variant.
 func (h *Handler) isCustomer(p principal.Principal, t *aggregates.Type) bool {
 	return p.Kind == principal.User && h.service.Scope(p, t.Plural+".read") == policy.Own
 }
 
 // assign sets the variant of a command to the variant of its unit. The signature covers the variant, so the command
-// must be signed afterwards. unitField names the header or field that contains the unit. An experiment never makes a
-// command fail, but a malformed unit is the caller's mistake.
-func (h *Handler) assign(ctx context.Context, s *submission, unitField, unit string) error {
+// must be signed afterwards. unitField names the header or field that contains the unit, for error messages. An
+// experiment never makes a command fail, but a malformed unit is the caller's mistake.
+func (h *Handler) assign(ctx context.Context, sub *submission, unitField, unit string) error {
 	if unit != "" {
 		if err := event.CheckStreamID(event.StreamID(unit)); err != nil {
 			return apicore.Malformed(unitField, apicore.ValidationMessage(err))
 		}
 	}
 
-	if h.cfg.Assigner == nil || !h.cfg.Assigner.Tries(s.aggregate.Name) {
+	if h.cfg.Assigner == nil || !h.cfg.Assigner.Tries(sub.aggregate.Name) {
 		return nil
 	}
 
-	caller := s.aggregate.Caller(principal.FromContext(ctx))
-	if h.isCustomer(caller, s.aggregate) {
+	caller := sub.aggregate.Caller(principal.FromContext(ctx))
+	if h.isCustomer(caller, sub.aggregate) {
 		unit = caller.ID
 	}
 
-	tenant, _ := s.aggregate.Tenant(ctx) // a command without a required tenant fails anyway
+	tenant, _ := sub.aggregate.Tenant(ctx) // if a required tenant is missing, the command fails elsewhere
 
 	// The same ID in two tenants is two units.
 	withTenant := func(id string) string {
@@ -50,14 +53,14 @@ func (h *Handler) assign(ctx context.Context, s *submission, unitField, unit str
 		return tenant + "/" + id
 	}
 	units := Units{
-		Stream:   withTenant(string(s.command.Stream)),
-		Customer: func() string { return withTenant(cmp.Or(s.owner(), unit)) },
+		Stream:   withTenant(string(sub.command.Stream)),
+		Customer: func() string { return withTenant(cmp.Or(sub.owner(), unit)) },
 	}
 	if caller.Kind == principal.User {
 		units.User = withTenant(caller.ID)
 	}
 
-	s.command.Variant = h.cfg.Assigner.Assign(s.aggregate.Name, units)
+	sub.command.Variant = h.cfg.Assigner.Assign(sub.aggregate.Name, units)
 	return nil
 }
 
@@ -77,7 +80,8 @@ func (s *submission) owner() string {
 	return owner
 }
 
-// Assigner chooses variants. It never blocks, and is safe for concurrent use.
+// Assigner chooses the variant of an experiment that decides a command. It never blocks, and is safe for concurrent
+// use.
 type Assigner interface {
 	// Tries reports whether any command to the aggregate type may get a variant.
 	Tries(aggregate string) bool
@@ -88,6 +92,6 @@ type Assigner interface {
 // Units are the IDs by which a command can be assigned a variant. An unknown ID is empty.
 type Units struct {
 	Stream, User string
-	// Customer is a function, because it must decode the command.
+	// Customer is a function, because finding the customer requires decoding the command, which is often unnecessary.
 	Customer func() string
 }

@@ -13,18 +13,19 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// parseAwait reads the header Cqrs-Await. It returns nil if the header is absent. Events of streams that the caller may
-// not read are treated as if they did not exist.
-func (h *Handler) parseAwait(c *apicore.Call) (*producer.Until, error) {
-	events := apicore.SplitList(c.Request.Header.Values("Cqrs-Await"))
-	if len(events) == 0 && len(c.Request.Header.Values("Cqrs-Await")) > 0 {
+// parseAwait reads the Cqrs-Await header, which lists event types. The response is delayed until the command has caused
+// such an event, directly or through reactors. parseAwait returns nil if the header is absent. Events of streams that
+// the caller may not read are treated as if they did not exist.
+func (h *Handler) parseAwait(call *apicore.Call) (*producer.Until, error) {
+	events := apicore.SplitList(call.Request.Header.Values("Cqrs-Await"))
+	if len(events) == 0 && len(call.Request.Header.Values("Cqrs-Await")) > 0 {
 		return nil, apicore.Malformed("Cqrs-Await", "it names no event")
 	}
 	if len(events) == 0 {
 		return nil, nil
 	}
 
-	readable := h.service.ReadableAggregates(c.Request.Context())
+	readable := h.service.ReadableAggregates(call.Request.Context())
 	for _, name := range events {
 		if _, err := aggregates.FindAppender(readable, name); err != nil {
 			return nil, apicore.Malformed("Cqrs-Await",
@@ -43,32 +44,32 @@ func (h *Handler) parseAwait(c *apicore.Call) (*producer.Until, error) {
 	return until, nil
 }
 
-// addAwaited adds the awaited event to the response of a command. If a command that followed was rejected, it returns
-// the problem instead.
+// addAwaited adds the awaited event to the response of a command. last is the outcome that ended the wait. It may
+// belong to a later command that a reactor sent. If that command was not accepted, addAwaited returns its problem.
 func (h *Handler) addAwaited(
 	ctx context.Context,
-	s submission,
+	sub submission,
 	accepted *apicore.Accepted,
 	last event.Outcome,
-	events []string,
+	awaitedTypes []string,
 ) error {
 	state := apicore.Null
 	mayRead := h.service.CanSeeStreamOf(ctx, last, queryservice.Read)
-	if mayRead && s.command.ReturnState {
+	if mayRead && sub.command.ReturnState {
 		state = h.StateOf(ctx, h.service.Aggregate(last.Aggregate), last)
 	}
 
 	if last.Kind == event.Accepted {
-		i := slices.IndexFunc(last.Events, func(r event.Ref) bool {
-			return slices.Contains(events, r.Type) && last.AddressOf(r) == last.Address()
+		awaitedIndex := slices.IndexFunc(last.Events, func(ref event.Ref) bool {
+			return slices.Contains(awaitedTypes, ref.Type) && last.AddressOf(ref) == last.Address()
 		})
 		accepted.Awaited = &apicore.Awaited{
 			Aggregate: last.Aggregate,
 			Stream:    string(last.Stream),
-			Type:      last.Events[i].Type,
-			Sequence:  int64(last.Events[i].Version),
+			Type:      last.Events[awaitedIndex].Type,
+			Sequence:  int64(last.Events[awaitedIndex].Version),
 			Position:  last.Position.String(),
-			Data:      h.eventData(ctx, last, i),
+			Data:      h.eventData(ctx, last, awaitedIndex),
 			State:     state,
 		}
 		return nil
@@ -83,19 +84,19 @@ func (h *Handler) addAwaited(
 	return problem
 }
 
-// eventData renders the body of an outcome's i-th event. An event can contain data that the view of its aggregate
+// eventData renders the body of outcome.Events[index]. An event can contain data that the view of its aggregate
 // hides, so the caller needs the permission for the history. The outcome lacks the body if the body is large or the
 // command was repeated. The body is then read from the history.
-func (h *Handler) eventData(ctx context.Context, outcome event.Outcome, i int) []byte {
+func (h *Handler) eventData(ctx context.Context, outcome event.Outcome, index int) []byte {
 	typ := h.service.Aggregate(outcome.Aggregate)
 	if !h.service.CanSeeStreamOf(ctx, outcome, queryservice.ReadHistory) {
 		return apicore.Null
 	}
 
 	if outcome.Bodies != nil {
-		e := readstore.Event{Recorded: event.Recorded{Envelope: *outcome.Envelope(i)}}
-		e.Body, e.Err = typ.Codec.DecodeEvent(&e.Envelope)
-		return apicore.EventOf(typ, &e).Data
+		stored := readstore.Event{Recorded: event.Recorded{Envelope: *outcome.Envelope(index)}}
+		stored.Body, stored.Err = typ.Codec.DecodeEvent(&stored.Envelope)
+		return apicore.EventOf(typ, &stored).Data
 	}
 
 	if h.cfg.History == nil {
@@ -109,7 +110,8 @@ func (h *Handler) eventData(ctx context.Context, outcome event.Outcome, i int) [
 		return apicore.Null
 	}
 
-	found, _, err := h.cfg.History.Events(ctx, typ.Name, outcome.Stream, outcome.Events[i].Version-1, 1)
+	// Read one event, starting after the previous version.
+	found, _, err := h.cfg.History.Events(ctx, typ.Name, outcome.Stream, outcome.Events[index].Version-1, 1)
 	if err != nil || len(found) == 0 {
 		return apicore.Null
 	}

@@ -44,28 +44,28 @@ type result struct {
 // SendBatch is POST /v1/commands. The lines are published in order, without waiting for each other, and the response
 // lists their results in the same order. A line that cannot be read gets a problem. The other lines are still
 // published.
-func (h *Handler) SendBatch(c *apicore.Call) error {
+func (h *Handler) SendBatch(call *apicore.Call) error {
 	for _, header := range []string{"Idempotency-Key", "If-Match", "If-None-Match", UnitHeader} {
-		if c.Request.Header.Get(header) != "" {
+		if call.Request.Header.Get(header) != "" {
 			return apicore.Malformed(header, "a batch sets it on each line, as commandId, expectedVersion or unit")
 		}
 	}
 
-	if c.Request.Header.Get("Cqrs-Await") != "" {
+	if call.Request.Header.Get("Cqrs-Await") != "" {
 		return apicore.Malformed("Cqrs-Await", "a batch cannot wait for events that follow; send the command by itself")
 	}
 
-	prefer, err := apicore.ParsePreferences(c.Request.Header)
+	prefer, err := apicore.ParsePreferences(call.Request.Header)
 	if err != nil {
 		return err
 	}
 
-	waitFor, err := h.parseWaitFor(c.Request.Header)
+	waitFor, err := h.parseWaitFor(call.Request.Header)
 	if err != nil {
 		return err
 	}
 
-	body, err := h.readBody(c, h.cfg.MaxBatchBody, "application/x-ndjson", "application/ndjson", "application/jsonl")
+	body, err := h.readBody(call, h.cfg.MaxBatchBody, "application/x-ndjson", "application/ndjson", "application/jsonl")
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (h *Handler) SendBatch(c *apicore.Call) error {
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(c.Request.Context(), prefer.Timeout())
+	ctx, cancel := context.WithTimeout(call.Request.Context(), prefer.Timeout())
 	defer cancel()
 	submissions := make([]submission, len(lines))
 	results := make([]chan result, len(lines))
@@ -85,7 +85,7 @@ func (h *Handler) SendBatch(c *apicore.Call) error {
 	for i, line := range lines {
 		done := make(chan result, 1)
 		results[i] = done
-		sub, err := h.readLine(c, line, prefer)
+		sub, err := h.readLine(call, line, prefer)
 		submissions[i] = sub
 		if err != nil {
 			done <- result{err: err}
@@ -105,22 +105,23 @@ func (h *Handler) SendBatch(c *apicore.Call) error {
 		}
 	}
 
-	c.Writer.Header().Set("Content-Type", "application/x-ndjson")
-	c.Writer.Header().Set("Cache-Control", "no-store")
-	for i, s := range submissions {
-		line := h.responseLine(ctx, c, s, <-results[i], waitFor)
-		if _, err := c.Writer.Write(line); err != nil {
+	call.Writer.Header().Set("Content-Type", "application/x-ndjson")
+	call.Writer.Header().Set("Cache-Control", "no-store")
+	for i, sub := range submissions {
+		line := h.responseLine(ctx, call, sub, <-results[i], waitFor)
+		if _, err := call.Writer.Write(line); err != nil {
 			return nil // the caller has disconnected; the published commands are still decided
 		}
 	}
 
 	if len(lines) == 0 {
-		c.Writer.WriteHeader(http.StatusOK)
+		call.Writer.WriteHeader(http.StatusOK)
 	}
 
 	return nil
 }
 
+// stateBytes returns the total size of the states in an outcome.
 func stateBytes(o event.Outcome) int64 {
 	n := len(o.State)
 	for _, s := range o.Streams {
@@ -130,6 +131,7 @@ func stateBytes(o event.Outcome) int64 {
 	return int64(n)
 }
 
+// withoutStates returns a copy of an outcome from which all states have been removed.
 func withoutStates(o event.Outcome) event.Outcome {
 	o.State, o.Streams = nil, slices.Clone(o.Streams)
 	for i := range o.Streams {
@@ -140,37 +142,43 @@ func withoutStates(o event.Outcome) event.Outcome {
 }
 
 // responseLine renders the result of one line of a batch.
-func (h *Handler) responseLine(ctx context.Context, c *apicore.Call, s submission, r result, waitFor []string) []byte {
-	if r.err != nil && s.aggregate == nil { // the line did not get as far as a command ID
-		return h.problemLine(c, s, r.err)
+func (h *Handler) responseLine(
+	ctx context.Context,
+	call *apicore.Call,
+	sub submission,
+	lineResult result,
+	waitFor []string,
+) []byte {
+	if lineResult.err != nil && sub.aggregate == nil { // the line was rejected before it got a command ID
+		return h.problemLine(call, sub, lineResult.err)
 	}
-	if r.err != nil {
-		return h.problemLine(c, s, commandProblem(s.command.ID, r.err))
+	if lineResult.err != nil {
+		return h.problemLine(call, sub, commandProblem(sub.command.ID, lineResult.err))
 	}
 
-	resp := h.buildResponse(ctx, s, r.outcome, waitFor, r.outcome.Position)
+	resp := h.buildResponse(ctx, sub, lineResult.outcome, waitFor, lineResult.outcome.Position)
 	if resp.accepted == nil {
-		return h.problemLine(c, s, resp.problem)
+		return h.problemLine(call, sub, resp.problem)
 	}
 
 	resp.accepted.Status = http.StatusOK
 	line, err := apicore.Encode(resp.accepted)
 	if err != nil {
-		return h.problemLine(c, s, err)
+		return h.problemLine(call, sub, err)
 	}
 
 	return line
 }
 
 // problemLine renders an error as a line of the response to a batch.
-func (h *Handler) problemLine(c *apicore.Call, s submission, err error) []byte {
+func (h *Handler) problemLine(call *apicore.Call, sub submission, err error) []byte {
 	problem := *apicore.ProblemOf(err)
 	if problem.Code == apicore.CodeInternal {
-		h.cfg.Logger.Error("line of a batch failed", "path", s.path, "traceId", c.Trace.TraceID, "error", err)
+		h.cfg.Logger.Error("line of a batch failed", "path", sub.path, "traceId", call.Trace.TraceID, "error", err)
 	}
 
-	problem.TraceID = c.Trace.TraceID
-	problem.Instance = cmp.Or(s.path, c.Request.URL.EscapedPath())
+	problem.TraceID = call.Trace.TraceID
+	problem.Instance = cmp.Or(sub.path, call.Request.URL.EscapedPath())
 	line, err := apicore.Encode(&problem)
 	if err != nil { // cannot happen: the state would have to be invalid JSON
 		return []byte(`{"status":500,"code":"internal"}` + "\n")
@@ -179,6 +187,7 @@ func (h *Handler) problemLine(c *apicore.Call, s submission, err error) []byte {
 	return line
 }
 
+// splitLines returns the lines of a batch that are not blank. More than MaxBatch lines are an error.
 func splitLines(body []byte) ([][]byte, error) {
 	var lines [][]byte
 	for line := range bytes.SplitSeq(body, []byte("\n")) {
@@ -199,7 +208,7 @@ func splitLines(body []byte) ([][]byte, error) {
 }
 
 // readLine turns a line into a submission. Its errors are Problems about the line.
-func (h *Handler) readLine(c *apicore.Call, line []byte, prefer apicore.Preferences) (submission, error) {
+func (h *Handler) readLine(call *apicore.Call, line []byte, prefer apicore.Preferences) (submission, error) {
 	var input BatchLine
 	if int64(len(line)) > h.cfg.MaxBody {
 		return submission{}, apicore.TooLarge(h.cfg.MaxBody)
@@ -228,7 +237,7 @@ func (h *Handler) readLine(c *apicore.Call, line []byte, prefer apicore.Preferen
 		return submission{}, unknownCommand(typ, input.Command)
 	}
 
-	if err := h.service.CheckCommand(c.Request.Context(), c.Origin(), commandType.Type); err != nil {
+	if err := h.service.CheckCommand(call.Request.Context(), call.Origin(), commandType.Type); err != nil {
 		return submission{}, err
 	}
 
@@ -252,7 +261,7 @@ func (h *Handler) readLine(c *apicore.Call, line []byte, prefer apicore.Preferen
 	}
 
 	sub := submission{aggregate: typ, path: "/v1/" + typ.Plural + "/" + input.ID + "/" + input.Command}
-	sub.command, err = h.newCommand(c, typ, commandType, id, input.CommandID, expected, prefer)
+	sub.command, err = h.newCommand(call, typ, commandType, id, input.CommandID, expected, prefer)
 	if err != nil {
 		return submission{}, err
 	}
@@ -262,24 +271,24 @@ func (h *Handler) readLine(c *apicore.Call, line []byte, prefer apicore.Preferen
 		return sub, err
 	}
 
-	if err := h.assign(c.Request.Context(), &sub, "unit", input.Unit); err != nil {
+	if err := h.assign(call.Request.Context(), &sub, "unit", input.Unit); err != nil {
 		return sub, err
 	}
 
-	return sub, h.sign(c, &sub)
+	return sub, h.sign(call, &sub)
 }
 
 // jsonMessage describes an error of encoding/json without the names of Go types.
 func jsonMessage(err error) string {
-	var syntax *json.SyntaxError
-	var typ *json.UnmarshalTypeError
+	var syntaxErr *json.SyntaxError
+	var typeErr *json.UnmarshalTypeError
 	switch {
-	case errors.As(err, &syntax):
-		return fmt.Sprintf("%s at byte %d", syntax, syntax.Offset)
-	case errors.As(err, &typ) && typ.Field == "":
-		return "it is a " + typ.Value + ", not an object"
-	case errors.As(err, &typ):
-		return fmt.Sprintf("%s is a %s, not a string", typ.Field, typ.Value)
+	case errors.As(err, &syntaxErr):
+		return fmt.Sprintf("%s at byte %d", syntaxErr, syntaxErr.Offset)
+	case errors.As(err, &typeErr) && typeErr.Field == "":
+		return "it is a " + typeErr.Value + ", not an object"
+	case errors.As(err, &typeErr):
+		return fmt.Sprintf("%s is a %s, not a string", typeErr.Field, typeErr.Value)
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return "it ends too early"
 	}
@@ -296,12 +305,12 @@ func (h *Handler) aggregateNames() []string {
 	return names
 }
 
-// AnonymousMaySend reports whether an anonymous caller may send any command. It is the Route.Anonymous of batches, so
-// that a large body is not read only to deny each of its lines.
+// AnonymousMaySend reports whether an anonymous caller may send any command. The route for batches uses it as
+// Route.Anonymous. This avoids reading a large body when every line would be denied.
 func (h *Handler) AnonymousMaySend() bool {
-	for _, t := range h.cfg.Aggregates {
-		for _, ct := range t.Commands {
-			if ct.Public && h.service.CanSend(principal.Principal{}, ct.Type) {
+	for _, typ := range h.cfg.Aggregates {
+		for _, command := range typ.Commands {
+			if command.Public && h.service.CanSend(principal.Principal{}, command.Type) {
 				return true
 			}
 		}

@@ -15,19 +15,19 @@ import (
 // disclosedState renders the state after a recorded command, or null if the caller may not see it.
 func (h *Handler) disclosedState(
 	ctx context.Context,
-	c *apicore.Call,
+	call *apicore.Call,
 	req queryservice.Request,
 	o event.Outcome,
 ) ([]byte, error) {
-	state, err := h.service.RecordedState(ctx, req, c.PathStream(), o)
+	state, err := h.service.RecordedState(ctx, req, call.PathStream(), o)
 	if err != nil {
 		return nil, err
 	}
 
-	return h.renderState(ctx, c.Aggregate, o, func() (any, error) { return state, nil }), nil
+	return h.renderState(ctx, call.Aggregate, o, func() (any, error) { return state, nil }), nil
 }
 
-// disclosedResponse is responseOf without the versions of streams that the caller may not read.
+// disclosedResponse is like responseOf, but leaves out the events and versions of streams that the caller may not read.
 func (h *Handler) disclosedResponse(ctx context.Context, outcome event.Outcome, state []byte) response {
 	resp := responseOf(outcome, state)
 	if resp.accepted != nil {
@@ -59,7 +59,7 @@ func (h *Handler) disclosedRefs(ctx context.Context, outcome event.Outcome) []ap
 		return refsOf(&outcome)
 	}
 
-	// One timeout covers all owners that must be read from the history.
+	// A permission check may read the stream's owner from the history. One timeout covers all these reads.
 	ctx, cancel := context.WithTimeout(ctx, queryservice.LookupTimeout)
 	defer cancel()
 	readable := map[event.Address]bool{outcome.Address(): true}

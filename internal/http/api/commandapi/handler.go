@@ -1,7 +1,8 @@
 // Package commandapi contains the HTTP operations that send commands and read their outcomes.
 //
-// The body of a command is parsed here, so that an unreadable body is rejected immediately. The processor validates the
-// body, because it must do that anyway for commands that are published directly to the topic.
+// The body of a command is parsed here, so that an unreadable body is rejected immediately. The validation rules of
+// its schema are not checked here. The processor checks them, because it also receives commands that do not come
+// through HTTP.
 package commandapi
 
 import (
@@ -64,7 +65,7 @@ type Commands interface {
 		c event.Command,
 		aggregate, contentType string,
 		body []byte,
-		u producer.Until,
+		until producer.Until,
 	) (first, last event.Outcome, err error)
 	// Enqueue returns before the command is durable. The commands of one stream keep their order. Unless Enqueue fails,
 	// it calls done once, from another goroutine, with the results that Do would have returned.

@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// smallBody is the size up to which a body is not counted, in bytes. Nearly all commands are smaller.
+	// smallBody is the size up to which a body does not count against the memory limit, in bytes. Nearly all commands
+	// are smaller.
 	smallBody = 64 << 10
 	// LargeBodies is how many bodies of the largest size fit into the memory limit.
 	LargeBodies = 4
@@ -18,17 +19,17 @@ const (
 )
 
 // reserveMemory limits the total memory of large bodies, regardless of how many callers send them and how slowly. It
-// waits until enough memory is free. The memory is released when the response has been written. A size of -1 means
-// unknown, and counts as limit.
-func (h *Handler) reserveMemory(c *apicore.Call, size, limit int64) error {
+// waits until enough memory is free. The memory is released when the response has been written. If the size is unknown
+// (-1), maxSize bytes are reserved.
+func (h *Handler) reserveMemory(call *apicore.Call, size, maxSize int64) error {
 	if size < 0 {
-		size = limit
+		size = maxSize
 	}
 	if size <= smallBody {
 		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(c.Request.Context(), memoryWait)
+	ctx, cancel := context.WithTimeout(call.Request.Context(), memoryWait)
 	defer cancel()
 	if err := h.bodyMemory.Acquire(ctx, size); err != nil {
 		problem := apicore.NewProblem(apicore.CodeUnavailable,
@@ -39,6 +40,6 @@ func (h *Handler) reserveMemory(c *apicore.Call, size, limit int64) error {
 		}
 	}
 
-	c.ReleaseMemory = func() { h.bodyMemory.Release(size) }
+	call.ReleaseMemory = func() { h.bodyMemory.Release(size) }
 	return nil
 }

@@ -33,10 +33,11 @@ func responseOf(outcome event.Outcome, state []byte) response {
 			Events:    refsOf(&outcome),
 			State:     state,
 		}
-		for _, e := range outcome.Events {
-			// A replayed outcome has the current version and state. Report the version after the command itself.
-			if outcome.Replayed && outcome.AddressOf(e) == outcome.Address() {
-				accepted.Version = int64(e.Version)
+		for _, ref := range outcome.Events {
+			// The outcome of a repeated command contains the stream's current version, which may be higher by now.
+			// The response must contain the version after the original command.
+			if outcome.Replayed && outcome.AddressOf(ref) == outcome.Address() {
+				accepted.Version = int64(ref.Version)
 			}
 		}
 
@@ -145,12 +146,13 @@ func (h *Handler) otherStreams(ctx context.Context, outcome event.Outcome) (out 
 	return out
 }
 
-// renderState renders the state that load returns, if the caller may read it. If loading or rendering fails, the result
-// is null instead of an error: the command already has its outcome, and a caller who got an error would send it again.
+// renderState renders the state that the load function returns, if the caller may read it. If loading or rendering
+// fails, the result is null instead of an error: the command already has its outcome, and a caller who got an error
+// would send it again.
 func (h *Handler) renderState(
 	ctx context.Context,
-	t *aggregates.Type,
-	o event.Outcome,
+	typ *aggregates.Type,
+	outcome event.Outcome,
 	load func() (any, error),
 ) []byte {
 	text, err := queryservice.CatchPanic(func() ([]byte, error) {
@@ -158,27 +160,28 @@ func (h *Handler) renderState(
 		if err != nil || state == nil {
 			return apicore.Null, err
 		}
-		if !h.service.CanSee(ctx, queryservice.Stream{Type: t, ID: o.Stream}, queryservice.Read, state) {
+		if !h.service.CanSee(ctx, queryservice.Stream{Type: typ, ID: outcome.Stream}, queryservice.Read, state) {
 			return apicore.Null, nil
 		}
 
-		return apicore.StateJSON(t, o.Stream, o.Version, state)
+		return apicore.StateJSON(typ, outcome.Stream, outcome.Version, state)
 	})
 	if err != nil {
 		h.cfg.Logger.Error("a state cannot be shown; the response has the outcome without it",
-			"aggregate", t.Name, "stream", o.Stream, "version", int64(o.Version), "error", err)
+			"aggregate", typ.Name, "stream", outcome.Stream, "version", int64(outcome.Version), "error", err)
 		return apicore.Null
 	}
 
 	return text
 }
 
-// anyUnsuccessful is the value of the parameter outcome that selects all kinds except accepted.
+// anyUnsuccessful is the value of the "outcome" query parameter that selects all kinds except accepted.
 const anyUnsuccessful = "refused"
 
-// OutcomeKinds are the kinds of outcomes that a command can have.
+// OutcomeKinds are the kinds of outcomes that a command can have. event.Accepted must stay first.
 var OutcomeKinds = []event.Kind{event.Accepted, event.Rejected, event.Conflict, event.Denied, event.Invalid}
 
+// kindNames returns the names of OutcomeKinds, in the same order.
 func kindNames() (names []string) {
 	for _, k := range OutcomeKinds {
 		names = append(names, k.String())
@@ -189,28 +192,29 @@ func kindNames() (names []string) {
 
 // ListOutcomes is GET /v1/{aggregates}/{id}/commands: the commands that were sent to the stream, accepted or not.
 // Commands that the caller may not see are omitted.
-func (h *Handler) ListOutcomes(c *apicore.Call) error {
-	limit := c.Params.Limit()
+func (h *Handler) ListOutcomes(call *apicore.Call) error {
+	limit := call.Params.Limit()
+	// The cursor is an offset in the commands topic. The page contains the commands before that offset.
 	before := int64(math.MaxInt64)
 	var kinds []event.Kind
-	switch name := c.Params.OneOf("outcome", append(kindNames(), anyUnsuccessful)...); name {
+	switch name := call.Params.OneOf("outcome", append(kindNames(), anyUnsuccessful)...); name {
 	case "": // no filter
 	case anyUnsuccessful:
-		kinds = OutcomeKinds[1:]
+		kinds = OutcomeKinds[1:] // all except event.Accepted
 	default:
 		i := slices.Index(kindNames(), name)
 		kinds = []event.Kind{OutcomeKinds[i]}
 	}
 
-	if c.Params.Text("cursor") != "" {
-		before = int64(c.Params.Version("cursor", 0))
+	if call.Params.Text("cursor") != "" {
+		before = int64(call.Params.Version("cursor", 0))
 	}
 
-	if err := c.Params.Err(); err != nil {
+	if err := call.Params.Err(); err != nil {
 		return err
 	}
 
-	req, err := apicore.QueryRequest(c)
+	req, err := apicore.QueryRequest(call)
 	if err != nil {
 		return err
 	}
@@ -225,27 +229,29 @@ func (h *Handler) ListOutcomes(c *apicore.Call) error {
 			list.Cursor = strconv.FormatInt(outcomes[len(outcomes)-1].CommandOffset, 10)
 		}
 
-		return c.WriteTagged("", list)
+		return call.WriteTagged("", list)
 	}
-	q := queryservice.OutcomesQuery{Stream: c.PathStream(), Kinds: kinds, Before: before, Limit: limit}
-	return h.service.ReadOutcomes(c.Request.Context(), req, q, respond)
+	q := queryservice.OutcomesQuery{Stream: call.PathStream(), Kinds: kinds, Before: before, Limit: limit}
+	return h.service.ReadOutcomes(call.Request.Context(), req, q, respond)
 }
 
-func attemptOf(o event.Outcome, events []apicore.EventRef) Attempt {
+// attemptOf converts an outcome into an item of a CommandList. events are the events that the caller may see.
+func attemptOf(outcome event.Outcome, events []apicore.EventRef) Attempt {
 	out := Attempt{
-		CommandID:     o.CommandID,
-		Command:       o.Command,
-		Outcome:       o.Kind.String(),
-		Version:       int64(o.Version),
-		RecordedTime:  apicore.FormatTime(o.RecordedTime),
-		Principal:     o.Principal,
-		CorrelationID: o.CorrelationID,
-		Assignment:    apicore.AssignmentOf(o.Variant),
+		CommandID:     outcome.CommandID,
+		Command:       outcome.Command,
+		Outcome:       outcome.Kind.String(),
+		Version:       int64(outcome.Version),
+		RecordedTime:  apicore.FormatTime(outcome.RecordedTime),
+		Principal:     outcome.Principal,
+		CorrelationID: outcome.CorrelationID,
+		Assignment:    apicore.AssignmentOf(outcome.Variant),
 		Events:        events,
 	}
-	if o.Kind != event.Accepted {
-		p := problemOfOutcome(o)
-		out.Code, out.Detail = p.Code, p.Detail
+	if outcome.Kind != event.Accepted {
+		problem := problemOfOutcome(outcome)
+		out.Code = problem.Code
+		out.Detail = problem.Detail
 	}
 
 	return out
@@ -262,35 +268,37 @@ var OutcomeParams = []apicore.QueryParam{
 
 // GetOutcome is GET /v1/{aggregates}/{id}/commands/{commandId}: the response that the command received, or would have
 // received if its sender had waited for it.
-func (h *Handler) GetOutcome(c *apicore.Call) error {
-	id := c.Vars["commandId"]
-	if event.CheckCommandID(id) != nil {
+func (h *Handler) GetOutcome(call *apicore.Call) error {
+	commandID := call.Vars["commandId"]
+	if event.CheckCommandID(commandID) != nil {
 		return apicore.Malformed("commandId", "it must be 1 to 64 printable ASCII characters")
 	}
 
-	content := c.Params.OneOf("content", "true") != ""
-	if err := c.Params.Err(); err != nil {
+	withContent := call.Params.OneOf("content", "true") != ""
+	if err := call.Params.Err(); err != nil {
 		return err
 	}
 
-	req, err := apicore.QueryRequest(c)
+	req, err := apicore.QueryRequest(call)
 	if err != nil {
 		return err
 	}
 
-	respond := func(ctx context.Context, o event.Outcome) error { return h.writeOutcome(ctx, c, req, o, content) }
-	return h.service.ReadOutcome(c.Request.Context(), req, c.PathStream(), id, respond)
+	respond := func(ctx context.Context, o event.Outcome) error {
+		return h.writeOutcome(ctx, call, req, o, withContent)
+	}
+	return h.service.ReadOutcome(call.Request.Context(), req, call.PathStream(), commandID, respond)
 }
 
-// writeOutcome responds with a recorded outcome. With content, the response includes the command itself.
+// writeOutcome responds with a recorded outcome. If withContent is true, the response includes the command itself.
 func (h *Handler) writeOutcome(
 	ctx context.Context,
-	c *apicore.Call,
+	call *apicore.Call,
 	req queryservice.Request,
 	outcome event.Outcome,
 	withContent bool,
 ) error {
-	state, err := h.disclosedState(ctx, c, req, outcome)
+	state, err := h.disclosedState(ctx, call, req, outcome)
 	if err != nil {
 		return err
 	}
@@ -298,38 +306,39 @@ func (h *Handler) writeOutcome(
 	resp := h.disclosedResponse(ctx, outcome, state)
 	var sent *apicore.Sent
 	if withContent {
-		sent = h.readSent(ctx, c, outcome)
+		sent = h.readSent(ctx, call, outcome)
 	}
 
 	if resp.accepted != nil {
 		resp.accepted.Sent = sent
 		if !outcome.Position.IsZero() {
-			c.Writer.Header().Set("Cqrs-Position", outcome.Position.String())
+			call.Writer.Header().Set("Cqrs-Position", outcome.Position.String())
 		}
 
-		return c.WriteJSON(http.StatusOK, resp.accepted)
+		return call.WriteJSON(http.StatusOK, resp.accepted)
 	}
 
-	resp.problem.TraceID = c.Trace.TraceID
-	resp.problem.Instance = c.Request.URL.EscapedPath()
+	resp.problem.TraceID = call.Trace.TraceID
+	resp.problem.Instance = call.Request.URL.EscapedPath()
 	resp.problem.Sent = sent
-	return c.WriteJSON(http.StatusOK, resp.problem)
+	return call.WriteJSON(http.StatusOK, resp.problem)
 }
 
 // readSent returns the command that an outcome belongs to. It returns nil if the log no longer contains the command in
 // a readable form, or if the caller may not see the history.
-func (h *Handler) readSent(ctx context.Context, c *apicore.Call, outcome event.Outcome) *apicore.Sent {
+func (h *Handler) readSent(ctx context.Context, call *apicore.Call, outcome event.Outcome) *apicore.Sent {
 	if h.cfg.Commands == nil {
 		return nil
 	}
 
-	// A transaction is shown only in the stream that it was sent to.
-	_, isOfAggregate := c.Aggregate.CommandOf(outcome.Command)
+	// A transaction has an outcome in each stream that it changed, but its body is shown only in the stream that it
+	// was sent to. If this aggregate type does not have the command, the transaction was sent to another type.
+	_, isOfAggregate := call.Aggregate.CommandOf(outcome.Command)
 	if outcome.Command != "" && outcome.Boundary != "" && !isOfAggregate {
 		return nil
 	}
 
-	if permitted, err := h.service.CanSeeHistory(ctx, c.PathStream()); err != nil || !permitted {
+	if permitted, err := h.service.CanSeeHistory(ctx, call.PathStream()); err != nil || !permitted {
 		return nil
 	}
 
@@ -345,7 +354,7 @@ func (h *Handler) readSent(ctx context.Context, c *apicore.Call, outcome event.O
 		return nil
 	}
 
-	// a transaction that was sent to another stream of the same type
+	// The transaction may also have been sent to another stream of the same type.
 	if outcome.Boundary != "" && command.Stream != outcome.Stream {
 		return nil
 	}
@@ -357,8 +366,8 @@ func (h *Handler) readSent(ctx context.Context, c *apicore.Call, outcome event.O
 		CorrelationID: command.CorrelationID,
 		Data:          apicore.Null,
 	}
-	if body, err := c.Aggregate.Codec.DecodeCommand(command.Type, command.ContentType, command.Data); err == nil {
-		if text, err := c.Aggregate.Codec.JSON(body); err == nil {
+	if body, err := call.Aggregate.Codec.DecodeCommand(command.Type, command.ContentType, command.Data); err == nil {
+		if text, err := call.Aggregate.Codec.JSON(body); err == nil {
 			out.Data = text
 		}
 	}
@@ -366,6 +375,7 @@ func (h *Handler) readSent(ctx context.Context, c *apicore.Call, outcome event.O
 	return out
 }
 
+// refsOf returns the references to an outcome's events, in the form of the API.
 func refsOf(o *event.Outcome) []apicore.EventRef {
 	refs := make([]apicore.EventRef, len(o.Events))
 	for i, e := range o.Events {

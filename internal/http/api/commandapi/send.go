@@ -31,35 +31,37 @@ type submission struct {
 	command     event.Command
 	contentType string
 	body        []byte
-	path        string
+	// path is the URL path for sending this command by itself. Problems in a batch report it as their instance.
+	path string
 }
 
-// Send is POST /v1/{aggregates}/{id}/{command}.
-func (h *Handler) Send(c *apicore.Call) error {
-	prefer, err := apicore.ParsePreferences(c.Request.Header)
+// Send is POST /v1/{aggregates}/{id}/{command}. It publishes one command and responds with its outcome. With
+// "Prefer: respond-async", it may respond before there is an outcome.
+func (h *Handler) Send(call *apicore.Call) error {
+	prefer, err := apicore.ParsePreferences(call.Request.Header)
 	if err != nil {
 		return err
 	}
 
-	sub, err := h.readCommand(c, prefer)
+	sub, err := h.readCommand(call, prefer)
 	if err != nil {
 		return err
 	}
 
-	waitFor, err := h.parseWaitFor(c.Request.Header)
+	waitFor, err := h.parseWaitFor(call.Request.Header)
 	if err != nil {
 		return err
 	}
 
-	until, err := h.parseAwait(c)
+	until, err := h.parseAwait(call)
 	if err != nil {
 		return err
 	}
 	if prefer.Async && !prefer.HasWait {
-		return h.publishOnly(c, sub)
+		return h.publishOnly(call, sub)
 	}
 
-	ctx, cancel := context.WithTimeout(c.Request.Context(), prefer.Timeout())
+	ctx, cancel := context.WithTimeout(call.Request.Context(), prefer.Timeout())
 	defer cancel()
 	var outcome, last event.Outcome // last is the outcome that ended the wait for Cqrs-Await
 	if until == nil {
@@ -69,8 +71,8 @@ func (h *Handler) Send(c *apicore.Call) error {
 			*until)
 	}
 
-	if prefer.Async && errors.Is(err, producer.ErrPending) && c.Request.Context().Err() == nil {
-		return h.writePending(c, sub)
+	if prefer.Async && errors.Is(err, producer.ErrPending) && call.Request.Context().Err() == nil {
+		return h.writePending(call, sub)
 	}
 
 	status := http.StatusOK
@@ -90,13 +92,13 @@ func (h *Handler) Send(c *apicore.Call) error {
 		return resp.problem
 	}
 
-	if last.Kind != 0 {
+	if last.Kind != 0 { // the wait for Cqrs-Await has ended with an outcome
 		if err := h.addAwaited(ctx, sub, resp.accepted, last, until.Events); err != nil {
 			return err
 		}
 	}
 
-	header := c.Writer.Header()
+	header := call.Writer.Header()
 	header.Set("ETag", apicore.VersionTag(event.Version(resp.accepted.Version)))
 	if !outcome.Position.IsZero() {
 		header.Set("Cqrs-Position", event.FormatPositions(positions))
@@ -108,7 +110,7 @@ func (h *Handler) Send(c *apicore.Call) error {
 		header.Set("Preference-Applied", "respond-async")
 	}
 
-	return c.WriteJSON(status, resp.accepted)
+	return call.WriteJSON(status, resp.accepted)
 }
 
 // publishOnly responds as soon as the command is durable.
@@ -205,18 +207,19 @@ func (h *Handler) parseWaitFor(header http.Header) ([]string, error) {
 	return out, nil
 }
 
-func (h *Handler) readCommand(c *apicore.Call, prefer apicore.Preferences) (submission, error) {
-	typ := c.Aggregate
-	commandType, ok := typ.Command(c.Vars["command"])
+// readCommand checks the caller's permission, and turns the request into a submission.
+func (h *Handler) readCommand(call *apicore.Call, prefer apicore.Preferences) (submission, error) {
+	typ := call.Aggregate
+	commandType, ok := typ.Command(call.Vars["command"])
 	if !ok || !commandType.Public {
-		return submission{}, unknownCommand(typ, c.Vars["command"])
+		return submission{}, unknownCommand(typ, call.Vars["command"])
 	}
 
-	if err := h.service.CheckCommand(c.Request.Context(), c.Origin(), commandType.Type); err != nil {
+	if err := h.service.CheckCommand(call.Request.Context(), call.Origin(), commandType.Type); err != nil {
 		return submission{}, err
 	}
 
-	key, hasKey, err := apicore.SingleHeader(c.Request.Header, "Idempotency-Key")
+	key, hasKey, err := apicore.SingleHeader(call.Request.Header, "Idempotency-Key")
 	if err != nil {
 		return submission{}, err
 	}
@@ -224,18 +227,18 @@ func (h *Handler) readCommand(c *apicore.Call, prefer apicore.Preferences) (subm
 		return submission{}, apicore.Malformed("Idempotency-Key", "it must be 1 to 64 printable ASCII characters")
 	}
 
-	expected, err := expectedVersion(c.Request.Header)
+	expected, err := expectedVersion(call.Request.Header)
 	if err != nil {
 		return submission{}, err
 	}
 
-	data, err := h.readBody(c, h.cfg.MaxBody, "application/json")
+	data, err := h.readBody(call, h.cfg.MaxBody, "application/json")
 	if err != nil {
 		return submission{}, err
 	}
 
-	sub := submission{aggregate: typ, path: c.Request.URL.EscapedPath()}
-	sub.command, err = h.newCommand(c, typ, commandType, c.Stream, key, expected, prefer)
+	sub := submission{aggregate: typ, path: call.Request.URL.EscapedPath()}
+	sub.command, err = h.newCommand(call, typ, commandType, call.Stream, key, expected, prefer)
 	if err != nil {
 		return sub, err
 	}
@@ -245,21 +248,21 @@ func (h *Handler) readCommand(c *apicore.Call, prefer apicore.Preferences) (subm
 		return sub, err
 	}
 
-	unit, _, err := apicore.SingleHeader(c.Request.Header, UnitHeader)
+	unit, _, err := apicore.SingleHeader(call.Request.Header, UnitHeader)
 	if err != nil {
 		return sub, err
 	}
 
-	if err := h.assign(c.Request.Context(), &sub, UnitHeader, unit); err != nil {
+	if err := h.assign(call.Request.Context(), &sub, UnitHeader, unit); err != nil {
 		return sub, err
 	}
 
-	return sub, h.sign(c, &sub)
+	return sub, h.sign(call, &sub)
 }
 
 // sign signs a command for the request's principal. Nothing may change the command afterwards.
-func (h *Handler) sign(c *apicore.Call, s *submission) error {
-	caller := principal.FromContext(c.Request.Context())
+func (h *Handler) sign(call *apicore.Call, s *submission) error {
+	caller := principal.FromContext(call.Request.Context())
 	if h.cfg.Signer == nil || caller.Kind == principal.Anonymous {
 		return nil
 	}
@@ -269,32 +272,32 @@ func (h *Handler) sign(c *apicore.Call, s *submission) error {
 	return signer.Sign(&s.command, s.contentType, s.body)
 }
 
-// newCommand returns the metadata of a command. If key is empty, it generates a command ID. The command is complete
-// except for its tenant even if there is an error, so that the problem can contain the ID.
+// newCommand returns the metadata of a command. If commandID is empty, it generates an ID. The only error is about the
+// tenant. newCommand then still returns the command, so that the problem can contain the command's ID.
 func (h *Handler) newCommand(
-	c *apicore.Call,
+	call *apicore.Call,
 	typ *aggregates.Type,
 	commandType aggregates.Command,
-	id event.StreamID,
-	key string,
+	stream event.StreamID,
+	commandID string,
 	expected *event.Version,
 	prefer apicore.Preferences,
 ) (event.Command, error) {
-	if key == "" {
-		key = producer.NewCommandID()
+	if commandID == "" {
+		commandID = producer.NewCommandID()
 	}
 
-	tenant, err := typ.Tenant(c.Request.Context())
+	tenant, err := typ.Tenant(call.Request.Context())
 	return event.Command{
-		ID:              key,
+		ID:              commandID,
 		Type:            commandType.Type,
 		Tenant:          tenant,
 		Boundary:        typ.Boundary,
 		Aggregate:       typ.Name,
-		Stream:          id,
+		Stream:          stream,
 		ExpectedVersion: expected,
-		CorrelationID:   c.Trace.RequestID,
-		TraceParent:     c.Trace.Parent,
+		CorrelationID:   call.Trace.RequestID,
+		TraceParent:     call.Trace.Parent,
 		ReturnState:     !prefer.Minimal,
 	}, err
 }
@@ -336,22 +339,22 @@ const maxRecord = 960_000
 
 // readBody reads a body of at most limit bytes, which must have one of the media types. An empty body may have any
 // type.
-func (h *Handler) readBody(c *apicore.Call, limit int64, mediaTypes ...string) ([]byte, error) {
-	if c.Request.ContentLength > limit {
+func (h *Handler) readBody(call *apicore.Call, limit int64, mediaTypes ...string) ([]byte, error) {
+	if call.Request.ContentLength > limit {
 		return nil, apicore.TooLarge(limit)
 	}
 
-	if encoding := c.Request.Header.Get("Content-Encoding"); encoding != "" &&
-		!strings.EqualFold(encoding, "identity") {
+	encoding := call.Request.Header.Get("Content-Encoding")
+	if encoding != "" && !strings.EqualFold(encoding, "identity") {
 		return nil, apicore.NewProblem(apicore.CodeMediaType,
 			"The body is encoded as "+queryservice.Quote(encoding)+"; it must not be compressed.")
 	}
 
-	if err := h.reserveMemory(c, c.Request.ContentLength, limit); err != nil {
+	if err := h.reserveMemory(call, call.Request.ContentLength, limit); err != nil {
 		return nil, err
 	}
 
-	data, err := io.ReadAll(http.MaxBytesReader(c.Conn, c.Request.Body, limit))
+	data, err := io.ReadAll(http.MaxBytesReader(call.Conn, call.Request.Body, limit))
 	if err != nil {
 		// A gateway in this process counts the lines of batches, and fails the read if they exceed the rate limit.
 		if rejection, ok := errors.AsType[*httpproblem.Problem](err); ok {
@@ -369,47 +372,51 @@ func (h *Handler) readBody(c *apicore.Call, limit int64, mediaTypes ...string) (
 		return data, nil
 	}
 
-	return data, checkMediaType(c.Request.Header, mediaTypes)
+	return data, checkMediaType(call.Request.Header, mediaTypes)
 }
 
-func checkMediaType(h http.Header, want []string) error {
-	given, has, err := apicore.SingleHeader(h, "Content-Type")
-	if err != nil || !has {
+// checkMediaType returns a problem unless the Content-Type is absent, or is an allowed type in UTF-8. The problem
+// recommends the first allowed type.
+func checkMediaType(header http.Header, allowed []string) error {
+	given, hasHeader, err := apicore.SingleHeader(header, "Content-Type")
+	if err != nil || !hasHeader {
 		return err
 	}
 
-	base, params, err := mime.ParseMediaType(given)
-	if err != nil || !slices.Contains(want, base) {
+	mediaType, params, err := mime.ParseMediaType(given)
+	if err != nil || !slices.Contains(allowed, mediaType) {
 		return apicore.NewProblem(apicore.CodeMediaType,
-			"The body's content type is "+queryservice.Quote(given)+"; it must be "+want[0]+".").
-			WithHeader("Accept", want[0])
+			"The body's content type is "+queryservice.Quote(given)+"; it must be "+allowed[0]+".").
+			WithHeader("Accept", allowed[0])
 	}
 
 	if charset := params["charset"]; charset != "" && !strings.EqualFold(charset, "utf-8") {
 		detail := "The body's charset is " + queryservice.Quote(charset) + "; it must be utf-8."
-		return apicore.NewProblem(apicore.CodeMediaType, detail).WithHeader("Accept", want[0])
+		return apicore.NewProblem(apicore.CodeMediaType, detail).WithHeader("Accept", allowed[0])
 	}
 
 	return nil
 }
 
-func unknownCommand(t *aggregates.Type, name string) *apicore.Problem {
+// unknownCommand returns the problem for a command that is unknown or not public. It lists the public commands.
+func unknownCommand(typ *aggregates.Type, name string) *apicore.Problem {
 	var names []string
-	for _, ct := range t.Commands {
-		if ct.Public {
-			names = append(names, ct.Name)
+	for _, command := range typ.Commands {
+		if command.Public {
+			names = append(names, command.Name)
 		}
 	}
 
 	if len(names) == 0 {
-		return apicore.NewProblem(apicore.CodeUnknownCommand, t.Plural+" have no public commands.")
+		return apicore.NewProblem(apicore.CodeUnknownCommand, typ.Plural+" have no public commands.")
 	}
 
 	return apicore.NewProblem(apicore.CodeUnknownCommand,
-		t.Plural+" have no command "+queryservice.Quote(name)+"; they have "+strings.Join(names, ", ")+".")
+		typ.Plural+" have no command "+queryservice.Quote(name)+"; they have "+strings.Join(names, ", ")+".")
 }
 
-// commandProblem distinguishes a command that was not published from one whose outcome did not arrive in time.
+// commandProblem converts an error from publishing into a problem with the command's ID. The problem shows whether the
+// command was not published, or whether its outcome did not arrive in time. Other errors get no problem here.
 func commandProblem(id string, err error) error {
 	var problem *apicore.Problem
 	err = event.OneCategory(err)
@@ -449,7 +456,8 @@ func expectedVersion(header http.Header) (*event.Version, error) {
 		return nil, nil
 	}
 
-	if len(match) > 2 && match[0] == '"' && match[len(match)-1] == '"' {
+	isQuoted := len(match) > 2 && match[0] == '"' && match[len(match)-1] == '"'
+	if isQuoted {
 		if v, ok := apicore.ParseNatural(match[1 : len(match)-1]); ok {
 			return new(event.Version(v)), nil
 		}
@@ -468,6 +476,7 @@ type Pending struct {
 	CommandID string `json:"commandId"`
 }
 
+// waitNames returns the values that the Cqrs-Wait-For header accepts.
 func (h *Handler) waitNames() []string {
 	return slices.Sorted(maps.Keys(h.cfg.WaitFor))
 }

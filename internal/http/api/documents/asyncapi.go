@@ -29,6 +29,8 @@ type asyncDocument struct {
 	Components         asyncComponents            `json:"components"`
 }
 
+// The following types mirror the objects of the AsyncAPI specification.
+
 type asyncInfo struct {
 	Title       string `json:"title"`
 	Version     string `json:"version"`
@@ -68,7 +70,8 @@ type asyncComponents struct {
 	Schemas  map[string]any           `json:"schemas"`
 }
 
-// asyncMessage is a record. Its payload is a JSON Schema, or the .proto file with the message that Protobuf names.
+// asyncMessage describes a Kafka record. Its payload is a JSON Schema, or a reference to a .proto file. The Protobuf
+// field names the message in that file.
 type asyncMessage struct {
 	Name        string         `json:"name"`
 	Summary     string         `json:"summary,omitempty"`
@@ -94,14 +97,17 @@ type asyncKafka struct {
 	BindingVersion string   `json:"bindingVersion"`
 }
 
+// asyncProtobuf is the extension x-protobuf: the protobuf message of a body, and the file that defines the message.
 type asyncProtobuf struct {
 	Message string   `json:"message"`
 	File    asyncRef `json:"file"`
 }
 
 const (
+	// asyncMessages is the prefix of references to messages.
 	asyncMessages = "#/components/messages/"
-	streamKey     = "StreamID"
+	// streamKey is the name of the schema of record keys.
+	streamKey = "StreamID"
 )
 
 const topicsDescription = "The processor reads commands, and writes events and outcomes. " +
@@ -118,9 +124,9 @@ const topicsDescription = "The processor reads commands, and writes events and o
 	"`ce_id` is the same whenever it is read. The versions of a stream have no gaps. Offsets have gaps, because " +
 	"transaction markers also use offsets."
 
-// AsyncAPI returns the AsyncAPI document as JSON. more contains the comments of the application's schemas.
-func AsyncAPI(topics []Topics, more map[string]string) ([]byte, error) {
-	texts, err := loadComments(more)
+// AsyncAPI returns the AsyncAPI document as JSON. appComments contains the comments of the application's schemas.
+func AsyncAPI(topics []Topics, appComments map[string]string) ([]byte, error) {
+	texts, err := loadComments(appComments)
 	if err != nil {
 		return nil, fmt.Errorf("comments of the schemas: %w", err)
 	}
@@ -152,12 +158,12 @@ func AsyncAPI(topics []Topics, more map[string]string) ([]byte, error) {
 		builder.addChannels(doc, files, names)
 	}
 
-	for name, s := range builder.registry.Map() {
-		doc.Components.Schemas[name] = s
+	for name, schema := range builder.registry.Map() {
+		doc.Components.Schemas[name] = schema
 	}
 
-	for name, s := range headerSchemas() {
-		doc.Components.Schemas[name] = s
+	for name, schema := range headerSchemas() {
+		doc.Components.Schemas[name] = schema
 	}
 
 	protos, err := files.Texts()
@@ -213,6 +219,7 @@ func (d *Builder) addChannels(doc *asyncDocument, files *protofile.Files, topics
 	doc.addMessage(outcomes, asyncRecord(files, descriptor, d.comments[record.OutcomeType], "OutcomeHeaders", nil))
 }
 
+// addChannel adds a topic and its operation. The action is "send" or "receive", from the processor's point of view.
 func (doc *asyncDocument) addChannel(name, address, action, about string) *asyncChannel {
 	c := &asyncChannel{Address: address, Description: about, Messages: map[string]asyncRef{}}
 	doc.Channels[name] = c
@@ -228,21 +235,21 @@ func (doc *asyncDocument) addMessage(c *asyncChannel, m *asyncMessage) {
 // asyncCommand describes a command as JSON, which is easier to write by hand. The processor accepts protobuf as well.
 func (d *Builder) asyncCommand(
 	files *protofile.Files,
-	c aggregates.Command,
-	m protoreflect.MessageDescriptor,
+	command aggregates.Command,
+	descriptor protoreflect.MessageDescriptor,
 ) *asyncMessage {
-	out := asyncRecord(files, m, d.comments[c.Type], "CommandHeaders", nil)
-	s := d.message(m, sent)
+	out := asyncRecord(files, descriptor, d.comments[command.Type], "CommandHeaders", nil)
+	schema := d.message(descriptor, sent)
 	out.ContentType = schemas.ContentTypeJSON
-	out.Payload = s
+	out.Payload = schema
 	out.Examples = []asyncExample{
 		{
 			Headers: map[string]string{
 				"ce_id":        "0198c0de-0000-7000-8000-000000000001",
-				"ce_type":      c.Type,
+				"ce_type":      command.Type,
 				"content-type": schemas.ContentTypeJSON,
 			},
-			Payload: d.example(s, "", 0),
+			Payload: d.exampleValue(schema),
 		},
 	}
 	return out
@@ -251,36 +258,38 @@ func (d *Builder) asyncCommand(
 // asyncRecord describes a record whose body is a protobuf message.
 func asyncRecord(
 	files *protofile.Files,
-	m protoreflect.MessageDescriptor,
-	about, headers string,
+	descriptor protoreflect.MessageDescriptor,
+	summary, headersSchema string,
 	example []asyncExample,
 ) *asyncMessage {
-	file := asyncRef{SchemaPrefix + fileKey(files.Add(m))}
+	file := asyncRef{SchemaPrefix + fileKey(files.Add(descriptor))}
 	return &asyncMessage{
-		Name:        string(m.FullName()),
-		Summary:     about,
+		Name:        string(descriptor.FullName()),
+		Summary:     summary,
 		ContentType: schemas.ContentTypeProtobuf,
-		Headers:     asyncRef{SchemaPrefix + headers},
+		Headers:     asyncRef{SchemaPrefix + headersSchema},
 		Payload:     file,
 		Bindings:    asyncBindings{Kafka: asyncKafka{Key: asyncRef{SchemaPrefix + streamKey}, BindingVersion: "0.5.0"}},
 		Examples:    example,
-		Protobuf:    &asyncProtobuf{Message: string(m.FullName()), File: file},
+		Protobuf:    &asyncProtobuf{Message: string(descriptor.FullName()), File: file},
 	}
 }
 
 // withAddress adds the record key and the header ce_subject to a message, if the tenants or the boundary of its
 // aggregate type require them. It returns the message.
-func withAddress(t *aggregates.Type, m *asyncMessage) *asyncMessage {
-	if a := t.At("TENANT", "ID"); a.RecordKey() != "ID" {
-		m.Summary = strings.TrimSpace(m.Summary + " The record's key is `" + a.RecordKey() + "`.")
+func withAddress(typ *aggregates.Type, message *asyncMessage) *asyncMessage {
+	// An address with placeholders shows the format of the key. A key that is only the ID needs no explanation.
+	if address := typ.At("TENANT", "ID"); address.RecordKey() != "ID" {
+		message.Summary = strings.TrimSpace(message.Summary + " The record's key is `" + address.RecordKey() + "`.")
 	}
-	if t.Boundary != "" {
-		m.Examples[0].Headers["ce_subject"] = t.Name + "/" + t.Name + "-1"
+	if typ.Boundary != "" {
+		message.Examples[0].Headers["ce_subject"] = typ.Name + "/" + typ.Name + "-1"
 	}
 
-	return m
+	return message
 }
 
+// eventExample returns example headers for the first event of a stream.
 func eventExample(aggregate, typ string) []asyncExample {
 	return []asyncExample{
 		{Headers: map[string]string{
@@ -299,6 +308,7 @@ func eventExample(aggregate, typ string) []asyncExample {
 	}
 }
 
+// fileKey returns the name under which a .proto file is listed in the schemas. Such a name cannot contain slashes.
 func fileKey(path string) string { return strings.ReplaceAll(path, "/", ".") }
 
 // headerSchemas describes the headers of docs/format/records.md. Every value is text.
@@ -313,7 +323,7 @@ func headerSchemas() map[string]*huma.Schema {
 	object := func(about string, required []string, properties map[string]*huma.Schema) *huma.Schema {
 		return &huma.Schema{Type: huma.TypeObject, Description: about, Required: required, Properties: properties}
 	}
-	maxKeyLength := event.MaxTenant + 1 + event.MaxStreamID
+	maxKeyLength := event.MaxTenant + len("/") + event.MaxStreamID
 	subject := text("In a consistency boundary: the aggregate type, a slash and the stream ID.")
 	awaited := &huma.Schema{
 		Type:        huma.TypeString,

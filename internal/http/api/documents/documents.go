@@ -60,14 +60,14 @@ const pagePolicy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancesto
 const hostCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-:[]"
 
 // ServePage is GET /docs. It puts the address that the browser uses into the examples.
-func (d *Documents) ServePage(c *apicore.Call) error {
-	c.Writer.Header().Set("Content-Security-Policy", pagePolicy)
-	host := c.Request.Host
-	secure := c.Request.TLS != nil
-	// A gateway on another host sets these headers. It does not forward the values that the client sent.
-	if h := c.Request.Header.Get("X-Forwarded-Host"); h != "" {
-		host = h
-		secure = c.Request.Header.Get("X-Forwarded-Proto") == "https"
+func (d *Documents) ServePage(call *apicore.Call) error {
+	call.Writer.Header().Set("Content-Security-Policy", pagePolicy)
+	host := call.Request.Host
+	secure := call.Request.TLS != nil
+	// A gateway on another host sets these headers. A client cannot forge them, because the gateway replaces them.
+	if forwarded := call.Request.Header.Get("X-Forwarded-Host"); forwarded != "" {
+		host = forwarded
+		secure = call.Request.Header.Get("X-Forwarded-Proto") == "https"
 	}
 
 	if strings.Trim(host, hostCharacters) != "" {
@@ -77,5 +77,5 @@ func (d *Documents) ServePage(c *apicore.Call) error {
 		host = "https://" + host
 	}
 
-	return c.WriteStatic("text/html; charset=utf-8", bytes.ReplaceAll(d.Page, []byte(ExampleHost), []byte(host)))
+	return call.WriteStatic("text/html; charset=utf-8", bytes.ReplaceAll(d.Page, []byte(ExampleHost), []byte(host)))
 }

@@ -9,36 +9,39 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
-// listItemSchema returns the schema of an item.
-func listItemSchema(d *Builder, l queryservice.List) *huma.Schema {
+// listItemSchema returns the schema of a list's item: the state, and the times of the stream's first and latest event.
+func listItemSchema(builder *Builder, list queryservice.List) *huma.Schema {
 	times := map[string]*huma.Schema{}
 	for name, about := range map[string]string{
 		listing.CreatedAt: "When the stream's first event was recorded.",
 		listing.UpdatedAt: "When the stream's latest event was recorded.",
 	} {
-		if !l.HasField(name) {
+		if !list.HasField(name) {
 			times[name] = &huma.Schema{Type: huma.TypeString, Format: "date-time", Description: about}
 		}
 	}
 
-	return &huma.Schema{AllOf: []*huma.Schema{d.stateSchema(l.Type), {Type: huma.TypeObject, Properties: times}}}
+	return &huma.Schema{
+		AllOf: []*huma.Schema{builder.stateSchema(list.Type), {Type: huma.TypeObject, Properties: times}},
+	}
 }
 
 // DescribeList describes the operation that returns a page of a list.
-func DescribeList(l queryservice.List) func(*Builder, *apicore.Route) {
-	return func(d *Builder, rt *apicore.Route) {
-		list := d.extend(l.Type.Name+".List", dtoOf[queryapi.StateList](d), "items", &huma.Schema{
+func DescribeList(list queryservice.List) func(*Builder, *apicore.Route) {
+	return func(builder *Builder, route *apicore.Route) {
+		page := builder.extend(list.Type.Name+".List", dtoOf[queryapi.StateList](builder), "items", &huma.Schema{
 			Type:  huma.TypeArray,
-			Items: listItemSchema(d, l),
+			Items: listItemSchema(builder, list),
 		})
-		d.addQuery(rt, rt.Path, "list_"+l.Type.Name, l.Type.Plural, "List "+l.Type.Plural, "", list, nil)
+		builder.addQuery(route, route.Path, "list_"+list.Type.Name, list.Type.Plural, "List "+list.Type.Plural, "",
+			page, nil)
 	}
 }
 
 // DescribeListItem describes the operation that returns one row of a list.
-func DescribeListItem(l queryservice.List) func(*Builder, *apicore.Route) {
-	return func(d *Builder, rt *apicore.Route) {
-		d.addQuery(rt, rt.Path, "get_"+l.Type.Name, l.Type.Plural, "Get one of the "+l.Type.Plural,
-			"The ETag is its version.", listItemSchema(d, l), []*huma.Param{idParam}, apicore.CodeNotFound)
+func DescribeListItem(list queryservice.List) func(*Builder, *apicore.Route) {
+	return func(builder *Builder, route *apicore.Route) {
+		builder.addQuery(route, route.Path, "get_"+list.Type.Name, list.Type.Plural, "Get one of the "+list.Type.Plural,
+			"The ETag is its version.", listItemSchema(builder, list), []*huma.Param{idParam}, apicore.CodeNotFound)
 	}
 }

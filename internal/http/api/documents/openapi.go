@@ -21,12 +21,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 )
 
-// Builder is the OpenAPI document while it is built from the routes.
+// Builder builds the OpenAPI document from the routes.
 type Builder struct {
 	cfg          Config
 	openapi      *huma.OpenAPI
-	registry     huma.Registry
-	comments     map[string]string
+	registry     huma.Registry         // the named schemas
+	comments     map[string]string     // by the full name of a protobuf message or field
 	operations   []*huma.Operation     // in the order of registration, for /docs
 	problemKinds []apicore.ProblemKind // apicore.ProblemKinds and the problems of other services
 }
@@ -93,9 +93,9 @@ func Build(cfg Config) (*Documents, error) {
 		}
 	}
 
-	for _, s := range builder.registry.Map() {
-		s.AdditionalProperties = dropFalse(s.AdditionalProperties)
-		for _, p := range s.Properties {
+	for _, schema := range builder.registry.Map() {
+		schema.AdditionalProperties = dropFalse(schema.AdditionalProperties)
+		for _, p := range schema.Properties {
 			neverNull(p)
 		}
 	}
@@ -118,9 +118,10 @@ func Build(cfg Config) (*Documents, error) {
 	return &Documents{OpenAPI: openAPIJSON, AsyncAPI: asyncAPIJSON, Page: page}, nil
 }
 
-// dropFalse removes "additionalProperties": false, because responses may gain fields. The schemas of maps stay.
+// dropFalse removes "additionalProperties": false, because responses may gain fields. If the value is the
+// schema of a map's values, dropFalse keeps it.
 func dropFalse(additional any) any {
-	if forbidden, ok := additional.(bool); ok && !forbidden {
+	if allowed, ok := additional.(bool); ok && !allowed {
 		return nil
 	}
 
@@ -129,20 +130,22 @@ func dropFalse(additional any) any {
 
 // neverNull corrects the schemas of Go's slices, which huma considers nullable. In this API, an empty list is [] or
 // absent.
-func neverNull(s *huma.Schema) {
-	if s.Type == huma.TypeArray {
-		s.Nullable = false
+func neverNull(schema *huma.Schema) {
+	if schema.Type == huma.TypeArray {
+		schema.Nullable = false
 	}
 
-	if of, ok := s.AdditionalProperties.(*huma.Schema); ok {
-		neverNull(of)
+	if valueSchema, ok := schema.AdditionalProperties.(*huma.Schema); ok {
+		neverNull(valueSchema)
 	}
 }
 
+// header describes a request header.
 func header(name, about string) *huma.Param {
 	return &huma.Param{Name: name, In: "header", Description: about, Schema: &huma.Schema{Type: huma.TypeString}}
 }
 
+// pathParam describes a variable of a path.
 func pathParam(name, about string) *huma.Param {
 	return &huma.Param{
 		Name:        name,
@@ -153,6 +156,7 @@ func pathParam(name, about string) *huma.Param {
 	}
 }
 
+// The parameters and headers that several operations share.
 var (
 	idParam         = pathParam("id", "The stream ID: 1 to 128 of the characters A-Z a-z 0-9 . _ : -")
 	preferWaitText  = "`wait=N`: wait for at most N seconds. The default is 10, the maximum 60."
@@ -197,11 +201,11 @@ var (
 
 // addOperation adds an operation. problems are the codes that it can return in addition to the codes of all operations.
 func (d *Builder) addOperation(op *huma.Operation, problems ...string) {
-	always := []string{apicore.CodeMalformed, apicore.CodeInternal, apicore.CodeUnavailable}
-	if op.Security == nil { // an empty list means that no token is needed
-		always = append(always, apicore.CodeUnauthenticated, apicore.CodeDenied)
+	commonProblems := []string{apicore.CodeMalformed, apicore.CodeInternal, apicore.CodeUnavailable}
+	if op.Security == nil { // nil means that a token is needed; an open operation has an empty list
+		commonProblems = append(commonProblems, apicore.CodeUnauthenticated, apicore.CodeDenied)
 		if d.cfg.HasTenants {
-			always = append(always, apicore.CodeNoTenant)
+			commonProblems = append(commonProblems, apicore.CodeNoTenant)
 			op.Parameters = append(slices.Clip(op.Parameters), tenantParam)
 		}
 
@@ -212,9 +216,9 @@ func (d *Builder) addOperation(op *huma.Operation, problems ...string) {
 
 	byStatus := map[int][]string{}
 	problems = slices.Concat(problems, apicore.GatewayCodes)
-	for _, k := range d.problemKinds {
-		if slices.Contains(problems, k.Code) || slices.Contains(always, k.Code) {
-			byStatus[k.Status] = append(byStatus[k.Status], "`"+k.Code+"`: "+k.Text)
+	for _, kind := range d.problemKinds {
+		if slices.Contains(problems, kind.Code) || slices.Contains(commonProblems, kind.Code) {
+			byStatus[kind.Status] = append(byStatus[kind.Status], "`"+kind.Code+"`: "+kind.Text)
 		}
 	}
 
@@ -234,12 +238,12 @@ func (d *Builder) addOperation(op *huma.Operation, problems ...string) {
 }
 
 // exampleOf returns the example that a command was registered with, or nil if there is none.
-func exampleOf(ct aggregates.Command) any {
-	if ct.Example == "" {
+func exampleOf(command aggregates.Command) any {
+	if command.Example == "" {
 		return nil
 	}
 
-	return json.RawMessage(ct.Example)
+	return json.RawMessage(command.Example)
 }
 
 // addExamples adds the missing examples to an operation's request bodies and successful responses.
@@ -249,21 +253,23 @@ func (d *Builder) addExamples(op *huma.Operation) {
 		contents = append(contents, op.RequestBody.Content)
 	}
 
-	for status, r := range op.Responses {
+	for status, response := range op.Responses {
 		if strings.HasPrefix(status, "2") {
-			contents = append(contents, r.Content)
+			contents = append(contents, response.Content)
 		}
 	}
 
 	for _, content := range contents {
-		for media, m := range content {
-			if media != sse.ContentType && m.Schema != nil && m.Example == nil && len(m.Examples) == 0 {
-				m.Example = d.example(m.Schema, "", 0)
+		for mediaType, body := range content {
+			lacksExample := body.Example == nil && len(body.Examples) == 0
+			if lacksExample && body.Schema != nil && mediaType != sse.ContentType {
+				body.Example = d.exampleValue(body.Schema)
 			}
 		}
 	}
 }
 
+// responseHeaders returns the descriptions of the named response headers.
 func responseHeaders(names ...string) map[string]*huma.Param {
 	all := map[string]string{
 		"ETag": "The aggregate's version, or a hash of the response.",
@@ -282,20 +288,22 @@ func responseHeaders(names ...string) map[string]*huma.Param {
 	return out
 }
 
+// jsonBody returns the content of a JSON body with the given schema.
 func jsonBody(s *huma.Schema) map[string]*huma.MediaType {
 	return map[string]*huma.MediaType{"application/json": {Schema: s}}
 }
 
-// addQuery adds a query. vars are the variables of its path.
+// addQuery adds a query operation. id is the operation ID, and tag is the group in which /docs lists the operation.
+// body is the schema of the response, and vars are the variables of the path.
 func (d *Builder) addQuery(
-	rt *apicore.Route,
+	route *apicore.Route,
 	path, id, tag, summary, about string,
 	body *huma.Schema,
 	vars []*huma.Param,
 	problems ...string,
 ) {
 	op := &huma.Operation{
-		Method:      rt.Method,
+		Method:      route.Method,
 		Path:        path,
 		OperationID: id,
 		Tags:        []string{tag},
@@ -303,7 +311,7 @@ func (d *Builder) addQuery(
 		Description: about,
 		Parameters:  slices.Clone(vars),
 	}
-	for _, p := range rt.Query {
+	for _, p := range route.Query {
 		op.Parameters = append(op.Parameters, &huma.Param{
 			Name:        p.Name,
 			In:          "query",
@@ -321,7 +329,7 @@ func (d *Builder) addQuery(
 		},
 		"304": {Description: "An entity tag in If-None-Match is still current."},
 	}
-	if rt.Live { // the same schema, so that generated clients have one type for both
+	if route.Live { // the same schema, so that generated clients have one type for both
 		op.Responses["200"].Content[sse.ContentType] = &huma.MediaType{Schema: body}
 		op.Responses["200"].Description = "OK. With `Accept: text/event-stream`, this is a live query: the response " +
 			"is the data of each server-sent event."
@@ -331,72 +339,78 @@ func (d *Builder) addQuery(
 }
 
 // DescribePrincipal describes the operation that returns the caller.
-func DescribePrincipal(d *Builder, rt *apicore.Route) {
+func DescribePrincipal(builder *Builder, route *apicore.Route) {
 	op := &huma.Operation{
-		Method:      rt.Method,
-		Path:        rt.Path,
+		Method:      route.Method,
+		Path:        route.Path,
 		OperationID: "getPrincipal",
 		Tags:        []string{"principal"},
 		Summary:     "Get the caller",
 		Description: "The caller's identity and effective roles, regardless of how the caller was authenticated.",
 	}
 	op.Responses = map[string]*huma.Response{
-		"200": {Description: "OK", Content: jsonBody(dtoOf[queryapi.Principal](d))},
+		"200": {Description: "OK", Content: jsonBody(dtoOf[queryapi.Principal](builder))},
 	}
-	d.addOperation(op)
+	builder.addOperation(op)
 }
 
 // DescribeEvents describes, for each aggregate type, the operation that lists a stream's events.
-func DescribeEvents(d *Builder, rt *apicore.Route) {
-	for _, t := range d.cfg.Aggregates {
-		list := d.extend(t.Name+".Events", dtoOf[queryapi.EventList](d), "items", &huma.Schema{
+func DescribeEvents(builder *Builder, route *apicore.Route) {
+	for _, typ := range builder.cfg.Aggregates {
+		list := builder.extend(typ.Name+".Events", dtoOf[queryapi.EventList](builder), "items", &huma.Schema{
 			Type:  huma.TypeArray,
-			Items: d.union(t.Name+".Event", dtoOf[apicore.Event](d), d.eventVariants(t)),
+			Items: builder.union(typ.Name+".Event", dtoOf[apicore.Event](builder), builder.eventVariants(typ)),
 		})
-		d.addQuery(rt, pathOf(rt, t), "listEventsOf_"+t.Name, t.Plural, "List the stream's events", "Oldest first.",
+		builder.addQuery(route, pathOf(route, typ), "listEventsOf_"+typ.Name, typ.Plural, "List the stream's events",
+			"Oldest first.",
 			list, []*huma.Param{idParam}, apicore.CodeNotFound)
 	}
 }
 
 // DescribeState describes, for each aggregate type, the operation that returns a stream's state.
-func DescribeState(d *Builder, rt *apicore.Route) {
-	for _, t := range d.cfg.Aggregates {
-		state := d.extend(t.Name+".StateAt", dtoOf[queryapi.StateAt](d), "state", d.stateSchema(t))
-		d.addQuery(rt, pathOf(rt, t), "stateOf_"+t.Name, t.Plural, "Get the state, now or in the past",
+func DescribeState(builder *Builder, route *apicore.Route) {
+	for _, typ := range builder.cfg.Aggregates {
+		state := builder.extend(typ.Name+".StateAt",
+			dtoOf[queryapi.StateAt](builder), "state", builder.stateSchema(typ))
+		builder.addQuery(route, pathOf(route, typ), "stateOf_"+typ.Name, typ.Plural,
+			"Get the state, now or in the past",
 			"At most one of `version`, `recordedAt` and `effectiveAt` can be given.", state, []*huma.Param{idParam},
 			apicore.CodeNotFound, apicore.CodeNotYet, apicore.CodeUndecodable, apicore.CodeIncomplete)
 	}
 }
 
 // DescribeOutcomes describes, for each aggregate type, the operation that lists a stream's commands.
-func DescribeOutcomes(d *Builder, rt *apicore.Route) {
-	for _, t := range d.cfg.Aggregates {
-		d.addQuery(rt, pathOf(rt, t), "listCommandsOf_"+t.Name, t.Plural, "List the commands to the stream",
+func DescribeOutcomes(builder *Builder, route *apicore.Route) {
+	for _, typ := range builder.cfg.Aggregates {
+		builder.addQuery(route, pathOf(route, typ), "listCommandsOf_"+typ.Name, typ.Plural,
+			"List the commands to the stream",
 			"The commands with their outcomes, latest first. To see commands of other callers that appended no "+
 				"events, the caller needs the permission for the history of all streams. Get a single outcome to "+
 				"see the state on which an unsuccessful command was decided.",
-			dtoOf[commandapi.CommandList](d), []*huma.Param{idParam})
+			dtoOf[commandapi.CommandList](builder), []*huma.Param{idParam})
 	}
 }
 
 // DescribeOutcome describes, for each aggregate type, the operation that returns a command's outcome.
-func DescribeOutcome(d *Builder, rt *apicore.Route) {
-	for _, t := range d.cfg.Aggregates {
-		either := &huma.Schema{AnyOf: []*huma.Schema{d.acceptedSchema(t), dtoOf[apicore.Problem](d)}}
-		d.addQuery(rt, pathOf(rt, t), "outcomeOf_"+t.Name, t.Plural, "Get the outcome of a command",
+func DescribeOutcome(builder *Builder, route *apicore.Route) {
+	for _, typ := range builder.cfg.Aggregates {
+		acceptedOrProblem := &huma.Schema{
+			AnyOf: []*huma.Schema{builder.acceptedSchema(typ), dtoOf[apicore.Problem](builder)},
+		}
+		builder.addQuery(route, pathOf(route, typ), "outcomeOf_"+typ.Name, typ.Plural, "Get the outcome of a command",
 			"The body is the same as in the response to the command. The status is 200, whatever the outcome was.",
-			either,
+			acceptedOrProblem,
 			[]*huma.Param{idParam, pathParam("commandId", "The command's ID.")}, apicore.CodeCommandNotFound,
 			apicore.CodeUndecodable, apicore.CodeIncomplete)
 	}
 }
 
 // DescribeCommands describes one operation for each public command.
-func DescribeCommands(d *Builder, rt *apicore.Route) {
-	for _, t := range d.cfg.Aggregates {
-		for _, ct := range t.Commands {
-			if ct.Public {
-				d.addCommand(t, ct)
+func DescribeCommands(builder *Builder, route *apicore.Route) {
+	for _, typ := range builder.cfg.Aggregates {
+		for _, command := range typ.Commands {
+			if command.Public {
+				builder.addCommand(typ, command)
 			}
 		}
 	}
@@ -448,32 +462,33 @@ func (d *Builder) addCommand(typ *aggregates.Type, commandType aggregates.Comman
 
 // summaryOf returns the first sentence of a command's comment, without the message's name at its beginning: "PayOrder
 // marks the order as paid. …" becomes "Marks the order as paid". Without a comment, it is the command's name.
-func summaryOf(c aggregates.Command, comment string) string {
+func summaryOf(command aggregates.Command, comment string) string {
 	sentence, _, _ := strings.Cut(comment+" ", ". ")
 	sentence = strings.TrimSpace(sentence)
 	firstWord, rest, _ := strings.Cut(sentence, " ")
-	isMessageName := strings.HasSuffix(c.Type, "."+strings.TrimSuffix(firstWord, ":"))
+	isMessageName := strings.HasSuffix(command.Type, "."+strings.TrimSuffix(firstWord, ":"))
 	if isMessageName {
 		sentence = rest
 	}
 
-	sentence = cmp.Or(sentence, strings.ReplaceAll(c.Name, "-", " "))
+	sentence = cmp.Or(sentence, strings.ReplaceAll(command.Name, "-", " "))
 	first, size := utf8.DecodeRuneInString(sentence)
 	return string(unicode.ToUpper(first)) + sentence[size:]
 }
 
 // DescribeBatch describes the operation that sends a batch of commands.
-func DescribeBatch(d *Builder, rt *apicore.Route) {
-	line := dtoOf[commandapi.BatchLine](d)
-	d.registry.Map()["BatchLine"].Properties["expectedVersion"] = &huma.Schema{
+func DescribeBatch(builder *Builder, route *apicore.Route) {
+	line := dtoOf[commandapi.BatchLine](builder)
+	// The Go field is raw JSON, so its generated schema would not show that it is an integer.
+	builder.registry.Map()["BatchLine"].Properties["expectedVersion"] = &huma.Schema{
 		Type:        huma.TypeInteger,
 		Format:      "int64",
 		Minimum:     new(0.0),
 		Description: "The version that the aggregate must have; 0 if it must not exist.",
 	}
-	d.addOperation(&huma.Operation{
-		Method:      rt.Method,
-		Path:        rt.Path,
+	builder.addOperation(&huma.Operation{
+		Method:      route.Method,
+		Path:        route.Path,
 		OperationID: "publishCommands",
 		Tags:        []string{"batches"},
 		Summary:     "Publish up to 1,000 commands",
@@ -492,7 +507,7 @@ func DescribeBatch(d *Builder, rt *apicore.Route) {
 				Content: map[string]*huma.MediaType{
 					"application/x-ndjson": {
 						Schema: &huma.Schema{
-							AnyOf: []*huma.Schema{dtoOf[apicore.Accepted](d), dtoOf[apicore.Problem](d)},
+							AnyOf: []*huma.Schema{dtoOf[apicore.Accepted](builder), dtoOf[apicore.Problem](builder)},
 						},
 					},
 				},
@@ -518,20 +533,21 @@ func (d *Builder) stateSchema(t *aggregates.Type) *huma.Schema {
 	}
 }
 
+// acceptedSchema returns the schema of the response to an accepted command, with the state of the aggregate type.
 func (d *Builder) acceptedSchema(t *aggregates.Type) *huma.Schema {
 	return d.extend(t.Name+".Accepted", dtoOf[apicore.Accepted](d), "state", d.stateSchema(t))
 }
 
-// extend adds a schema that equals base except for one property, and returns a reference to it.
-func (d *Builder) extend(name string, base *huma.Schema, property string, s *huma.Schema) *huma.Schema {
-	from := d.registry.SchemaFromRef(base.Ref)
-	narrowed := *from
-	narrowed.Properties = maps.Clone(from.Properties)
-	if old := from.Properties[property]; old != nil && s.Ref == "" {
-		s.Description = old.Description
+// extend adds a named copy of the base schema in which one property is replaced. It returns a reference to the copy.
+func (d *Builder) extend(name string, base *huma.Schema, property string, replacement *huma.Schema) *huma.Schema {
+	original := d.registry.SchemaFromRef(base.Ref)
+	narrowed := *original
+	narrowed.Properties = maps.Clone(original.Properties)
+	if old := original.Properties[property]; old != nil && replacement.Ref == "" {
+		replacement.Description = old.Description
 	}
 
-	narrowed.Properties[property] = s
+	narrowed.Properties[property] = replacement
 	d.registry.Map()[name] = &narrowed
 	return &huma.Schema{Ref: SchemaPrefix + name}
 }

@@ -19,6 +19,7 @@ import (
 // SecurityScheme is the name of the security scheme of operations that need an access token.
 const SecurityScheme = "accessToken"
 
+// pathVariable matches a variable in a path, such as {id}. Group 1 is its name.
 var pathVariable = regexp.MustCompile(`\{(\w+)\}`)
 
 // addExternalOperation adds an operation of another service. Its errors wrap event.ErrConfig.
@@ -49,7 +50,7 @@ func (d *Builder) addExternalOperation(external *apidoc.Operation) error {
 	}
 
 	if !external.Private {
-		op.Security = []map[string][]string{}
+		op.Security = []map[string][]string{} // an empty list means that no token is needed
 	}
 
 	if external.Body != nil {
@@ -87,16 +88,16 @@ func (d *Builder) addExternalOperation(external *apidoc.Operation) error {
 	return nil
 }
 
-// bodyWithExample describes a body by the schema of its type, with the body itself as the example. The example is
+// bodyWithExample describes a body from an example value. The value's Go type provides the schema. The example is
 // converted to JSON, so that the document shows it as it is sent.
-func (d *Builder) bodyWithExample(body any, media string) (map[string]*huma.MediaType, error) {
-	b, err := json.Marshal(body)
+func (d *Builder) bodyWithExample(body any, mediaType string) (map[string]*huma.MediaType, error) {
+	encoded, err := json.Marshal(body)
 	if err != nil {
 		return nil, fmt.Errorf("%w: api: cannot encode an example: %w", event.ErrConfig, err)
 	}
 
 	var example any
-	if err := json.Unmarshal(b, &example); err != nil {
+	if err := json.Unmarshal(encoded, &example); err != nil {
 		return nil, fmt.Errorf("%w: api: cannot decode an example: %w", event.ErrConfig, err)
 	}
 
@@ -105,5 +106,5 @@ func (d *Builder) bodyWithExample(body any, media string) (map[string]*huma.Medi
 		schema = d.dto(t)
 	}
 
-	return map[string]*huma.MediaType{media: {Schema: schema, Example: example}}, nil
+	return map[string]*huma.MediaType{mediaType: {Schema: schema, Example: example}}, nil
 }

@@ -21,29 +21,35 @@ import (
 // SchemaPrefix is the prefix of references to named schemas.
 const SchemaPrefix = "#/components/schemas/"
 
+// commentsJSON contains the comments of this module's .proto files.
+//
 //go:embed comments.json
 var commentsJSON []byte
 
 // loadComments returns the comments of the .proto files by the full name of the message or field. It combines the
-// comments of this module with more. The descriptors of generated code do not contain comments.
-func loadComments(more map[string]string) (map[string]string, error) {
+// comments of this module with appComments. The comments are loaded separately, because the descriptors of generated
+// code do not contain them.
+func loadComments(appComments map[string]string) (map[string]string, error) {
 	out := map[string]string{}
 	err := json.Unmarshal(commentsJSON, &out)
-	maps.Copy(out, more)
+	maps.Copy(out, appComments)
 	return out, err
 }
 
 // dto returns a reference to the schema of a Go type.
-func (d *Builder) dto(t reflect.Type) *huma.Schema { return d.registry.Schema(t, true, "") }
+func (d *Builder) dto(t reflect.Type) *huma.Schema {
+	return d.registry.Schema(t, true /* allowRef */, "" /* hint */)
+}
 
+// dtoOf is like Builder.dto, with the Go type as a type parameter.
 func dtoOf[T any](d *Builder) *huma.Schema { return d.dto(reflect.TypeFor[T]()) }
 
 // direction selects how a message looks as JSON: as callers send it, or as they receive it (see schemas.JSON).
 type direction int
 
 const (
-	sent direction = iota
-	received
+	sent     direction = iota // by the caller, in a command
+	received                  // by the caller, in a response
 )
 
 // message returns a reference to the schema of a protobuf message.
@@ -77,6 +83,7 @@ func (d *Builder) message(descriptor protoreflect.MessageDescriptor, dir directi
 	return &huma.Schema{Ref: SchemaPrefix + name}
 }
 
+// wellKnownSchema returns the schema of a message of the package google.protobuf, or nil for any other message.
 func wellKnownSchema(m protoreflect.MessageDescriptor) *huma.Schema {
 	switch m.FullName() {
 	case "google.protobuf.Timestamp":
@@ -92,27 +99,29 @@ func wellKnownSchema(m protoreflect.MessageDescriptor) *huma.Schema {
 	return nil
 }
 
-func (d *Builder) fieldSchema(f protoreflect.FieldDescriptor, dir direction) *huma.Schema {
+// fieldSchema returns the schema of a field, which may be a list or a map.
+func (d *Builder) fieldSchema(field protoreflect.FieldDescriptor, dir direction) *huma.Schema {
 	var schema *huma.Schema
 	switch {
-	case f.IsMap():
-		schema = &huma.Schema{Type: huma.TypeObject, AdditionalProperties: d.elementSchema(f.MapValue(), dir)}
-	case f.IsList():
-		schema = &huma.Schema{Type: huma.TypeArray, Items: d.elementSchema(f, dir)}
+	case field.IsMap():
+		schema = &huma.Schema{Type: huma.TypeObject, AdditionalProperties: d.elementSchema(field.MapValue(), dir)}
+	case field.IsList():
+		schema = &huma.Schema{Type: huma.TypeArray, Items: d.elementSchema(field, dir)}
 	default:
-		schema = d.elementSchema(f, dir)
+		schema = d.elementSchema(field, dir)
 	}
 
-	schema.Description = d.comments[string(f.FullName())]
+	schema.Description = d.comments[string(field.FullName())]
 	if dir == sent {
-		addConstraints(schema, rulesOf(f))
+		addConstraints(schema, rulesOf(field))
 	}
 
 	return schema
 }
 
-func (d *Builder) elementSchema(f protoreflect.FieldDescriptor, dir direction) *huma.Schema {
-	switch f.Kind() {
+// elementSchema returns the schema of a single value of a field.
+func (d *Builder) elementSchema(field protoreflect.FieldDescriptor, dir direction) *huma.Schema {
+	switch field.Kind() {
 	case protoreflect.BoolKind:
 		return &huma.Schema{Type: huma.TypeBoolean}
 	case protoreflect.Int32Kind, protoreflect.Sint32Kind, protoreflect.Sfixed32Kind, protoreflect.Uint32Kind,
@@ -120,7 +129,7 @@ func (d *Builder) elementSchema(f protoreflect.FieldDescriptor, dir direction) *
 		return &huma.Schema{Type: huma.TypeInteger, Format: "int32"}
 	case protoreflect.Int64Kind, protoreflect.Sint64Kind, protoreflect.Sfixed64Kind, protoreflect.Uint64Kind,
 		protoreflect.Fixed64Kind:
-		if dir == received && !schemas.IsNumber(f) {
+		if dir == received && !schemas.IsNumber(field) {
 			return &huma.Schema{Type: huma.TypeString, Format: "int64", Examples: []any{"42"}}
 		}
 
@@ -130,9 +139,9 @@ func (d *Builder) elementSchema(f protoreflect.FieldDescriptor, dir direction) *
 	case protoreflect.BytesKind:
 		return &huma.Schema{Type: huma.TypeString, ContentEncoding: "base64"}
 	case protoreflect.EnumKind:
-		return enumSchema(f.Enum())
+		return enumSchema(field.Enum())
 	case protoreflect.MessageKind, protoreflect.GroupKind:
-		return d.message(f.Message(), dir)
+		return d.message(field.Message(), dir)
 	}
 
 	return &huma.Schema{Type: huma.TypeString}
@@ -143,20 +152,21 @@ func enumSchema(e protoreflect.EnumDescriptor) *huma.Schema {
 	return literal(queryservice.EnumWords(e)...)
 }
 
+// rulesOf returns the protovalidate rules of a field, or nil if there are none.
 func rulesOf(f protoreflect.FieldDescriptor) *validate.FieldRules {
 	rules, _ := proto.GetExtension(f.Options(), validate.E_Field).(*validate.FieldRules)
 	return rules
 }
 
 // isRequired reports whether a field's zero value breaks its rules.
-func isRequired(f protoreflect.FieldDescriptor) bool {
-	r := rulesOf(f)
-	return r.GetRequired() || r.GetString().GetMinLen() > 0 || r.GetRepeated().GetMinItems() > 0 ||
-		r.GetInt32().GetGte() > 0 || r.GetInt64().GetGte() > 0
+func isRequired(field protoreflect.FieldDescriptor) bool {
+	rules := rulesOf(field)
+	return rules.GetRequired() || rules.GetString().GetMinLen() > 0 || rules.GetRepeated().GetMinItems() > 0 ||
+		rules.GetInt32().GetGte() > 0 || rules.GetInt64().GetGte() > 0
 }
 
-// addConstraints adds the validation rules of a field that JSON Schema can express. The comments describe the other
-// rules.
+// addConstraints adds the validation rules of a field that JSON Schema can express. Other rules appear in the document
+// only if the field's comment mentions them.
 func addConstraints(schema *huma.Schema, rules *validate.FieldRules) {
 	if rules == nil {
 		return
@@ -200,8 +210,9 @@ func optionalInt(n *uint64) *int {
 	return new(int(*n))
 }
 
-// schemaNamer names types in the documents. The types that an application adds are prefixed with the name of their
-// package, because they may have the same names as this module's. If a name is still taken, it gets a number.
+// schemaNamer returns the function that chooses the schema name of a Go type. The types that an application adds are
+// prefixed with the name of their package, because they may have the same names as this module's types. If a name is
+// still taken, it gets a number.
 func schemaNamer() func(t reflect.Type, hint string) string {
 	taken := map[string]reflect.Type{}
 	module, _, _ := strings.Cut(reflect.TypeFor[Builder]().PkgPath(), "/internal/")

@@ -14,7 +14,8 @@ import (
 // This file contains the discriminated unions of the document: objects in which one property, such as an event's type,
 // determines the types of others. Generated clients use that property to narrow the type.
 
-// union adds a schema that equals base, but must also be one of the variants. It returns a reference to it.
+// union adds a named copy of the base schema whose values must also match one of the variants. It returns a reference
+// to the copy. Here, a variant is an alternative of a union, and is unrelated to experiments.
 func (d *Builder) union(name string, base *huma.Schema, variants []*huma.Schema) *huma.Schema {
 	s := *d.registry.SchemaFromRef(base.Ref)
 	s.OneOf = variants
@@ -22,22 +23,25 @@ func (d *Builder) union(name string, base *huma.Schema, variants []*huma.Schema)
 	return &huma.Schema{Ref: SchemaPrefix + name}
 }
 
+// variant returns one alternative of a union: an object in which all the given properties are required.
 func variant(properties map[string]*huma.Schema) *huma.Schema {
 	return &huma.Schema{Type: huma.TypeObject, Properties: properties, Required: slices.Sorted(maps.Keys(properties))}
 }
 
+// literal returns the schema of a string that must be one of the values.
 func literal(values ...string) *huma.Schema { return apicore.ChoiceParam("", "", values...).SchemaOf() }
 
+// orNull returns a schema that also allows null.
 func orNull(s *huma.Schema) *huma.Schema {
 	return &huma.Schema{AnyOf: []*huma.Schema{s, {Type: "null"}}}
 }
 
-// eventVariants returns the variants of an Event of these aggregate types. Old types are not among them, because they
-// are upcast.
-func (d *Builder) eventVariants(of ...*aggregates.Type) (variants []*huma.Schema) {
+// eventVariants returns the variants of an Event of these aggregate types. Old event types are left out, because
+// callers receive such events upcast to a current type.
+func (d *Builder) eventVariants(types ...*aggregates.Type) (variants []*huma.Schema) {
 	seen := map[string]bool{} // aggregate types can share an event
-	for _, t := range of {
-		for _, name := range t.Appended {
+	for _, typ := range types {
+		for _, name := range typ.Appended {
 			if seen[name] {
 				continue
 			}
@@ -45,13 +49,13 @@ func (d *Builder) eventVariants(of ...*aggregates.Type) (variants []*huma.Schema
 			seen[name] = true
 			variants = append(variants, variant(map[string]*huma.Schema{
 				"type": literal(name),
-				"data": d.message(t.Messages[name].Descriptor(), received),
+				"data": d.message(typ.Messages[name].Descriptor(), received),
 			}))
 		}
 	}
 
-	// data does not have the type null here. With that type, openapi-fetch would drop the property, and clients could
-	// not use data on any event before narrowing the type.
+	// The "data" property is always null here, but is not declared with the type null. The TypeScript client
+	// openapi-fetch would drop such a property, and clients could then not use "data" before they narrow the type.
 	return append(variants, variant(map[string]*huma.Schema{
 		"type": literal(apicore.TypeRetired, apicore.TypeUnreadable),
 		"data": {Description: "It is null."},
@@ -61,17 +65,17 @@ func (d *Builder) eventVariants(of ...*aggregates.Type) (variants []*huma.Schema
 // addUnions converts the schemas that can describe any aggregate type into unions.
 func (d *Builder) addUnions() {
 	var awaited, streams []*huma.Schema
-	for _, t := range d.cfg.Aggregates {
+	for _, typ := range d.cfg.Aggregates {
 		streams = append(streams, variant(map[string]*huma.Schema{
-			"aggregate": literal(t.Name),
-			"state":     d.stateSchema(t),
+			"aggregate": literal(typ.Name),
+			"state":     d.stateSchema(typ),
 		}))
-		for _, name := range t.Appended {
+		for _, name := range typ.Appended {
 			awaited = append(awaited, variant(map[string]*huma.Schema{
-				"aggregate": literal(t.Name),
+				"aggregate": literal(typ.Name),
 				"type":      literal(name),
-				"data":      orNull(d.message(t.Messages[name].Descriptor(), received)),
-				"state":     orNull(d.stateSchema(t)),
+				"data":      orNull(d.message(typ.Messages[name].Descriptor(), received)),
+				"state":     orNull(d.stateSchema(typ)),
 			}))
 		}
 	}

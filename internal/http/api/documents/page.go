@@ -17,6 +17,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 )
 
+// docsHTML is the template of the page /docs.
+//
 //go:embed docs.html
 var docsHTML string
 
@@ -62,7 +64,7 @@ func markdownToHTML(s string) template.HTML {
 
 		b.WriteString("<p>")
 		for i, part := range strings.Split(para, "`") {
-			if i%2 == 1 {
+			if i%2 == 1 { // between two backticks
 				b.WriteString("<code>" + template.HTMLEscapeString(part) + "</code>")
 			} else {
 				b.WriteString(template.HTMLEscapeString(part))
@@ -75,6 +77,7 @@ func markdownToHTML(s string) template.HTML {
 	return template.HTML(b.String())
 }
 
+// anchor returns the HTML ID of an operation's section.
 func anchor(op *huma.Operation) string { return op.OperationID }
 
 // typeOf describes a schema in a few words, with links to named schemas.
@@ -101,9 +104,12 @@ func (d *Builder) typeOf(schema *huma.Schema) template.HTML {
 	if schema.Format != "" {
 		text += ", " + schema.Format
 	}
+
 	if len(schema.Enum) > 0 {
+		// "[a b]" becomes "a | b".
 		text = strings.Trim(strings.ReplaceAll(fmt.Sprintf("%v", schema.Enum), " ", " | "), "[]")
 	}
+
 	if schema.Minimum != nil || schema.Maximum != nil {
 		text += formatBounds(schema.Minimum, schema.Maximum)
 	}
@@ -132,6 +138,7 @@ func (d *Builder) joinTypes(parts []*huma.Schema, separator template.HTML) templ
 	return out
 }
 
+// formatBounds describes a range, such as " (1 to 64)". A nil bound means that there is no limit on that side.
 func formatBounds[N int | float64](low, high *N) string {
 	switch {
 	case low != nil && high != nil:
@@ -147,22 +154,25 @@ func formatBounds[N int | float64](low, high *N) string {
 
 func formatNumber[N int | float64](n N) string { return strconv.FormatFloat(float64(n), 'f', -1, 64) }
 
+// property is a property of an object, as the template shows it.
 type property struct {
 	Name     string
 	Required bool
 	Schema   *huma.Schema
 }
 
+// properties returns the properties of a schema, sorted by name.
 func (d *Builder) properties(s *huma.Schema) []property {
 	out := make([]property, 0, len(s.Properties))
 	for name, p := range s.Properties {
-		out = append(out, property{name, slices.Contains(s.Required, name), p})
+		out = append(out, property{Name: name, Required: slices.Contains(s.Required, name), Schema: p})
 	}
 
 	slices.SortFunc(out, func(a, b property) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 
+// status is one possible response of an operation, as the template shows it.
 type status struct {
 	Code     string
 	Response *huma.Response
@@ -170,17 +180,18 @@ type status struct {
 	Schema   *huma.Schema
 }
 
+// statusesOf returns the responses of an operation, sorted by status code.
 func statusesOf(op *huma.Operation) []status {
 	var out []status
-	for code, r := range op.Responses {
-		s := status{Code: code, Response: r}
-		for media, m := range r.Content {
+	for code, response := range op.Responses {
+		entry := status{Code: code, Response: response}
+		for media, content := range response.Content {
 			if media != sse.ContentType { // a live query has the same schema
-				s.Media, s.Schema = media, m.Schema
+				entry.Media, entry.Schema = media, content.Schema
 			}
 		}
 
-		out = append(out, s)
+		out = append(out, entry)
 	}
 
 	slices.SortFunc(out, func(a, b status) int { return strings.Compare(a.Code, b.Code) })
@@ -202,9 +213,9 @@ func (d *Builder) curl(op *huma.Operation) string {
 		return "curl " + ExampleHost + path
 	}
 
-	for media, m := range op.RequestBody.Content {
-		if m.Example != nil {
-			body, _ := json.Marshal(m.Example) // cannot fail: the example was already encoded for the document
+	for media, content := range op.RequestBody.Content {
+		if content.Example != nil {
+			body, _ := json.Marshal(content.Example) // cannot fail: the example was already encoded for the document
 			return "curl " + ExampleHost + path + " --json '" + string(body) + "'"
 		}
 
@@ -212,7 +223,7 @@ func (d *Builder) curl(op *huma.Operation) string {
 			return "curl " + ExampleHost + path + " -H 'Content-Type: " + media + "' --data-binary @commands.ndjson"
 		}
 
-		body, err := json.Marshal(d.example(m.Schema, "", 0))
+		body, err := json.Marshal(d.exampleValue(content.Schema))
 		if err != nil || string(body) == "{}" || string(body) == "null" {
 			return "curl -X POST " + ExampleHost + path
 		}
@@ -223,7 +234,13 @@ func (d *Builder) curl(op *huma.Operation) string {
 	return ""
 }
 
-// example returns a value that fits a schema: its own example if it has one, else one value per property.
+// exampleValue returns an example of a whole body with the given schema.
+func (d *Builder) exampleValue(schema *huma.Schema) any {
+	return d.example(schema, "" /* name */, 0 /* depth */)
+}
+
+// example returns the schema's own example, or else invents a value that fits the schema. name is the property that
+// the value is for. depth limits the recursion, because a schema can contain itself.
 func (d *Builder) example(schema *huma.Schema, name string, depth int) any {
 	const maxDepth = 5
 	if schema.Ref != "" {
@@ -257,7 +274,7 @@ func (d *Builder) example(schema *huma.Schema, name string, depth int) any {
 	case schema.Type == huma.TypeObject:
 		out := map[string]any{}
 		for _, p := range d.properties(schema) {
-			if p.Name != "price" && p.Name != "author" { // a price would contradict the total
+			if p.Name != "price" && p.Name != "author" { // an invented price would contradict the order's total
 				out[p.Name] = d.example(p.Schema, p.Name, depth+1)
 			}
 		}
@@ -276,6 +293,7 @@ func (d *Builder) example(schema *huma.Schema, name string, depth int) any {
 	return exampleText(name)
 }
 
+// exampleText returns a plausible string for the property with the given name.
 func exampleText(name string) string {
 	switch name {
 	case "amount":

@@ -1,4 +1,5 @@
 // Package pipelineapi contains the HTTP operations that report the status of the pipeline and repair its consumers.
+// The pipeline is the path of the data: the processors that decide commands, and the consumers of their events.
 package pipelineapi
 
 import (

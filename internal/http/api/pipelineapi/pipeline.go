@@ -18,7 +18,7 @@ type Pipeline interface {
 	// Status returns the latest measurements. It is cheap enough to call often.
 	Status(ctx context.Context) (*PipelineStatus, error)
 	// Retry retries a consumer's dead letters of one stream, or all its dead letters if aggregate and stream are empty.
-	// It returns the number of events.
+	// It returns the number of events that are retried.
 	Retry(ctx context.Context, consumer, aggregate string, stream event.StreamKey) (int, error)
 	// Rebuild starts to build a new version of a read model from the log, and returns the number of that version.
 	// Queries use the old version until the new version has caught up.
@@ -107,22 +107,22 @@ var RetryParams = []apicore.QueryParam{
 }
 
 // Status is GET /v1/pipeline.
-func (h *Handler) Status(c *apicore.Call) error {
-	if err := h.service.CheckOperator(c.Request.Context(), c.Origin(), "pipeline.read"); err != nil {
+func (h *Handler) Status(call *apicore.Call) error {
+	if err := h.service.CheckOperator(call.Request.Context(), call.Origin(), "pipeline.read"); err != nil {
 		return err
 	}
 
-	s, err := h.cfg.Pipeline.Status(c.Request.Context())
+	status, err := h.cfg.Pipeline.Status(call.Request.Context())
 	if err != nil {
 		return err
 	}
 
-	return c.WriteTagged("", h.disclosedStatus(c, s))
+	return call.WriteTagged("", h.disclosedStatus(call, status))
 }
 
 // disclosedStatus returns the status without the individual streams that the caller may not see.
-func (h *Handler) disclosedStatus(c *apicore.Call, status *PipelineStatus) *PipelineStatus {
-	visible := h.visibleAggregates(principal.FromContext(c.Request.Context()), status)
+func (h *Handler) disclosedStatus(call *apicore.Call, status *PipelineStatus) *PipelineStatus {
+	visible := h.visibleAggregates(principal.FromContext(call.Request.Context()), status)
 
 	out := *status // copied, because other callers get the same status
 	out.Aggregates = slices.Clone(status.Aggregates)
@@ -146,11 +146,12 @@ func (h *Handler) disclosedStatus(c *apicore.Call, status *PipelineStatus) *Pipe
 // visibleAggregates reports, for each aggregate type or boundary in the status, whether the caller may see its
 // individual streams.
 func (h *Handler) visibleAggregates(caller principal.Principal, status *PipelineStatus) map[string]bool {
-	may := func(action string) bool { return h.service.Scope(caller, action) == policy.All }
+	mayForAllStreams := func(action string) bool { return h.service.Scope(caller, action) == policy.All }
 
-	// Aggregate types without queries are visible to callers who may repair the pipeline.
+	// The status can include aggregate types that this API does not serve. Their streams are visible to callers who
+	// may repair the pipeline.
 	visible := map[string]bool{}
-	mayRepair := may("pipeline.repair")
+	mayRepair := mayForAllStreams("pipeline.repair")
 	for _, flow := range status.Aggregates {
 		visible[flow.Aggregate] = mayRepair
 	}
@@ -161,38 +162,39 @@ func (h *Handler) visibleAggregates(caller principal.Principal, status *Pipeline
 		}
 	}
 
-	// For the other types, the caller needs the history of every type that shares the log.
+	// For the types that this API serves, the caller needs the permission for the history. The types of a boundary
+	// share one entry (typ.Log), so the caller needs that permission for each of them.
 	for _, typ := range h.cfg.Aggregates {
 		visible[typ.Log()] = true
 	}
 
 	for _, typ := range h.cfg.Aggregates {
 		maySeeAllTenants := !typ.Tenanted || caller.MayChooseTenant() // only services may choose any tenant
-		visible[typ.Log()] = visible[typ.Log()] && may(typ.Plural+".history") && maySeeAllTenants
+		visible[typ.Log()] = visible[typ.Log()] && mayForAllStreams(typ.Plural+".history") && maySeeAllTenants
 	}
 
 	return visible
 }
 
 // Retry is POST /v1/pipeline/{consumer}/retry.
-func (h *Handler) Retry(c *apicore.Call) error {
-	aggregate := c.Params.Text("aggregate")
-	stream := c.Params.Text("stream")
+func (h *Handler) Retry(call *apicore.Call) error {
+	aggregate := call.Params.Text("aggregate")
+	stream := call.Params.Text("stream")
 	if stream != "" {
 		if err := event.StreamKey(stream).In(aggregate).Check(); err != nil {
-			c.Params.Fail("stream", apicore.ValidationMessage(err))
+			call.Params.Fail("stream", apicore.ValidationMessage(err))
 		}
 	}
 
 	if (aggregate == "") != (stream == "") {
-		c.Params.Fail("stream", "aggregate and stream can only be given together")
+		call.Params.Fail("stream", "aggregate and stream can only be given together")
 	}
 
-	if err := c.Params.Err(); err != nil {
+	if err := call.Params.Err(); err != nil {
 		return err
 	}
 
-	return h.repair(c, func(ctx context.Context, consumer string) (r Repair, err error) {
+	return h.repair(call, func(ctx context.Context, consumer string) (r Repair, err error) {
 		r.Events, err = h.cfg.Pipeline.Retry(ctx, consumer, aggregate, event.StreamKey(stream))
 		return r, err
 	})
@@ -206,15 +208,16 @@ func (h *Handler) Rebuild(c *apicore.Call) error {
 	})
 }
 
-func (h *Handler) repair(c *apicore.Call, do func(context.Context, string) (Repair, error)) error {
-	if err := h.service.CheckOperator(c.Request.Context(), c.Origin(), "pipeline.repair"); err != nil {
+// repair checks the caller's permission, starts a repair of the consumer in the path, and responds with the result.
+func (h *Handler) repair(call *apicore.Call, start func(context.Context, string) (Repair, error)) error {
+	if err := h.service.CheckOperator(call.Request.Context(), call.Origin(), "pipeline.repair"); err != nil {
 		return err
 	}
 
-	r, err := do(c.Request.Context(), c.Vars["consumer"])
+	started, err := start(call.Request.Context(), call.Vars["consumer"])
 	if err != nil {
 		return err
 	}
 
-	return c.WriteJSON(http.StatusOK, r)
+	return call.WriteJSON(http.StatusOK, started)
 }

@@ -8,23 +8,23 @@ import (
 )
 
 // ServeComposite responds with the combined responses of other operations.
-func (h *Handler) ServeComposite(c *apicore.Call, composite compose.Route) error {
-	failed := composite.Serve(c.Writer, c.Request, h.cfg.Server)
-	if failed == nil {
+func (h *Handler) ServeComposite(call *apicore.Call, composite compose.Route) error {
+	partProblem := composite.Serve(call.Writer, call.Request, h.cfg.Server)
+	if partProblem == nil {
 		return nil
 	}
 
-	p := &apicore.Problem{
-		Type:   failed.Type,
-		Title:  failed.Title,
-		Status: failed.Status,
-		Detail: failed.Detail,
-		Code:   failed.Code,
-		Errors: failed.Errors,
+	problem := &apicore.Problem{
+		Type:   partProblem.Type,
+		Title:  partProblem.Title,
+		Status: partProblem.Status,
+		Detail: partProblem.Detail,
+		Code:   partProblem.Code,
+		Errors: partProblem.Errors,
 	}
-	if p.Status == http.StatusServiceUnavailable {
-		p = p.WithHeader("Retry-After", "1")
+	if problem.Status == http.StatusServiceUnavailable {
+		problem = problem.WithHeader("Retry-After", "1")
 	}
 
-	return &apicore.CausedProblem{Problem: p, Cause: failed}
+	return &apicore.CausedProblem{Problem: problem, Cause: partProblem}
 }

@@ -11,28 +11,29 @@ import (
 )
 
 // RunCustomQuery responds with the result of a custom query.
-func (h *Handler) RunCustomQuery(c *apicore.Call, custom queryservice.CustomQuery) error {
-	req, err := apicore.QueryRequest(c)
+func (h *Handler) RunCustomQuery(call *apicore.Call, custom queryservice.CustomQuery) error {
+	req, err := apicore.QueryRequest(call)
 	if err != nil {
 		return err
 	}
 
-	args := queryservice.Arguments{Path: c.Vars, Params: map[string]string{}}
-	for name := range c.Params.Values {
-		args.Params[name] = c.Params.Values.Get(name)
+	args := queryservice.Arguments{Path: call.Vars, Params: map[string]string{}}
+	for name := range call.Params.Values {
+		args.Params[name] = call.Params.Values.Get(name)
 	}
 
-	result, err := h.service.RunCustomQuery(c.Request.Context(), req, custom, args)
+	result, err := h.service.RunCustomQuery(call.Request.Context(), req, custom, args)
 	if err != nil {
 		return customQueryError(event.OneCategory(err))
 	}
 
-	return c.WriteTagged("", result)
+	return call.WriteTagged("", result)
 }
 
-// customQueryError turns a custom query's error about its input into a 400 with the error's text, which the query's
-// author has written for callers.
+// customQueryError turns a custom query's error about its input into a 400. The response contains the error's text,
+// because the query's author has written that text for callers.
 func customQueryError(err error) error {
+	// apicore.ProblemOf has more specific problems for these errors.
 	_, isFromService := errors.AsType[*queryservice.ArgumentError](err)
 	if isFromService || errors.Is(err, event.ErrNoTenant) {
 		return err

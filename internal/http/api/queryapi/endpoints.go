@@ -19,20 +19,23 @@ type Endpoint struct {
 	Path string
 	// ID, Summary and About are the operation ID, the summary and the description in the OpenAPI document.
 	ID, Summary, About string
-	// Action is the query that policies must permit for all rows.
+	// Action is the name of the required permission. A policy must grant it for all rows, not only for the caller's.
 	Action string
-	// Self optionally names a parameter that contains a user ID. That user needs no permission for Action.
+	// Self optionally names a parameter that contains a user ID. A caller who passes their own ID needs no permission
+	// for Action.
 	Self string
 	// Reads is the read model that Cqrs-After waits for; the zero value if there is none.
 	Reads readstore.Model
-	// Of is the aggregate type of the streams.
+	// Of is the aggregate type of the streams that the endpoint reads.
 	Of *aggregates.Type
-	// Paged endpoints have the parameters limit and cursor, and respond with a page of states.
-	Paged  bool
+	// Paged endpoints have the parameters "limit" and "cursor", and respond with a page of states.
+	Paged bool
+	// Params are the other query parameters.
 	Params []Param
 	// Response is a value of the response's type. It is nil if the response is a state.
 	Response any
-	Handle   func(ctx context.Context, r Request) (Response, error)
+	// Handle runs the query. The caller's permission has already been checked.
+	Handle func(ctx context.Context, r Request) (Response, error)
 }
 
 // Param is a query parameter. It accepts one of the values in OneOf. If OneOf is nil, the parameter is a required ID.
@@ -43,8 +46,11 @@ type Param struct {
 
 // Request is a request to an Endpoint.
 type Request struct {
+	// Stream is the {id} in the path, or empty if the path has none.
 	Stream event.StreamID
+	// Params contains the values of Endpoint.Params, by name.
 	Params map[string]string
+	// Limit and Cursor select the page of a paged endpoint.
 	Limit  int
 	Cursor string
 }
@@ -63,37 +69,37 @@ type StatePage struct {
 }
 
 // ServeEndpoint serves an endpoint of a feature.
-func (h *Handler) ServeEndpoint(c *apicore.Call, endpoint Endpoint) error {
+func (h *Handler) ServeEndpoint(call *apicore.Call, endpoint Endpoint) error {
 	input := Request{
-		Stream: c.Stream,
+		Stream: call.Stream,
 		Params: map[string]string{},
-		Limit:  c.Params.Limit(),
-		Cursor: c.Params.Text("cursor"),
+		Limit:  call.Params.Limit(),
+		Cursor: call.Params.Text("cursor"),
 	}
 	for _, param := range endpoint.Params {
 		switch {
 		case param.OneOf != nil:
-			input.Params[param.Name] = c.Params.OneOf(param.Name, param.OneOf...)
-		case !c.Params.Has(param.Name):
-			c.Params.Fail(param.Name, "it is missing")
+			input.Params[param.Name] = call.Params.OneOf(param.Name, param.OneOf...)
+		case !call.Params.Has(param.Name):
+			call.Params.Fail(param.Name, "it is missing")
 		case param.Name == endpoint.Self && h.service.HasTenants() &&
-			strings.Count(c.Params.Values.Get(param.Name), "/") == 1:
+			strings.Count(call.Params.Values.Get(param.Name), "/") == 1:
 			// The ID of a tenant's user, such as "acme/ada", is not a valid stream ID.
-			input.Params[param.Name] = c.Params.Text(param.Name)
+			input.Params[param.Name] = call.Params.Text(param.Name)
 		default:
-			input.Params[param.Name] = c.Params.Stream(param.Name)
+			input.Params[param.Name] = call.Params.Stream(param.Name)
 		}
 	}
 
-	if err := c.Params.Err(); err != nil {
+	if err := call.Params.Err(); err != nil {
 		return err
 	}
 
-	ctx := c.Request.Context()
+	ctx := call.Request.Context()
 	caller := principal.FromContext(ctx).OutsideTenant()
 	isSelf := endpoint.Self != "" && caller.Kind == principal.User && caller.ID == input.Params[endpoint.Self]
 	if !isSelf {
-		if err := h.service.CheckAllRows(ctx, c.Origin(), endpoint.Action); err != nil {
+		if err := h.service.CheckAllRows(ctx, call.Origin(), endpoint.Action); err != nil {
 			return err
 		}
 	}
@@ -101,7 +107,7 @@ func (h *Handler) ServeEndpoint(c *apicore.Call, endpoint Endpoint) error {
 	var req queryservice.Request
 	if endpoint.Reads.Name != "" {
 		var err error
-		req, err = apicore.QueryRequest(c)
+		req, err = apicore.QueryRequest(call)
 		if err != nil {
 			return err
 		}
@@ -116,7 +122,7 @@ func (h *Handler) ServeEndpoint(c *apicore.Call, endpoint Endpoint) error {
 
 	resp, err := endpoint.Handle(ctx, input)
 	if err != nil && endpoint.Reads.Name != "" {
-		stream := queryservice.Stream{Type: endpoint.Of, ID: c.Stream}
+		stream := queryservice.Stream{Type: endpoint.Of, ID: call.Stream}
 		return h.service.ReportMissing(ctx, req, endpoint.Reads.Name, stream, err)
 	}
 
@@ -128,18 +134,18 @@ func (h *Handler) ServeEndpoint(c *apicore.Call, endpoint Endpoint) error {
 	for _, state := range resp.States {
 		page.Items = append(page.Items, apicore.WithIdentity(event.StreamID(state.ID), state.Version, state.JSON))
 		if state.DeadLettered {
-			apicore.FreshnessHeaders(c.Writer.Header()).Stale()
+			apicore.FreshnessHeaders(call.Writer.Header()).Stale()
 		}
 	}
 
 	switch {
 	case endpoint.Paged:
-		return c.WriteTagged("", page)
+		return call.WriteTagged("", page)
 	case endpoint.Response == nil:
-		return c.WriteTagged(apicore.VersionTag(resp.States[0].Version), page.Items[0])
+		return call.WriteTagged(apicore.VersionTag(resp.States[0].Version), page.Items[0])
 	}
 
-	return c.WriteTagged("", resp.Body)
+	return call.WriteTagged("", resp.Body)
 }
 
 // QueryParams returns the query parameters that the endpoint accepts.

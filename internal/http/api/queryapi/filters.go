@@ -21,19 +21,19 @@ type filterParam struct {
 	negated  bool
 }
 
-// filterParams returns the parameters that filter by a field. The suffixes .not and .all cannot collide with the name
-// of another field, because a field that can be filtered has no fields that can be filtered.
+// filterParams returns the parameters that filter by a field. The suffixes .not and .all look like the names of nested
+// fields. They cannot collide with such a name, because a filterable field never contains other filterable fields.
 func filterParams(field listing.Field) []filterParam {
 	var out []filterParam
-	for _, p := range field.Params() {
-		switch p.Compare {
+	for _, param := range field.Params() {
+		switch param.Compare {
 		case ">=":
-			out = append(out, filterParam{name: p.Name, operator: query.OpAtLeast})
+			out = append(out, filterParam{name: param.Name, operator: query.OpAtLeast})
 		case "<=":
-			out = append(out, filterParam{name: p.Name, operator: query.OpAtMost})
+			out = append(out, filterParam{name: param.Name, operator: query.OpAtMost})
 		default:
-			out = append(out, filterParam{name: p.Name, operator: query.OpIn})
-			out = append(out, filterParam{name: p.Name + ".not", operator: query.OpIn, negated: true})
+			out = append(out, filterParam{name: param.Name, operator: query.OpIn})
+			out = append(out, filterParam{name: param.Name + ".not", operator: query.OpIn, negated: true})
 		}
 	}
 
@@ -50,17 +50,17 @@ func (f filterParam) takesSeveralValues() bool {
 }
 
 // readConditions reads the parameters that filter a list.
-func readConditions(list queryservice.List, p *apicore.Params) []readstore.Condition {
+func readConditions(list queryservice.List, params *apicore.Params) []readstore.Condition {
 	var conditions []readstore.Condition
 	for _, field := range list.Fields {
 		for _, filter := range filterParams(field) {
-			if !p.Has(filter.name) {
+			if !params.Has(filter.name) {
 				continue
 			}
 
-			condition, err := filter.condition(field, p.Values[filter.name])
+			condition, err := filter.condition(field, params.Values[filter.name])
 			if err != nil {
-				p.Fail(filter.name, err.Error())
+				params.Fail(filter.name, err.Error())
 				return nil
 			}
 
@@ -71,7 +71,8 @@ func readConditions(list queryservice.List, p *apicore.Params) []readstore.Condi
 	return conditions
 }
 
-// condition converts the values of the parameter. Its errors explain mistakes that are common in query strings.
+// condition converts the values of the parameter into a condition on the field. Its errors explain mistakes that are
+// common in query strings.
 func (f filterParam) condition(field listing.Field, values []string) (readstore.Condition, error) {
 	hasComma := slices.ContainsFunc(values, func(value string) bool { return strings.Contains(value, ",") })
 	if hasComma && field.Kind != listing.Text && f.takesSeveralValues() {

@@ -21,7 +21,7 @@ type Config struct {
 type Handler struct {
 	cfg     Config
 	service *queryservice.Service
-	// turns limits the concurrent runs of live queries.
+	// turns limits how many live queries run at the same time. A turn is the permission for one run.
 	turns *queryservice.Turns
 }
 

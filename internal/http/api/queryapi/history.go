@@ -12,15 +12,16 @@ import (
 )
 
 // ListEvents is GET /v1/{aggregates}/{id}/events.
-func (h *Handler) ListEvents(c *apicore.Call) error {
-	params := c.Params
+func (h *Handler) ListEvents(call *apicore.Call) error {
+	params := call.Params
 	after := params.Version("after", 0)
 	limit := params.Limit()
-	newest := params.OneOf("order", "oldest", "newest") == "newest"
+	newestFirst := params.OneOf("order", "oldest", "newest") == "newest"
+	// The cursor is the version of the last event on the previous page.
 	var before event.Version
 	switch {
 	case params.Text("cursor") == "": // the first page
-	case newest:
+	case newestFirst:
 		before = params.Version("cursor", 1)
 	case params.Has("after"):
 		params.Fail("cursor", "it cannot be given together with after")
@@ -32,20 +33,20 @@ func (h *Handler) ListEvents(c *apicore.Call) error {
 		return err
 	}
 
-	req, err := apicore.QueryRequest(c)
+	req, err := apicore.QueryRequest(call)
 	if err != nil {
 		return err
 	}
 
-	ctx := c.Request.Context()
+	ctx := call.Request.Context()
 	events, more, err := h.service.Events(ctx, req, queryservice.EventsQuery{
-		Stream:      c.PathStream(),
+		Stream:      call.PathStream(),
 		After:       after,
 		Before:      before,
 		Limit:       limit,
-		NewestFirst: newest,
-		// A live query shows the last page, because a full first page never changes.
-		LastPage: c.Live != nil && params.Text("cursor") == "",
+		NewestFirst: newestFirst,
+		// A live query shows the last page, because new events appear there. A full first page would never change.
+		LastPage: call.Live != nil && params.Text("cursor") == "",
 	})
 	if err != nil {
 		return err
@@ -53,7 +54,7 @@ func (h *Handler) ListEvents(c *apicore.Call) error {
 
 	list := EventList{Items: make([]apicore.Event, 0, len(events))}
 	for i := range events {
-		item := apicore.EventOf(c.Aggregate, &events[i])
+		item := apicore.EventOf(call.Aggregate, &events[i])
 		h.hideSubject(ctx, &item, &events[i].Envelope)
 		list.Items = append(list.Items, item)
 	}
@@ -62,46 +63,47 @@ func (h *Handler) ListEvents(c *apicore.Call) error {
 		list.Cursor = fmt.Sprint(events[len(events)-1].Version)
 	}
 
-	return c.WriteTagged("", list)
+	return call.WriteTagged("", list)
 }
 
 // GetState is GET /v1/{aggregates}/{id}/state.
-func (h *Handler) GetState(c *apicore.Call) error {
+func (h *Handler) GetState(call *apicore.Call) error {
 	at := readstore.At{
-		Version:     c.Params.Version("version", 1),
-		RecordedAt:  c.Params.Time("recordedAt"),
-		EffectiveAt: c.Params.Time("effectiveAt"),
+		Version:     call.Params.Version("version", 1),
+		RecordedAt:  call.Params.Time("recordedAt"),
+		EffectiveAt: call.Params.Time("effectiveAt"),
 	}
-	if err := c.Params.Err(); err != nil {
+	if err := call.Params.Err(); err != nil {
 		return err
 	}
 
-	req, err := apicore.QueryRequest(c)
+	req, err := apicore.QueryRequest(call)
 	if err != nil {
 		return err
 	}
 
-	snapshot, err := h.service.StateAt(c.Request.Context(), req, c.PathStream(), at)
+	snapshot, err := h.service.StateAt(call.Request.Context(), req, call.PathStream(), at)
 	if err != nil {
 		return err
 	}
 
-	state, err := apicore.StateJSON(c.Aggregate, c.Stream, snapshot.Version, snapshot.State)
+	state, err := apicore.StateJSON(call.Aggregate, call.Stream, snapshot.Version, snapshot.State)
 	if err != nil {
 		return err
 	}
 
-	return c.WriteTagged("", StateAt{
+	return call.WriteTagged("", StateAt{
 		Version:    int64(snapshot.Version),
 		RecordedAt: apicore.FormatTime(snapshot.RecordedTime),
 		State:      state,
 	})
 }
 
-// hideSubject removes the subject of a transaction from an event, unless the caller may see the subject.
-func (h *Handler) hideSubject(ctx context.Context, e *apicore.Event, in *event.Envelope) {
-	if e.Transaction != nil && !h.service.CanSeeSubject(ctx, in) {
-		e.Transaction = &apicore.Transaction{Type: in.Transaction.Type}
+// hideSubject removes the subject of a transaction (the stream that it was sent to) from a rendered event, unless the
+// caller may see that stream.
+func (h *Handler) hideSubject(ctx context.Context, rendered *apicore.Event, envelope *event.Envelope) {
+	if rendered.Transaction != nil && !h.service.CanSeeSubject(ctx, envelope) {
+		rendered.Transaction = &apicore.Transaction{Type: envelope.Transaction.Type}
 	}
 }
 

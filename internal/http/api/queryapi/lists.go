@@ -24,48 +24,49 @@ type StateList struct {
 }
 
 // GetRow is GET /v1/{aggregates}/{id}.
-func (h *Handler) GetRow(c *apicore.Call, list queryservice.List) error {
-	req, err := apicore.QueryRequest(c)
+func (h *Handler) GetRow(call *apicore.Call, list queryservice.List) error {
+	req, err := apicore.QueryRequest(call)
 	if err != nil {
 		return err
 	}
 
-	row, err := h.service.Row(c.Request.Context(), req, list, c.Stream)
+	row, err := h.service.Row(call.Request.Context(), req, list, call.Stream)
 	if err != nil {
 		return err
 	}
 
-	c.NoStore = list.Type.Tenanted
-	return c.WriteTagged(apicore.VersionTag(row.Version), listItem(list, row))
+	call.NoStore = list.Type.Tenanted
+	return call.WriteTagged(apicore.VersionTag(row.Version), listItem(list, row))
 }
 
 // ListRows is GET /v1/{aggregates}.
-func (h *Handler) ListRows(c *apicore.Call, list queryservice.List) error {
+func (h *Handler) ListRows(call *apicore.Call, list queryservice.List) error {
 	listQuery := queryservice.ListQuery{
-		Where:  readConditions(list, c.Params),
-		Sort:   c.Params.Text("sort"),
-		Limit:  c.Params.Limit(),
-		Cursor: c.Params.Text("cursor"),
-		Facets: c.Params.ManyOf("facets", list.FacetNames()...),
-		Search: c.Params.Text("q"),
+		Where:  readConditions(list, call.Params),
+		Sort:   call.Params.Text("sort"),
+		Limit:  call.Params.Limit(),
+		Cursor: call.Params.Text("cursor"),
+		Facets: call.Params.ManyOf("facets", list.FacetNames()...),
+		Search: call.Params.Text("q"),
 		Count:  true,
 	}
-	if err := c.Params.Err(); err != nil {
+	if err := call.Params.Err(); err != nil {
 		return err
 	}
 
-	req, err := apicore.QueryRequest(c)
+	req, err := apicore.QueryRequest(call)
 	if err != nil {
 		return err
 	}
 
-	rows, err := h.service.Rows(c.Request.Context(), req, list, listQuery)
+	rows, err := h.service.Rows(call.Request.Context(), req, list, listQuery)
 	if err != nil {
 		return err
 	}
 
 	page := StateList{Items: make([]json.RawMessage, 0, len(rows.Items)), Cursor: rows.Cursor}
-	if c.Params.Values.Get("cursor") == "" {
+	// Only the first page contains the total and the facets.
+	if call.Params.Values.Get("cursor") == "" {
 		page.Total = &rows.Total
 		page.More = rows.More
 		page.Facets = facetsOf(rows.Facets)
@@ -82,9 +83,10 @@ func (h *Handler) ListRows(c *apicore.Call, list queryservice.List) error {
 		}
 	}
 
-	return c.WriteTagged("", page)
+	return call.WriteTagged("", page)
 }
 
+// facetsOf converts the facets of a query result into the form of the API. It returns nil if there are none.
 func facetsOf(found map[string][]readstore.Facet) map[string][]Facet {
 	if len(found) == 0 {
 		return nil
@@ -125,7 +127,7 @@ func prependTime(fields []byte, name string, value time.Time) []byte {
 	return append([]byte(`"`+name+`":"`+apicore.FormatTime(value)+`"`+comma), fields...)
 }
 
-// Facet is a value and the number of streams that have it.
+// Facet is one value of a field, with the number of matching streams that have this value.
 type Facet struct {
 	Value string `json:"value"`
 	Count int64  `json:"count"`

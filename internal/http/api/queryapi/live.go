@@ -20,34 +20,38 @@ import (
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
-// A live query is the ordinary query, with its policies and its tenant. It runs again when its read model has advanced,
-// and its response is sent if it differs from the previous response (docs/adr/0042). Nothing is queued, so a slow
-// client or a busy server skips results. Package sse manages the connection and the authentication.
+// A live query runs the handler of the ordinary query, so the same policies and the same tenant apply. It runs again
+// when its read model has advanced, and its response is sent if it differs from the previous response (docs/adr/0042).
+// Nothing is queued, so a slow client or a busy server skips results. Package sse manages the connection and the
+// authentication.
 
 const (
 	// livePause is the minimum time between two runs.
 	livePause = 250 * time.Millisecond
 	// searchPause replaces livePause for queries that cause a refresh of a search index.
 	searchPause = time.Second
-	// liveHeartbeat is the time after a write at which a comment is sent. With each write, the caller is authenticated
-	// again.
+	// liveHeartbeat is how long a stream may be silent before a heartbeat (an empty comment) is sent. With each write,
+	// the caller is authenticated again.
 	liveHeartbeat = 5 * time.Second
-	// LiveRefresh is the longest time between two runs. Rebuilds, policies and the clock change results, too.
+	// LiveRefresh is the longest time between two runs. A result can change even without new events, because of a
+	// rebuild, a change of policies, or the passing of time.
 	LiveRefresh = 30 * time.Second
 )
 
 // Live configures live queries. They are disabled if Watch is nil.
 type Live struct {
-	// Streams are shared with a gateway in the same process. The default has the default limits.
+	// Streams limits and checks the open connections. A gateway in the same process shares it. If it is nil, the
+	// default limits of package sse apply.
 	Streams *sse.Streams
-	// Watch is readstore.Waiter.Watch.
+	// Watch returns the current positions of a read model, and a channel that is closed when the read model advances.
+	// See readstore.Waiter.Watch.
 	Watch func(readstore.Model) (at []event.Position, moved <-chan struct{})
-	// Runs limits how many live queries run again concurrently, so that the other PostgreSQL connections stay free. The
-	// minimum is 1.
+	// Runs limits how many live queries run again concurrently, so that PostgreSQL connections remain for other
+	// requests. The minimum is 1.
 	Runs int
 }
 
-// liveQuery is a query that is open as a stream.
+// liveQuery is a query whose client stays connected to receive new results as server-sent events.
 type liveQuery struct {
 	handler  *Handler
 	request  *apicore.Call
@@ -56,7 +60,7 @@ type liveQuery struct {
 	w        http.ResponseWriter
 	// model is the read model that the query reads. WaitForTurn sets it.
 	model readstore.Model
-	// endTurn is nil unless the current run holds a turn.
+	// endTurn releases the run's turn (see Handler.turns). It is nil unless the current run holds a turn.
 	endTurn func()
 	// lastHash is the hash of the last message, or nil before the first message.
 	lastHash *[sha256.Size]byte
@@ -67,29 +71,30 @@ type liveQuery struct {
 // ServeLive responds with a stream of server-sent events. If the first run fails, the request fails. unauthenticated is
 // the request as it was before authentication.
 func (h *Handler) ServeLive(
-	c *apicore.Call,
-	rt *apicore.Route,
+	call *apicore.Call,
+	liveRoute *apicore.Route,
 	segments []string,
 	unauthenticated *http.Request,
 ) (err error) {
-	if !rt.Live || h.cfg.Live.Watch == nil {
+	if !liveRoute.Live || h.cfg.Live.Watch == nil {
 		return apicore.NewProblem(apicore.CodeNotAcceptable,
 			"This cannot be a live query. Live queries are supported for lists, their items, states, a stream's "+
 				"events and commands, and custom queries.")
 	}
 
 	streamRequest := sse.Request{
-		Request: c.Request,
-		Caller:  principal.FromContext(c.Request.Context()),
-		TraceID: c.Trace.TraceID,
+		Request: call.Request,
+		Caller:  principal.FromContext(call.Request.Context()),
+		TraceID: call.Trace.TraceID,
 	}
-	if h.cfg.Authenticate != nil && !c.NoCredentials {
+	if h.cfg.Authenticate != nil && !call.NoCredentials {
 		streamRequest.Authenticate = func(ctx context.Context) (principal.Principal, error) {
 			// Authenticate must see the request's original context, which does not contain the principal yet.
-			bounded, cancel := context.WithCancel(unauthenticated.Context())
+			authCtx, cancel := context.WithCancel(unauthenticated.Context())
 			defer cancel()
+			// The check must still end when ctx ends.
 			defer context.AfterFunc(ctx, cancel)()
-			authenticated, err := h.cfg.Authenticate(unauthenticated.WithContext(bounded))
+			authenticated, err := h.cfg.Authenticate(unauthenticated.WithContext(authCtx))
 			if err != nil {
 				return principal.Principal{}, err
 			}
@@ -98,8 +103,8 @@ func (h *Handler) ServeLive(
 		}
 	}
 
-	rejection := h.cfg.Live.Streams.Serve(c.Writer, streamRequest, func(ctx context.Context, w http.ResponseWriter) {
-		live := &liveQuery{handler: h, request: c, route: rt, segments: segments, w: w}
+	rejection := h.cfg.Live.Streams.Serve(call.Writer, streamRequest, func(ctx context.Context, w http.ResponseWriter) {
+		live := &liveQuery{handler: h, request: call, route: liveRoute, segments: segments, w: w}
 		err = live.serve(ctx)
 	})
 	if rejection != nil {
@@ -114,6 +119,8 @@ func (h *Handler) ServeLive(
 	return err
 }
 
+// serve sends the first result, and then each changed result until the stream ends. It returns only the error of the
+// first run. A later error is sent as an event, because the response has already begun.
 func (q *liveQuery) serve(ctx context.Context) error {
 	result, err := q.run(ctx, q.request.Request.Header.Values("Cqrs-After")...)
 	if err != nil {
@@ -152,13 +159,14 @@ func (q *liveQuery) rerun(ctx context.Context) (result *responseBuffer, moved <-
 		Aggregates: q.model.Aggregates,
 	})
 	if q.model.Mirrors != "" {
-		// A search index follows the rows, and shows changes only after a refresh, which Cqrs-After causes.
+		// The model is a search index that mirrors the rows of a list. The index shows changes only after a refresh,
+		// and a query with Cqrs-After causes that refresh.
 		result, err = q.run(ctx, event.FormatPositions(positions))
 		if !errors.Is(err, query.ErrBehind) {
 			return result, moved, err
 		}
 
-		moved = nil
+		moved = nil // the index is behind, so use its current result and run again soon
 	}
 
 	result, err = q.run(ctx)
@@ -178,7 +186,8 @@ func (q *liveQuery) run(ctx context.Context, after ...string) (*responseBuffer, 
 	call.Writer = out
 	call.Live = q
 	call.Request = call.Request.WithContext(ctx)
-	call.Request.Header = http.Header{"Cqrs-After": after, "Prefer": call.Request.Header["Prefer"]} // not If-None-Match
+	// Keep only these headers. With If-None-Match, the handler could respond with 304 and no body.
+	call.Request.Header = http.Header{"Cqrs-After": after, "Prefer": call.Request.Header["Prefer"]}
 
 	// Parse the request again, because a custom query may modify its parameters.
 	if err := q.handler.cfg.Server.Bind(&call, q.route, q.segments); err != nil {
@@ -188,11 +197,11 @@ func (q *liveQuery) run(ctx context.Context, after ...string) (*responseBuffer, 
 	return out, q.route.Handle(&call)
 }
 
-// WaitForTurn is called when a run is about to read a model. Runs after the first wait for their turn, and write
-// heartbeats while they wait.
+// WaitForTurn is called when a run is about to read a model. The first run proceeds at once. Each later run waits
+// for a turn, and writes heartbeats while it waits.
 func (q *liveQuery) WaitForTurn(ctx context.Context, m readstore.Model) (holdsTurn bool, err error) {
 	q.model = m
-	if q.lastHash == nil {
+	if q.lastHash == nil { // nothing has been sent yet, so this is the first run
 		return false, nil
 	}
 
@@ -222,6 +231,7 @@ func (q *liveQuery) send(result []byte) error {
 	return sse.Send(q.w, "", result)
 }
 
+// heartbeatDue returns a channel that receives a value when the next heartbeat is due.
 func (q *liveQuery) heartbeatDue() <-chan time.Time {
 	return time.After(time.Until(q.lastWrite.Add(liveHeartbeat)))
 }
@@ -234,7 +244,8 @@ func (q *liveQuery) heartbeat() {
 	}
 }
 
-// waitForNextRun returns when the next run is due, and writes heartbeats until then. A nil channel counts as closed.
+// waitForNextRun returns when the next run is due, and writes heartbeats until then. If moved is nil, it does not wait
+// for a change of the read model.
 func (q *liveQuery) waitForNextRun(ctx context.Context, moved <-chan struct{}) error {
 	pause := livePause
 	if q.model.Mirrors != "" {

@@ -8,6 +8,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
+// Arguments of apicore.NumberParam.
+const (
+	noMaximum = 0
+	noDefault = 0
+)
+
+// orderParam selects the order of a list of events.
 var orderParam = apicore.ChoiceParam("order", "Which events come first; oldest by default.", "oldest", "newest")
 
 // The query parameters of ListRelated, ListEvents and GetState.
@@ -21,7 +28,7 @@ var (
 		orderParam,
 	}
 	EventParams = []apicore.QueryParam{
-		apicore.NumberParam("after", "Only events after this sequence.", 0, 0, 0),
+		apicore.NumberParam("after", "Only events after this sequence.", 0, noMaximum, noDefault),
 		apicore.LimitParam,
 		apicore.TextParam("cursor",
 			"The cursor of the previous page. Unless the order is newest, it cannot be combined "+
@@ -29,7 +36,7 @@ var (
 		orderParam,
 	}
 	StateParams = []apicore.QueryParam{
-		apicore.NumberParam("version", "The state after this many events.", 1, 0, 0),
+		apicore.NumberParam("version", "The state after this many events.", 1, noMaximum, noDefault),
 		apicore.FormattedParam("recordedAt",
 			"The state as it was known at this time. It is built from the events that had been recorded by then.",
 			"date-time"),
@@ -44,8 +51,8 @@ func ListParams(list queryservice.List) []apicore.QueryParam {
 	var out []apicore.QueryParam
 	if len(list.SearchFields) > 0 {
 		var names []string
-		for _, t := range list.SearchFields {
-			names = append(names, "`"+t.Name+"`")
+		for _, field := range list.SearchFields {
+			names = append(names, "`"+field.Name+"`")
 		}
 
 		description := "Words to find in the ID, " + strings.Join(names, ", ") + ". " +

@@ -25,21 +25,21 @@ type PreviewList struct {
 }
 
 // Preview is GET /v1/{aggregates}/{id}/preview. It decides each command on the stream's state, and publishes nothing.
-func (h *Handler) Preview(c *apicore.Call) error {
-	req, err := apicore.QueryRequest(c)
+func (h *Handler) Preview(call *apicore.Call) error {
+	req, err := apicore.QueryRequest(call)
 	if err != nil {
 		return err
 	}
 
-	snapshot, err := h.service.CurrentState(c.Request.Context(), req, c.PathStream())
+	snapshot, err := h.service.CurrentState(call.Request.Context(), req, call.PathStream())
 	if err != nil {
 		return err
 	}
 
-	caller := c.Aggregate.Caller(principal.FromContext(c.Request.Context()))
-	tenant, _ := c.Aggregate.Tenant(c.Request.Context()) // cannot fail: CurrentState has checked the tenant
+	caller := call.Aggregate.Caller(principal.FromContext(call.Request.Context()))
+	tenant, _ := call.Aggregate.Tenant(call.Request.Context()) // cannot fail: CurrentState has checked the tenant
 	list := PreviewList{Items: []Preview{}}
-	for _, commandType := range c.Aggregate.Commands {
+	for _, commandType := range call.Aggregate.Commands {
 		if !commandType.Public || !h.service.CanSend(caller, commandType.Type) {
 			continue
 		}
@@ -47,14 +47,14 @@ func (h *Handler) Preview(c *apicore.Call) error {
 		command := event.Command{
 			Type:      commandType.Type,
 			Tenant:    tenant,
-			Boundary:  c.Aggregate.Boundary,
-			Aggregate: c.Aggregate.Name,
-			Stream:    c.Stream,
+			Boundary:  call.Aggregate.Boundary,
+			Aggregate: call.Aggregate.Name,
+			Stream:    call.Stream,
 			Principal: caller.String(),
 			Version:   snapshot.Version,
 		}
 		preview := Preview{Command: commandType.Name, Accepted: true}
-		if rejection := predictRejection(c.Aggregate, commandType, command, snapshot.State); rejection != nil {
+		if rejection := predictRejection(call.Aggregate, commandType, command, snapshot.State); rejection != nil {
 			preview.Accepted = false
 			preview.Code = rejection.Code
 			preview.Detail = rejection.Message
@@ -63,11 +63,12 @@ func (h *Handler) Preview(c *apicore.Call) error {
 		list.Items = append(list.Items, preview)
 	}
 
-	return c.WriteTagged("", list)
+	return call.WriteTagged("", list)
 }
 
-// predictRejection decides a command with the body of its example, or with an empty body if there is no example. It
-// returns nil if the command is not rejected, or if the decision depends on fields that only the sender can provide.
+// predictRejection decides a command without sending it. The body is the example that the command was registered with,
+// or an empty object if there is no example. It returns nil if the command is not rejected, or if that body is invalid.
+// In the latter case, the decision depends on fields that only the sender can provide.
 func predictRejection(
 	typ *aggregates.Type,
 	commandType aggregates.Command,
@@ -75,7 +76,7 @@ func predictRejection(
 	state any,
 ) (rejection *event.Rejection) {
 	defer func() {
-		if recover() != nil { // the processor also recovers from this panic, and reports it
+		if recover() != nil { // a panic is no rejection; the processor reports it if the command is really sent
 			rejection = nil
 		}
 	}()

@@ -9,11 +9,11 @@ import (
 
 // GetPrincipal is GET /v1/principal.
 func (h *Handler) GetPrincipal(c *apicore.Call) error {
-	p := principal.FromContext(c.Request.Context())
+	caller := principal.FromContext(c.Request.Context())
 	return c.WriteJSON(http.StatusOK, Principal{
-		Kind:   string(p.Kind),
-		ID:     p.ID,
-		Roles:  append([]string{}, p.Roles...),
+		Kind:   string(caller.Kind),
+		ID:     caller.ID,
+		Roles:  append([]string{}, caller.Roles...), // never nil, so that the JSON is [] instead of null
 		Tenant: principal.Tenant(c.Request.Context()),
 	})
 }

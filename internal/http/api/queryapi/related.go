@@ -5,7 +5,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
-// Related is an event of one of several streams.
+// Related is an event together with its stream. Events are related if they have the same correlation ID.
 type Related struct {
 	Aggregate string `json:"aggregate" doc:"The type of the stream." example:"order"`
 	Stream    string `json:"stream" doc:"The ID of the stream." example:"o-1"`
@@ -13,13 +13,13 @@ type Related struct {
 	apicore.Event
 }
 
-// RelatedCommand is an unsuccessful command to one of several streams.
+// RelatedCommand is an unsuccessful command with the requested correlation ID, together with its aggregate type.
 type RelatedCommand struct {
 	Aggregate string `json:"aggregate" doc:"The type of the stream." example:"order"`
 	apicore.UnsuccessfulCommand
 }
 
-// RelatedList is a page of events of several streams.
+// RelatedList is a page of related events, which can belong to several streams.
 type RelatedList struct {
 	Unsuccessful []RelatedCommand `json:"refused,omitempty" doc:"Commands with this ID or correlation ID that were not accepted, at most 100. Present only on the first page."`
 	Items        []Related        `json:"items" doc:"In the order of recording, or its reverse if order is newest." nullable:"false"`
@@ -27,58 +27,63 @@ type RelatedList struct {
 }
 
 // ListRelated is GET /v1/events: the events with one correlation ID, from all streams.
-func (h *Handler) ListRelated(c *apicore.Call) error {
-	id := c.Params.Text("correlation")
-	limit := c.Params.Limit()
-	cursor := c.Params.Text("cursor")
-	newest := c.Params.OneOf("order", "oldest", "newest") == "newest"
-	if id == "" {
-		c.Params.Fail("correlation", "it is missing; it must be a correlation ID, or the ID of a command")
+func (h *Handler) ListRelated(call *apicore.Call) error {
+	correlationID := call.Params.Text("correlation")
+	limit := call.Params.Limit()
+	cursor := call.Params.Text("cursor")
+	newestFirst := call.Params.OneOf("order", "oldest", "newest") == "newest"
+	if correlationID == "" {
+		call.Params.Fail("correlation", "it is missing; it must be a correlation ID, or the ID of a command")
 	}
 
-	if err := c.Params.Err(); err != nil {
+	if err := call.Params.Err(); err != nil {
 		return err
 	}
 
-	req, err := apicore.QueryRequest(c)
+	req, err := apicore.QueryRequest(call)
 	if err != nil {
 		return err
 	}
 
-	ctx := c.Request.Context()
-	q := queryservice.RelatedQuery{Correlation: id, Cursor: cursor, Limit: limit, NewestFirst: newest}
+	ctx := call.Request.Context()
+	q := queryservice.RelatedQuery{Correlation: correlationID, Cursor: cursor, Limit: limit, NewestFirst: newestFirst}
 	events, err := h.service.RelatedEvents(ctx, req, q)
 	if err != nil {
 		return err
 	}
 
 	list := RelatedList{Items: make([]Related, 0, len(events.Items)), Cursor: events.Cursor}
+	// causes maps the ID of a reactor's command to the event that caused the command.
 	causes := map[string]string{}
 	for i := range events.Unsuccessful {
-		o := &events.Unsuccessful[i]
+		outcome := &events.Unsuccessful[i]
 		list.Unsuccessful = append(list.Unsuccessful, RelatedCommand{
-			Aggregate:           o.Aggregate,
-			UnsuccessfulCommand: apicore.UnsuccessfulCommandOf(o),
+			Aggregate:           outcome.Aggregate,
+			UnsuccessfulCommand: apicore.UnsuccessfulCommandOf(outcome),
 		})
 	}
 
 	for i := range events.Items {
-		e := &events.Items[i]
-		item := apicore.EventOf(h.service.Aggregate(e.Aggregate), e)
-		h.hideSubject(ctx, &item, &e.Envelope)
+		stored := &events.Items[i]
+		item := apicore.EventOf(h.service.Aggregate(stored.Aggregate), stored)
+		h.hideSubject(ctx, &item, &stored.Envelope)
 		if h.cfg.Reactions != nil {
-			for _, command := range h.cfg.Reactions(&e.Envelope) {
-				causes[command] = e.Aggregate + "/" + e.ID()
+			for _, commandID := range h.cfg.Reactions(&stored.Envelope) {
+				causes[commandID] = stored.Aggregate + "/" + stored.ID()
 			}
 		}
 
-		list.Items = append(list.Items, Related{Aggregate: e.Aggregate, Stream: string(e.Stream), Event: item})
+		list.Items = append(list.Items, Related{
+			Aggregate: stored.Aggregate,
+			Stream:    string(stored.Stream),
+			Event:     item,
+		})
 	}
 
-	// This needs a second pass, because clocks differ, so an event can be listed before its cause.
+	// The causes are filled in afterwards. The clocks of processes differ, so an event can be listed before its cause.
 	for i := range list.Items {
 		list.Items[i].CausedBy = causes[list.Items[i].CausationID]
 	}
 
-	return c.WriteTagged("", list)
+	return call.WriteTagged("", list)
 }
