@@ -96,7 +96,7 @@ const (
 	maxRecordSlab = 512
 )
 
-// reserve makes room for headerCount headers whose values need at most valueBytes bytes.
+// reserve makes room for a number of headers, and for the total size of their values.
 func (e *Encoder) reserve(headerCount, valueBytes int) {
 	e.headers.reserve(headerCount, maxHeaderSlab)
 	e.bytes.reserve(valueBytes, maxByteSlab)

@@ -263,8 +263,7 @@ func ParseOutcome(rec *kgo.Record, logName string, names *Names) (event.Outcome,
 	return outcome, nil
 }
 
-// parseOutcome is the counterpart of appendOutcome.  A test
-// compares it with the generated code, too.
+// parseOutcome is the counterpart of appendOutcome. A test compares it with the generated code, too.
 func parseOutcome(data []byte, names *Names, outcome *event.Outcome) error {
 	return forEachField(data, func(field protowire.Number, number uint64, value []byte) (err error) {
 		switch field {
@@ -380,8 +379,8 @@ func parseStreamState(data []byte, names *Names) (stream event.StreamState, err 
 	return stream, err
 }
 
-// forEachField calls visit with each field of a protobuf message. number is the value of a varint field, and value is
-// the value of a length-delimited field.
+// forEachField calls visit with each field of a protobuf message. It passes the content of a varint field in the
+// parameter number, and the content of a length-delimited field in the parameter value.
 func forEachField(data []byte, visit func(field protowire.Number, number uint64, value []byte) error) error {
 	for len(data) > 0 {
 		field, wireType, size := protowire.ConsumeTag(data)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// WithGracePeriod returns a context that ends gracePeriod after ctx has ended. It gives an open transaction time to end
+// WithGracePeriod returns a context that outlives ctx by the given period. This gives an open transaction time to end
 // properly during shutdown, but limits the wait for unresponsive brokers or a rebalancing group. Call cancel to release
 // the context.
 func WithGracePeriod(ctx context.Context, gracePeriod time.Duration) (_ context.Context, cancel context.CancelFunc) {

@@ -71,8 +71,8 @@ func (h Hanging) End(ctx context.Context, partitions kadm.TopicsSet) error {
 		}
 
 		completed := strings.HasPrefix(current.State, "Complete")
-		// ended are the partitions in which this producer has an open transaction that the coordinator has already
-		// ended.
+		// Keep the partitions in which this producer's transaction is still open, although the coordinator has already
+		// ended that transaction.
 		ended := slices.DeleteFunc(slices.Clone(open), func(producer kadm.DescribedProducer) bool {
 			sameProducer := producer.ProducerID == current.ProducerID
 			// With version 1 of the transaction protocol, the epoch does not change when a transaction ends.

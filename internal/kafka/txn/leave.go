@@ -52,8 +52,8 @@ func (m Member) Leave() error {
 	return Remove(ctx, client, m.Group, "it has ended", memberID)
 }
 
-// Remove removes members from a group with one request (KIP-345), so that it rebalances only once. client need not be a
-// member. Members that have already left are ignored. Errors wrap event.ErrUnavailable.
+// Remove removes members from a group with one request (KIP-345), so that it rebalances only once. The client does not
+// have to be a member. Members that have already left are ignored. Errors wrap event.ErrUnavailable.
 func Remove(ctx context.Context, client *kgo.Client, group, reason string, memberIDs ...string) error {
 	req := kmsg.NewPtrLeaveGroupRequest()
 	req.Group = group
