@@ -32,6 +32,7 @@ var (
 )
 
 const (
+	// role is the name of the process role that serves accounts.
 	role = "identity"
 
 	// The key directory and the key file are named after the settings that use them.
@@ -87,7 +88,8 @@ func (c Config) Part() cqrsflow.Part {
 	})
 }
 
-// createKeys creates the keys of the "identity" role in dir, and returns their paths.
+// createKeys creates the keys of the "identity" role in dir, and returns their paths. The argument id becomes the ID of
+// each new key.
 func createKeys(dir, id string) ([]string, error) {
 	tokens := filepath.Join(dir, tokenKeysDir)
 	if err := token.EnsureKey(tokens, id); err != nil {

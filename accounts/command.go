@@ -26,6 +26,7 @@ type userCmd struct {
 	Forget      userForgetCmd      `cmd:"" help:"Delete a user and all personal data permanently. Prints a receipt."`
 }
 
+// newUserCmd returns the "user" subcommands, with their shared flags initialized.
 func newUserCmd() userCmd {
 	opsFlags := func() subcommand.OpsFlags {
 		return subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}
@@ -42,15 +43,16 @@ func newUserCmd() userCmd {
 	}
 }
 
-// oneUserFlags are the flags of commands about one user.
+// oneUserFlags are the flags of the subcommands that act on a single user.
 type oneUserFlags struct {
 	subcommand.OpsFlags
 	User string `arg:"" help:"The user's ID, as in 'user list', or e-mail address."`
 }
 
-// postAction requests an action, such as "lock", on the user. If the user is given by e-mail address, it looks up the
-// ID first. If out is nil, it prints a confirmation. Otherwise it decodes the response into out.
-func (f *oneUserFlags) postAction(env *subcommand.Env, action string, in, out any) error {
+// postAction requests an action, such as "lock", on the user, and sends body with the request. If the user is given by
+// e-mail address, it looks up the ID first. If result is nil, postAction prints a confirmation. Otherwise it decodes
+// the response into result.
+func (f *oneUserFlags) postAction(env *subcommand.Env, action string, body, result any) error {
 	byAddress := strings.Contains(f.User, "@")
 	if _, err := event.ParseStreamID(f.User); err != nil && !byAddress {
 		return subcommand.UsageError{
@@ -75,10 +77,10 @@ func (f *oneUserFlags) postAction(env *subcommand.Env, action string, in, out an
 		f.User = found.Items[0].ID
 	}
 
-	if err := api.Post(env.Ctx, "/users/"+url.PathEscape(f.User)+"/"+action, in, out); err != nil {
+	if err := api.Post(env.Ctx, "/users/"+url.PathEscape(f.User)+"/"+action, body, result); err != nil {
 		return err
 	}
-	if out != nil {
+	if result != nil {
 		return nil
 	}
 

@@ -67,8 +67,8 @@ func (c *Config) Check() error {
 	return nil
 }
 
-// checkSettings reports the settings that the roles of a process require but that are missing. A local process creates
-// its keys and its outbox itself, so it requires fewer settings.
+// checkSettings reports the settings that the roles of a process require but that are missing. A local process (one
+// with the embedded Kafka) creates its keys and its outbox itself, so it requires fewer settings.
 func checkSettings(settings *config.Settings, local bool) error {
 	cfg := config.Of[Config](settings)
 	hasRole := func(role string) bool { return slices.Contains(settings.Roles.Roles, role) }

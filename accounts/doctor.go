@@ -12,28 +12,31 @@ import (
 )
 
 // doctor checks the schema of the accounts. It returns the subject of the check, or "" if there is nothing to report.
-// The core checks whether the roles that migrate can write to the database. The "gateway" role only reads two tables.
-func doctor(ctx context.Context, p *app.Process) (string, error) {
+//
+// The "project", "api" and "identity" roles run migrations, and the general checks of `cqrsflow doctor` already verify
+// that these roles can write to the database. The "gateway" role only reads two tables, so this function checks that it
+// has access to them.
+func doctor(ctx context.Context, proc *app.Process) (string, error) {
 	const subject = "accounts in PostgreSQL"
-	migrates := p.Has(config.RoleProject, config.RoleAPI, role)
-	if !p.Settings.Has("postgres.url") || (!migrates && !p.Public()) {
+	runsMigrations := proc.Has(config.RoleProject, config.RoleAPI, role)
+	if !proc.Settings.Has("postgres.url") || (!runsMigrations && !proc.Public()) {
 		return "", nil
 	}
 
-	conn, err := p.Settings.Postgres.Database().Connect(ctx)
-	if err != nil && migrates {
-		return "", nil // The core reports this error.
+	conn, err := proc.Settings.Postgres.Database().Connect(ctx)
+	if err != nil && runsMigrations {
+		return "", nil // The general checks report this error.
 	}
 	if err != nil {
 		return subject, err
 	}
 	defer func() { _ = conn.Close(ctx) }()
-	names := pgschema.Names{Prefix: p.Settings.General.Prefix}
+	names := pgschema.Names{Prefix: proc.Settings.General.Prefix}
 	_, exists, err := names.Note(ctx, conn, names.Accounts())
 	if err != nil {
 		return subject, err
 	}
-	if migrates {
+	if runsMigrations {
 		return "", nil
 	}
 

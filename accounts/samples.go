@@ -15,8 +15,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// sampleUserRoles are the roles of the users that dev creates, one for each role.
+// sampleUserRoles are the roles of the users that `cqrsflow dev` creates, one for each role.
 var sampleUserRoles = []string{"admin", "clerk", "auditor", "customer"}
+
+const (
+	// sampleUsersTimeout limits the time to create all sample users, including retries.
+	sampleUsersTimeout = 2 * time.Minute
+	// The delay between retries grows from minRetryDelay to maxRetryDelay.
+	minRetryDelay = 100 * time.Millisecond
+	maxRetryDelay = 2 * time.Second
+)
 
 // addSampleUsers creates the sample users when the process is ready. Until they exist, /readyz reports them as pending.
 func (p *process) addSampleUsers() {
@@ -39,26 +47,27 @@ func (p *process) addSampleUsers() {
 	})
 }
 
-// createSampleUsers creates the sample users that do not exist. It returns their password if it has generated one.
+// createSampleUsers creates the sample users that do not exist. If it generated a password for them, it returns that
+// password.
 func (p *process) createSampleUsers(ctx context.Context) (generated string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, sampleUsersTimeout)
 	defer cancel()
-	plain := p.cfg.SamplePassword
-	if plain == "" {
-		plain = rand.Text()
+	samplePassword := p.cfg.SamplePassword
+	if samplePassword == "" {
+		samplePassword = rand.Text()
 	}
 
 	for _, role := range sampleUserRoles {
 		registration := identity.Registration{
 			Email:    role + "@example.com",
 			Name:     "Sample " + role,
-			Password: secret.Of(plain),
+			Password: secret.Of(samplePassword),
 			Roles:    []string{role},
 		}
 		_, existed, err := p.service.CreateUser(ctx, registration)
 		// Startup can be slow on a busy machine, so retry while a server is unavailable.
 		for attempt := 0; errors.Is(err, event.ErrUnavailable) && ctx.Err() == nil; attempt++ {
-			_ = backoff.Wait(ctx, 100*time.Millisecond, 2*time.Second, attempt)
+			_ = backoff.Wait(ctx, minRetryDelay, maxRetryDelay, attempt)
 			_, existed, err = p.service.CreateUser(ctx, registration)
 		}
 
@@ -66,14 +75,14 @@ func (p *process) createSampleUsers(ctx context.Context) (generated string, err 
 			return generated, err
 		}
 		if !existed && p.cfg.SamplePassword == "" {
-			generated = plain
+			generated = samplePassword
 		}
 	}
 
 	return generated, nil
 }
 
-// sampleUsersNote explains how to log in. password is empty unless it has just been generated.
+// sampleUsersNote explains how to log in. The password argument is empty unless the password has just been generated.
 func sampleUsersNote(password string) string {
 	if password == "" {
 		return "Sample users: admin@example.com, clerk@…, auditor@…, customer@…, with the password from the first " +

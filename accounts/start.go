@@ -33,12 +33,14 @@ type process struct {
 	cfg *Config
 	// tokenKeys sign and verify access tokens. The field is nil if no key folder is configured.
 	tokenKeys *token.Folder
-	db        *accountdb.Store
+	// db contains the users and their sessions. It is nil unless the process authenticates users.
+	db *accountdb.Store
 	// identityConfig is the configuration of service. service is nil unless the process has the "identity" role.
 	identityConfig identity.Config
 	service        *identity.Service
 }
 
+// start registers the startup steps that the roles of this process need for accounts.
 func start(running *app.Process) error {
 	p := &process{Process: running, cfg: config.Of[Config](running.Settings)}
 	p.API.Described = identity.Operations()
@@ -69,7 +71,8 @@ func start(running *app.Process) error {
 	return nil
 }
 
-// createLocalSecrets creates the keys and the mail folder of a local process, unless they are configured.
+// createLocalSecrets creates the keys and the mail folder of a local process (one with the embedded Kafka), unless they
+// are configured.
 func (p *process) createLocalSecrets(context.Context) error {
 	cfg := p.cfg
 	root := p.Settings.General.Data
@@ -128,10 +131,10 @@ func (p *process) openAccounts(ctx context.Context) error {
 // addTokenVerifier makes the process accept access tokens, if the process has the token keys or can fetch them.
 func (p *process) addTokenVerifier(context.Context) (err error) {
 	var keys token.Source
-	switch s := p.Settings; {
+	switch settings := p.Settings; {
 	case p.cfg.TokenKeys != "":
 		if p.tokenKeys, err = token.OpenFolder(p.cfg.TokenKeys, p.Log); err != nil {
-			return s.InvalidValue("identity.token_keys", err)
+			return settings.InvalidValue("identity.token_keys", err)
 		}
 
 		p.Group.Go(lifecycle.Last, "signing keys", p.tokenKeys.Run)
@@ -140,11 +143,11 @@ func (p *process) addTokenVerifier(context.Context) (err error) {
 		keys, err = token.NewRemote(token.RemoteConfig{URL: p.cfg.JWKS, PlainHTTP: p.cfg.JWKSPlainHTTP})
 		if errors.Is(err, token.ErrPlainHTTP) {
 			err = fmt.Errorf("%w; in a network that you trust, permit it with %s",
-				err, s.Name("identity.jwks_plain_http"))
+				err, settings.Name("identity.jwks_plain_http"))
 		}
 
 		if err != nil {
-			return s.InvalidValue("identity.jwks_url", err)
+			return settings.InvalidValue("identity.jwks_url", err)
 		}
 	default:
 		return nil
@@ -209,6 +212,8 @@ func (p *process) prepareIdentity(context.Context) (err error) {
 	return p.Register(attempts)
 }
 
+// newMailer returns a mailer that writes to the outbox folder if that folder is configured, and that uses SMTP
+// otherwise.
 func (p *process) newMailer() (mailer mail.Mailer, err error) {
 	cfg := p.cfg
 	settingKey := "identity.outbox"

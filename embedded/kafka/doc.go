@@ -9,8 +9,9 @@
 // # Durability
 //
 // Everything acknowledged survives the end of the process, even kill -9, because it was handed to the operating system
-// before the response. It does not survive a power failure. kfake's option SyncWrites would do that, but two fsyncs per
-// batch on its only goroutine are too slow for a development machine. Only kfake's small state files are synced.
+// before the response. It does not survive a power failure. kfake's SyncWrites option would protect against a power
+// failure, but two fsyncs per batch on its only goroutine are too slow for a development machine. Only kfake's small
+// state files are synced.
 //
 // kfake on its own does not handle kill -9 well:
 //   - It treats a transaction without an end marker as aborted, but writes no marker. The next transaction of the same

@@ -15,10 +15,10 @@ import (
 // that producer ID and epoch identify one transaction.
 const endTxnBumpsEpoch = 5
 
-// commit is the journal's content: the last commit that the broker has begun.
+// commit is the content of the journal file: the last transaction commit that the broker has begun.
 type commit struct {
 	ProducerID int64
-	// Groups is the size of groups.log before the commit.
+	// Groups is the size in bytes of groups.log, kfake's file of consumer offsets, before the commit.
 	Groups int64
 	Epoch  int16
 }
@@ -26,9 +26,10 @@ type commit struct {
 // journalCommits writes each commit to the journal before the broker executes it. A commit consists of many writes:
 // a marker in each partition, an offset in each of a group's partitions, and the producer's state. The broker handles
 // one request at a time, so if it is killed, at most the last commit is incomplete.
-func journalCommits(c *kfake.Cluster, journal *os.File, groupsLog string) {
-	c.ControlKey(int16(kmsg.EndTxn), func(r kmsg.Request) (kmsg.Response, error, bool) {
-		c.KeepControl()
+func journalCommits(cluster *kfake.Cluster, journal *os.File, groupsLog string) {
+	// The callback's last result reports whether it has handled the request. If it is false, kfake handles the request.
+	cluster.ControlKey(int16(kmsg.EndTxn), func(r kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
 		req := r.(*kmsg.EndTxnRequest)
 		if !req.Commit || req.Version < endTxnBumpsEpoch {
 			return nil, nil, false

@@ -8,8 +8,8 @@ import (
 // listener is the broker's listening socket. kfake advertises the address that its listener reports, and clients cannot
 // dial "::" or "0.0.0.0", so Addr returns the loopback address for those.
 //
-// The listener accepts no connections until open is called. kfake serves as soon as it is created, but the journal can
-// be attached only afterwards.
+// The listener accepts no connections until open is called. The reason is that kfake serves as soon as it is created,
+// but journalCommits can be installed only afterwards, and must not miss a commit.
 type listener struct {
 	net.Listener
 	advertised *net.TCPAddr

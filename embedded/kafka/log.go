@@ -44,6 +44,7 @@ func (l *logger) Logf(level kfake.LogLevel, format string, args ...any) {
 	l.slog.Log(context.Background(), slogLevel(level, msg), msg)
 }
 
+// slogLevel returns the slog level for a message of kfake.
 func slogLevel(level kfake.LogLevel, msg string) slog.Level {
 	switch {
 	case level == kfake.LogLevelError:
@@ -56,12 +57,14 @@ func slogLevel(level kfake.LogLevel, msg string) slog.Level {
 	}
 }
 
+// collectErrors makes the logger keep all error messages from now on.
 func (l *logger) collectErrors() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.collecting = true
 }
 
+// collected returns the errors that were logged since the call of collectErrors.
 func (l *logger) collected() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

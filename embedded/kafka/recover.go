@@ -42,9 +42,9 @@ const (
 )
 
 // recoverDir repairs dir, which contains the files of a broker that was killed. It removes the unacknowledged writes
-// that were in progress: at most one commit, and incomplete entries. All other open transactions stay without a marker,
-// and kfake treats them as aborted. Later transactions of the same producer would then also count as aborted, so each
-// transactional ID gets a new producer ID.
+// that were in progress: at most one commit, and incomplete entries. All other open transactions stay without a commit
+// or abort marker, and kfake treats them as aborted. Later transactions of the same producer would then also count as
+// aborted, so each transactional ID gets a new producer ID.
 //
 // If recoverDir is interrupted, it can be repeated.
 func recoverDir(dir, journal string) error {
@@ -64,17 +64,17 @@ func recoverDir(dir, journal string) error {
 	}
 
 	interrupted := false
-	latest := map[string]producer{}
+	latestByTxID := map[string]producer{}
 	for _, data := range entries {
-		var p producer
-		if err := json.Unmarshal(data, &p); err != nil {
+		var entry producer
+		if err := json.Unmarshal(data, &entry); err != nil {
 			return fmt.Errorf("pids.log: %w", err)
 		}
-		if p.TxID != "" {
-			latest[p.TxID] = p
+		if entry.TxID != "" {
+			latestByTxID[entry.TxID] = entry
 		}
-		if lastCommit != nil && p.ID == lastCommit.ProducerID { // "endtx" is the last write of a commit
-			interrupted = p.Epoch == lastCommit.Epoch && p.Type != "endtx"
+		if lastCommit != nil && entry.ID == lastCommit.ProducerID { // "endtx" is the last write of a commit
+			interrupted = entry.Epoch == lastCommit.Epoch && entry.Type != "endtx"
 		}
 	}
 
@@ -82,11 +82,12 @@ func recoverDir(dir, journal string) error {
 		lastCommit = nil
 	}
 
+	// Rewrite each producer with an exhausted epoch, so that kfake assigns a new producer ID on its next use.
 	var producers []byte
-	for _, p := range latest {
-		p.Type = "init"
-		p.Epoch = exhaustedEpoch
-		if producers, err = appendEntry(producers, p); err != nil {
+	for _, entry := range latestByTxID {
+		entry.Type = "init"
+		entry.Epoch = exhaustedEpoch
+		if producers, err = appendEntry(producers, entry); err != nil {
 			return err
 		}
 	}
@@ -114,8 +115,10 @@ func recoverDir(dir, journal string) error {
 	return ignoreMissing(replaceFile(filepath.Join(dir, "pids.log"), producers))
 }
 
-// truncatePartition removes the last batch of a partition if the batch has no index entry or is the marker of the
-// interrupted commit, which may be nil. It also removes the snapshot from the last Close, because that may list open
+// truncatePartition removes the last batch of a partition if the batch has no index entry, or if it is the marker of
+// the interrupted commit. The interrupted argument is nil if no commit was interrupted.
+//
+// The function also removes kfake's snapshot file from the last Close, because that file may list open
 // transactions that will never end.
 func truncatePartition(dir string, interrupted *commit) error {
 	if err := ignoreMissing(os.Remove(filepath.Join(dir, "snapshot.json"))); err != nil {
@@ -183,7 +186,7 @@ func (c *commit) isMarker(header [batchHeaderSize]byte) bool {
 	return isControl && int64(id) == c.ProducerID && int16(epoch) == c.Epoch
 }
 
-// producer is an entry of pids.log.
+// producer is an entry of pids.log, the file in which kfake records the states of producers.
 type producer struct {
 	Type    string `json:"type"` // init, endtx, timeout
 	ID      int64  `json:"pid"`
@@ -192,9 +195,9 @@ type producer struct {
 	Timeout int32  `json:"timeout,omitempty"`
 }
 
-// readLog returns the JSON of each entry of pids.log or groups.log. The file may be missing. size is the length of the
-// complete entries. An incomplete last entry must be cut off there, because kfake would skip it together with
-// everything that is appended later.
+// readLog returns the JSON of each entry of pids.log or groups.log. The file may be missing. The size result is the
+// total length of the complete entries. The caller must truncate the file to that size, because kfake would skip an
+// incomplete entry together with everything that is appended later.
 func readLog(path string) (entries [][]byte, size int64, err error) {
 	raw, err := os.ReadFile(path)
 	if err != nil {
@@ -230,6 +233,7 @@ func appendEntry(log []byte, v any) ([]byte, error) {
 	return append(log, body...), nil
 }
 
+// replaceFile replaces the content of a file atomically.
 func replaceFile(path string, data []byte) error {
 	if err := nofollow.WriteFile(path+".tmp", data); err != nil {
 		return err
@@ -238,6 +242,7 @@ func replaceFile(path string, data []byte) error {
 	return os.Rename(path+".tmp", path)
 }
 
+// ignoreMissing returns nil if err reports a missing file, and err otherwise.
 func ignoreMissing(err error) error {
 	if errors.Is(err, os.ErrNotExist) {
 		return nil

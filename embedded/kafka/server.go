@@ -55,9 +55,11 @@ type Server struct {
 	addr    string
 	logger  *logger
 	cluster *kfake.Cluster
+	// journal records the last commit that was begun, for the recovery after a crash.
 	journal *os.File
 	lock    *dirlock.Lock
-	close   func() error
+	// close calls shutdown once, and returns the same error on later calls.
+	close func() error
 }
 
 // Start starts a broker on the data in cfg.DataDir, which serves until Close. If the last broker was not closed, for
@@ -143,6 +145,8 @@ func (s *Server) Addr() string { return s.addr }
 // first error.
 func (s *Server) Close() error { return s.close() }
 
+// shutdown closes the broker. It removes the journal only if everything was saved, because a remaining journal makes
+// the next Start repair the data.
 func (s *Server) shutdown() error {
 	s.logger.collectErrors()
 	s.cluster.Close()
@@ -173,8 +177,9 @@ func brokerOptions(ln *listener, dir string, log *logger) []kfake.Opt {
 			"default.replication.factor": "1",
 			"log.cleaner.backoff.ms":     never,
 			"offsets.retention.minutes":  "52560000", // 100 years
-			// kfake derives the producer ID of a new transactional ID from its name. Recovery must prevent that after a
-			// crash, so transactional IDs must not expire.
+			// kfake derives the producer ID of a new transactional ID from its name. An expired transactional ID would
+			// therefore get its original producer ID back, which recovery has replaced after a crash. So transactional
+			// IDs must not expire.
 			"transactional.id.expiration.ms": "2147483647", // 25 days without a transaction, the maximum
 		}),
 	}

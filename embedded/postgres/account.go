@@ -18,8 +18,8 @@ type account struct {
 	uid, gid uint32
 }
 
-// chooseAccount returns nil unless this process is root. For root, it returns the owner of an existing PGDATA, or else
-// "postgres" or "nobody".
+// chooseAccount returns nil unless this process is root. For root, it returns the owner of the data directory (pgdata)
+// if that directory exists, or else the user "postgres" or "nobody".
 func chooseAccount(pgdata string) (*account, error) {
 	info, err := os.Stat(pgdata)
 	exists := err == nil
@@ -67,6 +67,7 @@ func chooseAccount(pgdata string) (*account, error) {
 		"create one, or start as another user")
 }
 
+// credential returns the IDs with which a child process runs as the account. It returns nil for a nil account.
 func (a *account) credential() *syscall.Credential {
 	if a == nil {
 		return nil

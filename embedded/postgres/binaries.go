@@ -47,7 +47,7 @@ var installPatterns = []string{
 // considered. Otherwise findBinaries tries PATH, then the usual directories (newest first), and then a download.
 func findBinaries(ctx context.Context, cfg Config, cl *cluster, logger *slog.Logger) (*binaries, error) {
 	var rejected []string
-	try := func(dir string) *binaries {
+	tryDir := func(dir string) *binaries {
 		bin, err := inspect(ctx, dir, cl.account)
 		switch {
 		case err != nil:
@@ -70,7 +70,7 @@ func findBinaries(ctx context.Context, cfg Config, cl *cluster, logger *slog.Log
 			dir = filepath.Join(dir, "bin")
 		}
 
-		if bin := try(dir); bin != nil {
+		if bin := tryDir(dir); bin != nil {
 			return bin, nil
 		}
 
@@ -78,7 +78,7 @@ func findBinaries(ctx context.Context, cfg Config, cl *cluster, logger *slog.Log
 	}
 
 	for _, dir := range localDirs() {
-		if bin := try(dir); bin != nil {
+		if bin := tryDir(dir); bin != nil {
 			return bin, nil
 		}
 	}
@@ -95,15 +95,15 @@ func findBinaries(ctx context.Context, cfg Config, cl *cluster, logger *slog.Log
 		return nil, cl.noBinariesError(rejected, err)
 	}
 
-	if bin := try(dir); bin != nil {
+	if bin := tryDir(dir); bin != nil {
 		return bin, nil
 	}
 
 	return nil, cl.noBinariesError(rejected, nil)
 }
 
-// removalHint describes the last resort. Read models can be rebuilt from the log, but the users' keys are stored
-// nowhere else.
+// removalHint is the advice for a data directory that cannot be used. Read models can be rebuilt from the log, but the
+// users' accounts are stored nowhere else.
 const removalHint = "remove the directory (read models are rebuilt from the log, but registered users can no longer " +
 	"log in)"
 
@@ -170,9 +170,11 @@ func pathVersion(dir string) int {
 	return version
 }
 
+// versionLine matches the output of `postgres --version`. Its groups are the full version and the major version.
 var versionLine = regexp.MustCompile(`^postgres \(PostgreSQL\) ((\d+)\S*)`)
 
-// inspect runs `postgres --version` as the account, which also shows that the account can run it.
+// inspect returns the installation in dir. It runs `postgres --version` as the account, which also verifies that the
+// account can run the program.
 func inspect(ctx context.Context, dir string, acc *account) (*binaries, error) {
 	bin := &binaries{dir: dir}
 	for _, program := range []string{"initdb", "postgres"} {

@@ -19,10 +19,11 @@ import (
 type cluster struct {
 	dir     string   // Config.DataDir
 	pgdata  string   // below dir
-	account *account // its owner
+	account *account // the owner of pgdata; nil means the user of this process
 	major   int      // version of PostgreSQL that created it; 0 if it does not exist yet
 }
 
+// openCluster reads the owner and the version of the cluster in dir. The cluster does not have to exist yet.
 func openCluster(dir string) (*cluster, error) {
 	cl := &cluster{dir: dir, pgdata: filepath.Join(dir, clusterName)}
 	var err error
@@ -47,8 +48,8 @@ func openCluster(dir string) (*cluster, error) {
 
 func (cl *cluster) exists() bool { return cl.major != 0 }
 
-// init creates PGDATA under a temporary name and renames it, so that the result of an interrupted initdb is never used.
-// initdb syncs its files once, at its end.
+// init runs initdb. It creates the data directory under a temporary name and renames it, so that the result of an
+// interrupted initdb is never used. initdb syncs its files once, at its end.
 func (cl *cluster) init(ctx context.Context, bin *binaries) error {
 	tempDir := filepath.Join(cl.dir, newName)
 	if err := os.RemoveAll(tempDir); err != nil {
@@ -83,11 +84,13 @@ func (cl *cluster) init(ctx context.Context, bin *binaries) error {
 	return nil
 }
 
-// localeArgs select Unicode semantics with code point order. From version 17, PostgreSQL has that locale built in. For
-// older versions it comes from the operating system; nearly every Linux has it.
+// localeArgs returns the arguments of initdb that select a Unicode locale which sorts by code point. From version 17,
+// PostgreSQL has that locale built in. Older versions take the locale from the operating system, and nearly every Linux
+// provides it.
 func (b *binaries) localeArgs() []string {
+	const firstWithBuiltinLocale = 17
 	switch {
-	case b.major >= 17:
+	case b.major >= firstWithBuiltinLocale:
 		return []string{"--locale-provider=builtin", "--builtin-locale=C.UTF-8", "--locale=C"}
 	case runtime.GOOS == "linux":
 		return []string{"--locale=C.UTF-8"}
@@ -138,6 +141,7 @@ func environment() []string {
 	return append(env, "LC_ALL=C", "PWD=/")
 }
 
+// lastLines returns the last n lines of s.
 func lastLines(s string, n int) string {
 	lines := strings.Split(strings.TrimSpace(s), "\n")
 	return strings.Join(lines[max(0, len(lines)-n):], "\n")

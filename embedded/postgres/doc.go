@@ -24,16 +24,17 @@
 //
 // The read models are a cache of the log, and each one commits together with its checkpoint. So synchronous_commit is
 // off: if the machine or the server process crashes, the transactions of the last half second can be lost, and the
-// projections repeat them. Users' accounts are not in the log, so their connections turn it on
-// (accounts/internal/accountdb). fsync stays on, since corruption would go unnoticed.
+// projections repeat them. Users' accounts are not in the log, so the connections for accounts turn synchronous_commit
+// on (accounts/internal/accountdb). fsync stays on, since corruption would go unnoticed.
 //
 // # Stopping
 //
-// The server has its own process group, so that Ctrl-C in a terminal does not stop it before its clients. If its parent
-// is killed, the kernel sends it a shutdown signal (on Linux), but nothing depends on that signal. The next Start finds
-// the processes that still use the directory, stops them and waits for them. These are the processes named postgres
-// whose working directory is the data directory. A process ID in a file is not enough evidence. A lock on the
-// directory, which a killed process cannot leave behind, ensures that no other process is using it.
+// The server has its own process group, so that Ctrl-C in a terminal does not stop it before its clients. If this
+// process is killed, the kernel sends the server a shutdown signal (on Linux), but nothing depends on that signal. The
+// next Start finds the processes that still use the directory, stops them and waits for them. These are the processes
+// named postgres whose working directory is the data directory. A process ID in a file is not enough evidence. Start
+// first locks the directory, which proves that no other application is using that server. The operating system releases
+// the lock when its holder is killed.
 //
 // # First start
 //

@@ -47,18 +47,18 @@ func ensureDownloaded(ctx context.Context, cache string, acc *account, logger *s
 		return "", err
 	}
 
-	work, err := os.MkdirTemp(cache, "fetching-")
+	workDir, err := os.MkdirTemp(cache, "fetching-")
 	if err != nil {
 		return "", err
 	}
-	defer os.RemoveAll(work) //nolint:errcheck // leftover files in a cache are harmless
+	defer os.RemoveAll(workDir) //nolint:errcheck // leftover files in a cache are harmless
 
 	logger.Warn("downloading PostgreSQL, once, about 10 MB", "version", string(downloadVersion), "to", home)
-	if err := fetch(ctx, work); err != nil {
+	if err := fetch(ctx, workDir); err != nil {
 		return "", err
 	}
 
-	unpacked := filepath.Join(work, "unpacked")
+	unpacked := filepath.Join(workDir, "unpacked")
 	if acc != nil { // the server's user needs access, regardless of the umask
 		if err := makeReadable(unpacked); err != nil {
 			return "", err
@@ -75,18 +75,19 @@ func ensureDownloaded(ctx context.Context, cache string, acc *account, logger *s
 	return bin, nil
 }
 
-// fetch downloads the binaries and unpacks them to work/unpacked.
+// fetch downloads the binaries and unpacks them to the directory "unpacked" in workDir.
 //
 // The library has no function that only downloads. Its Start downloads and unpacks, creates a database unless the data
-// directory contains one, and then starts the server. If the directory contains only PG_VERSION, starting fails as
-// intended, so fetch ignores the error and checks whether the binaries exist. Start takes no context. If ctx ends,
-// fetch returns without waiting for Start, because the process is about to exit.
-func fetch(ctx context.Context, work string) error {
+// directory contains one, and then starts the server. So fetch passes a data directory that contains only the file
+// PG_VERSION, which makes Start fail after the download. It then ignores the error and checks whether the binaries
+// exist. Start takes no context. If ctx ends, fetch returns without waiting for Start, because the process is about to
+// exit.
+func fetch(ctx context.Context, workDir string) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 
-	data := filepath.Join(work, "no-data")
+	data := filepath.Join(workDir, "no-data")
 	if err := os.MkdirAll(data, 0o700); err != nil {
 		return err
 	}
@@ -101,8 +102,8 @@ func fetch(ctx context.Context, work string) error {
 	}
 
 	cfg := embedded.DefaultConfig().Version(downloadVersion).Port(port).Logger(io.Discard).
-		CachePath(work).RuntimePath(filepath.Join(work, "runtime")).
-		BinariesPath(filepath.Join(work, "unpacked")).DataPath(data)
+		CachePath(workDir).RuntimePath(filepath.Join(workDir, "runtime")).
+		BinariesPath(filepath.Join(workDir, "unpacked")).DataPath(data)
 	if repo := os.Getenv(RepositoryEnv); repo != "" {
 		cfg = cfg.BinaryRepositoryURL(repo)
 	}
@@ -124,7 +125,7 @@ func fetch(ctx context.Context, work string) error {
 	}
 
 	for _, program := range []string{"initdb", "postgres"} {
-		if _, statErr := os.Stat(filepath.Join(work, "unpacked", "bin", program)); statErr != nil {
+		if _, statErr := os.Stat(filepath.Join(workDir, "unpacked", "bin", program)); statErr != nil {
 			return errors.Join(secret.RedactError(err), statErr)
 		}
 	}
@@ -132,6 +133,8 @@ func fetch(ctx context.Context, work string) error {
 	return ctx.Err()
 }
 
+// defaultCache returns the directory for downloads. If the server runs as another user (acc is not nil), the directory
+// is outside root's home, so that this user can read it.
 func defaultCache(acc *account) (string, error) {
 	if acc != nil {
 		return "/var/cache/cqrsflow", nil
@@ -145,6 +148,7 @@ func defaultCache(acc *account) (string, error) {
 	return filepath.Join(dir, "cqrsflow"), nil
 }
 
+// freePort returns a TCP port that is currently unused.
 func freePort() (uint32, error) {
 	ln, err := net.Listen("tcp", "localhost:0")
 	if err != nil {
@@ -167,9 +171,10 @@ func makeReadable(dir string) error {
 			return err
 		}
 
-		mode := info.Mode().Perm() | 0o444
-		if d.IsDir() || mode&0o100 != 0 {
-			mode |= 0o111
+		const allRead, ownerExecute, allExecute = 0o444, 0o100, 0o111
+		mode := info.Mode().Perm() | allRead
+		if d.IsDir() || mode&ownerExecute != 0 {
+			mode |= allExecute
 		}
 
 		return os.Chmod(path, mode)

@@ -21,7 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
-// orphanTimeout is how long an orphaned server may take to end without a checkpoint.
+// orphanTimeout is how long a server that an earlier process left running may take to exit after SIGQUIT.
 const orphanTimeout = 2 * time.Second
 
 // stopOrphanedServer stops the processes of an earlier server that still use the directory. The caller must hold the
@@ -45,8 +45,9 @@ func (cl *cluster) stopOrphanedServer(ctx context.Context, logger *slog.Logger) 
 	return nil
 }
 
-// stopProcesses stops the server like Close, and sends stronger signals to processes that do not exit. Children
-// normally exit when the server is gone, so any that remain are stuck.
+// stopProcesses stops the server like Close, and sends stronger signals to processes that do not exit. The postmaster
+// argument is the ID of the server's main process. Its children normally exit with it, so any children that remain are
+// stuck.
 func (cl *cluster) stopProcesses(ctx context.Context, postmaster int, logger *slog.Logger) error {
 	steps := []stopStep{
 		{signal: syscall.SIGINT, timeout: fastTimeout},
@@ -112,9 +113,9 @@ func (cl *cluster) waitForExit(ctx context.Context, postmaster int, timeout time
 }
 
 // processes returns the IDs of the server processes that use the directory. On Linux, these are the processes named
-// postgres whose working directory it is, which is true for all processes of a server. On other systems, it is the
-// process in the pid file, if its command line contains the directory. Unrelated processes that have reused the ID
-// are never included.
+// postgres that have the data directory as their working directory, as all processes of a server do. On other systems,
+// the result is the process in postmaster.pid, if its command line contains the directory. Unrelated processes that
+// have reused the ID are never included.
 func (cl *cluster) processes(ctx context.Context, postmaster int) ([]int, error) {
 	if runtime.GOOS != "linux" {
 		if postmaster == 0 || !isAlive(postmaster) {
@@ -164,7 +165,8 @@ func (cl *cluster) processes(ctx context.Context, postmaster int) ([]int, error)
 	return pids, nil
 }
 
-// postmaster returns the process ID in postmaster.pid, or 0 if the file is missing or incomplete.
+// postmaster returns the ID of the server's main process from postmaster.pid, or 0 if the file is missing or
+// incomplete.
 func (cl *cluster) postmaster() int {
 	raw, err := os.ReadFile(filepath.Join(cl.pgdata, "postmaster.pid"))
 	if err != nil {
@@ -176,6 +178,7 @@ func (cl *cluster) postmaster() int {
 	return pid
 }
 
+// isAlive reports whether a process with the ID exists. Signal 0 checks this without affecting the process.
 func isAlive(pid int) bool {
 	err := syscall.Kill(pid, 0)
 	return err == nil || errors.Is(err, syscall.EPERM)

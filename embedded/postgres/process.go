@@ -21,8 +21,9 @@ import (
 )
 
 const (
-	// fastTimeout is how long a server may take to exit with a checkpoint, and immediateTimeout without one.
-	fastTimeout      = 30 * time.Second
+	// fastTimeout limits PostgreSQL's "fast" shutdown (SIGINT), which first writes all data to disk.
+	fastTimeout = 30 * time.Second
+	// immediateTimeout limits the "immediate" shutdown (SIGQUIT), which skips that step.
 	immediateTimeout = 5 * time.Second
 )
 
@@ -74,8 +75,8 @@ func (cl *cluster) run(bin *binaries, socket string) (*process, error) {
 	}
 	defer cleanup()
 
-	p := &process{logPath: filepath.Join(cl.dir, logName), done: make(chan struct{})}
-	log, err := nofollow.OpenFile(p.logPath, os.O_CREATE|os.O_WRONLY|os.O_TRUNC|os.O_APPEND)
+	proc := &process{logPath: filepath.Join(cl.dir, logName), done: make(chan struct{})}
+	log, err := nofollow.OpenFile(proc.logPath, os.O_CREATE|os.O_WRONLY|os.O_TRUNC|os.O_APPEND)
 	if err != nil {
 		return nil, err
 	}
@@ -86,16 +87,16 @@ func (cl *cluster) run(bin *binaries, socket string) (*process, error) {
 	setDeathSignal(cmd.SysProcAttr)
 
 	started := make(chan error, 1)
-	go p.startAndWait(cmd, started)
+	go proc.startAndWait(cmd, started)
 	if err := <-started; err != nil {
 		return nil, fmt.Errorf("start %s as %s: %w", cmd.Path, cl.account, err)
 	}
 
-	return p, nil
+	return proc, nil
 }
 
-// startAndWait starts the process and waits for its end on the same thread, because the kernel sends the death signal
-// when the thread that started the process ends.
+// startAndWait starts the process and waits for its end on the same thread, because the kernel sends deathSignal to the
+// server as soon as the thread that started the process ends.
 func (p *process) startAndWait(cmd *exec.Cmd, started chan<- error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -182,6 +183,7 @@ func waitReady(ctx context.Context, p *process, socket string) error {
 	}
 }
 
+// ensureDatabase connects to the server, and creates the database if it does not exist.
 func ensureDatabase(ctx context.Context, socket string) error {
 	conn, err := pgx.Connect(ctx, socketURL(socket, databaseName))
 	if err == nil {

@@ -31,7 +31,8 @@ type Server struct {
 	cluster *cluster
 	logger  *slog.Logger
 	lock    *dirlock.Lock
-	close   func() error
+	// close calls shutdown once, and returns the same error on later calls.
+	close func() error
 }
 
 // Start starts a server on cfg.DataDir and returns when the server accepts queries. On first use it creates the

@@ -23,6 +23,7 @@ const (
 	maxSocketPath = 100
 )
 
+// socketURL returns the URL of a database on the server whose socket is in dir.
 func socketURL(dir, database string) string {
 	u := url.URL{Scheme: "postgres", User: url.User(userName), Path: "/" + database}
 	u.RawQuery = url.Values{"host": {dir}, "port": {socketPort}, "sslmode": {"disable"}}.Encode()
@@ -62,7 +63,7 @@ func (cl *cluster) makeSocketDir() (string, error) {
 	return "", fmt.Errorf("no place for the server's socket: %w", errors.Join(errs...))
 }
 
-// removeSocketDir removes the directory of the latest server, if it is still there.
+// removeSocketDir removes the socket directory of the most recently started server, if that directory still exists.
 func (cl *cluster) removeSocketDir() {
 	pathFile := filepath.Join(cl.dir, socketName)
 	raw, err := os.ReadFile(pathFile)
@@ -79,9 +80,10 @@ func (cl *cluster) removeSocketDir() {
 
 // isWorldAccessible reports whether all users can access dir.
 func isWorldAccessible(dir string) bool {
+	const othersMayEnter = 0o001
 	for {
 		info, err := os.Stat(dir)
-		if err != nil || info.Mode().Perm()&0o001 == 0 {
+		if err != nil || info.Mode().Perm()&othersMayEnter == 0 {
 			return false
 		}
 		if dir == "/" {

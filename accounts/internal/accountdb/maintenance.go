@@ -8,14 +8,15 @@ import (
 )
 
 const (
-	// staleRowRetention is how long sessions and sources are kept after their last change. No session lives longer
-	// without a refresh, and no failure of a source counts longer.
+	// staleRowRetention is how long sessions and sources are kept after their last change. After this time, a session
+	// has expired, and the failed logins from a source (a network address) no longer count.
 	staleRowRetention = 24 * time.Hour
 	// sessionAuditRetention is how long the audit table keeps the start and the end of a session. These rows expire
 	// because users can cause an unlimited number of them.
 	sessionAuditRetention = 90 * 24 * time.Hour
-	// maxUnknownAddresses is the number of unknown addresses whose attempts are kept. Their failures do not expire over
-	// time, because the failures of real users do not expire either.
+	// maxUnknownAddresses is the number of e-mail addresses without an account whose login attempts are kept. The limit
+	// is a count and not an age: the failures of real users never expire, so failures that expired would reveal that an
+	// address has no account.
 	maxUnknownAddresses = 100_000
 )
 
@@ -44,8 +45,8 @@ func (s *Store) Prune(ctx context.Context) error {
 }
 
 // ReencryptSeeds replaces every second-factor seed that is not encrypted with the current key, and returns the number
-// of replaced seeds. Afterwards, the replaced seeds no longer need an older key. reencrypt receives a user's ID and
-// encrypted seed, and returns the new value, or "" to leave the seed unchanged.
+// of replaced seeds. Afterwards, the replaced seeds no longer need an older key. The reencrypt callback receives a
+// user's ID and encrypted seed, and returns the new value, or "" to leave the seed unchanged.
 func (s *Store) ReencryptSeeds(
 	ctx context.Context,
 	currentKeyID string,

@@ -16,16 +16,16 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-// ByEmail returns the user with a normalised address. The Version is 0 if there is none.
+// ByEmail returns the user with a normalised address. The row's Version is 0 if there is no such user.
 func (s *Store) ByEmail(ctx context.Context, email string) (Row[*userv1.UserState], error) {
 	return s.Users.queryFirst(ctx, "", "WHERE email = $1", email)
 }
 
-// List returns at most limit users, newest first. If after is not empty, List returns only the users who registered
+// List returns at most limit users, newest first. If afterID is not empty, List returns only the users who registered
 // before the user with that ID.
-func (s *Store) List(ctx context.Context, limit int, after string) ([]Row[*userv1.UserState], error) {
+func (s *Store) List(ctx context.Context, limit int, afterID string) ([]Row[*userv1.UserState], error) {
 	// IDs start with a timestamp, so they sort by registration time.
-	return s.Users.queryRows(ctx, "WHERE $1 = '' OR id < $1 ORDER BY id DESC LIMIT $2", after, limit)
+	return s.Users.queryRows(ctx, "WHERE $1 = '' OR id < $1 ORDER BY id DESC LIMIT $2", afterID, limit)
 }
 
 // SessionsOf returns at most 1,000 sessions of a user that have not ended, the latest first.
@@ -107,8 +107,8 @@ func (s *Store) Caller(
 // Roles returns the current roles of a session's user. If the session or the user is no longer valid, the error wraps
 // event.ErrNotFound.
 func (s *Store) Roles(ctx context.Context, userID, sessionID string) ([]string, error) {
-	u, _, err := s.Caller(ctx, userID, sessionID)
-	return u.GetRoles(), err
+	userState, _, err := s.Caller(ctx, userID, sessionID)
+	return userState.GetRoles(), err
 }
 
 // checkSessionValid rejects a session that has ended, either individually or together with all sessions of its user. It

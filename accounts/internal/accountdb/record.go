@@ -13,6 +13,7 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
+// actorKey is the context key under which WithActor stores the actor.
 type actorKey struct{}
 
 // WithActor returns a context whose changes are attributed to actor in the audit table. The actor is a user's ID, or
@@ -21,9 +22,9 @@ func WithActor(ctx context.Context, actor string) context.Context {
 	return context.WithValue(ctx, actorKey{}, actor)
 }
 
-// queueAuditAndOutbox queues the statements that record a change in the tables audit and outbox. Attempts and refreshes
-// appear only in the application's log output, because any client on the internet can cause an unlimited number of
-// them.
+// queueAuditAndOutbox queues the statements that record a change in the tables audit and outbox. Login attempts and
+// token refreshes appear only in the application's log output, because any client on the internet can cause an
+// unlimited number of them.
 func queueAuditAndOutbox(
 	ctx context.Context,
 	batch *pgx.Batch,
@@ -34,11 +35,11 @@ func queueAuditAndOutbox(
 	events []proto.Message,
 ) {
 	actor, _ := ctx.Value(actorKey{}).(string)
-	for _, e := range events {
+	for _, change := range events {
 		userID, sessionID := id, ""
-		switch e := e.(type) {
+		switch change := change.(type) {
 		case *userv1.UserRegistered, *userv1.RolesSet, *userv1.UserErased:
-			_, erased := e.(*userv1.UserErased)
+			_, erased := change.(*userv1.UserErased)
 			batch.Queue(`INSERT INTO {accounts}.outbox (user_id, version, roles, erased) VALUES ($1, $2, $3, $4)
 				ON CONFLICT (user_id) DO UPDATE
 				SET version = excluded.version, roles = excluded.roles, erased = excluded.erased`,
@@ -50,10 +51,10 @@ func queueAuditAndOutbox(
 			*userv1.UserRenamed, *userv1.EmailChangeRequested, *userv1.EmailChanged:
 			// These events are audited, but not published.
 		case *sessionv1.SessionStarted:
-			userID = e.GetUser()
+			userID = change.GetUser()
 			sessionID = id
 		case *sessionv1.SessionRevoked:
-			userID = e.GetUser()
+			userID = change.GetUser()
 			sessionID = id
 		default:
 			continue
@@ -61,7 +62,7 @@ func queueAuditAndOutbox(
 
 		batch.Queue(`INSERT INTO {accounts}.audit (at, user_id, session_id, event, changed_by)
 			VALUES ($1, $2, nullif($3, ''), $4, $5)`,
-			at, userID, sessionID, string(e.ProtoReflect().Descriptor().Name()), actor)
+			at, userID, sessionID, string(change.ProtoReflect().Descriptor().Name()), actor)
 	}
 }
 

@@ -40,12 +40,13 @@ func Migrate(ctx context.Context, db pgschema.Database, prefix string) error {
 type Store struct {
 	Users    Table[*userv1.UserState]
 	Sessions Table[*sessionv1.SessionState]
-	// Sources holds network addresses, and Unknown holds e-mail addresses without an account. In both tables, the
-	// address cannot be recovered from the row's ID.
+	// Sources counts the login attempts from each network address. Unknown counts the login attempts for each e-mail
+	// address that has no account. In both tables, the address cannot be recovered from the row's ID.
 	Sources Table[*sourcev1.SourceState]
 	Unknown Table[*userv1.UserState]
 
-	pool  pgschema.DB
+	pool pgschema.DB
+	// clock replaces the database's clock in tests. It is nil otherwise.
 	clock func() time.Time
 }
 
@@ -76,8 +77,8 @@ func PoolConfig(db pgschema.Database) (*pgxpool.Config, error) {
 	return cfg, nil
 }
 
-// New returns a Store that uses the pool. Migrate must have been called on the database. clock replaces the database's
-// clock in tests, and is otherwise nil.
+// New returns a Store that uses the pool. Migrate must have been called on the database. The clock argument is nil
+// except in tests, where it replaces the database's clock.
 func New(pool *pgxpool.Pool, prefix string, clock func() time.Time) *Store {
 	s := &Store{pool: pgschema.DB{Pool: pool, Names: pgschema.Names{Prefix: prefix}}, clock: clock}
 	s.Users = Table[*userv1.UserState]{s, "users", user.Aggregate}
@@ -89,24 +90,24 @@ func New(pool *pgxpool.Pool, prefix string, clock func() time.Time) *Store {
 
 // exec runs a writing statement in a separate transaction, and returns the number of affected rows.
 func (s *Store) exec(ctx context.Context, statement string, args ...any) (rows int64, err error) {
-	var b pgx.Batch
-	b.Queue(transactionSettings)
-	b.Queue(s.pool.SQL(statement), args...).Exec(func(tag pgconn.CommandTag) error {
+	var batch pgx.Batch
+	batch.Queue(transactionSettings)
+	batch.Queue(s.pool.SQL(statement), args...).Exec(func(tag pgconn.CommandTag) error {
 		rows = tag.RowsAffected()
 		return nil
 	})
-	err = s.pool.SendBatch(ctx, &b).Close()
+	err = s.pool.SendBatch(ctx, &batch).Close()
 	return rows, err
 }
 
-// decisionTime returns the time of a decision: the current time, but never earlier than last, the time of the previous
-// decision on the same row.
-func (s *Store) decisionTime(now, last time.Time) time.Time {
+// decisionTime returns the time of a decision: the current time, but never earlier than previous, the time of the
+// previous decision on the same row.
+func (s *Store) decisionTime(now, previous time.Time) time.Time {
 	if s.clock != nil {
 		now = s.clock()
 	}
-	if now.Before(last) {
-		return last
+	if now.Before(previous) {
+		return previous
 	}
 
 	return now.UTC()

@@ -77,6 +77,8 @@ func (t *Table[S]) Do(ctx context.Context, id string, command proto.Message) (Ro
 	return row, err
 }
 
+// doOnce runs the command in one transaction. It locks and reads the row, decides the command, and writes the new
+// state. It returns errConcurrentInsert if the caller must try again.
 func (t *Table[S]) doOnce(ctx context.Context, id string, command proto.Message) (row Row[S], err error) {
 	row = Row[S]{ID: id, State: t.decider.Fold()}
 	conn, err := t.store.pool.Acquire(ctx)
@@ -139,30 +141,32 @@ func (t *Table[S]) doOnce(ctx context.Context, id string, command proto.Message)
 }
 
 // queueWrite queues the statements that store a changed row. If the state has become empty, the row is deleted.
-func (t *Table[S]) queueWrite(ctx context.Context, b *pgx.Batch, row Row[S], events []proto.Message) error {
+func (t *Table[S]) queueWrite(ctx context.Context, batch *pgx.Batch, row Row[S], events []proto.Message) error {
 	state, err := protojson.Marshal(row.State)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: the state of %s: %w", event.ErrInvalid, t.name, err)
 	case proto.Size(row.State) == 0:
-		b.Queue("DELETE FROM {accounts}."+t.name+" WHERE id = $1", row.ID)
+		batch.Queue("DELETE FROM {accounts}."+t.name+" WHERE id = $1", row.ID)
 	case row.Version == 1:
-		b.Queue("INSERT INTO {accounts}."+t.name+" (id, version, changed_at, state) VALUES ($1, 1, $2, $3)",
+		batch.Queue("INSERT INTO {accounts}."+t.name+" (id, version, changed_at, state) VALUES ($1, 1, $2, $3)",
 			row.ID, row.At, state)
 	default:
-		b.Queue("UPDATE {accounts}."+t.name+" SET version = $2, changed_at = $3, state = $4 WHERE id = $1",
+		batch.Queue("UPDATE {accounts}."+t.name+" SET version = $2, changed_at = $3, state = $4 WHERE id = $1",
 			row.ID, row.Version, row.At, state)
 	}
 
-	queueAuditAndOutbox(ctx, b, row.ID, row.Version, row.At, row.State, events)
+	queueAuditAndOutbox(ctx, batch, row.ID, row.Version, row.At, row.State, events)
 	return nil
 }
 
-// Get returns the row with an ID. Its Version is 0 if there is none.
+// Get returns the row with an ID. The result's Version is 0 if there is no such row.
 func (t *Table[S]) Get(ctx context.Context, id string) (Row[S], error) {
 	return t.queryFirst(ctx, id, "WHERE id = $1", id)
 }
 
+// queryFirst returns the first row that matches the WHERE clause. If no row matches, it returns an empty row with the
+// given ID.
 func (t *Table[S]) queryFirst(ctx context.Context, id, where string, args ...any) (Row[S], error) {
 	rows, err := t.queryRows(ctx, where, args...)
 	if err != nil || len(rows) == 0 {
@@ -172,6 +176,7 @@ func (t *Table[S]) queryFirst(ctx context.Context, id, where string, args ...any
 	return rows[0], nil
 }
 
+// queryRows returns the rows that match the WHERE clause.
 func (t *Table[S]) queryRows(ctx context.Context, where string, args ...any) ([]Row[S], error) {
 	// CollectRows returns the error of Query.
 	found, _ := t.store.pool.Query(ctx,

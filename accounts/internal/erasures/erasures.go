@@ -1,9 +1,10 @@
-// Package erasures applies the user erasures in the log to the database again.
+// Package erasures deletes erased users again if they reappear in the database. It is a projection of the UserErased
+// events in the log.
 //
 // An account is deleted before its erasure event is recorded. If the account still exists when the event arrives, the
 // database was restored from a backup, or a standby that had missed the latest changes took over. In that case, ended
 // sessions may have reappeared too, so the projection ends all sessions. The projection's checkpoint is in the same
-// database, so a restore also moves the checkpoint back.
+// database, so a restore also moves the checkpoint back, and the projection reads the later erasures again.
 package erasures
 
 import (

@@ -16,6 +16,7 @@ import (
 // account is the target of an authentication attempt: either a user, or an e-mail address that belongs to no user.
 // Attempts are counted in the same way for both.
 type account struct {
+	// id is the user's ID or, if there is no such user, the pseudonym of the e-mail address.
 	id     string
 	exists bool
 	// state is the user's state at the time of the lookup.
@@ -65,8 +66,9 @@ func isKnownDevice(u *userv1.UserState, device []byte) bool {
 	})
 }
 
-// effectiveRoles returns the roles that apply in a session. If one of the user's roles requires a second factor, a
-// session without one has no roles. Its user can still set up a second factor and log in with it.
+// effectiveRoles returns the roles that apply in a session. If any of the user's roles requires a second factor and the
+// session has not used a second factor, the session gets no roles. The user can still set up a second factor and log in
+// with it.
 func (s *Service) effectiveRoles(u *userv1.UserState, methods []string) []string {
 	if u.GetMfaRequired() && !s.cfg.WithoutSecondFactor && !hasSecondFactor(methods) {
 		return nil
@@ -75,7 +77,7 @@ func (s *Service) effectiveRoles(u *userv1.UserState, methods []string) []string
 	return u.GetRoles()
 }
 
-// parseEmailField returns the normalised address, or a problem that marks the request field "email" as invalid.
+// parseEmailField returns the normalised address, or an error response that marks the request field "email" as invalid.
 func parseEmailField(email string) (string, error) {
 	normal, err := normaliseEmail(email)
 	if err != nil {

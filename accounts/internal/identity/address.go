@@ -30,9 +30,9 @@ func (s *Service) changeName(c *call) error {
 	return c.writeNoContent()
 }
 
-// requestAddress handles POST /v1/me/email. The address changes only after the user follows the link in the mail.
-// Whether the address belongs to another user is checked after the response, and only the owner of the address is
-// notified of the result.
+// requestAddress handles POST /v1/me/email. The address changes only after the user follows the link in the mail. The
+// response must not reveal whether the address belongs to another user. That check therefore runs after the response,
+// and only the owner of the address is notified of the result.
 func (s *Service) requestAddress(c *call) error {
 	var in EmailForm
 	if err := c.readJSON(&in); err != nil {

@@ -22,8 +22,8 @@ import (
 var OperatorPaths = []string{"/users", "/users/"}
 
 // Operator returns a handler that lets operators manage users as administrators do, but without having an account. This
-// is how the first user is created. The handler does not authenticate requests, so the code that mounts it must do
-// that.
+// is how the first user is created. The handler does not authenticate requests, so the code that mounts the handler
+// must authenticate them.
 func (s *Service) Operator() http.Handler {
 	routes := []route{
 		{method: http.MethodGet, path: "/users", handle: s.listUsers},
@@ -106,6 +106,7 @@ func (s *Service) listUsers(c *call) error {
 		})
 	}
 
+	// Read one extra row to find out whether there is another page.
 	rows, err := s.cfg.Accounts.List(c.ctx, limit+1, cursor)
 	if err != nil {
 		return err
@@ -163,23 +164,24 @@ func (s *Service) getUser(c *call) error {
 	return c.writeJSON(http.StatusOK, newUserResponse(row.ID, row.State))
 }
 
-func newUserResponse(id string, u *userv1.UserState) User {
-	out := User{
+// newUserResponse converts a user's state to the form that administrators see.
+func newUserResponse(id string, state *userv1.UserState) User {
+	response := User{
 		ID:           id,
-		Status:       schemas.Word(u.GetStatus()),
-		Reason:       u.GetReason(),
-		Email:        u.GetEmail(),
-		Name:         u.GetName(),
-		Roles:        append([]string{}, u.GetRoles()...),
-		TOTP:         u.GetTotp().GetActive(),
-		RegisteredAt: u.GetRegisteredAt().AsTime(),
+		Status:       schemas.Word(state.GetStatus()),
+		Reason:       state.GetReason(),
+		Email:        state.GetEmail(),
+		Name:         state.GetName(),
+		Roles:        append([]string{}, state.GetRoles()...),
+		TOTP:         state.GetTotp().GetActive(),
+		RegisteredAt: state.GetRegisteredAt().AsTime(),
 	}
-	if last := u.GetLastLoginAt(); last != nil {
+	if last := state.GetLastLoginAt(); last != nil {
 		at := last.AsTime()
-		out.LastLoginAt = &at
+		response.LastLoginAt = &at
 	}
 
-	return out
+	return response
 }
 
 // createUser creates a user whose address needs no confirmation.
@@ -265,6 +267,7 @@ func (s *Service) lockUser(c *call) error {
 // maxWordLength is the maximum length, in bytes, of a word such as the reason for a lock.
 const maxWordLength = 64
 
+// isWord reports whether s consists of 1 to maxWordLength of the characters a-z, 0-9 and _.
 func isWord(s string) bool {
 	return s != "" && len(s) <= maxWordLength && strings.Trim(s, "abcdefghijklmnopqrstuvwxyz0123456789_") == ""
 }
@@ -299,7 +302,8 @@ func (s *Service) logAdminAction(c *call, action, user string, logArgs ...any) {
 	s.cfg.Logger.Info("user administered", slices.Concat([]any{"what", action, "user", user}, actor, logArgs)...)
 }
 
-// adminError converts an error for administrators, who, unlike other callers, may learn that a user does not exist.
+// adminError converts the rejection user_not_found to a 404 response. Only administrators may learn that a user does
+// not exist.
 func adminError(err error) error {
 	if rejectionCode(err) == codeUserNotFound {
 		return userNotFound()

@@ -14,7 +14,8 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-// The factors, and the results of attempts.
+// The authentication factors, and the results of attempts. An attempt is withdrawn if no secret was verified, and then
+// it does not count as a failure.
 const (
 	factorPassword = "password"
 	factorTotp     = "totp"
@@ -25,18 +26,25 @@ const (
 	withdrawn = "withdrawn"
 )
 
+// noVersion is the credential version for a withdrawn attempt, which does not depend on a version.
+const noVersion = 0
+
+// hasSecondFactor reports whether the login methods include a TOTP code or a recovery code.
 func hasSecondFactor(methods []string) bool {
 	return slices.Contains(methods, factorTotp) || slices.Contains(methods, factorRecovery)
 }
 
-// attempt is an attempt to authenticate that was begun at the account and at the source.
+// attempt is an authentication attempt that has begun. It has two halves, which are recorded separately: one for the
+// account, and one for the source (the client's network address).
 type attempt struct {
 	service *Service
 	id      string
 	factor  string
 	account account
-	source  string
-	origin  *typev1.Origin
+	// source is the ID of the source's row.
+	source string
+	// origin describes the client's network address, device and session.
+	origin *typev1.Origin
 	// traceID identifies the request. Other log lines with this ID contain the network address.
 	traceID string
 	// state is the user's state just after the attempt began.
@@ -49,7 +57,7 @@ type attempt struct {
 // (see the package documentation).
 func (s *Service) beginAttempt(c *call, acct account, factor string) (*attempt, error) {
 	origin := s.origin(c)
-	a := &attempt{
+	begun := &attempt{
 		service: s,
 		id:      uuid.NewString(),
 		factor:  factor,
@@ -63,22 +71,23 @@ func (s *Service) beginAttempt(c *call, acct account, factor string) (*attempt, 
 	runInParallel(func() {
 		var row accountdb.Row[*userv1.UserState]
 		row, userErr = s.attemptTable(acct).Do(c.ctx, acct.id, &userv1.BeginAttempt{
-			Attempt: a.id,
+			Attempt: begun.id,
 			Factor:  factor,
 			Origin:  origin,
 		})
-		a.state = row.State
-		a.begunAt = row.At
+		begun.state = row.State
+		begun.begunAt = row.At
 	}, func() {
-		_, sourceErr = s.cfg.Accounts.Sources.Do(c.ctx, a.source, &sourcev1.BeginAttempt{Attempt: a.id})
+		_, sourceErr = s.cfg.Accounts.Sources.Do(c.ctx, begun.source, &sourcev1.BeginAttempt{Attempt: begun.id})
 	})
 	userRejected := rejectionCode(userErr) != ""
 	sourceRejected := rejectionCode(sourceErr) != ""
 	switch {
 	case userErr == nil && sourceErr == nil:
-		return a, nil
+		return begun, nil
 	case userRejected && sourceErr == nil:
-		s.runLater("end an attempt", func(ctx context.Context) error { return a.endAtSource(ctx, failed) })
+		// An attempt that the account rejects counts as a failure of the source.
+		s.runLater("end an attempt", func(ctx context.Context) error { return begun.endAtSource(ctx, failed) })
 		if rejectionCode(userErr) != codeTooManyAttempts { // the user has changed since the lookup
 			s.cfg.OnAttempt(factor, "refused")
 			return nil, userErr
@@ -87,15 +96,18 @@ func (s *Service) beginAttempt(c *call, acct account, factor string) (*attempt, 
 		// The database was unavailable for one half, or the source rejected the attempt. Withdraw each half that has
 		// begun or may have begun.
 		if !userRejected {
-			a.withdrawAtUser()
+			begun.withdrawAtUser()
 		}
+
 		if !sourceRejected {
-			s.runLater("withdraw an attempt", func(ctx context.Context) error { return a.endAtSource(ctx, withdrawn) })
+			s.runLater("withdraw an attempt", func(ctx context.Context) error {
+				return begun.endAtSource(ctx, withdrawn)
+			})
 		}
 	}
 
 	s.cfg.OnAttempt(factor, "refused")
-	a.log("refused")
+	begun.log("refused")
 	// A rejection takes precedence over an unavailable server.
 	switch {
 	case userRejected:
@@ -109,9 +121,11 @@ func (s *Service) beginAttempt(c *call, acct account, factor string) (*attempt, 
 	return nil, sourceErr
 }
 
-// succeed completes the attempt as successful, and returns the time of completion. version is the credential version
-// that was verified. The source is updated after the response. Until then, the attempt stays open at the source, which
-// only delays other clients there that fail in the meantime.
+// succeed completes the attempt as successful, and returns the time of completion. The version argument is the
+// credential version that was verified. If proof is not nil, it adds the TOTP step or the recovery code to the command.
+//
+// The source is updated after the response. Until then, the attempt counts as a failure of the source. This only delays
+// other clients at the same address whose logins fail in the meantime.
 func (a *attempt) succeed(ctx context.Context, version int64, proof func(*userv1.CompleteAttempt)) (time.Time, error) {
 	a.service.runLater("end an attempt", func(ctx context.Context) error {
 		if err := a.endAtSource(ctx, succeeded); err != nil {
@@ -127,7 +141,7 @@ func (a *attempt) succeed(ctx context.Context, version int64, proof func(*userv1
 			// The result is unknown, so the login fails. If the attempt is still open, withdraw it: the secret was
 			// correct, so the attempt must not count as a failure.
 			a.service.runLater("withdraw an attempt", retryWhileUnavailable(func(ctx context.Context) error {
-				return a.endAtUser(ctx, withdrawn, 0, nil)
+				return a.endAtUser(ctx, withdrawn, noVersion, nil)
 			}))
 		}
 
@@ -167,19 +181,21 @@ func (a *attempt) withdraw() {
 	a.service.runLater("withdraw an attempt", func(ctx context.Context) error { return a.endAtSource(ctx, withdrawn) })
 }
 
+// withdrawAtUser withdraws the account's half of the attempt, after the response.
 func (a *attempt) withdrawAtUser() {
 	a.service.runLater("withdraw an attempt", func(ctx context.Context) error {
-		return a.endAtUser(ctx, withdrawn, 0, nil)
+		return a.endAtUser(ctx, withdrawn, noVersion, nil)
 	})
 }
 
+// complete records the result of the account's half of the attempt. The version and proof arguments are as in succeed.
 func (a *attempt) complete(
 	ctx context.Context,
 	result string,
 	version int64,
 	proof func(*userv1.CompleteAttempt),
 ) (accountdb.Row[*userv1.UserState], error) {
-	c := &userv1.CompleteAttempt{
+	command := &userv1.CompleteAttempt{
 		Attempt:           a.id,
 		Factor:            a.factor,
 		CredentialVersion: version,
@@ -187,10 +203,10 @@ func (a *attempt) complete(
 		Origin:            proto.CloneOf(a.origin),
 	}
 	if proof != nil {
-		proof(c)
+		proof(command)
 	}
 
-	return a.service.attemptTable(a.account).Do(ctx, a.account.id, c)
+	return a.service.attemptTable(a.account).Do(ctx, a.account.id, command)
 }
 
 // endAtUser calls complete and ignores rejections, because the attempt may not have begun.
@@ -208,6 +224,8 @@ func (a *attempt) endAtUser(
 	return err
 }
 
+// endAtSource records the result of the source's half of the attempt. It ignores rejections, because that half may not
+// have begun.
 func (a *attempt) endAtSource(ctx context.Context, result string) error {
 	_, err := a.service.cfg.Accounts.Sources.Do(ctx, a.source, &sourcev1.CompleteAttempt{Attempt: a.id, Result: result})
 	if rejectionCode(err) != "" {

@@ -20,6 +20,7 @@ import (
 
 // caller is the user and the session that sent a request. Both states are current, and do not come from the token.
 type caller struct {
+	// User and Session are IDs. The lower-case fields below contain the corresponding states.
 	User, Session string
 
 	user    *userv1.UserState
@@ -47,16 +48,17 @@ func (s *Service) authenticate(ctx context.Context, r *http.Request) (*caller, e
 		return nil, err
 	}
 
-	c := &caller{User: claims.Subject, Session: claims.Session}
-	c.user, c.session, err = s.cfg.Accounts.Caller(ctx, c.User, c.Session)
+	sender := &caller{User: claims.Subject, Session: claims.Session}
+	sender.user, sender.session, err = s.cfg.Accounts.Caller(ctx, sender.User, sender.Session)
 	if errors.Is(err, event.ErrNotFound) {
 		return nil, httpproblem.Unauthenticated()
 	}
 
-	return c, err
+	return sender, err
 }
 
-// authentication returns the caller's login, which commands that change a factor must present.
+// authentication returns when and how the caller logged in. Commands that change a factor need this to check that the
+// login is recent.
 func (c *caller) authentication() *typev1.Authentication {
 	return &typev1.Authentication{
 		Session:         c.Session,
@@ -78,8 +80,9 @@ func (s *Service) authorizeRead(c *call) error {
 		return httpproblem.Unauthenticated()
 	}
 
+	// Roles within a tenant do not count, because the administrator of a tenant does not administer all users.
 	reader := principal.FromContext(ctx).OutsideTenant()
-	scope := policy.None // The admin of a tenant does not administer all users.
+	scope := policy.None
 	switch {
 	case s.cfg.Access != nil:
 		scope = s.cfg.Access.Scope(reader, "users.read")

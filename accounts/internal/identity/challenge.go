@@ -18,12 +18,14 @@ type challenge struct {
 	Expires time.Time `json:"e"`
 }
 
+// sealChallenge sets the challenge's expiry, and returns the encrypted challenge.
 func (s *Service) sealChallenge(c challenge) string {
 	c.Expires = s.cfg.Now().Add(challengeLifetime)
 	plain, _ := json.Marshal(c) // cannot fail for strings and numbers
 	return s.keys.challenges.Seal(plain)
 }
 
+// openChallenge decrypts a challenge. It reports false if the challenge is invalid or has expired.
 func (s *Service) openChallenge(sealed string) (c challenge, ok bool) {
 	plain, ok := s.keys.challenges.Open(sealed)
 	if !ok {

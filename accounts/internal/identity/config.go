@@ -37,8 +37,11 @@ type Access interface {
 type Passwords interface {
 	// Enter waits for a slot in the pool. Callers must hold a slot while they call Hash or Verify.
 	Enter(ctx context.Context, lane password.Lane, source string) (leave func(), err error)
+	// Hash returns the hash of a password, as a PHC string ("$argon2id$...").
 	Hash(ctx context.Context, plain secret.Text) (phc string, err error)
+	// Verify reports whether phc is the hash of the password.
 	Verify(ctx context.Context, plain secret.Text, phc string) (bool, error)
+	// NeedsRehash reports whether a hash has outdated parameters.
 	NeedsRehash(phc string) bool
 	// Dummy returns a hash that no password matches.
 	Dummy() string
@@ -46,6 +49,7 @@ type Passwords interface {
 
 // Config configures a Service. Fields without a default are required.
 type Config struct {
+	// Accounts stores the users and their sessions.
 	Accounts *accountdb.Store
 	// Commands publishes the IDs and roles of users to Kafka.
 	Commands  Commands
@@ -61,12 +65,13 @@ type Config struct {
 	Secrets secret.Keys
 
 	// Authenticate returns the request's context with its principal, which may be a service. Access decides whether the
-	// principal may see users; without it, only administrators and services may.
+	// principal may see users. If Access is nil, only administrators and services may see them.
 	Authenticate func(*http.Request) (context.Context, error)
 	Access       Access
 
-	// Roles are the roles that users can have in addition to admin, auditor, clerk and customer: words of at most 32 of
-	// the characters a-z, 0-9 and _. Policies define what they permit. None of them requires a second factor.
+	// Roles are the roles that users can have in addition to admin, auditor, clerk and customer. A role name consists
+	// of at most 32 of the characters a-z, 0-9 and _. Policies define what these roles permit. None of these roles
+	// requires a second factor.
 	Roles []string
 	// Product is the name of the service in mails and in authenticator apps. The default is cqrsflow.
 	Product string
@@ -77,8 +82,8 @@ type Config struct {
 	// SessionLifetime is the maximum duration of a session (default and at most 24 h). SessionIdle is the maximum time
 	// between refreshes (default and at most 1 h).
 	SessionLifetime, SessionIdle time.Duration
-	// WithoutSecondFactor permits roles that require a second factor in sessions without one. It is meant for
-	// development.
+	// WithoutSecondFactor grants all of a user's roles even if a role requires a second factor and the session has not
+	// used one. It is meant for development.
 	WithoutSecondFactor bool
 	// Timeout limits the duration of a request (default 15 s).
 	Timeout time.Duration
@@ -90,15 +95,22 @@ type Config struct {
 	Now func() time.Time
 }
 
+// The defaults of Config. For sessions, the default is also the maximum.
+const (
+	maxSessionLifetime = 24 * time.Hour
+	maxSessionIdle     = time.Hour
+	defaultTimeout     = 15 * time.Second
+)
+
 // validate applies the defaults and checks the configuration. Its error wraps event.ErrConfig.
 func (c *Config) validate() error {
 	configError := func(format string, args ...any) error {
 		return fmt.Errorf("%w: identity: "+format, append([]any{event.ErrConfig}, args...)...)
 	}
 	c.Product = cmp.Or(c.Product, "cqrsflow")
-	c.SessionLifetime = cmp.Or(c.SessionLifetime, 24*time.Hour)
-	c.SessionIdle = cmp.Or(c.SessionIdle, time.Hour)
-	c.Timeout = cmp.Or(c.Timeout, 15*time.Second)
+	c.SessionLifetime = cmp.Or(c.SessionLifetime, maxSessionLifetime)
+	c.SessionIdle = cmp.Or(c.SessionIdle, maxSessionIdle)
+	c.Timeout = cmp.Or(c.Timeout, defaultTimeout)
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
@@ -140,9 +152,9 @@ func (c *Config) validate() error {
 		return configError("PublicURL is %q; it must be a URL such as https://shop.example", c.PublicURL)
 	case strings.ContainsAny(c.Product, ":\r\n"):
 		return configError("Product is %q; it must not contain a colon or a line break", c.Product)
-	case c.SessionLifetime < time.Minute || c.SessionLifetime > 24*time.Hour:
+	case c.SessionLifetime < time.Minute || c.SessionLifetime > maxSessionLifetime:
 		return configError("SessionLifetime is %v; it must be 1m to 24h", c.SessionLifetime)
-	case c.SessionIdle < time.Minute || c.SessionIdle > time.Hour:
+	case c.SessionIdle < time.Minute || c.SessionIdle > maxSessionIdle:
 		return configError("SessionIdle is %v; it must be 1m to 1h", c.SessionIdle)
 	case c.Timeout < time.Second || c.Timeout > time.Minute:
 		return configError("Timeout is %v; it must be 1s to 1m", c.Timeout)

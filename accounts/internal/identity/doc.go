@@ -3,7 +3,8 @@
 // Users, sessions and login sources (network addresses) are rows in PostgreSQL (accounts/internal/accountdb). Their
 // deciders make every decision that must be serialized. This package verifies passwords.
 //
-// An authentication attempt has two halves, one at the user and one at the source, and takes four steps:
+// An authentication attempt has two halves: it is recorded once in the user's row and once in the source's row. It
+// takes four steps:
 //
 //  1. Wait for a hashing slot, so that unauthenticated clients cannot cause writes faster than passwords are hashed.
 //  2. Begin the attempt at the user and at the source, in parallel. Either can reject the attempt, because of a lock, a
@@ -25,6 +26,6 @@
 // A registration stores nothing until its link has been followed, so an attacker cannot prepare an account for another
 // person's address.
 //
-// A valid signature does not make an access token sufficient. Every request of a user also reads the current state of
+// A valid signature on an access token is not enough. Every request of a user also reads the current state of
 // the session and of the user.
 package identity

@@ -33,16 +33,17 @@ func normaliseEmail(address string) (string, error) {
 	}
 
 	address = strings.TrimSpace(address)
+	// Normalisation can shorten an address, so this early check only limits the work. The exact check is below.
 	if len(address) > 4*maxAddress {
 		return reject(fmt.Sprintf("is longer than %d bytes", maxAddress))
 	}
 
-	at := strings.LastIndexByte(address, '@')
-	if at < 1 || at == len(address)-1 {
+	atIndex := strings.LastIndexByte(address, '@')
+	if atIndex < 1 || atIndex == len(address)-1 {
 		return reject("is not <name>@<domain>")
 	}
 
-	local := norm.NFC.String(strings.ToLower(norm.NFC.String(address[:at])))
+	local := norm.NFC.String(strings.ToLower(norm.NFC.String(address[:atIndex])))
 	if strings.ContainsFunc(local, isForbiddenInLocalPart) {
 		return reject(`has a space, a control character or one of @"(),:;<>[\] before the last @`)
 	}
@@ -51,8 +52,9 @@ func normaliseEmail(address string) (string, error) {
 		return reject("has a misplaced dot")
 	}
 
-	domain, err := idna.Lookup.ToASCII(strings.TrimSuffix(address[at+1:], "."))
-	if err != nil || !strings.Contains(domain, ".") || strings.HasSuffix(domain, ".") || hasBadLabel(domain) {
+	domain, err := idna.Lookup.ToASCII(strings.TrimSuffix(address[atIndex+1:], "."))
+	hasTopLevelDomain := strings.Contains(domain, ".") && !strings.HasSuffix(domain, ".")
+	if err != nil || !hasTopLevelDomain || hasBadLabel(domain) {
 		return reject("has no domain name after the @, such as example.org")
 	}
 

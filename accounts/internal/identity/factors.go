@@ -12,10 +12,11 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-// enrolTotp handles POST /v1/auth/mfa/totp. It creates a seed, which only becomes a factor when a code has confirmed
-// it.
+// enrolTotp handles POST /v1/auth/mfa/totp. It creates a seed, which is the secret that the authenticator app shares.
+// The seed becomes the user's second factor only after activateTotp has received a valid code.
 func (s *Service) enrolTotp(c *call) error {
 	seed := totp.NewSeed()
+	// A colon separates the product from the account in the URI, so the address must not contain a colon.
 	uri, err := seed.URI(s.cfg.Product, strings.ReplaceAll(c.caller.user.GetEmail(), ":", "_"))
 	if err != nil {
 		return err
@@ -94,8 +95,8 @@ func (s *Service) removeTotp(c *call) error {
 	return c.writeNoContent()
 }
 
-// resetFactor lets operators help users who have lost the second factor and the recovery codes, and so cannot remove it
-// themselves. It ends all sessions.
+// resetFactor lets operators help users who have lost the second factor and the recovery codes, and who therefore
+// cannot log in to remove the factor. It removes the factor and ends all sessions of the user.
 func (s *Service) resetFactor(c *call) error {
 	id := c.r.PathValue("id")
 	if event.CheckStreamID(id) != nil {

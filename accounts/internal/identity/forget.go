@@ -45,7 +45,8 @@ func (s *Service) forgetMe(c *call) error {
 
 	s.cfg.Logger.Info("user erased at their own request", "user", user, "session", c.caller.Session)
 	s.notifyFormerAddress(c.caller.user.GetEmail(), mail.AccountDeleted)
-	// The account is gone, so the client could not retry after an error. Run publishes the erasure later.
+	// The account is gone, so the client could not retry after an error. If publishing fails here, Service.Run
+	// publishes the erasure later.
 	if err := s.publishChanges(c.ctx, user); err != nil {
 		s.cfg.Logger.Warn("an erasure has no receipt yet, because it has not reached Kafka", "user", user, "error", err)
 		return c.writeAccepted()
@@ -54,9 +55,9 @@ func (s *Service) forgetMe(c *call) error {
 	return c.writeJSON(http.StatusOK, Receipt{User: user, ErasedAt: row.At})
 }
 
-// Forget erases a user and all sessions of the user. It returns after the erasure has also reached Kafka, from where it
-// is applied again if a backup is restored. After an error that wraps event.ErrUnavailable, call Forget again. If the
-// user never existed, the error is an *event.Rejection with user_not_found.
+// Forget erases a user and all sessions of the user. It returns after the erasure has also been recorded in Kafka. If a
+// database backup is restored later, that record erases the user again. After an error that wraps event.ErrUnavailable,
+// call Forget again. If the user never existed, the error is an *event.Rejection with user_not_found.
 func (s *Service) Forget(ctx context.Context, user string) (Receipt, error) {
 	receipt, err := s.erase(ctx, user)
 	if err != nil {

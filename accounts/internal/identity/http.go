@@ -34,14 +34,16 @@ type call struct {
 	w http.ResponseWriter
 	r *http.Request
 	// ctx is not canceled when the client disconnects, so that work that has begun is completed.
-	ctx    context.Context
+	ctx context.Context
+	// source is the client's network address.
 	source netip.Addr
 	// traceID is the ID of the request in log lines.
 	traceID string
-	// caller is set on private routes.
+	// caller is nil unless the route requires an access token.
 	caller *caller
 }
 
+// route maps a method and a path to a handler, and defines who may call the handler.
 type route struct {
 	method, path string
 	handle       func(*call) error
@@ -52,6 +54,7 @@ type route struct {
 	readsUsers bool
 }
 
+// routeTable returns the routes of the public API.
 func (s *Service) routeTable() []route {
 	const get, post, del = http.MethodGet, http.MethodPost, http.MethodDelete
 	return []route{
@@ -119,8 +122,8 @@ func matchRoute(routes []route, r *http.Request) *route {
 	return &route{handle: func(c *call) error { return noRoute(routes, c) }}
 }
 
-// serveRoute runs a route's handler and turns errors and panics into problems.
-func (s *Service) serveRoute(w http.ResponseWriter, r *http.Request, rt *route) {
+// serveRoute runs a route's handler and turns errors and panics into problem responses (RFC 9457).
+func (s *Service) serveRoute(w http.ResponseWriter, r *http.Request, matched *route) {
 	traceID := trace.Of(r.Header).TraceID
 	header := w.Header()
 	header.Set("X-Content-Type-Options", "nosniff")
@@ -129,7 +132,7 @@ func (s *Service) serveRoute(w http.ResponseWriter, r *http.Request, rt *route) 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), s.cfg.Timeout)
 	defer cancel()
 	c := &call{w: w, r: r, ctx: ctx, source: s.cfg.Proxies.SourceOf(r), traceID: traceID}
-	err := s.authorizeAndHandle(c, rt)
+	err := s.authorizeAndHandle(c, matched)
 	if err == nil {
 		return
 	}
@@ -149,7 +152,9 @@ func (s *Service) serveRoute(w http.ResponseWriter, r *http.Request, rt *route) 
 	problem.Write(w, r, traceID)
 }
 
-func (s *Service) authorizeAndHandle(c *call, rt *route) (err error) {
+// authorizeAndHandle checks that the caller may use the route, and then runs the route's handler. It returns a panic as
+// an error.
+func (s *Service) authorizeAndHandle(c *call, matched *route) (err error) {
 	defer func() {
 		if recovered := recover(); recovered != nil {
 			if err, ok := recovered.(error); ok && errors.Is(err, http.ErrAbortHandler) {
@@ -161,29 +166,31 @@ func (s *Service) authorizeAndHandle(c *call, rt *route) (err error) {
 			err = errors.New("panicked")
 		}
 	}()
-	if rt.private {
+	if matched.private {
 		if c.caller, err = s.authenticate(c.ctx, c.r); err != nil {
 			return err
 		}
 
 		c.ctx = accountdb.WithActor(c.ctx, c.caller.User)
 		roles := s.effectiveRoles(c.caller.user, c.caller.session.GetMethods())
-		if rt.role != "" && !slices.Contains(roles, rt.role) {
+		if matched.role != "" && !slices.Contains(roles, matched.role) {
 			s.cfg.Logger.Warn("denied", "user", c.caller.User, "session", c.caller.Session, "method", c.r.Method,
 				"path", c.r.URL.Path)
 			return permissionDenied()
 		}
 	}
 
-	if rt.readsUsers {
+	if matched.readsUsers {
 		if err := s.authorizeRead(c); err != nil {
 			return err
 		}
 	}
 
-	return rt.handle(c)
+	return matched.handle(c)
 }
 
+// noRoute returns the error for a request that matches no route: 405 if the path supports other methods, and 404
+// otherwise.
 func noRoute(routes []route, c *call) error {
 	var allowed []string
 	for _, rt := range routes {
@@ -342,6 +349,7 @@ func (c *call) writeAccepted() error {
 	return c.writeJSON(http.StatusAccepted, Nothing{})
 }
 
+// jwks handles GET /.well-known/jwks.json. It responds with the public keys that verify access tokens.
 func (s *Service) jwks(c *call) error {
 	doc, err := s.cfg.Keys().JWKS()
 	if err != nil {

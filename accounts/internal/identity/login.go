@@ -27,21 +27,22 @@ func (s *Service) login(c *call) error {
 		return invalidRequest(event.FieldError{Field: "password", Message: "must have 1 to 4096 bytes"})
 	}
 
-	a, err := s.attemptPassword(c, email, secret.Of(in.Password))
+	passwordAttempt, err := s.attemptPassword(c, email, secret.Of(in.Password))
 	if err != nil {
 		return err
 	}
 
-	return s.continueLogin(c, a, secret.Of(in.Password))
+	return s.continueLogin(c, passwordAttempt, secret.Of(in.Password))
 }
 
-// attemptPassword begins an attempt at the account with the e-mail address, and verifies the password.
+// attemptPassword begins a login attempt for the account that has the e-mail address, and verifies the password.
 func (s *Service) attemptPassword(c *call, email string, plain secret.Text) (*attempt, error) {
 	acct, err := s.findAccount(c.ctx, email)
 	if err != nil {
 		return nil, err
 	}
 
+	// Known devices wait in a separate queue (a lane), so that an attack from other devices does not delay them.
 	lane := password.UnknownDevice
 	origin := s.origin(c)
 	if isKnownDevice(acct.state, origin.GetDevice()) {
@@ -66,38 +67,39 @@ func (s *Service) attemptPassword(c *call, email string, plain secret.Text) (*at
 
 // verifyPassword checks the password against the account's hash, and completes the attempt as failed if the password is
 // wrong. It does the same amount of work for an unknown account.
-func (s *Service) verifyPassword(ctx context.Context, a *attempt, plain secret.Text) error {
-	phc := a.state.GetCredential()
-	if phc == "" {
-		phc = s.cfg.Passwords.Dummy()
+func (s *Service) verifyPassword(ctx context.Context, passwordAttempt *attempt, plain secret.Text) error {
+	storedHash := passwordAttempt.state.GetCredential()
+	if storedHash == "" {
+		storedHash = s.cfg.Passwords.Dummy()
 	}
 
-	ok, err := s.cfg.Passwords.Verify(ctx, plain, phc)
+	ok, err := s.cfg.Passwords.Verify(ctx, plain, storedHash)
 	switch {
 	case err != nil:
-		a.withdraw()
+		passwordAttempt.withdraw()
 		return err
 	case !ok:
-		a.fail(ctx, a.state.GetCredentialVersion())
+		passwordAttempt.fail(ctx, passwordAttempt.state.GetCredentialVersion())
 		return invalidCredentials()
 	}
 
 	return nil
 }
 
-// continueLogin continues a login after the password was verified.
-func (s *Service) continueLogin(c *call, a *attempt, plain secret.Text) error {
-	version := a.state.GetCredentialVersion()
-	if a.state.GetTotp().GetActive() {
-		at, err := a.succeed(c.ctx, version, nil)
+// continueLogin runs after the password was verified. If the user has a second factor, it responds with a challenge.
+// Otherwise it starts a session.
+func (s *Service) continueLogin(c *call, passwordAttempt *attempt, plain secret.Text) error {
+	version := passwordAttempt.state.GetCredentialVersion()
+	if passwordAttempt.state.GetTotp().GetActive() {
+		at, err := passwordAttempt.succeed(c.ctx, version, nil)
 		if err != nil {
 			return hideRejection(err)
 		}
 
-		s.rehashLater(a, plain)
+		s.rehashLater(passwordAttempt, plain)
 		return c.writeJSON(http.StatusOK, Challenge{
 			MFARequired: true,
-			Challenge:   s.sealChallenge(challenge{User: a.account.id, Version: version, At: at}),
+			Challenge:   s.sealChallenge(challenge{User: passwordAttempt.account.id, Version: version, At: at}),
 			Methods:     []string{factorTotp, factorRecovery},
 		})
 	}
@@ -107,20 +109,22 @@ func (s *Service) continueLogin(c *call, a *attempt, plain secret.Text) error {
 	var session newSession
 	var completeErr, sessionErr error
 	runInParallel(
-		func() { _, completeErr = a.succeed(c.ctx, version, nil) },
-		func() { session, sessionErr = s.startSession(c, a, []string{factorPassword}, a.begunAt) },
+		func() { _, completeErr = passwordAttempt.succeed(c.ctx, version, nil) },
+		func() {
+			session, sessionErr = s.startSession(c, passwordAttempt, []string{factorPassword}, passwordAttempt.begunAt)
+		},
 	)
 	if completeErr != nil {
-		s.revokeLater(a.account.id, session.id)
+		s.revokeLater(passwordAttempt.account.id, session.id)
 		return hideRejection(completeErr)
 	}
 
-	s.rehashLater(a, plain)
+	s.rehashLater(passwordAttempt, plain)
 	if sessionErr != nil {
 		return hideRejection(sessionErr)
 	}
 
-	return s.finishLogin(c, a, session)
+	return s.finishLogin(c, passwordAttempt, session)
 }
 
 // hideRejection returns the error for a login that had the correct password but could not be completed. A rejection
@@ -165,5 +169,5 @@ func (s *Service) hashPassword(ctx context.Context, origin *typev1.Origin, plain
 	return s.cfg.Passwords.Hash(ctx, plain)
 }
 
-// sourceID returns the row ID of the origin's source.
+// sourceID returns the ID of the row that counts the attempts from the origin's network address.
 func sourceID(o *typev1.Origin) string { return base64.RawURLEncoding.EncodeToString(o.GetSource()) }

@@ -17,7 +17,8 @@ const (
 // mailLimiter limits this process to one mail per address in each mailInterval. The zero value is ready to use. It is
 // safe for concurrent use.
 type mailLimiter struct {
-	mu       sync.Mutex
+	mu sync.Mutex
+	// lastSent maps an e-mail address to the time of the last mail to it.
 	lastSent map[string]time.Time
 }
 

@@ -26,7 +26,7 @@ func newMailToken(user string) mailToken {
 	return mailToken{user, secret.Of(b)}
 }
 
-// parseMailToken parses a token that a client presents. ok is false if it is malformed.
+// parseMailToken parses a token that a client presents. It reports false if the token is malformed.
 func parseMailToken(s string) (t mailToken, ok bool) {
 	text, user, _ := strings.Cut(s, ".")
 	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
@@ -37,6 +37,7 @@ func parseMailToken(s string) (t mailToken, ok bool) {
 	return mailToken{user, secret.Of([mailTokenBytes]byte(b))}, true
 }
 
+// hash returns the SHA-256 hash of the token's random part, which is the form that is stored.
 func (t mailToken) hash() []byte {
 	b := t.value.Reveal()
 	sum := sha256.Sum256(b[:])

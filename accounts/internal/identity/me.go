@@ -10,7 +10,8 @@ type Me struct {
 	ID    string `json:"id"`
 	Email string `json:"email"`
 	Name  string `json:"name"`
-	// Roles are the roles in this session. If one of them requires a second factor, a session without one has none.
+	// Roles are the roles in this session. The list is empty if any of the user's roles requires a second factor and
+	// the session has not used a second factor.
 	Roles []string `json:"roles"`
 	MFA   struct {
 		Required          bool `json:"required"`

@@ -78,7 +78,8 @@ func (s *Service) mfa(c *call) error {
 		s.notifyOwner(attempt.state, mail.RecoveryCodeUsed)
 	}
 
-	// The session only starts now, so a code that is sent many times in parallel starts at most one.
+	// Start the session only after the code is marked as used. A code that is sent many times in parallel then starts
+	// at most one session.
 	session, err := s.startSession(c, attempt, []string{factorPassword, factor}, at)
 	if err != nil {
 		return hideRejection(err)
@@ -97,19 +98,20 @@ func factorOf(code string) string {
 	return factorRecovery
 }
 
-// verifyCode checks a code. It returns a function that adds the proof to the command, or nil if the code is wrong.
-func (s *Service) verifyCode(a *attempt, code secret.Text) (func(*userv1.CompleteAttempt), error) {
-	if a.factor == factorRecovery {
-		i := totp.MatchRecovery(a.account.id, code, a.state.GetRecoveryCodes())
+// verifyCode checks a code. If the code is correct, it returns a function that adds the code's TOTP step or hash to the
+// command, so that the code is marked as used. If the code is wrong, it returns nil.
+func (s *Service) verifyCode(current *attempt, code secret.Text) (func(*userv1.CompleteAttempt), error) {
+	if current.factor == factorRecovery {
+		i := totp.MatchRecovery(current.account.id, code, current.state.GetRecoveryCodes())
 		if i < 0 {
 			return nil, nil
 		}
 
-		hash := a.state.GetRecoveryCodes()[i]
+		hash := current.state.GetRecoveryCodes()[i]
 		return func(c *userv1.CompleteAttempt) { c.RecoveryCode = hash }, nil
 	}
 
-	step, ok, err := s.checkTotp(a.account.id, a.state, code)
+	step, ok, err := s.checkTotp(current.account.id, current.state, code)
 	if err != nil || !ok {
 		return nil, err
 	}
@@ -119,15 +121,15 @@ func (s *Service) verifyCode(a *attempt, code secret.Text) (func(*userv1.Complet
 
 // checkTotp reports whether a code is currently valid for the user's seed, and newer than the last accepted code. It
 // uses the server's clock.
-func (s *Service) checkTotp(user string, u *userv1.UserState, code secret.Text) (step int64, ok bool, err error) {
-	seed, ok := s.openSeed(user, u.GetTotp().GetSeed())
+func (s *Service) checkTotp(userID string, state *userv1.UserState, code secret.Text) (step int64, ok bool, err error) {
+	seed, ok := s.openSeed(userID, state.GetTotp().GetSeed())
 	if !ok {
 		return 0, false, fmt.Errorf(
 			"%w: the second factor of user %s cannot be decrypted with the configured keys (%s)",
-			event.ErrConfig, user, s.keys.seeds)
+			event.ErrConfig, userID, s.keys.seeds)
 	}
 
-	step, ok = totp.Verify(seed, code.Reveal(), s.cfg.Now(), u.GetTotp().GetLastStep())
+	step, ok = totp.Verify(seed, code.Reveal(), s.cfg.Now(), state.GetTotp().GetLastStep())
 	return step, ok, nil
 }
 
@@ -136,6 +138,7 @@ func (s *Service) sealSeed(user string, seed totp.Seed) string {
 	return s.keys.seeds.Seal(append(seed.Bytes(), user...))
 }
 
+// openSeed decrypts a result of sealSeed. It reports false if decryption fails or the seed belongs to another user.
 func (s *Service) openSeed(user, sealed string) (seed totp.Seed, ok bool) {
 	plain, ok := s.keys.seeds.Open(sealed)
 	if !ok || len(plain) < totp.SeedBytes || string(plain[totp.SeedBytes:]) != user {

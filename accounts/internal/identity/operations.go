@@ -52,8 +52,8 @@ const (
 	tagUsers = "users"
 )
 
-// operationDocs returns the documentation of each route, with the order and the names of the API document. Operations
-// adds the details that come from routeTable.
+// operationDocs returns the documentation of each route, in the order in which the API document lists the routes.
+// Operations adds the details that come from routeTable.
 func operationDocs() []apidoc.Operation {
 	const get, post, del = http.MethodGet, http.MethodPost, http.MethodDelete
 	me := Me{ID: "7b46d1e2", Email: exampleEmail, Name: "Ada", Roles: []string{roleCustomer}, RegisteredAt: exampleTime}
@@ -248,7 +248,7 @@ func operationDocs() []apidoc.Operation {
 			Path:    "/v1/auth/password",
 			ID:      "changePassword",
 			Summary: "Change the password",
-			Body:    PasswordForm{examplePassword, "nine bells under the pier", true},
+			Body:    PasswordForm{Current: examplePassword, New: "nine bells under the pier", EndOtherSessions: true},
 			Status:  204,
 			Problems: append([]string{
 				"invalid_credentials", "invalid_request", "reauthentication_required",

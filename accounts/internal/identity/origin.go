@@ -14,8 +14,8 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-// deviceCookie contains the token of a device that has logged in before. Attacks on an account do not slow such devices
-// down.
+// deviceCookie is the name of the cookie that identifies a device that has logged in before. Logins from such a device
+// are not delayed when an attacker's attempts on the account have failed.
 const deviceCookie = "__Host-cqrsflow-device"
 
 // deviceTokenBytes is the length of the random token in the cookie.
@@ -51,7 +51,8 @@ func deviceLabel(agent string) string {
 	const maxBytes = 200
 	agent = strings.ToValidUTF8(agent, "")
 	agent = strings.Map(func(r rune) rune {
-		if r < ' ' || r == 0x7f { // ASCII control characters
+		const del = 0x7f
+		if r < ' ' || r == del { // Drop ASCII control characters.
 			return -1
 		}
 
@@ -64,8 +65,8 @@ func deviceLabel(agent string) string {
 	return agent
 }
 
-// rememberDevice records the device that has just logged in, and sets a cookie if the device is new. state is the
-// user's state at the beginning of the attempt.
+// rememberDevice records the device that has just logged in, and sets a cookie if the device is new. The state argument
+// is the user's state at the beginning of the attempt.
 func (s *Service) rememberDevice(c *call, user string, state *userv1.UserState, origin *typev1.Origin) {
 	device := origin.GetDevice()
 	for _, known := range state.GetDevices() {

@@ -47,7 +47,7 @@ func (s *Service) changePassword(c *call) error {
 		return err
 	}
 
-	phc, err := s.cfg.Passwords.Hash(c.ctx, secret.Of(in.New))
+	newHash, err := s.cfg.Passwords.Hash(c.ctx, secret.Of(in.New))
 	if err != nil {
 		attempt.withdraw()
 		return err
@@ -56,7 +56,7 @@ func (s *Service) changePassword(c *call) error {
 	_, err = s.cfg.Accounts.Users.Do(c.ctx, user, &userv1.ChangePassword{
 		Attempt:           attempt.id,
 		CredentialVersion: attempt.state.GetCredentialVersion(),
-		Credential:        phc,
+		Credential:        newHash,
 		EndOtherSessions:  in.EndOtherSessions,
 		Authentication:    c.caller.authentication(),
 		Origin:            attempt.origin,
@@ -82,7 +82,8 @@ func (s *Service) changePassword(c *call) error {
 
 // checkNewPassword checks a new password of a user.
 func (s *Service) checkNewPassword(u *userv1.UserState, plain secret.Text) error {
-	// A role that requires a second factor is not enough. Until that factor is set up, the password is the only factor.
+	// A shorter password is allowed only if a role requires a second factor and that factor is set up. Until then, the
+	// password is the only factor.
 	policy := password.Policy{
 		SecondFactor: u.GetMfaRequired() && u.GetTotp().GetActive() && !s.cfg.WithoutSecondFactor,
 		Context:      []string{u.GetEmail(), u.GetName(), s.cfg.Product},
@@ -177,9 +178,10 @@ func (s *Service) confirmReset(c *call) error {
 		return err
 	}
 
-	// Check the token first, because a rejection of the password reveals parts of the user's name and address.
+	// Check the token first, because the password check rejects passwords that contain the user's name or address.
+	// Without a valid token, an attacker could use that check to guess them.
 	switch pending := row.State.GetPasswordReset(); {
-	case !token.matches(pending.GetToken()) || row.State.GetStatus() != userv1.UserStatus_USER_STATUS_ACTIVE:
+	case !token.matches(pending.GetToken()), row.State.GetStatus() != userv1.UserStatus_USER_STATUS_ACTIVE:
 		return publicRejections["token_invalid"]
 	case !s.cfg.Now().Before(pending.GetExpiresAt().AsTime()):
 		return publicRejections["token_expired"]
@@ -190,14 +192,14 @@ func (s *Service) confirmReset(c *call) error {
 	}
 
 	origin := s.origin(c)
-	phc, err := s.hashPassword(c.ctx, origin, secret.Of(in.New))
+	newHash, err := s.hashPassword(c.ctx, origin, secret.Of(in.New))
 	if err != nil {
 		return err
 	}
 
 	_, err = s.cfg.Accounts.Users.Do(c.ctx, token.user, &userv1.ResetPassword{
 		Token:      token.hash(),
-		Credential: phc,
+		Credential: newHash,
 		Origin:     origin,
 	})
 	switch code := rejectionCode(err); {

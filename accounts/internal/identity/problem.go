@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 )
 
-// problem is an error in the form that is sent to clients.
+// problem is an error in the form that is sent to clients (problem details, RFC 9457).
 type problem = httpproblem.Problem
 
 var newProblem = httpproblem.New
@@ -23,6 +23,7 @@ func invalidRequest(errs ...event.FieldError) *problem {
 		"Fields of the request are invalid; errors lists them.", errs...)
 }
 
+// passwordRejected reports that the new password in the given request field violates the password policy.
 func passwordRejected(field string, r *password.Rejection) *problem {
 	return newProblem(http.StatusUnprocessableEntity, r.Code, "Password rejected",
 		"The password was rejected: "+r.Message+".", event.FieldError{Field: field, Message: r.Message})
@@ -34,6 +35,7 @@ func invalidCredentials() *problem {
 		"The e-mail address or the password is wrong.")
 }
 
+// invalidCode reports a wrong second factor during a login.
 func invalidCode() *problem {
 	return newProblem(http.StatusUnauthorized, "invalid_credentials", "Invalid credentials",
 		"The code is wrong, or has already been used.")
@@ -59,6 +61,7 @@ func accountRequired() *problem {
 		"This is only for users who have an account here and have logged in with it.")
 }
 
+// wrongTotpCode reports a wrong code during the activation of a second factor.
 func wrongTotpCode() *problem {
 	return newProblem(http.StatusUnprocessableEntity, "totp_code_invalid", "Code invalid",
 		"The code is not the one that the app currently shows.",
@@ -70,6 +73,7 @@ func addressTaken() *problem {
 		"Another account has this address.")
 }
 
+// tooManyAttempts returns a 429 response. Its Retry-After header is the wait, rounded up to whole seconds.
 func tooManyAttempts(wait time.Duration) *problem {
 	seconds := strconv.FormatInt(int64((wait+time.Second-1)/time.Second), 10)
 	return newProblem(http.StatusTooManyRequests, codeTooManyAttempts, "Too many attempts",

@@ -13,7 +13,7 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1"
 )
 
-// ServiceName is the principal that signs identity's commands: "service:identity".
+// ServiceName is the name under which this service signs its commands. The principal is "service:identity".
 const ServiceName = "identity"
 
 const (
@@ -61,6 +61,7 @@ func (s *Service) publishChange(ctx context.Context, change accountdb.Change) er
 		return err
 	}
 
+	// Use only half of the request timeout, so that a request that waits for this call still has time to respond.
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout/2)
 	defer cancel()
 	id := fmt.Sprintf("%s-%d", change.User, change.Version)
@@ -109,7 +110,7 @@ func (s *Service) cleanUp(ctx context.Context) error {
 		return err
 	}
 
-	keyIDs := s.keys.seeds.IDs()
+	keyIDs := s.keys.seeds.IDs() // The current key is first.
 	reencrypted, err := s.cfg.Accounts.ReencryptSeeds(ctx, keyIDs[0], func(user, sealed string) string {
 		seed, ok := s.openSeed(user, sealed)
 		if !ok {

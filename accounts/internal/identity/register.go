@@ -21,7 +21,8 @@ import (
 const (
 	// confirmationLifetime is how long the link of a registration or of a new address is valid.
 	confirmationLifetime = 24 * time.Hour
-	maxNameLength        = 200
+	// maxNameLength is the maximum length of a user's name, in characters.
+	maxNameLength = 200
 	// roleCustomer is the role of users who register themselves.
 	roleCustomer = "customer"
 )
@@ -33,8 +34,8 @@ type Registration struct {
 	Roles       []string
 }
 
-// invitation is the content of a registration link. Presenting it proves that the mail was read. It is encrypted, and
-// not stored.
+// invitation is the content of a registration link. A client that presents an invitation has therefore read the mail.
+// The invitation is encrypted, and the server does not store it.
 type invitation struct {
 	Email   string    `json:"m"`
 	Expires time.Time `json:"e"`
@@ -125,21 +126,22 @@ func (s *Service) confirm(c *call) error {
 	return c.writeNoContent()
 }
 
-// CreateUser creates a user for an operator, who vouches for the address. It returns the user's ID. If the address
-// already belongs to a user, it returns that user's ID, and existed is true. After an error, it can be called again.
-func (s *Service) CreateUser(ctx context.Context, r Registration) (user string, existed bool, err error) {
-	if r.Email, err = parseEmailField(r.Email); err != nil {
+// CreateUser creates a user for an operator. The address does not have to be confirmed. It returns the user's ID. If
+// the address already belongs to a user, it returns that user's ID, and existed is true. After an error, CreateUser can
+// safely be called again.
+func (s *Service) CreateUser(ctx context.Context, registration Registration) (user string, existed bool, err error) {
+	if registration.Email, err = parseEmailField(registration.Email); err != nil {
 		return "", false, err
 	}
 
-	acct, err := s.findAccount(ctx, r.Email)
+	acct, err := s.findAccount(ctx, registration.Email)
 	if err != nil || acct.exists {
 		return acct.id, acct.exists, err
 	}
 
-	user, err = s.registerUser(ctx, r, nil)
+	user, err = s.registerUser(ctx, registration, nil)
 	if rejectionCode(err) == codeEmailClaimed { // A concurrent call has just registered the address.
-		acct, err = s.findAccount(ctx, r.Email)
+		acct, err = s.findAccount(ctx, registration.Email)
 		return acct.id, err == nil, err
 	}
 
@@ -148,18 +150,22 @@ func (s *Service) CreateUser(ctx context.Context, r Registration) (user string, 
 
 // registerUser hashes the password and creates the user. If the address belongs to another user, the error is a
 // rejection with email_claimed.
-func (s *Service) registerUser(ctx context.Context, r Registration, origin *typev1.Origin) (user string, err error) {
-	phc, err := s.hashPassword(ctx, origin, r.Password)
+func (s *Service) registerUser(
+	ctx context.Context,
+	registration Registration,
+	origin *typev1.Origin,
+) (user string, err error) {
+	phc, err := s.hashPassword(ctx, origin, registration.Password)
 	if err != nil {
 		return "", err
 	}
 
 	user = uuid.Must(uuid.NewV7()).String() // Version 7 IDs sort by time, and users are listed by ID.
 	_, err = s.cfg.Accounts.Users.Do(ctx, user, &userv1.RegisterUser{
-		Email:      r.Email,
-		Name:       r.Name,
+		Email:      registration.Email,
+		Name:       registration.Name,
 		Credential: phc,
-		Roles:      r.Roles,
+		Roles:      registration.Roles,
 		Origin:     origin,
 	})
 	if err != nil {
@@ -171,21 +177,23 @@ func (s *Service) registerUser(ctx context.Context, r Registration, origin *type
 }
 
 // checkRegistration validates a registration, and normalises its address.
-func (s *Service) checkRegistration(r *Registration) error {
+func (s *Service) checkRegistration(registration *Registration) error {
 	var fieldErrors []event.FieldError
-	email, err := normaliseEmail(r.Email)
+	email, err := normaliseEmail(registration.Email)
 	if err != nil {
 		fieldErrors = append(fieldErrors, invalidEmailField)
 	}
-	if !isName(r.Name) {
+	if !isName(registration.Name) {
 		fieldErrors = append(fieldErrors, invalidNameField)
 	}
 	if len(fieldErrors) > 0 {
 		return invalidRequest(fieldErrors...)
 	}
 
-	r.Email = email
-	return password.Policy{Context: []string{r.Email, r.Name, s.cfg.Product}}.Check(r.Password)
+	registration.Email = email
+	return password.Policy{
+		Context: []string{registration.Email, registration.Name, s.cfg.Product},
+	}.Check(registration.Password)
 }
 
 // isName reports whether s is acceptable as a name.

@@ -31,12 +31,18 @@ type Service struct {
 	mailLimiter mailLimiter
 }
 
-// keys are derived from the configured keys, one for each purpose.
-type keys struct{ seeds, challenges, registrations, refresh, addresses secret.Keys }
+// keys contains separate keys for each purpose. All are derived from Config.Secrets.
+type keys struct {
+	seeds         secret.Keys // encrypt TOTP seeds
+	challenges    secret.Keys // encrypt the challenges between the first and the second factor
+	registrations secret.Keys // encrypt the content of registration links
+	refresh       secret.Keys // sign refresh tokens
+	addresses     secret.Keys // hash e-mail addresses and network addresses
+}
 
 const (
-	// maxBackgroundTasks is the maximum number of tasks that run after their responses, and separately the maximum
-	// number of mails. Further requests wait for a free slot.
+	// maxBackgroundTasks is the maximum number of tasks that run after their responses. Mails have a separate limit of
+	// the same size. Further requests wait for a free slot.
 	maxBackgroundTasks = 256
 	// mailSlotTimeout is how long a request waits for a free mail slot.
 	mailSlotTimeout = time.Second
@@ -79,7 +85,8 @@ func (s *Service) Run(ctx context.Context) error {
 // Wait waits for the tasks that continue after responses, most of which send mails. They take at most about 40 s. Wait
 // must not be called concurrently.
 func (s *Service) Wait() {
-	// A task may start a mail, and a mail may start further tasks. Those further tasks start no mails.
+	// A background task may start a mail task, and a mail task may start further background tasks. Those further tasks
+	// start no mails, so three waits are enough.
 	s.backgroundSlots.waitIdle()
 	s.mailSlots.waitIdle()
 	s.backgroundSlots.waitIdle()
@@ -106,8 +113,8 @@ func (s *Service) runLater(taskName string, task func(context.Context) error) {
 }
 
 // responseHeadStart delays background tasks so that the response is written first. The tasks do more work for existing
-// accounts than for unknown accounts. Running in parallel, they would slow the response by a measurable 50 µs, and so
-// reveal whether the account exists.
+// accounts than for unknown accounts. If they ran in parallel with the response, they would slow it by a measurable 50
+// µs, which would reveal whether the account exists.
 const responseHeadStart = 5 * time.Millisecond
 
 // startTask runs a task in a new goroutine. The caller must have taken one of the slots, which startTask releases when

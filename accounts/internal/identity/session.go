@@ -33,21 +33,27 @@ type Tokens struct {
 type newSession struct {
 	id      string
 	refresh token.Refresh
+	// methods are the factors with which the user has logged in.
 	methods []string
 	origin  *typev1.Origin
 }
 
 // startSession starts a session for a user who has presented all factors.
-func (s *Service) startSession(c *call, a *attempt, methods []string, authenticatedAt time.Time) (newSession, error) {
+func (s *Service) startSession(
+	c *call,
+	login *attempt,
+	methods []string,
+	authenticatedAt time.Time,
+) (newSession, error) {
 	session := newSession{
 		id:      uuid.Must(uuid.NewV7()).String(),
 		refresh: token.NewRefresh(),
 		methods: methods,
-		origin:  a.origin,
+		origin:  login.origin,
 	}
 	hash := session.refresh.Hash()
 	_, err := s.cfg.Accounts.Sessions.Do(c.ctx, session.id, &sessionv1.StartSession{
-		User:            a.account.id,
+		User:            login.account.id,
 		Methods:         methods,
 		AuthenticatedAt: timestamppb.New(authenticatedAt),
 		Token:           hash[:],
@@ -59,21 +65,21 @@ func (s *Service) startSession(c *call, a *attempt, methods []string, authentica
 }
 
 // finishLogin remembers the device and responds with the tokens of the new session.
-func (s *Service) finishLogin(c *call, a *attempt, session newSession) error {
-	s.rememberDevice(c, a.account.id, a.state, session.origin)
-	return s.writeTokens(c, a.state, a.account.id, session.id, session.methods, session.refresh)
+func (s *Service) finishLogin(c *call, login *attempt, session newSession) error {
+	s.rememberDevice(c, login.account.id, login.state, session.origin)
+	return s.writeTokens(c, login.state, login.account.id, session.id, session.methods, session.refresh)
 }
 
 // writeTokens responds with the tokens of a session that was authenticated with the given methods.
 func (s *Service) writeTokens(
 	c *call,
-	u *userv1.UserState,
-	user, session string,
+	state *userv1.UserState,
+	userID, sessionID string,
 	methods []string,
 	refresh token.Refresh,
 ) error {
 	now := s.cfg.Now()
-	access, claims, err := s.cfg.Issuer.Issue(user, session, s.effectiveRoles(u, methods), methods, now)
+	access, claims, err := s.cfg.Issuer.Issue(userID, sessionID, s.effectiveRoles(state, methods), methods, now)
 	if err != nil {
 		return err
 	}
@@ -82,13 +88,13 @@ func (s *Service) writeTokens(
 		AccessToken:  access.Reveal(),
 		TokenType:    "Bearer",
 		ExpiresIn:    int(claims.Expires.Sub(claims.IssuedAt) / time.Second),
-		RefreshToken: refresh.Text().Reveal() + "." + session + "." + refresh.SessionMAC(s.keys.refresh, session),
+		RefreshToken: refresh.Text().Reveal() + "." + sessionID + "." + refresh.SessionMAC(s.keys.refresh, sessionID),
 	})
 }
 
 // parseRefresh parses and verifies a refresh token from a client. The text has three parts, separated by dots: the
-// token itself, the session's ID, and the proof that this service issued the token. Any other text is rejected here,
-// before the database is used.
+// token itself, the session's ID, and a MAC that proves that this service issued the token. Any other text is rejected
+// here, before the database is used.
 func (s *Service) parseRefresh(text string) (refresh token.Refresh, session string, ok bool) {
 	parts := strings.Split(text, ".")
 	if len(parts) != 3 || event.CheckStreamID(parts[1]) != nil {
@@ -168,6 +174,7 @@ func (s *Service) revokeLater(user, session string) {
 	})
 }
 
+// revoke ends a session of the user. The session is reported as not found if it belongs to another user.
 func (s *Service) revoke(ctx context.Context, user, session, reason string, origin *typev1.Origin) error {
 	_, err := s.cfg.Accounts.Sessions.Do(ctx, session, &sessionv1.RevokeSession{
 		Reason: reason,

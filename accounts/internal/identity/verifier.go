@@ -14,7 +14,8 @@ import (
 // CurrentRoles looks up the current state of users and sessions. *accountdb.Store implements it.
 type CurrentRoles interface {
 	// Roles returns the current roles of the user of a session. Its error wraps event.ErrNotFound if the session has
-	// ended, or its user has been locked or erased. Any other error means that this cannot be checked at the moment.
+	// ended, or its user has been locked or erased. Any other error means that the session cannot be checked at the
+	// moment.
 	Roles(ctx context.Context, user, session string) ([]string, error)
 }
 
@@ -24,13 +25,14 @@ type Verifier struct {
 	Tokens interface {
 		Caller(context.Context, secret.Text) (auth.Caller, error)
 	}
+	// Sessions checks that the token's session is still valid, and returns the user's current roles.
 	Sessions CurrentRoles
 }
 
 // Verify checks an access token. It also rejects a token whose session has ended, and a token with a role that the user
 // has since lost. A refreshed token contains only the remaining roles.
-func (v Verifier) Verify(ctx context.Context, t secret.Text) (auth.Caller, error) {
-	caller, err := v.Tokens.Caller(ctx, t)
+func (v Verifier) Verify(ctx context.Context, accessToken secret.Text) (auth.Caller, error) {
+	caller, err := v.Tokens.Caller(ctx, accessToken)
 	if err != nil {
 		return auth.Caller{}, err
 	}

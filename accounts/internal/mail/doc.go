@@ -1,2 +1,3 @@
-// Package mail sends the few mails that identity needs, over SMTP or, for development, into a folder.
+// Package mail sends the mails of the accounts feature over SMTP. For development, it can write them to a folder
+// instead.
 package mail

@@ -34,6 +34,7 @@ type Message struct {
 	Text secret.Text
 }
 
+// The maximum lengths of a mail's subject and text, in bytes.
 const (
 	maxSubject = 200
 	maxText    = 64 << 10
@@ -46,9 +47,9 @@ func (m *Message) compose(from mail.Address, now time.Time) (*gomail.Msg, error)
 		return nil, fmt.Errorf("the recipient: %w", err)
 	}
 
+	subjectFits := m.Subject != "" && len(m.Subject) <= maxSubject
 	switch {
-	case m.Subject == "" || len(m.Subject) > maxSubject || !utf8.ValidString(m.Subject) ||
-		strings.ContainsFunc(m.Subject, unicode.IsControl):
+	case !subjectFits, !utf8.ValidString(m.Subject), strings.ContainsFunc(m.Subject, unicode.IsControl):
 		return nil, fmt.Errorf("%w: a mail's subject needs 1 to %d bytes of UTF-8 without control characters",
 			event.ErrInvalid, maxSubject)
 	case !utf8.ValidString(m.Text.Reveal()) || len(m.Text.Reveal()) > maxText:
@@ -68,13 +69,13 @@ func (m *Message) compose(from mail.Address, now time.Time) (*gomail.Msg, error)
 }
 
 // parseAddress parses an address without a name. Its error wraps event.ErrInvalid and does not quote the address.
-func parseAddress(s string) (mail.Address, error) {
-	a, err := mail.ParseAddress(s)
+func parseAddress(text string) (mail.Address, error) {
+	parsed, err := mail.ParseAddress(text)
 	isControlOrSpace := func(r rune) bool { return unicode.IsControl(r) || unicode.IsSpace(r) }
-	if err != nil || a.Name != "" || a.Address != s || strings.ContainsFunc(s, isControlOrSpace) {
+	if err != nil || parsed.Name != "" || parsed.Address != text || strings.ContainsFunc(text, isControlOrSpace) {
 		return mail.Address{}, fmt.Errorf(
 			"%w: it must be an address such as ada@example.org, without a name or spaces", event.ErrInvalid)
 	}
 
-	return *a, nil
+	return *parsed, nil
 }

@@ -23,8 +23,8 @@ type Outbox struct {
 	now  func() time.Time
 }
 
-// NewOutbox creates the folder (mode 0700) if it does not exist. from is an address, with or without a name. Errors
-// wrap event.ErrConfig.
+// NewOutbox creates the folder (mode 0700) if it does not exist. The from argument is the sender's address, with or
+// without a name. Errors wrap event.ErrConfig.
 func NewOutbox(dir, from string) (*Outbox, error) {
 	sender, err := mail.ParseAddress(from)
 	if err != nil {
@@ -39,7 +39,7 @@ func NewOutbox(dir, from string) (*Outbox, error) {
 	return &Outbox{dir: dir, from: *sender, now: time.Now}, nil
 }
 
-// Send writes the file.
+// Send writes the mail to a new file.
 func (o *Outbox) Send(ctx context.Context, m Message) error {
 	if err := ctx.Err(); err != nil {
 		return err

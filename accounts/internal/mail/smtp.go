@@ -53,6 +53,8 @@ type SMTP struct {
 	now  func() time.Time
 }
 
+const defaultSMTPTimeout = 30 * time.Second
+
 // NewSMTP checks the configuration. It does not connect yet. Errors wrap event.ErrConfig.
 func NewSMTP(cfg SMTPConfig) (*SMTP, error) {
 	host, _, err := net.SplitHostPort(cfg.Addr)
@@ -71,7 +73,7 @@ func NewSMTP(cfg SMTPConfig) (*SMTP, error) {
 		cfg.Encryption = StartTLS
 	}
 	if cfg.Timeout == 0 {
-		cfg.Timeout = 30 * time.Second
+		cfg.Timeout = defaultSMTPTimeout
 	}
 
 	switch {
@@ -117,6 +119,7 @@ func (s *SMTP) Send(ctx context.Context, m Message) error {
 	return fmt.Errorf("send a mail: %w: SMTP server %s: %w", event.ErrUnavailable, s.cfg.Addr, err)
 }
 
+// send connects to the server and delivers one mail.
 func (s *SMTP) send(ctx context.Context, msg *gomail.Msg) error {
 	config := cmp.Or(s.cfg.TLS, &tls.Config{}).Clone()
 	config.MinVersion = max(config.MinVersion, tls.VersionTLS12)
@@ -133,7 +136,7 @@ func (s *SMTP) send(ctx context.Context, msg *gomail.Msg) error {
 				return nil, err
 			}
 
-			// The library observes the context only while it connects.
+			// The library observes the context only while it connects, so close the connection when ctx ends.
 			context.AfterFunc(ctx, func() { _ = conn.Close() })
 			if s.cfg.Encryption == ImplicitTLS {
 				return tls.Client(conn, config), nil
@@ -167,5 +170,6 @@ func (s *SMTP) send(ctx context.Context, msg *gomail.Msg) error {
 // isPermanentRejection reports whether the server has rejected the recipient or the text permanently.
 func isPermanentRejection(err error) bool {
 	sendErr, ok := errors.AsType[*gomail.SendError](err)
-	return ok && sendErr.Reason != gomail.ErrSMTPMailFrom && sendErr.ErrorCode() >= 500
+	const firstPermanentCode = 500 // SMTP reply codes 5xx are permanent failures.
+	return ok && sendErr.Reason != gomail.ErrSMTPMailFrom && sendErr.ErrorCode() >= firstPermanentCode
 }

@@ -41,8 +41,8 @@ func (t Templates) ConfirmAddress(to string, link secret.Text, validFor time.Dur
 }
 
 // AddressTaken returns the mail that notifies the owner of an account of an attempt to register the account's address.
-// It is sent instead of Confirm, so the person who made the attempt sees no difference. It contains no link that grants
-// access.
+// This mail is sent instead of the Confirm mail, so the person who tried to register cannot tell that the account
+// exists. It contains no link that grants access.
 func (t Templates) AddressTaken(to string) (Message, error) {
 	return t.render("taken.txt", to, nil)
 }
@@ -97,6 +97,7 @@ func (t Templates) renderWithLink(name, to string, link secret.Text, validFor ti
 	return t.render(name, to, map[string]string{"Link": link.Reveal(), "ValidFor": formatDuration(validFor)})
 }
 
+// isValidLink reports whether link is an HTTP or HTTPS URL that can be put into a mail without escaping.
 func isValidLink(link string) bool {
 	u, err := url.Parse(link)
 	if err != nil {
@@ -128,10 +129,11 @@ func (t Templates) render(name, to string, data map[string]string) (Message, err
 // formatDuration formats a duration for people: "30 minutes", "1 hour", "2 days". It rounds down to minutes, so a link
 // never expires earlier than announced.
 func formatDuration(d time.Duration) string {
+	const day = 24 * time.Hour
 	n, unit := int(d/time.Minute), "minute"
 	switch {
-	case d%(24*time.Hour) == 0:
-		n, unit = int(d/(24*time.Hour)), "day"
+	case d%day == 0:
+		n, unit = int(d/day), "day"
 	case d%time.Hour == 0:
 		n, unit = int(d/time.Hour), "hour"
 	}

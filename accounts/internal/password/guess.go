@@ -20,7 +20,8 @@ const maxGuessablePieces = 2
 //go:embed common.txt
 var commonText string
 
-// commonWords contains the words, folded like passwords. longestCommonWord is the length of the longest word in bytes.
+// commonWords contains the words of commonText, converted by fold. longestCommonWord is the length of the longest word
+// in bytes.
 var commonWords, longestCommonWord = func() (map[string]bool, int) {
 	words, longest := map[string]bool{}, 0
 	for _, line := range strings.Split(commonText, "\n") {
@@ -38,13 +39,14 @@ var commonWords, longestCommonWord = func() (map[string]bool, int) {
 	return words, longest
 }()
 
-// unleet undoes common substitutions of letters, byte for byte. 1 can stand for i or l, so all three become i.
+// unleet undoes "leetspeak", such as "p4ssw0rd", byte for byte. The digit "1" can stand for "i" or "l", so all three
+// become "i".
 var unleet = strings.NewReplacer("0", "o", "1", "i", "3", "e", "4", "a", "5", "s", "7", "t", "8", "b", "@", "a", "$",
 	"s", "!", "i", "|", "i", "l", "i")
 
-// fold returns a password in the forms that a guesser would try. plain is lower case without accents. In words, digits
-// and signs that commonly replace letters are replaced as well. Both have the same length. They are only for checking
-// the strength of a password, not for hashing it.
+// fold returns two simplified forms of a password. The first form is lower case without accents. The second form also
+// turns digits and signs back into the letters that they commonly replace. Both forms have the same length. They are
+// only for checking the strength of a password, not for hashing it.
 func fold(s string) (plain, words string) {
 	plain = strings.Map(func(r rune) rune {
 		if unicode.Is(unicode.Mn, r) {
@@ -56,7 +58,7 @@ func fold(s string) (plain, words string) {
 	return plain, unleet.Replace(plain)
 }
 
-// runs are the sequences that people type without thinking, forwards and backwards.
+// runs are sequences of neighbouring keys, letters and digits, forwards and backwards.
 var runs = func() []string {
 	rows := []string{
 		"01234567890", "abcdefghijklmnopqrstuvwxyz", "!@#$%^&*()_+", "qwertyuiop[]", "asdfghjkl;'", "zxcvbnm,./",
@@ -74,58 +76,63 @@ var runs = func() []string {
 	return rows
 }()
 
-// Limits of pieces, in characters and bytes.
+// Limits for the pieces that countPieces recognises.
 const (
-	minRun    = 4
+	// minRun is the minimum length of a run, such as "qwer".
+	minRun = 4
+	// maxNumber is the maximum number of digits that count as one piece.
 	maxNumber = 8
-	maxYear   = 4
+	// maxYear is the maximum number of digits at the start or the end of a password that count as no piece at all.
+	maxYear = 4
 	// maxRepeat is the length of the longest repeated part that is detected. It limits the work on long passwords.
 	maxRepeat = 64
 )
 
-// countPieces returns the minimum number of pieces that make up a password, as returned by fold, but at most limit. A
-// piece is a common word, a run of at least four characters on a keyboard or in the alphabet, a number of up to eight
-// digits, or any other character. Signs between words, a number of up to four digits at either end, and an immediate
-// repetition cost nothing.
+// countPieces returns the minimum number of pieces that make up a password, but at most limit. The plain and words
+// arguments are the two results of fold. A piece is a common word, a run of at least four characters on a keyboard or
+// in the alphabet, a number of up to eight digits, or any other character. Signs between words, a number of up to four
+// digits at either end, and an immediate repetition do not count as pieces.
 func countPieces(plain, words string, limit int) int {
 	// minPieces[i] is the minimum number of pieces for the first i bytes.
 	minPieces := make([]int, len(plain)+1)
 	for i := 1; i < len(minPieces); i++ {
-		minPieces[i] = len(minPieces)
+		minPieces[i] = len(minPieces) // more than any possible result
 	}
 
 	for i := range plain {
-		// reach records that the next n bytes can be covered at the given cost.
-		reach := func(n, cost int) { minPieces[i+n] = min(minPieces[i+n], minPieces[i]+cost) }
+		// cover records that the next n bytes can be covered by adding the given number of pieces.
+		cover := func(n, pieces int) { minPieces[i+n] = min(minPieces[i+n], minPieces[i]+pieces) }
 		remaining := len(plain) - i
 		_, size := utf8.DecodeRuneInString(plain[i:])
 		if isSeparator(plain[i]) {
-			reach(size, 0)
+			cover(size, 0)
 		} else {
-			reach(size, 1)
+			cover(size, 1)
 		}
 
 		for n := 1; n <= min(remaining, longestCommonWord); n++ {
 			if commonWords[words[i:i+n]] {
-				reach(n, 1)
+				cover(n, 1)
 			}
 		}
 
-		for n := 1; n <= min(remaining, maxNumber) && plain[i+n-1] >= '0' && plain[i+n-1] <= '9'; n++ {
-			if n <= maxYear && (i == 0 || n == remaining) {
-				reach(n, 0)
+		for n := 1; n <= min(remaining, maxNumber) && isDigit(plain[i+n-1]); n++ {
+			isAtStartOrEnd := i == 0 || n == remaining
+			if n <= maxYear && isAtStartOrEnd {
+				cover(n, 0)
 			} else {
-				reach(n, 1)
+				cover(n, 1)
 			}
 		}
 
 		for n := minRun; n <= remaining && isRun(plain[i:i+n]); n++ {
-			reach(n, 1)
+			cover(n, 1)
 		}
 
 		for n := 1; n <= min(remaining, i, maxRepeat); n++ {
-			if words[i-n:i] == words[i:i+n] {
-				reach(n, 0)
+			repeatsPrevious := words[i-n:i] == words[i:i+n]
+			if repeatsPrevious {
+				cover(n, 0)
 			}
 		}
 	}
@@ -133,9 +140,12 @@ func countPieces(plain, words string, limit int) int {
 	return min(minPieces[len(plain)], limit)
 }
 
+func isDigit(c byte) bool { return c >= '0' && c <= '9' }
+
 // isSeparator reports whether c is a sign that people put between or after words.
 func isSeparator(c byte) bool { return strings.IndexByte(" -_.,;:+*#/?!&%=~^'\"", c) >= 0 }
 
+// isRun reports whether s is a part of one of the runs.
 func isRun(s string) bool {
 	return slices.ContainsFunc(runs, func(row string) bool { return strings.Contains(row, s) })
 }

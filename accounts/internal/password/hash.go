@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
+// The lengths of the salt and of the derived key in new hashes, in bytes.
 const (
 	saltLen = 16
 	keyLen  = 32
@@ -35,10 +36,11 @@ type parsedHash struct {
 // deriveFunc is argon2id, or a replacement in tests.
 type deriveFunc func(password, salt []byte, p Params, keyLen uint32) []byte
 
-func argon2id(password, salt []byte, p Params, n uint32) []byte {
-	return argon2.IDKey(password, salt, p.Time, p.Memory, p.Threads, n)
+func argon2id(password, salt []byte, p Params, keyLength uint32) []byte {
+	return argon2.IDKey(password, salt, p.Time, p.Memory, p.Threads, keyLength)
 }
 
+// newHash hashes a password with a new random salt.
 func newHash(password string, p Params, derive deriveFunc) parsedHash {
 	h := parsedHash{params: p, salt: make([]byte, saltLen)}
 	_, _ = rand.Read(h.salt) // never fails
@@ -64,6 +66,7 @@ func parse(phc string) (parsedHash, error) {
 	malformed := func(reason string) (parsedHash, error) {
 		return parsedHash{}, fmt.Errorf("%w: the stored password hash: %s", event.ErrUndecodable, reason)
 	}
+	// The six parts are: empty, the algorithm, the version, the parameters, the salt and the key.
 	parts := strings.Split(phc, "$")
 	if len(parts) != 6 || parts[0] != "" || parts[1] != "argon2id" {
 		return malformed("it is not $argon2id$v=…$m=…,t=…,p=…$salt$hash")
@@ -98,9 +101,9 @@ func parse(phc string) (parsedHash, error) {
 	return hash, nil
 }
 
-// NeedsRehash reports whether a stored hash has other parameters than p or outdated lengths, so that the next
-// successful login should replace it. This includes hashes with higher parameters, because p is the configured cost.
-func NeedsRehash(phc string, p Params) bool {
+// NeedsRehash reports whether a stored hash should be replaced at the next successful login. That is the case if its
+// lengths are outdated, or if its parameters differ from the configured parameters, even if they are higher.
+func NeedsRehash(phc string, configured Params) bool {
 	h, err := parse(phc)
-	return err != nil || h.params != p || len(h.salt) != saltLen || len(h.key) != keyLen
+	return err != nil || h.params != configured || len(h.salt) != saltLen || len(h.key) != keyLen
 }

@@ -6,18 +6,18 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Params determine the cost of a hash. They are stored with it, so they can be raised at any time.
+// Params determine the cost of a hash. They are stored with each hash, so they can be raised at any time.
 type Params struct {
 	// Time is the number of passes over the memory.
 	Time uint32
 	// Memory is in KiB.
 	Memory uint32
-	// Threads is the number of lanes.
+	// Threads is argon2's degree of parallelism.
 	Threads uint8
 }
 
-// Default is the minimum that OWASP recommends, and is used unless configured otherwise: 19 MiB, two passes, one lane.
-// A hash takes about 30 ms of one core.
+// Default is the minimum that OWASP recommends, and is used unless configured otherwise: 19 MiB, two passes, one
+// thread. A hash takes about 30 ms of one core.
 var Default = Params{Time: 2, Memory: 19 << 10, Threads: 1}
 
 // The maximum cost of a stored hash. A damaged or malicious hash must not use all memory or run for minutes.
@@ -38,7 +38,11 @@ func (p Params) Check() error {
 	return nil
 }
 
+// withinBounds reports whether argon2 accepts the parameters, and whether they are at most the maximum cost.
 func (p Params) withinBounds() bool {
-	return p.Time >= 1 && p.Time <= maxTime && p.Threads >= 1 && p.Threads <= maxThreads &&
-		p.Memory >= 8*uint32(p.Threads) && p.Memory <= maxMemory
+	const minMemoryPerThread = 8 // KiB, required by argon2
+	validTime := p.Time >= 1 && p.Time <= maxTime
+	validThreads := p.Threads >= 1 && p.Threads <= maxThreads
+	validMemory := p.Memory >= minMemoryPerThread*uint32(p.Threads) && p.Memory <= maxMemory
+	return validTime && validThreads && validMemory
 }

@@ -40,7 +40,7 @@ type Policy struct {
 	// SecondFactor means that the user cannot log in without a second factor.
 	SecondFactor bool
 	// Context contains texts that an attacker would try first for this user: the name, the e-mail address, and names of
-	// the service. "cqrsflow" always counts.
+	// the service. The word "cqrsflow" is always included.
 	Context []string
 }
 
@@ -59,15 +59,15 @@ func (p Policy) Check(password secret.Text) error {
 	}
 
 	plain = normalise(plain)
-	atLeast := MinLength
+	minLength := MinLength
 	if p.SecondFactor {
-		atLeast = MinLengthWithSecondFactor
+		minLength = MinLengthWithSecondFactor
 	}
 
-	if n := utf8.RuneCountInString(plain); n < atLeast {
+	if n := utf8.RuneCountInString(plain); n < minLength {
 		return &Rejection{
 			Code:    "password_too_short",
-			Message: fmt.Sprintf("the password has %d characters; it needs at least %d", n, atLeast),
+			Message: fmt.Sprintf("the password has %d characters; it needs at least %d", n, minLength),
 		}
 	}
 
@@ -97,7 +97,8 @@ func (p Policy) Check(password secret.Text) error {
 // passwords.
 const minContextWordLength = 4
 
-// contextWords returns the words of the texts, folded. "Ada.Lovelace@example.org" gives lovelace and example.
+// contextWords returns the words of the texts, simplified by fold. "Ada.Lovelace@example.org" gives lovelace and
+// example.
 func contextWords(texts []string) []string {
 	isWordBoundary := func(r rune) bool { return strings.ContainsRune(" .@_-+,;:'’\"/\\()\t", r) }
 

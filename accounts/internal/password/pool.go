@@ -15,7 +15,7 @@ var ErrOverloaded = fmt.Errorf("%w: too many passwords are being checked", event
 
 // Config limits the cost of hashing.
 type Config struct {
-	// Params are those of new hashes. The default is Default.
+	// Params are the parameters of new hashes. The zero value selects [Default].
 	Params Params
 	// Concurrent is the maximum number of hashes that are computed in parallel (default 2). Each takes a core and
 	// Params.Memory.
@@ -31,12 +31,22 @@ type Config struct {
 type Pool struct {
 	params Params
 	derive deriveFunc
-	dummy  string
+	// dummy is the hash that Dummy returns.
+	dummy string
 	// running limits the hashes that are being computed. queue limits the callers that hold a slot. There are twice as
 	// many slots as parallel hashes, because half of these callers may be waiting for the database.
 	running chan struct{}
 	queue   queue
 }
+
+const (
+	// defaultConcurrent is the default of Config.Concurrent.
+	defaultConcurrent = 2
+	// defaultWaitersPerHash times Config.Concurrent is the default of Config.Queue.
+	defaultWaitersPerHash = 16
+	// slotsPerHash times Config.Concurrent is the number of callers that can hold a slot.
+	slotsPerHash = 2
+)
 
 // NewPool returns a pool. Its error wraps event.ErrConfig.
 func NewPool(cfg Config) (*Pool, error) {
@@ -48,10 +58,10 @@ func NewPool(cfg Config) (*Pool, error) {
 		return nil, err
 	}
 	if cfg.Concurrent == 0 {
-		cfg.Concurrent = 2
+		cfg.Concurrent = defaultConcurrent
 	}
 	if cfg.Queue == 0 {
-		cfg.Queue = 16 * cfg.Concurrent
+		cfg.Queue = defaultWaitersPerHash * cfg.Concurrent
 	}
 
 	if cfg.Concurrent < 0 || cfg.Queue < 0 {
@@ -68,14 +78,14 @@ func NewPool(cfg Config) (*Pool, error) {
 		derive:  argon2id,
 		dummy:   dummy.String(),
 		running: make(chan struct{}, cfg.Concurrent),
-		queue:   queue{free: 2 * cfg.Concurrent, maxWaiting: cfg.Queue},
+		queue:   queue{free: slotsPerHash * cfg.Concurrent, maxWaiting: cfg.Queue},
 	}, nil
 }
 
 // Enter waits for a slot, which callers must hold while they call Hash or Verify. Take the slot before writing anything
 // for a login, so that unauthenticated clients cannot cause more writes than hashes. Call leave after hashing. Further
-// calls of leave do nothing. source is any name for the caller's network location, and all sources get equal shares of
-// a lane. The error wraps ErrOverloaded or the context's error.
+// calls of leave do nothing. The source argument identifies the caller's network location. All sources get equal shares
+// of a lane's waiting list. The error wraps ErrOverloaded or the context's error.
 func (p *Pool) Enter(ctx context.Context, lane Lane, source string) (leave func(), err error) {
 	if err := p.queue.enter(ctx, lane, source); err != nil {
 		return nil, fmt.Errorf("wait for a slot to hash a password: %w", err)
@@ -84,8 +94,9 @@ func (p *Pool) Enter(ctx context.Context, lane Lane, source string) (leave func(
 	return sync.OnceFunc(p.queue.leave), nil
 }
 
-// Hash returns the PHC string of a password with a new salt. It waits for its turn until ctx ends; once started, it is
-// not interrupted. Errors wrap the context's. It does not check the policy.
+// Hash hashes a password with a new salt, and returns the hash as a PHC string ("$argon2id$..."). It waits for its turn
+// until ctx ends; once started, it is not interrupted. Errors wrap the context's error. Hash does not check the
+// password's strength.
 func (p *Pool) Hash(ctx context.Context, password secret.Text) (string, error) {
 	var h parsedHash
 	err := p.runLimited(ctx, func() { h = newHash(password.Reveal(), p.params, p.derive) })
@@ -119,6 +130,7 @@ func (p *Pool) NeedsRehash(phc string) bool { return NeedsRehash(phc, p.params) 
 // of unknown users against it, so that the response takes as long as for a known user.
 func (p *Pool) Dummy() string { return p.dummy }
 
+// runLimited calls compute as soon as fewer than Config.Concurrent hashes are being computed.
 func (p *Pool) runLimited(ctx context.Context, compute func()) error {
 	if err := ctx.Err(); err != nil {
 		return err

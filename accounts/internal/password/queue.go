@@ -31,7 +31,8 @@ type queue struct {
 	// maxWaiting is the maximum number of waiters in each lane.
 	maxWaiting int
 	waiting    [laneCount][]*waiter // in the order of arrival
-	lastLane   Lane
+	// lastLane is the lane that was served last.
+	lastLane Lane
 }
 
 // waiter is a caller that waits for a slot.
@@ -99,6 +100,7 @@ func (q *queue) makeRoom(lane Lane, source string) bool {
 		}
 	}
 
+	// With a difference of only one waiter, an eviction would just make the caller's source the busiest.
 	if count[busiestSource] < count[source]+2 {
 		return false
 	}

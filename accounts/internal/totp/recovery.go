@@ -17,13 +17,15 @@ const (
 	RecoveryCodes = 10
 	// alphabet has 32 characters that are not easily confused. It lacks I, L, O and U.
 	alphabet = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
-	// recoveryLen is the number of characters, which hold 120 bits. With at least 112, a plain hash is enough (NIST SP
-	// 800-63B-4, 3.1.2.2).
+	// recoveryLen is the number of characters in a code. They contain 120 random bits. For a code with at least 112
+	// bits, a fast hash is enough (NIST SP 800-63B-4, 3.1.2.2).
 	recoveryLen = 24
-	groupLen    = 4
+	// groupLen is the number of characters between two hyphens.
+	groupLen = 4
 )
 
-// NewRecoveryCodes returns n codes such as 7K3M-9QPT-X2VB-4HDN-C0R5-NEST, of 120 random bits each. Show them once.
+// NewRecoveryCodes returns n codes such as 7K3M-9QPT-X2VB-4HDN-C0R5-NEST, of 120 random bits each. Show the codes to
+// the user once, and store only their hashes.
 func NewRecoveryCodes(n int) []secret.Text {
 	codes := make([]secret.Text, n)
 	for i := range codes {
@@ -35,7 +37,7 @@ func NewRecoveryCodes(n int) []secret.Text {
 				b.WriteByte('-')
 			}
 
-			b.WriteByte(alphabet[r%32]) // 256 is a multiple of 32, so all are equally likely
+			b.WriteByte(alphabet[int(r)%len(alphabet)]) // 256 is a multiple of 32, so no character is favoured
 		}
 
 		codes[i] = secret.Of(b.String())

@@ -81,7 +81,7 @@ func (s Seed) URI(issuer, account string) (secret.Text, error) {
 	return secret.Of("otpauth://totp/" + url.PathEscape(issuer) + ":" + url.PathEscape(account) + "?" + query), nil
 }
 
-// Step returns the number of the period that contains t, counted since 1970.
+// Step returns the time step that contains t: the number of whole Periods since 1970.
 func Step(t time.Time) int64 { return t.Unix() / int64(Period.Seconds()) }
 
 // Verify reports whether code belongs to a step that is later than lastStep and at most Skew steps away from now, and
@@ -92,11 +92,11 @@ func Verify(seed Seed, code string, now time.Time, lastStep int64) (step int64, 
 	code = strings.ReplaceAll(code, " ", "")
 	// Check the latest step first. If two steps have the same code, the earlier step is returned, and the later step
 	// can still be used.
-	for s := Step(now) + Skew; s >= Step(now)-Skew; s-- {
-		expected := hotpCode(seed.bytes.Reveal(), s, Digits)
+	for candidate := Step(now) + Skew; candidate >= Step(now)-Skew; candidate-- {
+		expected := hotpCode(seed.bytes.Reveal(), candidate, Digits)
 		same := subtle.ConstantTimeCompare([]byte(expected), []byte(code)) == 1
-		if same && s > lastStep {
-			step, ok = s, true
+		if same && candidate > lastStep {
+			step, ok = candidate, true
 		}
 	}
 

@@ -29,8 +29,8 @@ const (
 	erased     = userv1.UserStatus_USER_STATUS_ERASED
 )
 
-// Aggregate is the decider for the aggregate "user". Its command is internal, because only the "identity" role manages
-// the accounts.
+// Aggregate is the decider for the aggregate "user". Clients cannot send its command, because only the "identity" role
+// manages the accounts.
 var Aggregate = decider.New[*userv1.UserState](Name,
 	decider.Handle(record, decider.Internal),
 	decider.Apply(func(s *userv1.UserState, e *userv1.UserRegistered) {
@@ -49,24 +49,27 @@ var Aggregate = decider.New[*userv1.UserState](Name,
 		s.Roles = nil
 	}))
 
-// record never rejects, because the account has already changed.
-func record(cmd decider.Command, s *userv1.UserState, c *userv1.RecordUser) (decider.Events, error) {
+// record returns the event for a change of an account. It never rejects the command, because the account has already
+// changed in PostgreSQL.
+func record(cmd decider.Command, state *userv1.UserState, change *userv1.RecordUser) (decider.Events, error) {
 	at := timestamppb.New(cmd.RecordedTime)
-	roles := slices.Sorted(slices.Values(c.GetRoles()))
+	roles := slices.Sorted(slices.Values(change.GetRoles()))
 	switch {
-	case s.GetStatus() == erased:
+	case state.GetStatus() == erased:
 		return nil, nil
-	case c.GetErased():
-		return decider.Events{&userv1.UserErased{AccountVersion: c.GetAccountVersion(), RecordedAt: at}}, nil
-	case c.GetAccountVersion() <= s.GetAccountVersion():
+	case change.GetErased():
+		return decider.Events{&userv1.UserErased{AccountVersion: change.GetAccountVersion(), RecordedAt: at}}, nil
+	case change.GetAccountVersion() <= state.GetAccountVersion():
 		return nil, nil
-	case s.GetStatus() != registered:
+	case state.GetStatus() != registered:
 		return decider.Events{
-			&userv1.UserRegistered{AccountVersion: c.GetAccountVersion(), Roles: roles, RecordedAt: at},
+			&userv1.UserRegistered{AccountVersion: change.GetAccountVersion(), Roles: roles, RecordedAt: at},
 		}, nil
-	case slices.Equal(roles, s.GetRoles()):
+	case slices.Equal(roles, state.GetRoles()):
 		return nil, nil
 	}
 
-	return decider.Events{&userv1.UserChanged{AccountVersion: c.GetAccountVersion(), Roles: roles, RecordedAt: at}}, nil
+	return decider.Events{
+		&userv1.UserChanged{AccountVersion: change.GetAccountVersion(), Roles: roles, RecordedAt: at},
+	}, nil
 }

@@ -76,6 +76,7 @@ func New(cfg Config) (*Engine, error) {
 	return e, nil
 }
 
+// read returns the policy files from the configured folder or, without a folder, the built-in policies.
 func (e *Engine) read() ([]Source, error) {
 	switch {
 	case e.cfg.Dir == "" && e.cfg.BuiltIn != nil:
@@ -111,23 +112,23 @@ func (e *Engine) Run(ctx context.Context) error {
 		return nil
 	}
 
-	failing := false
+	lastReadFailed := false
 	for backoff.Sleep(ctx, e.cfg.ReloadInterval) == nil {
 		sources, err := e.read()
 		if err != nil { // report only the first of consecutive read errors
-			if !failing {
+			if !lastReadFailed {
 				e.reportReload(err)
 			}
 
-			failing = true
+			lastReadFailed = true
 			continue
 		}
 
-		if !failing && slices.EqualFunc(sources, e.lastRead, sameSource) {
+		if !lastReadFailed && slices.EqualFunc(sources, e.lastRead, sameSource) {
 			continue
 		}
 
-		failing = false
+		lastReadFailed = false
 		e.lastRead = sources
 		e.reportReload(e.activate(sources))
 	}

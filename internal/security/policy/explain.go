@@ -39,8 +39,9 @@ func (s *Set) ExplainCommand(r *Request) (Explanation, error) {
 	return s.explain(eval), nil
 }
 
-// ExplainQuery decides whether p may see rows of a query, and explains the decision. The decision is about the rows
-// that p owns if own is true, and about all other rows otherwise. ExplainQuery fails if the query is unknown.
+// ExplainQuery decides whether p may see rows of a query, and explains the decision. If the own argument is true, the
+// decision is about the rows that p owns. Otherwise it is about all other rows. ExplainQuery fails if the query is
+// unknown.
 func (s *Set) ExplainQuery(p principal.Principal, query string, own bool) (Explanation, error) {
 	eval, err := s.vocabulary.queryEvaluation(p, s.anonymous, query, own)
 	if err != nil {
@@ -50,12 +51,14 @@ func (s *Set) ExplainQuery(p principal.Principal, query string, own bool) (Expla
 	return s.explain(eval), nil
 }
 
+// explain decides a request, and lists each policy for the request's action with the reason why it does or does not
+// apply.
 func (s *Set) explain(eval *evaluation) Explanation {
 	explanation := Explanation{Decision: s.decide(eval)}
-	all := ast.ScopeTypeAll{}
+	matchAll := ast.ScopeTypeAll{}
 	for _, named := range s.policies {
 		policy := *(*ast.Policy)(named.policy.AST())
-		if !matches(eval, ast.Policy{Principal: all, Action: policy.Action, Resource: all}) {
+		if !matches(eval, ast.Policy{Principal: matchAll, Action: policy.Action, Resource: matchAll}) {
 			continue
 		}
 
@@ -69,10 +72,11 @@ func (s *Set) explain(eval *evaluation) Explanation {
 			considered.Effect = "forbid"
 		}
 
+		// Test the principal, the resource and the conditions one by one, to find the part that does not match.
 		switch {
-		case !matches(eval, ast.Policy{Principal: policy.Principal, Action: all, Resource: all}):
+		case !matches(eval, ast.Policy{Principal: policy.Principal, Action: matchAll, Resource: matchAll}):
 			considered.Why = "the principal is not " + describeScope(policy.Principal)
-		case !matches(eval, ast.Policy{Principal: all, Action: all, Resource: policy.Resource}):
+		case !matches(eval, ast.Policy{Principal: matchAll, Action: matchAll, Resource: policy.Resource}):
 			considered.Why = "the resource is not " + describeScope(policy.Resource)
 		case !matches(eval, policy):
 			considered.Why = "its conditions do not hold"
@@ -94,7 +98,7 @@ func matches(eval *evaluation, part ast.Policy) bool {
 	return decision == cedar.Allow
 }
 
-// describeScope describes a scope so that it can follow "is not".
+// describeScope describes a policy's constraint on the principal or the resource, so that it can follow "is not".
 func describeScope(s ast.IsScopeNode) string {
 	switch x := s.(type) {
 	case ast.ScopeTypeEq:

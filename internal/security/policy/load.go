@@ -134,6 +134,7 @@ func Problems(err error) []*Problem {
 	return out
 }
 
+// policyID matches a valid policy ID.
 var policyID = regexp.MustCompile(`^[a-z][a-z0-9-]{0,63}$`)
 
 // Parse parses policies and validates them against the vocabulary. Every entity type, action and attribute must exist,
@@ -195,8 +196,8 @@ func Parse(vocabulary *Vocabulary, sources []Source) (*Set, error) {
 			return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line))
 		})
 		errs := make([]error, len(problems))
-		for i, policy := range problems {
-			errs[i] = policy
+		for i, problem := range problems {
+			errs[i] = problem
 		}
 
 		return nil, errors.Join(errs...)
@@ -205,6 +206,7 @@ func Parse(vocabulary *Vocabulary, sources []Source) (*Set, error) {
 	return set.WithAnonymous(nil)
 }
 
+// errorPosition matches the line and the column in a message of Cedar's parser.
 var errorPosition = regexp.MustCompile(`<input>:(\d+):(\d+)`)
 
 // missingToken matches the message of Cedar's parser about a missing token. The groups are the token that was found and

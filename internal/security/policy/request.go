@@ -22,11 +22,11 @@ type Request struct {
 	Attributes map[string]any
 	// Owner is the user that the command assigns as the stream's owner. It is empty if the command assigns none.
 	Owner string
-	// Backdated reports whether the command sets its own time.
+	// Backdated reports whether the command sets the effective time of its events.
 	Backdated bool
 }
 
-// evaluation is a request with its entities, as Cedar evaluates it.
+// evaluation is the input for Cedar: a request, and the entities that the request refers to.
 type evaluation struct {
 	request   cedar.Request
 	principal cedar.Entity
@@ -51,39 +51,39 @@ func (e *evaluation) Get(id cedar.EntityUID) (cedar.Entity, bool) {
 // commandEvaluation returns the evaluation of a command. It fails if the vocabulary does not contain the command. It
 // also fails if the attributes differ from their declaration, because the policies were validated against the
 // declaration.
-func (v *Vocabulary) commandEvaluation(r *Request, anonymous []string) (*evaluation, error) {
-	aggregate, ok := v.commands[r.Command]
+func (v *Vocabulary) commandEvaluation(request *Request, anonymousRoles []string) (*evaluation, error) {
+	aggregate, ok := v.commands[request.Command]
 	if !ok {
-		return nil, fmt.Errorf("%w: there is no command %q", event.ErrUnknownType, r.Command)
+		return nil, fmt.Errorf("%w: there is no command %q", event.ErrUnknownType, request.Command)
 	}
 
-	res := v.resources[aggregate]
-	attributes := cedar.RecordMap{attrExists: cedar.Boolean(r.Exists)}
-	for name, typ := range res.attributes {
-		value, ok := valueOf(typ, r.Attributes[name])
+	declared := v.resources[aggregate]
+	attributes := cedar.RecordMap{attrExists: cedar.Boolean(request.Exists)}
+	for name, typ := range declared.attributes {
+		value, ok := valueOf(typ, request.Attributes[name])
 		if !ok {
 			return nil, fmt.Errorf("%w: the attribute %s of %s/%s is %T; the initial state has a %s",
-				event.ErrInvalid, name, aggregate, r.Stream, r.Attributes[name], typ)
+				event.ErrInvalid, name, aggregate, request.Stream, request.Attributes[name], typ)
 		}
 
 		attributes[cedar.String(name)] = value
 	}
 
-	owner, _ := r.Attributes[attrOwner].(string)
-	if res.ownedByID {
-		owner = string(r.Stream)
+	owner, _ := request.Attributes[attrOwner].(string)
+	if declared.ownedByID {
+		owner = string(request.Stream)
 	}
-	if res.owned && owner != "" {
+	if declared.owned && owner != "" {
 		attributes[attrOwner] = uid(typeUser, owner)
 	}
 
-	context := cedar.RecordMap{attrBackdated: cedar.Boolean(r.Backdated)}
-	if r.Owner != "" {
-		context[attrOwner] = uid(typeUser, r.Owner)
+	context := cedar.RecordMap{attrBackdated: cedar.Boolean(request.Backdated)}
+	if request.Owner != "" {
+		context[attrOwner] = uid(typeUser, request.Owner)
 	}
 
-	stream := cedar.Entity{UID: uid(res.typ, string(r.Stream)), Attributes: cedar.NewRecord(attributes)}
-	return v.newEvaluation(r.Principal, anonymous, r.Command, stream, context), nil
+	stream := cedar.Entity{UID: uid(declared.typ, string(request.Stream)), Attributes: cedar.NewRecord(attributes)}
+	return v.newEvaluation(request.Principal, anonymousRoles, request.Command, stream, context), nil
 }
 
 // queryEvaluation returns the evaluation of a query for the rows that the principal owns, or for all other rows.
@@ -103,6 +103,8 @@ func (v *Vocabulary) queryEvaluation(
 	return v.newEvaluation(p, anonymous, query, readModel, context), nil
 }
 
+// newEvaluation builds the Cedar request and its entities. The anonymous argument lists the roles that apply if p is
+// neither a user nor a service.
 func (v *Vocabulary) newEvaluation(
 	p principal.Principal,
 	anonymous []string,

@@ -22,7 +22,8 @@ const DefaultDeny = "default-deny"
 type Set struct {
 	vocabulary *Vocabulary
 	policies   []namedPolicy
-	// possible contains the permit policies, with their conditions and resource constraints removed.
+	// possible contains the permit policies, with their conditions and resource constraints removed. Possible evaluates
+	// them.
 	possible []namedPolicy
 	// anonymous contains the roles of anonymous principals.
 	anonymous []string
@@ -103,6 +104,7 @@ func (s *Set) Command(r *Request) Decision {
 	return s.decide(eval)
 }
 
+// decide evaluates the policies for a request. It denies the request if any policy cannot be evaluated.
 func (s *Set) decide(eval *evaluation) Decision {
 	decision, diagnostic := cedar.Authorize(s, eval, eval.request)
 	switch {
@@ -141,6 +143,7 @@ func (s *Set) Scope(p principal.Principal, query string) Scope {
 	}
 
 	const ownRows, othersRows = true, false
+	// The scope All includes a user's own rows, so a user who may not see these rows gets no scope at all.
 	isUser := p.Kind == principal.User
 	if isUser && !maySee(ownRows) {
 		return None
@@ -155,8 +158,8 @@ func (s *Set) Scope(p principal.Principal, query string) Scope {
 	return None
 }
 
-// DeniedBy returns, for the audit log, the ID of the policy that denies p access to rows of a query's read model. It
-// considers the rows that p owns if own is true, and all other rows otherwise.
+// DeniedBy returns, for the audit log, the ID of the policy that denies p access to rows of a query's read model. If
+// the own argument is true, it considers the rows that p owns. Otherwise it considers all other rows.
 func (s *Set) DeniedBy(p principal.Principal, query string, own bool) string {
 	eval, err := s.vocabulary.queryEvaluation(p, s.anonymous, query, own)
 	if err != nil {
@@ -194,6 +197,7 @@ func (s *Set) WithAnonymous(roles []string) (*Set, error) {
 // PermitsAnonymous reports whether the anonymous principal may send any query, or any command in some state.
 func (s *Set) PermitsAnonymous() bool { return s.permitsAnonymous }
 
+// permitsAnything reports whether p may run at least one query or send at least one command.
 func (s *Set) permitsAnything(p principal.Principal) bool {
 	mayQuery := func(query string) bool { return s.Scope(p, query) != None }
 	mayCommand := func(command string) bool { return s.Possible(p, command).Allowed }

@@ -16,6 +16,7 @@ import (
 
 // Names that every vocabulary contains.
 const (
+	// typeRole and the following constants are Cedar entity types.
 	typeRole      = "Role"
 	typeUser      = "User"
 	typeService   = "Service"
@@ -23,6 +24,7 @@ const (
 	typeReadModel = "ReadModel"
 	typeAction    = "Action"
 
+	// groupCommands and the following constants are groups of actions.
 	groupCommands = "commands"
 	groupQueries  = "queries"
 	groupRead     = "read"
@@ -32,6 +34,7 @@ const (
 	// pipeline is the resource for the status and repair of everything between commands and read models.
 	pipeline = "pipeline"
 
+	// attrExists and the following constants are attributes of resources and of the request context.
 	attrExists    = "exists"
 	attrOwner     = "owner"
 	attrBackdated = "backdated"
@@ -41,6 +44,7 @@ const (
 // Vocabulary contains everything that policies can refer to: principals, actions, resources and their attributes. It is
 // immutable, and safe for concurrent use.
 type Vocabulary struct {
+	// text is the Cedar schema.
 	text      string
 	validator *validate.Validator
 	// actions contains the entities of commands, queries and groups, by ID.
@@ -64,7 +68,7 @@ type resource struct {
 // command. For queries, it contains the action "<plural>.read" for the current state and "<plural>.history" for past
 // states. readModels names additional read models, such as "daily_sales". Errors wrap event.ErrConfig.
 func NewVocabulary(types []*aggregates.Type, readModels ...string) (*Vocabulary, error) {
-	v := &Vocabulary{
+	vocabulary := &Vocabulary{
 		actions:   map[cedar.EntityUID]cedar.Entity{},
 		resources: map[string]resource{},
 		commands:  map[string]string{},
@@ -74,33 +78,33 @@ func NewVocabulary(types []*aggregates.Type, readModels ...string) (*Vocabulary,
 	fmt.Fprintf(&text, "// Principals.\nentity %s;\nentity %s, %s, %s in [%[1]s];\n\n",
 		typeRole, typeUser, typeService, typeAnonymous)
 	fmt.Fprintf(&text, "// The resource of a query.\nentity %s;\n\n", typeReadModel)
-	v.declareGroup(&text, groupCommands)
-	v.declareGroup(&text, groupQueries)
-	v.declareGroup(&text, groupRead, groupQueries)
-	v.declareGroup(&text, groupHistory, groupQueries)
+	vocabulary.declareGroup(&text, groupCommands)
+	vocabulary.declareGroup(&text, groupQueries)
+	vocabulary.declareGroup(&text, groupRead, groupQueries)
+	vocabulary.declareGroup(&text, groupHistory, groupQueries)
 	for _, t := range types {
 		r, err := resourceOf(t)
 		if err != nil {
 			return nil, err
 		}
 
-		v.resources[t.Name] = r
-		v.declareAggregate(&text, t, r)
+		vocabulary.resources[t.Name] = r
+		vocabulary.declareAggregate(&text, t, r)
 	}
 
 	for _, name := range readModels {
 		fmt.Fprintln(&text)
-		v.declareQuery(&text, name, groupRead)
+		vocabulary.declareQuery(&text, name, groupRead)
 	}
 
 	fmt.Fprint(&text, "\n// The pipeline between commands and read models. To repair is to retry or to rebuild.\n")
-	v.declareGroup(&text, groupRepair)
-	v.declareQuery(&text, pipeline, groupRead)
-	v.declareQuery(&text, pipeline, groupRepair)
-	v.text = text.String()
+	vocabulary.declareGroup(&text, groupRepair)
+	vocabulary.declareQuery(&text, pipeline, groupRead)
+	vocabulary.declareQuery(&text, pipeline, groupRepair)
+	vocabulary.text = text.String()
 
 	var parsed schema.Schema
-	if err := parsed.UnmarshalCedar([]byte(v.text)); err != nil {
+	if err := parsed.UnmarshalCedar([]byte(vocabulary.text)); err != nil {
 		return nil, fmt.Errorf("%w: policies: the schema of the aggregates: %w", event.ErrConfig, err)
 	}
 
@@ -109,8 +113,8 @@ func NewVocabulary(types []*aggregates.Type, readModels ...string) (*Vocabulary,
 		return nil, fmt.Errorf("%w: policies: the schema of the aggregates: %w", event.ErrConfig, err)
 	}
 
-	v.validator = validate.New(resolved)
-	return v, nil
+	vocabulary.validator = validate.New(resolved)
+	return vocabulary, nil
 }
 
 // Schema returns the vocabulary as a Cedar schema, for editors and other tools.
@@ -122,28 +126,30 @@ func (v *Vocabulary) Queries() []string { return slices.Sorted(maps.Keys(v.queri
 // Commands returns the command types, sorted.
 func (v *Vocabulary) Commands() []string { return slices.Sorted(maps.Keys(v.commands)) }
 
-func (v *Vocabulary) declareAggregate(b *strings.Builder, aggregate *aggregates.Type, res resource) {
-	fmt.Fprintf(b, "\n// The aggregate %s.\nentity %s = {\n  %s: Bool,\n", aggregate.Name, res.typ, attrExists)
+// declareAggregate writes the aggregate's entity type and the actions for its commands and queries to the schema.
+func (v *Vocabulary) declareAggregate(schemaText *strings.Builder, aggregate *aggregates.Type, res resource) {
+	fmt.Fprintf(schemaText, "\n// The aggregate %s.\nentity %s = {\n  %s: Bool,\n", aggregate.Name, res.typ, attrExists)
 	if res.owned {
-		fmt.Fprintf(b, "  %s?: %s,\n", attrOwner, typeUser)
+		fmt.Fprintf(schemaText, "  %s?: %s,\n", attrOwner, typeUser)
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(res.attributes)) {
-		fmt.Fprintf(b, "  %q: %s,\n", name, res.attributes[name])
+		fmt.Fprintf(schemaText, "  %q: %s,\n", name, res.attributes[name])
 	}
 
-	b.WriteString("};\n")
+	schemaText.WriteString("};\n")
 	allCommands := aggregate.Name + "." + groupCommands
-	v.declareGroup(b, allCommands, groupCommands)
+	v.declareGroup(schemaText, allCommands, groupCommands)
 	for _, c := range aggregate.Commands {
 		v.commands[c.Type] = aggregate.Name
-		v.declareAction(b, c.Type, allCommands)
-		fmt.Fprintf(b, " appliesTo {\n  principal: [%s, %s, %s], resource: [%s], context: {%s?: %s, %s: Bool}\n};\n",
+		v.declareAction(schemaText, c.Type, allCommands)
+		fmt.Fprintf(schemaText,
+			" appliesTo {\n  principal: [%s, %s, %s], resource: [%s], context: {%s?: %s, %s: Bool}\n};\n",
 			typeUser, typeService, typeAnonymous, res.typ, attrOwner, typeUser, attrBackdated)
 	}
 
-	v.declareQuery(b, aggregate.Plural, groupRead)
-	v.declareQuery(b, aggregate.Plural, groupHistory)
+	v.declareQuery(schemaText, aggregate.Plural, groupRead)
+	v.declareQuery(schemaText, aggregate.Plural, groupHistory)
 }
 
 // declareQuery declares the action of reading a read model. The action's context reports whether the principal owns the
@@ -156,12 +162,15 @@ func (v *Vocabulary) declareQuery(b *strings.Builder, model, group string) {
 		typeUser, typeService, typeAnonymous, typeReadModel, attrOwn)
 }
 
+// declareGroup writes a group of actions to the schema. The new group is a member of the given groups.
 func (v *Vocabulary) declareGroup(b *strings.Builder, id string, groups ...string) {
 	v.declareAction(b, id, groups...)
 	b.WriteString(";\n")
 }
 
-func (v *Vocabulary) declareAction(b *strings.Builder, id string, groups ...string) {
+// declareAction registers an action as a member of the given groups, and writes the start of its declaration. The
+// caller must write the rest of the declaration.
+func (v *Vocabulary) declareAction(schemaText *strings.Builder, id string, groups ...string) {
 	parents := make([]cedar.EntityUID, len(groups))
 	quoted := make([]string, len(groups))
 	for i, p := range groups {
@@ -171,9 +180,9 @@ func (v *Vocabulary) declareAction(b *strings.Builder, id string, groups ...stri
 
 	// Cedar looks up an action's ancestors one by one, so groups are entities, too.
 	v.actions[uid(typeAction, id)] = cedar.Entity{UID: uid(typeAction, id), Parents: cedar.NewEntityUIDSet(parents...)}
-	fmt.Fprintf(b, "action %q", id)
+	fmt.Fprintf(schemaText, "action %q", id)
 	if len(groups) > 0 {
-		fmt.Fprintf(b, " in [%s]", strings.Join(quoted, ", "))
+		fmt.Fprintf(schemaText, " in [%s]", strings.Join(quoted, ", "))
 	}
 }
 
@@ -218,6 +227,7 @@ func entityType(aggregate string) cedar.EntityType {
 	return cedar.EntityType(strings.ReplaceAll(aggregate, "-", "_"))
 }
 
+// uid returns the unique ID of a Cedar entity.
 func uid(typ cedar.EntityType, id string) cedar.EntityUID {
 	return cedar.NewEntityUID(typ, cedar.String(id))
 }

@@ -54,6 +54,7 @@ func ParseKeys(list string) (Keys, error) {
 	return parsed, nil
 }
 
+// decodeKey decodes a key in standard or URL base64, with or without padding.
 func decodeKey(text string) ([]byte, error) {
 	plain := strings.NewReplacer("-", "+", "_", "/").Replace(strings.TrimRight(text, "="))
 	key, err := base64.RawStdEncoding.DecodeString(plain)
@@ -67,9 +68,13 @@ func decodeKey(text string) ([]byte, error) {
 	return key, nil
 }
 
+// isKeyID reports whether id consists of 1 to MaxKeyID of the characters a-z, 0-9 and "-".
 func isKeyID(id string) bool {
 	for i := range len(id) {
-		if c := id[i]; (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '-' {
+		c := id[i]
+		isLetter := c >= 'a' && c <= 'z'
+		isDigit := c >= '0' && c <= '9'
+		if !isLetter && !isDigit && c != '-' {
 			return false
 		}
 	}

@@ -11,8 +11,10 @@ const hidden = "***"
 
 var (
 	urlScheme = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*://`)
+	// urlInText matches a URL within a text, without the punctuation that follows the URL.
 	urlInText = regexp.MustCompile(`[A-Za-z][A-Za-z0-9+.-]*://\S*[^\s"',:]`)
-	// keywordPassword matches the rest of a keyword DSN, because it is unclear where the password ends.
+	// keywordPassword matches "password=" in a connection string such as "host=db password=x". It also matches all
+	// following text, because it is unclear where the password ends.
 	keywordPassword = regexp.MustCompile(`(?is)(password\s*=).*`)
 )
 

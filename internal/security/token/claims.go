@@ -20,6 +20,7 @@ const (
 	// access tokens.
 	mediaType = "at+jwt"
 
+	// claimSession and the following constants are the names of claims in an access token.
 	claimSession = "sid"
 	claimRoles   = "roles"
 	claimMethods = "amr"
@@ -46,6 +47,7 @@ type Claims struct {
 	IssuedAt, Expires time.Time
 }
 
+// check validates the subject, the session and the roles. Its error wraps event.ErrInvalid.
 func (c *Claims) check() error {
 	switch {
 	case event.CheckStreamID(c.Subject) != nil:

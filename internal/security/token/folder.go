@@ -83,6 +83,7 @@ func (f *Folder) Run(ctx context.Context) error {
 	return nil
 }
 
+// run reloads the keys on each tick until ctx ends.
 func (f *Folder) run(ctx context.Context, tick <-chan time.Time) {
 	lastError := ""
 	for {
@@ -106,6 +107,7 @@ func (f *Folder) run(ctx context.Context, tick <-chan time.Time) {
 	}
 }
 
+// readFolder reads all keys in dir, and selects the key that signs.
 func readFolder(dir string) (*KeySet, error) {
 	entries, err := os.ReadDir(dir) // sorted by name
 	if err != nil {
@@ -152,7 +154,7 @@ func readFolder(dir string) (*KeySet, error) {
 	return set, nil
 }
 
-// readKey reads a PEM file. private is nil if it contains only a public key.
+// readKey reads a PEM file. The private result is nil if the file contains only a public key.
 func readKey(path string) (private ed25519.PrivateKey, public ed25519.PublicKey, err error) {
 	fail := func(format string, args ...any) (ed25519.PrivateKey, ed25519.PublicKey, error) {
 		return nil, nil, fmt.Errorf("%w: %s: %w", event.ErrConfig, path, fmt.Errorf(format, args...))
@@ -178,7 +180,8 @@ func readKey(path string) (private ed25519.PrivateKey, public ed25519.PublicKey,
 	var key any
 	switch block.Type {
 	case "PRIVATE KEY":
-		if info.Mode().Perm()&0o007 != 0 {
+		const accessForOthers = 0o007
+		if info.Mode().Perm()&accessForOthers != 0 {
 			return fail("everybody can read it (mode %04o); chmod it to 0600, or 0440 for a mounted secret",
 				info.Mode().Perm())
 		}

@@ -47,8 +47,8 @@ func NewIssuer(cfg IssuerConfig) (*Issuer, error) {
 	return &Issuer{cfg}, nil
 }
 
-// Issue signs a token for a user and a session. methods lists how the user logged in. The token is valid from now.
-// Issue also returns the token's claims. Errors wrap event.ErrInvalid.
+// Issue signs a token for a user and a session. The methods argument lists how the user logged in, and now is the start
+// of the token's validity. Issue also returns the token's claims. Errors wrap event.ErrInvalid.
 func (i *Issuer) Issue(subject, session string, roles, methods []string, now time.Time) (secret.Text, Claims, error) {
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // never fails
@@ -75,6 +75,7 @@ func (i *Issuer) Issue(subject, session string, roles, methods []string, now tim
 	return secret.Of(string(signed)), claims, nil
 }
 
+// sign encodes the claims as a JWT, and signs it with the current signing key.
 func (i *Issuer) sign(claims *Claims) ([]byte, error) {
 	rolesClaim := claims.Roles
 	if rolesClaim == nil {

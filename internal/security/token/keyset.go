@@ -20,6 +20,7 @@ import (
 
 // KeySet contains the one key that signs and all keys that verify, by ID. It is immutable and safe for concurrent use.
 type KeySet struct {
+	// signer is the ID of the key that signs. The private field contains that key.
 	signer  string
 	private secret.Value[ed25519.PrivateKey]
 	public  map[string]ed25519.PublicKey

@@ -8,18 +8,19 @@ import (
 
 // rejectionReason returns why a token of the provider is not a bearer access token, or "" if it is an access token.
 //
-// Few providers declare the type of a token. A token without a declared type must have a claim that ID tokens lack. The
-// claim azp does not count, because ID tokens with several audiences also have it (OpenID Connect Core, 2).
+// Few providers declare the type of a token. An ID token only proves a login to a client, and must not grant access to
+// the API. So a token without a declared type must contain a claim that ID tokens lack. The "azp" claim does not count,
+// because ID tokens with several audiences also contain it (OpenID Connect Core, 2).
 func (p *Provider) rejectionReason(head header, claims map[string]any) string {
-	const idToken = "it is an ID token, or another token that is not an access token"
+	const idTokenReason = "it is an ID token, or another token that is not an access token"
 	headerType := strings.TrimPrefix(strings.ToLower(head.Type), "application/")
-	has := func(names ...string) bool {
+	hasAnyClaim := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return claims[name] != nil })
 	}
-	differs := func(name, want string) bool { return has(name) && claims[name] != want }
+	claimDiffers := func(name, want string) bool { return hasAnyClaim(name) && claims[name] != want }
 
 	switch {
-	case has("cnf"):
+	case hasAnyClaim("cnf"):
 		return "it is bound to a key of its client, which is not supported"
 	case headerType == mediaType:
 		return ""
@@ -27,13 +28,14 @@ func (p *Provider) rejectionReason(head header, claims map[string]any) string {
 		return fmt.Sprintf("it is a %.20q", head.Type)
 	case claims["typ"] == "Bearer": // Keycloak
 		return ""
-	case has("typ"), differs("token_use", "access"), differs("tokenName", "access_token"): // Keycloak, Cognito, PingAM
-		return idToken
-	case has("nonce", "at_hash", "c_hash", "s_hash", "events"):
-		return idToken
+	// Keycloak, Cognito, PingAM
+	case hasAnyClaim("typ"), claimDiffers("token_use", "access"), claimDiffers("tokenName", "access_token"):
+		return idTokenReason
+	case hasAnyClaim("nonce", "at_hash", "c_hash", "s_hash", "events"):
+		return idTokenReason
 	}
 
-	// The audience of an ID token is its client. That is also true of an access token if the client and the API share
+	// The audience of an ID token is its client. An access token has the same audience if the client and the API share
 	// one registration.
 	clients := p.clientsInAudience(claims)
 	switch {
@@ -41,16 +43,17 @@ func (p *Provider) rejectionReason(head header, claims map[string]any) string {
 		return "it is an ID token, because its audience includes its client; an access token with that audience " +
 			"needs the header typ " + mediaType
 	// Auth0 and Entra ID use the last three claims to mark machine-to-machine tokens.
-	case has("scope", "scp", "gty", "azpacr", "appidacr"):
+	case hasAnyClaim("scope", "scp", "gty", "azpacr", "appidacr"):
 		return ""
-	case len(clients) == 0 && has("appid", "cid", "client_id"):
+	case len(clients) == 0 && hasAnyClaim("appid", "cid", "client_id"):
 		return ""
 	}
 
-	return idToken
+	return idTokenReason
 }
 
-// clientsInAudience returns the audiences of a token that are its own client or the console.
+// clientsInAudience returns the audiences of a token that name an OAuth client: either the client that the token was
+// issued to, or the console.
 func (p *Provider) clientsInAudience(claims map[string]any) []string {
 	audiences, isList := claims["aud"].([]any)
 	if !isList {

@@ -39,9 +39,11 @@ type Provider struct {
 	TenantClaim string `yaml:"tenant_claim"`
 	// MaxLifetime is the longest time for which a token may be valid. Default 24 h.
 	MaxLifetime time.Duration `yaml:"max_lifetime"`
-	// Console configures how users log in to the console with this provider. If it is nil, they cannot.
+	// Console configures how users log in to the console with this provider. If it is nil, this provider cannot be used
+	// for the console.
 	Console *ConsoleClient `yaml:"console"`
 
+	// remote fetches and caches the provider's keys.
 	remote *Remote
 }
 
@@ -133,12 +135,14 @@ func (p *Provider) prepare() (err error) {
 	return err
 }
 
+// unique sorts s in place, and returns it without duplicates.
 func unique(s []string) []string {
 	slices.Sort(s)
 	return slices.Compact(s)
 }
 
-// complete replaces the subject with the user's ID, and adds the roles and the tenant. Its errors wrap ErrRejected.
+// complete checks that a verified token is an access token with an allowed lifetime. It replaces the subject in claims
+// with the user's ID, and adds the roles and the tenant from the raw claims. Its errors wrap ErrRejected.
 func (p *Provider) complete(claims *Claims, head header, raw map[string]any) error {
 	if reason := p.rejectionReason(head, raw); reason != "" {
 		return reject("%s", reason)
@@ -163,7 +167,8 @@ func (p *Provider) complete(claims *Claims, head header, raw map[string]any) err
 	return checkLifetime(claims, p.MaxLifetime)
 }
 
-// tenantIn returns the tenant in a claim, or "". Keycloak's claim organization is a list.
+// tenantIn returns the tenant in a claim, or "". It also accepts a list with one element, because Keycloak's
+// "organization" claim is a list.
 func tenantIn(claim any) string {
 	if list, ok := claim.([]any); ok && len(list) == 1 {
 		claim = list[0]
@@ -175,8 +180,9 @@ func tenantIn(claim any) string {
 
 // userID returns the ID of a user or a client of the provider: the provider's name and 128 bits of a hash.
 func (p *Provider) userID(subject string) string {
+	const hashBytes = 16
 	sum := sha256.Sum256([]byte(p.Issuer + "\n" + subject))
-	hash := base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(sum[:16])
+	hash := base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(sum[:hashBytes])
 	return p.Name + "-" + strings.ToLower(hash)
 }
 

@@ -18,8 +18,9 @@ import (
 const (
 	refreshBytes  = 32
 	refreshPrefix = "cqrt_" // lets scanners find leaked tokens, and distinguishes them from JWTs
-	sealInfo      = "cqrsflow refresh successor v1"
-	sealKeyBytes  = 32 // AES-256
+	// sealInfo is the HKDF label of the key that Seal uses.
+	sealInfo     = "cqrsflow refresh successor v1"
+	sealKeyBytes = 32 // AES-256
 )
 
 // Refresh is a refresh token: 256 random bits. It is masked wherever it is printed.
@@ -86,6 +87,7 @@ func (r Refresh) VerifySessionMAC(keys secret.Keys, session, mac string) bool {
 	})
 }
 
+// mac returns the HMAC of the token's hash and the session's ID.
 func (r Refresh) mac(key []byte, session string) []byte {
 	hash := r.Hash()
 	sum := hmac.New(sha256.New, key)
@@ -122,6 +124,7 @@ func (r Refresh) Open(sealed []byte) (Refresh, error) {
 	return Refresh{}, fmt.Errorf("%w: the successor was not sealed for this refresh token", event.ErrInvalid)
 }
 
+// aead returns the cipher for Seal and Open. Its key is derived from the token.
 func (r Refresh) aead() cipher.AEAD {
 	b := r.Reveal()
 	key, err := hkdf.Key(sha256.New, b[:], nil, sealInfo, sealKeyBytes)

@@ -58,6 +58,7 @@ type Remote struct {
 	// fetching is a semaphore that is held during a fetch.
 	fetching chan struct{}
 
+	// mu guards the fields below.
 	mu       sync.Mutex
 	metadata Metadata
 	keys     map[string]crypto.PublicKey
@@ -80,6 +81,7 @@ type Metadata struct {
 
 // NewRemote validates the configuration and returns a Remote. It fetches nothing yet. Errors wrap event.ErrConfig.
 func NewRemote(cfg RemoteConfig) (*Remote, error) {
+	// Only one of URL and Issuer is set, so the concatenation is the configured value.
 	u, err := cfg.check(cfg.URL + cfg.Issuer)
 	if err != nil {
 		return nil, err
@@ -106,7 +108,8 @@ func NewRemote(cfg RemoteConfig) (*Remote, error) {
 // check validates the URL of the keys, the issuer or one of the issuer's endpoints. Errors wrap event.ErrConfig.
 func (cfg *RemoteConfig) check(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
-	if err != nil || u.Host == "" || u.User != nil || u.Scheme != "https" && u.Scheme != "http" {
+	isHTTPURL := err == nil && (u.Scheme == "https" || u.Scheme == "http")
+	if !isHTTPURL || u.Host == "" || u.User != nil {
 		return nil, fmt.Errorf("%w: the URL of the keys or of their issuer must be https://<host>/…", event.ErrConfig)
 	}
 	if u.Scheme == "http" && !cfg.PlainHTTP && !isLoopback(u.Hostname()) {
@@ -186,7 +189,7 @@ func (r *Remote) isThrottled(now time.Time) bool {
 }
 
 // fetch fetches the document once for all waiting callers. A caller whose key is cached but no longer fresh does not
-// wait for another caller's fetch.
+// wait for another caller's fetch. If the download fails, fetch stores the error in r.failure and returns nil.
 func (r *Remote) fetch(ctx context.Context, id string, mustFetch bool) error {
 	select {
 	case r.fetching <- struct{}{}:
@@ -289,6 +292,7 @@ func (r *Remote) discover(ctx context.Context, metadata *Metadata) error {
 	return nil
 }
 
+// download returns the document at a URL. It fails if the document is larger than maxDocument.
 func (r *Remote) download(ctx context.Context, from string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, from, nil)
 	if err != nil {

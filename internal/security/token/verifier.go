@@ -68,7 +68,7 @@ type Verifier struct {
 type trustedIssuer struct {
 	audience string
 	keys     Source
-	provider *Provider // nil for an Issuer
+	provider *Provider // nil for the application's own Issuer
 }
 
 // NewVerifier validates the configuration and returns a Verifier. Errors wrap event.ErrConfig.
@@ -102,21 +102,21 @@ func NewVerifier(cfg VerifierConfig) (*Verifier, error) {
 // if the keys are not available. In both cases, access must be denied. Verify does not check whether the session still
 // exists.
 func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error) {
-	head, raw, err := decodeUnverified(token.Reveal())
+	head, rawClaims, err := decodeUnverified(token.Reveal())
 	if err != nil {
 		return Claims{}, err
 	}
 
-	iss, _ := raw["iss"].(string) // not verified yet: it only selects the keys
-	issuer, ok := v.issuers[iss]
+	issuerName, _ := rawClaims["iss"].(string) // not verified yet: it only selects the keys
+	issuer, ok := v.issuers[issuerName]
 	if !ok {
-		return Claims{}, reject("its issuer is %q, which is not configured", truncate(iss))
+		return Claims{}, reject("its issuer is %q, which is not configured", truncate(issuerName))
 	}
 
 	key, err := issuer.keys.Key(ctx, head.KeyID)
 	switch {
 	case errors.Is(err, event.ErrNotFound):
-		return Claims{}, reject("%s has no key %q", iss, truncate(head.KeyID))
+		return Claims{}, reject("%s has no key %q", issuerName, truncate(head.KeyID))
 	case err != nil:
 		return Claims{}, fmt.Errorf("key of an access token: %w", err)
 	case !slices.Contains(algorithms(key), head.Algorithm):
@@ -128,7 +128,7 @@ func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error
 		jwt.WithKey(alg, key),
 		jwt.WithVerify(true),
 		jwt.WithValidate(true),
-		jwt.WithIssuer(iss),
+		jwt.WithIssuer(issuerName),
 		jwt.WithAudience(issuer.audience),
 		jwt.WithAcceptableSkew(leeway),
 		jwt.WithClock(jwt.ClockFunc(v.now)),
@@ -138,7 +138,7 @@ func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error
 	)
 	switch {
 	case errors.Is(err, jwt.InvalidAudienceError()):
-		return Claims{}, reject("its audience is %.200q, not %q", raw["aud"], issuer.audience)
+		return Claims{}, reject("its audience is %.200q, not %q", rawClaims["aud"], issuer.audience)
 	case err != nil:
 		return Claims{}, fmt.Errorf("%w: %w", ErrRejected, err)
 	}
@@ -146,7 +146,7 @@ func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error
 	var claims Claims
 	claims.ID, _ = parsed.JwtID()
 	claims.Subject, _ = parsed.Subject()
-	claims.Issuer = iss
+	claims.Issuer = issuerName
 	claims.IssuedAt, _ = parsed.IssuedAt()
 	claims.Expires, _ = parsed.Expiration()
 	if strings.TrimSpace(claims.Subject) == "" { // all such tokens of a provider would be the same user
@@ -154,9 +154,9 @@ func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error
 	}
 
 	if issuer.provider != nil {
-		err = issuer.provider.complete(&claims, head, raw)
+		err = issuer.provider.complete(&claims, head, rawClaims)
 	} else {
-		err = claims.complete(head, raw)
+		err = claims.complete(head, rawClaims)
 	}
 
 	if err != nil {
@@ -166,7 +166,8 @@ func (v *Verifier) Verify(ctx context.Context, token secret.Text) (Claims, error
 	return claims, nil
 }
 
-// complete adds the claims that only the tokens of an Issuer have. Its errors wrap ErrRejected.
+// complete adds and validates the claims that only the application's own tokens contain: session, roles and methods.
+// Its errors wrap ErrRejected.
 func (c *Claims) complete(head header, raw map[string]any) error {
 	if head.Type != mediaType {
 		return reject("it is a %.20q", head.Type)
@@ -202,6 +203,7 @@ func (c *Claims) complete(head header, raw map[string]any) error {
 	return checkLifetime(c, MaxLifetime)
 }
 
+// checkLifetime rejects a token that is valid for longer than limit.
 func checkLifetime(c *Claims, limit time.Duration) error {
 	if lifetime := c.Expires.Sub(c.IssuedAt); lifetime > limit {
 		return reject("it is valid for %v; at most %v is allowed", lifetime, limit)
@@ -255,8 +257,11 @@ func decodeUnverified(raw string) (head header, claims map[string]any, err error
 	return head, claims, nil
 }
 
+// isInvalidTokenChar reports whether r is neither a base64url character nor a dot.
 func isInvalidTokenChar(r rune) bool {
-	return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '-' && r != '_' && r != '.'
+	isLetter := (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z')
+	isDigit := r >= '0' && r <= '9'
+	return !isLetter && !isDigit && r != '-' && r != '_' && r != '.'
 }
 
 // reject returns an error that wraps ErrRejected.

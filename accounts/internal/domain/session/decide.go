@@ -15,6 +15,7 @@ import (
 )
 
 const (
+	// absent is the status of a session that does not exist.
 	absent  = sessionv1.SessionStatus_SESSION_STATUS_UNSPECIFIED
 	active  = sessionv1.SessionStatus_SESSION_STATUS_ACTIVE
 	revoked = sessionv1.SessionStatus_SESSION_STATUS_REVOKED
@@ -22,8 +23,9 @@ const (
 
 // decision is the input that all commands share.
 type decision struct {
-	id        event.StreamID
-	state     *sessionv1.SessionState
+	id    event.StreamID
+	state *sessionv1.SessionState
+	// now is the recorded time of the command. The timestamp field contains the same time, in the form that events use.
 	now       time.Time
 	timestamp *timestamppb.Timestamp
 }
@@ -48,62 +50,65 @@ func handle[C proto.Message](f func(decision, C) (decider.Events, error)) decide
 // emit accepts a command with a single event.
 func emit(e proto.Message) (decider.Events, error) { return decider.Events{e}, nil }
 
-func (d decision) start(c *sessionv1.StartSession) (decider.Events, error) {
+// start creates the session.
+func (d decision) start(command *sessionv1.StartSession) (decider.Events, error) {
 	if d.state.GetStatus() != absent {
 		return nil, event.Reject(CodeAlreadyStarted, "session %s already exists", d.id)
 	}
 
 	return emit(&sessionv1.SessionStarted{
-		User:            c.GetUser(),
-		Methods:         slices.Clone(c.GetMethods()),
-		AuthenticatedAt: d.clampToNow(c.GetAuthenticatedAt()),
-		Token:           c.GetToken(),
-		ExpiresAt:       timestamppb.New(d.now.Add(c.GetLifetime().AsDuration())),
-		Idle:            proto.CloneOf(c.GetIdle()),
-		Origin:          proto.CloneOf(c.GetOrigin()),
+		User:            command.GetUser(),
+		Methods:         slices.Clone(command.GetMethods()),
+		AuthenticatedAt: d.clampToNow(command.GetAuthenticatedAt()),
+		Token:           command.GetToken(),
+		ExpiresAt:       timestamppb.New(d.now.Add(command.GetLifetime().AsDuration())),
+		Idle:            proto.CloneOf(command.GetIdle()),
+		Origin:          proto.CloneOf(command.GetOrigin()),
 		StartedAt:       d.timestamp,
 	})
 }
 
-func (d decision) refresh(c *sessionv1.RefreshSession) (decider.Events, error) {
+// refresh replaces the current refresh token with a new one. If the client presents the previous token within
+// RetryWindow, nothing changes. Any other token has been used before and may be stolen, so refresh revokes the session.
+func (d decision) refresh(command *sessionv1.RefreshSession) (decider.Events, error) {
 	if err := d.checkActive(); err != nil {
 		return nil, err
 	}
 
-	token := c.GetRotation().GetPresented()
+	token := command.GetRotation().GetPresented()
 	switch {
 	case bytes.Equal(token, d.state.GetToken()):
 		return emit(&sessionv1.SessionRefreshed{
-			Rotation:    proto.CloneOf(c.GetRotation()),
-			Origin:      proto.CloneOf(c.GetOrigin()),
+			Rotation:    proto.CloneOf(command.GetRotation()),
+			Origin:      proto.CloneOf(command.GetOrigin()),
 			RefreshedAt: d.timestamp,
 		})
 	case bytes.Equal(token, d.state.GetPresented()) && d.now.Sub(d.state.GetRotatedAt().AsTime()) <= RetryWindow:
 		return nil, nil // The client missed the response and is retrying.
 	}
 
-	return d.revokeForReuse(c.GetOrigin())
+	return d.revokeForReuse(command.GetOrigin())
 }
 
-// revoke accepts a session that is already revoked, and changes nothing.
-func (d decision) revoke(c *sessionv1.RevokeSession) (decider.Events, error) {
+// revoke ends the session. If the session is already revoked, the command is accepted and changes nothing.
+func (d decision) revoke(command *sessionv1.RevokeSession) (decider.Events, error) {
 	switch {
-	case d.state.GetStatus() == absent, c.GetUser() != "" && c.GetUser() != d.state.GetUser():
+	case d.state.GetStatus() == absent, command.GetUser() != "" && command.GetUser() != d.state.GetUser():
 		return nil, d.rejectNotFound()
 	case d.state.GetStatus() == revoked:
 		return nil, nil
 	}
 
 	return emit(&sessionv1.SessionRevoked{
-		Reason:    c.GetReason(),
+		Reason:    command.GetReason(),
 		User:      d.state.GetUser(),
-		Origin:    proto.CloneOf(c.GetOrigin()),
+		Origin:    proto.CloneOf(command.GetOrigin()),
 		RevokedAt: d.timestamp,
 	})
 }
 
-// revokeForReuse revokes the session. The command is accepted, not rejected, because it changes the session. The caller
-// sees from the state that there is no new token.
+// revokeForReuse revokes the session because an old refresh token was presented again. The command is accepted, not
+// rejected, because it changes the session. The caller sees from the state that there is no new token.
 func (d decision) revokeForReuse(origin *typev1.Origin) (decider.Events, error) {
 	return emit(&sessionv1.SessionRevoked{
 		Reason:    ReasonReuse,
@@ -127,7 +132,8 @@ func (d decision) checkActive() error {
 	return nil
 }
 
-// clampToNow returns t, which comes from another row, or the current time if t is in the future.
+// clampToNow returns t, or the current time if t is in the future. That can happen because t was recorded for another
+// row.
 func (d decision) clampToNow(t *timestamppb.Timestamp) *timestamppb.Timestamp {
 	if t.AsTime().After(d.now) {
 		return d.timestamp

@@ -14,8 +14,9 @@
 //	  of another user      session_not_found  session_not_found        ← the same       ← the same
 //	CheckSession           session_not_found  −                        session_expired  session_revoked
 //
-// The service passes on only tokens that it has issued for the session, and it verifies that without reading the row.
-// "Any other" token is therefore always an older token of the same session.
+// Before the identity service sends RefreshSession, it checks a MAC which proves that the token was issued for this
+// session. "Any other" token is therefore always an older token of the same session.
 //
-// An accepted command does not imply a new token: callers must check the status in the state.
+// RefreshSession is also accepted when it revokes the session. Callers must therefore check the status in the state
+// before they return a new token.
 package session

@@ -12,8 +12,8 @@ const (
 	// RetryWindow is how long the last presented refresh token may be presented again, by a client that missed the
 	// response.
 	RetryWindow = 10 * time.Second
-	// ReasonReuse is the reason for revoking a session when an older refresh token is presented: two parties have the
-	// token, and one of them should not.
+	// ReasonReuse is the reason for revoking a session when an older refresh token is presented. Each token is used
+	// only once, so a second use means that the token was probably stolen.
 	ReasonReuse = "reuse"
 )
 

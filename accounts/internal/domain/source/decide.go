@@ -12,10 +12,16 @@ import (
 	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
 )
 
-func beginAttempt(cmd decider.Command, state *sourcev1.SourceState, c *sourcev1.BeginAttempt) (decider.Events, error) {
+// beginAttempt opens a login attempt, unless the source must still wait because of earlier failures. It also records
+// which open attempts have expired, and discards failures that are older than FailureRetention.
+func beginAttempt(
+	cmd decider.Command,
+	state *sourcev1.SourceState,
+	begin *sourcev1.BeginAttempt,
+) (decider.Events, error) {
 	now := cmd.RecordedTime
-	if openAttemptIndex(state, c.GetAttempt()) >= 0 {
-		return nil, event.Reject(CodeAttemptExists, "attempt %s is already open", c.GetAttempt())
+	if openAttemptIndex(state, begin.GetAttempt()) >= 0 {
+		return nil, event.Reject(CodeAttemptExists, "attempt %s is already open", begin.GetAttempt())
 	}
 
 	timestamp := timestamppb.New(now)
@@ -25,21 +31,22 @@ func beginAttempt(cmd decider.Command, state *sourcev1.SourceState, c *sourcev1.
 	}
 
 	// After FailureRetention, all open attempts have expired as well.
-	forgotten := failureCount(state) > 0 && now.Sub(lastCountedAt) >= FailureRetention
-	if !forgotten {
-		if err := Attempts.Check(failureCount(state), lastCountedAt, now, false); err != nil {
+	failuresExpired := failureCount(state) > 0 && now.Sub(lastCountedAt) >= FailureRetention
+	if !failuresExpired {
+		const exempt = false // The delay applies to every attempt from a source.
+		if err := Attempts.Check(failureCount(state), lastCountedAt, now, exempt); err != nil {
 			return nil, err
 		}
 	}
 
 	var events decider.Events
-	for _, o := range state.GetOpen() {
-		if !now.Before(o.GetExpiresAt().AsTime()) {
-			events = append(events, &sourcev1.AttemptExpired{Attempt: o.GetAttempt(), NoticedAt: timestamp})
+	for _, open := range state.GetOpen() {
+		if !now.Before(open.GetExpiresAt().AsTime()) {
+			events = append(events, &sourcev1.AttemptExpired{Attempt: open.GetAttempt(), NoticedAt: timestamp})
 		}
 	}
 
-	if forgotten {
+	if failuresExpired {
 		events = append(events, &sourcev1.FailuresForgotten{
 			Failures:    int32(failureCount(state)),
 			ForgottenAt: timestamp,
@@ -47,38 +54,42 @@ func beginAttempt(cmd decider.Command, state *sourcev1.SourceState, c *sourcev1.
 	}
 
 	return append(events, &sourcev1.AttemptBegun{
-		Attempt:   c.GetAttempt(),
+		Attempt:   begin.GetAttempt(),
 		BegunAt:   timestamp,
 		ExpiresAt: timestamppb.New(now.Add(throttle.AttemptTimeout)),
 	}), nil
 }
 
+// completeAttempt records the result of an open attempt.
 func completeAttempt(
 	cmd decider.Command,
 	state *sourcev1.SourceState,
-	c *sourcev1.CompleteAttempt,
+	completion *sourcev1.CompleteAttempt,
 ) (decider.Events, error) {
 	now := cmd.RecordedTime
-	i := openAttemptIndex(state, c.GetAttempt())
+	i := openAttemptIndex(state, completion.GetAttempt())
 	switch {
 	case i < 0:
-		return nil, event.Reject(CodeAttemptNotFound, "no attempt %s is open", c.GetAttempt())
+		return nil, event.Reject(CodeAttemptNotFound, "no attempt %s is open", completion.GetAttempt())
 	case !now.Before(state.GetOpen()[i].GetExpiresAt().AsTime()):
 		return nil, event.Reject(CodeAttemptExpired, "attempt %s took longer than %v",
-			c.GetAttempt(), throttle.AttemptTimeout)
-	case c.GetResult() == "withdrawn":
+			completion.GetAttempt(), throttle.AttemptTimeout)
+	case completion.GetResult() == "withdrawn":
 		return decider.Events{
-			&sourcev1.AttemptWithdrawn{Attempt: c.GetAttempt(), WithdrawnAt: timestamppb.New(now)},
+			&sourcev1.AttemptWithdrawn{Attempt: completion.GetAttempt(), WithdrawnAt: timestamppb.New(now)},
 		}, nil
-	case c.GetResult() == "succeeded":
+	case completion.GetResult() == "succeeded":
 		return decider.Events{
-			&sourcev1.AttemptSucceeded{Attempt: c.GetAttempt(), SucceededAt: timestamppb.New(now)},
+			&sourcev1.AttemptSucceeded{Attempt: completion.GetAttempt(), SucceededAt: timestamppb.New(now)},
 		}, nil
 	}
 
-	return decider.Events{&sourcev1.AttemptFailed{Attempt: c.GetAttempt(), FailedAt: timestamppb.New(now)}}, nil
+	return decider.Events{
+		&sourcev1.AttemptFailed{Attempt: completion.GetAttempt(), FailedAt: timestamppb.New(now)},
+	}, nil
 }
 
+// openAttemptIndex returns the index of the open attempt with the given ID, or -1.
 func openAttemptIndex(s *sourcev1.SourceState, attempt string) int {
 	return slices.IndexFunc(s.GetOpen(), func(o *sourcev1.OpenAttempt) bool { return o.GetAttempt() == attempt })
 }

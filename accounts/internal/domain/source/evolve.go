@@ -21,7 +21,7 @@ var eventHandlers = []decider.Option{
 	}),
 	apply(func(s *sourcev1.SourceState, e *sourcev1.AttemptWithdrawn) { closeAttempt(s, e.GetAttempt()) }),
 	apply(func(s *sourcev1.SourceState, e *sourcev1.AttemptExpired) {
-		// The attempt has counted since it began, so its expiry does not start another delay.
+		// The attempt has counted as a failure since it began, so its expiry does not start another delay.
 		closeAttempt(s, e.GetAttempt())
 		s.Failures++
 	}),
@@ -44,6 +44,7 @@ func apply[E proto.Message](f func(*sourcev1.SourceState, E)) decider.Option {
 	})
 }
 
+// closeAttempt removes an attempt from the list of open attempts.
 func closeAttempt(s *sourcev1.SourceState, attempt string) {
 	if i := openAttemptIndex(s, attempt); i >= 0 {
 		s.Open = append(s.Open[:i], s.Open[i+1:]...)

@@ -12,7 +12,8 @@ import (
 // addresses are reassigned.
 const FailureRetention = 24 * time.Hour
 
-// Attempts defines how failures slow a source down. It has no ceiling, because many users may share an address.
+// Attempts defines how failures slow a source down. It never blocks a source permanently, because many users may share
+// an address.
 var Attempts = throttle.Policy{DelayAfter: 20, InitialDelay: time.Second, MaxDelay: 15 * time.Minute}
 
 // Codes of rejections, with the commands that they reject. They are part of the API, and their meaning never changes.
@@ -27,8 +28,8 @@ const (
 	CodeAttemptExpired = "attempt_expired"
 )
 
-// Aggregate is the decider for a source. Decisions use the recorded time as the current time, because clients cannot
-// choose the recorded time.
+// Aggregate is the decider for a source, which is a network address that login attempts come from. Decisions use the
+// recorded time as the current time, because clients cannot choose the recorded time.
 var Aggregate = decider.New[*sourcev1.SourceState]("source",
 	decider.Handle(beginAttempt),
 	decider.Handle(completeAttempt),

@@ -1,5 +1,6 @@
 // Package throttle decides when another attempt is allowed after failures. The delay grows with the number of
-// consecutive failures, and a ceiling ends all attempts. Users and sources share it.
+// consecutive failures, and no attempt is allowed once the failures reach a ceiling. The deciders for users and for
+// sources (network addresses) both use this package.
 package throttle
 
 import (
@@ -15,8 +16,8 @@ const CodeTooManyAttempts = "too_many_attempts"
 // AttemptTimeout is how long an attempt may take. An attempt that is not completed in time counts as failed.
 const AttemptTimeout = 60 * time.Second
 
-// Policy defines how failures slow attempts down. Open attempts must be counted as failures. Otherwise, any number of
-// guesses could be made in parallel.
+// Policy defines how failures slow attempts down. Attempts that have begun but not ended must be counted as failures.
+// Otherwise, any number of guesses could be made in parallel.
 type Policy struct {
 	// DelayAfter is the number of consecutive failures after which the first delay applies.
 	DelayAfter int
@@ -24,7 +25,8 @@ type Policy struct {
 	InitialDelay, MaxDelay time.Duration
 	// Ceiling is the number of consecutive failures after which no more attempts are possible; 0 means no ceiling.
 	Ceiling int
-	// Reserved is the part of Ceiling that only exempt attempts can use up.
+	// Reserved is the number of attempts just below Ceiling that are allowed only if they are exempt, such as attempts
+	// from a device that the user has logged in from.
 	Reserved int
 }
 
@@ -46,9 +48,10 @@ func (p Policy) Delay(failures int) time.Duration {
 	return min(delay, p.MaxDelay)
 }
 
-// Check rejects an attempt at the time now with CodeTooManyAttempts if there have been too many failures. last is the
-// time of the most recent failure. Exempt attempts are never delayed, and only the ceiling applies to them.
-func (p Policy) Check(failures int, last, now time.Time, exempt bool) error {
+// Check returns a rejection with CodeTooManyAttempts if there have been too many failures to allow an attempt now.
+// lastFailure is the time of the most recent failure. Exempt attempts are never delayed, and only the ceiling applies
+// to them.
+func (p Policy) Check(failures int, lastFailure, now time.Time, exempt bool) error {
 	ceiling := p.Ceiling
 	if !exempt {
 		ceiling -= p.Reserved
@@ -57,7 +60,7 @@ func (p Policy) Check(failures int, last, now time.Time, exempt bool) error {
 		return Reject(p.MaxDelay)
 	}
 
-	if wait := last.Add(p.Delay(failures)).Sub(now); wait > 0 && !exempt {
+	if wait := lastFailure.Add(p.Delay(failures)).Sub(now); wait > 0 && !exempt {
 		return Reject(wait)
 	}
 

@@ -7,6 +7,8 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
+// rememberDevice records a device that the user has logged in from. Nothing changes if the device is already known
+// under the same label.
 func (d decision) rememberDevice(c *userv1.RememberDevice) (decider.Events, error) {
 	if err := d.checkActive(); err != nil {
 		return nil, err
@@ -19,7 +21,8 @@ func (d decision) rememberDevice(c *userv1.RememberDevice) (decider.Events, erro
 	return emit(&userv1.DeviceRemembered{Device: c.GetDevice(), Label: c.GetLabel(), RememberedAt: d.timestamp})
 }
 
-// setRoles also accepts a locked user, so that an administrator can remove roles before unlocking the user.
+// setRoles replaces the user's roles. It also accepts a locked user, so that an administrator can remove roles before
+// unlocking the user.
 func (d decision) setRoles(c *userv1.SetRoles) (decider.Events, error) {
 	if err := d.checkExists(); err != nil {
 		return nil, err
@@ -33,7 +36,7 @@ func (d decision) setRoles(c *userv1.SetRoles) (decider.Events, error) {
 	return emit(&userv1.RolesSet{Roles: roles, SetAt: d.timestamp})
 }
 
-// lock accepts a user who is already locked, and changes nothing. The commands below treat repeats in the same way.
+// lock locks the user. If the user is already locked, the command is accepted and changes nothing.
 func (d decision) lock(c *userv1.LockUser) (decider.Events, error) {
 	if d.state.GetStatus() == locked {
 		return nil, nil
@@ -46,7 +49,7 @@ func (d decision) lock(c *userv1.LockUser) (decider.Events, error) {
 	return emit(&userv1.UserLocked{Reason: c.GetReason(), LockedAt: d.timestamp})
 }
 
-// unlock also clears failed attempts, even if the user is not locked.
+// unlock unlocks the user and clears the failed attempts. It clears them even if the user is not locked.
 func (d decision) unlock(*userv1.UnlockUser) (decider.Events, error) {
 	if d.state.GetStatus() != locked {
 		if err := d.checkActive(); err != nil {

@@ -17,9 +17,10 @@ func (d decision) rename(c *userv1.RenameUser) (decider.Events, error) {
 	return emit(&userv1.UserRenamed{Name: c.GetName(), RenamedAt: d.timestamp})
 }
 
-// requestEmailChange requires a recent authentication, because the owner of the address can reset the password.
-func (d decision) requestEmailChange(c *userv1.RequestEmailChange) (decider.Events, error) {
-	if err := d.checkRecentAuthentication(c.GetAuthentication()); err != nil {
+// requestEmailChange records a new address, which the user still has to confirm. It requires a recent authentication,
+// because the owner of the address can reset the password.
+func (d decision) requestEmailChange(command *userv1.RequestEmailChange) (decider.Events, error) {
+	if err := d.checkRecentAuthentication(command.GetAuthentication()); err != nil {
 		return nil, err
 	}
 
@@ -28,34 +29,34 @@ func (d decision) requestEmailChange(c *userv1.RequestEmailChange) (decider.Even
 	}
 
 	return emit(&userv1.EmailChangeRequested{
-		Email:       c.GetEmail(),
-		Token:       c.GetToken(),
-		ExpiresAt:   d.expiryAfter(c.GetValidFor()),
-		Origin:      proto.CloneOf(c.GetOrigin()),
+		Email:       command.GetEmail(),
+		Token:       command.GetToken(),
+		ExpiresAt:   d.expiryAfter(command.GetValidFor()),
+		Origin:      proto.CloneOf(command.GetOrigin()),
 		RequestedAt: d.timestamp,
 	})
 }
 
-// changeEmail also accepts the token that has already changed the address, and then changes nothing. This lets a client
-// retry after it missed the response.
-func (d decision) changeEmail(c *userv1.ChangeEmail) (decider.Events, error) {
+// changeEmail applies the requested address if the token is valid. If the same token has already changed the address,
+// the command is accepted and changes nothing. This lets a client retry after it missed the response.
+func (d decision) changeEmail(command *userv1.ChangeEmail) (decider.Events, error) {
 	if err := d.checkActive(); err != nil {
 		return nil, err
 	}
 
 	change := d.state.GetEmailChange()
 	if change != nil && change.GetEmail() == d.state.GetEmail() &&
-		bytes.Equal(change.GetPending().GetToken(), c.GetToken()) {
+		bytes.Equal(change.GetPending().GetToken(), command.GetToken()) {
 		return nil, nil
 	}
 
-	if err := d.checkToken(change.GetPending(), c.GetToken()); err != nil {
+	if err := d.checkToken(change.GetPending(), command.GetToken()); err != nil {
 		return nil, err
 	}
 
 	return emit(&userv1.EmailChanged{
 		Email:     change.GetEmail(),
-		Origin:    proto.CloneOf(c.GetOrigin()),
+		Origin:    proto.CloneOf(command.GetOrigin()),
 		ChangedAt: d.timestamp,
 	})
 }

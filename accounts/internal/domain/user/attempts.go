@@ -13,21 +13,24 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-// The factors. A recovery code replaces a TOTP code, and is counted with it.
+// The authentication factors. A recovery code can be used instead of a TOTP code, and failures of both share one
+// counter.
 const (
 	password     = "password"
 	totp         = "totp"
 	recoveryCode = "recovery_code"
 )
 
-func (d decision) beginAttempt(c *userv1.BeginAttempt) (decider.Events, error) {
+// beginAttempt opens an authentication attempt, unless the user is locked or has failed too often. It also records
+// which open attempts have expired.
+func (d decision) beginAttempt(command *userv1.BeginAttempt) (decider.Events, error) {
 	if d.state.GetStatus() == locked {
 		return nil, throttle.Reject(Attempts.MaxDelay)
 	}
 
 	// A password attempt may begin even if the user does not exist, so that unknown accounts behave like known
 	// accounts.
-	if c.GetFactor() != password {
+	if command.GetFactor() != password {
 		if err := d.checkExists(); err != nil {
 			return nil, err
 		}
@@ -36,13 +39,13 @@ func (d decision) beginAttempt(c *userv1.BeginAttempt) (decider.Events, error) {
 		}
 	}
 
-	guard := guardOf(d.state, c.GetFactor())
-	hasSameID := func(o *userv1.OpenAttempt) bool { return o.GetAttempt() == c.GetAttempt() }
+	guard := guardOf(d.state, command.GetFactor())
+	hasSameID := func(o *userv1.OpenAttempt) bool { return o.GetAttempt() == command.GetAttempt() }
 	if slices.ContainsFunc(guard.GetOpen(), hasSameID) {
-		return nil, event.Reject(CodeAttemptExists, "attempt %s is already open", c.GetAttempt())
+		return nil, event.Reject(CodeAttemptExists, "attempt %s is already open", command.GetAttempt())
 	}
 
-	fromKnownDevice := c.GetFactor() == password && d.isKnownDevice(c.GetOrigin().GetDevice())
+	fromKnownDevice := command.GetFactor() == password && d.isKnownDevice(command.GetOrigin().GetDevice())
 	var lastCountedAt time.Time
 	if guard.GetCountedAt() != nil {
 		lastCountedAt = guard.GetCountedAt().AsTime()
@@ -64,37 +67,39 @@ func (d decision) beginAttempt(c *userv1.BeginAttempt) (decider.Events, error) {
 	}
 
 	return append(events, &userv1.AttemptBegun{
-		Attempt:     c.GetAttempt(),
-		Factor:      c.GetFactor(),
+		Attempt:     command.GetAttempt(),
+		Factor:      command.GetFactor(),
 		KnownDevice: fromKnownDevice,
-		Origin:      proto.CloneOf(c.GetOrigin()),
+		Origin:      proto.CloneOf(command.GetOrigin()),
 		BegunAt:     d.timestamp,
 		ExpiresAt:   d.fromNow(throttle.AttemptTimeout),
 	}), nil
 }
 
-func (d decision) completeAttempt(c *userv1.CompleteAttempt) (decider.Events, error) {
-	if c.GetResult() == "withdrawn" {
-		return d.withdraw(c)
+// completeAttempt records the result of an open attempt: succeeded, failed or withdrawn.
+func (d decision) completeAttempt(command *userv1.CompleteAttempt) (decider.Events, error) {
+	if command.GetResult() == "withdrawn" {
+		return d.withdraw(command)
 	}
 
-	succeeded := c.GetResult() == "succeeded"
-	isUnknownAccount := d.state.GetStatus() == absent && c.GetFactor() == password
+	succeeded := command.GetResult() == "succeeded"
+	isUnknownAccount := d.state.GetStatus() == absent && command.GetFactor() == password
 	if !isUnknownAccount {
 		if err := d.checkActive(); err != nil {
 			return nil, err
 		}
 	}
 
-	if err := d.checkResultCurrent(c.GetAttempt(), c.GetFactor(), c.GetCredentialVersion()); err != nil {
+	if err := d.checkResultCurrent(command.GetAttempt(), command.GetFactor(),
+		command.GetCredentialVersion()); err != nil {
 		return nil, err
 	}
 
 	if !succeeded {
 		return emit(&userv1.AttemptFailed{
-			Attempt:  c.GetAttempt(),
-			Factor:   c.GetFactor(),
-			Origin:   proto.CloneOf(c.GetOrigin()),
+			Attempt:  command.GetAttempt(),
+			Factor:   command.GetFactor(),
+			Origin:   proto.CloneOf(command.GetOrigin()),
 			FailedAt: d.timestamp,
 		})
 	}
@@ -104,27 +109,28 @@ func (d decision) completeAttempt(c *userv1.CompleteAttempt) (decider.Events, er
 		return nil, err
 	}
 
-	if err := d.checkSecondFactorProof(c); err != nil {
+	if err := d.checkSecondFactorProof(command); err != nil {
 		return nil, err
 	}
 
 	return emit(&userv1.AttemptSucceeded{
-		Attempt:      c.GetAttempt(),
-		Factor:       c.GetFactor(),
-		TotpStep:     c.GetTotpStep(),
-		RecoveryCode: c.GetRecoveryCode(),
-		Origin:       proto.CloneOf(c.GetOrigin()),
+		Attempt:      command.GetAttempt(),
+		Factor:       command.GetFactor(),
+		TotpStep:     command.GetTotpStep(),
+		RecoveryCode: command.GetRecoveryCode(),
+		Origin:       proto.CloneOf(command.GetOrigin()),
 		SucceededAt:  d.timestamp,
 	})
 }
 
-// checkSecondFactorProof rejects a TOTP step or a recovery code that cannot be used. A password needs no proof.
-func (d decision) checkSecondFactorProof(c *userv1.CompleteAttempt) error {
-	switch c.GetFactor() {
+// checkSecondFactorProof rejects a TOTP time step that is used or not current, and a recovery code that is used or
+// unknown. For a password, it checks nothing.
+func (d decision) checkSecondFactorProof(command *userv1.CompleteAttempt) error {
+	switch command.GetFactor() {
 	case totp:
-		return d.checkTotpStep(c.GetTotpStep())
+		return d.checkTotpStep(command.GetTotpStep())
 	case recoveryCode:
-		isPresented := func(code []byte) bool { return bytes.Equal(code, c.GetRecoveryCode()) }
+		isPresented := func(code []byte) bool { return bytes.Equal(code, command.GetRecoveryCode()) }
 		if !slices.ContainsFunc(d.state.GetRecoveryCodes(), isPresented) {
 			return event.Reject(CodeRecoveryCodeInvalid, "user %s has no such recovery code, or it was used", d.id)
 		}
@@ -133,8 +139,8 @@ func (d decision) checkSecondFactorProof(c *userv1.CompleteAttempt) error {
 	return nil
 }
 
-// checkResultCurrent rejects a result that arrives too late: the secret was verified against an older version, or the
-// attempt is no longer open.
+// checkResultCurrent rejects a result that arrives too late: the secret was verified against a credential that has
+// since been replaced, or the attempt is no longer open.
 func (d decision) checkResultCurrent(attempt, factor string, version int64) error {
 	current := d.state.GetCredentialVersion()
 	if factor != password {
@@ -149,8 +155,8 @@ func (d decision) checkResultCurrent(attempt, factor string, version int64) erro
 	return d.checkAttemptOpen(attempt, factor)
 }
 
-// withdraw ends an attempt in which nothing could be verified. The attempt does not count as a failure. This works in
-// every status.
+// withdraw ends an attempt in which nothing could be verified. The attempt does not count as a failure. This also works
+// if the user is locked or does not exist.
 func (d decision) withdraw(c *userv1.CompleteAttempt) (decider.Events, error) {
 	if err := d.checkAttemptOpen(c.GetAttempt(), c.GetFactor()); err != nil {
 		return nil, err
@@ -175,11 +181,13 @@ func (d decision) checkAttemptOpen(attempt, factor string) error {
 	return nil
 }
 
+// isKnownDevice reports whether the user has logged in from the device before.
 func (d decision) isKnownDevice(device []byte) bool {
 	return len(device) > 0 && deviceIndex(d.state, device) >= 0
 }
 
-// guardOf returns the counter for attempts with a factor, or nil if there were none.
+// guardOf returns the factor's guard, which counts its failed and open attempts. It returns nil if there were no
+// attempts.
 func guardOf(s *userv1.UserState, factor string) *userv1.Guard {
 	if factor == password {
 		return s.GetPassword()
@@ -191,6 +199,7 @@ func guardOf(s *userv1.UserState, factor string) *userv1.Guard {
 // failureCount returns the number of attempts that count as failed. An open attempt counts as failed until it succeeds.
 func failureCount(g *userv1.Guard) int { return int(g.GetFailures()) + len(g.GetOpen()) }
 
+// deviceIndex returns the index of a device among the user's remembered devices, or -1.
 func deviceIndex(s *userv1.UserState, device []byte) int {
 	return slices.IndexFunc(s.GetDevices(), func(known *userv1.Device) bool {
 		return bytes.Equal(known.GetDevice(), device)

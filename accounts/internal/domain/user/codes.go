@@ -4,7 +4,8 @@ import "github.com/cqrsflow/cqrsflow/accounts/internal/domain/throttle"
 
 // Codes of rejections, with the commands that they reject. They are part of the API, and their meaning never changes.
 const (
-	// CodeNotFound: the user does not exist (all commands except RegisterUser, and attempts with a password that fail).
+	// CodeNotFound: the user does not exist (all commands except RegisterUser). A password attempt can still begin and
+	// fail.
 	CodeNotFound = "user_not_found"
 	// CodeAlreadyRegistered: the user already exists (RegisterUser).
 	CodeAlreadyRegistered = "user_already_registered"
@@ -33,14 +34,14 @@ const (
 	CodeCredentialChanged = "credential_changed"
 
 	// CodeReauthenticationRequired: the authentication is too old, older than the password, or lacks a factor that the
-	// user has (changes of factors and of the e-mail address, and users who want to be forgotten; for ChangePassword
-	// only a missing factor counts).
+	// user has. This applies to changes of factors and of the e-mail address, and to users who erase their own account.
+	// ChangePassword is rejected only if a factor is missing.
 	CodeReauthenticationRequired = "reauthentication_required"
 	// CodeTotpAlreadyActive: the user has a second factor (BeginTotpEnrolment, ActivateTotp).
 	CodeTotpAlreadyActive = "totp_already_active"
 	// CodeTotpNotActive: the user has no second factor (attempts with one, RemoveTotp, ReplaceRecoveryCodes).
 	CodeTotpNotActive = "totp_not_active"
-	// CodeTotpNotEnrolled: there is no seed to activate (ActivateTotp).
+	// CodeTotpNotEnrolled: there is no TOTP seed (shared secret) to activate (ActivateTotp).
 	CodeTotpNotEnrolled = "totp_not_enrolled"
 	// CodeTotpEnrolmentExpired: the seed was not activated within EnrolmentTimeout (ActivateTotp).
 	CodeTotpEnrolmentExpired = "totp_enrolment_expired"

@@ -14,6 +14,7 @@ import (
 )
 
 const (
+	// absent is the status of a user who does not exist.
 	absent = userv1.UserStatus_USER_STATUS_UNSPECIFIED
 	active = userv1.UserStatus_USER_STATUS_ACTIVE
 	locked = userv1.UserStatus_USER_STATUS_LOCKED
@@ -21,8 +22,9 @@ const (
 
 // decision is the input that all commands share.
 type decision struct {
-	id        event.StreamID
-	state     *userv1.UserState
+	id    event.StreamID
+	state *userv1.UserState
+	// now is the recorded time of the command. The timestamp field contains the same time, in the form that events use.
 	now       time.Time
 	timestamp *timestamppb.Timestamp
 }
@@ -68,12 +70,15 @@ func (d decision) fromNow(after time.Duration) *timestamppb.Timestamp {
 	return timestamppb.New(d.now.Add(after))
 }
 
+// expiryAfter is like fromNow, but takes a protobuf duration.
 func (d decision) expiryAfter(valid *durationpb.Duration) *timestamppb.Timestamp {
 	return d.fromNow(valid.AsDuration())
 }
 
-// hasPassed reports whether end has been reached. It returns true if end is nil.
-func (d decision) hasPassed(end *timestamppb.Timestamp) bool { return !d.now.Before(end.AsTime()) }
+// hasPassed reports whether the deadline has been reached. It returns true for a nil deadline.
+func (d decision) hasPassed(deadline *timestamppb.Timestamp) bool {
+	return !d.now.Before(deadline.AsTime())
+}
 
 // checkExists returns a rejection if the user does not exist.
 func (d decision) checkExists() error {
@@ -93,7 +98,8 @@ func (d decision) checkActive() error {
 	return d.checkExists()
 }
 
-// checkToken rejects a token that differs from the pending token or has expired.
+// checkToken rejects a token that has expired, or that differs from the pending token (the token that was last mailed
+// to the user).
 func (d decision) checkToken(pending *userv1.PendingToken, token []byte) error {
 	switch {
 	case pending == nil || !bytes.Equal(pending.GetToken(), token):

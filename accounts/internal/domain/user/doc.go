@@ -46,11 +46,13 @@
 // password and for the second factor, which includes recovery codes. A success only clears the failures of its own
 // factor. An attempt is withdrawn if nothing could be verified, and then does not count.
 //
-// The time of the next possible attempt is in the guard's retry_at and, as seconds from now, at the end of the
-// rejection's message. If the user is locked or out of attempts, the message states 900 s even when retry_at has
-// passed. UnlockUser makes new attempts possible; a password reset does so for the password.
+// The time of the next possible attempt is in the retry_at field of the factor's counter (userv1.Guard). The
+// rejection's message ends with the number of seconds until then. If the user is locked or out of attempts, the message
+// states 900 s even when retry_at has passed. UnlockUser clears the failures of both factors. A password reset clears
+// only the failures of the password.
 //
-// The version of a credential identifies a password, not its encoding. RehashPassword keeps it.
+// The credential version changes when the password changes. RehashPassword stores a new hash of the same password, so
+// it keeps the version.
 //
 // # Unknown accounts
 //

@@ -69,6 +69,7 @@ var eventHandlers = []decider.Option{
 			Label:        e.GetLabel(),
 			RememberedAt: e.GetRememberedAt(),
 		})
+		// Keep only the newest MaxDevices devices.
 		s.Devices = s.Devices[max(0, len(s.Devices)-MaxDevices):]
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.RolesSet) {
@@ -108,7 +109,8 @@ func setStatus(s *userv1.UserState, status userv1.UserStatus, reason string, sin
 	s.Since = since
 }
 
-// replacePassword also invalidates everything tied to the old password: attempts with it, and tokens to replace it.
+// replacePassword stores the new password hash. It also discards the attempts with the old password, a pending reset
+// token, and a pending change of the e-mail address.
 func replacePassword(s *userv1.UserState, credential string, version int64, at *timestamppb.Timestamp) {
 	s.Credential = credential
 	s.CredentialVersion = version

@@ -35,7 +35,7 @@ var attemptEventHandlers = []decider.Option{
 		updateRetryAt(g)
 	}),
 	decider.Apply(func(s *userv1.UserState, e *userv1.AttemptExpired) {
-		// The attempt has counted since it began, so its expiry does not start another delay.
+		// The attempt has counted as a failure since it began, so its expiry does not start another delay.
 		g := ensureGuard(s, e.GetFactor())
 		closeAttempt(g, e.GetAttempt())
 		g.Failures++
@@ -59,8 +59,8 @@ var attemptEventHandlers = []decider.Option{
 	}),
 }
 
-// ensureGuard returns the attempt counter of a factor, and creates the counter if it is missing. The caller may modify
-// it.
+// ensureGuard returns a factor's guard, which counts the factor's failed and open attempts. It adds the guard to the
+// state if it is missing, so the caller can modify the result.
 func ensureGuard(s *userv1.UserState, factor string) *userv1.Guard {
 	if factor == password {
 		s.Password = guardOrNew(s.Password)
@@ -79,6 +79,7 @@ func guardOrNew(g *userv1.Guard) *userv1.Guard {
 	return g
 }
 
+// closeAttempt removes an attempt from the guard's open attempts.
 func closeAttempt(g *userv1.Guard, attempt string) {
 	g.Open = slices.DeleteFunc(g.Open, func(o *userv1.OpenAttempt) bool { return o.GetAttempt() == attempt })
 }
@@ -91,7 +92,7 @@ func updateRetryAt(g *userv1.Guard) {
 	}
 }
 
-// clearFailures clears failures. Open attempts stay open, and may still fail.
+// clearFailures resets the failure count and the delay. Open attempts stay open, and may still fail.
 func clearFailures(g *userv1.Guard) {
 	if g != nil {
 		g.Failures = 0

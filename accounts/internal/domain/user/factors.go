@@ -11,8 +11,10 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-func (d decision) beginTotpEnrolment(c *userv1.BeginTotpEnrolment) (decider.Events, error) {
-	if err := d.checkRecentAuthentication(c.GetAuthentication()); err != nil {
+// beginTotpEnrolment stores a new seed, which is the secret that the authenticator app shares. The seed is not used for
+// logins until activateTotp has confirmed it.
+func (d decision) beginTotpEnrolment(command *userv1.BeginTotpEnrolment) (decider.Events, error) {
+	if err := d.checkRecentAuthentication(command.GetAuthentication()); err != nil {
 		return nil, err
 	}
 	if d.state.GetTotp().GetActive() {
@@ -20,52 +22,53 @@ func (d decision) beginTotpEnrolment(c *userv1.BeginTotpEnrolment) (decider.Even
 	}
 
 	return emit(&userv1.TotpEnrolmentBegun{
-		Seed:                c.GetSeed(),
+		Seed:                command.GetSeed(),
 		SecondFactorVersion: d.state.GetSecondFactorVersion() + 1,
 		ExpiresAt:           d.fromNow(EnrolmentTimeout),
-		Origin:              proto.CloneOf(c.GetOrigin()),
+		Origin:              proto.CloneOf(command.GetOrigin()),
 		BegunAt:             d.timestamp,
 	})
 }
 
-func (d decision) activateTotp(c *userv1.ActivateTotp) (decider.Events, error) {
-	if err := d.checkRecentAuthentication(c.GetAuthentication()); err != nil {
+// activateTotp turns the enrolled seed into the user's second factor, and stores the recovery codes.
+func (d decision) activateTotp(command *userv1.ActivateTotp) (decider.Events, error) {
+	if err := d.checkRecentAuthentication(command.GetAuthentication()); err != nil {
 		return nil, err
 	}
 
-	switch t := d.state.GetTotp(); {
-	case t == nil:
+	switch enrolment := d.state.GetTotp(); {
+	case enrolment == nil:
 		return nil, event.Reject(CodeTotpNotEnrolled, "user %s has no second factor to activate", d.id)
-	case t.GetActive():
+	case enrolment.GetActive():
 		return nil, d.rejectTotpActive()
-	case c.GetSecondFactorVersion() != d.state.GetSecondFactorVersion():
+	case command.GetSecondFactorVersion() != d.state.GetSecondFactorVersion():
 		return nil, event.Reject(CodeCredentialChanged, "the current second factor is version %d, not %d",
-			d.state.GetSecondFactorVersion(), c.GetSecondFactorVersion())
-	case d.hasPassed(t.GetExpiresAt()):
+			d.state.GetSecondFactorVersion(), command.GetSecondFactorVersion())
+	case d.hasPassed(enrolment.GetExpiresAt()):
 		return nil, event.Reject(CodeTotpEnrolmentExpired, "the enrolment took longer than %v; start a new one",
 			EnrolmentTimeout)
 	}
 
-	if err := d.checkTotpStep(c.GetTotpStep()); err != nil {
+	if err := d.checkTotpStep(command.GetTotpStep()); err != nil {
 		return nil, err
 	}
 
 	return emit(&userv1.TotpActivated{
-		TotpStep:      c.GetTotpStep(),
-		RecoveryCodes: c.GetRecoveryCodes(),
-		Origin:        proto.CloneOf(c.GetOrigin()),
+		TotpStep:      command.GetTotpStep(),
+		RecoveryCodes: command.GetRecoveryCodes(),
+		Origin:        proto.CloneOf(command.GetOrigin()),
 		ActivatedAt:   d.timestamp,
 	})
 }
 
 // removeTotp removes the second factor. The user can request this, and so can an operator who helps a user who has lost
 // the factor.
-func (d decision) removeTotp(c *userv1.RemoveTotp) (decider.Events, error) {
-	if c.GetAuthentication() == nil {
-		return d.resetFactor(c)
+func (d decision) removeTotp(command *userv1.RemoveTotp) (decider.Events, error) {
+	if command.GetAuthentication() == nil {
+		return d.resetFactor(command)
 	}
 
-	if err := d.checkRecentAuthentication(c.GetAuthentication()); err != nil {
+	if err := d.checkRecentAuthentication(command.GetAuthentication()); err != nil {
 		return nil, err
 	}
 
@@ -76,7 +79,7 @@ func (d decision) removeTotp(c *userv1.RemoveTotp) (decider.Events, error) {
 		return nil, event.Reject(CodeMFARequired, "a role of user %s requires the second factor", d.id)
 	}
 
-	return emit(d.totpRemoved(c))
+	return emit(d.totpRemoved(command))
 }
 
 // reasonFactorReset is the reason of the lock that resetFactor sets and removes again.
@@ -84,7 +87,7 @@ const reasonFactorReset = "second_factor_reset"
 
 // resetFactor removes the second factor for an operator. It also ends the user's sessions, because the person who has
 // the lost factor may have a session. To end the sessions, it locks and unlocks the user in one step.
-func (d decision) resetFactor(c *userv1.RemoveTotp) (decider.Events, error) {
+func (d decision) resetFactor(command *userv1.RemoveTotp) (decider.Events, error) {
 	if err := d.checkExists(); err != nil {
 		return nil, err
 	}
@@ -92,16 +95,17 @@ func (d decision) resetFactor(c *userv1.RemoveTotp) (decider.Events, error) {
 		return nil, d.rejectTotpNotActive()
 	}
 	if d.state.GetStatus() == locked {
-		return emit(d.totpRemoved(c))
+		return emit(d.totpRemoved(command))
 	}
 
 	return decider.Events{
 		&userv1.UserLocked{Reason: reasonFactorReset, LockedAt: d.timestamp},
-		d.totpRemoved(c),
+		d.totpRemoved(command),
 		&userv1.UserUnlocked{UnlockedAt: d.timestamp},
 	}, nil
 }
 
+// totpRemoved returns the event that removes the second factor.
 func (d decision) totpRemoved(c *userv1.RemoveTotp) *userv1.TotpRemoved {
 	return &userv1.TotpRemoved{
 		SecondFactorVersion: d.state.GetSecondFactorVersion() + 1,
@@ -110,6 +114,7 @@ func (d decision) totpRemoved(c *userv1.RemoveTotp) *userv1.TotpRemoved {
 	}
 }
 
+// replaceRecoveryCodes stores new recovery codes, which invalidates the old codes.
 func (d decision) replaceRecoveryCodes(c *userv1.ReplaceRecoveryCodes) (decider.Events, error) {
 	if err := d.checkRecentAuthentication(c.GetAuthentication()); err != nil {
 		return nil, err
@@ -149,9 +154,10 @@ func (d decision) checkRecentAuthentication(authentication *typev1.Authenticatio
 }
 
 // checkAllFactors rejects an authentication that lacks the second factor, if the user has a second factor. A session
-// that is older than the factor therefore cannot change how the user logs in.
-func (d decision) checkAllFactors(a *typev1.Authentication) error {
-	usedSecondFactor := slices.Contains(a.GetMethods(), totp) || slices.Contains(a.GetMethods(), recoveryCode)
+// that started before the second factor was set up therefore cannot change how the user logs in.
+func (d decision) checkAllFactors(authentication *typev1.Authentication) error {
+	usedSecondFactor := slices.Contains(authentication.GetMethods(), totp) ||
+		slices.Contains(authentication.GetMethods(), recoveryCode)
 	if d.state.GetTotp().GetActive() && !usedSecondFactor {
 		return event.Reject(CodeReauthenticationRequired, "this also requires an authentication with the second factor")
 	}
@@ -160,7 +166,8 @@ func (d decision) checkAllFactors(a *typev1.Authentication) error {
 }
 
 // checkTotpStep rejects a time step that is not later than the last accepted step, or that is too far from the current
-// time. Accepting a future step by mistake would lock the owner out.
+// time. If a step far in the future were accepted, all codes before that step would count as used, and the user could
+// not log in.
 func (d decision) checkTotpStep(step int64) error {
 	current := d.now.Unix() / int64(TotpPeriod.Seconds())
 	switch {

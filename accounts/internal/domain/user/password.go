@@ -10,8 +10,8 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
-// rehashPassword keeps the version, because the password stays the same: attempts that were verified against its old
-// encoding remain valid.
+// rehashPassword stores a new hash of the same password. It keeps the credential version, so attempts that were
+// verified against the old hash remain valid.
 func (d decision) rehashPassword(c *userv1.RehashPassword) (decider.Events, error) {
 	if err := d.checkActive(); err != nil {
 		return nil, err
@@ -25,62 +25,63 @@ func (d decision) rehashPassword(c *userv1.RehashPassword) (decider.Events, erro
 	return emit(&userv1.PasswordRehashed{Credential: c.GetCredential(), RehashedAt: d.timestamp})
 }
 
-// changePassword also completes the attempt, so that one attempt permits only one change.
-func (d decision) changePassword(c *userv1.ChangePassword) (decider.Events, error) {
+// changePassword replaces the password. It also completes the attempt in which the current password was verified, so
+// that one attempt permits only one change.
+func (d decision) changePassword(command *userv1.ChangePassword) (decider.Events, error) {
 	if err := d.checkActive(); err != nil {
 		return nil, err
 	}
 
-	if err := d.checkAllFactors(c.GetAuthentication()); err != nil {
+	if err := d.checkAllFactors(command.GetAuthentication()); err != nil {
 		return nil, err
 	}
 
-	if err := d.checkResultCurrent(c.GetAttempt(), password, c.GetCredentialVersion()); err != nil {
+	if err := d.checkResultCurrent(command.GetAttempt(), password, command.GetCredentialVersion()); err != nil {
 		return nil, err
 	}
 
 	return decider.Events{
 		&userv1.AttemptSucceeded{
-			Attempt:     c.GetAttempt(),
+			Attempt:     command.GetAttempt(),
 			Factor:      password,
-			Origin:      proto.CloneOf(c.GetOrigin()),
+			Origin:      proto.CloneOf(command.GetOrigin()),
 			SucceededAt: d.timestamp,
 		},
 		&userv1.PasswordChanged{
-			Credential:        c.GetCredential(),
+			Credential:        command.GetCredential(),
 			CredentialVersion: d.state.GetCredentialVersion() + 1,
-			EndOtherSessions:  c.GetEndOtherSessions(),
-			Origin:            proto.CloneOf(c.GetOrigin()),
+			EndOtherSessions:  command.GetEndOtherSessions(),
+			Origin:            proto.CloneOf(command.GetOrigin()),
 			ChangedAt:         d.timestamp,
 		},
 	}, nil
 }
 
-// requestPasswordReset accepts the pending token again, because a caller that retries after a timeout must learn
-// whether to mail the token.
-func (d decision) requestPasswordReset(c *userv1.RequestPasswordReset) (decider.Events, error) {
+// requestPasswordReset records the token that will be mailed to the user. If the same token is already recorded, the
+// command is accepted and changes nothing. A caller that retries after a timeout therefore still mails the token.
+func (d decision) requestPasswordReset(command *userv1.RequestPasswordReset) (decider.Events, error) {
 	if err := d.checkActive(); err != nil {
 		return nil, err
 	}
-	if d.checkToken(d.state.GetPasswordReset(), c.GetToken()) == nil {
+	if d.checkToken(d.state.GetPasswordReset(), command.GetToken()) == nil {
 		return nil, nil
 	}
 
-	if err := d.checkResetReplaceable(c.GetOrigin().GetDevice()); err != nil {
+	if err := d.checkResetReplaceable(command.GetOrigin().GetDevice()); err != nil {
 		return nil, err
 	}
 
 	return emit(&userv1.PasswordResetRequested{
-		Token:       c.GetToken(),
-		ExpiresAt:   d.expiryAfter(c.GetValidFor()),
-		Origin:      proto.CloneOf(c.GetOrigin()),
+		Token:       command.GetToken(),
+		ExpiresAt:   d.expiryAfter(command.GetValidFor()),
+		Origin:      proto.CloneOf(command.GetOrigin()),
 		RequestedAt: d.timestamp,
 	})
 }
 
-// checkResetReplaceable protects the pending token for half of its lifetime. Otherwise, anyone who knows an address
-// could invalidate each link a minute after it was mailed. From a device that the user has logged in from, a minute is
-// enough: the mail may have been lost.
+// checkResetReplaceable rejects a new reset token during the first half of the previous token's lifetime. Otherwise,
+// anyone who knows an address could invalidate each link a minute after it was mailed. A request from a device that the
+// user has logged in from only has to wait for MailInterval, because the first mail may have been lost.
 func (d decision) checkResetReplaceable(device []byte) error {
 	pending := d.state.GetPasswordReset()
 	if err := d.checkMailInterval(pending); err != nil {
@@ -101,19 +102,19 @@ func (d decision) checkResetReplaceable(device []byte) error {
 }
 
 // resetPassword replaces the password of a user who has read the mail. The second factor stays, and is still required.
-func (d decision) resetPassword(c *userv1.ResetPassword) (decider.Events, error) {
+func (d decision) resetPassword(command *userv1.ResetPassword) (decider.Events, error) {
 	if err := d.checkActive(); err != nil {
 		return nil, err
 	}
 
-	if err := d.checkToken(d.state.GetPasswordReset(), c.GetToken()); err != nil {
+	if err := d.checkToken(d.state.GetPasswordReset(), command.GetToken()); err != nil {
 		return nil, err
 	}
 
 	return emit(&userv1.PasswordReset{
-		Credential:        c.GetCredential(),
+		Credential:        command.GetCredential(),
 		CredentialVersion: d.state.GetCredentialVersion() + 1,
-		Origin:            proto.CloneOf(c.GetOrigin()),
+		Origin:            proto.CloneOf(command.GetOrigin()),
 		ResetAt:           d.timestamp,
 	})
 }

@@ -14,22 +14,24 @@ const (
 	// MailInterval is the minimum time between two mails of the same kind. The token of a password reset is protected
 	// for longer: see checkResetReplaceable.
 	MailInterval = time.Minute
-	// EnrolmentTimeout is how long a new seed can be activated.
+	// EnrolmentTimeout is the time within which a new TOTP seed must be activated.
 	EnrolmentTimeout = 15 * time.Minute
 	// MaxAuthenticationAge is the maximum age of an authentication that permits changing a factor.
 	MaxAuthenticationAge = 5 * time.Minute
 	// ClockSkew is how far the clock of the server that authenticated may be ahead.
 	ClockSkew = time.Minute
 	// TotpPeriod is the length of a time step. TotpTolerance is how many steps a code may be away from the current one.
-	// The service accepts fewer, but an attempt may take a while.
+	// The identity service accepts a smaller difference. The tolerance here is larger because time passes between the
+	// service's check and the decision.
 	TotpPeriod    = 30 * time.Second
 	TotpTolerance = 4
 	// MaxDevices is the number of devices that are remembered per user. A new one replaces the oldest.
 	MaxDevices = 10
 )
 
-// Attempts defines how failures slow an account down. Each factor is counted separately. The last failures before the
-// ceiling are reserved for devices that the user has logged in from.
+// Attempts defines how failures slow an account down. Each factor is counted separately. The last 20 attempts before
+// the ceiling are reserved for devices that the user has logged in from, so that an attacker cannot use up all
+// attempts.
 var Attempts = throttle.Policy{
 	DelayAfter:   4,
 	InitialDelay: time.Second,
