@@ -96,6 +96,7 @@ func (w *worker) addEvents(batch *Batch, records []*kgo.Record) error {
 			verdict = w.decodeOrDeadLetter(batch, recorded)
 		}
 
+		// inTransaction reports whether more events of the same transaction over several streams follow.
 		inTransaction := verdict != verdictForeign && recorded.Transaction.Type != "" && !recorded.LastOfCommand
 		switch verdict {
 		case verdictHalt:
@@ -316,6 +317,7 @@ func (w *worker) clearRetryMarks(batch *Batch) {
 	slices.SortFunc(batch.AddDeadLetters, compareLetters)
 }
 
+// addDeadLetter makes the batch add or replace a dead letter in the store.
 func (b *Batch) addDeadLetter(letter DeadLetter) {
 	b.AddDeadLetters = append(b.AddDeadLetters, letter)
 }

@@ -103,6 +103,7 @@ type Progress struct {
 	Checkpoint Checkpoint
 }
 
+// withDefaults returns a copy of the configuration in which unset fields have their default values.
 func (c Config) withDefaults() Config {
 	c.Version = cmp.Or(c.Version, 1)
 	c.Prefix = cmp.Or(c.Prefix, topology.DefaultPrefix)

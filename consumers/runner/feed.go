@@ -79,18 +79,18 @@ type subscription struct {
 
 // start adds the subscription to its feed, or pauses or resumes it.
 func (s *subscription) start(paused bool) {
-	f := s.feed
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if wasPaused, exists := f.mu.isPaused[s]; exists && wasPaused == paused {
+	feed := s.feed
+	feed.mu.Lock()
+	defer feed.mu.Unlock()
+	if wasPaused, exists := feed.mu.isPaused[s]; exists && wasPaused == paused {
 		return
 	}
 
-	f.mu.isPaused[s] = paused
-	f.notifyChangeLocked()
-	if f.mu.ended == nil {
-		f.mu.ended = make(chan struct{})
-		go f.run(f.mu.ended)
+	feed.mu.isPaused[s] = paused
+	feed.notifyChangeLocked()
+	if feed.mu.ended == nil {
+		feed.mu.ended = make(chan struct{})
+		go feed.run(feed.mu.ended)
 	}
 }
 
@@ -286,44 +286,46 @@ func (f *fetcher) connect(wanted map[partitionKey]*cursor) bool {
 
 // deliver passes on the results of a poll.
 func (f *fetcher) deliver(fetches kgo.Fetches) {
-	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
-		if errors.Is(p.Err, context.Canceled) {
+	fetches.EachPartition(func(fetched kgo.FetchTopicPartition) {
+		if errors.Is(fetched.Err, context.Canceled) {
 			return
 		}
 
-		k := partitionKey{p.Topic, p.Partition}
-		c := f.cursors[k]
+		key := partitionKey{fetched.Topic, fetched.Partition}
+		current := f.cursors[key]
 		switch {
-		case c == nil && p.Err != nil:
-			f.log.Log(context.Background(), topology.GroupErrorLevel(p.Err), "reading failed",
-				"topic", p.Topic, "partition", p.Partition, "error", p.Err)
-		case c != nil && !c.deliver(p):
-			delete(f.cursors, k)
-			f.client.PauseFetchPartitions(map[string][]int32{k.topic: {k.number}})
+		// The partition has no subscription any more, so there is no worker to report the error to.
+		case current == nil && fetched.Err != nil:
+			f.log.Log(context.Background(), topology.GroupErrorLevel(fetched.Err), "reading failed",
+				"topic", fetched.Topic, "partition", fetched.Partition, "error", fetched.Err)
+		case current != nil && !current.deliver(fetched):
+			delete(f.cursors, key)
+			f.client.PauseFetchPartitions(map[string][]int32{key.topic: {key.number}})
 		}
 	})
 }
 
 // deliver passes on records and errors. It reports false if the client cannot continue in this partition.
-func (c *cursor) deliver(p kgo.FetchTopicPartition) bool {
-	if len(p.Records) > 0 {
-		if first := p.Records[0].Offset; first < c.next {
+func (c *cursor) deliver(fetched kgo.FetchTopicPartition) bool {
+	if len(fetched.Records) > 0 {
+		if first := fetched.Records[0].Offset; first < c.next {
 			// The client never goes back by itself, so the topic was recreated or truncated.
-			p.Err = rewindError{offset: first, after: c.next - 1}
+			fetched.Err = rewindError{offset: first, after: c.next - 1}
 		} else {
-			c.deliverRecords(p.Records, p.HighWatermark)
+			c.deliverRecords(fetched.Records, fetched.HighWatermark)
 		}
 	}
 
-	if p.Err == nil {
+	if fetched.Err == nil {
 		return true
 	}
 
-	for _, s := range c.readers {
-		s.worker.fetchFailed(s, p.Err, c.next)
+	for _, sub := range c.readers {
+		sub.worker.fetchFailed(sub, fetched.Err, c.next)
 	}
 
-	return !isDataLoss(p.Err) && !isUnknownTopicOrOffset(p.Err) && !errors.Is(p.Err, kgo.ErrMaxDecompress)
+	return !isDataLoss(fetched.Err) && !isUnknownTopicOrOffset(fetched.Err) &&
+		!errors.Is(fetched.Err, kgo.ErrMaxDecompress)
 }
 
 // deliverRecords passes to each subscription the records that it has not received yet.

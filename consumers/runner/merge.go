@@ -71,6 +71,7 @@ func (l *lane) limitToWatermark(workers []*worker, windows []window) {
 		}
 	}
 
+	// mustWait reports whether an event must wait, because another partition may still deliver an earlier event.
 	mustWait := func(rec *kgo.Record, eventTime time.Time) bool {
 		switch {
 		case !hasAllPartitions, eventTime.After(haltTime):
@@ -142,6 +143,7 @@ func (l *lane) refreshWatermark(w *worker, newestQueued time.Time) {
 	l.watermark = watermark{ends: ends, newestQueued: newestQueued}
 }
 
+// earlier returns the earlier of two times.
 func earlier(a, b time.Time) time.Time {
 	if b.Before(a) {
 		return b
@@ -150,6 +152,7 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
+// later returns the later of two times.
 func later(a, b time.Time) time.Time {
 	if b.After(a) {
 		return b

@@ -46,13 +46,13 @@ type logRange struct {
 // openOnce is one attempt of open. It reads the checkpoint and the dead letters, and verifies that the log still
 // matches the checkpoint.
 func (w *worker) openOnce(ctx context.Context) (int64, error) {
-	r := w.runner
-	topicID, err := r.kafka.topicID(ctx, w.partition)
+	owner := w.runner
+	topicID, err := owner.kafka.topicID(ctx, w.partition)
 	if err != nil {
 		return 0, err
 	}
 
-	recoveries, err := topology.ReadRecoveries(ctx, r.client, r.cfg.Client, r.cfg.Prefix)
+	recoveries, err := topology.ReadRecoveries(ctx, owner.client, owner.cfg.Client, owner.cfg.Prefix)
 	if err != nil {
 		return 0, err
 	}
@@ -60,7 +60,7 @@ func (w *worker) openOnce(ctx context.Context) (int64, error) {
 	partition := w.partition
 	recovery := recoveries.Of(partition.Aggregate, partition.Number)
 	partition.TopicID = recovery.LogID(partition.Topic, topicID)
-	session, err := r.cfg.Sink.Open(ctx, partition)
+	session, err := owner.cfg.Sink.Open(ctx, partition)
 	if err != nil {
 		return 0, fmt.Errorf("open %s: %w", partition, err)
 	}
@@ -69,12 +69,12 @@ func (w *worker) openOnce(ctx context.Context) (int64, error) {
 	checkpoint, found := session.Checkpoint()
 
 	// The range must be read after the checkpoint, which the previous owner may have moved up to the log's end.
-	starts, err := partitionlog.Starts(ctx, r.kafka.adm, partition.Number, partition.Topic)
+	starts, err := partitionlog.Starts(ctx, owner.kafka.adm, partition.Number, partition.Topic)
 	if err != nil {
 		return 0, err
 	}
 
-	ends, err := partitionlog.Ends(ctx, r.kafka.adm, partition.Number, partition.Topic)
+	ends, err := partitionlog.Ends(ctx, owner.kafka.adm, partition.Number, partition.Topic)
 	if err != nil {
 		return 0, err
 	}
@@ -85,12 +85,12 @@ func (w *worker) openOnce(ctx context.Context) (int64, error) {
 		recoveredAt: recovery.LostAt(partition.Topic),
 	}
 	switch {
-	case !found && r.cfg.Once:
+	case !found && owner.cfg.Once:
 		checkpoint, err = w.storeInitialCheckpoint(ctx, partition, bounds)
 		found = true
 	case !found:
 		checkpoint = Checkpoint{TopicID: partition.TopicID, Next: bounds.start, CommandOffset: noCommand}
-	case r.cfg.Once && checkpoint.TopicID != partition.TopicID && bounds.recoveredAt > 0:
+	case owner.cfg.Once && checkpoint.TopicID != partition.TopicID && bounds.recoveredAt > 0:
 		checkpoint, err = w.skipLostRecords(ctx, partition, checkpoint, bounds.recoveredAt)
 	}
 
@@ -121,7 +121,7 @@ func (w *worker) openOnce(ctx context.Context) (int64, error) {
 	w.onSessionOpened(found)
 	if found {
 		// A killed process may have applied batches without committing their offsets, and no further event may come.
-		r.commits.mark(w.partition, readFrom)
+		owner.commits.mark(w.partition, readFrom)
 	}
 
 	w.mu.Lock()

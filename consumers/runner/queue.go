@@ -207,21 +207,21 @@ func (w *worker) peek() window {
 	return window{records: w.mu.queue, through: w.mu.next.Offset}
 }
 
-// consume removes the first n records from the queue. A record keeps its whole fetch in memory, so no reference to it
-// may remain.
-func (w *worker) consume(n int) {
-	if n == 0 {
+// consume removes the first count records from the queue. A record keeps its whole fetch in memory, so no reference to
+// it may remain.
+func (w *worker) consume(count int) {
+	if count == 0 {
 		return
 	}
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	size := w.mu.bytes
-	for _, rec := range w.mu.queue[:n] {
+	for _, rec := range w.mu.queue[:count] {
 		size -= recordSize(rec)
 	}
 
-	w.mu.queue = slices.Delete(w.mu.queue, 0, n)
+	w.mu.queue = slices.Delete(w.mu.queue, 0, count)
 	w.setQueuedBytesLocked(size)
 	w.chooseFeedLocked(endMayBeStale)
 }

@@ -308,7 +308,7 @@ func (w *worker) splitExpired(ctx context.Context, due []DeadLetter) (available,
 
 // carryRetryMarks sets DeadLetter.Retry on each stream's first dead letter that did not fit into this batch. The retry
 // then continues there, even after a restart.
-func (w *worker) carryRetryMarks(b *Batch, retried []DeadLetter) {
+func (w *worker) carryRetryMarks(batch *Batch, retried []DeadLetter) {
 	lastOffsets := map[event.StreamKey]int64{}
 	for _, letter := range retried {
 		lastOffsets[letter.Stream] = letter.Offset
@@ -320,7 +320,7 @@ func (w *worker) carryRetryMarks(b *Batch, retried []DeadLetter) {
 		if i >= 0 && !letters[i].Retry {
 			next := letters[i]
 			next.Retry = true
-			b.addDeadLetter(next)
+			batch.addDeadLetter(next)
 		}
 	}
 }

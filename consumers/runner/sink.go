@@ -37,6 +37,7 @@ func (p Partition) String() string {
 	return fmt.Sprintf("%s.%s/%d", p.Aggregate, p.Source, p.Number)
 }
 
+// compare orders partitions by topic and number.
 func (p Partition) compare(q Partition) int {
 	return cmp.Or(cmp.Compare(p.Topic, q.Topic), cmp.Compare(p.Number, q.Number))
 }

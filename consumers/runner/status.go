@@ -79,9 +79,9 @@ func (r *Runner) Status() Status {
 	slices.SortFunc(status.Partitions, func(a, b PartitionStatus) int { return a.Partition.compare(b.Partition) })
 
 	// Stopped partitions are reported first, because the other reasons resolve themselves.
-	for _, p := range status.Partitions {
-		if p.State == Stopped {
-			status.setNotReady("%s stopped: %s", p.Partition, p.Reason)
+	for _, partition := range status.Partitions {
+		if partition.State == Stopped {
+			status.setNotReady("%s stopped: %s", partition.Partition, partition.Reason)
 		}
 	}
 
@@ -94,16 +94,16 @@ func (r *Runner) Status() Status {
 		status.setNotReady("the log's end is not known yet")
 	}
 
-	for _, p := range status.Partitions {
+	for _, partition := range status.Partitions {
 		switch {
-		case !p.FailingSince.IsZero() && time.Since(p.FailingSince) > r.cfg.UnreadyAfter:
-			since := p.FailingSince.UTC().Format(time.RFC3339)
-			status.setNotReady("%s has been failing since %s: %s", p.Partition, since, p.Reason)
-		case p.State == Opening:
-			status.setNotReady("%s is being opened", p.Partition)
-		case targets != nil && !r.hasReachedTarget(p, targets):
-			remaining := targets[p.Partition.key()] - p.Checkpoint.Next
-			status.setNotReady("%s has %d records left to process", p.Partition, remaining)
+		case !partition.FailingSince.IsZero() && time.Since(partition.FailingSince) > r.cfg.UnreadyAfter:
+			since := partition.FailingSince.UTC().Format(time.RFC3339)
+			status.setNotReady("%s has been failing since %s: %s", partition.Partition, since, partition.Reason)
+		case partition.State == Opening:
+			status.setNotReady("%s is being opened", partition.Partition)
+		case targets != nil && !r.hasReachedTarget(partition, targets):
+			remaining := targets[partition.Partition.key()] - partition.Checkpoint.Next
+			status.setNotReady("%s has %d records left to process", partition.Partition, remaining)
 		}
 	}
 

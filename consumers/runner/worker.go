@@ -73,21 +73,22 @@ type worker struct {
 	}
 }
 
-func newWorker(r *Runner, assigned Partition) *worker {
+// newWorker returns the worker for a newly assigned partition. The caller must start its goroutine, worker.run.
+func newWorker(owner *Runner, assigned Partition) *worker {
 	w := &worker{
-		runner:     r,
+		runner:     owner,
 		partition:  assigned,
-		isBoundary: r.cfg.Aggregates[assigned.Aggregate].Members != nil,
-		lane:       r.lane,
-		reader:     newReader(&r.cfg, assigned),
-		log: r.cfg.Logger.With("projection", r.cfg.Name, "version", r.cfg.Version,
+		isBoundary: owner.cfg.Aggregates[assigned.Aggregate].Members != nil,
+		lane:       owner.lane,
+		reader:     newReader(&owner.cfg, assigned),
+		log: owner.cfg.Logger.With("projection", owner.cfg.Name, "version", owner.cfg.Version,
 			"partition", assigned.String()),
 		returned:   make(chan error, 1),
 		done:       make(chan struct{}),
-		batchLimit: r.cfg.BatchRecords,
+		batchLimit: owner.cfg.BatchRecords,
 	}
 	if w.lane == nil {
-		w.lane = newLane(r)
+		w.lane = newLane(owner)
 	}
 
 	w.newlyBlocked = map[event.StreamKey]int64{}

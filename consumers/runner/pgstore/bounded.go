@@ -39,28 +39,28 @@ type partitionKey struct {
 // newBoundedSink returns a sink that calls reached when all partitions have reached their checkpoints. It returns nil
 // if there is nothing to apply.
 func newBoundedSink(
-	s runner.JointSink,
+	inner runner.JointSink,
 	checkpoints []rebuild.Checkpoint,
 	progress func(done, total int64),
 	reached func(),
 ) *boundedSink {
-	bs := &boundedSink{JointSink: s, progress: progress, reached: reached}
-	bs.mu.ends = map[partitionKey]int64{}
-	bs.mu.unfinished = map[partitionKey]int64{}
+	bounded := &boundedSink{JointSink: inner, progress: progress, reached: reached}
+	bounded.mu.ends = map[partitionKey]int64{}
+	bounded.mu.unfinished = map[partitionKey]int64{}
 	for _, checkpoint := range checkpoints {
 		if checkpoint.Next > 0 {
 			key := partitionKey{checkpoint.Aggregate, checkpoint.Source, checkpoint.Partition}
-			bs.mu.ends[key] = checkpoint.Next
-			bs.mu.unfinished[key] = checkpoint.Next
-			bs.mu.total += checkpoint.Next
+			bounded.mu.ends[key] = checkpoint.Next
+			bounded.mu.unfinished[key] = checkpoint.Next
+			bounded.mu.total += checkpoint.Next
 		}
 	}
 
-	if len(bs.mu.unfinished) == 0 {
+	if len(bounded.mu.unfinished) == 0 {
 		return nil
 	}
 
-	return bs
+	return bounded
 }
 
 // Open implements runner.Sink.
@@ -126,20 +126,20 @@ func (bs *boundedSink) ApplyAll(ctx context.Context, steps []runner.Step) error 
 }
 
 // truncateBatch returns the part of a batch before an offset.
-func truncateBatch(b runner.Batch, end int64) *runner.Batch {
-	b.To.Next = min(b.To.Next, end)
-	if i := slices.IndexFunc(b.Events, func(e event.Recorded) bool { return e.Offset >= end }); i >= 0 {
-		b.Events = b.Events[:i]
+func truncateBatch(batch runner.Batch, end int64) *runner.Batch {
+	batch.To.Next = min(batch.To.Next, end)
+	if i := slices.IndexFunc(batch.Events, func(e event.Recorded) bool { return e.Offset >= end }); i >= 0 {
+		batch.Events = batch.Events[:i]
 	}
 
-	if i := slices.IndexFunc(b.Outcomes, func(o event.Outcome) bool { return o.Offset >= end }); i >= 0 {
-		b.Outcomes = b.Outcomes[:i]
+	if i := slices.IndexFunc(batch.Outcomes, func(o event.Outcome) bool { return o.Offset >= end }); i >= 0 {
+		batch.Outcomes = batch.Outcomes[:i]
 	}
 
-	b.AddDeadLetters = slices.DeleteFunc(slices.Clone(b.AddDeadLetters), func(letter runner.DeadLetter) bool {
+	batch.AddDeadLetters = slices.DeleteFunc(slices.Clone(batch.AddDeadLetters), func(letter runner.DeadLetter) bool {
 		return letter.Offset >= end
 	})
-	return &b
+	return &batch
 }
 
 // advance adds offsetCount to the progress. isFinished reports whether the partition has reached its end offset.

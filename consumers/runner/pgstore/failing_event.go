@@ -12,13 +12,13 @@ import (
 // findFailingEvent returns a *runner.RejectionError for the event that made a batch fail. It is the last event of the
 // shortest prefix of the batch that also fails. Only prefixes are tried, because an event may depend on any earlier
 // event. cause is the batch's error, which is returned if the batch does not fail again.
-func (s *Sink) findFailingEvent(ctx context.Context, b *runner.Batch, cause error) error {
-	prefixes := &prefixSearch{sink: s, batch: b}
+func (s *Sink) findFailingEvent(ctx context.Context, batch *runner.Batch, cause error) error {
+	prefixes := &prefixSearch{sink: s, batch: batch}
 	defer prefixes.rollback(ctx)
 
 	// First find the failing command, by trying only prefixes that end with a whole command. A deferred constraint may
 	// hold only after all events of a command.
-	if err := prefixes.search(ctx, commandEnds(b)); err != nil {
+	if err := prefixes.search(ctx, commandEnds(batch)); err != nil {
 		return err
 	}
 	if prefixes.fault == nil {
@@ -36,11 +36,11 @@ func (s *Sink) findFailingEvent(ctx context.Context, b *runner.Batch, cause erro
 	}
 
 	// The item directly after the longest successful prefix has caused the failure. Outcomes follow the events.
-	if prefixes.longestGood < len(b.Events) {
-		return runner.Reject(&b.Events[prefixes.longestGood], withPanicValue(prefixes.fault))
+	if prefixes.longestGood < len(batch.Events) {
+		return runner.Reject(&batch.Events[prefixes.longestGood], withPanicValue(prefixes.fault))
 	}
 
-	outcome := &b.Outcomes[prefixes.longestGood-len(b.Events)]
+	outcome := &batch.Outcomes[prefixes.longestGood-len(batch.Events)]
 	return &runner.RejectionError{
 		Aggregate: outcome.Address().Log(),
 		Stream:    outcome.Address().Key(),

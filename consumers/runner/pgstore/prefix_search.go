@@ -30,24 +30,24 @@ type prefixSearch struct {
 
 // search narrows the range between longestGood and shortestBad until none of the given lengths lies inside it. The
 // lengths must be in ascending order.
-func (r *prefixSearch) search(ctx context.Context, lengths []int) error {
+func (s *prefixSearch) search(ctx context.Context, lengths []int) error {
 	// This is a binary search that begins with small steps. If a read model has a bug, most events fail, so the first
 	// failure is usually near the start.
 	for step := 1; len(lengths) > 0; step = min(2*step, len(lengths)) {
 		i := min(step-1, len(lengths)/2)
-		err := r.try(ctx, lengths[i])
+		err := s.try(ctx, lengths[i])
 		switch {
 		case err == nil:
-			r.longestGood = lengths[i]
+			s.longestGood = lengths[i]
 			lengths = lengths[i+1:]
 		case isDataError(err):
-			r.shortestBad = lengths[i]
-			r.fault = err
+			s.shortestBad = lengths[i]
+			s.fault = err
 			lengths = lengths[:i]
 		case isHandledByRunner(err):
 			return err
 		default:
-			return r.sink.wrapError(ctx, "find the event at fault", err)
+			return s.sink.wrapError(ctx, "find the event at fault", err)
 		}
 	}
 
@@ -55,16 +55,16 @@ func (r *prefixSearch) search(ctx context.Context, lengths []int) error {
 }
 
 // try applies the prefix of the given length, and returns its error.
-func (r *prefixSearch) try(ctx context.Context, length int) error {
-	continued := r.applied > 0
-	err := r.extend(ctx, length)
+func (s *prefixSearch) try(ctx context.Context, length int) error {
+	continued := s.applied > 0
+	err := s.extend(ctx, length)
 	if err == nil || isDataError(err) || !continued {
 		return err
 	}
 
 	// The read model may not support a second call in one transaction, for example if it creates a temporary table.
-	r.rollback(ctx)
-	return r.extend(ctx, length)
+	s.rollback(ctx)
+	return s.extend(ctx, length)
 }
 
 // checkDeferred checks deferred constraints as a commit would. The rollback makes them deferred again.
@@ -72,62 +72,62 @@ const checkDeferred = `SAVEPOINT deferred; SET CONSTRAINTS ALL IMMEDIATE; ROLLBA
 
 // extend applies items until the transaction contains the prefix of the given length. After an error, it has added
 // nothing.
-func (r *prefixSearch) extend(ctx context.Context, length int) error {
-	if err := r.begin(ctx); err != nil {
+func (s *prefixSearch) extend(ctx context.Context, length int) error {
+	if err := s.begin(ctx); err != nil {
 		return err
 	}
 
-	if _, err := r.tx.Exec(ctx, `SAVEPOINT part`); err != nil {
+	if _, err := s.tx.Exec(ctx, `SAVEPOINT part`); err != nil {
 		return err
 	}
 
-	err := r.applyUpTo(ctx, length)
+	err := s.applyUpTo(ctx, length)
 	if err == nil {
-		r.applied = length
+		s.applied = length
 		return nil
 	}
 
-	if _, undoErr := r.tx.Exec(ctx, `ROLLBACK TO SAVEPOINT part; RELEASE SAVEPOINT part`); undoErr != nil {
-		r.rollback(ctx) // a panic in the middle of a statement leaves the connection unusable
+	if _, undoErr := s.tx.Exec(ctx, `ROLLBACK TO SAVEPOINT part; RELEASE SAVEPOINT part`); undoErr != nil {
+		s.rollback(ctx) // a panic in the middle of a statement leaves the connection unusable
 	}
 
 	return err
 }
 
 // applyUpTo applies the rest of the prefix of length n, checks the constraints, and releases the savepoint.
-func (r *prefixSearch) applyUpTo(ctx context.Context, n int) error {
-	if err := r.sink.applyToModel(ctx, r.tx, sliceBatch(r.batch, r.applied, n)); err != nil {
+func (s *prefixSearch) applyUpTo(ctx context.Context, n int) error {
+	if err := s.sink.applyToModel(ctx, s.tx, sliceBatch(s.batch, s.applied, n)); err != nil {
 		return err
 	}
 
-	_, err := r.tx.Exec(ctx, checkDeferred+`; RELEASE SAVEPOINT part`)
+	_, err := s.tx.Exec(ctx, checkDeferred+`; RELEASE SAVEPOINT part`)
 	return err
 }
 
 // begin begins the transaction, unless it is open.
-func (r *prefixSearch) begin(ctx context.Context) error {
-	if r.tx != nil {
+func (s *prefixSearch) begin(ctx context.Context) error {
+	if s.tx != nil {
 		return nil
 	}
 
-	tx, err := r.sink.store.pool.Begin(ctx)
+	tx, err := s.sink.store.pool.Begin(ctx)
 	if err != nil {
 		return err
 	}
 
-	r.tx = tx
-	return r.sink.advance(ctx, tx, nil)
+	s.tx = tx
+	return s.sink.advance(ctx, tx, nil)
 }
 
 // rollback ends the transaction, if it is open.
-func (r *prefixSearch) rollback(ctx context.Context) {
-	if r.tx == nil {
+func (s *prefixSearch) rollback(ctx context.Context) {
+	if s.tx == nil {
 		return
 	}
 
-	_ = r.tx.Rollback(ctx) // if this fails, pgx closes the connection
-	r.tx = nil
-	r.applied = 0
+	_ = s.tx.Rollback(ctx) // if this fails, pgx closes the connection
+	s.tx = nil
+	s.applied = 0
 }
 
 // sliceBatch returns a batch with the events and outcomes between two prefix lengths.

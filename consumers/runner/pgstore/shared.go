@@ -70,8 +70,11 @@ func (s *Sink) newShare(ctx context.Context, steps []runner.Step, merged *runner
 	changesDeadLetters := func(step runner.Step) bool {
 		return len(step.Batch.AddDeadLetters)+len(step.Batch.RemoveDeadLetters) > 0
 	}
-	if size > maxShared || s.exclusion.isActive() || s.needsDurableCommit(steps) ||
-		slices.ContainsFunc(steps, changesDeadLetters) {
+	needsSeparateTransaction := size > maxShared ||
+		s.exclusion.isActive() ||
+		s.needsDurableCommit(steps) ||
+		slices.ContainsFunc(steps, changesDeadLetters)
+	if needsSeparateTransaction {
 		return nil
 	}
 
@@ -171,7 +174,9 @@ func (g *groupCommit) send(shares []*share) (err error) {
 	// All processes lock rows in this order, which prevents deadlocks.
 	slices.SortFunc(shares, func(a, b *share) int { return cmp.Compare(a.sink.schema, b.sink.schema) })
 	var statements pgx.Batch
-	var senders []*Sink // the sink of each queued statement
+
+	// senders contains the sink of each queued statement, so that a sink whose statement fails can be excluded.
+	var senders []*Sink
 	recordSender := func(member *Sink) {
 		for len(senders) < statements.Len() {
 			senders = append(senders, member)
@@ -181,7 +186,7 @@ func (g *groupCommit) send(shares []*share) (err error) {
 		`, pg_notify('` + Channel + `', '')`
 	const durable = false
 	statements.Queue(setup, g.store.synchronousCommit(durable))
-	recordSender(nil)
+	recordSender(nil) // the setup belongs to no sink
 	for _, member := range shares {
 		member.sink.queueAdvance(&statements, member.steps)
 		recordSender(member.sink)
@@ -278,6 +283,7 @@ type exclusion struct {
 	duration time.Duration // the length of the last exclusion, reduced by recordSpeed
 }
 
+// isActive reports whether the sink is currently excluded.
 func (e *exclusion) isActive() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -203,8 +203,8 @@ func isHandledByRunner(err error) bool {
 }
 
 // applyToModel makes the read model apply the batch, unless it only moves checkpoints.
-func (s *Sink) applyToModel(ctx context.Context, tx pgx.Tx, b *runner.Batch) (err error) {
-	if len(b.Events)+len(b.Outcomes) == 0 {
+func (s *Sink) applyToModel(ctx context.Context, tx pgx.Tx, batch *runner.Batch) (err error) {
+	if len(batch.Events)+len(batch.Outcomes) == 0 {
 		return nil
 	}
 	defer func() {
@@ -214,7 +214,7 @@ func (s *Sink) applyToModel(ctx context.Context, tx pgx.Tx, b *runner.Batch) (er
 			err = &panicError{v}
 		}
 	}()
-	return s.model.Apply(ctx, tx, b)
+	return s.model.Apply(ctx, tx, batch)
 }
 
 // setTransactionOptions is the first statement of a transaction. It sets synchronous_commit, and disables sequential
@@ -323,7 +323,7 @@ func (s *Sink) advance(ctx context.Context, tx pgx.Tx, steps []runner.Step) erro
 
 // queueRemoveDeadLetters queues the statement that deletes the dead letters which a batch has resolved. The statement
 // fails with event.ErrFenced if one of them no longer exists. key is the primary key of the partition's checkpoint.
-func (s *Sink) queueRemoveDeadLetters(q *pgx.Batch, key []any, b *runner.Batch) {
+func (s *Sink) queueRemoveDeadLetters(statements *pgx.Batch, key []any, batch *runner.Batch) {
 	statement := s.store.SQL(`WITH p AS (DELETE FROM {meta}.parked
 			WHERE projection = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5
 				AND "offset" = ANY($6)
@@ -333,10 +333,10 @@ func (s *Sink) queueRemoveDeadLetters(q *pgx.Batch, key []any, b *runner.Batch) 
 				AND "offset" = ANY($6)
 			RETURNING 1)
 		SELECT 1 FROM p UNION ALL SELECT 1 FROM d`)
-	q.Queue(statement, append(key, b.RemoveDeadLetters)...).Exec(func(tag pgconn.CommandTag) error {
-		if tag.RowsAffected() != int64(len(b.RemoveDeadLetters)) {
+	statements.Queue(statement, append(key, batch.RemoveDeadLetters)...).Exec(func(tag pgconn.CommandTag) error {
+		if tag.RowsAffected() != int64(len(batch.RemoveDeadLetters)) {
 			return fmt.Errorf("%w: of %d dead letters of %s in %s, %d are left",
-				event.ErrFenced, len(b.RemoveDeadLetters), b.Partition, s.model.Name(), tag.RowsAffected())
+				event.ErrFenced, len(batch.RemoveDeadLetters), batch.Partition, s.model.Name(), tag.RowsAffected())
 		}
 
 		return nil

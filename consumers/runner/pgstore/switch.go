@@ -299,4 +299,5 @@ func computedColumns(m pgmodel.ReadModel) []string {
 	return nil
 }
 
+// isLockTimeout reports whether a statement has given up waiting for a lock.
 func isLockTimeout(err error) bool { return pgerror.Code(err) == codeLockNotAvailable }

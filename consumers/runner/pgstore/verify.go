@@ -250,11 +250,11 @@ func (c *Comparison) compare(
 		return store.wrapError("list the tables of "+activeSchema, err)
 	}
 
-	for _, t := range tables {
-		key := keyExpression(t.Key)
+	for _, compared := range tables {
+		key := keyExpression(compared.Key)
 		selectRows := func(schema string) string {
 			return fmt.Sprintf(`SELECT (%s) COLLATE "C", row_to_json(t)::text FROM %s t ORDER BY 1, 2`,
-				key, pgx.Identifier{schema, t.Name}.Sanitize())
+				key, pgx.Identifier{schema, compared.Name}.Sanitize())
 		}
 		seen, err := snapshot.Query(ctx, selectRows(activeSchema))
 		if err != nil {
@@ -263,13 +263,13 @@ func (c *Comparison) compare(
 
 		expected, err := store.pool.Query(ctx, selectRows(rebuiltSchema))
 		if err == nil {
-			err = c.merge(t.Name, &cursor{rows: seen}, &cursor{rows: expected})
+			err = c.merge(compared.Name, &cursor{rows: seen}, &cursor{rows: expected})
 			expected.Close()
 		}
 
 		seen.Close()
 		if err != nil {
-			return store.wrapError(fmt.Sprintf("compare the table %s of %s", t.Name, c.Projection), err)
+			return store.wrapError(fmt.Sprintf("compare the table %s of %s", compared.Name, c.Projection), err)
 		}
 	}
 

@@ -95,6 +95,7 @@ type Config struct {
 	Logger *slog.Logger
 }
 
+// withDefaults returns a copy of the configuration in which unset fields have their default values.
 func (c Config) withDefaults() Config {
 	c.Prefix = cmp.Or(c.Prefix, topology.DefaultPrefix)
 	c.MaxReactions = cmp.Or(c.MaxReactions, 1000)

@@ -47,9 +47,9 @@ func newDeadLetterIndex(reactor string) *deadLetterIndex {
 //
 // Records of other reactors and unreadable marks are ignored. An unreadable pointer causes event.ErrCorrupt, because
 // ignoring it would lose the event.
-func (p *deadLetterIndex) apply(rec *kgo.Record) error {
-	p.next = max(p.next, rec.Offset+1)
-	rest, ok := strings.CutPrefix(string(rec.Key), p.reactor)
+func (d *deadLetterIndex) apply(rec *kgo.Record) error {
+	d.next = max(d.next, rec.Offset+1)
+	rest, ok := strings.CutPrefix(string(rec.Key), d.reactor)
 	if !ok {
 		return nil
 	}
@@ -58,9 +58,9 @@ func (p *deadLetterIndex) apply(rec *kgo.Record) error {
 		request, err := parseMark(rec.Value)
 		switch {
 		case rec.Value == nil:
-			delete(p.marks, event.StreamKey(stream))
+			delete(d.marks, event.StreamKey(stream))
 		case err == nil && !rec.Attrs.IsTransactional():
-			p.marks[event.StreamKey(stream)] = request
+			d.marks[event.StreamKey(stream)] = request
 		}
 
 		return nil
@@ -77,7 +77,7 @@ func (p *deadLetterIndex) apply(rec *kgo.Record) error {
 	}
 
 	if rec.Value == nil {
-		p.remove(eventOffset)
+		d.remove(eventOffset)
 		return nil
 	}
 
@@ -86,29 +86,30 @@ func (p *deadLetterIndex) apply(rec *kgo.Record) error {
 		return unreadablePointerError(rec, err)
 	}
 
-	p.put(ptr)
+	d.put(ptr)
 	return nil
 }
 
+// unreadablePointerError returns the error for a pointer's record whose key or value cannot be decoded.
 func unreadablePointerError(r *kgo.Record, cause error) error {
 	return fmt.Errorf("%w: the pointer %q at %s/%d@%d cannot be read: %w; run the version that wrote it",
 		event.ErrCorrupt, r.Key, r.Topic, r.Partition, r.Offset, cause)
 }
 
 // put adds a dead letter, or replaces the dead letter at the same offset.
-func (p *deadLetterIndex) put(ptr pointer) {
-	if s, ok := p.streams[ptr.Offset]; ok && s != ptr.Stream {
+func (d *deadLetterIndex) put(ptr pointer) {
+	if s, ok := d.streams[ptr.Offset]; ok && s != ptr.Stream {
 		// Another stream's event had this offset before the log lost records.
-		p.remove(ptr.Offset)
+		d.remove(ptr.Offset)
 	}
 
-	queue := p.queues[ptr.Stream]
+	queue := d.queues[ptr.Stream]
 	if queue == nil {
 		queue = &streamQueue{}
-		p.queues[ptr.Stream] = queue
+		d.queues[ptr.Stream] = queue
 	}
 
-	p.streams[ptr.Offset] = ptr.Stream
+	d.streams[ptr.Offset] = ptr.Stream
 	i, found := slices.BinarySearchFunc(*queue, ptr.Offset, func(q pointer, o int64) int {
 		return cmp.Compare(q.Offset, o)
 	})
@@ -121,23 +122,23 @@ func (p *deadLetterIndex) put(ptr pointer) {
 }
 
 // remove removes the dead letter of the event at an offset, if there is one.
-func (p *deadLetterIndex) remove(offset int64) {
-	stream, ok := p.streams[offset]
+func (d *deadLetterIndex) remove(offset int64) {
+	stream, ok := d.streams[offset]
 	if !ok {
 		return
 	}
 
-	delete(p.streams, offset)
-	queue := p.queues[stream]
+	delete(d.streams, offset)
+	queue := d.queues[stream]
 	*queue = slices.DeleteFunc(*queue, func(q pointer) bool { return q.Offset == offset })
 	if len(*queue) == 0 {
-		delete(p.queues, stream)
+		delete(d.queues, stream)
 	}
 }
 
 // at returns the dead letter of the event at an offset, and false if there is none.
-func (p *deadLetterIndex) at(offset int64) (pointer, bool) {
-	queue := p.queues[p.streams[offset]]
+func (d *deadLetterIndex) at(offset int64) (pointer, bool) {
+	queue := d.queues[d.streams[offset]]
 	if queue == nil {
 		return pointer{}, false
 	}
@@ -151,8 +152,8 @@ func (p *deadLetterIndex) at(offset int64) (pointer, bool) {
 }
 
 // firstOffset reports whether the stream is dead-lettered, and returns the offset of its first dead letter.
-func (p *deadLetterIndex) firstOffset(stream event.StreamKey) (first int64, isBlocked bool) {
-	if queue := p.queues[stream]; queue != nil {
+func (d *deadLetterIndex) firstOffset(stream event.StreamKey) (first int64, isBlocked bool) {
+	if queue := d.queues[stream]; queue != nil {
 		return (*queue)[0].Offset, true
 	}
 
@@ -161,14 +162,14 @@ func (p *deadLetterIndex) firstOffset(stream event.StreamKey) (first int64, isBl
 
 // requestedAction returns the action that an operator has requested for the stream, or "" if there is none. A mark is
 // valid only while its event is the stream's first dead letter, and only until that event is retried.
-func (p *deadLetterIndex) requestedAction(stream event.StreamKey) action {
-	queue := p.queues[stream]
+func (d *deadLetterIndex) requestedAction(stream event.StreamKey) action {
+	queue := d.queues[stream]
 	if queue == nil {
 		return ""
 	}
 
 	first := (*queue)[0]
-	if m, ok := p.marks[stream]; ok && m.offset == first.Offset && m.attempts == first.Attempts {
+	if m, ok := d.marks[stream]; ok && m.offset == first.Offset && m.attempts == first.Attempts {
 		return m.action
 	}
 	if slices.ContainsFunc(*queue, func(q pointer) bool { return q.Retry }) {
@@ -181,10 +182,10 @@ func (p *deadLetterIndex) requestedAction(stream event.StreamKey) action {
 // due returns up to limit pointers, in offset order, of the streams for which an operator has requested an action. To
 // keep the order, it returns the first pointers of each stream. If the action is drop, the stream's first pointer has
 // Dropped set.
-func (p *deadLetterIndex) due(limit int) []pointer {
+func (d *deadLetterIndex) due(limit int) []pointer {
 	var out []pointer
-	for stream, queue := range p.queues {
-		if requested := p.requestedAction(stream); requested != "" {
+	for stream, queue := range d.queues {
+		if requested := d.requestedAction(stream); requested != "" {
 			first := len(out)
 			out = append(out, *queue...)
 			out[first].Dropped = requested == drop
@@ -196,10 +197,10 @@ func (p *deadLetterIndex) due(limit int) []pointer {
 }
 
 // list returns all pointers for operators, in offset order, with Retry or Dropped set as requested.
-func (p *deadLetterIndex) list() []pointer {
+func (d *deadLetterIndex) list() []pointer {
 	var out []pointer
-	for stream, queue := range p.queues {
-		requested := p.requestedAction(stream)
+	for stream, queue := range d.queues {
+		requested := d.requestedAction(stream)
 		for i, ptr := range *queue {
 			ptr.Retry = requested == retry || (requested == drop && i > 0)
 			ptr.Dropped = requested == drop && i == 0

@@ -156,7 +156,8 @@ func (t *transactor) recommitOffset(ctx context.Context, assigned *assignment) e
 	return fence.Commit(ctx, assigned.topic, assigned.partition, committed.Offset)
 }
 
-// reactAgain reacts to a dead letter with the current code. If its type is no longer wanted, it causes nothing.
+// reactAgain reacts to a dead letter with the current code. If the reactor no longer wants the event's type, there are
+// no commands. If lostErr is not nil, reactAgain returns that error.
 func (t *transactor) reactAgain(
 	assigned *assignment,
 	ptr *pointer,
@@ -167,20 +168,20 @@ func (t *transactor) reactAgain(
 		return nil, lostErr
 	}
 
-	var e event.Recorded
-	err := record.ParseEvent(rec, assigned.aggregate, &t.names, &e.Envelope)
+	var recorded event.Recorded
+	err := record.ParseEvent(rec, assigned.aggregate, &t.names, &recorded.Envelope)
 	switch {
 	case err != nil:
 		return nil, err
-	case e.Key() != ptr.Stream || e.Version != ptr.version:
+	case recorded.Key() != ptr.Stream || recorded.Version != ptr.version:
 		return nil, fmt.Errorf("%w: %s/%d@%d is now event %s, not %s/%d: the topic was recreated",
 			event.ErrCorrupt, assigned.topic, assigned.partition, ptr.Offset,
-			e.ID(), ptr.Stream, ptr.version)
-	case !t.reactor.wants[assigned.aggregate][e.Type]:
+			recorded.ID(), ptr.Stream, ptr.version)
+	case !t.reactor.wants[assigned.aggregate][recorded.Type]:
 		return nil, nil
 	}
 
-	return t.commandRecords(&e, ptr.commandIDs)
+	return t.commandRecords(&recorded, ptr.commandIDs)
 }
 
 // continueRetry removes the operator's mark from a stream that was retried up to lastOffset. If the stream has more

@@ -59,7 +59,8 @@ func (r *Reactor) measureLag(ctx context.Context) ([]PartitionLag, error) {
 	var partitions []PartitionLag
 	ends.Each(func(end kadm.ListedOffset) {
 		next, ok := committed.Lookup(end.Topic, end.Partition)
-		if !ok || next.Err != nil || next.At < 0 || end.Err != nil {
+		hasOffset := ok && next.Err == nil && next.At >= 0
+		if !hasOffset || end.Err != nil {
 			return
 		}
 

@@ -50,6 +50,7 @@ func (s *assignments) get(p topicPartition) *assignment {
 	return s.byPartition[p]
 }
 
+// add adds newly assigned partitions.
 func (s *assignments) add(all []*assignment) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -73,6 +74,7 @@ func (s *assignments) keep(assigned map[string][]int32) {
 	}
 }
 
+// all returns the assigned partitions, in no particular order.
 func (s *assignments) all() []*assignment {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -51,7 +51,7 @@ func (r *Reactor) runSession(ctx context.Context) error {
 		return err
 	}
 
-	t := transactor{
+	transactions := transactor{
 		reactor: r,
 		admin:   admin,
 		gate:    &txn.Gate{Hanging: r.hanging(admin), Committed: func() kadm.TopicsSet { return written }},
@@ -73,13 +73,14 @@ func (r *Reactor) runSession(ctx context.Context) error {
 		kgo.FetchMaxWait(time.Second), // a newly assigned partition waits for the fetch in flight
 		kgo.KeepControlRecords(),      // so that the committed offset passes a transaction's marker and lag becomes 0
 		kgo.TransactionalID(r.transactionalID()),
-		kgo.WithHooks(t.gate),
+		kgo.WithHooks(transactions.gate),
 		kgo.TransactionTimeout(transactionTimeout),
 		kgo.RecordDeliveryTimeout(transactionTimeout),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(0),
 		kgo.OnPartitionsAssigned(func(_ context.Context, cl *kgo.Client, _ map[string][]int32) {
-			t.member.id, t.member.generation = cl.GroupMetadata() // for commitStartOffsets, which runs next
+			// for commitStartOffsets, which runs next
+			transactions.member.id, transactions.member.generation = cl.GroupMetadata()
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			r.mu.status.Joined = true
@@ -89,9 +90,9 @@ func (r *Reactor) runSession(ctx context.Context) error {
 			ctx context.Context,
 			offsets map[string]map[int32]kgo.Offset,
 		) (map[string]map[int32]kgo.Offset, error) {
-			err := t.commitStartOffsets(ctx, offsets)
+			err := transactions.commitStartOffsets(ctx, offsets)
 			if err == nil {
-				err = t.restoreAssigned(ctx, offsets)
+				err = transactions.restoreAssigned(ctx, offsets)
 			}
 			if err != nil && ctx.Err() == nil { // after a rebalance, which ends ctx, the client calls it again
 				cancel(err)
@@ -125,10 +126,10 @@ func (r *Reactor) runSession(ctx context.Context) error {
 		return fmt.Errorf("%w: reactor %s: take over its transactional ID: %w", event.ErrUnavailable, r.cfg.Name, err)
 	}
 
-	t.session = session
+	transactions.session = session
 	for ctx.Err() == nil {
-		pollErr := t.pollOnce(ctx)
-		gateErr := t.gate.Check()
+		pollErr := transactions.pollOnce(ctx)
+		gateErr := transactions.gate.Check()
 		if pollErr != nil {
 			return pollErr
 		}
@@ -283,8 +284,9 @@ func (t *transactor) pollOnce(ctx context.Context) error {
 		t.pauseIfBusy(ctx, fetches.NumRecords())
 	}
 
-	if t.reactor.assignments.deadLetteredStreams() == 0 ||
-		time.Since(t.marksReadAt) < t.reactor.cfg.DeadLetterPollInterval {
+	hasDeadLetters := t.reactor.assignments.deadLetteredStreams() > 0
+	marksDue := hasDeadLetters && time.Since(t.marksReadAt) >= t.reactor.cfg.DeadLetterPollInterval
+	if !marksDue {
 		return nil
 	}
 

@@ -179,7 +179,8 @@ func (d *Driver) advanceVersion(ctx context.Context, version Version) (switched,
 		running.isIndexed = true
 	}
 
-	if version.State != Building || !running.isIndexed || !d.switchBackoff.allows(version.Number, time.Now()) {
+	canSwitch := version.State == Building && running.isIndexed && d.switchBackoff.allows(version.Number, time.Now())
+	if !canSwitch {
 		return false, true
 	}
 
@@ -268,19 +269,19 @@ func (d *Driver) stopOutdatedRunners(versions []Version) {
 
 	d.mu.hasVersions = true
 	d.mu.versions = versions
-	for number, r := range d.mu.runners {
+	for number, running := range d.mu.runners {
 		i := slices.IndexFunc(versions, func(v Version) bool { return v.Number == number && d.canUpdate(v) })
 		switch {
 		case i < 0:
 			d.log.Info("a version is no longer updated", "version", number)
-		case r.storageID == "" || r.storageID == versions[i].StorageID:
-			r.storageID = versions[i].StorageID
+		case running.storageID == "" || running.storageID == versions[i].StorageID:
+			running.storageID = versions[i].StorageID
 			continue
 		default:
 			d.log.Warn("a version was recreated; it is filled from its checkpoints", "version", number)
 		}
 
-		r.stop()
+		running.stop()
 		delete(d.mu.runners, number)
 	}
 }
@@ -403,7 +404,7 @@ func (d *Driver) Ready() (bool, string) {
 	hasVersions := d.mu.hasVersions
 	lastError := d.mu.lastError
 	active, _ := Of(d.mu.versions, Active)
-	r := d.mu.runners[active.Number]
+	activeRunner := d.mu.runners[active.Number]
 	d.mu.Unlock()
 	switch {
 	case !hasVersions && lastError != "":
@@ -416,11 +417,11 @@ func (d *Driver) Ready() (bool, string) {
 			active.Number, active.SchemaVersion, d.cfg.SchemaVersion)
 	case active.SchemaVersion > d.cfg.SchemaVersion:
 		return false, d.describeNewerVersion(active)
-	case r == nil:
+	case activeRunner == nil:
 		return false, cmp.Or(lastError, "the projection is being started")
 	}
 
-	return r.Ready()
+	return activeRunner.Ready()
 }
 
 // Waiting reports whether the active version will become ready without an operator's help (see runner.Runner.Waiting).

@@ -127,10 +127,12 @@ type streamID struct {
 	tenant string
 }
 
+// compare orders rows by ID and tenant.
 func (s streamID) compare(other streamID) int {
 	return cmp.Or(cmp.Compare(s.id, other.id), cmp.Compare(s.tenant, other.tenant))
 }
 
+// streamIDOf returns the primary key of the row that an event changes.
 func streamIDOf(e *event.Recorded) streamID { return streamID{e.Stream, e.Tenant} }
 
 // row is a row to which the events of a batch are applied.
@@ -173,18 +175,18 @@ func (m Model) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current
 func groupByStream(events []event.Recorded, maxStreams int) (groups [][]*event.Recorded) {
 	groupOf := make(map[streamID]int, len(events))
 	for i := range events {
-		e := &events[i]
-		group, seen := groupOf[streamIDOf(e)]
+		recorded := &events[i]
+		group, seen := groupOf[streamIDOf(recorded)]
 		if !seen {
 			group = len(groupOf) / maxStreams
-			groupOf[streamIDOf(e)] = group
+			groupOf[streamIDOf(recorded)] = group
 		}
 
 		if group == len(groups) {
 			groups = append(groups, make([]*event.Recorded, 0, min(len(events), 2*maxStreams)))
 		}
 
-		groups[group] = append(groups[group], e)
+		groups[group] = append(groups[group], recorded)
 	}
 
 	return groups
@@ -366,14 +368,14 @@ type encodedState struct {
 }
 
 // encode returns the columns that are derived from a row's state.
-func (m Model) encode(r *row) (encodedState, error) {
+func (m Model) encode(changed *row) (encodedState, error) {
 	aggregate := m.List.Type
-	snapshot, err := aggregate.Codec.EncodeState(nil, r.State)
+	snapshot, err := aggregate.Codec.EncodeState(nil, changed.State)
 	if err != nil {
 		return encodedState{}, err
 	}
 
-	view := aggregate.View(r.State)
+	view := aggregate.View(changed.State)
 	if view == nil {
 		return encodedState{snapshot: snapshot}, nil
 	}
@@ -384,7 +386,7 @@ func (m Model) encode(r *row) (encodedState, error) {
 	}
 
 	text := string(postgres.JSON(viewJSON))
-	words := m.List.Vector(r.id, view.(proto.Message)) // listing.New checks this type
+	words := m.List.Vector(changed.id, view.(proto.Message)) // listing.New checks this type
 	return encodedState{snapshot: snapshot, view: &text, words: words}, nil
 }
 

@@ -60,10 +60,10 @@ type session struct {
 }
 
 // Apply implements runner.Session.
-func (s *session) Apply(ctx context.Context, b *runner.Batch) error {
+func (s *session) Apply(ctx context.Context, batch *runner.Batch) error {
 	streams := map[event.StreamKey][]*event.Recorded{}
-	for i := range b.Events {
-		e := &b.Events[i]
+	for i := range batch.Events {
+		e := &batch.Events[i]
 		streams[e.Key()] = append(streams[e.Key()], e)
 	}
 
@@ -93,14 +93,14 @@ func (s *session) Apply(ctx context.Context, b *runner.Batch) error {
 		return err
 	}
 
-	if err := s.Session.Apply(ctx, b); err != nil {
+	if err := s.Session.Apply(ctx, batch); err != nil {
 		return err
 	}
 
 	// Forget only the events of this batch. An earlier, larger attempt may have handled further events, and these must
 	// not be handled again.
-	for i := range b.Events {
-		delete(s.handled, b.Events[i].Offset)
+	for i := range batch.Events {
+		delete(s.handled, batch.Events[i].Offset)
 	}
 
 	return nil
