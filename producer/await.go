@@ -24,20 +24,21 @@ type Until struct {
 	// API.
 	Visible func(context.Context, event.Outcome) bool
 	// History returns the outcomes that have already resulted from a command, possibly without states. If the command
-	// is a repetition, Await polls History with the repetition's outcome. If History is nil, Await notices only
-	// outcomes that arrive while it waits. It is a hook for cqrsflow's server and not part of the supported API.
+	// repeats an earlier command with the same ID, the awaited event may have happened already. Await then polls
+	// History, and passes the outcome of the repeated command. If History is nil, Await notices only outcomes that
+	// arrive while it waits. It is a hook for cqrsflow's server and not part of the supported API.
 	History func(ctx context.Context, repeat event.Outcome, events []string) ([]event.Outcome, error)
 }
 
 // findEvent reports whether o contains an awaited event in a visible stream. If so, it returns the outcome for that
 // stream.
 func (u *Until) findEvent(ctx context.Context, o event.Outcome) (event.Outcome, bool) {
-	for _, r := range o.Events {
-		if !slices.Contains(u.Events, r.Type) {
+	for _, ref := range o.Events {
+		if !slices.Contains(u.Events, ref.Type) {
 			continue
 		}
 
-		streamOutcome := o.ForStream(o.AddressOf(r))
+		streamOutcome := o.ForStream(o.AddressOf(ref))
 		if u.isVisible(ctx, streamOutcome) {
 			return streamOutcome, true
 		}
@@ -50,18 +51,25 @@ func (u *Until) isVisible(ctx context.Context, o event.Outcome) bool {
 	return u.Visible == nil || u.Visible(ctx, o)
 }
 
-// findEnd returns the first of the outcomes that results from the events of first and ends the wait.
-func (u *Until) findEnd(ctx context.Context, first event.Outcome, outcomes []event.Outcome) (event.Outcome, bool) {
-	origins := first.Origins()
-	for _, o := range outcomes {
-		if !slices.Contains(origins, o.Origin) {
+// findEnd searches the outcomes for one that ends the wait. It considers only outcomes that result from the events in
+// commandOutcome, the outcome of the command that Await has sent.
+func (u *Until) findEnd(
+	ctx context.Context,
+	commandOutcome event.Outcome,
+	outcomes []event.Outcome,
+) (event.Outcome, bool) {
+	origins := commandOutcome.Origins()
+	for _, outcome := range outcomes {
+		if !slices.Contains(origins, outcome.Origin) {
 			continue
 		}
-		if o.Kind != event.Accepted && !o.DeadLettered && u.isVisible(ctx, o) {
-			return o, true
+
+		failedFinally := outcome.Kind != event.Accepted && !outcome.DeadLettered
+		if failedFinally && u.isVisible(ctx, outcome) {
+			return outcome, true
 		}
 
-		if streamOutcome, ok := u.findEvent(ctx, o); ok {
+		if streamOutcome, ok := u.findEvent(ctx, outcome); ok {
 			return streamOutcome, true
 		}
 	}
@@ -81,47 +89,48 @@ func (u *Until) findEnd(ctx context.Context, first event.Outcome, outcomes []eve
 // [event.ErrOutcomeUnknown]. Send the same command again to continue waiting.
 func (p *Publisher) Await(
 	ctx context.Context,
-	c event.Command,
+	cmd event.Command,
 	aggregate, contentType string,
 	body []byte,
-	u Until,
+	until Until,
 ) (first, last event.Outcome, err error) {
-	if c.ID == "" {
-		c.ID = NewCommandID()
+	if cmd.ID == "" {
+		cmd.ID = NewCommandID()
 	}
 
-	c.Awaited = true
-	c.Aggregate = aggregate
+	cmd.Awaited = true
+	cmd.Aggregate = aggregate
 
 	// Start following before the command is sent, because the outcomes of reactions can arrive before the command's
 	// own outcome.
 	reactions := &follower{notify: make(chan struct{}, 1)}
-	if c.Boundary == "" {
-		p.waiters.follow(reactions, c.Address().String())
+	if cmd.Boundary == "" {
+		p.waiters.follow(reactions, cmd.Address().String())
 	} else {
 		p.waiters.follow(reactions, anyStream)
 	}
 	defer p.waiters.follow(reactions) // without streams, this unregisters the follower
 
-	first, err = p.Do(ctx, c, aggregate, contentType, body)
+	first, err = p.Do(ctx, cmd, aggregate, contentType, body)
 	if err != nil || first.Kind != event.Accepted {
 		return first, last, err
 	}
 
-	if own, found := u.findEvent(ctx, first); found {
+	if own, found := until.findEvent(ctx, first); found {
 		return first, own, nil
 	}
 
+	// From now on, follow only the streams that the command has changed.
 	var streams []string
-	for _, r := range first.Events {
-		streams = append(streams, first.AddressOf(r).String())
+	for _, ref := range first.Events {
+		streams = append(streams, first.AddressOf(ref).String())
 	}
 
 	slices.Sort(streams)
 	p.waiters.follow(reactions, slices.Compact(streams)...)
 
 	historyTimer := &time.Timer{} // never fires
-	if first.Replayed && u.History != nil {
+	if first.Replayed && until.History != nil {
 		historyTimer = time.NewTimer(0)
 		defer historyTimer.Stop()
 	}
@@ -133,20 +142,20 @@ func (p *Publisher) Await(
 		case <-reactions.notify:
 			outcomes = p.waiters.take(reactions)
 		case <-historyTimer.C:
-			outcomes, historyErr = u.History(ctx, first, u.Events)
+			outcomes, historyErr = until.History(ctx, first, until.Events)
 			historyTimer.Reset(historyPollInterval)
 		case <-ctx.Done():
 			err = fmt.Errorf("%w: command %s was accepted, but %s did not follow in time: %w",
-				event.ErrOutcomeUnknown, c.ID, strings.Join(u.Events, " or "),
+				event.ErrOutcomeUnknown, cmd.ID, strings.Join(until.Events, " or "),
 				errors.Join(ctx.Err(), historyErr))
 			// historyErr may wrap ErrUnavailable, which would wrongly suggest that the command was not accepted.
 			return first, last, event.OneCategory(err)
 		case <-p.lifetime.Done():
 			return first, last, fmt.Errorf("%w: command %s was accepted: %w",
-				event.ErrOutcomeUnknown, c.ID, context.Cause(p.lifetime))
+				event.ErrOutcomeUnknown, cmd.ID, context.Cause(p.lifetime))
 		}
 
-		if o, ended := u.findEnd(ctx, first, outcomes); ended {
+		if o, ended := until.findEnd(ctx, first, outcomes); ended {
 			return first, o, nil
 		}
 	}
@@ -166,6 +175,7 @@ type follower struct {
 	notify chan struct{}
 }
 
+// add stores an outcome, and wakes up the goroutine that waits in Await. The caller must hold waiters.mu.
 func (f *follower) add(o event.Outcome) {
 	f.outcomes = append(f.outcomes, o)
 	select {
@@ -174,7 +184,7 @@ func (f *follower) add(o event.Outcome) {
 	}
 }
 
-// follow replaces the streams of a follower.
+// follow replaces the streams that a follower follows. Without streams, it unregisters the follower.
 func (ws *waiters) follow(f *follower, streams ...string) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()

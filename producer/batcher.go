@@ -6,12 +6,12 @@ import (
 )
 
 // batcher sends commands immediately under low load, and in batches otherwise, like Nagle's algorithm (RFC 896).
-// Batching saves work, because a produce request has a fixed cost on the brokers, and so does the processor's fetch
-// that it triggers.
+// Batching saves work, because each produce request has a fixed cost on the brokers. Each produce request also triggers
+// a fetch by the command processor, which has a fixed cost, too.
 type batcher struct {
 	mu      sync.Mutex
 	next    time.Time // when the next batch may be sent
-	pending []func()
+	pending []func()  // the functions that send the commands of the next batch
 }
 
 // batchInterval is the minimum time between two batches.
@@ -35,6 +35,7 @@ func (b *batcher) send(f func()) {
 	}
 }
 
+// flush sends the pending batch.
 func (b *batcher) flush() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -25,7 +25,7 @@ type Commands interface {
 		c event.Command,
 		aggregate, contentType string,
 		body []byte,
-		u Until,
+		until Until,
 	) (first, last event.Outcome, err error)
 }
 
@@ -42,8 +42,8 @@ type Client[S proto.Message] struct {
 
 // NewClient returns a client for an aggregate type. [PublisherConfig.Aggregates] must contain the type's name, or the
 // name of its boundary if it has one. Errors wrap [event.ErrConfig].
-func NewClient[S proto.Message](p Commands, a *decider.Aggregate[S]) (*Client[S], error) {
-	typ, err := aggregates.TypeOf(a)
+func NewClient[S proto.Message](p Commands, aggregate *decider.Aggregate[S]) (*Client[S], error) {
+	typ, err := aggregates.TypeOf(aggregate)
 	if err != nil {
 		return nil, event.OneCategory(err)
 	}
@@ -62,8 +62,11 @@ type Result[S any] struct {
 	// State is the stream's state after the command. After a rejection or a conflict, it is the state on which the
 	// command was decided. If the stream does not exist, it is the empty state.
 	//
-	// State is the zero value for other kinds of outcomes, if the stream or the state cannot be decoded, if the sender
-	// may not read the state, and if the state is too large for the outcome (see event.Outcome.State).
+	// State is the zero value in these cases (see event.Outcome.State):
+	//   - The command was denied or invalid.
+	//   - The stream or the state cannot be decoded.
+	//   - The sender may not read the state.
+	//   - The state is too large for the outcome.
 	State S
 }
 
@@ -122,43 +125,43 @@ func (c *Client[S]) Await(
 
 // State decodes the state in an outcome, which must belong to this client's aggregate type. It returns the zero value
 // if the outcome contains no state (see [Result.State]).
-func (c *Client[S]) State(o event.Outcome) (S, error) {
+func (c *Client[S]) State(outcome event.Outcome) (S, error) {
 	var zero S
-	if o.Aggregate != c.typ.Name {
+	if outcome.Aggregate != c.typ.Name {
 		return zero, fmt.Errorf("%w: the outcome is of %s/%s, not of one of the %s",
-			event.ErrInvalid, o.Aggregate, o.Stream, c.typ.Plural)
+			event.ErrInvalid, outcome.Aggregate, outcome.Stream, c.typ.Plural)
 	}
 
-	kindHasState := o.Kind == event.Accepted || o.Kind == event.Rejected || o.Kind == event.Conflict
-	if !kindHasState || o.Code == CodeStreamUndecodable {
+	kindHasState := outcome.Kind == event.Accepted || outcome.Kind == event.Rejected || outcome.Kind == event.Conflict
+	if !kindHasState || outcome.Code == CodeStreamUndecodable {
 		return zero, nil
 	}
 
-	var erased any
+	var decoded any
 	var err error
-	if o.Version == 0 {
-		erased = c.typ.Initial()
-	} else if o.State != nil {
-		erased, err = c.typ.Codec.DecodeState(o.State)
+	if outcome.Version == 0 {
+		decoded = c.typ.Initial()
+	} else if outcome.State != nil {
+		decoded, err = c.typ.Codec.DecodeState(outcome.State)
 	}
 
-	state, _ := erased.(S)
+	state, _ := decoded.(S)
 	return state, event.OneCategory(err)
 }
 
 // States decodes the states of the other streams on which a transaction ran a step. It returns the streams of this
 // client's aggregate type, by stream ID. It omits states that the sender may not read, and states that were too large
 // for the outcome.
-func (c *Client[S]) States(o event.Outcome) (map[event.StreamID]S, error) {
+func (c *Client[S]) States(outcome event.Outcome) (map[event.StreamID]S, error) {
 	states := map[event.StreamID]S{}
-	for _, s := range o.Streams {
-		if s.Aggregate == c.typ.Name && s.State != nil {
-			state, err := c.typ.Codec.DecodeState(s.State)
+	for _, stream := range outcome.Streams {
+		if stream.Aggregate == c.typ.Name && stream.State != nil {
+			state, err := c.typ.Codec.DecodeState(stream.State)
 			if err != nil {
-				return nil, fmt.Errorf("state of %s/%s: %w", s.Aggregate, s.Stream, event.OneCategory(err))
+				return nil, fmt.Errorf("state of %s/%s: %w", stream.Aggregate, stream.Stream, event.OneCategory(err))
 			}
 
-			states[s.Stream] = state.(S)
+			states[stream.Stream] = state.(S)
 		}
 	}
 
@@ -168,19 +171,19 @@ func (c *Client[S]) States(o event.Outcome) (map[event.StreamID]S, error) {
 // Events decodes the events in an outcome of [Client.Await], which must belong to this client's aggregate type. It
 // omits the events of a transaction's other streams. It returns nil if the outcome contains no bodies (see
 // [event.Outcome.Bodies]).
-func (c *Client[S]) Events(o event.Outcome) (bodies []any, err error) {
-	if o.Aggregate != c.typ.Name {
+func (c *Client[S]) Events(outcome event.Outcome) (bodies []any, err error) {
+	if outcome.Aggregate != c.typ.Name {
 		return nil, fmt.Errorf("%w: the outcome is of %s/%s, not of one of the %s",
-			event.ErrInvalid, o.Aggregate, o.Stream, c.typ.Plural)
+			event.ErrInvalid, outcome.Aggregate, outcome.Stream, c.typ.Plural)
 	}
 
-	for i := range o.Bodies {
-		e := o.Envelope(i)
-		if e.Address() != o.Address() {
+	for i := range outcome.Bodies {
+		envelope := outcome.Envelope(i)
+		if envelope.Address() != outcome.Address() {
 			continue
 		}
 
-		body, err := c.typ.Codec.DecodeEvent(e)
+		body, err := c.typ.Codec.DecodeEvent(envelope)
 		if err != nil {
 			return nil, event.OneCategory(err)
 		}
@@ -191,6 +194,7 @@ func (c *Client[S]) Events(o event.Outcome) (bodies []any, err error) {
 	return bodies, nil
 }
 
+// send implements Do, for which events is nil, and Await. The second result is the outcome that ended the wait.
 func (c *Client[S]) send(
 	ctx context.Context,
 	stream event.StreamID,
@@ -256,6 +260,7 @@ func (c *Client[S]) send(
 	return result, last, nil
 }
 
+// rejectionOf converts an unsuccessful outcome to an error.
 func rejectionOf(o event.Outcome) *event.Rejection {
 	return &event.Rejection{Code: o.Code, Message: o.Explanation(), Fields: o.Fields}
 }

@@ -22,13 +22,13 @@ func (p *Publisher) run() {
 	defer close(p.closed)
 	defer p.waiters.failAll(fmt.Errorf("%w: shutting down", event.ErrOutcomeUnknown)) // runs after the client is closed
 	defer p.client.Close()
-	from, byTopic, err := p.outcomeEnds(ctx)
+	startOffsets, aggregateByTopic, err := p.outcomeEnds(ctx)
 	if err != nil { // outcomeEnds fails only if the publisher is closed
 		return
 	}
 
 	reader, err := kafkaclient.NewReader(p.cfg.Kafka,
-		kgo.ConsumePartitions(from),
+		kgo.ConsumePartitions(startOffsets),
 		kgo.FetchMaxWait(time.Second), // after a leader change, a partition waits until the current fetch returns
 	)
 	if err != nil {
@@ -49,9 +49,9 @@ func (p *Publisher) run() {
 			p.cfg.Logger.Warn("cannot read outcomes", "topic", topic, "partition", partition, "error", err)
 		})
 		for it := fetches.RecordIter(); !it.Done(); {
-			r := it.Next()
-			aggregate := byTopic[r.Topic]
-			outcome, err := record.ParseOutcome(r, aggregate, &names)
+			rec := it.Next()
+			aggregate := aggregateByTopic[rec.Topic]
+			outcome, err := record.ParseOutcome(rec, aggregate, &names)
 			if err != nil {
 				if !errors.Is(err, event.ErrForeign) {
 					p.cfg.Logger.Error("cannot read an outcome", "error", err)
@@ -71,26 +71,31 @@ func (p *Publisher) run() {
 // outcomeEnds returns the end offsets of the outcomes topics, and the aggregate type of each topic. It retries until it
 // succeeds or ctx ends.
 func (p *Publisher) outcomeEnds(ctx context.Context) (map[string]map[int32]kgo.Offset, map[string]string, error) {
-	byTopic := map[string]string{}
+	aggregateByTopic := map[string]string{}
 	var topics []string
-	for aggregate, t := range p.targets {
-		byTopic[t.topics.Outcomes] = aggregate
-		topics = append(topics, t.topics.Outcomes)
+	for aggregate, target := range p.targets {
+		aggregateByTopic[target.topics.Outcomes] = aggregate
+		topics = append(topics, target.topics.Outcomes)
 	}
 
+	const (
+		minPause = 50 * time.Millisecond
+		maxPause = 5 * time.Second
+	)
 	for attempt := 0; ; attempt++ {
 		ends, err := p.listEndOffsets(ctx, topics)
 		if err == nil {
-			return ends, byTopic, nil
+			return ends, aggregateByTopic, nil
 		}
 
 		p.cfg.Logger.Warn("publisher: cannot list the ends of the outcomes topics; trying again", "error", err)
-		if err := backoff.Wait(ctx, 50*time.Millisecond, 5*time.Second, attempt); err != nil {
+		if err := backoff.Wait(ctx, minPause, maxPause, attempt); err != nil {
 			return nil, nil, err
 		}
 	}
 }
 
+// listEndOffsets makes one attempt to read the end offsets, by topic and partition.
 func (p *Publisher) listEndOffsets(ctx context.Context, topics []string) (map[string]map[int32]kgo.Offset, error) {
 	listed, err := kadm.NewClient(p.client).ListEndOffsets(ctx, topics...)
 	if err != nil {

@@ -58,13 +58,14 @@ type Publisher struct {
 	cfg     PublisherConfig
 	client  *kgo.Client // used only to produce
 	batcher batcher
-	targets map[string]*target
+	targets map[string]*target // by the names in PublisherConfig.Aggregates
 	// slots is a semaphore that enforces InFlight.
 	slots   chan struct{}
 	waiters waiters
-	ready   chan struct{}
-	// lifetime is canceled, with the reason as its cause, when the publisher starts to close. The channel closed is
-	// closed when the publisher has finished closing.
+	// ready is closed once the publisher reads outcomes.
+	ready chan struct{}
+	// lifetime is canceled, with the reason as its cause, when the publisher starts to close. stop cancels it. The last
+	// channel signals that the publisher has finished closing.
 	lifetime context.Context
 	stop     context.CancelCauseFunc
 	closed   chan struct{}
@@ -87,11 +88,18 @@ type Receipt struct {
 	Offset    int64
 }
 
+const (
+	// defaultInFlight is the default of PublisherConfig.InFlight.
+	defaultInFlight = 10_000
+	// deliveryTimeout is how long the Kafka client tries to send a command to the broker.
+	deliveryTimeout = 30 * time.Second
+)
+
 // NewPublisher connects to the brokers, reads the topics' partition counts, and starts to read the outcomes. ctx limits
 // only the call itself; Close ends the publisher. Errors wrap event.ErrConfig or event.ErrUnavailable.
 func NewPublisher(ctx context.Context, cfg PublisherConfig) (*Publisher, error) {
 	cfg.Prefix = cmp.Or(cfg.Prefix, topology.DefaultPrefix)
-	cfg.InFlight = cmp.Or(cfg.InFlight, 10_000)
+	cfg.InFlight = cmp.Or(cfg.InFlight, defaultInFlight)
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}
@@ -103,7 +111,7 @@ func NewPublisher(ctx context.Context, cfg PublisherConfig) (*Publisher, error) 
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(0),
 		kgo.MaxBufferedRecords(max(cfg.InFlight, 1)*2),
-		kgo.RecordDeliveryTimeout(30*time.Second),
+		kgo.RecordDeliveryTimeout(deliveryTimeout),
 	)...)
 	if err != nil {
 		return nil, fmt.Errorf("%w: publisher: %w", event.ErrConfig, err)
@@ -191,8 +199,8 @@ func NewCommandID() string {
 }
 
 // Publish sends a command and waits until the broker has stored it. It does not wait for the outcome, and does not
-// validate the body. If c.ID is empty, Publish generates an ID. The caller must set c.Tenant and c.Boundary if the
-// stream has a tenant or a boundary.
+// validate the body. If cmd.ID is empty, Publish generates an ID. The caller must set cmd.Tenant and cmd.Boundary if
+// the stream has a tenant or a boundary.
 //
 // Errors wrap one of these categories:
 //
@@ -202,17 +210,17 @@ func NewCommandID() string {
 //   - [event.ErrOutcomeUnknown]: the command may have been stored.
 func (p *Publisher) Publish(
 	ctx context.Context,
-	c event.Command,
+	cmd event.Command,
 	aggregate, contentType string,
 	body []byte,
 ) (Receipt, error) {
 	if err := p.checkOpen(); err != nil {
-		return Receipt{CommandID: c.ID}, err
+		return Receipt{CommandID: cmd.ID}, err
 	}
 
-	rec, span, err := p.newRecord(&c, aggregate, contentType, body)
+	rec, span, err := p.newRecord(&cmd, aggregate, contentType, body)
 	if err != nil {
-		return Receipt{CommandID: c.ID}, err
+		return Receipt{CommandID: cmd.ID}, err
 	}
 
 	done := make(chan error, 1)
@@ -220,10 +228,10 @@ func (p *Publisher) Publish(
 	err = <-done
 	endSpan(span, rec, err)
 	if err != nil {
-		return Receipt{CommandID: c.ID}, produceError(aggregate, err)
+		return Receipt{CommandID: cmd.ID}, produceError(aggregate, err)
 	}
 
-	return Receipt{CommandID: c.ID, Partition: rec.Partition, Offset: rec.Offset}, nil
+	return Receipt{CommandID: cmd.ID, Partition: rec.Partition, Offset: rec.Offset}, nil
 }
 
 // Do publishes a command and waits for its outcome until ctx ends. A rejection is not an error: check the outcome's
@@ -233,30 +241,31 @@ func (p *Publisher) Publish(
 // [event.ErrOutcomeUnknown]. If the broker has acknowledged the command by then, the error also wraps [ErrPending].
 func (p *Publisher) Do(
 	ctx context.Context,
-	c event.Command,
+	cmd event.Command,
 	aggregate, contentType string,
 	body []byte,
 ) (event.Outcome, error) {
 	type result struct {
-		o   event.Outcome
-		err error
+		outcome event.Outcome
+		err     error
 	}
 	results := make(chan result, 1)
-	w, err := p.send(ctx, &c, aggregate, contentType, body, func(o event.Outcome, err error) {
+	pending, err := p.send(ctx, &cmd, aggregate, contentType, body, func(o event.Outcome, err error) {
 		results <- result{o, err}
 	})
 	if err != nil {
-		return event.Outcome{CommandID: c.ID}, err
+		return event.Outcome{CommandID: cmd.ID}, err
 	}
 
 	select {
 	case r := <-results:
-		return r.o, r.err
+		return r.outcome, r.err
 	case <-ctx.Done():
-		p.waiters.finish(w, event.Outcome{},
-			fmt.Errorf("%w: command %s: no outcome in time: %w", p.timeoutError(w), c.ID, ctx.Err()))
-		r := <-results
-		return r.o, r.err
+		p.waiters.finish(pending, event.Outcome{},
+			fmt.Errorf("%w: command %s: no outcome in time: %w",
+				p.timeoutError(pending), cmd.ID, ctx.Err()))
+		r := <-results // the outcome, if it arrived just before finish was called
+		return r.outcome, r.err
 	}
 }
 
@@ -275,15 +284,15 @@ func (p *Publisher) timeoutError(w *waiter) error {
 // Enqueue publishes a command without waiting for its outcome. It blocks while [PublisherConfig.InFlight] other
 // commands are waiting for their outcomes.
 //
-// If Enqueue returns an error, the command was not published and done is not called. Otherwise done is called exactly
-// once, from another goroutine, with the outcome or the error that [Publisher.Do] would have returned. The function
-// done must not block. If ctx ends before the outcome arrives, done receives an error.
+// If Enqueue returns an error, the command was not published and onDone is not called. Otherwise onDone is called
+// exactly once, from another goroutine, with the outcome or the error that [Publisher.Do] would have returned. The
+// callback must not block. If ctx ends before the outcome arrives, the callback receives an error.
 func (p *Publisher) Enqueue(
 	ctx context.Context,
-	c event.Command,
+	cmd event.Command,
 	aggregate, contentType string,
 	body []byte,
-	done func(event.Outcome, error),
+	onDone func(event.Outcome, error),
 ) error {
 	select {
 	case p.slots <- struct{}{}:
@@ -291,26 +300,27 @@ func (p *Publisher) Enqueue(
 		return fmt.Errorf("%w: too many commands are waiting for their outcomes: %w", event.ErrUnavailable, ctx.Err())
 	}
 
-	var w *waiter
-	var stop func() bool
-	// The callback can run before send returns, so it waits until stop is set.
+	var pending *waiter
+	var stopWatching func() bool
+	// The callback can run before send returns, so it waits until stopWatching is set.
 	stopIsSet := make(chan struct{})
-	w, err := p.send(ctx, &c, aggregate, contentType, body, func(o event.Outcome, err error) {
+	pending, err := p.send(ctx, &cmd, aggregate, contentType, body, func(o event.Outcome, err error) {
 		<-stopIsSet
-		if stop != nil {
-			stop()
+		if stopWatching != nil {
+			stopWatching()
 		}
 
 		<-p.slots
-		done(o, err)
+		onDone(o, err)
 	})
 	if err != nil {
 		<-p.slots
 		return err
 	}
 
-	stop = context.AfterFunc(ctx, func() {
-		p.waiters.finish(w, event.Outcome{}, fmt.Errorf("%w: command %s: %w", event.ErrOutcomeUnknown, c.ID, ctx.Err()))
+	stopWatching = context.AfterFunc(ctx, func() {
+		p.waiters.finish(pending, event.Outcome{},
+			fmt.Errorf("%w: command %s: %w", event.ErrOutcomeUnknown, cmd.ID, ctx.Err()))
 	})
 	close(stopIsSet)
 	return nil
@@ -320,46 +330,46 @@ func (p *Publisher) Enqueue(
 // automatically.
 func (p *Publisher) Ready() <-chan struct{} { return p.ready }
 
-// newRecord completes, validates and signs c, and returns its Kafka record and its tracing span.
+// newRecord completes, validates and signs a command, and returns its Kafka record and its tracing span.
 func (p *Publisher) newRecord(
-	c *event.Command,
+	cmd *event.Command,
 	aggregate, contentType string,
 	body []byte,
 ) (*kgo.Record, tracing.Span, error) {
 	noSpan := tracing.Span{}
-	c.Aggregate = aggregate
-	destination := p.targets[c.Address().Log()]
+	cmd.Aggregate = aggregate
+	destination := p.targets[cmd.Address().Log()]
 	if destination == nil {
-		return nil, noSpan, fmt.Errorf("%w: aggregate %q", event.ErrUnknownType, c.Address().Log())
+		return nil, noSpan, fmt.Errorf("%w: aggregate %q", event.ErrUnknownType, cmd.Address().Log())
 	}
-	if c.ID == "" {
-		c.ID = NewCommandID()
+	if cmd.ID == "" {
+		cmd.ID = NewCommandID()
 	}
 
-	if err := event.CheckCommandID(c.ID); err != nil {
+	if err := event.CheckCommandID(cmd.ID); err != nil {
 		return nil, noSpan, err
 	}
 
-	if err := c.Address().Check(); err != nil {
+	if err := cmd.Address().Check(); err != nil {
 		return nil, noSpan, err
 	}
 
-	if p.cfg.Sign != nil && c.Auth == "" {
-		if err := p.cfg.Sign(c, contentType, body); err != nil {
-			return nil, noSpan, fmt.Errorf("command %s of %s/%s: %w", c.ID, aggregate, c.Stream, err)
+	if p.cfg.Sign != nil && cmd.Auth == "" {
+		if err := p.cfg.Sign(cmd, contentType, body); err != nil {
+			return nil, noSpan, fmt.Errorf("command %s of %s/%s: %w", cmd.ID, aggregate, cmd.Stream, err)
 		}
 	}
 
-	partition := topology.PartitionOf(c.Address().RecordKey(), destination.partitions)
+	partition := topology.PartitionOf(cmd.Address().RecordKey(), destination.partitions)
 	var span tracing.Span
-	if tracing.Wanted(p.cfg.Tracer, c.TraceParent) {
-		span = tracing.Start(p.cfg.Tracer, c.TraceParent, tracing.Send(destination.topics.Commands, partition,
-			attribute.String("cqrsflow.command", c.Type), attribute.String("messaging.message.id", c.ID)))
-		c.TraceParent = span.Parent()
+	if tracing.Wanted(p.cfg.Tracer, cmd.TraceParent) {
+		span = tracing.Start(p.cfg.Tracer, cmd.TraceParent, tracing.Send(destination.topics.Commands, partition,
+			attribute.String("cqrsflow.command", cmd.Type), attribute.String("messaging.message.id", cmd.ID)))
+		cmd.TraceParent = span.Parent()
 	}
 
 	var enc record.Encoder
-	return enc.Command(c, destination.topics.Commands, partition, contentType, body), span, nil
+	return enc.Command(cmd, destination.topics.Commands, partition, contentType, body), span, nil
 }
 
 // endSpan ends a command's span with the broker's response.
@@ -373,13 +383,14 @@ func endSpan(span tracing.Span, r *kgo.Record, err error) {
 	span.End()
 }
 
-// send publishes a command and registers done for its outcome. If send returns an error, done is not called.
+// send publishes a command and registers the onDone callback for its outcome. If send returns an error, onDone is not
+// called.
 func (p *Publisher) send(
 	ctx context.Context,
-	c *event.Command,
+	cmd *event.Command,
 	aggregate, contentType string,
 	body []byte,
-	done func(event.Outcome, error),
+	onDone func(event.Outcome, error),
 ) (*waiter, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("%w: no time was left to publish: %w", event.ErrUnavailable, err)
@@ -396,26 +407,26 @@ func (p *Publisher) send(
 		return nil, err
 	}
 
-	rec, span, err := p.newRecord(c, aggregate, contentType, body)
+	rec, span, err := p.newRecord(cmd, aggregate, contentType, body)
 	if err != nil {
 		return nil, err
 	}
 
-	w := p.waiters.add(waitKey{c.Address(), c.ID}, rec.Partition, done)
+	pending := p.waiters.add(waitKey{cmd.Address(), cmd.ID}, rec.Partition, onDone)
 	// The broker may receive the command even after the caller has stopped waiting, so the caller's context must not
 	// cancel the request.
 	p.batcher.send(func() {
 		p.client.TryProduce(context.WithoutCancel(ctx), rec, func(r *kgo.Record, err error) {
 			endSpan(span, r, err)
 			if err != nil {
-				p.waiters.finish(w, event.Outcome{}, produceError(aggregate, err))
+				p.waiters.finish(pending, event.Outcome{}, produceError(aggregate, err))
 				return
 			}
 
-			p.waiters.setOffset(w, r.Offset)
+			p.waiters.setOffset(pending, r.Offset)
 		})
 	})
-	return w, nil
+	return pending, nil
 }
 
 // produceError categorizes an error of the Kafka client by whether the record may have been stored. The client reports

@@ -16,6 +16,7 @@ import (
 // supported API.
 type Sent struct {
 	event.Command
+	// Data is the command's encoded body, and ContentType is its encoding.
 	ContentType string
 	Data        []byte
 	// At is when the command was published.
@@ -27,30 +28,31 @@ type Sent struct {
 //
 // Errors wrap [event.ErrNotFound] if the topic no longer contains the command, [event.ErrUnknownType] for an unknown
 // aggregate type, [event.ErrMalformed], or [event.ErrUnavailable].
-func (p *Publisher) Sent(ctx context.Context, o event.Outcome) (*Sent, error) {
-	aggregate := o.Address().Log()
-	partition := o.Partition
-	offset := o.CommandOffset
-	t := p.targets[aggregate]
-	if t == nil {
+func (p *Publisher) Sent(ctx context.Context, outcome event.Outcome) (*Sent, error) {
+	aggregate := outcome.Address().Log()
+	partition := outcome.Partition
+	offset := outcome.CommandOffset
+	destination := p.targets[aggregate]
+	if destination == nil {
 		return nil, fmt.Errorf("%w: aggregate type %q", event.ErrUnknownType, aggregate)
 	}
 
 	var found *Sent
-	var malformed error
-	span := partitionlog.Span{Topic: t.topics.Commands, Partition: partition, From: offset, To: offset + 1}
+	var parseErr error
+	span := partitionlog.Span{Topic: destination.topics.Commands, Partition: partition, From: offset, To: offset + 1}
 	err := partitionlog.Read(ctx, p.cfg.Kafka, span, nil, func(r *kgo.Record) error {
 		var names record.Names
-		c, content, err := record.ParseCommand(r, aggregate, o.Boundary != "", &names)
-		found = &Sent{Command: c, ContentType: content, Data: append([]byte{}, r.Value...), At: r.Timestamp}
-		malformed = err
+		inBoundary := outcome.Boundary != ""
+		cmd, contentType, err := record.ParseCommand(r, aggregate, inBoundary, &names)
+		found = &Sent{Command: cmd, ContentType: contentType, Data: append([]byte{}, r.Value...), At: r.Timestamp}
+		parseErr = err
 		return nil
 	})
 	switch {
 	case err != nil:
 		return nil, err
-	case malformed != nil:
-		return nil, malformed
+	case parseErr != nil:
+		return nil, parseErr
 	case found == nil:
 		return nil, fmt.Errorf("command at %s/%d@%d: %w", aggregate, partition, offset, event.ErrNotFound)
 	}

@@ -20,15 +20,18 @@ type waiters struct {
 		sync.Mutex
 		byID map[waitKey][]*waiter
 		// followers is indexed by event.Address.String, or by anyStream.
+		// A follower waits for the outcomes of the commands that reactors send (see Publisher.Await).
 		followers map[string][]*follower
 	}
 }
 
+// waitKey identifies a command by its stream and its ID. Several callers can wait with the same key.
 type waitKey struct {
 	stream event.Address
 	id     string
 }
 
+// waiter is one caller that waits for the outcome of a command.
 type waiter struct {
 	key       waitKey
 	start     time.Time
@@ -41,6 +44,7 @@ type waiter struct {
 	finished bool
 }
 
+// add registers a waiter. The done callback is called exactly once, when the wait ends.
 func (ws *waiters) add(key waitKey, partition int32, done func(event.Outcome, error)) *waiter {
 	w := &waiter{key: key, start: time.Now(), partition: partition, done: done, offset: -1}
 	ws.mu.Lock()
@@ -50,7 +54,7 @@ func (ws *waiters) add(key waitKey, partition int32, done func(event.Outcome, er
 }
 
 // finish ends the wait, unless it has already ended.
-func (ws *waiters) finish(w *waiter, o event.Outcome, err error) {
+func (ws *waiters) finish(w *waiter, outcome event.Outcome, err error) {
 	ws.mu.Lock()
 	if w.finished {
 		ws.mu.Unlock()
@@ -75,7 +79,7 @@ func (ws *waiters) finish(w *waiter, o event.Outcome, err error) {
 		ws.onEnd(w.key.stream.Log(), time.Since(w.start), err)
 	}
 
-	w.done(o, err)
+	w.done(outcome, err)
 }
 
 // setOffset records the command's offset, and ends the wait if the command's outcome has already arrived.
@@ -97,32 +101,33 @@ func (ws *waiters) setOffset(w *waiter, offset int64) {
 }
 
 // deliver passes an outcome to its waiter, and to the followers of the stream in which it originated.
-func (ws *waiters) deliver(o event.Outcome) {
+func (ws *waiters) deliver(outcome event.Outcome) {
 	var found *waiter
 	ws.mu.Lock()
-	if end := strings.LastIndexByte(o.Origin, '/'); end > 0 {
-		for _, stream := range [...]string{o.Origin[:end], anyStream} {
+	// The origin identifies an event. The text before its last slash is the address of the event's stream.
+	if end := strings.LastIndexByte(outcome.Origin, '/'); end > 0 {
+		for _, stream := range [...]string{outcome.Origin[:end], anyStream} {
 			for _, f := range ws.mu.followers[stream] {
-				f.add(o)
+				f.add(outcome)
 			}
 		}
 	}
 
-	for _, w := range ws.mu.byID[waitKey{o.Address(), o.CommandID}] {
-		if w.partition != o.Partition {
+	for _, w := range ws.mu.byID[waitKey{outcome.Address(), outcome.CommandID}] {
+		if w.partition != outcome.Partition {
 			continue
 		}
 
 		switch {
 		case w.offset < 0:
-			w.early = append(w.early, o)
-		case w.offset == o.CommandOffset:
+			w.early = append(w.early, outcome)
+		case w.offset == outcome.CommandOffset:
 			found = w
 		}
 	}
 	ws.mu.Unlock()
 	if found != nil {
-		ws.finish(found, o, nil)
+		ws.finish(found, outcome, nil)
 	}
 }
 

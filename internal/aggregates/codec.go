@@ -11,9 +11,10 @@ import (
 )
 
 // Codec encodes and decodes an aggregate's commands, events and states. It is safe for concurrent use. Applications
-// always use Protobuf. Tests of the engines use other implementations to inject faults.
+// always use Protobuf. Tests of the engines, such as the command processor, use other implementations to inject faults.
 type Codec interface {
-	// DecodeCommand fails with event.ErrUnknownType or event.ErrMalformed.
+	// DecodeCommand returns the body of a command whose type has the name typ. It fails with event.ErrUnknownType or
+	// event.ErrMalformed.
 	DecodeCommand(typ, contentType string, data []byte) (any, error)
 	// ValidateCommand checks the schema's validation rules. It returns nil if the command is valid.
 	ValidateCommand(body any) []event.FieldError
@@ -24,7 +25,7 @@ type Codec interface {
 	DecodeEvent(e *event.Envelope) (any, error)
 	// EncodeState appends the encoded state to buf.
 	EncodeState(buf []byte, state any) ([]byte, error)
-	// DecodeState fails with event.ErrUndecodable.
+	// DecodeState reverses EncodeState. It fails with event.ErrUndecodable.
 	DecodeState(data []byte) (any, error)
 	// JSON returns a body or a state as JSON.
 	JSON(body any) ([]byte, error)
@@ -32,12 +33,14 @@ type Codec interface {
 
 // Protobuf is the Codec of protobuf messages. It writes events and states as protobuf, and reads JSON, too.
 type Protobuf struct {
+	// Commands and Events contain the message types of the aggregate's commands and events.
 	Commands, Events *Registry
 	// State is any message of the state's type.
 	State proto.Message
 }
 
-// Unhandled returns the error for an event that cannot be appended. It wraps event.ErrUnknownType.
+// Unhandled returns the error for an event that cannot be appended, because the aggregate has no event handler for its
+// type. The error wraps event.ErrUnknownType.
 func Unhandled(e any) error {
 	if m, ok := e.(proto.Message); ok {
 		return fmt.Errorf("%w: the event %s has no handler: add decider.Apply or decider.Ignore",
@@ -70,21 +73,23 @@ func (c Protobuf) ValidateCommand(body any) []event.FieldError {
 // registered, because no reader could decode the event. It fails with event.ErrInvalid if the event fails
 // schemas.Check.
 func (c Protobuf) EncodeEvent(buf []byte, body any) (typ, contentType string, data []byte, err error) {
-	m, ok := body.(proto.Message)
+	message, ok := body.(proto.Message)
 	if !ok {
 		return "", "", nil, Unhandled(body) // a handler has returned nil as an event
 	}
 
-	typ = schemas.Name(m)
-	if e, ok := c.Events.entries[typ]; !ok || e.upcast != nil {
-		return "", "", nil, Unhandled(m)
+	typ = schemas.Name(message)
+	entry, registered := c.Events.entries[typ]
+	isOldType := entry.upcast != nil // events of old types are only read, never appended
+	if !registered || isOldType {
+		return "", "", nil, Unhandled(message)
 	}
 
-	if err := schemas.Check(m); err != nil {
+	if err := schemas.Check(message); err != nil {
 		return "", "", nil, err
 	}
 
-	data, err = schemas.AppendMarshal(buf, m)
+	data, err = schemas.AppendMarshal(buf, message)
 	return typ, schemas.ContentTypeProtobuf, data, err
 }
 

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// Due reports whether a deadline in a state has been reached at the time now. path is the JSON path of a
-// google.protobuf.Timestamp in the state's view, such as "payment.until".
+// Due reports whether a deadline in a state has been reached. The argument now is the current time, and path is the
+// JSON path of a google.protobuf.Timestamp in the state's view, such as "payment.until".
 //
 // A stream is not due if its view hides it, if the timestamp is not set, or if the view has no such timestamp. The last
 // case occurs during a rolling update that adds or renames the field. The error reports a panic of the view function.

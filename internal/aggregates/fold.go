@@ -20,9 +20,9 @@ func (t *Type) Evolve(state any, events ...any) any {
 // Update applies an event to state in place, so the caller must own the state exclusively. A nil event is a retired
 // event and changes nothing.
 //
-// Update copies the event, because handlers store parts of it in the state and may modify those parts later. Without
-// the copy, such a part could be shared with the command, an earlier state or another field, and the result would
-// differ from a replay.
+// Update copies the event, because a handler may store a nested message of the event in the state, and modify that
+// message later. Without the copy, the message could be shared with the command, an earlier state or another field, and
+// the result would differ from a replay.
 func (t *Type) Update(state, e any) any {
 	if e == nil {
 		return state
@@ -47,16 +47,17 @@ func (t *Type) Replay(state any, e *event.Envelope) (any, error) {
 
 // Snapshot is the state of a stream at a version.
 type Snapshot struct {
-	State        any
-	Version      event.Version
+	State   any
+	Version event.Version
+	// RecordedTime is when the event with that version was recorded.
 	RecordedTime time.Time
 }
 
 // EmptySnapshot returns the snapshot of a stream without events.
 func (t *Type) EmptySnapshot() Snapshot { return Snapshot{State: t.Initial()} }
 
-// Extend replays the next event of a stream, and modifies the state of s in place. If e does not have the next version,
-// the error wraps event.ErrCorrupt.
+// Extend replays the next event of a stream, and returns the new snapshot. It modifies the state of the given snapshot
+// in place. If the event does not have the next version, the error wraps event.ErrCorrupt.
 func (t *Type) Extend(s Snapshot, e *event.Envelope) (Snapshot, error) {
 	if e.Version != s.Version+1 {
 		return s, fmt.Errorf("%w: stream %s/%s has version %d after %d",

@@ -15,42 +15,50 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
-// A log is a set of topics. It belongs either to one aggregate type, or to all types of a consistency boundary. Engines
-// that work on topics receive a boundary as one Type with Members. They can treat the boundary like a single aggregate,
-// because it has one order of events and one writer for each tenant.
+// In this file, a log is the set of topics that store a group of streams. A log belongs either to one aggregate type,
+// or to all types of a consistency boundary. Engines that work on topics, such as the command processor, receive a
+// boundary as one Type whose Members field lists the aggregate types. The engines can treat the boundary like a single
+// aggregate type, because a boundary has one order of events and one writer for each tenant.
 
-// Logs returns a Type for each log, in the order of the aggregate types. Errors wrap event.ErrConfig.
+// Logs returns a Type for each log, in the order of the aggregate types. An aggregate type without a boundary
+// represents its own log. The types of a boundary become the Members of a new Type. Errors wrap event.ErrConfig.
 func Logs(types []*Type) (logs []*Type, err error) {
-	for _, t := range types {
-		i := slices.IndexFunc(logs, func(l *Type) bool { return l.Name == t.Log() })
+	for _, typ := range types {
+		logIndex := slices.IndexFunc(logs, func(log *Type) bool { return log.Name == typ.Log() })
+		boundaryNameTaken := slices.ContainsFunc(types, func(other *Type) bool { return other.Name == typ.Boundary })
 		switch {
-		case slices.ContainsFunc(types, func(other *Type) bool { return other.Name == t.Boundary }):
+		case boundaryNameTaken:
 			return nil, fmt.Errorf("%w: the boundary %q of %s needs another name: an aggregate type has this one",
-				event.ErrConfig, t.Boundary, t.Name)
-		case t.Boundary == "":
-			logs = append(logs, t)
-		case i < 0:
-			logs = append(logs, &Type{Name: t.Boundary, Plural: t.Boundary, Tenanted: t.Tenanted, Members: []*Type{t}})
-		case logs[i].Tenanted != t.Tenanted:
+				event.ErrConfig, typ.Boundary, typ.Name)
+		case typ.Boundary == "":
+			logs = append(logs, typ)
+		case logIndex < 0:
+			logs = append(logs, &Type{
+				Name:     typ.Boundary,
+				Plural:   typ.Boundary,
+				Tenanted: typ.Tenanted,
+				Members:  []*Type{typ},
+			})
+		case logs[logIndex].Tenanted != typ.Tenanted:
 			return nil, fmt.Errorf("%w: the boundary %q has %s and %s, but only one of them is decider.Shared: "+
 				"nothing is atomic across tenants, so move one out",
-				event.ErrConfig, t.Boundary, logs[i].Members[0].Name, t.Name)
+				event.ErrConfig, typ.Boundary, logs[logIndex].Members[0].Name, typ.Name)
 		default:
-			logs[i].Members = append(logs[i].Members, t)
+			logs[logIndex].Members = append(logs[logIndex].Members, typ)
 		}
 	}
 
-	for _, l := range logs {
-		if l.Members != nil {
-			l.mergeMembers()
+	for _, log := range logs {
+		if log.Members != nil {
+			log.mergeMembers()
 		}
 
-		step := slices.IndexFunc(l.Commands, func(c Command) bool { return c.Step })
-		hasTransaction := slices.ContainsFunc(l.Commands, func(c Command) bool { return c.Transaction })
-		if step >= 0 && !hasTransaction {
+		stepIndex := slices.IndexFunc(log.Commands, func(c Command) bool { return c.Step })
+		hasTransaction := slices.ContainsFunc(log.Commands, func(c Command) bool { return c.Transaction })
+		if stepIndex >= 0 && !hasTransaction {
 			return nil, fmt.Errorf("%w: %s is a decider.Step, but %q has no transaction: check the name in "+
 				"decider.Boundary, and that the program gets the result of With(decider.Transaction(…))",
-				event.ErrConfig, l.Commands[step].Type, l.Name)
+				event.ErrConfig, log.Commands[stepIndex].Type, log.Name)
 		}
 	}
 
@@ -58,7 +66,8 @@ func Logs(types []*Type) (logs []*Type, err error) {
 }
 
 // mergeMembers computes the fields of a boundary from its members. The boundary's Version is a checksum of the members'
-// versions and unique fields, so that a change to either rebuilds the boundary's stores.
+// versions and unique fields, so that a change to either makes the command processor rebuild the boundary's local
+// stores.
 func (t *Type) mergeMembers() {
 	slices.SortFunc(t.Members, func(a, b *Type) int { return strings.Compare(a.Name, b.Name) })
 	t.Messages = map[string]protoreflect.MessageType{}
@@ -72,7 +81,8 @@ func (t *Type) mergeMembers() {
 		for _, u := range member.Unique {
 			fmt.Fprintln(sum, u.Field, u.IgnoreCase)
 			if u.IgnoreCase {
-				// This text names the normalization in Caseless. Changing it rebuilds the stores.
+				// This text describes how Caseless normalizes values. Change the text whenever Caseless changes, so
+				// that the checksum changes and the local stores are rebuilt.
 				fmt.Fprintln(sum, "NFKC_Casefold without controls and U+2800")
 			}
 		}
@@ -132,7 +142,7 @@ func (t *Type) DecodeEvent(e *event.Envelope) (any, error) {
 	return m.Codec.DecodeEvent(e)
 }
 
-// At returns the address of a stream of this type. It ignores tenant unless the type has tenants.
+// At returns the address of a stream of this type. It ignores the tenant argument unless the type has tenants.
 func (t *Type) At(tenant string, id event.StreamID) event.Address {
 	if !t.Tenanted {
 		tenant = ""
@@ -152,8 +162,8 @@ func (t *Type) Tenant(ctx context.Context) (string, error) {
 	return TenantOf(ctx, t.Plural)
 }
 
-// TenantOf returns the tenant of the caller in ctx. If there is none, the error wraps event.ErrNoTenant and mentions
-// resources, a plural noun such as "orders".
+// TenantOf returns the tenant of the caller in ctx. If there is none, the error wraps event.ErrNoTenant and names what
+// the caller tried to access. The resources argument is that name: a plural noun such as "orders".
 func TenantOf(ctx context.Context, resources string) (string, error) {
 	tenant := principal.Tenant(ctx)
 	if tenant == "" {
@@ -164,7 +174,9 @@ func TenantOf(ctx context.Context, resources string) (string, error) {
 	return tenant, event.CheckTenant(tenant)
 }
 
-// Caller returns the form of a principal that applies to streams of this type (see principal.Principal.OutsideTenant).
+// Caller returns the principal whose permissions apply to streams of this type. If the type has tenants, that is p
+// itself. Otherwise the ID and the roles of p are qualified, so that they cannot be confused with those of other
+// tenants (see principal.Principal.OutsideTenant).
 func (t *Type) Caller(p principal.Principal) principal.Principal {
 	if t.Tenanted {
 		return p

@@ -13,16 +13,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// Upcaster converts a message of an old type to the next type. at is when the event happened, or zero if that is
-// unknown. An Upcaster may modify m, but must otherwise be pure, because the event is upcast on every read. An error or
-// a panic makes the event undecodable. To retire the event, return nil, nil. The event then keeps its version, but is
-// not passed to any handler.
+// Upcaster converts a message of an old type to the type that replaced it. The argument "at" is when the event
+// happened, or zero if that is unknown. An Upcaster may modify m, but must otherwise be pure, because the event is
+// upcast on every read. An error or a panic makes the event undecodable. To retire the event, return nil, nil. The
+// event then keeps its version, but is not passed to any handler.
 type Upcaster func(m proto.Message, at time.Time) (proto.Message, error)
 
 // Entry is one message type of a Registry. Create it with Current or Old.
 type Entry struct {
 	message protoreflect.MessageType
-	upcast  Upcaster
+	// upcast is nil for a current type.
+	upcast Upcaster
 }
 
 // Current registers the type of m as current.
@@ -30,8 +31,8 @@ func Current(m proto.Message) Entry {
 	return Entry{message: m.ProtoReflect().Type()}
 }
 
-// Old registers the type of m as superseded. Decoded messages are converted with upcast. If its result is another old
-// type of the same registry, it is upcast in turn.
+// Old registers the type of m as superseded. Decoded messages are converted with the upcast function. If the result has
+// another old type of the same registry, the result is upcast in turn.
 func Old(m proto.Message, upcast Upcaster) Entry {
 	return Entry{message: m.ProtoReflect().Type(), upcast: upcast}
 }
@@ -63,7 +64,8 @@ func (r *Registry) Types() []string {
 	return slices.Sorted(maps.Keys(r.entries))
 }
 
-// New returns an empty message of that type, which is not upcast. Its error wraps event.ErrUnknownType.
+// New returns an empty message of the type with the wire name typ, even if the type is old. The error wraps
+// event.ErrUnknownType.
 func (r *Registry) New(typ string) (proto.Message, error) {
 	e, ok := r.entries[typ]
 	if !ok {
@@ -73,34 +75,35 @@ func (r *Registry) New(typ string) (proto.Message, error) {
 	return e.message.New().Interface(), nil
 }
 
-// DecodeAt decodes a message and upcasts it to its current type. at is when the event happened. The result is nil for a
-// retired event. Errors wrap event.ErrUnknownType if the type is not registered, and otherwise event.ErrUndecodable.
+// DecodeAt decodes a message and upcasts it to its current type. The argument "at" is when the event happened. The
+// result is nil for a retired event. Errors wrap event.ErrUnknownType if the type is not registered, and otherwise
+// event.ErrUndecodable.
 func (r *Registry) DecodeAt(typ, contentType string, data []byte, at time.Time) (proto.Message, error) {
-	m, err := r.New(typ)
+	message, err := r.New(typ)
 	if err != nil {
 		return nil, err
 	}
 
-	if err := unmarshal(contentType, data, m); err != nil {
+	if err := unmarshal(contentType, data, message); err != nil {
 		return nil, err
 	}
 
-	// Without a cycle, each type is visited at most once.
+	// Unless the upcasters form a cycle, each type is visited at most once. So this limit detects a cycle.
 	for range len(r.entries) {
-		e, registered := r.entries[schemas.Name(m)]
+		entry, registered := r.entries[schemas.Name(message)]
 		if !registered {
 			return nil, fmt.Errorf("%w: upcast %s: the result, %s, is not registered",
-				event.ErrUndecodable, typ, schemas.Name(m))
+				event.ErrUndecodable, typ, schemas.Name(message))
 		}
 
-		if e.upcast == nil {
-			return m, nil
+		if entry.upcast == nil {
+			return message, nil
 		}
 
-		if m, err = e.upcast.call(m, at); err != nil {
+		if message, err = entry.upcast.call(message, at); err != nil {
 			return nil, event.OneCategory(fmt.Errorf("%w: upcast %s: %w", event.ErrUndecodable, typ, err))
 		}
-		if m == nil || !m.ProtoReflect().IsValid() { // also a nil pointer of a generated type
+		if message == nil || !message.ProtoReflect().IsValid() { // IsValid is false for a typed nil pointer
 			return nil, nil
 		}
 	}
@@ -108,6 +111,7 @@ func (r *Registry) DecodeAt(typ, contentType string, data []byte, at time.Time) 
 	return nil, fmt.Errorf("%w: upcast %s: the upcasters form a cycle", event.ErrUndecodable, typ)
 }
 
+// call calls the upcaster, and converts a panic to an error.
 func (u Upcaster) call(m proto.Message, at time.Time) (next proto.Message, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {

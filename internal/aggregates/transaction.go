@@ -19,8 +19,9 @@ const (
 	CodeTransactionTooLarge = "transaction_too_large"
 )
 
-// The limits of a transaction: the streams that it reads or commands, and the events that it appends. All other
-// commands of its partition wait for it, and read models hold it in memory as a whole.
+// MaxTxStreams limits the streams that a transaction reads or sends commands to. MaxTxEvents limits the events that it
+// appends. The limits exist because all other commands of the partition wait for the transaction, and because
+// projections hold all of its events in memory.
 const (
 	MaxTxStreams = 1000
 	MaxTxEvents  = 1000
@@ -30,7 +31,7 @@ const (
 // events or discard them. The processor, `cqrsflow compare` and package decidertest all use Tx, with different Load
 // functions. It is not safe for concurrent use.
 type Tx struct {
-	// Command is the transaction's command. Its stream is the subject.
+	// Command is the transaction's command. The stream that this command is sent to is called the subject.
 	Command event.Command
 	// Member returns the aggregate type that the application has registered under a name, or nil if the boundary has no
 	// such type.
@@ -47,12 +48,14 @@ type Tx struct {
 	Streams []*TxStream
 	Events  []TxEvent
 
+	// byID indexes Streams.
 	byID map[txKey]*TxStream
 	// failed is an error that ends the transaction even if its handler ignores the error. The rejection of a step is
 	// not recorded here, so that the handler can try a different step.
 	failed error
 }
 
+// txKey identifies a stream within a transaction.
 type txKey struct {
 	aggregate string
 	id        event.StreamID
@@ -63,7 +66,8 @@ type TxStream struct {
 	Type *Type
 	ID   event.StreamID
 	Snapshot
-	// Before is the result of Load. Commanded is true if the stream is the subject, or a step was attempted on it.
+	// Before is the stream before the transaction, as Tx.Load returned it. Commanded is true if the stream is the
+	// subject, or a step was attempted on it.
 	Before    Snapshot
 	Commanded bool
 }
@@ -95,6 +99,7 @@ func (tx *Tx) Run(body any) error {
 	return err
 }
 
+// variant returns the variant that decides the commands of an aggregate type in this transaction.
 func (tx *Tx) variant(t *Type) Variant {
 	if v, ok := t.Variant(tx.Variants[t.Name]); ok {
 		return v
@@ -103,7 +108,8 @@ func (tx *Tx) variant(t *Type) Variant {
 	return t.Funcs.Variants[0]
 }
 
-// Fail makes the transaction fail regardless of what its handler returns. It returns the first error that it received.
+// Fail makes the transaction fail regardless of what its handler returns. If Fail is called more than once, it keeps
+// and returns the error of the first call.
 func (tx *Tx) Fail(err error) error {
 	if tx.failed == nil {
 		tx.failed = err
@@ -151,8 +157,8 @@ func (tx *Tx) Read(aggregate string, id event.StreamID) (*TxStream, error) {
 	return stream, nil
 }
 
-// Do decides one step: a command on a stream that includes the effects of earlier steps. If the aggregate rejects the
-// command, the step has no effect, and Do returns both the stream and the rejection.
+// Do decides one step, which is a command to one stream. The stream's state includes the effects of earlier steps. If
+// the aggregate rejects the command, the step has no effect, and Do returns both the stream and the rejection.
 func (tx *Tx) Do(aggregate string, id event.StreamID, body proto.Message) (*TxStream, error) {
 	stream, err := tx.Read(aggregate, id)
 	if err != nil {
@@ -165,7 +171,7 @@ func (tx *Tx) Do(aggregate string, id event.StreamID, body proto.Message) (*TxSt
 	step.Stream = id
 	step.Version = stream.Version
 	step.ExpectedVersion = nil
-	if known, ok := stream.Type.CommandOf(step.Type); !ok || known.Transaction {
+	if command, ok := stream.Type.CommandOf(step.Type); !ok || command.Transaction {
 		return nil, tx.Fail(fmt.Errorf("%w: the step %s must be a command that %s has added with decider.Handle",
 			event.ErrUnknownType, step.Type, aggregate))
 	}
@@ -194,7 +200,9 @@ func (tx *Tx) Do(aggregate string, id event.StreamID, body proto.Message) (*TxSt
 
 	state := stream.Type.Funcs.Copy(stream.State)
 	for _, eventBody := range bodies {
-		if m, ok := eventBody.(proto.Message); !ok || !slices.Contains(stream.Type.Appended, schemas.Name(m)) {
+		message, isMessage := eventBody.(proto.Message)
+		canAppend := isMessage && slices.Contains(stream.Type.Appended, schemas.Name(message))
+		if !canAppend {
 			return nil, tx.Fail(Unhandled(eventBody))
 		}
 

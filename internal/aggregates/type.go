@@ -1,9 +1,10 @@
-// Package aggregates represents aggregate types in the form that the engines use.
+// Package aggregates represents aggregate types in the form that the engines use. The engines are the packages that run
+// an application, such as the command processor and the projections.
 //
 // Package decider builds a [Type] from an application's typed handlers, and [TypeOf] retrieves it. In a Type, commands,
 // events and states have the Go type any, so that one engine can serve all aggregates. The package also contains the
-// logic that the processor, `cqrsflow compare` and package decidertest share: folding events, running transactions, and
-// extracting unique values.
+// logic that the processor, `cqrsflow compare` and package decidertest share: applying events to states, running
+// transactions, and extracting unique values.
 package aggregates
 
 import (
@@ -21,12 +22,15 @@ import (
 type Type struct {
 	// Name is in the singular, such as "order"; topics are named after it. Plural appears in HTTP paths.
 	Name, Plural string
-	// Version is raised when the same events produce a different state. Snapshots of other versions are discarded.
-	Version  uint32
-	Codec    Codec
+	// Version is the version of the event handlers. The application raises it when the same events produce a different
+	// state than before. Snapshots of other versions are discarded.
+	Version uint32
+	// Codec encodes and decodes the commands, events and states.
+	Codec Codec
+	// Commands are the commands that the aggregate accepts.
 	Commands []Command
-	// Events are the sorted wire names of all events that a stream may contain. Appended is the subset that commands
-	// can append. It excludes old types, which are only read.
+	// Events are the sorted wire names (full protobuf names) of all events that a stream may contain. Appended is the
+	// subset that commands can append. Appended excludes old types, which are only read.
 	Events, Appended []string
 	// Retired are the wire names of the events that decider.Retire has registered, sorted.
 	Retired []string
@@ -41,7 +45,8 @@ type Type struct {
 	Unique           []Unique
 	// Members is set if this Type represents a consistency boundary (see Logs). Such a Type has no Codec and no Funcs.
 	Members []*Type
-	Funcs   Funcs
+	// Funcs are the application's handlers.
+	Funcs Funcs
 }
 
 // Command describes a command that an aggregate accepts.
@@ -68,7 +73,8 @@ type Funcs struct {
 	Apply func(state, e any) any
 	// Variants decide commands. The first is the default.
 	Variants []Variant
-	// Attributes, Owner and View may be nil. Viewed is a value of the type that View returns.
+	// Attributes, Owner and View implement the methods of Type with the same names, and may be nil. Viewed is a value
+	// of the type that View returns.
 	Attributes func(state any) map[string]any
 	Owner      func(command any) string
 	View       func(state any) any
@@ -160,7 +166,7 @@ func (t *Type) View(state any) any {
 // Viewed returns a value of the type that View returns, from which the schema can be read. It may be a nil pointer.
 func (t *Type) Viewed() proto.Message { return t.Funcs.Viewed }
 
-// Command returns the command with the given Name.
+// Command returns the command with the given short name, such as "place" (see Command.Name).
 func (t *Type) Command(name string) (Command, bool) {
 	for _, c := range t.Commands {
 		if c.Name == name {

@@ -16,38 +16,42 @@ import (
 
 // Unique is a unique constraint: a field of a state in which no two streams of a tenant may have the same value.
 type Unique struct {
-	// Field is its path in JSON, such as "contact.email".
-	Field      string
+	// Field is the field's path in JSON, such as "contact.email".
+	Field string
+	// IgnoreCase compares strings in the form that Caseless returns.
 	IgnoreCase bool
-	path       []protoreflect.FieldDescriptor
+	// path contains the descriptor of each element of Field.
+	path []protoreflect.FieldDescriptor
 }
 
+// uniqueKinds are the types that a unique field can have.
 var uniqueKinds = []protoreflect.Kind{
 	protoreflect.StringKind, protoreflect.Int32Kind, protoreflect.Int64Kind,
 	protoreflect.Uint32Kind, protoreflect.Uint64Kind,
 }
 
-// NewUnique finds a field by its path, in the names of the schema or of JSON. Any part of the path may be repeated.
+// NewUnique returns the constraint for a field of a state. The field argument is a path such as "contact.email", with
+// protobuf names or JSON names. Any element of the path may be a repeated field.
 func NewUnique(state protoreflect.MessageDescriptor, field string) (Unique, error) {
 	var unique Unique
 	var names []string
 	parent := state
 	for name := range strings.SplitSeq(field, ".") {
-		var f protoreflect.FieldDescriptor
+		var descriptor protoreflect.FieldDescriptor
 		if parent != nil {
-			f = parent.Fields().ByName(protoreflect.Name(name))
-			if f == nil {
-				f = parent.Fields().ByJSONName(name)
+			descriptor = parent.Fields().ByName(protoreflect.Name(name))
+			if descriptor == nil {
+				descriptor = parent.Fields().ByJSONName(name)
 			}
 		}
 
-		if f == nil || f.IsMap() {
+		if descriptor == nil || descriptor.IsMap() {
 			return unique, fmt.Errorf("%s has no field %q outside of maps", state.FullName(), field)
 		}
 
-		unique.path = append(unique.path, f)
-		names = append(names, f.JSONName())
-		parent = f.Message()
+		unique.path = append(unique.path, descriptor)
+		names = append(names, descriptor.JSONName())
+		parent = descriptor.Message()
 	}
 
 	if kind := unique.path[len(unique.path)-1].Kind(); !slices.Contains(uniqueKinds, kind) {
@@ -77,31 +81,31 @@ func (t *Type) Claims(state any) map[Claim]bool {
 	return claims
 }
 
-// collect follows path from v, and adds the values at its end to into.
-func (u *Unique) collect(v protoreflect.Value, path []protoreflect.FieldDescriptor, into map[Claim]bool) {
+// collect follows the path, starting at the given value, and adds the values at the end of the path to claims.
+func (u *Unique) collect(value protoreflect.Value, path []protoreflect.FieldDescriptor, claims map[Claim]bool) {
 	if len(path) == 0 {
-		text, isText := v.Interface().(string)
+		text, isText := value.Interface().(string)
 		if !isText {
-			text = strings.TrimPrefix(v.String(), "0") // turns 0 into ""; no other number begins with a zero
+			text = strings.TrimPrefix(value.String(), "0") // turns 0 into ""; no other number begins with a zero
 		} else if u.IgnoreCase {
 			text = Caseless(text)
 		}
 
 		if text != "" {
-			into[Claim{u.Field, text}] = true
+			claims[Claim{u.Field, text}] = true
 		}
 
 		return
 	}
 
-	v = v.Message().Get(path[0])
+	value = value.Message().Get(path[0])
 	if !path[0].IsList() {
-		u.collect(v, path[1:], into)
+		u.collect(value, path[1:], claims)
 		return
 	}
 
-	for i := range v.List().Len() {
-		u.collect(v.List().Get(i), path[1:], into)
+	for i := range value.List().Len() {
+		u.collect(value.List().Get(i), path[1:], claims)
 	}
 }
 
@@ -114,7 +118,7 @@ func (t *Type) Duplicate(c Claim) *event.Rejection {
 	}
 }
 
-// Invisible are the characters that IgnoreCase ignores, besides control characters.
+// Invisible contains the characters that Unique.IgnoreCase ignores, besides control characters.
 var Invisible = []*unicode.RangeTable{
 	unicode.Cf, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point,
 	{R16: []unicode.Range16{{Lo: 0x2800, Hi: 0x2800, Stride: 1}}}, // the blank Braille pattern

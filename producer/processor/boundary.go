@@ -13,11 +13,11 @@ import (
 )
 
 // All streams of a tenant's consistency boundary are on one partition. So a transaction over several of them needs
-// neither locks nor a two-phase commit: it is one more command of the partition's single writer, whose events are in
-// several streams (docs/adr/0040).
+// neither locks nor a two-phase commit: the partition's single writer decides the transaction like any other command,
+// except that its events belong to several streams (docs/adr/0040).
 
 // target returns the aggregate type that a command is for. If the command cannot be decided on this partition, the type
-// is nil, and code and message give the reason.
+// is nil, and the other two results are the code and the message for the outcome.
 func (p *partition) target(cmd *event.Command) (typ *aggregates.Type, code, message string) {
 	key := cmd.Address().RecordKey()
 	typ = p.typ.Member(cmd.Aggregate)
@@ -42,27 +42,29 @@ func (p *partition) target(cmd *event.Command) (typ *aggregates.Type, code, mess
 
 // txLoader loads the streams of a transaction.
 type txLoader struct {
-	// mu is needed only for a trial, which runs in a separate goroutine. After the trial has timed out, that goroutine
-	// must not touch the partition.
+	// mu is needed only for a trial: a decision by a variant other than the default, which runs in a separate goroutine
+	// with a timeout. After the trial has timed out, that goroutine must not touch the partition.
 	mu sync.Mutex
-	p  *partition
+	// part is nil after close.
+	part *partition
 	// streams are in the order of aggregates.Tx.Streams. err is a failure of the store.
 	streams []*loadedStream
 	err     error
 	tenant  string
 }
 
-func (x *txLoader) load(t *aggregates.Type, id event.StreamID) (aggregates.Snapshot, error) {
+// load implements aggregates.Tx.Load.
+func (x *txLoader) load(typ *aggregates.Type, id event.StreamID) (aggregates.Snapshot, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.p == nil {
+	if x.part == nil {
 		return aggregates.Snapshot{}, errStuck
 	}
 
-	l, err := x.p.load(t.At(x.tenant, id).Key())
+	stream, err := x.part.load(typ.At(x.tenant, id).Key())
 	if isUnreadable(err) {
 		return aggregates.Snapshot{}, event.Reject(producer.CodeStreamUndecodable,
-			"the stream %s/%s contains an event that cannot be read", t.Name, id)
+			"the stream %s/%s contains an event that cannot be read", typ.Name, id)
 	}
 
 	x.err = err
@@ -70,22 +72,24 @@ func (x *txLoader) load(t *aggregates.Type, id event.StreamID) (aggregates.Snaps
 		return aggregates.Snapshot{}, err
 	}
 
-	x.streams = append(x.streams, l)
-	return l.Snapshot, nil
+	x.streams = append(x.streams, stream)
+	return stream.Snapshot, nil
 }
 
+// close makes further loads fail, so that a trial that has timed out cannot use the partition.
 func (x *txLoader) close() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.p = nil
+	x.part = nil
 }
 
-// decideTransaction decides a transaction.
+// decideTransaction decides a command that can change several streams, and adds its events to s.scratch.decision.
 func (s *step) decideTransaction(part *partition, att *attempt) (err error) {
-	loader := &txLoader{p: part, tenant: att.cmd.Tenant}
+	loader := &txLoader{part: part, tenant: att.cmd.Tenant}
 	defer func() {
 		loader.close()
-		// A failure of the store takes precedence over a panic, which the empty state may have caused.
+		// A failure of the store takes precedence over a panic. After a failed load, the handler continues with an
+		// empty state, which may have caused the panic.
 		if loader.err != nil {
 			_ = recover()
 			err = loader.err
@@ -106,9 +110,10 @@ func (s *step) decideTransaction(part *partition, att *attempt) (err error) {
 	}
 
 	result := &s.scratch.decision
-	if !errors.Is(err, errStuck) { // otherwise tx is still in use
+	if !errors.Is(err, errStuck) { // after a timeout, the trial's goroutine still uses tx
 		for i, stream := range tx.Streams {
-			if i > 0 && stream.Commanded {
+			isSubject := i == 0
+			if !isSubject && stream.Commanded {
 				result.others = append(result.others, loader.streams[i].id)
 			}
 		}
@@ -140,14 +145,19 @@ func (s *step) decideTransaction(part *partition, att *attempt) (err error) {
 
 // attachStreams adds the current states of a transaction's other streams to its outcome, if the command requests
 // states.
-func (s *step) attachStreams(p *partition, c *event.Command, keys []event.StreamKey, outcome *event.Outcome) error {
-	if !c.ReturnState {
+func (s *step) attachStreams(
+	part *partition,
+	cmd *event.Command,
+	keys []event.StreamKey,
+	outcome *event.Outcome,
+) error {
+	if !cmd.ReturnState {
 		return nil
 	}
 
-	room := p.limits.eventBytes
+	bytesLeft := part.limits.eventBytes
 	for _, key := range keys {
-		stream, err := p.load(key)
+		stream, err := part.load(key)
 		if err != nil && !isUnreadable(err) {
 			return err
 		}
@@ -155,12 +165,12 @@ func (s *step) attachStreams(p *partition, c *event.Command, keys []event.Stream
 			continue
 		}
 
-		address := key.In(p.typ.Name)
+		address := key.In(part.typ.Name)
 		state := event.StreamState{Aggregate: address.Aggregate, Stream: address.Stream, Version: stream.Version}
 		// trimOutcome drops all of these states if they are too large together.
-		if room > 0 {
-			state.State, _ = p.encoded(stream) // the outcome is valid without the state
-			room -= len(state.State)
+		if bytesLeft > 0 {
+			state.State, _ = part.encoded(stream) // the outcome is valid without the state
+			bytesLeft -= len(state.State)
 		}
 
 		outcome.Streams = append(outcome.Streams, state)
@@ -169,11 +179,12 @@ func (s *step) attachStreams(p *partition, c *event.Command, keys []event.Stream
 	return nil
 }
 
-// otherStreams returns the streams of a repeated transaction's events, without its subject.
-func otherStreams(o *event.Outcome) (keys []event.StreamKey) {
-	for _, r := range o.Events {
-		address := o.AddressOf(r)
-		if address == o.Address() {
+// otherStreams returns the streams that contain the events of a repeated transaction, except for the transaction's
+// subject.
+func otherStreams(outcome *event.Outcome) (keys []event.StreamKey) {
+	for _, ref := range outcome.Events {
+		address := outcome.AddressOf(ref)
+		if address == outcome.Address() {
 			continue
 		}
 

@@ -31,7 +31,8 @@ type Config struct {
 	// on one host should share it, so that a partition keeps its store when it moves between them. Required.
 	Dir string
 	// Instance distinguishes this process from the other processes of the group. Two processes with the same Instance
-	// fence each other. Transactional IDs are "<prefix>.processor-<instance>-<worker>". Required.
+	// fence each other: Kafka aborts the transactions of the older process. Transactional IDs are
+	// "<prefix>.processor-<instance>-<worker>". Required.
 	Instance string
 	// Workers is the number of workers, 1 to 64. They decide concurrently, each with its own transactions. Default 2.
 	Workers int
@@ -49,8 +50,9 @@ type Config struct {
 	StoreCacheBytes int64
 	// SnapshotEvents is the number of events after which a stream gets a local snapshot, at least 1. Default 100.
 	SnapshotEvents int
-	// InlineBytes is the size of the largest encoded state that is stored in its stream's head. Such a state is written
-	// with every change, instead of events and occasional snapshots. Default 1 KiB. A negative value disables this.
+	// InlineBytes is the size of the largest encoded state that the local store keeps inline, in the same entry as the
+	// stream's metadata. Such a state is rewritten with every change. For a larger state, the store keeps events and
+	// occasional snapshots instead. Default 1 KiB. With a negative value, no state is inline.
 	InlineBytes int
 	// EventBytes is the maximum size of an event's body, 1 KiB to 100 MiB. The broker's message.max.bytes must allow
 	// for it. Default 900 KiB.
@@ -65,8 +67,9 @@ type Config struct {
 	RoundAge    time.Duration
 	// RoundStep is how many snapshots of a round each transaction writes, 1 to 10,000. Default 500.
 	RoundStep int
-	// TopicIDs are the recorded topic IDs by name (see topology.Topology.RecordedTopicIDs). A topic with a different ID
-	// has lost its log. For a topic without an entry, the first ID that the Processor reads counts as the recorded ID.
+	// TopicIDs are the recorded topic IDs by name (see topology.Topology.RecordedTopicIDs). If a topic now has a
+	// different ID, it was deleted and created again, so its records are lost. For a topic without an entry, the first
+	// ID that the Processor reads counts as the recorded ID.
 	TopicIDs map[string][16]byte
 	// CheckInterval is how often a worker checks whether the topics were recreated, 10 ms to 1 min. Default 5 s.
 	CheckInterval time.Duration
@@ -79,9 +82,9 @@ type Config struct {
 	Authorize Authorizer
 	// Principals verify the signatures of commands. If nil, every command is anonymous.
 	Principals *principal.Keyring
-	// Reject names commands that are rejected without calling the aggregate, because they make it loop or crash: by
-	// position ("order/3@17", with the offset in the commands topic), by stream ("order/o-1", with a tenant
-	// "acme/order/o-1") or by type ("order.v1.PayOrder").
+	// Reject lists commands that are rejected without calling the aggregate. Use it for commands that make the
+	// aggregate loop or crash. An entry selects commands by position ("order/3@17", with the offset in the commands
+	// topic), by stream ("order/o-1", with a tenant "acme/order/o-1") or by type ("order.v1.PayOrder").
 	Reject []string
 	// Format configures additions to the default record format of events and outcomes. Optional.
 	Format *record.Format
@@ -114,13 +117,14 @@ type Hooks struct {
 	ReactionRejected func(aggregate, code string)
 	// Denied is called for every denied command, after its outcome has been committed. It is also logged.
 	Denied func(Denial)
-	// Variant is called when a command that names a variant is decided. The result is "used", or "unsigned", "unknown"
-	// or "failed" if the default decided instead.
+	// Variant is called when a command that names a variant is decided. The result is "used" if that variant decided.
+	// If the default variant decided instead, the result is the reason: "unsigned", "unknown" or "failed".
 	Variant func(aggregate, result string)
 	// Panicked is called when an aggregate's Decide or Evolve has panicked.
 	Panicked func(aggregate string)
 }
 
+// instanceName matches the valid values of Config.Instance.
 var instanceName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,200}$`)
 
 // withDefaults fills in zero values and checks the bounds. Errors wrap event.ErrConfig.
@@ -205,7 +209,9 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
+// limits returns the settings that each partition needs.
 func (c *Config) limits() limits {
+	// Remember a command at least as long as its signature is valid, so that a copy is not executed again.
 	var minAge time.Duration
 	if c.Principals != nil {
 		minAge = principal.DefaultValid
@@ -213,7 +219,7 @@ func (c *Config) limits() limits {
 
 	return limits{
 		snapshotEvents: event.Version(c.SnapshotEvents),
-		inline:         c.InlineBytes,
+		inlineBytes:    c.InlineBytes,
 		eventBytes:     c.EventBytes,
 		window:         store.Window{Count: int64(c.WindowCount), Age: max(c.WindowAge, minAge), MinAge: minAge},
 		roundEvents:    int64(c.RoundEvents),

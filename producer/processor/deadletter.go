@@ -13,41 +13,45 @@ import (
 // Its outcome is in the log, but usually no caller waits for it. So it is logged and counted once it is committed.
 type rejectedReaction struct {
 	aggregate, code string
-	attrs           []any
+	// attrs are the attributes of the log line.
+	attrs []any
 }
 
 // rejectedReactionOf returns the log attributes for a command. It returns false if the command was accepted, or if a
 // caller waits for it.
-func rejectedReactionOf(c *event.Command, o *event.Outcome) (rejectedReaction, bool) {
-	if o.Kind == event.Accepted || c.CausationID == "" {
+func rejectedReactionOf(cmd *event.Command, outcome *event.Outcome) (rejectedReaction, bool) {
+	if outcome.Kind == event.Accepted || cmd.CausationID == "" {
 		return rejectedReaction{}, false
 	}
-	if o.Kind == event.Conflict && o.Code == producer.CodeNotDue { // expected whenever a list lags behind the log
+
+	// Deadlines are read from a list. Whenever the list lags behind the log, a command can be sent for an old deadline.
+	if outcome.Kind == event.Conflict && outcome.Code == producer.CodeNotDue {
 		return rejectedReaction{}, false
 	}
 
 	return rejectedReaction{
-		aggregate: o.Address().Log(),
-		code:      o.Code,
+		aggregate: outcome.Address().Log(),
+		code:      outcome.Code,
 		attrs: []any{
-			"aggregate", o.Aggregate,
-			"stream", string(o.Address().Key()),
-			"command", c.Type,
-			"commandId", o.CommandID,
-			"causationId", c.CausationID,
-			"outcome", o.Kind.String(),
-			"code", o.Code,
-			"message", o.Message,
-			"parked", o.DeadLettered,
+			"aggregate", outcome.Aggregate,
+			"stream", string(outcome.Address().Key()),
+			"command", cmd.Type,
+			"commandId", outcome.CommandID,
+			"causationId", cmd.CausationID,
+			"outcome", outcome.Kind.String(),
+			"code", outcome.Code,
+			"message", outcome.Message,
+			"parked", outcome.DeadLettered,
 		},
 	}, true
 }
 
-func (w *worker) reportRejectedReactions(all []rejectedReaction) {
-	for i := range all {
-		w.log.Warn("a command that an event or another command caused was not accepted", all[i].attrs...)
-		if h := w.p.cfg.Hooks.ReactionRejected; h != nil {
-			h(all[i].aggregate, all[i].code)
+// reportRejectedReactions logs each rejected reaction, and calls Hooks.ReactionRejected for it.
+func (w *worker) reportRejectedReactions(reactions []rejectedReaction) {
+	for i := range reactions {
+		w.log.Warn("a command that an event or another command caused was not accepted", reactions[i].attrs...)
+		if hook := w.p.cfg.Hooks.ReactionRejected; hook != nil {
+			hook(reactions[i].aggregate, reactions[i].code)
 		}
 	}
 }
@@ -67,18 +71,20 @@ func shouldDeadLetter(o *event.Outcome) bool {
 }
 
 // deadLetter writes a reactor's failed command to the dead-letter queue, in the same transaction as its outcome.
-// Otherwise the command would never be sent again. When a retry is decided, deadLetter removes the dead letter.
+// Otherwise the command would never be sent again. When a retry of the command no longer fails, deadLetter removes the
+// dead letter.
 //
 // The record only points to the event, from which the reactor derives the command again. So an attacker who forges a
 // record cannot get an arbitrary command signed. The attacker could get a real command repeated after it has left the
-// deduplication window. Therefore, only an operator can retry a command without a valid signature.
-func (s *step) deadLetter(p *partition, cmd *event.Command, outcome *event.Outcome) {
-	from := &s.scratch.sender
-	if cmd.Cause.Reactor == "" || errors.Is(from.verifyErr, errCopiedRecord) {
+// deduplication window. Therefore, a command that has no valid signature is never retried automatically, but only by an
+// operator.
+func (s *step) deadLetter(part *partition, cmd *event.Command, outcome *event.Outcome) {
+	signer := &s.scratch.sender
+	if cmd.Cause.Reactor == "" || errors.Is(signer.verifyErr, errCopiedRecord) {
 		return
 	}
 
-	letter := record.DeadLetter{Cause: cmd.Cause, CommandID: cmd.ID, Aggregate: p.typ.Name, Partition: p.number}
+	letter := record.DeadLetter{Cause: cmd.Cause, CommandID: cmd.ID, Aggregate: part.typ.Name, Partition: part.number}
 	switch {
 	case shouldDeadLetter(outcome):
 		letter.Cause.Failures++
@@ -87,14 +93,14 @@ func (s *step) deadLetter(p *partition, cmd *event.Command, outcome *event.Outco
 		letter.Offset = outcome.CommandOffset
 		letter.DeadLetteredAt = outcome.RecordedTime
 		letter.Reason = truncateText(outcome.Code + ": " + outcome.Explanation())
-		letter.Automatic = from.reactor && outcome.Code != producer.CodeRejectedByOperator
-		if !from.reactor {
+		letter.Automatic = signer.reactor && outcome.Code != producer.CodeRejectedByOperator
+		if !signer.reactor {
 			letter.Reason = "no valid signature of a reactor, so it may be forged; " + letter.Reason
 		}
 
 		outcome.DeadLettered = true
-		s.emit(letter.Record(p.topics.DeadLetters))
-	case cmd.Cause.Failures > 0 && from.reactor:
-		s.emit(letter.Tombstone(p.topics.DeadLetters))
+		s.emit(letter.Record(part.topics.DeadLetters))
+	case cmd.Cause.Failures > 0 && signer.reactor:
+		s.emit(letter.Tombstone(part.topics.DeadLetters))
 	}
 }

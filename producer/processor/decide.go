@@ -18,11 +18,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 )
 
-// step decides commands one by one. It lives as long as its worker.
+// step is the decision step of a worker: it decides commands one by one. It is unrelated to the steps of a transaction.
+// It lives as long as its worker.
 type step struct {
-	enc   *encoder
+	// enc encodes the records of events and outcomes.
+	enc *encoder
+	// names reuses the strings that recur in records, to avoid allocations.
 	names record.Names
-	emit  emit
+	// emit adds a record to the current Kafka transaction.
+	emit emit
 	// reportPanic reports a decider that panicked. variant is the variant that decided, or empty for the default.
 	reportPanic func(p *partition, c *event.Command, variant string, reason any, stack []byte)
 	// reportFailure reports a decision that failed because of a bug in the aggregate, not because of the caller.
@@ -36,12 +40,13 @@ type step struct {
 	isSigned func(c *event.Command) bool
 	// reportVariant reports the result for each command that names a variant: one of the variant constants.
 	reportVariant func(p *partition, result string)
-	trials        trials
-	scratch       scratch
-	traces        traces
+	// trials runs variants other than the default, with a timeout.
+	trials  trials
+	scratch scratch
+	traces  traces
 }
 
-// scratch has buffers for deciding one command, which are reused for the next.
+// scratch contains buffers for deciding one command, which are reused for the next.
 type scratch struct {
 	command  event.Command
 	outcome  event.Outcome
@@ -83,38 +88,38 @@ func (s *scratch) types(events []event.Envelope) []string {
 }
 
 // processCommand decides one record of the partition's commands topic. It emits the events and the outcome, and adds
-// them to the overlay. The returned outcome refers to memory that is reused for the next command. An error means that
-// the store has failed, not the command.
-func (s *step) processCommand(part *partition, r *kgo.Record, now time.Time) (event.Outcome, error) {
+// them to the partition's overlay, which holds the changes that are not committed yet. The returned outcome refers to
+// memory that is reused for the next command. An error means that the store has failed, not the command.
+func (s *step) processCommand(part *partition, rec *kgo.Record, now time.Time) (event.Outcome, error) {
 	cmd := &s.scratch.command
 	outcome := &s.scratch.outcome
 	var contentType string
 	var parseErr error
-	*cmd, contentType, parseErr = record.ParseCommand(r, part.typ.Name, part.typ.Members != nil, &s.names)
-	span := s.traces.begin(cmd, part, r)
+	*cmd, contentType, parseErr = record.ParseCommand(rec, part.typ.Name, part.typ.Members != nil, &s.names)
+	span := s.traces.begin(cmd, part, rec)
 	*outcome = event.Outcome{
 		Tenant:        cmd.Tenant,
 		Boundary:      cmd.Boundary,
 		Aggregate:     cmd.Aggregate,
 		Stream:        cmd.Stream,
 		CommandID:     cmd.ID,
-		Partition:     r.Partition,
-		CommandOffset: r.Offset,
+		Partition:     rec.Partition,
+		CommandOffset: rec.Offset,
 		CorrelationID: cmd.CorrelationID,
 		TraceParent:   cmd.TraceParent,
 	}
-	if err := s.verifySender(part, r, cmd, contentType, now); err != nil {
+	if err := s.verifySender(part, rec, cmd, contentType, now); err != nil {
 		return *outcome, err
 	}
 
 	outcome.Principal = cmd.Principal
 	outcome.Origin = cmd.Origin
-	outcome.RecordedTime = part.recordedTime(now, r.Timestamp, cmd.After)
-	if err := s.decide(part, r, cmd, contentType, parseErr, now, outcome); err != nil {
+	outcome.RecordedTime = part.recordedTime(now, rec.Timestamp, cmd.After)
+	if err := s.decide(part, rec, cmd, contentType, parseErr, now, outcome); err != nil {
 		return *outcome, err
 	}
 
-	s.rememberSignature(part, r, outcome)
+	s.rememberSignature(part, rec, outcome)
 	if part.overlay.lastAppend >= 0 {
 		outcome.Position = event.Position{
 			Aggregate: part.typ.Name,
@@ -144,11 +149,12 @@ func (s *step) processCommand(part *partition, r *kgo.Record, now time.Time) (ev
 	outcomeRecord := s.enc.Outcome(outcome, part.topics.Outcomes)
 	s.emit(outcomeRecord)
 	part.overlay.outcomes = append(part.overlay.outcomes, outcomeRecord)
-	part.overlay.nextCommand = r.Offset + 1
+	part.overlay.nextCommand = rec.Offset + 1
 	return *outcome, nil
 }
 
-// decide takes a command through the seven steps below, and sets its outcome. An error means that the store has failed.
+// decide takes a command through the seven steps below, and sets its outcome. parseErr is the error from parsing the
+// record, if any. A returned error means that the store has failed.
 func (s *step) decide(
 	part *partition,
 	rec *kgo.Record,
@@ -184,13 +190,13 @@ func (s *step) decide(
 	}
 
 	body, fields, err := s.decodeBody(part, typ, cmd, contentType, rec.Value)
-	kind, _ := typ.CommandOf(cmd.Type)
+	commandType, _ := typ.CommandOf(cmd.Type)
 	switch {
 	case errors.Is(err, event.ErrUnknownType):
 		return invalid(producer.CodeUnknownCommand, fmt.Sprintf("%s has no command %q", typ.Name, cmd.Type), nil)
 	case err != nil:
 		return invalid(producer.CodeMalformed, err.Error(), nil)
-	case kind.Step:
+	case commandType.Step:
 		return invalid(producer.CodeStepOnly, cmd.Type+" is only a step of transactions, and cannot be sent alone", nil)
 	case len(fields) > 0:
 		return invalid(producer.CodeInvalid, "the command breaks the rules of its schema", fields)
@@ -216,7 +222,8 @@ func (s *step) decide(
 	s.scratch.digest = s.scratch.digestOf(cmd.Type, body, rec.Value)
 	outcome.Digest = s.scratch.digest[:]
 
-	// 3. Check permission. This comes before the lookup, because a caller who has lost the permission must not get the
+	// 3. Check permission. This comes before the lookup in step 4, because a caller who has lost the permission must
+	//     not get the
 	// outcome of a repeated command.
 	if !s.isPermitted(part, rec, cmd, body, subject) {
 		denial := &s.scratch.denial
@@ -285,21 +292,21 @@ func (s *step) decide(
 	}
 
 	cmd.Time = cmd.Time.Truncate(time.Microsecond)
-	att := &s.scratch.attempt
+	current := &s.scratch.attempt
 	result := &s.scratch.decision
-	*att = attempt{cmd: cmd, body: body, subject: subject, transaction: kind.Transaction}
+	*current = attempt{cmd: cmd, body: body, subject: subject, transaction: commandType.Transaction}
 
 	var claims []claim
-	err = s.decideWithVariant(part, att)
+	err = s.decideWithVariant(part, current)
 	if err == nil && cmd.Boundary != "" {
 		claims, err = part.checkUnique(result.changes)
 	}
 
-	outcome.Variant = att.used
+	outcome.Variant = current.recordedVariant
 	rejection, rejected := errors.AsType[*event.Rejection](err)
 	switch {
 	// The transaction derived an invalid step or stream ID from the command.
-	case rejected && rejection.Code == producer.CodeInvalid && att.transaction:
+	case rejected && rejection.Code == producer.CodeInvalid && current.transaction:
 		return invalid(rejection.Code, rejection.Message, fieldsOf(rejection))
 	case rejected:
 		outcome.Kind = event.Rejected
@@ -321,7 +328,7 @@ func (s *step) decide(
 // new state.
 func (s *step) append(
 	part *partition,
-	r *kgo.Record,
+	rec *kgo.Record,
 	key store.CommandKey,
 	claims []claim,
 	now time.Time,
@@ -334,48 +341,48 @@ func (s *step) append(
 	outcome.RecordedTime = cmd.RecordedTime
 	outcome.Events = s.scratch.refs[:0]
 	for i := range result.events {
-		env := &result.events[i]
-		env.CommandOffset = r.Offset
-		env.Partition = part.number
-		env.LastOfCommand = i == len(result.events)-1
-		eventRecord := s.enc.Event(env, part.topics.Events)
+		envelope := &result.events[i]
+		envelope.CommandOffset = rec.Offset
+		envelope.Partition = part.number
+		envelope.LastOfCommand = i == len(result.events)-1
+		eventRecord := s.enc.Event(envelope, part.topics.Events)
 		s.emit(eventRecord)
 		part.overlay.events = append(part.overlay.events, appendedEvent{
-			stream: result.changes[result.streams[i]].after.id,
-			env:    *env,
+			stream: result.changes[result.changeIndexes[i]].after.id,
+			env:    *envelope,
 			record: eventRecord,
 		})
-		outcome.Events = append(outcome.Events, env.Ref())
+		outcome.Events = append(outcome.Events, envelope.Ref())
 		if cmd.Awaited {
-			outcome.Bodies = append(outcome.Bodies, event.Body{ContentType: env.ContentType, Data: env.Data})
+			outcome.Bodies = append(outcome.Bodies, event.Body{ContentType: envelope.ContentType, Data: envelope.Data})
 		}
 	}
 
 	s.scratch.refs = outcome.Events
-	for _, ch := range result.changes {
-		part.overlay.streams[ch.after.id] = ch.after
-		if ch.after.id == subject.id {
-			subject = ch.after
+	for _, streamChange := range result.changes {
+		part.overlay.streams[streamChange.after.id] = streamChange.after
+		if streamChange.after.id == subject.id {
+			subject = streamChange.after
 		}
 	}
 
-	for _, cl := range claims {
-		part.overlay.claims = append(part.overlay.claims, cl)
-		if !cl.released {
-			part.overlay.claimants[cl.value] = cl.stream
+	for _, uniqueClaim := range claims {
+		part.overlay.claims = append(part.overlay.claims, uniqueClaim)
+		if !uniqueClaim.released {
+			part.overlay.claimants[uniqueClaim.value] = uniqueClaim.stream
 		}
 	}
 
 	if len(result.events) > 0 {
-		part.overlay.lastAppend = r.Offset
+		part.overlay.lastAppend = rec.Offset
 		// The time may come from a stream that was written with a wrong clock. It must not spread to the partition.
-		if isPlausible(outcome.RecordedTime, now, r.Timestamp) {
+		if isPlausible(outcome.RecordedTime, now, rec.Timestamp) {
 			part.overlay.recorded = outcome.RecordedTime
 		}
 	}
 
 	accepted := store.Accepted{
-		Offset:    r.Offset,
+		Offset:    rec.Offset,
 		Recorded:  outcome.RecordedTime.UnixNano(),
 		Version:   subject.Version,
 		Digest:    s.scratch.digest,
@@ -391,39 +398,39 @@ func (s *step) append(
 	return subject
 }
 
-// fieldsOf returns as many of a rejection's fields as an outcome has room for.
+// fieldsOf returns a copy of a rejection's first field errors. It omits the others, to keep the outcome small.
 func fieldsOf(r *event.Rejection) []event.FieldError {
 	const maxFields = 20
 	return slices.Clone(r.Fields[:min(len(r.Fields), maxFields)])
 }
 
-// trimOutcome drops optional parts of an outcome until it fits into limit bytes: first the bodies of events, then the
-// states of other streams, then the state of the command's stream.
-func trimOutcome(outcome *event.Outcome, limit int) {
+// trimOutcome drops optional parts of an outcome until it fits into maxBytes. It drops first the bodies of events, then
+// the states of other streams, then the state of the command's stream.
+func trimOutcome(outcome *event.Outcome, maxBytes int) {
 	size := 0
-	for _, r := range outcome.Events {
-		size += len(r.Type) + len(r.Aggregate) + len(r.Stream) + refSize
+	for _, ref := range outcome.Events {
+		size += len(ref.Type) + len(ref.Aggregate) + len(ref.Stream) + refSize
 	}
 
 	nameBytes, stateBytes := 0, 0
-	for _, s := range outcome.Streams {
-		nameBytes += len(s.Aggregate) + len(s.Stream) + refSize
-		stateBytes += len(s.State)
+	for _, stream := range outcome.Streams {
+		nameBytes += len(stream.Aggregate) + len(stream.Stream) + refSize
+		stateBytes += len(stream.State)
 	}
 
-	if size+nameBytes > limit {
+	if size+nameBytes > maxBytes {
 		outcome.Streams = nil
 		nameBytes = 0
 		stateBytes = 0
 	}
 
 	size += nameBytes
-	if size+len(outcome.State) > limit {
+	if size+len(outcome.State) > maxBytes {
 		outcome.State = nil
 	}
 
 	size += len(outcome.State)
-	if size+stateBytes > limit {
+	if size+stateBytes > maxBytes {
 		for i := range outcome.Streams {
 			outcome.Streams[i].State = nil
 		}
@@ -432,11 +439,11 @@ func trimOutcome(outcome *event.Outcome, limit int) {
 	}
 
 	size += stateBytes
-	for _, b := range outcome.Bodies {
-		size += len(b.ContentType) + len(b.Data) + refSize
+	for _, body := range outcome.Bodies {
+		size += len(body.ContentType) + len(body.Data) + refSize
 	}
 
-	if size > limit {
+	if size > maxBytes {
 		outcome.Bodies = nil
 	}
 }

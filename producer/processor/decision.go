@@ -12,47 +12,56 @@ import (
 
 // attempt is a command together with the variant that decides it.
 type attempt struct {
-	cmd     *event.Command
-	body    any
+	cmd  *event.Command
+	body any
+	// subject is the stream that the command is sent to.
 	subject *loadedStream
 	// transaction reports whether the command spans several streams. This is unrelated to Kafka transactions.
 	transaction bool
 	variant     aggregates.Variant
-	// used is the variant assignment to record in the events. trial is the name of the variant, or empty for the
-	// default.
-	used, trial string
+	// recordedVariant is the value for the Variant field of the events. trial is the name of the deciding variant, or
+	// empty if the default variant decides. Any other variant runs as a trial: in a separate goroutine, with a timeout.
+	recordedVariant, trial string
 }
 
-// decision holds the events that a command would append. They are not in the overlay yet, so a rejection changes
-// nothing. The memory of a decision is reused.
+// decision holds the events that a command would append. They are not yet among the partition's uncommitted changes
+// (its overlay), so a rejection changes nothing. The memory of a decision is reused.
 type decision struct {
-	// changes are the streams that get events. streams[i] is the index in changes of the stream of events[i].
-	changes []change
-	events  []event.Envelope
-	streams []int
+	// changes are the streams that get events. changeIndexes[i] is the index in changes of the stream of events[i].
+	changes       []change
+	events        []event.Envelope
+	changeIndexes []int
 	// others are the streams, besides the subject, to which a transaction has sent a step. They are also set after a
 	// rejection.
 	others []event.StreamKey
-	// bytes is the total size of the event bodies. refs is the size of the event list in the outcome.
-	bytes, refs int
+	// bytes is the total size of the event bodies. refBytes is the size of the outcome's references to the events, in
+	// bytes.
+	bytes, refBytes int
 }
 
 // change is a stream before and after a decision.
 type change struct{ before, after *loadedStream }
 
+// reset empties the decision, but keeps its memory for the next command.
 func (d *decision) reset() {
 	clear(d.changes)
-	*d = decision{changes: d.changes[:0], events: d.events[:0], streams: d.streams[:0], others: d.others[:0]}
+	*d = decision{
+		changes:       d.changes[:0],
+		events:        d.events[:0],
+		changeIndexes: d.changeIndexes[:0],
+		others:        d.others[:0],
+	}
 }
 
 // change adds a stream that gets events, and returns its index.
-func (d *decision) change(l *loadedStream) int {
-	d.changes = append(d.changes, change{l, new(*l)})
+func (d *decision) change(stream *loadedStream) int {
+	d.changes = append(d.changes, change{stream, new(*stream)})
 	return len(d.changes) - 1
 }
 
-// The limits of a command's events. The outcome lists them all, and must not be too large for Kafka.
+// The limits of a command's events. The outcome lists all events, and must not become too large for Kafka.
 const (
+	// maxEvents is the maximum number of events that one command can append.
 	maxEvents = 10_000
 	// refSize is the approximate size of an event's reference in an outcome, without its names.
 	refSize = 16
@@ -61,8 +70,8 @@ const (
 // bodySize is the buffer size that is reserved for an event's body. A larger body gets a separate allocation.
 const bodySize = 256
 
-// run calls the application's functions, and leaves the decision in scratch. It returns a rejection if they reject the
-// command, panic or fail. Any other error means that the store has failed.
+// run calls the application's handlers, and leaves the decision in s.scratch.decision. It returns a rejection if the
+// handlers reject the command, panic or fail. Any other error means that the store has failed.
 func (s *step) run(part *partition, att *attempt) (err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
@@ -91,15 +100,15 @@ func (s *step) run(part *partition, att *attempt) (err error) {
 		return err
 	}
 
-	for _, ch := range result.changes {
-		if err := part.checkState(ch.after, att.cmd.ReturnState); err != nil {
+	for _, streamChange := range result.changes {
+		if err := part.checkState(streamChange.after, att.cmd.ReturnState); err != nil {
 			return s.reportBug(part, att, fmt.Errorf("the state after its events: %w", err),
 				"the resulting state could not be encoded")
 		}
 
-		ch.after.RecordedTime = att.cmd.RecordedTime
-		head := &ch.after.head
-		head.Version = ch.after.Version
+		streamChange.after.RecordedTime = att.cmd.RecordedTime
+		head := &streamChange.after.head
+		head.Version = streamChange.after.Version
 		head.RecordedTime = att.cmd.RecordedTime.UnixNano()
 		head.EffectiveMax = max(head.EffectiveMax, att.cmd.Time.UnixNano())
 	}
@@ -116,10 +125,10 @@ func (s *step) decideSingleStream(part *partition, att *attempt) (err error) {
 	} else {
 		variant := att.variant
 		// Copy the arguments: a trial that times out keeps running, while the attempt is reused.
-		c := *att.cmd
+		cmd := *att.cmd
 		body := att.body
 		bodies, err = s.trials.decide(att.cmd, variant.Name, func() ([]any, error) {
-			return variant.Decide(c, body, state)
+			return variant.Decide(cmd, body, state)
 		})
 	}
 
@@ -134,23 +143,24 @@ func (s *step) decideSingleStream(part *partition, att *attempt) (err error) {
 	}
 
 	result := &s.scratch.decision
-	stream := result.change(att.subject)
+	changeIndex := result.change(att.subject)
 	for _, body := range bodies {
-		if err := s.addEvent(part, att, stream, att.cmd.Stream, body); err != nil {
+		if err := s.addEvent(part, att, changeIndex, att.cmd.Stream, body); err != nil {
 			return err
 		}
 	}
 
-	result.changes[stream].after.State = att.subject.typ.Evolve(att.subject.State, bodies...)
+	result.changes[changeIndex].after.State = att.subject.typ.Evolve(att.subject.State, bodies...)
 	return nil
 }
 
-// addEvent encodes the next event of one of the decision's streams.
-func (s *step) addEvent(part *partition, att *attempt, stream int, id event.StreamID, body any) (err error) {
+// addEvent encodes the next event of a stream, and adds it to the decision. changeIndex is the stream's index in
+// decision.changes.
+func (s *step) addEvent(part *partition, att *attempt, changeIndex int, id event.StreamID, body any) (err error) {
 	cmd := att.cmd
 	result := &s.scratch.decision
-	target := result.changes[stream].after
-	env := event.Envelope{
+	target := result.changes[changeIndex].after
+	envelope := event.Envelope{
 		Tenant:        cmd.Tenant,
 		Boundary:      cmd.Boundary,
 		Aggregate:     target.typ.Name,
@@ -165,10 +175,10 @@ func (s *step) addEvent(part *partition, att *attempt, stream int, id event.Stre
 		Awaited:       cmd.Awaited,
 		TraceParent:   cmd.TraceParent,
 		Principal:     cmd.Principal,
-		Variant:       att.used,
+		Variant:       att.recordedVariant,
 	}
-	env.Data, err = s.enc.Body(bodySize, func(buf []byte) (data []byte, err error) {
-		env.Type, env.ContentType, data, err = target.typ.Codec.EncodeEvent(buf, body)
+	envelope.Data, err = s.enc.Body(bodySize, func(buf []byte) (data []byte, err error) {
+		envelope.Type, envelope.ContentType, data, err = target.typ.Codec.EncodeEvent(buf, body)
 		return data, err
 	})
 	if err != nil {
@@ -176,19 +186,19 @@ func (s *step) addEvent(part *partition, att *attempt, stream int, id event.Stre
 			"an event could not be recorded; the server's log has the reason")
 	}
 
-	result.bytes += len(env.Data)
-	result.refs += len(env.Type) + refSize
+	result.bytes += len(envelope.Data)
+	result.refBytes += len(envelope.Type) + refSize
 	if att.transaction {
-		env.Transaction = event.Transaction{Type: cmd.Type, Aggregate: cmd.Aggregate, Stream: cmd.Stream}
-		result.refs += len(env.Aggregate) + len(id)
+		envelope.Transaction = event.Transaction{Type: cmd.Type, Aggregate: cmd.Aggregate, Stream: cmd.Stream}
+		result.refBytes += len(envelope.Aggregate) + len(id)
 	}
 
 	limit := part.limits.eventBytes
 	switch {
-	case len(env.Data) > limit:
+	case len(envelope.Data) > limit:
 		return event.Reject(producer.CodeEventTooLarge, "the event %s would have %d bytes; at most %d are allowed",
-			env.Type, len(env.Data), limit)
-	case result.refs > limit:
+			envelope.Type, len(envelope.Data), limit)
+	case result.refBytes > limit:
 		return event.Reject(producer.CodeEventTooLarge,
 			"the command would append too many events for its outcome to list them")
 	case result.bytes > limit && att.transaction:
@@ -196,10 +206,10 @@ func (s *step) addEvent(part *partition, att *attempt, stream int, id event.Stre
 			"the events of the transaction would have more than %d bytes together", limit)
 	}
 
-	target.Version = env.Version
-	target.bytes += len(env.Data)
-	result.events = append(result.events, env)
-	result.streams = append(result.streams, stream)
+	target.Version = envelope.Version
+	target.bytes += len(envelope.Data)
+	result.events = append(result.events, envelope)
+	result.changeIndexes = append(result.changeIndexes, changeIndex)
 	return nil
 }
 
@@ -209,7 +219,7 @@ func (s *step) toRejection(part *partition, att *attempt, err error) error {
 	const failed = "the command could not be decided"
 	rejection, rejected := errors.AsType[*event.Rejection](err)
 	switch {
-	case errors.Is(err, errStuck): // trials has already reported it
+	case errors.Is(err, errStuck): // trials.decide has already reported the timeout
 		return event.Reject(producer.CodeInternal, failed)
 	case !rejected:
 		return s.reportBug(part, att, fmt.Errorf("the error of Decide is not a rejection: %w", err), failed)
@@ -220,11 +230,11 @@ func (s *step) toRejection(part *partition, att *attempt, err error) error {
 	return err
 }
 
-// reportBug reports a bug in the application, and returns the rejection for the caller. The caller sees only message,
-// not err.
-func (s *step) reportBug(p *partition, a *attempt, err error, message string) error {
+// reportBug reports a bug in the application, and returns the rejection for the caller. The rejection contains only the
+// given message, because err may reveal internal details.
+func (s *step) reportBug(part *partition, att *attempt, err error, message string) error {
 	if s.reportFailure != nil {
-		s.reportFailure(p, a.cmd, a.trial, err)
+		s.reportFailure(part, att.cmd, att.trial, err)
 	}
 
 	return &event.Rejection{Code: producer.CodeInternal, Message: message}

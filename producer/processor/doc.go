@@ -17,21 +17,24 @@
 //  3. For each command (decide.go): validate it, verify its sender, look for it in the deduplication window
 //     (window.go), load its stream (partition.go), check the permission (permission.go), decide (decision.go; over
 //     several streams, boundary.go), check unique values (unique.go), and produce the events and the outcome. The new
-//     states go into the partition's overlay, where the next command of the same stream finds them.
+//     states go into the partition's overlay, which holds uncommitted changes in memory. The next command of the same
+//     stream finds its state there.
 //  4. Wait until the brokers have all records, and commit them with the commands' offsets.
 //  5. Move the overlay into the store and the cache. After an abort, drop the overlay: the commands are polled again.
 //
-// Some transactions also carry a step of a snapshot round (round.go), an incremental snapshot that keeps step 2 short.
+// Some transactions also write a few snapshots of a snapshot round (round.go). A round is an incremental snapshot of
+// the partition, which keeps the restore in step 2 short.
 //
 // # Invariants
 //
 //   - Events, outcome and offset of a command are committed together, or not at all. Every transaction commits an
-//     offset, so the group fences a worker that has lost the partition (KIP-447).
+//     offset, so Kafka rejects the commit of a worker that has lost the partition. This is called fencing (KIP-447).
 //   - A partition decides nothing until its store has every event that a former owner could commit. So versions have
 //     neither gaps nor duplicates, although Kafka has no conditional append.
 //   - The store contains only committed data, and its checkpoint records exactly how much. The store is a cache:
 //     whenever its contents are in doubt, it is restored or rebuilt from the log.
-//   - If the result of a commit is unknown, the session ends. The next session reads the result from the log.
+//   - If the result of a commit is unknown, the worker ends its session: it closes its Kafka client and creates a new
+//     one. The next session reads the result from the log.
 //   - If the log contains less than the store has read, the log has lost data. The partition stops and waits for an
 //     operator (loss.go).
 //   - Every command gets an outcome. A malformed record, a panic of the aggregate or an unreadable stream rejects that

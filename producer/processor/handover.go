@@ -18,8 +18,8 @@ import (
 
 // Each partition has a main store, called its first store. When the partition moves between workers, or between
 // processes that share the directory, the next owner takes over this store. The next owner cannot distinguish a former
-// owner that is slow to close the store from one that hangs. So it restores a spare store while it waits, and serves
-// with the store that is ready sooner.
+// owner that is slow to close the store from one that hangs. So the next owner restores a second, spare store while it
+// waits, and then uses whichever store is ready sooner.
 
 const (
 	// firstStoreTimeout is how long the next owner waits for the first store before it begins with a spare one.
@@ -38,14 +38,15 @@ func lockOf(dir string) (parent, name string) {
 	return filepath.Dir(dir), filepath.Base(dir) + ".lock"
 }
 
-// lockStore locks the first store of a partition or, if that is in use, a spare one, and returns its directory.
-func lockStore(ctx context.Context, first string) (dir string, lock *dirlock.Lock, err error) {
-	if err := os.MkdirAll(filepath.Dir(first), 0o700); err != nil {
+// lockStore locks the first store of a partition, which is in firstDir. If the first store stays in use, lockStore
+// locks a spare store instead. It returns the directory of the locked store.
+func lockStore(ctx context.Context, firstDir string) (dir string, lock *dirlock.Lock, err error) {
+	if err := os.MkdirAll(filepath.Dir(firstDir), 0o700); err != nil {
 		return "", nil, err
 	}
 
 	deadline := time.Now().Add(firstStoreTimeout)
-	dir = first
+	dir = firstDir
 	spare := 1
 	for {
 		lock, err := dirlock.Acquire(lockOf(dir)) // Acquire waits briefly, so this loop does not spin
@@ -57,22 +58,25 @@ func lockStore(ctx context.Context, first string) (dir string, lock *dirlock.Loc
 		}
 
 		if time.Now().After(deadline) {
-			dir = fmt.Sprintf("%s.%d", first, spare)
+			dir = fmt.Sprintf("%s.%d", firstDir, spare)
 			spare++
 		}
 	}
 }
 
-// restoreUntilFirstIsFree calls restore. For a spare store that has not served yet, it cancels the restore as soon as
-// the first store is free, and reports whether the caller should switch to the first store. It never switches after the
-// spare store has contradicted the log, because that may be the only evidence of lost data.
+// restoreUntilFirstIsFree calls the restore function. If the partition uses a spare store that has never caught up with
+// the log, the restore is canceled as soon as the first store is free. The result freed then reports that the caller
+// should switch to the first store.
+//
+// freed is false if the restore found a contradiction between the spare store and the log, because the spare store may
+// then be the only evidence of lost data.
 func (p *Processor) restoreUntilFirstIsFree(
 	ctx context.Context,
 	part *partition,
 	restore func(context.Context) error,
 ) (freed bool, err error) {
-	first := p.firstStore(part.typ, part.number)
-	if part.dir == first || part.spareCaughtUp {
+	firstDir := p.firstStore(part.typ, part.number)
+	if part.dir == firstDir || part.spareCaughtUp {
 		return false, restore(ctx)
 	}
 
@@ -81,9 +85,9 @@ func (p *Processor) restoreUntilFirstIsFree(
 	var polling sync.WaitGroup
 	polling.Go(func() {
 		defer stop()
-		freed = dirlock.IsFree(lockOf(first))
+		freed = dirlock.IsFree(lockOf(firstDir))
 		for !freed && backoff.Sleep(ctx, lockPollInterval) == nil {
-			freed = dirlock.IsFree(lockOf(first))
+			freed = dirlock.IsFree(lockOf(firstDir))
 		}
 	})
 	err = restore(ctx)
@@ -93,10 +97,10 @@ func (p *Processor) restoreUntilFirstIsFree(
 	return freed && err != nil && !errors.Is(err, event.ErrCorrupt), err
 }
 
-// promote makes the closed spare store in dir the first store of its partition, unless the first store is in use. The
-// two stores are swapped, because the old first store may hold the only evidence of lost data.
-func promote(first, dir string) error {
-	lock, err := dirlock.Acquire(lockOf(first))
+// promote makes the closed spare store in spareDir the first store of its partition, unless the first store is in use.
+// The two stores are swapped, because the old first store may hold the only evidence of lost data.
+func promote(firstDir, spareDir string) error {
+	lock, err := dirlock.Acquire(lockOf(firstDir))
 	if errors.Is(err, dirlock.ErrLocked) {
 		return nil
 	}
@@ -104,6 +108,7 @@ func promote(first, dir string) error {
 		return err
 	}
 
-	old := dir + ".old"
-	return errors.Join(os.Rename(first, old), os.Rename(dir, first), os.Rename(old, dir), lock.Release())
+	tempDir := spareDir + ".old"
+	return errors.Join(os.Rename(firstDir, tempDir), os.Rename(spareDir, firstDir), os.Rename(tempDir, spareDir),
+		lock.Release())
 }

@@ -19,13 +19,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// The log is the source of truth, so a store that contradicts it is rebuilt. But if the log contains less than was read
-// from it before, the log itself has lost data. Continuing would mean deciding on states that no client has ever seen,
-// and reusing versions that have been assigned before. So the partition stops. An operator then either brings the data
-// back, or stops everything and recovers the remaining data (topology.Topology.Recover), which begins a new generation.
+// The log is the source of truth, so a store that contradicts it is rebuilt. But if records that were read earlier are
+// missing from the log, the log itself has lost data. Continuing would mean deciding on states that no client has ever
+// seen, and reusing versions that have been assigned before. So the partition stops. An operator then either brings the
+// data back, or stops everything and recovers the remaining data (topology.Topology.Recover), which begins a new
+// generation.
 //
-// All data that was derived in an earlier generation is then ignored. The local store is moved aside, and snapshots and
-// markers are skipped. If commands were lost, the command offsets in events and outcomes are ignored as well.
+// All data that was derived in an earlier generation is then ignored. The local store is moved aside, and the records
+// in the snapshots topic are skipped. If commands were lost, the command offsets in events and outcomes are ignored as
+// well.
 
 // errLost reports that the log has lost data that the store, the group or a snapshot has seen.
 var errLost = fmt.Errorf("%w: the log lost data", event.ErrCorrupt)
@@ -37,10 +39,11 @@ func newLossError(p *partition, topic, format string, args ...any) error {
 		errLost, p, fmt.Sprintf(format, args...), topic, p.number)
 }
 
-// findRecreatedTopic returns a topic whose ID is not the recorded one.
-func (d topicInfo) findRecreatedTopic(topics topology.Topics) (topic string, ok bool) {
+// findRecreatedTopic returns a topic whose current ID differs from its recorded ID, which means that the topic was
+// deleted and created again.
+func (info topicInfo) findRecreatedTopic(topics topology.Topics) (topic string, ok bool) {
 	for _, topic := range []string{topics.Events, topics.Commands, topics.Outcomes} {
-		if id, ok := d.recorded[topic]; ok && id != d.ids[topic] {
+		if id, ok := info.recorded[topic]; ok && id != info.ids[topic] {
 			return topic, true
 		}
 	}
@@ -73,21 +76,21 @@ func (p *partition) checkAgainstLog(cp *store.Checkpoint, log bounds) error {
 	return nil
 }
 
-// checkTruncation returns an error if the commands topic was truncated below the offset that has been decided. The
-// topic may have grown beyond that offset again, and the commands that reused the offsets of lost commands would be
-// skipped.
-func checkTruncation(ctx context.Context, adm *kadm.Client, p *partition, decided kadm.Offset) error {
-	topic := p.topics.Commands
-	read := kadm.Offsets{}
-	read.Add(decided)
-	cut, err := topology.TruncatedOffsets(ctx, adm, read)
+// checkTruncation returns an error if the commands topic was truncated below the offset that has been decided.
+// Comparing with the end offset would not be enough, because the topic may have grown again. New commands would then
+// reuse the offsets of lost commands, and would be skipped.
+func checkTruncation(ctx context.Context, admin *kadm.Client, part *partition, decided kadm.Offset) error {
+	topic := part.topics.Commands
+	decidedOffsets := kadm.Offsets{}
+	decidedOffsets.Add(decided)
+	truncated, err := topology.TruncatedOffsets(ctx, admin, decidedOffsets)
 	if err != nil {
-		return fmt.Errorf("restore %s: %w", p, err)
+		return fmt.Errorf("restore %s: %w", part, err)
 	}
 
-	if at, ok := cut.Lookup(topic, p.number); ok {
-		return newLossError(p, topic, "%s was cut off at offset %d, but commands up to %d were decided",
-			topic, at.At, decided.At)
+	if truncation, ok := truncated.Lookup(topic, part.number); ok {
+		return newLossError(part, topic, "%s was cut off at offset %d, but commands up to %d were decided",
+			topic, truncation.At, decided.At)
 	}
 
 	return nil
@@ -124,7 +127,7 @@ func (p *partition) findOffsetRegression() (dataLoss, bool) {
 	return dataLoss{}, false
 }
 
-// inDoubtHeaderBytes is the size of the offset and the version, which precede the stream in the note store.InDoubt.
+// inDoubtHeaderBytes is the size of the offset and the version, which precede the stream in the store.InDoubt note.
 const inDoubtHeaderBytes = 8 + 8
 
 // noteInDoubt is called after a transaction that could not be written. It records the last committed event in the
@@ -140,9 +143,10 @@ func (p *partition) noteInDoubt() error {
 	return p.store.SetNote(store.InDoubt, append(b, p.lastEvent.stream...))
 }
 
-// resolveInDoubt checks whether the log, which begins at start, still has the event that noteInDoubt recorded.
-func (rs *restorer) resolveInDoubt(ctx context.Context, p *partition, start int64) error {
-	note, inDoubt, err := p.store.Note(store.InDoubt)
+// resolveInDoubt checks whether the log still contains the event that noteInDoubt recorded. firstOffset is the offset
+// at which the events topic begins.
+func (rs *restorer) resolveInDoubt(ctx context.Context, part *partition, firstOffset int64) error {
+	note, inDoubt, err := part.store.Note(store.InDoubt)
 	if err != nil || !inDoubt {
 		return err
 	}
@@ -155,54 +159,57 @@ func (rs *restorer) resolveInDoubt(ctx context.Context, p *partition, start int6
 		version: event.Version(binary.BigEndian.Uint64(note[8:])),
 		stream:  event.StreamKey(note[inDoubtHeaderBytes:]),
 	}
-	intact := last.offset < start // deleted by retention, which is not a loss
+	intact := last.offset < firstOffset // deleted by retention, which is not a loss
 	if !intact {
-		intact, err = rs.logContains(ctx, p, &last)
+		intact, err = rs.logContains(ctx, part, &last)
 		if err != nil {
 			return err
 		}
 	}
 
 	if intact {
-		return p.store.DeleteNote(store.InDoubt)
+		return part.store.DeleteNote(store.InDoubt)
 	}
 
-	return newLossError(p, p.topics.Events, "version %d of stream %s was written at offset %d, but is no longer there",
+	return newLossError(part, part.topics.Events,
+		"version %d of stream %s was written at offset %d, but is no longer there",
 		last.version, last.stream, last.offset)
 }
 
-// logContains reports whether the log still has the event at its offset.
-func (rs *restorer) logContains(ctx context.Context, p *partition, want *committedEvent) (bool, error) {
+// logContains reports whether the log still contains the event at its offset.
+func (rs *restorer) logContains(ctx context.Context, part *partition, want *committedEvent) (bool, error) {
 	readCtx, cancel := context.WithTimeout(ctx, rereadTimeout)
 	defer cancel()
-	found, err := partitionlog.At(readCtx, rs.opts, p.topics.Events, p.number, []int64{want.offset})
+	found, err := partitionlog.At(readCtx, rs.opts, part.topics.Events, part.number, []int64{want.offset})
 	if errors.Is(err, event.ErrCorrupt) {
 		return false, nil
 	}
 
-	if err != nil { // an abandoned transaction may be in the way
-		unblock := rs.unblocker(p, p.topics.Events)
+	if err != nil { // a transaction that a former owner left open may block the read
+		unblock := rs.unblocker(part, part.topics.Events)
 		unblockErr := unblock(ctx)
 		return false, errors.Join(fmt.Errorf("%w: restore %s: read its last event again: %w",
-			event.ErrUnavailable, p, err), unblockErr)
+			event.ErrUnavailable, part, err), unblockErr)
 	}
 
 	var env event.Envelope
-	parsed := record.ParseEvent(found[0], p.typ.Name, nil, &env) == nil
+	parsed := record.ParseEvent(found[0], part.typ.Name, nil, &env) == nil
 	return parsed && env.Key() == want.stream && env.Version == want.version, nil
 }
 
 // rereadTimeout is the time limit for reading the last event again.
 const rereadTimeout = 10 * time.Second
 
-// dataLoss describes a loss that was found while the partition was serving. The store keeps it, because the log may
-// have grown beyond the lost offsets by the time that the store is opened again.
+// dataLoss describes a loss that was found while the partition was serving. The description is saved in the store,
+// because the log may have grown beyond the lost offsets by the time that the store is opened again.
 type dataLoss struct{ topic, description string }
 
+// noteLoss saves a loss in the store, and waits until it is on disk.
 func (p *partition) noteLoss(l dataLoss) error {
 	return errors.Join(p.store.SetNote(store.DataLoss, []byte(l.topic+"\x00"+l.description)), p.store.Sync())
 }
 
+// notedLoss returns the loss that noteLoss has saved, if there is one.
 func (p *partition) notedLoss() (l dataLoss, ok bool, err error) {
 	b, ok, err := p.store.Note(store.DataLoss)
 	l.topic, l.description, _ = strings.Cut(string(b), "\x00")
@@ -242,8 +249,9 @@ func (p *partition) commandsLoss() topology.CommandsLoss {
 	return *p.recovery.Commands
 }
 
-// isOffsetDerivedID reports whether a command ID was derived from the command's offset. If that command was lost,
-// another command has the same offset and ID, or will have them.
+// isOffsetDerivedID reports whether a command ID was derived from the command's offset. A command without an ID gets
+// such an ID. If the command was lost, a new command can get the same offset and therefore the same ID, and must not
+// count as a repetition.
 func (p *partition) isOffsetDerivedID(id string, offset int64) bool {
 	return id == strconv.Itoa(int(p.number))+"-"+strconv.FormatInt(offset, 10)
 }

@@ -10,21 +10,23 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/nofollow"
 )
 
-// mapFile maps the first bytes of a file into memory, and creates it if necessary. unmap also removes the file.
+// mapFile maps the beginning of a file into memory, with the given size in bytes. It creates the file if necessary. The
+// returned unmap function also removes the file.
 func mapFile(path string, size int) (mapped []byte, unmap func(), err error) {
-	f, err := nofollow.OpenFile(path, os.O_RDWR|os.O_CREATE)
+	file, err := nofollow.OpenFile(path, os.O_RDWR|os.O_CREATE)
 	if err != nil {
 		return nil, nil, err
 	}
-	defer f.Close()
-	// Writing allocates the disk space. On a full disk, the first access to a hole in the file would raise a signal.
+	defer file.Close()
+	// Write the existing content back, to allocate the disk space now. Otherwise, on a full disk, the first access to
+	// the mapped memory would crash the process with a signal.
 	content := make([]byte, size)
-	_, _ = f.ReadAt(content, 0) // a new file is empty
-	if _, err := f.WriteAt(content, 0); err != nil {
+	_, _ = file.ReadAt(content, 0) // a new file is empty
+	if _, err := file.WriteAt(content, 0); err != nil {
 		return nil, nil, err
 	}
 
-	mapped, err = syscall.Mmap(int(f.Fd()), 0, size, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_SHARED)
+	mapped, err = syscall.Mmap(int(file.Fd()), 0, size, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_SHARED)
 	if err != nil {
 		return nil, nil, fmt.Errorf("map %s: %w", path, err)
 	}

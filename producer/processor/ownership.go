@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
+// topicPartition identifies a partition of a commands topic.
 type topicPartition struct {
 	topic  string
 	number int32
@@ -22,12 +23,12 @@ type topicPartition struct {
 // ownedPartition is a partition that the group has assigned to the worker.
 type ownedPartition struct {
 	tp     topicPartition
-	cancel context.CancelFunc
+	cancel context.CancelFunc // cancels the restore
 	// restored is closed when the goroutine that restores the partition has ended.
 	restored chan struct{}
 	// The following fields belong to the restoring goroutine until it ends, and then to the worker's goroutine.
 	part    *partition
-	release func() error
+	release func() error // closes and unlocks the partition's store
 	// next is the offset of the first command to decide after the restore. All earlier commands have been decided.
 	// reached is the offset after the last command that was decided since the restore.
 	next, reached int64
@@ -36,6 +37,7 @@ type ownedPartition struct {
 	err   error
 }
 
+// The values of ownedPartition.state.
 const (
 	restoring = "restoring"
 	serving   = "serving"
@@ -44,44 +46,46 @@ const (
 
 // onAssigned begins to restore newly assigned partitions. A partition is not fetched until it is restored. The worker's
 // other partitions keep serving.
-func (w *worker) onAssigned(life context.Context, cl *kgo.Client, partitions map[string][]int32) {
-	cl.PauseFetchPartitions(partitions)
+func (w *worker) onAssigned(sessionCtx context.Context, client *kgo.Client, partitions map[string][]int32) {
+	client.PauseFetchPartitions(partitions)
 	w.onRevoked(partitions, sessionNotDisarmed) // give up partitions whose loss was not reported
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.joined = true
 	w.mu.joinErr = nil
-	lookup := w.p.startLookup(life, slices.Collect(maps.Keys(partitions))...)
+	lookup := w.p.startLookup(sessionCtx, slices.Collect(maps.Keys(partitions))...)
 	for topic, numbers := range partitions {
 		for _, n := range numbers {
-			o := &ownedPartition{tp: topicPartition{topic, n}}
-			w.mu.owned[o.tp] = o
-			o.state = restoring
-			w.restoreLocked(life, cl, o, lookup)
+			owned := &ownedPartition{tp: topicPartition{topic, n}}
+			w.mu.owned[owned.tp] = owned
+			owned.state = restoring
+			w.restoreLocked(sessionCtx, client, owned, lookup)
 		}
 	}
 }
 
-// Values for the parameter disarmed of onRevoked.
+// Values for the "disarmed" parameter of onRevoked.
 const (
 	sessionDisarmed    = true
 	sessionNotDisarmed = false
 )
 
 // onRevoked releases partitions. During a transaction, they are released when the transaction ends. onRevoked must not
-// end a transaction itself, because the session's lock is held. disarmed means that the session reports no further
-// revocation until it is re-armed (see rearm).
+// end a transaction itself, because the session's lock is held.
+//
+// The disarmed argument is true if the kgo.GroupTransactSession will report no further revocation until rearm is
+// called.
 func (w *worker) onRevoked(partitions map[string][]int32, disarmed bool) {
 	w.mu.Lock()
 	w.mu.revoked = w.mu.revoked || disarmed
 	for topic, numbers := range partitions {
 		for _, n := range numbers {
 			tp := topicPartition{topic, n}
-			if o := w.mu.owned[tp]; o != nil {
+			if owned := w.mu.owned[tp]; owned != nil {
 				w.mu.revoked = true
 				delete(w.mu.owned, tp)
-				o.cancel()
-				w.mu.leaving = append(w.mu.leaving, o)
+				owned.cancel()
+				w.mu.leaving = append(w.mu.leaving, owned)
 			}
 		}
 	}
@@ -122,6 +126,7 @@ func (w *worker) reconcile() {
 	}
 }
 
+// revokeAll releases all partitions of the worker, at the end of a session.
 func (w *worker) revokeAll() {
 	w.mu.Lock()
 	leaving := w.mu.leaving
@@ -165,6 +170,7 @@ func (w *worker) beginBusy() {
 	w.mu.Unlock()
 }
 
+// endBusy releases the partitions that were revoked since beginBusy.
 func (w *worker) endBusy() {
 	w.mu.Lock()
 	leaving := w.mu.leaving
@@ -185,38 +191,44 @@ func (w *worker) servingPartition(tp topicPartition) *ownedPartition {
 	return nil
 }
 
-// stop records why a partition gets no more commands.
-func (w *worker) stop(tp topicPartition, why error) {
+// stop marks a partition as stopped, so that its commands are no longer decided, and records the reason.
+func (w *worker) stop(tp topicPartition, reason error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if o := w.mu.owned[tp]; o != nil {
 		o.state = stopped
-		o.err = why
+		o.err = reason
 	}
 }
 
 // restoreAgain restores a partition from its store and the log, after an abort or when the store has failed.
-func (w *worker) restoreAgain(life context.Context, cl *kgo.Client, o *ownedPartition) {
+func (w *worker) restoreAgain(sessionCtx context.Context, client *kgo.Client, owned *ownedPartition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	// The partition may have been lost and assigned again by now. If it were paused then, nothing would resume it.
-	if w.mu.owned[o.tp] != o {
+	if w.mu.owned[owned.tp] != owned {
 		return
 	}
 
-	cl.PauseFetchPartitions(map[string][]int32{o.tp.topic: {o.tp.number}})
-	o.state = restoring
-	o.err = nil
-	w.restoreLocked(life, cl, o, w.p.startLookup(life, o.tp.topic))
+	client.PauseFetchPartitions(map[string][]int32{owned.tp.topic: {owned.tp.number}})
+	owned.state = restoring
+	owned.err = nil
+	w.restoreLocked(sessionCtx, client, owned, w.p.startLookup(sessionCtx, owned.tp.topic))
 }
 
-// restoreLocked begins to restore a partition. A stopped partition remains stopped until that succeeds.
-func (w *worker) restoreLocked(life context.Context, cl *kgo.Client, o *ownedPartition, lookup *clusterLookup) {
-	ctx, cancel := context.WithCancel(life)
-	previous := o.restored
+// restoreLocked begins to restore a partition. A stopped partition remains stopped until the restore succeeds. The
+// caller must hold w.mu.
+func (w *worker) restoreLocked(
+	sessionCtx context.Context,
+	client *kgo.Client,
+	owned *ownedPartition,
+	lookup *clusterLookup,
+) {
+	ctx, cancel := context.WithCancel(sessionCtx)
+	previous := owned.restored
 	done := make(chan struct{})
-	o.cancel = cancel
-	o.restored = done
+	owned.cancel = cancel
+	owned.restored = done
 	go func() {
 		defer cancel()
 		defer close(done)
@@ -224,13 +236,17 @@ func (w *worker) restoreLocked(life context.Context, cl *kgo.Client, o *ownedPar
 			<-previous // the previous goroutine has finished restoring and is about to end
 		}
 
-		w.restore(ctx, cl, o, lookup)
+		w.restore(ctx, client, owned, lookup)
 	}()
 }
 
 // restore brings the partition up to date with the log, retrying until it succeeds, and resumes fetching it. If the log
 // contradicts itself or the store, the partition stops, and the others continue.
-func (w *worker) restore(ctx context.Context, cl *kgo.Client, owned *ownedPartition, lookup *clusterLookup) {
+func (w *worker) restore(ctx context.Context, client *kgo.Client, owned *ownedPartition, lookup *clusterLookup) {
+	const (
+		minPause = 20 * time.Millisecond
+		maxPause = 5 * time.Second
+	)
 	began := time.Now()
 	for attempt := 0; ; attempt++ {
 		if attempt > 0 {
@@ -264,7 +280,7 @@ func (w *worker) restore(ctx context.Context, cl *kgo.Client, owned *ownedPartit
 		w.mu.Unlock()
 		switch state {
 		case serving:
-			cl.ResumeFetchPartitions(map[string][]int32{owned.tp.topic: {owned.tp.number}})
+			client.ResumeFetchPartitions(map[string][]int32{owned.tp.topic: {owned.tp.number}})
 			if hook := w.p.cfg.Hooks.Restored; hook != nil {
 				hook(owned.part.typ.Name, owned.tp.number, events, time.Since(began))
 			}
@@ -280,12 +296,14 @@ func (w *worker) restore(ctx context.Context, cl *kgo.Client, owned *ownedPartit
 
 		w.log.Warn("cannot restore a partition; trying again",
 			"topic", owned.tp.topic, "partition", owned.tp.number, "error", err)
-		if backoff.Wait(ctx, 20*time.Millisecond, 5*time.Second, attempt) != nil {
+		if backoff.Wait(ctx, minPause, maxPause, attempt) != nil {
 			return
 		}
 	}
 }
 
+// tryRestore makes one attempt to open and restore a partition. If it uses a spare store and the first store becomes
+// free (see handover.go), it starts again with the first store.
 func (w *worker) tryRestore(ctx context.Context, owned *ownedPartition, lookup *clusterLookup) error {
 	typ := w.p.types[owned.tp.topic]
 	recoveries, info, err := lookup.wait(ctx, owned.tp.topic)
@@ -327,6 +345,7 @@ func (w *worker) tryRestore(ctx context.Context, owned *ownedPartition, lookup *
 	}
 }
 
+// status returns this worker's share of the results of Processor.Status.
 func (w *worker) status() (parts []Partition, joined bool, joinErr error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -14,8 +14,9 @@ import (
 )
 
 // The commands of the deduplication window are also written to the snapshots topic. Otherwise a new owner would have to
-// read all commands of the last day. They are written in pages, with many commands in one record. A page whose epoch
-// has left the window is overwritten by a later page, so compaction keeps about as many pages as the window needs.
+// read all commands of the last day. They are written in pages, with many commands in one record. When the commands of
+// a page have left the window, a later page reuses its record key. So Kafka's compaction keeps about as many pages as
+// the window needs.
 
 // pageKeyPrefix is the prefix of a page's record key. The page number follows it.
 const pageKeyPrefix = "!known/"
@@ -23,9 +24,9 @@ const pageKeyPrefix = "!known/"
 // writePage writes the next page of commands that were accepted since the last snapshot round, including commands that
 // were accepted after the current round began.
 func (p *partition) writePage(emit emit) error {
-	r := &p.round
+	current := &p.round
 	step := &p.overlay.round
-	page, next, err := p.store.Page(r.window, r.lastMarker.GetCommandOffset())
+	page, next, err := p.store.Page(current.window, current.lastMarker.GetCommandOffset())
 	step.window = next
 	if err != nil || len(page.Commands) == 0 {
 		return err
@@ -40,7 +41,7 @@ func (p *partition) writePage(emit emit) error {
 		return err
 	}
 
-	window := proto.CloneOf(r.marker.Window)
+	window := proto.CloneOf(current.marker.Window)
 	slot := slices.IndexFunc(window.Pages, func(e int64) bool { return store.Expired(e, window.Epoch) })
 	if slot < 0 {
 		slot = len(window.Pages)
@@ -60,24 +61,24 @@ func (p *partition) writePage(emit emit) error {
 	return nil
 }
 
-// loadPage adds the commands of a page to the loader, and the page's checksum to read. If the page belongs to an
-// incomplete snapshot round, its commands are later read again from the log, which is harmless.
+// loadPage adds the commands of a page to the loader, and adds the page's checksum to the readChecksums set. If the
+// page belongs to an incomplete snapshot round, its commands are later read again from the log, which is harmless.
 func loadPage(
-	to *store.SnapshotLoader,
-	r *kgo.Record,
+	snapshotLoader *store.SnapshotLoader,
+	rec *kgo.Record,
 	generation int64,
-	read map[uint32]bool,
+	readChecksums map[uint32]bool,
 ) (status recordStatus, err error) {
 	var page cqrsflowv1.KnownCommands
-	if err := proto.Unmarshal(r.Value, &page); err != nil {
+	if err := proto.Unmarshal(rec.Value, &page); err != nil {
 		return recordDamaged, nil //nolint:nilerr // the log has the commands
 	}
 	if page.Generation != generation {
 		return recordOutdated, nil
 	}
 
-	read[crc32.ChecksumIEEE(r.Value)] = true
-	intact, err := to.AddPage(store.Page{Epoch: page.Epoch, Commands: page.Commands})
+	readChecksums[crc32.ChecksumIEEE(rec.Value)] = true
+	intact, err := snapshotLoader.AddPage(store.Page{Epoch: page.Epoch, Commands: page.Commands})
 	if err != nil || !intact {
 		return recordDamaged, err
 	}
@@ -85,11 +86,12 @@ func loadPage(
 	return recordUsable, nil
 }
 
-// lacksPages reports whether a page that the marker's window needs was lost or overwritten. A page can be overwritten
-// when owners have separate stores, because each owner continues from the last snapshot round in its store.
-func lacksPages(window *cqrsflowv1.KnownWindow, read map[uint32]bool) bool {
-	for n, epoch := range window.GetPages() {
-		if !store.Expired(epoch, window.Epoch) && !read[window.Checksums[n]] {
+// lacksPages reports whether a page is missing: the window in a round's marker lists the page, but no page with that
+// checksum was read. The page was then lost or overwritten. A page can be overwritten when owners have separate stores,
+// because each owner continues from the last snapshot round in its store.
+func lacksPages(window *cqrsflowv1.KnownWindow, readChecksums map[uint32]bool) bool {
+	for slot, epoch := range window.GetPages() {
+		if !store.Expired(epoch, window.Epoch) && !readChecksums[window.Checksums[slot]] {
 			return true
 		}
 	}

@@ -20,10 +20,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// limits are the limits from the Config.
+// limits contains the settings of Config that a partition needs. Config documents them.
 type limits struct {
 	snapshotEvents event.Version
-	inline         int
+	inlineBytes    int
 	eventBytes     int
 	window         store.Window
 	roundEvents    int64
@@ -31,9 +31,10 @@ type limits struct {
 	roundStep      int
 }
 
-// partition is an owned partition of an aggregate type or a boundary, with its local store, its cache, and the overlay
-// of the current transaction. Between transactions, the overlay is empty. An abort drops the overlay and changes
-// nothing else. A commit moves the overlay into the store. A partition must be used by one goroutine at a time.
+// partition is an owned partition of an aggregate type or a boundary, with its local store, its cache, and its overlay,
+// which holds the uncommitted changes of the current Kafka transaction. Between transactions, the overlay is empty. An
+// abort drops the overlay and changes nothing else. A commit moves the overlay into the store. A partition must be used
+// by one goroutine at a time.
 type partition struct {
 	typ    *aggregates.Type
 	topics topology.Topics
@@ -65,6 +66,7 @@ type partition struct {
 
 // overlay contains the changes of the current transaction.
 type overlay struct {
+	// streams are the changed streams in their new states, and events are the appended events in order.
 	streams map[event.StreamKey]*loadedStream
 	events  []appendedEvent
 	// claims are the changes of the unique index, in order. claimants maps each value to the last stream that claimed
@@ -78,7 +80,8 @@ type overlay struct {
 	outcomes []*kgo.Record
 	// nextCommand is the offset after the last decided command.
 	nextCommand int64
-	lastAppend  int64
+	// lastAppend is the offset of the last command that appended events, or -1.
+	lastAppend int64
 	// recorded is the recorded time of the last event.
 	recorded time.Time
 	// round is the transaction's part of a snapshot round.
@@ -130,8 +133,8 @@ func (p *partition) abort() {
 	p.overlay.claims = nil
 }
 
-// load returns the stream's current state from the overlay, the cache or the store, which replays it from the latest
-// snapshot. A stream that does not exist has version 0.
+// load returns the stream's current state from the overlay, the cache or the store. For a stream in the store, it
+// replays the events after the latest snapshot. A stream that does not exist has version 0.
 //
 // If an event or a state cannot be decoded, or the aggregate panics on it, the error is event.ErrUndecodable or
 // event.ErrUnknownType. Any other error means that the store is damaged.
@@ -176,7 +179,7 @@ func (p *partition) load(id event.StreamKey) (stream *loadedStream, err error) {
 
 	p.storeReads++
 	stream.head = head
-	stream.stored = head.Version
+	stream.storedVersion = head.Version
 	stream.RecordedTime = time.Unix(0, head.RecordedTime).UTC()
 	if head.Inline != nil {
 		stream.bytes = len(head.Inline)
@@ -233,23 +236,23 @@ func isUnreadable(err error) bool {
 }
 
 // encodeState calls the codec and turns a panic into an error.
-func (p *partition) encodeState(l *loadedStream) (data []byte, err error) {
+func (p *partition) encodeState(stream *loadedStream) (data []byte, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			data = nil
 			err = fmt.Errorf("encode a state of %s: panic: %v", p.typ.Name, reason)
 		}
 	}()
-	return l.typ.Codec.EncodeState(nil, l.State)
+	return stream.typ.Codec.EncodeState(nil, stream.State)
 }
 
 // encoded returns the encoded state of a stream. Without an error it is not nil, even if it has zero bytes.
-func (p *partition) encoded(l *loadedStream) ([]byte, error) {
-	if l.encoded != nil {
-		return l.encoded, nil
+func (p *partition) encoded(stream *loadedStream) ([]byte, error) {
+	if stream.encoded != nil {
+		return stream.encoded, nil
 	}
 
-	data, err := p.encodeState(l)
+	data, err := p.encodeState(stream)
 	if err != nil {
 		return nil, err
 	}
@@ -260,25 +263,30 @@ func (p *partition) encoded(l *loadedStream) ([]byte, error) {
 	return data, nil
 }
 
-// mayFitInline reports whether a state may be small enough to be stored in its head.
-func (p *partition) mayFitInline(l *loadedStream) bool { return l.bytes <= 8*p.limits.inline }
+// mayFitInline reports whether a state may be small enough to be stored inline, in the stream's store.Head.
+func (p *partition) mayFitInline(stream *loadedStream) bool {
+	// The estimate in stream.bytes includes the applied events, so it can be much larger than the encoded state.
+	const overestimate = 8
+	return stream.bytes <= overestimate*p.limits.inlineBytes
+}
 
 // checkState returns an error if a new state could not be stored or returned, for example because it contains text that
-// is not UTF-8. It checks only a state that must be encoded anyway, for its head or because the outcome includes it
-// (wanted). Encoding a large state for every command would take longer than deciding the command.
-func (p *partition) checkState(l *loadedStream, wanted bool) (err error) {
-	l.encoded = nil
-	if !wanted && !p.mayFitInline(l) {
+// is not UTF-8. It checks only a state that must be encoded anyway: because it may be stored inline, or because the
+// outcome includes it (inOutcome is true). Encoding a large state for every command would take longer than deciding the
+// command.
+func (p *partition) checkState(stream *loadedStream, inOutcome bool) (err error) {
+	stream.encoded = nil
+	if !inOutcome && !p.mayFitInline(stream) {
 		return nil
 	}
 
-	if m, ok := l.State.(proto.Message); ok {
+	if m, ok := stream.State.(proto.Message); ok {
 		if err := schemas.Check(m); err != nil {
 			return err
 		}
 	}
 
-	l.encoded, err = p.encoded(l)
+	stream.encoded, err = p.encoded(stream)
 	return err
 }
 
@@ -302,9 +310,9 @@ func (p *partition) lookup(key store.CommandKey) (*store.Accepted, error) {
 }
 
 // remember adds an accepted command to the overlay.
-func (p *partition) remember(key store.CommandKey, k store.Accepted) {
+func (p *partition) remember(key store.CommandKey, accepted store.Accepted) {
 	p.overlay.index[key] = len(p.overlay.accepted)
-	p.overlay.accepted = append(p.overlay.accepted, acceptedEntry{key, k})
+	p.overlay.accepted = append(p.overlay.accepted, acceptedEntry{key, accepted})
 }
 
 // commit moves the overlay into the store, in one batch with the checkpoint, and into the cache. Call it after the
@@ -327,7 +335,8 @@ func (p *partition) commit() (err error) {
 	ids := slices.Sorted(maps.Keys(p.overlay.streams)) // sorted keys are less work for Pebble
 	for _, id := range ids {
 		stream := p.overlay.streams[id]
-		if stream.stored == 0 || stream.head.Offset < cp.Round {
+		firstChangeSinceRound := stream.storedVersion == 0 || stream.head.Offset < cp.Round
+		if firstChangeSinceRound {
 			batch.Mark(id)
 		}
 
@@ -335,21 +344,21 @@ func (p *partition) commit() (err error) {
 	}
 
 	for i := range p.overlay.events {
-		e := &p.overlay.events[i]
-		head := &p.overlay.streams[e.stream].head
+		appended := &p.overlay.events[i]
+		head := &p.overlay.streams[appended.stream].head
 		if head.Inline == nil {
-			batch.PutEvent(e.stream, &e.env)
+			batch.PutEvent(appended.stream, &appended.env)
 		}
 
-		cp.NextEvent = max(cp.NextEvent, e.record.Offset+1)
-		head.Offset = e.record.Offset
+		cp.NextEvent = max(cp.NextEvent, appended.record.Offset+1)
+		head.Offset = appended.record.Offset
 	}
 
-	for _, c := range p.overlay.claims {
-		if c.released {
-			batch.Release(c.value, c.stream)
+	for _, uniqueClaim := range p.overlay.claims {
+		if uniqueClaim.released {
+			batch.Release(uniqueClaim.value, uniqueClaim.stream)
 		} else {
-			batch.Claim(c.value, c.stream)
+			batch.Claim(uniqueClaim.value, uniqueClaim.stream)
 		}
 	}
 
@@ -361,6 +370,7 @@ func (p *partition) commit() (err error) {
 
 	for _, id := range ids {
 		stream := p.overlay.streams[id]
+		// A state that was inline and has become too large needs a snapshot, because its earlier events are not stored.
 		snapshotDue := stream.inlined || stream.head.Version-stream.head.Snapshot >= p.limits.snapshotEvents
 		if stream.head.Inline == nil && snapshotDue {
 			if err := p.putSnapshot(batch, stream); err != nil {
@@ -368,7 +378,7 @@ func (p *partition) commit() (err error) {
 			}
 		}
 
-		stream.stored = stream.head.Version
+		stream.storedVersion = stream.head.Version
 		stream.inlined = stream.head.Inline != nil
 		batch.PutHead(id, &stream.head)
 
@@ -390,35 +400,36 @@ func (p *partition) commit() (err error) {
 
 	p.cp = *cp
 	if n := len(p.overlay.events); n > 0 {
-		e := &p.overlay.events[n-1]
+		appended := &p.overlay.events[n-1]
 		p.lastEvent = committedEvent{
-			offset:  e.record.Offset,
-			stream:  event.StreamKey(strings.Clone(string(e.stream))),
-			version: e.env.Version,
+			offset:  appended.record.Offset,
+			stream:  event.StreamKey(strings.Clone(string(appended.stream))),
+			version: appended.env.Version,
 		}
 	}
 
-	for _, l := range p.overlay.streams {
-		p.cache.put(l)
+	for _, changed := range p.overlay.streams {
+		p.cache.put(changed)
 	}
 
 	return nil
 }
 
-// inline moves a small state into its head, and deletes the snapshot and the events that it replaces.
+// inline moves a small state into the stream's head. It deletes the stream's snapshot and events, which are then no
+// longer needed.
 func (p *partition) inline(batch *store.Batch, id event.StreamKey, stream *loadedStream) {
 	if !p.mayFitInline(stream) {
 		return
 	}
 
 	data, err := p.encoded(stream)
-	if err != nil || len(data) > p.limits.inline {
+	if err != nil || len(data) > p.limits.inlineBytes {
 		return // without an encoded state, its events are kept
 	}
 
 	if !stream.inlined {
 		batch.DeleteSnapshot(id)
-		batch.DeleteEvents(id, stream.head.Snapshot, stream.stored)
+		batch.DeleteEvents(id, stream.head.Snapshot, stream.storedVersion)
 	}
 
 	stream.head.Inline = data
@@ -429,8 +440,9 @@ func (p *partition) inline(batch *store.Batch, id event.StreamKey, stream *loade
 // putSnapshot replaces the stream's stored events with its state.
 func (p *partition) putSnapshot(batch *store.Batch, stream *loadedStream) error {
 	data, err := p.encodeState(stream)
-	if err != nil && (!stream.inlined || stream.stored == 0) {
-		return nil //nolint:nilerr // the store has its events
+	storeHasEvents := !stream.inlined || stream.storedVersion == 0
+	if err != nil && storeHasEvents {
+		return nil //nolint:nilerr // the state can be replayed from the stored events
 	}
 	if err != nil {
 		return fmt.Errorf("snapshot of %s/%s: %w", p.typ.Name, stream.id, err)
@@ -454,8 +466,8 @@ func (p *partition) close() error {
 	return p.store.Close()
 }
 
-// emit passes a record of the transaction to the producer.
+// emit passes a record of the transaction to the Kafka client.
 type emit func(*kgo.Record)
 
-// encoder is shared by the partitions of a worker. Its memory is reused after each transaction.
+// encoder encodes records. The partitions of a worker share one encoder. Its memory is reused after each transaction.
 type encoder = record.Encoder

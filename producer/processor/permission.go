@@ -48,7 +48,7 @@ type Decision struct {
 
 // Denial describes a denied command for an audit, without its body.
 type Denial struct {
-	// Principal is "anonymous" if the command was not signed, or not with a valid signature.
+	// Principal is "anonymous" if the command has no valid signature.
 	Principal string
 	// Tenant is the stream's tenant.
 	Tenant    string
@@ -90,7 +90,8 @@ type sender struct {
 	principal principal.Principal
 	// verifyErr is the reason why the signature is not valid. If it is set, principal is anonymous.
 	verifyErr error
-	// signature identifies a valid signature in the window, if signed is true.
+	// signed is true if the command has a valid signature. signature is then the signature's key in the deduplication
+	// window.
 	signature store.CommandKey
 	signed    bool
 	// reactor reports whether a reactor has sent the command. Without keys it is true, because any sender may then
@@ -98,9 +99,9 @@ type sender struct {
 	reactor bool
 }
 
-// errCopiedRecord denies a record that is a copy of a command that was not accepted. The state may have changed since,
-// but the signer has already received an outcome that reports no effect. A signer who repeats the command signs it
-// again, so the signature differs.
+// errCopiedRecord denies a record that is a copy of a command that was not accepted. The copy might be accepted now,
+// because the state may have changed. That would surprise the signer, who has already received an outcome that reports
+// no effect. A signer who repeats the command signs it again, so the signature differs.
 var errCopiedRecord = errors.New(
 	"the record is a copy of a command that was not accepted; sign the command again to repeat it")
 
@@ -111,45 +112,46 @@ var errOtherTenant = errors.New("the principal does not belong to the tenant tha
 // failed.
 func (s *step) verifySender(
 	part *partition,
-	r *kgo.Record,
+	rec *kgo.Record,
 	cmd *event.Command,
 	contentType string,
 	now time.Time,
 ) error {
-	from := &s.scratch.sender
-	*from = sender{reactor: s.auth.keys == nil}
+	signer := &s.scratch.sender
+	*signer = sender{reactor: s.auth.keys == nil}
 	if s.auth.keys != nil && cmd.Auth != "" {
-		message := principal.MessageOf(cmd, contentType, r.Value)
-		from.principal, from.verifyErr = s.auth.keys.Verify([]byte(cmd.Auth), &message, receivedAt(r, now))
+		message := principal.MessageOf(cmd, contentType, rec.Value)
+		signer.principal, signer.verifyErr = s.auth.keys.Verify([]byte(cmd.Auth), &message, receivedAt(rec, now))
 	}
 
-	if from.principal.Kind != principal.Anonymous {
-		from.signature = signatureKey(cmd.Auth)
-		from.signed = true
-		previous, err := part.lookup(from.signature)
+	if signer.principal.Kind != principal.Anonymous {
+		signer.signature = signatureKey(cmd.Auth)
+		signer.signed = true
+		previous, err := part.lookup(signer.signature)
 		if err != nil {
 			return err
 		}
-		if previous != nil && previous.Offset != r.Offset {
-			*from = sender{verifyErr: errCopiedRecord}
+		if previous != nil && previous.Offset != rec.Offset {
+			*signer = sender{verifyErr: errCopiedRecord}
 		}
 	}
 
-	who := &from.principal
-	if from.signed && cmd.Tenant == "" {
-		*who = who.OutsideTenant()
-	} else if from.signed && who.Tenant != cmd.Tenant && !who.MayChooseTenant() {
-		*from = sender{verifyErr: errOtherTenant}
+	caller := &signer.principal
+	if signer.signed && cmd.Tenant == "" {
+		*caller = caller.OutsideTenant()
+	} else if signer.signed && caller.Tenant != cmd.Tenant && !caller.MayChooseTenant() {
+		*signer = sender{verifyErr: errOtherTenant}
 	}
 
 	cmd.Auth = ""
 	cmd.Principal = ""
-	if from.signed {
-		cmd.Principal = from.principal.String()
-		from.reactor = from.principal.Kind == principal.Service && from.principal.ID == event.ReactorService
+	if signer.signed {
+		cmd.Principal = signer.principal.String()
+		signer.reactor = signer.principal.Kind == principal.Service && signer.principal.ID == event.ReactorService
 	}
 
-	if !from.reactor {
+	if !signer.reactor {
+		// Only reactors may set these fields.
 		cmd.Origin = ""
 		cmd.After = time.Time{}
 	}
@@ -159,22 +161,22 @@ func (s *step) verifySender(
 
 // rememberSignature adds the signature of a command that was not accepted to the deduplication window. An accepted
 // command is remembered by its ID instead.
-func (s *step) rememberSignature(p *partition, r *kgo.Record, o *event.Outcome) {
-	from := &s.scratch.sender
-	if from.signed && o.Kind != event.Accepted {
-		o.Signature = from.signature[:]
-		p.remember(from.signature, store.Accepted{Offset: r.Offset, Recorded: o.RecordedTime.UnixNano()})
+func (s *step) rememberSignature(part *partition, rec *kgo.Record, outcome *event.Outcome) {
+	signer := &s.scratch.sender
+	if signer.signed && outcome.Kind != event.Accepted {
+		outcome.Signature = signer.signature[:]
+		part.remember(signer.signature, store.Accepted{Offset: rec.Offset, Recorded: outcome.RecordedTime.UnixNano()})
 	}
 }
 
 // isPermitted reports whether the command's sender is verified and allowed to send it. If not, it stores the denial in
-// scratch.
-func (s *step) isPermitted(part *partition, r *kgo.Record, cmd *event.Command, body any, stream *loadedStream) bool {
-	who := s.scratch.sender.principal
+// s.scratch.denial.
+func (s *step) isPermitted(part *partition, rec *kgo.Record, cmd *event.Command, body any, stream *loadedStream) bool {
+	caller := s.scratch.sender.principal
 	verifyErr := s.scratch.sender.verifyErr
 	deny := func(code, policy, reason string) bool {
 		s.scratch.denial = Denial{
-			Principal: who.String(),
+			Principal: caller.String(),
 			Tenant:    cmd.Tenant,
 			Aggregate: cmd.Aggregate,
 			Stream:    cmd.Stream,
@@ -183,8 +185,8 @@ func (s *step) isPermitted(part *partition, r *kgo.Record, cmd *event.Command, b
 			Code:      code,
 			Policy:    policy,
 			Reason:    reason,
-			Partition: r.Partition,
-			Offset:    r.Offset,
+			Partition: rec.Partition,
+			Offset:    rec.Offset,
 		}
 		return false
 	}
@@ -199,7 +201,7 @@ func (s *step) isPermitted(part *partition, r *kgo.Record, cmd *event.Command, b
 		return true
 	}
 
-	if decision := s.callAuthorizer(part, cmd, who, body, stream); !decision.Allowed {
+	if decision := s.callAuthorizer(part, cmd, caller, body, stream); !decision.Allowed {
 		return deny(producer.CodePermissionDenied, decision.Policy, "")
 	}
 
@@ -208,23 +210,23 @@ func (s *step) isPermitted(part *partition, r *kgo.Record, cmd *event.Command, b
 
 // callAuthorizer calls the Authorizer. If the Authorizer or the aggregate panics, the command is denied.
 func (s *step) callAuthorizer(
-	p *partition,
+	part *partition,
 	cmd *event.Command,
-	who principal.Principal,
+	caller principal.Principal,
 	body any,
 	stream *loadedStream,
 ) (decision Decision) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			if s.reportPanic != nil {
-				s.reportPanic(p, cmd, "", reason, debug.Stack())
+				s.reportPanic(part, cmd, "", reason, debug.Stack())
 			}
 
 			decision = Decision{}
 		}
 	}()
 	return s.auth.authorize.Authorize(&AuthorizationRequest{
-		Principal:  who,
+		Principal:  caller,
 		Command:    cmd.Type,
 		Aggregate:  cmd.Aggregate,
 		Stream:     cmd.Stream,
@@ -236,9 +238,9 @@ func (s *step) callAuthorizer(
 }
 
 // receivedAt returns the time at which the broker received a record. A timestamp that the producer has set cannot be
-// trusted, so if the topic has such timestamps, receivedAt returns now.
+// trusted, so if the topic has such timestamps, receivedAt returns the current time.
 func receivedAt(r *kgo.Record, now time.Time) time.Time {
-	const logAppendTime = 1
+	const logAppendTime = 1 // the type of timestamps that the broker sets
 	if r.Attrs.TimestampType() == logAppendTime {
 		return r.Timestamp
 	}

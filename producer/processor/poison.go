@@ -16,8 +16,8 @@ import (
 )
 
 // A poison command makes its aggregate loop forever, or crashes the process: Go can neither stop a goroutine nor
-// recover from a stack overflow. The command is decided again after every restart. So the processor logs the command
-// (watch detects a loop, and crashMarker detects a crash), and an operator rejects it with Config.Reject.
+// recover from a stack overflow. The command is decided again after every restart. So the processor logs the command,
+// and an operator rejects it with Config.Reject. worker.watch detects a loop, and crashMarker detects a crash.
 
 // rejectList holds the entries of Config.Reject.
 type rejectList []string
@@ -85,43 +85,50 @@ type crashMarker []byte
 
 const (
 	crashMarkerBytes       = 1 << 10
-	crashMarkerHeaderBytes = 1 + 4 + 8
-	crashMarkerTextBytes   = 300 // the longest topic has 249 bytes, a valid key or type at most 256
+	crashMarkerHeaderBytes = 1 + 4 + 8 // the flag, the partition and the offset
+	crashMarkerTextBytes   = 300       // the longest topic has 249 bytes, a valid key or type at most 256
 )
 
-func (t crashMarker) set(r *kgo.Record) {
-	if t == nil {
+// set records that the command in a record is being decided.
+func (m crashMarker) set(rec *kgo.Record) {
+	if m == nil {
 		return
 	}
 
-	b := binary.BigEndian.AppendUint32(t[:1], uint32(r.Partition))
-	b = binary.BigEndian.AppendUint64(b, uint64(r.Offset))
-	b = append(b, r.Topic...)
+	b := binary.BigEndian.AppendUint32(m[:1], uint32(rec.Partition))
+	b = binary.BigEndian.AppendUint64(b, uint64(rec.Offset))
+	b = append(b, rec.Topic...)
 	b = append(b, 0)
-	for _, text := range [...][]byte{r.Key, record.CommandType(r)} {
+	for _, text := range [...][]byte{rec.Key, record.CommandType(rec)} {
 		b = append(b, text[:min(len(text), crashMarkerTextBytes)]...)
 		b = append(b, 0)
 	}
 
-	t[0] = 1
+	m[0] = 1
 }
 
-func (t crashMarker) clear() {
-	if t != nil {
-		t[0] = 0
+// clear records that no command is being decided.
+func (m crashMarker) clear() {
+	if m != nil {
+		m[0] = 0
 	}
 }
 
 // read returns the command that was set and not cleared, and its type. The record is nil if there is none.
-func (t crashMarker) read() (r *kgo.Record, typ string) {
-	texts := bytes.SplitN(t[crashMarkerHeaderBytes:], []byte{0}, 4)
-	if t[0] != 1 || len(texts) < 4 {
+func (m crashMarker) read() (rec *kgo.Record, typ string) {
+	const (
+		partitionStart = 1
+		offsetStart    = partitionStart + 4
+		textCount      = 4 // the topic, the key, the command type, and the unused rest
+	)
+	texts := bytes.SplitN(m[crashMarkerHeaderBytes:], []byte{0}, textCount)
+	if m[0] != 1 || len(texts) < textCount {
 		return nil, ""
 	}
 
 	return &kgo.Record{
-		Partition: int32(binary.BigEndian.Uint32(t[1:])),
-		Offset:    int64(binary.BigEndian.Uint64(t[5:])),
+		Partition: int32(binary.BigEndian.Uint32(m[partitionStart:])),
+		Offset:    int64(binary.BigEndian.Uint64(m[offsetStart:])),
 		Topic:     string(texts[0]),
 		Key:       texts[1],
 	}, string(texts[2])

@@ -38,12 +38,16 @@ type Processor struct {
 
 	mu struct {
 		sync.Mutex
-		// ids are the recorded topic IDs. For a topic without a record, the ID is the first one that was read.
+		// ids are the recorded topic IDs. For a topic that is not in Config.TopicIDs, it contains the first ID that was
+		// read from the brokers.
 		ids map[string][16]byte
 	}
 }
 
-// NewProcessor checks the configuration. It does not connect. Errors wrap event.ErrConfig.
+// maxConcurrentRebuilds limits how many stores are rebuilt at the same time, because a rebuild needs much memory.
+const maxConcurrentRebuilds = 3
+
+// NewProcessor checks the configuration and returns a Processor. It does not connect. Errors wrap event.ErrConfig.
 func NewProcessor(cfg Config) (*Processor, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -64,7 +68,7 @@ func NewProcessor(cfg Config) (*Processor, error) {
 		types:      map[string]*aggregates.Type{},
 		admin:      admin,
 		stores:     store.NewPool(cfg.StoreCacheBytes, cfg.limits().window, cfg.Logger),
-		rebuilding: make(chan struct{}, 3),
+		rebuilding: make(chan struct{}, maxConcurrentRebuilds),
 	}
 	p.budget.bytes = int64(cfg.CacheBytes)
 	p.mu.ids = maps.Clone(cfg.TopicIDs)
@@ -163,7 +167,8 @@ func (p *Processor) acquire(ctx context.Context, typ *aggregates.Type, number in
 	}
 	release := func() error {
 		err := part.close()
-		// Only a spare store that has caught up is promoted. A half-built store must not replace a complete one.
+		// A spare store becomes the first store (see handover.go) only if it has caught up with the log. A half-built
+		// store must not replace a complete one.
 		if part.spareCaughtUp {
 			err = errors.Join(err, promote(first, dir))
 		}
@@ -212,6 +217,7 @@ type clusterLookup struct {
 	topics     map[string]topicLookup // by commands topic
 }
 
+// topicLookup is the result of the lookup for one aggregate type.
 type topicLookup struct {
 	topicInfo
 	err error
@@ -232,19 +238,19 @@ func (p *Processor) startLookup(ctx context.Context, topics ...string) *clusterL
 }
 
 // wait blocks until the lookup is done or ctx ends, and returns the metadata for the partitions of a commands topic.
-func (a *clusterLookup) wait(ctx context.Context, topic string) (topology.Recoveries, topicInfo, error) {
+func (l *clusterLookup) wait(ctx context.Context, topic string) (topology.Recoveries, topicInfo, error) {
 	select {
-	case <-a.done:
+	case <-l.done:
 	case <-ctx.Done():
 		return nil, topicInfo{}, ctx.Err()
 	}
 
-	result := a.topics[topic]
-	if a.err != nil {
-		return a.recoveries, result.topicInfo, a.err
+	result := l.topics[topic]
+	if l.err != nil {
+		return l.recoveries, result.topicInfo, l.err
 	}
 
-	return a.recoveries, result.topicInfo, result.err
+	return l.recoveries, result.topicInfo, result.err
 }
 
 // describe returns the topicInfo of an aggregate type. It queries the brokers, not the client's metadata cache.
@@ -277,13 +283,13 @@ func (p *Processor) describe(ctx context.Context, typ *aggregates.Type) (topicIn
 				event.ErrUnavailable, name, err)
 		}
 
-		n := int32(len(topic.Partitions))
+		partitionCount := int32(len(topic.Partitions))
 		if info.count == 0 {
-			info.count = n
-		} else if n != info.count {
+			info.count = partitionCount
+		} else if partitionCount != info.count {
 			return info, fmt.Errorf("%w: topic %s has %d partitions, another of %s has %d: all topics of an aggregate "+
 				"type must have the same number",
-				event.ErrCorrupt, name, n, typ.Name, info.count)
+				event.ErrCorrupt, name, partitionCount, typ.Name, info.count)
 		}
 
 		info.ids[name] = topic.TopicID

@@ -21,20 +21,21 @@ import (
 
 // restorer brings the stores of newly assigned partitions up to date with the log.
 type restorer struct {
-	opts  []kgo.Opt
+	opts  []kgo.Opt // for connecting to the brokers
 	admin *kgo.Client
 	group string
 	log   *slog.Logger
-	// topicInfo describes the partition's topics. replaceStore replaces a store of an earlier generation.
+	// topicInfo describes the partition's topics. replaceStore replaces a store that was built before the log was
+	// recovered from a loss of data.
 	topicInfo
 	replaceStore func(*partition) error
 	// rebuilding limits how many stores are rebuilt at the same time, because that takes memory.
 	rebuilding chan struct{}
 }
 
-// restore reads the log from the partition's checkpoint on, behind a barrier: when restore returns, the store contains
-// every event of every transaction that former owners of the partition could commit. Package partitionlog explains the
-// order of the steps.
+// restore reads the log from the partition's checkpoint on. It first waits until the transactions of former owners have
+// ended, which is called the barrier. So when restore returns, the store contains every event of every transaction that
+// former owners of the partition could commit. Package partitionlog explains the order of the steps.
 //
 // restore returns the offset of the next command. If the error wraps event.ErrUnavailable, the caller should retry. If
 // it wraps event.ErrCorrupt, the log and the store contradict each other, and an operator has to investigate.
@@ -68,15 +69,16 @@ func (rs *restorer) restore(ctx context.Context, part *partition) (next int64, e
 		cp, reusable, err = part.store.Checkpoint()
 	}
 
+	hasCheckpoint := reusable && err == nil
 	switch {
-	case part.store == nil, reusable && err == nil && cp.Generation != part.recovery.CurrentGeneration():
+	case part.store == nil, hasCheckpoint && cp.Generation != part.recovery.CurrentGeneration():
 		if err := rs.replaceStore(part); err != nil {
 			return 0, fmt.Errorf("restore %s: %w", part, err)
 		}
 
 		reusable = false
 		part.lastEvent = committedEvent{}
-	case reusable && err == nil:
+	case hasCheckpoint:
 		if err := part.checkAgainstLog(&cp, log); err != nil {
 			return 0, err
 		}
@@ -91,7 +93,9 @@ func (rs *restorer) restore(ctx context.Context, part *partition) (next int64, e
 		part.store.Indexes = func(key event.StreamKey) bool { return hasUniqueFields(part.typ, key) }
 	}
 
-	if err != nil || reusable && cp.StateVersion != part.typ.Version {
+	// Here, err is the error from reading the checkpoint, which may have another format.
+	hasOtherVersion := reusable && cp.StateVersion != part.typ.Version
+	if err != nil || hasOtherVersion {
 		rs.log.Info("discarding the local store: it has another version of the aggregate type",
 			"partition", part.String(), "error", err)
 		reusable = false
@@ -169,7 +173,8 @@ func newMissingStartError(p *partition, first int64) error {
 		"processor", event.ErrCorrupt, p, p.topics.Events, first)
 }
 
-// bounds are the offsets of a partition's topics at the barrier.
+// bounds contains the start and end offsets of a partition's topics, by topic name. They are read after the
+// transactions of former owners have ended.
 type bounds struct {
 	start, end map[string]int64
 	eventsID   [16]byte
@@ -210,7 +215,7 @@ func (rs *restorer) rebuild(ctx context.Context, p *partition, log bounds) error
 		"restart the processor", err)
 }
 
-// Values for the parameter useSnapshots of rebuildOnce.
+// Values for the useSnapshots parameter of rebuildOnce.
 const (
 	startFromSnapshots = true
 	ignoreSnapshots    = false
@@ -226,7 +231,7 @@ func (rs *restorer) rebuildOnce(ctx context.Context, part *partition, log bounds
 		return ctx.Err()
 	}
 
-	begin := store.Checkpoint{
+	initial := store.Checkpoint{
 		StateVersion: part.typ.Version,
 		EventsID:     log.eventsID,
 		LastAppend:   -1,
@@ -234,7 +239,7 @@ func (rs *restorer) rebuildOnce(ctx context.Context, part *partition, log bounds
 		NextCommand:  part.commandsLoss().Next,
 	}
 	if useSnapshots {
-		ok, err := rs.fromSnapshots(ctx, part, begin, log)
+		ok, err := rs.fromSnapshots(ctx, part, initial, log)
 		if err != nil {
 			return err
 		}
@@ -248,11 +253,11 @@ func (rs *restorer) rebuildOnce(ctx context.Context, part *partition, log bounds
 		return newMissingStartError(part, first)
 	}
 
-	load, err := newLoader(part, begin, replaceStore)
+	storeLoader, err := newLoader(part, initial, replaceStore)
 	if err != nil {
 		return err
 	}
-	defer load.Close()
+	defer storeLoader.Close()
 	if log.committed >= 0 {
 		// The window needs the outcomes of recent commands only. Without a committed offset, the last outcome
 		// determines where to continue, however old it is.
@@ -262,27 +267,28 @@ func (rs *restorer) rebuildOnce(ctx context.Context, part *partition, log bounds
 			return err
 		}
 
-		load.Checkpoint.NextOutcome = max(0, recent[part.topics.Outcomes])
+		storeLoader.Checkpoint.NextOutcome = max(0, recent[part.topics.Outcomes])
 	}
 
-	return rs.readTail(ctx, load, log, 0)
+	return rs.readTail(ctx, storeLoader, log, 0)
 }
 
 // readTail reads the events from the given offset and the outcomes from the checkpoint's offset, up to the ends of
-// their topics, and loads them into the store. It merges both in the order of their commands, so the window is filled
-// in the order in which the commands were decided.
-func (rs *restorer) readTail(ctx context.Context, load *loader, log bounds, from int64) error {
-	part := load.p
-	reading, cancel := context.WithCancel(ctx)
+// their topics, and loads them into the store. It merges events and outcomes in the order of their commands, so that
+// the deduplication window is filled in the order in which the commands were decided.
+func (rs *restorer) readTail(ctx context.Context, storeLoader *loader, log bounds, firstEvent int64) error {
+	part := storeLoader.part
+	readCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// Outcomes are passed in batches, because passing one outcome through a channel takes longer than reading it.
 	const batchSize = 256
-	outcomes := make(chan []event.Outcome, 4)
+	const bufferedBatches = 4
+	outcomes := make(chan []event.Outcome, bufferedBatches)
 	readErr := make(chan error, 1)
 	outcomesSpan := partitionlog.Span{
 		Topic:     part.topics.Outcomes,
 		Partition: part.number,
-		From:      max(load.Checkpoint.NextOutcome, log.start[part.topics.Outcomes]),
+		From:      max(storeLoader.Checkpoint.NextOutcome, log.start[part.topics.Outcomes]),
 		To:        log.end[part.topics.Outcomes],
 	}
 	go func() {
@@ -294,11 +300,11 @@ func (rs *restorer) readTail(ctx context.Context, load *loader, log bounds, from
 			case outcomes <- next:
 				next = make([]event.Outcome, 0, batchSize)
 				return nil
-			case <-reading.Done():
-				return reading.Err()
+			case <-readCtx.Done():
+				return readCtx.Err()
 			}
 		}
-		err := partitionlog.Read(reading, rs.opts, outcomesSpan, rs.unblocker(part, outcomesSpan.Topic),
+		err := partitionlog.Read(readCtx, rs.opts, outcomesSpan, rs.unblocker(part, outcomesSpan.Topic),
 			func(r *kgo.Record) error {
 				outcome, err := record.ParseOutcome(r, part.typ.Name, &names)
 				if err != nil {
@@ -319,8 +325,10 @@ func (rs *restorer) readTail(ctx context.Context, load *loader, log bounds, from
 
 		readErr <- err
 	}()
-	var next []event.Outcome
-	// After a loss of commands, their offsets start over. Later commands come after all lost ones.
+
+	var next []event.Outcome // the outcomes that have been received, but not loaded yet
+	// After a loss of commands, new commands reuse the offsets of the lost commands. So sortKey makes the offsets of
+	// lost commands negative, to sort them before all new commands.
 	loss := part.commandsLoss()
 	sortKey := func(lost bool, offset int64) int64 {
 		if lost {
@@ -344,16 +352,16 @@ func (rs *restorer) readTail(ctx context.Context, load *loader, log bounds, from
 			}
 
 			outcome := &next[0]
-			at := sortKey(outcome.Offset < loss.Outcomes, outcome.CommandOffset)
-			if at == offset {
+			outcomeKey := sortKey(outcome.Offset < loss.Outcomes, outcome.CommandOffset)
+			if outcomeKey == offset {
 				return outcome, nil
 			}
 
-			if at > offset {
+			if outcomeKey > offset {
 				return nil, nil
 			}
 
-			if err := load.outcome(outcome); err != nil {
+			if err := storeLoader.outcome(outcome); err != nil {
 				return nil, err
 			}
 
@@ -365,10 +373,10 @@ func (rs *restorer) readTail(ctx context.Context, load *loader, log bounds, from
 	eventsSpan := partitionlog.Span{
 		Topic:     part.topics.Events,
 		Partition: part.number,
-		From:      max(from, log.start[part.topics.Events]),
+		From:      max(firstEvent, log.start[part.topics.Events]),
 		To:        log.end[part.topics.Events],
 	}
-	err := partitionlog.Read(reading, rs.opts, eventsSpan, rs.unblocker(part, eventsSpan.Topic),
+	err := partitionlog.Read(readCtx, rs.opts, eventsSpan, rs.unblocker(part, eventsSpan.Topic),
 		func(r *kgo.Record) error {
 			if err := record.ParseEvent(r, part.typ.Name, &names, &env); err != nil {
 				rs.log.Warn("skipping a record", "error", err)
@@ -384,7 +392,7 @@ func (rs *restorer) readTail(ctx context.Context, load *loader, log bounds, from
 				}
 			}
 
-			return load.event(&env, outcome)
+			return storeLoader.event(&env, outcome)
 		})
 	if err == nil {
 		// Load the outcomes that follow the last event, and wait for the reader's result.
@@ -402,9 +410,9 @@ func (rs *restorer) readTail(ctx context.Context, load *loader, log bounds, from
 		return fmt.Errorf("restore %s: %w", part, err)
 	}
 
-	load.Checkpoint.NextEvent = max(load.Checkpoint.NextEvent, eventsSpan.To)
-	load.Checkpoint.NextOutcome = max(load.Checkpoint.NextOutcome, outcomesSpan.To)
-	return load.load(ctx)
+	storeLoader.Checkpoint.NextEvent = max(storeLoader.Checkpoint.NextEvent, eventsSpan.To)
+	storeLoader.Checkpoint.NextOutcome = max(storeLoader.Checkpoint.NextOutcome, outcomesSpan.To)
+	return storeLoader.load(ctx)
 }
 
 // unblocker returns a function that ends the transactions that former owners have left open in this partition of the

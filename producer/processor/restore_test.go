@@ -319,7 +319,7 @@ func scratchPartition(t *testing.T, window int64) *partition {
 	t.Helper()
 	lim := limits{
 		snapshotEvents: 100,
-		inline:         1 << 10,
+		inlineBytes:    1 << 10,
 		eventBytes:     1 << 20,
 		window:         store.Window{Count: window, Age: 24 * time.Hour},
 	}

@@ -15,15 +15,15 @@ import (
 
 // A snapshot round is an incremental snapshot of a partition. It writes the changes since the last round to the
 // compacted snapshots topic: the commands in the deduplication window (see pages.go), the state of every changed
-// stream, and then a marker. An owner without a local store reads this topic and continues from the marker, instead of
-// reading the whole log.
+// stream, and then a marker: a record with the offsets at which the round began. An owner without a local store reads
+// this topic and continues from the marker, instead of reading the whole log.
 //
 // A round advances with the partition's transactions, each of which writes a few snapshots. If there are no commands,
-// the round runs separate transactions. These transactions commit the partition's offset again, because a transaction
-// without offsets would not be fenced after the partition has moved (KIP-447).
+// the round runs separate transactions. These transactions commit the partition's offset again, because Kafka rejects a
+// former owner's transaction only if it commits an offset (KIP-447).
 //
-// A stream's mark is deleted once its snapshot is written. So after an interruption, the next round writes only the
-// remaining streams.
+// The local store keeps a mark (store.Mark) for each changed stream. The mark is deleted once the stream's snapshot is
+// written. So after an interruption, the next round writes only the remaining streams.
 
 const (
 	// roundBytes is the approximate limit for the snapshots in one transaction, because states can be large.
@@ -62,10 +62,11 @@ type round struct {
 
 // roundStep is one transaction's contribution to a snapshot round.
 type roundStep struct {
-	window, mark store.Cursor
+	window, mark store.Cursor // the values of round.window and round.mark after the transaction
 	// unwritten are the marks of streams that got no snapshot.
 	unwritten []store.Mark
-	// pages is the marker's window with the page that the transaction writes; nil for none.
+	// pages is the marker's list of pages, including the page that the transaction writes. It is nil if the transaction
+	// writes no page.
 	pages *cqrsflowv1.KnownWindow
 	// done means that the transaction completes the round.
 	done bool
@@ -83,8 +84,8 @@ func (p *partition) isRoundDue(now time.Time) bool {
 
 // nextRound returns the partition whose snapshot round has waited longest, if there is one, and how long the worker may
 // wait for commands until a round is due. While the process rebuilds stores, rounds wait.
-func (w *worker) nextRound(now time.Time) (next *ownedPartition, within time.Duration) {
-	within = time.Minute
+func (w *worker) nextRound(now time.Time) (next *ownedPartition, maxWait time.Duration) {
+	maxWait = time.Minute
 	if len(w.p.rebuilding) > 0 {
 		return nil, roundWaitTimeout
 	}
@@ -98,29 +99,29 @@ func (w *worker) nextRound(now time.Time) (next *ownedPartition, within time.Dur
 
 		switch {
 		case owned.part.isRoundDue(now) && now.Before(owned.part.round.retryAt):
-			within = min(within, owned.part.round.retryAt.Sub(now))
+			maxWait = min(maxWait, owned.part.round.retryAt.Sub(now))
 		case owned.part.isRoundDue(now):
 			if next == nil || owned.part.round.advancedAt.Before(next.part.round.advancedAt) {
 				next = owned
 			}
 		case owned.part.eventsSinceRound() > 0:
-			within = min(within, owned.part.round.beganAt.Add(owned.part.limits.roundAge).Sub(now))
+			maxWait = min(maxWait, owned.part.round.beganAt.Add(owned.part.limits.roundAge).Sub(now))
 		}
 	}
 
 	if next != nil {
-		within = time.Millisecond
+		maxWait = time.Millisecond
 	}
 
-	return next, within
+	return next, maxWait
 }
 
 // eventsSinceRound is the approximate number of events since the last round began.
 func (p *partition) eventsSinceRound() int64 { return p.cp.NextEvent - p.round.from }
 
-// advanceRound adds the next step of a snapshot round to the transaction, with at most limit snapshots. It begins a
-// round if one is due. The transaction must still be empty, so that the states match the log.
-func (p *partition) advanceRound(now time.Time, limit int, emit emit) (err error) {
+// advanceRound adds the next step of a snapshot round to the transaction, and writes at most maxSnapshots snapshots. It
+// begins a round if one is due. The transaction must still be empty, so that the states match the log.
+func (p *partition) advanceRound(now time.Time, maxSnapshots int, emit emit) (err error) {
 	if !p.isRoundDue(now) {
 		return nil
 	}
@@ -137,8 +138,9 @@ func (p *partition) advanceRound(now time.Time, limit int, emit emit) (err error
 	}
 
 	if !current.begun {
-		// This round may overwrite pages that a later round of another owner needs. So the topic's marker is first
-		// reset to the round that this round continues.
+		// Another owner may have completed a round after the last round in this store. The marker of that round is in
+		// the topic, and refers to pages that this round may overwrite. So first reset the topic's marker to the last
+		// round in this store.
 		if err := p.writeMarker(current.lastMarker, emit); err != nil {
 			return err
 		}
@@ -150,12 +152,12 @@ func (p *partition) advanceRound(now time.Time, limit int, emit emit) (err error
 		return p.writePage(emit)
 	}
 
-	marks, err := p.store.Changed(current.mark, current.marker.EventOffset, limit)
+	marks, err := p.store.Changed(current.mark, current.marker.EventOffset, maxSnapshots)
 	if err != nil {
 		return err
 	}
 
-	step.done = len(marks) < limit
+	step.done = len(marks) < maxSnapshots
 	err = p.store.WithOrderedReads(func() error {
 		size := 0
 		for _, mark := range marks {
@@ -194,13 +196,13 @@ func (p *partition) advanceRound(now time.Time, limit int, emit emit) (err error
 
 // beginRound begins a snapshot round at the partition's checkpoint.
 func (p *partition) beginRound(now time.Time) {
-	r := &p.round
-	r.beganAt = now
-	r.from = p.cp.NextEvent
-	r.begun = false
-	r.incomplete = false
-	r.mark = store.FirstMark()
-	r.marker = &cqrsflowv1.CheckpointMarker{
+	current := &p.round
+	current.beganAt = now
+	current.from = p.cp.NextEvent
+	current.begun = false
+	current.incomplete = false
+	current.mark = store.FirstMark()
+	current.marker = &cqrsflowv1.CheckpointMarker{
 		EventOffset:          p.cp.NextEvent,
 		Events:               p.cp.Events,
 		AppendOffset:         p.cp.LastAppend + 1,
@@ -214,19 +216,19 @@ func (p *partition) beginRound(now time.Time) {
 			Epoch:         p.cp.Epoch,
 			Count:         p.cp.EpochCount,
 			BeganUnixNano: p.cp.EpochBegan,
-			Pages:         r.lastMarker.GetWindow().GetPages(),
-			Checksums:     r.lastMarker.GetWindow().GetChecksums(),
+			Pages:         current.lastMarker.GetWindow().GetPages(),
+			Checksums:     current.lastMarker.GetWindow().GetChecksums(),
 		},
 	}
-	r.window = store.EpochStart(r.lastMarker.GetWindow().GetEpoch())
+	current.window = store.EpochStart(current.lastMarker.GetWindow().GetEpoch())
 }
 
 // writeMarker writes a marker to the snapshots topic. A nil marker means that there is no complete round.
-func (p *partition) writeMarker(m *cqrsflowv1.CheckpointMarker, emit emit) error {
+func (p *partition) writeMarker(marker *cqrsflowv1.CheckpointMarker, emit emit) error {
 	rec := &kgo.Record{Topic: p.topics.Snapshots, Partition: p.number, Key: []byte(markerKey)}
-	if m != nil {
+	if marker != nil {
 		var err error
-		rec.Value, err = proto.Marshal(m)
+		rec.Value, err = proto.Marshal(marker)
 		if err != nil {
 			return err
 		}
@@ -298,7 +300,8 @@ func (p *partition) recordRound(batch *store.Batch) error {
 	return err
 }
 
-// lastRound returns the state of the rounds of a store that has been restored.
+// lastRound returns the state of the snapshot rounds after a restore. It reads the last complete round's marker from
+// the store.
 func (p *partition) lastRound(now time.Time) (round, error) {
 	r := round{beganAt: now}
 	encoded, ok, err := p.store.Note(store.LastRound)

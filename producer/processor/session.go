@@ -37,23 +37,26 @@ const (
 	// bufferedPollThreshold is the longest duration of a poll that returns records which were already buffered.
 	bufferedPollThreshold = 500 * time.Microsecond
 	// transactionPause is the pause between two transactions of a busy worker. During the pause, the brokers write the
-	// markers of the previous transaction. If the next transaction began earlier, its first records would wait for 20
-	// ms (add.partitions.to.txn.retry.backoff.ms).
+	// commit markers of the previous transaction. If the next transaction began earlier, its first records would wait
+	// for 20 ms (add.partitions.to.txn.retry.backoff.ms).
 	transactionPause = 15 * time.Millisecond
-	// recordOverhead is space for key, headers and batch around the largest body.
+	// recordOverhead is the space in bytes for a record's key, its headers and the batch header, in addition to the
+	// largest body.
 	recordOverhead = 64 << 10
+	// abortPause is the pause after an aborted transaction. It grows quadratically with further aborts, up to a second.
+	abortPause = 10 * time.Millisecond
 )
 
 // session runs one Kafka client until the context ends or the result of a transaction is unknown.
 //
-// Two more contexts are passed around: life ends with the session and cancels the restores, and alive outlasts ctx
-// so that the client can still end its transaction and leave the group.
+// The session derives two more contexts from ctx. sessionCtx ends with the session, and cancels the restores. clientCtx
+// outlasts ctx, so that the client can still end its transaction and leave the group.
 func (w *worker) session(ctx context.Context) error {
 	cfg := &w.p.cfg
-	life, stop := context.WithCancel(ctx) // for the restoring goroutines
+	sessionCtx, stop := context.WithCancel(ctx) // for the restoring goroutines
 	defer stop()
-	alive, kill := context.WithCancel(context.WithoutCancel(ctx)) // for the Kafka client
-	defer kill()
+	clientCtx, killClient := context.WithCancel(context.WithoutCancel(ctx)) // for the Kafka client
+	defer killClient()
 	w.mu.Lock()
 	w.unexplainedAborts = 0
 	w.mu.owned = map[topicPartition]*ownedPartition{}
@@ -71,15 +74,15 @@ func (w *worker) session(ctx context.Context) error {
 		Hanging:   w.hangingResolver(),
 		Committed: func() kadm.TopicsSet { return w.writtenPartitions(offsets) },
 	}
-	sess, err := kafkaclient.NewSession(w.options(alive, life)...)
+	sess, err := kafkaclient.NewSession(w.options(clientCtx, sessionCtx)...)
 	if err != nil {
 		return fmt.Errorf("%w: processor: %w", event.ErrConfig, err)
 	}
 
 	var watching sync.WaitGroup
-	watching.Go(func() { w.watch(life, sess.Client(), offsets) })
+	watching.Go(func() { w.watch(sessionCtx, sess.Client(), offsets) })
 	if former := w.formerMemberID; former != "" {
-		watching.Go(func() { w.removeFormerMember(life, former) })
+		watching.Go(func() { w.removeFormerMember(sessionCtx, former) })
 	}
 	defer func() {
 		stop()
@@ -87,7 +90,7 @@ func (w *worker) session(ctx context.Context) error {
 		w.formerMemberID, _ = sess.Client().GroupMetadata()
 		member := txn.Member{
 			Client:  sess.Client(),
-			Kill:    kill,
+			Kill:    killClient,
 			Kafka:   cfg.Kafka,
 			Group:   cfg.group,
 			Timeout: leaveTimeout,
@@ -104,13 +107,13 @@ func (w *worker) session(ctx context.Context) error {
 		return fmt.Errorf("%w: initialise the transactional ID %s: %w", event.ErrUnavailable, w.id, err)
 	}
 
-	return w.serve(ctx, life, sess)
+	return w.serve(ctx, sessionCtx, sess)
 }
 
 // removeFormerMember removes the member of an earlier session from the group. If the coordinator was unavailable when
 // that session ended, the member could not leave, and the next coordinator would wait a whole session timeout for it.
-func (w *worker) removeFormerMember(life context.Context, member string) {
-	ctx, cancel := context.WithTimeout(life, 3*w.p.cfg.SessionTimeout)
+func (w *worker) removeFormerMember(sessionCtx context.Context, member string) {
+	ctx, cancel := context.WithTimeout(sessionCtx, 3*w.p.cfg.SessionTimeout)
 	defer cancel()
 	for {
 		if err := txn.Remove(ctx, w.p.admin, w.p.cfg.group, "it has a new session", member); err == nil {
@@ -123,12 +126,12 @@ func (w *worker) removeFormerMember(life context.Context, member string) {
 	}
 }
 
-// options returns the options of a session's Kafka client, which lives as long as alive.
-func (w *worker) options(alive, life context.Context) []kgo.Opt {
+// options returns the options of a session's Kafka client, which lives until clientCtx ends.
+func (w *worker) options(clientCtx, sessionCtx context.Context) []kgo.Opt {
 	cfg := &w.p.cfg
 	topics := slices.Collect(maps.Keys(w.p.types))
 	opts := append(slices.Clip(cfg.Kafka),
-		kgo.WithContext(alive),
+		kgo.WithContext(clientCtx),
 		kgo.TransactionalID(w.id),
 		kgo.WithHooks(w.gate),
 		kgo.TransactionTimeout(cfg.TransactionTimeout),
@@ -142,8 +145,8 @@ func (w *worker) options(alive, life context.Context) []kgo.Opt {
 		kgo.SessionTimeout(cfg.SessionTimeout),
 		kgo.HeartbeatInterval(min(heartbeatInterval, cfg.SessionTimeout/3)),
 		kgo.RebalanceTimeout(cfg.TransactionTimeout+rejoinTimeout),
-		// A flush ends the linger. So a small transaction takes one request, and a large transaction is written while
-		// it is being decided.
+		// Records wait this long for a batch to fill, but a flush sends them at once. So a small transaction takes one
+		// request, and a large transaction is written while it is being decided.
 		kgo.ProducerLinger(5*time.Millisecond),
 		kgo.ProducerBatchMaxBytes(int32(max(1<<20, cfg.EventBytes+recordOverhead))),
 		kgo.MaxBufferedRecords(1<<20),
@@ -151,22 +154,23 @@ func (w *worker) options(alive, life context.Context) []kgo.Opt {
 		kgo.MaxBufferedBytes(max(2*cfg.BatchBytes, 2*(cfg.EventBytes+recordOverhead))),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ConcurrentTransactionsBackoff(2*time.Millisecond),
-		kgo.OnPartitionsAssigned(func(_ context.Context, cl *kgo.Client, m map[string][]int32) {
-			w.onAssigned(life, cl, m)
+		kgo.OnPartitionsAssigned(func(_ context.Context, client *kgo.Client, partitions map[string][]int32) {
+			w.onAssigned(sessionCtx, client, partitions)
 		}),
-		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, m map[string][]int32) {
-			w.onRevoked(m, len(m) > 0)
+		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+			disarmed := len(partitions) > 0
+			w.onRevoked(partitions, disarmed)
 		}),
-		// Even an empty loss disarms the session.
-		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, m map[string][]int32) {
-			w.onRevoked(m, sessionDisarmed)
+		// After this callback, the session needs rearm, even if no partition was lost.
+		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+			w.onRevoked(partitions, sessionDisarmed)
 		}),
 	)
 	return opts
 }
 
 // serve polls and decides, one transaction per batch.
-func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession) error {
+func (w *worker) serve(ctx, sessionCtx context.Context, sess *kgo.GroupTransactSession) error {
 	aborts := 0
 	for {
 		if err := w.gate.Check(); err != nil { // fail now, before commands are waiting
@@ -176,7 +180,7 @@ func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession
 		untilFlush := w.flushStores(time.Now())
 		roundPartition, untilRound := w.nextRound(time.Now())
 		if roundPartition != nil && time.Since(roundPartition.part.round.advancedAt) > roundWaitTimeout {
-			if err := w.runSnapshotTransaction(ctx, life, sess, roundPartition); err != nil {
+			if err := w.runSnapshotTransaction(ctx, sessionCtx, sess, roundPartition); err != nil {
 				return err
 			}
 		}
@@ -192,7 +196,7 @@ func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession
 			return errors.New("the client was closed")
 		}
 
-		w.handleFetchErrors(life, sess.Client(), fetches)
+		w.handleFetchErrors(sessionCtx, sess.Client(), fetches)
 		rearmed, err := w.rearm(ctx, sess)
 		if err != nil {
 			return err
@@ -205,7 +209,7 @@ func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession
 		if fetches.NumRecords() == 0 {
 			w.stopAtOversizedBatches(fetches)
 			if roundPartition != nil {
-				if err := w.runSnapshotTransaction(ctx, life, sess, roundPartition); err != nil {
+				if err := w.runSnapshotTransaction(ctx, sessionCtx, sess, roundPartition); err != nil {
 					return err
 				}
 			}
@@ -213,7 +217,7 @@ func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession
 			continue
 		}
 
-		committed, err := w.transaction(ctx, life, sess, fetches)
+		committed, err := w.transaction(ctx, sessionCtx, sess, fetches)
 		w.resizeBatch(committed && err == nil)
 		if err != nil {
 			return err
@@ -227,47 +231,47 @@ func (w *worker) serve(ctx, life context.Context, sess *kgo.GroupTransactSession
 
 		aborts++
 		// The cause of repeated aborts needs time to go away.
-		delay := time.Duration(aborts*aborts) * 10 * time.Millisecond
+		delay := time.Duration(aborts*aborts) * abortPause
 		_ = backoff.Sleep(ctx, min(delay, time.Second))
 	}
 }
 
 // flushStores writes to disk the local stores whose changes have been in memory for long enough. It returns the time
 // until the next call is due.
-func (w *worker) flushStores(now time.Time) (within time.Duration) {
-	within = store.FlushAfter
+func (w *worker) flushStores(now time.Time) (untilNext time.Duration) {
+	untilNext = store.FlushAfter
 	var due []*ownedPartition
 	w.mu.Lock()
-	for _, o := range w.mu.owned {
-		if o.state != serving {
+	for _, owned := range w.mu.owned {
+		if owned.state != serving {
 			continue
 		}
 
-		if wait := o.part.store.FlushDue(now); wait > 0 {
-			within = min(within, wait)
+		if wait := owned.part.store.FlushDue(now); wait > 0 {
+			untilNext = min(untilNext, wait)
 		} else {
-			due = append(due, o)
+			due = append(due, owned)
 		}
 	}
 
 	w.mu.busy = len(due) > 0 // as in beginBusy: the stores must not be closed meanwhile
 	w.mu.Unlock()
 	if len(due) == 0 {
-		return within
+		return untilNext
 	}
 	defer w.endBusy()
-	for _, o := range due {
-		if err := o.part.store.Flush(); err != nil {
-			w.log.Warn("cannot write a local store to disk", "partition", o.part.String(), "error", err)
+	for _, owned := range due {
+		if err := owned.part.store.Flush(); err != nil {
+			w.log.Warn("cannot write a local store to disk", "partition", owned.part.String(), "error", err)
 		}
 	}
 
-	return within
+	return untilNext
 }
 
-// handleFetchErrors handles the errors of a poll.
-func (w *worker) handleFetchErrors(life context.Context, cl *kgo.Client, fetches kgo.Fetches) {
-	fetches.EachError(func(topic string, n int32, err error) {
+// handleFetchErrors logs the errors of a poll, and restores the partitions whose topics may have lost data.
+func (w *worker) handleFetchErrors(sessionCtx context.Context, client *kgo.Client, fetches kgo.Fetches) {
+	fetches.EachError(func(topic string, number int32, err error) {
 		if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 			return
 		}
@@ -276,13 +280,13 @@ func (w *worker) handleFetchErrors(life context.Context, cl *kgo.Client, fetches
 			w.setJoinError(session)
 		}
 
-		w.log.Log(life, topology.GroupErrorLevel(err), "fetching commands",
-			"topic", topic, "partition", n, "error", err)
+		w.log.Log(sessionCtx, topology.GroupErrorLevel(err), "fetching commands",
+			"topic", topic, "partition", number, "error", err)
 		// The topic was deleted, recreated or truncated. Restoring the partition detects that and stops it.
 		_, truncated := errors.AsType[*kgo.ErrDataLoss](err)
 		if truncated || errors.Is(err, kerr.UnknownTopicID) {
-			if o := w.servingPartition(topicPartition{topic, n}); o != nil {
-				w.restoreAgain(life, cl, o)
+			if o := w.servingPartition(topicPartition{topic, number}); o != nil {
+				w.restoreAgain(sessionCtx, client, o)
 			}
 		}
 	})
@@ -331,11 +335,13 @@ func (w *worker) poll(ctx context.Context, sess *kgo.GroupTransactSession, timeo
 	return fetches
 }
 
-// rearm makes the session report the next revocation. After one revocation it reports no others until a transaction has
-// ended, so the worker would keep partitions that now belong to another member.
+// rearm makes the session report the next revocation. After one revocation, a kgo.GroupTransactSession is "disarmed":
+// it reports no further revocations until a transaction has ended. Without rearm, the worker would keep partitions that
+// now belong to another member.
 //
 // rearm ends an empty transaction. The session then returns to the committed offsets, so nothing that was polled before
-// may be decided. Revocations that were not reported are found by comparing with the group's assignment.
+// may be decided. Revocations that were not reported are found by comparing with the group's assignment. rearm reports
+// whether it has ended a transaction.
 func (w *worker) rearm(ctx context.Context, sess *kgo.GroupTransactSession) (bool, error) {
 	w.mu.Lock()
 	revoked := w.mu.revoked
@@ -353,6 +359,7 @@ func (w *worker) rearm(ctx context.Context, sess *kgo.GroupTransactSession) (boo
 	return true, nil
 }
 
+// needsNewSession reports whether watch has requested a new session, because topics were recreated.
 func (w *worker) needsNewSession() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -19,30 +19,31 @@ import (
 
 // fromSnapshots replaces the store's contents with the state of the last complete snapshot round. It returns false if
 // there is no such round, or if a record is damaged or missing. The topic is then not used at all, because the log
-// contains everything.
+// contains everything. The initial argument is the checkpoint of an empty store.
 func (rs *restorer) fromSnapshots(
 	ctx context.Context,
 	part *partition,
-	begin store.Checkpoint,
+	initial store.Checkpoint,
 	log bounds,
 ) (ok bool, err error) {
-	load, err := part.store.NewSnapshotLoader()
+	snapshotLoader, err := part.store.NewSnapshotLoader()
 	if err != nil {
 		return false, err
 	}
-	defer func() { err = errors.Join(err, load.Close()) }()
+	defer func() { err = errors.Join(err, snapshotLoader.Close()) }()
 	var marker *cqrsflowv1.CheckpointMarker // of the last complete round
 	pages := map[uint32]bool{}              // the checksums of the pages that were read
-	broken := false
+	damaged := false
 	eventsEnd := log.end[part.topics.Events]
 	span := partitionlog.Span{Topic: part.topics.Snapshots, Partition: part.number, To: log.end[part.topics.Snapshots]}
-	err = partitionlog.Read(ctx, rs.opts, span, rs.unblocker(part, span.Topic), func(r *kgo.Record) (err error) {
-		if broken || !r.Attrs.IsTransactional() {
+	err = partitionlog.Read(ctx, rs.opts, span, rs.unblocker(part, span.Topic), func(rec *kgo.Record) (err error) {
+		// The processor writes only in transactions, so any other record comes from somewhere else.
+		if damaged || !rec.Attrs.IsTransactional() {
 			return nil
 		}
 
-		if r.Value == nil {
-			if string(r.Key) == markerKey {
+		if rec.Value == nil {
+			if string(rec.Key) == markerKey {
 				marker = nil // a round has begun that does not continue an earlier round
 			}
 
@@ -50,30 +51,31 @@ func (rs *restorer) fromSnapshots(
 		}
 
 		status := recordUsable
-		key := string(r.Key)
+		key := string(rec.Key)
 		switch {
 		case key == markerKey:
-			var m *cqrsflowv1.CheckpointMarker
-			m, status = parseMarker(r.Value, &begin)
+			var parsed *cqrsflowv1.CheckpointMarker
+			parsed, status = parseMarker(rec.Value, &initial)
 			if status == recordUsable {
-				marker = m
+				marker = parsed
 			}
 
-			if m.GetEventOffset() > eventsEnd {
+			if parsed.GetEventOffset() > eventsEnd {
 				return newLossError(part, part.topics.Events,
 					"%s ends at offset %d, but there are snapshots of events up to %d",
-					part.topics.Events, eventsEnd, m.EventOffset)
+					part.topics.Events, eventsEnd, parsed.EventOffset)
 			}
 		case strings.HasPrefix(key, pageKeyPrefix):
-			status, err = loadPage(load, r, begin.Generation, pages)
+			status, err = loadPage(snapshotLoader, rec, initial.Generation, pages)
 		case strings.HasPrefix(key, "!"):
 			// Ignore reserved keys that this version does not use.
 		default:
 			var head store.Head
 			var state []byte
-			head, state, status = parseSnapshot(r, &begin)
+			head, state, status = parseSnapshot(rec, &initial)
 			if status == recordUsable {
-				err = load.Add(event.StreamKey(key), head, state, len(state) <= max(0, part.limits.inline))
+				inline := len(state) <= max(0, part.limits.inlineBytes)
+				err = snapshotLoader.Add(event.StreamKey(key), head, state, inline)
 			}
 
 			if head.Offset >= eventsEnd && status == recordUsable {
@@ -87,44 +89,43 @@ func (rs *restorer) fromSnapshots(
 			marker = nil
 		}
 
-		broken = status == recordDamaged
+		damaged = status == recordDamaged
 		return err
 	})
 	if err != nil {
 		return false, fmt.Errorf("restore %s: %w", part, err)
 	}
 
-	broken = broken || lacksPages(marker.GetWindow(), pages)
-	if broken || marker == nil {
+	damaged = damaged || lacksPages(marker.GetWindow(), pages)
+	if damaged || marker == nil {
 		if eventsEnd > 0 { // a new system has nothing to read
-			rs.log.Info("no usable snapshots: reading all events", "partition", part.String(), "damaged", broken)
+			rs.log.Info("no usable snapshots: reading all events", "partition", part.String(), "damaged", damaged)
 		}
 
 		return false, nil
 	}
 
-	m := marker
-	cp := begin
-	if first := log.start[part.topics.Events]; first > max(m.EventOffset, part.recovery.FirstEvent()) {
+	cp := initial
+	if first := log.start[part.topics.Events]; first > max(marker.EventOffset, part.recovery.FirstEvent()) {
 		return false, newMissingStartError(part, first)
 	}
 
-	cp.NextEvent = m.EventOffset
-	cp.LastAppend = m.AppendOffset - 1
-	cp.NextOutcome = m.OutcomeOffset
-	cp.Recorded = m.RecordedTimeUnixNano
-	cp.NextCommand = max(cp.NextCommand, m.CommandOffset)
-	cp.Events = m.Events
-	cp.Round = m.EventOffset
-	cp.Epoch = m.Window.Epoch
-	cp.EpochCount = m.Window.Count
-	cp.EpochBegan = m.Window.BeganUnixNano
-	encoded, err := proto.Marshal(m)
+	cp.NextEvent = marker.EventOffset
+	cp.LastAppend = marker.AppendOffset - 1
+	cp.NextOutcome = marker.OutcomeOffset
+	cp.Recorded = marker.RecordedTimeUnixNano
+	cp.NextCommand = max(cp.NextCommand, marker.CommandOffset)
+	cp.Events = marker.Events
+	cp.Round = marker.EventOffset
+	cp.Epoch = marker.Window.Epoch
+	cp.EpochCount = marker.Window.Count
+	cp.EpochBegan = marker.Window.BeganUnixNano
+	encoded, err := proto.Marshal(marker)
 	if err != nil {
 		return false, fmt.Errorf("restore %s from snapshots: %w", part, err)
 	}
 
-	if err := load.Load(ctx, cp, encoded); err != nil {
+	if err := snapshotLoader.Load(ctx, cp, encoded); err != nil {
 		return false, fmt.Errorf("restore %s from snapshots: %w", part, err)
 	}
 
@@ -135,8 +136,9 @@ func (rs *restorer) fromSnapshots(
 // verifySnapshots returns store.ErrGap if the store was built from incomplete snapshots. The store must have caught up
 // with the log, because snapshots can be newer than their marker.
 //
-// A round contains only the changed streams, and its owner does not notice if the topic loses earlier rounds. But
-// versions have no gaps, so the sum of all streams' versions must equal the number of events.
+// A snapshot round contains only the changed streams, so it depends on earlier rounds. The partition's owner does not
+// notice if the topic loses those rounds. The loss can be detected here, because versions have no gaps, so the sum of
+// all streams' versions must equal the number of events.
 func (p *partition) verifySnapshots(ctx context.Context) error {
 	_, unchecked, err := p.store.Note(store.Unverified)
 	if err != nil || !unchecked {
@@ -165,8 +167,9 @@ const (
 	// recordOutdated means that the record was written in an earlier generation of the log, so it may include lost
 	// events.
 	recordOutdated
-	// recordForeign means that the record has another version of the aggregate type, or belongs to another topic. Only
-	// a later marker makes the snapshots usable again, because its round has then written all streams again.
+	// recordForeign means that the record was written by another version of the aggregate type, or belongs to another
+	// topic. Only a later marker makes the snapshots usable again, because its round has then written all streams
+	// again.
 	recordForeign
 	// recordDamaged means that the record is invalid, which makes the snapshots useless.
 	recordDamaged
@@ -188,31 +191,31 @@ const (
 //
 // It reads cqrsflow.v1.Snapshot by hand, because a restore reads millions of them. A test compares it with the
 // generated code.
-func parseSnapshot(r *kgo.Record, cp *store.Checkpoint) (head store.Head, state []byte, status recordStatus) {
-	var numbers [10]int64 // by field
-	for b := r.Value; len(b) > 0; {
-		field, kind, size := protowire.ConsumeTag(b)
+func parseSnapshot(rec *kgo.Record, cp *store.Checkpoint) (head store.Head, state []byte, status recordStatus) {
+	var numbers [fieldGeneration + 1]int64 // indexed by field number
+	for rest := rec.Value; len(rest) > 0; {
+		field, wireType, size := protowire.ConsumeTag(rest)
 		if size < 0 {
 			return head, nil, recordDamaged
 		}
 
-		b = b[size:]
+		rest = rest[size:]
 		switch {
-		case kind == protowire.VarintType && int(field) < len(numbers):
+		case wireType == protowire.VarintType && int(field) < len(numbers):
 			var n uint64
-			n, size = protowire.ConsumeVarint(b)
+			n, size = protowire.ConsumeVarint(rest)
 			numbers[field] = int64(n)
-		case field == fieldState && kind == protowire.BytesType:
-			state, size = protowire.ConsumeBytes(b)
+		case field == fieldState && wireType == protowire.BytesType:
+			state, size = protowire.ConsumeBytes(rest)
 		default:
-			size = protowire.ConsumeFieldValue(field, kind, b)
+			size = protowire.ConsumeFieldValue(field, wireType, rest)
 		}
 
 		if size < 0 {
 			return head, nil, recordDamaged
 		}
 
-		b = b[size:]
+		rest = rest[size:]
 	}
 
 	version := event.Version(numbers[fieldVersion])
@@ -236,19 +239,20 @@ func parseSnapshot(r *kgo.Record, cp *store.Checkpoint) (head store.Head, state 
 }
 
 // parseMarker parses a marker, and checks it against the generation, topic ID and state version in cp.
-func parseMarker(b []byte, cp *store.Checkpoint) (*cqrsflowv1.CheckpointMarker, recordStatus) {
-	m := &cqrsflowv1.CheckpointMarker{}
-	if err := proto.Unmarshal(b, m); err != nil {
+func parseMarker(data []byte, cp *store.Checkpoint) (*cqrsflowv1.CheckpointMarker, recordStatus) {
+	marker := &cqrsflowv1.CheckpointMarker{}
+	if err := proto.Unmarshal(data, marker); err != nil {
 		return nil, recordDamaged
 	}
 
+	hasValidWindow := marker.Window != nil && len(marker.Window.Checksums) == len(marker.Window.Pages)
+	matchesStore := marker.TopicId == fmt.Sprintf("%x", cp.EventsID) && marker.StateVersion == cp.StateVersion
 	switch {
-	case m.Generation < cp.Generation:
+	case marker.Generation < cp.Generation:
 		return nil, recordOutdated
-	case m.Generation > cp.Generation || m.Window == nil || len(m.Window.Checksums) != len(m.Window.Pages) ||
-		m.TopicId != fmt.Sprintf("%x", cp.EventsID) || m.StateVersion != cp.StateVersion:
+	case marker.Generation > cp.Generation || !hasValidWindow || !matchesStore:
 		return nil, recordForeign
 	}
 
-	return m, recordUsable
+	return marker, recordUsable
 }

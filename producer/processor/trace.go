@@ -14,20 +14,21 @@ import (
 // traces contains the spans of a transaction's commands. Each span lasts from the decision to the commit.
 type traces struct {
 	tracer trace.Tracer
-	group  string
-	open   []tracing.Span
+	group  string         // the consumer group
+	open   []tracing.Span // the spans that have not ended yet
 }
 
 // begin begins a command's span, which becomes the parent of its events and outcome.
-func (t *traces) begin(c *event.Command, p *partition, r *kgo.Record) tracing.Span {
-	if !tracing.Wanted(t.tracer, c.TraceParent) {
+func (t *traces) begin(cmd *event.Command, part *partition, rec *kgo.Record) tracing.Span {
+	if !tracing.Wanted(t.tracer, cmd.TraceParent) {
 		return tracing.Span{}
 	}
 
-	span := tracing.Start(t.tracer, c.TraceParent, tracing.Process(r.Topic, r.Partition, r.Offset, t.group, time.Time{},
-		attribute.String("cqrsflow.aggregate", p.typ.Name), attribute.String("cqrsflow.command", c.Type),
-		attribute.String("messaging.message.id", c.ID)))
-	c.TraceParent = span.Parent()
+	span := tracing.Start(t.tracer, cmd.TraceParent,
+		tracing.Process(rec.Topic, rec.Partition, rec.Offset, t.group, time.Time{},
+			attribute.String("cqrsflow.aggregate", part.typ.Name), attribute.String("cqrsflow.command", cmd.Type),
+			attribute.String("messaging.message.id", cmd.ID)))
+	cmd.TraceParent = span.Parent()
 	t.open = append(t.open, span)
 	return span
 }

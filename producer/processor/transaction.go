@@ -27,19 +27,23 @@ const (
 // errOutputTooLarge aborts a transaction that would take too long to write.
 var errOutputTooLarge = errors.New("the commands write too much for one transaction; the next one takes fewer")
 
-// transaction decides one batch of commands, and collects the results to report after the commit.
+// transaction is a Kafka transaction. It decides one batch of commands, and collects the results to report after the
+// commit.
 type transaction struct {
 	w    *worker
 	sess *kgo.GroupTransactSession
 	now  time.Time
 	// failure is the first reason not to commit. The client's goroutines set it as well.
-	failure           atomic.Pointer[error]
-	touched           []*ownedPartition
+	failure atomic.Pointer[error]
+	// touched are the partitions whose commands the transaction has begun to decide.
+	touched []*ownedPartition
+	// The following fields are reported after the commit.
 	outcomes          []outcomeSummary
 	rejectedReactions []rejectedReaction
 	denials           []Denial
 }
 
+// outcomeSummary contains the arguments for Hooks.Outcome.
 type outcomeSummary struct {
 	aggregate string
 	kind      event.Kind
@@ -49,7 +53,7 @@ type outcomeSummary struct {
 // transaction decides a batch and commits it. It reports whether the batch was committed. An error means that the
 // result is unknown.
 func (w *worker) transaction(
-	ctx, life context.Context,
+	ctx, sessionCtx context.Context,
 	sess *kgo.GroupTransactSession,
 	fetches kgo.Fetches,
 ) (committed bool, err error) {
@@ -61,8 +65,8 @@ func (w *worker) transaction(
 		return false, fmt.Errorf("begin a transaction: %w", err)
 	}
 
-	// If End is cancelled, the client can no longer be used. So when ctx ends, the transaction may still end, within a
-	// limit in case the brokers do not respond.
+	// If sess.End is canceled, the client can no longer be used. So the transaction gets some more time after ctx ends.
+	// That time is limited, in case the brokers do not respond.
 	graceCtx, cancel := txn.WithGracePeriod(ctx, endGrace)
 	defer cancel()
 	t := &transaction{w: w, sess: sess, now: w.p.cfg.Clock()}
@@ -79,8 +83,8 @@ func (w *worker) transaction(
 		defer w.enc.Reset()
 	} else {
 		defer w.enc.Forget() // the client may still use the records
-		// An abort waits for the unwritten records. A healthy broker holds them for 30 s if it is waiting for a frozen
-		// broker. So give up sooner, because a new session uses new connections.
+		// An abort waits for the unwritten records. That can take 30 s, if a healthy broker is waiting for a frozen
+		// broker. So give up after 40% of the usual timeout. A new session is faster, because it uses new connections.
 		timeout = timeout * 2 / 5
 	}
 
@@ -94,21 +98,21 @@ func (w *worker) transaction(
 		t.abort()
 		return false, fmt.Errorf("%w: end a transaction: %w", event.ErrOutcomeUnknown, err)
 	case !committed:
-		return false, t.afterAbort(life)
+		return false, t.afterAbort(sessionCtx)
 	}
 
-	t.afterCommit(life)
+	t.afterCommit(sessionCtx)
 	return true, nil
 }
 
-// write calls produce and waits until the brokers have all records that produce emits. It reports whether the wait
-// completed.
+// write calls the produce function, and waits until the brokers have stored all records that the function emits. It
+// reports whether the wait completed.
 func (t *transaction) write(ctx context.Context, produce func()) (written bool) {
 	w := t.w
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	// The brokers abort a transaction that takes longer, counted from its first record. Without the limit, a partition
-	// without a leader would block the others forever.
+	// The brokers abort a transaction that takes longer than TransactionTimeout, counted from its first record. The
+	// timer applies the same limit here. Without it, a partition without a leader would block the others forever.
 	var deadline *time.Timer
 	defer func() {
 		if deadline != nil {
@@ -139,17 +143,17 @@ func (t *transaction) write(ctx context.Context, produce func()) (written bool) 
 	// The session would commit even if some records were not written, so wait for all of them first.
 	err := t.sess.Client().Flush(ctx)
 	t.fail(err)
-	for _, o := range t.touched {
+	for _, owned := range t.touched {
 		// Check this even if something else has failed, because the records that were written can hide the loss from
 		// the restore.
 		if err == nil { // otherwise the client may still be setting the records' offsets
-			if loss, ok := o.part.findOffsetRegression(); ok {
-				t.fail(o.recordLoss(loss))
+			if loss, ok := owned.part.findOffsetRegression(); ok {
+				t.fail(owned.recordLoss(loss))
 			}
 		}
 
 		if t.failure.Load() != nil {
-			t.fail(o.part.noteInDoubt())
+			t.fail(owned.part.noteInDoubt())
 		}
 	}
 
@@ -189,23 +193,23 @@ func (t *transaction) decide(fetched kgo.FetchTopicPartition) error {
 // decideRecords decides the records that have not been decided before.
 func (t *transaction) decideRecords(owned *ownedPartition, fetched kgo.FetchTopicPartition) error {
 	w := t.w
-	for _, r := range fetched.Records {
-		if r.Offset < owned.next {
+	for _, rec := range fetched.Records {
+		if rec.Offset < owned.next {
 			continue
 		}
 
-		if r.Offset < owned.reached {
+		if rec.Offset < owned.reached {
 			// Restoring will find out whether commands were lost. Until then, nothing is decided twice.
 			return fmt.Errorf("command %s/%d@%d was read again after %d",
-				fetched.Topic, fetched.Partition, r.Offset, owned.reached-1)
+				fetched.Topic, fetched.Partition, rec.Offset, owned.reached-1)
 		}
 
-		w.deciding.Store(r)
-		w.crashMarker.set(r)
-		outcome, err := w.step.processCommand(owned.part, r, t.now)
+		w.deciding.Store(rec)
+		w.crashMarker.set(rec)
+		outcome, err := w.step.processCommand(owned.part, rec, t.now)
 		w.crashMarker.clear()
 		if err != nil {
-			return fmt.Errorf("decide %s/%d@%d: %w", fetched.Topic, fetched.Partition, r.Offset, err)
+			return fmt.Errorf("decide %s/%d@%d: %w", fetched.Topic, fetched.Partition, rec.Offset, err)
 		}
 
 		t.outcomes = append(t.outcomes, outcomeSummary{owned.part.typ.Name, outcome.Kind, outcome.Replayed})
@@ -226,14 +230,14 @@ func (t *transaction) decideRecords(owned *ownedPartition, fetched kgo.FetchTopi
 }
 
 // afterCommit updates the local stores and reports the outcomes.
-func (t *transaction) afterCommit(life context.Context) {
+func (t *transaction) afterCommit(sessionCtx context.Context) {
 	w := t.w
 	w.unexplainedAborts = 0
 	for _, owned := range t.touched {
 		if err := owned.part.commit(); err != nil {
 			w.log.Error("the local store failed and is restored from the log",
 				"partition", owned.part.String(), "error", err)
-			w.restoreAgain(life, t.sess.Client(), owned)
+			w.restoreAgain(sessionCtx, t.sess.Client(), owned)
 			continue
 		}
 
@@ -252,7 +256,7 @@ func (t *transaction) afterCommit(life context.Context) {
 
 // afterAbort logs the reason and restores the partitions. It returns an error if the transaction may have been
 // committed after all and a new session is needed to find out.
-func (t *transaction) afterAbort(life context.Context) error {
+func (t *transaction) afterAbort(sessionCtx context.Context) error {
 	w := t.w
 	reason := "the group rebalanced"
 	if failure := t.failure.Load(); failure != nil {
@@ -272,7 +276,7 @@ func (t *transaction) afterAbort(life context.Context) error {
 	w.log.Warn("a transaction was aborted", "commands", len(t.outcomes), "why", reason)
 	t.abort()
 	for _, o := range t.touched {
-		w.restoreAgain(life, t.sess.Client(), o)
+		w.restoreAgain(sessionCtx, t.sess.Client(), o)
 	}
 
 	return nil
@@ -285,6 +289,7 @@ func (t *transaction) abort() {
 	}
 }
 
+// measure calls Hooks.Transaction and Hooks.Loaded, and resets the partitions' counters.
 func (t *transaction) measure(took time.Duration, committed bool) {
 	hooks := &t.w.p.cfg.Hooks
 	if hooks.Transaction != nil {
@@ -304,7 +309,7 @@ func (t *transaction) measure(took time.Duration, committed bool) {
 // runSnapshotTransaction advances the partition's snapshot round in a separate transaction. An error means that the
 // session can no longer be used.
 func (w *worker) runSnapshotTransaction(
-	ctx, life context.Context,
+	ctx, sessionCtx context.Context,
 	sess *kgo.GroupTransactSession,
 	owned *ownedPartition,
 ) error {
@@ -331,7 +336,8 @@ func (w *worker) runSnapshotTransaction(
 	})
 	endCtx, cancelEnding := context.WithTimeout(graceCtx, w.p.cfg.TransactionTimeout)
 	defer cancelEnding()
-	if written && t.failure.Load() == nil { // otherwise there is no transaction to be fenced
+	if written && t.failure.Load() == nil { // without records, Kafka has no open transaction
+		// Commit the partition's offset again, so that Kafka rejects the transaction if the partition has moved.
 		fence := txn.Fence{
 			Session:         sess.Client(),
 			Admin:           w.p.admin,
@@ -348,7 +354,7 @@ func (w *worker) runSnapshotTransaction(
 		owned.part.abort() // whether or not the snapshots were written, they are written again
 		owned.part.round.retryAt = time.Now().Add(roundWaitTimeout)
 		if owned.part.damaged {
-			w.restoreAgain(life, sess.Client(), owned)
+			w.restoreAgain(sessionCtx, sess.Client(), owned)
 		}
 
 		if why := t.failure.Load(); why != nil && err == nil {
@@ -362,7 +368,7 @@ func (w *worker) runSnapshotTransaction(
 	if err := owned.part.commit(); err != nil {
 		w.log.Error("the local store failed and is restored from the log",
 			"partition", owned.part.String(), "error", err)
-		w.restoreAgain(life, sess.Client(), owned)
+		w.restoreAgain(sessionCtx, sess.Client(), owned)
 	}
 
 	return nil
@@ -372,16 +378,16 @@ func (w *worker) runSnapshotTransaction(
 // can include large states. So if the commands wrote more than BatchBytes, the next batch is limited to the number of
 // commands that would have fit.
 func (w *worker) resizeBatch(committed bool) {
-	fit := w.p.cfg.BatchRecords
-	out := w.output
-	if out.bytes > w.p.cfg.BatchBytes {
-		fit = int(int64(out.commands) * int64(w.p.cfg.BatchBytes) / int64(out.bytes))
+	maxCommands := w.p.cfg.BatchRecords
+	output := w.output
+	if output.bytes > w.p.cfg.BatchBytes {
+		maxCommands = int(int64(output.commands) * int64(w.p.cfg.BatchBytes) / int64(output.bytes))
 	}
 
 	if committed {
-		w.batchLimit = max(1, min(2*w.batchLimit, fit))
+		w.batchLimit = max(1, min(2*w.batchLimit, maxCommands))
 	} else {
-		w.batchLimit = max(1, min(w.batchLimit/2, fit))
+		w.batchLimit = max(1, min(w.batchLimit/2, maxCommands))
 	}
 }
 
@@ -390,7 +396,7 @@ func (o *ownedPartition) recordLoss(loss dataLoss) error {
 	return errors.Join(newLossError(o.part, loss.topic, "%s", loss.description), o.part.noteLoss(loss))
 }
 
-// sawRevocation reports whether partitions were revoked since the session was last armed.
+// sawRevocation reports whether partitions were revoked since the last call of rearm.
 func (w *worker) sawRevocation() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -17,7 +17,7 @@ import (
 // still has the value. So nothing has to be undone after a rejection or an abort, and a swap within a transaction needs
 // no special case.
 
-// claim is a change of the unique index.
+// claim is a change of the unique index: a stream has taken a value or, if released is true, has given it up.
 type claim struct {
 	value    store.ValueKey
 	stream   event.StreamKey
@@ -25,48 +25,49 @@ type claim struct {
 }
 
 // valueKey returns the key of a value that a stream claims.
-func valueKey(a event.Address, c aggregates.Claim) store.ValueKey {
+func valueKey(address event.Address, uniqueValue aggregates.Claim) store.ValueKey {
 	var buf [256]byte
 	b := buf[:0]
-	// only the last part can have a zero byte
-	for _, part := range [...]string{a.Tenant, a.Aggregate, c.Field, c.Value} {
+	// A zero byte separates the parts unambiguously, because only the last part can contain that byte.
+	for _, part := range [...]string{address.Tenant, address.Aggregate, uniqueValue.Field, uniqueValue.Value} {
 		b = append(append(b, part...), 0)
 	}
 
 	sum := sha256.Sum256(b)
-	return store.ValueKey(sum[:16])
+	return store.ValueKey(sum[:len(store.ValueKey{})])
 }
 
 // checkUnique returns how a decision changes the unique index, or a rejection if it would add a duplicate. Values that
 // a stream had before are not checked, so duplicates that are older than the constraint stay usable. Any other error
 // means that the store has failed.
 func (p *partition) checkUnique(changes []change) (claims []claim, err error) {
-	var added map[store.ValueKey]bool
-	for _, ch := range changes {
-		typ := ch.after.typ
-		key := ch.after.id
+	var added map[store.ValueKey]bool // the values that earlier streams of this decision have taken
+	for _, streamChange := range changes {
+		typ := streamChange.after.typ
+		key := streamChange.after.id
 		if len(typ.Unique) == 0 {
 			continue
 		}
 
 		address := key.In(p.typ.Name)
-		before := typ.Claims(ch.before.State)
-		after := typ.Claims(ch.after.State)
+		before := typ.Claims(streamChange.before.State)
+		after := typ.Claims(streamChange.after.State)
 		var conflict *aggregates.Claim
-		for c := range after {
-			if before[c] {
+		for uniqueValue := range after {
+			if before[uniqueValue] {
 				continue
 			}
 
-			value := valueKey(address, c)
-			isTaken, err := p.isValueTaken(value, c, key, changes)
+			value := valueKey(address, uniqueValue)
+			isTaken, err := p.isValueTaken(value, uniqueValue, key, changes)
 			if err != nil {
 				return nil, err
 			}
 
 			// Report the first field by name, so that the response does not depend on the order of the map.
-			if (isTaken || added[value]) && (conflict == nil || c.Field < conflict.Field) {
-				conflict = &c
+			isDuplicate := isTaken || added[value]
+			if isDuplicate && (conflict == nil || uniqueValue.Field < conflict.Field) {
+				conflict = &uniqueValue
 			}
 
 			if len(changes) > 1 {
@@ -84,9 +85,9 @@ func (p *partition) checkUnique(changes []change) (claims []claim, err error) {
 			return nil, typ.Duplicate(*conflict)
 		}
 
-		for c := range before {
-			if !after[c] {
-				claims = append(claims, claim{value: valueKey(address, c), stream: key, released: true})
+		for uniqueValue := range before {
+			if !after[uniqueValue] {
+				claims = append(claims, claim{value: valueKey(address, uniqueValue), stream: key, released: true})
 			}
 		}
 	}
@@ -94,12 +95,12 @@ func (p *partition) checkUnique(changes []change) (claims []claim, err error) {
 	return claims, nil
 }
 
-// isValueTaken reports whether a stream other than own had a value before a decision, and still has it afterwards. A
-// candidate stream that cannot be read counts as having the value.
+// isValueTaken reports whether a stream other than ownStream had a value before a decision, and still has it
+// afterwards. A candidate stream that cannot be read counts as having the value.
 func (p *partition) isValueTaken(
 	value store.ValueKey,
-	c aggregates.Claim,
-	own event.StreamKey,
+	uniqueValue aggregates.Claim,
+	ownStream event.StreamKey,
 	changes []change,
 ) (bool, error) {
 	candidates, err := p.store.Claimants(value)
@@ -114,7 +115,7 @@ func (p *partition) isValueTaken(
 	}
 
 	for _, key := range candidates {
-		if key == own {
+		if key == ownStream {
 			continue
 		}
 
@@ -131,7 +132,7 @@ func (p *partition) isValueTaken(
 			}
 		}
 
-		if stream.typ.Claims(stream.State)[c] {
+		if stream.typ.Claims(stream.State)[uniqueValue] {
 			return true, nil
 		}
 	}
@@ -148,12 +149,13 @@ func hasUniqueFields(log *aggregates.Type, key event.StreamKey) bool {
 // maxReportedDuplicates is how many duplicates a restore lists in its log message.
 const maxReportedDuplicates = 10
 
-// reindex brings the unique index up to date after a restore, which has stored events without folding them.
+// reindex brings the unique index up to date after a restore, which has stored events without applying them to the
+// states.
 func (p *partition) reindex(ctx context.Context, log *slog.Logger) error {
 	var examples []string
 	duplicates := 0
 	claimsOf := func(key event.StreamKey) (claims []store.Claim, ok bool, err error) {
-		l, err := p.load(key)
+		stream, err := p.load(key)
 		if isUnreadable(err) {
 			log.Error("a stream cannot be read, so other streams can take its unique values",
 				"stream", key.In(p.typ.Name).String(), "error", err)
@@ -164,7 +166,7 @@ func (p *partition) reindex(ctx context.Context, log *slog.Logger) error {
 			return nil, false, err
 		}
 
-		for c := range l.typ.Claims(l.State) {
+		for c := range stream.typ.Claims(stream.State) {
 			claims = append(claims, store.Claim{Value: valueKey(key.In(p.typ.Name), c), Field: c.Field})
 		}
 

@@ -14,14 +14,15 @@ import (
 // The results for a command that names a variant.
 const (
 	variantUsed     = "used"
-	variantUnsigned = "unsigned" // no signature covers it
-	variantUnknown  = "unknown"  // it is not an assignment, or its variant is not registered
-	variantFailed   = "failed"   // it panicked, returned an error that is not a rejection, or did not return
+	variantUnsigned = "unsigned" // no signature covers the command's variant header
+	variantUnknown  = "unknown"  // the header is not an event.Assignment, or the variant is not registered
+	variantFailed   = "failed"   // the variant panicked, timed out, or returned an error other than a rejection
 )
 
-// decideWithVariant calls run with the variant that the command's header names. The header counts if the command is
-// signed, or if no keys are configured. Otherwise, or if the variant fails, the default decides, so an experiment never
-// makes a command fail. The method sets the attempt's field used, which stays empty for the default.
+// decideWithVariant calls step.run with the variant that the command's header names. The header is used only if the
+// command is signed, or if no keys are configured. Otherwise, or if the variant fails, the default variant decides, so
+// an experiment never makes a command fail. The method sets att.recordedVariant, which stays empty if the header was
+// not used.
 func (s *step) decideWithVariant(part *partition, att *attempt) (err error) {
 	defaultVariant, _ := att.subject.typ.Variant("")
 	att.variant = defaultVariant
@@ -31,7 +32,7 @@ func (s *step) decideWithVariant(part *partition, att *attempt) (err error) {
 
 	selected, result := s.selectVariant(att.subject.typ, att.cmd)
 	if result == variantUsed {
-		att.used = att.cmd.Variant
+		att.recordedVariant = att.cmd.Variant
 	}
 
 	if selected.Name != defaultVariant.Name {
@@ -42,7 +43,7 @@ func (s *step) decideWithVariant(part *partition, att *attempt) (err error) {
 		if rejected && (rejection.Code == producer.CodeInternal || rejection.Code == producer.CodeOutsideBoundary) {
 			att.variant = defaultVariant
 			att.trial = ""
-			att.used = ""
+			att.recordedVariant = ""
 			result = variantFailed
 		}
 	}
@@ -59,14 +60,14 @@ func (s *step) decideWithVariant(part *partition, att *attempt) (err error) {
 
 // selectVariant returns the variant that a command names. If its header is not signed, or the variant is unknown, it
 // returns the default.
-func (s *step) selectVariant(t *aggregates.Type, c *event.Command) (v aggregates.Variant, result string) {
-	defaultVariant, _ := t.Variant("")
-	if s.isSigned == nil || !s.isSigned(c) {
+func (s *step) selectVariant(typ *aggregates.Type, cmd *event.Command) (v aggregates.Variant, result string) {
+	defaultVariant, _ := typ.Variant("")
+	if s.isSigned == nil || !s.isSigned(cmd) {
 		return defaultVariant, variantUnsigned
 	}
 
-	if assignment, ok := event.ParseAssignment(c.Variant); ok {
-		if named, ok := t.Variant(assignment.Variant); ok {
+	if assignment, ok := event.ParseAssignment(cmd.Variant); ok {
+		if named, ok := typ.Variant(assignment.Variant); ok {
 			return named, variantUsed
 		}
 	}
@@ -93,7 +94,7 @@ type trialResult struct {
 	panic  *trialPanic
 }
 
-// trialPanic carries a panic and its stack to the goroutine that called decide.
+// trialPanic carries a panic and its stack to the goroutine that called trials.decide.
 type trialPanic struct {
 	reason any
 	stack  []byte
@@ -102,13 +103,14 @@ type trialPanic struct {
 // errStuck reports that a variant did not return in time.
 var errStuck = errors.New("the variant does not return")
 
-// decide calls f, in which a variant decides a command, and passes on a panic of f. It returns errStuck if f exceeds
-// the timeout.
-func (t *trials) decide(cmd *event.Command, variant string, f func() ([]any, error)) ([]any, error) {
+// decide calls runVariant in a separate goroutine, and returns its results. If runVariant panics, decide panics with a
+// trialPanic. It returns errStuck if runVariant exceeds the timeout, or if an earlier call of the same variant is still
+// running.
+func (t *trials) decide(cmd *event.Command, variant string, runVariant func() ([]any, error)) ([]any, error) {
 	key := [2]string{cmd.Aggregate, variant}
 	if finished, ok := t.running[key]; ok {
 		select {
-		case <-finished: // it was only slow
+		case <-finished: // the earlier call has returned, so the variant was only slow
 			delete(t.running, key)
 		default:
 			return nil, errStuck
@@ -117,6 +119,7 @@ func (t *trials) decide(cmd *event.Command, variant string, f func() ([]any, err
 
 	done := make(chan trialResult, 1)
 	go func() {
+		// This error remains if the variant calls runtime.Goexit.
 		result := trialResult{err: fmt.Errorf("the variant %s ended its goroutine", variant)}
 		defer func() {
 			if reason := recover(); reason != nil {
@@ -125,7 +128,7 @@ func (t *trials) decide(cmd *event.Command, variant string, f func() ([]any, err
 
 			done <- result
 		}()
-		result.events, result.err = f()
+		result.events, result.err = runVariant()
 	}()
 	timer := time.NewTimer(t.timeout)
 	defer timer.Stop()

@@ -18,15 +18,16 @@ import (
 // topics.
 var errRecreated = errors.New("topics were recreated since the session began")
 
-// watch runs once per CheckInterval. It checks whether the topics of serving partitions were recreated, which a client
-// is slow to notice, and it reports a command that takes too long to decide.
+// watch runs its checks once per CheckInterval, until the session ends. It checks whether the topics of serving
+// partitions were recreated, because a Kafka client is slow to notice that. It also reports a command that takes too
+// long to decide.
 //
-// watch also ends transactions of former owners that hang in the group's offsets. Until they are ended, the client
-// neither fetches nor restores the affected partitions.
-func (w *worker) watch(life context.Context, cl *kgo.Client, offsets kadm.TopicsSet) {
+// watch also ends the transactions that former owners have left open in the topic with the group's offsets. Until these
+// transactions have ended, the client neither fetches nor restores the affected partitions.
+func (w *worker) watch(sessionCtx context.Context, cl *kgo.Client, offsets kadm.TopicsSet) {
 	var slow slowCommandDetector
 	var lastWarning string
-	for backoff.Sleep(life, w.p.cfg.CheckInterval) == nil {
+	for backoff.Sleep(sessionCtx, w.p.cfg.CheckInterval) == nil {
 		if r := w.deciding.Load(); slow.observe(r, time.Now(), w.p.cfg.TransactionTimeout) {
 			w.stuck.Store(r)
 			w.log.Error("a command is not decided to its end: the aggregate's functions do not return, and the "+
@@ -35,7 +36,7 @@ func (w *worker) watch(life context.Context, cl *kgo.Client, offsets kadm.Topics
 				"command", typeOf(r))
 		}
 
-		if err := w.hangingResolver().End(life, offsets); err != nil && life.Err() == nil {
+		if err := w.hangingResolver().End(sessionCtx, offsets); err != nil && sessionCtx.Err() == nil {
 			level := slog.LevelDebug
 			text := err.Error()
 			if txn.NeedsAdministrator(err) && text != lastWarning { // warn once, not at every check
@@ -43,12 +44,12 @@ func (w *worker) watch(life context.Context, cl *kgo.Client, offsets kadm.Topics
 				lastWarning = text
 			}
 
-			w.log.Log(life, level, "cannot look for hanging transactions, or end one", "error", err)
+			w.log.Log(sessionCtx, level, "cannot look for hanging transactions, or end one", "error", err)
 		}
 
 		current := map[string]topicInfo{}
 		for topic, t := range w.p.types {
-			if info, err := w.p.describe(life, t); err == nil { // a missing topic is reported elsewhere
+			if info, err := w.p.describe(sessionCtx, t); err == nil { // a missing topic is reported elsewhere
 				current[topic] = info
 			}
 		}
@@ -72,8 +73,8 @@ type slowCommandDetector struct {
 	reported bool
 }
 
-// observe reports whether the command r has been in progress for at least timeout. It returns true only once per
-// command.
+// observe reports whether the command in a record has been in progress for at least the timeout. It returns true only
+// once per command.
 func (s *slowCommandDetector) observe(r *kgo.Record, now time.Time, timeout time.Duration) bool {
 	if r == nil || r != s.record {
 		*s = slowCommandDetector{record: r, since: now}
@@ -88,7 +89,7 @@ func (s *slowCommandDetector) observe(r *kgo.Record, now time.Time, timeout time
 	return true
 }
 
-// renewLocked makes the session end after the current transaction.
+// renewLocked makes the session end after the current transaction. The caller must hold w.mu.
 func (w *worker) renewLocked() {
 	w.mu.renew = true
 	if w.mu.wake != nil {

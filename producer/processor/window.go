@@ -12,29 +12,35 @@ import (
 )
 
 // The deduplication window remembers accepted commands, so that a repeated command gets its first outcome again. By
-// default, it covers the commands of the last 24 hours, up to 1,000,000 per partition. As long as a signature is valid,
-// its command is remembered, however many commands follow, so an attacker cannot repeat the command with a copy of its
-// record. For the same reason, the window also contains the signatures of commands that were not accepted.
+// default, it covers the commands of the last 24 hours, up to 1,000,000 per partition. A signed command is remembered
+// at least as long as its signature is valid, however many commands follow. So an attacker cannot repeat the command
+// with a copy of its record. For the same reason, the window also contains the signatures of commands that were not
+// accepted.
 
-// commandKeyOf returns the key of a command in the window. The stream of a transaction is its subject.
+// hashBytes is the number of bytes of a SHA-256 hash that keys and digests keep.
+const hashBytes = 16
+
+// commandKeyOf returns the key of a command in the window. For a transaction, pass the stream that the transaction was
+// sent to.
 func commandKeyOf(stream event.StreamKey, principal, id string) store.CommandKey {
-	var buf [event.MaxStreamKey + event.MaxCommandID + 128]byte
+	const principalBytes = 128 // enough for most principals; a longer one causes an allocation
+	var buf [event.MaxStreamKey + event.MaxCommandID + principalBytes]byte
 	b := append(buf[:0], stream...)
 	b = append(append(b, 0), id...)
 	b = append(append(b, 0), principal...)
 	sum := sha256.Sum256(b)
-	return store.CommandKey(sum[:16])
+	return store.CommandKey(sum[:hashBytes])
 }
 
-// signatureKey returns the key for the signature of a command that was not accepted. It differs from all command keys,
-// because their hashed texts contain zero bytes.
+// signatureKey returns the key for the signature of a command that was not accepted. It cannot collide with the key of
+// a command, because the text that commandKeyOf hashes contains zero bytes, and a signature does not.
 func signatureKey(auth string) store.CommandKey {
 	var buf [principal.MaxHeader]byte
 	sum := sha256.Sum256(append(buf[:0], auth...))
-	return store.CommandKey(sum[:16])
+	return store.CommandKey(sum[:hashBytes])
 }
 
-// acceptedEntry is an entry to be written to the store.
+// acceptedEntry is an entry of the deduplication window that is not in the store yet.
 type acceptedEntry struct {
 	key store.CommandKey
 	store.Accepted
@@ -58,5 +64,5 @@ func (s *scratch) digestOf(typ string, body any, data []byte) store.Digest {
 
 	s.digestInput = b
 	sum := sha256.Sum256(b)
-	return store.Digest(sum[:16])
+	return store.Digest(sum[:hashBytes])
 }

@@ -22,7 +22,7 @@ import (
 // waits for the brokers.
 type worker struct {
 	p    *Processor
-	id   string
+	id   string // the transactional ID
 	log  *slog.Logger
 	step step
 	enc  encoder
@@ -33,7 +33,8 @@ type worker struct {
 	lastTransactionEnd time.Time
 	// output is how many commands the last transaction had, and how many bytes they wrote (see resizeBatch).
 	output struct{ commands, bytes int }
-	// gate is a hook of the current session's client.
+	// gate is a hook of the current session's Kafka client. It keeps the next transaction from joining an earlier
+	// transaction that hangs (see txn.Gate).
 	gate *txn.Gate
 	// formerMemberID is the worker's member ID in its last session.
 	formerMemberID string
@@ -53,12 +54,14 @@ type worker struct {
 		// transaction ends.
 		busy    bool
 		leaving []*ownedPartition
-		joined  bool
+		// joined is true once the group has given the worker its assignment.
+		joined bool
 		// joinErr is why the worker is not in the group, if its last session ended with an error.
 		joinErr error
 		// assignment is the group's current assignment, even if the session has not reported it yet.
 		assignment map[string][]int32
-		// wake ends the current poll. revoked means that the session must be re-armed (see rearm).
+		// wake ends the current poll. revoked means that partitions were revoked, so rearm must run before the next
+		// transaction.
 		wake    context.CancelFunc
 		revoked bool
 		// renew is set to end the session and begin a new one.
@@ -66,12 +69,17 @@ type worker struct {
 	}
 }
 
-func newWorker(p *Processor, n int) *worker {
-	w := &worker{p: p, id: p.cfg.group + "-" + p.cfg.Instance + "-" + strconv.Itoa(n), batchLimit: p.cfg.BatchRecords}
-	w.log = p.cfg.Logger.With("worker", n)
+// newWorker returns the processor's worker with the given index.
+func newWorker(p *Processor, index int) *worker {
+	w := &worker{
+		p:          p,
+		id:         p.cfg.group + "-" + p.cfg.Instance + "-" + strconv.Itoa(index),
+		batchLimit: p.cfg.BatchRecords,
+	}
+	w.log = p.cfg.Logger.With("worker", index)
 	w.enc.Format = p.cfg.Format
 	w.step.enc = &w.enc
-	logFailure := func(part *partition, c *event.Command, variant, verb string, more ...any) {
+	logFailure := func(part *partition, cmd *event.Command, variant, verb string, extraAttrs ...any) {
 		message := "the aggregate " + verb + "; the command is rejected"
 		if variant != "" {
 			message = "a variant " + verb + "; the default decides the command"
@@ -80,35 +88,37 @@ func newWorker(p *Processor, n int) *worker {
 		attrs := []any{
 			"aggregate", part.typ.Name,
 			"variant", variant,
-			"stream", c.Address().Key(),
-			"command", c.Type,
-			"commandId", c.ID,
+			"stream", cmd.Address().Key(),
+			"command", cmd.Type,
+			"commandId", cmd.ID,
 		}
-		w.log.Error(message, append(attrs, more...)...)
+		w.log.Error(message, append(attrs, extraAttrs...)...)
 	}
-	w.step.reportPanic = func(part *partition, c *event.Command, variant string, reason any, stack []byte) {
-		logFailure(part, c, variant, "panicked", "panic", fmt.Sprint(reason), "stack", string(stack))
+	w.step.reportPanic = func(part *partition, cmd *event.Command, variant string, reason any, stack []byte) {
+		logFailure(part, cmd, variant, "panicked", "panic", fmt.Sprint(reason), "stack", string(stack))
 		if hook := p.cfg.Hooks.Panicked; hook != nil {
 			hook(part.typ.Name)
 		}
 	}
+	const trialsPerTransaction = 5 // a trial must leave time for the rest of its transaction
 	w.step.trials = trials{
-		timeout: p.cfg.TransactionTimeout / 5,
-		stuck: func(aggregate, variant string, c *event.Command) {
+		timeout: p.cfg.TransactionTimeout / trialsPerTransaction,
+		stuck: func(aggregate, variant string, cmd *event.Command) {
 			w.log.Error("a variant does not return: the default decides in its place until it does, or until this "+
 				"process is restarted",
-				"aggregate", aggregate, "variant", variant, "stream", c.Stream, "command", c.Type, "commandId", c.ID)
+				"aggregate", aggregate, "variant", variant, "stream", cmd.Stream, "command", cmd.Type,
+				"commandId", cmd.ID)
 		},
 	}
-	w.step.reportFailure = func(part *partition, c *event.Command, variant string, err error) {
-		logFailure(part, c, variant, "failed", "error", err)
+	w.step.reportFailure = func(part *partition, cmd *event.Command, variant string, err error) {
+		logFailure(part, cmd, variant, "failed", "error", err)
 	}
 	w.step.traces = traces{tracer: p.cfg.Tracer, group: p.cfg.group}
 	w.step.reject = p.cfg.Reject
 	w.step.auth = authChecker{keys: p.cfg.Principals, authorize: p.cfg.Authorize}
 	// The signature of a command covers its variant. Without keys, everyone who may publish may also choose the
 	// variant.
-	w.step.isSigned = func(c *event.Command) bool { return p.cfg.Principals == nil || c.Principal != "" }
+	w.step.isSigned = func(cmd *event.Command) bool { return p.cfg.Principals == nil || cmd.Principal != "" }
 	w.step.reportVariant = func(part *partition, result string) {
 		if hook := p.cfg.Hooks.Variant; hook != nil {
 			hook(part.typ.Name, result)
@@ -117,6 +127,7 @@ func newWorker(p *Processor, n int) *worker {
 	return w
 }
 
+// run runs one session after the other until ctx ends. After a failed session, it waits with exponential backoff.
 func (w *worker) run(ctx context.Context) {
 	closeMarker := w.openCrashMarker()
 	defer closeMarker()

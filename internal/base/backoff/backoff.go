@@ -18,7 +18,7 @@ func Pause(minPause, maxPause time.Duration, attempt int) time.Duration {
 	return jittered(pause(minPause, maxPause, attempt))
 }
 
-// Sleep waits for d. If ctx ends first, it returns ctx.Err().
+// Sleep waits for the duration d. If ctx ends first, it returns ctx.Err().
 func Sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -30,14 +30,16 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
+// pause returns the pause after an attempt, without jitter.
 func pause(minPause, maxPause time.Duration, attempt int) time.Duration {
 	const maxDoublings = 20
 	d := minPause << min(attempt, maxDoublings)
-	if d <= 0 || d > maxPause {
+	if d <= 0 || d > maxPause { // the shift can overflow
 		return maxPause
 	}
 
 	return d
 }
 
+// jittered returns a random duration between d/2 and d.
 func jittered(d time.Duration) time.Duration { return d/2 + rand.N(d/2+1) }

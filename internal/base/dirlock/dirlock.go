@@ -19,32 +19,35 @@ import (
 var ErrLocked = errors.New("directory is in use by another process")
 
 const (
-	// retryTimeout is how long Acquire retries, because IsFree may hold the lock for a moment.
-	retryTimeout  = 60 * time.Millisecond
+	// retryTimeout is how long Acquire retries. It retries because IsFree takes the lock for a moment to test it.
+	retryTimeout = 60 * time.Millisecond
+	// retryInterval is the pause between two attempts.
 	retryInterval = 10 * time.Millisecond
+	// maxOwnerBytes limits how much of a lock file is read. It is enough for any process ID.
+	maxOwnerBytes = 20
 )
 
 // Lock is a lock that is held until Release, which must be called once.
 type Lock struct{ file *flock.Flock }
 
-// Acquire locks the existing directory dir, without waiting. The lock file is dir/name; it contains the owner's process
-// ID for information. The error wraps ErrLocked if the lock is held, and nofollow.ErrNotRegular if the lock file is a
-// symbolic link or a special file.
+// Acquire locks the existing directory dir. If the lock is held, Acquire retries only for a moment. The lock file is
+// dir/name; it contains the owner's process ID for information. The error wraps ErrLocked if the lock is held, and
+// nofollow.ErrNotRegular if the lock file is a symbolic link or a special file.
 func Acquire(dir, name string) (*Lock, error) {
 	path := filepath.Join(dir, name)
 	if err := nofollow.Check(path); err != nil {
 		return nil, fmt.Errorf("lock %s: %w", dir, err)
 	}
 
-	f := flock.New(path, flock.SetFlag(os.O_CREATE|os.O_RDONLY|nofollow.Flags))
+	lockFile := flock.New(path, flock.SetFlag(os.O_CREATE|os.O_RDONLY|nofollow.Flags))
 	ctx, cancel := context.WithTimeout(context.Background(), retryTimeout)
 	defer cancel()
-	locked, err := f.TryLock()
+	locked, err := lockFile.TryLock()
 	if err != nil {
 		return nil, fmt.Errorf("lock %s: %w", dir, err)
 	}
 	if !locked {
-		locked, _ = f.TryLockContext(ctx, retryInterval)
+		locked, _ = lockFile.TryLockContext(ctx, retryInterval)
 	}
 
 	if !locked {
@@ -56,21 +59,23 @@ func Acquire(dir, name string) (*Lock, error) {
 	}
 
 	_ = nofollow.WriteFile(path, fmt.Appendf(nil, "%d\n", os.Getpid())) // the process ID is used only in error messages
-	return &Lock{file: f}, nil
+	return &Lock{file: lockFile}, nil
 }
 
-// readOwner returns the beginning of a lock file; nil if it cannot be read.
+// readOwner returns the beginning of a lock file, which contains the owner's process ID. It returns nil if the file
+// cannot be read.
 func readOwner(path string) []byte {
 	f, err := nofollow.OpenFile(path, os.O_RDONLY)
 	if err != nil {
 		return nil
 	}
 	defer f.Close()
-	owner, _ := io.ReadAll(io.LimitReader(f, 20))
+	owner, _ := io.ReadAll(io.LimitReader(f, maxOwnerBytes))
 	return owner
 }
 
-// IsFree reports whether the lock was held at some time, and is not held now. It returns false on errors.
+// IsFree reports whether the lock file exists and is not locked. It returns false if the lock has never been acquired,
+// and on errors.
 func IsFree(dir, name string) bool {
 	f := flock.New(filepath.Join(dir, name), flock.SetFlag(os.O_RDONLY|nofollow.Flags))
 	defer func() { _ = f.Unlock() }()

@@ -13,7 +13,7 @@ import (
 )
 
 // Stage determines when a component is stopped. Components start in any order. They stop stage by stage: a stage begins
-// to stop when the one before it has ended.
+// to stop when all components of the previous stage have ended.
 type Stage int
 
 // The stages, in the order in which they stop.
@@ -35,15 +35,17 @@ var stageNames = [stageCount]string{"intake", "drain", "checkpoint", "last"}
 // String returns the stage's name for logs.
 func (s Stage) String() string { return stageNames[s] }
 
-// DefaultStopTimeout allows for two slow stages within the 30 s that Kubernetes gives a pod.
+// DefaultStopTimeout is the default of Config.StopTimeout. Even if two stages time out, the process ends within the 30
+// s that Kubernetes gives a pod to stop.
 const DefaultStopTimeout = 10 * time.Second
 
 // Config configures a Group. The zero value is valid.
 type Config struct {
 	// Logger defaults to slog.Default.
 	Logger *slog.Logger
-	// StopTimeout limits how long each stage and each closer may take. The default is DefaultStopTimeout. After the
-	// timeout, the next stage is stopped anyway, and Wait's error names the components that have not ended.
+	// StopTimeout limits how long each stage, and each function registered with OnClose, may take. The default is
+	// DefaultStopTimeout. After the timeout, the next stage is stopped anyway, and Wait's error names the components
+	// that have not ended.
 	StopTimeout time.Duration
 }
 
@@ -53,12 +55,14 @@ var ErrEnded = errors.New("ended unexpectedly")
 // Group runs components and stops all of them, in order, when one fails or when the context of Wait ends. Its methods
 // are safe for concurrent use.
 type Group struct {
-	cfg    Config
+	cfg Config
+	// ctx contains the context of each stage's components, and cancel the functions that end these contexts.
 	ctx    [stageCount]context.Context
 	cancel [stageCount]context.CancelFunc
 	// failed receives the first failure.
 	failed chan error
 
+	// mu guards the fields inside it.
 	mu struct {
 		sync.Mutex
 		stopping bool
@@ -68,11 +72,13 @@ type Group struct {
 	}
 }
 
+// component is a goroutine that Go or Task has started. Its done channel is closed when it has ended.
 type component struct {
 	name string
 	done chan struct{}
 }
 
+// closer is a function that was registered with OnClose.
 type closer struct {
 	name string
 	fn   func() error
@@ -95,8 +101,8 @@ func New(cfg Config) *Group {
 	return g
 }
 
-// Go runs a component until its context ends. It is a failure if run returns earlier, even without an error. Once the
-// group is stopping, Go does nothing.
+// Go runs a component until its context ends. If the run function returns earlier, the group fails, even if the
+// function returns nil. Once the group is stopping, Go does nothing.
 func (g *Group) Go(stage Stage, name string, run func(ctx context.Context) error) {
 	g.start(stage, name, func(ctx context.Context) error {
 		err := run(ctx)
@@ -113,17 +119,18 @@ func (g *Group) Task(stage Stage, name string, run func(ctx context.Context) err
 	g.start(stage, name, run)
 }
 
+// start runs a component in a new goroutine, unless the group is stopping.
 func (g *Group) start(stage Stage, name string, run func(ctx context.Context) error) {
-	c := &component{name: name, done: make(chan struct{})}
+	started := &component{name: name, done: make(chan struct{})}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.mu.stopping {
 		return
 	}
 
-	g.mu.running[stage] = append(g.mu.running[stage], c)
+	g.mu.running[stage] = append(g.mu.running[stage], started)
 	go func() {
-		defer close(c.done)
+		defer close(started.done)
 		ctx := g.ctx[stage]
 		err := run(ctx)
 		stopped := ctx.Err() != nil && errors.Is(err, context.Canceled)
@@ -186,6 +193,7 @@ func (g *Group) Wait(ctx context.Context) error {
 	return errors.Join(g.mu.errs...)
 }
 
+// stop cancels the components of a stage, and waits until they have ended or StopTimeout has passed.
 func (g *Group) stop(stage Stage) {
 	g.mu.Lock()
 	running := g.mu.running[stage]
@@ -219,6 +227,7 @@ func unfinished(components []*component) []string {
 	return names
 }
 
+// close calls a closer, and waits until it has returned or StopTimeout has passed.
 func (g *Group) close(c closer) {
 	done := make(chan error, 1)
 	go func() { done <- c.fn() }()

@@ -14,8 +14,9 @@ import (
 const repeatWindow = 300 * time.Millisecond
 
 // Signals returns a context that ends at the first SIGINT, SIGTERM or SIGHUP, with the signal as its cause. A second
-// signal calls exit, for users who do not want to wait. Some supervisors signal both a process and its process group,
-// so signals shortly after the first are ignored. Call stop to restore the default behavior.
+// signal calls the exit function, for users who do not want to wait. Some supervisors signal both a process and its
+// process group, so signals shortly after the first are ignored. Call the returned stop function to restore the default
+// behavior.
 func Signals(parent context.Context, exit func()) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	signals := make(chan os.Signal, 2)
@@ -27,15 +28,15 @@ func Signals(parent context.Context, exit func()) (ctx context.Context, stop fun
 	quit := make(chan struct{})
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		var first time.Time
+		var firstSignalAt time.Time
 		for {
 			select {
 			case s := <-signals:
 				switch {
-				case first.IsZero():
-					first = time.Now()
+				case firstSignalAt.IsZero():
+					firstSignalAt = time.Now()
 					cancel(fmt.Errorf("signal: %v", s))
-				case time.Since(first) > repeatWindow:
+				case time.Since(firstSignalAt) > repeatWindow:
 					exit()
 					return
 				}

@@ -1,5 +1,6 @@
-// Package nofollow opens files with fixed names in directories that others may have prepared, such as a backup volume
-// or a data directory in a cloned repository. A link under such a name must not redirect a write to another file.
+// Package nofollow opens files with fixed names in directories that an attacker may have prepared, such as a backup
+// volume or a data directory in a cloned repository. A link under such a name must not redirect a write to another
+// file.
 //
 // Only the last element of a path is checked. The directory itself may be reached through links.
 package nofollow
@@ -52,6 +53,7 @@ func WriteFile(path string, data []byte) error {
 	return errors.Join(overwrite(f, data), f.Close())
 }
 
+// overwrite replaces the contents of an open file, unless the file has a second hard link.
 func overwrite(f *os.File, data []byte) error {
 	info, err := f.Stat()
 	if err != nil {

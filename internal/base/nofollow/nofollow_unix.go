@@ -7,9 +7,11 @@ import (
 	"syscall"
 )
 
-// Flags make an open fail on a symbolic link, and not wait for a pipe, even if one appears after Check.
+// Flags are flags for os.OpenFile. With them, opening a symbolic link fails, and opening a pipe does not block. They
+// protect against a link or a pipe that is created after Check has returned.
 const Flags = syscall.O_NOFOLLOW | syscall.O_NONBLOCK
 
+// hardLinked reports whether a file has more than one hard link.
 func hardLinked(info os.FileInfo) bool {
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	return ok && stat.Nlink > 1

@@ -13,50 +13,53 @@ import (
 // ErrTrailingData reports that something follows the JSON value.
 var ErrTrailingData = errors.New("there is more after the value")
 
-// Decode decodes one JSON value into the value that into points to. It rejects unknown fields of structs, anything but
-// white space after the value (ErrTrailingData), and duplicate keys in an object (DuplicateError). Duplicate keys are
-// dangerous because a proxy that inspects the request could use the first value, while encoding/json uses the last.
+// Decode decodes one JSON value into target, which must be a pointer. It rejects unknown fields of structs, anything
+// but white space after the value (ErrTrailingData), and duplicate keys in an object (DuplicateError). Duplicate keys
+// are dangerous because a proxy that inspects the request could use the first value, while encoding/json uses the last.
 // Other errors come from encoding/json.
-func Decode(data []byte, into any) error {
-	d := json.NewDecoder(bytes.NewReader(data))
-	d.DisallowUnknownFields()
-	if err := d.Decode(into); err != nil {
+func Decode(data []byte, target any) error {
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(target); err != nil {
 		return err
 	}
 
-	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
 		return ErrTrailingData
 	}
 
-	return checkUniqueKeys(json.NewDecoder(bytes.NewReader(data)), true)
+	const outermost = true
+	return checkUniqueKeys(json.NewDecoder(bytes.NewReader(data)), outermost)
 }
 
 // checkUniqueKeys reads a valid JSON value, and returns an error if any object in it has a duplicate key. Keys of the
 // outermost object are compared without regard to case, because encoding/json matches struct fields that way. Nested
 // objects can be maps, so their keys are compared exactly.
-func checkUniqueKeys(d *json.Decoder, outermost bool) error {
-	d.UseNumber()
-	open, err := d.Token()
+func checkUniqueKeys(decoder *json.Decoder, outermost bool) error {
+	decoder.UseNumber()
+	firstToken, err := decoder.Token()
 	if err != nil {
 		return err
 	}
 
-	if _, nested := open.(json.Delim); !nested {
+	if _, isObjectOrArray := firstToken.(json.Delim); !isObjectOrArray {
 		return nil
 	}
 
 	seen := map[string]bool{}
-	for d.More() {
-		if open == json.Delim('{') {
-			token, err := d.Token()
+	for decoder.More() {
+		if firstToken == json.Delim('{') {
+			token, err := decoder.Token()
 			if err != nil {
 				return err
 			}
 
 			key, _ := token.(string)
 			if outermost {
+				// Converting twice also unifies letters with two lower-case forms, such as s and ſ.
 				key = strings.ToLower(strings.ToUpper(key))
 			}
+
 			if seen[key] {
 				return &DuplicateError{Key: token.(string)}
 			}
@@ -64,12 +67,13 @@ func checkUniqueKeys(d *json.Decoder, outermost bool) error {
 			seen[key] = true
 		}
 
-		if err := checkUniqueKeys(d, false); err != nil {
+		const valueIsOutermost = false
+		if err := checkUniqueKeys(decoder, valueIsOutermost); err != nil {
 			return err
 		}
 	}
 
-	_, err = d.Token()
+	_, err = decoder.Token() // the closing bracket or brace
 	return err
 }
 

@@ -18,25 +18,29 @@ import (
 // svg collects the elements of a chart.
 type svg struct{ strings.Builder }
 
+// begin opens the svg element. The title is the label for screen readers.
 func (s *svg) begin(title string, height int) {
 	fmt.Fprintf(s, `<svg class="plot" role="img" aria-label="%s" width="100%%" height="%d">`,
 		html.EscapeString(title), height)
 }
 
+// end closes the svg element, and returns the chart.
 func (s *svg) end() template.HTML {
 	s.WriteString("</svg>")
 	return template.HTML(s.String()) //nolint:gosec // every text in it has been escaped
 }
 
+// text draws a text. The anchor is the part of the text that is at x: "start", "middle" or "end".
 func (s *svg) text(x, y float64, class, anchor, text string) {
 	fmt.Fprintf(s, `<text x="%s%%" y="%s" class="%s" text-anchor="%s">%s</text>`,
 		formatCoordinate(x), formatCoordinate(y), class, anchor, html.EscapeString(text))
 }
 
-func (s *svg) rect(x, y, w, h float64, class, tip string) {
+// rect draws a rectangle with a tooltip.
+func (s *svg) rect(x, y, width, height float64, class, tooltip string) {
 	fmt.Fprintf(s, `<rect x="%s%%" y="%s" width="%s%%" height="%s" rx="2" class="%s"><title>%s</title></rect>`,
-		formatCoordinate(x), formatCoordinate(y), formatCoordinate(max(w, 0)), formatCoordinate(h), class,
-		html.EscapeString(tip))
+		formatCoordinate(x), formatCoordinate(y), formatCoordinate(max(width, 0)), formatCoordinate(height), class,
+		html.EscapeString(tooltip))
 }
 
 func (s *svg) line(x1, y1, x2, y2 float64, class string) {
@@ -44,24 +48,37 @@ func (s *svg) line(x1, y1, x2, y2 float64, class string) {
 		formatCoordinate(x1), formatCoordinate(y1), formatCoordinate(x2), formatCoordinate(y2), class)
 }
 
+// formatCoordinate formats a number with at most two decimals.
 func formatCoordinate(v float64) string {
 	return strconv.FormatFloat(math.Round(v*100)/100, 'f', -1, 64)
 }
 
 // anchor returns the text-anchor that keeps a label at x inside the chart.
 func anchor(x float64) string {
+	const edge = 8 // percent; a centered label that is closer to the edge would be cut off
 	switch {
-	case x < 8:
+	case x < edge:
 		return "start"
-	case x > 92:
+	case x > 100-edge:
 		return "end"
 	}
 
 	return "middle"
 }
 
-// rowHeight is the height of a bar or an estimate, with its text above it.
-const rowHeight = 42
+// The layout of the rows of Bars and Estimates, in pixels.
+const (
+	// rowHeight is the height of a bar or an estimate, with its text above it.
+	rowHeight = 42
+	// textBaseline is the distance from the top of a row to the baseline of its text.
+	textBaseline = 14
+)
+
+// A vertical bar fills barShare of its slot, and leaves gapShare of the slot empty on each side.
+const (
+	barShare = 0.8
+	gapShare = 0.1
+)
 
 // Bar is one bar. Value is its length, and Text is the formatted value.
 type Bar struct {
@@ -74,24 +91,31 @@ type Bar struct {
 
 // Bars draws horizontal bars. The longest bar takes the whole width. Bars with negative values are empty.
 func Bars(title string, bars []Bar) template.HTML {
-	var s svg
-	s.begin(title, len(bars)*rowHeight)
+	const (
+		barTop    = 20 // pixels from the top of the row
+		barHeight = 12 // pixels
+	)
+
+	var chart svg
+	chart.begin(title, len(bars)*rowHeight)
 	longest := maxValue(bars)
 	for i, bar := range bars {
-		y := float64(i * rowHeight)
+		rowTop := float64(i * rowHeight)
 		width := 0.0
 		if longest > 0 {
 			width = bar.Value / longest * 100
 		}
 
-		s.text(0, y+14, "plot-text", "start", truncate(bar.Label))
-		s.text(100, y+14, "plot-text", "end", bar.Text)
-		s.rect(0, y+20, width, 12, strings.TrimSpace("plot-bar "+bar.Class), bar.Label+": "+bar.Text)
+		chart.text(0, rowTop+textBaseline, "plot-text", "start", truncate(bar.Label))
+		chart.text(100, rowTop+textBaseline, "plot-text", "end", bar.Text)
+		chart.rect(0, rowTop+barTop, width, barHeight, strings.TrimSpace("plot-bar "+bar.Class),
+			bar.Label+": "+bar.Text)
 	}
 
-	return s.end()
+	return chart.end()
 }
 
+// maxValue returns the largest value of the bars, but at least 0.
 func maxValue(bars []Bar) (most float64) {
 	for _, b := range bars {
 		most = max(most, b.Value)
@@ -100,99 +124,125 @@ func maxValue(bars []Bar) (most float64) {
 	return most
 }
 
-// Columns draws vertical columns in the given order, on an axis that begins at 0. tick formats the labels of that axis,
-// and should return short texts. At most four columns are labelled. Columns with negative values are empty.
-func Columns(title string, columns []Bar, tick func(float64) string) template.HTML {
-	var s svg
+// Columns draws vertical columns in the given order, on an axis that begins at 0. The formatTick function formats the
+// labels of that axis, and should return short texts. At most four columns are labelled. Columns with negative values
+// are empty.
+func Columns(title string, columns []Bar, formatTick func(float64) string) template.HTML {
+	var chart svg
 	const (
-		height = 220 // pixels
-		top    = 10  // margin in pixels
-		bottom = 24  // margin in pixels
-		left   = 10  // margin in percent
-		labels = 4   // maximum number of column labels
+		height    = 220 // pixels
+		top       = 10  // margin in pixels
+		bottom    = 24  // margin in pixels
+		left      = 10  // margin in percent
+		maxLabels = 4   // maximum number of column labels
+
+		minSlots    = 12 // with fewer columns, part of the chart stays empty, so that no column is too wide
+		tickDrop    = 4  // pixels from a grid line down to the baseline of its label
+		labelMargin = 6  // pixels from the baseline of the column labels to the lower edge
 	)
 
-	s.begin(title, height)
+	chart.begin(title, height)
 	ticks := ticksOf(0, maxValue(columns))
-	y := func(v float64) float64 { return height - bottom - v/ticks[len(ticks)-1]*(height-bottom-top) }
+	yOf := func(v float64) float64 { return height - bottom - v/ticks[len(ticks)-1]*(height-bottom-top) }
 	for _, t := range ticks[1:] {
-		s.line(left, y(t), 100, y(t), "plot-grid")
-		s.text(left-1, y(t)+4, "plot-faint", "end", tick(t))
+		chart.line(left, yOf(t), 100, yOf(t), "plot-grid")
+		chart.text(left-1, yOf(t)+tickDrop, "plot-faint", "end", formatTick(t))
 	}
 
-	width := (100 - left) / float64(max(len(columns), 12)) // a few columns should not be too wide
-	labelStep := max(1, (len(columns)+labels-1)/labels)
+	width := (100 - left) / float64(max(len(columns), minSlots))
+	labelStep := max(1, (len(columns)+maxLabels-1)/maxLabels)
 	for i, column := range columns {
 		x := left + float64(i)*width
-		columnTop := y(max(column.Value, 0))
+		columnTop := yOf(max(column.Value, 0))
 		class := strings.TrimSpace("plot-bar " + column.Class)
-		s.rect(x+width*0.1, columnTop, width*0.8, height-bottom-columnTop, class, column.Label+": "+column.Text)
+		chart.rect(x+width*gapShare, columnTop, width*barShare, height-bottom-columnTop, class,
+			column.Label+": "+column.Text)
 		if i%labelStep == 0 {
-			s.text(x+width/2, height-6, "plot-faint", anchor(x+width/2), truncate(column.Label))
+			chart.text(x+width/2, height-labelMargin, "plot-faint", anchor(x+width/2), truncate(column.Label))
 		}
 	}
 
-	s.line(left, height-bottom, 100, height-bottom, "plot-axis")
-	return s.end()
+	chart.line(left, height-bottom, 100, height-bottom, "plot-axis")
+	return chart.end()
 }
 
-// Estimate is a number with its interval. Text is the formatted number.
+// Estimate is a number with its confidence interval, which reaches from Low to High. Text is the formatted number.
 type Estimate struct {
 	Label            string
 	Low, Value, High float64
 	Text             string
 }
 
-// Estimates draws numbers with their intervals on one axis, and a line at the value unchanged. tick formats the labels
-// of the axis.
-func Estimates(title string, unchanged float64, all []Estimate, tick func(float64) string) template.HTML {
-	var s svg
-	s.begin(title, len(all)*rowHeight+30)
-	low, high := unchanged, unchanged
-	for _, e := range all {
-		low = min(low, e.Low, e.Value)
-		high = max(high, e.High, e.Value)
+// Estimates draws numbers with their intervals on one axis. A vertical line marks the baseline, which is the value that
+// means "no change". The formatTick function formats the labels of the axis.
+func Estimates(title string, baseline float64, estimates []Estimate, formatTick func(float64) string) template.HTML {
+	const (
+		margin     = 2  // percent, on the left and on the right
+		axisHeight = 30 // pixels below the rows
+		padding    = 4  // pixels
+		tickDrop   = 18 // pixels from the end of a grid line to the baseline of its label
+		lineTop    = 28 // pixels from the top of a row to its interval
+		whisker    = 5  // pixels; half the height of the mark at each end of an interval
+	)
+
+	var chart svg
+	chart.begin(title, len(estimates)*rowHeight+axisHeight)
+	low, high := baseline, baseline
+	for _, estimate := range estimates {
+		low = min(low, estimate.Low, estimate.Value)
+		high = max(high, estimate.High, estimate.Value)
 	}
 
 	ticks := ticksOf(low, high)
 	low = min(low, ticks[0])
 	high = max(high, ticks[len(ticks)-1])
-	x := func(v float64) float64 { return 2 + (v-low)/(high-low)*96 }
-	bottom := float64(len(all)*rowHeight + 4)
+	xOf := func(v float64) float64 { return margin + (v-low)/(high-low)*(100-2*margin) }
+	bottom := float64(len(estimates)*rowHeight + padding)
 	for _, t := range ticks {
-		s.line(x(t), 4, x(t), bottom, "plot-grid")
-		s.text(x(t), bottom+18, "plot-faint", anchor(x(t)), tick(t))
+		chart.line(xOf(t), padding, xOf(t), bottom, "plot-grid")
+		chart.text(xOf(t), bottom+tickDrop, "plot-faint", anchor(xOf(t)), formatTick(t))
 	}
 
-	s.line(x(unchanged), 0, x(unchanged), bottom+4, "plot-axis")
-	for i, e := range all {
-		y := float64(i*rowHeight) + 28
-		s.text(0, y-14, "plot-text", "start", truncate(e.Label))
-		s.text(100, y-14, "plot-text", "end", e.Text)
-		s.line(x(e.Low), y, x(e.High), y, "plot-line")
-		s.line(x(e.Low), y-5, x(e.Low), y+5, "plot-line")
-		s.line(x(e.High), y-5, x(e.High), y+5, "plot-line")
-		fmt.Fprintf(&s, `<circle cx="%s%%" cy="%s" r="5" class="plot-mark"><title>%s</title></circle>`,
-			formatCoordinate(x(e.Value)), formatCoordinate(y), html.EscapeString(e.Label+": "+e.Text))
+	chart.line(xOf(baseline), 0, xOf(baseline), bottom+padding, "plot-axis")
+	for i, estimate := range estimates {
+		y := float64(i*rowHeight) + lineTop
+		chart.text(0, y-lineTop+textBaseline, "plot-text", "start", truncate(estimate.Label))
+		chart.text(100, y-lineTop+textBaseline, "plot-text", "end", estimate.Text)
+		chart.line(xOf(estimate.Low), y, xOf(estimate.High), y, "plot-line")
+		chart.line(xOf(estimate.Low), y-whisker, xOf(estimate.Low), y+whisker, "plot-line")
+		chart.line(xOf(estimate.High), y-whisker, xOf(estimate.High), y+whisker, "plot-line")
+		fmt.Fprintf(&chart, `<circle cx="%s%%" cy="%s" r="5" class="plot-mark"><title>%s</title></circle>`,
+			formatCoordinate(xOf(estimate.Value)), formatCoordinate(y),
+			html.EscapeString(estimate.Label+": "+estimate.Text))
 	}
 
-	return s.end()
+	return chart.end()
 }
 
-// Histogram draws the distribution of sorted values, and a line at mark. Values beyond the 1st and the 99th percentile
-// are counted in the first and the last bin.
-func Histogram(title string, sorted []float64, mark float64, tick func(float64) string) template.HTML {
-	var s svg
+// Histogram draws the distribution of sorted values, and a vertical line at the value of the mark argument. Values
+// below the 1st percentile are counted in the first bin, and values above the 99th percentile in the last bin. The
+// formatTick function formats values for labels.
+func Histogram(title string, sorted []float64, mark float64, formatTick func(float64) string) template.HTML {
+	var chart svg
 	const (
 		height = 170 // pixels
 		margin = 2   // percent
 		bins   = 40
+
+		// Vertical positions, in pixels from the top.
+		markTop       = 4
+		gridTop       = 10
+		gridBottom    = height - 30
+		markBottom    = height - 26
+		labelBaseline = height - 12
+
+		maxBarHeight = height - 50 // pixels
 	)
 
-	s.begin(title, height)
+	chart.begin(title, height)
 	if len(sorted) == 0 {
-		s.text(50, height/2, "plot-faint", "middle", "no measurements")
-		return s.end()
+		chart.text(50, height/2, "plot-faint", "middle", "no measurements")
+		return chart.end()
 	}
 
 	quantile := func(q float64) float64 { return sorted[int(q*float64(len(sorted)-1))] }
@@ -201,7 +251,7 @@ func Histogram(title string, sorted []float64, mark float64, tick func(float64) 
 	ticks := ticksOf(low, high)
 	low = min(low, ticks[0])
 	high = max(high, ticks[len(ticks)-1])
-	x := func(v float64) float64 { return margin + (v-low)/(high-low)*(100-2*margin) }
+	xOf := func(v float64) float64 { return margin + (v-low)/(high-low)*(100-2*margin) }
 
 	counts := make([]int, bins)
 	maxCount := 0
@@ -212,44 +262,50 @@ func Histogram(title string, sorted []float64, mark float64, tick func(float64) 
 	}
 
 	for _, t := range ticks {
-		s.line(x(t), 10, x(t), height-30, "plot-grid")
-		s.text(x(t), height-12, "plot-faint", anchor(x(t)), tick(t))
+		chart.line(xOf(t), gridTop, xOf(t), gridBottom, "plot-grid")
+		chart.text(xOf(t), labelBaseline, "plot-faint", anchor(xOf(t)), formatTick(t))
 	}
 
 	width := float64(100-2*margin) / bins
 	for i, count := range counts {
-		barHeight := float64(count) / float64(maxCount) * (height - 50)
-		from := low + float64(i)*(high-low)/bins
-		s.rect(margin+float64(i)*width+width*0.1, height-30-barHeight, width*0.8, barHeight, "plot-bar",
-			fmt.Sprintf("%s to %s: %d", tick(from), tick(from+(high-low)/bins), count))
+		barHeight := float64(count) / float64(maxCount) * maxBarHeight
+		binStart := low + float64(i)*(high-low)/bins
+		chart.rect(margin+float64(i)*width+width*gapShare, gridBottom-barHeight, width*barShare, barHeight, "plot-bar",
+			fmt.Sprintf("%s to %s: %d", formatTick(binStart), formatTick(binStart+(high-low)/bins), count))
 	}
 
-	s.line(x(mark), 4, x(mark), height-26, "plot-axis")
-	return s.end()
+	chart.line(xOf(mark), markTop, xOf(mark), markBottom, "plot-axis")
+	return chart.end()
 }
 
 // ticksOf returns evenly spaced round numbers that cover the range from low to high.
 func ticksOf(low, high float64) []float64 {
-	if !(high > low) {
+	const (
+		maxSteps  = 5    // the approximate number of steps between low and high
+		tolerance = 1e-9 // prevents an extra tick that only a rounding error would cause
+	)
+
+	if !(high > low) { // widen an empty range
 		spread := max(math.Abs(low)*0.1, 0.01)
 		low, high = low-spread, high+spread
 	}
 
-	rough := (high - low) / 5
-	unit := math.Pow(10, math.Floor(math.Log10(rough)))
+	// Round the step up to 1, 2, 5 or 10 times a power of ten.
+	minStep := (high - low) / maxSteps
+	unit := math.Pow(10, math.Floor(math.Log10(minStep)))
 	step := 10 * unit
-	for _, s := range []float64{1, 2, 5} {
-		if s*unit >= rough {
-			step = s * unit
+	for _, factor := range []float64{1, 2, 5} {
+		if factor*unit >= minStep {
+			step = factor * unit
 			break
 		}
 	}
 
-	var out []float64
-	for k := math.Floor(low/step + 1e-9); ; k++ {
-		out = append(out, k*step)
-		if k*step >= high-step*1e-9 {
-			return out
+	var ticks []float64
+	for multiple := math.Floor(low/step + tolerance); ; multiple++ {
+		ticks = append(ticks, multiple*step)
+		if multiple*step >= high-step*tolerance {
+			return ticks
 		}
 	}
 }

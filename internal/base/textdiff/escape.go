@@ -21,18 +21,21 @@ func Escape(a, b string) (string, string) {
 	return escape(a, isInvisible), escape(b, isInvisible)
 }
 
-// isNotASCII excludes the ellipsis with which Excerpts marks omitted text.
+// isNotASCII reports whether r is beyond printable ASCII. It returns false for the ellipsis, because Excerpts marks
+// omitted text with that character.
 func isNotASCII(r rune) bool { return r > '~' && r != '…' }
 
+// isInvisible reports whether r has no visible form.
 func isInvisible(r rune) bool {
 	return !unicode.IsPrint(r) || r == brailleBlank ||
 		unicode.In(r, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point)
 }
 
-func escape(s string, needed func(rune) bool) string {
+// escape replaces each character for which needsEscape returns true with its Go escape sequence.
+func escape(s string, needsEscape func(rune) bool) string {
 	var out strings.Builder
 	for _, r := range s {
-		if !needed(r) {
+		if !needsEscape(r) {
 			out.WriteRune(r)
 			continue
 		}

@@ -13,19 +13,20 @@ const (
 // Excerpts returns the parts of a and b around their first difference. Omitted text is marked with "…". Short texts
 // are returned unchanged.
 func Excerpts(a, b string) (string, string) {
-	common := 0
-	for common < min(len(a), len(b)) && a[common] == b[common] {
-		common++
+	prefixLen := 0
+	for prefixLen < min(len(a), len(b)) && a[prefixLen] == b[prefixLen] {
+		prefixLen++
 	}
 
 	from := 0
 	if max(len(a), len(b)) > width {
-		from = runeStart(a, max(common-lead, 0))
+		from = runeStart(a, max(prefixLen-lead, 0))
 	}
 
 	return excerpt(a, from), excerpt(b, from)
 }
 
+// excerpt returns about width bytes of s, starting at the given index, and marks omitted text with "…".
 func excerpt(s string, from int) string {
 	to := runeStart(s, min(from+width, len(s)))
 	out := s[from:to]

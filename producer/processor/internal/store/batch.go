@@ -8,16 +8,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Batch changes the store atomically. Its first error is returned by Commit.
+// Batch changes the store atomically. Its methods return no errors. Instead, Commit returns the first error that
+// occurred.
 type Batch struct {
 	// Checkpoint is written with the changes.
 	Checkpoint Checkpoint
 
 	store      *Store
 	batch      *pebble.Batch
-	epoch      int64 // before the batch
-	key, value []byte
-	err        error
+	epoch      int64  // the deduplication window's epoch before the batch
+	key, value []byte // reusable buffers
+	err        error  // the first error
 }
 
 // NewBatch returns a batch for the changes after the checkpoint cp. It must be closed.
@@ -42,13 +43,13 @@ func (b *Batch) delete(key []byte) {
 	b.keepFirstError(b.batch.Delete(key, nil))
 }
 
-// PutHead sets a stream's head.
+// PutHead sets a stream's metadata.
 func (b *Batch) PutHead(id event.StreamKey, h *Head) {
 	b.value = h.append(b.value[:0])
-	b.set(appendKey(b.key[:0], kHead, id), b.value)
+	b.set(appendKey(b.key[:0], kindHead, id), b.value)
 }
 
-// PutEvent adds an event after its stream's snapshot.
+// PutEvent adds an event that is newer than its stream's snapshot.
 func (b *Batch) PutEvent(id event.StreamKey, e *event.Envelope) {
 	b.value = appendStored(b.value[:0], e)
 	b.set(appendEventKey(b.key[:0], id, e.Version), b.value)
@@ -63,44 +64,45 @@ func (b *Batch) DeleteEvents(id event.StreamKey, after, through event.Version) {
 
 // PutSnapshot sets a stream's snapshot to an encoded state.
 func (b *Batch) PutSnapshot(id event.StreamKey, state []byte) {
-	b.set(appendKey(b.key[:0], kSnapshot, id), state)
+	b.set(appendKey(b.key[:0], kindSnapshot, id), state)
 }
 
 // DeleteSnapshot deletes a stream's snapshot.
-func (b *Batch) DeleteSnapshot(id event.StreamKey) { b.delete(appendKey(b.key[:0], kSnapshot, id)) }
+func (b *Batch) DeleteSnapshot(id event.StreamKey) { b.delete(appendKey(b.key[:0], kindSnapshot, id)) }
 
-// Mark marks a stream as changed since the checkpoint's round began.
+// Mark marks a stream as changed since the last snapshot round began (see Checkpoint.Round).
 func (b *Batch) Mark(id event.StreamKey) { b.set(appendMark(b.key[:0], b.Checkpoint.Round, id), nil) }
 
-// Unmark deletes the marks in [from, to), but keeps the marks in except.
-func (b *Batch) Unmark(from, to Cursor, except []Mark) {
+// Unmark deletes the marks of changed streams in the range [from, to), except for those listed in keep.
+func (b *Batch) Unmark(from, to Cursor, keep []Mark) {
 	if !bytes.Equal(from, to) {
 		b.keepFirstError(b.batch.DeleteRange(from, to, nil))
 	}
 
-	for _, mark := range except {
+	for _, mark := range keep {
 		b.set(append(b.key[:0], mark...), nil)
 	}
 }
 
 // Remember adds a command to the deduplication window.
-func (b *Batch) Remember(key CommandKey, k *Accepted) {
-	epoch := b.Checkpoint.assignEpoch(b.store.window, k.Recorded)
-	b.value = k.append(b.value[:0])
+func (b *Batch) Remember(key CommandKey, accepted *Accepted) {
+	epoch := b.Checkpoint.assignEpoch(b.store.window, accepted.Recorded)
+	b.value = accepted.append(b.value[:0])
 	b.set(appendAcceptedKey(b.key[:0], epoch, key), b.value)
 	b.store.filter.add(key, epoch)
 }
 
-// SetNote sets a note.
+// SetNote sets the value of a Note.
 func (b *Batch) SetNote(n Note, value []byte) { b.set(append(b.key[:0], byte(n)), value) }
 
 // Commit applies the changes. They reach the disk later, see Store.FlushDue.
 func (b *Batch) Commit() error {
 	if b.Checkpoint.Epoch != b.epoch {
+		// A new epoch has begun, so the oldest commands leave the deduplication window.
 		b.keepFirstError(expire(b.batch, b.Checkpoint.Epoch))
 	}
 
-	b.set(append(b.key[:0], kCheckpoint), b.Checkpoint.append(b.value[:0]))
+	b.set(append(b.key[:0], kindCheckpoint), b.Checkpoint.append(b.value[:0]))
 	if b.err != nil {
 		return b.err
 	}

@@ -14,38 +14,48 @@ type Checkpoint struct {
 	StateVersion uint32
 	// EventsID is the events topic's ID.
 	EventsID [16]byte
-	// NextEvent, NextOutcome and NextCommand are the offsets at which to continue.
+	// NextEvent, NextOutcome and NextCommand are the offsets at which to continue reading the events, outcomes and
+	// commands topics.
 	NextEvent, NextOutcome, NextCommand int64
 	// LastAppend is the offset of the last command that appended events; -1 before the first.
 	LastAppend int64
 	// Recorded is the recorded time of the last event, in nanoseconds since 1970.
 	Recorded int64
-	// Epoch is the deduplication window's current epoch. EpochCount is the number of its entries, and EpochBegan is the
-	// recorded time of its first entry, in nanoseconds since 1970.
+	// The deduplication window is divided into epochs: groups of consecutive commands that expire together. Epoch is
+	// the number of the current epoch. EpochCount is the number of its commands, and EpochBegan is the recorded time of
+	// its first command, in nanoseconds since 1970.
 	Epoch, EpochCount, EpochBegan int64
-	// Generation is the log's generation when the store was built (topology.Recovery). It is 0 if the log had never
-	// lost data.
+	// Generation is the log's generation when the store was built. The generation changes with each recovery from a
+	// loss of data (see topology.Recovery). It is 0 if the log had never lost data.
 	Generation int64
 	// Events is the number of events before NextEvent.
 	Events int64
-	// Round is the offset of the first event after the last snapshot round began. When a stream first changes after
-	// that, it gets a mark with this offset, so that the next round writes its snapshot.
+	// Round is the offset of the first event after the last snapshot round began. When a stream first changes after the
+	// round began, the stream gets a Mark with this offset, so that the next round writes the stream's snapshot.
 	Round int64
 }
 
 const (
 	// storeFormat is the version of the store's format. A store with another version is rebuilt.
-	storeFormat   = 7
-	checkpointLen = 1 + 4 + 16 + 11*8
+	storeFormat = 7
+
+	// An encoded checkpoint consists of storeFormat (1 byte), StateVersion, EventsID, and the int64 fields.
+	stateVersionLen = 4
+	eventsIDLen     = 16
+	numberLen       = 8
+	numberCount     = 11
+	checkpointLen   = 1 + stateVersionLen + eventsIDLen + numberCount*numberLen
 )
 
-func (c *Checkpoint) numbers() [11]*int64 {
-	return [11]*int64{
+// numbers returns the int64 fields, in the order in which they are encoded.
+func (c *Checkpoint) numbers() [numberCount]*int64 {
+	return [numberCount]*int64{
 		&c.NextEvent, &c.NextOutcome, &c.NextCommand, &c.LastAppend, &c.Epoch, &c.EpochCount,
 		&c.EpochBegan, &c.Generation, &c.Events, &c.Round, &c.Recorded,
 	}
 }
 
+// append appends the encoded checkpoint to b.
 func (c *Checkpoint) append(b []byte) []byte {
 	b = binary.BigEndian.AppendUint32(append(b, storeFormat), c.StateVersion)
 	b = append(b, c.EventsID[:]...)
@@ -56,25 +66,27 @@ func (c *Checkpoint) append(b []byte) []byte {
 	return b
 }
 
-func parseCheckpoint(b []byte) (Checkpoint, error) {
-	var c Checkpoint
-	if len(b) != checkpointLen || b[0] != storeFormat {
-		return c, fmt.Errorf("%w: a local checkpoint of %d bytes", event.ErrUndecodable, len(b))
+// parseCheckpoint reverses Checkpoint.append.
+func parseCheckpoint(data []byte) (Checkpoint, error) {
+	var checkpoint Checkpoint
+	if len(data) != checkpointLen || data[0] != storeFormat {
+		return checkpoint, fmt.Errorf("%w: a local checkpoint of %d bytes", event.ErrUndecodable, len(data))
 	}
 
-	b = b[1:]
-	c.StateVersion = binary.BigEndian.Uint32(b)
-	copy(c.EventsID[:], b[4:20])
-	for i, n := range c.numbers() {
-		*n = int64(binary.BigEndian.Uint64(b[20+8*i:]))
+	data = data[1:]
+	checkpoint.StateVersion = binary.BigEndian.Uint32(data)
+	const numbersStart = stateVersionLen + eventsIDLen
+	copy(checkpoint.EventsID[:], data[stateVersionLen:numbersStart])
+	for i, n := range checkpoint.numbers() {
+		*n = int64(binary.BigEndian.Uint64(data[numbersStart+numberLen*i:]))
 	}
 
-	return c, nil
+	return checkpoint, nil
 }
 
 // Checkpoint returns the store's checkpoint. ok is false if the store is empty, or was not written completely.
 func (s *Store) Checkpoint() (c Checkpoint, ok bool, err error) {
-	ok, err = s.get([]byte{kCheckpoint}, func(b []byte) error {
+	ok, err = s.get([]byte{kindCheckpoint}, func(b []byte) error {
 		c, err = parseCheckpoint(b)
 		return err
 	})

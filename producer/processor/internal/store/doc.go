@@ -7,6 +7,6 @@
 // snapshots topic. Each of them writes the checkpoint last.
 //
 // Because the store can be rebuilt from the log, it has no write-ahead log. This is safe because Pebble writes its
-// memtables to disk in order, so the checkpoint on disk never covers more than the data on disk. After a crash, the
-// checkpoint determines where to continue reading the log.
+// memtables (write buffers) to disk in order, so the checkpoint on disk never covers more than the data on disk. After
+// a crash, the checkpoint determines where to continue reading the log.
 package store

@@ -6,20 +6,21 @@ import (
 	"slices"
 )
 
-// filter recognises nearly all new commands as new without reading the store. It is a chain of Bloom filters (Bloom
-// 1970), each sized for as many commands as the window must contain. A Bloom filter is removed when all of its commands
-// have left the window. With 16 bits per command and 4 probes, each Bloom filter causes an unnecessary lookup for about
-// one new command in 400.
+// filter avoids most lookups in the deduplication window: it recognises nearly all new commands as new without reading
+// the store. It is a chain of Bloom filters (Bloom 1970), each sized for as many commands as the window must contain. A
+// Bloom filter is removed when all of its commands have left the window. With 16 bits per command and 4 probes, each
+// Bloom filter causes an unnecessary lookup for about one new command in 400.
 type filter struct {
 	generations []generation // oldest first
 	count       int          // commands in the newest generation
-	capacity    int
-	// pending delivers a filter with the commands that the store already contained (see Resume). Until then, every
-	// command may be in the window. pending is nil afterwards.
+	capacity    int          // commands per generation
+	// pending delivers a filter with the commands that the store already contained (see Resume). Until that filter
+	// arrives, mayContain returns true for every command. Afterwards, pending is nil.
 	pending chan *filter
 }
 
-// generation is one of the Bloom filters. epoch is the epoch of its newest command.
+// generation is one of the Bloom filters. words contains its bits, and epoch is the epoch (see Window) of its newest
+// command.
 type generation struct {
 	words []uint64
 	epoch int64
@@ -28,7 +29,8 @@ type generation struct {
 const (
 	bitsPerCommand    = 16
 	probesPerKey      = 4
-	minFilterCapacity = 1 << 10
+	minFilterCapacity = 1 << 10 // commands
+	bitsPerWord       = 64
 )
 
 // newFilter returns a filter for a window of n commands. It takes 2 bytes of memory per command in the window,
@@ -43,7 +45,8 @@ func (f *filter) add(key CommandKey, epoch int64) {
 		f.generations = slices.DeleteFunc(f.generations, func(g generation) bool {
 			return Expired(g.epoch, epoch)
 		})
-		f.generations = append(f.generations, generation{words: make([]uint64, (f.capacity*bitsPerCommand+63)/64)})
+		wordCount := (f.capacity*bitsPerCommand + bitsPerWord - 1) / bitsPerWord
+		f.generations = append(f.generations, generation{words: make([]uint64, wordCount)})
 		f.count = 0
 	}
 
@@ -56,7 +59,7 @@ func (f *filter) add(key CommandKey, epoch int64) {
 	})
 }
 
-// mayContain returns false if the key was not added, or so long ago that it has left the window.
+// mayContain returns false only if the key was never added, or was added so long ago that it has left the window.
 func (f *filter) mayContain(key CommandKey) bool {
 	if f.pending != nil {
 		select {
@@ -76,17 +79,18 @@ func (f *filter) mayContain(key CommandKey) bool {
 	return slices.ContainsFunc(f.generations, func(g generation) bool { return f.probe(g.words, key, has) })
 }
 
-// probe visits the key's bits until visit returns false. The key is a cryptographic hash, so its parts serve as the
-// probes.
+// probe calls visit for each of the key's bits in a Bloom filter, and reports whether all calls returned true. It stops
+// at the first false. The key is already a cryptographic hash, so each group of 4 bytes selects one bit.
 func (f *filter) probe(words []uint64, key CommandKey, visit func(*uint64, uint64) bool) bool {
 	if len(words) == 0 {
 		return false
 	}
 
 	for i := range probesPerKey {
-		h := binary.LittleEndian.Uint32(key[4*i:])
-		n := uint64(h) * uint64(len(words)*64) >> 32
-		if !visit(&words[n/64], 1<<(n%64)) {
+		hash := binary.LittleEndian.Uint32(key[4*i:])
+		// Scale the 32-bit hash to the number of bits. This is faster than a division.
+		bitIndex := uint64(hash) * uint64(len(words)*bitsPerWord) >> 32
+		if !visit(&words[bitIndex/bitsPerWord], 1<<(bitIndex%bitsPerWord)) {
 			return false
 		}
 	}
@@ -94,11 +98,12 @@ func (f *filter) probe(words []uint64, key CommandKey, visit func(*uint64, uint6
 	return true
 }
 
-// Resume prepares a store whose contents are kept. It adds the commands in the window to a new filter. This runs in the
-// background, because a million commands take a second. Until it is done, or if it fails, all lookups go to Pebble.
+// Resume prepares a store for use with its existing contents. It adds the commands in the deduplication window to a new
+// filter. The filter is filled in the background, because a million commands take a second. Until the filter is
+// complete, or if filling it fails, all lookups go to Pebble.
 func (s *Store) Resume() {
-	f := newFilter(s.window.Count)
-	s.filter = f
+	current := newFilter(s.window.Count)
+	s.filter = current
 	if s.cancelFill != nil {
 		s.cancelFill()
 	}
@@ -106,10 +111,10 @@ func (s *Store) Resume() {
 	var ctx context.Context
 	ctx, s.cancelFill = context.WithCancel(context.Background())
 	pending := make(chan *filter, 1)
-	f.pending = pending
+	current.pending = pending
 	s.filling.Go(func() {
-		filled := newFilter(int64(f.capacity))
-		err := s.scan([]byte{kAccepted}, []byte{kAccepted + 1}, func(key, _ []byte) bool {
+		filled := newFilter(int64(current.capacity))
+		err := s.scan([]byte{kindAccepted}, []byte{kindAccepted + 1}, func(key, _ []byte) bool {
 			if len(key) == numberedPrefixLen+len(CommandKey{}) {
 				filled.add(CommandKey(key[numberedPrefixLen:]), epochIn(key))
 			}

@@ -17,56 +17,67 @@ import (
 //	w <epoch> <hash>       an accepted command, by stream, principal and ID
 //	x <hash> <stream>      an entry of the unique index: the stream may have the value
 //	i <stream>             marks a stream that a loader has written, and whose values are not in that index yet
-//	m, b, l, u             notes
+//	m, b, l, u             the notes (see Note)
 const (
-	kCheckpoint = 'c'
-	kHead       = 'h'
-	kSnapshot   = 's'
-	kEvent      = 'e'
-	kChanged    = 'd'
-	kAccepted   = 'w'
-	kClaim      = 'x'
-	kUnindexed  = 'i'
+	kindCheckpoint = 'c'
+	kindHead       = 'h'
+	kindSnapshot   = 's'
+	kindEvent      = 'e'
+	kindChanged    = 'd'
+	kindAccepted   = 'w'
+	kindClaim      = 'x'
+	kindUnindexed  = 'i'
 )
 
 // Note names a value that the processor keeps beside the streams. The store does not interpret it.
 type Note byte
 
 const (
-	// LastRound is the marker of the last complete snapshot round.
+	// LastRound holds the marker of the last complete snapshot round. A marker is the record that ends a round in the
+	// snapshots topic.
 	LastRound Note = 'm'
-	// Unverified marks a store that was built from snapshots, until they have proved complete.
+	// Unverified marks a store that was built from snapshots. It is deleted once the snapshots are verified to be
+	// complete.
 	Unverified Note = 'b'
-	// DataLoss is a loss of the log that was found while this store was in use.
+	// DataLoss describes a loss of data in the log that was found while this store was in use.
 	DataLoss Note = 'l'
-	// InDoubt is the last event before a transaction that could not be written.
+	// InDoubt identifies the last event before a Kafka transaction that could not be written.
 	InDoubt Note = 'u'
 )
 
 // Cursor is a position among the changed streams, or in the deduplication window.
 type Cursor []byte
 
+// appendKey appends a key that consists of a letter and a stream.
 func appendKey[ID ~string | ~[]byte](b []byte, kind byte, id ID) []byte {
 	return append(append(b, kind), id...)
 }
 
+// appendEventKey appends the key of a stream's event.
 func appendEventKey[ID ~string | ~[]byte](b []byte, id ID, v event.Version) []byte {
-	return binary.BigEndian.AppendUint64(append(appendKey(b, kEvent, id), 0), uint64(v))
+	return binary.BigEndian.AppendUint64(append(appendKey(b, kindEvent, id), 0), uint64(v))
 }
 
-// numberedPrefixLen is the length of a key up to its round or epoch.
+// versionLen is the length of the version at the end of an event's key.
+const versionLen = 8
+
+// numberedPrefixLen is the length of a key's letter plus the offset or epoch that follows the letter.
 const numberedPrefixLen = 1 + 8
 
+// appendMark appends the key that marks a stream as changed. round is the offset at which the snapshot round began.
 func appendMark[ID ~string | ~[]byte](b []byte, round int64, id ID) []byte {
-	return append(binary.BigEndian.AppendUint64(append(b, kChanged), uint64(round)), id...)
+	return append(binary.BigEndian.AppendUint64(append(b, kindChanged), uint64(round)), id...)
 }
 
+// appendEpoch appends the prefix that the keys of all accepted commands of an epoch share.
 func appendEpoch(b []byte, epoch int64) []byte {
-	return binary.BigEndian.AppendUint64(append(b, kAccepted), uint64(epoch))
+	return binary.BigEndian.AppendUint64(append(b, kindAccepted), uint64(epoch))
 }
 
+// appendAcceptedKey appends the key of an accepted command.
 func appendAcceptedKey(b []byte, epoch int64, key CommandKey) []byte {
 	return append(appendEpoch(b, epoch), key[:]...)
 }
 
+// epochIn returns the epoch in the key of an accepted command.
 func epochIn(key []byte) int64 { return int64(binary.BigEndian.Uint64(key[1:])) }

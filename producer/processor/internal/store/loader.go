@@ -27,8 +27,8 @@ type Loader struct {
 	fresh bool
 	// streams sorts the events by stream and version. accepted sorts the accepted commands by epoch and key.
 	streams, accepted *sorter
-	key, value        []byte
-	remove            func()
+	key, value        []byte // reusable buffers
+	remove            func() // removes the temporary files
 }
 
 const (
@@ -79,11 +79,11 @@ func (l *Loader) Add(e *event.Envelope) error {
 }
 
 // Remember adds a command to the deduplication window.
-func (l *Loader) Remember(key CommandKey, k *Accepted) error {
-	epoch := l.Checkpoint.assignEpoch(l.store.window, k.Recorded)
+func (l *Loader) Remember(key CommandKey, accepted *Accepted) error {
+	epoch := l.Checkpoint.assignEpoch(l.store.window, accepted.Recorded)
 	l.store.filter.add(key, epoch)
 	l.key = appendAcceptedKey(l.key[:0], epoch, key)
-	l.value = k.append(l.value[:0])
+	l.value = accepted.append(l.value[:0])
 	return l.accepted.add(l.key, l.value)
 }
 
@@ -106,26 +106,29 @@ func (l *Loader) Load(ctx context.Context) error {
 	return expire(l.store.db, l.Checkpoint.Epoch)
 }
 
-// write adds the sorted entries that f sets. If large is true, they are written as sorted tables in dir, and replace
-// the store's contents if replace is true. Otherwise they are written in batches, which need no files.
-func (s *Store) write(ctx context.Context, dir string, large, replace bool, f func(entryWriter) error) error {
+// write calls fill, which must set entries in the order of their keys, and adds these entries to the store.
+//
+// If large is false, the entries are written in batches, which need no files. If large is true, they are written as
+// sorted tables in dir. Only in that case, replace determines whether the tables replace the store's contents.
+func (s *Store) write(ctx context.Context, dir string, large, replace bool, fill func(entryWriter) error) error {
 	if !large {
-		b := &batchWriter{db: s.db}
-		if err := f(b); err != nil {
+		batches := &batchWriter{db: s.db}
+		if err := fill(batches); err != nil {
 			return err
 		}
 
-		return b.commit()
+		return batches.commit()
 	}
 
-	t := &tableWriter{store: s, dir: dir}
-	if err := f(t); err != nil {
-		return errors.Join(err, t.close())
+	tables := &tableWriter{store: s, dir: dir}
+	if err := fill(tables); err != nil {
+		return errors.Join(err, tables.close())
 	}
 
-	return t.ingest(ctx, replace)
+	return tables.ingest(ctx, replace)
 }
 
+// write writes the streams, then the accepted commands, and finally the checkpoint.
 func (l *Loader) write(ctx context.Context, to entryWriter) error {
 	// cancelCheckEntries is the number of entries between two checks of the context.
 	const cancelCheckEntries = 4096
@@ -159,10 +162,10 @@ func (l *Loader) write(ctx context.Context, to entryWriter) error {
 		return err
 	}
 
-	return to.Set([]byte{kCheckpoint}, l.Checkpoint.append(nil), nil)
+	return to.Set([]byte{kindCheckpoint}, l.Checkpoint.append(nil), nil)
 }
 
-// streamWriter writes one stream after the other.
+// streamWriter writes the sorted events of a Loader, and updates the head of each stream after its last event.
 type streamWriter struct {
 	l  *Loader
 	to entryWriter
@@ -176,7 +179,7 @@ type streamWriter struct {
 
 // add adds the next event of a stream, with the key that it was sorted by.
 func (s *streamWriter) add(key, value []byte) error {
-	id := key[:len(key)-1-8] // without the zero byte and the version
+	id := key[:len(key)-1-versionLen] // without the zero byte and the version
 	if !bytes.Equal(id, s.id) {
 		if err := s.end(); err != nil {
 			return err
@@ -194,9 +197,10 @@ func (s *streamWriter) add(key, value []byte) error {
 		}
 	}
 
-	return s.event(event.Version(binary.BigEndian.Uint64(key[len(key)-8:])), value)
+	return s.event(event.Version(binary.BigEndian.Uint64(key[len(key)-versionLen:])), value)
 }
 
+// event writes an event of the current stream, and updates the head in memory. Loader.Add has encoded the value.
 func (s *streamWriter) event(version event.Version, value []byte) error {
 	offset, n := binary.Varint(value)
 	stored := value[n:]
@@ -231,16 +235,16 @@ func (s *streamWriter) event(version event.Version, value []byte) error {
 	return nil
 }
 
-// snapshot moves the state out of the head.
+// snapshot moves the current stream's inline state from its head to a snapshot entry.
 func (s *streamWriter) snapshot() error {
 	state := s.head.Inline
 	s.head.Snapshot = s.head.Version
 	s.head.Inline = nil
-	return s.to.Set(appendKey(s.scratch[:0], kSnapshot, s.id), state, nil)
+	return s.to.Set(appendKey(s.scratch[:0], kindSnapshot, s.id), state, nil)
 }
 
 // end marks the current stream as changed, and writes its head. The head may be unchanged if the store was built from
-// snapshots, because a snapshot can already include events that are newer than the marker.
+// snapshots, because a snapshot can already include events that are newer than the end of its snapshot round.
 func (s *streamWriter) end() error {
 	if len(s.id) == 0 {
 		return nil
@@ -251,15 +255,16 @@ func (s *streamWriter) end() error {
 		return err
 	}
 
-	// Write this mark before the head, because a repeated load skips a stream whose head is up to date.
+	// Mark the stream as unindexed before writing its head. If the load is interrupted and repeated, it skips a stream
+	// whose head is up to date, so the mark would be missing.
 	if indexes := s.l.store.Indexes; indexes != nil && indexes(event.StreamKey(s.id)) {
-		s.scratch = appendKey(s.scratch[:0], kUnindexed, s.id)
+		s.scratch = appendKey(s.scratch[:0], kindUnindexed, s.id)
 		if err := s.to.Set(s.scratch, nil, nil); err != nil {
 			return err
 		}
 	}
 
-	s.scratch = appendKey(s.scratch[:0], kHead, s.id)
+	s.scratch = appendKey(s.scratch[:0], kindHead, s.id)
 	s.value = s.head.append(s.value[:0])
 	return s.to.Set(s.scratch, s.value, nil)
 }
@@ -286,6 +291,7 @@ func (b *batchWriter) Set(key, value []byte, o *pebble.WriteOptions) error {
 	return b.batch.Set(key, value, o)
 }
 
+// commit writes the current batch, if there is one.
 func (b *batchWriter) commit() error {
 	batch := b.batch
 	b.batch = nil

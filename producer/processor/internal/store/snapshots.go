@@ -9,19 +9,19 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// SnapshotLoader builds a store from the records of the snapshots topic. The store then continues like any other that
-// is behind the log.
+// SnapshotLoader builds a store from the records of the snapshots topic. Afterwards, the store catches up with the log
+// like any other store.
 //
-// Entries are sorted in memory, and each run is written to separate tables. Pebble looks for an entry in the latest
-// tables first, so the runs do not have to be merged here. The first snapshot round after a long log is already sorted
-// anyway.
+// Entries are collected in memory up to a limit. Each such group, called a run, is sorted and written to separate
+// tables. Pebble looks for an entry in the latest tables first, so the runs do not have to be merged here. Runs often
+// do not even overlap, because the first snapshot round after a long log writes the streams in sorted order.
 type SnapshotLoader struct {
 	store *Store
 	// streams sorts heads and snapshots. accepted sorts the accepted commands.
 	streams, accepted *sorter
 	tables            *tableWriter
-	key, value        []byte
-	remove            func()
+	key, value        []byte // reusable buffers
+	remove            func() // removes the temporary files
 }
 
 // NewSnapshotLoader returns a loader that must be closed.
@@ -32,6 +32,7 @@ func (s *Store) NewSnapshotLoader() (*SnapshotLoader, error) {
 	}
 
 	s.filter = newFilter(s.window.Count)
+	// The sorters get the largest possible limit, because SnapshotLoader.add empties them before they need files.
 	return &SnapshotLoader{
 		store:    s,
 		remove:   remove,
@@ -50,78 +51,81 @@ func (l *SnapshotLoader) Close() error {
 	return err
 }
 
-// Add adds a stream's state, within its head if inline is set. A later state of the same stream replaces an earlier
-// state.
-func (l *SnapshotLoader) Add(id event.StreamKey, h Head, state []byte, inline bool) error {
+// Add adds a stream's state. If inline is true, the state is stored in the head, and otherwise as a snapshot. A later
+// state of the same stream replaces an earlier state.
+func (l *SnapshotLoader) Add(id event.StreamKey, head Head, state []byte, inline bool) error {
 	if l.store.Indexes != nil && l.store.Indexes(id) {
-		l.key = appendKey(l.key[:0], kUnindexed, id)
+		l.key = appendKey(l.key[:0], kindUnindexed, id)
 		if err := l.add(l.streams, streamSortBytes, nil); err != nil {
 			return err
 		}
 	}
 
-	h.Snapshot = h.Version
+	head.Snapshot = head.Version
 	if !inline {
-		l.key = appendKey(l.key[:0], kSnapshot, id)
+		l.key = appendKey(l.key[:0], kindSnapshot, id)
 		if err := l.add(l.streams, streamSortBytes, state); err != nil {
 			return err
 		}
 	} else {
-		h.Inline = state
+		head.Inline = state
 		if state == nil {
-			h.Inline = []byte{} // nil would mean that the state is not inline
+			head.Inline = []byte{} // nil would mean that the state is not inline
 		}
 	}
 
-	l.key = appendKey(l.key[:0], kHead, id)
-	l.value = h.append(l.value[:0])
+	l.key = appendKey(l.key[:0], kindHead, id)
+	l.value = head.append(l.value[:0])
 	return l.add(l.streams, streamSortBytes, l.value)
 }
 
-// AddPage adds a page to the deduplication window. It reports false if the page is damaged.
+// AddPage adds a page of accepted commands to the deduplication window. It reports false if the page is damaged.
 func (l *SnapshotLoader) AddPage(page Page) (intact bool, err error) {
-	const width = len(CommandKey{})
+	// Each entry of a page consists of a CommandKey, the length of the value as a varint, and the value.
+	const keyLen = len(CommandKey{})
 	for rest := page.Commands; len(rest) > 0; {
-		if len(rest) < width {
+		if len(rest) < keyLen {
 			return false, nil
 		}
 
-		size, n := binary.Uvarint(rest[width:])
-		if n <= 0 || size > uint64(len(rest)-width-n) {
+		valueLen, varintLen := binary.Uvarint(rest[keyLen:])
+		if varintLen <= 0 || valueLen > uint64(len(rest)-keyLen-varintLen) {
 			return false, nil
 		}
 
 		l.key = appendAcceptedKey(l.key[:0], page.Epoch, CommandKey(rest))
 		l.store.filter.add(CommandKey(rest), page.Epoch)
-		value := rest[width+n:][:size]
+		value := rest[keyLen+varintLen:][:valueLen]
 		if err := l.add(l.accepted, acceptedSortBytes, value); err != nil {
 			return true, err
 		}
 
-		rest = rest[width+n+len(value):]
+		rest = rest[keyLen+varintLen+len(value):]
 	}
 
 	return true, nil
 }
 
-// add adds an entry with the current key. Once the sorter holds limit bytes, its entries are written to tables.
-func (l *SnapshotLoader) add(s *sorter, limit int, value []byte) error {
-	if len(s.buf) >= limit {
-		if err := l.flush(s); err != nil {
+// add adds an entry with the key l.key. If the sorter already holds maxBytes, its entries are first written to tables.
+func (l *SnapshotLoader) add(entries *sorter, maxBytes int, value []byte) error {
+	if len(entries.buf) >= maxBytes {
+		if err := l.flush(entries); err != nil {
 			return err
 		}
 	}
 
-	return s.add(l.key, value)
+	return entries.add(l.key, value)
 }
 
+// flush writes the entries of a sorter to tables, and empties the sorter.
 func (l *SnapshotLoader) flush(s *sorter) error {
 	err := s.eachLatest(func(key, value []byte) error { return l.tables.Set(key, value, nil) })
 	s.reset()
 	return errors.Join(err, l.tables.cut())
 }
 
-// Load replaces the contents of the store. It also sets the note Unverified, and stores marker as the note LastRound.
+// Load replaces the contents of the store. It also sets the Unverified note, and stores the marker of the snapshot
+// round in the LastRound note.
 func (l *SnapshotLoader) Load(ctx context.Context, cp Checkpoint, marker []byte) error {
 	err := errors.Join(
 		l.flush(l.streams),
@@ -134,7 +138,7 @@ func (l *SnapshotLoader) Load(ctx context.Context, cp Checkpoint, marker []byte)
 	}
 
 	// The checkpoint comes last, because a store with a checkpoint counts as complete.
-	if err := l.tables.Set([]byte{kCheckpoint}, cp.append(nil), nil); err != nil {
+	if err := l.tables.Set([]byte{kindCheckpoint}, cp.append(nil), nil); err != nil {
 		return err
 	}
 

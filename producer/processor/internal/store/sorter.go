@@ -18,11 +18,11 @@ import (
 type sorter struct {
 	// dir is the directory of the temporary files.
 	dir string
-	// limit is the size of a run, in bytes.
+	// limit is the size of a run, in bytes. A run is a group of entries that are sorted in memory together.
 	limit int
-	// buf holds the entries of the current run, and at holds the position of each entry in buf.
-	buf []byte
-	at  []sortedEntry
+	// buf holds the entries of the current run, and index holds the position of each entry in buf.
+	buf   []byte
+	index []sortedEntry
 	// common is the length of the prefix that all keys of the run share.
 	common int
 	// runs are the sorted runs on disk.
@@ -41,10 +41,10 @@ func newSorter(dir string, limit int) *sorter {
 }
 
 // sortedEntry is the position of an entry in the buffer. prefix holds the first 8 bytes after the keys' common prefix.
-// Most comparisons need only these bytes, and the rest of the key is rarely in the CPU cache.
+// Most comparisons need only these bytes. That saves time, because the rest of the key is rarely in the CPU cache.
 type sortedEntry struct {
 	prefix uint64
-	at     uint32
+	offset uint32
 }
 
 // entryHeader is the size of an entry's lengths: two bytes for the key, four for the value.
@@ -61,13 +61,13 @@ func entryAt(b []byte) (key, value []byte, size int) {
 // add copies an entry. The key has at most 65,535 bytes.
 func (s *sorter) add(key, value []byte) error {
 	size := entryHeader + len(key) + len(value)
-	if len(s.at) > 0 && len(s.buf)+size > s.limit {
+	if len(s.index) > 0 && len(s.buf)+size > s.limit {
 		if err := s.spill(); err != nil {
 			return err
 		}
 	}
 
-	if len(s.at) == 0 {
+	if len(s.index) == 0 {
 		s.common = len(key)
 	} else {
 		first, _, _ := entryAt(s.buf)
@@ -77,23 +77,24 @@ func (s *sorter) add(key, value []byte) error {
 		}
 	}
 
-	s.at = append(s.at, sortedEntry{at: uint32(len(s.buf))})
+	s.index = append(s.index, sortedEntry{offset: uint32(len(s.buf))})
 	s.buf = binary.LittleEndian.AppendUint16(s.buf, uint16(len(key)))
 	s.buf = binary.LittleEndian.AppendUint32(s.buf, uint32(len(value)))
 	s.buf = append(append(s.buf, key...), value...)
 	return nil
 }
 
+// sort sorts the positions of the entries in memory by key. The entries themselves do not move.
 func (s *sorter) sort() {
-	for i := range s.at {
-		e := &s.at[i]
-		key, _, _ := entryAt(s.buf[e.at:])
+	for i := range s.index {
+		e := &s.index[i]
+		key, _, _ := entryAt(s.buf[e.offset:])
 		var first [8]byte
 		copy(first[:], key[s.common:])
 		e.prefix = binary.BigEndian.Uint64(first[:])
 	}
 
-	slices.SortFunc(s.at, func(a, b sortedEntry) int {
+	slices.SortFunc(s.index, func(a, b sortedEntry) int {
 		if a.prefix != b.prefix {
 			if a.prefix < b.prefix {
 				return -1
@@ -102,20 +103,22 @@ func (s *sorter) sort() {
 			return 1
 		}
 
-		x, _, _ := entryAt(s.buf[a.at:])
-		y, _, _ := entryAt(s.buf[b.at:])
-		if c := bytes.Compare(x, y); c != 0 {
+		keyA, _, _ := entryAt(s.buf[a.offset:])
+		keyB, _, _ := entryAt(s.buf[b.offset:])
+		if c := bytes.Compare(keyA, keyB); c != 0 {
 			return c
 		}
 
-		return int(int64(a.at) - int64(b.at))
+		return int(int64(a.offset) - int64(b.offset)) // equal keys keep their order
 	})
 }
 
 const (
-	// runBlock is the size of the blocks in which runs are written and read. Merging keeps one of each run in memory.
+	// runBlock is the size of the blocks in which runs are written and read. Merging keeps one block of each run in
+	// memory.
 	runBlock = 64 << 10
-	// maxRuns is how many runs are kept, each with an open file. Then they are merged into one.
+	// maxRuns limits the number of runs, because each run needs an open file. At this limit, the runs are merged into a
+	// single run.
 	maxRuns = 128
 )
 
@@ -123,9 +126,9 @@ const (
 func (s *sorter) spill() error {
 	s.sort()
 	err := s.writeRun(func(write func(entry []byte) error) error {
-		for _, e := range s.at {
-			_, _, size := entryAt(s.buf[e.at:])
-			if err := write(s.buf[e.at : int(e.at)+size]); err != nil {
+		for _, e := range s.index {
+			_, _, size := entryAt(s.buf[e.offset:])
+			if err := write(s.buf[e.offset : int(e.offset)+size]); err != nil {
 				return err
 			}
 		}
@@ -133,7 +136,7 @@ func (s *sorter) spill() error {
 		return nil
 	})
 	s.buf = s.buf[:0]
-	s.at = s.at[:0]
+	s.index = s.index[:0]
 	if err != nil || len(s.runs) < maxRuns {
 		return err
 	}
@@ -146,30 +149,30 @@ func (s *sorter) spill() error {
 	})
 }
 
-// writeRun adds a run with the entries that f writes. The run's file is unlinked at once, so that a crash leaves no
-// file behind.
-func (s *sorter) writeRun(f func(write func(entry []byte) error) error) error {
+// writeRun adds a run with the entries that writeAll writes. The run's file is unlinked at once, so that a crash leaves
+// no file behind.
+func (s *sorter) writeRun(writeAll func(write func(entry []byte) error) error) error {
 	file, err := os.CreateTemp(s.dir, "run-")
 	if err != nil {
 		return fmt.Errorf("sort: %w", err)
 	}
 
 	s.runs = append(s.runs, file)
-	if err := fillRun(file, f); err != nil {
+	if err := fillRun(file, writeAll); err != nil {
 		return fmt.Errorf("sort: %w", err)
 	}
 
 	return nil
 }
 
-// fillRun unlinks the file, writes the entries of f to it, and rewinds it for reading.
-func fillRun(file *os.File, f func(write func(entry []byte) error) error) error {
+// fillRun unlinks the file, lets writeAll write the entries to the file, and rewinds it for reading.
+func fillRun(file *os.File, writeAll func(write func(entry []byte) error) error) error {
 	if err := os.Remove(file.Name()); err != nil {
 		return err
 	}
 
 	w := bufio.NewWriterSize(file, runBlock)
-	err := f(func(entry []byte) error {
+	err := writeAll(func(entry []byte) error {
 		_, err := w.Write(entry)
 		return err
 	})
@@ -190,12 +193,12 @@ func (s *sorter) each(f func(key, value []byte) error) error {
 	s.sort()
 	next := 0
 	rest := &source{order: len(s.runs), next: func(*source) ([]byte, error) {
-		if next == len(s.at) {
+		if next == len(s.index) {
 			return nil, io.EOF
 		}
 
 		next++
-		return s.buf[s.at[next-1].at:], nil
+		return s.buf[s.index[next-1].offset:], nil
 	}}
 	return merge(append(sourcesOf(s.runs), rest), func(src *source) error { return f(src.key, src.value) })
 }
@@ -221,6 +224,7 @@ func (s *sorter) eachLatest(f func(key, value []byte) error) error {
 	return f(key, value)
 }
 
+// sourcesOf returns a source that reads each of the runs.
 func sourcesOf(runs []*os.File) []*source {
 	var sources []*source
 	for i, run := range runs {
@@ -234,8 +238,9 @@ func sourcesOf(runs []*os.File) []*source {
 	return sources
 }
 
-// merge calls f with the source of the next entry, until there is none.
-func merge(sources []*source, f func(*source) error) error {
+// merge visits the entries of all sources in the order of their keys. For each entry, it calls visit with the source
+// that is positioned at that entry.
+func merge(sources []*source, visit func(*source) error) error {
 	var heap []*source
 	for _, src := range sources {
 		more, err := src.advance()
@@ -251,7 +256,7 @@ func merge(sources []*source, f func(*source) error) error {
 	slices.SortFunc(heap, (*source).compare) // a sorted slice is a heap
 	for len(heap) > 0 {
 		src := heap[0]
-		if err := f(src); err != nil {
+		if err := visit(src); err != nil {
 			return err
 		}
 
@@ -290,9 +295,11 @@ func readEntry(r io.Reader, buf []byte) ([]byte, error) {
 
 // source is a sorted run that is being merged.
 type source struct {
+	// next returns the bytes that begin with the next entry, or io.EOF.
 	next func(*source) ([]byte, error)
 	// order is the run's number. Earlier runs have earlier entries.
-	order      int
+	order int
+	// buf begins with the current entry. key and value point into buf.
 	buf        []byte
 	key, value []byte
 }
@@ -312,6 +319,7 @@ func (s *source) advance() (bool, error) {
 	return true, nil
 }
 
+// compare orders sources by their current keys. If the keys are equal, the earlier run comes first.
 func (s *source) compare(other *source) int {
 	if c := bytes.Compare(s.key, other.key); c != 0 {
 		return c
@@ -343,7 +351,7 @@ func siftDown(heap []*source) {
 func (s *sorter) reset() {
 	closeAll(s.runs)
 	s.buf = s.buf[:0]
-	s.at = s.at[:0]
+	s.index = s.index[:0]
 	s.runs = nil
 }
 

@@ -35,7 +35,8 @@ func (p *Pool) Close() { p.cache.Unref() }
 
 // Store is the local store of one partition. It must be used by one goroutine at a time.
 type Store struct {
-	// Indexes, if set, reports whether a stream can have entries in the unique index. Loaders mark these for Reindex.
+	// Indexes, if set, reports whether a stream can have entries in the unique index. Loaders mark such streams, so
+	// that Reindex adds their values to the index.
 	Indexes func(event.StreamKey) bool
 
 	db     *pebble.DB
@@ -43,13 +44,13 @@ type Store struct {
 	dir    string
 	opts   *pebble.Options
 	window Window
-	// filter contains every command in the window.
+	// filter contains every command in the deduplication window.
 	filter *filter
 	// buf is a buffer for keys.
 	buf []byte
-	// ordered is set while streams are read in order.
+	// ordered holds the iterators of WithOrderedReads while that method runs.
 	ordered *orderedIterators
-	// heads is set while streams are read at random.
+	// heads is the iterator of WithRandomReads while that method runs.
 	heads *pebble.Iterator
 	// dirtySince is the time of the first change that may be in memory only; zero for none.
 	dirtySince time.Time
@@ -64,6 +65,7 @@ type Store struct {
 // next owner on this host reads these changes from the log again.
 const FlushAfter = 10 * time.Second
 
+// markDirty records that the store contains changes that are not on disk yet.
 func (s *Store) markDirty() {
 	if s.dirtySince.IsZero() {
 		s.dirtySince = time.Now()
@@ -79,8 +81,8 @@ func (s *Store) FlushDue(now time.Time) time.Duration {
 	return max(0, s.dirtySince.Add(FlushAfter).Sub(now))
 }
 
-// Flush begins to write the changes to disk. It does nothing while the previous flush is still running, for example
-// because the disk is full, since Pebble would block once its memory is full.
+// Flush begins to write the changes to disk. It does nothing while the previous flush is still running, which can take
+// long if the disk is full. Further flushes would fill Pebble's memory, and Pebble would then block.
 func (s *Store) Flush() error {
 	if s.flushed != nil {
 		select {
@@ -104,14 +106,17 @@ const compactionThreshold = 4
 // has two such buffers, and up to four while its background writes are behind.
 const memtableBytes = 8 << 20
 
-// Open opens or creates the store in dir. Before it is used, call Resume, or replace its contents with a loader.
+// bloomBitsPerKey is the size of the Bloom filters in Pebble's tables. It gives about 1% false positives.
+const bloomBitsPerKey = 10
+
+// Open opens or creates the store in dir. Before using the store, call Resume, or replace its contents with a loader.
 func (p *Pool) Open(dir string) (*Store, error) {
 	fs := newThrottledFS(vfs.Default, &p.throttle)
 	fs.compensation.cache = p.cache
 	opts := &pebble.Options{
 		FS:                          fs,
 		Cache:                       p.cache,
-		FormatMajorVersion:          pebble.FormatNewest, // an older version of cqrsflow rebuilds the store
+		FormatMajorVersion:          pebble.FormatNewest, // safe: after a downgrade, the store is rebuilt
 		DisableWAL:                  true,
 		MemTableSize:                memtableBytes,
 		MemTableStopWritesThreshold: 4,
@@ -121,7 +126,7 @@ func (p *Pool) Open(dir string) (*Store, error) {
 		Logger:                      p.log,
 	}
 	for i := range opts.Levels {
-		opts.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
+		opts.Levels[i].FilterPolicy = bloom.FilterPolicy(bloomBitsPerKey)
 	}
 
 	opts.EnsureDefaults()
@@ -149,6 +154,7 @@ func (s *Store) Close() error {
 	return err
 }
 
+// key returns a key of a stream. The result is valid until the next call.
 func (s *Store) key(kind byte, id event.StreamKey) []byte {
 	s.buf = appendKey(s.buf[:0], kind, id)
 	return s.buf

@@ -81,7 +81,7 @@ func TestWritingLeavesACache(t *testing.T) {
 	s := open(t, Window{Count: 100})
 	flush := func() {
 		t.Helper()
-		if err := errors.Join(s.db.Set([]byte{kCheckpoint}, []byte("1"), pebble.NoSync), s.db.Flush()); err != nil {
+		if err := errors.Join(s.db.Set([]byte{kindCheckpoint}, []byte("1"), pebble.NoSync), s.db.Flush()); err != nil {
 			t.Fatal(err)
 		}
 
@@ -96,7 +96,8 @@ func TestWritingLeavesACache(t *testing.T) {
 
 	value := make([]byte, 64<<10)
 	for i := range 3 * memtableBytes / len(value) { // the first buffers are smaller
-		if err := s.db.Set(binary.BigEndian.AppendUint32([]byte{kHead}, uint32(i)), value, pebble.NoSync); err != nil {
+		if err := s.db.Set(binary.BigEndian.AppendUint32([]byte{kindHead}, uint32(i)), value,
+			pebble.NoSync); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -104,7 +105,7 @@ func TestWritingLeavesACache(t *testing.T) {
 	flush()
 	read := func() (misses int64) {
 		before := s.db.Metrics().BlockCache.Misses
-		if there, err := s.get(binary.BigEndian.AppendUint32([]byte{kHead}, 7), func([]byte) error {
+		if there, err := s.get(binary.BigEndian.AppendUint32([]byte{kindHead}, 7), func([]byte) error {
 			return nil
 		}); !there || err != nil {
 			t.Fatalf("the key is there: %v, %v", there, err)

@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Head is the metadata of a stream, which is available without folding its events.
+// Head is the metadata of a stream, which is available without replaying its events.
 type Head struct {
 	// Version is the stream's version. Snapshot is the version of its snapshot, or 0 if it has no snapshot.
 	Version, Snapshot event.Version
@@ -28,6 +28,7 @@ type Head struct {
 	Inline []byte
 }
 
+// append appends the encoded head to b.
 func (h *Head) append(b []byte) []byte {
 	for _, n := range [...]int64{int64(h.Version), int64(h.Snapshot), h.Offset, h.RecordedTime, h.EffectiveMax} {
 		b = binary.AppendVarint(b, n)
@@ -40,37 +41,40 @@ func (h *Head) append(b []byte) []byte {
 	return append(append(b, 1), h.Inline...)
 }
 
-// parseHead returns a head whose state aliases b.
-func parseHead(b []byte) (Head, error) {
-	var h Head
-	fields := [...]*int64{(*int64)(&h.Version), (*int64)(&h.Snapshot), &h.Offset, &h.RecordedTime, &h.EffectiveMax}
-	for _, n := range fields {
-		v, size := binary.Varint(b)
+// parseHead reverses Head.append. The Inline field of the result shares its memory with data.
+func parseHead(data []byte) (Head, error) {
+	var head Head
+	fields := [...]*int64{(*int64)(&head.Version), (*int64)(&head.Snapshot), &head.Offset, &head.RecordedTime,
+		&head.EffectiveMax}
+	for _, field := range fields {
+		value, size := binary.Varint(data)
 		if size <= 0 {
-			return h, fmt.Errorf("%w: a local head", event.ErrUndecodable)
+			return head, fmt.Errorf("%w: a local head", event.ErrUndecodable)
 		}
 
-		*n = v
-		b = b[size:]
+		*field = value
+		data = data[size:]
 	}
 
 	// The next byte is 1 if an inline state follows, and 0 if nothing follows.
-	if len(b) < 1 || b[0] > 1 || b[0] == 0 && len(b) > 1 {
-		return h, fmt.Errorf("%w: a local head", event.ErrUndecodable)
+	hasInline := len(data) > 0 && data[0] == 1
+	endsWithoutInline := len(data) == 1 && data[0] == 0
+	if !hasInline && !endsWithoutInline {
+		return head, fmt.Errorf("%w: a local head", event.ErrUndecodable)
 	}
-	if b[0] == 1 {
-		h.Inline = b[1:]
+	if hasInline {
+		head.Inline = data[1:]
 	}
 
-	return h, nil
+	return head, nil
 }
 
 // orderedIterators reads streams in the order of their IDs, with iterators that stay open. Separate lookups would
 // search the index again for each stream. The iterators do not see later writes.
 type orderedIterators struct{ heads, events *pebble.Iterator }
 
-// seek moves to a key and reports whether it exists. It tries the current and the next entry first, which usually
-// match.
+// seek moves to a key and reports whether it exists. It tries the current and the next entry first, because in ordered
+// reads one of them usually has the key.
 func seek(it *pebble.Iterator, key []byte) bool {
 	if it.Valid() && (bytes.Equal(it.Key(), key) || it.Next() && bytes.Equal(it.Key(), key)) {
 		return true
@@ -90,12 +94,12 @@ func (s *Store) WithOrderedReads(f func() error) (err error) {
 			}
 		}
 	}()
-	iterators.heads, err = s.newKindIterator(kHead)
+	iterators.heads, err = s.newKindIterator(kindHead)
 	if err != nil {
 		return err
 	}
 
-	iterators.events, err = s.newKindIterator(kEvent)
+	iterators.events, err = s.newKindIterator(kindEvent)
 	if err != nil {
 		return err
 	}
@@ -111,8 +115,8 @@ func (s *Store) newKindIterator(kind byte) (*pebble.Iterator, error) {
 
 // WithRandomReads calls f, which may read streams in any order and does not see later writes. The reads share an
 // iterator, because a separate lookup spends most of its time opening the tables. The iterator does not use the Bloom
-// filters of the last level: they take megabytes, and would be read for each stream once the cache is too small for
-// them.
+// filters of Pebble's last level. Those filters take megabytes. If they did not fit in the cache, they would be read
+// from disk again for each stream.
 func (s *Store) WithRandomReads(f func() error) (err error) {
 	s.heads, err = s.db.NewIter(nil)
 	if err != nil {
@@ -126,9 +130,9 @@ func (s *Store) WithRandomReads(f func() error) (err error) {
 }
 
 // Head returns the head of a stream. Call it within WithOrderedReads or WithRandomReads.
-func (s *Store) Head(id event.StreamKey) (h Head, ok bool, err error) {
+func (s *Store) Head(id event.StreamKey) (head Head, ok bool, err error) {
 	it := s.heads
-	key := s.key(kHead, id)
+	key := s.key(kindHead, id)
 	if s.ordered != nil {
 		it = s.ordered.heads
 		ok = seek(it, key)
@@ -137,21 +141,21 @@ func (s *Store) Head(id event.StreamKey) (h Head, ok bool, err error) {
 	}
 
 	if !ok {
-		return h, false, it.Error()
+		return head, false, it.Error()
 	}
 
 	value, err := it.ValueAndErr()
 	if err != nil {
-		return h, false, err
+		return head, false, err
 	}
 
-	h, err = parseHead(value)
+	head, err = parseHead(value)
 	if err != nil {
-		return h, false, err
+		return head, false, err
 	}
 
-	h.Inline = bytes.Clone(h.Inline)
-	return h, true, nil
+	head.Inline = bytes.Clone(head.Inline)
+	return head, true, nil
 }
 
 // appendStored encodes the parts of an event that replaying needs.
@@ -163,34 +167,35 @@ func appendStored(b []byte, e *event.Envelope) []byte {
 	return append(b, e.Data...)
 }
 
-func parseStored(b []byte, e *event.Envelope) error {
-	errUndecodable := fmt.Errorf("%w: a local event of stream %s", event.ErrUndecodable, e.Stream)
-	for _, t := range [...]*time.Time{&e.RecordedTime, &e.Time} {
-		n, size := binary.Varint(b)
+// parseStored reverses appendStored. The Data field of the envelope shares its memory with data.
+func parseStored(data []byte, envelope *event.Envelope) error {
+	errUndecodable := fmt.Errorf("%w: a local event of stream %s", event.ErrUndecodable, envelope.Stream)
+	for _, timeField := range [...]*time.Time{&envelope.RecordedTime, &envelope.Time} {
+		n, size := binary.Varint(data)
 		if size <= 0 {
 			return errUndecodable
 		}
 
-		*t = time.Unix(0, n).UTC()
-		b = b[size:]
+		*timeField = time.Unix(0, n).UTC()
+		data = data[size:]
 	}
 
-	for _, s := range [...]*string{&e.Type, &e.ContentType} {
-		n, size := binary.Uvarint(b)
-		if size <= 0 || n > uint64(len(b)-size) {
+	for _, textField := range [...]*string{&envelope.Type, &envelope.ContentType} {
+		n, size := binary.Uvarint(data)
+		if size <= 0 || n > uint64(len(data)-size) {
 			return errUndecodable
 		}
 
-		*s = string(b[size : size+int(n)])
-		b = b[size+int(n):]
+		*textField = string(data[size : size+int(n)])
+		data = data[size+int(n):]
 	}
 
-	e.Data = b
+	envelope.Data = data
 	return nil
 }
 
-// Events calls f with the stream's stored events after the given version, oldest first. The envelope is reused.
-func (s *Store) Events(id event.StreamKey, after event.Version, f func(*event.Envelope) error) (err error) {
+// Events calls visit with the stream's stored events after the given version, oldest first. The envelope is reused.
+func (s *Store) Events(id event.StreamKey, after event.Version, visit func(*event.Envelope) error) (err error) {
 	lower := appendEventKey(nil, id, after+1)
 	var it *pebble.Iterator
 	if s.ordered != nil {
@@ -207,21 +212,21 @@ func (s *Store) Events(id event.StreamKey, after event.Version, f func(*event.En
 	env := event.Envelope{Stream: id.In("").Stream}
 	for valid := seek(it, lower); valid; valid = it.Next() {
 		key := it.Key()
-		if !bytes.Equal(key[:len(key)-8], lower[:len(lower)-8]) {
+		if !bytes.Equal(key[:len(key)-versionLen], lower[:len(lower)-versionLen]) {
 			break // the next stream
 		}
 
-		env.Version = event.Version(binary.BigEndian.Uint64(key[len(key)-8:]))
-		v, err := it.ValueAndErr()
+		env.Version = event.Version(binary.BigEndian.Uint64(key[len(key)-versionLen:]))
+		value, err := it.ValueAndErr()
 		if err != nil {
 			return err
 		}
 
-		if err := parseStored(v, &env); err != nil {
+		if err := parseStored(value, &env); err != nil {
 			return err
 		}
 
-		if err := f(&env); err != nil {
+		if err := visit(&env); err != nil {
 			return err
 		}
 	}
@@ -231,12 +236,12 @@ func (s *Store) Events(id event.StreamKey, after event.Version, f func(*event.En
 
 // Snapshot calls f with the encoded state of the stream's snapshot, if it has one. f must not retain it.
 func (s *Store) Snapshot(id event.StreamKey, f func([]byte) error) (found bool, err error) {
-	return s.get(s.key(kSnapshot, id), f)
+	return s.get(s.key(kindSnapshot, id), f)
 }
 
 // CountEvents returns the sum of the versions of all streams.
 func (s *Store) CountEvents(ctx context.Context) (sum int64, err error) {
-	err = s.scan([]byte{kHead}, []byte{kHead + 1}, func(_, value []byte) bool {
+	err = s.scan([]byte{kindHead}, []byte{kindHead + 1}, func(_, value []byte) bool {
 		if h, err := parseHead(value); err == nil {
 			sum += int64(h.Version)
 		}
@@ -258,12 +263,12 @@ func (m Mark) Stream() event.StreamKey { return event.StreamKey(m[numberedPrefix
 // Next returns the position after the mark.
 func (m Mark) Next() Cursor { return append(Cursor(slices.Clip(m)), 0) }
 
-// Changed returns up to limit marks, starting at from. It returns only marks of snapshot rounds that began before the
-// event offset round.
-func (s *Store) Changed(from Cursor, round int64, limit int) (marks []Mark, err error) {
-	err = s.scan(from, appendMark(nil, round, ""), func(mark, _ []byte) bool {
+// Changed returns at most maxMarks marks, beginning at the start cursor. It returns only marks of snapshot rounds that
+// began before roundOffset, which is an offset in the events topic.
+func (s *Store) Changed(start Cursor, roundOffset int64, maxMarks int) (marks []Mark, err error) {
+	err = s.scan(start, appendMark(nil, roundOffset, ""), func(mark, _ []byte) bool {
 		marks = append(marks, bytes.Clone(mark))
-		return len(marks) < limit
+		return len(marks) < maxMarks
 	})
 	return marks, err
 }

@@ -15,22 +15,24 @@ import (
 )
 
 // tableWriter writes sorted tables (SSTs), which Pebble ingests unchanged. That costs a fraction of writing the same
-// entries through memtables and compactions. The first byte of a key is its kind. Between two calls of cut, the entries
-// of each kind must arrive in key order, but kinds may alternate.
+// entries through memtables and compactions. The first byte of a key is its kind. The entries between two calls of cut
+// form a run. Within a run, the entries of each kind must arrive in key order, but kinds may alternate.
 type tableWriter struct {
 	store *Store
 	dir   string
-	open  [256]*sstable.Writer
-	// written is how many bytes the open table of a kind has, uncompressed.
+	// open contains the table that is being written for each kind, or nil.
+	open [256]*sstable.Writer
+	// written is the uncompressed size in bytes of the open table of each kind.
 	written [256]int
-	// runs are the paths of the tables, by cut. Entries of later runs replace those of earlier ones.
+	// runs contains the paths of the tables of each finished run. An entry of a later run replaces an entry of an
+	// earlier run.
 	runs [][]string
 	// paths are the paths of the tables since the last cut. count is the total number of tables.
 	paths []string
 	count int
 }
 
-// tableBytes is the size at which a table ends and the next one begins, uncompressed.
+// tableBytes is the uncompressed size at which a table ends and the next table begins.
 const tableBytes = 128 << 20
 
 // Set adds an entry. The options are ignored.
@@ -46,16 +48,16 @@ func (t *tableWriter) Set(key, value []byte, _ *pebble.WriteOptions) error {
 	if t.open[kind] == nil {
 		path := filepath.Join(t.dir, strconv.Itoa(t.count)+".sst")
 		t.count++
-		f, err := vfs.Default.Create(path, vfs.WriteCategoryUnspecified)
+		file, err := vfs.Default.Create(path, vfs.WriteCategoryUnspecified)
 		if err != nil {
 			return fmt.Errorf("write a table: %w", err)
 		}
 
 		t.paths = append(t.paths, path)
 		t.written[kind] = 0
-		lowest := len(t.store.opts.Levels) - 1
-		t.open[kind] = sstable.NewWriter(objstorageprovider.NewFileWritable(f),
-			t.store.opts.MakeWriterOptions(lowest, t.store.db.TableFormat()))
+		lowestLevel := len(t.store.opts.Levels) - 1
+		t.open[kind] = sstable.NewWriter(objstorageprovider.NewFileWritable(file),
+			t.store.opts.MakeWriterOptions(lowestLevel, t.store.db.TableFormat()))
 	}
 
 	t.written[kind] += len(key) + len(value)
@@ -80,8 +82,8 @@ func (t *tableWriter) cut() error {
 	return nil
 }
 
-// ingest moves all entries into the store, one run after the other. If replace is true, they replace the store's
-// contents.
+// ingest moves all entries into the store, one run after the other. If the replace argument is true, the store's
+// earlier contents are deleted.
 func (t *tableWriter) ingest(ctx context.Context, replace bool) error {
 	if err := t.cut(); err != nil {
 		return err
@@ -109,7 +111,7 @@ func (t *tableWriter) ingest(ctx context.Context, replace bool) error {
 			return fmt.Errorf("add tables to the store: %w", err)
 		}
 
-		replace = false
+		replace = false // later runs must not delete the first run
 	}
 
 	return nil
@@ -127,12 +129,12 @@ func (t *tableWriter) close() (err error) {
 	return err
 }
 
-// workspace creates an empty directory beside the store, on the same disk. remove deletes it.
+// workspace creates an empty directory beside the store, on the same disk. The returned function deletes the directory.
 func (s *Store) workspace() (dir string, remove func(), err error) {
 	dir = s.dir + ".restore"
 	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o700)); err != nil {
 		return "", nil, fmt.Errorf("create a folder for restoring: %w", err)
 	}
 
-	return dir, func() { _ = os.RemoveAll(dir) }, nil // the next restore tries again
+	return dir, func() { _ = os.RemoveAll(dir) }, nil // if this fails, the next restore removes the directory
 }

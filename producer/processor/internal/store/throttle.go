@@ -31,23 +31,25 @@ const (
 )
 
 // pauseAfter returns how long to wait after some work.
-func (p *throttle) pauseAfter(took time.Duration, now time.Time) time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.resumeAt.Before(now) {
-		p.resumeAt = now
+func (t *throttle) pauseAfter(workDuration time.Duration, now time.Time) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.resumeAt.Before(now) {
+		t.resumeAt = now
 	}
 
-	p.resumeAt = p.resumeAt.Add(pauseFactor * min(took, maxWorkDuration))
-	if wait := p.resumeAt.Sub(now); wait >= minPause {
+	t.resumeAt = t.resumeAt.Add(pauseFactor * min(workDuration, maxWorkDuration))
+	if wait := t.resumeAt.Sub(now); wait >= minPause {
 		return wait
 	}
 
 	return 0
 }
 
-// throttledFS is the file system of a store. Pebble's background writes wait for the throttle, unless the store is
-// behind when the file is created, or is being closed. Closing also cancels a compaction after the current table,
+// throttledFS is the file system of a store. Pebble's background writes wait for the throttle. They do not wait if the
+// background work was behind when the file was created (see isBehind), or if the store is being closed.
+//
+// Closing also cancels a compaction after the current table,
 // because a whole compaction can take seconds, and the partition's next owner is waiting for the store.
 type throttledFS struct {
 	vfs.FS
@@ -55,8 +57,8 @@ type throttledFS struct {
 	compensation cacheCompensation
 	db           atomic.Pointer[pebble.DB] // nil while the store is being opened
 	open         context.Context           // ends when the store is being closed
-	close        context.CancelFunc
-	// flushed means that a store that is being closed has everything on disk.
+	close        context.CancelFunc        // ends the open context
+	// flushed is set when Store.Close has written all data to disk. From then on, compactions are canceled.
 	flushed atomic.Bool
 }
 
@@ -95,18 +97,21 @@ func (fs *throttledFS) isBehind() bool {
 		return true
 	}
 
-	m := db.Metrics()
+	metrics := db.Metrics()
 	// Compensate at most for the two memtables that the store keeps after it has caught up.
-	fs.compensation.set(min(2*memtableBytes, int(m.MemTable.Size+m.MemTable.ZombieSize)))
-	return m.MemTable.Count > 2 || m.Levels[0].Sublevels > 2*compactionThreshold
+	fs.compensation.set(min(2*memtableBytes, int(metrics.MemTable.Size+metrics.MemTable.ZombieSize)))
+	flushesBehind := metrics.MemTable.Count > 2
+	compactionsBehind := metrics.Levels[0].Sublevels > 2*compactionThreshold
+	return flushesBehind || compactionsBehind
 }
 
-// throttledFile is a file that is written in the background. Between two writes, Pebble works on the next one.
+// throttledFile is a file that is written in the background. Between two writes, Pebble prepares the next block, so
+// that time counts as work.
 type throttledFile struct {
 	vfs.File
 	fs                        *throttledFS
 	isCompaction, unthrottled bool
-	since                     time.Time
+	since                     time.Time // the end of the last write
 }
 
 // Write implements vfs.File.
@@ -120,6 +125,7 @@ func (f *throttledFile) Write(b []byte) (int, error) {
 	return f.File.Write(b)
 }
 
+// wait pauses in proportion to the work since the last write.
 func (f *throttledFile) wait() {
 	if f.unthrottled || f.fs.open.Err() != nil { // this work does not make other stores pause
 		return

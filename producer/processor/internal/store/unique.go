@@ -17,20 +17,22 @@ import (
 // ValueKey identifies a value of a unique field within its tenant and aggregate type. It is 128 bits of SHA-256.
 type ValueKey [16]byte
 
-// Claim is an entry of the unique index. Field is only for reports.
+// Claim is a value that a stream has in a unique field. Field is the field's path, which is only used to report
+// duplicates.
 type Claim struct {
 	Value ValueKey
 	Field string
 }
 
+// appendClaim appends the key of an entry of the unique index.
 func appendClaim[ID ~string | ~[]byte](b []byte, v ValueKey, id ID) []byte {
-	return append(append(append(b, kClaim), v[:]...), id...)
+	return append(append(append(b, kindClaim), v[:]...), id...)
 }
 
-// Claim adds an entry.
+// Claim adds an entry to the unique index: the stream now has the value.
 func (b *Batch) Claim(v ValueKey, id event.StreamKey) { b.set(appendClaim(b.key[:0], v, id), nil) }
 
-// Release deletes an entry.
+// Release deletes an entry from the unique index: the stream no longer has the value.
 func (b *Batch) Release(v ValueKey, id event.StreamKey) { b.delete(appendClaim(b.key[:0], v, id)) }
 
 // Claimants returns the streams that may have a value. Call it within WithRandomReads.
@@ -44,15 +46,17 @@ func (s *Store) Claimants(v ValueKey) (ids []event.StreamKey, err error) {
 	return ids, it.Error()
 }
 
-// Reindex adds the entries of the streams that loaders have written since the last call. claims returns the entries of
-// a stream, or false if the stream cannot be read at present. Such a stream is tried again in the next call. duplicate
-// is called for each stream that has the same value as the previous stream in the index.
+// Reindex updates the unique index for the streams that loaders have written since the last call.
+//
+// The claimsOf function returns the unique values of a stream, or false if the stream cannot be read at present. Such a
+// stream is tried again in the next call of Reindex. The onDuplicate function is called for each stream that has the
+// same value as the previous stream in the index.
 //
 // The entries are sorted first, because they arrive in the order of the streams, which is a random order of index keys.
 func (s *Store) Reindex(
 	ctx context.Context,
-	claims func(event.StreamKey) ([]Claim, bool, error),
-	duplicate func(field string, a, batch event.StreamKey),
+	claimsOf func(event.StreamKey) ([]Claim, bool, error),
+	onDuplicate func(field string, first, second event.StreamKey),
 ) error {
 	dir, remove, err := s.workspace()
 	if err != nil {
@@ -61,53 +65,56 @@ func (s *Store) Reindex(
 	defer remove()
 	sorted := newSorter(dir, streamSortBytes)
 	defer sorted.close()
-	var unread []event.StreamKey
-	var failed error
+	var unreadable []event.StreamKey
+	var scanErr error
 	var key []byte
-	found := false
+	anyUnindexed := false
 	err = s.WithOrderedReads(func() error {
-		return s.scan([]byte{kUnindexed}, []byte{kUnindexed + 1}, func(mark, _ []byte) bool {
+		return s.scan([]byte{kindUnindexed}, []byte{kindUnindexed + 1}, func(mark, _ []byte) bool {
 			id := event.StreamKey(mark[1:])
-			all, ok, err := claims(id)
-			found = true
+			streamClaims, ok, err := claimsOf(id)
+			anyUnindexed = true
 			if !ok {
-				unread = append(unread, id)
+				unreadable = append(unreadable, id)
 			}
 
-			for _, c := range all {
+			for _, c := range streamClaims {
 				key = appendClaim(key[:0], c.Value, id)
 				err = errors.Join(err, sorted.add(key, []byte(c.Field)))
 			}
 
-			failed = errors.Join(err, ctx.Err())
-			return failed == nil
+			scanErr = errors.Join(err, ctx.Err())
+			return scanErr == nil
 		})
 	})
-	err = errors.Join(err, failed)
-	if err != nil || !found {
+	err = errors.Join(err, scanErr)
+	if err != nil || !anyUnindexed {
 		return err
 	}
 
 	const prefixLen = 1 + len(ValueKey{})
 	key = key[:0]
-	err = s.write(ctx, dir, len(sorted.runs) > 0, false, func(to entryWriter) error {
-		return sorted.each(func(next, field []byte) error {
-			if len(key) > 0 && bytes.Equal(key[:prefixLen], next[:prefixLen]) {
-				duplicate(string(field), event.StreamKey(key[prefixLen:]), event.StreamKey(next[prefixLen:]))
+	large := len(sorted.runs) > 0
+	const replaceContents = false
+	err = s.write(ctx, dir, large, replaceContents, func(to entryWriter) error {
+		return sorted.each(func(nextKey, field []byte) error {
+			if len(key) > 0 && bytes.Equal(key[:prefixLen], nextKey[:prefixLen]) {
+				onDuplicate(string(field), event.StreamKey(key[prefixLen:]), event.StreamKey(nextKey[prefixLen:]))
 			}
 
-			key = append(key[:0], next...)
-			return to.Set(next, nil, nil)
+			key = append(key[:0], nextKey...)
+			return to.Set(nextKey, nil, nil)
 		})
 	})
 	if err != nil {
 		return err
 	}
 
+	// Delete the marks of all unindexed streams, except for the streams that could not be read.
 	batch := s.db.NewBatch()
-	err = batch.DeleteRange([]byte{kUnindexed}, []byte{kUnindexed + 1}, nil)
-	for _, id := range unread {
-		err = errors.Join(err, batch.Set(appendKey(nil, kUnindexed, id), nil, nil))
+	err = batch.DeleteRange([]byte{kindUnindexed}, []byte{kindUnindexed + 1}, nil)
+	for _, id := range unreadable {
+		err = errors.Join(err, batch.Set(appendKey(nil, kindUnindexed, id), nil, nil))
 	}
 
 	s.markDirty()

@@ -12,14 +12,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Window is the size of the deduplication window. The window contains at least the last Count commands that are younger
-// than Age, and all commands that are younger than MinAge.
+// Window is the size of the deduplication window. The window contains a command at least as long as it is among the
+// last Count commands and is younger than Age. In addition, the window contains all commands that are younger than
+// MinAge. It is divided into epochs: groups of consecutive commands that expire together.
 type Window struct {
 	Count       int64
 	Age, MinAge time.Duration
 }
 
-// Accepted is an accepted command.
+// Accepted is the entry of an accepted command in the deduplication window.
 type Accepted struct {
 	// Offset is the command's offset. Recorded is when it was decided, in nanoseconds since 1970.
 	Offset, Recorded int64
@@ -27,7 +28,7 @@ type Accepted struct {
 	// up to that version.
 	Version event.Version
 	Types   []string
-	// Steps are the events of a transaction, instead of Types.
+	// Steps lists the events if the command is a transaction. Types is then empty.
 	Steps []event.Ref
 	// Digest is the digest of the command's type and body. HasDigest is false if the command's outcome was missing, and
 	// the entry was restored from its events.
@@ -38,94 +39,101 @@ type Accepted struct {
 // Digest distinguishes a repeated command from another one with the same ID.
 type Digest [16]byte
 
-// SetDigest sets the digest from an outcome, if it has one.
-func (k *Accepted) SetDigest(b []byte) {
-	k.HasDigest = len(b) == len(k.Digest)
-	if k.HasDigest {
-		k.Digest = Digest(b)
+// SetDigest sets the digest from the Digest field of an outcome. If that field is empty or has a wrong length,
+// HasDigest becomes false.
+func (a *Accepted) SetDigest(digest []byte) {
+	a.HasDigest = len(digest) == len(a.Digest)
+	if a.HasDigest {
+		a.Digest = Digest(digest)
 	}
 }
 
 // Refs returns the events that the command appended.
-func (k *Accepted) Refs() []event.Ref {
-	if len(k.Steps) > 0 {
-		return k.Steps
+func (a *Accepted) Refs() []event.Ref {
+	if len(a.Steps) > 0 {
+		return a.Steps
 	}
 
-	refs := make([]event.Ref, len(k.Types))
-	for i, t := range k.Types {
-		refs[i] = event.Ref{Type: t, Version: k.Version - event.Version(len(k.Types)-1-i)}
+	refs := make([]event.Ref, len(a.Types))
+	for i, eventType := range a.Types {
+		refs[i] = event.Ref{Type: eventType, Version: a.Version - event.Version(len(a.Types)-1-i)}
 	}
 
 	return refs
 }
 
-func (k *Accepted) append(b []byte) []byte {
-	for _, n := range [...]int64{k.Offset, k.Recorded, int64(k.Version)} {
+// append appends the encoded entry to b.
+func (a *Accepted) append(b []byte) []byte {
+	for _, n := range [...]int64{a.Offset, a.Recorded, int64(a.Version)} {
 		b = binary.AppendVarint(b, n)
 	}
 
-	if k.HasDigest {
-		b = append(append(b, byte(len(k.Digest))), k.Digest[:]...)
+	if a.HasDigest {
+		b = append(append(b, byte(len(a.Digest))), a.Digest[:]...)
 	} else {
 		b = append(b, 0)
 	}
 
-	for _, t := range k.Types {
-		b = appendText(b, t)
+	for _, eventType := range a.Types {
+		b = appendText(b, eventType)
 	}
 
-	if len(k.Steps) > 0 {
-		b = appendText(b, "") // no type is empty
+	if len(a.Steps) > 0 {
+		b = appendText(b, "") // marks a transaction, because no event type is empty
 	}
 
-	for _, r := range k.Steps {
-		b = appendText(b, r.Type)
-		b = appendText(b, r.Aggregate)
-		b = appendText(b, string(r.Stream))
-		b = appendText(b, strconv.FormatInt(int64(r.Version), 10))
+	for _, ref := range a.Steps {
+		b = appendText(b, ref.Type)
+		b = appendText(b, ref.Aggregate)
+		b = appendText(b, string(ref.Stream))
+		b = appendText(b, strconv.FormatInt(int64(ref.Version), 10))
 	}
 
 	return b
 }
 
-func parseAccepted(b []byte) (Accepted, error) {
+// parseAccepted reverses Accepted.append.
+func parseAccepted(data []byte) (Accepted, error) {
 	var accepted Accepted
 	errUndecodable := fmt.Errorf("%w: a local window entry", event.ErrUndecodable)
 	for _, n := range [...]*int64{&accepted.Offset, &accepted.Recorded, (*int64)(&accepted.Version)} {
-		v, size := binary.Varint(b)
+		v, size := binary.Varint(data)
 		if size <= 0 {
 			return accepted, errUndecodable
 		}
 
 		*n = v
-		b = b[size:]
+		data = data[size:]
 	}
 
-	if len(b) == 0 || len(b) < 1+int(b[0]) {
+	// The digest is preceded by one byte with its length.
+	if len(data) == 0 || len(data) < 1+int(data[0]) {
 		return accepted, errUndecodable
 	}
 
-	accepted.SetDigest(b[1 : 1+int(b[0])])
-	b = b[1+int(b[0]):]
-	for len(b) > 0 {
-		n, size := binary.Uvarint(b)
-		if size <= 0 || n > uint64(len(b)-size) {
+	digestEnd := 1 + int(data[0])
+	accepted.SetDigest(data[1:digestEnd])
+	data = data[digestEnd:]
+	for len(data) > 0 {
+		n, size := binary.Uvarint(data)
+		if size <= 0 || n > uint64(len(data)-size) {
 			return accepted, errUndecodable
 		}
 
-		accepted.Types = append(accepted.Types, string(b[size:size+int(n)]))
-		b = b[size+int(n):]
+		accepted.Types = append(accepted.Types, string(data[size:size+int(n)]))
+		data = data[size+int(n):]
 	}
 
 	if len(accepted.Types) == 0 || accepted.Types[0] != "" {
 		return accepted, nil
 	}
 
-	// An empty first type marks a transaction. Each of its events is encoded as four texts.
+	// An empty first type marks a transaction. Each of its events is encoded as four texts: type, aggregate type,
+	// stream ID and version.
+	const textsPerEvent = 4
 	texts := accepted.Types[1:]
 	accepted.Types = nil
-	for ; len(texts) >= 4; texts = texts[4:] {
+	for ; len(texts) >= textsPerEvent; texts = texts[textsPerEvent:] {
 		version, err := strconv.ParseInt(texts[3], 10, 64)
 		if err != nil {
 			return accepted, errUndecodable
@@ -142,6 +150,7 @@ func parseAccepted(b []byte) (Accepted, error) {
 	return accepted, nil
 }
 
+// appendText appends the length of a text as a varint, and then the text.
 func appendText(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
@@ -150,28 +159,31 @@ func appendText(b []byte, s string) []byte {
 // ones.
 type CommandKey [16]byte
 
-// The window consists of epochs, and the oldest epoch is deleted as a whole. An epoch ends when it has a quarter of
-// Window.Count commands (but not before a quarter of Window.MinAge has passed), or when it is a quarter of Window.Age
-// old. Of any seven epochs that have ended, at least four ended for the same reason. So keeping these seven and the
-// current epoch ensures that no command is deleted too early.
+// The window consists of epochs, and the oldest epoch is deleted as a whole. An epoch ends for one of two reasons:
+//
+//   - It contains a quarter of Window.Count commands, and a quarter of Window.MinAge has passed.
+//   - A quarter of Window.Age has passed.
+//
+// Of any seven epochs that have ended, at least four ended for the same reason, and four quarters cover the whole
+// limit. So keeping these seven and the current epoch ensures that no command is deleted too early.
 const (
 	windowEpochs   = 8
 	epochsPerLimit = 4
 )
 
-// Expired reports whether an epoch has left the window whose latest epoch is current.
-func Expired(epoch, current int64) bool { return epoch <= current-windowEpochs }
+// Expired reports whether an epoch has left the window. currentEpoch is the window's latest epoch.
+func Expired(epoch, currentEpoch int64) bool { return epoch <= currentEpoch-windowEpochs }
 
 // Accepted looks up a command in the epochs of the window, the latest first.
-func (s *Store) Accepted(epoch int64, key CommandKey) (k Accepted, ok bool, err error) {
+func (s *Store) Accepted(currentEpoch int64, key CommandKey) (accepted Accepted, ok bool, err error) {
 	if !s.filter.mayContain(key) {
-		return k, false, nil
+		return accepted, false, nil
 	}
 
-	for e := epoch; e >= 0 && e > epoch-windowEpochs; e-- {
+	for e := currentEpoch; e >= 0 && e > currentEpoch-windowEpochs; e-- {
 		s.buf = appendAcceptedKey(s.buf[:0], e, key)
 		ok, err = s.get(s.buf, func(b []byte) error {
-			k, err = parseAccepted(b)
+			accepted, err = parseAccepted(b)
 			return err
 		})
 		if ok || err != nil {
@@ -179,23 +191,24 @@ func (s *Store) Accepted(epoch int64, key CommandKey) (k Accepted, ok bool, err 
 		}
 	}
 
-	return k, ok, err
+	return accepted, ok, err
 }
 
-// assignEpoch returns the epoch for the next command of the window, which was decided at the time recorded, and counts
-// the command. If the current epoch has ended, it begins a new epoch. The caller must then call expire.
-func (c *Checkpoint) assignEpoch(window Window, recorded int64) int64 {
+// assignEpoch returns the epoch for the next command of the window, and counts the command. decidedAt is the command's
+// recorded time in nanoseconds since 1970. If the current epoch has ended, it begins a new epoch. The caller must then
+// call expire.
+func (c *Checkpoint) assignEpoch(window Window, decidedAt int64) int64 {
 	if c.EpochCount == 0 {
-		c.EpochBegan = recorded
+		c.EpochBegan = decidedAt
 	}
 
-	age := recorded - c.EpochBegan
+	age := decidedAt - c.EpochBegan
 	full := c.EpochCount >= max(1, window.Count/epochsPerLimit) && age >= int64(window.MinAge)/epochsPerLimit
 	old := age >= int64(window.Age)/epochsPerLimit
 	if full || old {
 		c.Epoch++
 		c.EpochCount = 0
-		c.EpochBegan = recorded
+		c.EpochBegan = decidedAt
 	}
 
 	c.EpochCount++
@@ -211,8 +224,8 @@ func expire(w pebble.Writer, epoch int64) error {
 	return w.DeleteRange(appendEpoch(nil, 0), appendEpoch(nil, epoch-windowEpochs+1), pebble.NoSync)
 }
 
-// Page is a part of the window, of one epoch, as it is written to the snapshots topic: for each command its key, the
-// length of its entry as a varint, and the entry.
+// Page is a group of accepted commands of one epoch, in the form that is written to the snapshots topic. For each
+// command, Commands contains its key, the length of its entry as a varint, and the entry.
 type Page struct {
 	Epoch    int64
 	Commands []byte
@@ -228,20 +241,20 @@ const (
 // EpochStart is the position in the window at which an epoch begins.
 func EpochStart(epoch int64) Cursor { return appendEpoch(nil, epoch) }
 
-// Page returns the next page of the commands whose offset is at least since. The page may be empty. next is the
+// Page returns the next page of the commands whose offset is at least minOffset. The page may be empty. next is the
 // position at which to continue, or nil at the end of the window.
-func (s *Store) Page(from Cursor, since int64) (page Page, next Cursor, err error) {
+func (s *Store) Page(from Cursor, minOffset int64) (page Page, next Cursor, err error) {
 	seen := 0
-	err = s.scan(from, []byte{kAccepted + 1}, func(key, value []byte) bool {
+	err = s.scan(from, []byte{kindAccepted + 1}, func(key, value []byte) bool {
 		epoch := epochIn(key)
 		seen++
-		full := len(page.Commands)+len(value) > pageBytes || epoch != page.Epoch
-		if seen > pageScan || (len(page.Commands) > 0 && full) {
+		endsPage := len(page.Commands)+len(value) > pageBytes || epoch != page.Epoch
+		if seen > pageScan || (len(page.Commands) > 0 && endsPage) {
 			next = bytes.Clone(key)
 			return false
 		}
 
-		if offset, _ := binary.Varint(value); offset >= since {
+		if offset, _ := binary.Varint(value); offset >= minOffset {
 			page.Epoch = epoch
 			page.Commands = append(page.Commands, key[numberedPrefixLen:]...)
 			page.Commands = binary.AppendUvarint(page.Commands, uint64(len(value)))

@@ -67,7 +67,7 @@ func TestWindowBounds(t *testing.T) {
 			}
 
 			stored := 0
-			if err := s.scan([]byte{kAccepted}, []byte{kAccepted + 1}, func(_, _ []byte) bool {
+			if err := s.scan([]byte{kindAccepted}, []byte{kindAccepted + 1}, func(_, _ []byte) bool {
 				stored++
 				return true
 			}); err != nil || stored != found {
