@@ -65,7 +65,7 @@ func (c *backupCmd) takeOrVerify(env *subcommand.Env, steps *progress.Steps) ([]
 }
 
 func (c *backupCmd) verify(env *subcommand.Env, steps *progress.Steps) ([]backup.Increment, error) {
-	settings, err := c.Settings.Load(env, false)
+	settings, err := c.Settings.Load(env, standardDefaults)
 	if err != nil {
 		return nil, err
 	}
@@ -73,12 +73,12 @@ func (c *backupCmd) verify(env *subcommand.Env, steps *progress.Steps) ([]backup
 	return backup.Verify(env.Ctx, backupSystem(env, settings, steps), c.Dir)
 }
 
-// take adds an increment to the backup. It reads from the configured servers or, if there are none, from the embedded
-// servers of dev, which it starts if dev is not running.
+// take adds an increment to the backup. It reads from the configured servers. If none are configured, it reads from the
+// embedded servers of `cqrsflow dev`, and starts these servers if they are not running.
 func (c *backupCmd) take(env *subcommand.Env, steps *progress.Steps) (_ backup.Increment, err error) {
 	settings, findErr := c.Settings.Find(env, "backup", "kafka.brokers")
 	if embedded := env.Program.Feature("embedded"); findErr != nil && embedded != nil {
-		settings, err = c.Settings.Load(env, false)
+		settings, err = c.Settings.Load(env, standardDefaults)
 		if err != nil {
 			return backup.Increment{}, err
 		}
@@ -108,6 +108,7 @@ func explainInterruption(err error) error {
 	return err
 }
 
+// backupSystem returns the description of the system for package backup. Progress and warnings appear in steps.
 func backupSystem(env *subcommand.Env, settings *config.Settings, steps *progress.Steps) backup.System {
 	return backup.System{
 		Program:  env.Program,
@@ -125,6 +126,7 @@ type restoreFlags struct {
 	WithoutAggregate []string `placeholder:"TYPE" help:"Exclude the streams of this aggregate type, for example because it was removed from this program."`
 }
 
+// options validates the flags, and returns the options for restoring the backup at path.
 func (f restoreFlags) options(path string) (backup.Options, error) {
 	if f.Increment < 0 {
 		return backup.Options{}, subcommand.UsageError{
@@ -162,7 +164,7 @@ func (c *restoreCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	settings, err := c.Settings.Load(env, false)
+	settings, err := c.Settings.Load(env, standardDefaults)
 	if err != nil {
 		return err
 	}
@@ -223,7 +225,8 @@ func printRestored(w io.Writer, restored *backup.Restored) {
 	}
 }
 
-// printConsumers announces the side effects that follow a restore, while the operator can still prevent them.
+// printConsumers prints the events that subscribers and reactors will handle after a restore. No role has started yet,
+// so the operator can still prevent unwanted side effects.
 func printConsumers(w io.Writer, restored *backup.Restored) {
 	for _, name := range slices.Sorted(maps.Keys(restored.Pending)) {
 		fmt.Fprintf(w, "The subscriber %s will be called for %s events that it had not handled at the backup. "+
@@ -243,6 +246,7 @@ func printConsumers(w io.Writer, restored *backup.Restored) {
 	}
 }
 
+// printExclusions prints how --without-tenant has affected the streams that belong to no tenant.
 func printExclusions(w io.Writer, exclusions backup.Exclusions) {
 	if exclusions.Anonymized > 0 {
 		fmt.Fprintf(

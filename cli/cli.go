@@ -8,10 +8,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
 )
 
+// These constants choose the defaults in subcommand.Settings.Load. Only `cqrsflow dev` uses devDefaults.
+const (
+	standardDefaults = false
+	devDefaults      = true
+)
+
 // commandLine defines the cqrsflow command-line tool.
 var commandLine = tool.Tool{Name: "cqrsflow", Description: "CQRS and event sourcing on Kafka.", Grammar: grammar}
 
-// cli is the grammar of the core's subcommands. --help lists the groups in the order in which they first appear here.
+// cli declares, for the parser (kong), the subcommands that every application has. --help lists the groups in the order
+// in which they first appear here.
 type cli struct {
 	Dev   devCmd   `cmd:"" group:"Run" help:"Run all roles on this machine, with embedded servers. Nothing has to be installed."`
 	Serve serveCmd `cmd:"" group:"Run" help:"Run selected roles against external Kafka and PostgreSQL servers."`
@@ -58,7 +65,7 @@ func newCLI(program *app.Program) *cli {
 	}
 }
 
-// grammar returns the subcommands of the core, and parser options that add the subcommands of the program's features.
+// grammar returns the built-in subcommands, and parser options that add the subcommands of the program's features.
 func grammar(program *app.Program) (any, []kong.Option) {
 	var options []kong.Option
 	for _, feature := range program.Features {
@@ -81,7 +88,8 @@ func grammar(program *app.Program) (any, []kong.Option) {
 	return newCLI(program), append(options, hideUnusedImport)
 }
 
-// newOpsFlags returns the flags of a subcommand that calls the operations port, including the flags of extra sections.
+// newOpsFlags returns the flags of a subcommand that calls the operations port. extraSections names further sections of
+// the settings whose flags the subcommand needs, such as "Kafka".
 func newOpsFlags(extraSections ...string) subcommand.OpsFlags {
 	sections := append([]string{"General", "Client"}, extraSections...)
 	return subcommand.OpsFlags{Settings: subcommand.NewSettings(sections...)}

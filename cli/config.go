@@ -13,12 +13,13 @@ type configCmd struct {
 	Check configCheckCmd `cmd:"" help:"Validate configuration files as serve does, without connecting to any server. Exits with 2 if a file is invalid."`
 }
 
-// configCheckCmd lets an upgrade check its settings before it replaces anything.
+// configCheckCmd validates configuration files. An operator can run it with a new release before upgrading.
 type configCheckCmd struct {
 	subcommand.OutputFlags
 	Files []string `arg:"" help:"YAML files, as for --config. Missing settings, such as secrets, are not errors."`
 }
 
+// checkedConfig is the output of "config check".
 type checkedConfig struct {
 	Files []string `json:"files"`
 }

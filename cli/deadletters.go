@@ -109,7 +109,7 @@ type deadLetterEvent struct {
 	Type string          `json:"type,omitempty"`
 	Time string          `json:"time,omitempty"`
 	Data json.RawMessage `json:"data,omitempty"`
-	// Bytes is the raw body if the body cannot be decoded. Problem is the reason.
+	// Bytes is the raw body if the body cannot be decoded. Problem explains why the event cannot be read or decoded.
 	Bytes   []byte `json:"bytes,omitempty"`
 	Problem string `json:"problem,omitempty"`
 }
@@ -161,12 +161,13 @@ func (c *deadLettersShowCmd) Run(env *subcommand.Env) error {
 	})
 }
 
-// readDeadLetterEvents reads the events of dead letters from the named log. A missing or corrupt event is not an error.
-// It is reported in the Problem field of its result.
+// readDeadLetterEvents reads the events of dead letters from Kafka. logName is the aggregate type or boundary whose
+// topic contains the events. A missing or corrupt event is not an error. It is reported in the Problem field of its
+// result.
 func readDeadLetterEvents(
 	env *subcommand.Env,
 	settings *config.Settings,
-	log string,
+	logName string,
 	letters []consumeradmin.DeadLetter,
 ) ([]deadLetterEvent, error) {
 	opts, err := settings.Kafka.Options()
@@ -180,7 +181,7 @@ func readDeadLetterEvents(
 	}
 	defer client.Close()
 
-	topic := topology.TopicsOf(settings.General.Prefix, log).Events
+	topic := topology.TopicsOf(settings.General.Prefix, logName).Events
 	ends, err := kadm.NewClient(client).ListCommittedOffsets(env.Ctx, topic)
 	if err == nil {
 		err = ends.Error()
@@ -211,7 +212,7 @@ func readDeadLetterEvents(
 		}
 
 		var envelope event.Envelope
-		if err := record.ParseEvent(records[0], log, nil, &envelope); err != nil {
+		if err := record.ParseEvent(records[0], logName, nil, &envelope); err != nil {
 			events = append(events, deadLetterEvent{DeadLetter: letter, Problem: err.Error()})
 			continue
 		}
@@ -235,7 +236,7 @@ func decodeDeadLetterEvent(
 		Time:       envelope.Time.Format(time.RFC3339Nano),
 	}
 
-	// The type exists, because the user selected the stream by type.
+	// The lookup cannot fail: the aggregate type was checked when the stream argument was parsed.
 	aggregate, _ := env.Program.Lookup(envelope.Aggregate)
 	body, err := aggregate.Codec.DecodeEvent(&envelope)
 	if err == nil {
@@ -301,7 +302,8 @@ func (c *deadLettersDropCmd) Run(env *subcommand.Env) error {
 	return postDeadLetterRequest(c.OpsFlags, env, api, "/dead-letters/drop", request, "%d events dropped\n")
 }
 
-// postDeadLetterRequest sends a request to the operations port, and prints the number of affected events with format.
+// postDeadLetterRequest sends a request to the operations port, and prints the number of affected events. format is the
+// Printf format for that number.
 func postDeadLetterRequest(
 	flags subcommand.OpsFlags,
 	env *subcommand.Env,

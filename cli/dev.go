@@ -38,8 +38,8 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 		return errors.New("dev needs embedded servers: add embedded.Servers() to this program, or use serve")
 	}
 
-	session := &dev{Env: env, startTime: time.Now(), display: progress.New(env.Stderr)}
-	settings, err := c.Settings.Load(env, true)
+	session := &devSession{Env: env, startTime: time.Now(), display: progress.New(env.Stderr)}
+	settings, err := c.Settings.Load(env, devDefaults)
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 	}
 
 	settings.Roles.Roles = env.Program.Schema.RoleNames()
-	settings.Kafka = config.Kafka{} // Environment variables may be meant for an external Kafka cluster.
+	settings.Kafka = config.Kafka{} // Ignore environment variables that are meant for an external Kafka cluster.
 	options := app.Options{
 		Standalone: true,
 		Embed:      true,
@@ -108,8 +108,8 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 	return application.Run(env.Ctx)
 }
 
-// dev holds the state for the steps of the dev subcommand that follow the start of the roles.
-type dev struct {
+// devSession contains the state that the dev subcommand needs after the roles have started.
+type devSession struct {
 	*subcommand.Env
 	startTime time.Time
 	display   *progress.Display
@@ -121,7 +121,7 @@ type dev struct {
 const catchUpBarDelay = 2 * time.Second
 
 // onStarted waits for readiness, prints the welcome text, and runs the import.
-func (d *dev) onStarted(ctx context.Context, process *app.Process) error {
+func (d *devSession) onStarted(ctx context.Context, process *app.Process) error {
 	var bar *progress.Bar
 	waitStart := time.Now()
 	err := process.AwaitReady(ctx, func(done, total int64) {
@@ -158,7 +158,7 @@ func (d *dev) onStarted(ctx context.Context, process *app.Process) error {
 	}
 
 	if err != nil {
-		// A failed import does not end dev: the data can still be used, and the import repeated.
+		// A failed import does not end dev: the data can still be used, and the import can be repeated.
 		fmt.Fprintf(d.Stderr, "import: %v\n", err)
 		return nil
 	}
@@ -167,8 +167,8 @@ func (d *dev) onStarted(ctx context.Context, process *app.Process) error {
 	return nil
 }
 
-// importAll publishes the commands and waits until everything that results from them has been processed.
-func (d *dev) importAll(ctx context.Context, process *app.Process) (*importer.Report, error) {
+// importAll publishes the commands and waits until all projections and reactors have processed the resulting events.
+func (d *devSession) importAll(ctx context.Context, process *app.Process) (*importer.Report, error) {
 	importBar := d.display.Bar("import", int64(len(d.commands)))
 	projectionsBar := d.display.Bar("projections", 0)
 	defer importBar.Abandon()

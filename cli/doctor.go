@@ -22,11 +22,12 @@ func newDoctorCmd(program *app.Program) doctorCmd {
 }
 
 func (c *doctorCmd) Run(env *subcommand.Env) error {
-	settings, err := c.Settings.Load(env, false)
+	settings, err := c.Settings.Load(env, standardDefaults)
 	if err != nil {
 		return err
 	}
 
+	// Check all roles unless the settings select some.
 	if !settings.Has("roles") {
 		for _, role := range env.Program.Schema.Roles {
 			settings.Roles.Roles = append(settings.Roles.Roles, role.Name)

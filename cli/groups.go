@@ -49,6 +49,7 @@ func consumerGroups(
 // isProjectionGroup reports whether a consumer group belongs to any version of the named projections and subscribers.
 func isProjectionGroup(id, prefix string, names []string) bool {
 	for _, name := range names {
+		// A group ID ends in the version number. Build the ID for version 1, and remove that number.
 		withoutVersion := strings.TrimSuffix(runner.GroupID(prefix, name, 1), "1")
 		version, ok := strings.CutPrefix(id, withoutVersion)
 		if !ok {

@@ -70,7 +70,7 @@ func (c *importCmd) Run(env *subcommand.Env) error {
 	return waitForConsumers(env, settings)
 }
 
-// waitForConsumers waits until the running roles have processed everything that results from the published commands.
+// waitForConsumers waits until the running roles have processed the published commands and the resulting events.
 func waitForConsumers(env *subcommand.Env, settings *config.Settings) error {
 	client, err := subcommand.Kafka(settings)
 	if err != nil {
@@ -89,41 +89,41 @@ func waitForConsumers(env *subcommand.Env, settings *config.Settings) error {
 	return nil
 }
 
-// readImport reads commands from a file, or from standard input if path is "-". name selects one of the program's
-// imports. An empty name selects the first import.
-func readImport(env *subcommand.Env, name, path string) ([]producer.Imported, error) {
+// readImport reads commands from a file, or from standard input if path is "-". importName selects one of the program's
+// imports (cqrsflow.Import). If it is empty, the first import is used.
+func readImport(env *subcommand.Env, importName, path string) ([]producer.Imported, error) {
 	if len(env.Program.Imports) == 0 {
 		return nil, subcommand.UsageError{Err: errors.New("this program has nothing to import (cqrsflow.Import)")}
 	}
 
 	chosen := env.Program.Imports[0]
-	if name != "" {
+	if importName != "" {
 		var names []string
-		for _, i := range env.Program.Imports {
-			names = append(names, i.Name)
+		for _, candidate := range env.Program.Imports {
+			names = append(names, candidate.Name)
 		}
 
-		i := slices.Index(names, name)
+		i := slices.Index(names, importName)
 		if i < 0 {
 			return nil, subcommand.UsageError{
-				Err: fmt.Errorf("there is no import %q; there are %s", name, strings.Join(names, ", ")),
+				Err: fmt.Errorf("there is no import %q; there are %s", importName, strings.Join(names, ", ")),
 			}
 		}
 
 		chosen = env.Program.Imports[i]
 	}
 
-	in := env.Stdin
+	input := env.Stdin
 	if path != "-" {
 		f, err := os.Open(path)
 		if err != nil {
 			return nil, err
 		}
 		defer f.Close()
-		in = f
+		input = f
 	}
 
-	commands, err := chosen.Read(in)
+	commands, err := chosen.Read(input)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

@@ -14,6 +14,7 @@ type keysCmd struct {
 	Dir string `arg:"" type:"path" help:"Directory for principal-keys, console-keys and, for accounts, token-keys and identity-keys. Existing keys are kept."`
 }
 
+// keysResult is the output of the keys subcommand.
 type keysResult struct {
 	Files []string `json:"files"`
 }

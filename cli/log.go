@@ -8,23 +8,23 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
-// newLogger returns a logger that writes to w with the level and format of the settings. terminal is true if w is a
-// terminal.
-func newLogger(cfg *config.Settings, w io.Writer, terminal bool) *slog.Logger {
+// newLogger returns a logger that writes to w with the level and format of the settings. isTerminal reports whether the
+// output ends up on a terminal, where the "auto" format means text.
+func newLogger(settings *config.Settings, w io.Writer, isTerminal bool) *slog.Logger {
 	var level slog.Level
-	if err := level.UnmarshalText([]byte(cfg.General.LogLevel)); err != nil {
+	if err := level.UnmarshalText([]byte(settings.General.LogLevel)); err != nil {
 		level = slog.LevelInfo
 	}
 
 	opts := &slog.HandlerOptions{Level: level}
-	if format := cfg.General.LogFormat; format == "text" || format == "auto" && terminal {
+	if format := settings.General.LogFormat; format == "text" || (format == "auto" && isTerminal) {
 		return slog.New(slog.NewTextHandler(w, opts))
 	}
 
 	return slog.New(slog.NewJSONHandler(w, opts))
 }
 
-// displayLogger returns a logger that writes to a display, so that messages do not collide with its bars.
-func displayLogger(cfg *config.Settings, d *progress.Display, stderr io.Writer) *slog.Logger {
-	return newLogger(cfg, d, progress.IsTerminal(stderr))
+// displayLogger returns a logger that writes to a progress display, so that messages appear above the progress bars.
+func displayLogger(settings *config.Settings, display *progress.Display, stderr io.Writer) *slog.Logger {
+	return newLogger(settings, display, progress.IsTerminal(stderr))
 }

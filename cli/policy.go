@@ -30,14 +30,15 @@ func newPolicyCmd() policyCmd {
 	}
 }
 
-// policySources returns the policies in files. Without files, it returns the policies in policy.dir or, if that is
-// unset, the built-in policies. It also returns the roles of anonymous callers.
+// policySources returns the policies in the given files. Without files, it returns the policies in the directory that
+// the policy.dir setting names. If that setting is empty too, it returns the built-in policies. It also returns the
+// roles of anonymous callers.
 func policySources(
 	env *subcommand.Env,
 	flags *subcommand.Settings,
 	files []string,
 ) (sources []policy.Source, anonymousRoles []string, err error) {
-	settings, err := flags.Load(env, false)
+	settings, err := flags.Load(env, standardDefaults)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -127,7 +128,7 @@ type policyExplainResult struct {
 	Action    string   `json:"action"`
 	Resource  string   `json:"resource"`
 	// Decision is "allow" or "deny". For a query, "allow" means that at least some rows are visible.
-	// Scope names those rows.
+	// Scope names the visible rows.
 	Decision string                    `json:"decision"`
 	Scope    string                    `json:"scope,omitempty"`
 	Policy   string                    `json:"policy"`
@@ -200,13 +201,15 @@ func (c *policyExplainCmd) Run(env *subcommand.Env) error {
 	return c.Print(env, result, result.write)
 }
 
-// explainQuery explains the decision about the user's own rows, unless the user may see all rows.
+// explainQuery explains whether the caller may run a query, and sets the resource and scope of result. For a user who
+// may not see all rows, it explains the decision about the user's own rows.
 func (c *policyExplainCmd) explainQuery(
 	set *policy.Set,
 	caller principal.Principal,
 	result *policyExplainResult,
 ) (policy.Explanation, error) {
-	if c.Resource != "" || len(c.Attr) > 0 || c.New || c.Owner != "" || c.Backdated {
+	hasCommandArguments := c.Resource != "" || len(c.Attr) > 0 || c.New || c.Owner != "" || c.Backdated
+	if hasCommandArguments {
 		return policy.Explanation{}, subcommand.UsageError{
 			Err: fmt.Errorf("%s is a query, which has no resource and no attributes", c.Action),
 		}
@@ -223,6 +226,7 @@ func (c *policyExplainCmd) explainQuery(
 	return set.ExplainQuery(caller, c.Action, ownRows)
 }
 
+// explainCommand explains whether the caller may send a command. It sets result.Action to the command's full type name.
 func (c *policyExplainCmd) explainCommand(
 	env *subcommand.Env,
 	set *policy.Set,
@@ -262,6 +266,7 @@ func (c *policyExplainCmd) explainCommand(
 	})
 }
 
+// write prints the result as a table.
 func (r *policyExplainResult) write(w io.Writer) {
 	fmt.Fprintf(w, "%s\tby %s\n", r.Decision, r.Policy)
 	if r.Scope != "" {
@@ -299,12 +304,12 @@ func (c *policySchemaCmd) Run(env *subcommand.Env) error {
 type policyBuiltInCmd struct{}
 
 func (c *policyBuiltInCmd) Run(env *subcommand.Env) error {
-	for i, s := range app.BuiltInPolicies(env.Program) {
+	for i, source := range app.BuiltInPolicies(env.Program) {
 		if i > 0 {
 			fmt.Fprintln(env.Stdout)
 		}
 
-		if _, err := fmt.Fprintf(env.Stdout, "// %s\n\n%s", s.Name, s.Text); err != nil {
+		if _, err := fmt.Fprintf(env.Stdout, "// %s\n\n%s", source.Name, source.Text); err != nil {
 			return err
 		}
 	}

@@ -57,19 +57,20 @@ func (c *projectionListCmd) Run(env *subcommand.Env) error {
 
 	return c.Print(env, versions, func(w io.Writer) {
 		fmt.Fprintln(w, "PROJECTION\tVERSION\tSTATE\tGROUP\tGROUP IS\tMEMBERS\tDONE\tLAG")
-		for _, v := range versions {
-			if v.Removed {
-				fmt.Fprintf(w, "%s\t%d\tremoved from the program\t-\t-\t-\t-\t-\n", v.Projection, v.Version)
+		for _, version := range versions {
+			if version.Removed {
+				fmt.Fprintf(w, "%s\t%d\tremoved from the program\t-\t-\t-\t-\t-\n", version.Projection, version.Version)
 				continue
 			}
 
-			state := string(v.State)
-			if v.State == rebuild.Building {
-				state = fmt.Sprintf("%s, %d %%", v.State, percentDone(v))
+			state := string(version.State)
+			if version.State == rebuild.Building {
+				state = fmt.Sprintf("%s, %d %%", version.State, percentDone(version))
 			}
 
 			fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%d\t%d of %d\t%d\n",
-				v.Projection, v.Version, state, v.Group, v.GroupState, v.Members, v.Done, v.Total, v.Lag)
+				version.Projection, version.Version, state, version.Group, version.GroupState, version.Members,
+				version.Done, version.Total, version.Lag)
 		}
 	})
 }
@@ -119,8 +120,8 @@ func (c *projectionDropCmd) Run(env *subcommand.Env) error {
 	return postVersionRequest(c.OpsFlags, env, api, "/projections/drop", request, format)
 }
 
-// postVersionRequest sends a request to the operations port, and prints the resulting projection name and version with
-// format.
+// postVersionRequest sends a request to the operations port, and prints the result. format is a Printf format whose
+// arguments are the projection's name and version.
 func postVersionRequest(
 	flags subcommand.OpsFlags,
 	env *subcommand.Env,
@@ -144,22 +145,22 @@ type projectionVerifyCmd struct {
 }
 
 func (c *projectionVerifyCmd) Run(env *subcommand.Env) error {
-	given, err := c.Settings.Load(env, false)
+	localSettings, err := c.Settings.Load(env, standardDefaults)
 	if err != nil {
 		return err
 	}
 
-	selected, err := c.selectProjections(env.Program.Verifiable(given))
+	selected, err := c.selectProjections(env.Program.Verifiable(localSettings))
 	if err != nil {
 		return subcommand.UsageError{Err: err}
 	}
 
-	keys := []string{"kafka.brokers", "postgres.url"}
+	requiredKeys := []string{"kafka.brokers", "postgres.url"}
 	if c.Heal {
-		keys = append(keys, "ops.url", "token")
+		requiredKeys = append(requiredKeys, "ops.url", "token")
 	}
 
-	settings, err := c.Settings.Find(env, "projection verify", keys...)
+	settings, err := c.Settings.Find(env, "projection verify", requiredKeys...)
 	if err != nil {
 		return err
 	}
@@ -169,6 +170,7 @@ func (c *projectionVerifyCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
+	// A projection has drifted if its rows differ from the rows that a rebuild from the log produces.
 	var drifted []string
 	for _, comparison := range comparisons {
 		if comparison.Drift > 0 {
@@ -248,28 +250,28 @@ func verifyAll(
 	settings *config.Settings,
 	selected []pgmodel.Projection,
 ) ([]pgstore.Comparison, error) {
-	quiet := slog.New(slog.DiscardHandler)
-	store, err := pgstore.Open(env.Ctx, deployment.StoreConfig(settings, quiet))
+	discardLogger := slog.New(slog.DiscardHandler)
+	store, err := pgstore.Open(env.Ctx, deployment.StoreConfig(settings, discardLogger))
 	if err != nil {
 		return nil, err
 	}
 	defer store.Close()
-	kafka, err := settings.Kafka.Options()
+	kafkaOptions, err := settings.Kafka.Options()
 	if err != nil {
 		return nil, err
 	}
 
-	base := runner.Config{
+	runnerConfig := runner.Config{
 		Prefix:     settings.General.Prefix,
-		Client:     kafka,
+		Client:     kafkaOptions,
 		Aggregates: env.Program.ByName(),
-		Logger:     quiet,
+		Logger:     discardLogger,
 	}
 	comparisons := []pgstore.Comparison{}
 	display := progress.New(env.Stderr)
 	for _, projection := range selected {
 		bar := display.Bar(projection.Model.Name(), 0)
-		comparison, err := store.Verify(env.Ctx, projection, base, bar.Set)
+		comparison, err := store.Verify(env.Ctx, projection, runnerConfig, bar.Set)
 		if err != nil {
 			bar.Abandon()
 			return nil, fmt.Errorf("verify %s: %w", projection.Model.Name(), err)

@@ -59,8 +59,8 @@ func (c *readyCmd) Run(env *subcommand.Env) error {
 	return nil
 }
 
-// fetchReadiness queries /readyz, whose response has the same form for every status. The token is optional. With the
-// token, the reasons in the response include error messages.
+// fetchReadiness queries /readyz, whose JSON body has the same form for every HTTP status. The token is optional. With
+// the token, the reasons in the response include error messages.
 func fetchReadiness(env *subcommand.Env, baseURL, token string) (readiness ops.Readiness, err error) {
 	req, err := http.NewRequestWithContext(env.Ctx, http.MethodGet, strings.TrimRight(baseURL, "/")+"/readyz", nil)
 	if err != nil {

@@ -48,12 +48,13 @@ const (
 	unavailableTimeout = time.Minute
 	// unavailableWarningDelay is how long the queried process may be unavailable before a warning is printed.
 	unavailableWarningDelay = 3 * time.Second
-	// noBuilderWarningDelay is how long a rebuild may have no consumer before a warning is printed.
+	// noBuilderWarningDelay is how long a rebuild may wait for a process that builds it before a warning is printed.
 	noBuilderWarningDelay = 15 * time.Second
 )
 
 func (c *rebuildCmd) Run(env *subcommand.Env) error {
-	if c.All == (len(c.Projections) > 0) {
+	hasNames := len(c.Projections) > 0
+	if c.All == hasNames { // Exactly one of the two is required.
 		return subcommand.UsageError{Err: errors.New("name projections, or use --all")}
 	}
 
@@ -181,21 +182,21 @@ func addCounts(env *subcommand.Env, api subcommand.Client, results []*rebuildRes
 	return nil
 }
 
-// printTables prints how the row counts have changed. A read model whose statements depend on the order of events from
-// different streams can have fewer rows after a rebuild.
+// printTables prints how the row counts have changed. It warns about lost rows: a rebuild can apply the events of
+// different streams in another order, and a projection that depends on that order may then create fewer rows.
 func (r *rebuildResult) printTables(w io.Writer) {
-	fewer := false
-	for _, t := range r.Tables {
+	hasFewerRows := false
+	for _, table := range r.Tables {
 		fmt.Fprintf(w, "  %s has %d rows; version %d had %d (%+d)\n",
-			t.Table, t.Rows, t.FormerVersion, t.Former, t.Rows-t.Former)
-		fewer = fewer || t.Rows < t.Former
+			table.Table, table.Rows, table.FormerVersion, table.Former, table.Rows-table.Former)
+		hasFewerRows = hasFewerRows || table.Rows < table.Former
 	}
 
 	if len(r.Tables) == 0 {
 		return
 	}
 
-	if fewer {
+	if hasFewerRows {
 		fmt.Fprintln(w, "  WARNING: there are FEWER rows than before. "+
 			"Check them now: the next rebuild deletes the former version.")
 	}
@@ -218,7 +219,8 @@ func printUnfinished(w io.Writer, results []*rebuildResult) {
 		strings.Join(names, ", "), names[0])
 }
 
-// awaitRebuilds waits until readers see all versions.
+// awaitRebuilds waits until queries read the new version of every projection in results, and updates the states in
+// results.
 func awaitRebuilds(env *subcommand.Env, api subcommand.Client, results []*rebuildResult) error {
 	display := progress.New(env.Stderr)
 	bars := make([]*progress.Bar, len(results))
@@ -291,6 +293,7 @@ func awaitRebuilds(env *subcommand.Env, api subcommand.Client, results []*rebuil
 	}
 }
 
+// findVersion returns the projection version that a rebuild creates, and whether that version exists.
 func findVersion(versions []consumeradmin.ProjectionVersion, r *rebuildResult) (consumeradmin.ProjectionVersion, bool) {
 	i := slices.IndexFunc(versions, func(v consumeradmin.ProjectionVersion) bool {
 		return v.Projection == r.Projection && v.Version == r.Version
@@ -304,6 +307,6 @@ func findVersion(versions []consumeradmin.ProjectionVersion, r *rebuildResult) (
 
 // isTransient reports whether a retry may help.
 func isTransient(err error) bool {
-	var p *subcommand.Problem
-	return errors.Is(err, event.ErrUnavailable) || errors.As(err, &p) && p.Code == "unavailable"
+	var problem *subcommand.Problem
+	return errors.Is(err, event.ErrUnavailable) || (errors.As(err, &problem) && problem.Code == "unavailable")
 }

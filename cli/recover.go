@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// recoverCmd lets roles continue after the log has lost data, or on a copy of it.
+// recoverCmd lets roles continue after the log has lost data, or on a mirrored copy of the log.
 type recoverCmd struct {
 	subcommand.OutputFlags
 	Lost     []string            `placeholder:"TOPIC[/PARTITION]" help:"Also recover from a loss that cannot be detected in Kafka. The error of a stopped partition contains the value to use."`
@@ -28,7 +28,7 @@ func newRecoverCmd(program *app.Program) recoverCmd {
 }
 
 func (c *recoverCmd) Run(env *subcommand.Env) (err error) {
-	settings, err := c.Settings.Load(env, false)
+	settings, err := c.Settings.Load(env, standardDefaults)
 	if err != nil {
 		return err
 	}
@@ -101,23 +101,23 @@ func (c *recoverCmd) Run(env *subcommand.Env) (err error) {
 		}
 
 		if c.Copied {
-			fmt.Fprint(w, afterCopy)
+			fmt.Fprint(w, nextStepsAfterCopy)
 		} else {
-			fmt.Fprint(w, afterLoss)
+			fmt.Fprint(w, nextStepsAfterLoss)
 		}
 	})
 }
 
-// afterLoss and afterCopy explain the next steps.
+// These texts explain the operator's next steps after a recovery, without and with --copied.
 const (
-	afterLoss = `
+	nextStepsAfterLoss = `
 Now start the roles. Command processors stop using the old local stores of these partitions and continue with the remaining log.
 Projections that had read further stay stopped, and keep serving the old rows, until you rebuild them:
   cqrsflow projection rebuild NAME
 Reactors that read these partitions start only with serve --from start or --from end.
 Commands that were published since the loss and have no outcome must be published again, with the same IDs.
 `
-	afterCopy = `
+	nextStepsAfterCopy = `
 Now start the roles. Command processors rebuild their stores, and projections rebuild their rows, from the events.
 Start reactors with serve --from end, since the results of their earlier work have been copied, too.
 Publish commands that have no outcome again, with the same IDs.

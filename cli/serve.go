@@ -29,7 +29,7 @@ func allSettings(program *app.Program, except ...string) subcommand.Settings {
 }
 
 func (c *serveCmd) Run(env *subcommand.Env) error {
-	settings, err := c.Settings.Load(env, false)
+	settings, err := c.Settings.Load(env, standardDefaults)
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// smokeCmd tests each part that an HTTP request can reach. It changes no data.
+// smokeCmd tests the command processor, the lists and the searches through the HTTP API. It changes no data.
 type smokeCmd struct {
 	subcommand.OutputFlags
 	Settings subcommand.Settings `embed:""`
@@ -35,19 +35,19 @@ type smokeResult struct {
 	TookMs float64 `json:"tookMs"`
 }
 
-// step is one step of the test.
-type step struct {
+// smokeStep is one step of the test. Its run function returns a short description of the response.
+type smokeStep struct {
 	name string
 	run  func() (found string, err error)
 }
 
 func (c *smokeCmd) Run(env *subcommand.Env) error {
-	s, err := c.Settings.Find(env, "smoke", "server")
+	settings, err := c.Settings.Find(env, "smoke", "server")
 	if err != nil {
 		return err
 	}
 
-	runner := &smokeRunner{env: env, api: subcommand.API(s)}
+	runner := &smokeRunner{env: env, api: subcommand.API(settings)}
 	var results []smokeResult
 	for _, step := range runner.steps() {
 		start := time.Now()
@@ -67,29 +67,31 @@ func (c *smokeCmd) Run(env *subcommand.Env) error {
 	}
 
 	return c.Print(env, results, func(w io.Writer) {
-		for _, s := range results {
-			fmt.Fprintf(w, "%s\t%s\t%.0f ms\n", s.Step, s.Found, s.TookMs)
+		for _, result := range results {
+			fmt.Fprintf(w, "%s\t%s\t%.0f ms\n", result.Step, result.Found, result.TookMs)
 		}
 	})
 }
 
+// smokeRunner sends the requests of the test.
 type smokeRunner struct {
 	env *subcommand.Env
 	api subcommand.Client
 }
 
-func (r *smokeRunner) steps() (steps []step) {
+// steps returns one step for each aggregate type with a public command, for each list, and for each search.
+func (r *smokeRunner) steps() (steps []smokeStep) {
 	if r.env.Program.Tenants {
 		r.env.Ctx = principal.WithTenant(r.env.Ctx, "smoke-test")
 	}
 
 	for _, aggregate := range r.env.Program.Open() {
 		// Use the last public command. The example of the first command may refer to streams that do not exist.
-		for _, c := range slices.Backward(aggregate.Commands) {
-			if c.Public {
-				steps = append(steps, step{
+		for _, command := range slices.Backward(aggregate.Commands) {
+			if command.Public {
+				steps = append(steps, smokeStep{
 					name: "decide a command of " + aggregate.Plural,
-					run:  func() (string, error) { return r.sendRejectedCommand(aggregate, c) },
+					run:  func() (string, error) { return r.sendRejectedCommand(aggregate, command) },
 				})
 				break
 			}
@@ -97,12 +99,12 @@ func (r *smokeRunner) steps() (steps []step) {
 	}
 
 	for _, list := range r.env.Program.Lists {
-		steps = append(steps, step{
+		steps = append(steps, smokeStep{
 			name: "list " + list.Type.Plural,
 			run:  func() (string, error) { return r.queryList(list, nil) },
 		})
 		if len(list.SearchFields) > 0 {
-			steps = append(steps, step{
+			steps = append(steps, smokeStep{
 				name: "search " + list.Type.Plural,
 				run:  func() (string, error) { return r.queryList(list, url.Values{"q": {"smoke"}}) },
 			})
@@ -112,16 +114,16 @@ func (r *smokeRunner) steps() (steps []step) {
 	return steps
 }
 
-// sendRejectedCommand sends a command that expects a version that no stream has. The command reaches the processor and
-// gets an outcome, but changes nothing.
-func (r *smokeRunner) sendRejectedCommand(aggregate *aggregates.Type, c aggregates.Command) (string, error) {
+// sendRejectedCommand sends a command with an expected version that no stream can have (2^53-1). The command reaches
+// the processor and gets an outcome, but changes nothing.
+func (r *smokeRunner) sendRejectedCommand(aggregate *aggregates.Type, command aggregates.Command) (string, error) {
 	header := http.Header{
 		"Content-Type": {"application/json"},
 		"If-Match":     {`"9007199254740991"`},
 		"Prefer":       {"wait=60"},
 	}
-	path := fmt.Sprintf("/v1/%s/smoke-%s/%s", aggregate.Plural, producer.NewCommandID(), c.Name)
-	body := []byte(cmp.Or(c.Example, "{}"))
+	path := fmt.Sprintf("/v1/%s/smoke-%s/%s", aggregate.Plural, producer.NewCommandID(), command.Name)
+	body := []byte(cmp.Or(command.Example, "{}"))
 	err := r.api.Send(r.env.Ctx, http.MethodPost, path, nil, header, body, new(rawBody))
 	if problem, ok := errors.AsType[*subcommand.Problem](err); ok {
 		if problem.Code == producer.CodeVersionConflict || problem.Code == producer.CodeInvalid {
@@ -136,6 +138,7 @@ func (r *smokeRunner) sendRejectedCommand(aggregate *aggregates.Type, c aggregat
 	return "", errors.New("there is no outcome: check that the command role is running")
 }
 
+// queryList reads the first page of a list, and describes how many rows match.
 func (r *smokeRunner) queryList(list *listing.List, query url.Values) (string, error) {
 	var page struct {
 		Total int64

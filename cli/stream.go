@@ -44,14 +44,17 @@ type streamFlags struct {
 	Settings subcommand.Settings `embed:""`
 }
 
-// open returns a client for the HTTP API and the stream's path there.
-func (f *streamFlags) open(env *subcommand.Env, command string) (client subcommand.Client, path string, err error) {
+// open returns a client for the HTTP API, and the URL path of the stream. subcommandName is used in error messages.
+func (f *streamFlags) open(
+	env *subcommand.Env,
+	subcommandName string,
+) (client subcommand.Client, path string, err error) {
 	aggregate, id, err := env.Target(f.Stream)
 	if err != nil {
 		return client, "", err
 	}
 
-	settings, err := f.Settings.Find(env, command, "server")
+	settings, err := f.Settings.Find(env, subcommandName, "server")
 	if err != nil {
 		return client, "", err
 	}
@@ -100,7 +103,8 @@ func (c *streamShowCmd) Run(env *subcommand.Env) error {
 		}
 
 		items = append(items, page.Items...)
-		if page.Cursor == "" || c.Limit > 0 && len(items) >= c.Limit {
+		limitReached := c.Limit > 0 && len(items) >= c.Limit
+		if page.Cursor == "" || limitReached {
 			break
 		}
 
@@ -149,7 +153,8 @@ func showEvents(w io.Writer, events []shownEvent) {
 	}
 	fmt.Fprintln(w, "VERSION\tTYPE\tTIME\tRECORDED\t"+variantColumn("VARIANT")+"DATA")
 	for _, shown := range events {
-		if shown.RecordedType != "" && string(shown.Data) == "null" { // retired or unreadable
+		// The API returns a retired or unreadable event without data, under a substitute type. Show both types.
+		if shown.RecordedType != "" && string(shown.Data) == "null" {
 			shown.Type = shown.RecordedType + " (" + shown.Type + ")"
 		}
 

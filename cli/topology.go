@@ -14,16 +14,20 @@ import (
 )
 
 type topologyCmd struct {
-	Plan   planCmd   `cmd:"" help:"Show what apply would change."`
-	Apply  applyCmd  `cmd:"" help:"Create missing topics and correct their settings. Never deletes topics or changes the number of partitions."`
-	Verify verifyCmd `cmd:"" help:"Verify all settings that durability depends on. Exits with 1 if there is a problem."`
+	Plan   topologyPlanCmd   `cmd:"" help:"Show what apply would change."`
+	Apply  topologyApplyCmd  `cmd:"" help:"Create missing topics and correct their settings. Never deletes topics or changes the number of partitions."`
+	Verify topologyVerifyCmd `cmd:"" help:"Verify all settings that durability depends on. Exits with 1 if there is a problem."`
 }
 
 func newTopologyCmd() topologyCmd {
 	newFlags := func() topologyFlags {
 		return topologyFlags{Settings: subcommand.NewSettings("General", "Kafka", "Topology", "Schemas")}
 	}
-	return topologyCmd{Plan: planCmd{newFlags()}, Apply: applyCmd{newFlags()}, Verify: verifyCmd{newFlags()}}
+	return topologyCmd{
+		Plan:   topologyPlanCmd{newFlags()},
+		Apply:  topologyApplyCmd{newFlags()},
+		Verify: topologyVerifyCmd{newFlags()},
+	}
 }
 
 type topologyFlags struct {
@@ -31,12 +35,12 @@ type topologyFlags struct {
 	Settings subcommand.Settings `embed:""`
 }
 
-// open connects to Kafka. The caller must call closeClient when it is done.
+// open connects to Kafka. subcommandName is used in error messages. The caller must call closeClient when it is done.
 func (f *topologyFlags) open(
 	env *subcommand.Env,
-	command string,
+	subcommandName string,
 ) (topics *topology.Topology, settings *config.Settings, closeClient func(), err error) {
-	settings, err = f.Settings.Find(env, command, "kafka.brokers")
+	settings, err = f.Settings.Find(env, subcommandName, "kafka.brokers")
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -49,9 +53,9 @@ func (f *topologyFlags) open(
 	return env.Program.Topology(client, settings), settings, client.Close, nil
 }
 
-type planCmd struct{ topologyFlags }
+type topologyPlanCmd struct{ topologyFlags }
 
-func (c *planCmd) Run(env *subcommand.Env) error {
+func (c *topologyPlanCmd) Run(env *subcommand.Env) error {
 	topics, settings, closeClient, err := c.open(env, "topology plan")
 	if err != nil {
 		return err
@@ -65,9 +69,9 @@ func (c *planCmd) Run(env *subcommand.Env) error {
 	return c.report(env, plan)
 }
 
-type applyCmd struct{ topologyFlags }
+type topologyApplyCmd struct{ topologyFlags }
 
-func (c *applyCmd) Run(env *subcommand.Env) error {
+func (c *topologyApplyCmd) Run(env *subcommand.Env) error {
 	topics, settings, closeClient, err := c.open(env, "topology apply")
 	if err != nil {
 		return err
@@ -75,8 +79,10 @@ func (c *applyCmd) Run(env *subcommand.Env) error {
 	defer closeClient()
 	plan, err := deployment.ApplyTopology(env.Ctx, settings, topics, env.Program.Logs)
 	if errors.Is(err, event.ErrConfig) && !errors.Is(err, event.ErrUnavailable) {
-		return subcommand.UsageError{Err: err} // This exit code stops the chart's Job from retrying.
+		// A retry cannot fix the configuration. The exit code of a UsageError stops the Helm chart's Job from retrying.
+		return subcommand.UsageError{Err: err}
 	}
+
 	if err != nil {
 		return err
 	}
@@ -106,9 +112,9 @@ func (f *topologyFlags) report(env *subcommand.Env, plan topology.Plan) error {
 	return failOnProblem(plan.Problems)
 }
 
-type verifyCmd struct{ topologyFlags }
+type topologyVerifyCmd struct{ topologyFlags }
 
-func (c *verifyCmd) Run(env *subcommand.Env) error {
+func (c *topologyVerifyCmd) Run(env *subcommand.Env) error {
 	topics, _, closeClient, err := c.open(env, "topology verify")
 	if err != nil {
 		return err

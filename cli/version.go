@@ -21,17 +21,18 @@ type versionCmd struct {
 	subcommand.OutputFlags
 }
 
+// versionInfo is the output of the version subcommand.
 type versionInfo struct {
 	Version  string `json:"version"`
 	Revision string `json:"revision,omitempty"`
 	// Date is the time of the commit, in RFC 3339 format.
 	Date     string `json:"date,omitempty"`
-	Modified bool   `json:"modified,omitempty"`
+	Modified bool   `json:"modified,omitempty"` // The working tree had uncommitted changes.
 	Go       string `json:"go"`
 	Platform string `json:"platform"`
 }
 
-// version returns the values that the linker has set, or else those in the build information.
+// version describes this build. Values that the linker has set take precedence over Go's build information.
 func version() versionInfo {
 	info := versionInfo{Version: "(devel)", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	if build, ok := debug.ReadBuildInfo(); ok {

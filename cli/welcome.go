@@ -11,10 +11,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 )
 
-// printWelcome prints the first screen of dev, with all addresses and a first command to try.
-func (d *dev) printWelcome(process *app.Process) {
+// printWelcome prints the first screen of `cqrsflow dev`, with all addresses and a first command to try.
+func (d *devSession) printWelcome(process *app.Process) {
 	devFile := process.DevFile()
 	dir := process.Settings.General.Data
+	// Show the data directory as a relative path if it is below the working directory.
 	if wd, err := os.Getwd(); err == nil {
 		if rel, err := filepath.Rel(wd, dir); err == nil && !strings.HasPrefix(rel, "..") {
 			dir = "." + string(filepath.Separator) + rel
@@ -45,13 +46,14 @@ func (d *dev) printWelcome(process *app.Process) {
 
 // exampleCommands returns shell commands that send an example command of the program and read the resulting state. It
 // returns "" if no public command has an example.
-func (d *dev) exampleCommands(server, dir string) string {
+func (d *devSession) exampleCommands(server, dir string) string {
 	for _, aggregate := range slices.Backward(d.Program.Types) {
 		for _, command := range aggregate.Commands {
 			if command.Example == "" || !command.Public {
 				continue
 			}
 
+			// The example's stream ID begins with the first letter of the aggregate type, such as "o-1" for an order.
 			path := fmt.Sprintf("%s/v1/%s/%s-1", server, aggregate.Plural, aggregate.Name[:1])
 			tenant := ""
 			if aggregate.Tenanted {

@@ -5,8 +5,9 @@
 //	//go:generate go tool protogo                 // in a Go file
 //
 // Imports are relative to the module's root. The well-known types, buf/validate/validate.proto and
-// cqrsflow/type/v1/money.proto need no file. The option go_package is optional: by default, the package ticket.v1 is
-// ticketv1 in Go. The output is the same as that of protoc-gen-go, so you can switch to protoc or buf at any time.
+// cqrsflow/type/v1/money.proto need no file. The option go_package is optional: by default, the protobuf package
+// ticket.v1 becomes the Go package ticketv1. The output is the same as that of protoc-gen-go, so you can switch to
+// protoc or buf at any time.
 package main
 
 import (
@@ -124,6 +125,7 @@ func isSkippedDir(module fs.FS, dir string) bool {
 
 // generate compiles the named .proto files, and returns the generated Go files.
 func generate(root, module string, names []string) ([]*pluginpb.CodeGeneratorResponse_File, error) {
+	// Resolve imports from the schemas that are compiled into this program, too.
 	linked := protocompile.ResolverFunc(func(name string) (protocompile.SearchResult, error) {
 		file, err := protoregistry.GlobalFiles.FindFileByPath(name)
 		return protocompile.SearchResult{Desc: file}, err
@@ -160,6 +162,7 @@ func generate(root, module string, names []string) ([]*pluginpb.CodeGeneratorRes
 			parts := strings.Split(descriptor.GetPackage(), ".")
 			goPackage := strings.Join(parts[max(0, len(parts)-2):], "") // ticket.v1 becomes ticketv1.
 			importPath := path.Join(module, path.Dir(file.Path()))
+			// The M parameter of protoc-gen-go assigns a Go import path and package name to a .proto file.
 			parameters = append(parameters, fmt.Sprintf("M%s=%s;%s", file.Path(), importPath, goPackage))
 		}
 	}

@@ -21,6 +21,7 @@ func (s *Settings) check(errs *problems) {
 		errs.add("kafka.sasl.token_url is set: it needs %s to be oauthbearer", s.Name("kafka.sasl.mechanism"))
 	}
 
+	// Each extension needs a name before its "=".
 	if i := slices.IndexFunc(kafka.SASLExtensions, func(e string) bool { return strings.Index(e, "=") < 1 }); i >= 0 {
 		errs.add("kafka.sasl.extensions has %q: it must be name=value", kafka.SASLExtensions[i])
 	}
@@ -42,6 +43,7 @@ func (s *Settings) check(errs *problems) {
 		errs.add("http.tls.cert_file and http.tls.key_file must be set together; one of them is missing")
 	}
 
+	// Run the Check method of each section that has one.
 	for _, v := range s.values {
 		if section, ok := v.Addr().Interface().(interface{ Check() error }); ok {
 			if err := section.Check(); err != nil {
@@ -57,8 +59,9 @@ func (s *Settings) check(errs *problems) {
 		errs.add("replication is 0: it must be -1 (the brokers' default) or at least 1")
 	}
 
-	if r := s.Topology.CommandRetention; r >= 0 && r < 24*time.Hour {
-		errs.add("command_retention is %v: it must be at least 24h, or negative for no limit", r)
+	const minRetention = 24 * time.Hour
+	if retention := s.Topology.CommandRetention; retention >= 0 && retention < minRetention {
+		errs.add("command_retention is %v: it must be at least 24h, or negative for no limit", retention)
 	}
 }
 
@@ -69,7 +72,7 @@ func (s *Settings) RunningRoles() []Role {
 	})
 }
 
-// Exists reports whether the program has a setting.
+// Exists reports whether the program defines a setting with the key.
 func (s *Settings) Exists(key string) bool { return s.schema.find(key) != nil }
 
 // Text returns the value of a string setting, or "" if the program does not define the setting. It lets a feature read
@@ -113,8 +116,8 @@ func (s *Settings) Require(filledLater ...string) error {
 		}
 	}
 
-	signs := slices.ContainsFunc(s.RunningRoles(), func(r Role) bool { return r.Signs })
-	if s.Policies.Mode != "off" && isMissing("principal.keys") && signs {
+	needsPrincipalKeys := slices.ContainsFunc(s.RunningRoles(), func(r Role) bool { return r.Signs })
+	if s.Policies.Mode != "off" && isMissing("principal.keys") && needsPrincipalKeys {
 		errs.add("policies are enforced, which needs %s in all processes, to prove who sent a command: create a "+
 			"key with "+
 			"`echo 2026a:$(openssl rand -base64 32)`; "+
@@ -124,12 +127,13 @@ func (s *Settings) Require(filledLater ...string) error {
 	return errs.join()
 }
 
-// RequireKeys is like Require, for a command instead of roles. command is the command's name, for the error.
-func (s *Settings) RequireKeys(command string, keys ...string) error {
+// RequireKeys returns an error if any of the given settings has no value. neededBy names the subcommand or operation
+// that needs the settings, for the error message.
+func (s *Settings) RequireKeys(neededBy string, keys ...string) error {
 	errs := &problems{}
 	for _, setting := range s.schema.Settings {
 		if slices.Contains(keys, setting.Key) && !s.Has(setting.Key) {
-			errs.add("%s needs %s", command, s.Name(setting.Key))
+			errs.add("%s needs %s", neededBy, s.Name(setting.Key))
 		}
 	}
 
@@ -145,7 +149,7 @@ func (s *Settings) Name(key string) string {
 		return key
 	case s.fields[key] != "":
 		return fmt.Sprintf("%s (or %s)", s.fields[key], setting.Env)
-	case s.fields != nil:
+	case s.fields != nil: // An application that embeds cqrsflow has no flags.
 		return setting.Env
 	case setting.Flag == "":
 		return fmt.Sprintf("%s (--%s, %s or %s)", key, setting.FileFlag(), setting.Env, setting.FileEnv())
@@ -163,5 +167,5 @@ func (s *Settings) InvalidValue(key string, err error) error {
 	return fmt.Errorf("%w: %s: %w", event.ErrConfig, s.Name(key), err)
 }
 
-// Name is Settings.Name for a setting of the core on the command line.
+// Name returns the command-line names of a core setting, like Settings.Name, without the need to load settings.
 func Name(key string) string { return new(Settings).Name(key) }

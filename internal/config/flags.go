@@ -13,7 +13,8 @@ type Flags struct {
 	// Struct points to a struct that the parser (kong) embeds and fills. It has one *string or *bool per flag, with
 	// tags for the help.
 	Struct any
-	names  []string
+	// names contains the flag name for each field of Struct, in the same order.
+	names []string
 }
 
 // NewFlags returns flags for the settings of the named groups, except for the given keys. --config is always included.
@@ -47,8 +48,8 @@ func (s *Schema) NewFlags(groupNames []string, except ...string) *Flags {
 					typ = reflect.TypeFor[*bool]() // so that the flag needs no value
 				}
 
-				add(setting.Flag, setting.Help+setting.helpSuffix(slices.Contains(groupNames, "embedded")),
-					section.Title, setting.Env, typ)
+				isDev := slices.Contains(groupNames, "embedded") // Only `cqrsflow dev` has these flags.
+				add(setting.Flag, setting.Help+setting.helpSuffix(isDev), section.Title, setting.Env, typ)
 			}
 
 			if setting.Secret {
@@ -76,8 +77,8 @@ func (f *Flags) Given() (flags map[string]string, file string) {
 	return flags, file
 }
 
-// helpSuffix returns a setting's default and bounds, for its help.
-func (s *Setting) helpSuffix(dev bool) string {
+// helpSuffix returns a setting's default and bounds, for its help. isDev selects the default of `cqrsflow dev`.
+func (s *Setting) helpSuffix(isDev bool) string {
 	var facts []string
 	if s.OneOf != nil {
 		facts = append(facts, "one of "+strings.Join(s.OneOf, ", "))
@@ -88,7 +89,7 @@ func (s *Setting) helpSuffix(dev bool) string {
 	}
 
 	defaultValue := s.Default
-	if dev && s.Dev != "" {
+	if isDev && s.Dev != "" {
 		defaultValue = s.Dev
 	}
 	if defaultValue != "" {
@@ -101,10 +102,11 @@ func (s *Setting) helpSuffix(dev bool) string {
 	return " (" + strings.Join(facts, "; ") + ")"
 }
 
+// placeholder returns the word that stands for a flag's value in the help, such as BROKERS for kafka-brokers.
 func placeholder(flag string) string {
 	parts := strings.Split(flag, "-")
 	return strings.ToUpper(parts[len(parts)-1])
 }
 
-// escape keeps kong from interpolating variables.
+// escape doubles each $ in a help text, so that kong does not treat it as the start of a variable.
 func escape(s string) string { return strings.ReplaceAll(s, "$", "$$") }

@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// formats are the checks that the tag `format` names. Their errors describe a valid value.
+// formats maps each value of the `format` struct tag to its check. Their errors describe a valid value.
 var formats = map[string]func(string) error{
 	"prefix": patternCheck(`^[A-Za-z0-9][A-Za-z0-9._-]{0,59}$`,
 		"1 to 60 letters, digits, dots, dashes and underscores, starting with a letter or digit"),
@@ -44,7 +44,8 @@ func checkNetwork(s string) error {
 	return err
 }
 
-// ParseNetwork parses a network such as 10.0.0.0/8, or a single address, which is a network of one.
+// ParseNetwork parses a network such as 10.0.0.0/8, or a single address, which becomes a network that contains only
+// that address.
 func ParseNetwork(s string) (netip.Prefix, error) {
 	if a, err := netip.ParseAddr(s); err == nil {
 		return a.Prefix(a.BitLen())
@@ -85,7 +86,7 @@ func patternCheck(expr, description string) func(string) error {
 	}
 }
 
-// Values for the parameter listen of checkHostPort.
+// These constants are the values for the last parameter of checkHostPort.
 const (
 	forListening  = true
 	forConnecting = false
@@ -136,13 +137,14 @@ func isValidURL(rawURL string, schemes []string) bool {
 	// A URL such as postgres:///db?host=/run/postgresql has its host in the query.
 	hasHost := parsed.Host != "" || parsed.Query().Get("host") != ""
 
-	// url.Parse converts the scheme to lower case. pgx treats an upper-case scheme as a keyword, and quotes it in
-	// errors.
+	// url.Parse converts the scheme to lower case. pgx does not: it would not recognize the text as a URL, and would
+	// quote it in errors.
 	hasLowerCaseScheme := strings.HasPrefix(rawURL, parsed.Scheme)
 	return hasHost && hasLowerCaseScheme
 }
 
-// escapeHint returns a hint about the usual mistake in a URL with a password, because errors cannot show such a URL.
+// escapeHint returns a reminder to percent-encode the password if a URL contains one. That is the usual mistake, and
+// the error cannot point it out, because it must not show the password.
 func escapeHint(url string) string {
 	if !strings.Contains(url, "@") {
 		return ""

@@ -22,10 +22,12 @@ import (
 func (k *Kafka) Options() ([]kgo.Opt, error) {
 	opts := []kgo.Opt{
 		kgo.SeedBrokers(k.Brokers...), kgo.ClientID("cqrsflow"),
-		// Pushing client metrics (KIP-714) delays closing a client by 2 s if the broker is gone; ours are on /metrics.
+		// Pushing client metrics (KIP-714) delays closing a client by 2 s if the broker is gone; cqrsflow serves its
+		// metrics on /metrics instead.
 		kgo.DisableClientMetrics(),
 	}
-	// A proxy in front of a dead broker closes connections at once. The client would mistake this for a missing login.
+	// A proxy in front of a dead broker closes connections at once. By default, the client takes that for a missing
+	// login and gives up. With several brokers, it should try another one.
 	if len(k.Brokers) > 1 {
 		opts = append(opts, kgo.AlwaysRetryEOF())
 	}
@@ -61,6 +63,8 @@ func (k *Kafka) setCustomOptions(custom []kgo.Opt) error {
 		}
 	}
 
+	// Options cannot be inspected directly. Create a client with a placeholder broker, and check whether the custom options
+	// have replaced the placeholder.
 	placeholder := []string{"unset.invalid:1"}
 	opts := append([]kgo.Opt{kgo.SeedBrokers(placeholder...)}, custom...)
 	client, err := kafkaclient.New(opts...) // Creating a client does not connect.
@@ -81,6 +85,7 @@ func (k *Kafka) UsesTLS() bool {
 	return k.TLS || k.TLSCA != "" || k.TLSCert != ""
 }
 
+// tls returns the TLS configuration for connections to the brokers.
 func (k *Kafka) tls() (*tls.Config, error) {
 	tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12}
 	if k.TLSCA != "" {
@@ -122,6 +127,7 @@ func LoadCAs(path, key string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
+// sasl returns the configured login mechanism, or nil if there is none.
 func (k *Kafka) sasl() sasl.Mechanism {
 	switch k.SASLMechanism {
 	case "plain":

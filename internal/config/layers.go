@@ -17,7 +17,8 @@ type layer struct {
 	source Source
 	// values maps keys to values, in the text form of a flag.
 	values map[string]string
-	// name returns the name of a setting in this source or, if file is true, the name for the file of a secret.
+	// name returns the name of a setting in this source, such as "--token". If file is true, it returns the name under
+	// which the path of a secret's file is given, such as "--token-file".
 	name func(setting *Setting, file bool) string
 }
 
@@ -41,6 +42,7 @@ func readFields(structs []any) (*layer, map[string]string) {
 				read(path+"."+field.Name, value)
 			}
 
+			// A field with the "own" tag has no text form. Its value is passed separately in Input.
 			if key == "" || value.IsZero() || field.Tag.Get("own") != "" {
 				continue
 			}
@@ -59,6 +61,7 @@ func readFields(structs []any) (*layer, map[string]string) {
 	return result, names
 }
 
+// readFlags returns the layer of the command-line flags. flags contains their values by name.
 func (s *Schema) readFlags(flags map[string]string) *layer {
 	result := &layer{source: FromFlag, values: map[string]string{}, name: func(setting *Setting, file bool) string {
 		if file {
@@ -89,6 +92,7 @@ var otherEnv = []string{"CONFIG", "INTEGRATION", "SERVERS", "KAFKA_IMAGE", "POST
 var serviceLinks = regexp.MustCompile(
 	`(^|_)(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT(_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?)$`)
 
+// readEnv returns the layer of the environment variables. It adds unknown CQRSFLOW_ variables to errs.
 func (s *Schema) readEnv(environ []string, errs *problems) *layer {
 	keys := map[string]string{} // by the variable's name without the prefix
 	for _, setting := range s.Settings {
@@ -125,10 +129,11 @@ func (s *Schema) readEnv(environ []string, errs *problems) *layer {
 	return result
 }
 
-// quotedByYAML matches the values in errors of the YAML parser. For example, the parser treats a password that begins
-// with * as an alias, and quotes it.
+// quotedByYAML matches the values in errors of the YAML parser. They are redacted, because they may be secrets. For
+// example, the parser treats a password that begins with * as an alias, and quotes it.
 var quotedByYAML = regexp.MustCompile("(unknown anchor |cannot (?:unmarshal|decode) !!\\w+ )(?:'.*'|`.*`)")
 
+// readFile returns the layer of a YAML file, which is empty if path is "". It adds unknown keys to errs.
 func (s *Schema) readFile(path string, errs *problems) *layer {
 	result := &layer{source: FromFile, values: map[string]string{}, name: func(setting *Setting, file bool) string {
 		if file {
@@ -164,7 +169,7 @@ func (s *Schema) readFile(path string, errs *problems) *layer {
 			isSection := slices.ContainsFunc(known, func(k string) bool { return strings.HasPrefix(k, key+".") })
 
 			// A setting or a section may be empty, such as "kafka:" with all lines below it commented out.
-			isEmpty := value == nil || isMap && len(children) == 0
+			isEmpty := value == nil || (isMap && len(children) == 0)
 			switch {
 			case isSetting && isMap:
 				errs.add("%s in %s must be a value, not a map", key, path)
@@ -194,7 +199,8 @@ func readYAML(path string) (map[string]any, error) {
 	return tree, err
 }
 
-// textOf returns a value of a YAML file in the form that a flag has.
+// textOf returns a value of a YAML file as the text that a flag would have. The elements of a list are joined with
+// commas.
 func textOf(value any) string {
 	list, ok := value.([]any)
 	if !ok {
@@ -223,7 +229,7 @@ var partsByKeyPrefix = map[string]string{
 // settings. name and candidates must not include prefix, which all names share.
 func (s *Schema) hint(prefix, name string, candidates []string) string {
 	word, _, _ := strings.Cut(strings.ToLower(strings.ReplaceAll(name, "_", ".")), ".")
-	// dev.password belongs to accounts, so it does not show that the program has embedded.Servers().
+	// Ignore dev.password: accounts.Part() defines it, so it exists even without embedded.Servers().
 	belongsToPart := func(setting Setting) bool {
 		return strings.HasPrefix(setting.Key, word+".") && setting.Key != "dev.password"
 	}

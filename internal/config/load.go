@@ -21,29 +21,31 @@ type Source int
 // The sources, from lowest to highest precedence.
 const (
 	FromDefault Source = iota
-	FromDev
-	FromFile
-	FromEnv
-	FromFlag
-	FromProgram
+	FromDev            // Input.Fallback: the addresses of a running `cqrsflow dev`
+	FromFile           // the YAML file
+	FromEnv            // an environment variable
+	FromFlag           // a command-line flag
+	FromProgram        // the application's Go code
 )
 
 // Input contains the sources that Load reads. The zero Input results in the defaults.
 type Input struct {
 	// Schema defaults to Core.
 	Schema *Schema
-	// AppConfig is the cqrsflow.Config of an application that does not use package cli, or nil. Its fields have the key
-	// tag. Fields that are not read as text also have the own tag, and their values are passed in Kafka and Postgres.
+	// AppConfig is the cqrsflow.Config of an application that does not use package cli, or nil. The "key" tag of each
+	// field names its setting. Fields without a text form also have the "own" tag, and Load skips them.
 	AppConfig any
-	Kafka     []kgo.Opt
-	Postgres  *pgxpool.Config
+	// Kafka and Postgres are the values of the AppConfig fields that have the "own" tag.
+	Kafka    []kgo.Opt
+	Postgres *pgxpool.Config
 	// Flags are the values of the flags that were given, by name without the leading dashes.
 	Flags map[string]string
 	// Environ is the result of os.Environ. An empty value counts as not set, since compose files write it that way.
 	Environ []string
 	// File is the YAML file that the flag --config names. If it is empty, CQRSFLOW_CONFIG names the file.
 	File string
-	// Fallback has values, by key, for settings that are given nowhere else: the addresses of a running `cqrsflow dev`.
+	// Fallback contains values, by key, for settings that are given nowhere else: the addresses of a running `cqrsflow
+	// dev`.
 	Fallback map[string]string
 	// Dev selects the defaults of `cqrsflow dev`.
 	Dev bool
@@ -55,22 +57,22 @@ func Load(in Input) (*Settings, error) {
 	errs := &problems{}
 	schema := cmp.Or(in.Schema, Core)
 	settings := &Settings{schema: schema, source: map[string]Source{}}
-	var structs []any
+	var programStructs []any
 	for _, section := range schema.Sections {
 		sectionValue := reflect.ValueOf(settings).Elem().FieldByName(section.Name)
 		if !sectionValue.IsValid() { // The section belongs to a feature.
 			sectionValue = reflect.New(reflect.TypeOf(section.Struct)).Elem()
-			structs = append(structs, section.Struct)
+			programStructs = append(programStructs, section.Struct)
 		}
 
 		settings.values = append(settings.values, sectionValue)
 	}
 
 	if in.AppConfig != nil {
-		structs = append(structs, in.AppConfig)
+		programStructs = append(programStructs, in.AppConfig)
 	}
 
-	programLayer, fields := readFields(structs)
+	programLayer, fields := readFields(programStructs)
 	if in.AppConfig != nil {
 		settings.fields = fields
 	}
@@ -136,6 +138,7 @@ func Load(in Input) (*Settings, error) {
 // Source returns where the value of a setting came from.
 func (s *Settings) Source(key string) Source { return s.source[key] }
 
+// fileName returns the path of the YAML file, or "" if there is none.
 func (in Input) fileName() string {
 	if in.File != "" {
 		return in.File
@@ -161,7 +164,8 @@ func (l *layer) find(setting *Setting, errs *problems) (raw, givenAs string, ok 
 
 	path, inFile := l.values[setting.FileKey()]
 	if !inFile {
-		// A Kubernetes Secret created from a file ends with the file's newline, also as an environment variable.
+		// Trim the value, too: a Kubernetes Secret that was created from a file keeps the file's final newline, even
+		// when it is passed as an environment variable.
 		return strings.TrimRight(raw, "\r\n"), givenAs, ok
 	}
 

@@ -1,12 +1,16 @@
 package config
 
-// Nearest returns the candidate with the fewest edits from s, or "" if all need more than one edit per three letters of
-// s. Leave out a prefix that all candidates share, because the prefix would make every candidate look similar.
-func Nearest(s string, candidates []string) string {
-	best, distance := "", len(s)/3
-	for _, c := range candidates {
-		if d := editDistance(s, c); d < distance || d == distance && best == "" {
-			best, distance = c, d
+// Nearest returns the candidate that is most similar to name, for a "did you mean" hint. It returns "" if every
+// candidate needs more than one edit per three letters of name. Leave out a prefix that all candidates share, because
+// the prefix would make every candidate look similar.
+func Nearest(name string, candidates []string) string {
+	const lettersPerEdit = 3
+	best := ""
+	bestDistance := len(name) / lettersPerEdit
+	for _, candidate := range candidates {
+		distance := editDistance(name, candidate)
+		if distance < bestDistance || (distance == bestDistance && best == "") {
+			best, bestDistance = candidate, distance
 		}
 	}
 
@@ -16,7 +20,8 @@ func Nearest(s string, candidates []string) string {
 // editDistance is the number of insertions, deletions, substitutions and swaps of neighbours that turn a into b
 // (optimal string alignment).
 func editDistance(a, b string) int {
-	before := make([]int, len(b)+1)
+	// The cell (i, j) of the table is the distance between a[:i] and b[:j]. Only the last three rows are kept.
+	twoAbove := make([]int, len(b)+1)
 	above := make([]int, len(b)+1)
 	row := make([]int, len(b)+1)
 	for j := range above {
@@ -32,14 +37,15 @@ func editDistance(a, b string) int {
 			}
 
 			row[j] = min(above[j]+1, row[j-1]+1, above[j-1]+cost)
-			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
-				row[j] = min(row[j], before[j-2]+1)
+			isSwap := i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1]
+			if isSwap {
+				row[j] = min(row[j], twoAbove[j-2]+1)
 			}
 		}
 
 		// Move the rows up, and reuse the oldest row for the next iteration.
-		oldest := before
-		before = above
+		oldest := twoAbove
+		twoAbove = above
 		above = row
 		row = oldest
 	}

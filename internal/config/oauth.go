@@ -20,16 +20,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// tokenTimeout is how long the token endpoint may take. The library tries twice, which has to fit into the time for
-// reaching Kafka.
+// tokenTimeout is how long the token endpoint may take. The oauth2 package makes up to two requests, and both must fit
+// into the timeout for connecting to Kafka.
 const tokenTimeout = 3 * time.Second
 
 // oauth returns the OAUTHBEARER mechanism (RFC 7628). Each connection logs in when it is opened, and again when the
 // broker requires it (KIP-368).
 func (k *Kafka) oauth() sasl.Mechanism {
-	token := k.tokenFromFile
+	getToken := k.tokenFromFile
 	if k.SASLTokenURL != "" {
-		token = k.clientCredentials()
+		getToken = k.clientCredentials()
 	}
 
 	extensions := map[string]string{}
@@ -39,8 +39,8 @@ func (k *Kafka) oauth() sasl.Mechanism {
 	}
 
 	return oauth.Oauth(func(context.Context) (oauth.Auth, error) {
-		t, err := token()
-		return oauth.Auth{Token: t, Extensions: extensions}, err
+		token, err := getToken()
+		return oauth.Auth{Token: token, Extensions: extensions}, err
 	})
 }
 
@@ -58,7 +58,7 @@ func (k *Kafka) tokenFromFile() (string, error) {
 func (k *Kafka) clientCredentials() func() (string, error) {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
 	if roots, err := x509.SystemCertPool(); err == nil && k.TLSCA != "" {
-		pem, _ := os.ReadFile(k.TLSCA) // Options has checked it
+		pem, _ := os.ReadFile(k.TLSCA) // Kafka.Options has already read this file successfully.
 		roots.AppendCertsFromPEM(pem)
 		transport.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	}

@@ -13,6 +13,7 @@ import (
 // Size is a number of bytes. Its text form may have the unit KiB, MiB or GiB.
 type Size int64
 
+// units are the units of a Size, largest first.
 var units = []struct {
 	name string
 	size int64
@@ -48,7 +49,7 @@ func (s Size) String() string {
 }
 
 // parse parses a value of the setting's type and checks its bounds. Its errors describe a valid value, and never quote
-// the given one.
+// the given value, which may be a secret.
 func (s *Setting) parse(raw string) (reflect.Value, error) {
 	value := reflect.New(s.typ).Elem()
 	switch target := value.Addr().Interface().(type) {
@@ -116,14 +117,15 @@ func (s *Setting) parse(raw string) (reflect.Value, error) {
 	panic(fmt.Sprintf("config: no parser for %s of %s", s.typ, s.Key))
 }
 
-func (s *Setting) checkText(v string) error {
-	if v == "" {
+// checkText checks a text against the setting's allowed values and format. The empty text is always valid.
+func (s *Setting) checkText(text string) error {
+	if text == "" {
 		return nil
 	}
 
-	if s.OneOf != nil && !slices.Contains(s.OneOf, v) {
+	if s.OneOf != nil && !slices.Contains(s.OneOf, text) {
 		hint := ""
-		if near := Nearest(v, s.OneOf); near != "" {
+		if near := Nearest(text, s.OneOf); near != "" {
 			hint = fmt.Sprintf(" (did you mean %s?)", near)
 		}
 
@@ -131,7 +133,7 @@ func (s *Setting) checkText(v string) error {
 	}
 
 	if s.Format != "" {
-		return formats[s.Format](v)
+		return formats[s.Format](text)
 	}
 
 	return nil
@@ -154,7 +156,8 @@ func (s *Setting) checkBounds(value int64, parse func(string) (int64, error)) er
 	return nil
 }
 
-// Bounds returns " from 1 to 8", " at least 1", " at most 8" or "".
+// Bounds describes the allowed range, with a leading space for use in a sentence. It returns " from 1 to 8", " at least
+// 1", " at most 8" or "".
 func (s *Setting) Bounds() string {
 	switch {
 	case s.Min != "" && s.Max != "":

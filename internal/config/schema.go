@@ -7,7 +7,7 @@ import (
 
 // Section is a group of settings.
 type Section struct {
-	// Name selects its flags. Title and About are for help and documentation.
+	// Name identifies the section in Schema.NewFlags. Title and About are for help and documentation.
 	Name, Title, About string
 	// Struct is a struct whose fields have the tags described at Settings. A non-zero field was set by the application,
 	// and no other source overrides it. If the struct has a method Check() error, Load calls it to validate the rules
@@ -15,7 +15,7 @@ type Section struct {
 	Struct any
 }
 
-// Role is a function of a process. The "roles" setting selects roles by name.
+// Role is a kind of work that a process can do, such as deciding commands. The "roles" setting selects roles by name.
 type Role struct {
 	Name string
 	// RequiredKeys are the keys of the settings that the role requires.

@@ -13,14 +13,14 @@ import (
 //
 // The tags of a setting are:
 //
-//   - key: its key in the YAML file. The environment variable is CQRSFLOW_ and the key in capitals, with underscores
-//     for dots. The flag is the key with dashes for dots and underscores.
+//   - key: its key in the YAML file. The environment variable is CQRSFLOW_ followed by the key in capitals, with
+//     underscores for dots. The flag is the key with dashes for dots and underscores.
 //   - env, flag: another name for the variable, without CQRSFLOW_, or for the flag; flag:"-" means no flag.
 //   - default, dev: the default, and the default in `cqrsflow dev`.
 //   - min, max, oneof: the bounds of the value.
-//   - format: a check in formats.go.
-//   - secret: "true" if the value must never be printed. A secret can also be read from a file (key_file). It has only
-//     a flag for that file, unless the flag tag is present.
+//   - format: the name of a check in formats.go.
+//   - secret: "true" if the value must never be printed. A secret can also be read from a file (key_file). Only that
+//     file has a flag, unless the "flag" tag is present.
 type Settings struct {
 	General    General    `title:"General" about:"Names, local data and logging."`
 	Roles      Roles      `title:"Roles" about:"The roles and listeners of a 'cqrsflow serve' process. 'cqrsflow dev' runs all roles."`
@@ -36,12 +36,13 @@ type Settings struct {
 	schema *Schema
 	// values contains the struct of each section of the schema.
 	values []reflect.Value
+	// source records where the value of each setting came from, by key.
 	source map[string]Source
 	// fields maps each key to the name of the Go field that sets it in an application. It is nil on the command line.
 	fields map[string]string
 }
 
-// General applies to every command.
+// General contains the settings that apply to every subcommand.
 type General struct {
 	Prefix    string `key:"prefix" default:"cqrsflow" format:"prefix" help:"Prefix of the names of all topics, consumer groups, transactional IDs, PostgreSQL schemas and search indexes."`
 	Source    string `key:"source" format:"http" help:"Base URL of the ce_source header of events, such as https://shop.example. Set it if systems on several Kafka clusters use the same prefix. Defaults to the prefix."`

@@ -10,17 +10,20 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// A new partition can contain events from several former partitions, and a subscriber's progress differs between those.
+// After a restore, a partition can contain events from several partitions of the source system. A subscriber had made
+// different progress in each of them, so handled and unread events are now mixed.
+//
 // A checkpoint at the first unread event would repeat all handled events that follow it. The checkpoint is therefore
 // set after the last handled event, and earlier unread events become dead letters that are due for a retry
 // (docs/adr/0044).
 
-// backlog is the work that a subscriber has left in the new log.
+// backlog tracks the restored events that a subscriber still has to handle.
 type backlog struct {
 	*consumerProgress
 	// lastHandled is the last event of each new partition that the subscriber had handled or dead-lettered.
 	lastHandled map[event.Position]eventIndex
-	// markers are the events whose new offsets the subscriber needs. They are found when the topics are read back.
+	// markers identifies the events that become the subscriber's checkpoints or dead letters. Their new offsets are
+	// filled in when the restore reads the topics back.
 	markers map[eventKey]*marker
 	// resumed contains the partitions that already have a marker of the kind resumeHere.
 	resumed map[event.Position]bool
@@ -34,14 +37,17 @@ type eventKey struct {
 
 // eventIndex is the place of an event in its new partition, before its offset is known.
 type eventIndex struct {
+	// command is the number of the event's command in the partition.
 	command int64
-	event   int
+	// event is the index of the event in its command.
+	event int
 }
 
 func (a eventIndex) before(b eventIndex) bool {
 	return a.command < b.command || (a.command == b.command && a.event < b.event)
 }
 
+// markerKind is the reason why an event has a marker.
 type markerKind int
 
 const (
@@ -53,6 +59,7 @@ const (
 	deadLetteredEarlier
 )
 
+// marker records the new position of an event that becomes a checkpoint or a dead letter.
 type marker struct {
 	kind markerKind
 	at   event.Position
@@ -67,8 +74,9 @@ func newBacklog(progress *consumerProgress) *backlog {
 	}
 }
 
-// survey notes the handled events of a command during the first pass, and returns the number of unread events.
-func (b *backlog) survey(c *command, placed []event.Envelope) (unreadEvents int64) {
+// noteHandled updates lastHandled for a command during the first pass over the source. placed contains the command's
+// events in their restored form. It returns the number of these events that the subscriber had not read.
+func (b *backlog) noteHandled(c *command, placed []event.Envelope) (unreadEvents int64) {
 	for i := range placed {
 		if !b.wantsEvent(&placed[i]) {
 			continue
@@ -84,21 +92,21 @@ func (b *backlog) survey(c *command, placed []event.Envelope) (unreadEvents int6
 	return unreadEvents
 }
 
-// mark notes the events of a command that need a marker, during the second pass.
-func (b *backlog) mark(c *command, placed []event.Envelope) {
+// mark creates the markers for the events of a command, during the second pass over the source.
+func (b *backlog) mark(cmd *command, placed []event.Envelope) {
 	for i := range placed {
-		e := &placed[i]
-		unread, deadLettered, _ := b.statusOf(c.log, &c.events[i], e)
+		envelope := &placed[i]
+		unread, deadLettered, _ := b.statusOf(cmd.log, &cmd.events[i], envelope)
 		if !unread && !deadLettered {
 			continue
 		}
 
-		key := eventKey{e.Address(), e.Version}
-		partition := partitionOf(e)
+		key := eventKey{envelope.Address(), envelope.Version}
+		partition := partitionOf(envelope)
 		switch {
 		case deadLettered:
 			b.markers[key] = &marker{kind: deadLetteredEarlier}
-		case (eventIndex{e.CommandOffset, i}).before(b.lastHandled[partition]):
+		case (eventIndex{envelope.CommandOffset, i}).before(b.lastHandled[partition]):
 			b.markers[key] = &marker{kind: unreadEarlier}
 		case !b.resumed[partition]:
 			b.markers[key] = &marker{kind: resumeHere}
@@ -116,19 +124,20 @@ func (b *backlog) locate(e *event.Envelope) {
 }
 
 // fillBatch sets the checkpoint and the dead letters in the batch of a partition. The checkpoint stays at the end of
-// the partition if no unread event follows the last handled one.
+// the partition if no unread event follows the last handled event.
 func (b *backlog) fillBatch(batch *runner.Batch) {
-	for key, m := range b.markers {
-		if m.at.Aggregate != batch.Partition.Aggregate || m.at.Partition != batch.Partition.Number {
+	for key, marked := range b.markers {
+		if marked.at.Aggregate != batch.Partition.Aggregate || marked.at.Partition != batch.Partition.Number {
 			continue
 		}
 
-		letter := runner.DeadLetter{Stream: key.stream.Key(), Offset: m.at.Offset, DeadLetteredAt: time.Now()}
-		switch m.kind {
+		letter := runner.DeadLetter{Stream: key.stream.Key(), Offset: marked.at.Offset, DeadLetteredAt: time.Now()}
+		switch marked.kind {
 		case resumeHere:
-			batch.To.Next = m.at.Offset
+			batch.To.Next = marked.at.Offset
 			continue
-		case unreadEarlier: // with no attempts, it is due unless an earlier event of its stream is dead-lettered
+		case unreadEarlier:
+			// A dead letter without attempts is retried at once, unless an earlier dead letter blocks its stream.
 			letter.Reason = "it had not been handled at the time of the backup"
 		case deadLetteredEarlier:
 			letter.Reason = "it was parked at the time of the backup"
@@ -143,39 +152,43 @@ func (b *backlog) fillBatch(batch *runner.Batch) {
 type forecast struct {
 	backlogs []*backlog
 	// newcomers have no progress in the backup, and begin at the start of the log.
-	newcomers          []*consumerProgress
-	pending, fromStart map[string]int64
+	newcomers []*consumerProgress
+	// pending counts the unread events of each subscriber, by name.
+	pending map[string]int64
+	// fromStart counts the events that each newcomer will handle, by name.
+	fromStart map[string]int64
 }
 
+// newForecast returns a forecast for the application's reactors and subscribers, with all counts at zero.
 func (r *Restorer) newForecast() *forecast {
-	f := &forecast{pending: map[string]int64{}, fromStart: map[string]int64{}}
+	result := &forecast{pending: map[string]int64{}, fromStart: map[string]int64{}}
 	ofReactors, ofSubscribers := r.consumerProgresses()
 	for _, progress := range ofSubscribers {
-		f.backlogs = append(f.backlogs, newBacklog(progress))
+		result.backlogs = append(result.backlogs, newBacklog(progress))
 	}
 
 	recorded := slices.Concat(ofReactors, ofSubscribers)
-	add := func(name string, fromStart bool, wants map[string][]string) {
-		if fromStart && !slices.ContainsFunc(recorded, func(progress *consumerProgress) bool {
-			return progress.name == name
-		}) {
-			f.newcomers = append(f.newcomers, &consumerProgress{name: name, wants: wants})
+	addIfNewcomer := func(name string, fromStart bool, wants map[string][]string) {
+		hasName := func(progress *consumerProgress) bool { return progress.name == name }
+		if fromStart && !slices.ContainsFunc(recorded, hasName) {
+			result.newcomers = append(result.newcomers, &consumerProgress{name: name, wants: wants})
 		}
 	}
 	for _, consumer := range r.Program.Reactors {
-		add(consumer.Name, consumer.First == reactor.Start, consumer.Wants)
+		addIfNewcomer(consumer.Name, consumer.First == reactor.Start, consumer.Wants)
 	}
 
 	for _, consumer := range r.Program.Subscribers {
-		add(consumer.Name, consumer.FromStart, consumer.Projection.Wants)
+		addIfNewcomer(consumer.Name, consumer.FromStart, consumer.Projection.Wants)
 	}
 
-	return f
+	return result
 }
 
+// add counts the events of a command. placed contains these events in their restored form.
 func (f *forecast) add(c *command, placed []event.Envelope) {
 	for _, b := range f.backlogs {
-		if unread := b.survey(c, placed); unread > 0 {
+		if unread := b.noteHandled(c, placed); unread > 0 {
 			f.pending[b.name] += unread
 		}
 	}

@@ -277,7 +277,7 @@ var update = flag.Bool("update", false,
 func TestBackupsOfEarlierVersions(t *testing.T) {
 	t.Parallel()
 	if *update {
-		dir := fmt.Sprint("testdata/format-", format)
+		dir := fmt.Sprint("testdata/format-", formatVersion)
 		if _, err := os.Stat(dir); err != nil {
 			live := newFixture(t, 2, school.Parts())
 			live.startProcessor(t.TempDir())
@@ -289,7 +289,7 @@ func TestBackupsOfEarlierVersions(t *testing.T) {
 		}
 	}
 
-	for f := 1; f <= format; f++ {
+	for f := 1; f <= formatVersion; f++ {
 		l := newFixture(t, 3, school.Parts())
 		r := l.restore(Options{Path: fmt.Sprint("testdata/format-", f)})
 		l.startProcessor(t.TempDir())

@@ -36,7 +36,7 @@ func (t *incrementWriter) recordConsumers(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if len(progress.Offsets) > 0 { // otherwise it has never run
+		if len(progress.Offsets) > 0 { // A subscriber without offsets has never run.
 			t.Subscribers[s.Name] = progress
 		}
 	}
@@ -44,9 +44,10 @@ func (t *incrementWriter) recordConsumers(ctx context.Context) error {
 	return t.recordUnknownConsumers(ctx)
 }
 
-// recordUnknownConsumers records the progress of the consumers that only another release has. Without it, a restore
-// with that release would repeat or skip their work. A group's name does not show whether its consumer is a reactor or
-// a subscriber, so both kinds of dead letters are read.
+// recordUnknownConsumers records the progress of the consumers that exist in Kafka but not in this release of the
+// application. They may belong to another release. Without their progress, a restore with that release would repeat or
+// skip their work. A group's name does not show whether its consumer is a reactor or a subscriber, so both kinds of
+// dead letters are read.
 func (t *incrementWriter) recordUnknownConsumers(ctx context.Context) error {
 	names, err := t.unknownConsumers(ctx)
 	if err != nil {
@@ -92,7 +93,8 @@ func (t *incrementWriter) unknownConsumers(ctx context.Context) ([]string, error
 		known = append(known, c.Model.Name())
 	}
 
-	// Reactors and subscribers always have the version 1. A name with a dot belongs to a longer prefix.
+	// Reactors and subscribers always have the version 1. Their names contain no dot, so a group with a further dot
+	// belongs to a system with a longer prefix.
 	pattern := regexp.MustCompile(`^` + regexp.QuoteMeta(t.prefix) + `\.([a-z][a-z0-9_]{0,40})\.v1$`)
 	var names []string
 	for _, group := range groups.Groups() {
@@ -115,25 +117,26 @@ func (t *incrementWriter) reactorProgress(ctx context.Context, name string) (run
 		wants[c.Log] = nil
 	}
 
-	r, err := reactors.New(reactors.Config{
+	reactor, err := reactors.New(reactors.Config{
 		Name:       name,
 		Prefix:     t.prefix,
 		Client:     t.kafka,
 		Aggregates: t.Program.ByName(),
 		Wants:      wants,
 		Targets:    t.Program.Names(),
-		React:      func(*event.Recorded) ([]reactors.Command, error) { return nil, nil }, // it is never run
+		React:      func(*event.Recorded) ([]reactors.Command, error) { return nil, nil }, // never called
 		Logger:     t.Logger,
 	})
 	if err != nil {
 		return runner.Pending{}, err
 	}
 
-	return r.Pending(ctx, decided)
+	return reactor.Pending(ctx, decided)
 }
 
 // subscriberProgress reads a subscriber's offsets, and then its dead letters. The checkpoints in PostgreSQL are exact.
-// The offsets in Kafka follow them with a delay and can expire, so using only these offsets would repeat events.
+// The offsets in Kafka follow them with a delay and can expire, so a restore from these offsets alone would repeat
+// events.
 func (t *incrementWriter) subscriberProgress(ctx context.Context, name string) (runner.Pending, error) {
 	next, err := t.committedOffsets(ctx, name)
 	if err != nil {
@@ -180,9 +183,10 @@ func (t *incrementWriter) committedOffsets(ctx context.Context, name string) (ma
 	return next, nil
 }
 
-// readSubscriberStore raises the offsets in next to the subscriber's checkpoints, and returns its dead letters.
+// readSubscriberStore returns a subscriber's dead letters from PostgreSQL. It also updates nextOffsets wherever the
+// subscriber's checkpoint is further ahead.
 func (t *incrementWriter) readSubscriberStore(
-	ctx context.Context, store *pgstore.Store, name string, next map[event.Position]int64,
+	ctx context.Context, store *pgstore.Store, name string, nextOffsets map[event.Position]int64,
 ) ([]runner.PendingEvent, error) {
 	checkpoints, err := store.EventCheckpoints(ctx, name, consumerVersion)
 	if err != nil || len(checkpoints) == 0 {
@@ -191,8 +195,8 @@ func (t *incrementWriter) readSubscriberStore(
 
 	for _, checkpoint := range checkpoints {
 		at := event.Position{Aggregate: checkpoint.Aggregate, Partition: checkpoint.Partition}
-		if checkpoint.TopicID == t.logIDs[at] { // otherwise it is from a former log
-			next[at] = max(next[at], checkpoint.Next)
+		if checkpoint.TopicID == t.logIDs[at] { // Ignore checkpoints of topics that were replaced.
+			nextOffsets[at] = max(nextOffsets[at], checkpoint.Next)
 		}
 	}
 

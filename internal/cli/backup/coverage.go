@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// checkCoverage fails if Kafka has events under the prefix that the backup would omit, unless the operator has named
-// their logs.
+// checkCoverage fails if Kafka has events under the prefix that the backup would omit, unless the operator has excluded
+// these events with --without-aggregate.
 func (t *incrementWriter) checkCoverage(ctx context.Context) error {
 	for _, log := range t.withoutLogs {
 		if t.backsUp(log) {
@@ -52,7 +52,7 @@ func (t *incrementWriter) backsUp(name string) bool {
 	return isType || slices.Contains(t.Program.Names(), name)
 }
 
-// noteOmission adds a sentence to the manifest about data that the increment does not have.
+// noteOmission adds a sentence to the manifest about data that the increment does not contain.
 func (t *incrementWriter) noteOmission(description string) {
 	if !slices.Contains(t.Omissions, description) {
 		t.Omissions = append(t.Omissions, description)
@@ -60,7 +60,7 @@ func (t *incrementWriter) noteOmission(description string) {
 }
 
 // noteUnknownTypes reports the copied event types that are missing from the increment's schemas. The events themselves
-// are complete, and an application that has the types restores them.
+// are complete, and an application that defines the types can restore them.
 func (t *incrementWriter) noteUnknownTypes() {
 	types := map[string]bool{}
 	for _, c := range t.copiers {

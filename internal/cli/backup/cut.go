@@ -27,13 +27,14 @@ const maxParallelPartitions = 4
 // events of each partition have to be copied again.
 var maxEventsPerFile int64 = 250_000
 
-// copyCut copies the events: steps 1 to 3 in the package documentation.
+// copyCut copies the events of a consistent cut: steps 1 to 3 in the package documentation. The first iteration copies
+// all partitions to their ends. Later iterations only add events that were not recorded after the latest copied event.
 func (t *incrementWriter) copyCut(ctx context.Context) error {
 	if err := t.eachCopier(ctx, (*copier).findStart); err != nil {
 		return err
 	}
 
-	var until time.Time
+	var cutTime time.Time
 	var done atomic.Int64
 	for isFirst := true; ; isFirst = false {
 		ends, err := t.listOffsets(ctx, t.admin.ListEndOffsets)
@@ -54,7 +55,7 @@ func (t *incrementWriter) copyCut(ctx context.Context) error {
 			}
 		}
 		err = t.eachCopier(ctx, func(c *copier, ctx context.Context) error {
-			return c.copy(ctx, ends, !isFirst, until, onCopied)
+			return c.copy(ctx, ends, !isFirst, cutTime, onCopied)
 		})
 		if err != nil {
 			return err
@@ -67,13 +68,14 @@ func (t *incrementWriter) copyCut(ctx context.Context) error {
 		}
 
 		for _, c := range t.copiers {
-			if c.Latest.After(until) {
-				until = c.Latest
+			if c.Latest.After(cutTime) {
+				cutTime = c.Latest
 			}
 		}
 	}
 }
 
+// eachCopier calls f for the copiers of all partitions, several at a time, and returns the first error.
 func (t *incrementWriter) eachCopier(ctx context.Context, f func(*copier, context.Context) error) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(maxParallelPartitions)
@@ -90,13 +92,17 @@ type copier struct {
 	// partitionState is the copier's current progress. saved is the progress up to the last closed file.
 	partitionState
 	saved *partitionState
-	loss  topology.CommandsLoss
+	// loss contains the offsets at which the partition resumed after its commands topic had lost data. It is zero if there
+	// was no such loss.
+	loss topology.CommandsLoss
 	// nextCommand is the offset of the first command that is not decided within the cut.
 	nextCommand int64
 	// complete means that the next event is beyond the cut.
 	complete bool
-	out      *fileWriter
-	warned   sync.Once
+	// out is the file that is being written, or nil.
+	out *fileWriter
+	// clockWarning ensures that the warning about a wrong clock is logged only once.
+	clockWarning sync.Once
 	// eventTypes are the types of the events that have been copied.
 	eventTypes map[string]bool
 }
@@ -151,13 +157,14 @@ func (c *copier) findStart(ctx context.Context) error {
 // errStopReading ends a read early.
 var errStopReading = errors.New("stop reading")
 
-// copy copies whole commands up to the given end offsets. If limited is true, it stops before the first command that
-// was recorded after until. For each command with events, it calls onCopied with the number of offsets it advanced.
+// copy copies whole commands up to the given end offsets. If stopAtCutTime is true, it stops before the first command
+// that was recorded after cutTime. For each command with events, it calls onCopied with the number of offsets it
+// advanced.
 func (c *copier) copy(
 	ctx context.Context,
 	ends offsets,
-	limited bool,
-	until time.Time,
+	stopAtCutTime bool,
+	cutTime time.Time,
 	onCopied func(offsets int64),
 ) (err error) {
 	topics := c.topics(c.Log)
@@ -167,7 +174,7 @@ func (c *copier) copy(
 		From:      c.NextEvent,
 		To:        ends.of(topics.Events, c.Partition),
 	}
-	if limited && (c.complete || span.From == span.To) {
+	if stopAtCutTime && (c.complete || span.From == span.To) {
 		return nil
 	}
 	defer func() {
@@ -181,25 +188,25 @@ func (c *copier) copy(
 	var names record.Names
 	var current command
 	err = partitionlog.Read(ctx, c.kafka, span, nil, func(r *kgo.Record) error {
-		var e event.Envelope
-		if err := record.ParseEvent(r, c.Log, &names, &e); err != nil {
+		var envelope event.Envelope
+		if err := record.ParseEvent(r, c.Log, &names, &envelope); err != nil {
 			c.Logger.Warn("skipping a record", "error", err)
 			return nil
 		}
 
-		c.complete = limited && e.RecordedTime.After(until)
+		c.complete = stopAtCutTime && envelope.RecordedTime.After(cutTime)
 		if c.complete {
 			return errStopReading
 		}
 
-		c.eventTypes[e.Type] = true
-		e.Data = bytes.Clone(e.Data)
-		current.events = append(current.events, e)
-		if !e.LastOfCommand {
+		c.eventTypes[envelope.Type] = true
+		envelope.Data = bytes.Clone(envelope.Data)
+		current.events = append(current.events, envelope)
+		if !envelope.LastOfCommand {
 			return nil
 		}
 
-		onCopied(e.Offset + 1 - c.NextEvent)
+		onCopied(envelope.Offset + 1 - c.NextEvent)
 		err := c.add(&current, join)
 		current = command{events: current.events[:0]}
 		return err
@@ -224,7 +231,8 @@ func (c *copier) copy(
 // add copies a command with events, and any earlier commands without events.
 func (c *copier) add(cmd *command, join *outcomeJoin) (err error) {
 	last := &cmd.events[len(cmd.events)-1]
-	if last.Offset >= c.loss.Events { // otherwise its command offset is from before a loss
+	// An event from before a loss refers to a command offset that is no longer valid.
+	if last.Offset >= c.loss.Events {
 		if cmd.digest, err = join.advanceTo(last.CommandOffset); err != nil {
 			return err
 		}
@@ -237,8 +245,9 @@ func (c *copier) add(cmd *command, join *outcomeJoin) (err error) {
 	}
 
 	c.NextEvent = last.Offset + 1
-	if time.Until(last.RecordedTime) > event.MaxClockSkew { // a time from a wrong clock must not keep the cut open
-		c.warned.Do(func() {
+	// A time in the future must not become the time of the cut, because copying would continue until that time.
+	if time.Until(last.RecordedTime) > event.MaxClockSkew {
+		c.clockWarning.Do(func() {
 			c.Logger.Warn("an event was recorded in this machine's future; if this clock is the wrong one, the "+
 				"backup may have an effect without its cause", "event", last.Address().Origin(last.Version))
 		})
@@ -253,6 +262,7 @@ func (c *copier) add(cmd *command, join *outcomeJoin) (err error) {
 	return nil
 }
 
+// write appends a command to the current file. It creates a file if none is open.
 func (c *copier) write(cmd *command) (err error) {
 	if c.out == nil {
 		name := fmt.Sprintf("%s-%d-%d.jsonl.zst", c.Log, c.Partition, len(c.Files)+1)
@@ -264,6 +274,7 @@ func (c *copier) write(cmd *command) (err error) {
 	return c.out.write(cmd)
 }
 
+// closeFile closes the current file, if there is one, and saves the progress.
 func (c *copier) closeFile() error {
 	out := c.out
 	c.out = nil

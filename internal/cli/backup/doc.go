@@ -1,11 +1,20 @@
 // Package backup copies the events of a running system to files, and restores them into another system
 // (docs/backup.md, docs/adr/0041).
+// # Terms
+//
+//   - An increment is the data that one call of [Take] adds to a backup. Its manifest lists its files.
+//   - A cut is the point in each partition up to which an increment contains the events.
+//   - A log is the set of topics of one aggregate type or boundary.
+//   - The source is the input of a restore. A former log or partition belongs to the system that was backed up.
+//   - A placed event is an event in its restored form, with its new tenant, boundary and partition.
+//   - A shared stream is a stream that belongs to no tenant.
 //
 // # Backup
 //
-// [Take] adds an increment to a folder. Each increment is a consistent cut: if it contains an effect, it also contains
-// the cause, and it lists the reactions that were still pending. The order of the steps guarantees this, without
-// pausing the system and without a common clock:
+// [Take] adds an increment to a folder. Each increment is a consistent cut: if it contains the event of a reaction (an
+// effect), it also contains the event that the reactor reacted to (the cause). The increment also lists the reactions
+// that were still pending. The order of the steps guarantees consistency, without pausing the system and without a
+// common clock:
 //
 //  1. Record which commands the processors have decided.
 //  2. Copy the events up to the ends of all partitions. T is the latest recorded time among these events.
@@ -24,7 +33,7 @@
 // second pass writes them, in Kafka transactions that also contain the progress of the restore (write.go). Pending
 // reactions become dead letters that are due for a retry, so the reactors derive and sign the commands themselves.
 // Finally, the Restorer reads the topics back, compares the checksums, and sets the consumers' offsets (finish.go). No
-// role starts before that is done.
+// role starts before the restore is complete.
 //
 // Events that are imported from another store ("foreign" events) take the same path after they are checked and sorted
 // (foreign.go). Their recorded times are raised where that is needed to keep the source's order (foreign_order.go).

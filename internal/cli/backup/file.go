@@ -32,11 +32,11 @@ const compressionWindow = 256 << 10
 // fileWriter writes commands as compressed JSON lines.
 type fileWriter struct {
 	file
-	prefix string
+	prefix string // the system's prefix, for the "source" of each line
 	out    *os.File
-	sum    hash.Hash
-	zip    *zstd.Encoder
-	json   *json.Encoder
+	sum    hash.Hash     // the checksum of the compressed bytes
+	zip    *zstd.Encoder // writes to out and sum
+	json   *json.Encoder // writes to zip
 }
 
 // createExclusive removes any existing entry and creates a new file, so it never follows a link that an attacker has
@@ -143,7 +143,8 @@ func renameDurably(from, to string) error {
 
 func checksum(data []byte) string { return fmt.Sprintf("%x", sha256.Sum256(data)) }
 
-// maxLine is the maximum length of a line in bytes. The largest event (ProcessorConfig.EventBytes) fits in base64.
+// maxLine is the maximum length of a line in bytes. It is enough for the largest possible event
+// (ProcessorConfig.EventBytes), encoded in base64.
 const maxLine = 150 << 20
 
 // eachLine calls f with the lines of a file, which is compressed if its name ends in .zst. It adds the file name and
@@ -157,6 +158,7 @@ func eachLine(path string, f func([]byte) error) error {
 	return eachLineOf(in, path, f)
 }
 
+// eachLineOf is like eachLine for a file that is already open.
 func eachLineOf(text io.Reader, path string, f func([]byte) error) error {
 	if strings.HasSuffix(path, ".zst") {
 		zip, _ := zstd.NewReader(text, zstd.WithDecoderConcurrency(1)) // the options are valid

@@ -21,6 +21,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
+// noLeaderEpoch is Kafka's value for an offset whose leader epoch is unknown.
+const noLeaderEpoch = -1
+
 // finish completes a restore after the last event has been written. Each of its steps can be repeated safely.
 func (w *writer) finish(ctx context.Context) error {
 	if err := w.skipCommands(ctx); err != nil {
@@ -54,9 +57,10 @@ func (w *writer) finish(ctx context.Context) error {
 	return w.commit(ctx)
 }
 
+// commitOffsets sets the offsets at which a consumer group continues.
 func (w *writer) commitOffsets(ctx context.Context, group string, next kadm.Offsets) error {
 	for _, o := range next.Sorted() {
-		o.LeaderEpoch = -1
+		o.LeaderEpoch = noLeaderEpoch
 		next[o.Topic][o.Partition] = o
 	}
 
@@ -70,9 +74,9 @@ func (w *writer) commitOffsets(ctx context.Context, group string, next kadm.Offs
 // fillerBatchSize is the number of empty records that skipCommands writes at a time.
 const fillerBatchSize = 50_000
 
-// skipCommands advances each commands topic past the offsets that were assigned to the restored commands, because
-// read-your-writes needs positions that only grow. In Kafka, the only way to do that is to write empty records, which
-// take a few bytes each.
+// skipCommands advances each commands topic past the offsets that were assigned to the restored commands. New commands
+// must get higher offsets, because read-your-writes needs positions that only grow. Kafka advances offsets only when
+// records are written, so skipCommands writes empty records ("fillers") of a few bytes each.
 func (w *writer) skipCommands(ctx context.Context) error {
 	if err := w.writeFillers(ctx); err != nil {
 		return err
@@ -100,9 +104,10 @@ func (w *writer) skipCommands(ctx context.Context) error {
 		next[topic] = ends.Offsets()[topic]
 	}
 
-	// Keep the last record, because the embedded Kafka loses the offsets of an empty partition when it stops.
+	// Delete the fillers to free their space. Keep the last record, because the embedded Kafka loses the offsets of an
+	// empty partition when it stops.
 	var deleteBefore kadm.Offsets
-	next.Each(func(o kadm.Offset) { deleteBefore.AddOffset(o.Topic, o.Partition, max(0, o.At-1), -1) })
+	next.Each(func(o kadm.Offset) { deleteBefore.AddOffset(o.Topic, o.Partition, max(0, o.At-1), noLeaderEpoch) })
 	_, _ = w.admin.DeleteRecords(ctx, deleteBefore) // without the permission to delete them, the records expire later
 	return w.commitOffsets(ctx, w.processorGroup(), next)
 }
@@ -163,7 +168,8 @@ func (w *writer) countPublishedCommands(ctx context.Context, ends offsets) (int,
 	return published, nil
 }
 
-// verifyWritten reads all events back and compares them with the plan. It returns the end offsets up to which it read.
+// verifyWritten reads all events back and compares them with the checksums of the first pass (Restorer.plan). It
+// returns the end offsets up to which it read.
 func (w *writer) verifyWritten(ctx context.Context) (offsets, error) {
 	ends, err := w.listOffsets(ctx, w.admin.ListEndOffsets)
 	if err != nil {
@@ -190,17 +196,17 @@ func (w *writer) verifyWritten(ctx context.Context) (offsets, error) {
 func (w *writer) verifyPartition(ctx context.Context, log string, partition int32, ends offsets) (int64, error) {
 	var got tally
 	var names record.Names
-	var e event.Envelope
+	var envelope event.Envelope
 	var buf []byte
 	topic := w.topics(log).Events
 	span := partitionlog.Span{Topic: topic, Partition: partition, To: ends.of(topic, partition)}
 	err := partitionlog.Read(ctx, w.kafka, span, nil, func(r *kgo.Record) error {
-		err := record.ParseEvent(r, log, &names, &e)
+		err := record.ParseEvent(r, log, &names, &envelope)
 		for _, b := range w.backlogs {
-			b.locate(&e)
+			b.locate(&envelope)
 		}
 
-		buf = got.add(&e, buf)
+		buf = got.add(&envelope, buf)
 		return err
 	})
 	if err != nil {
@@ -235,8 +241,8 @@ func (w *writer) resumeSubscriber(ctx context.Context, subscriber program.Subscr
 			return err
 		}
 
-		i := slices.IndexFunc(w.backlogs, func(b *backlog) bool { return b.name == subscriber.Name })
-		if i < 0 {
+		backlogIndex := slices.IndexFunc(w.backlogs, func(b *backlog) bool { return b.name == subscriber.Name })
+		if backlogIndex < 0 {
 			return nil
 		}
 
@@ -249,7 +255,7 @@ func (w *writer) resumeSubscriber(ctx context.Context, subscriber program.Subscr
 		for log := range subscriber.Projection.Wants {
 			for partition := range w.partitions {
 				topic := w.topics(log).Events
-				b := &runner.Batch{
+				batch := &runner.Batch{
 					Partition: runner.Partition{
 						Aggregate: log,
 						Source:    runner.Events,
@@ -259,17 +265,17 @@ func (w *writer) resumeSubscriber(ctx context.Context, subscriber program.Subscr
 					},
 					To: runner.Checkpoint{TopicID: ids[topic], Next: ends.of(topic, partition), CommandOffset: -1},
 				}
-				w.backlogs[i].fillBatch(b)
-				session, err := sink.Open(ctx, b.Partition)
+				w.backlogs[backlogIndex].fillBatch(batch)
+				session, err := sink.Open(ctx, batch.Partition)
 				if err != nil {
 					return err
 				}
 
-				if err := errors.Join(session.Apply(ctx, b), session.Close()); err != nil {
+				if err := errors.Join(session.Apply(ctx, batch), session.Close()); err != nil {
 					return err
 				}
 
-				next.AddOffset(topic, partition, b.To.Next, -1)
+				next.AddOffset(topic, partition, batch.To.Next, noLeaderEpoch)
 			}
 		}
 

@@ -19,8 +19,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// format is the version of docs/format/backup.md. Readers reject later versions.
-const format = 1
+// formatVersion is the version of the format that docs/format/backup.md describes. Readers reject later versions.
+const formatVersion = 1
 
 // The files of an increment besides its events.
 const (
@@ -41,7 +41,8 @@ type manifest struct {
 	// Reactors and Subscribers contain the pending work of each consumer, by name.
 	Reactors    map[string]runner.Pending `json:"reactors"`
 	Subscribers map[string]runner.Pending `json:"subscribers"`
-	// Others contains the pending work of consumers that the application did not have. They can be of any kind.
+	// Others contains the pending work of consumers that existed in Kafka but not in the application that took the
+	// backup. They can be reactors, subscribers or projections.
 	Others map[string]runner.Pending `json:"others,omitempty"`
 	// Omissions describes the system's data that the increment does not contain.
 	Omissions []string `json:"elsewhere,omitempty"`
@@ -54,7 +55,8 @@ type manifest struct {
 type partitionState struct {
 	Log       string `json:"log"`
 	Partition int32  `json:"partition"`
-	// TopicID and Generation identify the log that the offsets refer to.
+	// TopicID and Generation identify the log that the offsets refer to. The generation changes when the log is
+	// recovered after a loss.
 	TopicID    string `json:"topicId"`
 	Generation int64  `json:"generation,omitempty"`
 	// NextEvent and NextOutcome are the offsets at which the next increment continues. Latest is the latest recorded
@@ -65,11 +67,12 @@ type partitionState struct {
 	Files       []file    `json:"files,omitempty"`
 }
 
-// at returns a position in the partition.
+// at returns the position of an offset in the partition. Maps use at(0) as the key for the partition itself.
 func (p *partitionState) at(offset int64) event.Position {
 	return event.Position{Aggregate: p.Log, Partition: p.Partition, Offset: offset}
 }
 
+// files returns all files that the manifest lists.
 func (m *manifest) files() (all []file) {
 	for _, p := range m.Partitions {
 		all = append(all, p.Files...)
@@ -89,6 +92,7 @@ type Increment struct {
 	Elsewhere []string `json:"elsewhere,omitempty"`
 }
 
+// describe returns a summary of the increment, which has the given number.
 func (m *manifest) describe(number int) Increment {
 	increment := Increment{Number: number, Taken: m.Taken, Elsewhere: m.Omissions}
 	for _, f := range m.files() {
@@ -99,13 +103,15 @@ func (m *manifest) describe(number int) Increment {
 	return increment
 }
 
+// incrementName returns the name of an increment's folder, such as "000001".
 func incrementName(number int) string { return fmt.Sprintf("%06d", number) }
 
+// isIncrement reports whether a name has the form of incrementName.
 var isIncrement = regexp.MustCompile(`^[0-9]{6}$`).MatchString
 
-// readManifests returns the manifests of the first upTo increments in a folder, or of all increments if upTo is 0. The
-// result may be empty.
-func readManifests(dir string, upTo int) ([]*manifest, error) {
+// readManifests returns the manifests of the increments in a folder, from the first to the number lastIncrement. If
+// lastIncrement is 0, it returns all manifests. The result may be empty.
+func readManifests(dir string, lastIncrement int) ([]*manifest, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
@@ -113,8 +119,8 @@ func readManifests(dir string, upTo int) ([]*manifest, error) {
 
 	increments := slices.DeleteFunc(entries, func(e os.DirEntry) bool { return !isIncrement(e.Name()) })
 	count := len(increments)
-	if upTo != 0 {
-		count = min(count, upTo)
+	if lastIncrement != 0 {
+		count = min(count, lastIncrement)
 	}
 
 	var manifests []*manifest
@@ -127,8 +133,9 @@ func readManifests(dir string, upTo int) ([]*manifest, error) {
 		manifests = append(manifests, m)
 	}
 
-	if upTo > len(manifests) {
-		return nil, fmt.Errorf("%w: %s has no increment %d; it has %d", event.ErrInvalid, dir, upTo, len(manifests))
+	if lastIncrement > len(manifests) {
+		return nil, fmt.Errorf("%w: %s has no increment %d; it has %d",
+			event.ErrInvalid, dir, lastIncrement, len(manifests))
 	}
 
 	return manifests, nil
@@ -137,24 +144,24 @@ func readManifests(dir string, upTo int) ([]*manifest, error) {
 // readNextManifest reads and validates the manifest that follows the earlier ones.
 func readNextManifest(dir string, earlier []*manifest) (*manifest, error) {
 	number := len(earlier) + 1
-	m := &manifest{dir: filepath.Join(dir, incrementName(number))}
-	path := filepath.Join(m.dir, manifestFile)
+	next := &manifest{dir: filepath.Join(dir, incrementName(number))}
+	path := filepath.Join(next.dir, manifestFile)
 	text, textErr := readSmallFile(path)
-	sum, sumErr := readSmallFile(filepath.Join(m.dir, sumFile))
+	sum, sumErr := readSmallFile(filepath.Join(next.dir, sumFile))
 	if err := errors.Join(textErr, sumErr); err != nil {
 		return nil, damagedError(number, err)
 	}
 
-	m.sum = checksum(text)
-	if !strings.HasPrefix(string(sum), m.sum) {
+	next.sum = checksum(text)
+	if !strings.HasPrefix(string(sum), next.sum) {
 		return nil, damagedError(number, fmt.Errorf("%s does not have its checksum", path))
 	}
 
 	// The format is checked before the decoding error, because a later format may be the cause of that error.
-	decodeErr := json.Unmarshal(text, m)
-	if m.Format > format {
+	decodeErr := json.Unmarshal(text, next)
+	if next.Format > formatVersion {
 		return nil, fmt.Errorf("%w: %s has format %d, which a later cqrsflow wrote; this one reads up to %d",
-			event.ErrConfig, m.dir, m.Format, format)
+			event.ErrConfig, next.dir, next.Format, formatVersion)
 	}
 
 	if decodeErr != nil {
@@ -165,17 +172,18 @@ func readNextManifest(dir string, earlier []*manifest) (*manifest, error) {
 	if len(earlier) > 0 {
 		previousSum = earlier[len(earlier)-1].sum
 	}
-	if m.Previous != previousSum {
-		return nil, damagedError(number, fmt.Errorf("%s is from another backup than the increment before it", m.dir))
+	if next.Previous != previousSum {
+		return nil, damagedError(number, fmt.Errorf("%s is from another backup than the increment before it", next.dir))
 	}
 
-	if err := m.validate(earlier); err != nil {
+	if err := next.validate(earlier); err != nil {
 		return nil, damagedError(number, fmt.Errorf("%s: %w", path, err))
 	}
 
-	return m, nil
+	return next, nil
 }
 
+// damagedError returns the error for a damaged increment. It names the last increment that can still be restored.
 func damagedError(number int, err error) error {
 	if number > 1 {
 		err = fmt.Errorf("%w; a restore with --increment %d does not need it", err, number-1)
@@ -184,8 +192,8 @@ func damagedError(number int, err error) error {
 	return fmt.Errorf("%w: increment %d of the backup is damaged or incomplete: %w", event.ErrCorrupt, number, err)
 }
 
-// checkFileSizes returns an error if a file is missing or has the wrong size, because a further increment could then
-// not be restored. It does not read the files.
+// checkFileSizes returns an error if a file is missing or has the wrong size, because an increment that is added to a
+// damaged backup could never be restored. It does not read the files.
 func checkFileSizes(manifests []*manifest) error {
 	for i, m := range manifests {
 		for _, f := range m.files() {

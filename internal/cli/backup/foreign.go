@@ -26,7 +26,9 @@ const sortOverhead = 400
 // maxProblems is the number of invalid lines that an error lists. Further lines are logged, so they need no memory.
 const maxProblems = 1000
 
-// sorter checks another store's events, and sorts them into runs by sort key (foreign_order.go).
+// sorter checks the events that are imported from another event store ("foreign" events). They may not fit into memory,
+// so the sorter sorts one portion at a time by sort key (foreign_order.go), and writes each portion to a temporary
+// file. Such a file is called a run.
 type sorter struct {
 	*layout
 	logger *slog.Logger
@@ -38,20 +40,25 @@ type sorter struct {
 	// attempt uses another seed.
 	streams map[uint64]lastEvent
 	seed    maphash.Seed
-	// positioned is whether the first event has a source position; nil before that event.
+	// positioned is true if the input has source positions. The first event determines this. It is nil until that event
+	// has been read.
 	positioned *bool
 	// highestKey is the highest sort key in the current file.
 	highestKey int64
 
+	// current collects the events of the command that is being read.
 	current command
-	sorted  []*command
-	bytes   int
-	runs    []*run
+	// buffered contains the complete commands for the next run. bytes is their approximate size in memory.
+	buffered []*command
+	bytes    int
+	runs     []*run
 
+	// problems describes the first maxProblems invalid lines. problemCount counts all invalid lines.
 	problems     []string
 	problemCount int
 }
 
+// lastEvent describes the most recently read event of a stream.
 type lastEvent struct {
 	version event.Version
 	sortKey int64
@@ -60,7 +67,7 @@ type lastEvent struct {
 // sortForeign checks all lines of the files, and sets the runs and the report. An error names each invalid line.
 func (r *Restorer) sortForeign(ctx context.Context, files []string) error {
 	r.Import = &ImportReport{}
-	s := &sorter{
+	eventSorter := &sorter{
 		layout:  &r.layout,
 		logger:  r.Logger,
 		report:  r.Import,
@@ -70,27 +77,27 @@ func (r *Restorer) sortForeign(ctx context.Context, files []string) error {
 		withoutTenants:    r.WithoutTenants,
 		withoutAggregates: r.WithoutAggregates,
 	}
-	defer func() { r.runs = s.runs }() // also after an error, because their files must be closed
+	defer func() { r.runs = eventSorter.runs }() // also after an error, because their files must be closed
 
 	for i, path := range files {
 		r.Progress("reading files", int64(i), int64(len(files)))
-		if err := s.readFile(ctx, path); err != nil {
+		if err := eventSorter.readFile(ctx, path); err != nil {
 			return err
 		}
 	}
 
 	r.Progress("reading files", int64(len(files)), int64(len(files)))
 
-	if s.problemCount == 0 {
-		return s.flush()
+	if eventSorter.problemCount == 0 {
+		return eventSorter.flush()
 	}
 
-	if more := s.problemCount - len(s.problems); more > 0 {
-		s.problems = append(s.problems, fmt.Sprintf("and %d more, which were logged", more))
+	if more := eventSorter.problemCount - len(eventSorter.problems); more > 0 {
+		eventSorter.problems = append(eventSorter.problems, fmt.Sprintf("and %d more, which were logged", more))
 	}
 
 	return fmt.Errorf("%w: nothing was imported; problems in the input: %d\n%s",
-		event.ErrInvalid, s.problemCount, strings.Join(s.problems, "\n"))
+		event.ErrInvalid, eventSorter.problemCount, strings.Join(eventSorter.problems, "\n"))
 }
 
 // readFile adds the events of a file, and records its problems. It returns only errors that end the import immediately.
@@ -157,62 +164,63 @@ func (s *sorter) add(text []byte) error {
 		return err
 	}
 
-	e, err := s.eventOf(&line)
+	envelope, err := s.eventOf(&line)
 	if err != nil {
 		return err
 	}
 
-	if e.Version != previous.version+1 {
-		stream, _ := s.address(e.Address()) // it fails only for a stream that is left out
+	if envelope.Version != previous.version+1 {
+		stream, _ := s.address(envelope.Address()) // Only a stream that is left out causes an error.
 		return fmt.Errorf(`"streamversion" is %d, but the next version of %s is %d: `+
-			`they begin at 1, and follow each other without gaps`, e.Version, stream, previous.version+1)
+			`they begin at 1, and follow each other without gaps`, envelope.Version, stream, previous.version+1)
 	}
 
 	if len(s.current.events) > 0 {
 		first := &s.current.events[0]
-		if first.Subject() != e.Subject() || first.Transaction != e.Transaction {
+		if first.Subject() != envelope.Subject() || first.Transaction != envelope.Transaction {
 			return errors.New(
 				`the line before is "continued", so this one must have the same subject, or the same transaction`)
 		}
 	}
 
-	if e.Offset, err = s.sortKey(&line, previous); err != nil {
+	if envelope.Offset, err = s.sortKey(&line, previous); err != nil {
 		return err
 	}
 
-	s.truncateTimes(&e)
-	s.current.events = append(s.current.events, e)
+	s.truncateTimes(&envelope)
+	s.current.events = append(s.current.events, envelope)
 	s.bytes += len(text) + sortOverhead
-	if e.LastOfCommand {
+	if envelope.LastOfCommand {
 		s.endCommand()
 	}
 
 	return nil
 }
 
-// eventOf returns the event of a line, and checks that the application supports the event, unless the restore leaves it
-// out.
-func (s *sorter) eventOf(l *foreignLine) (event.Envelope, error) {
-	e := l.envelope()
-	if slices.Contains(s.withoutTenants, e.Tenant) || slices.Contains(s.withoutAggregates, e.Aggregate) {
-		return e, nil
+// eventOf returns the event of a line, and checks that the application supports the event. An event that the restore
+// leaves out is not checked.
+func (s *sorter) eventOf(line *foreignLine) (event.Envelope, error) {
+	envelope := line.envelope()
+	if slices.Contains(s.withoutTenants, envelope.Tenant) || slices.Contains(s.withoutAggregates, envelope.Aggregate) {
+		return envelope, nil
 	}
 
-	e, err := l.event(s.types)
+	envelope, err := line.event(s.types)
 	if err != nil {
-		return e, err
+		return envelope, err
 	}
 
-	checked := e
-	if slices.Contains(s.withoutAggregates, e.Subject().Aggregate) {
-		checked.Transaction = event.Transaction{} // it will get another subject, which the plan checks
+	checked := envelope
+	if slices.Contains(s.withoutAggregates, envelope.Subject().Aggregate) {
+		// The transaction's subject is left out. Restorer.plan assigns and checks a new subject later.
+		checked.Transaction = event.Transaction{}
 	}
 
 	if _, err := s.place(checked); err != nil {
-		return e, s.withExclusionHint(err, &checked)
+		return envelope, s.withExclusionHint(err, &checked)
 	}
 
-	return e, nil
+	return envelope, nil
 }
 
 // streamKey returns the key of an event's stream in s.streams.
@@ -230,7 +238,7 @@ func (s *sorter) advance(e *event.Envelope) lastEvent {
 	}
 
 	version := e.Version
-	if version == 0 { // it could not be read
+	if version == 0 { // The line has no readable version.
 		version = previous.version + 1
 	}
 
@@ -239,8 +247,8 @@ func (s *sorter) advance(e *event.Envelope) lastEvent {
 }
 
 // sortKey returns the source position of a line, or else its recorded time. Keys never decrease within a stream.
-func (s *sorter) sortKey(l *foreignLine, previous lastEvent) (int64, error) {
-	positioned := l.SourcePosition != nil
+func (s *sorter) sortKey(line *foreignLine, previous lastEvent) (int64, error) {
+	positioned := line.SourcePosition != nil
 	if s.positioned == nil {
 		s.positioned = &positioned
 	}
@@ -249,18 +257,19 @@ func (s *sorter) sortKey(l *foreignLine, previous lastEvent) (int64, error) {
 	case positioned != *s.positioned:
 		return 0, errors.New(`either all lines must have a "sourceposition", or none`)
 	case !positioned:
-		return max(cmp.Or(l.RecordedTime, l.Time).UnixNano(), previous.sortKey), nil
-	case *l.SourcePosition < previous.sortKey:
+		return max(cmp.Or(line.RecordedTime, line.Time).UnixNano(), previous.sortKey), nil
+	case *line.SourcePosition < previous.sortKey:
 		return 0, fmt.Errorf(`"sourceposition" is %d, but the previous version of its stream has %d`,
-			*l.SourcePosition, previous.sortKey)
+			*line.SourcePosition, previous.sortKey)
 	}
 
-	return *l.SourcePosition, nil
+	return *line.SourcePosition, nil
 }
 
 // truncateTimes reduces the times of an event to the precision of the log.
 func (s *sorter) truncateTimes(e *event.Envelope) {
-	if e.Time.Nanosecond()%1000 != 0 || e.RecordedTime.Nanosecond()%1000 != 0 {
+	const nanosPerMicro = 1000
+	if e.Time.Nanosecond()%nanosPerMicro != 0 || e.RecordedTime.Nanosecond()%nanosPerMicro != 0 {
 		s.report.TruncatedTimes++
 	}
 
@@ -268,7 +277,8 @@ func (s *sorter) truncateTimes(e *event.Envelope) {
 	e.RecordedTime = e.RecordedTime.Truncate(time.Microsecond)
 }
 
-// endCommand gives all events of the current command the highest of their sort keys, because they stay together.
+// endCommand gives all events of the current command the highest of their sort keys, so that sorting keeps the events
+// together. While events are sorted, their Offset field contains the sort key.
 func (s *sorter) endCommand() {
 	events := s.current.events
 	key := slices.MaxFunc(events, func(a, b event.Envelope) int { return cmp.Compare(a.Offset, b.Offset) }).Offset
@@ -283,14 +293,15 @@ func (s *sorter) endCommand() {
 
 	s.highestKey = max(s.highestKey, key)
 
-	s.sorted = append(s.sorted, &command{events: events})
+	s.buffered = append(s.buffered, &command{events: events})
 	s.current = command{}
 }
 
-// flush writes the complete commands as a run. After a problem, it only drops them.
+// flush sorts the buffered commands and writes them as a run. If any line was invalid, nothing will be imported, so
+// flush discards the commands instead.
 func (s *sorter) flush() error {
-	commands := s.sorted
-	s.sorted = nil
+	commands := s.buffered
+	s.buffered = nil
 	s.bytes = 0
 	if s.problemCount > 0 {
 		return nil
@@ -303,7 +314,9 @@ func (s *sorter) flush() error {
 	}
 
 	s.runs = append(s.runs, &run{sorted: out})
-	_ = os.Remove(out.Name()) // on systems that cannot remove an open file, Restorer.Close removes it
+	// Unlink the file now, so that it disappears even after a crash. On systems that cannot remove an open file,
+	// Restorer.Close removes it.
+	_ = os.Remove(out.Name())
 
 	w := newFileWriter(out, "")
 	for _, c := range commands {

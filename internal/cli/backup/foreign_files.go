@@ -18,9 +18,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// eventFileNames describes isEventFile in errors.
+// eventFileNames describes, for error messages, the names that isEventFile accepts.
 const eventFileNames = "*.jsonl, *.ndjson or *.json, optionally with .gz or .zst"
 
+// isEventFile reports whether a file name has the extension of a file with events.
 var isEventFile = regexp.MustCompile(`(?i)\.(jsonl|ndjson|json)(\.gz|\.zst)?$`).MatchString
 
 // foreignFiles returns the files of another store's events at a path: the file itself, or all files below a folder,
@@ -70,6 +71,7 @@ func isBackup(dir string, entries []os.DirEntry) bool {
 	})
 }
 
+// isIncrementFolder reports whether a folder contains the manifest, the checksum or the progress file of an increment.
 func isIncrementFolder(dir string) bool {
 	return slices.ContainsFunc([]string{manifestFile, sumFile, progressFile}, func(name string) bool {
 		_, err := os.Lstat(filepath.Join(dir, name))
@@ -77,7 +79,8 @@ func isIncrementFolder(dir string) bool {
 	})
 }
 
-// checkNoEventFiles returns an error if a backup's folder also has files of events, which its restore would not read.
+// checkNoEventFiles returns an error if a backup's folder also contains files with events. A restore of the backup
+// would silently ignore these files.
 func checkNoEventFiles(dir string, entries []os.DirEntry) error {
 	for _, e := range entries {
 		if isEventFile(e.Name()) {
@@ -96,6 +99,8 @@ type folderWalk struct {
 	unreadable []string
 }
 
+// visit adds a file, or all files below a folder. ancestors are the folders above path, and are used to detect cycles
+// of links.
 func (w *folderWalk) visit(path string, ancestors []fs.FileInfo) error {
 	info, err := os.Stat(path)
 	switch {
@@ -136,6 +141,7 @@ func (w *folderWalk) visitFolder(dir string, ancestors []fs.FileInfo) error {
 	return nil
 }
 
+// The bytes with which a gzip file, a zstd file and some UTF-8 files begin.
 var (
 	gzipMagic     = []byte{0x1f, 0x8b}
 	zstdMagic     = []byte{0x28, 0xb5, 0x2f, 0xfd}
@@ -174,14 +180,14 @@ func eachForeignLine(path string, f func(number int, text []byte) bool) error {
 	return nil
 }
 
-// decompress returns the text of a file, with all members of gzip or frames of zstd. It detects the compression by the
-// first bytes as well as by the name, because a pipe has no extension.
+// decompress returns the uncompressed text of a file, which may consist of several concatenated gzip or zstd streams.
+// It detects the compression by the first bytes as well as by the name, because a pipe has no extension.
 func decompress(in *bufio.Reader, path string) (io.ReadCloser, error) {
 	start, _ := in.Peek(len(zstdMagic)) // a later read returns the error
 	extension := strings.ToLower(filepath.Ext(path))
 	switch {
 	case len(start) == 0 && (extension == ".gz" || extension == ".zst"):
-		return nil, io.ErrUnexpectedEOF // even an empty text has a header
+		return nil, io.ErrUnexpectedEOF // Even a compressed empty text has a header.
 	case bytes.HasPrefix(start, gzipMagic):
 		return gzip.NewReader(in)
 	case bytes.HasPrefix(start, zstdMagic) || extension == ".zst":

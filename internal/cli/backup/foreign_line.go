@@ -22,7 +22,8 @@ import (
 // foreignLine is a line of another store's events (docs/format/backup.md).
 type foreignLine struct {
 	line
-	// TimeText and RecordedTimeText hide the times of line, which accept only RFC 3339.
+	// TimeText and RecordedTimeText take the place of the embedded time fields during decoding. The embedded fields
+	// accept only RFC 3339, but an export may use any of timeLayouts.
 	TimeText         *string `json:"time"`
 	RecordedTimeText *string `json:"recordedtime"`
 	// SourcePosition is the event's place in the order of the whole store; nil if the export has none.
@@ -30,11 +31,13 @@ type foreignLine struct {
 }
 
 var (
+	// principalText matches a valid principal, or the empty string.
 	principalText = regexp.MustCompile(`^((user|service):[A-Za-z0-9._:/-]{1,193})?$`)
-	headerText    = regexp.MustCompile(`^[ -~]{0,320}$`)
+	// headerText matches the printable ASCII values that may be written to a record header.
+	headerText = regexp.MustCompile(`^[ -~]{0,320}$`)
 )
 
-// parse reads and checks a line. After an error, the members that could be read are set.
+// parse reads and checks a line. After an error, the fields that could be read are still set.
 func (l *foreignLine) parse(text []byte) error {
 	if err := l.decode(text); err != nil {
 		return err
@@ -56,10 +59,11 @@ func (l *foreignLine) parse(text []byte) error {
 	return l.check()
 }
 
+// decode decodes a line, which must be exactly one JSON object without unknown members.
 func (l *foreignLine) decode(text []byte) error {
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.DisallowUnknownFields()
-	err := d.Decode(l)
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	err := decoder.Decode(l)
 	if badType, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		if badType.Field == "" {
 			return fmt.Errorf("it is a JSON %s; each line must be one JSON object", badType.Value)
@@ -73,14 +77,15 @@ func (l *foreignLine) decode(text []byte) error {
 		return err
 	}
 
-	if rest := text[d.InputOffset():]; len(rest) > 0 {
+	if rest := text[decoder.InputOffset():]; len(rest) > 0 {
 		return fmt.Errorf("it has more than one JSON object, or other text after it: %.40q", rest)
 	}
 
 	return nil
 }
 
-// checkMemberNames rejects a repeated member. encoding/json would keep the last one, and ignores the case of names.
+// checkMemberNames rejects a JSON object that contains a name twice, because encoding/json would silently keep the last
+// value. Like encoding/json, it ignores the case of names.
 func checkMemberNames(text []byte) error {
 	var names []string
 	for key := range gjson.ParseBytes(text).ForEach {
@@ -94,13 +99,15 @@ func checkMemberNames(text []byte) error {
 	return nil
 }
 
-// timeLayouts are RFC 3339, and the other offsets that PostgreSQL prints: hours only, and with seconds.
+// timeLayouts are RFC 3339 and the two other forms that PostgreSQL prints: with a zone offset in hours only, and with a
+// zone offset that includes seconds.
 var timeLayouts = []string{time.RFC3339, "2006-01-02T15:04:05Z07", "2006-01-02T15:04:05Z07:00:00"}
 
-// fitsNanoseconds reports whether a time is in a year whose nanoseconds since 1970 fit into an int64, as in the stores.
+// fitsNanoseconds reports whether a time is in a year whose nanoseconds since 1970 fit into an int64. The local stores
+// keep times in that form.
 func fitsNanoseconds(t time.Time) bool { return t.Year() >= 1678 && t.Year() <= 2261 }
 
-// parseTime returns the zero time for nil.
+// parseTime parses a time in one of timeLayouts, and converts it to UTC. It returns the zero time if text is nil.
 func parseTime(text *string) (time.Time, error) {
 	if text == nil {
 		return time.Time{}, nil
@@ -124,9 +131,11 @@ func parseTime(text *string) (time.Time, error) {
 		"2020-01-31 12:00:00+01; export a column without a zone as created_at AT TIME ZONE 'UTC'", *text)
 }
 
+// check validates the fields of a decoded line.
 func (l *foreignLine) check() error {
 	recorded := cmp.Or(l.RecordedTime, l.Time)
 	ids := []string{l.CausationID, l.CorrelationID, l.TraceParent, l.Variant, l.Origin, l.Transaction}
+	hasBody := (l.Data != nil && string(l.Data) != "null") || l.Binary != nil
 	switch {
 	case !strings.Contains(l.Subject, "/"):
 		return fmt.Errorf(`"subject" is %.200q; it must be AGGREGATE/ID, such as order/o-1`, l.Subject)
@@ -146,7 +155,7 @@ func (l *foreignLine) check() error {
 		return errors.New(`it has both "data" and "data_base64"`)
 	case l.Type == record.OutcomeType:
 		return nil
-	case (l.Data == nil || string(l.Data) == "null") && l.Binary == nil && l.ContentType != record.Protobuf:
+	case !hasBody && l.ContentType != record.Protobuf: // In protobuf, an empty body is valid.
 		return errors.New(`"data" is missing; for an event without fields, it is {}`)
 	}
 
@@ -156,35 +165,37 @@ func (l *foreignLine) check() error {
 // event returns the event of a checked line. A body in JSON becomes protobuf, which stays readable when fields are
 // renamed.
 func (l *foreignLine) event(types map[string]*aggregates.Type) (event.Envelope, error) {
-	e := l.envelope()
-	aggregate := types[e.Aggregate]
-	if aggregate == nil || !slices.Contains(aggregate.Events, e.Type) { // layout.place reports it
-		return e, nil
+	envelope := l.envelope()
+	aggregate := types[envelope.Aggregate]
+	if aggregate == nil || !slices.Contains(aggregate.Events, envelope.Type) { // layout.place reports the unknown type.
+		return envelope, nil
 	}
 
-	e.ContentType = cmp.Or(e.ContentType, record.Protobuf)
+	envelope.ContentType = cmp.Or(envelope.ContentType, record.Protobuf)
 	if l.Data != nil {
-		e.ContentType, e.Data = record.JSON, l.Data
+		envelope.ContentType = record.JSON
+		envelope.Data = l.Data
 	}
 
-	messageType := aggregate.Messages[e.Type]
+	messageType := aggregate.Messages[envelope.Type]
 	if messageType == nil { // the event type is retired
-		return e, nil
+		return envelope, nil
 	}
 
 	body := messageType.New().Interface()
-	if err := schemas.Unmarshal(e.ContentType, e.Data, body); err != nil {
-		return e, fmt.Errorf("the data of %s: %w", e.Type, err)
+	if err := schemas.Unmarshal(envelope.ContentType, envelope.Data, body); err != nil {
+		return envelope, fmt.Errorf("the data of %s: %w", envelope.Type, err)
 	}
 	if l.Data == nil {
-		return e, nil
+		return envelope, nil
 	}
 
 	data, err := schemas.Marshal(body)
 	if err != nil {
-		return e, fmt.Errorf("the data of %s: %w", e.Type, err)
+		return envelope, fmt.Errorf("the data of %s: %w", envelope.Type, err)
 	}
 
-	e.ContentType, e.Data = record.Protobuf, data
-	return e, nil
+	envelope.ContentType = record.Protobuf
+	envelope.Data = data
+	return envelope, nil
 }

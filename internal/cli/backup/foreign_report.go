@@ -20,7 +20,8 @@ type ImportReport struct {
 	Events  map[string]int64 `json:"events"`
 	// OutcomeLines counts the lines of the type cqrsflow.v1.Outcome, which are not events and are not imported.
 	OutcomeLines int64 `json:"outcomeLines"`
-	// Reordered counts the events that, without source positions, were moved before an earlier line of their file.
+	// Reordered counts the events that sorting by time has moved before an earlier line of their file. It is 0 if the
+	// input has source positions.
 	Reordered int64 `json:"reordered"`
 	// TruncatedTimes counts the events with a time that was more precise than a microsecond.
 	TruncatedTimes int64       `json:"truncatedTimes"`
@@ -64,13 +65,14 @@ type Duplicate struct {
 	Streams []string `json:"streams"`
 }
 
-// importSurvey counts the imported events, and folds the streams of types with unique fields to find duplicates.
+// importSurvey counts the imported streams and events. For aggregate types with unique fields, it also computes the
+// state of each stream, to find duplicate values.
 type importSurvey struct {
 	types   map[string]*aggregates.Type
 	streams map[string]int64
 	events  map[string]int64
 	states  map[event.Address]any
-	// failed contains the error of each stream that could not be folded.
+	// failed contains the error of each stream whose state could not be computed.
 	failed map[event.Address]string
 }
 
@@ -84,40 +86,42 @@ func newImportSurvey(types map[string]*aggregates.Type) *importSurvey {
 	}
 }
 
+// add counts and applies the events of one command, in their restored form.
 func (s *importSurvey) add(placed []event.Envelope) {
 	for i := range placed {
-		e := &placed[i]
-		s.events[e.Type]++
-		if e.Version == 1 {
-			s.streams[e.Aggregate]++
+		envelope := &placed[i]
+		s.events[envelope.Type]++
+		if envelope.Version == 1 {
+			s.streams[envelope.Aggregate]++
 		}
 
-		t := s.types[e.Aggregate]
-		stream := e.Address()
-		if len(t.Unique) == 0 || s.failed[stream] != "" {
+		aggregate := s.types[envelope.Aggregate]
+		stream := envelope.Address()
+		if len(aggregate.Unique) == 0 || s.failed[stream] != "" {
 			continue
 		}
 
-		if err := s.fold(t, e); err != nil {
-			s.failed[stream] = fmt.Sprintf("%s, version %d: %v", stream, e.Version, err)
+		if err := s.fold(aggregate, envelope); err != nil {
+			s.failed[stream] = fmt.Sprintf("%s, version %d: %v", stream, envelope.Version, err)
 			delete(s.states, stream)
 		}
 	}
 }
 
-func (s *importSurvey) fold(t *aggregates.Type, e *event.Envelope) (err error) {
+// fold applies an event to the state of its stream.
+func (s *importSurvey) fold(aggregate *aggregates.Type, envelope *event.Envelope) (err error) {
 	defer func() { // the application's handlers may not expect another store's data
 		if reason := recover(); reason != nil {
-			err = fmt.Errorf("the handler of %s panicked: %v", e.Type, reason)
+			err = fmt.Errorf("the handler of %s panicked: %v", envelope.Type, reason)
 		}
 	}()
 
-	state, known := s.states[e.Address()]
+	state, known := s.states[envelope.Address()]
 	if !known {
-		state = t.Initial()
+		state = aggregate.Initial()
 	}
 
-	s.states[e.Address()], err = t.Replay(state, e)
+	s.states[envelope.Address()], err = aggregate.Replay(state, envelope)
 	return err
 }
 
@@ -129,6 +133,7 @@ func (s *importSurvey) complete(report *ImportReport) {
 	report.Duplicates = s.duplicates()
 }
 
+// duplicates returns the unique values that occur in more than one stream, in a deterministic order.
 func (s *importSurvey) duplicates() []Duplicate {
 	type value struct {
 		tenant, aggregate string

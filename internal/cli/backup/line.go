@@ -38,19 +38,22 @@ type line struct {
 	Binary        []byte          `json:"data_base64,omitempty"`
 }
 
-// command contains the events of one command, which stay together. A command that was accepted without events has one
-// placeholder of the type record.OutcomeType instead, because a repeat of that command must have no effect either.
+// command contains the events of one command, which stay together. A command that was accepted without events
+// ("eventless") has one placeholder of the type record.OutcomeType instead. A backup keeps such commands, so that a
+// repeat is still recognized after a restore.
 type command struct {
 	events []event.Envelope
 	// digest distinguishes a repeat from another command with the same ID. It is nil if the outcome was not found.
 	digest []byte
-	// log is the command's former log, or "" for a command from another store. The events have their former partitions
-	// and offsets.
+	// log is the name of the command's log in the system that was backed up. The partitions and offsets of the events
+	// refer to that log. It is "" for a command from another event store.
 	log string
 }
 
+// isEventless reports whether the command was accepted without events.
 func (c *command) isEventless() bool { return c.events[0].Type == record.OutcomeType }
 
+// recorded returns the time at which the command's events were recorded.
 func (c *command) recorded() time.Time { return c.events[0].RecordedTime }
 
 // line returns the i-th line of a command. prefix is the first segment of the line's source.
@@ -100,7 +103,7 @@ func (c *command) line(i int, prefix string) line {
 // envelope returns the event of a line, unchecked and without a boundary.
 func (l *line) envelope() event.Envelope {
 	aggregate, stream, _ := strings.Cut(l.Subject, "/")
-	e := event.Envelope{
+	result := event.Envelope{
 		Tenant:        l.Tenant,
 		Aggregate:     aggregate,
 		Stream:        event.StreamID(stream),
@@ -123,8 +126,8 @@ func (l *line) envelope() event.Envelope {
 	if l.Transaction != "" {
 		typ, subject, _ := strings.Cut(l.Transaction, ";")
 		aggregate, stream, _ = strings.Cut(subject, "/")
-		e.Transaction = event.Transaction{Type: typ, Aggregate: aggregate, Stream: event.StreamID(stream)}
+		result.Transaction = event.Transaction{Type: typ, Aggregate: aggregate, Stream: event.StreamID(stream)}
 	}
 
-	return e
+	return result
 }

@@ -16,6 +16,7 @@ import (
 // run is a sequence of files whose commands are in order: the files of a former partition, or a sorted portion of
 // another store's events.
 type run struct {
+	// log and partition identify the partition in the system that was backed up.
 	log       string
 	partition int32
 	paths     []string
@@ -24,6 +25,7 @@ type run struct {
 	sorted *os.File
 }
 
+// eachLine calls f with the lines of all files of the run, in order.
 func (r *run) eachLine(f func([]byte) error) error {
 	if r.sorted != nil {
 		return eachLineOf(io.NewSectionReader(r.sorted, 0, math.MaxInt64), r.sorted.Name(), f)
@@ -42,16 +44,16 @@ func (r *run) eachLine(f func([]byte) error) error {
 func runsOf(manifests []*manifest) (runs []*run) {
 	known := map[event.Position]*run{}
 	for _, m := range manifests {
-		for _, p := range m.Partitions {
-			r := known[p.at(0)]
-			if r == nil {
-				r = &run{log: p.Log, partition: p.Partition}
-				known[p.at(0)] = r
-				runs = append(runs, r)
+		for _, partition := range m.Partitions {
+			partitionRun := known[partition.at(0)]
+			if partitionRun == nil {
+				partitionRun = &run{log: partition.Log, partition: partition.Partition}
+				known[partition.at(0)] = partitionRun
+				runs = append(runs, partitionRun)
 			}
 
-			for _, f := range p.Files {
-				r.paths = append(r.paths, filepath.Join(m.dir, filepath.Base(f.Name)))
+			for _, f := range partition.Files {
+				partitionRun.paths = append(partitionRun.paths, filepath.Join(m.dir, filepath.Base(f.Name)))
 			}
 		}
 	}
@@ -59,25 +61,26 @@ func runsOf(manifests []*manifest) (runs []*run) {
 	return runs
 }
 
+// commands iterates over the commands of the run. An error ends the iteration.
 func (r *run) commands(yield func(*command, error) bool) {
-	c := &command{log: r.log}
+	cmd := &command{log: r.log}
 	err := r.eachLine(func(text []byte) error {
-		var l line
-		if err := json.Unmarshal(text, &l); err != nil {
+		var decoded line
+		if err := json.Unmarshal(text, &decoded); err != nil {
 			return err
 		}
 
-		c.events = append(c.events, l.envelope())
-		c.digest = l.Digest
-		c.events[len(c.events)-1].Partition = r.partition
-		if l.Continued {
+		cmd.events = append(cmd.events, decoded.envelope())
+		cmd.digest = decoded.Digest
+		cmd.events[len(cmd.events)-1].Partition = r.partition
+		if decoded.Continued {
 			return nil
 		}
-		if !yield(c, nil) {
+		if !yield(cmd, nil) {
 			return errStopReading
 		}
 
-		c = &command{log: r.log}
+		cmd = &command{log: r.log}
 		return nil
 	})
 	if err != nil && !errors.Is(err, errStopReading) {
@@ -126,12 +129,12 @@ func merge(runs []*run, compare func(a, b *command) int, f func(*command) error)
 // head is the next command of a run.
 type head struct {
 	*command
-	run     int
-	next    func() (*command, error, bool)
+	run     int                            // the index of the run, which breaks ties
+	next    func() (*command, error, bool) // returns the following command of the run
 	compare func(a, b *command) int
 }
 
-// heads implements heap.Interface.
+// heads implements heap.Interface. Its first element is the next command to restore.
 type heads []*head
 
 func (h heads) Len() int      { return len(h) }

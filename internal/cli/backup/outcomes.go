@@ -38,12 +38,14 @@ func (c *copier) outcomes(ctx context.Context, from, to int64) iter.Seq2[event.O
 type outcomeJoin struct {
 	copier *copier
 	pull   func() (event.Outcome, error, bool)
-	// ahead is an outcome that has been read, but belongs to a later command than the last call of advanceTo requested.
+	// ahead is an outcome that has been read, but not consumed yet, because it belongs to a later command. It is nil if
+	// there is none.
 	ahead *event.Outcome
 }
 
-// advanceTo copies the commands without events up to a command's offset, and returns the digest of that command. The
-// digest is nil if the command's outcome no longer exists.
+// advanceTo consumes the outcomes up to and including the command at offset. On the way, it copies the commands that
+// were accepted without events. It returns the digest of the command at offset. The digest is nil if the command's
+// outcome no longer exists.
 func (j *outcomeJoin) advanceTo(offset int64) (digest []byte, err error) {
 	for {
 		if j.ahead == nil {
@@ -75,23 +77,23 @@ func (j *outcomeJoin) advanceTo(offset int64) (digest []byte, err error) {
 }
 
 // eventlessCommand returns the command of an outcome without events.
-func eventlessCommand(o *event.Outcome) *command {
+func eventlessCommand(outcome *event.Outcome) *command {
 	return &command{
-		digest: o.Digest,
+		digest: outcome.Digest,
 		events: []event.Envelope{
 			{
-				Tenant:        o.Tenant,
-				Aggregate:     o.Aggregate,
-				Stream:        o.Stream,
-				Version:       o.Version,
+				Tenant:        outcome.Tenant,
+				Aggregate:     outcome.Aggregate,
+				Stream:        outcome.Stream,
+				Version:       outcome.Version,
 				Type:          record.OutcomeType,
-				RecordedTime:  o.RecordedTime,
-				CausationID:   o.CommandID,
-				CorrelationID: o.CorrelationID,
-				Principal:     o.Principal,
-				Origin:        o.Origin,
-				Partition:     o.Partition,
-				CommandOffset: o.CommandOffset,
+				RecordedTime:  outcome.RecordedTime,
+				CausationID:   outcome.CommandID,
+				CorrelationID: outcome.CorrelationID,
+				Principal:     outcome.Principal,
+				Origin:        outcome.Origin,
+				Partition:     outcome.Partition,
+				CommandOffset: outcome.CommandOffset,
 			},
 		},
 	}

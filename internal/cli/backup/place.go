@@ -17,68 +17,69 @@ import (
 type layout struct {
 	types      map[string]*aggregates.Type
 	partitions int32
+	// eventBytes is the maximum size of an event's data.
 	eventBytes int
 	// tenant is assigned to the streams that need a tenant but have none in the source.
 	tenant string
 }
 
 // address returns the address that a stream of the source has in the application.
-func (l *layout) address(a event.Address) (event.Address, error) {
-	t := l.types[a.Aggregate]
+func (l *layout) address(stream event.Address) (event.Address, error) {
+	aggregate := l.types[stream.Aggregate]
 	switch {
-	case t == nil:
-		return a, fmt.Errorf("%w: this program has no aggregate type %.60q; add it, or its feature",
-			event.ErrUnknownType, a.Aggregate)
-	case !t.Tenanted && a.Tenant != "":
-		return a, fmt.Errorf("%w: %s belongs to a tenant, but this program's %s have none",
-			event.ErrConfig, a, t.Plural)
-	case t.Tenanted && a.Tenant == "" && l.tenant == "":
-		return a, fmt.Errorf("%w: %s has no tenant, but this program's %s need one; name it with --tenant",
-			event.ErrConfig, a, t.Plural)
-	case a.Tenant == "":
-		a.Tenant = l.tenant
+	case aggregate == nil:
+		return stream, fmt.Errorf("%w: this program has no aggregate type %.60q; add it, or its feature",
+			event.ErrUnknownType, stream.Aggregate)
+	case !aggregate.Tenanted && stream.Tenant != "":
+		return stream, fmt.Errorf("%w: %s belongs to a tenant, but this program's %s have none",
+			event.ErrConfig, stream, aggregate.Plural)
+	case aggregate.Tenanted && stream.Tenant == "" && l.tenant == "":
+		return stream, fmt.Errorf("%w: %s has no tenant, but this program's %s need one; name it with --tenant",
+			event.ErrConfig, stream, aggregate.Plural)
+	case stream.Tenant == "":
+		stream.Tenant = l.tenant
 	}
 
-	a = t.At(a.Tenant, a.Stream)
-	return a, a.Check()
+	stream = aggregate.At(stream.Tenant, stream.Stream)
+	return stream, stream.Check()
 }
 
 // place returns an event in its restored form, with its partition, but without a command offset.
-func (l *layout) place(e event.Envelope) (event.Envelope, error) {
-	stream, err := l.address(e.Address())
+func (l *layout) place(envelope event.Envelope) (event.Envelope, error) {
+	stream, err := l.address(envelope.Address())
 	if err != nil {
-		return e, err
+		return envelope, err
 	}
 
-	if e.Type != record.OutcomeType && !slices.Contains(l.types[stream.Aggregate].Events, e.Type) {
-		return e, fmt.Errorf(
+	if envelope.Type != record.OutcomeType && !slices.Contains(l.types[stream.Aggregate].Events, envelope.Type) {
+		return envelope, fmt.Errorf(
 			"%w: %s has an event of the type %.100q, which this program does not know for its %s; they have %s",
-			event.ErrUnknownType, stream, e.Type, l.types[stream.Aggregate].Plural,
+			event.ErrUnknownType, stream, envelope.Type, l.types[stream.Aggregate].Plural,
 			strings.Join(l.types[stream.Aggregate].Events, ", "))
 	}
 
-	if len(e.Data) > l.eventBytes {
-		return e, fmt.Errorf("%w: version %d of %s has %d bytes; processor.event_bytes allows %d",
-			event.ErrInvalid, e.Version, stream, len(e.Data), l.eventBytes)
+	if len(envelope.Data) > l.eventBytes {
+		return envelope, fmt.Errorf("%w: version %d of %s has %d bytes; processor.event_bytes allows %d",
+			event.ErrInvalid, envelope.Version, stream, len(envelope.Data), l.eventBytes)
 	}
 
-	if e.Transaction.Type != "" {
-		subject, err := l.address(e.Subject())
+	if envelope.Transaction.Type != "" {
+		subject, err := l.address(envelope.Subject())
 		if err != nil {
-			return e, err
+			return envelope, err
 		}
 
 		if stream.Boundary == "" || subject.Boundary != stream.Boundary {
-			return e, fmt.Errorf(
+			return envelope, fmt.Errorf(
 				"%w: the transaction %s of %s has changed %s, so the program must have them in one decider.Boundary",
-				event.ErrConfig, e.Transaction.Type, subject, stream)
+				event.ErrConfig, envelope.Transaction.Type, subject, stream)
 		}
 	}
 
-	e.Tenant = stream.Tenant
-	e.Boundary = stream.Boundary
-	e.Partition = topology.PartitionOf(stream.RecordKey(), l.partitions)
-	return e, nil
+	envelope.Tenant = stream.Tenant
+	envelope.Boundary = stream.Boundary
+	envelope.Partition = topology.PartitionOf(stream.RecordKey(), l.partitions)
+	return envelope, nil
 }
 
 // partitionOf returns the partition of an event, as a position with the offset 0.
@@ -86,7 +87,7 @@ func partitionOf(e *event.Envelope) event.Position {
 	return event.Position{Aggregate: e.Address().Log(), Partition: e.Partition}
 }
 
-// tally is the number and the checksum of a partition's events. Partitions with equal tallies contain the same streams.
+// tally is the number and the checksum of a partition's events. Partitions with equal tallies contain the same events.
 type tally struct {
 	events int64
 	sum    uint64
@@ -94,7 +95,8 @@ type tally struct {
 
 var crcTable = crc64.MakeTable(crc64.ECMA)
 
-// add adds all fields of an event that a restore keeps. buf is scratch memory, which add returns for reuse.
+// add counts an event, and updates the checksum with all fields that a restore preserves. buf is scratch memory, which
+// add returns for reuse.
 func (t *tally) add(e *event.Envelope, buf []byte) []byte {
 	buf = buf[:0]
 	for _, text := range [...]string{

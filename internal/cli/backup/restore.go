@@ -28,7 +28,7 @@ type Options struct {
 	WithoutTenants []string
 	// WithoutAggregates are aggregate types to leave out, such as types that the application has dropped.
 	WithoutAggregates []string
-	// EmptyReadModels permits emptying the read models that PostgreSQL has from another log.
+	// EmptyReadModels allows the restore to empty the read models in PostgreSQL that were built from another log.
 	EmptyReadModels bool
 }
 
@@ -44,8 +44,8 @@ type Restored struct {
 	PendingReactions map[string]int64 `json:"owed"`
 	// Pending is the number of events that each subscriber had not read, and will be called for.
 	Pending map[string]int64 `json:"pending,omitempty"`
-	// FromStart is the number of events for each reactor or subscriber that has no progress in the backup, and begins
-	// with the first event.
+	// FromStart lists the reactors and subscribers that have no progress in the backup and therefore begin with the
+	// first event. Each value is the number of events that the consumer will handle.
 	FromStart map[string]int64 `json:"fromStart,omitempty"`
 	// MissingConsumers are the reactors and subscribers of the backup that the application does not have.
 	MissingConsumers []string `json:"missingConsumers,omitempty"`
@@ -77,7 +77,7 @@ type Restorer struct {
 	lastManifest *manifest
 	// misread contains an error for each event type whose schema is incompatible with the one in the backup.
 	misread map[string]error
-	// want is the expected tally of each new partition.
+	// want contains the expected number and checksum of the events in each new partition.
 	want map[event.Position]tally
 	// commandCounts is the number of commands in each new partition, and total is their sum.
 	commandCounts map[event.Position]int64
@@ -160,7 +160,7 @@ func (r *Restorer) Run(ctx context.Context) (_ *Restored, err error) {
 }
 
 // prepare checks the source and the target. It then begins a new restore, or verifies that the restore recorded in
-// Kafka is the same as this one.
+// Kafka uses the same source and options.
 func (r *Restorer) prepare(ctx context.Context) error {
 	begun, err := r.loadState(ctx)
 	if err != nil {
@@ -199,7 +199,7 @@ func (r *Restorer) prepare(ctx context.Context) error {
 	return nil
 }
 
-// loadState reads the state of a restore that has begun.
+// loadState reads the progress of an earlier attempt from Kafka into r.state. begun is false if there was no attempt.
 func (r *Restorer) loadState(ctx context.Context) (begun bool, err error) {
 	text, err := r.topology.RestoreProgress(ctx)
 	if text == nil || err != nil {
@@ -209,7 +209,8 @@ func (r *Restorer) loadState(ctx context.Context) (begun bool, err error) {
 	return true, json.Unmarshal(text, &r.state)
 }
 
-// checkEmpty returns an error if the restore would overwrite or contradict anything.
+// checkEmpty returns an error if Kafka already contains events, or if PostgreSQL contains read models of another log
+// that may not be emptied.
 func (r *Restorer) checkEmpty(ctx context.Context) error {
 	if err := r.topology.CheckEmpty(ctx); err != nil {
 		return err
@@ -233,7 +234,7 @@ func (r *Restorer) checkEmpty(ctx context.Context) error {
 	})
 }
 
-// openSource finds the runs, and checks the files.
+// openSource checks the files at r.Path, and sets r.runs to the sequences of commands in them.
 func (r *Restorer) openSource(ctx context.Context) error {
 	files, err := foreignFiles(r.Path)
 	if err != nil {
@@ -276,38 +277,39 @@ func (r *Restorer) openBackup(ctx context.Context, manifests []*manifest) (err e
 	return err
 }
 
-// eachRestoredCommand calls f with every command that is restored. f gets the original command, and its events in their
-// restored form. The commands of each partition are numbered from 0.
+// eachRestoredCommand calls visit with every command that is restored. visit gets the original command, and its events
+// in their restored form. The commands of each partition are numbered from 0.
 func (r *Restorer) eachRestoredCommand(
 	ctx context.Context,
 	exclusions *excluder,
-	f func(c *command, placed []event.Envelope) error,
+	visit func(cmd *command, placed []event.Envelope) error,
 ) error {
 	r.commandCounts = map[event.Position]int64{}
-	return r.eachCommand(func(c *command) (err error) {
-		if !exclusions.apply(c) {
+	return r.eachCommand(func(cmd *command) (err error) {
+		if !exclusions.apply(cmd) {
 			return ctx.Err()
 		}
 
-		placed := make([]event.Envelope, len(c.events))
+		placed := make([]event.Envelope, len(cmd.events))
 		for i := range placed {
-			if err := r.misread[c.events[i].Type]; err != nil {
+			if err := r.misread[cmd.events[i].Type]; err != nil {
 				return err
 			}
 
-			if placed[i], err = r.place(c.events[i]); err != nil {
-				return r.withExclusionHint(err, &c.events[i])
+			if placed[i], err = r.place(cmd.events[i]); err != nil {
+				return r.withExclusionHint(err, &cmd.events[i])
 			}
 
 			placed[i].CommandOffset = r.commandCounts[partitionOf(&placed[i])]
 		}
 
 		r.commandCounts[partitionOf(&placed[0])]++
-		return errors.Join(ctx.Err(), f(c, placed))
+		return errors.Join(ctx.Err(), visit(cmd, placed))
 	})
 }
 
-// withExclusionHint adds the option for dropped aggregate types to an error about an event of such a type.
+// withExclusionHint adds a hint about --without-aggregate to err if the event refers to an aggregate type that the
+// application does not define.
 func (l *layout) withExclusionHint(err error, e *event.Envelope) error {
 	for _, name := range []string{e.Aggregate, e.Subject().Aggregate} {
 		if l.types[name] == nil {
@@ -321,7 +323,8 @@ func (l *layout) withExclusionHint(err error, e *event.Envelope) error {
 // progressInterval is the number of commands between two progress reports while the plan is computed.
 const progressInterval = 1000
 
-// plan checks all events without writing any, and returns a checksum of the data that would be written.
+// plan is the first pass over the source. It checks all events without writing any, and returns a checksum of the data
+// that would be written.
 func (r *Restorer) plan(ctx context.Context) (string, error) {
 	r.want = map[event.Position]tally{}
 	var buf []byte
@@ -329,20 +332,20 @@ func (r *Restorer) plan(ctx context.Context) (string, error) {
 	tenantAssigned := false
 	excluded := newExcluder(r.Options)
 	effects := r.newForecast()
-	err := r.eachRestoredCommand(ctx, excluded, func(c *command, placed []event.Envelope) error {
-		effects.add(c, placed)
+	err := r.eachRestoredCommand(ctx, excluded, func(cmd *command, placed []event.Envelope) error {
+		effects.add(cmd, placed)
 		r.total++
 		if r.total%progressInterval == 0 {
 			r.Progress("checking", r.total, 0)
 		}
 
-		if placed[0].Tenant != c.events[0].Tenant {
+		if placed[0].Tenant != cmd.events[0].Tenant {
 			tenantAssigned = true
 		}
 
 		partition := partitionOf(&placed[0])
 		want := r.want[partition]
-		if !c.isEventless() {
+		if !cmd.isEventless() {
 			for i := range placed {
 				buf = want.add(&placed[i], buf)
 				r.Events++
@@ -401,9 +404,10 @@ func (r *Restorer) computePlanChecksum() string {
 	return checksum([]byte(strings.Join(lines, "\n")))
 }
 
-// begin records that a restore is under way, before there are topics that a role could start on.
+// begin records in Kafka that a restore is in progress. It runs before the topics are created, so that no role can
+// start with incomplete topics.
 func (r *Restorer) begin(ctx context.Context) error {
-	if err := r.checkEmpty(ctx); err != nil { // again, because the plan may have taken long
+	if err := r.checkEmpty(ctx); err != nil { // Check again, because the first pass may have taken a long time.
 		return err
 	}
 

@@ -36,8 +36,8 @@ func misreadTypes(m *manifest, types []*aggregates.Type) (map[string]error, erro
 	}
 
 	misread := map[string]error{}
-	for _, t := range types {
-		for _, name := range t.Events {
+	for _, aggregate := range types {
+		for _, name := range aggregate.Events {
 			// found is nil if the type is newer than the backup.
 			found, _ := files.FindDescriptorByName(protoreflect.FullName(name))
 			recorded, ok := found.(protoreflect.MessageDescriptor)
@@ -46,7 +46,7 @@ func misreadTypes(m *manifest, types []*aggregates.Type) (map[string]error, erro
 			}
 
 			differences := ""
-			current := evolution.Describe(t.Messages[name].Descriptor())
+			current := evolution.Describe(aggregate.Messages[name].Descriptor())
 			for _, difference := range evolution.CompareEvent(evolution.Describe(recorded), current) {
 				differences += "\n  " + difference.Message
 			}

@@ -22,17 +22,21 @@ const maxMetadataBytes = 16 << 10
 // sequence checks that the lines of a partition are complete and in order.
 type sequence struct {
 	*verifier
+	// at identifies the partition. Its Aggregate field is the name of the log.
 	at event.Position
 	// versions contains the last version of each stream. Its keys are hashes, so that millions fit into memory.
 	versions map[[2]uint64]event.Version
 	events   int64
-	// nextOffset is the lowest offset that the next event may have, and nextEventless the lowest command offset of the
-	// next command without events.
-	nextOffset, nextEventless int64
+	// nextOffset is the lowest offset that the next event may have.
+	nextOffset int64
+	// nextEventless is the lowest command offset that the next command without events may have.
+	nextEventless int64
 	// continued is the previous event if its command has more events, and nil otherwise.
 	continued *event.Envelope
-	// The sizes, in bytes, from which the memory for a restore is estimated.
-	commandBytes, largestCommand, largestLine, largestWindow int64
+	// commandBytes is the size of the current command so far.
+	commandBytes int64
+	// These are the sizes, in bytes, of the largest command, line and zstd window so far. See mergeMemory.
+	largestCommand, largestLine, largestWindow int64
 }
 
 func newSequence(v *verifier, at event.Position) *sequence {
@@ -48,31 +52,32 @@ func (s *sequence) add(text []byte) error {
 		return err
 	}
 
-	l, err := parseBackupLine(text)
+	parsed, err := parseBackupLine(text)
 	if err != nil {
 		return err
 	}
 
-	e := l.envelope()
-	if e.Aggregate != s.at.Aggregate {
-		e.Boundary = s.at.Aggregate
+	envelope := parsed.envelope()
+	if envelope.Aggregate != s.at.Aggregate {
+		envelope.Boundary = s.at.Aggregate
 	}
 
-	if err := s.checkAddress(&e); err != nil {
+	if err := s.checkAddress(&envelope); err != nil {
 		return err
 	}
 
-	if err := s.checkCommand(&e); err != nil {
+	if err := s.checkCommand(&envelope); err != nil {
 		return err
 	}
 
-	if e.Type == record.OutcomeType {
-		return s.addEventless(l)
+	if envelope.Type == record.OutcomeType {
+		return s.addEventless(parsed)
 	}
 
-	return s.addEvent(&e)
+	return s.addEvent(&envelope)
 }
 
+// checkSize records the size of a line, and returns an error if a restore would exceed its memory limit.
 func (s *sequence) checkSize(lineBytes int64) error {
 	if s.continued == nil {
 		s.commandBytes = 0
@@ -91,35 +96,38 @@ func (s *sequence) checkSize(lineBytes int64) error {
 
 // parseBackupLine parses a line as a backup writes it.
 func parseBackupLine(text []byte) (*line, error) {
-	var l line
+	var parsed line
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&l); err != nil {
+	if err := decoder.Decode(&parsed); err != nil {
 		return nil, fmt.Errorf("it is not an event in JSON: %.200s", err.Error())
 	}
 
-	metadataBytes := len(l.Type) + len(l.Subject) + len(l.CausationID) + len(l.CorrelationID) + len(l.TraceParent) +
-		len(l.Principal) + len(l.Variant) + len(l.Origin) + len(l.Transaction) + len(l.Digest) + len(l.ContentType)
+	metadataBytes := len(parsed.Type) + len(parsed.Subject) + len(parsed.CausationID) + len(parsed.CorrelationID) +
+		len(parsed.TraceParent) +
+		len(parsed.Principal) + len(parsed.Variant) + len(parsed.Origin) + len(parsed.Transaction) +
+		len(parsed.Digest) + len(parsed.ContentType)
 	switch {
 	case len(bytes.TrimSpace(text[decoder.InputOffset():])) > 0:
 		return nil, errors.New("it has text after its JSON object")
 	case metadataBytes > maxMetadataBytes:
 		return nil, fmt.Errorf("its metadata has %d bytes; at most %d are allowed", metadataBytes, maxMetadataBytes)
-	case l.Type == "":
+	case parsed.Type == "":
 		return nil, errors.New(`"type" is missing`)
-	case l.RecordedTime.IsZero():
+	case parsed.RecordedTime.IsZero():
 		return nil, errors.New(`"recordedtime" is missing`)
-	case !fitsNanoseconds(l.RecordedTime):
+	case !fitsNanoseconds(parsed.RecordedTime):
 		return nil, errors.New(`"recordedtime" must be after 1677 and before 2262`)
-	case l.Data != nil:
+	case parsed.Data != nil:
 		return nil, errors.New(`it has "data", but a backup has "data_base64"`)
-	case l.Reactions < 0 || l.Version < 0:
+	case parsed.Reactions < 0 || parsed.Version < 0:
 		return nil, errors.New(`"reactions" or "streamversion" is negative`)
-	case l.Principal != "" && !strings.HasPrefix(l.Principal, "user:") && !strings.HasPrefix(l.Principal, "service:"):
-		return nil, fmt.Errorf(`"principal" is %.200q; it must be user:ID or service:ID`, l.Principal)
+	case parsed.Principal != "" && !strings.HasPrefix(parsed.Principal, "user:") &&
+		!strings.HasPrefix(parsed.Principal, "service:"):
+		return nil, fmt.Errorf(`"principal" is %.200q; it must be user:ID or service:ID`, parsed.Principal)
 	}
 
-	return &l, nil
+	return &parsed, nil
 }
 
 // checkAddress checks that the stream belongs to this partition. This ensures that no stream is in two partitions, so
@@ -148,29 +156,30 @@ func (s *sequence) checkAddress(e *event.Envelope) error {
 	return nil
 }
 
-// checkCommand checks that the events of one command agree.
-func (s *sequence) checkCommand(e *event.Envelope) error {
+// checkCommand checks that all events of one command have the same subject, transaction and recorded time.
+func (s *sequence) checkCommand(current *event.Envelope) error {
 	previous := s.continued
 	s.continued = nil
-	if !e.LastOfCommand {
-		s.continued = e
+	if !current.LastOfCommand {
+		s.continued = current
 	}
 
-	if e.Type == record.OutcomeType && (previous != nil || !e.LastOfCommand) {
+	if current.Type == record.OutcomeType && (previous != nil || !current.LastOfCommand) {
 		return errors.New("a command without events is part of another command")
 	}
 	if previous == nil {
 		return nil
 	}
 
-	if previous.Subject() != e.Subject() || previous.Transaction != e.Transaction ||
-		!previous.RecordedTime.Equal(e.RecordedTime) {
+	if previous.Subject() != current.Subject() || previous.Transaction != current.Transaction ||
+		!previous.RecordedTime.Equal(current.RecordedTime) {
 		return errors.New(`the line previous is "continued", but this one is of another command`)
 	}
 
 	return nil
 }
 
+// addEventless checks the order of a command without events. The ID of its line is "<partition>-<command offset>".
 func (s *sequence) addEventless(l *line) error {
 	_, number, _ := strings.Cut(l.ID, "-")
 	offset, err := strconv.ParseInt(number, 10, 64)
@@ -182,6 +191,7 @@ func (s *sequence) addEventless(l *line) error {
 	return nil
 }
 
+// addEvent checks the version, the offset and the data of an event.
 func (s *sequence) addEvent(e *event.Envelope) error {
 	stream := e.Address()
 	key := [2]uint64{maphash.Comparable(s.seeds[0], stream), maphash.Comparable(s.seeds[1], stream)}

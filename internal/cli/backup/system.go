@@ -18,8 +18,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Progress is a callback that reports how much of a step is done. total is 0 while it is unknown. It may be called
-// concurrently.
+// Progress is a callback that reports how much of a step is done. total is 0 while it is unknown. The callback may be
+// called concurrently.
 type Progress func(step string, done, total int64)
 
 // System is an application and the settings for its servers. All fields are required.
@@ -64,17 +64,19 @@ func (s System) connect() (*system, error) {
 
 func (s *system) topics(log string) topology.Topics { return topology.TopicsOf(s.prefix, log) }
 
+// processorGroup returns the ID of the command processors' consumer group.
 func (s *system) processorGroup() string { return s.prefix + ".processor" }
 
 // offsets contains an offset for each partition of some topics.
 type offsets struct{ kadm.ListedOffsets }
 
+// of returns the offset of a partition, or 0 if the partition is not listed.
 func (o offsets) of(topic string, partition int32) int64 {
 	return o.ListedOffsets[topic][partition].Offset
 }
 
-// listOffsets calls list for the commands, events and outcomes topics of all logs. With ListEndOffsets, the offsets
-// include open transactions.
+// listOffsets calls list, a method of the admin client, for the commands, events and outcomes topics of all logs. With
+// ListEndOffsets, the offsets include open transactions.
 func (s *system) listOffsets(
 	ctx context.Context,
 	list func(context.Context, ...string) (kadm.ListedOffsets, error),

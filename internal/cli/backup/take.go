@@ -23,7 +23,7 @@ import (
 )
 
 // An increment is written to unfinishedDir, which is renamed to the increment's number at the end. In that folder,
-// progressFile lists the files that are complete.
+// progressFile lists the files that are complete. lockFile prevents concurrent backups into the same folder.
 const (
 	unfinishedDir = "unfinished"
 	progressFile  = "progress.json"
@@ -36,7 +36,7 @@ type incrementWriter struct {
 	copiers []*copier
 	// withoutLogs are the logs that may be left out, because the application has dropped them.
 	withoutLogs []string
-	// logIDs has, for each partition, the ID by which checkpoints refer to its events.
+	// logIDs contains, for each partition, the topic ID that valid checkpoints of that partition have.
 	logIDs map[event.Position][16]byte
 	// mu guards the partitions of the manifest while they are copied.
 	mu sync.Mutex
@@ -77,23 +77,23 @@ func Take(ctx context.Context, s System, dir string, withoutLogs ...string) (Inc
 		return Increment{}, err
 	}
 	defer sys.client.Close()
-	t := &incrementWriter{
+	increment := &incrementWriter{
 		system:      sys,
 		withoutLogs: withoutLogs,
 		logIDs:      map[event.Position][16]byte{},
 		manifest: manifest{
-			Format: format,
+			Format: formatVersion,
 			Prefix: sys.prefix,
 			Taken:  time.Now().UTC().Truncate(time.Second),
 			dir:    filepath.Join(dir, unfinishedDir),
 		},
 	}
 	steps := []func(context.Context) error{
-		t.checkCoverage,
-		func(ctx context.Context) error { return t.begin(ctx, earlier) },
-		t.copyCut,
-		t.checkCoverage, // again, because a release may have added a log during the cut
-		t.recordConsumers,
+		increment.checkCoverage,
+		func(ctx context.Context) error { return increment.begin(ctx, earlier) },
+		increment.copyCut,
+		increment.checkCoverage, // again, because a release may have added a log during the cut
+		increment.recordConsumers,
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
@@ -102,16 +102,16 @@ func Take(ctx context.Context, s System, dir string, withoutLogs ...string) (Inc
 	}
 
 	number := len(earlier) + 1
-	err = t.finish(filepath.Join(dir, incrementName(number)))
-	return t.describe(number), err
+	err = increment.finish(filepath.Join(dir, incrementName(number)))
+	return increment.describe(number), err
 }
 
 // volumeEntries are the names that file systems put into an empty volume.
 var volumeEntries = []string{"lost+found", ".snapshot", ".snapshots", ".zfs", ".DS_Store"}
 
-// checkFolder returns an error unless a folder is empty or has a backup.
+// checkFolder returns an error unless a folder is empty or contains a backup.
 func checkFolder(dir string) error {
-	// Through a link, files would be written and removed in another folder.
+	// Reject a symbolic link, because the backup would follow it, and write and remove files in another folder.
 	if info, err := os.Lstat(filepath.Join(dir, unfinishedDir)); err == nil && !info.IsDir() {
 		return fmt.Errorf("%w: %s is a link or a file, not a folder: remove it",
 			event.ErrInvalid, filepath.Join(dir, unfinishedDir))
@@ -134,8 +134,8 @@ func checkFolder(dir string) error {
 	return nil
 }
 
-// resumablePartitions returns the partitions of an interrupted increment whose files are intact. Others are copied
-// again.
+// resumablePartitions returns the partitions of an interrupted increment whose files are intact. All other partitions
+// are copied again.
 func (t *incrementWriter) resumablePartitions() []*partitionState {
 	text, err := readSmallFile(filepath.Join(t.dir, progressFile))
 	if err != nil {
@@ -242,7 +242,7 @@ func (t *incrementWriter) saveProgress(c *copier) error {
 }
 
 // finish writes the schemas and the manifest, and renames the increment's folder to its final name.
-func (t *incrementWriter) finish(name string) error {
+func (t *incrementWriter) finish(finalDir string) error {
 	t.noteUnknownTypes()
 	if t.Program.Feature("accounts") != nil {
 		t.Omissions = append(t.Omissions,
@@ -271,7 +271,7 @@ func (t *incrementWriter) finish(name string) error {
 		}
 	}
 
-	if err := renameDurably(t.dir, name); err != nil {
+	if err := renameDurably(t.dir, finalDir); err != nil {
 		return err
 	}
 
@@ -280,10 +280,10 @@ func (t *incrementWriter) finish(name string) error {
 	}
 
 	// Remove the leftovers of interrupted attempts. They do no harm, so errors are ignored.
-	entries, _ := os.ReadDir(name)
+	entries, _ := os.ReadDir(finalDir)
 	for _, e := range entries {
 		if _, kept := keep[e.Name()]; !kept {
-			_ = os.Remove(filepath.Join(name, e.Name()))
+			_ = os.Remove(filepath.Join(finalDir, e.Name()))
 		}
 	}
 

@@ -48,8 +48,8 @@ func readSmallFile(path string) ([]byte, error) {
 	return text, err
 }
 
-// validate checks a manifest by itself and against the earlier manifests. A checksum only shows that a manifest is
-// unchanged since the checksum was computed.
+// validate checks a manifest by itself and against the earlier manifests. The checksum is not enough, because a person
+// who edits a manifest can also compute a new checksum.
 func (m *manifest) validate(earlier []*manifest) error {
 	switch {
 	case m.Format < 1:
@@ -97,25 +97,26 @@ func (m *manifest) validate(earlier []*manifest) error {
 	return nil
 }
 
-// partitionsByPosition checks the partitions and the names of their files.
+// partitionsByPosition returns the manifest's partitions, keyed by their position with the offset 0. It returns an
+// error if the partitions are not numbered consecutively, or if a file has the wrong name.
 func (m *manifest) partitionsByPosition() (map[event.Position]*partitionState, error) {
 	partitions := map[event.Position]*partitionState{}
-	next := map[string]int32{}
+	nextNumber := map[string]int32{}
 	names := map[string]bool{}
-	for _, p := range m.Partitions {
-		if p == nil {
+	for _, partition := range m.Partitions {
+		if partition == nil {
 			return nil, errors.New("one of its partitions is null")
 		}
-		if p.Partition != next[p.Log] {
-			return nil, fmt.Errorf("it has %s where partition %d must be", p, next[p.Log])
+		if partition.Partition != nextNumber[partition.Log] {
+			return nil, fmt.Errorf("it has %s where partition %d must be", partition, nextNumber[partition.Log])
 		}
 
-		next[p.Log]++
-		partitions[p.at(0)] = p
+		nextNumber[partition.Log]++
+		partitions[partition.at(0)] = partition
 
-		for _, f := range p.Files {
-			if at, ok := partitionOfFile(f.Name); !ok || at != p.at(0) {
-				return nil, fmt.Errorf("%.100q is not the name of a file of %s", f.Name, p)
+		for _, f := range partition.Files {
+			if at, ok := partitionOfFile(f.Name); !ok || at != partition.at(0) {
+				return nil, fmt.Errorf("%.100q is not the name of a file of %s", f.Name, partition)
 			}
 			if names[f.Name] {
 				return nil, fmt.Errorf("it lists %s twice", f.Name)
@@ -128,7 +129,7 @@ func (m *manifest) partitionsByPosition() (map[event.Position]*partitionState, e
 	return partitions, nil
 }
 
-// checkUnlistedPartitions finds a partition that was removed from the manifest, but not from the folder.
+// checkUnlistedPartitions returns an error for a partition that was removed from the manifest, but not from the folder.
 func (m *manifest) checkUnlistedPartitions(partitions map[event.Position]*partitionState) error {
 	entries, err := os.ReadDir(m.dir)
 	if err != nil {
@@ -170,6 +171,7 @@ func (m *manifest) checkProgress(partitions map[event.Position]*partitionState) 
 	return nil
 }
 
+// partitionOfFile returns the partition that the name of an events file refers to. ok is false for any other name.
 func partitionOfFile(name string) (at event.Position, ok bool) {
 	match := eventsFileName.FindStringSubmatch(name)
 	if match == nil {

@@ -16,17 +16,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 )
 
-// Limits that keep a small file from taking much memory. The limits of a line and of the merge grow with
-// processor.event_bytes.
+// These limits, in bytes, prevent a small compressed file from expanding to a large amount of memory. The limits of a
+// line and of the merge grow with processor.event_bytes.
 const (
 	// minLineLimit lets --verify read the events of almost any system without that system's settings.
 	minLineLimit = 16 << 20
 	// maxWindow is the largest zstd window. The zstd tool does not exceed it with its default options.
 	maxWindow = 8 << 20
-	// minWindow stands for the fixed memory of a decoder.
+	// minWindow is the smallest window that is assumed, because every decoder needs some memory.
 	minWindow = 64 << 10
-	// A restore has one command of each partition in memory. All of them together may take minMergeLimit, and
-	// mergeBytesPerFileByte for each byte of the backup.
+	// While a restore merges the partitions, it keeps one command of each partition in memory. The limit for these
+	// commands is minMergeLimit, plus mergeBytesPerFileByte for each byte of the backup.
 	minMergeLimit         = 256 << 20
 	mergeBytesPerFileByte = 8
 	// The limit is also at least mergeLimitInEvents times processor.event_bytes.
@@ -35,27 +35,28 @@ const (
 	eventOverhead = 1 << 10
 )
 
-// verifier checks the lines of a backup. It has one line in memory at a time, and the versions of the streams of one
-// partition.
+// verifier checks the lines of a backup. It keeps only one line in memory at a time, together with the versions of the
+// streams of one partition.
 type verifier struct {
 	types      map[string]*aggregates.Type
 	eventBytes int
-	// partitions contains the number of partitions of each log, and logs has the log in which each aggregate type was
-	// found.
+	// partitions contains the number of partitions of each log.
 	partitions map[string]int32
-	logs       map[string]string
+	// logs maps each aggregate type to the log in which it was found.
+	logs map[string]string
 	// mergeLimit is the memory that a restore may need for all partitions, and mergeBytes is the memory that the
 	// partitions checked so far need.
 	mergeLimit, mergeBytes int64
-	seeds                  [2]maphash.Seed
+	// seeds are for the two hashes that identify a stream in sequence.versions.
+	seeds [2]maphash.Seed
 }
 
 func newSeeds() [2]maphash.Seed { return [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()} }
 
 // verify checks the checksums of all files, and then that their lines form a log that a processor could have written.
-// An event of a type that the application does not have is checked except for its data.
+// If the application does not define the type of an event, only the event's metadata is checked.
 func verify(ctx context.Context, s System, manifests []*manifest) error {
-	v := &verifier{
+	checker := &verifier{
 		types:      program.ByName(s.Program.Types),
 		eventBytes: int(s.Settings.Processor.EventBytes),
 		logs:       map[string]string{},
@@ -64,23 +65,23 @@ func verify(ctx context.Context, s System, manifests []*manifest) error {
 	}
 
 	history := map[event.Position][]partitionInIncrement{}
-	for i, m := range manifests {
-		for _, f := range m.files() {
+	for i, increment := range manifests {
+		for _, f := range increment.files() {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
 
-			if err := f.check(m.dir); err != nil {
+			if err := f.check(increment.dir); err != nil {
 				return damagedError(i+1, err)
 			}
 
-			v.mergeLimit += mergeBytesPerFileByte * f.Bytes
+			checker.mergeLimit += mergeBytesPerFileByte * f.Bytes
 		}
 
-		for _, p := range m.Partitions {
+		for _, p := range increment.Partitions {
 			history[p.at(0)] = append(history[p.at(0)], partitionInIncrement{
 				partitionState: p,
-				dir:            m.dir,
+				dir:            increment.dir,
 				number:         i + 1,
 			})
 		}
@@ -89,9 +90,9 @@ func verify(ctx context.Context, s System, manifests []*manifest) error {
 	}
 
 	last := manifests[len(manifests)-1]
-	v.partitions = last.partitionCounts()
+	checker.partitions = last.partitionCounts()
 	for i, p := range last.Partitions {
-		if err := v.checkPartition(ctx, history[p.at(0)]); err != nil {
+		if err := checker.checkPartition(ctx, history[p.at(0)]); err != nil {
 			return err
 		}
 
@@ -151,7 +152,7 @@ func (s *sequence) checkFile(ctx context.Context, path string, listed file) erro
 	}
 	defer text.Close()
 
-	base64Bytes := s.eventBytes / 3 * 4
+	base64Bytes := s.eventBytes / 3 * 4 // Base64 encodes 3 bytes as 4 characters.
 	lineLimit := max(minLineLimit, base64Bytes+2*maxMetadataBytes)
 	scanner := bufio.NewScanner(text)
 	scanner.Buffer(nil, lineLimit)
@@ -160,7 +161,7 @@ func (s *sequence) checkFile(ctx context.Context, path string, listed file) erro
 	for scanner.Scan() {
 		lines++
 		if err := errors.Join(ctx.Err(), s.add(scanner.Bytes())); err != nil {
-			// Not wrapped, because the only category of a damaged backup is event.ErrCorrupt.
+			// Do not wrap err: the error for a damaged backup must match no sentinel other than event.ErrCorrupt.
 			return fmt.Errorf("%s, line %d: %s", path, lines, err.Error())
 		}
 	}
@@ -181,6 +182,7 @@ func (s *sequence) checkFile(ctx context.Context, path string, listed file) erro
 	return nil
 }
 
+// largeEventsHint is appended to the errors about size limits.
 const largeEventsHint = " (if the system has such large events, raise processor.event_bytes)"
 
 // windowOf returns the memory that the first zstd frame of a file requires. No later frame may require more.

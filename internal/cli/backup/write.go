@@ -55,6 +55,8 @@ func hasNeverRun(pending runner.Pending) bool {
 	return len(pending.Offsets) == 0 && len(pending.Events) == 0
 }
 
+// newConsumerProgress indexes the recorded progress of a consumer. In a partition without a recorded offset, all events
+// count as unread if fromStart is true, and as handled otherwise.
 func newConsumerProgress(
 	name string,
 	pending runner.Pending,
@@ -87,8 +89,9 @@ func (p *consumerProgress) wantsEvent(placed *event.Envelope) bool {
 	return slices.Contains(p.wants[placed.Address().Log()], placed.Type)
 }
 
-// statusOf reports whether the consumer had not read an event of a former log yet, or had dead-lettered it. For a
-// dead-lettered event, it also returns the pending commands.
+// statusOf reports whether the consumer had not read an event yet, or had dead-lettered it. log and original describe
+// the event in the source system, and placed is its restored form. For a dead-lettered event, it also returns the
+// pending commands.
 func (p *consumerProgress) statusOf(
 	log string,
 	original, placed *event.Envelope,
@@ -111,8 +114,9 @@ func (p *consumerProgress) statusOf(
 	return false, deadLettered, commands
 }
 
-// consumerProgresses returns the progress of the application's reactors and subscribers that get offsets. In an import
-// from another store, all of them get offsets, and none has pending work.
+// consumerProgresses returns the progress of the reactors and subscribers whose offsets the restore sets. For a backup,
+// these are the consumers that had run in the source system. For an import from another event store, these are all
+// consumers, and they treat every imported event as handled.
 func (r *Restorer) consumerProgresses() (ofReactors, ofSubscribers []*consumerProgress) {
 	recorded := cmp.Or(r.lastManifest, &manifest{})
 	add := func(
@@ -122,7 +126,7 @@ func (r *Restorer) consumerProgresses() (ofReactors, ofSubscribers []*consumerPr
 		fromStart bool,
 		wants map[string][]string,
 	) []*consumerProgress {
-		if hasNeverRun(pending) { // the release that took the backup may not have had it
+		if hasNeverRun(pending) { // The consumer may have been unknown to the release that took the backup.
 			pending = recorded.Others[name]
 		}
 
@@ -146,7 +150,7 @@ func (r *Restorer) consumerProgresses() (ofReactors, ofSubscribers []*consumerPr
 	return ofReactors, ofSubscribers
 }
 
-// writer writes the commands in transactions.
+// writer writes the restored commands to Kafka, in Kafka transactions.
 type writer struct {
 	*Restorer
 	producer *kgo.Client
@@ -155,7 +159,8 @@ type writer struct {
 	// records contains the records of the next transaction, and batchEvents contains its events.
 	records     []*kgo.Record
 	batchEvents []batchEvent
-	bytes       int
+	// bytes is the approximate memory that the records use.
+	bytes int
 }
 
 // batchEvent is an event of the next transaction, in its original and restored forms. log is its former log.
@@ -191,8 +196,8 @@ func (r *Restorer) writeAll(ctx context.Context) error {
 		return err
 	}
 	defer w.producer.Close()
-	// Taking over the transactional ID fences an earlier restore, even if it is still running. Its progress is final
-	// only after that.
+	// Taking over the transactional ID fences an earlier restore, even if it is still running. The earlier restore can
+	// commit progress until then, so the state is loaded again afterwards.
 	if _, _, err := w.producer.ProducerID(ctx); err != nil {
 		return fmt.Errorf("%w: take over the transactional ID %s.restore: %w", event.ErrUnavailable, r.prefix, err)
 	}
@@ -215,6 +220,7 @@ func (r *Restorer) writeAll(ctx context.Context) error {
 	return nil
 }
 
+// incompleteError adds to an error that the restore has to be repeated.
 func incompleteError(cause error) error {
 	return fmt.Errorf("%w\nThe restore is incomplete, and no role starts. Repeat the command to continue", cause)
 }
@@ -257,7 +263,7 @@ func (r *Restorer) producerOptions() []kgo.Opt {
 
 // add adds the records of a command. A command within the deduplication window also gets an outcome with its digest, so
 // that processors recognize a repeat.
-func (w *writer) add(c *command, placed []event.Envelope, windowStart time.Time) {
+func (w *writer) add(cmd *command, placed []event.Envelope, windowStart time.Time) {
 	last := &placed[len(placed)-1]
 	topics := w.topics(last.Address().Log())
 	subject := last.Subject()
@@ -269,7 +275,7 @@ func (w *writer) add(c *command, placed []event.Envelope, windowStart time.Time)
 		CommandID:     last.CausationID,
 		Kind:          event.Accepted,
 		Version:       last.Version,
-		Digest:        c.digest,
+		Digest:        cmd.digest,
 		CorrelationID: last.CorrelationID,
 		Principal:     last.Principal,
 		RecordedTime:  last.RecordedTime,
@@ -278,25 +284,34 @@ func (w *writer) add(c *command, placed []event.Envelope, windowStart time.Time)
 		Origin:        last.Origin,
 	}
 	events := placed
-	if c.isEventless() {
+	if cmd.isEventless() {
 		events = nil
 	}
 
 	for i := range events {
-		e := &events[i]
-		if e.Data == nil {
-			e.Data = []byte{}
+		envelope := &events[i]
+		if envelope.Data == nil {
+			envelope.Data = []byte{}
 		}
 
-		rec := w.enc.Event(e, topics.Events)
+		rec := w.enc.Event(envelope, topics.Events)
 		w.records = append(w.records, rec)
-		w.batchEvents = append(w.batchEvents, batchEvent{log: c.log, original: &c.events[i], placed: e, record: rec})
-		w.bytes += len(e.Data) + eventRecordBytes
-		outcome.Events = append(outcome.Events, e.Ref())
-		outcome.Position = event.Position{Aggregate: e.Address().Log(), Partition: e.Partition, Offset: e.CommandOffset}
+		w.batchEvents = append(w.batchEvents, batchEvent{
+			log:      cmd.log,
+			original: &cmd.events[i],
+			placed:   envelope,
+			record:   rec,
+		})
+		w.bytes += len(envelope.Data) + eventRecordBytes
+		outcome.Events = append(outcome.Events, envelope.Ref())
+		outcome.Position = event.Position{
+			Aggregate: envelope.Address().Log(),
+			Partition: envelope.Partition,
+			Offset:    envelope.CommandOffset,
+		}
 	}
 
-	if c.digest != nil && c.recorded().After(windowStart) {
+	if cmd.digest != nil && cmd.recorded().After(windowStart) {
 		w.records = append(w.records, w.enc.Outcome(&outcome, topics.Outcomes))
 		w.bytes += outcomeRecordBytes
 	}

@@ -49,8 +49,8 @@ func (d *Diagnosis) addNote(message string) {
 	d.Findings = append(d.Findings, topology.Finding{Level: topology.Note, Message: message})
 }
 
-// A check fills in a diagnosis. It returns the problem that ended it, if any. A check that does not apply to the roles
-// leaves the subject empty.
+// A check fills in a diagnosis. If a problem prevents it from continuing, it returns that problem as an error. A check
+// that does not apply to the roles leaves the subject empty.
 type check func(context.Context, *Diagnosis) error
 
 // checker contains the inputs of the checks, and the connections that they open.
@@ -66,7 +66,7 @@ type checker struct {
 
 	// checkPostgres sets these fields.
 	store    *pgstore.Store
-	database *Diagnosis
+	database *Diagnosis // Run adds the result of checkDatabaseOwner to it.
 }
 
 // Run checks the dependencies of the roles that the settings select. It returns within ten seconds.
@@ -106,6 +106,7 @@ func (c *checker) close() {
 	}
 }
 
+// featureChecks returns the checks that the application's features provide.
 func (c *checker) featureChecks() []check {
 	process := &app.Process{Program: c.program, Settings: c.settings, Log: c.log}
 	var checks []check
@@ -123,7 +124,8 @@ func (c *checker) featureChecks() []check {
 	return checks
 }
 
-// usesServer reports whether a role needs the server with the given setting, and that setting has a value.
+// usesServer reports whether a selected role needs a server and that server is configured. key is the setting with the
+// server's address, such as "kafka.brokers".
 func (c *checker) usesServer(key string) bool {
 	return deployment.NeedsSetting(c.settings, key) && c.settings.Has(key)
 }
@@ -133,12 +135,13 @@ func (c *checker) checkSettings(_ context.Context, d *Diagnosis) error {
 	return c.program.Check(c.settings, app.Options{Standalone: true})
 }
 
-func (c *checker) checkKafka(ctx context.Context, d *Diagnosis) (err error) {
+// checkKafka checks the login, the permissions, the topics and the recorded schemas.
+func (c *checker) checkKafka(ctx context.Context, diagnosis *Diagnosis) (err error) {
 	if !c.usesServer("kafka.brokers") {
 		return nil
 	}
 
-	d.Subject = "Kafka"
+	diagnosis.Subject = "Kafka"
 	if c.kafkaOptions, err = c.settings.Kafka.Options(); err != nil {
 		return err
 	}
@@ -155,7 +158,7 @@ func (c *checker) checkKafka(ctx context.Context, d *Diagnosis) (err error) {
 		Projects:  deployment.HasRole(c.settings, config.RoleProject),
 		Publishes: deployment.PublishesCommands(c.settings),
 	})
-	d.Findings = append(d.Findings, missing...)
+	diagnosis.Findings = append(diagnosis.Findings, missing...)
 	if err != nil {
 		return err
 	}
@@ -164,7 +167,7 @@ func (c *checker) checkKafka(ctx context.Context, d *Diagnosis) (err error) {
 		return nil // The remaining checks would fail for the same reason.
 	}
 
-	if err := checkTopics(ctx, topics, user, d); err != nil {
+	if err := checkTopics(ctx, topics, user, diagnosis); err != nil {
 		return err
 	}
 
@@ -173,7 +176,7 @@ func (c *checker) checkKafka(ctx context.Context, d *Diagnosis) (err error) {
 	}
 
 	c.topicIDs, _ = topics.RecordedTopicIDs(ctx) // checkTopics has just read the same record successfully.
-	return c.checkSchemas(ctx, topics, d)
+	return c.checkSchemas(ctx, topics, diagnosis)
 }
 
 // kafkaPrincipal returns the name that the brokers probably use for the configured user.
@@ -188,9 +191,9 @@ func kafkaPrincipal(kafka *config.Kafka) string {
 	}
 }
 
-// checkTopics adds the findings of `topology verify`. It reports missing topics in its error instead, together with
-// whether the user can create them.
-func checkTopics(ctx context.Context, topics *topology.Topology, user string, d *Diagnosis) error {
+// checkTopics adds the findings of `topology verify`. Missing topics are not added one by one. The returned error
+// counts them, and explains whether the Kafka user can create them.
+func checkTopics(ctx context.Context, topics *topology.Topology, user string, diagnosis *Diagnosis) error {
 	findings, err := topics.Verify(ctx)
 	missing := 0
 	lacksTopics := map[string]bool{} // by aggregate type
@@ -201,9 +204,10 @@ func checkTopics(ctx context.Context, topics *topology.Topology, user string, d 
 			continue
 		}
 
-		// Nothing can have been recorded for an aggregate type without topics, so that finding would be noise.
+		// A finding without a topic is about the recorded topology of an aggregate type. Omit it if the type's topics
+		// are missing, because it is only a consequence of that.
 		if finding.Topic != "" || !lacksTopics[finding.Aggregate] {
-			d.Findings = append(d.Findings, finding)
+			diagnosis.Findings = append(diagnosis.Findings, finding)
 		}
 	}
 
@@ -248,13 +252,14 @@ func (c *checker) checkSchemas(ctx context.Context, topics *topology.Topology, d
 	return nil
 }
 
-func (c *checker) checkPostgres(ctx context.Context, d *Diagnosis) error {
+// checkPostgres checks the login, the permission to write to the schemas, and the optional direct connection.
+func (c *checker) checkPostgres(ctx context.Context, diagnosis *Diagnosis) error {
 	if !c.usesServer("postgres.url") {
 		return nil
 	}
 
-	d.Subject = "PostgreSQL"
-	c.database = d
+	diagnosis.Subject = "PostgreSQL"
+	c.database = diagnosis
 	conn, err := c.settings.Postgres.Database().Connect(ctx)
 	if err != nil {
 		return err
@@ -268,12 +273,12 @@ func (c *checker) checkPostgres(ctx context.Context, d *Diagnosis) error {
 	}
 
 	for _, err := range names.CheckWritable(ctx, conn, schemas...) {
-		d.addProblem(err)
+		diagnosis.addProblem(err)
 	}
 
-	if len(d.Findings) == 0 {
+	if len(diagnosis.Findings) == 0 {
 		c.store, err = pgstore.Open(ctx, deployment.StoreConfig(c.settings, c.log))
-		d.addProblem(err)
+		diagnosis.addProblem(err)
 	}
 
 	switch {
@@ -285,7 +290,8 @@ func (c *checker) checkPostgres(ctx context.Context, d *Diagnosis) error {
 
 		_ = direct.Close(ctx)
 	case pgschema.Pooled(conn) && deployment.HasRole(c.settings, config.RoleAPI):
-		d.addNote(fmt.Sprintf("the URL leads to a pooler, which works; with %s, callers that wait for a read model "+
+		diagnosis.addNote(fmt.Sprintf("the URL leads to a pooler, which works; with %s, callers that wait for a "+
+			"read model "+
 			"get their response sooner", c.settings.Name("postgres.direct_url")))
 	}
 

@@ -36,7 +36,8 @@ type Report struct {
 	Accepted int `json:"accepted"`
 	// AlreadyImported is the number of commands that an earlier import has applied.
 	AlreadyImported int `json:"before"`
-	// Rejected is the number of all other unsuccessful outcomes, by error code.
+	// Rejected counts the commands with an unsuccessful outcome, by error code. It excludes the AlreadyImported
+	// commands.
 	Rejected map[string]int `json:"refused"`
 	// Failed is the number of commands without an outcome.
 	Failed int `json:"failed"`
@@ -85,15 +86,15 @@ func Run(
 	ctx context.Context,
 	publisher Publisher,
 	types []*aggregates.Type,
-	all []producer.Imported,
+	commands []producer.Imported,
 	onProgress func(n int),
 ) (Report, error) {
 	im := &importer{
 		publisher:  publisher,
 		aggregates: map[string]*aggregates.Type{},
 		onProgress: onProgress,
-		commands:   all,
-		results:    make([]result, len(all)),
+		commands:   commands,
+		results:    make([]result, len(commands)),
 	}
 	for _, t := range types {
 		for _, command := range t.Commands {
@@ -113,6 +114,7 @@ func Run(
 	return report, err
 }
 
+// importer contains the state of one call of Run.
 type importer struct {
 	publisher Publisher
 	// aggregates are the aggregate types, by the types of their commands.
@@ -122,6 +124,7 @@ type importer struct {
 	// results contains one element per command. Each is written by the command's callback, and read after the attempt.
 	results []result
 
+	// firstErr describes the first command that was rejected or received no outcome.
 	firstErrOnce sync.Once
 	firstErr     error
 }
@@ -161,7 +164,7 @@ func (im *importer) check() error {
 		stream event.Address
 		id     string
 	}
-	numbers := make(map[identity]int, len(im.commands))
+	numbers := make(map[identity]int, len(im.commands)) // each command's place in the import, counted from 1
 	for i := range im.commands {
 		command := &im.commands[i]
 		typ := schemas.Name(command.Body)
@@ -183,8 +186,8 @@ func (im *importer) check() error {
 	return nil
 }
 
-// orderingKey returns a key that is equal for commands that may depend on each other: the commands of a stream or, in a
-// boundary, of a tenant.
+// orderingKey returns a key that is equal for commands that may depend on each other. These are the commands of one
+// stream or, within a boundary, all commands of one tenant.
 func (im *importer) orderingKey(command *producer.Imported) string {
 	if t := im.aggregates[schemas.Name(command.Body)]; t != nil {
 		return t.At(command.Tenant, command.Stream).RecordKey()
@@ -193,7 +196,7 @@ func (im *importer) orderingKey(command *producer.Imported) string {
 	return ""
 }
 
-// publish sends the commands that have one of the keys. It waits for the outcomes of all enqueued commands.
+// publish sends the commands whose ordering key is in keys. It waits for the outcomes of all enqueued commands.
 func (im *importer) publish(ctx context.Context, keys map[string]bool) error {
 	var outstanding sync.WaitGroup
 	defer outstanding.Wait()
@@ -234,6 +237,7 @@ func (im *importer) publish(ctx context.Context, keys map[string]bool) error {
 	return nil
 }
 
+// recordOutcome stores the outcome of the i-th command. If err is not nil, the command received no outcome.
 func (im *importer) recordOutcome(i int, outcome event.Outcome, err error) {
 	stored := &im.results[i]
 	command := &im.commands[i]
@@ -256,8 +260,8 @@ func (im *importer) recordOutcome(i int, outcome event.Outcome, err error) {
 	}
 }
 
-// unfinishedKeys returns the keys of the commands that have no outcome. All commands with these keys are published
-// again, because a later command may have been rejected only because an earlier command was missing.
+// unfinishedKeys returns the ordering keys of the commands that have no outcome. All commands with these keys are
+// published again, because a later command may have been rejected only because an earlier command was missing.
 func (im *importer) unfinishedKeys() map[string]bool {
 	out := map[string]bool{}
 	for i := range im.results {

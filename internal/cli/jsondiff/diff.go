@@ -9,21 +9,23 @@ import (
 	"slices"
 )
 
-// Change is a difference between two JSON values. An absent side is nil.
+// Change is a difference between two JSON values. Before is nil for an added value, and After is nil for a removed
+// value.
 type Change struct {
 	Path   string `json:"path"`
 	Before any    `json:"before"`
 	After  any    `json:"after"`
 }
 
-// Diff returns the differences between two values, with object keys in sorted order. A change is either a leaf that
-// differs or a whole value that exists on only one side. The result is never nil.
+// Diff returns the differences between two values, with object keys in sorted order. Objects and arrays that exist in
+// both values are compared element by element. Any other difference is one change. The result is never nil.
 func Diff(before, after any) []Change {
 	out := []Change{}
 	diffInto(&out, "", before, after)
 	return out
 }
 
+// diffInto appends the differences between two values to changes. path locates the values, and is "" for the root.
 func diffInto(changes *[]Change, path string, before, after any) {
 	if reflect.DeepEqual(before, after) {
 		return
@@ -61,6 +63,7 @@ func diffInto(changes *[]Change, path string, before, after any) {
 		}
 	}
 
+	// If the root object was removed, list each of its fields as a change.
 	if _, ok := before.(map[string]any); ok && after == nil && path == "" {
 		diffInto(changes, path, before, map[string]any{})
 		return

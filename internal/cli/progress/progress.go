@@ -1,5 +1,5 @@
-// Package progress shows the progress of long operations as bars on a terminal. Elsewhere it shows nothing. Logs must
-// be written to the Display, so that they appear above the bars.
+// Package progress shows the progress of long operations as bars on a terminal. If the output is not a terminal, it
+// shows no bars. Logs must be written to the Display, so that they appear above the bars.
 package progress
 
 import (
@@ -18,6 +18,9 @@ import (
 // refreshInterval is the time between two redraws of the bars.
 const refreshInterval = 150 * time.Millisecond
 
+// keepRunning is the argument of mpb.Bar.SetTotal that does not complete the bar.
+const keepRunning = false
+
 // IsTerminal reports whether w is a terminal.
 func IsTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
@@ -32,8 +35,9 @@ type Display struct {
 
 	mu struct {
 		sync.Mutex
-		// bars is the container, nil while there are no bars; active is the number of bars that have not ended.
-		bars   *mpb.Progress
+		// bars draws all bars. It is nil while there are none.
+		bars *mpb.Progress
+		// active is the number of bars that have not ended.
 		active int
 	}
 }
@@ -41,7 +45,7 @@ type Display struct {
 // New returns a display on w, normally os.Stderr. It shows bars only if w is a terminal.
 func New(w io.Writer) *Display { return newDisplay(w, IsTerminal(w)) }
 
-func newDisplay(w io.Writer, shown bool) *Display { return &Display{out: w, showsBars: shown} }
+func newDisplay(w io.Writer, showsBars bool) *Display { return &Display{out: w, showsBars: showsBars} }
 
 // Write writes above the bars.
 func (d *Display) Write(p []byte) (int, error) {
@@ -74,11 +78,12 @@ func (d *Display) Bar(name string, total int64) *Bar {
 	b.bar = d.mu.bars.New(0, mpb.BarStyle().Lbound("[").Filler("█").Tip("█").Padding("░").Rbound("]"),
 		mpb.PrependDecorators(decor.Name(name+" ", decor.WCSyncSpaceR), decor.Any(formatCounter, decor.WCSyncSpace)),
 		mpb.AppendDecorators(decor.Any(func(s decor.Statistics) string { return formatRate(s, time.Since(start)) })))
-	b.bar.SetTotal(total, false)
+	b.bar.SetTotal(total, keepRunning)
 	return b
 }
 
-// removeBar closes the container after its last bar, so that further output goes directly to the writer.
+// removeBar records that a bar has ended. After the last bar, it stops drawing, so that further output goes directly to
+// the writer.
 func (d *Display) removeBar() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -106,7 +111,7 @@ func (b *Bar) Add(n int) {
 // Set sets the progress and the total.
 func (b *Bar) Set(done, total int64) {
 	if b.bar != nil {
-		b.bar.SetTotal(total, false)
+		b.bar.SetTotal(total, keepRunning)
 		b.bar.SetCurrent(done)
 	}
 }
@@ -118,7 +123,7 @@ func (b *Bar) Done() {
 	}
 
 	b.once.Do(func() {
-		b.bar.SetTotal(-1, true)
+		b.bar.SetTotal(-1, true) // Take the current progress as the total, and complete the bar.
 		b.display.removeBar()
 	})
 }
@@ -130,11 +135,12 @@ func (b *Bar) Abandon() {
 	}
 
 	b.once.Do(func() {
-		b.bar.Abort(false)
+		b.bar.Abort(false) // Leave the bar on the screen.
 		b.display.removeBar()
 	})
 }
 
+// formatCounter returns the text before the bar, such as "1,200 / 5,000".
 func formatCounter(s decor.Statistics) string {
 	if s.Total <= 0 {
 		return Count(s.Current)
@@ -145,7 +151,8 @@ func formatCounter(s decor.Statistics) string {
 
 // formatRate returns the text after the bar, such as " 43 %  12,345/s  8s left".
 func formatRate(stats decor.Statistics, elapsed time.Duration) string {
-	rate := float64(stats.Current) / max(elapsed.Seconds(), 1e-3)
+	const minSeconds = 0.001 // avoids a division by zero
+	rate := float64(stats.Current) / max(elapsed.Seconds(), minSeconds)
 	text := fmt.Sprintf("  %s/s", Count(int64(rate)))
 	if stats.Total > 0 {
 		text = fmt.Sprintf(" %3d %%%s", stats.Current*100/stats.Total, text)

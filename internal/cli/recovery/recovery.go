@@ -19,28 +19,31 @@ import (
 
 // Result is the result of Recover and RecoverCopy.
 type Result struct {
-	// Lost are the topics and partitions that are no longer complete from their start.
+	// Lost are the topics and partitions that have lost records.
 	Lost []topology.Loss `json:"lost"`
 	// Emptied are the versions of read models that will be rebuilt, such as "orders version 1".
 	Emptied []string `json:"emptied"`
 }
 
-// Recover lets the roles continue with the remaining log after it has lost data. See topology.Topology.Recover.
+// Recover lets the roles continue with the remaining log after it has lost data. knownLosses names further topics or
+// partitions, as TOPIC[/PARTITION], whose loss cannot be detected in Kafka. See topology.Topology.Recover.
 func Recover(
 	ctx context.Context,
 	settings *config.Settings,
 	program *app.Program,
 	client *kgo.Client,
-	named ...string,
+	knownLosses ...string,
 ) (*Result, error) {
-	lost, err := program.Topology(client, settings).Recover(ctx, named...)
+	lost, err := program.Topology(client, settings).Recover(ctx, knownLosses...)
 	return &Result{Lost: lost, Emptied: []string{}}, err
 }
 
 // RecoverCopy prepares logs that a mirror has copied, so that all other data is rebuilt from them. See
-// topology.Topology.RecoverCopy. No role may be running. Stores that the settings do not name are not changed.
+// topology.Topology.RecoverCopy. No role may be running. A database is changed only if it is configured in the
+// settings.
 //
-// RecoverCopy empties the read models first, so that no role can start if that step fails.
+// RecoverCopy empties the read models before it marks the topics as recovered. If emptying fails, the roles therefore
+// still fail to start.
 func RecoverCopy(
 	ctx context.Context,
 	settings *config.Settings,

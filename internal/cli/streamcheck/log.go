@@ -18,20 +18,22 @@ import (
 // offsetsPerProgressReport is the distance between the offsets at which Log.Progress is called.
 const offsetsPerProgressReport = 1024
 
-// Log is the log to compare with.
+// Log describes how to read the events in Kafka.
 type Log struct {
-	Kafka  []kgo.Opt
+	// Kafka contains the client options for connecting to the brokers.
+	Kafka []kgo.Opt
+	// Prefix is the prefix of the topic names.
 	Prefix string
 	// Progress is called periodically with the number of offsets that have been read and their total. Optional.
 	Progress func(done, total int64)
 }
 
-// readEvents returns the events of a stream, up to the first transaction that is open now. Records that no processor
-// wrote are skipped.
+// readEvents returns the events of a stream, up to the first Kafka transaction that is still open. Records that no
+// processor wrote are skipped.
 func (l *Log) readEvents(ctx context.Context, address event.Address) ([]event.Envelope, error) {
-	aggregate := address.Log()
+	logName := address.Log()
 	key := address.RecordKey()
-	topic := topology.TopicsOf(l.Prefix, aggregate).Events
+	topic := topology.TopicsOf(l.Prefix, logName).Events
 	client, err := kafkaclient.New(l.Kafka...)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", topic, err)
@@ -55,7 +57,7 @@ func (l *Log) readEvents(ctx context.Context, address event.Address) ([]event.En
 		}
 
 		var envelope event.Envelope
-		if string(r.Key) == key && record.ParseEvent(r, aggregate, &names, &envelope) == nil &&
+		if string(r.Key) == key && record.ParseEvent(r, logName, &names, &envelope) == nil &&
 			envelope.Address() == address {
 			envelope.Data = bytes.Clone(envelope.Data) // the record is reused
 			found = append(found, envelope)

@@ -1,4 +1,5 @@
-// Package streamcheck compares the history of a stream with the log, event by event.
+// Package streamcheck compares the history of a stream with the log, event by event. The history is the copy of the
+// events in PostgreSQL that queries read.
 package streamcheck
 
 import (
@@ -34,7 +35,7 @@ func (r *Report) addDifference(id, format string, args ...any) {
 }
 
 // Stream compares the history of one stream with the log. It also reports if the log itself cannot be replayed. The
-// error wraps event.ErrNotFound if neither has the stream.
+// error wraps event.ErrNotFound if the stream is in neither the history nor the log.
 func Stream(
 	ctx context.Context,
 	source Log,
@@ -44,17 +45,17 @@ func Stream(
 ) (*Report, error) {
 	ctx = principal.WithTenant(ctx, address.Tenant)
 	id := address.Stream
-	log, err := source.readEvents(ctx, address)
+	inLog, err := source.readEvents(ctx, address)
 	if err != nil {
 		return nil, err
 	}
 
-	var recorded []event.Envelope
+	var inHistory []event.Envelope
 	history := readstore.NewHistory(pool, aggregate)
 	for more := true; more; {
 		var page []readstore.Event
-		page, more, err = history.Events(ctx, aggregate.Name, id, event.Version(len(recorded)), historyPageSize)
-		if errors.Is(err, event.ErrNotFound) && len(recorded) == 0 {
+		page, more, err = history.Events(ctx, aggregate.Name, id, event.Version(len(inHistory)), historyPageSize)
+		if errors.Is(err, event.ErrNotFound) && len(inHistory) == 0 {
 			break
 		}
 		if err != nil {
@@ -62,26 +63,27 @@ func Stream(
 		}
 
 		for _, e := range page {
-			recorded = append(recorded, e.Envelope)
+			inHistory = append(inHistory, e.Envelope)
 		}
 	}
 
-	if len(log) == 0 && len(recorded) == 0 {
+	if len(inLog) == 0 && len(inHistory) == 0 {
 		return nil, fmt.Errorf("stream %s/%s: %w", aggregate.Name, id, event.ErrNotFound)
 	}
 
-	return compare(aggregate, log, recorded), nil
+	return compare(aggregate, inLog, inHistory), nil
 }
 
-func compare(aggregate *aggregates.Type, log, recorded []event.Envelope) *Report {
-	report := &Report{Events: len(log), Newer: max(0, len(recorded)-len(log)), Differences: []string{}}
+// compare compares a stream's events in the log with its events in the history, and replays the events of the log.
+func compare(aggregate *aggregates.Type, inLog, inHistory []event.Envelope) *Report {
+	report := &Report{Events: len(inLog), Newer: max(0, len(inHistory)-len(inLog)), Differences: []string{}}
 	snapshot := aggregate.EmptySnapshot()
-	for i := range log {
-		logged := &log[i]
-		if i >= len(recorded) {
+	for i := range inLog {
+		logged := &inLog[i]
+		if i >= len(inHistory) {
 			report.addDifference(logged.ID(), "it is missing")
 		} else {
-			for _, difference := range describeDifferences(logged, &recorded[i]) {
+			for _, difference := range describeDifferences(logged, &inHistory[i]) {
 				report.addDifference(logged.ID(), "%s", difference)
 			}
 		}
@@ -105,13 +107,13 @@ func describeDifferences(log, history *event.Envelope) (differences []string) {
 			differences = append(differences, fmt.Sprintf("%s is %v, but %v in the log", name, inHistory, inLog))
 		}
 	}
-	micro := func(aggregate time.Time) string {
-		return aggregate.UTC().Truncate(time.Microsecond).Format(time.RFC3339Nano)
+	formatTime := func(t time.Time) string {
+		return t.UTC().Truncate(time.Microsecond).Format(time.RFC3339Nano)
 	}
 	compareField("the version", log.Version, history.Version)
 	compareField("the type", log.Type, history.Type)
-	compareField("the time", micro(log.Time), micro(history.Time))
-	compareField("the recorded time", micro(log.RecordedTime), micro(history.RecordedTime))
+	compareField("the time", formatTime(log.Time), formatTime(history.Time))
+	compareField("the recorded time", formatTime(log.RecordedTime), formatTime(history.RecordedTime))
 	compareField("the causation ID", log.CausationID, history.CausationID)
 	compareField("the correlation ID", log.CorrelationID, history.CorrelationID)
 	compareField("the trace parent", log.TraceParent, history.TraceParent)

@@ -40,6 +40,7 @@ func (p *Problem) Error() string {
 		fields := make([]string, len(p.Errors))
 		for i, e := range p.Errors {
 			fields[i] = e.Message
+			// Add the name of the field unless the message already begins with it.
 			if !strings.HasPrefix(e.Message, "the "+e.Field+" ") {
 				fields[i] = e.Field + " " + e.Message
 			}
@@ -58,26 +59,26 @@ func (p *Problem) Error() string {
 // MaxResponseBytes is the maximum number of bytes that are read from a response body.
 const MaxResponseBytes = 64 << 20
 
-// requestTimeout is longer than the 60 s for which the API waits at most.
+// requestTimeout limits each request. It exceeds 60 s, the longest time for which the API waits before it responds.
 const requestTimeout = 90 * time.Second
 
-// Post sends in as a JSON body. See Send for out and for errors.
-func (c Client) Post(ctx context.Context, path string, in, out any) error {
-	body, err := json.Marshal(in)
+// Post sends request as a JSON body. Send describes the result parameter and the errors.
+func (c Client) Post(ctx context.Context, path string, request, result any) error {
+	body, err := json.Marshal(request)
 	if err != nil {
 		return err
 	}
 
-	return c.Send(ctx, http.MethodPost, path, nil, http.Header{"Content-Type": {"application/json"}}, body, out)
+	return c.Send(ctx, http.MethodPost, path, nil, http.Header{"Content-Type": {"application/json"}}, body, result)
 }
 
-// Call sends a request without a body. See Send for out and for errors.
-func (c Client) Call(ctx context.Context, method, path string, query url.Values, header http.Header, out any) error {
-	return c.Send(ctx, method, path, query, header, nil, out)
+// Call sends a request without a body. Send describes the result parameter and the errors.
+func (c Client) Call(ctx context.Context, method, path string, query url.Values, header http.Header, result any) error {
+	return c.Send(ctx, method, path, query, header, nil, result)
 }
 
-// Send sends a request and decodes the JSON response into out, unless out is nil. If out is an io.Writer, Send copies
-// the response body to it instead.
+// Send sends a request and decodes the JSON response into result, unless result is nil. If result is an io.Writer, Send
+// copies the response body to it instead.
 //
 // If the server rejects the request, the error is a *Problem. If the server does not respond, the error wraps
 // event.ErrUnavailable and names the setting to check.
@@ -87,7 +88,7 @@ func (c Client) Send(
 	query url.Values,
 	header http.Header,
 	body []byte,
-	out any,
+	result any,
 ) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -140,16 +141,16 @@ func (c Client) Send(
 		return problem
 	}
 
-	if out == nil {
+	if result == nil {
 		return nil
 	}
 
-	if raw, ok := out.(io.Writer); ok { // The body need not be a single JSON value.
+	if raw, ok := result.(io.Writer); ok { // The body need not be a single JSON value.
 		_, err := raw.Write(respBody)
 		return err
 	}
 
-	if err := json.Unmarshal(respBody, out); err != nil {
+	if err := json.Unmarshal(respBody, result); err != nil {
 		return fmt.Errorf("%s %s: unexpected JSON in the response: %w", method, secret.RedactURL(target), err)
 	}
 
@@ -162,10 +163,11 @@ type OpsFlags struct {
 	Settings Settings `embed:""`
 }
 
-// Ops returns a client for the operations port. The process must have the projection's store, or, for reactors, the
-// api or react role. command is the name of the calling subcommand, for error messages.
-func (f *OpsFlags) Ops(env *Env, command string) (Client, error) {
-	settings, err := f.Settings.Find(env, command, "ops.url", "token")
+// Ops returns a client for the operations port. For requests about a projection, the called process must have access to
+// the projection's database. For requests about a reactor, it must have the "api" or "react" role. subcommandName is
+// used in error messages.
+func (f *OpsFlags) Ops(env *Env, subcommandName string) (Client, error) {
+	settings, err := f.Settings.Find(env, subcommandName, "ops.url", "token")
 	if err != nil {
 		return Client{}, err
 	}
@@ -183,8 +185,8 @@ func Ops(s *config.Settings) Client {
 	return Client{Base: s.Client.OpsURL, setting: "ops.url", token: s.Client.Token}
 }
 
-// AllPages returns the items of all pages of a list. The result is never nil on success. query contains the parameters
-// of the first page. AllPages modifies query.
+// AllPages returns the items of all pages of a list. The result is never nil on success. The query argument contains
+// the parameters for the first page, and AllPages adds the cursor to it.
 func AllPages[T any](ctx context.Context, c Client, path string, query url.Values) ([]T, error) {
 	all := []T{}
 	for {

@@ -56,12 +56,15 @@ type publishResult struct {
 	State     json.RawMessage    `json:"state,omitempty"`
 	// Awaited is the outcome that ended the wait for Await.
 	Awaited *publishResult `json:"awaited,omitempty"`
-	Stream  string         `json:"stream,omitempty"`
-	// Partition and Offset are the command's position in its topic, if the command did not wait for the outcome.
+	// Stream is set only in an awaited outcome, which may belong to another stream.
+	Stream string `json:"stream,omitempty"`
+	// Partition and Offset are the command's position in its topic, and are set only if the subcommand did not wait for
+	// the outcome.
 	Partition *int32 `json:"partition,omitempty"`
 	Offset    *int64 `json:"offset,omitempty"`
 }
 
+// eventRef describes an event of an outcome.
 type eventRef struct {
 	Type     string `json:"type"`
 	Sequence int64  `json:"sequence"`
@@ -187,14 +190,14 @@ func withRetryHint(err error, commandID string, outcome event.Outcome) error {
 // historyLookup returns a function for producer.Until.History. The function connects to PostgreSQL on each call,
 // because only repeated commands need the history.
 func (e *Env) historyLookup(
-	s *config.Settings,
+	settings *config.Settings,
 ) func(context.Context, event.Outcome, []string) ([]event.Outcome, error) {
 	return func(ctx context.Context, repeat event.Outcome, events []string) ([]event.Outcome, error) {
-		if err := s.RequireKeys("finding the earlier events of a repeated command", "postgres.url"); err != nil {
+		if err := settings.RequireKeys("finding the earlier events of a repeated command", "postgres.url"); err != nil {
 			return nil, err
 		}
 
-		store, err := pgstore.Open(ctx, deployment.StoreConfig(s, slog.New(slog.DiscardHandler)))
+		store, err := pgstore.Open(ctx, deployment.StoreConfig(settings, slog.New(slog.DiscardHandler)))
 		if err != nil {
 			return nil, err
 		}
@@ -204,9 +207,9 @@ func (e *Env) historyLookup(
 }
 
 // readBody returns the command's body from the argument, a file or standard input.
-func (c *Publish) readBody(e *Env) ([]byte, error) {
+func (c *Publish) readBody(env *Env) ([]byte, error) {
 	if c.Body == "-" {
-		return io.ReadAll(e.Stdin)
+		return io.ReadAll(env.Stdin)
 	}
 
 	if path, isFile := strings.CutPrefix(c.Body, "@"); isFile {
@@ -218,17 +221,19 @@ func (c *Publish) readBody(e *Env) ([]byte, error) {
 
 // printOutcome prints the outcome of the command and, with --await, the outcome that ended the wait. It returns Failed
 // if either outcome is unsuccessful.
-func (c *Publish) printOutcome(e *Env, outcome, awaited event.Outcome) error {
-	out := e.describeOutcome(outcome)
+func (c *Publish) printOutcome(env *Env, outcome, awaited event.Outcome) error {
+	out := env.describeOutcome(outcome)
 	if awaited.Kind != 0 {
-		out.Awaited = e.describeOutcome(awaited)
+		out.Awaited = env.describeOutcome(awaited)
 		out.Awaited.Stream = awaited.Address().String()
 	}
 
-	if err := c.printResult(e, out); err != nil {
+	if err := c.printResult(env, out); err != nil {
 		return err
 	}
-	if outcome.Kind != event.Accepted || awaited.Kind > event.Accepted {
+
+	awaitedFailed := awaited.Kind > event.Accepted // Kind is 0 without --await, and unsuccessful kinds follow Accepted.
+	if outcome.Kind != event.Accepted || awaitedFailed {
 		return Failed{}
 	}
 
@@ -278,17 +283,18 @@ func (e *Env) describeOutcome(outcome event.Outcome) *publishResult {
 	return out
 }
 
-func (c *Publish) printResult(e *Env, p *publishResult) error {
-	return c.Print(e, p, func(w io.Writer) {
-		if p.Outcome == "" {
-			fmt.Fprintf(w, "published\t%s, partition %d, offset %d\n", p.CommandID, *p.Partition, *p.Offset)
+func (c *Publish) printResult(env *Env, result *publishResult) error {
+	return c.Print(env, result, func(w io.Writer) {
+		if result.Outcome == "" {
+			fmt.Fprintf(w, "published\t%s, partition %d, offset %d\n",
+				result.CommandID, *result.Partition, *result.Offset)
 			return
 		}
 
-		p.write(w)
-		if p.Awaited != nil {
-			fmt.Fprintf(w, "\nfollowed by a command to %s:\n", p.Awaited.Stream)
-			p.Awaited.write(w)
+		result.write(w)
+		if result.Awaited != nil {
+			fmt.Fprintf(w, "\nfollowed by a command to %s:\n", result.Awaited.Stream)
+			result.Awaited.write(w)
 		}
 	})
 }

@@ -22,12 +22,13 @@ type Settings struct {
 }
 
 // NewSettings returns flags for sections of the core's settings, which are named like the fields of config.Settings.
-// Client subcommands need the General section, because they find a running dev through --data.
+// Client subcommands need the General section, because they use --data to find a running `cqrsflow dev`.
 func NewSettings(sections ...string) Settings { return SettingsOf(config.Core, sections...) }
 
 // SettingsOf is like NewSettings for a program's schema, which also contains the sections of features.
 func SettingsOf(schema *config.Schema, sections ...string) Settings {
 	var except []string
+	// Omit the flags that only affect subcommands that run roles.
 	if !slices.Contains(sections, "Processor") {
 		except = append(except, "policy.mode")
 	}
@@ -39,15 +40,15 @@ func SettingsOf(schema *config.Schema, sections ...string) Settings {
 	return Settings{Plugins: kong.Plugins{flags.Struct}, flags: flags}
 }
 
-// Load reads the settings. dev selects the defaults of `cqrsflow dev`.
-func (s *Settings) Load(env *Env, dev bool) (*config.Settings, error) {
+// Load reads the settings. If useDevDefaults is true, the defaults are those of `cqrsflow dev`.
+func (s *Settings) Load(env *Env, useDevDefaults bool) (*config.Settings, error) {
 	flags, file := s.flags.Given()
 	settings, err := config.Load(config.Input{
 		Schema:  env.Program.Schema,
 		Flags:   flags,
 		Environ: env.Environ,
 		File:    file,
-		Dev:     dev,
+		Dev:     useDevDefaults,
 	})
 	if err != nil {
 		return nil, UsageError{Err: err}
@@ -57,37 +58,38 @@ func (s *Settings) Load(env *Env, dev bool) (*config.Settings, error) {
 }
 
 // Find reads the settings of a client subcommand that requires the given keys. If a key is missing, Find falls back to
-// the settings of the dev that runs on the data directory. command is the subcommand's name, for error messages.
-func (s *Settings) Find(env *Env, command string, keys ...string) (*config.Settings, error) {
+// the settings of the `cqrsflow dev` process that uses the data directory. subcommandName is used in error messages.
+func (s *Settings) Find(env *Env, subcommandName string, keys ...string) (*config.Settings, error) {
 	settings, err := s.Load(env, false)
 	if err != nil {
 		return nil, err
 	}
 
-	missing := settings.RequireKeys(command, keys...)
-	if missing == nil {
+	missingErr := settings.RequireKeys(subcommandName, keys...)
+	if missingErr == nil {
 		return settings, nil
 	}
 
-	dev, err := devfile.Find(settings.General.Data)
+	runningDev, err := devfile.Find(settings.General.Data)
 	if errors.Is(err, fs.ErrPermission) {
 		return nil, fmt.Errorf(
 			"look for a running dev: %w; run this as the user who started it, or set the missing settings: %w",
-			err, missing)
+			err, missingErr)
 	}
 
 	if err != nil {
 		return nil, fmt.Errorf("look for a running dev: %w", err)
 	}
 
-	if dev == nil {
+	if runningDev == nil {
 		return nil, UsageError{
-			Err: fmt.Errorf("%w\nand no `cqrsflow dev` is running on %s (--data)", missing, settings.General.Data),
+			Err: fmt.Errorf("%w\nand no `cqrsflow dev` is running on %s (--data)", missingErr, settings.General.Data),
 		}
 	}
 
-	// Report a mix of sources, because a forgotten environment variable may point to another system.
-	isMissing := func(key string) bool { return settings.RequireKeys(command, key) != nil }
+	// Warn if some settings are explicit and others come from the running dev, because a forgotten environment variable
+	// may point to another system.
+	isMissing := func(key string) bool { return settings.RequireKeys(subcommandName, key) != nil }
 	if given := slices.DeleteFunc(slices.Clone(keys), isMissing); len(given) > 0 {
 		fmt.Fprintf(env.Stderr, "using your %s, and the dev on %s for everything else\n",
 			strings.Join(given, ", "), settings.General.Data)
@@ -100,13 +102,13 @@ func (s *Settings) Find(env *Env, command string, keys ...string) (*config.Setti
 		Environ:  env.Environ,
 		File:     file,
 		Dev:      true,
-		Fallback: dev.Settings(),
+		Fallback: runningDev.Settings(),
 	})
 	if err != nil {
 		return nil, UsageError{Err: err}
 	}
 
-	if err := settings.RequireKeys(command, keys...); err != nil {
+	if err := settings.RequireKeys(subcommandName, keys...); err != nil {
 		return nil, UsageError{Err: err}
 	}
 

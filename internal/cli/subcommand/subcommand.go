@@ -1,7 +1,7 @@
 // Package subcommand contains the code that the subcommands of package cli and of features share: their environment,
 // flags for settings and output, and clients for a running system.
 //
-// A subcommand is a kong struct with the method Run(*Env) error.
+// A subcommand is a struct that the parser (kong) fills with the arguments. It has the method Run(*Env) error.
 package subcommand
 
 import (
@@ -52,7 +52,13 @@ func (o OutputFlags) Print(env *Env, value any, writeTable func(w io.Writer)) er
 		return enc.Encode(value)
 	}
 
-	w := tabwriter.NewWriter(env.Stdout, 0, 8, 2, ' ', 0)
+	const (
+		minCellWidth = 0
+		tabWidth     = 8
+		padding      = 2
+		noFlags      = 0
+	)
+	w := tabwriter.NewWriter(env.Stdout, minCellWidth, tabWidth, padding, ' ', noFlags)
 	writeTable(w)
 	return w.Flush()
 }

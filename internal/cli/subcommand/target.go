@@ -30,6 +30,7 @@ func (e *Env) Target(text string) (*aggregates.Type, event.Address, error) {
 		}
 	}
 
+	hasTenant := len(parts) == 3
 	name := parts[len(parts)-2]
 	id := parts[len(parts)-1]
 	aggregate, err := e.Aggregate(name)
@@ -37,11 +38,11 @@ func (e *Env) Target(text string) (*aggregates.Type, event.Address, error) {
 		return nil, event.Address{}, err
 	}
 
-	address := aggregate.At(parts[0], event.StreamID(id))
+	address := aggregate.At(parts[0], event.StreamID(id)) // At ignores the tenant for a type without tenants.
 	switch {
-	case aggregate.Tenanted && (len(parts) == 2 || parts[0] == ""):
+	case aggregate.Tenanted && (!hasTenant || parts[0] == ""):
 		err = fmt.Errorf("%s belong to tenants; write TENANT/%s/%s", aggregate.Plural, name, id)
-	case !aggregate.Tenanted && len(parts) == 3:
+	case !aggregate.Tenanted && hasTenant:
 		err = fmt.Errorf("%s have no tenants; write %s/%s", aggregate.Plural, name, id)
 	default:
 		err = address.Check()
@@ -55,7 +56,8 @@ func (e *Env) Target(text string) (*aggregates.Type, event.Address, error) {
 	return aggregate, address, nil
 }
 
-// CommandType finds a command of an aggregate type by its name or its wire type.
+// CommandType finds a command of an aggregate type by its short name, such as "pay", or by its full type name, such as
+// "order.v1.PayOrder".
 func CommandType(aggregate *aggregates.Type, name string) (aggregates.Command, error) {
 	var names []string
 	for _, command := range aggregate.Commands {

@@ -15,20 +15,21 @@ type Fraction float64
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (f *Fraction) UnmarshalText(text []byte) error {
-	number, percent := strings.CutSuffix(string(text), "%")
-	v, err := strconv.ParseFloat(strings.TrimSpace(number), 64)
+	number, isPercent := strings.CutSuffix(string(text), "%")
+	value, err := strconv.ParseFloat(strings.TrimSpace(number), 64)
 	if err != nil {
 		return fmt.Errorf("%q is not a number such as 0.05 or 5%%", text)
 	}
-	if percent {
-		v /= 100
+	if isPercent {
+		value /= 100
 	}
 
-	*f = Fraction(v)
+	*f = Fraction(value)
 	return nil
 }
 
-// Times parses flags of the type time.Time. A date without a time means midnight UTC.
+// Times returns the parser option for flags of the type time.Time. They accept an RFC 3339 time or a date. A date
+// without a time means midnight UTC.
 func Times() kong.Option {
 	return kong.TypeMapper(reflect.TypeFor[time.Time](),
 		kong.MapperFunc(func(ctx *kong.DecodeContext, target reflect.Value) error {

@@ -9,19 +9,19 @@ import (
 
 const (
 	// gcPercent is how much garbage may accumulate, as a percentage of the memory in use. With Go's default of 100, a
-	// busy processor decides a tenth fewer commands.
+	// busy command processor decides about 10% fewer commands per second.
 	gcPercent = 200
 	// heapRatio is the share of a container's memory limit that the heap may use. The rest is for bursts, and for
 	// memory that the garbage collector does not count, such as mapped files.
 	heapRatio = 0.6
 )
 
-// limitMemory configures the garbage collector for a program that has the process to itself. GOGC and GOMEMLIMIT take
+// limitMemory configures the garbage collector for a process that runs only cqrsflow. GOGC and GOMEMLIMIT take
 // precedence.
 func limitMemory() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
 
-	_, _ = memlimit.Set(memlimit.WithRatio(heapRatio)) // This fails on systems without containers.
+	_, _ = memlimit.Set(memlimit.WithRatio(heapRatio)) // Outside a container, there is no limit to apply.
 }

@@ -61,7 +61,8 @@ func (t Tool) Main(parts ...cqrsflow.Part) {
 	os.Exit(code)
 }
 
-// exitCode is the panic value that carries an exit of kong, such as the exit after --help, to Run.
+// exitCode is a panic value. When the parser (kong) would exit the process, for example after --help, it panics with an
+// exitCode instead. Run recovers the panic and returns the code.
 type exitCode int
 
 // Parser returns the parser of the tool's subcommands.
@@ -100,12 +101,14 @@ func (t Tool) Run(ctx context.Context, env *subcommand.Env) (code int) {
 
 	args := env.Args
 	if len(args) > 0 && args[0] == "--version" && hasCommand(parser, "version") {
-		// As a flag of the root, --version would conflict with subcommands that have their own flag --version.
+		// Run the version subcommand. A global --version flag would conflict with the --version flag of some
+		// subcommands.
 		args = slices.Concat([]string{"version"}, args[1:])
 	}
 
 	if i := slices.Index(args, ""); i >= 0 {
-		// `dead-letters retry orders "$STREAM"` would retry all streams if the variable is not set.
+		// Reject empty arguments. For example, `dead-letters retry orders "$STREAM"` would retry all streams if the
+		// variable is not set.
 		fmt.Fprintf(env.Stderr, "%s: the argument after %q is empty; is a variable of the shell not set? "+
 			"To give a flag an empty value, write --flag=\n", t.Name, strings.Join(args[:i], " "))
 		return ExitUsage

@@ -33,8 +33,8 @@ type File struct {
 	Prefix string `json:"prefix"`
 	// Postgres is the embedded server's connection URL.
 	Postgres string `json:"postgres"`
-	// Token is accepted at the operations port and, as service:cli, by the HTTP API. PrincipalKeys sign commands as
-	// service:cli.
+	// Token grants access to the operations port and to the HTTP API, where the caller is the principal "service:cli".
+	// PrincipalKeys are the keys with which clients sign commands as that principal.
 	Token         string    `json:"token"`
 	PrincipalKeys string    `json:"principalKeys"`
 	Started       time.Time `json:"started"`
@@ -109,8 +109,9 @@ func Remove(dir string) error {
 	return err
 }
 
-// Find returns the file of the dev that runs on dir, or nil if none does. It ignores a file that a killed dev has left:
-// the lock must be held, and the operations port must accept connections.
+// Find returns the file of the `cqrsflow dev` process that uses dir, or nil if there is no such process. A killed
+// process leaves its file behind, so Find also requires that the lock is held and that the operations port accepts
+// connections.
 func Find(dir string) (*File, error) {
 	path := filepath.Join(dir, Name)
 	content, err := os.ReadFile(path)
@@ -130,7 +131,9 @@ func Find(dir string) (*File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	if dirlock.IsFree(dir, Lock) { // A dev in another directory may be listening on that port.
+
+	// The port alone proves nothing, because a process with another data directory may be listening on it.
+	if dirlock.IsFree(dir, Lock) {
 		return nil, nil
 	}
 

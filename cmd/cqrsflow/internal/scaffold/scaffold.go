@@ -28,7 +28,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
-const library = "github.com/cqrsflow/cqrsflow"
+// libraryModule is the module path of cqrsflow.
+const libraryModule = "github.com/cqrsflow/cqrsflow"
 
 //go:embed all:template
 var templates embed.FS
@@ -86,7 +87,8 @@ func (c *initCmd) Run(env *subcommand.Env) error {
 		return fmt.Errorf("init needs Go, to generate the code of the schema: %w", err)
 	}
 
-	reserved := append(strings.Fields(string(stdPackages)), "main", "std", "cmd", "all", "tool", "work", library)
+	// The go command does not accept these names as the path of a new module.
+	reserved := append(strings.Fields(string(stdPackages)), "main", "std", "cmd", "all", "tool", "work", libraryModule)
 	if slices.Contains(reserved, proj.Module) {
 		return subcommand.UsageError{
 			Err: fmt.Errorf("the module path %s is taken; choose another, such as example.com/%s",
@@ -109,6 +111,8 @@ func (c *initCmd) Run(env *subcommand.Env) error {
 	return nil
 }
 
+// project derives the data for the templates from the arguments, and chooses the cqrsflow release or clone to depend
+// on.
 func (c *initCmd) project() (project, error) {
 	proj := project{Dir: c.Name, Module: c.Name}
 	if strings.HasPrefix(c.Name, ".") || filepath.IsAbs(c.Name) {
@@ -131,8 +135,9 @@ func (c *initCmd) project() (project, error) {
 	name = cmp.Or(name, "app")
 	proj.Name = name[:min(len(name), maxNameLength)]
 
-	_, file, _, _ := runtime.Caller(0)
-	source := cmp.Or(c.Source, findClone(filepath.Dir(file)), findClone("."))
+	// Prefer --source, then the clone that this program was built from, then a clone around the working directory.
+	_, thisFile, _, _ := runtime.Caller(0)
+	source := cmp.Or(c.Source, findClone(filepath.Dir(thisFile)), findClone("."))
 	if source == "" {
 		if built, ok := debug.ReadBuildInfo(); ok && built.Main.Sum != "" { // installed with go install …@version
 			proj.Version = built.Main.Version
@@ -145,7 +150,7 @@ func (c *initCmd) project() (project, error) {
 
 	source = findClone(source)
 	if source == "" {
-		return proj, fmt.Errorf("--source %s is not a clone of %s", c.Source, library)
+		return proj, fmt.Errorf("--source %s is not a clone of %s", c.Source, libraryModule)
 	}
 
 	dir, err := filepath.Abs(proj.Dir)
@@ -153,8 +158,8 @@ func (c *initCmd) project() (project, error) {
 		return proj, err
 	}
 
-	// Prefer a relative path, which also works for colleagues with the same layout. It would break behind a symbolic
-	// link.
+	// Prefer a relative path, which also works for colleagues with the same directory layout. Keep the absolute path if
+	// the new module is below a symbolic link, because ".." would then lead to another directory.
 	if parent, _ := filepath.EvalSymlinks(filepath.Dir(dir)); parent == filepath.Dir(dir) {
 		if relative, err := filepath.Rel(dir, source); err == nil && strings.HasPrefix(relative, "..") {
 			source = relative
@@ -166,7 +171,7 @@ func (c *initCmd) project() (project, error) {
 	return proj, nil
 }
 
-// lastPart returns the last part of a module's path, before a major version.
+// lastPart returns the last element of a module path, ignoring a major version suffix such as /v2.
 func lastPart(modulePath string) string {
 	prefix, _, _ := module.SplitPathVersion(modulePath)
 	return path.Base(prefix)
@@ -176,13 +181,13 @@ func lastPart(modulePath string) string {
 // cache is not a clone.
 func findClone(dir string) string {
 	dir, err := filepath.Abs(dir)
-	if err != nil || strings.Contains(dir, library+"@") {
+	if err != nil || strings.Contains(dir, libraryModule+"@") {
 		return ""
 	}
 
 	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		goMod, err := os.ReadFile(filepath.Join(dir, "go.mod"))
-		if err == nil && modfile.ModulePath(goMod) == library {
+		if err == nil && modfile.ModulePath(goMod) == libraryModule {
 			return dir
 		}
 	}
@@ -190,8 +195,8 @@ func findClone(dir string) string {
 	return ""
 }
 
-// prepareDir creates a directory, or accepts an existing directory that contains nothing except .git. undo restores the
-// previous state.
+// prepareDir creates a directory, or accepts an existing directory that contains nothing except .git. The returned undo
+// function restores the previous state.
 func prepareDir(dir string) (undo func() error, err error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -201,7 +206,8 @@ func prepareDir(dir string) (undo func() error, err error) {
 		return nil, fmt.Errorf("%w: choose another name", err)
 	}
 
-	if len(entries) > 1 || len(entries) == 1 && entries[0].Name() != ".git" {
+	hasOtherFiles := len(entries) > 1 || (len(entries) == 1 && entries[0].Name() != ".git")
+	if hasOtherFiles {
 		return nil, fmt.Errorf(
 			"the folder %s is not empty, and init overwrites nothing: choose another name, or delete it", dir)
 	}
@@ -219,12 +225,12 @@ func prepareDir(dir string) (undo func() error, err error) {
 }
 
 // create writes the files of the module, and generates its code.
-func (p project) create(e *subcommand.Env) error {
+func (p project) create(env *subcommand.Env) error {
 	if err := p.write(); err != nil {
 		return err
 	}
 
-	return p.runGoTools(e)
+	return p.runGoTools(env)
 }
 
 // write renders the templates. Their names end in .tmpl, so that Go does not treat them as a module in this repository.
@@ -250,15 +256,19 @@ func (p project) write() error {
 }
 
 // runGoTools generates the code of the schema, and adds the module's requirements.
-func (p project) runGoTools(e *subcommand.Env) error {
-	for _, args := range [][]string{{"run", "-mod=mod", library + "/cmd/protogo"}, {"mod", "tidy"}, {"fmt", "./..."}} {
-		fmt.Fprintln(e.Stderr, "go", strings.Join(args, " "))
-		cmd := exec.CommandContext(e.Ctx, "go", args...)
+func (p project) runGoTools(env *subcommand.Env) error {
+	for _, args := range [][]string{
+		{"run", "-mod=mod", libraryModule + "/cmd/protogo"},
+		{"mod", "tidy"},
+		{"fmt", "./..."},
+	} {
+		fmt.Fprintln(env.Stderr, "go", strings.Join(args, " "))
+		cmd := exec.CommandContext(env.Ctx, "go", args...)
 		cmd.Dir = p.Dir
 		cmd.Env = append(os.Environ(), "GOWORK=off")
 		if out, err := cmd.CombinedOutput(); err != nil {
-			if e.Ctx.Err() != nil {
-				return e.Ctx.Err()
+			if env.Ctx.Err() != nil {
+				return env.Ctx.Err()
 			}
 
 			return fmt.Errorf("go %s: %w\n%s", strings.Join(args, " "), err, out)
