@@ -166,16 +166,16 @@ func addCounts(env *subcommand.Env, api subcommand.Client, results []*rebuildRes
 		return err
 	}
 
-	for _, r := range results {
+	for _, result := range results {
 		for _, letter := range letters {
-			if r.Projection == letter.Projection && r.Version == letter.Version {
-				r.DeadLetters++
+			if result.Projection == letter.Projection && result.Version == letter.Version {
+				result.DeadLetters++
 			}
 		}
 
-		request := consumeradmin.VersionRequest{Projection: r.Projection}
-		if err := api.Post(env.Ctx, "/projections/count", request, &r.Tables); err != nil {
-			fmt.Fprintf(env.Stderr, "%s: its rows could not be counted: %v\n", r.Projection, err)
+		request := consumeradmin.VersionRequest{Projection: result.Projection}
+		if err := api.Post(env.Ctx, "/projections/count", request, &result.Tables); err != nil {
+			fmt.Fprintf(env.Stderr, "%s: its rows could not be counted: %v\n", result.Projection, err)
 		}
 	}
 

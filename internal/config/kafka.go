@@ -63,8 +63,8 @@ func (k *Kafka) setCustomOptions(custom []kgo.Opt) error {
 		}
 	}
 
-	// Options cannot be inspected directly. Create a client with a placeholder broker, and check whether the custom options
-	// have replaced the placeholder.
+	// Options cannot be inspected directly. Create a client with a placeholder broker, and check whether the
+	// custom options have replaced the placeholder.
 	placeholder := []string{"unset.invalid:1"}
 	opts := append([]kgo.Opt{kgo.SeedBrokers(placeholder...)}, custom...)
 	client, err := kafkaclient.New(opts...) // Creating a client does not connect.

@@ -92,8 +92,8 @@ type copier struct {
 	// partitionState is the copier's current progress. saved is the progress up to the last closed file.
 	partitionState
 	saved *partitionState
-	// loss contains the offsets at which the partition resumed after its commands topic had lost data. It is zero if there
-	// was no such loss.
+	// loss contains the offsets at which the partition resumed after its commands topic had lost data.
+	// It is zero if there was no such loss.
 	loss topology.CommandsLoss
 	// nextCommand is the offset of the first command that is not decided within the cut.
 	nextCommand int64
@@ -120,12 +120,15 @@ func (c *copier) findStart(ctx context.Context) error {
 		return err
 	}
 
-	if start, end := starts[topics.Events], ends[topics.Events]; start > c.NextEvent || end < c.NextEvent {
+	start := starts[topics.Events]
+	end := ends[topics.Events]
+	if start > c.NextEvent || end < c.NextEvent {
 		return fmt.Errorf("%w: %s/%d has the offsets %d to %d, but the backup continues at %d: the log has lost "+
 			"events (docs/runbook/log-lost.md)",
 			event.ErrCorrupt, topics.Events, c.Partition, start, end, c.NextEvent)
 	}
 
+	// Outcomes are needed only to recognize repeated commands, so skip those before the deduplication window.
 	recent, err := partitionlog.Since(ctx, c.admin, c.Partition, c.dedupWindowStart().UnixMilli(), topics.Outcomes)
 	if err != nil {
 		return err

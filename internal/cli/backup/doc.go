@@ -1,5 +1,6 @@
 // Package backup copies the events of a running system to files, and restores them into another system
 // (docs/backup.md, docs/adr/0041).
+//
 // # Terms
 //
 //   - An increment is the data that one call of [Take] adds to a backup. Its manifest lists its files.

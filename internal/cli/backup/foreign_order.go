@@ -42,10 +42,10 @@ type importClock struct {
 
 // stamp gives all events of the next command the same recorded time. That time is raised only as far as the order
 // requires. stamp also clears the sort keys.
-func (k *importClock) stamp(cmd *command) {
-	recorded := k.last
+func (clock *importClock) stamp(cmd *command) {
+	recorded := clock.last
 	subject := cmd.events[0].Subject()
-	if subject != k.lastSubject { // Equal times are allowed within a stream, because its partition keeps the order.
+	if subject != clock.lastSubject { // Equal times are allowed within a stream, because its partition keeps the order.
 		recorded = recorded.Add(time.Microsecond)
 	}
 
@@ -57,10 +57,10 @@ func (k *importClock) stamp(cmd *command) {
 
 	for i := range cmd.events {
 		e := &cmd.events[i]
-		k.raised.add(e, recorded.Sub(e.RecordedTime))
+		clock.raised.add(e, recorded.Sub(e.RecordedTime))
 		e.RecordedTime = recorded
 		e.Offset = 0
 	}
 
-	k.last, k.lastSubject = recorded, subject
+	clock.last, clock.lastSubject = recorded, subject
 }

@@ -72,6 +72,7 @@ type Restorer struct {
 	Options
 	layout
 	Restored
+	// runs are the ordered sequences of commands in the source, which each pass merges (merge.go).
 	runs []*run
 	// lastManifest is the manifest of the last increment; nil for another store's events.
 	lastManifest *manifest
@@ -84,7 +85,8 @@ type Restorer struct {
 	total         int64
 	// planChecksum is the checksum of the plan; empty before Check.
 	planChecksum string
-	state        restoreState
+	// state is the progress of the restore, which is also stored in Kafka.
+	state restoreState
 	// backlogs contains an entry for each subscriber that gets checkpoints.
 	backlogs []*backlog
 }

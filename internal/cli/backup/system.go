@@ -33,7 +33,7 @@ type System struct {
 // system is a System that is connected to Kafka.
 type system struct {
 	System
-	kafka    []kgo.Opt
+	kafka    []kgo.Opt // the options for creating further clients
 	client   *kgo.Client
 	admin    *kadm.Client
 	topology *topology.Topology

@@ -168,6 +168,7 @@ func (t *incrementWriter) begin(ctx context.Context, earlier []*manifest) error 
 		return err
 	}
 
+	// Find the latest state of each partition. The new increment keeps the offsets, but lists only its own files.
 	known := map[event.Position]*partitionState{}
 	for _, m := range earlier {
 		for _, partition := range m.Partitions {
@@ -260,6 +261,7 @@ func (t *incrementWriter) finish(finalDir string) error {
 		return err
 	}
 
+	// keep contains the files to write now. Its keys later also list the files that must not be removed.
 	keep := map[string][]byte{
 		schemasFile:  schemas,
 		manifestFile: text,

@@ -78,12 +78,12 @@ func (m *manifest) validate(earlier []*manifest) error {
 
 	previous := earlier[len(earlier)-1]
 	for _, before := range previous.Partitions {
-		p := partitions[before.at(0)]
-		if p == nil {
+		current := partitions[before.at(0)]
+		if current == nil {
 			return fmt.Errorf("it lacks %s, which the increment before it has", before)
 		}
-		if p.TopicID != before.TopicID || p.Generation != before.Generation {
-			return fmt.Errorf("it has %s from another topic than the increment before it", p)
+		if current.TopicID != before.TopicID || current.Generation != before.Generation {
+			return fmt.Errorf("it has %s from another topic than the increment before it", current)
 		}
 	}
 

@@ -112,20 +112,21 @@ type partitionInIncrement struct {
 // checkPartition checks the lines of one partition through all increments.
 func (v *verifier) checkPartition(ctx context.Context, increments []partitionInIncrement) error {
 	seq := newSequence(v, increments[0].at(0))
-	for _, p := range increments {
-		for _, f := range p.Files {
-			err := seq.checkFile(ctx, filepath.Join(p.dir, f.Name), f)
+	for _, partition := range increments {
+		for _, f := range partition.Files {
+			err := seq.checkFile(ctx, filepath.Join(partition.dir, f.Name), f)
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
 			if err != nil {
-				return damagedError(p.number, err)
+				return damagedError(partition.number, err)
 			}
 		}
 
-		if seq.nextOffset != p.NextEvent {
-			return damagedError(p.number, fmt.Errorf("the events of %s end before offset %d, but the manifest says %d",
-				p.partitionState, seq.nextOffset, p.NextEvent))
+		if seq.nextOffset != partition.NextEvent {
+			return damagedError(partition.number,
+				fmt.Errorf("the events of %s end before offset %d, but the manifest says %d",
+					partition.partitionState, seq.nextOffset, partition.NextEvent))
 		}
 	}
 

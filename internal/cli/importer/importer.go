@@ -274,19 +274,19 @@ func (im *importer) unfinishedKeys() map[string]bool {
 }
 
 func (im *importer) report() Report {
-	r := Report{Commands: len(im.commands), Rejected: map[string]int{}}
+	counts := Report{Commands: len(im.commands), Rejected: map[string]int{}}
 	for i := range im.results {
-		switch res := &im.results[i]; {
-		case res.kind == 0:
-			r.Failed++
-		case res.alreadyImported:
-			r.AlreadyImported++
-		case res.kind == event.Accepted:
-			r.Accepted++
+		switch stored := &im.results[i]; {
+		case stored.kind == 0:
+			counts.Failed++
+		case stored.alreadyImported:
+			counts.AlreadyImported++
+		case stored.kind == event.Accepted:
+			counts.Accepted++
 		default:
-			r.Rejected[res.code]++
+			counts.Rejected[stored.code]++
 		}
 	}
 
-	return r
+	return counts
 }
