@@ -68,7 +68,9 @@ func TestImportablePackages(t *testing.T) {
 		files, _ := filepath.Glob(dir + "/*.go")
 		if !slices.ContainsFunc(files, func(file string) bool {
 			text, _ := os.ReadFile(file)
-			return regexp.MustCompile(`\A// Package (.*\n//)*.* ((an|the) engine|not supported)`).Match(text)
+			overview, _, _ := strings.Cut(string(text), "\npackage ")
+			unwrapped := strings.ReplaceAll(overview, "\n//", "")
+			return regexp.MustCompile(`^// Package .* ((an|the) engine|not supported)`).MatchString(unwrapped)
 		}) {
 			t.Errorf("%s is not in docs/compatibility.md, and its documentation does not say that it is an engine", dir)
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -341,7 +342,7 @@ func rejectedLetter(stream event.StreamKey, offset int64, err error, attempts in
 
 	reason := err.Error()
 	if len(reason) > maxReasonBytes {
-		reason = reason[:maxReasonBytes]
+		reason = strings.ToValidUTF8(reason[:maxReasonBytes], "") // the cut may split a character
 	}
 
 	return DeadLetter{

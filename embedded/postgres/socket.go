@@ -86,10 +86,12 @@ func isWorldAccessible(dir string) bool {
 		if err != nil || info.Mode().Perm()&othersMayEnter == 0 {
 			return false
 		}
-		if dir == "/" {
-			return true
+
+		parent := filepath.Dir(dir)
+		if parent == dir {
+			return filepath.IsAbs(dir) // the ancestors of a relative path are unknown
 		}
 
-		dir = filepath.Dir(dir)
+		dir = parent
 	}
 }

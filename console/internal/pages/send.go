@@ -46,7 +46,7 @@ func (c *call) sendPage() error {
 
 	if data.ID == "" { // suggest an unused ID for a new stream
 		const randomDigits = 6 // the end of a generated command ID is random
-		data.ID = data.Aggregate.Name[:1] + "-" + data.Key[len(data.Key)-randomDigits:]
+		data.ID = data.Aggregate.Name[:1] + "-" + data.Key[max(0, len(data.Key)-randomDigits):]
 	}
 
 	data.Fields = data.Catalog.fields(data.Command.Schema, example)

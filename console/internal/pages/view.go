@@ -207,6 +207,7 @@ var doneMessages = map[string]string{
 	"roles":    "The new roles apply from now on, also in existing sessions.",
 	"forget":   "The user has been forgotten, and their personal data deleted.",
 	"end":      "The session has ended.",
+	"others":   "All other sessions have ended.",
 	"password": "Your password has been changed.",
 	"remove":   "The second factor has been removed.",
 	"register": "A link has been emailed to this address.",

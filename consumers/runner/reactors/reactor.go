@@ -322,7 +322,10 @@ func (r *Reactor) countTargetPartitions(ctx context.Context, adm *kadm.Client) (
 		}
 
 		n := len(details[topic].Partitions)
-		if err != nil || n == 0 {
+		if err == nil && n == 0 {
+			err = errors.New("the topic has none")
+		}
+		if err != nil {
 			return nil, fmt.Errorf("%w: reactor %s: partitions of %s: %w", event.ErrUnavailable, r.cfg.Name, topic, err)
 		}
 

@@ -2,6 +2,7 @@ package consumeradmin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -71,7 +72,7 @@ func (a *Admin) WithdrawRemoved(ctx context.Context) error {
 			wasRunning, checkedBefore := runningBefore[version.Projection]
 			idleTwice := checkedBefore && !wasRunning && !running[version.Projection]
 			if idleTwice {
-				err = a.withdraw(ctx, version.Projection)
+				err = errors.Join(err, a.withdraw(ctx, version.Projection))
 			}
 		}
 

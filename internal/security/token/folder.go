@@ -214,7 +214,7 @@ func EnsureKey(dir, id string) error {
 		return fmt.Errorf("folder of signing keys: %w", err)
 	}
 
-	existing, err := filepath.Glob(filepath.Join(dir, "*"+keySuffix))
+	existing, err := fs.Glob(os.DirFS(dir), "*"+keySuffix)
 	if err != nil || len(existing) > 0 {
 		return err
 	}

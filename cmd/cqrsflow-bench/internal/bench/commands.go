@@ -44,7 +44,7 @@ type Commands struct {
 	Limit time.Duration
 	// Latency, if not 0, measures the latency of that many commands instead, with one in flight at a time.
 	Latency int
-	// Rate, if not 0, measures latency instead. The benchmark sends that many commands per second without unpaidOrders
+	// Rate, if not 0, measures latency instead. The benchmark sends that many commands per second without waiting
 	// for earlier responses (an open loop). Count then defaults to the number of commands in 20 s.
 	Rate int
 	// Guarded signs the commands as a user. The processor then checks signature and permission before it decides them.
