@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
@@ -92,13 +93,13 @@ func recoverDir(dir, journal string) error {
 		}
 	}
 
-	partitions, err := filepath.Glob(filepath.Join(dir, "partitions", "*"))
+	partitions, err := fs.Glob(os.DirFS(dir), "partitions/*")
 	if err != nil {
 		return err
 	}
 
 	for _, partition := range partitions {
-		if err := truncatePartition(partition, lastCommit); err != nil {
+		if err := truncatePartition(filepath.Join(dir, partition), lastCommit); err != nil {
 			return fmt.Errorf("partition %s: %w", filepath.Base(partition), err)
 		}
 	}

@@ -173,7 +173,7 @@ func (s *sequence) checkCommand(current *event.Envelope) error {
 
 	if previous.Subject() != current.Subject() || previous.Transaction != current.Transaction ||
 		!previous.RecordedTime.Equal(current.RecordedTime) {
-		return errors.New(`the line previous is "continued", but this one is of another command`)
+		return errors.New(`the line before is "continued", but this one is of another command`)
 	}
 
 	return nil
