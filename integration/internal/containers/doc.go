@@ -10,25 +10,26 @@
 // A server runs until its test ends. The servers that are passed to Main run until all tests of the package have ended.
 // If CQRSFLOW_INTEGRATION is "require", tests fail instead of being skipped when Docker is missing.
 // CQRSFLOW_KAFKA_IMAGE, CQRSFLOW_POSTGRES_IMAGE and CQRSFLOW_ELASTICSEARCH_IMAGE set other images, and
-// CQRSFLOW_PLATFORM other kinds of Kafka: see Platform.
+// CQRSFLOW_PLATFORM selects other kinds of Kafka (see Platform).
 //
-// Run runs a program of this machine in a container, too, where the kernel limits its memory.
+// The function Run runs a local binary in a container, where the kernel limits its memory.
 //
 // # Implementation notes
 //
 // Host ports are chosen before the container is created, and stay fixed, because Kafka must advertise its port, and a
 // server must have the same address after a restart.
 //
-// Kafka has two listeners in addition to the controller's. The broker also connects to itself, to write transaction
-// markers, and cannot reach the advertised address from inside the container. With one listener, transactions would
-// hang.
+// Kafka has two listeners in addition to the controller's: one for clients, and one for the broker. The broker connects
+// to itself to write transaction markers, but cannot reach the clients' address from inside the container. With one
+// listener, transactions would hang.
 //
 // A server is ready when it responds in its own protocol. Its log cannot show readiness, because after a restart the
 // log still contains the lines of the first start.
 //
 // Labels record which process created a container. A test cannot always remove its containers (after a panic, a timeout
 // or kill -9), so the next test process on the same machine removes those of dead processes. This replaces
-// testcontainers' reaper, which would need another image. The reaper is off unless TESTCONTAINERS_RYUK_DISABLED is set.
+// testcontainers' cleanup container (the reaper), which would need another image. The reaper is off unless
+// TESTCONTAINERS_RYUK_DISABLED is set.
 //
 // The containers' host is 127.0.0.1, unless TESTCONTAINERS_HOST_OVERRIDE or DOCKER_HOST is set. If the machine itself
 // is a container, testcontainers would otherwise look for the ports on the bridge.

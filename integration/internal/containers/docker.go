@@ -42,13 +42,14 @@ func Require(t testing.TB) {
 	skipOrFail(t, err, os.Getenv("CQRSFLOW_INTEGRATION"))
 }
 
-// reporter has the methods of testing.TB that skipOrFail uses.
+// reporter contains the methods of testing.TB that skipOrFail uses.
 type reporter interface {
 	Helper()
 	Skipf(format string, args ...any)
 	Fatalf(format string, args ...any)
 }
 
+// skipOrFail skips the test if err is not nil, or fails it if mode, the value of CQRSFLOW_INTEGRATION, is "require".
 func skipOrFail(t reporter, err error, mode string) {
 	t.Helper()
 	if err == nil {
@@ -63,6 +64,7 @@ func skipOrFail(t reporter, err error, mode string) {
 	t.Skipf("this test needs Docker, but Docker is unavailable: %v", err)
 }
 
+// connect returns the process's connection to Docker. The first call also removes containers of earlier runs.
 func connect() (*testcontainers.DockerClient, error) {
 	docker.once.Do(func() {
 		setDefault("TESTCONTAINERS_RYUK_DISABLED", "true")
@@ -79,6 +81,7 @@ func connect() (*testcontainers.DockerClient, error) {
 	return docker.client, docker.err
 }
 
+// open connects to Docker and verifies that it responds.
 func open() (cli *testcontainers.DockerClient, err error) {
 	// testcontainers panics if it finds no address of Docker.
 	defer func() {
@@ -100,6 +103,7 @@ func open() (cli *testcontainers.DockerClient, err error) {
 	return cli, nil
 }
 
+// setDefault sets an environment variable, unless it is already set.
 func setDefault(key, value string) {
 	if _, set := os.LookupEnv(key); !set {
 		_ = os.Setenv(key, value) // fails only for invalid names

@@ -30,10 +30,11 @@ func elasticsearchSpec() *spec {
 			"discovery.type":         "single-node",
 			"xpack.security.enabled": "false",
 			"ES_JAVA_OPTS":           "-Xms512m -Xmx512m" + jitOptions(),
-			// Above 85%, a node accepts no shards, and developers' disks are often fuller than that.
+			// If its disk is more than 85% full, a node accepts no shards, and developers' disks are often fuller than
+			// that.
 			"cluster.routing.allocation.disk.threshold_enabled": "false",
 		},
-		// Not every build responds to GET /.
+		// Check the cluster's health, because not every build of Elasticsearch responds to GET /.
 		ready: func(ctx context.Context, hostPort string) error {
 			req, err := http.NewRequestWithContext(ctx, http.MethodGet,
 				"http://"+hostPort+"/_cluster/health?wait_for_status=yellow&timeout=2s", nil)

@@ -18,28 +18,28 @@ const kafkaName = "Kafka"
 type KafkaServer struct {
 	*Server
 	Brokers []string // addresses for clients, host:port
-	// All are the brokers, in the same order as Brokers. Their node IDs start at 1. There is more than one broker only
-	// with ThreeBrokers.
+	// All contains the brokers, in the same order as Brokers. Their node IDs start at 1. There is more than one broker
+	// only with ThreeBrokers.
 	All []*Server
 }
 
 // Kafka returns a broker for the test.
 func Kafka(t testing.TB, opts ...Option) *KafkaServer {
 	t.Helper()
-	sp := kafkaSpec()
+	serverSpec := kafkaSpec()
 	if len(opts) == 0 {
 		for _, opt := range platformOptions() {
-			opt(sp)
+			opt(serverSpec)
 		}
 	}
 
-	s := obtain(t, sp, opts)
-	k := &KafkaServer{Server: s, All: append([]*Server{s}, s.peers...)}
-	for _, b := range k.All {
-		k.Brokers = append(k.Brokers, b.hostPort)
+	server := obtain(t, serverSpec, opts)
+	kafka := &KafkaServer{Server: server, All: append([]*Server{server}, server.peers...)}
+	for _, broker := range kafka.All {
+		kafka.Brokers = append(kafka.Brokers, broker.hostPort)
 	}
 
-	return k
+	return kafka
 }
 
 func kafkaSpec() *spec {
@@ -76,14 +76,14 @@ func kafkaSpec() *spec {
 // KafkaReady returns nil if the broker can name the coordinators of a group and of a transactional ID. It can do so
 // once the internal topics exist and have leaders. It responds to metadata requests long before that.
 func KafkaReady(ctx context.Context, hostPort string) error {
-	cl, err := kafkaclient.New(kgo.SeedBrokers(hostPort), kgo.DisableClientMetrics())
+	client, err := kafkaclient.New(kgo.SeedBrokers(hostPort), kgo.DisableClientMetrics())
 	if err != nil {
 		return err
 	}
-	defer cl.Close()
+	defer client.Close()
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{}
-	meta, err := req.RequestWith(ctx, cl)
+	meta, err := req.RequestWith(ctx, client)
 	if err != nil {
 		return err
 	}
@@ -91,13 +91,14 @@ func KafkaReady(ctx context.Context, hostPort string) error {
 		return errors.New("the broker has not registered yet")
 	}
 
+	// The index is Kafka's coordinator type: 0 for a group, and 1 for a transaction.
 	for kind, key := range []string{PermittedPrefix + "-group", PermittedPrefix + "-transaction"} {
 		find := kmsg.NewPtrFindCoordinatorRequest()
 		find.CoordinatorType = int8(kind)
 		find.CoordinatorKey = key
 		find.CoordinatorKeys = []string{key}
 		// Send the request directly to the broker, because the client would use its cache and retry for a long time.
-		resp, err := cl.Broker(int(meta.Brokers[0].NodeID)).Request(ctx, find)
+		resp, err := client.Broker(int(meta.Brokers[0].NodeID)).Request(ctx, find)
 		if err != nil {
 			return err
 		}

@@ -27,10 +27,13 @@ func Platform(name string) bool {
 	return slices.Contains(strings.Split(os.Getenv("CQRSFLOW_PLATFORM"), ","), name)
 }
 
+// platformOptions returns the options that CQRSFLOW_PLATFORM selects.
 func platformOptions() (opts []Option) {
 	if Platform("acl") {
-		opts = append(opts, Authorizer(false))
+		const mayChangeACLs = false
+		opts = append(opts, Authorizer(mayChangeACLs))
 	}
+
 	if Platform("kafka3") {
 		opts = append(opts, Kafka3())
 	}
@@ -41,7 +44,7 @@ func platformOptions() (opts []Option) {
 	return opts
 }
 
-// Kafka3 runs Kafka 3.9, which has transactions of version 1.
+// Kafka3 runs Kafka 3.9, which uses version 1 of the transaction protocol.
 func Kafka3() Option {
 	return func(s *spec) {
 		s.image = "apache/kafka:3.9.1"
@@ -49,7 +52,7 @@ func Kafka3() Option {
 	}
 }
 
-// Upgraded runs Kafka 4 with transactions of version 1, as an upgrade from 3 leaves it.
+// Upgraded runs Kafka 4 with version 1 of the transaction protocol, like a cluster that was upgraded from Kafka 3.
 func Upgraded() Option {
 	return func(s *spec) {
 		s.prepare = func(ctx context.Context, hostPort string) error {
@@ -90,13 +93,13 @@ func Authorizer(admin bool) Option {
 		// This applies only until prepare has created the ACLs, which cover all resources.
 		s.env["KAFKA_ALLOW_EVERYONE_IF_NO_ACL_FOUND"] = "true"
 		s.prepare = func(ctx context.Context, hostPort string) error {
-			cl, err := kafkaclient.New(kgo.SeedBrokers(hostPort), kgo.DisableClientMetrics())
+			client, err := kafkaclient.New(kgo.SeedBrokers(hostPort), kgo.DisableClientMetrics())
 			if err != nil {
 				return err
 			}
-			defer cl.Close()
-			// Create all ACLs in one request, because the first ACL would keep the broker from forwarding a second
-			// request.
+			defer client.Close()
+			// Create all ACLs in one request, because the broker could not forward a second request to the controller
+			// once the first ACL exists.
 			req := kmsg.NewPtrCreateACLsRequest()
 			allow := func(
 				host string,
@@ -115,22 +118,22 @@ func Authorizer(admin bool) Option {
 					PermissionType:      kmsg.ACLPermissionTypeAllow,
 				})
 			}
-			for kind, all := range map[kmsg.ACLResourceType]string{
+			for kind, allResources := range map[kmsg.ACLResourceType]string{
 				kmsg.ACLResourceTypeTopic:           "*",
 				kmsg.ACLResourceTypeGroup:           "*",
 				kmsg.ACLResourceTypeTransactionalId: "*",
 				kmsg.ACLResourceTypeCluster:         "kafka-cluster",
 			} {
-				allow("127.0.0.1", kmsg.ACLOperationAll, kind, all, kmsg.ACLResourcePatternTypeLiteral)
-				allow("0:0:0:0:0:0:0:1", kmsg.ACLOperationAll, kind, all, kmsg.ACLResourcePatternTypeLiteral)
+				allow("127.0.0.1", kmsg.ACLOperationAll, kind, allResources, kmsg.ACLResourcePatternTypeLiteral)
+				allow("0:0:0:0:0:0:0:1", kmsg.ACLOperationAll, kind, allResources, kmsg.ACLResourcePatternTypeLiteral)
 				if kind != kmsg.ACLResourceTypeCluster {
 					allow("*", kmsg.ACLOperationAll, kind, PermittedPrefix, kmsg.ACLResourcePatternTypePrefixed)
 				} else if admin {
-					allow("*", kmsg.ACLOperationAlter, kind, all, kmsg.ACLResourcePatternTypeLiteral)
+					allow("*", kmsg.ACLOperationAlter, kind, allResources, kmsg.ACLResourcePatternTypeLiteral)
 				}
 			}
 
-			resp, err := req.RequestWith(ctx, cl)
+			resp, err := req.RequestWith(ctx, client)
 			if err != nil {
 				return err
 			}
@@ -169,11 +172,11 @@ func ThreeBrokers() Option {
 			s.peers = append(s.peers, &peer)
 		}
 
-		for i, b := range append([]*spec{s}, s.peers...) {
-			b.env["KAFKA_NODE_ID"] = strconv.Itoa(i + 1)
-			b.alias = cluster + b.env["KAFKA_NODE_ID"]
-			b.advertise = func(env map[string]string, hostPort string) {
-				env["KAFKA_ADVERTISED_LISTENERS"] = "CLIENT://" + hostPort + ",BROKER://" + b.alias + ":9094"
+		for i, broker := range append([]*spec{s}, s.peers...) {
+			broker.env["KAFKA_NODE_ID"] = strconv.Itoa(i + 1)
+			broker.alias = cluster + broker.env["KAFKA_NODE_ID"]
+			broker.advertise = func(env map[string]string, hostPort string) {
+				env["KAFKA_ADVERTISED_LISTENERS"] = "CLIENT://" + hostPort + ",BROKER://" + broker.alias + ":9094"
 			}
 		}
 	}

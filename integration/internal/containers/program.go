@@ -15,12 +15,12 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// Program is a program of this machine that runs in a container, where the kernel kills it if it needs too much memory.
-// It has this machine's network.
+// Program is a local binary that runs in a container, where the kernel kills it if it needs too much memory. It uses
+// the host's network.
 type Program struct {
 	*Server
-	pid  int
-	peak int64
+	pid  int   // the process ID on the host
+	peak int64 // the last result of Peak
 }
 
 // Limits configure a Program.
@@ -74,28 +74,28 @@ func Run(t testing.TB, name string, limits Limits, path string, args ...string) 
 		t.Fatalf("run %s: %v", name, err)
 	}
 
-	p := &Program{Server: &Server{spec: &spec{name: name}, docker: cli, id: created.ID}}
+	program := &Program{Server: &Server{spec: &spec{name: name}, docker: cli, id: created.ID}}
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("the end of the log of %s (%v):\n%s", name, p.Ended(context.Background()),
-				p.Logs(context.Background()))
+			t.Logf("the end of the log of %s (%v):\n%s", name, program.Ended(context.Background()),
+				program.Logs(context.Background()))
 		}
 
-		if err := p.remove(); err != nil {
+		if err := program.remove(); err != nil {
 			t.Error(err)
 		}
 	})
-	if _, err := cli.ContainerStart(ctx, p.id, client.ContainerStartOptions{}); err != nil {
+	if _, err := cli.ContainerStart(ctx, program.id, client.ContainerStartOptions{}); err != nil {
 		t.Fatalf("run %s: %v", name, err)
 	}
 
-	state, err := cli.ContainerInspect(ctx, p.id, client.ContainerInspectOptions{})
+	state, err := cli.ContainerInspect(ctx, program.id, client.ContainerInspectOptions{})
 	if err != nil {
 		t.Fatalf("run %s: %v", name, err)
 	}
 
-	p.pid = state.Container.State.Pid
-	return p
+	program.pid = state.Container.State.Pid
+	return program
 }
 
 // Exit describes how a program has ended.
@@ -129,8 +129,8 @@ func (p *Program) Ended(ctx context.Context) error {
 
 // Terminate sends SIGTERM, as Kubernetes does, and returns nil if the program exits with code 0.
 func (p *Program) Terminate(ctx context.Context) error {
-	timeout := 60
-	if _, err := p.docker.ContainerStop(ctx, p.id, client.ContainerStopOptions{Timeout: &timeout}); err != nil {
+	seconds := 60 // until Docker kills the program
+	if _, err := p.docker.ContainerStop(ctx, p.id, client.ContainerStopOptions{Timeout: &seconds}); err != nil {
 		return p.wrapError("stop", err)
 	}
 
@@ -142,6 +142,7 @@ func (p *Program) Terminate(ctx context.Context) error {
 	return p.wrapError("stop", err)
 }
 
+// highWater matches the peak resident memory in /proc/<pid>/status.
 var highWater = regexp.MustCompile(`(?m)^VmHWM:\s+(\d+) kB$`)
 
 // Peak returns the program's peak resident memory so far, in bytes, without the page cache. After the program has

@@ -24,7 +24,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
-// readyTimeout is how long a server may take until it is ready. Machines can be busy.
+// readyTimeout is how long a server may take until it is ready. It is long enough for a busy machine.
 const readyTimeout = 3 * time.Minute
 
 // Option configures a server. A server with options is not shared.
@@ -37,8 +37,8 @@ func Env(key, value string) Option { return func(s *spec) { s.env[key] = value }
 type spec struct {
 	name     string // for messages
 	image    string
-	imageEnv string // the variable for another image
-	port     int    // inside the container
+	imageEnv string // the environment variable that overrides image
+	port     int    // the server's port inside the container
 	env      map[string]string
 	cmd      []string
 	files    []file
@@ -57,10 +57,10 @@ type spec struct {
 // them. They can be called from any goroutine, but not concurrently for the same server.
 type Server struct {
 	spec     *spec
-	hostPort string
-	id       string
+	hostPort string // the address at which tests reach the server
+	id       string // the ID of the container
 	docker   *testcontainers.DockerClient
-	peers    []*Server
+	peers    []*Server // the other servers of the cluster
 }
 
 // Pause freezes all processes of the server. Connections stay open, but the server does not respond.
@@ -98,7 +98,7 @@ func (s *Server) Kill(ctx context.Context) error {
 
 // Stop stops the server cleanly if it runs.
 func (s *Server) Stop(ctx context.Context) error {
-	timeout := 30
+	timeout := 30 // seconds until Docker kills the server
 	_, err := s.docker.ContainerStop(ctx, s.id, client.ContainerStopOptions{Timeout: &timeout})
 	return s.wrapError("stop", err)
 }
@@ -137,10 +137,11 @@ func (s *Server) Logs(ctx context.Context) string {
 
 // demultiplex removes the 8-byte headers of Docker's stream, which contain a type and a big-endian length.
 func demultiplex(raw []byte) string {
+	const lengthOffset, headerBytes = 4, 8
 	var b strings.Builder
-	for len(raw) >= 8 {
-		n := int(binary.BigEndian.Uint32(raw[4:8]))
-		raw = raw[8:]
+	for len(raw) >= headerBytes {
+		n := int(binary.BigEndian.Uint32(raw[lengthOffset:headerBytes]))
+		raw = raw[headerBytes:]
 		n = min(n, len(raw))
 		b.Write(raw[:n])
 		raw = raw[n:]
@@ -149,12 +150,12 @@ func demultiplex(raw []byte) string {
 	return b.String()
 }
 
-func (s *Server) wrapError(what string, err error) error {
+func (s *Server) wrapError(action string, err error) error {
 	if err == nil {
 		return nil
 	}
 
-	return fmt.Errorf("%s %s: %w", what, s.spec.name, err)
+	return fmt.Errorf("%s %s: %w", action, s.spec.name, err)
 }
 
 // awaitReady waits until the server is ready.
@@ -183,8 +184,8 @@ func (s *Server) awaitReady(ctx context.Context) error {
 }
 
 // run starts a server and its peers for the named test. If it fails, it leaves no container.
-func run(ctx context.Context, sp *spec, test string) (*Server, error) {
-	all := append([]*spec{sp}, sp.peers...)
+func run(ctx context.Context, serverSpec *spec, test string) (*Server, error) {
+	all := append([]*spec{serverSpec}, serverSpec.peers...)
 	servers := make([]*Server, len(all))
 	errs := make([]error, len(all))
 	var starting sync.WaitGroup // start all servers at once, because none becomes ready alone
@@ -194,8 +195,8 @@ func run(ctx context.Context, sp *spec, test string) (*Server, error) {
 
 	starting.Wait()
 	err := errors.Join(errs...)
-	if err == nil && sp.prepare != nil {
-		err = sp.prepare(ctx, servers[0].hostPort)
+	if err == nil && serverSpec.prepare != nil {
+		err = serverSpec.prepare(ctx, servers[0].hostPort)
 	}
 	if err != nil {
 		return nil, errors.Join(err, (&Server{peers: servers}).remove())
@@ -205,6 +206,7 @@ func run(ctx context.Context, sp *spec, test string) (*Server, error) {
 	return servers[0], nil
 }
 
+// runOne starts one container, and waits until its server is ready.
 func runOne(ctx context.Context, sp *spec, test string) (*Server, error) {
 	cli, err := connect()
 	if err != nil {
@@ -213,13 +215,13 @@ func runOne(ctx context.Context, sp *spec, test string) (*Server, error) {
 
 	const maxAttempts = 3 // another process may take the port first
 	for attempt := 1; ; attempt++ {
-		s, err := create(ctx, cli, sp, test)
+		server, err := create(ctx, cli, sp, test)
 		if err == nil {
-			if err := s.awaitReady(ctx); err != nil {
-				return nil, errors.Join(err, s.remove())
+			if err := server.awaitReady(ctx); err != nil {
+				return nil, errors.Join(err, server.remove())
 			}
 
-			return s, nil
+			return server, nil
 		}
 
 		portTaken := strings.Contains(err.Error(), "port is already allocated") ||
@@ -231,24 +233,25 @@ func runOne(ctx context.Context, sp *spec, test string) (*Server, error) {
 	}
 }
 
-func create(ctx context.Context, cli *testcontainers.DockerClient, sp *spec, test string) (*Server, error) {
+// create starts a container on a free port of the host. It does not wait until the server is ready.
+func create(ctx context.Context, cli *testcontainers.DockerClient, serverSpec *spec, test string) (*Server, error) {
 	port, err := freePort()
 	if err != nil {
 		return nil, err
 	}
 
-	s := &Server{spec: sp, docker: cli, hostPort: net.JoinHostPort(dockerHost(), strconv.Itoa(port))}
+	server := &Server{spec: serverSpec, docker: cli, hostPort: net.JoinHostPort(dockerHost(), strconv.Itoa(port))}
 	env := map[string]string{}
-	if sp.advertise != nil {
-		sp.advertise(env, s.hostPort)
+	if serverSpec.advertise != nil {
+		serverSpec.advertise(env, server.hostPort)
 	}
 
-	for k, v := range sp.env {
+	for k, v := range serverSpec.env {
 		env[k] = v
 	}
 
-	files := make([]testcontainers.ContainerFile, len(sp.files))
-	for i, f := range sp.files {
+	files := make([]testcontainers.ContainerFile, len(serverSpec.files))
+	for i, f := range serverSpec.files {
 		files[i] = testcontainers.ContainerFile{
 			Reader:            bytes.NewReader(f.content),
 			ContainerFilePath: f.path,
@@ -256,47 +259,49 @@ func create(ctx context.Context, cli *testcontainers.DockerClient, sp *spec, tes
 		}
 	}
 
-	inside := fmt.Sprintf("%d/tcp", sp.port)
-	join := testcontainers.CustomizeRequestOption(func(r *testcontainers.GenericContainerRequest) error {
-		if sp.alias == "" {
+	containerPort := fmt.Sprintf("%d/tcp", serverSpec.port)
+	joinNetwork := testcontainers.CustomizeRequestOption(func(r *testcontainers.GenericContainerRequest) error {
+		if serverSpec.alias == "" {
 			return nil
 		}
 
 		r.Networks = []string{clusterNetwork}
-		r.NetworkAliases = map[string][]string{clusterNetwork: {sp.alias}}
+		r.NetworkAliases = map[string][]string{clusterNetwork: {serverSpec.alias}}
 		return ensureNetwork(ctx, cli)
 	})
-	c, err := testcontainers.Run(ctx, sp.imageName(), join,
+	created, err := testcontainers.Run(ctx, serverSpec.imageName(), joinNetwork,
 		testcontainers.WithEnv(env),
 		testcontainers.WithLabels(labels(test)),
-		testcontainers.WithCmd(sp.cmd...),
+		testcontainers.WithCmd(serverSpec.cmd...),
 		testcontainers.WithFiles(files...),
-		testcontainers.WithExposedPorts(inside),
+		testcontainers.WithExposedPorts(containerPort),
 		testcontainers.WithHostConfigModifier(func(hc *container.HostConfig) {
 			binding := network.PortBinding{HostPort: strconv.Itoa(port)}
 			if ip, err := netip.ParseAddr(dockerHost()); err == nil && ip.IsLoopback() {
 				binding.HostIP = ip // not reachable from other machines
 			}
 
-			hc.PortBindings = network.PortMap{network.MustParsePort(inside): {binding}}
+			hc.PortBindings = network.PortMap{network.MustParsePort(containerPort): {binding}}
 		}),
 	)
-	if c != nil {
-		s.id = c.GetContainerID()
+	if created != nil {
+		server.id = created.GetContainerID()
 	}
 	if err != nil {
-		return nil, errors.Join(err, s.remove())
+		return nil, errors.Join(err, server.remove())
 	}
 
-	return s, nil
+	return server, nil
 }
 
 // clusterNetwork is the Docker network of all servers that have peers. It is never removed, so that no test has to
 // clean it up after a crash.
 const clusterNetwork = "cqrsflow-tests"
 
+// networkMu keeps two servers from creating clusterNetwork at the same time.
 var networkMu sync.Mutex
 
+// ensureNetwork creates clusterNetwork, unless it exists.
 func ensureNetwork(ctx context.Context, cli *testcontainers.DockerClient) error {
 	networkMu.Lock()
 	defer networkMu.Unlock()
@@ -328,6 +333,7 @@ func (s *Server) remove() (err error) {
 	return errors.Join(err, s.wrapError("remove", removeErr))
 }
 
+// imageName returns the image from the environment variable, or else the default image.
 func (sp *spec) imageName() string {
 	if image := os.Getenv(sp.imageEnv); image != "" {
 		return image
@@ -337,33 +343,33 @@ func (sp *spec) imageName() string {
 }
 
 // obtain returns the shared server of this kind, or starts one for this test.
-func obtain(t testing.TB, sp *spec, opts []Option) *Server {
+func obtain(t testing.TB, serverSpec *spec, opts []Option) *Server {
 	t.Helper()
 	Require(t)
 	if len(opts) == 0 {
-		if s := shared.get(t, sp); s != nil {
-			return s
+		if server := shared.get(t, serverSpec); server != nil {
+			return server
 		}
 	}
 
 	for _, opt := range opts {
-		opt(sp)
+		opt(serverSpec)
 	}
 
-	s, err := run(t.Context(), sp, t.Name())
+	server, err := run(t.Context(), serverSpec, t.Name())
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("the end of the log of %s:\n%s", sp.name, s.Logs(context.Background()))
+			t.Logf("the end of the log of %s:\n%s", serverSpec.name, server.Logs(context.Background()))
 		}
 
-		if err := s.remove(); err != nil {
+		if err := server.remove(); err != nil {
 			t.Error(err)
 		}
 	})
-	return s
+	return server
 }
 
 // dockerHost returns the address of the containers' ports.

@@ -38,11 +38,13 @@ func Main(m *testing.M, kinds ...Shared) {
 
 var shared = sharedServers{kinds: map[string]*sharedServer{}}
 
-// sharedServers does not change once the tests run.
+// sharedServers contains the servers that are shared, by kind. The map does not change once the tests run, so it needs
+// no lock.
 type sharedServers struct {
 	kinds map[string]*sharedServer
 }
 
+// sharedServer is a server that starts on first use.
 type sharedServer struct {
 	once   sync.Once
 	server *Server
@@ -50,33 +52,33 @@ type sharedServer struct {
 }
 
 // get returns the shared server of this kind, or nil if the kind is not shared.
-func (s *sharedServers) get(t testing.TB, sp *spec) *Server {
+func (s *sharedServers) get(t testing.TB, serverSpec *spec) *Server {
 	t.Helper()
-	e := s.kinds[sp.name]
-	if e == nil {
+	entry := s.kinds[serverSpec.name]
+	if entry == nil {
 		return nil
 	}
 
 	// The server outlives the first test, so it cannot use that test's context.
-	e.once.Do(func() { e.server, e.err = run(context.Background(), sp, "shared") })
-	if e.err != nil {
-		t.Fatal(e.err)
+	entry.once.Do(func() { entry.server, entry.err = run(context.Background(), serverSpec, "shared") })
+	if entry.err != nil {
+		t.Fatal(entry.err)
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("the end of the log of the shared %s:\n%s", sp.name, e.server.Logs(context.Background()))
+			t.Logf("the end of the log of the shared %s:\n%s", serverSpec.name, entry.server.Logs(context.Background()))
 		}
 	})
-	return e.server
+	return entry.server
 }
 
 func (s *sharedServers) remove() {
-	for _, e := range s.kinds {
-		if e.server == nil {
+	for _, entry := range s.kinds {
+		if entry.server == nil {
 			continue
 		}
 
-		if err := e.server.remove(); err != nil { // no test is left to fail, and the next process tries again
+		if err := entry.server.remove(); err != nil { // no test is left to fail, and the next process tries again
 			fmt.Fprintln(os.Stderr, err)
 		}
 	}

@@ -29,27 +29,29 @@ var BrokerFaults = []BrokerFault{
 	{"restarted", (*containers.Server).Stop, (*containers.Server).Restart},
 }
 
-// Apply makes the broker with the index victim fail, waits until other brokers lead all its partitions, and calls
-// meanwhile. It then ends the fault and waits until the broker is in sync and leads its partitions again. It returns
+// Apply makes the broker kafka.All[victim] fail, waits until other brokers lead all its partitions, and calls
+// duringFault. It then ends the fault and waits until the broker is in sync and leads its partitions again. It returns
 // how long the election of the other leaders took.
 func (f BrokerFault) Apply(
 	ctx context.Context,
 	kafka *containers.KafkaServer,
 	victim int,
-	meanwhile func(),
+	duringFault func(),
 ) (election time.Duration, err error) {
 	began := time.Now()
 	begun := make(chan error, 1)
 	// Begin runs concurrently, because a broker that stops hands its partitions over long before it exits.
 	go func() { begun <- f.Begin(kafka.All[victim], ctx) }()
 	healthy := kafka.Brokers[(victim+1)%len(kafka.All)]
+	// Node IDs start at 1, so the ID of the failed broker is victim+1.
 	err = awaitPartitions(ctx, healthy, func(p partition) bool { return p.Leader > 0 && int(p.Leader) != victim+1 })
 	election = time.Since(began)
+	// The deferred call ends the fault even if duringFault ends the test.
 	func() {
-		defer func() { err = errors.Join(err, f.End(kafka.All[victim], ctx)) }() // runs even if meanwhile ends the test
+		defer func() { err = errors.Join(err, f.End(kafka.All[victim], ctx)) }()
 		err = errors.Join(err, <-begun)
 		if err == nil {
-			meanwhile()
+			duringFault()
 		}
 	}()
 	if err != nil {
@@ -62,12 +64,12 @@ func (f BrokerFault) Apply(
 		return election, err
 	}
 
-	cl, err := kafkaclient.New(kgo.SeedBrokers(healthy), kgo.DisableClientMetrics())
+	client, err := kafkaclient.New(kgo.SeedBrokers(healthy), kgo.DisableClientMetrics())
 	if err != nil {
 		return election, err
 	}
-	defer cl.Close()
-	if _, err := kadm.NewClient(cl).ElectLeaders(ctx, kadm.ElectPreferredReplica, nil); err != nil {
+	defer client.Close()
+	if _, err := kadm.NewClient(client).ElectLeaders(ctx, kadm.ElectPreferredReplica, nil); err != nil {
 		return election, err
 	}
 

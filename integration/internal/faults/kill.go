@@ -36,52 +36,53 @@ func (k KillRecord) String() string {
 
 // KillAll kills each victim at each of its moments and restarts it immediately. It fails the test if a kill comes too
 // late to find any work left, or if not all kills happen within the given time. It must run in the test's goroutine.
-func KillAll(t testing.TB, within time.Duration, victims ...*Victim) []KillRecord {
+func KillAll(t testing.TB, timeout time.Duration, victims ...*Victim) []KillRecord {
 	t.Helper()
-	deadline := time.After(within)
+	deadline := time.After(timeout)
 	var kills []KillRecord
 	remaining := 0
-	for _, v := range victims {
-		remaining += len(v.Moments)
+	for _, victim := range victims {
+		remaining += len(victim.Moments)
 	}
 
 	for remaining > 0 {
 		var status strings.Builder
-		for _, v := range victims {
-			if len(v.Moments) == 0 {
+		for _, victim := range victims {
+			if len(victim.Moments) == 0 {
 				continue
 			}
 
-			at := int64(v.Moments[0] * float64(v.Total))
-			done, err := v.Done()
-			fmt.Fprintf(&status, "%s: %d of %d, to be killed at %d (%v); ", v.Name, done, v.Total, at, err)
-			if err != nil || done < at || done == 0 {
+			killAt := int64(victim.Moments[0] * float64(victim.Total))
+			done, err := victim.Done()
+			fmt.Fprintf(&status, "%s: %d of %d, to be killed at %d (%v); ",
+				victim.Name, done, victim.Total, killAt, err)
+			if err != nil || done < killAt || done == 0 {
 				continue // try again if a server is slow to respond
 			}
 
-			if err := v.Kill(); err != nil {
+			if err := victim.Kill(); err != nil {
 				t.Fatal(err)
 			}
 
-			kill := KillRecord{Victim: v.Name, Before: done, Total: v.Total}
-			if kill.After, err = v.Done(); err != nil {
-				t.Fatalf("progress of %s after its kill: %v", v.Name, err)
+			kill := KillRecord{Victim: victim.Name, Before: done, Total: victim.Total}
+			if kill.After, err = victim.Done(); err != nil {
+				t.Fatalf("progress of %s after its kill: %v", victim.Name, err)
 			}
 
-			v.Start()
+			victim.Start()
 			t.Log(kill)
 			if kill.After >= kill.Total {
 				t.Fatalf("%s came too late to find any work left", kill)
 			}
 
 			kills = append(kills, kill)
-			v.Moments = v.Moments[1:]
+			victim.Moments = victim.Moments[1:]
 			remaining--
 		}
 
 		select {
 		case <-deadline:
-			t.Fatalf("not all kills happened within %v: %s", within, status.String())
+			t.Fatalf("not all kills happened within %v: %s", timeout, status.String())
 		case <-time.After(10 * time.Millisecond):
 		}
 	}

@@ -19,7 +19,8 @@ import (
 type LateRequest struct {
 	// IDContains selects the producers whose transactional ID contains this text.
 	IDContains string
-	Key        kmsg.Key
+	// Key is the kind of request that is delayed.
+	Key kmsg.Key
 	// Aborts selects an aborted transaction. The proxy causes the abort by making the offset commit invalid. Key must
 	// be EndTxn.
 	Aborts bool
@@ -35,11 +36,11 @@ type Moment int
 
 // The moments.
 const (
-	// OwnEnd ends the late request's own transaction.
+	// OwnEnd is the request that ends the late request's own transaction.
 	OwnEnd Moment = iota
-	// NextOffsets adds the offsets to the next transaction, whose records have been written.
+	// NextOffsets is the request that adds the offsets to the next transaction, whose records have been written.
 	NextOffsets
-	// NextEnd ends the next transaction.
+	// NextEnd is the request that ends the next transaction.
 	NextEnd
 )
 
@@ -52,13 +53,16 @@ type Proxy struct {
 
 	mu     sync.Mutex
 	broker string
-	// fault is the fault that is being injected, or nil. held is the delayed request, once the proxy has seen it. id is
-	// that request's transactional ID. next is the moment that the proxy expects next.
+	// fault is the fault that is being injected, or nil.
 	fault *LateRequest
-	held  []byte
-	id    string
-	next  Moment
-	done  chan struct{}
+	// held is the delayed request, once the proxy has seen it.
+	held []byte
+	// id is the transactional ID of the delayed request.
+	id string
+	// next is the moment that the proxy expects next.
+	next Moment
+	// done is closed after the last moment.
+	done chan struct{}
 }
 
 // NewProxy starts a proxy that listens until the test ends.
@@ -69,7 +73,7 @@ func NewProxy(t testing.TB) *Proxy {
 		t.Fatal(err)
 	}
 
-	p := &Proxy{listener: l}
+	proxy := &Proxy{listener: l}
 	var serving sync.WaitGroup
 	t.Cleanup(func() { _ = l.Close(); serving.Wait() })
 	ctx, stop := context.WithCancel(context.Background())
@@ -81,10 +85,10 @@ func NewProxy(t testing.TB) *Proxy {
 				return
 			}
 
-			serving.Go(func() { p.serve(ctx, client) })
+			serving.Go(func() { proxy.serve(ctx, client) })
 		}
 	})
-	return p
+	return proxy
 }
 
 // Addr returns the address that the proxy listens on.
@@ -115,6 +119,7 @@ func (p *Proxy) dial(ctx context.Context) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", p.broker)
 }
 
+// serve forwards the requests and responses of one client connection.
 func (p *Proxy) serve(ctx context.Context, client net.Conn) {
 	defer client.Close()
 	defer context.AfterFunc(ctx, func() { _ = client.Close() })()
@@ -149,12 +154,12 @@ func (p *Proxy) serve(ctx context.Context, client net.Conn) {
 
 // decide returns a request to deliver first, on a separate connection, and the request to forward afterwards. If
 // forward is nil, the caller closes the connection.
-func (p *Proxy) decide(frame []byte) (before, forward []byte) {
+func (p *Proxy) decide(frame []byte) (deliverFirst, forward []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	header, req, id := parse(frame)
-	f := p.fault
-	if f == nil || id == "" || !strings.Contains(id, f.IDContains) {
+	fault := p.fault
+	if fault == nil || id == "" || !strings.Contains(id, fault.IDContains) {
 		return nil, frame
 	}
 
@@ -163,8 +168,8 @@ func (p *Proxy) decide(frame []byte) (before, forward []byte) {
 		if id != p.id || key != momentKeys[p.next] {
 			return nil, frame
 		}
-		if p.next == f.At {
-			before = p.held
+		if p.next == fault.At {
+			deliverFirst = p.held
 		}
 
 		p.next++
@@ -173,27 +178,28 @@ func (p *Proxy) decide(frame []byte) (before, forward []byte) {
 			close(p.done)
 		}
 
-		return before, frame
+		return deliverFirst, frame
 	}
 
 	switch r := req.(type) {
 	case *kmsg.TxnOffsetCommitRequest:
-		if f.Aborts {
-			r.Generation++
+		if fault.Aborts {
+			r.Generation++ // the broker rejects the wrong generation, so the producer aborts
 			return nil, r.AppendTo(header)
 		}
 	case *kmsg.EndTxnRequest:
-		if r.Commit == f.Aborts {
+		// Ignore a commit if the fault is for an abort, and the other way round.
+		if r.Commit == fault.Aborts {
 			return nil, frame
 		}
 	}
 
-	if key != f.Key {
+	if key != fault.Key {
 		return nil, frame
 	}
 
 	p.held, p.id = frame, id
-	if f.Doubled {
+	if fault.Doubled {
 		return frame, nil
 	}
 
@@ -216,27 +222,34 @@ func (p *Proxy) deliver(ctx context.Context, frame []byte) {
 	_, _ = readFrame(conn)
 }
 
+const (
+	// lengthBytes is the size of the length prefix of a message.
+	lengthBytes = 4
+	// maxFrameBytes limits the size of a message.
+	maxFrameBytes = 100 << 20
+)
+
 // readFrame reads a message, including its length prefix.
 func readFrame(r io.Reader) ([]byte, error) {
-	frame := make([]byte, 4)
+	frame := make([]byte, lengthBytes)
 	if _, err := io.ReadFull(r, frame); err != nil {
 		return nil, err
 	}
 
 	size := binary.BigEndian.Uint32(frame)
-	if size > 100<<20 {
+	if size > maxFrameBytes {
 		return nil, errors.New("this is not Kafka's protocol")
 	}
 
 	frame = append(frame, make([]byte, size)...)
-	_, err := io.ReadFull(r, frame[4:])
+	_, err := io.ReadFull(r, frame[lengthBytes:])
 	return frame, err
 }
 
 // parse returns a copy of the bytes before the request's body, the decoded request, and its transactional ID. The ID is
 // empty if the request is not transactional.
 func parse(frame []byte) (header []byte, req kmsg.Request, id string) {
-	r := kbin.Reader{Src: frame[4:]}
+	r := kbin.Reader{Src: frame[lengthBytes:]}
 	req = kmsg.RequestForKey(r.Int16())
 	req.SetVersion(r.Int16())
 	r.Int32()          // correlation ID

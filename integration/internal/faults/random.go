@@ -30,11 +30,11 @@ func Random(t testing.TB) *rand.Rand {
 
 // Moments returns n random fractions of the work between first and last, in ascending order.
 func Moments(r *rand.Rand, n int, first, last float64) []float64 {
-	at := make([]float64, n)
-	for i := range at { // one in each of n equal parts, so there is work between them
-		at[i] = first + (last-first)*(float64(i)+r.Float64())/float64(n)
+	moments := make([]float64, n)
+	for i := range moments { // one moment in each of n equal intervals, so that work is done between the moments
+		moments[i] = first + (last-first)*(float64(i)+r.Float64())/float64(n)
 	}
 
-	slices.Sort(at)
-	return at
+	slices.Sort(moments)
+	return moments
 }

@@ -29,8 +29,8 @@ type Authority struct {
 // NewAuthority creates an authority that nothing trusts yet.
 func NewAuthority(t testing.TB) *Authority {
 	t.Helper()
-	a := &Authority{dir: t.TempDir()}
-	a.key = newKey(t)
+	authority := &Authority{dir: t.TempDir()}
+	authority.key = newKey(t)
 	template := &x509.Certificate{
 		SerialNumber:          serial(t),
 		Subject:               pkix.Name{CommonName: "test authority"},
@@ -40,19 +40,19 @@ func NewAuthority(t testing.TB) *Authority {
 		BasicConstraintsValid: true,
 		KeyUsage:              x509.KeyUsageCertSign,
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &a.key.PublicKey, a.key)
+	der, err := x509.CreateCertificate(rand.Reader, template, template, &authority.key.PublicKey, authority.key)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	a.cert, err = x509.ParseCertificate(der)
+	authority.cert, err = x509.ParseCertificate(der)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	a.PEM = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-	a.File = a.write(t, "ca.crt", a.PEM)
-	return a
+	authority.PEM = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+	authority.File = authority.write(t, "ca.crt", authority.PEM)
+	return authority
 }
 
 // Issue creates a certificate that is valid for local servers and for clients. It returns the certificate and its
@@ -85,6 +85,7 @@ func (a *Authority) Issue(t testing.TB, name string) (cert, key []byte, certFile
 	return cert, key, a.write(t, name+".crt", cert), a.write(t, name+".key", key)
 }
 
+// write creates a file in the authority's directory, and returns its path.
 func (a *Authority) write(t testing.TB, name string, content []byte) string {
 	t.Helper()
 	path := filepath.Join(a.dir, name)
@@ -105,6 +106,7 @@ func newKey(t testing.TB) *ecdsa.PrivateKey {
 	return key
 }
 
+// serial returns a random serial number of 120 bits for a certificate.
 func serial(t testing.TB) *big.Int {
 	t.Helper()
 	n, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120))

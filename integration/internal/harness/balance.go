@@ -17,22 +17,23 @@ func AwaitBalanced(t testing.TB, processors ...*Role) {
 	Eventually(t, Timeout, "the processors serve equal shares", func() error { return checkBalanced(t, processors) })
 }
 
+// checkBalanced returns an error unless each processor reports an equal share of the partitions.
 func checkBalanced(t testing.TB, processors []*Role) error {
 	total := Partitions * Aggregates
-	for _, r := range processors {
-		resp, err := Request(t.Context(), http.MethodGet, r.Ops+"/readyz", "")
+	for _, processor := range processors {
+		resp, err := Request(t.Context(), http.MethodGet, processor.Ops+"/readyz", "")
 		if err != nil {
 			return err
 		}
 
-		m := servedPartitions.FindSubmatch(resp.Body)
-		if m == nil {
+		match := servedPartitions.FindSubmatch(resp.Body)
+		if match == nil {
 			return fmt.Errorf("%s", resp)
 		}
 
-		n, err := strconv.Atoi(string(m[1]))
-		if err != nil || n != total/len(processors) { // some partitions still have to move
-			return fmt.Errorf("one processor serves %s of %d partitions", m[1], total)
+		served, err := strconv.Atoi(string(match[1]))
+		if err != nil || served != total/len(processors) { // some partitions still have to move
+			return fmt.Errorf("one processor serves %s of %d partitions", match[1], total)
 		}
 	}
 

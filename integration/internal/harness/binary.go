@@ -24,6 +24,7 @@ func Clean() {
 	}
 }
 
+// built contains the result of the one build of this test process.
 var built struct {
 	once sync.Once
 	dir  string

@@ -17,26 +17,27 @@ import (
 // Dev is a `cqrsflow dev` that keeps its data directory and its addresses across restarts.
 type Dev struct {
 	*Process
+	// Dir is the data directory.
 	Dir string
 
-	args []string
-	http string
-	ops  string
+	args []string // the arguments of every start
+	http string   // the address of the HTTP API
+	ops  string   // the address of the operations port
 }
 
 // NewDev chooses a directory and addresses, but starts nothing. The flags apply to every start.
 func NewDev(t testing.TB, flags ...string) *Dev {
 	t.Helper()
-	d := &Dev{Dir: t.TempDir(), http: FreeAddr(t), ops: FreeAddr(t)}
-	d.args = append([]string{
-		"dev", "--data", d.Dir, "--http", d.http, "--ops", d.ops, "--kafka", FreeAddr(t),
+	dev := &Dev{Dir: t.TempDir(), http: FreeAddr(t), ops: FreeAddr(t)}
+	dev.args = append([]string{
+		"dev", "--data", dev.Dir, "--http", dev.http, "--ops", dev.ops, "--kafka", FreeAddr(t),
 		"--partitions", "4",
 	}, flags...)
 	// After dev was killed, its embedded PostgreSQL ends a little later. Wait for that before the directory is removed.
 	t.Cleanup(func() {
 		Eventually(t, Timeout, "the embedded PostgreSQL ends", func() error {
 			// The file is missing after a clean stop, but a killed server leaves it behind.
-			text, _ := os.ReadFile(filepath.Join(d.Dir, "postgres", "pgdata", "postmaster.pid"))
+			text, _ := os.ReadFile(filepath.Join(dev.Dir, "postgres", "pgdata", "postmaster.pid"))
 			line, _, _ := strings.Cut(string(text), "\n")
 			if pid, err := strconv.Atoi(line); err == nil && !errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
 				return fmt.Errorf("process %d is running", pid)
@@ -45,13 +46,14 @@ func NewDev(t testing.TB, flags ...string) *Dev {
 			return nil
 		})
 	})
-	return d
+	return dev
 }
 
 // Launch starts the process without waiting until it is ready.
 func (d *Dev) Launch(t testing.TB, flags ...string) {
 	t.Helper()
-	// Tests publish unsigned commands to Kafka, which are anonymous. Over HTTP, the gateway's routes need a token.
+	// Tests publish unsigned commands to Kafka. Such commands are anonymous, so the anonymous principal gets the
+	// "admin" role. Over HTTP, the gateway's routes need a token.
 	settings := []string{"CQRSFLOW_TOKEN=" + Token, "CQRSFLOW_POLICY_ANONYMOUS_ROLES=admin"}
 	d.Process = Start(t, "dev", settings, slices.Concat(d.args, flags)...)
 }
@@ -70,28 +72,28 @@ func (d *Dev) AwaitReady(t testing.TB) { AwaitReady(t, d.Process, "http://"+d.op
 // Target returns the addresses of the running dev, from its dev.json.
 func (d *Dev) Target(t testing.TB) Target {
 	t.Helper()
-	var f *devfile.File
+	var file *devfile.File
 	Eventually(t, Timeout, "dev.json", func() (err error) {
 		if !d.Running() {
 			t.Fatalf("dev has ended: %s\n%s", d.state(), tail(d.Stderr.String()))
 		}
 
-		f, err = devfile.Find(d.Dir)
+		file, err = devfile.Find(d.Dir)
 		if err != nil {
 			return err
 		}
-		if f == nil || f.PID != d.PID() {
+		if file == nil || file.PID != d.PID() {
 			return errors.New("this process has not written the file yet")
 		}
 
 		return nil
 	})
 	return Target{
-		API:      f.Server,
-		Ops:      f.Ops,
-		Brokers:  f.Kafka,
-		Prefix:   f.Prefix,
-		Postgres: f.Postgres,
+		API:      file.Server,
+		Ops:      file.Ops,
+		Brokers:  file.Kafka,
+		Prefix:   file.Prefix,
+		Postgres: file.Postgres,
 		Settings: []string{"CQRSFLOW_DATA=" + d.Dir},
 	}
 }

@@ -49,7 +49,7 @@ func (s *System) Fill(t *testing.T, partitions, orders int) {
 	decided := kadm.Offsets{}
 	writers := make([]*writer, partitions)
 	for p := range writers {
-		w := &writer{
+		partitionWriter := &writer{
 			partitions: partitions,
 			typ:        typ,
 			topics:     topics,
@@ -59,8 +59,8 @@ func (s *System) Fill(t *testing.T, partitions, orders int) {
 			commands:   s.Kafka(t, opts...),
 			results:    s.Kafka(t, append(opts, kgo.TransactionalID(fmt.Sprintf("%s-fill-%d", s.Prefix, p)))...),
 		}
-		writers[p] = w
-		group.Go(func() error { return w.run(ctx, orders) })
+		writers[p] = partitionWriter
+		group.Go(func() error { return partitionWriter.run(ctx, orders) })
 	}
 
 	if err := group.Wait(); err != nil {
@@ -73,12 +73,13 @@ func (s *System) Fill(t *testing.T, partitions, orders int) {
 		t.Fatal(err)
 	}
 
-	for _, w := range writers {
-		if end, _ := ends.Lookup(topics.Commands, w.partition); end.Offset != w.next {
-			t.Fatalf("partition %d has %d commands; %d were written", w.partition, end.Offset, w.next)
+	for _, partitionWriter := range writers {
+		if end, _ := ends.Lookup(topics.Commands, partitionWriter.partition); end.Offset != partitionWriter.next {
+			t.Fatalf("partition %d has %d commands; %d were written",
+				partitionWriter.partition, end.Offset, partitionWriter.next)
 		}
 
-		decided.AddOffset(topics.Commands, w.partition, w.next, -1)
+		decided.AddOffset(topics.Commands, partitionWriter.partition, partitionWriter.next, -1)
 	}
 
 	if err := admin.CommitAllOffsets(t.Context(), s.Prefix+".processor", decided); err != nil {
@@ -92,16 +93,17 @@ type writer struct {
 	typ        *aggregates.Type
 	topics     topology.Topics
 	partition  int32
-	commands   *kgo.Client // without transactions, as publishers write
-	results    *kgo.Client
+	commands   *kgo.Client // writes commands, without transactions
+	results    *kgo.Client // writes events and outcomes, in transactions
 	rand       *rand.Rand
-	customers  int
+	customers  int // the number of different customers
 
 	// next is the offset of the next command. now is the time of the current transaction.
 	next int64
 	now  time.Time
 	enc  record.Encoder
-	// published and written report the first error of the current transaction's records.
+	// published reports the first error of the current transaction's commands, and written the first error of its
+	// events and outcomes. written is nil if no transaction is open.
 	published, written *kgo.FirstErrPromise
 }
 
@@ -113,12 +115,15 @@ type order struct {
 	placed  time.Time
 }
 
+// run places and pays those of the orders that belong to the partition. Each placed order is one step, and is paid a
+// random number of steps later.
 func (w *writer) run(ctx context.Context, orders int) error {
 	due := make([][]order, maxPaymentDelay) // orders to be paid, by step modulo maxPaymentDelay
 	step := 0
 	pay := func() error {
-		for _, o := range due[step%maxPaymentDelay] {
-			if err := w.decide(ctx, &o, o.placed.Add(time.Hour), "order.v1.PayOrder", &orderv1.PayOrder{}); err != nil {
+		for _, unpaid := range due[step%maxPaymentDelay] {
+			if err := w.decide(ctx, &unpaid, unpaid.placed.Add(time.Hour), "order.v1.PayOrder",
+				&orderv1.PayOrder{}); err != nil {
 				return err
 			}
 		}
@@ -129,24 +134,25 @@ func (w *writer) run(ctx context.Context, orders int) error {
 	}
 	began := time.Now().Add(-3 * 365 * 24 * time.Hour)
 	for n := range orders {
-		o := order{id: event.StreamID(fmt.Sprintf("o-%d", n)), state: w.typ.Initial()}
-		if topology.PartitionOf(o.id, int32(w.partitions)) != w.partition {
+		unpaid := order{id: event.StreamID(fmt.Sprintf("o-%d", n)), state: w.typ.Initial()}
+		if topology.PartitionOf(unpaid.id, int32(w.partitions)) != w.partition {
 			continue
 		}
 
 		// Spread the orders over the last three years.
-		o.placed = began.Add(time.Duration(float64(n) / float64(orders) * 3 * 364 * 24 * float64(time.Hour)))
-		if err := w.decide(ctx, &o, o.placed, "order.v1.PlaceOrder", w.place()); err != nil {
+		unpaid.placed = began.Add(time.Duration(float64(n) / float64(orders) * 3 * 364 * 24 * float64(time.Hour)))
+		if err := w.decide(ctx, &unpaid, unpaid.placed, "order.v1.PlaceOrder", w.place()); err != nil {
 			return err
 		}
 
-		at := (step + w.rand.IntN(maxPaymentDelay)) % maxPaymentDelay
-		due[at] = append(due[at], o)
+		paymentStep := (step + w.rand.IntN(maxPaymentDelay)) % maxPaymentDelay
+		due[paymentStep] = append(due[paymentStep], unpaid)
 		if err := pay(); err != nil {
 			return err
 		}
 	}
 
+	// Pay the remaining orders.
 	for range maxPaymentDelay {
 		if err := pay(); err != nil {
 			return err
@@ -156,16 +162,17 @@ func (w *writer) run(ctx context.Context, orders int) error {
 	return w.commit(ctx)
 }
 
+// words is the vocabulary for the names of articles and for notes.
 var words = strings.Fields("amber birch cedar delta ember fjord grove harbor indigo juniper kelp linen maple north " +
 	"olive pine quartz river slate timber")
 
 // place returns a command with one to three lines.
 func (w *writer) place() *orderv1.PlaceOrder {
 	word := func() string { return words[w.rand.IntN(len(words))] }
-	c := &orderv1.PlaceOrder{Customer: fmt.Sprintf("c-%d", w.rand.IntN(w.customers))}
+	command := &orderv1.PlaceOrder{Customer: fmt.Sprintf("c-%d", w.rand.IntN(w.customers))}
 	for i := range 1 + w.rand.IntN(3) {
 		cents := 100 + w.rand.IntN(10_000)
-		c.Lines = append(c.Lines, &orderv1.Line{
+		command.Lines = append(command.Lines, &orderv1.Line{
 			Sku:      fmt.Sprintf("sku-%d-%d", i, w.rand.IntN(10_000)),
 			Name:     word() + " " + word(),
 			Quantity: int32(1 + w.rand.IntN(4)),
@@ -174,14 +181,14 @@ func (w *writer) place() *orderv1.PlaceOrder {
 	}
 
 	if w.rand.IntN(5) == 0 {
-		c.Notes = "please leave it at the " + word() + " door"
+		command.Notes = "please leave it at the " + word() + " door"
 	}
 
-	return c
+	return command
 }
 
 // decide writes a command, its events and its outcome, and ends the transaction if it is large enough.
-func (w *writer) decide(ctx context.Context, o *order, at time.Time, typ string, body proto.Message) error {
+func (w *writer) decide(ctx context.Context, target *order, at time.Time, typ string, body proto.Message) error {
 	if w.written == nil {
 		if err := w.results.BeginTransaction(); err != nil {
 			return err
@@ -197,25 +204,25 @@ func (w *writer) decide(ctx context.Context, o *order, at time.Time, typ string,
 		return err
 	}
 
-	c := event.Command{
+	command := event.Command{
 		ID:           producer.NewCommandID(),
 		Type:         typ,
-		Stream:       o.id,
+		Stream:       target.id,
 		Time:         at.UTC().Truncate(time.Microsecond),
 		RecordedTime: w.now,
 	}
-	w.commands.Produce(ctx, w.enc.Command(&c, w.topics.Commands, w.partition, record.Protobuf, data),
+	w.commands.Produce(ctx, w.enc.Command(&command, w.topics.Commands, w.partition, record.Protobuf, data),
 		w.published.Promise())
-	bodies, err := w.typ.Decide(c, body, o.state)
+	bodies, err := w.typ.Decide(command, body, target.state)
 	if err != nil {
 		return err
 	}
 
 	digest := sha256.Sum256(append([]byte(typ+"\x00"), data...))
-	out := event.Outcome{
+	outcome := event.Outcome{
 		Aggregate:     w.typ.Name,
-		Stream:        o.id,
-		CommandID:     c.ID,
+		Stream:        target.id,
+		CommandID:     command.ID,
 		Kind:          event.Accepted,
 		Digest:        digest[:16],
 		RecordedTime:  w.now,
@@ -223,30 +230,30 @@ func (w *writer) decide(ctx context.Context, o *order, at time.Time, typ string,
 		Partition:     w.partition,
 		CommandOffset: w.next,
 	}
-	for i, b := range bodies {
-		o.version++
+	for i, eventBody := range bodies {
+		target.version++
 		env := event.Envelope{
 			Aggregate:     w.typ.Name,
-			Stream:        o.id,
-			Version:       o.version,
-			Time:          c.Time,
+			Stream:        target.id,
+			Version:       target.version,
+			Time:          command.Time,
 			RecordedTime:  w.now,
-			CausationID:   c.ID,
+			CausationID:   command.ID,
 			CommandOffset: w.next,
 			LastOfCommand: i == len(bodies)-1,
 			Partition:     w.partition,
 		}
-		if env.Type, env.ContentType, env.Data, err = w.typ.Codec.EncodeEvent(nil, b); err != nil {
+		if env.Type, env.ContentType, env.Data, err = w.typ.Codec.EncodeEvent(nil, eventBody); err != nil {
 			return err
 		}
 
 		w.results.Produce(ctx, w.enc.Event(&env, w.topics.Events), w.written.Promise())
-		o.state = w.typ.Evolve(o.state, b)
-		out.Version = o.version
-		out.Events = append(out.Events, event.Ref{Type: env.Type, Version: env.Version})
+		target.state = w.typ.Evolve(target.state, eventBody)
+		outcome.Version = target.version
+		outcome.Events = append(outcome.Events, event.Ref{Type: env.Type, Version: env.Version})
 	}
 
-	w.results.Produce(ctx, w.enc.Outcome(&out, w.topics.Outcomes), w.written.Promise())
+	w.results.Produce(ctx, w.enc.Outcome(&outcome, w.topics.Outcomes), w.written.Promise())
 	w.next++
 	if w.next%commandsPerTransaction == 0 {
 		return w.commit(ctx)

@@ -44,26 +44,26 @@ func (r Response) Decode(t testing.TB, v any) {
 
 // Request sends a request. The body may be empty. Headers have the form "Name: value".
 func Request(ctx context.Context, method, url, body string, headers ...string) (Response, error) {
-	var in io.Reader
+	var bodyReader io.Reader
 	if body != "" {
-		in = strings.NewReader(body)
+		bodyReader = strings.NewReader(body)
 	}
 
-	r, err := http.NewRequestWithContext(ctx, method, url, in)
+	request, err := http.NewRequestWithContext(ctx, method, url, bodyReader)
 	if err != nil {
 		return Response{}, err
 	}
 	if body != "" {
-		r.Header.Set("Content-Type", "application/json")
+		request.Header.Set("Content-Type", "application/json")
 	}
 
-	r.Header.Set("Authorization", "Bearer "+Token)
+	request.Header.Set("Authorization", "Bearer "+Token)
 	for _, h := range headers {
 		name, value, _ := strings.Cut(h, ": ")
-		r.Header.Set(name, value)
+		request.Header.Set(name, value)
 	}
 
-	resp, err := httpClient.Do(r)
+	resp, err := httpClient.Do(request)
 	if err != nil {
 		return Response{}, err
 	}

@@ -23,17 +23,17 @@ type Identity struct {
 func NewIdentity(t testing.TB) *Identity {
 	t.Helper()
 	dir := t.TempDir()
-	id := &Identity{Outbox: filepath.Join(dir, "outbox")}
+	identity := &Identity{Outbox: filepath.Join(dir, "outbox")}
 	keys := filepath.Join(dir, "token-keys")
 	if err := token.EnsureKey(keys, "a"); err != nil {
 		t.Fatal(err)
 	}
 
-	id.Settings = []string{
+	identity.Settings = []string{
 		"CQRSFLOW_IDENTITY_ISSUER=https://id.example",
 		"CQRSFLOW_IDENTITY_PUBLIC_URL=https://shop.example",
 		"CQRSFLOW_IDENTITY_MAIL_FROM=Shop <shop@shop.example>",
-		"CQRSFLOW_IDENTITY_OUTBOX=" + id.Outbox,
+		"CQRSFLOW_IDENTITY_OUTBOX=" + identity.Outbox,
 		"CQRSFLOW_IDENTITY_TOKEN_KEYS=" + keys,
 		"CQRSFLOW_HTTP_TRUSTED_PROXIES=127.0.0.1/32",
 		"CQRSFLOW_POLICY_MODE=enforce",
@@ -46,8 +46,8 @@ func NewIdentity(t testing.TB) *Identity {
 			t.Fatal(err)
 		}
 
-		id.Settings = append(id.Settings, variable+"_FILE="+file)
+		identity.Settings = append(identity.Settings, variable+"_FILE="+file)
 	}
 
-	return id
+	return identity
 }

@@ -16,7 +16,7 @@ type Limited struct {
 	Ops, Dir string
 
 	role   *Role
-	memory int64
+	memory int64 // the limit in bytes
 }
 
 // Limited is like Serve, but the process may use only the given number of bytes of memory, and it does not run until
@@ -63,22 +63,22 @@ func (s *System) RunLimited(
 	t testing.TB,
 	memory int64,
 	dir string,
-	within time.Duration,
+	timeout time.Duration,
 	args ...string,
 ) (out string, peak int64, err error) {
 	t.Helper()
-	p := containers.Run(t, args[0], containers.Limits{
+	program := containers.Run(t, args[0], containers.Limits{
 		Memory: memory,
 		Env:    append([]string{"TMPDIR=" + dir}, s.Settings...),
 		Dirs:   []string{dir},
 	}, Binary(t), args...)
-	Eventually(t, within, fmt.Sprintf("%v ends", args), func() error {
-		p.Peak() // sample the memory while the process is alive
-		if err = p.Ended(t.Context()); err == nil {
+	Eventually(t, timeout, fmt.Sprintf("%v ends", args), func() error {
+		program.Peak() // sample the memory while the process is alive
+		if err = program.Ended(t.Context()); err == nil {
 			return errors.New("it is running")
 		}
 
 		return nil
 	})
-	return p.Logs(t.Context()), p.Peak(), err
+	return program.Logs(t.Context()), program.Peak(), err
 }

@@ -10,24 +10,25 @@ import (
 const Timeout = 2 * time.Minute
 
 // minPollInterval and maxPollInterval limit the interval between two checks of Eventually. Within these limits, the
-// interval is a hundredth of the time waited so far, because checks take CPU time from the work that they wait for.
+// interval is a hundredth of the time waited so far, so that frequent checks do not take CPU time from a long task.
 const (
 	minPollInterval = 50 * time.Millisecond
 	maxPollInterval = time.Second
 )
 
-// Eventually repeats check until it returns nil, or fails the test with check's last error.
-func Eventually(t testing.TB, within time.Duration, what string, check func() error) {
+// Eventually repeats check until it returns nil, or fails the test with check's last error after the timeout. The
+// description names the awaited condition in that failure.
+func Eventually(t testing.TB, timeout time.Duration, description string, check func() error) {
 	t.Helper()
-	if err := Until(within, check); err != nil {
-		t.Fatalf("%s: not within %v: %v", what, within, err)
+	if err := Until(timeout, check); err != nil {
+		t.Fatalf("%s: not within %v: %v", description, timeout, err)
 	}
 }
 
 // Until is like Eventually, but returns check's last error. Use it in goroutines, which must not end the test.
-func Until(within time.Duration, check func() error) error {
+func Until(timeout time.Duration, check func() error) error {
 	began := time.Now()
-	deadline := time.After(within)
+	deadline := time.After(timeout)
 	for {
 		interval := min(max(time.Since(began)/100, minPollInterval), maxPollInterval)
 		next := time.After(interval)
@@ -45,12 +46,12 @@ func Until(within time.Duration, check func() error) error {
 }
 
 // AwaitMore waits until a count has grown by n.
-func AwaitMore(t testing.TB, what string, n int64, count func() int64) {
+func AwaitMore(t testing.TB, description string, n int64, count func() int64) {
 	t.Helper()
-	until := count() + n
-	Eventually(t, Timeout, what, func() error {
-		if now := count(); now < until {
-			return fmt.Errorf("%d of %d", now, until)
+	target := count() + n
+	Eventually(t, Timeout, description, func() error {
+		if now := count(); now < target {
+			return fmt.Errorf("%d of %d", now, target)
 		}
 
 		return nil

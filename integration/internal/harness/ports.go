@@ -30,7 +30,8 @@ func FreeAddr(t testing.TB) string {
 		reserved.ports = map[int]bool{}
 	}
 
-	for range 1000 {
+	const maxAttempts = 1000
+	for range maxAttempts {
 		port := firstPort + rand.IntN(lastPort-firstPort)
 		if reserved.ports[port] {
 			continue

@@ -68,26 +68,28 @@ type Process struct {
 // of the process's output is logged.
 func Start(t testing.TB, name string, settings []string, args ...string) *Process {
 	t.Helper()
-	p := &Process{Name: name, cmd: exec.Command(Binary(t), args...), ended: make(chan struct{})}
-	p.cmd.Env = environ(settings...)
-	p.cmd.SysProcAttr = dieWithTest()
-	p.cmd.Stdout, p.cmd.Stderr = &p.Stdout, &p.Stderr
-	if err := p.cmd.Start(); err != nil {
+	process := &Process{Name: name, cmd: exec.Command(Binary(t), args...), ended: make(chan struct{})}
+	process.cmd.Env = environ(settings...)
+	process.cmd.SysProcAttr = dieWithTest()
+	process.cmd.Stdout = &process.Stdout
+	process.cmd.Stderr = &process.Stderr
+	if err := process.cmd.Start(); err != nil {
 		t.Fatalf("start %s: %v", name, err)
 	}
 
 	go func() {
-		p.err = p.cmd.Wait()
-		close(p.ended)
+		process.err = process.cmd.Wait()
+		close(process.ended)
 	}()
 	t.Cleanup(func() {
-		_ = p.cmd.Process.Kill()
-		<-p.ended
+		_ = process.cmd.Process.Kill()
+		<-process.ended
 		if t.Failed() {
-			t.Logf("%s (%s)\nstdout: %s\nstderr: %s", name, p.state(), tail(p.Stdout.String()), tail(p.Stderr.String()))
+			t.Logf("%s (%s)\nstdout: %s\nstderr: %s", name, process.state(), tail(process.Stdout.String()),
+				tail(process.Stderr.String()))
 		}
 	})
-	return p
+	return process
 }
 
 // PID returns the process ID.
@@ -106,6 +108,7 @@ func (p *Process) Running() bool {
 	}
 }
 
+// state describes whether the process runs, or how it has ended, for failure messages.
 func (p *Process) state() string {
 	if p.Running() {
 		return "running"
@@ -201,13 +204,13 @@ func Run(t testing.TB, settings []string, stdin string, args ...string) Result {
 	cmd := exec.CommandContext(t.Context(), Binary(t), args...)
 	cmd.Env = environ(settings...)
 	cmd.Stdin = strings.NewReader(stdin)
-	var out, errs bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &errs
+	var stdout, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	err := cmd.Run()
 	_, exited := errors.AsType[*exec.ExitError](err)
 	if err != nil && !exited {
 		t.Fatalf("run %v: %v", args, err)
 	}
 
-	return Result{Code: cmd.ProcessState.ExitCode(), Stdout: out.String(), Stderr: errs.String()}
+	return Result{Code: cmd.ProcessState.ExitCode(), Stdout: stdout.String(), Stderr: stderr.String()}
 }

@@ -14,22 +14,22 @@ import (
 	"time"
 )
 
-// CreateRestrictedUser creates a PostgreSQL user for the database of the admin URL and returns the user's URL. The user
+// CreateRestrictedUser creates a PostgreSQL user for the database at adminURL and returns the user's URL. The user
 // has only CONNECT and the given privileges on that database.
-func CreateRestrictedUser(t testing.TB, admin string, privileges ...string) string {
+func CreateRestrictedUser(t testing.TB, adminURL string, privileges ...string) string {
 	t.Helper()
-	u, err := url.Parse(admin)
+	parsed, err := url.Parse(adminURL)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	name := strings.TrimPrefix(u.Path, "/")
+	name := strings.TrimPrefix(parsed.Path, "/")
 	granted := strings.Join(append(privileges, "CONNECT"), ", ")
-	Exec(t, admin, fmt.Sprintf(`CREATE ROLE %[1]s_guest LOGIN PASSWORD 'guest';
+	Exec(t, adminURL, fmt.Sprintf(`CREATE ROLE %[1]s_guest LOGIN PASSWORD 'guest';
 		REVOKE ALL ON DATABASE %[1]s FROM PUBLIC;
 		GRANT %[2]s ON DATABASE %[1]s TO %[1]s_guest`, name, granted))
-	u.User = url.UserPassword(name+"_guest", "guest")
-	return u.String()
+	parsed.User = url.UserPassword(name+"_guest", "guest")
+	return parsed.String()
 }
 
 // pgBouncerConfig is the format of pgbouncer.ini. With server_round_robin, consecutive transactions are sure to get
@@ -47,9 +47,9 @@ auth_type = scram-sha-256
 auth_file = %s/users
 `
 
-// PgBouncer runs PgBouncer in transaction mode in front of the server URL, and returns the URL that connects through
+// PgBouncer runs PgBouncer in transaction mode in front of serverURL, and returns the URL that connects through
 // it. If PgBouncer is not installed, the test is skipped, or fails if CQRSFLOW_INTEGRATION=require.
-func PgBouncer(t testing.TB, server string) string {
+func PgBouncer(t testing.TB, serverURL string) string {
 	t.Helper()
 	onPath, _ := exec.LookPath("pgbouncer")
 	program, err := exec.LookPath(cmp.Or(onPath, "/usr/sbin/pgbouncer"))
@@ -61,7 +61,7 @@ func PgBouncer(t testing.TB, server string) string {
 		t.Skip("pgbouncer is not installed")
 	}
 
-	u, err := url.Parse(server)
+	parsed, err := url.Parse(serverURL)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,11 +69,11 @@ func PgBouncer(t testing.TB, server string) string {
 	dir := t.TempDir()
 	addr := FreeAddr(t)
 	host, port, _ := net.SplitHostPort(addr)
-	password, _ := u.User.Password()
-	ini := fmt.Sprintf(pgBouncerConfig, u.Hostname(), u.Port(), host, port, dir)
+	password, _ := parsed.User.Password()
+	ini := fmt.Sprintf(pgBouncerConfig, parsed.Hostname(), parsed.Port(), host, port, dir)
 	for name, text := range map[string]string{
 		"pgbouncer.ini": ini,
-		"users":         fmt.Sprintf("%q %q\n", u.User.Username(), password),
+		"users":         fmt.Sprintf("%q %q\n", parsed.User.Username(), password),
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -99,8 +99,8 @@ func PgBouncer(t testing.TB, server string) string {
 		return conn.Close()
 	}
 	RunExternalServer(t, isListening, program, args...)
-	u.Host = addr
-	return u.String()
+	parsed.Host = addr
+	return parsed.String()
 }
 
 // ServerScript returns the path of a script that runs a server. The script is in the directory that CQRSFLOW_SERVERS
@@ -138,8 +138,9 @@ func RunExternalServer(t testing.TB, ready func() error, program string, args ..
 	t.Cleanup(func() {
 		<-ended
 		if t.Failed() {
+			const tailBytes = 4000
 			text := output.String()
-			t.Logf("the end of the output of %s:\n%s", program, text[max(0, len(text)-4000):])
+			t.Logf("the end of the output of %s:\n%s", program, text[max(0, len(text)-tailBytes):])
 		}
 	})
 	Eventually(t, 5*time.Minute, program+" is ready", func() error {

@@ -29,10 +29,10 @@ type System struct {
 	Target
 	Servers Servers
 
-	settings  []string
-	http      string
-	dir       string
-	processes int
+	settings  []string // the environment of the roles; Target.Settings is that of client commands
+	http      string   // the address of the HTTP API
+	dir       string   // the parent of the data directories
+	processes int      // the number of processes so far, which names their data directories
 }
 
 // Partitions is the number of partitions of each topic of a System, unless its settings override it.
@@ -49,33 +49,33 @@ func NewSystem(t testing.TB, servers Servers, settings ...string) *System {
 // NewSystemWithoutTopics is like NewSystem, but uses name as the prefix and does not create the topics.
 func NewSystemWithoutTopics(t testing.TB, name string, servers Servers, settings ...string) *System {
 	t.Helper()
-	s := &System{Servers: servers, http: FreeAddr(t), dir: t.TempDir()}
-	s.Target = Target{API: "http://" + s.http, Brokers: servers.Brokers, Prefix: name}
-	s.settings = []string{
+	system := &System{Servers: servers, http: FreeAddr(t), dir: t.TempDir()}
+	system.Target = Target{API: "http://" + system.http, Brokers: servers.Brokers, Prefix: name}
+	system.settings = []string{
 		"CQRSFLOW_PREFIX=" + name, "CQRSFLOW_KAFKA_BROKERS=" + servers.Brokers,
 		"CQRSFLOW_TOKEN=" + Token, "CQRSFLOW_POLICY_MODE=off",
 	}
 	if servers.Postgres != "" {
-		s.Postgres = Database(t, servers.Postgres, name)
-		url := s.Postgres
+		system.Postgres = Database(t, servers.Postgres, name)
+		url := system.Postgres
 		if servers.Pooled {
 			url = PgBouncer(t, CreateRestrictedUser(t, url, "CREATE"))
 		}
 
-		s.settings = append(s.settings, "CQRSFLOW_POSTGRES_URL="+url)
+		system.settings = append(system.settings, "CQRSFLOW_POSTGRES_URL="+url)
 	}
 
 	if servers.Elasticsearch != "" {
-		s.settings = append(s.settings, "CQRSFLOW_ELASTICSEARCH_URL="+servers.Elasticsearch)
+		system.settings = append(system.settings, "CQRSFLOW_ELASTICSEARCH_URL="+servers.Elasticsearch)
 	}
 
-	s.settings = append(s.settings, settings...)
-	s.Settings = append([]string{
-		"CQRSFLOW_SERVER=" + s.API,
-		fmt.Sprint("CQRSFLOW_REPLICATION=", len(s.Seeds())),
+	system.settings = append(system.settings, settings...)
+	system.Settings = append([]string{
+		"CQRSFLOW_SERVER=" + system.API,
+		fmt.Sprint("CQRSFLOW_REPLICATION=", len(system.Seeds())),
 		fmt.Sprintf("CQRSFLOW_PARTITIONS=%d", Partitions),
-	}, s.settings...)
-	return s
+	}, system.settings...)
+	return system
 }
 
 // Database creates an empty database on the server at the base URL and returns the URL of the new database. The
@@ -139,23 +139,28 @@ func (s *System) role(t testing.TB, roles string, flags []string) *Role {
 	t.Helper()
 	ops := FreeAddr(t)
 	s.processes++
-	r := &Role{Ops: "http://" + ops, name: roles, settings: s.settings, Dir: fmt.Sprintf("%s/%d", s.dir, s.processes)}
-	r.args = append([]string{"serve", "--roles", roles, "--ops", ops, "--data", r.Dir}, flags...)
-	http := ""
+	process := &Role{
+		Ops:      "http://" + ops,
+		name:     roles,
+		settings: s.settings,
+		Dir:      fmt.Sprintf("%s/%d", s.dir, s.processes),
+	}
+	process.args = append([]string{"serve", "--roles", roles, "--ops", ops, "--data", process.Dir}, flags...)
+	httpAddr := ""
 	if strings.Contains(roles, "api") {
-		http = s.http
-		s.Ops = r.Ops
-		s.Settings = append(s.Settings, "CQRSFLOW_OPS_URL="+r.Ops)
+		httpAddr = s.http
+		s.Ops = process.Ops
+		s.Settings = append(s.Settings, "CQRSFLOW_OPS_URL="+process.Ops)
 	} else if strings.Contains(roles, "identity") {
-		http = FreeAddr(t)
+		httpAddr = FreeAddr(t)
 	}
 
-	if http != "" {
-		r.API = "http://" + http
-		r.args = append(r.args, "--http", http)
+	if httpAddr != "" {
+		process.API = "http://" + httpAddr
+		process.args = append(process.args, "--http", httpAddr)
 	}
 
-	return r
+	return process
 }
 
 // Start starts the process, or restarts it after it has ended.

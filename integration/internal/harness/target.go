@@ -42,8 +42,8 @@ func (g Target) Do(t testing.TB, method, path, body string, headers ...string) R
 	return resp
 }
 
-// Get sends a GET request to the API and passes the body to into. A status other than 200 is an error.
-func (g Target) Get(ctx context.Context, path string, into func(b []byte) error, headers ...string) error {
+// Get sends a GET request to the API and passes the body to decode. A status other than 200 is an error.
+func (g Target) Get(ctx context.Context, path string, decode func(b []byte) error, headers ...string) error {
 	resp, err := Request(ctx, http.MethodGet, g.API+path, "", headers...)
 	if err != nil {
 		return err
@@ -52,7 +52,7 @@ func (g Target) Get(ctx context.Context, path string, into func(b []byte) error,
 		return fmt.Errorf("GET %s: %s", path, resp)
 	}
 
-	return into(resp.Body)
+	return decode(resp.Body)
 }
 
 // CLI runs a client command.
@@ -108,7 +108,7 @@ func (g Target) SQL(ctx context.Context) (*pgx.Conn, error) {
 	return pgx.ConnectConfig(ctx, cfg)
 }
 
-// Query builds a path with a query string.
+// Query builds a path with a query string. pairs contains alternating names and values.
 func Query(path string, pairs ...string) string {
 	q := url.Values{}
 	for i := 0; i+1 < len(pairs); i += 2 {

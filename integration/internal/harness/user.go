@@ -67,16 +67,16 @@ func (u *User) TryRequest(t testing.TB, method, path string, body any) (Response
 	return Request(t.Context(), method, u.API+path, text, headers...)
 }
 
-// Must is like Request, but fails the test unless the response has the given status. It decodes the response if into is
-// not nil.
-func (u *User) Must(t testing.TB, status int, method, path string, body, into any) Response {
+// Must is like Request, but fails the test unless the response has the given status. If result is not nil, it decodes
+// the response into result.
+func (u *User) Must(t testing.TB, status int, method, path string, body, result any) Response {
 	t.Helper()
 	resp := u.Request(t, method, path, body)
 	if resp.Status != status {
 		t.Fatalf("%s %s: want %d: %s", method, path, status, resp)
 	}
-	if into != nil {
-		resp.Decode(t, into)
+	if result != nil {
+		resp.Decode(t, result)
 	}
 
 	return resp
@@ -146,10 +146,11 @@ func (u *User) Enrol(t testing.TB) (recovery []string) {
 // that are ahead.
 func (u *User) NextCode() string { return u.code(time.Now().Add(30 * time.Second)) }
 
+// linkToken matches the token in the link of a mail.
 var linkToken = regexp.MustCompile(`#token=(\S+)`)
 
 // MailToken waits for a mail to the user, removes it from the outbox, and returns the token in it.
-func (u *User) MailToken(t testing.TB) (text string) {
+func (u *User) MailToken(t testing.TB) (token string) {
 	t.Helper()
 	Eventually(t, Timeout, "a mail to "+u.Email, func() error {
 		files, err := filepath.Glob(filepath.Join(u.Outbox, "*.eml"))
@@ -164,17 +165,17 @@ func (u *User) MailToken(t testing.TB) (text string) {
 				return err
 			}
 
-			m, err := mail.ReadMessage(bytes.NewReader(raw))
+			message, err := mail.ReadMessage(bytes.NewReader(raw))
 			if err != nil {
 				return err
 			}
 
-			to, err := m.Header.AddressList("To")
+			to, err := message.Header.AddressList("To")
 			if err != nil || to[0].Address != u.Email {
 				continue
 			}
 
-			body, err := io.ReadAll(quotedprintable.NewReader(m.Body))
+			body, err := io.ReadAll(quotedprintable.NewReader(message.Body))
 			if err != nil {
 				return err
 			}
@@ -184,15 +185,16 @@ func (u *User) MailToken(t testing.TB) (text string) {
 				return fmt.Errorf("the mail has no token: %s", body)
 			}
 
-			text = string(found[1])
+			token = string(found[1])
 			return os.Remove(file)
 		}
 
 		return errors.New("the outbox contains no mail to this address")
 	})
-	return text
+	return token
 }
 
+// code returns the user's TOTP code for a time.
 func (u *User) code(at time.Time) string {
 	code, _ := totp.GenerateCode(u.Seed, at) // with an invalid seed, the server rejects the empty code
 	return code

@@ -12,7 +12,8 @@ import (
 	"testing"
 )
 
-// CDNOWTotals contains the totals of the whole CDNOW file, as published with it.
+// CDNOWTotals contains the totals of the whole CDNOW file (a public data set with the purchases of a CD shop), as
+// published with it.
 var CDNOWTotals = Totals{Orders: 69_659, Customers: 23_570, Units: 167_881, Cents: 250_031_563}
 
 // CDNOWEnv names the environment variable that makes tests import the whole file if it is set to "full".
@@ -22,17 +23,17 @@ const CDNOWEnv = "CQRSFLOW_CDNOW"
 // file's path and the orders expected from its import, each placed and paid on its date.
 func CDNOW(t testing.TB, path string, n int) (file string, want Shop) {
 	t.Helper()
-	f, err := os.Open(path)
+	compressed, err := os.Open(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close()
-	z, err := gzip.NewReader(f)
+	defer compressed.Close()
+	unzipped, err := gzip.NewReader(compressed)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	text, err := io.ReadAll(z)
+	text, err := io.ReadAll(unzipped)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,14 +58,14 @@ func CDNOW(t testing.TB, path string, n int) (file string, want Shop) {
 // parse reads data lines: customer, date, number of CDs, dollars.
 func parse(r io.Reader) (Shop, error) {
 	shop := Shop{}
-	for s := bufio.NewScanner(r); s.Scan(); {
-		if strings.TrimSpace(s.Text()) == "" {
+	for scanner := bufio.NewScanner(r); scanner.Scan(); {
+		if strings.TrimSpace(scanner.Text()) == "" {
 			continue
 		}
 
-		fields := strings.Fields(s.Text())
+		fields := strings.Fields(scanner.Text())
 		if len(fields) != 4 || len(fields[1]) != 8 {
-			return nil, fmt.Errorf("data line %d is %q", len(shop)+1, s.Text())
+			return nil, fmt.Errorf("data line %d is %q", len(shop)+1, scanner.Text())
 		}
 
 		units, err := strconv.ParseInt(fields[2], 10, 64)

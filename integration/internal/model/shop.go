@@ -47,26 +47,27 @@ type Shop map[string]Order
 
 // Customers returns the totals of the paid orders by customer.
 func (s Shop) Customers() map[string]Customer {
-	out := map[string]Customer{}
-	for _, o := range s {
-		if o.Day == "" {
+	customers := map[string]Customer{}
+	for _, order := range s {
+		if order.Day == "" {
 			continue
 		}
 
-		c, ok := out[o.Customer]
+		customer, ok := customers[order.Customer]
 		if !ok {
-			c.FirstDay, c.LastDay = o.Day, o.Day
+			customer.FirstDay = order.Day
+			customer.LastDay = order.Day
 		}
 
-		c.Orders++
-		c.Units += o.Units
-		c.Cents += o.Cents
-		c.FirstDay = min(c.FirstDay, o.Day)
-		c.LastDay = max(c.LastDay, o.Day)
-		out[o.Customer] = c
+		customer.Orders++
+		customer.Units += order.Units
+		customer.Cents += order.Cents
+		customer.FirstDay = min(customer.FirstDay, order.Day)
+		customer.LastDay = max(customer.LastDay, order.Day)
+		customers[order.Customer] = customer
 	}
 
-	return out
+	return customers
 }
 
 // Days returns the totals of the paid orders by day.

@@ -20,14 +20,16 @@ import (
 
 // HTTP sends orders over HTTP. Set the exported fields, then call Run once.
 type HTTP struct {
+	// API is the base URL of the HTTP API.
 	API string
-	// Orders is the number of orders that are placed, paid, annotated and shipped, by Clients concurrent clients. Their
-	// IDs begin with Name.
+	// Orders is the number of orders that are placed, paid, annotated and shipped.
 	Orders int
 	// Stop, when closed, ends the traffic early. Orders that have been started are still completed.
-	Stop    <-chan struct{}
+	Stop <-chan struct{}
+	// Clients is the number of concurrent clients.
 	Clients int
-	Name    string
+	// Name is the prefix of the IDs of the orders.
+	Name string
 	// Wait is how many seconds the server may wait for an outcome. If 0, it is 5.
 	Wait int
 	// RetryTimeout is how long a request is repeated while it gets no final response.
@@ -38,6 +40,7 @@ type HTTP struct {
 	// OnRetry, if set, is called with the reason before a request is repeated. Clients call it concurrently.
 	OnRetry func(path string, took time.Duration, why error)
 
+	// acknowledged is the number of commands that got a final response.
 	acknowledged atomic.Int64
 	// Numbers of repeated requests, by reason.
 	unavailable, timedOut, broken atomic.Int64
@@ -49,7 +52,7 @@ type HTTP struct {
 	}
 }
 
-// steps are the commands for each order. The first ship is rejected.
+// steps are the commands for each order. The first "ship" is rejected, because the order is not paid yet.
 var steps = []struct {
 	command   string
 	body      string
@@ -134,11 +137,12 @@ func (h *HTTP) dispatch(to chan<- int) {
 	}
 }
 
-// sendOrder sends all commands of one order.
-func (h *HTTP) sendOrder(ctx context.Context, id string, n int) (model.Order, error) {
-	units, price := int64(1+n%3), int64(100+n)
-	o := model.Order{
-		Customer: fmt.Sprintf("%s-buyer-%d", h.Name, n%7),
+// sendOrder sends all commands of one order. The order's number determines its customer, quantity and price.
+func (h *HTTP) sendOrder(ctx context.Context, id string, number int) (model.Order, error) {
+	units := int64(1 + number%3)
+	price := int64(100 + number)
+	order := model.Order{
+		Customer: fmt.Sprintf("%s-buyer-%d", h.Name, number%7),
 		Status:   "shipped",
 		Version:  4,
 		Units:    units,
@@ -146,18 +150,18 @@ func (h *HTTP) sendOrder(ctx context.Context, id string, n int) (model.Order, er
 	}
 	line := fmt.Sprintf(`{"sku":"cd","name":"Thing","quantity":%d,"price":{"amount":"%d.%02d","currency":"USD"}}`,
 		units, price/100, price%100)
-	place := fmt.Sprintf(`{"customer":%q,"lines":[%s]}`, o.Customer, line)
+	place := fmt.Sprintf(`{"customer":%q,"lines":[%s]}`, order.Customer, line)
 	position := ""
-	for i, s := range steps {
-		body := s.body
+	for i, step := range steps {
+		body := step.body
 		if body == "" {
 			body = place
 		}
 
-		resp, err := h.send(ctx, http.MethodPost, "/v1/orders/"+id+"/"+s.command, body,
+		resp, err := h.send(ctx, http.MethodPost, "/v1/orders/"+id+"/"+step.command, body,
 			fmt.Sprintf("Idempotency-Key: %s-%d", id, i))
 		if err != nil {
-			return o, err
+			return order, err
 		}
 
 		h.acknowledged.Add(1)
@@ -167,32 +171,36 @@ func (h *HTTP) sendOrder(ctx context.Context, id string, n int) (model.Order, er
 			State   struct{ PaidAt string }
 		}
 		if err := json.Unmarshal(resp.Body, &got); err != nil {
-			return o, fmt.Errorf("%s: %w: %s", s.command, err, resp)
+			return order, fmt.Errorf("%s: %w: %s", step.command, err, resp)
 		}
 
 		want := http.StatusOK
-		if s.rejection != "" {
+		if step.rejection != "" {
 			want = http.StatusConflict
 		}
-		if resp.Status != want || got.Code != s.rejection || got.Version != s.version {
-			return o, fmt.Errorf("%s: want %d %q and version %d: %s", s.command, want, s.rejection, s.version, resp)
+
+		if resp.Status != want || got.Code != step.rejection || got.Version != step.version {
+			return order, fmt.Errorf("%s: want %d %q and version %d: %s",
+				step.command, want, step.rejection, step.version, resp)
 		}
-		if s.command == "pay" {
-			o.Day = got.State.PaidAt[:len("2026-01-31")]
+
+		if step.command == "pay" {
+			order.Day = got.State.PaidAt[:len("2026-01-31")]
 		}
 
 		position = resp.Header.Get("Cqrs-Position")
 	}
 
 	if !h.Read {
-		return o, nil
+		return order, nil
 	}
 
-	return o, h.read(ctx, id, n, position)
+	return order, h.read(ctx, id, number, position)
 }
 
 // read verifies that the row, a search and the history all contain an order's last event at the given position. The
-// order of the three reads rotates, because the later read models catch up while the first read waits.
+// order of the three reads rotates. Only the first read is likely to wait, because the other read models catch up in
+// the meantime.
 func (h *HTTP) read(ctx context.Context, id string, n int, position string) error {
 	row := fmt.Sprintf(`"id":%q,"version":4,`, id)
 	reads := []struct{ path, want string }{

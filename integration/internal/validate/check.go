@@ -17,7 +17,7 @@ const maxProblems = 20
 // problems collects problems, up to maxProblems.
 type problems struct {
 	list []error
-	more int
+	more int // the number of problems that did not fit into the list
 }
 
 func (p *problems) add(format string, args ...any) {
@@ -37,6 +37,7 @@ func (p *problems) join() error {
 	return errors.Join(p.list...)
 }
 
+// commandPosition identifies a command by its place in a commands topic.
 type commandPosition struct {
 	aggregate string
 	partition int32
@@ -45,6 +46,7 @@ type commandPosition struct {
 
 type streamKey struct{ aggregate, id string }
 
+// commandKey identifies a command by its stream and its ID, which repeated commands share.
 type commandKey struct {
 	streamKey
 	commandID string
@@ -71,96 +73,101 @@ func (l *Log) Check() error {
 }
 
 // checkEvents checks the rules for events and returns the events of each command.
-func (l *Log) checkEvents(p *problems, commands map[commandPosition]*Record) map[commandPosition][]*Record {
+func (l *Log) checkEvents(report *problems, commands map[commandPosition]*Record) map[commandPosition][]*Record {
 	versions := map[streamKey]int64{}
 	recorded := map[streamKey]time.Time{}
 	eventsByCommand := map[commandPosition][]*Record{}
-	cause := map[commandKey]commandPosition{}
-	last := map[string]commandPosition{} // by partition
+	positionByID := map[commandKey]commandPosition{}
+	lastCommand := map[string]commandPosition{} // by partition
 	for i := range l.Events {
-		e := &l.Events[i]
-		if !e.Transactional {
-			p.add("%s: the event is not transactional", e)
+		evt := &l.Events[i]
+		if !evt.Transactional {
+			report.add("%s: the event is not transactional", evt)
 			continue
 		}
 
-		stream := streamKey{e.Aggregate, e.Key}
-		version, err := e.number("ce_streamversion")
+		stream := streamKey{evt.Aggregate, evt.Key}
+		version, err := evt.number("ce_streamversion")
 		if err != nil {
-			p.add("%w", err)
+			report.add("%w", err)
 			continue
 		}
 
 		if version != versions[stream]+1 {
-			p.add("%s: version %d follows %d", e, version, versions[stream])
+			report.add("%s: version %d follows %d", evt, version, versions[stream])
 		}
 
 		versions[stream] = version
-		if want := fmt.Sprintf("%s/%d", e.Key, version); e.Headers["ce_id"] != want {
-			p.add("%s: its ID is %q, not %q", e, e.Headers["ce_id"], want)
+		if want := fmt.Sprintf("%s/%d", evt.Key, version); evt.Headers["ce_id"] != want {
+			report.add("%s: its ID is %q, not %q", evt, evt.Headers["ce_id"], want)
 		}
 
-		if want := topology.PartitionOf(e.Key, l.partitions); e.Partition != want {
-			p.add("%s: it belongs on partition %d", e, want)
+		if want := topology.PartitionOf(evt.Key, l.partitions); evt.Partition != want {
+			report.add("%s: it belongs on partition %d", evt, want)
 		}
 
-		at, err := time.Parse(time.RFC3339Nano, e.Headers["ce_recordedtime"])
-		if err != nil || at.Before(recorded[stream]) {
-			p.add("%s: recorded at %q, after %v", e, e.Headers["ce_recordedtime"], recorded[stream])
+		recordedAt, err := time.Parse(time.RFC3339Nano, evt.Headers["ce_recordedtime"])
+		if err != nil || recordedAt.Before(recorded[stream]) {
+			report.add("%s: recorded at %q, after %v", evt, evt.Headers["ce_recordedtime"], recorded[stream])
 		}
 
-		recorded[stream] = at
-		offset, err := e.number("ce_commandoffset")
+		recorded[stream] = recordedAt
+		offset, err := evt.number("ce_commandoffset")
 		if err != nil {
-			p.add("%w", err)
+			report.add("%w", err)
 			continue
 		}
 
-		command := commandPosition{e.Aggregate, e.Partition, offset}
-		c := commands[command]
-		if c == nil || c.Key != e.Key {
-			p.add("%s: its stream has no command at offset %d", e, offset)
+		command := commandPosition{evt.Aggregate, evt.Partition, offset}
+		commandRecord := commands[command]
+		if commandRecord == nil || commandRecord.Key != evt.Key {
+			report.add("%s: its stream has no command at offset %d", evt, offset)
 			continue
 		}
 
-		if id := commandID(c); e.Headers["ce_causationid"] != id {
-			p.add("%s: caused by %q, but the command at offset %d is %q", e, e.Headers["ce_causationid"], offset, id)
+		if id := commandID(commandRecord); evt.Headers["ce_causationid"] != id {
+			report.add("%s: caused by %q, but the command at offset %d is %q",
+				evt, evt.Headers["ce_causationid"], offset, id)
 		}
 
-		byID := commandKey{stream, commandID(c)}
-		if earlier, ok := cause[byID]; ok && earlier != command {
-			p.add("%s: command %q has events from both offset %d and %d", e, byID.commandID, earlier.offset, offset)
+		byID := commandKey{stream, commandID(commandRecord)}
+		if earlier, ok := positionByID[byID]; ok && earlier != command {
+			report.add("%s: command %q has events from both offset %d and %d",
+				evt, byID.commandID, earlier.offset, offset)
 		}
 
-		cause[byID] = command
-		partition := fmt.Sprintf("%s/%d", e.Aggregate, e.Partition)
-		if before, ok := last[partition]; ok {
-			complete := endsWithLastEvent(eventsByCommand[before])
+		positionByID[byID] = command
+		partition := fmt.Sprintf("%s/%d", evt.Aggregate, evt.Partition)
+		if previous, ok := lastCommand[partition]; ok {
+			complete := endsWithLastEvent(eventsByCommand[previous])
 			switch {
-			case before.offset > command.offset, before.offset == command.offset && complete:
-				p.add("%s: an event of command %d follows those of command %d", e, command.offset, before.offset)
-			case before != command && !complete:
-				p.add("%s: the previous command, %d, has no event marked as last", e, before.offset)
+			case previous.offset > command.offset, previous.offset == command.offset && complete:
+				report.add("%s: an event of command %d follows those of command %d",
+					evt, command.offset, previous.offset)
+			case previous != command && !complete:
+				report.add("%s: the previous command, %d, has no event marked as last", evt, previous.offset)
 			}
 		}
 
-		last[partition] = command
-		eventsByCommand[command] = append(eventsByCommand[command], e)
+		lastCommand[partition] = command
+		eventsByCommand[command] = append(eventsByCommand[command], evt)
 	}
 
-	for partition, command := range last {
+	for partition, command := range lastCommand {
 		if !endsWithLastEvent(eventsByCommand[command]) {
-			p.add("%s: the last command, %d, has no event marked as last", partition, command.offset)
+			report.add("%s: the last command, %d, has no event marked as last", partition, command.offset)
 		}
 	}
 
 	return eventsByCommand
 }
 
+// endsWithLastEvent reports whether the final event is marked as the last event of its command.
 func endsWithLastEvent(events []*Record) bool {
 	return events[len(events)-1].Headers["ce_lastofcommand"] == "1"
 }
 
+// commandID returns the ID of a command. A command without the header is named after its partition and offset.
 func commandID(c *Record) string {
 	if id := c.Headers["ce_id"]; id != "" {
 		return id
@@ -169,62 +176,71 @@ func commandID(c *Record) string {
 	return fmt.Sprintf("%d-%d", c.Partition, c.Offset)
 }
 
-func (l *Log) checkOutcomes(p *problems, commands map[commandPosition]*Record, events map[commandPosition][]*Record) {
+// checkOutcomes checks that each command has exactly one outcome, and that the outcome names the command's events.
+func (l *Log) checkOutcomes(
+	report *problems,
+	commands map[commandPosition]*Record,
+	events map[commandPosition][]*Record,
+) {
 	seen := map[commandPosition]bool{}
 	for i := range l.Outcomes {
-		o := &l.Outcomes[i]
-		offset, err := o.number("ce_commandoffset")
+		outcomeRecord := &l.Outcomes[i]
+		offset, err := outcomeRecord.number("ce_commandoffset")
 		if err != nil {
-			p.add("%w", err)
+			report.add("%w", err)
 			continue
 		}
 
-		at := commandPosition{o.Aggregate, o.Partition, offset}
-		c := commands[at]
+		position := commandPosition{outcomeRecord.Aggregate, outcomeRecord.Partition, offset}
+		command := commands[position]
 		switch {
-		case !o.Transactional:
-			p.add("%s: the outcome is not transactional", o)
-		case seen[at]:
-			p.add("%s: a second outcome of command %d", o, offset)
-		case c == nil || c.Key != o.Key || commandID(c) != o.Headers["ce_causationid"]:
-			p.add("%s: an outcome of command %d, %q, which does not exist", o, offset, o.Headers["ce_causationid"])
+		case !outcomeRecord.Transactional:
+			report.add("%s: the outcome is not transactional", outcomeRecord)
+		case seen[position]:
+			report.add("%s: a second outcome of command %d", outcomeRecord, offset)
+		case command == nil || command.Key != outcomeRecord.Key ||
+			commandID(command) != outcomeRecord.Headers["ce_causationid"]:
+			report.add("%s: an outcome of command %d, %q, which does not exist",
+				outcomeRecord, offset, outcomeRecord.Headers["ce_causationid"])
 		}
 
-		seen[at] = true
-		var m cqrsflowv1.Outcome
-		if err := proto.Unmarshal(o.Value, &m); err != nil {
-			p.add("%s: %w", o, err)
+		seen[position] = true
+		var outcome cqrsflowv1.Outcome
+		if err := proto.Unmarshal(outcomeRecord.Value, &outcome); err != nil {
+			report.add("%s: %w", outcomeRecord, err)
 			continue
 		}
 
-		appended := events[at]
+		appended := events[position]
 		switch {
-		case m.Kind == cqrsflowv1.Outcome_KIND_UNSPECIFIED:
-			p.add("%s: the outcome has no kind", o)
-		case m.Kind != cqrsflowv1.Outcome_KIND_ACCEPTED || m.Replayed:
+		case outcome.Kind == cqrsflowv1.Outcome_KIND_UNSPECIFIED:
+			report.add("%s: the outcome has no kind", outcomeRecord)
+		case outcome.Kind != cqrsflowv1.Outcome_KIND_ACCEPTED || outcome.Replayed:
 			if len(appended) > 0 {
-				p.add("%s: the command was %v (replayed: %v) and has events", o, m.Kind, m.Replayed)
+				report.add("%s: the command was %v (replayed: %v) and has events",
+					outcomeRecord, outcome.Kind, outcome.Replayed)
 			}
 
 			continue
-		case len(appended) != len(m.Events):
-			p.add("%s: the outcome names %d events, the log has %d", o, len(m.Events), len(appended))
+		case len(appended) != len(outcome.Events):
+			report.add("%s: the outcome names %d events, the log has %d",
+				outcomeRecord, len(outcome.Events), len(appended))
 			continue
 		}
 
-		for i, e := range m.Events {
-			id := fmt.Sprintf("%s/%d", o.Key, e.Sequence)
+		for i, e := range outcome.Events {
+			id := fmt.Sprintf("%s/%d", outcomeRecord.Key, e.Sequence)
 			headers := appended[i].Headers
 			if headers["ce_id"] != id || headers["ce_type"] != e.Type {
-				p.add("%s: the outcome names %s %s, the log has %s %s",
-					o, e.Type, id, headers["ce_type"], headers["ce_id"])
+				report.add("%s: the outcome names %s %s, the log has %s %s",
+					outcomeRecord, e.Type, id, headers["ce_type"], headers["ce_id"])
 			}
 		}
 	}
 
-	for at, c := range commands {
-		if !seen[at] {
-			p.add("%s: the command %q has no outcome", c, commandID(c))
+	for position, command := range commands {
+		if !seen[position] {
+			report.add("%s: the command %q has no outcome", command, commandID(command))
 		}
 	}
 }

@@ -18,57 +18,57 @@ import (
 func (l *Log) Shop() (model.Shop, error) {
 	shop := model.Shop{}
 	for i := range l.Events {
-		e := &l.Events[i]
-		if e.Aggregate != "order" {
+		evt := &l.Events[i]
+		if evt.Aggregate != "order" {
 			continue
 		}
 
-		o := shop[e.Key]
-		o.Version++
-		switch e.Headers["ce_type"] {
+		order := shop[evt.Key]
+		order.Version++
+		switch evt.Headers["ce_type"] {
 		case "order.v1.OrderPlaced":
-			var m orderv1.OrderPlaced
-			if err := decode(e, &m); err != nil {
+			var body orderv1.OrderPlaced
+			if err := decode(evt, &body); err != nil {
 				return nil, err
 			}
 
-			cents, err := Cents(m.GetTotal())
+			cents, err := Cents(body.GetTotal())
 			if err != nil {
-				return nil, fmt.Errorf("%s: %w", e, err)
+				return nil, fmt.Errorf("%s: %w", evt, err)
 			}
 
-			o.Customer = m.GetCustomer()
-			o.Status = "placed"
-			o.Cents = cents
-			for _, line := range m.GetLines() {
-				o.Units += int64(line.GetQuantity())
+			order.Customer = body.GetCustomer()
+			order.Status = "placed"
+			order.Cents = cents
+			for _, line := range body.GetLines() {
+				order.Units += int64(line.GetQuantity())
 			}
 		case "order.v1.OrderPaid":
-			var m orderv1.OrderPaid
-			if err := decode(e, &m); err != nil {
+			var body orderv1.OrderPaid
+			if err := decode(evt, &body); err != nil {
 				return nil, err
 			}
 
-			at, err := time.Parse(time.RFC3339Nano, e.Headers["ce_time"])
-			if err != nil || !m.GetPaidAt().AsTime().Equal(at) {
+			at, err := time.Parse(time.RFC3339Nano, evt.Headers["ce_time"])
+			if err != nil || !body.GetPaidAt().AsTime().Equal(at) {
 				return nil, fmt.Errorf("%s: paid at %v, but its header has %q",
-					e, m.GetPaidAt().AsTime(), e.Headers["ce_time"])
+					evt, body.GetPaidAt().AsTime(), evt.Headers["ce_time"])
 			}
 
-			o.Status = "paid"
-			o.Day = at.UTC().Format(time.DateOnly)
+			order.Status = "paid"
+			order.Day = at.UTC().Format(time.DateOnly)
 		case "order.v1.OrderShipped":
-			o.Status = "shipped"
+			order.Status = "shipped"
 		case "order.v1.OrderDelivered":
-			o.Status = "delivered"
+			order.Status = "delivered"
 		case "order.v1.OrderCancelled":
-			o.Status = "cancelled"
+			order.Status = "cancelled"
 		case "order.v2.OrderAnnotated":
 		default:
-			return nil, fmt.Errorf("%s: %s is not expected here", e, e.Headers["ce_type"])
+			return nil, fmt.Errorf("%s: %s is not expected here", evt, evt.Headers["ce_type"])
 		}
 
-		shop[e.Key] = o
+		shop[evt.Key] = order
 	}
 
 	return shop, nil
@@ -76,44 +76,48 @@ func (l *Log) Shop() (model.Shop, error) {
 
 // Customers computes the customers from their events. It returns an error if an order is recorded twice.
 func (l *Log) Customers() (map[string]model.Customer, error) {
-	out := map[string]model.Customer{}
+	customers := map[string]model.Customer{}
 	orders := map[string]string{}
 	for i := range l.Events {
-		e := &l.Events[i]
-		if e.Aggregate != "customer" {
+		evt := &l.Events[i]
+		if evt.Aggregate != "customer" {
 			continue
 		}
 
-		var m customerv1.PurchaseRecorded
-		if err := decode(e, &m); err != nil {
+		var purchase customerv1.PurchaseRecorded
+		if err := decode(evt, &purchase); err != nil {
 			return nil, err
 		}
 
-		if by, ok := orders[m.GetOrder()]; ok {
-			return nil, fmt.Errorf("%s: order %s was already recorded for %s", e, m.GetOrder(), by)
+		if recordedFor, ok := orders[purchase.GetOrder()]; ok {
+			return nil, fmt.Errorf("%s: order %s was already recorded for %s", evt, purchase.GetOrder(), recordedFor)
 		}
 
-		orders[m.GetOrder()] = e.Key
-		cents, err := Cents(m.GetTotal())
+		orders[purchase.GetOrder()] = evt.Key
+		cents, err := Cents(purchase.GetTotal())
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", e, err)
+			return nil, fmt.Errorf("%s: %w", evt, err)
 		}
 
-		day := m.GetPurchasedAt().AsTime().UTC().Format(time.DateOnly)
-		c, ok := out[e.Key]
+		day := purchase.GetPurchasedAt().AsTime().UTC().Format(time.DateOnly)
+		customer, ok := customers[evt.Key]
 		if !ok {
-			c.FirstDay, c.LastDay = day, day
+			customer.FirstDay, customer.LastDay = day, day
 		}
 
-		out[e.Key] = model.Customer{
-			Orders: c.Orders + 1, Units: c.Units + int64(m.GetUnits()), Cents: c.Cents + cents,
-			FirstDay: min(c.FirstDay, day), LastDay: max(c.LastDay, day),
+		customers[evt.Key] = model.Customer{
+			Orders:   customer.Orders + 1,
+			Units:    customer.Units + int64(purchase.GetUnits()),
+			Cents:    customer.Cents + cents,
+			FirstDay: min(customer.FirstDay, day),
+			LastDay:  max(customer.LastDay, day),
 		}
 	}
 
-	return out, nil
+	return customers, nil
 }
 
+// decode unmarshals the protobuf value of a record.
 func decode(r *Record, m proto.Message) error {
 	if ct := r.Headers["content-type"]; ct != "application/protobuf" {
 		return fmt.Errorf("%s: content type %q", r, ct)
@@ -135,5 +139,6 @@ func cents(amount, currency string) (int64, error) {
 		return 0, fmt.Errorf("%q %q is not an amount of US dollars", amount, currency)
 	}
 
+	// Pad the fraction to two digits.
 	return strconv.ParseInt(whole+(fraction + "00")[:2], 10, 64)
 }

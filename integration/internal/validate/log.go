@@ -76,7 +76,7 @@ func Ends(ctx context.Context, admin *kadm.Client, system harness.Target, topics
 func ReadLog(ctx context.Context, system harness.Target) (*Log, error) {
 	ctx, cancel := context.WithTimeout(ctx, harness.Timeout)
 	defer cancel()
-	l := &Log{}
+	log := &Log{}
 	type target struct {
 		aggregate string
 		into      *[]Record
@@ -85,9 +85,9 @@ func ReadLog(ctx context.Context, system harness.Target) (*Log, error) {
 	var topics []string
 	for _, a := range Aggregates {
 		for name, into := range map[string]*[]Record{
-			"commands": &l.Commands,
-			"events":   &l.Events,
-			"outcomes": &l.Outcomes,
+			"commands": &log.Commands,
+			"events":   &log.Events,
+			"outcomes": &log.Outcomes,
 		} {
 			topic := system.Topic(a + "." + name)
 			targets[topic] = target{a, into}
@@ -95,15 +95,15 @@ func ReadLog(ctx context.Context, system harness.Target) (*Log, error) {
 		}
 	}
 
-	cl, err := kafkaclient.NewReader([]kgo.Opt{kgo.SeedBrokers(system.Seeds()...), kgo.DisableClientMetrics()},
+	reader, err := kafkaclient.NewReader([]kgo.Opt{kgo.SeedBrokers(system.Seeds()...), kgo.DisableClientMetrics()},
 		kgo.ConsumeTopics(topics...),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.KeepControlRecords(),
 		kgo.FetchMaxWait(100*time.Millisecond))
 	if err != nil {
 		return nil, err
 	}
-	defer cl.Close()
-	ends, err := kadm.NewClient(cl.Client).ListEndOffsets(ctx, topics...)
+	defer reader.Close()
+	ends, err := kadm.NewClient(reader.Client).ListEndOffsets(ctx, topics...)
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +114,7 @@ func ReadLog(ctx context.Context, system harness.Target) (*Log, error) {
 
 	unread := map[string]map[int32]bool{}
 	ends.Each(func(o kadm.ListedOffset) {
-		l.partitions = max(l.partitions, o.Partition+1)
+		log.partitions = max(log.partitions, o.Partition+1)
 		if o.Offset > 0 {
 			if unread[o.Topic] == nil {
 				unread[o.Topic] = map[int32]bool{}
@@ -124,7 +124,7 @@ func ReadLog(ctx context.Context, system harness.Target) (*Log, error) {
 		}
 	})
 	for len(unread) > 0 {
-		fetches := cl.PollFetches(ctx)
+		fetches := reader.PollFetches(ctx)
 		if err := ctx.Err(); err != nil {
 			return nil, fmt.Errorf("read the log, partitions left: %v: %w", unread, err)
 		}
@@ -149,9 +149,10 @@ func ReadLog(ctx context.Context, system harness.Target) (*Log, error) {
 		})
 	}
 
-	return l, nil
+	return log, nil
 }
 
+// record converts a Kafka record.
 func record(aggregate string, r *kgo.Record) Record {
 	out := Record{
 		Aggregate: aggregate, Partition: r.Partition, Offset: r.Offset, Key: string(r.Key), Value: r.Value,

@@ -17,53 +17,53 @@ import (
 
 // Everything compares the log, the SQL read models, the history and the search with the expected orders, and checks the
 // rules of the log. All events must already have been applied.
-func Everything(ctx context.Context, g harness.Target, want model.Shop) error {
-	l, err := ReadLog(ctx, g)
+func Everything(ctx context.Context, target harness.Target, want model.Shop) error {
+	log, err := ReadLog(ctx, target)
 	if err != nil {
 		return err
 	}
 
-	var all []error
+	var errs []error
 	report := func(name string, err error) {
 		if err != nil {
-			all = append(all, fmt.Errorf("%s:\n%w", name, err))
+			errs = append(errs, fmt.Errorf("%s:\n%w", name, err))
 		}
 	}
-	report("the log", l.Check())
-	shop, err := l.Shop()
+	report("the log", log.Check())
+	shop, err := log.Shop()
 	report("orders folded from the log", errors.Join(err, diff(want, shop)))
-	customers, err := l.Customers()
+	customers, err := log.Customers()
 	report("customers folded from the log", errors.Join(err, diff(want.Customers(), customers)))
-	report("SQL", SQL(ctx, g, want))
-	report("history", l.history(ctx, g))
-	report("search", Search(ctx, g, want))
-	return errors.Join(all...)
+	report("SQL", SQL(ctx, target, want))
+	report("history", log.history(ctx, target))
+	report("search", Search(ctx, target, want))
+	return errors.Join(errs...)
 }
 
 // diff compares two maps and lists the first differences.
 func diff[V comparable](want, got map[string]V) error {
-	p := &problems{}
+	report := &problems{}
 	keys := maps.Clone(want)
 	maps.Copy(keys, got)
-	for _, k := range slices.Sorted(maps.Keys(keys)) {
-		w, wanted := want[k]
-		g, exists := got[k]
+	for _, key := range slices.Sorted(maps.Keys(keys)) {
+		wantValue, wanted := want[key]
+		gotValue, exists := got[key]
 		switch {
 		case !exists:
-			p.add("%s is missing", k)
+			report.add("%s is missing", key)
 		case !wanted:
-			p.add("%s should not exist: %+v", k, g)
-		case w != g:
-			p.add("%s is %+v, want %+v", k, g, w)
+			report.add("%s should not exist: %+v", key, gotValue)
+		case wantValue != gotValue:
+			report.add("%s is %+v, want %+v", key, gotValue, wantValue)
 		}
 	}
 
-	return p.join()
+	return report.join()
 }
 
-// queryByKey returns the rows of a query by their first column.
-func queryByKey[V any](ctx context.Context, c *pgx.Conn, sql string, scan func(*V) []any) (map[string]V, error) {
-	found, err := c.Query(ctx, sql)
+// queryByKey returns the rows of a query by their first column. scan returns the destinations for the other columns.
+func queryByKey[V any](ctx context.Context, conn *pgx.Conn, sql string, scan func(*V) []any) (map[string]V, error) {
+	found, err := conn.Query(ctx, sql)
 	if err != nil {
 		return nil, err
 	}
@@ -71,8 +71,8 @@ func queryByKey[V any](ctx context.Context, c *pgx.Conn, sql string, scan func(*
 	out := map[string]V{}
 	for found.Next() {
 		var key string
-		var v V
-		if err := found.Scan(append([]any{&key}, scan(&v)...)...); err != nil {
+		var value V
+		if err := found.Scan(append([]any{&key}, scan(&value)...)...); err != nil {
 			return nil, err
 		}
 
@@ -80,15 +80,15 @@ func queryByKey[V any](ctx context.Context, c *pgx.Conn, sql string, scan func(*
 			return nil, fmt.Errorf("%s exists twice", key)
 		}
 
-		out[key] = v
+		out[key] = value
 	}
 
 	return out, found.Err()
 }
 
 // SQL compares the SQL read models with the expected orders.
-func SQL(ctx context.Context, g harness.Target, want model.Shop) error {
-	c, err := g.SQL(ctx)
+func SQL(ctx context.Context, target harness.Target, want model.Shop) error {
+	c, err := target.SQL(ctx)
 	if err != nil {
 		return err
 	}
@@ -99,27 +99,27 @@ func SQL(ctx context.Context, g harness.Target, want model.Shop) error {
 		FROM orders WHERE total_currency = 'USD'`, func(o *model.Order) []any {
 		return []any{&o.Customer, &o.Status, &o.Version, &o.Units, &o.Cents, &o.Day}
 	})
-	all := []error{err, diff(want, orders)}
+	errs := []error{err, diff(want, orders)}
 	customers, err := queryByKey(ctx, c,
 		`SELECT id, orders::bigint, units::bigint, (100 * spent)::bigint,
 		to_char(first_purchase AT TIME ZONE 'UTC', 'YYYY-MM-DD'),
 		to_char(last_purchase AT TIME ZONE 'UTC', 'YYYY-MM-DD') FROM customers WHERE spent_currency = 'USD'`,
 		func(c *model.Customer) []any { return []any{&c.Orders, &c.Units, &c.Cents, &c.FirstDay, &c.LastDay} })
-	all = append(all, err, diff(want.Customers(), customers))
+	errs = append(errs, err, diff(want.Customers(), customers))
 	days, err := queryByKey(ctx, c,
 		`SELECT day::text, orders, units, revenue_cents FROM daily_sales WHERE currency = 'USD'`,
 		func(d *model.Day) []any { return []any{&d.Orders, &d.Units, &d.Cents} })
-	return errors.Join(append(all, err, diff(want.Days(), days))...)
+	return errors.Join(append(errs, err, diff(want.Days(), days))...)
 }
 
 // history compares the history of all streams with the log. The history must contain every event with its position, and
 // every outcome exactly once.
-func (l *Log) history(ctx context.Context, g harness.Target) error {
-	c, err := g.SQL(ctx)
+func (l *Log) history(ctx context.Context, target harness.Target) error {
+	conn, err := target.SQL(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close(ctx) }()
+	defer func() { _ = conn.Close(ctx) }()
 	type place struct {
 		Type      string
 		Partition int32
@@ -137,11 +137,11 @@ func (l *Log) history(ctx context.Context, g harness.Target) error {
 		want[e.Aggregate+"/"+e.Headers["ce_id"]] = place{e.Headers["ce_type"], e.Partition, e.Offset, command}
 	}
 
-	got, err := queryByKey(ctx, c,
+	got, err := queryByKey(ctx, conn,
 		`SELECT aggregate || '/' || stream || '/' || version, type, partition, event_offset, command_offset
 		FROM history_events WHERE aggregate IN ('order', 'customer')`,
 		func(p *place) []any { return []any{&p.Type, &p.Partition, &p.Offset, &p.Command} })
-	all := []error{err, diff(want, got)}
+	errs := []error{err, diff(want, got)}
 	outcomes := map[string]string{}
 	for i := range l.Outcomes {
 		o := &l.Outcomes[i]
@@ -149,15 +149,15 @@ func (l *Log) history(ctx context.Context, g harness.Target) error {
 		outcomes[key] = o.Headers["ce_causationid"]
 	}
 
-	// Only the log has the number of outcomes, so Complete cannot wait for them.
+	// Wait for the outcomes here. Complete cannot wait for them, because only the log shows how many there are.
 	err = harness.Until(30*time.Second, func() error {
-		found, err := queryByKey(ctx, c,
+		found, err := queryByKey(ctx, conn,
 			`SELECT aggregate || '/' || partition || '@' || command_offset, command_id
 			FROM history_outcomes WHERE aggregate IN ('order', 'customer')`,
 			func(id *string) []any { return []any{id} })
 		return errors.Join(err, diff(outcomes, found))
 	})
-	return errors.Join(append(all, err)...)
+	return errors.Join(append(errs, err)...)
 }
 
 // everyOrder is a search term that finds every order of the tests. Each order either contains the article "cd" or has a
@@ -165,7 +165,7 @@ func (l *Log) history(ctx context.Context, g harness.Target) error {
 const everyOrder = "cd"
 
 // Search compares all orders that a search finds, page by page, with the expected ones.
-func Search(ctx context.Context, g harness.Target, want model.Shop) error {
+func Search(ctx context.Context, target harness.Target, want model.Shop) error {
 	got := model.Shop{}
 	query := []string{"q", everyOrder, "sort", "id", "limit", "200"}
 	for path := harness.Query("/v1/orders", query...); ; {
@@ -181,7 +181,7 @@ func Search(ctx context.Context, g harness.Target, want model.Shop) error {
 			}
 			Cursor string
 		}
-		if err := g.Get(ctx, path, func(b []byte) error { return json.Unmarshal(b, &page) }); err != nil {
+		if err := target.Get(ctx, path, func(b []byte) error { return json.Unmarshal(b, &page) }); err != nil {
 			return err
 		}
 
@@ -191,20 +191,20 @@ func Search(ctx context.Context, g harness.Target, want model.Shop) error {
 				return fmt.Errorf("order %s: %w", found.ID, err)
 			}
 
-			o := model.Order{Customer: found.Customer, Status: found.Status, Version: found.Version, Cents: total}
+			order := model.Order{Customer: found.Customer, Status: found.Status, Version: found.Version, Cents: total}
 			for _, line := range found.Lines {
-				o.Units += line.Quantity
+				order.Units += line.Quantity
 			}
 
 			if found.PaidAt != "" {
-				o.Day = found.PaidAt[:len("1997-01-31")]
+				order.Day = found.PaidAt[:len("1997-01-31")]
 			}
 
 			if _, ok := got[found.ID]; ok {
 				return fmt.Errorf("order %s is on two pages", found.ID)
 			}
 
-			got[found.ID] = o
+			got[found.ID] = order
 		}
 
 		if page.Cursor == "" {
@@ -217,15 +217,15 @@ func Search(ctx context.Context, g harness.Target, want model.Shop) error {
 
 // Complete returns an error until the read models contain all expected orders. It is cheap, so tests poll it before
 // they call Everything.
-func Complete(ctx context.Context, g harness.Target, want model.Shop) error {
-	c, err := g.SQL(ctx)
+func Complete(ctx context.Context, target harness.Target, want model.Shop) error {
+	conn, err := target.SQL(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close(ctx) }()
+	defer func() { _ = conn.Close(ctx) }()
 	sum := func(what, sql string, want int64) error {
 		var n int64
-		if err := c.QueryRow(ctx, sql).Scan(&n); err != nil {
+		if err := conn.QueryRow(ctx, sql).Scan(&n); err != nil {
 			return fmt.Errorf("%s: %w", what, err)
 		}
 		if n != want {
@@ -261,7 +261,7 @@ func Complete(ctx context.Context, g harness.Target, want model.Shop) error {
 		}
 	}
 	path := harness.Query("/v1/orders", "q", everyOrder, "facets", "status", "limit", "1")
-	if err := g.Get(ctx, path, func(b []byte) error { return json.Unmarshal(b, &found) }); err != nil {
+	if err := target.Get(ctx, path, func(b []byte) error { return json.Unmarshal(b, &found) }); err != nil {
 		return err
 	}
 
@@ -275,7 +275,9 @@ func Complete(ctx context.Context, g harness.Target, want model.Shop) error {
 	}
 
 	var sales Sales
-	if err := g.Get(ctx, "/v1/sales/daily", func(b []byte) error { return json.Unmarshal(b, &sales) }); err != nil {
+	if err := target.Get(ctx, "/v1/sales/daily", func(b []byte) error {
+		return json.Unmarshal(b, &sales)
+	}); err != nil {
 		return err
 	}
 
@@ -298,6 +300,7 @@ func (s *Sales) Orders() (n int64) {
 	return n
 }
 
+// statuses counts the orders by status.
 func statuses(s model.Shop) map[string]int64 {
 	out := map[string]int64{}
 	for _, o := range s {

@@ -48,7 +48,7 @@ func (p *Progress) Orders(ctx context.Context) (n int64, err error) {
 	return n, err
 }
 
-// Search returns the offsets that the search index has processed.
+// Search returns the number of offsets that the search index has processed.
 func (p *Progress) Search(ctx context.Context) (n int64, err error) {
 	err = p.sql.QueryRow(ctx, `SELECT coalesce(sum(c.next_offset), 0)::bigint FROM checkpoints c
 		JOIN projections p ON p.projection = c.projection AND p.active_version = c.version

@@ -22,6 +22,7 @@ type connector struct {
 	path string
 }
 
+// newConnector returns a connector for a schema. It keeps the hooks of the pool's configuration.
 func newConnector(cfg *pgxpool.Config, schema string) connector {
 	before := stdlib.OptionBeforeConnect(cfg.BeforeConnect)
 	after := stdlib.OptionAfterConnect(cfg.AfterConnect)
@@ -59,8 +60,8 @@ type pooledConn struct {
 }
 
 // BeginTx implements driver.ConnBeginTx.
-func (c pooledConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, error) {
-	tx, err := c.Conn.BeginTx(ctx, o)
+func (c pooledConn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx, error) {
+	tx, err := c.Conn.BeginTx(ctx, options)
 	if err != nil {
 		return nil, err
 	}
@@ -72,14 +73,15 @@ func (c pooledConn) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx,
 	return tx, nil
 }
 
-// ExecContext implements driver.ExecerContext. It rejects a statement outside a transaction, which would run in another
-// schema.
+// ExecContext implements driver.ExecerContext. It rejects a statement outside a transaction, because the search path is
+// not set there and the statement would run in another schema.
 func (c pooledConn) ExecContext(
 	ctx context.Context,
 	statement string,
 	args []driver.NamedValue,
 ) (driver.Result, error) {
-	if c.Conn.Conn().PgConn().TxStatus() == 'I' {
+	const statusIdle = 'I' // no transaction is open
+	if c.Conn.Conn().PgConn().TxStatus() == statusIdle {
 		return nil, fmt.Errorf("%w: a migration with NO TRANSACTION cannot run through a pooler: remove that line, "+
 			"or start one process with the server's direct URL in CQRSFLOW_POSTGRES_URL", event.ErrConfig)
 	}
@@ -87,7 +89,8 @@ func (c pooledConn) ExecContext(
 	return c.Conn.ExecContext(ctx, statement, args)
 }
 
-// versionStore is goose's table in a schema. goose itself cannot find a table whose name is quoted.
+// versionStore is the table in which goose records the applied migrations of a schema. It overrides TableExists,
+// because goose itself cannot find a table whose name is quoted.
 type versionStore struct{ database.Store }
 
 // TableExists implements database.StoreExtender.

@@ -26,7 +26,7 @@ type Schema struct {
 	Name string
 	// Purpose describes the schema in errors, such as "the keys".
 	Purpose string
-	// Files contains the directory "migrations", with goose's files.
+	// Files contains the directory "migrations", with SQL files in the format of the migration tool goose.
 	Files fs.FS
 }
 
@@ -54,7 +54,8 @@ func (s Schema) Up(ctx context.Context, db pgschema.Database) error {
 	return nil
 }
 
-// WithLock calls f while it holds the lock of pgschema.WithLock. f receives a second connection for its changes.
+// WithLock calls f while it holds the lock of pgschema.WithLock. The transaction with the lock is rolled back, so f
+// also receives a second connection for its changes.
 func WithLock(ctx context.Context, cfg *pgxpool.Config, name string, f func(lock pgx.Tx, conn *pgx.Conn) error) error {
 	return pgschema.WithLock(ctx, cfg, name, func(lock pgx.Tx) error {
 		conn, err := pgschema.Connect(ctx, cfg)

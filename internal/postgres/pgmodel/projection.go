@@ -16,7 +16,7 @@ type Projection struct {
 	// Aggregates are the aggregate types or whole boundaries to read. If it is empty, the projection reads all
 	// aggregates of the base configuration (see Config).
 	Aggregates []string
-	// Wants, Filter, Sources and Raw are the fields of runner.Config.
+	// Wants, Filter, Sources and Raw are copied to the fields of runner.Config with the same names.
 	Wants   map[string][]string
 	Filter  func(*event.Envelope) bool
 	Sources []runner.Source

@@ -60,8 +60,9 @@ func FromSpec(spec postgres.Spec) ReadModel {
 	}
 }
 
-// specModel implements ReadModel, and the optional interfaces whose zero results have no effect. The other types add
-// the interfaces that have an effect by being implemented.
+// specModel implements ReadModel, and also Indexed, Typed, Declared and Retained, because these interfaces have no
+// effect if their methods return zero values. Queued, Durable and Parallel have an effect as soon as a type implements
+// them, so each combination of them needs a separate type.
 type (
 	specModel           struct{ spec postgres.Spec }
 	queuedSpec          struct{ specModel }
@@ -94,7 +95,7 @@ func (m specModel) Indexes() map[string]string { return m.spec.Indexes }
 func (m specModel) Columns() []string          { return m.spec.ViewColumns }
 func (m specModel) RetainedTables() []string   { return m.spec.RetainedTables }
 
-// Declares returns the empty string, which stands for the migrations.
+// Declares returns the empty string, so that the migrations are compared instead (see Declared).
 func (specModel) Declares() string { return "" }
 
 func (m specModel) Inherit(ctx context.Context, tx pgx.Tx, from string) error {

@@ -13,17 +13,20 @@ import (
 // minServerVersion is the oldest supported release, as in server_version_num.
 const minServerVersion = 150000
 
+// majorVersionUnit is the value of one major version in server_version_num.
+const majorVersionUnit = 10000
+
 // CheckWritable returns the problems that prevent a connection's user from creating and changing the system's schemas.
-// Where a GRANT statement fixes a problem, the error contains it. wanted lists schemas that the system will need.
-// CheckWritable changes nothing. The errors for failed checks wrap event.ErrConfig.
-func (n Names) CheckWritable(ctx context.Context, conn *pgx.Conn, wanted ...string) (problems []error) {
+// Where a GRANT statement fixes a problem, the error contains it. neededSchemas are the schemas that the system will
+// use. CheckWritable changes nothing. The errors for failed checks wrap event.ErrConfig.
+func (n Names) CheckWritable(ctx context.Context, conn *pgx.Conn, neededSchemas ...string) (problems []error) {
 	addProblem := func(format string, args ...any) {
 		problems = append(problems, fmt.Errorf("%w: "+format, append([]any{event.ErrConfig}, args...)...))
 	}
 	var version int
 	var readOnly, canCreate bool
 	var database, user string
-	var owners []string
+	var owners []string // the owners of the system's schemas whose privileges this user lacks
 	err := conn.QueryRow(ctx,
 		`SELECT current_setting('server_version_num')::int, current_setting('transaction_read_only')::bool,
 			has_database_privilege(current_database(), 'CREATE'),
@@ -34,9 +37,12 @@ func (n Names) CheckWritable(ctx context.Context, conn *pgx.Conn, wanted ...stri
 	if err != nil {
 		return []error{fmt.Errorf("query the user's privileges: %w", err)}
 	}
+
 	if version < minServerVersion {
-		addProblem("this is PostgreSQL %d; at least %d is needed", version/10000, minServerVersion/10000)
+		addProblem("this is PostgreSQL %d; at least %d is needed", version/majorVersionUnit,
+			minServerVersion/majorVersionUnit)
 	}
+
 	if readOnly {
 		addProblem("the database %s is read-only, as on a standby: connect to the primary", database)
 	}
@@ -52,7 +58,7 @@ func (n Names) CheckWritable(ctx context.Context, conn *pgx.Conn, wanted ...stri
 			n.Of("*"), owner, owner, user)
 	}
 
-	for _, schema := range wanted {
+	for _, schema := range neededSchemas {
 		if _, _, err := n.Note(ctx, conn, schema); err != nil {
 			problems = append(problems, err)
 		}
@@ -61,8 +67,8 @@ func (n Names) CheckWritable(ctx context.Context, conn *pgx.Conn, wanted ...stri
 	return problems
 }
 
-// ConnectDirectly opens a connection to the same database as other, but not through a pooler. If d leads to a pooler
-// or to another database, the error wraps event.ErrConfig.
+// ConnectDirectly opens a connection that does not go through a pooler. It must lead to the same database as the
+// "other" connection. If the URL leads to a pooler or to another database, the error wraps event.ErrConfig.
 func (d Database) ConnectDirectly(ctx context.Context, other Querier) (*pgx.Conn, error) {
 	conn, err := d.Connect(ctx)
 	if err != nil {
@@ -76,8 +82,9 @@ func (d Database) ConnectDirectly(ctx context.Context, other Querier) (*pgx.Conn
 	return conn, nil
 }
 
-// checkDirect verifies that conn leads to the same database as other, without a pooler.
+// checkDirect verifies that conn leads to the same database as the "other" connection, without a pooler.
 func (d Database) checkDirect(ctx context.Context, conn *pgx.Conn, other Querier) error {
+	// The name of the database and the start time of the server together identify a database.
 	const identify = `SELECT current_database() || ' since ' || extract(epoch FROM pg_postmaster_start_time())`
 	var actual, wanted string
 	actualErr := conn.QueryRow(ctx, identify).Scan(&actual)

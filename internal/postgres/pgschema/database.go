@@ -26,6 +26,7 @@ type Database struct {
 	Variable string
 }
 
+// variable returns the name of the URL's setting, for error messages.
 func (d Database) variable() string { return cmp.Or(d.Variable, "CQRSFLOW_POSTGRES_URL") }
 
 // Config returns a configuration that the caller may change. Errors wrap event.ErrConfig.
@@ -56,13 +57,15 @@ func (d Database) Config() (*pgxpool.Config, error) {
 	return cfg, nil
 }
 
+// defaultMaxConns is the size of a pool whose URL does not set pool_max_conns.
 const defaultMaxConns = 16
 
+// malformedURL explains a syntax error without quoting the URL, which may contain a password.
 const malformedURL = "it must have the form postgres://user:password@host:5432/database?name=value, " +
 	"with a percent-encoded password, such as %40 for @"
 
-// parseFailure describes an error of pgxpool.ParseConfig without quoting the URL. pgx masks a password only if the URL
-// is well-formed.
+// parseFailure describes an error of pgxpool.ParseConfig without quoting the URL. The URL could reveal the password,
+// because pgx masks a password only if the URL is well-formed.
 func parseFailure(err error) string {
 	parseErr, ok := errors.AsType[*pgconn.ParseConfigError](err)
 	if !ok {
@@ -79,7 +82,8 @@ func parseFailure(err error) string {
 	return reason
 }
 
-// hasStrayPassword reports whether a malformed URL has put a password, or its end, into a field that errors quote.
+// hasStrayPassword reports whether the host, the user or the database seems to contain a part of the password. That
+// happens if the URL is malformed. Error messages quote these fields, and would reveal the password.
 func hasStrayPassword(pool *pgxpool.Config) bool {
 	c := pool.ConnConfig
 	network, _ := pgconn.NetworkAddress(c.Host, c.Port)
@@ -136,6 +140,7 @@ func (d Database) Connect(ctx context.Context) (*pgx.Conn, error) {
 // Unreachable returns the error for a failed connection. It names the server, and wraps event.ErrUnavailable.
 func Unreachable(pool *pgxpool.Config, err error) error { return Database{}.unreachable(pool, err) }
 
+// unreachable is like the function Unreachable, but names this Database's setting.
 func (d Database) unreachable(pool *pgxpool.Config, err error) error {
 	c := pool.ConnConfig
 	return fmt.Errorf("%w: PostgreSQL at %s:%d, database %s (%s): %w",

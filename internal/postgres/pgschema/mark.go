@@ -12,11 +12,11 @@ import (
 )
 
 // Mark returns the comment that marks a schema or a view as owned by this system. A note may follow the mark. The mark
-// contains the exact prefix, because several prefixes can result in the same schema name.
+// contains the exact prefix, because prefixes such as "shop.eu" and "shop-eu" result in the same schema names.
 func (n Names) Mark() string { return "owned by cqrsflow, prefix " + n.prefix() + ";" }
 
-// maxNameBytes is the longest identifier in bytes. PostgreSQL truncates longer ones, so two versions would share a
-// schema.
+// maxNameBytes is the longest identifier in bytes. PostgreSQL truncates longer ones, so two versions of a read model
+// could end up in the same schema.
 const maxNameBytes = 63
 
 // Querier is a connection, a pool or a transaction.
@@ -26,7 +26,7 @@ type Querier interface {
 
 // Note returns the text that follows the mark in a schema's comment, and whether the schema exists. If it exists
 // without the mark, the error wraps event.ErrConfig.
-func (n Names) Note(ctx context.Context, q Querier, schema string) (note string, exists bool, err error) {
+func (n Names) Note(ctx context.Context, querier Querier, schema string) (note string, exists bool, err error) {
 	if len(schema) > maxNameBytes {
 		return "", false,
 			fmt.Errorf("%w: the name of the PostgreSQL schema %s has %d characters, and at most %d are possible: "+
@@ -34,7 +34,7 @@ func (n Names) Note(ctx context.Context, q Querier, schema string) (note string,
 				event.ErrConfig, schema, len(schema), maxNameBytes)
 	}
 
-	err = q.QueryRow(ctx,
+	err = querier.QueryRow(ctx,
 		`SELECT coalesce(obj_description(oid, 'pg_namespace'), '') FROM pg_namespace WHERE nspname = $1`, schema).
 		Scan(&note)
 	if errors.Is(err, pgx.ErrNoRows) {
@@ -59,7 +59,8 @@ func (n Names) NameConflict(object string) error {
 		"%q); rename it, or use another prefix (CQRSFLOW_PREFIX) or database", event.ErrConfig, object, n.Mark())
 }
 
-// Comment returns the statement that marks an object, such as "SCHEMA x", with a note.
+// Comment returns the statement that sets the comment of an object, such as "SCHEMA x", to the mark followed by the
+// note.
 func (n Names) Comment(object, note string) string {
 	return "COMMENT ON " + object + " IS '" + strings.ReplaceAll(strings.TrimSpace(n.Mark()+" "+note), "'", "''") + "'"
 }
@@ -72,7 +73,7 @@ func (n Names) Create(ctx context.Context, conn *pgx.Conn, schema string) error 
 	}
 
 	object := "SCHEMA " + pgx.Identifier{schema}.Sanitize()
-	if _, err := conn.Exec(ctx, "CREATE "+object+"; "+n.Comment(object, "")); err != nil { // one transaction
+	if _, err := conn.Exec(ctx, "CREATE "+object+"; "+n.Comment(object, "")); err != nil { // in one transaction
 		return fmt.Errorf("create the schema %s: %w", schema, err)
 	}
 

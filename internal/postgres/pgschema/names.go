@@ -1,6 +1,7 @@
-// Package pgschema restricts a system to its own schemas in a PostgreSQL database, which the system may share with a
-// team's tables and with other systems. The name of every schema begins with the system's prefix, and its comment
-// contains a mark. An object without that mark is never used, replaced or dropped (ADR 34).
+// Package pgschema restricts a system (an installation of cqrsflow) to its own schemas in a PostgreSQL database. The
+// database may also contain unrelated tables and other systems. The name of every schema begins with the system's
+// prefix, and its comment contains a mark of ownership (see Names.Mark). An object without that mark is never used,
+// replaced or dropped (ADR 34).
 //
 // Statements name their schemas. They do not rely on the connection's search_path, which the database's owner controls.
 package pgschema
@@ -24,11 +25,12 @@ type Names struct {
 
 func (n Names) prefix() string { return cmp.Or(n.Prefix, "cqrsflow") }
 
+// separatorReplacer replaces the characters of a prefix that would need quotes in SQL.
 var separatorReplacer = strings.NewReplacer(".", "_", "-", "_")
 
 // Of returns the name of a schema: "shop_eu_views" for the prefix "shop.eu" and the suffix "views". No schema is named
-// after the prefix alone, because the database user often has that name, and PostgreSQL would then search that schema
-// before public.
+// after the prefix alone. The database user often has that name, and PostgreSQL searches a schema with the user's name
+// before the "public" schema.
 func (n Names) Of(suffix string) string {
 	return strings.ToLower(separatorReplacer.Replace(n.prefix())) + "_" + suffix
 }
@@ -59,12 +61,13 @@ func (n Names) SQL(statement string) string {
 	return statement
 }
 
-// DB is a pool of connections for the statements of one system. Query, QueryRow and Exec pass them through Names.SQL;
-// transactions and batches do not. It is safe for concurrent use.
+// DB is a pool of connections for the statements of one system. Query, QueryRow and Exec expand the schema names in a
+// statement with Names.SQL. Transactions and batches do not. It is safe for concurrent use.
 type DB struct {
 	*pgxpool.Pool
 	Names
-	// Local is a statement that begins each transaction, with settings that end with it. It may be empty.
+	// Local is a statement that runs at the start of each transaction, and changes settings for that transaction only.
+	// It may be empty.
 	Local string
 }
 
@@ -72,16 +75,16 @@ type DB struct {
 func (d DB) Begin(ctx context.Context) (pgx.Tx, error) { return d.BeginTx(ctx, pgx.TxOptions{}) }
 
 // BeginTx starts a transaction, and executes Local in the same round trip.
-func (d DB) BeginTx(ctx context.Context, o pgx.TxOptions) (pgx.Tx, error) {
-	if o.BeginQuery == "" {
-		o.BeginQuery = "BEGIN " + string(o.AccessMode)
-		if o.IsoLevel != "" {
-			o.BeginQuery += " ISOLATION LEVEL " + string(o.IsoLevel)
+func (d DB) BeginTx(ctx context.Context, options pgx.TxOptions) (pgx.Tx, error) {
+	if options.BeginQuery == "" {
+		options.BeginQuery = "BEGIN " + string(options.AccessMode)
+		if options.IsoLevel != "" {
+			options.BeginQuery += " ISOLATION LEVEL " + string(options.IsoLevel)
 		}
 	}
 
-	o.BeginQuery += "; " + d.Local
-	return d.Pool.BeginTx(ctx, o)
+	options.BeginQuery += "; " + d.Local
+	return d.Pool.BeginTx(ctx, options)
 }
 
 // Query expands the schema names in the statement, and calls the pool's Query.

@@ -7,11 +7,12 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// parameterAfterPassword matches a URL or a keyword DSN in which another parameter follows the password.
+// parameterAfterPassword matches a URL or a "key=value" connection string in which another parameter follows the
+// password.
 var parameterAfterPassword = regexp.MustCompile(`(?s)password\s*=.*[&\s].*=`)
 
-// hideUnknownParameters keeps the server's errors from naming an unknown connection parameter, if that parameter may
-// be the end of a password that is not escaped, as in "?password=a&b=c".
+// hideUnknownParameters removes the name of an unknown connection parameter from the server's errors, if the name may
+// be a part of the password. For example, in "?password=a&b=c", the password may be "a&b=c" without escaping.
 func hideUnknownParameters(cfg *pgconn.Config, url string) {
 	if !parameterAfterPassword.MatchString(url) {
 		return

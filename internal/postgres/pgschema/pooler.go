@@ -23,6 +23,7 @@ func Pooled(conn *pgx.Conn) bool {
 	return pooled
 }
 
+// pooledKey is the key under which a connection's custom data records the result of Pooled.
 const pooledKey = "cqrsflow.pooled"
 
 // descriptionCacheSize is the number of statement descriptions that a connection caches. It is pgx's default.
@@ -32,7 +33,7 @@ const descriptionCacheSize = 512
 // before the first connection, because pgx cannot change the mode of an open connection. If the application has turned
 // prepared statements off, a pooler is assumed.
 func adaptToPooler(cfg *pgxpool.Config) {
-	var isPooled atomic.Pointer[bool]
+	var isPooled atomic.Pointer[bool] // nil until the first connection has found out
 	if cfg.ConnConfig.DefaultQueryExecMode != pgx.QueryExecModeCacheStatement {
 		isPooled.Store(new(true))
 	}
@@ -72,8 +73,8 @@ func adaptToPooler(cfg *pgxpool.Config) {
 	}
 }
 
-// behindPooler compares the server's process ID with the ID that was reported at login. A pooler reports an invented
-// ID, because it has to route the requests that cancel a statement.
+// behindPooler reports whether connections go through a pooler. It compares the server's process ID with the ID that
+// was reported at login. A pooler reports an invented ID, because it has to route the requests that cancel a statement.
 func behindPooler(ctx context.Context, cfg *pgconn.Config) (bool, error) {
 	conn, err := pgconn.ConnectConfig(ctx, cfg)
 	if err != nil {
@@ -87,6 +88,12 @@ func behindPooler(ctx context.Context, cfg *pgconn.Config) (bool, error) {
 
 	return string(results[0].Rows[0][0]) != strconv.FormatUint(uint64(conn.PID()), 10), nil
 }
+
+// minLockPollDelay and maxLockPollDelay bound the pause between two attempts to take a lock.
+const (
+	minLockPollDelay = 5 * time.Millisecond
+	maxLockPollDelay = 250 * time.Millisecond
+)
 
 // WithLock calls f while it holds the advisory lock with the given name, which excludes other processes. The lock
 // belongs to the transaction that f receives. That transaction is rolled back afterwards, so f must make its changes on
@@ -109,7 +116,7 @@ func WithLock(ctx context.Context, cfg *pgxpool.Config, name string, f func(lock
 			return fmt.Errorf("wait for another process to finish with %s: %w", name, err)
 		}
 
-		if err := backoff.Wait(ctx, 5*time.Millisecond, 250*time.Millisecond, attempt); err != nil {
+		if err := backoff.Wait(ctx, minLockPollDelay, maxLockPollDelay, attempt); err != nil {
 			return fmt.Errorf("wait for another process to finish with %s: %w", name, err)
 		}
 	}
@@ -125,7 +132,8 @@ func tryWithLock(ctx context.Context, conn *pgx.Conn, name string, f func(lock p
 	}
 	defer func() { _ = tx.Rollback(ctx) }() // if this fails, closing the connection ends the transaction
 
-	// The extended protocol would leave a snapshot open, and CREATE INDEX CONCURRENTLY would wait for that snapshot.
+	// Use the simple protocol. The extended protocol would leave a PostgreSQL snapshot open, and a CREATE INDEX
+	// CONCURRENTLY in f would wait for that snapshot.
 	err = tx.QueryRow(ctx, "SELECT pg_try_advisory_xact_lock(hashtextextended($1, 0))",
 		pgx.QueryExecModeSimpleProtocol, name).Scan(&locked)
 	if !locked {

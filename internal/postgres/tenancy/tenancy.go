@@ -1,9 +1,9 @@
 // Package tenancy restricts an application's SQL to one tenant, even if the SQL never mentions tenants.
 //
 // Each table of a read model is renamed to all_<name>, and an updatable view takes its name. The view contains the rows
-// whose column tenant equals the setting cqrsflow.tenant of the SQL transaction, and new rows get that value. Events
-// and queries set it. Row-level security is not enough, because it applies neither to a table's owner nor to a
-// superuser, and most applications connect as one of these roles.
+// whose "tenant" column equals the setting cqrsflow.tenant of the SQL transaction, and new rows get that value. The
+// setting is changed before an event is applied and before a query runs. Row-level security is not enough, because it
+// applies neither to a table's owner nor to a superuser, and most applications connect as one of these roles.
 //
 // Some objects bypass a view, such as a function that is bound to the table. check.sql rejects them (docs/adr/0045).
 package tenancy
@@ -39,12 +39,12 @@ const checkName = "9223372036854775807_check_tenants.sql"
 const Enter = `SELECT set_config('cqrsflow.tenant', $1, true)`
 
 // Model returns a read model that applies each event within the event's tenant. Events without a tenant have the
-// tenant "", and so do their rows. The result is Parallel or Durable if m is.
-func Model(m pgmodel.ReadModel) pgmodel.ReadModel {
-	_, isParallel := m.(pgmodel.Parallel)
-	_, isQueued := m.(pgmodel.Queued)
-	_, isDurable := m.(pgmodel.Durable)
-	base := model{m}
+// tenant "", and so do their rows. The result is Parallel or Durable if the wrapped model is.
+func Model(wrapped pgmodel.ReadModel) pgmodel.ReadModel {
+	_, isParallel := wrapped.(pgmodel.Parallel)
+	_, isQueued := wrapped.(pgmodel.Queued)
+	_, isDurable := wrapped.(pgmodel.Durable)
+	base := model{wrapped}
 	switch {
 	case isDurable && isParallel:
 		return parallelDurable{durable{base}}
@@ -61,8 +61,9 @@ func Model(m pgmodel.ReadModel) pgmodel.ReadModel {
 	}
 }
 
-// model implements the optional interfaces whose zero results have no effect. The other types add the interfaces that
-// have an effect by being implemented.
+// model always implements Indexed, Typed, Declared and Retained, because these interfaces have no effect if their
+// methods return zero values. Queued, Durable and Parallel have an effect as soon as a type implements them, so each
+// combination of them needs a separate type.
 type (
 	model           struct{ pgmodel.ReadModel }
 	queued          struct{ model }
@@ -100,6 +101,7 @@ type unreadableFS struct{ err error }
 
 func (u unreadableFS) Open(string) (fs.File, error) { return nil, u.err }
 
+// Apply applies the events of each tenant in the batch, after it has set that tenant.
 func (m model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	for tenant, part := range byTenant(b) {
 		if _, err := tx.Exec(ctx, Enter, tenant); err != nil {
@@ -114,7 +116,7 @@ func (m model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	return nil
 }
 
-// Apply takes one round trip, however often the tenant changes.
+// Apply sends the statements of all tenants together. It needs one round trip, however often the tenant changes.
 func (m queued) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	var q pgx.Batch
 	if err := m.Queue(ctx, &q, b, pgmodel.Tables{DB: tx}); err != nil {
@@ -124,6 +126,7 @@ func (m queued) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	return tx.SendBatch(ctx, &q).Close()
 }
 
+// Queue queues the statements of each tenant in the batch, after a statement that sets that tenant.
 func (m queued) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current pgmodel.Tables) error {
 	db := current.DB
 	for tenant, part := range byTenant(b) {
@@ -145,25 +148,26 @@ type tenantDB struct {
 	tenant string
 }
 
+// SendBatch sets the tenant, and then runs the statements.
 func (w tenantDB) SendBatch(ctx context.Context, q *pgx.Batch) pgx.BatchResults {
 	all := &pgx.Batch{}
 	all.Queue(Enter, w.tenant)
 	all.QueuedQueries = append(all.QueuedQueries, q.QueuedQueries...)
 	results := w.db.SendBatch(ctx, all)
-	_, _ = results.Exec() // an error comes back from all later calls
+	_, _ = results.Exec() // skips the result of Enter; if Enter has failed, all later calls return its error
 	return results
 }
 
 // byTenant divides a batch wherever the tenant changes, which preserves the order of the events.
-func byTenant(b *runner.Batch) iter.Seq2[string, *runner.Batch] {
+func byTenant(batch *runner.Batch) iter.Seq2[string, *runner.Batch] {
 	return func(yield func(string, *runner.Batch) bool) {
-		for events := b.Events; len(events) > 0; {
+		for events := batch.Events; len(events) > 0; {
 			n := 1
 			for n < len(events) && events[n].Tenant == events[0].Tenant {
 				n++
 			}
 
-			part := *b
+			part := *batch
 			part.Events = events[:n]
 			part.Outcomes = nil
 			events = events[n:]
@@ -172,18 +176,19 @@ func byTenant(b *runner.Batch) iter.Seq2[string, *runner.Batch] {
 			}
 		}
 
-		for i := range b.Outcomes {
-			part := *b
+		for i := range batch.Outcomes {
+			part := *batch
 			part.Events = nil
-			part.Outcomes = b.Outcomes[i : i+1]
-			if !yield(b.Outcomes[i].Tenant, &part) {
+			part.Outcomes = batch.Outcomes[i : i+1]
+			if !yield(batch.Outcomes[i].Tenant, &part) {
 				return
 			}
 		}
 	}
 }
 
-// Declares returns the declaration of the wrapped model, if any. Implementing it makes a changed migration an error.
+// Declares returns the declaration of the wrapped model, if any. Because every model with tenants implements
+// pgmodel.Declared, a migration that changes without a new schema version is an error.
 func (m model) Declares() string {
 	if d, ok := m.ReadModel.(pgmodel.Declared); ok {
 		return d.Declares()
@@ -192,17 +197,19 @@ func (m model) Declares() string {
 	return ""
 }
 
+// Indexes returns the wrapped model's indexes, on the renamed tables. A definition begins with its table's name.
 func (m model) Indexes() map[string]string {
-	out := map[string]string{}
-	if x, ok := m.ReadModel.(pgmodel.Indexed); ok {
-		for name, definition := range x.Indexes() {
-			out[name] = "all_" + definition
+	indexes := map[string]string{}
+	if indexed, ok := m.ReadModel.(pgmodel.Indexed); ok {
+		for name, definition := range indexed.Indexes() {
+			indexes[name] = "all_" + definition
 		}
 	}
 
-	return out
+	return indexes
 }
 
+// Columns returns the computed columns of the wrapped model, if any.
 func (m model) Columns() []string {
 	if t, ok := m.ReadModel.(pgmodel.Typed); ok {
 		return t.Columns()
@@ -211,9 +218,10 @@ func (m model) Columns() []string {
 	return nil
 }
 
+// RetainedTables returns the new names of the wrapped model's retained tables.
 func (m model) RetainedTables() (tables []string) {
-	if l, ok := m.ReadModel.(pgmodel.Retained); ok {
-		for _, name := range l.RetainedTables() {
+	if retained, ok := m.ReadModel.(pgmodel.Retained); ok {
+		for _, name := range retained.RetainedTables() {
 			tables = append(tables, "all_"+name)
 		}
 	}
@@ -221,10 +229,10 @@ func (m model) RetainedTables() (tables []string) {
 	return tables
 }
 
-// Inherit runs without a tenant, so it must use the tables all_<name>.
+// Inherit runs without a tenant, so the wrapped model must use the tables all_<name>.
 func (m model) Inherit(ctx context.Context, tx pgx.Tx, from string) error {
-	if l, ok := m.ReadModel.(pgmodel.Retained); ok {
-		return l.Inherit(ctx, tx, from)
+	if retained, ok := m.ReadModel.(pgmodel.Retained); ok {
+		return retained.Inherit(ctx, tx, from)
 	}
 
 	return nil

@@ -42,6 +42,7 @@ type Event struct {
 	Err error
 }
 
+// eventSelect selects the columns that scanEnvelope reads.
 const eventSelect = `
 SELECT aggregate, stream, version, type, time, recorded_time, content_type, data, coalesce(causation_id, ''),
        coalesce(correlation_id, ''), coalesce(traceparent, ''), coalesce(principal, ''), command_offset,
@@ -49,8 +50,8 @@ SELECT aggregate, stream, version, type, time, recorded_time, content_type, data
        coalesce(transaction, ''), coalesce(subject_aggregate, ''), coalesce(subject_stream, '')
 FROM {views}.all_history_events `
 
-// Events returns at most limit events of a stream after a version, oldest first and within PageBytes, and whether there
-// are more. For a stream without events, the error is event.ErrNotFound.
+// Events returns at most limit events of a stream after a version, oldest first, and whether more events follow. The
+// page is also limited to PageBytes. For a stream without events, the error is event.ErrNotFound.
 func (h *History) Events(
 	ctx context.Context,
 	aggregate string,
@@ -82,13 +83,14 @@ func (h *History) Events(
 	return nil, false, notFound(aggregate, stream)
 }
 
-// LastPage returns the value to pass to Events as after, with the same limit, to get the last page of events before the
-// version before. If before is 0, the page ends with the stream's latest event.
+// LastPage returns the version after which the last page of a stream's events begins. Pass it to Events, with the same
+// limit. The page contains only events with a version below beforeVersion. If beforeVersion is 0, the page ends with
+// the stream's latest event.
 func (h *History) LastPage(
 	ctx context.Context,
 	aggregate string,
 	stream event.StreamID,
-	before event.Version,
+	beforeVersion event.Version,
 	limit int,
 ) (event.Version, error) {
 	_, address, err := h.resolveStream(ctx, aggregate, stream)
@@ -98,7 +100,7 @@ func (h *History) LastPage(
 
 	rows, _ := h.pool.Query(ctx,
 		eventSelect+whereStream+`AND ($5::bigint = 0 OR version < $5) ORDER BY version DESC LIMIT $4`,
-		aggregate, string(stream), address.Tenant, limit, int64(before))
+		aggregate, string(stream), address.Tenant, limit, int64(beforeVersion))
 	events, _, err := collect(rows, limit, h.scanEvent, eventBytes)
 	if err != nil || len(events) == 0 {
 		return 0, StoreError(ctx, fmt.Sprintf("latest events of %s/%s", aggregate, stream), err)

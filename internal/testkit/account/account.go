@@ -20,7 +20,7 @@ const StateSize = 100
 // CodeAmountTooLarge rejects a deposit that would make the balance overflow an int64.
 const CodeAmountTooLarge = "amount_too_large"
 
-// Aggregate is the aggregate. It has no public command.
+// Aggregate is the account aggregate. Its only command is internal.
 var Aggregate = decider.New[*benchv1.AccountState](Name, decider.Handle(Deposit, decider.Internal),
 	decider.Apply(deposited))
 

@@ -26,15 +26,16 @@ type Server struct {
 
 	mu             sync.Mutex
 	indexes        map[string]*index
-	created        int
-	deleted        []map[string]string
-	reject         func(id string) int
-	search         func(body string) string
-	bulks          int
-	refreshes      int
-	failingRefresh int // the number of the refresh that fails
+	created        int                      // the number of indexes created so far, from which their UUIDs are derived
+	deleted        []map[string]string      // see Deleted
+	reject         func(id string) int      // see Reject
+	search         func(body string) string // see Search
+	bulks          int                      // the number of bulk requests
+	refreshes      int                      // the number of refresh requests
+	failingRefresh int                      // the number of the refresh that fails
 }
 
+// index is an index of the fake. Its documents and their versions are keyed by ID.
 type index struct {
 	uuid      string
 	documents map[string]string
@@ -141,12 +142,15 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(out) // fails only if the caller has gone
 }
 
+// object is a JSON object.
 type object = map[string]any
 
+// errorResponse returns the status and the body of an error in Elasticsearch's format.
 func errorResponse(status int, typ string) (int, any) {
 	return status, object{"status": status, "error": object{"type": typ, "reason": "no"}}
 }
 
+// handle returns the status and the body of the response to a request. The caller holds mu.
 func (s *Server) handle(r *http.Request, path string, body []byte) (int, any) {
 	name, rest, _ := strings.Cut(path, "/")
 	if prefix, ok := strings.CutSuffix(name, "*"); ok {
@@ -176,7 +180,7 @@ func (s *Server) handle(r *http.Request, path string, body []byte) (int, any) {
 			documents: map[string]string{},
 			versions:  map[string]int64{},
 		}
-	case idx == nil && r.Method == http.MethodDelete: // ignore_unavailable
+	case idx == nil && r.Method == http.MethodDelete: // succeeds, because the client sets ignore_unavailable
 	case idx == nil:
 		return errorResponse(http.StatusNotFound, "index_not_found_exception")
 	case r.Method == http.MethodDelete:
@@ -213,14 +217,14 @@ func (s *Server) bulk(idx *index, body []byte) (int, any) {
 			s.t.Errorf("%v in %s", err, lines[i])
 		}
 
-		for name, a := range action {
+		for name, metadata := range action {
 			status := http.StatusOK
 			switch {
 			case idx == nil:
 				status = http.StatusNotFound
-			case s.reject != nil && s.reject(a.ID) != 0:
-				status = s.reject(a.ID)
-			case a.Type != "external_gte" || a.Version < idx.versions[a.ID]:
+			case s.reject != nil && s.reject(metadata.ID) != 0:
+				status = s.reject(metadata.ID)
+			case metadata.Type != "external_gte" || metadata.Version < idx.versions[metadata.ID]:
 				status = http.StatusConflict
 			}
 
@@ -233,11 +237,11 @@ func (s *Server) bulk(idx *index, body []byte) (int, any) {
 			case status != http.StatusOK:
 				item["error"] = object{"type": "no", "reason": "rejected by the fake"}
 			case name == "index":
-				idx.versions[a.ID] = a.Version
-				idx.documents[a.ID] = string(lines[i])
+				idx.versions[metadata.ID] = metadata.Version
+				idx.documents[metadata.ID] = string(lines[i])
 			default:
-				idx.versions[a.ID] = a.Version
-				delete(idx.documents, a.ID)
+				idx.versions[metadata.ID] = metadata.Version
+				delete(idx.documents, metadata.ID)
 			}
 
 			items = append(items, object{name: item})

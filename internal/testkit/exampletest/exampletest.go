@@ -15,18 +15,18 @@ import (
 
 const module = "github.com/cqrsflow/cqrsflow"
 
-// Build builds the example's program in the empty directory dir and returns the program's path. If shop is true, the
-// program also contains the sample shop. Otherwise it is exactly the documented program, and its tests run first.
-func Build(dir string, shop bool) (string, error) {
+// Build builds the example's program in the empty directory dir and returns the program's path. If includeShop is true,
+// the program also contains the sample shop. Otherwise it is exactly the documented program, and its tests run first.
+func Build(dir string, includeShop bool) (string, error) {
 	_, file, _, _ := runtime.Caller(0)
 	root := filepath.Join(filepath.Dir(file), "../../..")
 	if err := os.CopyFS(dir, os.DirFS(filepath.Join(root, "docs/examples/ticket"))); err != nil {
 		return "", err
 	}
 
-	if shop {
-		parts := filepath.Join(dir, "main.go")
-		text, err := os.ReadFile(parts)
+	if includeShop {
+		mainFile := filepath.Join(dir, "main.go")
+		text, err := os.ReadFile(mainFile)
 		if err != nil {
 			return "", err
 		}
@@ -37,7 +37,7 @@ func Build(dir string, shop bool) (string, error) {
 			"Main(parts...)", "Main(append(append(parts, elasticsearch.Part()), shop.Parts()...)...)",
 			"import (", imports,
 		).Replace(string(text))
-		if err := os.WriteFile(parts, []byte(withShop), 0o644); err != nil {
+		if err := os.WriteFile(mainFile, []byte(withShop), 0o644); err != nil {
 			return "", err
 		}
 	}
@@ -66,7 +66,7 @@ func Build(dir string, shop bool) (string, error) {
 		{"test", "-mod=mod", "-ldflags=-w", "./..."},
 		{"build", "-mod=mod", "-ldflags=-w", "-o", "shop", "."},
 	}
-	if shop {
+	if includeShop {
 		commands = commands[1:]
 	}
 

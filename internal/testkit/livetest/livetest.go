@@ -81,7 +81,7 @@ func (s *Stream) Next() (text string, err error) {
 	}
 }
 
-// Until returns the first event that contains want.
+// Until skips events until one contains the wanted text, and returns that event.
 func (s *Stream) Until(t testing.TB, want string) string {
 	t.Helper()
 	last := ""

@@ -32,7 +32,7 @@ type Log struct {
 		sync.Mutex
 		versions map[string]event.Version // by aggregate/stream
 		commands map[string]int64         // next command offset, by aggregate/partition
-		n        int
+		n        int                      // the number of commands so far, which determines the default recorded time
 	}
 }
 
@@ -65,7 +65,7 @@ func New(t testing.TB, partitions int32, aggregates ...string) *Log {
 		topics = append(topics, topology.TopicsOf("", a).All()...)
 	}
 
-	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(partitions, topics...),
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(partitions, topics...),
 		kfake.BrokerConfigs(map[string]string{
 			"group.initial.rebalance.delay.ms": "0",
 			"group.min.session.timeout.ms":     "100",
@@ -74,18 +74,18 @@ func New(t testing.TB, partitions int32, aggregates ...string) *Log {
 		t.Fatalf("start kfake: %v", err)
 	}
 
-	embedded.LimitByPartition(c)
-	t.Cleanup(c.Close)
-	l := &Log{Cluster: c, Partitions: partitions}
-	l.mu.versions = map[string]event.Version{}
-	l.mu.commands = map[string]int64{}
-	l.writer, err = kafkaclient.New(append(l.Client(), kgo.TransactionalID("logtest"),
+	embedded.LimitByPartition(cluster)
+	t.Cleanup(cluster.Close)
+	log := &Log{Cluster: cluster, Partitions: partitions}
+	log.mu.versions = map[string]event.Version{}
+	log.mu.commands = map[string]int64{}
+	log.writer, err = kafkaclient.New(append(log.Client(), kgo.TransactionalID("logtest"),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(l.writer.Close)
-	return l
+	t.Cleanup(log.writer.Close)
+	return log
 }
 
 // Client returns the client options for connecting to the cluster.
@@ -114,7 +114,8 @@ func (l *Log) Begin(t testing.TB, aggregate string, commands ...Command) (commit
 	t.Cleanup(writer.Close)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.write(t, writer, true, aggregate, commands)
+	const willCommit = true
+	l.write(t, writer, willCommit, aggregate, commands)
 	return func() { finish(t, writer, kgo.TryCommit) }
 }
 
@@ -128,6 +129,7 @@ func Raw(stream, typ string, data []byte) Command {
 	return Command{Stream: stream, Type: typ, Data: data}
 }
 
+// transaction writes the commands' events in one transaction, and then commits or aborts it.
 func (l *Log) transaction(
 	t testing.TB,
 	end kgo.TransactionEndTry,
@@ -142,6 +144,7 @@ func (l *Log) transaction(
 	return out
 }
 
+// finish commits or aborts the writer's open transaction.
 func finish(t testing.TB, writer *kgo.Client, end kgo.TransactionEndTry) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
@@ -168,14 +171,14 @@ func (l *Log) write(
 
 	var enc record.Encoder
 	var recs []*kgo.Record
-	var out []event.Envelope
+	var written []event.Envelope
 	for _, c := range commands {
 		events, outcome := l.envelopes(t, aggregate, c, willCommit)
 		for i := range events {
 			recs = append(recs, enc.Event(&events[i], topology.TopicsOf("", aggregate).Events))
 		}
 
-		out = append(out, events...)
+		written = append(written, events...)
 		if outcome != nil {
 			recs = append(recs, enc.Outcome(outcome, topology.TopicsOf("", aggregate).Outcomes))
 		}
@@ -186,46 +189,50 @@ func (l *Log) write(
 		t.Fatal(err)
 	}
 
-	byKey := map[string]int64{}
+	offsetByID := map[string]int64{}
 	for _, r := range results {
 		for _, h := range r.Record.Headers {
 			if h.Key == "ce_id" {
-				byKey[string(h.Value)] = r.Record.Offset
+				offsetByID[string(h.Value)] = r.Record.Offset
 			}
 		}
 	}
 
-	for i := range out {
-		out[i].Offset = byKey[out[i].ID()]
+	for i := range written {
+		written[i].Offset = offsetByID[written[i].ID()]
 	}
 
-	return out
+	return written
 }
 
-func (l *Log) envelopes(t testing.TB, aggregate string, c Command, willCommit bool) ([]event.Envelope, *event.Outcome) {
+// envelopes returns the events of a command, and its outcome if Command.Outcome is set. The stream's version and the
+// command offset advance only if the transaction will be committed. The caller holds mu.
+func (l *Log) envelopes(
+	t testing.TB, aggregate string, command Command, willCommit bool,
+) ([]event.Envelope, *event.Outcome) {
 	t.Helper()
-	partition := topology.PartitionOf(c.Stream, l.Partitions)
-	stream := aggregate + "/" + c.Stream
+	partition := topology.PartitionOf(command.Stream, l.Partitions)
+	stream := aggregate + "/" + command.Stream
 	partitionKey := aggregate + "#" + string('0'+partition)
-	recorded := cmp.Or(c.Recorded, Epoch.Add(time.Duration(l.mu.n)*time.Second))
+	recorded := cmp.Or(command.Recorded, Epoch.Add(time.Duration(l.mu.n)*time.Second))
 	l.mu.n++
-	happened := c.At
+	happened := command.At
 	if happened.IsZero() {
 		happened = recorded
 	}
 
-	version := l.mu.versions[stream] + event.Version(c.Skip)
+	version := l.mu.versions[stream] + event.Version(command.Skip)
 	offset := l.mu.commands[partitionKey]
 	type body struct {
 		typ  string
 		data []byte
 	}
 	var bodies []body
-	if c.Type != "" {
-		bodies = append(bodies, body{c.Type, c.Data})
+	if command.Type != "" {
+		bodies = append(bodies, body{command.Type, command.Data})
 	}
 
-	for _, m := range c.Events {
+	for _, m := range command.Events {
 		data, err := proto.Marshal(m)
 		if err != nil {
 			t.Fatal(err)
@@ -240,14 +247,14 @@ func (l *Log) envelopes(t testing.TB, aggregate string, c Command, willCommit bo
 		version++
 		events = append(events, event.Envelope{
 			Aggregate:     aggregate,
-			Stream:        event.StreamID(c.Stream),
+			Stream:        event.StreamID(command.Stream),
 			Version:       version,
 			Type:          b.typ,
 			Time:          happened,
 			RecordedTime:  recorded,
-			CausationID:   c.Outcome,
-			Variant:       c.Variant,
-			Reactions:     c.Reactions,
+			CausationID:   command.Outcome,
+			Variant:       command.Variant,
+			Reactions:     command.Reactions,
 			CommandOffset: offset,
 			LastOfCommand: i == len(bodies)-1,
 			Partition:     partition,
@@ -258,11 +265,11 @@ func (l *Log) envelopes(t testing.TB, aggregate string, c Command, willCommit bo
 	}
 
 	var outcome *event.Outcome
-	if c.Outcome != "" {
+	if command.Outcome != "" {
 		outcome = &event.Outcome{
 			Aggregate:     aggregate,
-			Stream:        event.StreamID(c.Stream),
-			CommandID:     c.Outcome,
+			Stream:        event.StreamID(command.Stream),
+			CommandID:     command.Outcome,
 			Kind:          event.Accepted,
 			Version:       version,
 			Events:        refs,
@@ -301,15 +308,15 @@ func (l *Log) AppendExternal(t testing.TB, aggregate, stream string) {
 	}
 }
 
-// Until waits until ok returns true, and fails the test after 30 s.
-func Until(t testing.TB, what string, ok func() bool) {
+// Until waits until the condition is true, and fails the test after 30 s.
+func Until(t testing.TB, description string, condition func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(30 * time.Second)
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	for !ok() {
+	for !condition() {
 		if time.Now().After(deadline) {
-			t.Fatalf("still waiting for: %s", what)
+			t.Fatalf("still waiting for: %s", description)
 		}
 
 		<-tick.C

@@ -23,8 +23,8 @@ import (
 const startTimeout = 5 * time.Minute
 
 var (
-	server    *postgres.Server
-	databases atomic.Int64
+	server    *postgres.Server // the shared server; nil under -short
+	databases atomic.Int64     // the number of databases so far, which makes their names unique
 )
 
 // Main starts the server, runs a package's tests, and checks that they leak no goroutines. Call it from TestMain.
@@ -46,6 +46,7 @@ func Main(m *testing.M) {
 	os.Exit(code)
 }
 
+// runWithServer is like runAndFindLeaks, but runs the server during the tests.
 func runWithServer(m *testing.M) (code int, err error) {
 	dir, err := os.MkdirTemp("", "cqrsflow-pgtest-")
 	if err != nil {
@@ -65,6 +66,7 @@ func runWithServer(m *testing.M) (code int, err error) {
 	return code, errors.Join(err, server.Close())
 }
 
+// runAndFindLeaks runs the tests and returns their exit code. The error reports goroutines that are still running.
 func runAndFindLeaks(m *testing.M) (code int, err error) {
 	existing := goleak.IgnoreCurrent()
 

@@ -111,8 +111,8 @@ func Records(ctx context.Context, kafka []kgo.Opt, wanted func(topic string) boo
 	return out.Bytes(), nil
 }
 
-// Stores returns the files of all local stores below dirs and, because the files are compressed, also the stores'
-// entries. No processor may use the stores at the same time.
+// Stores returns the files of all local stores below dirs. The files are compressed, so Stores also returns the stores'
+// decompressed entries. No processor may use the stores at the same time.
 func Stores(dirs ...string) (files, entries []byte, err error) {
 	opened := 0
 	for _, root := range dirs {
@@ -127,6 +127,7 @@ func Stores(dirs ...string) (files, entries []byte, err error) {
 				return err
 			}
 
+			// A directory with a manifest is a Pebble store.
 			if found, _ := filepath.Glob(filepath.Join(path, "MANIFEST-*")); len(found) == 0 {
 				return nil
 			}

@@ -16,9 +16,10 @@ type Values map[string][][]byte
 // longer base64 text.
 func (v Values) Add(description string, value []byte) {
 	forms := [][]byte{value, []byte(hex.EncodeToString(value)), []byte(url.QueryEscape(string(value)))}
-	for shift := range 3 { // it can begin at any of three positions in a base64 group
+	for shift := range 3 { // the value can begin at any of the three bytes of a base64 group
 		padded := append(make([]byte, shift), value...)
-		// Keep only the characters that do not depend on the bytes before and after the value.
+		// Keep only the characters that do not depend on the bytes before and after the value. A byte has 8 bits, and a
+		// character encodes 6 bits. Round the start up and the end down.
 		first := (shift*8 + 5) / 6
 		last := len(padded) * 8 / 6
 		for _, enc := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
@@ -41,7 +42,9 @@ func (v Values) AddToken(description, text string) error {
 	if err != nil {
 		return fmt.Errorf("the %s: %w", description, err)
 	}
-	if len(raw) < 32 {
+
+	const minSecretBytes = 32
+	if len(raw) < minSecretBytes {
 		return fmt.Errorf("the %s has %d bytes", description, len(raw))
 	}
 

@@ -10,7 +10,7 @@ import (
 )
 
 // Latest returns an aggregate type whose state is its latest event, so that tests of lists can choose the content of a
-// row. owner returns the owner of a state.
+// row. The unnamed argument only selects the type of the state. The function "owner" returns the owner of a state.
 func Latest[S proto.Message](
 	t testing.TB,
 	name string,

@@ -34,11 +34,11 @@ const Partition = 3
 type Side struct {
 	t        testing.TB
 	store    *pgstore.Store
-	sessions map[string]runner.Session // by projection, aggregate and source
-	next     map[string]int64
-	streams  map[string]aggregates.Snapshot
-	commands int64
-	appended map[string]int64 // offset of the last command that appended events, by aggregate
+	sessions map[string]runner.Session      // by projection, aggregate and source
+	next     map[string]int64               // the next offset, with the same keys as sessions
+	streams  map[string]aggregates.Snapshot // the current states, by aggregate and stream
+	commands int64                          // the number of commands so far
+	appended map[string]int64               // offset of the last command that appended events, by aggregate
 }
 
 // Projections are the names of the read models that a Side fills.
@@ -52,7 +52,7 @@ func List(t testing.TB, aggregate string) *listing.List {
 		t.Fatalf("there is no aggregate type %s", aggregate)
 	}
 
-	c, err := listing.New(typ, map[string]listing.Options{
+	list, err := listing.New(typ, map[string]listing.Options{
 		"order":    shopparts.Orders,
 		"customer": shopparts.Customers,
 	}[aggregate])
@@ -60,14 +60,14 @@ func List(t testing.TB, aggregate string) *listing.List {
 		t.Fatal(err)
 	}
 
-	return c
+	return list
 }
 
 // New creates a database with empty read models.
 func New(t testing.TB) *Side {
 	t.Helper()
 	url := pgtest.URL(t)
-	s := &Side{
+	side := &Side{
 		t:        t,
 		sessions: map[string]runner.Session{},
 		next:     map[string]int64{},
@@ -89,7 +89,7 @@ func New(t testing.TB) *Side {
 		t.Fatal(err)
 	}
 
-	s.store = store
+	side.store = store
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- store.Run(ctx) }()
@@ -101,8 +101,8 @@ func New(t testing.TB) *Side {
 
 		store.Close()
 	})
-	for _, p := range projections {
-		versions, err := store.Versions(p.Model)
+	for _, projection := range projections {
+		versions, err := store.Versions(projection.Model)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -111,17 +111,17 @@ func New(t testing.TB) *Side {
 			t.Fatal(err)
 		}
 
-		sink, err := store.Sink(p.Model, 1)
+		sink, err := store.Sink(projection.Model, 1)
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		for _, a := range shoptest.Names() {
+		for _, aggregate := range shoptest.Names() {
 			for _, source := range []runner.Source{runner.Events, runner.Outcomes} {
 				session, err := sink.Open(t.Context(), runner.Partition{
-					Aggregate: a,
+					Aggregate: aggregate,
 					Source:    source,
-					Topic:     "cqrsflow." + a + "." + string(source),
+					Topic:     "cqrsflow." + aggregate + "." + string(source),
 					TopicID:   [16]byte{7},
 					Number:    Partition,
 				})
@@ -129,17 +129,18 @@ func New(t testing.TB) *Side {
 					t.Fatal(err)
 				}
 
-				s.sessions[key(p.Model.Name(), a, source)] = session
+				side.sessions[key(projection.Model.Name(), aggregate, source)] = session
 			}
 		}
 	}
 
-	return s
+	return side
 }
 
 // Pool returns the connection pool of the database.
 func (s *Side) Pool() pgschema.DB { return s.store.Pool() }
 
+// key returns the key of a session in Side.sessions.
 func key(projection, aggregate string, source runner.Source) string {
 	return projection + "/" + aggregate + "/" + string(source)
 }
@@ -184,7 +185,7 @@ func (s *Side) Decide(
 
 	s.commands++
 	offset := s.commands
-	c := event.Command{
+	command := event.Command{
 		ID:           fmt.Sprintf("command-%d", offset),
 		Type:         string(proto.MessageName(body)),
 		Stream:       event.StreamID(stream),
@@ -192,10 +193,10 @@ func (s *Side) Decide(
 		RecordedTime: recorded,
 		Version:      before.Version,
 	}
-	o := event.Outcome{
+	outcome := event.Outcome{
 		Aggregate:     aggregate,
-		Stream:        c.Stream,
-		CommandID:     c.ID,
+		Stream:        command.Stream,
+		CommandID:     command.ID,
 		Kind:          event.Accepted,
 		RecordedTime:  recorded,
 		Partition:     Partition,
@@ -203,47 +204,48 @@ func (s *Side) Decide(
 		Offset:        offset,
 		Digest:        []byte{1},
 	}
-	bodies, err := t.Decide(c, body, before.State)
+	bodies, err := t.Decide(command, body, before.State)
 	if rejection, ok := errors.AsType[*event.Rejection](err); ok {
-		o.Kind = event.Rejected
-		o.Code = rejection.Code
-		o.Message = rejection.Message
+		outcome.Kind = event.Rejected
+		outcome.Code = rejection.Code
+		outcome.Message = rejection.Message
 	} else if err != nil {
 		s.t.Fatal(err)
 	}
 
 	var events []event.Recorded
 	after := before
-	for i, b := range bodies {
-		e := event.Recorded{
-			Body: b,
+	for i, eventBody := range bodies {
+		recordedEvent := event.Recorded{
+			Body: eventBody,
 			Envelope: event.Envelope{
 				Aggregate:     aggregate,
-				Stream:        c.Stream,
+				Stream:        command.Stream,
 				Version:       after.Version + 1,
 				Time:          happened,
 				RecordedTime:  recorded,
-				CausationID:   c.ID,
+				CausationID:   command.ID,
 				CommandOffset: offset,
 				LastOfCommand: i == len(bodies)-1,
 				Partition:     Partition,
 				Offset:        10*offset + int64(i),
 			},
 		}
-		if e.Type, e.ContentType, e.Data, err = t.Codec.EncodeEvent(nil, b); err != nil {
+		if recordedEvent.Type, recordedEvent.ContentType, recordedEvent.Data, err = t.Codec.EncodeEvent(nil,
+			eventBody); err != nil {
 			s.t.Fatal(err)
 		}
 
-		after.State = t.Evolve(after.State, b)
-		after.Version = e.Version
-		o.Events = append(o.Events, event.Ref{Type: e.Type, Version: e.Version})
-		events = append(events, e)
+		after.State = t.Evolve(after.State, eventBody)
+		after.Version = recordedEvent.Version
+		outcome.Events = append(outcome.Events, event.Ref{Type: recordedEvent.Type, Version: recordedEvent.Version})
+		events = append(events, recordedEvent)
 	}
 
 	s.streams[aggregate+"/"+stream] = after
-	o.Version = after.Version
-	if o.Version > 0 {
-		if o.State, err = t.Codec.EncodeState(nil, after.State); err != nil {
+	outcome.Version = after.Version
+	if outcome.Version > 0 {
+		if outcome.State, err = t.Codec.EncodeState(nil, after.State); err != nil {
 			s.t.Fatal(err)
 		}
 	}
@@ -253,10 +255,10 @@ func (s *Side) Decide(
 	}
 
 	if at, ok := s.appended[aggregate]; ok {
-		o.Position = event.Position{Aggregate: aggregate, Partition: Partition, Offset: at}
+		outcome.Position = event.Position{Aggregate: aggregate, Partition: Partition, Offset: at}
 	}
 
-	return events, o
+	return events, outcome
 }
 
 // Apply applies events of one aggregate type to a read model, in one batch. Like a runner, it leaves out events that
@@ -308,6 +310,7 @@ func (s *Side) DeadLetter(projection, aggregate, stream string) {
 	s.apply(projection, b)
 }
 
+// reads reports whether a projection reads the events of an aggregate type.
 func reads(projection, aggregate string) bool {
 	switch projection {
 	case "customers":
@@ -319,6 +322,7 @@ func reads(projection, aggregate string) bool {
 	return aggregate == "order"
 }
 
+// batch returns an empty batch that moves a projection from its current checkpoint to the offset "next".
 func (s *Side) batch(projection, aggregate string, source runner.Source, next int64) *runner.Batch {
 	k := key(projection, aggregate, source)
 	from, found := s.sessions[k].Checkpoint()

@@ -10,8 +10,8 @@ import (
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 )
 
-// In a faulty program, the reactor panics on a transfer of PoisonEventAmount, and the purse panics on a credit of
-// PoisonCommandAmount. The event or the command is then dead-lettered.
+// If Parts is called with faulty set to true, the reactor panics on a transfer of PoisonEventAmount, and the purse
+// panics on a credit of PoisonCommandAmount. The event or the command is then dead-lettered.
 const (
 	PoisonEventAmount   = 13
 	PoisonCommandAmount = 17

@@ -35,8 +35,8 @@ import (
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
-// Run runs all search tests. url returns the URL of an empty database. client returns an Elasticsearch client with a
-// unique prefix, or nil to test full-text search in PostgreSQL.
+// Run runs all search tests. The function "url" returns the URL of an empty database. The function "client" returns an
+// Elasticsearch client with a unique prefix, or nil to test full-text search in PostgreSQL.
 func Run(t *testing.T, url func(testing.TB) string, client func(testing.TB) *mirror.Client) {
 	t.Run("words", func(t *testing.T) { findWords(t, articles(t, url(t), client(t))) })
 	t.Run("matches", func(t *testing.T) { describeMatches(t, articles(t, url(t), client(t))) })
@@ -84,6 +84,7 @@ func Sale(customer, amount, currency, article, note string) *orderv1.OrderState 
 	}
 }
 
+// articles returns a list with five visible sales, and one that is hidden because it was cancelled.
 func articles(t testing.TB, url string, client *mirror.Client) *Side {
 	t.Helper()
 	s := New(t, url, client, Sales(t), listing.Options{
@@ -102,10 +103,10 @@ func articles(t testing.TB, url string, client *mirror.Client) *Side {
 	return s
 }
 
-// find returns a page, and the IDs in it.
-func (s *Side) find(f readstore.StateFilter, q string) (readstore.Found, string) {
+// find runs a search. It returns the page, and the IDs of its rows, separated by spaces.
+func (s *Side) find(filter readstore.StateFilter, searchText string) (readstore.Found, string) {
 	s.t.Helper()
-	query, err := fulltext.Parse(q)
+	query, err := fulltext.Parse(searchText)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -113,10 +114,11 @@ func (s *Side) find(f readstore.StateFilter, q string) (readstore.Found, string)
 		s.Refresh()
 	}
 
-	f.Words, f.Limit = query, cmp.Or(f.Limit, 10)
-	page, err := s.States.List(principal.WithTenant(s.t.Context(), s.tenant), f)
+	filter.Words = query
+	filter.Limit = cmp.Or(filter.Limit, 10)
+	page, err := s.States.List(principal.WithTenant(s.t.Context(), s.tenant), filter)
 	if err != nil {
-		s.t.Fatalf("%s with %+v: %v", q, f, err)
+		s.t.Fatalf("%s with %+v: %v", searchText, filter, err)
 	}
 
 	var ids []string
@@ -127,8 +129,9 @@ func (s *Side) find(f readstore.StateFilter, q string) (readstore.Found, string)
 	return page, strings.Join(ids, " ")
 }
 
-func findWords(t *testing.T, s *Side) {
-	for q, want := range map[string]string{
+// findWords verifies which streams match words, prefixes and phrases.
+func findWords(t *testing.T, side *Side) {
+	for searchText, want := range map[string]string{
 		"blue":            "a b d",
 		"blu":             "a b d",
 		"lue":             "",
@@ -169,19 +172,19 @@ func findWords(t *testing.T, s *Side) {
 		"water":           "",
 		`the \ ' "`:       "",
 	} {
-		_, got := s.find(readstore.StateFilter{Sort: "id"}, q)
+		_, got := side.find(readstore.StateFilter{Sort: "id"}, searchText)
 		if got != want {
-			t.Errorf("%s finds %q, not %q", q, got, want)
+			t.Errorf("%s finds %q, not %q", searchText, got, want)
 		}
 	}
 
 	// The first text counts more than the second.
-	if _, got := s.find(readstore.StateFilter{}, "blue"); !strings.HasSuffix(got, " b") {
+	if _, got := side.find(readstore.StateFilter{}, "blue"); !strings.HasSuffix(got, " b") {
 		t.Errorf("the best matches are %s", got)
 	}
 
 	for owner, want := range map[string]string{"ada": "a d", "bea": "b", "cleo": ""} {
-		page, got := s.find(readstore.StateFilter{Owner: owner, Sort: "id", Count: true}, "blue")
+		page, got := side.find(readstore.StateFilter{Owner: owner, Sort: "id", Count: true}, "blue")
 		if got != want || page.Total != len(strings.Fields(want)) {
 			t.Errorf("%s finds %q of %d", owner, got, page.Total)
 		}
@@ -252,10 +255,11 @@ func limitBytes(t *testing.T, s *Side) {
 	}
 }
 
-func describeMatches(t *testing.T, s *Side) {
-	page, _ := s.find(readstore.StateFilter{
+// describeMatches verifies the totals, facets, highlights, filters, sort orders and cursors of a search.
+func describeMatches(t *testing.T, side *Side) {
+	page, _ := side.find(readstore.StateFilter{
 		Count:  true,
-		Facets: []listing.Field{s.field("total.currency"), s.field("status"), s.field("customer")},
+		Facets: []listing.Field{side.field("total.currency"), side.field("status"), side.field("customer")},
 	}, "blue")
 	want := map[string][]readstore.Facet{
 		"total.currency": {{Value: "USD", Count: 2}, {Value: "EUR", Count: 1}},
@@ -266,13 +270,13 @@ func describeMatches(t *testing.T, s *Side) {
 		t.Errorf("%d, %v: %s", page.Total, page.More, diff)
 	}
 
-	page, _ = s.find(readstore.StateFilter{}, "ribbon")
+	page, _ = side.find(readstore.StateFilter{}, "ribbon")
 	highlights := map[string][]string{"notes.text": {"blue paper, blue <em>ribbon</em>"}}
 	if len(page.Items) != 1 || !gocmp.Equal(highlights, page.Items[0].Highlights) {
 		t.Errorf("the highlights are %+v", page.Items)
 	}
 
-	total, currency := s.field("total"), s.field("total.currency")
+	total, currency := side.field("total"), side.field("total.currency")
 	for _, tc := range []struct {
 		where []readstore.Condition
 		want  string
@@ -286,15 +290,15 @@ func describeMatches(t *testing.T, s *Side) {
 			},
 			"a",
 		},
-		{[]readstore.Condition{{Field: s.field("customer"), Compare: "=", Values: []any{"ada"}}}, "a d"},
-		{[]readstore.Condition{{Field: s.field("status"), Compare: "=", Values: []any{"placed"}}}, ""},
+		{[]readstore.Condition{{Field: side.field("customer"), Compare: "=", Values: []any{"ada"}}}, "a d"},
+		{[]readstore.Condition{{Field: side.field("status"), Compare: "=", Values: []any{"placed"}}}, ""},
 	} {
-		if _, got := s.find(readstore.StateFilter{Sort: "id", Where: tc.where}, "blue"); got != tc.want {
+		if _, got := side.find(readstore.StateFilter{Sort: "id", Where: tc.where}, "blue"); got != tc.want {
 			t.Errorf("%+v finds %s, not %s", tc.where, got, tc.want)
 		}
 	}
 
-	_, best := s.find(readstore.StateFilter{}, "blue")
+	_, best := side.find(readstore.StateFilter{}, "blue")
 	for sort, want := range map[string]string{
 		"":           best,
 		"id":         "a b d",
@@ -306,32 +310,33 @@ func describeMatches(t *testing.T, s *Side) {
 		"customer":   "a d b",
 		"paidAt":     "a b d",
 	} {
-		if got := strings.Join(s.pages(readstore.StateFilter{Sort: sort, Limit: 1}, "blue"), " "); got != want {
+		if got := strings.Join(side.pages(readstore.StateFilter{Sort: sort, Limit: 1}, "blue"), " "); got != want {
 			t.Errorf("sorted by %q, the pages have %s, not %s", sort, got, want)
 		}
 	}
 
-	page, _ = s.find(readstore.StateFilter{Sort: "id", Limit: 1}, "blue")
+	page, _ = side.find(readstore.StateFilter{Sort: "id", Limit: 1}, "blue")
 	query, _ := fulltext.Parse("train")
 	otherSearch := readstore.StateFilter{Sort: "id", Limit: 1, Words: query, Cursor: page.Cursor}
-	if _, err := s.States.List(t.Context(), otherSearch); !errors.Is(err, readstore.ErrBadCursor) {
+	if _, err := side.States.List(t.Context(), otherSearch); !errors.Is(err, readstore.ErrBadCursor) {
 		t.Errorf("a cursor of another search: %v", err)
 	}
 }
 
 // pages returns the IDs on all pages.
-func (s *Side) pages(f readstore.StateFilter, q string) (ids []string) {
+func (s *Side) pages(filter readstore.StateFilter, searchText string) (ids []string) {
 	s.t.Helper()
 	for {
-		page, pageIDs := s.find(f, q)
+		page, pageIDs := s.find(filter, searchText)
 		ids = append(ids, strings.Fields(pageIDs)...)
-		f.Cursor = page.Cursor
-		if f.Cursor == "" {
+		filter.Cursor = page.Cursor
+		if filter.Cursor == "" {
 			return ids
 		}
 	}
 }
 
+// field returns the list's field with a name.
 func (s *Side) field(name string) listing.Field {
 	s.t.Helper()
 	i := slices.IndexFunc(s.List.Fields, func(f listing.Field) bool { return f.Name == name })
@@ -347,7 +352,7 @@ func at(seconds int64) time.Time { return began.Add(time.Duration(seconds) * tim
 
 // compareFields sorts and filters by every kind of field, with and without search terms. The pages of a list must
 // contain each matching row once, in order.
-func compareFields(t *testing.T, s *Side) {
+func compareFields(t *testing.T, side *Side) {
 	long := strings.Repeat("ü", 101)
 	bodies := map[string]*samplev1.Sample{
 		"a": {},
@@ -366,10 +371,10 @@ func compareFields(t *testing.T, s *Side) {
 	ids := slices.Sorted(maps.Keys(bodies))
 	for _, id := range ids {
 		bodies[id].Note = "found"
-		s.Put(id, bodies[id])
+		side.Put(id, bodies[id])
 	}
 
-	for _, q := range []string{"", "found"} {
+	for _, searchText := range []string{"", "found"} {
 		for by, compare := range map[string]func(a, b *samplev1.Sample) int{
 			"id":     func(_, _ *samplev1.Sample) int { return 0 },
 			"number": func(a, b *samplev1.Sample) int { return cmp.Compare(a.GetNumber(), b.GetNumber()) },
@@ -384,20 +389,21 @@ func compareFields(t *testing.T, s *Side) {
 			want := slices.SortedFunc(slices.Values(ids), func(a, b string) int {
 				return cmp.Or(compare(bodies[a], bodies[b]), cmp.Compare(a, b))
 			})
-			if got := s.pages(readstore.StateFilter{Sort: by, Limit: 2}, q); !slices.Equal(got, want) {
-				t.Errorf("%q by %s: %v, want %v", q, by, got, want)
+			if got := side.pages(readstore.StateFilter{Sort: by, Limit: 2}, searchText); !slices.Equal(got, want) {
+				t.Errorf("%q by %s: %v, want %v", searchText, by, got, want)
 			}
 
 			slices.Reverse(want)
-			if got := s.pages(readstore.StateFilter{Sort: "-" + by, Limit: 2}, q); !slices.Equal(got, want) {
-				t.Errorf("%q by -%s: %v, want %v", q, by, got, want)
+			if got := side.pages(readstore.StateFilter{Sort: "-" + by, Limit: 2}, searchText); !slices.Equal(got,
+				want) {
+				t.Errorf("%q by -%s: %v, want %v", searchText, by, got, want)
 			}
 		}
 
 		for _, by := range []string{"owner", "-owner"} { // the order depends on the server's locale
-			got := s.pages(readstore.StateFilter{Sort: by, Limit: 2}, q)
+			got := side.pages(readstore.StateFilter{Sort: by, Limit: 2}, searchText)
 			if !slices.Equal(slices.Sorted(slices.Values(got)), ids) {
-				t.Errorf("%q by %s: %v", q, by, got)
+				t.Errorf("%q by %s: %v", searchText, by, got)
 			}
 		}
 
@@ -422,17 +428,17 @@ func compareFields(t *testing.T, s *Side) {
 			{"measuredAt", "<", at(5), "e"},
 			{"measuredAt", "<", at(5).Add(time.Microsecond), "b c e"},
 		} {
-			where := []readstore.Condition{{Field: s.field(tc.name), Compare: tc.compare, Values: []any{tc.value}}}
+			where := []readstore.Condition{{Field: side.field(tc.name), Compare: tc.compare, Values: []any{tc.value}}}
 			filter := readstore.StateFilter{Sort: "id", Where: where, Limit: 2}
-			if got := strings.Join(s.pages(filter, q), " "); got != tc.want {
-				t.Errorf("%q with %s %s %.20v: %s, want %s", q, tc.name, tc.compare, tc.value, got, tc.want)
+			if got := strings.Join(side.pages(filter, searchText), " "); got != tc.want {
+				t.Errorf("%q with %s %s %.20v: %s, want %s", searchText, tc.name, tc.compare, tc.value, got, tc.want)
 			}
 		}
 
-		page, _ := s.find(readstore.StateFilter{
+		page, _ := side.find(readstore.StateFilter{
 			Count:  true,
-			Facets: []listing.Field{s.field("number"), s.field("flag"), s.field("owner")},
-		}, q)
+			Facets: []listing.Field{side.field("number"), side.field("flag"), side.field("owner")},
+		}, searchText)
 		want := map[string][]readstore.Facet{
 			"number": {
 				{Value: "9", Count: 3},
@@ -444,15 +450,15 @@ func compareFields(t *testing.T, s *Side) {
 			"owner": {{Value: "a\x01<&>", Count: 1}, {Value: "b", Count: 1}},
 		}
 		if diff := gocmp.Diff(want, page.Facets); diff != "" || page.Total != len(ids) {
-			t.Errorf("%q has %d: %s", q, page.Total, diff)
+			t.Errorf("%q has %d: %s", searchText, page.Total, diff)
 		}
 	}
 
-	s.Put("nan", &samplev1.Sample{Value: math.NaN(), Note: "found"})
-	atLeastOne := []readstore.Condition{{Field: s.field("value"), Compare: ">=", Values: []any{1.0}}}
-	for _, q := range []string{"", "found"} {
-		if _, got := s.find(readstore.StateFilter{Sort: "id", Where: atLeastOne}, q); got != "d" {
-			t.Errorf("%q with value >= 1: %s, want only d, which is infinite", q, got)
+	side.Put("nan", &samplev1.Sample{Value: math.NaN(), Note: "found"})
+	atLeastOne := []readstore.Condition{{Field: side.field("value"), Compare: ">=", Values: []any{1.0}}}
+	for _, searchText := range []string{"", "found"} {
+		if _, got := side.find(readstore.StateFilter{Sort: "id", Where: atLeastOne}, searchText); got != "d" {
+			t.Errorf("%q with value >= 1: %s, want only d, which is infinite", searchText, got)
 		}
 	}
 }

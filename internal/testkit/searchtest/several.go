@@ -15,7 +15,7 @@ import (
 
 // filterBySeveral tests filters with several values and filters on repeated fields, with and without search terms.
 func filterBySeveral(t *testing.T, url string, client *mirror.Client) {
-	s := New(t, url, client, readtest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner),
+	side := New(t, url, client, readtest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner),
 		listing.Options{
 			Search: []string{"note"},
 			List: []string{
@@ -25,8 +25,8 @@ func filterBySeveral(t *testing.T, url string, client *mirror.Client) {
 		})
 	const running, odd = samplev1.SampleStatus_SAMPLE_STATUS_RUNNING, `"?', {x}\`
 	long := strings.Repeat("ü", 3000)
-	s.Put("a", &samplev1.Sample{Note: "found"})
-	s.Put("b", &samplev1.Sample{
+	side.Put("a", &samplev1.Sample{Note: "found"})
+	side.Put("b", &samplev1.Sample{
 		Note:   "found",
 		Owner:  "bea",
 		Number: 1,
@@ -35,7 +35,7 @@ func filterBySeveral(t *testing.T, url string, client *mirror.Client) {
 		Phases: []samplev1.SampleStatus{running, 0},
 		Counts: []int64{7, 1 << 60},
 	})
-	s.Put("c", &samplev1.Sample{
+	side.Put("c", &samplev1.Sample{
 		Note:   "found",
 		Owner:  long + "c",
 		Number: 2,
@@ -43,12 +43,12 @@ func filterBySeveral(t *testing.T, url string, client *mirror.Client) {
 		Tags:   []string{"blue", "", odd, long + "c"},
 		Counts: []int64{7, 0},
 	})
-	s.Put("d", &samplev1.Sample{
+	side.Put("d", &samplev1.Sample{
 		Note: "found", Owner: long + "d", Number: 3, Flag: true, Tags: []string{"7"},
 		Parts: []*samplev1.Sample{{Number: 4, Tags: []string{"x", "y"}}, {}, {Number: 4, Tags: []string{"z"}}},
 	})
 	is := func(name string, values ...any) readstore.Condition {
-		return readstore.Condition{Field: s.field(name), Compare: "=", Values: values}
+		return readstore.Condition{Field: side.field(name), Compare: "=", Values: values}
 	}
 	allOf := func(name string, values ...any) readstore.Condition {
 		condition := is(name, values...)
@@ -59,8 +59,8 @@ func filterBySeveral(t *testing.T, url string, client *mirror.Client) {
 		condition.Negated = true
 		return condition
 	}
-	numberAtLeastTwo := readstore.Condition{Field: s.field("number"), Compare: ">=", Values: []any{"2"}}
-	for _, q := range []string{"", "found"} {
+	numberAtLeastTwo := readstore.Condition{Field: side.field("number"), Compare: ">=", Values: []any{"2"}}
+	for _, searchText := range []string{"", "found"} {
 		for _, tc := range []struct {
 			where []readstore.Condition
 			want  string
@@ -96,36 +96,36 @@ func filterBySeveral(t *testing.T, url string, client *mirror.Client) {
 			{[]readstore.Condition{not(allOf("tags", "red", "blue"))}, "a c d"},
 			{[]readstore.Condition{is("tags", "blue"), not(is("tags", "red")), not(is("number", "1"))}, "c"},
 		} {
-			f := readstore.StateFilter{Sort: "id", Where: tc.where, Limit: 1, Count: true}
-			page, _ := s.find(f, q)
-			ids := s.pages(f, q)
+			filter := readstore.StateFilter{Sort: "id", Where: tc.where, Limit: 1, Count: true}
+			page, _ := side.find(filter, searchText)
+			ids := side.pages(filter, searchText)
 			if strings.Join(ids, " ") != tc.want || page.Total != len(strings.Fields(tc.want)) {
 				t.Errorf("%q with %s %.20v: %v of %d, want %s",
-					q, tc.where[0].Field.Name, tc.where[0].Values, ids, page.Total, tc.want)
+					searchText, tc.where[0].Field.Name, tc.where[0].Values, ids, page.Total, tc.want)
 			}
 		}
 
-		page, _ := s.find(readstore.StateFilter{
+		page, _ := side.find(readstore.StateFilter{
 			Where:  []readstore.Condition{is("number", "1", "3")},
-			Facets: s.List.Fields[5:],
-		}, q)
+			Facets: side.List.Fields[5:], // the repeated fields
+		}, searchText)
 		const want = "map[counts:[{7 1} {1152921504606846976 1}] parts.number:[{4 1}] parts.tags:[{x 1} {y 1} {z " +
 			"1}] phases:[{running 1}] tags:[{7 1} {blue 1} {red 1}]]"
 		if got := fmt.Sprint(page.Facets); got != want {
-			t.Errorf("%q has the facets\n%s, want\n%s", q, got, want)
+			t.Errorf("%q has the facets\n%s, want\n%s", searchText, got, want)
 		}
 
-		page, _ = s.find(readstore.StateFilter{
+		page, _ = side.find(readstore.StateFilter{
 			Sort:   "id",
 			Limit:  1,
 			Where:  []readstore.Condition{is("tags", "blue", "7")},
-			Facets: s.List.Fields[5:6],
-		}, q)
+			Facets: side.List.Fields[5:6], // only "tags"
+		}, searchText)
 		if got := page.Facets["tags"]; len(got) != 4 || got[0] != (readstore.Facet{Value: "blue", Count: 2}) {
-			t.Errorf("%q has the tags %.20v", q, got)
+			t.Errorf("%q has the tags %.20v", searchText, got)
 		}
 
-		if _, err := s.States.List(t.Context(), readstore.StateFilter{
+		if _, err := side.States.List(t.Context(), readstore.StateFilter{
 			Sort:   "id",
 			Limit:  1,
 			Where:  []readstore.Condition{is("tags", "blue")},
@@ -135,14 +135,14 @@ func filterBySeveral(t *testing.T, url string, client *mirror.Client) {
 		}
 	}
 
-	_, err := s.States.List(t.Context(), readstore.StateFilter{Sort: "tags", Limit: 1})
+	_, err := side.States.List(t.Context(), readstore.StateFilter{Sort: "tags", Limit: 1})
 	if !errors.As(err, new(*readstore.BadSortError)) {
 		t.Errorf("sorted by a repeated field: %v", err)
 	}
 
 	var tags string
 	const query = `SELECT tags::text || counts[1] + 1 FROM {views}.lab_tests WHERE 'red' = ANY (tags)`
-	err = s.Store.Pool().QueryRow(t.Context(), query).Scan(&tags)
+	err = side.Store.Pool().QueryRow(t.Context(), query).Scan(&tags)
 	if err != nil || tags != "{red,blue,red}8" {
 		t.Errorf("the view has %s, %v", tags, err)
 	}

@@ -32,67 +32,69 @@ type Side struct {
 	// Index is the read model of the search index. Versions is nil without a client.
 	Index    mirror.Index
 	Versions *mirror.Versions
-	States   api.States
+	// States runs the searches.
+	States api.States
 	// Rows and Mirror apply events. Mirror is nil without a client.
 	Rows, Mirror runner.Session
-	offset       int64
+	// offset is the offset of the next event.
+	offset int64
 	// tenant is the tenant that runs the searches.
 	tenant string
 }
 
 // New creates the tables in an empty database. If client is nil, full-text search uses PostgreSQL.
-func New(t testing.TB, url string, client *mirror.Client, typ *aggregates.Type, o listing.Options) *Side {
+func New(t testing.TB, url string, client *mirror.Client, typ *aggregates.Type, options listing.Options) *Side {
 	t.Helper()
-	c, err := listing.New(typ, o)
+	definition, err := listing.New(typ, options)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	s := &Side{t: t, List: c, Index: mirror.Index{List: c, Client: client}}
-	models := []pgmodel.ReadModel{states.Model{List: c}}
+	side := &Side{t: t, List: definition, Index: mirror.Index{List: definition, Client: client}}
+	models := []pgmodel.ReadModel{states.Model{List: definition}}
 	if client != nil {
-		models = append(models, s.Index)
+		models = append(models, side.Index)
 	}
 
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, models...); err != nil {
 		t.Fatal(err)
 	}
 
-	if s.Store, err = pgstore.Open(t.Context(), pgstore.Config{URL: url}); err != nil {
+	if side.Store, err = pgstore.Open(t.Context(), pgstore.Config{URL: url}); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(s.Store.Close)
-	list := readstore.NewStates(s.Store.Pool(), c)
-	s.States = list
-	rows, err := s.Store.Versions(models[0])
+	t.Cleanup(side.Store.Close)
+	list := readstore.NewStates(side.Store.Pool(), definition)
+	side.States = list
+	rows, err := side.Store.Versions(models[0])
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	s.Rows = s.Open(rows)
+	side.Rows = side.Open(rows)
 	if client != nil {
-		recorded, err := s.Store.Versions(s.Index)
+		recorded, err := side.Store.Versions(side.Index)
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		s.Versions = mirror.NewVersions(s.Store, recorded, s.Index, slog.New(slog.DiscardHandler))
-		s.States = mirror.NewStates(list, client)
-		s.Mirror = s.Open(s.Versions)
+		side.Versions = mirror.NewVersions(side.Store, recorded, side.Index, slog.New(slog.DiscardHandler))
+		side.States = mirror.NewStates(list, client)
+		side.Mirror = side.Open(side.Versions)
 	}
 
-	return s
+	return side
 }
 
 // Open prepares the first version of a read model, and opens a session for it.
-func (s *Side) Open(v rebuild.Store) runner.Session {
+func (s *Side) Open(versions rebuild.Store) runner.Session {
 	s.t.Helper()
-	sink, err := v.Prepare(s.t.Context(), 1)
+	sink, err := versions.Prepare(s.t.Context(), 1)
 	if err != nil {
 		s.t.Fatal(err)
 	}
 
-	if err := v.Index(s.t.Context(), 1); err != nil {
+	if err := versions.Index(s.t.Context(), 1); err != nil {
 		s.t.Fatal(err)
 	}
 
@@ -125,9 +127,9 @@ func (s *Side) Event(stream string, version event.Version, state proto.Message) 
 }
 
 // Batch returns events as the next batch of a session.
-func Batch(to runner.Session, events ...event.Recorded) *runner.Batch {
+func Batch(session runner.Session, events ...event.Recorded) *runner.Batch {
 	last := events[len(events)-1]
-	from, _ := to.Checkpoint()
+	from, _ := session.Checkpoint()
 	return &runner.Batch{
 		Partition: runner.Partition{Aggregate: last.Aggregate, Source: runner.Events, TopicID: [16]byte{7}},
 		From:      from,
@@ -139,12 +141,12 @@ func Batch(to runner.Session, events ...event.Recorded) *runner.Batch {
 // Apply applies events to the rows and to the index.
 func (s *Side) Apply(events ...event.Recorded) {
 	s.t.Helper()
-	for _, to := range []runner.Session{s.Rows, s.Mirror} {
-		if to == nil {
+	for _, session := range []runner.Session{s.Rows, s.Mirror} {
+		if session == nil {
 			continue
 		}
 
-		if err := to.Apply(s.t.Context(), Batch(to, events...)); err != nil {
+		if err := session.Apply(s.t.Context(), Batch(session, events...)); err != nil {
 			s.t.Fatal(err)
 		}
 	}
@@ -154,7 +156,8 @@ func (s *Side) Apply(events ...event.Recorded) {
 func (s *Side) Refresh() {
 	s.t.Helper()
 	names, err := s.Index.Client.List(s.t.Context(), s.Index.Name()+"-")
-	// The second call finds that the index contains everything that existed at the first call.
+	// Versions marks the index as filled when it has reached the list's offsets from the previous call, so two calls
+	// are needed.
 	for range 2 {
 		_, verr := s.Versions.Versions(s.t.Context())
 		err = errors.Join(err, verr)

@@ -1,4 +1,4 @@
-// Package shoptest has the aggregate types of examples/shop for tests.
+// Package shoptest provides the aggregate types of examples/shop for tests.
 package shoptest
 
 import (
@@ -14,8 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/account"
 )
 
-// Order and Customer are the aggregate types of the shop. Account is the smallest aggregate type. Types does not
-// include it.
+// Order and Customer are the aggregate types of the shop. Account is the minimal aggregate type of package account,
+// which does not belong to the shop.
 var (
 	Order    = aggregates.MustTypeOf(order.Aggregate)
 	Customer = aggregates.MustTypeOf(customer.Aggregate)
@@ -44,7 +44,7 @@ func Lookup(name string) (*aggregates.Type, bool) {
 	return nil, false
 }
 
-// Codec returns the registries of a type.
+// Codec returns the protobuf codec of an aggregate type.
 func Codec(t *aggregates.Type) aggregates.Protobuf { return t.Codec.(aggregates.Protobuf) }
 
 // Named returns an aggregate type that has only a name and command names, for tests of policies and of naming rules.

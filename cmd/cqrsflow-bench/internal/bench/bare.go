@@ -23,23 +23,24 @@ import (
 // decodes and checks nothing, and its counters do not survive a restart.
 type bareLoop struct {
 	*traffic
-	from  string // topic
-	to    topology.Topics
-	batch int
-	state map[string]int64
+	from  string           // the topic with the commands
+	to    topology.Topics  // the topics for events and outcomes
+	batch int              // the maximum number of commands in a transaction
+	state map[string]int64 // the version of each stream
 	enc   record.Encoder
 	sess  *kgo.GroupTransactSession
-	begun time.Time // when the last transaction began
-	done  int       // commands so far
-	rates []float64
-	cpu   time.Duration
+	begun time.Time     // when the last transaction began
+	done  int           // the number of commands processed so far
+	rates []float64     // the result of each call of catchUp, in commands per second
+	cpu   time.Duration // the CPU time of all calls of catchUp
 }
 
 // eventPadding stands in for the data that an order's event adds to the command's body, such as the total and the time.
 var eventPadding = []byte("$120.58 2026-01-01T00:00:00Z$")
 
-func (t *traffic) newBare(batch int) *bareLoop {
-	return &bareLoop{traffic: t, from: t.topics.Commands, to: t.bare, batch: batch, state: map[string]int64{}}
+// newBare returns a bare loop that processes up to batchSize commands in a transaction.
+func (t *traffic) newBare(batchSize int) *bareLoop {
+	return &bareLoop{traffic: t, from: t.topics.Commands, to: t.bare, batch: batchSize, state: map[string]int64{}}
 }
 
 // open creates a session, which continues where the last one stopped.
@@ -85,13 +86,14 @@ func (l *bareLoop) step(ctx context.Context) (int, error) {
 			failed.CompareAndSwap(nil, &err)
 		}
 	}
-	end := context.WithoutCancel(ctx)
-	n := l.produce(end, fetches, promise)
-	if err := l.sess.Client().Flush(end); err != nil {
+	// A transaction that has begun is finished even if ctx ends.
+	finishCtx := context.WithoutCancel(ctx)
+	count := l.produce(finishCtx, fetches, promise)
+	if err := l.sess.Client().Flush(finishCtx); err != nil {
 		return 0, err
 	}
 
-	committed, err := l.sess.End(end, kgo.TransactionEndTry(failed.Load() == nil))
+	committed, err := l.sess.End(finishCtx, kgo.TransactionEndTry(failed.Load() == nil))
 	l.enc.Reset()
 	if f := failed.Load(); f != nil {
 		return 0, *f
@@ -100,17 +102,18 @@ func (l *bareLoop) step(ctx context.Context) (int, error) {
 		return 0, err
 	}
 
-	return n, nil
+	return count, nil
 }
 
-func (l *bareLoop) produce(ctx context.Context, fetches kgo.Fetches, promise func(*kgo.Record, error)) (n int) {
+// produce writes an event and an outcome for each fetched command, and returns the number of commands.
+func (l *bareLoop) produce(ctx context.Context, fetches kgo.Fetches, promise func(*kgo.Record, error)) (count int) {
 	now := time.Now().UTC()
 	for it := fetches.RecordIter(); !it.Done(); {
-		r := it.Next()
-		key := string(r.Key)
+		command := it.Next()
+		key := string(command.Key)
 		l.state[key]++
 		version := event.Version(l.state[key])
-		id := commandID(r)
+		id := commandID(command)
 		env := event.Envelope{
 			Aggregate:     l.typ.Name,
 			Stream:        event.StreamID(key),
@@ -120,15 +123,15 @@ func (l *bareLoop) produce(ctx context.Context, fetches kgo.Fetches, promise fun
 			Time:          now,
 			RecordedTime:  now,
 			CausationID:   id,
-			CommandOffset: r.Offset,
+			CommandOffset: command.Offset,
 			LastOfCommand: true,
-			Partition:     r.Partition,
-			Data:          append(r.Value[:len(r.Value):len(r.Value)], eventPadding...),
+			Partition:     command.Partition,
+			Data:          append(command.Value[:len(command.Value):len(command.Value)], eventPadding...),
 		}
 		l.sess.Produce(ctx, l.enc.Event(&env, l.to.Events), promise)
 		// A real digest is 16 bytes that do not compress, so random bytes can stand in for it.
 		digest := binary.NativeEndian.AppendUint64(make([]byte, 0, 16), rand.Uint64())
-		o := event.Outcome{
+		outcome := event.Outcome{
 			Aggregate:     env.Aggregate,
 			Stream:        env.Stream,
 			CommandID:     id,
@@ -137,18 +140,19 @@ func (l *bareLoop) produce(ctx context.Context, fetches kgo.Fetches, promise fun
 			Events:        []event.Ref{{Type: env.Type, Version: version}},
 			Position:      env.Position(),
 			RecordedTime:  now,
-			Partition:     r.Partition,
-			CommandOffset: r.Offset,
+			Partition:     command.Partition,
+			CommandOffset: command.Offset,
 			Digest:        binary.NativeEndian.AppendUint64(digest, rand.Uint64()),
 		}
-		rec := l.enc.Outcome(&o, l.to.Outcomes)
+		rec := l.enc.Outcome(&outcome, l.to.Outcomes)
 		l.sess.Produce(ctx, rec, promise)
-		n++
+		count++
 	}
 
-	return n
+	return count
 }
 
+// commandID returns the ID in the headers of a command's record.
 func commandID(r *kgo.Record) string {
 	for i := range r.Headers {
 		if r.Headers[i].Key == "ce_id" {

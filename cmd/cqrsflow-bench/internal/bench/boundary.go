@@ -34,8 +34,8 @@ type BoundaryReport struct {
 	Unique      Figures `json:"unique"`
 	// Ratio is the CPU time of a transaction divided by that of a command.
 	Ratio float64 `json:"ratio"`
-	// Values is the number of unique values. RestoreSeconds is the time that a processor without a local store then
-	// needed to decide a command.
+	// Values is the number of unique values. RestoreSeconds is the time that a processor needed to restore all these
+	// values, starting without a local store, and to decide one command.
 	Values         int     `json:"values"`
 	RestoreSeconds float64 `json:"restoreSeconds"`
 }
@@ -53,12 +53,13 @@ func (r *BoundaryReport) Table(w io.Writer) error {
 	return tw.Flush()
 }
 
-// RunBoundary measures how fast the single writer of one tenant of the sample school works through a backlog. It
-// alternates between commands and transactions, c.Count of each. It then registers the given number of unique values,
-// and finally measures a restore of the whole state.
-func RunBoundary(ctx context.Context, c Commands, values int) (*BoundaryReport, error) {
-	c = c.withDefaults()
-	c.Partitions, c.Workers = 1, 1
+// RunBoundary measures how fast the processor works through a backlog of one tenant of the sample school. All streams
+// of that tenant are in one partition, so one worker decides all commands. It alternates between commands and
+// transactions, cfg.Count of each. It then registers the given number of unique values, and finally measures a restore
+// of the whole state.
+func RunBoundary(ctx context.Context, cfg Commands, values int) (*BoundaryReport, error) {
+	cfg = cfg.withDefaults()
+	cfg.Partitions, cfg.Workers = 1, 1
 	deposit := func(_ decider.Command, _ *schoolv1.Wallet, cmd *schoolv1.Credited) (decider.Events, error) {
 		return decider.Events{cmd}, nil
 	}
@@ -73,24 +74,26 @@ func RunBoundary(ctx context.Context, c Commands, values int) (*BoundaryReport, 
 		return nil, err
 	}
 
-	env, err := c.newEnvironment(ctx, c.Kafka, logs[0], c.Partitions, c.Replication)
+	env, err := cfg.newEnvironment(ctx, cfg.Kafka, logs[0], cfg.Partitions, cfg.Replication)
 	if err != nil {
 		return nil, err
 	}
 	defer env.close()
 
-	t := &traffic{environment: env, Commands: c}
-	t.Count = wallets + 2*c.Count + values + 1
+	load := &traffic{environment: env, Commands: cfg}
+	// The total is only used to show progress: opening the wallets, the deposits and transfers, the students, and the
+	// duplicate.
+	load.Count = wallets + 2*cfg.Count + values + 1
 	report := &BoundaryReport{Values: values}
-	if err := t.measureWallets(ctx, report, walletType, max(1, c.Count/c.Rounds)); err != nil {
+	if err := load.measureWallets(ctx, report, walletType, max(1, cfg.Count/cfg.Rounds)); err != nil {
 		return nil, err
 	}
 
-	if err := t.measureStudents(ctx, report, studentType); err != nil {
+	if err := load.measureStudents(ctx, report, studentType); err != nil {
 		return nil, err
 	}
 
-	if n := t.unsuccessful.Load(); n != 1 {
+	if n := load.unsuccessful.Load(); n != 1 {
 		return nil, fmt.Errorf("%d commands were not accepted, want 1: the duplicate address after the restore", n)
 	}
 
@@ -196,6 +199,7 @@ func (t *traffic) measureBacklog(
 	return Figures{Rate: perSecond, CPU: perRecord(t.cpu-cpuBefore, n)}, nil
 }
 
+// medians returns the median rate and the median CPU time of several measurements.
 func medians(all []Figures) Figures {
 	var rates, cpus []float64
 	for _, f := range all {
@@ -206,6 +210,7 @@ func medians(all []Figures) Figures {
 	return Figures{Rate: median(rates), CPU: median(cpus)}
 }
 
+// benchBoundaryCmd is the subcommand "boundary".
 type benchBoundaryCmd struct {
 	benchFlags
 	Commands int                 `default:"300000" help:"Number of commands, and of transactions."`
@@ -214,24 +219,24 @@ type benchBoundaryCmd struct {
 	Settings subcommand.Settings `embed:""`
 }
 
-func (c *benchBoundaryCmd) Run(e *subcommand.Env) error {
+func (c *benchBoundaryCmd) Run(env *subcommand.Env) error {
 	err := checkNotNegative(map[string]int{"--commands": c.Commands, "--values": c.Values, "--rounds": c.Rounds})
 	if err != nil {
 		return err
 	}
 
-	s, err := c.Settings.Find(e, "cqrsflow-bench boundary", "kafka.brokers")
+	settings, err := c.Settings.Find(env, "cqrsflow-bench boundary", "kafka.brokers")
 	if err != nil {
 		return err
 	}
 
-	opts, err := s.Kafka.Options()
+	opts, err := settings.Kafka.Options()
 	if err != nil {
 		return err
 	}
 
-	return c.Measure(e, func(run Run) (Result, error) {
-		return RunBoundary(e.Ctx, Commands{
+	return c.Measure(env, func(run Run) (Result, error) {
+		return RunBoundary(env.Ctx, Commands{
 			Run:    run,
 			Kafka:  opts,
 			Count:  c.Commands,

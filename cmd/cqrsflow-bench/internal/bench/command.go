@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
+// benchCmd contains the subcommands of cqrsflow-bench.
 type benchCmd struct {
 	Commands benchCommandsCmd `cmd:"" help:"Measure exactly-once commands per second, compared with a bare transaction loop. With --latency or --rate, measure their latency instead."`
 	Boundary benchBoundaryCmd `cmd:"" help:"Measure one tenant of the sample school: commands, transactions over two streams, unique values, and their restore."`
@@ -46,7 +47,7 @@ type benchFlags struct {
 type Result interface{ Table(io.Writer) error }
 
 // Measure runs a benchmark. Only the report goes to standard output; progress and logs go to standard error.
-func (f *benchFlags) Measure(e *subcommand.Env, run func(Run) (Result, error)) error {
+func (f *benchFlags) Measure(env *subcommand.Env, run func(Run) (Result, error)) error {
 	if f.CPUProfile != "" {
 		file, err := os.Create(f.CPUProfile)
 		if err != nil {
@@ -59,10 +60,10 @@ func (f *benchFlags) Measure(e *subcommand.Env, run func(Run) (Result, error)) e
 		defer pprof.StopCPUProfile()
 	}
 
-	bars := progress.New(e.Stderr).Steps()
+	bars := progress.New(env.Stderr).Steps()
 	defer bars.End()
 	show := func(step string, done, total int) { bars.Show(step, int64(min(done, total)), int64(total)) }
-	r, err := run(Run{
+	result, err := run(Run{
 		Progress: show,
 		Logger:   slog.New(slog.NewTextHandler(bars.Display, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
@@ -72,7 +73,7 @@ func (f *benchFlags) Measure(e *subcommand.Env, run func(Run) (Result, error)) e
 
 	bars.End()
 	var tableErr error
-	if err := f.Print(e, r, func(w io.Writer) { tableErr = r.Table(w) }); err != nil {
+	if err := f.Print(env, result, func(w io.Writer) { tableErr = result.Table(w) }); err != nil {
 		return err
 	}
 
@@ -90,6 +91,7 @@ func checkNotNegative(flags map[string]int) error {
 	return nil
 }
 
+// benchCommandsCmd is the subcommand "commands".
 type benchCommandsCmd struct {
 	benchFlags
 	Commands    int                 `help:"Number of commands. The default is 1,000,000, or with --rate the number that is sent in 20 s."`
@@ -104,7 +106,7 @@ type benchCommandsCmd struct {
 	Settings    subcommand.Settings `embed:""`
 }
 
-func (c *benchCommandsCmd) Run(e *subcommand.Env) error {
+func (c *benchCommandsCmd) Run(env *subcommand.Env) error {
 	err := checkNotNegative(map[string]int{
 		"--commands":   c.Commands,
 		"--partitions": c.Partitions,
@@ -117,18 +119,18 @@ func (c *benchCommandsCmd) Run(e *subcommand.Env) error {
 		return err
 	}
 
-	s, err := c.Settings.Find(e, "cqrsflow-bench commands", "kafka.brokers")
+	settings, err := c.Settings.Find(env, "cqrsflow-bench commands", "kafka.brokers")
 	if err != nil {
 		return err
 	}
 
-	opts, err := s.Kafka.Options()
+	opts, err := settings.Kafka.Options()
 	if err != nil {
 		return err
 	}
 
-	return c.Measure(e, func(run Run) (Result, error) {
-		return RunCommands(e.Ctx, Commands{
+	return c.Measure(env, func(run Run) (Result, error) {
+		return RunCommands(env.Ctx, Commands{
 			Run: run, Kafka: opts, Count: c.Commands, Partitions: c.Partitions,
 			Workers: c.Workers, Replication: int16(c.Replication), Rounds: c.Rounds,
 			Limit: c.Limit, Latency: c.Latency, Rate: c.Rate, Guarded: c.Guarded,
@@ -152,27 +154,29 @@ func (f *OrdersFlags) Parse() (Orders, error) {
 	return orders, err
 }
 
+// benchSQLCmd is the subcommand "sql".
 type benchSQLCmd struct {
 	OrdersFlags
 	Settings subcommand.Settings `embed:""`
 }
 
-func (c *benchSQLCmd) Run(e *subcommand.Env) error {
+func (c *benchSQLCmd) Run(env *subcommand.Env) error {
 	orders, err := c.Parse()
 	if err != nil {
 		return err
 	}
 
-	s, err := c.Settings.Find(e, "cqrsflow-bench sql", "postgres.url")
+	settings, err := c.Settings.Find(env, "cqrsflow-bench sql", "postgres.url")
 	if err != nil {
 		return err
 	}
 
-	return c.Measure(e, func(run Run) (Result, error) {
-		return RunSQL(e.Ctx, SQL{Run: run, Orders: orders, URL: s.Postgres.URL})
+	return c.Measure(env, func(run Run) (Result, error) {
+		return RunSQL(env.Ctx, SQL{Run: run, Orders: orders, URL: settings.Postgres.URL})
 	})
 }
 
+// benchShopCmd is the subcommand "shop".
 type benchShopCmd struct {
 	benchFlags
 	Clients     []int               `default:"1,32,512" help:"Numbers of clients (closed loops). Each client sends a command when its previous command is done."`
@@ -183,7 +187,7 @@ type benchShopCmd struct {
 	Settings    subcommand.Settings `embed:""`
 }
 
-func (c *benchShopCmd) Run(e *subcommand.Env) error {
+func (c *benchShopCmd) Run(env *subcommand.Env) error {
 	err := checkNotNegative(map[string]int{
 		"--turns":   c.Turns,
 		"--turn":    int(c.Turn),
@@ -194,13 +198,13 @@ func (c *benchShopCmd) Run(e *subcommand.Env) error {
 		return err
 	}
 
-	s, err := c.Settings.Find(e, "cqrsflow-bench shop", "kafka.brokers", "postgres.url")
+	settings, err := c.Settings.Find(env, "cqrsflow-bench shop", "kafka.brokers", "postgres.url")
 	if err != nil {
 		return err
 	}
 
 	shop := Shop{Turns: c.Turns, Turn: c.Turn, Replication: int16(c.Replication)}
-	if shop.Kafka, err = s.Kafka.Options(); err != nil {
+	if shop.Kafka, err = settings.Kafka.Options(); err != nil {
 		return err
 	}
 
@@ -213,11 +217,11 @@ func (c *benchShopCmd) Run(e *subcommand.Env) error {
 	}
 
 	// Experiments are the only feature that takes part in processing the shop's commands.
-	shop.Features = slices.DeleteFunc(slices.Clone(e.Program.Features), func(f *app.Feature) bool {
+	shop.Features = slices.DeleteFunc(slices.Clone(env.Program.Features), func(f *app.Feature) bool {
 		return f.Name != "experiments"
 	})
-	return c.Measure(e, func(run Run) (Result, error) {
-		shop.SQL = SQL{Run: run, URL: s.Postgres.URL}
-		return RunShop(e.Ctx, shop)
+	return c.Measure(env, func(run Run) (Result, error) {
+		shop.SQL = SQL{Run: run, URL: settings.Postgres.URL}
+		return RunShop(env.Ctx, shop)
 	})
 }

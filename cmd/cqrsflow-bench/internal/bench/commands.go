@@ -36,8 +36,8 @@ type Commands struct {
 	Workers int
 	// Replication is the replication factor of the topics. The default is 1.
 	Replication int16
-	// Rounds is the number of batches that the commands are divided into. Both sides decide each batch. The default is
-	// 3.
+	// Rounds is the number of batches that the commands are divided into. The processor and the bare loop both decide
+	// each batch. The default is 3.
 	Rounds int
 	// Limit is the time limit of the whole benchmark. If it is too short, fewer commands are measured. The default is 3
 	// minutes.
@@ -66,6 +66,7 @@ func (c Commands) withDefaults() Commands {
 	return c
 }
 
+// inputs returns the settings that the report lists.
 func (c Commands) inputs() map[string]any {
 	in := map[string]any{"commands": c.Count, "partitions": c.Partitions, "workers": c.Workers, "rounds": c.Rounds}
 	if c.Guarded {
@@ -77,25 +78,25 @@ func (c Commands) inputs() map[string]any {
 
 // RunCommands measures how many commands per second are decided exactly once, or the latency of commands, either with
 // one in flight or at a constant rate.
-func RunCommands(ctx context.Context, c Commands) (*Report, error) {
-	c = c.withDefaults()
-	b, err := c.newEnvironment(ctx, c.Kafka, orderType, c.Partitions, c.Replication)
+func RunCommands(ctx context.Context, cfg Commands) (*Report, error) {
+	cfg = cfg.withDefaults()
+	env, err := cfg.newEnvironment(ctx, cfg.Kafka, orderType, cfg.Partitions, cfg.Replication)
 	if err != nil {
 		return nil, err
 	}
-	defer b.close()
-	t := &traffic{environment: b, Commands: c, customers: orderGenerator{rand.New(rand.NewPCG(1, 2))}}
+	defer env.close()
+	t := &traffic{environment: env, Commands: cfg, customers: orderGenerator{rand.New(rand.NewPCG(1, 2))}}
 	t.source = t.order
-	if c.Guarded {
+	if cfg.Guarded {
 		if err := t.enableGuard(); err != nil {
 			return nil, err
 		}
 	}
 
 	switch {
-	case c.Latency > 0:
+	case cfg.Latency > 0:
 		return t.latencyOneInFlight(ctx)
-	case c.Rate > 0:
+	case cfg.Rate > 0:
 		return t.latencyAtRate(ctx)
 	}
 
@@ -127,7 +128,7 @@ func (t *traffic) throughput(ctx context.Context) (*Report, error) {
 	report := &Report{Bench: "commands", Inputs: t.inputs()}
 	small := t.newBare(2_000)
 	large := t.newBare(10_000)
-	var ours []float64
+	var processorRates []float64
 	const steps = 4 // publishing, and the three measurements
 	timeLeft := budget{end: time.Now().Add(t.Limit), steps: t.Rounds * steps}
 	for iteration := range t.Rounds {
@@ -143,7 +144,7 @@ func (t *traffic) throughput(ctx context.Context) (*Report, error) {
 					return err
 				}
 
-				ours = append(ours, rate)
+				processorRates = append(processorRates, rate)
 				return nil
 			},
 			func(ctx context.Context) error { return small.catchUp(ctx, t.published) },
@@ -156,24 +157,24 @@ func (t *traffic) throughput(ctx context.Context) (*Report, error) {
 		}
 	}
 
-	if len(ours) == 0 || len(small.rates)+len(large.rates) == 0 {
+	if len(processorRates) == 0 || len(small.rates)+len(large.rates) == 0 {
 		return nil, fmt.Errorf("no measurements within the limit of %v", t.Limit)
 	}
 
 	report.Inputs["commands"] = t.decided
 	report.Ours.CPU = perRecord(t.cpu, t.decided)
 	report.Bare.CPU = perRecord(small.cpu+large.cpu, small.done+large.done)
-	report.Ours.Rate = median(ours)
+	report.Ours.Rate = median(processorRates)
 	report.Bare.Rate = max(median(small.rates), median(large.rates))
 	return report.finish(), nil
 }
 
 // runStep runs a step with its share of the time. A step that runs out of time is logged and is not an error.
 func (t *traffic) runStep(ctx context.Context, timeLeft *budget, step func(context.Context) error) error {
-	run, stop := timeLeft.next(ctx)
+	stepCtx, stop := timeLeft.next(ctx)
 	defer stop()
-	err := step(run)
-	if ctx.Err() == nil && run.Err() != nil && errors.Is(err, context.DeadlineExceeded) {
+	err := step(stepCtx)
+	if ctx.Err() == nil && stepCtx.Err() != nil && errors.Is(err, context.DeadlineExceeded) {
 		t.Logger.Warn("the time limit has ended a part of the benchmark early", "limit", t.Limit.String())
 		return nil
 	}
@@ -186,14 +187,14 @@ func (t *traffic) publish(ctx context.Context, total int) error {
 	var failed atomic.Pointer[error]
 	produceCtx := context.WithoutCancel(ctx)
 	for t.published < total && ctx.Err() == nil && failed.Load() == nil {
-		c, body, err := t.next()
+		command, body, err := t.next()
 		if err != nil {
 			return err
 		}
 
 		var enc record.Encoder
-		partition := topology.PartitionOf(c.Address().RecordKey(), int32(t.Partitions))
-		rec := enc.Command(&c, t.topics.Commands, partition, record.Protobuf, body)
+		partition := topology.PartitionOf(command.Address().RecordKey(), int32(t.Partitions))
+		rec := enc.Command(&command, t.topics.Commands, partition, record.Protobuf, body)
 		t.client.Produce(produceCtx, rec, func(_ *kgo.Record, err error) {
 			if err != nil {
 				failed.CompareAndSwap(nil, &err)
@@ -219,26 +220,27 @@ func (t *traffic) publish(ctx context.Context, total int) error {
 // that many orders are placed between an order and its payment.
 const unpaidOrders = 8_000
 
-// next returns a new command.
-func (t *traffic) next() (c event.Command, body []byte, err error) {
+// next returns a new command and its encoded body. It signs the command if the benchmark is guarded.
+func (t *traffic) next() (command event.Command, body []byte, err error) {
 	t.published++
-	c, m := t.source()
-	c.ID = "c-" + strconv.Itoa(t.published)
-	body, err = proto.Marshal(m)
+	command, message := t.source()
+	command.ID = "c-" + strconv.Itoa(t.published)
+	body, err = proto.Marshal(message)
 	if err != nil {
-		return c, body, err
+		return command, body, err
 	}
 
 	if t.guard != nil {
-		err = t.guard.signer.Sign(&c, record.Protobuf, body)
+		err = t.guard.signer.Sign(&command, record.Protobuf, body)
 	}
 
-	return c, body, err
+	return command, body, err
 }
 
 // order returns a command that places an order or pays for one.
 func (t *traffic) order() (c event.Command, body proto.Message) {
 	order := t.orders
+	// The number of unpaid orders grows slowly to unpaidOrders, so that a short benchmark also contains payments.
 	if len(t.unpaid) <= min(unpaidOrders, t.published/10) {
 		body = t.customers.place()
 		t.unpaid = append(t.unpaid, order)
@@ -255,6 +257,7 @@ func (t *traffic) order() (c event.Command, body proto.Message) {
 	return event.Command{Type: schemas.Name(body), Stream: event.StreamID("order-" + strconv.Itoa(order))}, body
 }
 
+// newProcessor returns a processor for the benchmark's topics.
 func (t *traffic) newProcessor(hooks processor.Hooks) (*processor.Processor, error) {
 	cfg := processor.Config{
 		Kafka:    t.kafka,
@@ -270,21 +273,21 @@ func (t *traffic) newProcessor(hooks processor.Hooks) (*processor.Processor, err
 	return processor.NewProcessor(cfg)
 }
 
-// decide runs the processor on the published commands. It returns the rate from the time when all workers have their
-// partitions to the end of the last transaction. The context can end it early.
+// decide runs the processor on the published commands. It returns the commands per second, measured from the time when
+// all workers have their partitions to the end of the last transaction. The context can end it early.
 func (t *traffic) decide(ctx context.Context) (float64, error) {
 	var mu sync.Mutex
 	var clock stopwatch
 	done := 0
 	todo := t.published - t.decided
 	finished := make(chan struct{})
-	var p *processor.Processor
+	var proc *processor.Processor
 	onTransaction := func(commands int, took time.Duration, committed bool) {
 		if !committed || commands == 0 {
 			return
 		}
 
-		steady := servesAll(p, t.Partitions)
+		steady := servesAll(proc, t.Partitions)
 		mu.Lock()
 		defer mu.Unlock()
 		clock.transaction(commands, took, steady)
@@ -300,16 +303,16 @@ func (t *traffic) decide(ctx context.Context) (float64, error) {
 			t.unsuccessful.Add(1)
 		}
 	}
-	p, err := t.newProcessor(processor.Hooks{Transaction: onTransaction, Outcome: onOutcome})
+	proc, err := t.newProcessor(processor.Hooks{Transaction: onTransaction, Outcome: onOutcome})
 	if err != nil {
 		return 0, err
 	}
 
 	cpuBefore := processCPU()
-	run, stop := context.WithCancel(ctx)
+	runCtx, stop := context.WithCancel(ctx)
 	defer stop()
 	ended := make(chan error, 1)
-	go func() { ended <- p.Run(run) }()
+	go func() { ended <- proc.Run(runCtx) }()
 	select {
 	case <-finished:
 		stop()
@@ -349,11 +352,12 @@ func servesAll(p *processor.Processor, partitions int) bool {
 // of the commands were decided in that state, it measures the rate of all commands.
 type stopwatch struct {
 	first, last time.Time // start of the first transaction, end of the last
-	all         int
-	steady      time.Time
-	counted     int // commands since steady
+	all         int       // the number of all commands
+	steady      time.Time // when the steady state began; zero before that
+	counted     int       // the number of commands in the steady state
 }
 
+// transaction records a transaction that has just ended. steady reports whether all partitions are served.
 func (s *stopwatch) transaction(commands int, took time.Duration, steady bool) {
 	s.last = time.Now()
 	if began := s.last.Add(-took); s.first.IsZero() || began.Before(s.first) {
@@ -369,6 +373,7 @@ func (s *stopwatch) transaction(commands int, took time.Duration, steady bool) {
 	}
 }
 
+// rate returns the commands per second.
 func (s *stopwatch) rate() float64 {
 	if 2*s.counted < s.all {
 		return rate(s.all, s.last.Sub(s.first))

@@ -25,7 +25,8 @@ type environment struct {
 	kafka  []kgo.Opt
 	prefix string
 	typ    *aggregates.Type
-	// topics belong to the processor and bare to the bare loop, so that neither reads the other's records.
+	// topics are the processor's topics, and bare are the bare loop's topics. They are separate, so that neither side
+	// reads the other's records.
 	topics, bare topology.Topics
 	client       *kgo.Client
 	admin        *kadm.Client
@@ -100,11 +101,12 @@ func (env *environment) awaitLeaders(ctx context.Context) error {
 	}
 }
 
+// barePrefix returns the prefix of the bare loop's topics and groups.
 func (env *environment) barePrefix() string { return env.prefix + "-bare" }
 
 func (env *environment) allTopics() []string { return slices.Concat(env.topics.All(), env.bare.All()) }
 
-// close removes everything, even if the benchmark was interrupted.
+// close removes the benchmark's topics, consumer groups and directory, even if the benchmark was interrupted.
 func (env *environment) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()

@@ -15,87 +15,87 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer/processor"
 )
 
-// turns is how often each side of a latency benchmark is measured.
+// turns is how often each side of a latency benchmark (the processor and the bare loop) is measured.
 const turns = 4
 
 // latencyOneInFlight measures latency with one command in flight, from publishing a command to reading its outcome.
 func (t *traffic) latencyOneInFlight(ctx context.Context) (*Report, error) {
-	r := &Report{Bench: "commands-latency", Inputs: t.inputs()}
-	delete(r.Inputs, "commands")
-	delete(r.Inputs, "rounds")
-	r.Inputs["inFlight"] = 1
-	r.Inputs["samples"] = t.Latency
-	return r, t.measureLatencies(ctx, r, t.Latency, t.sendSequentially)
+	report := &Report{Bench: "commands-latency", Inputs: t.inputs()}
+	delete(report.Inputs, "commands")
+	delete(report.Inputs, "rounds")
+	report.Inputs["inFlight"] = 1
+	report.Inputs["samples"] = t.Latency
+	return report, t.measureLatencies(ctx, report, t.Latency, t.sendSequentially)
 }
 
 // sendSequentially sends each command after the outcome of the previous command, and returns n latencies.
 func (t *traffic) sendSequentially(ctx context.Context, pub *producer.Publisher, n int) ([]time.Duration, error) {
-	var took []time.Duration
+	var latencies []time.Duration
 	for i := range n + 1 {
-		c, body, err := t.next()
+		command, body, err := t.next()
 		if err != nil {
 			return nil, err
 		}
 
 		began := time.Now()
-		o, err := pub.Do(ctx, c, t.typ.Name, record.Protobuf, body)
+		outcome, err := pub.Do(ctx, command, t.typ.Name, record.Protobuf, body)
 		if err != nil {
 			return nil, err
 		}
-		if o.Kind != event.Accepted {
-			return nil, fmt.Errorf("a command was %s: %s", o.Kind, o.Message)
+		if outcome.Kind != event.Accepted {
+			return nil, fmt.Errorf("a command was %s: %s", outcome.Kind, outcome.Message)
 		}
 		if i > 0 { // the first command waits for the processor to join its group
-			took = append(took, time.Since(began))
+			latencies = append(latencies, time.Since(began))
 		}
 	}
 
-	return took, nil
+	return latencies, nil
 }
 
 // latencyAtRate measures latency at a constant rate, from the time when a command was due to reading its outcome. So
 // the latency of a command that was delayed by earlier ones includes the delay.
 func (t *traffic) latencyAtRate(ctx context.Context) (*Report, error) {
-	r := &Report{Bench: "commands-latency", Inputs: t.inputs()}
-	delete(r.Inputs, "rounds")
-	r.Inputs["rate"] = t.Rate
-	return r, t.measureLatencies(ctx, r, t.Count, t.sendAtRate)
+	report := &Report{Bench: "commands-latency", Inputs: t.inputs()}
+	delete(report.Inputs, "rounds")
+	report.Inputs["rate"] = t.Rate
+	return report, t.measureLatencies(ctx, report, t.Count, t.sendAtRate)
 }
 
 // sendAtRate sends commands at the configured rate without waiting for their outcomes, and returns n latencies.
 func (t *traffic) sendAtRate(ctx context.Context, pub *producer.Publisher, n int) ([]time.Duration, error) {
-	c, body, err := t.next()
+	command, body, err := t.next()
 	if err != nil {
 		return nil, err
 	}
 
 	// The first command waits for the processor to join its group.
-	if _, err := pub.Do(ctx, c, t.typ.Name, record.Protobuf, body); err != nil {
+	if _, err := pub.Do(ctx, command, t.typ.Name, record.Protobuf, body); err != nil {
 		return nil, err
 	}
 
 	warmUp := min(n/4, t.Rate) // these commands take at most a second and are not measured
 	var mu sync.Mutex
-	took := make([]time.Duration, 0, n)
+	latencies := make([]time.Duration, 0, n)
 	var failure error
 	var pending sync.WaitGroup
 	defer pending.Wait()
 	err = pace(ctx, t.Rate, n+warmUp, func(i int, due time.Time) error {
-		c, body, err := t.next()
+		command, body, err := t.next()
 		if err != nil {
 			return err
 		}
 
 		pending.Add(1)
-		err = pub.Enqueue(ctx, c, t.typ.Name, record.Protobuf, body, func(_ event.Outcome, err error) {
+		err = pub.Enqueue(ctx, command, t.typ.Name, record.Protobuf, body, func(_ event.Outcome, err error) {
 			defer pending.Done()
-			d := time.Since(due)
+			latency := time.Since(due)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
 				failure = cmp.Or(failure, err)
 			} else if i >= warmUp {
-				took = append(took, d)
+				latencies = append(latencies, latency)
 			}
 		})
 		if err != nil {
@@ -105,22 +105,22 @@ func (t *traffic) sendAtRate(ctx context.Context, pub *producer.Publisher, n int
 		return err
 	})
 	pending.Wait()
-	return took, errors.Join(err, failure)
+	return latencies, errors.Join(err, failure)
 }
 
-// pace calls f n times, rate times per second, with the time at which each call was due. Late calls do not delay later
-// ones.
-func pace(ctx context.Context, rate, n int, f func(i int, due time.Time) error) error {
+// pace makes count calls of the callback, perSecond of them each second. The callback receives the time at which its
+// call was due. Late calls do not delay later ones.
+func pace(ctx context.Context, perSecond, count int, callback func(i int, due time.Time) error) error {
 	begin := time.Now()
-	for i := range n {
-		due := begin.Add(time.Duration(i) * time.Second / time.Duration(rate))
+	for i := range count {
+		due := begin.Add(time.Duration(i) * time.Second / time.Duration(perSecond))
 		if wait := time.Until(due); wait > 0 {
 			if err := backoff.Sleep(ctx, wait); err != nil {
 				return err
 			}
 		}
 
-		if err := f(i, due); err != nil {
+		if err := callback(i, due); err != nil {
 			return err
 		}
 	}
@@ -128,10 +128,11 @@ func pace(ctx context.Context, rate, n int, f func(i int, due time.Time) error) 
 	return nil
 }
 
-// measureLatencies sends n commands each to the processor and to the bare loop, in alternating turns.
+// measureLatencies sends n commands to the processor and n commands to the bare loop, in alternating turns. It stores
+// the percentiles of the latencies in the report.
 func (t *traffic) measureLatencies(
 	ctx context.Context,
-	r *Report,
+	report *Report,
 	n int,
 	send func(context.Context, *producer.Publisher, int) ([]time.Duration, error),
 ) error {
@@ -177,17 +178,17 @@ func (t *traffic) measureLatencies(
 		}
 	}
 
-	r.Ours = percentiles(took[processorSide])
-	r.Bare = percentiles(took[bareSide])
-	r.finish()
+	report.Ours = percentiles(took[processorSide])
+	report.Bare = percentiles(took[bareSide])
+	report.finish()
 	return nil
 }
 
-// turn takes one measurement. It calls run, which decides commands, while send publishes commands.
+// turn takes one measurement. It runs two functions concurrently: "run" decides commands, and "send" publishes them.
 func (t *traffic) turn(ctx context.Context, prefix string, run func(context.Context) error,
 	send func(context.Context, *producer.Publisher) ([]time.Duration, error),
 ) (took []time.Duration, err error) {
-	t.unpaid = nil // these orders exist only on the other side
+	t.unpaid = nil // the unpaid orders were placed in the other side's topics, so they cannot be paid here
 	pub, err := producer.NewPublisher(ctx, producer.PublisherConfig{
 		Kafka:      t.kafka,
 		Prefix:     prefix,
@@ -199,11 +200,11 @@ func (t *traffic) turn(ctx context.Context, prefix string, run func(context.Cont
 		return nil, err
 	}
 	defer pub.Close()
-	all, stop := context.WithCancel(ctx)
+	turnCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	err = Each(all, 2, func(ctx context.Context, i int) error {
+	err = Each(turnCtx, 2, func(ctx context.Context, i int) error {
 		if i == 0 {
-			return checkEarlyExit(all, "the decider", run(ctx))
+			return checkEarlyExit(turnCtx, "the decider", run(ctx))
 		}
 
 		var sendErr error
@@ -214,9 +215,10 @@ func (t *traffic) turn(ctx context.Context, prefix string, run func(context.Cont
 	return took, err
 }
 
-// waitUntil waits until holds returns true. The time in which workers join their group must not be measured.
-func waitUntil(ctx context.Context, holds func() bool) error {
-	for !holds() {
+// waitUntil waits until the condition is true. It keeps the time in which workers join their group out of the
+// measurements.
+func waitUntil(ctx context.Context, condition func() bool) error {
+	for !condition() {
 		if backoff.Sleep(ctx, 10*time.Millisecond) != nil {
 			return fmt.Errorf("not ready: %w", context.Cause(ctx))
 		}
@@ -226,9 +228,9 @@ func waitUntil(ctx context.Context, holds func() bool) error {
 }
 
 // checkEarlyExit returns err, or a new error if the named task returned nil before the context ended.
-func checkEarlyExit(all context.Context, what string, err error) error {
-	if err == nil && all.Err() == nil {
-		return fmt.Errorf("%s ended early", what)
+func checkEarlyExit(ctx context.Context, task string, err error) error {
+	if err == nil && ctx.Err() == nil {
+		return fmt.Errorf("%s ended early", task)
 	}
 
 	return err

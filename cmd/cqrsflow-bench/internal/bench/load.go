@@ -48,40 +48,42 @@ func (l Load) String() string {
 type target struct {
 	url string
 	// kafka counts the server's requests to Kafka. settled waits for the work that the server does after it has
-	// responded. Both are nil for the table of events.
+	// responded. Both are nil for the baseline (see the type table).
 	kafka   *requestCounter
 	settled func(ctx context.Context, commands int64) error
 
-	sent   atomic.Int64
-	mu     sync.Mutex
-	unpaid []string
+	sent   atomic.Int64 // the number of commands so far
+	mu     sync.Mutex   // guards unpaid
+	unpaid []string     // the IDs of the orders that are placed but not paid
 }
 
+// client keeps enough idle connections for all concurrent clients, so that no measurement includes connecting.
 var client = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 4096}}
 
-// command pays an order that has been placed, or else places one, and returns when its row can be read.
+// command sends one command, and returns when the order's row can be read. Every second command pays an order, if there
+// is an unpaid order. The other commands place orders.
 func (t *target) command(ctx context.Context) error {
-	n := t.sent.Add(1)
+	number := t.sent.Add(1)
 	id := ""
 	name := "pay"
 	body := []byte("{}")
 	t.mu.Lock()
-	if n%2 == 0 && len(t.unpaid) > 0 {
+	if number%2 == 0 && len(t.unpaid) > 0 {
 		id, t.unpaid = t.unpaid[0], t.unpaid[1:]
 	}
 	t.mu.Unlock()
 	if id == "" {
 		var err error
-		if body, err = schemas.JSON(orderGenerator{rand.New(rand.NewPCG(1, uint64(n)))}.place()); err != nil {
+		if body, err = schemas.JSON(orderGenerator{rand.New(rand.NewPCG(1, uint64(number)))}.place()); err != nil {
 			return err
 		}
 
-		id, name = fmt.Sprint("o-", n), "place"
+		id, name = fmt.Sprint("o-", number), "place"
 	}
 
 	header, err := t.call(ctx, http.MethodPost, id+"/"+name, body, http.Header{
 		"Content-Type":    {"application/json"},
-		"Idempotency-Key": {fmt.Sprint("c-", n)},
+		"Idempotency-Key": {fmt.Sprint("c-", number)},
 	})
 	if err != nil {
 		return err
@@ -102,6 +104,8 @@ func (t *target) command(ctx context.Context) error {
 	return nil
 }
 
+// call sends a request to a path below /v1/orders/, and returns the response's header. A status other than 200 is an
+// error.
 func (t *target) call(ctx context.Context, method, path string, body []byte, header http.Header) (http.Header, error) {
 	r, err := http.NewRequestWithContext(ctx, method, t.url+"/v1/orders/"+path, bytes.NewReader(body))
 	if err != nil {
@@ -127,9 +131,9 @@ func (t *target) call(ctx context.Context, method, path string, body []byte, hea
 
 // send applies a load for the given length of time and returns the latency of each command. In an open loop, latency
 // counts from the time when the command was due.
-func (t *target) send(ctx context.Context, load Load, length time.Duration) (took []time.Duration, err error) {
+func (t *target) send(ctx context.Context, load Load, duration time.Duration) (took []time.Duration, err error) {
 	var mu sync.Mutex
-	all, ctx := errgroup.WithContext(ctx)
+	group, ctx := errgroup.WithContext(ctx)
 	timeCommand := func(due time.Time) error {
 		err := t.command(ctx)
 		mu.Lock()
@@ -139,8 +143,8 @@ func (t *target) send(ctx context.Context, load Load, length time.Duration) (too
 	}
 	began := time.Now()
 	for range load.Clients {
-		all.Go(func() error {
-			for time.Since(began) < length {
+		group.Go(func() error {
+			for time.Since(began) < duration {
 				if err := timeCommand(time.Now()); err != nil {
 					return err
 				}
@@ -150,81 +154,82 @@ func (t *target) send(ctx context.Context, load Load, length time.Duration) (too
 		})
 	}
 
-	all.Go(func() error {
-		count := int(length.Seconds() * float64(load.Rate))
+	group.Go(func() error {
+		count := int(duration.Seconds() * float64(load.Rate))
 		startCommand := func(_ int, due time.Time) error {
-			all.Go(func() error { return timeCommand(due) })
+			group.Go(func() error { return timeCommand(due) })
 			return nil
 		}
 		if err := pace(ctx, load.Rate, count, startCommand); err != nil {
 			return err
 		}
 
-		return backoff.Sleep(ctx, length-time.Since(began))
+		return backoff.Sleep(ctx, duration-time.Since(began))
 	})
-	err = all.Wait()
+	err = group.Wait()
 	return took, err
 }
 
-// counters are totals at some moment, or their differences.
+// counters contains the totals at some moment, or the differences between two moments.
 type counters struct {
-	cpu, machine           time.Duration
-	requests, transactions int64
+	cpu, machine           time.Duration // the CPU time of this process, and of the whole machine
+	requests, transactions int64         // requests to Kafka, and PostgreSQL transactions that write
 }
 
 // turn is one measurement.
 type turn struct {
 	counters
-	length time.Duration
-	took   []time.Duration
+	length time.Duration   // the duration of the measurement
+	took   []time.Duration // the latency of each command
 }
 
 // meter takes measurements. It reads the transaction counter from db.
 type meter struct{ db pgschema.DB }
 
 // turn applies a load and measures its cost until the read models have caught up.
-func (m meter) turn(ctx context.Context, t *target, load Load, length time.Duration) (out turn, err error) {
-	before, err := m.read(ctx, t)
+func (m meter) turn(ctx context.Context, server *target, load Load, length time.Duration) (measured turn, err error) {
+	before, err := m.read(ctx, server)
 	if err != nil {
-		return out, err
+		return measured, err
 	}
 
 	began := time.Now()
-	if out.took, err = t.send(ctx, load, length); err != nil {
-		return out, err
+	if measured.took, err = server.send(ctx, load, length); err != nil {
+		return measured, err
 	}
 
-	if t.settled != nil {
-		if err := t.settled(ctx, t.sent.Load()); err != nil {
-			return out, err
+	if server.settled != nil {
+		if err := server.settled(ctx, server.sent.Load()); err != nil {
+			return measured, err
 		}
 	}
 
-	out.length = time.Since(began)
-	after, err := m.read(ctx, t)
-	out.counters = counters{
+	measured.length = time.Since(began)
+	after, err := m.read(ctx, server)
+	measured.counters = counters{
 		cpu:          after.cpu - before.cpu,
 		machine:      after.machine - before.machine,
 		requests:     after.requests - before.requests,
 		transactions: after.transactions - before.transactions,
 	}
-	return out, err
+	return measured, err
 }
 
 // read returns the current counters. PostgreSQL assigns an ID to a transaction when it first writes, so the next ID
 // counts the writing transactions of the whole server.
-func (m meter) read(ctx context.Context, t *target) (c counters, err error) {
-	c.cpu, c.machine = processCPU(), machineCPU()
-	if t.kafka != nil {
-		c.requests = t.kafka.Load()
+func (m meter) read(ctx context.Context, server *target) (current counters, err error) {
+	current.cpu = processCPU()
+	current.machine = machineCPU()
+	if server.kafka != nil {
+		current.requests = server.kafka.Load()
 	}
 
 	if err := m.db.QueryRow(ctx, `SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint`).
-		Scan(&c.transactions); err != nil {
-		return c, fmt.Errorf("count transactions: %w", err)
+		Scan(&current.transactions); err != nil {
+		return current, fmt.Errorf("count transactions: %w", err)
 	}
 
-	return c, nil
+	return current, nil
 }
 
 // machineCPU returns the CPU time of all processes of a Linux machine (proc_stat(5)); 0 elsewhere.
@@ -233,7 +238,7 @@ func machineCPU() (sum time.Duration) {
 	if fields := bytes.Fields(text); len(fields) > 7 {
 		for _, busy := range []int{1, 2, 3, 6, 7} { // user, nice, system, irq, softirq
 			ticks, _ := strconv.Atoi(string(fields[busy]))
-			sum += time.Duration(ticks) * 10 * time.Millisecond
+			sum += time.Duration(ticks) * 10 * time.Millisecond // a tick is 10 ms
 		}
 	}
 
@@ -266,6 +271,7 @@ type Costs struct {
 	Transactions float64 `json:"sqlTransactions"`
 }
 
+// costsOf adds up the turns of one side.
 func costsOf(turns []turn) Costs {
 	if len(turns) == 0 {
 		return Costs{}
@@ -281,6 +287,7 @@ func costsOf(turns []turn) Costs {
 		all.took = append(all.took, t.took...)
 	}
 
+	// Divide by the number of commands or, if there were none, by the number of seconds.
 	units := cmp.Or(float64(len(all.took)), all.length.Seconds())
 	per := func(n int64) float64 { return math.Round(100*float64(n)/units) / 100 }
 	c := Costs{

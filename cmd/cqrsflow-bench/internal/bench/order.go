@@ -20,6 +20,7 @@ var orderType = aggregates.MustTypeOf(shop.Aggregate)
 // listOptions configure the list of orders and its search.
 var listOptions = listing.Options{List: shop.Fields, Search: shop.Texts}
 
+// money converts a non-negative number of cents to an amount with two digits after the point.
 func money(cents int64, currency string) *typev1.Money {
 	amount := strconv.AppendInt(make([]byte, 0, 24), cents/100, 10)
 	return &typev1.Money{
@@ -31,6 +32,7 @@ func money(cents int64, currency string) *typev1.Money {
 // orderGenerator generates random orders.
 type orderGenerator struct{ *rand.Rand }
 
+// words is the vocabulary for the names of articles and for notes.
 var words = strings.Fields("amber birch cedar delta ember fjord grove harbor indigo juniper kelp linen maple north " +
 	"olive pine quartz river slate timber")
 

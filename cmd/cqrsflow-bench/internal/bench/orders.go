@@ -44,6 +44,7 @@ func (o Orders) withDefaults() Orders {
 	return o
 }
 
+// inputs returns the settings and the sizes that the report lists.
 func (o Orders) inputs(log [][]batch, written [][][]Row) map[string]any {
 	events, writes := 0, 0
 	for p, part := range log {
@@ -72,10 +73,10 @@ type order struct {
 	placed  time.Time
 }
 
-// batch has events that are applied together.
+// batch contains events that are applied together.
 type batch struct {
 	events []event.Envelope
-	to     runner.Checkpoint
+	to     runner.Checkpoint // the checkpoint after the events
 }
 
 // Row is an order after a batch.
@@ -87,25 +88,25 @@ type Row struct {
 
 // rowsByBatch returns the rows that each batch writes, by partition and batch. The rows of a batch are sorted by ID.
 func rowsByBatch(typ *aggregates.Type, log [][]batch) ([][][]Row, error) {
-	out := make([][][]Row, len(log))
+	rows := make([][][]Row, len(log))
 	for p := range log {
 		current := map[event.StreamID]Row{}
 		for i := range log[p] {
 			changed := map[event.StreamID]bool{}
 			for j := range log[p][i].events {
-				e := &log[p][i].events[j]
-				r, exists := current[e.Stream]
+				envelope := &log[p][i].events[j]
+				row, exists := current[envelope.Stream]
 				if !exists {
-					r = Row{ID: e.Stream, Snapshot: typ.EmptySnapshot(), Created: e.RecordedTime}
+					row = Row{ID: envelope.Stream, Snapshot: typ.EmptySnapshot(), Created: envelope.RecordedTime}
 				}
 
 				var err error
-				if r.Snapshot, err = typ.Extend(r.Snapshot, e); err != nil {
+				if row.Snapshot, err = typ.Extend(row.Snapshot, envelope); err != nil {
 					return nil, err
 				}
 
-				current[e.Stream] = r
-				changed[e.Stream] = true
+				current[envelope.Stream] = row
+				changed[envelope.Stream] = true
 			}
 
 			written := make([]Row, 0, len(changed))
@@ -114,13 +115,14 @@ func rowsByBatch(typ *aggregates.Type, log [][]batch) ([][][]Row, error) {
 			}
 
 			slices.SortFunc(written, func(a, b Row) int { return cmp.Compare(a.ID, b.ID) })
-			out[p] = append(out[p], written)
+			rows[p] = append(rows[p], written)
 		}
 	}
 
-	return out, nil
+	return rows, nil
 }
 
+// start is the time of the first order.
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // log generates the batches of each partition. The result is deterministic.
@@ -138,29 +140,34 @@ func (o Orders) log() ([][]batch, error) {
 	return parts, nil
 }
 
+// part generates the batches of partition p. Each step places one order, and pays the orders that are due.
 func (o Orders) part(p int) ([]batch, error) {
-	w := partitionWriter{p: p, batchSize: o.Batch, orderGenerator: orderGenerator{rand.New(rand.NewPCG(uint64(p), 3))}}
+	writer := partitionWriter{
+		p:              p,
+		batchSize:      o.Batch,
+		orderGenerator: orderGenerator{rand.New(rand.NewPCG(uint64(p), 3))},
+	}
 	due := map[int][]int{} // orders to be paid, by step
-	n := (o.Count + o.Partitions - 1 - p) / o.Partitions
-	w.orders = make([]order, 0, n)
-	for step := 0; step < n+o.PaymentDelay; step++ {
-		if step < n {
+	orderCount := (o.Count + o.Partitions - 1 - p) / o.Partitions
+	writer.orders = make([]order, 0, orderCount)
+	for step := 0; step < orderCount+o.PaymentDelay; step++ {
+		if step < orderCount {
 			placed := start.Add(time.Duration(step) * time.Second)
-			w.orders = append(w.orders, order{
+			writer.orders = append(writer.orders, order{
 				id:     event.StreamID(fmt.Sprintf("o-%d-%06d", p, step)),
 				state:  orderType.Initial(),
 				placed: placed,
 			})
-			if err := w.decide(step, placed, w.place()); err != nil {
+			if err := writer.decide(step, placed, writer.place()); err != nil {
 				return nil, err
 			}
 
-			at := step + w.IntN(o.PaymentDelay)
-			due[at] = append(due[at], step)
+			paymentStep := step + writer.IntN(o.PaymentDelay)
+			due[paymentStep] = append(due[paymentStep], step)
 		}
 
 		for _, i := range due[step] {
-			if err := w.decide(i, w.orders[i].placed.Add(time.Minute), &orderv1.PayOrder{}); err != nil {
+			if err := writer.decide(i, writer.orders[i].placed.Add(time.Minute), &orderv1.PayOrder{}); err != nil {
 				return nil, err
 			}
 		}
@@ -168,44 +175,45 @@ func (o Orders) part(p int) ([]batch, error) {
 		delete(due, step)
 	}
 
-	w.endBatch()
-	return w.done, nil
+	writer.endBatch()
+	return writer.done, nil
 }
 
 // partitionWriter generates the batches of one partition.
 type partitionWriter struct {
 	orderGenerator
-	p, batchSize int
-	orders       []order
-	batch        batch
-	offset       int64
-	done         []batch
+	p         int // the number of the partition
+	batchSize int
+	orders    []order
+	batch     batch   // the batch that is being filled
+	offset    int64   // the offset of the next event
+	done      []batch // the completed batches
 }
 
 // decide appends the events of a command to the nth order.
 func (w *partitionWriter) decide(n int, at time.Time, body proto.Message) error {
-	o := &w.orders[n]
-	events, err := orderType.Decide(event.Command{Stream: o.id, Time: at}, body, o.state)
+	target := &w.orders[n]
+	events, err := orderType.Decide(event.Command{Stream: target.id, Time: at}, body, target.state)
 	if err != nil {
 		return err
 	}
 
-	for _, e := range events {
-		o.state = orderType.Evolve(o.state, e)
-		o.version++
-		typ, content, data, err := orderType.Codec.EncodeEvent(nil, e)
+	for _, eventBody := range events {
+		target.state = orderType.Evolve(target.state, eventBody)
+		target.version++
+		typ, content, data, err := orderType.Codec.EncodeEvent(nil, eventBody)
 		if err != nil {
 			return err
 		}
 
 		w.batch.events = append(w.batch.events, event.Envelope{
 			Aggregate:     "order",
-			Stream:        o.id,
-			Version:       o.version,
+			Stream:        target.id,
+			Version:       target.version,
 			Type:          typ,
 			Time:          at,
 			RecordedTime:  at.Add(time.Millisecond),
-			CausationID:   fmt.Sprintf("%s-%d", o.id, o.version),
+			CausationID:   fmt.Sprintf("%s-%d", target.id, target.version),
 			CommandOffset: w.offset,
 			LastOfCommand: true,
 			Partition:     int32(w.p),
@@ -234,8 +242,10 @@ func (w *partitionWriter) endBatch() {
 	w.batch = batch{}
 }
 
+// topicID is the ID of the imaginary topic from which the events come.
 var topicID = [16]byte{'b', 'e', 'n', 'c', 'h'}
 
+// partition describes partition p of that topic.
 func partition(p int) runner.Partition {
 	return runner.Partition{
 		Aggregate: "order",
@@ -266,24 +276,26 @@ func (d *Database) Project(ctx context.Context, sink runner.Sink, raw bool) (tim
 	return time.Since(began), err
 }
 
-func projectPartition(ctx context.Context, s runner.Session, p int, part []batch, raw bool) error {
-	b := runner.Batch{Partition: partition(p), To: runner.Checkpoint{TopicID: topicID, CommandOffset: -1}}
-	for i := range part {
-		b.Events = b.Events[:0]
-		for j := range part[i].events {
-			e := event.Recorded{Envelope: part[i].events[j]}
+// projectPartition applies the batches of one partition to a session.
+func projectPartition(ctx context.Context, session runner.Session, p int, batches []batch, raw bool) error {
+	current := runner.Batch{Partition: partition(p), To: runner.Checkpoint{TopicID: topicID, CommandOffset: -1}}
+	for i := range batches {
+		current.Events = current.Events[:0]
+		for j := range batches[i].events {
+			recorded := event.Recorded{Envelope: batches[i].events[j]}
 			if !raw {
 				var err error
-				if e.Body, err = orderType.Codec.DecodeEvent(&e.Envelope); err != nil {
+				if recorded.Body, err = orderType.Codec.DecodeEvent(&recorded.Envelope); err != nil {
 					return err
 				}
 			}
 
-			b.Events = append(b.Events, e)
+			current.Events = append(current.Events, recorded)
 		}
 
-		b.From, b.To = b.To, part[i].to
-		if err := s.Apply(ctx, &b); err != nil {
+		current.From = current.To
+		current.To = batches[i].to
+		if err := session.Apply(ctx, &current); err != nil {
 			return err
 		}
 	}

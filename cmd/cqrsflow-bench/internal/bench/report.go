@@ -1,5 +1,6 @@
-// Package bench measures cqrsflow on the configured servers. Each benchmark also measures a bare loop that does the
-// same I/O in the same run, because ratios can be compared between machines and absolute figures cannot.
+// Package bench measures cqrsflow on the configured servers. Each benchmark also measures a bare loop: minimal code
+// that does the same I/O. cqrsflow and the bare loop are the two sides of a benchmark. Their ratio can be compared
+// between machines, whereas absolute figures cannot.
 package bench
 
 import (
@@ -15,8 +16,9 @@ import (
 type Report struct {
 	Bench  string         `json:"bench"`
 	Inputs map[string]any `json:"inputs"`
-	Ours   Figures        `json:"ours"`
-	Bare   Figures        `json:"bare"`
+	// Ours contains the figures of cqrsflow, and Bare those of the bare loop.
+	Ours Figures `json:"ours"`
+	Bare Figures `json:"bare"`
 	// Ratio is Ours divided by Bare. It compares the rates if they were measured, and otherwise the median latencies.
 	Ratio float64 `json:"ratio"`
 }
@@ -70,20 +72,21 @@ func formatCell(v float64, digits int) string {
 	return fmt.Sprintf("%.*f", digits, v)
 }
 
-// percentiles sorts took and returns its percentiles in milliseconds, rounded to two decimals.
-func percentiles(took []time.Duration) Figures {
-	if len(took) == 0 {
+// percentiles sorts the latencies and returns their percentiles in milliseconds, rounded to two decimals.
+func percentiles(latencies []time.Duration) Figures {
+	if len(latencies) == 0 {
 		return Figures{}
 	}
 
-	slices.Sort(took)
+	slices.Sort(latencies)
 	at := func(p float64) float64 {
-		i := min(len(took)-1, int(p*float64(len(took))))
-		return math.Round(float64(took[i])/1e4) / 100
+		i := min(len(latencies)-1, int(p*float64(len(latencies))))
+		return math.Round(float64(latencies[i])/1e4) / 100
 	}
 	return Figures{P50Ms: at(0.5), P99Ms: at(0.99), P999: at(0.999)}
 }
 
+// rate returns the number of records per second, rounded to a whole number.
 func rate(n int, took time.Duration) float64 {
 	return math.Round(float64(n) / took.Seconds())
 }

@@ -32,11 +32,11 @@ func (r Run) withDefaults() Run {
 	return r
 }
 
-// setDefault sets *v to d if *v is zero.
-func setDefault[T comparable](v *T, d T) {
+// setDefault sets *value to fallback if *value is zero.
+func setDefault[T comparable](value *T, fallback T) {
 	var zero T
-	if *v == zero {
-		*v = d
+	if *value == zero {
+		*value = fallback
 	}
 }
 
@@ -54,9 +54,9 @@ type side struct {
 }
 
 // alternate measures every side once per iteration. The order changes, so that caches and a varying disk speed affect
-// all sides alike. It appends each measured rate, n divided by the duration, to the side's rates. The first iteration
-// always runs, but no other iteration starts after the limit.
-func (r Run) alternate(ctx context.Context, iterations int, limit time.Duration, n int, sides ...*side) error {
+// all sides alike. It appends each measured rate, which is the number of records divided by the duration, to the side's
+// rates. The first iteration always runs, but no other iteration starts after the limit.
+func (r Run) alternate(ctx context.Context, iterations int, limit time.Duration, records int, sides ...*side) error {
 	began := time.Now()
 	for iteration := range iterations {
 		if iteration > 0 && time.Since(began) > limit {
@@ -74,7 +74,7 @@ func (r Run) alternate(ctx context.Context, iterations int, limit time.Duration,
 				return fmt.Errorf("%s: %w", s.name, err)
 			}
 
-			s.rates = append(s.rates, rate(n, took))
+			s.rates = append(s.rates, rate(records, took))
 		}
 	}
 

@@ -46,17 +46,17 @@ type Shop struct {
 
 // RunShop measures the sample shop, with all its roles in this process, from the HTTP request until the order's row can
 // be read. It alternates between the shop and a table of events that has the same decider and the same rows.
-func RunShop(ctx context.Context, c Shop) (*ShopReport, error) {
-	setDefault(&c.Turns, 3)
-	setDefault(&c.Turn, 5*time.Second)
-	setDefault(&c.Replication, 1)
-	c.Orders = Orders{Count: 1}
-	db, err := c.Open(ctx)
+func RunShop(ctx context.Context, cfg Shop) (*ShopReport, error) {
+	setDefault(&cfg.Turns, 3)
+	setDefault(&cfg.Turn, 5*time.Second)
+	setDefault(&cfg.Replication, 1)
+	cfg.Orders = Orders{Count: 1}
+	db, err := cfg.Open(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer db.Close()
-	c.Run = db.Run
+	cfg.Run = db.Run
 	handler, err := newTable(ctx, db)
 	if err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func RunShop(ctx context.Context, c Shop) (*ShopReport, error) {
 	server := httptest.NewServer(handler)
 	defer server.Close()
 	table := &target{url: server.URL}
-	ours, stop, err := c.start(ctx, db)
+	ours, stop, err := cfg.start(ctx, db)
 	defer stop()
 	if err != nil {
 		return nil, err
@@ -77,22 +77,22 @@ func RunShop(ctx context.Context, c Shop) (*ShopReport, error) {
 
 	// Warm up, so that neither side is measured while it prepares statements and compiles rules.
 	for _, t := range targets {
-		if _, err := m.turn(ctx, t, Load{Clients: 4}, min(c.Turn, 2*time.Second)); err != nil {
+		if _, err := m.turn(ctx, t, Load{Clients: 4}, min(cfg.Turn, 2*time.Second)); err != nil {
 			return nil, err
 		}
 	}
 
-	r := &ShopReport{Bench: "shop", Inputs: map[string]any{"turns": c.Turns, "turnSeconds": c.Turn.Seconds()}}
-	for i, load := range c.Loads {
+	report := &ShopReport{Bench: "shop", Inputs: map[string]any{"turns": cfg.Turns, "turnSeconds": cfg.Turn.Seconds()}}
+	for i, load := range cfg.Loads {
 		var turns [2][]turn
-		for n := range 2 * c.Turns {
-			c.Progress("measuring", 2*i*c.Turns+n, 2*len(c.Loads)*c.Turns)
+		for n := range 2 * cfg.Turns {
+			cfg.Progress("measuring", 2*i*cfg.Turns+n, 2*len(cfg.Loads)*cfg.Turns)
 			side := (n + n/2) % 2 // 0, 1, 1, 0, and so on, so that the sides take turns to go first
 			if side == tableSide && load == (Load{}) {
 				continue
 			}
 
-			done, err := m.turn(ctx, targets[side], load, c.Turn)
+			done, err := m.turn(ctx, targets[side], load, cfg.Turn)
 			if err != nil {
 				return nil, err
 			}
@@ -100,14 +100,14 @@ func RunShop(ctx context.Context, c Shop) (*ShopReport, error) {
 			turns[side] = append(turns[side], done)
 		}
 
-		r.Loads = append(r.Loads, LoadReport{
+		report.Loads = append(report.Loads, LoadReport{
 			Load:  load,
 			Ours:  costsOf(turns[oursSide]),
 			Table: costsOf(turns[tableSide]),
 		})
 	}
 
-	return r, nil
+	return report, nil
 }
 
 // requestCounter is a hook that counts the requests to Kafka.
@@ -127,12 +127,12 @@ func (c Shop) start(ctx context.Context, db *Database) (_ *target, stop func(), 
 			f()
 		}
 	}
-	cl, err := kafkaclient.New(c.Kafka...)
+	kafkaClient, err := kafkaclient.New(c.Kafka...)
 	if err != nil {
 		return nil, stop, err
 	}
 
-	env := &environment{run: c.Run, prefix: Name("-"), client: cl, admin: kadm.NewClient(cl)}
+	env := &environment{run: c.Run, prefix: Name("-"), client: kafkaClient, admin: kadm.NewClient(kafkaClient)}
 	cleanups = append(cleanups, env.close)
 	if env.dir, err = os.MkdirTemp("", "cqrsflow-bench-"); err != nil {
 		return nil, stop, err
@@ -148,7 +148,7 @@ func (c Shop) start(ctx context.Context, db *Database) (_ *target, stop func(), 
 		return nil, stop, err
 	}
 
-	topics := topology.New(cl, topology.Config{
+	topics := topology.New(kafkaClient, topology.Config{
 		Prefix:      env.prefix,
 		Partitions:  8,
 		Replication: c.Replication,
@@ -166,9 +166,9 @@ func (c Shop) start(ctx context.Context, db *Database) (_ *target, stop func(), 
 		return nil, stop, err
 	}
 
-	t := &target{kafka: new(requestCounter)}
+	shopTarget := &target{kafka: new(requestCounter)}
 	running, err := cqrsflow.New(cqrsflow.Config{
-		Kafka:         append(slices.Clip(c.Kafka), kgo.WithHooks(t.kafka)),
+		Kafka:         append(slices.Clip(c.Kafka), kgo.WithHooks(shopTarget.kafka)),
 		Postgres:      db.Store.Pool().Config(),
 		Prefix:        env.prefix,
 		Partitions:    8,
@@ -198,9 +198,12 @@ func (c Shop) start(ctx context.Context, db *Database) (_ *target, stop func(), 
 		return nil, stop, errors.Join(err, context.Cause(runCtx))
 	}
 
-	t.url = server.URL
-	t.settled = historyWaiter(pgschema.DB{Pool: db.Store.Pool().Pool, Names: pgschema.Names{Prefix: env.prefix}})
-	return t, stop, nil
+	shopTarget.url = server.URL
+	shopTarget.settled = historyWaiter(pgschema.DB{
+		Pool:  db.Store.Pool().Pool,
+		Names: pgschema.Names{Prefix: env.prefix},
+	})
+	return shopTarget, stop, nil
 }
 
 // historyWaiter returns a function that waits until the history contains the given number of events.

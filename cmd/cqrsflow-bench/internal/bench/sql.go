@@ -26,8 +26,8 @@ type SQL struct {
 	URL string
 }
 
-// RunSQL measures how many orders per second the list "orders" projects into PostgreSQL, against only upserting
-// the resulting rows, batch by batch.
+// RunSQL measures how many orders per second the "orders" list projects into PostgreSQL. The bare loop only upserts the
+// resulting rows, batch by batch.
 func RunSQL(ctx context.Context, c SQL) (*Report, error) {
 	d, err := c.Open(ctx)
 	if err != nil {
@@ -37,6 +37,7 @@ func RunSQL(ctx context.Context, c SQL) (*Report, error) {
 	return d.throughput(ctx)
 }
 
+// throughput implements RunSQL. The bare loop's rows are prepared in advance, so that only writing them is measured.
 func (d *Database) throughput(ctx context.Context) (*Report, error) {
 	bareRows := make([][][]any, len(d.Written))
 	for p := range d.Written {
@@ -66,7 +67,8 @@ func (d *Database) throughput(ctx context.Context) (*Report, error) {
 		}
 
 		d.checkpoint(ctx)
-		return d.Project(ctx, sink, false)
+		const raw = false // the list needs decoded events
+		return d.Project(ctx, sink, raw)
 	}
 	bare := func(ctx context.Context) (time.Duration, error) {
 		if _, err := d.Store.Pool().Exec(ctx, "TRUNCATE bare.states"); err != nil {
@@ -120,30 +122,30 @@ type Database struct {
 	// Written contains the rows that result from the log, by partition and batch.
 	Written [][][]Row
 
-	log   [][]batch
-	name  string
-	admin *pgx.Conn
+	log   [][]batch // the events, by partition and batch
+	name  string    // the name of the database, once it has been created
+	admin *pgx.Conn // the connection that creates and drops the database
 }
 
 // Open generates the log, and creates a database with an empty list of orders. The caller must close it.
-func (c SQL) Open(ctx context.Context) (d *Database, err error) {
-	u, err := url.Parse(c.URL)
+func (c SQL) Open(ctx context.Context) (db *Database, err error) {
+	databaseURL, err := url.Parse(c.URL)
 	if err != nil {
 		// The error does not quote the URL, which may contain a password.
 		return nil, fmt.Errorf("%w: the PostgreSQL URL is not valid", event.ErrConfig)
 	}
 
-	d = &Database{SQL: SQL{Run: c.Run.withDefaults(), Orders: c.Orders.withDefaults()}}
-	d.Progress("generating events", 0, d.Count)
-	if d.log, err = d.Orders.log(); err != nil {
+	db = &Database{SQL: SQL{Run: c.Run.withDefaults(), Orders: c.Orders.withDefaults()}}
+	db.Progress("generating events", 0, db.Count)
+	if db.log, err = db.Orders.log(); err != nil {
 		return nil, err
 	}
 
-	if d.Written, err = rowsByBatch(orderType, d.log); err != nil {
+	if db.Written, err = rowsByBatch(orderType, db.log); err != nil {
 		return nil, err
 	}
 
-	if d.List, err = listing.New(orderType, listOptions); err != nil {
+	if db.List, err = listing.New(orderType, listOptions); err != nil {
 		return nil, err
 	}
 
@@ -152,30 +154,30 @@ func (c SQL) Open(ctx context.Context) (d *Database, err error) {
 		return nil, err
 	}
 
-	if d.admin, err = pgx.ConnectConfig(ctx, admin.ConnConfig); err != nil {
+	if db.admin, err = pgx.ConnectConfig(ctx, admin.ConnConfig); err != nil {
 		return nil, fmt.Errorf("%w: PostgreSQL: %w", event.ErrUnavailable, err)
 	}
 
 	database := Name("_")
-	if _, err := d.admin.Exec(ctx, "CREATE DATABASE "+database); err != nil {
-		d.Close()
+	if _, err := db.admin.Exec(ctx, "CREATE DATABASE "+database); err != nil {
+		db.Close()
 		return nil, fmt.Errorf("a database for the benchmark: %w", err)
 	}
 
-	d.name = database
-	u.Path = "/" + database
-	d.URL = u.String()
-	if err := pgstore.Migrate(ctx, pgstore.Config{URL: d.URL}, states.Model{List: d.List}); err != nil {
-		d.Close()
+	db.name = database
+	databaseURL.Path = "/" + database
+	db.URL = databaseURL.String()
+	if err := pgstore.Migrate(ctx, pgstore.Config{URL: db.URL}, states.Model{List: db.List}); err != nil {
+		db.Close()
 		return nil, err
 	}
 
-	if d.Store, err = pgstore.Open(ctx, pgstore.Config{URL: d.URL, Logger: d.Logger}); err != nil {
-		d.Close()
+	if db.Store, err = pgstore.Open(ctx, pgstore.Config{URL: db.URL, Logger: db.Logger}); err != nil {
+		db.Close()
 		return nil, err
 	}
 
-	return d, nil
+	return db, nil
 }
 
 // Close removes the database, even if the benchmark was interrupted.
@@ -223,24 +225,24 @@ func columnsOf(list *listing.List, rows []Row) ([]any, error) {
 	updated := make([]time.Time, n)
 	snapshots := make([][]byte, n)
 	words := make([]string, n)
-	for i, r := range rows {
-		state, err := list.Type.Codec.JSON(list.Type.View(r.State))
+	for i, row := range rows {
+		state, err := list.Type.Codec.JSON(list.Type.View(row.State))
 		if err != nil {
 			return nil, err
 		}
 
-		snapshots[i], err = list.Type.Codec.EncodeState(nil, r.State)
+		snapshots[i], err = list.Type.Codec.EncodeState(nil, row.State)
 		if err != nil {
 			return nil, err
 		}
 
-		ids[i] = string(r.ID)
-		versions[i] = int64(r.Version)
-		owners[i] = list.Type.OwnerOf(r.ID, r.State)
+		ids[i] = string(row.ID)
+		versions[i] = int64(row.Version)
+		owners[i] = list.Type.OwnerOf(row.ID, row.State)
 		views[i] = string(state)
-		created[i] = r.Created
-		updated[i] = r.RecordedTime
-		words[i] = list.Vector(r.ID, list.Type.View(r.State).(proto.Message))
+		created[i] = row.Created
+		updated[i] = row.RecordedTime
+		words[i] = list.Vector(row.ID, list.Type.View(row.State).(proto.Message))
 	}
 
 	return []any{ids, versions, owners, views, created, updated, snapshots, words}, nil

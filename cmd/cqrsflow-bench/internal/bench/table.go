@@ -22,6 +22,7 @@ import (
 // read models.
 type table struct{ *Database }
 
+// newTable creates the tables of the baseline, and returns its HTTP handler.
 func newTable(ctx context.Context, d *Database) (http.Handler, error) {
 	sql := bareTable +
 		`; CREATE TABLE bare.events (position bigserial, stream text, version bigint, type text NOT NULL,
@@ -88,7 +89,7 @@ func (t table) handle(r *http.Request) ([]byte, error) {
 		tx.Queue(`INSERT INTO bare.events (stream, version, type, data, command_id, recorded_at)
 			VALUES ($1, $2, $3, $4, $5, $6)`,
 			string(row.ID), int64(row.Version), typ, data, id, row.RecordedTime)
-		id = nil
+		id = nil // only the first event stores the command ID, because the ID must be unique
 	}
 
 	columns, err := columnsOf(t.List, []Row{row})

@@ -27,50 +27,52 @@ func Command(p *app.Program) any {
 	}{searchCmd{Settings: subcommand.SettingsOf(p.Schema, "General", "elasticsearch", "Postgres")}}
 }
 
+// searchCmd is the subcommand "search".
 type searchCmd struct {
 	bench.OrdersFlags
 	Settings subcommand.Settings `embed:""`
 }
 
-func (c *searchCmd) Run(e *subcommand.Env) error {
+func (c *searchCmd) Run(env *subcommand.Env) error {
 	orders, err := c.Parse()
 	if err != nil {
 		return err
 	}
 
-	s, err := c.Settings.Find(e, "cqrsflow-bench search", "elasticsearch.url", "postgres.url")
+	settings, err := c.Settings.Find(env, "cqrsflow-bench search", "elasticsearch.url", "postgres.url")
 	if err != nil {
 		return err
 	}
 
-	cfg := config.Of[elasticsearch.Config](s)
+	cfg := config.Of[elasticsearch.Config](settings)
 	server := mirror.ClientConfig{URLs: cfg.URL, APIKey: cfg.APIKey}
 	if cfg.CA != "" {
 		if server.CA, err = os.ReadFile(cfg.CA); err != nil {
-			return s.InvalidValue("elasticsearch.ca_file", err)
+			return settings.InvalidValue("elasticsearch.ca_file", err)
 		}
 	}
 
-	return c.Measure(e, func(run bench.Run) (bench.Result, error) {
-		return measure(e.Ctx, bench.SQL{Run: run, Orders: orders, URL: s.Postgres.URL}, server)
+	return c.Measure(env, func(run bench.Run) (bench.Result, error) {
+		return measure(env.Ctx, bench.SQL{Run: run, Orders: orders, URL: settings.Postgres.URL}, server)
 	})
 }
 
 // measure measures how many orders per second are indexed in Elasticsearch from the log and the rows. The bare loop
 // only sends the resulting documents, in prebuilt bulk requests. measure uses a unique index prefix and removes its
 // indexes afterwards.
-func measure(ctx context.Context, c bench.SQL, server mirror.ClientConfig) (*bench.Report, error) {
-	d, err := c.Open(ctx)
+func measure(ctx context.Context, cfg bench.SQL, server mirror.ClientConfig) (*bench.Report, error) {
+	db, err := cfg.Open(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer d.Close()
-	listSink, err := d.Store.Sink(states.Model{List: d.List}, 1)
+	defer db.Close()
+	listSink, err := db.Store.Sink(states.Model{List: db.List}, 1)
 	if err != nil {
 		return nil, err
 	}
 
-	if _, err := d.Project(ctx, listSink, false); err != nil {
+	const decodeEvents, skipDecoding = false, true // values of the parameter "raw"
+	if _, err := db.Project(ctx, listSink, decodeEvents); err != nil {
 		return nil, err
 	}
 
@@ -81,43 +83,43 @@ func measure(ctx context.Context, c bench.SQL, server mirror.ClientConfig) (*ben
 		return nil, err
 	}
 	defer client.Close()
-	requests, err := documentsOf(d)
+	requests, err := documentsOf(db)
 	if err != nil {
 		return nil, err
 	}
 
-	index := mirror.Index{List: d.List, Client: client}
-	if err := pgstore.Migrate(ctx, pgstore.Config{URL: d.URL}, index); err != nil {
+	index := mirror.Index{List: db.List, Client: client}
+	if err := pgstore.Migrate(ctx, pgstore.Config{URL: db.URL}, index); err != nil {
 		return nil, err
 	}
 
-	recorded, err := d.Store.Versions(index)
+	recorded, err := db.Store.Versions(index)
 	if err != nil {
 		return nil, err
 	}
 
-	versions := mirror.NewVersions(d.Store, recorded, index, d.Logger)
+	versions := mirror.NewVersions(db.Store, recorded, index, db.Logger)
 	ours := func(ctx context.Context) (time.Duration, error) {
-		if err := d.Store.Reset(ctx, index, 1); err != nil {
+		if err := db.Store.Reset(ctx, index, 1); err != nil {
 			return 0, err
 		}
-		defer removeIndexes(ctx, d.Run, client)
+		defer removeIndexes(ctx, db.Run, client)
 		sink, err := versions.Prepare(ctx, 1)
 		if err != nil {
 			return 0, err
 		}
 
-		return d.Project(ctx, sink, true)
+		return db.Project(ctx, sink, skipDecoding)
 	}
 	bare := func(ctx context.Context) (time.Duration, error) {
 		index := client.Name("bare")
-		if _, err := client.Create(ctx, index, d.List); err != nil {
+		if _, err := client.Create(ctx, index, db.List); err != nil {
 			return 0, err
 		}
-		defer removeIndexes(ctx, d.Run, client)
+		defer removeIndexes(ctx, db.Run, client)
 		return sendAll(ctx, client, index, requests)
 	}
-	return d.Compare(ctx, "search", ours, bare)
+	return db.Compare(ctx, "search", ours, bare)
 }
 
 // removeIndexes removes the benchmark's indexes, even if it was interrupted.
@@ -142,37 +144,37 @@ type document struct {
 }
 
 // documentsOf returns the documents of the last row of each order, by partition and batch.
-func documentsOf(d *bench.Database) ([][][]document, error) {
-	out := make([][][]document, len(d.Written))
-	for p := range d.Written {
-		last := map[event.StreamID]event.Version{}
-		for _, batch := range d.Written[p] {
-			for _, r := range batch {
-				last[r.ID] = r.Version
+func documentsOf(db *bench.Database) ([][][]document, error) {
+	out := make([][][]document, len(db.Written))
+	for p := range db.Written {
+		lastVersion := map[event.StreamID]event.Version{}
+		for _, batch := range db.Written[p] {
+			for _, row := range batch {
+				lastVersion[row.ID] = row.Version
 			}
 		}
 
-		for _, batch := range d.Written[p] {
+		for _, batch := range db.Written[p] {
 			var documents []document
-			for _, r := range batch {
-				if last[r.ID] != r.Version {
+			for _, row := range batch {
+				if lastVersion[row.ID] != row.Version {
 					continue
 				}
 
-				state, err := d.List.Type.Codec.JSON(d.List.Type.View(r.State))
+				state, err := db.List.Type.Codec.JSON(db.List.Type.View(row.State))
 				if err != nil {
 					return nil, err
 				}
 
-				body := mirror.AppendDocument(nil, d.List, mirror.Row{
-					ID:      r.ID,
-					Version: r.Version,
-					Owner:   d.List.Type.OwnerOf(r.ID, r.State),
+				body := mirror.AppendDocument(nil, db.List, mirror.Row{
+					ID:      row.ID,
+					Version: row.Version,
+					Owner:   db.List.Type.OwnerOf(row.ID, row.State),
 					State:   string(state),
-					Created: r.Created,
-					Updated: r.RecordedTime,
+					Created: row.Created,
+					Updated: row.RecordedTime,
 				})
-				documents = append(documents, document{r.ID, r.Version, body})
+				documents = append(documents, document{row.ID, row.Version, body})
 			}
 
 			out[p] = append(out[p], documents)
