@@ -68,19 +68,19 @@ type Proxy struct {
 // NewProxy starts a proxy that listens until the test ends.
 func NewProxy(t testing.TB) *Proxy {
 	t.Helper()
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	proxy := &Proxy{listener: l}
+	proxy := &Proxy{listener: ln}
 	var serving sync.WaitGroup
-	t.Cleanup(func() { _ = l.Close(); serving.Wait() })
+	t.Cleanup(func() { _ = ln.Close(); serving.Wait() })
 	ctx, stop := context.WithCancel(context.Background())
 	t.Cleanup(stop)
 	serving.Go(func() {
 		for {
-			client, err := l.Accept()
+			client, err := ln.Accept()
 			if err != nil {
 				return
 			}

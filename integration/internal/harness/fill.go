@@ -48,18 +48,18 @@ func (s *System) Fill(t *testing.T, partitions, orders int) {
 	group, ctx := errgroup.WithContext(t.Context())
 	decided := kadm.Offsets{}
 	writers := make([]*writer, partitions)
-	for p := range writers {
+	for number := range writers {
 		partitionWriter := &writer{
 			partitions: partitions,
 			typ:        typ,
 			topics:     topics,
-			partition:  int32(p),
-			rand:       rand.New(rand.NewPCG(uint64(p), 1)),
+			partition:  int32(number),
+			rand:       rand.New(rand.NewPCG(uint64(number), 1)),
 			customers:  max(1, orders/10),
 			commands:   s.Kafka(t, opts...),
-			results:    s.Kafka(t, append(opts, kgo.TransactionalID(fmt.Sprintf("%s-fill-%d", s.Prefix, p)))...),
+			results:    s.Kafka(t, append(opts, kgo.TransactionalID(fmt.Sprintf("%s-fill-%d", s.Prefix, number)))...),
 		}
-		writers[p] = partitionWriter
+		writers[number] = partitionWriter
 		group.Go(func() error { return partitionWriter.run(ctx, orders) })
 	}
 

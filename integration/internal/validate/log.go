@@ -83,14 +83,14 @@ func ReadLog(ctx context.Context, system harness.Target) (*Log, error) {
 	}
 	targets := map[string]target{}
 	var topics []string
-	for _, a := range Aggregates {
+	for _, aggregateName := range Aggregates {
 		for name, into := range map[string]*[]Record{
 			"commands": &log.Commands,
 			"events":   &log.Events,
 			"outcomes": &log.Outcomes,
 		} {
-			topic := system.Topic(a + "." + name)
-			targets[topic] = target{a, into}
+			topic := system.Topic(aggregateName + "." + name)
+			targets[topic] = target{aggregateName, into}
 			topics = append(topics, topic)
 		}
 	}

@@ -33,12 +33,12 @@ func (q *tenantQuota) acquire(ctx context.Context, tenant string) (release func(
 		return func() {}, nil
 	}
 
-	r := q.request(tenant)
+	request := q.request(tenant)
 	select {
-	case <-r.granted:
-		return func() { q.release(r) }, nil
+	case <-request.granted:
+		return func() { q.release(request) }, nil
 	case <-ctx.Done():
-		q.release(r)
+		q.release(request)
 		return nil, ctx.Err()
 	}
 }

@@ -59,16 +59,16 @@ func parseCursor(text string, queryHash uint32, key sortKey) (cursor, error) {
 
 // fingerprint returns a hash of a query: of the read model, the order and every filter.
 func fingerprint(parts ...any) uint32 {
-	h := fnv.New32a()
-	for _, p := range parts {
-		if t, ok := p.(time.Time); ok {
-			p = t.UTC().Format(time.RFC3339Nano)
+	hash := fnv.New32a()
+	for _, part := range parts {
+		if t, ok := part.(time.Time); ok {
+			part = t.UTC().Format(time.RFC3339Nano)
 		}
 
-		fmt.Fprintf(h, "%v\x00", p)
+		fmt.Fprintf(hash, "%v\x00", part)
 	}
 
-	return h.Sum32()
+	return hash.Sum32()
 }
 
 // sortKey is a column that a list can be sorted by. Ties are broken by ID, in the same direction.

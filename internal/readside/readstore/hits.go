@@ -19,9 +19,9 @@ type Hit struct{ ID, Key string }
 
 // searchHash returns the fingerprint for the cursors of a search index. It differs from the fingerprint that List uses,
 // so a cursor shows which store has served the first page.
-func (s *States) searchHash(tenant string, f StateFilter) uint32 {
-	_, parts := s.conditions(tenant, f)
-	return fingerprint(append(parts, f.Sort, "index")...)
+func (s *States) searchHash(tenant string, filter StateFilter) uint32 {
+	_, parts := s.conditions(tenant, filter)
+	return fingerprint(append(parts, filter.Sort, "index")...)
 }
 
 // ParseIndexCursor validates the sort order of a filter, and returns the Key of the last hit before the filter's

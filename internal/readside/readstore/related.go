@@ -120,12 +120,13 @@ func (h *History) UnsuccessfulCommands(ctx context.Context, id string, aggregate
 	return all, StoreError(ctx, fmt.Sprintf("unsuccessful commands with the ID %q", id), err)
 }
 
-// followedSQL selects the events of the types $2 that were caused by the origins $1 (see event.Outcome.Origins).
+// followedSQL selects the events of the types $2 that reactors have caused in response to the events $1, which are
+// named as in event.Outcome.Origins.
 const followedSQL = eventSelect +
 	`WHERE origin = ANY ($1) AND type = ANY ($2) ORDER BY recorded_time, aggregate, stream, version LIMIT $3`
 
-// unsuccessfulFollowUpsSQL selects the commands from the origins $1 that were neither accepted (kind 1) nor
-// dead-lettered ("parked").
+// unsuccessfulFollowUpsSQL selects the commands that reactors have sent in response to the events $1. It leaves out
+// accepted commands (kind 1) and dead-lettered commands ("parked").
 const unsuccessfulFollowUpsSQL = outcomeSelect + `
 WHERE origin = ANY ($1) AND kind > 1 AND NOT parked ORDER BY recorded_time LIMIT $2`
 

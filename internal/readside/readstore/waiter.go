@@ -378,15 +378,15 @@ func Covers(reached []event.Position, model Model, required []event.Position) bo
 }
 
 // appliedPositions returns the positions of the partitions that have applied anything.
-func appliedPositions(known []event.Position, m Model) []event.Position {
-	out := make([]event.Position, 0, len(known))
+func appliedPositions(known []event.Position, model Model) []event.Position {
+	applied := make([]event.Position, 0, len(known))
 	for _, p := range known {
-		if p.Offset >= 0 && m.reads(p.Aggregate) {
-			out = append(out, p)
+		if p.Offset >= 0 && model.reads(p.Aggregate) {
+			applied = append(applied, p)
 		}
 	}
 
-	return out
+	return applied
 }
 
 // Tracker is a Waiter bound to one read model.
