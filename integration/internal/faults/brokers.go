@@ -29,9 +29,9 @@ var BrokerFaults = []BrokerFault{
 	{"restarted", (*containers.Server).Stop, (*containers.Server).Restart},
 }
 
-// Apply makes the broker kafka.All[victim] fail, waits until other brokers lead all its partitions, and calls
-// duringFault. It then ends the fault and waits until the broker is in sync and leads its partitions again. It returns
-// how long the election of the other leaders took.
+// Apply makes one broker fail. victim is its index in the cluster. Apply waits until other brokers lead all its
+// partitions, and calls duringFault. It then ends the fault and waits until the broker is in sync and leads its
+// partitions again. It returns how long the election of the other leaders took.
 func (f BrokerFault) Apply(
 	ctx context.Context,
 	kafka *containers.KafkaServer,
