@@ -17,7 +17,7 @@ type Composite struct {
 	Path string
 	// Summary is one sentence for the API documentation.
 	Summary string
-	// Timeout limits the time for all parts together. The default is 10 s.
+	// Timeout limits the time for all requests together. The default is 10 s.
 	Timeout time.Duration
 	// Parts are the requests. There must be between 1 and 32.
 	Parts []CompositePart

@@ -72,10 +72,10 @@ func Aggregate[S proto.Message](a *decider.Aggregate[S], options ...AggregateOpt
 type AggregateOption struct{ apply func(*program.Part) }
 
 // List adds a list of the aggregate's streams, with their states as clients see them (see decider.View). For tickets,
-// it adds GET /v1/tickets, GET /v1/tickets/{id}, and the view tickets in PostgreSQL. The view has the columns id,
-// version, owner, state, created_at and updated_at, and a typed column for each of the given fields. A list needs no
-// code, because the aggregate's event handlers compute the states. When the aggregate's decider.Version is raised, new
-// rows are built next to the old rows.
+// it adds GET /v1/tickets, GET /v1/tickets/{id}, and the SQL view "tickets" in PostgreSQL. The SQL view has the columns
+// id, version, owner, state, created_at and updated_at, and a typed column for each of the given fields. A list needs
+// no code, because the aggregate's event handlers compute the states. When the aggregate's decider.Version is raised,
+// new rows are built next to the old rows.
 //
 // The list can be sorted by the times at which streams were created and updated. It can be filtered and sorted by the
 // given fields, and their values can be counted (?facets=). Name the fields as in the schema. They can be strings,
@@ -115,8 +115,8 @@ func Search(fields ...string) AggregateOption {
 //
 // The command usually arrives within a second or two after the time. Deadlines are found in the list, which can lag
 // behind. The command's handler is therefore called only if the deadline is still due in the stream's current state. If
-// the command does not change the time, the command is sent again within a minute. The "api" role sends the command,
-// with the principal "service:react".
+// the command neither changes nor clears the field, the command is sent again within a minute. The "api" role sends the
+// command, with the principal "service:react".
 func Deadline(field string, command proto.Message) AggregateOption {
 	return AggregateOption{func(p *program.Part) {
 		p.Deadlines = append(p.Deadlines, program.Deadline{Field: field, Command: command})
@@ -159,8 +159,8 @@ func Policies(text string) Part { return newPart(program.Part{Policies: text}) }
 func Tenants() Part { return newPart(program.Part{Tenants: true}) }
 
 // Schema adds the comments of all .proto files in schemas to the API documentation. The files are needed because
-// generated Go code does not provide the comments at run time. The application fails to start if a file has changed
-// since its code was generated.
+// generated Go code does not provide the comments at run time. The application fails to start if a .proto file no
+// longer matches the Go code that was generated from it.
 func Schema(schemas fs.FS) Part { return newPart(program.Part{Schema: schemas}) }
 
 // Import adds the subcommand `import NAME FILE`, which sends the commands in a file and waits until the projections

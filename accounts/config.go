@@ -27,8 +27,8 @@ type Config struct {
 	JWKS string `key:"identity.jwks_url" format:"http" help:"URL from which the roles gateway and api fetch the public keys for access tokens, such as https://shop.example/.well-known/jwks.json. Not needed in a process with the role identity."`
 	// JWKSPlainHTTP allows JWKS to be a plain HTTP URL of another host. Use it only in a network that you trust.
 	JWKSPlainHTTP bool `key:"identity.jwks_plain_http" default:"false" help:"Allow plain HTTP for identity.jwks_url to another host, such as http://identity:8080/.well-known/jwks.json in a cluster. Use it only in a network that you trust: an attacker who can impersonate that host can log in as any user."`
-	// Keys encrypt the seeds of second factors, and sign links and refresh tokens. The format is "<id>:<base64 of 32
-	// bytes>". Separate several keys with commas, and put the current key first.
+	// Keys encrypt the TOTP secrets (seeds) of second factors, and sign links and refresh tokens. The format is
+	// "<id>:<base64 of 32 bytes>". Separate several keys with commas, and put the current key first.
 	Keys string `key:"identity.keys" secret:"true" format:"keys" help:"Keys that encrypt the seeds of second factors and sign links and refresh tokens, as <id>:<base64 of 32 bytes>, … The first key is used for new values."`
 	// Hashing is the maximum number of passwords that are hashed at the same time. The default is 2.
 	Hashing int `key:"identity.hashing" default:"2" min:"1" max:"64" help:"Number of passwords hashed at the same time. Each takes one core and 19 MiB. Sixteen times as many requests can wait; further requests are rejected."`

@@ -56,7 +56,8 @@ var current struct {
 }
 
 // Main runs the tests of a package and then stops the system that they have started. Call it from TestMain, with the
-// Config and the parts that the application passes to cqrsflow.New, or with the zero Config and the parts for cli.Main.
+// Config and the parts that the application passes to cqrsflow.New. If the application uses cli.Main, pass its parts
+// and the zero Config.
 //
 // The tests use the Config, including its Authenticate function and its policies, but never the configured servers. The
 // fields Kafka, Postgres, PostgresDirectURL, SchemaRegistry, Replication, Data and OpsAddr are replaced, and the

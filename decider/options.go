@@ -61,7 +61,8 @@ func OwnedByID() Option {
 // example is a customer's purchases, which may be recorded in a different order than they happened.
 //
 // The option affects temporal queries. Without it, the event at version 1 counts as the creation event. A query for an
-// earlier effective time then finds no state, even if other events of the stream happened before that time.
+// effective time before the creation event finds no state, even if other events of the stream had happened by that
+// time.
 func AnyFirst() Option {
 	return optionFunc(func(d *definition) { d.typ.AnyFirst = true })
 }

@@ -131,9 +131,10 @@ func (a *Aggregate[S]) stateOf(stream *aggregates.TxStream) (state S, version ev
 // so clearing the field releases its value. Constraints are checked at the end of a transaction, so two streams can
 // swap their values.
 //
-// The index is kept in the processor's local store, which is rebuilt when a constraint is added or changed. The rebuild
-// logs existing duplicates, and their streams remain usable. With a constraint, restoring the local store takes longer,
-// because the state of each restored stream must be computed from its events. See docs/limits.md for the cost.
+// The processor keeps an index of the values in its local store, which is rebuilt when a constraint is added or
+// changed. The rebuild logs existing duplicates, and their streams remain usable. With a constraint, restoring the
+// local store takes longer, because the state of each restored stream must be computed from its events. See
+// docs/limits.md for the cost.
 func Unique(field string, options ...UniqueOption) Option {
 	return optionFunc(func(d *definition) {
 		u, err := aggregates.NewUnique(d.state.ProtoReflect().Descriptor(), field)

@@ -115,5 +115,5 @@ func (a Address) Check() error {
 }
 
 // Origin returns the system-wide ID of the stream's event at version v. If that event was caused by a client's command,
-// it can begin a chain of reactions. Its ID then becomes the [Command.Origin] of every command in the chain.
+// it can begin a chain of reactions. The event's ID then becomes the [Command.Origin] of every command in the chain.
 func (a Address) Origin(v Version) string { return EventID(StreamID(a.String()), v) }

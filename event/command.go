@@ -65,8 +65,8 @@ type Command struct {
 	Variant string
 	// ReturnState requests that the outcome includes the stream's state.
 	ReturnState bool
-	// Awaited is true if the sender waits for the reactions to the command. The commands that reactors send for its
-	// events are also awaited, and their outcomes include the state.
+	// Awaited is true if the sender waits for the reactions to the command. The commands that reactors send in response
+	// to this command's events are also awaited, and their outcomes include the state.
 	Awaited bool
 	// Version is the stream's version before this command. The processor sets it.
 	Version Version
@@ -115,5 +115,5 @@ func CheckCommandID(id string) error {
 
 // MaxClockSkew is the maximum tolerated difference between the clocks of processors and brokers. If a recorded time is
 // further in the future than this, cqrsflow assumes that a clock was wrong. Such a time does not affect the recorded
-// times of other streams, and projections order its event by the broker's time instead.
+// times of other streams, and projections use the broker's time to order an event with such a time.
 const MaxClockSkew = time.Minute

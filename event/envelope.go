@@ -79,7 +79,7 @@ func (e *Envelope) Key() StreamKey { return e.Address().Key() }
 // that is unique in the whole system, use [Address.Origin].
 func (e *Envelope) ID() string { return EventID(e.Stream, e.Version) }
 
-// Position returns the consistency token of the command that appended the event.
+// Position returns the position of the command that appended the event.
 func (e *Envelope) Position() Position {
 	return Position{Aggregate: e.Address().Log(), Partition: e.Partition, Offset: e.CommandOffset}
 }

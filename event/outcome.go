@@ -98,8 +98,8 @@ type Outcome struct {
 	// Command is the command's type. It is set only if the command appended no events, because otherwise the events
 	// identify the command.
 	Command string
-	// Signature identifies the signature that the command had. It is a hash, and is set if the command was not
-	// accepted. The processor uses it to recognize copies of the command's record.
+	// Signature is a hash of the command's signature. It is set if the command was not accepted. The processor uses it
+	// to recognize copies of the command's record.
 	Signature []byte
 	// DeadLettered is true if a reactor's command failed for a reason other than a rejection by its handler. The
 	// command will be sent again, so this outcome is not final.

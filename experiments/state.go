@@ -49,7 +49,7 @@ type Metric struct {
 	// Lower reports whether lower values are better.
 	Lower bool `json:"lower,omitempty"`
 	// Event is the type of the events to measure. If it is empty, the metric uses the values that clients post to
-	// /v1/experiments/{id}/outcomes.
+	// /v1/experiments/{id}/outcomes. (These outcomes are measurements, not the outcomes of commands.)
 	Event string `json:"event,omitempty"`
 	// Field is the path of a numeric field of the event, such as "total.amount". If it is empty, events are counted.
 	Field string `json:"field,omitempty"`

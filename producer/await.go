@@ -24,9 +24,10 @@ type Until struct {
 	// API.
 	Visible func(context.Context, event.Outcome) bool
 	// History returns the outcomes that have already resulted from a command, possibly without states. If the command
-	// repeats an earlier command with the same ID, the awaited event may have happened already. Await then polls
-	// History, and passes the outcome of the repeated command. If History is nil, Await notices only outcomes that
-	// arrive while it waits. It is a hook for cqrsflow's server and not part of the supported API.
+	// repeats an earlier command with the same ID, the awaited event may have happened already. Await then calls
+	// History periodically, with the outcome of the repeated command as the argument repeat. If History is nil, Await
+	// notices only outcomes that arrive while it waits. It is a hook for cqrsflow's server and not part of the
+	// supported API.
 	History func(ctx context.Context, repeat event.Outcome, events []string) ([]event.Outcome, error)
 }
 

@@ -106,9 +106,9 @@ func (c *Client[S]) Do(
 // types, such as "loan.v1.Granted", in any stream. It also returns the outcome that contains the event. To decode that
 // outcome, use [Client.State] and [Client.Events] of a client for the event's aggregate type.
 //
-// If a resulting command is not accepted, Await returns that command's outcome, and the error wraps its
-// [*event.Rejection]. If ctx ends after the first command was accepted, the error wraps [event.ErrOutcomeUnknown].
-// Repeat the command with the same ID to continue waiting.
+// If a reactor sends a further command as a result, and that command is not accepted, Await returns that command's
+// outcome, and the error wraps its [*event.Rejection]. If ctx ends after the first command was accepted, the error
+// wraps [event.ErrOutcomeUnknown]. Repeat the command with the same ID to continue waiting.
 //
 // If the command is a repetition, the awaited event may already have happened. A client from cqrsflow.Client or
 // cqrsflowtest.Client finds such an event. A client that uses a [Publisher] notices only later events, and

@@ -35,7 +35,7 @@ type Row[S any] struct {
 type Counts struct {
 	// Total is the number of matching streams, up to 1,000.
 	Total int
-	// More reports whether more streams match than Total counts.
+	// More reports whether the number of matching streams is greater than Total.
 	More bool
 	// Facets contains up to ten values of each field passed to [Facets], by field name. The most frequent value comes
 	// first. PostgreSQL counts the values of at most 100,000 streams.

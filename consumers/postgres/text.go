@@ -16,7 +16,8 @@ func Text(s string) string {
 	return strings.ReplaceAll(strings.ToValidUTF8(s, "\uFFFD"), "\x00", "\uFFFD")
 }
 
-// JSON is like Text, but for JSON, in which U+0000 is escaped. It may modify the slice that it receives.
+// JSON is like Text, but for JSON text, where U+0000 appears as the escape sequence \u0000. It may modify the slice
+// that it receives.
 func JSON(text []byte) []byte {
 	const escaped, instead = `\u0000`, `\ufffd`
 	if !bytes.Contains(text, []byte(escaped)) {

@@ -16,8 +16,8 @@ import (
 //go:embed *.sql
 var migrations embed.FS
 
-// Roster joins students and courses. Its SQL is written as if there were one organisation. It sees only the rows of the
-// event's or the caller's organisation.
+// Roster joins students and courses. The SQL never mentions the tenant (the organisation), because each statement sees
+// only the rows of the event's or the caller's tenant.
 var Roster = postgres.Spec{Name: "roster", SchemaVersion: 1, Migrations: migrations, On: []postgres.Handler{
 	postgres.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.StudentRegistered) {
 		q.Queue(`INSERT INTO person (id, name) VALUES ($1, $2)`, e.Stream, body.Name)
@@ -47,6 +47,7 @@ var RosterOfCourse = query.Spec[[]Seat]{
 	Model:   Roster.Name,
 	Summary: "List who takes a course.",
 	Handle: func(ctx context.Context, r *query.Request) ([]Seat, error) {
+		// If Query fails, pgx returns the error when the rows are collected.
 		rows, _ := r.Tx.Query(ctx,
 			`SELECT title, student, name, since FROM roster WHERE course = $1 ORDER BY since, student`, r.Path["id"])
 		return pgx.CollectRows(rows, pgx.RowToStructByPos[Seat])

@@ -47,7 +47,7 @@ func (t Templates) AddressTaken(to string) (Message, error) {
 	return t.render("taken.txt", to, nil)
 }
 
-// Change is a change of how a user logs in, worded to follow "Your account at Shop: …".
+// Change describes a change to a user's credentials. Its text completes the sentence "Your account at Shop: …".
 type Change string
 
 // The changes that owners are notified of.
@@ -66,8 +66,8 @@ func (t Templates) Changed(to string, what Change) (Message, error) {
 	return t.render("changed.txt", to, map[string]string{"What": string(what)})
 }
 
-// RemovalReason is the reason why an address no longer belongs to an account, worded to follow "Your account at Shop:
-// …".
+// RemovalReason is the reason why an address no longer belongs to an account. Its text completes the sentence "Your
+// account at Shop: …".
 type RemovalReason string
 
 // The reasons why an address is removed.

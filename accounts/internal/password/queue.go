@@ -21,9 +21,9 @@ const (
 	laneCount
 )
 
-// queue admits a limited number of callers. The other callers wait, and the lanes are served in round-robin order. If a
-// lane is full, a new caller can still wait there if another source has at least two more waiters than the caller's
-// source.
+// queue limits how many callers hash a password at the same time. Each of these callers holds a slot. The other callers
+// wait, and the lanes are served in round-robin order. A caller's source is its network location. If a lane is full, a
+// new caller can still wait there if another source has at least two more waiters than the caller's source.
 type queue struct {
 	mu sync.Mutex
 	// free is the number of unused slots.

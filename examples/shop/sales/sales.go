@@ -72,6 +72,7 @@ var ByDay = query.Spec[Days]{
 			return Days{}, err
 		}
 
+		// If Query fails, pgx returns the error when the rows are collected.
 		rows, _ := r.Tx.Query(ctx,
 			`SELECT day::text, orders, units, revenue_cents, currency FROM daily_sales
 			WHERE day BETWEEN $1 AND $2 ORDER BY day, currency`, from, to)

@@ -82,7 +82,7 @@ func connect() (*testcontainers.DockerClient, error) {
 }
 
 // open connects to Docker and verifies that it responds.
-func open() (cli *testcontainers.DockerClient, err error) {
+func open() (dockerClient *testcontainers.DockerClient, err error) {
 	// testcontainers panics if it finds no address of Docker.
 	defer func() {
 		if p := recover(); p != nil {
@@ -91,16 +91,16 @@ func open() (cli *testcontainers.DockerClient, err error) {
 	}()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	cli, err = testcontainers.NewDockerClientWithOpts(ctx)
+	dockerClient, err = testcontainers.NewDockerClientWithOpts(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	if _, err := cli.Ping(ctx, client.PingOptions{}); err != nil {
+	if _, err := dockerClient.Ping(ctx, client.PingOptions{}); err != nil {
 		return nil, err
 	}
 
-	return cli, nil
+	return dockerClient, nil
 }
 
 // setDefault sets an environment variable, unless it is already set.
@@ -118,7 +118,7 @@ func labels(test string) map[string]string {
 
 // removeLeftovers removes the containers that ended test processes on this machine have left behind. It ignores errors,
 // because the tests can run anyway.
-func removeLeftovers(cli *testcontainers.DockerClient) {
+func removeLeftovers(dockerClient *testcontainers.DockerClient) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	host, err := os.Hostname()
@@ -126,7 +126,7 @@ func removeLeftovers(cli *testcontainers.DockerClient) {
 		return
 	}
 
-	found, err := cli.ContainerList(ctx, client.ContainerListOptions{
+	found, err := dockerClient.ContainerList(ctx, client.ContainerListOptions{
 		All:     true,
 		Filters: client.Filters{}.Add("label", labelHost+"="+host),
 	})
@@ -140,7 +140,7 @@ func removeLeftovers(cli *testcontainers.DockerClient) {
 			continue
 		}
 
-		_, _ = cli.ContainerRemove(ctx, c.ID, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
+		_, _ = dockerClient.ContainerRemove(ctx, c.ID, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
 	}
 }
 

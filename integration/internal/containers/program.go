@@ -40,7 +40,7 @@ func Run(t testing.TB, name string, limits Limits, path string, args ...string) 
 		t.Skip("a container runs programs of this machine only on Linux")
 	}
 
-	cli, err := connect()
+	dockerClient, err := connect()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func Run(t testing.TB, name string, limits Limits, path string, args ...string) 
 	}
 
 	ctx := t.Context()
-	created, err := cli.ContainerCreate(ctx, client.ContainerCreateOptions{
+	created, err := dockerClient.ContainerCreate(ctx, client.ContainerCreateOptions{
 		Config: &container.Config{
 			Image:      postgresSpec().imageName(), // the tests need this image anyway, and it has the C library
 			User:       fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid()),
@@ -74,7 +74,7 @@ func Run(t testing.TB, name string, limits Limits, path string, args ...string) 
 		t.Fatalf("run %s: %v", name, err)
 	}
 
-	program := &Program{Server: &Server{spec: &spec{name: name}, docker: cli, id: created.ID}}
+	program := &Program{Server: &Server{spec: &spec{name: name}, docker: dockerClient, id: created.ID}}
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("the end of the log of %s (%v):\n%s", name, program.Ended(context.Background()),
@@ -85,11 +85,11 @@ func Run(t testing.TB, name string, limits Limits, path string, args ...string) 
 			t.Error(err)
 		}
 	})
-	if _, err := cli.ContainerStart(ctx, program.id, client.ContainerStartOptions{}); err != nil {
+	if _, err := dockerClient.ContainerStart(ctx, program.id, client.ContainerStartOptions{}); err != nil {
 		t.Fatalf("run %s: %v", name, err)
 	}
 
-	state, err := cli.ContainerInspect(ctx, program.id, client.ContainerInspectOptions{})
+	state, err := dockerClient.ContainerInspect(ctx, program.id, client.ContainerInspectOptions{})
 	if err != nil {
 		t.Fatalf("run %s: %v", name, err)
 	}

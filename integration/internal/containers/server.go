@@ -53,8 +53,8 @@ type spec struct {
 	alias string
 }
 
-// Server is a running container. Its methods make the server fail, so tests that share it with others must not call
-// them. They can be called from any goroutine, but not concurrently for the same server.
+// Server is a running container. Its methods make the server fail, so a test must not call them on a shared server. The
+// methods can be called from any goroutine, but not concurrently for the same server.
 type Server struct {
 	spec     *spec
 	hostPort string // the address at which tests reach the server
@@ -65,7 +65,7 @@ type Server struct {
 
 // Pause freezes all processes of the server. Connections stay open, but the server does not respond.
 func (s *Server) Pause(ctx context.Context) error {
-	const maxAttempts = 10 // the kernel cannot always freeze processes that are starting others
+	const maxAttempts = 10 // the kernel cannot always freeze a process while it starts a child process
 	for attempt := 1; ; attempt++ {
 		_, err := s.docker.ContainerPause(ctx, s.id, client.ContainerPauseOptions{})
 		if err == nil || attempt == maxAttempts || !strings.Contains(err.Error(), "unable to freeze") {
@@ -184,13 +184,13 @@ func (s *Server) awaitReady(ctx context.Context) error {
 }
 
 // run starts a server and its peers for the named test. If it fails, it leaves no container.
-func run(ctx context.Context, serverSpec *spec, test string) (*Server, error) {
+func run(ctx context.Context, serverSpec *spec, testName string) (*Server, error) {
 	all := append([]*spec{serverSpec}, serverSpec.peers...)
 	servers := make([]*Server, len(all))
 	errs := make([]error, len(all))
 	var starting sync.WaitGroup // start all servers at once, because none becomes ready alone
 	for i := range all {
-		starting.Go(func() { servers[i], errs[i] = runOne(ctx, all[i], test) })
+		starting.Go(func() { servers[i], errs[i] = runOne(ctx, all[i], testName) })
 	}
 
 	starting.Wait()
@@ -207,15 +207,15 @@ func run(ctx context.Context, serverSpec *spec, test string) (*Server, error) {
 }
 
 // runOne starts one container, and waits until its server is ready.
-func runOne(ctx context.Context, sp *spec, test string) (*Server, error) {
-	cli, err := connect()
+func runOne(ctx context.Context, sp *spec, testName string) (*Server, error) {
+	dockerClient, err := connect()
 	if err != nil {
 		return nil, err
 	}
 
 	const maxAttempts = 3 // another process may take the port first
 	for attempt := 1; ; attempt++ {
-		server, err := create(ctx, cli, sp, test)
+		server, err := create(ctx, dockerClient, sp, testName)
 		if err == nil {
 			if err := server.awaitReady(ctx); err != nil {
 				return nil, errors.Join(err, server.remove())
@@ -234,13 +234,22 @@ func runOne(ctx context.Context, sp *spec, test string) (*Server, error) {
 }
 
 // create starts a container on a free port of the host. It does not wait until the server is ready.
-func create(ctx context.Context, cli *testcontainers.DockerClient, serverSpec *spec, test string) (*Server, error) {
+func create(
+	ctx context.Context,
+	dockerClient *testcontainers.DockerClient,
+	serverSpec *spec,
+	testName string,
+) (*Server, error) {
 	port, err := freePort()
 	if err != nil {
 		return nil, err
 	}
 
-	server := &Server{spec: serverSpec, docker: cli, hostPort: net.JoinHostPort(dockerHost(), strconv.Itoa(port))}
+	server := &Server{
+		spec:     serverSpec,
+		docker:   dockerClient,
+		hostPort: net.JoinHostPort(dockerHost(), strconv.Itoa(port)),
+	}
 	env := map[string]string{}
 	if serverSpec.advertise != nil {
 		serverSpec.advertise(env, server.hostPort)
@@ -267,11 +276,11 @@ func create(ctx context.Context, cli *testcontainers.DockerClient, serverSpec *s
 
 		r.Networks = []string{clusterNetwork}
 		r.NetworkAliases = map[string][]string{clusterNetwork: {serverSpec.alias}}
-		return ensureNetwork(ctx, cli)
+		return ensureNetwork(ctx, dockerClient)
 	})
 	created, err := testcontainers.Run(ctx, serverSpec.imageName(), joinNetwork,
 		testcontainers.WithEnv(env),
-		testcontainers.WithLabels(labels(test)),
+		testcontainers.WithLabels(labels(testName)),
 		testcontainers.WithCmd(serverSpec.cmd...),
 		testcontainers.WithFiles(files...),
 		testcontainers.WithExposedPorts(containerPort),
@@ -302,14 +311,14 @@ const clusterNetwork = "cqrsflow-tests"
 var networkMu sync.Mutex
 
 // ensureNetwork creates clusterNetwork, unless it exists.
-func ensureNetwork(ctx context.Context, cli *testcontainers.DockerClient) error {
+func ensureNetwork(ctx context.Context, dockerClient *testcontainers.DockerClient) error {
 	networkMu.Lock()
 	defer networkMu.Unlock()
-	if _, err := cli.NetworkInspect(ctx, clusterNetwork, client.NetworkInspectOptions{}); err == nil {
+	if _, err := dockerClient.NetworkInspect(ctx, clusterNetwork, client.NetworkInspectOptions{}); err == nil {
 		return nil
 	}
 
-	_, err := cli.NetworkCreate(ctx, clusterNetwork, client.NetworkCreateOptions{})
+	_, err := dockerClient.NetworkCreate(ctx, clusterNetwork, client.NetworkCreateOptions{})
 	return err
 }
 
@@ -372,7 +381,7 @@ func obtain(t testing.TB, serverSpec *spec, opts []Option) *Server {
 	return server
 }
 
-// dockerHost returns the address of the containers' ports.
+// dockerHost returns the host on which Docker publishes the containers' ports.
 func dockerHost() string {
 	if host := os.Getenv("TESTCONTAINERS_HOST_OVERRIDE"); host != "" {
 		return host

@@ -38,7 +38,9 @@ func (e *Env) Target(text string) (*aggregates.Type, event.Address, error) {
 		return nil, event.Address{}, err
 	}
 
-	address := aggregate.At(parts[0], event.StreamID(id)) // At ignores the tenant for a type without tenants.
+	// parts[0] is the tenant only if hasTenant is true. Otherwise, At ignores it (for a type without tenants), or the
+	// switch below reports the missing tenant.
+	address := aggregate.At(parts[0], event.StreamID(id))
 	switch {
 	case aggregate.Tenanted && (!hasTenant || parts[0] == ""):
 		err = fmt.Errorf("%s belong to tenants; write TENANT/%s/%s", aggregate.Plural, name, id)

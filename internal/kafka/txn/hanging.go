@@ -56,12 +56,12 @@ func (h Hanging) End(ctx context.Context, partitions kadm.TopicsSet) error {
 	}
 
 	admin := kadm.NewClient(h.Admin)
-	open, ours, err := h.listOpen(ctx, admin, partitions, nil)
+	open, ownTransactions, err := h.listOpen(ctx, admin, partitions, nil) // in any state
 	if err != nil {
 		return err
 	}
 
-	for _, txn := range ours {
+	for _, txn := range ownTransactions {
 		current, err := describeTransaction(ctx, admin, txn.TxnID)
 		if err != nil {
 			return fmt.Errorf("describe the transaction of %s: %w", txn.TxnID, err)
@@ -71,8 +71,8 @@ func (h Hanging) End(ctx context.Context, partitions kadm.TopicsSet) error {
 		}
 
 		completed := strings.HasPrefix(current.State, "Complete")
-		// Keep the partitions in which this producer's transaction is still open, although the coordinator has already
-		// ended that transaction.
+		// Remove the entries of other producers and of running transactions. The remaining entries are still open in
+		// their partitions, although the coordinator has already ended the transaction.
 		ended := slices.DeleteFunc(slices.Clone(open), func(producer kadm.DescribedProducer) bool {
 			sameProducer := producer.ProducerID == current.ProducerID
 			// With version 1 of the transaction protocol, the epoch does not change when a transaction ends.
@@ -109,7 +109,7 @@ func (h Hanging) End(ctx context.Context, partitions kadm.TopicsSet) error {
 	return nil
 }
 
-// listOpen returns the producers that have an open transaction in the partitions. The result ours contains the
+// listOpen returns the producers that have an open transaction in the partitions. ownTransactions contains the
 // transactions of these producers that belong to this system, and whose state is in states. An empty list of states
 // matches every state.
 func (h Hanging) listOpen(
@@ -117,7 +117,7 @@ func (h Hanging) listOpen(
 	admin *kadm.Client,
 	partitions kadm.TopicsSet,
 	states []string,
-) (open []kadm.DescribedProducer, ours []kadm.ListedTransaction, err error) {
+) (open []kadm.DescribedProducer, ownTransactions []kadm.ListedTransaction, err error) {
 	open, err = openProducers(ctx, admin, partitions)
 	if err != nil || len(open) == 0 {
 		return nil, nil, err
@@ -133,10 +133,10 @@ func (h Hanging) listOpen(
 		return nil, nil, fmt.Errorf("list open transactions: %w", err)
 	}
 
-	ours = slices.DeleteFunc(known.Sorted(), func(txn kadm.ListedTransaction) bool {
+	ownTransactions = slices.DeleteFunc(known.Sorted(), func(txn kadm.ListedTransaction) bool {
 		return !strings.HasPrefix(txn.TxnID, h.Prefix)
 	})
-	return open, ours, nil
+	return open, ownTransactions, nil
 }
 
 // describeTransaction returns the coordinator's current state of a transactional ID.
@@ -150,8 +150,8 @@ func describeTransaction(ctx context.Context, admin *kadm.Client, id string) (ka
 }
 
 // writeMarkers writes the markers of a transaction to all partitions that lack them. If the producer still has the same
-// epoch, writeMarkers first raises the epoch (see fence). Otherwise the markers would also end a part of its next
-// transaction.
+// epoch, writeMarkers first raises the epoch (see fence). Otherwise the markers would also end a part of the producer's
+// next transaction.
 func (h Hanging) writeMarkers(
 	ctx context.Context,
 	admin *kadm.Client,
@@ -185,6 +185,7 @@ func (h Hanging) writeMarkers(
 		}
 	}
 
+	// A transaction that was never decided has no known partitions, so add the partition in which it hangs.
 	decided.partitions.Add(producer.Topic, producer.Partition)
 	open, err := openProducers(ctx, admin, decided.partitions)
 	if err != nil {
@@ -237,8 +238,8 @@ type decision struct {
 }
 
 // readDecision reads the coordinator's decision from the transaction log. Compaction removes the oldest records of an
-// ID first. So if the log still contains a record from before the decision but no decision, the transaction was never
-// decided and must be aborted.
+// ID first. So if a record from before the transaction's end still exists, the decision cannot have been removed. If
+// there is no decision in that case, the transaction was never decided and must be aborted.
 func (h Hanging) readDecision(
 	ctx context.Context,
 	admin *kadm.Client,
@@ -303,7 +304,8 @@ func findDecision(states []kmsg.TxnMetadataValue, producer kadm.DescribedProduce
 			historyComplete = true
 		}
 
-		// KIP-890: with transactions of version 2, and when a producer is fenced, the decision also raises the epoch.
+		// With version 2 of the protocol (KIP-890), every decision raises the epoch by 1. With either version, an abort
+		// that fences the producer also raises the epoch by 1.
 		epochIncrease := int16(0)
 		if state.ClientTransactionVersion >= 2 {
 			epochIncrease = 1
@@ -332,6 +334,7 @@ func findDecision(states []kmsg.TxnMetadataValue, producer kadm.DescribedProduce
 		return decision{}, fmt.Errorf("%w; an administrator can end it with kafka-transactions.sh", errUndecided)
 	}
 
+	// The coordinator has never decided the transaction, so it must be aborted.
 	return decision{partitions: kadm.TopicsSet{}}, nil
 }
 

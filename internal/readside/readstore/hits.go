@@ -24,8 +24,8 @@ func (s *States) searchHash(tenant string, filter StateFilter) uint32 {
 	return fingerprint(append(parts, filter.Sort, "index")...)
 }
 
-// ParseIndexCursor validates the sort order of a filter, and returns the Key of the last hit before the filter's
-// cursor. fromIndex reports whether States.Rows has created the cursor, for the same filter.
+// ParseIndexCursor validates the sort order of a filter, and returns the Key of the last hit of the previous page,
+// which filter.Cursor contains. fromIndex reports whether States.Rows has created the cursor, for the same filter.
 func (s *States) ParseIndexCursor(tenant string, filter StateFilter) (key string, fromIndex bool, err error) {
 	if filter.Sort != "" {
 		if _, err := parseSort(filter.Sort, s.sortKeys); err != nil {
@@ -33,6 +33,7 @@ func (s *States) ParseIndexCursor(tenant string, filter StateFilter) (key string
 		}
 	}
 
+	// A cursor that does not match is no error here, because it may come from a page that PostgreSQL has served.
 	after, cursorErr := parseCursor(filter.Cursor, s.searchHash(tenant, filter), sortKey{cast: "text"})
 	return after.Key, cursorErr == nil, nil
 }
@@ -54,6 +55,7 @@ func (s *States) Rows(ctx context.Context, tenant string, filter StateFilter, hi
 		return result, s.wrapError(err)
 	}
 
+	// If the rows exceed PageBytes, end the page early. The next page then starts after the last row that fits.
 	if n := countFitting(rows, len(rows)); n < len(rows) {
 		rows = rows[:n]
 		lastHit := slices.Index(ids, rows[n-1].ID)

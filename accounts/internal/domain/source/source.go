@@ -18,7 +18,7 @@ var Attempts = throttle.Policy{DelayAfter: 20, InitialDelay: time.Second, MaxDel
 
 // Codes of rejections, with the commands that they reject. They are part of the API, and their meaning never changes.
 const (
-	// CodeTooManyAttempts: the source is slowed down (BeginAttempt).
+	// CodeTooManyAttempts: the source must wait before its next attempt (BeginAttempt).
 	CodeTooManyAttempts = throttle.CodeTooManyAttempts
 	// CodeAttemptExists: an attempt with that ID is open (BeginAttempt).
 	CodeAttemptExists = "attempt_already_exists"

@@ -22,7 +22,8 @@ const SecurityScheme = "accessToken"
 // pathVariable matches a variable in a path, such as {id}. Group 1 is its name.
 var pathVariable = regexp.MustCompile(`\{(\w+)\}`)
 
-// addExternalOperation adds an operation of another service. Its errors wrap event.ErrConfig.
+// addExternalOperation adds an operation that is served outside the API's own handlers. Its errors wrap
+// event.ErrConfig.
 func (d *Builder) addExternalOperation(external *apidoc.Operation) error {
 	op := &huma.Operation{
 		Method:      external.Method,
