@@ -526,6 +526,7 @@ func awaitReadModels(t *testing.T, d *running) {
 
 // If a topic of the embedded Kafka is lost, dev starts anyway and reports the loss. After a recovery, it continues.
 func TestDevRecovers(t *testing.T) {
+	testmode.RequireFull(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	d := startDev(t, dir)

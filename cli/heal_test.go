@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // rebuildAndHeal corrupts the read models and repairs them, by healing and by rebuilding.
@@ -58,6 +59,7 @@ const projections = 6
 
 // If dev is killed during a rebuild, it continues the same rebuild after a restart.
 func TestDevKilledWhileRebuilding(t *testing.T) {
+	testmode.RequireFull(t)
 	t.Parallel()
 	const n = 4000
 	dir := filepath.Join(t.TempDir(), "data")

@@ -48,7 +48,7 @@ func (s *server) serving() bool {
 // Several processes work on one host and in one data directory, although neither instances nor ports are named. One
 // that was killed gets its place back.
 func TestProcessesShareHostAndDirectory(t *testing.T) {
-	testmode.RequireServers(t)
+	testmode.RequireFull(t)
 	t.Parallel()
 	db, err := postgres.Start(t.Context(), postgres.Config{DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {

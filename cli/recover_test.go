@@ -170,7 +170,7 @@ func mirror(t *testing.T, cl *kgo.Client, from, to string) (events int) {
 // After recover --copied on logs that a mirror has copied with other offsets, every stream continues where it was, no
 // command is decided twice, and the read models are rebuilt. While anything is running, recover fails.
 func TestRecover(t *testing.T) {
-	testmode.RequireServers(t)
+	testmode.RequireFull(t)
 	t.Parallel()
 	sql, err := postgres.Start(t.Context(), postgres.Config{
 		DataDir: t.TempDir(),

@@ -52,7 +52,7 @@ func parses(t *testing.T, page, args string) {
 
 // People copy commands from every page. Their flags and variables exist.
 func TestDocumentedFlags(t *testing.T) {
-	settings := map[string]bool{"CQRSFLOW_EVENTS": true} // of a test
+	settings := map[string]bool{"CQRSFLOW_EVENTS": true, "CQRSFLOW_FULL": true} // variables of the tests
 	for _, d := range shop().Schema.Settings {
 		settings[d.Env], settings[d.FileEnv()] = true, true
 	}

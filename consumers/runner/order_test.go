@@ -213,9 +213,10 @@ func TestOrderedIgnoresTimesFarInTheFuture(t *testing.T) {
 	} {
 		c := placed(name)
 		c.Recorded = time.Now().Add(time.Duration(i) * time.Second)
-		if i == 0 {
+		switch i {
+		case 0:
 			c.Recorded = logtest.Epoch
-		} else if i == 1 {
+		case 1:
 			c.Recorded = time.Now().AddDate(70, 0, 0)
 		}
 

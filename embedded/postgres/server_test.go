@@ -19,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 func TestRestartKeepsData(t *testing.T) {
@@ -274,6 +275,7 @@ func TestOrphanIsEnded(t *testing.T) {
 
 // Start also ends a child process that is stuck after the server itself was killed.
 func TestOrphanedChildIsEnded(t *testing.T) {
+	testmode.RequireFull(t)
 	if _, err := os.Stat("/proc/self/cwd"); err != nil {
 		t.Skip("needs /proc to find the children of a server that is gone")
 	}

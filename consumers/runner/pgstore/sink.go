@@ -97,8 +97,10 @@ type session struct {
 
 // key returns the primary key of the partition's checkpoint.
 func (s *session) key() []any {
-	return []any{s.sink.model.Name(), s.sink.version, s.partition.Aggregate, string(s.partition.Source),
-		s.partition.Number}
+	return []any{
+		s.sink.model.Name(), s.sink.version, s.partition.Aggregate, string(s.partition.Source),
+		s.partition.Number,
+	}
 }
 
 // Checkpoint implements runner.Session.

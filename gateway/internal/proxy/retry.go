@@ -12,8 +12,10 @@ import (
 
 // retryDelays are the delays before a request is retried. They give a load balancer, such as a Kubernetes Service, time
 // to notice that one of its processes has stopped.
-var retryDelays = [...]time.Duration{100 * time.Millisecond, 300 * time.Millisecond, 900 * time.Millisecond,
-	3 * time.Second}
+var retryDelays = [...]time.Duration{
+	100 * time.Millisecond, 300 * time.Millisecond, 900 * time.Millisecond,
+	3 * time.Second,
+}
 
 // waitForRetry waits before a retry, and reports whether to retry. The first retry has the number 0.
 //

@@ -28,7 +28,7 @@ import (
 func Described(prefix string) (out []Topics) {
 	for _, t := range shoptest.Types() {
 		names := topology.TopicsOf(prefix, t.Name)
-		out = append(out, Topics{t, names.Commands, names.Events, names.Outcomes})
+		out = append(out, Topics{Type: t, Commands: names.Commands, Events: names.Events, Outcomes: names.Outcomes})
 	}
 
 	return out

@@ -60,7 +60,7 @@ func newLive(t *testing.T, change ...func(*Config)) *live {
 	cfg := Config{Aggregates: shoptest.Types(), Logger: slog.New(slog.DiscardHandler)}
 	for _, name := range []string{"order", "customer"} {
 		c := readtest.List(t, name)
-		cfg.Lists = append(cfg.Lists, List{c, readstore.NewStates(pool, c)})
+		cfg.Lists = append(cfg.Lists, List{List: c, States: readstore.NewStates(pool, c)})
 		cfg.Models = append(cfg.Models, readstore.Model{Name: c.Name(), Aggregates: []string{name}})
 	}
 

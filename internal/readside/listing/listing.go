@@ -50,8 +50,10 @@ var (
 	// reservedParams are the parameters that every list has.
 	reservedParams = []string{"q", "sort", "limit", "cursor", "facets", "id", "version"}
 	// standardColumns are the columns that the SQL view of every list has.
-	standardColumns = []string{"id", "version", "owner", "state", "created_at", "updated_at", "words", "bytes",
-		"tenant"}
+	standardColumns = []string{
+		"id", "version", "owner", "state", "created_at", "updated_at", "words", "bytes",
+		"tenant",
+	}
 )
 
 // New returns the list of an aggregate type. Errors wrap event.ErrConfig.

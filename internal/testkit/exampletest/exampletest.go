@@ -11,12 +11,15 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 const module = "github.com/cqrsflow/cqrsflow"
 
 // Build builds the example's program in the empty directory dir and returns the program's path. If includeShop is true,
-// the program also contains the sample shop. Otherwise it is exactly the documented program, and its tests run first.
+// the program also contains the sample shop. Otherwise it is exactly the documented program and, in the slow suites,
+// its tests run first.
 func Build(dir string, includeShop bool) (string, error) {
 	_, file, _, _ := runtime.Caller(0)
 	root := filepath.Join(filepath.Dir(file), "../../..")
@@ -66,7 +69,7 @@ func Build(dir string, includeShop bool) (string, error) {
 		{"test", "-mod=mod", "-ldflags=-w", "./..."},
 		{"build", "-mod=mod", "-ldflags=-w", "-o", "shop", "."},
 	}
-	if includeShop {
+	if includeShop || !testmode.Full() { // the module's tests link several more programs
 		commands = commands[1:]
 	}
 

@@ -44,8 +44,10 @@ func (h *Head) append(b []byte) []byte {
 // parseHead reverses Head.append. The Inline field of the result shares its memory with data.
 func parseHead(data []byte) (Head, error) {
 	var head Head
-	fields := [...]*int64{(*int64)(&head.Version), (*int64)(&head.Snapshot), &head.Offset, &head.RecordedTime,
-		&head.EffectiveMax}
+	fields := [...]*int64{
+		(*int64)(&head.Version), (*int64)(&head.Snapshot), &head.Offset, &head.RecordedTime,
+		&head.EffectiveMax,
+	}
 	for _, field := range fields {
 		value, size := binary.Varint(data)
 		if size <= 0 {
