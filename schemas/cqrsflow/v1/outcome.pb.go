@@ -27,9 +27,9 @@ const (
 type Outcome_Kind int32
 
 const (
-	// Never written.
+	// The zero value, which is never written.
 	Outcome_KIND_UNSPECIFIED Outcome_Kind = 0
-	// The command's events were appended, or there was nothing to do.
+	// The command was accepted. Its events, if any, were appended.
 	Outcome_KIND_ACCEPTED Outcome_Kind = 1
 	// The aggregate's rules rejected the command in the current state.
 	Outcome_KIND_REJECTED Outcome_Kind = 2
@@ -37,7 +37,7 @@ const (
 	Outcome_KIND_CONFLICT Outcome_Kind = 3
 	// The principal lacks the permission.
 	Outcome_KIND_DENIED Outcome_Kind = 4
-	// The command is unreadable or breaks the rules of its schema.
+	// The command cannot be decoded or violates the validation rules of its schema.
 	Outcome_KIND_INVALID Outcome_Kind = 5
 )
 
@@ -91,23 +91,23 @@ func (Outcome_Kind) EnumDescriptor() ([]byte, []int) {
 // Outcome is the result of one command. Every command that the processor received has exactly one.
 type Outcome struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The category.
+	// The category of the outcome.
 	Kind Outcome_Kind `protobuf:"varint,1,opt,name=kind,proto3,enum=cqrsflow.v1.Outcome_Kind" json:"kind,omitempty"`
 	// Stable, machine-readable reason in snake_case; empty if accepted.
 	Code string `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
 	// Human-readable reason; empty if accepted.
 	Message string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
-	// The fields at fault, if the command is invalid, or a value is not unique.
+	// The field errors, if the command is invalid or a value is not unique.
 	Errors []*FieldError `protobuf:"bytes,4,rep,name=errors,proto3" json:"errors,omitempty"`
 	// Version of the stream after the command; 0 if the aggregate does not exist.
 	Version int64 `protobuf:"varint,5,opt,name=version,proto3" json:"version,omitempty"`
-	// The events that the command appended, in order; empty if there was nothing to do.
+	// The events that the command appended, in order; empty if the command changed nothing.
 	Events []*EventRef `protobuf:"bytes,6,rep,name=events,proto3" json:"events,omitempty"`
 	// Position that a reader must have reached in the log to see the command's effect, such as "order/3@1024".
 	Position string `protobuf:"bytes,7,opt,name=position,proto3" json:"position,omitempty"`
-	// True if this repeats the outcome of an earlier command with the same ID. Nothing was appended for this one.
+	// True if this outcome repeats the outcome of an earlier command with the same ID. The duplicate appended no events.
 	Replayed bool `protobuf:"varint,8,opt,name=replayed,proto3" json:"replayed,omitempty"`
-	// The aggregate's state after the command, as an encoded state message; only if the command asked for it.
+	// The aggregate's state after the command, as an encoded state message. Set only if the command requested the state.
 	State []byte `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`
 	// Fingerprint of the command's type and body. It distinguishes a repeated command from a different one with the same
 	// ID.
@@ -115,13 +115,15 @@ type Outcome struct {
 	// The command's type, such as order.v1.ShipOrder, if it appended no events. Otherwise the events show what was
 	// requested.
 	Command string `protobuf:"bytes,11,opt,name=command,proto3" json:"command,omitempty"`
-	// The bodies of the events, in the same order; only if somebody waits for what follows from the command, and they fit.
+	// The bodies of the events, in the same order. Set only if a caller waits for the effects of the command and the
+	// bodies fit in the record.
 	Bodies []*EventBody `protobuf:"bytes,12,rep,name=bodies,proto3" json:"bodies,omitempty"`
-	// Fingerprint of the signature of a command that was not accepted. A copy of its record is not decided again.
+	// Fingerprint of the signature of a command that was not accepted. It prevents a copy of the command's record from
+	// being decided again.
 	Signature []byte `protobuf:"bytes,13,opt,name=signature,proto3" json:"signature,omitempty"`
-	// True if a reactor sent the command, and it was parked to be sent again.
+	// True if a reactor sent the command and the command was dead-lettered, so that it can be sent again.
 	Parked bool `protobuf:"varint,14,opt,name=parked,proto3" json:"parked,omitempty"`
-	// The other streams that a transaction has commanded; only if it asked for the state.
+	// The other streams to which a transaction sent commands. Set only if the transaction requested the state.
 	Streams       []*StreamState `protobuf:"bytes,15,rep,name=streams,proto3" json:"streams,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -262,16 +264,16 @@ func (x *Outcome) GetStreams() []*StreamState {
 	return nil
 }
 
-// StreamState is a stream of a transaction besides its subject, after the transaction.
+// StreamState is the state, after a transaction, of a stream that took part in it but is not its subject.
 type StreamState struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its aggregate type, such as "course".
+	// The stream's aggregate type, such as "course".
 	Aggregate string `protobuf:"bytes,1,opt,name=aggregate,proto3" json:"aggregate,omitempty"`
-	// Its ID.
+	// The stream's ID.
 	Stream string `protobuf:"bytes,2,opt,name=stream,proto3" json:"stream,omitempty"`
-	// Its version.
+	// The stream's version.
 	Version int64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
-	// Its state, as an encoded state message; absent if the states are too large.
+	// The stream's state, as an encoded state message; absent if the states are too large.
 	State         []byte `protobuf:"bytes,4,opt,name=state,proto3,oneof" json:"state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -338,7 +340,7 @@ func (x *StreamState) GetState() []byte {
 // EventBody is the encoded body of an event.
 type EventBody struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its encoding: application/protobuf or application/json.
+	// The encoding of the body: application/protobuf or application/json.
 	ContentType string `protobuf:"bytes,1,opt,name=content_type,json=contentType,proto3" json:"content_type,omitempty"`
 	// The body.
 	Data          []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
@@ -393,9 +395,9 @@ func (x *EventBody) GetData() []byte {
 // FieldError describes what is wrong with one field of a command.
 type FieldError struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// JSON path of the field, such as "lines[0].quantity"; empty if the command as a whole is at fault.
+	// JSON path of the field, such as "lines[0].quantity"; empty if the error concerns the whole command.
 	Field string `protobuf:"bytes,1,opt,name=field,proto3" json:"field,omitempty"`
-	// What is wrong, in human-readable form.
+	// Human-readable description of the error.
 	Message       string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -452,9 +454,9 @@ type EventRef struct {
 	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
 	// Version of the event in its stream, from 1.
 	Sequence int64 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// The aggregate type of its stream; only for the events of a transaction.
+	// The aggregate type of the event's stream. Set only for the events of a transaction.
 	Aggregate string `protobuf:"bytes,3,opt,name=aggregate,proto3" json:"aggregate,omitempty"`
-	// The ID of its stream; only for the events of a transaction.
+	// The ID of the event's stream. Set only for the events of a transaction.
 	Stream        string `protobuf:"bytes,4,opt,name=stream,proto3" json:"stream,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

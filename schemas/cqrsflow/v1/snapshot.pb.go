@@ -28,8 +28,8 @@ type Snapshot struct {
 	Version int64 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	// Offset, in the stream's partition of the events topic, of the last event that the state includes.
 	EventOffset int64 `protobuf:"varint,2,opt,name=event_offset,json=eventOffset,proto3" json:"event_offset,omitempty"`
-	// Version of the aggregate type, which is raised when the same events lead to another state. Readers with another
-	// version ignore the snapshot.
+	// Version of the aggregate type. It is raised when the same events produce a different state. Readers with a
+	// different version ignore the snapshot.
 	StateVersion uint32 `protobuf:"varint,3,opt,name=state_version,json=stateVersion,proto3" json:"state_version,omitempty"`
 	// The encoded state.
 	State []byte `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
@@ -37,8 +37,8 @@ type Snapshot struct {
 	RecordedTimeUnixNano int64 `protobuf:"varint,6,opt,name=recorded_time_unix_nano,json=recordedTimeUnixNano,proto3" json:"recorded_time_unix_nano,omitempty"`
 	// The largest effective time among the events that the state includes, in nanoseconds since 1970 UTC.
 	EffectiveTimeMaxUnixNano int64 `protobuf:"varint,7,opt,name=effective_time_max_unix_nano,json=effectiveTimeMaxUnixNano,proto3" json:"effective_time_max_unix_nano,omitempty"`
-	// Generation of the partition's log when this was written, or 0 if it had never lost data. Snapshots from
-	// before a loss are not used, because they may contain events that no longer exist.
+	// Generation of the partition's log when the snapshot was written. The generation is 0 at first and changes when the
+	// log loses data. Snapshots from before a loss are not used, because they may include events that no longer exist.
 	Generation    int64 `protobuf:"varint,9,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -123,9 +123,9 @@ func (x *Snapshot) GetGeneration() int64 {
 	return 0
 }
 
-// CheckpointMarker ends a round of snapshots of one partition. All states up to event_offset, and all known commands up
-// to command_offset, are in the snapshots topic before it. So restoring means reading the snapshots, and then events and
-// outcomes from the marker's offsets.
+// CheckpointMarker ends a snapshot round of one partition. The records before the marker in the snapshots topic contain
+// all states up to event_offset and all deduplication entries (KnownCommands) up to command_offset. To restore a
+// partition, the processor reads the snapshots, and then reads events and outcomes from the marker's offsets.
 type CheckpointMarker struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Offset in the partition of the events topic at which the round began. The snapshots include all events before it.
@@ -135,19 +135,20 @@ type CheckpointMarker struct {
 	AppendOffset int64 `protobuf:"varint,2,opt,name=append_offset,json=appendOffset,proto3" json:"append_offset,omitempty"`
 	// Offset of the next command in the partition of the commands topic when the round began.
 	CommandOffset int64 `protobuf:"varint,3,opt,name=command_offset,json=commandOffset,proto3" json:"command_offset,omitempty"`
-	// Identity of the events topic, to detect that it was deleted and recreated.
+	// ID of the events topic. It is used to detect that the topic was deleted and recreated.
 	TopicId string `protobuf:"bytes,4,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
 	// Recorded time of the last event before event_offset, in nanoseconds since 1970 UTC.
 	RecordedTimeUnixNano int64 `protobuf:"varint,5,opt,name=recorded_time_unix_nano,json=recordedTimeUnixNano,proto3" json:"recorded_time_unix_nano,omitempty"`
 	// The state_version of the round's snapshots.
 	StateVersion uint32 `protobuf:"varint,6,opt,name=state_version,json=stateVersion,proto3" json:"state_version,omitempty"`
-	// Generation of the partition's log when this was written, or 0 if it had never lost data.
+	// Generation of the partition's log when the marker was written (see Snapshot.generation).
 	Generation int64 `protobuf:"varint,7,opt,name=generation,proto3" json:"generation,omitempty"`
 	// Offset of the next outcome in the partition of the outcomes topic when the round began.
 	OutcomeOffset int64 `protobuf:"varint,8,opt,name=outcome_offset,json=outcomeOffset,proto3" json:"outcome_offset,omitempty"`
-	// The window of known commands when the round began.
+	// The deduplication window when the round began.
 	Window *KnownWindow `protobuf:"bytes,9,opt,name=window,proto3" json:"window,omitempty"`
-	// Number of events before event_offset, which is the sum of the streams' versions. It shows whether snapshots are missing.
+	// Number of events before event_offset, which is the sum of the streams' versions. It is used to detect missing
+	// snapshots.
 	Events        int64 `protobuf:"varint,10,opt,name=events,proto3" json:"events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -253,18 +254,22 @@ func (x *CheckpointMarker) GetEvents() int64 {
 	return 0
 }
 
-// KnownWindow describes the window in which a partition remembers accepted commands. It consists of numbered epochs.
+// KnownWindow describes the deduplication window of a partition: the recently accepted commands that are stored to
+// detect duplicates. The window consists of epochs. An epoch is a numbered group of consecutive commands that expire
+// together.
 type KnownWindow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The current epoch.
+	// The number of the current epoch.
 	Epoch int64 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// How many commands it has.
+	// The number of commands in the current epoch.
 	Count int64 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
-	// When the first of them was decided, in nanoseconds since 1970 UTC.
+	// When the first command of the current epoch was decided, in nanoseconds since 1970 UTC.
 	BeganUnixNano int64 `protobuf:"varint,3,opt,name=began_unix_nano,json=beganUnixNano,proto3" json:"began_unix_nano,omitempty"`
-	// The epoch of each record of known commands, by the number in its key. Those that have left the window are reused.
+	// The epoch of each KnownCommands record, indexed by the page number in the record's key. A page is reused after its
+	// epoch has left the window.
 	Pages []int64 `protobuf:"varint,4,rep,packed,name=pages,proto3" json:"pages,omitempty"`
-	// The CRC-32 (IEEE) of each of these records' values. Another owner's round may have overwritten one.
+	// The CRC-32 (IEEE) of each page's record value. It is used to detect a page that was overwritten by a snapshot round
+	// of another owner of the partition.
 	Checksums     []uint32 `protobuf:"fixed32,5,rep,packed,name=checksums,proto3" json:"checksums,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -335,14 +340,15 @@ func (x *KnownWindow) GetChecksums() []uint32 {
 	return nil
 }
 
-// KnownCommands has accepted commands of one epoch, so that a repeated one is recognised.
+// KnownCommands is one page of the deduplication window. It contains accepted commands of one epoch (see KnownWindow).
 type KnownCommands struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The epoch.
+	// The number of the epoch that the commands belong to.
 	Epoch int64 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// Generation of the partition's log when this was written, or 0 if it had never lost data.
+	// Generation of the partition's log when the record was written (see Snapshot.generation).
 	Generation int64 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	// The commands, each as in the local store: the key (16 bytes), the length of the value (a varint) and the value.
+	// The commands, each encoded as in the local store: the key (16 bytes), the length of the value (a varint) and the
+	// value.
 	Commands      []byte `protobuf:"bytes,3,opt,name=commands,proto3" json:"commands,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

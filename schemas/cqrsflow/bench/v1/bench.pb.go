@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: cqrsflow/bench/v1/bench.proto
 
-// The smallest aggregate that does something: an account, for tests.
+// A minimal aggregate for tests: an account.
 
 package benchv1
 
@@ -79,7 +79,7 @@ func (x *Deposit) GetPadding() []byte {
 	return nil
 }
 
-// Deposited: the balance has grown.
+// Deposited records that an amount was added to the balance.
 type Deposited struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The amount.
@@ -143,7 +143,7 @@ func (x *Deposited) GetPadding() []byte {
 	return nil
 }
 
-// AccountState is the fold of an account's events.
+// AccountState is the state that results from applying an account's events.
 type AccountState struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Sum of the deposits.

@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: cqrsflow/experiment/v1/commands.proto
 
-// Experiments on live traffic: they are defined, started and stopped.
+// The commands, events and state of experiments (A/B tests) on live traffic.
 
 package experimentv1
 
@@ -24,7 +24,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// DefineExperiment gives the experiment a plan, or replaces it before the start.
+// DefineExperiment sets the experiment's plan, or replaces the plan if the experiment has not started.
 type DefineExperiment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The plan.
@@ -155,10 +155,10 @@ func (x *WidenExperiment) GetCoverage() int32 {
 	return 0
 }
 
-// StopExperiment ends the experiment. No more units are assigned, and the default variant decides.
+// StopExperiment ends the experiment. No more units are assigned, and the default variant decides all commands.
 type StopExperiment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The reason, such as what was decided; at most 2,000 characters.
+	// The reason for stopping, such as the conclusion of the experiment; at most 2,000 characters.
 	Reason        string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -205,11 +205,11 @@ func (x *StopExperiment) GetReason() string {
 // of one metric are added up. Outcomes with the same idempotency key are recorded once.
 type RecordOutcome struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The unit: 1 to 128 of the characters A-Z a-z 0-9 . _ : -
+	// The ID of the unit: 1 to 128 of the characters A-Z a-z 0-9 . _ : -
 	Unit string `protobuf:"bytes,1,opt,name=unit,proto3" json:"unit,omitempty"`
-	// A metric of the plan that is not measured in events.
+	// The name of a metric of the plan. The metric must not be computed from events.
 	Metric string `protobuf:"bytes,2,opt,name=metric,proto3" json:"metric,omitempty"`
-	// The value, at most 10¹⁵ away from zero. Larger numbers are too imprecise to add up.
+	// The value, between -10¹⁵ and 10¹⁵. Numbers outside this range are too imprecise to add up.
 	Value         float64 `protobuf:"fixed64,3,opt,name=value,proto3" json:"value,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -22,7 +22,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ExperimentDefined: the experiment has a plan, which may still be replaced.
+// ExperimentDefined records that the plan was set. The plan can be replaced until the experiment starts.
 type ExperimentDefined struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The plan.
@@ -77,7 +77,7 @@ func (x *ExperimentDefined) GetDefinedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// ExperimentStarted: units are being assigned according to the plan.
+// ExperimentStarted records that the experiment started to assign units according to the plan.
 type ExperimentStarted struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The recorded time.
@@ -123,7 +123,7 @@ func (x *ExperimentStarted) GetStartedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// ExperimentWidened: a larger share of all units takes part.
+// ExperimentWidened records that a larger share of all units takes part.
 type ExperimentWidened struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The share of all units, in ten-thousandths.
@@ -169,7 +169,7 @@ func (x *ExperimentWidened) GetCoverage() int32 {
 	return 0
 }
 
-// ExperimentStopped: no more units are assigned.
+// ExperimentStopped records that the experiment ended. No more units are assigned.
 type ExperimentStopped struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The reason; may be empty.
@@ -224,12 +224,12 @@ func (x *ExperimentStopped) GetStoppedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// OutcomeRecorded: a value of a unit was measured.
+// OutcomeRecorded records a measured value of a unit.
 type OutcomeRecorded struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The unit.
+	// The ID of the unit.
 	Unit string `protobuf:"bytes,1,opt,name=unit,proto3" json:"unit,omitempty"`
-	// The metric.
+	// The name of the metric.
 	Metric string `protobuf:"bytes,2,opt,name=metric,proto3" json:"metric,omitempty"`
 	// The value.
 	Value         float64 `protobuf:"fixed64,3,opt,name=value,proto3" json:"value,omitempty"`

@@ -22,24 +22,24 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Plan is fixed before the first unit takes part. While it runs, only its coverage may grow. Another metric needs
-// another experiment.
+// Plan describes an experiment. It is fixed before the first unit takes part. While the experiment runs, only the
+// coverage may grow. To measure a different metric, define a new experiment.
 type Plan struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The expected result and the reason for it; at most 2,000 characters.
 	Hypothesis string `protobuf:"bytes,1,opt,name=hypothesis,proto3" json:"hypothesis,omitempty"`
 	// The aggregate type whose commands the variants decide, such as order.
 	Aggregate string `protobuf:"bytes,2,opt,name=aggregate,proto3" json:"aggregate,omitempty"`
-	// What is assigned to a variant and counted: customer, stream (of the aggregate) or user.
+	// The kind of unit that is assigned to a variant and counted: customer, stream (of the aggregate) or user.
 	Unit string `protobuf:"bytes,3,opt,name=unit,proto3" json:"unit,omitempty"`
 	// The registered variant that the candidate is compared with, such as v1. Half of the units get it.
 	Control string `protobuf:"bytes,4,opt,name=control,proto3" json:"control,omitempty"`
-	// The registered variant that is tried, such as v2. The other half of the units get it.
+	// The registered variant under test, such as v2. The other half of the units get it.
 	Candidate string `protobuf:"bytes,5,opt,name=candidate,proto3" json:"candidate,omitempty"`
-	// The share of all units that takes part, in ten-thousandths; all of them if absent. It can be raised while the
-	// experiment runs (WidenExperiment).
+	// The share of all units that takes part, in ten-thousandths. If it is absent, all units take part. WidenExperiment
+	// raises it while the experiment runs.
 	Coverage *int32 `protobuf:"varint,6,opt,name=coverage,proto3,oneof" json:"coverage,omitempty"`
-	// The metric that decides the experiment.
+	// The metric that determines the result of the experiment.
 	Primary *Metric `protobuf:"bytes,7,opt,name=primary,proto3" json:"primary,omitempty"`
 	// Metrics that must not get worse; at most 20.
 	Guardrails    []*Metric `protobuf:"bytes,8,rep,name=guardrails,proto3" json:"guardrails,omitempty"`
@@ -133,12 +133,14 @@ func (x *Plan) GetGuardrails() []*Metric {
 	return nil
 }
 
-// Metric is what is measured for each unit, either in events that were decided under the plan or in recorded outcomes.
+// Metric defines a value that is measured for each unit. The value comes either from events that were decided under the
+// plan or from recorded outcomes.
 type Metric struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name, under which outcomes are recorded.
+	// The name of the metric. RecordOutcome refers to the metric by this name.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// mean: the mean of the units' sums. conversion: the share of units with a sum above zero.
+	// How values are aggregated: "mean" is the mean of the units' sums, and "conversion" is the share of units with a sum
+	// above zero.
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Whether lower values are better.
 	Lower bool `protobuf:"varint,3,opt,name=lower,proto3" json:"lower,omitempty"`

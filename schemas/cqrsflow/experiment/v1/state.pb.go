@@ -28,11 +28,11 @@ type ExperimentStatus int32
 const (
 	// The experiment does not exist.
 	ExperimentStatus_EXPERIMENT_STATUS_UNSPECIFIED ExperimentStatus = 0
-	// It has a plan, but has not been started.
+	// The experiment has a plan, but has not been started.
 	ExperimentStatus_EXPERIMENT_STATUS_DEFINED ExperimentStatus = 1
 	// Units are being assigned.
 	ExperimentStatus_EXPERIMENT_STATUS_RUNNING ExperimentStatus = 2
-	// It has ended.
+	// The experiment has ended.
 	ExperimentStatus_EXPERIMENT_STATUS_STOPPED ExperimentStatus = 3
 )
 
@@ -79,20 +79,20 @@ func (ExperimentStatus) EnumDescriptor() ([]byte, []int) {
 	return file_cqrsflow_experiment_v1_state_proto_rawDescGZIP(), []int{0}
 }
 
-// ExperimentState is the fold of an experiment's events.
+// ExperimentState is the state that results from applying an experiment's events.
 type ExperimentState struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The status.
 	Status ExperimentStatus `protobuf:"varint,1,opt,name=status,proto3,enum=cqrsflow.experiment.v1.ExperimentStatus" json:"status,omitempty"`
 	// The plan.
 	Plan *Plan `protobuf:"bytes,2,opt,name=plan,proto3" json:"plan,omitempty"`
-	// When it was defined.
+	// When the experiment was defined.
 	DefinedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=defined_at,json=definedAt,proto3" json:"defined_at,omitempty"`
-	// When it was started; unset before that.
+	// When the experiment was started; unset before that.
 	StartedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	// When it was stopped; unset before that.
+	// When the experiment was stopped; unset before that.
 	StoppedAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=stopped_at,json=stoppedAt,proto3" json:"stopped_at,omitempty"`
-	// Why it was stopped; may be empty.
+	// Why the experiment was stopped; may be empty.
 	StopReason    string `protobuf:"bytes,6,opt,name=stop_reason,json=stopReason,proto3" json:"stop_reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

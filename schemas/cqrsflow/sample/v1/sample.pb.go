@@ -76,9 +76,9 @@ type Sample struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// An enum.
 	Status SampleStatus `protobuf:"varint,1,opt,name=status,proto3,enum=cqrsflow.sample.v1.SampleStatus" json:"status,omitempty"`
-	// A short text.
+	// A short string.
 	Owner string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
-	// A long text.
+	// A long string.
 	Note string `protobuf:"bytes,3,opt,name=note,proto3" json:"note,omitempty"`
 	// An integer.
 	Number int32 `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"`
@@ -88,11 +88,11 @@ type Sample struct {
 	Flag bool `protobuf:"varint,6,opt,name=flag,proto3" json:"flag,omitempty"`
 	// A time.
 	MeasuredAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=measured_at,json=measuredAt,proto3" json:"measured_at,omitempty"`
-	// Repeated texts.
+	// Repeated strings.
 	Tags []string `protobuf:"bytes,8,rep,name=tags,proto3" json:"tags,omitempty"`
 	// Repeated enums.
 	Phases []SampleStatus `protobuf:"varint,9,rep,packed,name=phases,proto3,enum=cqrsflow.sample.v1.SampleStatus" json:"phases,omitempty"`
-	// Repeated integers, which are texts in JSON.
+	// Repeated integers, which are strings in JSON.
 	Counts []int64 `protobuf:"varint,10,rep,packed,name=counts,proto3" json:"counts,omitempty"`
 	// Repeated messages.
 	Parts         []*Sample `protobuf:"bytes,11,rep,name=parts,proto3" json:"parts,omitempty"`

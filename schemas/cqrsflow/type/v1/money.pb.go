@@ -24,7 +24,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Money is an amount in one currency. The amount is a decimal string, because binary fractions cannot hold cents.
+// Money is an amount in one currency. The amount is a decimal string, because floating-point numbers cannot represent
+// cents exactly.
 type Money struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Decimal number, at least 0, with at most 12 digits before the point and 2 after it, such as "11.77".

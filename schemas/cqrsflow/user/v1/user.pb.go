@@ -4,8 +4,8 @@
 // 	protoc        (unknown)
 // source: cqrsflow/user/v1/user.proto
 
-// What Kafka knows about users: their IDs and roles, never personal data, because events are kept for ever. Reactors and
-// read models can follow them. The accounts themselves are rows in PostgreSQL.
+// The user data that is stored in Kafka: IDs and roles. It never includes personal data, because events are kept
+// forever. Reactors and projections can consume these events. The accounts themselves are rows in PostgreSQL.
 
 package userv1
 
@@ -79,12 +79,13 @@ func (UserStatus) EnumDescriptor() ([]byte, []int) {
 	return file_cqrsflow_user_v1_user_proto_rawDescGZIP(), []int{0}
 }
 
-// RecordUser records the current state of an account. An older one than is known changes nothing, except an erasure.
+// RecordUser records the current state of an account. A command with an older account version than the recorded version
+// changes nothing, unless it records an erasure.
 type RecordUser struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The version of the account's row.
 	AccountVersion int64 `protobuf:"varint,1,opt,name=account_version,json=accountVersion,proto3" json:"account_version,omitempty"`
-	// The roles, each once; may be empty.
+	// The roles, without duplicates; may be empty.
 	Roles []string `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`
 	// Whether the account was erased.
 	Erased        bool `protobuf:"varint,3,opt,name=erased,proto3" json:"erased,omitempty"`
@@ -143,14 +144,14 @@ func (x *RecordUser) GetErased() bool {
 	return false
 }
 
-// UserRegistered: there is a new user.
+// UserRegistered records that a user was created.
 type UserRegistered struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The version of the account's row.
 	AccountVersion int64 `protobuf:"varint,1,opt,name=account_version,json=accountVersion,proto3" json:"account_version,omitempty"`
 	// The roles, sorted.
 	Roles []string `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`
-	// When it was recorded.
+	// When the event was recorded.
 	RecordedAt    *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=recorded_at,json=recordedAt,proto3" json:"recorded_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -207,14 +208,14 @@ func (x *UserRegistered) GetRecordedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// UserChanged: the user has other roles.
+// UserChanged records that the user's roles changed.
 type UserChanged struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The version of the account's row.
 	AccountVersion int64 `protobuf:"varint,1,opt,name=account_version,json=accountVersion,proto3" json:"account_version,omitempty"`
 	// The roles, sorted.
 	Roles []string `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`
-	// When it was recorded.
+	// When the event was recorded.
 	RecordedAt    *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=recorded_at,json=recordedAt,proto3" json:"recorded_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -271,12 +272,12 @@ func (x *UserChanged) GetRecordedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// UserErased: the account was erased. Whatever is kept about the user elsewhere should be, too.
+// UserErased records that the account was erased. Data about the user that is stored elsewhere should also be erased.
 type UserErased struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The version that the account's row would have.
+	// The version that the account's row would have if it still existed.
 	AccountVersion int64 `protobuf:"varint,1,opt,name=account_version,json=accountVersion,proto3" json:"account_version,omitempty"`
-	// When it was recorded.
+	// When the event was recorded.
 	RecordedAt    *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=recorded_at,json=recordedAt,proto3" json:"recorded_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -326,12 +327,12 @@ func (x *UserErased) GetRecordedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// UserState is the fold of a user's events.
+// UserState is the state that results from applying a user's events.
 type UserState struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The status.
 	Status UserStatus `protobuf:"varint,1,opt,name=status,proto3,enum=cqrsflow.user.v1.UserStatus" json:"status,omitempty"`
-	// The latest known version of the account's row.
+	// The latest recorded version of the account's row.
 	AccountVersion int64 `protobuf:"varint,2,opt,name=account_version,json=accountVersion,proto3" json:"account_version,omitempty"`
 	// The roles, sorted.
 	Roles         []string `protobuf:"bytes,3,rep,name=roles,proto3" json:"roles,omitempty"`

@@ -4,8 +4,8 @@
 // 	protoc        (unknown)
 // source: cqrsflow/accounts/session/v1/commands.proto
 
-// Sessions of users. An authentication starts a session, refresh tokens that work once each keep it alive, and time or
-// a revocation ends it.
+// User sessions. A session starts with an authentication and is kept alive with single-use refresh tokens. It ends when
+// it expires or is revoked.
 
 package sessionv1
 
@@ -33,9 +33,9 @@ type StartSession struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The user's ID: 1 to 128 of the characters A-Z a-z 0-9 . _ : -
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
-	// The factors that were verified: password, totp, recovery_code; each once.
+	// The factors that were verified: password, totp, recovery_code; no duplicates.
 	Methods []string `protobuf:"bytes,2,rep,name=methods,proto3" json:"methods,omitempty"`
-	// When the last of them succeeded; a time in the future counts as now.
+	// When the last factor was verified. A time in the future is treated as the current time.
 	AuthenticatedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=authenticated_at,json=authenticatedAt,proto3" json:"authenticated_at,omitempty"`
 	// SHA-256 of the first refresh token.
 	Token []byte `protobuf:"bytes,4,opt,name=token,proto3" json:"token,omitempty"`
@@ -133,9 +133,9 @@ type Rotation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// SHA-256 of the presented token.
 	Presented []byte `protobuf:"bytes,1,opt,name=presented,proto3" json:"presented,omitempty"`
-	// SHA-256 of its successor.
+	// SHA-256 of the next token.
 	Successor []byte `protobuf:"bytes,2,opt,name=successor,proto3" json:"successor,omitempty"`
-	// The successor, encrypted with a key that only the presented token yields; 1 to 512 bytes.
+	// The next token, encrypted with a key that is derived from the presented token; 1 to 512 bytes.
 	SuccessorCiphertext []byte `protobuf:"bytes,3,opt,name=successor_ciphertext,json=successorCiphertext,proto3" json:"successor_ciphertext,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
@@ -192,8 +192,8 @@ func (x *Rotation) GetSuccessorCiphertext() []byte {
 	return nil
 }
 
-// RefreshSession keeps the session alive. The last presented token may be presented again for 10 s. This changes
-// nothing, and the state contains the encrypted successor. An older token revokes the session.
+// RefreshSession keeps the session alive. The last presented token may be presented again for 10 s. Such a retry
+// changes nothing, and the state contains the encrypted next token. Presenting an older token revokes the session.
 type RefreshSession struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The tokens.
@@ -251,8 +251,8 @@ func (x *RefreshSession) GetOrigin() *v1.Origin {
 // RevokeSession ends the session.
 type RevokeSession struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The reason: logout, ended_by_user, or login_refused if the login was not completed, so that nobody has the session's
-	// tokens.
+	// The reason: logout, ended_by_user, or login_refused if the login was not completed and no client received the
+	// session's tokens.
 	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The user that the session must belong to; empty for any user.
 	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`

@@ -24,14 +24,14 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// SessionStarted: the user has logged in.
+// SessionStarted records that the user has logged in.
 type SessionStarted struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The user's ID.
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	// The factors that were verified.
 	Methods []string `protobuf:"bytes,2,rep,name=methods,proto3" json:"methods,omitempty"`
-	// When the last of them succeeded.
+	// When the last factor was verified.
 	AuthenticatedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=authenticated_at,json=authenticatedAt,proto3" json:"authenticated_at,omitempty"`
 	// SHA-256 of the first refresh token.
 	Token []byte `protobuf:"bytes,4,opt,name=token,proto3" json:"token,omitempty"`
@@ -133,7 +133,7 @@ func (x *SessionStarted) GetStartedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// SessionRefreshed: a token was exchanged for the next one.
+// SessionRefreshed records that a token was exchanged for the next one.
 type SessionRefreshed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The tokens.
@@ -197,10 +197,10 @@ func (x *SessionRefreshed) GetRefreshedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// SessionRevoked: the session was ended.
+// SessionRevoked records that the session was ended.
 type SessionRevoked struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The reason: that of RevokeSession, or reuse if an old refresh token was presented.
+	// The reason given in RevokeSession, or reuse if an old refresh token was presented.
 	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The user's ID.
 	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`

@@ -86,13 +86,13 @@ type SessionState struct {
 	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
 	// The factors of the last authentication.
 	Methods []string `protobuf:"bytes,3,rep,name=methods,proto3" json:"methods,omitempty"`
-	// When the last of them succeeded.
+	// When the last factor was verified.
 	AuthenticatedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=authenticated_at,json=authenticatedAt,proto3" json:"authenticated_at,omitempty"`
 	// Where the session was started.
 	Origin *v1.Origin `protobuf:"bytes,5,opt,name=origin,proto3" json:"origin,omitempty"`
 	// When it was started.
 	StartedAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	// When it was last refreshed or authenticated again; unset before.
+	// When it was last refreshed or authenticated again; unset until then.
 	RefreshedAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=refreshed_at,json=refreshedAt,proto3" json:"refreshed_at,omitempty"`
 	// When it ends at the latest.
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
@@ -104,13 +104,13 @@ type SessionState struct {
 	Token []byte `protobuf:"bytes,11,opt,name=token,proto3" json:"token,omitempty"`
 	// SHA-256 of the token that was exchanged for the current one; empty before the first refresh and once revoked.
 	Presented []byte `protobuf:"bytes,12,opt,name=presented,proto3" json:"presented,omitempty"`
-	// The current token, encrypted with a key that only the presented one yields.
+	// The current token, encrypted with a key that is derived from the presented token.
 	TokenCiphertext []byte `protobuf:"bytes,13,opt,name=token_ciphertext,json=tokenCiphertext,proto3" json:"token_ciphertext,omitempty"`
 	// When the presented token was exchanged for the current one.
 	RotatedAt *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=rotated_at,json=rotatedAt,proto3" json:"rotated_at,omitempty"`
-	// Why it was revoked; empty before.
+	// Why it was revoked; empty until then.
 	Reason string `protobuf:"bytes,15,opt,name=reason,proto3" json:"reason,omitempty"`
-	// When it was revoked; unset before.
+	// When it was revoked; unset until then.
 	RevokedAt     *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=revoked_at,json=revokedAt,proto3" json:"revoked_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

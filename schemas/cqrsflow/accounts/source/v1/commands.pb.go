@@ -4,8 +4,8 @@
 // 	protoc        (unknown)
 // source: cqrsflow/accounts/source/v1/commands.proto
 
-// Network addresses from which users try to authenticate. An address is slowed down when too many attempts from it
-// fail. The ID is the HMAC of the address.
+// Sources are the network addresses from which users try to authenticate. A source is throttled when too many of its
+// attempts fail. The ID of a source is the HMAC of the address.
 
 package sourcev1
 
@@ -25,7 +25,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// BeginAttempt asks whether the source may try. An attempt that is not completed within 60 s counts as failed.
+// BeginAttempt begins an authentication attempt, if the source is allowed to make one. An attempt that is not completed
+// within 60 s counts as failed.
 type BeginAttempt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies the attempt: 1 to 64 of the characters A-Z a-z 0-9 . _ : -

@@ -22,7 +22,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// AttemptBegun: the source may try.
+// AttemptBegun records that the source was allowed to begin an authentication attempt.
 type AttemptBegun struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies the attempt.
@@ -86,7 +86,7 @@ func (x *AttemptBegun) GetExpiresAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// AttemptFailed: the given secret was wrong.
+// AttemptFailed records that the given secret was wrong.
 type AttemptFailed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies the attempt.
@@ -141,7 +141,7 @@ func (x *AttemptFailed) GetFailedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// AttemptSucceeded: the given secret was right. This clears earlier failures.
+// AttemptSucceeded records that the given secret was correct. This clears earlier failures.
 type AttemptSucceeded struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies the attempt.
@@ -196,12 +196,12 @@ func (x *AttemptSucceeded) GetSucceededAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// AttemptExpired: the attempt was not completed in time, and counts as failed.
+// AttemptExpired records that the attempt was not completed in time, and counts as failed.
 type AttemptExpired struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies the attempt.
 	Attempt string `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// When this was noticed (recorded time).
+	// When the expiry was detected (recorded time).
 	NoticedAt     *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=noticed_at,json=noticedAt,proto3" json:"noticed_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -251,7 +251,7 @@ func (x *AttemptExpired) GetNoticedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// AttemptWithdrawn: nothing was verified, so the attempt does not count.
+// AttemptWithdrawn records that nothing was verified, so the attempt does not count.
 type AttemptWithdrawn struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies the attempt.
@@ -306,7 +306,7 @@ func (x *AttemptWithdrawn) GetWithdrawnAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// FailuresForgotten: earlier failures no longer count, because the last attempt was long ago.
+// FailuresForgotten records that earlier failures no longer count, because the last attempt was long ago.
 type FailuresForgotten struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of failures.

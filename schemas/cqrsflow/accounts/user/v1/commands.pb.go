@@ -27,7 +27,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// RegisterUser creates the user, who has proved that they read the mail of the address.
+// RegisterUser creates a user whose e-mail address has been verified.
 type RegisterUser struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The normalised e-mail address.
@@ -36,7 +36,7 @@ type RegisterUser struct {
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// The argon2id string of the password; 1 to 4,096 characters.
 	Credential string `protobuf:"bytes,3,opt,name=credential,proto3" json:"credential,omitempty"`
-	// The roles, each once; may be empty.
+	// The roles, without duplicates; may be empty.
 	Roles []string `protobuf:"bytes,4,rep,name=roles,proto3" json:"roles,omitempty"`
 	// Where the request came from.
 	Origin        *v1.Origin `protobuf:"bytes,5,opt,name=origin,proto3" json:"origin,omitempty"`
@@ -109,8 +109,9 @@ func (x *RegisterUser) GetOrigin() *v1.Origin {
 	return nil
 }
 
-// BeginAttempt asks whether somebody may try to authenticate as the user. An attempt that is not completed within 60 s
-// counts as failed. An unknown account accepts it as well, so callers cannot tell the difference.
+// BeginAttempt begins an attempt to authenticate as the user, if an attempt is allowed. An attempt that is not
+// completed within 60 s counts as failed. The command is also accepted for an unknown account, so that callers cannot
+// detect whether the account exists.
 type BeginAttempt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies the attempt: 1 to 64 of the characters A-Z a-z 0-9 . _ : -
@@ -421,9 +422,9 @@ func (x *ChangePassword) GetOrigin() *v1.Origin {
 	return nil
 }
 
-// RequestPasswordReset records a token that permits replacing the password. It is rejected while the previous token has
-// more than half of its lifetime left, or for a minute from a known device. If it repeats that token, or the user does
-// not exist, it changes nothing.
+// RequestPasswordReset records a password reset token. The command is rejected while the previous token has more than
+// half of its lifetime left, or, from a known device, for a minute after the previous request. It changes nothing if it
+// repeats the previous token or if the user does not exist.
 type RequestPasswordReset struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// SHA-256 of the token.
@@ -487,7 +488,7 @@ func (x *RequestPasswordReset) GetOrigin() *v1.Origin {
 	return nil
 }
 
-// ResetPassword replaces the password, using a token that works once. It keeps second factors.
+// ResetPassword replaces the password, using a single-use token. Second factors are kept.
 type ResetPassword struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// SHA-256 of the token.
@@ -551,7 +552,7 @@ func (x *ResetPassword) GetOrigin() *v1.Origin {
 	return nil
 }
 
-// BeginTotpEnrolment records a seed, which a code generated from it will activate.
+// BeginTotpEnrolment records a TOTP seed. The seed is activated later with a code that was generated from it.
 type BeginTotpEnrolment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The encrypted seed; 1 to 1,024 characters.
@@ -697,8 +698,8 @@ func (x *ActivateTotp) GetOrigin() *v1.Origin {
 	return nil
 }
 
-// RemoveTotp removes the second factor and its recovery codes. If an operator sends it, it also ends the user's
-// sessions.
+// RemoveTotp removes the second factor and its recovery codes. If an operator sends the command, the user's sessions
+// also end.
 type RemoveTotp struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// How the caller was authenticated; unset for an operator.
@@ -817,7 +818,7 @@ func (x *ReplaceRecoveryCodes) GetOrigin() *v1.Origin {
 	return nil
 }
 
-// RememberDevice makes a device known. Attempts from it are not delayed.
+// RememberDevice adds a device to the user's known devices. Attempts from a known device are not delayed.
 type RememberDevice struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// SHA-256 of the device's token.
@@ -875,7 +876,7 @@ func (x *RememberDevice) GetLabel() string {
 // SetRoles replaces the roles.
 type SetRoles struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The roles, each once; may be empty.
+	// The roles, without duplicates; may be empty.
 	Roles         []string `protobuf:"bytes,1,rep,name=roles,proto3" json:"roles,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -23,7 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// UserRegistered: the user exists.
+// UserRegistered records that the user exists.
 type UserRegistered struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The e-mail address.
@@ -114,7 +114,7 @@ func (x *UserRegistered) GetRegisteredAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// AttemptBegun: somebody may try to authenticate as the user.
+// AttemptBegun records that an attempt to authenticate as the user was allowed to begin.
 type AttemptBegun struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies the attempt.
@@ -205,7 +205,7 @@ func (x *AttemptBegun) GetExpiresAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// AttemptFailed: the given secret was wrong.
+// AttemptFailed records that the given secret was wrong.
 type AttemptFailed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies the attempt.
@@ -278,7 +278,7 @@ func (x *AttemptFailed) GetFailedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// AttemptSucceeded: the given secret was right. This clears earlier failures of that factor.
+// AttemptSucceeded records that the given secret was correct. This clears earlier failures of that factor.
 type AttemptSucceeded struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies the attempt.
@@ -369,14 +369,14 @@ func (x *AttemptSucceeded) GetSucceededAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// AttemptExpired: an attempt was not completed in time, and counts as failed.
+// AttemptExpired records that an attempt was not completed in time, and counts as failed.
 type AttemptExpired struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies the attempt.
 	Attempt string `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// The factor that was to be verified.
 	Factor string `protobuf:"bytes,2,opt,name=factor,proto3" json:"factor,omitempty"`
-	// When this was noticed (recorded time).
+	// When the expiry was detected (recorded time).
 	NoticedAt     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=noticed_at,json=noticedAt,proto3" json:"noticed_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -433,7 +433,7 @@ func (x *AttemptExpired) GetNoticedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// AttemptWithdrawn: nothing was verified, so the attempt does not count.
+// AttemptWithdrawn records that nothing was verified, so the attempt does not count.
 type AttemptWithdrawn struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies the attempt.
@@ -497,7 +497,7 @@ func (x *AttemptWithdrawn) GetWithdrawnAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// PasswordRehashed: the same password is now hashed with other parameters.
+// PasswordRehashed records that the same password is now hashed with other parameters.
 type PasswordRehashed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The argon2id string.
@@ -552,7 +552,7 @@ func (x *PasswordRehashed) GetRehashedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// PasswordChanged: the user replaced the password, using the old one.
+// PasswordChanged records that the user replaced the password, using the old one.
 type PasswordChanged struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The argon2id string.
@@ -634,7 +634,7 @@ func (x *PasswordChanged) GetChangedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// PasswordResetRequested: a token was sent that permits replacing the password.
+// PasswordResetRequested records that a password reset token was sent.
 type PasswordResetRequested struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// SHA-256 of the token.
@@ -707,7 +707,8 @@ func (x *PasswordResetRequested) GetRequestedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// PasswordReset: the password was replaced with a token. All known devices are forgotten; second factors are kept.
+// PasswordReset records that the password was replaced with a token. All known devices are forgotten; second factors
+// are kept.
 type PasswordReset struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The argon2id string.
@@ -780,7 +781,7 @@ func (x *PasswordReset) GetResetAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// TotpEnrolmentBegun: a seed was created, and can be activated.
+// TotpEnrolmentBegun records that a seed was created, and can be activated.
 type TotpEnrolmentBegun struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The encrypted seed.
@@ -862,7 +863,7 @@ func (x *TotpEnrolmentBegun) GetBegunAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// TotpActivated: the seed is now the second factor.
+// TotpActivated records that the seed is now the second factor.
 type TotpActivated struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The time step of the code that activated it.
@@ -935,10 +936,10 @@ func (x *TotpActivated) GetActivatedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// TotpRemoved: the user no longer has a second factor or recovery codes.
+// TotpRemoved records that the user no longer has a second factor or recovery codes.
 type TotpRemoved struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The new version, which stands for having none.
+	// The new second_factor_version, which represents the absence of a second factor.
 	SecondFactorVersion int64 `protobuf:"varint,1,opt,name=second_factor_version,json=secondFactorVersion,proto3" json:"second_factor_version,omitempty"`
 	// Where the request came from.
 	Origin *v1.Origin `protobuf:"bytes,2,opt,name=origin,proto3" json:"origin,omitempty"`
@@ -999,7 +1000,7 @@ func (x *TotpRemoved) GetRemovedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// RecoveryCodesReplaced: new recovery codes replace the earlier ones.
+// RecoveryCodesReplaced records that new recovery codes replace the earlier ones.
 type RecoveryCodesReplaced struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Their hashes.
@@ -1063,7 +1064,7 @@ func (x *RecoveryCodesReplaced) GetReplacedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// DeviceRemembered: the device is known. Attempts from it are not delayed.
+// DeviceRemembered records that the device is known. Attempts from it are not delayed.
 type DeviceRemembered struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// SHA-256 of the device's token.
@@ -1127,7 +1128,7 @@ func (x *DeviceRemembered) GetRememberedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// RolesSet: the user now has these roles.
+// RolesSet records that the user now has these roles.
 type RolesSet struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The roles, sorted.
@@ -1182,7 +1183,7 @@ func (x *RolesSet) GetSetAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// UserLocked: the user is locked out.
+// UserLocked records that the user is locked out.
 type UserLocked struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The reason, in a word.
@@ -1237,7 +1238,7 @@ func (x *UserLocked) GetLockedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// UserUnlocked: the user is no longer locked out, and earlier failures are cleared.
+// UserUnlocked records that the user is no longer locked out, and earlier failures are cleared.
 type UserUnlocked struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// When the user was unlocked (recorded time).
@@ -1283,7 +1284,7 @@ func (x *UserUnlocked) GetUnlockedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// UserRenamed: the user has a new name.
+// UserRenamed records that the user has a new name.
 type UserRenamed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name.
@@ -1338,7 +1339,7 @@ func (x *UserRenamed) GetRenamedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// EmailChangeRequested: a token was sent to a new e-mail address, which can now replace the current one.
+// EmailChangeRequested records that a token was sent to a new e-mail address, which can now replace the current one.
 type EmailChangeRequested struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The new address.
@@ -1420,7 +1421,8 @@ func (x *EmailChangeRequested) GetRequestedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// EmailChanged: the user has a new, confirmed e-mail address. This invalidates any token for replacing the password.
+// EmailChanged records that the user has a new, confirmed e-mail address. This invalidates any token for replacing the
+// password.
 type EmailChanged struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The address.
@@ -1484,7 +1486,7 @@ func (x *EmailChanged) GetChangedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// UserErased: the user was erased, and nothing is left.
+// UserErased records that the user and all of the user's data were erased.
 type UserErased struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// When it was erased (recorded time).

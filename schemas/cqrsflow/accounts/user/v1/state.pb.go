@@ -139,7 +139,7 @@ func (x *OpenAttempt) GetExpiresAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// Guard counts attempts with one factor.
+// Guard counts the authentication attempts with one factor, in order to throttle them.
 type Guard struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Number of consecutive failures, including expired attempts.
@@ -338,7 +338,7 @@ type Totp struct {
 	Seed string `protobuf:"bytes,1,opt,name=seed,proto3" json:"seed,omitempty"`
 	// Whether it is the active second factor.
 	Active bool `protobuf:"varint,2,opt,name=active,proto3" json:"active,omitempty"`
-	// The last time step of which a code was accepted; 0 before.
+	// The last time step of which a code was accepted; 0 until then.
 	LastStep int64 `protobuf:"varint,3,opt,name=last_step,json=lastStep,proto3" json:"last_step,omitempty"`
 	// When it can no longer be activated; unset once active.
 	ExpiresAt     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
@@ -404,7 +404,7 @@ func (x *Totp) GetExpiresAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// Device is a device that the user's account knows.
+// Device is a known device of the user.
 type Device struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// SHA-256 of the device's token.
@@ -489,11 +489,11 @@ type UserState struct {
 	RegisteredAt *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=registered_at,json=registeredAt,proto3" json:"registered_at,omitempty"`
 	// The argon2id string of the password.
 	Credential string `protobuf:"bytes,9,opt,name=credential,proto3" json:"credential,omitempty"`
-	// The number of the password, from 1. Hashing the same password with other parameters keeps it.
+	// The version of the password, starting at 1. Rehashing the same password does not change the version.
 	CredentialVersion int64 `protobuf:"varint,10,opt,name=credential_version,json=credentialVersion,proto3" json:"credential_version,omitempty"`
-	// When the password was last changed or reset; unset before.
+	// When the password was last changed or reset; unset until then.
 	PasswordChangedAt *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=password_changed_at,json=passwordChangedAt,proto3" json:"password_changed_at,omitempty"`
-	// The token that permits replacing the password; unset if there is none.
+	// The password reset token; unset if there is none.
 	PasswordReset *PendingToken `protobuf:"bytes,12,opt,name=password_reset,json=passwordReset,proto3" json:"password_reset,omitempty"`
 	// Attempts with the password.
 	Password *Guard `protobuf:"bytes,13,opt,name=password,proto3" json:"password,omitempty"`
@@ -505,7 +505,7 @@ type UserState struct {
 	RecoveryCodes [][]byte `protobuf:"bytes,16,rep,name=recovery_codes,json=recoveryCodes,proto3" json:"recovery_codes,omitempty"`
 	// Attempts with the second factor, including recovery codes.
 	SecondFactor *Guard `protobuf:"bytes,17,opt,name=second_factor,json=secondFactor,proto3" json:"second_factor,omitempty"`
-	// The known devices, the one known longest first; at most 10.
+	// The known devices, oldest first; at most 10.
 	Devices []*Device `protobuf:"bytes,18,rep,name=devices,proto3" json:"devices,omitempty"`
 	// Sessions authenticated at or before this time have ended, except session_kept; unset if none has.
 	SessionsEndedAt *timestamppb.Timestamp `protobuf:"bytes,19,opt,name=sessions_ended_at,json=sessionsEndedAt,proto3" json:"sessions_ended_at,omitempty"`
@@ -513,7 +513,7 @@ type UserState struct {
 	SessionKept string `protobuf:"bytes,20,opt,name=session_kept,json=sessionKept,proto3" json:"session_kept,omitempty"`
 	// The last requested change of the e-mail address; unset if there was none.
 	EmailChange *EmailChange `protobuf:"bytes,21,opt,name=email_change,json=emailChange,proto3" json:"email_change,omitempty"`
-	// When the user last gave the right password or code; unset before.
+	// When the user last gave the right password or code; unset until then.
 	LastLoginAt   *timestamppb.Timestamp `protobuf:"bytes,22,opt,name=last_login_at,json=lastLoginAt,proto3" json:"last_login_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
