@@ -21,8 +21,9 @@ import (
 // Kafka and PostgreSQL are required, unless the application has the part embedded.Servers.
 type Config struct {
 	// Kafka contains the options for connecting to Kafka, such as kgo.SeedBrokers, kgo.DialTLSConfig, kgo.SASL and
-	// kgo.WithHooks. All of cqrsflow's clients use them, after the options from the variables CQRSFLOW_KAFKA_…. Do not
-	// pass options for producing, consuming or consumer groups: they cause an error. cqrsflow sets the client ID.
+	// kgo.WithHooks. All of cqrsflow's Kafka clients apply the options from the environment variables CQRSFLOW_KAFKA_…
+	// first, and then these options. Do not pass options for producing, consuming or consumer groups: they cause an
+	// error. cqrsflow sets the client ID.
 	Kafka []kgo.Opt `key:"kafka.brokers" own:"true"`
 	// Postgres configures the connections to PostgreSQL. It can be pool.Config() of the application's pool. cqrsflow
 	// opens separate connections, up to MaxConns and a few more, so that a rebuild never blocks the application's
@@ -45,16 +46,17 @@ type Config struct {
 	// also needs a Tenant. Authentication grants no permissions: an action is denied unless a policy permits it (see
 	// [Policies]).
 	Authenticate func(*http.Request) (principal.Principal, error)
-	// PrincipalKeys sign the sender of each command, as proof for the command processor. The format is
-	// "<id>:<base64 of 32 bytes>". Separate several keys with commas, and put the current key first. All processes need
-	// the same keys. They are required, unless Kafka is embedded or PolicyMode is "off".
+	// PrincipalKeys are the keys that sign each command, so that the command processor can verify who sent it. The
+	// format is "<id>:<base64 of 32 bytes>". Separate several keys with commas, and put the current key first. All
+	// processes need the same keys. They are required, unless Kafka is embedded or PolicyMode is "off".
 	PrincipalKeys string `key:"principal.keys"`
 	// PolicyMode is "enforce" (the default) or "off", which permits every authenticated caller to do everything.
 	PolicyMode string `key:"policy.mode"`
 	// PolicyDir is a folder of Cedar policies that replace all other policies. They are reloaded when they change.
 	PolicyDir string `key:"policy.dir"`
-	// AnonymousRoles are the roles of callers for whom Authenticate returns the zero principal or, if Authenticate is
-	// nil, of requests without a token. Unsigned commands in Kafka also have these roles.
+	// AnonymousRoles are the roles of anonymous callers. A caller is anonymous if Authenticate returns the zero
+	// principal, or if Authenticate is nil and the request has no token. Unsigned commands in Kafka also have these
+	// roles.
 	AnonymousRoles []string `key:"policy.anonymous_roles"`
 
 	// Logger receives the log messages. The default is slog.Default().
@@ -152,8 +154,8 @@ type ProcessorConfig struct {
 	DedupCount int `key:"processor.dedup_count"`
 	// DedupAge is the longest time for which a command stays in the deduplication window. The default is 24 h.
 	DedupAge time.Duration `key:"processor.dedup_age"`
-	// SnapshotEvents is the number of events of a partition after which its changed streams are written to the
-	// snapshots topic. They are also written after ten minutes. The default is 100,000.
+	// SnapshotEvents is the number of events in a partition that triggers a snapshot round, which writes the changed
+	// states to the snapshots topic. A round also starts after ten minutes. The default is 100,000.
 	SnapshotEvents int `key:"processor.snapshot_events"`
 	// Reject lists commands to reject without deciding them, because the aggregate loops or crashes on them. Each entry
 	// is a position ("order/3@17"), a stream ("order/o-1") or a command type ("order.v1.PayOrder").

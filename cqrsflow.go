@@ -84,8 +84,8 @@ type AggregateOption struct{ apply func(*program.Part) }
 // its zero value.
 //
 // A filter can have several values, and a stream matches if it has any of them: ?status=open&status=waiting. Repeated
-// strings, enums and integers ("tags", "lines.sku") can be used to filter and count, but not to sort. Each stream
-// counts once for each of its distinct values.
+// strings, enums and integers ("tags", "lines.sku") can be used to filter and count, but not to sort. In the counts
+// (?facets=), a stream adds one to each distinct value that it contains.
 //
 // Policies for the action "tickets.read" decide which rows a caller may see. Users own the rows whose attribute "owner"
 // is their ID (see decider.Attributes).
@@ -142,8 +142,8 @@ func Query[T any](s query.Spec[T]) Part {
 }
 
 // Policies adds Cedar policies for the application's parts to the built-in policies. A folder of policies (the setting
-// policy.dir) replaces both. If a policy contains a mistake, the application fails to start. Run `policy check` to find
-// mistakes beforehand.
+// policy.dir) replaces both these policies and the built-in ones. If a policy contains a mistake, the application fails
+// to start. Run `policy check` to find mistakes beforehand.
 func Policies(text string) Part { return newPart(program.Part{Policies: text}) }
 
 // Tenants adds multi-tenancy. Every stream belongs to a tenant, unless its aggregate is decider.Shared. The same ID in

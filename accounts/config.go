@@ -36,8 +36,8 @@ type Config struct {
 	Lifetime time.Duration `key:"identity.session_lifetime" default:"24h" min:"1m" max:"24h" help:"Maximum duration of a session."`
 	// Idle is the maximum time between two refreshes of a session. The default and upper limit is 1 h.
 	Idle time.Duration `key:"identity.session_idle" default:"1h" min:"1m" max:"1h" help:"Maximum time between two refreshes of a session."`
-	// SecondFactor determines whether roles that require a second factor are granted only in sessions that have used
-	// one. The default is true, except in development.
+	// SecondFactor enforces second factors. If it is true, a role that requires a second factor is granted only in
+	// sessions that have used one. The default is true, except in development.
 	SecondFactor *bool `key:"identity.second_factor" default:"true" dev:"false" help:"Whether roles that require a second factor are granted only in sessions that have used one."`
 	// Roles are custom roles for users, in addition to admin, auditor, clerk and customer.
 	Roles []string `key:"identity.roles" format:"role" help:"Custom roles for users, such as warehouse, in addition to admin, auditor, clerk and customer. Policies decide what these roles permit."`

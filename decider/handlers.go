@@ -170,7 +170,7 @@ func BaseVariant(name string) Option {
 	return optionFunc(func(d *definition) { d.baseVariant = name })
 }
 
-// DefaultVariant selects the variant that decides commands which specify no variant. The default is the [BaseVariant].
+// DefaultVariant selects the variant to use when a command does not specify one. The default is the [BaseVariant].
 func DefaultVariant(name string) Option {
 	return optionFunc(func(d *definition) { d.defaultVariant = name })
 }

@@ -60,9 +60,9 @@ func OwnedByID() Option {
 // AnyFirst declares that the aggregate has no creation event, so any event can be the earliest in its stream. An
 // example is a customer's purchases, which may be recorded in a different order than they happened.
 //
-// The option affects temporal queries. Without it, the event at version 1 counts as the creation event. A query for an
-// effective time before the creation event finds no state, even if other events of the stream had happened by that
-// time.
+// The option affects temporal queries. Without it, the event at version 1 counts as the creation event. A query then
+// finds no state if its effective time is before the creation event, even if other events of the stream had happened by
+// that time.
 func AnyFirst() Option {
 	return optionFunc(func(d *definition) { d.typ.AnyFirst = true })
 }

@@ -105,8 +105,8 @@ func (a *Aggregate[S]) Read(tx *Tx, id event.StreamID) (S, event.Version) {
 // If the handler rejects the command, the step has no effect, and Do returns the unchanged state and the
 // [*event.Rejection]. Return that error to reject the whole transaction, or continue with a different step.
 //
-// Any other failure, such as a command that violates the validation rules of its schema, rejects the transaction
-// regardless of what its handler returns.
+// Any other failure, such as a command that violates the validation rules of its schema, rejects the transaction, even
+// if the transaction's handler returns nil.
 func (a *Aggregate[S]) Do(tx *Tx, id event.StreamID, command proto.Message) (S, error) {
 	stream, err := tx.engine.Do(a.name, id, command)
 	state, _ := a.stateOf(stream)

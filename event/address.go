@@ -114,6 +114,6 @@ func (a Address) Check() error {
 	return CheckStreamID(a.Stream)
 }
 
-// Origin returns the system-wide ID of the stream's event at version v. If that event was caused by a client's command,
-// it can begin a chain of reactions. The event's ID then becomes the [Command.Origin] of every command in the chain.
+// Origin returns the system-wide ID of the stream's event at version v. An event that a client's command has caused can
+// begin a chain of reactions. The event's ID then becomes the [Command.Origin] of every command in the chain.
 func (a Address) Origin(v Version) string { return EventID(StreamID(a.String()), v) }

@@ -32,8 +32,9 @@ type Command struct {
 	// ExpectedVersion is the version that the stream must have. Nil allows any version, and 0 requires that the stream
 	// does not exist.
 	ExpectedVersion *Version
-	// Deadline is set only in commands that a deadline sends. It is the JSON path of a timestamp in the stream's view,
-	// such as "payUntil". The command is decided only if that timestamp is set and is not later than RecordedTime.
+	// Deadline is set only in scheduled commands (see cqrsflow.Deadline). It is the JSON path of a timestamp in the
+	// stream's view, such as "payUntil". The command is decided only if that timestamp is set and is not later than
+	// RecordedTime.
 	Deadline string
 	// CausationID is the ID of the message that caused the command. Optional.
 	CausationID string
@@ -114,6 +115,6 @@ func CheckCommandID(id string) error {
 }
 
 // MaxClockSkew is the maximum tolerated difference between the clocks of processors and brokers. If a recorded time is
-// further in the future than this, cqrsflow assumes that a clock was wrong. Such a time does not affect the recorded
-// times of other streams, and projections use the broker's time to order an event with such a time.
+// further in the future than this, cqrsflow assumes that a clock was wrong. The wrong time does not affect the recorded
+// times of other streams, and projections order the event by the broker's time instead.
 const MaxClockSkew = time.Minute

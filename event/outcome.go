@@ -72,15 +72,16 @@ type Outcome struct {
 	Message string
 	// Fields lists the fields of the command that caused a rejection.
 	Fields []FieldError
-	// Version is the stream's version after the command. If Replayed, it is the current version, which may be later.
+	// Version is the stream's version after the command. If Replayed is true, Version is the stream's current version,
+	// which may be higher.
 	Version Version
 	// Events are the events that the command appended. It is empty if there was nothing to do.
 	Events []Ref
 	// Bodies contains the body of each of the Events if the command was awaited (see Command.Awaited). It is nil for a
 	// repeated command, and if the bodies are too large for the outcome.
 	Bodies []Body
-	// Position identifies the latest command in the partition that appended events, up to and including this command. A
-	// query that waits for the position sees this command's effect.
+	// Position identifies this command if it appended events, and otherwise the partition's latest earlier command that
+	// appended events. A query that waits for the position sees this command's effect.
 	Position Position
 	// Replayed is true if the command is a repetition of a command that was already accepted.
 	Replayed bool

@@ -9,7 +9,7 @@ import (
 // Position is a consistency token. A client receives it in the response to a command, and passes it to a query. The
 // query then waits until its read model includes the command's events.
 //
-// A position is the offset of the latest command in a partition that appended events. Its text form is
+// A position is the offset of a partition's latest command that appended events. Its text form is
 // "<aggregate>/<partition>@<offset>", such as "order/3@1024". The zero Position means that no events have been appended
 // yet.
 type Position struct {

@@ -32,7 +32,8 @@ type Plan struct {
 	// Control and Candidate are the names of the two variants.
 	Control   string `json:"control"`
 	Candidate string `json:"candidate"`
-	// Coverage is the number of units out of 10,000 that take part. If it is nil, all units take part.
+	// Coverage is the share of units that take part, in units per 10,000: 2,500 means 25%. If it is nil, all units take
+	// part.
 	Coverage *int `json:"coverage,omitempty"`
 	// Primary is the metric in which the candidate must be better.
 	Primary Metric `json:"primary"`

@@ -103,10 +103,10 @@ func (c *Client[S]) Do(
 }
 
 // Await is like [Client.Do], but continues to wait until the command has resulted in an event of one of the given
-// types, such as "loan.v1.Granted", in any stream. It also returns the outcome that contains the event. To decode that
-// outcome, use [Client.State] and [Client.Events] of a client for the event's aggregate type.
+// types, such as "loan.v1.Granted". The event can be in any stream. It also returns the outcome that contains the
+// event. To decode that outcome, use [Client.State] and [Client.Events] of a client for the event's aggregate type.
 //
-// If a reactor sends a further command as a result, and that command is not accepted, Await returns that command's
+// The command can cause reactors to send follow-up commands. If a follow-up command is not accepted, Await returns its
 // outcome, and the error wraps its [*event.Rejection]. If ctx ends after the first command was accepted, the error
 // wraps [event.ErrOutcomeUnknown]. Repeat the command with the same ID to continue waiting.
 //

@@ -23,9 +23,9 @@ const (
 	MaxCommandDepth = 64
 )
 
-// Check verifies that readers can use m, which protobuf's encoding alone does not guarantee. It returns an error that
-// wraps [event.ErrInvalid] if m is nested deeper than [MaxDepth], or contains a well-known type that has no JSON form,
-// such as a Timestamp after the year 9999.
+// Check verifies that consumers can decode m and convert it to JSON. A message can be encodable and still fail this
+// check. It returns an error that wraps [event.ErrInvalid] if m is nested deeper than [MaxDepth], or contains a
+// well-known type that has no JSON form, such as a Timestamp after the year 9999.
 //
 // Check is fast, because it visits only the fields whose types can cause these problems.
 func Check(m proto.Message) error {

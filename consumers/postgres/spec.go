@@ -29,9 +29,9 @@ type Spec struct {
 	SchemaVersion int
 	// Migrations contains the numbered SQL files that create the tables, in the format of goose.
 	Migrations fs.FS
-	// Views defines the views that readers use, in the schema <prefix>_views. Each key is the name of such a view. Its
-	// value is the table or view of the read model to show. If Views is nil, there is one view, which shows the table
-	// or view that is named after the projection.
+	// Views defines the views that readers use, in the schema <prefix>_views. Each key is the name of such a view. The
+	// key's value names the read model's table or view from which that view selects. If Views is nil, there is one
+	// view, which shows the table or view that is named after the projection.
 	Views map[string]string
 
 	// On contains the handlers for event types. Events of other types are ignored.
@@ -67,10 +67,10 @@ type Spec struct {
 	// of PostgreSQL can undo a batch together with its checkpoint, and the batch is then applied again.
 	Durable bool
 
-	// Indexes maps the names of indexes to their definitions, such as "orders (customer, id)". They are created when a
-	// version has caught up with the log, because filling a table is several times faster without them. Adding an index
-	// requires no new SchemaVersion. To change a definition, give the index a new name. An index that is removed here
-	// remains until its version is dropped.
+	// Indexes maps the names of indexes to their definitions, such as "orders (customer, id)". The indexes are created
+	// when a version of the read model has caught up with the log, because filling a table is several times faster
+	// without them. Adding an index requires no new SchemaVersion. To change a definition, give the index a new name.
+	// An index that is removed from this map stays in the database until that version of the read model is dropped.
 	Indexes map[string]string
 	// ViewColumns are computed columns that the views have in addition to the columns of the tables, written as in a
 	// SELECT: "(state->>'dueAt')::timestamptz AS due_at". Changing them requires no new SchemaVersion.

@@ -26,7 +26,7 @@ type Spec struct {
 	On []Handler
 }
 
-// Handler determines which commands events of one type cause. Create it with [On] or [OnEach].
+// Handler turns events of one type into commands. Create it with [On] or [OnEach].
 type Handler struct {
 	// Event and Command are the types of the event and of the command, such as "ticket.v1.Opened".
 	Event, Command string

@@ -28,7 +28,7 @@ type Message struct {
 	Variant string
 	// Origin is event.Command.Origin. It is empty unless a reactor sends the command.
 	Origin string
-	// Deadline is event.Command.Deadline. It is empty unless a deadline sends the command.
+	// Deadline is event.Command.Deadline. It is set only in scheduled commands (see cqrsflow.Deadline).
 	Deadline string
 	// Body is the record's value. Only its SHA-256 is signed.
 	Body []byte

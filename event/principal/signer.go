@@ -19,8 +19,8 @@ type Signer struct {
 	Clock func() time.Time
 }
 
-// DefaultValid is the default lifetime of a signature. It covers the minute that a command can wait before it is sent,
-// and the 30 seconds in which the Kafka client tries to deliver it. After the signature expires, a copy of the record
+// DefaultValid is the default lifetime of a signature. It allows for a command that waits up to a minute before it is
+// sent, and for the Kafka client's 30 seconds of delivery attempts. After the signature expires, a copy of the record
 // is useless to an attacker.
 const DefaultValid = 5 * time.Minute
 

@@ -41,8 +41,9 @@ func (s *Service) unknownAccount(email string) account {
 	return account{id: base64.RawURLEncoding.EncodeToString(s.pseudonym("email " + email))}
 }
 
-// pseudonym returns a keyed hash of an address, so that the address cannot be recovered, not even by guessing.
-// Pseudonyms change when the key is rotated, and the counters that are stored under them then start again.
+// pseudonym returns a keyed hash of an e-mail address or a network address, so that the address cannot be recovered,
+// not even by guessing. Pseudonyms change when the key is rotated, and the counters that are stored under them then
+// start again.
 func (s *Service) pseudonym(address string) []byte {
 	_, key := s.keys.addresses.Current()
 	mac := hmac.New(sha256.New, key)
@@ -69,8 +70,8 @@ func isKnownDevice(u *userv1.UserState, device []byte) bool {
 // effectiveRoles returns the roles that apply in a session. If any of the user's roles requires a second factor and the
 // session has not used a second factor, the session gets no roles. The user can still set up a second factor and log in
 // with it.
-func (s *Service) effectiveRoles(u *userv1.UserState, methods []string) []string {
-	if u.GetMfaRequired() && !s.cfg.WithoutSecondFactor && !hasSecondFactor(methods) {
+func (s *Service) effectiveRoles(u *userv1.UserState, authMethods []string) []string {
+	if u.GetMfaRequired() && !s.cfg.WithoutSecondFactor && !hasSecondFactor(authMethods) {
 		return nil
 	}
 

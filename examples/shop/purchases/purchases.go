@@ -12,8 +12,8 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 )
 
-// Reactor records each paid order with its customer. It may start from the beginning, because a customer counts each
-// order once.
+// Reactor sends RecordPurchase to the customer of each paid order. It can safely start at the beginning of the log,
+// because the customer aggregate records each order only once.
 var Reactor = reactor.Spec{Name: "purchases", First: reactor.Start, On: []reactor.Handler{
 	reactor.On(func(e *event.Recorded, paid *orderv1.OrderPaid) (event.StreamID, *customerv1.RecordPurchase) {
 		return event.StreamID(paid.GetCustomer()), &customerv1.RecordPurchase{

@@ -31,7 +31,7 @@ func ForeignRelations(ctx context.Context, q Querier, schema string) (names []st
 }
 
 // UpdateInventory calls migrate, and adds the new tables and views to the schema's inventory. The inventory is removed
-// during the call, so that the new tables do not count as foreign after a crash.
+// during the call, because after a crash an outdated inventory would make ForeignRelations report the new tables.
 func UpdateInventory(ctx context.Context, conn *pgx.Conn, schema string, migrate func() error) error {
 	foreign, err := ForeignRelations(ctx, conn, schema)
 	if err != nil {

@@ -27,8 +27,8 @@ type Token struct {
 //
 // A word is a run of letters, digits and their marks. An apostrophe inside a word is dropped, except that it separates
 // a French or Italian article from its noun. In scripts that are written without spaces (Chinese, Japanese, Thai, Lao,
-// Khmer, Burmese), every character is a word, and adjacent characters are found as phrases. Every pictograph is a word,
-// too. Full Unicode text segmentation (UAX #29) would need a dictionary, for little gain.
+// Khmer, Burmese), every character is a word, and a search for several adjacent characters is a phrase search. Every
+// pictograph is a word, too. Full Unicode text segmentation (UAX #29) would need a dictionary, for little gain.
 //
 // Terms ignore case, compatibility forms (NFKC, UAX #15) and the marks that writers may leave out (see isOptionalMark),
 // so "Ｍüller" and "muller" are the same term.
@@ -68,7 +68,7 @@ func Tokens(dst []Token, text string) []Token {
 	return dst
 }
 
-// segment is Tokens for a text without compatibility forms.
+// segment appends the words of a text to dst, as Tokens does. The text must contain no compatibility forms.
 func segment(dst []Token, text string) []Token {
 	start := -1   // the offset at which the current word begins; -1 between words
 	end := -1     // the offset at which the current word ends so far
@@ -102,7 +102,7 @@ func segment(dst []Token, text string) []Token {
 
 			end = i + size
 			ascii = ascii && char < utf8.RuneSelf
-		case single:
+		case standalone:
 			flush()
 			start = i
 			end = i + size
@@ -123,7 +123,7 @@ func segment(dst []Token, text string) []Token {
 				end = i + size
 				ascii = false
 			}
-		case joiner:
+		case apostrophe:
 			// An apostrophe belongs to a word only if it is between two of the word's characters.
 			if start < 0 || end != i {
 				flush()
@@ -186,12 +186,12 @@ func isElision(s string) bool { return len(s) <= len("lorsqu") && elisions[strin
 type class int
 
 const (
-	separator class = iota // ends a word
-	word                   // a letter or a digit
-	single                 // a word by itself, such as a Chinese character or a pictograph
-	mark                   // a combining mark
-	joiner                 // an apostrophe
-	invisible              // a formatting character
+	separator  class = iota // ends a word
+	word                    // a letter or a digit
+	standalone              // a word by itself, such as a Chinese character or a pictograph
+	mark                    // a combining mark
+	apostrophe              // joins two parts of a word, as in "don't"
+	invisible               // a formatting character
 )
 
 // classify returns the class of a character.
@@ -201,7 +201,7 @@ func classify(r rune) class {
 		case r >= 'a' && r <= 'z', r >= 'A' && r <= 'Z', r >= '0' && r <= '9':
 			return word
 		case r == '\'':
-			return joiner
+			return apostrophe
 		}
 
 		return separator
@@ -209,7 +209,7 @@ func classify(r rune) class {
 
 	switch {
 	case r == '’' || r == 'ʼ' || r == '＇':
-		return joiner
+		return apostrophe
 	case r >= 0xFE00 && r <= 0xFE0F, unicode.Is(unicode.Cf, r):
 		return invisible // variation selectors, soft hyphens, joiners
 	case unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Thai, unicode.Lao, unicode.Khmer,
@@ -220,13 +220,13 @@ func classify(r rune) class {
 			return mark
 		}
 
-		return single
+		return standalone
 	case unicode.Is(unicode.L, r), unicode.Is(unicode.N, r):
 		return word
 	case unicode.Is(unicode.M, r):
 		return mark
 	case unicode.Is(unicode.So, r) && r != utf8.RuneError:
-		return single
+		return standalone
 	}
 
 	return separator
@@ -246,7 +246,7 @@ func normalize(text string, ascii bool) string {
 		}
 
 		switch classify(r) {
-		case separator, joiner, invisible:
+		case separator, apostrophe, invisible:
 			return -1
 		}
 
@@ -255,10 +255,10 @@ func normalize(text string, ascii bool) string {
 	return truncate(fold(text))
 }
 
-// isOptionalMark reports whether a word is the same without a mark: accents, the vowel points of Hebrew, Arabic and
-// Syriac, the nukta of Indic scripts, and the Arabic tatweel, which only stretches a word. Marks that are part of the
-// spelling are kept: Indic and Southeast Asian vowels, viramas and tones, and the voicing of kana. The canonical
-// combining class (UAX #44, section 5.7.4) distinguishes the two groups.
+// isOptionalMark reports whether r is a mark that can be left out without changing the word. These marks are accents,
+// the vowel points of Hebrew, Arabic and Syriac, the nukta of Indic scripts, and the Arabic tatweel, which only
+// stretches a word. Marks that are part of the spelling are kept: Indic and Southeast Asian vowels, viramas and tones,
+// and the voicing of kana. The canonical combining class (UAX #44, section 5.7.4) distinguishes the two groups.
 func isOptionalMark(r rune) bool {
 	const (
 		arabicTatweel    = 0x640
@@ -286,7 +286,7 @@ func isOptionalMark(r rune) bool {
 // isUnspaced reports whether a term is a character of a script without spaces, or a pictograph.
 func isUnspaced(term string) bool {
 	r, _ := utf8.DecodeRuneInString(term)
-	return classify(r) == single
+	return classify(r) == standalone
 }
 
 // plainLetters replaces the Latin letters that Unicode does not decompose into a plain letter and a mark.

@@ -30,8 +30,8 @@ func Highlight(text string, words []Word) string {
 		out.WriteString("… ")
 	}
 
-	// Tokens that begin before this offset are skipped. Tokens can overlap, because one character such as "㍿" can stand
-	// for several words.
+	// written is the offset in text up to which the output is complete. Tokens that begin before it are skipped. Tokens
+	// can overlap, because one character such as "㍿" can stand for several words.
 	written := from
 	for i, token := range tokens {
 		if !marked[i] || token.Start < written || token.End > to {
@@ -56,7 +56,8 @@ func Highlight(text string, words []Word) string {
 // mark marks the tokens that the word matches.
 func (w *Word) mark(tokens []Token, marked []bool) {
 	if w.Prefix {
-		// The terms of a prefix may be anywhere in the text.
+		// In a prefix search, the word's terms need not be next to each other, and only the last term may be
+		// incomplete.
 		for i, token := range tokens {
 			for j, term := range w.Terms {
 				isLast := j == len(w.Terms)-1

@@ -25,7 +25,7 @@ func Full() bool {
 	return os.Getenv("CQRSFLOW_FULL") != ""
 }
 
-// RequireFull skips the test unless the slow tests are enabled. A part of .ci/full must run the test.
+// RequireFull skips the test unless the slow tests are enabled. Make sure that the script .ci/full selects the test.
 func RequireFull(t testing.TB) {
 	t.Helper()
 	RequireServers(t)

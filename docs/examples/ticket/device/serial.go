@@ -6,8 +6,8 @@ import (
 	devicev1 "example.com/shop/device/v1"
 )
 
-// Serial gives each serial number to the first device that claims it. The stream's ID is the number, so all claims are
-// decided one after the other.
+// Serial gives each serial number to the first device that claims it. The serial number is the stream ID, so all claims
+// for one number are decided one after the other.
 var Serial = decider.New[*devicev1.Serial]("serial",
 	decider.Handle(claim, decider.Internal),
 	decider.Apply(func(s *devicev1.Serial, e *devicev1.Claimed) { s.Device = e.Device }),

@@ -12,12 +12,12 @@ import (
 // listItemSchema returns the schema of a list's item: the state, and the times of the stream's first and latest event.
 func listItemSchema(builder *Builder, list queryservice.List) *huma.Schema {
 	times := map[string]*huma.Schema{}
-	for name, about := range map[string]string{
+	for name, description := range map[string]string{
 		listing.CreatedAt: "When the stream's first event was recorded.",
 		listing.UpdatedAt: "When the stream's latest event was recorded.",
 	} {
 		if !list.HasField(name) {
-			times[name] = &huma.Schema{Type: huma.TypeString, Format: "date-time", Description: about}
+			times[name] = &huma.Schema{Type: huma.TypeString, Format: "date-time", Description: description}
 		}
 	}
 
@@ -33,6 +33,7 @@ func DescribeList(list queryservice.List) func(*Builder, *apicore.Route) {
 			Type:  huma.TypeArray,
 			Items: listItemSchema(builder, list),
 		})
+		// The operation has no description ("") and no path variables (nil).
 		builder.addQuery(route, route.Path, "list_"+list.Type.Name, list.Type.Plural, "List "+list.Type.Plural, "",
 			page, nil)
 	}
