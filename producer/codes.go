@@ -38,7 +38,8 @@ const (
 	CodeStepOnly = "step_only"
 	// CodeTenantRequired means that the aggregate's streams belong to tenants, but the command has no tenant.
 	CodeTenantRequired = "tenant_required"
-	// CodeNotDue means that a deadline sent the command, but the deadline has since been moved or cleared.
+	// CodeNotDue means that the command was scheduled (see cqrsflow.Deadline), but its deadline has since been moved or
+	// cleared.
 	CodeNotDue = "not_due"
 	// CodeRejectedByOperator means that an operator has listed the command in the setting processor.reject.
 	CodeRejectedByOperator = "rejected_by_operator"

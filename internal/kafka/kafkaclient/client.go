@@ -23,7 +23,7 @@ func New(options ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(withDefaults(options)...)
 }
 
-// NewSession is New for a client that consumes in a group and produces in transactions.
+// NewSession is like New, but for a client that consumes in a group and produces in transactions.
 func NewSession(options ...kgo.Opt) (*kgo.GroupTransactSession, error) {
 	return kgo.NewGroupTransactSession(withDefaults(options)...)
 }
