@@ -96,7 +96,7 @@ type States struct {
 	// from is the FROM clause for the rows of all tenants.
 	from     string
 	sortKeys map[string]sortKey
-	// deadLettered is the result of DeadLetteredSQL for a row of this list.
+	// deadLettered is the condition DeadLetteredSQL, with the arguments for a row of this list filled in.
 	deadLettered string
 	// otherSchema is otherSchemaSQL for this list.
 	otherSchema string
