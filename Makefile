@@ -40,19 +40,24 @@ tool-versions:
 format:
 	$(GOLANGCI_LINT) fmt
 
-.PHONY: test race
+.PHONY: test race race-full
 
 # Runs the tests. Those that need Docker are skipped without it.
 test:
 	go test ./...
 
 # The packages that start goroutines.
-RACE_PACKAGES = . ./producer/... ./consumers/... ./topology ./compare/... ./accounts/... ./gateway/... ./embedded/... \
+RACE_PACKAGES = ./producer/... ./consumers/... ./topology ./compare/... ./accounts/... ./gateway/... ./embedded/... \
 	./internal/app/... ./internal/base/lifecycle ./internal/cli/backup ./internal/http/... ./internal/readside/... \
 	./internal/security/... ./internal/telemetry/...
 
+# The root package runs whole applications on embedded servers. The other packages run only their tests without servers.
 race:
-	go test -race $(RACE_PACKAGES)
+	go test -race -short $(RACE_PACKAGES)
+	go test -race .
+
+race-full:
+	go test -race -timeout 25m . $(RACE_PACKAGES)
 
 .PHONY: chart binary image release
 

@@ -19,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // A hanging transaction (KIP-664) is open in a partition, but its coordinator has already decided it or has no record
@@ -26,6 +27,7 @@ import (
 // transactions with the brokers' verification switched off. Each must end as the coordinator decided, or be aborted if
 // there was no decision. Transactions with another prefix must stay untouched.
 func TestHangingTransactions(t *testing.T) {
+	testmode.RequireFull(t)
 	unchecked := containers.Env("KAFKA_TRANSACTION_PARTITION_VERIFICATION_ENABLE", "false")
 	// before KIP-890, so the epoch stays the same
 	opts := []kgo.Opt{kgo.SeedBrokers(containers.Kafka(t, unchecked).Brokers...), kgo.MaxVersions(kversion.V3_8_0())}

@@ -13,7 +13,9 @@ jobs:
       fail-fast: false
       matrix:
         # The parts "servers" and "cluster" are missing, because they need start scripts from outside the repository.
-        part: [release, recovery, robustness, takeover, acl, kafka3, three-brokers, broker-faults, clients, browser, long-log]
+        part:
+          [release, race, recovery, robustness, takeover, acl, kafka3, three-brokers, broker-faults, platforms, clients,
+          browser, long-log]
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6

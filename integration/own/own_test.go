@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/exampletest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 func TestMain(m *testing.M) {
@@ -21,6 +22,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestServers(t *testing.T) {
+	testmode.RequireFull(t)
 	containers.Require(t)
 	program, err := exampletest.Build(t.TempDir(), true)
 	if err != nil {

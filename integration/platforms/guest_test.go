@@ -12,12 +12,14 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // A team starts without permissions. It gets exactly the permissions that `doctor` lists, and another team creates its
 // topics. Then everything works through PgBouncer, and no state is left in PgBouncer's sessions.
 func TestGuest(t *testing.T) {
+	testmode.RequireFull(t)
 	kafka := containers.Kafka(t, containers.Authorizer(true))
 	database := harness.Database(t, containers.Postgres(t).URL, "company")
 	direct := harness.CreateRestrictedUser(t, database)

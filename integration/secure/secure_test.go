@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 func TestMain(m *testing.M) {
@@ -18,6 +19,7 @@ func TestMain(m *testing.M) {
 // Everything works with TLS, client certificates and each SASL mechanism on Kafka, and with TLS on PostgreSQL and
 // Elasticsearch. If a server rejects the connection, the error names the setting to check.
 func TestServersThatWantTLSAndALogin(t *testing.T) {
+	testmode.RequireFull(t)
 	ca := harness.NewAuthority(t)
 	stranger := harness.NewAuthority(t)
 	broker, sql := kafka(t, ca), postgres(t, ca)

@@ -1,6 +1,6 @@
 // Package takeover_test measures how long callers wait while one of two command processors dies, freezes or restarts:
 //
-//	go test ./integration/takeover -v
+//	CQRSFLOW_FULL=1 go test ./integration/takeover -v
 //
 // CQRSFLOW_EVENTS sets how many events the log has before that. Then the test waits until the processors have written
 // snapshots, as they would have while the log grew.
@@ -289,6 +289,7 @@ func TestFaultsAtRandom(t *testing.T) {
 }
 
 func TestSlowestAnswer(t *testing.T) {
+	testmode.RequireFull(t)
 	events := 0
 	restart := 500 * time.Millisecond
 	frozen := int64(15)

@@ -58,7 +58,7 @@ func (v *Versions) Versions(ctx context.Context) ([]rebuild.Version, error) {
 // Index implements rebuild.Store. It creates the indexes of an Indexed read model.
 func (v *Versions) Index(ctx context.Context, version int) error {
 	m, ok := v.model.(pgmodel.Indexed)
-	if !ok {
+	if !ok || len(m.Indexes()) == 0 {
 		return nil
 	}
 

@@ -19,6 +19,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // The tests also run their own binary as another process, in one of two modes.
@@ -80,6 +82,7 @@ func read(t *testing.T, k *KafkaServer, topic string, n int) (values []string) {
 
 // There is one test per server, because starting one takes seconds.
 func TestKafka(t *testing.T) {
+	testmode.RequireFull(t)
 	k := Kafka(t)
 	ctx := t.Context()
 	_, err := kadm.NewClient(kafkaClient(t, k)).CreateTopic(ctx, 1, 1, nil, "events")
@@ -124,6 +127,7 @@ func TestPostgresIsShared(t *testing.T) {
 }
 
 func TestOwnPostgres(t *testing.T) {
+	testmode.RequireFull(t)
 	var own *PostgresServer
 	t.Run("test", func(t *testing.T) {
 		own = Postgres(t, Env("POSTGRES_INITDB_ARGS", ""))
@@ -157,6 +161,7 @@ func TestOwnPostgres(t *testing.T) {
 }
 
 func TestElasticsearch(t *testing.T) {
+	testmode.RequireFull(t)
 	s := Elasticsearch(t)
 	ctx := t.Context()
 	node, err := url.Parse(s.URL)
@@ -189,6 +194,7 @@ func TestElasticsearch(t *testing.T) {
 }
 
 func TestProgramIsKilledForItsMemory(t *testing.T) {
+	testmode.RequireFull(t)
 	limits := Limits{Memory: 64 << 20}
 	ended := func(p *Program) (exit *Exit) {
 		require.Eventually(t, func() bool {
@@ -243,6 +249,7 @@ func requireNoneLeft(t *testing.T) {
 
 // The containers of a process that could not remove them are removed by the next process.
 func TestLeftoversAreRemoved(t *testing.T) {
+	testmode.RequireFull(t)
 	Require(t)
 	child := exec.CommandContext(t.Context(), os.Args[0])
 	child.Env = append(os.Environ(), leaveEnv+"=1")
