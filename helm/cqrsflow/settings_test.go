@@ -79,7 +79,7 @@ func TestTimeToStop(t *testing.T) {
 	}
 
 	each := regexp.MustCompile(`DefaultStopTimeout = (\d+) \* time\.Second`).FindSubmatch(b)
-	names := regexp.MustCompile(`\[stages\]string\{([^}]+)\}`).FindSubmatch(b)
+	names := regexp.MustCompile(`\[stageCount\]string\{([^}]+)\}`).FindSubmatch(b)
 	if each == nil || names == nil {
 		t.Fatal("internal/base/lifecycle/group.go has no stages, or no DefaultStopTimeout")
 	}
