@@ -66,8 +66,8 @@ func NewWatcher(self Process, log *slog.Logger) *Watcher {
 	}
 }
 
-// OnNewClient implements kgo.HookNewClient.
-func (w *Watcher) OnNewClient(client *kgo.Client) {
+// OnClientReady implements kafkaclient.HookClientReady.
+func (w *Watcher) OnClientReady(client *kgo.Client) {
 	if group, _ := client.OptValue(kgo.ConsumerGroup).(string); group != "" {
 		w.mu.Lock()
 		defer w.mu.Unlock()

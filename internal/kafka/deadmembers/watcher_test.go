@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
 // process is a member of the group "g", with an operations port.
@@ -38,7 +40,7 @@ func join(t *testing.T, brokers []string, instance string) *process {
 	w := NewWatcher(p.Process, slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithCancel(context.Background())
 	owned := 0
-	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ClientID(p.ClientID()), kgo.WithHooks(w),
+	cl, err := kafkaclient.New(kgo.SeedBrokers(brokers...), kgo.ClientID(p.ClientID()), kgo.WithHooks(w),
 		kgo.WithContext(ctx),
 		kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"), kgo.Balancers(kgo.CooperativeStickyBalancer()),
 		kgo.SessionTimeout(5*time.Minute), kgo.RebalanceTimeout(5*time.Minute),

@@ -20,12 +20,40 @@ const maxBatch = 128 << 20
 // New returns a client with the options. The client adjusts the size of its fetches to the memory budget, but never
 // exceeds kgo.FetchMaxBytes.
 func New(options ...kgo.Opt) (*kgo.Client, error) {
-	return kgo.NewClient(withDefaults(options)...)
+	client, err := kgo.NewClient(withDefaults(options)...)
+	if err != nil {
+		return nil, err
+	}
+
+	notifyReady(client)
+	return client, nil
 }
 
 // NewSession is like New, but for a client that consumes in a group and produces in transactions.
 func NewSession(options ...kgo.Opt) (*kgo.GroupTransactSession, error) {
-	return kgo.NewGroupTransactSession(withDefaults(options)...)
+	session, err := kgo.NewGroupTransactSession(withDefaults(options)...)
+	if err != nil {
+		return nil, err
+	}
+
+	notifyReady(session.Client())
+	return session, nil
+}
+
+// HookClientReady is a hook (kgo.WithHooks) that [New] and [NewSession] call when the client is initialized. A hook
+// that passes the client to another goroutine needs it, because kgo calls kgo.HookNewClient while it is still setting
+// up the client's consumer. The hook must also implement one of kgo's hook interfaces.
+type HookClientReady interface {
+	OnClientReady(*kgo.Client)
+}
+
+func notifyReady(client *kgo.Client) {
+	hooks, _ := client.OptValue(kgo.WithHooks).([]kgo.Hook)
+	for _, hook := range hooks {
+		if hook, ok := hook.(HookClientReady); ok {
+			hook.OnClientReady(client)
+		}
+	}
 }
 
 // withDefaults puts the default options of cqrsflow before the given options, which can therefore override them.
