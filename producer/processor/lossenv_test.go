@@ -3,10 +3,12 @@ package processor
 import (
 	"context"
 	"encoding/binary"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -35,6 +37,10 @@ type lossEnv struct {
 	top  *topology.Topology
 	// recorded are the recorded topic IDs, as a starting process reads them.
 	recorded map[string][16]byte
+
+	// restarting makes clients wait while the brokers restart. A failed dial would end a processor's session, so the
+	// duration of the restart would decide whether a transaction or a restore detects a loss.
+	restarting *sync.RWMutex
 }
 
 func newLossEnv(t *testing.T) *lossEnv {
@@ -55,15 +61,22 @@ func newLossEnv(t *testing.T) *lossEnv {
 	}
 
 	embedded.LimitByPartition(cluster)
+	restarting := new(sync.RWMutex)
 	kafka := []kgo.Opt{
 		kgo.SeedBrokers(cluster.ListenAddrs()...),
-		kgo.Dialer(network.DialContext),
+		kgo.Dialer(func(ctx context.Context, protocol, address string) (net.Conn, error) {
+			restarting.RLock()
+			defer restarting.RUnlock()
+			return network.DialContext(ctx, protocol, address)
+		}),
 		kgo.MetadataMinAge(10 * time.Millisecond),
 	}
 	l := &lossEnv{
 		testEnv: &testEnv{t: t, cluster: cluster, kafka: kafka, partitions: 1, dir: t.TempDir(), typ: accountType()},
 		data:    data,
 		opts:    opts,
+
+		restarting: restarting,
 	}
 	t.Cleanup(func() { l.cluster.Close() })
 	l.connect()
@@ -214,6 +227,15 @@ func (l *lossEnv) backUp(topic string) (cutBack func()) {
 // restart stops the brokers, calls between, and starts them again on the same port.
 func (l *lossEnv) restart(between func()) {
 	l.t.Helper()
+	l.replaceCluster(between)
+	l.connect()
+}
+
+func (l *lossEnv) replaceCluster(between func()) {
+	l.t.Helper()
+	l.restarting.Lock()
+	defer l.restarting.Unlock()
+
 	l.cluster.Close()
 	between()
 	var err error
@@ -222,7 +244,6 @@ func (l *lossEnv) restart(between func()) {
 	}
 
 	embedded.LimitByPartition(l.cluster)
-	l.connect()
 }
 
 // publishWithoutID publishes a deposit without a command ID, and checks its offset.
