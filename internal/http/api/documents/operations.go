@@ -24,8 +24,13 @@ func DescribeRelated(builder *Builder, route *apicore.Route) {
 			"see are omitted.",
 		dtoOf[queryapi.RelatedList](builder), nil)
 	// addQuery has added the operation with optional query parameters, but "correlation" is required.
-	for _, p := range builder.operations[len(builder.operations)-1].Parameters {
-		p.Required = p.Required || p.Name == "correlation"
+	parameters := builder.operations[len(builder.operations)-1].Parameters
+	for i, parameter := range parameters {
+		if parameter.Name == "correlation" {
+			required := *parameter // parameters can be shared by the documents of all Apps in a process
+			required.Required = true
+			parameters[i] = &required
+		}
 	}
 }
 
