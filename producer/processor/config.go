@@ -32,14 +32,14 @@ type Config struct {
 	Dir string
 	// Instance distinguishes this process from the other processes of the group. Two processes with the same Instance
 	// fence each other: Kafka aborts the transactions of the older process. Transactional IDs are
-	// "<prefix>.processor-<instance>-<worker>". Required.
+	// "<prefix>.processor-<instance>-<worker>.0" and ".1". Required.
 	Instance string
 	// Workers is the number of workers, 1 to 64. They decide concurrently, each with its own transactions. Default 2.
 	Workers int
 	// BatchRecords is the maximum number of commands per transaction, 1 to 100,000. Default 5,000.
 	BatchRecords int
 	// BatchBytes limits the size of the commands that are fetched for a transaction, as the broker stores them, 64 KiB
-	// to 512 MiB. Up to twice this size is buffered for writing. A command that exceeds the limit is fetched alone.
+	// to 512 MiB. A transaction may write four times as much. A command that exceeds the limit is fetched alone.
 	// Default 16 MiB.
 	BatchBytes int
 	// CacheBytes limits the decoded states in memory, at least 1 MiB. All partitions share it equally. Default 64 MiB.

@@ -5,8 +5,8 @@
 //
 // # Steps
 //
-// A Processor has workers. Each worker is a member of the consumer group and has its own Kafka client and transactional
-// ID (worker.go, session.go). When a worker is assigned a partition (ownership.go), it
+// A Processor has workers. Each worker is a member of the consumer group and has its own transactional session
+// (worker.go, session.go, package txn). When a worker is assigned a partition (ownership.go), it
 //
 //  1. locks and opens the partition's local store (handover.go, internal/store), and
 //  2. restores it (restore.go): it waits until the former owner's transaction has ended, and reads the log from the
@@ -19,7 +19,7 @@
 //     several streams, boundary.go), check unique values (unique.go), and produce the events and the outcome. The new
 //     states go into the partition's overlay, which holds uncommitted changes in memory. The next command of the same
 //     stream finds its state there.
-//  4. Wait until the brokers have all records, and commit them with the commands' offsets.
+//  4. Write the records, and commit them with the commands' offsets.
 //  5. Move the overlay into the store and the cache. After an abort, drop the overlay: the commands are polled again.
 //
 // Some transactions also write a few snapshots of a snapshot round (round.go). A round is an incremental snapshot of
@@ -33,8 +33,8 @@
 //     neither gaps nor duplicates, although Kafka has no conditional append.
 //   - The store contains only committed data, and its checkpoint records exactly how much. The store is a cache:
 //     whenever its contents are in doubt, it is restored or rebuilt from the log.
-//   - If the result of a commit is unknown, the worker ends its session: it closes its Kafka client and creates a new
-//     one. The next session reads the result from the log.
+//   - If the result of a commit is unknown, the worker ends its session: it closes its Kafka clients and creates new
+//     ones. The next session reads the result from the log.
 //   - If the log contains less than the store has read, the log has lost data. The partition stops and waits for an
 //     operator (loss.go).
 //   - Every command gets an outcome. A malformed record, a panic of the aggregate or an unreadable stream rejects that

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -107,7 +108,7 @@ func (p *partition) findOffsetRegression() (dataLoss, bool) {
 			return dataLoss{topic: p.topics.Events, description: description}, true
 		}
 
-		if offset < unwritten {
+		if offset < txn.Unwritten {
 			break // offsets ascend, so checking the first written record is enough
 		}
 	}
@@ -119,7 +120,7 @@ func (p *partition) findOffsetRegression() (dataLoss, bool) {
 			return dataLoss{topic: p.topics.Outcomes, description: description}, true
 		}
 
-		if outcome.Offset < unwritten {
+		if outcome.Offset < txn.Unwritten {
 			break
 		}
 	}

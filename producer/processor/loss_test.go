@@ -11,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 )
 
 // Topics are deleted and recreated, one by one and together. The partition stops and decides nothing. After a recovery,
@@ -502,6 +503,7 @@ func TestRegressedAfterFailedRecords(t *testing.T) {
 	at := func(offset int64) *kgo.Record { return &kgo.Record{Offset: offset} }
 	p := &partition{typ: accountType(), topics: accountTopics}
 	p.cp.NextEvent, p.cp.NextOutcome = 10, 20
+	const unwritten = txn.Unwritten
 	for _, c := range []struct {
 		events, outcomes []int64
 		lost             string

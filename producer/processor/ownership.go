@@ -48,7 +48,6 @@ const (
 // other partitions keep serving.
 func (w *worker) onAssigned(sessionCtx context.Context, client *kgo.Client, partitions map[string][]int32) {
 	client.PauseFetchPartitions(partitions)
-	w.onRevoked(partitions, sessionNotDisarmed) // give up partitions whose loss was not reported
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.joined = true
@@ -64,25 +63,13 @@ func (w *worker) onAssigned(sessionCtx context.Context, client *kgo.Client, part
 	}
 }
 
-// Values for the "disarmed" parameter of onRevoked.
-const (
-	sessionDisarmed    = true
-	sessionNotDisarmed = false
-)
-
-// onRevoked releases partitions. During a transaction, they are released when the transaction ends. onRevoked must not
-// end a transaction itself, because the session's lock is held.
-//
-// The disarmed argument is true if the kgo.GroupTransactSession will report no further revocation until rearm is
-// called.
-func (w *worker) onRevoked(partitions map[string][]int32, disarmed bool) {
+// onRevoked releases partitions. During a transaction, they are released when the transaction ends.
+func (w *worker) onRevoked(partitions map[string][]int32) {
 	w.mu.Lock()
-	w.mu.revoked = w.mu.revoked || disarmed
 	for topic, numbers := range partitions {
 		for _, n := range numbers {
 			tp := topicPartition{topic, n}
 			if owned := w.mu.owned[tp]; owned != nil {
-				w.mu.revoked = true
 				delete(w.mu.owned, tp)
 				owned.cancel()
 				w.mu.leaving = append(w.mu.leaving, owned)
@@ -95,35 +82,8 @@ func (w *worker) onRevoked(partitions map[string][]int32, disarmed bool) {
 		leaving = w.mu.leaving
 		w.mu.leaving = nil
 	}
-
-	if w.mu.revoked && w.mu.wake != nil {
-		w.mu.wake()
-	}
 	w.mu.Unlock()
 	w.releasePartitions(leaving)
-}
-
-// setAssignment records the partitions that the group has assigned to the worker.
-func (w *worker) setAssignment(m map[string][]int32) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.mu.assignment = m
-}
-
-// reconcile gives up the partitions that the group has revoked without the session reporting it.
-func (w *worker) reconcile() {
-	gone := map[string][]int32{}
-	w.mu.Lock()
-	for tp := range w.mu.owned {
-		if !slices.Contains(w.mu.assignment[tp.topic], tp.number) {
-			gone[tp.topic] = append(gone[tp.topic], tp.number)
-		}
-	}
-	w.mu.Unlock()
-	if len(gone) > 0 {
-		w.log.Info("giving up partitions that were revoked during a transaction", "partitions", gone)
-		w.onRevoked(gone, sessionNotDisarmed)
-	}
 }
 
 // revokeAll releases all partitions of the worker, at the end of a session.

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -18,8 +16,6 @@ import (
 const (
 	// endGrace is how long a transaction may take to end after the processor's context has ended.
 	endGrace = 6 * time.Second
-	// unwritten is the offset of records that were not written.
-	unwritten = math.MaxInt64
 	// maxOutputFactor limits the bytes that a transaction may write, as a multiple of BatchBytes.
 	maxOutputFactor = 4
 )
@@ -30,11 +26,11 @@ var errOutputTooLarge = errors.New("the commands write too much for one transact
 // transaction is a Kafka transaction. It decides one batch of commands, and collects the results to report after the
 // commit.
 type transaction struct {
-	w    *worker
-	sess *kgo.GroupTransactSession
-	now  time.Time
-	// failure is the first reason not to commit. The client's goroutines set it as well.
-	failure atomic.Pointer[error]
+	w     *worker
+	kafka *txn.Transaction
+	// consumer is the session's consumer, which is paused for a partition that has to be restored.
+	consumer *kgo.Client
+	now      time.Time
 	// touched are the partitions whose commands the transaction has begun to decide.
 	touched []*ownedPartition
 	// The following fields are reported after the commit.
@@ -50,121 +46,90 @@ type outcomeSummary struct {
 	replayed  bool
 }
 
-// transaction decides a batch and commits it. It reports whether the batch was committed. An error means that the
-// result is unknown.
+// transaction decides a batch and commits it. It reports whether the batch was committed. After an error, the result
+// may be unknown, and the session must end.
 func (w *worker) transaction(
 	ctx, sessionCtx context.Context,
-	sess *kgo.GroupTransactSession,
+	sess *txn.Session,
 	fetches kgo.Fetches,
 ) (committed bool, err error) {
 	began := time.Now()
 	w.beginBusy()
 	defer w.endBusy()
-	defer func() { w.step.traces.end(committed && err == nil) }()
-	if err := w.gate.Begin(ctx, sess); err != nil {
-		return false, fmt.Errorf("begin a transaction: %w", err)
-	}
-
-	// If sess.End is canceled, the client can no longer be used. So the transaction gets some more time after ctx ends.
-	// That time is limited, in case the brokers do not respond.
-	graceCtx, cancel := txn.WithGracePeriod(ctx, endGrace)
+	defer func() { w.step.traces.end(committed) }()
+	// A transaction that is interrupted stays open and blocks readers, so it gets some more time after ctx ends.
+	ctx, cancel := txn.WithGracePeriod(ctx, endGrace)
 	defer cancel()
-	t := &transaction{w: w, sess: sess, now: w.p.cfg.Clock()}
-	written := t.write(graceCtx, func() {
-		fetches.EachPartition(func(f kgo.FetchTopicPartition) {
-			if len(f.Records) > 0 && t.failure.Load() == nil {
-				t.fail(t.decide(f))
-			}
-		})
-	})
-	// Without a timeout, the client would retry forever.
-	timeout := w.p.cfg.TransactionTimeout
-	if written {
-		defer w.enc.Reset()
-	} else {
-		defer w.enc.Forget() // the client may still use the records
-		// An abort waits for the unwritten records. That can take 30 s, if a healthy broker is waiting for a frozen
-		// broker. So give up after 40% of the usual timeout. A new session is faster, because it uses new connections.
-		timeout = timeout * 2 / 5
+	t, err := w.begin(ctx, sess)
+	if err != nil {
+		return false, err
+	}
+	defer w.enc.Reset()
+
+	failure := t.decideAll(fetches)
+	if failure == nil {
+		failure = t.writeAndCommit(ctx)
 	}
 
-	endCtx, cancelEnding := context.WithTimeout(graceCtx, timeout)
-	defer cancelEnding()
-	committed, err = sess.End(endCtx, kgo.TransactionEndTry(t.failure.Load() == nil))
-	w.lastTransactionEnd = time.Now()
-	t.measure(time.Since(began), committed && err == nil)
-	switch {
-	case err != nil:
-		t.abort()
-		return false, fmt.Errorf("%w: end a transaction: %w", event.ErrOutcomeUnknown, err)
-	case !committed:
-		return false, t.afterAbort(sessionCtx)
+	t.measure(time.Since(began), failure == nil)
+	if failure == nil {
+		t.afterCommit(sessionCtx)
+		return true, nil
 	}
 
-	t.afterCommit(sessionCtx)
-	return true, nil
+	if !errors.Is(failure, event.ErrOutcomeUnknown) {
+		w.log.Warn("a transaction was aborted", "commands", len(t.outcomes), "why", failure)
+	}
+
+	return false, t.abort(ctx, sessionCtx)
 }
 
-// write calls the produce function, and waits until the brokers have stored all records that the function emits. It
-// reports whether the wait completed.
-func (t *transaction) write(ctx context.Context, produce func()) (written bool) {
-	w := t.w
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	// The brokers abort a transaction that takes longer than TransactionTimeout, counted from its first record. The
-	// timer applies the same limit here. Without it, a partition without a leader would block the others forever.
-	var deadline *time.Timer
-	defer func() {
-		if deadline != nil {
-			deadline.Stop()
-		}
-	}()
+// begin begins a transaction, to which the worker's step then emits its records.
+func (w *worker) begin(ctx context.Context, sess *txn.Session) (*transaction, error) {
+	kafka, err := sess.Begin(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("begin a transaction: %w", err)
+	}
+
 	w.output.commands = 0
 	w.output.bytes = 0
 	w.step.emit = func(r *kgo.Record) {
-		if deadline == nil {
-			deadline = time.AfterFunc(w.p.cfg.TransactionTimeout, func() {
-				t.fail(fmt.Errorf("%w: the brokers did not take all records within %v",
-					event.ErrUnavailable, w.p.cfg.TransactionTimeout))
-				cancel()
-			})
-		}
-
 		w.output.bytes += len(r.Value)
-		t.sess.Produce(ctx, r, func(r *kgo.Record, err error) {
-			if err != nil {
-				r.Offset = unwritten
-				t.fail(err)
-			}
-		})
+		kafka.Produce(r)
 	}
-	produce()
-	w.deciding.Store(nil)
-	// The session would commit even if some records were not written, so wait for all of them first.
-	err := t.sess.Client().Flush(ctx)
-	t.fail(err)
-	for _, owned := range t.touched {
-		// Check this even if something else has failed, because the records that were written can hide the loss from
-		// the restore.
-		if err == nil { // otherwise the client may still be setting the records' offsets
-			if loss, ok := owned.part.findOffsetRegression(); ok {
-				t.fail(owned.recordLoss(loss))
-			}
-		}
-
-		if t.failure.Load() != nil {
-			t.fail(owned.part.noteInDoubt())
-		}
-	}
-
-	return err == nil
+	return &transaction{w: w, kafka: kafka, consumer: sess.Consumer(), now: w.p.cfg.Clock()}, nil
 }
 
-// fail records why the transaction cannot be committed. It ignores nil.
-func (t *transaction) fail(err error) {
-	if err != nil {
-		t.failure.CompareAndSwap(nil, &err)
+// decideAll decides the polled commands, and stops at the first error.
+func (t *transaction) decideAll(fetches kgo.Fetches) (err error) {
+	defer t.w.deciding.Store(nil)
+	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
+		if len(f.Records) > 0 && err == nil {
+			err = t.decide(f)
+		}
+	})
+	return err
+}
+
+// writeAndCommit writes the records, checks their offsets for signs that the log has lost data, and commits.
+func (t *transaction) writeAndCommit(ctx context.Context) error {
+	err := t.kafka.Flush(ctx)
+	for _, owned := range t.touched {
+		// Check this even after an error, because the records that were written can hide the loss from the restore.
+		if loss, ok := owned.part.findOffsetRegression(); ok {
+			err = errors.Join(err, owned.recordLoss(loss))
+		}
 	}
+
+	if err == nil {
+		return t.kafka.Commit(ctx)
+	}
+
+	for _, owned := range t.touched {
+		err = errors.Join(err, owned.part.noteInDoubt())
+	}
+
+	return err
 }
 
 // decide decides the commands of one partition, in order.
@@ -232,16 +197,10 @@ func (t *transaction) decideRecords(owned *ownedPartition, fetched kgo.FetchTopi
 // afterCommit updates the local stores and reports the outcomes.
 func (t *transaction) afterCommit(sessionCtx context.Context) {
 	w := t.w
-	w.unexplainedAborts = 0
 	for _, owned := range t.touched {
-		if err := owned.part.commit(); err != nil {
-			w.log.Error("the local store failed and is restored from the log",
-				"partition", owned.part.String(), "error", err)
-			w.restoreAgain(sessionCtx, t.sess.Client(), owned)
-			continue
+		if t.updateStore(sessionCtx, owned) {
+			owned.reached = owned.part.cp.NextCommand
 		}
-
-		owned.reached = owned.part.cp.NextCommand
 	}
 
 	if hook := w.p.cfg.Hooks.Outcome; hook != nil {
@@ -254,39 +213,35 @@ func (t *transaction) afterCommit(sessionCtx context.Context) {
 	w.reportDenials(t.denials)
 }
 
-// afterAbort logs the reason and restores the partitions. It returns an error if the transaction may have been
-// committed after all and a new session is needed to find out.
-func (t *transaction) afterAbort(sessionCtx context.Context) error {
-	w := t.w
-	reason := "the group rebalanced"
-	if failure := t.failure.Load(); failure != nil {
-		reason = (*failure).Error()
-	} else if !w.sawRevocation() {
-		// The session turned the commit into an abort without reporting why, usually because of a rebalance that
-		// revoked nothing. The restore finds out whether the broker committed. If this happens twice in a row, a new
-		// session finds out instead.
-		reason = "the session could not commit"
-		w.unexplainedAborts++
-		if w.unexplainedAborts > 1 {
-			t.abort()
-			return fmt.Errorf("%w: %s, again", event.ErrOutcomeUnknown, reason)
-		}
+// updateStore moves the partition's committed changes into its store, and reports whether that has succeeded. If it has
+// not, the partition is being restored.
+func (t *transaction) updateStore(sessionCtx context.Context, owned *ownedPartition) bool {
+	err := owned.part.commit()
+	if err != nil {
+		t.w.log.Error("the local store failed and is restored from the log",
+			"partition", owned.part.String(), "error", err)
+		t.w.restoreAgain(sessionCtx, t.consumer, owned)
 	}
 
-	w.log.Warn("a transaction was aborted", "commands", len(t.outcomes), "why", reason)
-	t.abort()
-	for _, o := range t.touched {
-		w.restoreAgain(sessionCtx, t.sess.Client(), o)
+	return err == nil
+}
+
+// abort undoes the partitions' decisions and aborts the Kafka transaction. It then restores the partitions, because the
+// cause may have been a damaged store or a log that has lost data. After an error, the session must end.
+func (t *transaction) abort(ctx, sessionCtx context.Context) error {
+	for _, owned := range t.touched {
+		owned.part.abort()
+	}
+
+	if err := t.kafka.Abort(ctx); err != nil {
+		return err
+	}
+
+	for _, owned := range t.touched {
+		t.w.restoreAgain(sessionCtx, t.consumer, owned)
 	}
 
 	return nil
-}
-
-// abort undoes the partitions' decisions.
-func (t *transaction) abort() {
-	for _, o := range t.touched {
-		o.part.abort()
-	}
 }
 
 // measure calls Hooks.Transaction and Hooks.Loaded, and resets the partitions' counters.
@@ -306,12 +261,13 @@ func (t *transaction) measure(took time.Duration, committed bool) {
 	}
 }
 
-// runSnapshotTransaction advances the partition's snapshot round in a separate transaction. An error means that the
-// session can no longer be used.
+// runSnapshotTransaction advances the partition's snapshot round in a separate transaction. Unless the worker is idle,
+// it does so only if the round has waited too long for commands on its partition. After an error, the session must end.
 func (w *worker) runSnapshotTransaction(
 	ctx, sessionCtx context.Context,
-	sess *kgo.GroupTransactSession,
+	sess *txn.Session,
 	owned *ownedPartition,
+	idle bool,
 ) error {
 	w.beginBusy()
 	defer w.endBusy()
@@ -319,59 +275,60 @@ func (w *worker) runSnapshotTransaction(
 		return nil
 	}
 
-	if err := w.gate.Begin(ctx, sess); err != nil {
-		return fmt.Errorf("begin a transaction: %w", err)
+	part := owned.part
+	if !idle && time.Since(part.round.advancedAt) <= roundWaitTimeout {
+		return nil
 	}
 
-	graceCtx, cancel := txn.WithGracePeriod(ctx, endGrace)
+	ctx, cancel := txn.WithGracePeriod(ctx, endGrace)
 	defer cancel()
-	t := &transaction{w: w, sess: sess, now: w.p.cfg.Clock()}
-	owned.part.begin()
-	written := false
-	t.write(graceCtx, func() {
-		t.fail(owned.part.advanceRound(t.now, idleStepSnapshots, func(r *kgo.Record) {
-			written = true
-			w.step.emit(r)
-		}))
-	})
-	endCtx, cancelEnding := context.WithTimeout(graceCtx, w.p.cfg.TransactionTimeout)
-	defer cancelEnding()
-	if written && t.failure.Load() == nil { // without records, Kafka has no open transaction
-		// Commit the partition's offset again, so that Kafka rejects the transaction if the partition has moved.
-		fence := txn.Fence{
-			Session:         sess.Client(),
-			Admin:           w.p.admin,
-			Group:           w.p.cfg.group,
-			TransactionalID: w.id,
-			Late:            &w.gate.Late,
-		}
-		t.fail(fence.Commit(endCtx, owned.tp.topic, owned.tp.number, max(owned.next, owned.reached)))
-	}
-
-	committed, err := sess.End(endCtx, kgo.TransactionEndTry(t.failure.Load() == nil))
-	w.lastTransactionEnd = time.Now()
-	if err != nil || !committed {
-		owned.part.abort() // whether or not the snapshots were written, they are written again
-		owned.part.round.retryAt = time.Now().Add(roundWaitTimeout)
-		if owned.part.damaged {
-			w.restoreAgain(sessionCtx, sess.Client(), owned)
-		}
-
-		if why := t.failure.Load(); why != nil && err == nil {
-			w.log.Warn("a snapshot round was interrupted; it continues later",
-				"partition", owned.part.String(), "error", *why)
-		}
-
+	t, err := w.begin(ctx, sess)
+	if err != nil {
 		return err
 	}
 
-	if err := owned.part.commit(); err != nil {
-		w.log.Error("the local store failed and is restored from the log",
-			"partition", owned.part.String(), "error", err)
-		w.restoreAgain(sessionCtx, sess.Client(), owned)
+	failure := t.writeSnapshots(ctx, owned)
+	if failure == nil {
+		t.updateStore(sessionCtx, owned)
+		return nil
+	}
+
+	part.abort() // whether or not the snapshots were written, they are written again
+	part.round.retryAt = time.Now().Add(roundWaitTimeout)
+	if err := t.kafka.Abort(ctx); err != nil {
+		return err
+	}
+
+	w.log.Warn("a snapshot round was interrupted; it continues later", "partition", part.String(), "error", failure)
+	if part.damaged {
+		w.restoreAgain(sessionCtx, t.consumer, owned)
 	}
 
 	return nil
+}
+
+// writeSnapshots writes and commits the next snapshots of the partition's round.
+func (t *transaction) writeSnapshots(ctx context.Context, owned *ownedPartition) error {
+	owned.part.begin()
+	hasRecords := false
+	err := owned.part.advanceRound(t.now, idleStepSnapshots, func(r *kgo.Record) {
+		hasRecords = true
+		t.kafka.Produce(r)
+	})
+	if err != nil || !hasRecords {
+		return err
+	}
+
+	// Commit the partition's offset again, so that Kafka rejects the transaction if the partition has moved.
+	if err := t.kafka.Recommit(ctx, owned.tp.topic, owned.tp.number, max(owned.next, owned.reached)); err != nil {
+		return err
+	}
+
+	if err := t.kafka.Flush(ctx); err != nil {
+		return err
+	}
+
+	return t.kafka.Commit(ctx)
 }
 
 // resizeBatch halves the batch size after a transaction that was not committed, and doubles it after a commit. Outcomes
@@ -394,11 +351,4 @@ func (w *worker) resizeBatch(committed bool) {
 // recordLoss records in the partition's store that the log has lost data, so that the partition stops.
 func (o *ownedPartition) recordLoss(loss dataLoss) error {
 	return errors.Join(newLossError(o.part, loss.topic, "%s", loss.description), o.part.noteLoss(loss))
-}
-
-// sawRevocation reports whether partitions were revoked since the last call of rearm.
-func (w *worker) sawRevocation() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.mu.revoked
 }

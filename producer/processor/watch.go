@@ -24,7 +24,7 @@ var errRecreated = errors.New("topics were recreated since the session began")
 //
 // watch also ends the transactions that former owners have left open in the topic with the group's offsets. Until these
 // transactions have ended, the client neither fetches nor restores the affected partitions.
-func (w *worker) watch(sessionCtx context.Context, cl *kgo.Client, offsets kadm.TopicsSet) {
+func (w *worker) watch(sessionCtx context.Context, offsets kadm.TopicsSet) {
 	var slow slowCommandDetector
 	var lastWarning string
 	for backoff.Sleep(sessionCtx, w.p.cfg.CheckInterval) == nil {

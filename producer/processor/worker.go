@@ -14,7 +14,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 )
 
 // worker is a member of the group. It collects a batch, decides it, and ends the transaction before it polls again,
@@ -22,24 +21,17 @@ import (
 // waits for the brokers.
 type worker struct {
 	p    *Processor
-	id   string // the transactional ID
+	id   string // the start of the transactional IDs
 	log  *slog.Logger
 	step step
 	enc  encoder
 	// batchLimit is the maximum number of commands in the next transaction. It is reduced after a failed transaction,
 	// which may have been too large for the timeout or the broker, and grows again with each committed one.
 	batchLimit int
-	// lastTransactionEnd is when the last transaction ended.
-	lastTransactionEnd time.Time
 	// output is how many commands the last transaction had, and how many bytes they wrote (see resizeBatch).
 	output struct{ commands, bytes int }
-	// gate is a hook of the current session's Kafka client. It keeps the next transaction from joining an earlier
-	// transaction that hangs (see txn.Gate).
-	gate *txn.Gate
 	// formerMemberID is the worker's member ID in its last session.
 	formerMemberID string
-	// unexplainedAborts is the number of consecutive transactions that were aborted for an unknown reason.
-	unexplainedAborts int
 	// deciding is the command that is being decided, for watch.
 	deciding atomic.Pointer[kgo.Record]
 	// stuck is the last command that watch has found to take too long. crashMarker records the current command for the
@@ -58,12 +50,8 @@ type worker struct {
 		joined bool
 		// joinErr is why the worker is not in the group, if its last session ended with an error.
 		joinErr error
-		// assignment is the group's current assignment, even if the session has not reported it yet.
-		assignment map[string][]int32
-		// wake ends the current poll. revoked means that partitions were revoked, so rearm must run before the next
-		// transaction.
-		wake    context.CancelFunc
-		revoked bool
+		// wake ends the current poll.
+		wake context.CancelFunc
 		// renew is set to end the session and begin a new one.
 		renew bool
 	}
@@ -145,7 +133,7 @@ func (w *worker) run(ctx context.Context) {
 			return
 		}
 
-		if errors.Is(err, errRecreated) || errors.Is(err, txn.ErrLate) {
+		if errors.Is(err, errRecreated) {
 			w.log.Info("starting a new session", "why", err)
 			continue
 		}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"runtime/debug"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -25,20 +24,13 @@ const maxCommandBytes = 900 << 10
 // transaction is the state of one Kafka transaction: the records that it has sent, and the changes to the dead letters
 // that take effect when it is committed.
 type transaction struct {
+	kafka *txn.Transaction
 	// changes contains the changes to the dead letters of each partition.
 	changes map[*assignment]*change
 	// events counts the events that caused commands, and commands counts these commands.
 	events, commands int
 	// deadLettered counts the events that the transaction dead-letters.
 	deadLettered int
-
-	// sent waits until the result of every produced record is known.
-	sent sync.WaitGroup
-	// failed contains the errors of the records that could not be written.
-	failed struct {
-		sync.Mutex
-		err error
-	}
 }
 
 // change is how a transaction changes the dead letters of a partition.
@@ -53,7 +45,15 @@ type change struct {
 	newlyBlocked map[event.StreamKey]int64
 }
 
-func newTransaction() *transaction { return &transaction{changes: map[*assignment]*change{}} }
+// begin begins a transaction. An error ends the session.
+func (t *transactor) begin(ctx context.Context) (*transaction, error) {
+	kafka, err := t.session.Begin(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("begin a transaction: %w", err)
+	}
+
+	return &transaction{kafka: kafka, changes: map[*assignment]*change{}}, nil
+}
 
 // change returns the transaction's changes for a partition, and creates the entry if necessary.
 func (tx *transaction) change(assigned *assignment) *change {
@@ -68,26 +68,9 @@ func (tx *transaction) change(assigned *assignment) *change {
 
 // processBatch processes the polled events in one transaction.
 func (t *transactor) processBatch(ctx context.Context, fetches kgo.Fetches) error {
-	revoked := false
-	var err error
-	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
-		assigned := t.reactor.assignments.get(topicPartition{f.Topic, f.Partition})
-		revoked = revoked || assigned == nil
-		if !revoked && assigned.stale && err == nil {
-			err = t.catchUp(ctx, assigned, nil)
-		}
-	})
+	tx, err := t.begin(ctx)
 	if err != nil {
 		return err
-	}
-
-	if err := t.gate.Begin(ctx, t.session); err != nil {
-		return fmt.Errorf("%w: begin a transaction: %w", event.ErrUnavailable, err)
-	}
-
-	tx := newTransaction()
-	if revoked { // a partition was revoked after it was polled
-		return t.end(ctx, tx, fmt.Errorf("%w: a partition was revoked", event.ErrFenced))
 	}
 
 	for it := fetches.RecordIter(); !it.Done(); {
@@ -102,7 +85,7 @@ func (t *transactor) processBatch(ctx context.Context, fetches kgo.Fetches) erro
 		}
 	}
 
-	return t.end(ctx, tx, t.flush(ctx, tx))
+	return t.end(ctx, tx, nil)
 }
 
 // processEvent reacts to an event, or dead-letters it. An error aborts the transaction.
@@ -152,7 +135,7 @@ func (t *transactor) processEvent(tx *transaction, assigned *assignment, rec *kg
 		return nil
 	}
 
-	t.send(tx, commands)
+	tx.send(commands)
 	return nil
 }
 
@@ -302,114 +285,71 @@ func (r *Reactor) react(recorded *event.Recorded) (caused []Command, err error) 
 	return r.cfg.React(recorded)
 }
 
-// send produces the commands of an event.
-func (t *transactor) send(tx *transaction, recs []*kgo.Record) {
-	if len(recs) > 0 {
+// send adds the commands of an event to the transaction.
+func (tx *transaction) send(commands []*kgo.Record) {
+	if len(commands) > 0 {
 		tx.events++
 	}
 
-	tx.commands += len(recs)
-	for _, rec := range recs {
-		t.produce(tx, rec)
+	tx.commands += len(commands)
+	for _, command := range commands {
+		tx.kafka.Produce(command)
 	}
 }
 
-// awaitRecords waits until the result of every record is known. After an error, the records are still in use.
-func (tx *transaction) awaitRecords(ctx context.Context) error {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		tx.sent.Wait()
-	}()
-	select {
-	case <-done:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("%w: end a transaction: commands were not written in time: %w",
-			event.ErrOutcomeUnknown, ctx.Err())
-	}
-}
-
-// produce sends a record in the background, and records its error in the transaction.
-func (t *transactor) produce(tx *transaction, rec *kgo.Record) {
-	tx.sent.Add(1)
-	t.session.Produce(context.Background(), rec, func(_ *kgo.Record, err error) {
-		defer tx.sent.Done()
-		if err != nil {
-			tx.failed.Lock()
-			tx.failed.err = errors.Join(tx.failed.err, err)
-			tx.failed.Unlock()
-		}
-	})
-}
-
-// flush sends the changes of dead letters, and waits for the result of every record, because a commit would include
-// the records that succeeded even if others failed.
-func (t *transactor) flush(ctx context.Context, tx *transaction) error {
-	var err error
+// commit adds the changes of dead letters to the transaction, writes all records and commits them.
+func (t *transactor) commit(ctx context.Context, tx *transaction) error {
+	name := t.reactor.cfg.Name
 	for assigned, changes := range tx.changes {
 		for i := range changes.put {
-			rec, encodeErr := assigned.deadLetterPartition.put(t.reactor.cfg.Name, &changes.put[i])
-			if encodeErr != nil {
-				err = errors.Join(err, encodeErr)
-				continue
+			rec, err := assigned.deadLetterPartition.put(name, &changes.put[i])
+			if err != nil {
+				return err
 			}
 
-			t.produce(tx, rec)
+			tx.kafka.Produce(rec)
 		}
 
 		for _, offset := range changes.remove {
-			t.produce(tx, assigned.deadLetterPartition.record(pointerKey(t.reactor.cfg.Name, offset), nil))
+			tx.kafka.Produce(assigned.deadLetterPartition.record(pointerKey(name, offset), nil))
 		}
 
 		for _, stream := range changes.unmark {
-			t.produce(tx, assigned.deadLetterPartition.record(markKey(t.reactor.cfg.Name, stream), nil))
+			tx.kafka.Produce(assigned.deadLetterPartition.record(markKey(name, stream), nil))
 		}
 	}
 
-	ending, cancel := txn.WithGracePeriod(ctx, endGrace)
-	defer cancel()
-	if waitErr := tx.awaitRecords(ending); waitErr != nil {
-		return waitErr
-	}
-	if tx.failed.err != nil {
-		err = errors.Join(err, fmt.Errorf("%w: send commands: %w", event.ErrUnavailable, tx.failed.err))
+	if err := tx.kafka.Flush(ctx); err != nil {
+		return err
 	}
 
-	return err
+	return tx.kafka.Commit(ctx)
 }
 
-// end commits the transaction, or aborts it if err is not nil. After a commit, it updates the dead letters in
-// memory. An error ends the session.
-func (t *transactor) end(ctx context.Context, tx *transaction, err error) error {
-	// A canceled end would leave the outcome unknown, so the end of ctx does not cancel it immediately.
-	ending, cancel := txn.WithGracePeriod(ctx, endGrace)
+// end commits the transaction, or aborts it if failure is not nil or the commit fails. After a commit, it updates the
+// dead letters in memory. It returns an error, which ends the session, unless the transaction was committed or a
+// rebalance has caused the abort.
+func (t *transactor) end(ctx context.Context, tx *transaction, failure error) error {
+	// A transaction that is interrupted stays open and blocks readers, so it gets some more time after ctx ends.
+	ctx, cancel := txn.WithGracePeriod(ctx, endGrace)
 	defer cancel()
-	if err := tx.awaitRecords(ending); err != nil {
-		return err
-	}
-	if err != nil && !errors.Is(err, event.ErrFenced) {
-		t.reactor.cfg.Logger.Warn("a transaction is aborted", "error", err)
+	defer t.enc.Reset()
+	if failure == nil {
+		failure = t.commit(ctx, tx)
 	}
 
-	// After the timeout, the brokers have aborted the transaction, but the client would retry forever.
-	ending, cancelTimeout := context.WithTimeout(ending, transactionTimeout)
-	defer cancelTimeout()
-	committed, endErr := t.session.End(ending, kgo.TransactionEndTry(err == nil))
-	t.enc.Reset()
-	t.committed = committed && endErr == nil
+	t.committed = failure == nil
 	t.skippedSince = time.Time{}
-	switch {
-	case endErr != nil:
-		return fmt.Errorf("%w: end a transaction: %w", event.ErrOutcomeUnknown, endErr)
-	case err != nil && !errors.Is(err, event.ErrFenced):
-		return err
-	case !committed: // probably aborted because of a rebalance; the events will be read again
-		for _, assigned := range t.reactor.assignments.all() {
-			assigned.stale = true
+	if failure != nil {
+		if err := tx.kafka.Abort(ctx); err != nil {
+			return err
+		}
+		if errors.Is(failure, event.ErrFenced) {
+			return nil // the events of the remaining partitions are polled again
 		}
 
-		return nil
+		t.reactor.cfg.Logger.Warn("a transaction was aborted", "error", failure)
+		return failure
 	}
 
 	for assigned, changes := range tx.changes {

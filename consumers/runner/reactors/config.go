@@ -46,8 +46,8 @@ type Config struct {
 	Prefix string
 	// Client contains the options of the Kafka client: seed brokers, TLS, SASL, hooks.
 	Client []kgo.Opt
-	// Instance distinguishes this member from others of the same reactor. The transactional ID is <group>-<instance>;
-	// members that share it fence each other. Required by Run.
+	// Instance distinguishes this member from others of the same reactor. The transactional IDs begin with
+	// <group>-<instance>; members that share them fence each other. Required by Run.
 	Instance string
 	// Aggregates are the registrations of the aggregate types to read, by name. Wants are the event types to react
 	// to, by aggregate.

@@ -22,7 +22,7 @@
 // transactions (operator.go). Between batches, the partition's owner reads the marks, reads the events of the marked
 // streams again, and reacts to them in order. Pointers, marks and commands change in one transaction (drain.go). That
 // transaction has no new offset to commit, so it commits the old offset again. That commit makes the transaction fail
-// if the member is no longer in the group (txn.Fence).
+// if the member is no longer in the group (txn.Transaction.Recommit).
 //
 // # Dead-lettered commands
 //

@@ -11,7 +11,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 )
 
 // drainLimit is how many dead letters are retried in one transaction.
@@ -22,12 +21,6 @@ const drainLimit = 500
 func (t *transactor) drain(ctx context.Context) error {
 	for _, assigned := range t.reactor.assignments.all() {
 		for ctx.Err() == nil {
-			if assigned.stale {
-				if err := t.catchUp(ctx, assigned, nil); err != nil {
-					return err
-				}
-			}
-
 			due := assigned.deadLetters.due(drainLimit)
 			if len(due) == 0 {
 				break
@@ -83,11 +76,11 @@ func (t *transactor) retryEvents(
 	recs map[int64]*kgo.Record,
 	lostErr error,
 ) error {
-	if err := t.gate.Begin(ctx, t.session); err != nil {
-		return fmt.Errorf("%w: begin a transaction: %w", event.ErrUnavailable, err)
+	tx, err := t.begin(ctx)
+	if err != nil {
+		return err
 	}
 
-	tx := newTransaction()
 	changes := tx.change(assigned)
 	lastOffsets := map[event.StreamKey]int64{}
 	for _, ptr := range due {
@@ -121,39 +114,17 @@ func (t *transactor) retryEvents(
 		}
 
 		changes.remove = append(changes.remove, ptr.Offset)
-		t.send(tx, commands)
+		tx.send(commands)
 	}
 
 	for stream, offset := range lastOffsets {
 		changes.continueRetry(assigned.deadLetters, stream, offset)
 	}
 
-	if err := t.flush(ctx, tx); err != nil {
-		return t.end(ctx, tx, err)
-	}
-
-	return t.end(ctx, tx, t.recommitOffset(ctx, assigned))
-}
-
-// recommitOffset adds the partition's committed offset to the transaction again, so that the transaction fails if this
-// member is no longer in the group.
-func (t *transactor) recommitOffset(ctx context.Context, assigned *assignment) error {
-	committed, ok := t.session.Client().CommittedOffsets()[assigned.topic][assigned.partition]
-	if !ok {
-		return fmt.Errorf("%w: %s/%d is no longer assigned", event.ErrFenced, assigned.topic, assigned.partition)
-	}
-
-	// Finish the transaction even if ctx ends. After the timeout, the broker aborts it.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), transactionTimeout)
-	defer cancel()
-	fence := txn.Fence{
-		Session:         t.session.Client(),
-		Admin:           t.admin,
-		Group:           t.reactor.group,
-		TransactionalID: t.reactor.transactionalID(),
-		Late:            &t.gate.Late,
-	}
-	return fence.Commit(ctx, assigned.topic, assigned.partition, committed.Offset)
+	// Commit the partition's offset again, so that Kafka rejects the transaction if the partition has moved. A reactor
+	// always has a committed offset.
+	const noOffset = -1
+	return t.end(ctx, tx, tx.kafka.Recommit(ctx, assigned.topic, assigned.partition, noOffset))
 }
 
 // reactAgain reacts to a dead letter with the current code. If the reactor no longer wants the event's type, there are

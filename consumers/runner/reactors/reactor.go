@@ -19,7 +19,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -135,11 +134,6 @@ func (r *Reactor) Run(ctx context.Context) error {
 
 		if err == nil || ctx.Err() != nil {
 			break
-		}
-
-		if errors.Is(err, txn.ErrLate) {
-			r.cfg.Logger.Info("starting a new session", "why", err)
-			continue
 		}
 
 		// After a session that has worked for a while, the pauses start again at their minimum.

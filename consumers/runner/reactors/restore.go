@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,9 +25,6 @@ type assignment struct {
 	// deadLetterPartition is the partition of the dead-letter topic that stores this partition's dead letters.
 	deadLetterPartition topicPartition
 	deadLetters         *deadLetterIndex
-	// stale means that the dead letters must be read again, because it is not certain that the last transaction was
-	// aborted.
-	stale bool
 	// streamCount is the number of dead-lettered streams, for Status.
 	streamCount atomic.Int64
 }
@@ -63,15 +59,22 @@ func (s *assignments) add(all []*assignment) {
 	}
 }
 
-// keep removes all partitions except the assigned ones. A nil map removes all partitions.
-func (s *assignments) keep(assigned map[string][]int32) {
+// remove removes revoked partitions.
+func (s *assignments) remove(revoked map[string][]int32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for p := range s.byPartition {
-		if !slices.Contains(assigned[p.topic], p.partition) {
-			delete(s.byPartition, p)
+	for topic, numbers := range revoked {
+		for _, number := range numbers {
+			delete(s.byPartition, topicPartition{topic, number})
 		}
 	}
+}
+
+// clear removes all partitions.
+func (s *assignments) clear() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.byPartition)
 }
 
 // all returns the assigned partitions, in no particular order.
@@ -149,7 +152,6 @@ func (t *transactor) catchUp(ctx context.Context, assigned *assignment, onBlocke
 		assigned.deadLetters.next = span.To
 	}
 
-	assigned.stale = false
 	assigned.updateStreamCount()
 	return nil
 }

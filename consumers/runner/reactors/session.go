@@ -24,19 +24,11 @@ import (
 // transactionTimeout is how long the brokers wait before they abort the transaction of a dead member.
 const transactionTimeout = 10 * time.Second
 
-const (
-	// endGrace is how long a transaction may take to end after the reactor was stopped.
-	endGrace = 6 * time.Second
-	// leaveTimeout is how long a session may take to leave the group in the normal way.
-	leaveTimeout = 2 * time.Second
-)
-
-// transactionalID returns the Kafka transactional ID of this member.
-func (r *Reactor) transactionalID() string { return r.group + "-" + r.cfg.Instance }
+// endGrace is how long a transaction may take to end after the reactor was stopped.
+const endGrace = 6 * time.Second
 
 // runSession runs one transactional member of the group until ctx ends or an error occurs.
 func (r *Reactor) runSession(ctx context.Context) error {
-	topics := slices.Collect(maps.Keys(r.topics))
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	admin, err := kafkaclient.New(r.cfg.Client...)
@@ -51,94 +43,72 @@ func (r *Reactor) runSession(ctx context.Context) error {
 		return err
 	}
 
-	transactions := transactor{
-		reactor: r,
-		admin:   admin,
-		gate:    &txn.Gate{Hanging: r.hanging(admin), Committed: func() kadm.TopicsSet { return written }},
-	}
-	clientCtx, cancelClient := context.WithCancel(context.WithoutCancel(ctx))
-	defer cancelClient()
-	opts := append(slices.Clone(r.cfg.Client),
-		kgo.WithContext(clientCtx),
-		kgo.ConsumerGroup(r.group),
-		kgo.ConsumeTopics(topics...),
-		kgo.SessionTimeout(r.cfg.SessionTimeout),
-		kgo.HeartbeatInterval(min(time.Second, r.cfg.SessionTimeout/3)),
-		kgo.Balancers(txn.ReportingBalancer{
-			GroupBalancer: kgo.CooperativeStickyBalancer(),
-			Assigned:      r.assignments.keep,
-		}),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
-		kgo.FetchMaxWait(time.Second), // a newly assigned partition waits for the fetch in flight
-		kgo.KeepControlRecords(),      // so that the committed offset passes a transaction's marker and lag becomes 0
-		kgo.TransactionalID(r.transactionalID()),
-		kgo.WithHooks(transactions.gate),
-		kgo.TransactionTimeout(transactionTimeout),
-		kgo.RecordDeliveryTimeout(transactionTimeout),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.ProducerLinger(0),
-		kgo.OnPartitionsAssigned(func(_ context.Context, cl *kgo.Client, _ map[string][]int32) {
-			// for commitStartOffsets, which runs next
-			transactions.member.id, transactions.member.generation = cl.GroupMetadata()
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			r.mu.status.Joined = true
-		}),
-		kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) { r.assignments.keep(nil) }),
-		kgo.AdjustFetchOffsetsFn(func(
-			ctx context.Context,
-			offsets map[string]map[int32]kgo.Offset,
-		) (map[string]map[int32]kgo.Offset, error) {
-			err := transactions.commitStartOffsets(ctx, offsets)
-			if err == nil {
-				err = transactions.restoreAssigned(ctx, offsets)
-			}
-			if err != nil && ctx.Err() == nil { // after a rebalance, which ends ctx, the client calls it again
-				cancel(err)
-			}
-
-			return offsets, err
-		}),
-	)
-	session, err := kafkaclient.NewSession(opts...)
+	transactions := transactor{reactor: r, admin: admin}
+	transactions.session, err = txn.Open(ctx, txn.Config{
+		Kafka:    r.cfg.Client,
+		Consumer: transactions.consumerOptions(cancel),
+		Group:    r.group,
+		ID:       r.group + "-" + r.cfg.Instance,
+		Timeout:  transactionTimeout,
+		Hanging:  r.hanging(admin),
+		Written:  func() kadm.TopicsSet { return written },
+		Assigned: transactions.onAssigned,
+		Revoked:  r.assignments.remove,
+	})
 	if err != nil {
-		return fmt.Errorf("%w: reactor %s: Kafka client: %w", event.ErrConfig, r.cfg.Name, err)
+		return fmt.Errorf("reactor %s: %w", r.cfg.Name, err)
 	}
-	defer r.assignments.keep(nil)
+	defer r.assignments.clear()
 	defer func() {
-		member := txn.Member{
-			Client:  session.Client(),
-			Kill:    cancelClient,
-			Kafka:   r.cfg.Client,
-			Group:   r.group,
-			Timeout: leaveTimeout,
-		}
-		if err := member.Leave(); err != nil {
+		if err := transactions.session.Close(); err != nil {
 			r.cfg.Logger.Info(
 				"leaving the consumer group failed; its other members wait until this one's session times out",
 				"reactor", r.cfg.Name, "error", err)
 		}
 	}()
-	// Get the producer ID now, not with the first record. This aborts a transaction that an earlier session left
-	// open. Otherwise, this session would wait for its pending offsets until the transaction times out.
-	if _, _, err := session.Client().ProducerID(ctx); err != nil {
-		return fmt.Errorf("%w: reactor %s: take over its transactional ID: %w", event.ErrUnavailable, r.cfg.Name, err)
-	}
 
-	transactions.session = session
 	for ctx.Err() == nil {
-		pollErr := transactions.pollOnce(ctx)
-		gateErr := transactions.gate.Check()
-		if pollErr != nil {
-			return pollErr
-		}
-		if gateErr != nil {
-			return gateErr
+		if err := transactions.pollOnce(ctx); err != nil {
+			return err
 		}
 	}
 
 	return context.Cause(ctx)
+}
+
+// consumerOptions returns the options of the session's consumer. fail ends the session with an error.
+func (t *transactor) consumerOptions(fail context.CancelCauseFunc) []kgo.Opt {
+	cfg := &t.reactor.cfg
+	return []kgo.Opt{
+		kgo.ConsumeTopics(slices.Collect(maps.Keys(t.reactor.topics))...),
+		kgo.SessionTimeout(cfg.SessionTimeout),
+		kgo.HeartbeatInterval(min(time.Second, cfg.SessionTimeout/3)),
+		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
+		kgo.FetchMaxWait(time.Second), // a newly assigned partition waits for the fetch in flight
+		kgo.KeepControlRecords(),      // so that the committed offset passes a transaction's marker and lag becomes 0
+		kgo.AdjustFetchOffsetsFn(func(
+			ctx context.Context,
+			offsets map[string]map[int32]kgo.Offset,
+		) (map[string]map[int32]kgo.Offset, error) {
+			err := t.commitStartOffsets(ctx, offsets)
+			if err == nil {
+				err = t.restoreAssigned(ctx, offsets)
+			}
+			if err != nil && ctx.Err() == nil { // after a rebalance, which ends ctx, the client calls it again
+				fail(err)
+			}
+
+			return offsets, err
+		}),
+	}
+}
+
+// onAssigned records that the group has been joined, and the membership for commitStartOffsets, which runs next.
+func (t *transactor) onAssigned(consumer *kgo.Client, _ map[string][]int32) {
+	t.member.id, t.member.generation = consumer.GroupMetadata()
+	t.reactor.mu.Lock()
+	defer t.reactor.mu.Unlock()
+	t.reactor.mu.status.Joined = true
 }
 
 // commitStartOffsets commits the start offsets of newly assigned partitions that prepare could not commit, now as a
@@ -226,11 +196,9 @@ func (r *Reactor) writtenPartitions(ctx context.Context, adm *kadm.Client) (kadm
 // restoreAssigned, which the Kafka client calls.
 type transactor struct {
 	reactor *Reactor
-	session *kgo.GroupTransactSession
+	session *txn.Session
 	// admin is a second client, for requests outside the session's transactions.
 	admin *kgo.Client
-	// gate keeps a new transaction from joining an earlier transaction that hangs.
-	gate *txn.Gate
 	// enc encodes commands. It reuses its memory after each transaction.
 	enc record.Encoder
 	// names caches strings that occur in many records, to save allocations.
@@ -258,7 +226,7 @@ func (t *transactor) pollOnce(ctx context.Context) error {
 	// The poll ends regularly, so that operators' marks are read even if no event arrives. This is done even if there
 	// are no dead letters now, because a partition with dead letters may be assigned during the poll.
 	waiting, cancel := context.WithTimeout(ctx, t.reactor.cfg.DeadLetterPollInterval)
-	fetches := t.session.PollRecords(waiting, t.reactor.cfg.BatchRecords)
+	fetches := t.session.Poll(waiting, t.reactor.cfg.BatchRecords)
 	cancel()
 	if ctx.Err() != nil || fetches.IsClientClosed() {
 		return context.Cause(ctx)
@@ -272,7 +240,9 @@ func (t *transactor) pollOnce(ctx context.Context) error {
 	}
 
 	if t.wantsNone(fetches) {
-		t.skipUnwanted(ctx, fetches.NumRecords())
+		if err := t.skipUnwanted(ctx, fetches.NumRecords()); err != nil {
+			return err
+		}
 	} else {
 		if err := t.processBatch(ctx, fetches); err != nil {
 			return err

@@ -30,25 +30,27 @@ func (t *transactor) wantsNone(fetches kgo.Fetches) bool {
 	return true
 }
 
-// skipUnwanted handles a poll without events to react to. Such a poll needs no transaction: its offsets are committed
-// with the next transaction, or separately after skippedCommitDelay. If that commit fails, the events are at worst read
-// again.
-func (t *transactor) skipUnwanted(ctx context.Context, recordCount int) {
+// skipUnwanted handles a poll without events to react to. Its offsets are committed with the next transaction, or
+// separately after skippedCommitDelay. An error ends the session.
+func (t *transactor) skipUnwanted(ctx context.Context, recordCount int) error {
 	t.reactor.clearFailure()
 	if recordCount > 0 && t.skippedSince.IsZero() {
 		t.skippedSince = time.Now()
 	}
 	if t.skippedSince.IsZero() || time.Since(t.skippedSince) < skippedCommitDelay {
-		return
+		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, transactionTimeout)
-	defer cancel()
-	if err := t.session.Client().CommitUncommittedOffsets(ctx); err != nil {
-		t.reactor.cfg.Logger.Debug("committing the offsets of unwanted events failed", "error", err)
-		t.skippedSince = time.Now()
-		return
+	empty, err := t.session.Begin(ctx)
+	if err != nil {
+		return err
 	}
 
 	t.skippedSince = time.Time{}
+	if err := empty.Commit(ctx); err != nil {
+		t.reactor.cfg.Logger.Debug("committing the offsets of unwanted events failed", "error", err)
+		return empty.Abort(ctx) // the events are polled and skipped again
+	}
+
+	return nil
 }

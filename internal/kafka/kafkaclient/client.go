@@ -29,18 +29,7 @@ func New(options ...kgo.Opt) (*kgo.Client, error) {
 	return client, nil
 }
 
-// NewSession is like New, but for a client that consumes in a group and produces in transactions.
-func NewSession(options ...kgo.Opt) (*kgo.GroupTransactSession, error) {
-	session, err := kgo.NewGroupTransactSession(withDefaults(options)...)
-	if err != nil {
-		return nil, err
-	}
-
-	notifyReady(session.Client())
-	return session, nil
-}
-
-// HookClientReady is a hook (kgo.WithHooks) that [New] and [NewSession] call when the client is initialized. A hook
+// HookClientReady is a hook (kgo.WithHooks) that [New] calls when the client is initialized. A hook
 // that passes the client to another goroutine needs it, because kgo calls kgo.HookNewClient while it is still setting
 // up the client's consumer. The hook must also implement one of kgo's hook interfaces.
 type HookClientReady interface {

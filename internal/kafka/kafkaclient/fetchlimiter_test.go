@@ -64,11 +64,6 @@ func TestFetchesAreBoundedInMemory(t *testing.T) {
 			cl, err := New(append(connection, kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"))...)
 			return cl, cl.Close, err
 		},
-		"session": func() (*kgo.Client, func(), error) {
-			s, err := NewSession(
-				append(connection, kgo.ConsumerGroup("s"), kgo.TransactionalID("s"), kgo.ConsumeTopics("t"))...)
-			return s.Client(), s.Close, err
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cl, closeAll, err := open()

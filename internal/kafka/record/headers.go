@@ -85,10 +85,6 @@ func (e *Encoder) Reset() {
 	e.lastText = nil
 }
 
-// Forget is like Reset, but leaves the memory of the records to the garbage collector instead of reusing it. Use it if
-// the records may still be in use.
-func (e *Encoder) Forget() { *e = Encoder{Format: e.Format, sources: e.sources} }
-
 // The maximum sizes of the blocks that an Encoder allocates (see slabs), in elements.
 const (
 	maxHeaderSlab = 4 << 10

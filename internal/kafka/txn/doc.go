@@ -1,4 +1,33 @@
-// Package txn complements the Kafka client for members of a consumer group that write in transactions. It ends
-// transactions that hang or that a departed member left open, notices requests that may arrive late, leaves a group
-// that is rebalancing, and reports every assignment.
+// Package txn reads records as a member of a consumer group, and writes the results together with the group's offsets
+// in Kafka transactions. The command processor and the reactors use it.
+//
+// # A transaction
+//
+// A [Session] has one consumer and two producers, each with its own transactional ID. For each poll, it runs these
+// requests one after the other:
+//
+//  1. AddPartitionsToTxn registers all partitions of the transaction with the transaction coordinator.
+//  2. Produce writes the records.
+//  3. TxnOffsetCommit adds the offsets of the polled records, with the generation in which they were polled.
+//  4. EndTxn commits. The coordinator responds when its decision is durable, and writes the markers afterwards.
+//
+// Step 1 is optional with version 2 of the transaction protocol (KIP-890), because each partition leader can register
+// its own partitions. But the coordinator handles one registration at a time, and each leader that it refuses sleeps
+// for 20 ms (add.partitions.to.txn.retry.backoff.ms). For the same reason, steps 2 and 3 do not overlap.
+//
+// A transactional ID cannot be used again until its markers are written. So the producers take turns. A transaction
+// begins only after the previous one has been committed, but their markers can reach the partitions in any order.
+//
+// # Fencing
+//
+// A member that has lost a partition must not commit anything for it. Three checks ensure that:
+//
+//   - The group coordinator rejects step 3 unless the member and its generation are current (KIP-447). Once it has
+//     accepted the offsets, the partition's next owner waits until the transaction has ended.
+//   - The session does not commit if a partition was revoked after the poll.
+//   - A producer whose requests may still arrive is never used again (ADR 38). It is replaced by a new producer with
+//     the same transactional ID and a higher epoch. A transaction is aborted in the same way.
+//
+// The package also ends transactions that hang ([Hanging]), and removes members from a group ([Member], [Remove]).
+// ADR 49 explains the design.
 package txn

@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -57,7 +56,7 @@ func (l *bareLoop) open() (err error) {
 		kgo.MaxBufferedRecords(1<<20),
 		kgo.ConcurrentTransactionsBackoff(2*time.Millisecond),
 	)
-	l.sess, err = kafkaclient.NewSession(opts...)
+	l.sess, err = kgo.NewGroupTransactSession(opts...) //nolint:forbidigo // the baseline uses only the client library
 	if err != nil {
 		return fmt.Errorf("%w: %w", event.ErrConfig, err)
 	}

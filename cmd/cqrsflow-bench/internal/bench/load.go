@@ -48,7 +48,7 @@ func (l Load) String() string {
 type target struct {
 	url string
 	// kafka counts the server's requests to Kafka. settled waits for the work that the server does after it has
-	// responded. Both are nil for the baseline (see the type table).
+	// responded. Each is nil if the server has no such requests or work.
 	kafka   *requestCounter
 	settled func(ctx context.Context, commands int64) error
 
@@ -252,10 +252,12 @@ type ShopReport struct {
 	Loads  []LoadReport   `json:"loads"`
 }
 
-// LoadReport holds the costs of both sides at one load. The table of events is not measured while it is idle.
+// LoadReport holds the costs of the shop, the bare pipeline and the table of events at one load. Only the shop is
+// measured while it is idle.
 type LoadReport struct {
 	Load  Load  `json:"load"`
 	Ours  Costs `json:"ours"`
+	Bare  Costs `json:"bare,omitzero"`
 	Table Costs `json:"table,omitzero"`
 }
 
@@ -305,9 +307,9 @@ func costsOf(turns []turn) Costs {
 func (r *ShopReport) Table(w io.Writer) error {
 	tw := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
 	fmt.Fprintln(tw, "shop\t\trate/s\tp50 ms\tp99 ms\tCPU ms\twith servers\tKafka requests\tSQL transactions")
-	sideNames := []string{"cqrsflow", "table"}
+	sideNames := []string{"cqrsflow", "bare pipeline", "table"}
 	for _, l := range r.Loads {
-		for i, c := range []Costs{l.Ours, l.Table} {
+		for i, c := range []Costs{l.Ours, l.Bare, l.Table} {
 			if c != (Costs{}) {
 				fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", l.Load, sideNames[i],
 					formatCell(c.Rate, 0), formatCell(c.P50Ms, 1), formatCell(c.P99Ms, 1),

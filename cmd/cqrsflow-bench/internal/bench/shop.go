@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,6 +26,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
+
+// shopPartitions is the number of partitions of each topic in the benchmark "shop".
+const shopPartitions = 8
 
 // Shop configures the benchmark "shop". A zero field selects its default.
 type Shop struct {
@@ -45,7 +49,8 @@ type Shop struct {
 }
 
 // RunShop measures the sample shop, with all its roles in this process, from the HTTP request until the order's row can
-// be read. It alternates between the shop and a table of events that has the same decider and the same rows.
+// be read. It alternates between the shop, a bare pipeline through Kafka, and a table of events. All three have the
+// same decider and the same rows.
 func RunShop(ctx context.Context, cfg Shop) (*ShopReport, error) {
 	setDefault(&cfg.Turns, 3)
 	setDefault(&cfg.Turn, 5*time.Second)
@@ -71,28 +76,56 @@ func RunShop(ctx context.Context, cfg Shop) (*ShopReport, error) {
 		return nil, err
 	}
 
-	m := meter{db: db.Store.Pool()}
-	const oursSide, tableSide = 0, 1
-	targets := []*target{oursSide: ours, tableSide: table}
+	// If the pipeline fails, its requests would wait forever.
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	bare, stopPipeline, err := cfg.startPipeline(ctx, db, fail)
+	if err != nil {
+		return nil, fmt.Errorf("start the bare pipeline: %w", err)
+	}
+	defer stopPipeline()
 
-	// Warm up, so that neither side is measured while it prepares statements and compiles rules.
+	report, err := cfg.measure(ctx, meter{db: db.Store.Pool()}, [...]*target{ours, bare, table})
+	if err != nil && ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+
+	return report, err
+}
+
+// The sides of the benchmark "shop".
+const (
+	oursSide = iota
+	bareSide
+	tableSide
+	sideCount
+)
+
+// measure measures each side at each load.
+func (c Shop) measure(ctx context.Context, m meter, targets [sideCount]*target) (*ShopReport, error) {
+	// Warm up, so that no side is measured while it prepares statements and compiles rules.
 	for _, t := range targets {
-		if _, err := m.turn(ctx, t, Load{Clients: 4}, min(cfg.Turn, 2*time.Second)); err != nil {
+		if _, err := m.turn(ctx, t, Load{Clients: 4}, min(c.Turn, 2*time.Second)); err != nil {
 			return nil, err
 		}
 	}
 
-	report := &ShopReport{Bench: "shop", Inputs: map[string]any{"turns": cfg.Turns, "turnSeconds": cfg.Turn.Seconds()}}
-	for i, load := range cfg.Loads {
-		var turns [2][]turn
-		for n := range 2 * cfg.Turns {
-			cfg.Progress("measuring", 2*i*cfg.Turns+n, 2*len(cfg.Loads)*cfg.Turns)
-			side := (n + n/2) % 2 // 0, 1, 1, 0, and so on, so that the sides take turns to go first
-			if side == tableSide && load == (Load{}) {
+	report := &ShopReport{Bench: "shop", Inputs: map[string]any{
+		"turns":       c.Turns,
+		"turnSeconds": c.Turn.Seconds(),
+		"replication": c.Replication,
+	}}
+	turnsPerLoad := sideCount * c.Turns
+	for i, load := range c.Loads {
+		var turns [sideCount][]turn
+		for n := range turnsPerLoad {
+			c.Progress("measuring", i*turnsPerLoad+n, len(c.Loads)*turnsPerLoad)
+			side := (n + n/sideCount) % sideCount // 0 1 2, 1 2 0, and so on, so that the sides take turns to go first
+			if side != oursSide && load == (Load{}) {
 				continue
 			}
 
-			done, err := m.turn(ctx, targets[side], load, cfg.Turn)
+			done, err := m.turn(ctx, targets[side], load, c.Turn)
 			if err != nil {
 				return nil, err
 			}
@@ -103,11 +136,49 @@ func RunShop(ctx context.Context, cfg Shop) (*ShopReport, error) {
 		report.Loads = append(report.Loads, LoadReport{
 			Load:  load,
 			Ours:  costsOf(turns[oursSide]),
+			Bare:  costsOf(turns[bareSide]),
 			Table: costsOf(turns[tableSide]),
 		})
 	}
 
 	return report, nil
+}
+
+// startPipeline runs the bare pipeline on new topics. It calls fail if the pipeline stops with an error. stop ends the
+// pipeline and removes the topics.
+func (c Shop) startPipeline(
+	ctx context.Context,
+	db *Database,
+	fail context.CancelCauseFunc,
+) (_ *target, stop func(), err error) {
+	env, err := c.newEnvironment(ctx, c.Kafka, orderType, shopPartitions, c.Replication)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	requests := new(requestCounter)
+	kafka := append(slices.Clip(c.Kafka), kgo.WithHooks(requests))
+	bare, err := newPipeline(ctx, db, env, kafka)
+	if err != nil {
+		env.close()
+		return nil, nil, err
+	}
+
+	runCtx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := bare.run(runCtx, kafka); runCtx.Err() == nil {
+			fail(fmt.Errorf("bare pipeline: %w", err))
+		}
+	})
+	server := httptest.NewServer(bare.handler())
+	stop = func() {
+		server.Close()
+		cancel()
+		running.Wait()
+		env.close()
+	}
+	return &target{url: server.URL, kafka: requests}, stop, nil
 }
 
 // requestCounter is a hook that counts the requests to Kafka.
@@ -150,7 +221,7 @@ func (c Shop) start(ctx context.Context, db *Database) (_ *target, stop func(), 
 
 	topics := topology.New(kafkaClient, topology.Config{
 		Prefix:      env.prefix,
-		Partitions:  8,
+		Partitions:  shopPartitions,
 		Replication: c.Replication,
 	}, program.Names())
 	plan, err := topics.Plan(ctx)
@@ -171,7 +242,7 @@ func (c Shop) start(ctx context.Context, db *Database) (_ *target, stop func(), 
 		Kafka:         append(slices.Clip(c.Kafka), kgo.WithHooks(shopTarget.kafka)),
 		Postgres:      db.Store.Pool().Config(),
 		Prefix:        env.prefix,
-		Partitions:    8,
+		Partitions:    shopPartitions,
 		Data:          env.dir,
 		OpsAddr:       "127.0.0.1:0",
 		Logger:        c.Logger,

@@ -50,6 +50,9 @@ func TestCountsOfEverydayLoad(t *testing.T) {
 	if idle.Requests <= 0 || idle.Requests > 45 {
 		t.Errorf("%v requests a second without load; at most 45 are allowed", idle.Requests)
 	}
+	if bare := r.Loads[0].Bare; bare.Requests < 2 || bare.Transactions <= 0 || bare.P50Ms <= 0 {
+		t.Errorf("the bare pipeline has %+v", bare)
+	}
 	if table.Transactions < 1 || table.P50Ms <= 0 || steps.Load() == 0 {
 		t.Errorf("the table has %+v, after %d steps", table, steps.Load())
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -24,15 +25,14 @@ type table struct{ *Database }
 
 // newTable creates the tables of the baseline, and returns its HTTP handler.
 func newTable(ctx context.Context, d *Database) (http.Handler, error) {
-	sql := bareTable +
-		`; CREATE TABLE bare.events (position bigserial, stream text, version bigint, type text NOT NULL,
-		data bytea NOT NULL,
-		command_id text, recorded_at timestamptz NOT NULL, PRIMARY KEY (stream, version), UNIQUE (stream, command_id))`
-	for _, index := range (states.Model{List: d.List}).Indexes() {
-		sql += "; CREATE INDEX ON bare." + index
+	if err := d.createStates(ctx, "bare"); err != nil {
+		return nil, err
 	}
 
-	if _, err := d.Store.Pool().Exec(ctx, sql); err != nil {
+	_, err := d.Store.Pool().Exec(ctx, `CREATE TABLE bare.events (
+		position bigserial, stream text, version bigint, type text NOT NULL, data bytea NOT NULL, command_id text,
+		recorded_at timestamptz NOT NULL, PRIMARY KEY (stream, version), UNIQUE (stream, command_id))`)
+	if err != nil {
 		return nil, fmt.Errorf("create the table of events: %w", err)
 	}
 
@@ -47,6 +47,20 @@ func newTable(ctx context.Context, d *Database) (http.Handler, error) {
 		_, _ = w.Write(state) // the client reports a failed write
 	})
 	return mux, nil
+}
+
+// createStates creates a schema with a table "states" that has the columns and indexes of the shop's list.
+func (d *Database) createStates(ctx context.Context, schema string) error {
+	sql := strings.ReplaceAll(bareTable, " bare", " "+schema)
+	for _, index := range (states.Model{List: d.List}).Indexes() {
+		sql += "; CREATE INDEX ON " + schema + "." + index
+	}
+
+	if _, err := d.Store.Pool().Exec(ctx, sql); err != nil {
+		return fmt.Errorf("create the table %s.states: %w", schema, err)
+	}
+
+	return nil
 }
 
 // handle executes a command and returns the resulting state as JSON.

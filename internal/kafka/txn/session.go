@@ -1,0 +1,238 @@
+package txn
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+)
+
+const (
+	// producersPerSession is the number of transactional IDs that take turns. Two are enough, because writing the
+	// markers of a transaction takes less time than running the next transaction.
+	producersPerSession = 2
+	// closeTimeout is how long a session may take to leave its group in the normal way.
+	closeTimeout = 2 * time.Second
+)
+
+// Config configures a [Session]. All fields are required unless their comment says otherwise.
+type Config struct {
+	// Kafka contains the options that all clients share: seed brokers, TLS, SASL and hooks.
+	Kafka []kgo.Opt
+	// Consumer contains further options for the consumer, such as its topics and timeouts. It must not set the
+	// callbacks for assigned, revoked or lost partitions.
+	Consumer []kgo.Opt
+	// Producer contains further options for the producers. Optional.
+	Producer []kgo.Opt
+	// Group is the consumer group.
+	Group string
+	// ID is the start of the session's transactional IDs, which are "<ID>.0" and "<ID>.1". Two sessions with the same
+	// ID abort each other's transactions.
+	ID string
+	// Timeout is how long the brokers let a transaction stay open. It also limits each method of a [Transaction].
+	Timeout time.Duration
+	// Hanging ends the session's transactions if they hang. Written returns the partitions in which it looks for them,
+	// and is called concurrently.
+	Hanging Hanging
+	Written func() kadm.TopicsSet
+	// Assigned is called after each rebalance with the new partitions, before they are fetched. There may be none.
+	// Revoked is called with the partitions that the member no longer owns. A transaction may be running at that time,
+	// but it can no longer be committed unless its offsets have already been accepted. Poll waits for both functions.
+	Assigned func(consumer *kgo.Client, partitions map[string][]int32)
+	Revoked  func(partitions map[string][]int32)
+}
+
+// Session is a member of a consumer group that writes in transactions. Create it with [Open], and call Poll and Begin
+// in a loop. Only one goroutine may use a Session and its transactions.
+type Session struct {
+	cfg      Config
+	consumer *kgo.Client
+	// killConsumer ends the consumer without waiting for the brokers.
+	killConsumer context.CancelFunc
+	producers    [producersPerSession]*producer
+	// turn is the index of the producer for the next transaction.
+	turn int
+	// epochPerTransaction reports whether the last commit raised the producer's epoch, which is the case with version 2
+	// of the transaction protocol. It is false before the first commit.
+	epochPerTransaction bool
+	// records is the memory for the records of the current transaction.
+	records []*kgo.Record
+	// polledAs is the membership at the time of the last poll.
+	polledAs membership
+
+	// mu guards the state that the consumer's callbacks change.
+	mu struct {
+		sync.Mutex
+		// assignedAs is the membership in which the current partitions were assigned. The consumer's own generation is
+		// not used, because it changes before the partitions of the previous generation are revoked.
+		assignedAs membership
+		// revoked is true if a partition was revoked since the last poll.
+		revoked     bool
+		uncommitted polledRanges
+	}
+}
+
+// membership identifies a member of a consumer group in one generation. The zero value means that the session is not a
+// member.
+type membership struct {
+	id         string
+	generation int32
+}
+
+// Open initializes the transactional IDs, and then begins to join the group. Initializing an ID ends the transaction
+// that an earlier session has left open, so the log shows the results of all earlier sessions with these IDs before the
+// first partition is assigned.
+//
+// ctx limits only the call itself. Errors wrap event.ErrConfig or event.ErrUnavailable.
+func Open(ctx context.Context, cfg Config) (*Session, error) {
+	s := &Session{cfg: cfg}
+	s.mu.uncommitted = polledRanges{}
+	starting, startCtx := errgroup.WithContext(ctx)
+	for i := range s.producers {
+		s.producers[i] = &producer{cfg: &s.cfg, id: cfg.ID + "." + strconv.Itoa(i)}
+		starting.Go(func() error { return s.producers[i].start(startCtx) })
+	}
+
+	if err := starting.Wait(); err != nil {
+		s.stopProducers()
+		return nil, err
+	}
+
+	// The consumer outlives ctx, so that it can still leave the group during a shutdown.
+	consumerCtx, kill := context.WithCancel(context.WithoutCancel(ctx))
+	consumer, err := kafkaclient.New(slices.Concat(cfg.Kafka, cfg.Consumer, []kgo.Opt{
+		kgo.WithContext(consumerCtx),
+		kgo.ConsumerGroup(cfg.Group),
+		kgo.Balancers(kgo.CooperativeStickyBalancer()),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.DisableAutoCommit(),
+		kgo.BlockRebalanceOnPoll(), // only until Poll returns
+		kgo.OnPartitionsAssigned(s.onAssigned),
+		kgo.OnPartitionsRevoked(s.onRevoked),
+		kgo.OnPartitionsLost(s.onLost),
+		// Idle producers do not reconnect after a broker has restarted, so the consumer looks for hanging transactions
+		// as well.
+		kgo.WithHooks(&gate{cfg: &s.cfg}),
+	})...)
+	if err != nil {
+		kill()
+		s.stopProducers()
+		return nil, fmt.Errorf("%w: create the consumer of the group %s: %w", event.ErrConfig, cfg.Group, err)
+	}
+
+	s.consumer = consumer
+	s.killConsumer = kill
+	return s, nil
+}
+
+// Consumer returns the session's consumer, for pausing and resuming partitions. Callers must not poll it, seek or
+// commit offsets.
+func (s *Session) Consumer() *kgo.Client { return s.consumer }
+
+// Close revokes all partitions, leaves the group and closes the clients. Its error is that of [Member.Leave].
+func (s *Session) Close() error {
+	defer s.killConsumer()
+	s.stopProducers()
+	member := Member{
+		Client:  s.consumer,
+		Kill:    s.killConsumer,
+		Kafka:   s.cfg.Kafka,
+		Group:   s.cfg.Group,
+		Timeout: closeTimeout,
+	}
+	return member.Leave()
+}
+
+func (s *Session) stopProducers() {
+	for _, p := range s.producers {
+		p.stop()
+	}
+}
+
+// Poll waits for records until ctx ends, and returns at most maxRecords of them. The next transaction commits the
+// offsets of all records that were polled since the last transaction. If it is aborted, they are polled again.
+func (s *Session) Poll(ctx context.Context, maxRecords int) kgo.Fetches {
+	fetches := s.consumer.PollRecords(ctx, maxRecords)
+	// No callback runs until AllowRebalance, so the records belong to the membership that is read here.
+	defer s.consumer.AllowRebalance()
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.polledAs = s.mu.assignedAs
+	s.mu.revoked = false
+	s.mu.uncommitted.add(fetches)
+	return fetches
+}
+
+// onAssigned is the consumer's callback at the end of each rebalance.
+func (s *Session) onAssigned(_ context.Context, consumer *kgo.Client, partitions map[string][]int32) {
+	id, generation := consumer.GroupMetadata()
+	s.mu.Lock()
+	s.mu.assignedAs = membership{id: id, generation: generation}
+	s.mu.Unlock()
+	s.cfg.Assigned(consumer, partitions)
+}
+
+// onRevoked is the consumer's callback for partitions that the group has taken away. The consumer also calls it without
+// partitions at the start of each rebalance.
+func (s *Session) onRevoked(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+	if len(partitions) == 0 {
+		return
+	}
+
+	s.mu.Lock()
+	s.mu.revoked = true
+	s.mu.uncommitted.remove(partitions)
+	s.mu.Unlock()
+	s.cfg.Revoked(partitions)
+}
+
+// onLost is the consumer's callback after it has dropped out of the group, with all its partitions.
+func (s *Session) onLost(ctx context.Context, consumer *kgo.Client, partitions map[string][]int32) {
+	s.mu.Lock()
+	s.mu.assignedAs = membership{}
+	s.mu.Unlock()
+	s.onRevoked(ctx, consumer, partitions)
+}
+
+// offsetsToCommit returns the offsets after the polled records. It fails with event.ErrFenced if the session may no
+// longer own all partitions that it had at the time of the last poll.
+func (s *Session) offsetsToCommit() (offsets, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.revoked {
+		return nil, fmt.Errorf("%w: a partition was revoked", event.ErrFenced)
+	}
+
+	// Kafka would accept a commit without a member ID, and skip its own check.
+	if s.polledAs == (membership{}) {
+		return nil, fmt.Errorf("%w: not a member of the group %s", event.ErrFenced, s.cfg.Group)
+	}
+
+	return s.mu.uncommitted.ends(), nil
+}
+
+// markCommitted forgets the polled records, whose offsets have been committed.
+func (s *Session) markCommitted() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.mu.uncommitted)
+}
+
+// rewind makes the consumer return the uncommitted records again. It holds the lock while it seeks, so that it cannot
+// move a partition that has been revoked and assigned again.
+func (s *Session) rewind() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.consumer.SetOffsets(s.mu.uncommitted.starts())
+	clear(s.mu.uncommitted)
+}
