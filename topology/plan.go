@@ -323,7 +323,7 @@ func (t *Topology) applyRecords(ctx context.Context, changes []Change) error {
 		return nil
 	}
 
-	seen, err := t.observe(ctx, skipSettings)
+	seen, err := t.observeForRecords(ctx, changes)
 	if err != nil {
 		return err
 	}
@@ -346,7 +346,38 @@ func (t *Topology) applyRecords(ctx context.Context, changes []Change) error {
 	return nil
 }
 
-// leaderPollInterval is the time between two checks of awaitLeaders.
+// observeForRecords observes the cluster until it shows all topics that the changes record. Brokers learn about a new
+// topic at different times, so a topic that one broker has listed may still be missing from the next response.
+func (t *Topology) observeForRecords(ctx context.Context, changes []Change) (*observed, error) {
+	deadline := time.Now().Add(stallTimeout)
+	for {
+		seen, err := t.observe(ctx, skipSettings)
+		if err != nil {
+			return nil, err
+		}
+
+		var missing []string
+		for _, change := range changes {
+			if change.Action == RecordTopology {
+				missing = append(missing, seen.missing(TopicsOf(t.cfg.Prefix, change.Aggregate))...)
+			}
+		}
+
+		if len(missing) == 0 {
+			return seen, nil
+		}
+		if time.Now().After(deadline) {
+			return nil, fmt.Errorf("%w: record the topology: the brokers do not list the topics %s after %v",
+				event.ErrUnavailable, strings.Join(missing, ", "), stallTimeout)
+		}
+
+		if err := backoff.Sleep(ctx, leaderPollInterval); err != nil {
+			return nil, fmt.Errorf("wait for new topics: %w", err)
+		}
+	}
+}
+
+// leaderPollInterval is the time between two checks for new topics.
 const leaderPollInterval = 50 * time.Millisecond
 
 // awaitLeaders waits until the new topics have leaders, because brokers create topics asynchronously.

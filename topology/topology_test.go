@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -89,6 +90,48 @@ func checkError(t *testing.T, err, category error, want ...string) {
 		if !strings.Contains(err.Error(), w) {
 			t.Errorf("error %q does not contain %q", err, w)
 		}
+	}
+}
+
+// The broker that responds after the topics were created may not know them yet. Their record must still be complete.
+func TestApplyWithABrokerThatLags(t *testing.T) {
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cluster.Close()
+	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	top := New(client, singleBroker, []string{"order"})
+	plan, err := top.Plan(testContext(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	// Apply first asks whether the topics have leaders, and then describes them for the record.
+	descriptions := 0
+	lagging := cluster.Fault(kfake.Fault{
+		Keys:  []kmsg.Key{kmsg.Metadata},
+		Err:   kerr.UnknownTopicOrPartition,
+		Count: 1,
+		When: func(req kmsg.Request) bool {
+			if len(req.(*kmsg.MetadataRequest).Topics) != len(TopicsOf("", "order").All()) {
+				return false
+			}
+
+			descriptions++
+			return descriptions == 2
+		},
+	})
+	if err := top.Apply(testContext(t), &plan); err != nil {
+		t.Fatal(err)
+	}
+
+	if _, err := top.Check(testContext(t)); err != nil || lagging.Hits() == 0 {
+		t.Errorf("after %d outdated responses: %v", lagging.Hits(), err)
 	}
 }
 

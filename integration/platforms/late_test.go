@@ -17,7 +17,8 @@ import (
 )
 
 // With transactions of version 1, a request of a processor or a reactor gets no response and reaches the broker late,
-// during the same transaction or the next one (KAFKA-17754). No command is lost or duplicated.
+// during the same transaction, between two transactions, or during a later one (KAFKA-17754). That happens for each of
+// the session's transactional IDs. No command is lost or duplicated.
 func TestLateRequests(t *testing.T) {
 	testmode.RequireFull(t)
 	t.Run("3.9", func(t *testing.T) { lateRequests(t, containers.Kafka3()) })
@@ -44,11 +45,13 @@ func lateRequests(t *testing.T, version containers.Option) {
 		{Key: kmsg.AddOffsetsToTxn},
 		{Key: kmsg.TxnOffsetCommit},
 		{Key: kmsg.EndTxn},
-		{Key: kmsg.EndTxn, Aborts: true},
+		{Key: kmsg.InitProducerID, Aborts: true},
 	} {
 		for _, l.Doubled = range []bool{false, true} {
 			for l.At = range faults.NextEnd + 1 {
-				late = append(late, l)
+				for _, l.IDSuffix = range []string{".0", ".1"} {
+					late = append(late, l)
+				}
 			}
 		}
 	}

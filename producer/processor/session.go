@@ -31,6 +31,8 @@ const (
 	// fetchWait is how long the broker waits for commands. A partition that has been restored is not fetched until the
 	// current fetch returns. Together with the heartbeats, an idle worker sends 16 requests per second.
 	fetchWait = 125 * time.Millisecond
+	// refetchWait is the least time that a worker waits for the second fetch of a batch (see poll).
+	refetchWait = 3 * time.Millisecond
 	// recordOverhead is the space in bytes for a record's key, its headers and the batch header, in addition to the
 	// largest body.
 	recordOverhead = 64 << 10
@@ -253,7 +255,20 @@ func (w *worker) poll(ctx context.Context, sess *txn.Session, timeout time.Durat
 		return nil
 	}
 
-	return sess.Poll(ctx, w.batchLimit)
+	pause := time.Until(w.nextBatchAt)
+	_ = backoff.Sleep(ctx, pause) // the poll notices if ctx has ended
+	wasBuffered := sess.Consumer().BufferedFetchRecords() > 0
+	fetches := sess.Poll(ctx, w.batchLimit)
+	polled := fetches.NumRecords()
+	if !wasBuffered || polled == 0 || polled >= min(largeBatch, w.batchLimit) {
+		return fetches
+	}
+
+	// The client fetches again only after a poll. So it has buffered only the first commands that arrived since the last
+	// poll, and the others would have to wait for another transaction. Fetch them now.
+	ctx, cancel = context.WithTimeout(ctx, max(refetchWait, pause))
+	defer cancel()
+	return append(fetches, sess.PollMore(ctx, w.batchLimit-polled)...)
 }
 
 // needsNewSession reports whether watch has requested a new session, because topics were recreated.

@@ -3,11 +3,11 @@
 // A reactor is a consumer group on events topics that produces commands and commits its offsets in the same Kafka
 // transaction.
 //
-// A transaction commits the offsets of all polled records. So a reactor polls one batch, produces the commands, checks
-// every record's result, ends the transaction, and only then polls again. If ending a transaction fails, its outcome
-// is unknown. The session is then closed, and a new session starts from the committed offsets. This may send a command
-// twice, which does no harm: the command's ID is derived from the event, and the processor returns the first outcome
-// for a repeated command. A batch without a wanted event needs no transaction (skip.go).
+// A transaction commits the offsets of all polled records (see package txn). So a reactor polls one batch, produces the
+// commands, ends the transaction, and only then polls again. If ending a transaction fails, its outcome is unknown. The
+// session is then closed, and a new session starts from the committed offsets. This may send a command twice, which
+// does no harm: the command's ID is derived from the event, and the processor returns the first outcome for a repeated
+// command. A batch that causes no commands needs no transaction (skip.go).
 //
 // # Dead-lettered events
 //

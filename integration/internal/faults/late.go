@@ -17,12 +17,13 @@ import (
 
 // LateRequest describes a fault in which a transactional request gets no response and reaches the broker later.
 type LateRequest struct {
-	// IDContains selects the producers whose transactional ID contains this text.
-	IDContains string
+	// IDContains and IDSuffix select the producers whose transactional ID contains the first text and ends with the
+	// second.
+	IDContains, IDSuffix string
 	// Key is the kind of request that is delayed.
 	Key kmsg.Key
 	// Aborts selects an aborted transaction. The proxy causes the abort by making the offset commit invalid. Key must
-	// be EndTxn.
+	// be InitProducerID, with which a session aborts.
 	Aborts bool
 	// Doubled delivers the request on time as well as late.
 	Doubled bool
@@ -31,21 +32,45 @@ type LateRequest struct {
 	At Moment
 }
 
-// Moment identifies a request of the same producer. The late request arrives just before that request.
+// Moment identifies a request of the same session, whose two transactional IDs take turns. The late request arrives
+// just before that request.
 type Moment int
 
-// The moments.
+// The moments, in the order in which they occur.
 const (
 	// OwnEnd is the request that ends the late request's own transaction.
 	OwnEnd Moment = iota
-	// NextOffsets is the request that adds the offsets to the next transaction, whose records have been written.
+	// BetweenIDs is the session's first request after that transaction.
+	BetweenIDs
+	// OtherEnd is the request that ends the transaction of the other ID.
+	OtherEnd
+	// NextOffsets is the request that adds the offsets to the next transaction of the same ID, whose records have been
+	// written.
 	NextOffsets
-	// NextEnd is the request that ends the next transaction.
+	// NextEnd is the request that ends that transaction.
 	NextEnd
 )
 
-// momentKeys maps each moment to the kind of its request.
-var momentKeys = [...]kmsg.Key{OwnEnd: kmsg.EndTxn, NextOffsets: kmsg.AddOffsetsToTxn, NextEnd: kmsg.EndTxn}
+// matches reports whether a request with the given key and transactional ID is the moment for a late request of lateID.
+func (m Moment) matches(key kmsg.Key, id, lateID string) bool {
+	session := lateID[:strings.LastIndexByte(lateID, '.')+1]
+	if !strings.HasPrefix(id, session) {
+		return false
+	}
+
+	switch m {
+	case OwnEnd:
+		return id == lateID && (key == kmsg.EndTxn || key == kmsg.InitProducerID)
+	case BetweenIDs:
+		return true
+	case OtherEnd:
+		return id != lateID && key == kmsg.EndTxn
+	case NextOffsets:
+		return id == lateID && key == kmsg.AddOffsetsToTxn
+	default:
+		return id == lateID && key == kmsg.EndTxn
+	}
+}
 
 // Proxy sits in front of a broker and injects faults. The broker must advertise the proxy's address.
 type Proxy struct {
@@ -101,8 +126,7 @@ func (p *Proxy) Forward(broker string) {
 	p.broker = broker
 }
 
-// Inject applies the fault to the next matching request. The returned channel is closed when the following transaction
-// ends.
+// Inject applies the fault to the next matching request. The returned channel is closed after the last moment.
 func (p *Proxy) Inject(l LateRequest) <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -165,7 +189,7 @@ func (p *Proxy) decide(frame []byte) (deliverFirst, forward []byte) {
 
 	key := kmsg.Key(req.Key())
 	if p.held != nil {
-		if id != p.id || key != momentKeys[p.next] {
+		if !p.next.matches(key, id, p.id) {
 			return nil, frame
 		}
 		if p.next == fault.At {
@@ -181,17 +205,12 @@ func (p *Proxy) decide(frame []byte) (deliverFirst, forward []byte) {
 		return deliverFirst, frame
 	}
 
-	switch r := req.(type) {
-	case *kmsg.TxnOffsetCommitRequest:
-		if fault.Aborts {
-			r.Generation++ // the broker rejects the wrong generation, so the producer aborts
-			return nil, r.AppendTo(header)
-		}
-	case *kmsg.EndTxnRequest:
-		// Ignore a commit if the fault is for an abort, and the other way round.
-		if r.Commit == fault.Aborts {
-			return nil, frame
-		}
+	if !strings.HasSuffix(id, fault.IDSuffix) {
+		return nil, frame
+	}
+	if commit, ok := req.(*kmsg.TxnOffsetCommitRequest); ok && fault.Aborts {
+		commit.Generation++ // the broker rejects the wrong generation, so the producer aborts
+		return nil, commit.AppendTo(header)
 	}
 
 	if key != fault.Key {
@@ -265,6 +284,10 @@ func parse(frame []byte) (header []byte, req kmsg.Request, id string) {
 	case *kmsg.ProduceRequest:
 		if r.TransactionID != nil {
 			id = *r.TransactionID
+		}
+	case *kmsg.InitProducerIDRequest:
+		if r.TransactionalID != nil {
+			id = *r.TransactionalID
 		}
 	case *kmsg.AddPartitionsToTxnRequest:
 		id = r.TransactionalID

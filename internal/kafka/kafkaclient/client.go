@@ -29,9 +29,9 @@ func New(options ...kgo.Opt) (*kgo.Client, error) {
 	return client, nil
 }
 
-// HookClientReady is a hook (kgo.WithHooks) that [New] calls when the client is initialized. A hook
-// that passes the client to another goroutine needs it, because kgo calls kgo.HookNewClient while it is still setting
-// up the client's consumer. The hook must also implement one of kgo's hook interfaces.
+// HookClientReady is a hook (kgo.WithHooks) that [New] calls when the client is initialized. A hook that passes the
+// client to another goroutine needs it, because kgo calls kgo.HookNewClient while it is still setting up the client's
+// consumer. The hook must also implement one of kgo's hook interfaces.
 type HookClientReady interface {
 	OnClientReady(*kgo.Client)
 }

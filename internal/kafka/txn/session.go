@@ -173,6 +173,18 @@ func (s *Session) Poll(ctx context.Context, maxRecords int) kgo.Fetches {
 	return fetches
 }
 
+// PollMore is like Poll, but adds to the last poll: the next transaction is not committed if the group has rebalanced
+// since that poll.
+func (s *Session) PollMore(ctx context.Context, maxRecords int) kgo.Fetches {
+	fetches := s.consumer.PollRecords(ctx, maxRecords)
+	defer s.consumer.AllowRebalance()
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.uncommitted.add(fetches)
+	return fetches
+}
+
 // onAssigned is the consumer's callback at the end of each rebalance.
 func (s *Session) onAssigned(_ context.Context, consumer *kgo.Client, partitions map[string][]int32) {
 	id, generation := consumer.GroupMetadata()

@@ -263,6 +263,33 @@ func TestScopesOfQueries(t *testing.T) {
 	}
 }
 
+func TestCachedScopes(t *testing.T) {
+	s := parse(t, `@id("a") permit (principal == User::"ada", action, resource);
+		@id("b") permit (principal in Role::"auditor", action, resource);`)
+	for range 2 { // the second round uses the cache
+		if ada, bob := s.Scope(user("ada"), "orders.read"), s.Scope(user("bob"), "orders.read"); ada != All || bob != None {
+			t.Errorf("ada has the scope %q and bob %q, want all and none", ada, bob)
+		}
+	}
+
+	before := s.Scope(anonymous, "orders.read")
+	public, err := s.WithAnonymous([]string{"auditor"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if after := public.Scope(anonymous, "orders.read"); before != None || after != All {
+		t.Errorf("anonymous has the scope %q without roles and %q as an auditor, want none and all", before, after)
+	}
+
+	for n := range maxCachedScopes {
+		s.Scope(user(fmt.Sprint("u-", n)), "orders.read")
+	}
+
+	if size := len(s.scopes.scopes); size > maxCachedScopes {
+		t.Errorf("the cache has %d entries, want at most %d", size, maxCachedScopes)
+	}
+}
+
 func TestPolicyErrorsHaveLocationAndReason(t *testing.T) {
 	const ok = "@id(\"ok\")\npermit (principal, action, resource);\n"
 	for name, c := range map[string]struct{ text, want string }{

@@ -29,6 +29,7 @@ type Set struct {
 	anonymous []string
 	// permitsAnonymous is computed once, because every request without credentials needs it.
 	permitsAnonymous bool
+	scopes           *scopeCache
 }
 
 type namedPolicy struct {
@@ -137,6 +138,18 @@ const (
 // model>.history". The scope Own contains the rows whose owner is p.ID, and only users can own rows. The scope of an
 // unknown query is None.
 func (s *Set) Scope(p principal.Principal, query string) Scope {
+	key := newScopeKey(p, query)
+	scope, cached := s.scopes.get(key)
+	if !cached {
+		scope = s.evaluateScope(p, query)
+		s.scopes.put(key, scope)
+	}
+
+	return scope
+}
+
+// evaluateScope implements Scope without the cache.
+func (s *Set) evaluateScope(p principal.Principal, query string) Scope {
 	maySee := func(own bool) bool {
 		eval, err := s.vocabulary.queryEvaluation(p, s.anonymous, query, own)
 		return err == nil && s.decide(eval).Allowed
@@ -190,6 +203,7 @@ func (s *Set) WithAnonymous(roles []string) (*Set, error) {
 
 	clone := *s
 	clone.anonymous = slices.Clone(roles)
+	clone.scopes = &scopeCache{} // the scopes of anonymous principals change
 	clone.permitsAnonymous = clone.permitsAnything(principal.Principal{})
 	return &clone, nil
 }
