@@ -38,8 +38,8 @@ type Envelope struct {
 	CommandOffset int64
 	// LastOfCommand is true for the last event that a command appended.
 	LastOfCommand bool
-	// Transaction is set if the command was a transaction. The events of a transaction are consecutive in the log, and
-	// have the same times and the same Position.
+	// Transaction is set if the command was a transaction. No other event lies between the events of a transaction,
+	// and they have the same times and the same Position.
 	Transaction Transaction
 	// Partition and Offset locate the event in the events topic.
 	Partition int32

@@ -95,6 +95,13 @@ func checkError(t *testing.T, err, category error, want ...string) {
 
 // The broker that responds after the topics were created may not know them yet. Their record must still be complete.
 func TestApplyWithABrokerThatLags(t *testing.T) {
+	for outdatedResponse := 1; outdatedResponse <= 3; outdatedResponse++ {
+		t.Run(fmt.Sprint("response ", outdatedResponse), func(t *testing.T) { applyWithLag(t, outdatedResponse) })
+	}
+}
+
+// applyWithLag applies a topology while the nth description of its topics reports them as unknown.
+func applyWithLag(t *testing.T, nth int) {
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
 	if err != nil {
 		t.Fatal(err)
@@ -111,7 +118,6 @@ func TestApplyWithABrokerThatLags(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// Apply first asks whether the topics have leaders, and then describes them for the record.
 	descriptions := 0
 	lagging := cluster.Fault(kfake.Fault{
 		Keys:  []kmsg.Key{kmsg.Metadata},
@@ -123,7 +129,7 @@ func TestApplyWithABrokerThatLags(t *testing.T) {
 			}
 
 			descriptions++
-			return descriptions == 2
+			return descriptions == nth
 		},
 	})
 	if err := top.Apply(testContext(t), &plan); err != nil {

@@ -23,6 +23,7 @@ func (w *worker) subscribe(offset int64) {
 	w.mu.next = kgo.EpochOffset{Epoch: unknownEpoch, Offset: offset}
 	w.mu.interrupt = nil
 	w.mu.partial = nil
+	w.mu.midCommand = false
 	w.mu.sub = &subscription{feed: w.runner.ownFeed, worker: w, next: w.mu.next}
 	w.chooseFeedLocked(endJustObserved)
 }
@@ -96,6 +97,9 @@ func (w *worker) enqueue(sub *subscription, records []*kgo.Record, end int64) {
 	if sub != w.mu.sub {
 		return
 	}
+	if w.partition.Source == Events {
+		records = w.dropMarkersWithinCommandsLocked(records)
+	}
 	if w.isBoundary {
 		records = w.completeTransactionsLocked(records)
 	}
@@ -111,6 +115,24 @@ func (w *worker) enqueue(sub *subscription, records []*kgo.Record, end int64) {
 	w.setQueuedBytesLocked(size)
 	w.chooseFeedLocked(endJustObserved)
 	w.lane.signal()
+}
+
+// dropMarkersWithinCommandsLocked returns the records without the markers that lie between two events of one command.
+// The marker of a Kafka transaction can be written while the next transaction writes its events (ADR 49). Everything
+// that reads the queue may then assume that the events of a command are adjacent.
+func (w *worker) dropMarkersWithinCommandsLocked(records []*kgo.Record) []*kgo.Record {
+	kept := make([]*kgo.Record, 0, len(records)) // the feed shares the original slice with other runners
+	for _, rec := range records {
+		if !rec.Attrs.IsControl() {
+			w.mu.midCommand = rec.Attrs.IsTransactional() && record.MidCommand(rec)
+		} else if w.mu.midCommand {
+			continue
+		}
+
+		kept = append(kept, rec)
+	}
+
+	return kept
 }
 
 // completeTransactionsLocked returns the records that can be queued. It holds back the beginning of a transaction over

@@ -2,6 +2,7 @@ package runner_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 
@@ -18,7 +19,7 @@ import (
 )
 
 // A transaction reaches the sink in one batch, although each event is a separate record batch, each fetch returns one
-// or two events, and BatchRecords is 2.
+// or two events, BatchRecords is 2, and the markers of other Kafka transactions lie between the events.
 func TestTransactionsReachTheSinkWhole(t *testing.T) {
 	t.Parallel()
 	const transactions, size = 20, 5
@@ -30,7 +31,10 @@ func TestTransactionsReachTheSinkWhole(t *testing.T) {
 		err = writer.BeginTransaction()
 	}
 
+	topic := topology.TopicsOf("", "shop").Events
+	writeMarker := markerWriter(t, log, topic)
 	for n := 0; n < transactions*size && err == nil; n++ {
+		writeMarker()
 		e := event.Envelope{
 			Boundary:      "shop",
 			Aggregate:     "order",
@@ -44,8 +48,7 @@ func TestTransactionsReachTheSinkWhole(t *testing.T) {
 			LastOfCommand: n%size == size-1,
 			Transaction:   event.Transaction{Type: "order.v1.ShipAll", Aggregate: "order", Stream: "o-0"},
 		}
-		err = writer.ProduceSync(t.Context(), new(record.Encoder).Event(&e, topology.TopicsOf("", "shop").Events)).
-			FirstErr()
+		err = writer.ProduceSync(t.Context(), new(record.Encoder).Event(&e, topic)).FirstErr()
 	}
 
 	if err == nil {
@@ -70,9 +73,34 @@ func TestTransactionsReachTheSinkWhole(t *testing.T) {
 	cfg.BatchRecords = 2
 	log.Cluster.ControlKey(int16(kmsg.Fetch), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		log.Cluster.KeepControl()
-		r.(*kmsg.FetchRequest).MaxBytes = 700
+		for _, topic := range r.(*kmsg.FetchRequest).Topics {
+			for i := range topic.Partitions {
+				topic.Partitions[i].PartitionMaxBytes = 700
+			}
+		}
+
 		return nil, nil, false
 	})
 	start(t, cfg)
 	logtest.Until(t, "all events are applied", func() bool { return sink.count() == transactions*size })
+}
+
+// markerWriter returns a function that appends a transaction marker to the topic, by aborting a transaction.
+func markerWriter(t *testing.T, log *logtest.Log, topic string) func() {
+	client, err := kgo.NewClient(append(log.Client(), kgo.TransactionalID("markers"), kgo.ProducerLinger(0))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	t.Cleanup(client.Close)
+	return func() {
+		err := errors.Join(
+			client.BeginTransaction(),
+			client.ProduceSync(t.Context(), &kgo.Record{Topic: topic}).FirstErr(),
+			client.EndTransaction(t.Context(), kgo.TryAbort),
+		)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
 }

@@ -58,6 +58,8 @@ type worker struct {
 		queue []*kgo.Record
 		// partial is the beginning of a transaction whose end has not arrived. It follows the queue.
 		partial []*kgo.Record
+		// midCommand is true if the last event from the feed is followed by more events of its command.
+		midCommand bool
 		// bytes is the estimated size of the queue.
 		bytes int
 		// next is the lowest offset that the next record can have.

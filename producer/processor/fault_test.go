@@ -352,6 +352,41 @@ func TestAbsentOffsetIsNotZero(t *testing.T) {
 	}
 }
 
+// After the offsets have expired, the consumer reads old commands again. Their offsets are not committed, because the
+// next owner would decide all commands after them a second time.
+func TestOffsetsOfSkippedCommandsAreNotCommitted(t *testing.T) {
+	const commands = 5
+	l := newTestEnv(t, 1)
+	_, stop := l.startProcessor()
+	p := l.publisher()
+	l.sendDeposits(p, "old", commands)
+	stop()
+	cl, err := kgo.NewClient(l.kafka...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	if _, err := kadm.NewClient(cl).DeleteGroup(l.context(10*time.Second), "cqrsflow.processor"); err != nil {
+		t.Fatal(err)
+	}
+
+	firstCommit := make(chan int64, 1)
+	l.cluster.ControlKey(int16(kmsg.OffsetCommit), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		l.cluster.DropControl()
+		firstCommit <- req.(*kmsg.OffsetCommitRequest).Topics[0].Partitions[0].Offset
+		return nil, nil, false
+	})
+	l.startProcessor(func(c *Config) { c.BatchRecords = 1 })
+	select {
+	case offset := <-firstCommit:
+		if offset != commands {
+			t.Errorf("the first committed offset is %d, want %d", offset, commands)
+		}
+	case <-l.context(30 * time.Second).Done():
+		t.Error("no offset was committed")
+	}
+}
+
 // A log that lost data stops the partition, and the error is reported.
 func TestLostLogStopsThePartition(t *testing.T) {
 	for name, lose := range map[string]func(*testEnv) error{

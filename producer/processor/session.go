@@ -243,9 +243,13 @@ func (w *worker) stopAtOversizedBatches(fetches kgo.Fetches) {
 	})
 }
 
-// poll waits for commands, at most for the given time, or until the worker is woken.
+// poll lingers if the worker is busy (see linger.go). Then it waits for commands, at most for the given time, or until
+// the worker is woken.
 func (w *worker) poll(ctx context.Context, sess *txn.Session, timeout time.Duration) kgo.Fetches {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	pause := time.Until(w.nextBatchAt)
+	_ = backoff.Sleep(ctx, pause) // the poll notices if ctx has ended
+
+	pollCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	w.mu.Lock()
 	w.mu.wake = cancel
@@ -255,20 +259,18 @@ func (w *worker) poll(ctx context.Context, sess *txn.Session, timeout time.Durat
 		return nil
 	}
 
-	pause := time.Until(w.nextBatchAt)
-	_ = backoff.Sleep(ctx, pause) // the poll notices if ctx has ended
 	wasBuffered := sess.Consumer().BufferedFetchRecords() > 0
-	fetches := sess.Poll(ctx, w.batchLimit)
+	fetches := sess.Poll(pollCtx, w.batchLimit)
 	polled := fetches.NumRecords()
 	if !wasBuffered || polled == 0 || polled >= min(largeBatch, w.batchLimit) {
 		return fetches
 	}
 
-	// The client fetches again only after a poll. So it has buffered only the first commands that arrived since the last
-	// poll, and the others would have to wait for another transaction. Fetch them now.
-	ctx, cancel = context.WithTimeout(ctx, max(refetchWait, pause))
-	defer cancel()
-	return append(fetches, sess.PollMore(ctx, w.batchLimit-polled)...)
+	// The client fetches again only after a poll. So it has buffered only the first commands that arrived since the
+	// last poll, and the others would have to wait for another transaction. Fetch them now.
+	refetchCtx, cancelRefetch := context.WithTimeout(ctx, max(refetchWait, pause))
+	defer cancelRefetch()
+	return append(fetches, sess.PollMore(refetchCtx, w.batchLimit-polled)...)
 }
 
 // needsNewSession reports whether watch has requested a new session, because topics were recreated.

@@ -145,6 +145,8 @@ func (t *transaction) decide(fetched kgo.FetchTopicPartition) error {
 	if !slices.Contains(t.touched, owned) { // a poll can return a partition twice
 		t.touched = append(t.touched, owned)
 		owned.part.begin()
+		// If the group's offset has expired, the consumer starts with commands that were decided long ago.
+		t.kafka.CommitAtLeast(fetched.Topic, fetched.Partition, owned.next)
 		bytesBefore := w.output.bytes
 		if err := owned.part.advanceRound(t.now, w.p.cfg.RoundStep, w.step.emit); err != nil {
 			return err

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// requestCounter is a hook for a producer. It detects transactional requests that got no response and may therefore
+// requestCounter is a hook for the clients of a session. It detects writes that got no response and may therefore
 // still arrive.
 //
 // With version 1 of the transaction protocol, the brokers treat a late request as part of whichever transaction is
@@ -28,21 +28,21 @@ func (c *requestCounter) anyUnanswered() bool { return c.unanswered.Load() != 0 
 // OnBrokerWrite implements kgo.HookBrokerWrite. A failed write also counts, because the whole request may have been
 // sent.
 func (c *requestCounter) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
-	if isTransactional(key) {
+	if isWrite(key) {
 		c.unanswered.Add(1)
 	}
 }
 
 // OnBrokerRead implements kgo.HookBrokerRead.
 func (c *requestCounter) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, err error) {
-	if isTransactional(key) && err == nil {
+	if isWrite(key) && err == nil {
 		c.unanswered.Add(-1)
 	}
 }
 
-// isTransactional reports whether requests with this Kafka API key are part of a transaction.
-func isTransactional(key int16) bool {
+// isWrite reports whether requests with this Kafka API key are part of a transaction, or commit offsets.
+func isWrite(key int16) bool {
 	k := kmsg.Key(key)
 	return k == kmsg.Produce || k == kmsg.AddPartitionsToTxn || k == kmsg.AddOffsetsToTxn ||
-		k == kmsg.TxnOffsetCommit || k == kmsg.EndTxn
+		k == kmsg.TxnOffsetCommit || k == kmsg.EndTxn || k == kmsg.OffsetCommit
 }

@@ -102,10 +102,11 @@ func (o offsets) set(key topicPartition, topicID [16]byte, offset kgo.EpochOffse
 	o[key.topic].partitions[key.partition] = offset
 }
 
-// has reports whether the partition has an offset.
-func (o offsets) has(key topicPartition) bool {
-	_, ok := o[key.topic].partitions[key.partition]
-	return ok
+// raise sets the offset of a partition, unless the partition already has the same or a higher offset.
+func (o offsets) raise(key topicPartition, offset kgo.EpochOffset) {
+	if current, ok := o[key.topic].partitions[key.partition]; !ok || current.Offset < offset.Offset {
+		o.set(key, [16]byte{}, offset)
+	}
 }
 
 // transactionalRequest returns a request that commits the offsets in a transaction. The caller must set the producer.

@@ -58,7 +58,9 @@ type Session struct {
 	consumer *kgo.Client
 	// killConsumer ends the consumer without waiting for the brokers.
 	killConsumer context.CancelFunc
-	producers    [producersPerSession]*producer
+	// consumerRequests counts the consumer's commits of offsets outside transactions.
+	consumerRequests requestCounter
+	producers        [producersPerSession]*producer
 	// turn is the index of the producer for the next transaction.
 	turn int
 	// epochPerTransaction reports whether the last commit raised the producer's epoch, which is the case with version 2
@@ -121,7 +123,7 @@ func Open(ctx context.Context, cfg Config) (*Session, error) {
 		kgo.OnPartitionsLost(s.onLost),
 		// Idle producers do not reconnect after a broker has restarted, so the consumer looks for hanging transactions
 		// as well.
-		kgo.WithHooks(&gate{cfg: &s.cfg}),
+		kgo.WithHooks(&gate{cfg: &s.cfg}, &s.consumerRequests),
 	})...)
 	if err != nil {
 		kill()

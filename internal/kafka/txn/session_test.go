@@ -445,3 +445,20 @@ func TestProducerIDRollsOver(t *testing.T) {
 
 	f.expect(want...)
 }
+
+// A commit without records is not fenced by an epoch. If it got no response, the session must end.
+func TestUnansweredCommitWithoutRecords(t *testing.T) {
+	f := newFixture(t, kgo.RetryBackoffFn(func(int) time.Duration { return time.Millisecond }))
+	s := f.open("s", alert)
+	f.send("a")
+	f.must(s.Poll(f.ctx, 1).Err())
+	f.cluster.ControlKey(int16(kmsg.OffsetCommit), func(kmsg.Request) (kmsg.Response, error, bool) {
+		return nil, net.ErrClosed, true
+	})
+	tx, err := s.Begin(f.ctx)
+	f.must(err)
+	f.must(tx.Commit(f.ctx))
+	if _, err := s.Begin(f.ctx); !errors.Is(err, event.ErrUnavailable) {
+		t.Errorf("Begin returned %v, want ErrUnavailable", err)
+	}
+}

@@ -26,8 +26,8 @@ type Transaction struct {
 	producer *producer
 	// open is true once the coordinator may know the transaction.
 	open bool
-	// recommitted contains the offsets from Recommit.
-	recommitted []kadm.Offset
+	// minimums contains the offsets from CommitAtLeast and Recommit.
+	minimums []kadm.Offset
 	// unknownResult is the error of a commit that may have succeeded.
 	unknownResult error
 }
@@ -35,6 +35,11 @@ type Transaction struct {
 // Begin begins a transaction. The previous transaction must have been committed or aborted. After an error, the session
 // must be closed.
 func (s *Session) Begin(ctx context.Context) (*Transaction, error) {
+	// A late commit without records could move an offset back. Only a new member ID makes the group reject it.
+	if s.consumerRequests.anyUnanswered() {
+		return nil, fmt.Errorf("%w: a commit of offsets got no response", event.ErrUnavailable)
+	}
+
 	// Check all producers, not only the next one. A late request could otherwise commit an old offset after this
 	// transaction has committed a newer one.
 	for _, p := range s.producers {
@@ -99,6 +104,14 @@ func (s *Session) dropRecords() {
 	s.records = s.records[:0]
 }
 
+// CommitAtLeast makes the transaction commit the given offset of a partition, unless later records were polled. Use it
+// if the caller knows that the records before the offset have been processed, although the group does not.
+func (t *Transaction) CommitAtLeast(topic string, partition int32, offset int64) {
+	const unknownEpoch = -1
+	minimum := kadm.Offset{Topic: topic, Partition: partition, At: offset, LeaderEpoch: unknownEpoch}
+	t.minimums = append(t.minimums, minimum)
+}
+
 // Recommit makes the transaction commit a partition's offset even if no record of the partition was polled. The offset
 // stays the same; if the group has none, fallback is committed.
 //
@@ -120,7 +133,7 @@ func (t *Transaction) Recommit(ctx context.Context, topic string, partition int3
 		committed.At = fallback
 	}
 
-	t.recommitted = append(t.recommitted, committed)
+	t.minimums = append(t.minimums, committed)
 	return nil
 }
 
@@ -151,7 +164,7 @@ func (t *Transaction) Commit(ctx context.Context) error {
 	return nil
 }
 
-// offsets returns the offsets of the polled records and those from Recommit.
+// offsets returns the offsets of the polled records, raised to the minimums.
 func (t *Transaction) offsets() (offsets, error) {
 	if len(t.session.records) > 0 {
 		return nil, errors.New("commit a transaction: its records were not flushed")
@@ -162,10 +175,9 @@ func (t *Transaction) offsets() (offsets, error) {
 		return nil, err
 	}
 
-	for _, offset := range t.recommitted {
-		if key := (topicPartition{offset.Topic, offset.Partition}); !all.has(key) {
-			all.set(key, [16]byte{}, kgo.EpochOffset{Epoch: offset.LeaderEpoch, Offset: offset.At})
-		}
+	for _, minimum := range t.minimums {
+		key := topicPartition{minimum.Topic, minimum.Partition}
+		all.raise(key, kgo.EpochOffset{Epoch: minimum.LeaderEpoch, Offset: minimum.At})
 	}
 
 	return all, nil

@@ -267,7 +267,9 @@ func TestCachedScopes(t *testing.T) {
 	s := parse(t, `@id("a") permit (principal == User::"ada", action, resource);
 		@id("b") permit (principal in Role::"auditor", action, resource);`)
 	for range 2 { // the second round uses the cache
-		if ada, bob := s.Scope(user("ada"), "orders.read"), s.Scope(user("bob"), "orders.read"); ada != All || bob != None {
+		ada := s.Scope(user("ada"), "orders.read")
+		bob := s.Scope(user("bob"), "orders.read")
+		if ada != All || bob != None {
 			t.Errorf("ada has the scope %q and bob %q, want all and none", ada, bob)
 		}
 	}

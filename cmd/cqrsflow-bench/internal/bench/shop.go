@@ -167,7 +167,8 @@ func (c Shop) startPipeline(
 	runCtx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
-		if err := bare.run(runCtx, kafka); runCtx.Err() == nil {
+		err := bare.run(runCtx, kafka)
+		if runCtx.Err() == nil {
 			fail(fmt.Errorf("bare pipeline: %w", err))
 		}
 	})
