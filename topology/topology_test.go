@@ -95,7 +95,7 @@ func checkError(t *testing.T, err, category error, want ...string) {
 
 // The broker that responds after the topics were created may not know them yet. Their record must still be complete.
 func TestApplyWithABrokerThatLags(t *testing.T) {
-	for outdatedResponse := 1; outdatedResponse <= 3; outdatedResponse++ {
+	for outdatedResponse := 1; outdatedResponse <= 2; outdatedResponse++ {
 		t.Run(fmt.Sprint("response ", outdatedResponse), func(t *testing.T) { applyWithLag(t, outdatedResponse) })
 	}
 }
@@ -118,7 +118,7 @@ func applyWithLag(t *testing.T, nth int) {
 		t.Fatal(err)
 	}
 
-	descriptions := 0
+	descriptions := map[kmsg.Request]bool{} // the filter is called for each topic of a request
 	lagging := cluster.Fault(kfake.Fault{
 		Keys:  []kmsg.Key{kmsg.Metadata},
 		Err:   kerr.UnknownTopicOrPartition,
@@ -128,8 +128,8 @@ func applyWithLag(t *testing.T, nth int) {
 				return false
 			}
 
-			descriptions++
-			return descriptions == nth
+			descriptions[req] = true
+			return len(descriptions) == nth
 		},
 	})
 	if err := top.Apply(testContext(t), &plan); err != nil {

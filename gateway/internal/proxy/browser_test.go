@@ -111,6 +111,7 @@ func TestPages(t *testing.T) {
 
 // If a browser requests a page, the gateway's errors are HTML pages. Other clients, and API routes, get a problem.
 func TestErrorsForPeople(t *testing.T) {
+	t.Parallel()
 	const browser = "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8"
 	f := newFixture(t, func(c *proxy.Config) {
 		c.Table = tableTo("http://127.0.0.1:1")

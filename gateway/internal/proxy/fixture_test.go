@@ -20,9 +20,14 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/gateway/internal/proxy"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+// TestMain runs more tests at a time than there are cores, because the slow tests wait for timeouts and retries.
+func TestMain(m *testing.M) {
+	testmode.SetParallelism(8)
+	goleak.VerifyTestMain(m)
+}
 
 // testTimeout is the longest that a test waits. Only a test that fails waits that long.
 const testTimeout = 20 * time.Second

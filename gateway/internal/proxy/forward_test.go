@@ -181,6 +181,7 @@ func TestTraceAndRequestID(t *testing.T) {
 
 // The gateway reveals nothing internal: no headers, no error pages, and no messages of the system.
 func TestNothingInternalGetsOut(t *testing.T) {
+	t.Parallel()
 	url := startBackend(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Server", "nginx/1.2.3")
 		w.Header().Set("X-Powered-By", "PHP")
@@ -235,6 +236,7 @@ func TestProblemsOfBackendsPass(t *testing.T) {
 // A command that was forwarded and got no response may have been accepted. The problem is outcome_unknown, and contains
 // the command's ID.
 func TestOutcomeUnknown(t *testing.T) {
+	t.Parallel()
 	url := startBackend(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		panic(http.ErrAbortHandler)

@@ -145,6 +145,7 @@ func TestCommandsAreSentAgain(t *testing.T) {
 // A command that may have been accepted is retried until a backend responds, even if none does for a while. The gateway
 // gives up sooner on a command that has certainly not been accepted.
 func TestCommandsOutliveTheirBackend(t *testing.T) {
+	t.Parallel()
 	var requests atomic.Int64
 	f := newFixture(t, func(c *proxy.Config) {
 		c.Table = tableTo(startBackend(t, func(w http.ResponseWriter, r *http.Request) {
@@ -246,6 +247,7 @@ func TestBodies(t *testing.T) {
 // If one process may have accepted a command, the gateway does not return another process's rejection of the retry.
 // Otherwise the client would send the command again as a new command.
 func TestRejectedRetryIsNotAResponse(t *testing.T) {
+	t.Parallel()
 	var requests, rejected atomic.Int64
 	f := newFixture(t, func(c *proxy.Config) {
 		c.Table = tableTo(startBackend(t, func(w http.ResponseWriter, r *http.Request) {
