@@ -14,8 +14,8 @@ jobs:
       matrix:
         # The parts "servers" and "cluster" are missing, because they need start scripts from outside the repository.
         part:
-          [release, race, recovery, robustness, takeover, acl, kafka3, three-brokers, broker-faults, commit, platforms,
-          clients, browser, long-log]
+          [release, race, recovery, robustness, takeover, acl, kafka3, three-brokers, broker-faults, late-requests,
+          commit, platforms, clients, browser, long-log]
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
