@@ -56,14 +56,6 @@ func TestServersFail(t *testing.T) {
 	b.begin()
 
 	at := reach("the import", moments[0], func() (int64, error) { return b.progress.Ends(ctx, "order.events") })
-	// A single broker that stops in order can leave a transaction hanging (ADR 23). With prefixed ACLs, only an
-	// administrator may end that transaction, so the broker is killed instead.
-	if containers.Platform("acl") {
-		if err := kafka.Kill(ctx); err != nil {
-			t.Fatal(err)
-		}
-	}
-
 	if err := kafka.Restart(ctx); err != nil {
 		t.Fatal(err)
 	}
