@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -146,29 +145,12 @@ func (t *transactor) commitStartOffsets(ctx context.Context, offsets map[string]
 		req.Topics = append(req.Topics, requestTopic)
 	}
 
-	if err := sendOffsetCommit(ctx, t.admin, req); err != nil {
+	if err := txn.SendOffsetCommit(ctx, t.admin, req); err != nil {
 		return fmt.Errorf("%w: reactor %s: commit the start offsets: %w", event.ErrUnavailable, t.reactor.cfg.Name, err)
 	}
 
 	t.reactor.cfg.Logger.Info("start offsets were committed", "partitions", len(starts.Sorted()))
 	return nil
-}
-
-// sendOffsetCommit sends the request, and returns the errors of all its partitions.
-func sendOffsetCommit(ctx context.Context, cl *kgo.Client, req *kmsg.OffsetCommitRequest) error {
-	resp, err := req.RequestWith(ctx, cl)
-	if err != nil {
-		return err
-	}
-
-	var errs []error
-	for _, topic := range resp.Topics {
-		for _, p := range topic.Partitions {
-			errs = append(errs, kerr.ErrorForCode(p.ErrorCode))
-		}
-	}
-
-	return errors.Join(errs...)
 }
 
 // hanging returns the helper that finds and ends the hanging transactions of this reactor's members.

@@ -1,6 +1,10 @@
 package txn
 
 import (
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -155,4 +159,22 @@ func (o offsets) plainRequest(group string, member membership) *kmsg.OffsetCommi
 	}
 
 	return req
+}
+
+// SendOffsetCommit sends a request that commits offsets outside a transaction, and returns the errors of all its
+// partitions.
+func SendOffsetCommit(ctx context.Context, client *kgo.Client, req *kmsg.OffsetCommitRequest) error {
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil {
+		return err
+	}
+
+	var errs []error
+	for _, topic := range resp.Topics {
+		for _, partition := range topic.Partitions {
+			errs = append(errs, kerr.ErrorForCode(partition.ErrorCode))
+		}
+	}
+
+	return errors.Join(errs...)
 }

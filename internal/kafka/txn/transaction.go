@@ -219,17 +219,8 @@ func (t *Transaction) commitWithoutRecords(ctx context.Context, toCommit offsets
 	}
 
 	s := t.session
-	resp, err := toCommit.plainRequest(s.cfg.Group, s.polledAs).RequestWith(ctx, s.consumer)
-	if err != nil {
+	if err := SendOffsetCommit(ctx, s.consumer, toCommit.plainRequest(s.cfg.Group, s.polledAs)); err != nil {
 		return categorize("commit offsets", err)
-	}
-
-	for _, topic := range resp.Topics {
-		for _, partition := range topic.Partitions {
-			if err := kerr.ErrorForCode(partition.ErrorCode); err != nil {
-				return categorize("commit offsets", err)
-			}
-		}
 	}
 
 	return nil

@@ -21,7 +21,7 @@ type benchCmd struct {
 	Commands benchCommandsCmd `cmd:"" help:"Measure exactly-once commands per second, compared with a bare transaction loop. With --latency or --rate, measure their latency instead."`
 	Boundary benchBoundaryCmd `cmd:"" help:"Measure one tenant of the sample school: commands, transactions over two streams, unique values, and their restore."`
 	SQL      benchSQLCmd      `cmd:"" name:"sql" help:"Measure how fast orders are projected into PostgreSQL, against upserting the same rows."`
-	Shop     benchShopCmd     `cmd:"" help:"Measure the sample shop from HTTP to its rows, at several loads, against a bare pipeline through Kafka and a table of events in PostgreSQL."`
+	Shop     benchShopCmd     `cmd:"" help:"Measure the sample shop from HTTP to its rows, against a bare pipeline and a table of events."`
 	kong.Plugins
 }
 
