@@ -1,13 +1,9 @@
 package integration_test
 
 import (
-	"encoding/binary"
-	"errors"
 	"fmt"
-	"hash/crc32"
 	"log/slog"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -16,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
+	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
@@ -83,7 +80,15 @@ func TestHangingTransactions(t *testing.T) {
 				sequence = 1
 			}
 
-			produce(t, cl, c.id, c.topic, batchOf(id, epoch, sequence))
+			harness.Eventually(t, harness.Timeout, "the broker takes a record", func() error {
+				return faults.ProduceUnregistered(t.Context(), cl, faults.UnregisteredRecord{
+					TransactionalID: c.id,
+					ProducerID:      id,
+					Epoch:           epoch,
+					Sequence:        sequence,
+					Topic:           c.topic,
+				})
+			})
 			at := stable(c.topic)
 			if !c.goesOn {
 				if _, next := initialise(t, cl, c.id); next <= epoch {
@@ -162,51 +167,4 @@ func commit(t *testing.T, opts []kgo.Opt, id, topic string) (producer int64, epo
 	}
 
 	return producer, epoch
-}
-
-// produce writes a batch without registering the partition with the coordinator.
-func produce(t *testing.T, cl *kgo.Client, id, topic string, batch []byte) {
-	t.Helper()
-	harness.Eventually(t, harness.Timeout, "the broker takes a batch", func() error {
-		part := kmsg.NewProduceRequestTopicPartition()
-		part.Records = batch
-		req := kmsg.NewPtrProduceRequest()
-		req.TransactionID = kmsg.StringPtr(id)
-		req.Acks = -1
-		req.TimeoutMillis = 10_000
-		req.Topics = []kmsg.ProduceRequestTopic{{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{part}}}
-		resp, err := req.RequestWith(t.Context(), cl)
-		switch {
-		case err != nil:
-			return err
-		case len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1:
-			return errors.New("no response for the partition")
-		}
-
-		return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
-	})
-}
-
-// batchOf encodes a transactional batch with one record.
-func batchOf(id int64, epoch int16, sequence int32) []byte {
-	rec := kmsg.Record{Key: []byte("o-1"), Value: []byte("{}")}
-	rec.Length = int32(len(rec.AppendTo(nil))) - 1 // without the length field, which is one byte for small records
-	now := time.Now().UnixMilli()
-	b := kmsg.RecordBatch{
-		PartitionLeaderEpoch: -1,
-		Magic:                2,
-		Attributes:           1 << 4,
-		FirstTimestamp:       now,
-		MaxTimestamp:         now,
-		ProducerID:           id,
-		ProducerEpoch:        epoch,
-		FirstSequence:        sequence,
-		NumRecords:           1,
-		Records:              rec.AppendTo(nil),
-	}
-	raw := b.AppendTo(nil)
-	const upToLength, upToCRC = 12, 21
-	binary.BigEndian.PutUint32(raw[8:], uint32(len(raw)-upToLength))
-	binary.BigEndian.PutUint32(raw[17:], crc32.Checksum(raw[upToCRC:], crc32.MakeTable(crc32.Castagnoli)))
-	return raw
 }

@@ -128,9 +128,9 @@ func (t *Topology) prefixPatternArgs() string {
 }
 
 // HangingTransactionsNote is the message for operators if CanEndHangingTransactions returns false.
-const HangingTransactionsNote = "ending hanging transactions is off, so an administrator has to end them in the " +
-	"rare case that they occur; to turn it on, grant Read on the topics __transaction_state and __consumer_offsets, " +
-	"and Alter on the cluster (docs/platforms.md)"
+const HangingTransactionsNote = "a hanging transaction, which is rare, can be ended only by the process that ran " +
+	"it or by an administrator; to let every process end it, grant Read on the topics __transaction_state and " +
+	"__consumer_offsets, and Alter on the cluster (docs/platforms.md)"
 
 // coordinatorTopics returns Kafka's internal topics for transactions and consumer groups.
 func coordinatorTopics() []string { return []string{"__transaction_state", "__consumer_offsets"} }

@@ -122,7 +122,7 @@ func TestGuest(t *testing.T) {
 		t.Errorf("topology apply: %s", r)
 	}
 
-	doctor(0, "Kafka: ok", "hanging transactions is off")
+	doctor(0, "Kafka: ok", "can be ended only by the process that ran it")
 	if r := s.CLI(t, "doctor", "--roles", "api", "--postgres-direct-url-file", harness.File(t, pooled)); r.Code != 1 ||
 		!strings.Contains(r.Stdout, "a pooler, too") {
 		t.Errorf("with a direct URL that is none: %s", r)

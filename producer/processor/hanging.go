@@ -39,3 +39,14 @@ func (w *worker) writtenPartitions(offsets kadm.TopicsSet) kadm.TopicsSet {
 
 	return written
 }
+
+// outputTopics returns all topics to which a worker can write.
+func (w *worker) outputTopics() []string {
+	var names []string
+	for _, aggregate := range w.p.types {
+		topics := topology.TopicsOf(w.p.cfg.Prefix, aggregate.Name)
+		names = append(names, topics.Events, topics.Outcomes, topics.Snapshots, topics.DeadLetters)
+	}
+
+	return names
+}

@@ -120,6 +120,7 @@ func (w *worker) sessionConfig(sessionCtx context.Context, offsets kadm.TopicsSe
 		Timeout:  cfg.TransactionTimeout,
 		Hanging:  w.hangingResolver(),
 		Written:  func() kadm.TopicsSet { return w.writtenPartitions(offsets) },
+		Topics:   w.outputTopics(),
 		Assigned: func(consumer *kgo.Client, partitions map[string][]int32) {
 			w.onAssigned(sessionCtx, consumer, partitions)
 		},

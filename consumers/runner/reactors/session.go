@@ -51,6 +51,7 @@ func (r *Reactor) runSession(ctx context.Context) error {
 		Timeout:  transactionTimeout,
 		Hanging:  r.hanging(admin),
 		Written:  func() kadm.TopicsSet { return written },
+		Topics:   r.outputTopics(),
 		Assigned: transactions.onAssigned,
 		Revoked:  r.assignments.remove,
 	})
@@ -172,6 +173,20 @@ func (r *Reactor) writtenPartitions(ctx context.Context, adm *kadm.Client) (kadm
 	}
 
 	return written, nil
+}
+
+// outputTopics returns all topics to which the reactor can write.
+func (r *Reactor) outputTopics() []string {
+	var names []string
+	for target := range r.partitions {
+		names = append(names, topology.TopicsOf(r.cfg.Prefix, target).Commands)
+	}
+
+	for _, source := range r.topics {
+		names = append(names, topology.TopicsOf(r.cfg.Prefix, source).DeadLetters)
+	}
+
+	return names
 }
 
 // transactor runs the transactions of one session. Only one goroutine uses it, except for commitStartOffsets and

@@ -28,6 +28,6 @@
 //   - A producer whose requests may still arrive is never used again (ADR 38). It is replaced by a new producer with
 //     the same transactional ID and a higher epoch. A transaction is aborted in the same way.
 //
-// The package also ends transactions that hang ([Hanging]), and removes members from a group ([Member], [Remove]).
-// ADR 49 explains the design.
+// The package also ends transactions that hang ([Hanging], repeat.go), and removes members from a group ([Member],
+// [Remove]). ADR 49 explains the design.
 package txn

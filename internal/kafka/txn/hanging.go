@@ -344,6 +344,10 @@ func openProducers(
 	admin *kadm.Client,
 	partitions kadm.TopicsSet,
 ) ([]kadm.DescribedProducer, error) {
+	if len(partitions) == 0 {
+		return nil, nil // the request would describe all partitions of the cluster
+	}
+
 	described, err := admin.DescribeProducers(ctx, partitions)
 	if err != nil {
 		return nil, fmt.Errorf("describe producers: %w", err)

@@ -29,8 +29,10 @@ const (
 type producer struct {
 	cfg *Config
 	id  string // the transactional ID
+	// restricted is true if the Kafka user has no rights on the cluster (see repeat.go).
+	restricted bool
 
-	// start sets the following fields. client is nil while the producer is stopped.
+	// connect sets the following fields. client is nil while the producer is stopped.
 	client *kgo.Client
 	kill   context.CancelFunc
 	// requests and gate are hooks of the client.
@@ -42,9 +44,27 @@ type producer struct {
 	epoch      int16
 }
 
-// start creates a Kafka client and initializes the transactional ID. The coordinator then ends the ID's open
-// transaction and raises its epoch, so that the brokers reject all requests of earlier clients.
+// start starts a stopped producer. If the ID's last transaction hangs, it is ended first: by the gate of the new
+// client, or by repeating its decision if the gate lacks the rights.
 func (p *producer) start(ctx context.Context) error {
+	if !p.restricted {
+		return p.connect(ctx)
+	}
+
+	decided, err := p.findLastDecision(ctx)
+	if err == nil && decided != nil {
+		err = p.repeatDecision(ctx, decided)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: complete the last transaction of %s: %w", event.ErrUnavailable, p.id, err)
+	}
+
+	return p.connect(ctx)
+}
+
+// connect creates a Kafka client and initializes the transactional ID. The coordinator then ends the ID's open
+// transaction and raises its epoch, so that the brokers reject all requests of earlier clients.
+func (p *producer) connect(ctx context.Context) error {
 	p.requests = &requestCounter{}
 	p.gate = &gate{cfg: p.cfg}
 	clientCtx, kill := context.WithCancel(context.WithoutCancel(ctx))
@@ -67,6 +87,7 @@ func (p *producer) start(ctx context.Context) error {
 	p.client = client
 	p.kill = kill
 	if _, _, err := client.ProducerID(ctx); err != nil {
+		p.stop()
 		return fmt.Errorf("%w: initialize the transactional ID %s: %w", event.ErrUnavailable, p.id, err)
 	}
 

@@ -44,6 +44,9 @@ type Config struct {
 	// and is called concurrently.
 	Hanging Hanging
 	Written func() kadm.TopicsSet
+	// Topics lists all topics to which a session with this ID can write. A Kafka user without rights on the cluster
+	// looks for hanging transactions there. If it is empty, such a user does not end hanging transactions.
+	Topics []string
 	// Assigned is called after each rebalance with the new partitions, before they are fetched. There may be none.
 	// Revoked is called with the partitions that the member no longer owns. A transaction may be running at that time,
 	// but it can no longer be committed unless its offsets have already been accepted. Poll waits for both functions.
@@ -61,6 +64,9 @@ type Session struct {
 	// consumerRequests counts the consumer's commits of offsets outside transactions.
 	consumerRequests requestCounter
 	producers        [producersPerSession]*producer
+	// restricted is true if the Kafka user has no rights on the cluster. Only then is outage used (see repeat.go).
+	restricted bool
+	outage     outageDetector
 	// turn is the index of the producer for the next transaction.
 	turn int
 	// epochPerTransaction reports whether the last commit raised the producer's epoch, which is the case with version 2
@@ -98,9 +104,18 @@ type membership struct {
 func Open(ctx context.Context, cfg Config) (*Session, error) {
 	s := &Session{cfg: cfg}
 	s.mu.uncommitted = polledRanges{}
+	if len(cfg.Topics) > 0 {
+		restricted, err := lacksClusterRights(ctx, kadm.NewClient(cfg.Hanging.Admin))
+		if err != nil {
+			return nil, err
+		}
+
+		s.restricted = restricted
+	}
+
 	starting, startCtx := errgroup.WithContext(ctx)
 	for i := range s.producers {
-		s.producers[i] = &producer{cfg: &s.cfg, id: cfg.ID + "." + strconv.Itoa(i)}
+		s.producers[i] = &producer{cfg: &s.cfg, id: cfg.ID + "." + strconv.Itoa(i), restricted: s.restricted}
 		starting.Go(func() error { return s.producers[i].start(startCtx) })
 	}
 
@@ -123,7 +138,7 @@ func Open(ctx context.Context, cfg Config) (*Session, error) {
 		kgo.OnPartitionsLost(s.onLost),
 		// Idle producers do not reconnect after a broker has restarted, so the consumer looks for hanging transactions
 		// as well.
-		kgo.WithHooks(&gate{cfg: &s.cfg}, &s.consumerRequests),
+		kgo.WithHooks(&gate{cfg: &s.cfg}, &s.consumerRequests, &s.outage),
 	})...)
 	if err != nil {
 		kill()
@@ -163,6 +178,9 @@ func (s *Session) stopProducers() {
 // Poll waits for records until ctx ends, and returns at most maxRecords of them. The next transaction commits the
 // offsets of all records that were polled since the last transaction. If it is aborted, they are polled again.
 func (s *Session) Poll(ctx context.Context, maxRecords int) kgo.Fetches {
+	// A hanging transaction can block the consumer itself, so this cannot wait for Begin, which reports the error.
+	_ = s.repeatDecisionsAfterOutage(ctx)
+
 	fetches := s.consumer.PollRecords(ctx, maxRecords)
 	// No callback runs until AllowRebalance, so the records belong to the membership that is read here.
 	defer s.consumer.AllowRebalance()

@@ -40,6 +40,10 @@ func (s *Session) Begin(ctx context.Context) (*Transaction, error) {
 		return nil, fmt.Errorf("%w: a commit of offsets got no response", event.ErrUnavailable)
 	}
 
+	if err := s.repeatDecisionsAfterOutage(ctx); err != nil {
+		return nil, err
+	}
+
 	// Check all producers, not only the next one. A late request could otherwise commit an old offset after this
 	// transaction has committed a newer one.
 	for _, p := range s.producers {

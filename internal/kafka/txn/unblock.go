@@ -3,6 +3,7 @@ package txn
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -25,6 +26,19 @@ func (h Hanging) Unblock(ctx context.Context, topic string, partition int32) err
 	}
 
 	for _, txn := range ours {
+		current, err := describeTransaction(ctx, admin, txn.TxnID)
+		if err != nil {
+			return fmt.Errorf("describe the transaction of %s: %w", txn.TxnID, err)
+		}
+
+		// If the partition has an older epoch open, the ID's owner may be repeating a commit (see repeat.go). Aborting
+		// that would abort the committed records.
+		if !slices.ContainsFunc(open, func(producer kadm.DescribedProducer) bool {
+			return producer.ProducerID == current.ProducerID && producer.ProducerEpoch == current.ProducerEpoch
+		}) {
+			continue
+		}
+
 		h.Log.Warn("ending a departed owner's open transaction",
 			"transactionalId", txn.TxnID, "topic", topic, "partition", partition)
 		if err := h.fence(ctx, txn.TxnID); err != nil && !kerr.IsRetriable(err) {
