@@ -143,6 +143,7 @@ func (p *Process) startDeadlines(pool pgschema.DB) {
 			Deadline: d,
 			States:   readstore.NewStates(pool, d.List),
 			Do:       p.As(reactors.ServiceName).Do,
+			Now:      p.Now,
 			Logger:   p.Log,
 		}
 		p.Group.Go(lifecycle.Drain, "deadline "+d.Name(), scheduler.Run)

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
@@ -68,6 +69,7 @@ func New(program *Program, settings *config.Settings, options Options) (*App, er
 		Options:  options,
 		Local:    options.local(settings),
 		Log:      options.Logger,
+		Now:      time.Now,
 		app:      created,
 		Group:    lifecycle.New(lifecycle.Config{Logger: options.Logger}),
 		Backends: map[string]http.Handler{},
@@ -152,10 +154,15 @@ func (a *App) Ready(ctx context.Context) error {
 	}
 }
 
-// appKey is the context key under which a subscriber's context contains the App.
+// appKey is the key under which a context contains the App.
 type appKey struct{}
 
-// FromContext returns the App that has called a subscriber with ctx, or nil.
+// WithApp returns a context for calling the application's code, such as a subscriber. It contains the process's App.
+func (p *Process) WithApp(ctx context.Context) context.Context {
+	return context.WithValue(ctx, appKey{}, p.app)
+}
+
+// FromContext returns the App that Process.WithApp has added to ctx, or nil.
 func FromContext(ctx context.Context) *App {
 	a, _ := ctx.Value(appKey{}).(*App)
 	return a

@@ -1,7 +1,6 @@
 package app
 
 import (
-	"context"
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
@@ -60,9 +59,7 @@ func (p *Program) Consumers(settings *config.Settings) (all []Consumer) {
 				runnerConfig.Once = true
 				runnerConfig.FromEnd = !subscriber.FromStart
 				runnerConfig.BatchRecords = subscribers.BatchRecords
-				return subscribers.NewVersions(versions, subscriber.Spec, func(ctx context.Context) context.Context {
-					return context.WithValue(ctx, appKey{}, process.app)
-				})
+				return subscribers.NewVersions(versions, subscriber.Spec, process.WithApp)
 			},
 		})
 	}

@@ -22,6 +22,9 @@ type Feature struct {
 	Settings config.Section
 	// Role is the role that the feature adds.
 	Role config.Role
+	// Validate returns an error that wraps event.ErrConfig if the feature's items (see ItemPart) are invalid, or do not
+	// fit the other parts of the program.
+	Validate func(*Program) error
 	// Check returns an error if the settings are incomplete for the roles of a process. local is true if missing
 	// secrets will be generated.
 	Check func(s *config.Settings, local bool) error

@@ -2,12 +2,14 @@ package app
 
 import "github.com/cqrsflow/cqrsflow/internal/app/program"
 
-// Part is the content of a cqrsflow.Part: a piece of the application's domain, or a feature. At most one field is set.
+// Part is the content of a cqrsflow.Part: a piece of the application's domain, or a feature.
 //
 // Part must have no exported fields or methods, because cqrsflow.Part embeds it and would expose them.
 type Part struct {
 	domain  *program.Part
 	feature *Feature
+	// item is set in addition to feature, if an application can add the feature several times.
+	item any
 }
 
 // AnyPart is a Part or a cqrsflow.Part.
@@ -37,6 +39,28 @@ func FeaturePart[P any, Pointer partPointer[P]](f Feature) P {
 	var part P
 	Pointer(&part).set(Part{feature: &f})
 	return part
+}
+
+// ItemPart returns a part for a feature that an application can add several times, such as one part for each schedule.
+// The program contains the feature once, and [Items] returns the items of all its parts. item must not be nil.
+func ItemPart[P any, Pointer partPointer[P]](f Feature, item any) P {
+	f.Settings.Name = f.Name
+
+	var part P
+	Pointer(&part).set(Part{feature: &f, item: item})
+	return part
+}
+
+// Items returns the program's items of type T, in the order of their parts. See [ItemPart].
+func Items[T any](p *Program) []T {
+	var items []T
+	for _, item := range p.items {
+		if typed, ok := item.(T); ok {
+			items = append(items, typed)
+		}
+	}
+
+	return items
 }
 
 // FeatureOf returns the name of the part's feature, or "" if the part is not a feature.

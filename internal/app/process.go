@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -50,8 +51,9 @@ type Process struct {
 	Group *lifecycle.Group
 	// URL is the address of the public port for clients on this machine. It is empty if the application serves the App.
 	URL string
-
-	// The following fields are set from the phase Configure on.
+	// Now returns the application's time, which recorded times, deadlines and schedules use. It is time.Now, unless
+	// package cqrsflowtest has replaced it before the first phase. Timeouts and leases always use the real time.
+	Now func() time.Time
 
 	// The following fields are set before the Configure phase, or during it.
 	//
@@ -67,8 +69,6 @@ type Process struct {
 	Verifiers []auth.Verifier
 	// Searcher replaces PostgreSQL's full-text search, unless it is nil.
 	Searcher Searcher
-
-	// The following fields are set from the phase Serve on, if a role needs them.
 
 	// The following fields are set before the Serve phase, or during it, if a role needs them.
 	//

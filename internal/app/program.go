@@ -17,6 +17,9 @@ type Program struct {
 	Features []*Feature
 	// Schema describes the settings of the core and of the features.
 	Schema *config.Schema
+
+	// items contains the items of all parts that ItemPart has created.
+	items []any
 }
 
 var (
@@ -35,7 +38,7 @@ func NewProgram[P AnyPart](parts ...P) (*Program, error) {
 	var roles []config.Role
 	for i, wrapped := range parts {
 		part := wrapped.get()
-		if part == (Part{}) {
+		if part.domain == nil && part.feature == nil {
 			return nil, fmt.Errorf("%w: part %d is the zero cqrsflow.Part; create parts with functions such as "+
 				"cqrsflow.Aggregate", event.ErrConfig, i+1)
 		}
@@ -46,7 +49,15 @@ func NewProgram[P AnyPart](parts ...P) (*Program, error) {
 			continue
 		}
 
+		if part.item != nil {
+			prog.items = append(prog.items, part.item)
+		}
+
 		if prog.Feature(feature.Name) != nil {
+			if part.item != nil {
+				continue
+			}
+
 			return nil, fmt.Errorf("%w: the program has the part %s twice", event.ErrConfig, feature.Name)
 		}
 
@@ -82,6 +93,16 @@ func NewProgram[P AnyPart](parts ...P) (*Program, error) {
 
 	if len(prog.Open()) == 0 {
 		return nil, fmt.Errorf("%w: this program has no aggregates: add cqrsflow.Aggregate", event.ErrConfig)
+	}
+
+	for _, feature := range prog.Features {
+		if feature.Validate == nil {
+			continue
+		}
+
+		if err := feature.Validate(prog); err != nil {
+			return nil, err
+		}
 	}
 
 	return prog, nil

@@ -45,6 +45,7 @@ func (p *Process) startProcessor(ctx context.Context) error {
 		Principals:      p.commandKeys,
 		Reject:          settings.Reject,
 		Format:          format,
+		Clock:           p.Now,
 		Tracer:          p.Tracer,
 		Logger:          p.Log,
 		Hooks:           p.metrics.ProcessorHooks(p.Program.Names()),

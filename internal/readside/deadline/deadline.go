@@ -46,7 +46,9 @@ type Scheduler struct {
 		List(context.Context, readstore.StateFilter) (readstore.Found, error)
 	}
 	// Do signs a command, publishes it, and waits for its outcome.
-	Do     func(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error)
+	Do func(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error)
+	// Now returns the current time. Only Run needs it.
+	Now    func() time.Time
 	Logger *slog.Logger
 
 	// attempts contains the streams that were due in the last sweep, keyed by tenant and ID.
@@ -79,7 +81,7 @@ const (
 func (s *Scheduler) Run(ctx context.Context) error {
 	failing := false
 	for backoff.Sleep(ctx, sweepInterval) == nil {
-		err := s.Sweep(ctx, time.Now())
+		err := s.Sweep(ctx, s.Now())
 		if err != nil && !failing && ctx.Err() == nil {
 			s.Logger.Warn("deadlines cannot be met; trying again", "deadline", s.Deadline.Name(), "error", err)
 		}
