@@ -212,6 +212,10 @@ func printRestored(w io.Writer, restored *backup.Restored) {
 	}
 
 	printConsumers(w, restored)
+	for _, note := range restored.Notes {
+		fmt.Fprintln(w, note)
+	}
+
 	printExclusions(w, restored.Exclusions)
 	if restored.Import != nil {
 		printImportReport(w, restored.Import)

@@ -45,6 +45,8 @@ type Feature struct {
 	// name of the checked dependency, or "" if there is nothing to check. The process is not running: only its Program,
 	// Settings and Log are set.
 	Doctor func(context.Context, *Process) (subject string, problem error)
+	// Backup saves the state that the feature has outside the log into backups, and restores it.
+	Backup *Backup
 	// Start is called before a process starts anything. It registers steps with Process.At.
 	Start func(*Process) error
 	// Offline starts the embedded Kafka of a process that is not running, for `cqrsflow recover`, and sets the broker's

@@ -17,7 +17,7 @@
 // that were still pending. The order of the steps guarantees consistency, without pausing the system and without a
 // common clock:
 //
-//  1. Record which commands the processors have decided.
+//  1. Save the state of features (features.go), and then record which commands the processors have decided.
 //  2. Copy the events up to the ends of all partitions. T is the latest recorded time among these events.
 //  3. Copy further events up to T, and repeat until an iteration finds no more. A cause is recorded and committed
 //     before its effect, so the causes of all copied events have now been copied too (cut.go).

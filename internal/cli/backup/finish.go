@@ -53,6 +53,10 @@ func (w *writer) finish(ctx context.Context) error {
 		}
 	}
 
+	if err := w.restoreFeatures(ctx); err != nil {
+		return err
+	}
+
 	w.state.Done = true
 	return w.commit(ctx)
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -44,6 +45,8 @@ type manifest struct {
 	// Others contains the pending work of consumers that existed in Kafka but not in the application that took the
 	// backup. They can be reactors, subscribers or projections.
 	Others map[string]runner.Pending `json:"others,omitempty"`
+	// Features contains the file with the state of each feature that has one (app.Backup), by the feature's name.
+	Features map[string]file `json:"features,omitempty"`
 	// Omissions describes the system's data that the increment does not contain.
 	Omissions []string `json:"elsewhere,omitempty"`
 
@@ -78,6 +81,7 @@ func (m *manifest) files() (all []file) {
 		all = append(all, p.Files...)
 	}
 
+	all = slices.AppendSeq(all, maps.Values(m.Features))
 	return append(all, m.Schemas)
 }
 

@@ -49,6 +49,8 @@ type Restored struct {
 	FromStart map[string]int64 `json:"fromStart,omitempty"`
 	// MissingConsumers are the reactors and subscribers of the backup that the application does not have.
 	MissingConsumers []string `json:"missingConsumers,omitempty"`
+	// Notes are sentences about the restored state of features.
+	Notes []string `json:"notes,omitempty"`
 	Exclusions
 	// AlreadyDone means that the restore had been completed earlier, and nothing was done now.
 	AlreadyDone bool `json:"before,omitempty"`
@@ -180,6 +182,10 @@ func (r *Restorer) prepare(ctx context.Context) error {
 		if err := r.Check(ctx); err != nil {
 			return err
 		}
+	}
+
+	if err := r.checkFeatures(); err != nil {
+		return err
 	}
 
 	samePlan := r.state.Plan == r.planChecksum

@@ -91,6 +91,7 @@ func Take(ctx context.Context, s System, dir string, withoutLogs ...string) (Inc
 	steps := []func(context.Context) error{
 		increment.checkCoverage,
 		func(ctx context.Context) error { return increment.begin(ctx, earlier) },
+		increment.saveFeatures,
 		increment.copyCut,
 		increment.checkCoverage, // again, because a release may have added a log during the cut
 		increment.recordConsumers,

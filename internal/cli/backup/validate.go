@@ -69,6 +69,10 @@ func (m *manifest) validate(earlier []*manifest) error {
 		return err
 	}
 
+	if err := m.checkStateFiles(); err != nil {
+		return err
+	}
+
 	if err := m.checkProgress(partitions); err != nil {
 		return err
 	}
