@@ -417,7 +417,7 @@ func newDispatcher(name string, handlers []handler) aggregates.Variant {
 					"decidertest.NewStreams", event.ErrUnknownType, h.Type)
 		}
 
-		events, err := h.decide(Command(aggregates.MetadataOf(&c)), state, body)
+		events, err := h.decide(Command(aggregates.HandlerCommandOf(&c)), state, body)
 		erased := make([]any, len(events))
 		for i, e := range events {
 			erased[i] = e

@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// Command is the metadata of a command. A handler receives it together with the state and the command's message. It
+// Command describes a command. A handler receives it together with the state and the command's message. It
 // provides the values that a pure function cannot obtain by itself, such as the current time.
 type Command struct {
 	// ID is the command's idempotency key. It stays the same when a client repeats the command.
@@ -91,7 +91,7 @@ func (a *Aggregate[S]) Decide(c Command, state S, command proto.Message) (Events
 		return nil, err
 	}
 
-	decided, err := typ.Decide(aggregates.Metadata(c).Command(), command, state)
+	decided, err := typ.Decide(aggregates.HandlerCommand(c).Command(), command, state)
 	var events Events
 	for _, e := range decided {
 		m, _ := e.(proto.Message)

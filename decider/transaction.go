@@ -63,8 +63,8 @@ func Transaction[C proto.Message](f func(tx *Tx, command C) error, options ...Co
 				message: command,
 				Command: aggregates.Command{Transaction: true},
 				transact: func(tx *aggregates.Tx, command any) error {
-					metadata := Command(aggregates.MetadataOf(&tx.Command))
-					return f(&Tx{Command: metadata, engine: tx}, command.(C))
+					described := Command(aggregates.HandlerCommandOf(&tx.Command))
+					return f(&Tx{Command: described, engine: tx}, command.(C))
 				},
 			}, options)
 		}
@@ -82,7 +82,7 @@ var Step CommandOption = commandOptionFunc(func(h *handler) {
 // Tx gives the handler of a [Transaction] access to streams. Pass it to [Aggregate.Read] and [Aggregate.Do]. A Tx is
 // valid only until the handler returns, and is not safe for concurrent use.
 type Tx struct {
-	// Command is the transaction's metadata. Its Stream is the ID of the subject, and its Version is the subject's
+	// Command describes the transaction. Its Stream is the ID of the subject, and its Version is the subject's
 	// version before the transaction.
 	Command
 	engine *aggregates.Tx

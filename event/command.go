@@ -8,7 +8,7 @@ import (
 // MaxCommandID is the maximum length of a command ID, in characters.
 const MaxCommandID = 64
 
-// Command is the metadata of a command: everything except its body. A command is a request to change a stream, and may
+// Command describes a command: it has everything except the body. A command is a request to change a stream, and may
 // be rejected. The HTTP API, the publisher and the processor all use this struct. Command handlers receive a subset of
 // it, decider.Command.
 type Command struct {
@@ -55,6 +55,12 @@ type Command struct {
 	After time.Time
 	// TraceParent is the W3C trace context. Optional.
 	TraceParent string
+	// Metadata is copied to the command's events. The signature covers it. It is ignored when a repetition is compared
+	// with the original command. Optional.
+	Metadata Metadata
+	// Prepared identifies the fields of the body that cqrsflow.Prepare has filled in, or is empty. The application's
+	// process sets it, and it counts only if the signature covers it.
+	Prepared string
 	// Principal is the user or service that sent the command, or empty for an anonymous sender. The processor derives
 	// it from Auth.
 	Principal string

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Envelope is an event as it is recorded in the log. It contains the metadata and the encoded body. Recorded events
-// never change.
+// Envelope is an event as it is recorded in the log. It contains the attributes and the encoded body. Recorded
+// events never change.
 type Envelope struct {
 	// Tenant, Boundary, Aggregate and Stream form the Address of the event's stream. Aggregate is the aggregate type,
 	// such as "order".
@@ -30,6 +30,8 @@ type Envelope struct {
 	Awaited     bool
 	TraceParent string
 	Principal   string
+	// Metadata is the metadata of the command that caused the event, or nil. Do not modify it.
+	Metadata Metadata
 	// Variant is the text form of the Assignment under which the command was decided. It is empty if the command had no
 	// assignment and the default variant decided it.
 	Variant string

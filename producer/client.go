@@ -83,6 +83,12 @@ func IfVersion(v event.Version) CommandOption {
 	return func(c *event.Command) { c.ExpectedVersion = &v }
 }
 
+// WithMetadata adds pairs to the command's metadata. They take precedence over the pairs in the context (see
+// [event.WithMetadata]). If the metadata is invalid, the command is not sent, and the error wraps [event.ErrInvalid].
+func WithMetadata(m event.Metadata) CommandOption {
+	return func(c *event.Command) { c.Metadata = c.Metadata.With(m) }
+}
+
 // Do sends a command or a transaction to a stream, and waits for the outcome until ctx ends. If ctx has a tenant (see
 // [principal.Tenant]), the command is sent in that tenant.
 //
@@ -212,6 +218,7 @@ func (c *Client[S]) send(
 		Boundary:    c.typ.Boundary,
 		Aggregate:   c.typ.Name,
 		Stream:      stream,
+		Metadata:    event.MetadataFromContext(ctx),
 		ReturnState: true,
 	}
 	if !c.typ.Shared {

@@ -36,6 +36,9 @@ const (
 	CodeTransactionTooLarge = "transaction_too_large"
 	// CodeStepOnly means that only transactions may use the command (see decider.Step).
 	CodeStepOnly = "step_only"
+	// CodeNotPrepared means that the command has prepared fields, but no signature shows that cqrsflow.Prepare has
+	// filled them in.
+	CodeNotPrepared = "not_prepared"
 	// CodeTenantRequired means that the aggregate's streams belong to tenants, but the command has no tenant.
 	CodeTenantRequired = "tenant_required"
 	// CodeNotDue means that the command was scheduled (see cqrsflow.Deadline), but its deadline has since been moved or

@@ -28,6 +28,8 @@ type Imported struct {
 	Stream event.StreamID
 	// Time is when the action happened. Zero means the time at which the command is decided.
 	Time time.Time
+	// Metadata is copied to the command's events, for example to record the source of the command. Optional.
+	Metadata event.Metadata
 	// Body is a command of one of the application's aggregate types.
 	Body proto.Message
 	// DuplicateCode is an optional rejection code that means "already imported". After the deduplication window, the

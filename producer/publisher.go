@@ -204,7 +204,7 @@ func NewCommandID() string {
 //
 // Errors wrap one of these categories:
 //
-//   - [event.ErrInvalid]: the command ID or the stream ID is invalid, or the record is too large for the broker.
+//   - [event.ErrInvalid]: the command ID, the stream ID or the metadata is invalid, or the record is too large.
 //   - [event.ErrUnknownType]: the aggregate type is not in [PublisherConfig.Aggregates].
 //   - [event.ErrUnavailable]: the command was not stored.
 //   - [event.ErrOutcomeUnknown]: the command may have been stored.
@@ -351,6 +351,10 @@ func (p *Publisher) newRecord(
 	}
 
 	if err := cmd.Address().Check(); err != nil {
+		return nil, noSpan, err
+	}
+
+	if err := cmd.Metadata.Check(); err != nil {
 		return nil, noSpan, err
 	}
 

@@ -55,7 +55,7 @@ type Spec struct {
 	// Raw makes Apply receive events that are not decoded (event.Recorded.Body is nil), including events of types that
 	// are not registered.
 	Raw bool
-	// Filter, if set, selects events by their metadata. Events for which it returns false are skipped without being
+	// Filter, if set, selects events by their envelope. Events for which it returns false are skipped without being
 	// decoded.
 	Filter func(*event.Envelope) bool
 

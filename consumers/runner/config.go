@@ -35,7 +35,7 @@ type Config struct {
 	Aggregates map[string]*aggregates.Type
 	// Wants contains the event types to apply, by aggregate. If an aggregate has no entries, all its types are applied.
 	Wants map[string][]string
-	// Filter, if set, selects among the wanted events by their metadata. Events for which it returns false are not
+	// Filter, if set, selects among the wanted events by their envelope. Events for which it returns false are not
 	// decoded, and only move the checkpoint.
 	Filter func(*event.Envelope) bool
 	// Sources are the topics to read. The default is Events.

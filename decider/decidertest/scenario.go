@@ -38,13 +38,13 @@ type TB interface {
 	Fatalf(format string, args ...any)
 }
 
-// Command combines the metadata of a command with its message, Body.
+// Command combines a decider.Command with its message, Body.
 type Command struct {
 	decider.Command
 	Body proto.Message
 }
 
-// Decide calls [decider.Aggregate.Decide] with the metadata and the body of c. Use it in tests that inspect the result
+// Decide calls [decider.Aggregate.Decide] with the command and the body of c. Use it in tests that inspect the result
 // directly.
 func Decide[S proto.Message](a *decider.Aggregate[S], c Command, state S) (decider.Events, error) {
 	return a.Decide(c.Command, state, c.Body)
@@ -89,10 +89,10 @@ func (s *Scenario[S]) extend(events []proto.Message) {
 // rejected with the code "invalid_command".
 func (s *Scenario[S]) When(body proto.Message) *Decision[S] {
 	s.t.Helper()
-	return s.WhenCommand(Command{Command: defaultMetadata, Body: body})
+	return s.WhenCommand(Command{Command: defaultCommand, Body: body})
 }
 
-// WhenCommand is like [Scenario.When], but uses the metadata in command. It overwrites Aggregate with the aggregate's
+// WhenCommand is like [Scenario.When], but uses the fields of command. It overwrites Aggregate with the aggregate's
 // name, and Version with the number of events in the history.
 func (s *Scenario[S]) WhenCommand(command Command) *Decision[S] {
 	s.t.Helper()
@@ -100,8 +100,8 @@ func (s *Scenario[S]) WhenCommand(command Command) *Decision[S] {
 	return &Decision[S]{scenario: s, events: events, err: err}
 }
 
-// defaultMetadata is used for commands whose metadata the test does not set.
-var defaultMetadata = decider.Command{ID: "command-1", Stream: "stream-1", Time: noon, RecordedTime: noon}
+// defaultCommand is used for commands whose fields the test does not set.
+var defaultCommand = decider.Command{ID: "command-1", Stream: "stream-1", Time: noon, RecordedTime: noon}
 
 var noon = time.Date(2000, 1, 1, 12, 0, 0, 0, time.UTC)
 

@@ -136,15 +136,15 @@ func In(a Aggregate, id event.StreamID, events ...proto.Message) Events {
 
 // When decides a command or a transaction as the processor would. It checks the validation rules of the schema, rejects
 // a [decider.Step] that is sent by itself, and checks unique constraints at the end. It also verifies that the handlers
-// are pure. Apart from the stream, the metadata is the same as in [Scenario.When].
+// are pure. Apart from the stream, the command is the same as in [Scenario.When].
 func (s *Streams) When(a Aggregate, id event.StreamID, body proto.Message) *Outcome {
 	s.t.Helper()
-	c := defaultMetadata
+	c := defaultCommand
 	c.Stream = id
 	return s.WhenCommand(a, Command{Command: c, Body: body})
 }
 
-// WhenCommand is like [Streams.When], but uses the metadata in c, including its Stream. It overwrites Aggregate and
+// WhenCommand is like [Streams.When], but uses the fields of c, including its Stream. It overwrites Aggregate and
 // Version.
 func (s *Streams) WhenCommand(a Aggregate, c Command) *Outcome {
 	s.t.Helper()
@@ -186,7 +186,7 @@ func (s *Streams) cloneStates() map[string]proto.Message {
 func (s *Streams) decide(typ *aggregates.Type, c Command) *Outcome {
 	s.t.Helper()
 	outcome := &Outcome{streams: s}
-	command := aggregates.Metadata(c.Command).Command()
+	command := aggregates.HandlerCommand(c.Command).Command()
 	command.Type = schemas.Name(c.Body)
 	command.Boundary = typ.Boundary
 	tx := &aggregates.Tx{

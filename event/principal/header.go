@@ -2,6 +2,7 @@ package principal
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
@@ -29,6 +30,8 @@ type header struct {
 
 const (
 	version = "v1"
+	// anonymousKind takes the place of the kind in the header of a prepared command that has no principal.
+	anonymousKind = "anonymous"
 	// headerParts is the number of semicolon-separated parts in a header without a tenant.
 	headerParts = 7
 )
@@ -37,7 +40,7 @@ const (
 func (h *header) append(b []byte) []byte {
 	b = append(b, version...)
 	b = appendField(b, "key", h.keyID)
-	b = appendField(b, string(h.principal.Kind), h.principal.ID)
+	b = appendField(b, cmp.Or(string(h.principal.Kind), anonymousKind), h.principal.ID)
 	b = appendField(b, "roles", strings.Join(h.principal.Roles, ","))
 	b = appendField(b, "session", h.principal.Session)
 	if h.principal.Tenant != "" {
@@ -104,7 +107,9 @@ func parse(value []byte) (header, error) {
 		h.principal.Roles = strings.Split(parts[3], ",")
 	}
 
-	if err := h.principal.check(); err != nil {
+	if kind == anonymousKind {
+		h.principal = Principal{} // if the header has an ID or roles, the check for canonical form below fails
+	} else if err := h.principal.check(); err != nil {
 		return malformed(err.Error())
 	}
 

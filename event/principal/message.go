@@ -9,8 +9,8 @@ import (
 )
 
 // Message contains the parts of a command that its signature covers, in addition to the principal. These are the parts
-// that affect the decision. The values must match the published record, because the verifier reads them from the
-// record.
+// that affect the decision, and the metadata. The values must match the published record, because the verifier reads
+// them from the record.
 type Message struct {
 	CommandID string
 	// Type is the full protobuf name of the body, such as "order.v1.PlaceOrder". It also determines the aggregate type.
@@ -30,6 +30,10 @@ type Message struct {
 	Origin string
 	// Deadline is event.Command.Deadline. It is set only in scheduled commands (see cqrsflow.Deadline).
 	Deadline string
+	// Metadata is the text form of event.Command.Metadata.
+	Metadata string
+	// Prepared is event.Command.Prepared.
+	Prepared string
 	// Body is the record's value. Only its SHA-256 is signed.
 	Body []byte
 }
@@ -43,7 +47,8 @@ func MessageOf(c *event.Command, contentType string, body []byte) Message {
 
 	return Message{
 		CommandID: c.ID, Type: c.Type, Stream: c.Address().Key(), ContentType: contentType, Time: c.Time,
-		ExpectedVersion: c.ExpectedVersion, Variant: c.Variant, Origin: c.Origin, Deadline: c.Deadline, Body: body,
+		ExpectedVersion: c.ExpectedVersion, Variant: c.Variant, Origin: c.Origin, Deadline: c.Deadline,
+		Metadata: c.Metadata.String(), Prepared: c.Prepared, Body: body,
 	}
 }
 
@@ -73,8 +78,16 @@ func appendSigned(b []byte, m *Message, p *Principal, keyID string, expires int6
 	b = binary.BigEndian.AppendUint64(b, uint64(expected))
 	b = appendText(b, m.Variant)
 	b = appendText(b, m.Origin)
-	if m.Deadline != "" { // unambiguous, because only the hash follows, and its length is fixed
-		b = appendText(b, m.Deadline)
+
+	// Empty texts at the end are omitted, so that signatures from before a text was introduced remain valid. This is
+	// unambiguous, because only the hash follows, and its length is fixed.
+	optional := []string{m.Deadline, m.Metadata, m.Prepared}
+	for len(optional) > 0 && optional[len(optional)-1] == "" {
+		optional = optional[:len(optional)-1]
+	}
+
+	for _, text := range optional {
+		b = appendText(b, text)
 	}
 
 	return append(b, body[:]...)

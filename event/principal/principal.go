@@ -10,7 +10,7 @@ import (
 // Kind is the kind of a principal.
 type Kind string
 
-// The kinds of principals. The zero value is Anonymous: the command was not signed.
+// The kinds of principals. The zero value is Anonymous: the sender is unknown.
 const (
 	Anonymous Kind = ""
 	User      Kind = "user"
@@ -56,7 +56,7 @@ func (p Principal) String() string {
 // Has reports whether the principal has the role.
 func (p Principal) Has(role string) bool { return slices.Contains(p.Roles, role) }
 
-// check returns an error if p cannot be signed. No valid header contains such a principal.
+// check returns an error unless p is a user or a service that can be signed.
 func (p Principal) check() error {
 	if p.Kind != User && p.Kind != Service {
 		return fmt.Errorf("%w: the principal's kind is %q; it must be user or service",

@@ -65,11 +65,16 @@ func ParseKeyring(text string) (*Keyring, error) {
 
 // Sign returns the value of the header cqrs-auth for the command m, sent by p. The signature expires at the given time,
 // with microsecond precision. The roles are sorted and deduplicated. Errors wrap [event.ErrInvalid].
+//
+// The principal can be anonymous only if the command is prepared. The signature then proves only the preparation.
 func (k *Keyring) Sign(p Principal, m *Message, expires time.Time) ([]byte, error) {
 	p.Roles = slices.Compact(slices.Sorted(slices.Values(p.Roles)))
-	if err := p.check(); err != nil {
+	if p.Kind == Anonymous && m.Prepared != "" {
+		p = Principal{}
+	} else if err := p.check(); err != nil {
 		return nil, fmt.Errorf("sign a principal: %w", err)
 	}
+
 	if expires.Unix() <= 0 {
 		return nil, fmt.Errorf("sign a principal: %w: it needs an expiry time", event.ErrInvalid)
 	}

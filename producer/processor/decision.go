@@ -174,6 +174,7 @@ func (s *step) addEvent(part *partition, att *attempt, changeIndex int, id event
 		Origin:        cmd.Origin,
 		Awaited:       cmd.Awaited,
 		TraceParent:   cmd.TraceParent,
+		Metadata:      cmd.Metadata,
 		Principal:     cmd.Principal,
 		Variant:       att.recordedVariant,
 	}

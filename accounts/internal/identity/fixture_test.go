@@ -136,7 +136,7 @@ func (k *fakeKafka) Do(
 	}
 
 	events, err := decidertest.Decide(user.Aggregate, decidertest.Command{
-		Command: decider.Command(aggregates.MetadataOf(&c)),
+		Command: decider.Command(aggregates.HandlerCommandOf(&c)),
 		Body:    m.(proto.Message),
 	}, user.Aggregate.Fold(k.users[c.Stream]...))
 	k.users[c.Stream] = append(k.users[c.Stream], events...)

@@ -94,7 +94,7 @@ func orders(_ testing.TB, more map[string]decide) *aggregates.Type {
 func variant(name string, d decide) aggregates.Variant {
 	return aggregates.Variant{Name: name, Decide: func(c event.Command, body, state any) (out []any, err error) {
 		events, err := d(decidertest.Command{
-			Command: decider.Command(aggregates.MetadataOf(&c)),
+			Command: decider.Command(aggregates.HandlerCommandOf(&c)),
 			Body:    body.(proto.Message),
 		}, state.(*orderv1.OrderState))
 		for _, e := range events {

@@ -57,6 +57,7 @@ type outcome struct {
 // sentCommand is a command as its sender published it.
 type sentCommand struct {
 	Type, Principal, CorrelationID string
+	Metadata                       map[string]string
 	Time                           time.Time
 	Data                           json.RawMessage
 }

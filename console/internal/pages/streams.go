@@ -22,6 +22,7 @@ type streamEvent struct {
 	Time, RecordedTime       time.Time
 	CausationID              string
 	CorrelationID, Principal string
+	Metadata                 map[string]string
 	Assignment               *struct{ Experiment, Variant, Unit string }
 	Transaction              *struct{ Type, Aggregate, Stream string }
 	Position                 string

@@ -234,6 +234,8 @@ var eventColumns = []string{
 	"transaction",
 	"subject_aggregate",
 	"subject_stream",
+	"metadata",
+	"reactions",
 }
 
 // fillEventRow writes the values of eventColumns to row.
@@ -241,6 +243,11 @@ func fillEventRow(envelope *event.Envelope, row []any) {
 	data := envelope.Data
 	if data == nil {
 		data = []byte{}
+	}
+
+	var metadata any // nil is stored as NULL
+	if len(envelope.Metadata) > 0 {
+		metadata, _ = json.Marshal(envelope.Metadata) // a map of strings can always be encoded
 	}
 
 	copy(row, []any{
@@ -267,6 +274,8 @@ func fillEventRow(envelope *event.Envelope, row []any) {
 		nullableText(envelope.Transaction.Type),
 		nullableText(envelope.Transaction.Aggregate),
 		nullableText(string(envelope.Transaction.Stream)),
+		metadata,
+		int64(envelope.Reactions),
 	})
 }
 

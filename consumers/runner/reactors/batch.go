@@ -229,6 +229,7 @@ func (r *Reactor) deriveCommands(recorded *event.Recorded) ([]outgoing, error) {
 			Awaited:       recorded.Awaited,
 			ReturnState:   recorded.Awaited,
 			TraceParent:   recorded.TraceParent,
+			Metadata:      recorded.Metadata,
 			Origin:        recorded.ChainOrigin(),
 			Cause: event.Cause{
 				Reactor: r.cfg.Name,

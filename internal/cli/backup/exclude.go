@@ -13,7 +13,7 @@ import (
 type Exclusions struct {
 	// LeftOut is the number of events that are not restored.
 	LeftOut int64 `json:"leftOut"`
-	// Anonymized is the number of events from which metadata about an excluded tenant was removed. These events are in
+	// Anonymized is the number of events from which details of an excluded tenant were removed. These events are in
 	// shared streams, which are the streams without a tenant.
 	Anonymized int64 `json:"anonymized,omitempty"`
 	// Mentions is the number of events in shared streams whose data or stream ID contains the name of an excluded
@@ -143,7 +143,7 @@ func repairTransaction(cmd *command, subjectExcluded bool) {
 	}
 }
 
-// anonymize removes the metadata about excluded tenants from a command of a shared stream, and reports whether the
+// anonymize removes the details of excluded tenants from a command of a shared stream, and reports whether the
 // command is still needed. Its events must stay, because the stream's state depends on them.
 func (x *excluder) anonymize(cmd *command) bool {
 	caused := x.causedByTenant(&cmd.events[0])
@@ -186,7 +186,7 @@ func (x *excluder) noteOrigins(c *command) {
 	}
 }
 
-// removeCause clears the metadata that links an event to an excluded tenant.
+// removeCause clears the attributes that link an event to an excluded tenant.
 func (x *excluder) removeCause(e *event.Envelope) {
 	if x.originInTenant(e.Origin) {
 		e.Origin = ""
@@ -198,6 +198,7 @@ func (x *excluder) removeCause(e *event.Envelope) {
 	e.CausationID = ""
 	e.CorrelationID = ""
 	e.TraceParent = ""
+	e.Metadata = nil
 }
 
 // removeUnit removes the unit of an experiment if the unit belongs to an excluded tenant, and reports whether it did.

@@ -133,6 +133,10 @@ func parseTime(text *string) (time.Time, error) {
 
 // check validates the fields of a decoded line.
 func (l *foreignLine) check() error {
+	if err := l.Metadata.Check(); err != nil {
+		return err
+	}
+
 	recorded := cmp.Or(l.RecordedTime, l.Time)
 	ids := []string{l.CausationID, l.CorrelationID, l.TraceParent, l.Variant, l.Origin, l.Transaction}
 	hasBody := (l.Data != nil && string(l.Data) != "null") || l.Binary != nil

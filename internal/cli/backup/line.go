@@ -25,6 +25,7 @@ type line struct {
 	CausationID   string          `json:"causationid,omitempty"`
 	CorrelationID string          `json:"correlationid,omitempty"`
 	TraceParent   string          `json:"traceparent,omitempty"`
+	Metadata      event.Metadata  `json:"metadata,omitempty"`
 	Principal     string          `json:"principal,omitempty"`
 	Variant       string          `json:"variant,omitempty"`
 	Origin        string          `json:"origin,omitempty"`
@@ -72,6 +73,7 @@ func (c *command) line(i int, prefix string) line {
 		CausationID:   envelope.CausationID,
 		CorrelationID: envelope.CorrelationID,
 		TraceParent:   envelope.TraceParent,
+		Metadata:      envelope.Metadata,
 		Principal:     envelope.Principal,
 		Variant:       envelope.Variant,
 		Origin:        envelope.Origin,
@@ -114,6 +116,7 @@ func (l *line) envelope() event.Envelope {
 		CausationID:   l.CausationID,
 		CorrelationID: l.CorrelationID,
 		TraceParent:   l.TraceParent,
+		Metadata:      l.Metadata,
 		Principal:     l.Principal,
 		Variant:       l.Variant,
 		Origin:        l.Origin,

@@ -101,7 +101,7 @@ func (t *tally) add(e *event.Envelope, buf []byte) []byte {
 	buf = buf[:0]
 	for _, text := range [...]string{
 		e.Tenant, e.Aggregate, string(e.Stream), e.Type, e.CausationID, e.CorrelationID,
-		e.TraceParent, e.Principal, e.Variant, e.Origin,
+		e.TraceParent, e.Metadata.String(), e.Principal, e.Variant, e.Origin,
 		e.Transaction.Type, e.Transaction.Aggregate, string(e.Transaction.Stream), e.ContentType,
 	} {
 		buf = append(buf, text...)

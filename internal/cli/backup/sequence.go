@@ -15,9 +15,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// maxMetadataBytes limits the metadata of an event. It is far more than the headers of any event need, and it still
-// fits into a Kafka record together with the event's data.
-const maxMetadataBytes = 16 << 10
+// maxAttributeBytes limits the attributes of an event. It is far more than the headers of any event need, and it
+// still fits into a Kafka record together with the event's data.
+const maxAttributeBytes = 16 << 10
 
 // sequence checks that the lines of a partition are complete and in order.
 type sequence struct {
@@ -103,15 +103,16 @@ func parseBackupLine(text []byte) (*line, error) {
 		return nil, fmt.Errorf("it is not an event in JSON: %.200s", err.Error())
 	}
 
-	metadataBytes := len(parsed.Type) + len(parsed.Subject) + len(parsed.CausationID) + len(parsed.CorrelationID) +
+	attributeBytes := len(parsed.Type) + len(parsed.Subject) + len(parsed.CausationID) + len(parsed.CorrelationID) +
 		len(parsed.TraceParent) +
 		len(parsed.Principal) + len(parsed.Variant) + len(parsed.Origin) + len(parsed.Transaction) +
 		len(parsed.Digest) + len(parsed.ContentType)
 	switch {
 	case len(bytes.TrimSpace(text[decoder.InputOffset():])) > 0:
 		return nil, errors.New("it has text after its JSON object")
-	case metadataBytes > maxMetadataBytes:
-		return nil, fmt.Errorf("its metadata has %d bytes; at most %d are allowed", metadataBytes, maxMetadataBytes)
+	case attributeBytes > maxAttributeBytes:
+		return nil, fmt.Errorf("its attributes have %d bytes; at most %d are allowed",
+			attributeBytes, maxAttributeBytes)
 	case parsed.Type == "":
 		return nil, errors.New(`"type" is missing`)
 	case parsed.RecordedTime.IsZero():
@@ -125,6 +126,10 @@ func parseBackupLine(text []byte) (*line, error) {
 	case parsed.Principal != "" && !strings.HasPrefix(parsed.Principal, "user:") &&
 		!strings.HasPrefix(parsed.Principal, "service:"):
 		return nil, fmt.Errorf(`"principal" is %.200q; it must be user:ID or service:ID`, parsed.Principal)
+	}
+
+	if err := parsed.Metadata.Check(); err != nil {
+		return nil, err
 	}
 
 	return &parsed, nil

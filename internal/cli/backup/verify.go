@@ -54,7 +54,7 @@ type verifier struct {
 func newSeeds() [2]maphash.Seed { return [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()} }
 
 // verify checks the checksums of all files, and then that their lines form a log that a processor could have written.
-// If the application does not define the type of an event, only the event's metadata is checked.
+// If the application does not define the type of an event, only the event's envelope is checked.
 func verify(ctx context.Context, s System, manifests []*manifest) error {
 	checker := &verifier{
 		types:      program.ByName(s.Program.Types),
@@ -154,7 +154,7 @@ func (s *sequence) checkFile(ctx context.Context, path string, listed file) erro
 	defer text.Close()
 
 	base64Bytes := s.eventBytes / 3 * 4 // Base64 encodes 3 bytes as 4 characters.
-	lineLimit := max(minLineLimit, base64Bytes+2*maxMetadataBytes)
+	lineLimit := max(minLineLimit, base64Bytes+2*maxAttributeBytes)
 	scanner := bufio.NewScanner(text)
 	scanner.Buffer(nil, lineLimit)
 	var lines int64

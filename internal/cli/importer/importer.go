@@ -81,7 +81,8 @@ const maxAttempts = 3
 // onProgress may be nil. It is called from several goroutines with the number of commands that have newly received an
 // outcome.
 //
-// The error wraps ErrIncomplete, event.ErrConfig or ctx.Err(). The report is valid even if there is an error.
+// The error wraps ErrIncomplete, event.ErrConfig, event.ErrInvalid or ctx.Err(). The report is valid even if there is
+// an error.
 func Run(
 	ctx context.Context,
 	publisher Publisher,
@@ -174,6 +175,10 @@ func (im *importer) check() error {
 				event.ErrConfig, typ)
 		}
 
+		if err := command.Metadata.Check(); err != nil {
+			return fmt.Errorf("command %d of the import: %w", i+1, err)
+		}
+
 		key := identity{aggregate.At(command.Tenant, command.Stream), command.ID}
 		if first, repeated := numbers[key]; repeated && command.ID != "" {
 			return fmt.Errorf("%w: commands %d and %d of the import have the same ID %q for %s; each needs a unique ID",
@@ -220,6 +225,7 @@ func (im *importer) publish(ctx context.Context, keys map[string]bool) error {
 			Boundary: aggregate.Boundary,
 			Stream:   command.Stream,
 			Time:     command.Time,
+			Metadata: command.Metadata,
 		}
 		onOutcome := func(outcome event.Outcome, err error) {
 			defer outstanding.Done()

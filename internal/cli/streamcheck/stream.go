@@ -118,6 +118,8 @@ func describeDifferences(log, history *event.Envelope) (differences []string) {
 	compareField("the correlation ID", log.CorrelationID, history.CorrelationID)
 	compareField("the trace parent", log.TraceParent, history.TraceParent)
 	compareField("the principal", log.Principal, history.Principal)
+	compareField("the metadata", log.Metadata.String(), history.Metadata.String())
+	compareField("the origin", log.Origin, history.Origin)
 	compareField("the transaction", log.Transaction, history.Transaction)
 	compareField("the variant", log.Variant, history.Variant)
 	compareField("the command's offset", log.CommandOffset, history.CommandOffset)

@@ -32,6 +32,7 @@ type Publish struct {
 	ExpectedVersion int64         `default:"-1" help:"Version that the stream must have: 0 if it must not exist, -1 for any."`
 	Time            time.Time     `help:"Effective time of the command (RFC 3339). Defaults to now."`
 	CorrelationID   string        `name:"correlation-id" help:"Correlation ID of the command."`
+	Metadata        []string      `sep:"none" placeholder:"KEY=VALUE" help:"Metadata of the command, such as reason=refund. Can be repeated."`
 	Wait            time.Duration `default:"10s" help:"How long to wait for the outcome; 0 does not wait."`
 	Await           []string      `placeholder:"EVENT" help:"Wait until one of these events has followed, in any stream, such as order.v1.OrderPaid."`
 	Settings        Settings      `embed:""`
@@ -92,11 +93,17 @@ func (c *Publish) Run(env *Env) error {
 		return err
 	}
 
+	metadata, err := event.ParseMetadata(strings.Join(c.Metadata, ","))
+	if err != nil {
+		return UsageError{Err: fmt.Errorf("--metadata: %w", err)}
+	}
+
 	cmd := event.Command{
 		ID:            c.ID,
 		Type:          commandType.Type,
 		Time:          c.Time,
 		CorrelationID: c.CorrelationID,
+		Metadata:      metadata,
 		ReturnState:   true,
 	}
 	cmd.SendTo(stream)

@@ -3,6 +3,7 @@ package record
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -18,7 +19,7 @@ func (e *Encoder) Command(
 	mediaType string,
 	data []byte,
 ) *kgo.Record {
-	const maxHeaders = 21
+	const maxHeaders = 23
 	e.reserve(maxHeaders, 2*maxNumber+2*maxTime)
 	firstHeader := len(e.headers.cur)
 	e.addText(hID, command.ID)
@@ -35,6 +36,8 @@ func (e *Encoder) Command(
 	e.addText(hCausationID, command.CausationID)
 	e.addText(hCorrelationID, command.CorrelationID)
 	e.addText(hTraceParent, command.TraceParent)
+	e.addText(hMetadata, command.Metadata.String())
+	e.addText(hPrepared, command.Prepared)
 	e.addText(hAuth, command.Auth)
 	e.addText(hVariant, command.Variant)
 	if command.Reactions > 0 {
@@ -62,7 +65,7 @@ func (e *Encoder) Command(
 }
 
 // ParseCommand reads a record from the commands topic of the named log. isBoundary is true if the log belongs to a
-// boundary. It returns the command's metadata and content type. It ignores unknown headers, because other programs may
+// boundary. It returns the command and its body's content type. It ignores unknown headers, because other programs may
 // add headers.
 //
 // Errors wrap event.ErrMalformed. After an error, the command still contains an ID and everything that could be read,
@@ -132,7 +135,7 @@ func ParseCommand(
 			}
 
 			command.ExpectedVersion = new(event.Version(value))
-		case hCausationID, hCorrelationID, hTraceParent, hOrigin, hDeadline:
+		case hCausationID, hCorrelationID, hTraceParent, hOrigin, hDeadline, hPrepared:
 			if len(hdr.Value) > maxText {
 				malformed(hdr.Key, hdr.Value, "at most 256 bytes")
 				continue
@@ -149,6 +152,15 @@ func ParseCommand(
 				command.Origin = string(hdr.Value)
 			case hDeadline:
 				command.Deadline = string(hdr.Value)
+			case hPrepared:
+				command.Prepared = string(hdr.Value)
+			}
+		case hMetadata:
+			var metadataErr error
+			command.Metadata, metadataErr = event.ParseMetadata(string(hdr.Value))
+			if metadataErr != nil {
+				reason := strings.TrimPrefix(metadataErr.Error(), event.ErrInvalid.Error()+": ")
+				malformed(hMetadata, hdr.Value, "valid, but "+reason)
 			}
 		case hCause:
 			var ok bool

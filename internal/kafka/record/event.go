@@ -11,7 +11,7 @@ import (
 
 // Event returns the record of an event for the given topic. env.Data must not change afterwards.
 func (e *Encoder) Event(env *event.Envelope, topic string) *kgo.Record {
-	const maxHeaders = 22
+	const maxHeaders = 23
 	e.reserve(maxHeaders, len(env.Stream)+4*maxNumber+2*maxTime)
 	firstHeader := len(e.headers.cur)
 	e.add(hSpecVersion, specVersion)
@@ -31,6 +31,7 @@ func (e *Encoder) Event(env *event.Envelope, topic string) *kgo.Record {
 	e.addText(hCausationID, env.CausationID)
 	e.addText(hCorrelationID, env.CorrelationID)
 	e.addText(hTraceParent, env.TraceParent)
+	e.addText(hMetadata, env.Metadata.String())
 	e.addText(hAuth, env.Principal)
 	e.addText(hVariant, env.Variant)
 	if env.Reactions > 0 {
@@ -114,6 +115,10 @@ func ParseEvent(rec *kgo.Record, logName string, names *Names, env *event.Envelo
 			env.CorrelationID = string(hdr.Value)
 		case hTraceParent:
 			env.TraceParent = string(hdr.Value)
+		case hMetadata:
+			var err error
+			env.Metadata, err = event.ParseMetadata(string(hdr.Value))
+			ok = err == nil
 		case hAuth:
 			env.Principal = string(hdr.Value)
 		case hVariant:

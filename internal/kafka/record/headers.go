@@ -40,6 +40,8 @@ const (
 	hAfter           = "cqrs-after"
 	hDeadline        = "cqrs-deadline"
 	hAwaited         = "cqrs-awaited"
+	hMetadata        = "cqrs-metadata"
+	hPrepared        = "cqrs-prepared"
 )
 
 // OutcomeType is the wire name of an outcome.

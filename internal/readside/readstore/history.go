@@ -47,7 +47,7 @@ const eventSelect = `
 SELECT aggregate, stream, version, type, time, recorded_time, content_type, data, coalesce(causation_id, ''),
        coalesce(correlation_id, ''), coalesce(traceparent, ''), coalesce(principal, ''), command_offset,
        last_of_command, partition, event_offset, coalesce(variant, ''), coalesce(origin, ''), tenant, boundary,
-       coalesce(transaction, ''), coalesce(subject_aggregate, ''), coalesce(subject_stream, '')
+       coalesce(transaction, ''), coalesce(subject_aggregate, ''), coalesce(subject_stream, ''), metadata, reactions
 FROM {views}.all_history_events `
 
 // Events returns at most limit events of a stream after a version, oldest first, and whether more events follow. The
@@ -132,7 +132,7 @@ func scanEnvelope(row pgx.CollectableRow, e *event.Envelope) error {
 	err := row.Scan(&e.Aggregate, &e.Stream, &e.Version, &e.Type, &e.Time, &e.RecordedTime, &e.ContentType, &e.Data,
 		&e.CausationID, &e.CorrelationID, &e.TraceParent, &e.Principal, &e.CommandOffset, &e.LastOfCommand,
 		&e.Partition, &e.Offset, &e.Variant, &e.Origin, &e.Tenant, &e.Boundary,
-		&e.Transaction.Type, &e.Transaction.Aggregate, &e.Transaction.Stream)
+		&e.Transaction.Type, &e.Transaction.Aggregate, &e.Transaction.Stream, &e.Metadata, &e.Reactions)
 	e.Time, e.RecordedTime = e.Time.UTC(), e.RecordedTime.UTC()
 	return err
 }

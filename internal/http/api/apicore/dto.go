@@ -16,20 +16,21 @@ import (
 
 // Event is an event of a stream.
 type Event struct {
-	ID            string          `json:"id" doc:"Stream ID and sequence."`
-	Type          string          `json:"type" doc:"The type of data. If data is null, the type is retired (the event no longer has any effect) or unreadable (see problem)."`
-	Recorded      string          `json:"recordedType,omitempty" doc:"The type with which the event was recorded. Present only if it differs from type, because data has been upcast or is null."`
-	Sequence      int64           `json:"sequence" doc:"Version of the stream after the event, from 1."`
-	Time          string          `json:"time" format:"date-time" doc:"When the event happened."`
-	RecordedTime  string          `json:"recordedTime" format:"date-time" doc:"When the event was appended."`
-	CausationID   string          `json:"causationId,omitempty" doc:"ID of the command that caused it."`
-	CorrelationID string          `json:"correlationId,omitempty"`
-	Principal     string          `json:"principal,omitempty" doc:"The sender of the command."`
-	Assignment    *Assignment     `json:"assignment,omitempty" doc:"The variant of an experiment that decided the command, if there was one."`
-	Transaction   *Transaction    `json:"transaction,omitempty" doc:"The command, if it was a transaction. All its events have the same position."`
-	Position      string          `json:"position" doc:"The position to send in the header Cqrs-After." example:"order/3@1024"`
-	Data          json.RawMessage `json:"data" doc:"The event's body."`
-	Problem       *Problem        `json:"problem,omitempty" doc:"Why this version of the server cannot read the event."`
+	ID            string            `json:"id" doc:"Stream ID and sequence."`
+	Type          string            `json:"type" doc:"The type of data. If data is null, the type is retired (the event no longer has any effect) or unreadable (see problem)."`
+	Recorded      string            `json:"recordedType,omitempty" doc:"The type with which the event was recorded. Present only if it differs from type, because data has been upcast or is null."`
+	Sequence      int64             `json:"sequence" doc:"Version of the stream after the event, from 1."`
+	Time          string            `json:"time" format:"date-time" doc:"When the event happened."`
+	RecordedTime  string            `json:"recordedTime" format:"date-time" doc:"When the event was appended."`
+	CausationID   string            `json:"causationId,omitempty" doc:"ID of the command that caused it."`
+	CorrelationID string            `json:"correlationId,omitempty"`
+	Principal     string            `json:"principal,omitempty" doc:"The sender of the command."`
+	Metadata      map[string]string `json:"metadata,omitempty" doc:"The metadata of the command, as its sender has set it."`
+	Assignment    *Assignment       `json:"assignment,omitempty" doc:"The variant of an experiment that decided the command, if there was one."`
+	Transaction   *Transaction      `json:"transaction,omitempty" doc:"The command, if it was a transaction. All its events have the same position."`
+	Position      string            `json:"position" doc:"The position to send in the header Cqrs-After." example:"order/3@1024"`
+	Data          json.RawMessage   `json:"data" doc:"The event's body."`
+	Problem       *Problem          `json:"problem,omitempty" doc:"Why this version of the server cannot read the event."`
 }
 
 // The values of Event.Type for events without data. A retired event has a type that the application no longer uses.
@@ -95,11 +96,12 @@ type Accepted struct {
 
 // Sent is a command as its sender published it.
 type Sent struct {
-	Type          string          `json:"type" example:"order.v1.ShipOrder"`
-	Time          string          `json:"time" format:"date-time" doc:"When the command was published."`
-	Principal     string          `json:"principal,omitempty" doc:"The sender of the command." example:"user:u-1"`
-	CorrelationID string          `json:"correlationId,omitempty"`
-	Data          json.RawMessage `json:"data" doc:"The command's body."`
+	Type          string            `json:"type" example:"order.v1.ShipOrder"`
+	Time          string            `json:"time" format:"date-time" doc:"When the command was published."`
+	Principal     string            `json:"principal,omitempty" doc:"The sender of the command." example:"user:u-1"`
+	CorrelationID string            `json:"correlationId,omitempty"`
+	Metadata      map[string]string `json:"metadata,omitempty" doc:"The metadata of the command, as its sender has set it."`
+	Data          json.RawMessage   `json:"data" doc:"The command's body."`
 }
 
 // Awaited is an event that followed from a command, in the same stream or in another one.
@@ -165,6 +167,7 @@ func EventOf(typ *aggregates.Type, recorded *readstore.Event) Event {
 		CausationID:   recorded.CausationID,
 		CorrelationID: recorded.CorrelationID,
 		Principal:     recorded.Principal,
+		Metadata:      recorded.Metadata,
 		Assignment:    AssignmentOf(recorded.Variant),
 		Position:      recorded.Position().String(),
 		Data:          Null,

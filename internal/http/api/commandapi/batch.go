@@ -26,13 +26,14 @@ const MaxBatch = 1000
 
 // BatchLine is one line of a batch of commands.
 type BatchLine struct {
-	Aggregate       string          `json:"aggregate" doc:"Name of the aggregate type." example:"order"`
-	ID              string          `json:"id" doc:"The aggregate's stream ID."`
-	Command         string          `json:"command" doc:"The command, as in its path." example:"place"`
-	CommandID       string          `json:"commandId,omitempty" doc:"The idempotency key; if absent, one is generated and returned." minLength:"1" maxLength:"64"`
-	ExpectedVersion json.RawMessage `json:"expectedVersion,omitempty" doc:"The version that the aggregate must have; 0 if it must not exist."`
-	Unit            string          `json:"unit,omitempty" doc:"The customer that the command is for, like the header Cqrs-Unit of a single command."`
-	Data            json.RawMessage `json:"data,omitempty" doc:"The command's body."`
+	Aggregate       string            `json:"aggregate" doc:"Name of the aggregate type." example:"order"`
+	ID              string            `json:"id" doc:"The aggregate's stream ID."`
+	Command         string            `json:"command" doc:"The command, as in its path." example:"place"`
+	CommandID       string            `json:"commandId,omitempty" doc:"The idempotency key; if absent, one is generated and returned." minLength:"1" maxLength:"64"`
+	ExpectedVersion json.RawMessage   `json:"expectedVersion,omitempty" doc:"The version that the aggregate must have; 0 if it must not exist."`
+	Unit            string            `json:"unit,omitempty" doc:"The customer that the command is for, like the header Cqrs-Unit of a single command."`
+	Metadata        map[string]string `json:"metadata,omitempty" doc:"Metadata of the command, in addition to the header Cqrs-Metadata. If both have a key, the line takes precedence."`
+	Data            json.RawMessage   `json:"data,omitempty" doc:"The command's body."`
 }
 
 // result is the outcome of one line, or the error that prevented an outcome.
@@ -65,6 +66,11 @@ func (h *Handler) SendBatch(call *apicore.Call) error {
 		return err
 	}
 
+	metadata, err := parseMetadata(call.Request.Header)
+	if err != nil {
+		return err
+	}
+
 	body, err := h.readBody(call, h.cfg.MaxBatchBody, "application/x-ndjson", "application/ndjson", "application/jsonl")
 	if err != nil {
 		return err
@@ -85,7 +91,7 @@ func (h *Handler) SendBatch(call *apicore.Call) error {
 	for i, line := range lines {
 		done := make(chan result, 1)
 		results[i] = done
-		sub, err := h.readLine(call, line, prefer)
+		sub, err := h.readLine(ctx, call, line, prefer, metadata)
 		submissions[i] = sub
 		if err != nil {
 			done <- result{err: err}
@@ -207,8 +213,15 @@ func splitLines(body []byte) ([][]byte, error) {
 	return lines, nil
 }
 
-// readLine turns a line into a submission. Its errors are Problems about the line.
-func (h *Handler) readLine(call *apicore.Call, line []byte, prefer apicore.Preferences) (submission, error) {
+// readLine turns a line into a submission. Its errors are Problems about the line. metadata is the metadata of the
+// whole batch.
+func (h *Handler) readLine(
+	ctx context.Context,
+	call *apicore.Call,
+	line []byte,
+	prefer apicore.Preferences,
+	metadata event.Metadata,
+) (submission, error) {
 	var input BatchLine
 	if int64(len(line)) > h.cfg.MaxBody {
 		return submission{}, apicore.TooLarge(h.cfg.MaxBody)
@@ -237,7 +250,7 @@ func (h *Handler) readLine(call *apicore.Call, line []byte, prefer apicore.Prefe
 		return submission{}, unknownCommand(typ, input.Command)
 	}
 
-	if err := h.service.CheckCommand(call.Request.Context(), call.Origin(), commandType.Type); err != nil {
+	if err := h.service.CheckCommand(ctx, call.Origin(), commandType.Type); err != nil {
 		return submission{}, err
 	}
 
@@ -266,12 +279,16 @@ func (h *Handler) readLine(call *apicore.Call, line []byte, prefer apicore.Prefe
 		return submission{}, err
 	}
 
+	if err := sub.setMetadata(ctx, "metadata", metadata.With(input.Metadata)); err != nil {
+		return sub, err
+	}
+
 	sub.contentType, sub.body, err = h.encodeCommand(typ, commandType, input.Data)
 	if err != nil {
 		return sub, err
 	}
 
-	if err := h.assign(call.Request.Context(), &sub, "unit", input.Unit); err != nil {
+	if err := h.assign(ctx, &sub, "unit", input.Unit); err != nil {
 		return sub, err
 	}
 
@@ -287,6 +304,8 @@ func jsonMessage(err error) string {
 		return fmt.Sprintf("%s at byte %d", syntaxErr, syntaxErr.Offset)
 	case errors.As(err, &typeErr) && typeErr.Field == "":
 		return "it is a " + typeErr.Value + ", not an object"
+	case errors.As(err, &typeErr) && typeErr.Field == "metadata":
+		return "metadata must be an object whose values are strings"
 	case errors.As(err, &typeErr):
 		return fmt.Sprintf("%s is a %s, not a string", typeErr.Field, typeErr.Value)
 	case errors.Is(err, io.ErrUnexpectedEOF):

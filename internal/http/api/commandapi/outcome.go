@@ -364,6 +364,7 @@ func (h *Handler) readSent(ctx context.Context, call *apicore.Call, outcome even
 		Time:          apicore.FormatTime(command.At),
 		Principal:     outcome.Principal,
 		CorrelationID: command.CorrelationID,
+		Metadata:      command.Metadata,
 		Data:          apicore.Null,
 	}
 	if body, err := call.Aggregate.Codec.DecodeCommand(command.Type, command.ContentType, command.Data); err == nil {

@@ -232,6 +232,11 @@ func (h *Handler) readCommand(call *apicore.Call, prefer apicore.Preferences) (s
 		return submission{}, err
 	}
 
+	metadata, err := parseMetadata(call.Request.Header)
+	if err != nil {
+		return submission{}, err
+	}
+
 	data, err := h.readBody(call, h.cfg.MaxBody, "application/json")
 	if err != nil {
 		return submission{}, err
@@ -240,6 +245,10 @@ func (h *Handler) readCommand(call *apicore.Call, prefer apicore.Preferences) (s
 	sub := submission{aggregate: typ, path: call.Request.URL.EscapedPath()}
 	sub.command, err = h.newCommand(call, typ, commandType, call.Stream, key, expected, prefer)
 	if err != nil {
+		return sub, err
+	}
+
+	if err := sub.setMetadata(call.Request.Context(), MetadataHeader, metadata); err != nil {
 		return sub, err
 	}
 
@@ -272,7 +281,7 @@ func (h *Handler) sign(call *apicore.Call, s *submission) error {
 	return signer.Sign(&s.command, s.contentType, s.body)
 }
 
-// newCommand returns the metadata of a command. If commandID is empty, it generates an ID. The only error is about the
+// newCommand returns a command without its body. If commandID is empty, it generates an ID. The only error is about the
 // tenant. newCommand then still returns the command, so that the problem can contain the command's ID.
 func (h *Handler) newCommand(
 	call *apicore.Call,

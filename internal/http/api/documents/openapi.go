@@ -180,6 +180,10 @@ var (
 			"follows in time, the response is 202. To continue waiting, send the command again with the same "+
 			"Idempotency-Key. If a command that followed was rejected, the response is the problem of that command, "+
 			"with `accepted`.")
+	metadataHeader = header(commandapi.MetadataHeader,
+		"Pairs that are recorded with the events, such as `channel=web, request=r-1`. At most 8 pairs. A key has 1 to "+
+			"32 of the characters A-Z a-z 0-9 . _ -, and a value at most 128 bytes. In a value, write `,` as `%2C` "+
+			"and `%` as `%25`.")
 	commandHeaders = []*huma.Param{
 		header("Idempotency-Key",
 			"The command's ID, 1 to 64 printable ASCII characters. An accepted command that is repeated with the "+
@@ -190,6 +194,7 @@ var (
 		header("Prefer", preferWaitText+preferAsyncText+preferMinimalText),
 		waitForHeader,
 		awaitHeader,
+		metadataHeader,
 		unitParam,
 	}
 	tenantParam = header(apicore.TenantHeader,
@@ -496,7 +501,7 @@ func DescribeBatch(builder *Builder, route *apicore.Route) {
 			"the response to a single command, with an additional `status`. Commands to the same aggregate are " +
 			"decided in the order of " +
 			"their lines.",
-		Parameters: []*huma.Param{header("Prefer", preferWaitText+preferMinimalText), waitForHeader},
+		Parameters: []*huma.Param{header("Prefer", preferWaitText+preferMinimalText), waitForHeader, metadataHeader},
 		RequestBody: &huma.RequestBody{
 			Required: true,
 			Content:  map[string]*huma.MediaType{"application/x-ndjson": {Schema: line}},

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// A field that is added to Metadata must also be added to both conversions.
-func TestMetadataKeepsEveryField(t *testing.T) {
-	want := Metadata{
+// A field that is added to HandlerCommand must also be added to both conversions.
+func TestHandlerCommandKeepsEveryField(t *testing.T) {
+	want := HandlerCommand{
 		ID:           "c-1",
 		Tenant:       "acme",
 		Aggregate:    "order",
@@ -26,7 +26,7 @@ func TestMetadataKeepsEveryField(t *testing.T) {
 	}
 
 	command := want.Command()
-	if got := MetadataOf(&command); got != want {
+	if got := HandlerCommandOf(&command); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

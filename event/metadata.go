@@ -1,0 +1,163 @@
+package event
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// The limits of [Metadata]. They are small, because each event of a command stores a copy.
+const (
+	// MaxMetadataPairs is the maximum number of pairs.
+	MaxMetadataPairs = 8
+	// MaxMetadataKey is the maximum length of a key, in bytes.
+	MaxMetadataKey = 32
+	// MaxMetadataValue is the maximum length of a value, in bytes.
+	MaxMetadataValue = 128
+)
+
+// Metadata describes the circumstances of a command, such as the sales channel or the ID of a request. The sender sets
+// it, the command's events get a copy, and reactors pass it on to their commands. Command handlers and policies do not
+// receive it, so it never affects a decision. See docs/metadata.md.
+//
+// A key has 1 to 32 of the characters A-Z a-z 0-9 . _ -, and is case-sensitive. A value has up to 128 bytes of UTF-8
+// without control characters. There are at most 8 pairs. A nil Metadata is empty.
+//
+// Do not modify the Metadata of a command or an event, because several events and goroutines may share the map.
+type Metadata map[string]string
+
+// Check returns an error that wraps [ErrInvalid] if m exceeds a limit or contains an invalid key or value.
+func (m Metadata) Check() error {
+	if len(m) > MaxMetadataPairs {
+		return fmt.Errorf("%w: the metadata has %d pairs; at most %d are allowed", ErrInvalid, len(m), MaxMetadataPairs)
+	}
+
+	for key, value := range m {
+		if err := checkPair(key, value); err != nil {
+			return err
+		}
+	}
+
+	return nil
+}
+
+func checkPair(key, value string) error {
+	switch {
+	case key == "" || len(key) > MaxMetadataKey || strings.Trim(key, metadataKeyCharacters) != "":
+		return fmt.Errorf("%w: the metadata key %.64q must have 1 to %d of the characters A-Z a-z 0-9 . _ -",
+			ErrInvalid, key, MaxMetadataKey)
+	case len(value) > MaxMetadataValue:
+		return fmt.Errorf("%w: the metadata value of %q has %d bytes; at most %d are allowed",
+			ErrInvalid, key, len(value), MaxMetadataValue)
+	case !utf8.ValidString(value) || strings.ContainsFunc(value, unicode.IsControl):
+		return fmt.Errorf("%w: the metadata value of %q must be UTF-8 without control characters", ErrInvalid, key)
+	}
+
+	return nil
+}
+
+const metadataKeyCharacters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
+
+// With returns the pairs of m and of other. If both have a key, the value of other is used. With modifies neither map,
+// but the result may be one of them.
+func (m Metadata) With(other Metadata) Metadata {
+	if len(m) == 0 {
+		return other
+	}
+	if len(other) == 0 {
+		return m
+	}
+
+	merged := maps.Clone(m)
+	maps.Copy(merged, other)
+	return merged
+}
+
+// String returns the text form, such as "channel=web,note=a%2Cb". The keys are sorted and the values are
+// percent-encoded (RFC 3986), so equal metadata has equal text. The text form is the value of the HTTP header
+// Cqrs-Metadata and of the record header cqrs-metadata.
+func (m Metadata) String() string {
+	if len(m) == 0 {
+		return ""
+	}
+
+	var text strings.Builder
+	for i, key := range slices.Sorted(maps.Keys(m)) {
+		if i > 0 {
+			text.WriteByte(',')
+		}
+
+		text.WriteString(key)
+		text.WriteByte('=')
+		text.WriteString(url.PathEscape(m[key]))
+	}
+
+	return text.String()
+}
+
+// ParseMetadata parses and checks the text form (see [Metadata.String]). The pairs may be in any order, and spaces
+// around keys and values are ignored. In a value, only "," and "%" have to be percent-encoded. An empty text yields
+// nil. Errors wrap [ErrInvalid].
+func ParseMetadata(text string) (Metadata, error) {
+	if text == "" {
+		return nil, nil
+	}
+
+	if pairs := strings.Count(text, ",") + 1; pairs > MaxMetadataPairs {
+		return nil, fmt.Errorf("%w: the metadata has %d pairs; at most %d are allowed",
+			ErrInvalid, pairs, MaxMetadataPairs)
+	}
+
+	m := Metadata{}
+	for pair := range strings.SplitSeq(text, ",") {
+		key, value, err := parsePair(pair)
+		if err != nil {
+			return nil, err
+		}
+
+		if _, repeated := m[key]; repeated {
+			return nil, fmt.Errorf("%w: the metadata has the key %q twice", ErrInvalid, key)
+		}
+
+		m[key] = value
+	}
+
+	return m, nil
+}
+
+func parsePair(pair string) (key, value string, err error) {
+	key, encoded, found := strings.Cut(pair, "=")
+	if !found {
+		return "", "", fmt.Errorf("%w: the metadata %.64q is not KEY=VALUE; write a comma in a value as %%2C",
+			ErrInvalid, pair)
+	}
+
+	key = strings.TrimSpace(key)
+	value, err = url.PathUnescape(strings.TrimSpace(encoded))
+	if err != nil {
+		return "", "", fmt.Errorf("%w: the metadata value of %.64q is not percent-encoded; write %% as %%25",
+			ErrInvalid, key)
+	}
+
+	return key, value, checkPair(key, value)
+}
+
+type metadataKey struct{}
+
+// WithMetadata returns a copy of ctx that carries the pairs of m, in addition to the pairs that ctx already carries.
+// A producer.Client adds these pairs to each command that it sends with the context. The HTTP API does the same with
+// the context of a request, so a middleware can set metadata that callers cannot override.
+func WithMetadata(ctx context.Context, m Metadata) context.Context {
+	return context.WithValue(ctx, metadataKey{}, MetadataFromContext(ctx).With(maps.Clone(m)))
+}
+
+// MetadataFromContext returns the metadata that [WithMetadata] has added to ctx, or nil.
+func MetadataFromContext(ctx context.Context) Metadata {
+	m, _ := ctx.Value(metadataKey{}).(Metadata)
+	return m
+}

@@ -1,0 +1,48 @@
+package aggregates
+
+import (
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// HandlerCommand is the part of an event.Command that handlers receive. It has the same fields as decider.Command,
+// which documents them, so that each type can be converted to the other.
+type HandlerCommand struct {
+	ID           string
+	Tenant       string
+	Aggregate    string
+	Stream       event.StreamID
+	Version      event.Version
+	Time         time.Time
+	RecordedTime time.Time
+	Principal    string
+}
+
+// HandlerCommandOf returns the fields of c that handlers receive.
+func HandlerCommandOf(c *event.Command) HandlerCommand {
+	return HandlerCommand{
+		ID:           c.ID,
+		Tenant:       c.Tenant,
+		Aggregate:    c.Aggregate,
+		Stream:       c.Stream,
+		Version:      c.Version,
+		Time:         c.Time,
+		RecordedTime: c.RecordedTime,
+		Principal:    c.Principal,
+	}
+}
+
+// Command returns an event.Command with these fields. Its other fields are zero.
+func (c HandlerCommand) Command() event.Command {
+	return event.Command{
+		ID:           c.ID,
+		Tenant:       c.Tenant,
+		Aggregate:    c.Aggregate,
+		Stream:       c.Stream,
+		Version:      c.Version,
+		Time:         c.Time,
+		RecordedTime: c.RecordedTime,
+		Principal:    c.Principal,
+	}
+}

@@ -1,0 +1,35 @@
+package commandapi
+
+import (
+	"context"
+	"net/http"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+)
+
+// MetadataHeader contains the metadata of a command, or of all commands of a batch (see event.ParseMetadata).
+const MetadataHeader = "Cqrs-Metadata"
+
+// parseMetadata reads MetadataHeader. Like any list, the header may be repeated (RFC 9110, section 5.3).
+func parseMetadata(header http.Header) (event.Metadata, error) {
+	pairs := apicore.SplitList(header.Values(MetadataHeader))
+	metadata, err := event.ParseMetadata(strings.Join(pairs, ","))
+	if err != nil {
+		return nil, apicore.Malformed(MetadataHeader, apicore.ValidationMessage(err))
+	}
+
+	return metadata, nil
+}
+
+// setMetadata sets the metadata of the command. The pairs that a middleware has added to ctx take precedence over the
+// caller's pairs. field names the header or the member that contains the caller's pairs, for error messages.
+func (s *submission) setMetadata(ctx context.Context, field string, ofCaller event.Metadata) error {
+	s.command.Metadata = ofCaller.With(event.MetadataFromContext(ctx))
+	if err := s.command.Metadata.Check(); err != nil {
+		return apicore.Malformed(field, apicore.ValidationMessage(err))
+	}
+
+	return nil
+}
