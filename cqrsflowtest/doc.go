@@ -16,6 +16,8 @@
 //		…
 //	}
 //
+// [Produce] and [AwaitRecords] play the services of other teams, and [Advance] moves the time forward.
+//
 // All tests of a package share one system. The first test that needs the system starts it, which takes a few seconds.
 // The system is empty at first. Each test should use its own streams, and should not depend on the rows of other tests.
 // query.After waits only for the partition of its position, so the rows of other streams may be out of date.

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow"
@@ -23,6 +24,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -37,7 +39,11 @@ type System struct {
 	URL string
 	// PostgresURL is the URL of the database. Use it for the application's tables, and to inspect read models.
 	PostgresURL string
+	// Broker is the address of the Kafka broker, as host:port, for tests that need their own Kafka client.
+	Broker string
 
+	clock  *clock
+	kafka  *kgo.Client
 	server *httptest.Server
 	dir    string
 	stop   context.CancelFunc
@@ -119,14 +125,15 @@ func start(c cqrsflow.Config, parts []cqrsflow.Part) (*System, error) {
 
 	isEmbedded := func(p cqrsflow.Part) bool { return app.FeatureOf(p) == "embedded" }
 	parts = slices.DeleteFunc(slices.Clone(parts), isEmbedded)
-	parts = append(parts, embedded.Config{Kafka: freePort}.Part())
+	testClock := &clock{}
+	parts = append(parts, embedded.Config{Kafka: freePort}.Part(), testClock.part())
 	application, err := cqrsflow.New(c, parts...)
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
 
 	ctx, stop := context.WithCancel(context.Background())
-	s := &System{App: application, dir: dir, stop: stop, ended: make(chan error, 1)}
+	s := &System{App: application, clock: testClock, dir: dir, stop: stop, ended: make(chan error, 1)}
 	s.server = httptest.NewServer(application)
 	s.URL = s.server.URL
 	readyCtx, cancel := context.WithTimeout(ctx, startTimeout)
@@ -145,11 +152,20 @@ func start(c cqrsflow.Config, parts []cqrsflow.Part) (*System, error) {
 	}
 
 	s.PostgresURL = servers.Postgres
+	s.Broker = servers.Kafka
+	if s.kafka, err = kafkaclient.New(kgo.SeedBrokers(s.Broker), kgo.ProducerLinger(0)); err != nil {
+		return nil, errors.Join(err, s.close())
+	}
+
 	return s, nil
 }
 
 // close ends the system and removes its data.
 func (s *System) close() error {
+	if s.kafka != nil {
+		s.kafka.Close()
+	}
+
 	s.server.CloseClientConnections() // Close would wait for live queries
 	s.server.Close()
 	s.stop()

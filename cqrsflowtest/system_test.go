@@ -31,7 +31,10 @@ func TestMain(m *testing.M) {
 		Authenticate: func(r *http.Request) (principal.Principal, error) {
 			return principal.Principal{Kind: principal.User, ID: r.Header.Get("User"), Roles: []string{"customer"}}, nil
 		},
-	}, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status")), cqrsflow.Policies(order.Policies),
+	},
+		cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status", "paid_at"),
+			cqrsflow.Deadline("paid_at", &orderv1.ShipOrder{})),
+		cqrsflow.Policies(order.Policies),
 		embedded.Servers())
 }
 
@@ -74,8 +77,8 @@ func TestSystem(t *testing.T) {
 	}
 	defer db.Close(t.Context())
 	var status string
-	if err := db.QueryRow(t.Context(), "SELECT status FROM shop_views.orders").Scan(&status); err != nil ||
-		status != "placed" {
+	err = db.QueryRow(t.Context(), "SELECT status FROM shop_views.orders WHERE id = 'o-1'").Scan(&status)
+	if err != nil || status != "placed" {
 		t.Errorf("got %q, %v, want the status placed", status, err)
 	}
 }

@@ -95,6 +95,7 @@ func (p *Process) queryConfig() (api.Config, error) {
 		Comments:   p.Program.Comments,
 		Composites: p.Program.Composites,
 		Extensions: p.API,
+		Now:        p.Now,
 		Tracer:     p.Tracer,
 		Logger:     p.Log,
 	}

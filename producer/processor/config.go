@@ -92,7 +92,7 @@ type Config struct {
 	Tracer trace.Tracer
 	// Logger defaults to slog.Default().
 	Logger *slog.Logger
-	// Clock defaults to time.Now.
+	// Clock returns the time to record for events. The default is time.Now. Signatures expire by the real time.
 	Clock func() time.Time
 	// Hooks are callbacks for metrics and auditing. Optional.
 	Hooks Hooks

@@ -108,7 +108,7 @@ func (s *step) processCommand(part *partition, rec *kgo.Record, now time.Time) (
 		CorrelationID: cmd.CorrelationID,
 		TraceParent:   cmd.TraceParent,
 	}
-	if err := s.verifySender(part, rec, cmd, contentType, now); err != nil {
+	if err := s.verifySender(part, rec, cmd, contentType, time.Now()); err != nil {
 		return *outcome, err
 	}
 

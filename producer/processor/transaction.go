@@ -148,7 +148,7 @@ func (t *transaction) decide(fetched kgo.FetchTopicPartition) error {
 		// If the group's offset has expired, the consumer starts with commands that were decided long ago.
 		t.kafka.CommitAtLeast(fetched.Topic, fetched.Partition, owned.next)
 		bytesBefore := w.output.bytes
-		if err := owned.part.advanceRound(t.now, w.p.cfg.RoundStep, w.step.emit); err != nil {
+		if err := owned.part.advanceRound(time.Now(), w.p.cfg.RoundStep, w.step.emit); err != nil {
 			return err
 		}
 
@@ -314,7 +314,7 @@ func (w *worker) runSnapshotTransaction(
 func (t *transaction) writeSnapshots(ctx context.Context, owned *ownedPartition) error {
 	owned.part.begin()
 	hasRecords := false
-	err := owned.part.advanceRound(t.now, idleStepSnapshots, func(r *kgo.Record) {
+	err := owned.part.advanceRound(time.Now(), idleStepSnapshots, func(r *kgo.Record) {
 		hasRecords = true
 		t.kafka.Produce(r)
 	})

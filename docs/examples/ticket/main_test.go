@@ -92,12 +92,13 @@ func TestDeadline(t *testing.T) {
 	_, err := cqrsflowtest.Client(t, ticket.Aggregate).Do(t.Context(), "t-2", &ticketv1.Open{
 		Subject:  "Who has my cup?",
 		Customer: "bea",
-		Until:    timestamppb.New(time.Now()),
+		Until:    timestamppb.New(cqrsflowtest.Now(t).Add(30 * 24 * time.Hour)),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 
+	cqrsflowtest.Advance(t, 30*24*time.Hour)
 	cqrsflowtest.Await(t, ticket.Aggregate, "t-2", (*ticketv1.State).GetClosed)
 }
 

@@ -71,6 +71,7 @@ func newWithoutDocuments(cfg Config) (*API, error) {
 	queries := queryapi.New(queryapi.Config{
 		Authenticate: cfg.Authenticate,
 		Live:         cfg.Live,
+		Now:          cfg.Now,
 		Reactions:    cfg.Reactions,
 		Server:       result.server,
 	}, result.service)

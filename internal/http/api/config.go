@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	oteltrace "go.opentelemetry.io/otel/trace"
 
@@ -89,6 +90,8 @@ type Config struct {
 	// Connections is the size of the PostgreSQL pool. One caller may use a quarter of the pool, and one tenant at most
 	// half. Zero means no limits.
 	Connections int
+	// Now returns the time at which previews are decided. The default is time.Now.
+	Now func() time.Time
 	// Tracer starts a span for every request whose trace is sampled. If nil, there are no spans.
 	Tracer oteltrace.Tracer
 	// Logger defaults to slog.Default().

@@ -3,6 +3,8 @@
 package queryapi
 
 import (
+	"time"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
@@ -10,6 +12,7 @@ import (
 
 // Config configures a Handler. The fields are documented in api.Config.
 type Config struct {
+	Now          func() time.Time
 	Authenticate apicore.Authenticate
 	Live         Live
 	Reactions    func(e *event.Envelope) []string
@@ -27,6 +30,10 @@ type Handler struct {
 
 // New returns a Handler that uses the service for permissions and reads.
 func New(cfg Config, service *queryservice.Service) *Handler {
+	if cfg.Now == nil {
+		cfg.Now = time.Now
+	}
+
 	return &Handler{
 		cfg:     cfg,
 		service: service,

@@ -2,7 +2,6 @@ package queryapi
 
 import (
 	"errors"
-	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -52,6 +51,7 @@ func (h *Handler) Preview(call *apicore.Call) error {
 			Stream:    call.Stream,
 			Principal: caller.String(),
 			Version:   snapshot.Version,
+			Time:      h.cfg.Now().UTC(),
 		}
 		preview := Preview{Command: commandType.Name, Accepted: true}
 		if rejection := predictRejection(call.Aggregate, commandType, command, snapshot.State); rejection != nil {
@@ -91,7 +91,6 @@ func predictRejection(
 	}
 
 	command.ID = "preview"
-	command.Time = time.Now().UTC()
 	command.RecordedTime = command.Time
 	_, err = typ.Decide(command, body, state)
 	rejection, _ = errors.AsType[*event.Rejection](err)
