@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/cli/importer"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
@@ -29,7 +29,7 @@ type importCmd struct {
 }
 
 func newImportCmd() importCmd {
-	return importCmd{Settings: subcommand.NewSettings("General", "Kafka", "Principals")}
+	return importCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres", "Principals")}
 }
 
 func (c *importCmd) Run(env *subcommand.Env) error {
@@ -46,8 +46,8 @@ func (c *importCmd) Run(env *subcommand.Env) error {
 	bar := progress.New(env.Stderr).Bar("import", int64(len(commands)))
 	defer bar.Abandon()
 
-	publish := func(ctx context.Context, publisher *producer.Publisher) error {
-		report, err := importer.Run(ctx, publisher, env.Program.Types, commands, bar.Add)
+	publish := func(publisher app.Signing) error {
+		report, err := importer.Run(env.Ctx, publisher, env.Program.Types, commands, bar.Add)
 		if err == nil {
 			bar.Done()
 		}
@@ -60,7 +60,7 @@ func (c *importCmd) Run(env *subcommand.Env) error {
 
 		return err
 	}
-	if err := subcommand.WithPublisher(env.Ctx, settings, env.Program.Names(), publish); err != nil {
+	if err := subcommand.WithPublisher(env, settings, env.Program.Names(), publish); err != nil {
 		return err
 	}
 	if c.NoWait {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -188,6 +189,7 @@ func (d *definition) setMessages() {
 	typ := &d.typ
 	var commands, events []aggregates.Entry
 	for _, h := range d.commands {
+		h.Prepared = prepared.Fingerprint(h.message.ProtoReflect().Descriptor())
 		typ.Commands = append(typ.Commands, h.Command)
 		commands = append(commands, aggregates.Current(h.message))
 	}
@@ -304,15 +306,20 @@ func (d *definition) checkUpcast(old protoreflect.FullName) {
 	}
 }
 
-// checkExample verifies that the example of a command can be decoded.
+// checkExample verifies that a caller could send the example of a command.
 func (d *definition) checkExample(h handler) {
 	if h.Example == "" {
 		return
 	}
 
-	empty := h.message.ProtoReflect().New().Interface()
-	if err := schemas.Unmarshal(schemas.ContentTypeJSON, []byte(h.Example), empty); err != nil {
+	example := h.message.ProtoReflect().New().Interface()
+	if err := schemas.Unmarshal(schemas.ContentTypeJSON, []byte(h.Example), example); err != nil {
 		d.addMistake("the Example of %s is not valid: %v", h.Type, err)
+		return
+	}
+
+	if path := prepared.FindSet(example); path != "" {
+		d.addMistake("the Example of %s has the prepared field %s, which callers cannot set", h.Type, path)
 	}
 }
 

@@ -125,9 +125,9 @@ func TestNames(t *testing.T) {
 		nothing[*orderv1.AddLine](decider.Internal),
 		nothing[*orderv1.PayOrder](decider.Named("settle"), decider.Example("{}")),
 		nothing[*wrapperspb.UInt32Value]()))
-	const want = "[{order.v1.PlaceOrder place true false false } {order.v1.AddLine add-line false false false } " +
-		"{order.v1.PayOrder settle true false false {}} " +
-		"{google.protobuf.UInt32Value u-int32-value true false false }]"
+	const want = "[{order.v1.PlaceOrder place true false false  } {order.v1.AddLine add-line false false false  } " +
+		"{order.v1.PayOrder settle true false false {} } " +
+		"{google.protobuf.UInt32Value u-int32-value true false false  }]"
 	if got := fmt.Sprint(typ.Commands); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

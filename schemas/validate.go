@@ -3,6 +3,7 @@ package schemas
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
 )
 
 const (
@@ -36,16 +38,73 @@ func Validate(m proto.Message) []event.FieldError {
 		return []event.FieldError{*f}
 	}
 
-	v, err := validator()
+	violations, err := findViolations(m)
 	if err != nil {
 		return validatorFailure(err)
+	}
+
+	return fieldErrors(m, violations)
+}
+
+// ValidateUnprepared is like [Validate], for a command whose prepared fields have not been filled in yet (see
+// cqrsflow.Prepare). It ignores the rules that can depend on these fields, and reports a prepared field that is set.
+func ValidateUnprepared(m proto.Message) []event.FieldError {
+	if f := findUnusable(m.ProtoReflect(), MaxCommandDepth); f != nil {
+		return []event.FieldError{*f}
+	}
+
+	if path := prepared.FindSet(m); path != "" {
+		return []event.FieldError{{Field: path, Message: "is set by the server; leave it out"}}
+	}
+
+	violations, err := findViolations(m)
+	if err != nil { // a rule may fail because a prepared field is missing, for example by a division by zero
+		return nil
+	}
+
+	return fieldErrors(m, slices.DeleteFunc(violations, func(v *protovalidate.Violation) bool {
+		return dependsOnPrepared(m.ProtoReflect().Descriptor(), v)
+	}))
+}
+
+// dependsOnPrepared reports whether a violated rule belongs to a prepared field, or is a CEL expression on a message
+// that contains such a field.
+func dependsOnPrepared(message protoreflect.MessageDescriptor, v *protovalidate.Violation) bool {
+	for _, element := range v.Proto.GetField().GetElements() {
+		field := message.Fields().ByNumber(protoreflect.FieldNumber(element.GetFieldNumber()))
+		if field == nil { // the rule belongs to a oneof
+			break
+		}
+		if prepared.Is(field) {
+			return true
+		}
+
+		if field.IsMap() {
+			field = field.MapValue()
+		}
+
+		message = field.Message()
+		if message == nil {
+			return false
+		}
+	}
+
+	isStandardRule := v.RuleDescriptor != nil && v.RuleDescriptor.Name() != "cel"
+	return !isStandardRule && len(prepared.Fields(message)) > 0
+}
+
+// findViolations returns the rules that m violates. An error means that the rules could not be evaluated.
+func findViolations(m proto.Message) ([]*protovalidate.Violation, error) {
+	v, err := validator()
+	if err != nil {
+		return nil, err
 	}
 
 	// Most commands are valid, so the first pass stops at the first error. If it finds one, a second pass collects all
 	// errors. The second pass is limited, because the command may come from an attacker.
 	err = v.Validate(m, protovalidate.WithFailFast())
 	if err == nil {
-		return nil
+		return nil, nil
 	}
 
 	checks := 0
@@ -59,15 +118,16 @@ func Validate(m proto.Message) []event.FieldError {
 
 	var invalid *protovalidate.ValidationError
 	if !errors.As(err, &invalid) {
-		return validatorFailure(err)
+		return nil, err
 	}
 
-	found := make([]event.FieldError, 0, min(len(invalid.Violations), maxFieldErrors))
-	for _, violation := range invalid.Violations {
-		if len(found) == maxFieldErrors {
-			break
-		}
+	return invalid.Violations, nil
+}
 
+// fieldErrors describes the first violations.
+func fieldErrors(m proto.Message, violations []*protovalidate.Violation) []event.FieldError {
+	var found []event.FieldError
+	for _, violation := range violations[:min(len(violations), maxFieldErrors)] {
 		found = append(found, event.FieldError{
 			Field:   jsonPath(m.ProtoReflect().Descriptor(), violation.Proto.GetField()),
 			Message: violationMessage(violation),

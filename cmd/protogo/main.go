@@ -4,10 +4,10 @@
 //	tool github.com/cqrsflow/cqrsflow/cmd/protogo // in go.mod
 //	//go:generate go tool protogo                 // in a Go file
 //
-// Imports are relative to the module's root. The well-known types, buf/validate/validate.proto and
-// cqrsflow/type/v1/money.proto need no file. The option go_package is optional: by default, the protobuf package
-// ticket.v1 becomes the Go package ticketv1. The output is the same as that of protoc-gen-go, so you can switch to
-// protoc or buf at any time.
+// Imports are relative to the module's root. The well-known types, buf/validate/validate.proto,
+// cqrsflow/type/v1/money.proto and cqrsflow/v1/options.proto need no file. The option go_package is optional: by
+// default, the protobuf package ticket.v1 becomes the Go package ticketv1. The output is the same as that of
+// protoc-gen-go, so you can switch to protoc or buf at any time.
 package main
 
 import (
@@ -32,6 +32,7 @@ import (
 	"google.golang.org/protobuf/types/pluginpb"
 
 	_ "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1" // schemas may import it
+	_ "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"      // schemas may import options.proto
 )
 
 func main() {

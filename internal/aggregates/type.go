@@ -61,6 +61,8 @@ type Command struct {
 	Transaction, Step bool
 	// Example is a body in JSON, for the API's documentation. If empty, one is generated from the schema.
 	Example string
+	// Prepared is the prepared.Fingerprint of the command. It is empty if the command has no prepared fields.
+	Prepared string
 }
 
 // Funcs are the pure functions of a Type. They panic if an argument does not belong to the aggregate.

@@ -58,6 +58,7 @@ func (p *Process) startAPI(context.Context) error {
 	cfg.Commands = p.publisher
 	cfg.Partitions = p.publisher.Partitions
 	cfg.Signer = p.signer("")
+	cfg.Preparer = p.preparer
 	cfg.ForeignLogin = p.Login != nil
 	cfg.MaxBody = int64(p.Settings.Roles.MaxBody)
 	cfg.Live.Streams = p.Streams

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
@@ -62,6 +63,11 @@ func New(program *Program, settings *config.Settings, options Options) (*App, er
 		return nil, err
 	}
 
+	return newApp(program, settings, options), nil
+}
+
+// newApp is like New, but does not check the settings.
+func newApp(program *Program, settings *config.Settings, options Options) *App {
 	created := &App{started: make(chan struct{}), ended: make(chan struct{})}
 	created.process = &Process{
 		Program:  program,
@@ -75,7 +81,8 @@ func New(program *Program, settings *config.Settings, options Options) (*App, er
 		Backends: map[string]http.Handler{},
 		mounted:  map[string]http.Handler{},
 	}
-	return created, nil
+	created.process.preparer = preparer.New(program.Prepares, created.process.WithApp, options.Logger)
+	return created
 }
 
 // Run runs the roles until ctx ends. It must be called only once.

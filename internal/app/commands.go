@@ -8,6 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
@@ -21,6 +22,10 @@ var _ producer.Commands = (*App)(nil)
 var errNoTenants = fmt.Errorf("%w: the caller has a tenant, but the program lacks the part cqrsflow.Tenants",
 	event.ErrConfig)
 
+// errSendWhilePreparing is returned to a function of cqrsflow.Prepare that sends a command.
+var errSendWhilePreparing = fmt.Errorf("%w: a function of cqrsflow.Prepare must not send commands, because it runs "+
+	"before the permission is checked, and again for each repetition", event.ErrConfig)
+
 // appService is the service that sends the application's commands and queries if their context has no principal:
 // "service:app".
 const appService = "app"
@@ -33,7 +38,7 @@ func (a *App) Do(
 	aggregate, contentType string,
 	body []byte,
 ) (event.Outcome, error) {
-	sender, err := a.prepareCommand(ctx, &command, aggregate)
+	sender, err := a.addressCommand(ctx, &command, aggregate)
 	if err != nil {
 		return event.Outcome{}, err
 	}
@@ -57,7 +62,7 @@ func (a *App) Await(
 		}
 	}
 
-	sender, err := a.prepareCommand(ctx, &command, aggregate)
+	sender, err := a.addressCommand(ctx, &command, aggregate)
 	if err != nil {
 		return first, last, err
 	}
@@ -164,9 +169,13 @@ func (a *App) ownerOf(ctx context.Context, aggregateType *aggregates.Type, outco
 	}
 }
 
-// prepareCommand sets the address of a command for the caller in ctx, and returns a publisher that signs as that
+// addressCommand sets the address of a command for the caller in ctx, and returns a publisher that signs as that
 // caller.
-func (a *App) prepareCommand(ctx context.Context, command *event.Command, aggregate string) (Signing, error) {
+func (a *App) addressCommand(ctx context.Context, command *event.Command, aggregate string) (Signing, error) {
+	if preparer.IsRunning(ctx) {
+		return Signing{}, errSendWhilePreparing
+	}
+
 	aggregateType, known := a.process.Program.Lookup(aggregate)
 	if !known {
 		return Signing{}, fmt.Errorf("%w: the program has no aggregate %q", event.ErrUnknownType, aggregate)
@@ -191,15 +200,11 @@ func (a *App) prepareCommand(ctx context.Context, command *event.Command, aggreg
 		return Signing{}, err
 	}
 
-	sender := a.process.As(appService)
-	if caller, ok := principal.Lookup(ctx); ok && sender.signer != nil {
-		sender.signer.As = caller
-		if caller.Kind == principal.Anonymous {
-			sender.signer = nil
-		}
+	if caller, ok := principal.Lookup(ctx); ok {
+		return a.process.asPrincipal(caller), nil
 	}
 
-	return sender, nil
+	return a.process.As(appService), nil
 }
 
 // Partitions implements producer.Commands.

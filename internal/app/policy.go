@@ -2,7 +2,6 @@ package app
 
 import (
 	"cmp"
-	"context"
 	"crypto/sha256"
 	"fmt"
 	"maps"
@@ -11,14 +10,12 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
-	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/producer/processor"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
@@ -187,70 +184,4 @@ func (p *Process) signer(service string) *principal.Signer {
 	}
 
 	return s
-}
-
-// Signing publishes commands that are signed as a service. The underlying publisher, which the API also uses, does not
-// sign.
-type Signing struct {
-	publisher *producer.Publisher
-	signer    *principal.Signer
-}
-
-// As returns a publisher that signs commands as the named service.
-func (p *Process) As(service string) Signing {
-	return Signing{publisher: p.publisher, signer: p.signer(service)}
-}
-
-// Enqueue signs a command and passes it to the publisher.
-func (s Signing) Enqueue(
-	ctx context.Context,
-	command event.Command,
-	aggregate, contentType string,
-	body []byte,
-	done func(event.Outcome, error),
-) error {
-	if err := s.sign(&command, aggregate, contentType, body); err != nil {
-		return err
-	}
-
-	return s.publisher.Enqueue(ctx, command, aggregate, contentType, body, done)
-}
-
-// Do signs a command and passes it to the publisher.
-func (s Signing) Do(
-	ctx context.Context,
-	command event.Command,
-	aggregate, contentType string,
-	body []byte,
-) (event.Outcome, error) {
-	if err := s.sign(&command, aggregate, contentType, body); err != nil {
-		return event.Outcome{}, err
-	}
-
-	return s.publisher.Do(ctx, command, aggregate, contentType, body)
-}
-
-// Await signs a command and passes it to the publisher.
-func (s Signing) Await(
-	ctx context.Context,
-	command event.Command,
-	aggregate, contentType string,
-	body []byte,
-	until producer.Until,
-) (first, last event.Outcome, err error) {
-	if err := s.sign(&command, aggregate, contentType, body); err != nil {
-		return first, last, err
-	}
-
-	return s.publisher.Await(ctx, command, aggregate, contentType, body, until)
-}
-
-// sign signs a command. The signature covers the command ID, so sign generates an ID if there is none.
-func (s Signing) sign(command *event.Command, aggregate, contentType string, body []byte) error {
-	command.Aggregate = aggregate
-	if command.ID == "" {
-		command.ID = producer.NewCommandID()
-	}
-
-	return s.signer.Sign(command, contentType, body)
 }

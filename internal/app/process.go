@@ -22,6 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
@@ -113,6 +114,8 @@ type Process struct {
 	// commandKeys sign and verify commands. The field equals Keys, but is principal.Unkeyed if policies are off and no
 	// keys are configured.
 	commandKeys *principal.Keyring
+	// preparer runs the functions of cqrsflow.Prepare.
+	preparer *preparer.Preparer
 	// reads returns the service for queries from Go.
 	reads func() (*queryservice.Service, error)
 }

@@ -133,6 +133,10 @@ func (p *Program) Check(settings *config.Settings, options Options) error {
 	}
 
 	errs := []error{settings.Require(setDuringStart...), p.CheckRules()}
+	if !options.local(settings) {
+		errs = append(errs, p.checkKeysForPrepare(settings))
+	}
+
 	for _, feature := range p.Features {
 		if feature.Check != nil {
 			errs = append(errs, feature.Check(settings, options.local(settings)))
@@ -140,4 +144,16 @@ func (p *Program) Check(settings *config.Settings, options Options) error {
 	}
 
 	return errors.Join(errs...)
+}
+
+// checkKeysForPrepare returns an error if prepared commands would be signed with principal.Unkeyed, whose signatures
+// anyone can forge. If policies are enforced, Settings.Require already demands keys.
+func (p *Program) checkKeysForPrepare(settings *config.Settings) error {
+	signs := slices.ContainsFunc(settings.RunningRoles(), func(r config.Role) bool { return r.Signs })
+	if len(p.Prepares) == 0 || !signs || settings.Policies.Mode != "off" || settings.Has("principal.keys") {
+		return nil
+	}
+
+	return fmt.Errorf("%w: cqrsflow.Prepare needs %s even without policies, to prove that %s was prepared: create a "+
+		"key with `cqrsflow keys`", event.ErrConfig, settings.Name("principal.keys"), p.Prepares[0].Name())
 }

@@ -198,6 +198,9 @@ func (s *step) decide(
 		return invalid(producer.CodeMalformed, err.Error(), nil)
 	case commandType.Step:
 		return invalid(producer.CodeStepOnly, cmd.Type+" is only a step of transactions, and cannot be sent alone", nil)
+	case s.lacksPreparation(cmd, &commandType):
+		return invalid(producer.CodeNotPrepared, cmd.Type+" has prepared fields, so it must be prepared and signed "+
+			"by the current release of the application: send it over HTTP, or with cqrsflow.Client", nil)
 	case len(fields) > 0:
 		return invalid(producer.CodeInvalid, "the command breaks the rules of its schema", fields)
 	}
@@ -219,7 +222,7 @@ func (s *step) decide(
 	outcome.Version = subject.Version
 	// Temporal queries require that recorded times never decrease within a stream, even after a clock was wrong.
 	outcome.RecordedTime = latest(outcome.RecordedTime, subject.RecordedTime)
-	s.scratch.digest = s.scratch.digestOf(cmd.Type, body, rec.Value)
+	s.scratch.digest = s.scratch.digestOf(cmd.Type, senderInput(&commandType, body), rec.Value)
 	outcome.Digest = s.scratch.digest[:]
 
 	// 3. Check permission. This comes before the lookup in step 4, because a caller who has lost the permission must

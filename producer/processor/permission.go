@@ -10,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 )
@@ -122,11 +123,11 @@ func (s *step) verifySender(
 	if s.auth.keys != nil && cmd.Auth != "" {
 		message := principal.MessageOf(cmd, contentType, rec.Value)
 		signer.principal, signer.verifyErr = s.auth.keys.Verify([]byte(cmd.Auth), &message, receivedAt(rec, now))
+		signer.signed = signer.verifyErr == nil
 	}
 
-	if signer.principal.Kind != principal.Anonymous {
+	if signer.signed {
 		signer.signature = signatureKey(cmd.Auth)
-		signer.signed = true
 		previous, err := part.lookup(signer.signature)
 		if err != nil {
 			return err
@@ -137,15 +138,16 @@ func (s *step) verifySender(
 	}
 
 	caller := &signer.principal
-	if signer.signed && cmd.Tenant == "" {
+	identified := caller.Kind != principal.Anonymous // a prepared command is signed even if its sender is anonymous
+	if identified && cmd.Tenant == "" {
 		*caller = caller.OutsideTenant()
-	} else if signer.signed && caller.Tenant != cmd.Tenant && !caller.MayChooseTenant() {
+	} else if identified && caller.Tenant != cmd.Tenant && !caller.MayChooseTenant() {
 		*signer = sender{verifyErr: errOtherTenant}
 	}
 
 	cmd.Auth = ""
 	cmd.Principal = ""
-	if signer.signed {
+	if signer.principal.Kind != principal.Anonymous {
 		cmd.Principal = signer.principal.String()
 		signer.reactor = signer.principal.Kind == principal.Service && signer.principal.ID == event.ReactorService
 	}
@@ -157,6 +159,18 @@ func (s *step) verifySender(
 	}
 
 	return nil
+}
+
+// lacksPreparation reports whether a command has prepared fields, but no signature proves that the application has
+// filled in exactly these fields. It returns false if the signature is not valid, because isPermitted then denies the
+// command with a more precise reason.
+func (s *step) lacksPreparation(cmd *event.Command, commandType *aggregates.Command) bool {
+	signer := &s.scratch.sender
+	if commandType.Prepared == "" || signer.verifyErr != nil {
+		return false
+	}
+
+	return !signer.signed || cmd.Prepared != commandType.Prepared
 }
 
 // rememberSignature adds the signature of a command that was not accepted to the deduplication window. An accepted

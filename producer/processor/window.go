@@ -7,6 +7,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
@@ -44,6 +46,16 @@ func signatureKey(auth string) store.CommandKey {
 type acceptedEntry struct {
 	key store.CommandKey
 	store.Accepted
+}
+
+// senderInput returns the part of a body that the sender has provided. It omits the prepared fields, because they may
+// have other values when the sender repeats the command.
+func senderInput(commandType *aggregates.Command, body any) any {
+	if commandType.Prepared == "" {
+		return body
+	}
+
+	return prepared.Cleared(body.(proto.Message))
 }
 
 // digestOf returns the digest of a command's type and body. If the body is a protobuf message, the digest depends on

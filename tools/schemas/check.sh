@@ -25,6 +25,8 @@ fi
 mkdir "$tmp/old"
 git archive --output "$tmp/old.tar" "$against" schemas examples/shop examples/school
 tar -xf "$tmp/old.tar" -C "$tmp/old"
+mkdir -p "$tmp/old/internal/testkit"
+cp -R internal/testkit/parcel "$tmp/old/internal/testkit" # buf.yaml names it
 mkdir "$tmp/old/dist"
 cp -R dist/third_party "$tmp/old/dist"
 cp buf.yaml "$tmp/old"

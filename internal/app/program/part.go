@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -39,6 +40,7 @@ type Part struct {
 	Subscriber *subscribe.Spec
 	Query      *readstore.Operation
 	Composite  *compose.Route
+	Prepare    *preparer.Func
 	// Tenants turns on multi-tenancy for all aggregate types, except those that are declared with decider.Shared.
 	Tenants bool
 	// Policies is the text of Cedar policies, which are added to the built-in ones.

@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readside/deadline"
@@ -38,6 +39,7 @@ type Set struct {
 	Queries     []Query
 	Composites  []compose.Route
 	Imports     []producer.Import
+	Prepares    []preparer.Func
 	// Policies are the texts of Cedar policies.
 	Policies []string
 	// Comments are the comments of schemas, by the full names of messages, fields and enums.

@@ -54,13 +54,19 @@ func resolve(builtins Builtins, types []*aggregates.Type, parts []Part) (Set, er
 	}
 
 	// The order matters: queries refer to read models, and composite routes must not use the paths of queries.
-	steps := []func(Part) error{r.addList, r.addProjection, r.addReactor, r.addSubscriber, r.addQuery, r.addComposite}
+	steps := []func(Part) error{
+		r.addList, r.addProjection, r.addReactor, r.addSubscriber, r.addQuery, r.addComposite, r.addPrepare,
+	}
 	for _, step := range steps {
 		for _, part := range parts {
 			if err := step(part); err != nil {
 				return Set{}, err
 			}
 		}
+	}
+
+	if err := r.checkPrepared(); err != nil {
+		return Set{}, err
 	}
 
 	for _, part := range parts {
@@ -185,7 +191,12 @@ func resolveDeadline(list *listing.List, declared Deadline) (deadline.Deadline, 
 			declared.Field, list.Type.Plural, command.Type)
 	}
 
-	if violations := list.Type.Codec.ValidateCommand(declared.Command); len(violations) > 0 {
+	validate := schemas.Validate
+	if command.Prepared != "" {
+		validate = schemas.ValidateUnprepared
+	}
+
+	if violations := validate(declared.Command); len(violations) > 0 {
 		return resolved, configErrorf(
 			"the deadline %s of %s sends a command that violates the rules of its schema: %s %s",
 			declared.Field, list.Type.Plural, violations[0].Field, violations[0].Message)
@@ -327,6 +338,12 @@ func (r *resolver) addReactor(part Part) error {
 
 			if command.Step {
 				return configErrorf("the reactor %s sends %s, which is only a decider.Step: send a transaction",
+					resolved.Name, handler.Command)
+			}
+
+			if command.Prepared != "" {
+				return configErrorf("the reactor %s sends %s, which has prepared fields, but a reactor cannot do I/O: "+
+					"send it from a subscriber, or send a decider.Internal command without prepared fields",
 					resolved.Name, handler.Command)
 			}
 

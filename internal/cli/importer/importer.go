@@ -259,7 +259,9 @@ func (im *importer) recordOutcome(i int, outcome event.Outcome, err error) {
 	isDuplicate := outcome.Kind == event.Rejected && outcome.Code == command.DuplicateCode
 	*stored = result{kind: outcome.Kind, alreadyImported: outcome.Replayed || isDuplicate, code: outcome.Code}
 	if outcome.Kind != event.Accepted && !stored.alreadyImported {
-		im.firstErrOnce.Do(func() { im.firstErr = fmt.Errorf("%s: %s: %s", command.ID, outcome.Code, outcome.Message) })
+		im.firstErrOnce.Do(func() {
+			im.firstErr = fmt.Errorf("%s: %s: %s", command.ID, outcome.Code, outcome.Explanation())
+		})
 	}
 	if im.onProgress != nil && isFirstOutcome {
 		im.onProgress(1)

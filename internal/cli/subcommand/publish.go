@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -139,9 +140,9 @@ func (c *Publish) Run(env *Env) error {
 		logs = env.Program.Names() // The awaited event may come from any aggregate.
 	}
 
-	return WithPublisher(env.Ctx, settings, logs, func(ctx context.Context, publisher *producer.Publisher) error {
+	return WithPublisher(env, settings, logs, func(publisher app.Signing) error {
 		if c.Wait <= 0 {
-			receipt, err := publisher.Publish(ctx, cmd, aggregate.Name, "application/json", body)
+			receipt, err := publisher.Publish(env.Ctx, cmd, aggregate.Name, "application/json", body)
 			if err != nil {
 				return err
 			}
@@ -153,7 +154,7 @@ func (c *Publish) Run(env *Env) error {
 			})
 		}
 
-		waitCtx, cancel := context.WithTimeout(ctx, c.Wait)
+		waitCtx, cancel := context.WithTimeout(env.Ctx, c.Wait)
 		defer cancel()
 
 		var outcome, awaited event.Outcome

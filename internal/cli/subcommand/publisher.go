@@ -1,9 +1,9 @@
 package subcommand
 
 import (
-	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
@@ -11,34 +11,36 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// WithPublisher connects a publisher, calls use with it, and closes the publisher.
-func WithPublisher(
-	ctx context.Context,
-	settings *config.Settings,
-	aggregates []string,
-	use func(context.Context, *producer.Publisher) error,
-) error {
+// WithPublisher connects a publisher that prepares and signs commands, calls use with it, and closes the publisher.
+func WithPublisher(env *Env, settings *config.Settings, aggregates []string, use func(app.Signing) error) error {
 	opts, err := settings.Kafka.Options()
 	if err != nil {
 		return err
 	}
 
-	signer, err := settings.Principals.Signer(app.CommandLine)
+	keys, err := settings.Principals.Keyring()
 	if err != nil {
 		return err
 	}
 
-	publisher, err := producer.NewPublisher(ctx, producer.PublisherConfig{
+	publisher, err := producer.NewPublisher(env.Ctx, producer.PublisherConfig{
 		Kafka:      opts,
 		Prefix:     settings.General.Prefix,
 		Aggregates: aggregates,
-		Sign:       signer.Sign,
 	})
 	if err != nil {
 		return WithKafkaHint(err)
 	}
 	defer publisher.Close()
-	return use(ctx, publisher)
+
+	commandLine := app.CommandLineConfig{
+		Program:   env.Program,
+		Settings:  settings,
+		Keys:      keys,
+		Publisher: publisher,
+		Logger:    slog.New(slog.NewTextHandler(env.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
+	}
+	return app.AsCommandLine(env.Ctx, commandLine, use)
 }
 
 // WithKafkaHint adds the setting with the brokers' addresses to err if the brokers cannot be reached.

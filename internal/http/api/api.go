@@ -64,6 +64,7 @@ func newWithoutDocuments(cfg Config) (*API, error) {
 		Check:        cfg.Check,
 		Assigner:     cfg.Assigner,
 		Signer:       cfg.Signer,
+		Preparer:     cfg.Preparer,
 		MaxBody:      cfg.MaxBody,
 		MaxBatchBody: cfg.MaxBatchBody,
 		Logger:       cfg.Logger,

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
@@ -78,8 +79,10 @@ type Config struct {
 	// list can be searched, search. A read model without an entry in Progress is reported as behind.
 	WaitFor map[string][]string
 	// Signer signs commands on behalf of the request's principal (principal.FromContext). If nil, no command is signed.
-	// The commands of anonymous callers are never signed.
+	// The commands of anonymous callers are signed only if they are prepared.
 	Signer *principal.Signer
+	// Preparer fills in the prepared fields of commands. It may be nil if no command has such fields.
+	Preparer commandapi.Preparer
 	// Comments contains the comments of the application's schemas, by the full name of the message or field. The
 	// documents show them.
 	Comments map[string]string

@@ -178,7 +178,8 @@ var ProblemKinds = []ProblemKind{
 		CodeInvalid,
 		422,
 		"Invalid command",
-		"The command breaks rules of its schema. The field errors lists the violations.",
+		"The command breaks rules of its schema. The field errors lists the violations. If the application has " +
+			"rejected the command while it prepared it, the code comes from the application.",
 	},
 	{
 		CodeStepOnly,

@@ -288,6 +288,10 @@ func (h *Handler) readLine(
 		return sub, err
 	}
 
+	if err := h.prepare(ctx, &sub); err != nil {
+		return sub, err
+	}
+
 	if err := h.assign(ctx, &sub, "unit", input.Unit); err != nil {
 		return sub, err
 	}

@@ -2,7 +2,7 @@
 //
 // The body of a command is parsed here, so that an unreadable body is rejected immediately. The validation rules of
 // its schema are not checked here. The processor checks them, because it also receives commands that do not come
-// through HTTP.
+// through HTTP. Only a command with prepared fields is also validated before it is prepared.
 package commandapi
 
 import (
@@ -29,6 +29,7 @@ type Config struct {
 	Check        func(t *aggregates.Type, command any) *event.FieldError
 	Assigner     Assigner
 	Signer       *principal.Signer
+	Preparer     Preparer
 	MaxBody      int64
 	MaxBatchBody int64
 	Logger       *slog.Logger

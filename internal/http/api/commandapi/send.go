@@ -262,6 +262,10 @@ func (h *Handler) readCommand(call *apicore.Call, prefer apicore.Preferences) (s
 		return sub, err
 	}
 
+	if err := h.prepare(call.Request.Context(), &sub); err != nil {
+		return sub, err
+	}
+
 	if err := h.assign(call.Request.Context(), &sub, UnitHeader, unit); err != nil {
 		return sub, err
 	}
@@ -272,7 +276,8 @@ func (h *Handler) readCommand(call *apicore.Call, prefer apicore.Preferences) (s
 // sign signs a command for the request's principal. Nothing may change the command afterwards.
 func (h *Handler) sign(call *apicore.Call, s *submission) error {
 	caller := principal.FromContext(call.Request.Context())
-	if h.cfg.Signer == nil || caller.Kind == principal.Anonymous {
+	nothingToProve := caller.Kind == principal.Anonymous && s.command.Prepared == ""
+	if h.cfg.Signer == nil || nothingToProve {
 		return nil
 	}
 

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -73,6 +74,10 @@ func (d *Builder) message(descriptor protoreflect.MessageDescriptor, dir directi
 		fields := descriptor.Fields()
 		for i := range fields.Len() {
 			field := fields.Get(i)
+			if dir == sent && prepared.Is(field) {
+				continue
+			}
+
 			schema.Properties[field.JSONName()] = d.fieldSchema(field, dir)
 			if dir == sent && isRequired(field) {
 				schema.Required = append(schema.Required, field.JSONName())

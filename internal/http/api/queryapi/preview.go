@@ -68,13 +68,18 @@ func (h *Handler) Preview(call *apicore.Call) error {
 
 // predictRejection decides a command without sending it. The body is the example that the command was registered with,
 // or an empty object if there is no example. It returns nil if the command is not rejected, or if that body is invalid.
-// In the latter case, the decision depends on fields that only the sender can provide.
+// In the latter case, the decision depends on fields that only the sender can provide. It also returns nil for a
+// command with prepared fields, because the decision depends on these fields.
 func predictRejection(
 	typ *aggregates.Type,
 	commandType aggregates.Command,
 	command event.Command,
 	state any,
 ) (rejection *event.Rejection) {
+	if commandType.Prepared != "" {
+		return nil
+	}
+
 	defer func() {
 		if recover() != nil { // a panic is no rejection; the processor reports it if the command is really sent
 			rejection = nil

@@ -1,0 +1,210 @@
+// Package preparer runs the functions of cqrsflow.Prepare. Every part of a process that sends commands passes them
+// through the process's Preparer before it signs them. See docs/adr/0053-metadata-and-prepared-fields.md.
+package preparer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"runtime/debug"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
+	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/query"
+	"github.com/cqrsflow/cqrsflow/schemas"
+)
+
+const (
+	// timeout limits one call. It leaves half of an HTTP request's default wait for the decision.
+	timeout = 5 * time.Second
+	// maxCalls limits the calls of one function that run at once. A function that ignores its context keeps running
+	// after the timeout, and would otherwise use up the memory of the process.
+	maxCalls = 1000
+)
+
+// Func is the function that prepares one type of command.
+type Func struct {
+	Command protoreflect.MessageType
+	Call    func(ctx context.Context, stream event.StreamID, command proto.Message) error
+}
+
+// Name returns the full protobuf name of the command.
+func (f Func) Name() string { return string(f.Command.Descriptor().FullName()) }
+
+// Preparer prepares commands. It is safe for concurrent use.
+type Preparer struct {
+	// functions contains the functions by the name of their command.
+	functions map[string]*function
+	withApp   func(context.Context) context.Context
+	log       *slog.Logger
+}
+
+// function is a Func with the state of its calls.
+type function struct {
+	Func
+	fingerprint string
+	// calls is a semaphore that enforces maxCalls.
+	calls chan struct{}
+}
+
+// New returns a Preparer. withApp adds the App to the context of each call.
+func New(funcs []Func, withApp func(context.Context) context.Context, log *slog.Logger) *Preparer {
+	p := &Preparer{functions: map[string]*function{}, withApp: withApp, log: log}
+	for _, f := range funcs {
+		p.functions[f.Name()] = &function{
+			Func:        f,
+			fingerprint: prepared.Fingerprint(f.Command.Descriptor()),
+			calls:       make(chan struct{}, maxCalls),
+		}
+	}
+
+	return p
+}
+
+// Prepare fills in the prepared fields of a command, sets command.Prepared, and returns the new body. If the command's
+// type has no prepared fields, or if p is nil, it returns the body unchanged.
+//
+// The error wraps event.ErrUnavailable, or it is an *event.Rejection, which the sender may see.
+func (p *Preparer) Prepare(
+	ctx context.Context,
+	sender principal.Principal,
+	command *event.Command,
+	body event.Body,
+) (event.Body, error) {
+	command.Prepared = "" // a producer.CommandOption can set any field
+	if p == nil || p.functions[command.Type] == nil {
+		return body, nil
+	}
+
+	f := p.functions[command.Type]
+	input, err := f.decodeInput(body)
+	if err != nil {
+		return body, err
+	}
+
+	ctx = context.WithValue(p.withApp(ctx), runningKey{}, true)
+	ctx = principal.NewContext(ctx, sender)
+	if command.Tenant != "" {
+		ctx = principal.WithTenant(ctx, command.Tenant)
+	}
+
+	data, err := f.run(ctx, command.Stream, input)
+	if err != nil {
+		return body, p.report(ctx, command, err)
+	}
+
+	command.Prepared = f.fingerprint
+	return event.Body{ContentType: schemas.ContentTypeProtobuf, Data: data}, nil
+}
+
+// decodeInput decodes and validates the body that the sender has provided. The error is an *event.Rejection.
+func (f *function) decodeInput(body event.Body) (proto.Message, error) {
+	input := f.Command.New().Interface()
+	if err := schemas.Unmarshal(body.ContentType, body.Data, input); err != nil {
+		return nil, &event.Rejection{Code: producer.CodeMalformed, Message: err.Error()}
+	}
+
+	if fields := schemas.ValidateUnprepared(input); len(fields) > 0 {
+		return nil, &event.Rejection{
+			Code:    producer.CodeInvalid,
+			Message: "the command breaks the rules of its schema",
+			Fields:  fields,
+		}
+	}
+
+	return input, nil
+}
+
+// run calls the function on a copy of input, and returns the encoded result. It returns when the timeout has passed,
+// even if the function does not.
+func (f *function) run(ctx context.Context, stream event.StreamID, input proto.Message) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+
+	select {
+	case f.calls <- struct{}{}:
+	case <-ctx.Done():
+		return nil, fmt.Errorf("no call could start in time; %d are running: %w", len(f.calls), ctx.Err())
+	}
+
+	output := proto.Clone(input)
+	done := make(chan error, 1)
+	go f.call(ctx, stream, output, done)
+
+	select {
+	case err := <-done:
+		if err != nil {
+			return nil, err
+		}
+	case <-ctx.Done():
+		return nil, fmt.Errorf("the function did not return in time: %w", ctx.Err())
+	}
+
+	// The digest of a command covers all other fields, so a change would make a retry look like another command.
+	if !proto.Equal(prepared.Cleared(output), input) {
+		return nil, errors.New("the function has changed a field that lacks the option (cqrsflow.v1.prepared)")
+	}
+
+	return schemas.Marshal(output)
+}
+
+// call calls the function, and sends its error to done. It converts a panic to an error.
+func (f *function) call(ctx context.Context, stream event.StreamID, command proto.Message, done chan<- error) {
+	err := errors.New("the function has called runtime.Goexit")
+	defer func() {
+		if reason := recover(); reason != nil {
+			err = fmt.Errorf("the function panicked: %v\n%s", reason, debug.Stack())
+		}
+
+		<-f.calls
+		done <- err
+	}()
+
+	err = f.Call(ctx, stream, command)
+}
+
+// report logs the error of a function, and returns the error for the sender. Apart from a rejection, the result does
+// not wrap the function's error. Its category would be mistaken for a statement about the command, such as
+// event.ErrNotFound or event.ErrOutcomeUnknown.
+func (p *Preparer) report(ctx context.Context, command *event.Command, err error) error {
+	log := p.log.With("command", command.Type, "commandId", command.ID, "stream", command.Address().String())
+	if rejection, ok := errors.AsType[*event.Rejection](err); ok {
+		if command.CausationID != "" { // as in the processor: usually no caller waits for such a command
+			log.Warn("a command that an event caused was rejected while it was prepared", "error", err)
+		}
+
+		return rejection
+	}
+
+	if errors.Is(ctx.Err(), context.Canceled) { // the sender has given up
+		return fmt.Errorf("%w: prepare %s: %w", event.ErrUnavailable, command.Type, ctx.Err())
+	}
+
+	if isTemporary(err) {
+		log.Warn("a command cannot be prepared at present", "error", err)
+		return fmt.Errorf("%w: prepare %s: %s", event.ErrUnavailable, command.Type, err.Error())
+	}
+
+	log.Error("preparing a command failed", "error", err)
+	return event.Reject(producer.CodeInternal, "the command could not be prepared; the server's log has the reason")
+}
+
+// isTemporary reports whether an error is caused by a server that is unreachable or slow.
+func isTemporary(err error) bool {
+	_, isNetwork := errors.AsType[*net.OpError](err)
+	return isNetwork || errors.Is(err, event.ErrUnavailable) || errors.Is(err, query.ErrBehind) ||
+		errors.Is(err, context.DeadlineExceeded)
+}
+
+type runningKey struct{}
+
+// IsRunning reports whether ctx is the context of a Func, or is derived from one.
+func IsRunning(ctx context.Context) bool { return ctx.Value(runningKey{}) != nil }

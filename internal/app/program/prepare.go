@@ -1,0 +1,71 @@
+package program
+
+import (
+	"slices"
+
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
+	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
+)
+
+// addPrepare checks and adds the part's function of cqrsflow.Prepare, if there is one.
+func (r *resolver) addPrepare(part Part) error {
+	if part.Prepare == nil {
+		return nil
+	}
+
+	if part.Prepare.Command == nil {
+		return configErrorf("cqrsflow.Prepare needs a generated type, such as *ticketv1.Open, not proto.Message")
+	}
+
+	name := part.Prepare.Name()
+	command, known := r.sendableCommand(name)
+	switch {
+	case part.Prepare.Call == nil:
+		return configErrorf("the function of cqrsflow.Prepare for %s is nil", name)
+	case !known:
+		return configErrorf("cqrsflow.Prepare takes %s, which no aggregate registers, or only as a decider.Step; "+
+			"prepare a command or a transaction", name)
+	case command.Prepared == "":
+		return configErrorf("cqrsflow.Prepare takes %s, which has no prepared field: add "+
+			"[(cqrsflow.v1.prepared) = true] to the fields that the function sets, and run `go generate`", name)
+	case r.hasPrepare(name):
+		return configErrorf("the program has cqrsflow.Prepare for %s twice", name)
+	}
+
+	r.set.Prepares = append(r.set.Prepares, *part.Prepare)
+	return nil
+}
+
+// sendableCommand returns the command with the given wire name, unless it is only a step of transactions.
+func (r *resolver) sendableCommand(name string) (aggregates.Command, bool) {
+	for _, t := range r.set.Types {
+		if command, ok := t.CommandOf(name); ok && !command.Step {
+			return command, true
+		}
+	}
+
+	return aggregates.Command{}, false
+}
+
+func (r *resolver) hasPrepare(command string) bool {
+	return slices.ContainsFunc(r.set.Prepares, func(f preparer.Func) bool { return f.Name() == command })
+}
+
+// checkPrepared returns an error if a command has prepared fields, but no function that fills them in. A step needs no
+// function, because only the handler of a transaction creates it.
+func (r *resolver) checkPrepared() error {
+	for _, t := range r.set.Types {
+		for _, command := range t.Commands {
+			if command.Prepared == "" || command.Step || r.hasPrepare(command.Type) {
+				continue
+			}
+
+			field := prepared.Fields(t.Messages[command.Type].Descriptor())[0]
+			return configErrorf("the command %s has the prepared field %s, but nothing fills it in: add "+
+				"cqrsflow.Prepare for this command", command.Type, field.FullName())
+		}
+	}
+
+	return nil
+}

@@ -1,0 +1,156 @@
+package app
+
+import (
+	"context"
+	"errors"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
+	"github.com/cqrsflow/cqrsflow/producer"
+)
+
+// Signing prepares commands (see cqrsflow.Prepare), signs them as one principal, and publishes them. The underlying
+// publisher, which the API also uses, neither prepares nor signs.
+//
+// A command that is rejected while it is prepared is not published. It gets an outcome of the kind event.Invalid,
+// which is not in the log.
+type Signing struct {
+	publisher *producer.Publisher
+	preparer  *preparer.Preparer
+	// signer is nil if the process has no keys.
+	signer *principal.Signer
+	sender principal.Principal
+}
+
+// As returns a publisher that signs commands as the named service.
+func (p *Process) As(service string) Signing {
+	return p.asPrincipal(principal.Principal{Kind: principal.Service, ID: service})
+}
+
+// asPrincipal returns a publisher that signs commands as any principal, which may be anonymous.
+func (p *Process) asPrincipal(sender principal.Principal) Signing {
+	signer := p.signer("")
+	if signer != nil {
+		signer.As = sender
+	}
+
+	return Signing{publisher: p.publisher, preparer: p.preparer, signer: signer, sender: sender}
+}
+
+// Publish is like producer.Publisher.Publish. If the command is rejected while it is prepared, the error is the
+// *event.Rejection.
+func (s Signing) Publish(
+	ctx context.Context,
+	command event.Command,
+	aggregate, contentType string,
+	body []byte,
+) (producer.Receipt, error) {
+	signed, err := s.prepareAndSign(ctx, &command, aggregate, contentType, body)
+	if err != nil {
+		return producer.Receipt{CommandID: command.ID}, err
+	}
+
+	return s.publisher.Publish(ctx, command, aggregate, signed.ContentType, signed.Data)
+}
+
+// Enqueue is like producer.Publisher.Enqueue. It returns after the command has been prepared.
+func (s Signing) Enqueue(
+	ctx context.Context,
+	command event.Command,
+	aggregate, contentType string,
+	body []byte,
+	done func(event.Outcome, error),
+) error {
+	signed, err := s.prepareAndSign(ctx, &command, aggregate, contentType, body)
+	if err == nil {
+		return s.publisher.Enqueue(ctx, command, aggregate, signed.ContentType, signed.Data, done)
+	}
+
+	outcome, err := unpublishedOutcome(&command, err)
+	if err != nil {
+		return err
+	}
+
+	go done(outcome, nil) // callers expect done on another goroutine
+	return nil
+}
+
+// Do is like producer.Publisher.Do.
+func (s Signing) Do(
+	ctx context.Context,
+	command event.Command,
+	aggregate, contentType string,
+	body []byte,
+) (event.Outcome, error) {
+	signed, err := s.prepareAndSign(ctx, &command, aggregate, contentType, body)
+	if err != nil {
+		return unpublishedOutcome(&command, err)
+	}
+
+	return s.publisher.Do(ctx, command, aggregate, signed.ContentType, signed.Data)
+}
+
+// Await is like producer.Publisher.Await.
+func (s Signing) Await(
+	ctx context.Context,
+	command event.Command,
+	aggregate, contentType string,
+	body []byte,
+	until producer.Until,
+) (first, last event.Outcome, err error) {
+	signed, err := s.prepareAndSign(ctx, &command, aggregate, contentType, body)
+	if err != nil {
+		first, err = unpublishedOutcome(&command, err)
+		return first, last, err
+	}
+
+	return s.publisher.Await(ctx, command, aggregate, signed.ContentType, signed.Data, until)
+}
+
+// prepareAndSign completes a command, and returns the body that its signature covers. The signature also covers the
+// command ID, so prepareAndSign generates an ID if there is none.
+func (s Signing) prepareAndSign(
+	ctx context.Context,
+	command *event.Command,
+	aggregate, contentType string,
+	data []byte,
+) (event.Body, error) {
+	command.Aggregate = aggregate
+	if command.ID == "" {
+		command.ID = producer.NewCommandID()
+	}
+
+	body, err := s.preparer.Prepare(ctx, s.sender, command, event.Body{ContentType: contentType, Data: data})
+	if err != nil {
+		return body, err
+	}
+
+	if s.sender.Kind == principal.Anonymous && command.Prepared == "" { // there is nothing to prove
+		return body, nil
+	}
+
+	return body, s.signer.Sign(command, body.ContentType, body.Data)
+}
+
+// unpublishedOutcome converts a rejection to an outcome, so that senders can treat it like the processor's rejections.
+// It returns any other error unchanged.
+func unpublishedOutcome(command *event.Command, err error) (event.Outcome, error) {
+	rejection, ok := errors.AsType[*event.Rejection](err)
+	if !ok {
+		return event.Outcome{}, err
+	}
+
+	return event.Outcome{
+		Tenant:    command.Tenant,
+		Boundary:  command.Boundary,
+		Aggregate: command.Aggregate,
+		Stream:    command.Stream,
+		CommandID: command.ID,
+		Command:   command.Type,
+		Kind:      event.Invalid, // unlike event.Rejected, this kind implies no version and no state
+		Code:      rejection.Code,
+		Message:   rejection.Message,
+		Fields:    rejection.Fields,
+	}, nil
+}

@@ -1,0 +1,53 @@
+package cqrsflow
+
+import (
+	"context"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+)
+
+// Prepare adds a function that fills in fields of a command before the command is decided. Unlike a command handler,
+// the function may do I/O, for example to look up a price. Mark these fields in the schema:
+//
+//	import "cqrsflow/v1/options.proto";
+//	…
+//	int32 price = 2 [(cqrsflow.v1.prepared) = true];
+//
+// The application fails to start if a command has prepared fields but no function, if the function's command has no
+// prepared field, or if a reactor sends the command. No sender can set a prepared field: such a command is invalid.
+//
+// The function runs in the process that sends the command, and is called concurrently. It receives only commands whose
+// other fields satisfy their validation rules, and it must not change these fields. It runs before the permission for
+// the stream is checked, and again for each repetition of a command, so it must only read. The prepared fields are
+// ignored when a repetition is compared with the original command.
+//
+// The context contains the App ([FromContext]), the sender (principal.FromContext) and the tenant (principal.Tenant).
+// Queries with this context have the sender's permissions. The context ends after five seconds.
+//
+// If the function fails, the command is not sent:
+//
+//   - An error from event.Reject reaches the sender with its code and message. Over HTTP, the status is 422.
+//   - After a timeout, a network error or an error that wraps event.ErrUnavailable, the sender gets
+//     event.ErrUnavailable, or the status 503.
+//   - Any other error, and a panic, is logged. The sender gets the code "internal", or the status 500.
+//
+// See docs/prepare.md for details.
+func Prepare[C proto.Message](fill func(ctx context.Context, stream event.StreamID, command C) error) Part {
+	var f preparer.Func
+	var zero C
+	if proto.Message(zero) != nil { // otherwise C is an interface type, which New reports
+		f.Command = zero.ProtoReflect().Type()
+	}
+
+	if fill != nil {
+		f.Call = func(ctx context.Context, stream event.StreamID, command proto.Message) error {
+			return fill(ctx, stream, command.(C))
+		}
+	}
+
+	return newPart(program.Part{Prepare: &f})
+}
