@@ -232,6 +232,12 @@ func printRestored(w io.Writer, restored *backup.Restored) {
 // printConsumers prints the events that subscribers and reactors will handle after a restore. No role has started yet,
 // so the operator can still prevent unwanted side effects.
 func printConsumers(w io.Writer, restored *backup.Restored) {
+	for _, name := range slices.Sorted(maps.Keys(restored.Unpublished)) {
+		fmt.Fprintf(w, "The outbound topic %s will publish %s events that it had not published at the backup. "+
+			"If the former system has published them since, they are repeats, with the same ce_id.\n",
+			name, progress.Count(restored.Unpublished[name]))
+	}
+
 	for _, name := range slices.Sorted(maps.Keys(restored.Pending)) {
 		fmt.Fprintf(w, "The subscriber %s will be called for %s events that it had not handled at the backup. "+
 			"If the former system has handled them since, these calls are repeats.\n",

@@ -115,11 +115,13 @@ Now start the roles. Command processors stop using the old local stores of these
 Projections that had read further stay stopped, and keep serving the old rows, until you rebuild them:
   cqrsflow projection rebuild NAME
 Reactors that read these partitions start only with serve --from start or --from end.
+Outbound topics need --outbound-from: start publishes these partitions again, and end skips their unpublished events.
 Commands that were published since the loss and have no outcome must be published again, with the same IDs.
 `
 	nextStepsAfterCopy = `
 Now start the roles. Command processors rebuild their stores, and projections rebuild their rows, from the events.
 Start reactors with serve --from end, since the results of their earlier work have been copied, too.
+Outbound topics need --outbound-from: start publishes all events again, and end skips the unpublished events.
 Publish commands that have no outcome again, with the same IDs.
 `
 )

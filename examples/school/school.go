@@ -9,6 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/outbound"
 )
 
 // boundary is the consistency boundary of all aggregates here.
@@ -32,6 +33,7 @@ func Parts() []cqrsflow.Part {
 		cqrsflow.Aggregate(Counters),
 		cqrsflow.Aggregate(Wallets, cqrsflow.List("balance")),
 		cqrsflow.Projection(Roster), cqrsflow.Query(RosterOfCourse),
+		outbound.Part(Enrolments),
 		cqrsflow.Policies(Policies), cqrsflow.Schema(protos),
 	}
 }

@@ -156,6 +156,10 @@ func (p *Process) startDeadlines(pool pgschema.DB) {
 // derived from the event, so nothing has to be looked up.
 func (p *Process) reactionIDs(e *event.Envelope) (ids []string) {
 	for _, r := range p.consumers.Reactors {
+		if r.Topic() != "" { // An outbound topic sends no commands.
+			continue
+		}
+
 		for n := range maxTracedCommands {
 			ids = append(ids, reactors.CommandID(r.Name(), e, n))
 		}

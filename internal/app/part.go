@@ -2,7 +2,7 @@ package app
 
 import "github.com/cqrsflow/cqrsflow/internal/app/program"
 
-// Part is the content of a cqrsflow.Part: a piece of the application's domain, or a feature.
+// Part is the content of a cqrsflow.Part: a piece of the application's domain, a feature, or both.
 //
 // Part must have no exported fields or methods, because cqrsflow.Part embeds it and would expose them.
 type Part struct {
@@ -48,6 +48,14 @@ func ItemPart[P any, Pointer partPointer[P]](f Feature, item any) P {
 
 	var part P
 	Pointer(&part).set(Part{feature: &f, item: item})
+	return part
+}
+
+// WithDomain adds a piece of the application's domain to a feature's part.
+func WithDomain[P AnyPart, Pointer partPointer[P]](part P, domain program.Part) P {
+	content := part.get()
+	content.domain = &domain
+	Pointer(&part).set(content)
 	return part
 }
 

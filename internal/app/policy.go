@@ -42,8 +42,10 @@ func BuiltInPolicies(prog *Program) []policy.Source {
 	}
 
 	for _, r := range prog.Reactors {
-		commands := slices.Sorted(maps.Keys(r.Targets))
-		sources = append(sources, permitCommands("reactor", r.Name, commands...))
+		if r.Outbound == nil {
+			commands := slices.Sorted(maps.Keys(r.Targets))
+			sources = append(sources, permitCommands("reactor", r.Name, commands...))
+		}
 	}
 
 	for _, d := range prog.Deadlines {

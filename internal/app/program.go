@@ -43,9 +43,12 @@ func NewProgram[P AnyPart](parts ...P) (*Program, error) {
 				"cqrsflow.Aggregate", event.ErrConfig, i+1)
 		}
 
+		if part.domain != nil {
+			domainParts = append(domainParts, *part.domain)
+		}
+
 		feature := part.feature
 		if feature == nil {
-			domainParts = append(domainParts, *part.domain)
 			continue
 		}
 

@@ -136,8 +136,8 @@ func (p *Process) startProjections(context.Context) error {
 	return nil
 }
 
-// openReactors creates the reactors. They run only in the "react" role. The "api" role creates them to manage their
-// dead letters, which are in Kafka.
+// openReactors creates the reactors and outbound topics. They run only in the "react" role. The "api" role creates
+// them to manage their dead letters, which are in Kafka.
 func (p *Process) openReactors(context.Context) error {
 	shared := reactors.Config{
 		Prefix:         p.Settings.General.Prefix,
@@ -156,6 +156,11 @@ func (p *Process) openReactors(context.Context) error {
 			cfg.First = reactor.Start
 		}
 
+		// Reading the log again is harmless for commands, but repeats public records. So it is a separate decision.
+		if cfg.Outbound != nil {
+			cfg.From = reactor.From(p.Settings.Roles.OutboundFrom)
+		}
+
 		cfg.OnDeadLetters = func(events int) { p.metrics.ObserveDeadLetters(cfg.Name, events) }
 		created, err := reactors.New(cfg)
 		if err != nil {
@@ -171,7 +176,7 @@ func (p *Process) openReactors(context.Context) error {
 // startReactors starts the "react" role.
 func (p *Process) startReactors(context.Context) error {
 	for _, r := range p.consumers.Reactors {
-		p.Group.Go(lifecycle.Drain, "reactor "+r.Name(), r.Run)
+		p.Group.Go(lifecycle.Drain, r.String(), r.Run)
 		p.metrics.WatchReactor(r)
 		p.Ops.RegisterConsumer(config.RoleReact+"/"+r.Name(), r.Ready, r.Waiting, r.Degraded)
 	}

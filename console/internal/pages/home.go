@@ -44,8 +44,10 @@ type partition struct {
 type consumer struct {
 	Name, Kind string
 	Running    bool
-	Reads      []consumerInput
-	Lag        int64
+	// Topic is set for an outbound topic. Problem explains why the consumer cannot continue, if that is known.
+	Topic, Problem string
+	Reads          []consumerInput
+	Lag            int64
 	// Rate is in records per second. P50 and P99 are percentiles of the time until an event is applied, in seconds.
 	Rate, P50, P99 float64
 	DeadLettered   int `json:"parked"` // the number of dead-lettered streams
@@ -77,7 +79,7 @@ const liveInterval = 2
 // State returns the consumer's health: stopped, dead-lettered, behind or fine.
 func (c *consumer) State() string {
 	switch {
-	case !c.Running:
+	case !c.Running, c.Problem != "":
 		return "stopped"
 	case c.DeadLettered > 0:
 		return "dead-lettered"
@@ -228,6 +230,9 @@ func (d *homeData) addLanes(status *pipeline) {
 		switch reader.State() {
 		case "stopped":
 			text = reader.Name + " is not running in any process"
+			if reader.Running {
+				text = reader.Name + " cannot continue: " + reader.Problem
+			}
 		case "dead-lettered":
 			text = fmt.Sprintf("%s has %d dead-lettered stream", reader.Name, reader.DeadLettered)
 			if reader.DeadLettered > 1 {

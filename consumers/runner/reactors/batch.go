@@ -1,12 +1,9 @@
 package reactors
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -14,12 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
-	"github.com/cqrsflow/cqrsflow/topology"
 )
-
-// maxCommandBytes is the maximum size of a command's body. It is the default limit of Kafka's clients and brokers,
-// minus room for the headers.
-const maxCommandBytes = 900 << 10
 
 // transaction is the state of one Kafka transaction: the records that it has sent, and the changes to the dead letters
 // that take effect when it is committed.
@@ -27,10 +19,17 @@ type transaction struct {
 	kafka *txn.Transaction
 	// changes contains the changes to the dead letters of each partition.
 	changes map[*assignment]*change
-	// events counts the events that caused commands, and commands counts these commands.
-	events, commands int
+	// sent contains the events that caused records, in order.
+	sent []sentEvent
 	// deadLettered counts the events that the transaction dead-letters.
 	deadLettered int
+}
+
+// sentEvent is an event with the records that a transaction sends for it.
+type sentEvent struct {
+	assigned *assignment
+	offset   int64
+	records  []*kgo.Record
 }
 
 // change is how a transaction changes the dead letters of a partition.
@@ -74,6 +73,11 @@ func (t *transactor) processBatch(ctx context.Context, fetches kgo.Fetches) erro
 	}
 
 	for it := fetches.RecordIter(); !it.Done(); {
+		// Handlers that time out make a batch slow. Nothing has been written yet, so there is nothing to finish.
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+
 		rec := it.Next()
 		assigned := t.reactor.assignments.get(topicPartition{rec.Topic, rec.Partition})
 		if assigned == nil {
@@ -124,7 +128,7 @@ func (t *transactor) processEvent(tx *transaction, assigned *assignment, rec *kg
 		return nil
 	}
 
-	commands, err := t.commandRecords(&recorded, nil)
+	records, err := t.recordsFor(assigned, &recorded, nil)
 	if err != nil {
 		changes.newlyBlocked[recorded.Key()] = recorded.Offset
 		changes.put = append(changes.put, failedPointer(recorded.Key(), recorded.Offset, recorded.Version, err, 1))
@@ -135,7 +139,7 @@ func (t *transactor) processEvent(tx *transaction, assigned *assignment, rec *kg
 		return nil
 	}
 
-	tx.send(commands)
+	tx.send(assigned, recorded.Offset, records)
 	return nil
 }
 
@@ -163,138 +167,23 @@ func (t *transactor) parseIfWanted(assigned *assignment, rec *kgo.Record, record
 	return t.reactor.wants[assigned.aggregate][recorded.Type], nil
 }
 
-// outgoing is a signed command with its body.
-type outgoing struct {
-	event.Command
-	body Command
-}
-
-// record returns the command's record. partitions contains the number of partitions of each target.
-func (o *outgoing) record(enc *record.Encoder, prefix string, partitions map[string]int32) *kgo.Record {
-	return enc.Command(&o.Command, topology.TopicsOf(prefix, o.body.To.Log()).Commands,
-		topology.PartitionOf(o.body.To.RecordKey(), partitions[o.body.To.Log()]), o.body.ContentType, o.body.Data)
-}
-
-// commandRecords returns the records of the commands that an event causes. If onlyIDs is not nil, it returns only the
-// commands with these IDs.
-func (t *transactor) commandRecords(e *event.Recorded, onlyIDs []string) ([]*kgo.Record, error) {
-	caused, err := t.reactor.deriveCommands(e)
-	caused = slices.DeleteFunc(caused, func(o outgoing) bool {
-		return onlyIDs != nil && !slices.Contains(onlyIDs, o.ID)
-	})
-	out := make([]*kgo.Record, len(caused))
-	for i := range caused {
-		out[i] = caused[i].record(&t.enc, t.reactor.cfg.Prefix, t.reactor.partitions)
-	}
-
-	return out, err
-}
-
-// deriveCommands returns the commands that an event causes.
-func (r *Reactor) deriveCommands(recorded *event.Recorded) ([]outgoing, error) {
-	caused, err := r.react(recorded)
-	if err != nil {
+// recordsFor returns the records that an event causes, or the reason to dead-letter the event. See target.records.
+func (t *transactor) recordsFor(assigned *assignment, e *event.Recorded, onlyIDs []string) ([]*kgo.Record, error) {
+	if err := assigned.rejected[e.Offset]; err != nil {
 		return nil, err
 	}
 
-	if len(caused) > 0 && recorded.Reactions >= r.cfg.MaxReactions {
-		return nil, fmt.Errorf("%w: %d reactors in a row led to event %s: they probably trigger each other in a "+
-			"loop. If they do not, raise MaxReactions",
-			event.ErrInvalid, recorded.Reactions, recorded.ID())
-	}
-
-	out := make([]outgoing, 0, len(caused))
-	for i, command := range caused {
-		switch {
-		case !slices.Contains(r.cfg.Targets, command.To.Log()):
-			return nil, fmt.Errorf("%w: it caused a command for %q, which is not one of the targets",
-				event.ErrConfig, command.To.Log())
-		case len(command.Data) > maxCommandBytes:
-			return nil, fmt.Errorf("%w: it caused a %s of %d bytes; at most %d are allowed",
-				event.ErrInvalid, command.Type, len(command.Data), maxCommandBytes)
-		}
-
-		if err := command.To.Check(); err != nil {
-			return nil, fmt.Errorf("it caused a %s: %w", command.Type, err)
-		}
-
-		envelope := event.Command{
-			ID:            CommandID(r.cfg.Name, &recorded.Envelope, i),
-			Type:          command.Type,
-			Time:          recorded.Time,
-			After:         recorded.RecordedTime,
-			CausationID:   recorded.ID(),
-			CorrelationID: cmp.Or(recorded.CorrelationID, recorded.CausationID),
-			Reactions:     recorded.Reactions + 1,
-			Awaited:       recorded.Awaited,
-			ReturnState:   recorded.Awaited,
-			TraceParent:   recorded.TraceParent,
-			Metadata:      recorded.Metadata,
-			Origin:        recorded.ChainOrigin(),
-			Cause: event.Cause{
-				Reactor: r.cfg.Name,
-				Event: event.Position{
-					Aggregate: recorded.Address().Log(),
-					Partition: recorded.Partition,
-					Offset:    recorded.Offset,
-				},
-			},
-		}
-		envelope.SendTo(command.To)
-		if r.cfg.Sign != nil {
-			if err := r.cfg.Sign(&envelope, command.ContentType, command.Data); err != nil {
-				return nil, fmt.Errorf("it caused a %s: %w", command.Type, err)
-			}
-		}
-
-		out = append(out, outgoing{envelope, command})
-	}
-
-	return out, nil
+	return t.target.records(&t.enc, e, onlyIDs)
 }
 
-// react decodes the event and calls the reaction. If either panics, it returns an error.
-func (r *Reactor) react(recorded *event.Recorded) (caused []Command, err error) {
-	stream := recorded.Address()
-	version := recorded.Version
-	typ := recorded.Type
-	watchdog := time.AfterFunc(transactionTimeout, func() {
-		message := fmt.Sprintf("the reaction to event %s (%s) does not return, and all other events wait",
-			stream.Origin(version), typ)
-		r.cfg.Logger.Error(message)
-		r.recordFailure(errors.New(message))
-	})
-	defer watchdog.Stop()
-	defer func() {
-		if value := recover(); value != nil {
-			caused = nil
-			err = fmt.Errorf("the reaction panicked: %v", value)
-			r.cfg.Logger.Error("the reaction panicked", "event", recorded.ID(), "type", recorded.Type,
-				"panic", fmt.Sprint(value),
-				"stack", string(debug.Stack()))
-		}
-	}()
-
-	recorded.Body, err = r.cfg.Aggregates[stream.Log()].DecodeEvent(&recorded.Envelope)
-	if err != nil {
-		return nil, err
-	}
-	if recorded.Body == nil { // the application no longer uses this event type
-		return nil, nil
+// send adds the records for the event at an offset to the transaction.
+func (tx *transaction) send(assigned *assignment, offset int64, records []*kgo.Record) {
+	if len(records) > 0 {
+		tx.sent = append(tx.sent, sentEvent{assigned: assigned, offset: offset, records: records})
 	}
 
-	return r.cfg.React(recorded)
-}
-
-// send adds the commands of an event to the transaction.
-func (tx *transaction) send(commands []*kgo.Record) {
-	if len(commands) > 0 {
-		tx.events++
-	}
-
-	tx.commands += len(commands)
-	for _, command := range commands {
-		tx.kafka.Produce(command)
+	for _, rec := range records {
+		tx.kafka.Produce(rec)
 	}
 }
 
@@ -328,8 +217,8 @@ func (t *transactor) commit(ctx context.Context, tx *transaction) error {
 }
 
 // end commits the transaction, or aborts it if failure is not nil or the commit fails. After a commit, it updates the
-// dead letters in memory. It returns an error, which ends the session, unless the transaction was committed or a
-// rebalance has caused the abort.
+// dead letters in memory. It returns an error, which ends the session, unless the transaction was committed, or a
+// rebalance or a rejected record has caused the abort.
 func (t *transactor) end(ctx context.Context, tx *transaction, failure error) error {
 	// A transaction that is interrupted stays open and blocks readers, so it gets some more time after ctx ends.
 	ctx, cancel := txn.WithGracePeriod(ctx, endGrace)
@@ -342,10 +231,11 @@ func (t *transactor) end(ctx context.Context, tx *transaction, failure error) er
 	t.committed = failure == nil
 	t.skippedSince = time.Time{}
 	if failure != nil {
+		rejected := t.isolateRejected(ctx, tx, failure)
 		if err := tx.kafka.Abort(ctx); err != nil {
 			return err
 		}
-		if errors.Is(failure, event.ErrFenced) {
+		if rejected || errors.Is(failure, event.ErrFenced) {
 			return nil // the events of the remaining partitions are polled again
 		}
 
@@ -356,10 +246,12 @@ func (t *transactor) end(ctx context.Context, tx *transaction, failure error) er
 	for assigned, changes := range tx.changes {
 		for _, ptr := range changes.put {
 			assigned.deadLetters.put(ptr)
+			delete(assigned.rejected, ptr.Offset)
 		}
 
 		for _, offset := range changes.remove {
 			assigned.deadLetters.remove(offset)
+			delete(assigned.rejected, offset)
 		}
 
 		for _, stream := range changes.unmark {
@@ -386,9 +278,19 @@ func (r *Reactor) clearFailure() {
 
 // recordCommit adds a committed transaction to the status, and clears the last error.
 func (r *Reactor) recordCommit(tx *transaction) {
+	var records int64
+	for _, sent := range tx.sent {
+		records += int64(len(sent.records))
+	}
+
 	r.mu.Lock()
-	r.mu.status.Events += int64(tx.events)
-	r.mu.status.Commands += int64(tx.commands)
+	r.mu.status.Events += int64(len(tx.sent))
+	if r.cfg.Outbound != nil {
+		r.mu.status.Published += records
+	} else {
+		r.mu.status.Commands += records
+	}
+
 	r.mu.status.DeadLetteredEvents += int64(tx.deadLettered)
 	r.mu.status.Transactions++
 	r.mu.status.Reason = ""

@@ -37,7 +37,8 @@ type Command struct {
 // are dead-lettered.
 type Reaction func(*event.Recorded) ([]Command, error)
 
-// Config configures a reactor. Name, Client, Aggregates, Wants, Targets and React are required.
+// Config configures a reactor. Name, Client, Aggregates and Wants are required, and so are either Targets and React, or
+// Outbound.
 type Config struct {
 	// Name identifies the reactor, such as "purchases". Its consumer group is <prefix>.<name>.v1. The name must never
 	// change, because every command's ID is derived from it.
@@ -57,12 +58,14 @@ type Config struct {
 	Targets []string
 	// React returns the commands that an event causes.
 	React Reaction
+	// Outbound makes the reactor publish records to a foreign topic instead of sending commands.
+	Outbound *Outbound
 	// From is where to start if a partition has no committed offset, because the reactor has never run, or the log was
 	// recovered after a loss.
 	From reactor.From
 	// First is where to start in a topic for which the reactor has no committed offsets at all, because the reactor is
-	// new to a running system. It also applies if the offsets have expired, which cannot be distinguished. First is
-	// ignored if From is set, or if the log was ever recovered after a loss.
+	// new to a running system. Without Outbound, it also applies if the offsets have expired. First is ignored if From
+	// is set, or if the log was ever recovered after a loss.
 	First reactor.From
 	// MaxReactions (default 1,000) limits a chain of reactions, in which an event causes a command whose event causes
 	// the next command. An event at the end of such a long chain is dead-lettered instead of causing more commands.
@@ -77,7 +80,7 @@ type Config struct {
 	// UnreadyAfter (default 30 s) is how long the reactor may fail before it reports that it is not ready.
 	UnreadyAfter time.Duration
 	// DeadLetterPollInterval (default 1 s) is how often the reactor checks for operators' requests to retry or drop,
-	// while it has dead letters.
+	// while it has dead letters. It is also how often the reactor checks whether its outbound topic has changed.
 	DeadLetterPollInterval time.Duration
 	// LagInterval (default 15 s) is how often the lag of the consumer group is measured.
 	LagInterval time.Duration
@@ -111,8 +114,33 @@ func (c Config) withDefaults() Config {
 		c.Logger = slog.Default()
 	}
 
-	c.Logger = c.Logger.With("reactor", c.Name)
+	if c.Outbound != nil {
+		c.Logger = c.Logger.With("outbound", c.Name)
+	} else {
+		c.Logger = c.Logger.With("reactor", c.Name)
+	}
+
 	return c
+}
+
+// kind returns the term by which users know the reactor.
+func (c Config) kind() string {
+	if c.Outbound != nil {
+		return "outbound topic"
+	}
+
+	return "reactor"
+}
+
+// startChoices tells an operator how to set From, and what each value does.
+func (c Config) startChoices() string {
+	if c.Outbound != nil {
+		return "CQRSFLOW_OUTBOUND_FROM=start (publishes all events of these partitions again) " +
+			"or end (skips those that have not been published)"
+	}
+
+	return "CQRSFLOW_REACT_FROM=start (all events in the log; repeated commands have no further effect) " +
+		"or end (only new events)"
 }
 
 // reactorName matches the valid values of Config.Name.
@@ -121,16 +149,17 @@ var reactorName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,40}$`)
 // validate returns an error that wraps event.ErrConfig for the first invalid field.
 func (c Config) validate() error {
 	invalid := func(field string, value any, expected string) error {
-		return fmt.Errorf("%w: reactor %q: %s is %v; it must be %s", event.ErrConfig, c.Name, field, value, expected)
+		return fmt.Errorf("%w: %s %q: %s is %v; it must be %s",
+			event.ErrConfig, c.kind(), c.Name, field, value, expected)
 	}
 	switch {
 	case !reactorName.MatchString(c.Name):
 		return invalid("Name", strconv.Quote(c.Name), "lower case letters, digits and underscores")
-	case c.React == nil:
+	case c.Outbound == nil && c.React == nil:
 		return invalid("React", "nil", "set")
 	case len(c.Wants) == 0:
 		return invalid("Wants", "empty", "the event types to react to")
-	case len(c.Targets) == 0:
+	case c.Outbound == nil && len(c.Targets) == 0:
 		return invalid("Targets", "empty", "the aggregate types that commands are sent to")
 	case c.From != reactor.Unspecified && c.From != reactor.Start && c.From != reactor.End:
 		return invalid("From", strconv.Quote(string(c.From)), "start or end")

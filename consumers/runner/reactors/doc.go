@@ -1,13 +1,15 @@
-// Package reactors is the engine that runs reactors. Applications use package reactor instead.
+// Package reactors is the engine that runs reactors and outbound topics. Applications use the packages reactor and
+// outbound instead.
 //
-// A reactor is a consumer group on events topics that produces commands and commits its offsets in the same Kafka
-// transaction.
+// A reactor is a consumer group on events topics that produces records and commits its offsets in the same Kafka
+// transaction. Its target (target.go) determines the records: commands (commands.go), or public records in a topic that
+// cqrsflow does not own (outbound.go).
 //
 // A transaction commits the offsets of all polled records (see package txn). So a reactor polls one batch, produces the
-// commands, ends the transaction, and only then polls again. If ending a transaction fails, its outcome is unknown. The
-// session is then closed, and a new session starts from the committed offsets. This may send a command twice, which
-// does no harm: the command's ID is derived from the event, and the processor returns the first outcome for a repeated
-// command. A batch that causes no commands needs no transaction (skip.go).
+// records, ends the transaction, and only then polls again. If ending a transaction fails, its outcome is unknown. The
+// session is then closed. The next session waits until the transaction has ended, and starts from the committed
+// offsets. So the records for an event are committed exactly once, which outbound topics rely on. A batch that causes
+// no records needs no transaction (skip.go).
 //
 // # Dead-lettered events
 //
@@ -20,17 +22,24 @@
 //
 // To retry or drop dead letters, operators write requests, which are called marks, to the same topic, outside
 // transactions (operator.go). Between batches, the partition's owner reads the marks, reads the events of the marked
-// streams again, and reacts to them in order. Pointers, marks and commands change in one transaction (drain.go). That
+// streams again, and reacts to them in order. Pointers, marks and records change in one transaction (drain.go). That
 // transaction has no new offset to commit, so it commits the old offset again. That commit makes the transaction fail
 // if the member is no longer in the group (txn.Transaction.Recommit).
+//
+// If an outbound topic rejects a record, the whole transaction fails. The reactor finds the responsible events before
+// it aborts the transaction, and dead-letters them when it polls them again (rejected.go).
 //
 // # Dead-lettered commands
 //
 // A command can fail for a reason other than a rejection by its aggregate: during a rolling update, its type may not
 // be registered in the processor yet. The processor then writes the command to the dead-letter topic of the command's
 // aggregate type. The reactor derives the command from its event again, with the same ID and a new signature
-// (resend.go). Later commands do not wait for a dead-lettered command.
+// (resend.go). It may do that twice, which does no harm: the processor returns the first outcome for a repeated ID.
+// Later commands do not wait for a dead-lettered command.
+//
+// # Where a reactor starts
 //
 // Reading old events again must not cause commands by accident. So a reactor without a committed offset fails to start
-// unless Config.From or Config.First is set.
+// unless Config.From or Config.First is set. Nothing deduplicates public records, so an outbound topic also records
+// that it has run, and never uses Config.First a second time (state.go).
 package reactors

@@ -21,7 +21,7 @@ const drainLimit = 500
 func (t *transactor) drain(ctx context.Context) error {
 	for _, assigned := range t.reactor.assignments.all() {
 		for ctx.Err() == nil {
-			due := assigned.deadLetters.due(drainLimit)
+			due := assigned.deadLetters.due(t.limit.apply(drainLimit))
 			if len(due) == 0 {
 				break
 			}
@@ -41,7 +41,7 @@ func (t *transactor) drain(ctx context.Context) error {
 				return err
 			}
 			if !t.committed {
-				return nil // the group is rebalancing; the next call uses the new assignment
+				return nil // the group is rebalancing, or a record was rejected; the next call continues
 			}
 		}
 	}
@@ -84,6 +84,10 @@ func (t *transactor) retryEvents(
 	changes := tx.change(assigned)
 	lastOffsets := map[event.StreamKey]int64{}
 	for _, ptr := range due {
+		if ctx.Err() != nil { // see processBatch
+			return context.Cause(ctx)
+		}
+
 		lastOffsets[ptr.Stream] = ptr.Offset
 		if firstOffset, isBlocked := changes.newlyBlocked[ptr.Stream]; isBlocked {
 			blocked := blockedPointer(ptr.Stream, ptr.Offset, ptr.version, firstOffset)
@@ -101,7 +105,7 @@ func (t *transactor) retryEvents(
 			continue
 		}
 
-		commands, err := t.reactAgain(assigned, &ptr, recs[ptr.Offset], lostErr)
+		records, err := t.reactAgain(assigned, &ptr, recs[ptr.Offset], lostErr)
 		if err != nil {
 			changes.newlyBlocked[ptr.Stream] = ptr.Offset
 			failed := failedPointer(ptr.Stream, ptr.Offset, ptr.version, err, ptr.Attempts+1)
@@ -114,7 +118,7 @@ func (t *transactor) retryEvents(
 		}
 
 		changes.remove = append(changes.remove, ptr.Offset)
-		tx.send(commands)
+		tx.send(assigned, ptr.Offset, records)
 	}
 
 	for stream, offset := range lastOffsets {
@@ -128,7 +132,7 @@ func (t *transactor) retryEvents(
 }
 
 // reactAgain reacts to a dead letter with the current code. If the reactor no longer wants the event's type, there are
-// no commands. If lostErr is not nil, reactAgain returns that error.
+// no records. If lostErr is not nil, reactAgain returns that error.
 func (t *transactor) reactAgain(
 	assigned *assignment,
 	ptr *pointer,
@@ -148,11 +152,14 @@ func (t *transactor) reactAgain(
 		return nil, fmt.Errorf("%w: %s/%d@%d is now event %s, not %s/%d: the topic was recreated",
 			event.ErrCorrupt, assigned.topic, assigned.partition, ptr.Offset,
 			recorded.ID(), ptr.Stream, ptr.version)
+	case !t.reactor.knownTypes[assigned.aggregate][recorded.Type]:
+		return nil, fmt.Errorf("%w: event %s has type %s; retry it with a release that has the type",
+			event.ErrUnknownType, recorded.ID(), recorded.Type)
 	case !t.reactor.wants[assigned.aggregate][recorded.Type]:
 		return nil, nil
 	}
 
-	return t.commandRecords(&recorded, ptr.commandIDs)
+	return t.recordsFor(assigned, &recorded, ptr.commandIDs)
 }
 
 // continueRetry removes the operator's mark from a stream that was retried up to lastOffset. If the stream has more

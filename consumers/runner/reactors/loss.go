@@ -24,10 +24,12 @@ type logState struct {
 	// truncated contains the partitions that were cut off before the committed offset, each with the offset of the cut.
 	// It includes partitions that have grown past the committed offset again.
 	truncated kadm.Offsets
+	// started contains the state records of an outbound topic, by the events topics that it has ever read.
+	started map[string]outboundState
 }
 
-// readLogState returns the logState of the topics, but does not set logState.truncated. It also checks that the topics
-// have not been recreated.
+// readLogState returns the logState of the topics, without the fields truncated and started. It also checks that the
+// topics have not been recreated.
 func (r *Reactor) readLogState(ctx context.Context, client *kgo.Client, topics []string) (state logState, err error) {
 	adm := kadm.NewClient(client)
 	recoveries, err := topology.ReadRecoveries(ctx, client, r.cfg.Client, r.cfg.Prefix)
@@ -40,7 +42,7 @@ func (r *Reactor) readLogState(ctx context.Context, client *kgo.Client, topics [
 	}
 
 	unavailable := func(err error) error {
-		return fmt.Errorf("%w: reactor %s: its topics: %w", event.ErrUnavailable, r.cfg.Name, err)
+		return fmt.Errorf("%w: %s: its topics: %w", event.ErrUnavailable, r, err)
 	}
 	details, err := adm.ListTopics(ctx, topics...)
 	if err != nil {
@@ -92,7 +94,7 @@ func (r *Reactor) checkCommittedOffset(state logState, topic string, partition i
 
 // dataLossError returns the error for a topic or partition that has lost data.
 func (r *Reactor) dataLossError(place, reason string) error {
-	return fmt.Errorf("%w: reactor %s: the log lost data: %s: %s; check the brokers first, because the data may "+
+	return fmt.Errorf("%w: %s: the log lost data: %s: %s; check the brokers first, because the data may "+
 		"come back; to continue without it, stop every role, run `cqrsflow recover --lost %s`, and set where to "+
-		"continue with CQRSFLOW_REACT_FROM=start or end", event.ErrCorrupt, r.cfg.Name, place, reason, place)
+		"continue with %s", event.ErrCorrupt, r, place, reason, place, r.cfg.startChoices())
 }

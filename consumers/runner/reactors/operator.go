@@ -198,7 +198,7 @@ func (r *Reactor) writeMarks(
 func (r *Reactor) newWriter() (*kgo.Client, error) {
 	cl, err := kafkaclient.New(append(slices.Clip(r.cfg.Client), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
-		return nil, fmt.Errorf("%w: reactor %s: Kafka client: %w", event.ErrConfig, r.cfg.Name, err)
+		return nil, fmt.Errorf("%w: %s: Kafka client: %w", event.ErrConfig, r, err)
 	}
 
 	return cl, nil
@@ -207,7 +207,7 @@ func (r *Reactor) newWriter() (*kgo.Client, error) {
 // write produces records outside any transaction, and waits for the result.
 func (r *Reactor) write(ctx context.Context, cl *kgo.Client, recs ...*kgo.Record) error {
 	if err := cl.ProduceSync(ctx, recs...).FirstErr(); err != nil {
-		return fmt.Errorf("%w: reactor %s: retry or drop dead letters: %w", event.ErrUnavailable, r.cfg.Name, err)
+		return fmt.Errorf("%w: %s: retry or drop dead letters: %w", event.ErrUnavailable, r, err)
 	}
 
 	return nil
@@ -225,11 +225,11 @@ func (r *Reactor) readDeadLetters(
 	visit func(aggregate string, at topicPartition, p *deadLetterIndex),
 ) error {
 	fail := func(err error) error {
-		return fmt.Errorf("%w: reactor %s: dead letters: %w", event.ErrUnavailable, r.cfg.Name, err)
+		return fmt.Errorf("%w: %s: dead letters: %w", event.ErrUnavailable, r, err)
 	}
 	client, err := kafkaclient.New(r.cfg.Client...)
 	if err != nil {
-		return fmt.Errorf("%w: reactor %s: Kafka client: %w", event.ErrConfig, r.cfg.Name, err)
+		return fmt.Errorf("%w: %s: Kafka client: %w", event.ErrConfig, r, err)
 	}
 	defer client.Close()
 	adm := kadm.NewClient(client)
@@ -255,7 +255,7 @@ func (r *Reactor) readDeadLetters(
 			reading.Go(func() error { return partitionlog.Read(ctx, r.cfg.Client, span, nil, index.apply) })
 		})
 		if err := reading.Wait(); err != nil {
-			return fmt.Errorf("reactor %s: dead letters: %w", r.cfg.Name, err)
+			return fmt.Errorf("%s: dead letters: %w", r, err)
 		}
 
 		for i, partition := range partitions {

@@ -44,7 +44,7 @@ func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64)
 		topic := topology.TopicsOf(r.cfg.Prefix, position.Aggregate).Events
 		committed, err := partitionlog.StableOffset(ctx, adm, r.group, topic, position.Partition, keepWaiting)
 		if err != nil {
-			return pending, fmt.Errorf("reactor %s: %w", r.cfg.Name, err)
+			return pending, fmt.Errorf("%s: %w", r, err)
 		}
 
 		position.Offset = committed.At
@@ -89,7 +89,7 @@ func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64)
 		}
 
 		if err := r.readUndecided(ctx, adm, position, decided[position], addCommand); err != nil {
-			return pending, fmt.Errorf("reactor %s: read its undecided commands: %w", r.cfg.Name, err)
+			return pending, fmt.Errorf("%s: read its undecided commands: %w", r, err)
 		}
 	}
 

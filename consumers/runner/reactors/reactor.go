@@ -29,8 +29,6 @@ type Reactor struct {
 	topics map[string]string // maps each events topic to its aggregate type or boundary
 	// wants contains the event types to react to, and knownTypes all registered event types, both by aggregate.
 	wants, knownTypes map[string]map[string]bool
-	// partitions contains the number of partitions of each target's commands topic. It is set before the first session.
-	partitions map[string]int32
 	// topicIDs are the topics' IDs when they were first seen.
 	topicIDs map[string][16]byte
 	// uncommittedStarts contains the start offsets that prepare has chosen but was not allowed to commit. The session
@@ -53,11 +51,13 @@ type Reactor struct {
 // Status is the status of a reactor in this process.
 type Status struct {
 	Name string
+	// Topic is the outbound topic. It is empty for a reactor that sends commands.
+	Topic string
 	// Joined reports whether the consumer group has been joined.
 	Joined bool
-	// Events counts the events that caused commands, Commands the commands sent, and Transactions the transactions
-	// committed, all since the start.
-	Events, Commands, Transactions int64
+	// Events counts the events that caused records, Commands the commands sent, Published the records published to the
+	// outbound topic, and Transactions the transactions committed, all since the start.
+	Events, Commands, Published, Transactions int64
 	// Foreign counts records that cqrsflow did not write.
 	Foreign int64
 	// DeadLettered counts the dead-lettered streams and commands of the assigned partitions. DeadLetteredEvents counts
@@ -68,6 +68,8 @@ type Status struct {
 	// zero while it works.
 	Reason  string
 	Failing time.Time
+	// Blocked reports whether the outbound topic is missing or may not be written. Reason explains that.
+	Blocked bool
 	// Partitions contains the latest measurement of the whole group's lag; it is empty if that failed. It must not be
 	// modified.
 	Partitions []PartitionLag
@@ -95,8 +97,21 @@ func New(cfg Config) (*Reactor, error) {
 	}
 
 	r.mu.status.Name = cfg.Name
+	r.mu.status.Topic = r.Topic()
 	return r, nil
 }
+
+// Topic returns the name of the outbound topic, or "" if the reactor sends commands.
+func (r *Reactor) Topic() string {
+	if r.cfg.Outbound == nil {
+		return ""
+	}
+
+	return r.cfg.Outbound.Topic
+}
+
+// String describes the reactor for messages, such as "reactor purchases" or "outbound topic billing".
+func (r *Reactor) String() string { return r.cfg.kind() + " " + r.cfg.Name }
 
 func setOf(types []string) map[string]bool {
 	set := make(map[string]bool, len(types))
@@ -112,15 +127,18 @@ func setOf(types []string) map[string]bool {
 // First is set.
 func (r *Reactor) Run(ctx context.Context) error {
 	if r.cfg.Instance == "" {
-		return fmt.Errorf("%w: reactor %q: Instance is empty", event.ErrConfig, r.cfg.Name)
+		return fmt.Errorf("%w: %s: Instance is empty", event.ErrConfig, r)
 	}
 
 	var background sync.WaitGroup
 	defer background.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	background.Go(func() { r.retryCommands(ctx) })
 	background.Go(func() { r.watchLag(ctx) })
+	if r.cfg.Outbound == nil {
+		background.Go(func() { r.retryCommands(ctx) })
+	}
+
 	hasStarted := false
 	for attempt := 0; ctx.Err() == nil; attempt++ {
 		started := time.Now()
@@ -134,6 +152,9 @@ func (r *Reactor) Run(ctx context.Context) error {
 
 		if err == nil || ctx.Err() != nil {
 			break
+		}
+		if errors.Is(err, errTargetChanged) {
+			continue
 		}
 
 		// After a session that has worked for a while, the pauses start again at their minimum.
@@ -156,8 +177,8 @@ func (r *Reactor) pause(ctx context.Context, attempt int, err error) error {
 	}
 
 	r.recordFailure(err)
-	r.cfg.Logger.Log(ctx, topology.GroupErrorLevel(err), "the reactor failed; restarting from the committed offsets",
-		"error", err, "attempt", attempt+1)
+	r.cfg.Logger.Log(ctx, topology.GroupErrorLevel(err),
+		"the "+r.cfg.kind()+" failed; restarting from the committed offsets", "error", err, "attempt", attempt+1)
 	return backoff.Wait(ctx, r.cfg.RetryMin, r.cfg.RetryMax, attempt)
 }
 
@@ -174,16 +195,18 @@ func (r *Reactor) recordFailure(err error) {
 	r.mu.serverFault = !unreadable && (errors.Is(err, event.ErrUnavailable) || errors.Is(err, event.ErrOutcomeUnknown))
 }
 
-// prepare finds the targets' partition counts, and ensures that every partition has a valid committed offset, from
-// which the client can start.
+// prepare ensures that every partition has a valid committed offset, from which the client can start. It does not need
+// the target, so a new reactor gets its start offsets even while its outbound topic is missing.
 func (r *Reactor) prepare(ctx context.Context) error {
 	client, err := kafkaclient.New(r.cfg.Client...)
 	if err != nil {
-		return fmt.Errorf("%w: reactor %s: Kafka client: %w", event.ErrConfig, r.cfg.Name, err)
+		return fmt.Errorf("%w: %s: Kafka client: %w", event.ErrConfig, r, err)
 	}
 	defer client.Close()
 	adm := kadm.NewClient(client)
-	r.partitions, err = r.countTargetPartitions(ctx, adm)
+
+	// A state record is written after the start offsets, so it is read before them.
+	states, err := r.readStates(ctx, adm)
 	if err != nil {
 		return err
 	}
@@ -194,8 +217,8 @@ func (r *Reactor) prepare(ctx context.Context) error {
 	}
 
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) { // not all brokers return this error
-		return fmt.Errorf("%w: reactor %s: committed offsets of group %s: %w",
-			event.ErrUnavailable, r.cfg.Name, r.group, err)
+		return fmt.Errorf("%w: %s: committed offsets of group %s: %w",
+			event.ErrUnavailable, r, r.group, err)
 	}
 
 	topics := slices.Collect(maps.Keys(r.topics))
@@ -205,14 +228,15 @@ func (r *Reactor) prepare(ctx context.Context) error {
 	}
 
 	r.uncommittedStarts = nil
+	state.started = states
 	state.truncated, err = topology.TruncatedOffsets(ctx, adm, committed.Offsets())
 	if err != nil {
-		return fmt.Errorf("reactor %s: %w", r.cfg.Name, err)
+		return fmt.Errorf("%s: %w", r, err)
 	}
 
 	starts, ends, err := listBounds(ctx, adm, topics)
 	if err != nil {
-		return fmt.Errorf("%w: reactor %s: offsets of its topics: %w", event.ErrUnavailable, r.cfg.Name, err)
+		return fmt.Errorf("%w: %s: offsets of its topics: %w", event.ErrUnavailable, r, err)
 	}
 
 	missing, err := r.chooseStartOffsets(state, committed, starts, ends)
@@ -229,7 +253,7 @@ func (r *Reactor) prepare(ctx context.Context) error {
 	}
 
 	if err != nil {
-		return fmt.Errorf("%w: reactor %s: commit the start offsets: %w", event.ErrUnavailable, r.cfg.Name, err)
+		return fmt.Errorf("%w: %s: commit the start offsets: %w", event.ErrUnavailable, r, err)
 	}
 
 	r.cfg.Logger.Info("start offsets were committed", "partitions", len(missing.Sorted()))
@@ -279,10 +303,9 @@ func (r *Reactor) chooseStartOffsets(
 	}
 
 	if unspecified {
-		return nil, fmt.Errorf("%w: reactor %s lacks a committed offset on some partitions of its topics, so it is "+
-			"not known what it has reacted to, for example after a recovery of the log; set where to start: "+
-			"CQRSFLOW_REACT_FROM=start (all events in the log; repeated commands have no further effect) "+
-			"or end (only new events)", event.ErrConfig, r.cfg.Name)
+		return nil, fmt.Errorf("%w: %s lacks a committed offset on some partitions of its topics, so it is not known "+
+			"what it has reacted to, for example after a recovery of the log; set where to start: %s",
+			event.ErrConfig, r, r.cfg.startChoices())
 	}
 
 	return missing, nil
@@ -290,8 +313,9 @@ func (r *Reactor) chooseStartOffsets(
 
 // startingPoint returns where to start in the partitions of a topic that have no committed offset.
 func (r *Reactor) startingPoint(state logState, committed kadm.OffsetResponses, topic string) reactor.From {
-	// After a recovery, missing offsets do not mean that the reactor is new.
-	if r.cfg.From != reactor.Unspecified || state.recovered {
+	// After a recovery, or if the offsets have expired, missing offsets do not mean that the reactor is new.
+	_, hasRun := state.started[topic]
+	if r.cfg.From != reactor.Unspecified || state.recovered || hasRun {
 		return r.cfg.From
 	}
 
@@ -303,30 +327,6 @@ func (r *Reactor) startingPoint(state logState, committed kadm.OffsetResponses, 
 	}
 
 	return r.cfg.First
-}
-
-// countTargetPartitions returns the number of partitions of each target's commands topic.
-func (r *Reactor) countTargetPartitions(ctx context.Context, adm *kadm.Client) (map[string]int32, error) {
-	counts := map[string]int32{}
-	for _, target := range r.cfg.Targets {
-		topic := topology.TopicsOf(r.cfg.Prefix, target).Commands
-		details, err := adm.ListTopics(ctx, topic)
-		if err == nil {
-			err = details.Error()
-		}
-
-		n := len(details[topic].Partitions)
-		if err == nil && n == 0 {
-			err = errors.New("the topic has none")
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%w: reactor %s: partitions of %s: %w", event.ErrUnavailable, r.cfg.Name, topic, err)
-		}
-
-		counts[target] = int32(n)
-	}
-
-	return counts, nil
 }
 
 // Status returns the reactor's status. It is safe for concurrent use.
@@ -344,8 +344,10 @@ func (r *Reactor) Status() Status {
 func (r *Reactor) Ready() (bool, string) {
 	s := r.Status()
 	switch {
+	case s.Blocked:
+		return false, "the outbound topic cannot be written: " + s.Reason
 	case !s.Failing.IsZero() && time.Since(s.Failing) > r.cfg.UnreadyAfter:
-		return false, "the reactor is failing: " + s.Reason
+		return false, "the " + r.cfg.kind() + " is failing: " + s.Reason
 	case !s.Joined && s.Reason != "":
 		return false, "the consumer group is not joined: " + s.Reason
 	case !s.Joined:

@@ -53,6 +53,10 @@ func (r *Reactor) newDeadLetteredCommands() *deadLetteredCommands {
 // read reads the records that have been committed since the last call. Usually there are no new records, and read then
 // needs only one request to Kafka.
 func (d *deadLetteredCommands) read(ctx context.Context, client *kgo.Client, listEnds lister) error {
+	if len(d.reactor.cfg.Targets) == 0 { // an outbound topic has no commands
+		return nil
+	}
+
 	targets := map[string]string{}
 	for _, aggregate := range d.reactor.cfg.Targets {
 		targets[topology.TopicsOf(d.reactor.cfg.Prefix, aggregate).DeadLetters] = aggregate
@@ -63,7 +67,7 @@ func (d *deadLetteredCommands) read(ctx context.Context, client *kgo.Client, lis
 		err = ends.Error()
 	}
 	if err != nil {
-		return fmt.Errorf("%w: reactor %s: dead-lettered commands: %w", event.ErrUnavailable, d.reactor.cfg.Name, err)
+		return fmt.Errorf("%w: %s: dead-lettered commands: %w", event.ErrUnavailable, d.reactor, err)
 	}
 
 	ends.Each(func(end kadm.ListedOffset) {
@@ -265,7 +269,7 @@ func (r *Reactor) readCauses(ctx context.Context, letters []record.DeadLetter) (
 		recs, err := partitionlog.At(ctx, r.cfg.Client, topology.TopicsOf(r.cfg.Prefix, position.Aggregate).Events,
 			position.Partition, slices.Compact(eventOffsets))
 		if err != nil && !errors.Is(err, event.ErrCorrupt) {
-			return nil, fmt.Errorf("reactor %s: the events of dead-lettered commands: %w", r.cfg.Name, err)
+			return nil, fmt.Errorf("%s: the events of dead-lettered commands: %w", r, err)
 		}
 
 		for _, rec := range recs {

@@ -25,6 +25,9 @@ type assignment struct {
 	// deadLetterPartition is the partition of the dead-letter topic that stores this partition's dead letters.
 	deadLetterPartition topicPartition
 	deadLetters         *deadLetterIndex
+	// rejected contains the events whose records the target has rejected and that are not dead-lettered yet, with the
+	// reasons, by offset.
+	rejected map[int64]error
 	// streamCount is the number of dead-lettered streams, for Status.
 	streamCount atomic.Int64
 }
@@ -46,7 +49,9 @@ func (s *assignments) get(p topicPartition) *assignment {
 	return s.byPartition[p]
 }
 
-// add adds newly assigned partitions.
+// add adds newly assigned partitions. After an interrupted rebalance, the client can report a partition again although
+// it was not revoked. Its assignment is kept, because the session may have retried dead letters since the new one was
+// read.
 func (s *assignments) add(all []*assignment) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,7 +60,9 @@ func (s *assignments) add(all []*assignment) {
 	}
 
 	for _, assigned := range all {
-		s.byPartition[assigned.topicPartition] = assigned
+		if s.byPartition[assigned.topicPartition] == nil {
+			s.byPartition[assigned.topicPartition] = assigned
+		}
 	}
 }
 
@@ -109,8 +116,8 @@ func (t *transactor) restoreAssigned(ctx context.Context, offsets map[string]map
 		aggregate := t.reactor.topics[topic]
 		for number, offset := range partitions {
 			if offset.EpochOffset().Offset < 0 {
-				return fmt.Errorf("%w: reactor %s no longer has a committed offset on %s/%d",
-					event.ErrConfig, t.reactor.cfg.Name, topic, number)
+				return fmt.Errorf("%w: %s no longer has a committed offset on %s/%d",
+					event.ErrConfig, t.reactor, topic, number)
 			}
 
 			assigned := &assignment{
@@ -121,6 +128,7 @@ func (t *transactor) restoreAssigned(ctx context.Context, offsets map[string]map
 					number,
 				},
 				deadLetters: newDeadLetterIndex(t.reactor.cfg.Name),
+				rejected:    map[int64]error{},
 			}
 			all = append(all, assigned)
 			reading.Go(func() error { return t.catchUp(ctx, assigned, t.unblock(assigned.deadLetterPartition)) })
@@ -146,7 +154,7 @@ func (t *transactor) catchUp(ctx context.Context, assigned *assignment, onBlocke
 	if span.To > span.From {
 		if err := partitionlog.Read(ctx, t.reactor.cfg.Client, span, onBlocked,
 			assigned.deadLetters.apply); err != nil {
-			return fmt.Errorf("reactor %s: dead letters: %w", t.reactor.cfg.Name, err)
+			return fmt.Errorf("%s: dead letters: %w", t.reactor, err)
 		}
 
 		assigned.deadLetters.next = span.To
@@ -161,7 +169,7 @@ func (t *transactor) unreadSpan(ctx context.Context, assigned *assignment) (part
 	source := assigned.deadLetterPartition
 	end, err := partitionlog.Ends(ctx, kadm.NewClient(t.admin), source.partition, source.topic)
 	if err != nil {
-		return partitionlog.Span{}, fmt.Errorf("reactor %s: dead letters: %w", t.reactor.cfg.Name, err)
+		return partitionlog.Span{}, fmt.Errorf("%s: dead letters: %w", t.reactor, err)
 	}
 
 	span := partitionlog.Span{
@@ -171,9 +179,9 @@ func (t *transactor) unreadSpan(ctx context.Context, assigned *assignment) (part
 		To:        end[source.topic],
 	}
 	if span.To < span.From {
-		return span, fmt.Errorf("%w: reactor %s: %s/%d ends at offset %d, but was read up to %d: it lost pointers "+
+		return span, fmt.Errorf("%w: %s: %s/%d ends at offset %d, but was read up to %d: it lost pointers "+
 			"to dead letters; check the brokers first",
-			event.ErrCorrupt, t.reactor.cfg.Name, source.topic, source.partition, span.To, span.From)
+			event.ErrCorrupt, t.reactor, source.topic, source.partition, span.To, span.From)
 	}
 
 	return span, nil
@@ -201,29 +209,33 @@ func (t *transactor) readMarks(ctx context.Context) error {
 			continue
 		}
 
-		err := t.catchUpIfSettled(ctx, assigned)
+		due, err := t.hasSettledRecords(ctx, assigned)
 		if errors.Is(err, event.ErrCorrupt) {
 			return err
 		}
 		if err != nil && ctx.Err() == nil {
 			t.reactor.cfg.Logger.Warn("reading the marks of dead letters failed; retrying", "error", err)
 		}
+		if !due {
+			continue
+		}
+
+		// The new records include those of this member. If only some of them have been applied, the index can contain
+		// dead letters that were already retried. So an error must end the session.
+		if err := t.catchUp(ctx, assigned, nil); err != nil {
+			return err
+		}
 	}
 
 	return nil
 }
 
-// catchUpIfSettled calls catchUp if the dead-letter partition has new records and no open transaction.
-func (t *transactor) catchUpIfSettled(ctx context.Context, assigned *assignment) error {
+// hasSettledRecords reports whether the dead-letter partition has new records and no open transaction.
+func (t *transactor) hasSettledRecords(ctx context.Context, assigned *assignment) (bool, error) {
 	span, err := t.unreadSpan(ctx, assigned)
 	if err != nil || span.To <= span.From {
-		return err
+		return false, err
 	}
 
-	settled, err := partitionlog.Settled(ctx, kadm.NewClient(t.admin), span)
-	if err != nil || !settled {
-		return err
-	}
-
-	return t.catchUp(ctx, assigned, nil)
+	return partitionlog.Settled(ctx, kadm.NewClient(t.admin), span)
 }

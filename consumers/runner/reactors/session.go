@@ -32,42 +32,55 @@ func (r *Reactor) runSession(ctx context.Context) error {
 	defer cancel(nil)
 	admin, err := kafkaclient.New(r.cfg.Client...)
 	if err != nil {
-		return fmt.Errorf("%w: reactor %s: Kafka client: %w", event.ErrConfig, r.cfg.Name, err)
+		return fmt.Errorf("%w: %s: Kafka client: %w", event.ErrConfig, r, err)
 	}
 	defer admin.Close()
-	// A hanging transaction is still open in a partition although its coordinator has completed it (see txn.Hanging).
-	// The reactor must end those in the commands topics itself, because no other role writes transactions there.
-	written, err := r.writtenPartitions(ctx, kadm.NewClient(admin))
+
+	target, err := r.openTarget(ctx, admin)
 	if err != nil {
 		return err
 	}
 
-	transactions := transactor{reactor: r, admin: admin}
+	// A hanging transaction is still open in a partition although its coordinator has completed it (see txn.Hanging).
+	// The reactor must end those in the target's topics itself, because no other role writes transactions there.
+	written, err := txn.OffsetsOf(ctx, kadm.NewClient(admin), r.group)
+	if err != nil {
+		return fmt.Errorf("%w: %s: %w", event.ErrUnavailable, r, err)
+	}
+
+	readable, writeOnly := target.partitions()
+	written.Merge(readable)
+	transactions := transactor{reactor: r, target: target, admin: admin}
 	transactions.session, err = txn.Open(ctx, txn.Config{
-		Kafka:    r.cfg.Client,
-		Consumer: transactions.consumerOptions(cancel),
-		Group:    r.group,
-		ID:       r.group + "-" + r.cfg.Instance,
-		Timeout:  transactionTimeout,
-		Hanging:  r.hanging(admin),
-		Written:  func() kadm.TopicsSet { return written },
-		Topics:   r.outputTopics(),
-		Assigned: transactions.onAssigned,
-		Revoked:  r.assignments.remove,
+		Kafka:     r.cfg.Client,
+		Consumer:  transactions.consumerOptions(cancel),
+		Group:     r.group,
+		ID:        r.group + "-" + r.cfg.Instance,
+		Timeout:   transactionTimeout,
+		Hanging:   r.hanging(admin),
+		Written:   func() kadm.TopicsSet { return written },
+		Topics:    append(r.deadLetterTopics(), readable.Topics()...),
+		WriteOnly: writeOnly,
+		Assigned:  transactions.onAssigned,
+		Revoked:   r.assignments.remove,
 	})
 	if err != nil {
-		return fmt.Errorf("reactor %s: %w", r.cfg.Name, err)
+		return fmt.Errorf("%s: %w", r, err)
 	}
 	defer r.assignments.clear()
 	defer func() {
 		if err := transactions.session.Close(); err != nil {
 			r.cfg.Logger.Info(
 				"leaving the consumer group failed; its other members wait until this one's session times out",
-				"reactor", r.cfg.Name, "error", err)
+				"error", err)
 		}
 	}()
 
 	for ctx.Err() == nil {
+		if err := target.await(ctx); err != nil {
+			return err
+		}
+
 		if err := transactions.pollOnce(ctx); err != nil {
 			return err
 		}
@@ -147,7 +160,7 @@ func (t *transactor) commitStartOffsets(ctx context.Context, offsets map[string]
 	}
 
 	if err := txn.SendOffsetCommit(ctx, t.admin, req); err != nil {
-		return fmt.Errorf("%w: reactor %s: commit the start offsets: %w", event.ErrUnavailable, t.reactor.cfg.Name, err)
+		return fmt.Errorf("%w: %s: commit the start offsets: %w", event.ErrUnavailable, t.reactor, err)
 	}
 
 	t.reactor.cfg.Logger.Info("start offsets were committed", "partitions", len(starts.Sorted()))
@@ -159,29 +172,9 @@ func (r *Reactor) hanging(admin *kgo.Client) txn.Hanging {
 	return txn.Hanging{Admin: admin, Kafka: r.cfg.Client, Prefix: r.group + "-", Log: r.cfg.Logger}
 }
 
-// writtenPartitions returns the partitions to which the reactor's transactions may have written.
-func (r *Reactor) writtenPartitions(ctx context.Context, adm *kadm.Client) (kadm.TopicsSet, error) {
-	written, err := txn.OffsetsOf(ctx, adm, r.group)
-	if err != nil {
-		return nil, fmt.Errorf("%w: reactor %s: %w", event.ErrUnavailable, r.cfg.Name, err)
-	}
-
-	for target, partitions := range r.partitions {
-		for n := range partitions {
-			written.Add(topology.TopicsOf(r.cfg.Prefix, target).Commands, n)
-		}
-	}
-
-	return written, nil
-}
-
-// outputTopics returns all topics to which the reactor can write.
-func (r *Reactor) outputTopics() []string {
+// deadLetterTopics returns the dead-letter topics of the logs that the reactor reads.
+func (r *Reactor) deadLetterTopics() []string {
 	var names []string
-	for target := range r.partitions {
-		names = append(names, topology.TopicsOf(r.cfg.Prefix, target).Commands)
-	}
-
 	for _, source := range r.topics {
 		names = append(names, topology.TopicsOf(r.cfg.Prefix, source).DeadLetters)
 	}
@@ -193,7 +186,10 @@ func (r *Reactor) outputTopics() []string {
 // restoreAssigned, which the Kafka client calls.
 type transactor struct {
 	reactor *Reactor
+	target  target
 	session *txn.Session
+	// limit reduces the number of events in a transaction, if the target needs that.
+	limit batchLimit
 	// admin is a second client, for requests outside the session's transactions.
 	admin *kgo.Client
 	// enc encodes commands. It reuses its memory after each transaction.
@@ -223,7 +219,7 @@ func (t *transactor) pollOnce(ctx context.Context) error {
 	// The poll ends regularly, so that operators' marks are read even if no event arrives. This is done even if there
 	// are no dead letters now, because a partition with dead letters may be assigned during the poll.
 	waiting, cancel := context.WithTimeout(ctx, t.reactor.cfg.DeadLetterPollInterval)
-	fetches := t.session.Poll(waiting, t.reactor.cfg.BatchRecords)
+	fetches := t.session.Poll(waiting, t.limit.apply(t.reactor.cfg.BatchRecords))
 	cancel()
 	if ctx.Err() != nil || fetches.IsClientClosed() {
 		return context.Cause(ctx)
@@ -276,7 +272,7 @@ const (
 // processor and another in the read models, and a transaction costs about the same for one command as for a hundred.
 // There is no pause while a caller waits for reactions.
 func (t *transactor) pauseIfBusy(ctx context.Context, records int) {
-	busy := time.Since(t.ended) < busyInterval && records < largeBatch && !t.awaited
+	busy := time.Since(t.ended) < busyInterval && records < t.limit.apply(largeBatch) && !t.awaited
 	t.ended = time.Now()
 	t.awaited = false
 	if busy {

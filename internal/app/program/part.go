@@ -37,6 +37,7 @@ type Part struct {
 
 	Projection *postgres.Spec
 	Reactor    *reactor.Spec
+	Outbound   *Outbound
 	Subscriber *subscribe.Spec
 	Query      *readstore.Operation
 	Composite  *compose.Route

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
@@ -33,6 +34,7 @@ type Set struct {
 	Lists []*listing.List
 	// Projections are the PostgreSQL projections other than Lists.
 	Projections []pgmodel.Projection
+	// Reactors also contains the outbound topics.
 	Reactors    []Reactor
 	Subscribers []Subscriber
 	Deadlines   []deadline.Deadline
@@ -53,6 +55,8 @@ type Reactor struct {
 	Wants map[string][]string
 	// Targets contains the aggregate type that handles each of the reactor's commands, by command type.
 	Targets map[string]*aggregates.Type
+	// Outbound is set if the reactor publishes to an outbound topic. It then has neither Targets nor handlers in On.
+	Outbound *reactors.Outbound
 }
 
 // Subscriber is a subscriber with the projection that delivers its events.

@@ -55,7 +55,8 @@ func resolve(builtins Builtins, types []*aggregates.Type, parts []Part) (Set, er
 
 	// The order matters: queries refer to read models, and composite routes must not use the paths of queries.
 	steps := []func(Part) error{
-		r.addList, r.addProjection, r.addReactor, r.addSubscriber, r.addQuery, r.addComposite, r.addPrepare,
+		r.addList, r.addProjection, r.addReactor, r.addOutbound, r.addSubscriber,
+		r.addQuery, r.addComposite, r.addPrepare,
 	}
 	for _, step := range steps {
 		for _, part := range parts {
@@ -116,7 +117,12 @@ func (r *resolver) reserveName(owner, kind, name string) error {
 		return configErrorf("the %s %q needs another name: %s has this one", kind, name, takenBy)
 	}
 
-	r.names[name] = fmt.Sprintf("a %s of %s", kind, owner)
+	article := "a"
+	if strings.ContainsAny(kind[:1], "aeiou") {
+		article = "an"
+	}
+
+	r.names[name] = fmt.Sprintf("%s %s of %s", article, kind, owner)
 	return nil
 }
 
@@ -392,6 +398,11 @@ func (r Reactor) Configure(base reactors.Config) reactors.Config {
 	base.First = r.First
 	base.MaxReactions = r.MaxReactions
 	base.Wants = r.Wants
+	if r.Outbound != nil {
+		base.Outbound = r.Outbound
+		return base
+	}
+
 	base.React = reactors.ReactionOf(r.Spec, r.Targets)
 	base.Targets = nil
 	for _, t := range r.Targets {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -42,6 +43,9 @@ type Restored struct {
 	FormerPartitions int32 `json:"formerPartitions,omitempty"`
 	// PendingReactions is the number of events that each reactor still has to react to.
 	PendingReactions map[string]int64 `json:"owed"`
+	// Unpublished is the number of events that each outbound topic had not published at the time of the backup, and
+	// will publish. It is the upper bound of the events that its consumers receive twice.
+	Unpublished map[string]int64 `json:"unpublished,omitempty"`
 	// Pending is the number of events that each subscriber had not read, and will be called for.
 	Pending map[string]int64 `json:"pending,omitempty"`
 	// FromStart lists the reactors and subscribers that have no progress in the backup and therefore begin with the
@@ -159,8 +163,20 @@ func (r *Restorer) Run(ctx context.Context) (_ *Restored, err error) {
 		}
 	}
 
-	r.PendingReactions = r.state.PendingReactions
+	r.reportPendingReactions()
 	return &r.Restored, nil
+}
+
+// reportPendingReactions sets PendingReactions and Unpublished. The restore itself treats outbound topics as reactors.
+func (r *Restorer) reportPendingReactions() {
+	r.PendingReactions = maps.Clone(r.state.PendingReactions)
+	r.Unpublished = map[string]int64{}
+	for _, consumer := range r.Program.Reactors {
+		if events, ok := r.PendingReactions[consumer.Name]; ok && consumer.Outbound != nil {
+			r.Unpublished[consumer.Name] = events
+			delete(r.PendingReactions, consumer.Name)
+		}
+	}
 }
 
 // prepare checks the source and the target. It then begins a new restore, or verifies that the restore recorded in

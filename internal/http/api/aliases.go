@@ -42,7 +42,8 @@ type (
 	DeadLetteredStream = pipelineapi.DeadLetteredStream
 	Rebuild            = pipelineapi.Rebuild
 
-	Topics = documents.Topics
+	Topics        = documents.Topics
+	OutboundTopic = documents.OutboundTopic
 )
 
 // TenantHeader is the header in which a service names the tenant on whose behalf it acts.

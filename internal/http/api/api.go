@@ -89,6 +89,7 @@ func (a *API) buildDocuments() error {
 		HasTenants:   a.service.HasTenants(),
 		Aggregates:   a.cfg.Aggregates,
 		Topics:       a.cfg.Topics,
+		Outbound:     a.cfg.Outbound,
 		Comments:     a.cfg.Comments,
 		ForeignLogin: a.cfg.ForeignLogin,
 		Described:    a.cfg.Described,

@@ -37,7 +37,7 @@ func Described(prefix string) (out []Topics) {
 // TestAsyncAPI checks what readers of the document rely on: it has every topic with every message, and its references
 // resolve.
 func TestAsyncAPI(t *testing.T) {
-	data, err := documents.AsyncAPI(Described("mine"), shopparts.Comments())
+	data, err := documents.AsyncAPI(Described("mine"), nil, shopparts.Comments())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +100,7 @@ func TestAsyncAPI(t *testing.T) {
 // TestAsyncAPIProtoFilesCompile reads an event with nothing but the document: it compiles the .proto files in it, and
 // decodes an event that this program encoded.
 func TestAsyncAPIProtoFilesCompile(t *testing.T) {
-	data, err := documents.AsyncAPI(Described(""), shopparts.Comments())
+	data, err := documents.AsyncAPI(Described(""), nil, shopparts.Comments())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -248,4 +248,6 @@ type Extensions struct {
 	Described []apidoc.Operation
 	// Problems are the problems that only the Described operations return.
 	Problems []apidoc.Problem
+	// Outbound are the outbound topics. The AsyncAPI document includes them.
+	Outbound []OutboundTopic
 }

@@ -32,6 +32,8 @@ type Topic struct {
 	ID [16]byte
 	// Partitions is the number of partitions. The topic's owner can raise it at any time.
 	Partitions int32
+	// Unreadable is true if the Kafka user lacks the permission Read, which a writer does not need.
+	Unreadable bool
 }
 
 // validName matches the names that Kafka accepts for topics, except that Kafka also rejects "." and "..".
@@ -65,18 +67,20 @@ func Describe(ctx context.Context, client *kgo.Client, name string, access Acces
 
 	topic := resp.Topics[0]
 	const operationsUnknown = math.MinInt32
-	denied := topic.AuthorizedOperations != operationsUnknown && topic.AuthorizedOperations&(1<<access) == 0
+	denied := func(access Access) bool {
+		return topic.AuthorizedOperations != operationsUnknown && topic.AuthorizedOperations&(1<<access) == 0
+	}
 	switch err := kerr.ErrorForCode(topic.ErrorCode); {
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
 		return Topic{}, fmt.Errorf("%w: the topic %s does not exist; check its name, or ask its owner to create it",
 			event.ErrConfig, name)
-	case errors.Is(err, kerr.TopicAuthorizationFailed), err == nil && denied:
+	case errors.Is(err, kerr.TopicAuthorizationFailed), err == nil && denied(access):
 		return Topic{}, missingACL(name, access)
 	case err != nil:
 		return Topic{}, fmt.Errorf("%w: describe the topic %s: %w", event.ErrUnavailable, name, err)
 	}
 
-	return Topic{ID: topic.TopicID, Partitions: int32(len(topic.Partitions))}, nil
+	return Topic{ID: topic.TopicID, Partitions: int32(len(topic.Partitions)), Unreadable: denied(Read)}, nil
 }
 
 func missingACL(name string, access Access) error {

@@ -29,7 +29,7 @@ const (
 type producer struct {
 	cfg *Config
 	id  string // the transactional ID
-	// restricted is true if the Kafka user has no rights on the cluster (see repeat.go).
+	// restricted is a copy of Session.restricted.
 	restricted bool
 
 	// connect sets the following fields. client is nil while the producer is stopped.

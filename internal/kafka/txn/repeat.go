@@ -28,7 +28,8 @@ import (
 type lastDecision struct {
 	commit bool
 	// unmarked lists the partitions in which the transaction is still open. It never includes the partition with the
-	// group's offsets, because the user cannot inspect that partition. Its marker is always written again.
+	// group's offsets, because the user cannot inspect that partition. Its marker is always written again, and so are
+	// the markers in Config.WriteOnly.
 	unmarked kadm.TopicsSet
 }
 
@@ -139,11 +140,17 @@ func (p *producer) repeatDecision(ctx context.Context, decided *lastDecision) (e
 		return err
 	}
 
+	partitions := kadm.TopicsSet{}
+	partitions.Merge(p.cfg.WriteOnly)
+	partitions.Merge(decided.unmarked)
 	if len(decided.unmarked) > 0 {
 		p.cfg.Hanging.Log.Warn("ending a hanging transaction by repeating its decision",
 			"transactionalId", p.id, "commit", decided.commit, "partitions", decided.unmarked.Sorted())
+	}
+
+	if len(partitions) > 0 {
 		var topics []kmsg.AddPartitionsToTxnRequestTopic
-		for _, topic := range decided.unmarked.Sorted() {
+		for _, topic := range partitions.Sorted() {
 			topics = append(topics,
 				kmsg.AddPartitionsToTxnRequestTopic{Topic: topic.Topic, Partitions: topic.Partitions})
 		}

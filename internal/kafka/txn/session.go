@@ -47,6 +47,10 @@ type Config struct {
 	// Topics lists all topics to which a session with this ID can write. A Kafka user without rights on the cluster
 	// looks for hanging transactions there. If it is empty, such a user does not end hanging transactions.
 	Topics []string
+	// WriteOnly contains further partitions to which the session writes, but which the Kafka user may not read. The
+	// session cannot look for hanging transactions there, so it always repeats its last decision (see repeat.go).
+	// Optional.
+	WriteOnly kadm.TopicsSet
 	// Assigned is called after each rebalance with the new partitions, before they are fetched. There may be none.
 	// Revoked is called with the partitions that the member no longer owns. A transaction may be running at that time,
 	// but it can no longer be committed unless its offsets have already been accepted. Poll waits for both functions.
@@ -64,7 +68,8 @@ type Session struct {
 	// consumerRequests counts the consumer's commits of offsets outside transactions.
 	consumerRequests requestCounter
 	producers        [producersPerSession]*producer
-	// restricted is true if the Kafka user has no rights on the cluster. Only then is outage used (see repeat.go).
+	// restricted is true if the Kafka user has no rights on the cluster, or may not read all partitions that the
+	// session writes. Only then is outage used (see repeat.go).
 	restricted bool
 	outage     outageDetector
 	// turn is the index of the producer for the next transaction.
@@ -110,7 +115,7 @@ func Open(ctx context.Context, cfg Config) (*Session, error) {
 			return nil, err
 		}
 
-		s.restricted = restricted
+		s.restricted = restricted || len(cfg.WriteOnly) > 0
 	}
 
 	starting, startCtx := errgroup.WithContext(ctx)

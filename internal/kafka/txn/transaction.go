@@ -102,6 +102,26 @@ func (t *Transaction) Flush(ctx context.Context) error {
 	return nil
 }
 
+// Probe writes copies of some of the transaction's records again, to find out whether the brokers accept them. Call it
+// only after the brokers have rejected a record during Flush, and then call Abort. It returns the same errors as Flush.
+func (t *Transaction) Probe(ctx context.Context, records []*kgo.Record) error {
+	if t.producer.client == nil {
+		return categorize("probe records", errors.New("the producer has been stopped"))
+	}
+
+	copies := make([]*kgo.Record, len(records))
+	for i, record := range records {
+		copies[i] = new(*record)
+		copies[i].Context = nil // the client has stored the context of Flush, which has ended
+	}
+
+	if err := t.producer.write(ctx, copies); err != nil {
+		return categorize("probe records", err)
+	}
+
+	return nil
+}
+
 // dropRecords empties the list of records, but keeps its memory.
 func (s *Session) dropRecords() {
 	clear(s.records)

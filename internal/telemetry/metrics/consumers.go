@@ -31,6 +31,8 @@ var (
 		"Events that a reactor has handled.", []string{"reactor"}, nil)
 	reactorCommandsDesc = prometheus.NewDesc("cqrsflow_reactor_commands_total",
 		"Commands that a reactor has sent.", []string{"reactor"}, nil)
+	outboundRecordsDesc = prometheus.NewDesc("cqrsflow_outbound_records_total",
+		"Records that have been published to an outbound topic.", []string{"outbound", "topic"}, nil)
 )
 
 // consumerCollector reads the current state of projections and reactors at each scrape.
@@ -50,6 +52,7 @@ func (c *consumerCollector) Describe(out chan<- *prometheus.Desc) {
 	out <- foreignRecordsDesc
 	out <- reactorEventsDesc
 	out <- reactorCommandsDesc
+	out <- outboundRecordsDesc
 }
 
 // Collect implements prometheus.Collector.
@@ -75,8 +78,13 @@ func (c *consumerCollector) Collect(out chan<- prometheus.Metric) {
 func collectReactor(out chan<- prometheus.Metric, status reactors.Status) {
 	const noVersion = ""
 
-	out <- counter(reactorEventsDesc, float64(status.Events), status.Name)
-	out <- counter(reactorCommandsDesc, float64(status.Commands), status.Name)
+	if status.Topic != "" {
+		out <- counter(outboundRecordsDesc, float64(status.Published), status.Name, status.Topic)
+	} else {
+		out <- counter(reactorEventsDesc, float64(status.Events), status.Name)
+		out <- counter(reactorCommandsDesc, float64(status.Commands), status.Name)
+	}
+
 	out <- gauge(deadLetterStreamsDesc, float64(status.DeadLettered), status.Name, noVersion)
 	for _, p := range status.Partitions {
 		labels := []string{status.Name, noVersion, p.Aggregate, string(runner.Events), strconv.Itoa(int(p.Partition))}

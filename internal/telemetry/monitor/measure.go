@@ -54,9 +54,9 @@ func (m *Monitor) measure(ctx context.Context) (*api.PipelineStatus, error) {
 		status.Consumers = append(status.Consumers, m.projectionStatus(ctx, data, &m.consumers.Projections[i]))
 	}
 
-	m.refreshReactorDeadLetters(ctx)
+	m.refreshReactors(ctx)
 	for _, reactor := range m.consumers.Reactors {
-		status.Consumers = append(status.Consumers, m.reactorStatus(ctx, data, reactor.Name()))
+		status.Consumers = append(status.Consumers, m.reactorStatus(ctx, data, reactor))
 	}
 
 	m.addTotals(status, data.ends)
@@ -247,8 +247,9 @@ func sourceTopic(topics topology.Topics, source runner.Source) string {
 	}
 }
 
-// reactorStatus returns the status of a reactor, whose progress is in Kafka.
-func (m *Monitor) reactorStatus(ctx context.Context, data *readings, name string) api.Consumer {
+// reactorStatus returns the status of a reactor or an outbound topic, whose progress is in Kafka.
+func (m *Monitor) reactorStatus(ctx context.Context, data *readings, reactor *reactors.Reactor) api.Consumer {
+	name := reactor.Name()
 	groupID := m.reactorGroup(name)
 	status := api.Consumer{
 		Name:         name,
@@ -257,6 +258,12 @@ func (m *Monitor) reactorStatus(ctx context.Context, data *readings, name string
 		Streams:      m.reactorDeadLetters[name],
 		DeadLettered: len(m.reactorDeadLetters[name]),
 	}
+	if reactor.Topic() != "" {
+		status.Kind = "outbound"
+		status.Topic = reactor.Topic()
+		status.Problem = m.reactorProblems[name]
+	}
+
 	for _, log := range m.logs {
 		topic := m.topicsOf(log.Name).Events
 		if _, readsTopic := data.offsets[groupID].Fetched[topic]; readsTopic {
@@ -305,9 +312,9 @@ func (m *Monitor) addTotals(status *api.PipelineStatus, ends kadm.ListedOffsets)
 	m.processed = processed
 }
 
-// refreshReactorDeadLetters reads the dead letters of the reactors from Kafka, at most once per
-// reactorRefreshInterval. If a read fails, the reactor keeps its previous list.
-func (m *Monitor) refreshReactorDeadLetters(ctx context.Context) {
+// refreshReactors reads the dead letters and problems of the reactors from Kafka, at most once per
+// reactorRefreshInterval. If a read fails, the reactor keeps its previous values.
+func (m *Monitor) refreshReactors(ctx context.Context) {
 	if time.Since(m.reactorsReadAt) < reactorRefreshInterval {
 		return
 	}
@@ -326,6 +333,13 @@ func (m *Monitor) refreshReactorDeadLetters(ctx context.Context) {
 		}
 
 		m.reactorDeadLetters[reactor.Name()] = streams
+		problem, err := reactor.Problem(ctx, m.consumers.Kafka)
+		if err != nil {
+			m.consumers.Log.Warn("cannot read the state of an outbound topic", "outbound", reactor.Name(), "error", err)
+			continue
+		}
+
+		m.reactorProblems[reactor.Name()] = problem
 	}
 }
 

@@ -67,8 +67,10 @@ type Monitor struct {
 	// processed is the number of records that each consumer had processed at the last measurement.
 	processed map[string]int64
 	lags      *lagCounter
-	// reactorDeadLetters are the dead-lettered streams of each reactor, as of reactorsReadAt.
+	// reactorDeadLetters are the dead-lettered streams of each reactor, and reactorProblems the reasons why outbound
+	// topics cannot be written, both as of reactorsReadAt.
 	reactorDeadLetters map[string][]api.DeadLetteredStream
+	reactorProblems    map[string]string
 	reactorsReadAt     time.Time
 }
 
@@ -82,6 +84,7 @@ func New(cfg Config) *Monitor {
 		processed:          map[string]int64{},
 		lags:               newLagCounter(cfg.Client),
 		reactorDeadLetters: map[string][]api.DeadLetteredStream{},
+		reactorProblems:    map[string]string{},
 	}
 }
 

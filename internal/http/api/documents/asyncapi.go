@@ -108,6 +108,8 @@ const (
 	asyncMessages = "#/components/messages/"
 	// streamKey is the name of the schema of record keys.
 	streamKey = "StreamID"
+	// kafkaBinding is the version of AsyncAPI's Kafka binding.
+	kafkaBinding = "0.5.0"
 )
 
 const topicsDescription = "The processor reads commands, and writes events and outcomes. " +
@@ -125,7 +127,7 @@ const topicsDescription = "The processor reads commands, and writes events and o
 	"transaction markers also use offsets."
 
 // AsyncAPI returns the AsyncAPI document as JSON. appComments contains the comments of the application's schemas.
-func AsyncAPI(topics []Topics, appComments map[string]string) ([]byte, error) {
+func AsyncAPI(topics []Topics, outbound []OutboundTopic, appComments map[string]string) ([]byte, error) {
 	texts, err := loadComments(appComments)
 	if err != nil {
 		return nil, fmt.Errorf("comments of the schemas: %w", err)
@@ -156,6 +158,10 @@ func AsyncAPI(topics []Topics, appComments map[string]string) ([]byte, error) {
 	}
 	for _, names := range topics {
 		builder.addChannels(doc, files, names)
+	}
+
+	for _, topic := range outbound {
+		builder.addOutboundChannel(doc, files, topic)
 	}
 
 	for name, schema := range builder.registry.Map() {
@@ -269,9 +275,11 @@ func asyncRecord(
 		ContentType: schemas.ContentTypeProtobuf,
 		Headers:     asyncRef{SchemaPrefix + headersSchema},
 		Payload:     file,
-		Bindings:    asyncBindings{Kafka: asyncKafka{Key: asyncRef{SchemaPrefix + streamKey}, BindingVersion: "0.5.0"}},
-		Examples:    example,
-		Protobuf:    &asyncProtobuf{Message: string(descriptor.FullName()), File: file},
+		Bindings: asyncBindings{
+			Kafka: asyncKafka{Key: asyncRef{SchemaPrefix + streamKey}, BindingVersion: kafkaBinding},
+		},
+		Examples: example,
+		Protobuf: &asyncProtobuf{Message: string(descriptor.FullName()), File: file},
 	}
 }
 

@@ -20,6 +20,7 @@ type Config struct {
 
 	Aggregates   []*aggregates.Type
 	Topics       []Topics
+	Outbound     []OutboundTopic
 	Comments     map[string]string
 	ForeignLogin bool
 	Described    []apidoc.Operation

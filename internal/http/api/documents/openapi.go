@@ -105,7 +105,7 @@ func Build(cfg Config) (*Documents, error) {
 		return nil, fmt.Errorf("OpenAPI document: %w", err)
 	}
 
-	asyncAPIJSON, err := AsyncAPI(cfg.Topics, cfg.Comments)
+	asyncAPIJSON, err := AsyncAPI(cfg.Topics, cfg.Outbound, cfg.Comments)
 	if err != nil {
 		return nil, err
 	}

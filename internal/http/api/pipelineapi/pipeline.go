@@ -29,7 +29,7 @@ type Pipeline interface {
 type PipelineStatus struct {
 	Time       time.Time       `json:"time" doc:"When the status was measured. It can be a few seconds old."`
 	Aggregates []AggregateFlow `json:"aggregates" nullable:"false"`
-	Consumers  []Consumer      `json:"consumers" doc:"The consumers of events: projections, search indexes, reactors and subscribers." nullable:"false"`
+	Consumers  []Consumer      `json:"consumers" doc:"The consumers of events: projections, search indexes, reactors, subscribers and outbound topics." nullable:"false"`
 }
 
 // AggregateFlow contains the command processing statistics of an aggregate type.
@@ -53,11 +53,13 @@ type FlowPartition struct {
 	Lag       int64  `json:"lag" doc:"Number of records that have not been processed yet."`
 }
 
-// Consumer is the status of a projection, search index, reactor or subscriber.
+// Consumer is the status of a projection, search index, reactor, subscriber or outbound topic.
 type Consumer struct {
 	Name         string               `json:"name" example:"orders"`
-	Kind         string               `json:"kind" enum:"rows,index,reactor,subscriber"`
+	Kind         string               `json:"kind" enum:"rows,index,reactor,subscriber,outbound"`
 	Running      bool                 `json:"running" doc:"False if no process runs the consumer."`
+	Topic        string               `json:"topic,omitempty" doc:"The name in Kafka of an outbound topic."`
+	Problem      string               `json:"problem,omitempty" doc:"Why the consumer cannot continue, such as a missing topic or ACL. Absent if there is no such problem."`
 	Reads        []ConsumerOf         `json:"reads" nullable:"false"`
 	Lag          int64                `json:"lag" doc:"Number of records that have not been processed yet."`
 	Rate         float64              `json:"rate" doc:"Records processed per second."`

@@ -1,0 +1,95 @@
+package outbound
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
+	"github.com/cqrsflow/cqrsflow/schemas"
+)
+
+// Spec specifies an outbound topic. Name, Topic, First and On are required.
+type Spec struct {
+	// Name identifies the outbound topic in the console, in metrics and in backups, such as "billing". It consists of
+	// lower-case letters, digits and underscores. The position in the log is stored under this name, so with another
+	// name, publishing begins again at First.
+	Name string
+	// Topic is the name of the topic in Kafka, such as "public.shipments". It must not be one of cqrsflow's own topics.
+	Topic string
+	// First is where publishing begins in a system in which the outbound topic has never run: [Start] or [End].
+	First From
+	// On contains the handlers. If several handlers have the same event type, an event causes the records of all of
+	// them, in this order.
+	On []Handler
+
+	// Encoding is the encoding of the data of CloudEvents. The default is [JSON].
+	Encoding Encoding
+	// Source is the header ce_source, a URI reference such as "https://parcels.example". The default is a slash,
+	// followed by Name.
+	Source string
+	// Description describes the topic in the AsyncAPI document, in Markdown. Explain the keys and raw records here.
+	Description string
+	// Timeout limits the time for the handlers of one event. After that time, the event is dead-lettered. The default
+	// is 5 s.
+	Timeout time.Duration
+}
+
+// From is the starting point of an outbound topic that has never run.
+type From = reactor.From
+
+// The values of From.
+const (
+	Start = reactor.Start // all past events are published, too
+	End   = reactor.End   // only new events are published
+)
+
+// Encoding is the encoding of a CloudEvent's data. Its value is the header content-type.
+type Encoding string
+
+// The values of Encoding.
+const (
+	JSON     Encoding = schemas.ContentTypeJSON     // as in the HTTP API; see [schemas.JSON]
+	Protobuf Encoding = schemas.ContentTypeProtobuf // the binary format
+)
+
+// validate returns an error that wraps event.ErrConfig for the first invalid field. The core checks the name and the
+// event types.
+func (s Spec) validate() error {
+	if err := s.findMistake(); err != nil {
+		return fmt.Errorf("%w: outbound topic %q: %w", event.ErrConfig, s.Name, err)
+	}
+
+	return nil
+}
+
+func (s Spec) findMistake() error {
+	_, sourceErr := url.Parse(s.Source)
+	switch {
+	case foreigntopic.CheckName(s.Topic) != nil:
+		return fmt.Errorf("its Topic is %q; use 1 to 249 letters, digits, dots, dashes and underscores", s.Topic)
+	case s.First != Start && s.First != End:
+		return errors.New("set First to outbound.Start, which also publishes all past events, or to outbound.End, " +
+			"which publishes only new events")
+	case len(s.On) == 0:
+		return errors.New("it publishes nothing: On is empty")
+	case s.Encoding != "" && s.Encoding != JSON && s.Encoding != Protobuf:
+		return fmt.Errorf("its Encoding is %q; use outbound.JSON or outbound.Protobuf, or outbound.Raw handlers for "+
+			"other formats", s.Encoding)
+	case sourceErr != nil:
+		return fmt.Errorf("its Source is not a URI reference: %w", sourceErr)
+	case s.Timeout < 0:
+		return fmt.Errorf("its Timeout is %v; it must be positive, or 0 for the default", s.Timeout)
+	}
+
+	for i, handler := range s.On {
+		if handler.call == nil {
+			return fmt.Errorf("handler %d has no function: pass one to outbound.On, Tombstone or Raw", i+1)
+		}
+	}
+
+	return nil
+}
