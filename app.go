@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 
+	"github.com/jackc/pgx/v5/pgxpool"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/decider"
@@ -88,8 +89,8 @@ func loadSettings(c Config, schema *config.Schema, hasEmbeddedServers bool) (*co
 	return settings, nil
 }
 
-// FromContext returns the App that has called a subscriber with ctx, so that the subscriber can use [Read], [RunQuery]
-// and [Client]. It returns nil for any other context.
+// FromContext returns the App that has called the application's code with ctx, such as a subscriber or the handler of a
+// [Route], so that the code can use [Read], [RunQuery] and [Client]. It returns nil for any other context.
 func FromContext(ctx context.Context) *App {
 	if a := app.FromContext(ctx); a != nil {
 		return &App{a}
@@ -109,6 +110,17 @@ func (a *App) Ready(ctx context.Context) error { return event.OneCategory(a.app.
 
 // ServeHTTP implements http.Handler. It responds with 503 until Run has started everything.
 func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) { a.app.ServeHTTP(w, r) }
+
+// Pool returns a pool of connections to the App's PostgreSQL database, for the application's tables and for the SQL
+// views of read models. Policies and tenants do not restrict its statements. The pool has the configuration of
+// cqrsflow's pool, but separate connections. Every call returns the same pool, which the App closes when it stops.
+//
+// Pool waits until the App has started. Errors wrap event.ErrConfig if the process has no database, and
+// event.ErrUnavailable if the App has stopped.
+func (a *App) Pool(ctx context.Context) (*pgxpool.Pool, error) {
+	pool, err := a.app.Pool(ctx)
+	return pool, event.OneCategory(err)
+}
 
 // Client returns a client that sends commands to an aggregate type of the App. A command is sent as the principal in
 // its context (principal.NewContext), or as the service "app" if there is none. Calls wait until the App has started.

@@ -21,11 +21,13 @@
 //   - [Reactor] turns events into commands. Reactors are also known as process managers or sagas.
 //   - [Subscriber] calls other systems.
 //
+// [Route], [Worker] and package schedule add custom code: HTTP handlers, background work and recurring jobs.
+//
 // In Go, [Client] sends commands, and [Read] and [RunQuery] run queries.
 //
 // Each feature is a package that provides a [Part], and is linked only into applications that import it: accounts,
-// oidc, gateway, console, experiments, compare, consumers/elasticsearch, otlp and embedded. docs/compatibility.md lists
-// the supported packages.
+// oidc, gateway, console, experiments, compare, schedule, consumers/elasticsearch, otlp and embedded.
+// docs/compatibility.md lists the supported packages.
 package cqrsflow
 
 import (

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 // list returns the distinct lines that `go list` prints.
@@ -23,7 +25,7 @@ func list(t *testing.T, args ...string) []string {
 
 // A program pays for a feature only if it imports it.
 func TestWhatAnImportLinks(t *testing.T) {
-	const features = `cqrsflow/cqrsflow/(accounts|oidc|gateway|console|experiments|compare|otlp|embedded|cli|consumers/elasticsearch|examples)\b|kfake|embedded-postgres|/kong|google.golang.org/grpc|go-elasticsearch`
+	const features = `cqrsflow/cqrsflow/(accounts|oidc|gateway|console|experiments|compare|otlp|schedule|embedded|cli|consumers/elasticsearch|examples)\b|kfake|embedded-postgres|/kong|google.golang.org/grpc|go-elasticsearch`
 	for pkg, limit := range map[string]struct {
 		modules   int
 		forbidden string
@@ -44,6 +46,24 @@ func TestWhatAnImportLinks(t *testing.T) {
 	}
 }
 
+// An application links no further module, and no time zone data, because of a feature that it does not import. A change
+// to testdata/linked-modules.txt affects every application.
+func TestLinkedModules(t *testing.T) {
+	t.Setenv("GOOS", "linux")
+	t.Setenv("GOARCH", "amd64")
+	known, err := os.ReadFile("testdata/linked-modules.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	const format = `{{with .Module}}{{if not .Main}}{{.Path}}{{end}}{{end}}` +
+		`{{if eq .ImportPath "time/tzdata"}}{{.ImportPath}}{{end}}`
+	got := list(t, "-deps", "-f", format, ".", "./cli", "./cqrsflowtest", "./gateway", "./console")
+	if diff := cmp.Diff(strings.Fields(string(known)), got); diff != "" {
+		t.Errorf("the linked modules differ from testdata/linked-modules.txt (-want +got):\n%s", diff)
+	}
+}
+
 // Each importable package is either supported, or is documented as an engine or as not supported.
 func TestImportablePackages(t *testing.T) {
 	const module = "github.com/cqrsflow/cqrsflow"
@@ -55,8 +75,8 @@ func TestImportablePackages(t *testing.T) {
 	importable := slices.DeleteFunc(list(t, "-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`,
 		"./..."),
 		regexp.MustCompile(`/internal(/|$)|/examples/|/schemas/cqrsflow/`).MatchString)
-	if len(importable) > 35 {
-		t.Errorf("%d packages can be imported, more than 35: %v", len(importable), importable)
+	if len(importable) > 38 {
+		t.Errorf("%d packages can be imported, more than 38: %v", len(importable), importable)
 	}
 
 	for _, pkg := range importable {

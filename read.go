@@ -101,6 +101,19 @@ func (r Reader[S]) Count(ctx context.Context, options ...query.Option) (query.Co
 	return query.Counts{Total: found.Total, More: found.More, Facets: found.Facets}, nil
 }
 
+// Tenants returns the tenants that have streams in the aggregate's [List], sorted. A job for all tenants passes each of
+// them to principal.WithTenant. If the streams belong to no tenants, the only tenant is "". Tenants reads the whole
+// list, so it is not meant for requests. Only a service that may read all streams of all tenants may call it.
+func (r Reader[S]) Tenants(ctx context.Context) ([]string, error) {
+	typ, err := aggregates.TypeOf(r.aggregate)
+	if err != nil {
+		return nil, event.OneCategory(err)
+	}
+
+	tenants, err := r.app.app.Tenants(ctx, typ.Name)
+	return tenants, event.OneCategory(err)
+}
+
 // ListViews is like [Reader.List], for an aggregate whose decider.View returns a V. The list of such an aggregate
 // contains only the views, not the states.
 func ListViews[V, S proto.Message](

@@ -12,6 +12,8 @@ import (
 // clock is the real time plus an offset that only grows. The zero value shows the real time.
 type clock struct {
 	offset atomic.Int64 // a time.Duration
+	// process is the process that uses the clock. It is set before the system is ready.
+	process *app.Process
 }
 
 func (c *clock) now() time.Time { return time.Now().Add(time.Duration(c.offset.Load())) }
@@ -22,6 +24,7 @@ func (c *clock) part() cqrsflow.Part {
 		Name: "cqrsflowtest",
 		Start: func(p *app.Process) error {
 			p.Now = c.now
+			c.process = p
 			return nil
 		},
 	})
@@ -37,8 +40,8 @@ func Now(t testing.TB) time.Time {
 // Advance moves the system's time forward by d, which must not be negative. The clock keeps running afterwards.
 //
 // Commands that are sent after Advance has returned get the new time, as their recorded time and in their handlers.
-// Deadlines, schedules and the retries of inbound records notice the new time within a second or two; use [Await] to
-// wait for their effects. Timeouts, access tokens and time.Now are not affected.
+// Deadlines, schedules and the retries of inbound records notice the new time within a second or two; use [Await] or
+// [AwaitSchedule] to wait for their effects. Timeouts, access tokens and time.Now are not affected.
 //
 // All tests of the package share the clock, and it never moves back. So a test that calls Advance must not run in
 // parallel with tests that depend on the time, and all tests should compute their times from [Now].

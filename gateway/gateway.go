@@ -117,7 +117,10 @@ func routes(p *app.Program) proxy.Table {
 		features = append(features, f.Routes)
 	}
 
-	return proxy.Defaults(features...).WithQueries(p.Paths()...).WithComposites(p.Composites...)
+	return proxy.Defaults(features...).
+		WithQueries(p.Paths()...).
+		WithComposites(p.Composites...).
+		WithCustomRoutes(p.Routes...)
 }
 
 // backends returns the backends in this process, and the configured addresses of the roles that run elsewhere.

@@ -3,7 +3,9 @@ package producer
 import (
 	"context"
 	"fmt"
+	"strings"
 
+	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/decider"
@@ -76,6 +78,20 @@ type CommandOption func(*event.Command)
 // WithID sets the command's ID, which is its idempotency key. If an accepted command is repeated with the same ID
 // within a day, it is not executed again. Without WithID, each call generates a new ID.
 func WithID(id string) CommandOption { return func(c *event.Command) { c.ID = id } }
+
+// WithIdempotencyKey is like [WithID], but derives the ID from a key of any length, and from the command's type, tenant
+// and stream. So all commands for one cause can use the same key, such as the ID of a webhook's event or the time of a
+// scheduled run. The key must not be empty.
+func WithIdempotencyKey(key string) CommandOption {
+	return func(c *event.Command) {
+		name := strings.Join([]string{c.Tenant, c.Aggregate, string(c.Stream), c.Type, key}, "\x00")
+		c.ID = uuid.NewSHA1(idempotencyNamespace, []byte(name)).String()
+	}
+}
+
+// idempotencyNamespace is the namespace of the IDs that WithIdempotencyKey derives (UUIDv5, RFC 9562). It must never
+// change, or a repetition after an upgrade would be executed again.
+var idempotencyNamespace = uuid.MustParse("6f1d3c52-8a47-4b0e-9d35-c2e7a41b90f8")
 
 // IfVersion makes the command fail with [CodeVersionConflict] unless the stream has version v. Version 0 requires that
 // the stream does not exist.

@@ -137,6 +137,12 @@ func TestAttackFromAnotherTenant(t *testing.T) {
 			continue
 		}
 
+		// A webhook ignores the login and the header, and takes its tenant from the signed body.
+		if strings.HasPrefix(path, "/webhooks/") {
+			call(t, attacker, request, "Cqrs-Tenant: victim").is(t, 401, "bad_signature")
+			continue
+		}
+
 		call(t, attacker, request, "Cqrs-Tenant: victim").is(t, 403)
 		for _, key := range []string{"key", path[strings.LastIndex(path, "/")+1:]} {
 			r := call(t, attacker, request, "Idempotency-Key: "+key)

@@ -18,3 +18,7 @@ when { context.own };
 
 @id("read-courses")
 permit (principal is User, action in [Action::"courses.read", Action::"roster.read"], resource);
+
+// The payment provider's webhook acts as this service.
+@id("card-payments")
+permit (principal == Service::"cards", action == Action::"school.v1.TopUp", resource);

@@ -35,6 +35,7 @@ import (
 // and the console.
 func TestMain(m *testing.M) {
 	cqrsflowtest.Main(m, cqrsflow.Config{Authenticate: login}, append(school.Parts(), console.Part(), accounts.Part(),
+		school.CardWebhook(cardSecret), school.MonthlyFees(),
 		cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("customer", "paid_at"),
 			cqrsflow.Deadline("paid_at", &orderv1.ShipOrder{})),
 		cqrsflow.Aggregate(customer.Aggregate.With(decider.Shared()), cqrsflow.List()),

@@ -12,6 +12,8 @@ const maxBalance = 1_000_000_000
 var wallets = decider.New[*schoolv1.Wallet]("wallet", boundary, decider.OwnedByID(),
 	decider.Handle(openWallet, decider.Example(`{"balance": 10000}`)),
 	decider.Handle(debit, decider.Step), decider.Handle(credit, decider.Step),
+	decider.Handle(topUp), decider.Apply(toppedUp),
+	decider.Handle(chargeFee, decider.Example(`{"month": "2026-03"}`)), decider.Apply(feeCharged),
 	decider.Apply(func(s *schoolv1.Wallet, e *schoolv1.WalletOpened) { s.Balance = e.Balance }),
 	decider.Apply(func(s *schoolv1.Wallet, e *schoolv1.Debited) { s.Balance -= e.Amount }),
 	decider.Apply(func(s *schoolv1.Wallet, e *schoolv1.Credited) { s.Balance += e.Amount }))

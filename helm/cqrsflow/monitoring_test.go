@@ -23,6 +23,8 @@ func metrics(t *testing.T) map[string]bool {
 		"internal/telemetry/metrics/metrics.go",
 		"internal/telemetry/metrics/consumers.go",
 		"gateway/gateway.go",
+		"internal/app/workers.go",
+		"schedule/internal/scheduler/metrics.go",
 		"internal/http/ops/health.go",
 	} {
 		b, err := os.ReadFile(filepath.Join("../..", file))

@@ -55,6 +55,10 @@ func (p *Process) startAPI(context.Context) error {
 		return err
 	}
 
+	if cfg.Routes, err = p.routesConfig(); err != nil {
+		return err
+	}
+
 	cfg.Commands = p.publisher
 	cfg.Partitions = p.publisher.Partitions
 	cfg.Signer = p.signer("")

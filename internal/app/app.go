@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -51,9 +52,11 @@ func (o Options) local(s *config.Settings) bool { return o.Embed && !s.Has("kafk
 type App struct {
 	process *Process
 	// hasRun is set by the first call of Run.
-	hasRun atomic.Bool
+	hasRun *atomic.Bool
 	// started is closed when the roles have started. ended is closed when Run returns.
 	started, ended chan struct{}
+	// request is nil, except in the copy of the App that the handler of a custom route gets.
+	request *routeRequest
 }
 
 // New returns an App without starting it. The App takes ownership of the settings and may change them. New returns the
@@ -68,7 +71,7 @@ func New(program *Program, settings *config.Settings, options Options) (*App, er
 
 // newApp is like New, but does not check the settings.
 func newApp(program *Program, settings *config.Settings, options Options) *App {
-	created := &App{started: make(chan struct{}), ended: make(chan struct{})}
+	created := &App{hasRun: new(atomic.Bool), started: make(chan struct{}), ended: make(chan struct{})}
 	created.process = &Process{
 		Program:  program,
 		Settings: settings,
@@ -82,6 +85,7 @@ func newApp(program *Program, settings *config.Settings, options Options) *App {
 		mounted:  map[string]http.Handler{},
 	}
 	created.process.preparer = preparer.New(program.Prepares, created.process.WithApp, options.Logger)
+	created.process.customPool = sync.OnceValues(created.process.openCustomPool)
 	return created
 }
 

@@ -38,6 +38,7 @@ func (a *App) Do(
 	aggregate, contentType string,
 	body []byte,
 ) (event.Outcome, error) {
+	ctx = a.withActor(ctx)
 	sender, err := a.addressCommand(ctx, &command, aggregate)
 	if err != nil {
 		return event.Outcome{}, err
@@ -56,6 +57,7 @@ func (a *App) Await(
 	body []byte,
 	until producer.Until,
 ) (first, last event.Outcome, err error) {
+	ctx = a.withActor(ctx)
 	for _, name := range until.Events {
 		if _, err := aggregates.FindAppender(a.process.Program.Types, name); err != nil {
 			return first, last, err
@@ -191,6 +193,7 @@ func (a *App) addressCommand(ctx context.Context, command *event.Command, aggreg
 	}
 
 	command.SendTo(aggregateType.At(tenant, command.Stream))
+	a.continueTrace(command)
 	if err := a.awaitStart(ctx); err != nil {
 		return Signing{}, fmt.Errorf("%w: cqrsflow is not running: %w", event.ErrUnavailable, err)
 	}
@@ -219,6 +222,7 @@ func (a *App) Partitions(aggregate string) int32 {
 // Reads returns the service that runs queries from Go, and the context for those queries. If ctx has no principal, the
 // returned context contains the principal "service:app". Reads waits until the App has started.
 func (a *App) Reads(ctx context.Context) (*queryservice.Service, context.Context, error) {
+	ctx = a.withActor(ctx)
 	if err := a.awaitStart(ctx); err != nil {
 		return nil, ctx, err
 	}

@@ -80,7 +80,7 @@ func (p *Process) startHTTP(context.Context) error {
 		}
 
 		backends := auth.Trust(p.Keys, p.Log, http.HandlerFunc(p.route))
-		p.Handler = origins.Protect(backends)
+		p.Handler = origins.Protect(backends, p.isPublicRoute)
 	}
 
 	if p.public.server != nil { // Otherwise the application serves the handler.

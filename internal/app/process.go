@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -85,6 +86,9 @@ type Process struct {
 	Backends map[string]http.Handler
 	// Handler serves the public port.
 	Handler http.Handler
+	// AwaitSchedule waits until no occurrence of a schedule is due, for package cqrsflowtest. It is nil in a process
+	// without schedules.
+	AwaitSchedule func(ctx context.Context, name string) error
 	// Notes are lines for the first screen of `cqrsflow dev`. Steps of the Ready phase add them.
 	Notes []string
 
@@ -118,6 +122,8 @@ type Process struct {
 	preparer *preparer.Preparer
 	// reads returns the service for queries from Go.
 	reads func() (*queryservice.Service, error)
+	// customPool returns the pool for the application's code.
+	customPool func() (*pgxpool.Pool, error)
 }
 
 // drainTimeout is how long requests and batches may continue when the process stops. It is shorter than the timeout of
@@ -167,6 +173,7 @@ func (p *Process) start(ctx context.Context) error {
 		[]step{p.openStreams},
 		p.steps[Serve],
 		[]step{p.startAPI},
+		when(p.Has(config.RoleAPI), p.startWorkers),
 		p.steps[Front],
 		[]step{p.startHTTP},
 		when(p.Local, p.writeDevFile),

@@ -24,9 +24,12 @@ type Program struct {
 
 var (
 	// apiPaths are the fixed path prefixes of the core's API. The application's parts cannot use them.
-	apiPaths = []string{"/v1/commands", "/v1/events", "/v1/pipeline", "/v1/principal"}
-	// v1Paths matches the path prefixes in the routes of a feature, which are reserved, too.
-	v1Paths = regexp.MustCompile(`/v1/[a-z-]+`)
+	apiPaths = []string{
+		"/v1/commands", "/v1/events", "/v1/pipeline", "/v1/principal", "/docs", "/openapi.json", "/asyncapi.json",
+	}
+	// featurePaths matches the path prefixes in the routes of a feature, which are reserved, too. Group 1 is the first
+	// segment of a path, or the first two segments if the first one is shared.
+	featurePaths = regexp.MustCompile(`: "?((?:/v1|/\.well-known)?/[a-z][a-z.-]*)`)
 )
 
 // NewProgram checks the parts, and connects them. Errors wrap event.ErrConfig.
@@ -67,7 +70,10 @@ func NewProgram[P AnyPart](parts ...P) (*Program, error) {
 		prog.Features = append(prog.Features, feature)
 		builtIn.Types = slices.Concat(builtIn.Types, feature.Closed, feature.Aggregates)
 		builtIn.Closed = append(builtIn.Closed, feature.Closed...)
-		builtIn.Paths = append(builtIn.Paths, v1Paths.FindAllString(feature.Routes, -1)...)
+		for _, match := range featurePaths.FindAllStringSubmatch(feature.Routes, -1) {
+			builtIn.Paths = append(builtIn.Paths, match[1])
+		}
+
 		if feature.Settings.Struct != nil {
 			sections = append(sections, feature.Settings)
 		}

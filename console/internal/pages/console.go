@@ -34,6 +34,8 @@ type Config struct {
 	WithoutAccounts bool
 	// WithoutExperiments hides the experiments.
 	WithoutExperiments bool
+	// Schedules shows the page of the schedules.
+	Schedules bool
 	// Product is the name shown on the pages. Default cqrsflow.
 	Product string
 	// Timeout limits each request to the API. Default 30 s.
@@ -128,6 +130,8 @@ func (c *Console) routes() http.Handler {
 	private("GET "+Root+"/pipeline/{name}", (*call).consumerPage)
 	private("GET "+Root+"/pipeline/{name}/commands", (*call).flowPage)
 	private("POST "+Root+"/pipeline/{name}/{action}", (*call).repair)
+	private("GET "+Root+"/schedules", (*call).schedules)
+	private("POST "+Root+"/schedules/{name}/{action}", (*call).changeSchedule)
 	private("GET "+Root+"/streams/{aggregate}/{id}", (*call).stream)
 	private("GET "+Root+"/outcomes/{aggregate}/{id}", (*call).outcome)
 	private("GET "+Root+"/related", (*call).related)

@@ -183,6 +183,9 @@ func (c *call) home() error {
 		}
 
 		data.addLanes(&status)
+		if c.cfg.Schedules && len(data.Lanes) > 0 {
+			data.Concerns = append(data.Concerns, c.scheduleConcerns()...)
+		}
 	}
 
 	return c.render("home", page{Title: "Overview", Active: "home", Live: live, Data: data})

@@ -42,10 +42,10 @@ type page struct {
 	Data any
 
 	Session *session
-	// Providers are the names of the login providers. Accounts and Experiments are true if those features are enabled.
-	Providers             []string
-	Accounts, Experiments bool
-	Product               string
+	// Providers are the names of the login providers. The booleans are true if those features are enabled.
+	Providers                        []string
+	Accounts, Experiments, Schedules bool
+	Product                          string
 	// Lists are the aggregates that have a list.
 	Lists []aggregate
 }
@@ -176,6 +176,7 @@ func (c *call) render(view string, data page) error {
 
 	data.Accounts = !c.cfg.WithoutAccounts
 	data.Experiments = !c.cfg.WithoutExperiments
+	data.Schedules = c.cfg.Schedules
 	data.Session = c.session
 	data.Product = c.cfg.Product
 	if c.session != nil && c.session.Access != "" {
@@ -220,6 +221,8 @@ var doneMessages = map[string]string{
 	"forgot":  "If there is an account for this address, a link has been emailed to it.",
 	"retry":   "The dead-lettered events are being retried.",
 	"rebuild": "A new version is being built. Queries read the old one until it has caught up.",
+	"run":     "The run begins within a second or two.",
+	"skip":    "The occurrence has been skipped.",
 	"sent":    "The command was accepted. This is the result.",
 	"nothing": "The command was accepted, but there was nothing to do.",
 }

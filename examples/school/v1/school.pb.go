@@ -1204,7 +1204,11 @@ func (x *InvoiceIssued) GetInvoice() *Invoice {
 type Wallet struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The balance, in cents; never negative.
-	Balance       int32 `protobuf:"varint,1,opt,name=balance,proto3" json:"balance,omitempty"`
+	Balance int32 `protobuf:"varint,1,opt,name=balance,proto3" json:"balance,omitempty"`
+	// The IDs of the card payments that the balance includes.
+	CardPayments []string `protobuf:"bytes,2,rep,name=card_payments,json=cardPayments,proto3" json:"card_payments,omitempty"`
+	// The latest month whose fee was charged, such as 2026-03.
+	ChargedMonth  string `protobuf:"bytes,3,opt,name=charged_month,json=chargedMonth,proto3" json:"charged_month,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1244,6 +1248,20 @@ func (x *Wallet) GetBalance() int32 {
 		return x.Balance
 	}
 	return 0
+}
+
+func (x *Wallet) GetCardPayments() []string {
+	if x != nil {
+		return x.CardPayments
+	}
+	return nil
+}
+
+func (x *Wallet) GetChargedMonth() string {
+	if x != nil {
+		return x.ChargedMonth
+	}
+	return ""
 }
 
 // OpenWallet opens a wallet with a first deposit.
@@ -1645,9 +1663,11 @@ const file_v1_school_proto_rawDesc = "" +
 	"\fIssueInvoice\x12,\n" +
 	"\ainvoice\x18\x01 \x01(\v2\x12.school.v1.InvoiceR\ainvoice\"=\n" +
 	"\rInvoiceIssued\x12,\n" +
-	"\ainvoice\x18\x01 \x01(\v2\x12.school.v1.InvoiceR\ainvoice\"\"\n" +
+	"\ainvoice\x18\x01 \x01(\v2\x12.school.v1.InvoiceR\ainvoice\"l\n" +
 	"\x06Wallet\x12\x18\n" +
-	"\abalance\x18\x01 \x01(\x05R\abalance\"3\n" +
+	"\abalance\x18\x01 \x01(\x05R\abalance\x12#\n" +
+	"\rcard_payments\x18\x02 \x03(\tR\fcardPayments\x12#\n" +
+	"\rcharged_month\x18\x03 \x01(\tR\fchargedMonth\"3\n" +
 	"\n" +
 	"OpenWallet\x12%\n" +
 	"\abalance\x18\x01 \x01(\x05B\v\xbaH\b\x1a\x06\x18\xc0\x84=(\x00R\abalance\"H\n" +

@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
@@ -79,6 +80,30 @@ func (t Table) WithComposites(composites ...compose.Route) Table {
 			rt.Backend = ""
 			rt.Parts = c.Parts
 			rt.Timeout = c.Timeout
+		}
+	}
+
+	return t
+}
+
+// handlerGracePeriod is added to the timeout of a custom route, so that the backend's own response to a timeout
+// arrives. It also covers the time in which the backend reads the body.
+const handlerGracePeriod = 10 * time.Second
+
+// WithCustomRoutes returns the table with the application's routes, which have the backend and the limits of queries.
+func (t Table) WithCustomRoutes(routes ...routeapi.Route) Table {
+	for _, custom := range routes {
+		before := len(t.Routes)
+		t = t.WithQueries(custom.Path)
+		// If WithQueries has added a route, turn that route into the custom route.
+		if len(t.Routes) > before {
+			rt := &t.Routes[before]
+			rt.Methods = []string{custom.Method}
+			rt.Open = custom.Public
+			rt.Public = custom.Public
+			rt.Waits = false
+			rt.Timeout = custom.Timeout + handlerGracePeriod
+			rt.MaxBody = custom.MaxBody
 		}
 	}
 

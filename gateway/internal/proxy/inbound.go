@@ -36,11 +36,21 @@ func internalHeader(name string) bool {
 	return isSetByProxies || isPrivate || hasUnderscore
 }
 
+// webhookHeader reports whether a public route gets a header even if the header is internal. Providers put their
+// signatures into headers such as X-Auth-Signature and webhook_signature, and the backend of a public route does not
+// take the caller from any header.
+func webhookHeader(name string) bool {
+	withDashes := textproto.CanonicalMIMEHeaderKey(strings.ReplaceAll(name, "_", "-"))
+	return strings.HasPrefix(withDashes, "X-Auth-") || strings.HasPrefix(withDashes, "X-User-") ||
+		!internalHeader(withDashes)
+}
+
 // removeInternalRequestHeaders removes the headers that a client must not send to backends. net/http has already
 // converted valid names to their canonical form. Any other name is removed, because the checks would not recognize it.
-func removeInternalRequestHeaders(h http.Header) {
+func removeInternalRequestHeaders(h http.Header, isPublicRoute bool) {
 	for name := range h {
-		if internalHeader(name) || name != textproto.CanonicalMIMEHeaderKey(name) {
+		isKept := isPublicRoute && webhookHeader(name)
+		if internalHeader(name) && !isKept || name != textproto.CanonicalMIMEHeaderKey(name) {
 			delete(h, name)
 		}
 	}

@@ -32,7 +32,7 @@ func TestOriginsWithoutAGateway(t *testing.T) {
 				r.Header.Set(header[i], header[i+1])
 			}
 
-			o.Protect(api).ServeHTTP(w, r)
+			o.Protect(api, func(*http.Request) bool { return false }).ServeHTTP(w, r)
 			return w
 		}
 		trusted := len(sites) > 0

@@ -24,6 +24,9 @@ type Route struct {
 	// needs one of the roles.
 	Open  bool
 	Roles []string
+	// Public is for open routes whose backend authenticates requests without cookies or access tokens, as for a
+	// webhook. The gateway does not check the origin, and passes on more headers (see webhookHeader).
+	Public bool
 	// Timeout is the time from the request's header to the end of the response. Default 20 s.
 	Timeout time.Duration
 	// Waits extends Timeout by the time in the request's Prefer: wait header: 10 s without the header, 60 s at most.

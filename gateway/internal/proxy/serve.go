@@ -160,12 +160,7 @@ func (g *Gateway) admit(call *call, w http.ResponseWriter) error {
 		return httpproblem.Malformed("The path must not contain an encoded slash.")
 	}
 
-	sites := g.origins.Sites
-	if call.route.Pages {
-		sites = g.sameOrigin
-	}
-
-	if err := sites.Check(call.r); err != nil {
+	if err := g.checkOrigin(call); err != nil {
 		return httpproblem.CrossOrigin().Because(err)
 	}
 
@@ -189,11 +184,23 @@ func (g *Gateway) admit(call *call, w http.ResponseWriter) error {
 	return nil
 }
 
+// checkOrigin returns an error if a page of an untrusted site sends a request that could change something.
+func (g *Gateway) checkOrigin(call *call) error {
+	switch {
+	case call.route.Public:
+		return nil
+	case call.route.Pages:
+		return g.sameOrigin.Check(call.r)
+	default:
+		return g.origins.Sites.Check(call.r)
+	}
+}
+
 // authenticate identifies the caller, and rejects callers who may not use the route.
 func (g *Gateway) authenticate(call *call) error {
 	// Authentication is skipped if its result is not needed.
 	// An open route needs the caller only to decide whether the header Cqrs-Tenant is passed on.
-	if g.cfg.Unguarded || call.route.Open && call.r.Header.Get("Cqrs-Tenant") == "" {
+	if g.cfg.Unguarded || call.route.Public || call.route.Open && call.r.Header.Get("Cqrs-Tenant") == "" {
 		return nil
 	}
 
@@ -228,7 +235,7 @@ func (g *Gateway) prepare(call *call) {
 		tenant = header.Values("Cqrs-Tenant")
 	}
 
-	removeInternalRequestHeaders(header)
+	removeInternalRequestHeaders(header, call.route.Public)
 	if len(tenant) > 0 && tenant[0] != "" { // the caller may use this tenant, so backends can trust the header
 		header["Cqrs-Tenant"] = tenant
 	}
@@ -248,7 +255,9 @@ func (g *Gateway) prepare(call *call) {
 		header.Set("Idempotency-Key", call.commandID)
 	}
 
-	auth.WithoutOrigin(header)
+	if !call.route.Public {
+		auth.WithoutOrigin(header)
+	}
 }
 
 // requestID returns the client's request ID, or the trace ID if there is none.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
 // HasRole reports whether the settings select at least one of the roles.
@@ -40,4 +41,9 @@ func StoreConfig(settings *config.Settings, log *slog.Logger) pgstore.Config {
 		Prefix:     settings.General.Prefix,
 		Logger:     log,
 	}
+}
+
+// Database returns the PostgreSQL database of the system.
+func Database(settings *config.Settings) pgschema.Database {
+	return pgschema.Database{URL: settings.Postgres.URL, PoolConfig: settings.Postgres.CustomPool}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -42,6 +43,8 @@ type Part struct {
 	Query      *readstore.Operation
 	Composite  *compose.Route
 	Prepare    *preparer.Func
+	Route      *routeapi.Route
+	Worker     *Worker
 	// Tenants turns on multi-tenancy for all aggregate types, except those that are declared with decider.Shared.
 	Tenants bool
 	// Policies is the text of Cedar policies, which are added to the built-in ones.

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readside/deadline"
@@ -40,6 +41,8 @@ type Set struct {
 	Deadlines   []deadline.Deadline
 	Queries     []Query
 	Composites  []compose.Route
+	Routes      []routeapi.Route
+	Workers     []Worker
 	Imports     []producer.Import
 	Prepares    []preparer.Func
 	// Policies are the texts of Cedar policies.

@@ -53,10 +53,10 @@ func resolve(builtins Builtins, types []*aggregates.Type, parts []Part) (Set, er
 		}
 	}
 
-	// The order matters: queries refer to read models, and composite routes must not use the paths of queries.
+	// The order matters: queries refer to read models, and routes must not use the paths of queries.
 	steps := []func(Part) error{
 		r.addList, r.addProjection, r.addReactor, r.addOutbound, r.addSubscriber,
-		r.addQuery, r.addComposite, r.addPrepare,
+		r.addQuery, r.addComposite, r.addRoute, r.addWorker, r.addPrepare,
 	}
 	for _, step := range steps {
 		for _, part := range parts {

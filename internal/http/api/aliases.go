@@ -41,6 +41,7 @@ type (
 	ConsumerOf         = pipelineapi.ConsumerOf
 	DeadLetteredStream = pipelineapi.DeadLetteredStream
 	Rebuild            = pipelineapi.Rebuild
+	Operation          = pipelineapi.Operation
 
 	Topics        = documents.Topics
 	OutboundTopic = documents.OutboundTopic

@@ -38,6 +38,16 @@ func New(cfg Config) (*API, error) {
 // ServeHTTP serves a request.
 func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) { a.server.ServeHTTP(w, r) }
 
+// IsPublicRoute reports whether ServeHTTP would pass a request to a public custom route.
+func (a *API) IsPublicRoute(r *http.Request) bool {
+	if len(a.cfg.Routes.Routes) == 0 {
+		return false
+	}
+
+	route := a.server.RouteOf(r)
+	return route != nil && route.Custom && route.Open
+}
+
 // Queries returns the service that runs the queries of this API.
 func (a *API) Queries() *queryservice.Service { return a.service }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
@@ -60,6 +61,8 @@ type Config struct {
 	CustomQueries []CustomQuery
 	// Composites are the application's routes that combine the responses of other routes.
 	Composites []compose.Route
+	// Routes are the application's custom routes.
+	Routes routeapi.Config
 	// Pipeline reports the status of all processes.
 	Pipeline Pipeline
 	// Live configures live queries.
@@ -238,6 +241,8 @@ func (c *Config) newQueryService() *queryservice.Service {
 type Extensions struct {
 	// Endpoints are additional queries.
 	Endpoints []Endpoint
+	// Operations are additional operations for operators.
+	Operations []Operation
 	// MoreModels are the read models that Endpoints read.
 	MoreModels []readstore.Model
 	// Check validates a decoded command before it is published. A non-nil result rejects the request.

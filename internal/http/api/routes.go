@@ -2,17 +2,20 @@ package api
 
 import (
 	"net/http"
+	"slices"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/documents"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 )
 
 // addRoutes adds the operations of everything that is configured. The order matters: if two routes match a request, the
 // first one is used. /docs lists the operations in the same order.
 func (a *API) addRoutes(commands *commandapi.Handler, queries *queryapi.Handler) {
+	a.addCustomRoutes()
 	if a.cfg.Pipeline != nil {
 		a.addPipelineRoutes()
 	}
@@ -59,6 +62,21 @@ func (a *API) add(describe func(*documents.Builder, *apicore.Route), route apico
 // and would otherwise be open to everyone.
 func noAnonymous() bool { return false }
 
+// addCustomRoutes adds the application's routes. They come first, because the variables of the built-in routes would
+// also match their paths.
+func (a *API) addCustomRoutes() {
+	for _, route := range a.cfg.Routes.Routes {
+		a.add(documents.DescribeCustomRoute(route), apicore.Route{
+			Method:    route.Method,
+			Path:      route.Path,
+			Custom:    true,
+			Open:      route.Public,
+			Anonymous: noAnonymous,
+			Handle:    routeapi.New(route, a.cfg.Routes, a.cfg.Logger).Serve,
+		})
+	}
+}
+
 func (a *API) addPipelineRoutes() {
 	pipeline := pipelineapi.New(pipelineapi.Config{Aggregates: a.cfg.Aggregates, Pipeline: a.cfg.Pipeline}, a.service)
 	a.add(documents.DescribePipeline, apicore.Route{
@@ -83,6 +101,16 @@ func (a *API) addPipelineRoutes() {
 		Path:   "/v1/pipeline/{consumer}/rebuild",
 		Handle: pipeline.Rebuild,
 	})
+
+	for _, operation := range a.cfg.Operations {
+		a.cfg.Described = append(slices.Clip(a.cfg.Described), operation.Operation)
+		a.add(nil, apicore.Route{
+			Method: operation.Method,
+			Path:   operation.Path,
+			Query:  operation.QueryParams(),
+			Handle: func(call *apicore.Call) error { return pipeline.ServeOperation(call, operation) },
+		})
+	}
 }
 
 // addConfiguredQueries adds the endpoints of features, the lists, the custom queries and the composite routes.

@@ -60,8 +60,15 @@ func NewOrigins(origins []string) (*Origins, error) {
 
 // Protect returns a handler for an API that is not behind a gateway. Pages of the listed sites may use the API. Pages
 // of other sites cannot change any data.
-func (o *Origins) Protect(next http.Handler) http.Handler {
+//
+// Requests for which isPublic returns true are passed on unchanged. They must not be authenticated by cookies.
+func (o *Origins) Protect(next http.Handler, isPublic func(*http.Request) bool) http.Handler {
 	checked := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if isPublic(r) {
+			next.ServeHTTP(w, r)
+			return
+		}
+
 		if err := o.Sites.Check(r); err != nil {
 			httpproblem.CrossOrigin().Write(w, r, trace.Of(r.Header).TraceID)
 			return

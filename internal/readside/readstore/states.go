@@ -180,6 +180,13 @@ func (s *States) Get(ctx context.Context, id event.StreamID, owner string) (Stat
 	return rows[0].State, nil
 }
 
+// Tenants returns the tenants that have rows, sorted. It reads all rows.
+func (s *States) Tenants(ctx context.Context) ([]string, error) {
+	rows, _ := s.pool.Query(ctx, "SELECT DISTINCT tenant"+s.from+"ORDER BY tenant")
+	tenants, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	return tenants, StoreError(ctx, "tenants of "+s.list.Name(), err)
+}
+
 // List returns a page of streams. The error is a *BadSortError for an unknown sort order, and ErrBadCursor for a cursor
 // from another query.
 func (s *States) List(ctx context.Context, filter StateFilter) (Found, error) {

@@ -28,7 +28,8 @@ import (
 var pages embed.FS
 
 func main() {
-	parts := append(school.Parts(), console.Part(), embedded.Servers())
+	parts := append(school.Parts(), console.Part(), embedded.Servers(),
+		school.CardWebhook(os.Getenv("SCHOOL_CARD_SECRET")), school.MonthlyFees())
 	if len(os.Args) > 1 {
 		cli.Main(parts...)
 	} else if err := serve(parts); err != nil {

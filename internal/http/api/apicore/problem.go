@@ -64,6 +64,8 @@ const (
 	CodeUndecodable      = "undecodable_event"
 	CodeIncomplete       = "history_incomplete"
 	CodeInternal         = "internal"
+	CodeRequestTimeout   = "request_timeout"
+	CodeTimeout          = "gateway_timeout"
 	CodeRejected         = "rejected"
 	CodeReused           = "command_id_reused"
 	CodeNoTenant         = producer.CodeTenantRequired
@@ -79,7 +81,7 @@ const (
 )
 
 // GatewayCodes are the codes that a gateway in front of the API may return for any request.
-var GatewayCodes = []string{"cross_origin", "request_timeout", "rate_limited", "bad_gateway", "gateway_timeout"}
+var GatewayCodes = []string{"cross_origin", CodeRequestTimeout, "rate_limited", "bad_gateway", CodeTimeout}
 
 // ProblemKind documents a code; see ProblemKinds.
 type ProblemKind struct {
@@ -130,7 +132,7 @@ var ProblemKinds = []ProblemKind{
 		"Not acceptable",
 		"The request accepts server-sent events, but the operation cannot be a live query.",
 	},
-	{"request_timeout", 408, "Request timeout", "The body did not arrive in time."},
+	{CodeRequestTimeout, 408, "Request timeout", "The body did not arrive in time."},
 	{
 		CodeRejected,
 		409,
@@ -219,7 +221,7 @@ var ProblemKinds = []ProblemKind{
 		"Projection behind",
 		"The read model did not reach the positions in Cqrs-After in time. Try again.",
 	},
-	{"gateway_timeout", 504, "Gateway timeout", "A server behind the gateway did not respond in time."},
+	{CodeTimeout, 504, "Gateway timeout", "A server behind the gateway did not respond in time."},
 	{
 		CodeUnknownOutcome,
 		504,

@@ -24,6 +24,9 @@ type Route struct {
 	segments []string // Path, split at its slashes; set by Server.Add
 	// Query lists the accepted query parameters. Any other parameter is rejected.
 	Query []QueryParam
+	// Custom routes belong to the application. Their variables and query parameters are not checked, and they are never
+	// live queries.
+	Custom bool
 	// Open operations need no token.
 	Open bool
 	// Anonymous reports whether a request without credentials may reach the handler. If nil, it may, and the handler
@@ -80,6 +83,12 @@ func (rt *Route) match(segments []string) bool {
 	}
 
 	return true
+}
+
+// RouteOf returns the route of a request, or nil if there is none.
+func (s *Server) RouteOf(r *http.Request) *Route {
+	route, _, _ := s.find(r.Method, r.URL.EscapedPath())
+	return route
 }
 
 // find returns the first route, in order of registration, that matches the path and the method. It also returns the
@@ -139,6 +148,10 @@ func (s *Server) Bind(call *Call, route *Route, segments []string) error {
 
 		name = strings.Trim(name, "{}")
 		call.Vars[name] = segments[i]
+		if route.Custom {
+			continue
+		}
+
 		switch name {
 		case "aggregates":
 			call.Aggregate = s.aggregateByPlural(segments[i])
@@ -153,6 +166,10 @@ func (s *Server) Bind(call *Call, route *Route, segments []string) error {
 
 			call.Stream = id
 		}
+	}
+
+	if route.Custom {
+		return nil
 	}
 
 	var err error

@@ -79,7 +79,7 @@ func (s *Server) serve(call *Call) error {
 	if err := s.Bind(call, route, segments); err != nil {
 		return err
 	}
-	if sse.Requested(call.Request) {
+	if sse.Requested(call.Request) && !route.Custom {
 		return s.serveLive(call, route, segments, unauthenticated)
 	}
 

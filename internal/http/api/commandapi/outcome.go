@@ -85,6 +85,25 @@ func problemOfOutcome(outcome event.Outcome) *apicore.Problem {
 	return problem
 }
 
+// ProblemOfRejection returns the problem for a rejection that a producer.Client has returned. A rejection lacks the
+// kind of its outcome, so the kind is derived from the code.
+func ProblemOfRejection(rejection *event.Rejection) *apicore.Problem {
+	outcome := event.Outcome{Kind: event.Rejected, Code: rejection.Code, Message: rejection.Message}
+	switch code := rejection.Code; {
+	case code == producer.CodeVersionConflict:
+		outcome.Kind = event.Conflict
+	case code == producer.CodePermissionDenied, code == producer.CodePrincipalInvalid,
+		code == producer.CodePrincipalExpired:
+		outcome.Kind = event.Denied
+	case code == invalidProblemCode(code):
+		outcome.Kind = event.Invalid
+	}
+
+	problem := problemOfOutcome(outcome)
+	problem.Errors = rejection.Fields
+	return problem
+}
+
 // rejectedProblemCode returns the kind of problem for the code of a rejected command.
 func rejectedProblemCode(outcomeCode string) string {
 	switch outcomeCode {

@@ -1,6 +1,7 @@
 package documents
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
@@ -73,6 +75,16 @@ func operationID(path string) string {
 	return strings.NewReplacer("/v1/", "", "/", "_", "-", "_", "{", "", "}", "").Replace(path)
 }
 
+// unusedID appends underscores to an operation ID until no other operation has it. Different paths, such as /a/b and
+// /a-b, can result in the same ID.
+func (d *Builder) unusedID(id string) string {
+	for slices.ContainsFunc(d.operations, func(op *huma.Operation) bool { return op.OperationID == id }) {
+		id += "_"
+	}
+
+	return id
+}
+
 // DescribeComposite describes a route whose response combines other responses.
 func DescribeComposite(composite compose.Route) func(*Builder, *apicore.Route) {
 	return func(builder *Builder, route *apicore.Route) {
@@ -90,6 +102,30 @@ func DescribeComposite(composite compose.Route) func(*Builder, *apicore.Route) {
 		builder.addQuery(route, route.Path, "composite_"+operationID(composite.Path), tag, summary, about,
 			dtoOf[map[string]any](builder),
 			pathParams(composite.Path), apicore.CodeNotFound)
+	}
+}
+
+// DescribeCustomRoute describes a custom route. The bodies of its requests and responses are unknown.
+func DescribeCustomRoute(custom routeapi.Route) func(*Builder, *apicore.Route) {
+	return func(builder *Builder, _ *apicore.Route) {
+		path := strings.ReplaceAll(strings.TrimPrefix(custom.Path, "/"), ".", "_")
+		op := &huma.Operation{
+			Method:      custom.Method,
+			Path:        custom.Path,
+			OperationID: builder.unusedID("route_" + strings.ToLower(custom.Method) + "_" + operationID(path)),
+			Tags:        []string{"custom routes"},
+			Summary:     cmp.Or(strings.TrimSuffix(custom.Summary, "."), custom.Pattern()),
+			Responses:   map[string]*huma.Response{"2XX": {Description: "The application defines the response."}},
+		}
+		for _, match := range pathVariable.FindAllStringSubmatch(custom.Path, -1) {
+			op.Parameters = append(op.Parameters, pathParam(match[1], "One segment of the path."))
+		}
+
+		if custom.Public {
+			op.Security = []map[string][]string{} // an empty list means that no token is needed
+		}
+
+		builder.addOperation(op, apicore.CodeTooLarge)
 	}
 }
 

@@ -1,0 +1,47 @@
+package app
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+)
+
+// Pool returns the PostgreSQL pool for the application's code. It waits until the App has started. The first call
+// creates the pool. It is separate from the store's pool, so that code that holds connections cannot stop queries or
+// projections.
+func (a *App) Pool(ctx context.Context) (*pgxpool.Pool, error) {
+	if err := a.awaitStart(ctx); err != nil {
+		return nil, err
+	}
+
+	return a.process.customPool()
+}
+
+// openCustomPool creates the pool that App.Pool returns. The pool connects when it is first used.
+func (p *Process) openCustomPool() (*pgxpool.Pool, error) {
+	if err := p.Settings.RequireKeys("App.Pool", "postgres.url"); err != nil {
+		return nil, err
+	}
+
+	cfg, err := deployment.Database(p.Settings).Config()
+	if err != nil {
+		return nil, err
+	}
+
+	pgstore.ReleaseIdle(cfg)
+	pool, err := pgxpool.NewWithConfig(context.Background(), cfg)
+	if err != nil {
+		return nil, fmt.Errorf("%w: PostgreSQL pool: %w", event.ErrConfig, err)
+	}
+
+	p.Group.OnClose("the application's PostgreSQL connections", func() error {
+		pool.Close()
+		return nil
+	})
+	return pool, nil
+}

@@ -1,0 +1,142 @@
+package program
+
+import (
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
+)
+
+const (
+	// maxRouteTimeout equals the longest wait of a built-in operation, for which servers and proxies are configured.
+	maxRouteTimeout = time.Minute
+	// maxRouteBody is limited because the whole body is kept in memory.
+	maxRouteBody = 64 << 20
+)
+
+var (
+	// routeMethods are the methods that the gateway routes. GET includes HEAD.
+	routeMethods = []string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
+	// routeSegment matches a fixed segment of a route's path, such as "payment", "report.csv" or ".well-known".
+	routeSegment = regexp.MustCompile(`^\.?[A-Za-z0-9_-][A-Za-z0-9._-]*$`)
+	// simpleName matches the name of a worker or a service.
+	simpleName = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,63}$`)
+	// builtinServices are the services of cqrsflow and its features, which built-in policies give wide permissions.
+	builtinServices = []string{"app", "cli", "identity", "react"}
+)
+
+// addRoute checks and adds the part's custom route, if there is one. It must run after all other paths were added.
+func (r *resolver) addRoute(part Part) error {
+	if part.Route == nil {
+		return nil
+	}
+
+	route := *part.Route
+	if err := checkPattern(route); err != nil {
+		return err
+	}
+
+	if err := checkRouteOptions(route); err != nil {
+		return err
+	}
+
+	if err := r.checkRouteUnused(route); err != nil {
+		return err
+	}
+
+	r.set.Routes = append(r.set.Routes, route)
+	return nil
+}
+
+// checkPattern checks the method and the path of a route.
+func checkPattern(route routeapi.Route) error {
+	if !slices.Contains(routeMethods, route.Method) || !strings.HasPrefix(route.Path, "/") {
+		return configErrorf("the pattern %q of a route must be a method (%s) and a path, such as %q",
+			strings.TrimSpace(route.Pattern()), strings.Join(routeMethods, ", "), "POST /webhooks/payment")
+	}
+
+	segments := strings.Split(route.Path, "/")[1:]
+	for i, segment := range segments {
+		switch {
+		case routeSegment.MatchString(segment):
+		case segment == "":
+			return configErrorf("the path of the route %s must not end with a slash, or contain two slashes in a row",
+				route.Pattern())
+		case !pathParameter.MatchString(segment):
+			return configErrorf("the route %s has the segment %q, which is neither a word of letters, digits and "+
+				"._- nor a variable for one segment, such as {id}", route.Pattern(), segment)
+		case i == 0 || i == 1 && segments[0] == "v1":
+			return configErrorf("the route %s needs a fixed word in place of %s, which would match paths of cqrsflow",
+				route.Pattern(), segment)
+		case slices.Contains(segments[:i], segment):
+			return configErrorf("the route %s has the variable %s twice", route.Pattern(), segment)
+		}
+	}
+
+	return nil
+}
+
+// checkRouteOptions checks everything about a route except its pattern.
+func checkRouteOptions(route routeapi.Route) error {
+	switch {
+	case route.Handle == nil:
+		return configErrorf("the route %s has no handler", route.Pattern())
+	case route.Timeout <= 0 || route.Timeout > maxRouteTimeout:
+		return configErrorf("the timeout of the route %s is %v; it must be positive, and at most %v",
+			route.Pattern(), route.Timeout, maxRouteTimeout)
+	case route.MaxBody < 1 || route.MaxBody > maxRouteBody:
+		return configErrorf("the body limit of the route %s is %d; it must be from 1 to %d bytes",
+			route.Pattern(), route.MaxBody, maxRouteBody)
+	case route.Service == "":
+		return nil
+	case !route.Public:
+		return configErrorf("the route %s has cqrsflow.As without cqrsflow.Public, so every user could act as %q: "+
+			"add Public and let the handler authenticate requests, or remove As", route.Pattern(), route.Service)
+	case !simpleName.MatchString(route.Service):
+		return configErrorf("the route %s acts as %q; the name of a service must be 1 to 64 of the characters "+
+			"a-z 0-9 _ -, and begin with a letter", route.Pattern(), route.Service)
+	case slices.Contains(builtinServices, route.Service):
+		return configErrorf("the route %s cannot act as %q, which is a service of cqrsflow: choose another name, and "+
+			"permit only the actions that the route needs", route.Pattern(), route.Service)
+	}
+
+	return nil
+}
+
+// checkRouteUnused returns an error if a request for the route could also be meant for another operation.
+func (r *resolver) checkRouteUnused(route routeapi.Route) error {
+	segments := strings.Split(route.Path, "/")
+	reserved := slices.Clone(r.builtinPaths)
+	for _, aggregateType := range r.set.Types {
+		reserved = append(reserved, "/v1/"+aggregateType.Plural)
+	}
+
+	for _, prefix := range reserved {
+		prefixSegments := strings.Split(prefix, "/")
+		if len(segments) >= len(prefixSegments) && overlap(prefixSegments, segments[:len(prefixSegments)]) {
+			return configErrorf("the route %s needs another path: cqrsflow uses %s and the paths below it",
+				route.Pattern(), prefix)
+		}
+	}
+
+	others := slices.Clone(r.set.Routes)
+	for _, query := range r.set.Queries {
+		others = append(others, routeapi.Route{Method: http.MethodGet, Path: query.Path})
+	}
+
+	for _, composite := range r.set.Composites {
+		others = append(others, routeapi.Route{Method: http.MethodGet, Path: composite.Path})
+	}
+
+	for _, other := range others {
+		if other.Method == route.Method && overlap(strings.Split(other.Path, "/"), segments) {
+			return configErrorf("the route %s needs another path: %s could match the same request",
+				route.Pattern(), other.Pattern())
+		}
+	}
+
+	return nil
+}

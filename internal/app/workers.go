@@ -1,0 +1,101 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/base/panics"
+)
+
+// The pause before a worker is restarted doubles from the minimum to the maximum. It begins again at the minimum after
+// a worker has run for longer than the maximum.
+const (
+	minRestartPause = time.Second
+	maxRestartPause = time.Minute
+)
+
+// GoWhenReady runs the application's background work once the process is ready. The context contains the App. The work
+// is stopped before the roles, so that it can send commands until it has ended. run may return early.
+func (p *Process) GoWhenReady(name string, run func(context.Context)) {
+	p.Group.Task(lifecycle.Intake, name, func(ctx context.Context) error {
+		if err := p.app.Ready(ctx); err != nil {
+			return err
+		}
+
+		run(p.WithApp(ctx))
+		return nil
+	})
+}
+
+// startWorkers starts the application's workers, which belong to the "api" role.
+func (p *Process) startWorkers(context.Context) error {
+	if len(p.Program.Workers) == 0 {
+		return nil
+	}
+
+	failures := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "cqrsflow_worker_failures_total",
+		Help: "Errors and panics after which a worker was restarted.",
+	}, []string{"worker"})
+	if err := p.Register(failures); err != nil {
+		return err
+	}
+
+	for _, worker := range p.Program.Workers {
+		supervised := &supervisor{
+			worker:   worker,
+			log:      p.Log.With("worker", worker.Name),
+			failures: failures.WithLabelValues(worker.Name),
+		}
+		supervised.setStatus("waiting until the process is ready")
+
+		// A worker that fails does so in every process, so it must not take the API out of service.
+		p.Ops.Register("worker/"+worker.Name, func() (bool, string) { return true, *supervised.status.Load() })
+		p.GoWhenReady("worker "+worker.Name, supervised.run)
+	}
+
+	return nil
+}
+
+// supervisor runs a worker, and restarts it after failures.
+type supervisor struct {
+	worker   program.Worker
+	log      *slog.Logger
+	failures prometheus.Counter
+	// status describes the worker for /readyz.
+	status atomic.Pointer[string]
+}
+
+func (s *supervisor) setStatus(status string) { s.status.Store(&status) }
+
+// run returns when ctx has ended, or when the worker has returned nil.
+func (s *supervisor) run(ctx context.Context) {
+	for attempt := 0; ; attempt++ {
+		s.setStatus("running")
+		began := time.Now()
+		err := panics.Catch(func() error { return s.worker.Run(ctx) })
+		if err == nil || errors.Is(err, ctx.Err()) {
+			s.setStatus("finished")
+			return
+		}
+
+		if time.Since(began) > maxRestartPause {
+			attempt = 0
+		}
+
+		s.failures.Inc()
+		s.setStatus("restarting after a failure: " + err.Error())
+		s.log.Error("a worker failed", "error", err, panics.Stack(err))
+		if backoff.Wait(ctx, minRestartPause, maxRestartPause, attempt) != nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,55 @@
+package pipelineapi
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
+)
+
+// Operation is an operation for operators that a feature adds. A GET needs the permission "pipeline.read", and any
+// other method needs "pipeline.repair".
+type Operation struct {
+	apidoc.Operation
+	// Handle returns the body of the response. args contains the variables of the path and the query parameters.
+	Handle func(ctx context.Context, args map[string]string) (any, error)
+}
+
+// QueryParams returns the query parameters that the operation accepts.
+func (o Operation) QueryParams() []apicore.QueryParam {
+	var params []apicore.QueryParam
+	for name, about := range o.Query {
+		params = append(params, apicore.TextParam(name, about))
+	}
+
+	return params
+}
+
+// ServeOperation checks the caller's permission, and serves an operation of a feature.
+func (h *Handler) ServeOperation(call *apicore.Call, operation Operation) error {
+	action := "pipeline.repair"
+	if operation.Method == http.MethodGet {
+		action = "pipeline.read"
+	}
+
+	if err := h.service.CheckOperator(call.Request.Context(), call.Origin(), action); err != nil {
+		return err
+	}
+
+	args := call.Vars
+	for name := range operation.Query {
+		args[name] = call.Params.Text(name)
+	}
+
+	if err := call.Params.Err(); err != nil {
+		return err
+	}
+
+	body, err := operation.Handle(call.Request.Context(), args)
+	if err != nil {
+		return err
+	}
+
+	return call.WriteJSON(operation.Status, body)
+}

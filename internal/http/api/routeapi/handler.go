@@ -1,0 +1,195 @@
+package routeapi
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net/http"
+	"os"
+	"strings"
+	"time"
+	"unicode"
+
+	oteltrace "go.opentelemetry.io/otel/trace"
+
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/base/panics"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/trace"
+	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
+)
+
+// maxRunning limits the calls of one route's handler that run at the same time. Calls that have exceeded their timeout
+// count until they return, so a handler that hangs cannot fill the memory. The limit is half of the gateway's limit for
+// the whole API, so that such a handler leaves room for the other routes.
+const maxRunning = 256
+
+// Config contains the custom routes, and connects them with the process. The functions are required if there are
+// routes.
+type Config struct {
+	Routes []Route
+	// Context returns the context for a handler. ctx already contains the principal that the route acts as.
+	Context func(ctx context.Context, traced trace.Context) context.Context
+	// Observe is called after each request that was authenticated, or is public. It must not block.
+	Observe func(pattern string, status int, took time.Duration)
+}
+
+// Handler serves one route. It is safe for concurrent use.
+type Handler struct {
+	route Route
+	cfg   Config
+	log   *slog.Logger
+	// running contains one element for each call of the application's handler that has not returned.
+	running chan struct{}
+}
+
+// New returns the Handler of one of the routes in cfg.
+func New(route Route, cfg Config, log *slog.Logger) *Handler {
+	return &Handler{
+		route:   route,
+		cfg:     cfg,
+		log:     log.With("route", route.Pattern()),
+		running: make(chan struct{}, maxRunning),
+	}
+}
+
+// Serve serves a request. The server has authenticated the caller, unless the route is public.
+func (h *Handler) Serve(call *apicore.Call) error {
+	began := time.Now()
+	response, err := h.respond(call)
+	if err != nil {
+		h.cfg.Observe(h.route.Pattern(), apicore.ProblemOf(err).Status, time.Since(began))
+		return err
+	}
+
+	response.sendTo(call.Writer)
+	h.cfg.Observe(h.route.Pattern(), response.status, time.Since(began))
+	return nil
+}
+
+// respond returns the response of the application's handler, or an error that contains a problem.
+func (h *Handler) respond(call *apicore.Call) (*bufferedResponse, error) {
+	actor, err := h.actor(call)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, value := range call.Vars {
+		if !isPlainSegment(value) {
+			return nil, apicore.NewProblem(apicore.CodeNotFound, "There is no such path; see /docs.")
+		}
+	}
+
+	body, err := h.readBody(call)
+	if err != nil {
+		return nil, err
+	}
+
+	ctx, cancel := context.WithTimeout(call.Request.Context(), h.route.Timeout)
+	defer cancel()
+	ctx = principal.NewContext(ctx, actor)
+	if span, ok := tracing.Parse(call.Trace.Parent); ok {
+		ctx = oteltrace.ContextWithSpanContext(ctx, span)
+	}
+
+	// The handler may outlive this call, so it shares nothing with the connection.
+	request := call.Request.Clone(h.cfg.Context(ctx, call.Trace))
+	request.Pattern = h.route.Pattern()
+	request.Body = io.NopCloser(bytes.NewReader(body))
+	for name, value := range call.Vars {
+		request.SetPathValue(name, value)
+	}
+
+	return h.run(request, call.Trace.TraceID)
+}
+
+// actor returns the principal that the handler acts as.
+func (h *Handler) actor(call *apicore.Call) (principal.Principal, error) {
+	if h.route.Service != "" {
+		return principal.Principal{Kind: principal.Service, ID: h.route.Service}, nil
+	}
+
+	if h.route.Public {
+		return principal.Principal{}, nil
+	}
+
+	// The application's login may return the anonymous principal without an error. Built-in operations then rely on the
+	// policies, but a custom handler may do things that no policy covers.
+	caller := principal.FromContext(call.Request.Context())
+	if caller.Kind == principal.Anonymous {
+		return caller, apicore.NewProblem(apicore.CodeUnauthenticated, "You are not logged in.")
+	}
+
+	return caller, nil
+}
+
+// isPlainSegment reports whether the decoded value of a path variable names exactly one segment. The gateway rejects
+// all other values, and handlers must be able to rely on that without a gateway, too.
+func isPlainSegment(value string) bool {
+	if value == "" || value == "." || value == ".." {
+		return false
+	}
+
+	return !strings.ContainsAny(value, `/\`) && !strings.ContainsFunc(value, unicode.IsControl)
+}
+
+// readBody reads the whole body before the handler starts, so that a slow client does not use up the handler's time.
+func (h *Handler) readBody(call *apicore.Call) ([]byte, error) {
+	if call.Request.Body == nil {
+		return nil, nil
+	}
+
+	body, err := io.ReadAll(http.MaxBytesReader(call.Conn, call.Request.Body, h.route.MaxBody))
+	switch {
+	case err == nil:
+		return body, nil
+	case errors.As(err, new(*http.MaxBytesError)):
+		return nil, apicore.TooLarge(h.route.MaxBody)
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return nil, apicore.NewProblem(apicore.CodeRequestTimeout, "The body did not arrive in time.")
+	default:
+		return nil, apicore.NewProblem(apicore.CodeMalformed, "The body could not be read completely.")
+	}
+}
+
+// run calls the application's handler in a separate goroutine, and waits until it returns or the request's context
+// ends. A handler that ignores its context is left behind.
+func (h *Handler) run(request *http.Request, traceID string) (*bufferedResponse, error) {
+	select {
+	case h.running <- struct{}{}:
+	default:
+		problem := apicore.NewProblem(apicore.CodeUnavailable, "This route has too many requests in progress.")
+		return nil, problem.WithHeader("Retry-After", "1")
+	}
+
+	ctx := request.Context()
+	response := &bufferedResponse{header: http.Header{}}
+	returned := make(chan error, 1)
+	go func() {
+		defer func() { <-h.running }()
+		err := panics.Catch(func() error { return h.route.Handle(response, request) })
+		// The panic is logged here, because the request may have ended by now.
+		if stack := panics.Stack(err); stack.Key != "" {
+			h.log.Error("the handler of a route panicked", "traceId", traceID, "error", err, stack)
+		}
+
+		returned <- err
+	}()
+
+	select {
+	case err := <-returned:
+		if err == nil {
+			return response, nil
+		}
+
+		if ctx.Err() == nil {
+			return nil, h.problemOf(err, traceID)
+		}
+	case <-ctx.Done():
+	}
+
+	return nil, apicore.NewProblem(apicore.CodeTimeout,
+		"The request did not finish within "+h.route.Timeout.String()+". It may have had an effect.")
+}

@@ -1,0 +1,79 @@
+package routeapi
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
+)
+
+// NewProblem returns an error that becomes a problem with a status and a code of the application.
+func NewProblem(status int, code, detail string) error {
+	if status < 400 || status > 599 {
+		return fmt.Errorf("%w: the problem %s has the status %d; it must be from 400 to 599",
+			event.ErrConfig, code, status)
+	}
+
+	// By RFC 9457, 4.2.1, the title of the type about:blank is the text of the status.
+	return &apicore.Problem{
+		Type:   "about:blank",
+		Title:  http.StatusText(status),
+		Status: status,
+		Code:   code,
+		Detail: detail,
+	}
+}
+
+// problemOf returns the problem for an error of the application's handler, together with the cause for the log.
+func (h *Handler) problemOf(err error, traceID string) error {
+	if chosen, ok := errors.AsType[*apicore.Problem](err); ok {
+		return &apicore.CausedProblem{Problem: chosen, Cause: err}
+	}
+
+	problem := apicore.ProblemOf(err)
+	rejection, isRejection := errors.AsType[*event.Rejection](err)
+	isInvalid := errors.Is(err, event.ErrInvalid) || errors.Is(err, event.ErrMalformed)
+	switch {
+	case isRejection:
+		problem = commandapi.ProblemOfRejection(rejection)
+	case errors.Is(err, event.ErrOutcomeUnknown):
+		problem = apicore.NewProblem(apicore.CodeUnknownOutcome, "A command was sent, but there is no outcome yet.")
+	case problem.Code == apicore.CodeUnavailable:
+		// The usual text promises that nothing was changed, but the handler may have sent other commands before.
+		problem.Detail = "A required server is unavailable. Try again."
+	case problem.Code == apicore.CodeInternal && isInvalid:
+		// The text of the error was not written for callers, and the server logs only its own failures.
+		h.log.Warn("a request to a route contains an invalid value", "traceId", traceID, "error", err)
+		problem = apicore.NewProblem(apicore.CodeMalformed, "The request contains an invalid value.")
+	}
+
+	if advice := h.serviceAdvice(problem.Code); advice != "" {
+		problem = apicore.NewProblem(apicore.CodeInternal,
+			"The service that this route acts as lacks a permission or a tenant. The server's log has the details.")
+		err = fmt.Errorf("%w; %s", err, advice)
+	}
+
+	return &apicore.CausedProblem{Problem: problem, Cause: err}
+}
+
+// serviceAdvice returns the remedy if the route's service was denied, and otherwise "". Such a denial is a mistake of
+// the application, not of the caller. So it becomes a server error, after which providers deliver their webhooks again.
+func (h *Handler) serviceAdvice(code string) string {
+	if h.route.Service == "" {
+		return ""
+	}
+
+	actsAs := fmt.Sprintf("the route %s acts as service:%s", h.route.Pattern(), h.route.Service)
+	switch code {
+	case apicore.CodeDenied:
+		return fmt.Sprintf("%s, which needs a policy such as: permit (principal == Service::%q, action == Action::%q, "+
+			"resource);", actsAs, h.route.Service, "…")
+	case apicore.CodeNoTenant:
+		return actsAs + ", which must select a tenant with principal.WithTenant"
+	default:
+		return ""
+	}
+}

@@ -1,0 +1,31 @@
+// Package routeapi serves the custom routes of an application (cqrsflow.Route). It surrounds the application's handler
+// with everything that the handler must not get wrong: the principal, limits on size and time, and error responses.
+package routeapi
+
+import (
+	"net/http"
+	"time"
+)
+
+// Route is a custom route.
+type Route struct {
+	Method string
+	// Path may contain variables in braces, each of which matches one segment.
+	Path string
+	// Summary is one sentence for the API documentation.
+	Summary string
+	// Public routes are not authenticated.
+	Public bool
+	// Service is the name of the service that a public route acts as. If it is empty, the route acts as the anonymous
+	// principal.
+	Service string
+	// Timeout limits the time of the handler.
+	Timeout time.Duration
+	// MaxBody limits the body of a request, in bytes.
+	MaxBody int64
+	// Handle is the application's handler.
+	Handle func(http.ResponseWriter, *http.Request) error
+}
+
+// Pattern returns the method and the path, such as "POST /webhooks/payment".
+func (r Route) Pattern() string { return r.Method + " " + r.Path }

@@ -1,0 +1,91 @@
+package cqrsflow
+
+import (
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
+)
+
+// RouteHandler handles the requests of a [Route]. It is called concurrently.
+//
+// The request's body is exactly as it was sent, and r.PathValue returns the variables of the path. Commands and reads
+// through app act as the route's principal, which principal.FromContext(r.Context()) returns. They never act as the
+// service "app", not even with a context that has no principal.
+//
+// The response is sent when the handler has returned nil, so it cannot be streamed. If the handler returns an error,
+// the caller gets a problem (RFC 9457) instead. Errors of a [Client] or a [Reader] become the same problems as in the
+// built-in API, and [Problem] creates others. Any other error, or a panic, is logged and becomes a 500 without details.
+type RouteHandler func(w http.ResponseWriter, r *http.Request, app *App) error
+
+// RouteOption is an option of [Route], such as [Public].
+type RouteOption struct{ apply func(*routeapi.Route) }
+
+const (
+	defaultRouteTimeout = 20 * time.Second
+	defaultRouteMaxBody = 1 << 20
+)
+
+// Route adds an HTTP route to the "api" role, to the gateway and to the API documentation. The pattern is a method and
+// a path, such as "POST /webhooks/payment" or "GET /v1/labels/{id}". A variable matches one segment, and GET includes
+// HEAD. If the pattern is invalid, or could match a request for another operation, [New] returns an error.
+//
+// Unless the route is [Public], callers must be logged in, and the handler acts as the caller: policies apply to its
+// commands and reads. See docs/routes.md.
+func Route(pattern string, handler RouteHandler, options ...RouteOption) Part {
+	method, path, _ := strings.Cut(pattern, " ")
+	route := routeapi.Route{
+		Method:  method,
+		Path:    strings.TrimSpace(path),
+		Timeout: defaultRouteTimeout,
+		MaxBody: defaultRouteMaxBody,
+	}
+	if handler != nil {
+		route.Handle = func(w http.ResponseWriter, r *http.Request) error {
+			return handler(w, r, FromContext(r.Context()))
+		}
+	}
+
+	for _, option := range options {
+		option.apply(&route)
+	}
+
+	return newPart(program.Part{Route: &route})
+}
+
+// Public opens a [Route] to everyone, for example for a webhook. cqrsflow ignores the request's credentials and its
+// origin, so the handler must authenticate the request, usually by a signature. The handler acts as the anonymous
+// principal, unless the route also has [As].
+func Public() RouteOption { return RouteOption{func(r *routeapi.Route) { r.Public = true }} }
+
+// As lets a [Public] route act as the named service. The service may do nothing until a policy permits it:
+//
+//	permit (principal == Service::"payments", action == Action::"order.v1.PayOrder", resource);
+//
+// With [Tenants], the handler selects the tenant with principal.WithTenant.
+func As(service string) RouteOption {
+	return RouteOption{func(r *routeapi.Route) { r.Service = service }}
+}
+
+// Timeout limits the time of a [Route]'s handler. After the timeout, the request's context ends and the caller gets a
+// 504. The default is 20 s, and the maximum is one minute.
+func Timeout(timeout time.Duration) RouteOption {
+	return RouteOption{func(r *routeapi.Route) { r.Timeout = timeout }}
+}
+
+// MaxBody limits the body of a request to a [Route], in bytes. A larger request gets a 413, and does not reach the
+// handler. The default is 1 MiB, and the maximum is 64 MiB.
+func MaxBody(bytes int64) RouteOption {
+	return RouteOption{func(r *routeapi.Route) { r.MaxBody = bytes }}
+}
+
+// Summary describes a [Route] in the API documentation, in one sentence.
+func Summary(text string) RouteOption {
+	return RouteOption{func(r *routeapi.Route) { r.Summary = text }}
+}
+
+// Problem returns an error with which a [RouteHandler] responds with a problem (RFC 9457). status must be from 400 to
+// 599. code is a stable identifier in snake_case, such as "bad_signature". detail is a sentence for the caller.
+func Problem(status int, code, detail string) error { return routeapi.NewProblem(status, code, detail) }

@@ -1,0 +1,176 @@
+// Package schedule runs recurring jobs at the times of a cron expression, such as a nightly report.
+//
+// The processes with the "api" role share each schedule through a lease in PostgreSQL. Every occurrence runs at least
+// once, and exactly once if nothing fails. The occurrences of a schedule run in order and never overlap. Those that
+// were missed while no process was running are caught up. A new schedule starts when it is first deployed.
+//
+// The package also adds the subcommand `schedule`, a page in the console, and the time zone database. See
+// docs/schedules.md. For a command at a time that a stream's state contains, use cqrsflow.Deadline.
+package schedule
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/schedule/internal/calendar"
+	"github.com/cqrsflow/cqrsflow/schedule/internal/scheduler"
+)
+
+// Spec specifies a schedule. All fields except Timeout are required.
+type Spec struct {
+	// Name identifies the schedule's progress, so a renamed schedule is a new one. It has 1 to 64 of the characters
+	// a-z 0-9 _ -, and begins with a letter.
+	Name string
+	// Cron has the five fields of crontab(5): minute, hour, day of month, month and day of week (0 is Sunday). For
+	// example, "30 2 * * *" means every day at 02:30. It can also be @hourly, @daily, @weekly, @monthly or @yearly.
+	Cron string
+	// Location is the IANA name of the time zone of Cron, such as "Europe/Berlin" or "UTC".
+	//
+	// If a change of daylight saving time skips a time, its occurrence is later by the length of the change. If a time
+	// is repeated, only the first one is an occurrence, unless Cron matches every hour.
+	Location string
+	// Timeout limits each run. The default is one hour.
+	Timeout time.Duration
+	// Run does the work of one occurrence, as the service "app". at is the time of the occurrence in Location, even if
+	// the run is late. Derive the period to work on, and idempotency keys, from at (see producer.WithIdempotencyKey).
+	//
+	// If Run returns an error or panics, it is called again for the same occurrence, after a pause that grows from
+	// 5 s to 10 minutes. Later occurrences wait until it succeeds, or until an operator skips the occurrence.
+	//
+	// Run must return soon after ctx ends. That happens after Timeout, when the process stops, when an operator skips
+	// the occurrence, and 10 s before another process may take over because this one has lost its database.
+	Run func(ctx context.Context, app *cqrsflow.App, at time.Time) error
+}
+
+const defaultTimeout = time.Hour
+
+// validName matches the name of a schedule.
+var validName = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,63}$`)
+
+//go:embed routes.yaml
+var routes string
+
+// Part adds a schedule to an application. An application can have several. If the Spec is invalid, cqrsflow.New returns
+// an error that wraps event.ErrConfig.
+func Part(spec Spec) cqrsflow.Part {
+	return app.ItemPart[cqrsflow.Part](app.Feature{
+		Name: "schedule",
+		Validate: func(program *app.Program) error {
+			_, err := jobsOf(program)
+			return err
+		},
+		Routes: routes,
+		Commands: func(*app.Program) []app.Command {
+			return []app.Command{{
+				Name:    "schedule",
+				Group:   "Operations",
+				Help:    "Show the schedules, run one now, or skip an occurrence.",
+				Grammar: new(newScheduleCmd()),
+			}}
+		},
+		Backup: &app.Backup{Subject: "the progress of schedules", Save: saveProgress, Restore: restoreProgress},
+		Start: func(p *app.Process) error {
+			if p.Has(config.RoleAPI) {
+				p.At(app.Serve, func(ctx context.Context) error { return start(ctx, p) })
+			}
+
+			return nil
+		},
+	}, spec)
+}
+
+// jobsOf checks the schedules of a program. Errors wrap event.ErrConfig.
+func jobsOf(program *app.Program) ([]scheduler.Job, error) {
+	var jobs []scheduler.Job
+	for _, spec := range app.Items[Spec](program) {
+		job, err := spec.job()
+		if err != nil {
+			return nil, fmt.Errorf("%w: the schedule %q: %w", event.ErrConfig, spec.Name, err)
+		}
+
+		if slices.ContainsFunc(jobs, func(other scheduler.Job) bool { return other.Name == job.Name }) {
+			return nil, fmt.Errorf("%w: two schedules are called %q: rename one", event.ErrConfig, job.Name)
+		}
+
+		jobs = append(jobs, job)
+	}
+
+	return jobs, nil
+}
+
+// job checks the Spec, and applies its defaults.
+func (s Spec) job() (scheduler.Job, error) {
+	switch {
+	case !validName.MatchString(s.Name):
+		return scheduler.Job{}, errors.New("the Name must be 1 to 64 of the characters a-z 0-9 _ -, and begin with " +
+			"a letter")
+	case s.Run == nil:
+		return scheduler.Job{}, errors.New("the function Run is missing")
+	case s.Timeout < 0:
+		return scheduler.Job{}, fmt.Errorf("the Timeout is %v; it must be positive, or 0 for the default", s.Timeout)
+	}
+
+	occurrences, err := calendar.Parse(s.Cron, s.Location)
+	if err != nil {
+		return scheduler.Job{}, err
+	}
+
+	return scheduler.Job{
+		Name:     s.Name,
+		Cron:     s.Cron,
+		Calendar: occurrences,
+		Timeout:  cmp.Or(s.Timeout, defaultTimeout),
+		Run:      func(ctx context.Context, at time.Time) error { return s.Run(ctx, cqrsflow.FromContext(ctx), at) },
+	}, nil
+}
+
+// start creates the rows of the schedules, and runs the schedules once the process is ready.
+func start(ctx context.Context, p *app.Process) error {
+	jobs, err := jobsOf(p.Program)
+	if err != nil {
+		return err
+	}
+
+	database := p.Store.Pool()
+	if err := scheduler.Migrate(ctx, deployment.Database(p.Settings), database.Names); err != nil {
+		return err
+	}
+
+	schedules, err := scheduler.New(ctx, scheduler.Config{
+		Jobs:   jobs,
+		Pool:   database.Pool,
+		Names:  database.Names,
+		Owner:  processName(),
+		Now:    p.Now,
+		Logger: p.Log,
+	})
+	if err != nil {
+		return err
+	}
+
+	for _, job := range jobs {
+		p.GoWhenReady("schedule "+job.Name, func(ctx context.Context) { schedules.Run(ctx, job) })
+	}
+
+	p.API.Operations = append(p.API.Operations, operations(schedules, p.Log)...)
+	p.AwaitSchedule = schedules.Await
+	return p.Register(schedules.Collectors()...)
+}
+
+// processName returns the name by which operators find this process. In Kubernetes, the host is the pod.
+func processName() string {
+	host, _ := os.Hostname() // the name is only informative
+	return fmt.Sprintf("%s (pid %d)", host, os.Getpid())
+}
