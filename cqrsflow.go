@@ -75,9 +75,9 @@ type AggregateOption struct{ apply func(*program.Part) }
 
 // List adds a list of the aggregate's streams, with their states as clients see them (see decider.View). For tickets,
 // it adds GET /v1/tickets, GET /v1/tickets/{id}, and the SQL view "tickets" in PostgreSQL. The SQL view has the columns
-// id, version, owner, state, created_at and updated_at, and a typed column for each of the given fields. A list needs
-// no code, because the aggregate's event handlers compute the states. When the aggregate's decider.Version is raised,
-// new rows are built next to the old rows.
+// id, version, state, created_at and updated_at, a column for each decider.Relation, and a typed column for each of the
+// given fields. A list needs no code, because the aggregate's event handlers compute the states. When the aggregate's
+// decider.Version is raised, new rows are built next to the old rows.
 //
 // The list can be sorted by the times at which streams were created and updated. It can be filtered and sorted by the
 // given fields, and their values can be counted (?facets=). Name the fields as in the schema. They can be strings,
@@ -89,8 +89,8 @@ type AggregateOption struct{ apply func(*program.Part) }
 // strings, enums and integers ("tags", "lines.sku") can be used to filter and count, but not to sort. In the counts
 // (?facets=), a stream adds one to each distinct value that it contains.
 //
-// Policies for the action "tickets.read" decide which rows a caller may see. Users own the rows whose attribute "owner"
-// is their ID (see decider.Attributes).
+// Policies for the action "tickets.read" decide which rows a caller may see. They can restrict users to the rows to
+// which these users are related (see decider.Relation).
 func List(fields ...string) AggregateOption {
 	return AggregateOption{func(p *program.Part) { p.Options.List = append([]string{}, fields...) }}
 }

@@ -114,9 +114,9 @@ type policyExplainCmd struct {
 	Roles     []string            `help:"Roles of the principal."`
 	Action    string              `arg:"" help:"A command, such as pay or order.v1.PayOrder, or a query, such as orders.read."`
 	Resource  string              `arg:"" optional:"" help:"Stream of the command: AGGREGATE/ID, such as order/o-1."`
-	Attr      map[string]string   `help:"Attributes of the stream's state, such as owner=u-1 or status=paid. Other attributes have their initial values."`
+	Attr      map[string]string   `help:"Attributes and relations of the stream's state, such as status=paid, owner=u-1 or editors=u-1,u-2. All others have their initial values."`
 	New       bool                `help:"Assume that the stream does not exist yet."`
-	Owner     string              `help:"The user whom the command makes the owner of the stream."`
+	Assigns   map[string]string   `help:"Users whom the command puts into relations, such as owner=u-1."`
 	Backdated bool                `help:"Assume that the command sets its own effective time."`
 	Settings  subcommand.Settings `embed:""`
 }
@@ -128,7 +128,7 @@ type policyExplainResult struct {
 	Action    string   `json:"action"`
 	Resource  string   `json:"resource"`
 	// Decision is "allow" or "deny". For a query, "allow" means that at least some rows are visible.
-	// Scope names the visible rows.
+	// Scope names the visible rows: "all", "none", or a condition on relations, such as "customer or driver".
 	Decision string                    `json:"decision"`
 	Scope    string                    `json:"scope,omitempty"`
 	Policy   string                    `json:"policy"`
@@ -201,29 +201,22 @@ func (c *policyExplainCmd) Run(env *subcommand.Env) error {
 	return c.Print(env, result, result.write)
 }
 
-// explainQuery explains whether the caller may run a query, and sets the resource and scope of result. For a user who
-// may not see all rows, it explains the decision about the user's own rows.
+// explainQuery explains whether the caller may run a query, and sets the resource and scope of result.
 func (c *policyExplainCmd) explainQuery(
 	set *policy.Set,
 	caller principal.Principal,
 	result *policyExplainResult,
 ) (policy.Explanation, error) {
-	hasCommandArguments := c.Resource != "" || len(c.Attr) > 0 || c.New || c.Owner != "" || c.Backdated
+	hasCommandArguments := c.Resource != "" || len(c.Attr) > 0 || c.New || len(c.Assigns) > 0 || c.Backdated
 	if hasCommandArguments {
 		return policy.Explanation{}, subcommand.UsageError{
 			Err: fmt.Errorf("%s is a query, which has no resource and no attributes", c.Action),
 		}
 	}
 
-	scope := set.Scope(caller, c.Action)
 	result.Resource, _, _ = strings.Cut(c.Action, ".")
-	result.Scope = string(scope)
-	if scope == policy.None {
-		result.Scope = "none"
-	}
-
-	ownRows := scope != policy.All && caller.Kind == principal.User
-	return set.ExplainQuery(caller, c.Action, ownRows)
+	result.Scope = set.Scope(caller, c.Action).String()
+	return set.ExplainQuery(caller, c.Action)
 }
 
 // explainCommand explains whether the caller may send a command. It sets result.Action to the command's full type name.
@@ -249,21 +242,22 @@ func (c *policyExplainCmd) explainCommand(
 		return policy.Explanation{}, err
 	}
 
-	attributes, err := attributesOf(aggregate, c.Attr)
-	if err != nil {
-		return policy.Explanation{}, subcommand.UsageError{Err: err}
-	}
-
-	result.Action = commandType.Type
-	return set.ExplainCommand(&policy.Request{
+	request := &policy.Request{
 		Principal:  caller,
 		Command:    commandType.Type,
 		Stream:     stream.Stream,
 		Exists:     !c.New,
-		Attributes: attributes,
-		Owner:      c.Owner,
+		Attributes: aggregate.Attributes(aggregate.Initial()),
+		Members:    aggregate.MembersOf(stream.Stream, aggregate.Initial()),
+		Assigned:   aggregates.Members{},
 		Backdated:  c.Backdated,
-	})
+	}
+	if err := c.applyFlags(aggregate, request); err != nil {
+		return policy.Explanation{}, subcommand.UsageError{Err: err}
+	}
+
+	result.Action = commandType.Type
+	return set.ExplainCommand(request)
 }
 
 // write prints the result as a table.
@@ -337,24 +331,49 @@ func parsePrincipal(text string, roles []string) (principal.Principal, error) {
 	return caller, policy.CheckRoles(roles)
 }
 
-// attributesOf returns the attributes of the initial state, with the given attributes replaced.
-func attributesOf(aggregate *aggregates.Type, given map[string]string) (map[string]any, error) {
-	result := aggregate.Attributes(aggregate.Initial())
-	for name, text := range given {
-		initial, ok := result[name]
-		if !ok {
-			return nil, fmt.Errorf("%s has no attribute %q; `cqrsflow policy schema` lists them", aggregate.Name, name)
+// applyFlags sets the attributes and the users that --attr and --assigns name.
+func (c *policyExplainCmd) applyFlags(aggregate *aggregates.Type, request *policy.Request) (err error) {
+	for name, text := range c.Assigns {
+		if request.Assigned[name], err = parseUsers(aggregate, name, text); err != nil {
+			return err
 		}
-
-		value, err := parseAttribute(initial, text)
-		if err != nil {
-			return nil, fmt.Errorf("the attribute %s is %q: it must be %w", name, text, err)
-		}
-
-		result[name] = value
 	}
 
-	return result, nil
+	for name, text := range c.Attr {
+		if _, isRelation := aggregate.Relation(name); isRelation {
+			if request.Members[name], err = parseUsers(aggregate, name, text); err != nil {
+				return err
+			}
+
+			continue
+		}
+
+		initial, ok := request.Attributes[name]
+		if !ok {
+			return fmt.Errorf("%s has no attribute %q; `cqrsflow policy schema` lists them", aggregate.Name, name)
+		}
+
+		if request.Attributes[name], err = parseAttribute(initial, text); err != nil {
+			return fmt.Errorf("the attribute %s is %q: it must be %w", name, text, err)
+		}
+	}
+
+	return nil
+}
+
+// parseUsers parses the IDs of the users in a relation, which are separated by commas.
+func parseUsers(aggregate *aggregates.Type, name, text string) ([]string, error) {
+	relation, ok := aggregate.Relation(name)
+	if !ok {
+		return nil, fmt.Errorf("%s has no relation %q; `cqrsflow policy schema` lists them", aggregate.Name, name)
+	}
+
+	users := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' })
+	if len(users) > 1 && !relation.Many {
+		return nil, fmt.Errorf("the relation %s is %q: it can have only one user", name, text)
+	}
+
+	return users, nil
 }
 
 // parseAttribute parses text as a value of the same type as initial. Its error describes a valid value.

@@ -99,7 +99,10 @@ func TestPolicyExplain(t *testing.T) {
 			"",
 		},
 		"customer, new": {
-			[]string{"--principal", "user:ada", "--roles", "customer", "place", "order/o-1", "--new", "--owner", "ada"},
+			[]string{
+				"--principal", "user:ada", "--roles", "customer", "place", "order/o-1", "--new",
+				"--assigns", "owner=ada",
+			},
 			"allow",
 			"customer-places-order",
 			"",
@@ -121,7 +124,7 @@ func TestPolicyExplain(t *testing.T) {
 			[]string{"--principal", "user:ada", "--roles", "customer", "orders.read"},
 			"allow",
 			"customer-reads-own-orders",
-			"own",
+			"owner",
 		},
 		"query, all": {
 			[]string{"--principal", "user:cy", "--roles", "auditor", "orders.history"},

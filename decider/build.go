@@ -23,9 +23,11 @@ type definition struct {
 	state    proto.Message
 	commands []handler // in the order of the options
 	events   map[protoreflect.FullName]eventHandler
-	owners   map[protoreflect.FullName]func(command any) string
 	unique   map[string]aggregates.Unique
 	variants []variant
+	// relations contains the relations by name. assignments contains the Assigns options by command and relation.
+	relations   map[string]aggregates.Relation
+	assignments map[string]map[string]assignment
 	// baseVariant is the name of the variant that consists of commands. defaultVariant is the name of the variant that
 	// decides by default. If it is empty, the base variant is the default.
 	baseVariant, defaultVariant string
@@ -71,7 +73,8 @@ func newDefinition(name string, state proto.Message) *definition {
 		state:       state,
 		baseVariant: "v1",
 		events:      map[protoreflect.FullName]eventHandler{},
-		owners:      map[protoreflect.FullName]func(any) string{},
+		relations:   map[string]aggregates.Relation{},
+		assignments: map[string]map[string]assignment{},
 		unique:      map[string]aggregates.Unique{},
 	}
 }
@@ -181,6 +184,7 @@ func build(name string, state proto.Message, layers [][]Option) (*aggregates.Typ
 
 	d.setMessages()
 	d.setFuncs()
+	d.setRelations()
 	return &d.typ, nil
 }
 
@@ -230,13 +234,6 @@ func (d *definition) setFuncs() {
 		apply(state, e)
 		return state
 	}
-	typ.Funcs.Owner = func(command any) string {
-		if ownerOf := d.owners[nameOf(command)]; ownerOf != nil {
-			return ownerOf(command)
-		}
-
-		return ""
-	}
 }
 
 // check finds the mistakes that concern more than one option.
@@ -271,11 +268,7 @@ func (d *definition) check() {
 		d.checkExample(h)
 	}
 
-	for _, command := range slices.Sorted(maps.Keys(d.owners)) {
-		if d.commandIndex(string(command)) < 0 {
-			d.addMistake("Owner takes %s, which is not one of its commands", command)
-		}
-	}
+	d.checkRelations()
 }
 
 // checkUpcast follows the upcasters that begin at an event type. The chain must end at a type with a handler.

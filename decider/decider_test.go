@@ -125,9 +125,10 @@ func TestNames(t *testing.T) {
 		nothing[*orderv1.AddLine](decider.Internal),
 		nothing[*orderv1.PayOrder](decider.Named("settle"), decider.Example("{}")),
 		nothing[*wrapperspb.UInt32Value]()))
-	const want = "[{order.v1.PlaceOrder place true false false  } {order.v1.AddLine add-line false false false  } " +
-		"{order.v1.PayOrder settle true false false {} } " +
-		"{google.protobuf.UInt32Value u-int32-value true false false  }]"
+	const want = "[{order.v1.PlaceOrder place true false false false  } " +
+		"{order.v1.AddLine add-line false false false false  } " +
+		"{order.v1.PayOrder settle true false false false {} } " +
+		"{google.protobuf.UInt32Value u-int32-value true false false false  }]"
 	if got := fmt.Sprint(typ.Commands); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -211,7 +212,7 @@ func TestMistakesAreReported(t *testing.T) {
 		`order.v1.PayOrder is "Pay"`:          with(nothing[*orderv1.PayOrder](decider.Named("Pay"))),
 		"Handle needs a generated type":       with(nothing[proto.Message]()),
 		"takes the state *orderv1.OrderState": with(decider.Apply(func(*orderv1.OrderState, deposited) {})),
-		"Owner takes order.v1.PlaceOrder":     with(decider.Owner((*orderv1.PlaceOrder).GetCustomer)),
+		"Assigns takes order.v1.PlaceOrder":   with(decider.Assigns("owner", (*orderv1.PlaceOrder).GetCustomer)),
 		"OrderShipped, which has no handler": with(decider.Upcast(func(
 			*orderv1.OrderPaid,
 			time.Time,

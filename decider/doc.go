@@ -40,6 +40,7 @@
 //
 // # Access control
 //
-// [Attributes], [Owner] and [OwnedByID] provide facts to authorization policies. A [View] controls which parts of the
-// state clients can read. [Internal] removes a command from the HTTP API.
+// A [Relation] tells authorization policies which users belong to a stream, such as its owner or its editors.
+// [Attributes] and [Assigns] provide further facts. A [View] controls which parts of the state clients can read.
+// [Internal] removes a command from the HTTP API.
 package decider

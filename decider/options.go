@@ -7,7 +7,8 @@ import (
 // Version sets the version of the aggregate's definition. The default is 1. Raise the version when:
 //
 //   - the same events produce a different state,
-//   - the state's message or its [View] changes, or
+//   - the state's message or its [View] changes,
+//   - a [Relation] is added, removed or changed, or
 //   - the fields of cqrsflow.Search change.
 //
 // A new version discards existing snapshots and rebuilds the aggregate's list next to the old list.
@@ -28,8 +29,7 @@ func Plural(name string) Option {
 // The function f must be pure. Each value must be a string, a bool or an int64. Convert enums with schemas.Word. For
 // every state, including the empty state, f must return the same keys with the same types.
 //
-// The attribute "owner" has a fixed meaning: it is the ID of the user who owns the stream, or "" if the stream has no
-// owner.
+// Only policies for commands can use attributes. Declare the users of a stream with [Relation] instead.
 func Attributes[S proto.Message](f func(state S) map[string]any) Option {
 	return optionFunc(func(d *definition) {
 		var state S
@@ -37,24 +37,6 @@ func Attributes[S proto.Message](f func(state S) map[string]any) Option {
 			d.typ.Funcs.Attributes = func(state any) map[string]any { return f(state.(S)) }
 		}
 	})
-}
-
-// Owner declares that commands of type C assign an owner to their stream. The function f returns the new owner's user
-// ID, or "" for no owner, and must be pure. Policies read the result as context.owner, so they can check the owner
-// before the stream exists. Add one Owner option for each such command.
-func Owner[C proto.Message](f func(command C) string) Option {
-	return optionFunc(func(d *definition) {
-		var command C
-		if d.register("Owner", "owner", command) && d.requireFunc("Owner", f == nil) {
-			d.owners[nameOf(command)] = func(command any) string { return f(command.(C)) }
-		}
-	})
-}
-
-// OwnedByID declares that each stream belongs to the user whose ID equals the stream ID, even before the stream exists.
-// The aggregate then needs no "owner" in its [Attributes].
-func OwnedByID() Option {
-	return optionFunc(func(d *definition) { d.typ.OwnedByID = true })
 }
 
 // AnyFirst declares that the aggregate has no creation event, so any event can be the earliest in its stream. An

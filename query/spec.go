@@ -17,8 +17,17 @@ type Spec[T any] struct {
 	// Model is the name of the read model that the query reads. A request with Cqrs-After waits for this read model.
 	// Policies permit the query with the action "<model>.read".
 	Model string
-	// Owned declares that Handle returns only the rows of Request.Owner whenever that field is set. If Owned is false,
-	// the query is denied to callers who may see only their own rows.
+	// Relations lets callers run the query if they may see only the rows to which they are related (see
+	// decider.Relation). It maps the name of a relation to the SQL condition that the caller is in this relation. In a
+	// condition, $user stands for the caller's ID:
+	//
+	//	{"driver": "parcels.driver = $user", "editors": "documents.editors @> ARRAY[$user]"}
+	//
+	// Handle must then restrict its rows with Request.Scope. Callers do not get the rows that they may see only because
+	// of other relations. If no rows remain for a caller, the query is denied.
+	Relations map[string]string
+	// Owned is a short alternative to Relations, for a query that knows only the relation "owner". It declares that
+	// Handle returns only the rows of Request.Owner whenever that field is set.
 	Owned bool
 	// Summary describes the query in one sentence, for the API documentation.
 	Summary string
@@ -45,8 +54,14 @@ type Request struct {
 	Tenant string
 	// Principal is the caller.
 	Principal principal.Principal
-	// Owner is the caller's user ID if the caller may see only their own rows. It is empty if the caller may see all
-	// rows.
+	// Scope is an SQL condition that selects the rows that the caller may see. It is made of the conditions in
+	// Spec.Relations, and is "true" if the caller may see all rows. It has no parameters and contains no input of the
+	// caller, so it is safe to add to a statement that runs in Tx:
+	//
+	//	`SELECT id FROM parcels WHERE depot = $1 AND ` + r.Scope
+	Scope string
+	// Owner is the caller's user ID if Spec.Owned is set and the caller may see only their own rows. Otherwise it is
+	// empty.
 	Owner string
 	// Path contains the variables of the path, by name.
 	Path map[string]string

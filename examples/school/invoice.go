@@ -18,7 +18,7 @@ var Counters = decider.New[*schoolv1.Counter]("counter", boundary,
 
 // Invoices belong to their students.
 var Invoices = decider.New[*schoolv1.Invoice]("invoice", boundary,
-	decider.Attributes(func(s *schoolv1.Invoice) map[string]any { return map[string]any{"owner": s.Student} }),
+	decider.Relation("owner", (*schoolv1.Invoice).GetStudent),
 	decider.Handle(func(_ decider.Command, _ *schoolv1.Invoice, cmd *schoolv1.IssueInvoice) (decider.Events, error) {
 		return decider.Events{&schoolv1.InvoiceIssued{Invoice: cmd.Invoice}}, nil
 	}, decider.Step),

@@ -10,11 +10,11 @@ permit (
   ],
   resource
 )
-when { resource has owner && resource.owner == principal };
+when { resource.owner == principal };
 
 @id("read-own")
 permit (principal is User, action in [Action::"students.read", Action::"students.history", Action::"invoices.read", Action::"wallets.read", Action::"wallets.history"], resource)
-when { context.own };
+when { resource.owner == principal };
 
 @id("read-courses")
 permit (principal is User, action in [Action::"courses.read", Action::"roster.read"], resource);

@@ -36,8 +36,10 @@ type Type struct {
 	Retired []string
 	// Messages contains the protobuf types of all commands and events, by wire name.
 	Messages map[string]protoreflect.MessageType
-	// AnyFirst and OwnedByID are set by the options with the same names in package decider.
-	AnyFirst, OwnedByID bool
+	// Relations are the relations between a stream and users, sorted by name.
+	Relations []Relation
+	// AnyFirst is set by the option with the same name in package decider.
+	AnyFirst bool
 	// Boundary, Shared and Unique are also set by options of package decider. The application sets Tenanted if it has
 	// tenants and the type is not Shared.
 	Boundary         string
@@ -59,6 +61,8 @@ type Command struct {
 	Public bool
 	// Transaction is true if Variant.Transact decides the command. Step is true if only transactions may use it.
 	Transaction, Step bool
+	// Assigns is true if the command puts users into relations (see decider.Assigns).
+	Assigns bool
 	// Example is a body in JSON, for the API's documentation. If empty, one is generated from the schema.
 	Example string
 	// Prepared is the prepared.Fingerprint of the command. It is empty if the command has no prepared fields.
@@ -75,10 +79,10 @@ type Funcs struct {
 	Apply func(state, e any) any
 	// Variants decide commands. The first is the default.
 	Variants []Variant
-	// Attributes, Owner and View implement the methods of Type with the same names, and may be nil. Viewed is a value
-	// of the type that View returns.
+	// Attributes, Assigned and View implement the methods of Type with the same names, and may be nil. Viewed is a
+	// value of the type that View returns.
 	Attributes func(state any) map[string]any
-	Owner      func(command any) string
+	Assigned   func(command any) Members
 	View       func(state any) any
 	Viewed     proto.Message
 }
@@ -128,31 +132,6 @@ func (t *Type) Attributes(state any) map[string]any {
 	}
 
 	return t.Funcs.Attributes(state)
-}
-
-// Owner returns the ID of the user that a command's body makes the owner, or "".
-func (t *Type) Owner(body any) string {
-	if t.Funcs.Owner == nil {
-		return ""
-	}
-
-	return t.Funcs.Owner(body)
-}
-
-// Owned reports whether streams can have owners.
-func (t *Type) Owned() bool {
-	_, ok := t.Attributes(t.Initial())["owner"]
-	return ok || t.OwnedByID
-}
-
-// OwnerOf returns the ID of the user who owns a stream with the given state, or "" if the stream has no owner.
-func (t *Type) OwnerOf(id event.StreamID, state any) string {
-	if t.OwnedByID {
-		return string(id)
-	}
-
-	owner, _ := t.Attributes(state)["owner"].(string)
-	return owner
 }
 
 // View returns the form of a state that clients receive: its decider.View, or the state itself if the type has no view.

@@ -11,7 +11,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -137,38 +136,37 @@ func (a *App) maySee(ctx context.Context, outcome event.Outcome, action string) 
 
 	caller = aggregateType.Caller(caller)
 	scope := a.process.Policies.Scope(caller, aggregateType.Plural+"."+action)
-	// The scope is the set of streams on which the policies permit the action. Only for the scope policy.Own is it
-	// necessary to look up the owner of the stream.
-	if scope != policy.Own || caller.ID == "" {
-		return scope == policy.All
+	if scope.ContainsInEveryState(aggregateType, outcome.Stream) {
+		return true
+	}
+	if scope.IsNone() {
+		return false
 	}
 
-	owner, err := a.ownerOf(ctx, aggregateType, outcome)
-	return err == nil && owner == caller.ID
+	state, err := a.latestState(ctx, aggregateType, outcome)
+	if err != nil {
+		return false
+	}
+
+	contains, err := scope.ContainsStream(aggregateType, outcome.Stream, state)
+	return err == nil && contains
 }
 
-// ownerOf returns the ID of the owner of an outcome's stream.
-func (a *App) ownerOf(ctx context.Context, aggregateType *aggregates.Type, outcome event.Outcome) (string, error) {
-	switch {
-	case outcome.State != nil:
-		state, err := aggregateType.Codec.DecodeState(outcome.State)
-		if err != nil {
-			return "", err
-		}
-
-		return aggregateType.OwnerOf(outcome.Stream, state), nil
-	case outcome.Version > 0 && a.process.Store != nil:
-		// An outcome has no state if the state is large, or if the command was a duplicate.
-		history := readstore.NewHistory(a.process.Store.Pool(), aggregateType)
-		snapshot, err := history.State(ctx, aggregateType.Name, outcome.Stream, readstore.At{})
-		if err != nil {
-			return "", err
-		}
-
-		return aggregateType.OwnerOf(outcome.Stream, snapshot.State), nil
-	default:
-		return aggregateType.OwnerOf(outcome.Stream, aggregateType.Initial()), nil
+// latestState returns a state of an outcome's stream that is at least as new as the outcome.
+func (a *App) latestState(ctx context.Context, aggregateType *aggregates.Type, outcome event.Outcome) (any, error) {
+	if outcome.State != nil {
+		return aggregateType.Codec.DecodeState(outcome.State)
 	}
+	if outcome.Version == 0 || a.process.Store == nil {
+		return nil, event.ErrNotFound
+	}
+
+	// An outcome has no state if the state is large, or if the outcome comes from the history.
+	ctx, cancel := context.WithTimeout(ctx, queryservice.LookupTimeout)
+	defer cancel()
+	history := readstore.NewHistory(a.process.Store.Pool(), aggregateType)
+	stream := queryservice.Stream{Type: aggregateType, ID: outcome.Stream}
+	return queryservice.LatestState(ctx, history, history, stream, outcome.Version)
 }
 
 // addressCommand sets the address of a command for the caller in ctx, and returns a publisher that signs as that

@@ -25,12 +25,22 @@ const CommandLine = "cli"
 
 // Vocabulary returns all names that a program's policies can refer to.
 func Vocabulary(set *program.Set) (*policy.Vocabulary, error) {
-	var names []string // Custom projections do not belong to a single aggregate, so policies name them separately.
+	// Custom projections do not belong to a single aggregate, so policies name them separately. Their relations are
+	// those that their queries apply.
+	var models []policy.ReadModel
 	for _, p := range set.Projections {
-		names = append(names, p.Model.Name())
+		var relations []string
+		for _, query := range set.Queries {
+			if query.Model == p.Model.Name() {
+				relations = append(relations, query.RelationNames()...)
+			}
+		}
+
+		slices.Sort(relations)
+		models = append(models, policy.ReadModel{Name: p.Model.Name(), Relations: slices.Compact(relations)})
 	}
 
-	return policy.NewVocabulary(set.Types, names...)
+	return policy.NewVocabulary(set.Types, models...)
 }
 
 // BuiltInPolicies returns the policies that apply even without a folder of policies: the policies of cqrsflow, of the
@@ -158,7 +168,8 @@ func (a Authorizer) Authorize(request *processor.AuthorizationRequest) processor
 		Stream:     request.Stream,
 		Exists:     request.Exists,
 		Attributes: request.Attributes,
-		Owner:      request.Owner,
+		Members:    request.Members,
+		Assigned:   request.Assigned,
 		Backdated:  request.Backdated,
 	})
 	return processor.Decision{Allowed: decision.Allowed, Policy: decision.Policy}

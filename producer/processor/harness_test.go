@@ -179,7 +179,13 @@ func accountType(more ...aggregates.Variant) *aggregates.Type {
 			},
 			Variants:   append([]aggregates.Variant{accountVariant("v1", decideAccount)}, more...),
 			Attributes: func(s any) map[string]any { return map[string]any{"balance": s.(accountState).Balance} },
-			Owner:      func(c any) string { return c.(accountCommand).For },
+			Assigned: func(c any) aggregates.Members {
+				if owner := c.(accountCommand).For; owner != "" {
+					return aggregates.Members{"owner": {owner}}
+				}
+
+				return nil
+			},
 		},
 	}
 }

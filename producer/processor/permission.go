@@ -34,8 +34,9 @@ type AuthorizationRequest struct {
 	// that the command is decided on.
 	Exists     bool
 	Attributes map[string]any
-	// Owner is the user that the command makes the owner, or empty if there is none.
-	Owner string
+	// Members contains the users in each relation of that state (see decider.Relation). Assigned contains the users
+	// that the command puts into relations (see decider.Assigns).
+	Members, Assigned map[string][]string
 	// Backdated reports whether the command specifies its own time.
 	Backdated bool
 }
@@ -246,7 +247,8 @@ func (s *step) callAuthorizer(
 		Stream:     cmd.Stream,
 		Exists:     stream.Version > 0,
 		Attributes: stream.typ.Attributes(stream.State),
-		Owner:      stream.typ.Owner(body),
+		Members:    stream.typ.MembersOf(cmd.Stream, stream.State),
+		Assigned:   stream.typ.Assigned(body),
 		Backdated:  !cmd.Time.IsZero(),
 	})
 }

@@ -246,7 +246,7 @@ func TestTheCheckSeesTheStateThatIsDecidedOn(t *testing.T) {
 			Aggregate:  "account",
 			Stream:     "alice",
 			Attributes: map[string]any{"balance": int64(0)},
-			Owner:      "bea",
+			Assigned:   map[string][]string{"owner": {"bea"}},
 			Backdated:  true,
 		},
 		{
@@ -254,7 +254,7 @@ func TestTheCheckSeesTheStateThatIsDecidedOn(t *testing.T) {
 			Aggregate:  "account",
 			Stream:     "alice",
 			Attributes: map[string]any{"balance": int64(5)},
-			Owner:      "bea",
+			Assigned:   map[string][]string{"owner": {"bea"}},
 			Backdated:  true,
 			Exists:     true,
 		},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
@@ -82,16 +83,17 @@ func (s *Service) authorizeRead(c *call) error {
 
 	// Roles within a tenant do not count, because the administrator of a tenant does not administer all users.
 	reader := principal.FromContext(ctx).OutsideTenant()
-	scope := policy.None
+	var scope policy.Scope
 	switch {
 	case s.cfg.Access != nil:
 		scope = s.cfg.Access.Scope(reader, "users.read")
 	case reader.Has(roleAdmin) || principal.FromContext(ctx).MayChooseTenant():
-		scope = policy.All
+		scope = policy.All()
 	}
 
-	readsOwnUser := scope == policy.Own && c.r.PathValue("id") == reader.ID
-	if scope == policy.All || readsOwnUser {
+	// Each user is their own owner. The list of users has no ID in its path, and needs the permission for all.
+	id := c.r.PathValue("id")
+	if scope.IsAll() || id != "" && scope.Contains(aggregates.Members{aggregates.Owner: {id}}) {
 		return nil
 	}
 
@@ -101,5 +103,5 @@ func (s *Service) authorizeRead(c *call) error {
 
 // anonymousMayRead reports whether a policy permits the anonymous principal to see all users.
 func (s *Service) anonymousMayRead() bool {
-	return s.cfg.Access != nil && s.cfg.Access.Scope(principal.Principal{}, "users.read") == policy.All
+	return s.cfg.Access != nil && s.cfg.Access.Scope(principal.Principal{}, "users.read").IsAll()
 }

@@ -258,7 +258,8 @@ const operatorToken = "the token of a service"
 // policies returns the built-in policies together with the policies in more.
 func policies(t testing.TB, more string) *policy.Set {
 	t.Helper()
-	words, err := policy.NewVocabulary(append(shoptest.Types(), shoptest.Named("user")), "daily_sales")
+	words, err := policy.NewVocabulary(append(shoptest.Types(), shoptest.Named("user")),
+		policy.ReadModel{Name: "daily_sales"})
 	must(t, err)
 	set, err := policy.Parse(words, append(policy.Defaults(), policy.Source{Name: "more.cedar", Text: []byte(more)}))
 	must(t, err)

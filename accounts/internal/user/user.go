@@ -32,6 +32,7 @@ const (
 // Aggregate is the decider for the aggregate "user". Clients cannot send its command, because only the "identity" role
 // manages the accounts.
 var Aggregate = decider.New[*userv1.UserState](Name,
+	decider.OwnedByID(), // so that a policy for users.read can permit users to read themselves
 	decider.Handle(record, decider.Internal),
 	decider.Apply(func(s *userv1.UserState, e *userv1.UserRegistered) {
 		s.Status = registered

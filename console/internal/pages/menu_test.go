@@ -32,9 +32,9 @@ func TestTheMenuIsWhatPoliciesPermit(t *testing.T) {
 		}
 		menu := menuOf(t, `"`+role+`"`)
 		for part, want := range map[string]bool{
-			"Experiments": sees("experiments.read") == policy.All,
-			"Users":       sees("users.read") == policy.All,
-			"Pipeline":    sees("pipeline.read") == policy.All,
+			"Experiments": sees("experiments.read").IsAll(),
+			"Users":       sees("users.read").IsAll(),
+			"Pipeline":    sees("pipeline.read").IsAll(),
 		} {
 			if slices.Contains(menu, part) != want {
 				t.Errorf("%s: policies permit %s: %v, the menu is %s", role, part, want, strings.Join(menu, " "))

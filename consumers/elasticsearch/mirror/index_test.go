@@ -55,7 +55,7 @@ func TestDocumentsMirrorRows(t *testing.T) {
 	s, server := open(t)
 	s.Apply(s.Event("a", 1, blue("ada")), s.Event("b", 1, blue("bea")), s.Event("a", 2, blue("cleo")))
 	got := documents(t, server)
-	want := `{"id":"a","owner":"cleo","created":1767225600000000,"updated":1767225602000000,"fields":{"customer":"cleo","total":9.5},"texts":{"a":["a","kind of blue"]}}`
+	want := `{"id":"a","created":1767225600000000,"updated":1767225602000000,"fields":{"customer":"cleo","total":9.5},"texts":{"a":["a","kind of blue"]}}`
 	if ids(got) != "a b" || got["a"] != want {
 		t.Errorf("the documents are %v\nwant %s", got, want)
 	}

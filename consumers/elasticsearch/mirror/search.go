@@ -51,7 +51,10 @@ func (s *States) SearchModel() readstore.Model {
 func (s *States) List(ctx context.Context, filter readstore.StateFilter) (readstore.Found, error) {
 	// The index contains the values as they were written, so only PostgreSQL can ignore their case.
 	caseless := slices.ContainsFunc(filter.Where, func(c readstore.Condition) bool { return c.Field.IgnoreCase })
-	if len(filter.Words) > 0 && !caseless {
+
+	// The index lags behind the rows. If it applied a scope, its totals, facets and cursors could reveal a stream whose
+	// relation the caller has left. PostgreSQL has an index for each relation, so it searches only the caller's rows.
+	if len(filter.Words) > 0 && !caseless && !filter.IsRestricted() {
 		if err := s.CheckFields(ctx, filter); err != nil {
 			return readstore.Found{}, err
 		}
@@ -197,9 +200,6 @@ func (s *States) searchRequest(
 	if tenant != "" {
 		filters = append(filters, object{"term": object{elastic.Tenant: tenant}})
 	}
-	if filter.Owner != "" {
-		filters = append(filters, object{"term": object{elastic.Owner: filter.Owner}})
-	}
 
 	for _, condition := range filter.Where {
 		filters = append(filters, conditionFilter(condition))
@@ -285,7 +285,7 @@ var weights = [listing.Ranks]float64{10, 4, 2, 1}
 
 // wordQueries returns the queries that must all match for a word to be found in any text. All matches within a rank
 // have the same score. If rare words scored higher, the order would change between two pages, and would reveal the
-// content of rows that the caller may not see.
+// content of other tenants' rows.
 func wordQueries(word fulltext.Word) (queries []object) {
 	addQuery := func(inField func(field string) object) {
 		var alternatives []object

@@ -227,16 +227,15 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// A word counts the same however many others have it, and a row that belongs to somebody else by now is left out.
+// A word counts the same however many others have it.
 func TestScoresTellNothingAboutOthers(t *testing.T) {
 	s, _, lastRequest := indexed(t)
-	page, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{Limit: 2, Owner: "ada"}))
-	if err != nil || listed(page.Items) != "a" {
+	page, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{Limit: 2}))
+	if err != nil || listed(page.Items) != "b a" {
 		t.Errorf("%+v, %v", page, err)
 	}
 
-	if body := lastRequest(); !strings.Contains(body, `{"term":{"owner":"ada"}}`) ||
-		strings.Count(body, `"constant_score"`) != strings.Count(body, `"boost"`) {
+	if body := lastRequest(); strings.Count(body, `"constant_score"`) != strings.Count(body, `"boost"`) {
 		t.Errorf("it is requested as %s", body)
 	}
 }

@@ -290,12 +290,12 @@ func (s session) readRows(
 	// keep that plan for a while after the table has grown.
 	batch.Queue(`SELECT set_config('enable_seqscan', 'off', true)`)
 	view := pgx.Identifier{s.store.Views(), s.index.List.AllRowsView()}.Sanitize()
-	sql := `SELECT id, tenant, version, owner, state, created_at, updated_at FROM ` + view + `
+	sql := `SELECT id, tenant, version, state, created_at, updated_at FROM ` + view + `
 		WHERE (id, tenant) IN (SELECT * FROM unnest($1::text[], $2::text[]))`
 	batch.Queue(sql, ids, tenants).Query(func(rows pgx.Rows) error {
 		var row elastic.Row
 		targets := []any{
-			(*string)(&row.ID), &row.Tenant, (*int64)(&row.Version), &row.Owner, &row.State, &row.Created, &row.Updated,
+			(*string)(&row.ID), &row.Tenant, (*int64)(&row.Version), &row.State, &row.Created, &row.Updated,
 		}
 		_, err := pgx.ForEachRow(rows, targets, func() error {
 			rowsByKey[s.index.List.Type.At(row.Tenant, row.ID).Key()] = row

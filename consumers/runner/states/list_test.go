@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
@@ -33,13 +34,13 @@ func TestStreamWithoutViewHasNoRow(t *testing.T) {
 	}
 
 	b.Apply(b.Event("a", 2, searchtest.Sale("ada", "1.00", "USD", "", "")))
-	if got, err := b.States.Get(t.Context(), "a", ""); err != nil || got.Version != 2 ||
+	if got, err := b.States.Get(t.Context(), "a", policy.All()); err != nil || got.Version != 2 ||
 		strings.Contains(string(got.JSON), "secret") {
 		t.Errorf("got %+v, %v, want version 2 without the secret", got, err)
 	}
 
 	b.Apply(b.Event("a", 3, hidden))
-	if _, err := b.States.Get(t.Context(), "a", ""); !errors.Is(err, event.ErrNotFound) {
+	if _, err := b.States.Get(t.Context(), "a", policy.All()); !errors.Is(err, event.ErrNotFound) {
 		t.Errorf("Get of a hidden stream returned %v, want ErrNotFound", err)
 	}
 }

@@ -7,11 +7,12 @@ package states
 import (
 	"cmp"
 	"context"
-	"embed"
+	_ "embed"
 	"fmt"
 	"io/fs"
 	"slices"
 	"strings"
+	"testing/fstest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -25,8 +26,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
-//go:embed migrations
-var migrations embed.FS
+// migration creates the table. Model.Migrations adds the columns of the relations.
+//
+//go:embed states.sql.tmpl
+var migration string
 
 // Model is the read model of a list.
 type Model struct{ List *listing.List }
@@ -54,12 +57,14 @@ func (m Model) SchemaVersion() int {
 
 // Migrations returns the migrations that create the table.
 func (m Model) Migrations() fs.FS {
-	sub, err := fs.Sub(migrations, "migrations")
-	if err != nil {
-		panic(err) // the name is a constant of this package
+	var definitions, names string
+	for _, relation := range m.List.Type.Relations {
+		definitions += listing.RelationColumn(relation) + " " + columnType(relation) + " NOT NULL, "
+		names += listing.RelationColumn(relation) + ", "
 	}
 
-	return sub
+	text := strings.NewReplacer("{relation definitions}", definitions, "{relation columns}", names).Replace(migration)
+	return fstest.MapFS{"00001_states.sql": {Data: []byte(text)}}
 }
 
 // Views returns the views for readers. They contain all columns except "snapshot", which only this package uses. With
@@ -74,18 +79,22 @@ func (m Model) Views() map[string]string {
 // Columns implements pgmodel.Typed. The view has a column for each field of the list.
 func (m Model) Columns() []string { return m.List.Columns() }
 
-// Declares implements pgmodel.Declared. It returns the names of the fields that are indexed for search.
+// Declares implements pgmodel.Declared. It describes the fields that are indexed for search, and the relations.
 func (m Model) Declares() string {
 	names := []string{"search"}
 	for _, t := range m.List.SearchFields {
 		names = append(names, t.Name)
 	}
 
+	for _, relation := range m.List.Type.Relations {
+		names = append(names, m.List.DescribeRelation(relation))
+	}
+
 	return strings.Join(names, " ")
 }
 
-// Indexes returns an index for each column or field by which rows can be filtered or sorted, and the indexes for owners
-// and full-text search.
+// Indexes returns an index for each column or field by which rows can be filtered or sorted, and the indexes for
+// relations and full-text search.
 func (m Model) Indexes() map[string]string {
 	indexes := map[string]string{}
 	if len(m.List.SearchFields) > 0 {
@@ -102,8 +111,8 @@ func (m Model) Indexes() map[string]string {
 
 	addIndex(m.List.SortIndex("created_at"))
 	addIndex(m.List.SortIndex("updated_at"))
-	if m.List.Owned {
-		addIndex(m.List.SortIndex("owner"))
+	for _, relation := range m.List.Type.Relations {
+		addIndex(m.List.RelationIndex(relation))
 	}
 
 	for _, field := range m.List.Fields {
@@ -321,7 +330,6 @@ func (m Model) store(statements *pgx.Batch, rows map[streamID]*row) error {
 	slices.SortFunc(changed, func(a, b *row) int { return a.compare(b.streamID) })
 	ids := make([]string, count)
 	versions := make([]int64, count)
-	owners := make([]string, count)
 	states := make([]*string, count)
 	created := make([]time.Time, count)
 	updated := make([]time.Time, count)
@@ -339,25 +347,52 @@ func (m Model) store(statements *pgx.Batch, rows map[streamID]*row) error {
 		words[i] = encoded.words
 		ids[i] = string(changedRow.id)
 		versions[i] = int64(changedRow.Version)
-		owners[i] = postgres.Text(m.List.Type.OwnerOf(changedRow.id, changedRow.State))
 		created[i] = changedRow.created
 		updated[i] = changedRow.RecordedTime
 		tenants[i] = changedRow.tenant
 	}
 
-	statements.Queue(`INSERT INTO states (id, version, owner, state, created_at, updated_at, snapshot, words, bytes, tenant)
-		SELECT id, version, owner, state::jsonb, created_at, updated_at, snapshot, words::tsvector,
-			coalesce(octet_length(state), 0), tenant
-		FROM unnest($1::text[], $2::bigint[], $3::text[], $4::text[], $5::timestamptz[], $6::timestamptz[],
-			$7::bytea[], $8::text[], $9::text[])
-			AS u (id, version, owner, state, created_at, updated_at, snapshot, words, tenant)
-		ON CONFLICT (id, tenant) DO UPDATE
-		SET version = excluded.version, owner = excluded.owner, state = excluded.state,
-			updated_at = excluded.updated_at, snapshot = excluded.snapshot, words = excluded.words,
-			bytes = excluded.bytes
-		WHERE states.version < excluded.version`,
-		ids, versions, owners, states, created, updated, snapshots, words, tenants)
+	args := []any{ids, versions, states, created, updated, snapshots, words, tenants}
+	for _, relation := range m.List.Type.Relations {
+		users, err := usersOf(relation, changed)
+		if err != nil {
+			return err
+		}
+
+		args = append(args, users)
+	}
+
+	statements.Queue(m.upsertSQL(), args...)
 	return nil
+}
+
+// upsertSQL returns the statement that writes rows. Its arguments are arrays with an element for each row: one array
+// for each standard column, followed by one for each relation (see usersOf).
+func (m Model) upsertSQL() string {
+	const standardArguments = 8
+	var columns, values, arguments, updates string
+	for i, relation := range m.List.Type.Relations {
+		column := listing.RelationColumn(relation)
+		columns += ", " + column
+		arguments += fmt.Sprintf(", $%d::text[]", standardArguments+i+1)
+		updates += ", " + column + " = excluded." + column
+		if relation.Many {
+			values += ", string_to_array(" + column + ", '" + userSeparator + "')"
+		} else {
+			values += ", " + column
+		}
+	}
+
+	return `INSERT INTO states (id, version, state, created_at, updated_at, snapshot, words, bytes, tenant` + columns + `)
+		SELECT id, version, state::jsonb, created_at, updated_at, snapshot, words::tsvector,
+			coalesce(octet_length(state), 0), tenant` + values + `
+		FROM unnest($1::text[], $2::bigint[], $3::text[], $4::timestamptz[], $5::timestamptz[],
+			$6::bytea[], $7::text[], $8::text[]` + arguments + `)
+			AS u (id, version, state, created_at, updated_at, snapshot, words, tenant` + columns + `)
+		ON CONFLICT (id, tenant) DO UPDATE
+		SET version = excluded.version, state = excluded.state, updated_at = excluded.updated_at,
+			snapshot = excluded.snapshot, words = excluded.words, bytes = excluded.bytes` + updates + `
+		WHERE states.version < excluded.version`
 }
 
 // encodedState contains the values of the columns that are derived from a stream's state.

@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
@@ -73,18 +73,10 @@ func TestStates(t *testing.T) {
 		sampleEvent("a", 2, 2, &samplev1.Sample{Owner: "bea\x00", Note: `\u0000`}))
 	b.Apply(sampleEvent("a", 2, 2, &samplev1.Sample{Owner: "no"}),
 		sampleEvent("a", 3, 3, &samplev1.Sample{Owner: "cleo\x00", Note: `\u0000`}))
-	got, err := b.States.Get(t.Context(), "a", "")
+	got, err := b.States.Get(t.Context(), "a", policy.All())
 	if err != nil || got.Version != 3 || !got.Created.Equal(at(1)) || !got.Updated.Equal(at(3)) || got.DeadLettered ||
 		strings.ReplaceAll(string(got.JSON), " ", "") != `{"note":"\\u0000","owner":"cleo`+"\uFFFD"+`"}` {
 		t.Errorf("the row is %+v, %s, want the state at version 3", got, got.JSON)
-	}
-
-	for owner, there := range map[string]bool{"": true, "cleo\uFFFD": true, "ada": false} {
-		_, err := b.States.Get(t.Context(), "a", owner)
-		page, lerr := b.States.List(t.Context(), readstore.StateFilter{Owner: owner, Limit: 5})
-		if (err == nil) != there || lerr != nil || len(page.Items) == 1 != there {
-			t.Errorf("for the owner %q: %v, %v, %v", owner, err, page, lerr)
-		}
 	}
 
 	var p *runner.RejectionError
@@ -198,8 +190,8 @@ func TestVersionRaisesTheSchemaVersion(t *testing.T) {
 	}
 	before := schemaVersion()
 	typ.Version++
-	if after := schemaVersion(); after != before+1 || before != 8+3 {
-		t.Errorf("the schema version is %d, and with another version %d, want 11 and 12", before, after)
+	if after := schemaVersion(); after != before+1 || before != 9+3 {
+		t.Errorf("the schema version is %d, and with another version %d, want 12 and 13", before, after)
 	}
 }
 

@@ -1,4 +1,4 @@
 // Customers see what they have bought.
 @id("customer-reads-own")
 permit (principal in Role::"customer", action == Action::"customers.read", resource)
-when { context.own };
+when { resource.owner == principal };

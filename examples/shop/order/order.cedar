@@ -25,9 +25,9 @@ permit (
      Action::"order.v1.AnnotateOrder"],
   resource
 )
-when { resource has owner && resource.owner == principal }
+when { resource.owner == principal }
 unless { context has owner && context.owner != principal };
 
 @id("customer-reads-own-orders")
 permit (principal in Role::"customer", action == Action::"orders.read", resource)
-when { context.own };
+when { resource.owner == principal };

@@ -36,7 +36,8 @@ var Aggregate = decider.New[*State](Name,
 	decider.Apply(orderPaid), decider.Apply(orderShipped), decider.Apply(orderDelivered), decider.Apply(orderCancelled),
 	decider.Apply(orderAnnotated), decider.Upcast(upcastOrderAnnotated),
 
-	decider.Attributes(attributes), decider.Owner((*orderv1.PlaceOrder).GetCustomer))
+	decider.Attributes(attributes),
+	decider.Relation("owner", (*State).GetCustomer), decider.Assigns("owner", (*orderv1.PlaceOrder).GetCustomer))
 
 const example = `{"customer":"ada",` +
 	`"lines":[{"sku":"cd-1","name":"Kind of Blue","quantity":2,"price":{"amount":"11.77","currency":"USD"}}],` +
@@ -51,7 +52,6 @@ func attributes(s *State) map[string]any {
 	}
 
 	return map[string]any{
-		"owner":      s.GetCustomer(),
 		"status":     status,
 		"totalCents": total.Cents,
 		"currency":   total.Currency,

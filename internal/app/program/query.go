@@ -62,9 +62,21 @@ func (r *resolver) addQuery(part Part) error {
 			resolved.Path, resolved.Model, cmp.Or(strings.Join(modelNames, ", "), "none"))
 	}
 
+	if err := resolved.CheckRelations(); err != nil {
+		return err
+	}
+
 	for _, list := range r.set.Lists {
-		if list.Name() == resolved.Model {
-			resolved.Action = list.Type.Plural + ".read"
+		if list.Name() != resolved.Model {
+			continue
+		}
+
+		resolved.Action = list.Type.Plural + ".read"
+		for _, name := range resolved.RelationNames() {
+			if _, isDeclared := list.Type.Relation(name); !isDeclared {
+				return configErrorf("the query %s applies the relation %q, which the aggregate %s does not have: add "+
+					"decider.Relation", resolved.Path, name, list.Type.Name)
+			}
 		}
 	}
 

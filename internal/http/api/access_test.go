@@ -38,7 +38,7 @@ func byName(r *http.Request) (context.Context, error) {
 // policies returns the built-in policies and more.
 func policies(t *testing.T, more ...string) *policy.Set {
 	t.Helper()
-	words, err := policy.NewVocabulary(types(t), "daily_sales")
+	words, err := policy.NewVocabulary(types(t), policy.ReadModel{Name: "daily_sales"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -187,8 +187,8 @@ func TestQueriesShowWhatTheCallerMaySee(t *testing.T) {
 					"/v1/orders?q=x": f.orders,
 					"/v1/customers":  f.customers,
 				} {
-					if tc.path == path && read.filter.Owner != name {
-						t.Errorf("%s reads the rows of %q for %s", tc.path, read.filter.Owner, who)
+					if tc.path == path && read.filter.Scope.User != name {
+						t.Errorf("%s reads the rows of %q for %s", tc.path, read.filter.Scope.User, who)
 					}
 				}
 			}
@@ -205,7 +205,7 @@ func TestAskingForSomebodyElsesFindsNothing(t *testing.T) {
 	f := guarded(t)
 	for _, path := range []string{"/v1/orders?customer=ada", "/v1/orders?q=x&customer=ada"} {
 		f.as("bea/customer", http.MethodGet, path, "").want(200)
-		if got := f.orders.filter; got.Owner != "bea" || len(got.Where) != 1 || got.Where[0].Values[0] != "ada" {
+		if got := f.orders.filter; got.Scope.User != "bea" || len(got.Where) != 1 || got.Where[0].Values[0] != "ada" {
 			t.Errorf("%s reads %+v", path, got)
 		}
 	}

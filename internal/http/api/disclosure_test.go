@@ -18,7 +18,7 @@ import (
 
 const moreRights = `
 @id("own-history")
-permit (principal in Role::"customer", action == Action::"orders.history", resource) when { context.own };
+permit (principal in Role::"customer", action == Action::"orders.history", resource) when { resource.owner == principal };
 @id("warehouse-ships")
 permit (principal in Role::"warehouse", action == Action::"order.v1.ShipOrder", resource);`
 
@@ -26,7 +26,7 @@ permit (principal in Role::"warehouse", action == Action::"order.v1.ShipOrder", 
 func ownedByAda(t *testing.T) *fixture {
 	t.Helper()
 	f := guarded(t, moreRights)
-	f.history.snapshot = aggregates.Snapshot{Version: 1, State: &orderv1.OrderState{Customer: "ada"}}
+	f.history.snapshot = aggregates.Snapshot{Version: 9, State: &orderv1.OrderState{Customer: "ada"}}
 	return f
 }
 

@@ -26,6 +26,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/account"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shopparts"
 	"github.com/cqrsflow/cqrsflow/producer"
@@ -283,9 +284,9 @@ func (*rows) SearchProgress(*readstore.Waiter) Progress { return nil }
 
 func (*rows) Sorts() []string { return []string{"createdAt", "id", "total"} }
 
-func (r *rows) Get(_ context.Context, id event.StreamID, owner string) (readstore.State, error) {
-	r.requested = owner
-	if s, ok := r.one[id]; ok && (owner == "" || owner == r.owner) || r.err != nil {
+func (r *rows) Get(_ context.Context, id event.StreamID, scope policy.Scope) (readstore.State, error) {
+	r.requested = scope.User
+	if s, ok := r.one[id]; ok && scope.Contains(aggregates.Members{"owner": {r.owner}}) || r.err != nil {
 		return s, r.err
 	}
 
@@ -295,6 +296,10 @@ func (r *rows) Get(_ context.Context, id event.StreamID, owner string) (readstor
 func (r *rows) List(_ context.Context, f readstore.StateFilter) (readstore.Found, error) {
 	r.filter = f
 	return r.found, r.err
+}
+
+func (*rows) StaleRows(context.Context, readstore.StateFilter) ([]readstore.StaleRow, error) {
+	return nil, nil
 }
 
 // listOf returns the list of a type.

@@ -63,7 +63,8 @@ func listed(t *testing.T) (*fixture, *rows) {
 			},
 		},
 	}
-	words, err := policy.NewVocabulary(append(types(t), typ), "daily_sales", "busy")
+	words, err := policy.NewVocabulary(append(types(t), typ), policy.ReadModel{Name: "daily_sales"},
+		policy.ReadModel{Name: "busy", Relations: []string{"owner"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +74,7 @@ func listed(t *testing.T) (*fixture, *rows) {
 	}), policy.Source{
 		Name: "own",
 		Text: []byte(`@id("own")
-permit (principal in Role::"customer", action in [Action::"trials.read", Action::"busy.read"], resource) when { context.own };`),
+permit (principal in Role::"customer", action in [Action::"trials.read", Action::"busy.read"], resource) when { resource.owner == principal };`),
 	}))
 	if err != nil {
 		t.Fatal(err)
@@ -194,6 +195,7 @@ func TestSearchesGetThePositions(t *testing.T) {
 // Lists show only rows that policies permit: all, the caller's own, or none.
 func TestListsShowWhatTheCallerMaySee(t *testing.T) {
 	f, rows := listed(t)
+	f.history.snapshot = aggregates.Snapshot{Version: 7, State: &samplev1.Sample{Owner: "ada"}} // t-1 is dead-lettered
 	for who, status := range map[string]int{
 		"ada/customer": 200,
 		"bea/customer": 404,
@@ -209,8 +211,9 @@ func TestListsShowWhatTheCallerMaySee(t *testing.T) {
 		rows.filter = readstore.StateFilter{}
 		f.as(who, http.MethodGet, "/v1/trials", "").want(status)
 		owner, _, _ := strings.Cut(who, "/customer")
-		if strings.HasSuffix(who, "customer") && rows.filter.Owner != owner ||
-			strings.HasSuffix(who, "auditor") && rows.filter.Owner != "" || status != 200 && rows.filter.Limit != 0 {
+		if strings.HasSuffix(who, "customer") && rows.filter.Scope.User != owner ||
+			strings.HasSuffix(who, "auditor") && rows.filter.Scope.User != "" ||
+			status != 200 && rows.filter.Limit != 0 {
 			t.Errorf("%s is shown %+v", who, rows.filter)
 		}
 	}

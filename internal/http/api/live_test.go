@@ -58,13 +58,13 @@ func newCounter(t *testing.T, takes time.Duration, changes ...func(*Config)) *co
 
 func (m *counter) Scope(principal.Principal, string) policy.Scope {
 	if m.forbidden.Load() {
-		return policy.None
+		return policy.Scope{}
 	}
 
-	return policy.All
+	return policy.All()
 }
 
-func (*counter) DeniedBy(principal.Principal, string, bool) string { return "" }
+func (*counter) DeniedBy(principal.Principal, string) string { return "" }
 
 func (*counter) Wait(context.Context, []event.Position) ([]event.Position, error) { return nil, nil }
 

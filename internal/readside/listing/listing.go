@@ -27,8 +27,6 @@ type List struct {
 	// SearchFields are the text fields that are searched, the most important first. If there are none, the list cannot
 	// be searched.
 	SearchFields []SearchField
-	// Owned reports whether streams have owners. Other users may not see the rows of an owner.
-	Owned bool
 	// equalRanks is true if no search field was named, so that all text fields have the same rank.
 	equalRanks bool
 	// view describes the message that callers see instead of the state (decider.View).
@@ -50,15 +48,12 @@ var (
 	// reservedParams are the parameters that every list has.
 	reservedParams = []string{"q", "sort", "limit", "cursor", "facets", "id", "version"}
 	// standardColumns are the columns that the SQL view of every list has.
-	standardColumns = []string{
-		"id", "version", "owner", "state", "created_at", "updated_at", "words", "bytes",
-		"tenant",
-	}
+	standardColumns = []string{"id", "version", "state", "created_at", "updated_at", "words", "bytes", "tenant"}
 )
 
 // New returns the list of an aggregate type. Errors wrap event.ErrConfig.
 func New(typ *aggregates.Type, options Options) (*List, error) {
-	list := &List{Type: typ, Owned: typ.Owned(), view: typ.Viewed().ProtoReflect().Descriptor()}
+	list := &List{Type: typ, view: typ.Viewed().ProtoReflect().Descriptor()}
 	if err := list.addFields(options.List); err != nil {
 		return nil, fmt.Errorf("%w: the list of %s: %w", event.ErrConfig, typ.Plural, err)
 	}
@@ -73,6 +68,10 @@ func New(typ *aggregates.Type, options Options) (*List, error) {
 // addFields adds the fields of Options.List, and gives each field a unique column name.
 func (l *List) addFields(names []string) error {
 	columns := slices.Clone(standardColumns)
+	for _, relation := range l.Type.Relations {
+		columns = append(columns, relation.Name)
+	}
+
 	paramOwners := map[string]string{} // for each parameter, a description of what already uses its name
 	for _, name := range reservedParams {
 		paramOwners[name] = "every list"

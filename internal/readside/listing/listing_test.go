@@ -43,9 +43,9 @@ func TestFields(t *testing.T) {
 		"customer=", "status=", "placedFrom>=", "placedTo<=", "paidFrom>=", "paidTo<=", "total=",
 		"minTotal>=", "maxTotal<=", "total.currency=",
 	}
-	if diff := cmp.Diff(want, params); diff != "" || !c.Owned || c.Name() != "orders" || !c.HasField("placedAt") ||
+	if diff := cmp.Diff(want, params); diff != "" || c.Name() != "orders" || !c.HasField("placedAt") ||
 		c.HasField("createdAt") {
-		t.Errorf("owned %v, %s: %s", c.Owned, c.Name(), diff)
+		t.Errorf("%s: %s", c.Name(), diff)
 	}
 
 	// The amount of money has its currency beside it, so that the currency's own column needs another name.

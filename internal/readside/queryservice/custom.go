@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -82,17 +83,20 @@ func (s *Service) RunCustomQuery(ctx context.Context, req Request, custom Custom
 		input.Params.Set(name, args.Params[name])
 	}
 
-	owner, err := s.authorizeCustomQuery(ctx, req.Origin, custom)
+	scope, err := s.authorizeCustomQuery(ctx, req.Origin, custom, input)
 	if err != nil {
 		return nil, err
 	}
 
-	input.Owner = owner
 	ctx, cancel, err := s.BeginRead(ctx, req, custom.Reads)
 	if err != nil {
 		return nil, err
 	}
 	defer cancel()
+
+	if err := s.checkRowsCurrent(ctx, req, custom.Reads.Name, scope); err != nil {
+		return nil, err
+	}
 
 	return custom.Handle(ctx, input)
 }
@@ -115,18 +119,27 @@ func (q CustomQuery) checkParam(name, value string) error {
 // mistake would select everything. A search form may send an empty "q", and the first page has an empty "cursor".
 func MayBeEmpty(param string) bool { return param == "q" || param == "cursor" }
 
-// authorizeCustomQuery checks the caller's tenant and permission. It returns the owner whose rows the caller may see,
-// or "" for all rows.
-func (s *Service) authorizeCustomQuery(ctx context.Context, origin Origin, custom CustomQuery) (string, error) {
+// authorizeCustomQuery checks the caller's tenant and permission. It restricts the input to the rows that the caller
+// may see, and returns the scope of these rows.
+func (s *Service) authorizeCustomQuery(
+	ctx context.Context, origin Origin, custom CustomQuery, input *query.Request,
+) (policy.Scope, error) {
 	if custom.Reads.Tenanted {
 		if _, err := aggregates.TenantOf(ctx, "the rows of "+custom.Reads.Name); err != nil {
-			return "", err
+			return policy.Scope{}, err
 		}
 	}
 
-	if custom.Owned {
-		return s.visibleOwner(ctx, origin, custom.Action)
+	permitted, err := s.requireScope(ctx, origin, custom.Action)
+	if err != nil {
+		return policy.Scope{}, err
 	}
 
-	return "", s.CheckAllRows(ctx, origin, custom.Action)
+	scope := custom.Restrict(input, permitted)
+	if scope.IsNone() {
+		reason := fmt.Sprintf("the caller may see only some rows (%s), and the query lacks these Relations", permitted)
+		return policy.Scope{}, s.denyRead(ctx, origin, custom.Action, reason)
+	}
+
+	return scope, nil
 }

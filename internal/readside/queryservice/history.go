@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -86,7 +87,7 @@ func (s *Service) FindStream(aggregate string, id event.StreamID) (Stream, error
 
 // CurrentState returns the current state of a stream. It needs the permission Read.
 func (s *Service) CurrentState(ctx context.Context, req Request, stream Stream) (aggregates.Snapshot, error) {
-	owner, err := s.visibleOwner(ctx, req.Origin, Read.action(stream.Type))
+	scope, err := s.requireScope(ctx, req.Origin, Read.action(stream.Type))
 	if err != nil {
 		return aggregates.Snapshot{}, err
 	}
@@ -101,8 +102,9 @@ func (s *Service) CurrentState(ctx context.Context, req Request, stream Stream) 
 	if err != nil {
 		return aggregates.Snapshot{}, err
 	}
-	if owner != "" && stream.Type.OwnerOf(stream.ID, snapshot.State) != owner {
-		return aggregates.Snapshot{}, event.ErrNotFound
+
+	if err := s.checkInScope(ctx, stream, scope); err != nil {
+		return aggregates.Snapshot{}, err
 	}
 
 	return snapshot, nil
@@ -117,15 +119,18 @@ func (s *Service) StateAt(
 		return aggregates.Snapshot{}, err
 	}
 
-	ctx, cancel, err := s.beginHistoryRead(ctx, req, stream)
+	ctx, cancel, scope, err := s.beginHistoryRead(ctx, req, stream)
 	if err != nil {
 		return aggregates.Snapshot{}, err
 	}
 	defer cancel()
 
-	snapshot, err := s.cfg.History.State(ctx, stream.Type.Name, stream.ID, at)
-	if err != nil {
-		return aggregates.Snapshot{}, s.ReportMissing(ctx, req, readstore.HistoryModel.Name, stream, err)
+	snapshot, readErr := s.cfg.History.State(ctx, stream.Type.Name, stream.ID, at)
+	if err := s.checkInScope(ctx, stream, scope); err != nil {
+		return aggregates.Snapshot{}, err
+	}
+	if readErr != nil {
+		return aggregates.Snapshot{}, s.ReportMissing(ctx, req, readstore.HistoryModel.Name, stream, readErr)
 	}
 
 	if err := s.reportStale(ctx, req, readstore.HistoryModel.Name, stream); err != nil {
@@ -171,15 +176,18 @@ func (s *Service) Events(ctx context.Context, req Request, q EventsQuery) ([]rea
 		return nil, false, err
 	}
 
-	ctx, cancel, err := s.beginHistoryRead(ctx, req, q.Stream)
+	ctx, cancel, scope, err := s.beginHistoryRead(ctx, req, q.Stream)
 	if err != nil {
 		return nil, false, err
 	}
 	defer cancel()
 
-	events, more, err := s.readEvents(ctx, q)
-	if err != nil {
-		return nil, false, s.ReportMissing(ctx, req, readstore.HistoryModel.Name, q.Stream, err)
+	events, more, readErr := s.readEvents(ctx, q)
+	if err := s.checkInScope(ctx, q.Stream, scope); err != nil {
+		return nil, false, err
+	}
+	if readErr != nil {
+		return nil, false, s.ReportMissing(ctx, req, readstore.HistoryModel.Name, q.Stream, readErr)
 	}
 
 	if err := s.reportStale(ctx, req, readstore.HistoryModel.Name, q.Stream); err != nil {
@@ -189,7 +197,7 @@ func (s *Service) Events(ctx context.Context, req Request, q EventsQuery) ([]rea
 	return events, more, nil
 }
 
-// readEvents implements Events, after the permission has been checked.
+// readEvents reads the page for Events. It checks no permissions.
 func (s *Service) readEvents(ctx context.Context, q EventsQuery) (events []readstore.Event, more bool, err error) {
 	after := q.After
 	if q.LastPage || q.NewestFirst {
@@ -277,32 +285,18 @@ func (s *Service) historyModel(aggregateNames ...string) readstore.Model {
 	return model
 }
 
-// beginHistoryRead is BeginRead for the history of a stream. It also checks the permission ReadHistory.
+// beginHistoryRead is BeginRead for the history of a stream. It also returns the scope of the permission ReadHistory.
+// The caller must pass the scope to checkInScope after it has read.
 func (s *Service) beginHistoryRead(
 	ctx context.Context, req Request, stream Stream,
-) (context.Context, context.CancelFunc, error) {
-	owner, err := s.visibleOwner(ctx, req.Origin, ReadHistory.action(stream.Type))
+) (context.Context, context.CancelFunc, policy.Scope, error) {
+	scope, err := s.requireScope(ctx, req.Origin, ReadHistory.action(stream.Type))
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, scope, err
 	}
 
 	ctx, cancel, err := s.BeginRead(ctx, req, s.historyModel(stream.Type.Name))
-	if err != nil {
-		return nil, nil, err
-	}
-
-	isOwner, err := s.ownsStream(ctx, stream, owner)
-	if err != nil {
-		cancel()
-		return nil, nil, err
-	}
-
-	if !isOwner {
-		cancel()
-		return nil, nil, event.ErrNotFound
-	}
-
-	return ctx, cancel, nil
+	return ctx, cancel, scope, err
 }
 
 // reportStale notifies the request's Observer if a projection has dead-lettered the stream.

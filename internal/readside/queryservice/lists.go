@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
@@ -28,10 +29,12 @@ type States interface {
 	SearchModel() readstore.Model
 	// SearchProgress returns the progress of SearchModel.
 	SearchProgress(w *readstore.Waiter) readstore.Progress
-	// Get returns the row of a stream. If owner is not empty, Get finds only that owner's streams.
-	Get(ctx context.Context, id event.StreamID, owner string) (readstore.State, error)
+	// Get returns the row of a stream. It finds only the rows in the scope.
+	Get(ctx context.Context, id event.StreamID, scope policy.Scope) (readstore.State, error)
 	// List returns a page of rows.
 	List(ctx context.Context, f readstore.StateFilter) (readstore.Found, error)
+	// StaleRows returns the rows that match a filter, and whose relations may be out of date.
+	StaleRows(ctx context.Context, f readstore.StateFilter) ([]readstore.StaleRow, error)
 	// Sorts returns the names by which List can sort.
 	Sorts() []string
 }
@@ -55,7 +58,7 @@ func (s *Service) FindList(aggregate string) (List, error) {
 
 // Row returns the row of one stream in a list. It needs the permission Read.
 func (s *Service) Row(ctx context.Context, req Request, list List, id event.StreamID) (readstore.State, error) {
-	owner, err := s.visibleOwner(ctx, req.Origin, Read.action(list.Type))
+	scope, err := s.requireScope(ctx, req.Origin, Read.action(list.Type))
 	if err != nil {
 		return readstore.State{}, err
 	}
@@ -66,14 +69,24 @@ func (s *Service) Row(ctx context.Context, req Request, list List, id event.Stre
 	}
 	defer cancel()
 
-	row, err := list.States.Get(ctx, id, owner)
-	if err != nil && owner != "" {
-		// Do not reveal that the stream belongs to another owner, or that it is dead-lettered.
+	row, err := list.States.Get(ctx, id, scope)
+	if err != nil && scope.IsPartial() {
+		// Do not reveal that the stream belongs to other users, or that it is dead-lettered.
 		return readstore.State{}, err
 	}
 
 	if err != nil {
 		return readstore.State{}, s.ReportMissing(ctx, req, list.Name(), Stream{Type: list.Type, ID: id}, err)
+	}
+
+	if scope.IsPartial() && (row.DeadLettered || row.OtherSchema) {
+		left, err := s.findLeft(ctx, req, list, scope, []readstore.StaleRow{{ID: id, Version: row.Version}})
+		if err != nil {
+			return readstore.State{}, err
+		}
+		if len(left) > 0 {
+			return readstore.State{}, fmt.Errorf("%s/%s: %w", list.Type.Name, id, event.ErrNotFound)
+		}
 	}
 
 	isVisible, err := s.refold(ctx, list, &row)
@@ -117,14 +130,15 @@ func (s *Service) Rows(ctx context.Context, req Request, list List, q ListQuery)
 		return readstore.Found{}, err
 	}
 
-	filter.After = req.After
-	filter.Owner, err = s.visibleOwner(ctx, req.Origin, Read.action(list.Type))
+	scope, err := s.requireScope(ctx, req.Origin, Read.action(list.Type))
 	if err != nil {
 		return readstore.Found{}, err
 	}
 
+	filter.Scope = &scope
+	filter.After = req.After
 	model := list.States.Model()
-	if len(filter.Words) > 0 {
+	if len(filter.Words) > 0 && !filter.IsRestricted() { // a search index serves only callers who see all rows
 		model = list.States.SearchModel()
 	}
 
@@ -134,7 +148,7 @@ func (s *Service) Rows(ctx context.Context, req Request, list List, q ListQuery)
 	}
 	defer cancel()
 
-	found, err := list.States.List(ctx, filter)
+	found, err := s.listCurrent(ctx, req, list, filter)
 	if err != nil {
 		return readstore.Found{}, err
 	}
@@ -273,7 +287,7 @@ func (s *Service) refold(ctx context.Context, list List, row *readstore.State) (
 }
 
 // stateOfRow computes the state of a stream at the row's version. A later version would be wrong, because the query has
-// checked the owner and the filters only for the row's version. stateOfRow waits for the history, which is projected
+// checked the scope and the filters only for the row's version. stateOfRow waits for the history, which is projected
 // independently of the list.
 func (s *Service) stateOfRow(ctx context.Context, list List, row *readstore.State) (aggregates.Snapshot, error) {
 	at := readstore.At{Version: row.Version}

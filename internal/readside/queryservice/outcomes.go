@@ -44,7 +44,7 @@ func (s *Service) ReadOutcomes(
 	q OutcomesQuery,
 	callback func(ctx context.Context, outcomes []event.Outcome, more bool) error,
 ) error {
-	ctx, cancel, err := s.beginHistoryRead(ctx, req, q.Stream)
+	ctx, cancel, scope, err := s.beginHistoryRead(ctx, req, q.Stream)
 	if err != nil {
 		return err
 	}
@@ -54,6 +54,10 @@ func (s *Service) ReadOutcomes(
 	outcomes, more, err := s.cfg.History.Outcomes(ctx, q.Stream.Type.Name, q.Stream.ID, q.Kinds, q.Before, q.Limit,
 		sender)
 	if err != nil {
+		return err
+	}
+
+	if err := s.checkInScope(ctx, q.Stream, scope); err != nil {
 		return err
 	}
 
@@ -69,7 +73,7 @@ func (s *Service) ReadOutcome(
 	commandID string,
 	callback func(ctx context.Context, outcome event.Outcome) error,
 ) error {
-	owner, err := s.visibleOwner(ctx, req.Origin, Read.action(stream.Type))
+	scope, err := s.requireScope(ctx, req.Origin, Read.action(stream.Type))
 	if err != nil {
 		return err
 	}
@@ -89,7 +93,7 @@ func (s *Service) ReadOutcome(
 		return err
 	}
 
-	isVisible, err := s.canSeeOutcome(ctx, stream, outcome, owner)
+	isVisible, err := s.canSeeOutcome(ctx, stream, outcome, scope)
 	if err != nil {
 		return err
 	}
@@ -108,16 +112,18 @@ func (s *Service) ReadOutcome(
 // caller matches no command.
 func (s *Service) senderFilter(ctx context.Context, typ *aggregates.Type) string {
 	caller := typ.Caller(principal.FromContext(ctx))
-	if s.Scope(caller, ReadHistory.action(typ)) == policy.All {
+	if s.Scope(caller, ReadHistory.action(typ)).IsAll() {
 		return ""
 	}
 
 	return caller.String()
 }
 
-// canSeeOutcome reports whether the caller may know of a command to a stream. owner is the result of visibleOwner for
-// reading the stream.
-func (s *Service) canSeeOutcome(ctx context.Context, stream Stream, outcome event.Outcome, owner string) (bool, error) {
+// canSeeOutcome reports whether the caller may know of a command to a stream. The scope is that of the permission
+// Read.
+func (s *Service) canSeeOutcome(
+	ctx context.Context, stream Stream, outcome event.Outcome, scope policy.Scope,
+) (bool, error) {
 	sender := s.senderFilter(ctx, stream.Type)
 
 	// Senders may see their commands. Transactions are an exception: a transaction is recorded for each stream that it
@@ -129,7 +135,7 @@ func (s *Service) canSeeOutcome(ctx context.Context, stream Stream, outcome even
 		return false, nil
 	}
 
-	return s.ownsStream(ctx, stream, owner)
+	return s.isInScope(ctx, stream, scope, outcome.Version)
 }
 
 // hasTransactionEvents reports whether an outcome from the history belongs to a transaction that appended events. Such
@@ -143,37 +149,65 @@ func hasTransactionEvents(outcome event.Outcome) bool {
 	return outcome.Events[0].Aggregate != "" || (outcome.Command != "" && !outcome.Replayed)
 }
 
-// CanSeeStreamOf reports whether the caller has a permission for the stream of an outcome.
+// CanSeeStreamOf reports whether the caller has a permission for the stream of an outcome. The state that has just
+// arrived with the outcome decides. Without such a state, the current state in the history decides. An error counts as
+// a denial.
 func (s *Service) CanSeeStreamOf(ctx context.Context, outcome event.Outcome, permission Permission) bool {
 	stream := Stream{Type: s.Aggregate(outcome.Aggregate), ID: outcome.Stream}
 	if stream.Type == nil {
 		return false
 	}
 
-	// An error counts as a denial.
+	scope := s.scopeOf(ctx, stream.Type, permission)
+	if scope.ContainsInEveryState(stream.Type, stream.ID) {
+		return true
+	}
+	if scope.IsNone() || !hasState(outcome) {
+		return false
+	}
+
 	isVisible, _ := CatchPanic(func() (bool, error) {
-		// The state need not be loaded if the permission does not depend on it.
-		if s.CanSee(ctx, stream, permission, stream.Type.Initial()) {
-			return true, nil
+		if outcome.State == nil {
+			ctx, cancel := context.WithTimeout(ctx, LookupTimeout)
+			defer cancel()
+			return s.isInScope(ctx, stream, scope, outcome.Version)
 		}
 
-		state, err := s.StateOfOutcome(ctx, stream.Type, outcome)
-		if err != nil || state == nil {
+		state, err := stream.Type.Codec.DecodeState(outcome.State)
+		if err != nil {
 			return false, err
 		}
 
-		return s.CanSee(ctx, stream, permission, state), nil
+		return scope.ContainsStream(stream.Type, stream.ID, state)
 	})
 	return isVisible
 }
 
+// hasState reports whether a command was decided on the state of an existing stream, or has created the stream.
+func hasState(outcome event.Outcome) bool {
+	return outcome.Version > 0 && outcome.Kind != event.Invalid && outcome.Kind != event.Denied
+}
+
 // StateOfOutcome returns the state that arrived with an outcome. If the state was too large for that, it is read from
-// the history. The result is nil if there is no state, or if the history does not contain the state within
-// LookupTimeout.
-//
-// StateOfOutcome checks no permissions. Call CanSee before you show the state.
+// the history. The result is nil if there is no state, if the history does not contain the state within LookupTimeout,
+// or if the caller may not read the stream in that state.
 func (s *Service) StateOfOutcome(ctx context.Context, typ *aggregates.Type, outcome event.Outcome) (any, error) {
-	if outcome.Version == 0 || outcome.Kind == event.Invalid || outcome.Kind == event.Denied {
+	state, err := s.loadState(ctx, typ, outcome)
+	if err != nil || state == nil {
+		return nil, err
+	}
+
+	isVisible, err := s.scopeOf(ctx, typ, Read).ContainsStream(typ, outcome.Stream, state)
+	if !isVisible {
+		return nil, err
+	}
+
+	return state, nil
+}
+
+// loadState implements StateOfOutcome, but checks no permissions.
+func (s *Service) loadState(ctx context.Context, typ *aggregates.Type, outcome event.Outcome) (any, error) {
+	if !hasState(outcome) {
 		return nil, nil
 	}
 
@@ -215,7 +249,7 @@ func (s *Service) lookUpState(
 
 // RecordedState returns the state after a recorded command, or the state in which the command was not accepted. That is
 // an earlier state of the stream, so callers other than the sender need the permission ReadHistory. The result is nil
-// without that permission, and if the state is unknown. Call CanSee before you show the state.
+// without that permission, if the caller may not read the stream now, and if the state is unknown.
 func (s *Service) RecordedState(ctx context.Context, req Request, stream Stream, outcome event.Outcome) (any, error) {
 	if outcome.Principal != s.senderFilter(ctx, stream.Type) {
 		isPermitted, err := s.CanSeeHistory(ctx, stream)
@@ -252,6 +286,12 @@ func (s *Service) RecordedState(ctx context.Context, req Request, stream Stream,
 		return nil, nil // the outcome is known regardless
 	}
 	if err != nil {
+		return nil, err
+	}
+
+	// The current relations decide, so a sender who has left them since does not get the state again.
+	isVisible, err := s.isInScope(ctx, stream, s.scopeOf(ctx, stream.Type, Read), 0)
+	if !isVisible {
 		return nil, err
 	}
 

@@ -2,7 +2,6 @@ package queryservice
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"strings"
@@ -10,7 +9,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
@@ -19,12 +17,13 @@ type Access interface {
 	// Possible reports whether a principal may send a command in at least one state. If not, the command need not be
 	// published.
 	Possible(p principal.Principal, command string) policy.Decision
+	// Command decides whether a principal may send a command to a stream in a given state.
+	Command(r *policy.Request) policy.Decision
 	// Scope returns which rows of a read model a principal may see. An example of a query is "orders.read", or
 	// "orders.history" for events and earlier states.
 	Scope(p principal.Principal, query string) policy.Scope
-	// DeniedBy returns, for the audit log, the ID of the policy that denies the query. If own is true, the denial
-	// concerns the principal's own rows, and otherwise the rows of other owners.
-	DeniedBy(p principal.Principal, query string, own bool) string
+	// DeniedBy returns, for the audit log, the ID of the policy that denies rows of the query.
+	DeniedBy(p principal.Principal, query string) string
 	// PermitsAnonymous reports whether the anonymous principal may do anything at all.
 	PermitsAnonymous() bool
 }
@@ -83,7 +82,7 @@ func (s *Service) PermitsAnonymous() bool { return s.HasPolicies() && s.cfg.Acce
 // Scope returns which rows a principal may see with an action.
 func (s *Service) Scope(caller principal.Principal, action string) policy.Scope {
 	if !s.HasPolicies() {
-		return policy.All
+		return policy.All()
 	}
 
 	return s.cfg.Access.Scope(caller, action)
@@ -92,6 +91,23 @@ func (s *Service) Scope(caller principal.Principal, action string) policy.Scope 
 // CanSend reports whether a principal may send a command in at least one state.
 func (s *Service) CanSend(caller principal.Principal, command string) bool {
 	return !s.HasPolicies() || s.cfg.Access.Possible(caller, command).Allowed
+}
+
+// CanSendTo reports whether a principal may send a command to an existing stream in the given state. If the command
+// assigns relations, the decision depends on its body, so CanSendTo is then the same as CanSend.
+func (s *Service) CanSendTo(caller principal.Principal, command aggregates.Command, stream Stream, state any) bool {
+	if !s.HasPolicies() || command.Assigns {
+		return s.CanSend(caller, command.Type)
+	}
+
+	return s.cfg.Access.Command(&policy.Request{
+		Principal:  caller,
+		Command:    command.Type,
+		Stream:     stream.ID,
+		Exists:     true,
+		Attributes: stream.Type.Attributes(state),
+		Members:    stream.Type.MembersOf(stream.ID, state),
+	}).Allowed
 }
 
 // callerFor returns the principal in ctx as policies see it for an action.
@@ -152,31 +168,25 @@ func (s *Service) CheckCommand(ctx context.Context, origin Origin, command strin
 	return nil
 }
 
-// visibleOwner returns the owner whose rows the caller may see with an action: "" for all rows, or the caller's ID. It
-// returns a *DeniedError if the caller may see no rows.
-func (s *Service) visibleOwner(ctx context.Context, origin Origin, action string) (string, error) {
-	caller := s.callerFor(ctx, action)
-	scope := s.Scope(caller, action)
-	if scope == policy.All {
-		return "", nil
-	}
-	if scope == policy.Own && caller.ID != "" {
-		return caller.ID, nil
+// requireScope returns the rows that the caller may see with an action. It returns a *DeniedError if there are none.
+func (s *Service) requireScope(ctx context.Context, origin Origin, action string) (policy.Scope, error) {
+	scope := s.Scope(s.callerFor(ctx, action), action)
+	if scope.IsNone() {
+		return scope, s.denyByPolicy(ctx, origin, action)
 	}
 
-	forOwnRows := caller.Kind == principal.User
-	policyID := s.cfg.Access.DeniedBy(caller, action, forOwnRows)
-	return "", s.denyRead(ctx, origin, action, policyID)
+	return scope, nil
 }
 
-// CheckAllRows denies an action unless the caller may see all rows. It is for read models whose rows have no owner.
+// scopeOf returns the streams of an aggregate type for which the caller has a permission.
+func (s *Service) scopeOf(ctx context.Context, typ *aggregates.Type, permission Permission) policy.Scope {
+	return s.Scope(typ.Caller(principal.FromContext(ctx)), permission.action(typ))
+}
+
+// CheckAllRows denies an action unless the caller may see all rows. It is for read models without relations.
 func (s *Service) CheckAllRows(ctx context.Context, origin Origin, action string) error {
-	owner, err := s.visibleOwner(ctx, origin, action)
-	if err != nil {
-		return err
-	}
-	if owner != "" {
-		return s.denyAllRows(ctx, origin, action)
+	if !s.Scope(s.callerFor(ctx, action), action).IsAll() {
+		return s.denyByPolicy(ctx, origin, action)
 	}
 
 	return nil
@@ -192,55 +202,15 @@ func (s *Service) CheckOperator(ctx context.Context, origin Origin, action strin
 	return s.CheckAllRows(ctx, origin, action)
 }
 
-// ownsStream reports whether the current state of a stream belongs to owner. An empty owner matches every stream.
-func (s *Service) ownsStream(ctx context.Context, stream Stream, owner string) (bool, error) {
-	if owner == "" {
-		return true, nil
-	}
-
-	snapshot, err := s.cfg.History.State(ctx, stream.Type.Name, stream.ID, readstore.At{})
-	if errors.Is(err, event.ErrNotFound) {
-		return false, nil
-	}
-	if err != nil {
-		return false, err
-	}
-
-	return stream.Type.OwnerOf(stream.ID, snapshot.State) == owner, nil
-}
-
-// CanSee reports whether the caller has a permission for a stream that is in the given state.
-func (s *Service) CanSee(ctx context.Context, stream Stream, permission Permission, state any) bool {
-	if !s.HasPolicies() {
-		return true
-	}
-
-	caller := stream.Type.Caller(principal.FromContext(ctx))
-	switch s.Scope(caller, permission.action(stream.Type)) {
-	case policy.All:
-		return true
-	case policy.Own:
-		return caller.ID != "" && stream.Type.OwnerOf(stream.ID, state) == caller.ID
-	}
-
-	return false
-}
-
 // CanSeeHistory reports whether the caller may see the events and earlier states of a stream.
 func (s *Service) CanSeeHistory(ctx context.Context, stream Stream) (bool, error) {
-	caller := stream.Type.Caller(principal.FromContext(ctx))
-	scope := s.Scope(caller, ReadHistory.action(stream.Type))
-	if scope == policy.Own && caller.ID != "" {
-		return s.ownsStream(ctx, stream, caller.ID)
-	}
-
-	return scope == policy.All, nil
+	return s.isInScope(ctx, stream, s.scopeOf(ctx, stream.Type, ReadHistory), 0)
 }
 
 // CanSeeSubject reports whether the caller may know the subject of the transaction that appended an event. The subject
 // is the stream to which the transaction was sent. The caller may know it if the event is in the subject's stream, if
 // the caller sent the transaction, or if the caller may read the subject. CanSeeSubject loads no state, so it ignores
-// an owner that only the state names.
+// the relations that depend on the state.
 func (s *Service) CanSeeSubject(ctx context.Context, envelope *event.Envelope) bool {
 	subject := envelope.Transaction
 	isInSubject := subject.Aggregate == envelope.Aggregate && subject.Stream == envelope.Stream
@@ -254,24 +224,22 @@ func (s *Service) CanSeeSubject(ctx context.Context, envelope *event.Envelope) b
 	}
 
 	isSender := envelope.Principal == typ.Caller(principal.FromContext(ctx)).String()
-	return isSender || s.CanSee(ctx, Stream{Type: typ, ID: subject.Stream}, Read, typ.Initial())
+	return isSender || s.scopeOf(ctx, typ, Read).ContainsInEveryState(typ, subject.Stream)
 }
 
-// ReadableAggregates returns the aggregate types of which the caller may read at least their own streams.
+// ReadableAggregates returns the aggregate types of which the caller may read at least some streams.
 func (s *Service) ReadableAggregates(ctx context.Context) []*aggregates.Type {
-	caller := principal.FromContext(ctx)
 	return slices.DeleteFunc(slices.Clone(s.cfg.Aggregates), func(typ *aggregates.Type) bool {
-		return s.Scope(typ.Caller(caller), Read.action(typ)) == policy.None
+		return s.scopeOf(ctx, typ, Read).IsNone()
 	})
 }
 
 // visibleHistories returns the names of the aggregate types whose whole history the caller may see. It returns a
-// *DeniedError if there is none, even if the caller may see the history of their own streams.
+// *DeniedError if there is none, even if the caller may see the history of some streams.
 func (s *Service) visibleHistories(ctx context.Context, origin Origin) ([]string, error) {
-	caller := principal.FromContext(ctx)
 	var names []string
 	for _, typ := range s.cfg.Aggregates {
-		if s.Scope(typ.Caller(caller), ReadHistory.action(typ)) != policy.All {
+		if !s.scopeOf(ctx, typ, ReadHistory).IsAll() {
 			continue
 		}
 
@@ -283,16 +251,15 @@ func (s *Service) visibleHistories(ctx context.Context, origin Origin) ([]string
 	}
 
 	if len(names) == 0 {
-		return nil, s.denyAllRows(ctx, origin, ReadHistory.action(s.cfg.Aggregates[0]))
+		return nil, s.denyByPolicy(ctx, origin, ReadHistory.action(s.cfg.Aggregates[0]))
 	}
 
 	return names, nil
 }
 
-// denyAllRows logs and returns the denial of an action that needs the rows of all owners.
-func (s *Service) denyAllRows(ctx context.Context, origin Origin, action string) error {
-	const forOwnRows = false
-	policyID := s.cfg.Access.DeniedBy(s.callerFor(ctx, action), action, forOwnRows)
+// denyByPolicy logs and returns the denial of an action that needs rows which the policies do not permit.
+func (s *Service) denyByPolicy(ctx context.Context, origin Origin, action string) error {
+	policyID := s.cfg.Access.DeniedBy(s.callerFor(ctx, action), action)
 	return s.denyRead(ctx, origin, action, policyID)
 }
 

@@ -211,6 +211,11 @@ func (w *where) String() string {
 	return "WHERE " + strings.Join(w.conditions, " AND ")
 }
 
+// and returns the WHERE clause with one more condition, without adding the condition to w.
+func (w *where) and(condition string) string {
+	return "WHERE " + strings.Join(append(slices.Clone(w.conditions), condition), " AND ")
+}
+
 // Page is a page of a list. Cursor selects the next page, and is empty on the last page.
 type Page[T any] struct {
 	Items  []T

@@ -18,6 +18,9 @@ var (
 // read model, and that version is still being filled.
 const undefinedColumn = "42703"
 
+// undefinedFunction is the SQLSTATE for an operator that does not fit the type of a column.
+const undefinedFunction = "42883"
+
 // StoreError assigns a category to an error of PostgreSQL or the network, and prefixes it with the action that failed.
 // If ctx has ended, it wraps the context's error instead. A temporary failure wraps event.ErrUnavailable. Any other
 // error is a bug in the program, and has no category. StoreError returns nil if err is nil.

@@ -39,7 +39,7 @@ func (s *States) ParseIndexCursor(tenant string, filter StateFilter) (key string
 }
 
 // Rows returns a page with the rows of the hits. To indicate that another page follows, pass more hits than
-// filter.Limit.
+// filter.Limit. The filter must not be restricted to a scope.
 func (s *States) Rows(ctx context.Context, tenant string, filter StateFilter, hits []Hit) (Page[State], error) {
 	var result Page[State]
 	ids := make([]string, min(len(hits), filter.Limit))
@@ -47,10 +47,8 @@ func (s *States) Rows(ctx context.Context, tenant string, filter StateFilter, hi
 		ids[i] = hits[i].ID
 	}
 
-	// Check the owner again, because it may have changed since the row was indexed.
-	rows, err := s.read(ctx, sortKey{},
-		`WHERE id = ANY($1) AND ($2 = '' OR owner = $2) AND tenant = $3 ORDER BY array_position($1, id)`,
-		ids, filter.Owner, tenant)
+	const clauses = `WHERE id = ANY($1) AND tenant = $2 ORDER BY array_position($1, id)`
+	rows, err := s.read(ctx, sortKey{}, clauses, ids, tenant)
 	if err != nil {
 		return result, s.wrapError(err)
 	}

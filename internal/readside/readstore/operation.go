@@ -3,24 +3,30 @@ package readstore
 import (
 	"context"
 	"fmt"
+	"maps"
 	"reflect"
+	"regexp"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
 // Operation is a query.Spec with its Go type erased, as the API serves it.
 type Operation struct {
-	// Path, Model, Owned, Summary and Params are copied from the query.Spec, which documents them.
-	Path    string
-	Model   string
-	Owned   bool
-	Summary string
-	Params  map[string]string
+	// Path, Model, Relations, Owned, Summary and Params are copied from the query.Spec, which documents them.
+	Path      string
+	Model     string
+	Relations map[string]string
+	Owned     bool
+	Summary   string
+	Params    map[string]string
 	// Type is the type of the response.
 	Type reflect.Type
 	// handle calls the Spec's Handle. It is nil if the Spec has none.
@@ -30,12 +36,13 @@ type Operation struct {
 // OperationOf returns the Spec with its Go type erased.
 func OperationOf[T any](spec query.Spec[T]) Operation {
 	operation := Operation{
-		Path:    spec.Path,
-		Model:   spec.Model,
-		Owned:   spec.Owned,
-		Summary: spec.Summary,
-		Params:  spec.Params,
-		Type:    reflect.TypeFor[T](),
+		Path:      spec.Path,
+		Model:     spec.Model,
+		Relations: spec.Relations,
+		Owned:     spec.Owned,
+		Summary:   spec.Summary,
+		Params:    spec.Params,
+		Type:      reflect.TypeFor[T](),
 	}
 	if spec.Handle != nil {
 		operation.handle = func(ctx context.Context, r *query.Request) (any, error) { return spec.Handle(ctx, r) }
@@ -46,6 +53,57 @@ func OperationOf[T any](spec query.Spec[T]) Operation {
 
 // HasHandler reports whether the Spec has a Handle.
 func (o Operation) HasHandler() bool { return o.handle != nil }
+
+// userPlaceholder matches the caller's ID in the conditions of query.Spec.Relations.
+var userPlaceholder = regexp.MustCompile(`\$user\b`)
+
+// RelationNames returns the relations that the handler applies, sorted.
+func (o Operation) RelationNames() []string {
+	if o.Owned {
+		return []string{aggregates.Owner}
+	}
+
+	return slices.Sorted(maps.Keys(o.Relations))
+}
+
+// CheckRelations verifies the Spec's Relations. Errors wrap event.ErrConfig.
+func (o Operation) CheckRelations() error {
+	if o.Owned && len(o.Relations) > 0 {
+		return fmt.Errorf("%w: the query %s has both Owned and Relations: remove Owned, and add %q to Relations",
+			event.ErrConfig, o.Path, aggregates.Owner)
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(o.Relations)) {
+		if !userPlaceholder.MatchString(o.Relations[name]) {
+			return fmt.Errorf("%w: the query %s: the condition for the relation %q must contain $user, as in %q",
+				event.ErrConfig, o.Path, name, name+" = $user")
+		}
+	}
+
+	return nil
+}
+
+// Restrict sets the fields of a request that tell the handler which rows to return. It returns the scope of these rows,
+// which is the part of the caller's scope that the handler can apply.
+func (o Operation) Restrict(r *query.Request, scope policy.Scope) policy.Scope {
+	if o.Owned && scope.IsPartial() {
+		r.Scope = "false" // the handler has no SQL for the relation
+		ownsEnough := func(t policy.Term) bool { return slices.Equal(t.In, []string{aggregates.Owner}) && t.NotIn == nil }
+		if !slices.ContainsFunc(scope.Terms, ownsEnough) {
+			return policy.Scope{}
+		}
+
+		r.Owner = scope.User
+		return policy.Related(scope.User, aggregates.Owner)
+	}
+
+	// The ID is in a setting instead of the statement, so that all users share one prepared statement.
+	scope = scope.Narrow(func(relation string) bool { return o.Relations[relation] != "" })
+	r.Scope = scope.SQL(func(relation string) string {
+		return userPlaceholder.ReplaceAllLiteralString(o.Relations[relation], "current_setting('cqrsflow.user')")
+	})
+	return scope
+}
 
 // Run calls the handler in a read-only transaction, which it stores in r.Tx. In this transaction, the views contain
 // only the rows of r.Tenant.
@@ -59,6 +117,10 @@ func (o Operation) Run(ctx context.Context, pool pgschema.DB, r *query.Request) 
 		}
 
 		begin += `, set_config('cqrsflow.tenant', '` + r.Tenant + `', true)`
+	}
+
+	if len(o.Relations) > 0 && event.CheckStreamID(r.Principal.ID) == nil { // a valid ID needs no escaping
+		begin += `, set_config('cqrsflow.user', '` + r.Principal.ID + `', true)`
 	}
 
 	err = pgx.BeginTxFunc(ctx, pool, pgx.TxOptions{BeginQuery: begin}, func(tx pgx.Tx) error {

@@ -19,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -43,8 +44,10 @@ type StateFilter struct {
 	// AllTenants selects the rows of all tenants, instead of the tenant in the context. Never set it for the request of
 	// a client.
 	AllTenants bool
-	// Owner selects the rows of one owner; empty for all.
-	Owner string
+	// Scope selects the rows that a caller may see; nil for all.
+	Scope *policy.Scope
+	// Except contains the IDs of streams to leave out.
+	Except []string
 	// Words must all be found in the ID or in a text of the state.
 	Words []fulltext.Word
 	// After are the positions for which the caller has waited with SearchProgress. A search index is used for Words
@@ -75,6 +78,9 @@ type Found struct {
 	// Facets contains the most frequent values of each field in StateFilter.Facets, keyed by field name. PostgreSQL
 	// counts the values of at most MaxCounted streams.
 	Facets map[string][]Facet
+	// MayBeStale reports whether the list has dead letters or is being rebuilt, so that States.StaleRows may find rows.
+	// It is false if the page is empty.
+	MayBeStale bool
 }
 
 // Facet is a value and the number of streams that have it.
@@ -98,6 +104,8 @@ type States struct {
 	sortKeys map[string]sortKey
 	// deadLettered is the condition DeadLetteredSQL, with the arguments for a row of this list filled in.
 	deadLettered string
+	// hasDeadLetters is the condition that any stream of this list is dead-lettered.
+	hasDeadLetters string
 	// otherSchema is otherSchemaSQL for this list.
 	otherSchema string
 	// rebuilding reports whether the active version had another schema version when it was last checked.
@@ -118,6 +126,7 @@ func NewStates(pool pgschema.DB, definition *listing.List) *States {
 		// The names need no escaping, because they were validated when they were registered.
 		deadLettered: fmt.Sprintf(DeadLetteredSQL, "'"+definition.Name()+"'",
 			streamKeySQL(definition.Type), "'"+definition.Type.Log()+"'"),
+		hasDeadLetters: "EXISTS (SELECT FROM {meta}.parked WHERE projection = '" + definition.Name() + "')",
 	}
 	s.otherSchema = fmt.Sprintf(otherSchemaSQL, definition.Name(), definition.SchemaVersion())
 	for _, field := range definition.Fields {
@@ -161,17 +170,19 @@ func (s *States) SearchProgress(w *Waiter) Progress { return w.Of(s.SearchModel(
 // Sorts returns the names that List can sort by.
 func (s *States) Sorts() []string { return slices.Sorted(maps.Keys(s.sortKeys)) }
 
-// Get returns a stream's row, or event.ErrNotFound. If owner is not empty, it finds only that owner's streams.
-func (s *States) Get(ctx context.Context, id event.StreamID, owner string) (State, error) {
+// Get returns a stream's row, or event.ErrNotFound. It finds only the rows in the scope.
+func (s *States) Get(ctx context.Context, id event.StreamID, scope policy.Scope) (State, error) {
 	tenant, err := s.list.Type.Tenant(ctx)
 	if err != nil {
 		return State{}, err
 	}
 
-	rows, err := s.read(ctx, sortKey{}, `WHERE id = $1 AND ($2 = '' OR owner = $2) AND tenant = $3`,
-		string(id), owner, tenant)
+	var clause where
+	clause.add("id = ? AND tenant = ?", string(id), tenant)
+	clause.add(s.scopeSQL(scope, &clause))
+	rows, err := s.read(ctx, sortKey{}, clause.String(), clause.args...)
 	if err != nil {
-		return State{}, fmt.Errorf("%s/%s: %w", s.list.Type.Name, id, err)
+		return State{}, fmt.Errorf("%s/%s: %w", s.list.Type.Name, id, s.wrapError(err))
 	}
 	if len(rows) == 0 {
 		return State{}, fmt.Errorf("%s/%s: %w", s.list.Type.Name, id, event.ErrNotFound)
@@ -258,6 +269,7 @@ func (s *States) List(ctx context.Context, filter StateFilter) (Found, error) {
 	found.Items = make([]State, len(rowPage.Items))
 	for i, row := range rowPage.Items {
 		found.Items[i] = row.State
+		found.MayBeStale = row.OtherSchema || row.listHasDeadLetters
 	}
 
 	err = s.highlight(ctx, found.Items, filter.Words)
@@ -284,14 +296,19 @@ func (s *States) highlight(ctx context.Context, rows []State, words []fulltext.W
 // conditions returns the conditions of a filter, and the values from which the fingerprint of a cursor is computed.
 func (s *States) conditions(tenant string, filter StateFilter) (*where, []any) {
 	clause := &where{}
-	parts := []any{s.list.Name(), filter.Owner}
+	parts := []any{s.list.Name()}
 	if s.list.Type.Tenanted && !filter.AllTenants {
 		parts = append(parts, tenant)
 		clause.add("tenant = ?", tenant)
 	}
 
-	if filter.Owner != "" {
-		clause.add("owner = ?", filter.Owner)
+	if filter.IsRestricted() {
+		parts = append(parts, filter.Scope.User)
+		s.addScope(clause, *filter.Scope)
+	}
+
+	if len(filter.Except) > 0 {
+		clause.add("id <> ALL (?)", filter.Except)
 	}
 
 	if len(filter.Words) > 0 {
@@ -380,7 +397,8 @@ func (s *States) wrapError(err error) error {
 		return nil
 	}
 
-	if pgerror.Code(err) == undefinedColumn {
+	// The column of a relation is missing or has another type.
+	if code := pgerror.Code(err); code == undefinedColumn || code == undefinedFunction {
 		err = fmt.Errorf("%w: the read model is being rebuilt: %w", event.ErrUnavailable, err)
 	}
 
@@ -391,6 +409,8 @@ func (s *States) wrapError(err error) error {
 type stateRow struct {
 	State
 	key string
+	// listHasDeadLetters reports whether any stream of the list is dead-lettered.
+	listHasDeadLetters bool
 }
 
 // countFitting returns how many rows fit on a page, given the limit and PageBytes. It relies on States.read, which
@@ -421,7 +441,7 @@ func (s *States) rowsSQL(sortBy sortKey, clauses string) string {
 	// The window so_far adds up the sizes of the rows. The first row always gets its state, however large it is.
 	return `SELECT id, tenant, version, CASE WHEN sum(bytes) OVER so_far <= ` + strconv.Itoa(PageBytes) +
 		` OR count(*) OVER so_far = 1 THEN state END, created_at, updated_at, key, parked,
-			EXISTS (` + s.otherSchema + `)
+			EXISTS (` + s.otherSchema + `), ` + s.hasDeadLetters + `
 		FROM (SELECT id, tenant, version, state, bytes, created_at, updated_at, ` + key + " AS key, " + s.deadLettered +
 		" AS parked" + s.from + clauses + `) AS found
 		WINDOW so_far AS (ROWS UNBOUNDED PRECEDING)`
@@ -433,7 +453,7 @@ func collectStates(rows pgx.Rows, sortBy sortKey) ([]stateRow, error) {
 		var state stateRow
 		err := row.Scan(&state.ID, &state.Tenant, &state.Version, &state.JSON, &state.Created, &state.Updated,
 			&state.key, &state.DeadLettered,
-			&state.OtherSchema)
+			&state.OtherSchema, &state.listHasDeadLetters)
 		state.Created, state.Updated = state.Created.UTC(), state.Updated.UTC()
 		switch sortBy.column {
 		case "created_at":

@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -80,7 +81,7 @@ func TestWait(t *testing.T) {
 		t.Errorf("%v, %v", r.through, r.err)
 	}
 
-	if _, err := ordersOf(t, pool).Get(t.Context(), "o1", ""); err != nil {
+	if _, err := ordersOf(t, pool).Get(t.Context(), "o1", policy.All()); err != nil {
 		t.Errorf("the order is missing after the wait: %v", err)
 	}
 
@@ -255,7 +256,7 @@ func TestPostgresGoesAway(t *testing.T) {
 		t.Errorf("while Postgres is away: %v", got)
 	}
 
-	if _, err := ordersOf(t, pgschema.DB{Pool: pool}).Get(t.Context(), "o1", ""); !errors.Is(err,
+	if _, err := ordersOf(t, pgschema.DB{Pool: pool}).Get(t.Context(), "o1", policy.All()); !errors.Is(err,
 		event.ErrUnavailable) {
 		t.Errorf("a query while Postgres is away: %v", err)
 	}
@@ -278,7 +279,7 @@ func TestNoDatabase(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(pool.Close)
-	if _, err := ordersOf(t, pgschema.DB{Pool: pool}).Get(t.Context(), "o1", ""); !errors.Is(err,
+	if _, err := ordersOf(t, pgschema.DB{Pool: pool}).Get(t.Context(), "o1", policy.All()); !errors.Is(err,
 		event.ErrUnavailable) {
 		t.Errorf("a query without a database: %v", err)
 	}

@@ -10,15 +10,16 @@ import (
 // maxCachedScopes limits the size of a scopeCache. An entry takes about 200 bytes.
 const maxCachedScopes = 10_000
 
-// scopeCache remembers the results of Set.Scope, which nearly every request needs and which takes two evaluations of
-// all policies. Entries never become stale, because a Set is immutable and the key contains all inputs of an
+// scopeCache remembers the results of Set.Scope, which nearly every request needs and which takes several evaluations
+// of all policies. Entries never become stale, because a Set is immutable and the key contains all inputs of an
 // evaluation. The zero value is an empty cache. It is safe for concurrent use.
 type scopeCache struct {
 	mu     sync.RWMutex
 	scopes map[scopeKey]Scope
 }
 
-// scopeKey contains everything that Vocabulary.queryEvaluation uses of a request.
+// scopeKey contains everything that Vocabulary.queryEvaluation uses of a request. Relations are not part of it, because
+// a Scope covers all their combinations, and depends on no row.
 type scopeKey struct {
 	kind  principal.Kind
 	id    string

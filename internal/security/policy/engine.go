@@ -171,8 +171,8 @@ func (e *Engine) Possible(p principal.Principal, command string) Decision {
 }
 
 // DeniedBy is Set.DeniedBy with the current policies.
-func (e *Engine) DeniedBy(p principal.Principal, query string, own bool) string {
-	return e.set.Load().DeniedBy(p, query, own)
+func (e *Engine) DeniedBy(p principal.Principal, query string) string {
+	return e.set.Load().DeniedBy(p, query)
 }
 
 // Scope is Set.Scope with the current policies.

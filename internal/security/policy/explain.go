@@ -2,6 +2,7 @@ package policy
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/cedar-policy/cedar-go"
 	publicast "github.com/cedar-policy/cedar-go/ast"
@@ -39,11 +40,16 @@ func (s *Set) ExplainCommand(r *Request) (Explanation, error) {
 	return s.explain(eval), nil
 }
 
-// ExplainQuery decides whether p may see rows of a query, and explains the decision. If the own argument is true, the
-// decision is about the rows that p owns. Otherwise it is about all other rows. ExplainQuery fails if the query is
-// unknown.
-func (s *Set) ExplainQuery(p principal.Principal, query string, own bool) (Explanation, error) {
-	eval, err := s.vocabulary.queryEvaluation(p, s.anonymous, query, own)
+// ExplainQuery explains the decision about one row of a query: a row that p may see or, if there is none, a row that a
+// policy forbids. It fails if the query is unknown.
+func (s *Set) ExplainQuery(p principal.Principal, query string) (Explanation, error) {
+	relations, decisions := s.decideCombinations(p, query)
+	row := slices.IndexFunc(decisions, func(d Decision) bool { return d.Allowed })
+	if row < 0 {
+		row = max(0, slices.IndexFunc(decisions, Decision.isForbidden))
+	}
+
+	eval, err := s.vocabulary.queryEvaluation(p, s.anonymous, query, combination(row).of(relations))
 	if err != nil {
 		return Explanation{}, err
 	}

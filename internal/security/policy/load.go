@@ -141,7 +141,7 @@ var policyID = regexp.MustCompile(`^[a-z][a-z0-9-]{0,63}$`)
 // and the types must match. A policy must test for an optional attribute before using it, and must be able to apply to
 // at least one request. Each policy needs a unique ID: @id("a-name"). The error joins one *Problem for each mistake.
 func Parse(vocabulary *Vocabulary, sources []Source) (*Set, error) {
-	set := &Set{vocabulary: vocabulary, scopes: &scopeCache{}}
+	set := &Set{vocabulary: vocabulary, tested: map[string][]string{}, scopes: &scopeCache{}}
 	var problems []*Problem
 	seen := map[string]*cedar.Policy{}
 	for _, src := range sources {
@@ -179,14 +179,8 @@ func Parse(vocabulary *Vocabulary, sources []Source) (*Set, error) {
 			}
 
 			seen[id] = policy
-			if err := vocabulary.validator.Policy("", (*ast.Policy)(policy.AST())); err != nil {
+			if err := set.add(cedar.PolicyID(id), policy); err != nil {
 				addProblem(strings.ReplaceAll(err.Error(), "\n", "; "))
-				continue
-			}
-
-			set.policies = append(set.policies, namedPolicy{cedar.PolicyID(id), policy})
-			if unconditional := withoutConditions(policy); unconditional != nil {
-				set.possible = append(set.possible, namedPolicy{cedar.PolicyID(id), unconditional})
 			}
 		}
 	}
@@ -204,6 +198,34 @@ func Parse(vocabulary *Vocabulary, sources []Source) (*Set, error) {
 	}
 
 	return set.WithAnonymous(nil)
+}
+
+// add validates a policy, and adds it to a set that is not in use yet.
+func (s *Set) add(id cedar.PolicyID, policy *cedar.Policy) error {
+	if err := s.addTestedRelations((*ast.Policy)(policy.AST())); err != nil {
+		return err
+	}
+
+	validated, err := s.vocabulary.forValidation(policy)
+	if err != nil {
+		return err
+	}
+
+	if err := s.vocabulary.validator.Policy("", (*ast.Policy)(validated.AST())); err != nil {
+		return err
+	}
+
+	evaluated, err := s.vocabulary.forEvaluation(policy)
+	if err != nil {
+		return err
+	}
+
+	s.policies = append(s.policies, namedPolicy{id, evaluated})
+	if unconditional := withoutConditions(policy); unconditional != nil {
+		s.possible = append(s.possible, namedPolicy{id, unconditional})
+	}
+
+	return nil
 }
 
 // errorPosition matches the line and the column in a message of Cedar's parser.

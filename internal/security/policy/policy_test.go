@@ -18,7 +18,7 @@ import (
 
 func vocabulary(t testing.TB) *Vocabulary {
 	t.Helper()
-	v, err := NewVocabulary(shoptest.Types(), "daily_sales")
+	v, err := NewVocabulary(shoptest.Types(), ReadModel{Name: "daily_sales"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,10 +88,11 @@ func orderRequest(p principal.Principal, command, owner string, change ...func(*
 		Principal:  p,
 		Command:    "order.v1." + command,
 		Stream:     "o-1",
-		Attributes: map[string]any{"owner": owner, "status": "", "totalCents": int64(0), "currency": ""},
+		Attributes: map[string]any{"status": "", "totalCents": int64(0), "currency": ""},
 	}
 	if owner != "" {
 		r.Exists, r.Attributes["status"] = true, "placed"
+		r.Members = aggregates.Members{"owner": {owner}}
 	}
 
 	for _, f := range change {
@@ -101,8 +102,10 @@ func orderRequest(p principal.Principal, command, owner string, change ...func(*
 	return r
 }
 
-func withNewOwner(owner string) func(*Request) { return func(r *Request) { r.Owner = owner } }
-func backdated(r *Request)                     { r.Backdated = true }
+func withNewOwner(owner string) func(*Request) {
+	return func(r *Request) { r.Assigned = aggregates.Members{"owner": {owner}} }
+}
+func backdated(r *Request) { r.Backdated = true }
 
 // The built-in policies allow or deny each command as expected, and the decision names the policy.
 func TestBuiltInCommandPermissions(t *testing.T) {
@@ -219,11 +222,11 @@ func TestScopesOfQueries(t *testing.T) {
 		// The scopes of orders.read, orders.history, customers.read, customers.history, daily_sales.read.
 		want string
 	}{
-		{customer, "own none own none none"},
+		{customer, "owner none owner none none"},
 		{clerk, "all none none none none"},
 		{auditor, "all all all all all"},
 		{admin, "all all all all all"},
-		{user("ada", "customer", "clerk"), "all none own none none"},
+		{user("ada", "customer", "clerk"), "all none owner none none"},
 		{nobody, "none none none none none"},
 		{cli, "all all all all all"},
 		{react, "none none none none none"},
@@ -238,12 +241,7 @@ func TestScopesOfQueries(t *testing.T) {
 			"orders.read", "orders.history", "customers.read", "customers.history",
 			"daily_sales.read",
 		} {
-			scope := s.Scope(c.p, q)
-			if scope == None {
-				scope = "none"
-			}
-
-			got = append(got, string(scope))
+			got = append(got, s.Scope(c.p, q).String())
 		}
 
 		if g := strings.Join(got, " "); g != c.want {
@@ -251,15 +249,8 @@ func TestScopesOfQueries(t *testing.T) {
 		}
 	}
 
-	if got := s.Scope(admin, "houses.read"); got != None {
+	if got := s.Scope(admin, "houses.read"); !got.IsNone() {
 		t.Errorf("an unknown query: %s", got)
-	}
-
-	// A user who may see only the rows of other users gets the scope None, not all rows.
-	odd := parse(t,
-		`@id("a") permit (principal, action, resource); @id("b") forbid (principal, action == Action::"orders.read", resource) when { context.own };`)
-	if got := odd.Scope(customer, "orders.read"); got != None {
-		t.Errorf("all but their own: %s", got)
 	}
 }
 
@@ -269,7 +260,7 @@ func TestCachedScopes(t *testing.T) {
 	for range 2 { // the second round uses the cache
 		ada := s.Scope(user("ada"), "orders.read")
 		bob := s.Scope(user("bob"), "orders.read")
-		if ada != All || bob != None {
+		if !ada.IsAll() || !bob.IsNone() {
 			t.Errorf("ada has the scope %q and bob %q, want all and none", ada, bob)
 		}
 	}
@@ -279,7 +270,7 @@ func TestCachedScopes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if after := public.Scope(anonymous, "orders.read"); before != None || after != All {
+	if after := public.Scope(anonymous, "orders.read"); !before.IsNone() || !after.IsAll() {
 		t.Errorf("anonymous has the scope %q without roles and %q as an auditor, want none and all", before, after)
 	}
 
@@ -333,7 +324,7 @@ func TestPolicyErrorsHaveLocationAndReason(t *testing.T) {
 			"Long",
 		},
 		"an optional attribute that was not looked for": {
-			`@id("x") permit (principal, action == Action::"order.v1.PayOrder", resource) when { resource.owner == principal };`,
+			`@id("x") permit (principal, action == Action::"order.v1.PayOrder", resource) when { context.owner == principal };`,
 			"owner",
 		},
 		"no such pair of action and resource": {
@@ -371,19 +362,19 @@ func TestUndeclaredRequestsAreDenied(t *testing.T) {
 			Principal:  admin,
 			Command:    "order.v1.PayOrder",
 			Stream:     "o-1",
-			Attributes: map[string]any{"owner": "ada"},
+			Attributes: map[string]any{"status": "placed"},
 		},
 		"another type": {
 			Principal:  admin,
 			Command:    "order.v1.PayOrder",
 			Stream:     "o-1",
-			Attributes: map[string]any{"owner": "ada", "status": int64(1)},
+			Attributes: map[string]any{"status": int64(1)},
 		},
 		"a type that is none": {
 			Principal:  admin,
 			Command:    "order.v1.PayOrder",
 			Stream:     "o-1",
-			Attributes: map[string]any{"owner": "ada", "status": 1},
+			Attributes: map[string]any{"status": 1},
 		},
 		"no attributes at all": {Principal: admin, Command: "order.v1.PayOrder", Stream: "o-1"},
 	} {
@@ -452,12 +443,12 @@ func TestExplanation(t *testing.T) {
 		t.Error("a policy about queries is considered for a command")
 	}
 
-	if x, err := s.ExplainQuery(customer, "orders.read", true); err != nil || !x.Allowed ||
+	if x, err := s.ExplainQuery(customer, "orders.read"); err != nil || !x.Allowed ||
 		x.Policy != "customer-reads-own-orders" {
 		t.Errorf("got %+v, %v; want it to be allowed by customer-reads-own-orders", x, err)
 	}
 
-	if _, err := s.ExplainQuery(customer, "houses.read", true); !errors.Is(err, event.ErrUnknownType) {
+	if _, err := s.ExplainQuery(customer, "houses.read"); !errors.Is(err, event.ErrUnknownType) {
 		t.Error(err)
 	}
 }
@@ -503,11 +494,11 @@ func TestPossibleAgreesWithCommand(t *testing.T) {
 
 	forbids := parse(t,
 		`@id("reads") permit (principal, action, resource); @id("not-eve") forbid (principal == User::"eve", action in Action::"queries", resource);`)
-	if got := forbids.DeniedBy(nobody, "orders.read", true); got != "not-eve" {
+	if got := forbids.DeniedBy(nobody, "orders.read"); got != "not-eve" {
 		t.Errorf("denied by %s", got)
 	}
 
-	if got := s.DeniedBy(clerk, "orders.history", false); got != DefaultDeny {
+	if got := s.DeniedBy(clerk, "orders.history"); got != DefaultDeny {
 		t.Errorf("denied by %s", got)
 	}
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 // Request is a command and its principal.
@@ -20,8 +21,9 @@ type Request struct {
 	// the aggregate's registration.
 	Exists     bool
 	Attributes map[string]any
-	// Owner is the user that the command assigns as the stream's owner. It is empty if the command assigns none.
-	Owner string
+	// Members contains the users in the relations of the stream's state. Assigned contains the users that the command
+	// puts into relations.
+	Members, Assigned aggregates.Members
 	// Backdated reports whether the command sets the effective time of its events.
 	Backdated bool
 }
@@ -69,38 +71,62 @@ func (v *Vocabulary) commandEvaluation(request *Request, anonymousRoles []string
 		attributes[cedar.String(name)] = value
 	}
 
-	owner, _ := request.Attributes[attrOwner].(string)
-	if declared.ownedByID {
-		owner = string(request.Stream)
-	}
-	if declared.owned && owner != "" {
-		attributes[attrOwner] = uid(typeUser, owner)
-	}
-
 	context := cedar.RecordMap{attrBackdated: cedar.Boolean(request.Backdated)}
-	if request.Owner != "" {
-		context[attrOwner] = uid(typeUser, request.Owner)
+	for _, relation := range declared.relations {
+		v.setRelation(attributes, relation, request.Members[relation])
+		if users, isAssigned := request.Assigned[relation]; isAssigned {
+			v.setRelation(context, relation, users)
+		}
 	}
 
 	stream := cedar.Entity{UID: uid(declared.typ, string(request.Stream)), Attributes: cedar.NewRecord(attributes)}
 	return v.newEvaluation(request.Principal, anonymousRoles, request.Command, stream, context), nil
 }
 
-// queryEvaluation returns the evaluation of a query for the rows that the principal owns, or for all other rows.
+// queryEvaluation returns the evaluation of a query for a row. The principal is in the given relations of that row, and
+// in no others.
 func (v *Vocabulary) queryEvaluation(
 	p principal.Principal,
 	anonymous []string,
 	query string,
-	own bool,
+	in []string,
 ) (*evaluation, error) {
 	model, ok := v.queries[query]
 	if !ok {
 		return nil, fmt.Errorf("%w: there is no query %q", event.ErrUnknownType, query)
 	}
 
-	readModel := cedar.Entity{UID: uid(typeReadModel, model)}
-	context := cedar.RecordMap{attrOwn: cedar.Boolean(own)}
-	return v.newEvaluation(p, anonymous, query, readModel, context), nil
+	// All read models have the same entity type, so each has the attributes for the relations of all.
+	attributes := cedar.RecordMap{}
+	for relation := range v.relations {
+		v.setRelation(attributes, relation, nil)
+	}
+
+	for _, relation := range in {
+		v.setRelation(attributes, relation, []string{p.ID})
+	}
+
+	row := cedar.Entity{UID: uid(typeReadModel, model.Name), Attributes: cedar.NewRecord(attributes)}
+	return v.newEvaluation(p, anonymous, query, row, nil), nil
+}
+
+// setRelation sets the attribute for a relation to a set of users, or to one user. If a relation for one user is empty,
+// it sets no attribute (see Vocabulary.forEvaluation).
+func (v *Vocabulary) setRelation(attributes cedar.RecordMap, relation string, users []string) {
+	if many := v.relations[relation]; !many {
+		if len(users) > 0 {
+			attributes[cedar.String(relation)] = uid(typeUser, users[0])
+		}
+
+		return
+	}
+
+	values := make([]cedar.Value, len(users))
+	for i, user := range users {
+		values[i] = uid(typeUser, user)
+	}
+
+	attributes[cedar.String(relation)] = cedar.NewSet(values...)
 }
 
 // newEvaluation builds the Cedar request and its entities. The anonymous argument lists the roles that apply if p is

@@ -25,6 +25,8 @@ type Set struct {
 	// possible contains the permit policies, with their conditions and resource constraints removed. Possible evaluates
 	// them.
 	possible []namedPolicy
+	// tested maps each query to the relations that the policies test for it.
+	tested map[string][]string
 	// anonymous contains the roles of anonymous principals.
 	anonymous []string
 	// permitsAnonymous is computed once, because every request without credentials needs it.
@@ -123,65 +125,6 @@ func (s *Set) decide(eval *evaluation) Decision {
 	return Decision{Allowed: decision == cedar.Allow, Policy: string(diagnostic.Reasons[0].PolicyID)}
 }
 
-// Scope is the part of a read model's rows that a principal may see.
-type Scope string
-
-// The possible scopes. The zero value is None.
-const (
-	None Scope = ""
-	// Own is the scope of the rows that the user owns.
-	Own Scope = "own"
-	All Scope = "all"
-)
-
-// Scope returns which rows of a query's read model p may see. The query is "<read model>.read" or "<read
-// model>.history". The scope Own contains the rows whose owner is p.ID, and only users can own rows. The scope of an
-// unknown query is None.
-func (s *Set) Scope(p principal.Principal, query string) Scope {
-	key := newScopeKey(p, query)
-	scope, cached := s.scopes.get(key)
-	if !cached {
-		scope = s.evaluateScope(p, query)
-		s.scopes.put(key, scope)
-	}
-
-	return scope
-}
-
-// evaluateScope implements Scope without the cache.
-func (s *Set) evaluateScope(p principal.Principal, query string) Scope {
-	maySee := func(own bool) bool {
-		eval, err := s.vocabulary.queryEvaluation(p, s.anonymous, query, own)
-		return err == nil && s.decide(eval).Allowed
-	}
-
-	const ownRows, othersRows = true, false
-	// The scope All includes a user's own rows, so a user who may not see these rows gets no scope at all.
-	isUser := p.Kind == principal.User
-	if isUser && !maySee(ownRows) {
-		return None
-	}
-	if maySee(othersRows) {
-		return All
-	}
-	if isUser {
-		return Own
-	}
-
-	return None
-}
-
-// DeniedBy returns, for the audit log, the ID of the policy that denies p access to rows of a query's read model. If
-// the own argument is true, it considers the rows that p owns. Otherwise it considers all other rows.
-func (s *Set) DeniedBy(p principal.Principal, query string, own bool) string {
-	eval, err := s.vocabulary.queryEvaluation(p, s.anonymous, query, own)
-	if err != nil {
-		return DefaultDeny
-	}
-
-	return s.decide(eval).Policy
-}
-
 // CheckRoles returns an error that wraps event.ErrConfig if a role name is not valid.
 func CheckRoles(roles []string) error {
 	for _, r := range roles {
@@ -213,7 +156,7 @@ func (s *Set) PermitsAnonymous() bool { return s.permitsAnonymous }
 
 // permitsAnything reports whether p may run at least one query or send at least one command.
 func (s *Set) permitsAnything(p principal.Principal) bool {
-	mayQuery := func(query string) bool { return s.Scope(p, query) != None }
+	mayQuery := func(query string) bool { return !s.Scope(p, query).IsNone() }
 	mayCommand := func(command string) bool { return s.Possible(p, command).Allowed }
 	return slices.ContainsFunc(s.vocabulary.Queries(), mayQuery) ||
 		slices.ContainsFunc(s.vocabulary.Commands(), mayCommand)

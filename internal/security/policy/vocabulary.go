@@ -34,11 +34,9 @@ const (
 	// pipeline is the resource for the status and repair of everything between commands and read models.
 	pipeline = "pipeline"
 
-	// attrExists and the following constants are attributes of resources and of the request context.
+	// attrExists is an attribute of streams, and attrBackdated an attribute of the context of commands.
 	attrExists    = "exists"
-	attrOwner     = "owner"
 	attrBackdated = "backdated"
-	attrOwn       = "own"
 )
 
 // Vocabulary contains everything that policies can refer to: principals, actions, resources and their attributes. It is
@@ -51,33 +49,53 @@ type Vocabulary struct {
 	actions map[cedar.EntityUID]cedar.Entity
 	// resources maps the name of an aggregate to its resource.
 	resources map[string]resource
-	// commands maps a command type to the aggregate's name. queries maps a query type to the read model's name.
-	commands, queries map[string]string
+	// commands maps a command type to the aggregate's name.
+	commands map[string]string
+	// queries maps a query type to its read model.
+	queries map[string]ReadModel
+	// relations contains the names of all relations. The value reports whether the relation can have several users.
+	relations map[string]bool
+}
+
+// ReadModel describes a read model for policies.
+type ReadModel struct {
+	// Name is a name such as "daily_sales".
+	Name string
+	// Relations are the names of the relations between its rows and users. A relation can have several users if an
+	// aggregate declares it so.
+	Relations []string
 }
 
 // resource describes an aggregate for policies.
 type resource struct {
 	typ cedar.EntityType
-	// attributes maps the name of each registered attribute, except the owner, to its Cedar type.
+	// attributes maps the name of each registered attribute to its Cedar type.
 	attributes map[string]string
-	// owned reports whether streams have owners. ownedByID reports whether the owner's ID is the stream's ID.
-	owned, ownedByID bool
+	// relations contains the names of the aggregate's relations.
+	relations []string
 }
 
 // NewVocabulary returns the vocabulary for the aggregates. It contains one entity type per aggregate and one action per
 // command. For queries, it contains the action "<plural>.read" for the current state and "<plural>.history" for past
-// states. readModels names additional read models, such as "daily_sales". Errors wrap event.ErrConfig.
-func NewVocabulary(types []*aggregates.Type, readModels ...string) (*Vocabulary, error) {
+// states. readModels are additional read models, such as "daily_sales". Errors wrap event.ErrConfig.
+func NewVocabulary(types []*aggregates.Type, readModels ...ReadModel) (*Vocabulary, error) {
 	vocabulary := &Vocabulary{
 		actions:   map[cedar.EntityUID]cedar.Entity{},
 		resources: map[string]resource{},
 		commands:  map[string]string{},
-		queries:   map[string]string{},
+		queries:   map[string]ReadModel{},
+		relations: map[string]bool{},
 	}
+	if err := vocabulary.addRelations(types, readModels); err != nil {
+		return nil, err
+	}
+
 	var text strings.Builder
 	fmt.Fprintf(&text, "// Principals.\nentity %s;\nentity %s, %s, %s in [%[1]s];\n\n",
 		typeRole, typeUser, typeService, typeAnonymous)
-	fmt.Fprintf(&text, "// The resource of a query.\nentity %s;\n\n", typeReadModel)
+	fmt.Fprintf(&text, "// The resource of a query, with the relations of a row.\nentity %s = {\n", typeReadModel)
+	vocabulary.declareRelations(&text, slices.Sorted(maps.Keys(vocabulary.relations)))
+	text.WriteString("};\n\n")
 	vocabulary.declareGroup(&text, groupCommands)
 	vocabulary.declareGroup(&text, groupQueries)
 	vocabulary.declareGroup(&text, groupRead, groupQueries)
@@ -92,15 +110,15 @@ func NewVocabulary(types []*aggregates.Type, readModels ...string) (*Vocabulary,
 		vocabulary.declareAggregate(&text, t, r)
 	}
 
-	for _, name := range readModels {
+	for _, model := range readModels {
 		fmt.Fprintln(&text)
-		vocabulary.declareQuery(&text, name, groupRead)
+		vocabulary.declareQuery(&text, model, groupRead)
 	}
 
 	fmt.Fprint(&text, "\n// The pipeline between commands and read models. To repair is to retry or to rebuild.\n")
 	vocabulary.declareGroup(&text, groupRepair)
-	vocabulary.declareQuery(&text, pipeline, groupRead)
-	vocabulary.declareQuery(&text, pipeline, groupRepair)
+	vocabulary.declareQuery(&text, ReadModel{Name: pipeline}, groupRead)
+	vocabulary.declareQuery(&text, ReadModel{Name: pipeline}, groupRepair)
 	vocabulary.text = text.String()
 
 	var parsed schema.Schema
@@ -129,37 +147,90 @@ func (v *Vocabulary) Commands() []string { return slices.Sorted(maps.Keys(v.comm
 // declareAggregate writes the aggregate's entity type and the actions for its commands and queries to the schema.
 func (v *Vocabulary) declareAggregate(schemaText *strings.Builder, aggregate *aggregates.Type, res resource) {
 	fmt.Fprintf(schemaText, "\n// The aggregate %s.\nentity %s = {\n  %s: Bool,\n", aggregate.Name, res.typ, attrExists)
-	if res.owned {
-		fmt.Fprintf(schemaText, "  %s?: %s,\n", attrOwner, typeUser)
-	}
-
+	v.declareRelations(schemaText, res.relations)
 	for _, name := range slices.Sorted(maps.Keys(res.attributes)) {
 		fmt.Fprintf(schemaText, "  %q: %s,\n", name, res.attributes[name])
 	}
 
 	schemaText.WriteString("};\n")
+
+	context := ""
+	for _, relation := range res.relations {
+		context += fmt.Sprintf("%q?: %s, ", relation, v.typeOfRelation(relation))
+	}
+
 	allCommands := aggregate.Name + "." + groupCommands
 	v.declareGroup(schemaText, allCommands, groupCommands)
 	for _, c := range aggregate.Commands {
 		v.commands[c.Type] = aggregate.Name
 		v.declareAction(schemaText, c.Type, allCommands)
 		fmt.Fprintf(schemaText,
-			" appliesTo {\n  principal: [%s, %s, %s], resource: [%s], context: {%s?: %s, %s: Bool}\n};\n",
-			typeUser, typeService, typeAnonymous, res.typ, attrOwner, typeUser, attrBackdated)
+			" appliesTo {\n  principal: [%s, %s, %s], resource: [%s], context: {%s%s: Bool}\n};\n",
+			typeUser, typeService, typeAnonymous, res.typ, context, attrBackdated)
 	}
 
-	v.declareQuery(schemaText, aggregate.Plural, groupRead)
-	v.declareQuery(schemaText, aggregate.Plural, groupHistory)
+	model := ReadModel{Name: aggregate.Plural, Relations: res.relations}
+	v.declareQuery(schemaText, model, groupRead)
+	v.declareQuery(schemaText, model, groupHistory)
 }
 
-// declareQuery declares the action of reading a read model. The action's context reports whether the principal owns the
-// rows.
-func (v *Vocabulary) declareQuery(b *strings.Builder, model, group string) {
-	id := model + "." + group
+// addRelations collects the relations of all aggregates and read models. All read models share an entity type, so a
+// name must have the same type everywhere.
+func (v *Vocabulary) addRelations(types []*aggregates.Type, readModels []ReadModel) error {
+	declaredBy := map[string]string{}
+	for _, typ := range types {
+		for _, relation := range typ.Relations {
+			if many, isKnown := v.relations[relation.Name]; isKnown && many != relation.Many {
+				return fmt.Errorf("%w: policies: the aggregates %s and %s both have the relation %q, one with a "+
+					"single user and one with several; rename one of the relations",
+					event.ErrConfig, declaredBy[relation.Name], typ.Name, relation.Name)
+			}
+
+			v.relations[relation.Name] = relation.Many
+			declaredBy[relation.Name] = typ.Name
+		}
+	}
+
+	for _, model := range readModels {
+		if len(model.Relations) > aggregates.MaxRelations {
+			return fmt.Errorf("%w: policies: the queries of the read model %s have %d relations; at most %d are allowed",
+				event.ErrConfig, model.Name, len(model.Relations), aggregates.MaxRelations)
+		}
+
+		for _, name := range model.Relations {
+			if declaredBy[name] == "" {
+				v.relations[name] = false
+			}
+		}
+	}
+
+	return nil
+}
+
+// declareRelations writes the attributes for relations to the schema. They are not optional, so that a policy can use
+// them without "has" (see Vocabulary.forEvaluation).
+func (v *Vocabulary) declareRelations(schemaText *strings.Builder, relations []string) {
+	for _, relation := range relations {
+		fmt.Fprintf(schemaText, "  %q: %s,\n", relation, v.typeOfRelation(relation))
+	}
+}
+
+// typeOfRelation returns the Cedar type of a relation's attribute.
+func (v *Vocabulary) typeOfRelation(relation string) string {
+	if many := v.relations[relation]; many {
+		return "Set<" + typeUser + ">"
+	}
+
+	return typeUser
+}
+
+// declareQuery declares the action of reading a read model.
+func (v *Vocabulary) declareQuery(b *strings.Builder, model ReadModel, group string) {
+	id := model.Name + "." + group
 	v.queries[id] = model
 	v.declareAction(b, id, group)
-	fmt.Fprintf(b, " appliesTo {\n  principal: [%s, %s, %s], resource: [%s], context: {%s: Bool}\n};\n",
-		typeUser, typeService, typeAnonymous, typeReadModel, attrOwn)
+	fmt.Fprintf(b, " appliesTo {\n  principal: [%s, %s, %s], resource: [%s]\n};\n",
+		typeUser, typeService, typeAnonymous, typeReadModel)
 }
 
 // declareGroup writes a group of actions to the schema. The new group is a member of the given groups.
@@ -188,12 +259,11 @@ func (v *Vocabulary) declareAction(schemaText *strings.Builder, id string, group
 
 // resourceOf derives an aggregate's attributes and their types from its initial state.
 func resourceOf(aggregate *aggregates.Type) (resource, error) {
-	res := resource{
-		typ:        entityType(aggregate.Name),
-		attributes: map[string]string{},
-		owned:      aggregate.OwnedByID,
-		ownedByID:  aggregate.OwnedByID,
+	res := resource{typ: entityType(aggregate.Name), attributes: map[string]string{}}
+	for _, relation := range aggregate.Relations {
+		res.relations = append(res.relations, relation.Name)
 	}
+
 	for name, value := range aggregate.Attributes(aggregate.Initial()) {
 		typ := ""
 		switch value.(type) {
@@ -206,12 +276,15 @@ func resourceOf(aggregate *aggregates.Type) (resource, error) {
 		}
 
 		switch {
-		case name == attrOwner && typ == "String":
-			res.owned = true
-			continue
-		case name == attrOwner, name == attrExists, typ == "":
+		case slices.Contains(res.relations, name):
+			return res, fmt.Errorf("%w: policies: the aggregate %s has both an attribute and a relation %q; "+
+				"remove or rename one of them", event.ErrConfig, aggregate.Name, name)
+		case name == aggregates.Owner:
+			return res, fmt.Errorf("%w: policies: the aggregate %s has the attribute %q; the owner is a user, so "+
+				"declare it with decider.Relation instead", event.ErrConfig, aggregate.Name, name)
+		case name == attrExists, typ == "":
 			return res, fmt.Errorf("%w: policies: the attribute %q of the aggregate %s is a %T; attributes must be a "+
-				"string, bool or int64, the owner a string, and none may be called %s",
+				"string, bool or int64, and none may be called %s",
 				event.ErrConfig, name, aggregate.Name, value, attrExists)
 		}
 

@@ -24,18 +24,17 @@ func aggregate(t *testing.T, name string, attributes map[string]any) *aggregates
 }
 
 func TestVocabularyIsMadeOfTheAggregates(t *testing.T) {
-	v, err := NewVocabulary([]*aggregates.Type{
-		aggregate(t, "user", map[string]any{"owner": "", "locked": false, "logins": int64(0), "the mail": ""}),
-		aggregate(t, "email-claim", nil),
-	})
+	users := aggregate(t, "user", map[string]any{"locked": false, "logins": int64(0), "the mail": ""})
+	users.Relations = []aggregates.Relation{{Name: "owner"}}
+	v, err := NewVocabulary([]*aggregates.Type{users, aggregate(t, "email-claim", nil)})
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	for _, want := range []string{
 		"entity User, Service, Anonymous in [Role];",
-		"entity user = {\n  exists: Bool,\n  owner?: User,\n  \"locked\": Bool,\n  \"logins\": Long,\n  \"the " +
-			"mail\": String,\n};",
+		"entity user = {\n  exists: Bool,\n  \"owner\": User,\n  \"locked\": Bool,\n  \"logins\": Long,\n" +
+			"  \"the mail\": String,\n};",
 		`action "user.v1.Do" in ["user.commands"]`,
 		"entity email_claim = {\n  exists: Bool,\n};",
 		`action "email-claims.history" in ["history"]`,
@@ -61,7 +60,8 @@ func TestVocabularyIsMadeOfTheAggregates(t *testing.T) {
 		Principal:  user("u-1"),
 		Command:    "user.v1.Do",
 		Stream:     "u-1",
-		Attributes: map[string]any{"owner": "u-1", "locked": false, "logins": int64(2), "the mail": ""},
+		Members:    aggregates.Members{"owner": {"u-1"}},
+		Attributes: map[string]any{"locked": false, "logins": int64(2), "the mail": ""},
 	}
 	if d := s.Command(r); !d.Allowed {
 		t.Errorf("after 2 logins: got %+v, want it to be allowed", d)
@@ -82,7 +82,7 @@ func TestVocabularyIsMadeOfTheAggregates(t *testing.T) {
 func TestUnsupportedAttributesAreRejected(t *testing.T) {
 	for _, attributes := range []map[string]any{
 		{"n": 1},
-		{"owner": true},
+		{"owner": ""},
 		{"exists": true},
 		{"list": []string{}},
 		{"nothing": nil},

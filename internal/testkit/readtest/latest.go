@@ -24,7 +24,7 @@ func Latest[S proto.Message](
 			return nil, nil
 		}, decider.Named("record"), decider.Internal),
 		decider.Apply(func(s, e S) { proto.Reset(s); proto.Merge(s, e) }),
-		decider.Attributes(func(s S) map[string]any { return map[string]any{"owner": owner(s)} }))
+		decider.Relation("owner", owner))
 	typ, err := aggregates.TypeOf(aggregate.With(more...))
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 
 	gocmp "github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/proto"
@@ -46,6 +47,7 @@ func Run(t *testing.T, url func(testing.TB) string, client func(testing.TB) *mir
 		limitBytes(t, s)
 	})
 	t.Run("tenants", func(t *testing.T) { separateTenants(t, url(t), client(t)) })
+	t.Run("relations", func(t *testing.T) { restrictToRelations(t, url(t), client(t)) })
 	t.Run("several values", func(t *testing.T) { filterBySeveral(t, url(t), client(t)) })
 	t.Run("fields", func(t *testing.T) {
 		typ := readtest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner)
@@ -184,7 +186,8 @@ func findWords(t *testing.T, side *Side) {
 	}
 
 	for owner, want := range map[string]string{"ada": "a d", "bea": "b", "cleo": ""} {
-		page, got := side.find(readstore.StateFilter{Owner: owner, Sort: "id", Count: true}, "blue")
+		scope := policy.Related(owner, "owner")
+		page, got := side.find(readstore.StateFilter{Scope: &scope, Sort: "id", Count: true}, "blue")
 		if got != want || page.Total != len(strings.Fields(want)) {
 			t.Errorf("%s finds %q of %d", owner, got, page.Total)
 		}
@@ -244,7 +247,7 @@ func limitBytes(t *testing.T, s *Side) {
 	}
 
 	for _, q := range []string{"", "anvil"} {
-		f := readstore.StateFilter{Owner: "zoe", Sort: "id"}
+		f := readstore.StateFilter{Scope: new(policy.Related("zoe", "owner")), Sort: "id"}
 		if _, first := s.find(f, q); first != "x y" {
 			t.Errorf("the first page of %q has %s", q, first)
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -13,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
@@ -238,7 +240,7 @@ func columnsOf(list *listing.List, rows []Row) ([]any, error) {
 
 		ids[i] = string(row.ID)
 		versions[i] = int64(row.Version)
-		owners[i] = list.Type.OwnerOf(row.ID, row.State)
+		owners[i] = strings.Join(list.Type.MembersOf(row.ID, row.State)[aggregates.Owner], "") // at most one
 		views[i] = string(state)
 		created[i] = row.Created
 		updated[i] = row.RecordedTime

@@ -22,7 +22,6 @@ import (
 type Row struct {
 	ID      event.StreamID
 	Version event.Version
-	Owner   string
 	Tenant  string
 	// State is the view of the stream, as valid JSON.
 	State            string
@@ -35,7 +34,6 @@ func AppendDocument(buf []byte, list *listing.List, row Row) []byte {
 	state := gjson.Parse(row.State)
 	buf = append(buf, '{')
 	buf = gjson.AppendJSONString(appendKey(buf, ID), string(row.ID))
-	buf = gjson.AppendJSONString(appendKey(buf, Owner), row.Owner)
 	if row.Tenant != "" {
 		buf = gjson.AppendJSONString(appendKey(buf, Tenant), row.Tenant)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 )
@@ -34,12 +35,11 @@ func TestAppendDocument(t *testing.T) {
 	} {
 		got := AppendDocument(nil, orders(t), Row{
 			ID:      "o-1",
-			Owner:   "ada",
 			State:   state,
 			Created: time.UnixMicro(1),
 			Updated: time.UnixMicro(2),
 		})
-		require.JSONEq(t, `{"id":"o-1","owner":"ada","created":1,"updated":2,`+want+`}`, string(got))
+		require.JSONEq(t, `{"id":"o-1","created":1,"updated":2,`+want+`}`, string(got))
 	}
 }
 
@@ -58,15 +58,15 @@ func FuzzAppendDocument(f *testing.F) {
 			"total":    object{"amount": text},
 		})
 		require.NoError(t, err)
-		document := AppendDocument(nil, of, Row{ID: "o-1", Owner: text, State: string(state)})
+		document := AppendDocument(nil, of, Row{ID: event.StreamID(text), State: string(state)})
 		require.True(t, utf8.Valid(document))
 		require.NotContains(t, string(document), "\n")
 		var got struct {
-			Owner  string
+			ID     string
 			Fields struct{ Customer string }
 		}
 		require.NoError(t, json.Unmarshal(document, &got))
-		require.Equal(t, text, got.Owner)
+		require.Equal(t, text, got.ID)
 		require.Equal(t, Term(text), got.Fields.Customer)
 	})
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // Definition is the version of the mapping and the document format. Raise it when they change, to rebuild the indexes.
-const Definition = 5
+const Definition = 6
 
 // object is a JSON object in a request.
 type object = map[string]any
@@ -22,7 +22,6 @@ type object = map[string]any
 // These are the fields that every document has. The fields of a list are named after their columns (see Field).
 const (
 	ID      = "id"
-	Owner   = "owner"
 	Tenant  = "tenant"
 	Created = "created"
 	Updated = "updated"
@@ -69,7 +68,6 @@ func (c *Client) Create(ctx context.Context, name string, list *listing.List) (u
 		"aliases":  object{writeAlias(name): object{}},
 		"mappings": object{"dynamic": "strict", "_source": object{"enabled": false}, "properties": object{
 			ID:       object{"type": "keyword"},
-			Owner:    object{"type": "keyword"},
 			Tenant:   object{"type": "keyword"},
 			Created:  object{"type": "long"},
 			Updated:  object{"type": "long"},

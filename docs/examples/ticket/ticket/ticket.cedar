@@ -6,8 +6,8 @@ unless { resource has owner && resource.owner != principal };
 
 @id("owners-close-tickets")
 permit (principal is User, action == Action::"ticket.v1.Close", resource)
-when { resource has owner && resource.owner == principal };
+when { resource.owner == principal };
 
 @id("owners-read-tickets")
 permit (principal is User, action in [Action::"tickets.read", Action::"tickets.history"], resource)
-when { context.own };
+when { resource.owner == principal };

@@ -26,8 +26,8 @@ var Aggregate = decider.New[*ticketv1.State]("ticket",
 	decider.Handle(shut),
 	decider.Apply(opened), decider.Apply(closed),
 	// For policies: a ticket belongs to its customer.
-	decider.Attributes(func(s *ticketv1.State) map[string]any { return map[string]any{"owner": s.Customer} }),
-	decider.Owner((*ticketv1.Open).GetCustomer))
+	decider.Relation("owner", (*ticketv1.State).GetCustomer),
+	decider.Assigns("owner", (*ticketv1.Open).GetCustomer))
 
 func open(c decider.Command, _ *ticketv1.State, cmd *ticketv1.Open) (decider.Events, error) {
 	if c.Version > 0 {

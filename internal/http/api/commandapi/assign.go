@@ -8,7 +8,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
 // This file assigns commands to the variants of experiments (A/B tests). The "unit" of an experiment is the customer,
@@ -20,7 +19,7 @@ const UnitHeader = "Cqrs-Unit"
 // isCustomer reports whether a principal is a user who may read only their own streams, unlike staff. The unit of such
 // a user is always the user's ID. If customers could name another unit, they could choose their variant.
 func (h *Handler) isCustomer(p principal.Principal, t *aggregates.Type) bool {
-	return p.Kind == principal.User && h.service.Scope(p, t.Plural+".read") == policy.Own
+	return p.Kind == principal.User && h.service.Scope(p, t.Plural+".read").IsPartial()
 }
 
 // assign sets the variant of a command to the variant of its unit. The signature covers the variant, so the command
@@ -72,12 +71,12 @@ func (s *submission) owner() string {
 		return ""
 	}
 
-	owner := s.aggregate.Owner(body)
-	if event.CheckStreamID(event.StreamID(owner)) != nil {
+	owners := s.aggregate.Assigned(body)[aggregates.Owner]
+	if len(owners) != 1 || event.CheckStreamID(owners[0]) != nil {
 		return ""
 	}
 
-	return owner
+	return owners[0]
 }
 
 // Assigner chooses the variant of an experiment that decides a command. It never blocks, and is safe for concurrent

@@ -24,7 +24,7 @@ func (h *Handler) disclosedState(
 		return nil, err
 	}
 
-	return h.renderState(ctx, call.Aggregate, o, func() (any, error) { return state, nil }), nil
+	return h.renderState(call.Aggregate, o, func() (any, error) { return state, nil }), nil
 }
 
 // disclosedResponse is like responseOf, but leaves out the events and versions of streams that the caller may not read.
@@ -59,7 +59,7 @@ func (h *Handler) disclosedRefs(ctx context.Context, outcome event.Outcome) []ap
 		return refsOf(&outcome)
 	}
 
-	// A permission check may read the stream's owner from the history. One timeout covers all these reads.
+	// A permission check may read the stream's relations from the history. One timeout covers all these reads.
 	ctx, cancel := context.WithTimeout(ctx, queryservice.LookupTimeout)
 	defer cancel()
 	readable := map[event.Address]bool{outcome.Address(): true}

@@ -130,7 +130,7 @@ func invalidProblemCode(outcomeCode string) string {
 // StateOf renders the state after an accepted command, or the state on which an unsuccessful command was decided. The
 // result is null for callers who may send commands to the stream but may not read it.
 func (h *Handler) StateOf(ctx context.Context, t *aggregates.Type, o event.Outcome) []byte {
-	return h.renderState(ctx, t, o, func() (any, error) { return h.service.StateOfOutcome(ctx, t, o) })
+	return h.renderState(t, o, func() (any, error) { return h.service.StateOfOutcome(ctx, t, o) })
 }
 
 // otherStreams renders the other streams of a transaction. It omits the streams that the caller may not read.
@@ -165,11 +165,10 @@ func (h *Handler) otherStreams(ctx context.Context, outcome event.Outcome) (out 
 	return out
 }
 
-// renderState renders the state that the load function returns, if the caller may read it. If loading or rendering
-// fails, the result is null instead of an error: the command already has its outcome, and a caller who got an error
-// would send it again.
+// renderState renders the state that the load function returns. That function must check the permission. If loading or
+// rendering fails, the result is null instead of an error: the command already has its outcome, and a caller who got an
+// error would send it again.
 func (h *Handler) renderState(
-	ctx context.Context,
 	typ *aggregates.Type,
 	outcome event.Outcome,
 	load func() (any, error),
@@ -178,9 +177,6 @@ func (h *Handler) renderState(
 		state, err := load()
 		if err != nil || state == nil {
 			return apicore.Null, err
-		}
-		if !h.service.CanSee(ctx, queryservice.Stream{Type: typ, ID: outcome.Stream}, queryservice.Read, state) {
-			return apicore.Null, nil
 		}
 
 		return apicore.StateJSON(typ, outcome.Stream, outcome.Version, state)

@@ -9,7 +9,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
 // Pipeline reports the status of the processors and consumers in all processes, and repairs consumers. It is safe for
@@ -148,7 +147,7 @@ func (h *Handler) disclosedStatus(call *apicore.Call, status *PipelineStatus) *P
 // visibleAggregates reports, for each aggregate type or boundary in the status, whether the caller may see its
 // individual streams.
 func (h *Handler) visibleAggregates(caller principal.Principal, status *PipelineStatus) map[string]bool {
-	mayForAllStreams := func(action string) bool { return h.service.Scope(caller, action) == policy.All }
+	mayForAllStreams := func(action string) bool { return h.service.Scope(caller, action).IsAll() }
 
 	// The status can include aggregate types that this API does not serve. Their streams are visible to callers who
 	// may repair the pipeline.

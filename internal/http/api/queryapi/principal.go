@@ -21,7 +21,7 @@ func (h *Handler) GetPrincipal(c *apicore.Call) error {
 // Principal is the sender of a request.
 type Principal struct {
 	Kind   string   `json:"kind" doc:"user or service; empty if callers are not authenticated." example:"user"`
-	ID     string   `json:"id" doc:"The user's ID. The streams that belong to the user have this ID as their owner."`
+	ID     string   `json:"id" doc:"The user's ID. Streams name the users in their relations, such as the owner, by this ID."`
 	Roles  []string `json:"roles" nullable:"false"`
 	Tenant string   `json:"tenant,omitempty" doc:"The tenant in which the request is carried out; absent if there is none."`
 }

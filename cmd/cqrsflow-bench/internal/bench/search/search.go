@@ -169,7 +169,6 @@ func documentsOf(db *bench.Database) ([][][]document, error) {
 				body := mirror.AppendDocument(nil, db.List, mirror.Row{
 					ID:      row.ID,
 					Version: row.Version,
-					Owner:   db.List.Type.OwnerOf(row.ID, row.State),
 					State:   string(state),
 					Created: row.Created,
 					Updated: row.RecordedTime,
