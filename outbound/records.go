@@ -15,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// The headers that cqrsflow reads again. docs/format/outbound.md lists all headers.
+// The headers that are used in several places. docs/format/outbound.md lists all headers.
 const (
 	headerType        = "ce_type"
 	headerContentType = "content-type"

@@ -89,6 +89,10 @@ func (s Spec) findMistake() error {
 		if handler.call == nil {
 			return fmt.Errorf("handler %d has no function: pass one to outbound.On, Tombstone or Raw", i+1)
 		}
+		if handler.kind == cloudEventHandler && handler.data == nil {
+			return fmt.Errorf("handler %d returns an interface, whose schema cannot be documented: add one handler "+
+				"for each type of message, and return nil from the others", i+1)
+		}
 	}
 
 	return nil

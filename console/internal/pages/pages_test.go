@@ -413,6 +413,7 @@ func TestPipeline(t *testing.T) {
 			"refusals":[{"stream":"o-1","commandId":"c-1","command":"order.v1.ShipOrder","code":"order_not_paid","detail":"It is not paid."}]}],
 		"consumers":[{"name":"orders","kind":"rows","running":true,"rebuildable":true,"reads":[{"aggregate":"order","lag":12000,"partitions":` + someParts + `}],"lag":12000,"rate":4000},
 		{"name":"purchases","kind":"reactor","running":true,"reads":[{"aggregate":"order","lag":0,"partitions":[]}],"parked":1,"streams":[{"aggregate":"order","stream":"o-2","reason":"<it> failed","events":3}]},
+		{"name":"billing","kind":"outbound","running":true,"topic":"public.orders","problem":"the topic public.orders does not exist","reads":[{"aggregate":"order","lag":1,"partitions":[]}]},
 		{"name":"mails","kind":"subscriber","reads":[]}]}`
 	for path, all := range map[string][]string{
 		"/console/": {
@@ -421,6 +422,7 @@ func TestPipeline(t *testing.T) {
 			"half within 4 ms, 99 % within 1.2 s", "7 rejected",
 			`href="/console/pipeline/purchases"`, `href="/console/queries/sales/daily"`,
 			`href="/console/lists/order"`, `data-live="2"`, "12,000 behind",
+			"billing cannot continue: the topic public.orders does not exist",
 		},
 		"/console/pipeline/orders": {
 			"processes 4,000/s, so it will catch up in 3.0 s",
@@ -431,6 +433,10 @@ func TestPipeline(t *testing.T) {
 			"runbook/dead-letters.md",
 			`action="/console/pipeline/purchases/retry"`,
 			`name="stream" value="o-2"`,
+		},
+		"/console/pipeline/billing": {
+			"<code>public.orders</code>",
+			"It cannot continue: the topic public.orders does not exist",
 		},
 		"/console/pipeline/mails": {"It is not running"},
 		"/console/pipeline/order/commands": {

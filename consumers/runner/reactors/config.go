@@ -80,8 +80,10 @@ type Config struct {
 	// UnreadyAfter (default 30 s) is how long the reactor may fail before it reports that it is not ready.
 	UnreadyAfter time.Duration
 	// DeadLetterPollInterval (default 1 s) is how often the reactor checks for operators' requests to retry or drop,
-	// while it has dead letters. It is also how often the reactor checks whether its outbound topic has changed.
+	// while it has dead letters.
 	DeadLetterPollInterval time.Duration
+	// TopicCheckInterval (default 5 s) is how often the reactor checks whether its outbound topic has changed.
+	TopicCheckInterval time.Duration
 	// LagInterval (default 15 s) is how often the lag of the consumer group is measured.
 	LagInterval time.Duration
 
@@ -107,6 +109,7 @@ func (c Config) withDefaults() Config {
 	c.RetryMin = cmp.Or(c.RetryMin, 100*time.Millisecond)
 	c.RetryMax = cmp.Or(c.RetryMax, 10*time.Second)
 	c.DeadLetterPollInterval = cmp.Or(c.DeadLetterPollInterval, time.Second)
+	c.TopicCheckInterval = cmp.Or(c.TopicCheckInterval, 5*time.Second)
 	c.LagInterval = cmp.Or(c.LagInterval, 15*time.Second)
 	c.ResendAfter = cmp.Or(c.ResendAfter, 5*time.Second)
 	c.UnreadyAfter = cmp.Or(c.UnreadyAfter, 30*time.Second)

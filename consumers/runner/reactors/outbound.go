@@ -115,7 +115,7 @@ func (o *outboundTarget) await(ctx context.Context) error {
 			cfg.Logger.Error("the outbound topic cannot be written; its events wait", "error", o.described.problem)
 		}
 
-		if backoff.Sleep(ctx, cfg.DeadLetterPollInterval) != nil {
+		if backoff.Sleep(ctx, cfg.TopicCheckInterval) != nil {
 			return context.Cause(ctx)
 		}
 
@@ -133,10 +133,10 @@ func (r *Reactor) setBlocked(blocked bool) {
 }
 
 // checkUnchanged returns errTargetChanged if the topic was created, deleted or recreated, or if its partitions or ACLs
-// have changed. It requests the topic's state at most once per Config.DeadLetterPollInterval.
+// have changed. It requests the topic's state at most once per Config.TopicCheckInterval.
 func (o *outboundTarget) checkUnchanged(ctx context.Context) error {
 	cfg := &o.reactor.cfg
-	if time.Since(o.checkedAt) < cfg.DeadLetterPollInterval {
+	if time.Since(o.checkedAt) < cfg.TopicCheckInterval {
 		return nil
 	}
 

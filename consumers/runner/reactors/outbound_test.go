@@ -63,6 +63,7 @@ func newOutboundFixture(t *testing.T, alter func(*event.Recorded, *kgo.Record) e
 	f.cfg.React = nil
 	f.cfg.SessionTimeout = 3 * time.Second
 	f.cfg.DeadLetterPollInterval = 20 * time.Millisecond
+	f.cfg.TopicCheckInterval = 20 * time.Millisecond
 	f.cfg.Logger = slog.New(slog.NewTextHandler(&f.logs, nil))
 	f.cfg.Outbound = &reactors.Outbound{Topic: publicTopic, Records: func(e *event.Recorded) ([]*kgo.Record, error) {
 		rec := &kgo.Record{Key: []byte(e.Stream), Value: fmt.Append(nil, int64(e.Version))}

@@ -84,7 +84,7 @@ func (d *Builder) outboundMessage(
 		return asyncRecord(files, descriptor, d.comments[name], outboundHeaders, nil)
 	}
 
-	// The .proto file is left out, because it can contain messages that are not public.
+	// The .proto file is left out, because this JSON is not quite that of protobuf (see schemas.JSON).
 	return &asyncMessage{
 		Name:        name,
 		Summary:     d.comments[name],

@@ -1,0 +1,47 @@
+// Command program is the sample school with a second outbound topic, whose records a test controls through the
+// students' e-mail addresses.
+package main
+
+import (
+	"crypto/rand"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/cli"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/examples/school"
+	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
+	"github.com/cqrsflow/cqrsflow/outbound"
+)
+
+func main() {
+	cli.Main(append(school.Parts(), outbound.Part(outbound.Spec{
+		Name:  "addresses",
+		Topic: "public.addresses",
+		First: outbound.Start,
+		On:    []outbound.Handler{outbound.On(address), outbound.Raw(unacceptable)},
+	}))...)
+}
+
+func address(e *event.Recorded, changed *schoolv1.EmailChanged) (string, *schoolv1.Student) {
+	return e.Tenant + "/" + string(e.Stream), &schoolv1.Student{Name: fmt.Sprint(e.Version), Email: changed.Email}
+}
+
+// unacceptable adds a record that the topic rejects, if the address asks for one.
+func unacceptable(_ *event.Recorded, changed *schoolv1.EmailChanged) ([]outbound.Record, error) {
+	record := outbound.Record{Key: []byte("unacceptable"), Value: []byte("{}")}
+	switch name, _, _ := strings.Cut(changed.Email, "@"); name {
+	case "large":
+		record.Value = make([]byte, 100_000)
+		_, _ = rand.Read(record.Value) // never fails
+	case "keyless":
+		record.Key = nil
+	case "ancient":
+		record.Timestamp = time.Now().AddDate(-1, 0, 0)
+	default:
+		return nil, nil
+	}
+
+	return []outbound.Record{record}, nil
+}
