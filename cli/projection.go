@@ -212,7 +212,15 @@ func (c *projectionVerifyCmd) Run(env *subcommand.Env) error {
 	}
 
 	heal := rebuildCmd{OpsFlags: c.OpsFlags, Projections: drifted}
-	return heal.Run(env)
+	if !c.JSON {
+		return heal.Run(env)
+	}
+
+	// The standard output already contains the JSON document, so the rebuild reports to the standard error.
+	heal.JSON = false
+	healEnv := *env
+	healEnv.Stdout = env.Stderr
+	return heal.Run(&healEnv)
 }
 
 // selectProjections returns the projections that the arguments name, or all projections if there are no arguments.
