@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
 // Usage describes how a process uses Kafka, besides reading.
@@ -132,33 +132,11 @@ const HangingTransactionsNote = "a hanging transaction, which is rare, can be en
 	"it or by an administrator; to let every process end it, grant Read on the topics __transaction_state and " +
 	"__consumer_offsets, and Alter on the cluster (docs/platforms.md)"
 
-// coordinatorTopics returns Kafka's internal topics for transactions and consumer groups.
-func coordinatorTopics() []string { return []string{"__transaction_state", "__consumer_offsets"} }
-
-// operationsUnknown is the value of a field with authorized operations if the brokers did not report them.
-const operationsUnknown = math.MinInt32
-
 // CanEndHangingTransactions reports whether the Kafka user may end hanging transactions. It returns true if the
 // permissions cannot be determined.
 func (t *Topology) CanEndHangingTransactions(ctx context.Context) bool {
-	allowed, _, err := t.allowedOperations(ctx, coordinatorTopics())
-	if err != nil {
-		return true
-	}
-	if len(allowed.denied(kmsg.ACLOperationRead, coordinatorTopics())) > 0 {
-		return false
-	}
-
-	const brokerEndpoints = 1
-	req := &kmsg.DescribeClusterRequest{IncludeClusterAuthorizedOperations: true, EndpointType: brokerEndpoints}
-	cluster, err := req.RequestWith(ctx, t.client)
-	if err != nil || cluster.ErrorCode != 0 || cluster.ClusterAuthorizedOperations == operationsUnknown {
-		return true
-	}
-
-	// Either of these two permissions is enough.
-	const sufficient = 1<<kmsg.ACLOperationAlter | 1<<kmsg.ACLOperationClusterAction
-	return cluster.ClusterAuthorizedOperations&sufficient != 0
+	hasRights, err := kafkaclient.HasClusterRights(ctx, t.client)
+	return hasRights || err != nil
 }
 
 // CheckCreatable returns the error that Apply would return if the topics of a plan cannot be created. It changes
@@ -211,7 +189,7 @@ func (t *Topology) allowedOperations(ctx context.Context, topics []string) (oper
 	for _, topic := range resp.Topics {
 		if topic.ErrorCode == kerr.TopicAuthorizationFailed.Code {
 			allowed[*topic.Topic] = 0
-		} else if topic.AuthorizedOperations != operationsUnknown {
+		} else if topic.AuthorizedOperations != kafkaclient.OperationsUnknown {
 			allowed[*topic.Topic] = topic.AuthorizedOperations
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -41,7 +42,7 @@ func TestHangingTransactionsWithPrefixedACLs(t *testing.T) {
 					h := newHangingTest(t, name, brokers, versions)
 					running := h.open()
 					if hanging == "record" {
-						h.commitWithStrayRecord(running)
+						h.must(h.flushWithStrayRecord(running).Commit(t.Context()))
 					} else {
 						h.commitWithStrayOffset(running)
 					}
@@ -69,6 +70,61 @@ func TestHangingTransactionsWithPrefixedACLs(t *testing.T) {
 		}
 	}
 }
+
+// An aborted transaction that lacks a marker must be aborted there, too. The ID's next commit would otherwise commit
+// its records.
+func TestHangingTransactionsAreAbortedWithPrefixedACLs(t *testing.T) {
+	testmode.RequireFull(t)
+	unchecked := containers.Env("KAFKA_TRANSACTION_PARTITION_VERIFICATION_ENABLE", "false")
+	brokers := containers.Kafka(t, containers.Authorizer(false), unchecked).Brokers
+	for protocol, versions := range map[string]*kversion.Versions{"v1": kversion.V3_8_0(), "v2": kversion.Stable()} {
+		t.Run(protocol, func(t *testing.T) {
+			h := newHangingTest(t, containers.PermittedPrefix+".abort-"+protocol, brokers, versions)
+			session := h.open()
+			defer session.Close()
+
+			h.must(h.flushWithStrayRecord(session).Abort(t.Context()))
+			if err := h.checkEnded("record"); !errors.Is(err, errAborted) {
+				t.Errorf("got %v, want %v", err, errAborted)
+			}
+		})
+	}
+}
+
+// A user who may write a topic but not read it cannot see which partitions lack a marker.
+func TestHangingTransactionsInAWriteOnlyTopic(t *testing.T) {
+	testmode.RequireFull(t)
+	unchecked := containers.Env("KAFKA_TRANSACTION_PARTITION_VERIFICATION_ENABLE", "false")
+	brokers := containers.Kafka(t, containers.Authorizer(true), unchecked).Brokers
+	h := newHangingTest(t, containers.PermittedPrefix+".write-only", brokers, kversion.Stable())
+	admin := kadm.NewClient(h.client)
+	denyRead := kadm.NewACLs().Topics(h.out).ResourcePatternType(kadm.ACLPatternLiteral).
+		Deny("User:ANONYMOUS").DenyHosts("*").Operations(kadm.OpRead)
+	awaitReadable := func(want bool) {
+		harness.Eventually(t, harness.Timeout, "the ACL applies", func() error {
+			if _, err := foreigntopic.Describe(t.Context(), h.client, h.out, foreigntopic.Read); (err == nil) != want {
+				return fmt.Errorf("not yet: %w", err)
+			}
+
+			return nil
+		})
+	}
+	_, err := admin.CreateACLs(t.Context(), denyRead)
+	h.must(err)
+	awaitReadable(false)
+
+	first := h.open()
+	h.must(h.flushWithStrayRecord(first).Commit(t.Context()))
+	h.must(first.Close())
+	h.must(h.open().Close())
+
+	_, err = admin.DeleteACLs(t.Context(), denyRead)
+	h.must(err)
+	awaitReadable(true)
+	h.must(h.checkEnded("record"))
+}
+
+var errAborted = errors.New("the record was aborted")
 
 // hangingTest has a group that consumes the topic "<name>.in" and writes to "<name>.out". Both have two partitions.
 type hangingTest struct {
@@ -160,8 +216,8 @@ func (h *hangingTest) describe() kadm.DescribedTransaction {
 	return described[h.name+".0"]
 }
 
-// commitWithStrayRecord commits a transaction that stays open in partition 1.
-func (h *hangingTest) commitWithStrayRecord(session *txn.Session) {
+// flushWithStrayRecord begins a transaction that will get no marker in partition 1.
+func (h *hangingTest) flushWithStrayRecord(session *txn.Session) *txn.Transaction {
 	tx, running := h.flush(session)
 	h.must(faults.ProduceUnregistered(h.t.Context(), h.client, faults.UnregisteredRecord{
 		TransactionalID: running.TxnID,
@@ -170,7 +226,7 @@ func (h *hangingTest) commitWithStrayRecord(session *txn.Session) {
 		Topic:           h.out,
 		Partition:       1,
 	}))
-	h.must(tx.Commit(h.t.Context()))
+	return tx
 }
 
 // commitWithStrayOffset commits a transaction, and leaves an offset of partition 1 pending.
@@ -218,7 +274,7 @@ func (h *hangingTest) checkEnded(hanging string) error {
 	}
 
 	span.To++ // the marker
-	result := errors.New("the record was aborted")
+	result := errAborted
 	h.must(partitionlog.Read(ctx, h.kafka, span, nil, func(*kgo.Record) error {
 		result = nil
 		return nil

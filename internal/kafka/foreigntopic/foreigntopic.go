@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"regexp"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -15,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
 // Access is the operation for which a topic is used.
@@ -66,10 +66,7 @@ func Describe(ctx context.Context, client *kgo.Client, name string, access Acces
 	}
 
 	topic := resp.Topics[0]
-	const operationsUnknown = math.MinInt32
-	denied := func(access Access) bool {
-		return topic.AuthorizedOperations != operationsUnknown && topic.AuthorizedOperations&(1<<access) == 0
-	}
+	denied := func(access Access) bool { return kafkaclient.LacksAll(topic.AuthorizedOperations, 1<<access) }
 	switch err := kerr.ErrorForCode(topic.ErrorCode); {
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
 		return Topic{}, fmt.Errorf("%w: the topic %s does not exist; check its name, or ask its owner to create it",

@@ -17,6 +17,8 @@ import (
 // producer must then reconnect.
 type gate struct {
 	cfg *Config
+	// off is true if the Kafka user may not write markers. The session then repeats its decisions (see repeat.go).
+	off bool
 	// disconnected is set if a connection has ended since the last call of checkIfDisconnected.
 	disconnected atomic.Bool
 }
@@ -48,6 +50,10 @@ func (g *gate) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, conn net.C
 
 // endLastIfHanging ends the last transaction if it hangs. An error means that some brokers are not available yet.
 func (g *gate) endLastIfHanging(ctx context.Context) error {
+	if g.off {
+		return nil
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, gateTimeout)
 	defer cancel()
 	err := g.cfg.Hanging.End(ctx, g.cfg.Written())

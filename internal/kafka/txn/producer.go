@@ -31,6 +31,7 @@ type producer struct {
 	id  string // the transactional ID
 	// restricted is a copy of Session.restricted.
 	restricted bool
+	outage     *outageDetector
 
 	// connect sets the following fields. client is nil while the producer is stopped.
 	client *kgo.Client
@@ -47,16 +48,10 @@ type producer struct {
 // start starts a stopped producer. If the ID's last transaction hangs, it is ended first: by the gate of the new
 // client, or by repeating its decision if the gate lacks the rights.
 func (p *producer) start(ctx context.Context) error {
-	if !p.restricted {
-		return p.connect(ctx)
-	}
-
-	decided, err := p.findLastDecision(ctx)
-	if err == nil && decided != nil {
-		err = p.repeatDecision(ctx, decided)
-	}
-	if err != nil {
-		return fmt.Errorf("%w: complete the last transaction of %s: %w", event.ErrUnavailable, p.id, err)
+	if p.restricted {
+		if err := p.finishLast(ctx); err != nil {
+			return fmt.Errorf("%w: finish the last transaction of %s: %w", event.ErrUnavailable, p.id, err)
+		}
 	}
 
 	return p.connect(ctx)
@@ -66,7 +61,7 @@ func (p *producer) start(ctx context.Context) error {
 // transaction and raises its epoch, so that the brokers reject all requests of earlier clients.
 func (p *producer) connect(ctx context.Context) error {
 	p.requests = &requestCounter{}
-	p.gate = &gate{cfg: p.cfg}
+	p.gate = &gate{cfg: p.cfg, off: p.restricted}
 	clientCtx, kill := context.WithCancel(context.WithoutCancel(ctx))
 	client, err := kafkaclient.New(slices.Concat(p.cfg.Kafka, p.cfg.Producer, []kgo.Opt{
 		kgo.WithContext(clientCtx),
@@ -77,7 +72,7 @@ func (p *producer) connect(ctx context.Context) error {
 		// The records of a transaction are already in memory, and are all sent together.
 		kgo.ManualFlushing(),
 		kgo.MaxBufferedRecords(math.MaxInt32),
-		kgo.WithHooks(p.requests, p.gate),
+		kgo.WithHooks(p.requests, p.gate, p.outage),
 	})...)
 	if err != nil {
 		kill()

@@ -47,10 +47,6 @@ type Config struct {
 	// Topics lists all topics to which a session with this ID can write. A Kafka user without rights on the cluster
 	// looks for hanging transactions there. If it is empty, such a user does not end hanging transactions.
 	Topics []string
-	// WriteOnly contains further partitions to which the session writes, but which the Kafka user may not read. The
-	// session cannot look for hanging transactions there, so it always repeats its last decision (see repeat.go).
-	// Optional.
-	WriteOnly kadm.TopicsSet
 	// Assigned is called after each rebalance with the new partitions, before they are fetched. There may be none.
 	// Revoked is called with the partitions that the member no longer owns. A transaction may be running at that time,
 	// but it can no longer be committed unless its offsets have already been accepted. Poll waits for both functions.
@@ -109,18 +105,19 @@ type membership struct {
 func Open(ctx context.Context, cfg Config) (*Session, error) {
 	s := &Session{cfg: cfg}
 	s.mu.uncommitted = polledRanges{}
-	if len(cfg.Topics) > 0 {
-		restricted, err := lacksClusterRights(ctx, kadm.NewClient(cfg.Hanging.Admin))
-		if err != nil {
-			return nil, err
-		}
-
-		s.restricted = restricted || len(cfg.WriteOnly) > 0
+	var err error
+	if s.restricted, err = isRestricted(ctx, &s.cfg); err != nil {
+		return nil, fmt.Errorf("%w: %w", event.ErrUnavailable, err)
 	}
 
 	starting, startCtx := errgroup.WithContext(ctx)
 	for i := range s.producers {
-		s.producers[i] = &producer{cfg: &s.cfg, id: cfg.ID + "." + strconv.Itoa(i), restricted: s.restricted}
+		s.producers[i] = &producer{
+			cfg:        &s.cfg,
+			id:         cfg.ID + "." + strconv.Itoa(i),
+			restricted: s.restricted,
+			outage:     &s.outage,
+		}
 		starting.Go(func() error { return s.producers[i].start(startCtx) })
 	}
 
@@ -143,7 +140,7 @@ func Open(ctx context.Context, cfg Config) (*Session, error) {
 		kgo.OnPartitionsLost(s.onLost),
 		// Idle producers do not reconnect after a broker has restarted, so the consumer looks for hanging transactions
 		// as well.
-		kgo.WithHooks(&gate{cfg: &s.cfg}, &s.consumerRequests, &s.outage),
+		kgo.WithHooks(&gate{cfg: &s.cfg, off: s.restricted}, &s.consumerRequests, &s.outage),
 	})...)
 	if err != nil {
 		kill()
@@ -184,7 +181,7 @@ func (s *Session) stopProducers() {
 // offsets of all records that were polled since the last transaction. If it is aborted, they are polled again.
 func (s *Session) Poll(ctx context.Context, maxRecords int) kgo.Fetches {
 	// A hanging transaction can block the consumer itself, so this cannot wait for Begin, which reports the error.
-	_ = s.repeatDecisionsAfterOutage(ctx)
+	_ = s.recoverFromOutage(ctx)
 
 	fetches := s.consumer.PollRecords(ctx, maxRecords)
 	// No callback runs until AllowRebalance, so the records belong to the membership that is read here.

@@ -40,7 +40,7 @@ func (s *Session) Begin(ctx context.Context) (*Transaction, error) {
 		return nil, fmt.Errorf("%w: a commit of offsets got no response", event.ErrUnavailable)
 	}
 
-	if err := s.repeatDecisionsAfterOutage(ctx); err != nil {
+	if err := s.recoverFromOutage(ctx); err != nil {
 		return nil, err
 	}
 
