@@ -52,17 +52,16 @@ func (r *Reactor) runSession(ctx context.Context) error {
 	written.Merge(readable)
 	transactions := transactor{reactor: r, target: target, admin: admin}
 	transactions.session, err = txn.Open(ctx, txn.Config{
-		Kafka:     r.cfg.Client,
-		Consumer:  transactions.consumerOptions(cancel),
-		Group:     r.group,
-		ID:        r.group + "-" + r.cfg.Instance,
-		Timeout:   transactionTimeout,
-		Hanging:   r.hanging(admin),
-		Written:   func() kadm.TopicsSet { return written },
-		Topics:    append(r.deadLetterTopics(), readable.Topics()...),
-		WriteOnly: writeOnly,
-		Assigned:  transactions.onAssigned,
-		Revoked:   r.assignments.remove,
+		Kafka:    r.cfg.Client,
+		Consumer: transactions.consumerOptions(cancel),
+		Group:    r.group,
+		ID:       r.group + "-" + r.cfg.Instance,
+		Timeout:  transactionTimeout,
+		Hanging:  r.hanging(admin),
+		Written:  func() kadm.TopicsSet { return written },
+		Topics:   slices.Concat(r.deadLetterTopics(), readable.Topics(), writeOnly.Topics()),
+		Assigned: transactions.onAssigned,
+		Revoked:  r.assignments.remove,
 	})
 	if err != nil {
 		return fmt.Errorf("%s: %w", r, err)

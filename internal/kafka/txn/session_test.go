@@ -34,8 +34,6 @@ type fixture struct {
 	client  *kgo.Client
 	// assigned receives a value at the end of each rebalance.
 	assigned chan struct{}
-	// writeOnly is the Config.WriteOnly of new sessions.
-	writeOnly kadm.TopicsSet
 
 	mu sync.Mutex
 	// requests lists the transactional requests so far, each as its name and its transactional ID.
@@ -121,7 +119,7 @@ func transactionalIDOf(req kmsg.Request) string {
 // open opens a session with the given ID, and waits until it has joined the group.
 func (f *fixture) open(id string, heartbeat time.Duration) *Session {
 	f.t.Helper()
-	cfg := Config{
+	s, err := Open(f.ctx, Config{
 		Kafka: f.kafka,
 		Consumer: []kgo.Opt{
 			kgo.ConsumeTopics("in"),
@@ -136,14 +134,7 @@ func (f *fixture) open(id string, heartbeat time.Duration) *Session {
 		Written:  func() kadm.TopicsSet { return nil },
 		Assigned: func(*kgo.Client, map[string][]int32) { f.assigned <- struct{}{} },
 		Revoked:  func(map[string][]int32) {},
-	}
-	if f.writeOnly != nil {
-		cfg.Hanging.Admin = f.client
-		cfg.Topics = []string{"copy"}
-		cfg.WriteOnly = f.writeOnly
-	}
-
-	s, err := Open(f.ctx, cfg)
+	})
 	f.must(err)
 	f.t.Cleanup(func() { _ = s.Close() })
 	f.awaitAssignment()
@@ -470,38 +461,4 @@ func TestUnansweredCommitWithoutRecords(t *testing.T) {
 	if _, err := s.Begin(f.ctx); !errors.Is(err, event.ErrUnavailable) {
 		t.Errorf("Begin returned %v, want ErrUnavailable", err)
 	}
-}
-
-// A transaction could hang unnoticed in a partition that the Kafka user may not read.
-func TestNextSessionRepeatsTheDecisionInWriteOnlyPartitions(t *testing.T) {
-	f := newFixture(t)
-	f.writeOnly.Add("out", 0)
-	first := f.open("s", alert)
-	f.process(first, "a")
-	f.must(first.Close())
-	before, err := kadm.NewClient(f.client).ListEndOffsets(f.ctx, "out", "copy")
-	f.must(err)
-
-	// Unlike Kafka, the fake cluster does not report the last decision.
-	f.cluster.ControlKey(int16(kmsg.DescribeTransactions), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		if !slices.Contains(req.(*kmsg.DescribeTransactionsRequest).TransactionalIDs, "s.0") {
-			return nil, nil, false
-		}
-
-		resp := req.ResponseKind().(*kmsg.DescribeTransactionsResponse)
-		resp.TransactionStates = []kmsg.DescribeTransactionsResponseTransactionState{
-			{TransactionalID: "s.0", State: "CompleteCommit"},
-		}
-		return resp, nil, true
-	})
-	f.open("s", alert)
-	after, err := kadm.NewClient(f.client).ListEndOffsets(f.ctx, "out", "copy")
-	f.must(err)
-	for topic, want := range map[string]int64{"out": 1, "copy": 0} {
-		if got := after[topic][0].Offset - before[topic][0].Offset; got != want {
-			t.Errorf("the topic %s got %d further markers, want %d", topic, got, want)
-		}
-	}
-
-	f.expect("a")
 }
