@@ -28,7 +28,7 @@ func (a *App) Tenants(ctx context.Context, aggregate string) ([]string, error) {
 	}
 
 	caller := principal.FromContext(ctx)
-	if !caller.MayChooseTenant() || reads.Scope(caller, lists[i].Type.Plural+"."+actionRead) != policy.All {
+	if !caller.MayChooseTenant() || !reads.Scope(caller, lists[i].Type.Plural+"."+actionRead).IsAll() {
 		return nil, &queryservice.DeniedError{Detail: "You may not see this."}
 	}
 
