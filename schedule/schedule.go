@@ -45,6 +45,7 @@ type Spec struct {
 	Timeout time.Duration
 	// Run does the work of one occurrence, as the service "app". at is the time of the occurrence in Location, even if
 	// the run is late. Derive the period to work on, and idempotency keys, from at (see producer.WithIdempotencyKey).
+	// When Run is called, the read models in PostgreSQL contain all earlier events.
 	//
 	// If Run returns an error or panics, it is called again for the same occurrence, after a pause that grows from
 	// 5 s to 10 minutes. Later occurrences wait until it succeeds, or until an operator skips the occurrence.
@@ -143,6 +144,10 @@ func start(ctx context.Context, p *app.Process) error {
 		return err
 	}
 
+	for i := range jobs {
+		jobs[i].Run = afterReadModels(p, jobs[i].Run)
+	}
+
 	database := p.Store.Pool()
 	if err := scheduler.Migrate(ctx, deployment.Database(p.Settings), database.Names); err != nil {
 		return err
@@ -167,6 +172,23 @@ func start(ctx context.Context, p *app.Process) error {
 	p.API.Operations = append(p.API.Operations, operations(schedules, p.Log)...)
 	p.AwaitSchedule = schedules.Await
 	return p.Register(schedules.Collectors()...)
+}
+
+// readModelTimeout is how long a run waits for the read models. Then it fails, so that operators see the reason.
+const readModelTimeout = time.Minute
+
+// afterReadModels returns a function that calls run when the read models are up to date. After a restore or an outage,
+// the schedules catch up at the same time as the projections. A run on an incomplete list would silently omit streams.
+func afterReadModels(p *app.Process, run scheduler.RunFunc) scheduler.RunFunc {
+	return func(ctx context.Context, at time.Time) error {
+		waitCtx, cancel := context.WithTimeout(ctx, readModelTimeout)
+		defer cancel()
+		if err := p.AwaitReadModels(waitCtx); err != nil {
+			return err
+		}
+
+		return run(ctx, at)
+	}
 }
 
 // processName returns the name by which operators find this process. In Kubernetes, the host is the pod.

@@ -33,13 +33,7 @@ func TestMonthlyFees(t *testing.T) {
 
 	for _, organisation := range organisations {
 		ctx := principal.WithTenant(t.Context(), organisation)
-		opened, err := wallets.Do(ctx, "ada", &schoolv1.OpenWallet{Balance: 1000})
-		if err != nil {
-			t.Fatal(err)
-		}
-
-		// The run finds the wallets in their list, so the list must have caught up.
-		if _, err := cqrsflowtest.Read(t, school.Wallets).Count(ctx, query.After(opened.Position)); err != nil {
+		if _, err := wallets.Do(ctx, "ada", &schoolv1.OpenWallet{Balance: 1000}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -18,8 +18,11 @@ type Job struct {
 	Cron     string
 	Calendar calendar.Calendar
 	Timeout  time.Duration
-	Run      func(ctx context.Context, at time.Time) error
+	Run      RunFunc
 }
+
+// RunFunc does the work of the occurrence at the given time.
+type RunFunc func(ctx context.Context, at time.Time) error
 
 // Config configures a Scheduler. All fields are required.
 type Config struct {

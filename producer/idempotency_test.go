@@ -1,0 +1,29 @@
+package producer_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/producer"
+)
+
+func TestWithIdempotencyKey(t *testing.T) {
+	idOf := func(key string, command event.Command) string {
+		producer.WithIdempotencyKey(key)(&command)
+		return command.ID
+	}
+	pay := event.Command{Tenant: "acme", Aggregate: "order", Stream: "o-1", Type: "order.v1.PayOrder"}
+
+	t.Run("the ID is the same in every release", func(t *testing.T) {
+		if got, want := idOf("k", pay), "2b4aaf4d-0039-5d59-abb7-6e78c9d86a7e"; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	})
+
+	t.Run("any key results in a valid ID", func(t *testing.T) {
+		if err := event.CheckCommandID(idOf(strings.Repeat("ü ", 100), pay)); err != nil {
+			t.Error(err)
+		}
+	})
+}
