@@ -116,7 +116,8 @@ func annotate(w http.ResponseWriter, r *http.Request, app *cqrsflow.App) error {
 
 	note := &orderv1.AnnotateOrder{Text: "called"}
 	done, err := orders.Do(context.Background(), event.StreamID(r.PathValue("id")), note, options...)
-	fmt.Fprintf(w, "by %s, replayed %t, for %s", done.Principal, done.Replayed, done.CorrelationID)
+	fmt.Fprintf(w, "by %s, replayed %t, for %s, in %s",
+		done.Principal, done.Replayed, done.CorrelationID, done.TraceParent)
 	return err
 }
 
@@ -270,8 +271,9 @@ var routeCases = map[string]routeCase{
 	"projection behind":  {request: "GET /fail/behind", status: 503},
 	"hanging handler":    {request: "GET /hang", status: 504, want: []string{"within 10ms"}},
 	"command of a service": {
-		request: "POST /payments/o-1", headers: []string{"X-Request-Id: r-1"}, status: 200,
-		want: []string{"by service:payments", "for r-1"},
+		request: "POST /payments/o-1", status: 200,
+		headers: []string{"X-Request-Id: r-1", "Traceparent: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"},
+		want:    []string{"by service:payments", "for r-1", "in 00-4bf92f3577b34da6a3ce929d0e0e4736"},
 	},
 	"OpenAPI": {
 		request: "GET /openapi.json", status: 200,
