@@ -10,7 +10,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
 // Tenants returns the tenants that have rows in the list of an aggregate type. The principal in ctx must be a service
