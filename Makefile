@@ -15,7 +15,7 @@ generate: third-party
 	$(BUF) generate examples/shop --output examples/shop
 	$(BUF) generate examples/school --output examples/school
 	$(BUF) generate internal/testkit/dcb --output internal/testkit/dcb
-	$(BUF) generate internal/testkit/parcel --output internal/testkit/parcel
+	$(BUF) generate internal/testkit/freight --output internal/testkit/freight
 	$(BUF) generate docs/examples/ticket --output docs/examples/ticket
 
 # Fails if generated code is stale, or if a schema violates buf's lint rules or cannot read the data of the latest

@@ -89,8 +89,9 @@ func loadSettings(c Config, schema *config.Schema, hasEmbeddedServers bool) (*co
 	return settings, nil
 }
 
-// FromContext returns the App that has called the application's code with ctx, such as a subscriber or the handler of a
-// [Route], so that the code can use [Read], [RunQuery] and [Client]. It returns nil for any other context.
+// FromContext returns the App that has called the application's code with ctx, such as a subscriber, the handler of a
+// [Route] or a function of [Prepare], so that the code can use [Read], [RunQuery] and [Client]. It returns nil for any
+// other context.
 func FromContext(ctx context.Context) *App {
 	if a := app.FromContext(ctx); a != nil {
 		return &App{a}

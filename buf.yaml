@@ -7,7 +7,7 @@ modules:
     lint: # one package, whose folder is the module
       use: [STANDARD, COMMENTS]
       except: [PACKAGE_DIRECTORY_MATCH]
-  - path: internal/testkit/parcel
+  - path: internal/testkit/freight
   - path: dist/third_party
 lint:
   use:

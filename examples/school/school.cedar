@@ -22,3 +22,7 @@ permit (principal is User, action in [Action::"courses.read", Action::"roster.re
 // The payment provider's webhook acts as this service.
 @id("card-payments")
 permit (principal == Service::"cards", action == Action::"school.v1.TopUp", resource);
+
+// An exchange looks up its rate with the permissions of its sender.
+@id("read-rates")
+permit (principal is User, action == Action::"rates.read", resource);

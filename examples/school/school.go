@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/outbound"
 )
 
-// boundary is the consistency boundary of all aggregates here.
+// boundary is the consistency boundary of all aggregates here, except [Rates].
 var boundary = decider.Boundary("school")
 
 // Policies let students manage their own enrolments and wallets.
@@ -32,6 +32,7 @@ func Parts() []cqrsflow.Part {
 		cqrsflow.Aggregate(Invoices, cqrsflow.List("student", "course")),
 		cqrsflow.Aggregate(Counters),
 		cqrsflow.Aggregate(Wallets, cqrsflow.List("balance")),
+		cqrsflow.Aggregate(Rates), cqrsflow.Prepare(lookUpRate),
 		cqrsflow.Projection(Roster), cqrsflow.Query(RosterOfCourse),
 		outbound.Part(Enrolments),
 		cqrsflow.Policies(Policies), cqrsflow.Schema(protos),

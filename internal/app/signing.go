@@ -38,7 +38,7 @@ func (p *Process) asPrincipal(sender principal.Principal) Signing {
 	return Signing{publisher: p.publisher, preparer: p.preparer, signer: signer, sender: sender}
 }
 
-// Publish is like producer.Publisher.Publish. If the command is rejected while it is prepared, the error is the
+// Publish is like producer.Publisher.Publish. If the command is rejected while it is prepared, the error is an
 // *event.Rejection.
 func (s Signing) Publish(
 	ctx context.Context,
@@ -47,11 +47,17 @@ func (s Signing) Publish(
 	body []byte,
 ) (producer.Receipt, error) {
 	signed, err := s.prepareAndSign(ctx, &command, aggregate, contentType, body)
-	if err != nil {
-		return producer.Receipt{CommandID: command.ID}, err
+	if err == nil {
+		return s.publisher.Publish(ctx, command, aggregate, signed.ContentType, signed.Data)
 	}
 
-	return s.publisher.Publish(ctx, command, aggregate, signed.ContentType, signed.Data)
+	receipt := producer.Receipt{CommandID: command.ID}
+	outcome, err := unpublishedOutcome(&command, err)
+	if err != nil {
+		return receipt, err
+	}
+
+	return receipt, &event.Rejection{Code: outcome.Code, Message: outcome.Explanation(), Fields: outcome.Fields}
 }
 
 // Enqueue is like producer.Publisher.Enqueue. It returns after the command has been prepared.

@@ -199,8 +199,8 @@ func (s *step) decide(
 	case commandType.Step:
 		return invalid(producer.CodeStepOnly, cmd.Type+" is only a step of transactions, and cannot be sent alone", nil)
 	case s.lacksPreparation(cmd, &commandType):
-		return invalid(producer.CodeNotPrepared, cmd.Type+" has prepared fields, so it must be prepared and signed "+
-			"by the current release of the application: send it over HTTP, or with cqrsflow.Client", nil)
+		return invalid(producer.CodeNotPrepared, cmd.Type+" was not prepared by this release of the application; "+
+			"send it over HTTP or with cqrsflow.Client, and repeat it if an update is in progress", nil)
 	case len(fields) > 0:
 		return invalid(producer.CodeInvalid, "the command breaks the rules of its schema", fields)
 	}

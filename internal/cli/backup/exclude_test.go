@@ -19,15 +19,15 @@ import (
 func TestATenantIsRemovedFromSharedStreams(t *testing.T) {
 	t.Parallel()
 	var lines []string
-	for i, metadata := range []string{
+	for i, attributes := range []string{
 		`"principal": "user:gone/ada", "causationid": "gone-1", "correlationid": "gone-2", "variant": "x=b@gone/ada"`,
 		`"principal": "service:react", "origin": "gone/student/ada/3", "causationid": "gone-3", "traceparent": "gone-4"`,
-		`"principal": "service:react", "origin": "ticket/t/1", "correlationid": "gone-2"`,
+		`"principal": "service:react", "origin": "ticket/t/1", "correlationid": "gone-2", "metadata": {"a": "gone"}`,
 		`"principal": "user:acme/ada", "causationid": "kept", "correlationid": "kept"`,
 	} {
 		lines = append(lines,
 			fmt.Sprintf(`{"subject": "ticket/t", "streamversion": %d, "type": "school.v1.NumberDrawn", `+
-				`"time": "2020-01-01T00:00:00Z", "data": {}, %s}`, i+1, metadata))
+				`"time": "2020-01-01T00:00:00Z", "data": {}, %s}`, i+1, attributes))
 	}
 
 	l := newFixture(t, 1, []cqrsflow.Part{cqrsflow.Tenants(), tickets(decider.Shared())})

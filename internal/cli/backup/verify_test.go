@@ -123,7 +123,7 @@ func TestForgedBackupsAreRejected(t *testing.T) {
 		{"unknown member", replace(0, "data_base64", "data_base46"), "unknown field"},
 		{"undecodable data", replace(0, "CgJHbxBkGAU=", "////"), "cannot decode"},
 		{"text after the object", replace(0, "}", "}}"), "text after"},
-		{"huge metadata", replace(0, `"open"`, `"`+strings.Repeat("x", 1<<20)+`"`), "its metadata"},
+		{"huge attributes", replace(0, `"open"`, `"`+strings.Repeat("x", 1<<20)+`"`), "its attributes"},
 		{"repeated command without events", func(f *forgery) {
 			f.edit(1, 1, func(l []string) []string { return append(l, l[0]) })
 		}, "repeated or out of order"},

@@ -100,6 +100,13 @@ func TestGoldenRecords(t *testing.T) {
 		Partition:     3,
 		CommandOffset: 99,
 	}, "cqrsflow.order.outcomes"))
+	show("command, prepared, with metadata", enc.Command(&event.Command{
+		ID:       "id-1",
+		Type:     "order.v1.PayOrder",
+		Stream:   "o-1",
+		Metadata: event.Metadata{"note": "a,b ö", "channel": "web"},
+		Prepared: "0123456789abcdef",
+	}, "cqrsflow.order.commands", 3, JSON, []byte("{}")))
 	const path = "testdata/records.golden"
 	if *update {
 		if err := os.WriteFile(path, []byte(b.String()), 0o644); err != nil {

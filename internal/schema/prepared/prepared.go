@@ -64,9 +64,10 @@ func Fingerprint(command protoreflect.MessageDescriptor) string {
 // Cleared returns a copy of a command in which no prepared field is set.
 func Cleared(command proto.Message) proto.Message {
 	cleared := proto.Clone(command)
-	eachSet(cleared.ProtoReflect(), "", func(parent protoreflect.Message, field protoreflect.FieldDescriptor, _ string) {
+	clearField := func(parent protoreflect.Message, field protoreflect.FieldDescriptor, _ string) {
 		parent.Clear(field)
-	})
+	}
+	eachSet(cleared.ProtoReflect(), "", clearField)
 	return cleared
 }
 

@@ -43,8 +43,10 @@ func New(comments map[string]string) *Files {
 // isCommon reports whether a file comes with every protobuf compiler.
 func isCommon(path string) bool { return strings.HasPrefix(path, "google/protobuf/") }
 
-// isRules reports whether a file defines validation rules, which readers do not need.
-func isRules(path string) bool { return strings.HasPrefix(path, "buf/validate/") }
+// isOptions reports whether a file defines options, such as validation rules, which readers do not need.
+func isOptions(path string) bool {
+	return strings.HasPrefix(path, "buf/validate/") || path == "cqrsflow/v1/options.proto"
+}
 
 // Add adds the file of a message and its imports, and returns the file's path.
 func (f *Files) Add(m protoreflect.MessageDescriptor) string {
@@ -52,14 +54,14 @@ func (f *Files) Add(m protoreflect.MessageDescriptor) string {
 	return m.ParentFile().Path()
 }
 
-// addFile adds a file and its imports. Files of google/protobuf are only kept to resolve imports, and files with
-// validation rules are skipped.
+// addFile adds a file and its imports. Files of google/protobuf are only kept to resolve imports, and files that
+// define options are skipped.
 func (f *Files) addFile(descriptor protoreflect.FileDescriptor) {
 	if isCommon(descriptor.Path()) {
 		f.common[descriptor.Path()] = descriptor
 	}
 
-	if _, added := f.byPath[descriptor.Path()]; added || isCommon(descriptor.Path()) || isRules(descriptor.Path()) {
+	if _, added := f.byPath[descriptor.Path()]; added || isCommon(descriptor.Path()) || isOptions(descriptor.Path()) {
 		return
 	}
 
@@ -70,7 +72,7 @@ func (f *Files) addFile(descriptor protoreflect.FileDescriptor) {
 	}
 
 	file.Options = nil
-	file.Dependency = slices.DeleteFunc(file.Dependency, isRules)
+	file.Dependency = slices.DeleteFunc(file.Dependency, isOptions)
 	file.SourceCodeInfo = &descriptorpb.SourceCodeInfo{}
 	for i, m := range file.MessageType {
 		f.prepareMessage(file, m, file.GetPackage(), []int32{fileMessageField, int32(i)})

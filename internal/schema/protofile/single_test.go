@@ -1,11 +1,13 @@
 package protofile
 
 import (
+	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	freightv1 "github.com/cqrsflow/cqrsflow/internal/testkit/freight/v1"
 	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
@@ -56,5 +58,14 @@ message LineItem {
 		if got, err := Single(m.ProtoReflect().Descriptor()); err != nil || got == "" {
 			t.Errorf("%T: %v\n%s", m, err, got)
 		}
+	}
+}
+
+func TestOptionsAreNotImported(t *testing.T) {
+	files := New(nil)
+	path := files.Add((&freightv1.Book{}).ProtoReflect().Descriptor())
+	texts, err := files.Texts()
+	if err != nil || len(texts) != 1 || strings.Contains(texts[path], "cqrsflow") {
+		t.Errorf("got %q, %v; want one file without the options of cqrsflow", texts, err)
 	}
 }

@@ -65,6 +65,10 @@ func problemOfOutcome(outcome event.Outcome) *apicore.Problem {
 	case event.Conflict:
 		code = apicore.CodeConflict
 	case event.Invalid:
+		if outcome.Code == producer.CodeNotPrepared { // the processor runs another release than this process
+			return apicore.NewProblem(apicore.CodeUnavailable, outcome.Message).WithHeader("Retry-After", "1")
+		}
+
 		code = invalidProblemCode(outcome.Code)
 	case event.Denied:
 		if outcome.Code == producer.CodePrincipalExpired { // the command waited too long in this process

@@ -2,11 +2,11 @@
 // versions:
 // 	protoc-gen-go v1.36.12
 // 	protoc        (unknown)
-// source: v1/parcel.proto
+// source: v1/freight.proto
 
 // The messages of the tests of prepared fields.
 
-package parcelv1
+package freightv1
 
 import (
 	_ "buf.build/gen/go/bufbuild/protovalidate/protocolbuffers/go/buf/validate"
@@ -38,7 +38,7 @@ type Parcel struct {
 
 func (x *Parcel) Reset() {
 	*x = Parcel{}
-	mi := &file_v1_parcel_proto_msgTypes[0]
+	mi := &file_v1_freight_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -50,7 +50,7 @@ func (x *Parcel) String() string {
 func (*Parcel) ProtoMessage() {}
 
 func (x *Parcel) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_parcel_proto_msgTypes[0]
+	mi := &file_v1_freight_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -63,7 +63,7 @@ func (x *Parcel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parcel.ProtoReflect.Descriptor instead.
 func (*Parcel) Descriptor() ([]byte, []int) {
-	return file_v1_parcel_proto_rawDescGZIP(), []int{0}
+	return file_v1_freight_proto_rawDescGZIP(), []int{0}
 }
 
 func (x *Parcel) GetPriceCents() int32 {
@@ -112,7 +112,7 @@ type Book struct {
 
 func (x *Book) Reset() {
 	*x = Book{}
-	mi := &file_v1_parcel_proto_msgTypes[1]
+	mi := &file_v1_freight_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -124,7 +124,7 @@ func (x *Book) String() string {
 func (*Book) ProtoMessage() {}
 
 func (x *Book) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_parcel_proto_msgTypes[1]
+	mi := &file_v1_freight_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -137,7 +137,7 @@ func (x *Book) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Book.ProtoReflect.Descriptor instead.
 func (*Book) Descriptor() ([]byte, []int) {
-	return file_v1_parcel_proto_rawDescGZIP(), []int{1}
+	return file_v1_freight_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *Book) GetZone() string {
@@ -214,7 +214,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_v1_parcel_proto_msgTypes[2]
+	mi := &file_v1_freight_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -226,7 +226,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_parcel_proto_msgTypes[2]
+	mi := &file_v1_freight_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -239,7 +239,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_v1_parcel_proto_rawDescGZIP(), []int{2}
+	return file_v1_freight_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Item) GetSku() string {
@@ -273,7 +273,7 @@ type Rebook struct {
 
 func (x *Rebook) Reset() {
 	*x = Rebook{}
-	mi := &file_v1_parcel_proto_msgTypes[3]
+	mi := &file_v1_freight_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -285,7 +285,7 @@ func (x *Rebook) String() string {
 func (*Rebook) ProtoMessage() {}
 
 func (x *Rebook) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_parcel_proto_msgTypes[3]
+	mi := &file_v1_freight_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -298,7 +298,7 @@ func (x *Rebook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rebook.ProtoReflect.Descriptor instead.
 func (*Rebook) Descriptor() ([]byte, []int) {
-	return file_v1_parcel_proto_rawDescGZIP(), []int{3}
+	return file_v1_freight_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Rebook) GetBook() *Book {
@@ -318,7 +318,7 @@ type Charge struct {
 
 func (x *Charge) Reset() {
 	*x = Charge{}
-	mi := &file_v1_parcel_proto_msgTypes[4]
+	mi := &file_v1_freight_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -330,7 +330,7 @@ func (x *Charge) String() string {
 func (*Charge) ProtoMessage() {}
 
 func (x *Charge) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_parcel_proto_msgTypes[4]
+	mi := &file_v1_freight_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -343,7 +343,7 @@ func (x *Charge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Charge.ProtoReflect.Descriptor instead.
 func (*Charge) Descriptor() ([]byte, []int) {
-	return file_v1_parcel_proto_rawDescGZIP(), []int{4}
+	return file_v1_freight_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Charge) GetFeeCents() int32 {
@@ -363,7 +363,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_v1_parcel_proto_msgTypes[5]
+	mi := &file_v1_freight_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -375,7 +375,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_parcel_proto_msgTypes[5]
+	mi := &file_v1_freight_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -388,7 +388,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_v1_parcel_proto_rawDescGZIP(), []int{5}
+	return file_v1_freight_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Note) GetText() string {
@@ -409,7 +409,7 @@ type Booked struct {
 
 func (x *Booked) Reset() {
 	*x = Booked{}
-	mi := &file_v1_parcel_proto_msgTypes[6]
+	mi := &file_v1_freight_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -421,7 +421,7 @@ func (x *Booked) String() string {
 func (*Booked) ProtoMessage() {}
 
 func (x *Booked) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_parcel_proto_msgTypes[6]
+	mi := &file_v1_freight_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -434,7 +434,7 @@ func (x *Booked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Booked.ProtoReflect.Descriptor instead.
 func (*Booked) Descriptor() ([]byte, []int) {
-	return file_v1_parcel_proto_rawDescGZIP(), []int{6}
+	return file_v1_freight_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Booked) GetPriceCents() int32 {
@@ -467,7 +467,7 @@ type Charged struct {
 
 func (x *Charged) Reset() {
 	*x = Charged{}
-	mi := &file_v1_parcel_proto_msgTypes[7]
+	mi := &file_v1_freight_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -479,7 +479,7 @@ func (x *Charged) String() string {
 func (*Charged) ProtoMessage() {}
 
 func (x *Charged) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_parcel_proto_msgTypes[7]
+	mi := &file_v1_freight_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -492,7 +492,7 @@ func (x *Charged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Charged.ProtoReflect.Descriptor instead.
 func (*Charged) Descriptor() ([]byte, []int) {
-	return file_v1_parcel_proto_rawDescGZIP(), []int{7}
+	return file_v1_freight_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Charged) GetFeeCents() int32 {
@@ -511,7 +511,7 @@ type Noted struct {
 
 func (x *Noted) Reset() {
 	*x = Noted{}
-	mi := &file_v1_parcel_proto_msgTypes[8]
+	mi := &file_v1_freight_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -523,7 +523,7 @@ func (x *Noted) String() string {
 func (*Noted) ProtoMessage() {}
 
 func (x *Noted) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_parcel_proto_msgTypes[8]
+	mi := &file_v1_freight_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -536,7 +536,7 @@ func (x *Noted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Noted.ProtoReflect.Descriptor instead.
 func (*Noted) Descriptor() ([]byte, []int) {
-	return file_v1_parcel_proto_rawDescGZIP(), []int{8}
+	return file_v1_freight_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Noted) GetText() string {
@@ -546,45 +546,46 @@ func (x *Noted) GetText() string {
 	return ""
 }
 
-var File_v1_parcel_proto protoreflect.FileDescriptor
+var File_v1_freight_proto protoreflect.FileDescriptor
 
-const file_v1_parcel_proto_rawDesc = "" +
+const file_v1_freight_proto_rawDesc = "" +
 	"\n" +
-	"\x0fv1/parcel.proto\x12\tparcel.v1\x1a\x1bbuf/validate/validate.proto\x1a\x19cqrsflow/v1/options.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x93\x01\n" +
+	"\x10v1/freight.proto\x12\n" +
+	"freight.v1\x1a\x1bbuf/validate/validate.proto\x1a\x19cqrsflow/v1/options.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x93\x01\n" +
 	"\x06Parcel\x12\x1f\n" +
 	"\vprice_cents\x18\x01 \x01(\x05R\n" +
 	"priceCents\x12,\n" +
 	"\x03due\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x03due\x12\x1b\n" +
 	"\tfee_cents\x18\x03 \x01(\x05R\bfeeCents\x12\x1d\n" +
 	"\n" +
-	"quoted_for\x18\x04 \x01(\tR\tquotedFor\"\xbd\x05\n" +
+	"quoted_for\x18\x04 \x01(\tR\tquotedFor\"\xc3\x05\n" +
 	"\x04Book\x12\x1b\n" +
 	"\x04zone\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x04zone\x12,\n" +
 	"\vprice_cents\x18\x02 \x01(\x05B\v\xbaH\x04\x1a\x02 \x00\xa8\xdf%\x01R\n" +
 	"priceCents\x12(\n" +
 	"\n" +
-	"quoted_for\x18\x03 \x01(\tB\x04\xa8\xdf%\x01H\x00R\tquotedFor\x88\x01\x01\x12!\n" +
-	"\x03box\x18\x04 \x01(\v2\x0f.parcel.v1.ItemR\x03box\x12/\n" +
-	"\x05items\x18\x05 \x03(\v2\x0f.parcel.v1.ItemB\b\xbaH\x05\x92\x01\x02\x10\x03R\x05items\x123\n" +
-	"\x06extras\x18\x06 \x03(\v2\x1b.parcel.v1.Book.ExtrasEntryR\x06extras\x12+\n" +
-	"\x05gifts\x18\a \x03(\v2\x0f.parcel.v1.ItemB\x04\xa8\xdf%\x01R\x05gifts\x12,\n" +
-	"\x03due\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x03due\x123\n" +
-	"\x06labels\x18\t \x03(\v2\x1b.parcel.v1.Book.LabelsEntryR\x06labels\x1aJ\n" +
+	"quoted_for\x18\x03 \x01(\tB\x04\xa8\xdf%\x01H\x00R\tquotedFor\x88\x01\x01\x12\"\n" +
+	"\x03box\x18\x04 \x01(\v2\x10.freight.v1.ItemR\x03box\x120\n" +
+	"\x05items\x18\x05 \x03(\v2\x10.freight.v1.ItemB\b\xbaH\x05\x92\x01\x02\x10\x03R\x05items\x124\n" +
+	"\x06extras\x18\x06 \x03(\v2\x1c.freight.v1.Book.ExtrasEntryR\x06extras\x12,\n" +
+	"\x05gifts\x18\a \x03(\v2\x10.freight.v1.ItemB\x04\xa8\xdf%\x01R\x05gifts\x12,\n" +
+	"\x03due\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x03due\x124\n" +
+	"\x06labels\x18\t \x03(\v2\x1c.freight.v1.Book.LabelsEntryR\x06labels\x1aK\n" +
 	"\vExtrasEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\x12%\n" +
-	"\x05value\x18\x02 \x01(\v2\x0f.parcel.v1.ItemR\x05value:\x028\x01\x1a9\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12&\n" +
+	"\x05value\x18\x02 \x01(\v2\x10.freight.v1.ItemR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01:\x90\x01\xbaH\x8c\x01\x1a\x89\x01\n" +
 	"\x12price_covers_items\x12\x1ethe price must cover each item\x1aSthis.price_cents != 0 && this.items.all(item, item.price_cents <= this.price_cents)B\r\n" +
-	"\v_quoted_for\"o\n" +
+	"\v_quoted_for\"p\n" +
 	"\x04Item\x12\x19\n" +
 	"\x03sku\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x18\bR\x03sku\x12%\n" +
 	"\vprice_cents\x18\x02 \x01(\x05B\x04\xa8\xdf%\x01R\n" +
-	"priceCents\x12%\n" +
-	"\x05parts\x18\x03 \x03(\v2\x0f.parcel.v1.ItemR\x05parts\"-\n" +
-	"\x06Rebook\x12#\n" +
-	"\x04book\x18\x01 \x01(\v2\x0f.parcel.v1.BookR\x04book\"2\n" +
+	"priceCents\x12&\n" +
+	"\x05parts\x18\x03 \x03(\v2\x10.freight.v1.ItemR\x05parts\".\n" +
+	"\x06Rebook\x12$\n" +
+	"\x04book\x18\x01 \x01(\v2\x10.freight.v1.BookR\x04book\"2\n" +
 	"\x06Charge\x12(\n" +
 	"\tfee_cents\x18\x01 \x01(\x05B\v\xbaH\x04\x1a\x02 \x00\xa8\xdf%\x01R\bfeeCents\"\x1a\n" +
 	"\x04Note\x12\x12\n" +
@@ -598,47 +599,47 @@ const file_v1_parcel_proto_rawDesc = "" +
 	"\aCharged\x12\x1b\n" +
 	"\tfee_cents\x18\x01 \x01(\x05R\bfeeCents\"\x1b\n" +
 	"\x05Noted\x12\x12\n" +
-	"\x04text\x18\x01 \x01(\tR\x04textBBZ@github.com/cqrsflow/cqrsflow/internal/testkit/parcel/v1;parcelv1b\x06proto3"
+	"\x04text\x18\x01 \x01(\tR\x04textBDZBgithub.com/cqrsflow/cqrsflow/internal/testkit/freight/v1;freightv1b\x06proto3"
 
 var (
-	file_v1_parcel_proto_rawDescOnce sync.Once
-	file_v1_parcel_proto_rawDescData []byte
+	file_v1_freight_proto_rawDescOnce sync.Once
+	file_v1_freight_proto_rawDescData []byte
 )
 
-func file_v1_parcel_proto_rawDescGZIP() []byte {
-	file_v1_parcel_proto_rawDescOnce.Do(func() {
-		file_v1_parcel_proto_rawDescData = protoimpl.X.CompressGZIP(unsafe.Slice(unsafe.StringData(file_v1_parcel_proto_rawDesc), len(file_v1_parcel_proto_rawDesc)))
+func file_v1_freight_proto_rawDescGZIP() []byte {
+	file_v1_freight_proto_rawDescOnce.Do(func() {
+		file_v1_freight_proto_rawDescData = protoimpl.X.CompressGZIP(unsafe.Slice(unsafe.StringData(file_v1_freight_proto_rawDesc), len(file_v1_freight_proto_rawDesc)))
 	})
-	return file_v1_parcel_proto_rawDescData
+	return file_v1_freight_proto_rawDescData
 }
 
-var file_v1_parcel_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
-var file_v1_parcel_proto_goTypes = []any{
-	(*Parcel)(nil),                // 0: parcel.v1.Parcel
-	(*Book)(nil),                  // 1: parcel.v1.Book
-	(*Item)(nil),                  // 2: parcel.v1.Item
-	(*Rebook)(nil),                // 3: parcel.v1.Rebook
-	(*Charge)(nil),                // 4: parcel.v1.Charge
-	(*Note)(nil),                  // 5: parcel.v1.Note
-	(*Booked)(nil),                // 6: parcel.v1.Booked
-	(*Charged)(nil),               // 7: parcel.v1.Charged
-	(*Noted)(nil),                 // 8: parcel.v1.Noted
-	nil,                           // 9: parcel.v1.Book.ExtrasEntry
-	nil,                           // 10: parcel.v1.Book.LabelsEntry
+var file_v1_freight_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_v1_freight_proto_goTypes = []any{
+	(*Parcel)(nil),                // 0: freight.v1.Parcel
+	(*Book)(nil),                  // 1: freight.v1.Book
+	(*Item)(nil),                  // 2: freight.v1.Item
+	(*Rebook)(nil),                // 3: freight.v1.Rebook
+	(*Charge)(nil),                // 4: freight.v1.Charge
+	(*Note)(nil),                  // 5: freight.v1.Note
+	(*Booked)(nil),                // 6: freight.v1.Booked
+	(*Charged)(nil),               // 7: freight.v1.Charged
+	(*Noted)(nil),                 // 8: freight.v1.Noted
+	nil,                           // 9: freight.v1.Book.ExtrasEntry
+	nil,                           // 10: freight.v1.Book.LabelsEntry
 	(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
 }
-var file_v1_parcel_proto_depIdxs = []int32{
-	11, // 0: parcel.v1.Parcel.due:type_name -> google.protobuf.Timestamp
-	2,  // 1: parcel.v1.Book.box:type_name -> parcel.v1.Item
-	2,  // 2: parcel.v1.Book.items:type_name -> parcel.v1.Item
-	9,  // 3: parcel.v1.Book.extras:type_name -> parcel.v1.Book.ExtrasEntry
-	2,  // 4: parcel.v1.Book.gifts:type_name -> parcel.v1.Item
-	11, // 5: parcel.v1.Book.due:type_name -> google.protobuf.Timestamp
-	10, // 6: parcel.v1.Book.labels:type_name -> parcel.v1.Book.LabelsEntry
-	2,  // 7: parcel.v1.Item.parts:type_name -> parcel.v1.Item
-	1,  // 8: parcel.v1.Rebook.book:type_name -> parcel.v1.Book
-	11, // 9: parcel.v1.Booked.due:type_name -> google.protobuf.Timestamp
-	2,  // 10: parcel.v1.Book.ExtrasEntry.value:type_name -> parcel.v1.Item
+var file_v1_freight_proto_depIdxs = []int32{
+	11, // 0: freight.v1.Parcel.due:type_name -> google.protobuf.Timestamp
+	2,  // 1: freight.v1.Book.box:type_name -> freight.v1.Item
+	2,  // 2: freight.v1.Book.items:type_name -> freight.v1.Item
+	9,  // 3: freight.v1.Book.extras:type_name -> freight.v1.Book.ExtrasEntry
+	2,  // 4: freight.v1.Book.gifts:type_name -> freight.v1.Item
+	11, // 5: freight.v1.Book.due:type_name -> google.protobuf.Timestamp
+	10, // 6: freight.v1.Book.labels:type_name -> freight.v1.Book.LabelsEntry
+	2,  // 7: freight.v1.Item.parts:type_name -> freight.v1.Item
+	1,  // 8: freight.v1.Rebook.book:type_name -> freight.v1.Book
+	11, // 9: freight.v1.Booked.due:type_name -> google.protobuf.Timestamp
+	2,  // 10: freight.v1.Book.ExtrasEntry.value:type_name -> freight.v1.Item
 	11, // [11:11] is the sub-list for method output_type
 	11, // [11:11] is the sub-list for method input_type
 	11, // [11:11] is the sub-list for extension type_name
@@ -646,27 +647,27 @@ var file_v1_parcel_proto_depIdxs = []int32{
 	0,  // [0:11] is the sub-list for field type_name
 }
 
-func init() { file_v1_parcel_proto_init() }
-func file_v1_parcel_proto_init() {
-	if File_v1_parcel_proto != nil {
+func init() { file_v1_freight_proto_init() }
+func file_v1_freight_proto_init() {
+	if File_v1_freight_proto != nil {
 		return
 	}
-	file_v1_parcel_proto_msgTypes[1].OneofWrappers = []any{}
+	file_v1_freight_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
-			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_parcel_proto_rawDesc), len(file_v1_parcel_proto_rawDesc)),
+			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_freight_proto_rawDesc), len(file_v1_freight_proto_rawDesc)),
 			NumEnums:      0,
 			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
-		GoTypes:           file_v1_parcel_proto_goTypes,
-		DependencyIndexes: file_v1_parcel_proto_depIdxs,
-		MessageInfos:      file_v1_parcel_proto_msgTypes,
+		GoTypes:           file_v1_freight_proto_goTypes,
+		DependencyIndexes: file_v1_freight_proto_depIdxs,
+		MessageInfos:      file_v1_freight_proto_msgTypes,
 	}.Build()
-	File_v1_parcel_proto = out.File
-	file_v1_parcel_proto_goTypes = nil
-	file_v1_parcel_proto_depIdxs = nil
+	File_v1_freight_proto = out.File
+	file_v1_freight_proto_goTypes = nil
+	file_v1_freight_proto_depIdxs = nil
 }

@@ -1,0 +1,195 @@
+package preparer
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	freightv1 "github.com/cqrsflow/cqrsflow/internal/testkit/freight/v1"
+	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/schemas"
+)
+
+// fixture is a Preparer with one function for Book, and one that always succeeds for Charge.
+type fixture struct {
+	*Preparer
+	logged bytes.Buffer
+}
+
+func newFixture(quote func(context.Context, *freightv1.Book) error) *fixture {
+	funcs := []Func{
+		{
+			Command: (&freightv1.Book{}).ProtoReflect().Type(),
+			Call: func(ctx context.Context, _ event.StreamID, command proto.Message) error {
+				return quote(ctx, command.(*freightv1.Book))
+			},
+		},
+		{
+			Command: (&freightv1.Charge{}).ProtoReflect().Type(),
+			Call:    func(context.Context, event.StreamID, proto.Message) error { return nil },
+		},
+	}
+	f := &fixture{}
+	withoutApp := func(ctx context.Context) context.Context { return ctx }
+	f.Preparer = New(funcs, withoutApp, slog.New(slog.NewTextHandler(&f.logged, nil)))
+	return f
+}
+
+// prepare prepares a command of the type "freight.v1.<name>" with a body in JSON.
+func (f *fixture) prepare(ctx context.Context, name, body string) (event.Body, error) {
+	command := event.Command{Type: "freight.v1." + name, Tenant: "acme", Aggregate: "parcel", Stream: "p-1"}
+	sender := principal.Principal{Kind: principal.Service, ID: "inbound.scans"}
+	return f.Prepare(ctx, sender, &command, event.Body{ContentType: schemas.ContentTypeJSON, Data: []byte(body)})
+}
+
+func requireRejection(t *testing.T, err error, code string) *event.Rejection {
+	t.Helper()
+	rejection, ok := errors.AsType[*event.Rejection](err)
+	if !ok || rejection.Code != code {
+		t.Fatalf("got %v, want a rejection with the code %s", err, code)
+	}
+
+	return rejection
+}
+
+func TestFieldsAreFilledInAtAnyDepth(t *testing.T) {
+	f := newFixture(func(ctx context.Context, book *freightv1.Book) error {
+		book.QuotedFor = new(principal.FromContext(ctx).String() + " in " + principal.Tenant(ctx))
+		book.Items[0].Parts[0].PriceCents = 1
+		book.Extras["x"].PriceCents = 2
+		book.Gifts = []*freightv1.Item{{Sku: "pen"}}
+		return nil
+	})
+
+	body, err := f.prepare(t.Context(), "Book", `{"zone": "a", "items": [{"parts": [{}]}], "extras": {"x": {}}}`)
+	require.NoError(t, err)
+
+	var book freightv1.Book
+	require.NoError(t, schemas.Unmarshal(body.ContentType, body.Data, &book))
+	got, err := schemas.JSON(&book)
+	require.NoError(t, err)
+	require.JSONEq(t, `{"zone": "a", "quotedFor": "service:inbound.scans in acme", "gifts": [{"sku": "pen"}],
+		"items": [{"parts": [{"priceCents": 1}]}], "extras": {"x": {"priceCents": 2}}}`, string(got))
+}
+
+func TestInvalidInputDoesNotReachTheFunction(t *testing.T) {
+	f := newFixture(func(context.Context, *freightv1.Book) error { return errors.New("the function was called") })
+	for body, field := range map[string]string{
+		`{}`: "zone",
+		`{"zone": "a", "items": [{}, {}, {}, {}]}`:       "items",
+		`{"zone": "a", "box": {"sku": "much too long"}}`: "box.sku",
+	} {
+		t.Run(field, func(t *testing.T) {
+			_, err := f.prepare(t.Context(), "Book", body)
+			fields := requireRejection(t, err, producer.CodeInvalid).Fields
+			require.Len(t, fields, 1, "the rules of prepared fields must not apply yet")
+			require.Equal(t, field, fields[0].Field)
+		})
+	}
+
+	t.Run("malformed", func(t *testing.T) {
+		_, err := f.prepare(t.Context(), "Book", `{`)
+		requireRejection(t, err, producer.CodeMalformed)
+	})
+}
+
+func TestBugsAreLoggedAndNotRevealed(t *testing.T) {
+	const changed = "has changed a field"
+	for name, tc := range map[string]struct {
+		quote  func(*freightv1.Book) error
+		logged string
+	}{
+		"error":           {func(*freightv1.Book) error { return errors.New("secret") }, "secret"},
+		"not found":       {func(*freightv1.Book) error { return event.ErrNotFound }, "not found"},
+		"unknown outcome": {func(*freightv1.Book) error { return event.ErrOutcomeUnknown }, "outcome unknown"},
+		"panic":           {func(*freightv1.Book) error { panic("secret") }, "preparer_test.go"},
+		"Goexit":          {func(*freightv1.Book) error { runtime.Goexit(); return nil }, "Goexit"},
+		"invalid text":    {func(b *freightv1.Book) error { b.QuotedFor = new("\xff"); return nil }, "UTF-8"},
+		"changed field":   {func(b *freightv1.Book) error { b.Zone = "b"; return nil }, changed},
+		"changed item":    {func(b *freightv1.Book) error { b.Items[0].Sku = "b"; return nil }, changed},
+		"removed item":    {func(b *freightv1.Book) error { b.Items = nil; return nil }, changed},
+		"added message":   {func(b *freightv1.Book) error { b.Box = &freightv1.Item{}; return nil }, changed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(func(_ context.Context, book *freightv1.Book) error { return tc.quote(book) })
+			_, err := f.prepare(t.Context(), "Book", `{"zone": "a", "items": [{}]}`)
+			requireRejection(t, err, producer.CodeInternal)
+			require.NotContains(t, err.Error(), "secret")
+			require.Contains(t, f.logged.String(), tc.logged)
+		})
+	}
+}
+
+func TestTemporaryErrorsCanBeRetried(t *testing.T) {
+	for name, cause := range map[string]error{
+		"unavailable": event.ErrUnavailable,
+		"timeout":     context.DeadlineExceeded,
+		"network":     fmt.Errorf("get rates: %w", &net.OpError{Op: "dial", Err: errors.New("connection refused")}),
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(func(context.Context, *freightv1.Book) error { return cause })
+			_, err := f.prepare(t.Context(), "Book", `{"zone": "a"}`)
+			require.True(t, event.SafeToRetry(err), "got %v, want an error that is safe to retry", err)
+		})
+	}
+}
+
+func TestAFunctionThatHangsStopsOnlyItsCommands(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var calls atomic.Int64
+		release := make(chan struct{})
+		f := newFixture(func(context.Context, *freightv1.Book) error {
+			calls.Add(1)
+			<-release
+			return nil
+		})
+
+		began := time.Now()
+		var senders sync.WaitGroup
+		for range maxCalls + 10 {
+			senders.Go(func() {
+				if _, err := f.prepare(t.Context(), "Book", `{"zone": "a"}`); !errors.Is(err, event.ErrUnavailable) {
+					t.Errorf("got %v, want ErrUnavailable", err)
+				}
+			})
+		}
+
+		senders.Wait()
+		require.Equal(t, timeout, time.Since(began))
+		require.EqualValues(t, maxCalls, calls.Load(), "calls that hang")
+
+		_, err := f.prepare(t.Context(), "Charge", `{}`)
+		require.NoError(t, err, "another type of command")
+
+		close(release)
+		_, err = f.prepare(t.Context(), "Book", `{"zone": "a"}`)
+		require.NoError(t, err, "after the function has recovered")
+	})
+}
+
+func TestOtherCommandsCostNothing(t *testing.T) {
+	f := newFixture(nil)
+	ctx := t.Context()
+	command := event.Command{Type: "freight.v1.Note", Prepared: "forged"}
+	allocations := testing.AllocsPerRun(100, func() {
+		if _, err := f.Prepare(ctx, principal.Principal{}, &command, event.Body{}); err != nil {
+			t.Error(err)
+		}
+	})
+	require.Zero(t, allocations)
+	require.Empty(t, command.Prepared)
+}
