@@ -79,7 +79,7 @@ func (t *transactor) processBatch(ctx context.Context, fetches kgo.Fetches) erro
 		}
 
 		rec := it.Next()
-		assigned := t.reactor.assignments.get(topicPartition{rec.Topic, rec.Partition})
+		assigned := t.assignments.get(topicPartition{rec.Topic, rec.Partition})
 		if assigned == nil {
 			return t.end(ctx, tx, fmt.Errorf("%w: a partition was revoked", event.ErrFenced))
 		}

@@ -19,7 +19,7 @@ const drainLimit = 500
 // drain carries out the operators' requests to retry or drop dead letters, until none is left. It uses separate
 // transactions, between those for polled events.
 func (t *transactor) drain(ctx context.Context) error {
-	for _, assigned := range t.reactor.assignments.all() {
+	for _, assigned := range t.assignments.all() {
 		for ctx.Err() == nil {
 			due := assigned.deadLetters.due(t.limit.apply(drainLimit))
 			if len(due) == 0 {

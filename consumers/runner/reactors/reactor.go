@@ -42,8 +42,8 @@ type Reactor struct {
 		// serverFault reports whether the last error was caused by Kafka, and not by the application or its data.
 		serverFault bool
 	}
-	// assignments contains the partitions that this member owns.
-	assignments assignments
+	// assignments contains the partitions that the current session owns. It is never nil.
+	assignments atomic.Pointer[assignments]
 	// commandDeadLetters counts the dead-lettered commands for events of the assigned partitions.
 	commandDeadLetters atomic.Int64
 }
@@ -96,6 +96,7 @@ func New(cfg Config) (*Reactor, error) {
 		r.knownTypes[aggregate] = setOf(cfg.Aggregates[aggregate].Events)
 	}
 
+	r.assignments.Store(&assignments{})
 	r.mu.status.Name = cfg.Name
 	r.mu.status.Topic = r.Topic()
 	return r, nil
@@ -335,7 +336,7 @@ func (r *Reactor) Status() Status {
 	defer r.mu.Unlock()
 	s := r.mu.status
 	s.Failing = r.mu.failingSince
-	s.DeadLettered = r.assignments.deadLetteredStreams() + int(r.commandDeadLetters.Load())
+	s.DeadLettered = r.assignments.Load().deadLetteredStreams() + int(r.commandDeadLetters.Load())
 	return s
 }
 

@@ -161,7 +161,7 @@ func (r *Reactor) retryCommands(ctx context.Context) {
 		own := letters.list(func(command record.DeadLetter) bool {
 			cause := command.Cause.Event
 			topic := topology.TopicsOf(r.cfg.Prefix, cause.Aggregate).Events
-			return r.assignments.get(topicPartition{topic, cause.Partition}) != nil
+			return r.assignments.Load().get(topicPartition{topic, cause.Partition}) != nil
 		})
 		r.commandDeadLetters.Store(int64(len(own)))
 		var due []record.DeadLetter

@@ -77,13 +77,6 @@ func (s *assignments) remove(revoked map[string][]int32) {
 	}
 }
 
-// clear removes all partitions.
-func (s *assignments) clear() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	clear(s.byPartition)
-}
-
 // all returns the assigned partitions, in no particular order.
 func (s *assignments) all() []*assignment {
 	s.mu.Lock()
@@ -139,7 +132,7 @@ func (t *transactor) restoreAssigned(ctx context.Context, offsets map[string]map
 		return err
 	}
 
-	t.reactor.assignments.add(all)
+	t.assignments.add(all)
 	return nil
 }
 
@@ -204,7 +197,7 @@ func (t *transactor) unblock(p topicPartition) func(context.Context) error {
 // an open transaction, which may belong to another reactor. A later call reads that partition.
 func (t *transactor) readMarks(ctx context.Context) error {
 	t.marksReadAt = time.Now()
-	for _, assigned := range t.reactor.assignments.all() {
+	for _, assigned := range t.assignments.all() {
 		if len(assigned.deadLetters.queues) == 0 {
 			continue
 		}

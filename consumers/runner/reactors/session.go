@@ -50,7 +50,7 @@ func (r *Reactor) runSession(ctx context.Context) error {
 
 	readable, writeOnly := target.partitions()
 	written.Merge(readable)
-	transactions := transactor{reactor: r, target: target, admin: admin}
+	transactions := transactor{reactor: r, target: target, admin: admin, assignments: &assignments{}}
 	transactions.session, err = txn.Open(ctx, txn.Config{
 		Kafka:    r.cfg.Client,
 		Consumer: transactions.consumerOptions(cancel),
@@ -61,12 +61,14 @@ func (r *Reactor) runSession(ctx context.Context) error {
 		Written:  func() kadm.TopicsSet { return written },
 		Topics:   slices.Concat(r.deadLetterTopics(), readable.Topics(), writeOnly.Topics()),
 		Assigned: transactions.onAssigned,
-		Revoked:  r.assignments.remove,
+		Revoked:  transactions.assignments.remove,
 	})
 	if err != nil {
 		return fmt.Errorf("%s: %w", r, err)
 	}
-	defer r.assignments.clear()
+
+	r.assignments.Store(transactions.assignments)
+	defer r.assignments.Store(&assignments{})
 	defer func() {
 		if err := transactions.session.Close(); err != nil {
 			r.cfg.Logger.Info(
@@ -187,6 +189,8 @@ type transactor struct {
 	reactor *Reactor
 	target  target
 	session *txn.Session
+	// assignments belong to the session, so that a late callback of its client cannot affect the next session.
+	assignments *assignments
 	// limit reduces the number of events in a transaction, if the target needs that.
 	limit batchLimit
 	// admin is a second client, for requests outside the session's transactions.
@@ -246,7 +250,7 @@ func (t *transactor) pollOnce(ctx context.Context) error {
 		t.pauseIfBusy(ctx, fetches.NumRecords())
 	}
 
-	hasDeadLetters := t.reactor.assignments.deadLetteredStreams() > 0
+	hasDeadLetters := t.assignments.deadLetteredStreams() > 0
 	marksDue := hasDeadLetters && time.Since(t.marksReadAt) >= t.reactor.cfg.DeadLetterPollInterval
 	if !marksDue {
 		return nil
