@@ -45,7 +45,9 @@ func tombstone(key string) outbound.Handler {
 }
 
 func raw(err error, records ...outbound.Record) outbound.Handler {
-	return outbound.Raw(func(*event.Recorded, *schoolv1.CourseJoined) ([]outbound.Record, error) { return records, err })
+	return outbound.Raw(func(*event.Recorded, *schoolv1.CourseJoined) ([]outbound.Record, error) {
+		return records, err
+	})
 }
 
 func TestRecords(t *testing.T) {
@@ -84,8 +86,11 @@ func TestRecords(t *testing.T) {
 				{Value: []byte{}, Headers: cloudEvent("https://school.example", "application/protobuf")},
 			},
 		},
-		"nil data":                {handler: publishing("k", nil)},
-		"tombstone":               {handler: tombstone("k"), want: []outbound.Record{{Key: []byte("k"), Headers: traced}}},
+		"nil data": {handler: publishing("k", nil)},
+		"tombstone": {
+			handler: tombstone("k"),
+			want:    []outbound.Record{{Key: []byte("k"), Headers: traced}},
+		},
 		"tombstone without a key": {handler: tombstone("")},
 		"raw": {
 			handler: raw(nil,
