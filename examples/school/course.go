@@ -16,7 +16,8 @@ var Courses = decider.New[*schoolv1.Course]("course", boundary,
 		s.Price = e.Price
 	}),
 	decider.Apply(func(s *schoolv1.Course, _ *schoolv1.SeatTaken) { s.Taken++ }),
-	decider.Apply(func(s *schoolv1.Course, _ *schoolv1.SeatFreed) { s.Taken-- }))
+	decider.Apply(func(s *schoolv1.Course, _ *schoolv1.SeatFreed) { s.Taken-- }),
+).With(teaching...)
 
 func open(c decider.Command, _ *schoolv1.Course, cmd *schoolv1.OpenCourse) (decider.Events, error) {
 	if c.Version > 0 {

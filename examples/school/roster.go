@@ -18,12 +18,18 @@ var migrations embed.FS
 
 // Roster joins students and courses. The SQL never mentions the tenant (the organisation), because each statement sees
 // only the rows of the event's or the caller's tenant.
-var Roster = postgres.Spec{Name: "roster", SchemaVersion: 1, Migrations: migrations, On: []postgres.Handler{
+var Roster = postgres.Spec{Name: "roster", SchemaVersion: 2, Migrations: migrations, On: []postgres.Handler{
 	postgres.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.StudentRegistered) {
 		q.Queue(`INSERT INTO person (id, name) VALUES ($1, $2)`, e.Stream, body.Name)
 	}),
 	postgres.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.CourseOpened) {
 		q.Queue(`INSERT INTO offer (id, title) VALUES ($1, $2)`, e.Stream, body.Title)
+	}),
+	postgres.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.TeacherAdded) {
+		q.Queue(`UPDATE offer SET teachers = array_append(teachers, $2) WHERE id = $1`, e.Stream, body.Teacher)
+	}),
+	postgres.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.TeacherRemoved) {
+		q.Queue(`UPDATE offer SET teachers = array_remove(teachers, $2) WHERE id = $1`, e.Stream, body.Teacher)
 	}),
 	postgres.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.CourseJoined) {
 		q.Queue(`INSERT INTO seat (course, student, since) VALUES ($1, $2, $3)`, body.Course, e.Stream, e.Time)
@@ -41,15 +47,17 @@ type Seat struct {
 	Since   time.Time `json:"since"`
 }
 
-// RosterOfCourse lists the students of a course.
+// RosterOfCourse lists the students of a course. Teachers get only the students of their own courses.
 var RosterOfCourse = query.Spec[[]Seat]{
 	Path:    "/v1/rosters/{id}",
 	Model:   Roster.Name,
 	Summary: "List who takes a course.",
+	// Request.Scope is made of this condition if the policies restrict the caller.
+	Relations: map[string]string{"teachers": "$user = ANY (teachers)"},
 	Handle: func(ctx context.Context, r *query.Request) ([]Seat, error) {
 		// If Query fails, pgx returns the error when the rows are collected.
-		rows, _ := r.Tx.Query(ctx,
-			`SELECT title, student, name, since FROM roster WHERE course = $1 ORDER BY since, student`, r.Path["id"])
+		rows, _ := r.Tx.Query(ctx, `SELECT title, student, name, since FROM roster
+			WHERE course = $1 AND `+r.Scope+` ORDER BY since, student`, r.Path["id"])
 		return pgx.CollectRows(rows, pgx.RowToStructByPos[Seat])
 	},
 }

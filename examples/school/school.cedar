@@ -17,7 +17,20 @@ permit (principal is User, action in [Action::"students.read", Action::"students
 when { resource.owner == principal };
 
 @id("read-courses")
-permit (principal is User, action in [Action::"courses.read", Action::"roster.read"], resource);
+permit (principal is User, action in [Action::"courses.read", Action::"roster.read"], resource)
+unless { principal in Role::"teacher" };
+
+// Teachers see only their own courses. They can add a colleague, or hand a course over.
+@id("own-courses")
+permit (
+  principal in Role::"teacher",
+  action in [
+    Action::"courses.read", Action::"courses.history", Action::"roster.read",
+    Action::"school.v1.AddTeacher", Action::"school.v1.RemoveTeacher"
+  ],
+  resource
+)
+when { resource.teachers.contains(principal) };
 
 // The payment provider's webhook acts as this service.
 @id("card-payments")

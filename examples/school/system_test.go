@@ -60,6 +60,14 @@ func TestMain(m *testing.M) {
 				{Name: "student", Get: "/v1/students/{id}", Optional: true},
 				{Name: "wallet", Get: "/v1/wallets/{id}", Optional: true},
 			},
+		}),
+		cqrsflow.Compose(cqrsflow.Composite{
+			Path:    "/v1/classes/{id}",
+			Summary: "A course with its roster.",
+			Parts: []cqrsflow.CompositePart{
+				{Name: "course", Get: "/v1/courses/{id}", Optional: true},
+				{Name: "roster", Get: "/v1/rosters/{id}", Optional: true},
+			},
 		}))...)
 }
 
@@ -76,13 +84,16 @@ func gift(ctx context.Context, e *event.Recorded, body *schoolv1.CourseJoined) e
 	return err
 }
 
-// login believes "ada@acme". The names admin and service have the role admin.
+// login believes "ada@acme". The names admin and service have the role admin, and "teacher-…" is a teacher.
 func login(r *http.Request) (principal.Principal, error) {
 	name, _, _ := r.BasicAuth()
 	id, tenant, _ := strings.Cut(name, "@")
 	who := principal.Principal{Kind: principal.User, ID: id, Tenant: tenant}
 	if id == "admin" || id == "service" {
 		who.Roles = []string{"admin"}
+	}
+	if strings.HasPrefix(id, "teacher-") {
+		who.Roles = []string{"teacher"}
 	}
 	if id == "service" {
 		who.Kind = principal.Service

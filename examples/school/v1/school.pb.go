@@ -576,7 +576,9 @@ type Course struct {
 	// How many of them are taken.
 	Taken int32 `protobuf:"varint,3,opt,name=taken,proto3" json:"taken,omitempty"`
 	// The price of a seat, in cents.
-	Price         int32 `protobuf:"varint,4,opt,name=price,proto3" json:"price,omitempty"`
+	Price int32 `protobuf:"varint,4,opt,name=price,proto3" json:"price,omitempty"`
+	// The IDs of the users who teach the course; at most ten.
+	Teachers      []string `protobuf:"bytes,5,rep,name=teachers,proto3" json:"teachers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -637,6 +639,13 @@ func (x *Course) GetPrice() int32 {
 		return x.Price
 	}
 	return 0
+}
+
+func (x *Course) GetTeachers() []string {
+	if x != nil {
+		return x.Teachers
+	}
+	return nil
 }
 
 // OpenCourse opens a course for enrolment.
@@ -915,6 +924,190 @@ func (*SeatFreed) Descriptor() ([]byte, []int) {
 	return file_v1_school_proto_rawDescGZIP(), []int{17}
 }
 
+// AddTeacher adds a teacher to the course.
+type AddTeacher struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the user.
+	Teacher       string `protobuf:"bytes,1,opt,name=teacher,proto3" json:"teacher,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddTeacher) Reset() {
+	*x = AddTeacher{}
+	mi := &file_v1_school_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddTeacher) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddTeacher) ProtoMessage() {}
+
+func (x *AddTeacher) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_school_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddTeacher.ProtoReflect.Descriptor instead.
+func (*AddTeacher) Descriptor() ([]byte, []int) {
+	return file_v1_school_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *AddTeacher) GetTeacher() string {
+	if x != nil {
+		return x.Teacher
+	}
+	return ""
+}
+
+// RemoveTeacher removes a teacher from the course.
+type RemoveTeacher struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the user.
+	Teacher       string `protobuf:"bytes,1,opt,name=teacher,proto3" json:"teacher,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveTeacher) Reset() {
+	*x = RemoveTeacher{}
+	mi := &file_v1_school_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveTeacher) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveTeacher) ProtoMessage() {}
+
+func (x *RemoveTeacher) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_school_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveTeacher.ProtoReflect.Descriptor instead.
+func (*RemoveTeacher) Descriptor() ([]byte, []int) {
+	return file_v1_school_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *RemoveTeacher) GetTeacher() string {
+	if x != nil {
+		return x.Teacher
+	}
+	return ""
+}
+
+// TeacherAdded: the user teaches the course.
+type TeacherAdded struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the user.
+	Teacher       string `protobuf:"bytes,1,opt,name=teacher,proto3" json:"teacher,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TeacherAdded) Reset() {
+	*x = TeacherAdded{}
+	mi := &file_v1_school_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TeacherAdded) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TeacherAdded) ProtoMessage() {}
+
+func (x *TeacherAdded) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_school_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TeacherAdded.ProtoReflect.Descriptor instead.
+func (*TeacherAdded) Descriptor() ([]byte, []int) {
+	return file_v1_school_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *TeacherAdded) GetTeacher() string {
+	if x != nil {
+		return x.Teacher
+	}
+	return ""
+}
+
+// TeacherRemoved: the user no longer teaches the course.
+type TeacherRemoved struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the user.
+	Teacher       string `protobuf:"bytes,1,opt,name=teacher,proto3" json:"teacher,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TeacherRemoved) Reset() {
+	*x = TeacherRemoved{}
+	mi := &file_v1_school_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TeacherRemoved) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TeacherRemoved) ProtoMessage() {}
+
+func (x *TeacherRemoved) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_school_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TeacherRemoved.ProtoReflect.Descriptor instead.
+func (*TeacherRemoved) Descriptor() ([]byte, []int) {
+	return file_v1_school_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *TeacherRemoved) GetTeacher() string {
+	if x != nil {
+		return x.Teacher
+	}
+	return ""
+}
+
 // Counter gives out numbers without gaps.
 type Counter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -926,7 +1119,7 @@ type Counter struct {
 
 func (x *Counter) Reset() {
 	*x = Counter{}
-	mi := &file_v1_school_proto_msgTypes[18]
+	mi := &file_v1_school_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -938,7 +1131,7 @@ func (x *Counter) String() string {
 func (*Counter) ProtoMessage() {}
 
 func (x *Counter) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_school_proto_msgTypes[18]
+	mi := &file_v1_school_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -951,7 +1144,7 @@ func (x *Counter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counter.ProtoReflect.Descriptor instead.
 func (*Counter) Descriptor() ([]byte, []int) {
-	return file_v1_school_proto_rawDescGZIP(), []int{18}
+	return file_v1_school_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Counter) GetLast() int32 {
@@ -970,7 +1163,7 @@ type DrawNumber struct {
 
 func (x *DrawNumber) Reset() {
 	*x = DrawNumber{}
-	mi := &file_v1_school_proto_msgTypes[19]
+	mi := &file_v1_school_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -982,7 +1175,7 @@ func (x *DrawNumber) String() string {
 func (*DrawNumber) ProtoMessage() {}
 
 func (x *DrawNumber) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_school_proto_msgTypes[19]
+	mi := &file_v1_school_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -995,7 +1188,7 @@ func (x *DrawNumber) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrawNumber.ProtoReflect.Descriptor instead.
 func (*DrawNumber) Descriptor() ([]byte, []int) {
-	return file_v1_school_proto_rawDescGZIP(), []int{19}
+	return file_v1_school_proto_rawDescGZIP(), []int{23}
 }
 
 // NumberDrawn: a number is in use.
@@ -1009,7 +1202,7 @@ type NumberDrawn struct {
 
 func (x *NumberDrawn) Reset() {
 	*x = NumberDrawn{}
-	mi := &file_v1_school_proto_msgTypes[20]
+	mi := &file_v1_school_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1021,7 +1214,7 @@ func (x *NumberDrawn) String() string {
 func (*NumberDrawn) ProtoMessage() {}
 
 func (x *NumberDrawn) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_school_proto_msgTypes[20]
+	mi := &file_v1_school_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1034,7 +1227,7 @@ func (x *NumberDrawn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NumberDrawn.ProtoReflect.Descriptor instead.
 func (*NumberDrawn) Descriptor() ([]byte, []int) {
-	return file_v1_school_proto_rawDescGZIP(), []int{20}
+	return file_v1_school_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *NumberDrawn) GetNumber() int32 {
@@ -1059,7 +1252,7 @@ type Invoice struct {
 
 func (x *Invoice) Reset() {
 	*x = Invoice{}
-	mi := &file_v1_school_proto_msgTypes[21]
+	mi := &file_v1_school_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1071,7 +1264,7 @@ func (x *Invoice) String() string {
 func (*Invoice) ProtoMessage() {}
 
 func (x *Invoice) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_school_proto_msgTypes[21]
+	mi := &file_v1_school_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1084,7 +1277,7 @@ func (x *Invoice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Invoice.ProtoReflect.Descriptor instead.
 func (*Invoice) Descriptor() ([]byte, []int) {
-	return file_v1_school_proto_rawDescGZIP(), []int{21}
+	return file_v1_school_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Invoice) GetStudent() string {
@@ -1119,7 +1312,7 @@ type IssueInvoice struct {
 
 func (x *IssueInvoice) Reset() {
 	*x = IssueInvoice{}
-	mi := &file_v1_school_proto_msgTypes[22]
+	mi := &file_v1_school_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1131,7 +1324,7 @@ func (x *IssueInvoice) String() string {
 func (*IssueInvoice) ProtoMessage() {}
 
 func (x *IssueInvoice) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_school_proto_msgTypes[22]
+	mi := &file_v1_school_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1144,7 +1337,7 @@ func (x *IssueInvoice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueInvoice.ProtoReflect.Descriptor instead.
 func (*IssueInvoice) Descriptor() ([]byte, []int) {
-	return file_v1_school_proto_rawDescGZIP(), []int{22}
+	return file_v1_school_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *IssueInvoice) GetInvoice() *Invoice {
@@ -1165,7 +1358,7 @@ type InvoiceIssued struct {
 
 func (x *InvoiceIssued) Reset() {
 	*x = InvoiceIssued{}
-	mi := &file_v1_school_proto_msgTypes[23]
+	mi := &file_v1_school_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1177,7 +1370,7 @@ func (x *InvoiceIssued) String() string {
 func (*InvoiceIssued) ProtoMessage() {}
 
 func (x *InvoiceIssued) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_school_proto_msgTypes[23]
+	mi := &file_v1_school_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1190,7 +1383,7 @@ func (x *InvoiceIssued) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvoiceIssued.ProtoReflect.Descriptor instead.
 func (*InvoiceIssued) Descriptor() ([]byte, []int) {
-	return file_v1_school_proto_rawDescGZIP(), []int{23}
+	return file_v1_school_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *InvoiceIssued) GetInvoice() *Invoice {
@@ -1215,7 +1408,7 @@ type Wallet struct {
 
 func (x *Wallet) Reset() {
 	*x = Wallet{}
-	mi := &file_v1_school_proto_msgTypes[24]
+	mi := &file_v1_school_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1227,7 +1420,7 @@ func (x *Wallet) String() string {
 func (*Wallet) ProtoMessage() {}
 
 func (x *Wallet) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_school_proto_msgTypes[24]
+	mi := &file_v1_school_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1240,7 +1433,7 @@ func (x *Wallet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wallet.ProtoReflect.Descriptor instead.
 func (*Wallet) Descriptor() ([]byte, []int) {
-	return file_v1_school_proto_rawDescGZIP(), []int{24}
+	return file_v1_school_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Wallet) GetBalance() int32 {
@@ -1275,7 +1468,7 @@ type OpenWallet struct {
 
 func (x *OpenWallet) Reset() {
 	*x = OpenWallet{}
-	mi := &file_v1_school_proto_msgTypes[25]
+	mi := &file_v1_school_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1287,7 +1480,7 @@ func (x *OpenWallet) String() string {
 func (*OpenWallet) ProtoMessage() {}
 
 func (x *OpenWallet) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_school_proto_msgTypes[25]
+	mi := &file_v1_school_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1300,7 +1493,7 @@ func (x *OpenWallet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenWallet.ProtoReflect.Descriptor instead.
 func (*OpenWallet) Descriptor() ([]byte, []int) {
-	return file_v1_school_proto_rawDescGZIP(), []int{25}
+	return file_v1_school_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *OpenWallet) GetBalance() int32 {
@@ -1323,7 +1516,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_v1_school_proto_msgTypes[26]
+	mi := &file_v1_school_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1335,7 +1528,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_school_proto_msgTypes[26]
+	mi := &file_v1_school_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1348,7 +1541,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_v1_school_proto_rawDescGZIP(), []int{26}
+	return file_v1_school_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Transfer) GetTo() string {
@@ -1376,7 +1569,7 @@ type Debit struct {
 
 func (x *Debit) Reset() {
 	*x = Debit{}
-	mi := &file_v1_school_proto_msgTypes[27]
+	mi := &file_v1_school_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1388,7 +1581,7 @@ func (x *Debit) String() string {
 func (*Debit) ProtoMessage() {}
 
 func (x *Debit) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_school_proto_msgTypes[27]
+	mi := &file_v1_school_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1401,7 +1594,7 @@ func (x *Debit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Debit.ProtoReflect.Descriptor instead.
 func (*Debit) Descriptor() ([]byte, []int) {
-	return file_v1_school_proto_rawDescGZIP(), []int{27}
+	return file_v1_school_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Debit) GetAmount() int32 {
@@ -1422,7 +1615,7 @@ type Credit struct {
 
 func (x *Credit) Reset() {
 	*x = Credit{}
-	mi := &file_v1_school_proto_msgTypes[28]
+	mi := &file_v1_school_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1434,7 +1627,7 @@ func (x *Credit) String() string {
 func (*Credit) ProtoMessage() {}
 
 func (x *Credit) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_school_proto_msgTypes[28]
+	mi := &file_v1_school_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1447,7 +1640,7 @@ func (x *Credit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credit.ProtoReflect.Descriptor instead.
 func (*Credit) Descriptor() ([]byte, []int) {
-	return file_v1_school_proto_rawDescGZIP(), []int{28}
+	return file_v1_school_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Credit) GetAmount() int32 {
@@ -1468,7 +1661,7 @@ type WalletOpened struct {
 
 func (x *WalletOpened) Reset() {
 	*x = WalletOpened{}
-	mi := &file_v1_school_proto_msgTypes[29]
+	mi := &file_v1_school_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1480,7 +1673,7 @@ func (x *WalletOpened) String() string {
 func (*WalletOpened) ProtoMessage() {}
 
 func (x *WalletOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_school_proto_msgTypes[29]
+	mi := &file_v1_school_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1493,7 +1686,7 @@ func (x *WalletOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WalletOpened.ProtoReflect.Descriptor instead.
 func (*WalletOpened) Descriptor() ([]byte, []int) {
-	return file_v1_school_proto_rawDescGZIP(), []int{29}
+	return file_v1_school_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WalletOpened) GetBalance() int32 {
@@ -1514,7 +1707,7 @@ type Debited struct {
 
 func (x *Debited) Reset() {
 	*x = Debited{}
-	mi := &file_v1_school_proto_msgTypes[30]
+	mi := &file_v1_school_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1526,7 +1719,7 @@ func (x *Debited) String() string {
 func (*Debited) ProtoMessage() {}
 
 func (x *Debited) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_school_proto_msgTypes[30]
+	mi := &file_v1_school_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1539,7 +1732,7 @@ func (x *Debited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Debited.ProtoReflect.Descriptor instead.
 func (*Debited) Descriptor() ([]byte, []int) {
-	return file_v1_school_proto_rawDescGZIP(), []int{30}
+	return file_v1_school_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Debited) GetAmount() int32 {
@@ -1560,7 +1753,7 @@ type Credited struct {
 
 func (x *Credited) Reset() {
 	*x = Credited{}
-	mi := &file_v1_school_proto_msgTypes[31]
+	mi := &file_v1_school_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1572,7 +1765,7 @@ func (x *Credited) String() string {
 func (*Credited) ProtoMessage() {}
 
 func (x *Credited) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_school_proto_msgTypes[31]
+	mi := &file_v1_school_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1585,7 +1778,7 @@ func (x *Credited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credited.ProtoReflect.Descriptor instead.
 func (*Credited) Descriptor() ([]byte, []int) {
-	return file_v1_school_proto_rawDescGZIP(), []int{31}
+	return file_v1_school_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Credited) GetAmount() int32 {
@@ -1628,12 +1821,13 @@ const file_v1_school_proto_rawDesc = "" +
 	"\x06course\x18\x01 \x01(\tR\x06course\"$\n" +
 	"\n" +
 	"CourseLeft\x12\x16\n" +
-	"\x06course\x18\x01 \x01(\tR\x06course\"f\n" +
+	"\x06course\x18\x01 \x01(\tR\x06course\"\x82\x01\n" +
 	"\x06Course\x12\x14\n" +
 	"\x05title\x18\x01 \x01(\tR\x05title\x12\x1a\n" +
 	"\bcapacity\x18\x02 \x01(\x05R\bcapacity\x12\x14\n" +
 	"\x05taken\x18\x03 \x01(\x05R\x05taken\x12\x14\n" +
-	"\x05price\x18\x04 \x01(\x05R\x05price\"r\n" +
+	"\x05price\x18\x04 \x01(\x05R\x05price\x12\x1a\n" +
+	"\bteachers\x18\x05 \x03(\tR\bteachers\"r\n" +
 	"\n" +
 	"OpenCourse\x12 \n" +
 	"\x05title\x18\x01 \x01(\tB\n" +
@@ -1649,7 +1843,16 @@ const file_v1_school_proto_rawDesc = "" +
 	"\bcapacity\x18\x02 \x01(\x05R\bcapacity\x12\x14\n" +
 	"\x05price\x18\x03 \x01(\x05R\x05price\"\v\n" +
 	"\tSeatTaken\"\v\n" +
-	"\tSeatFreed\"\x1d\n" +
+	"\tSeatFreed\"G\n" +
+	"\n" +
+	"AddTeacher\x129\n" +
+	"\ateacher\x18\x01 \x01(\tB\x1f\xbaH\x1cr\x1a2\x18^[A-Za-z0-9._:-]{1,128}$R\ateacher\"2\n" +
+	"\rRemoveTeacher\x12!\n" +
+	"\ateacher\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\ateacher\"(\n" +
+	"\fTeacherAdded\x12\x18\n" +
+	"\ateacher\x18\x01 \x01(\tR\ateacher\"*\n" +
+	"\x0eTeacherRemoved\x12\x18\n" +
+	"\ateacher\x18\x01 \x01(\tR\ateacher\"\x1d\n" +
 	"\aCounter\x12\x12\n" +
 	"\x04last\x18\x01 \x01(\x05R\x04last\"\f\n" +
 	"\n" +
@@ -1697,7 +1900,7 @@ func file_v1_school_proto_rawDescGZIP() []byte {
 	return file_v1_school_proto_rawDescData
 }
 
-var file_v1_school_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_v1_school_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_v1_school_proto_goTypes = []any{
 	(*Student)(nil),           // 0: school.v1.Student
 	(*RegisterStudent)(nil),   // 1: school.v1.RegisterStudent
@@ -1717,24 +1920,28 @@ var file_v1_school_proto_goTypes = []any{
 	(*CourseOpened)(nil),      // 15: school.v1.CourseOpened
 	(*SeatTaken)(nil),         // 16: school.v1.SeatTaken
 	(*SeatFreed)(nil),         // 17: school.v1.SeatFreed
-	(*Counter)(nil),           // 18: school.v1.Counter
-	(*DrawNumber)(nil),        // 19: school.v1.DrawNumber
-	(*NumberDrawn)(nil),       // 20: school.v1.NumberDrawn
-	(*Invoice)(nil),           // 21: school.v1.Invoice
-	(*IssueInvoice)(nil),      // 22: school.v1.IssueInvoice
-	(*InvoiceIssued)(nil),     // 23: school.v1.InvoiceIssued
-	(*Wallet)(nil),            // 24: school.v1.Wallet
-	(*OpenWallet)(nil),        // 25: school.v1.OpenWallet
-	(*Transfer)(nil),          // 26: school.v1.Transfer
-	(*Debit)(nil),             // 27: school.v1.Debit
-	(*Credit)(nil),            // 28: school.v1.Credit
-	(*WalletOpened)(nil),      // 29: school.v1.WalletOpened
-	(*Debited)(nil),           // 30: school.v1.Debited
-	(*Credited)(nil),          // 31: school.v1.Credited
+	(*AddTeacher)(nil),        // 18: school.v1.AddTeacher
+	(*RemoveTeacher)(nil),     // 19: school.v1.RemoveTeacher
+	(*TeacherAdded)(nil),      // 20: school.v1.TeacherAdded
+	(*TeacherRemoved)(nil),    // 21: school.v1.TeacherRemoved
+	(*Counter)(nil),           // 22: school.v1.Counter
+	(*DrawNumber)(nil),        // 23: school.v1.DrawNumber
+	(*NumberDrawn)(nil),       // 24: school.v1.NumberDrawn
+	(*Invoice)(nil),           // 25: school.v1.Invoice
+	(*IssueInvoice)(nil),      // 26: school.v1.IssueInvoice
+	(*InvoiceIssued)(nil),     // 27: school.v1.InvoiceIssued
+	(*Wallet)(nil),            // 28: school.v1.Wallet
+	(*OpenWallet)(nil),        // 29: school.v1.OpenWallet
+	(*Transfer)(nil),          // 30: school.v1.Transfer
+	(*Debit)(nil),             // 31: school.v1.Debit
+	(*Credit)(nil),            // 32: school.v1.Credit
+	(*WalletOpened)(nil),      // 33: school.v1.WalletOpened
+	(*Debited)(nil),           // 34: school.v1.Debited
+	(*Credited)(nil),          // 35: school.v1.Credited
 }
 var file_v1_school_proto_depIdxs = []int32{
-	21, // 0: school.v1.IssueInvoice.invoice:type_name -> school.v1.Invoice
-	21, // 1: school.v1.InvoiceIssued.invoice:type_name -> school.v1.Invoice
+	25, // 0: school.v1.IssueInvoice.invoice:type_name -> school.v1.Invoice
+	25, // 1: school.v1.InvoiceIssued.invoice:type_name -> school.v1.Invoice
 	2,  // [2:2] is the sub-list for method output_type
 	2,  // [2:2] is the sub-list for method input_type
 	2,  // [2:2] is the sub-list for extension type_name
@@ -1753,7 +1960,7 @@ func file_v1_school_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_school_proto_rawDesc), len(file_v1_school_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -66,6 +66,9 @@ func login(r *http.Request) (principal.Principal, error) {
 	if user == "admin" {
 		who.Roles = []string{"admin"}
 	}
+	if strings.HasPrefix(user, "teacher-") {
+		who.Roles = []string{"teacher"}
+	}
 
 	return who, nil
 }

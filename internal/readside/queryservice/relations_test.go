@@ -1,0 +1,358 @@
+package queryservice_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
+	"github.com/cqrsflow/cqrsflow/query"
+	samplev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/sample/v1"
+)
+
+func TestMain(m *testing.M) { pgtest.Main(m) }
+
+// history is a history that has reached every position. It contains only current states.
+type history struct {
+	queryservice.History
+	states       map[event.StreamID]aggregates.Snapshot
+	deadLettered event.StreamID
+	// beforeEvents is called before events are read. It may be nil.
+	beforeEvents func()
+}
+
+func (h *history) State(_ context.Context, _ string, id event.StreamID, _ readstore.At) (aggregates.Snapshot, error) {
+	snapshot, found := h.states[id]
+	if !found {
+		return snapshot, event.ErrNotFound
+	}
+
+	return snapshot, nil
+}
+
+func (h *history) Events(context.Context, string, event.StreamID, event.Version, int) ([]readstore.Event, bool, error) {
+	if h.beforeEvents != nil {
+		h.beforeEvents()
+	}
+
+	return []readstore.Event{{}}, false, nil
+}
+
+func (h *history) IsDeadLettered(_ context.Context, _, _ string, id event.StreamID) (bool, error) {
+	return id == h.deadLettered, nil
+}
+
+func (*history) Wait(context.Context, []event.Position) ([]event.Position, error) { return nil, nil }
+
+// fixture is a Service with a list in PostgreSQL. Ada owns the trial a, tests b, and both owns and tests c. She has
+// nothing to do with d.
+type fixture struct {
+	*queryservice.Service
+	t       *testing.T
+	ada     context.Context
+	side    *searchtest.Side
+	list    queryservice.List
+	history *history
+}
+
+// Policies for the fixture.
+const (
+	ownersAndTestersRead = `@id("read") permit (principal, action == Action::"lab-tests.read", resource)
+		when { resource.owner == principal || resource.testers.contains(principal) };`
+	ownersSeeHistory = `@id("history") permit (principal, action == Action::"lab-tests.history", resource)
+		when { resource.owner == principal };`
+	allButTestersRead = `@id("all") permit (principal, action in Action::"queries", resource);
+		@id("blind") forbid (principal, action, resource) when { resource.testers.contains(principal) };`
+)
+
+func newFixture(t *testing.T, policies string, options ...decider.Option) *fixture {
+	t.Helper()
+	typ := searchtest.Trials(t, options...)
+	side := searchtest.New(t, pgtest.URL(t), nil, typ, listing.Options{List: []string{"number"}, Search: []string{}})
+	words, err := policy.NewVocabulary([]*aggregates.Type{typ})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	access, err := policy.Parse(words, []policy.Source{{Name: "test.cedar", Text: []byte(policies)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	f := &fixture{
+		t:       t,
+		ada:     principal.NewContext(t.Context(), principal.Principal{Kind: principal.User, ID: "ada"}),
+		side:    side,
+		list:    queryservice.List{List: side.List, States: side.States},
+		history: &history{states: map[event.StreamID]aggregates.Snapshot{}},
+	}
+	f.Service = queryservice.New(queryservice.Config{
+		Aggregates:  []*aggregates.Type{typ},
+		Access:      access,
+		History:     f.history,
+		DeadLetters: f.history,
+		Lists:       []queryservice.List{f.list},
+		Progress:    map[string]readstore.Progress{side.List.Name(): f.history, readstore.HistoryModel.Name: f.history},
+		Logger:      slog.New(slog.DiscardHandler),
+	})
+	for id, state := range map[string]*samplev1.Sample{
+		"a": searchtest.Trial(1, "ada"),
+		"b": searchtest.Trial(2, "bea", "ada"),
+		"c": searchtest.Trial(3, "ada", "ada"),
+		"d": searchtest.Trial(4, "bea"),
+	} {
+		side.Put(id, state)
+		f.record(event.StreamID(id), state)
+	}
+
+	return f
+}
+
+// record changes a stream in the history, but not in the list.
+func (f *fixture) record(id event.StreamID, state *samplev1.Sample) {
+	f.history.states[id] = aggregates.Snapshot{State: state, Version: f.history.states[id].Version + 1}
+}
+
+func (f *fixture) stream(id event.StreamID) queryservice.Stream {
+	return queryservice.Stream{Type: f.list.Type, ID: id}
+}
+
+// visible returns the streams that a function can read. It fails the test unless the other streams are not found.
+func (f *fixture) visible(read func(id event.StreamID) error) string {
+	f.t.Helper()
+	var ids []string
+	for _, id := range []event.StreamID{"a", "b", "c", "d"} {
+		if err := read(id); err == nil {
+			ids = append(ids, string(id))
+		} else if !errors.Is(err, event.ErrNotFound) {
+			f.t.Fatalf("%s: got %v, want no error or ErrNotFound", id, err)
+		}
+	}
+
+	return strings.Join(ids, " ")
+}
+
+func (f *fixture) readRow(id event.StreamID) error {
+	_, err := f.Row(f.ada, queryservice.Request{}, f.list, id)
+	return err
+}
+
+func (f *fixture) readState(id event.StreamID) error {
+	_, err := f.CurrentState(f.ada, queryservice.Request{}, f.stream(id))
+	return err
+}
+
+func (f *fixture) readEvents(id event.StreamID) error {
+	_, _, err := f.Events(f.ada, queryservice.Request{}, queryservice.EventsQuery{Stream: f.stream(id), Limit: 1})
+	return err
+}
+
+// runQuery runs a custom query that selects the IDs with Request.Scope or, if the spec is Owned, with Request.Owner.
+func (f *fixture) runQuery(spec query.Spec[string]) (any, error) {
+	spec.Handle = func(ctx context.Context, r *query.Request) (string, error) {
+		condition := r.Scope
+		if spec.Owned {
+			condition = fmt.Sprintf("'%s' IN ('', owner)", r.Owner)
+		}
+
+		rows, _ := r.Tx.Query(ctx, `SELECT id FROM lab_tests WHERE `+condition+` ORDER BY id`)
+		ids, err := pgx.CollectRows(rows, pgx.RowTo[string])
+		return strings.Join(ids, " "), err
+	}
+
+	custom := queryservice.CustomQuery{
+		Operation: readstore.OperationOf(spec),
+		Reads:     f.list.States.Model(),
+		Action:    "lab-tests.read",
+	}
+	custom.Handle = func(ctx context.Context, r *query.Request) (any, error) {
+		return custom.Run(ctx, f.side.Store.Pool(), r)
+	}
+	return f.RunCustomQuery(f.ada, queryservice.Request{}, custom, queryservice.Arguments{})
+}
+
+var bothRelations = map[string]string{"owner": "owner = $user", "testers": "testers @> ARRAY[$user]"}
+
+func TestEachActionHasItsOwnRelations(t *testing.T) {
+	f := newFixture(t, ownersAndTestersRead+ownersSeeHistory)
+	if got := f.visible(f.readState); got != "a b c" {
+		t.Errorf("got the states of %q, want a b c", got)
+	}
+
+	if got := f.visible(f.readEvents); got != "a c" {
+		t.Errorf("got the events of %q, want a c", got)
+	}
+}
+
+func TestAForbiddenRelationHidesStreams(t *testing.T) {
+	f := newFixture(t, allButTestersRead)
+	readOutcome := func(id event.StreamID) error {
+		outcome := event.Outcome{Aggregate: "lab-test", Stream: id, Kind: event.Accepted, Version: 1}
+		if !f.CanSeeStreamOf(f.ada, outcome, queryservice.Read) {
+			return event.ErrNotFound
+		}
+
+		return nil
+	}
+
+	for name, read := range map[string]func(event.StreamID) error{
+		"rows": f.readRow, "states": f.readState, "events": f.readEvents, "outcomes": readOutcome,
+	} {
+		if got := f.visible(read); got != "a d" {
+			t.Errorf("got the %s of %q, want a d", name, got)
+		}
+	}
+
+	envelope := &event.Envelope{Aggregate: "lab-test", Stream: "a"}
+	envelope.Transaction.Aggregate = "lab-test"
+	envelope.Transaction.Stream = "b"
+	if f.CanSeeSubject(f.ada, envelope) {
+		t.Error("an event names the forbidden subject of its transaction")
+	}
+}
+
+func TestCustomQueriesGetOnlyTheRowsOfTheirRelations(t *testing.T) {
+	const denied = "denied"
+	specs := map[string]query.Spec[string]{
+		"both":    {Relations: bothRelations},
+		"testers": {Relations: map[string]string{"testers": bothRelations["testers"]}},
+		"owned":   {Owned: true},
+		"none":    {},
+	}
+	const onlyTestersRead = `@id("a") permit (principal, action, resource) when { principal in resource.testers };`
+	const ownersUnlessTesters = `@id("a") permit (principal, action, resource) when { resource.owner == principal }
+		unless { resource.testers.contains(principal) };`
+	for name, c := range map[string]struct {
+		policies string
+		want     map[string]string // by spec
+	}{
+		"either":   {ownersAndTestersRead, map[string]string{"both": "a b c", "testers": "b c", "owned": "a c"}},
+		"testers":  {onlyTestersRead, map[string]string{"both": "b c", "testers": "b c"}},
+		"negation": {allButTestersRead, map[string]string{"both": "a d", "testers": "a d"}},
+		"unless":   {ownersUnlessTesters, map[string]string{"both": "a"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t, c.policies)
+			for specName, spec := range specs {
+				got, err := f.runQuery(spec)
+				if errors.Is(err, query.ErrDenied) {
+					got = denied
+				}
+
+				want, isPermitted := c.want[specName]
+				if !isPermitted {
+					want = denied
+				}
+
+				if got != want {
+					t.Errorf("the query %q: got %q, %v; want %q", specName, got, err, want)
+				}
+			}
+		})
+	}
+}
+
+// A list does not apply the events of a stream that it has dead-lettered. During a rebuild, its rows have the relations
+// of an earlier version of the program.
+func TestStaleRowsDoNotKeepAccess(t *testing.T) {
+	for name, makeStale := range map[string]func(f *fixture) error{
+		"dead letter": func(f *fixture) error {
+			batch := searchtest.Batch(f.side.Rows, f.side.Event("b", 2, nil))
+			batch.Events = nil
+			for i, id := range []event.StreamKey{"b", "c"} {
+				batch.AddDeadLetters = append(batch.AddDeadLetters, runner.DeadLetter{Stream: id, Offset: int64(i)})
+			}
+
+			return f.side.Rows.Apply(f.ada, batch)
+		},
+		"rebuild": func(f *fixture) error {
+			_, err := f.side.Store.Pool().Exec(f.ada, `UPDATE {meta}.versions SET schema_version = schema_version - 1`)
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t, ownersAndTestersRead)
+			if err := makeStale(f); err != nil {
+				t.Fatal(err)
+			}
+
+			spec := query.Spec[string]{Relations: bothRelations}
+			if got, err := f.runQuery(spec); got != "a b c" {
+				t.Errorf("before ada leaves, the custom query has %q, %v; want a b c", got, err)
+			}
+
+			f.record("b", searchtest.Trial(2, "bea"))
+
+			if got := f.visible(f.readRow); got != "a c" {
+				t.Errorf("got the rows %q, want a c", got)
+			}
+
+			// The first page has only a, so b could show only in the total, the facets and the next page.
+			q := queryservice.ListQuery{Search: "blue", Sort: "id", Limit: 1, Count: true, Facets: []string{"number"}}
+			first, err := f.Rows(f.ada, queryservice.Request{}, f.list, q)
+			if got := fmt.Sprint(first.Total, first.Facets); err != nil || got != "2 map[number:[{1 1} {3 1}]]" {
+				t.Fatalf("got the counts %s, %v; want those of a and c", got, err)
+			}
+
+			q.Cursor = first.Cursor
+			second, err := f.Rows(f.ada, queryservice.Request{}, f.list, q)
+			if err != nil || len(second.Items) != 1 || second.Items[0].ID != "c" || second.Cursor != "" {
+				t.Errorf("got the second page %+v, %v; want only c", second, err)
+			}
+
+			if got, err := f.runQuery(spec); !errors.Is(err, event.ErrUnavailable) {
+				t.Errorf("the custom query has %q, %v; want ErrUnavailable", got, err)
+			}
+		})
+	}
+}
+
+func TestEventsAfterLeavingAreNotShown(t *testing.T) {
+	f := newFixture(t, ownersSeeHistory)
+	f.history.beforeEvents = func() { f.record("a", searchtest.Trial(1, "bea")) }
+	if err := f.readEvents("a"); !errors.Is(err, event.ErrNotFound) {
+		t.Errorf("got %v, want ErrNotFound, because ada left while the events were read", err)
+	}
+}
+
+func TestUnknownRelationsHideAStream(t *testing.T) {
+	lead := decider.Relation("lead", func(s *samplev1.Sample) string { return []string{"", "", "", "", ""}[s.Number] })
+	f := newFixture(t, allButTestersRead, lead)
+	f.history.deadLettered = "a"
+	f.record("d", searchtest.Trial(99, "bea")) // the function of the relation panics
+
+	if got := f.visible(f.readState); got != "" {
+		t.Errorf("got the states of %q, want none", got)
+	}
+}
+
+// pausedIndex is a list whose search index has no progress, so waiting for it fails.
+type pausedIndex struct{ queryservice.States }
+
+func (pausedIndex) SearchModel() readstore.Model { return readstore.Model{Name: "paused"} }
+
+func TestRestrictedSearchesDoNotWaitForTheIndex(t *testing.T) {
+	f := newFixture(t, ownersAndTestersRead)
+	list := queryservice.List{List: f.list.List, States: pausedIndex{f.list.States}}
+	req := queryservice.Request{After: []event.Position{{Aggregate: "lab-test"}}}
+
+	found, err := f.Rows(f.ada, req, list, queryservice.ListQuery{Search: "blue", Limit: 9})
+	if err != nil || len(found.Items) != 3 {
+		t.Errorf("got %d rows, %v; want 3", len(found.Items), err)
+	}
+}
