@@ -48,13 +48,22 @@ type depot struct {
 // depotPolicy permits everything, so that only the preparation protects the price.
 const depotPolicy = `@id("all") permit (principal, action, resource) unless { principal == User::"eve" };`
 
+// optionalLogin is like login, but treats a request without a name as anonymous.
+func optionalLogin(r *http.Request) (principal.Principal, error) {
+	if name, _, _ := r.BasicAuth(); name == "" {
+		return principal.Principal{}, nil
+	}
+
+	return login(r)
+}
+
 func runDepot(t *testing.T, policyMode string) *depot {
 	t.Helper()
 	d := &depot{}
 	d.price.Store(100)
 
-	cfg := cqrsflow.Config{Data: t.TempDir(), PolicyMode: policyMode}
-	d.app = runWith(t, cfg, append(freight.Parts(d.quote), cqrsflow.Policies(depotPolicy), console.Part())...)
+	cfg := cqrsflow.Config{Data: t.TempDir(), PolicyMode: policyMode, Authenticate: optionalLogin}
+	d.app = runApp(t, cfg, append(freight.Parts(d.quote), cqrsflow.Policies(depotPolicy), console.Part())...)
 	require.NoError(t, d.app.Ready(t.Context()))
 
 	var err error
@@ -319,6 +328,9 @@ func TestPrepare(t *testing.T) {
 		result, err := d.parcels.Do(anonymous, "anonymous", &freightv1.Book{Zone: "a"})
 		require.NoError(t, err)
 		require.Empty(t, result.Principal)
+
+		response := post(d.app, "", "/v1/parcels/anonymous/book", `{"zone": "a"}`)
+		requireResponse(t, response, 200, `"quotedFor":"anonymous anonymous"`)
 	})
 
 	t.Run("policies still apply", func(t *testing.T) {

@@ -3,6 +3,7 @@
 package preparer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -92,9 +93,8 @@ func (p *Preparer) Prepare(
 
 	ctx = context.WithValue(p.withApp(ctx), runningKey{}, true)
 	ctx = principal.NewContext(ctx, sender)
-	if command.Tenant != "" {
-		ctx = principal.WithTenant(ctx, command.Tenant)
-	}
+	// The tenant is selected explicitly, so that it remains if the function acts as a service.
+	ctx = principal.WithTenant(ctx, cmp.Or(command.Tenant, principal.Tenant(ctx)))
 
 	data, err := f.run(ctx, command.Stream, input)
 	if err != nil {
