@@ -51,7 +51,8 @@ type Spec struct {
 	// 5 s to 10 minutes. Later occurrences wait until it succeeds, or until an operator skips the occurrence.
 	//
 	// Run must return soon after ctx ends. That happens after Timeout, when the process stops, when an operator skips
-	// the occurrence, and 10 s before another process may take over because this one has lost its database.
+	// the occurrence, and 10 s before another process may take over because this one has lost its database. A run
+	// whose context has ended does not count as a success, even if Run returns nil.
 	Run func(ctx context.Context, app *cqrsflow.App, at time.Time) error
 }
 

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -132,14 +133,15 @@ func (r *run) safeTimeLeft(leasedAt time.Time) time.Duration {
 	return r.timing.lease - r.timing.margin - time.Since(leasedAt)
 }
 
-// call calls the job's function. If ctx has ended, the error also wraps the cause.
+// call calls the job's function. If ctx has ended, the error wraps the cause, even if the function has returned nil,
+// because the function may have left its work unfinished.
 func (r *run) call(ctx context.Context) error {
 	r.log.Info("a scheduled run begins")
 	began := time.Now()
 	err := panics.Catch(func() error { return r.job.Run(ctx, r.at) })
 	took := time.Since(began)
-	if err != nil && ctx.Err() != nil {
-		err = fmt.Errorf("%w, after %v: %w", context.Cause(ctx), took.Round(time.Millisecond), err)
+	if ctx.Err() != nil {
+		err = fmt.Errorf("%w, after %v: %w", context.Cause(ctx), took.Round(time.Millisecond), cmp.Or(err, ctx.Err()))
 	}
 
 	result := "succeeded"

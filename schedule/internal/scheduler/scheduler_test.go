@@ -125,12 +125,12 @@ func TestFailedRunIsRepeated(t *testing.T) {
 		"binary text": {func(context.Context) error { return errors.New(strings.Repeat("\x00\xff", 900)) }, "…"},
 		"timeout": {func(ctx context.Context) error {
 			<-ctx.Done()
-			return ctx.Err()
+			return nil // an interrupted run has not succeeded, whatever it returns
 		}, "exceeded its timeout"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSystem(t)
-			s.timeout = 10 * time.Millisecond
+			s.timeout = 2 * time.Second
 			var failed atomic.Bool
 			p := s.start("a", func(ctx context.Context) error {
 				if failed.Swap(true) {
@@ -173,7 +173,7 @@ func TestRunThatIgnoresItsTimeoutIsReportedAndKeepsItsLease(t *testing.T) {
 	}
 
 	close(release)
-	s.expectRuns(other, "03-28 02:30")
+	other.await(isFailing)
 }
 
 func TestChangedExpressionAppliesFromItsDeployment(t *testing.T) {
