@@ -74,12 +74,13 @@ func (c *readCmd) Run(env *subcommand.Env) error {
 
 	printer := &topicPrinter{spec: spec, options: options, admin: kadm.NewClient(client), next: map[int32]int64{}}
 	for {
-		if err := printer.printNew(env.Ctx, env.Stdout); err != nil || !c.Follow {
+		err := printer.printNew(env.Ctx, env.Stdout)
+		if !c.Follow || (err != nil && env.Ctx.Err() == nil) {
 			return err
 		}
 
-		if err := backoff.Sleep(env.Ctx, followInterval); err != nil {
-			return err
+		if backoff.Sleep(env.Ctx, followInterval) != nil {
+			return nil // an interrupt is the normal end of --follow
 		}
 	}
 }

@@ -478,6 +478,51 @@ func TestOutboundUsesFirstOnlyOnce(t *testing.T) {
 	f.assertPublished(versions(3, 1, 2))
 }
 
+// A long retry takes two transactions: the first marks a dead letter as the next to retry, and the second removes it.
+// If the member reads only the first of them back, it must not retry that dead letter again.
+func TestOutboundRepeatsNothingAfterAnInterruptedRead(t *testing.T) {
+	const events = 510
+	var fixed atomic.Bool
+	f := newOutboundFixture(t, func(e *event.Recorded, _ *kgo.Record) error {
+		if !fixed.Load() || e.Stream != "o-0" {
+			return errors.New("broken")
+		}
+
+		return nil
+	})
+	f.createTopic(1, nil)
+	f.pay(1, events)
+	partition := topology.PartitionOf("o-0", f.Partitions)
+	f.Append(t, "order", paid(inPartition(partition, f.Partitions, 0), "c")) // its dead letter keeps the member reading
+	r, _ := start(t, f.cfg)
+	logtest.Until(t, "all is dead-lettered", func() bool { return r.Status().DeadLetteredEvents == events+1 })
+
+	f.Cluster.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		for _, topic := range req.(*kmsg.FetchRequest).Topics {
+			for i := range topic.Partitions {
+				topic.Partitions[i].PartitionMaxBytes = 1 // one batch at a time
+			}
+		}
+
+		return nil, nil, false
+	})
+	isAfterFirstTransaction := func(req kmsg.Request) bool {
+		fetched := req.(*kmsg.FetchRequest).Topics
+		return len(fetched) == 1 && fetched[0].Partitions[0].FetchOffset > events+500
+	}
+	fault := f.Cluster.Fault(kfake.Fault{
+		Keys:  []kmsg.Key{kmsg.Fetch},
+		Topic: topology.TopicsOf("", "order").DeadLetters,
+		Err:   kerr.InvalidRequest,
+		When:  isAfterFirstTransaction,
+	})
+	fixed.Store(true)
+	mustMark(t, events, r.Retry, "o-0")
+	logtest.Until(t, "the read has failed", func() bool { return fault.Hits() == 1 })
+	f.pay(1, 1)
+	f.assertPublished(versions(1, 1, events+1))
+}
+
 // After a rollback, the release may not know the type of a dead letter. A retry must not discard it.
 func TestRetryKeepsADeadLetterOfAnUnknownType(t *testing.T) {
 	f := newOutboundFixture(t, func(*event.Recorded, *kgo.Record) error { return errors.New("broken") })

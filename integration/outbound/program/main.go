@@ -1,5 +1,5 @@
-// Command program is the sample school with a second outbound topic, whose records a test controls through the
-// students' e-mail addresses.
+// Command program has the students of the sample school, with a second outbound topic whose records a test controls
+// through their e-mail addresses.
 package main
 
 import (
@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/cli"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/school"
@@ -16,12 +17,14 @@ import (
 )
 
 func main() {
-	cli.Main(append(school.Parts(), outbound.Part(outbound.Spec{
+	addresses := outbound.Spec{
 		Name:  "addresses",
 		Topic: "public.addresses",
 		First: outbound.Start,
 		On:    []outbound.Handler{outbound.On(address), outbound.Raw(unacceptable)},
-	}))...)
+	}
+	cli.Main(cqrsflow.Tenants(), cqrsflow.Aggregate(school.Students),
+		outbound.Part(school.Enrolments), outbound.Part(addresses))
 }
 
 func address(e *event.Recorded, changed *schoolv1.EmailChanged) (string, *schoolv1.Student) {
