@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -23,10 +24,10 @@ import (
 )
 
 type deadLettersCmd struct {
-	List  deadLettersListCmd  `cmd:"" help:"List the events that projections and reactors have dead-lettered."`
-	Show  deadLettersShowCmd  `cmd:"" help:"Show the dead letters of a stream, with the content of their events."`
+	List  deadLettersListCmd  `cmd:"" help:"List the events and foreign records that consumers have dead-lettered."`
+	Show  deadLettersShowCmd  `cmd:"" help:"Show the dead letters of a stream with their events, or the copy of a foreign record."`
 	Retry deadLettersRetryCmd `cmd:"" help:"Retry dead letters in order, with the code that is currently deployed."`
-	Drop  deadLettersDropCmd  `cmd:"" help:"Skip the event that blocks a stream, for one projection or reactor."`
+	Drop  deadLettersDropCmd  `cmd:"" help:"Skip the event that blocks a stream for one consumer, or discard a foreign record."`
 }
 
 func newDeadLettersCmd() deadLettersCmd {
@@ -43,7 +44,7 @@ const deadLetterTimeLayout = "2006-01-02T15:04:05Z"
 
 type deadLettersListCmd struct {
 	subcommand.OpsFlags
-	Projection string `arg:"" optional:"" help:"List only the dead letters of this projection or reactor."`
+	Projection string `arg:"" optional:"" help:"List only the dead letters of this projection, reactor or inbound."`
 }
 
 func (c *deadLettersListCmd) Run(env *subcommand.Env) error {
@@ -75,10 +76,18 @@ func (c *deadLettersListCmd) Run(env *subcommand.Env) error {
 			reason = strings.ReplaceAll(reason, "\n", " ")
 			since := letter.DeadLetteredAt.Format(deadLetterTimeLayout)
 			fmt.Fprintf(w, "%s\t%s\t%d@%d\t%d\t%s\t%s\n",
-				letter.Projection, letter.Stream.In(letter.Aggregate), letter.Partition, letter.Offset,
-				letter.Attempts, since, reason)
+				letter.Projection, subjectOf(letter), letter.Partition, letter.Offset, letter.Attempts, since, reason)
 		}
 	})
+}
+
+// subjectOf returns the stream of a dead-lettered event, or the number and the key of a foreign record.
+func subjectOf(letter consumeradmin.DeadLetter) string {
+	if letter.Record != 0 {
+		return fmt.Sprintf(`record %d, key "%s"`, letter.Record, letter.Key)
+	}
+
+	return letter.Stream.In(letter.Aggregate).String()
 }
 
 // fetchDeadLetters returns the dead letters for which keep returns true. The result is never nil on success.
@@ -116,11 +125,15 @@ type deadLetterEvent struct {
 
 type deadLettersShowCmd struct {
 	subcommand.OpsFlags
-	Projection string `arg:"" help:"The projection or reactor."`
-	Stream     string `arg:"" help:"[TENANT/]AGGREGATE/ID, such as order/o-1."`
+	Projection string `arg:"" help:"The projection, reactor or inbound."`
+	Stream     string `arg:"" help:"[TENANT/]AGGREGATE/ID, such as order/o-1. For an inbound, the number of a record."`
 }
 
 func (c *deadLettersShowCmd) Run(env *subcommand.Env) error {
+	if isInbound(env, c.Projection) {
+		return c.showRecord(env)
+	}
+
 	aggregate, address, err := env.Target(c.Stream)
 	if err != nil {
 		return err
@@ -253,11 +266,16 @@ func decodeDeadLetterEvent(
 
 type deadLettersRetryCmd struct {
 	subcommand.OpsFlags
-	Projection string `arg:"" help:"The projection or reactor."`
-	Stream     string `arg:"" optional:"" help:"[TENANT/]AGGREGATE/ID. Defaults to all streams."`
+	Projection string `arg:"" help:"The projection, reactor or inbound."`
+	Stream     string `arg:"" optional:"" help:"[TENANT/]AGGREGATE/ID or, for an inbound, the number of a record. Defaults to all."`
 }
 
 func (c *deadLettersRetryCmd) Run(env *subcommand.Env) error {
+	if isInbound(env, c.Projection) {
+		selector := cmp.Or(c.Stream, "all")
+		return changeRecords(c.OpsFlags, env, "retry", c.Projection, selector, "%d records will be retried\n")
+	}
+
 	request := consumeradmin.DeadLetterRequest{Projection: c.Projection}
 	if c.Stream != "" {
 		aggregate, address, err := env.Target(c.Stream)
@@ -279,11 +297,15 @@ func (c *deadLettersRetryCmd) Run(env *subcommand.Env) error {
 
 type deadLettersDropCmd struct {
 	subcommand.OpsFlags
-	Projection string `arg:"" help:"The projection or reactor."`
-	Stream     string `arg:"" help:"[TENANT/]AGGREGATE/ID, such as order/o-1."`
+	Projection string `arg:"" help:"The projection, reactor or inbound."`
+	Stream     string `arg:"" help:"[TENANT/]AGGREGATE/ID, such as order/o-1. For an inbound, the number of a record, or 'all' for all dead letters."`
 }
 
 func (c *deadLettersDropCmd) Run(env *subcommand.Env) error {
+	if isInbound(env, c.Projection) {
+		return changeRecords(c.OpsFlags, env, "drop", c.Projection, c.Stream, "%d records dropped\n")
+	}
+
 	aggregate, address, err := env.Target(c.Stream)
 	if err != nil {
 		return err

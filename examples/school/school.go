@@ -9,6 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/inbound"
 	"github.com/cqrsflow/cqrsflow/outbound"
 )
 
@@ -34,7 +35,7 @@ func Parts() []cqrsflow.Part {
 		cqrsflow.Aggregate(Wallets, cqrsflow.List("balance")),
 		cqrsflow.Aggregate(Rates), cqrsflow.Prepare(lookUpRate),
 		cqrsflow.Projection(Roster), cqrsflow.Query(RosterOfCourse),
-		outbound.Part(Enrolments),
+		inbound.Part(Payments), outbound.Part(Enrolments),
 		cqrsflow.Policies(Policies), cqrsflow.Schema(protos),
 	}
 }

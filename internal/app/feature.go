@@ -33,6 +33,8 @@ type Feature struct {
 	// Consumers returns the feature's consumers of the log. The parameter served contains the aggregate types that the
 	// HTTP API serves.
 	Consumers func(served []*aggregates.Type, lists []*listing.List, s *config.Settings) []Consumer
+	// Inbounds returns the feature's consumers of foreign topics.
+	Inbounds func(*Program) []Inbound
 	// Policies are added to the built-in policies.
 	Policies []policy.Source
 	// Routes are the feature's routes at the gateway, in YAML. Other parts cannot use the same paths.

@@ -44,7 +44,7 @@ func Vocabulary(set *program.Set) (*policy.Vocabulary, error) {
 }
 
 // BuiltInPolicies returns the policies that apply even without a folder of policies: the policies of cqrsflow, of the
-// features and of the application. Each reactor and deadline also gets a policy that permits its commands.
+// features and of the application. Each reactor, deadline and inbound topic gets a policy for its commands.
 func BuiltInPolicies(prog *Program) []policy.Source {
 	sources := policy.Defaults()
 	for _, feature := range prog.Features {
@@ -54,12 +54,16 @@ func BuiltInPolicies(prog *Program) []policy.Source {
 	for _, r := range prog.Reactors {
 		if r.Outbound == nil {
 			commands := slices.Sorted(maps.Keys(r.Targets))
-			sources = append(sources, permitCommands("reactor", r.Name, commands...))
+			sources = append(sources, permitCommands(reactors.ServiceName, "reactor", r.Name, commands...))
 		}
 	}
 
 	for _, d := range prog.Deadlines {
-		sources = append(sources, permitCommands("deadline", d.Name(), schemas.Name(d.Command)))
+		sources = append(sources, permitCommands(reactors.ServiceName, "deadline", d.Name(), schemas.Name(d.Command)))
+	}
+
+	for _, i := range prog.Inbounds() {
+		sources = append(sources, permitCommands(i.Service(), "inbound", i.Name, i.Commands...))
 	}
 
 	for i, text := range prog.Policies {
@@ -72,8 +76,8 @@ func BuiltInPolicies(prog *Program) []policy.Source {
 	return sources
 }
 
-// permitCommands returns the policy that lets a reactor or a deadline of the program send its commands.
-func permitCommands(kind, name string, commands ...string) policy.Source {
+// permitCommands returns the policy that lets a part of the program send its commands as a service.
+func permitCommands(service, kind, name string, commands ...string) policy.Source {
 	var actions []string
 	for _, command := range commands {
 		actions = append(actions, fmt.Sprintf("Action::%q", command))
@@ -82,7 +86,7 @@ func permitCommands(kind, name string, commands ...string) policy.Source {
 	return policy.Source{
 		Name: kind + " " + name,
 		Text: fmt.Appendf(nil, "@id(%q)\npermit (principal == Service::%q, action in [%s], resource);\n",
-			policyID(kind+"-"+name), reactors.ServiceName, strings.Join(actions, ", ")),
+			policyID(kind+"-"+name), service, strings.Join(actions, ", ")),
 	}
 }
 

@@ -60,6 +60,21 @@ type consumer struct {
 	// Rebuild is the progress of the current rebuild, or nil.
 	Rebuild     *struct{ Version, Done, Total int64 }
 	Rebuildable bool
+	// Inbound is nil unless the consumer reads a foreign topic. DeadLettered then counts records.
+	Inbound *inboundTopic
+}
+
+// inboundTopic is the progress of a consumer in a foreign topic.
+type inboundTopic struct {
+	Partitions []partition
+	Waiting    int64
+	Records    []struct {
+		ID, Offset          int64
+		Partition, Attempts int
+		Key, Reason         string
+		Waiting             bool
+		Since               time.Time
+	}
 }
 
 // consumerInput is an aggregate type whose events a consumer reads, with the consumer's lag in these events.
@@ -157,6 +172,7 @@ type concern struct{ State, Text, Link string }
 type homeData struct {
 	Catalog  *catalog
 	Lanes    []lane
+	Inbounds []*consumer
 	Concerns []concern
 	Problem  *problem
 }
@@ -229,6 +245,12 @@ func (d *homeData) addLanes(status *pipeline) {
 	})
 	for i := range status.Consumers {
 		reader := &status.Consumers[i]
+		deadLetterUnit := "stream"
+		if reader.Inbound != nil {
+			d.Inbounds = append(d.Inbounds, reader)
+			deadLetterUnit = "record"
+		}
+
 		text := ""
 		switch reader.State() {
 		case "stopped":
@@ -237,7 +259,7 @@ func (d *homeData) addLanes(status *pipeline) {
 				text = reader.Name + " cannot continue: " + reader.Problem
 			}
 		case "dead-lettered":
-			text = fmt.Sprintf("%s has %d dead-lettered stream", reader.Name, reader.DeadLettered)
+			text = fmt.Sprintf("%s has %d dead-lettered %s", reader.Name, reader.DeadLettered, deadLetterUnit)
 			if reader.DeadLettered > 1 {
 				text += "s"
 			}
@@ -268,7 +290,12 @@ func (c *call) consumerPage() error {
 		return notFound("There is no consumer with this name.")
 	}
 
-	return c.render("consumer", page{Title: name, Active: "home", Live: liveInterval, Data: &all.Consumers[i]})
+	template := "consumer"
+	if all.Consumers[i].Inbound != nil {
+		template = "inbound"
+	}
+
+	return c.render(template, page{Title: name, Active: "home", Live: liveInterval, Data: &all.Consumers[i]})
 }
 
 // flowPage shows how commands of an aggregate type are decided.
@@ -305,7 +332,7 @@ func (c *call) repair() error {
 	}
 
 	query := url.Values{}
-	for _, field := range []string{"aggregate", "stream"} {
+	for _, field := range []string{"aggregate", "stream", "record"} {
 		if v := c.r.PostForm.Get(field); v != "" {
 			query.Set(field, v)
 		}

@@ -1558,6 +1558,52 @@ func (x *Transfer) GetAmount() int32 {
 	return 0
 }
 
+// ReceivePayment credits a payment from the bank to this wallet.
+type ReceivePayment struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The amount, in cents.
+	Amount        int32 `protobuf:"varint,1,opt,name=amount,proto3" json:"amount,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReceivePayment) Reset() {
+	*x = ReceivePayment{}
+	mi := &file_v1_school_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReceivePayment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReceivePayment) ProtoMessage() {}
+
+func (x *ReceivePayment) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_school_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReceivePayment.ProtoReflect.Descriptor instead.
+func (*ReceivePayment) Descriptor() ([]byte, []int) {
+	return file_v1_school_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *ReceivePayment) GetAmount() int32 {
+	if x != nil {
+		return x.Amount
+	}
+	return 0
+}
+
 // Debit is the payer's step of Transfer.
 type Debit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1569,7 +1615,7 @@ type Debit struct {
 
 func (x *Debit) Reset() {
 	*x = Debit{}
-	mi := &file_v1_school_proto_msgTypes[31]
+	mi := &file_v1_school_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1581,7 +1627,7 @@ func (x *Debit) String() string {
 func (*Debit) ProtoMessage() {}
 
 func (x *Debit) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_school_proto_msgTypes[31]
+	mi := &file_v1_school_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1594,7 +1640,7 @@ func (x *Debit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Debit.ProtoReflect.Descriptor instead.
 func (*Debit) Descriptor() ([]byte, []int) {
-	return file_v1_school_proto_rawDescGZIP(), []int{31}
+	return file_v1_school_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Debit) GetAmount() int32 {
@@ -1615,7 +1661,7 @@ type Credit struct {
 
 func (x *Credit) Reset() {
 	*x = Credit{}
-	mi := &file_v1_school_proto_msgTypes[32]
+	mi := &file_v1_school_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1627,7 +1673,7 @@ func (x *Credit) String() string {
 func (*Credit) ProtoMessage() {}
 
 func (x *Credit) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_school_proto_msgTypes[32]
+	mi := &file_v1_school_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1640,7 +1686,7 @@ func (x *Credit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credit.ProtoReflect.Descriptor instead.
 func (*Credit) Descriptor() ([]byte, []int) {
-	return file_v1_school_proto_rawDescGZIP(), []int{32}
+	return file_v1_school_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Credit) GetAmount() int32 {
@@ -1661,7 +1707,7 @@ type WalletOpened struct {
 
 func (x *WalletOpened) Reset() {
 	*x = WalletOpened{}
-	mi := &file_v1_school_proto_msgTypes[33]
+	mi := &file_v1_school_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1673,7 +1719,7 @@ func (x *WalletOpened) String() string {
 func (*WalletOpened) ProtoMessage() {}
 
 func (x *WalletOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_school_proto_msgTypes[33]
+	mi := &file_v1_school_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1686,7 +1732,7 @@ func (x *WalletOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WalletOpened.ProtoReflect.Descriptor instead.
 func (*WalletOpened) Descriptor() ([]byte, []int) {
-	return file_v1_school_proto_rawDescGZIP(), []int{33}
+	return file_v1_school_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WalletOpened) GetBalance() int32 {
@@ -1707,7 +1753,7 @@ type Debited struct {
 
 func (x *Debited) Reset() {
 	*x = Debited{}
-	mi := &file_v1_school_proto_msgTypes[34]
+	mi := &file_v1_school_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1719,7 +1765,7 @@ func (x *Debited) String() string {
 func (*Debited) ProtoMessage() {}
 
 func (x *Debited) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_school_proto_msgTypes[34]
+	mi := &file_v1_school_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1732,7 +1778,7 @@ func (x *Debited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Debited.ProtoReflect.Descriptor instead.
 func (*Debited) Descriptor() ([]byte, []int) {
-	return file_v1_school_proto_rawDescGZIP(), []int{34}
+	return file_v1_school_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Debited) GetAmount() int32 {
@@ -1753,7 +1799,7 @@ type Credited struct {
 
 func (x *Credited) Reset() {
 	*x = Credited{}
-	mi := &file_v1_school_proto_msgTypes[35]
+	mi := &file_v1_school_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1765,7 +1811,7 @@ func (x *Credited) String() string {
 func (*Credited) ProtoMessage() {}
 
 func (x *Credited) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_school_proto_msgTypes[35]
+	mi := &file_v1_school_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1778,7 +1824,7 @@ func (x *Credited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credited.ProtoReflect.Descriptor instead.
 func (*Credited) Descriptor() ([]byte, []int) {
-	return file_v1_school_proto_rawDescGZIP(), []int{35}
+	return file_v1_school_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Credited) GetAmount() int32 {
@@ -1876,7 +1922,9 @@ const file_v1_school_proto_rawDesc = "" +
 	"\abalance\x18\x01 \x01(\x05B\v\xbaH\b\x1a\x06\x18\xc0\x84=(\x00R\abalance\"H\n" +
 	"\bTransfer\x12\x17\n" +
 	"\x02to\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\x02to\x12#\n" +
-	"\x06amount\x18\x02 \x01(\x05B\v\xbaH\b\x1a\x06\x18\xc0\x84=(\x01R\x06amount\"\x1f\n" +
+	"\x06amount\x18\x02 \x01(\x05B\v\xbaH\b\x1a\x06\x18\xc0\x84=(\x01R\x06amount\"5\n" +
+	"\x0eReceivePayment\x12#\n" +
+	"\x06amount\x18\x01 \x01(\x05B\v\xbaH\b\x1a\x06\x18\xc0\x84=(\x01R\x06amount\"\x1f\n" +
 	"\x05Debit\x12\x16\n" +
 	"\x06amount\x18\x01 \x01(\x05R\x06amount\" \n" +
 	"\x06Credit\x12\x16\n" +
@@ -1900,7 +1948,7 @@ func file_v1_school_proto_rawDescGZIP() []byte {
 	return file_v1_school_proto_rawDescData
 }
 
-var file_v1_school_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_v1_school_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_v1_school_proto_goTypes = []any{
 	(*Student)(nil),           // 0: school.v1.Student
 	(*RegisterStudent)(nil),   // 1: school.v1.RegisterStudent
@@ -1933,11 +1981,12 @@ var file_v1_school_proto_goTypes = []any{
 	(*Wallet)(nil),            // 28: school.v1.Wallet
 	(*OpenWallet)(nil),        // 29: school.v1.OpenWallet
 	(*Transfer)(nil),          // 30: school.v1.Transfer
-	(*Debit)(nil),             // 31: school.v1.Debit
-	(*Credit)(nil),            // 32: school.v1.Credit
-	(*WalletOpened)(nil),      // 33: school.v1.WalletOpened
-	(*Debited)(nil),           // 34: school.v1.Debited
-	(*Credited)(nil),          // 35: school.v1.Credited
+	(*ReceivePayment)(nil),    // 31: school.v1.ReceivePayment
+	(*Debit)(nil),             // 32: school.v1.Debit
+	(*Credit)(nil),            // 33: school.v1.Credit
+	(*WalletOpened)(nil),      // 34: school.v1.WalletOpened
+	(*Debited)(nil),           // 35: school.v1.Debited
+	(*Credited)(nil),          // 36: school.v1.Credited
 }
 var file_v1_school_proto_depIdxs = []int32{
 	25, // 0: school.v1.IssueInvoice.invoice:type_name -> school.v1.Invoice
@@ -1960,7 +2009,7 @@ func file_v1_school_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_school_proto_rawDesc), len(file_v1_school_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   36,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -61,6 +61,7 @@ type Admin struct {
 	// the projection's versions.
 	Drivers  []*rebuild.Driver
 	Reactors []*reactors.Reactor
+	Inbounds []Inbound
 	// Store is nil if no role of the process uses PostgreSQL.
 	Store *pgstore.Store
 	Kafka *kadm.Client

@@ -19,6 +19,9 @@ type DeadLetter struct {
 	Version    int             `json:"version"`
 	Aggregate  string          `json:"aggregate"`
 	Stream     event.StreamKey `json:"stream"`
+	// Record and Key replace Aggregate and Stream for an inbound topic: the number of the copy, and the record's key.
+	Record int64  `json:"record,omitempty"`
+	Key    string `json:"key,omitempty"`
 	// Source, Partition and Offset locate the record in Kafka.
 	Source    runner.Source `json:"source"`
 	Partition int32         `json:"partition"`
@@ -36,6 +39,9 @@ type DeadLetterRequest struct {
 	Projection string          `json:"projection"`
 	Aggregate  string          `json:"aggregate"`
 	Stream     event.StreamKey `json:"stream"`
+	// Record selects one record of an inbound topic. AllRecords confirms that all its dead letters are meant.
+	Record     int64 `json:"record,omitempty"`
+	AllRecords bool  `json:"allRecords,omitempty"`
 }
 
 // DeadLetterResult contains the number of events that were marked for a retry or dropped.
@@ -79,7 +85,8 @@ func (a *Admin) listDeadLetters(ctx context.Context) ([]DeadLetter, error) {
 		}
 	}
 
-	return list, nil
+	records, err := a.inboundDeadLetters(ctx)
+	return append(list, records...), err
 }
 
 // newDeadLetter converts a stored dead letter. The caller sets Projection and Version.
@@ -103,6 +110,14 @@ func (a *Admin) RetryDeadLetters(ctx context.Context, request DeadLetterRequest)
 		return DeadLetterResult{}, errNoProjectionName
 	}
 
+	inbound, err := a.inboundFor(request)
+	if err != nil {
+		return DeadLetterResult{}, err
+	}
+	if inbound != nil {
+		return newDeadLetterResult(inbound.Retry(ctx, request.Record))
+	}
+
 	if reactor := a.findReactor(request.Projection); reactor != nil {
 		return newDeadLetterResult(reactor.Retry(ctx, request.Aggregate, request.Stream))
 	}
@@ -117,6 +132,14 @@ func (a *Admin) RetryDeadLetters(ctx context.Context, request DeadLetterRequest)
 
 // dropDeadLetters discards the dead letters of one stream. The error wraps event.ErrNotFound if there are none.
 func (a *Admin) dropDeadLetters(ctx context.Context, request DeadLetterRequest) (DeadLetterResult, error) {
+	inbound, err := a.inboundFor(request)
+	if err != nil {
+		return DeadLetterResult{}, err
+	}
+	if inbound != nil && (request.Record != 0 || request.AllRecords) {
+		return newDeadLetterResult(inbound.Drop(ctx, request.Record))
+	}
+
 	if request.Projection == "" || request.Stream == "" {
 		return DeadLetterResult{}, fmt.Errorf("%w: projection and stream are required", event.ErrInvalid)
 	}

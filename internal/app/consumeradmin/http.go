@@ -18,30 +18,31 @@ const maxRequestBytes = 8 << 20
 
 // AddRoutes adds the endpoints for dead letters and for versions of projections to the operations port.
 func (a *Admin) AddRoutes(server *ops.Server) {
-	server.Handle("GET /dead-letters", listHandler(a.listDeadLetters))
-	server.Handle("POST /dead-letters/retry", actionHandler(a.RetryDeadLetters))
-	server.Handle("POST /dead-letters/drop", actionHandler(a.dropDeadLetters))
+	server.Handle("GET /dead-letters", ListHandler(a.listDeadLetters))
+	server.Handle("POST /dead-letters/record", ActionHandler(a.showRecord))
+	server.Handle("POST /dead-letters/retry", ActionHandler(a.RetryDeadLetters))
+	server.Handle("POST /dead-letters/drop", ActionHandler(a.dropDeadLetters))
 
 	// These endpoints record a request in the store, where the processes that write the projection find it. This
 	// process does not have to be one of them.
-	server.Handle("GET /projections", listHandler(a.listVersions))
-	server.Handle("POST /projections/rebuild", actionHandler(a.Rebuild))
-	server.Handle("POST /projections/rollback", actionHandler(a.rollBack))
-	server.Handle("POST /projections/count", actionHandler(a.countRows))
-	server.Handle("POST /projections/cancel", actionHandler(a.cancelRebuild))
-	server.Handle("POST /projections/drop", actionHandler(a.dropVersion))
+	server.Handle("GET /projections", ListHandler(a.listVersions))
+	server.Handle("POST /projections/rebuild", ActionHandler(a.Rebuild))
+	server.Handle("POST /projections/rollback", ActionHandler(a.rollBack))
+	server.Handle("POST /projections/count", ActionHandler(a.countRows))
+	server.Handle("POST /projections/cancel", ActionHandler(a.cancelRebuild))
+	server.Handle("POST /projections/drop", ActionHandler(a.dropVersion))
 }
 
-// listHandler returns a handler that responds with the result of list as JSON.
-func listHandler[Out any](list func(context.Context) (Out, error)) http.Handler {
+// ListHandler returns a handler that responds with the result of list as JSON.
+func ListHandler[Out any](list func(context.Context) (Out, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		out, err := list(r.Context())
 		respond(w, out, err)
 	})
 }
 
-// actionHandler returns a handler that passes a JSON body to action, and responds with the result as JSON.
-func actionHandler[In, Out any](action func(context.Context, In) (Out, error)) http.Handler {
+// ActionHandler returns a handler that passes a JSON body to action, and responds with the result as JSON.
+func ActionHandler[In, Out any](action func(context.Context, In) (Out, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var in In
 		if err := decodeBody(w, r, &in); err != nil {

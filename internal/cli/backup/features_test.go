@@ -12,14 +12,15 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/examples/school"
+	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 )
 
 // unusedPostgres satisfies the requirement for the setting. The feature of these tests keeps its state in memory.
 const unusedPostgres = "CQRSFLOW_POSTGRES_URL=postgres://localhost/unused"
 
-// withCounters returns the school with a feature whose state is the given numbers. onSave runs after they are saved.
+// withCounters returns the saga with a feature whose state is the given numbers. onSave runs after they are saved.
 func withCounters(counters *[]int, onSave func()) []cqrsflow.Part {
 	save := func(_ context.Context, _ app.BackupSystem, write func(any) error) error {
 		for _, counter := range *counters {
@@ -49,7 +50,7 @@ func withCounters(counters *[]int, onSave func()) []cqrsflow.Part {
 		return []string{"The counters are back."}, nil
 	}
 
-	return append(school.Parts(), app.FeaturePart[cqrsflow.Part](app.Feature{
+	return append(saga.Parts(false), app.FeaturePart[cqrsflow.Part](app.Feature{
 		Name:   "counters",
 		Backup: &app.Backup{Subject: "the counters", Save: save, Restore: restore},
 	}))
@@ -59,7 +60,8 @@ func TestStateOfFeatures(t *testing.T) {
 	t.Parallel()
 	counters := []int{1, 2}
 	var live *fixture
-	live = newFixture(t, 1, withCounters(&counters, func() { enrol(live, 0, 1) }), unusedPostgres)
+	openPurse := func() { live.send("open", "purse/ada", &schoolv1.OpenWallet{}) }
+	live = newFixture(t, 1, withCounters(&counters, openPurse), unusedPostgres)
 	live.startProcessor(t.TempDir())
 	dir := t.TempDir()
 	if taken := live.take(dir); taken.Events == 0 {
@@ -95,7 +97,7 @@ func TestStateOfFeatures(t *testing.T) {
 	})
 
 	t.Run("a program without the feature gets a warning", func(t *testing.T) {
-		notes := newFixture(t, 1, school.Parts()).restore(Options{Path: dir}).Notes
+		notes := newFixture(t, 1, saga.Parts(false)).restore(Options{Path: dir}).Notes
 		if len(notes) != 1 || !strings.Contains(notes[0], "no part counters") {
 			t.Errorf("got the notes %q, want a warning about the part counters", notes)
 		}

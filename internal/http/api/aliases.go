@@ -40,6 +40,8 @@ type (
 	Consumer           = pipelineapi.Consumer
 	ConsumerOf         = pipelineapi.ConsumerOf
 	DeadLetteredStream = pipelineapi.DeadLetteredStream
+	InboundTopic       = pipelineapi.InboundTopic
+	InboundRecord      = pipelineapi.InboundRecord
 	Rebuild            = pipelineapi.Rebuild
 	Operation          = pipelineapi.Operation
 

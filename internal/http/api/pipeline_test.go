@@ -19,12 +19,18 @@ func (*fakePipeline) Status(context.Context) (*PipelineStatus, error) {
 			{Aggregate: "order", Waiting: 7, LatestUnsuccessful: []UnsuccessfulCommand{{Stream: "o1"}}},
 			{Aggregate: "user", LatestUnsuccessful: []UnsuccessfulCommand{{Stream: "ada"}}},
 		},
+		Consumers: []Consumer{{Name: "payments", Inbound: &InboundTopic{Records: []InboundRecord{{Key: "iban"}}}}},
 	}, nil
 }
 
 func (f *fakePipeline) Retry(_ context.Context, consumer, aggregate string, stream event.StreamKey) (int, error) {
 	f.requested = fmt.Sprintf("%s %s/%s", consumer, aggregate, stream)
 	return 3, nil
+}
+
+func (f *fakePipeline) RetryRecord(_ context.Context, consumer string, record int64) (int, error) {
+	f.requested = fmt.Sprintf("%s %d", consumer, record)
+	return 1, nil
 }
 
 func (f *fakePipeline) Rebuild(_ context.Context, consumer string) (int, error) {
@@ -54,6 +60,10 @@ func TestPipeline(t *testing.T) {
 		{"a/auditor", http.MethodPost, "/v1/pipeline/orders/rebuild", 403, ""},
 		{"a/admin", http.MethodPost, "/v1/pipeline/orders/rebuild", 200, `"version":2`},
 		{"a/admin", http.MethodPost, "/v1/pipeline/nothing/rebuild", 404, ""},
+		{"a/admin", http.MethodPost, "/v1/pipeline/payments/retry?record=7", 200, `"events":1`},
+		{"a/admin", http.MethodPost, "/v1/pipeline/payments/retry?record=0", 400, "ID of a record"},
+		{"a/admin", http.MethodGet, "/v1/pipeline", 200, `"key":"iban"`},
+		{"a/auditor", http.MethodGet, "/v1/pipeline", 200, `"records":[]`},
 		{"a/admin", http.MethodPost, "/v1/pipeline/orders/retry?aggregate=order&stream=o1", 200, `"events":3`},
 		{"a/admin", http.MethodPost, "/v1/pipeline/orders/retry?stream=o1", 400, "together"},
 	} {

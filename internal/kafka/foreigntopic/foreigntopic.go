@@ -3,10 +3,12 @@
 package foreigntopic
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -53,6 +55,13 @@ func CheckName(name string) error {
 // Kafka user lacks the access, the error wraps event.ErrConfig and says what to ask for. Other errors wrap
 // event.ErrUnavailable.
 func Describe(ctx context.Context, client *kgo.Client, name string, access Access) (Topic, error) {
+	topic, _, err := DescribeWithLeaders(ctx, client, name, access)
+	return topic, err
+}
+
+// DescribeWithLeaders is like Describe. It also returns the ID of the broker that leads each partition, which is -1 for
+// a partition without a leader.
+func DescribeWithLeaders(ctx context.Context, client *kgo.Client, name string, access Access) (Topic, []int32, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation = false
 	req.IncludeTopicAuthorizedOperations = true // KIP-430
@@ -62,22 +71,31 @@ func Describe(ctx context.Context, client *kgo.Client, name string, access Acces
 		err = errors.New("the response does not contain it")
 	}
 	if err != nil {
-		return Topic{}, fmt.Errorf("%w: describe the topic %s: %w", event.ErrUnavailable, name, err)
+		return Topic{}, nil, fmt.Errorf("%w: describe the topic %s: %w", event.ErrUnavailable, name, err)
 	}
 
 	topic := resp.Topics[0]
 	denied := func(access Access) bool { return kafkaclient.LacksAll(topic.AuthorizedOperations, 1<<access) }
 	switch err := kerr.ErrorForCode(topic.ErrorCode); {
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
-		return Topic{}, fmt.Errorf("%w: the topic %s does not exist; check its name, or ask its owner to create it",
-			event.ErrConfig, name)
+		return Topic{}, nil, fmt.Errorf(
+			"%w: the topic %s does not exist; check its name, or ask its owner to create it", event.ErrConfig, name)
 	case errors.Is(err, kerr.TopicAuthorizationFailed), err == nil && denied(access):
-		return Topic{}, missingACL(name, access)
+		return Topic{}, nil, missingACL(name, access)
 	case err != nil:
-		return Topic{}, fmt.Errorf("%w: describe the topic %s: %w", event.ErrUnavailable, name, err)
+		return Topic{}, nil, fmt.Errorf("%w: describe the topic %s: %w", event.ErrUnavailable, name, err)
 	}
 
-	return Topic{ID: topic.TopicID, Partitions: int32(len(topic.Partitions)), Unreadable: denied(Read)}, nil
+	slices.SortFunc(topic.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int {
+		return cmp.Compare(a.Partition, b.Partition)
+	})
+	described := Topic{ID: topic.TopicID, Partitions: int32(len(topic.Partitions)), Unreadable: denied(Read)}
+	var leaders []int32
+	for _, partition := range topic.Partitions {
+		leaders = append(leaders, partition.Leader)
+	}
+
+	return described, leaders, nil
 }
 
 func missingACL(name string, access Access) error {

@@ -54,6 +54,12 @@ func (m *Monitor) measure(ctx context.Context) (*api.PipelineStatus, error) {
 		status.Consumers = append(status.Consumers, m.projectionStatus(ctx, data, &m.consumers.Projections[i]))
 	}
 
+	inbounds, err := m.inboundStatuses(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	status.Consumers = append(status.Consumers, inbounds...)
 	m.refreshReactors(ctx)
 	for _, reactor := range m.consumers.Reactors {
 		status.Consumers = append(status.Consumers, m.reactorStatus(ctx, data, reactor))
@@ -61,6 +67,20 @@ func (m *Monitor) measure(ctx context.Context) (*api.PipelineStatus, error) {
 
 	m.addTotals(status, data.ends)
 	return status, nil
+}
+
+// inboundStatuses measures the inbound topics concurrently, because each may have to wait for a timeout.
+func (m *Monitor) inboundStatuses(ctx context.Context) ([]api.Consumer, error) {
+	statuses := make([]api.Consumer, len(m.consumers.Inbounds))
+	var reads errgroup.Group
+	for i, inbound := range m.consumers.Inbounds {
+		reads.Go(func() (err error) {
+			statuses[i], err = inbound.Status(ctx)
+			return err
+		})
+	}
+
+	return statuses, reads.Wait()
 }
 
 func (m *Monitor) topicsOf(aggregate string) topology.Topics {
@@ -294,6 +314,10 @@ func (m *Monitor) addTotals(status *api.PipelineStatus, ends kadm.ListedOffsets)
 		}
 
 		processed[consumer.Name] -= consumer.Lag
+		if consumer.Inbound != nil {
+			processed[consumer.Name] = consumer.Inbound.Read
+		}
+
 		if m.last != nil {
 			if elapsed := status.Time.Sub(m.last.Time); elapsed < maxRateInterval {
 				records := processed[consumer.Name] - m.processed[consumer.Name]

@@ -126,6 +126,14 @@ func (m *Monitor) Retry(ctx context.Context, consumer, aggregate string, stream 
 	return result.Events, err
 }
 
+// RetryRecord implements api.Pipeline.
+func (m *Monitor) RetryRecord(ctx context.Context, consumer string, record int64) (int, error) {
+	request := consumeradmin.DeadLetterRequest{Projection: consumer, Record: record}
+	result, err := m.consumers.RetryDeadLetters(ctx, request)
+	m.clearCache()
+	return result.Events, err
+}
+
 // Rebuild implements api.Pipeline.
 func (m *Monitor) Rebuild(ctx context.Context, consumer string) (int, error) {
 	projection, err := m.consumers.Projection(consumer)

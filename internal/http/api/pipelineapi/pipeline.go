@@ -2,6 +2,7 @@ package pipelineapi
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"slices"
 	"time"
@@ -19,6 +20,8 @@ type Pipeline interface {
 	// Retry retries a consumer's dead letters of one stream, or all its dead letters if aggregate and stream are empty.
 	// It returns the number of events that are retried.
 	Retry(ctx context.Context, consumer, aggregate string, stream event.StreamKey) (int, error)
+	// RetryRecord retries one record of an inbound topic.
+	RetryRecord(ctx context.Context, consumer string, record int64) (int, error)
 	// Rebuild starts to build a new version of a read model from the log, and returns the number of that version.
 	// Queries use the old version until the new version has caught up.
 	Rebuild(ctx context.Context, consumer string) (int, error)
@@ -52,22 +55,23 @@ type FlowPartition struct {
 	Lag       int64  `json:"lag" doc:"Number of records that have not been processed yet."`
 }
 
-// Consumer is the status of a projection, search index, reactor, subscriber or outbound topic.
+// Consumer is the status of a projection, search index, reactor, subscriber, or an inbound or outbound topic.
 type Consumer struct {
 	Name         string               `json:"name" example:"orders"`
-	Kind         string               `json:"kind" enum:"rows,index,reactor,subscriber,outbound"`
+	Kind         string               `json:"kind" enum:"rows,index,reactor,subscriber,outbound,inbound"`
 	Running      bool                 `json:"running" doc:"False if no process runs the consumer."`
-	Topic        string               `json:"topic,omitempty" doc:"The name in Kafka of an outbound topic."`
+	Topic        string               `json:"topic,omitempty" doc:"The name in Kafka of an inbound or outbound topic."`
 	Problem      string               `json:"problem,omitempty" doc:"Why the consumer cannot continue, such as a missing topic or ACL. Absent if there is no such problem."`
 	Reads        []ConsumerOf         `json:"reads" nullable:"false"`
 	Lag          int64                `json:"lag" doc:"Number of records that have not been processed yet."`
 	Rate         float64              `json:"rate" doc:"Records processed per second."`
 	P50          float64              `json:"p50,omitempty" doc:"Median time until the consumer has applied an event, in seconds. One event per second is measured."`
 	P99          float64              `json:"p99,omitempty" doc:"99th percentile of the time until the consumer has applied an event, in seconds."`
-	DeadLettered int                  `json:"parked" doc:"Number of streams that are dead-lettered, because one of their events could not be applied."`
+	DeadLettered int                  `json:"parked" doc:"Number of streams that are dead-lettered, because one of their events could not be applied. For an inbound topic, the number of dead letters."`
 	Streams      []DeadLetteredStream `json:"streams" doc:"The first dead-lettered streams." nullable:"false"`
 	Rebuild      *Rebuild             `json:"rebuild,omitempty" doc:"The version that is being built; absent if none is."`
 	Rebuildable  bool                 `json:"rebuildable" doc:"Whether the consumer can be rebuilt from the log."`
+	Inbound      *InboundTopic        `json:"inbound,omitempty" doc:"The progress in the foreign topic. Absent unless the kind is inbound."`
 }
 
 // ConsumerOf is the progress of a consumer in the events of one aggregate type.
@@ -105,6 +109,7 @@ var RetryParams = []apicore.QueryParam{
 	apicore.TextParam("aggregate", "Only events of this aggregate type."),
 	apicore.TextParam("stream",
 		"Only events of this stream, as the status of the pipeline names it. This requires the parameter aggregate."),
+	apicore.NumberParam("record", "Only the record of an inbound topic that has this ID.", 1, 0, 0),
 }
 
 // Status is GET /v1/pipeline.
@@ -135,10 +140,15 @@ func (h *Handler) disclosedStatus(call *apicore.Call, status *PipelineStatus) *P
 		}
 	}
 
+	// A foreign record can concern any aggregate type and any tenant.
+	seesRecords := !slices.Contains(slices.Collect(maps.Values(visible)), false)
 	isHidden := func(stream DeadLetteredStream) bool { return !visible[stream.Aggregate] }
 	for i := range out.Consumers {
 		consumer := &out.Consumers[i]
 		consumer.Streams = slices.DeleteFunc(slices.Clone(consumer.Streams), isHidden)
+		if consumer.Inbound != nil && !seesRecords {
+			consumer.hideRecords()
+		}
 	}
 
 	return &out
@@ -191,11 +201,21 @@ func (h *Handler) Retry(call *apicore.Call) error {
 		call.Params.Fail("stream", "aggregate and stream can only be given together")
 	}
 
+	record, isNumber := apicore.ParseNatural(call.Params.Text("record"))
+	if call.Params.Has("record") && (!isNumber || record == 0 || stream != "") {
+		call.Params.Fail("record", "must be the ID of a record, and cannot be given together with stream")
+	}
+
 	if err := call.Params.Err(); err != nil {
 		return err
 	}
 
 	return h.repair(call, func(ctx context.Context, consumer string) (r Repair, err error) {
+		if call.Params.Has("record") {
+			r.Events, err = h.cfg.Pipeline.RetryRecord(ctx, consumer, record)
+			return r, err
+		}
+
 		r.Events, err = h.cfg.Pipeline.Retry(ctx, consumer, aggregate, event.StreamKey(stream))
 		return r, err
 	})

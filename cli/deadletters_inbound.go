@@ -1,0 +1,102 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+)
+
+// isInbound reports whether a consumer reads a foreign topic. Its dead letters are then numbered copies of records.
+func isInbound(env *subcommand.Env, consumer string) bool {
+	return slices.ContainsFunc(env.Program.Inbounds(), func(i app.Inbound) bool { return i.Name == consumer })
+}
+
+// recordRequest returns the request for the record with a number, or for all dead letters if selector is "all".
+func recordRequest(consumer, selector string) (consumeradmin.DeadLetterRequest, error) {
+	request := consumeradmin.DeadLetterRequest{Projection: consumer}
+	if selector == "all" {
+		request.AllRecords = true
+		return request, nil
+	}
+
+	id, err := strconv.ParseInt(selector, 10, 64)
+	if err != nil || id < 1 {
+		return request, subcommand.UsageError{Err: fmt.Errorf(
+			"%q is not the number of a record; `dead-letters list %s` shows the numbers", selector, consumer)}
+	}
+
+	request.Record = id
+	return request, nil
+}
+
+// changeRecords retries or drops records of an inbound topic. format prints their number.
+func changeRecords(flags subcommand.OpsFlags, env *subcommand.Env, action, consumer, selector, format string) error {
+	request, err := recordRequest(consumer, selector)
+	if err != nil {
+		return err
+	}
+
+	api, err := flags.Ops(env, "dead-letters "+action)
+	if err != nil {
+		return err
+	}
+
+	return postDeadLetterRequest(flags, env, api, "/dead-letters/"+action, request, format)
+}
+
+// showRecord prints the copy of a record of an inbound topic.
+func (c *deadLettersShowCmd) showRecord(env *subcommand.Env) error {
+	request, err := recordRequest(c.Projection, c.Stream)
+	if err != nil {
+		return err
+	}
+
+	api, err := c.Ops(env, "dead-letters show")
+	if err != nil {
+		return err
+	}
+
+	var record consumeradmin.RecordCopy
+	if err := api.Post(env.Ctx, "/dead-letters/record", request, &record); err != nil {
+		return err
+	}
+
+	return c.Print(env, record, func(w io.Writer) {
+		state := "dead-lettered"
+		if record.Waiting {
+			state = "waiting"
+		}
+
+		timestamp := time.UnixMilli(record.Timestamp).UTC().Format(time.RFC3339Nano)
+		fmt.Fprintf(w, "record %d\t%s/%d@%d, %s\n", record.ID, record.Topic, record.Partition, record.Offset, timestamp)
+		fmt.Fprintf(w, "  %s\t%s, %d attempts: %s\n",
+			state, record.Since.Format(deadLetterTimeLayout), record.Attempts, record.Reason)
+		fmt.Fprintf(w, "  key\t%s\n", quoteBytes(record.KeyBytes))
+		for _, header := range record.Headers {
+			fmt.Fprintf(w, "  header\t%q: %s\n", header.Key, quoteBytes(header.Value))
+		}
+
+		fmt.Fprintf(w, "  value\t%s\n", quoteBytes(record.Value))
+	})
+}
+
+// quoteBytes formats foreign data so that it cannot control the terminal.
+func quoteBytes(data []byte) string {
+	if data == nil {
+		return "null"
+	}
+
+	quoted := strconv.Quote(string(data))
+	isPrintable := !slices.ContainsFunc([]rune(string(data)), func(r rune) bool { return !strconv.IsPrint(r) })
+	if isPrintable && strconv.CanBackquote(string(data)) {
+		return "`" + string(data) + "`" // JSON is easier to read without escapes
+	}
+
+	return quoted
+}

@@ -1,0 +1,150 @@
+package inbound
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/inbound/internal/engine"
+	"github.com/cqrsflow/cqrsflow/schemas"
+)
+
+// Command is the command for a record. Its body has the type C, which determines the aggregate type. The command may be
+// a transaction.
+type Command[C proto.Message] struct {
+	// Tenant is required if the aggregate's streams belong to tenants, and must be empty otherwise.
+	Tenant string
+	// Stream receives the command. Required.
+	Stream event.StreamID
+	// ID is the record's own ID, such as the bank's ID of a payment, in any format. Of several records with the same ID
+	// and stream, only the first accepted one has an effect, within the deduplication window (24 hours by default). If ID
+	// is empty, the record is identified by its position, so a record that its producer has sent twice counts twice.
+	ID string
+	// Body is the command itself. Required.
+	Body C
+	// Time is when the action happened in the real world. The default is the time at which the command is decided.
+	Time time.Time
+	// Metadata is recorded with the command's events. Optional.
+	Metadata event.Metadata
+}
+
+// Handler turns records into commands. Create it with [JSON], [Proto] or [Raw].
+type Handler struct {
+	// commands are the types of the commands that handle may return.
+	commands []string
+	handle   func(context.Context, *kgo.Record) (Command[proto.Message], error)
+}
+
+// ErrSkip is returned by a handler for a record that needs no command. The record is counted, and not stored.
+var ErrSkip = engine.ErrSkip
+
+// Later returns the error with which a handler reports that its record has come too early. The record and the later
+// records of its key then wait, for at most [Spec.RetryFor]. Operators see the cause, which may be nil.
+func Later(cause error) error {
+	if cause == nil {
+		return engine.ErrLater
+	}
+
+	return fmt.Errorf("%w: %w", engine.ErrLater, cause)
+}
+
+// Raw returns a Handler that passes each record to the function handle, which decodes the record itself.
+//
+// The function may do I/O, and cqrsflow.FromContext returns the App. It is called concurrently for different keys, and
+// can be called more than once for a record, so it should only read. Its error determines what becomes of the record:
+//
+//   - [ErrSkip]: nothing is sent.
+//   - [Later]: the record waits.
+//   - event.ErrUnavailable: the call is repeated for as long as it takes, and the topic stalls behind the record.
+//   - Any other error, or a panic: the record becomes a dead letter.
+//
+// If the function returns commands of several types, use proto.Message for C, and pass an empty message of each type as
+// commands. Otherwise omit commands.
+func Raw[C proto.Message](
+	handle func(ctx context.Context, record *kgo.Record) (Command[C], error),
+	commands ...proto.Message,
+) Handler {
+	var h Handler
+	var zero C
+	if any(zero) != nil { // C is not an interface
+		commands = []proto.Message{zero}
+	}
+
+	for _, command := range commands {
+		if command != nil {
+			h.commands = append(h.commands, schemas.Name(command))
+		}
+	}
+
+	if handle == nil {
+		return h // reported when the application starts
+	}
+
+	h.handle = func(ctx context.Context, record *kgo.Record) (Command[proto.Message], error) {
+		c, err := handle(ctx, record)
+		return Command[proto.Message]{
+			Tenant:   c.Tenant,
+			Stream:   c.Stream,
+			ID:       c.ID,
+			Body:     c.Body,
+			Time:     c.Time,
+			Metadata: c.Metadata,
+		}, err
+	}
+	return h
+}
+
+// JSON is like [Raw], but first decodes the record's value into a V with encoding/json, which ignores unknown fields.
+// A record that cannot be decoded, or has no value, becomes a dead letter.
+func JSON[V any, C proto.Message](
+	handle func(ctx context.Context, record *kgo.Record, value V) (Command[C], error),
+	commands ...proto.Message,
+) Handler {
+	return decoding(handle, commands, func(data []byte) (value V, err error) {
+		err = json.Unmarshal(data, &value)
+		return value, err
+	})
+}
+
+// Proto is like [JSON] for values in protobuf's binary format. V must be the type of a generated message. A value with
+// the framing of a schema registry needs [Raw].
+func Proto[V, C proto.Message](
+	handle func(ctx context.Context, record *kgo.Record, value V) (Command[C], error),
+	commands ...proto.Message,
+) Handler {
+	return decoding(handle, commands, func(data []byte) (V, error) {
+		var zero V
+		value := zero.ProtoReflect().New().Interface().(V)
+		return value, proto.Unmarshal(data, value)
+	})
+}
+
+// decoding returns a Handler that decodes the value of each record before it calls handle.
+func decoding[V any, C proto.Message](
+	handle func(context.Context, *kgo.Record, V) (Command[C], error),
+	commands []proto.Message,
+	decode func([]byte) (V, error),
+) Handler {
+	if handle == nil {
+		return Raw[C](nil, commands...)
+	}
+
+	return Raw(func(ctx context.Context, record *kgo.Record) (Command[C], error) {
+		if record.Value == nil {
+			return Command[C]{}, fmt.Errorf("%w: the record has no value; to handle tombstones, use inbound.Raw",
+				event.ErrMalformed)
+		}
+
+		value, err := decode(record.Value)
+		if err != nil {
+			return Command[C]{}, fmt.Errorf("%w: decode the value: %w", event.ErrMalformed, err)
+		}
+
+		return handle(ctx, record, value)
+	}, commands...)
+}

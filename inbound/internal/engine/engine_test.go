@@ -1,0 +1,382 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/inbound/internal/store"
+	"github.com/cqrsflow/cqrsflow/inbound/internal/topictest"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/producer"
+)
+
+func TestEachRecordHasItsEffectOnceAndInOrder(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.write("a1", "b1", "a2", "a1", "a3")
+	stop := f.start()
+	f.awaitEffects("a", "a1", "a2", "a3")
+	stop()
+
+	f.write("a4", "a2")
+	f.start()
+	f.awaitStored(0, 0)
+	f.awaitEffects("a", "a1", "a2", "a3", "a4")
+}
+
+func TestRecordsWithoutKeys(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.reject("0", "too_early")
+	var want []string
+	records := []*kgo.Record{kgo.StringRecord("0")}
+	for n := 1; n < 500; n++ {
+		want = append(want, fmt.Sprint(n))
+		records = append(records, kgo.StringRecord(fmt.Sprint(n)))
+	}
+
+	f.Write(records...)
+	f.start()
+	f.awaitEffects("", want...)
+	f.awaitStored(1, 0)
+}
+
+func TestWaitingRecordHoldsBackOnlyItsKey(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.reject("a2", "too_early")
+	f.write("a1", "a2", "a3", "b1")
+	stop := f.start()
+	f.awaitStored(2, 0)
+	stop()
+
+	// The key moves to another partition, and the topic forgets the records that wait.
+	f.Grow(2)
+	f.Expire(0, 4)
+	f.Write(&kgo.Record{Partition: 1, Key: []byte("a"), Value: []byte("a4")})
+	f.write("b2")
+	f.start()
+	f.awaitStored(3, 0)
+	f.awaitEffects("b", "b1", "b2")
+	f.awaitEffects("a", "a1")
+
+	f.reject("a2", "")
+	f.advance(maxRetryPause)
+	f.awaitStored(0, 0)
+	f.write("a5")
+	f.awaitEffects("a", "a1", "a2", "a3", "a4", "a5")
+}
+
+func TestWaitingEnds(t *testing.T) {
+	for name, c := range map[string]struct {
+		end  func(f *fixture, id int64)
+		dead int
+	}{
+		"after RetryFor": {func(f *fixture, _ int64) { f.advance(time.Hour) }, 1},
+		"by a drop": {func(f *fixture, id int64) {
+			_, err := f.operator.Drop(f.t.Context(), id)
+			f.must(err)
+		}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFixture(t, 1)
+			f.reject("a1", "too_early")
+			f.write("a1", "a2")
+			f.start()
+			c.end(f, f.awaitStored(2, 0)[0].ID)
+			f.awaitStored(0, c.dead)
+			f.awaitEffects("a", "a2")
+		})
+	}
+}
+
+func TestDeadLetters(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	var fixed atomic.Bool
+	f.cfg.Handle = func(ctx context.Context, record *kgo.Record) (Command, error) {
+		if record.Headers != nil && !fixed.Load() {
+			clear(record.Value)
+			return Command{}, errors.New("bad \x00\xff\x1b[2J")
+		}
+
+		return echo(ctx, record)
+	}
+	f.reject("b1", "forbidden")
+	f.Write(&kgo.Record{
+		Key:       []byte("a"),
+		Value:     []byte("a1\x00\xff"),
+		Headers:   []kgo.RecordHeader{{Key: "null"}, {Key: "empty\x00", Value: []byte{}}},
+		Timestamp: time.UnixMilli(1234),
+	})
+	f.write("a2", "b1")
+	f.start()
+	letters := f.awaitStored(0, 2)
+	f.awaitEffects("a", "a2")
+
+	got, err := f.operator.Record(t.Context(), letters[0].ID)
+	f.must(err)
+	want := consumeradmin.RecordCopy{
+		InboundRecord: letters[0],
+		Topic:         topictest.Name,
+		Timestamp:     1234,
+		KeyBytes:      []byte("a"),
+		Value:         []byte("a1\x00\xff"),
+		Headers:       []consumeradmin.RecordHeader{{Key: "null"}, {Key: "empty\x00", Value: []byte{}}},
+	}
+	want.Reason = "bad  \uFFFD [2J"
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("the copy differs (-want +got):\n%s", diff)
+	}
+
+	fixed.Store(true)
+	if count, err := f.operator.Retry(t.Context(), store.AllDeadLetters); count != 2 || err != nil {
+		t.Fatalf("got %d, %v, want 2 retried records", count, err)
+	}
+
+	f.awaitEffects("a", "a2", "a1\x00\xff")
+	f.awaitStored(0, 1)
+	if count, err := f.operator.Drop(t.Context(), store.AllDeadLetters); count != 1 || err != nil {
+		t.Errorf("got %d, %v, want 1 dropped record", count, err)
+	}
+}
+
+// If a2 were sent before the failure of a1 is stored, a crash could let a1 succeed after a2.
+func TestFailureIsStoredBeforeItsKeyGoesOn(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.reject("x1", "unavailable") // nothing after this record can be committed
+	f.reject("a1", "forbidden")
+	f.write("x1", "a1", "a2", "b1")
+	f.start()
+	f.awaitProblem("the record 0@0")
+	f.awaitEffects("", "b1")
+
+	f.reject("x1", "")
+	f.awaitStored(0, 1)
+	f.awaitEffects("", "b1", "x1", "a2")
+}
+
+func TestFaultyHandlers(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.cfg.Timeout = 2 * time.Second
+	f.cfg.Handle = func(ctx context.Context, record *kgo.Record) (Command, error) {
+		switch string(record.Value) {
+		case "panic":
+			panic("boom")
+		case "goexit":
+			runtime.Goexit()
+		case "hang":
+			<-t.Context().Done()
+		case "timeout":
+			<-ctx.Done()
+			return Command{}, ctx.Err()
+		case "skip":
+			return Command{}, ErrSkip
+		}
+
+		return echo(ctx, record)
+	}
+	f.write("panic", "goexit", "hang", "timeout", "skip", "a1")
+	f.start()
+	letters := f.awaitStored(0, 4)
+	f.awaitEffects("", "a1")
+	for i, want := range []string{"panicked: boom", "ended its goroutine", "not returned", "timeout of 2s"} {
+		if !strings.Contains(letters[i].Reason, want) {
+			t.Errorf("got the reason %q, want %q", letters[i].Reason, want)
+		}
+	}
+}
+
+func TestFormerOwnerIsFenced(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	ctx := t.Context()
+	former, err := f.cfg.Store.Acquire(ctx, "former", 0)
+	f.must(err)
+	current, err := f.cfg.Store.Acquire(ctx, "current", time.Hour)
+	f.must(err)
+	if third, err := f.cfg.Store.Acquire(ctx, "third", time.Hour); current == nil || third != nil || err != nil {
+		t.Fatalf("got the leases %v and %v with %v, want only the first", current, third, err)
+	}
+
+	for name, err := range map[string]error{
+		"Commit":  former.Commit(ctx, []int64{9}, nil, time.Now()),
+		"Settle":  former.Settle(ctx, nil),
+		"Renew":   former.Renew(ctx, ""),
+		"Release": former.Release(ctx),
+	} {
+		if !errors.Is(err, event.ErrFenced) {
+			t.Errorf("%s: got %v, want event.ErrFenced", name, err)
+		}
+	}
+}
+
+func TestFirstEndDoesNotApplyToNewPartitions(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.cfg.FromEnd = true
+	f.write("a1")
+	_, err := New(f.cfg).Begin(t.Context())
+	f.must(err)
+
+	f.Grow(2)
+	f.Write(&kgo.Record{Partition: 1, Key: []byte("a"), Value: []byte("a2")})
+	f.start()
+	f.awaitStored(0, 0)
+	f.awaitEffects("", "a2")
+}
+
+func TestOperatorSaysHowToGoOn(t *testing.T) {
+	for name, c := range map[string]struct {
+		fault         func(*fixture)
+		problem, from string
+		want          []string
+	}{
+		"expired records": {
+			func(f *fixture) { f.write("a2", "a3"); f.Expire(0, 2) },
+			"have expired", "start", []string{"a1", "a3", "a9"},
+		},
+		"a recreated topic": {
+			func(f *fixture) { f.Delete(); f.Create(1); f.write("a2", "a3") },
+			"its ID differs", "end", []string{"a1", "a9"},
+		},
+		"a copy of the topic": {
+			func(f *fixture) {
+				f.Delete()
+				f.Create(1)
+				f.Write(&kgo.Record{Key: []byte("a"), Value: []byte("a0"), Timestamp: time.UnixMilli(1)})
+				f.write("a1", "a2")
+			},
+			"inbound resume scans", "2020-01-01T00:00:00Z", []string{"a1", "a2", "a9"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFixture(t, 1)
+			f.write("a1")
+			stop := f.start()
+			f.awaitStored(0, 0)
+			if _, err := f.operator.Resume(t.Context(), "end", false); !errors.Is(err, event.ErrInvalid) {
+				t.Errorf("got %v for a healthy topic, want event.ErrInvalid", err)
+			}
+
+			stop()
+			c.fault(f)
+			f.start()
+			f.awaitProblem(c.problem)
+			f.awaitEffects("", "a1")
+
+			_, err := f.operator.Resume(t.Context(), c.from, false)
+			f.must(err)
+			f.write("a9")
+			f.awaitEffects("", c.want...)
+		})
+	}
+}
+
+func TestMissingTopic(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.Delete()
+	f.start()
+	f.awaitProblem("the topic theirs does not exist")
+	f.awaitMetric("cqrsflow_inbound_stalled", 1)
+
+	f.Create(1)
+	f.write("a1")
+	f.awaitEffects("", "a1")
+	f.awaitMetric("cqrsflow_inbound_stalled", 0)
+}
+
+// awaitMetric waits until the sum of a gauge's series has a value.
+func (f *fixture) awaitMetric(name string, want float64) {
+	f.t.Helper()
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(f.cfg.Metrics.Collectors()...)
+	logtest.Until(f.t, fmt.Sprint(name, " = ", want), func() bool {
+		families, err := registry.Gather()
+		f.must(err)
+		for _, family := range families {
+			if family.GetName() != name {
+				continue
+			}
+
+			sum := 0.0
+			for _, series := range family.Metric {
+				sum += series.GetGauge().GetValue()
+			}
+
+			return sum == want
+		}
+
+		return false
+	})
+}
+
+func TestStatusIsPublished(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.reject("a1", "too_early")
+	f.reject("b1", "forbidden")
+	f.write("a1", "a2", "b1")
+	stop := f.start()
+	f.awaitStored(2, 1)
+	stop()
+
+	f.reject("c1", "unavailable")
+	f.write("c1")
+	f.start()
+	f.awaitMetric("cqrsflow_inbound_waiting_records", 2)
+	f.awaitMetric("cqrsflow_inbound_dead_letters", 1)
+	f.awaitMetric("cqrsflow_inbound_lag_records", 1)
+	logtest.Until(t, "the offset 3 in the consumer group", func() bool {
+		offsets, _ := kadm.NewClient(f.cfg.Client).FetchOffsets(t.Context(), f.cfg.Group)
+		offset, _ := offsets.Lookup(topictest.Name, 0)
+		return offset.At == 3
+	})
+	f.reject("c1", "")
+}
+
+func TestVerdictOfOutcome(t *testing.T) {
+	for code, want := range map[string]verdict{
+		producer.CodeCommandIDReused:  duplicate,
+		producer.CodePrincipalExpired: undecided,
+		producer.CodePermissionDenied: waiting,
+		producer.CodeInvalid:          dead,
+		producer.CodeInternal:         dead,
+		"listed":                      waiting,
+	} {
+		if got := verdictOfOutcome(&event.Outcome{Kind: event.Rejected, Code: code}, []string{"listed"}); got != want {
+			t.Errorf("%s: got %s, want %s", code, got, want)
+		}
+	}
+}
+
+// The IDs are durable. The expected values are from Python's uuid.uuid5.
+func TestCommandIDs(t *testing.T) {
+	record := &store.Record{TopicID: [16]byte{15: 1}, Kafka: &kgo.Record{Partition: 2, Offset: 3}}
+	for recordID, want := range map[string]string{
+		"p-1": "175c90c0-8b52-5a91-ac75-74c963ea1458",
+		"":    "4b8157ba-5409-5f5c-873e-35f2eb9f683a",
+	} {
+		if got := commandID("scans", record, recordID); got != want {
+			t.Errorf("the record ID %q: got %s, want %s", recordID, got, want)
+		}
+	}
+}

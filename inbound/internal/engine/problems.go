@@ -1,0 +1,76 @@
+package engine
+
+import (
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// activity is a part of the engine that can have a problem.
+type activity int
+
+const (
+	leasing activity = iota
+	reading
+	attempting
+	committing
+	retrying
+	activities
+)
+
+// problems contains the current error of each activity. It is safe for concurrent use.
+type problems struct {
+	log     *slog.Logger
+	stalled prometheus.Gauge
+
+	mu       sync.Mutex
+	messages [activities]string
+}
+
+func newProblems(log *slog.Logger, stalled prometheus.Gauge) *problems {
+	return &problems{log: log, stalled: stalled}
+}
+
+// report records the result of an activity's latest step. It logs only the beginning and the end of a problem.
+func (p *problems) report(a activity, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	hadProblem := p.messages[a] != ""
+	switch {
+	case err != nil && !hadProblem:
+		p.log.Warn("an inbound topic is stalled; trying again", "error", err)
+	case err == nil && hadProblem:
+		p.log.Info("a problem of an inbound topic has ended", "error", p.messages[a])
+	}
+
+	p.messages[a] = ""
+	if err != nil {
+		p.messages[a] = err.Error()
+	}
+
+	if p.messages == [activities]string{} {
+		p.stalled.Set(0)
+	} else {
+		p.stalled.Set(1)
+	}
+}
+
+// clear forgets all problems, at the end of a session.
+func (p *problems) clear() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.messages = [activities]string{}
+	p.stalled.Set(0)
+}
+
+// String returns the messages of all problems, or "".
+func (p *problems) String() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	messages := slices.DeleteFunc(slices.Clone(p.messages[:]), func(message string) bool { return message == "" })
+	return strings.Join(messages, "; ")
+}

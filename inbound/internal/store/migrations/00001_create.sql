@@ -1,0 +1,42 @@
+-- docs/format/inbound.md describes these tables.
+
+-- +goose Up
+CREATE TABLE inbounds (
+    name        text PRIMARY KEY,
+    -- The progress is null until the topic has been found.
+    topic_id    bytea,
+    offsets     bigint[],
+    lease       text,
+    lease_until timestamptz NOT NULL DEFAULT '-infinity',
+    owner       text        NOT NULL DEFAULT '',
+    problem     text        NOT NULL DEFAULT ''
+);
+
+CREATE TABLE records (
+    id           bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+    inbound      text        NOT NULL,
+    order_key    bytea       NOT NULL,
+    topic        text        NOT NULL,
+    topic_id     bytea       NOT NULL,
+    partition    integer     NOT NULL,
+    "offset"     bigint      NOT NULL,
+    timestamp_ms bigint      NOT NULL,
+    key          bytea,
+    value        bytea,
+    headers      text        NOT NULL,
+    tenant       text        NOT NULL,
+    dead         boolean     NOT NULL,
+    reason       text        NOT NULL,
+    attempts     integer     NOT NULL,
+    since        timestamptz NOT NULL,
+    UNIQUE ("offset", partition, topic_id, inbound)
+);
+CREATE INDEX records_waiting ON records (order_key, id) WHERE NOT dead;
+CREATE INDEX records_by_inbound ON records (inbound, dead, id);
+
+CREATE TABLE waiting_keys (
+    order_key bytea PRIMARY KEY,
+    inbound   text        NOT NULL,
+    due_at    timestamptz NOT NULL
+);
+CREATE INDEX waiting_keys_due ON waiting_keys (inbound, due_at);

@@ -1,0 +1,146 @@
+package inbound
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/inbound/internal/engine"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
+	"github.com/cqrsflow/cqrsflow/schemas"
+)
+
+var validName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,40}$`)
+
+// validate implements app.Feature.Validate.
+func validate(program *app.Program) error {
+	defaults, err := config.Load(config.Input{Schema: program.Schema})
+	if err != nil {
+		return err
+	}
+
+	// Operators select all kinds of consumers by their names.
+	taken := program.ConsumerNames(defaults)
+	for _, reactor := range program.Reactors {
+		taken = append(taken, reactor.Name)
+	}
+
+	for _, spec := range app.Items[Spec](program) {
+		if err := spec.check(program, taken); err != nil {
+			return fmt.Errorf("%w: the inbound %q: %w", event.ErrConfig, spec.Name, err)
+		}
+
+		taken = append(taken, spec.Name)
+	}
+
+	return nil
+}
+
+func (s Spec) check(program *app.Program, takenNames []string) error {
+	switch {
+	case !validName.MatchString(s.Name):
+		return errors.New("its Name must be a lower-case letter, followed by at most 40 lower-case letters, digits " +
+			"and underscores")
+	case slices.Contains(takenNames, s.Name):
+		return errors.New("it needs another Name: another consumer, such as a projection or a list, has this one")
+	case foreigntopic.CheckName(s.Topic) != nil:
+		return fmt.Errorf("its Topic is %q; it must be 1 to 249 letters, digits, dots, dashes and underscores", s.Topic)
+	case s.First != Start && s.First != End:
+		return errors.New("set First to inbound.Start, for all records of the topic, or inbound.End, for new ones")
+	case s.RetryFor < 0 || s.Timeout < 0:
+		return errors.New("its RetryFor and Timeout must be positive, or 0 for the defaults")
+	case s.On.handle == nil:
+		return errors.New("it has no handler: set On with inbound.JSON, inbound.Proto or inbound.Raw")
+	case len(s.On.commands) == 0:
+		return errors.New("its handler returns commands of any type: pass an empty message of each type after the " +
+			"function")
+	}
+
+	_, err := targetsOf(s, program)
+	return err
+}
+
+// declare implements app.Feature.Inbounds.
+func declare(program *app.Program) (declared []app.Inbound) {
+	for _, spec := range app.Items[Spec](program) {
+		declared = append(declared, spec.declaration())
+	}
+
+	return declared
+}
+
+func (s Spec) declaration() app.Inbound { return app.Inbound{Name: s.Name, Commands: s.On.commands} }
+
+// targets contains the aggregate type that handles each command of an inbound, by the command's type.
+type targets map[string]*aggregates.Type
+
+func targetsOf(spec Spec, program *app.Program) (targets, error) {
+	found := targets{}
+	for _, name := range spec.On.commands {
+		for _, aggregate := range program.Open() {
+			command, handles := aggregate.CommandOf(name)
+			if !handles {
+				continue
+			}
+
+			if command.Step {
+				return nil, fmt.Errorf("it sends %s, which is only a decider.Step: send a transaction", name)
+			}
+			if other := found[name]; other != nil && other != aggregate {
+				return nil, fmt.Errorf("it sends %s, which both %s and %s handle: give each aggregate its own command",
+					name, other.Name, aggregate.Name)
+			}
+
+			found[name] = aggregate
+		}
+
+		if found[name] == nil {
+			return nil, fmt.Errorf("it sends %s, a command that no aggregate registers", name)
+		}
+	}
+
+	return found, nil
+}
+
+// encode checks, addresses and encodes the command that a handler has returned. Errors wrap event.ErrInvalid.
+func (t targets) encode(c Command[proto.Message]) (engine.Command, error) {
+	if c.Body == nil || !c.Body.ProtoReflect().IsValid() {
+		return engine.Command{}, fmt.Errorf("%w: the handler has returned a command without a Body; to skip a record, "+
+			"return inbound.ErrSkip", event.ErrInvalid)
+	}
+
+	name := schemas.Name(c.Body)
+	aggregate := t[name]
+	switch {
+	case aggregate == nil:
+		return engine.Command{}, fmt.Errorf("%w: the handler has returned %s, which is not among the commands that "+
+			"follow its function", event.ErrInvalid, name)
+	case aggregate.Tenanted && c.Tenant == "":
+		return engine.Command{}, fmt.Errorf("%w: %s belong to tenants, but the handler's command has no Tenant",
+			event.ErrInvalid, aggregate.Plural)
+	case !aggregate.Tenanted && c.Tenant != "":
+		return engine.Command{}, fmt.Errorf("%w: %s have no tenants, but the handler's command has a Tenant",
+			event.ErrInvalid, aggregate.Plural)
+	}
+
+	address := aggregate.At(c.Tenant, c.Stream)
+	if err := errors.Join(address.Check(), c.Metadata.Check()); err != nil {
+		return engine.Command{}, err
+	}
+
+	body, err := schemas.Marshal(c.Body)
+	if err != nil {
+		return engine.Command{}, fmt.Errorf("%w: encode %s: %w", event.ErrInvalid, name, err)
+	}
+
+	command := event.Command{Type: name, Time: c.Time, Metadata: c.Metadata}
+	command.SendTo(address)
+	return engine.Command{Command: command, Body: body, RecordID: c.ID}, nil
+}

@@ -1,0 +1,78 @@
+package topics_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+)
+
+// awaitOutput repeats a subcommand until it prints a text. Runs of spaces count as one.
+func awaitOutput(t *testing.T, target harness.Target, text string, args ...string) {
+	t.Helper()
+	harness.Eventually(t, harness.Timeout, strings.Join(args, " ")+" prints "+text, func() error {
+		result := target.CLI(t, args...)
+		if !strings.Contains(strings.Join(strings.Fields(result.Stdout+result.Stderr), " "), text) {
+			return errors.New(result.String())
+		}
+
+		return nil
+	})
+}
+
+// A user who has installed nothing else writes records, and handles their dead letters. The policies are enforced.
+func TestSubcommandsOnDev(t *testing.T) {
+	dev := harness.NewDev(t)
+	awaitOutput(t, harness.Target{Settings: []string{"CQRSFLOW_DATA=" + dev.Dir}}, "no dev is running",
+		"inbound", "produce", "credits", "{}")
+
+	target := dev.Start(t)
+	target.Must(t, "inbound", "produce", "credits", "--key", "ada", "--header", "from=a,b", "garbage\x1b")
+	target.Must(t, "inbound", "produce", "credits", "--key", "ada", `{"id": "c-1", "amount": 5}`)
+	awaitOutput(t, target, "purse_unknown: it is not open", "inbound", "status", "credits")
+	awaitOutput(t, target, `credits record 1, key "ada"`, "dead-letters", "list")
+	awaitOutput(t, target, "header \"from\": `a,b` value \"garbage\\x1b\"", "dead-letters", "show", "credits", "1")
+	awaitOutput(t, target, "is not the number of a record", "dead-letters", "drop", "credits", "purse/ada")
+
+	target.Must(t, "inbound", "produce", "openings", "--key", "ada", "{}")
+	awaitOutput(t, target, "credits credits 0 0 1 running", "inbound", "status")
+	awaitOutput(t, target, "1 records will be retried", "dead-letters", "retry", "credits")
+	awaitOutput(t, target, "2 attempts", "dead-letters", "show", "credits", "1")
+	awaitOutput(t, target, "1 records dropped", "dead-letters", "drop", "credits", "all")
+	awaitOutput(t, target, "no dead letters", "dead-letters", "list")
+
+	awaitOutput(t, target, "add --all", "inbound", "resume", "credits", "--from", "start")
+	target.Must(t, "inbound", "resume", "credits", "--from", "start", "--all")
+	awaitOutput(t, target, "credits credits 0 0 1 running", "inbound", "status")
+	if events := target.Do(t, "GET", "/v1/purses/ada/events", "").Body; strings.Count(string(events), "Credited") != 1 ||
+		!strings.Contains(string(events), "service:inbound.credits") {
+		t.Errorf("got %s, want one credit from the service inbound.credits", events)
+	}
+
+	dev.Stop(t)
+}
+
+func TestMissingTopicStopsNothingElse(t *testing.T) {
+	testmode.RequireFull(t)
+	team := newOtherTeam(t)
+	team.create("openings", "published")
+	s := team.newSystem()
+	s.Must(t, "topology", "apply")
+	missing := "the topic " + team.prefix + "credits does not exist"
+	awaitOutput(t, s.Target, "credits: configuration: "+missing, "doctor", "--roles", "api")
+
+	s.serve(strings.Join(harness.AllRoles, ","))
+	team.open("ada")
+	s.awaitRead("openings", 0)
+	s.await("credits", missing, func(status api.Consumer) bool { return strings.Contains(status.Problem, missing) })
+
+	team.create("credits")
+	team.write("credits", creditRecord("ada", 1))
+	s.awaitRead("credits", 0)
+	if got := s.recordedCredits()["ada"]; len(got) != 1 {
+		t.Errorf("got the credits %v, want one", got)
+	}
+}
