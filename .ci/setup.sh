@@ -30,3 +30,4 @@ python3 -c 'import ensurepip' 2>/dev/null || install_package python3-venv
 install promtool prometheus
 install nginx nginx-light
 install pgbouncer pgbouncer
+install kcat kcat

@@ -115,6 +115,10 @@ func notesOnProgress(ctx context.Context, system app.BackupSystem, spec Spec, re
 			pending += extent.Lag(restored.Progress, partition)
 		}
 
+		if pending == 0 {
+			break
+		}
+
 		notes = append(notes, fmt.Sprintf("The inbound %s will process up to %d records that were not done at the "+
 			"backup. If the former system has processed them since, outbound topics and subscribers get their events "+
 			"again, as new events.", spec.Name, pending))

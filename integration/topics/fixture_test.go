@@ -150,7 +150,10 @@ func (s *system) serve(roles string) *process {
 	}
 	p.start = func() {
 		p.Process = harness.Start(s.t, p.name, s.Settings, args...)
-		harness.AwaitReady(s.t, p.Process, p.ops)
+		// Unlike harness.AwaitReady, this accepts a process that is ready without an optional part.
+		harness.Eventually(s.t, harness.Timeout, p.name+" becomes ready", func() error {
+			return harness.Target{API: p.ops}.Get(s.t.Context(), "/readyz", func([]byte) error { return nil })
+		})
 	}
 	p.start()
 	s.processes = append(s.processes, p)

@@ -116,3 +116,27 @@ CqrsflowWorkerFails:
   severity: warning
   summary: '{{ "the worker {{ $labels.worker }} keeps failing" }}'
   runbook: worker-fails
+CqrsflowInboundStalled:
+  expr: max by (namespace, inbound) (cqrsflow_inbound_stalled) > 0
+  for: 5m
+  severity: critical
+  summary: '{{ "the inbound topic {{ $labels.inbound }} cannot continue, and its unread records can expire" }}'
+  runbook: inbound
+CqrsflowInboundBehind:
+  expr: sum by (namespace, inbound) (cqrsflow_inbound_lag_records) > 10000
+  for: 15m
+  severity: warning
+  summary: '{{ "the inbound topic {{ $labels.inbound }} is {{ $value }} records behind" }}'
+  runbook: inbound
+CqrsflowInboundWaiting:
+  expr: max by (namespace, inbound) (cqrsflow_inbound_waiting_records) > 10000
+  for: 1h
+  severity: warning
+  summary: '{{ "{{ $value }} records of the inbound topic {{ $labels.inbound }} wait for a retry" }}'
+  runbook: inbound
+CqrsflowInboundDeadLetters:
+  expr: max by (namespace, inbound) (cqrsflow_inbound_dead_letters) > 0
+  for: 5m
+  severity: warning
+  summary: '{{ "the inbound topic {{ $labels.inbound }} has {{ $value }} dead letters" }}'
+  runbook: inbound

@@ -150,3 +150,17 @@ tests:
       - {series: 'cqrsflow_worker_failures_total{namespace="n",worker="b"}', values: '0x35 1x65'}
     promql_expr_test:
       - {expr: 'count by (alertname) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{alertname="CqrsflowScheduleFails"}', value: 1}, {labels: '{alertname="CqrsflowScheduleBehind"}', value: 1}, {labels: '{alertname="CqrsflowWorkerFails"}', value: 1}]}
+  - name: one inbound topic has every problem, and another has each for a moment
+    interval: 1m
+    input_series:
+      - {series: 'cqrsflow_inbound_stalled{namespace="n",inbound="a"}', values: '1x100'}
+      - {series: 'cqrsflow_inbound_stalled{namespace="n",inbound="b"}', values: '0x67 1x30'}
+      - {series: 'cqrsflow_inbound_lag_records{namespace="n",inbound="a",partition="0"}', values: '6000x100'}
+      - {series: 'cqrsflow_inbound_lag_records{namespace="n",inbound="a",partition="1"}', values: '6000x100'}
+      - {series: 'cqrsflow_inbound_lag_records{namespace="n",inbound="b",partition="0"}', values: '0x67 50000x30'}
+      - {series: 'cqrsflow_inbound_waiting_records{namespace="n",inbound="a"}', values: '20000x100'}
+      - {series: 'cqrsflow_inbound_waiting_records{namespace="n",inbound="b"}', values: '5x67 20000x30'}
+      - {series: 'cqrsflow_inbound_dead_letters{namespace="n",inbound="a"}', values: '1x100'}
+      - {series: 'cqrsflow_inbound_dead_letters{namespace="n",inbound="b"}', values: '0x67 1x30'}
+    promql_expr_test:
+      - {expr: 'count by (inbound) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 70m, exp_samples: [{labels: '{inbound="a"}', value: 4}]}

@@ -22,6 +22,7 @@ type benchCmd struct {
 	Boundary benchBoundaryCmd `cmd:"" help:"Measure one tenant of the sample school: commands, transactions over two streams, unique values, and their restore."`
 	SQL      benchSQLCmd      `cmd:"" name:"sql" help:"Measure how fast orders are projected into PostgreSQL, against upserting the same rows."`
 	Shop     benchShopCmd     `cmd:"" help:"Measure the sample shop from HTTP to its rows, against a bare pipeline and a table of events."`
+	Inbound  benchInboundCmd  `cmd:"" help:"Measure how many records of an inbound topic become commands per second, against producer.Client as the bare loop."`
 	kong.Plugins
 }
 
@@ -33,6 +34,7 @@ func Grammar(plugins ...any) any {
 		Boundary: benchBoundaryCmd{Settings: subcommand.NewSettings("General", "Kafka")},
 		SQL:      benchSQLCmd{Settings: subcommand.NewSettings("General", "Postgres")},
 		Shop:     benchShopCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
+		Inbound:  benchInboundCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
 		Plugins:  plugins,
 	}
 }

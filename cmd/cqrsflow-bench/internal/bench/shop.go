@@ -2,29 +2,20 @@ package bench
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/base64"
-	"errors"
 	"fmt"
-	"net/http"
 	"net/http/httptest"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
-	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // shopPartitions is the number of partitions of each topic in the benchmark "shop".
@@ -193,89 +184,20 @@ func (r *requestCounter) OnBrokerWrite(kgo.BrokerMetadata, int16, int, time.Dura
 // start runs the shop on new topics. stop ends the shop and removes the topics. The caller must call stop even after an
 // error.
 func (c Shop) start(ctx context.Context, db *Database) (_ *target, stop func(), err error) {
-	var cleanups []func()
-	stop = func() {
-		for _, f := range slices.Backward(cleanups) {
-			f()
-		}
-	}
-	kafkaClient, err := kafkaclient.New(c.Kafka...)
-	if err != nil {
-		return nil, stop, err
-	}
-
-	env := &environment{run: c.Run, prefix: Name("-"), client: kafkaClient, admin: kadm.NewClient(kafkaClient)}
-	cleanups = append(cleanups, env.close)
-	if env.dir, err = os.MkdirTemp("", "cqrsflow-bench-"); err != nil {
-		return nil, stop, err
-	}
-
 	parts := shop.Parts()
 	for _, f := range c.Features {
 		parts = append(parts, app.FeaturePart[cqrsflow.Part](*f))
 	}
 
-	program, err := app.NewProgram(parts...)
+	running, err := c.startApplication(ctx, db, Name("-"), []string{"command", "project", "react", "api"}, parts)
 	if err != nil {
-		return nil, stop, err
+		return nil, running.stop, err
 	}
 
-	topics := topology.New(kafkaClient, topology.Config{
-		Prefix:      env.prefix,
-		Partitions:  shopPartitions,
-		Replication: c.Replication,
-	}, program.Names())
-	plan, err := topics.Plan(ctx)
-	if err != nil {
-		return nil, stop, err
-	}
-
-	if err := topics.PlanSchemasTopic(ctx, &plan); err != nil {
-		return nil, stop, err
-	}
-
-	if err := topics.Apply(ctx, &plan); err != nil {
-		return nil, stop, err
-	}
-
-	shopTarget := &target{kafka: new(requestCounter)}
-	running, err := cqrsflow.New(cqrsflow.Config{
-		Kafka:         append(slices.Clip(c.Kafka), kgo.WithHooks(shopTarget.kafka)),
-		Postgres:      db.Store.Pool().Config(),
-		Prefix:        env.prefix,
-		Partitions:    shopPartitions,
-		Data:          env.dir,
-		OpsAddr:       "127.0.0.1:0",
-		Logger:        c.Logger,
-		Roles:         []string{"command", "project", "react", "api"},
-		StartWait:     time.Minute,
-		PrincipalKeys: "bench:" + base64.StdEncoding.EncodeToString([]byte(rand.Text() + rand.Text())[:32]),
-		Authenticate: func(*http.Request) (principal.Principal, error) {
-			return principal.Principal{Kind: principal.User, ID: "bench", Roles: []string{"clerk"}}, nil
-		},
-	}, parts...)
-	if err != nil {
-		return nil, stop, err
-	}
-
-	runCtx, cancel := context.WithCancelCause(ctx)
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		cancel(running.Run(runCtx))
-	}()
 	server := httptest.NewServer(running)
-	cleanups = append(cleanups, func() { cancel(nil); <-ended }, server.Close)
-	if err := running.Ready(runCtx); err != nil {
-		return nil, stop, errors.Join(err, context.Cause(runCtx))
-	}
-
-	shopTarget.url = server.URL
-	shopTarget.settled = historyWaiter(pgschema.DB{
-		Pool:  db.Store.Pool().Pool,
-		Names: pgschema.Names{Prefix: env.prefix},
-	})
-	return shopTarget, stop, nil
+	running.cleanups = append(running.cleanups, server.Close)
+	settled := historyWaiter(pgschema.DB{Pool: db.Store.Pool().Pool, Names: pgschema.Names{Prefix: running.env.prefix}})
+	return &target{url: server.URL, kafka: &running.requests, settled: settled}, running.stop, nil
 }
 
 // historyWaiter returns a function that waits until the history contains the given number of events.
