@@ -164,8 +164,10 @@ func TestPolicyExplain(t *testing.T) {
 			"--attr",
 			"colour=red",
 		},
-		`order has no command "burn"`: {"--principal", "user:a", "burn", "order/o-1"},
-		"which has no resource":       {"--principal", "user:a", "orders.read", "order/o-1"},
+		`order has no relation "driver"`: {"pay", "order/o-1", "--assigns", "driver=ada"},
+		"it can have only one user":      {"pay", "order/o-1", "--attr", "owner=ada,bea"},
+		`order has no command "burn"`:    {"--principal", "user:a", "burn", "order/o-1"},
+		"which has no resource":          {"--principal", "user:a", "orders.read", "order/o-1"},
 	} {
 		if code, _, errs := runCLI(t, "", nil, append([]string{"policy", "explain"}, args...)...); code != 2 ||
 			!strings.Contains(errs, want) {

@@ -10,8 +10,8 @@ import (
 // Errors of typed reads. A read can also return event.ErrNotFound, event.ErrUnavailable, or event.ErrInvalid for an
 // invalid option.
 var (
-	// ErrDenied means that no policy permits the principal to run the query. A principal who may read only their own
-	// streams gets event.ErrNotFound for the streams of other owners.
+	// ErrDenied means that no policy permits the principal to run the query. A principal who may read only some
+	// streams, such as their own, gets event.ErrNotFound for the others.
 	ErrDenied = errors.New("permission denied")
 	// ErrBehind means that the read model did not reach the positions of [After] in time. A read waits until the
 	// context's deadline, but for at most 60 seconds. Without a deadline, it waits for 10 seconds. Try again later.

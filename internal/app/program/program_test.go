@@ -155,6 +155,12 @@ func TestMistakes(t *testing.T) {
 		q := newQuery(path, model)
 		return Part{Query: &q}
 	}
+	related := func(model string, owned bool, relation, condition string) Part {
+		part := queryPart("/v1/notes", model)
+		part.Query.Owned = owned
+		part.Query.Relations = map[string]string{relation: condition}
+		return part
+	}
 	fine := model(func(*postgres.Spec) {})
 	misspelled := *applyProjection("daily_sales", "tikcet")
 	empty := readstore.OperationOf(query.Spec[int]{Path: "/v1/notes", Model: "notes"})
@@ -263,6 +269,12 @@ func TestMistakes(t *testing.T) {
 			queryPart("/v1/notes/late", "notes"),
 		},
 		`the query /v1/notes has no Handle`: {fine, {Query: &empty}},
+		`has both Owned and Relations`:      {fine, related("notes", true, "driver", "driver = $user")},
+		`"driver" must contain $user`:       {fine, related("notes", false, "driver", "driver = $1")},
+		`the relation "driver", which the aggregate order does not have`: {
+			withList(order, "status"),
+			related("orders", false, "driver", "driver = $user"),
+		},
 		`cqrsflow.Schema: b.proto:1`: {
 			{Schema: fstest.MapFS{"b.proto": {Data: []byte("message {")}}},
 		},

@@ -67,6 +67,21 @@ func TestPreviewObeysPolicies(t *testing.T) {
 	preview("eve/nobody", 403)
 }
 
+// A user may read a stream without being in the relation that its commands need.
+func TestPreviewObeysRelations(t *testing.T) {
+	f := guarded(t, `@id("reads") permit (principal, action == Action::"orders.read", resource);`)
+	f.history.snapshot = aggregates.Snapshot{
+		State:   &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_PLACED, Customer: "ada"},
+		Version: 1,
+	}
+	for who, want := range map[string]bool{"ada/customer": true, "bea/customer": false} {
+		r := f.as(who, http.MethodGet, "/v1/orders/o1/preview", "").want(200)
+		if got := strings.Contains(r.body, `"cancel"`); got != want {
+			t.Errorf("%s may cancel: got %v, want %v: %s", who, got, want, r.body)
+		}
+	}
+}
+
 // The outcome of a command comes with the command itself, for those who may see the history.
 func TestTheCommandItself(t *testing.T) {
 	f := guarded(t)

@@ -3,6 +3,7 @@ package policy
 import (
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
@@ -17,6 +18,8 @@ import (
 func parseForParcels(t *testing.T, text string) (*Set, error) {
 	t.Helper()
 	parcels := aggregate(t, "parcel", map[string]any{"status": ""})
+	parcels.Commands = append(parcels.Commands,
+		aggregates.Command{Type: "parcel.v1.Book"}, aggregates.Command{Type: "parcel.v1.Deliver"})
 	parcels.Relations = []aggregates.Relation{
 		{Name: "blocked", Many: true}, {Name: "customer"}, {Name: "driver"}, {Name: "watchers", Many: true},
 	}
@@ -258,6 +261,36 @@ func TestRelationsInCommands(t *testing.T) {
 				t.Errorf("got %+v, want Allowed to be %v, and no error", got, c.want)
 			}
 		})
+	}
+}
+
+func TestThePoliciesOfTheGuide(t *testing.T) {
+	guide, err := os.ReadFile("../../../docs/relations.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	_, text, _ := strings.Cut(string(guide), "```cedar")
+	text, _, _ = strings.Cut(text, "```")
+	set, err := parseForParcels(t, text)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for query, want := range map[string]string{
+		"parcels.read":    "driver or watchers or customer",
+		"parcels.history": "customer",
+	} {
+		if got := set.Scope(user("ada"), query).String(); got != want {
+			t.Errorf("%s: got the scope %q, want %q", query, got, want)
+		}
+	}
+
+	book := parcelRequest(nil)
+	book.Command = "parcel.v1.Book"
+	book.Assigned = aggregates.Members{"customer": {"ada"}}
+	if got := set.Command(book); !got.Allowed {
+		t.Errorf("got %+v, want ada to be allowed to book for herself", got)
 	}
 }
 
