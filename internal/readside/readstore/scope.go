@@ -33,36 +33,30 @@ func (s *States) scopeSQL(scope policy.Scope, clause *where) string {
 }
 
 // addScope adds the condition of a scope to the clause of a list.
+//
+// PostgreSQL has statistics only for the most common elements of arrays. It may assume that any other user is in one of
+// 200 rows, and then expects to fill a page quickly by reading the index of the sort order. For a user with few rows,
+// that plan reads the whole table. So a condition on an array is put into a subquery, which has no order and no limit,
+// and therefore uses the indexes of the relations.
 func (s *States) addScope(clause *where, scope policy.Scope) {
+	hasSeveralUsers := func(name string) bool {
+		relation, _ := s.list.Type.Relation(name)
+		return relation.Many
+	}
+	readsArray := func(term policy.Term) bool { return slices.ContainsFunc(term.In, hasSeveralUsers) }
+
 	condition := s.scopeSQL(scope, clause)
-	if s.needsSubquery(scope) {
+	if isIndexed(scope) && slices.ContainsFunc(scope.Terms, readsArray) {
 		condition = "id = ANY (ARRAY(SELECT id" + s.from + clause.and(condition) + "))"
 	}
 
 	clause.add(condition)
 }
 
-// needsSubquery reports whether the rows of a scope must be looked up separately, before they are sorted.
-//
-// PostgreSQL has statistics only for the most common elements of arrays. It may assume that any other user is in one of
-// 200 rows, and then expects to fill a page quickly by reading the index of the sort order. For a user with few rows,
-// that plan reads the whole table. A subquery has no order and no limit, so it uses the indexes of the relations.
-func (s *States) needsSubquery(scope policy.Scope) bool {
-	hasSeveralUsers := func(name string) bool {
-		relation, _ := s.list.Type.Relation(name)
-		return relation.Many
-	}
-
-	needed := false
-	for _, term := range scope.Terms {
-		if len(term.In) == 0 {
-			return false // the term only excludes rows, so no index can serve it, and most rows match
-		}
-
-		needed = needed || slices.ContainsFunc(term.In, hasSeveralUsers)
-	}
-
-	return needed
+// isIndexed reports whether the indexes of the relations can find all rows of a scope. They cannot if a term only
+// excludes rows. Most rows are in the scope then.
+func isIndexed(scope policy.Scope) bool {
+	return !slices.ContainsFunc(scope.Terms, func(term policy.Term) bool { return len(term.In) == 0 })
 }
 
 // StaleRow identifies a row whose relations may be out of date.

@@ -314,7 +314,14 @@ func (s *States) conditions(tenant string, filter StateFilter) (*where, []any) {
 	if len(filter.Words) > 0 {
 		text := listing.Query(filter.Words)
 		parts = append(parts, text)
-		clause.add("words @@ ?::text::tsquery", text)
+		matches := "words @@ ?::text::tsquery"
+		if filter.IsRestricted() && isIndexed(*filter.Scope) {
+			// IS TRUE keeps PostgreSQL from reading the index of the words. For a common word, that takes much longer
+			// than testing the rows of one user.
+			matches = "(" + matches + ") IS TRUE"
+		}
+
+		clause.add(matches, text)
 	}
 
 	for _, condition := range filter.Where {
