@@ -56,14 +56,15 @@ func (f *fixture) prepare(ctx context.Context, name, body string) (event.Body, e
 	return f.Prepare(ctx, sender, &command, event.Body{ContentType: schemas.ContentTypeJSON, Data: []byte(body)})
 }
 
-func requireRejection(t *testing.T, err error, code string) *event.Rejection {
+// requireRejection checks the code of a rejection, and returns its field errors.
+func requireRejection(t *testing.T, err error, code string) []event.FieldError {
 	t.Helper()
 	rejection, ok := errors.AsType[*event.Rejection](err)
 	if !ok || rejection.Code != code {
 		t.Fatalf("got %v, want a rejection with the code %s", err, code)
 	}
 
-	return rejection
+	return rejection.Fields
 }
 
 func TestFieldsAreFilledInAtAnyDepth(t *testing.T) {
@@ -95,7 +96,7 @@ func TestInvalidInputDoesNotReachTheFunction(t *testing.T) {
 	} {
 		t.Run(field, func(t *testing.T) {
 			_, err := f.prepare(t.Context(), "Book", body)
-			fields := requireRejection(t, err, producer.CodeInvalid).Fields
+			fields := requireRejection(t, err, producer.CodeInvalid)
 			require.Len(t, fields, 1, "the rules of prepared fields must not apply yet")
 			require.Equal(t, field, fields[0].Field)
 		})
