@@ -26,6 +26,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/inbound"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/freight"
@@ -48,6 +49,19 @@ type depot struct {
 // depotPolicy permits everything, so that only the preparation protects the price.
 const depotPolicy = `@id("all") permit (principal, action, resource) unless { principal == User::"eve" };`
 
+// bookings is an inbound topic whose handler passes on the records unchecked, and records their key as metadata.
+var bookings = inbound.Spec{
+	Name:  "bookings",
+	Topic: "partner.bookings",
+	First: inbound.Start,
+	On: inbound.Raw(func(_ context.Context, r *kgo.Record) (inbound.Command[*freightv1.Book], error) {
+		book := &freightv1.Book{}
+		metadata := event.Metadata{"key": string(r.Key)}
+		err := schemas.Unmarshal(schemas.ContentTypeJSON, r.Value, book)
+		return inbound.Command[*freightv1.Book]{Stream: event.StreamID(r.Key), Body: book, Metadata: metadata}, err
+	}),
+}
+
 // optionalLogin is like login, but treats a request without a name as anonymous.
 func optionalLogin(r *http.Request) (principal.Principal, error) {
 	if name, _, _ := r.BasicAuth(); name == "" {
@@ -63,7 +77,8 @@ func runDepot(t *testing.T, policyMode string) *depot {
 	d.price.Store(100)
 
 	cfg := cqrsflow.Config{Data: t.TempDir(), PolicyMode: policyMode, Authenticate: optionalLogin}
-	d.app = runApp(t, cfg, append(freight.Parts(d.quote), cqrsflow.Policies(depotPolicy), console.Part())...)
+	parts := append(freight.Parts(d.quote), inbound.Part(bookings), cqrsflow.Policies(depotPolicy), console.Part())
+	d.app = runApp(t, cfg, parts...)
 	require.NoError(t, d.app.Ready(t.Context()))
 
 	var err error
@@ -147,6 +162,7 @@ func TestNoCallerCanSetAPreparedField(t *testing.T) {
 			t.Run("console", d.testConsoleCannotSet)
 			t.Run("Go", d.testGoCannotSet)
 			t.Run("Kafka", d.testKafkaCannotSet)
+			t.Run("inbound topic", d.testInboundCannotSet)
 
 			_, err := d.parcels.Do(t.Context(), "cheap", &freightv1.Note{}, producer.IfVersion(0))
 			require.NoError(t, err, "no attempt may have appended an event")
@@ -302,6 +318,32 @@ func (d *depot) testKafkaCannotSet(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, forged, outcome.Code)
 	})
+}
+
+func (d *depot) testInboundCannotSet(t *testing.T) {
+	partner, err := kgo.NewClient(kgo.SeedBrokers(d.servers.Kafka), kgo.DefaultProduceTopic(bookings.Topic))
+	require.NoError(t, err)
+	defer partner.Close()
+	require.NoError(t, partner.ProduceSync(t.Context(),
+		kgo.KeyStringRecord("cheap", `{"zone": "a", "priceCents": 1}`),
+		kgo.KeyStringRecord("partner", `{"zone": "a"}`)).FirstErr())
+
+	logtest.Until(t, "the record with a price is a dead letter", func() bool {
+		_, pipeline := ask(d.app, "/v1/pipeline", "ada")
+		return strings.Contains(pipeline, "priceCents is set by the server")
+	})
+
+	var booked event.Recorded
+	logtest.Until(t, "the other record is booked", func() bool {
+		for recorded, err := range cqrsflow.Read(d.app, freight.Aggregate).Events(t.Context(), "partner") {
+			booked = recorded
+			return err == nil
+		}
+
+		return false
+	})
+	require.Equal(t, "service:inbound.bookings partner", booked.Body.(*freightv1.Booked).QuotedFor)
+	require.Equal(t, event.Metadata{"key": "partner"}, booked.Metadata)
 }
 
 func TestPrepare(t *testing.T) {

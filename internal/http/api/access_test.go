@@ -276,3 +276,16 @@ func TestExpiredSignatureIsUnavailable(t *testing.T) {
 		t.Error(r.body)
 	}
 }
+
+// Over HTTP, a command lacks its preparation only during a rolling update, so it may be sent again.
+func TestAnotherReleaseOfPrepareIsUnavailable(t *testing.T) {
+	f := newFixture(t)
+	f.processor.override = func(c event.Command, _, _ string, _ []byte) (event.Outcome, error) {
+		return event.Outcome{Kind: event.Invalid, Code: "not_prepared", CommandID: c.ID}, nil
+	}
+
+	response := f.do(http.MethodPost, "/v1/orders/o1/pay", "{}").want(503)
+	if response.header.Get("Retry-After") == "" {
+		t.Errorf("got the headers %v, want Retry-After", response.header)
+	}
+}
