@@ -22,8 +22,8 @@ type Command[C proto.Message] struct {
 	// Stream receives the command. Required.
 	Stream event.StreamID
 	// ID is the record's own ID, such as the bank's ID of a payment, in any format. Of several records with the same ID
-	// and stream, only the first accepted one has an effect, within the deduplication window (24 hours by default). If ID
-	// is empty, the record is identified by its position, so a record that its producer has sent twice counts twice.
+	// and stream, only the first accepted one has an effect, within the deduplication window (24 hours by default).
+	// If ID is empty, the record is identified by its position, so a record that was sent twice counts twice.
 	ID string
 	// Body is the command itself. Required.
 	Body C
@@ -60,7 +60,8 @@ func Later(cause error) error {
 //
 //   - [ErrSkip]: nothing is sent.
 //   - [Later]: the record waits.
-//   - event.ErrUnavailable: the call is repeated for as long as it takes, and the topic stalls behind the record.
+//   - event.ErrUnavailable or a *net.OpError: the call is repeated for as long as it takes, and the topic stalls
+//     behind the record.
 //   - Any other error, or a panic: the record becomes a dead letter.
 //
 // If the function returns commands of several types, use proto.Message for C, and pass an empty message of each type as

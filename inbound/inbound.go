@@ -31,11 +31,11 @@ type Spec struct {
 	// RetryOn lists the codes of the rejections that mean that a record has come too early, such as "order_not_found".
 	// Such a record waits, as after [Later]. After another rejection, the record becomes a dead letter.
 	RetryOn []string
-	// RetryFor is how long a record may wait before it becomes a dead letter. The default is 24 hours. The pause between
-	// two attempts doubles from a second to five minutes.
+	// RetryFor is how long a record may wait before it becomes a dead letter. The default is 24 hours. The pause
+	// between two attempts doubles from a second to five minutes.
 	RetryFor time.Duration
-	// Timeout limits each call of the handler. The default is 10 seconds. After the timeout, the handler's context ends,
-	// and the record becomes a dead letter unless the handler returns an error that asks for another attempt.
+	// Timeout limits each call of the handler. The default is 10 seconds. After the timeout, the handler's context
+	// ends, and the record becomes a dead letter unless the handler returns an error that asks for another attempt.
 	Timeout time.Duration
 }
 

@@ -80,7 +80,13 @@ func serve(ctx context.Context, process *app.Process) error {
 	for _, e := range engines {
 		// With First: End, no record that is written after the process has become ready may be missed.
 		_, _ = e.Begin(ctx) // Run repeats this, and reports the error.
-		process.Group.Go(lifecycle.Intake, "inbound "+e.Name(), e.Run)
+		process.Group.Go(lifecycle.Intake, "inbound "+e.Name(), func(ctx context.Context) error {
+			if process.AwaitStart(ctx) == nil { // The handler's queries would time out before.
+				e.Run(ctx)
+			}
+
+			return nil
+		})
 
 		check := func() (bool, string) {
 			problem := e.Problem()

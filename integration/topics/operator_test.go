@@ -47,8 +47,8 @@ func TestSubcommandsOnDev(t *testing.T) {
 	awaitOutput(t, target, "add --all", "inbound", "resume", "credits", "--from", "start")
 	target.Must(t, "inbound", "resume", "credits", "--from", "start", "--all")
 	awaitOutput(t, target, "credits credits 0 0 1 running", "inbound", "status")
-	if events := target.Do(t, "GET", "/v1/purses/ada/events", "").Body; strings.Count(string(events), "Credited") != 1 ||
-		!strings.Contains(string(events), "service:inbound.credits") {
+	events := string(target.Do(t, "GET", "/v1/purses/ada/events", "").Body)
+	if strings.Count(events, "Credited") != 1 || !strings.Contains(events, "service:inbound.credits") {
 		t.Errorf("got %s, want one credit from the service inbound.credits", events)
 	}
 

@@ -128,6 +128,10 @@ func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// AwaitStart waits until the App accepts commands and queries. A component that calls the application's code can
+// otherwise run while later steps of the start sequence still wait for a server.
+func (p *Process) AwaitStart(ctx context.Context) error { return p.app.awaitStart(ctx) }
+
 // awaitStart waits until the roles have started. It returns ctx.Err(), or an error that wraps event.ErrUnavailable if
 // Run has returned.
 func (a *App) awaitStart(ctx context.Context) error {

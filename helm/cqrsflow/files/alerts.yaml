@@ -116,8 +116,9 @@ CqrsflowWorkerFails:
   severity: warning
   summary: '{{ "the worker {{ $labels.worker }} keeps failing" }}'
   runbook: worker-fails
+# The gauge is 0 for a moment while a stalled topic moves to another process.
 CqrsflowInboundStalled:
-  expr: max by (namespace, inbound) (cqrsflow_inbound_stalled) > 0
+  expr: max by (namespace, inbound) (max_over_time(cqrsflow_inbound_stalled[2m])) > 0
   for: 5m
   severity: critical
   summary: '{{ "the inbound topic {{ $labels.inbound }} cannot continue, and its unread records can expire" }}'

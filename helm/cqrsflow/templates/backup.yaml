@@ -13,7 +13,7 @@ data:
     {{- include "cqrsflow.config.kafka" $of | fromYaml | toYaml | nindent 4 }}
 {{- if .Values.networkPolicy.enabled }}
 ---
-# PostgreSQL has the dead-letter queues of subscribers.
+# PostgreSQL has the dead-letter queues of subscribers, and the state of features such as inbound topics.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

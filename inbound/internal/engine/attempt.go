@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"runtime/debug"
 	"slices"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -93,11 +95,19 @@ func resultOfError(err error) result {
 		return result{verdict: waiting, reason: err}
 	case errors.Is(err, ErrSkip):
 		return result{verdict: skipped}
-	case errors.Is(err, event.ErrUnavailable), errors.Is(err, event.ErrOutcomeUnknown):
+	case isOutage(err):
 		return result{verdict: undecided, reason: err}
 	default:
 		return result{verdict: dead, reason: err}
 	}
+}
+
+// isOutage reports whether an error is caused by a server, and not by the record. A timeout alone does not count,
+// because a handler that hangs on one record would then stall the topic for ever.
+func isOutage(err error) bool {
+	_, isNetwork := errors.AsType[*net.OpError](err)
+	return isNetwork || errors.Is(err, event.ErrUnavailable) || errors.Is(err, event.ErrOutcomeUnknown) ||
+		errors.Is(err, query.ErrBehind)
 }
 
 // verdictOfOutcome classifies the outcome of a record's command.

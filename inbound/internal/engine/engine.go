@@ -98,8 +98,8 @@ const (
 )
 
 // Run processes the topic whenever this process gets the lease, until ctx ends. It retries after every error, so that a
-// problem with the topic stops nothing else. It returns nil.
-func (e *Engine) Run(ctx context.Context) error {
+// problem with the topic stops nothing else.
+func (e *Engine) Run(ctx context.Context) {
 	for {
 		pause := acquireInterval
 		lease, err := e.acquire(ctx)
@@ -113,7 +113,7 @@ func (e *Engine) Run(ctx context.Context) error {
 		}
 
 		if backoff.Sleep(ctx, pause) != nil {
-			return nil
+			return
 		}
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -351,6 +353,20 @@ func TestStatusIsPublished(t *testing.T) {
 		return offset.At == 3
 	})
 	f.reject("c1", "")
+}
+
+func TestResultOfError(t *testing.T) {
+	for err, want := range map[error]verdict{
+		fmt.Errorf("%w: %w", ErrLater, event.ErrUnavailable): waiting,
+		fmt.Errorf("look up: %w", event.ErrUnavailable):      undecided,
+		&net.OpError{Op: "dial", Err: io.EOF}:                undecided,
+		context.DeadlineExceeded:                             dead,
+		event.ErrNotFound:                                    dead,
+	} {
+		if got := resultOfError(err).verdict; got != want {
+			t.Errorf("%v: got %s, want %s", err, got, want)
+		}
+	}
 }
 
 func TestVerdictOfOutcome(t *testing.T) {

@@ -141,7 +141,7 @@ func (f *fixture) start() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	e := New(f.cfg)
 	var running sync.WaitGroup
-	running.Go(func() { _ = e.Run(ctx) })
+	running.Go(func() { e.Run(ctx) })
 	stop = func() {
 		cancel()
 		running.Wait()
