@@ -49,7 +49,7 @@ func TestKeysStayInOrderWhenTheyMove(t *testing.T) {
 		topic.Write(&kgo.Record{Partition: partition, Value: []byte(value + padding), Timestamp: at})
 		want = append(want, value)
 	}
-	for n := range 300 {
+	for n := range 1000 {
 		write(3, fmt.Sprint("backlog ", n))
 	}
 
@@ -64,7 +64,7 @@ func TestKeysStayInOrderWhenTheyMove(t *testing.T) {
 		t.Errorf("got a sequence that ends with %q, want %q", got[len(got)-5:], want[len(want)-5:])
 	}
 
-	if got, want := reader.Offsets(), []int64{1, 1, 0, 301, 0, 1}; !slices.Equal(got, want) {
+	if got, want := reader.Offsets(), []int64{1, 1, 0, 1001, 0, 1}; !slices.Equal(got, want) {
 		t.Errorf("got the offsets %v, want %v", got, want)
 	}
 }
