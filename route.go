@@ -15,9 +15,12 @@ import (
 // through app act as the route's principal, which principal.FromContext(r.Context()) returns. They never act as the
 // service "app", not even with a context that has no principal.
 //
-// The response is sent when the handler has returned nil, so it cannot be streamed. If the handler returns an error,
-// the caller gets a problem (RFC 9457) instead. Errors of a [Client] or a [Reader] become the same problems as in the
-// built-in API, and [Problem] creates others. Any other error, or a panic, is logged and becomes a 500 without details.
+// The response is sent when the handler has returned nil, so it cannot be streamed. Its Content-Type is never guessed:
+// the default is text/plain.
+//
+// If the handler returns an error, the caller gets a problem (RFC 9457) instead. Errors of a [Client] or a [Reader]
+// become the same problems as in the built-in API, and [Problem] creates others. Any other error, or a panic, is logged
+// and becomes a 500 without details.
 type RouteHandler func(w http.ResponseWriter, r *http.Request, app *App) error
 
 // RouteOption is an option of [Route], such as [Public].

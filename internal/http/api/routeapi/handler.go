@@ -3,16 +3,15 @@ package routeapi
 import (
 	"bytes"
 	"context"
-	"errors"
 	"io"
 	"log/slog"
 	"net/http"
-	"os"
 	"strings"
 	"time"
 	"unicode"
 
 	oteltrace "go.opentelemetry.io/otel/trace"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/base/panics"
@@ -22,8 +21,7 @@ import (
 )
 
 // maxRunning limits the calls of one route's handler that run at the same time. Calls that have exceeded their timeout
-// count until they return, so a handler that hangs cannot fill the memory. The limit is half of the gateway's limit for
-// the whole API, so that such a handler leaves room for the other routes.
+// count until they return, so a handler that hangs cannot fill the memory.
 const maxRunning = 256
 
 // Config contains the custom routes, and connects them with the process. The functions are required if there are
@@ -43,15 +41,18 @@ type Handler struct {
 	log   *slog.Logger
 	// running contains one element for each call of the application's handler that has not returned.
 	running chan struct{}
+	// bodyMemory limits the memory of large bodies, in bytes.
+	bodyMemory *semaphore.Weighted
 }
 
 // New returns the Handler of one of the routes in cfg.
 func New(route Route, cfg Config, log *slog.Logger) *Handler {
 	return &Handler{
-		route:   route,
-		cfg:     cfg,
-		log:     log.With("route", route.Pattern()),
-		running: make(chan struct{}, maxRunning),
+		route:      route,
+		cfg:        cfg,
+		log:        log.With("route", route.Pattern()),
+		running:    make(chan struct{}, maxRunning),
+		bodyMemory: semaphore.NewWeighted(max(minBodyMemory, largeBodies*route.MaxBody)),
 	}
 }
 
@@ -97,12 +98,11 @@ func (h *Handler) respond(call *apicore.Call) (*bufferedResponse, error) {
 	// The handler may outlive this call, so it shares nothing with the connection.
 	request := call.Request.Clone(h.cfg.Context(ctx, call.Trace))
 	request.Pattern = h.route.Pattern()
-	request.Body = io.NopCloser(bytes.NewReader(body))
 	for name, value := range call.Vars {
 		request.SetPathValue(name, value)
 	}
 
-	return h.run(request, call.Trace.TraceID)
+	return h.run(request, body, call.Trace.TraceID)
 }
 
 // actor returns the principal that the handler acts as.
@@ -135,41 +135,29 @@ func isPlainSegment(value string) bool {
 	return !strings.ContainsAny(value, `/\`) && !strings.ContainsFunc(value, unicode.IsControl)
 }
 
-// readBody reads the whole body before the handler starts, so that a slow client does not use up the handler's time.
-func (h *Handler) readBody(call *apicore.Call) ([]byte, error) {
-	if call.Request.Body == nil {
-		return nil, nil
-	}
-
-	body, err := io.ReadAll(http.MaxBytesReader(call.Conn, call.Request.Body, h.route.MaxBody))
-	switch {
-	case err == nil:
-		return body, nil
-	case errors.As(err, new(*http.MaxBytesError)):
-		return nil, apicore.TooLarge(h.route.MaxBody)
-	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, apicore.NewProblem(apicore.CodeRequestTimeout, "The body did not arrive in time.")
-	default:
-		return nil, apicore.NewProblem(apicore.CodeMalformed, "The body could not be read completely.")
-	}
-}
-
 // run calls the application's handler in a separate goroutine, and waits until it returns or the request's context
-// ends. A handler that ignores its context is left behind.
-func (h *Handler) run(request *http.Request, traceID string) (*bufferedResponse, error) {
+// ends. A handler that ignores its context is left behind. The body's memory is reserved until the handler returns.
+func (h *Handler) run(request *http.Request, body bufferedBody, traceID string) (*bufferedResponse, error) {
 	select {
 	case h.running <- struct{}{}:
 	default:
-		problem := apicore.NewProblem(apicore.CodeUnavailable, "This route has too many requests in progress.")
-		return nil, problem.WithHeader("Retry-After", "1")
+		h.bodyMemory.Release(body.reserved)
+		return nil, overloaded("This route has too many requests in progress.")
 	}
 
 	ctx := request.Context()
+	request.Body = io.NopCloser(bytes.NewReader(body.data))
 	response := &bufferedResponse{header: http.Header{}}
 	returned := make(chan error, 1)
 	go func() {
 		defer func() { <-h.running }()
+		defer h.bodyMemory.Release(body.reserved)
 		err := panics.Catch(func() error { return h.route.Handle(response, request) })
+		// net/http removes the temporary files of a form only from the original request.
+		if form := request.MultipartForm; form != nil {
+			_ = form.RemoveAll() // the handler may have moved them
+		}
+
 		// The panic is logged here, because the request may have ended by now.
 		if stack := panics.Stack(err); stack.Key != "" {
 			h.log.Error("the handler of a route panicked", "traceId", traceID, "error", err, stack)

@@ -27,6 +27,11 @@ func NewProblem(status int, code, detail string) error {
 	}
 }
 
+// overloaded returns the problem for a request that has not reached the handler, because of a limit of its route.
+func overloaded(detail string) error {
+	return apicore.NewProblem(apicore.CodeUnavailable, detail).WithHeader("Retry-After", "1")
+}
+
 // problemOf returns the problem for an error of the application's handler, together with the cause for the log.
 func (h *Handler) problemOf(err error, traceID string) error {
 	if chosen, ok := errors.AsType[*apicore.Problem](err); ok {

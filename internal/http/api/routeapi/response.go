@@ -35,10 +35,15 @@ func (b *bufferedResponse) Write(data []byte) (int, error) {
 }
 
 // sendTo writes the response. It is not cached, unless the handler has set Cache-Control, because it usually depends
-// on the caller.
+// on the caller. It is plain text, unless the handler has set Content-Type. net/http would guess the type, so a user's
+// text could become an HTML page with the origin of the console.
 func (b *bufferedResponse) sendTo(w http.ResponseWriter) {
 	b.WriteHeader(http.StatusOK)
 	w.Header().Set("Cache-Control", "no-store")
+	if b.body.Len() > 0 {
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	}
+
 	maps.Copy(w.Header(), b.header)
 	w.WriteHeader(b.status)
 	_, _ = w.Write(b.body.Bytes()) // fails only if the caller has disconnected
