@@ -106,8 +106,8 @@ func annotate(w http.ResponseWriter, r *http.Request, app *cqrsflow.App) error {
 	}
 
 	var options []producer.CommandOption
-	if key := r.URL.Query().Get("key"); key != "" {
-		options = append(options, producer.WithIdempotencyKey(key))
+	if r.URL.Query().Has("key") {
+		options = append(options, producer.WithIdempotencyKey(r.URL.Query().Get("key")))
 	}
 
 	if r.URL.Query().Has("stale") {
@@ -258,6 +258,7 @@ var routeCases = map[string]routeCase{
 	"read is denied":     {request: "GET /read/o-1", user: "eve", status: 404},
 	"anonymous command":  {request: "POST /anonymous/o-1", user: "ada", status: 403},
 	"invalid stream ID":  {request: "POST /payments/a%20b", status: 400},
+	"empty key":          {request: "POST /payments/o-1?key=", status: 400},
 	"missing policy":     {request: "POST /forgotten/o-1", status: 500, want: []string{"lacks a permission"}},
 	"SQL":                {request: "GET /sql", user: "ada", status: 200, want: []string{"ada"}},
 	"panic":              {request: "GET /fail/panic", status: 500, want: []string{"problem+json", "!secret"}},

@@ -81,13 +81,23 @@ func WithID(id string) CommandOption { return func(c *event.Command) { c.ID = id
 
 // WithIdempotencyKey is like [WithID], but derives the ID from a key of any length, and from the command's type, tenant
 // and stream. So all commands for one cause can use the same key, such as the ID of a webhook's event or the time of a
-// scheduled run. The key must not be empty.
+// scheduled run. Two commands of one type to one stream need different keys.
+//
+// If the key is empty, the command is not sent, and the error wraps [event.ErrInvalid].
 func WithIdempotencyKey(key string) CommandOption {
+	if key == "" {
+		return WithID(emptyKeyID)
+	}
+
 	return func(c *event.Command) {
 		name := strings.Join([]string{c.Tenant, c.Aggregate, string(c.Stream), c.Type, key}, "\x00")
 		c.ID = uuid.NewSHA1(idempotencyNamespace, []byte(name)).String()
 	}
 }
+
+// emptyKeyID marks a command whose idempotency key is empty, because an option cannot return an error. It is not a
+// valid ID. If an ID were derived, unrelated commands would be dropped as repetitions of each other.
+const emptyKeyID = "\x00"
 
 // idempotencyNamespace is the namespace of the IDs that WithIdempotencyKey derives (UUIDv5, RFC 9562). It must never
 // change, or a repetition after an upgrade would be executed again.
@@ -243,6 +253,10 @@ func (c *Client[S]) send(
 
 	for _, option := range options {
 		option(&cmd)
+	}
+
+	if cmd.ID == emptyKeyID {
+		return result, last, wrap(fmt.Errorf("%w: the idempotency key is empty", event.ErrInvalid))
 	}
 
 	result.Outcome = event.Outcome{
