@@ -45,7 +45,7 @@ type Spec struct {
 	Timeout time.Duration
 	// Run does the work of one occurrence, as the service "app". at is the time of the occurrence in Location, even if
 	// the run is late. Derive the period to work on, and idempotency keys, from at (see producer.WithIdempotencyKey).
-	// When Run is called, the read models in PostgreSQL contain all earlier events.
+	// When Run is called, the read models in PostgreSQL contain all earlier events, except for dead letters.
 	//
 	// If Run returns an error or panics, it is called again for the same occurrence, after a pause that grows from
 	// 5 s to 10 minutes. Later occurrences wait until it succeeds, or until an operator skips the occurrence.

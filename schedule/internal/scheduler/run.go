@@ -60,7 +60,8 @@ func (s *Scheduler) poll(ctx context.Context, job Job) (*run, error) {
 	token := rand.Text()
 	began := time.Now()
 	current, err := s.store.update(ctx, job.Name, func(st *state, now clocks) error {
-		st.poll(job.Calendar, now, lease{token: token, owner: s.cfg.Owner, until: now.database.Add(s.timing.lease)})
+		offered := lease{token: token, owner: s.cfg.Owner, until: now.database.Add(s.timing.lease)}
+		st.poll(job.Calendar, now, offered, s.timing.retryPause)
 		return nil
 	})
 	if err != nil {
@@ -191,7 +192,7 @@ func (r *run) renew(runCtx context.Context) error {
 // finish records the result of the run, and releases the lease. While the database is unavailable, it tries again until
 // ctx ends, because the occurrence would otherwise be repeated.
 func (r *run) finish(ctx context.Context, runErr error) {
-	pause := backoff.Pause(r.timing.minRetry, r.timing.maxRetry, r.attempt-1)
+	pause := r.timing.retryPause(r.attempt)
 	transition := func(st *state, now clocks) error { return st.finish(r.token, runErr, now.app.Add(pause)) }
 	for {
 		writeCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.timing.statement)

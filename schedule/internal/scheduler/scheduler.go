@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/schedule/internal/calendar"
 )
@@ -50,6 +51,11 @@ type timing struct {
 	stopGrace time.Duration
 	// The pause before a failed occurrence is run again doubles from minRetry to maxRetry.
 	minRetry, maxRetry time.Duration
+}
+
+// retryPause returns the pause after a number of failed attempts.
+func (t timing) retryPause(attempts int) time.Duration {
+	return backoff.Pause(t.minRetry, t.maxRetry, attempts-1)
 }
 
 var defaultTiming = timing{

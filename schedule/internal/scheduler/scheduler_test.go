@@ -10,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/schedule/internal/calendar"
 )
 
 func TestProcessesRunEachOccurrenceOnceAndInOrder(t *testing.T) {
@@ -84,6 +85,25 @@ func TestRunIsCanceledBeforeAnotherProcessTakesOver(t *testing.T) {
 	s.expectRuns(s.start("b", succeed), "03-28 02:30", "03-28 02:30")
 	if got := <-cause; !errors.Is(got, errLeaseLost) {
 		t.Errorf("got the cause %v, want %v", got, errLeaseLost)
+	}
+}
+
+func TestRunThatEndsItsProcessesIsRepeatedAfterAPause(t *testing.T) {
+	daily, err := calendar.Parse("@daily", "UTC")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	now := time.Date(2026, time.March, 28, 12, 0, 0, 0, time.UTC)
+	current := state{doneUntil: now.AddDate(0, 0, -1)}
+	// No lease is renewed or released, as if each process were killed during its run.
+	for minute, wantAttempts := range []int{1, 2, 2, 2, 3} {
+		at := now.Add(time.Duration(minute) * time.Minute)
+		offered := lease{token: "token", until: at.Add(time.Second)}
+		current.poll(daily, clocks{app: at, database: at}, offered, func(int) time.Duration { return 2 * time.Minute })
+		if current.attempts != wantAttempts {
+			t.Fatalf("minute %d: got %d attempts, want %d", minute, current.attempts, wantAttempts)
+		}
 	}
 }
 

@@ -68,14 +68,20 @@ func (s *state) isDue(cal calendar.Calendar, now clocks) bool { return !s.pendin
 // isLeased reports whether a process may still be running the schedule.
 func (s *state) isLeased(now clocks) bool { return now.database.Before(s.lease.until) }
 
-// poll takes the offered lease for the pending occurrence, if that occurrence should run now.
-func (s *state) poll(cal calendar.Calendar, now clocks, offered lease) {
+// poll takes the offered lease for the pending occurrence, if that occurrence should run now. retryPause returns
+// the pause after a number of attempts.
+func (s *state) poll(cal calendar.Calendar, now clocks, offered lease, retryPause func(attempts int) time.Duration) {
 	if s.isLeased(now) {
 		return
 	}
 
 	if !s.lease.at.IsZero() {
 		s.lastError = fmt.Sprintf("the process %s ended, or lost its connection, during the run", s.lease.owner)
+		// The run may be the cause, for example by exhausting the memory. Without a pause, it would end one process
+		// after the other, and take the API down.
+		if s.attempts > 1 {
+			s.retryAt = now.app.Add(retryPause(s.attempts))
+		}
 	}
 
 	s.lease = lease{}
