@@ -236,6 +236,16 @@ func TestPoliciesDecideWhoSeesUsers(t *testing.T) {
 	c.post("/v1/users/"+id+"/lock", object{"reason": "x"}).expect(403, "permission_denied")
 }
 
+func TestUsersAreTheirOwnOwners(t *testing.T) {
+	_, c, id := newLoggedInFixture(t, options{
+		policies: `@id("self") permit (principal, action == Action::"users.read", resource)
+		when { resource.owner == principal };`,
+	})
+	c.get("/v1/users/"+id).expect(200, "")
+	c.get("/v1/users/somebody-else").expect(403, "permission_denied")
+	c.get("/v1/users").expect(403, "permission_denied")
+}
+
 // Operators can create the first users. Invalid requests get specific error codes.
 func TestOperator(t *testing.T) {
 	f := newFixture(t, options{})

@@ -258,8 +258,9 @@ const operatorToken = "the token of a service"
 // policies returns the built-in policies together with the policies in more.
 func policies(t testing.TB, more string) *policy.Set {
 	t.Helper()
-	words, err := policy.NewVocabulary(append(shoptest.Types(), shoptest.Named("user")),
-		policy.ReadModel{Name: "daily_sales"})
+	users := new(*shoptest.Named("user"))
+	users.Relations = []aggregates.Relation{{Name: aggregates.Owner, ByID: true}}
+	words, err := policy.NewVocabulary(append(shoptest.Types(), users), policy.ReadModel{Name: "daily_sales"})
 	must(t, err)
 	set, err := policy.Parse(words, append(policy.Defaults(), policy.Source{Name: "more.cedar", Text: []byte(more)}))
 	must(t, err)

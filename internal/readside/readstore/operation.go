@@ -88,8 +88,10 @@ func (o Operation) CheckRelations() error {
 func (o Operation) Restrict(r *query.Request, scope policy.Scope) policy.Scope {
 	if o.Owned && scope.IsPartial() {
 		r.Scope = "false" // the handler has no SQL for the relation
-		ownsEnough := func(t policy.Term) bool { return slices.Equal(t.In, []string{aggregates.Owner}) && t.NotIn == nil }
-		if !slices.ContainsFunc(scope.Terms, ownsEnough) {
+		testsOnlyOwner := func(term policy.Term) bool {
+			return slices.Equal(term.In, []string{aggregates.Owner}) && len(term.NotIn) == 0
+		}
+		if !slices.ContainsFunc(scope.Terms, testsOnlyOwner) {
 			return policy.Scope{}
 		}
 

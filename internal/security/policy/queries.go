@@ -105,25 +105,42 @@ func (s *Set) addTestedRelations(policy *ast.Policy) error {
 	}
 
 	for _, relation := range finder.tested {
-		isDeclared := false
-		for _, query := range queries {
-			if !slices.Contains(s.vocabulary.queries[query].Relations, relation) {
-				continue // nobody is in this relation
-			}
-
-			isDeclared = true
-			if !slices.Contains(s.tested[query], relation) {
-				s.tested[query] = append(s.tested[query], relation)
-			}
-		}
-
-		if !isDeclared {
-			return fmt.Errorf("the rows of %s have no relation %q; an aggregate declares it with decider.Relation, "+
-				"and a query of a custom projection in its Relations", strings.Join(queries, ", "), relation)
+		if err := s.addTestedRelation(policy, queries, relation); err != nil {
+			return err
 		}
 	}
 
 	return nil
+}
+
+// addTestedRelation records that a policy tests a relation for some queries. Each query that the policy names must have
+// the relation, because a forbid policy would otherwise have no effect on it. In a group of actions, one query is
+// enough, and nobody is in the relation for the others.
+func (s *Set) addTestedRelation(policy *ast.Policy, queries []string, relation string) error {
+	var lacking []string
+	for _, query := range queries {
+		if !slices.Contains(s.vocabulary.queries[query].Relations, relation) {
+			lacking = append(lacking, query)
+		} else if !slices.Contains(s.tested[query], relation) {
+			s.tested[query] = append(s.tested[query], relation)
+		}
+	}
+
+	if len(lacking) < len(queries) {
+		lacking = slices.DeleteFunc(lacking, func(query string) bool { return !namesAction(policy, query) })
+	}
+	if len(lacking) > 0 {
+		return fmt.Errorf("the rows of %s have no relation %q; an aggregate declares it with decider.Relation, "+
+			"and a query of a custom projection in its Relations", strings.Join(lacking, ", "), relation)
+	}
+
+	return nil
+}
+
+// namesAction reports whether a policy has a list of actions, and the list contains the action itself.
+func namesAction(policy *ast.Policy, action string) bool {
+	list, _ := policy.Action.(ast.ScopeTypeInSet)
+	return slices.Contains(list.Entities, uid(typeAction, action))
 }
 
 // queriesOf returns the queries that match a policy's constraints on the action and the resource.

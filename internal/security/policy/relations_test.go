@@ -147,14 +147,14 @@ func TestScopesAgreeWithCommands(t *testing.T) {
 		isCustomer, isDriver, isWatcher, isBlocked, "resource.driver != principal", "principal in resource.customer",
 		"(resource has customer && " + isCustomer + ")", "principal is User",
 	})
+	forms := rapid.SampledFrom([]string{"%[1]s", "!(%[1]s)", "(%s && %s)", "(%s || %s)", "(if %s then %s else true)"})
 	var condition func(r *rapid.T, depth int) string
 	condition = func(r *rapid.T, depth int) string {
 		if depth == 0 {
 			return tests.Draw(r, "test")
 		}
 
-		form := rapid.SampledFrom([]string{"%[1]s", "!(%[1]s)", "(%s && %s)", "(%s || %s)", "(if %s then %s else true)"})
-		return fmt.Sprintf(form.Draw(r, "form"), condition(r, depth-1), condition(r, depth-1))
+		return fmt.Sprintf(forms.Draw(r, "form"), condition(r, depth-1), condition(r, depth-1))
 	}
 
 	rapid.Check(t, func(r *rapid.T) {
@@ -214,9 +214,10 @@ func TestPoliciesThatAScopeCannotExpressAreRejected(t *testing.T) {
 	}
 
 	for action, want := range map[string]string{
-		`action == Action::"depots.read"`: `test.cedar:1: policy p0: the rows of depots.read have no relation "customer"`,
-		`action == Action::"tours.read"`:  `the rows of tours.read have no relation "customer"`,
-		`action == Action::"depot.v1.Do"`: "customer",
+		`action == Action::"depots.read"`:                          `test.cedar:1: policy p0: the rows of depots.read`,
+		`action == Action::"tours.read"`:                           `tours.read have no relation "customer"`,
+		`action == Action::"depot.v1.Do"`:                          "customer",
+		`action in [Action::"parcels.read", Action::"tours.read"]`: `the rows of tours.read have no relation`,
 	} {
 		t.Run(action, func(t *testing.T) {
 			_, err := parseForParcels(t, policiesFor(action, "forbid"+when(isCustomer)))
@@ -325,7 +326,8 @@ func TestRelationNamesMustBeUnambiguous(t *testing.T) {
 		"declare it with decider.Relation": {aggregate(t, "parcel", map[string]any{"owner": ""})},
 	} {
 		t.Run(want, func(t *testing.T) {
-			if _, err := NewVocabulary(types); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
+			_, err := NewVocabulary(types)
+			if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
 				t.Errorf("got %v, want ErrConfig with %q", err, want)
 			}
 		})

@@ -193,8 +193,8 @@ func (v *Vocabulary) addRelations(types []*aggregates.Type, readModels []ReadMod
 
 	for _, model := range readModels {
 		if len(model.Relations) > aggregates.MaxRelations {
-			return fmt.Errorf("%w: policies: the queries of the read model %s have %d relations; at most %d are allowed",
-				event.ErrConfig, model.Name, len(model.Relations), aggregates.MaxRelations)
+			return fmt.Errorf("%w: policies: the queries of the read model %s have %d relations; at most %d are "+
+				"allowed", event.ErrConfig, model.Name, len(model.Relations), aggregates.MaxRelations)
 		}
 
 		for _, name := range model.Relations {
