@@ -2,10 +2,10 @@ package reactors
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -27,9 +27,7 @@ func (t *transactor) drain(ctx context.Context) error {
 			}
 
 			recs, err := t.reread(ctx, assigned, due)
-			// event.ErrCorrupt means that the log has lost events. retryEvents stores that error as the reason of the
-			// dead letters.
-			if err != nil && !errors.Is(err, event.ErrCorrupt) {
+			if err != nil {
 				if ctx.Err() == nil {
 					t.reactor.cfg.Logger.Warn("reading dead letters again failed; retrying", "error", err)
 				}
@@ -37,7 +35,7 @@ func (t *transactor) drain(ctx context.Context) error {
 				break
 			}
 
-			if err := t.retryEvents(ctx, assigned, due, recs, err); err != nil {
+			if err := t.retryEvents(ctx, assigned, due, recs); err != nil {
 				return err
 			}
 			if !t.committed {
@@ -49,7 +47,8 @@ func (t *transactor) drain(ctx context.Context) error {
 	return nil
 }
 
-// reread reads the events of the dead letters from the log, except for dropped events, and returns them by offset.
+// reread reads the events of the dead letters from the log, and returns them by offset. It leaves out dropped events,
+// and events that the log has lost.
 func (t *transactor) reread(ctx context.Context, assigned *assignment, due []pointer) (map[int64]*kgo.Record, error) {
 	var offsets []int64
 	for _, ptr := range due {
@@ -58,23 +57,16 @@ func (t *transactor) reread(ctx context.Context, assigned *assignment, due []poi
 		}
 	}
 
-	recs, err := partitionlog.At(ctx, t.reactor.cfg.Client, assigned.topic, assigned.partition, offsets)
-	out := map[int64]*kgo.Record{}
-	for _, rec := range recs {
-		out[rec.Offset] = rec
-	}
-
-	return out, err
+	admin := kadm.NewClient(t.admin)
+	return partitionlog.Existing(ctx, admin, t.reactor.cfg.Client, assigned.topic, assigned.partition, offsets)
 }
 
-// retryEvents retries dead letters in one transaction. lostErr is not nil if the log no longer contains all their
-// events.
+// retryEvents retries dead letters in one transaction. recs contains their events, as reread returns them.
 func (t *transactor) retryEvents(
 	ctx context.Context,
 	assigned *assignment,
 	due []pointer,
 	recs map[int64]*kgo.Record,
-	lostErr error,
 ) error {
 	tx, err := t.begin(ctx)
 	if err != nil {
@@ -105,7 +97,7 @@ func (t *transactor) retryEvents(
 			continue
 		}
 
-		records, err := t.reactAgain(assigned, &ptr, recs[ptr.Offset], lostErr)
+		records, err := t.reactAgain(assigned, &ptr, recs[ptr.Offset])
 		if err != nil {
 			changes.newlyBlocked[ptr.Stream] = ptr.Offset
 			failed := failedPointer(ptr.Stream, ptr.Offset, ptr.version, err, ptr.Attempts+1)
@@ -132,15 +124,11 @@ func (t *transactor) retryEvents(
 }
 
 // reactAgain reacts to a dead letter with the current code. If the reactor no longer wants the event's type, there are
-// no records. If lostErr is not nil, reactAgain returns that error.
-func (t *transactor) reactAgain(
-	assigned *assignment,
-	ptr *pointer,
-	rec *kgo.Record,
-	lostErr error,
-) ([]*kgo.Record, error) {
-	if lostErr != nil {
-		return nil, lostErr
+// no records. rec is nil if the log has lost the event.
+func (t *transactor) reactAgain(assigned *assignment, ptr *pointer, rec *kgo.Record) ([]*kgo.Record, error) {
+	if rec == nil {
+		return nil, fmt.Errorf("%w: the log no longer has a record at %s/%d@%d",
+			event.ErrCorrupt, assigned.topic, assigned.partition, ptr.Offset)
 	}
 
 	var recorded event.Recorded

@@ -210,7 +210,7 @@ func (r *Reactor) resend(ctx context.Context, client *kgo.Client, letters []reco
 
 	var firstErr error
 	for chunk := range slices.Chunk(letters, drainLimit) {
-		events, err := r.readCauses(ctx, chunk)
+		events, err := r.readCauses(ctx, kadm.NewClient(client), chunk)
 		if err != nil {
 			return err
 		}
@@ -251,8 +251,12 @@ func (r *Reactor) resend(ctx context.Context, client *kgo.Client, letters []reco
 }
 
 // readCauses reads the events that caused dead-lettered commands. Events that are not in the log are left out.
-func (r *Reactor) readCauses(ctx context.Context, letters []record.DeadLetter) (map[event.Position]*kgo.Record, error) {
-	// A dead letter may name an offset at which there is no event yet. Without a timeout, reading would wait for it.
+func (r *Reactor) readCauses(
+	ctx context.Context,
+	adm *kadm.Client,
+	letters []record.DeadLetter,
+) (map[event.Position]*kgo.Record, error) {
+	// A dead letter may name an offset in an open transaction. Without a timeout, reading would wait for its end.
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	offsets := map[event.Position][]int64{} // by partition
@@ -266,9 +270,10 @@ func (r *Reactor) readCauses(ctx context.Context, letters []record.DeadLetter) (
 	out := map[event.Position]*kgo.Record{}
 	for position, eventOffsets := range offsets {
 		slices.Sort(eventOffsets)
-		recs, err := partitionlog.At(ctx, r.cfg.Client, topology.TopicsOf(r.cfg.Prefix, position.Aggregate).Events,
-			position.Partition, slices.Compact(eventOffsets))
-		if err != nil && !errors.Is(err, event.ErrCorrupt) {
+		topic := topology.TopicsOf(r.cfg.Prefix, position.Aggregate).Events
+		recs, err := partitionlog.Existing(ctx, adm, r.cfg.Client, topic, position.Partition,
+			slices.Compact(eventOffsets))
+		if err != nil {
 			return nil, fmt.Errorf("%s: the events of dead-lettered commands: %w", r, err)
 		}
 

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -14,8 +16,8 @@ import (
 )
 
 // At fetches the records at the given offsets. The offsets must be ascending, and must come from records that were read
-// earlier. If an offset no longer holds a committed record, the error wraps event.ErrCorrupt. Other errors wrap
-// event.ErrUnavailable or ctx.Err().
+// earlier. If an offset no longer holds a committed record, At returns the records before that offset, and an error that
+// wraps event.ErrCorrupt. Other errors wrap event.ErrUnavailable or ctx.Err().
 func At(ctx context.Context, opts []kgo.Opt, topic string, partition int32, offsets []int64) ([]*kgo.Record, error) {
 	// The offsets of a stream may be far apart. The client reads through gaps of up to maxGap offsets, and jumps over
 	// larger ones.
@@ -47,7 +49,7 @@ func At(ctx context.Context, opts []kgo.Opt, topic string, partition int32, offs
 		if errs := fetches.Errors(); len(errs) > 0 {
 			err := errs[0].Err
 			if errors.Is(err, kerr.OffsetOutOfRange) {
-				return nil, fmt.Errorf("%w: the log no longer has a record at %s/%d@%d",
+				return records, fmt.Errorf("%w: the log no longer has a record at %s/%d@%d",
 					event.ErrCorrupt, topic, partition, offsets[len(records)])
 			}
 
@@ -64,7 +66,7 @@ func At(ctx context.Context, opts []kgo.Opt, topic string, partition int32, offs
 			}
 
 			if rec.Offset > want || rec.Attrs.IsControl() {
-				return nil, fmt.Errorf("%w: the log no longer has a record at %s/%d@%d",
+				return records, fmt.Errorf("%w: the log no longer has a record at %s/%d@%d",
 					event.ErrCorrupt, topic, partition, want)
 			}
 
@@ -79,4 +81,40 @@ func At(ctx context.Context, opts []kgo.Opt, topic string, partition int32, offs
 	}
 
 	return records, nil
+}
+
+// Existing is like At, but leaves out the offsets that hold no committed record. It returns the records by offset.
+func Existing(
+	ctx context.Context,
+	admin *kadm.Client,
+	opts []kgo.Opt,
+	topic string,
+	partition int32,
+	offsets []int64,
+) (map[int64]*kgo.Record, error) {
+	ends, err := Ends(ctx, admin, partition, topic)
+	if err != nil {
+		return nil, err
+	}
+
+	// At would wait for a record at an offset that the log has not reached.
+	beforeEnd, _ := slices.BinarySearch(offsets, ends[topic])
+	remaining := offsets[:beforeEnd]
+	existing := map[int64]*kgo.Record{}
+	for {
+		records, err := At(ctx, opts, topic, partition, remaining)
+		if err != nil && !errors.Is(err, event.ErrCorrupt) {
+			return nil, err
+		}
+
+		for _, rec := range records {
+			existing[rec.Offset] = rec
+		}
+
+		if err == nil {
+			return existing, nil
+		}
+
+		remaining = remaining[len(records)+1:] // continue after the missing record
+	}
 }
