@@ -119,7 +119,8 @@ type Config struct {
 	// ReactFrom is where reactors begin if their committed offsets are lost: reactor.Start or reactor.End. By default,
 	// such reactors fail to start.
 	ReactFrom reactor.From `key:"react.from"`
-	// OutboundFrom is like ReactFrom, for outbound topics. With reactor.Start, they publish all events again.
+	// OutboundFrom is like ReactFrom, for outbound topics. With reactor.Start, they publish all events again. By
+	// default, such topics publish nothing, and the rest of the application runs.
 	OutboundFrom reactor.From `key:"outbound.from"`
 	// Processor tunes the "command" role.
 	Processor ProcessorConfig

@@ -257,6 +257,8 @@ func (d *homeData) addLanes(status *pipeline) {
 			text = reader.Name + " is not running in any process"
 			if reader.Running {
 				text = reader.Name + " cannot continue: " + reader.Problem
+			} else if reader.Problem != "" {
+				text = reader.Name + " is not running; its last problem: " + reader.Problem
 			}
 		case "dead-lettered":
 			text = fmt.Sprintf("%s has %d dead-lettered %s", reader.Name, reader.DeadLettered, deadLetterUnit)

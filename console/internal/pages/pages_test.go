@@ -414,6 +414,7 @@ func TestPipeline(t *testing.T) {
 		"consumers":[{"name":"orders","kind":"rows","running":true,"rebuildable":true,"reads":[{"aggregate":"order","lag":12000,"partitions":` + someParts + `}],"lag":12000,"rate":4000},
 		{"name":"purchases","kind":"reactor","running":true,"reads":[{"aggregate":"order","lag":0,"partitions":[]}],"parked":1,"streams":[{"aggregate":"order","stream":"o-2","reason":"<it> failed","events":3}]},
 		{"name":"billing","kind":"outbound","running":true,"topic":"public.orders","problem":"the topic public.orders does not exist","reads":[{"aggregate":"order","lag":1,"partitions":[]}]},
+		{"name":"audit","kind":"outbound","topic":"public.audit","problem":"it lacks a committed offset","reads":[]},
 		{"name":"mails","kind":"subscriber","reads":[]}]}`
 	for path, all := range map[string][]string{
 		"/console/": {
@@ -423,7 +424,9 @@ func TestPipeline(t *testing.T) {
 			`href="/console/pipeline/purchases"`, `href="/console/queries/sales/daily"`,
 			`href="/console/lists/order"`, `data-live="2"`, "12,000 behind",
 			"billing cannot continue: the topic public.orders does not exist",
+			"audit is not running; its last problem: it lacks a committed offset",
 		},
+		"/console/pipeline/audit": {"Its last problem: it lacks a committed offset."},
 		"/console/pipeline/orders": {
 			"processes 4,000/s, so it will catch up in 3.0 s",
 			`action="/console/pipeline/orders/rebuild"`,

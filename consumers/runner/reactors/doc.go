@@ -41,5 +41,6 @@
 //
 // Reading old events again must not cause commands by accident. So a reactor without a committed offset fails to start
 // unless Config.From or Config.First is set. Nothing deduplicates public records, so an outbound topic also records
-// that it has run, and never uses Config.First a second time (state.go).
+// that it has run, and never uses Config.First a second time (state.go). If it loses its offsets, it waits for
+// Config.From without stopping the process.
 package reactors

@@ -35,7 +35,8 @@ func (r *Reactor) watchLag(ctx context.Context) {
 	}
 }
 
-// measureLag returns the lag of every partition for which the group has a committed offset.
+// measureLag returns the lag of every partition for which the group has a committed offset. For an outbound topic
+// that has lost its position, all events count as lag, so that the alerts for lag fire.
 func (r *Reactor) measureLag(ctx context.Context) ([]PartitionLag, error) {
 	ctx, cancel := context.WithTimeout(ctx, transactionTimeout)
 	defer cancel()
@@ -46,9 +47,9 @@ func (r *Reactor) measureLag(ctx context.Context) ([]PartitionLag, error) {
 	defer client.Close()
 	adm := kadm.NewClient(client)
 
-	committed, err := adm.FetchOffsets(ctx, r.group)
+	committed, err := r.fetchOffsets(ctx, adm)
 	if err != nil {
-		return nil, fmt.Errorf("read the offsets of group %s: %w", r.group, err)
+		return nil, err
 	}
 
 	ends, err := adm.ListCommittedOffsets(ctx, slices.Collect(maps.Keys(r.topics))...)
@@ -58,17 +59,22 @@ func (r *Reactor) measureLag(ctx context.Context) ([]PartitionLag, error) {
 
 	var partitions []PartitionLag
 	ends.Each(func(end kadm.ListedOffset) {
-		next, ok := committed.Lookup(end.Topic, end.Partition)
-		hasOffset := ok && next.Err == nil && next.At >= 0
-		if !hasOffset || end.Err != nil {
+		if end.Err != nil {
+			return
+		}
+
+		var next int64
+		if hasOffset(committed, end.Topic, end.Partition) {
+			next = committed[end.Topic][end.Partition].At
+		} else if r.cfg.Outbound == nil {
 			return
 		}
 
 		partitions = append(partitions, PartitionLag{
 			Aggregate: r.topics[end.Topic],
 			Partition: end.Partition,
-			Next:      next.At,
-			Lag:       max(0, end.Offset-next.At),
+			Next:      next,
+			Lag:       max(0, end.Offset-next),
 		})
 	})
 	return partitions, nil

@@ -460,22 +460,87 @@ func TestOutboundUsesFirstOnlyOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	r, err := reactors.New(f.cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	if err := r.Run(ctx); !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "OUTBOUND_FROM") {
-		t.Fatalf("Run without offsets: %v; want ErrConfig that names the setting", err)
-	}
+	f.cfg.LagInterval = 20 * time.Millisecond
+	waiting, _ := start(t, f.cfg) // start fails the test if Run returns an error
+	f.awaitBlocked(waiting, "CQRSFLOW_OUTBOUND_FROM")
+	logtest.Until(t, "the events count as lag", func() bool {
+		return slices.ContainsFunc(waiting.Status().Partitions, func(p reactors.PartitionLag) bool { return p.Lag > 0 })
+	})
 
 	f.cfg.From = reactor.End
-	r, _ = start(t, f.cfg)
+	f.cfg.Instance = "b"
+	r, _ := start(t, f.cfg)
 	logtest.Until(t, "the group is joined", func() bool { return r.Status().Joined })
 	f.pay(3, 1)
 	f.assertPublished(versions(3, 1, 2))
+	f.awaitRecovered(waiting)
+}
+
+// afterResponse is a hook that a Kafka client calls after it has read a response.
+type afterResponse func(kmsg.Key)
+
+func (f afterResponse) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	f(kmsg.Key(key))
+}
+
+// A slow process finds no offsets. Before it commits its start offsets, another process publishes and stops.
+func TestOutboundRepeatsNothingAfterASlowFirstStart(t *testing.T) {
+	f := newOutboundFixture(t, nil)
+	f.createTopic(1, nil)
+	f.pay(3, 1)
+	var held atomic.Bool
+	holding, release := context.WithCancel(t.Context())
+	defer release()
+	slow := f.cfg
+	slow.Instance = "slow"
+	slow.Client = append(slices.Clip(slow.Client), kgo.WithHooks(afterResponse(func(key kmsg.Key) {
+		if key == kmsg.OffsetFetch && !held.Swap(true) {
+			<-holding.Done()
+		}
+	})))
+	start(t, slow)
+	logtest.Until(t, "the slow process has found no offsets", held.Load)
+
+	_, stop := start(t, f.cfg)
+	f.assertPublished(versions(3, 1, 1))
+	stop()
+	release()
+	f.pay(3, 1)
+	f.assertPublished(versions(3, 1, 2))
+}
+
+func TestRetryIsNotStoppedByLostEvents(t *testing.T) {
+	var fixed atomic.Bool
+	f := newOutboundFixture(t, func(*event.Recorded, *kgo.Record) error {
+		if !fixed.Load() {
+			return errors.New("broken")
+		}
+
+		return nil
+	})
+	f.createTopic(1, nil)
+	lost := inPartition(0, f.Partitions, 0)
+	intact := inPartition(0, f.Partitions, 1)
+	f.Append(t, "order", paid(lost, "c"), paid(intact, "c"))
+	r, _ := start(t, f.cfg)
+	logtest.Until(t, "both are dead-lettered", func() bool { return len(listDeadLetters(t, r)) == 2 })
+
+	var before kadm.Offsets
+	before.AddOffset(orderEvents, 0, listDeadLetters(t, r)[1].Offset, -1)
+	if _, err := f.admin.DeleteRecords(t.Context(), before); err != nil {
+		t.Fatal(err)
+	}
+
+	fixed.Store(true)
+	if _, err := r.Retry(t.Context(), "", ""); err != nil {
+		t.Fatal(err)
+	}
+
+	f.assertPublished(map[string][]int{intact: {1}})
+	logtest.Until(t, "only the lost event is left", func() bool {
+		letters := listDeadLetters(t, r)
+		return len(letters) == 1 && strings.Contains(letters[0].Reason, "the log no longer has a record")
+	})
 }
 
 // A long retry takes two transactions: the first marks a dead letter as the next to retry, and the second removes it.

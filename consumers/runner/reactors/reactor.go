@@ -125,7 +125,7 @@ func setOf(types []string) map[string]bool {
 
 // Run reacts to events until ctx ends. It then finishes the current transaction and returns nil. It returns an error
 // that wraps event.ErrConfig if the reactor cannot start, for example because it has never run and neither From nor
-// First is set.
+// First is set. An outbound topic that has lost its position keeps running instead, and reports that in its status.
 func (r *Reactor) Run(ctx context.Context) error {
 	if r.cfg.Instance == "" {
 		return fmt.Errorf("%w: %s: Instance is empty", event.ErrConfig, r)
@@ -147,7 +147,7 @@ func (r *Reactor) Run(ctx context.Context) error {
 		if err == nil {
 			hasStarted = true
 			err = r.runSession(ctx)
-		} else if errors.Is(err, event.ErrConfig) && !hasStarted {
+		} else if !hasStarted && r.preventsStart(err) {
 			return err // after the start, Status reports such an error, and the process continues
 		}
 
@@ -169,6 +169,16 @@ func (r *Reactor) Run(ctx context.Context) error {
 	}
 
 	return nil
+}
+
+// preventsStart reports whether an error of prepare makes Run fail. A lost position of an outbound topic does not,
+// because the decision involves another team, and the other reactors must not wait for that decision.
+func (r *Reactor) preventsStart(err error) bool {
+	if r.cfg.Outbound != nil && errors.Is(err, errNoOffset) {
+		return false
+	}
+
+	return errors.Is(err, event.ErrConfig)
 }
 
 // pause records a failure and waits before the next session. It returns an error if ctx ends.
@@ -212,14 +222,9 @@ func (r *Reactor) prepare(ctx context.Context) error {
 		return err
 	}
 
-	committed, err := adm.FetchOffsets(ctx, r.group)
-	if err == nil {
-		err = committed.Error()
-	}
-
-	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) { // not all brokers return this error
-		return fmt.Errorf("%w: %s: committed offsets of group %s: %w",
-			event.ErrUnavailable, r, r.group, err)
+	committed, err := r.fetchOffsets(ctx, adm)
+	if err != nil {
+		return err
 	}
 
 	topics := slices.Collect(maps.Keys(r.topics))
@@ -241,8 +246,47 @@ func (r *Reactor) prepare(ctx context.Context) error {
 	}
 
 	missing, err := r.chooseStartOffsets(state, committed, starts, ends)
+	if r.cfg.Outbound != nil && errors.Is(err, errNoOffset) {
+		r.reportLostPosition(ctx, states, err)
+	}
 	if err != nil || len(missing) == 0 {
 		return err
+	}
+
+	return r.commitMissingOffsets(ctx, adm, missing)
+}
+
+// fetchOffsets returns the group's committed offsets. Errors wrap event.ErrUnavailable.
+func (r *Reactor) fetchOffsets(ctx context.Context, adm *kadm.Client) (kadm.OffsetResponses, error) {
+	committed, err := adm.FetchOffsets(ctx, r.group)
+	if err == nil {
+		err = committed.Error()
+	}
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) { // not all brokers return this error
+		return nil, fmt.Errorf("%w: %s: committed offsets of group %s: %w", event.ErrUnavailable, r, r.group, err)
+	}
+
+	return committed, nil
+}
+
+// hasOffset reports whether there is a committed offset for a partition.
+func hasOffset(committed kadm.OffsetResponses, topic string, partition int32) bool {
+	offset, ok := committed.Lookup(topic, partition)
+	return ok && offset.At >= 0
+}
+
+// commitMissingOffsets commits start offsets from outside the group.
+func (r *Reactor) commitMissingOffsets(ctx context.Context, adm *kadm.Client, missing kadm.Offsets) error {
+	// Choosing the offsets can take long if a broker is slow. If another process has run in the meantime, the commit
+	// would move its offsets back.
+	committed, err := r.fetchOffsets(ctx, adm)
+	if err != nil {
+		return err
+	}
+
+	missing.KeepFunc(func(start kadm.Offset) bool { return !hasOffset(committed, start.Topic, start.Partition) })
+	if len(missing.Sorted()) == 0 {
+		return nil
 	}
 
 	err = adm.CommitAllOffsets(ctx, r.group, missing)
@@ -276,6 +320,9 @@ func listBounds(ctx context.Context, adm *kadm.Client, topics []string) (starts,
 	return starts, ends, errors.Join(starts.Error(), ends.Error())
 }
 
+// errNoOffset means that an operator has to set Config.From.
+var errNoOffset = errors.New("lacks a committed offset on some partitions of its topics")
+
 // chooseStartOffsets verifies the committed offsets, and returns start offsets for the partitions that have none.
 func (r *Reactor) chooseStartOffsets(
 	state logState,
@@ -304,9 +351,8 @@ func (r *Reactor) chooseStartOffsets(
 	}
 
 	if unspecified {
-		return nil, fmt.Errorf("%w: %s lacks a committed offset on some partitions of its topics, so it is not known "+
-			"what it has reacted to, for example after a recovery of the log; set where to start: %s",
-			event.ErrConfig, r, r.cfg.startChoices())
+		return nil, fmt.Errorf("%w: %s %w, so it is not known what it has reacted to, for example after a recovery "+
+			"of the log; set where to start: %s", event.ErrConfig, r, errNoOffset, r.cfg.startChoices())
 	}
 
 	return missing, nil
@@ -320,10 +366,10 @@ func (r *Reactor) startingPoint(state logState, committed kadm.OffsetResponses, 
 		return r.cfg.From
 	}
 
-	hasOffset := func(o kadm.OffsetResponse) bool { return o.Topic == topic && o.At >= 0 }
+	isInTopic := func(o kadm.OffsetResponse) bool { return o.Topic == topic && o.At >= 0 }
 	// If other partitions of the topic have offsets, the reactor is not new to the topic, and Config.First does not
 	// apply.
-	if slices.ContainsFunc(committed.Sorted(), hasOffset) {
+	if slices.ContainsFunc(committed.Sorted(), isInTopic) {
 		return reactor.Unspecified
 	}
 

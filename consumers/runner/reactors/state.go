@@ -4,10 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -20,26 +23,38 @@ import (
 // distinguishes a new outbound topic from one that has lost its offsets, and must not publish everything again.
 type outboundState struct {
 	Format int `json:"format"`
-	// Problem explains why the topic cannot be written. Other roles cannot find that out themselves, because they may
-	// use another Kafka user.
+	// Problem explains why nothing can be published. Other roles cannot find that out themselves, because they may use
+	// another Kafka user.
 	Problem string `json:"problem,omitempty"`
 }
 
 // statePartition is the partition of a dead-letter topic that contains the state records.
 const statePartition = 0
 
-// stateKey returns the key of the reactor's state records.
-func (r *Reactor) stateKey() string { return r.cfg.Name + "=state" }
+// stateKey returns the key of an outbound topic's state records.
+func stateKey(name string) string { return name + "=state" }
 
-// writeState writes the state record of each log in which the group has committed offsets.
+// record returns the state record of an outbound topic for a log.
+func (s outboundState) record(prefix, name, log string) *kgo.Record {
+	s.Format = format
+	value, _ := json.Marshal(s) // a number and a string cannot fail
+	partition := topicPartition{topology.TopicsOf(prefix, log).DeadLetters, statePartition}
+	return partition.record([]byte(stateKey(name)), value)
+}
+
+// StateRecord returns a record which shows that an outbound topic has read a log, so that Config.First no longer
+// applies. A restore writes it, because the offsets that the restore commits can expire.
+func StateRecord(prefix, name, log string) *kgo.Record {
+	return outboundState{}.record(prefix, name, log)
+}
+
+// writeState writes the state record of each log, except for logs that still depend on Config.First.
 func (r *Reactor) writeState(ctx context.Context, state outboundState) error {
-	state.Format = format
-	value, _ := json.Marshal(state) // a number and a string cannot fail
 	var records []*kgo.Record
-	for topic, aggregate := range r.topics {
-		if len(r.uncommittedStarts[topic]) == 0 {
-			partition := topicPartition{topology.TopicsOf(r.cfg.Prefix, aggregate).DeadLetters, statePartition}
-			records = append(records, partition.record([]byte(r.stateKey()), value))
+	for topic, log := range r.topics {
+		needsFirst := len(r.uncommittedStarts[topic]) > 0 && r.cfg.From == reactor.Unspecified
+		if !needsFirst {
+			records = append(records, state.record(r.cfg.Prefix, r.cfg.Name, log))
 		}
 	}
 
@@ -68,6 +83,42 @@ func (r *Reactor) writeState(ctx context.Context, state outboundState) error {
 	return nil
 }
 
+// reportLostPosition writes the problem to the state records, unless they already contain it.
+func (r *Reactor) reportLostPosition(ctx context.Context, states map[string]outboundState, problem error) {
+	for _, state := range states {
+		if state.Problem == problem.Error() {
+			return
+		}
+	}
+
+	if err := r.writeState(ctx, outboundState{Problem: problem.Error()}); err != nil {
+		r.cfg.Logger.Warn("cannot report the lost position to the other roles", "error", err)
+	}
+}
+
+// HasLostPosition reports whether an outbound topic lacks committed offsets in a log that it has read before. The
+// outbound topic need not be running. Errors wrap event.ErrUnavailable.
+func (r *Reactor) HasLostPosition(ctx context.Context, adm *kadm.Client) (bool, error) {
+	states, err := r.readStates(ctx, adm)
+	if err != nil || len(states) == 0 {
+		return false, err
+	}
+
+	committed, err := r.fetchOffsets(ctx, adm)
+	if err != nil {
+		return false, err
+	}
+
+	starts, _, err := listBounds(ctx, adm, slices.Collect(maps.Keys(states)))
+	if err != nil {
+		return false, fmt.Errorf("%w: %s: offsets of its topics: %w", event.ErrUnavailable, r, err)
+	}
+
+	lost := false
+	starts.Each(func(start kadm.ListedOffset) { lost = lost || !hasOffset(committed, start.Topic, start.Partition) })
+	return lost, nil
+}
+
 // readStates returns the reactor's state records by events topic. Only outbound topics have such records.
 func (r *Reactor) readStates(ctx context.Context, adm *kadm.Client) (map[string]outboundState, error) {
 	if r.cfg.Outbound == nil {
@@ -83,7 +134,7 @@ func (r *Reactor) readStates(ctx context.Context, adm *kadm.Client) (map[string]
 	}
 
 	states := map[string]outboundState{}
-	key := r.stateKey()
+	key := stateKey(r.cfg.Name)
 	for eventsTopic, aggregate := range r.topics {
 		topic := topology.TopicsOf(r.cfg.Prefix, aggregate).DeadLetters
 		end, _ := ends.Lookup(topic, statePartition)
@@ -105,7 +156,7 @@ func (r *Reactor) readStates(ctx context.Context, adm *kadm.Client) (map[string]
 	return states, nil
 }
 
-// Problem returns the reason why the outbound topic could not be written when a member last checked, or "". The member
+// Problem returns the reason why the outbound topic could not publish when a member last checked, or "". The member
 // may run in another process. Errors wrap event.ErrUnavailable.
 func (r *Reactor) Problem(ctx context.Context, adm *kadm.Client) (string, error) {
 	states, err := r.readStates(ctx, adm)

@@ -175,7 +175,8 @@ func (r *Restorer) newForecast() *forecast {
 		}
 	}
 	for _, consumer := range r.Program.Reactors {
-		addIfNewcomer(consumer.Name, consumer.First == reactor.Start, consumer.Wants)
+		fromStart := consumer.First == reactor.Start && !r.hasLostPosition(consumer.Name)
+		addIfNewcomer(consumer.Name, fromStart, consumer.Wants)
 	}
 
 	for _, consumer := range r.Program.Subscribers {

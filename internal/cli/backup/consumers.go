@@ -20,6 +20,10 @@ const consumerVersion = 1
 
 // recordConsumers records the progress of all reactors and subscribers: step 4 in the package documentation.
 func (t *incrementWriter) recordConsumers(ctx context.Context) error {
+	if err := t.recordLostPositions(ctx); err != nil {
+		return err
+	}
+
 	t.Reactors = map[string]runner.Pending{}
 	for _, r := range t.Program.Reactors {
 		progress, err := t.reactorProgress(ctx, r.Name)
@@ -42,6 +46,35 @@ func (t *incrementWriter) recordConsumers(ctx context.Context) error {
 	}
 
 	return t.recordUnknownConsumers(ctx)
+}
+
+// recordLostPositions records the outbound topics that have lost their offsets. A restore would otherwise treat these
+// topics as new, and repeat or skip their events.
+func (t *incrementWriter) recordLostPositions(ctx context.Context) error {
+	t.LostPositions = nil
+	shared := reactors.Config{Prefix: t.prefix, Client: t.kafka, Aggregates: t.Program.ByName(), Logger: t.Logger}
+	for _, definition := range t.Program.Reactors {
+		reactor, err := reactors.New(definition.Configure(shared))
+		if err != nil {
+			return err
+		}
+
+		lost, err := reactor.HasLostPosition(ctx, t.admin)
+		if err != nil {
+			return err
+		}
+		if lost {
+			t.LostPositions = append(t.LostPositions, definition.Name)
+		}
+	}
+
+	return nil
+}
+
+// hasLostPosition reports whether the source of the restore is a backup in which an outbound topic had lost its
+// offsets.
+func (r *Restorer) hasLostPosition(name string) bool {
+	return r.lastManifest != nil && slices.Contains(r.lastManifest.LostPositions, name)
 }
 
 // recordUnknownConsumers records the progress of the consumers that exist in Kafka but not in this release of the

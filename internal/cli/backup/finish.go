@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
@@ -57,8 +58,25 @@ func (w *writer) finish(ctx context.Context) error {
 		return err
 	}
 
+	w.addOutboundStates()
 	w.state.Done = true
 	return w.commit(ctx)
+}
+
+// addOutboundStates adds the records which show that outbound topics are not new. Without these records, an outbound
+// topic would begin at its First if its offsets expired before the restored system is started.
+func (w *writer) addOutboundStates() {
+	for _, consumer := range w.Program.Reactors {
+		hasOffsets := slices.ContainsFunc(w.reactors, func(p *consumerProgress) bool { return p.name == consumer.Name })
+		isNew := !hasOffsets && !w.hasLostPosition(consumer.Name)
+		if consumer.Outbound == nil || isNew {
+			continue
+		}
+
+		for log := range consumer.Wants {
+			w.records = append(w.records, reactors.StateRecord(w.prefix, consumer.Name, log))
+		}
+	}
 }
 
 // commitOffsets sets the offsets at which a consumer group continues.

@@ -45,6 +45,8 @@ type manifest struct {
 	// Others contains the pending work of consumers that existed in Kafka but not in the application that took the
 	// backup. They can be reactors, subscribers or projections.
 	Others map[string]runner.Pending `json:"others,omitempty"`
+	// LostPositions contains the names of the outbound topics that had run, but had lost their offsets.
+	LostPositions []string `json:"lostPositions,omitempty"`
 	// Features contains the file with the state of each feature that has one (app.Backup), by the feature's name.
 	Features map[string]file `json:"features,omitempty"`
 	// Omissions describes the system's data that the increment does not contain.

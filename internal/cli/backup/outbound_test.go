@@ -3,6 +3,7 @@ package backup
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -115,4 +116,70 @@ func TestRestoreRepeatsOnlyUnpublishedEvents(t *testing.T) {
 	if id := ids[value("b9")]; id == liveIDs[value("b3")] {
 		t.Errorf("a new event has the ce_id %s of the lost event with its version", id)
 	}
+}
+
+// Kafka deletes the offsets of a group that has had no members for a week. First must not apply again after that.
+func TestRestoredOutboundTopicWaitsWithoutItsOffsets(t *testing.T) {
+	t.Parallel()
+	name := func(_ *event.Recorded, changed *schoolv1.EmailChanged) (string, *schoolv1.Student) {
+		return "", &schoolv1.Student{Name: changed.Email}
+	}
+	newSystem := func(t *testing.T) *fixture {
+		l := newFixture(t, 2, []cqrsflow.Part{
+			cqrsflow.Aggregate(school.Students),
+			outbound.Part(outbound.Spec{
+				Name:  "addresses",
+				Topic: addressesTopic,
+				First: outbound.Start,
+				On:    []outbound.Handler{outbound.On(name)},
+			}),
+		})
+		_, err := l.admin.CreateTopic(t.Context(), 1, 1, nil, addressesTopic)
+		l.must(err)
+		return l
+	}
+	expireOffsets := func(l *fixture) {
+		_, err := l.admin.DeleteGroup(l.t.Context(), "cqrsflow.addresses.v1")
+		l.must(err)
+	}
+	assertWaits := func(l *fixture) {
+		r, _ := l.startReactor()
+		logtest.Until(l.t, "the outbound topic has started", func() bool { return r.Status().Joined || r.Degraded() })
+		if reason := r.Status().Reason; !strings.Contains(reason, "OUTBOUND_FROM") {
+			l.t.Errorf("the outbound topic reports %q, want a lost position", reason)
+		}
+	}
+
+	live := newSystem(t)
+	live.startProcessor(t.TempDir())
+	live.send("", "student/s", &schoolv1.RegisterStudent{Name: "S", Email: "s@example.com"})
+	live.send("", "student/s", &schoolv1.ChangeEmail{Email: "t@example.com"})
+	_, stop := live.startReactor()
+	live.awaitPublished(1)
+	stop()
+	withPosition := t.TempDir()
+	live.take(withPosition)
+	expireOffsets(live)
+	withoutPosition := t.TempDir()
+	live.take(withoutPosition)
+
+	t.Run("expired after the restore", func(t *testing.T) {
+		restored := newSystem(t)
+		restored.restore(Options{Path: withPosition})
+		expireOffsets(restored)
+		assertWaits(restored)
+	})
+
+	t.Run("expired before the backup", func(t *testing.T) {
+		restored := newSystem(t)
+		result := restored.restore(Options{Path: withoutPosition})
+		if notes := strings.Join(result.Notes, " "); !strings.Contains(notes, "addresses had lost its position") {
+			t.Errorf("the notes are %q, want a warning about the lost position", notes)
+		}
+		if len(result.FromStart) > 0 {
+			t.Errorf("the restore announces %v from the start, want nothing", result.FromStart)
+		}
+
+		assertWaits(restored)
+	})
 }

@@ -167,7 +167,8 @@ func (r *Restorer) Run(ctx context.Context) (_ *Restored, err error) {
 	return &r.Restored, nil
 }
 
-// reportPendingReactions sets PendingReactions and Unpublished. The restore itself treats outbound topics as reactors.
+// reportPendingReactions sets PendingReactions and Unpublished, and adds notes about lost positions. The restore itself
+// treats outbound topics as reactors.
 func (r *Restorer) reportPendingReactions() {
 	r.PendingReactions = maps.Clone(r.state.PendingReactions)
 	r.Unpublished = map[string]int64{}
@@ -175,6 +176,11 @@ func (r *Restorer) reportPendingReactions() {
 		if events, ok := r.PendingReactions[consumer.Name]; ok && consumer.Outbound != nil {
 			r.Unpublished[consumer.Name] = events
 			delete(r.PendingReactions, consumer.Name)
+		}
+
+		if r.hasLostPosition(consumer.Name) {
+			r.Notes = append(r.Notes, "Warning: the outbound topic "+consumer.Name+" had lost its position at the "+
+				"backup. It publishes nothing until the role react is started with --outbound-from.")
 		}
 	}
 }

@@ -138,6 +138,10 @@ func (r *Restorer) consumerProgresses() (ofReactors, ofSubscribers []*consumerPr
 		return append(list, newConsumerProgress(name, pending, fromStart && r.lastManifest != nil, wants))
 	}
 	for _, consumer := range r.Program.Reactors {
+		if r.hasLostPosition(consumer.Name) { // It gets no offsets, so an operator has to set where it continues.
+			continue
+		}
+
 		pending := recorded.Reactors[consumer.Name]
 		ofReactors = add(ofReactors, consumer.Name, pending, consumer.First == reactor.Start, consumer.Wants)
 	}
