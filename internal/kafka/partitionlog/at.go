@@ -16,8 +16,8 @@ import (
 )
 
 // At fetches the records at the given offsets. The offsets must be ascending, and must come from records that were read
-// earlier. If an offset no longer holds a committed record, At returns the records before that offset, and an error that
-// wraps event.ErrCorrupt. Other errors wrap event.ErrUnavailable or ctx.Err().
+// earlier. If an offset no longer holds a committed record, At returns the records before that offset, and an error
+// that wraps event.ErrCorrupt. Other errors wrap event.ErrUnavailable or ctx.Err().
 func At(ctx context.Context, opts []kgo.Opt, topic string, partition int32, offsets []int64) ([]*kgo.Record, error) {
 	// The offsets of a stream may be far apart. The client reads through gaps of up to maxGap offsets, and jumps over
 	// larger ones.
