@@ -24,6 +24,7 @@ func metrics(t *testing.T) map[string]bool {
 		"internal/telemetry/metrics/consumers.go",
 		"gateway/gateway.go",
 		"internal/app/workers.go",
+		"inbound/internal/engine/metrics.go",
 		"schedule/internal/scheduler/metrics.go",
 		"internal/http/ops/health.go",
 	} {

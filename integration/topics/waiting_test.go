@@ -2,12 +2,14 @@ package topics_test
 
 import (
 	"fmt"
+	"math"
 	"regexp"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
@@ -19,15 +21,40 @@ var allocatedHeap = regexp.MustCompile(`(?m)^# HeapAlloc = (\d+)$`)
 // liveHeap returns the size of the process's heap after a garbage collection, in bytes.
 func (p *process) liveHeap(t *testing.T) (size float64) {
 	const profile = "/debug/pprof/heap?gc=1&debug=1"
-	err := harness.Target{API: p.ops}.Get(t.Context(), profile, func(body []byte) (err error) {
-		size, err = strconv.ParseFloat(string(allocatedHeap.FindSubmatch(body)[1]), 64)
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
+	size = math.Inf(1)
+	// A pool keeps its buffers for one more collection, and a batch of retries may be in progress.
+	for range 5 {
+		err := harness.Target{API: p.ops}.Get(t.Context(), profile, func(body []byte) error {
+			sample, err := strconv.ParseFloat(string(allocatedHeap.FindSubmatch(body)[1]), 64)
+			size = min(size, sample)
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
 	}
 
 	return size
+}
+
+// awaitOffsets waits until the inbound "credits" has read a number of records. Polling the status instead would count
+// all waiting records each time, and so distort the measurement.
+func (s *system) awaitOffsets(want int64) {
+	conn, err := pgx.Connect(s.t.Context(), s.Postgres)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer conn.Close(s.t.Context())
+
+	query := `SELECT sum(next) FROM ` + s.Prefix + `_inbound.inbounds, unnest(offsets) AS next WHERE name = 'credits'`
+	harness.Eventually(s.t, longTimeout, "all records are read", func() error {
+		var got int64
+		if err := conn.QueryRow(s.t.Context(), query).Scan(&got); err != nil || got >= want {
+			return err
+		}
+
+		return fmt.Errorf("got %d of %d", got, want)
+	})
 }
 
 func TestWaitingRecordsCostNeitherMemoryNorSpeed(t *testing.T) {
@@ -58,8 +85,10 @@ func TestWaitingRecordsCostNeitherMemoryNorSpeed(t *testing.T) {
 
 		began := time.Now()
 		team.write("credits", records...)
+		s.awaitOffsets(int64(amount))
+		took := time.Since(began)
 		s.awaitRead("credits", waiting)
-		return time.Since(began)
+		return took
 	}
 	timeOtherKeys(0) // fills the caches
 	timeBefore := timeOtherKeys(0)

@@ -120,13 +120,32 @@ func scanRecord(row pgx.CollectableRow) (Record, error) {
 // Immediately is the due time of a key whose first record has not been attempted. Such keys come before all retries.
 var Immediately = time.Unix(0, 0)
 
+// maxInsertBytes is the size at which a statement takes no further records. Each connection of the pool can keep
+// the arguments of an earlier statement in memory.
+const maxInsertBytes = 128 << 10
+
 // insert stores records in their order, unless they are stored already. A key that begins to wait is due at retryAt
 // if its first record has been attempted, and otherwise immediately.
 func (t tables) insert(ctx context.Context, inbound string, records []Record, retryAt time.Time) error {
-	if len(records) == 0 {
-		return nil
+	const rowBytes = 200 // the approximate size of the other columns
+	first, size := 0, 0
+	for i, r := range records {
+		size += rowBytes + len(r.Kafka.Key) + len(r.Kafka.Value) + len(r.Reason)
+		if size < maxInsertBytes && i < len(records)-1 {
+			continue
+		}
+
+		if err := t.insertBatch(ctx, inbound, records[first:i+1], retryAt); err != nil {
+			return err
+		}
+
+		first, size = i+1, 0
 	}
 
+	return nil
+}
+
+func (t tables) insertBatch(ctx context.Context, inbound string, records []Record, retryAt time.Time) error {
 	var (
 		orderKeys, topicIDs, keys, values [][]byte
 		topics, headers, tenants, reasons []string
