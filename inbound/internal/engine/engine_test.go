@@ -252,11 +252,13 @@ func TestOperatorSaysHowToGoOn(t *testing.T) {
 	}{
 		"expired records": {
 			func(f *fixture) { f.write("a2", "a3"); f.Expire(0, 2) },
-			"have expired", "start", []string{"a1", "a3", "a9"},
+			"have expired", "start",
+			[]string{"a1", "a3", "a9"},
 		},
 		"a recreated topic": {
 			func(f *fixture) { f.Delete(); f.Create(1); f.write("a2", "a3") },
-			"its ID differs", "end", []string{"a1", "a9"},
+			"its ID differs", "end",
+			[]string{"a1", "a9"},
 		},
 		"a copy of the topic": {
 			func(f *fixture) {
@@ -265,7 +267,8 @@ func TestOperatorSaysHowToGoOn(t *testing.T) {
 				f.Write(&kgo.Record{Key: []byte("a"), Value: []byte("a0"), Timestamp: time.UnixMilli(1)})
 				f.write("a1", "a2")
 			},
-			"inbound resume scans", "2020-01-01T00:00:00Z", []string{"a1", "a2", "a9"},
+			"inbound resume scans", "2020-01-01T00:00:00Z",
+			[]string{"a1", "a2", "a9"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
