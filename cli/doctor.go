@@ -8,6 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/cli/doctor"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -59,6 +60,12 @@ func (c *doctorCmd) Run(env *subcommand.Env) error {
 	})
 	if err != nil {
 		return err
+	}
+
+	// Other subcommands use a running dev if they have no settings, so a user may expect that here, too.
+	if runningDev, _ := devfile.Find(settings.General.Data); runningDev != nil && !settings.Has("kafka.brokers") {
+		fmt.Fprintln(env.Stderr, "cqrsflow: doctor checks the settings for real servers, and ignores the running dev; "+
+			"`ready` and `smoke` check dev.")
 	}
 
 	return failOnProblem(findings)

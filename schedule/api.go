@@ -121,7 +121,8 @@ func problemOf(err error) error {
 	}
 
 	if errors.Is(err, event.ErrNotFound) {
-		return apicore.NewProblem(apicore.CodeNotFound, "The application has no schedule with this name.")
+		return apicore.NewProblem(apicore.CodeNotFound,
+			"The application has no schedule with this name; `schedule list` shows the names.")
 	}
 
 	return err

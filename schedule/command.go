@@ -18,7 +18,7 @@ type scheduleCmd struct {
 	List  listCmd  `cmd:"" help:"Show the state of each schedule, its next occurrence and its latest error."`
 	Run   runCmd   `cmd:"" help:"Repeat a failing occurrence now, or add an occurrence at the current time."`
 	Skip  skipCmd  `cmd:"" help:"Give up the next occurrence, and cancel its run."`
-	Reset resetCmd `cmd:"" help:"Give up all occurrences that are due, or forget a schedule that was removed."`
+	Reset resetCmd `cmd:"" help:"Forget the progress of a schedule, including all occurrences that are due."`
 }
 
 func newScheduleCmd() scheduleCmd {
