@@ -215,7 +215,7 @@ func (s catalog) register(
 }
 
 // publish creates or replaces the views of the active version. It does nothing unless the tables have changed, a view
-// is missing, or Store.Withdraw has disabled the views.
+// is missing or outdated, or Store.Withdraw has disabled the views.
 func (s catalog) publish(
 	ctx context.Context,
 	conn *pgx.Conn,
@@ -232,7 +232,12 @@ func (s catalog) publish(
 
 		if !tablesChanged && restored.RowsAffected() == 0 {
 			missing, err := s.missingViews(ctx, tx, model)
-			if err != nil || !missing {
+			if err != nil {
+				return err
+			}
+
+			outdated, err := s.outdatedViews(ctx, tx, model, version)
+			if err != nil || (!missing && !outdated) {
 				return err
 			}
 		}
@@ -261,6 +266,26 @@ func (s catalog) missingViews(ctx context.Context, tx pgx.Tx, model pgmodel.Read
 			SELECT FROM information_schema.columns WHERE table_schema = $3 AND table_name = v AND column_name = c))`,
 		names, columns, s.Views(), s.markOf(model.Name())).Scan(&complete)
 	return !complete, err
+}
+
+// outdatedViews reports whether a version is still active, and one of its tables has a column that the table's view
+// lacks. That happens if a process has applied a migration, but has failed to replace the views afterwards.
+func (s catalog) outdatedViews(ctx context.Context, tx pgx.Tx, model pgmodel.ReadModel, version int) (bool, error) {
+	var views, tables []string
+	for view, table := range model.Views() {
+		views = append(views, pgx.Identifier{s.Views(), view}.Sanitize())
+		tables = append(tables, pgx.Identifier{s.Version(model.Name(), version), table}.Sanitize())
+	}
+
+	var outdated bool
+	err := tx.QueryRow(ctx,
+		s.SQL(`SELECT active_version = $2 AND EXISTS (
+			SELECT FROM unnest($3::text[], $4::text[]) AS pair (view_name, table_name)
+			JOIN pg_attribute t ON t.attrelid = to_regclass(table_name) AND t.attnum > 0 AND NOT t.attisdropped
+			WHERE NOT EXISTS (
+				SELECT FROM pg_attribute v WHERE v.attrelid = to_regclass(view_name) AND v.attname = t.attname))
+		FROM {meta}.projections WHERE projection = $1`), model.Name(), version, views, tables).Scan(&outdated)
+	return outdated, err
 }
 
 // markOf returns the SQL comment that marks a view as belonging to a projection.
