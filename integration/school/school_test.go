@@ -4,6 +4,7 @@ package school_test
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -37,6 +38,9 @@ func TestMain(m *testing.M) {
 }
 
 const callers = 50
+
+// principalKeys are required although policies are off, because the school has a prepared command.
+var principalKeys = "CQRSFLOW_PRINCIPAL_KEYS=a:" + base64.StdEncoding.EncodeToString(make([]byte, 32))
 
 // run is a system with a tenant on each partition, so that every fault affects some tenants.
 type run struct {
@@ -113,7 +117,7 @@ func TestRulesHoldUnderFaults(t *testing.T) {
 		System: harness.NewSystem(t, harness.Servers{
 			Brokers:  containers.Kafka(t).Brokers[0],
 			Postgres: containers.Postgres(t).URL,
-		}),
+		}, principalKeys),
 	}
 	for n := 0; len(r.tenants) < harness.Partitions; n++ {
 		if name := fmt.Sprint("org", n); topology.PartitionOf(name, harness.Partitions) == int32(len(r.tenants)) {
