@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
 )
 
 const (
@@ -29,19 +30,27 @@ const (
 //
 // Check is fast, because it visits only the fields whose types can cause these problems.
 func Check(m proto.Message) error {
-	if f := findUnusable(m.ProtoReflect(), MaxDepth); f != nil {
+	if f := findUnusable(m.ProtoReflect(), MaxDepth, anyMessage); f != nil {
 		return fmt.Errorf("%w: %s: %s %s", event.ErrInvalid, Name(m), f.Field, f.Message)
 	}
 
 	return nil
 }
 
+// messageKind selects the rules that findUnusable applies.
+type messageKind int
+
+const (
+	anyMessage messageKind = iota
+	commandMessage
+)
+
 // tooDeep is the message that findUnusable reports for excessive nesting. The error names only the outermost field,
 // because the full path would be very long.
 const tooDeep = "has too many levels of nested messages"
 
 // findUnusable returns the first field that fails Check, or nil. levels is the remaining nesting depth, including m.
-func findUnusable(m protoreflect.Message, levels int) (found *event.FieldError) {
+func findUnusable(m protoreflect.Message, levels int, kind messageKind) (found *event.FieldError) {
 	if levels == 0 {
 		return &event.FieldError{Message: tooDeep}
 	}
@@ -64,15 +73,15 @@ func findUnusable(m protoreflect.Message, levels int) (found *event.FieldError) 
 		switch v := m.Get(field); {
 		case field.IsMap():
 			v.Map().Range(func(_ protoreflect.MapKey, v protoreflect.Value) bool {
-				found = findUnusable(v.Message(), levels-1)
+				found = findUnusable(v.Message(), levels-1, kind)
 				return found == nil
 			})
 		case field.IsList():
 			for i := 0; found == nil && i < v.List().Len(); i++ {
-				found = findUnusable(v.List().Get(i).Message(), levels-1)
+				found = findUnusable(v.List().Get(i).Message(), levels-1, kind)
 			}
 		default:
-			found = findUnusable(v.Message(), levels-1)
+			found = findUnusable(v.Message(), levels-1, kind)
 		}
 
 		if found == nil {
@@ -86,16 +95,16 @@ func findUnusable(m protoreflect.Message, levels int) (found *event.FieldError) 
 		return found
 	}
 
-	return checkWellKnown(m, levels)
+	return checkWellKnown(m, levels, kind)
 }
 
 // checkWellKnown returns an error if m is a well-known type, other than Timestamp, that has no JSON form.
-func checkWellKnown(m protoreflect.Message, levels int) *event.FieldError {
+func checkWellKnown(m protoreflect.Message, levels int, kind messageKind) *event.FieldError {
 	switch m.Descriptor().FullName() {
 	case "google.protobuf.Any":
 		if packed, ok := m.Interface().(interface{ UnmarshalNew() (proto.Message, error) }); ok {
 			if inner, err := packed.UnmarshalNew(); err == nil {
-				return findUnusable(inner.ProtoReflect(), levels-1)
+				return checkPacked(inner.ProtoReflect(), levels, kind)
 			}
 		}
 	case "google.protobuf.Value":
@@ -114,6 +123,18 @@ func checkWellKnown(m protoreflect.Message, levels int) *event.FieldError {
 	}
 
 	return nil
+}
+
+// checkPacked checks the message inside an Any. In a command, that message must have no prepared fields. The command's
+// schema does not show them, so nothing would fill them in or keep a caller from setting them.
+func checkPacked(packed protoreflect.Message, levels int, kind messageKind) *event.FieldError {
+	if kind == commandMessage && len(prepared.Fields(packed.Descriptor())) > 0 {
+		return &event.FieldError{
+			Message: fmt.Sprintf("must not contain a %s, which has prepared fields", packed.Descriptor().FullName()),
+		}
+	}
+
+	return findUnusable(packed, levels-1, kind)
 }
 
 // fieldsToCheckCache maps a message descriptor to the result of fieldsToCheck.

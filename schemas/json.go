@@ -30,7 +30,7 @@ import (
 // If m contains text that is not valid UTF-8, or fails [Check], the error wraps [event.ErrInvalid].
 func JSON(m proto.Message) ([]byte, error) {
 	// The JSON parsers of Go and PostgreSQL also limit the nesting depth.
-	if f := findUnusable(m.ProtoReflect(), MaxDepth); f != nil && f.Message == tooDeep {
+	if f := findUnusable(m.ProtoReflect(), MaxDepth, anyMessage); f != nil && f.Message == tooDeep {
 		return nil, Check(m)
 	}
 

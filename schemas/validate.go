@@ -3,7 +3,6 @@ package schemas
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,7 +14,6 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
 )
 
 const (
@@ -29,16 +27,16 @@ const (
 var validator = sync.OnceValues(func() (protovalidate.Validator, error) { return protovalidate.New() })
 
 // Validate checks a command against the protovalidate rules in its schema. It also applies the rules of [Check], with
-// [MaxCommandDepth] as the maximum depth.
+// [MaxCommandDepth] as the maximum depth. An Any must not contain a message type that has prepared fields.
 //
 // It returns nil if m is valid, and otherwise at most 100 errors, in schema order. The Field of an error is a JSON path
 // such as "lines[0].total.amount", or is empty if the rule applies to the whole message.
 func Validate(m proto.Message) []event.FieldError {
-	if f := findUnusable(m.ProtoReflect(), MaxCommandDepth); f != nil {
+	if f := findUnusable(m.ProtoReflect(), MaxCommandDepth, commandMessage); f != nil {
 		return []event.FieldError{*f}
 	}
 
-	violations, err := findViolations(m)
+	violations, err := findViolations(m, nil)
 	if err != nil {
 		return validatorFailure(err)
 	}
@@ -46,55 +44,9 @@ func Validate(m proto.Message) []event.FieldError {
 	return fieldErrors(m, violations)
 }
 
-// ValidateUnprepared is like [Validate], for a command whose prepared fields have not been filled in yet (see
-// cqrsflow.Prepare). It ignores the rules that can depend on these fields, and reports a prepared field that is set.
-func ValidateUnprepared(m proto.Message) []event.FieldError {
-	if f := findUnusable(m.ProtoReflect(), MaxCommandDepth); f != nil {
-		return []event.FieldError{*f}
-	}
-
-	if path := prepared.FindSet(m); path != "" {
-		return []event.FieldError{{Field: path, Message: "is set by the server; leave it out"}}
-	}
-
-	violations, err := findViolations(m)
-	if err != nil { // a rule may fail because a prepared field is missing, for example by a division by zero
-		return nil
-	}
-
-	return fieldErrors(m, slices.DeleteFunc(violations, func(v *protovalidate.Violation) bool {
-		return dependsOnPrepared(m.ProtoReflect().Descriptor(), v)
-	}))
-}
-
-// dependsOnPrepared reports whether a violated rule belongs to a prepared field, or is a CEL expression on a message
-// that contains such a field.
-func dependsOnPrepared(message protoreflect.MessageDescriptor, v *protovalidate.Violation) bool {
-	for _, element := range v.Proto.GetField().GetElements() {
-		field := message.Fields().ByNumber(protoreflect.FieldNumber(element.GetFieldNumber()))
-		if field == nil { // the rule belongs to a oneof
-			break
-		}
-		if prepared.Is(field) {
-			return true
-		}
-
-		if field.IsMap() {
-			field = field.MapValue()
-		}
-
-		message = field.Message()
-		if message == nil {
-			return false
-		}
-	}
-
-	isStandardRule := v.RuleDescriptor != nil && v.RuleDescriptor.Name() != "cel"
-	return !isStandardRule && len(prepared.Fields(message)) > 0
-}
-
-// findViolations returns the rules that m violates. An error means that the rules could not be evaluated.
-func findViolations(m proto.Message) ([]*protovalidate.Violation, error) {
+// findViolations returns the rules that m violates. If filter is not nil, it selects the rules. An error means that the
+// rules could not be evaluated.
+func findViolations(m proto.Message, filter protovalidate.FilterFunc) ([]*protovalidate.Violation, error) {
 	v, err := validator()
 	if err != nil {
 		return nil, err
@@ -102,15 +54,20 @@ func findViolations(m proto.Message) ([]*protovalidate.Violation, error) {
 
 	// Most commands are valid, so the first pass stops at the first error. If it finds one, a second pass collects all
 	// errors. The second pass is limited, because the command may come from an attacker.
-	err = v.Validate(m, protovalidate.WithFailFast())
+	options := []protovalidate.ValidationOption{protovalidate.WithFailFast()}
+	if filter != nil {
+		options = append(options, protovalidate.WithFilter(filter))
+	}
+
+	err = v.Validate(m, options...)
 	if err == nil {
 		return nil, nil
 	}
 
 	checks := 0
-	bounded := protovalidate.FilterFunc(func(protoreflect.Message, protoreflect.Descriptor) bool {
+	bounded := protovalidate.FilterFunc(func(message protoreflect.Message, descriptor protoreflect.Descriptor) bool {
 		checks++
-		return checks <= maxChecks
+		return checks <= maxChecks && (filter == nil || filter(message, descriptor))
 	})
 	if all := v.Validate(m, protovalidate.WithFilter(bounded)); all != nil {
 		err = all

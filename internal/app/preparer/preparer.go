@@ -91,6 +91,10 @@ func (p *Preparer) Prepare(
 		return body, err
 	}
 
+	if err := ctx.Err(); err != nil { // for example, in the remaining lines of a batch that has used up its time
+		return body, fmt.Errorf("%w: prepare %s: %w", event.ErrUnavailable, command.Type, err)
+	}
+
 	ctx = context.WithValue(p.withApp(ctx), runningKey{}, true)
 	ctx = principal.NewContext(ctx, sender)
 	// The tenant is selected explicitly, so that it remains if the function acts as a service.

@@ -182,6 +182,27 @@ func TestAFunctionThatHangsStopsOnlyItsCommands(t *testing.T) {
 	})
 }
 
+func TestNoCallStartsAfterTheSendersDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var calls atomic.Int64
+		f := newFixture(func(context.Context, *freightv1.Book) error {
+			calls.Add(1)
+			return nil
+		})
+
+		ctx, cancel := context.WithTimeout(t.Context(), 0)
+		defer cancel()
+		for range 100 {
+			_, err := f.prepare(ctx, "Book", `{"zone": "a"}`)
+			require.ErrorIs(t, err, event.ErrUnavailable)
+		}
+
+		synctest.Wait()
+		require.Zero(t, calls.Load())
+		require.Empty(t, f.logged.String())
+	})
+}
+
 func TestOtherCommandsCostNothing(t *testing.T) {
 	f := newFixture(nil)
 	ctx := t.Context()
