@@ -1,13 +1,23 @@
 package cli
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/inbound"
+	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/schedule"
 )
 
 // Operators copy commands from the runbook, so each must be valid. Every page with commands must show how to run them
@@ -36,11 +46,28 @@ func TestRunbookCommands(t *testing.T) {
 	}
 }
 
+// documentedProgram is the shop, with the features that have subcommands only if a program uses them.
+var documentedProgram = sync.OnceValue(func() *app.Program {
+	handle := func(context.Context, *kgo.Record) (inbound.Command[*orderv1.PayOrder], error) {
+		return inbound.Command[*orderv1.PayOrder]{}, inbound.ErrSkip
+	}
+	run := func(context.Context, *cqrsflow.App, time.Time) error { return nil }
+	program, err := app.NewProgram(append(allParts(),
+		inbound.Part(inbound.Spec{Name: "payments", Topic: "payments", First: inbound.End, On: inbound.Raw(handle)}),
+		schedule.Part(schedule.Spec{Name: "nightly", Cron: "0 2 * * *", Location: "UTC", Run: run}),
+	)...)
+	if err != nil {
+		panic(err) // the parts are compiled in
+	}
+
+	return program
+})
+
 // parses fails the test if a page has a command that the program would not accept. A parser remembers flags, so each
 // command gets its own.
 func parses(t *testing.T, page, args string) {
 	t.Helper()
-	parser, err := commandLine.Parser(&subcommand.Env{Program: shop()})
+	parser, err := commandLine.Parser(&subcommand.Env{Program: documentedProgram()})
 	if err != nil {
 		t.Fatal(err)
 	}
