@@ -272,7 +272,7 @@ func (g *identitySystem) checkNoPlaintextSecrets(w *userJourney) {
 			return fmt.Errorf("%v %w", a, err)
 		}
 
-		a, err := harness.Request(t.Context(), get, index+"/_search?size=1000&docvalue_fields=id,owner,fields.*", "")
+		a, err := harness.Request(t.Context(), get, index+"/_search?size=1000&docvalue_fields=id,fields.*", "")
 		if err == nil && !bytes.Contains(a.Body, []byte(w.id)) {
 			err = fmt.Errorf("it has not: %s", a)
 		}
@@ -325,7 +325,7 @@ func (g *identitySystem) checkNoPlaintextSecrets(w *userJourney) {
 
 	look("PostgreSQL", w.id, rows)
 	found, err := harness.Request(t.Context(), get,
-		g.Servers.Elasticsearch+"/"+g.Prefix+"*/_search?size=1000&docvalue_fields=id,owner,fields.*", "")
+		g.Servers.Elasticsearch+"/"+g.Prefix+"*/_search?size=1000&docvalue_fields=id,fields.*", "")
 	if err != nil || found.Status != http.StatusOK {
 		t.Fatal(found, err)
 	}

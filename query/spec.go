@@ -23,8 +23,11 @@ type Spec[T any] struct {
 	//
 	//	{"driver": "parcels.driver = $user", "editors": "documents.editors @> ARRAY[$user]"}
 	//
-	// Handle must then restrict its rows with Request.Scope. Callers do not get the rows that they may see only because
-	// of other relations. If no rows remain for a caller, the query is denied.
+	// Handle must then restrict its rows with Request.Scope. If the caller may see only some rows, and Handle runs
+	// statements of which none contains Request.Scope, the query fails with status 500.
+	//
+	// Callers do not get the rows that they may see only because of other relations. If no rows remain for a caller,
+	// the query is denied.
 	Relations map[string]string
 	// Owned is a short alternative to Relations, for a query that knows only the relation "owner". It declares that
 	// Handle returns only the rows of Request.Owner whenever that field is set.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/producer"
@@ -470,6 +471,32 @@ func TestAnAuthorizerThatPanicsDenies(t *testing.T) {
 
 	if got := <-panicked; got != "account" {
 		t.Error(got)
+	}
+}
+
+func TestARelationThatPanicsDeniesOnlyItsStream(t *testing.T) {
+	l := newTestEnv(t, 1)
+	l.typ.Relations = []aggregates.Relation{{Name: "owner", Users: func(id event.StreamID, _ any) []string {
+		if id == "alice" {
+			panic("out of order")
+		}
+
+		return []string{string(id)}
+	}}}
+	authorizer := &fakeAuthorizer{decide: allowAll}
+	l.startProcessor(func(c *Config) { c.Authorize = authorizer })
+	p := l.publisher()
+
+	if o := l.do(p, command("alice", "deposit"), amount(5)); o.Kind != event.Denied || o.State != nil {
+		t.Errorf("alice: got %+v, want Denied without a state", o)
+	}
+
+	if o := l.do(p, command("bob", "deposit"), amount(5)); o.Kind != event.Accepted {
+		t.Errorf("bob: got %+v, want Accepted", o)
+	}
+
+	if got := authorizer.all(); len(got) != 1 || !cmp.Equal(got[0].Members, map[string][]string{"owner": {"bob"}}) {
+		t.Errorf("got the requests %+v, want one, with the owner bob", got)
 	}
 }
 

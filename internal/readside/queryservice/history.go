@@ -98,13 +98,17 @@ func (s *Service) CurrentState(ctx context.Context, req Request, stream Stream) 
 	}
 	defer cancel()
 
-	snapshot, err := s.cfg.History.State(ctx, stream.Type.Name, stream.ID, readstore.At{})
-	if err != nil {
-		return aggregates.Snapshot{}, err
-	}
-
+	snapshot, readErr := s.cfg.History.State(ctx, stream.Type.Name, stream.ID, readstore.At{})
 	if err := s.checkInScope(ctx, stream, scope); err != nil {
 		return aggregates.Snapshot{}, err
+	}
+	if readErr != nil {
+		return aggregates.Snapshot{}, readErr
+	}
+
+	// The caller may have joined after the read. The state is then an earlier one, which Read does not permit.
+	if wasVisible, _ := scope.ContainsStream(stream.Type, stream.ID, snapshot.State); !wasVisible {
+		return aggregates.Snapshot{}, event.ErrNotFound
 	}
 
 	return snapshot, nil

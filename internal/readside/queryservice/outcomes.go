@@ -57,11 +57,25 @@ func (s *Service) ReadOutcomes(
 		return err
 	}
 
-	if err := s.checkInScope(ctx, q.Stream, scope); err != nil {
+	// Outcomes and events are projected separately, so the page may be ahead of the event with which the caller left.
+	isVisible, err := s.isInScope(ctx, q.Stream, scope, latestVersion(outcomes))
+	if err != nil {
 		return err
+	}
+	if !isVisible {
+		return event.ErrNotFound
 	}
 
 	return callback(ctx, outcomes, more)
+}
+
+// latestVersion returns the highest version of a stream that its outcomes report, or 0 if there are no outcomes.
+func latestVersion(outcomes []event.Outcome) (version event.Version) {
+	for _, outcome := range outcomes {
+		version = max(version, outcome.Version)
+	}
+
+	return version
 }
 
 // ReadOutcome passes the outcome of one command to the callback, or returns ErrNoOutcome. The callback's context holds
@@ -290,9 +304,18 @@ func (s *Service) RecordedState(ctx context.Context, req Request, stream Stream,
 	}
 
 	// The current relations decide, so a sender who has left them since does not get the state again.
-	isVisible, err := s.isInScope(ctx, stream, s.scopeOf(ctx, stream.Type, Read), 0)
+	scope := s.scopeOf(ctx, stream.Type, Read)
+	isVisible, err := s.isInScope(ctx, stream, scope, 0)
 	if !isVisible {
 		return nil, err
+	}
+
+	// A sender who has joined since did not get this state with the response, and needs ReadHistory like anybody else.
+	if wasVisible, _ := scope.ContainsStream(stream.Type, stream.ID, snapshot.State); !wasVisible {
+		isPermitted, err := s.CanSeeHistory(ctx, stream)
+		if !isPermitted {
+			return nil, err
+		}
 	}
 
 	return snapshot.State, nil

@@ -100,14 +100,18 @@ func (s *Service) CanSendTo(caller principal.Principal, command aggregates.Comma
 		return s.CanSend(caller, command.Type)
 	}
 
-	return s.cfg.Access.Command(&policy.Request{
-		Principal:  caller,
-		Command:    command.Type,
-		Stream:     stream.ID,
-		Exists:     true,
-		Attributes: stream.Type.Attributes(state),
-		Members:    stream.Type.MembersOf(stream.ID, state),
-	}).Allowed
+	// If a function of the aggregate panics, the processor denies the command, too.
+	decision, _ := CatchPanic(func() (policy.Decision, error) {
+		return s.cfg.Access.Command(&policy.Request{
+			Principal:  caller,
+			Command:    command.Type,
+			Stream:     stream.ID,
+			Exists:     true,
+			Attributes: stream.Type.Attributes(state),
+			Members:    stream.Type.MembersOf(stream.ID, state),
+		}), nil
+	})
+	return decision.Allowed
 }
 
 // callerFor returns the principal in ctx as policies see it for an action.

@@ -34,10 +34,18 @@ type history struct {
 	deadLettered event.StreamID
 	// beforeEvents is called before events are read. It may be nil.
 	beforeEvents func()
+	// afterState is called once, after the next read of a state. It may be nil.
+	afterState func()
+	outcomes   []event.Outcome
 }
 
 func (h *history) State(_ context.Context, _ string, id event.StreamID, _ readstore.At) (aggregates.Snapshot, error) {
 	snapshot, found := h.states[id]
+	if after := h.afterState; after != nil {
+		h.afterState = nil
+		after()
+	}
+
 	if !found {
 		return snapshot, event.ErrNotFound
 	}
@@ -51,6 +59,12 @@ func (h *history) Events(context.Context, string, event.StreamID, event.Version,
 	}
 
 	return []readstore.Event{{}}, false, nil
+}
+
+func (h *history) Outcomes(
+	context.Context, string, event.StreamID, []event.Kind, int64, int, string,
+) ([]event.Outcome, bool, error) {
+	return h.outcomes, false, nil
 }
 
 func (h *history) IsDeadLettered(_ context.Context, _, _ string, id event.StreamID) (bool, error) {
@@ -175,6 +189,10 @@ func (f *fixture) runQuery(spec query.Spec[string]) (any, error) {
 		return strings.Join(ids, " "), err
 	}
 
+	return f.runSpec(spec)
+}
+
+func (f *fixture) runSpec(spec query.Spec[string]) (any, error) {
 	custom := queryservice.CustomQuery{
 		Operation: readstore.OperationOf(spec),
 		Reads:     f.list.States.Model(),
@@ -267,6 +285,53 @@ func TestCustomQueriesGetOnlyTheRowsOfTheirRelations(t *testing.T) {
 	}
 }
 
+func TestACustomQueryThatIgnoresItsScopeFails(t *testing.T) {
+	const unrestricted = `SELECT max(id) FROM lab_tests`
+	f := newFixture(t, ownersAndTestersRead)
+	for name, c := range map[string]struct {
+		read func(ctx context.Context, r *query.Request, id *string) error
+		want any // nil if the query must fail
+	}{
+		"Query": {read: func(ctx context.Context, r *query.Request, id *string) (err error) {
+			rows, _ := r.Tx.Query(ctx, unrestricted)
+			*id, err = pgx.CollectOneRow(rows, pgx.RowTo[string])
+			return err
+		}},
+		"QueryRow": {read: func(ctx context.Context, r *query.Request, id *string) error {
+			return r.Tx.QueryRow(ctx, unrestricted).Scan(id)
+		}},
+		"SendBatch": {read: func(ctx context.Context, r *query.Request, id *string) error {
+			var batch pgx.Batch
+			batch.Queue(unrestricted).QueryRow(func(row pgx.Row) error { return row.Scan(id) })
+			return r.Tx.SendBatch(ctx, &batch).Close()
+		}},
+		"one statement with the scope is enough": {
+			read: func(ctx context.Context, r *query.Request, id *string) error {
+				return errors.Join(r.Tx.QueryRow(ctx, unrestricted+` WHERE `+r.Scope).Scan(id),
+					r.Tx.QueryRow(ctx, `SELECT 1`).Scan(nil))
+			},
+			want: "c",
+		},
+		"no statement needs no scope": {
+			read: func(context.Context, *query.Request, *string) error { return nil },
+			want: "",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			got, err := f.runSpec(query.Spec[string]{
+				Relations: bothRelations,
+				Handle: func(ctx context.Context, r *query.Request) (id string, err error) {
+					err = c.read(ctx, r, &id)
+					return id, err
+				},
+			})
+			if got != c.want || (got == nil && !strings.Contains(fmt.Sprint(err), "Request.Scope")) {
+				t.Errorf("got %v, %v; want %v, and an error about Request.Scope for nil", got, err, c.want)
+			}
+		})
+	}
+}
+
 // A list does not apply the events of a stream that it has dead-lettered. During a rebuild, its rows have the relations
 // of an earlier version of the program.
 func TestStaleRowsDoNotKeepAccess(t *testing.T) {
@@ -330,6 +395,57 @@ func TestEventsAfterLeavingAreNotShown(t *testing.T) {
 	}
 }
 
+func TestOutcomesAfterLeavingAreNotShown(t *testing.T) {
+	f := newFixture(t, ownersSeeHistory)
+
+	// The history has the outcome of the command with which ada left, but gets its event only later.
+	f.history.outcomes = []event.Outcome{{Kind: event.Accepted, Version: 2}}
+	f.history.afterState = func() { f.record("a", searchtest.Trial(1, "bea")) }
+
+	q := queryservice.OutcomesQuery{Stream: f.stream("a"), Limit: 1}
+	err := f.ReadOutcomes(f.ada, queryservice.Request{}, q, func(context.Context, []event.Outcome, bool) error {
+		return nil
+	})
+	if !errors.Is(err, event.ErrNotFound) {
+		t.Errorf("got %v, want ErrNotFound", err)
+	}
+}
+
+func TestStatesBeforeJoiningNeedTheHistory(t *testing.T) {
+	// joinAfterRead makes ada the owner of d, right after a state in which she is not the owner has been read.
+	joinAfterRead := func(f *fixture) {
+		f.history.afterState = func() { f.record("d", searchtest.Trial(5, "ada")) }
+	}
+
+	t.Run("the current state", func(t *testing.T) {
+		f := newFixture(t, ownersAndTestersRead)
+		joinAfterRead(f)
+		if err := f.readState("d"); !errors.Is(err, event.ErrNotFound) {
+			t.Errorf("got %v, want ErrNotFound", err)
+		}
+	})
+
+	for name, c := range map[string]struct {
+		policies  string
+		wantState bool
+	}{
+		"the state of an own command, without the history": {ownersAndTestersRead, false},
+		"the state of an own command, with the history":    {ownersAndTestersRead + ownersSeeHistory, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t, c.policies)
+			joinAfterRead(f)
+
+			sender := principal.FromContext(f.ada).String()
+			outcome := event.Outcome{Stream: "d", Principal: sender, Kind: event.Rejected, Version: 1}
+			state, err := f.RecordedState(f.ada, queryservice.Request{}, f.stream("d"), outcome)
+			if err != nil || (state != nil) != c.wantState {
+				t.Errorf("got %v, %v; want a state: %t", state, err, c.wantState)
+			}
+		})
+	}
+}
+
 func TestUnknownRelationsHideAStream(t *testing.T) {
 	lead := decider.Relation("lead", func(s *samplev1.Sample) string { return []string{"", "", "", "", ""}[s.Number] })
 	f := newFixture(t, allButTestersRead, lead)
@@ -338,6 +454,10 @@ func TestUnknownRelationsHideAStream(t *testing.T) {
 
 	if got := f.visible(f.readState); got != "" {
 		t.Errorf("got the states of %q, want none", got)
+	}
+
+	if f.CanSendTo(principal.FromContext(f.ada), f.list.Type.Commands[0], f.stream("d"), f.history.states["d"].State) {
+		t.Error("a preview offers a command that the processor would deny")
 	}
 }
 

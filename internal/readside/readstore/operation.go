@@ -126,8 +126,7 @@ func (o Operation) Run(ctx context.Context, pool pgschema.DB, r *query.Request) 
 	}
 
 	err = pgx.BeginTxFunc(ctx, pool, pgx.TxOptions{BeginQuery: begin}, func(tx pgx.Tx) error {
-		r.Tx = tx
-		response, err = o.handle(ctx, r)
+		response, err = o.handleIn(ctx, tx, r)
 		return err
 	})
 	if pgerror.Code(err) == undefinedColumn {
@@ -135,4 +134,25 @@ func (o Operation) Run(ctx context.Context, pool pgschema.DB, r *query.Request) 
 	}
 
 	return response, StoreError(ctx, "run the query "+o.Path, err)
+}
+
+// handleIn calls the handler in a transaction. It fails if the handler has ignored a scope that restricts the caller.
+func (o Operation) handleIn(ctx context.Context, tx pgx.Tx, r *query.Request) (any, error) {
+	if len(o.Relations) == 0 || r.Scope == "true" {
+		r.Tx = tx
+		return o.handle(ctx, r)
+	}
+
+	checked := &scopeCheckingTx{Tx: tx, scope: r.Scope}
+	r.Tx = checked
+	response, err := o.handle(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+
+	if err := checked.check(); err != nil {
+		return nil, err
+	}
+
+	return response, nil
 }

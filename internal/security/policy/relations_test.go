@@ -241,6 +241,8 @@ func TestRelationsInCommands(t *testing.T) {
 		{condition: isDriver},
 		{condition: "resource.driver != principal", want: true},
 		{condition: "resource has driver"},
+		{condition: "!(resource has driver)", want: true},
+		{condition: "!(resource has driver)", members: members{"driver": {"bea"}}},
 		{condition: "resource has driver", members: members{"driver": {"not a valid ID"}}, want: true},
 		{condition: "resource.driver == resource.customer"},
 		{condition: "resource.watchers.isEmpty()", want: true},
