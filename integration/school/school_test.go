@@ -32,7 +32,7 @@ import (
 
 func TestMain(m *testing.M) {
 	harness.Program = "github.com/cqrsflow/cqrsflow/examples/school/cmd/school"
-	harness.Aggregates = 1
+	harness.Aggregates = 2 // the boundary "school" and the rates
 	containers.Main(m, containers.WithKafka(), containers.WithPostgres())
 	harness.Clean()
 }
@@ -123,6 +123,11 @@ func TestRulesHoldUnderFaults(t *testing.T) {
 		if name := fmt.Sprint("org", n); topology.PartitionOf(name, harness.Partitions) == int32(len(r.tenants)) {
 			r.tenants = append(r.tenants, name)
 		}
+	}
+
+	// The API is ready only if the school's inbound topic exists.
+	if _, err := kadm.NewClient(r.Kafka(t)).CreateTopic(t.Context(), 1, 1, nil, "bank.payments"); err != nil {
+		t.Fatal(err)
 	}
 
 	// each processor has a separate store, so a takeover needs a restore
