@@ -28,7 +28,7 @@ type cli struct {
 	Stream  streamCmd          `cmd:"" group:"Streams" help:"Inspect the events of a stream and its current or past state."`
 
 	Projection  projectionCmd  `cmd:"" group:"Projections" help:"List, verify, rebuild and roll back projections."`
-	DeadLetters deadLettersCmd `cmd:"" group:"Projections" help:"Show, retry or drop events that a projection, reactor or outbound topic could not handle."`
+	DeadLetters deadLettersCmd `cmd:"" group:"Projections" help:"Show, retry or drop events and records that a projection, reactor, outbound or inbound could not handle."`
 
 	Config   configCmd   `cmd:"" group:"Operations" help:"Validate configuration files."`
 	Topology topologyCmd `cmd:"" group:"Operations" help:"Create and check the topics on Kafka."`

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -44,7 +45,7 @@ const deadLetterTimeLayout = "2006-01-02T15:04:05Z"
 
 type deadLettersListCmd struct {
 	subcommand.OpsFlags
-	Projection string `arg:"" optional:"" help:"List only the dead letters of this projection, reactor or inbound."`
+	Projection string `arg:"" optional:"" name:"consumer" help:"List only the dead letters of this projection, reactor, outbound or inbound."`
 }
 
 func (c *deadLettersListCmd) Run(env *subcommand.Env) error {
@@ -53,7 +54,7 @@ func (c *deadLettersListCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	letters, err := fetchDeadLetters(env, api, func(letter consumeradmin.DeadLetter) bool {
+	letters, err := fetchDeadLetters(env, api, c.Projection, func(letter consumeradmin.DeadLetter) bool {
 		return c.Projection == "" || c.Projection == letter.Projection
 	})
 	if err != nil {
@@ -66,7 +67,7 @@ func (c *deadLettersListCmd) Run(env *subcommand.Env) error {
 			return
 		}
 
-		fmt.Fprintln(w, "PROJECTION\tSTREAM\tAT\tATTEMPTS\tSINCE\tREASON")
+		fmt.Fprintln(w, "CONSUMER\tSTREAM OR RECORD\tAT\tATTEMPTS\tSINCE\tREASON")
 		for _, letter := range letters {
 			reason := letter.Reason
 			if letter.Retry {
@@ -90,14 +91,17 @@ func subjectOf(letter consumeradmin.DeadLetter) string {
 	return letter.Stream.In(letter.Aggregate).String()
 }
 
-// fetchDeadLetters returns the dead letters for which keep returns true. The result is never nil on success.
+// fetchDeadLetters returns the dead letters for which keep returns true. The result is never nil on success. It fails
+// if consumer is neither empty nor the name of a consumer.
 func fetchDeadLetters(
 	env *subcommand.Env,
 	api subcommand.Client,
+	consumer string,
 	keep func(consumeradmin.DeadLetter) bool,
 ) ([]consumeradmin.DeadLetter, error) {
 	var all []consumeradmin.DeadLetter
-	if err := api.Call(env.Ctx, http.MethodGet, "/dead-letters", nil, nil, &all); err != nil {
+	query := url.Values{"consumer": {consumer}}
+	if err := api.Call(env.Ctx, http.MethodGet, "/dead-letters", query, nil, &all); err != nil {
 		return nil, err
 	}
 
@@ -125,12 +129,12 @@ type deadLetterEvent struct {
 
 type deadLettersShowCmd struct {
 	subcommand.OpsFlags
-	Projection string `arg:"" help:"The projection, reactor or inbound."`
-	Stream     string `arg:"" help:"[TENANT/]AGGREGATE/ID, such as order/o-1. For an inbound, the number of a record."`
+	Projection string `arg:"" name:"consumer" help:"The projection, reactor, outbound or inbound."`
+	Stream     string `arg:"" name:"stream-or-number" help:"[TENANT/]AGGREGATE/ID, such as order/o-1. For an inbound, the number of a record."`
 }
 
 func (c *deadLettersShowCmd) Run(env *subcommand.Env) error {
-	if isInbound(env, c.Projection) {
+	if selectsRecords(env, c.Projection, c.Stream) {
 		return c.showRecord(env)
 	}
 
@@ -145,7 +149,7 @@ func (c *deadLettersShowCmd) Run(env *subcommand.Env) error {
 	}
 
 	api := subcommand.Ops(settings)
-	letters, err := fetchDeadLetters(env, api, func(letter consumeradmin.DeadLetter) bool {
+	letters, err := fetchDeadLetters(env, api, c.Projection, func(letter consumeradmin.DeadLetter) bool {
 		return letter.Projection == c.Projection && letter.Stream.In(letter.Aggregate) == address
 	})
 	if err != nil {
@@ -266,12 +270,12 @@ func decodeDeadLetterEvent(
 
 type deadLettersRetryCmd struct {
 	subcommand.OpsFlags
-	Projection string `arg:"" help:"The projection, reactor or inbound."`
-	Stream     string `arg:"" optional:"" help:"[TENANT/]AGGREGATE/ID or, for an inbound, the number of a record. Defaults to all."`
+	Projection string `arg:"" name:"consumer" help:"The projection, reactor, outbound or inbound."`
+	Stream     string `arg:"" optional:"" name:"stream-or-number" help:"[TENANT/]AGGREGATE/ID or, for an inbound, the number of a record. Defaults to all."`
 }
 
 func (c *deadLettersRetryCmd) Run(env *subcommand.Env) error {
-	if isInbound(env, c.Projection) {
+	if selectsRecords(env, c.Projection, c.Stream) {
 		selector := cmp.Or(c.Stream, "all")
 		return changeRecords(c.OpsFlags, env, "retry", c.Projection, selector, "%d records will be retried\n")
 	}
@@ -297,12 +301,12 @@ func (c *deadLettersRetryCmd) Run(env *subcommand.Env) error {
 
 type deadLettersDropCmd struct {
 	subcommand.OpsFlags
-	Projection string `arg:"" help:"The projection, reactor or inbound."`
-	Stream     string `arg:"" help:"[TENANT/]AGGREGATE/ID, such as order/o-1. For an inbound, the number of a record, or 'all' for all dead letters."`
+	Projection string `arg:"" name:"consumer" help:"The projection, reactor, outbound or inbound."`
+	Stream     string `arg:"" name:"stream-or-number" help:"[TENANT/]AGGREGATE/ID, such as order/o-1. For an inbound, the number of a record, or 'all' for all dead letters."`
 }
 
 func (c *deadLettersDropCmd) Run(env *subcommand.Env) error {
-	if isInbound(env, c.Projection) {
+	if selectsRecords(env, c.Projection, c.Stream) {
 		return changeRecords(c.OpsFlags, env, "drop", c.Projection, c.Stream, "%d records dropped\n")
 	}
 

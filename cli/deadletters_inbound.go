@@ -12,8 +12,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
-// isInbound reports whether a consumer reads a foreign topic. Its dead letters are then numbered copies of records.
-func isInbound(env *subcommand.Env, consumer string) bool {
+// selectsRecords reports whether the arguments select numbered copies of foreign records instead of a stream. The form
+// of the selector counts, too, because only the server knows the inbounds that were removed from the program.
+func selectsRecords(env *subcommand.Env, consumer, selector string) bool {
+	if _, err := recordRequest(consumer, selector); err == nil {
+		return true
+	}
+
 	return slices.ContainsFunc(env.Program.Inbounds(), func(i app.Inbound) bool { return i.Name == consumer })
 }
 

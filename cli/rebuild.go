@@ -161,7 +161,7 @@ func reportRebuilds(
 // addCounts adds the numbers of dead letters and rows to the results. If rows cannot be counted, it only
 // prints a warning.
 func addCounts(env *subcommand.Env, api subcommand.Client, results []*rebuildResult) error {
-	letters, err := fetchDeadLetters(env, api, func(consumeradmin.DeadLetter) bool { return true })
+	letters, err := fetchDeadLetters(env, api, "", func(consumeradmin.DeadLetter) bool { return true })
 	if err != nil {
 		return err
 	}

@@ -25,6 +25,7 @@ import (
 type inboundCmd struct {
 	Status  statusCmd  `cmd:"" help:"Show the lag, the waiting records and the problems of inbound topics."`
 	Resume  resumeCmd  `cmd:"" help:"Say where to continue after a topic was recreated, or its unread records have expired."`
+	Forget  forgetCmd  `cmd:"" help:"Delete the progress, the waiting records and the dead letters of a removed inbound."`
 	Produce produceCmd `cmd:"" help:"Write a record to an inbound topic of a running dev."`
 }
 
@@ -41,6 +42,7 @@ func subcommands(*app.Program) []app.Command {
 		Grammar: &inboundCmd{
 			Status:  statusCmd{OpsFlags: opsFlags()},
 			Resume:  resumeCmd{OpsFlags: opsFlags()},
+			Forget:  forgetCmd{OpsFlags: opsFlags()},
 			Produce: produceCmd{Settings: subcommand.NewSettings("General")},
 		},
 	}}
@@ -48,19 +50,29 @@ func subcommands(*app.Program) []app.Command {
 
 // findSpec returns the inbound with the given name.
 func findSpec(env *subcommand.Env, name string) (Spec, error) {
-	specs := app.Items[Spec](env.Program)
-	var names []string
-	for _, spec := range specs {
+	for _, spec := range app.Items[Spec](env.Program) {
 		if spec.Name == name {
 			return spec, nil
 		}
-
-		names = append(names, spec.Name)
 	}
 
-	return Spec{}, subcommand.UsageError{
-		Err: fmt.Errorf("unknown inbound %q; there are %s", name, strings.Join(names, ", ")),
+	return Spec{}, unknownInbound(env, name)
+}
+
+func unknownInbound(env *subcommand.Env, name string) error {
+	names := strings.Join(declaredNames(env.Program), ", ")
+	return subcommand.UsageError{Err: fmt.Errorf("unknown inbound %q; there are %s", name, names)}
+}
+
+// findTopic returns the topic of the inbound with the given name, or the name itself if an inbound reads such a topic.
+func findTopic(env *subcommand.Env, name string) (string, error) {
+	spec, err := findSpec(env, name)
+	isTopic := slices.ContainsFunc(app.Items[Spec](env.Program), func(s Spec) bool { return s.Topic == name })
+	if err != nil && isTopic {
+		return name, nil
 	}
+
+	return spec.Topic, err
 }
 
 type statusCmd struct {
@@ -69,12 +81,6 @@ type statusCmd struct {
 }
 
 func (c *statusCmd) Run(env *subcommand.Env) error {
-	if c.Name != "" {
-		if _, err := findSpec(env, c.Name); err != nil {
-			return err
-		}
-	}
-
 	ops, err := c.Ops(env, "inbound status")
 	if err != nil {
 		return err
@@ -86,10 +92,14 @@ func (c *statusCmd) Run(env *subcommand.Env) error {
 	}
 
 	all = slices.DeleteFunc(all, func(status api.Consumer) bool { return c.Name != "" && status.Name != c.Name })
+	if len(all) == 0 {
+		return unknownInbound(env, c.Name)
+	}
+
 	return c.Print(env, all, func(w io.Writer) {
 		fmt.Fprintln(w, "INBOUND\tTOPIC\tLAG\tWAITING\tDEAD LETTERS\tSTATE")
 		for _, status := range all {
-			fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%s\n", status.Name, status.Topic, status.Lag,
+			fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%s\n", status.Name, cmp.Or(status.Topic, "-"), status.Lag,
 				status.Inbound.Waiting, status.DeadLettered, stateOf(status))
 			if c.Name != "" {
 				printRecords(w, status.Inbound.Records)
@@ -100,6 +110,8 @@ func (c *statusCmd) Run(env *subcommand.Env) error {
 
 func stateOf(status api.Consumer) string {
 	switch {
+	case status.Topic == "":
+		return "removed; `inbound forget " + status.Name + "` deletes its state"
 	case status.Problem != "":
 		return "stalled: " + status.Problem
 	case !status.Running:
@@ -151,7 +163,7 @@ func (c *resumeCmd) Run(env *subcommand.Env) error {
 	return c.Print(env, moves, func(w io.Writer) {
 		fmt.Fprintln(w, "PARTITION\tWAS AT\tCONTINUES AT")
 		for _, move := range moves {
-			from := "another topic"
+			from := "-"
 			if move.From != nil {
 				from = fmt.Sprint(*move.From)
 			}
@@ -161,12 +173,31 @@ func (c *resumeCmd) Run(env *subcommand.Env) error {
 	})
 }
 
+type forgetCmd struct {
+	subcommand.OpsFlags
+	Name string `arg:"" help:"The inbound, which must no longer be in the program."`
+}
+
+func (c *forgetCmd) Run(env *subcommand.Env) error {
+	ops, err := c.Ops(env, "inbound forget")
+	if err != nil {
+		return err
+	}
+
+	var forgotten forgetRequest
+	if err := ops.Post(env.Ctx, forgetPath, forgetRequest{Name: c.Name}, &forgotten); err != nil {
+		return err
+	}
+
+	return c.Print(env, forgotten, func(w io.Writer) { fmt.Fprintf(w, "the state of %s is deleted\n", c.Name) })
+}
+
 // produceTimeout limits the wait for the embedded Kafka.
 const produceTimeout = 10 * time.Second
 
 type produceCmd struct {
-	Name     string              `arg:"" help:"The inbound whose topic gets the record."`
-	Value    string              `arg:"" help:"The record's value, or - to read it from the standard input."`
+	Name     string              `arg:"" help:"The inbound whose topic gets the record, or the name of that topic."`
+	Value    string              `arg:"" help:"The record's value, or - to read it from the standard input, which may be empty."`
 	Key      string              `help:"The record's key."`
 	Header   map[string]string   `placeholder:"KEY=VALUE" mapsep:"none" help:"A header of the record. Can be repeated."`
 	Settings subcommand.Settings `embed:""`
@@ -174,7 +205,7 @@ type produceCmd struct {
 
 // Run writes only to the embedded Kafka, because the topic on real servers belongs to another team.
 func (c *produceCmd) Run(env *subcommand.Env) error {
-	spec, err := findSpec(env, c.Name)
+	topic, err := findTopic(env, c.Name)
 	if err != nil {
 		return err
 	}
@@ -193,7 +224,7 @@ func (c *produceCmd) Run(env *subcommand.Env) error {
 			"to a topic on real servers", settings.General.Data)}
 	}
 
-	record, err := c.record(env, spec.Topic)
+	record, err := c.record(env, topic)
 	if err != nil {
 		return err
 	}
@@ -207,7 +238,7 @@ func (c *produceCmd) Run(env *subcommand.Env) error {
 	ctx, cancel := context.WithTimeout(env.Ctx, produceTimeout)
 	defer cancel()
 	if err := client.ProduceSync(ctx, record).FirstErr(); err != nil {
-		return fmt.Errorf("%w: write to %s: %w", event.ErrUnavailable, spec.Topic, err)
+		return fmt.Errorf("%w: write to %s: %w", event.ErrUnavailable, topic, err)
 	}
 
 	fmt.Fprintf(env.Stdout, "written to %s/%d@%d\n", record.Topic, record.Partition, record.Offset)

@@ -25,6 +25,11 @@ func doctor(ctx context.Context, process *app.Process) (string, error) {
 
 	var problems []error
 	for _, spec := range app.Items[Spec](process.Program) {
+		if err := spec.checkForeign(process.Settings.General.Prefix); err != nil {
+			problems = append(problems, err)
+			continue
+		}
+
 		if _, err := foreigntopic.Describe(ctx, client, spec.Topic, foreigntopic.Read); err != nil {
 			problems = append(problems, fmt.Errorf("%s: %w", spec.Name, err))
 		}

@@ -60,8 +60,8 @@ func Later(cause error) error {
 //
 //   - [ErrSkip]: nothing is sent.
 //   - [Later]: the record waits.
-//   - event.ErrUnavailable or a *net.OpError: the call is repeated for as long as it takes, and the topic stalls
-//     behind the record.
+//   - event.ErrUnavailable or a *net.OpError: the record waits for as long as it takes, and never becomes a dead
+//     letter.
 //   - Any other error, or a panic: the record becomes a dead letter.
 //
 // If the function returns commands of several types, use proto.Message for C, and pass an empty message of each type as

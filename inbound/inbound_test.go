@@ -39,7 +39,8 @@ func TestInvalidSpecs(t *testing.T) {
 		"another consumer":       func(s *Spec) { s.Name = "payments" },
 		"its Topic":              func(s *Spec) { s.Topic = "" },
 		"set First":              func(s *Spec) { s.First = "" },
-		"must be positive":       func(s *Spec) { s.RetryFor = -1 },
+		"its RetryFor is 48ns":   func(s *Spec) { s.RetryFor = 48 },
+		"its Timeout is 10ns":    func(s *Spec) { s.Timeout = 10 },
 		"it has no handler":      func(s *Spec) { s.On = Handler{} },
 		"set On":                 func(s *Spec) { s.On = JSON[int, *orderv1.PayOrder](nil) },
 		"commands of any type":   func(s *Spec) { s.On = Raw[proto.Message](noCommand) },
@@ -54,6 +55,17 @@ func TestInvalidSpecs(t *testing.T) {
 				t.Errorf("got %v, want event.ErrConfig with %q", err, want)
 			}
 		})
+	}
+}
+
+func TestOwnTopicIsRejected(t *testing.T) {
+	spec := validSpec()
+	spec.Topic = "cqrsflow.order.events"
+	if err := spec.checkForeign("cqrsflow"); !errors.Is(err, event.ErrConfig) {
+		t.Errorf("got %v, want event.ErrConfig", err)
+	}
+	if err := spec.checkForeign("shop"); err != nil {
+		t.Errorf("got %v for the topic of another system, want nil", err)
 	}
 }
 

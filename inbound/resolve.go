@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -54,8 +55,12 @@ func (s Spec) check(program *app.Program, takenNames []string) error {
 		return fmt.Errorf("its Topic is %q; it must be 1 to 249 letters, digits, dots, dashes and underscores", s.Topic)
 	case s.First != Start && s.First != End:
 		return errors.New("set First to inbound.Start, for all records of the topic, or inbound.End, for new ones")
-	case s.RetryFor < 0 || s.Timeout < 0:
-		return errors.New("its RetryFor and Timeout must be positive, or 0 for the defaults")
+	case s.RetryFor != 0 && s.RetryFor < time.Second:
+		return fmt.Errorf("its RetryFor is %v; it must be at least 1s, such as 48 * time.Hour, or 0 for the default",
+			s.RetryFor)
+	case s.Timeout != 0 && s.Timeout < time.Millisecond:
+		return fmt.Errorf("its Timeout is %v; it must be at least 1ms, such as 10 * time.Second, or 0 for the default",
+			s.Timeout)
 	case s.On.handle == nil:
 		return errors.New("it has no handler: set On with inbound.JSON, inbound.Proto or inbound.Raw")
 	case len(s.On.commands) == 0:
@@ -65,6 +70,24 @@ func (s Spec) check(program *app.Program, takenNames []string) error {
 
 	_, err := targetsOf(s, program)
 	return err
+}
+
+// checkForeign returns an error if the topic belongs to Kafka, or to the system with this prefix.
+func (s Spec) checkForeign(prefix string) error {
+	if foreigntopic.IsReserved(prefix, s.Topic) {
+		return fmt.Errorf("%w: the inbound %q: the name %s is reserved for a topic of cqrsflow or Kafka; to turn your "+
+			"own events into commands, use a reactor", event.ErrConfig, s.Name, s.Topic)
+	}
+
+	return nil
+}
+
+func declaredNames(program *app.Program) (names []string) {
+	for _, spec := range app.Items[Spec](program) {
+		names = append(names, spec.Name)
+	}
+
+	return names
 }
 
 // declare implements app.Feature.Inbounds.

@@ -3,6 +3,7 @@ package inbound
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/inbound/internal/engine"
@@ -15,6 +16,7 @@ import (
 const (
 	statusPath = "/inbound"
 	resumePath = "/inbound/resume"
+	forgetPath = "/inbound/forget"
 )
 
 // resumeRequest contains the arguments of engine.Engine.Resume.
@@ -24,9 +26,36 @@ type resumeRequest struct {
 	All  bool   `json:"all"`
 }
 
+// forgetRequest names a removed inbound.
+type forgetRequest struct {
+	Name string `json:"name"`
+}
+
+// withRemoved returns the engines, of which there must be at least one, followed by those of the removed inbounds.
+func withRemoved(ctx context.Context, engines []*engine.Engine) ([]*engine.Engine, error) {
+	removed, err := engines[0].Removed(ctx)
+	return slices.Concat(engines, removed), err
+}
+
+// findEngine returns the engine with the given name. The error wraps event.ErrNotFound.
+func findEngine(engines []*engine.Engine, name string) (*engine.Engine, error) {
+	for _, e := range engines {
+		if e.Name() == name {
+			return e, nil
+		}
+	}
+
+	return nil, fmt.Errorf("%w: this process has no inbound topic %q", event.ErrNotFound, name)
+}
+
 func addRoutes(server *ops.Server, engines []*engine.Engine) {
 	status := func(ctx context.Context) (all []api.Consumer, err error) {
-		for _, e := range engines {
+		known, err := withRemoved(ctx, engines)
+		if err != nil {
+			return nil, err
+		}
+
+		for _, e := range known {
 			consumer, err := e.Status(ctx)
 			if err != nil {
 				return nil, err
@@ -38,15 +67,28 @@ func addRoutes(server *ops.Server, engines []*engine.Engine) {
 		return all, nil
 	}
 	resume := func(ctx context.Context, request resumeRequest) ([]engine.Move, error) {
-		for _, e := range engines {
-			if e.Name() == request.Name {
-				return e.Resume(ctx, request.From, request.All)
-			}
+		e, err := findEngine(engines, request.Name)
+		if err != nil {
+			return nil, err
 		}
 
-		return nil, fmt.Errorf("%w: this process has no inbound topic %q", event.ErrNotFound, request.Name)
+		return e.Resume(ctx, request.From, request.All)
+	}
+	forget := func(ctx context.Context, request forgetRequest) (forgetRequest, error) {
+		known, err := withRemoved(ctx, engines)
+		if err != nil {
+			return request, err
+		}
+
+		e, err := findEngine(known, request.Name)
+		if err != nil {
+			return request, err
+		}
+
+		return request, e.Forget(ctx)
 	}
 
 	server.Handle("GET "+statusPath, consumeradmin.ListHandler(status))
 	server.Handle("POST "+resumePath, consumeradmin.ActionHandler(resume))
+	server.Handle("POST "+forgetPath, consumeradmin.ActionHandler(forget))
 }

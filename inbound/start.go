@@ -29,6 +29,12 @@ const (
 // start implements app.Feature.Start. The role "project" reads no inbound topic, but serves the requests of operators,
 // as it does for the other dead letters in PostgreSQL.
 func start(process *app.Process) error {
+	for _, spec := range app.Items[Spec](process.Program) {
+		if err := spec.checkForeign(process.Settings.General.Prefix); err != nil {
+			return err
+		}
+	}
+
 	if !process.Has(role, config.RoleProject) {
 		return nil
 	}
@@ -67,7 +73,19 @@ func serve(ctx context.Context, process *app.Process) error {
 		}
 
 		engines = append(engines, created)
-		process.AddInbound(created)
+	}
+
+	removed, err := engines[0].Removed(ctx)
+	if err != nil {
+		return err
+	}
+
+	for _, e := range engines {
+		process.AddInbound(e)
+	}
+
+	for _, e := range removed {
+		process.AddRemovedInbound(e)
 	}
 
 	addRoutes(process.Ops, engines)
@@ -119,6 +137,7 @@ func newEngine(process *app.Process, spec Spec, metrics *engine.Metrics) (*engin
 	return engine.New(engine.Config{
 		Name:          spec.Name,
 		Topic:         spec.Topic,
+		Declared:      declaredNames(process.Program),
 		FromEnd:       spec.First == End,
 		RetryFor:      cmp.Or(spec.RetryFor, defaultRetryFor),
 		RetryOn:       spec.RetryOn,

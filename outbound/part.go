@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
@@ -17,7 +16,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/schemas"
-	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // Part adds an outbound topic to an application, and the subcommand `outbound read`. Add one part for each outbound
@@ -62,13 +60,9 @@ func start(p *app.Process) error {
 	return nil
 }
 
-// checkForeign returns an error if the topic is an internal topic of Kafka, or if the system with this prefix uses it
-// or would use it for a further aggregate type.
+// checkForeign returns an error if the topic belongs to Kafka, or to the system with this prefix.
 func (s Spec) checkForeign(prefix string) error {
-	aggregate, _, _ := strings.Cut(strings.TrimPrefix(s.Topic, prefix+"."), ".")
-	own := append(topology.TopicsOf(prefix, aggregate).All(),
-		topology.RecoveriesTopic(prefix), topology.SchemasTopic(prefix))
-	if slices.Contains(own, s.Topic) || strings.HasPrefix(s.Topic, "__") {
+	if foreigntopic.IsReserved(prefix, s.Topic) {
 		return fmt.Errorf("%w: outbound topic %q: the name %s is reserved for a topic of cqrsflow or Kafka; choose "+
 			"another Topic, such as public.%s", event.ErrConfig, s.Name, s.Topic, s.Name)
 	}

@@ -83,7 +83,7 @@ func TestInvalidSpecs(t *testing.T) {
 		"On is empty":             func(s *outbound.Spec) { s.On = nil },
 		"its Encoding is":         func(s *outbound.Spec) { s.Encoding = "avro" },
 		"its Source is not a URI": func(s *outbound.Spec) { s.Source = "::" },
-		"its Timeout is":          func(s *outbound.Spec) { s.Timeout = -time.Second },
+		"its Timeout is":          func(s *outbound.Spec) { s.Timeout = 10 * time.Nanosecond },
 		"has no function":         only(outbound.Raw[*orderv1.OrderPaid](nil)),
 		"returns an interface": only(
 			outbound.On(func(*event.Recorded, *orderv1.OrderPaid) (string, proto.Message) { return "", nil })),

@@ -81,8 +81,9 @@ func (s Spec) findMistake() error {
 			"other formats", s.Encoding)
 	case sourceErr != nil:
 		return fmt.Errorf("its Source is not a URI reference: %w", sourceErr)
-	case s.Timeout < 0:
-		return fmt.Errorf("its Timeout is %v; it must be positive, or 0 for the default", s.Timeout)
+	case s.Timeout != 0 && s.Timeout < time.Millisecond:
+		return fmt.Errorf("its Timeout is %v; it must be at least 1ms, such as 10 * time.Second, or 0 for the default",
+			s.Timeout)
 	}
 
 	for i, handler := range s.On {

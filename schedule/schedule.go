@@ -120,8 +120,9 @@ func (s Spec) job() (scheduler.Job, error) {
 			"a letter")
 	case s.Run == nil:
 		return scheduler.Job{}, errors.New("the function Run is missing")
-	case s.Timeout < 0:
-		return scheduler.Job{}, fmt.Errorf("the Timeout is %v; it must be positive, or 0 for the default", s.Timeout)
+	case s.Timeout != 0 && s.Timeout < time.Millisecond:
+		return scheduler.Job{}, fmt.Errorf("the Timeout is %v; it must be at least 1ms, such as 10 * time.Minute, or "+
+			"0 for the default", s.Timeout)
 	}
 
 	occurrences, err := calendar.Parse(s.Cron, s.Location)

@@ -77,7 +77,7 @@ func TestInvalidSpecs(t *testing.T) {
 		`"other": the cron expression "0 25 * * *" is`: func(s *schedule.Spec) { s.Cron = "0 25 * * *" },
 		`"other": the Location must name a time zone`:  func(s *schedule.Spec) { s.Location = "" },
 		`"other": the function Run is missing`:         func(s *schedule.Spec) { s.Run = nil },
-		`"other": the Timeout is -1s`:                  func(s *schedule.Spec) { s.Timeout = -time.Second },
+		`"other": the Timeout is 9ns`:                  func(s *schedule.Spec) { s.Timeout = 9 * time.Nanosecond },
 	} {
 		t.Run(want, func(t *testing.T) {
 			other := valid

@@ -44,6 +44,11 @@ func TestSubcommandsOnDev(t *testing.T) {
 	awaitOutput(t, target, "1 records dropped", "dead-letters", "drop", "credits", "all")
 	awaitOutput(t, target, "no dead letters", "dead-letters", "list")
 
+	awaitOutput(t, target, `no consumer "credit"`, "dead-letters", "list", "credit")
+	awaitOutput(t, target, "no dead letters", "dead-letters", "list", "credits")
+	awaitOutput(t, target, "write AGGREGATE/ID", "dead-letters", "drop", "history", "all")
+	awaitOutput(t, target, "only a removed inbound", "inbound", "forget", "credits")
+
 	awaitOutput(t, target, "add --all", "inbound", "resume", "credits", "--from", "start")
 	target.Must(t, "inbound", "resume", "credits", "--from", "start", "--all")
 	awaitOutput(t, target, "credits credits 0 0 1 running", "inbound", "status")

@@ -29,3 +29,8 @@ func (p *Program) Inbounds() (all []Inbound) {
 func (p *Process) AddInbound(consumer consumeradmin.Inbound) {
 	p.consumers.Inbounds = append(p.consumers.Inbounds, consumer)
 }
+
+// AddRemovedInbound shows the dead letters of a consumer that is no longer declared. Call it in the Serve phase.
+func (p *Process) AddRemovedInbound(consumer consumeradmin.Inbound) {
+	p.consumers.RemovedInbounds = append(p.consumers.RemovedInbounds, consumer)
+}

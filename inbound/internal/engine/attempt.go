@@ -26,7 +26,7 @@ const (
 	accepted  verdict = "accepted"
 	duplicate verdict = "duplicate"
 	skipped   verdict = "skipped"
-	// waiting means that the record came too early, or that an earlier record of its key waits.
+	// waiting means that the record came too early or was postponed, or that an earlier record of its key waits.
 	waiting verdict = "waiting"
 	dead    verdict = "dead_letter"
 	// undecided means that a server was unavailable, or that the session has ended. It says nothing about the record.
@@ -84,6 +84,9 @@ func (e *Engine) attempt(ctx context.Context, record *store.Record, slots chan s
 		decided.reason = fmt.Errorf("%s for %s: %s: %s",
 			command.Type, command.Address(), outcome.Code, outcome.Explanation())
 	}
+	if outcome.Code == producer.CodeInternal { // Only the log has the cause.
+		decided.reason = fmt.Errorf("%w (search it for the command ID %s)", decided.reason, command.ID)
+	}
 
 	return decided
 }
@@ -103,7 +106,7 @@ func resultOfError(err error) result {
 }
 
 // isOutage reports whether an error is caused by a server, and not by the record. A timeout alone does not count,
-// because a handler that hangs on one record would then stall the topic for ever.
+// because a handler that hangs on one record would then block its key for ever.
 func isOutage(err error) bool {
 	_, isNetwork := errors.AsType[*net.OpError](err)
 	return isNetwork || errors.Is(err, event.ErrUnavailable) || errors.Is(err, event.ErrOutcomeUnknown) ||

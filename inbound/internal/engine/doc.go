@@ -10,7 +10,7 @@
 //  2. Add them to the window, which contains the records that have been read but not committed. Each record gets a
 //     goroutine, which waits for the previous record of its key, and then attempts the record (attempt.go): it calls
 //     the handler, sends the command and waits for the outcome. A record is not attempted if its key has waiting
-//     records, or if the previous record has failed.
+//     records, or if the previous record has failed. A record whose attempts stay undecided is postponed (outage.go).
 //  3. Commit the finished records at the front of the window: one SQL transaction stores the offsets, and a copy of
 //     each record that is not done.
 //

@@ -17,6 +17,8 @@ import (
 type Config struct {
 	// Name identifies the inbound, and Topic is the topic that it reads.
 	Name, Topic string
+	// Declared contains the names of all inbounds of the program.
+	Declared []string
 	// FromEnd makes an inbound without progress begin at the end of the topic instead of at its start.
 	FromEnd bool
 	// RetryFor is how long a record may wait. RetryOn lists the codes of the rejections that make a record wait.
@@ -76,16 +78,34 @@ var (
 type Engine struct {
 	cfg      Config
 	problems *problems
+	// log lacks the name of the inbound, unlike cfg.Log.
+	log *slog.Logger
 }
 
 // New returns an Engine. It does not connect to anything.
 func New(cfg Config) *Engine {
-	cfg.Log = cfg.Log.With("inbound", cfg.Name)
-	return &Engine{cfg: cfg, problems: newProblems(cfg.Log, cfg.Metrics.stalled.WithLabelValues(cfg.Name))}
+	log := cfg.Log
+	cfg.Log = log.With("inbound", cfg.Name)
+	return &Engine{cfg: cfg, log: log, problems: newProblems(cfg.Log, cfg.Metrics.stalled.WithLabelValues(cfg.Name))}
+}
+
+// Removed returns an Engine for each inbound that has stored state, but is not declared any more. These Engines only
+// serve operators: they have no topic, and must not be run or resumed.
+func (e *Engine) Removed(ctx context.Context) ([]*Engine, error) {
+	removed, err := e.cfg.Store.Removed(ctx, e.cfg.Declared)
+	engines := make([]*Engine, len(removed))
+	for i, r := range removed {
+		cfg := Config{Name: r.Name, Store: e.cfg.Store.Of(r.Name), Log: e.log.With("inbound", r.Name)}
+		engines[i] = &Engine{cfg: cfg}
+	}
+
+	return engines, err
 }
 
 // Name returns the name of the inbound.
 func (e *Engine) Name() string { return e.cfg.Name }
+
+func (e *Engine) isRemoved() bool { return e.cfg.Topic == "" }
 
 // Problem returns the reason why this process cannot go on with the topic, or "".
 func (e *Engine) Problem() string { return e.problems.String() }

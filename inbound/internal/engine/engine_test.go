@@ -65,6 +65,10 @@ func TestWaitingRecordHoldsBackOnlyItsKey(t *testing.T) {
 	f.awaitStored(2, 0)
 	stop()
 
+	if _, err := f.operator.Retry(t.Context(), f.status().Inbound.Records[1].ID); !errors.Is(err, event.ErrInvalid) {
+		t.Errorf("got %v for the retry of a record that follows another, want event.ErrInvalid", err)
+	}
+
 	// The key moves to another partition, and the topic forgets the records that wait.
 	f.Grow(2)
 	f.Expire(0, 4)
@@ -161,16 +165,105 @@ func TestDeadLetters(t *testing.T) {
 func TestFailureIsStoredBeforeItsKeyGoesOn(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, 1)
-	f.reject("x1", "unavailable") // nothing after this record can be committed
+	release := f.hangOn("x1") // nothing after this record can be committed
 	f.reject("a1", "forbidden")
 	f.write("x1", "a1", "a2", "b1")
 	f.start()
-	f.awaitProblem("the record 0@0")
 	f.awaitEffects("", "b1")
 
-	f.reject("x1", "")
+	release()
 	f.awaitStored(0, 1)
 	f.awaitEffects("", "b1", "x1", "a2")
+}
+
+func TestUnavailableRecordHoldsBackOnlyItsKey(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.reject("a1", "unavailable")
+	f.reject("b1", "too_early")
+	f.reject("c1", producer.CodeInternal)
+	f.write("a1", "a2", "b1", "c1", "c2")
+	f.start()
+	f.awaitEffects("", "c2")
+	records := f.awaitStored(3, 1)
+	if id := commandID("scans", nil, "c1"); !strings.Contains(records[0].Reason, id) {
+		t.Errorf("got the reason %q, want the command ID %s", records[0].Reason, id)
+	}
+
+	f.advance(2 * f.cfg.RetryFor) // Only b1 expires.
+	f.awaitProblem(fmt.Sprintf(`the key "a" waits at record %d`, records[1].ID))
+	f.awaitStored(2, 2)
+
+	f.reject("a1", "")
+	f.advance(maxErrorPause)
+	f.awaitEffects("a", "a1", "a2")
+}
+
+func TestGeneralOutageStallsTheTopic(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	var records []*kgo.Record
+	for n := range maxPostponed + 5 {
+		f.reject(fmt.Sprint(n), "unavailable")
+		records = append(records, kgo.KeyStringRecord(fmt.Sprint(n), fmt.Sprint(n)))
+	}
+
+	f.Write(records...)
+	f.start()
+	f.awaitProblem(fmt.Sprintf(`the record 0@%d with the key "%[1]d"`, maxPostponed))
+	if got := f.status().Inbound.Waiting; got != maxPostponed {
+		t.Errorf("got %d waiting records, want %d", got, maxPostponed)
+	}
+
+	f.write("a1") // An accepted record shows that the outage is not general.
+	f.awaitStored(len(records), 0)
+
+	for _, record := range records {
+		f.reject(string(record.Value), "")
+	}
+
+	f.awaitStored(0, 0)
+	if got := len(f.effectsOf("")); got != len(records)+1 {
+		t.Errorf("got %d effects, want %d", got, len(records)+1)
+	}
+}
+
+func TestRenamedInboundWaitsForTheOperator(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	ctx := t.Context()
+	f.reject("b1", "forbidden")
+	f.write("a1", "b1")
+	stop := f.start()
+	f.awaitStored(0, 1)
+	stop()
+
+	f.cfg.Name = "renamed"
+	f.cfg.Declared = []string{"renamed"}
+	f.cfg.Store = f.cfg.Store.Of("renamed")
+	f.operator = New(f.cfg)
+	f.start()
+	f.awaitProblem("the removed inbound scans has read")
+	_, err := f.operator.Resume(ctx, "end", false)
+	f.must(err)
+	f.write("a2")
+	f.awaitEffects("", "a1", "a2")
+
+	removed, err := f.operator.Removed(ctx)
+	if len(removed) != 1 || err != nil {
+		t.Fatalf("got %d removed inbounds and %v, want one", len(removed), err)
+	}
+	if status, err := removed[0].Status(ctx); status.DeadLettered != 1 || err != nil {
+		t.Errorf("got %+v and %v, want one dead letter", status, err)
+	}
+	if err := f.operator.Forget(ctx); !errors.Is(err, event.ErrInvalid) {
+		t.Errorf("got %v for forgetting a declared inbound, want event.ErrInvalid", err)
+	}
+
+	f.must(removed[0].Forget(ctx))
+	if letters, err := removed[0].DeadLetters(ctx); len(letters) != 0 || err != nil {
+		t.Errorf("got %v and %v after Forget, want no dead letters", letters, err)
+	}
 }
 
 func TestFaultyHandlers(t *testing.T) {
@@ -289,6 +382,10 @@ func TestOperatorSaysHowToGoOn(t *testing.T) {
 
 			_, err := f.operator.Resume(t.Context(), c.from, false)
 			f.must(err)
+			if status := f.status(); !status.Running || status.Problem != "" {
+				t.Errorf("got %+v after Resume, want a running inbound without a problem", status)
+			}
+
 			f.write("a9")
 			f.awaitEffects("", c.want...)
 		})
@@ -344,7 +441,7 @@ func TestStatusIsPublished(t *testing.T) {
 	f.awaitStored(2, 1)
 	stop()
 
-	f.reject("c1", "unavailable")
+	release := f.hangOn("c1")
 	f.write("c1")
 	f.start()
 	f.awaitMetric("cqrsflow_inbound_waiting_records", 2)
@@ -355,7 +452,7 @@ func TestStatusIsPublished(t *testing.T) {
 		offset, _ := offsets.Lookup(topictest.Name, 0)
 		return offset.At == 3
 	})
-	f.reject("c1", "")
+	release()
 }
 
 func TestResultOfError(t *testing.T) {

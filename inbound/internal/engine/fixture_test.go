@@ -110,6 +110,7 @@ func newFixture(t *testing.T, partitions int32) *fixture {
 	f.cfg = Config{
 		Name:          "scans",
 		Topic:         topictest.Name,
+		Declared:      []string{"scans"},
 		RetryFor:      time.Hour,
 		RetryOn:       []string{"too_early"},
 		Timeout:       time.Minute,
@@ -148,6 +149,19 @@ func (f *fixture) start() (stop func()) {
 	}
 	f.t.Cleanup(stop)
 	return stop
+}
+
+// hangOn makes the handler of the next start wait at the record with a value, until release is called.
+func (f *fixture) hangOn(value string) (release func()) {
+	released, release := context.WithCancel(f.t.Context())
+	f.cfg.Handle = func(ctx context.Context, record *kgo.Record) (Command, error) {
+		if string(record.Value) == value {
+			<-released.Done()
+		}
+
+		return echo(ctx, record)
+	}
+	return release
 }
 
 func (f *fixture) advance(d time.Duration) { f.advanced.Add(int64(d)) }

@@ -38,6 +38,8 @@ type intake struct {
 	reachedKafka time.Time
 
 	window window
+	// postponed is the number of postponed records in a row before the window (outage.go).
+	postponed int
 	// lastTurn is the turn of the last started record without a key.
 	lastTurn *turn
 	slots    chan struct{}
@@ -93,7 +95,7 @@ func (in *intake) step(ctx context.Context) bool {
 
 	storeErr := errors.Join(startErr, in.commit(ctx))
 	in.check(ctx, committing, storeErr)
-	in.check(ctx, attempting, in.blockage())
+	in.check(ctx, attempting, in.postponeBlocked())
 	return readErr == nil && storeErr == nil
 }
 
@@ -160,21 +162,6 @@ func (in *intake) awaitFirst(ctx context.Context) {
 	}
 }
 
-// blockage returns the error that keeps the first record of the window from being decided, or nil.
-func (in *intake) blockage() error {
-	if in.window.started == 0 {
-		return nil
-	}
-
-	first := in.window.entries[0]
-	blockedBy := first.blockedBy.Load()
-	if blockedBy == nil {
-		return nil
-	}
-
-	return fmt.Errorf("the record %d@%d: %w", first.record.Kafka.Partition, first.record.Kafka.Offset, *blockedBy)
-}
-
 // start starts a goroutine for each new record. It never runs during a commit, so a record that is not done is either
 // still in the window, or in the store.
 func (in *intake) start(ctx context.Context) error {
@@ -222,7 +209,7 @@ func (in *intake) start(ctx context.Context) error {
 }
 
 // process attempts a record after the previous record of its key, which may be nil. It repeats an undecided attempt
-// until ctx ends. It runs in the record's goroutine.
+// until the record is postponed, or ctx ends. It runs in the record's goroutine.
 func (in *intake) process(ctx context.Context, e, previous *entry, turn *turn) result {
 	if previous != nil {
 		<-previous.finished
@@ -234,9 +221,15 @@ func (in *intake) process(ctx context.Context, e, previous *entry, turn *turn) r
 		}
 	}
 
+	began := time.Now()
 	for failures := 0; ; failures++ {
 		attempted := in.attempt(ctx, &e.record, in.slots, turn)
 		if attempted.verdict != undecided {
+			return attempted
+		}
+
+		if ctx.Err() == nil && e.mayPostpone.Load() && time.Since(began) >= postponeAfter {
+			attempted.verdict = waiting
 			return attempted
 		}
 
@@ -285,6 +278,7 @@ func (in *intake) commit(ctx context.Context) error {
 
 	for _, e := range decided {
 		in.count(&e.record, e.result.verdict)
+		in.postponed = postponedAfter(in.postponed, e)
 	}
 
 	in.committed.Offsets = offsets

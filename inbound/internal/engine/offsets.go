@@ -96,7 +96,8 @@ func (x Extent) Lag(progress store.Progress, partition int) int64 {
 	return max(0, x.Ends[partition]-next)
 }
 
-// Begin returns the progress. If the inbound has none, Begin first stores the start or the end of the topic.
+// Begin returns the progress. If the inbound has none, Begin first stores the start or the end of the topic. It
+// fails instead if a removed inbound has read the topic, because this inbound may be the same one with a new name.
 func (e *Engine) Begin(ctx context.Context) (store.Progress, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -109,6 +110,19 @@ func (e *Engine) Begin(ctx context.Context) (store.Progress, error) {
 	extent, err := ExtentOf(ctx, e.cfg.Client, e.cfg.Topic)
 	if err != nil {
 		return store.Progress{}, err
+	}
+
+	removed, err := e.cfg.Store.Removed(ctx, e.cfg.Declared)
+	if err != nil {
+		return store.Progress{}, err
+	}
+
+	for _, former := range removed {
+		if former.TopicID == extent.TopicID {
+			return store.Progress{}, fmt.Errorf("%w: the removed inbound %[2]s has read %[3]s, and a new name would "+
+				"repeat or miss records; restore the Name %[2]q, or say where to begin with `inbound resume %[4]s "+
+				"--from start|end|TIME`", event.ErrConfig, former.Name, e.cfg.Topic, e.cfg.Name)
+		}
 	}
 
 	first := store.Progress{TopicID: extent.TopicID, Offsets: extent.Starts}
@@ -127,7 +141,7 @@ func (e *Engine) Begin(ctx context.Context) (store.Progress, error) {
 // Move is a change of a partition's offset.
 type Move struct {
 	Partition int32 `json:"partition"`
-	// From is nil if the former offset belongs to another topic.
+	// From is nil if the inbound had no offset in this topic.
 	From *int64 `json:"from,omitempty"`
 	To   int64  `json:"to"`
 }

@@ -48,6 +48,10 @@ func (e *Engine) Status(ctx context.Context) (api.Consumer, error) {
 		return api.Consumer{}, err
 	}
 
+	if e.isRemoved() {
+		return status, nil
+	}
+
 	extentCtx, cancel := context.WithTimeout(ctx, extentTimeout)
 	defer cancel()
 	extent, err := ExtentOf(extentCtx, e.cfg.Client, e.cfg.Topic)
@@ -135,6 +139,20 @@ func (e *Engine) Record(ctx context.Context, id int64) (consumeradmin.RecordCopy
 
 // Retry implements consumeradmin.Inbound.
 func (e *Engine) Retry(ctx context.Context, id int64) (int, error) {
+	if e.isRemoved() {
+		return 0, fmt.Errorf("%w: the inbound %s has been removed from the program, so nothing would retry its records",
+			event.ErrInvalid, e.cfg.Name)
+	}
+
+	blocker, err := e.cfg.Store.Blocker(ctx, id)
+	if err != nil {
+		return 0, err
+	}
+	if blocker != 0 {
+		return 0, fmt.Errorf("%w: record %d waits for record %d, which has the same key; retry or drop that record",
+			event.ErrInvalid, id, blocker)
+	}
+
 	return e.cfg.Store.Retry(ctx, id, e.cfg.Now())
 }
 
@@ -146,4 +164,24 @@ func (e *Engine) Drop(ctx context.Context, id int64) (int, error) {
 	}
 
 	return count, err
+}
+
+// Forget deletes the progress and the records of a removed inbound. The error wraps event.ErrInvalid if the inbound is
+// still in use.
+func (e *Engine) Forget(ctx context.Context) error {
+	if !e.isRemoved() {
+		return fmt.Errorf("%w: %s is in the program; only a removed inbound can be forgotten",
+			event.ErrInvalid, e.cfg.Name)
+	}
+
+	forgotten, err := e.cfg.Store.Forget(ctx)
+	if err != nil {
+		return err
+	}
+	if !forgotten {
+		return fmt.Errorf("%w: a process of another release still reads %s", event.ErrInvalid, e.cfg.Name)
+	}
+
+	e.cfg.Log.Warn("an operator has deleted the state of a removed inbound")
+	return nil
 }

@@ -31,10 +31,11 @@ const (
 // runRetries attempts waiting records until the session stops.
 func (s *session) runRetries(ctx context.Context) {
 	slots := make(chan struct{}, retryHandlers)
+	var latest outage
 	for ctx.Err() == nil && !s.isStopping() {
 		began := time.Now()
-		attempted, stillWaiting, err := s.retryBatch(ctx, slots)
-		s.check(ctx, retrying, err)
+		attempted, stillWaiting, err := s.retryBatch(ctx, slots, &latest)
+		s.check(ctx, retrying, cmp.Or(err, latest.problem()))
 
 		switch {
 		case err != nil:
@@ -50,7 +51,11 @@ func (s *session) runRetries(ctx context.Context) {
 
 // retryBatch attempts the first record of some keys that are due, and stores the results. It returns the numbers of
 // all these records and of those that must be attempted again.
-func (s *session) retryBatch(ctx context.Context, slots chan struct{}) (attempted, stillWaiting int, err error) {
+func (s *session) retryBatch(
+	ctx context.Context,
+	slots chan struct{},
+	latest *outage,
+) (attempted, stillWaiting int, err error) {
 	readCtx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	records, err := s.cfg.Store.Due(readCtx, s.cfg.Now(), retryBatchRecords, retryBatchBytes)
@@ -70,6 +75,7 @@ func (s *session) retryBatch(ctx context.Context, slots chan struct{}) (attempte
 	retried := make([]store.Retried, len(records))
 	for i, record := range records {
 		retried[i] = afterRetry(record, results[i], now, s.cfg.RetryFor)
+		latest.observe(&record, results[i])
 	}
 
 	settleCtx, cancel := context.WithTimeout(ctx, requestTimeout)

@@ -25,6 +25,8 @@ type entry struct {
 	result   result
 	// blockedBy is the error of the last attempt, if that was undecided.
 	blockedBy atomic.Pointer[error]
+	// mayPostpone permits the record's goroutine to give the verdict waiting after an undecided attempt.
+	mayPostpone atomic.Bool
 }
 
 func (e *entry) size() int { return len(e.record.Kafka.Key) + len(e.record.Kafka.Value) }
@@ -38,6 +40,8 @@ func (e *entry) isDecided() bool {
 		return false
 	}
 }
+
+func (e *entry) isAccepted() bool { return e.isDecided() && e.result.verdict == accepted }
 
 // window contains the records that have been read but not committed, in the order of reading. Only the intake's
 // goroutine uses it.

@@ -37,10 +37,9 @@ const (
 // The errors after which a Reader cannot continue without losing or repeating records.
 var (
 	// ErrReplaced means that the offsets belong to another topic.
-	ErrReplaced = fmt.Errorf("%w: the topic is not the one that was read before (its ID differs)", event.ErrCorrupt)
+	ErrReplaced = errors.New("the topic has been recreated or replaced (its ID differs)")
 	// ErrOutOfRange means that a partition does not contain the next offset.
-	ErrOutOfRange = fmt.Errorf("%w: records have expired before they were read, or the partition has lost records",
-		event.ErrCorrupt)
+	ErrOutOfRange = errors.New("records have expired before they were read, or the partition has lost records")
 )
 
 // Reader reads a topic. It is not safe for concurrent use.

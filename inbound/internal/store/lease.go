@@ -28,10 +28,10 @@ func (s *Store) Acquire(ctx context.Context, owner string, duration time.Duratio
 		// The condition comes first, so that a process that is only waiting neither locks nor writes.
 		acquired, err = t.exec(ctx, `INSERT INTO {s}.inbounds AS i (name, lease, owner, lease_until)
 			SELECT $1, $2, $3, now() + make_interval(secs => $4)
-			WHERE NOT EXISTS (SELECT FROM {s}.inbounds WHERE name = $1 AND lease_until > now())
+			WHERE NOT EXISTS (SELECT FROM {s}.inbounds WHERE name = $1 AND lease IS NOT NULL AND lease_until > now())
 			ON CONFLICT (name) DO UPDATE
 			SET lease = excluded.lease, owner = excluded.owner, lease_until = excluded.lease_until, problem = ''
-			WHERE i.lease_until <= now()`,
+			WHERE i.lease IS NULL OR i.lease_until <= now()`,
 			s.name, lease.token, owner, duration.Seconds())
 		return err
 	})

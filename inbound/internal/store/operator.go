@@ -48,6 +48,17 @@ func (s *Store) Get(ctx context.Context, id int64) (record *Record, err error) {
 	return record, err
 }
 
+// Blocker returns the ID of the first waiting record of a waiting record's key. It returns 0 if the record is the first
+// itself, or does not wait.
+func (s *Store) Blocker(ctx context.Context, id int64) (blocker int64, err error) {
+	err = s.transact(ctx, "find the first record of a key", func(t tables) error {
+		return t.queryRow(ctx, `SELECT coalesce(min(id), 0) FROM {s}.records WHERE NOT dead AND id < $2
+			AND order_key = (SELECT order_key FROM {s}.records WHERE inbound = $1 AND id = $2 AND NOT dead)`,
+			s.name, id).Scan(&blocker)
+	})
+	return blocker, err
+}
+
 // Retry makes the selected records wait from now on, and makes their keys due. It returns the number of records.
 func (s *Store) Retry(ctx context.Context, id int64, now time.Time) (count int, err error) {
 	err = s.transact(ctx, "mark records for a retry", func(t tables) error {

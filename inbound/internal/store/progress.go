@@ -81,8 +81,9 @@ func (s *Store) Seek(ctx context.Context, move func(current Progress) *Progress)
 			return nil
 		}
 
+		// lease_until remains, so that the status shows an owner until the lease has been acquired again.
 		_, err = t.exec(ctx, `UPDATE {s}.inbounds
-			SET topic_id = $2, offsets = $3, lease = NULL, lease_until = '-infinity' WHERE name = $1`,
+			SET topic_id = $2, offsets = $3, lease = NULL, problem = '' WHERE name = $1`,
 			s.name, moved.TopicID[:], moved.Offsets)
 		return err
 	})

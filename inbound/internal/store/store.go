@@ -86,6 +86,9 @@ func New(db pgschema.DB, name string) *Store {
 	return &Store{db: db, name: name}
 }
 
+// Of returns the store of another inbound in the same database.
+func (s *Store) Of(name string) *Store { return &Store{db: s.db, name: name} }
+
 // transact runs f in a transaction. operation describes it in errors.
 func (s *Store) transact(ctx context.Context, operation string, f func(tables) error) error {
 	err := pgx.BeginFunc(ctx, s.db, func(tx pgx.Tx) error { return f(tablesIn(tx, s.db.Names)) })

@@ -62,6 +62,8 @@ type Admin struct {
 	Drivers  []*rebuild.Driver
 	Reactors []*reactors.Reactor
 	Inbounds []Inbound
+	// RemovedInbounds are no longer in the program, but may still have dead letters.
+	RemovedInbounds []Inbound
 	// Store is nil if no role of the process uses PostgreSQL.
 	Store *pgstore.Store
 	Kafka *kadm.Client

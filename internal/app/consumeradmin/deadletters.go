@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
@@ -87,6 +88,42 @@ func (a *Admin) listDeadLetters(ctx context.Context) ([]DeadLetter, error) {
 
 	records, err := a.inboundDeadLetters(ctx)
 	return append(list, records...), err
+}
+
+// deadLettersOf returns the dead letters of one consumer, or of all if the name is empty. The error wraps
+// event.ErrNotFound if there is no such consumer.
+func (a *Admin) deadLettersOf(ctx context.Context, consumer string) ([]DeadLetter, error) {
+	list, err := a.listDeadLetters(ctx)
+	if err != nil || consumer == "" {
+		return list, err
+	}
+
+	list = slices.DeleteFunc(list, func(letter DeadLetter) bool { return letter.Projection != consumer })
+	if len(list) > 0 { // A removed projection can have dead letters, too.
+		return list, nil
+	}
+
+	return list, a.checkConsumer(consumer)
+}
+
+// checkConsumer returns an error that wraps event.ErrNotFound if no consumer of any kind has the name.
+func (a *Admin) checkConsumer(name string) error {
+	names := slices.Clone(a.Names)
+	for _, reactor := range a.Reactors {
+		names = append(names, reactor.Name())
+	}
+
+	for _, inbound := range a.Inbounds {
+		names = append(names, inbound.Name())
+	}
+
+	if slices.Contains(names, name) || a.findInbound(name) != nil {
+		return nil
+	}
+
+	slices.Sort(names)
+	return fmt.Errorf("%w: this process has no consumer %q; it has %s",
+		event.ErrNotFound, name, strings.Join(slices.Compact(names), ", "))
 }
 
 // newDeadLetter converts a stored dead letter. The caller sets Projection and Version.

@@ -18,7 +18,7 @@ const maxRequestBytes = 8 << 20
 
 // AddRoutes adds the endpoints for dead letters and for versions of projections to the operations port.
 func (a *Admin) AddRoutes(server *ops.Server) {
-	server.Handle("GET /dead-letters", ListHandler(a.listDeadLetters))
+	server.Handle("GET /dead-letters", http.HandlerFunc(a.serveDeadLetters))
 	server.Handle("POST /dead-letters/record", ActionHandler(a.showRecord))
 	server.Handle("POST /dead-letters/retry", ActionHandler(a.RetryDeadLetters))
 	server.Handle("POST /dead-letters/drop", ActionHandler(a.dropDeadLetters))
@@ -31,6 +31,11 @@ func (a *Admin) AddRoutes(server *ops.Server) {
 	server.Handle("POST /projections/count", ActionHandler(a.countRows))
 	server.Handle("POST /projections/cancel", ActionHandler(a.cancelRebuild))
 	server.Handle("POST /projections/drop", ActionHandler(a.dropVersion))
+}
+
+func (a *Admin) serveDeadLetters(w http.ResponseWriter, r *http.Request) {
+	list, err := a.deadLettersOf(r.Context(), r.URL.Query().Get("consumer"))
+	respond(w, list, err)
 }
 
 // ListHandler returns a handler that responds with the result of list as JSON.

@@ -3,6 +3,7 @@ package consumeradmin
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
@@ -43,7 +44,7 @@ type RecordHeader struct {
 
 // findInbound returns the inbound with the given name, or nil.
 func (a *Admin) findInbound(name string) Inbound {
-	for _, inbound := range a.Inbounds {
+	for _, inbound := range slices.Concat(a.Inbounds, a.RemovedInbounds) {
 		if inbound.Name() == name {
 			return inbound
 		}
@@ -57,7 +58,12 @@ func (a *Admin) inboundFor(request DeadLetterRequest) (Inbound, error) {
 	inbound := a.findInbound(request.Projection)
 	switch {
 	case inbound == nil && (request.Record != 0 || request.AllRecords):
-		return nil, fmt.Errorf("%w: this process has no inbound topic %q", event.ErrNotFound, request.Projection)
+		if err := a.checkConsumer(request.Projection); err != nil {
+			return nil, err
+		}
+
+		return nil, fmt.Errorf("%w: the dead letters of %[2]s are events, which are selected by stream: write "+
+			"AGGREGATE/ID as `dead-letters list %[2]s` shows it", event.ErrInvalid, request.Projection)
 	case inbound != nil && (request.Aggregate != "" || request.Stream != ""):
 		return nil, fmt.Errorf("%w: the dead letters of %s are records, not streams", event.ErrInvalid, inbound.Name())
 	}
@@ -67,7 +73,7 @@ func (a *Admin) inboundFor(request DeadLetterRequest) (Inbound, error) {
 
 // inboundDeadLetters returns the dead letters of all inbounds.
 func (a *Admin) inboundDeadLetters(ctx context.Context) (list []DeadLetter, err error) {
-	for _, inbound := range a.Inbounds {
+	for _, inbound := range slices.Concat(a.Inbounds, a.RemovedInbounds) {
 		records, err := inbound.DeadLetters(ctx)
 		if err != nil {
 			return nil, err

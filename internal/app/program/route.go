@@ -84,8 +84,8 @@ func checkRouteOptions(route routeapi.Route) error {
 	switch {
 	case route.Handle == nil:
 		return configErrorf("the route %s has no handler", route.Pattern())
-	case route.Timeout <= 0 || route.Timeout > maxRouteTimeout:
-		return configErrorf("the timeout of the route %s is %v; it must be positive, and at most %v",
+	case route.Timeout < time.Millisecond || route.Timeout > maxRouteTimeout:
+		return configErrorf("the timeout of the route %s is %v; it must be at least 1ms, and at most %v",
 			route.Pattern(), route.Timeout, maxRouteTimeout)
 	case route.MaxBody < 1 || route.MaxBody > maxRouteBody:
 		return configErrorf("the body limit of the route %s is %d; it must be from 1 to %d bytes",

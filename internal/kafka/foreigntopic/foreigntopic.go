@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // Access is the operation for which a topic is used.
@@ -117,4 +119,13 @@ func CreateForDevelopment(ctx context.Context, client *kgo.Client, name string, 
 	}
 
 	return nil
+}
+
+// IsReserved reports whether a topic is an internal topic of Kafka, or whether the system with this prefix uses it or
+// would use it for a further aggregate type.
+func IsReserved(prefix, topic string) bool {
+	aggregate, _, _ := strings.Cut(strings.TrimPrefix(topic, prefix+"."), ".")
+	own := append(topology.TopicsOf(prefix, aggregate).All(),
+		topology.RecoveriesTopic(prefix), topology.SchemasTopic(prefix))
+	return slices.Contains(own, topic) || strings.HasPrefix(topic, "__")
 }
