@@ -65,6 +65,7 @@ func TestInvalidRoutesAndWorkers(t *testing.T) {
 		"another route":       {route("POST /hooks/stripe"), "POST /hooks/{provider} could match"},
 		"composite":           {route("GET /v1/overviews/all"), "GET /v1/overviews/{id} could match"},
 		"no handler":          {cqrsflow.Route("GET /a", nil), "has no handler"},
+		"timeout unit":        {route("GET /a", cqrsflow.Timeout(10)), "at least 1ms"},
 		"timeout":             {route("GET /a", cqrsflow.Timeout(time.Hour)), "at most 1m"},
 		"body limit":          {route("GET /a", cqrsflow.MaxBody(0)), "body limit"},
 		"As without Public":   {route("GET /a", cqrsflow.As("payments")), "every user could act as"},

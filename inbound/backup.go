@@ -69,7 +69,8 @@ func restore(ctx context.Context, system app.BackupSystem, values iter.Seq2[json
 
 	for _, unknown := range restored {
 		notes = append(notes, fmt.Sprintf("Warning: this program has no inbound %s. Its progress, its %d waiting "+
-			"records and its %d dead letters are restored, but not used.", unknown.Name, unknown.Waiting, unknown.Dead))
+			"records and its %d dead letters are restored, but not used. A new inbound for the same topic waits for "+
+			"`inbound resume`.", unknown.Name, unknown.Waiting, unknown.Dead))
 	}
 
 	return notes, nil

@@ -28,7 +28,7 @@ func NewMetrics() *Metrics {
 			Name: "cqrsflow_inbound_records_total",
 			Help: "Records of inbound topics by result: accepted, duplicate, skipped, waiting or dead_letter.",
 		}, []string{"inbound", "result"}),
-		stalled: gauge("cqrsflow_inbound_stalled", "1 if a problem stops an inbound topic, otherwise 0.", "inbound"),
+		stalled: gauge("cqrsflow_inbound_stalled", "1 if a problem stops an inbound or a key, otherwise 0.", "inbound"),
 		lag: gauge("cqrsflow_inbound_lag_records",
 			"Records between the stored offset and the end of an inbound topic.", "inbound", "partition"),
 		waiting: gauge("cqrsflow_inbound_waiting_records", "Records that wait for a retry.", "inbound"),
