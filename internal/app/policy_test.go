@@ -59,7 +59,7 @@ func TestPolicyOfAnyName(t *testing.T) {
 		"order.remindAt", "order.remind_at2", "order.URLExpiresAt", "order._x", long + "1",
 		long + "2",
 	} {
-		sources = append(sources, permitCommands("deadline", name, "order.v1.PayOrder"))
+		sources = append(sources, permitCommands("react", "deadline", name, "order.v1.PayOrder"))
 	}
 
 	if _, err := policy.Parse(words, sources); err != nil {
