@@ -7,13 +7,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/cqrsflowtest"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/schedule"
+	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
 // After a restore or an outage, the role "api" is ready long before the lists are. A run on an incomplete list would
@@ -49,8 +53,9 @@ func TestRunWaitsForTheReadModels(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// Even a rejected command is a record that the history must process.
-	if rejected, err := orders.Do(t.Context(), "o-1", &orderv1.PayOrder{}); rejected.Kind == 0 {
+	line := &orderv1.Line{Sku: "cd-1", Quantity: 1, Price: &typev1.Money{Amount: "1.00", Currency: "USD"}}
+	place := &orderv1.PlaceOrder{Customer: "ada", Lines: []*orderv1.Line{line}}
+	if _, err := orders.Do(t.Context(), "o-1", place); err != nil {
 		t.Fatal(err)
 	}
 
@@ -58,4 +63,28 @@ func TestRunWaitsForTheReadModels(t *testing.T) {
 	logtest.Until(t, "the status names the read model", func() bool {
 		return strings.Contains(request(app, "admin", "GET /v1/pipeline/schedules"), "wait for the read model history")
 	})
+}
+
+// Projections do not store their checkpoint for records that they skip, so it stays before the end of an idle log.
+func TestRunDoesNotWaitForSkippedRecords(t *testing.T) {
+	testmode.RequireServers(t)
+	client, err := kgo.NewClient(kgo.SeedBrokers(cqrsflowtest.Start(t).Broker), kgo.TransactionalID("aborts"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+
+	if err := client.BeginTransaction(); err != nil {
+		t.Fatal(err)
+	}
+	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "cqrsflow.order.events"}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	if err := client.EndTransaction(t.Context(), kgo.TryAbort); err != nil {
+		t.Fatal(err)
+	}
+
+	printerWorks.Store(true)
+	expectText(t, request(cqrsflowtest.Start(t).App, "admin", "POST /v1/pipeline/schedules/letters/run"), "200 ")
+	cqrsflowtest.AwaitSchedule(t, "letters")
 }

@@ -2,11 +2,14 @@ package runner
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -39,6 +42,35 @@ func (c Config) Ends(ctx context.Context, adm *kadm.Client) ([]End, error) {
 	}
 
 	return out, nil
+}
+
+// errWantedEvent ends the search of FirstWanted.
+var errWantedEvent = errors.New("found a wanted event")
+
+// FirstWanted returns the offset of the first event that the projection would apply in an events partition, from the
+// given offset up to the end. It returns end.End if there is none.
+//
+// A stored checkpoint can stay before the end for as long as the partition is idle, because transaction markers and
+// other skipped records do not cause a write. So only FirstWanted shows whether such a projection is behind.
+func (c Config) FirstWanted(ctx context.Context, end End, from int64) (int64, error) {
+	events := newReader(&c, end.Partition)
+	first := end.End
+	span := partitionlog.Span{Topic: end.Partition.Topic, Partition: end.Partition.Number, From: from, To: end.End}
+	err := partitionlog.Read(ctx, c.Client, span, nil, func(rec *kgo.Record) error {
+		// The verdict says everything that matters here.
+		verdict, _ := events.parseEnvelope(rec, new(event.Envelope))
+		if verdict == verdictSkip || verdict == verdictForeign {
+			return nil
+		}
+
+		first = rec.Offset
+		return errWantedEvent
+	})
+	if err != nil && !errors.Is(err, errWantedEvent) {
+		return 0, err
+	}
+
+	return first, nil
 }
 
 // endsOf returns an End for each partition of the given partition's topic. partition.Number is ignored.

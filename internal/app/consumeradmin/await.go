@@ -31,27 +31,54 @@ func (a *Admin) AwaitReadModels(ctx context.Context) error {
 	return nil
 }
 
-// awaitProjection waits until the active version of a projection has reached the current end of the log.
+// awaitProjection waits until the active version of a projection has applied the events that the log has now.
 func (a *Admin) awaitProjection(ctx context.Context, projection *Projection) error {
 	ends, err := projection.Runner.Ends(ctx, a.Kafka)
 	if err != nil {
 		return err
 	}
 
+	for _, end := range ends {
+		if end.Partition.Source != runner.Events {
+			continue
+		}
+
+		if err := projection.awaitEnd(ctx, end); err != nil {
+			return err
+		}
+	}
+
+	return nil
+}
+
+// awaitEnd waits until the active version has applied the events of one partition.
+func (p *Projection) awaitEnd(ctx context.Context, end runner.End) error {
+	// wanted is the offset of an event that the projection must apply. Kafka is read again only after that.
+	wanted := int64(-1)
 	for {
-		lag, err := projection.activeLag(ctx, ends)
-		if err != nil || lag == 0 {
+		next, err := p.nextOffset(ctx, end)
+		if err != nil {
 			return err
 		}
 
+		if next > wanted {
+			if wanted, err = p.Runner.FirstWanted(ctx, end, next); err != nil {
+				return err
+			}
+		}
+		if wanted >= end.End {
+			return nil
+		}
+
 		if err := backoff.Sleep(ctx, awaitInterval); err != nil {
-			return fmt.Errorf("it is %d records behind; check the role project: %w", lag, err)
+			return fmt.Errorf("it is %d records behind in %s/%d; check the role project: %w",
+				end.End-next, end.Partition.Topic, end.Partition.Number, err)
 		}
 	}
 }
 
-// activeLag returns the number of records before ends that the active version has not processed.
-func (p *Projection) activeLag(ctx context.Context, ends []runner.End) (int64, error) {
+// nextOffset returns the stored checkpoint of the active version in a partition.
+func (p *Projection) nextOffset(ctx context.Context, end runner.End) (int64, error) {
 	versions, err := p.Store.Versions(ctx)
 	if err != nil {
 		return 0, err
@@ -65,6 +92,6 @@ func (p *Projection) activeLag(ctx context.Context, ends []runner.End) (int64, e
 		}
 	}
 
-	done, total := rebuild.Progress(ends, checkpoints)
-	return total - done, nil
+	done, _ := rebuild.Progress([]runner.End{end}, checkpoints)
+	return end.Start + done, nil
 }
