@@ -167,8 +167,13 @@ func (c *deadLettersShowCmd) Run(env *subcommand.Env) error {
 	return c.Print(env, events, func(w io.Writer) {
 		for _, letter := range events {
 			since := letter.DeadLetteredAt.Format(deadLetterTimeLayout)
-			fmt.Fprintf(w, "%s\t%s\t%s\n", letter.ID, letter.Type, letter.Time)
-			fmt.Fprintf(w, "  dead-lettered\t%s, %d attempts: %s\n", since, letter.Attempts, letter.Reason)
+			id := letter.ID
+			if id != "" && address.Tenant != "" { // The ID of an event is unique only within its tenant.
+				id = address.Tenant + "/" + address.Aggregate + "/" + id
+			}
+
+			fmt.Fprintf(w, "%s\t%s\t%s\n", id, letter.Type, letter.Time)
+			fmt.Fprintf(w, "  dead-lettered\t%s, %s: %s\n", since, countOf(letter.Attempts, "attempt"), letter.Reason)
 			if letter.Problem != "" {
 				fmt.Fprintf(w, "  body\t%q: %s\n", letter.Bytes, letter.Problem)
 			} else {
@@ -277,7 +282,7 @@ type deadLettersRetryCmd struct {
 func (c *deadLettersRetryCmd) Run(env *subcommand.Env) error {
 	if selectsRecords(env, c.Projection, c.Stream) {
 		selector := cmp.Or(c.Stream, "all")
-		return changeRecords(c.OpsFlags, env, "retry", c.Projection, selector, "%d records will be retried\n")
+		return changeRecords(c.OpsFlags, env, "retry", c.Projection, selector, "will be retried")
 	}
 
 	request := consumeradmin.DeadLetterRequest{Projection: c.Projection}
@@ -296,18 +301,18 @@ func (c *deadLettersRetryCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	return postDeadLetterRequest(c.OpsFlags, env, api, "/dead-letters/retry", request, "%d events will be retried\n")
+	return postDeadLetterRequest(c.OpsFlags, env, api, "/dead-letters/retry", request, "will be retried")
 }
 
 type deadLettersDropCmd struct {
 	subcommand.OpsFlags
 	Projection string `arg:"" name:"consumer" help:"The projection, reactor, outbound or inbound."`
-	Stream     string `arg:"" name:"stream-or-number" help:"[TENANT/]AGGREGATE/ID, such as order/o-1. For an inbound, the number of a record, or 'all' for all dead letters."`
+	Stream     string `arg:"" name:"stream-or-number-or-all" help:"[TENANT/]AGGREGATE/ID, such as order/o-1. For an inbound, the number of a record, or 'all' for all dead letters."`
 }
 
 func (c *deadLettersDropCmd) Run(env *subcommand.Env) error {
 	if selectsRecords(env, c.Projection, c.Stream) {
-		return changeRecords(c.OpsFlags, env, "drop", c.Projection, c.Stream, "%d records dropped\n")
+		return changeRecords(c.OpsFlags, env, "drop", c.Projection, c.Stream, "dropped")
 	}
 
 	aggregate, address, err := env.Target(c.Stream)
@@ -325,23 +330,37 @@ func (c *deadLettersDropCmd) Run(env *subcommand.Env) error {
 		Aggregate:  aggregate.Log(),
 		Stream:     address.Key(),
 	}
-	return postDeadLetterRequest(c.OpsFlags, env, api, "/dead-letters/drop", request, "%d events dropped\n")
+	return postDeadLetterRequest(c.OpsFlags, env, api, "/dead-letters/drop", request, "dropped")
 }
 
-// postDeadLetterRequest sends a request to the operations port, and prints the number of affected events. format is the
-// Printf format for that number.
+// postDeadLetterRequest sends a request to the operations port, and prints the number of affected events or records,
+// followed by effect, such as "dropped".
 func postDeadLetterRequest(
 	flags subcommand.OpsFlags,
 	env *subcommand.Env,
 	api subcommand.Client,
 	path string,
 	request consumeradmin.DeadLetterRequest,
-	format string,
+	effect string,
 ) error {
 	var result consumeradmin.DeadLetterResult
 	if err := api.Post(env.Ctx, path, request, &result); err != nil {
 		return err
 	}
 
-	return flags.Print(env, result, func(w io.Writer) { fmt.Fprintf(w, format, result.Events) })
+	noun := "event"
+	if request.Record != 0 || request.AllRecords {
+		noun = "record"
+	}
+
+	return flags.Print(env, result, func(w io.Writer) { fmt.Fprintln(w, countOf(result.Events, noun), effect) })
+}
+
+// countOf returns a number with a noun that has a regular plural: "1 event", "2 events".
+func countOf(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+
+	return fmt.Sprintf("%d %ss", n, noun)
 }

@@ -33,15 +33,16 @@ func recordRequest(consumer, selector string) (consumeradmin.DeadLetterRequest, 
 	id, err := strconv.ParseInt(selector, 10, 64)
 	if err != nil || id < 1 {
 		return request, subcommand.UsageError{Err: fmt.Errorf(
-			"%q is not the number of a record; `dead-letters list %s` shows the numbers", selector, consumer)}
+			"%q is not the number of a record, or \"all\"; `dead-letters list %s` shows the numbers",
+			selector, consumer)}
 	}
 
 	request.Record = id
 	return request, nil
 }
 
-// changeRecords retries or drops records of an inbound topic. format prints their number.
-func changeRecords(flags subcommand.OpsFlags, env *subcommand.Env, action, consumer, selector, format string) error {
+// changeRecords retries or drops records of an inbound topic. effect is printed after their number.
+func changeRecords(flags subcommand.OpsFlags, env *subcommand.Env, action, consumer, selector, effect string) error {
 	request, err := recordRequest(consumer, selector)
 	if err != nil {
 		return err
@@ -52,7 +53,7 @@ func changeRecords(flags subcommand.OpsFlags, env *subcommand.Env, action, consu
 		return err
 	}
 
-	return postDeadLetterRequest(flags, env, api, "/dead-letters/"+action, request, format)
+	return postDeadLetterRequest(flags, env, api, "/dead-letters/"+action, request, effect)
 }
 
 // showRecord prints the copy of a record of an inbound topic.
@@ -80,8 +81,8 @@ func (c *deadLettersShowCmd) showRecord(env *subcommand.Env) error {
 
 		timestamp := time.UnixMilli(record.Timestamp).UTC().Format(time.RFC3339Nano)
 		fmt.Fprintf(w, "record %d\t%s/%d@%d, %s\n", record.ID, record.Topic, record.Partition, record.Offset, timestamp)
-		fmt.Fprintf(w, "  %s\t%s, %d attempts: %s\n",
-			state, record.Since.Format(deadLetterTimeLayout), record.Attempts, record.Reason)
+		fmt.Fprintf(w, "  %s\t%s, %s: %s\n",
+			state, record.Since.Format(deadLetterTimeLayout), countOf(record.Attempts, "attempt"), record.Reason)
 		fmt.Fprintf(w, "  key\t%s\n", quoteBytes(record.KeyBytes))
 		for _, header := range record.Headers {
 			fmt.Fprintf(w, "  header\t%q: %s\n", header.Key, quoteBytes(header.Value))

@@ -75,7 +75,9 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 
 	if c.Restore != "" {
 		steps := session.display.Steps()
-		restorer := backup.NewRestorer(backupSystem(env, settings, steps), restoreOptions)
+		system := backupSystem(env, settings, steps)
+		system.Local = true
+		restorer := backup.NewRestorer(system, restoreOptions)
 		defer restorer.Close()
 
 		// Check first, so that --reset deletes nothing if the restore would be rejected.

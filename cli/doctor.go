@@ -35,6 +35,12 @@ func (c *doctorCmd) Run(env *subcommand.Env) error {
 		}
 	}
 
+	// Other subcommands use a running dev if they have no settings, so a user may expect that here, too.
+	if runningDev, _ := devfile.Find(settings.General.Data); runningDev != nil && !settings.Has("kafka.brokers") {
+		fmt.Fprintln(env.Stderr, "cqrsflow: doctor checks the settings for real servers, and ignores the running dev; "+
+			"`ready` and `smoke` check dev.")
+	}
+
 	checks := doctor.Run(env.Ctx, env.Program, settings)
 	if err := env.Ctx.Err(); err != nil {
 		return err
@@ -60,12 +66,6 @@ func (c *doctorCmd) Run(env *subcommand.Env) error {
 	})
 	if err != nil {
 		return err
-	}
-
-	// Other subcommands use a running dev if they have no settings, so a user may expect that here, too.
-	if runningDev, _ := devfile.Find(settings.General.Data); runningDev != nil && !settings.Has("kafka.brokers") {
-		fmt.Fprintln(env.Stderr, "cqrsflow: doctor checks the settings for real servers, and ignores the running dev; "+
-			"`ready` and `smoke` check dev.")
 	}
 
 	return failOnProblem(findings)

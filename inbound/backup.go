@@ -3,11 +3,13 @@ package inbound
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/inbound/internal/engine"
 	"github.com/cqrsflow/cqrsflow/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/internal/app"
@@ -104,6 +106,9 @@ func notesOnProgress(ctx context.Context, system app.BackupSystem, spec Spec, re
 
 	extent, err := engine.ExtentOf(ctx, system.Client, spec.Topic)
 	switch {
+	case system.Local && errors.Is(err, event.ErrConfig):
+		warn("dev creates %s as a new, empty topic, so %s waits for `inbound resume %s --from start`.",
+			spec.Topic, spec.Name, spec.Name)
 	case err != nil:
 		warn("%s cannot read its topic now. If the topic is created anew, `inbound resume %s` is needed: %v.",
 			spec.Name, spec.Name, err)

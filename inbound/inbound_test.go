@@ -36,11 +36,12 @@ func TestInvalidSpecs(t *testing.T) {
 	for want, change := range map[string]func(*Spec){
 		"its Name must be":       func(s *Spec) { s.Name = "bank-payments" },
 		"needs another Name":     func(s *Spec) { s.Name = "history" },
-		"another consumer":       func(s *Spec) { s.Name = "payments" },
+		"another inbound has":    func(s *Spec) { s.Name = "payments" },
 		"its Topic":              func(s *Spec) { s.Topic = "" },
 		"set First":              func(s *Spec) { s.First = "" },
 		"its RetryFor is 48ns":   func(s *Spec) { s.RetryFor = 48 },
 		"its Timeout is 10ns":    func(s *Spec) { s.Timeout = 10 },
+		"its RetryOn contains":   func(s *Spec) { s.RetryOn = []string{"not_found", "Rental Unknown"} },
 		"it has no handler":      func(s *Spec) { s.On = Handler{} },
 		"set On":                 func(s *Spec) { s.On = JSON[int, *orderv1.PayOrder](nil) },
 		"commands of any type":   func(s *Spec) { s.On = Raw[proto.Message](noCommand) },

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -18,7 +17,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-var validName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,40}$`)
+var (
+	validName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,40}$`)
+	// validCode matches the code of an event.Rejection, which is in snake_case.
+	validCode = regexp.MustCompile(`^[a-z0-9_]+$`)
+)
 
 // validate implements app.Feature.Validate.
 func validate(program *app.Program) error {
@@ -28,29 +31,37 @@ func validate(program *app.Program) error {
 	}
 
 	// Operators select all kinds of consumers by their names.
-	taken := program.ConsumerNames(defaults)
+	owners := map[string]string{}
+	for _, name := range program.ConsumerNames(defaults) {
+		owners[name] = "a read model (a projection, a list or the history)"
+	}
+
 	for _, reactor := range program.Reactors {
-		taken = append(taken, reactor.Name)
+		owners[reactor.Name] = "a reactor"
+		if reactor.Outbound != nil {
+			owners[reactor.Name] = "an outbound"
+		}
 	}
 
 	for _, spec := range app.Items[Spec](program) {
-		if err := spec.check(program, taken); err != nil {
+		if err := spec.check(program, owners); err != nil {
 			return fmt.Errorf("%w: the inbound %q: %w", event.ErrConfig, spec.Name, err)
 		}
 
-		taken = append(taken, spec.Name)
+		owners[spec.Name] = "another inbound"
 	}
 
 	return nil
 }
 
-func (s Spec) check(program *app.Program, takenNames []string) error {
+// check validates the spec. owners describes the consumer that has each name that is taken.
+func (s Spec) check(program *app.Program, owners map[string]string) error {
 	switch {
 	case !validName.MatchString(s.Name):
 		return errors.New("its Name must be a lower-case letter, followed by at most 40 lower-case letters, digits " +
 			"and underscores")
-	case slices.Contains(takenNames, s.Name):
-		return errors.New("it needs another Name: another consumer, such as a projection or a list, has this one")
+	case owners[s.Name] != "":
+		return fmt.Errorf("it needs another Name: %s has this one", owners[s.Name])
 	case foreigntopic.CheckName(s.Topic) != nil:
 		return fmt.Errorf("its Topic is %q; it must be 1 to 249 letters, digits, dots, dashes and underscores", s.Topic)
 	case s.First != Start && s.First != End:
@@ -66,6 +77,13 @@ func (s Spec) check(program *app.Program, takenNames []string) error {
 	case len(s.On.commands) == 0:
 		return errors.New("its handler returns commands of any type: pass an empty message of each type after the " +
 			"function")
+	}
+
+	for _, code := range s.RetryOn {
+		if !validCode.MatchString(code) {
+			return fmt.Errorf("its RetryOn contains %q; it must list the codes of rejections, which are in "+
+				"snake_case, such as %q", code, "order_not_found")
+		}
 	}
 
 	_, err := targetsOf(s, program)

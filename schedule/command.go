@@ -76,7 +76,14 @@ func (f *actionFlags) send(env *subcommand.Env, verb string, query url.Values) e
 
 type runCmd struct{ actionFlags }
 
-func (c *runCmd) Run(env *subcommand.Env) error { return c.send(env, "run", nil) }
+func (c *runCmd) Run(env *subcommand.Env) error {
+	if err := c.send(env, "run", nil); err != nil {
+		return err
+	}
+
+	fmt.Fprintln(env.Stderr, "This command does not wait for the run; `schedule list` shows the result.")
+	return nil
+}
 
 type skipCmd struct {
 	actionFlags

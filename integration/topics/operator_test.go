@@ -39,9 +39,9 @@ func TestSubcommandsOnDev(t *testing.T) {
 
 	target.Must(t, "inbound", "produce", "openings", "--key", "ada", "{}")
 	awaitOutput(t, target, "credits credits 0 0 1 running", "inbound", "status")
-	awaitOutput(t, target, "1 records will be retried", "dead-letters", "retry", "credits")
+	awaitOutput(t, target, "1 record will be retried", "dead-letters", "retry", "credits")
 	awaitOutput(t, target, "2 attempts", "dead-letters", "show", "credits", "1")
-	awaitOutput(t, target, "1 records dropped", "dead-letters", "drop", "credits", "all")
+	awaitOutput(t, target, "1 record dropped", "dead-letters", "drop", "credits", "all")
 	awaitOutput(t, target, "no dead letters", "dead-letters", "list")
 
 	awaitOutput(t, target, `no consumer "credit"`, "dead-letters", "list", "credit")

@@ -43,6 +43,8 @@ type BackupSystem struct {
 	// Client is a Kafka client for administrative requests.
 	Client *kgo.Client
 	Log    *slog.Logger
+	// Local is true if Kafka is embedded, so that the process creates the foreign topics after a restore.
+	Local bool
 	// WithoutTenants are the tenants whose data a restore leaves out.
 	WithoutTenants []string
 }

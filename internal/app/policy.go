@@ -157,8 +157,27 @@ func (p *Process) readPolicies() (err error) {
 			"anonymousRoles", settings.AnonymousRoles)
 	}
 
+	if p.Has(config.RoleAPI) {
+		p.warnOfUnpermittedRoutes()
+	}
+
 	p.Group.Go(lifecycle.Last, "policies", p.Policies.Run) // Run reloads the policies when their files change.
 	return nil
+}
+
+// warnOfUnpermittedRoutes logs each route that acts as a service without any permission. That is not an error, because
+// the route may need no permission, and policies can be added while the process runs.
+func (p *Process) warnOfUnpermittedRoutes() {
+	for _, route := range p.Program.Routes {
+		service := principal.Principal{Kind: principal.Service, ID: route.Service}
+		if route.Service == "" || p.Policies.PermitsAnything(service) {
+			continue
+		}
+
+		p.Log.Warn("no policy permits anything to the service of a route, so its commands and reads will fail; "+
+			"check the name in cqrsflow.As, or add a policy for the service",
+			"route", route.Pattern(), "service", route.Service)
+	}
 }
 
 // Authorizer authorizes the commands of a command processor with policies.

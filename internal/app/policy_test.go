@@ -8,6 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/metrics"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
@@ -42,6 +43,34 @@ func TestPoliciesAreEnforcedUnlessTurnedOff(t *testing.T) {
 		if tc.mode == "off" && p.signer("cli") == nil || tc.keys == "" && p.Keys != nil {
 			t.Errorf("%+v: the signer is %v, and the keys for requests are %v", tc, p.signer("cli"), p.Keys)
 		}
+	}
+}
+
+func TestRouteWithoutPermissionsIsReported(t *testing.T) {
+	for service, want := range map[string]bool{"signer": false, "singer": true, "": false} {
+		t.Run(service, func(t *testing.T) {
+			var log strings.Builder
+			settings, _ := config.Load(config.Input{})
+			settings.Roles.Roles = []string{config.RoleAPI}
+			p := &Process{
+				Settings: settings,
+				Group:    lifecycle.New(lifecycle.Config{}),
+				Program:  orders(t),
+				Log:      slog.New(slog.NewTextHandler(&log, nil)),
+				metrics:  metrics.New(),
+			}
+			p.Program.Routes = []routeapi.Route{{Method: "POST", Path: "/hook", Public: true, Service: service}}
+			p.Program.Policies = []string{
+				`@id("hook") permit (principal == Service::"signer", action == Action::"order.v1.PayOrder", resource);`,
+			}
+			if err := p.readPolicies(); err != nil {
+				t.Fatal(err)
+			}
+
+			if got := strings.Contains(log.String(), `route="POST /hook"`); got != want {
+				t.Errorf("got the log %q, want a warning: %v", log.String(), want)
+			}
+		})
 	}
 }
 

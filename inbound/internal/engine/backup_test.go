@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"iter"
+	"maps"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -11,6 +13,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/inbound/internal/store"
 )
+
+func (f *fixture) save() (lines []string) {
+	f.must(f.db.AcquireFunc(f.t.Context(), func(conn *pgxpool.Conn) error {
+		return store.Save(f.t.Context(), conn.Conn(), f.db.Names, func(value any) error {
+			line, err := json.Marshal(value)
+			lines = append(lines, string(line))
+			return err
+		})
+	}))
+	return lines
+}
 
 func (f *fixture) restore(lines []string, withoutTenants ...string) error {
 	values := iter.Seq2[json.RawMessage, error](func(yield func(json.RawMessage, error) bool) {
@@ -35,14 +48,7 @@ func TestRestoredInboundContinues(t *testing.T) {
 	stop := f.start()
 	f.awaitStored(2, 1)
 
-	var lines []string
-	f.must(f.db.AcquireFunc(t.Context(), func(conn *pgxpool.Conn) error {
-		return store.Save(t.Context(), conn.Conn(), f.db.Names, func(value any) error {
-			line, err := json.Marshal(value)
-			lines = append(lines, string(line))
-			return err
-		})
-	}))
+	lines := f.save()
 	f.write("a3")
 	f.awaitStored(3, 1)
 	stop()
@@ -58,6 +64,33 @@ func TestRestoredInboundContinues(t *testing.T) {
 	f.start()
 	f.awaitStored(0, 1)
 	f.awaitEffects("", "c1", "a1", "a2", "a3")
+}
+
+func TestRestoreKeepsNumbers(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.reject("a1", "forbidden")
+	f.reject("b1", "forbidden")
+	f.write("a1")
+	stop := f.start()
+	f.awaitStored(0, 1)
+	stop()
+
+	// Restore into a sequence that has not reached the numbers of the backup.
+	backup := strings.NewReplacer(`"number":1,`, `"number":41,`, `"lastNumber":1}`, `"lastNumber":50}`)
+	f.must(f.restore(strings.Split(backup.Replace(strings.Join(f.save(), "\n")), "\n")))
+	f.write("b1")
+	f.start()
+	f.awaitStored(0, 2)
+
+	got := map[string]int64{}
+	for _, record := range f.status().Inbound.Records {
+		got[record.Key] = record.ID
+	}
+
+	if want := map[string]int64{"a": 41, "b": 51}; !maps.Equal(got, want) {
+		t.Errorf("got the numbers %v, want %v", got, want)
+	}
 }
 
 // These lines are a sample of the durable format.

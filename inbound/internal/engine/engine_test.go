@@ -176,6 +176,19 @@ func TestFailureIsStoredBeforeItsKeyGoesOn(t *testing.T) {
 	f.awaitEffects("", "b1", "x1", "a2")
 }
 
+func TestDeadLetterOfRejectionMentionsRetryOn(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.reject("a1", "forbidden")
+	f.write("a1")
+	f.start()
+
+	const want = `add "forbidden" to RetryOn`
+	if got := f.awaitStored(0, 1)[0].Reason; !strings.Contains(got, want) {
+		t.Errorf("got the reason %q, want %q", got, want)
+	}
+}
+
 func TestUnavailableRecordHoldsBackOnlyItsKey(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, 1)

@@ -37,7 +37,8 @@ const (
 // The errors after which a Reader cannot continue without losing or repeating records.
 var (
 	// ErrReplaced means that the offsets belong to another topic.
-	ErrReplaced = errors.New("the topic has been recreated or replaced (its ID differs)")
+	ErrReplaced = errors.New("the stored offsets belong to another topic (its ID differs): " +
+		"either Topic has changed in the inbound's Spec, or the topic has been recreated or replaced")
 	// ErrOutOfRange means that a partition does not contain the next offset.
 	ErrOutOfRange = errors.New("records have expired before they were read, or the partition has lost records")
 )

@@ -23,9 +23,12 @@ type line struct {
 	Offsets []int64      `json:"offsets,omitempty"`
 	Saved   time.Time    `json:"saved,omitzero"`
 	Record  *savedRecord `json:"record,omitempty"`
+	// LastNumber accompanies Offsets. It is the highest number that a record of any inbound has had.
+	LastNumber int64 `json:"lastNumber,omitempty"`
 }
 
 type savedRecord struct {
+	Number    int64     `json:"number"`
 	Topic     string    `json:"topic"`
 	Partition int32     `json:"partition"`
 	Offset    int64     `json:"offset"`
@@ -42,6 +45,7 @@ type savedRecord struct {
 
 func lineOf(inbound string, r Record) line {
 	return line{Inbound: inbound, TopicID: r.TopicID[:], Record: &savedRecord{
+		Number:    r.ID,
 		Topic:     r.Kafka.Topic,
 		Partition: r.Kafka.Partition,
 		Offset:    r.Kafka.Offset,
@@ -60,6 +64,7 @@ func lineOf(inbound string, r Record) line {
 func (l *line) record() Record {
 	saved := l.Record
 	return Record{
+		ID:      saved.Number,
 		TopicID: [16]byte(l.TopicID),
 		Kafka: &kgo.Record{
 			Topic:     saved.Topic,
@@ -83,10 +88,11 @@ func Save(ctx context.Context, conn *pgx.Conn, names pgschema.Names, write func(
 	snapshot := pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}
 	return pgx.BeginTxFunc(ctx, conn, snapshot, func(tx pgx.Tx) error {
 		t := tablesIn(tx, names)
-		rows := t.query(ctx, `SELECT name, topic_id, offsets FROM {s}.inbounds WHERE offsets IS NOT NULL ORDER BY name`)
+		rows := t.query(ctx, `SELECT name, topic_id, offsets, (SELECT last_value FROM {s}.records_id_seq)
+			FROM {s}.inbounds WHERE offsets IS NOT NULL ORDER BY name`)
 		inbounds, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (line, error) {
 			progress := line{Saved: time.Now().UTC()}
-			err := row.Scan(&progress.Inbound, &progress.TopicID, &progress.Offsets)
+			err := row.Scan(&progress.Inbound, &progress.TopicID, &progress.Offsets, &progress.LastNumber)
 			return progress, err
 		})
 		if err != nil {
@@ -168,7 +174,11 @@ func Restore(
 			}
 		}
 
-		return r.flush(ctx)
+		if err := r.flush(ctx); err != nil {
+			return err
+		}
+
+		return r.reserveNumbers(ctx)
 	})
 	return r.restored, err
 }
@@ -178,6 +188,7 @@ type restorer struct {
 	tables
 	withoutTenants []string
 	restored       []*Restored
+	lastNumber     int64
 	// current is the last element of restored. batch contains its records that have not been inserted.
 	current    *Restored
 	batch      []Record
@@ -223,11 +234,20 @@ func (r *restorer) addInbound(ctx context.Context, l line) error {
 		return err
 	}
 
+	r.lastNumber = max(r.lastNumber, l.LastNumber)
 	progress := Progress{TopicID: [16]byte(l.TopicID), Offsets: l.Offsets}
 	r.current = &Restored{Name: l.Inbound, Progress: progress, Saved: l.Saved}
 	r.restored = append(r.restored, r.current)
 	_, err := r.exec(ctx, `INSERT INTO {s}.inbounds (name, topic_id, offsets) VALUES ($1, $2, $3)`,
 		l.Inbound, l.TopicID, l.Offsets)
+	return err
+}
+
+// reserveNumbers keeps new records from getting a number that an operator may have noted for another record.
+func (r *restorer) reserveNumbers(ctx context.Context) error {
+	_, err := r.exec(ctx, `SELECT setval('{s}.records_id_seq',
+			greatest(last_value, $1, (SELECT max(id) FROM {s}.records)))
+		FROM {s}.records_id_seq`, r.lastNumber)
 	return err
 }
 

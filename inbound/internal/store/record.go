@@ -125,7 +125,8 @@ var Immediately = time.Unix(0, 0)
 const maxInsertBytes = 128 << 10
 
 // insert stores records in their order, unless they are stored already. A key that begins to wait is due at retryAt
-// if its first record has been attempted, and otherwise immediately.
+// if its first record has been attempted, and otherwise immediately. A record without an ID gets the next
+// number.
 func (t tables) insert(ctx context.Context, inbound string, records []Record, retryAt time.Time) error {
 	const rowBytes = 200 // the approximate size of the other columns
 	first, size := 0, 0
@@ -150,13 +151,14 @@ func (t tables) insertBatch(ctx context.Context, inbound string, records []Recor
 		orderKeys, topicIDs, keys, values [][]byte
 		topics, headers, tenants, reasons []string
 		partitions, attempts              []int32
-		offsets, timestamps               []int64
+		ids, offsets, timestamps          []int64
 		dead                              []bool
 		since                             []time.Time
 	)
 	for _, r := range records {
 		orderKey := r.OrderKey(inbound)
 		encodedHeaders, _ := json.Marshal(headersOf(r.Kafka)) // bytes cannot fail to marshal
+		ids = append(ids, r.ID)
 		orderKeys = append(orderKeys, orderKey[:])
 		topics = append(topics, r.Kafka.Topic)
 		topicIDs = append(topicIDs, r.TopicID[:])
@@ -176,13 +178,13 @@ func (t tables) insertBatch(ctx context.Context, inbound string, records []Recor
 	const columns = `order_key, topic, topic_id, partition, "offset", timestamp_ms, key, value, headers, tenant, dead,
 		reason, attempts, since`
 	_, err := t.exec(ctx, `WITH inserted AS (
-			INSERT INTO {s}.records (inbound, `+columns+`)
-			SELECT $1, `+columns+`
+			INSERT INTO {s}.records (id, inbound, `+columns+`) OVERRIDING SYSTEM VALUE
+			SELECT coalesce(nullif(id, 0), nextval('{s}.records_id_seq')), $1, `+columns+`
 			FROM unnest($4::bytea[], $5::text[], $6::bytea[], $7::integer[], $8::bigint[], $9::bigint[], $10::bytea[],
-				$11::bytea[], $12::text[], $13::text[], $14::boolean[], $15::text[], $16::integer[], $17::timestamptz[])
-				WITH ORDINALITY AS given (`+columns+`, number)
+				$11::bytea[], $12::text[], $13::text[], $14::boolean[], $15::text[], $16::integer[], $17::timestamptz[],
+				$18::bigint[]) WITH ORDINALITY AS given (`+columns+`, id, number)
 			ORDER BY number
-			ON CONFLICT DO NOTHING
+			ON CONFLICT ("offset", partition, topic_id, inbound) DO NOTHING
 			RETURNING id, order_key, dead, attempts
 		)
 		INSERT INTO {s}.waiting_keys (order_key, inbound, due_at)
@@ -190,6 +192,6 @@ func (t tables) insertBatch(ctx context.Context, inbound string, records []Recor
 		FROM inserted WHERE NOT dead ORDER BY order_key, id
 		ON CONFLICT DO NOTHING`,
 		inbound, retryAt, Immediately, orderKeys, topics, topicIDs, partitions, offsets, timestamps, keys, values,
-		headers, tenants, dead, reasons, attempts, since)
+		headers, tenants, dead, reasons, attempts, since, ids)
 	return err
 }

@@ -221,7 +221,11 @@ func (a *Admin) findReactor(name string) *reactors.Reactor {
 func (a *Admin) storeSelection(request DeadLetterRequest) (pgstore.Selection, error) {
 	known := slices.ContainsFunc(a.Projections, func(p Projection) bool { return p.Runner.Name == request.Projection })
 	if !known || a.Store == nil {
-		return pgstore.Selection{}, fmt.Errorf("%w: this process has no projection or reactor %q",
+		if err := a.checkConsumer(request.Projection); err != nil {
+			return pgstore.Selection{}, err
+		}
+
+		return pgstore.Selection{}, fmt.Errorf("%w: this process keeps no dead letters of %q",
 			event.ErrNotFound, request.Projection)
 	}
 

@@ -19,7 +19,7 @@ func stateFileName(feature string) string { return feature + ".state.jsonl.zst" 
 
 // forFeatures returns the system as features see it.
 func (s *system) forFeatures() app.BackupSystem {
-	return app.BackupSystem{Program: s.Program, Settings: s.Settings, Client: s.client, Log: s.Logger}
+	return app.BackupSystem{Program: s.Program, Settings: s.Settings, Client: s.client, Log: s.Logger, Local: s.Local}
 }
 
 // saveFeatures writes the state of each feature that has one to a file. It must run before the cut.

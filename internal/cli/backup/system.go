@@ -28,6 +28,8 @@ type System struct {
 	Settings *config.Settings
 	Progress Progress
 	Logger   *slog.Logger
+	// Local is true if Kafka is embedded in the process.
+	Local bool
 }
 
 // system is a System that is connected to Kafka.

@@ -182,3 +182,6 @@ func (e *Engine) Scope(p principal.Principal, query string) Scope {
 
 // PermitsAnonymous is Set.PermitsAnonymous with the current policies.
 func (e *Engine) PermitsAnonymous() bool { return e.set.Load().PermitsAnonymous() }
+
+// PermitsAnything reports whether the current policies let p run any query, or send any command in some state.
+func (e *Engine) PermitsAnything(p principal.Principal) bool { return e.set.Load().permitsAnything(p) }
