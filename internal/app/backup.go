@@ -19,8 +19,8 @@ type Backup struct {
 	Subject string
 	// Save calls write for each value of the complete state. It runs before the events are copied, so the backup has
 	// all events that the state counts as done. The system may be running, or may never have created the feature's
-	// tables. Save must not change anything. It is not called without the setting "postgres.url": the backup then
-	// reports that it lacks the state.
+	// tables. Save must not change anything. Without the setting "postgres.url", the backup fails before it calls
+	// Save.
 	Save func(ctx context.Context, system BackupSystem, write func(value any) error) error
 	// Restore replaces the feature's state with the saved values, and creates the feature's tables if necessary. The
 	// system may have another prefix and other partitions than the one that was saved. No role is running.

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 )
 
@@ -22,16 +23,24 @@ func (s *system) forFeatures() app.BackupSystem {
 	return app.BackupSystem{Program: s.Program, Settings: s.Settings, Client: s.client, Log: s.Logger, Local: s.Local}
 }
 
+// checkFeaturesCanBeSaved fails if a feature has state in PostgreSQL, and the settings lack its address. A restore uses
+// only the state in the last increment, so an increment without it would also hide the state in earlier increments.
+func (s System) checkFeaturesCanBeSaved() error {
+	for _, feature := range s.Program.Features {
+		if feature.Backup != nil && !s.Settings.Has("postgres.url") {
+			return fmt.Errorf("%w: without PostgreSQL, the backup would omit %s: set postgres.url or, "+
+				"for a backup of dev, start dev first", event.ErrConfig, feature.Backup.Subject)
+		}
+	}
+
+	return nil
+}
+
 // saveFeatures writes the state of each feature that has one to a file. It must run before the cut.
 func (t *incrementWriter) saveFeatures(ctx context.Context) error {
 	t.Features = map[string]file{}
 	for _, feature := range t.Program.Features {
 		if feature.Backup == nil {
-			continue
-		}
-
-		if !t.Settings.Has("postgres.url") {
-			t.noteOmission(feature.Backup.Subject + ", unless the backup has the setting postgres.url")
 			continue
 		}
 

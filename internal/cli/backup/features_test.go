@@ -108,12 +108,13 @@ func TestStateOfFeatures(t *testing.T) {
 		target.assertRestoreFails(Options{Path: dir}, event.ErrConfig, "a restore of the counters")
 	})
 
-	t.Run("a backup without PostgreSQL reports the omission", func(t *testing.T) {
+	t.Run("a backup without PostgreSQL fails, and writes nothing", func(t *testing.T) {
 		source := newFixture(t, 1, withCounters(new([]int), nil))
-		source.startProcessor(t.TempDir())
-		omitted := source.take(t.TempDir()).Elsewhere
-		if len(omitted) != 1 || !strings.HasPrefix(omitted[0], "the counters") {
-			t.Errorf("got the omissions %q, want the counters", omitted)
+		empty := t.TempDir()
+		_, err := Take(t.Context(), source.System, empty)
+		source.assertError(err, event.ErrConfig, "would omit the counters: set postgres.url")
+		if written, err := os.ReadDir(empty); err != nil || len(written) > 0 {
+			t.Errorf("got the files %v and the error %v, want neither", written, err)
 		}
 	})
 

@@ -62,6 +62,10 @@ func newFixture(t *testing.T, partitions int, parts []cqrsflow.Part, settings ..
 	s := System{Progress: func(string, int64, int64) {}, Logger: slog.New(slog.DiscardHandler)}
 	s.Program, err = app.NewProgram(parts...)
 	l.must(err)
+	if inbound := s.Program.Feature("inbound"); inbound != nil {
+		inbound.Backup = nil // the school has an inbound topic, but these tests have no PostgreSQL
+	}
+
 	s.Settings, err = config.Load(config.Input{
 		Schema: s.Program.Schema,
 		Environ: append(settings,

@@ -48,8 +48,13 @@ type incrementWriter struct {
 // earlier increments are unchanged, and the next call reuses the files that were completed.
 //
 // Take fails with event.ErrConfig if the prefix has events of aggregate types or boundaries that the application does
-// not have, unless withoutLogs names them.
+// not have, unless withoutLogs names them. It also does so if a feature has state in PostgreSQL, and the setting
+// "postgres.url" is missing.
 func Take(ctx context.Context, s System, dir string, withoutLogs ...string) (Increment, error) {
+	if err := s.checkFeaturesCanBeSaved(); err != nil {
+		return Increment{}, err
+	}
+
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return Increment{}, err
 	}
