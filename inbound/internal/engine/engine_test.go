@@ -393,6 +393,11 @@ func TestOperatorSaysHowToGoOn(t *testing.T) {
 			f.awaitProblem(c.problem)
 			f.awaitEffects("", "a1")
 
+			const future = "2999-01-01T00:00:00Z"
+			if _, err := f.operator.Resume(t.Context(), future, false); !errors.Is(err, event.ErrInvalid) {
+				t.Errorf("got %v for a time in the future, want event.ErrInvalid", err)
+			}
+
 			_, err := f.operator.Resume(t.Context(), c.from, false)
 			f.must(err)
 			if status := f.status(); !status.Running || status.Problem != "" {

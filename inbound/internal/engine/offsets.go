@@ -146,7 +146,7 @@ type Move struct {
 	To   int64  `json:"to"`
 }
 
-// Resume moves the partitions that cannot be continued, or all partitions. from is "start", "end" or a time in the
+// Resume moves the partitions that cannot be continued, or all partitions. from is "start", "end" or a past time in the
 // format of RFC 3339. The error wraps event.ErrInvalid if from is invalid, or if no partition needs to move.
 func (e *Engine) Resume(ctx context.Context, from string, all bool) ([]Move, error) {
 	extent, err := ExtentOf(ctx, e.cfg.Client, e.cfg.Topic)
@@ -206,6 +206,12 @@ func (e *Engine) offsetsAt(ctx context.Context, extent Extent, from string) ([]i
 	if err != nil || at.UnixMilli() < 0 {
 		return nil, fmt.Errorf("%w: --from is %q; it must be start, end, or a time such as 2026-01-31T09:00:00Z",
 			event.ErrInvalid, from)
+	}
+
+	// Kafka would return the end, so a mistyped date or time zone would skip all records.
+	if now := e.cfg.Now(); at.After(now) {
+		return nil, fmt.Errorf("%w: --from %s is in the future (it is now %s); to skip all records, use --from end",
+			event.ErrInvalid, from, now.UTC().Format(time.RFC3339))
 	}
 
 	listed, err := kadm.NewClient(e.cfg.Client).ListOffsetsAfterMilli(ctx, at.UnixMilli(), e.cfg.Topic)
