@@ -34,6 +34,7 @@ import (
 //   - After a timeout, a network error or an error that wraps event.ErrUnavailable, the sender gets
 //     event.ErrUnavailable, or the status 503.
 //   - Any other error, and a panic, is logged. The sender gets the code "internal", or the status 500.
+//     The same applies if the function returns nil, but a prepared field breaks its validation rules.
 //
 // See docs/prepare.md for details.
 func Prepare[C proto.Message](fill func(ctx context.Context, stream event.StreamID, command C) error) Part {

@@ -398,7 +398,7 @@ func TestPrepare(t *testing.T) {
 		text   string
 	}{
 		"moon":     {422, `"code":"zone_unknown"`},
-		"negative": {422, `{"field":"priceCents","message":"must be greater than 0"}`},
+		"negative": {500, `"code":"internal"`},
 		"down":     {503, `"code":"unavailable"`},
 		"panic":    {500, `"code":"internal"`},
 		"send":     {500, `"code":"internal"`},

@@ -157,7 +157,24 @@ func (f *function) run(ctx context.Context, stream event.StreamID, input proto.M
 		return nil, errors.New("the function has changed a field that lacks the option (cqrsflow.v1.prepared)")
 	}
 
-	return schemas.Marshal(output)
+	data, err := schemas.Marshal(output)
+	if err != nil {
+		return nil, err
+	}
+
+	return data, checkPreparedFields(output)
+}
+
+// checkPreparedFields returns an error if a prepared field breaks its rules, which only the function can have caused.
+// Rules of a whole message are left to the processor, because the sender's fields may be at fault.
+func checkPreparedFields(command proto.Message) error {
+	for _, invalid := range schemas.Validate(command) {
+		if prepared.Covers(command.ProtoReflect().Descriptor(), invalid.Field) {
+			return fmt.Errorf("the function has left the prepared field %s invalid: %s", invalid.Field, invalid.Message)
+		}
+	}
+
+	return nil
 }
 
 // call calls the function, and sends its error to done. It converts a panic to an error.

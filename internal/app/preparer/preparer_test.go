@@ -40,7 +40,10 @@ func newFixture(quote func(context.Context, *freightv1.Book) error) *fixture {
 		},
 		{
 			Command: (&freightv1.Charge{}).ProtoReflect().Type(),
-			Call:    func(context.Context, event.StreamID, proto.Message) error { return nil },
+			Call: func(_ context.Context, _ event.StreamID, command proto.Message) error {
+				command.(*freightv1.Charge).FeeCents = 1
+				return nil
+			},
 		},
 	}
 	f := &fixture{}
@@ -70,6 +73,7 @@ func requireRejection(t *testing.T, err error, code string) []event.FieldError {
 func TestFieldsAreFilledInAtAnyDepth(t *testing.T) {
 	f := newFixture(func(ctx context.Context, book *freightv1.Book) error {
 		book.QuotedFor = new(principal.FromContext(ctx).String() + " in " + principal.Tenant(ctx))
+		book.PriceCents = 3
 		book.Items[0].Parts[0].PriceCents = 1
 		book.Extras["x"].PriceCents = 2
 		book.Gifts = []*freightv1.Item{{Sku: "pen"}}
@@ -84,7 +88,7 @@ func TestFieldsAreFilledInAtAnyDepth(t *testing.T) {
 	got, err := schemas.JSON(&book)
 	require.NoError(t, err)
 	require.JSONEq(t, `{"zone": "a", "quotedFor": "service:inbound.scans in acme", "gifts": [{"sku": "pen"}],
-		"items": [{"parts": [{"priceCents": 1}]}], "extras": {"x": {"priceCents": 2}}}`, string(got))
+		"priceCents": 3, "items": [{"parts": [{"priceCents": 1}]}], "extras": {"x": {"priceCents": 2}}}`, string(got))
 }
 
 func TestInvalidInputDoesNotReachTheFunction(t *testing.T) {
@@ -120,6 +124,7 @@ func TestBugsAreLoggedAndNotRevealed(t *testing.T) {
 		"panic":           {func(*freightv1.Book) error { panic("secret") }, "preparer_test.go"},
 		"Goexit":          {func(*freightv1.Book) error { runtime.Goexit(); return nil }, "Goexit"},
 		"invalid text":    {func(b *freightv1.Book) error { b.QuotedFor = new("\xff"); return nil }, "UTF-8"},
+		"missing price":   {func(*freightv1.Book) error { return nil }, "field priceCents invalid"},
 		"changed field":   {func(b *freightv1.Book) error { b.Zone = "b"; return nil }, changed},
 		"changed item":    {func(b *freightv1.Book) error { b.Items[0].Sku = "b"; return nil }, changed},
 		"removed item":    {func(b *freightv1.Book) error { b.Items = nil; return nil }, changed},
@@ -133,6 +138,17 @@ func TestBugsAreLoggedAndNotRevealed(t *testing.T) {
 			require.Contains(t, f.logged.String(), tc.logged)
 		})
 	}
+}
+
+func TestRulesOfWholeMessagesAreLeftToTheProcessor(t *testing.T) {
+	f := newFixture(func(_ context.Context, book *freightv1.Book) error {
+		book.PriceCents = 1
+		book.Items[0].PriceCents = 2
+		return nil
+	})
+
+	_, err := f.prepare(t.Context(), "Book", `{"zone": "a", "items": [{}]}`)
+	require.NoError(t, err)
 }
 
 func TestTemporaryErrorsCanBeRetried(t *testing.T) {
@@ -153,9 +169,10 @@ func TestAFunctionThatHangsStopsOnlyItsCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var calls atomic.Int64
 		release := make(chan struct{})
-		f := newFixture(func(context.Context, *freightv1.Book) error {
+		f := newFixture(func(_ context.Context, book *freightv1.Book) error {
 			calls.Add(1)
 			<-release
+			book.PriceCents = 1
 			return nil
 		})
 

@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -80,6 +81,33 @@ func FindSet(command proto.Message) (path string) {
 		}
 	})
 	return path
+}
+
+// subscript matches a list index or a map key in a JSON path. A quoted key can contain brackets and dots.
+var subscript = regexp.MustCompile(`\[("(\\.|[^"\\])*"|[^\]]*)\]`)
+
+// Covers reports whether a JSON path, such as "lines[0].price", leads to a prepared field or to a value inside one.
+func Covers(message protoreflect.MessageDescriptor, path string) bool {
+	for name := range strings.SplitSeq(subscript.ReplaceAllString(path, ""), ".") {
+		field := message.Fields().ByJSONName(name)
+		if field == nil {
+			return false
+		}
+		if Is(field) {
+			return true
+		}
+
+		if field.IsMap() {
+			field = field.MapValue()
+		}
+
+		message = field.Message()
+		if message == nil {
+			return false
+		}
+	}
+
+	return false
 }
 
 // visitor receives a prepared field, the message that contains it, and its JSON path.

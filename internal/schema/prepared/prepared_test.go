@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/schema/evolution"
 	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
+	freightv1 "github.com/cqrsflow/cqrsflow/internal/testkit/freight/v1"
 )
 
 const mark = "[(cqrsflow.v1.prepared) = true]"
@@ -69,4 +70,22 @@ func TestAMarkIsACompatibleChangeOfTheSchema(t *testing.T) {
 	before := evolution.Describe(compile(t, "int32 price = 1;"))
 	after := evolution.Describe(compile(t, "int32 price = 1 "+mark+";"))
 	require.Empty(t, evolution.CompareEvent(before, after))
+}
+
+func TestCovers(t *testing.T) {
+	book := (&freightv1.Book{}).ProtoReflect().Descriptor()
+	for path, want := range map[string]bool{
+		"":                             false,
+		"zone":                         false,
+		"items[0]":                     false,
+		`labels["priceCents"]`:         false,
+		"priceCents":                   true,
+		"gifts[1].sku":                 true,
+		"items[0].parts[2].priceCents": true,
+		`extras["a.\"]"].priceCents`:   true,
+	} {
+		if got := prepared.Covers(book, path); got != want {
+			t.Errorf("got %t for the path %q, want %t", got, path, want)
+		}
+	}
 }
