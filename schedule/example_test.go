@@ -20,7 +20,7 @@ func ExamplePart() {
 			return err
 		}
 
-		key := producer.WithIdempotencyKey(at.Format(time.RFC3339))
+		key := producer.WithIdempotencyKey(at.Format(time.DateOnly))
 		for paid, err := range cqrsflow.Read(app, order.Aggregate).List(ctx, query.Equal("status", "paid")) {
 			if err != nil {
 				return err
