@@ -50,7 +50,7 @@ test:
 # The packages that start goroutines.
 RACE_PACKAGES = ./producer/... ./consumers/... ./topology ./compare/... ./accounts/... ./gateway/... ./embedded/... \
 	./internal/app/... ./internal/base/lifecycle ./internal/cli/backup ./internal/http/... ./internal/kafka/txn \
-	./internal/readside/... ./internal/security/... ./internal/telemetry/...
+	./internal/readside/... ./internal/security/... ./internal/telemetry/... ./inbound/... ./outbound/... ./schedule/...
 
 # The root package runs whole applications on embedded servers. The other packages run only their tests without servers.
 race:
