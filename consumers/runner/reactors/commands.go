@@ -51,14 +51,15 @@ func (r *Reactor) countTargetPartitions(ctx context.Context, adm *kadm.Client) (
 	return counts, nil
 }
 
-func (c *commandTarget) partitions() (readable, writeOnly kadm.TopicsSet) {
+func (c *commandTarget) partitions() kadm.TopicsSet {
+	var all kadm.TopicsSet
 	for aggregate, count := range c.partitionCounts {
 		for n := range count {
-			readable.Add(topology.TopicsOf(c.reactor.cfg.Prefix, aggregate).Commands, n)
+			all.Add(topology.TopicsOf(c.reactor.cfg.Prefix, aggregate).Commands, n)
 		}
 	}
 
-	return readable, nil
+	return all
 }
 
 // await returns at once, because cqrsflow's own topics do not change.

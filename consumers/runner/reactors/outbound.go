@@ -85,17 +85,13 @@ func (o *outboundTarget) describe(ctx context.Context) (topicDescription, error)
 	return topicDescription{Topic: topic}, err
 }
 
-func (o *outboundTarget) partitions() (readable, writeOnly kadm.TopicsSet) {
+func (o *outboundTarget) partitions() kadm.TopicsSet {
 	var all kadm.TopicsSet
 	for n := range o.described.Partitions {
 		all.Add(o.reactor.Topic(), n)
 	}
 
-	if o.described.Unreadable {
-		return nil, all
-	}
-
-	return all, nil
+	return all
 }
 
 func (o *outboundTarget) await(ctx context.Context) error {

@@ -48,8 +48,8 @@ func (r *Reactor) runSession(ctx context.Context) error {
 		return fmt.Errorf("%w: %s: %w", event.ErrUnavailable, r, err)
 	}
 
-	readable, writeOnly := target.partitions()
-	written.Merge(readable)
+	targetPartitions := target.partitions()
+	written.Merge(targetPartitions)
 	transactions := transactor{reactor: r, target: target, admin: admin, assignments: &assignments{}}
 	transactions.session, err = txn.Open(ctx, txn.Config{
 		Kafka:    r.cfg.Client,
@@ -59,7 +59,7 @@ func (r *Reactor) runSession(ctx context.Context) error {
 		Timeout:  transactionTimeout,
 		Hanging:  r.hanging(admin),
 		Written:  func() kadm.TopicsSet { return written },
-		Topics:   slices.Concat(r.deadLetterTopics(), readable.Topics(), writeOnly.Topics()),
+		Topics:   slices.Concat(r.deadLetterTopics(), targetPartitions.Topics()),
 		Assigned: transactions.onAssigned,
 		Revoked:  transactions.assignments.remove,
 	})
@@ -189,7 +189,7 @@ type transactor struct {
 	reactor *Reactor
 	target  target
 	session *txn.Session
-	// assignments belong to the session, so that a late callback of its client cannot affect the next session.
+	// assignments contains the partitions that the group has assigned to this session.
 	assignments *assignments
 	// limit reduces the number of events in a transaction, if the target needs that.
 	limit batchLimit

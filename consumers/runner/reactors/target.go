@@ -16,8 +16,8 @@ import (
 // A target turns events into records for its topics. It describes these topics as they were at the start of a session,
 // and only that session's goroutine uses it.
 type target interface {
-	// partitions returns the partitions to which the records can go, separated by whether the Kafka user may read them.
-	partitions() (readable, writeOnly kadm.TopicsSet)
+	// partitions returns the partitions to which the records can go.
+	partitions() kadm.TopicsSet
 	// await is called before each poll, and blocks while the topics cannot be written. An error ends the session. It is
 	// errTargetChanged if the topics are no longer as the target describes them.
 	await(ctx context.Context) error

@@ -36,7 +36,8 @@ type Topic struct {
 	ID [16]byte
 	// Partitions is the number of partitions. The topic's owner can raise it at any time.
 	Partitions int32
-	// Unreadable is true if the Kafka user lacks the permission Read, which a writer does not need.
+	// Unreadable is true if the Kafka user lacks the permission Read, which a writer does not need. It decides
+	// how a writer ends hanging transactions, so the writer starts a new session when the value changes.
 	Unreadable bool
 }
 
