@@ -1,12 +1,10 @@
 package cqrsflowtest
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
@@ -125,7 +124,7 @@ func (s *System) readTopic(ctx context.Context, topic string) ([]*kgo.Record, er
 
 		span := partitionlog.Span{Topic: topic, Partition: partition, To: ends[topic]}
 		err = partitionlog.Read(ctx, []kgo.Opt{kgo.SeedBrokers(s.Broker)}, span, nil, func(record *kgo.Record) error {
-			records = append(records, cloneRecord(record))
+			records = append(records, kafkaclient.CloneRecord(record))
 			return nil
 		})
 		if err != nil {
@@ -134,19 +133,4 @@ func (s *System) readTopic(ctx context.Context, topic string) ([]*kgo.Record, er
 	}
 
 	return records, nil
-}
-
-// cloneRecord returns a copy that stays valid when the reader reuses the record's memory.
-func cloneRecord(record *kgo.Record) *kgo.Record {
-	clone := *record
-	clone.Context = nil
-	clone.Key = bytes.Clone(record.Key)
-	clone.Value = bytes.Clone(record.Value)
-	clone.Headers = nil
-	for _, header := range record.Headers {
-		copied := kgo.RecordHeader{Key: strings.Clone(header.Key), Value: bytes.Clone(header.Value)}
-		clone.Headers = append(clone.Headers, copied)
-	}
-
-	return &clone
 }
