@@ -25,7 +25,11 @@ func module(t *testing.T, files map[string]string) string {
 
 func TestImportsNeedNoFiles(t *testing.T) {
 	dir := module(t, map[string]string{
-		"a/v1/a.proto": `package acme.a.v1; import "buf/validate/validate.proto"; import "cqrsflow/type/v1/money.proto"; import "cqrsflow/v1/options.proto"; import "google/protobuf/timestamp.proto";
+		"a/v1/a.proto": `package acme.a.v1;
+			import "buf/validate/validate.proto";
+			import "cqrsflow/type/v1/money.proto";
+			import "cqrsflow/v1/options.proto";
+			import "google/protobuf/timestamp.proto";
 			import "b/b.proto";
 			// A is commented.
 			message A { string name = 1 [(buf.validate.field).string.pattern = "only-this"]; cqrsflow.type.v1.Money price = 2; google.protobuf.Timestamp at = 3; b.B b = 4; }`,

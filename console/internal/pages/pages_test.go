@@ -413,7 +413,8 @@ func TestPipeline(t *testing.T) {
 			"refusals":[{"stream":"o-1","commandId":"c-1","command":"order.v1.ShipOrder","code":"order_not_paid","detail":"It is not paid."}]}],
 		"consumers":[{"name":"orders","kind":"rows","running":true,"rebuildable":true,"reads":[{"aggregate":"order","lag":12000,"partitions":` + someParts + `}],"lag":12000,"rate":4000},
 		{"name":"purchases","kind":"reactor","running":true,"reads":[{"aggregate":"order","lag":0,"partitions":[]}],"parked":1,"streams":[{"aggregate":"order","stream":"o-2","reason":"<it> failed","events":3}]},
-		{"name":"billing","kind":"outbound","running":true,"topic":"public.orders","problem":"the topic public.orders does not exist","reads":[{"aggregate":"order","lag":1,"partitions":[]}]},
+		{"name":"billing","kind":"outbound","running":true,"topic":"public.orders",
+			"problem":"the topic public.orders does not exist","reads":[{"aggregate":"order","lag":1,"partitions":[]}]},
 		{"name":"audit","kind":"outbound","topic":"public.audit","problem":"it lacks a committed offset","reads":[]},
 		{"name":"mails","kind":"subscriber","reads":[]}]}`
 	for path, all := range map[string][]string{
