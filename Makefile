@@ -16,6 +16,7 @@ generate: third-party
 	$(BUF) generate examples/school --output examples/school
 	$(BUF) generate internal/testkit/dcb --output internal/testkit/dcb
 	$(BUF) generate internal/testkit/freight --output internal/testkit/freight
+	$(BUF) generate internal/testkit/hotel --output internal/testkit/hotel
 	$(BUF) generate docs/examples/ticket --output docs/examples/ticket
 
 # Fails if generated code is stale, or if a schema violates buf's lint rules or cannot read the data of the latest
@@ -50,7 +51,8 @@ test:
 # The packages that start goroutines.
 RACE_PACKAGES = ./producer/... ./consumers/... ./topology ./compare/... ./accounts/... ./gateway/... ./embedded/... \
 	./internal/app/... ./internal/base/lifecycle ./internal/cli/backup ./internal/http/... ./internal/kafka/txn \
-	./internal/readside/... ./internal/security/... ./internal/telemetry/... ./inbound/... ./outbound/... ./schedule/...
+	./internal/readside/... ./internal/security/... ./internal/telemetry/... ./inbound/... ./outbound/... ./schedule/... \
+	./personaldata/...
 
 # The root package runs whole applications on embedded servers. The other packages run only their tests without servers.
 race:

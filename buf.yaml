@@ -8,6 +8,7 @@ modules:
       use: [STANDARD, COMMENTS]
       except: [PACKAGE_DIRECTORY_MATCH]
   - path: internal/testkit/freight
+  - path: internal/testkit/hotel
   - path: dist/third_party
 lint:
   use:

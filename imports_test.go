@@ -25,7 +25,7 @@ func list(t *testing.T, args ...string) []string {
 
 // A program pays for a feature only if it imports it.
 func TestWhatAnImportLinks(t *testing.T) {
-	const features = `cqrsflow/cqrsflow/(accounts|oidc|gateway|console|experiments|compare|otlp|inbound|outbound|schedule|embedded|cli|consumers/elasticsearch|examples)\b|kfake|embedded-postgres|/kong|google.golang.org/grpc|go-elasticsearch`
+	const features = `cqrsflow/cqrsflow/(accounts|oidc|gateway|console|experiments|compare|otlp|inbound|outbound|schedule|personaldata|embedded|cli|consumers/elasticsearch|examples)\b|kfake|embedded-postgres|/kong|google.golang.org/grpc|go-elasticsearch`
 	for pkg, limit := range map[string]struct {
 		modules   int
 		forbidden string

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
@@ -177,6 +178,7 @@ func build(name string, state proto.Message, layers [][]Option) (*aggregates.Typ
 	}
 
 	d.check()
+	d.addErasure()
 	d.typ.Funcs.Variants = d.buildVariants()
 	if d.mistakes != nil {
 		return nil, errors.Join(d.mistakes...)
@@ -421,6 +423,9 @@ func newDispatcher(name string, handlers []handler) aggregates.Variant {
 		erased := make([]any, len(events))
 		for i, e := range events {
 			erased[i] = e
+			if forgotten, ok := e.(*Forgotten); ok && forgotten != nil {
+				erased[i] = personal.ForStream(forgotten, c.Stream)
+			}
 		}
 
 		return erased, err

@@ -197,6 +197,7 @@ func (w *worker) advance() {
 	w.consumeRetries(w.retryCount)
 	w.growBatchLimit()
 
+	w.reader.clearBodies = nil
 	haltErr := w.haltErr
 	w.becomeIdle()
 	if haltErr != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -43,6 +44,8 @@ type Config struct {
 	// Raw leaves bodies undecoded (event.Recorded.Body is nil), for a store that keeps the bytes. Event types that are
 	// not registered are then accepted, too.
 	Raw bool
+	// Cipher decrypts the personal fields of events, unless Raw is set. It is nil in a program without personal data.
+	Cipher personal.Cipher
 	// Sink is the store to write to.
 	Sink Sink
 	// Ordered gives all partitions to one member of the group, which applies their events in the order of their

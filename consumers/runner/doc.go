@@ -15,8 +15,8 @@
 // # Data flow
 //
 //	Kafka → feed (feed.go) → a queue per partition (queue.go) → a lane plans an iteration (lane.go, merge.go)
-//	      → decode, filter, dead-letter (batch.go) → the Sink stores changes, dead letters and checkpoints at once
-//	      → group offset (commit.go)
+//	      → decrypt (decrypt.go) → decode, filter, dead-letter (batch.go)
+//	      → the Sink stores changes, dead letters and checkpoints at once → group offset (commit.go)
 //
 // The consumer group only divides the partitions (assign.go) and receives the offsets. A worker opens each partition
 // (worker.go, open.go) and subscribes to a feed. All partitions of a process that keep up with the log share one feed,

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
@@ -214,8 +216,19 @@ func (l *lane) plan(workers []*worker, now time.Time) (drafted []*worker, wait t
 		}
 	}
 
-	for i, count := range l.retryCounts(withRetries) {
+	counts := l.retryCounts(withRetries)
+	withoutKeys := l.decrypt(withRetries, func(i int) []*kgo.Record { return withRetries[i].retryRecords(counts[i]) })
+	if ordered && len(withoutKeys) > 0 {
+		return nil, 0 // the next plan waits for the workers' pause
+	}
+
+	for i, count := range counts {
 		w := withRetries[i]
+		if slices.Contains(withoutKeys, w) {
+			wait = 0
+			continue
+		}
+
 		if count == 0 { // an ordered lane retries earlier events of other partitions first
 			available = append(available, w)
 			continue
@@ -229,9 +242,20 @@ func (l *lane) plan(workers []*worker, now time.Time) (drafted []*worker, wait t
 		return l.addHousekeeping(drafted, available, now), 0
 	}
 
+	windows := l.windows(available)
+	withoutKeys = l.decrypt(available, func(i int) []*kgo.Record { return windows[i].records })
+	if ordered && len(withoutKeys) > 0 {
+		return nil, 0
+	}
+
 	var withoutBatch []*worker
-	for i, next := range l.windows(available) {
+	for i, next := range windows {
 		w := available[i]
+		if slices.Contains(withoutKeys, w) {
+			wait = 0
+			continue
+		}
+
 		w.draftRecords(next.records)
 		if w.state.phase == phaseDrafted {
 			drafted = append(drafted, w)

@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // verdict determines what a batch does with a record.
@@ -25,7 +26,7 @@ const (
 	// verdictDeadLetter means that the record cannot be decoded, or that its stream has dead letters.
 	verdictDeadLetter
 	// verdictHalt means that the partition must stop, because the projection wants every event but this event's type is
-	// not registered.
+	// not registered, or because the program cannot decrypt the event.
 	verdictHalt
 )
 
@@ -35,6 +36,10 @@ type reader struct {
 	aggregate *aggregates.Type
 	// raw is Config.Raw.
 	raw bool
+	// canDecrypt is true if the runner has a cipher. clearBodies contains the decrypted bodies of the next batch's
+	// events, by offset (see lane.decrypt).
+	canDecrypt  bool
+	clearBodies map[int64][]byte
 	// wants contains the event types to apply. If it is nil, all types are applied.
 	wants map[string]bool
 	// filter is Config.Filter, and may be nil.
@@ -48,6 +53,7 @@ type reader struct {
 func newReader(cfg *Config, p Partition) *reader {
 	aggregate := cfg.Aggregates[p.Aggregate]
 	r := &reader{partition: p, aggregate: aggregate, raw: cfg.Raw, filter: cfg.Filter, registered: map[string]bool{}}
+	r.canDecrypt = cfg.Cipher != nil
 	for _, typ := range aggregate.Events {
 		r.registered[typ] = true
 	}
@@ -76,6 +82,9 @@ func (r *reader) parseEnvelope(rec *kgo.Record, envelope *event.Envelope) (verdi
 		return verdictHalt, fmt.Errorf("%w: event %s of %s at offset %d has type %s, which is not registered; "+
 			"this projection needs every event, so it waits for a release that registers the type",
 			event.ErrUnknownType, envelope.ID(), r.partition.Aggregate, envelope.Offset, envelope.Type)
+	case !r.raw && !r.canDecrypt && personal.IsEncrypted(envelope.Data):
+		return verdictHalt, fmt.Errorf("event %s of %s at offset %d: %w",
+			envelope.ID(), r.partition.Aggregate, envelope.Offset, personal.ErrNoCipher)
 	}
 
 	return verdictApply, nil
@@ -108,6 +117,10 @@ func (r *reader) verdictForType(typ string) verdict {
 func (r *reader) decodeBody(e *event.Recorded) error {
 	if r.raw {
 		return nil
+	}
+
+	if data, decrypted := r.clearBodies[e.Offset]; decrypted {
+		e.Data = data
 	}
 
 	body, err := r.aggregate.DecodeEvent(&e.Envelope)

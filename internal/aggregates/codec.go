@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -42,6 +43,11 @@ type Protobuf struct {
 // Unhandled returns the error for an event that cannot be appended, because the aggregate has no event handler for its
 // type. The error wraps event.ErrUnknownType.
 func Unhandled(e any) error {
+	if m, ok := e.(proto.Message); ok && schemas.Name(m) == personal.ForgottenType {
+		return fmt.Errorf("%w: there is nothing to forget, because neither the state nor an event of the aggregate has "+
+			"a field with the option (cqrsflow.v1.personal)", event.ErrUnknownType)
+	}
+
 	if m, ok := e.(proto.Message); ok {
 		return fmt.Errorf("%w: the event %s has no handler: add decider.Apply or decider.Ignore",
 			event.ErrUnknownType, schemas.Name(m))
@@ -90,6 +96,11 @@ func (c Protobuf) EncodeEvent(buf []byte, body any) (typ, contentType string, da
 	}
 
 	data, err = schemas.AppendMarshal(buf, message)
+	// An event can have unknown fields that were copied from a command. Readers would wait for the key of a forged field.
+	if err == nil && personal.IsEncrypted(data[len(buf):]) {
+		return "", "", nil, fmt.Errorf("%w: %s has the field 536870911, which is reserved", event.ErrInvalid, typ)
+	}
+
 	return typ, schemas.ContentTypeProtobuf, data, err
 }
 

@@ -76,6 +76,7 @@ func (t *Type) mergeMembers() {
 		t.Commands = append(t.Commands, member.Commands...)
 		t.Events = append(t.Events, member.Events...)
 		t.Appended = append(t.Appended, member.Appended...)
+		t.Personal = t.Personal || member.Personal
 		maps.Copy(t.Messages, member.Messages)
 		fmt.Fprintln(sum, member.Name, member.Version)
 		for _, u := range member.Unique {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -82,6 +83,12 @@ func (r *Registry) DecodeAt(typ, contentType string, data []byte, at time.Time) 
 	message, err := r.New(typ)
 	if err != nil {
 		return nil, err
+	}
+
+	// Without this check, the personal fields would be empty, as if they had been erased.
+	if personal.IsEncrypted(data) {
+		return nil, fmt.Errorf("%w: %s: its personal fields could not be decrypted, because the event has been altered",
+			event.ErrUndecodable, typ)
 	}
 
 	if err := unmarshal(contentType, data, message); err != nil {

@@ -45,6 +45,9 @@ type Type struct {
 	Boundary         string
 	Shared, Tenanted bool
 	Unique           []Unique
+	// Personal is true if the state or an event has personal fields. For a boundary, it is true if that applies to one
+	// of its members.
+	Personal bool
 	// Members is set if this Type represents a consistency boundary (see Logs). Such a Type has no Codec and no Funcs.
 	Members []*Type
 	// Funcs are the application's handlers.

@@ -137,7 +137,7 @@ func (p *Process) queryConfig() (api.Config, error) {
 	}
 
 	p.Group.Go(lifecycle.Last, "checkpoint waiter", waiter.Run)
-	cfg.ReadPostgres(pool, waiter)
+	cfg.ReadPostgres(pool, waiter, p.Cipher)
 	return cfg, nil
 }
 

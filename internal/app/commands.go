@@ -69,7 +69,7 @@ func (a *App) Await(
 	}
 
 	if a.process.Store != nil {
-		until.History = readstore.NewHistory(a.process.Store.Pool(), a.process.Program.Types...).Followed
+		until.History = readstore.NewHistory(a.process.Store.Pool(), nil, a.process.Program.Types...).Followed
 	}
 
 	until.Visible = func(ctx context.Context, outcome event.Outcome) bool {
@@ -164,7 +164,7 @@ func (a *App) latestState(ctx context.Context, aggregateType *aggregates.Type, o
 	// An outcome has no state if the state is large, or if the outcome comes from the history.
 	ctx, cancel := context.WithTimeout(ctx, queryservice.LookupTimeout)
 	defer cancel()
-	history := readstore.NewHistory(a.process.Store.Pool(), aggregateType)
+	history := readstore.NewHistory(a.process.Store.Pool(), a.process.Cipher, aggregateType)
 	stream := queryservice.Stream{Type: aggregateType, ID: outcome.Stream}
 	return queryservice.LatestState(ctx, history, history, stream, outcome.Version)
 }

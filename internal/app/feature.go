@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
@@ -47,6 +48,9 @@ type Feature struct {
 	// name of the checked dependency, or "" if there is nothing to check. The process is not running: only its Program,
 	// Settings and Log are set.
 	Doctor func(context.Context, *Process) (subject string, problem error)
+	// Cipher returns the cipher of personal data for a subcommand, and a function that closes its connections. A
+	// program with personal fields needs a feature that has it. The feature must also set Process.Cipher.
+	Cipher func(*config.Settings) (cipher personal.Cipher, release func(), err error)
 	// Backup saves the state that the feature has outside the log into backups, and restores it.
 	Backup *Backup
 	// Start is called before a process starts anything. It registers steps with Process.At.

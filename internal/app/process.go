@@ -34,6 +34,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/metrics"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/monitor"
@@ -71,6 +72,10 @@ type Process struct {
 	Verifiers []auth.Verifier
 	// Searcher replaces PostgreSQL's full-text search, unless it is nil.
 	Searcher Searcher
+
+	// Cipher encrypts and decrypts personal fields. It is set in the Connect phase, and is nil in a program without
+	// personal data.
+	Cipher personal.Cipher
 
 	// The following fields are set before the Serve phase, or during it, if a role needs them.
 	//

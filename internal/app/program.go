@@ -104,6 +104,10 @@ func NewProgram[P AnyPart](parts ...P) (*Program, error) {
 		return nil, fmt.Errorf("%w: this program has no aggregates: add cqrsflow.Aggregate", event.ErrConfig)
 	}
 
+	if err := prog.checkCipher(); err != nil {
+		return nil, err
+	}
+
 	for _, feature := range prog.Features {
 		if feature.Validate == nil {
 			continue

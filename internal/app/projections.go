@@ -53,6 +53,7 @@ func (p *Process) openStore(ctx context.Context) error {
 		Client:         p.Kafka,
 		SharedFeed:     runner.NewFeed(p.Kafka, p.Log),
 		Aggregates:     p.Program.ByName(),
+		Cipher:         p.Cipher,
 		Logger:         p.Log,
 		SessionTimeout: p.Settings.Processor.SessionTimeout,
 		// If a slow store does not finish a batch in time, the partition's next owner applies the batch.
@@ -144,6 +145,7 @@ func (p *Process) openReactors(context.Context) error {
 		Client:         p.Kafka,
 		Instance:       p.Settings.Processor.Instance,
 		Aggregates:     p.Program.ByName(),
+		Cipher:         p.Cipher,
 		From:           reactor.From(p.Settings.Roles.From),
 		SessionTimeout: p.Settings.Processor.SessionTimeout,
 		Sign:           p.signer(reactors.ServiceName).Sign,

@@ -44,6 +44,7 @@ func (p *Process) startProcessor(ctx context.Context) error {
 		StoreCacheBytes: int64(settings.CacheBytes / 2),
 		Principals:      p.commandKeys,
 		Reject:          settings.Reject,
+		Cipher:          p.Cipher,
 		Format:          format,
 		Clock:           p.Now,
 		Tracer:          p.Tracer,

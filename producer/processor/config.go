@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"regexp"
+	"slices"
 	"strconv"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -86,6 +88,8 @@ type Config struct {
 	// aggregate loop or crash. An entry selects commands by position ("order/3@17", with the offset in the commands
 	// topic), by stream ("order/o-1", with a tenant "acme/order/o-1") or by type ("order.v1.PayOrder").
 	Reject []string
+	// Cipher encrypts the personal fields of events. It is required if one of the Types has such fields.
+	Cipher personal.Cipher
 	// Format configures additions to the default record format of events and outcomes. Optional.
 	Format *record.Format
 	// Tracer creates a span for every command whose trace is sampled. Optional.
@@ -162,6 +166,8 @@ func (c Config) withDefaults() (Config, error) {
 		return invalid("Kafka", "empty", "options that name the brokers")
 	case len(c.Types) == 0:
 		return invalid("Types", "empty", "at least one aggregate type")
+	case c.Cipher == nil && slices.ContainsFunc(c.Types, func(t *aggregates.Type) bool { return t.Personal }):
+		return invalid("Cipher", "nil", "set for types with personal fields")
 	case c.Dir == "":
 		return invalid("Dir", `""`, "a folder")
 	case !instanceName.MatchString(c.Instance):

@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 )
@@ -34,6 +35,8 @@ type step struct {
 	reportFailure func(p *partition, c *event.Command, variant string, err error)
 	// auth verifies principals and their permissions.
 	auth authChecker
+	// cipher encrypts the personal fields of events. It is nil in a program without personal data.
+	cipher personal.Cipher
 	// reject lists the commands that an operator has rejected.
 	reject rejectList
 	// isSigned reports whether a signature covers the command's variant. If nil, no variant counts as signed.
@@ -348,7 +351,9 @@ func (s *step) append(
 		envelope.CommandOffset = rec.Offset
 		envelope.Partition = part.number
 		envelope.LastOfCommand = i == len(result.events)-1
-		eventRecord := s.enc.Event(envelope, part.topics.Events)
+		logged := *envelope
+		logged.Data = result.loggedBodies[i]
+		eventRecord := s.enc.Event(&logged, part.topics.Events)
 		s.emit(eventRecord)
 		part.overlay.events = append(part.overlay.events, appendedEvent{
 			stream: result.changes[result.changeIndexes[i]].after.id,
@@ -362,6 +367,7 @@ func (s *step) append(
 	}
 
 	s.scratch.refs = outcome.Events
+	part.overlay.keys = append(part.overlay.keys, result.keys...)
 	for _, streamChange := range result.changes {
 		part.overlay.streams[streamChange.after.id] = streamChange.after
 		if streamChange.after.id == subject.id {

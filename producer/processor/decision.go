@@ -7,6 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -31,6 +32,10 @@ type decision struct {
 	changes       []change
 	events        []event.Envelope
 	changeIndexes []int
+	// loggedBodies[i] is the body of events[i] as it is written to the log, with its personal fields encrypted. keys are
+	// the keys of these fields.
+	loggedBodies [][]byte
+	keys         []personal.Key
 	// others are the streams, besides the subject, to which a transaction has sent a step. They are also set after a
 	// rejection.
 	others []event.StreamKey
@@ -49,6 +54,7 @@ func (d *decision) reset() {
 		changes:       d.changes[:0],
 		events:        d.events[:0],
 		changeIndexes: d.changeIndexes[:0],
+		loggedBodies:  d.loggedBodies[:0],
 		others:        d.others[:0],
 	}
 }
@@ -182,12 +188,17 @@ func (s *step) addEvent(part *partition, att *attempt, changeIndex int, id event
 		envelope.Type, envelope.ContentType, data, err = target.typ.Codec.EncodeEvent(buf, body)
 		return data, err
 	})
+	logged := envelope.Data
+	if err == nil && target.typ.Personal {
+		logged, err = s.encrypt(envelope, body)
+	}
+
 	if err != nil {
 		return s.reportBug(part, att, fmt.Errorf("encode an event: %w", err),
 			"an event could not be recorded; the server's log has the reason")
 	}
 
-	result.bytes += len(envelope.Data)
+	result.bytes += len(logged)
 	result.refBytes += len(envelope.Type) + refSize
 	if att.transaction {
 		envelope.Transaction = event.Transaction{Type: cmd.Type, Aggregate: cmd.Aggregate, Stream: cmd.Stream}
@@ -196,9 +207,9 @@ func (s *step) addEvent(part *partition, att *attempt, changeIndex int, id event
 
 	limit := part.limits.eventBytes
 	switch {
-	case len(envelope.Data) > limit:
+	case len(logged) > limit:
 		return event.Reject(producer.CodeEventTooLarge, "the event %s would have %d bytes; at most %d are allowed",
-			envelope.Type, len(envelope.Data), limit)
+			envelope.Type, len(logged), limit)
 	case result.refBytes > limit:
 		return event.Reject(producer.CodeEventTooLarge,
 			"the command would append too many events for its outcome to list them")
@@ -210,6 +221,7 @@ func (s *step) addEvent(part *partition, att *attempt, changeIndex int, id event
 	target.Version = envelope.Version
 	target.bytes += len(envelope.Data)
 	result.events = append(result.events, envelope)
+	result.loggedBodies = append(result.loggedBodies, logged)
 	result.changeIndexes = append(result.changeIndexes, changeIndex)
 	return nil
 }

@@ -272,6 +272,7 @@ func (w *worker) tryRestore(ctx context.Context, owned *ownedPartition, lookup *
 	}
 
 	rs := restorer{
+		cipher:       w.p.cfg.Cipher,
 		opts:         w.p.cfg.Kafka,
 		admin:        w.p.admin,
 		group:        w.p.cfg.group,

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/schemas"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -69,6 +70,8 @@ type overlay struct {
 	// streams are the changed streams in their new states, and events are the appended events in order.
 	streams map[event.StreamKey]*loadedStream
 	events  []appendedEvent
+	// keys are the new keys of the personal fields in these events.
+	keys []personal.Key
 	// claims are the changes of the unique index, in order. claimants maps each value to the last stream that claimed
 	// it.
 	claims    []claim
@@ -131,6 +134,7 @@ func (p *partition) abort() {
 	p.overlay.events = p.overlay.events[:0]
 	p.overlay.accepted = p.overlay.accepted[:0]
 	p.overlay.claims = nil
+	p.overlay.keys = nil
 }
 
 // load returns the stream's current state from the overlay, the cache or the store. For a stream in the store, it

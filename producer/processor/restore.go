@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 )
 
@@ -25,6 +26,8 @@ type restorer struct {
 	admin *kgo.Client
 	group string
 	log   *slog.Logger
+	// cipher decrypts the personal fields of events. It is nil in a program without personal data.
+	cipher personal.Cipher
 	// topicInfo describes the partition's topics. replaceStore replaces a store that was built before the log was
 	// recovered from a loss of data.
 	topicInfo
@@ -368,6 +371,18 @@ func (rs *restorer) readTail(ctx context.Context, storeLoader *loader, log bound
 			next = next[1:]
 		}
 	}
+	events := personal.Decrypter{Cipher: rs.cipher, Next: func(env *event.Envelope) error {
+		if !env.LastOfCommand {
+			return storeLoader.event(env, nil)
+		}
+
+		outcome, err := loadOutcomesBefore(sortKey(env.Offset < loss.Events, env.CommandOffset))
+		if err != nil {
+			return err
+		}
+
+		return storeLoader.event(env, outcome)
+	}}
 	var names record.Names
 	var env event.Envelope
 	eventsSpan := partitionlog.Span{
@@ -383,17 +398,12 @@ func (rs *restorer) readTail(ctx context.Context, storeLoader *loader, log bound
 				return nil
 			}
 
-			var outcome *event.Outcome
-			if env.LastOfCommand {
-				var err error
-				outcome, err = loadOutcomesBefore(sortKey(env.Offset < loss.Events, env.CommandOffset))
-				if err != nil {
-					return err
-				}
-			}
-
-			return storeLoader.event(&env, outcome)
+			return events.Add(readCtx, &env)
 		})
+	if err == nil {
+		err = events.Flush(readCtx)
+	}
+
 	if err == nil {
 		// Load the outcomes that follow the last event, and wait for the reader's result.
 		_, err = loadOutcomesBefore(math.MaxInt64)

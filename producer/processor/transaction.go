@@ -68,6 +68,9 @@ func (w *worker) transaction(
 
 	failure := t.decideAll(fetches)
 	if failure == nil {
+		failure = t.storeKeys(ctx)
+	}
+	if failure == nil {
 		failure = t.writeAndCommit(ctx)
 	}
 

@@ -105,6 +105,7 @@ func newWorker(p *Processor, index int) *worker {
 	}
 	w.step.traces = traces{tracer: p.cfg.Tracer, group: p.cfg.group}
 	w.step.reject = p.cfg.Reject
+	w.step.cipher = p.cfg.Cipher
 	w.step.auth = authChecker{keys: p.cfg.Principals, authorize: p.cfg.Authorize}
 	// The signature of a command covers its variant. Without keys, everyone who may publish may also choose the
 	// variant.

@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // transaction is the state of one Kafka transaction: the records that it has sent, and the changes to the dead letters
@@ -72,46 +73,73 @@ func (t *transactor) processBatch(ctx context.Context, fetches kgo.Fetches) erro
 		return err
 	}
 
-	for it := fetches.RecordIter(); !it.Done(); {
+	polled, err := t.readWanted(ctx, fetches)
+	if err != nil {
+		return t.end(ctx, tx, err)
+	}
+
+	for _, next := range polled {
 		// Handlers that time out make a batch slow. Nothing has been written yet, so there is nothing to finish.
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 
-		rec := it.Next()
-		assigned := t.assignments.get(topicPartition{rec.Topic, rec.Partition})
-		if assigned == nil {
-			return t.end(ctx, tx, fmt.Errorf("%w: a partition was revoked", event.ErrFenced))
-		}
-
-		if err := t.processEvent(tx, assigned, rec); err != nil {
-			return t.end(ctx, tx, err)
-		}
+		t.processEvent(tx, next.assigned, next.recorded)
 	}
 
 	return t.end(ctx, tx, nil)
 }
 
-// processEvent reacts to an event, or dead-letters it. An error aborts the transaction.
-func (t *transactor) processEvent(tx *transaction, assigned *assignment, rec *kgo.Record) error {
-	var recorded event.Recorded
-	if wanted, err := t.parseIfWanted(assigned, rec, &recorded); err != nil || !wanted {
-		return err
+// polledEvent is an event that the reactor wants, with its partition.
+type polledEvent struct {
+	assigned *assignment
+	recorded *event.Recorded
+}
+
+// readWanted returns the polled events that the reactor wants, with their personal fields decrypted. An error aborts
+// the transaction, so that the events are polled again.
+func (t *transactor) readWanted(ctx context.Context, fetches kgo.Fetches) ([]polledEvent, error) {
+	var polled []polledEvent
+	var envelopes []*event.Envelope
+	recorded := &event.Recorded{}
+	for it := fetches.RecordIter(); !it.Done(); {
+		rec := it.Next()
+		assigned := t.assignments.get(topicPartition{rec.Topic, rec.Partition})
+		if assigned == nil {
+			return nil, fmt.Errorf("%w: a partition was revoked", event.ErrFenced)
+		}
+
+		wanted, err := t.parseIfWanted(assigned, rec, recorded)
+		if err != nil {
+			return nil, err
+		}
+		if !wanted {
+			continue
+		}
+
+		polled = append(polled, polledEvent{assigned: assigned, recorded: recorded})
+		envelopes = append(envelopes, &recorded.Envelope)
+		recorded = &event.Recorded{}
 	}
 
+	return polled, personal.Decrypt(ctx, t.reactor.cfg.Cipher, envelopes...)
+}
+
+// processEvent reacts to an event, or dead-letters it.
+func (t *transactor) processEvent(tx *transaction, assigned *assignment, recorded *event.Recorded) {
 	t.awaited = t.awaited || recorded.Awaited
 	changes := tx.change(assigned)
-	existing, exists := assigned.deadLetters.at(rec.Offset)
+	existing, exists := assigned.deadLetters.at(recorded.Offset)
 	switch {
 	case exists && existing.Stream == recorded.Key() && existing.version == recorded.Version:
-		return nil // an earlier transaction has dead-lettered the event, although it seemed to be aborted
+		return // an earlier transaction has dead-lettered the event, although it seemed to be aborted
 	case exists:
 		// The dead letter refers to another event, which had this offset before the log lost records. Remove it from
 		// the topic, unless this event is dead-lettered below and so replaces it.
-		assigned.deadLetters.remove(rec.Offset)
+		assigned.deadLetters.remove(recorded.Offset)
 		defer func() {
-			if len(changes.put) == 0 || changes.put[len(changes.put)-1].Offset != rec.Offset {
-				changes.remove = append(changes.remove, rec.Offset)
+			if len(changes.put) == 0 || changes.put[len(changes.put)-1].Offset != recorded.Offset {
+				changes.remove = append(changes.remove, recorded.Offset)
 			}
 		}()
 	}
@@ -125,10 +153,10 @@ func (t *transactor) processEvent(tx *transaction, assigned *assignment, rec *kg
 		changes.put = append(changes.put,
 			blockedPointer(recorded.Key(), recorded.Offset, recorded.Version, firstOffset))
 		tx.deadLettered++
-		return nil
+		return
 	}
 
-	records, err := t.recordsFor(assigned, &recorded, nil)
+	records, err := t.recordsFor(assigned, recorded, nil)
 	if err != nil {
 		changes.newlyBlocked[recorded.Key()] = recorded.Offset
 		changes.put = append(changes.put, failedPointer(recorded.Key(), recorded.Offset, recorded.Version, err, 1))
@@ -136,11 +164,10 @@ func (t *transactor) processEvent(tx *transaction, assigned *assignment, rec *kg
 		t.reactor.cfg.Logger.Error("reacting to an event failed; its stream is dead-lettered",
 			"aggregate", assigned.aggregate, "stream", recorded.Key(),
 			"partition", assigned.partition, "offset", recorded.Offset, "error", err)
-		return nil
+		return
 	}
 
 	tx.send(assigned, recorded.Offset, records)
-	return nil
 }
 
 // parseIfWanted parses an event's headers into recorded, and reports whether the reactor wants the event. An event of

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/schemas"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -91,6 +92,8 @@ type Config struct {
 	// reactor checks for such commands. The pause doubles with each retry. After ten retries, only an operator can
 	// retry it.
 	ResendAfter time.Duration
+	// Cipher decrypts the personal fields of events. It is nil in a program without personal data.
+	Cipher personal.Cipher
 	// Sign, if set, signs each command by setting its Auth, as principal.Signer does for ServiceName. If it fails,
 	// the event is dead-lettered. Without it, commands are unsigned.
 	Sign func(c *event.Command, contentType string, body []byte) error

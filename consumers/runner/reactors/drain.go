@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // drainLimit is how many dead letters are retried in one transaction.
@@ -97,7 +98,7 @@ func (t *transactor) retryEvents(
 			continue
 		}
 
-		records, err := t.reactAgain(assigned, &ptr, recs[ptr.Offset])
+		records, err := t.reactAgain(ctx, assigned, &ptr, recs[ptr.Offset])
 		if err != nil {
 			changes.newlyBlocked[ptr.Stream] = ptr.Offset
 			failed := failedPointer(ptr.Stream, ptr.Offset, ptr.version, err, ptr.Attempts+1)
@@ -125,7 +126,12 @@ func (t *transactor) retryEvents(
 
 // reactAgain reacts to a dead letter with the current code. If the reactor no longer wants the event's type, there are
 // no records. rec is nil if the log has lost the event.
-func (t *transactor) reactAgain(assigned *assignment, ptr *pointer, rec *kgo.Record) ([]*kgo.Record, error) {
+func (t *transactor) reactAgain(
+	ctx context.Context,
+	assigned *assignment,
+	ptr *pointer,
+	rec *kgo.Record,
+) ([]*kgo.Record, error) {
 	if rec == nil {
 		return nil, fmt.Errorf("%w: the log no longer has a record at %s/%d@%d",
 			event.ErrCorrupt, assigned.topic, assigned.partition, ptr.Offset)
@@ -145,6 +151,10 @@ func (t *transactor) reactAgain(assigned *assignment, ptr *pointer, rec *kgo.Rec
 			event.ErrUnknownType, recorded.ID(), recorded.Type)
 	case !t.reactor.wants[assigned.aggregate][recorded.Type]:
 		return nil, nil
+	}
+
+	if err := personal.Decrypt(ctx, t.reactor.cfg.Cipher, &recorded.Envelope); err != nil {
+		return nil, err
 	}
 
 	return t.recordsFor(assigned, &recorded, ptr.commandIDs)

@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -218,7 +219,7 @@ func (r *Reactor) resend(ctx context.Context, client *kgo.Client, letters []reco
 		var enc record.Encoder
 		var commands, tombstones []*kgo.Record
 		for _, letter := range chunk {
-			command, err := r.deriveAgain(letter, events[letter.Cause.Event])
+			command, err := r.deriveAgain(ctx, letter, events[letter.Cause.Event])
 			if err != nil {
 				if firstErr == nil {
 					firstErr = fmt.Errorf("%w: the dead-lettered command %s to %s cannot be sent again: %w",
@@ -288,13 +289,17 @@ func (r *Reactor) readCauses(
 
 // deriveAgain reacts to the event of a dead-lettered command with the current code, and returns the command with the
 // same ID. rec is the event's record, or nil if the log does not contain it.
-func (r *Reactor) deriveAgain(letter record.DeadLetter, rec *kgo.Record) (*outgoing, error) {
+func (r *Reactor) deriveAgain(ctx context.Context, letter record.DeadLetter, rec *kgo.Record) (*outgoing, error) {
 	if rec == nil {
 		return nil, fmt.Errorf("the log has no event at %s; drop the command", letter.Cause.Event)
 	}
 
 	var recorded event.Recorded
 	if err := record.ParseEvent(rec, letter.Cause.Event.Aggregate, nil, &recorded.Envelope); err != nil {
+		return nil, err
+	}
+
+	if err := personal.Decrypt(ctx, r.cfg.Cipher, &recorded.Envelope); err != nil {
 		return nil, err
 	}
 

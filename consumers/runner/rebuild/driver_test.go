@@ -732,7 +732,7 @@ func TestQueriesFollowASwitch(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	histories := readstore.NewHistory(f.store.Pool(), shoptest.Order)
+	histories := readstore.NewHistory(f.store.Pool(), nil, shoptest.Order)
 	isDeadLettered := func() bool {
 		ok, err := histories.IsDeadLettered(t.Context(), "orders", "order", "o-1")
 		if err != nil {

@@ -215,7 +215,7 @@ func throughHistory(t *testing.T, e event.Envelope) event.Envelope {
 	}))
 
 	ctx := principal.WithTenant(t.Context(), e.Tenant)
-	events, _, err := readstore.NewHistory(store.Pool(), l.Program.Types...).Events(ctx, e.Aggregate, e.Stream, 0, 1)
+	events, _, err := readstore.NewHistory(store.Pool(), nil, l.Program.Types...).Events(ctx, e.Aggregate, e.Stream, 0, 1)
 	l.must(err)
 	return events[0].Envelope
 }

@@ -51,7 +51,7 @@ func Stream(
 	}
 
 	var inHistory []event.Envelope
-	history := readstore.NewHistory(pool, aggregate)
+	history := readstore.NewHistory(pool, nil, aggregate)
 	for more := true; more; {
 		var page []readstore.Event
 		page, more, err = history.Events(ctx, aggregate.Name, id, event.Version(len(inHistory)), historyPageSize)

@@ -210,7 +210,7 @@ func (e *Env) historyLookup(
 			return nil, err
 		}
 		defer store.Close()
-		return readstore.NewHistory(store.Pool()).Followed(ctx, repeat, events)
+		return readstore.NewHistory(store.Pool(), nil).Followed(ctx, repeat, events)
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // The defaults of Config.MaxBody and Config.MaxBatchBody.
@@ -105,9 +106,10 @@ type Config struct {
 }
 
 // ReadPostgres sets the fields that are backed by PostgreSQL and shared by all aggregates: the history, the dead
-// letters and the progress of all read models. Live queries get a quarter of the connections.
-func (c *Config) ReadPostgres(pool pgschema.DB, waiter *readstore.Waiter) {
-	history := readstore.NewHistory(pool, c.Aggregates...)
+// letters and the progress of all read models. Live queries get a quarter of the connections. cipher is nil in a program
+// without personal data.
+func (c *Config) ReadPostgres(pool pgschema.DB, waiter *readstore.Waiter, cipher personal.Cipher) {
+	history := readstore.NewHistory(pool, cipher, c.Aggregates...)
 	c.History = history
 	c.DeadLetters = history
 	c.Connections = int(pool.Config().MaxConns)

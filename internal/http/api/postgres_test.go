@@ -65,7 +65,7 @@ func newLive(t *testing.T, change ...func(*Config)) *live {
 	}
 
 	cfg.Models = append(cfg.Models, salesModel)
-	cfg.ReadPostgres(pool, w)
+	cfg.ReadPostgres(pool, w, nil)
 	cfg.CustomQueries = []CustomQuery{salesOf(pool)}
 	for _, f := range change {
 		f(&cfg)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -86,6 +87,28 @@ func (h *History) State(
 		clause.add("version > ?", int64(snapshot.Version))
 	}
 
+	// A state with decrypted data is not cached, because the cache would not notice an erasure.
+	cacheable := at.EffectiveAt.IsZero()
+	events := personal.Decrypter{Cipher: h.cipher, Next: func(envelope *event.Envelope) (err error) {
+		if snapshot.State, err = typ.Replay(snapshot.State, envelope); err != nil {
+			return &EventError{
+				Aggregate: aggregate,
+				Stream:    stream,
+				Version:   envelope.Version,
+				Type:      envelope.Type,
+				Err:       err,
+			}
+		}
+
+		snapshot.Version = envelope.Version
+		snapshot.RecordedTime = envelope.RecordedTime
+		if cacheable {
+			h.cache.add(typ, address, snapshot)
+		}
+
+		return nil
+	}}
+
 	// Rows are folded as they arrive, so that a long stream is never in memory as a whole.
 	rows, _ := h.pool.Query(ctx, eventSelect+clause.String()+` ORDER BY version`, clause.args...)
 	defer rows.Close()
@@ -111,25 +134,17 @@ func (h *History) State(
 			continue
 		}
 
-		if snapshot.State, err = typ.Replay(snapshot.State, &envelope); err != nil {
-			return aggregates.Snapshot{}, &EventError{
-				Aggregate: aggregate,
-				Stream:    stream,
-				Version:   envelope.Version,
-				Type:      envelope.Type,
-				Err:       err,
-			}
-		}
-
-		snapshot.Version = envelope.Version
-		snapshot.RecordedTime = envelope.RecordedTime
-		if at.EffectiveAt.IsZero() {
-			h.cache.add(typ, address, snapshot)
+		cacheable = cacheable && !personal.IsEncrypted(envelope.Data)
+		if err := events.Add(ctx, &envelope); err != nil {
+			return aggregates.Snapshot{}, err
 		}
 	}
 
 	if err := rows.Err(); err != nil {
 		return aggregates.Snapshot{}, StoreError(ctx, action, err)
+	}
+	if err := events.Flush(ctx); err != nil {
+		return aggregates.Snapshot{}, err
 	}
 	if snapshot.Version > 0 && snapshot.Version >= at.Version {
 		return snapshot, nil

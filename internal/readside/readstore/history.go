@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // HistoryModel is the read model of History. It reads every aggregate type.
@@ -20,14 +21,16 @@ var HistoryModel = Model{Name: "history"}
 // History reads the events and outcomes of streams from the projection "history". Its methods read the streams of the
 // tenant in the context, and fail with event.ErrNoTenant if a tenant is required and missing.
 type History struct {
-	pool  pgschema.DB
-	types map[string]*aggregates.Type
-	cache stateCache
+	pool   pgschema.DB
+	cipher personal.Cipher
+	types  map[string]*aggregates.Type
+	cache  stateCache
 }
 
-// NewHistory returns a History that reads the streams of these aggregate types through the pool.
-func NewHistory(pool pgschema.DB, types ...*aggregates.Type) *History {
-	h := &History{pool: pool, types: make(map[string]*aggregates.Type, len(types))}
+// NewHistory returns a History that reads the streams of these aggregate types through the pool. cipher decrypts
+// the personal fields of events. It may be nil if no method is called that decodes encrypted events.
+func NewHistory(pool pgschema.DB, cipher personal.Cipher, types ...*aggregates.Type) *History {
+	h := &History{pool: pool, cipher: cipher, types: make(map[string]*aggregates.Type, len(types))}
 	for _, t := range types {
 		h.types[t.Name] = t
 	}
@@ -66,13 +69,13 @@ func (h *History) Events(
 
 	rows, _ := h.pool.Query(ctx, eventSelect+whereStream+`AND version > $4 ORDER BY version LIMIT $5`, aggregate,
 		string(stream), address.Tenant, int64(after), limit+1)
-	events, more, err = collect(rows, limit, h.scanEvent, eventBytes)
+	events, more, err = collect(rows, limit, scanEvent, eventBytes)
 	if err != nil {
 		return nil, false, StoreError(ctx, fmt.Sprintf("events of %s/%s", aggregate, stream), err)
 	}
 
 	if len(events) > 0 {
-		return events, more, nil
+		return events, more, h.decode(ctx, events)
 	}
 
 	if after > 0 { // the page is empty, but the stream may have earlier events
@@ -101,7 +104,7 @@ func (h *History) LastPage(
 	rows, _ := h.pool.Query(ctx,
 		eventSelect+whereStream+`AND ($5::bigint = 0 OR version < $5) ORDER BY version DESC LIMIT $4`,
 		aggregate, string(stream), address.Tenant, limit, int64(beforeVersion))
-	events, _, err := collect(rows, limit, h.scanEvent, eventBytes)
+	events, _, err := collect(rows, limit, scanEvent, eventBytes)
 	if err != nil || len(events) == 0 {
 		return 0, StoreError(ctx, fmt.Sprintf("latest events of %s/%s", aggregate, stream), err)
 	}
@@ -112,19 +115,33 @@ func (h *History) LastPage(
 // eventBytes returns the size that an event adds to a page (see PageBytes).
 func eventBytes(e *Event) int { return len(e.Data) }
 
-// scanEvent reads a row of eventSelect, and decodes the event. A decoding error is stored in Event.Err.
-func (h *History) scanEvent(row pgx.CollectableRow) (scanned Event, err error) {
-	if err := scanEnvelope(row, &scanned.Envelope); err != nil {
-		return scanned, err
+// scanEvent reads a row of eventSelect. It does not decode the event.
+func scanEvent(row pgx.CollectableRow) (scanned Event, err error) {
+	err = scanEnvelope(row, &scanned.Envelope)
+	return scanned, err
+}
+
+// decode decrypts and decodes events. A decoding error is stored in Event.Err.
+func (h *History) decode(ctx context.Context, events []Event) error {
+	envelopes := make([]*event.Envelope, len(events))
+	for i := range events {
+		envelopes[i] = &events[i].Envelope
 	}
 
-	typ, err := h.typeByName(scanned.Aggregate)
-	if err != nil {
-		return scanned, err
+	if err := personal.Decrypt(ctx, h.cipher, envelopes...); err != nil {
+		return err
 	}
 
-	scanned.Body, scanned.Err = typ.Codec.DecodeEvent(&scanned.Envelope)
-	return scanned, nil
+	for i := range events {
+		typ, err := h.typeByName(events[i].Aggregate)
+		if err != nil {
+			return err
+		}
+
+		events[i].Body, events[i].Err = typ.Codec.DecodeEvent(&events[i].Envelope)
+	}
+
+	return nil
 }
 
 // scanEnvelope reads a row of eventSelect.

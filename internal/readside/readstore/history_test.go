@@ -25,7 +25,7 @@ import (
 
 func TestEvents(t *testing.T) {
 	s, pool := side(t)
-	h := readstore.NewHistory(pool, shoptest.Types()...)
+	h := readstore.NewHistory(pool, nil, shoptest.Types()...)
 	s.Command("order", "o1", place("c1", "1.00"), day(0))
 	for i := range 4 {
 		s.Command("order", "o1", &orderv1.AnnotateOrder{Text: strings.Repeat("x", i+1)}, day(i))
@@ -104,7 +104,7 @@ func TestEvents(t *testing.T) {
 // Events and outcomes have the variant that decided them.
 func TestVariantThatDecided(t *testing.T) {
 	s, pool := side(t)
-	h := readstore.NewHistory(pool, shoptest.Types()...)
+	h := readstore.NewHistory(pool, nil, shoptest.Types()...)
 	events, o := s.Decide("order", "o1", place("c1", "1.00"), day(0), day(0))
 	events[0].Variant = "shipping=v2@c1"
 	o.Variant = "shipping=v2@c1"
@@ -125,7 +125,7 @@ func TestVariantThatDecided(t *testing.T) {
 // one.
 func TestStateBeforeTheFirstEvent(t *testing.T) {
 	s, pool := side(t)
-	h := readstore.NewHistory(pool, shoptest.Types()...)
+	h := readstore.NewHistory(pool, nil, shoptest.Types()...)
 	placed, _ := s.Decide("order", "o1", place("c1", "1.00"), day(5), day(10))
 	noted, _ := s.Decide("order", "o1", &orderv1.AnnotateOrder{Text: "early"}, day(2), day(11))
 	late, _ := s.Decide("customer", "c1", purchase("o1", 1, usd("1"), day(5)), day(5), day(10))
@@ -157,7 +157,7 @@ func TestStateBeforeTheFirstEvent(t *testing.T) {
 //	recorded  day 10     day 11          day 12           day 13
 func TestStateAsOf(t *testing.T) {
 	s, pool := side(t)
-	h := readstore.NewHistory(pool, shoptest.Types()...)
+	h := readstore.NewHistory(pool, nil, shoptest.Types()...)
 	step := func(body any, happened, recorded int) {
 		var events []event.Recorded
 		switch b := body.(type) {
@@ -229,7 +229,7 @@ func TestStateAsOf(t *testing.T) {
 
 func TestOutcomes(t *testing.T) {
 	s, pool := side(t)
-	h := readstore.NewHistory(pool, shoptest.Types()...)
+	h := readstore.NewHistory(pool, nil, shoptest.Types()...)
 	accepted := s.Command("order", "o1", place("c1", "1.00"), day(0))
 	got, err := h.Outcome(t.Context(), "order", "o1", accepted.CommandID, "")
 	want := accepted
@@ -382,7 +382,7 @@ func TestStreamBeginsDuringRead(t *testing.T) {
 		{EffectiveAt: day(1)},
 	} {
 		id = event.StreamID(fmt.Sprint("o", i))
-		if _, err := readstore.NewHistory(db, shoptest.Types()...).State(t.Context(), "order", id,
+		if _, err := readstore.NewHistory(db, nil, shoptest.Types()...).State(t.Context(), "order", id,
 			at); !errors.Is(err, event.ErrNotFound) || queries != 2*(i+1) {
 			t.Errorf("%+v: %v, after %d queries", at, err, queries)
 		}

@@ -85,9 +85,12 @@ func (h *History) related(
 
 	rows, _ := h.pool.Query(ctx, sql, correlation, aggregates, after.Time, after.Aggregate, after.Stream,
 		int64(after.Version), limit+1, tenant)
-	events, more, err := collect(rows, limit, h.scanEvent, eventBytes)
+	events, more, err := collect(rows, limit, scanEvent, eventBytes)
 	if err != nil {
 		return Page[Event]{}, StoreError(ctx, fmt.Sprintf("events related by %q", correlation), err)
+	}
+	if err := h.decode(ctx, events); err != nil {
+		return Page[Event]{}, err
 	}
 	if !more {
 		return Page[Event]{Items: events}, nil

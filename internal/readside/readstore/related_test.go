@@ -16,7 +16,7 @@ import (
 // pages.
 func TestRelated(t *testing.T) {
 	s, pool := side(t)
-	h := readstore.NewHistory(pool, shoptest.Types()...)
+	h := readstore.NewHistory(pool, nil, shoptest.Types()...)
 	add := func(order string, at int, correlation, command string) {
 		t.Helper()
 		events, _ := s.Decide("order", order, place("c1", "1.00"), day(at), day(at))
@@ -89,7 +89,7 @@ func TestRelated(t *testing.T) {
 // What has followed from a command are the events of the given types, and the commands that were rejected.
 func TestFollowed(t *testing.T) {
 	s, pool := side(t)
-	h := readstore.NewHistory(pool, shoptest.Types()...)
+	h := readstore.NewHistory(pool, nil, shoptest.Types()...)
 	placed, _ := s.Decide("order", "o1", place("c1", "1.00"), day(1), day(1))
 	placed[0].CausationID = "first"
 	s.Apply("history", placed...)

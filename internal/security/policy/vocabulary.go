@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // Names that every vocabulary contains.
@@ -110,6 +111,10 @@ func NewVocabulary(types []*aggregates.Type, readModels ...ReadModel) (*Vocabula
 		vocabulary.declareAggregate(&text, t, r)
 	}
 
+	if slices.ContainsFunc(types, func(t *aggregates.Type) bool { return t.Personal }) {
+		vocabulary.declareErasure(&text)
+	}
+
 	for _, model := range readModels {
 		fmt.Fprintln(&text)
 		vocabulary.declareQuery(&text, model, groupRead)
@@ -162,6 +167,10 @@ func (v *Vocabulary) declareAggregate(schemaText *strings.Builder, aggregate *ag
 	allCommands := aggregate.Name + "." + groupCommands
 	v.declareGroup(schemaText, allCommands, groupCommands)
 	for _, c := range aggregate.Commands {
+		if c.Type == personal.ForgetType { // see declareErasure
+			continue
+		}
+
 		v.commands[c.Type] = aggregate.Name
 		v.declareAction(schemaText, c.Type, allCommands)
 		fmt.Fprintf(schemaText,
@@ -172,6 +181,18 @@ func (v *Vocabulary) declareAggregate(schemaText *strings.Builder, aggregate *ag
 	model := ReadModel{Name: aggregate.Plural, Relations: res.relations}
 	v.declareQuery(schemaText, model, groupRead)
 	v.declareQuery(schemaText, model, groupHistory)
+}
+
+// declareErasure writes the action for the command that erases personal data, which several aggregates can have. The
+// action is in no group, because an erasure cannot be undone, and a permission for all commands must not include it.
+func (v *Vocabulary) declareErasure(schemaText *strings.Builder) {
+	const entity = "PersonalData"
+	v.resources[entity] = resource{typ: entity}
+	v.commands[personal.ForgetType] = entity
+	fmt.Fprintf(schemaText, "\n// The personal data in a stream.\nentity %s = {\n  %s: Bool,\n};\n", entity, attrExists)
+	v.declareAction(schemaText, personal.ForgetType)
+	fmt.Fprintf(schemaText, " appliesTo {\n  principal: [%s, %s, %s], resource: [%s], context: {%s: Bool}\n};\n",
+		typeUser, typeService, typeAnonymous, entity, attrBackdated)
 }
 
 // addRelations collects the relations of all aggregates and read models. All read models share an entity type, so a

@@ -11,6 +11,7 @@ import (
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	descriptorpb "google.golang.org/protobuf/types/descriptorpb"
 	reflect "reflect"
+	sync "sync"
 	unsafe "unsafe"
 )
 
@@ -21,6 +22,53 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Personal states whose personal data a field contains.
+type Personal struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of a string field in the same message, which contains the ID of the data subject. If it is empty, the ID
+	// of the stream is the ID of the subject.
+	Subject       string `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Personal) Reset() {
+	*x = Personal{}
+	mi := &file_cqrsflow_v1_options_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Personal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Personal) ProtoMessage() {}
+
+func (x *Personal) ProtoReflect() protoreflect.Message {
+	mi := &file_cqrsflow_v1_options_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Personal.ProtoReflect.Descriptor instead.
+func (*Personal) Descriptor() ([]byte, []int) {
+	return file_cqrsflow_v1_options_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *Personal) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
 var file_cqrsflow_v1_options_proto_extTypes = []protoimpl.ExtensionInfo{
 	{
 		ExtendedType:  (*descriptorpb.FieldOptions)(nil),
@@ -28,6 +76,14 @@ var file_cqrsflow_v1_options_proto_extTypes = []protoimpl.ExtensionInfo{
 		Field:         77301,
 		Name:          "cqrsflow.v1.prepared",
 		Tag:           "varint,77301,opt,name=prepared",
+		Filename:      "cqrsflow/v1/options.proto",
+	},
+	{
+		ExtendedType:  (*descriptorpb.FieldOptions)(nil),
+		ExtensionType: (*Personal)(nil),
+		Field:         77302,
+		Name:          "cqrsflow.v1.personal",
+		Tag:           "bytes,77302,opt,name=personal",
 		Filename:      "cqrsflow/v1/options.proto",
 	},
 }
@@ -39,24 +95,48 @@ var (
 	//
 	// optional bool prepared = 77301;
 	E_Prepared = &file_cqrsflow_v1_options_proto_extTypes[0]
+	// Marks a field of an event or a state as personal data, which is encrypted in the log and can be erased. Write
+	// [(cqrsflow.v1.personal).subject = "customer_id"], or [(cqrsflow.v1.personal) = {}] if the stream is the subject.
+	//
+	// optional cqrsflow.v1.Personal personal = 77302;
+	E_Personal = &file_cqrsflow_v1_options_proto_extTypes[1]
 )
 
 var File_cqrsflow_v1_options_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_v1_options_proto_rawDesc = "" +
 	"\n" +
-	"\x19cqrsflow/v1/options.proto\x12\vcqrsflow.v1\x1a google/protobuf/descriptor.proto:;\n" +
-	"\bprepared\x12\x1d.google.protobuf.FieldOptions\x18\xf5\xdb\x04 \x01(\bR\bpreparedB=Z;github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1;cqrsflowv1b\x06proto3"
+	"\x19cqrsflow/v1/options.proto\x12\vcqrsflow.v1\x1a google/protobuf/descriptor.proto\"$\n" +
+	"\bPersonal\x12\x18\n" +
+	"\asubject\x18\x01 \x01(\tR\asubject:;\n" +
+	"\bprepared\x12\x1d.google.protobuf.FieldOptions\x18\xf5\xdb\x04 \x01(\bR\bprepared:R\n" +
+	"\bpersonal\x12\x1d.google.protobuf.FieldOptions\x18\xf6\xdb\x04 \x01(\v2\x15.cqrsflow.v1.PersonalR\bpersonalB=Z;github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1;cqrsflowv1b\x06proto3"
 
+var (
+	file_cqrsflow_v1_options_proto_rawDescOnce sync.Once
+	file_cqrsflow_v1_options_proto_rawDescData []byte
+)
+
+func file_cqrsflow_v1_options_proto_rawDescGZIP() []byte {
+	file_cqrsflow_v1_options_proto_rawDescOnce.Do(func() {
+		file_cqrsflow_v1_options_proto_rawDescData = protoimpl.X.CompressGZIP(unsafe.Slice(unsafe.StringData(file_cqrsflow_v1_options_proto_rawDesc), len(file_cqrsflow_v1_options_proto_rawDesc)))
+	})
+	return file_cqrsflow_v1_options_proto_rawDescData
+}
+
+var file_cqrsflow_v1_options_proto_msgTypes = make([]protoimpl.MessageInfo, 1)
 var file_cqrsflow_v1_options_proto_goTypes = []any{
-	(*descriptorpb.FieldOptions)(nil), // 0: google.protobuf.FieldOptions
+	(*Personal)(nil),                  // 0: cqrsflow.v1.Personal
+	(*descriptorpb.FieldOptions)(nil), // 1: google.protobuf.FieldOptions
 }
 var file_cqrsflow_v1_options_proto_depIdxs = []int32{
-	0, // 0: cqrsflow.v1.prepared:extendee -> google.protobuf.FieldOptions
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	0, // [0:1] is the sub-list for extension extendee
+	1, // 0: cqrsflow.v1.prepared:extendee -> google.protobuf.FieldOptions
+	1, // 1: cqrsflow.v1.personal:extendee -> google.protobuf.FieldOptions
+	0, // 2: cqrsflow.v1.personal:type_name -> cqrsflow.v1.Personal
+	3, // [3:3] is the sub-list for method output_type
+	3, // [3:3] is the sub-list for method input_type
+	2, // [2:3] is the sub-list for extension type_name
+	0, // [0:2] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
 }
 
@@ -71,12 +151,13 @@ func file_cqrsflow_v1_options_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cqrsflow_v1_options_proto_rawDesc), len(file_cqrsflow_v1_options_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   0,
-			NumExtensions: 1,
+			NumMessages:   1,
+			NumExtensions: 2,
 			NumServices:   0,
 		},
 		GoTypes:           file_cqrsflow_v1_options_proto_goTypes,
 		DependencyIndexes: file_cqrsflow_v1_options_proto_depIdxs,
+		MessageInfos:      file_cqrsflow_v1_options_proto_msgTypes,
 		ExtensionInfos:    file_cqrsflow_v1_options_proto_extTypes,
 	}.Build()
 	File_cqrsflow_v1_options_proto = out.File

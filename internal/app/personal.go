@@ -1,0 +1,44 @@
+package app
+
+import (
+	"fmt"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+)
+
+// cipherFeature returns the feature that encrypts personal data, or nil.
+func (p *Program) cipherFeature() *Feature {
+	for _, feature := range p.Features {
+		if feature.Cipher != nil {
+			return feature
+		}
+	}
+
+	return nil
+}
+
+// checkCipher returns an error if personal fields would be written to the log as clear text.
+func (p *Program) checkCipher() error {
+	for _, typ := range p.Types {
+		if typ.Personal && p.cipherFeature() == nil {
+			return fmt.Errorf("%w: the aggregate %q has fields with the option (cqrsflow.v1.personal): add "+
+				"personaldata.Part() to the parts of the program", event.ErrConfig, typ.Name)
+		}
+	}
+
+	return nil
+}
+
+// OpenCipher returns the cipher of personal data for a subcommand that reads or writes events without a running
+// process. The cipher is nil if the program has no such feature. Unless there is an error, the caller must call
+// release.
+func (p *Program) OpenCipher(settings *config.Settings) (cipher personal.Cipher, release func(), err error) {
+	feature := p.cipherFeature()
+	if feature == nil {
+		return nil, func() {}, nil
+	}
+
+	return feature.Cipher(settings)
+}

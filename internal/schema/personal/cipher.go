@@ -1,0 +1,72 @@
+package personal
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+)
+
+// EncryptedPrefix begins the body of an event whose personal fields are encrypted. It is the tag of the reserved field
+// 536870911, which is the largest field number of protobuf. The field contains a cqrsflow.v1.EncryptedFields.
+const EncryptedPrefix = "\xfa\xff\xff\xff\x0f"
+
+// IsEncrypted reports whether the body of an event has encrypted fields.
+func IsEncrypted(body []byte) bool {
+	return len(body) >= len(EncryptedPrefix) && string(body[:len(EncryptedPrefix)]) == EncryptedPrefix
+}
+
+// Key is a new data key. It encrypts the fields of one subject in one event, and is never used again.
+type Key struct {
+	ID     [16]byte
+	Secret secret.Bytes
+	// Subject is the ID of the data subject.
+	Subject string
+	// Address, Version and RecordedTime are those of the event.
+	Address      event.Address
+	Version      event.Version
+	RecordedTime time.Time
+}
+
+// Cipher encrypts and decrypts the personal fields of events. It is safe for concurrent use.
+type Cipher interface {
+	// Encrypt returns the body of an event with its personal fields encrypted, and the new keys. The body in e must be
+	// protobuf, and marks must describe its type. If no personal field is set, Encrypt returns e.Data and no keys. It
+	// does no I/O. The error wraps event.ErrInvalid if the ID of a subject is invalid. If the ID is empty, the stream
+	// is the subject.
+	Encrypt(e *event.Envelope, marks *Marks) (body []byte, keys []Key, err error)
+	// StoreKeys stores new keys durably. It must succeed before their events are committed. It can be repeated.
+	StoreKeys(ctx context.Context, keys []Key) error
+	// Decrypt replaces the Data of encrypted events by new slices with the clear bodies. The fields of an erased
+	// subject are empty. If a body has been altered, the event stays encrypted, so that decoding it fails.
+	//
+	// If a key cannot be read, is missing or cannot be unwrapped, the error wraps event.ErrUnavailable. The events that
+	// need such a key stay encrypted, and the caller must try them again later. The other events are decrypted.
+	Decrypt(ctx context.Context, events []*event.Envelope) error
+}
+
+// ErrNoCipher means that a program without the feature personaldata has met an encrypted event. That is normal during
+// the update that adds the feature, so the error wraps event.ErrUnavailable, and readers wait.
+var ErrNoCipher = fmt.Errorf("%w: it has encrypted personal data, which only a program with personaldata.Part() can read",
+	event.ErrUnavailable)
+
+// Decrypt calls cipher.Decrypt for the events that are encrypted. cipher is nil in a program without personal data.
+func Decrypt(ctx context.Context, cipher Cipher, events ...*event.Envelope) error {
+	var encrypted []*event.Envelope
+	for _, e := range events {
+		if IsEncrypted(e.Data) {
+			encrypted = append(encrypted, e)
+		}
+	}
+
+	switch {
+	case len(encrypted) == 0:
+		return nil
+	case cipher == nil:
+		return fmt.Errorf("event %s of %s: %w", encrypted[0].ID(), encrypted[0].Aggregate, ErrNoCipher)
+	default:
+		return cipher.Decrypt(ctx, encrypted)
+	}
+}

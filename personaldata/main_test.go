@@ -1,0 +1,14 @@
+package personaldata_test
+
+import (
+	"testing"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/cqrsflowtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
+	"github.com/cqrsflow/cqrsflow/personaldata"
+)
+
+func TestMain(m *testing.M) {
+	cqrsflowtest.Main(m, cqrsflow.Config{}, hotel.Parts(personaldata.Part())...)
+}

@@ -1,0 +1,80 @@
+package personaldata_test
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/cqrsflowtest"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
+	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
+	"github.com/cqrsflow/cqrsflow/query"
+)
+
+func TestMarksNeedThePart(t *testing.T) {
+	_, err := cqrsflow.New(cqrsflow.Config{}, hotel.Parts()...)
+	if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "personaldata.Part()") {
+		t.Errorf("got %v, want a configuration error that names personaldata.Part()", err)
+	}
+}
+
+func TestOnlyTheLogIsEncrypted(t *testing.T) {
+	const name = "Quirinal"
+	booked, err := cqrsflowtest.Client(t, hotel.Bookings).Do(t.Context(), "encrypted", &hotelv1.Book{
+		GuestId:    "encrypted-1",
+		Contact:    &hotelv1.Contact{Name: name},
+		Rooms:      map[string]*hotelv1.Companion{"7": {GuestId: "encrypted-2", Name: name}},
+		PriceCents: 100,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if got := booked.State.GetContact().GetName(); got != name {
+		t.Fatalf("the response has the name %q, want %q", got, name)
+	}
+
+	bookings := cqrsflowtest.Read(t, hotel.Bookings)
+	reads := map[string][]query.Option{
+		"list":           {query.After(booked.Position)},
+		"temporal query": {query.After(booked.Position), query.AtVersion(1)},
+	}
+	for read, options := range reads {
+		t.Run(read, func(t *testing.T) {
+			row, err := bookings.State(t.Context(), "encrypted", options...)
+			if err != nil || !proto.Equal(row.State, booked.State) {
+				t.Errorf("got %v, %v; want %v", row.State, err, booked.State)
+			}
+		})
+	}
+
+	t.Run("stored event", func(t *testing.T) {
+		pool, err := cqrsflowtest.Start(t).App.Pool(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		var data []byte
+		const sql = `SELECT data FROM cqrsflow_views.all_history_events WHERE stream = 'encrypted'`
+		if err := pool.QueryRow(t.Context(), sql).Scan(&data); err != nil {
+			t.Fatal(err)
+		}
+
+		if bytes.Contains(data, []byte(name)) {
+			t.Errorf("the event contains the name: %q", data)
+		}
+	})
+}
+
+func TestPersonalFieldNeedsItsSubject(t *testing.T) {
+	withoutSubject := &hotelv1.Book{Contact: &hotelv1.Contact{Name: "Quirinal"}}
+	_, err := cqrsflowtest.Client(t, hotel.Bookings).Do(t.Context(), "no-subject", withoutSubject)
+	if _, rejected := errors.AsType[*event.Rejection](err); !rejected {
+		t.Errorf("got %v, want a rejection", err)
+	}
+}
