@@ -59,6 +59,8 @@ func (c Config) Part() cqrsflow.Part {
 		Keys:   func(dir, id string) ([]string, error) { return app.MakeKey(dir, keysFile, id) },
 		Cipher: openCipher,
 		Start:  start,
+
+		Commands: subcommands,
 	})
 }
 
