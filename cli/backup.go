@@ -76,23 +76,11 @@ func (c *backupCmd) verify(env *subcommand.Env, steps *progress.Steps) ([]backup
 // take adds an increment to the backup. It reads from the configured servers. If none are configured, it reads from the
 // embedded servers of `cqrsflow dev`, and starts these servers if they are not running.
 func (c *backupCmd) take(env *subcommand.Env, steps *progress.Steps) (_ backup.Increment, err error) {
-	settings, findErr := c.Settings.Find(env, "backup", "kafka.brokers")
-	if embedded := env.Program.Feature("embedded"); findErr != nil && embedded != nil {
-		settings, err = c.Settings.Load(env, standardDefaults)
-		if err != nil {
-			return backup.Increment{}, err
-		}
-
-		stop, startErr := embedded.Offline(env.Ctx, settings, slog.New(slog.DiscardHandler))
-		if startErr != nil {
-			return backup.Increment{}, startErr
-		}
-		defer func() { err = errors.Join(err, stop()) }()
+	settings, stop, err := c.Settings.FindOrStart(env, "backup", "kafka.brokers")
+	if err != nil {
+		return backup.Increment{}, err
 	}
-
-	if settings == nil || !settings.Has("kafka.brokers") {
-		return backup.Increment{}, findErr
-	}
+	defer func() { err = errors.Join(err, stop()) }()
 
 	taken, err := backup.Take(env.Ctx, backupSystem(env, settings, steps), c.Dir, c.Without...)
 	return taken, subcommand.WithKafkaHint(explainInterruption(err))

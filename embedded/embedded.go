@@ -47,9 +47,10 @@ func Servers() cqrsflow.Part { return Config{}.Part() }
 // Part is like [Servers], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
 	return app.FeaturePart[cqrsflow.Part](app.Feature{
-		Name:    "embedded",
-		Start:   start,
-		Offline: startOfflineKafka,
+		Name:            "embedded",
+		Start:           start,
+		Offline:         startOfflineKafka,
+		OfflinePostgres: startOfflinePostgres,
 		Settings: config.Section{
 			Title:  "Embedded servers",
 			About:  "Kafka and PostgreSQL inside the process (embedded.Servers), as in 'cqrsflow dev'.",
@@ -244,4 +245,26 @@ func startOfflineKafka(ctx context.Context, cfg *config.Settings, log *slog.Logg
 
 	cfg.Kafka.Brokers = []string{broker.Addr()}
 	return broker.Close, nil
+}
+
+// startOfflinePostgres is like startOfflineKafka, for PostgreSQL.
+func startOfflinePostgres(ctx context.Context, cfg *config.Settings, log *slog.Logger) (stop func() error, err error) {
+	if found, _ := datadir.Contents(cfg, datadir.Postgres); cfg.Has("postgres.url") || len(found) == 0 {
+		return func() error { return nil }, nil
+	}
+
+	// A dev that is starting must not replace this server with its own.
+	lock, err := datadir.LockServers(cfg)
+	if err != nil {
+		return nil, err
+	}
+
+	dir := filepath.Join(cfg.General.Data, datadir.Postgres)
+	database, err := postgres.Start(ctx, postgres.Config{DataDir: dir, Logger: log})
+	if err != nil {
+		return nil, errors.Join(err, lock.Release())
+	}
+
+	cfg.Postgres.URL = database.URL()
+	return func() error { return errors.Join(database.Close(), lock.Release()) }, nil
 }

@@ -61,6 +61,8 @@ func (c Config) Part() cqrsflow.Part {
 		Start:  start,
 
 		Commands: subcommands,
+
+		ClientSecrets: map[string]string{keystore.KeysSetting: keysFile},
 	})
 }
 

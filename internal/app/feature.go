@@ -44,6 +44,9 @@ type Feature struct {
 	Commands func(*Program) []Command
 	// Keys creates the feature's keys in dir, unless they exist, and returns their paths. New keys get the given ID.
 	Keys func(dir, id string) ([]string, error)
+	// ClientSecrets lists the secret settings that subcommands take from `cqrsflow dev`. It maps the key of each
+	// setting to the file that the feature passes to Process.Secret.
+	ClientSecrets map[string]string
 	// Doctor checks the feature's dependencies for the roles of a process, without changing anything. It returns the
 	// name of the checked dependency, or "" if there is nothing to check. The process is not running: only its Program,
 	// Settings and Log are set.
@@ -55,9 +58,10 @@ type Feature struct {
 	Backup *Backup
 	// Start is called before a process starts anything. It registers steps with Process.At.
 	Start func(*Process) error
-	// Offline starts the embedded Kafka of a process that is not running, for `cqrsflow recover`, and sets the broker's
-	// address in the settings.
-	Offline func(context.Context, *config.Settings, *slog.Logger) (stop func() error, err error)
+	// Offline starts the embedded Kafka of a process that is not running, for subcommands such as `cqrsflow recover`,
+	// and sets the broker's address in the settings. OfflinePostgres does the same for PostgreSQL. Call it only after
+	// Offline has started a broker, which proves that the process is not running.
+	Offline, OfflinePostgres func(context.Context, *config.Settings, *slog.Logger) (stop func() error, err error)
 }
 
 // Searcher is a search index.

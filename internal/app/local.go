@@ -2,6 +2,9 @@ package app
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -26,9 +29,36 @@ func (p *Process) Secret(value *string, file, prefix string) (err error) {
 	return err
 }
 
+// LocalSecrets returns the features' ClientSecrets that a Local process has created in a data directory, by key.
+func (p *Program) LocalSecrets(dataDir string) (map[string]string, error) {
+	secrets := map[string]string{}
+	for _, feature := range p.Features {
+		for key, file := range feature.ClientSecrets {
+			content, err := os.ReadFile(filepath.Join(dataDir, datadir.Secrets, file))
+			if errors.Is(err, fs.ErrNotExist) {
+				continue
+			}
+			if err != nil {
+				return nil, fmt.Errorf("read the setting %s of dev: %w", key, err)
+			}
+
+			secrets[key] = string(content)
+		}
+	}
+
+	return secrets, nil
+}
+
 // DevFile returns the addresses and secrets that the command line needs to use a Local process and its servers.
 func (p *Process) DevFile() devfile.File {
 	settings := p.Settings
+	secrets := map[string]string{}
+	for _, feature := range p.Program.Features {
+		for key := range feature.ClientSecrets {
+			secrets[key] = settings.Text(key)
+		}
+	}
+
 	return devfile.File{
 		PID:           os.Getpid(),
 		Server:        p.URL,
@@ -38,6 +68,7 @@ func (p *Process) DevFile() devfile.File {
 		Postgres:      settings.Postgres.URL,
 		Token:         settings.Client.Token,
 		PrincipalKeys: settings.Principals.Keys,
+		Secrets:       secrets,
 		Started:       time.Now().UTC(),
 	}
 }

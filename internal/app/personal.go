@@ -19,10 +19,13 @@ func (p *Program) cipherFeature() *Feature {
 	return nil
 }
 
+// HasCipher reports whether the program has the feature that encrypts personal data.
+func (p *Program) HasCipher() bool { return p.cipherFeature() != nil }
+
 // checkCipher returns an error if personal fields would be written to the log as clear text.
 func (p *Program) checkCipher() error {
 	for _, typ := range p.Types {
-		if typ.Personal && p.cipherFeature() == nil {
+		if typ.Personal && !p.HasCipher() {
 			return fmt.Errorf("%w: the aggregate %q has fields with the option (cqrsflow.v1.personal): add "+
 				"personaldata.Part() to the parts of the program", event.ErrConfig, typ.Name)
 		}

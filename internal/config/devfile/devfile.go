@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"net/url"
 	"os"
@@ -35,9 +36,11 @@ type File struct {
 	Postgres string `json:"postgres"`
 	// Token grants access to the operations port and to the HTTP API, where the caller is the principal "service:cli".
 	// PrincipalKeys are the keys with which clients sign commands as that principal.
-	Token         string    `json:"token"`
-	PrincipalKeys string    `json:"principalKeys"`
-	Started       time.Time `json:"started"`
+	Token         string `json:"token"`
+	PrincipalKeys string `json:"principalKeys"`
+	// Secrets are the secret settings of features that subcommands need, by key.
+	Secrets map[string]string `json:"secrets,omitempty"`
+	Started time.Time         `json:"started"`
 }
 
 // checkOwnership returns an error if dir contains a dev.json that cqrsflow did not create. The data directory can be
@@ -147,7 +150,7 @@ func Find(dir string) (*File, error) {
 
 // Settings returns the settings of a client that connects to this dev, by key. Explicit settings take precedence.
 func (f *File) Settings() map[string]string {
-	return map[string]string{
+	settings := map[string]string{
 		"server":         f.Server,
 		"ops.url":        f.Ops,
 		"token":          f.Token,
@@ -156,4 +159,6 @@ func (f *File) Settings() map[string]string {
 		"prefix":         f.Prefix,
 		"postgres.url":   f.Postgres,
 	}
+	maps.Copy(settings, f.Secrets)
+	return settings
 }
