@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -66,6 +65,7 @@ type Group struct {
 	mu struct {
 		sync.Mutex
 		stopping bool
+		closed   bool // all closers have been called
 		running  [stageCount][]*component
 		closers  []closer
 		errs     []error
@@ -143,11 +143,35 @@ func (g *Group) start(stage Stage, name string, run func(ctx context.Context) er
 }
 
 // OnClose registers fn to be called after all components have ended. Functions are called in reverse order, so a client
-// closes after its users and before its server.
+// closes after its users and before its server. If the group has already called all functions, OnClose calls fn itself.
 func (g *Group) OnClose(name string, fn func() error) {
 	g.mu.Lock()
+	closed := g.mu.closed
+	if !closed {
+		g.mu.closers = append(g.mu.closers, closer{name, fn})
+	}
+	g.mu.Unlock()
+
+	if closed {
+		g.close(closer{name, fn})
+	}
+}
+
+// nextCloser removes and returns the function that was registered last. A component can register a function while the
+// group stops.
+func (g *Group) nextCloser() (next closer, ok bool) {
+	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.mu.closers = append(g.mu.closers, closer{name, fn})
+
+	last := len(g.mu.closers) - 1
+	if last < 0 {
+		g.mu.closed = true
+		return closer{}, false
+	}
+
+	next = g.mu.closers[last]
+	g.mu.closers = g.mu.closers[:last]
+	return next, true
 }
 
 // Fail records a failure and makes Wait stop the group.
@@ -178,13 +202,12 @@ func (g *Group) Wait(ctx context.Context) error {
 
 	g.mu.Lock()
 	g.mu.stopping = true
-	closers := slices.Clone(g.mu.closers)
 	g.mu.Unlock()
 	for stage := range stageCount {
 		g.stop(stage)
 	}
 
-	for _, c := range slices.Backward(closers) {
+	for c, ok := g.nextCloser(); ok; c, ok = g.nextCloser() {
 		g.close(c)
 	}
 

@@ -70,6 +70,26 @@ func TestStopsStageByStage(t *testing.T) {
 	})
 }
 
+func TestLateResourcesAreClosed(t *testing.T) {
+	j := &journal{}
+	g := New(Config{})
+	g.Go(Drain, "worker", func(ctx context.Context) error {
+		<-ctx.Done()
+		g.OnClose("pool", func() error { j.add("opened during the stop"); return nil })
+		return nil
+	})
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := g.Wait(ctx); err != nil {
+		t.Error(err)
+	}
+
+	g.OnClose("pool", func() error { j.add("opened after the stop"); return nil })
+	if d := cmp.Diff([]string{"opened during the stop", "opened after the stop"}, j.lines); d != "" {
+		t.Errorf("(-want +got):\n%s", d)
+	}
+}
+
 func TestFirstFailureStopsTheRest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := &journal{}
