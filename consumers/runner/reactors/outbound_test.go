@@ -476,6 +476,21 @@ func TestOutboundUsesFirstOnlyOnce(t *testing.T) {
 	f.awaitRecovered(waiting)
 }
 
+func TestOutboundWarnsOfAnotherTopic(t *testing.T) {
+	f := newOutboundFixture(t, nil)
+	f.createTopic(1, nil)
+	f.pay(1, 1)
+	_, stop := start(t, f.cfg)
+	f.assertPublished(versions(1, 1, 1))
+	stop()
+
+	f.cfg.Outbound.Topic = "public.renamed"
+	start(t, f.cfg)
+	logtest.Until(t, "the former topic is logged", func() bool {
+		return strings.Contains(f.logs.String(), "former="+publicTopic)
+	})
+}
+
 // afterResponse is a hook that a Kafka client calls after it has read a response.
 type afterResponse func(kmsg.Key)
 

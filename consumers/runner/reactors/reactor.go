@@ -222,6 +222,7 @@ func (r *Reactor) prepare(ctx context.Context) error {
 		return err
 	}
 
+	r.warnIfTopicChanged(states)
 	committed, err := r.fetchOffsets(ctx, adm)
 	if err != nil {
 		return err

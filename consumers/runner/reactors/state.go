@@ -23,6 +23,8 @@ import (
 // distinguishes a new outbound topic from one that has lost its offsets, and must not publish everything again.
 type outboundState struct {
 	Format int `json:"format"`
+	// Topic is the name of the Kafka topic. It is empty in a record that a restore has written.
+	Topic string `json:"topic,omitempty"`
 	// Problem explains why nothing can be published. Other roles cannot find that out themselves, because they may use
 	// another Kafka user.
 	Problem string `json:"problem,omitempty"`
@@ -37,7 +39,7 @@ func stateKey(name string) string { return name + "=state" }
 // record returns the state record of an outbound topic for a log.
 func (s outboundState) record(prefix, name, log string) *kgo.Record {
 	s.Format = format
-	value, _ := json.Marshal(s) // a number and a string cannot fail
+	value, _ := json.Marshal(s) // a number and strings cannot fail
 	partition := topicPartition{topology.TopicsOf(prefix, log).DeadLetters, statePartition}
 	return partition.record([]byte(stateKey(name)), value)
 }
@@ -50,6 +52,7 @@ func StateRecord(prefix, name, log string) *kgo.Record {
 
 // writeState writes the state record of each log, except for logs that still depend on Config.First.
 func (r *Reactor) writeState(ctx context.Context, state outboundState) error {
+	state.Topic = r.Topic()
 	var records []*kgo.Record
 	for topic, log := range r.topics {
 		needsFirst := len(r.uncommittedStarts[topic]) > 0 && r.cfg.From == reactor.Unspecified
@@ -81,6 +84,17 @@ func (r *Reactor) writeState(ctx context.Context, state outboundState) error {
 	}
 
 	return nil
+}
+
+// warnIfTopicChanged logs a warning if the outbound topic has published to another Kafka topic before.
+func (r *Reactor) warnIfTopicChanged(states map[string]outboundState) {
+	for _, state := range states {
+		if state.Topic != "" && state.Topic != r.Topic() {
+			r.cfg.Logger.Warn("the outbound topic continues in another Kafka topic, which lacks the earlier records; "+
+				"to publish all events again, change its Name, too", "former", state.Topic, "topic", r.Topic())
+			return
+		}
+	}
 }
 
 // reportLostPosition writes the problem to the state records, unless they already contain it.
