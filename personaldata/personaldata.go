@@ -114,6 +114,7 @@ func start(p *app.Process) error {
 		return nil
 	}
 
+	startDroppingVersions(p)
 	p.At(app.Configure, func(context.Context) error {
 		return p.Secret(&config.Of[Config](p.Settings).Keys, keysFile, "dev:")
 	})

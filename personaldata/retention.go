@@ -2,23 +2,127 @@ package personaldata
 
 import (
 	"context"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/topology"
 )
+
+// The values of Remainder.Place for the copies of clear text. docs/personal-data.md describes them.
+const (
+	placeCommands       = "commands"
+	placeOutcomes       = "outcomes"
+	placeSnapshots      = "snapshots"
+	placeLocalStores    = "local-stores"
+	placeVersion        = "projection-version"
+	placeSearchFiles    = "search-index-files"
+	placePostgresFiles  = "postgres-files"
+	placeInboundRecords = "inbound-records"
+)
+
+// backgroundDelay is added to every date. It covers the work that removes the data, such as a snapshot round or Kafka's
+// log cleaner, which normally begins within minutes.
+const backgroundDelay = 24 * time.Hour
 
 // findRemainders returns the places that can still contain clear text after an erasure, apart from dead letters, keys
 // and backups. logs are the names of the logs with erased streams (aggregates.Type.Log), and erasedAt is the recorded
 // time of the last Forgotten event. The process must have a Kafka client, which it has in all roles but the gateway.
 // The error wraps event.ErrUnavailable if Kafka or PostgreSQL cannot be reached.
-func findRemainders(_ context.Context, _ *app.Process, logs []string, _ time.Time) ([]Remainder, error) {
+func findRemainders(ctx context.Context, p *app.Process, logs []string, erasedAt time.Time) ([]Remainder, error) {
 	if len(logs) == 0 {
 		return nil, nil
 	}
 
+	remainders, err := findTopicRemainders(ctx, p, logs, erasedAt)
+	if err != nil {
+		return nil, fmt.Errorf("read the retention of the topics: %w", err)
+	}
+
+	remainders = append(remainders, Remainder{
+		Place: placeLocalStores,
+		// An unused store can be opened once more, and then be set aside as damaged.
+		Until: erasedAt.Add(2*personal.UnusedStoreAge + backgroundDelay),
+		Description: "The local stores of the role command lose the data within hours if they are in use, and are " +
+			"deleted otherwise. A data directory in which that role no longer runs must be deleted by hand.",
+	})
+
+	versions, err := findVersionRemainders(ctx, p, logs)
+	if err != nil {
+		return nil, err
+	}
+
+	remainders = append(remainders, versions...)
+	remainders = append(remainders, Remainder{
+		Place: placePostgresFiles,
+		Description: "No query returns the old rows of lists and projections, but PostgreSQL keeps them in its files " +
+			"until it reuses the space, and in its write-ahead log and its own backups. VACUUM FULL rewrites the files.",
+	})
+	if len(p.Program.Inbounds()) > 0 {
+		remainders = append(remainders, Remainder{
+			Place: placeInboundRecords,
+			Description: "Records of inbound topics that wait or are dead letters are stored unchanged until they are " +
+				"processed or dropped. `cqrsflow dead-letters list` shows them.",
+		})
+	}
+
+	return remainders, nil
+}
+
+// findTopicRemainders returns one remainder each for the commands, the outcomes and the snapshots of the logs.
+func findTopicRemainders(ctx context.Context, p *app.Process, logs []string, erasedAt time.Time) ([]Remainder, error) {
+	lifetimes, err := p.Program.Topology(p.Client, p.Settings).Lifetimes(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	if p.Local {
+		for topic := range lifetimes {
+			lifetimes[topic] = topology.Lifetime{
+				Problem: "the embedded Kafka never deletes records; `cqrsflow dev --reset` deletes all data",
+			}
+		}
+	}
+
+	var commands, outcomes, snapshots []topology.Lifetime
+	for _, log := range logs {
+		topics := topology.TopicsOf(p.Settings.General.Prefix, log)
+		commands = append(commands, lifetimes[topics.Commands])
+		outcomes = append(outcomes, lifetimes[topics.Outcomes])
+		snapshots = append(snapshots, lifetimes[topics.Snapshots])
+	}
+
 	return []Remainder{
-		{Place: "commands", Description: "Commands stay in their topics until the retention ends."},
-		{Place: "outcomes", Description: "Outcomes stay in their topics until the retention ends."},
-		{Place: "snapshots", Description: "Old states stay in the snapshots topics until Kafka compacts them."},
+		topicRemainder(placeCommands, "Commands stay in Kafka", commands, erasedAt),
+		topicRemainder(placeOutcomes, "Outcomes, which can include states, stay in Kafka", outcomes, erasedAt),
+		topicRemainder(placeSnapshots, "Old states stay in Kafka's snapshots topics", snapshots, erasedAt),
 	}, nil
+}
+
+// topicRemainder returns the remainder for the topics of one kind. statement begins the description.
+func topicRemainder(place, statement string, lifetimes []topology.Lifetime, erasedAt time.Time) Remainder {
+	var longest time.Duration
+	var problems []string
+	for _, lifetime := range lifetimes {
+		longest = max(longest, lifetime.Max)
+		if lifetime.Problem != "" && !slices.Contains(problems, lifetime.Problem) {
+			problems = append(problems, lifetime.Problem)
+		}
+	}
+
+	if len(problems) > 0 {
+		return Remainder{
+			Place:       place,
+			Description: statement + " without a known limit: " + strings.Join(problems, "; ") + ".",
+		}
+	}
+
+	return Remainder{
+		Place:       place,
+		Until:       erasedAt.Add(longest + backgroundDelay),
+		Description: statement + " until the brokers remove them, according to the settings of the topics.",
+	}
 }

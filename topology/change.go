@@ -16,7 +16,9 @@ import (
 // name the rejected setting only in free text, so createTopics cannot identify it, and leaves out one more setting with
 // each attempt. The settings that Kafka hosting providers forbid most often come first. The cleanup policy is not
 // optional, because some providers do not allow changing it later.
-var optionalSettings = []string{uncleanElection, minISR, timestampType, retentionBytes, retentionMS}
+var optionalSettings = []string{
+	compactionLagMS, segmentMS, uncleanElection, minISR, timestampType, retentionBytes, retentionMS,
+}
 
 // isSettingRejected reports whether err means that the brokers reject a setting or its value.
 func isSettingRejected(err error) bool {
@@ -151,6 +153,13 @@ func (t *Topology) rejectedSettingFinding(change Change, name string, rejection 
 
 	topics := TopicsOf(t.cfg.Prefix, change.Aggregate)
 	kind := topicKind(slices.Index(topics.All(), change.Topic))
+	if wanted := (setting{name, want}); t.cfg.keepsPersonalData(change.Aggregate, kind, wanted, got) {
+		finding.Level = Note
+		finding.Message = fmt.Sprintf("%s; Kafka rejects the change (%v), so contact the topic's administrator",
+			describeKeeping(change.Topic, wanted, got), rejection)
+		return finding
+	}
+
 	if isHarmless(kind, name, got) {
 		finding.Level = Note
 		finding.Message = fmt.Sprintf("%s of topic %s stays %s, because Kafka rejects %s; nothing is at risk",

@@ -48,6 +48,9 @@ type Config struct {
 	CommandRetention time.Duration
 	// Layouts contains the layout of each aggregate type and boundary, by name. The default is the zero Layout.
 	Layouts map[string]Layout
+	// Personal contains the names of the aggregate types and boundaries with personal data. Their commands and outcomes
+	// are kept for at most MaxPersonalRetention, and Apply shortens a longer retention. See personal.go.
+	Personal []string
 }
 
 // withDefaults returns a copy of the Config in which the zero fields have their default values.
@@ -114,6 +117,8 @@ const (
 	timestampType   = "message.timestamp.type"
 	minISR          = "min.insync.replicas"
 	uncleanElection = "unclean.leader.election.enable"
+	segmentMS       = "segment.ms"
+	compactionLagMS = "max.compaction.lag.ms"
 )
 
 // appendTime is the value of timestampType with which records get the broker's time.
@@ -133,16 +138,16 @@ const (
 // setting is a topic setting and its intended value.
 type setting struct{ name, value string }
 
-// settings returns the settings for a topic of that kind, in the order in which they are shown.
-func (c Config) settings(kind topicKind) []setting {
+// settings returns the settings for an aggregate type's topic of that kind, in the order in which they are shown.
+func (c Config) settings(aggregate string, kind topicKind) []setting {
 	var settings []setting
 	switch kind {
 	case eventsKind: // the event store: nothing is ever deleted
 		settings = []setting{{cleanupPolicy, "delete"}, {retentionMS, "-1"}, {retentionBytes, "-1"}}
 	case commandsKind, outcomesKind:
 		retention := int64(-1)
-		if c.CommandRetention >= 0 {
-			retention = c.CommandRetention.Milliseconds()
+		if duration := c.commandRetention(aggregate); duration >= 0 {
+			retention = duration.Milliseconds()
 		}
 
 		settings = []setting{
@@ -152,6 +157,10 @@ func (c Config) settings(kind topicKind) []setting {
 		}
 	case snapshotsKind, deadLettersKind:
 		settings = []setting{{cleanupPolicy, "compact"}}
+	}
+
+	if c.isPersonal(aggregate) {
+		settings = append(settings, personalSettings(kind)...)
 	}
 
 	// With the producer's timestamp, a command that is backdated to 1997 would expire immediately.

@@ -81,8 +81,8 @@ type Plan struct {
 }
 
 // Plan compares the existing topics with the configured ones, without changing anything. A plan never deletes, never
-// shortens retention, and never changes the number of partitions or replicas of a topic. If that would be necessary, it
-// reports a problem instead.
+// shortens retention (except for Config.Personal), and never changes the number of partitions or replicas of a topic.
+// If that would be necessary, it reports a problem instead.
 func (t *Topology) Plan(ctx context.Context) (Plan, error) {
 	seen, err := t.observe(ctx, includeSettings)
 	if err != nil {
@@ -169,7 +169,7 @@ func (c Config) createChange(aggregate, topic string, kind topicKind, partitions
 		Replication: c.Replication,
 		Settings:    map[string]string{},
 	}
-	for _, s := range c.settings(kind) {
+	for _, s := range c.settings(aggregate, kind) {
 		change.Settings[s.name] = s.value
 	}
 
@@ -202,7 +202,7 @@ func (c Config) planSettings(plan *Plan, aggregate, name string, kind topicKind,
 		Settings:  map[string]string{},
 		Was:       map[string]string{},
 	}
-	for _, setting := range c.settings(kind) {
+	for _, setting := range c.settings(aggregate, kind) {
 		got, known := found.settings[setting.name]
 		if !known || got == setting.value {
 			continue
@@ -217,8 +217,12 @@ func (c Config) planSettings(plan *Plan, aggregate, name string, kind topicKind,
 			Got:       got,
 		}
 		switch setting.name {
+		case segmentMS, compactionLagMS:
+			if !isLonger(got, setting.value) {
+				continue // stricter than configured
+			}
 		case retentionMS, retentionBytes:
-			if isLonger(got, setting.value) {
+			if isLonger(got, setting.value) && !c.keepsPersonalData(aggregate, kind, setting, got) {
 				finding.Level = Note
 				finding.Message = fmt.Sprintf("topic %s keeps more than configured (%s is %s, not %s); reducing it "+
 					"deletes records, so that is left to you", name, setting.name, got, setting.value)

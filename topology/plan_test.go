@@ -26,7 +26,7 @@ func healthyCluster(c Config, aggregate string) *observed {
 			inSync:     3,
 			settings:   map[string]string{},
 		}
-		for _, s := range c.settings(topicKind(k)) {
+		for _, s := range c.settings(aggregate, topicKind(k)) {
 			found.settings[s.name] = s.value
 		}
 
@@ -330,7 +330,7 @@ func TestRetentionOfCommands(t *testing.T) {
 		c := Config{CommandRetention: keep}.withDefaults()
 		for _, k := range []topicKind{commandsKind, outcomesKind} {
 			got := map[string]string{}
-			for _, s := range c.settings(k) {
+			for _, s := range c.settings("order", k) {
 				got[s.name] = s.value
 			}
 

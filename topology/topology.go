@@ -71,6 +71,8 @@ type Actual struct {
 	TopicIDs map[string][16]byte
 	// SettingsUnchecked is true if the Kafka user may not describe the settings of the topics.
 	SettingsUnchecked bool
+	// KeepsPersonalData describes each setting that keeps erased personal data for longer than configured.
+	KeepsPersonalData []string
 }
 
 // Check returns the existing topics by aggregate type. Every role calls it when it starts.
@@ -100,7 +102,13 @@ func (t *Topology) Check(ctx context.Context) (map[string]Actual, error) {
 		return nil, err
 	}
 
-	return seen.check(t.cfg.Prefix, t.aggregates)
+	found, err := seen.check(t.cfg.Prefix, t.aggregates)
+	for aggregate, actual := range found {
+		actual.KeepsPersonalData = t.cfg.findKeeping(seen, aggregate)
+		found[aggregate] = actual
+	}
+
+	return found, err
 }
 
 // topicIDBytes is the length of a Kafka topic ID.

@@ -180,7 +180,7 @@ func (c Config) verifyTopic(aggregate, name string, kind topicKind, found observ
 			name, found.inSync, minISR, needed)
 	}
 
-	for _, setting := range c.settings(kind) {
+	for _, setting := range c.settings(aggregate, kind) {
 		got, known := found.settings[setting.name]
 		switch {
 		case !known:
@@ -188,6 +188,11 @@ func (c Config) verifyTopic(aggregate, name string, kind topicKind, found observ
 				setting.name, name, setting.value)
 		case got == setting.value:
 			// as configured
+		case c.keepsPersonalData(aggregate, kind, setting, got):
+			add(Note, setting.name, setting.value, got, "%s; run `cqrsflow topology apply`",
+				describeKeeping(name, setting, got))
+		case setting.name == segmentMS || setting.name == compactionLagMS:
+			// stricter than configured
 		case setting.name == minISR && parseNumber(got) > parseNumber(setting.value):
 			// stricter than configured
 		case (setting.name == retentionMS || setting.name == retentionBytes) && isLonger(got, setting.value):

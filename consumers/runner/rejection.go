@@ -1,10 +1,12 @@
 package runner
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // Rejections returns every *RejectionError in an error's tree. A sink reports several rejections with errors.Join.
@@ -37,6 +39,10 @@ func deadLetterRejected(drafted []*worker, rejections []*RejectionError) error {
 		}
 
 		w := drafted[i]
+		if w.reader.aggregate.Personal { // dead letters and logs outlive an erasure
+			rejection.Err = errors.New(personal.Redact(rejection.Err.Error()))
+		}
+
 		byWorker[w] = append(byWorker[w], rejection)
 	}
 

@@ -17,6 +17,7 @@ import (
 func (p *Program) Topology(client *kgo.Client, settings *config.Settings) *topology.Topology {
 	cfg := deployment.TopologyConfig(settings)
 	cfg.Layouts = p.Layouts()
+	cfg.Personal = p.PersonalLogs()
 	return topology.New(client, cfg, p.Names())
 }
 

@@ -64,7 +64,7 @@ type Config struct {
 	WindowCount int
 	WindowAge   time.Duration
 	// RoundEvents and RoundAge determine when a partition begins a snapshot round: after this number of events, or
-	// after this time if there was any event. Defaults 100,000 and 10 minutes.
+	// after this time if there was any event or the log has personal data. Defaults 100,000 and 10 minutes.
 	RoundEvents int
 	RoundAge    time.Duration
 	// RoundStep is how many snapshots of a round each transaction writes, 1 to 10,000. Default 500.

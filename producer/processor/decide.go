@@ -172,6 +172,10 @@ func (s *step) decide(
 		outcome.Code = code
 		outcome.Message = strings.ToValidUTF8(message, "\uFFFD")
 		outcome.Fields = fields
+		if part.typ.Personal {
+			redact(outcome)
+		}
+
 		return nil
 	}
 
@@ -368,6 +372,10 @@ func (s *step) append(
 
 	s.scratch.refs = outcome.Events
 	part.overlay.keys = append(part.overlay.keys, result.keys...)
+	if part.typ.Personal {
+		part.overlay.noteForgotten(result)
+	}
+
 	for _, streamChange := range result.changes {
 		part.overlay.streams[streamChange.after.id] = streamChange.after
 		if streamChange.after.id == subject.id {

@@ -218,7 +218,7 @@ func (p *partition) notedLoss() (l dataLoss, ok bool, err error) {
 }
 
 // replaceStore renames the store's directory and opens an empty store. The old store is kept, because it may be the
-// only remaining trace of the lost data.
+// only remaining trace of the lost data (but see sweep.go).
 func (p *Processor) replaceStore(part *partition) error {
 	if part.store != nil {
 		if err := part.store.Close(); err != nil {

@@ -72,6 +72,8 @@ type overlay struct {
 	events  []appendedEvent
 	// keys are the new keys of the personal fields in these events.
 	keys []personal.Key
+	// forgotten contains the streams with a Forgotten event among these events.
+	forgotten map[event.StreamKey]bool
 	// claims are the changes of the unique index, in order. claimants maps each value to the last stream that claimed
 	// it.
 	claims    []claim
@@ -135,6 +137,7 @@ func (p *partition) abort() {
 	p.overlay.accepted = p.overlay.accepted[:0]
 	p.overlay.claims = nil
 	p.overlay.keys = nil
+	p.overlay.forgotten = nil
 }
 
 // load returns the stream's current state from the overlay, the cache or the store. For a stream in the store, it
@@ -376,7 +379,7 @@ func (p *partition) commit() (err error) {
 		stream := p.overlay.streams[id]
 		// A state that was inline and has become too large needs a snapshot, because its earlier events are not stored.
 		snapshotDue := stream.inlined || stream.head.Version-stream.head.Snapshot >= p.limits.snapshotEvents
-		if stream.head.Inline == nil && snapshotDue {
+		if stream.head.Inline == nil && (snapshotDue || p.overlay.forgotten[id]) {
 			if err := p.putSnapshot(batch, stream); err != nil {
 				return err
 			}
@@ -400,6 +403,10 @@ func (p *partition) commit() (err error) {
 
 	if err := batch.Commit(); err != nil {
 		return err
+	}
+
+	if len(p.overlay.forgotten) > 0 {
+		p.store.Purge()
 	}
 
 	p.cp = *cp

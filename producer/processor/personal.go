@@ -14,7 +14,8 @@ import (
 )
 
 // Personal fields are encrypted only in the records of events. The overlay, the cache, the local store, outcomes and
-// snapshots contain clear text, so the processor reads keys only when it restores a partition.
+// snapshots contain clear text, so the processor reads keys only when it restores a partition. erasure.go removes
+// the clear text after a Forgotten event.
 
 // The limits of the attempts to store the keys of a transaction.
 const (

@@ -97,6 +97,10 @@ func (p *Processor) Run(ctx context.Context) error {
 		wg.Go(func() { w.run(ctx) })
 	}
 
+	if slices.ContainsFunc(p.cfg.Types, func(t *aggregates.Type) bool { return t.Personal }) {
+		wg.Go(func() { p.sweepStores(ctx) })
+	}
+
 	wg.Wait()
 	return nil
 }
@@ -179,7 +183,7 @@ func (p *Processor) acquire(ctx context.Context, typ *aggregates.Type, number in
 }
 
 // replaceDamagedStore renames a store that cannot be opened, and opens an empty store in its place. No data is lost,
-// because the log contains everything. The damaged store is kept for an investigation.
+// because the log contains everything. The damaged store is kept for an investigation (but see sweep.go).
 func (p *Processor) replaceDamagedStore(dir string, openErr error) (*store.Store, error) {
 	movedTo := dir + ".damaged-" + strconv.FormatInt(time.Now().Unix(), 10)
 	p.cfg.Logger.Error("the local store cannot be opened: moving it aside and rebuilding it from the log",

@@ -96,6 +96,8 @@ func (rs *restorer) restore(ctx context.Context, part *partition) (next int64, e
 		part.store.Indexes = func(key event.StreamKey) bool { return hasUniqueFields(part.typ, key) }
 	}
 
+	part.store.Personal = part.typ.Personal
+
 	// Here, err is the error from reading the checkpoint, which may have another format.
 	hasOtherVersion := reusable && cp.StateVersion != part.typ.Version
 	if err != nil || hasOtherVersion {
@@ -139,6 +141,12 @@ func (rs *restorer) restore(ctx context.Context, part *partition) (next int64, e
 	if hasUnique {
 		if err := part.reindex(ctx, rs.log); err != nil {
 			return 0, err
+		}
+	}
+
+	if part.typ.Personal {
+		if err := part.eraseLoaded(ctx, rs.log); err != nil {
+			return 0, fmt.Errorf("restore %s: remove erased personal data: %w", part, err)
 		}
 	}
 

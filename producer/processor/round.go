@@ -78,8 +78,17 @@ func (p *partition) isRoundDue(now time.Time) bool {
 		return true
 	}
 
-	events := p.eventsSinceRound()
-	return events >= p.limits.roundEvents || (events > 0 && now.Sub(p.round.beganAt) >= p.limits.roundAge)
+	isOld := now.Sub(p.round.beganAt) >= p.limits.roundAge
+	return p.eventsSinceRound() >= p.limits.roundEvents || (isOld && p.needsTimedRound())
+}
+
+// needsTimedRound reports whether a round begins when the last round has reached its maximum age.
+//
+// With personal data, an idle partition needs rounds, too, although they write only a marker. Kafka never compacts the
+// active segment of a partition, and closes that segment only when another record arrives. Without these markers, the
+// snapshots from before an erasure would stay until the next command.
+func (p *partition) needsTimedRound() bool {
+	return p.eventsSinceRound() > 0 || (p.typ.Personal && p.cp.Events > 0)
 }
 
 // nextRound returns the partition whose snapshot round has waited longest, if there is one, and how long the worker may
@@ -104,7 +113,7 @@ func (w *worker) nextRound(now time.Time) (next *ownedPartition, maxWait time.Du
 			if next == nil || owned.part.round.advancedAt.Before(next.part.round.advancedAt) {
 				next = owned
 			}
-		case owned.part.eventsSinceRound() > 0:
+		case owned.part.needsTimedRound():
 			maxWait = min(maxWait, owned.part.round.beganAt.Add(owned.part.limits.roundAge).Sub(now))
 		}
 	}
@@ -175,6 +184,10 @@ func (p *partition) advanceRound(now time.Time, maxSnapshots int, emit emit) (er
 			if rec == nil {
 				current.incomplete = true
 				step.unwritten = append(step.unwritten, mark)
+				if p.typ.Personal { // the stream's last snapshot may contain erased data, so delete it
+					emit(&kgo.Record{Topic: p.topics.Snapshots, Partition: p.number, Key: []byte(mark.Stream())})
+				}
+
 				continue
 			}
 
@@ -304,6 +317,11 @@ func (p *partition) recordRound(batch *store.Batch) error {
 // the store.
 func (p *partition) lastRound(now time.Time) (round, error) {
 	r := round{beganAt: now}
+	if p.typ.Personal {
+		// Begin a round at once. Otherwise frequent restarts could keep erased data in the snapshots topic forever.
+		r.beganAt = now.Add(-p.limits.roundAge)
+	}
+
 	encoded, ok, err := p.store.Note(store.LastRound)
 	if ok {
 		r.lastMarker = &cqrsflowv1.CheckpointMarker{}

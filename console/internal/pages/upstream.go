@@ -9,6 +9,7 @@ import (
 	"io"
 	"mime"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -138,6 +139,10 @@ func (c *call) request(method, path string, in, out any, header ...string) (http
 // unavailable returns the problem for a missing response. It logs a warning unless the browser has canceled the
 // request, which happens often while the user moves the version slider.
 func (c *call) unavailable(r *http.Request, err error) *problem {
+	if requestErr, ok := errors.AsType[*url.Error](err); ok {
+		err = requestErr.Err // The URL contains search words and filter values, which may be personal data.
+	}
+
 	if c.r.Context().Err() == nil {
 		c.cfg.Logger.Warn("the API does not respond to the console",
 			"method", r.Method, "path", r.URL.Path, "error", err)

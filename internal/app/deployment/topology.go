@@ -159,6 +159,14 @@ func (c TopicCheck) verify(ctx context.Context) error {
 		}
 	}
 
+	for _, name := range names {
+		for _, problem := range found[name].KeepsPersonalData {
+			if !c.Local { // The embedded Kafka deletes nothing, whatever the settings are.
+				c.Log.Warn(problem + "; run `cqrsflow topology apply`")
+			}
+		}
+	}
+
 	if slices.ContainsFunc(names, func(name string) bool { return found[name].SettingsUnchecked }) {
 		c.Log.Warn("this user may not see the settings of the topics, so cqrsflow cannot detect if Kafka lets events " +
 			"expire; `cqrsflow doctor` prints the missing ACL")

@@ -110,6 +110,17 @@ func (s *Set) Layouts() map[string]topology.Layout {
 	return out
 }
 
+// PersonalLogs returns the names of the logs that have personal fields.
+func (s *Set) PersonalLogs() (names []string) {
+	for _, log := range s.Logs {
+		if log.Personal {
+			names = append(names, log.Name)
+		}
+	}
+
+	return names
+}
+
 // ReadModels returns the projections of all read models, including those of lists.
 func (s *Set) ReadModels() []pgmodel.Projection {
 	var out []pgmodel.Projection

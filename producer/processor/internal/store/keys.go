@@ -17,6 +17,7 @@ import (
 //	w <epoch> <hash>       an accepted command, by stream, principal and ID
 //	x <hash> <stream>      an entry of the unique index: the stream may have the value
 //	i <stream>             marks a stream that a loader has written, and whose values are not in that index yet
+//	f <stream>             marks a stream for which a loader has written a Forgotten event (see personal.go)
 //	m, b, l, u             the notes (see Note)
 const (
 	kindCheckpoint = 'c'
@@ -27,6 +28,7 @@ const (
 	kindAccepted   = 'w'
 	kindClaim      = 'x'
 	kindUnindexed  = 'i'
+	kindForgotten  = 'f'
 )
 
 // Note names a value that the processor keeps beside the streams. The store does not interpret it.

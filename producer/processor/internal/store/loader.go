@@ -173,6 +173,8 @@ type streamWriter struct {
 	id      []byte
 	head    Head
 	changed bool
+	// forgotten means that the current stream has been marked for its Forgotten event.
+	forgotten bool
 	// scratch and value are buffers.
 	scratch, value []byte
 }
@@ -188,6 +190,7 @@ func (s *streamWriter) add(key, value []byte) error {
 		s.id = append(s.id[:0], id...)
 		s.head = Head{}
 		s.changed = false
+		s.forgotten = false
 		if !s.l.fresh {
 			var err error
 			s.head, _, err = s.l.store.Head(event.StreamKey(id))
@@ -216,6 +219,14 @@ func (s *streamWriter) event(version event.Version, value []byte) error {
 
 	if head.Inline != nil { // from now on, the stream has a snapshot and events
 		if err := s.snapshot(); err != nil {
+			return err
+		}
+	}
+
+	// The mark precedes the head, because a repeated load skips the events that the head includes.
+	if s.l.store.Personal && !s.forgotten && isForgotten(stored) {
+		s.forgotten = true
+		if err := s.to.Set(appendKey(s.scratch[:0], kindForgotten, s.id), nil, nil); err != nil {
 			return err
 		}
 	}

@@ -62,15 +62,21 @@ func (l *SnapshotLoader) Add(id event.StreamKey, head Head, state []byte, inline
 	}
 
 	head.Snapshot = head.Version
-	if !inline {
-		l.key = appendKey(l.key[:0], kindSnapshot, id)
-		if err := l.add(l.streams, streamSortBytes, state); err != nil {
-			return err
-		}
-	} else {
+	snapshot := state
+	if inline {
+		snapshot = nil
 		head.Inline = state
 		if state == nil {
 			head.Inline = []byte{} // nil would mean that the state is not inline
+		}
+	}
+
+	// An earlier state may have been too large for the head. Nothing reads its snapshot any more, but erased personal
+	// data must not stay there, so an empty snapshot replaces it.
+	if !inline || l.store.Personal {
+		l.key = appendKey(l.key[:0], kindSnapshot, id)
+		if err := l.add(l.streams, streamSortBytes, snapshot); err != nil {
+			return err
 		}
 	}
 

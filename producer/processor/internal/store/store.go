@@ -38,6 +38,8 @@ type Store struct {
 	// Indexes, if set, reports whether a stream can have entries in the unique index. Loaders mark such streams, so
 	// that Reindex adds their values to the index.
 	Indexes func(event.StreamKey) bool
+	// Personal is true if the streams can contain personal data. See personal.go.
+	Personal bool
 
 	db     *pebble.DB
 	fs     *throttledFS
@@ -59,6 +61,9 @@ type Store struct {
 	// filling waits for the goroutines of Resume, and cancelFill cancels the latest goroutine.
 	filling    sync.WaitGroup
 	cancelFill context.CancelFunc
+	// purgeRequests wakes the goroutine of Purge, and is nil until that goroutine starts. purging waits for it.
+	purgeRequests chan struct{}
+	purging       sync.WaitGroup
 }
 
 // FlushAfter is how long changes stay only in memory before Pebble begins to write them. If the process is killed, the
@@ -147,6 +152,7 @@ func (s *Store) Close() error {
 
 	s.filling.Wait()
 	s.fs.close()
+	s.purging.Wait()
 	err := s.db.Flush()
 	s.fs.flushed.Store(true)
 	err = errors.Join(err, s.db.Close())

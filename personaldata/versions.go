@@ -1,0 +1,154 @@
+package personaldata
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/consumers/runner/history"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+)
+
+// A version of a read model that nothing updates receives no Forgotten events. Retired versions, and the versions of
+// interrupted verifications, are therefore dropped after a while. Other versions may still have readers, or may be
+// needed again, so the receipt only names them.
+
+const (
+	// unusedVersionAge is how long a retired version is available for a rollback.
+	unusedVersionAge = 7 * 24 * time.Hour
+	// dropInterval is the time between two searches for unused versions.
+	dropInterval = time.Hour
+)
+
+// startDroppingVersions makes a process with the role "project" drop the unused versions that have personal data.
+func startDroppingVersions(p *app.Process) {
+	if !p.Has(config.RoleProject) {
+		return
+	}
+
+	p.At(app.Serve, func(context.Context) error {
+		p.Group.Go(lifecycle.Intake, "unused versions with personal data", func(ctx context.Context) error {
+			for {
+				if err := dropUnusedVersions(ctx, p); err != nil && ctx.Err() == nil {
+					p.Log.Error("cannot drop unused versions of read models, which may contain erased personal data",
+						"error", err)
+				}
+
+				if backoff.Sleep(ctx, dropInterval) != nil {
+					return nil
+				}
+			}
+		})
+		return nil
+	})
+}
+
+// dropUnusedVersions drops the versions that have read personal data and have been unused for unusedVersionAge. A
+// search index deletes the documents of its dropped versions by itself.
+func dropUnusedVersions(ctx context.Context, p *app.Process) error {
+	versions, err := p.Store.CopiesOf(ctx, p.Program.PersonalLogs())
+	if err != nil {
+		return err
+	}
+
+	cutoff := time.Now().Add(-unusedVersionAge) // PostgreSQL records the real time, not the application's
+	var errs []error
+	for _, version := range versions {
+		if version.UnusedSince.IsZero() || version.UnusedSince.After(cutoff) {
+			continue
+		}
+
+		dropped, err := p.Store.DropUnused(ctx, version.Projection, version.Version, cutoff)
+		errs = append(errs, err)
+		if dropped {
+			p.Log.Info("dropped an unused version of a read model, because it may contain erased personal data",
+				"projection", version.Projection, "version", version.Version)
+		}
+	}
+
+	return errors.Join(errs...)
+}
+
+// findVersionRemainders returns the remainders in the versions of read models that have read the logs.
+func findVersionRemainders(ctx context.Context, p *app.Process, logs []string) ([]Remainder, error) {
+	if p.Store == nil {
+		return []Remainder{{
+			Place: placeVersion,
+			Description: "Versions of read models that are not updated keep the data. Only a process with the role " +
+				"api or project can list them.",
+		}}, nil
+	}
+
+	versions, err := p.Store.CopiesOf(ctx, logs)
+	if err != nil {
+		return nil, err
+	}
+
+	consumers := p.Program.Consumers(p.Settings)
+	var remainders []Remainder
+	for _, version := range versions {
+		var consumer *app.Consumer
+		hasName := func(c app.Consumer) bool { return c.Model.Name() == version.Projection }
+		if i := slices.IndexFunc(consumers, hasName); i >= 0 {
+			consumer = &consumers[i]
+		}
+
+		if remainder, ok := versionRemainder(version, consumer, time.Now()); ok {
+			remainders = append(remainders, remainder)
+		}
+	}
+
+	return remainders, nil
+}
+
+// versionRemainder returns the remainder in a version of a read model, or false if the version follows erasures and
+// keeps nothing. consumer is nil if the program no longer has the read model.
+func versionRemainder(version pgstore.Copy, consumer *app.Consumer, now time.Time) (Remainder, bool) {
+	name := version.Projection
+	describe := func(format string, args ...any) (Remainder, bool) {
+		subject := fmt.Sprintf("Version %d of %s ", version.Version, name)
+		return Remainder{Place: placeVersion, Description: subject + fmt.Sprintf(format, args...)}, true
+	}
+	dropAt := version.UnusedSince.Add(unusedVersionAge + backgroundDelay).UTC()
+	isUnused := !version.UnusedSince.IsZero()
+
+	switch {
+	case consumer == nil:
+		return describe("is no longer in the program. Run `cqrsflow projection drop %s`, and delete its indexes in "+
+			"Elasticsearch if it has any.", name)
+	case consumer.Kind == app.Subscriber:
+		return Remainder{}, false // a subscriber has no rows
+	case consumer.Off:
+		return describe("is turned off, and keeps the data until it is turned on again or its index is deleted.")
+	case isUnused && dropAt.Before(now):
+		return describe("is %s, and should have been dropped. The log of the role project has the reason.",
+			version.State)
+	case isUnused:
+		remainder, _ := describe("is %s, and keeps the data until it is dropped automatically.", version.State)
+		remainder.Until = dropAt
+		return remainder, true
+	case name == history.Projection().Model.Name():
+		return Remainder{}, false // its events are encrypted
+	case version.SchemaVersion != consumer.Model.SchemaVersion():
+		return describe("belongs to another release. Unless that release still runs, the version keeps the data "+
+			"until it is replaced and dropped.")
+	case version.State == rebuild.Building:
+		return describe("is being built, and can have the data until it has caught up with the log.")
+	case consumer.Kind == app.Index:
+		return Remainder{
+			Place: placeSearchFiles,
+			Description: fmt.Sprintf("The search index %s loses the data when it has caught up (`cqrsflow projection "+
+				"list`), but Elasticsearch keeps replaced documents in its files until it merges them. To remove "+
+				"them, rebuild the index and drop the retired version.", name),
+		}, true
+	}
+
+	return Remainder{}, false
+}

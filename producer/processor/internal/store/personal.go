@@ -1,0 +1,91 @@
+package store
+
+import (
+	"context"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+)
+
+// The store contains personal data as clear text. Two steps remove that data after a Forgotten event. First, the
+// processor replaces the stream's snapshot and events by the new state. A Loader cannot compute states, so it marks the
+// stream instead (see Forgotten). Second, Purge removes the replaced values from Pebble's files.
+
+// isForgotten reports whether an event that appendStored has encoded is a Forgotten event.
+func isForgotten(stored []byte) bool {
+	var envelope event.Envelope
+	return parseStored(stored, &envelope) == nil && envelope.Type == personal.ForgottenType
+}
+
+// Forgotten returns up to limit streams for which a Loader has written a Forgotten event, in the order of their keys.
+// It begins after the given stream, or with the first stream if after is empty.
+func (s *Store) Forgotten(after event.StreamKey, limit int) (ids []event.StreamKey, err error) {
+	lower := append(appendKey(nil, kindForgotten, after), 0)
+	err = s.scan(lower, []byte{kindForgotten + 1}, func(mark, _ []byte) bool {
+		ids = append(ids, event.StreamKey(mark[1:]))
+		return len(ids) < limit
+	})
+	return ids, err
+}
+
+// UnmarkForgotten removes a stream from the results of Store.Forgotten.
+func (b *Batch) UnmarkForgotten(id event.StreamKey) {
+	b.delete(appendKey(b.key[:0], kindForgotten, id))
+}
+
+// A purge can rewrite the whole store, so a pause follows it. The next purge covers all requests from that time.
+const (
+	// purgePauseFactor is the length of the pause, as a multiple of the duration of the purge.
+	purgePauseFactor = 50
+	maxPurgePause    = time.Hour
+)
+
+// Purge removes all values that have been replaced or deleted so far from the store's files, in the background. That
+// begins within maxPurgePause. Close cancels it, so call Purge again after opening a store.
+func (s *Store) Purge() {
+	if s.purgeRequests == nil {
+		s.purgeRequests = make(chan struct{}, 1)
+		s.purging.Go(func() { s.runPurges(s.fs.open) })
+	}
+
+	select {
+	case s.purgeRequests <- struct{}{}:
+	default: // a request is waiting already
+	}
+}
+
+// runPurges carries out the requests of Purge until ctx ends.
+func (s *Store) runPurges(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.purgeRequests:
+		}
+
+		began := time.Now()
+		for attempt := 0; !s.compactAll(ctx); attempt++ {
+			if backoff.Wait(ctx, time.Second, maxPurgePause, attempt) != nil {
+				return
+			}
+		}
+
+		if backoff.Sleep(ctx, min(purgePauseFactor*time.Since(began), maxPurgePause)) != nil {
+			return
+		}
+	}
+}
+
+// compactAll flushes the store and merges all its levels, which keeps only the latest value of each key. It reports
+// whether that has succeeded.
+func (s *Store) compactAll(ctx context.Context) bool {
+	const parallelize = false
+	err := s.db.Compact(ctx, []byte{0}, []byte{0xff}, parallelize)
+	if err != nil && ctx.Err() == nil {
+		s.opts.Logger.Errorf("cannot remove erased personal data from the files in %s; trying again: %v", s.dir, err)
+	}
+
+	return err == nil
+}
