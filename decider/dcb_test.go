@@ -40,7 +40,7 @@ func stamp(d time.Duration) *timestamppb.Timestamp { return timestamppb.New(morn
 func campus(t *testing.T, price int32) *decidertest.Streams {
 	s := decidertest.NewStreams(t, school.Students, school.Courses, school.Counters, school.Invoices)
 	for _, id := range []event.StreamID{"ada", "bob"} {
-		s = s.Do(school.Students, id, &schoolv1.RegisterStudent{Name: string(id), Email: string(id) + "@example.org"})
+		s = s.Do(school.Students, id, &schoolv1.RegisterStudent{Name: "Kim", Email: string(id) + "@example.org"})
 	}
 
 	for _, id := range []event.StreamID{"a", "b", "c", "d"} {

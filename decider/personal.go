@@ -14,7 +14,9 @@ import (
 
 // Forgotten is the event that erases personal data in its stream. An aggregate has this event automatically if its
 // state or one of its events has a field with the option (cqrsflow.v1.personal). Projections, reactors and subscribers
-// handle it like any other event. Its method Covers reports whether a subject is affected. See docs/personal-data.md.
+// handle it like any other event. They receive it from the aggregates whose other events they handle or, if none of
+// these has personal fields, from all aggregates. Its method Covers reports whether a subject is affected. See
+// docs/personal-data.md.
 type Forgotten = cqrsflowv1.Forgotten
 
 // Forget returns the event that erases a subject's personal data in the handler's stream, and in no other stream. The

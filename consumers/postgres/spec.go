@@ -34,7 +34,8 @@ type Spec struct {
 	// view, which shows the table or view that is named after the projection.
 	Views map[string]string
 
-	// On contains the handlers for event types. Events of other types are ignored.
+	// On contains the handlers for event types. Events of other types are ignored. If one of the types has personal
+	// fields, On must also have a handler for decider.Forgotten, which removes the erased data from the tables.
 	On []Handler
 	// Apply applies a batch of events in Go. Use it instead of On if the projection must read its tables. Apply must
 	// use tx, and must neither commit it nor roll it back.

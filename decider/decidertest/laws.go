@@ -17,6 +17,7 @@ import (
 //   - Replaying the events, from the start or from any intermediate state, produces the same final state. This fails,
 //     for example, if one handler makes two fields point to the same message and another handler modifies that message.
 //   - Every command is either accepted or rejected. Any other error fails the test.
+//   - An erasure removes all personal data (see the documentation of the package).
 //
 // Like [Scenario.WhenCommand], Laws sets the Version of each command.
 func Laws[S proto.Message](t TB, aggregate *decider.Aggregate[S], commands ...Command) []proto.Message {
@@ -28,6 +29,7 @@ func Laws[S proto.Message](t TB, aggregate *decider.Aggregate[S], commands ...Co
 			t.Fatalf("a command was neither accepted nor rejected: %v", err)
 		}
 
+		scenario.stream = command.Stream
 		scenario.extend(events)
 	}
 

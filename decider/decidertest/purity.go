@@ -3,7 +3,6 @@ package decidertest
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -44,13 +43,14 @@ func decide[S proto.Message](t TB, aggregate *decider.Aggregate[S], command Comm
 // evolve calls the handler of an event twice and checks that it is pure.
 func evolve[S proto.Message](t TB, a *decider.Aggregate[S], state S, e proto.Message) S {
 	t.Helper()
-	if !slices.Contains(aggregates.MustTypeOf(a).Appended, schemas.Name(e)) {
-		t.Fatalf("%v", aggregates.Unhandled(e))
+	current, err := upcast(aggregates.MustTypeOf(a), e)
+	if err != nil {
+		t.Fatalf("%v", err)
 	}
 
-	next := a.Evolve(state, e)
+	next := a.Evolve(state, current)
 	requireEqual(t, "the handler of "+schemas.Name(e)+" is not pure (-first +second)",
-		proto.Clone(next), a.Evolve(state, e))
+		proto.Clone(next), a.Evolve(state, current))
 	return next
 }
 

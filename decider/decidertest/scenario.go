@@ -15,6 +15,15 @@
 //
 // Scenarios and Laws also verify that handlers are pure. A command handler must not modify its arguments, and every
 // handler must return the same result when it is called again. An event without a handler fails the test.
+//
+// If an aggregate has personal fields, they also search for personal data that an erasure would miss:
+//
+//   - After each event, erasing a subject in the state must give the same result as folding the events with the
+//     subject's fields emptied. The same applies to upcasters. No function may panic because such a field is empty.
+//   - A command handler must not copy a personal text into an unmarked field, a field of another subject, an ID or a
+//     rejection.
+//
+// [IgnoreLeaks] makes exceptions. docs/personal-data.md describes the limits of these checks.
 package decidertest
 
 import (
@@ -55,20 +64,26 @@ func Decide[S proto.Message](a *decider.Aggregate[S], c Command, state S) (decid
 type Scenario[S proto.Message] struct {
 	t         TB
 	aggregate *decider.Aggregate[S]
-	events    []proto.Message
+	// stream is the stream of the latest command.
+	stream event.StreamID
+	events []proto.Message
 	// states contains the initial state, followed by the state after each event.
 	states []S
 }
 
 // Given starts a scenario with past events, oldest first. Pass no events for a stream that does not exist yet. Given
 // fails the test if the aggregate is invalid or an event has no handler.
+//
+// Events of old types are upcast. To erase personal data, pass decider.Forget(subject) or decider.ForgetAll(). The
+// empty subject stands for the stream.
 func Given[S proto.Message](t TB, aggregate *decider.Aggregate[S], events ...proto.Message) *Scenario[S] {
 	t.Helper()
-	s := &Scenario[S]{t: t, aggregate: aggregate}
+	s := &Scenario[S]{t: t, aggregate: aggregate, stream: defaultCommand.Stream}
 	if err := aggregate.Err(); err != nil {
 		t.Fatalf("%v", err)
 	}
 
+	checkUpcasters(t, aggregates.MustTypeOf(aggregate))
 	s.states = append(s.states, aggregate.Fold())
 	s.extend(events)
 	return s
@@ -76,9 +91,10 @@ func Given[S proto.Message](t TB, aggregate *decider.Aggregate[S], events ...pro
 
 func (s *Scenario[S]) extend(events []proto.Message) {
 	s.t.Helper()
-	for _, e := range events {
+	for _, e := range asRecorded(s.stream, events) {
 		s.states = append(s.states, evolve(s.t, s.aggregate, s.State(), e))
 		s.events = append(s.events, e)
+		checkErasure(s.t, aggregates.MustTypeOf(s.aggregate), s.stream, s.events)
 	}
 }
 
@@ -97,7 +113,7 @@ func (s *Scenario[S]) When(body proto.Message) *Decision[S] {
 func (s *Scenario[S]) WhenCommand(command Command) *Decision[S] {
 	s.t.Helper()
 	events, err := s.decide(command)
-	return &Decision[S]{scenario: s, events: events, err: err}
+	return &Decision[S]{scenario: s, stream: command.Stream, events: events, err: err}
 }
 
 // defaultCommand is used for commands whose fields the test does not set.
@@ -114,7 +130,15 @@ func (s *Scenario[S]) decide(command Command) ([]proto.Message, error) {
 		return nil, event.Reject("invalid_command", "it violates the rules of its schema: %+v", violations)
 	}
 
-	return decide(s.t, s.aggregate, command, s.State())
+	events, err := decide(s.t, s.aggregate, command, s.State())
+	if typ.Personal {
+		change := streamChange{typ: typ, id: command.Stream, before: s.State(), events: events}
+		checkCopies(s.t, command.Body, []streamChange{change}, err)
+		erased := s.aggregate.Evolve(s.State(), decider.ForgetAll())
+		checkCommandAfterErasure(s.t, command.Body, func() { _, _ = Decide(s.aggregate, command, erased) })
+	}
+
+	return events, err
 }
 
 // State returns the state after the history.
@@ -131,6 +155,7 @@ func (s *Scenario[S]) ThenState(want S) {
 // Decision is the result of a command in a [Scenario]. Check it with one of the Then methods.
 type Decision[S proto.Message] struct {
 	scenario *Scenario[S]
+	stream   event.StreamID
 	events   []proto.Message
 	err      error
 }
@@ -144,11 +169,11 @@ func (d *Decision[S]) Then(want ...proto.Message) *Scenario[S] {
 		t.Fatalf("the command was not accepted: %v", d.err)
 	}
 
-	if diff := diff(want, d.events); diff != "" && len(want)+len(d.events) > 0 {
+	if diff := diff(asRecorded(d.stream, want), d.events); diff != "" && len(want)+len(d.events) > 0 {
 		t.Errorf("unexpected events (-want +got):\n%s", diff)
 	}
 
-	next := &Scenario[S]{t: t, aggregate: d.scenario.aggregate}
+	next := &Scenario[S]{t: t, aggregate: d.scenario.aggregate, stream: d.stream}
 	next.events = append(next.events, d.scenario.events...)
 	next.states = append(next.states, d.scenario.states...)
 	next.extend(d.events)

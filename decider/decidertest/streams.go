@@ -47,6 +47,8 @@ type Streams struct {
 	t      TB
 	types  []*aggregates.Type
 	states map[event.Address]aggregates.Snapshot
+	// histories contains the events of each stream.
+	histories map[event.Address][]proto.Message
 }
 
 // NewStreams starts a scenario without events. Pass the same aggregates that the application uses, including their
@@ -55,7 +57,9 @@ func NewStreams(t TB, all ...Aggregate) *Streams {
 	t.Helper()
 	s := &Streams{t: t}
 	for _, a := range all {
-		s.types = append(s.types, erasedType(t, a))
+		typ := erasedType(t, a)
+		checkUpcasters(t, typ)
+		s.types = append(s.types, typ)
 	}
 
 	return s
@@ -96,21 +100,31 @@ func (s *Streams) Given(a Aggregate, id event.StreamID, events ...proto.Message)
 
 func (s *Streams) withEvents(all []Events) *Streams {
 	s.t.Helper()
-	next := &Streams{t: s.t, types: s.types, states: map[event.Address]aggregates.Snapshot{}}
+	next := &Streams{
+		t:         s.t,
+		types:     s.types,
+		states:    map[event.Address]aggregates.Snapshot{},
+		histories: map[event.Address][]proto.Message{},
+	}
 	maps.Copy(next.states, s.states)
+	maps.Copy(next.histories, s.histories)
 	for _, in := range all {
 		t := s.typeOf(in.aggregate)
 		state := next.load(t, in.id)
+		address := t.At("", in.id)
 		for _, e := range in.events {
-			if !slices.Contains(t.Appended, schemas.Name(e)) {
-				s.t.Fatalf("%s: %v", t.Name, aggregates.Unhandled(e))
+			current, err := upcast(t, e)
+			if err != nil {
+				s.t.Fatalf("%s: %v", t.Name, err)
 			}
 
-			state.State = t.Evolve(state.State, e)
+			state.State = t.Evolve(state.State, current)
 			state.Version++
+			next.histories[address] = append(slices.Clip(next.histories[address]), e)
+			checkErasure(s.t, t, in.id, next.histories[address])
 		}
 
-		next.states[t.At("", in.id)] = state
+		next.states[address] = state
 	}
 
 	return next
@@ -131,7 +145,7 @@ type Events struct {
 
 // In describes the events that a test expects in one stream. Pass the result to [Outcome.Then].
 func In(a Aggregate, id event.StreamID, events ...proto.Message) Events {
-	return Events{aggregate: a, id: id, events: events}
+	return Events{aggregate: a, id: id, events: asRecorded(id, events)}
 }
 
 // When decides a command or a transaction as the processor would. It checks the validation rules of the schema, rejects
@@ -154,8 +168,8 @@ func (s *Streams) WhenCommand(a Aggregate, c Command) *Outcome {
 	handler := "the handler of " + schemas.Name(c.Body)
 	before := proto.Clone(c.Body)
 	states := s.cloneStates()
-	first := s.decide(t, c)
-	again := s.decide(t, c)
+	first, tx := s.decide(t, c)
+	again, _ := s.decide(t, c)
 	requireEqual(s.t, handler+" changed the command (-before +after)", before, c.Body)
 	requireEqual(s.t, handler+" changed a state (-before +after)", states, s.cloneStates())
 	requireEqual(s.t, handler+" is not pure: the second call had other events (-first +second)",
@@ -164,7 +178,20 @@ func (s *Streams) WhenCommand(a Aggregate, c Command) *Outcome {
 		s.t.Fatalf("%s is not pure: it returned first %v, then %v", handler, first.err, again.err)
 	}
 
+	checkCopies(s.t, c.Body, changesOf(tx), first.err)
+	checkCommandAfterErasure(s.t, c.Body, func() { _, _ = s.erased().run(t, c) })
 	return first
+}
+
+// erased returns the scenario after the erasure of all personal data.
+func (s *Streams) erased() *Streams {
+	next := &Streams{t: s.t, types: s.types, states: map[event.Address]aggregates.Snapshot{}}
+	for address, snapshot := range s.states {
+		snapshot.State = cleared(snapshot.State.(proto.Message), decider.ForgetAll())
+		next.states[address] = snapshot
+	}
+
+	return next
 }
 
 // Do is like [Streams.When], but fails the test unless the command is accepted. It returns the scenario after the
@@ -183,13 +210,35 @@ func (s *Streams) cloneStates() map[string]proto.Message {
 	return out
 }
 
-func (s *Streams) decide(typ *aggregates.Type, c Command) *Outcome {
+// decide runs a command, and checks the unique constraints.
+func (s *Streams) decide(typ *aggregates.Type, c Command) (*Outcome, *aggregates.Tx) {
 	s.t.Helper()
-	outcome := &Outcome{streams: s}
+	tx, err := s.run(typ, c)
+	outcome := &Outcome{streams: s, err: err}
+	if outcome.err != nil {
+		return outcome, tx
+	}
+
+	for _, e := range tx.Events {
+		outcome.events = append(outcome.events,
+			In(newBuiltAggregate(e.Stream.Type), e.Stream.ID, e.Body.(proto.Message)))
+	}
+
+	outcome.err = s.withEvents(outcome.events).checkUnique(tx.Streams)
+	if outcome.err != nil {
+		outcome.events = nil
+	}
+
+	return outcome, tx
+}
+
+// run calls the handlers of a command. The transaction contains the streams that they have used, and the new events.
+func (s *Streams) run(typ *aggregates.Type, c Command) (tx *aggregates.Tx, err error) {
+	s.t.Helper()
 	command := aggregates.HandlerCommand(c.Command).Command()
 	command.Type = schemas.Name(c.Body)
 	command.Boundary = typ.Boundary
-	tx := &aggregates.Tx{
+	tx = &aggregates.Tx{
 		Command: command,
 		Member: func(name string) *aggregates.Type {
 			if member := s.typeByName(name); member != nil && member.Log() == typ.Log() {
@@ -208,31 +257,34 @@ func (s *Streams) decide(typ *aggregates.Type, c Command) *Outcome {
 			"%s has no command %s; a transaction is a command of the result of With, which NewStreams must get",
 			typ.Name, command.Type)
 	case kind.Step:
-		outcome.err = event.Reject("step_only", "%s is only a step of transactions", command.Type)
+		err = event.Reject("step_only", "%s is only a step of transactions", command.Type)
 	case len(schemas.Validate(c.Body)) > 0:
-		outcome.err = event.Reject(aggregates.CodeInvalid, "it violates the rules of its schema: %+v",
+		err = event.Reject(aggregates.CodeInvalid, "it violates the rules of its schema: %+v",
 			schemas.Validate(c.Body))
 	case kind.Transaction:
-		outcome.err = tx.Run(c.Body)
+		err = tx.Run(c.Body)
 	default:
-		_, outcome.err = tx.Do(typ.Name, c.Stream, c.Body)
+		_, err = tx.Do(typ.Name, c.Stream, c.Body)
 	}
 
-	if outcome.err != nil {
-		return outcome
+	return tx, err
+}
+
+// changesOf returns the streams that a transaction has used.
+func changesOf(tx *aggregates.Tx) []streamChange {
+	var changes []streamChange
+	for _, stream := range tx.Streams {
+		change := streamChange{typ: stream.Type, id: stream.ID, before: stream.Before.State.(proto.Message)}
+		for _, e := range tx.Events {
+			if e.Stream == stream {
+				change.events = append(change.events, e.Body.(proto.Message))
+			}
+		}
+
+		changes = append(changes, change)
 	}
 
-	for _, e := range tx.Events {
-		outcome.events = append(outcome.events,
-			In(newBuiltAggregate(e.Stream.Type), e.Stream.ID, e.Body.(proto.Message)))
-	}
-
-	outcome.err = s.withEvents(outcome.events).checkUnique(tx.Streams)
-	if outcome.err != nil {
-		outcome.events = nil
-	}
-
-	return outcome
+	return changes
 }
 
 // builtAggregate is an Aggregate for a type whose Go types have already been erased.

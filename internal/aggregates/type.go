@@ -172,8 +172,8 @@ func (t *Type) CommandOf(typ string) (Command, bool) {
 	return Command{}, false
 }
 
-// FindAppender returns the aggregate type whose commands can append the named event. If there is none, the error wraps
-// event.ErrUnknownType and lists the available events.
+// FindAppender returns the first aggregate type whose commands can append the named event. If there is none, the error
+// wraps event.ErrUnknownType and lists the available events.
 func FindAppender(types []*Type, name string) (*Type, error) {
 	var all []string
 	for _, t := range types {
@@ -181,7 +181,11 @@ func FindAppender(types []*Type, name string) (*Type, error) {
 			return t, nil
 		}
 
-		all = append(all, t.Appended...)
+		for _, appended := range t.Appended {
+			if !slices.Contains(all, appended) {
+				all = append(all, appended)
+			}
+		}
 	}
 
 	return nil, fmt.Errorf("%w: there is no event %.200q; there are %s",

@@ -2,11 +2,9 @@ package processor
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
@@ -35,25 +33,13 @@ func (s *step) encrypt(envelope event.Envelope, body any) ([]byte, error) {
 		return envelope.Data, nil
 	}
 
-	if err := checkSubjects(message); err != nil {
+	if err := personal.CheckSubjects(message); err != nil {
 		return nil, err
 	}
 
 	encrypted, keys, err := s.cipher.Encrypt(&envelope, marks)
 	s.scratch.decision.keys = append(s.scratch.decision.keys, keys...)
 	return encrypted, err
-}
-
-// checkSubjects returns an error if a personal field is set, but the field with its subject is empty. The erasure of
-// the person would not find such data.
-func checkSubjects(message proto.Message) (err error) {
-	personal.Each(message, func(parent protoreflect.Message, mark personal.Mark) {
-		if mark.Subject != nil && mark.SubjectIn(parent) == "" {
-			err = fmt.Errorf("%w: the personal field %s is set, but its subject %s is empty",
-				event.ErrInvalid, mark.Field.FullName(), mark.Subject.Name())
-		}
-	})
-	return err
 }
 
 // storeKeys stores the keys of the transaction's events. It runs before any record is written, so the log never has an

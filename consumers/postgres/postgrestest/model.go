@@ -21,11 +21,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 
 	embedded "github.com/cqrsflow/cqrsflow/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/tenancy"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -116,12 +118,16 @@ func (m *Model) In(tenant string) *Model {
 }
 
 // When applies events of a stream in one batch, as the "project" role would. If the projection rejects an event, the
-// test fails immediately.
+// test fails immediately. To test an erasure, pass decider.Forget(subject) or decider.ForgetAll() as an event.
 func (m *Model) When(stream event.StreamID, events ...proto.Message) *Model {
 	m.t.Helper()
 	batch := &runner.Batch{Partition: partition, From: m.checkpoint}
 	key := event.Address{Tenant: m.tenant, Stream: stream}.Key()
 	for i, body := range events {
+		if forgotten, ok := body.(*decider.Forgotten); ok {
+			body = personal.ForStream(forgotten, stream)
+		}
+
 		m.versions[key]++
 		offset := m.checkpoint.Next + int64(i)
 		now := Epoch.Add(time.Duration(offset) * time.Second)

@@ -191,6 +191,10 @@ func (t *transactor) parseIfWanted(assigned *assignment, rec *kgo.Record, record
 			event.ErrUnknownType, recorded.ID(), assigned.aggregate, recorded.Offset, recorded.Type)
 	}
 
+	if filter := t.reactor.cfg.Filter; filter != nil && !filter(&recorded.Envelope) {
+		return false, nil
+	}
+
 	return t.reactor.wants[assigned.aggregate][recorded.Type], nil
 }
 

@@ -55,6 +55,8 @@ type Config struct {
 	// to, by aggregate.
 	Aggregates map[string]*aggregates.Type
 	Wants      map[string][]string
+	// Filter, if set, selects among the wanted events. Events for which it returns false are skipped.
+	Filter func(*event.Envelope) bool
 	// Targets are the aggregate types and boundaries to which commands are sent.
 	Targets []string
 	// React returns the commands that an event causes.

@@ -9,11 +9,13 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
 // recordedEventTypes returns, by log, the recorded event types that a consumer must read to receive the types in
-// eventTypes. The result contains these types themselves, and the old types that are upcast to them.
+// eventTypes. The result contains these types themselves, and the old types that are upcast to them. It contains
+// decider.Forgotten only for the logs of the erasureSources.
 //
 // Some upcasters need a real event to choose the new type. Their old types are always included. That is harmless,
 // because a handler is called only if the upcaster returns the handler's type.
@@ -21,31 +23,51 @@ import (
 // If one of eventTypes can never be received, the result missing contains that type's name and the reason.
 func recordedEventTypes(types []*aggregates.Type, eventTypes []string) (byLog map[string][]string, missing string) {
 	byLog = map[string][]string{}
-	found := map[string]bool{}
-	for _, aggregateType := range types {
-		var wanted, undetermined []string
-		for _, recorded := range aggregateType.Events {
-			current := decodedType(aggregateType, recorded)
-			if i := slices.Index(eventTypes, cmp.Or(current, recorded)); i >= 0 {
-				found[eventTypes[i]] = true
-				wanted = append(wanted, recorded)
-			} else if current == "" {
-				undetermined = append(undetermined, recorded)
-			}
-		}
-
-		if len(wanted) > 0 {
-			byLog[aggregateType.Log()] = slices.Concat(byLog[aggregateType.Log()], wanted, undetermined)
-		}
-	}
-
 	for _, name := range eventTypes {
-		if !found[name] {
+		sources := sourcesOf(types, eventTypes, name)
+		if len(sources) == 0 {
 			return nil, name + ", " + explainMissing(types, name)
+		}
+
+		for _, source := range sources {
+			log := source.Log()
+			for _, recorded := range slices.Concat(recordedAs(source, name), recordedAs(source, "")) {
+				if !slices.Contains(byLog[log], recorded) {
+					byLog[log] = append(byLog[log], recorded)
+				}
+			}
 		}
 	}
 
 	return byLog, ""
+}
+
+// sourcesOf returns the aggregate types from which a consumer of eventTypes receives the event type with that name.
+func sourcesOf(types []*aggregates.Type, eventTypes []string, name string) []*aggregates.Type {
+	if name == personal.ForgottenType {
+		return erasureSources(types, eventTypes)
+	}
+
+	return withEvent(types, name)
+}
+
+// withEvent returns the aggregate types that have events of the type with that name.
+func withEvent(types []*aggregates.Type, name string) []*aggregates.Type {
+	return slices.DeleteFunc(slices.Clone(types), func(t *aggregates.Type) bool { return len(recordedAs(t, name)) == 0 })
+}
+
+// recordedAs returns the recorded event types of an aggregate type that handlers receive as the type with that name.
+// For the empty name, it returns the old types for which that is unknown.
+func recordedAs(aggregateType *aggregates.Type, name string) []string {
+	var matching []string
+	for _, recorded := range aggregateType.Events {
+		current := decodedType(aggregateType, recorded)
+		if current == name || current == "" && recorded == name {
+			matching = append(matching, recorded)
+		}
+	}
+
+	return matching
 }
 
 // explainMissing explains why no event is decoded to the type with that name.
@@ -54,6 +76,10 @@ func explainMissing(types []*aggregates.Type, name string) string {
 		if slices.Contains(t.Events, name) {
 			return "an old type that functions receive as " + cmp.Or(decodedType(t, name), "another one, or not at all")
 		}
+	}
+
+	if name == personal.ForgottenType {
+		return "which only aggregates with personal fields have"
 	}
 
 	return "which no aggregate registers"

@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
@@ -56,6 +57,8 @@ type Reactor struct {
 	reactor.Spec
 	// Wants contains the event types that the reactor reads, by the name of their log.
 	Wants map[string][]string
+	// Filter, if set, selects among the events of these types.
+	Filter func(*event.Envelope) bool
 	// Targets contains the aggregate type that handles each of the reactor's commands, by command type.
 	Targets map[string]*aggregates.Type
 	// Outbound is set if the reactor publishes to an outbound topic. It then has neither Targets nor handlers in On.

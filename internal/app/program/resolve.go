@@ -251,7 +251,12 @@ func (r *resolver) addProjection(part Part) error {
 				name, missing)
 		}
 
+		if err := checkErasure(name, r.set.Types, events); err != nil {
+			return err
+		}
+
 		resolved.Aggregates = slices.Sorted(maps.Keys(resolved.Wants))
+		resolved.Filter = filterErasures(r.set.Types, events, resolved.Filter)
 	}
 
 	for _, aggregate := range resolved.Aggregates {
@@ -316,6 +321,7 @@ func (r *resolver) addSubscriber(part Part) error {
 	}
 
 	resolved.Projection.Aggregates = slices.Sorted(maps.Keys(resolved.Projection.Wants))
+	resolved.Projection.Filter = filterErasures(r.set.Types, events, nil)
 	r.set.Subscribers = append(r.set.Subscribers, resolved)
 	return r.reserveName("this program", "subscriber", resolved.Name)
 }
@@ -330,12 +336,15 @@ func (r *resolver) addReactor(part Part) error {
 	resolved := Reactor{Spec: *part.Reactor, Targets: map[string]*aggregates.Type{}}
 	var events []string
 	for _, handler := range resolved.On {
+		events = append(events, handler.Event)
+	}
+
+	for _, handler := range resolved.On {
 		if !handler.HasFunc() {
 			return configErrorf("the reactor %s has no function for %s: pass one to reactor.On",
 				resolved.Name, handler.Event)
 		}
 
-		events = append(events, handler.Event)
 		for _, aggregateType := range r.set.Types {
 			command, ok := aggregateType.CommandOf(handler.Command)
 			if !ok {
@@ -368,11 +377,12 @@ func (r *resolver) addReactor(part Part) error {
 				resolved.Name, handler.Command)
 		}
 
-		source, err := aggregates.FindAppender(r.set.Types, handler.Event)
-		if err == nil && !source.Tenanted && target.Tenanted {
-			return configErrorf("the reactor %s cannot send %s for %s: %s belong to tenants, but %s do not; use a "+
-				"subscriber with principal.WithTenant",
-				resolved.Name, handler.Command, handler.Event, target.Plural, source.Plural)
+		for _, source := range sourcesOf(r.set.Types, events, handler.Event) {
+			if target.Tenanted && !source.Tenanted {
+				return configErrorf("the reactor %s cannot send %s for %s: %s belong to tenants, but %s do not; use a "+
+					"subscriber with principal.WithTenant",
+					resolved.Name, handler.Command, handler.Event, target.Plural, source.Plural)
+			}
 		}
 	}
 
@@ -381,6 +391,8 @@ func (r *resolver) addReactor(part Part) error {
 	if missing != "" {
 		return configErrorf("the reactor %s reacts to events of the type %s", resolved.Name, missing)
 	}
+
+	resolved.Filter = filterErasures(r.set.Types, events, nil)
 
 	// The reactor is created only to validate its configuration.
 	if _, err := reactors.New(resolved.Configure(reactors.Config{Aggregates: r.set.ByName()})); err != nil {
@@ -398,6 +410,7 @@ func (r Reactor) Configure(base reactors.Config) reactors.Config {
 	base.First = r.First
 	base.MaxReactions = r.MaxReactions
 	base.Wants = r.Wants
+	base.Filter = r.Filter
 	if r.Outbound != nil {
 		base.Outbound = r.Outbound
 		return base

@@ -1,0 +1,239 @@
+package decidertest
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/schemas"
+)
+
+// The law of erasure cannot find a personal value that a command handler copies, because the copy is then part of the
+// log. So the results of a handler are searched for the personal values that the handler could see.
+
+// minSearchLength is the length of the shortest text that is searched for. Shorter texts match too often by chance.
+const minSearchLength = 3
+
+// streamChange is a stream that a command has used, with its state before the command and its new events.
+type streamChange struct {
+	typ    *aggregates.Type
+	id     event.StreamID
+	before proto.Message
+	events []proto.Message
+}
+
+// copySearch searches the results of one command for personal values.
+type copySearch struct {
+	t TB
+	// handler is a phrase such as "the handler of hotel.v1.Book".
+	handler string
+	// personal contains the personal values of the states and of the new events.
+	personal []leaf
+	// sent contains the values of the command, and streams the IDs of the streams that the test has chosen.
+	sent    []leaf
+	streams []string
+}
+
+// checkCopies checks the result of a command, which consists of the changes, or of an error. The first change is that
+// of the command's stream.
+func checkCopies(t TB, command proto.Message, changes []streamChange, err error) {
+	t.Helper()
+	if !slices.ContainsFunc(changes, func(c streamChange) bool { return c.typ.Personal }) {
+		return
+	}
+
+	search := copySearch{
+		t:       t,
+		handler: "the handler of " + schemas.Name(command),
+		sent:    leavesOf(changes[0].id, command),
+		streams: []string{string(changes[0].id)},
+	}
+	for _, change := range changes {
+		if proto.Size(change.before) > 0 {
+			search.streams = append(search.streams, string(change.id))
+		}
+
+		all := leavesOf(change.id, append(slices.Clip(change.events), change.before)...)
+		search.personal = append(search.personal, personalLeaves(all)...)
+	}
+
+	if err != nil {
+		search.checkError(changes[0].typ, err)
+		return
+	}
+
+	for _, change := range changes {
+		search.checkChange(change)
+	}
+}
+
+// checkChange searches the new events of a stream, and its ID.
+func (s copySearch) checkChange(change streamChange) {
+	s.t.Helper()
+	for _, e := range change.events {
+		if err := personal.CheckSubjects(e); err != nil {
+			s.t.Fatalf("%s returned an event that cannot be recorded: %v. Set the subject, or reject the command.",
+				s.handler, err)
+		}
+	}
+
+	if source, found := s.find(string(change.id), s.personal); found && len(change.events) > 0 {
+		reportLeak(s.t, change.typ.Name, "the ID of the stream %s/%s contains the value of %s. IDs cannot be erased, "+
+			"so use an ID that reveals nothing.", change.typ.Name, change.id, source.place())
+	}
+
+	for _, written := range leavesOf(change.id, change.events...) {
+		if written.marked {
+			s.checkPersonalField(written)
+			continue
+		}
+
+		if source, found := s.find(written.text(), slices.Concat(s.personal, personalLeaves(s.sent))); found {
+			reportLeak(s.t, written.place(), "%s copies %q from %s into %s, which cannot be erased. Mark that field "+
+				"with (cqrsflow.v1.personal), or store an ID that reveals nothing.",
+				s.handler, source.text(), source.place(), written.place())
+		}
+	}
+}
+
+// checkPersonalField searches a personal field of a new event for the values of other subjects.
+func (s copySearch) checkPersonalField(written leaf) {
+	s.t.Helper()
+
+	// Two people can have the same name. If the command contains the text, it was not copied from another person.
+	if s.timesSent(written.text()) > 0 {
+		return
+	}
+
+	others := slices.DeleteFunc(slices.Clone(s.personal), func(l leaf) bool { return l.subject == written.subject })
+	if source, found := s.find(written.text(), others); found {
+		reportLeak(s.t, written.place(), "%s copies %q from %s of the subject %q into %s of the subject %q, where "+
+			"the erasure of %[4]q does not find it. Give the field the subject %[4]q, or store only that ID.",
+			s.handler, source.text(), source.place(), source.subject, written.place(), written.subject)
+	}
+}
+
+// checkError searches a rejection, or another error of a handler.
+func (s copySearch) checkError(typ *aggregates.Type, err error) {
+	s.t.Helper()
+	place := "error"
+	text := err.Error()
+	if rejection, ok := errors.AsType[*event.Rejection](err); ok {
+		place = rejection.Code
+		text = rejection.Message
+		for _, field := range rejection.Fields {
+			text += "\n" + field.Message
+		}
+	}
+
+	// A rejected command has no events that show which of its values are personal. The names of the fields tell.
+	isPersonalName := personalNames(typ)
+	sources := slices.Clone(s.personal)
+	for _, sent := range s.sent {
+		if sent.marked || sent.isBelow(isPersonalName) {
+			sources = append(sources, sent)
+		}
+	}
+
+	if source, found := s.find(text, sources); found {
+		reportLeak(s.t, place, "%s copies %q from %s into the message of %q. Such messages are stored and logged, "+
+			"and cannot be erased, so leave the value out.", s.handler, source.text(), source.place(), place)
+	}
+}
+
+// isBelow reports whether the leaf is in a field of the outermost message that has one of the names.
+func (l leaf) isBelow(names map[protoreflect.Name]bool) bool {
+	outermost := strings.FieldsFunc(l.path, func(r rune) bool { return strings.ContainsRune(".[{", r) })[0]
+	return names[protoreflect.Name(outermost)]
+}
+
+// personalNames returns the names of the fields that are personal in all events of an aggregate that have them.
+func personalNames(typ *aggregates.Type) map[protoreflect.Name]bool {
+	names := map[protoreflect.Name]bool{}
+	for _, eventType := range typ.Appended {
+		fields := typ.Messages[eventType].Descriptor().Fields()
+		for i := range fields.Len() {
+			field := fields.Get(i)
+			wasPersonal, seen := names[field.Name()]
+			names[field.Name()] = personal.Is(field) && (wasPersonal || !seen)
+		}
+	}
+
+	return names
+}
+
+// personalLeaves returns the leaves that are personal.
+func personalLeaves(leaves []leaf) []leaf {
+	return slices.DeleteFunc(slices.Clone(leaves), func(l leaf) bool { return !l.marked })
+}
+
+// find returns the first source whose text occurs in text as whole words, regardless of case.
+func (s copySearch) find(text string, sources []leaf) (source leaf, found bool) {
+	for _, source := range sources {
+		value := source.text()
+		if utf8.RuneCountInString(value) < minSearchLength || !containsWords(text, value) {
+			continue
+		}
+
+		// If two fields of the command have the same value, it is unknown which of them the handler has used.
+		if s.timesSent(value) < 2 && containsWords(s.withoutCoincidences(text, value), value) {
+			return source, true
+		}
+	}
+
+	return leaf{}, false
+}
+
+// withoutCoincidences removes the inputs from a text that only resemble a personal value, such as the stream ID "ada"
+// for the name "Ada".
+func (s copySearch) withoutCoincidences(text, value string) string {
+	inputs := slices.Clone(s.streams)
+	for _, sent := range s.sent {
+		inputs = append(inputs, sent.text())
+	}
+
+	for _, input := range inputs {
+		if input != value && containsWords(input, value) {
+			text = strings.ReplaceAll(text, input, " ")
+		}
+	}
+
+	return text
+}
+
+// timesSent returns the number of the command's values that equal a text.
+func (s copySearch) timesSent(text string) (count int) {
+	for _, sent := range s.sent {
+		if sent.text() == text {
+			count++
+		}
+	}
+
+	return count
+}
+
+// containsWords reports whether words occurs in text, regardless of case, and not as part of a longer word.
+func containsWords(text, words string) bool {
+	text = strings.ToLower(text)
+	words = strings.ToLower(words)
+	for start := range len(text) {
+		if !strings.HasPrefix(text[start:], words) {
+			continue
+		}
+
+		before, _ := utf8.DecodeLastRuneInString(text[:start])
+		after, _ := utf8.DecodeRuneInString(text[start+len(words):])
+		if !isWordCharacter(before) && !isWordCharacter(after) {
+			return true
+		}
+	}
+
+	return false
+}

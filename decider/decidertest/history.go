@@ -1,0 +1,67 @@
+package decidertest
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/schemas"
+)
+
+// asRecorded returns events as a stream records them, which differs for the result of decider.Forget.
+func asRecorded(stream event.StreamID, events []proto.Message) []proto.Message {
+	recorded := slices.Clone(events)
+	for i, e := range recorded {
+		if forgotten, ok := e.(*decider.Forgotten); ok && !forgotten.GetSubjectIsStream() {
+			recorded[i] = personal.ForStream(forgotten, stream)
+		}
+	}
+
+	return recorded
+}
+
+// isUpcast reports whether an event type is an old type with an upcaster.
+func isUpcast(typ *aggregates.Type, name string) bool {
+	return slices.Contains(typ.Events, name) && !slices.Contains(typ.Appended, name) &&
+		!slices.Contains(typ.Retired, name)
+}
+
+// upcast returns an event as handlers receive it. The result is nil if an upcaster skips the event.
+func upcast(typ *aggregates.Type, e proto.Message) (proto.Message, error) {
+	name := schemas.Name(e)
+	if slices.Contains(typ.Appended, name) {
+		return e, nil
+	}
+	if !isUpcast(typ, name) {
+		return nil, aggregates.Unhandled(e)
+	}
+
+	data, err := proto.Marshal(e)
+	if err != nil {
+		return nil, err
+	}
+
+	stored := &event.Envelope{Type: name, ContentType: schemas.ContentTypeProtobuf, Data: data, Time: noon}
+	body, err := typ.Codec.DecodeEvent(stored)
+	current, _ := body.(proto.Message)
+	return current, err
+}
+
+// fold returns the state after events, which may have old types.
+func fold(typ *aggregates.Type, events []proto.Message) (proto.Message, error) {
+	state := typ.Initial()
+	for _, e := range events {
+		current, err := upcast(typ, e)
+		if err != nil {
+			return nil, err
+		}
+
+		state = typ.Update(state, current)
+	}
+
+	return state.(proto.Message), nil
+}

@@ -1,0 +1,95 @@
+package program
+
+import (
+	"slices"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+)
+
+// Every aggregate with personal fields has the event decider.Forgotten, so its type does not tell which aggregates a
+// consumer is interested in. The consumer's other events do.
+
+// erasureSources returns the aggregate types whose Forgotten events a consumer of eventTypes receives: those from which
+// it also receives other events. If none of them has Forgotten, the consumer receives that event from all aggregates.
+func erasureSources(types []*aggregates.Type, eventTypes []string) []*aggregates.Type {
+	all := withEvent(types, personal.ForgottenType)
+	var related []*aggregates.Type
+	for _, aggregateType := range all {
+		isSource := func(name string) bool {
+			return name != personal.ForgottenType && len(recordedAs(aggregateType, name)) > 0
+		}
+		if slices.ContainsFunc(eventTypes, isSource) {
+			related = append(related, aggregateType)
+		}
+	}
+
+	if len(related) == 0 {
+		return all
+	}
+
+	return related
+}
+
+// filterErasures extends a consumer's filter, which may be nil, so that it skips the Forgotten events of aggregate
+// types other than the erasureSources. Such events can be in the same log, if that is a consistency boundary.
+func filterErasures(
+	types []*aggregates.Type,
+	eventTypes []string,
+	filter func(*event.Envelope) bool,
+) func(*event.Envelope) bool {
+	if !slices.Contains(eventTypes, personal.ForgottenType) {
+		return filter
+	}
+
+	isSource := map[string]bool{}
+	for _, source := range erasureSources(types, eventTypes) {
+		isSource[source.Name] = true
+	}
+
+	return func(e *event.Envelope) bool {
+		if e.Type == personal.ForgottenType && !isSource[e.Aggregate] {
+			return false
+		}
+
+		return filter == nil || filter(e)
+	}
+}
+
+// checkErasure returns an error if a projection of eventTypes receives personal fields, but not their erasure.
+func checkErasure(projection string, types []*aggregates.Type, eventTypes []string) error {
+	if slices.Contains(eventTypes, personal.ForgottenType) {
+		return nil
+	}
+
+	for _, name := range eventTypes {
+		for _, source := range withEvent(types, name) {
+			if field := findPersonalField(source, name); field != "" {
+				return configErrorf("the projection %s handles %s and can receive the personal field %s, but it would "+
+					"not notice an erasure: add postgres.On(func(q *pgx.Batch, e *event.Recorded, body "+
+					"*decider.Forgotten) { … }) to remove the data, with an empty function if the projection stores "+
+					"no personal data", projection, name, field)
+			}
+		}
+	}
+
+	return nil
+}
+
+// findPersonalField returns the name of a personal field of an event type, or of an old type that may be upcast to it.
+// It returns "" if there is none.
+func findPersonalField(source *aggregates.Type, eventType string) string {
+	if !source.Personal {
+		return ""
+	}
+
+	for _, recorded := range slices.Concat(recordedAs(source, eventType), recordedAs(source, "")) {
+		fields := personal.Fields(source.Messages[recorded].Descriptor())
+		if len(fields) > 0 && !slices.Contains(source.Retired, recorded) {
+			return string(fields[0].FullName())
+		}
+	}
+
+	return ""
+}

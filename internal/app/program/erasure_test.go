@@ -1,0 +1,171 @@
+package program_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/jackc/pgx/v5"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
+	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
+	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
+)
+
+// visitors are in the same boundary as the guests. Only the old type of their event Commented has personal fields.
+var visitors = decider.New[*hotelv1.Guest]("visitor", decider.Boundary("reception"),
+	decider.Handle(func(decider.Command, *hotelv1.Guest, *hotelv1.SignedUp) (decider.Events, error) { return nil, nil }),
+	decider.Ignore[*hotelv1.Commented](),
+	decider.Upcast(func(*hotelv1.Arrived, time.Time) (*hotelv1.Commented, error) { return &hotelv1.Commented{}, nil }))
+
+// hotelWith returns a program with tenants, in which the bookings are shared.
+func hotelWith(part program.Part) (*program.Set, error) {
+	return program.New(program.Builtins{}, part, program.Part{Tenants: true},
+		program.Part{Type: aggregates.MustTypeOf(hotel.Guests)},
+		program.Part{Type: aggregates.MustTypeOf(visitors)},
+		program.Part{Type: aggregates.MustTypeOf(hotel.Bookings.With(decider.Shared()))})
+}
+
+func project[E proto.Message]() postgres.Handler {
+	return postgres.On(func(*pgx.Batch, *event.Recorded, E) {})
+}
+
+func projectionOf(handlers ...postgres.Handler) program.Part {
+	tables := fstest.MapFS{"00001_notes.sql": {Data: []byte("-- +goose Up\nCREATE TABLE notes ();")}}
+	spec := postgres.Spec{Name: "notes", SchemaVersion: 1, Migrations: tables, On: handlers}
+	return program.Part{Projection: &spec}
+}
+
+func subscribeTo[E proto.Message]() subscribe.Handler {
+	return subscribe.On(func(context.Context, *event.Recorded, E) error { return nil })
+}
+
+// reactTo returns a handler that sends a command to a guest, which belongs to a tenant.
+func reactTo[E proto.Message]() reactor.Handler {
+	return reactor.On(func(e *event.Recorded, _ E) (event.StreamID, *hotelv1.Note) { return e.Stream, nil })
+}
+
+func TestProjectionsMustHandleErasures(t *testing.T) {
+	tests := map[string]struct {
+		on []postgres.Handler
+		// wantField is the field that the error names. It is empty if the program is valid.
+		wantField string
+	}{
+		"personal field":      {[]postgres.Handler{project[*hotelv1.Registered]()}, "hotel.v1.Registered.name"},
+		"through an upcaster": {[]postgres.Handler{project[*hotelv1.Commented]()}, "hotel.v1.Arrived.name"},
+		"no personal field":   {on: []postgres.Handler{project[*hotelv1.Anonymized]()}},
+		"with Forgotten":      {on: []postgres.Handler{project[*hotelv1.Booked](), project[*decider.Forgotten]()}},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			_, err := hotelWith(projectionOf(test.on...))
+			if test.wantField == "" {
+				if err != nil {
+					t.Errorf("got %v, want no error", err)
+				}
+
+				return
+			}
+
+			for _, want := range []string{test.wantField, "*decider.Forgotten"} {
+				if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
+					t.Errorf("got %v, want a configuration error with %q", err, want)
+				}
+			}
+		})
+	}
+}
+
+// selectionOf returns the event types and the filter of a program's only consumer.
+func selectionOf(set *program.Set) (wants map[string][]string, filter func(*event.Envelope) bool) {
+	switch {
+	case len(set.Projections) > 0:
+		return set.Projections[0].Wants, set.Projections[0].Filter
+	case len(set.Subscribers) > 0:
+		return set.Subscribers[0].Projection.Wants, set.Subscribers[0].Projection.Filter
+	default:
+		configured := set.Reactors[0].Configure(reactors.Config{})
+		return configured.Wants, configured.Filter
+	}
+}
+
+func TestErasuresComeFromTheConsumersAggregates(t *testing.T) {
+	const registered = "hotel.v1.Registered"
+	ofGuests := map[string][]string{"reception": {registered, personal.ForgottenType}}
+	outbound := &program.Outbound{Name: "public", First: reactor.Start, Events: ofGuests["reception"]}
+	outbound.Topic = "public.guests"
+	outbound.Records = func(*event.Recorded) ([]*kgo.Record, error) { return nil, nil }
+	tests := map[string]struct {
+		part        program.Part
+		wantTypes   map[string][]string
+		wantSources []string
+	}{
+		"projection": {
+			projectionOf(project[*hotelv1.Registered](), project[*decider.Forgotten]()), ofGuests, []string{"guest"},
+		},
+		"subscriber": {
+			program.Part{Subscriber: &subscribe.Spec{Name: "mail", On: []subscribe.Handler{
+				subscribeTo[*hotelv1.Registered](), subscribeTo[*decider.Forgotten](),
+			}}},
+			ofGuests, []string{"guest"},
+		},
+		"reactor": {
+			program.Part{Reactor: &reactor.Spec{Name: "notes", On: []reactor.Handler{
+				reactTo[*hotelv1.Registered](), reactTo[*decider.Forgotten](),
+			}}},
+			ofGuests, []string{"guest"},
+		},
+		"outbound topic": {program.Part{Outbound: outbound}, ofGuests, []string{"guest"}},
+		"only erasures": {
+			projectionOf(project[*decider.Forgotten]()),
+			map[string][]string{"reception": {personal.ForgottenType}, "booking": {personal.ForgottenType}},
+			[]string{"guest", "visitor", "booking"},
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			set, err := hotelWith(test.part)
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			wants, filter := selectionOf(set)
+			if diff := cmp.Diff(test.wantTypes, wants); diff != "" {
+				t.Errorf("event types (-want +got):\n%s", diff)
+			}
+
+			var sources []string
+			for _, aggregate := range set.TypeNames() {
+				if filter(&event.Envelope{Aggregate: aggregate, Type: personal.ForgottenType}) {
+					sources = append(sources, aggregate)
+				}
+			}
+
+			if diff := cmp.Diff(test.wantSources, sources); diff != "" {
+				t.Errorf("aggregates whose erasures pass the filter (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestSharedErasuresCannotCauseCommandsOfTenants(t *testing.T) {
+	spec := reactor.Spec{Name: "notes", On: []reactor.Handler{reactTo[*decider.Forgotten]()}}
+	_, err := hotelWith(program.Part{Reactor: &spec})
+	if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "but bookings do not") {
+		t.Errorf("got %v, want a configuration error that names the bookings", err)
+	}
+}
