@@ -24,7 +24,10 @@ import (
 // the paths of its features, such as /console/. In Go, [Client] sends commands, and [Read] and [RunQuery] run queries.
 //
 // Several processes can run the same App with the same Kafka cluster and database, and then share the work.
-type App struct{ app *app.App }
+type App struct{ handle }
+
+// handle is embedded under an unexported name, so that only package app can read it. See app.AnyHandle.
+type handle = app.Handle
 
 // New returns an App that consists of the given parts. It starts nothing; call [App.Run] for that. Errors wrap
 // event.ErrConfig, and name the invalid part, field or environment variable.
@@ -62,7 +65,7 @@ func newApp(c Config, parts []Part) (*App, error) {
 		return nil, err
 	}
 
-	return &App{a}, nil
+	return &App{app.HandleOf(a)}, nil
 }
 
 // loadSettings combines c with the environment, the configuration file and the defaults.
@@ -94,7 +97,7 @@ func loadSettings(c Config, schema *config.Schema, hasEmbeddedServers bool) (*co
 // other context.
 func FromContext(ctx context.Context) *App {
 	if a := app.FromContext(ctx); a != nil {
-		return &App{a}
+		return &App{app.HandleOf(a)}
 	}
 
 	return nil
@@ -102,15 +105,15 @@ func FromContext(ctx context.Context) *App {
 
 // Run decides commands, and runs projections, reactors, subscribers and deadlines, until ctx ends. It returns nil after
 // an orderly shutdown. Stop your HTTP server before you cancel ctx. Run must be called only once.
-func (a *App) Run(ctx context.Context) error { return event.OneCategory(a.app.Run(ctx)) }
+func (a *App) Run(ctx context.Context) error { return event.OneCategory(app.Of(a).Run(ctx)) }
 
 // Ready blocks until the App decides commands and its read models are up to date. It does not wait for the backlog of a
 // subscriber, or for a projection or reactor that keeps failing; /readyz reports these cases. It returns ctx.Err() if
 // ctx ends first, or event.ErrUnavailable if Run has returned.
-func (a *App) Ready(ctx context.Context) error { return event.OneCategory(a.app.Ready(ctx)) }
+func (a *App) Ready(ctx context.Context) error { return event.OneCategory(app.Of(a).Ready(ctx)) }
 
 // ServeHTTP implements http.Handler. It responds with 503 until Run has started everything.
-func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) { a.app.ServeHTTP(w, r) }
+func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) { app.Of(a).ServeHTTP(w, r) }
 
 // Pool returns a pool of connections to the App's PostgreSQL database, for the application's tables and for the SQL
 // views of read models. Policies and tenants do not restrict its statements. The pool has the configuration of
@@ -119,7 +122,7 @@ func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) { a.app.ServeHTT
 // Pool waits until the App has started. Errors wrap event.ErrConfig if the process has no database, and
 // event.ErrUnavailable if the App has stopped.
 func (a *App) Pool(ctx context.Context) (*pgxpool.Pool, error) {
-	pool, err := a.app.Pool(ctx)
+	pool, err := app.Of(a).Pool(ctx)
 	return pool, event.OneCategory(err)
 }
 
@@ -127,5 +130,5 @@ func (a *App) Pool(ctx context.Context) (*pgxpool.Pool, error) {
 // its context (principal.NewContext), or as the service "app" if there is none. Calls wait until the App has started.
 // Policies apply as they do over HTTP, so a result contains no state that the principal may not read.
 func Client[S proto.Message](a *App, aggregate *decider.Aggregate[S]) (*producer.Client[S], error) {
-	return producer.NewClient(a.app, aggregate)
+	return producer.NewClient(app.Of(a), aggregate)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -110,7 +111,7 @@ func (r Reader[S]) Tenants(ctx context.Context) ([]string, error) {
 		return nil, event.OneCategory(err)
 	}
 
-	tenants, err := r.app.app.Tenants(ctx, typ.Name)
+	tenants, err := app.Of(r.app).Tenants(ctx, typ.Name)
 	return tenants, event.OneCategory(err)
 }
 
@@ -198,7 +199,7 @@ func (a *App) prepareRead(
 		}
 	}
 
-	service, ctx, err := a.app.Reads(ctx)
+	service, ctx, err := app.Of(a).Reads(ctx)
 	if err != nil {
 		return nil, nil, event.OneCategory(err)
 	}

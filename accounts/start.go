@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/cqrsflow/cqrsflow/accounts/internal/accountdb"
+	"github.com/cqrsflow/cqrsflow/accounts/internal/erasures"
 	"github.com/cqrsflow/cqrsflow/accounts/internal/identity"
 	"github.com/cqrsflow/cqrsflow/accounts/internal/mail"
 	"github.com/cqrsflow/cqrsflow/accounts/internal/password"
@@ -60,12 +61,27 @@ func start(running *app.Process) error {
 		})
 	}
 
+	if p.Has(config.RoleAPI) {
+		p.At(app.Serve, p.startErasingSubjects)
+	}
+
 	if p.Has(role) {
 		p.At(app.Configure, p.prepareIdentity)
 		p.At(app.Serve, p.serveIdentity)
 		if p.Local && (p.Standalone || p.cfg.SamplePassword != "") {
 			p.addSampleUsers()
 		}
+	}
+
+	return nil
+}
+
+// startErasingSubjects starts to erase the personal data of erased users in the application's streams, if the program
+// has personal fields.
+func (p *process) startErasingSubjects(context.Context) error {
+	if p.EraseSubject != nil {
+		queue := erasures.Queue{DB: p.Store.Pool(), Erase: p.EraseSubject, Log: p.Log}
+		p.GoWhenReady("personal data of erased users", queue.Run)
 	}
 
 	return nil

@@ -60,7 +60,9 @@ func (c Config) Part() cqrsflow.Part {
 		Cipher: openCipher,
 		Start:  start,
 
-		Commands: subcommands,
+		Consumers: consumers,
+		Routes:    routes,
+		Commands:  subcommands,
 
 		ClientSecrets: map[string]string{keystore.KeysSetting: keysFile},
 	})
@@ -119,6 +121,7 @@ func start(p *app.Process) error {
 		return p.Secret(&config.Of[Config](p.Settings).Keys, keysFile, "dev:")
 	})
 	p.At(app.Connect, func(ctx context.Context) error { return connect(ctx, p) })
+	service{p}.register()
 	return nil
 }
 

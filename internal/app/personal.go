@@ -2,8 +2,10 @@ package app
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
@@ -21,6 +23,11 @@ func (p *Program) cipherFeature() *Feature {
 
 // HasCipher reports whether the program has the feature that encrypts personal data.
 func (p *Program) HasCipher() bool { return p.cipherFeature() != nil }
+
+// HasPersonalFields reports whether an aggregate of the program has personal fields.
+func (p *Program) HasPersonalFields() bool {
+	return slices.ContainsFunc(p.Types, func(typ *aggregates.Type) bool { return typ.Personal })
+}
 
 // checkCipher returns an error if personal fields would be written to the log as clear text.
 func (p *Program) checkCipher() error {

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/producer/processor"
 	"github.com/cqrsflow/cqrsflow/schemas"
@@ -64,6 +65,10 @@ func BuiltInPolicies(prog *Program) []policy.Source {
 
 	for _, i := range prog.Inbounds() {
 		sources = append(sources, permitCommands(i.Service(), "inbound", i.Name, i.Commands...))
+	}
+
+	if prog.HasPersonalFields() {
+		sources = append(sources, permitCommands(personal.Service, "feature", personal.Service, personal.ForgetType))
 	}
 
 	for i, text := range prog.Policies {

@@ -76,6 +76,10 @@ type Process struct {
 	// Cipher encrypts and decrypts personal fields. It is set in the Connect phase, and is nil in a program without
 	// personal data.
 	Cipher personal.Cipher
+	// EraseSubject erases the personal data of a subject in the streams that belong to no tenant. It checks no
+	// permission, and needs the "api" role. After an error, the caller must try again. It is set in the Connect phase,
+	// and is nil in a program without personal fields.
+	EraseSubject func(ctx context.Context, subject string) error
 
 	// The following fields are set before the Serve phase, or during it, if a role needs them.
 	//
@@ -139,6 +143,9 @@ const drainTimeout = lifecycle.DefaultStopTimeout * 4 / 5
 func (p *Process) Has(roles ...string) bool {
 	return deployment.HasRole(p.Settings, roles...)
 }
+
+// Consumers returns the projections and reactors that the process has opened. It is complete in the Serve phase.
+func (p *Process) Consumers() *consumeradmin.Admin { return p.consumers }
 
 // Public reports whether a role of the process is served on the public port.
 func (p *Process) Public() bool {

@@ -28,6 +28,19 @@ func (p *Process) As(service string) Signing {
 	return p.asPrincipal(principal.Principal{Kind: principal.Service, ID: service})
 }
 
+// Sender is like As for code that can run in any role. It starts the publisher if no role has started it.
+func (p *Process) Sender(ctx context.Context, service string) (Signing, error) {
+	if preparer.IsRunning(ctx) {
+		return Signing{}, errSendWhilePreparing
+	}
+
+	if err := p.startPublisher(ctx); err != nil {
+		return Signing{}, err
+	}
+
+	return p.As(service), nil
+}
+
 // asPrincipal returns a publisher that signs commands as any principal, which may be anonymous.
 func (p *Process) asPrincipal(sender principal.Principal) Signing {
 	signer := p.signer("")

@@ -5,6 +5,8 @@
 // database was restored from a backup, or a standby that had missed the latest changes took over. In that case, ended
 // sessions may have reappeared too, so the projection ends all sessions. The projection's checkpoint is in the same
 // database, so a restore also moves the checkpoint back, and the projection reads the later erasures again.
+//
+// The projection's table is also the [Queue] of users whose personal data in the application's streams must be erased.
 package erasures
 
 import (

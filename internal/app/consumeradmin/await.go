@@ -23,7 +23,7 @@ func (a *Admin) AwaitReadModels(ctx context.Context) error {
 			continue
 		}
 
-		if err := a.awaitProjection(ctx, projection); err != nil {
+		if err := a.AwaitProjection(ctx, projection); err != nil {
 			return fmt.Errorf("wait for the read model %s: %w", projection.Runner.Name, err)
 		}
 	}
@@ -31,8 +31,8 @@ func (a *Admin) AwaitReadModels(ctx context.Context) error {
 	return nil
 }
 
-// awaitProjection waits until the active version of a projection has applied the events that the log has now.
-func (a *Admin) awaitProjection(ctx context.Context, projection *Projection) error {
+// AwaitProjection waits until the active version of a projection has applied the events that the log has now.
+func (a *Admin) AwaitProjection(ctx context.Context, projection *Projection) error {
 	ends, err := projection.Runner.Ends(ctx, a.Kafka)
 	if err != nil {
 		return err

@@ -50,9 +50,9 @@ type DeadLetterResult struct {
 	Events int `json:"events"`
 }
 
-// listDeadLetters returns the dead letters of the projections, which are in PostgreSQL, and the dead letters of the
+// DeadLetters returns the dead letters of the projections, which are in PostgreSQL, and the dead letters of the
 // reactors, which are in Kafka.
-func (a *Admin) listDeadLetters(ctx context.Context) ([]DeadLetter, error) {
+func (a *Admin) DeadLetters(ctx context.Context) ([]DeadLetter, error) {
 	list := []DeadLetter{}
 	if a.Store != nil {
 		rows, err := a.Store.DeadLetters(ctx, pgstore.Selection{})
@@ -93,7 +93,7 @@ func (a *Admin) listDeadLetters(ctx context.Context) ([]DeadLetter, error) {
 // deadLettersOf returns the dead letters of one consumer, or of all if the name is empty. The error wraps
 // event.ErrNotFound if there is no such consumer.
 func (a *Admin) deadLettersOf(ctx context.Context, consumer string) ([]DeadLetter, error) {
-	list, err := a.listDeadLetters(ctx)
+	list, err := a.DeadLetters(ctx)
 	if err != nil || consumer == "" {
 		return list, err
 	}

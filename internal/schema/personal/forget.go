@@ -14,6 +14,16 @@ const (
 	ForgottenType = "cqrsflow.v1.Forgotten"
 )
 
+// The names that policies use for personal data.
+const (
+	// Service is the service that sends the commands of an erasure.
+	Service = "personal-data"
+	// Resource is the read model of the actions below, which permit a caller to erase and to export any subject's data.
+	Resource     = "personal_data"
+	EraseAction  = Resource + ".erase"
+	ExportAction = Resource + ".export"
+)
+
 // ForStream returns a Forgotten event as it is recorded in a stream. Event handlers do not know the stream's ID, so the
 // event itself must state whether its subject is the stream.
 func ForStream(forgotten *cqrsflowv1.Forgotten, stream event.StreamID) *cqrsflowv1.Forgotten {

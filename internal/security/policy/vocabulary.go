@@ -183,8 +183,9 @@ func (v *Vocabulary) declareAggregate(schemaText *strings.Builder, aggregate *ag
 	v.declareQuery(schemaText, model, groupHistory)
 }
 
-// declareErasure writes the action for the command that erases personal data, which several aggregates can have. The
-// action is in no group, because an erasure cannot be undone, and a permission for all commands must not include it.
+// declareErasure writes the action for the command that erases personal data, which several aggregates can have, and
+// the actions of erasing and exporting a subject. These actions are in no group. An erasure cannot be undone, and an
+// export ignores relations, so a permission for all commands or all queries must not include them.
 func (v *Vocabulary) declareErasure(schemaText *strings.Builder) {
 	const entity = "PersonalData"
 	v.resources[entity] = resource{typ: entity}
@@ -193,6 +194,8 @@ func (v *Vocabulary) declareErasure(schemaText *strings.Builder) {
 	v.declareAction(schemaText, personal.ForgetType)
 	fmt.Fprintf(schemaText, " appliesTo {\n  principal: [%s, %s, %s], resource: [%s], context: {%s: Bool}\n};\n",
 		typeUser, typeService, typeAnonymous, entity, attrBackdated)
+	v.declareModelAction(schemaText, personal.EraseAction, ReadModel{Name: personal.Resource})
+	v.declareModelAction(schemaText, personal.ExportAction, ReadModel{Name: personal.Resource})
 }
 
 // addRelations collects the relations of all aggregates and read models. All read models share an entity type, so a
@@ -247,9 +250,13 @@ func (v *Vocabulary) typeOfRelation(relation string) string {
 
 // declareQuery declares the action of reading a read model.
 func (v *Vocabulary) declareQuery(b *strings.Builder, model ReadModel, group string) {
-	id := model.Name + "." + group
+	v.declareModelAction(b, model.Name+"."+group, model, group)
+}
+
+// declareModelAction declares an action whose resource is a read model, as a member of the given groups.
+func (v *Vocabulary) declareModelAction(b *strings.Builder, id string, model ReadModel, groups ...string) {
 	v.queries[id] = model
-	v.declareAction(b, id, group)
+	v.declareAction(b, id, groups...)
 	fmt.Fprintf(b, " appliesTo {\n  principal: [%s, %s, %s], resource: [%s]\n};\n",
 		typeUser, typeService, typeAnonymous, typeReadModel)
 }

@@ -9,9 +9,11 @@ import (
 )
 
 // Operation is an operation for operators that a feature adds. A GET needs the permission "pipeline.read", and any
-// other method needs "pipeline.repair".
+// other method needs "pipeline.repair", unless ChecksPermission is set.
 type Operation struct {
 	apidoc.Operation
+	// ChecksPermission means that Handle checks the caller's permission itself.
+	ChecksPermission bool
 	// Handle returns the body of the response. args contains the variables of the path and the query parameters.
 	Handle func(ctx context.Context, args map[string]string) (any, error)
 }
@@ -28,12 +30,7 @@ func (o Operation) QueryParams() []apicore.QueryParam {
 
 // ServeOperation checks the caller's permission, and serves an operation of a feature.
 func (h *Handler) ServeOperation(call *apicore.Call, operation Operation) error {
-	action := "pipeline.repair"
-	if operation.Method == http.MethodGet {
-		action = "pipeline.read"
-	}
-
-	if err := h.service.CheckOperator(call.Request.Context(), call.Origin(), action); err != nil {
+	if err := h.checkOperation(call, operation); err != nil {
 		return err
 	}
 
@@ -52,4 +49,16 @@ func (h *Handler) ServeOperation(call *apicore.Call, operation Operation) error 
 	}
 
 	return call.WriteJSON(operation.Status, body)
+}
+
+// checkOperation returns an error if the caller may not use an operation.
+func (h *Handler) checkOperation(call *apicore.Call, operation Operation) error {
+	switch {
+	case operation.ChecksPermission:
+		return nil
+	case operation.Method == http.MethodGet:
+		return h.service.CheckOperator(call.Request.Context(), call.Origin(), "pipeline.read")
+	default:
+		return h.service.CheckOperator(call.Request.Context(), call.Origin(), "pipeline.repair")
+	}
 }

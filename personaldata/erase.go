@@ -1,0 +1,353 @@
+package personaldata
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
+	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
+	"github.com/cqrsflow/cqrsflow/schemas"
+	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
+)
+
+// Erase erases the personal data of a subject in all streams of the tenant in ctx (GDPR, Article 17). That cannot be
+// undone. Without a tenant, it erases in the streams that belong to no tenant. Data that is recorded later is not
+// affected.
+//
+// Erase appends a decider.Forgotten event to each stream, and waits until the keys are destroyed and the read models
+// have applied the events. It waits until shortly before the deadline of ctx, or for 30 s if there is none. An erasure
+// that is unfinished by then is not an error, so check [Receipt].Status. After an error, a crash or a pending receipt,
+// call Erase again. A call after a complete erasure appends nothing, and returns the receipt again.
+//
+// The principal in ctx needs the permission "personal_data.erase". Without a principal, the application itself is the
+// caller. The process needs the role "api", or the role "project" and the keys that sign commands.
+//
+// Errors wrap query.ErrDenied, event.ErrInvalid, event.ErrNoTenant, event.ErrConfig, event.ErrUnavailable or the error
+// of ctx. Erase is safe for concurrent use, also for the same subject.
+func Erase(ctx context.Context, app *cqrsflow.App, subject string) (Receipt, error) {
+	s, ctx, err := enter(ctx, app)
+	if err != nil {
+		return Receipt{}, event.OneCategory(err)
+	}
+
+	target, err := s.subjectTarget(ctx, subject)
+	if err != nil {
+		return Receipt{}, err
+	}
+
+	receipt, err := s.erase(ctx, target, waitFor(ctx))
+	return receipt, event.OneCategory(err)
+}
+
+// EraseStream is like [Erase], but erases the personal data of all subjects in one stream, and in no other stream.
+// aggregate is the name of an aggregate type with personal fields, such as "booking".
+func EraseStream(ctx context.Context, app *cqrsflow.App, aggregate string, id event.StreamID) (Receipt, error) {
+	s, ctx, err := enter(ctx, app)
+	if err != nil {
+		return Receipt{}, event.OneCategory(err)
+	}
+
+	target, err := s.streamTarget(ctx, aggregate, id)
+	if err != nil {
+		return Receipt{}, err
+	}
+
+	receipt, err := s.erase(ctx, target, waitFor(ctx))
+	return receipt, event.OneCategory(err)
+}
+
+// erase checks the caller's permission, and erases a target. wait limits the time that it waits for other components.
+func (s service) erase(ctx context.Context, target erasure.Target, wait time.Duration) (Receipt, error) {
+	if err := s.authorize(ctx, personal.EraseAction, target); err != nil {
+		return Receipt{}, err
+	}
+
+	log := s.auditLog(ctx, target)
+	log.Info("erasing personal data")
+
+	waitCtx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	run := s.newAttempt(target)
+	if err := run.forget(ctx, waitCtx); err != nil {
+		return Receipt{}, err
+	}
+
+	if err := run.awaitReadModels(ctx, waitCtx); err != nil {
+		return Receipt{}, err
+	}
+
+	receipt, err := run.receipt(ctx)
+	if err != nil {
+		return Receipt{}, err
+	}
+
+	log.Info("issued the receipt of an erasure",
+		"status", receipt.Status, "streams", len(receipt.Streams), "pending", len(receipt.Pending))
+	return receipt, nil
+}
+
+// preview checks the caller's permission, and returns the streams of a target without changing them.
+func (s service) preview(ctx context.Context, target erasure.Target, wait time.Duration) (Receipt, error) {
+	if err := s.authorize(ctx, personal.EraseAction, target); err != nil {
+		return Receipt{}, err
+	}
+
+	waitCtx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	indexed, err := s.awaitIndex(waitCtx)
+	if err != nil {
+		return Receipt{}, err
+	}
+
+	streams, err := s.store().Streams(ctx, target)
+	if err != nil {
+		return Receipt{}, err
+	}
+
+	receipt := newReceipt(target, streams)
+	receipt.Remains = append(receipt.Remains, s.otherScopes(target)...)
+	switch {
+	case !indexed:
+		receipt.Status = StatusPreview
+		receipt.Pending = append(receipt.Pending, indexIsBehind)
+	case len(streams) == 0:
+		receipt.Status = StatusNoData
+	default:
+		receipt.Status = StatusPreview
+	}
+
+	return receipt, nil
+}
+
+// eraseAccount implements app.Process.EraseSubject. It does not wait for the read models, which follow by themselves.
+func (s service) eraseAccount(ctx context.Context, subject string) error {
+	if !s.hasPersonalTypes(false) {
+		return nil
+	}
+
+	ctx = principal.NewContext(ctx, principal.Principal{Kind: principal.Service, ID: personal.Service})
+	waitCtx, cancel := context.WithTimeout(ctx, min(waitFor(ctx), defaultWait))
+	defer cancel()
+	run := s.newAttempt(erasure.Target{Subject: subject})
+	if err := run.forget(ctx, waitCtx); err != nil {
+		return err
+	}
+
+	if pending := run.unfinished(); len(pending) > 0 {
+		return fmt.Errorf("%w: the erasure is pending: %s", event.ErrUnavailable, pending[0].Description)
+	}
+
+	s.auditLog(ctx, run.target).Info("erased the personal data of an erased account", "streams", len(run.streams))
+	return nil
+}
+
+// attempt is one call that erases a target. All progress is in the log and in PostgreSQL, so another attempt can
+// continue at any point. An attempt is not safe for concurrent use.
+//
+// Its methods take two contexts. waitCtx ends first, and limits all waiting. ctx limits the statements that find out
+// how far the erasure has come.
+type attempt struct {
+	service
+	target erasure.Target
+	// streams is the latest list of the target's streams.
+	streams []erasure.Stream
+	// sent contains the Forget commands of this attempt.
+	sent map[streamName]*sentForget
+	// indexed is true once the read model "personal_data" has caught up with the log.
+	indexed bool
+	// behind contains the read models that had not applied the Forgotten events at the last check.
+	behind []Pending
+}
+
+// streamName identifies a stream of the target's tenant.
+type streamName struct {
+	aggregate string
+	id        event.StreamID
+}
+
+func nameOf(stream erasure.Stream) streamName {
+	return streamName{aggregate: stream.Aggregate, id: stream.ID}
+}
+
+func (n streamName) String() string { return n.aggregate + "/" + string(n.id) }
+
+// sentForget is the Forget command for a stream.
+type sentForget struct {
+	// keys are the keys that the stream had before the command was sent.
+	keys    []encryption.KeyID
+	outcome event.Outcome
+	// failure explains why the command was not accepted. It is empty if the command was accepted.
+	failure string
+	// applied is true once the read model has applied the event, and the keys are destroyed.
+	applied bool
+}
+
+func (s service) newAttempt(target erasure.Target) *attempt {
+	return &attempt{service: s, target: target, sent: map[streamName]*sentForget{}}
+}
+
+// forget appends a Forgotten event to each stream that needs one, and waits until its keys are destroyed.
+func (a *attempt) forget(ctx, waitCtx context.Context) error {
+	// The first commands do not wait for the read model, so that states are cleared even while projections are stopped.
+	if err := a.sendForgets(ctx, waitCtx); err != nil {
+		return err
+	}
+
+	var err error
+	if a.indexed, err = a.awaitIndex(waitCtx); err != nil {
+		return err
+	}
+
+	// The read model may have found further streams with unencrypted events.
+	if a.indexed {
+		if err := a.sendForgets(ctx, waitCtx); err != nil {
+			return err
+		}
+	}
+
+	if _, err := poll(waitCtx, func() (bool, error) { return a.destroyListedKeys(ctx) }); err != nil {
+		return err
+	}
+
+	return a.listStreams(ctx)
+}
+
+func (a *attempt) listStreams(ctx context.Context) (err error) {
+	a.streams, err = a.store().Streams(ctx, a.target)
+	return err
+}
+
+// sendForgets lists the streams, and sends Forget to those that need it and have not received it in this attempt. It
+// sends all commands before it waits for their outcomes.
+func (a *attempt) sendForgets(ctx, waitCtx context.Context) error {
+	if err := a.listStreams(ctx); err != nil {
+		return err
+	}
+
+	sender, err := a.Sender(ctx, personal.Service)
+	if err != nil {
+		return err
+	}
+
+	body, err := schemas.Marshal(&cqrsflowv1.Forget{Subject: a.target.Subject, AllSubjects: a.target.Subject == ""})
+	if err != nil {
+		return err
+	}
+
+	var outcomes sync.WaitGroup
+	defer outcomes.Wait()
+	for _, stream := range a.streams {
+		if !stream.NeedsForget() || a.sent[nameOf(stream)] != nil {
+			continue
+		}
+
+		forget := &sentForget{keys: stream.Keys}
+		a.sent[nameOf(stream)] = forget
+		typ, known := a.Program.Lookup(stream.Aggregate)
+		if !known || !typ.Personal {
+			forget.failure = "its aggregate type has no personal fields in this release; mark them again"
+			continue
+		}
+
+		done := func(outcome event.Outcome, err error) {
+			defer outcomes.Done()
+			forget.finish(outcome, err)
+		}
+		command := event.Command{Type: personal.ForgetType}
+		command.SendTo(typ.At(a.target.Tenant, stream.ID))
+		outcomes.Add(1)
+		if err := sender.Enqueue(waitCtx, command, typ.Name, schemas.ContentTypeProtobuf, body, done); err != nil {
+			done(event.Outcome{}, err)
+		}
+	}
+
+	return nil
+}
+
+// finish records the result of the command. The text of an error is left out, because it can name servers.
+func (f *sentForget) finish(outcome event.Outcome, err error) {
+	f.outcome = outcome
+	switch {
+	case err != nil:
+		f.failure = "the command had no outcome in time; check Kafka and the role command"
+	case outcome.Kind == event.Denied:
+		f.failure = fmt.Sprintf("the command was denied (%s); the service %s needs a signing key, and a policy that "+
+			"permits %s", outcome.Code, personal.Service, personal.ForgetType)
+	case outcome.Kind != event.Accepted:
+		f.failure = fmt.Sprintf("the command was not accepted (%s)", outcome.Code)
+	}
+}
+
+// destroyListedKeys completes the accepted commands whose events the read model has applied, and reports whether that
+// is true of all of them.
+//
+// The read model has normally destroyed the keys. It misses the keys of aborted transactions if their stream does not
+// exist, or if their process had a wrong clock. A key that was listed before the command was sent cannot belong to a
+// later event, so it is safe to destroy. That happens only after the read model has the event, because a repeated
+// erasure would otherwise have no sign that it must wait.
+func (a *attempt) destroyListedKeys(ctx context.Context) (allApplied bool, err error) {
+	if err := a.listStreams(ctx); err != nil {
+		return false, err
+	}
+
+	allApplied = true
+	for _, stream := range a.streams {
+		forget := a.sent[nameOf(stream)]
+		if forget == nil || forget.failure != "" || forget.applied {
+			continue
+		}
+
+		if stream.Version < forget.outcome.Version {
+			allApplied = false
+			continue
+		}
+
+		if len(stream.Keys) > 0 {
+			if err := a.store().Destroy(ctx, forget.keys, forget.outcome.RecordedTime); err != nil {
+				return false, err
+			}
+		}
+
+		forget.applied = true
+	}
+
+	return allApplied, nil
+}
+
+// indexIsBehind is pending until the read model "personal_data" has caught up.
+var indexIsBehind = Pending{
+	Kind:     PendingReadModel,
+	Consumer: erasure.Name,
+	Description: "The read model " + erasure.Name + ", which destroys keys and finds unencrypted events, is behind or " +
+		"is being rebuilt. Other read models may be behind, too. Check the role project.",
+}
+
+// unfinished returns the reasons why the method forget has not finished.
+func (a *attempt) unfinished() (pending []Pending) {
+	for _, stream := range a.streams {
+		if forget := a.sent[nameOf(stream)]; forget != nil && forget.failure != "" {
+			pending = append(pending, Pending{
+				Kind:        PendingStream,
+				Stream:      nameOf(stream).String(),
+				Description: fmt.Sprintf("The stream %s is not erased: %s.", nameOf(stream), forget.failure),
+			})
+		}
+	}
+
+	awaitsReadModel := func(stream erasure.Stream) bool {
+		forget := a.sent[nameOf(stream)]
+		return forget != nil && forget.failure == "" && !forget.applied
+	}
+	if !a.indexed || slices.ContainsFunc(a.streams, awaitsReadModel) {
+		pending = append(pending, indexIsBehind)
+	}
+
+	return pending
+}

@@ -1,0 +1,200 @@
+// Package erasure contains the read model "personal_data", which destroys data keys, and the queries that find the data
+// of a subject.
+//
+// For each Forgotten event, the read model destroys the keys of the earlier events of that stream and subject. Its
+// checkpoint is in the same database as the keys. If the database is restored to an earlier time, the read model
+// therefore destroys the restored keys again. Applying an event twice changes nothing, so a rebuild is harmless.
+//
+// Events from before a field was marked have no keys. The read model indexes these unencrypted events, so that an
+// erasure finds their streams, too. It reads events without decrypting them, so it never waits for a key.
+package erasure
+
+import (
+	"context"
+	"embed"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
+	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
+	"github.com/cqrsflow/cqrsflow/schemas"
+	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
+)
+
+// Name is the name of the read model.
+const Name = personal.Resource
+
+//go:embed migrations/*.sql
+var migrations embed.FS
+
+// Projection returns the projection of the read model. It reads the logs of the aggregate types with personal fields.
+// If there is no such type, its field Aggregates is empty, and it must not run.
+func Projection(names pgschema.Names, types []*aggregates.Type) pgmodel.Projection {
+	var logs []string
+	for _, typ := range types {
+		if typ.Personal && !slices.Contains(logs, typ.Log()) {
+			logs = append(logs, typ.Log())
+		}
+	}
+
+	return pgmodel.Projection{Model: model{names: names, schema: schemaOf(types)}, Aggregates: logs, Raw: true}
+}
+
+// model is the read model. It is immutable.
+type model struct {
+	names  pgschema.Names
+	schema schema
+}
+
+var (
+	_ pgmodel.Queued   = model{}
+	_ pgmodel.Parallel = model{}
+)
+
+func (model) Name() string { return Name }
+
+// SchemaVersion does not depend on the marks, because it must never decrease. See Store.HasOutdatedMarks.
+func (model) SchemaVersion() int { return 1 }
+
+func (model) Parallel() {}
+
+func (model) Migrations() fs.FS {
+	files, err := fs.Sub(migrations, "migrations")
+	if err != nil {
+		panic(err) // the name is a constant
+	}
+
+	return files
+}
+
+func (model) Views() map[string]string {
+	return map[string]string{
+		"all_personal_data_forgotten":   "forgotten",
+		"all_personal_data_unencrypted": "unencrypted",
+		"all_personal_data_marks":       "marks",
+	}
+}
+
+func (m model) Apply(ctx context.Context, tx pgx.Tx, batch *runner.Batch) error {
+	var statements pgx.Batch
+	if err := m.Queue(ctx, &statements, batch, pgmodel.Tables{}); err != nil || statements.Len() == 0 {
+		return err
+	}
+
+	return tx.SendBatch(ctx, &statements).Close()
+}
+
+func (m model) Queue(_ context.Context, statements *pgx.Batch, batch *runner.Batch, _ pgmodel.Tables) error {
+	var unencrypted unencryptedRows
+	seen := map[eventType]bool{}
+	for i := range batch.Events {
+		e := &batch.Events[i]
+		if e.Type == personal.ForgottenType {
+			if err := m.queueForgotten(statements, &e.Envelope); err != nil {
+				return runner.Reject(e, err)
+			}
+
+			continue
+		}
+
+		seen[eventType{aggregate: e.Aggregate, name: e.Type}] = true
+		for _, subject := range m.schema.unencryptedSubjects(e.Envelope) {
+			unencrypted.add(&e.Envelope, subject)
+		}
+	}
+
+	unencrypted.queue(statements)
+	m.schema.queueMarks(statements, seen)
+	return nil
+}
+
+// destroySQL is the format of the statement that destroys the keys that the rows f of the table "forgotten" cover. Its
+// arguments are the table of keys, and the table of Forgotten events.
+//
+// The version alone would miss the keys of aborted transactions, and of events that a restored log lacks. The time
+// alone would miss the events of the same command. Both are at least as high for all later events of the stream.
+const destroySQL = `
+	UPDATE %s k SET wrapped = NULL, wrapping_key = NULL, erased_at = f.recorded_time
+	FROM %s f
+	WHERE k.erased_at IS NULL AND (k.stream, k.aggregate, k.tenant) = (f.stream, f.aggregate, f.tenant)
+		AND (f.subject IS NULL OR f.subject = k.subject)
+		AND (k.version < f.version OR k.recorded_time < f.recorded_time)`
+
+// queueForgotten adds the statements that record a Forgotten event and destroy its keys.
+func (m model) queueForgotten(statements *pgx.Batch, e *event.Envelope) error {
+	var forgotten cqrsflowv1.Forgotten
+	if err := schemas.Unmarshal(e.ContentType, e.Data, &forgotten); err != nil {
+		return err
+	}
+
+	var subject *string
+	if !forgotten.AllSubjects {
+		if encryption.CheckSubject(forgotten.Subject) != nil {
+			return nil // no key has such a subject, and PostgreSQL may be unable to store it
+		}
+
+		subject = &forgotten.Subject
+	}
+
+	statements.Queue(`
+		INSERT INTO forgotten (stream, aggregate, tenant, version, subject, recorded_time, partition, event_offset)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT DO NOTHING`,
+		string(e.Stream), e.Aggregate, e.Tenant, int64(e.Version), subject, e.RecordedTime, e.Partition, e.Offset)
+	statements.Queue(fmt.Sprintf(destroySQL, keystore.KeysTable(m.names), "forgotten")+`
+		AND (f.stream, f.aggregate, f.tenant, f.version) = ($1, $2, $3, $4)`,
+		string(e.Stream), e.Aggregate, e.Tenant, int64(e.Version))
+	return nil
+}
+
+// ApplyAgain destroys all keys that the Forgotten events in the read model cover, and returns their number. Call it at
+// the end of a transaction that has added keys of past events. The read model waits until that transaction ends, and
+// then applies further events to the new keys itself. If the read model does not exist yet, ApplyAgain does nothing.
+func ApplyAgain(ctx context.Context, tx pgx.Tx, names pgschema.Names) (destroyed int64, err error) {
+	view := names.SQL(`{views}.all_personal_data_forgotten`)
+	var exists bool
+	if err := tx.QueryRow(ctx, `SELECT to_regclass($1) IS NOT NULL`, view).Scan(&exists); err != nil || !exists {
+		return 0, err
+	}
+
+	// Without the lock, a concurrent batch would not see the new keys, and this transaction would not see the batch.
+	if _, err := tx.Exec(ctx, `LOCK TABLE `+view+` IN SHARE MODE`); err != nil {
+		return 0, err
+	}
+
+	tag, err := tx.Exec(ctx, fmt.Sprintf(destroySQL, keystore.KeysTable(names), view))
+	return tag.RowsAffected(), err
+}
+
+// unencryptedRows contains new rows of the table "unencrypted", by column.
+type unencryptedRows struct {
+	tenants, aggregates, streams, subjects []string
+	versions                               []int64
+}
+
+func (r *unencryptedRows) add(e *event.Envelope, subject string) {
+	r.tenants = append(r.tenants, e.Tenant)
+	r.aggregates = append(r.aggregates, e.Aggregate)
+	r.streams = append(r.streams, string(e.Stream))
+	r.subjects = append(r.subjects, subject)
+	r.versions = append(r.versions, int64(e.Version))
+}
+
+func (r *unencryptedRows) queue(statements *pgx.Batch) {
+	if len(r.versions) == 0 {
+		return
+	}
+
+	statements.Queue(`
+		INSERT INTO unencrypted (tenant, aggregate, stream, subject, version)
+		SELECT * FROM unnest($1::text[], $2::text[], $3::text[], $4::text[], $5::bigint[]) ON CONFLICT DO NOTHING`,
+		r.tenants, r.aggregates, r.streams, r.subjects, r.versions)
+}

@@ -1,0 +1,136 @@
+package erasure
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
+	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
+)
+
+// Target selects personal data of one tenant: that of a subject in all streams, or that of all subjects in one stream.
+type Target struct {
+	// Tenant is empty for the streams that belong to no tenant.
+	Tenant string
+	// Either Subject is set, or Aggregate and Stream are.
+	Subject   string
+	Aggregate string
+	Stream    event.StreamID
+}
+
+// Stream describes the personal data of a Target in one stream.
+type Stream struct {
+	Aggregate string
+	ID        event.StreamID
+	// Keys are the keys that are not erased. ErasedKeys counts the others.
+	Keys       []encryption.KeyID
+	ErasedKeys int
+	// Unencrypted counts the events whose personal fields are clear text in the log. Unforgotten counts those of them
+	// that no Forgotten event follows.
+	Unencrypted, Unforgotten int
+	// ErasedAt is the recorded time of the last Forgotten event that has erased any of this data, or nil.
+	ErasedAt *time.Time
+	// Version, Partition and Offset locate the stream's last Forgotten event for the target. Version is 0 if the read
+	// model has no such event.
+	Version   event.Version
+	Partition int32
+	Offset    int64
+}
+
+// NeedsForget reports whether the stream has data that no Forgotten event in the read model has erased.
+func (s Stream) NeedsForget() bool { return len(s.Keys) > 0 || s.Unforgotten > 0 }
+
+// Store queries the read model and the table of keys. It is safe for concurrent use.
+type Store struct{ DB pgschema.DB }
+
+// Streams returns the streams that have or had personal data of a target, ordered by aggregate type and ID.
+func (s Store) Streams(ctx context.Context, target Target) ([]Stream, error) {
+	selected := `tenant = $1 AND subject = $2`
+	forTarget := `(f.subject IS NULL OR f.subject = $2)`
+	args := []any{target.Tenant, target.Subject}
+	if target.Subject == "" {
+		selected = `tenant = $1 AND aggregate = $2 AND stream = $3`
+		forTarget = `true`
+		args = []any{target.Tenant, target.Aggregate, string(target.Stream)}
+	}
+
+	rows, _ := s.DB.Query(ctx, `
+		WITH keys AS (
+			SELECT aggregate, stream, array_agg(id) FILTER (WHERE erased_at IS NULL) AS ids,
+				count(erased_at) AS erased, max(erased_at) AS erased_at
+			FROM `+keystore.KeysTable(s.DB.Names)+` WHERE `+selected+`
+			GROUP BY aggregate, stream
+		), clear_events AS (
+			SELECT aggregate, stream, version, (
+				SELECT min(f.recorded_time) FROM {views}.all_personal_data_forgotten f
+				WHERE (f.stream, f.aggregate, f.tenant) = (u.stream, u.aggregate, u.tenant)
+					AND f.version > u.version AND (f.subject IS NULL OR f.subject = u.subject)) AS forgotten_at
+			FROM {views}.all_personal_data_unencrypted u WHERE `+selected+`
+		), clear_streams AS (
+			SELECT aggregate, stream, count(DISTINCT version) AS events, max(forgotten_at) AS forgotten_at,
+				count(DISTINCT version) FILTER (WHERE forgotten_at IS NULL) AS unforgotten
+			FROM clear_events GROUP BY aggregate, stream
+		), streams AS (
+			SELECT * FROM keys FULL JOIN clear_streams USING (aggregate, stream)
+		)
+		SELECT s.aggregate, s.stream, s.ids, coalesce(s.erased, 0), coalesce(s.events, 0), coalesce(s.unforgotten, 0),
+			greatest(s.erased_at, s.forgotten_at),
+			coalesce(latest.version, 0), coalesce(latest.partition, 0), coalesce(latest.event_offset, 0)
+		FROM streams s LEFT JOIN LATERAL (
+			SELECT * FROM {views}.all_personal_data_forgotten f
+			WHERE (f.stream, f.aggregate, f.tenant) = (s.stream, s.aggregate, $1) AND `+forTarget+`
+			ORDER BY f.version DESC LIMIT 1) latest ON true
+		ORDER BY s.aggregate, s.stream`, args...)
+	streams, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Stream])
+	return streams, readstore.StoreError(ctx, "find the streams with personal data", err)
+}
+
+// Destroy destroys the given keys, unless they are erased already.
+func (s Store) Destroy(ctx context.Context, keys []encryption.KeyID, erasedAt time.Time) error {
+	var batch pgx.Batch
+	batch.Queue(keystore.Durable)
+	batch.Queue(`UPDATE `+keystore.KeysTable(s.DB.Names)+` SET wrapped = NULL, wrapping_key = NULL, erased_at = $2
+		WHERE id = ANY ($1::uuid[]) AND erased_at IS NULL`, keys, erasedAt)
+	return readstore.StoreError(ctx, "destroy keys of personal data", s.DB.SendBatch(ctx, &batch).Close())
+}
+
+// HasOutdatedMarks reports whether the active version of the read model has applied events without looking for a field
+// that is now marked as personal. Its index of unencrypted events is then incomplete, until it has been rebuilt.
+func (s Store) HasOutdatedMarks(ctx context.Context, types []*aggregates.Type) (outdated bool, err error) {
+	current := schemaOf(types)
+	var typ eventType
+	var indexed []string
+	isNew := func(mark string) bool { return !slices.Contains(indexed, mark) }
+	rows, _ := s.DB.Query(ctx, `SELECT aggregate, type, marks FROM {views}.all_personal_data_marks`)
+	_, err = pgx.ForEachRow(rows, []any{&typ.aggregate, &typ.name, &indexed}, func() error {
+		outdated = outdated || slices.ContainsFunc(current[typ].marks, isNew)
+		return nil
+	})
+	return outdated, readstore.StoreError(ctx, "compare the personal fields with those of the read model", err)
+}
+
+// DroppedEvent is a dead letter that an operator has dropped, so that a projection has never applied the event.
+type DroppedEvent struct {
+	Projection string
+	// Log and Stream identify the event's stream.
+	Log    string
+	Stream event.StreamKey
+	Offset int64
+}
+
+// DroppedEvents returns the dropped events of all versions that are active or being built. A projection remembers such
+// an event only until it has applied a later event of the same stream.
+func (s Store) DroppedEvents(ctx context.Context) ([]DroppedEvent, error) {
+	rows, _ := s.DB.Query(ctx, `
+		SELECT projection, aggregate, stream, "offset" FROM {meta}.dropped JOIN {meta}.versions USING (projection, version)
+		WHERE source = 'events' AND state IN ('active', 'building')`)
+	dropped, err := pgx.CollectRows(rows, pgx.RowToStructByPos[DroppedEvent])
+	return dropped, readstore.StoreError(ctx, "list the dropped dead letters", err)
+}

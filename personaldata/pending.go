@@ -1,0 +1,211 @@
+package personaldata
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
+)
+
+// logPartition is a partition of the events topic of a log.
+type logPartition struct {
+	log    string
+	number int32
+}
+
+// logStream is a stream as dead letters identify it.
+type logStream struct {
+	log string
+	key event.StreamKey
+}
+
+// addressOf returns the address of a stream. The result is false if the program lacks the stream's aggregate type.
+func (s service) addressOf(tenant string, stream erasure.Stream) (event.Address, bool) {
+	typ, known := s.Program.Lookup(stream.Aggregate)
+	if !known {
+		return event.Address{}, false
+	}
+
+	return typ.At(tenant, stream.ID), true
+}
+
+// awaitReadModels waits until all read models and search indexes have passed the Forgotten events, and sets a.behind.
+func (a *attempt) awaitReadModels(ctx, waitCtx context.Context) error {
+	lastOffsets := map[logPartition]int64{}
+	for _, stream := range a.streams {
+		if address, known := a.addressOf(a.target.Tenant, stream); known && stream.Version > 0 {
+			partition := logPartition{log: address.Log(), number: stream.Partition}
+			lastOffsets[partition] = max(lastOffsets[partition], stream.Offset)
+		}
+	}
+
+	if len(lastOffsets) == 0 {
+		return nil
+	}
+
+	_, err := poll(waitCtx, func() (bool, error) {
+		a.behind = nil
+		for _, projection := range a.Consumers().Projections {
+			if projection.Kind == consumeradmin.Subscriber || projection.Runner.Name == erasure.Name {
+				continue
+			}
+
+			if reason := whyBehind(ctx, projection, lastOffsets); reason != "" {
+				a.behind = append(a.behind, Pending{
+					Kind:        PendingReadModel,
+					Consumer:    projection.Runner.Name,
+					Description: fmt.Sprintf("The read model %s %s.", projection.Runner.Name, reason),
+				})
+			}
+		}
+
+		return len(a.behind) == 0, nil
+	})
+	if err != nil {
+		return err
+	}
+
+	return ctx.Err()
+}
+
+// whyBehind explains why a read model may still contain erased data. It returns "" if the active version, and a version
+// that is being built, have passed the given offsets.
+func whyBehind(ctx context.Context, projection consumeradmin.Projection, lastOffsets map[logPartition]int64) string {
+	const unknown = "cannot be checked, because its store is unavailable"
+	versions, err := projection.Store.Versions(ctx)
+	if err != nil {
+		return unknown
+	}
+
+	for _, version := range versions {
+		if version.State != rebuild.Active && version.State != rebuild.Building {
+			continue
+		}
+
+		checkpoints, err := projection.Store.Checkpoints(ctx, version.Number)
+		switch {
+		case err != nil:
+			return unknown
+		case hasPassed(projection.Runner, checkpoints, lastOffsets):
+			continue
+		case version.State == rebuild.Building:
+			return "is being rebuilt, and its new version has not reached the erasure"
+		default:
+			return "has not reached the erasure; `cqrsflow projection list` shows its lag"
+		}
+	}
+
+	return ""
+}
+
+// hasPassed reports whether checkpoints are after the given offsets, in all logs that a projection reads.
+func hasPassed(projection runner.Config, checkpoints []rebuild.Checkpoint, lastOffsets map[logPartition]int64) bool {
+	next := map[logPartition]int64{}
+	for _, checkpoint := range checkpoints {
+		if checkpoint.Source == runner.Events {
+			next[logPartition{log: checkpoint.Aggregate, number: checkpoint.Partition}] = checkpoint.Next
+		}
+	}
+
+	for partition, offset := range lastOffsets {
+		if projection.Aggregates[partition.log] != nil && next[partition] <= offset {
+			return false
+		}
+	}
+
+	return true
+}
+
+// findDeadLetters returns the consumers that have passed a stream's Forgotten event without applying it.
+func (a *attempt) findDeadLetters(ctx context.Context) (pending []Pending, err error) {
+	streams := map[logStream]erasure.Stream{}
+	for _, stream := range a.streams {
+		if address, known := a.addressOf(a.target.Tenant, stream); known {
+			streams[logStream{log: address.Log(), key: address.Key()}] = stream
+		}
+	}
+
+	add := func(consumer string, stream erasure.Stream, format string) {
+		item := Pending{
+			Kind:        PendingDeadLetter,
+			Consumer:    consumer,
+			Stream:      nameOf(stream).String(),
+			Description: fmt.Sprintf(format, consumer, nameOf(stream)),
+		}
+		if !slices.Contains(pending, item) {
+			pending = append(pending, item)
+		}
+	}
+
+	letters, err := a.currentDeadLetters(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, letter := range letters {
+		stream, isErased := streams[logStream{log: letter.Aggregate, key: letter.Stream}]
+		isLater := stream.Version > 0 && letter.Source == runner.Events && letter.Offset > stream.Offset
+		if isErased && !isLater {
+			add(letter.Projection, stream, "The consumer %s has dead-lettered the stream %s, and may still have its "+
+				"data. Remove the cause, and run `cqrsflow dead-letters retry`.")
+		}
+	}
+
+	dropped, err := a.store().DroppedEvents(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, skipped := range dropped {
+		stream := streams[logStream{log: skipped.Log, key: skipped.Stream}]
+		if stream.Version > 0 && skipped.Offset == stream.Offset && a.isReadModel(skipped.Projection) {
+			add(skipped.Projection, stream, "The read model %s has not applied the erasure of %s, because that dead "+
+				"letter was dropped. Rebuild the read model.")
+		}
+	}
+
+	return pending, nil
+}
+
+// isReadModel reports whether the program has a read model or a search index with a name.
+func (s service) isReadModel(name string) bool {
+	projection, err := s.Consumers().Projection(name)
+	return err == nil && projection.Kind != consumeradmin.Subscriber
+}
+
+// currentDeadLetters returns the dead letters of all consumers, except those of retired versions, which nobody can
+// retry.
+func (s service) currentDeadLetters(ctx context.Context) ([]consumeradmin.DeadLetter, error) {
+	letters, err := s.Consumers().DeadLetters(ctx)
+	if err != nil || len(letters) == 0 {
+		return nil, err
+	}
+
+	progress, err := s.Store.Progress(ctx)
+	if err != nil {
+		return nil, readstore.StoreError(ctx, "list the versions of read models", err)
+	}
+
+	type version struct {
+		consumer string
+		number   int
+	}
+	current := map[version]bool{}
+	for _, p := range progress {
+		current[version{consumer: p.Projection, number: p.Version}] = slices.Contains(s.Consumers().Names, p.Projection)
+	}
+
+	for _, reactor := range s.Consumers().Reactors {
+		current[version{consumer: reactor.Name(), number: consumeradmin.ReactorVersion}] = true
+	}
+
+	return slices.DeleteFunc(letters, func(letter consumeradmin.DeadLetter) bool {
+		return !current[version{consumer: letter.Projection, number: letter.Version}]
+	}), nil
+}

@@ -1,0 +1,324 @@
+package personaldata
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
+)
+
+// Receipt is the result of an erasure. It contains IDs, but no personal fields, so it can be kept as evidence.
+type Receipt struct {
+	Status Status `json:"status"`
+	// Tenant is empty for the streams that belong to no tenant.
+	Tenant string `json:"tenant,omitempty"`
+	// Subject is the ID of the erased subject. After [EraseStream], Stream is set instead, such as "booking/b-1".
+	Subject string `json:"subject,omitempty"`
+	Stream  string `json:"stream,omitempty"`
+	// ErasedAt is the recorded time of the last event that has erased some of the data. It is zero if there is none.
+	ErasedAt time.Time `json:"erasedAt,omitzero"`
+	// Streams are all streams that have or had the data, including those that earlier calls have erased.
+	Streams []ErasedStream `json:"streams" nullable:"false"`
+	// Pending lists the steps that the erasure still needs.
+	Pending []Pending `json:"pending" nullable:"false"`
+	// Remains lists the places in which the data can exist even after a complete erasure.
+	Remains []Remainder `json:"remains" nullable:"false"`
+}
+
+// Status summarizes a [Receipt].
+type Status string
+
+// The statuses of receipts.
+const (
+	// StatusComplete means that data was found, and that nothing is pending.
+	StatusComplete Status = "complete"
+	// StatusPending means that the erasure is not finished. Repeat it to continue, and to get a new receipt.
+	StatusPending Status = "pending"
+	// StatusNoData means that no stream has or had such data. The ID or the tenant may be wrong.
+	StatusNoData Status = "no_data"
+	// StatusPreview means that the receipt only lists the streams, and that nothing was erased.
+	StatusPreview Status = "preview"
+)
+
+// ErasedStream is a stream in a [Receipt]. Each key encrypts the personal fields of one subject in one event.
+type ErasedStream struct {
+	Aggregate string         `json:"aggregate"`
+	ID        event.StreamID `json:"id"`
+	// DestroyedKeys counts the keys that are gone. RemainingKeys counts the others. In a complete erasure, these belong
+	// to data that was recorded while the erasure ran.
+	DestroyedKeys int `json:"destroyedKeys"`
+	RemainingKeys int `json:"remainingKeys"`
+	// UnencryptedEvents counts the events from before a field was marked, which are clear text in the log.
+	UnencryptedEvents int `json:"unencryptedEvents"`
+}
+
+// Pending is a step that an erasure still needs.
+type Pending struct {
+	Kind PendingKind `json:"kind"`
+	// Consumer is the name of a read model, a subscriber or a reactor. Stream is a stream such as "booking/b-1". Each is
+	// empty if it does not apply.
+	Consumer string `json:"consumer,omitempty"`
+	Stream   string `json:"stream,omitempty"`
+	// Description says what is pending and what to do, in a sentence for people.
+	Description string `json:"description"`
+}
+
+// PendingKind is the kind of a [Pending] step.
+type PendingKind string
+
+// The kinds of pending steps.
+const (
+	// PendingStream means that a stream has not accepted the erasure. Repeat the erasure.
+	PendingStream PendingKind = "stream"
+	// PendingReadModel means that a read model or a search index has not applied the erasure yet.
+	PendingReadModel PendingKind = "read_model"
+	// PendingDeadLetter means that a consumer has dead-lettered an erased stream. An operator must act.
+	PendingDeadLetter PendingKind = "dead_letter"
+	// PendingUnencrypted means that events are clear text in the log until an operator migrates it.
+	PendingUnencrypted PendingKind = "unencrypted_events"
+)
+
+// newReceipt returns a receipt that lists the streams of a target. It has no status yet.
+func newReceipt(target erasure.Target, streams []erasure.Stream) Receipt {
+	receipt := Receipt{
+		Tenant:  target.Tenant,
+		Subject: target.Subject,
+		Streams: []ErasedStream{},
+		Pending: []Pending{},
+		Remains: []Remainder{},
+	}
+	if target.Subject == "" {
+		receipt.Stream = streamName{aggregate: target.Aggregate, id: target.Stream}.String()
+	}
+
+	for _, stream := range streams {
+		receipt.Streams = append(receipt.Streams, ErasedStream{
+			Aggregate:         stream.Aggregate,
+			ID:                stream.ID,
+			DestroyedKeys:     stream.ErasedKeys,
+			RemainingKeys:     len(stream.Keys),
+			UnencryptedEvents: stream.Unencrypted,
+		})
+		if stream.ErasedAt != nil && stream.ErasedAt.After(receipt.ErasedAt) {
+			receipt.ErasedAt = stream.ErasedAt.UTC()
+		}
+	}
+
+	return receipt
+}
+
+// receipt returns the receipt at the end of an attempt.
+func (a *attempt) receipt(ctx context.Context) (Receipt, error) {
+	receipt := newReceipt(a.target, a.streams)
+	receipt.Pending = append(receipt.Pending, a.unfinished()...)
+	if len(a.streams) > 0 {
+		deadLetters, err := a.findDeadLetters(ctx)
+		if err != nil {
+			return Receipt{}, err
+		}
+
+		receipt.Pending = slices.Concat(receipt.Pending, a.behind, deadLetters, unencryptedEvents(a.streams))
+		if receipt.Remains, err = a.remains(ctx, receipt.ErasedAt); err != nil {
+			return Receipt{}, err
+		}
+	}
+
+	receipt.Remains = append(receipt.Remains, a.otherScopes(a.target)...)
+	switch {
+	case len(receipt.Pending) > 0:
+		receipt.Status = StatusPending
+	case len(a.streams) == 0:
+		receipt.Status = StatusNoData
+	default:
+		receipt.Status = StatusComplete
+	}
+
+	if receipt.Pending == nil { // JSON must have an empty list, not null
+		receipt.Pending = []Pending{}
+	}
+
+	return receipt, nil
+}
+
+// unencryptedEvents returns the step that is pending if streams have events from before a field was marked.
+func unencryptedEvents(streams []erasure.Stream) []Pending {
+	events := 0
+	for _, stream := range streams {
+		events += stream.Unencrypted
+	}
+
+	if events == 0 {
+		return nil
+	}
+
+	return []Pending{{
+		Kind: PendingUnencrypted,
+		Description: fmt.Sprintf("Events from before their fields were marked as personal remain clear text in the log, "+
+			"the history and backups, until the log is migrated (docs/personal-data.md). Number of events: %d.", events),
+	}}
+}
+
+// remains returns the places in which the data of an attempt's streams can still exist.
+func (a *attempt) remains(ctx context.Context, erasedAt time.Time) ([]Remainder, error) {
+	var logs []string
+	for _, stream := range a.streams {
+		if address, known := a.addressOf(a.target.Tenant, stream); known && !slices.Contains(logs, address.Log()) {
+			logs = append(logs, address.Log())
+		}
+	}
+
+	// Until all streams are erased, the earliest possible dates are those of an erasure at this moment.
+	if erasedAt.IsZero() || len(a.unfinished()) > 0 {
+		erasedAt = a.Now().UTC()
+	}
+
+	copies, err := findRemainders(ctx, a.Process, logs, erasedAt)
+	return slices.Concat(copies, keyRemainders, a.consumerRemainders(logs)), err
+}
+
+// keyRemainders are the places that can still have destroyed keys.
+var keyRemainders = []Remainder{
+	{
+		Place: "key_file",
+		Description: "If you make backups, their key file contains the destroyed keys until the next backup replaces " +
+			"it. Copies of an older key file contain them until you delete the copies.",
+	},
+	{
+		Place: "postgres",
+		Description: "PostgreSQL's own backups and WAL archives contain the destroyed keys and the former rows until " +
+			"they expire. Its data files contain them until the space is reused.",
+	},
+}
+
+// consumerRemainders returns the parts of the program that may have copied data from some logs to other systems, or
+// from other systems.
+func (s service) consumerRemainders(logs []string) (remains []Remainder) {
+	readsLogs := func(wants map[string][]string) bool {
+		return slices.ContainsFunc(logs, func(log string) bool { return len(wants[log]) > 0 })
+	}
+	add := func(place string, names []string, format string) {
+		if len(names) > 0 {
+			remains = append(remains, Remainder{Place: place, Description: fmt.Sprintf(format, strings.Join(names, ", "))})
+		}
+	}
+
+	var topics, reactors, subscribers, inbounds []string
+	for _, reactor := range s.Program.Reactors {
+		switch {
+		case !readsLogs(reactor.Wants):
+		case reactor.Outbound != nil:
+			topics = append(topics, reactor.Outbound.Topic)
+		default:
+			reactors = append(reactors, reactor.Name)
+		}
+	}
+
+	for _, subscriber := range s.Program.Subscribers {
+		if readsLogs(subscriber.Projection.Wants) {
+			subscribers = append(subscribers, subscriber.Name)
+		}
+	}
+
+	for _, inbound := range s.Program.Inbounds() {
+		inbounds = append(inbounds, inbound.Name)
+	}
+
+	add("outbound_topics", topics, "Records in outbound topics (%s) stay until the topic's retention or compaction "+
+		"removes them. Their consumers may have copies.")
+	add("reactors", reactors, "If a reactor (%s) has put the data into a command for another aggregate type, that "+
+		"command and its outcome stay until the retention of their topics ends.")
+	add("subscribers", subscribers, "Subscribers (%s) may have passed the data to other systems, which must erase it "+
+		"themselves.")
+	add("inbound_topics", inbounds, "The topics of inbounds (%s) belong to other teams, and keep their records. "+
+		"PostgreSQL keeps waiting records and dead letters until they are handled or dropped.")
+	return remains
+}
+
+// otherScopes returns the streams that the erasure of a subject does not search, because the same ID can identify
+// another person there. The result does not depend on data, so a tenant learns nothing about these streams.
+func (s service) otherScopes(target erasure.Target) []Remainder {
+	switch {
+	case target.Subject == "":
+		return nil
+	case target.Tenant != "" && s.hasPersonalTypes(false):
+		return []Remainder{{
+			Place:       "shared_streams",
+			Description: "Shared streams belong to no tenant, and were not searched. Erase without a tenant for them.",
+		}}
+	case target.Tenant == "" && s.hasPersonalTypes(true):
+		return []Remainder{{
+			Place:       "tenant_streams",
+			Description: "Only shared streams were searched. Erase with a tenant for the streams of that tenant.",
+		}}
+	default:
+		return nil
+	}
+}
+
+// String returns the receipt as several lines of text for people.
+func (r Receipt) String() string {
+	var text strings.Builder
+	fmt.Fprintf(&text, "%s\n", r.headline())
+	if !r.ErasedAt.IsZero() {
+		fmt.Fprintf(&text, "Erased at %s.\n", r.ErasedAt.Format(time.RFC3339))
+	}
+
+	if len(r.Streams) > 0 {
+		text.WriteString("\nStreams:\n")
+	}
+
+	for _, stream := range r.Streams {
+		fmt.Fprintf(&text, "  %s/%s: keys destroyed %d, keys remaining %d, unencrypted events %d\n",
+			stream.Aggregate, stream.ID, stream.DestroyedKeys, stream.RemainingKeys, stream.UnencryptedEvents)
+	}
+
+	if len(r.Pending) > 0 {
+		text.WriteString("\nPending:\n")
+	}
+
+	for _, pending := range r.Pending {
+		fmt.Fprintf(&text, "  %s\n", pending.Description)
+	}
+
+	if len(r.Remains) > 0 {
+		text.WriteString("\nThe data can remain in:\n")
+	}
+
+	for _, remainder := range r.Remains {
+		place := remainder.Place
+		if !remainder.Until.IsZero() {
+			place += ", until " + remainder.Until.Format(time.RFC3339)
+		}
+
+		fmt.Fprintf(&text, "  %s: %s\n", place, remainder.Description)
+	}
+
+	return text.String()
+}
+
+// headline returns a sentence with the target and the status.
+func (r Receipt) headline() string {
+	target := fmt.Sprintf("the subject %q", r.Subject)
+	if r.Stream != "" {
+		target = "the stream " + r.Stream
+	}
+
+	if r.Tenant != "" {
+		target += " of the tenant " + r.Tenant
+	}
+
+	switch r.Status {
+	case StatusComplete:
+		return "The erasure of " + target + " is complete."
+	case StatusNoData:
+		return "No personal data of " + target + " was found, and nothing was erased. Check the ID."
+	case StatusPreview:
+		return "This is a preview of the erasure of " + target + ". Nothing was changed."
+	default:
+		return "The erasure of " + target + " is not complete. Repeat it to continue, and to get a new receipt."
+	}
+}
