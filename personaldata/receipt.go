@@ -121,7 +121,7 @@ func (a *attempt) receipt(ctx context.Context) (Receipt, error) {
 			return Receipt{}, err
 		}
 
-		receipt.Pending = slices.Concat(receipt.Pending, a.behind, deadLetters, unencryptedEvents(a.streams))
+		receipt.Pending = append(receipt.Pending, slices.Concat(a.behind, deadLetters, unencryptedEvents(a.streams))...)
 		if receipt.Remains, err = a.remains(ctx, receipt.ErasedAt); err != nil {
 			return Receipt{}, err
 		}
@@ -135,10 +135,6 @@ func (a *attempt) receipt(ctx context.Context) (Receipt, error) {
 		receipt.Status = StatusNoData
 	default:
 		receipt.Status = StatusComplete
-	}
-
-	if receipt.Pending == nil { // JSON must have an empty list, not null
-		receipt.Pending = []Pending{}
 	}
 
 	return receipt, nil
@@ -183,14 +179,14 @@ func (a *attempt) remains(ctx context.Context, erasedAt time.Time) ([]Remainder,
 // keyRemainders are the places that can still have destroyed keys.
 var keyRemainders = []Remainder{
 	{
-		Place: "key_file",
+		Place: "key-file",
 		Description: "If you make backups, their key file contains the destroyed keys until the next backup replaces " +
 			"it. Copies of an older key file contain them until you delete the copies.",
 	},
 	{
-		Place: "postgres",
-		Description: "PostgreSQL's own backups and WAL archives contain the destroyed keys and the former rows until " +
-			"they expire. Its data files contain them until the space is reused.",
+		Place: "postgres-keys",
+		Description: "PostgreSQL's own backups and write-ahead log contain the destroyed keys until they expire, and " +
+			"its files until it reuses the space. These keys are useless without the wrapping key.",
 	},
 }
 
@@ -227,14 +223,13 @@ func (s service) consumerRemainders(logs []string) (remains []Remainder) {
 		inbounds = append(inbounds, inbound.Name)
 	}
 
-	add("outbound_topics", topics, "Records in outbound topics (%s) stay until the topic's retention or compaction "+
+	add("outbound-topics", topics, "Records in outbound topics (%s) stay until the topic's retention or compaction "+
 		"removes them. Their consumers may have copies.")
 	add("reactors", reactors, "If a reactor (%s) has put the data into a command for another aggregate type, that "+
 		"command and its outcome stay until the retention of their topics ends.")
 	add("subscribers", subscribers, "Subscribers (%s) may have passed the data to other systems, which must erase it "+
 		"themselves.")
-	add("inbound_topics", inbounds, "The topics of inbounds (%s) belong to other teams, and keep their records. "+
-		"PostgreSQL keeps waiting records and dead letters until they are handled or dropped.")
+	add("inbound-topics", inbounds, "The topics of inbounds (%s) belong to other teams, and keep their records.")
 	return remains
 }
 
@@ -246,12 +241,12 @@ func (s service) otherScopes(target erasure.Target) []Remainder {
 		return nil
 	case target.Tenant != "" && s.hasPersonalTypes(false):
 		return []Remainder{{
-			Place:       "shared_streams",
+			Place:       "shared-streams",
 			Description: "Shared streams belong to no tenant, and were not searched. Erase without a tenant for them.",
 		}}
 	case target.Tenant == "" && s.hasPersonalTypes(true):
 		return []Remainder{{
-			Place:       "tenant_streams",
+			Place:       "tenant-streams",
 			Description: "Only shared streams were searched. Erase with a tenant for the streams of that tenant.",
 		}}
 	default:

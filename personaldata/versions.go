@@ -137,7 +137,7 @@ func versionRemainder(version pgstore.Copy, consumer *app.Consumer, now time.Tim
 	case name == history.Projection().Model.Name():
 		return Remainder{}, false // its events are encrypted
 	case version.SchemaVersion != consumer.Model.SchemaVersion():
-		return describe("belongs to another release. Unless that release still runs, the version keeps the data "+
+		return describe("belongs to another release. Unless that release still runs, the version keeps the data " +
 			"until it is replaced and dropped.")
 	case version.State == rebuild.Building:
 		return describe("is being built, and can have the data until it has caught up with the log.")

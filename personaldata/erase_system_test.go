@@ -1,0 +1,434 @@
+package personaldata_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"log/slog"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/alecthomas/kong"
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/accounts"
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/embedded"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/gateway"
+	internalapp "github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
+	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/personaldata"
+	"github.com/cqrsflow/cqrsflow/query"
+)
+
+// erasureSystem is a system for one test, which can be restarted with other parts and roles.
+type erasureSystem struct {
+	*cqrsflow.App
+	dir  string
+	stop func()
+
+	mu  sync.Mutex
+	log bytes.Buffer
+}
+
+func newErasureSystem(t *testing.T) *erasureSystem {
+	testmode.RequireServers(t)
+	s := &erasureSystem{dir: t.TempDir(), stop: func() {}}
+	t.Cleanup(func() { s.stop() })
+	return s
+}
+
+// Write receives the log.
+func (s *erasureSystem) Write(line []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.log.Write(line)
+}
+
+func (s *erasureSystem) logged() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.log.String()
+}
+
+// restart stops the running App, if there is one, and starts another on the same servers. nil means all roles.
+func (s *erasureSystem) restart(t *testing.T, roles []string, parts ...cqrsflow.Part) {
+	t.Helper()
+	s.stop()
+
+	const freePort = "127.0.0.1:0"
+	app, err := cqrsflow.New(cqrsflow.Config{
+		Roles:        roles,
+		Data:         s.dir,
+		OpsAddr:      freePort,
+		Partitions:   2,
+		Authenticate: headerLogin,
+		Logger:       slog.New(slog.NewTextHandler(s, nil)),
+	}, append(parts, personaldata.Part(), embedded.Config{Kafka: freePort}.Part())...)
+	require.NoError(t, err)
+
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan error, 1)
+	go func() { ended <- app.Run(ctx) }()
+	s.App = app
+	s.stop = sync.OnceFunc(func() {
+		cancel()
+		assert.NoError(t, <-ended)
+	})
+	require.NoError(t, app.Ready(t.Context()))
+}
+
+// shortly returns a context for a call that is expected to wait in vain.
+func shortly(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// pendingOf returns the kind, the consumer and the stream of each pending step.
+func pendingOf(receipt personaldata.Receipt) (steps []string) {
+	for _, p := range receipt.Pending {
+		steps = append(steps, strings.Join(strings.Fields(string(p.Kind)+" "+p.Consumer+" "+p.Stream), " "))
+	}
+
+	return steps
+}
+
+func TestEraseAcrossRestarts(t *testing.T) {
+	s := newErasureSystem(t)
+	ctx := t.Context()
+	s.restart(t, nil, hotel.Parts()...)
+	mustSend(ctx, t, s.App, hotel.Bookings, "b-1", bookingOf("restored", "Ada"))
+	mustSend(ctx, t, s.App, hotel.Bookings, "b-2", bookingOf("interrupted", "Bob"))
+	mustExec(t, s.App, `CREATE TABLE public.old_keys AS TABLE cqrsflow_personal_data.keys`)
+	mustErase(ctx, t, s.App, "restored", personaldata.StatusComplete)
+	mustSend(ctx, t, s.App, hotel.Bookings, "b-1", bookingOf("restored", "Later"))
+
+	s.restart(t, []string{"command", "api"}, hotel.Parts()...)
+	t.Run("without projections, the erasure is pending and the export fails", func(t *testing.T) {
+		receipt := mustErase(shortly(t), t, s.App, "interrupted", personaldata.StatusPending)
+		assert.Equal(t, []string{"read_model personal_data"}, pendingOf(receipt))
+		assert.Equal(t, 1, receipt.Streams[0].RemainingKeys)
+
+		_, err := personaldata.Export(shortly(t), s.App, "interrupted")
+		assert.ErrorIs(t, err, query.ErrBehind)
+	})
+
+	// The keys and the read model return to a time before the first erasure.
+	mustExec(t, s.App, `
+		DELETE FROM cqrsflow_personal_data.keys WHERE id IN (SELECT id FROM public.old_keys);
+		INSERT INTO cqrsflow_personal_data.keys TABLE public.old_keys;
+		DELETE FROM cqrsflow_views.all_personal_data_forgotten;
+		DELETE FROM cqrsflow_meta.checkpoints WHERE projection = 'personal_data'`)
+	require.Equal(t, 2, liveKeysOf(t, s.App, "restored"))
+
+	s.restart(t, nil, hotel.Parts()...)
+	t.Run("an interrupted erasure finishes by itself", func(t *testing.T) {
+		awaitLiveKeys(t, s.App, "interrupted", 0)
+		mustErase(ctx, t, s.App, "interrupted", personaldata.StatusComplete)
+		assert.EqualValues(t, 2, mustRead(ctx, t, s.App, hotel.Bookings, "b-2").Version)
+	})
+
+	t.Run("a restored database destroys the keys again, but not later ones", func(t *testing.T) {
+		awaitLiveKeys(t, s.App, "restored", 1)
+		assert.Nil(t, mustRead(ctx, t, s.App, hotel.Bookings, "b-1", query.AtVersion(1)).State.Contact)
+		assert.Equal(t, "Later", mustRead(ctx, t, s.App, hotel.Bookings, "b-1", query.AtVersion(3)).State.Contact.GetName())
+	})
+}
+
+func TestEraseUnencryptedEvents(t *testing.T) {
+	applyNoted := decider.Apply(func(*hotelv1.Guest, *hotelv1.Noted) {})
+	unmarked := decider.New[*hotelv1.Guest]("guest", applyNoted,
+		decider.Handle(func(_ decider.Command, _ *hotelv1.Guest, cmd *hotelv1.Register) (decider.Events, error) {
+			return decider.Events{&hotelv1.Contact{Name: cmd.Name}}, nil
+		}),
+		decider.Apply(func(s *hotelv1.Guest, e *hotelv1.Contact) { s.Name = e.Name }))
+	marked := decider.New[*hotelv1.Guest]("guest", applyNoted,
+		decider.Handle(func(_ decider.Command, _ *hotelv1.Guest, cmd *hotelv1.Register) (decider.Events, error) {
+			return decider.Events{&hotelv1.Registered{Name: cmd.Name}}, nil
+		}),
+		decider.Upcast(func(old *hotelv1.Contact, _ time.Time) (*hotelv1.Registered, error) {
+			return &hotelv1.Registered{Name: old.Name}, nil
+		}),
+		decider.Apply(func(s *hotelv1.Guest, e *hotelv1.Registered) { s.Name = e.Name }))
+
+	s := newErasureSystem(t)
+	ctx := t.Context()
+	s.restart(t, nil, cqrsflow.Aggregate(unmarked, cqrsflow.List()))
+	mustSend(ctx, t, s.App, unmarked, "g-1", &hotelv1.Register{Name: "Ada"})
+	mustErase(ctx, t, s.App, "g-1", personaldata.StatusNoData)
+
+	s.restart(t, nil, cqrsflow.Aggregate(marked, cqrsflow.List()))
+	data, err := personaldata.Export(ctx, s.App, "g-1")
+	require.NoError(t, err)
+	require.Len(t, data.Streams, 1)
+	require.Len(t, data.Streams[0].Events, 1)
+	assert.JSONEq(t, `{"name": "Ada"}`, string(data.Streams[0].Events[0].Data))
+
+	for range 2 {
+		receipt := mustErase(ctx, t, s.App, "g-1", personaldata.StatusPending)
+		assert.Equal(t, []string{"unencrypted_events"}, pendingOf(receipt))
+		assert.Equal(t, []personaldata.ErasedStream{{Aggregate: "guest", ID: "g-1", UnencryptedEvents: 1}}, receipt.Streams)
+
+		row := mustRead(ctx, t, s.App, marked, "g-1")
+		assert.Empty(t, row.State.Name)
+		assert.EqualValues(t, 2, row.Version)
+	}
+}
+
+// The aggregates of TestEraseInApplication. Members are shared, and stays belong to tenants.
+var (
+	sharedMembers = decider.New[*hotelv1.Guest]("member", decider.Shared(), decider.OwnedByID(),
+		decider.Handle(func(_ decider.Command, _ *hotelv1.Guest, cmd *hotelv1.Register) (decider.Events, error) {
+			return decider.Events{&hotelv1.Registered{Name: cmd.Name}}, nil
+		}),
+		decider.Apply(func(s *hotelv1.Guest, e *hotelv1.Registered) { s.Name = e.Name }))
+	tenantStays = decider.New[*hotelv1.Booking]("stay",
+		decider.Relation("owner", func(s *hotelv1.Booking) string { return s.GuestId }),
+		decider.Attributes(func(s *hotelv1.Booking) map[string]any { return map[string]any{"price": s.PriceCents} }),
+		decider.Handle(func(_ decider.Command, _ *hotelv1.Booking, cmd *hotelv1.Book) (decider.Events, error) {
+			return decider.Events{&hotelv1.Booked{GuestId: cmd.GuestId, Contact: cmd.Contact}}, nil
+		}),
+		decider.Apply(func(s *hotelv1.Booking, e *hotelv1.Booked) {
+			s.GuestId = e.GuestId
+			s.Contact = e.Contact
+		}))
+)
+
+const erasurePolicies = `
+@id("officer") permit (principal in Role::"officer", action == Action::"personal_data.export", resource);
+@id("clerk") permit (principal in Role::"clerk", action in [Action::"commands", Action::"queries"], resource);
+@id("owners") permit (principal, action, resource) when { resource has owner && resource.owner == principal };
+@id("hold") forbid (principal, action == Action::"cqrsflow.v1.Forget", resource == PersonalData::"held");`
+
+// namesProjection dead-letters the erasure of the subject "poisoned", and fails for the subject "stuck" until the table
+// public.unstuck exists.
+var namesProjection = postgres.Spec{
+	Name:          "names",
+	SchemaVersion: 1,
+	Migrations:    fstest.MapFS{"1_names.sql": {Data: []byte("-- +goose Up\nCREATE TABLE names (tenant text NOT NULL);")}},
+	Aggregates:    []string{"stay"},
+	Apply: func(ctx context.Context, tx pgx.Tx, batch *postgres.Batch) error {
+		for i, e := range batch.Events {
+			forgotten, _ := e.Body.(*decider.Forgotten)
+			if forgotten.Covers("poisoned") {
+				return postgres.DeadLetter(&batch.Events[i], assert.AnError)
+			}
+
+			var isStuck bool
+			err := tx.QueryRow(ctx, `SELECT to_regclass('public.unstuck') IS NULL`).Scan(&isStuck)
+			if err != nil || (isStuck && forgotten.Covers("stuck")) {
+				return event.ErrUnavailable
+			}
+		}
+
+		return nil
+	},
+}
+
+func TestEraseInApplication(t *testing.T) {
+	ignore := func(context.Context, *event.Recorded, *hotelv1.Booked) error { return nil }
+	parts := []cqrsflow.Part{
+		cqrsflow.Tenants(),
+		cqrsflow.Aggregate(sharedMembers, cqrsflow.List()),
+		cqrsflow.Aggregate(tenantStays, cqrsflow.List()),
+		cqrsflow.Policies(erasurePolicies),
+		cqrsflow.Projection(namesProjection),
+		cqrsflow.Subscriber(subscribe.Spec{Name: "mails", On: []subscribe.Handler{subscribe.On(ignore)}}),
+		accounts.Config{SamplePassword: "a long password for samples"}.Part(),
+		gateway.Part(),
+	}
+	s := newErasureSystem(t)
+	s.restart(t, nil, parts...)
+	server := httptest.NewServer(s.App)
+	t.Cleanup(server.Close)
+
+	const name = "Zebulon"
+	acme := principal.WithTenant(t.Context(), "acme")
+	stay := func(t *testing.T, id string) query.Option {
+		return mustSend(acme, t, s.App, tenantStays, event.StreamID(id), bookingOf(id, name))
+	}
+
+	t.Run("other tenants and shared streams are untouched", func(t *testing.T) {
+		globex := principal.WithTenant(t.Context(), "globex")
+		stay(t, "same")
+		after := mustSend(globex, t, s.App, tenantStays, "same", bookingOf("same", name))
+		mustSend(t.Context(), t, s.App, sharedMembers, "same", &hotelv1.Register{Name: name})
+
+		receipt := mustErase(acme, t, s.App, "same", personaldata.StatusComplete)
+		assert.Subset(t, placesOf(receipt), []string{"shared-streams", "subscribers"})
+		assert.Equal(t, 2, liveKeysOf(t, s.App, "same"))
+
+		receipt = mustErase(t.Context(), t, s.App, "same", personaldata.StatusComplete)
+		assert.Contains(t, placesOf(receipt), "tenant-streams")
+		assert.Equal(t, 1, liveKeysOf(t, s.App, "same"))
+		other := mustRead(globex, t, s.App, tenantStays, "same", after, query.AtVersion(1))
+		assert.Equal(t, name, other.State.Contact.GetName())
+	})
+
+	t.Run("HTTP", func(t *testing.T) {
+		stay(t, "http")
+		const erase, export = "POST /v1/personal-data/erase?", "GET /v1/personal-data/export?"
+		for _, step := range []struct {
+			login, request string
+			status         int
+			contains       string
+		}{
+			{"", erase + "subject=http", 401, ""},
+			{"acme/clerk", erase + "subject=http", 403, ""},
+			{"acme/http", erase + "subject=http", 403, ""},
+			{"acme/officer", erase + "subject=http", 403, ""},
+			{"acme/officer", "GET /v1/personal-data/preview?subject=http", 403, ""},
+			{"acme/auditor", export + "subject=http", 403, ""},
+			{"acme/admin", erase + "stream=member/same", 403, ""},
+			{"acme/admin", "POST /v1/stays/http/forget-personal-data", 404, ""},
+			{"admin", erase + "stream=stay/http", 403, "tenant_required"},
+			{"acme/admin", erase, 400, "subject"},
+			{"acme/admin", erase + "subject=http&stream=stay/http", 400, "stream"},
+			{"acme/admin", erase + "subject=http&dryRun=true", 400, "dryRun"},
+			{"acme/admin", erase + "subject=http&wait=1h", 400, "wait"},
+			{"globex/admin", erase + "subject=http", 200, `"status":"no_data"`},
+			{"acme/admin", "GET /v1/personal-data/preview?subject=http", 200, `"remainingKeys":1`},
+			{"acme/officer", export + "subject=http", 200, name},
+			{"acme/admin", erase + "subject=http", 200, `"status":"complete"`},
+			{"acme/officer", export + "subject=http", 200, `"streams":[]`},
+			{"", "GET /openapi.json", 200, "erasePersonalData"},
+		} {
+			response := serveAs(s.App, step.login, step.request)
+			assert.Equal(t, step.status, response.Code, "%s as %q: %s", step.request, step.login, response.Body)
+			assert.Contains(t, response.Body.String(), step.contains, "%s as %q", step.request, step.login)
+		}
+
+		assert.Contains(t, s.logged(), `msg="erasing personal data" principal=user:acme/admin tenant=acme subject=http`)
+		assert.Contains(t, s.logged(), `msg="exported personal data" principal=user:acme/officer tenant=acme subject=http`)
+	})
+
+	t.Run("a permission for all commands does not include Forget", func(t *testing.T) {
+		stay(t, "clerk")
+		clerk := principal.Principal{Kind: principal.User, ID: "u", Tenant: "acme", Roles: []string{"clerk"}}
+		ctx := principal.NewContext(t.Context(), clerk)
+		_, err := personaldata.Erase(ctx, s.App, "clerk")
+		assert.ErrorIs(t, err, query.ErrDenied)
+
+		forget := event.Command{Type: "cqrsflow.v1.Forget", Stream: "clerk"}
+		outcome, err := internalapp.Of(s.App).Do(ctx, forget, "stay", "application/json", []byte(`{"allSubjects": true}`))
+		require.NoError(t, err)
+		assert.Equal(t, event.Denied, outcome.Kind)
+	})
+
+	t.Run("live queries follow", func(t *testing.T) {
+		after := stay(t, "live")
+		mustRead(acme, t, s.App, tenantStays, "live", after)
+		mustRead(acme, t, s.App, tenantStays, "live", after, query.AtVersion(1))
+		row := followLive(t, server.URL+"/v1/stays/live", "acme/admin")
+		state := followLive(t, server.URL+"/v1/stays/live/state", "acme/admin")
+		require.Contains(t, row(), name)
+		require.Contains(t, state(), name)
+
+		mustErase(acme, t, s.App, "live", personaldata.StatusComplete)
+		assert.NotContains(t, row(), name)
+		assert.NotContains(t, state(), name)
+	})
+
+	t.Run("a stream that denies the command is pending, and keeps its keys", func(t *testing.T) {
+		stay(t, "held")
+		receipt := mustErase(acme, t, s.App, "held", personaldata.StatusPending)
+		assert.Equal(t, []string{"stream stay/held"}, pendingOf(receipt))
+		assert.Equal(t, 1, liveKeysOf(t, s.App, "held"))
+	})
+
+	t.Run("a dead-lettered stream is pending", func(t *testing.T) {
+		stay(t, "poisoned")
+		receipt := mustErase(acme, t, s.App, "poisoned", personaldata.StatusPending)
+		assert.Equal(t, []string{"dead_letter names stay/poisoned"}, pendingOf(receipt))
+	})
+
+	t.Run("a read model that is behind is pending, also in a repetition", func(t *testing.T) {
+		stay(t, "stuck")
+		for range 2 {
+			receipt := mustErase(principal.WithTenant(shortly(t), "acme"), t, s.App, "stuck", personaldata.StatusPending)
+			assert.Contains(t, pendingOf(receipt), "read_model names")
+		}
+
+		mustExec(t, s.App, `CREATE TABLE public.unstuck ()`)
+		mustErase(acme, t, s.App, "stuck", personaldata.StatusComplete)
+	})
+
+	t.Run("command line", func(t *testing.T) {
+		stay(t, "cli")
+		for _, step := range []struct {
+			args, output string
+			err          any
+		}{
+			{"erase cli", "", new(subcommand.UsageError)},
+			{"erase --yes", "", new(subcommand.UsageError)},
+			{"erase cli --dry-run", "stay/cli: keys destroyed 0, keys remaining 1", nil},
+			{"export cli", name, nil},
+			{"erase clj --yes", "No personal data", new(subcommand.Failed)},
+			{"erase held --yes", "is not complete", new(subcommand.Failed)},
+			{"erase --stream stay/cli --yes --json", `"status": "complete"`, nil},
+			{"export cli --json", `"streams": []`, new(subcommand.Failed)},
+		} {
+			output, err := runPersonalData(t, parts, step.args+" --tenant acme --token t --server "+server.URL)
+			assert.Contains(t, output, step.output, step.args)
+			if step.err == nil {
+				assert.NoError(t, err, step.args)
+			} else {
+				assert.ErrorAs(t, err, step.err, step.args)
+			}
+		}
+	})
+
+	t.Run("erasing an account erases the subject", func(t *testing.T) {
+		pool, err := s.Pool(t.Context())
+		require.NoError(t, err)
+		var user string
+		require.NoError(t, pool.QueryRow(t.Context(), `SELECT min(id) FROM cqrsflow_accounts.users`).Scan(&user))
+		mustSend(t.Context(), t, s.App, sharedMembers, event.StreamID(user), &hotelv1.Register{Name: name})
+
+		record, err := json.Marshal(map[string]any{"erased": true, "accountVersion": 99})
+		require.NoError(t, err)
+		command := event.Command{Type: "cqrsflow.user.v1.RecordUser", Stream: event.StreamID(user)}
+		outcome, err := internalapp.Of(s.App).Do(t.Context(), command, "user", "application/json", record)
+		require.NoError(t, err)
+		require.Equal(t, event.Accepted, outcome.Kind, outcome.Message)
+
+		awaitLiveKeys(t, s.App, user, 0)
+		require.Eventually(t, func() bool {
+			var isDone bool
+			err := pool.QueryRow(t.Context(), `SELECT subject_due_at IS NULL FROM cqrsflow_views.erasures`).Scan(&isDone)
+			return err == nil && isDone
+		}, erasureTimeout, erasureTick, "the user is still in the queue")
+	})
+
+	assert.NotContains(t, s.logged(), name)
+}
+
+// runPersonalData runs a subcommand of the group personal-data, and returns its standard output.
+func runPersonalData(t *testing.T, parts []cqrsflow.Part, args string) (string, error) {
+	t.Helper()
+	program, err := internalapp.NewProgram(append(parts, personaldata.Part())...)
+	require.NoError(t, err)
+	parser, err := kong.New(program.Feature("personaldata").Commands(program)[0].Grammar)
+	require.NoError(t, err)
+	parsed, err := parser.Parse(strings.Fields(args))
+	require.NoError(t, err)
+
+	var stdout, stderr bytes.Buffer
+	err = parsed.Run(&subcommand.Env{Stdout: &stdout, Stderr: &stderr, Program: program, Ctx: t.Context()})
+	return stdout.String(), err
+}
