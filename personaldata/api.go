@@ -130,7 +130,7 @@ func (s service) parseTarget(ctx context.Context, subject, stream string) (targe
 	switch {
 	case errors.Is(err, errNoMarks):
 		return target, apicore.NewProblem(apicore.CodeNotFound, "No field of this application is marked as personal.")
-	case errors.Is(err, event.ErrInvalid):
+	case errors.Is(err, event.ErrInvalid) && !errors.Is(err, event.ErrNoTenant):
 		return target, apicore.Malformed(param, apicore.ValidationMessage(err))
 	default:
 		return target, err

@@ -225,13 +225,13 @@ var namesProjection = postgres.Spec{
 	Apply: func(ctx context.Context, tx pgx.Tx, batch *postgres.Batch) error {
 		for i, e := range batch.Events {
 			forgotten, _ := e.Body.(*decider.Forgotten)
-			if forgotten.Covers("poisoned") {
+			if forgotten.GetSubject() == "poisoned" {
 				return postgres.DeadLetter(&batch.Events[i], assert.AnError)
 			}
 
 			var isStuck bool
 			err := tx.QueryRow(ctx, `SELECT to_regclass('public.unstuck') IS NULL`).Scan(&isStuck)
-			if err != nil || (isStuck && forgotten.Covers("stuck")) {
+			if err != nil || (isStuck && forgotten.GetSubject() == "stuck") {
 				return event.ErrUnavailable
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -347,6 +348,11 @@ func followLive(t *testing.T, url, login string) (next func() string) {
 	require.NoError(t, err)
 	t.Cleanup(func() { response.Body.Close() })
 
+	if response.StatusCode != http.StatusOK {
+		body, _ := io.ReadAll(response.Body)
+		t.Fatalf("got %s for %s, want 200: %s", response.Status, url, body)
+	}
+
 	lines := bufio.NewScanner(response.Body)
 	return func() string {
 		for lines.Scan() {
@@ -355,7 +361,7 @@ func followLive(t *testing.T, url, login string) (next func() string) {
 			}
 		}
 
-		t.Fatalf("the live query has ended with %s, %v; want another result", response.Status, lines.Err())
+		t.Fatalf("the live query has ended with %v; want another result", lines.Err())
 		return ""
 	}
 }
