@@ -1,0 +1,181 @@
+package personaldata
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/history"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
+	"github.com/cqrsflow/cqrsflow/embedded"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
+	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+)
+
+const day = 24 * time.Hour
+
+// runHotel runs the hotel with embedded servers in dir, until stop is called or the test ends.
+func runHotel(t *testing.T, dir string) (application *cqrsflow.App, process *app.Process, stop func()) {
+	t.Helper()
+	const freePort = "127.0.0.1:0"
+	capture := app.FeaturePart[cqrsflow.Part](app.Feature{Name: "test", Start: func(p *app.Process) error {
+		process = p
+		return nil
+	}})
+	cfg := cqrsflow.Config{Data: dir, OpsAddr: freePort, Partitions: 1, Logger: slog.New(slog.DiscardHandler)}
+	application, err := cqrsflow.New(cfg, hotel.Parts(Part(), embedded.Config{Kafka: freePort}.Part(), capture)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		defer cancel()
+		if err := application.Run(ctx); err != nil {
+			t.Error(err)
+		}
+	})
+	stop = func() {
+		cancel()
+		running.Wait()
+	}
+	t.Cleanup(stop)
+	if err := application.Ready(ctx); err != nil {
+		t.Fatal(err)
+	}
+
+	return application, process, stop
+}
+
+// remainderAt returns the remainder at a place after an erasure in the bookings, or the zero value.
+func remainderAt(t *testing.T, p *app.Process, place string, erasedAt time.Time) Remainder {
+	t.Helper()
+	all, err := findRemainders(t.Context(), p, []string{"booking"}, erasedAt)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if i := slices.IndexFunc(all, func(r Remainder) bool { return r.Place == place }); i >= 0 {
+		return all[i]
+	}
+
+	return Remainder{}
+}
+
+func TestRemaindersOfARunningSystem(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts servers")
+	}
+
+	dir := t.TempDir()
+	application, p, stop := runHotel(t, dir)
+	now := time.Now()
+	if _, err := cqrsflow.Client(application, hotel.Bookings).Do(t.Context(), "b-1", &hotelv1.Book{}); err != nil {
+		t.Fatal(err)
+	}
+
+	t.Run("the embedded Kafka has no dates", func(t *testing.T) {
+		got := remainderAt(t, p, placeCommands, now)
+		if !got.Until.IsZero() || !strings.Contains(got.Description, "embedded Kafka") {
+			t.Errorf("got %+v, want no date because of the embedded Kafka", got)
+		}
+	})
+	t.Run("other brokers have dates", func(t *testing.T) {
+		external := &app.Process{Program: p.Program, Settings: p.Settings, Client: p.Client}
+		if got, want := remainderAt(t, external, placeOutcomes, now).Until, now.Add(9*day); !got.Equal(want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	})
+
+	if got := remainderAt(t, p, placeVersion, now); got.Place != "" {
+		t.Fatalf("got %+v before a rebuild, want no version", got)
+	}
+
+	lists := p.Program.ReadModels()
+	bookings := slices.IndexFunc(lists, func(l pgmodel.Projection) bool { return l.Aggregates[0] == "booking" })
+	versions, err := p.Store.Versions(lists[bookings].Model)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if _, _, err := versions.Begin(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+
+	hasRetired := func() bool {
+		copies, err := p.Store.CopiesOf(t.Context(), []string{"booking"})
+		isRetired := func(c pgstore.Copy) bool { return c.State == rebuild.Retired }
+		return err != nil || slices.ContainsFunc(copies, isRetired)
+	}
+	// age moves the times of all versions into the past.
+	age := func(where string, by time.Duration) {
+		_, err := p.Store.Pool().Exec(t.Context(), `UPDATE {meta}.versions
+			SET began_at = began_at - $1::interval, switched_at = switched_at - $1::interval WHERE `+where, by)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	logtest.Until(t, "the first version is retired", hasRetired)
+	age("state = 'retired'", 30*day) // the time for which it was active must not count
+	age("true", 6*day)
+	if err := dropUnusedVersions(t.Context(), p); err != nil {
+		t.Fatal(err)
+	}
+
+	got := remainderAt(t, p, placeVersion, now)
+	if want := now.Add(2 * day); got.Until.Sub(want).Abs() > time.Hour {
+		t.Errorf("six days after the rebuild, got %+v, want a version until %v", got, want)
+	}
+
+	age("true", day+time.Hour)
+	stop()
+	_, p, _ = runHotel(t, dir)
+	logtest.Until(t, "the retired version is dropped", func() bool { return !hasRetired() })
+}
+
+func TestVersionRemainder(t *testing.T) {
+	now := time.Now()
+	projection := history.Projection() // any read model, under another name
+	current := projection.Model.SchemaVersion()
+	rows := &app.Consumer{Projection: projection, Kind: app.Rows}
+	index := &app.Consumer{Projection: projection, Kind: app.Index}
+	active := pgstore.Copy{State: rebuild.Active, SchemaVersion: current}
+	cases := map[string]struct {
+		version   pgstore.Copy
+		consumer  *app.Consumer
+		want      string
+		wantDated bool
+	}{
+		"active":        {active, rows, "", false},
+		"removed":       {active, nil, "cqrsflow projection drop guests", false},
+		"off":           {active, &app.Consumer{Projection: projection, Kind: app.Index, Off: true}, "turned off", false},
+		"index":         {active, index, "merges", false},
+		"other release": {pgstore.Copy{State: rebuild.Active, SchemaVersion: current - 1}, rows, "release", false},
+		"building":      {pgstore.Copy{State: rebuild.Building, SchemaVersion: current}, rows, "being built", false},
+		"verifying":     {pgstore.Copy{State: rebuild.Verifying, UnusedSince: now}, rows, "verifying", true},
+		"overdue":       {pgstore.Copy{State: rebuild.Retired, UnusedSince: now.Add(-9 * day)}, rows, "should", false},
+	}
+	for name, c := range cases {
+		t.Run(name, func(t *testing.T) {
+			c.version.Projection = "guests"
+			got, remains := versionRemainder(c.version, c.consumer, now)
+			if remains != (c.want != "") || !strings.Contains(got.Description, c.want) {
+				t.Errorf("got %+v, want a description with %q", got, c.want)
+			}
+
+			if dated := !got.Until.IsZero(); dated != c.wantDated {
+				t.Errorf("got the date %v, want a date: %v", got.Until, c.wantDated)
+			}
+		})
+	}
+}
