@@ -90,7 +90,8 @@ type Config struct {
 	// default is 3, or 1 with the embedded Kafka.
 	Replication int `key:"replication"`
 	// CommandRetention is how long new topics keep commands and outcomes: at least 24 h, or negative for no limit. The
-	// default is 30 days, or no limit with the embedded Kafka. Events are always kept.
+	// default is 30 days, or no limit with the embedded Kafka. Aggregates with personal fields have at most 7 days.
+	// Events are always kept.
 	CommandRetention time.Duration `key:"command_retention"`
 	// SchemaRegistry configures an optional schema registry.
 	SchemaRegistry SchemaRegistryConfig

@@ -80,7 +80,12 @@ func TestRemaindersOfARunningSystem(t *testing.T) {
 	dir := t.TempDir()
 	application, p, stop := runHotel(t, dir)
 	now := time.Now()
-	if _, err := cqrsflow.Client(application, hotel.Bookings).Do(t.Context(), "b-1", &hotelv1.Book{}); err != nil {
+	client, err := cqrsflow.Client(application, hotel.Bookings)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if _, err := client.Do(t.Context(), "b-1", &hotelv1.Book{}); err != nil {
 		t.Fatal(err)
 	}
 

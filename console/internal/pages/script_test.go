@@ -78,5 +78,9 @@ func TestABrowserThatDoesNotWait(t *testing.T) {
 		if got := log.String(); want == "" && got != "" || !strings.Contains(got, want) {
 			t.Errorf("the browser is gone: %v; the log has %q", gone, got)
 		}
+
+		if got := log.String(); strings.Contains(got, "://") {
+			t.Errorf("the log has %q, want no URL, because a query can contain personal data", got)
+		}
 	}
 }
