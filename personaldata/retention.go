@@ -59,13 +59,14 @@ func findRemainders(ctx context.Context, p *app.Process, logs []string, erasedAt
 	remainders = append(remainders, Remainder{
 		Place: placePostgresFiles,
 		Description: "No query returns the old rows of lists and projections, but PostgreSQL keeps them in its files " +
-			"until it reuses the space, and in its write-ahead log and its own backups. VACUUM FULL rewrites the files.",
+			"until it reuses the space, and in its write-ahead log and its own backups. " +
+			"VACUUM FULL rewrites the files.",
 	})
 	if len(p.Program.Inbounds()) > 0 {
 		remainders = append(remainders, Remainder{
 			Place: placeInboundRecords,
-			Description: "Records of inbound topics that wait or are dead letters are stored unchanged until they are " +
-				"processed or dropped. `cqrsflow dead-letters list` shows them.",
+			Description: "Records of inbound topics that wait or are dead letters are stored unchanged until " +
+				"they are processed or dropped. `cqrsflow dead-letters list` shows them.",
 		})
 	}
 

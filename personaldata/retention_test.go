@@ -154,6 +154,7 @@ func TestVersionRemainder(t *testing.T) {
 	current := projection.Model.SchemaVersion()
 	rows := &app.Consumer{Projection: projection, Kind: app.Rows}
 	index := &app.Consumer{Projection: projection, Kind: app.Index}
+	off := &app.Consumer{Projection: projection, Kind: app.Index, Off: true}
 	active := pgstore.Copy{State: rebuild.Active, SchemaVersion: current}
 	cases := map[string]struct {
 		version   pgstore.Copy
@@ -163,7 +164,7 @@ func TestVersionRemainder(t *testing.T) {
 	}{
 		"active":        {active, rows, "", false},
 		"removed":       {active, nil, "cqrsflow projection drop guests", false},
-		"off":           {active, &app.Consumer{Projection: projection, Kind: app.Index, Off: true}, "turned off", false},
+		"off":           {active, off, "turned off", false},
 		"index":         {active, index, "merges", false},
 		"other release": {pgstore.Copy{State: rebuild.Active, SchemaVersion: current - 1}, rows, "release", false},
 		"building":      {pgstore.Copy{State: rebuild.Building, SchemaVersion: current}, rows, "being built", false},

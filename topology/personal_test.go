@@ -96,8 +96,8 @@ func TestLifetime(t *testing.T) {
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			got := lifetimeOf("t", c.kind, c.settings)
-			hasProblem := got.Problem != ""
-			if got.Max != c.want || hasProblem != (c.wantProblem != "") || !strings.Contains(got.Problem, c.wantProblem) {
+			isUnexpected := c.wantProblem == "" && got.Problem != ""
+			if got.Max != c.want || isUnexpected || !strings.Contains(got.Problem, c.wantProblem) {
 				t.Errorf("got %+v, want %v and the problem %q", got, c.want, c.wantProblem)
 			}
 		})

@@ -16,8 +16,8 @@ func TestDeadLetterQuotesNoPersonalData(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var log strings.Builder
 			w := &worker{
-				reader:       &reader{aggregate: &aggregates.Type{Personal: isPersonal}},
-				log:          slog.New(slog.NewTextHandler(&log, nil)),
+				reader: &reader{aggregate: &aggregates.Type{Personal: isPersonal}},
+				log:    slog.New(slog.NewTextHandler(&log, nil)),
 			}
 			w.newlyBlocked = map[event.StreamKey]int64{}
 			w.removals = map[event.StreamKey][]int64{}

@@ -153,7 +153,7 @@ func (s *system) await(ctx context.Context, want bool, topics ...string) {
 			}
 
 			if backoff.Sleep(ctx, 500*time.Millisecond) != nil {
-				s.t.Fatalf("%s does not reach the state in which it contains the name: %v (error: %v)", topic, want, err)
+				s.t.Fatalf("%s contains the name: %v, want %v (error: %v)", topic, found, want, err)
 			}
 		}
 	}
