@@ -184,7 +184,7 @@ func TestEraseUnencryptedEvents(t *testing.T) {
 		assert.Equal(t, []string{"unencrypted_events"}, pendingOf(receipt))
 		assert.Equal(t, []personaldata.ErasedStream{{Aggregate: "guest", ID: "g-1", UnencryptedEvents: 1}}, receipt.Streams)
 
-		row := mustRead(ctx, t, s.App, marked, "g-1")
+		row := mustList(ctx, t, s.App, marked)[0]
 		assert.Empty(t, row.State.Name)
 		assert.EqualValues(t, 2, row.Version)
 	}
@@ -333,7 +333,7 @@ func TestEraseInApplication(t *testing.T) {
 	t.Run("live queries follow", func(t *testing.T) {
 		after := stay(t, "live")
 		mustRead(acme, t, s.App, tenantStays, "live", after)
-		mustRead(acme, t, s.App, tenantStays, "live", after, query.AtVersion(1))
+		mustList(acme, t, s.App, tenantStays, after)
 		row := followLive(t, server.URL+"/v1/stays/live", "acme/admin")
 		state := followLive(t, server.URL+"/v1/stays/live/state", "acme/admin")
 		require.Contains(t, row(), name)

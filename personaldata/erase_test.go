@@ -65,6 +65,18 @@ func mustRead[S proto.Message](
 	return row
 }
 
+func mustList[S proto.Message](
+	ctx context.Context, t *testing.T, app *cqrsflow.App, of *decider.Aggregate[S], options ...query.Option,
+) (rows []query.Row[S]) {
+	t.Helper()
+	for row, err := range cqrsflow.Read(app, of).List(ctx, options...) {
+		require.NoError(t, err)
+		rows = append(rows, row)
+	}
+
+	return rows
+}
+
 // mustErase erases a subject, and checks the status of the receipt.
 func mustErase(
 	ctx context.Context, t *testing.T, app *cqrsflow.App, subject string, want personaldata.Status,
@@ -128,7 +140,8 @@ func TestErase(t *testing.T) {
 	ctx := t.Context()
 	const name = "Zebulon"
 	register := &hotelv1.Register{Name: name, Email: "zebulon@example.com", Country: "NL"}
-	mustSend(ctx, t, app, hotel.Guests, "erase-1", register)
+	registered := mustSend(ctx, t, app, hotel.Guests, "erase-1", register)
+	require.Len(t, mustList(ctx, t, app, hotel.Guests, registered, query.Search(name)), 1)
 	mustSend(ctx, t, app, hotel.Bookings, "erase-a",
 		bookingOf("erase-1", name, &hotelv1.Companion{GuestId: "erase-2", Name: "Other"}))
 	mustSend(ctx, t, app, hotel.Bookings, "erase-b",
@@ -148,7 +161,21 @@ func TestErase(t *testing.T) {
 	})
 
 	// These reads wait for no position, because a complete receipt means that the read models have caught up.
-	for read, options := range map[string][]query.Option{"list": nil, "temporal query": {query.AtVersion(1)}} {
+	t.Run("lists and search lack the data, and sums are unchanged", func(t *testing.T) {
+		assert.Empty(t, mustList(ctx, t, app, hotel.Guests, query.Search(name)))
+		assert.Empty(t, mustList(ctx, t, app, hotel.Bookings, query.Search(name)))
+
+		var cents int64
+		for _, row := range mustList(ctx, t, app, hotel.Bookings, query.In("guest_id", "erase-1", "erase-2")) {
+			assert.NotContains(t, row.State.String(), name)
+			assert.Contains(t, row.State.String(), "Other")
+			cents += row.State.PriceCents
+		}
+
+		assert.EqualValues(t, 200, cents)
+	})
+
+	for read, options := range map[string][]query.Option{"state": nil, "temporal query": {query.AtVersion(1)}} {
 		t.Run("the "+read+" lacks only the subject's personal fields", func(t *testing.T) {
 			guest := mustRead(ctx, t, app, hotel.Guests, "erase-1", options...).State
 			assert.True(t, proto.Equal(guest, &hotelv1.Guest{Country: "NL"}), "got %v, want only the country", guest)
@@ -160,7 +187,6 @@ func TestErase(t *testing.T) {
 			other := mustRead(ctx, t, app, hotel.Bookings, "erase-b", options...).State
 			assert.Equal(t, "Other", other.Contact.GetName())
 			assert.Empty(t, other.Companions[0].Name)
-			assert.EqualValues(t, 200, own.PriceCents+other.PriceCents)
 		})
 	}
 
