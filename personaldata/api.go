@@ -168,7 +168,13 @@ func exampleReceipt(status Status, stream ErasedStream) Receipt {
 
 func exampleData() SubjectData {
 	fields := json.RawMessage(`{"guestId": "g-17", "name": "Ada"}`)
-	booked := ExportedEvent{Type: "hotel.v1.Booked", Version: 1, Time: exampleTime, RecordedTime: exampleTime, Data: fields}
+	booked := ExportedEvent{
+		Type:         "hotel.v1.Booked",
+		Version:      1,
+		Time:         exampleTime,
+		RecordedTime: exampleTime,
+		Data:         fields,
+	}
 	return SubjectData{
 		Subject:    "g-17",
 		ExportedAt: exampleTime,

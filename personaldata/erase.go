@@ -325,8 +325,8 @@ func (a *attempt) destroyListedKeys(ctx context.Context) (allApplied bool, err e
 var indexIsBehind = Pending{
 	Kind:     PendingReadModel,
 	Consumer: erasure.Name,
-	Description: "The read model " + erasure.Name + ", which destroys keys and finds unencrypted events, is behind or " +
-		"is being rebuilt. Other read models may be behind, too. Check the role project.",
+	Description: "The read model " + erasure.Name + ", which destroys keys and finds unencrypted events, is behind " +
+		"or is being rebuilt. Other read models may be behind, too. Check the role project.",
 }
 
 // unfinished returns the reasons why the method forget has not finished.

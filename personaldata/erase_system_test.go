@@ -146,7 +146,8 @@ func TestEraseAcrossRestarts(t *testing.T) {
 	t.Run("a restored database destroys the keys again, but not later ones", func(t *testing.T) {
 		awaitLiveKeys(t, s.App, "restored", 1)
 		assert.Nil(t, mustRead(ctx, t, s.App, hotel.Bookings, "b-1", query.AtVersion(1)).State.Contact)
-		assert.Equal(t, "Later", mustRead(ctx, t, s.App, hotel.Bookings, "b-1", query.AtVersion(3)).State.Contact.GetName())
+		later := mustRead(ctx, t, s.App, hotel.Bookings, "b-1", query.AtVersion(3))
+		assert.Equal(t, "Later", later.State.Contact.GetName())
 	})
 }
 
@@ -182,7 +183,8 @@ func TestEraseUnencryptedEvents(t *testing.T) {
 	for range 2 {
 		receipt := mustErase(ctx, t, s.App, "g-1", personaldata.StatusPending)
 		assert.Equal(t, []string{"unencrypted_events"}, pendingOf(receipt))
-		assert.Equal(t, []personaldata.ErasedStream{{Aggregate: "guest", ID: "g-1", UnencryptedEvents: 1}}, receipt.Streams)
+		want := []personaldata.ErasedStream{{Aggregate: "guest", ID: "g-1", UnencryptedEvents: 1}}
+		assert.Equal(t, want, receipt.Streams)
 
 		row := mustList(ctx, t, s.App, marked)[0]
 		assert.Empty(t, row.State.Name)
@@ -220,8 +222,10 @@ const erasurePolicies = `
 var namesProjection = postgres.Spec{
 	Name:          "names",
 	SchemaVersion: 1,
-	Migrations:    fstest.MapFS{"1_names.sql": {Data: []byte("-- +goose Up\nCREATE TABLE names (tenant text NOT NULL);")}},
-	Aggregates:    []string{"stay"},
+	Migrations: fstest.MapFS{
+		"00001_names.sql": {Data: []byte("-- +goose Up\nCREATE TABLE names (tenant text NOT NULL);")},
+	},
+	Aggregates: []string{"stay"},
 	Apply: func(ctx context.Context, tx pgx.Tx, batch *postgres.Batch) error {
 		for i, e := range batch.Events {
 			forgotten, _ := e.Body.(*decider.Forgotten)
@@ -360,7 +364,8 @@ func TestEraseInApplication(t *testing.T) {
 	t.Run("a read model that is behind is pending, also in a repetition", func(t *testing.T) {
 		stay(t, "stuck")
 		for range 2 {
-			receipt := mustErase(principal.WithTenant(shortly(t), "acme"), t, s.App, "stuck", personaldata.StatusPending)
+			ctx := principal.WithTenant(shortly(t), "acme")
+			receipt := mustErase(ctx, t, s.App, "stuck", personaldata.StatusPending)
 			assert.Contains(t, pendingOf(receipt), "read_model names")
 		}
 

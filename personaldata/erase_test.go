@@ -46,7 +46,8 @@ func sharedApp(t *testing.T) *cqrsflow.App {
 
 // mustSend sends a command that must be accepted, and returns the option that waits for it.
 func mustSend[S proto.Message](
-	ctx context.Context, t *testing.T, app *cqrsflow.App, to *decider.Aggregate[S], id event.StreamID, cmd proto.Message,
+	ctx context.Context, t *testing.T, app *cqrsflow.App,
+	to *decider.Aggregate[S], id event.StreamID, cmd proto.Message,
 ) query.Option {
 	t.Helper()
 	client, err := cqrsflow.Client(app, to)
@@ -57,10 +58,11 @@ func mustSend[S proto.Message](
 }
 
 func mustRead[S proto.Message](
-	ctx context.Context, t *testing.T, app *cqrsflow.App, of *decider.Aggregate[S], id event.StreamID, o ...query.Option,
+	ctx context.Context, t *testing.T, app *cqrsflow.App,
+	of *decider.Aggregate[S], id event.StreamID, options ...query.Option,
 ) query.Row[S] {
 	t.Helper()
-	row, err := cqrsflow.Read(app, of).State(ctx, id, o...)
+	row, err := cqrsflow.Read(app, of).State(ctx, id, options...)
 	require.NoError(t, err)
 	return row
 }
@@ -166,7 +168,7 @@ func TestErase(t *testing.T) {
 		assert.Empty(t, mustList(ctx, t, app, hotel.Bookings, query.Search(name)))
 
 		var cents int64
-		for _, row := range mustList(ctx, t, app, hotel.Bookings, query.In("guest_id", "erase-1", "erase-2")) {
+		for _, row := range mustList(ctx, t, app, hotel.Bookings, query.In("guestId", "erase-1", "erase-2")) {
 			assert.NotContains(t, row.State.String(), name)
 			assert.Contains(t, row.State.String(), "Other")
 			cents += row.State.PriceCents
@@ -243,7 +245,8 @@ func TestEraseStream(t *testing.T) {
 	receipt, err := personaldata.EraseStream(ctx, app, "booking", "stream-a")
 	require.NoError(t, err)
 	assert.Equal(t, personaldata.StatusComplete, receipt.Status)
-	assert.Equal(t, []personaldata.ErasedStream{{Aggregate: "booking", ID: "stream-a", DestroyedKeys: 2}}, receipt.Streams)
+	want := []personaldata.ErasedStream{{Aggregate: "booking", ID: "stream-a", DestroyedKeys: 2}}
+	assert.Equal(t, want, receipt.Streams)
 
 	erased := mustRead(ctx, t, app, hotel.Bookings, "stream-a", query.AtVersion(1)).State
 	assert.Empty(t, erased.Contact.GetName()+erased.Companions[0].Name)
@@ -299,7 +302,8 @@ func TestDeadlineEndsRetention(t *testing.T) {
 	awaitLiveKeys(t, app, "retained", 1)
 
 	assert.Nil(t, mustRead(ctx, t, app, hotel.Bookings, "retained", query.AtVersion(1)).State.Contact)
-	assert.NotNil(t, mustRead(ctx, t, app, hotel.Bookings, "retained-without-deadline", query.AtVersion(1)).State.Contact)
+	other := mustRead(ctx, t, app, hotel.Bookings, "retained-without-deadline", query.AtVersion(1))
+	assert.NotNil(t, other.State.Contact)
 }
 
 func TestExport(t *testing.T) {

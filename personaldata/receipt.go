@@ -59,8 +59,8 @@ type ErasedStream struct {
 // Pending is a step that an erasure still needs.
 type Pending struct {
 	Kind PendingKind `json:"kind"`
-	// Consumer is the name of a read model, a subscriber or a reactor. Stream is a stream such as "booking/b-1". Each is
-	// empty if it does not apply.
+	// Consumer is the name of a read model, a subscriber or a reactor. Stream is a stream such as "booking/b-1". Each
+	// is empty if it does not apply.
 	Consumer string `json:"consumer,omitempty"`
 	Stream   string `json:"stream,omitempty"`
 	// Description says what is pending and what to do, in a sentence for people.
@@ -153,8 +153,9 @@ func unencryptedEvents(streams []erasure.Stream) []Pending {
 
 	return []Pending{{
 		Kind: PendingUnencrypted,
-		Description: fmt.Sprintf("Events from before their fields were marked as personal remain clear text in the log, "+
-			"the history and backups, until the log is migrated (docs/personal-data.md). Number of events: %d.", events),
+		Description: fmt.Sprintf("Events from before their fields were marked as personal remain clear text in the "+
+			"log, the history and backups, until the log is migrated (docs/personal-data.md). Number of events: %d.",
+			events),
 	}}
 }
 
@@ -198,7 +199,8 @@ func (s service) consumerRemainders(logs []string) (remains []Remainder) {
 	}
 	add := func(place string, names []string, format string) {
 		if len(names) > 0 {
-			remains = append(remains, Remainder{Place: place, Description: fmt.Sprintf(format, strings.Join(names, ", "))})
+			description := fmt.Sprintf(format, strings.Join(names, ", "))
+			remains = append(remains, Remainder{Place: place, Description: description})
 		}
 	}
 
