@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/school"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/outbound"
+	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 
 // The library learns which students take which courses.
@@ -25,7 +26,8 @@ var library = outbound.Spec{
 }
 
 func Example() {
-	cli.Main(cqrsflow.Aggregate(school.Students), cqrsflow.Aggregate(school.Courses), outbound.Part(library))
+	cli.Main(cqrsflow.Aggregate(school.Students), cqrsflow.Aggregate(school.Courses), personaldata.Part(),
+		outbound.Part(library))
 }
 
 // A test needs no server to check the records for an event.

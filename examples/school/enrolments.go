@@ -7,7 +7,7 @@ import (
 )
 
 // Enrolments tells other teams, such as the library, who takes which course. If their topic is compacted, it contains
-// the current enrolments.
+// the current enrolments. The records contain only IDs, so the erasure of a student changes nothing in that topic.
 var Enrolments = outbound.Spec{
 	Name:        "enrolments",
 	Topic:       "public.enrolments",

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -21,6 +22,12 @@ var migrations embed.FS
 var Roster = postgres.Spec{Name: "roster", SchemaVersion: 2, Migrations: migrations, On: []postgres.Handler{
 	postgres.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.StudentRegistered) {
 		q.Queue(`INSERT INTO person (id, name) VALUES ($1, $2)`, e.Stream, body.Name)
+	}),
+	// An erased student keeps the seats, without a name. The empty subject stands for the student's own stream.
+	postgres.On(func(q *pgx.Batch, e *event.Recorded, body *decider.Forgotten) {
+		if body.Covers("") {
+			q.Queue(`UPDATE person SET name = '' WHERE id = $1`, e.Stream)
+		}
 	}),
 	postgres.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.CourseOpened) {
 		q.Queue(`INSERT INTO offer (id, title) VALUES ($1, $2)`, e.Stream, body.Title)

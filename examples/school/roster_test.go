@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/consumers/postgres/postgrestest"
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/examples/school"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -21,4 +22,15 @@ func TestRoster(t *testing.T) {
 	m.When("ada", &schoolv1.CourseLeft{Course: "go"}).Then("SELECT title, name FROM roster").
 		In("one").Then("SELECT title, name FROM roster", "Go at one, Ada of one").
 		In("").Then("SELECT name FROM roster")
+}
+
+func TestRosterForgetsNames(t *testing.T) {
+	testmode.RequireServers(t)
+	postgrestest.GivenTenants(t, school.Roster).
+		When("go", &schoolv1.CourseOpened{Title: "Go"}).
+		When("s-1", &schoolv1.StudentRegistered{Name: "Ada"}, &schoolv1.CourseJoined{Course: "go"}).
+		When("s-2", &schoolv1.StudentRegistered{Name: "Bob"}, &schoolv1.CourseJoined{Course: "go"}).
+		When("s-1", decider.Forget("s-1")).
+		When("s-2", decider.Forget("s-1")).
+		Then("SELECT student, name FROM roster", "s-1, ", "s-2, Bob")
 }

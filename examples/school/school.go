@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/inbound"
 	"github.com/cqrsflow/cqrsflow/outbound"
+	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 
 // boundary is the consistency boundary of all aggregates here, except [Rates].
@@ -28,6 +29,7 @@ var protos embed.FS
 func Parts() []cqrsflow.Part {
 	return []cqrsflow.Part{
 		cqrsflow.Tenants(),
+		personaldata.Part(), // the names and e-mail addresses of students can be erased
 		cqrsflow.Aggregate(Students, cqrsflow.List("email", "courses"), cqrsflow.Search("name", "email")),
 		cqrsflow.Aggregate(Courses, cqrsflow.List("price"), cqrsflow.Search("title")),
 		cqrsflow.Aggregate(Invoices, cqrsflow.List("student", "course")),

@@ -228,7 +228,7 @@ func TestOutbound(t *testing.T) {
 
 	kafka := containers.Kafka(t, options...)
 	servers := harness.Servers{Brokers: kafka.Brokers[0], Postgres: containers.Postgres(t).URL}
-	s := &scenario{t: t, System: harness.NewSystem(t, servers)}
+	s := &scenario{t: t, System: harness.NewSystem(t, servers, harness.PersonalDataKeys)}
 	s.admin = kadm.NewClient(s.Kafka(t))
 	core := s.Serve(t, "command,api,project")
 	publishers := []*harness.Role{s.Serve(t, "react"), s.Serve(t, "react")}
@@ -373,7 +373,7 @@ func (s *scenario) restore(core *harness.Role, publishers []*harness.Role) {
 	publishers[0].Stop(s.t)
 	core.Stop(s.t)
 
-	s.System = harness.NewSystemWithoutTopics(s.t, s.Prefix+"copy", s.Servers)
+	s.System = harness.NewSystemWithoutTopics(s.t, s.Prefix+"copy", s.Servers, harness.PersonalDataKeys)
 	restored := s.Must(s.t, "restore", backup, "--partitions", "3")
 	if want := "The outbound topic addresses will publish 48 events"; !strings.Contains(restored.Stdout, want) {
 		s.t.Errorf("restore: %s; want %q", restored, want)

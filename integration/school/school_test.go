@@ -117,7 +117,7 @@ func TestRulesHoldUnderFaults(t *testing.T) {
 		System: harness.NewSystem(t, harness.Servers{
 			Brokers:  containers.Kafka(t).Brokers[0],
 			Postgres: containers.Postgres(t).URL,
-		}, principalKeys),
+		}, principalKeys, harness.PersonalDataKeys),
 	}
 	for n := 0; len(r.tenants) < harness.Partitions; n++ {
 		if name := fmt.Sprint("org", n); topology.PartitionOf(name, harness.Partitions) == int32(len(r.tenants)) {

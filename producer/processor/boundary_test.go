@@ -108,6 +108,7 @@ func (c *classEnv) setPupilOptions(options ...decider.Option) {
 		new(*aggregates.MustTypeOf(tallies)),
 	}
 	types[0].Tenanted, types[1].Tenanted = true, true
+	types[0].Personal = false // The school's messages have marks, but these tests have no cipher.
 	logs, err := aggregates.Logs(types)
 	if err != nil {
 		c.t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/cleartext"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/producer"
@@ -36,13 +37,6 @@ var personalAccounts = aggregates.MustTypeOf(decider.New[*hotelv1.Guest]("accoun
 		s.Country = e.Country
 	})))
 
-// clearCipher encrypts nothing, so a restore reads clear text, as it does until the keys have been destroyed.
-type clearCipher struct{ personal.Cipher }
-
-func (clearCipher) Encrypt(e *event.Envelope, _ *personal.Marks) ([]byte, []personal.Key, error) {
-	return e.Data, nil, nil
-}
-
 // erasureEnv is a testEnv with one partition of personalAccounts.
 type erasureEnv struct {
 	*testEnv
@@ -59,7 +53,7 @@ func newErasureEnv(t *testing.T) *erasureEnv {
 func (e *erasureEnv) start(dir string, change ...func(*Config)) (stop func()) {
 	_, stop = e.startProcessor(append(change, func(cfg *Config) {
 		cfg.Dir = dir
-		cfg.Cipher = clearCipher{}
+		cfg.Cipher = cleartext.Cipher{}
 	})...)
 	return stop
 }
@@ -224,7 +218,7 @@ func loadErasedStream(t *testing.T, p *Processor, name string) {
 
 // idleProcessor returns a processor that does not run.
 func (e *erasureEnv) idleProcessor() *Processor {
-	p, err := NewProcessor(e.config(func(cfg *Config) { cfg.Cipher = clearCipher{} }))
+	p, err := NewProcessor(e.config(func(cfg *Config) { cfg.Cipher = cleartext.Cipher{} }))
 	if err != nil {
 		e.t.Fatal(err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/compare/internal/replay"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/cleartext"
 	"github.com/cqrsflow/cqrsflow/producer/processor"
 
 	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
@@ -131,7 +132,7 @@ func (f *fixture) serve(typ *aggregates.Type, use func(liveSystem)) {
 	ctx, stop := context.WithCancel(context.Background())
 	cfg := processor.Config{
 		Kafka: f.kafka, Types: []*aggregates.Type{typ}, Dir: f.dir, Workers: 1, Instance: "test",
-		SessionTimeout: 6 * time.Second, Logger: quiet, Clock: f.clock,
+		SessionTimeout: 6 * time.Second, Logger: quiet, Clock: f.clock, Cipher: cleartext.Cipher{},
 	}
 	if f.signer != nil {
 		cfg.Principals = f.signer.Keys

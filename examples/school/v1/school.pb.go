@@ -10,6 +10,7 @@ package schoolv1
 
 import (
 	_ "buf.build/gen/go/bufbuild/protovalidate/protocolbuffers/go/buf/validate"
+	_ "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
@@ -1838,10 +1839,10 @@ var File_v1_school_proto protoreflect.FileDescriptor
 
 const file_v1_school_proto_rawDesc = "" +
 	"\n" +
-	"\x0fv1/school.proto\x12\tschool.v1\x1a\x1bbuf/validate/validate.proto\"M\n" +
-	"\aStudent\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05email\x18\x02 \x01(\tR\x05email\x12\x18\n" +
+	"\x0fv1/school.proto\x12\tschool.v1\x1a\x1bbuf/validate/validate.proto\x1a\x19cqrsflow/v1/options.proto\"Y\n" +
+	"\aStudent\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xb2\xdf%\x00R\x04name\x12\x1a\n" +
+	"\x05email\x18\x02 \x01(\tB\x04\xb2\xdf%\x00R\x05email\x12\x18\n" +
 	"\acourses\x18\x03 \x03(\tR\acourses\"P\n" +
 	"\x0fRegisterStudent\x12\x1e\n" +
 	"\x04name\x18\x01 \x01(\tB\n" +
@@ -1857,12 +1858,12 @@ const file_v1_school_proto_rawDesc = "" +
 	"JoinCourse\x12\x16\n" +
 	"\x06course\x18\x01 \x01(\tR\x06course\"%\n" +
 	"\vLeaveCourse\x12\x16\n" +
-	"\x06course\x18\x01 \x01(\tR\x06course\"=\n" +
-	"\x11StudentRegistered\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05email\x18\x02 \x01(\tR\x05email\"$\n" +
-	"\fEmailChanged\x12\x14\n" +
-	"\x05email\x18\x01 \x01(\tR\x05email\"&\n" +
+	"\x06course\x18\x01 \x01(\tR\x06course\"I\n" +
+	"\x11StudentRegistered\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xb2\xdf%\x00R\x04name\x12\x1a\n" +
+	"\x05email\x18\x02 \x01(\tB\x04\xb2\xdf%\x00R\x05email\"*\n" +
+	"\fEmailChanged\x12\x1a\n" +
+	"\x05email\x18\x01 \x01(\tB\x04\xb2\xdf%\x00R\x05email\"&\n" +
 	"\fCourseJoined\x12\x16\n" +
 	"\x06course\x18\x01 \x01(\tR\x06course\"$\n" +
 	"\n" +

@@ -7,7 +7,9 @@ startWaitSeconds: 300
 defaults:
   replicas: 1
   resources: {requests: {cpu: 20m, memory: 64Mi}, limits: {memory: 1Gi}}
-  extraEnv: [{name: SCHOOL_CARD_SECRET, value: card-secret}]
+  extraEnv:
+    - {name: SCHOOL_CARD_SECRET, value: card-secret}
+    - {name: CQRSFLOW_PERSONAL_DATA_KEYS, value: "a:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="}
 roles:
   command: {replicas: 1, storage: {size: 1Gi}}
   api: {replicas: 2}

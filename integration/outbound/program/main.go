@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/school"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/outbound"
+	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 
 func main() {
@@ -23,7 +24,7 @@ func main() {
 		First: outbound.Start,
 		On:    []outbound.Handler{outbound.On(address), outbound.Raw(unacceptable)},
 	}
-	cli.Main(cqrsflow.Tenants(), cqrsflow.Aggregate(school.Students),
+	cli.Main(cqrsflow.Tenants(), cqrsflow.Aggregate(school.Students), personaldata.Part(),
 		outbound.Part(school.Enrolments), outbound.Part(addresses))
 }
 

@@ -24,6 +24,7 @@ import (
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
+	"github.com/cqrsflow/cqrsflow/personaldata"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -386,6 +387,6 @@ func TestInvalidBackupsAndOptionsAreRejected(t *testing.T) {
 			category = event.ErrUnknownType
 		}
 
-		newFixture(t, 1, parts).assertRestoreFails(Options{Path: good}, category, text)
+		newFixture(t, 1, append(parts, personaldata.Part())).assertRestoreFails(Options{Path: good}, category, text)
 	}
 }

@@ -25,6 +25,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/cleartext"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/producer/processor"
@@ -64,6 +66,13 @@ func newFixture(t *testing.T, partitions int, parts []cqrsflow.Part, settings ..
 	l.must(err)
 	if inbound := s.Program.Feature("inbound"); inbound != nil {
 		inbound.Backup = nil // the school has an inbound topic, but these tests have no PostgreSQL
+	}
+
+	// For the same reason, the school's personal data is not encrypted.
+	if feature := s.Program.Feature("personaldata"); feature != nil {
+		*feature = app.Feature{Name: feature.Name, Cipher: func(*config.Settings) (personal.Cipher, func(), error) {
+			return cleartext.Cipher{}, func() {}, nil
+		}}
 	}
 
 	s.Settings, err = config.Load(config.Input{
@@ -130,6 +139,7 @@ func (l *fixture) startProcessor(dir string) (stop func()) {
 		Dir:      dir,
 		Instance: "test",
 		Workers:  1,
+		Cipher:   cleartext.Cipher{},
 		Logger:   l.Logger,
 	}))
 }

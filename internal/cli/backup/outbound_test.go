@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/outbound"
+	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 
 const addressesTopic = "public.addresses"
@@ -56,6 +57,7 @@ func TestRestoreRepeatsOnlyUnpublishedEvents(t *testing.T) {
 		l := newFixture(t, partitions, []cqrsflow.Part{
 			cqrsflow.Tenants(),
 			cqrsflow.Aggregate(school.Students),
+			personaldata.Part(),
 			outbound.Part(outbound.Spec{
 				Name:  "addresses",
 				Topic: addressesTopic,
@@ -127,6 +129,7 @@ func TestRestoredOutboundTopicWaitsWithoutItsOffsets(t *testing.T) {
 	newSystem := func(t *testing.T) *fixture {
 		l := newFixture(t, 2, []cqrsflow.Part{
 			cqrsflow.Aggregate(school.Students),
+			personaldata.Part(),
 			outbound.Part(outbound.Spec{
 				Name:  "addresses",
 				Topic: addressesTopic,

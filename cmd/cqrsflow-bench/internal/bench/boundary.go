@@ -69,6 +69,7 @@ func RunBoundary(ctx context.Context, cfg Commands, values int) (*BoundaryReport
 	walletType.Tenanted = true
 	studentType := new(*aggregates.MustTypeOf(school.Students))
 	studentType.Tenanted = true
+	studentType.Personal = false // The benchmark "personal" measures the encryption, which needs PostgreSQL.
 	logs, err := aggregates.Logs([]*aggregates.Type{walletType, studentType})
 	if err != nil {
 		return nil, err
