@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
 	"github.com/cqrsflow/cqrsflow/oidc"
 	"github.com/cqrsflow/cqrsflow/otlp"
+	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 
 func main() {
@@ -39,6 +40,7 @@ func main() {
 		gateway.Part(),
 		console.Part(),
 		otlp.Part(),
+		personaldata.Part(),
 		embedded.Servers(),
 	)...)
 }

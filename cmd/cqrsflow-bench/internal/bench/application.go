@@ -25,6 +25,8 @@ type application struct {
 	*cqrsflow.App
 	env      *environment
 	requests requestCounter
+	// halt ends the application, but keeps its topics.
+	halt     func()
 	cleanups []func()
 }
 
@@ -92,10 +94,11 @@ func (c Shop) startApplication(
 		defer close(ended)
 		cancel(a.Run(runCtx))
 	}()
-	a.cleanups = append(a.cleanups, func() {
+	a.halt = func() {
 		cancel(nil)
 		<-ended
-	})
+	}
+	a.cleanups = append(a.cleanups, a.halt)
 	if err := a.Ready(runCtx); err != nil {
 		return a, errors.Join(err, context.Cause(runCtx))
 	}

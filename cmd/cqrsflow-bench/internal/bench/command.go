@@ -23,6 +23,7 @@ type benchCmd struct {
 	SQL      benchSQLCmd      `cmd:"" name:"sql" help:"Measure how fast orders are projected into PostgreSQL, against upserting the same rows."`
 	Shop     benchShopCmd     `cmd:"" help:"Measure the sample shop from HTTP to its rows, against a bare pipeline and a table of events."`
 	Inbound  benchInboundCmd  `cmd:"" help:"Measure how many records of an inbound topic become commands per second, against producer.Client as the bare loop."`
+	Personal benchPersonalCmd `cmd:"" help:"Measure commands and rebuilds with personal fields, against the same without marks."`
 	kong.Plugins
 }
 
@@ -35,6 +36,7 @@ func Grammar(plugins ...any) any {
 		SQL:      benchSQLCmd{Settings: subcommand.NewSettings("General", "Postgres")},
 		Shop:     benchShopCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
 		Inbound:  benchInboundCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
+		Personal: benchPersonalCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
 		Plugins:  plugins,
 	}
 }

@@ -104,10 +104,14 @@ func (t *target) command(ctx context.Context) error {
 	return nil
 }
 
-// call sends a request to a path below /v1/orders/, and returns the response's header. A status other than 200 is an
-// error.
+// call sends a request to a path below /v1/orders/.
 func (t *target) call(ctx context.Context, method, path string, body []byte, header http.Header) (http.Header, error) {
-	r, err := http.NewRequestWithContext(ctx, method, t.url+"/v1/orders/"+path, bytes.NewReader(body))
+	return request(ctx, method, t.url+"/v1/orders/"+path, body, header)
+}
+
+// request sends a request, and returns the response's header. A status other than 200 is an error.
+func request(ctx context.Context, method, url string, body []byte, header http.Header) (http.Header, error) {
+	r, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
