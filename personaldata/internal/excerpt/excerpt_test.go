@@ -26,15 +26,18 @@ func TestFilter(t *testing.T) {
 		message, want proto.Message
 	}{
 		"the subject of a message gets its unmarked fields": {
-			Filter{Subject: "ada", Stream: "b-1", Unmarked: true}, booked,
+			Filter{Subject: "ada", Stream: "b-1", Unmarked: true},
+			booked,
 			&hotelv1.Booked{GuestId: "ada", Contact: contact, PriceCents: 100},
 		},
 		"unmarked fields can be left out": {
-			Filter{Subject: "ada", Stream: "b-1"}, booked,
+			Filter{Subject: "ada", Stream: "b-1"},
+			booked,
 			&hotelv1.Booked{GuestId: "ada", Contact: contact},
 		},
 		"the subject of elements gets only these elements": {
-			Filter{Subject: "bob", Stream: "b-1", Unmarked: true}, booked,
+			Filter{Subject: "bob", Stream: "b-1", Unmarked: true},
+			booked,
 			&hotelv1.Booked{Companions: []*hotelv1.Companion{bob}, Rooms: map[string]*hotelv1.Companion{"1": bob}},
 		},
 		"the stream is the subject": {Filter{Subject: "ada", Stream: "ada", Unmarked: true}, registered, registered},
