@@ -42,7 +42,7 @@ type cli struct {
 	Recover recoverCmd `cmd:"" group:"Backups" help:"Resume after the log has lost data, or switch to a mirrored copy of the log. All roles must be stopped."`
 
 	Policy policyCmd `cmd:"" group:"Security" help:"Validate policies and explain authorization decisions."`
-	Keys   keysCmd   `cmd:"" group:"Security" help:"Create missing keys for accounts, access tokens, principals and the console."`
+	Keys   keysCmd   `cmd:"" group:"Security" help:"Create missing keys for accounts, access tokens, principals, the console and personal data."`
 }
 
 func newCLI(program *app.Program) *cli {
@@ -50,10 +50,10 @@ func newCLI(program *app.Program) *cli {
 		Dev:         newDevCmd(program),
 		Serve:       newServeCmd(program),
 		Import:      newImportCmd(),
-		DeadLetters: newDeadLettersCmd(),
-		Publish:     subcommand.NewPublish(),
-		Projection:  newProjectionCmd(),
-		Stream:      newStreamCmd(),
+		DeadLetters: newDeadLettersCmd(program),
+		Publish:     subcommand.NewPublish(program),
+		Projection:  newProjectionCmd(program),
+		Stream:      newStreamCmd(program),
 		Policy:      newPolicyCmd(),
 		Topology:    newTopologyCmd(),
 		Backup:      newBackupCmd(program),
@@ -93,4 +93,10 @@ func grammar(program *app.Program) (any, []kong.Option) {
 func newOpsFlags(extraSections ...string) subcommand.OpsFlags {
 	sections := append([]string{"General", "Client"}, extraSections...)
 	return subcommand.OpsFlags{Settings: subcommand.NewSettings(sections...)}
+}
+
+// newEventReaderFlags is like newOpsFlags, for a subcommand that also reads events from Kafka.
+func newEventReaderFlags(program *app.Program, extraSections ...string) subcommand.OpsFlags {
+	sections := append([]string{"General", "Client", "Kafka"}, extraSections...)
+	return subcommand.OpsFlags{Settings: subcommand.DecryptingSettings(program, sections...)}
 }

@@ -15,12 +15,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -31,10 +33,10 @@ type deadLettersCmd struct {
 	Drop  deadLettersDropCmd  `cmd:"" help:"Skip the event that blocks a stream for one consumer, or discard a foreign record."`
 }
 
-func newDeadLettersCmd() deadLettersCmd {
+func newDeadLettersCmd(program *app.Program) deadLettersCmd {
 	return deadLettersCmd{
 		List:  deadLettersListCmd{OpsFlags: newOpsFlags()},
-		Show:  deadLettersShowCmd{OpsFlags: newOpsFlags("Kafka")},
+		Show:  deadLettersShowCmd{OpsFlags: newEventReaderFlags(program)},
 		Retry: deadLettersRetryCmd{OpsFlags: newOpsFlags()},
 		Drop:  deadLettersDropCmd{OpsFlags: newOpsFlags()},
 	}
@@ -214,6 +216,9 @@ func readDeadLetterEvents(
 		return nil, subcommand.WithKafkaHint(err)
 	}
 
+	cipher, release := env.Program.OpenCipherIfConfigured(settings)
+	defer release()
+
 	events := []deadLetterEvent{}
 	for _, letter := range letters {
 		// partitionlog.At would wait for an offset beyond the end of the partition.
@@ -239,7 +244,7 @@ func readDeadLetterEvents(
 			continue
 		}
 
-		events = append(events, decodeDeadLetterEvent(env, letter, envelope))
+		events = append(events, decodeDeadLetterEvent(env, cipher, letter, envelope))
 	}
 
 	return events, nil
@@ -248,6 +253,7 @@ func readDeadLetterEvents(
 // decodeDeadLetterEvent combines a dead letter with its event, and converts the event's body to JSON if possible.
 func decodeDeadLetterEvent(
 	env *subcommand.Env,
+	cipher personal.Cipher,
 	letter consumeradmin.DeadLetter,
 	envelope event.Envelope,
 ) deadLetterEvent {
@@ -256,6 +262,12 @@ func decodeDeadLetterEvent(
 		ID:         envelope.ID(),
 		Type:       envelope.Type,
 		Time:       envelope.Time.Format(time.RFC3339Nano),
+	}
+
+	if err := personal.Decrypt(env.Ctx, cipher, &envelope); err != nil {
+		result.Bytes = bytes.Clone(envelope.Data)
+		result.Problem = err.Error()
+		return result
 	}
 
 	// The lookup cannot fail: the aggregate type was checked when the stream argument was parsed.

@@ -11,7 +11,7 @@ import (
 // keysCmd creates key files, for use in Kubernetes Secrets or volume mounts. It needs no server and no settings.
 type keysCmd struct {
 	subcommand.OutputFlags
-	Dir string `arg:"" type:"path" help:"Directory for principal-keys, console-keys and, for accounts, token-keys and identity-keys. Existing keys are kept."`
+	Dir string `arg:"" type:"path" help:"Directory for principal-keys, and for the keys of features: console-keys, token-keys, identity-keys and personal-data-keys. Existing keys are kept."`
 }
 
 // keysResult is the output of the keys subcommand.

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
@@ -29,10 +30,10 @@ type projectionCmd struct {
 	Drop     projectionDropCmd   `cmd:"" help:"Delete a retired version, or the read model of a projection that was removed from the program."`
 }
 
-func newProjectionCmd() projectionCmd {
+func newProjectionCmd(program *app.Program) projectionCmd {
 	return projectionCmd{
 		List:     projectionListCmd{OpsFlags: newOpsFlags()},
-		Verify:   projectionVerifyCmd{OpsFlags: newOpsFlags("Kafka", "Postgres")},
+		Verify:   projectionVerifyCmd{OpsFlags: newEventReaderFlags(program, "Postgres")},
 		Rebuild:  newRebuildCmd(),
 		Rollback: rollbackCmd{OpsFlags: newOpsFlags()},
 		Cancel:   projectionCancelCmd{OpsFlags: newOpsFlags()},
@@ -269,10 +270,17 @@ func verifyAll(
 		return nil, err
 	}
 
+	cipher, release, err := env.Program.OpenCipher(settings)
+	if err != nil {
+		return nil, subcommand.UsageError{Err: err}
+	}
+	defer release()
+
 	runnerConfig := runner.Config{
 		Prefix:     settings.General.Prefix,
 		Client:     kafkaOptions,
 		Aggregates: env.Program.ByName(),
+		Cipher:     cipher,
 		Logger:     discardLogger,
 	}
 	comparisons := []pgstore.Comparison{}

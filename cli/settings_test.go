@@ -5,9 +5,12 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
+	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 
 func TestSettingsAreDocumented(t *testing.T) {
@@ -30,7 +33,7 @@ func TestSettingsAreDocumented(t *testing.T) {
 // Every definition has a default of its own type and within its own bounds, and no two share a name.
 func TestSettingsAreWellFormed(t *testing.T) {
 	for _, dev := range []bool{false, true} {
-		if _, err := config.Load(config.Input{Schema: shop().Schema, Dev: dev}); err != nil {
+		if _, err := config.Load(config.Input{Schema: documentedSchema(), Dev: dev}); err != nil {
 			t.Error(err)
 		}
 	}
@@ -47,7 +50,7 @@ func TestSettingsAreWellFormed(t *testing.T) {
 
 		seen[name] = key
 	}
-	for _, d := range shop().Schema.Settings {
+	for _, d := range documentedSchema().Settings {
 		once(d.Key, d.Key)
 		if d.Flag != d.Key {
 			once(d.Flag, d.Key)
@@ -61,7 +64,7 @@ func TestSettingsAreWellFormed(t *testing.T) {
 			t.Errorf("%s: the help %q is not a sentence", d.Key, d.Help)
 		}
 
-		if slices.ContainsFunc(shop().Schema.Settings, func(o config.Setting) bool {
+		if slices.ContainsFunc(documentedSchema().Settings, func(o config.Setting) bool {
 			return strings.HasPrefix(o.Key, d.Key+".")
 		}) {
 			t.Errorf("%s is both a value and a level", d.Key)
@@ -102,10 +105,10 @@ takes precedence over everything else. A feature's settings exist only in progra
 
 A command takes the flags of the settings that it uses; ` + "`cqrsflow COMMAND --help`" + ` lists them.
 `)
-	for _, g := range shop().Schema.Sections {
+	for _, g := range documentedSchema().Sections {
 		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n| key | flag | variable | default | |\n|---|---|---|---|---|\n",
 			g.Title, g.About)
-		for _, d := range shop().Schema.Settings {
+		for _, d := range documentedSchema().Settings {
 			if d.Group != g.Name {
 				continue
 			}
@@ -145,7 +148,7 @@ func notesOf(s config.Setting) string {
 	}
 
 	var roles []string
-	for _, r := range shop().Schema.Roles {
+	for _, r := range documentedSchema().Roles {
 		if slices.Contains(r.RequiredKeys, s.Key) {
 			roles = append(roles, r.Name)
 		}
@@ -160,3 +163,13 @@ func notesOf(s config.Setting) string {
 
 	return strings.ReplaceAll(strings.Join(out, " "), "|", "\\|")
 }
+
+// documentedSchema returns the settings of all features, including those that cmd/cqrsflow does not have.
+var documentedSchema = sync.OnceValue(func() *config.Schema {
+	p, err := app.NewProgram(append(allParts(), personaldata.Part())...)
+	if err != nil {
+		panic(err) // the parts are compiled in
+	}
+
+	return p.Schema
+})

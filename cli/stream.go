@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/cli/jsondiff"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
@@ -28,13 +29,15 @@ type streamCmd struct {
 	Verify streamVerifyCmd `cmd:"" help:"Compare the history of a stream with the log, event by event. Exits with 1 if they differ."`
 }
 
-func newStreamCmd() streamCmd {
+func newStreamCmd(program *app.Program) streamCmd {
 	newFlags := func() streamFlags { return streamFlags{Settings: subcommand.NewSettings("General", "Client")} }
 	return streamCmd{
-		Show:   streamShowCmd{streamFlags: newFlags()},
-		State:  streamStateCmd{streamFlags: newFlags()},
-		Diff:   streamDiffCmd{streamFlags: newFlags()},
-		Verify: streamVerifyCmd{streamFlags{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")}},
+		Show:  streamShowCmd{streamFlags: newFlags()},
+		State: streamStateCmd{streamFlags: newFlags()},
+		Diff:  streamDiffCmd{streamFlags: newFlags()},
+		Verify: streamVerifyCmd{streamFlags{
+			Settings: subcommand.DecryptingSettings(program, "General", "Kafka", "Postgres"),
+		}},
 	}
 }
 
@@ -293,10 +296,13 @@ func (c *streamVerifyCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
+	cipher, release := env.Program.OpenCipherIfConfigured(settings)
+	defer release()
+
 	bar := progress.New(env.Stderr).Bar("reading the log", 0)
 	defer bar.Abandon()
 
-	log := streamcheck.Log{Kafka: kafka, Prefix: settings.General.Prefix, Progress: bar.Set}
+	log := streamcheck.Log{Kafka: kafka, Prefix: settings.General.Prefix, Cipher: cipher, Progress: bar.Set}
 	report, err := streamcheck.Stream(env.Ctx, log, store.Pool(), aggregate, id)
 	if err != nil {
 		return err

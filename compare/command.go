@@ -55,6 +55,14 @@ func (c *compareCmd) Run(e *subcommand.Env) error {
 		return err
 	}
 
+	cipher, release := e.Program.OpenCipherIfConfigured(s)
+	defer release()
+	cfg.Cipher = cipher
+	if cfg.Log.Personal {
+		fmt.Fprintln(e.Stderr, "The examples in this report contain personal data as clear text. "+
+			"An erasure does not reach copies of the report.")
+	}
+
 	bar := progress.New(e.Stderr).Bar("replaying", 0)
 	defer bar.Abandon()
 	cfg.Progress = bar.Set

@@ -32,13 +32,14 @@ type Metric struct {
 
 // Part adds the subcommand, for applications that use package cli.
 func Part(metrics ...Metric) cqrsflow.Part {
-	return app.FeaturePart[cqrsflow.Part](app.Feature{Name: "compare", Commands: func(*app.Program) []app.Command {
+	return app.FeaturePart[cqrsflow.Part](app.Feature{Name: "compare", Commands: func(program *app.Program) []app.Command {
+		settings := subcommand.DecryptingSettings(program, "General", "Kafka")
 		return []app.Command{
 			{
 				Name:    "compare",
 				Group:   "Variants",
 				Help:    "Compare two variants of an aggregate's decisions on recorded commands.",
-				Grammar: &compareCmd{Settings: subcommand.NewSettings("General", "Kafka"), metrics: metrics},
+				Grammar: &compareCmd{Settings: settings, metrics: metrics},
 			},
 		}
 	}})

@@ -6,10 +6,13 @@ import "github.com/cqrsflow/cqrsflow/internal/app"
 type personalDataCmd struct {
 	Erase  eraseCmd  `cmd:"" help:"Erase the personal data of a subject or a stream permanently. Prints a receipt, and exits with 1 unless the erasure is complete."`
 	Export exportCmd `cmd:"" help:"Print the personal data of a subject as JSON."`
+	Status      statusCmd      `cmd:"" help:"Count the data keys, by state and by wrapping key."`
+	Rotate      rotateCmd      `cmd:"" help:"Wrap all data keys with the current wrapping key, while the system runs. It can be repeated."`
+	DeclareLost declareLostCmd `cmd:"" help:"Show the keys that events need but PostgreSQL lacks, and exit with 1 if there are any. With --confirm, give up their data, so that readers continue."`
 }
 
 // subcommands implements app.Feature.Commands.
-func subcommands(*app.Program) []app.Command {
+func subcommands(program *app.Program) []app.Command {
 	return []app.Command{{
 		Name:  "personal-data",
 		Group: "Security",
@@ -17,6 +20,9 @@ func subcommands(*app.Program) []app.Command {
 		Grammar: &personalDataCmd{
 			Erase:  eraseCmd{apiFlags: newAPIFlags()},
 			Export: exportCmd{apiFlags: newAPIFlags()},
+			Status:      statusCmd{newKeyStoreFlags(program)},
+			Rotate:      rotateCmd{newKeyStoreFlags(program)},
+			DeclareLost: declareLostCmd{keyStoreFlags: newKeyStoreFlags(program, "Kafka")},
 		},
 	}}
 }

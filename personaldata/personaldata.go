@@ -64,6 +64,11 @@ func (c Config) Part() cqrsflow.Part {
 		Routes:    routes,
 		Commands:  subcommands,
 
+		Doctor: doctor,
+		RequiredKeys: map[string][]string{
+			config.RoleCommand: {"postgres.url"},
+			config.RoleReact:   {"postgres.url"},
+		},
 		ClientSecrets: map[string]string{keystore.KeysSetting: keysFile},
 	})
 }
@@ -147,5 +152,12 @@ func connect(ctx context.Context, p *app.Process) error {
 		store.Close()
 		return nil
 	})
-	return nil
+
+	// Readers report a failure in their own readiness checks. The command processor has no such check for writes.
+	if p.Has(config.RoleCommand) {
+		onlyWaitsForServer := func() bool { return true }
+		p.Ops.RegisterDependent("personal-data", store.Health().Ready, onlyWaitsForServer)
+	}
+
+	return p.Register(store.Health().Errors)
 }

@@ -55,6 +55,7 @@ type Spec struct {
 	Outcomes bool
 	// Raw makes Apply receive events that are not decoded (event.Recorded.Body is nil), including events of types that
 	// are not registered.
+	// Personal fields stay encrypted in these events, so a stored copy is erased together with the log.
 	Raw bool
 	// Filter, if set, selects events by their envelope. Events for which it returns false are skipped without being
 	// decoded.

@@ -82,7 +82,7 @@ func (r *reader) parseEnvelope(rec *kgo.Record, envelope *event.Envelope) (verdi
 		return verdictHalt, fmt.Errorf("%w: event %s of %s at offset %d has type %s, which is not registered; "+
 			"this projection needs every event, so it waits for a release that registers the type",
 			event.ErrUnknownType, envelope.ID(), r.partition.Aggregate, envelope.Offset, envelope.Type)
-	case !r.raw && !r.canDecrypt && personal.IsEncrypted(envelope.Data):
+	case r.lacksCipherFor(envelope.Data):
 		return verdictHalt, fmt.Errorf("event %s of %s at offset %d: %w",
 			envelope.ID(), r.partition.Aggregate, envelope.Offset, personal.ErrNoCipher)
 	}
@@ -90,15 +90,25 @@ func (r *reader) parseEnvelope(rec *kgo.Record, envelope *event.Envelope) (verdi
 	return verdictApply, nil
 }
 
-// peek returns the time by which a record is merged, and the verdict for its type alone. The time is zero if the record
-// is not an event.
+// peek returns the time by which a record is merged, and its verdict without regard to the filter. The time is zero if
+// the record is not an event.
 func (r *reader) peek(rec *kgo.Record) (time.Time, verdict) {
 	typ, recorded, ok := record.PeekEvent(rec, &r.names)
 	if !ok || r.partition.Source != Events {
 		return time.Time{}, verdictSkip
 	}
 
-	return mergeTime(recorded, rec), r.verdictForType(typ)
+	typeVerdict := r.verdictForType(typ)
+	if typeVerdict == verdictApply && r.lacksCipherFor(rec.Value) {
+		typeVerdict = verdictHalt
+	}
+
+	return mergeTime(recorded, rec), typeVerdict
+}
+
+// lacksCipherFor reports whether the body of an event has to be decrypted, but the program cannot do that.
+func (r *reader) lacksCipherFor(body []byte) bool {
+	return !r.raw && !r.canDecrypt && personal.IsEncrypted(body)
 }
 
 // verdictForType returns the verdict for an event type.

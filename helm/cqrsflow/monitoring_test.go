@@ -26,6 +26,7 @@ func metrics(t *testing.T) map[string]bool {
 		"internal/app/workers.go",
 		"inbound/internal/engine/metrics.go",
 		"schedule/internal/scheduler/metrics.go",
+		"personaldata/internal/keystore/health.go",
 		"internal/http/ops/health.go",
 	} {
 		b, err := os.ReadFile(filepath.Join("../..", file))

@@ -146,6 +146,13 @@ console:
   # Key under which that Secret contains the keys.
   keysKey: keys
 
+personalData:
+  # Secret with the wrapping keys of personal data (docs/personal-data-keys.md). Set it if, and only if, the program has
+  # personaldata.Part. The roles command, react, project and api then get the keys and access to PostgreSQL.
+  existingSecret: ""
+  # Key under which that Secret contains the keys.
+  keysKey: personal-data-keys
+
 ops:
   # Secret with the operator's bearer token, of at least 16 characters, for the operations port and the API. If empty,
   # the operations port is read-only, the API accepts only users (which needs identity.issuer), and there is no helm
@@ -292,7 +299,7 @@ roles:
     # A StatefulSet has a volume per pod; a Deployment has none.
     kind: StatefulSet
     # Servers that the role connects to (kafka, postgres, elasticsearch), and secrets that it has (principals, with the
-    # policies; identity).
+    # policies; identity; personalData, which personalData.existingSecret adds).
     needs: [kafka, principals]
     # A separate Kafka user for this role. Any role can have one. Set the values that differ from kafka.tls and
     # kafka.sasl above, such as {sasl: {username: command, existingSecret: cqrsflow-kafka-command}}.

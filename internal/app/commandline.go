@@ -66,6 +66,13 @@ func (p *Process) connectQueries(ctx context.Context) (*queryservice.Service, er
 		return nil
 	})
 
+	cipher, release := p.Program.OpenCipherIfConfigured(p.Settings)
+	p.Cipher = cipher
+	p.Group.OnClose("keys of personal data", func() error {
+		release()
+		return nil
+	})
+
 	cfg, err := p.queryConfig()
 	if err != nil {
 		return nil, err

@@ -69,7 +69,8 @@ func (a *App) Await(
 	}
 
 	if a.process.Store != nil {
-		until.History = readstore.NewHistory(a.process.Store.Pool(), nil, a.process.Program.Types...).Followed
+		history := readstore.NewHistory(a.process.Store.Pool(), a.process.Cipher, a.process.Program.Types...)
+		until.History = history.Followed
 	}
 
 	until.Visible = func(ctx context.Context, outcome event.Outcome) bool {

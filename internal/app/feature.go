@@ -23,6 +23,8 @@ type Feature struct {
 	Settings config.Section
 	// Role is the role that the feature adds.
 	Role config.Role
+	// RequiredKeys lists settings that roles of the core require only in a program with this feature, by role.
+	RequiredKeys map[string][]string
 	// Validate returns an error that wraps event.ErrConfig if the feature's items (see ItemPart) are invalid, or do not
 	// fit the other parts of the program.
 	Validate func(*Program) error
@@ -49,7 +51,7 @@ type Feature struct {
 	ClientSecrets map[string]string
 	// Doctor checks the feature's dependencies for the roles of a process, without changing anything. It returns the
 	// name of the checked dependency, or "" if there is nothing to check. The process is not running: only its Program,
-	// Settings and Log are set.
+	// Settings and Log are set. Lines that Doctor adds to Process.Notes are shown as notes, which are not problems.
 	Doctor func(context.Context, *Process) (subject string, problem error)
 	// Cipher returns the cipher of personal data for a subcommand, and a function that closes its connections. A
 	// program with personal fields needs a feature that has it. The feature must also set Process.Cipher.

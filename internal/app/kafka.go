@@ -91,7 +91,7 @@ func (p *Process) checkSchemas(ctx context.Context) error {
 
 	warnings, err := check(ctx, p.Program.Types)
 	for _, warning := range warnings {
-		p.Log.Warn(deployment.RollbackWarning, "difference", warning)
+		p.Log.Warn(warning.Summary, "difference", warning.Detail)
 	}
 
 	return err

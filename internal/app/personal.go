@@ -1,6 +1,7 @@
 package app
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -51,4 +52,30 @@ func (p *Program) OpenCipher(settings *config.Settings) (cipher personal.Cipher,
 	}
 
 	return feature.Cipher(settings)
+}
+
+// OpenCipherIfConfigured is like OpenCipher, for a subcommand that may meet no encrypted event. If the settings lack
+// PostgreSQL or the wrapping keys, the methods of the cipher return that error.
+func (p *Program) OpenCipherIfConfigured(settings *config.Settings) (cipher personal.Cipher, release func()) {
+	cipher, release, err := p.OpenCipher(settings)
+	if err != nil {
+		return unconfiguredCipher{err: err}, func() {}
+	}
+
+	return cipher, release
+}
+
+// unconfiguredCipher is a cipher that could not be opened.
+type unconfiguredCipher struct{ err error }
+
+func (c unconfiguredCipher) Encrypt(*event.Envelope, *personal.Marks) ([]byte, []personal.Key, error) {
+	return nil, nil, c.err
+}
+
+func (c unconfiguredCipher) StoreKeys(context.Context, []personal.Key) error { return c.err }
+
+func (c unconfiguredCipher) Decrypt(context.Context, []*event.Envelope) error { return c.err }
+
+func (c unconfiguredCipher) DecryptAndFindErased(context.Context, []*event.Envelope) ([]*event.Envelope, error) {
+	return nil, c.err
 }

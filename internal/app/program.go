@@ -81,6 +81,10 @@ func NewProgram[P AnyPart](parts ...P) (*Program, error) {
 		if feature.Role.Name != "" {
 			roles = append(roles, feature.Role)
 		}
+
+		for role, keys := range feature.RequiredKeys {
+			roles = append(roles, config.Role{Name: role, RequiredKeys: keys})
+		}
 	}
 
 	prog.Schema = config.NewSchema(sections, roles)

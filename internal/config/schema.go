@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"reflect"
+	"slices"
 )
 
 // Section is a group of settings.
@@ -36,18 +37,23 @@ type Schema struct {
 // Core is the schema of a program without features.
 var Core = NewSchema(nil, nil)
 
-// NewSchema returns the core's schema, extended with the given sections and roles.
+// NewSchema returns the core's schema, extended with the given sections and roles. A role with the name of an
+// existing role only adds its RequiredKeys to that role.
 func NewSchema(sections []Section, roles []Role) *Schema {
 	kafka := []string{"kafka.brokers"}
 	kafkaAndPostgres := []string{"kafka.brokers", "postgres.url"}
 	schema := &Schema{
-		Roles: append([]Role{
+		Roles: []Role{
 			{Name: RoleCommand, RequiredKeys: kafka, Signs: true},
 			{Name: RoleProject, RequiredKeys: kafkaAndPostgres},
 			{Name: RoleReact, RequiredKeys: kafka, Signs: true},
 			{Name: RoleAPI, RequiredKeys: kafkaAndPostgres, Public: true, Signs: true},
-		}, roles...),
+		},
 	}
+	for _, role := range roles {
+		schema.addRole(role)
+	}
+
 	for sectionField := range reflect.TypeFor[Settings]().Fields() {
 		if sectionField.IsExported() {
 			schema.Sections = append(schema.Sections, Section{
@@ -77,6 +83,16 @@ func NewSchema(sections []Section, roles []Role) *Schema {
 	}
 
 	return schema
+}
+
+func (s *Schema) addRole(role Role) {
+	i := slices.Index(s.RoleNames(), role.Name)
+	if i < 0 {
+		s.Roles = append(s.Roles, role)
+		return
+	}
+
+	s.Roles[i].RequiredKeys = slices.Concat(s.Roles[i].RequiredKeys, role.RequiredKeys)
 }
 
 // RoleNames returns the names of all roles.

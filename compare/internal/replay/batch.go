@@ -21,6 +21,12 @@ func (r *replay) flush() error {
 		}
 	}
 
+	if tasks[0].tx.needsErasedStream() { // addCommand counts it as skipped
+		tasks[0].entry.inBatch = false
+		r.batch = nil
+		return nil
+	}
+
 	for i := range tasks {
 		current := &tasks[i]
 		current.entry.inBatch = false

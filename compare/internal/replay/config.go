@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -37,6 +38,8 @@ type Config struct {
 	// Type is the aggregate type to compare. Log is the boundary that contains Type, and defaults to Type. All
 	// transactions of the boundary are compared as well, because any of them may have a step of Type.
 	Type, Log *aggregates.Type
+	// Cipher decrypts the personal fields of events. It is nil in a program without personal data.
+	Cipher personal.Cipher
 	// Control and Candidate are the names of the variants to compare. Control defaults to Served, and Candidate to
 	// the first other variant.
 	Control, Candidate string

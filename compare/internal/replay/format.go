@@ -157,6 +157,7 @@ var skipExplanations = map[string]string{
 	"repeated":            "duplicates, which got the outcome of the first attempt",
 	"conflict":            "not accepted, because the stream was not at the expected version",
 	"denied":              "denied",
+	"erased":              "erasures, and commands that depend on erased personal data",
 	"invalid":             "invalid",
 	"without_outcome":     "not decided yet, or the outcome has expired",
 	"without_events":      "some of their events are missing",

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // join reads the three topics of a partition in parallel and joins them by the offsets of the commands. A single
@@ -18,10 +20,12 @@ type join struct {
 	aggregate                  string
 	commands, outcomes, events *spanReader
 	names                      record.Names
+	cipher                     personal.Cipher
 
-	// outcome and event have been read, but belong to a later command.
-	outcome *event.Outcome
-	event   *event.Envelope
+	// outcome and event have been read, but belong to a later command. decrypted contains the events after that event.
+	outcome   *event.Outcome
+	event     *recordedEvent
+	decrypted []*recordedEvent
 	// lastOutcome and lastEvent are the command offsets in the last outcome and the last event. They must never
 	// decrease.
 	lastOutcome, lastEvent int64
@@ -35,13 +39,23 @@ type join struct {
 // lostCommand replaces the offset of a command that was lost.
 const lostCommand = -1
 
+// eventsPerDecryption is the number of events whose keys are read with one query.
+const eventsPerDecryption = 500
+
+// recordedEvent is an event whose personal fields have been decrypted.
+type recordedEvent struct {
+	event.Envelope
+	// erased reports that the event lacks personal fields that it had when it was recorded.
+	erased bool
+}
+
 // recordedCommand is a command with the records of its decision that still exist.
 type recordedCommand struct {
 	command *kgo.Record
 	// outcome is nil if it has expired or was never written.
 	outcome *event.Outcome
 	// events are the events of the command.
-	events []event.Envelope
+	events []recordedEvent
 	// incomplete reports that the outcome was read, but its events are past the end of their topic, because the
 	// Kafka transaction was being committed at that moment.
 	incomplete bool
@@ -52,7 +66,7 @@ type recordedCommand struct {
 func (j *join) next(
 	ctx context.Context,
 	into *recordedCommand,
-	onOrphan func(*event.Envelope) error,
+	onOrphan func(*recordedEvent) error,
 ) (ok bool, err error) {
 	*into = recordedCommand{events: into.events[:0]}
 	command, err := j.commands.nextRecord(ctx)
@@ -103,7 +117,7 @@ func (j *join) next(
 }
 
 // drainEvents passes the events after the last command to onOrphan.
-func (j *join) drainEvents(ctx context.Context, onOrphan func(*event.Envelope) error) error {
+func (j *join) drainEvents(ctx context.Context, onOrphan func(*recordedEvent) error) error {
 	for {
 		e, err := j.peekEvent(ctx)
 		if err != nil || e == nil {
@@ -119,15 +133,69 @@ func (j *join) drainEvents(ctx context.Context, onOrphan func(*event.Envelope) e
 }
 
 // peekEvent returns the next event without consuming it, or nil at the end.
-func (j *join) peekEvent(ctx context.Context) (*event.Envelope, error) {
-	for j.event == nil {
+func (j *join) peekEvent(ctx context.Context) (*recordedEvent, error) {
+	if j.event != nil {
+		return j.event, nil
+	}
+
+	if len(j.decrypted) == 0 {
+		next, err := j.readEvent(ctx)
+		if err != nil || next == nil || !personal.IsEncrypted(next.Data) {
+			j.event = next
+			return next, err
+		}
+
+		if j.decrypted, err = j.decryptFrom(ctx, next); err != nil {
+			return nil, err
+		}
+	}
+
+	j.event = j.decrypted[0]
+	j.decrypted = j.decrypted[1:]
+	return j.event, nil
+}
+
+// decryptFrom reads the events after an encrypted event, and decrypts all of them together.
+func (j *join) decryptFrom(ctx context.Context, first *recordedEvent) ([]*recordedEvent, error) {
+	if j.cipher == nil {
+		return nil, fmt.Errorf("event %s of %s: %w", first.ID(), first.Aggregate, personal.ErrNoCipher)
+	}
+
+	events := []*recordedEvent{first}
+	encrypted := []*event.Envelope{&first.Envelope}
+	for len(events) < eventsPerDecryption {
+		next, err := j.readEvent(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if next == nil {
+			break
+		}
+
+		events = append(events, next)
+		if personal.IsEncrypted(next.Data) {
+			encrypted = append(encrypted, &next.Envelope)
+		}
+	}
+
+	erased, err := j.cipher.DecryptAndFindErased(ctx, encrypted)
+	for _, e := range events {
+		e.erased = slices.Contains(erased, &e.Envelope)
+	}
+
+	return events, err
+}
+
+// readEvent reads the next event from its topic, or returns nil at the end.
+func (j *join) readEvent(ctx context.Context) (*recordedEvent, error) {
+	for {
 		eventRecord, err := j.events.nextRecord(ctx)
 		if eventRecord == nil || err != nil {
 			return nil, err
 		}
 
-		var env event.Envelope
-		if err := record.ParseEvent(eventRecord, j.aggregate, &j.names, &env); err != nil {
+		var env recordedEvent
+		if err := record.ParseEvent(eventRecord, j.aggregate, &j.names, &env.Envelope); err != nil {
 			if errors.Is(err, event.ErrForeign) {
 				j.foreign++
 				continue
@@ -142,10 +210,8 @@ func (j *join) peekEvent(ctx context.Context) (*event.Envelope, error) {
 			return nil, err
 		}
 
-		j.event = &env
+		return &env, nil
 	}
-
-	return j.event, nil
 }
 
 // peekOutcome returns the next outcome without consuming it, or nil at the end.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -11,10 +12,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // batchSize is the number of decisions that a variant makes at a time.
 const batchSize = 512
+
+// reasonErased is the key of Report.Skipped for commands that an erasure of personal data affects. It is also the value
+// of entry.broken for a stream with an erased event, because the states that were live cannot be computed any more.
+const reasonErased = "erased"
 
 // replay compares the variants on one partition. It is not safe for concurrent use.
 type replay struct {
@@ -62,7 +68,7 @@ func (r *replay) run(ctx context.Context) error {
 }
 
 // foldWithoutCommand folds an event whose command no longer exists.
-func (r *replay) foldWithoutCommand(envelope *event.Envelope) error {
+func (r *replay) foldWithoutCommand(envelope *recordedEvent) error {
 	if !r.needsState(envelope.Key()) {
 		return nil
 	}
@@ -159,17 +165,21 @@ func (r *replay) addCommand(rec *recordedCommand) error {
 		}
 	}
 
-	r.tally.includeTime(decidedAt)
-	if len(rec.events) > 0 {
-		r.tally.withEvents++
-	}
-
 	added.entry.inBatch = true
 	r.batch = append(r.batch, added)
 	if isTransaction {
 		if err := r.flush(); err != nil {
 			return err
 		}
+	}
+
+	if added.tx.needsErasedStream() {
+		return r.skip(rec, decidedAt, reasonErased)
+	}
+
+	r.tally.includeTime(decidedAt)
+	if len(rec.events) > 0 {
+		r.tally.withEvents++
 	}
 
 	if r.cfg.Diverge {
@@ -190,7 +200,7 @@ func (r *replay) skip(rec *recordedCommand, decidedAt time.Time, skipReason stri
 }
 
 // foldAll folds the events of those streams whose states are needed.
-func (r *replay) foldAll(events []event.Envelope) error {
+func (r *replay) foldAll(events []recordedEvent) error {
 	for i := range events {
 		if !r.needsState(events[i].Key()) {
 			continue
@@ -214,7 +224,10 @@ func (r *replay) decisionTime(rec *recordedCommand) (decidedAt time.Time, skipRe
 		decidedAt = outcome.RecordedTime
 	}
 
+	isErased := func(e recordedEvent) bool { return e.erased }
 	switch {
+	case string(record.CommandType(rec.command)) == personal.ForgetType, slices.ContainsFunc(rec.events, isErased):
+		return decidedAt, reasonErased
 	case outcome == nil && len(rec.events) == 0:
 		return decidedAt, "without_outcome"
 	case outcome == nil:
@@ -253,6 +266,9 @@ func (r *replay) newTask(rec *recordedCommand, decidedAt time.Time) (built task,
 	stream, err := r.states.get(command.Address().Key())
 	if err != nil {
 		return built, "", err
+	}
+	if stream.broken == reasonErased {
+		return built, reasonErased, nil
 	}
 	if stream.broken != "" {
 		return built, codeUndecodable, nil
@@ -329,7 +345,7 @@ func (r *replay) decode(c *event.Command, content string, data []byte) (body any
 }
 
 // fold applies a recorded event to its stream, under both variants.
-func (r *replay) fold(env *event.Envelope) error {
+func (r *replay) fold(env *recordedEvent) error {
 	stream, err := r.states.get(env.Key())
 	if err != nil || stream.broken != "" {
 		return err
@@ -341,10 +357,15 @@ func (r *replay) fold(env *event.Envelope) error {
 		}
 	}
 
+	if env.erased {
+		stream.broken = reasonErased
+		return nil
+	}
+
 	r.tally.folded++
 	snapshots := stream.snapshotCount()
 	for i := range snapshots {
-		stream.snapshots[i], err = r.extend(stream.typ, stream.snapshots[i], env, r.cfg.Diverge)
+		stream.snapshots[i], err = r.extend(stream.typ, stream.snapshots[i], &env.Envelope, r.cfg.Diverge)
 		if errors.Is(err, event.ErrCorrupt) {
 			return fmt.Errorf("partition %d: %w", r.partition, err)
 		}

@@ -122,7 +122,7 @@ func (r *replay) runPartition(
 	excluded *[2]atomic.Bool,
 	onRead func(int64),
 ) (err error) {
-	r.join = &join{aggregate: r.cfg.Log.Name}
+	r.join = &join{aggregate: r.cfg.Log.Name, cipher: r.cfg.Cipher}
 	if recovery := topics.recoveries.Of(r.cfg.Log.Name, r.partition); recovery != nil && recovery.Commands != nil {
 		r.join.lostBefore = recovery.Commands.Events
 	}

@@ -29,6 +29,8 @@ type transaction struct {
 	entries map[event.StreamKey]*entry
 	// err is the last error from loading a state.
 	err error
+	// loadsErased reports that a variant has tried to load a stream with an erased event.
+	loadsErased bool
 }
 
 var errNotLoaded = errors.New("the transaction loads a stream that it did not load in its first run")
@@ -65,12 +67,24 @@ func (x *transaction) load(side int, key event.StreamKey) (aggregates.Snapshot, 
 	}
 
 	if stream.broken != "" {
+		x.loadsErased = x.loadsErased || stream.broken == reasonErased
 		return aggregates.Snapshot{}, event.Reject(codeUndecodable, "%s cannot be folded", key)
 	}
 
 	x.entries[key] = stream
 	x.loaded[side][key] = stream.snapshot(side)
 	return stream.snapshot(side), nil
+}
+
+// needsErasedStream reports whether the decisions cannot be compared, because they depend on erased data. x may be nil.
+func (x *transaction) needsErasedStream() bool {
+	if x == nil {
+		return false
+	}
+
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.loadsErased
 }
 
 // close ends the access to the states. It returns the error from loading a state, if there was one.

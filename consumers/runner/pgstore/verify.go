@@ -36,6 +36,9 @@ type Comparison struct {
 // cleanupTimeout limits the time for dropping the temporary version of a verification.
 const cleanupTimeout = 10 * time.Second
 
+// maxFailureTime is how long a verification waits for a partition that fails, for example because a key is missing.
+const maxFailureTime = 10 * time.Second
+
 // MaxListed is how many differences a Comparison lists.
 const MaxListed = 20
 
@@ -194,12 +197,13 @@ func (v *Versions) fill(
 	return ctx.Err()
 }
 
-// watch stops a verification if a partition has stopped or the temporary version was dropped. The runner would
-// otherwise wait forever.
+// watch stops a verification if a partition has stopped or keeps failing, or if the temporary version was dropped. The
+// runner would otherwise wait forever.
 func (v *Versions) watch(ctx context.Context, r *runner.Runner, version int, stop context.CancelCauseFunc) {
 	for backoff.Sleep(ctx, time.Second) == nil {
 		for _, p := range r.Status().Partitions {
-			if p.State == runner.Stopped {
+			keepsFailing := !p.FailingSince.IsZero() && time.Since(p.FailingSince) > maxFailureTime
+			if p.State == runner.Stopped || keepsFailing {
 				stop(fmt.Errorf("%s: %s", p.Partition, p.Reason))
 			}
 		}

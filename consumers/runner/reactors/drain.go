@@ -49,7 +49,8 @@ func (t *transactor) drain(ctx context.Context) error {
 }
 
 // reread reads the events of the dead letters from the log, and returns them by offset. It leaves out dropped events,
-// and events that the log has lost.
+// and events that the log has lost. Personal fields are decrypted. If a key is not available, reread fails, so the
+// operator's request to retry the events remains.
 func (t *transactor) reread(ctx context.Context, assigned *assignment, due []pointer) (map[int64]*kgo.Record, error) {
 	var offsets []int64
 	for _, ptr := range due {
@@ -59,7 +60,34 @@ func (t *transactor) reread(ctx context.Context, assigned *assignment, due []poi
 	}
 
 	admin := kadm.NewClient(t.admin)
-	return partitionlog.Existing(ctx, admin, t.reactor.cfg.Client, assigned.topic, assigned.partition, offsets)
+	recs, err := partitionlog.Existing(ctx, admin, t.reactor.cfg.Client, assigned.topic, assigned.partition, offsets)
+	if err != nil {
+		return nil, err
+	}
+
+	return recs, t.decryptRecords(ctx, assigned, recs)
+}
+
+// decryptRecords replaces the values of wanted events by their clear bodies.
+func (t *transactor) decryptRecords(ctx context.Context, assigned *assignment, recs map[int64]*kgo.Record) error {
+	var events []*event.Envelope
+	for _, rec := range recs {
+		var envelope event.Envelope
+		err := record.ParseEvent(rec, assigned.aggregate, &t.names, &envelope) // reactAgain reports the error
+		if err == nil && t.reactor.wants[assigned.aggregate][envelope.Type] {
+			events = append(events, &envelope)
+		}
+	}
+
+	if err := personal.Decrypt(ctx, t.reactor.cfg.Cipher, events...); err != nil {
+		return err
+	}
+
+	for _, e := range events {
+		recs[e.Offset].Value = e.Data
+	}
+
+	return nil
 }
 
 // retryEvents retries dead letters in one transaction. recs contains their events, as reread returns them.
@@ -98,7 +126,7 @@ func (t *transactor) retryEvents(
 			continue
 		}
 
-		records, err := t.reactAgain(ctx, assigned, &ptr, recs[ptr.Offset])
+		records, err := t.reactAgain(assigned, &ptr, recs[ptr.Offset])
 		if err != nil {
 			changes.newlyBlocked[ptr.Stream] = ptr.Offset
 			failed := failedPointer(ptr.Stream, ptr.Offset, ptr.version, err, ptr.Attempts+1)
@@ -126,12 +154,7 @@ func (t *transactor) retryEvents(
 
 // reactAgain reacts to a dead letter with the current code. If the reactor no longer wants the event's type, there are
 // no records. rec is nil if the log has lost the event.
-func (t *transactor) reactAgain(
-	ctx context.Context,
-	assigned *assignment,
-	ptr *pointer,
-	rec *kgo.Record,
-) ([]*kgo.Record, error) {
+func (t *transactor) reactAgain(assigned *assignment, ptr *pointer, rec *kgo.Record) ([]*kgo.Record, error) {
 	if rec == nil {
 		return nil, fmt.Errorf("%w: the log no longer has a record at %s/%d@%d",
 			event.ErrCorrupt, assigned.topic, assigned.partition, ptr.Offset)
@@ -151,10 +174,6 @@ func (t *transactor) reactAgain(
 			event.ErrUnknownType, recorded.ID(), recorded.Type)
 	case !t.reactor.wants[assigned.aggregate][recorded.Type]:
 		return nil, nil
-	}
-
-	if err := personal.Decrypt(ctx, t.reactor.cfg.Cipher, &recorded.Envelope); err != nil {
-		return nil, err
 	}
 
 	return t.recordsFor(assigned, &recorded, ptr.commandIDs)

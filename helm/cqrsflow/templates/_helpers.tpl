@@ -57,6 +57,12 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- $_ := set $roles $name (mergeOverwrite (deepCopy $absent) (deepCopy $.Values.defaults) (deepCopy $role)) -}}
 {{- end -}}
 {{- end -}}
+{{- /* These roles encrypt or decrypt events, with keys that are in PostgreSQL. */ -}}
+{{- range $name, $role := pick $roles "command" "react" "project" "api" -}}
+{{- if $.Values.personalData.existingSecret -}}
+{{- $_ := set $role "needs" (concat $role.needs (list "postgres" "personalData") | uniq) -}}
+{{- end -}}
+{{- end -}}
 {{- include "cqrsflow.validate" (dict "root" . "roles" $roles) -}}
 {{- range $roles -}}
 {{- if not (has "kafka" .needs) -}}
@@ -230,6 +236,11 @@ kafka:
 - name: CQRSFLOW_PRINCIPAL_KEYS
   valueFrom:
     secretKeyRef: {name: {{ .root.Values.principals.existingSecret | quote }}, key: {{ .root.Values.principals.keysKey | quote }}}
+{{- end }}
+{{- if and (has "personalData" .needs) .root.Values.personalData.existingSecret }}
+- name: CQRSFLOW_PERSONAL_DATA_KEYS
+  valueFrom:
+    secretKeyRef: {name: {{ .root.Values.personalData.existingSecret | quote }}, key: {{ .root.Values.personalData.keysKey | quote }}}
 {{- end }}
 {{- if has "identity" .needs }}
 {{- with .root.Values.identity }}

@@ -1,6 +1,6 @@
 {{- if .Values.backup.schedule }}
 {{- $full := printf "%s-backup" (include "cqrsflow.fullname" .) }}
-{{- $of := dict "root" . "needs" (list "kafka" "postgres") "kafka" .Values.kafka }}
+{{- $of := dict "root" . "needs" (list "kafka" "postgres" "personalData") "kafka" .Values.kafka }}
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -18,6 +18,14 @@ tests:
     promql_expr_test:
       - {expr: 'count by (alertname) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 6m, exp_samples: [{labels: '{alertname="CqrsflowTopicExpires"}', value: 1}]}
       - {expr: 'ALERTS{alertname!="CqrsflowNoPods"}', eval_time: 20m}
+  - name: a key of personal data is missing for ten minutes, and PostgreSQL fails once
+    interval: 30s
+    input_series:
+      - {series: 'cqrsflow_personal_data_key_errors_total{namespace="n",pod="p-0",reason="missing"}', values: '0x10 1+3x20 61x40'}
+      - {series: 'cqrsflow_personal_data_key_errors_total{namespace="n",pod="p-0",reason="postgres"}', values: '0x18 1x52'}
+    promql_expr_test:
+      - {expr: 'count by (alertname, reason) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 13m, exp_samples: [{labels: '{alertname="CqrsflowPersonalDataKeys",reason="missing"}', value: 1}]}
+      - {expr: 'ALERTS{alertname!="CqrsflowNoPods"}', eval_time: 25m}
   - name: counters that continue
     interval: 30s
     input_series:

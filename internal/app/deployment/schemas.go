@@ -16,10 +16,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/schema/schemaregistry"
 )
 
-// RollbackWarning is the log message for a difference between the program's schemas and the schemas that a later
-// release has recorded.
-const RollbackWarning = "this program is older than a release that has run"
-
 // SchemaHistory returns the recorded schemas of the system that the settings describe.
 func SchemaHistory(client *kgo.Client, settings *config.Settings) evolution.History {
 	processorIsRunning := func(ctx context.Context) (bool, error) {

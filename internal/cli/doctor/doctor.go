@@ -108,7 +108,6 @@ func (c *checker) close() {
 
 // featureChecks returns the checks that the application's features provide.
 func (c *checker) featureChecks() []check {
-	process := &app.Process{Program: c.program, Settings: c.settings, Log: c.log}
 	var checks []check
 	for _, feature := range c.program.Features {
 		if feature.Doctor == nil {
@@ -116,7 +115,12 @@ func (c *checker) featureChecks() []check {
 		}
 
 		checks = append(checks, func(ctx context.Context, d *Diagnosis) (err error) {
+			process := &app.Process{Program: c.program, Settings: c.settings, Log: c.log}
 			d.Subject, err = feature.Doctor(ctx, process)
+			for _, note := range process.Notes {
+				d.addNote(note)
+			}
+
 			return err
 		})
 	}
@@ -246,7 +250,7 @@ func (c *checker) checkSchemas(ctx context.Context, topics *topology.Topology, d
 	warnings, err := deployment.SchemaHistory(c.client, c.settings).Check(ctx, c.program.Types)
 	d.addProblem(err)
 	for _, warning := range warnings {
-		d.addNote(deployment.RollbackWarning + ": " + warning)
+		d.addNote(warning.Summary + ": " + warning.Detail)
 	}
 
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -24,6 +25,8 @@ type Log struct {
 	Kafka []kgo.Opt
 	// Prefix is the prefix of the topic names.
 	Prefix string
+	// Cipher decrypts the personal fields of events. It is nil in a program without personal data.
+	Cipher personal.Cipher
 	// Progress is called periodically with the number of offsets that have been read and their total. Optional.
 	Progress func(done, total int64)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/textdiff"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // historyPageSize is the number of events that one query reads from the history.
@@ -54,7 +55,7 @@ func Stream(
 	history := readstore.NewHistory(pool, nil, aggregate)
 	for more := true; more; {
 		var page []readstore.Event
-		page, more, err = history.Events(ctx, aggregate.Name, id, event.Version(len(inHistory)), historyPageSize)
+		page, more, err = history.StoredEvents(ctx, aggregate.Name, id, event.Version(len(inHistory)), historyPageSize)
 		if errors.Is(err, event.ErrNotFound) && len(inHistory) == 0 {
 			break
 		}
@@ -71,32 +72,55 @@ func Stream(
 		return nil, fmt.Errorf("stream %s/%s: %w", aggregate.Name, id, event.ErrNotFound)
 	}
 
-	return compare(aggregate, inLog, inHistory), nil
+	// The bodies are compared as they are stored. So an erasure causes no difference, even if it happens just now, and
+	// the report contains no personal data.
+	report := compare(inLog, inHistory)
+	return report, report.replay(ctx, source.Cipher, aggregate, inLog)
 }
 
-// compare compares a stream's events in the log with its events in the history, and replays the events of the log.
-func compare(aggregate *aggregates.Type, inLog, inHistory []event.Envelope) *Report {
+// compare compares a stream's events in the log with its events in the history.
+func compare(inLog, inHistory []event.Envelope) *Report {
 	report := &Report{Events: len(inLog), Newer: max(0, len(inHistory)-len(inLog)), Differences: []string{}}
-	snapshot := aggregate.EmptySnapshot()
 	for i := range inLog {
 		logged := &inLog[i]
 		if i >= len(inHistory) {
 			report.addDifference(logged.ID(), "it is missing")
-		} else {
-			for _, difference := range describeDifferences(logged, &inHistory[i]) {
-				report.addDifference(logged.ID(), "%s", difference)
-			}
+			continue
 		}
 
-		var err error
-		snapshot, err = aggregate.Extend(snapshot, logged)
-		if err != nil {
-			report.addDifference(logged.ID(), "the log itself cannot be replayed: %v", err)
-			break
+		for _, difference := range describeDifferences(logged, &inHistory[i]) {
+			report.addDifference(logged.ID(), "%s", difference)
 		}
 	}
 
 	return report
+}
+
+// replay decrypts the events of the log in place, and reports the first event that cannot be replayed. It returns an
+// error if keys are not available.
+func (r *Report) replay(
+	ctx context.Context, cipher personal.Cipher, aggregate *aggregates.Type, inLog []event.Envelope,
+) error {
+	events := make([]*event.Envelope, len(inLog))
+	for i := range inLog {
+		events[i] = &inLog[i]
+	}
+
+	if err := personal.Decrypt(ctx, cipher, events...); err != nil {
+		return err
+	}
+
+	snapshot := aggregate.EmptySnapshot()
+	for _, logged := range events {
+		var err error
+		snapshot, err = aggregate.Extend(snapshot, logged)
+		if err != nil {
+			r.addDifference(logged.ID(), "the log itself cannot be replayed: %v", err)
+			break
+		}
+	}
+
+	return nil
 }
 
 // describeDifferences describes the fields in which the history differs from the log. The history stores times in

@@ -60,14 +60,15 @@ func TestCompare(t *testing.T) {
 			"a/2: the causation ID is x, but c in the log", "a/2: the offset is 9, but 1 in the log",
 		}, 0},
 	} {
-		r := compare(typ, log, c.history)
+		r := compare(log, c.history)
 		if d := cmp.Diff(c.want, r.Differences); d != "" || r.Newer != c.newer {
 			t.Errorf("%s: %d newer (-want +got):\n%s", name, r.Newer, d)
 		}
 	}
 
 	broken := with(func(e []event.Envelope) { e[1].Type = "order.v9.Unheard" })
-	if r := compare(typ, broken, broken); len(r.Differences) != 1 {
-		t.Errorf("an event that nobody can read: %+v", r)
+	r := compare(broken, broken)
+	if err := r.replay(t.Context(), nil, typ, broken); err != nil || len(r.Differences) != 1 {
+		t.Errorf("an event that nobody can read: got %+v, %v; want one difference", r, err)
 	}
 }

@@ -40,8 +40,8 @@ type Publish struct {
 }
 
 // NewPublish returns the publish subcommand with the flags for its settings.
-func NewPublish() Publish {
-	return Publish{Settings: NewSettings("General", "Kafka", "Postgres", "Principals")}
+func NewPublish(program *app.Program) Publish {
+	return Publish{Settings: DecryptingSettings(program, "General", "Kafka", "Postgres", "Principals")}
 }
 
 // publishResult is the output of the publish subcommand. Its JSON keys match the HTTP API.
@@ -210,7 +210,10 @@ func (e *Env) historyLookup(
 			return nil, err
 		}
 		defer store.Close()
-		return readstore.NewHistory(store.Pool(), nil).Followed(ctx, repeat, events)
+
+		cipher, release := e.Program.OpenCipherIfConfigured(settings)
+		defer release()
+		return readstore.NewHistory(store.Pool(), cipher).Followed(ctx, repeat, events)
 	}
 }
 

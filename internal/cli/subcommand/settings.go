@@ -10,6 +10,7 @@ import (
 	"github.com/alecthomas/kong"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -38,6 +39,16 @@ func SettingsOf(schema *config.Schema, sections ...string) Settings {
 
 	flags := schema.NewFlags(sections, except...)
 	return Settings{Plugins: kong.Plugins{flags.Struct}, flags: flags}
+}
+
+// DecryptingSettings is like NewSettings, for a subcommand that reads events. In a program with personal data, it adds
+// the flags that Program.OpenCipher needs.
+func DecryptingSettings(program *app.Program, sections ...string) Settings {
+	if program.HasCipher() {
+		sections = slices.Concat(sections, []string{"Postgres", "personaldata"})
+	}
+
+	return SettingsOf(program.Schema, sections...)
 }
 
 // Load reads the settings. If useDevDefaults is true, the defaults are those of `cqrsflow dev`.

@@ -62,6 +62,26 @@ func (h *History) Events(
 	after event.Version,
 	limit int,
 ) (events []Event, more bool, err error) {
+	events, more, err = h.StoredEvents(ctx, aggregate, stream, after, limit)
+	if err != nil {
+		return nil, false, err
+	}
+
+	if err := h.decode(ctx, events); err != nil {
+		return nil, false, err
+	}
+
+	return events, more, nil
+}
+
+// StoredEvents is like Events, but neither decrypts nor decodes the events.
+func (h *History) StoredEvents(
+	ctx context.Context,
+	aggregate string,
+	stream event.StreamID,
+	after event.Version,
+	limit int,
+) (events []Event, more bool, err error) {
 	_, address, err := h.resolveStream(ctx, aggregate, stream)
 	if err != nil {
 		return nil, false, err
@@ -75,7 +95,7 @@ func (h *History) Events(
 	}
 
 	if len(events) > 0 {
-		return events, more, h.decode(ctx, events)
+		return events, more, nil
 	}
 
 	if after > 0 { // the page is empty, but the stream may have earlier events

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // relatedSQL selects the events with the correlation ID or command ID $1 that follow the cursor ($3 to $6).
@@ -142,30 +143,22 @@ const maxFollowed = 100
 func (h *History) Followed(ctx context.Context, cause event.Outcome, eventTypes []string) ([]event.Outcome, error) {
 	action := fmt.Sprintf("what followed from command %q", cause.CommandID)
 	rows, _ := h.pool.Query(ctx, followedSQL, cause.Origins(), eventTypes, maxFollowed)
-	outcomes, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (event.Outcome, error) {
+	events, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (*event.Envelope, error) {
 		var envelope event.Envelope
 		err := scanEnvelope(row, &envelope)
-		return event.Outcome{
-			Tenant:        envelope.Tenant,
-			Boundary:      envelope.Boundary,
-			Aggregate:     envelope.Aggregate,
-			Stream:        envelope.Stream,
-			CommandID:     envelope.CausationID,
-			Kind:          event.Accepted,
-			Version:       envelope.Version,
-			Events:        []event.Ref{{Type: envelope.Type, Version: envelope.Version}},
-			Bodies:        []event.Body{{ContentType: envelope.ContentType, Data: envelope.Data}},
-			Origin:        envelope.Origin,
-			Position:      envelope.Position(),
-			CorrelationID: envelope.CorrelationID,
-			Principal:     envelope.Principal,
-			RecordedTime:  envelope.RecordedTime,
-			Partition:     envelope.Partition,
-			CommandOffset: envelope.CommandOffset,
-		}, err
+		return &envelope, err
 	})
 	if err != nil {
 		return nil, StoreError(ctx, action, err)
+	}
+
+	if err := personal.Decrypt(ctx, h.cipher, events...); err != nil {
+		return nil, err
+	}
+
+	var outcomes []event.Outcome
+	for _, envelope := range events {
+		outcomes = append(outcomes, outcomeOfEvent(envelope))
 	}
 
 	rows, _ = h.pool.Query(ctx, unsuccessfulFollowUpsSQL, cause.Origins(), maxFollowed)
@@ -177,4 +170,26 @@ func (h *History) Followed(ctx context.Context, cause event.Outcome, eventTypes 
 	outcomes = append(outcomes, unsuccessful...)
 	slices.SortStableFunc(outcomes, func(a, b event.Outcome) int { return a.RecordedTime.Compare(b.RecordedTime) })
 	return outcomes, nil
+}
+
+// outcomeOfEvent returns an accepted outcome that contains only one event.
+func outcomeOfEvent(envelope *event.Envelope) event.Outcome {
+	return event.Outcome{
+		Tenant:        envelope.Tenant,
+		Boundary:      envelope.Boundary,
+		Aggregate:     envelope.Aggregate,
+		Stream:        envelope.Stream,
+		CommandID:     envelope.CausationID,
+		Kind:          event.Accepted,
+		Version:       envelope.Version,
+		Events:        []event.Ref{{Type: envelope.Type, Version: envelope.Version}},
+		Bodies:        []event.Body{{ContentType: envelope.ContentType, Data: envelope.Data}},
+		Origin:        envelope.Origin,
+		Position:      envelope.Position(),
+		CorrelationID: envelope.CorrelationID,
+		Principal:     envelope.Principal,
+		RecordedTime:  envelope.RecordedTime,
+		Partition:     envelope.Partition,
+		CommandOffset: envelope.CommandOffset,
+	}
 }

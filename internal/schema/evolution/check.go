@@ -12,22 +12,35 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
+// Warning is a finding that does not keep a program from starting.
+type Warning struct {
+	// Summary is a constant text, for the message of a log line. Detail names the affected type or field.
+	Summary, Detail string
+}
+
+// The values of Warning.Summary.
+const (
+	rollbackSummary  = "this program is older than a release that has run"
+	clearTextSummary = "personal data is not encrypted"
+)
+
 // Check verifies that a program with these aggregate types can read the recorded events, commands and states. It
 // changes nothing. If the program would misread them, the error wraps event.ErrConfig and names each affected field.
 // Other errors wrap event.ErrUnavailable, or event.ErrCorrupt if a record of the history cannot be decoded.
 //
 // A release that has run before may lack event types and fields of later releases, so that a rollback works. Check
-// returns a warning for each of them.
+// returns a warning for each of them, and for each personal field that some events contain as clear text.
 //
-// Check reads events only if the schemas differ incompatibly, to find out whether any event is affected.
-func (h History) Check(ctx context.Context, types []*aggregates.Type) (warnings []string, err error) {
+// Check reads events only if the schemas differ incompatibly, or if a new release has marked a field as personal, to
+// find out whether any event is affected.
+func (h History) Check(ctx context.Context, types []*aggregates.Type) (warnings []Warning, err error) {
 	result, err := h.check(ctx, types)
 	return result.warnings, err
 }
 
 // Record runs the same checks as Check, and then adds the program's schemas to the history. A process must call Record
 // before it appends events.
-func (h History) Record(ctx context.Context, types []*aggregates.Type) (warnings []string, err error) {
+func (h History) Record(ctx context.Context, types []*aggregates.Type) (warnings []Warning, err error) {
 	result, err := h.check(ctx, types)
 	if err != nil || len(result.changed) == 0 {
 		return result.warnings, err
@@ -38,9 +51,16 @@ func (h History) Record(ctx context.Context, types []*aggregates.Type) (warnings
 
 // checkResult is the result of a check that has passed.
 type checkResult struct {
-	warnings []string
+	warnings []Warning
 	// changed contains the releases that Record must write, by key.
 	changed map[string]*release
+}
+
+// warn adds a warning for each of the details.
+func (r *checkResult) warn(summary string, details ...string) {
+	for _, detail := range details {
+		r.warnings = append(r.warnings, Warning{Summary: summary, Detail: detail})
+	}
 }
 
 // check implements Check, and also collects the releases that Record must write.
@@ -62,6 +82,16 @@ func (h History) check(ctx context.Context, types []*aggregates.Type) (checkResu
 			return checkResult{}, err
 		}
 
+		newMarks := findNewMarks(current, recorded)
+		if _, ranBefore := recorded[current.key()]; !ranBefore {
+			var unused []finding
+			if newMarks, unused, err = h.splitUnused(ctx, typ, newMarks); err != nil {
+				return checkResult{}, err
+			}
+
+			conflicts = append(conflicts, unused...)
+		}
+
 		// No event was written with the conflicting schemas. They must be discarded, because the program is about to
 		// write events of the same types, which would then appear to have those schemas.
 		for _, conflict := range conflicts {
@@ -73,12 +103,14 @@ func (h History) check(ctx context.Context, types []*aggregates.Type) (checkResu
 			result.changed[current.key()] = current
 		}
 
-		result.warnings = append(result.warnings, messagesOf(tolerated)...)
+		result.warn(clearTextSummary, messagesOf(newMarks)...)
+		result.warn(rollbackSummary, messagesOf(tolerated)...)
 		if highest := highestVersion(typ.Name, recorded); highest > typ.Version {
-			result.warnings = append(result.warnings, fmt.Sprintf(lowerVersionWarning, typ.Name, typ.Version, highest))
+			result.warn(rollbackSummary, fmt.Sprintf(lowerVersionWarning, typ.Name, typ.Version, highest))
 		}
 	}
 
+	result.warn(clearTextSummary, findIneffectiveMarks(types)...)
 	return result, nil
 }
 

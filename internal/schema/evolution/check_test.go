@@ -112,7 +112,7 @@ func (s *system) sendCommand(commandType string) {
 	require.NoError(s.t, s.Client.ProduceSync(s.t.Context(), r).FirstErr())
 }
 
-func (s *system) requireStarts(p program) (warnings []string) {
+func (s *system) requireStarts(p program) (warnings []Warning) {
 	s.t.Helper()
 	warnings, err := s.Record(s.t.Context(), p.types(s.t))
 	require.NoError(s.t, err)
@@ -203,7 +203,7 @@ func TestHistory(t *testing.T) {
 
 		warnings := s.requireStarts(firstRelease())
 		require.Len(t, warnings, 1)
-		require.Contains(t, warnings[0], "projection rebuild")
+		require.Contains(t, warnings[0].Detail, "projection rebuild")
 	})
 
 	t.Run("a retired event type needs a new version", func(t *testing.T) {

@@ -43,6 +43,8 @@ type comparison struct {
 	// visited contains the pairs of type names that have been compared, because a type can contain itself.
 	visited     map[[2]string]bool
 	differences []Difference
+	// markChanges are not differences, because they do not affect how recorded data is read.
+	markChanges []markChange
 }
 
 func (c *comparison) compareTypes(recordedName, currentName string) {
@@ -109,6 +111,10 @@ func (c *comparison) compareMember(path string, old Member, before, after Type) 
 		problem := fmt.Sprintf("%s has the type %s, but was recorded as %s", path, current.typeText(), old.typeText())
 		c.reportConflict(problem, "restore the type, and add a field with an unused number")
 		return
+	}
+
+	if old.Personal != current.Personal || old.Subject != current.Subject {
+		c.markChanges = append(c.markChanges, markChange{path: path, was: old.Personal, is: current.Personal})
 	}
 
 	if c.exact && current.JSONName != old.JSONName {

@@ -6,21 +6,41 @@ import (
 
 	"github.com/bufbuild/protocompile"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/descriptorpb"
+	_ "google.golang.org/protobuf/types/known/durationpb"
+	_ "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 // compile returns the message test.E of a .proto file with the given declarations.
 func compile(t *testing.T, declarations string) protoreflect.MessageDescriptor {
 	t.Helper()
-	source := `syntax = "proto3"; package test;
+	source := `syntax = "proto3"; package test; import "cqrsflow/v1/options.proto";
 		import "google/protobuf/timestamp.proto"; import "google/protobuf/duration.proto";` + declarations
 	resolver := &protocompile.SourceResolver{
 		Accessor: protocompile.SourceAccessorFromMap(map[string]string{"t.proto": source}),
 	}
-	compiler := protocompile.Compiler{Resolver: protocompile.WithStandardImports(resolver)}
+	linked := protocompile.ResolverFunc(func(path string) (protocompile.SearchResult, error) {
+		file, err := protoregistry.GlobalFiles.FindFileByPath(path)
+		return protocompile.SearchResult{Desc: file}, err
+	})
+	compiler := protocompile.Compiler{
+		Resolver: protocompile.WithStandardImports(protocompile.CompositeResolver{resolver, linked}),
+	}
 	files, err := compiler.Compile(t.Context(), "t.proto")
 	require.NoError(t, err)
-	return files[0].Messages().ByName("E")
+
+	// The compiler's options are dynamic messages. Decoding them again gives them the types of generated code.
+	encoded, err := proto.Marshal(protodesc.ToFileDescriptorProto(files[0]))
+	require.NoError(t, err)
+	var decoded descriptorpb.FileDescriptorProto
+	require.NoError(t, proto.Unmarshal(encoded, &decoded))
+	file, err := protodesc.NewFile(&decoded, protoregistry.GlobalFiles)
+	require.NoError(t, err)
+	return file.Messages().ByName("E")
 }
 
 // withFields returns the schema of a message with the given body.

@@ -78,7 +78,9 @@ type finding struct {
 	// messageType is the type of the affected events or commands, or anyEvent.
 	messageType string
 	isCommand   bool
-	recorded    *release
+	// isState is true for a finding about the state that matters only if there are events of messageType.
+	isState  bool
+	recorded *release
 }
 
 // compareWith returns the differences between the program's release r and a recorded one.
@@ -100,6 +102,10 @@ func (r *release) compareWith(recorded *release) []finding {
 			add(difference, name)
 		}
 
+		for _, difference := range compareEventMarks(recorded.Events[name], current) {
+			add(difference, name)
+		}
+
 		retirementChanged := slices.Contains(recorded.Retired, name) != slices.Contains(r.Retired, name)
 		if recorded.Version == r.Version && retirementChanged {
 			add(r.needsVersion("decider.Retire was added or removed for "+name), name)
@@ -116,7 +122,7 @@ func (r *release) compareWith(recorded *release) []finding {
 		}
 	}
 
-	return findings
+	return append(findings, r.compareStateMarks(recorded)...)
 }
 
 // compareCommands returns the differences between the commands that both releases have. One process can encode a
@@ -150,7 +156,7 @@ func (f finding) discard() {
 	switch {
 	case f.isCommand:
 		delete(f.recorded.Commands, f.messageType)
-	case f.messageType == anyEvent:
+	case f.isState, f.messageType == anyEvent:
 		f.recorded.States = nil
 	default:
 		delete(f.recorded.Events, f.messageType)

@@ -4,10 +4,12 @@ import (
 	"slices"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // Schema describes how a protobuf message is encoded. It omits everything that does not affect decoding, such as
-// comments, options and validation rules.
+// comments, validation rules and options, except for the marks of personal fields.
 type Schema struct {
 	// Name is the full name of the message.
 	Name string `json:"name"`
@@ -37,6 +39,10 @@ type Member struct {
 	TypeName string `json:"typeName,omitempty"`
 	// Oneof is the name of the oneof that contains the field; empty for none.
 	Oneof string `json:"oneof,omitempty"`
+	// Personal is true if the field has the option (cqrsflow.v1.personal). Subject is then the number of the field with
+	// the subject's ID, or 0 if the stream is the subject.
+	Personal bool  `json:"personal,omitempty"`
+	Subject  int32 `json:"subject,omitempty"`
 }
 
 // Describe returns the schema of a message.
@@ -83,6 +89,11 @@ func (s Schema) addField(field protoreflect.FieldDescriptor) Member {
 
 	if oneof := field.ContainingOneof(); oneof != nil && !oneof.IsSynthetic() {
 		member.Oneof = string(oneof.Name())
+	}
+
+	member.Personal = personal.Is(field)
+	if subject := personal.SubjectOf(field); subject != nil {
+		member.Subject = int32(subject.Number())
 	}
 
 	switch {

@@ -45,6 +45,9 @@ type Cipher interface {
 	// If a key cannot be read, is missing or cannot be unwrapped, the error wraps event.ErrUnavailable. The events that
 	// need such a key stay encrypted, and the caller must try them again later. The other events are decrypted.
 	Decrypt(ctx context.Context, events []*event.Envelope) error
+	// DecryptAndFindErased is like Decrypt, and also returns the events that lack fields because a key is erased or
+	// lost.
+	DecryptAndFindErased(ctx context.Context, events []*event.Envelope) (erased []*event.Envelope, err error)
 }
 
 // ErrNoCipher means that a program without the feature personaldata has met an encrypted event. That is normal during

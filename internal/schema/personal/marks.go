@@ -62,9 +62,8 @@ func buildMarks(message protoreflect.MessageDescriptor, built map[protoreflect.M
 	fields := message.Fields()
 	for i := range fields.Len() {
 		field := fields.Get(i)
-		if option := optionOf(field); option != nil {
-			subject := fields.ByName(protoreflect.Name(option.Subject))
-			marks.Fields = append(marks.Fields, Mark{Field: field, Subject: subject})
+		if Is(field) {
+			marks.Fields = append(marks.Fields, Mark{Field: field, Subject: SubjectOf(field)})
 			continue
 		}
 
@@ -88,6 +87,12 @@ func optionOf(field protoreflect.FieldDescriptor) *cqrsflowv1.Personal {
 
 // Is reports whether the field is marked as personal.
 func Is(field protoreflect.FieldDescriptor) bool { return optionOf(field) != nil }
+
+// SubjectOf returns the field with the subject's ID of a personal field. It returns nil if the stream is the subject,
+// or if the field is not personal.
+func SubjectOf(field protoreflect.FieldDescriptor) protoreflect.FieldDescriptor {
+	return field.ContainingMessage().Fields().ByName(protoreflect.Name(optionOf(field).GetSubject()))
+}
 
 // Fields returns the personal fields of a message type, and of the message types that it contains.
 func Fields(message protoreflect.MessageDescriptor) []protoreflect.FieldDescriptor {

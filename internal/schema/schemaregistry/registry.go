@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/sr"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -72,9 +73,11 @@ func (r *Registry) topics() []topic {
 	var all []topic
 	for _, t := range r.cfg.Types {
 		names := topology.TopicsOf(r.cfg.Prefix, t.Name)
-		commands := make([]string, len(t.Commands))
-		for i, c := range t.Commands {
-			commands[i] = c.Type
+		var commands []string
+		for _, c := range t.Commands {
+			if !slices.Contains(commands, c.Type) { // several members of a boundary can have cqrsflow.v1.Forget
+				commands = append(commands, c.Type)
+			}
 		}
 
 		all = append(all,

@@ -35,7 +35,9 @@ func (*Store) Encrypt(e *event.Envelope, marks *personal.Marks) ([]byte, []perso
 // StoreKeys implements personal.Cipher. Errors wrap event.ErrUnavailable.
 func (s *Store) StoreKeys(ctx context.Context, keys []personal.Key) error {
 	for chunk := range slices.Chunk(keys, keysPerStatement) {
-		if err := s.insert(ctx, chunk); err != nil {
+		err := s.insert(ctx, chunk)
+		s.health.recordWrite(ctx, err)
+		if err != nil {
 			return fmt.Errorf("store the keys of personal data: %w: %w", event.ErrUnavailable, err)
 		}
 	}
@@ -81,6 +83,14 @@ func (s *Store) insert(ctx context.Context, keys []personal.Key) error {
 
 // Decrypt implements personal.Cipher.
 func (s *Store) Decrypt(ctx context.Context, events []*event.Envelope) error {
+	_, err := s.DecryptAndFindErased(ctx, events)
+	return err
+}
+
+// DecryptAndFindErased implements personal.Cipher.
+func (s *Store) DecryptAndFindErased(
+	ctx context.Context, events []*event.Envelope,
+) (erased []*event.Envelope, err error) {
 	bodies := make([]encryption.Body, len(events))
 	ids := make([]encryption.KeyID, 0, len(events))
 	for i, e := range events {
@@ -93,7 +103,8 @@ func (s *Store) Decrypt(ctx context.Context, events []*event.Envelope) error {
 	ring := keyring{keys: make(map[encryption.KeyID][]byte, len(ids)), unusable: map[encryption.KeyID]error{}}
 	for chunk := range slices.Chunk(ids, keysPerStatement) {
 		if err := s.fetch(ctx, chunk, ring); err != nil {
-			return fmt.Errorf("read the keys of personal data: %w: %w", event.ErrUnavailable, err)
+			s.health.countServerError(ctx)
+			return nil, fmt.Errorf("read the keys of personal data: %w: %w", event.ErrUnavailable, err)
 		}
 	}
 
@@ -109,12 +120,19 @@ func (s *Store) Decrypt(ctx context.Context, events []*event.Envelope) error {
 			continue
 		}
 
-		if data, err := bodies[i].Decrypt(ring.keys); err == nil {
-			e.Data = data
+		data, err := bodies[i].Decrypt(ring.keys)
+		if err != nil {
+			continue // the event has been altered, and stays encrypted
+		}
+
+		e.Data = data
+		if ring.lacksErasedKey(bodies[i]) {
+			erased = append(erased, e)
 		}
 	}
 
-	return firstErr
+	s.health.countKeyError(firstErr)
+	return erased, firstErr
 }
 
 // keyring contains the data keys that one call has read.
@@ -134,6 +152,11 @@ func (r keyring) check(body encryption.Body) error {
 	}
 
 	return nil
+}
+
+// lacksErasedKey reports whether a key of a body that has passed check is erased or lost.
+func (r keyring) lacksErasedKey(body encryption.Body) bool {
+	return slices.ContainsFunc(body.Subjects, func(c encryption.Ciphertext) bool { return r.keys[c.KeyID] == nil })
 }
 
 // fetch reads keys with one statement, and adds them to the keyring.

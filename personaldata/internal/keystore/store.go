@@ -66,6 +66,7 @@ type Config struct {
 type Store struct {
 	pool    *pgxpool.Pool
 	wrapper *Wrapper
+	health  *Health
 	// keys and wrappingKeys are the quoted names of the tables.
 	keys, wrappingKeys string
 }
@@ -113,6 +114,7 @@ func Open(cfg Config) (*Store, error) {
 	return &Store{
 		pool:         pool,
 		wrapper:      wrapper,
+		health:       newHealth(),
 		keys:         KeysTable(cfg.Names),
 		wrappingKeys: pgx.Identifier{cfg.Names.Of(schemaSuffix), "wrapping_keys"}.Sanitize(),
 	}, nil

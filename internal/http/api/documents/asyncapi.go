@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/schema/protofile"
 	"github.com/cqrsflow/cqrsflow/schemas"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
@@ -286,6 +287,12 @@ func asyncRecord(
 // withAddress adds the record key and the header ce_subject to a message, if the tenants or the boundary of its
 // aggregate type require them. It returns the message.
 func withAddress(typ *aggregates.Type, message *asyncMessage) *asyncMessage {
+	// All aggregate types with personal fields share these messages, so the address of one type would be misleading.
+	if message.Name == personal.ForgetType || message.Name == personal.ForgottenType {
+		message.Summary = strings.TrimSpace(message.Summary + " The record is addressed like the others of its stream.")
+		return message
+	}
+
 	// An address with placeholders shows the format of the key. A key that is only the ID needs no explanation.
 	if address := typ.At("TENANT", "ID"); address.RecordKey() != "ID" {
 		message.Summary = strings.TrimSpace(message.Summary + " The record's key is `" + address.RecordKey() + "`.")

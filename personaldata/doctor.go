@@ -1,0 +1,121 @@
+package personaldata
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/personaldata/internal/keyscan"
+	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
+)
+
+// recentOffsets is the number of offsets at the end of each partition whose keys `cqrsflow doctor` looks up. A database
+// that was restored, or that has failed over to a lagging standby, lacks the most recent keys.
+const recentOffsets = 1000
+
+// doctor implements app.Feature.Doctor.
+func doctor(ctx context.Context, p *app.Process) (subject string, problem error) {
+	// The general checks report missing settings.
+	if !p.Has(keyRoles...) || !p.Settings.Has("postgres.url") || !p.Settings.Has(keystore.KeysSetting) {
+		return "", nil
+	}
+
+	return "keys of personal data", checkKeys(ctx, p)
+}
+
+// checkKeys returns the problems of the keys, and adds hints to p.Notes.
+func checkKeys(ctx context.Context, p *app.Process) error {
+	store, err := openStore(p.Settings)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+
+	server, err := store.Server(ctx)
+	if err != nil {
+		return err
+	}
+
+	p.Notes = append(p.Notes, durabilityHints(server)...)
+	if !server.HasTables {
+		p.Notes = append(p.Notes, "the tables do not exist yet; the first process creates them")
+		allAreMissing := func(_ context.Context, keys []keystore.Reference) ([]keystore.Reference, error) {
+			return keys, nil
+		}
+		return checkRecentEvents(ctx, p, allAreMissing)
+	}
+
+	problems := errors.Join(store.CheckWrappingKeys(ctx), checkRecentEvents(ctx, p, store.FindMissing))
+	p.Notes = append(p.Notes, rotationHints(ctx, store)...)
+	return problems
+}
+
+// durabilityHints describes how the server could lose keys that it has confirmed.
+func durabilityHints(server keystore.Server) (hints []string) {
+	if !server.Fsync {
+		hints = append(hints, "PostgreSQL runs with fsync=off, so a power failure can destroy keys, and with them "+
+			"personal data")
+	}
+
+	if !server.SynchronousStandby {
+		hints = append(hints, "PostgreSQL has no synchronous standby (synchronous_standby_names), so a failover can "+
+			"lose the newest keys, unless your provider replicates its storage synchronously")
+	}
+
+	return hints
+}
+
+// rotationHints describes the old wrapping keys that data keys still need. Counting them takes long in a large table,
+// so a failure is only a hint.
+func rotationHints(ctx context.Context, store *keystore.Store) (hints []string) {
+	status, err := store.Status(ctx)
+	if err != nil {
+		return []string{"the keys could not be counted; `cqrsflow personal-data status` has no time limit: " + err.Error()}
+	}
+
+	for _, key := range status.WrappingKeys {
+		if key.Configured && !key.Current && key.Keys > 0 {
+			hints = append(hints, fmt.Sprintf("%d data keys still need the wrapping key %q; "+
+				"`cqrsflow personal-data rotate` wraps them with the current key", key.Keys, key.ID))
+		}
+	}
+
+	return hints
+}
+
+// checkRecentEvents returns an error if keys of recent events are missing.
+func checkRecentEvents(
+	ctx context.Context,
+	p *app.Process,
+	findMissing func(context.Context, []keystore.Reference) ([]keystore.Reference, error),
+) error {
+	if !p.Settings.Has("kafka.brokers") {
+		return nil
+	}
+
+	client, err := subcommand.Kafka(p.Settings)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+
+	found, err := keyscan.Run(ctx, keyscan.Config{
+		Client:      client,
+		Prefix:      p.Settings.General.Prefix,
+		Logs:        slices.DeleteFunc(slices.Clone(p.Program.Logs), func(t *aggregates.Type) bool { return !t.Personal }),
+		LastOffsets: recentOffsets,
+		FindMissing: findMissing,
+	})
+	if err != nil || found.Missing == 0 {
+		return err
+	}
+
+	return fmt.Errorf("PostgreSQL lacks %d of the %d keys that recent events need, from %s to %s: it is the wrong "+
+		"database, or it has lost data; see docs/runbook/missing-keys.md",
+		found.Missing, found.Needed, found.From.Format(time.RFC3339), found.To.Format(time.RFC3339))
+}
