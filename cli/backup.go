@@ -20,10 +20,12 @@ import (
 
 type backupCmd struct {
 	subcommand.OutputFlags
-	Dir      string              `arg:"" type:"path" help:"Backup directory. If it already contains a backup, an increment with the new events is added."`
-	Verify   bool                `help:"Only verify the files and list the increments. Needs no server."`
-	Without  []string            `name:"without-aggregate" placeholder:"TYPE" help:"Skip the topics of an aggregate type or boundary that was removed from this program."`
-	Settings subcommand.Settings `embed:""`
+	Dir            string              `arg:"" type:"path" help:"Backup directory. If it already contains a backup, an increment with the new events is added."`
+	Verify         bool                `help:"Only verify the files and list the increments. Needs no server."`
+	Without        []string            `name:"without-aggregate" placeholder:"TYPE" help:"Skip the topics of an aggregate type or boundary that was removed from this program."`
+	KeyFile        string              `type:"path" placeholder:"FILE" help:"File for the keys of personal data, outside the backup directory. Each backup replaces it. Required if the program has personal data. With --verify, the file is checked, too."`
+	WithoutKeyFile bool                `help:"Do not save the keys of personal data, because they are saved in another way."`
+	Settings       subcommand.Settings `embed:""`
 }
 
 func newBackupCmd(program *app.Program) backupCmd {
@@ -48,10 +50,21 @@ func (c *backupCmd) Run(env *subcommand.Env) error {
 		}
 
 		latest := increments[len(increments)-1]
+		if keys := latest.KeyFile; keys != nil {
+			fmt.Fprintf(w, "The key file %s has %s live, %s erased and %s lost keys.\n",
+				keys.Path, progress.Count(keys.Live), progress.Count(keys.Erased), progress.Count(keys.Lost))
+		} else if c.Verify && env.Program.KeyBackup() != nil {
+			fmt.Fprintln(w, "The keys of personal data were not checked; add --key-file to check them.")
+		}
+
 		for _, excluded := range latest.Elsewhere {
 			fmt.Fprintln(w, "Not in this backup:", excluded)
 		}
 	})
+}
+
+func (c *backupCmd) keyOptions() backup.KeyOptions {
+	return backup.KeyOptions{File: c.KeyFile, WithoutFile: c.WithoutKeyFile}
 }
 
 // takeOrVerify returns the new increment or, with --verify, all increments of the backup.
@@ -70,7 +83,7 @@ func (c *backupCmd) verify(env *subcommand.Env, steps *progress.Steps) ([]backup
 		return nil, err
 	}
 
-	return backup.Verify(env.Ctx, backupSystem(env, settings, steps), c.Dir)
+	return backup.Verify(env.Ctx, backupSystem(env, settings, steps, c.keyOptions()), c.Dir)
 }
 
 // take adds an increment to the backup. It reads from the configured servers. If none are configured, it reads from the
@@ -82,7 +95,7 @@ func (c *backupCmd) take(env *subcommand.Env, steps *progress.Steps) (_ backup.I
 	}
 	defer func() { err = errors.Join(err, stop()) }()
 
-	taken, err := backup.Take(env.Ctx, backupSystem(env, settings, steps), c.Dir, c.Without...)
+	taken, err := backup.Take(env.Ctx, backupSystem(env, settings, steps, c.keyOptions()), c.Dir, c.Without...)
 	return taken, subcommand.WithKafkaHint(explainInterruption(err))
 }
 
@@ -97,10 +110,13 @@ func explainInterruption(err error) error {
 }
 
 // backupSystem returns the description of the system for package backup. Progress and warnings appear in steps.
-func backupSystem(env *subcommand.Env, settings *config.Settings, steps *progress.Steps) backup.System {
+func backupSystem(
+	env *subcommand.Env, settings *config.Settings, steps *progress.Steps, keys backup.KeyOptions,
+) backup.System {
 	return backup.System{
 		Program:  env.Program,
 		Settings: settings,
+		Keys:     keys,
 		Progress: steps.Show,
 		Logger:   slog.New(slog.NewTextHandler(steps.Display, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
@@ -112,6 +128,12 @@ type restoreFlags struct {
 	Tenant           string   `help:"Tenant to assign to restored streams that have no tenant but need one in this program."`
 	WithoutTenant    []string `placeholder:"TENANT" help:"Exclude the streams of this tenant, and anonymize its events in shared streams."`
 	WithoutAggregate []string `placeholder:"TYPE" help:"Exclude the streams of this aggregate type, for example because it was removed from this program."`
+	KeyFile          string   `type:"path" placeholder:"FILE" help:"The latest key file of the backup, with the keys of personal data."`
+	AcceptLostKeys   bool     `help:"Restore events whose keys are missing. Their personal fields read as empty."`
+}
+
+func (f restoreFlags) keyOptions() backup.KeyOptions {
+	return backup.KeyOptions{File: f.KeyFile, AcceptLost: f.AcceptLostKeys}
 }
 
 // options validates the flags, and returns the options for restoring the backup at path.
@@ -142,7 +164,7 @@ type restoreCmd struct {
 func newRestoreCmd(program *app.Program) restoreCmd {
 	return restoreCmd{
 		Settings: subcommand.SettingsOf(program.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology",
-			"Schemas"),
+			"Schemas", "personaldata"),
 	}
 }
 
@@ -165,7 +187,7 @@ func (c *restoreCmd) Run(env *subcommand.Env) error {
 
 	options.EmptyReadModels = c.EmptyReadModels
 	steps := progress.New(env.Stderr).Steps()
-	restorer := backup.NewRestorer(backupSystem(env, settings, steps), options)
+	restorer := backup.NewRestorer(backupSystem(env, settings, steps, c.keyOptions()), options)
 	defer restorer.Close()
 	restored, err := restorer.Run(env.Ctx)
 	steps.End()
@@ -200,6 +222,12 @@ func printRestored(w io.Writer, restored *backup.Restored) {
 	}
 
 	printConsumers(w, restored)
+	if restored.Encrypted > 0 {
+		fmt.Fprintf(w, "Encrypted the personal fields of %s events. They are still clear text in the source of this "+
+			"restore, and in the former system's topics, database, search index, local stores and backups. Delete "+
+			"these once the new system has a backup.\n", progress.Count(restored.Encrypted))
+	}
+
 	for _, note := range restored.Notes {
 		fmt.Fprintln(w, note)
 	}

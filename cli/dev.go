@@ -73,9 +73,13 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 		}
 	}
 
+	if c.keyOptions() != (backup.KeyOptions{}) && c.Restore == "" {
+		return subcommand.UsageError{Err: errors.New("--key-file and --accept-lost-keys need --restore")}
+	}
+
 	if c.Restore != "" {
 		steps := session.display.Steps()
-		system := backupSystem(env, settings, steps)
+		system := backupSystem(env, settings, steps, c.keyOptions())
 		system.Local = true
 		restorer := backup.NewRestorer(system, restoreOptions)
 		defer restorer.Close()

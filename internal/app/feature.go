@@ -58,6 +58,8 @@ type Feature struct {
 	Cipher func(*config.Settings) (cipher personal.Cipher, release func(), err error)
 	// Backup saves the state that the feature has outside the log into backups, and restores it.
 	Backup *Backup
+	// KeyBackup saves and restores the keys of the feature's Cipher.
+	KeyBackup *KeyBackup
 	// Start is called before a process starts anything. It registers steps with Process.At.
 	Start func(*Process) error
 	// Offline starts the embedded Kafka of a process that is not running, for subcommands such as `cqrsflow recover`,

@@ -185,7 +185,7 @@ func (t *incrementWriter) subscriberProgress(ctx context.Context, name string) (
 		if err != nil {
 			return runner.Pending{}, err
 		}
-	} else if len(next) > 0 {
+	} else if len(next) > 0 { // Only an unknown consumer gets here, which may also be a reactor or a projection.
 		t.noteOmission(fmt.Sprintf("the checkpoints and dead letters that %s has in PostgreSQL, "+
 			"unless the backup has the setting postgres.url", name))
 	}

@@ -202,6 +202,10 @@ func (c *copier) copy(
 			return errStopReading
 		}
 
+		if err := c.checkNotEncrypted(&envelope); err != nil {
+			return err
+		}
+
 		c.eventTypes[envelope.Type] = true
 		envelope.Data = bytes.Clone(envelope.Data)
 		current.events = append(current.events, envelope)
@@ -272,6 +276,10 @@ func (c *copier) write(cmd *command) (err error) {
 		if c.out, err = createFile(filepath.Join(c.dir, name), c.prefix); err != nil {
 			return err
 		}
+	}
+
+	if c.hasPersonalData(c.Log) {
+		cmd.digest = nil
 	}
 
 	return c.out.write(cmd)

@@ -23,6 +23,7 @@
 //     before its effect, so the causes of all copied events have now been copied too (cut.go).
 //  4. Record the pending work of each reactor for these events: its unread events, its dead letters, and its commands
 //     that were not decided within the cut (reactors.Reactor.Pending). Record the subscribers' progress (consumers.go).
+//  5. If the application has personal data, replace the key file (keys.go).
 //
 // # Restore
 //
@@ -35,6 +36,9 @@
 // reactions become dead letters that are due for a retry, so the reactors derive and sign the commands themselves.
 // Finally, the Restorer reads the topics back, compares the checksums, and sets the consumers' offsets (finish.go). No
 // role starts before the restore is complete.
+//
+// With personal data, a further pass checks the keys before anything is written. The key file is imported before the
+// events, and personal fields that are clear text in the source are encrypted for each transaction (keys.go).
 //
 // Events that are imported from another store ("foreign" events) take the same path after they are checked and sorted
 // (foreign.go). Their recorded times are raised where that is needed to keep the source's order (foreign_order.go).

@@ -23,17 +23,31 @@ func (s *system) forFeatures() app.BackupSystem {
 	return app.BackupSystem{Program: s.Program, Settings: s.Settings, Client: s.client, Log: s.Logger, Local: s.Local}
 }
 
-// checkFeaturesCanBeSaved fails if a feature has state in PostgreSQL, and the settings lack its address. A restore uses
-// only the state in the last increment, so an increment without it would also hide the state in earlier increments.
-func (s System) checkFeaturesCanBeSaved() error {
+// checkStateCanBeSaved fails if a subscriber or a feature has state in PostgreSQL, and the settings lack its address. A
+// restore uses only the state in the last increment, so an increment without it would also hide the state in earlier
+// increments.
+func (s System) checkStateCanBeSaved() error {
 	for _, feature := range s.Program.Features {
-		if feature.Backup != nil && !s.Settings.Has("postgres.url") {
-			return fmt.Errorf("%w: without PostgreSQL, the backup would omit %s: set postgres.url or, "+
-				"for a backup of dev, start dev first", event.ErrConfig, feature.Backup.Subject)
+		if feature.Backup != nil {
+			return s.requirePostgres(feature.Backup.Subject)
 		}
 	}
 
+	if len(s.Program.Subscribers) > 0 {
+		return s.requirePostgres("the checkpoints and dead letters of subscribers")
+	}
+
 	return nil
+}
+
+// requirePostgres fails if the settings lack the address of PostgreSQL. subject names the state that is stored there.
+func (s System) requirePostgres(subject string) error {
+	if s.Settings.Has("postgres.url") {
+		return nil
+	}
+
+	return fmt.Errorf("%w: without PostgreSQL, the backup would omit %s: set postgres.url or, "+
+		"for a backup of dev, start dev first", event.ErrConfig, subject)
 }
 
 // saveFeatures writes the state of each feature that has one to a file. It must run before the cut.

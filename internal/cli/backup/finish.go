@@ -232,17 +232,22 @@ func (w *writer) verifyPartition(ctx context.Context, log string, partition int3
 		return err
 	})
 	if err != nil {
-		return got.events, err
+		return got.Events, err
 	}
 
-	want := w.want[event.Position{Aggregate: log, Partition: partition}]
+	at := event.Position{Aggregate: log, Partition: partition}
+	want := w.want[at]
+	if w.Encrypted > 0 {
+		want.Sum = w.state.Written[at].Sum
+	}
+
 	if got != want {
-		return got.events, fmt.Errorf("%w: %s/%d has %d events, the backup %d, and they differ: something else has "+
+		return got.Events, fmt.Errorf("%w: %s/%d has %d events, the backup %d, and they differ: something else has "+
 			"written to it; delete the topics %s.*",
-			event.ErrCorrupt, topic, partition, got.events, want.events, w.prefix)
+			event.ErrCorrupt, topic, partition, got.Events, want.Events, w.prefix)
 	}
 
-	return got.events, nil
+	return got.Events, nil
 }
 
 // resumeSubscriber stores a subscriber's checkpoints and dead letters. If the subscriber had never run in the source

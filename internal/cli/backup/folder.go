@@ -18,6 +18,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app"
 )
 
 // formatVersion is the version of the format that docs/format/backup.md describes. Readers reject later versions.
@@ -96,6 +97,8 @@ type Increment struct {
 	Bytes  int64     `json:"bytes"`
 	// Elsewhere describes the data that the increment does not contain, and that has to be saved separately.
 	Elsewhere []string `json:"elsewhere,omitempty"`
+	// KeyFile describes the key file that was written or verified. Only the latest increment has it.
+	KeyFile *app.KeyFile `json:"keyFile,omitempty"`
 }
 
 // describe returns a summary of the increment, which has the given number.
@@ -219,7 +222,12 @@ func checkFileSizes(manifests []*manifest) error {
 
 // Verify checks that a backup has all its files, unchanged, and that their lines form a complete log. It returns the
 // increments, and needs no server. The error wraps event.ErrCorrupt, or event.ErrNotFound if there is no increment.
+// If s.Keys names a key file, Verify also checks that the file is intact and has the keys of all events.
 func Verify(ctx context.Context, s System, dir string) (all []Increment, err error) {
+	if err := s.checkKeyOptions(); err != nil {
+		return nil, err
+	}
+
 	manifests, err := readManifests(dir, 0)
 	if err != nil {
 		return nil, err
@@ -238,7 +246,12 @@ func Verify(ctx context.Context, s System, dir string) (all []Increment, err err
 		all = append(all, m.describe(i+1))
 	}
 
-	return all, verify(ctx, s, manifests)
+	if err := verify(ctx, s, manifests); err != nil {
+		return all, err
+	}
+
+	all[len(all)-1].KeyFile, err = verifyKeys(ctx, s, manifests)
+	return all, err
 }
 
 // check verifies the size and the checksum of the file in dir.

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // ImportReport describes an import of another store's events, for a comparison with that store.
@@ -115,6 +117,10 @@ func (s *importSurvey) fold(aggregate *aggregates.Type, envelope *event.Envelope
 			err = fmt.Errorf("the handler of %s panicked: %v", envelope.Type, reason)
 		}
 	}()
+
+	if personal.IsEncrypted(envelope.Data) {
+		return errors.New("its personal fields are encrypted")
+	}
 
 	state, known := s.states[envelope.Address()]
 	if !known {

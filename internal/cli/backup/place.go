@@ -89,8 +89,8 @@ func partitionOf(e *event.Envelope) event.Position {
 
 // tally is the number and the checksum of a partition's events. Partitions with equal tallies contain the same events.
 type tally struct {
-	events int64
-	sum    uint64
+	Events int64  `json:"events"`
+	Sum    uint64 `json:"sum"`
 }
 
 var crcTable = crc64.MakeTable(crc64.ECMA)
@@ -115,8 +115,8 @@ func (t *tally) add(e *event.Envelope, buf []byte) []byte {
 		buf = binary.AppendVarint(buf, n)
 	}
 
-	t.events++
-	t.sum = crc64.Update(t.sum, crcTable, buf)
-	t.sum = crc64.Update(t.sum, crcTable, e.Data)
+	t.Events++
+	t.Sum = crc64.Update(t.Sum, crcTable, buf)
+	t.Sum = crc64.Update(t.Sum, crcTable, e.Data)
 	return buf
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/recovery"
@@ -53,6 +54,8 @@ type Restored struct {
 	FromStart map[string]int64 `json:"fromStart,omitempty"`
 	// MissingConsumers are the reactors and subscribers of the backup that the application does not have.
 	MissingConsumers []string `json:"missingConsumers,omitempty"`
+	// Encrypted is the number of events with personal fields that were clear text in the source.
+	Encrypted int64 `json:"encrypted,omitempty"`
 	// Notes are sentences about the restored state of features.
 	Notes []string `json:"notes,omitempty"`
 	Exclusions
@@ -70,6 +73,23 @@ type restoreState struct {
 	Plan             string           `json:"plan"`
 	Commands         int64            `json:"commands"`
 	PendingReactions map[string]int64 `json:"owed"`
+	// Written contains the tallies of the written events, but only if the restore encrypts events. The new keys are
+	// random, so the first pass cannot predict these tallies.
+	Written map[event.Position]tally `json:"written,omitempty"`
+}
+
+// addWritten adds the events of the next transaction to s.Written.
+func (s *restoreState) addWritten(events []*event.Envelope) {
+	if s.Written == nil {
+		s.Written = map[event.Position]tally{}
+	}
+
+	var buf []byte
+	for _, e := range events {
+		written := s.Written[partitionOf(e)]
+		buf = written.add(e, buf)
+		s.Written[partitionOf(e)] = written
+	}
 }
 
 // Restorer performs one restore. It is not safe for concurrent use, and it cannot be reused after an error.
@@ -95,6 +115,8 @@ type Restorer struct {
 	state restoreState
 	// backlogs contains an entry for each subscriber that gets checkpoints.
 	backlogs []*backlog
+	// keys is nil before Check, and in a program without personal data.
+	keys app.KeyRestorer
 }
 
 // NewRestorer returns a Restorer, which must be closed.
@@ -111,7 +133,7 @@ func NewRestorer(s System, o Options) *Restorer {
 	}
 }
 
-// Close removes the Restorer's temporary files. It may be called more than once.
+// Close removes the Restorer's temporary files, and closes its connections. It may be called more than once.
 func (r *Restorer) Close() {
 	for _, run := range r.runs {
 		if run.sorted != nil {
@@ -122,18 +144,35 @@ func (r *Restorer) Close() {
 	}
 
 	r.runs = nil
+	if r.keys != nil {
+		r.keys.Close()
+		r.keys = nil
+	}
 }
 
 // Check returns the errors that Run would return because of the files, the options or the application. It needs no
-// server. After a successful Check, Run does not repeat the checks.
+// server, but looks for the keys of personal data in PostgreSQL if the settings have its address. After a successful
+// Check, Run does not repeat the checks.
 func (r *Restorer) Check(ctx context.Context) error {
+	if err := r.checkKeyOptions(); err != nil {
+		return err
+	}
+
 	if err := r.openSource(ctx); err != nil {
 		return err
 	}
 
-	var err error
-	r.planChecksum, err = r.plan(ctx)
-	return err
+	planChecksum, err := r.plan(ctx)
+	if err != nil {
+		return err
+	}
+
+	if err := r.checkKeys(ctx); err != nil {
+		return err
+	}
+
+	r.planChecksum = planChecksum
+	return nil
 }
 
 // Run creates the topics of a system that has no events, and writes the source's events to them. It checks everything
@@ -144,8 +183,8 @@ func (r *Restorer) Run(ctx context.Context) (_ *Restored, err error) {
 		return nil, err
 	}
 	defer r.client.Close()
-	if len(r.Program.Subscribers) > 0 || r.EmptyReadModels {
-		const purpose = "a restore of subscribers, or with --empty-read-models,"
+	if len(r.Program.Subscribers) > 0 || r.Program.KeyBackup() != nil || r.EmptyReadModels {
+		const purpose = "a restore of subscribers or personal data, or with --empty-read-models,"
 		if err := r.Settings.RequireKeys(purpose, "postgres.url"); err != nil {
 			return nil, err
 		}
@@ -323,6 +362,10 @@ func (r *Restorer) eachRestoredCommand(
 		placed := make([]event.Envelope, len(cmd.events))
 		for i := range placed {
 			if err := r.misread[cmd.events[i].Type]; err != nil {
+				return err
+			}
+
+			if err := r.checkNotEncrypted(&cmd.events[i]); err != nil {
 				return err
 			}
 

@@ -22,7 +22,7 @@ import (
 // called concurrently.
 type Progress func(step string, done, total int64)
 
-// System is an application and the settings for its servers. All fields are required.
+// System is an application and the settings for its servers. All fields except Local and Keys are required.
 type System struct {
 	Program  *app.Program
 	Settings *config.Settings
@@ -30,6 +30,7 @@ type System struct {
 	Logger   *slog.Logger
 	// Local is true if Kafka is embedded in the process.
 	Local bool
+	Keys  KeyOptions
 }
 
 // system is a System that is connected to Kafka.

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -38,6 +39,8 @@ type incrementWriter struct {
 	withoutLogs []string
 	// logIDs contains, for each partition, the topic ID that valid checkpoints of that partition have.
 	logIDs map[event.Position][16]byte
+	// keyFile is nil until the keys of personal data have been saved.
+	keyFile *app.KeyFile
 	// mu guards the partitions of the manifest while they are copied.
 	mu sync.Mutex
 	manifest
@@ -48,10 +51,14 @@ type incrementWriter struct {
 // earlier increments are unchanged, and the next call reuses the files that were completed.
 //
 // Take fails with event.ErrConfig if the prefix has events of aggregate types or boundaries that the application does
-// not have, unless withoutLogs names them. It also does so if a feature has state in PostgreSQL, and the setting
-// "postgres.url" is missing.
+// not have, unless withoutLogs names them. It also does so if a subscriber or a feature has state in PostgreSQL, and
+// the setting "postgres.url" is missing, and if the application has personal data, but s.Keys names no key file.
 func Take(ctx context.Context, s System, dir string, withoutLogs ...string) (Increment, error) {
-	if err := s.checkFeaturesCanBeSaved(); err != nil {
+	if err := s.checkKeysCanBeSaved(dir); err != nil {
+		return Increment{}, err
+	}
+
+	if err := s.checkStateCanBeSaved(); err != nil {
 		return Increment{}, err
 	}
 
@@ -100,6 +107,7 @@ func Take(ctx context.Context, s System, dir string, withoutLogs ...string) (Inc
 		increment.copyCut,
 		increment.checkCoverage, // again, because a release may have added a log during the cut
 		increment.recordConsumers,
+		increment.saveKeys,
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
@@ -109,7 +117,9 @@ func Take(ctx context.Context, s System, dir string, withoutLogs ...string) (Inc
 
 	number := len(earlier) + 1
 	err = increment.finish(filepath.Join(dir, incrementName(number)))
-	return increment.describe(number), err
+	taken := increment.describe(number)
+	taken.KeyFile = increment.keyFile
+	return taken, err
 }
 
 // volumeEntries are the names that file systems put into an empty volume.

@@ -160,11 +160,19 @@ type writer struct {
 	producer *kgo.Client
 	enc      record.Encoder
 	reactors []*consumerProgress
+	// batch contains the commands of the next transaction.
+	batch []placedCommand
 	// records contains the records of the next transaction, and batchEvents contains its events.
 	records     []*kgo.Record
 	batchEvents []batchEvent
-	// bytes is the approximate memory that the records use.
+	// bytes is the approximate memory that the records of the batch use.
 	bytes int
+}
+
+// placedCommand is a command with the restored form of its events.
+type placedCommand struct {
+	*command
+	placed []event.Envelope
 }
 
 // batchEvent is an event of the next transaction, in its original and restored forms. log is its former log.
@@ -213,6 +221,12 @@ func (r *Restorer) writeAll(ctx context.Context) error {
 		return nil
 	}
 
+	if r.keys != nil {
+		if err := r.keys.Import(ctx); err != nil {
+			return incompleteError(err)
+		}
+	}
+
 	if err := w.writeCommands(ctx); err != nil {
 		return incompleteError(err)
 	}
@@ -243,15 +257,32 @@ func (w *writer) writeCommands(ctx context.Context) error {
 			return nil
 		}
 
-		w.add(c, placed, windowStart)
+		w.collect(c, placed)
 		if w.bytes < batchBytes && count < w.total {
 			return nil
+		}
+
+		if err := w.prepareKeys(ctx); err != nil {
+			return err
+		}
+
+		for _, cmd := range w.batch {
+			w.add(cmd.command, cmd.placed, windowStart)
 		}
 
 		w.state.Commands = count
 		defer w.Progress("writing", count, w.total)
 		return w.commit(ctx)
 	})
+}
+
+// collect adds a command to the batch.
+func (w *writer) collect(cmd *command, placed []event.Envelope) {
+	w.batch = append(w.batch, placedCommand{command: cmd, placed: placed})
+	w.bytes += outcomeRecordBytes
+	for i := range placed {
+		w.bytes += len(placed[i].Data) + eventRecordBytes
+	}
 }
 
 // producerOptions returns the options of a client that writes.
@@ -265,10 +296,14 @@ func (r *Restorer) producerOptions() []kgo.Opt {
 	)
 }
 
-// add adds the records of a command. A command within the deduplication window also gets an outcome with its digest, so
-// that processors recognize a repeat.
+// add adds the records of a command. A command within the deduplication window also gets an outcome if it has a digest
+// or no events, so that processors recognize a repeat.
 func (w *writer) add(cmd *command, placed []event.Envelope, windowStart time.Time) {
 	last := &placed[len(placed)-1]
+	if w.hasPersonalData(last.Aggregate) { // The backup may be older than the personal fields.
+		cmd.digest = nil
+	}
+
 	topics := w.topics(last.Address().Log())
 	subject := last.Subject()
 	outcome := event.Outcome{
@@ -306,7 +341,6 @@ func (w *writer) add(cmd *command, placed []event.Envelope, windowStart time.Tim
 			placed:   envelope,
 			record:   rec,
 		})
-		w.bytes += len(envelope.Data) + eventRecordBytes
 		outcome.Events = append(outcome.Events, envelope.Ref())
 		outcome.Position = event.Position{
 			Aggregate: envelope.Address().Log(),
@@ -315,9 +349,8 @@ func (w *writer) add(cmd *command, placed []event.Envelope, windowStart time.Tim
 		}
 	}
 
-	if cmd.digest != nil && cmd.recorded().After(windowStart) {
+	if (cmd.digest != nil || cmd.isEventless()) && cmd.recorded().After(windowStart) {
 		w.records = append(w.records, w.enc.Outcome(&outcome, topics.Outcomes))
-		w.bytes += outcomeRecordBytes
 	}
 }
 
@@ -335,6 +368,7 @@ func (w *writer) commit(ctx context.Context) error {
 	}
 
 	w.enc.Reset()
+	w.batch = w.batch[:0]
 	w.records = w.records[:0]
 	w.batchEvents = w.batchEvents[:0]
 	w.bytes = 0

@@ -41,6 +41,9 @@ func NewWrapper(keys secret.Keys) (*Wrapper, error) {
 // Current returns the ID of the wrapping key that Wrap uses.
 func (w *Wrapper) Current() string { return w.ids[0] }
 
+// Fingerprint returns the fingerprint of a wrapping key, or nil if that key is not configured.
+func (w *Wrapper) Fingerprint(id string) []byte { return w.fingerprints[id] }
+
 // Wrap encrypts a data key with the current wrapping key. The result is valid only for the data key's ID.
 func (w *Wrapper) Wrap(id encryption.KeyID, key []byte) []byte {
 	return w.ciphers[w.Current()].Seal(nil, nil, key, id[:])

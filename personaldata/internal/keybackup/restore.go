@@ -1,0 +1,182 @@
+package keybackup
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/personaldata/internal/keyfile"
+	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
+)
+
+// Target is the system into which a restore writes.
+type Target struct {
+	app.BackupSystem
+	// Wrapper is nil if the settings have no wrapping key yet.
+	Wrapper *keystore.Wrapper
+	// OpenStore returns the key store that the settings describe.
+	OpenStore func(*config.Settings) (*keystore.Store, error)
+}
+
+// restorer implements app.KeyRestorer.
+type restorer struct {
+	Target
+	// keys has no file if the restore has no key file.
+	keys      source
+	migration *migration
+	// lost is the number of keys that are missing, and will be recorded as lost.
+	lost int64
+	// store is nil before Import.
+	store *keystore.Store
+}
+
+// Restore implements app.KeyBackup.Restore.
+func Restore(ctx context.Context, target Target, from app.KeySource) (_ app.KeyRestorer, err error) {
+	r := &restorer{Target: target, keys: source{place: from.Place}, migration: newMigration(target.BackupSystem)}
+	if from.Path != "" {
+		if r.keys.File, err = keyfile.Open(from.Path); err != nil {
+			return nil, err
+		}
+	}
+
+	if err := r.check(ctx, from); err != nil {
+		r.Close()
+		return nil, err
+	}
+
+	return r, nil
+}
+
+// check checks the wrapping keys, the key file and the events, in this order.
+func (r *restorer) check(ctx context.Context, from app.KeySource) (err error) {
+	var missing missingKeys
+	if r.Settings.Has("postgres.url") {
+		if missing.table, err = newReader(ctx, r.BackupSystem); err != nil {
+			return err
+		}
+		defer missing.table.Close(ctx)
+
+		if err := r.checkExistingKeys(ctx, missing.table); err != nil {
+			return err
+		}
+	}
+
+	if r.keys.File != nil {
+		if missing.inFile, err = r.keys.check(ctx, r.Wrapper); err != nil {
+			return err
+		}
+	}
+
+	err = from.Events(func(e *event.Envelope) error {
+		if err := missing.add(ctx, e); err != nil {
+			return err
+		}
+
+		return r.migration.check(e)
+	})
+	if err != nil {
+		return err
+	}
+
+	if err := missing.flush(ctx); err != nil {
+		return err
+	}
+
+	r.lost = missing.count
+	if missing.count == 0 || from.AcceptLost {
+		return nil
+	}
+
+	places := "there is no key file, and PostgreSQL lacks"
+	if from.Path != "" {
+		places = "the key file " + from.Path + " and PostgreSQL lack"
+	}
+
+	return fmt.Errorf("%w: nothing was restored, because %s %s: name the latest key file with --key-file; if these "+
+		"keys are lost, add --accept-lost-keys, and their personal fields read as empty", event.ErrConfig, places, &missing)
+}
+
+// checkExistingKeys checks the wrapping keys against the keys that PostgreSQL has kept from a former system.
+func (r *restorer) checkExistingKeys(ctx context.Context, table *keystore.Reader) error {
+	if !table.HasTables() || r.Wrapper == nil {
+		return nil
+	}
+
+	store, err := r.OpenStore(r.Settings)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	return store.CheckWrappingKeys(ctx)
+}
+
+// Summary implements app.KeyRestorer.
+func (r *restorer) Summary() (encrypted int64, notes []string) {
+	if r.lost > 0 {
+		notes = append(notes, fmt.Sprintf("Warning: %d keys of personal data were missing. They are recorded as lost, "+
+			"and their fields read as empty.", r.lost))
+	}
+
+	return r.migration.events, append(notes, r.migration.warnings()...)
+}
+
+// Import implements app.KeyRestorer.
+func (r *restorer) Import(ctx context.Context) (err error) {
+	if r.store, err = r.OpenStore(r.Settings); err != nil {
+		return err
+	}
+
+	if err := prepareTables(ctx, r.BackupSystem, r.store); err != nil || r.keys.File == nil {
+		return err
+	}
+
+	_, err = r.keys.importInto(ctx, r.BackupSystem, r.store)
+	return err
+}
+
+// Prepare implements app.KeyRestorer.
+func (r *restorer) Prepare(ctx context.Context, events []*event.Envelope) error {
+	var rows []keystore.Row
+	var erasures keystore.Erasures
+	for _, e := range events {
+		if e.Type == personal.ForgottenType {
+			if err := erasures.Add(e); err != nil {
+				return err
+			}
+		}
+
+		body, err := parseBody(e)
+		if err != nil {
+			return err
+		}
+
+		for _, ciphertext := range body.Subjects {
+			rows = append(rows, keystore.LostRow(ciphertext.KeyID, ciphertext.Subject, e))
+		}
+	}
+
+	// A row is missing only if the operator has accepted lost keys, because check would have failed otherwise.
+	if err := r.store.Reindex(ctx, rows); err != nil {
+		return err
+	}
+
+	if err := r.migration.encrypt(ctx, r.store, events); err != nil {
+		return err
+	}
+
+	// The read model would do this, too, but other readers could then get erased data while it catches up.
+	return r.store.DestroyCovered(ctx, &erasures)
+}
+
+// Close implements app.KeyRestorer.
+func (r *restorer) Close() {
+	if r.keys.File != nil {
+		r.keys.Close()
+	}
+	if r.store != nil {
+		r.store.Close()
+	}
+}
