@@ -4,11 +4,12 @@ import "github.com/cqrsflow/cqrsflow/internal/app"
 
 // personalDataCmd groups the subcommands for personal data.
 type personalDataCmd struct {
-	Erase  eraseCmd  `cmd:"" help:"Erase the personal data of a subject or a stream permanently. Prints a receipt, and exits with 1 unless the erasure is complete."`
-	Export exportCmd `cmd:"" help:"Print the personal data of a subject as JSON."`
+	Erase       eraseCmd       `cmd:"" help:"Erase the personal data of a subject or a stream permanently. Prints a receipt, and exits with 1 unless the erasure is complete."`
+	Export      exportCmd      `cmd:"" help:"Print the personal data of a subject as JSON."`
 	Status      statusCmd      `cmd:"" help:"Count the data keys, by state and by wrapping key."`
 	Rotate      rotateCmd      `cmd:"" help:"Wrap all data keys with the current wrapping key, while the system runs. It can be repeated."`
 	DeclareLost declareLostCmd `cmd:"" help:"Show the keys that events need but PostgreSQL lacks, and exit with 1 if there are any. With --confirm, give up their data, so that readers continue."`
+	ImportKeys  importKeysCmd  `cmd:"" help:"Add the keys of a backup's key file that PostgreSQL lacks. Erased keys stay erased."`
 }
 
 // subcommands implements app.Feature.Commands.
@@ -18,11 +19,12 @@ func subcommands(program *app.Program) []app.Command {
 		Group: "Security",
 		Help:  "Erase and export personal data, and manage its keys.",
 		Grammar: &personalDataCmd{
-			Erase:  eraseCmd{apiFlags: newAPIFlags()},
-			Export: exportCmd{apiFlags: newAPIFlags()},
+			Erase:       eraseCmd{apiFlags: newAPIFlags()},
+			Export:      exportCmd{apiFlags: newAPIFlags()},
 			Status:      statusCmd{newKeyStoreFlags(program)},
 			Rotate:      rotateCmd{newKeyStoreFlags(program)},
 			DeclareLost: declareLostCmd{keyStoreFlags: newKeyStoreFlags(program, "Kafka")},
+			ImportKeys:  importKeysCmd{keyStoreFlags: newKeyStoreFlags(program, "Kafka")},
 		},
 	}}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/personaldata/internal/keybackup"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
 )
 
@@ -64,7 +65,8 @@ func (c Config) Part() cqrsflow.Part {
 		Routes:    routes,
 		Commands:  subcommands,
 
-		Doctor: doctor,
+		Doctor:    doctor,
+		KeyBackup: &app.KeyBackup{Save: keybackup.Save, Verify: keybackup.Verify, Restore: restoreKeys},
 		RequiredKeys: map[string][]string{
 			config.RoleCommand: {"postgres.url"},
 			config.RoleReact:   {"postgres.url"},

@@ -120,6 +120,9 @@ func Open(cfg Config) (*Store, error) {
 	}, nil
 }
 
+// Wrapper returns the wrapper for the configured wrapping keys.
+func (s *Store) Wrapper() *Wrapper { return s.wrapper }
+
 // Close closes the connections.
 func (s *Store) Close() { s.pool.Close() }
 
