@@ -75,8 +75,8 @@ func TestImportablePackages(t *testing.T) {
 	importable := slices.DeleteFunc(list(t, "-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`,
 		"./..."),
 		regexp.MustCompile(`/internal(/|$)|/examples/|/schemas/cqrsflow/`).MatchString)
-	if len(importable) > 38 {
-		t.Errorf("%d packages can be imported, more than 38: %v", len(importable), importable)
+	if len(importable) > 39 {
+		t.Errorf("%d packages can be imported, more than 39: %v", len(importable), importable)
 	}
 
 	for _, pkg := range importable {

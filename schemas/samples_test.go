@@ -103,6 +103,16 @@ func samples() []proto.Message {
 		window,
 		&cqrsflowv1.KnownCommands{Epoch: 7, Generation: 1795536000000, Commands: []byte{1, 2, 3}},
 
+		&cqrsflowv1.Personal{Subject: "guest_id"},
+		&cqrsflowv1.Forget{Subject: "g-17", AllSubjects: true},
+		&cqrsflowv1.Forgotten{Subject: "g-17", AllSubjects: true, SubjectIsStream: true},
+		&cqrsflowv1.EncryptedFields{Subjects: []*cqrsflowv1.EncryptedFields_Subject{
+			{Id: "g-17", KeyId: []byte("0123456789abcdef"), Ciphertext: []byte{1, 2, 3}},
+		}},
+		&cqrsflowv1.Fragments{Fragments: []*cqrsflowv1.Fragments_Fragment{
+			{Path: []uint32{3, 0}, Fields: []byte{0x12, 0x01, 'A'}},
+		}},
+
 		&orderv1.PlaceOrder{Customer: "customer-17", Lines: []*orderv1.Line{line}, Notes: "leave it at the door"},
 		&orderv1.AddLine{Sku: "cd-2", Name: "Giant Steps", Quantity: 1, Price: usd("9"), Total: usd("9.00")},
 		&orderv1.RemoveLine{Sku: "cd-2"},
