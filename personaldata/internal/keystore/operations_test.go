@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
@@ -22,6 +22,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
 )
+
+func TestMain(m *testing.M) { pgtest.Main(m) }
 
 const guestName = "Quirinal"
 
@@ -182,6 +184,22 @@ func TestRotationReportsDamagedKeys(t *testing.T) {
 	require.Equal(t, Rotation{WrappingKey: "new", Rewrapped: 1, Remaining: 1, Damaged: damaged}, rotation)
 }
 
+// countedReasons returns the reasons for which the store's metric has counted errors.
+func countedReasons(t *testing.T, store *Store) (reasons []string) {
+	t.Helper()
+	registry := prometheus.NewRegistry()
+	require.NoError(t, registry.Register(store.Health().Errors))
+	families, err := registry.Gather()
+	require.NoError(t, err)
+	for _, series := range families[0].GetMetric() {
+		if series.GetCounter().GetValue() > 0 {
+			reasons = append(reasons, series.GetLabel()[0].GetValue())
+		}
+	}
+
+	return reasons
+}
+
 func TestFaultsLeaveEventsEncrypted(t *testing.T) {
 	const unreachable = "postgres://127.0.0.1:1/hotel"
 	for name, tc := range map[string]struct{ sql, url, wrappingKey, message, reason string }{
@@ -202,7 +220,7 @@ func TestFaultsLeaveEventsEncrypted(t *testing.T) {
 			require.ErrorIs(t, err, event.ErrUnavailable)
 			require.ErrorContains(t, err, tc.message)
 			require.Equal(t, g.events[0].Data, e.Data)
-			require.InDelta(t, 1, testutil.ToFloat64(store.Health().Errors.WithLabelValues(tc.reason)), 0)
+			require.Equal(t, []string{tc.reason}, countedReasons(t, store))
 		})
 	}
 }
