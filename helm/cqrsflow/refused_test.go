@@ -25,6 +25,18 @@ func TestRefused(t *testing.T) {
 			"roles: {other: {kind: Deployment, needs: [postgres]}}",
 			"roles.other.needs lacks kafka",
 		},
+		"a backup of personal data without a volume for its keys": {
+			"personalData: {existingSecret: pd}\nbackup: {schedule: '@hourly', existingClaim: b}",
+			"set backup.keysExistingClaim",
+		},
+		"a key file on the volume of the backup": {
+			"personalData: {existingSecret: pd}\nbackup: {schedule: '@hourly', existingClaim: b, keysExistingClaim: b}",
+			"would keep erased keys",
+		},
+		"a key file without personal data": {
+			"backup: {schedule: '@hourly', existingClaim: b, keysExistingClaim: k}",
+			"set personalData.existingSecret",
+		},
 		"no secret for PostgreSQL": {
 			"postgres: {existingSecret: ''}",
 			"kubectl create secret generic cqrsflow-postgres --from-file=url=FILE",

@@ -166,6 +166,9 @@ backup:
   schedule: ""
   # PersistentVolumeClaim for the files, which are in its folder events. Required with a schedule.
   existingClaim: ""
+  # A second PersistentVolumeClaim, for the key file personal-data.keys. Required with a schedule and
+  # personalData.existingSecret. Old snapshots of this volume keep erased keys.
+  keysExistingClaim: ""
 
 topics:
   # Check the settings of all roles and run `cqrsflow topology apply` before each install and upgrade. It creates

@@ -108,6 +108,18 @@ roles. The first mistake ends the rendering, with a message that explains how to
 {{- if and $values.console.existingSecret (not (and (hasKey $roles "gateway") (or (hasKey $roles "identity") $values.oidc.providers))) -}}
 {{- fail "console.existingSecret is set, but the console runs in the pods of the role gateway, and its users log in with the role identity or one of oidc.providers: set roles.gateway.enabled=true and roles.identity.enabled=true" -}}
 {{- end -}}
+{{- if $values.backup.schedule -}}
+{{- $keysClaim := $values.backup.keysExistingClaim -}}
+{{- if and $values.personalData.existingSecret (not $keysClaim) -}}
+{{- fail "a backup of personal data cannot be restored without its key file: set backup.keysExistingClaim to a second PersistentVolumeClaim (docs/backup.md#personal-data)" -}}
+{{- end -}}
+{{- if and $keysClaim (not $values.personalData.existingSecret) -}}
+{{- fail "backup.keysExistingClaim is set, but only a program with personal data has a key file: set personalData.existingSecret, or leave backup.keysExistingClaim empty" -}}
+{{- end -}}
+{{- if and $keysClaim (eq $keysClaim $values.backup.existingClaim) -}}
+{{- fail "backup.keysExistingClaim is the same as backup.existingClaim, so copies of that volume would keep erased keys: use a second PersistentVolumeClaim" -}}
+{{- end -}}
+{{- end -}}
 {{- if eq (int $values.topics.replication) 0 -}}
 {{- fail "topics.replication is 0: it must be -1 (the brokers' default) or at least 1" -}}
 {{- end -}}

@@ -1,6 +1,8 @@
 {{- if .Values.backup.schedule }}
 {{- $full := printf "%s-backup" (include "cqrsflow.fullname" .) }}
-{{- $of := dict "root" . "needs" (list "kafka" "postgres" "personalData") "kafka" .Values.kafka }}
+{{- $of := dict "root" . "needs" (list "kafka" "postgres") "kafka" .Values.kafka }}
+{{- /* A backup copies the keys of personal data without unwrapping them, so its pod gets no wrapping key. */}}
+{{- $keysClaim := .Values.backup.keysExistingClaim }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -67,14 +69,21 @@ spec:
           containers:
             - name: cqrsflow
               {{- include "cqrsflow.container" . | nindent 14 }}
-              args: [backup, /backup/events, --config, /etc/cqrsflow/config/config.yaml]
+              args: [backup, /backup/events, {{ if $keysClaim }}--key-file, /backup-keys/personal-data.keys, {{ end }}--config, /etc/cqrsflow/config/config.yaml]
               env: {{- concat (include "cqrsflow.env" $of | fromYamlArray) .Values.defaults.extraEnv | toYaml | nindent 16 }}
               resources: {{- toYaml .Values.defaults.resources | nindent 16 }}
               volumeMounts:
                 {{- include "cqrsflow.mounts" $of | nindent 16 }}
                 - {name: backup, mountPath: /backup}
+                {{- if $keysClaim }}
+                - {name: backup-keys, mountPath: /backup-keys}
+                {{- end }}
           volumes:
             {{- include "cqrsflow.volumes" (merge (dict "config" $full "scratch" .Values.defaults.scratchSize "claim" false) $of) | nindent 12 }}
             - name: backup
               persistentVolumeClaim: {claimName: {{ required "backup.schedule needs backup.existingClaim, the volume for the files" .Values.backup.existingClaim | quote }}}
+            {{- with $keysClaim }}
+            - name: backup-keys
+              persistentVolumeClaim: {claimName: {{ quote . }}}
+            {{- end }}
 {{- end }}
