@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -367,14 +368,15 @@ func (s *scenario) restore(core *harness.Role, publishers []*harness.Role) {
 	changeAll()
 	changeAll()
 	backup := s.t.TempDir()
-	s.Must(s.t, "backup", backup)
+	keyFile := filepath.Join(s.t.TempDir(), "keys")
+	s.Must(s.t, "backup", backup, "--key-file", keyFile)
 	publishers[0].Start(s.t)
 	s.awaitPublished(0)
 	publishers[0].Stop(s.t)
 	core.Stop(s.t)
 
 	s.System = harness.NewSystemWithoutTopics(s.t, s.Prefix+"copy", s.Servers, harness.PersonalDataKeys)
-	restored := s.Must(s.t, "restore", backup, "--partitions", "3")
+	restored := s.Must(s.t, "restore", backup, "--key-file", keyFile, "--partitions", "3")
 	if want := "The outbound topic addresses will publish 48 events"; !strings.Contains(restored.Stdout, want) {
 		s.t.Errorf("restore: %s; want %q", restored, want)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/cli/backup"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
@@ -125,6 +126,10 @@ func TestErasureReachesAllIncrements(t *testing.T) {
 
 		s.start()
 		assert.Nil(t, s.awaitBooking("b-1", 1).Contact)
+
+		// The restored log lacks the stream of Zenobia, but the later increment still has its ciphertext.
+		s.erase(t.Context(), "zenobia")
+		assert.Equal(t, []string{"Xanthippe"}, s.readable(events, s.rows()))
 	})
 
 	t.Run("an older key file", func(t *testing.T) {
@@ -258,13 +263,29 @@ func TestRepeatsAreRecognizedWithoutDigests(t *testing.T) {
 	assert.True(t, note(s).Replayed)
 }
 
+func TestRepeatsWithEventsAreRecognizedWithoutDigests(t *testing.T) {
+	t.Parallel()
+	dir, keyFile := newPaths(t)
+	source := newSystem(t, "hotel")
+	source.run("topology", "apply")
+	source.start()
+	source.book("b-1", "Quirinal", "Xanthippe", producer.WithID("c-1"))
+	source.run("backup", dir, "--key-file", keyFile)
+
+	s := newSystem(t, "hotel")
+	s.run("restore", dir, "--key-file", keyFile)
+	s.start()
+	s.book("b-1", "Quirinal", "Xanthippe", producer.WithID("c-1"))
+	assert.Len(t, s.events(), 1)
+}
+
 func TestRestoreUnderDev(t *testing.T) {
 	testmode.RequireServers(t)
 	t.Parallel()
 	data := t.TempDir()
 	dir, keyFile := newPaths(t)
 	devArgs := []string{
-		"dev", "--data", data, "--http", "127.0.0.1:0", "--ops", "127.0.0.1:0", "--dev-kafka", "127.0.0.1:0",
+		"dev", "--data", data, "--http", "127.0.0.1:0", "--ops", "127.0.0.1:0", "--kafka", "127.0.0.1:0",
 		"--partitions", "1",
 	}
 	// restore runs dev until it has restored its source, and returns its output until then.
@@ -315,9 +336,13 @@ func TestSampleOfFormat1(t *testing.T) {
 	s := newSystem(t, "hotel")
 	s.run("restore", dir, "--key-file", keyFile)
 	assert.Equal(t, afterErasure, states(s.rows()))
-	assert.Equal(t, event.Metadata{"request": "r-1"}, s.events()[0].Metadata)
+	first := s.events()[0]
+	assert.Equal(t, event.Metadata{"request": "r-1"}, first.Metadata)
+	assert.True(t, personal.IsEncrypted(first.Data), "the first event is encrypted")
+	assert.Empty(t, s.readable(s.events(), nil))
 
 	s.start()
+	assert.Equal(t, "Xanthippe", s.awaitBooking("b-1", 2).Companions[0].Name)
 	booking := s.awaitBooking("b-2", 2)
 	assert.Equal(t, "Zenobia", booking.Contact.GetName())
 	assert.Empty(t, booking.Companions[0].Name)

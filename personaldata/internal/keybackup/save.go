@@ -77,19 +77,19 @@ func openOld(path string, system keyfile.Header) (*keyfile.File, error) {
 type successor struct {
 	header    keyfile.Header
 	described app.KeyFile
-	// doomed contains the keys that a Forgotten event of the backup covers, but that the read model has not destroyed
+	// covered contains the keys that a Forgotten event of the backup covers, but that the read model has not destroyed
 	// yet. They are saved as erased, because the backup would otherwise record an erasure and still keep its keys.
-	doomed map[encryption.KeyID]bool
+	covered map[encryption.KeyID]bool
 }
 
-// checkEvents fails if the table lacks a key of the events. It also sets s.doomed.
+// checkEvents fails if the table lacks a key of the events. It also sets s.covered.
 func (s *successor) checkEvents(ctx context.Context, table *keystore.Reader, events app.Events) error {
-	s.doomed = map[encryption.KeyID]bool{}
+	s.covered = map[encryption.KeyID]bool{}
 	missing := missingKeys{table: table}
 	var erasures keystore.Erasures
-	findDoomed := func() error {
+	findCovered := func() error {
 		defer func() { erasures = keystore.Erasures{} }()
-		return table.FindCovered(ctx, &erasures, s.doomed)
+		return table.FindCovered(ctx, &erasures, s.covered)
 	}
 	err := events(func(e *event.Envelope) error {
 		if e.Type != personal.ForgottenType {
@@ -100,13 +100,13 @@ func (s *successor) checkEvents(ctx context.Context, table *keystore.Reader, eve
 			return err
 		}
 
-		return findDoomed()
+		return findCovered()
 	})
 	if err != nil {
 		return err
 	}
 
-	if err := errors.Join(findDoomed(), missing.flush(ctx)); err != nil {
+	if err := errors.Join(findCovered(), missing.flush(ctx)); err != nil {
 		return err
 	}
 	if missing.count > 0 {
@@ -168,7 +168,7 @@ func (s *successor) merge(table, oldFile iter.Seq2[keystore.Row, error], visit f
 		case row.IsErased():
 		case before.IsErased():
 			row.Erase(before.ErasedAt)
-		case s.doomed[row.ID]:
+		case s.covered[row.ID]:
 			row.Erase(s.header.Taken)
 		case before.IsLive() && !row.IsLive():
 			lacking++
