@@ -263,12 +263,15 @@ func (r *release) secrets(t *testing.T) {
 		t.Fatalf("got the token keys %v, %v; want one file", pem, err)
 	}
 
+	_, wrappingKeys, _ := strings.Cut(harness.PersonalDataKeys, "=")
+
 	// Pods reach PostgreSQL by name.
 	url := strings.Replace(r.Postgres, "@"+r.postgres+":", "@postgres:", 1)
 	for name, from := range map[string][]string{
 		"cqrsflow-postgres":   {"--from-literal=url=" + url},
 		"cqrsflow-operator":   {"--from-literal=token=" + harness.Token},
 		"cqrsflow-principals": {"--from-file=keys=" + keys + "/principal-keys"},
+		"cqrsflow-personal":   {"--from-literal=personal-data-keys=" + wrappingKeys},
 		"cqrsflow-users":      {"--from-file=identity-keys=" + keys + "/identity-keys"},
 		"cqrsflow-token-keys": {"--from-file=" + pem[0]},
 	} {

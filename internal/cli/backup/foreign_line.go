@@ -77,8 +77,9 @@ func (l *foreignLine) decode(text []byte) error {
 		return err
 	}
 
-	if rest := text[decoder.InputOffset():]; len(rest) > 0 {
-		return fmt.Errorf("it has more than one JSON object, or other text after it: %.40q", rest)
+	if decoder.InputOffset() < int64(len(text)) { // The error quotes nothing, because the text may be personal.
+		return fmt.Errorf("it has more than one JSON object, or other text after its first %d bytes",
+			decoder.InputOffset())
 	}
 
 	return nil
@@ -187,7 +188,7 @@ func (l *foreignLine) event(types map[string]*aggregates.Type) (event.Envelope, 
 	}
 
 	body := messageType.New().Interface()
-	if err := schemas.Unmarshal(envelope.ContentType, envelope.Data, body); err != nil {
+	if err := decodeBody(aggregate, &envelope, body); err != nil {
 		return envelope, fmt.Errorf("the data of %s: %w", envelope.Type, err)
 	}
 	if l.Data == nil {

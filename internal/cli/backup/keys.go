@@ -9,10 +9,13 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
 // This file connects backups and restores with the feature that has the keys of personal data (app.KeyBackup).
@@ -116,6 +119,16 @@ func (s System) checkNotEncrypted(e *event.Envelope) error {
 
 	return fmt.Errorf("%w: version %d of %s has encrypted personal data, whose keys this program cannot save or "+
 		"restore: use a release with personaldata.Part()", event.ErrConfig, e.Version, e.Address())
+}
+
+// decodeBody decodes the body of an event. If the aggregate type has personal fields, the error quotes no value.
+func decodeBody(aggregate *aggregates.Type, e *event.Envelope, body proto.Message) error {
+	err := schemas.Unmarshal(e.ContentType, e.Data, body)
+	if err == nil || !aggregate.Personal {
+		return err
+	}
+
+	return errors.New(personal.Redact(err.Error()))
 }
 
 // saveKeys replaces the key file. It must run after the cut, so that the file has the keys of all copied events, and

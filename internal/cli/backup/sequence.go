@@ -11,7 +11,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/schemas"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -222,7 +221,7 @@ func (s *sequence) checkData(e *event.Envelope) error {
 		return nil
 	}
 
-	if err := schemas.Unmarshal(e.ContentType, e.Data, t.Messages[e.Type].New().Interface()); err != nil {
+	if err := decodeBody(t, e, t.Messages[e.Type].New().Interface()); err != nil {
 		return fmt.Errorf("this program cannot decode its data: %w", err)
 	}
 

@@ -21,3 +21,8 @@ func (Cipher) StoreKeys(context.Context, []personal.Key) error { return nil }
 
 // Decrypt does nothing.
 func (Cipher) Decrypt(context.Context, []*event.Envelope) error { return nil }
+
+// DecryptAndFindErased does nothing, and finds no events.
+func (Cipher) DecryptAndFindErased(context.Context, []*event.Envelope) ([]*event.Envelope, error) {
+	return nil, nil
+}

@@ -127,6 +127,21 @@ func TestMigrationRejectsAnInvalidSubjectBeforeItWrites(t *testing.T) {
 	s.assertNothingWritten(t)
 }
 
+func TestErrorsOfAMigrationQuoteNoValues(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "hotel")
+	path := writeLines(t,
+		line("booking/b", 1, &hotelv1.Booked{}, `{"guestId": "q", "contact": "Quirinal"}`),
+		line("guest/z", 1, &hotelv1.Registered{}, `{}`)+`, "name": "Zenobia"}`)
+	output, err := command(t, s.program, s.environ(), "restore", path).CombinedOutput()
+	assert.Error(t, err)
+	assert.Contains(t, string(output), "line 1: the data of hotel.v1.Booked")
+	assert.Contains(t, string(output), "line 2: it has more than one JSON object")
+	for _, name := range people {
+		assert.NotContains(t, string(output), name)
+	}
+}
+
 func TestInterruptedMigrationResumes(t *testing.T) {
 	t.Parallel()
 	// Large events make the restore use two Kafka transactions.
