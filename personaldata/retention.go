@@ -66,7 +66,8 @@ func findRemainders(ctx context.Context, p *app.Process, logs []string, erasedAt
 		remainders = append(remainders, Remainder{
 			Place: placeInboundRecords,
 			Description: "Records of inbound topics that wait or are dead letters are stored unchanged until " +
-				"they are processed or dropped. `cqrsflow dead-letters list` shows them.",
+				"they are processed or dropped. `cqrsflow dead-letters list` shows them. " +
+				"Backups that were taken in the meantime keep them.",
 		})
 	}
 

@@ -92,13 +92,9 @@ func TestIncrementsAreRestored(t *testing.T) {
 		t.Error("a repeated command was decided again")
 	}
 
-	for code, o := range map[string]event.Outcome{
-		producer.CodeCommandIDReused: l.send("enrol", "acme/student/1", &schoolv1.Enrol{Course: "other"}),
-		producer.CodeNotUnique:       l.send("", "acme/student/1", &schoolv1.ChangeEmail{Email: "4@example.org"}),
-	} {
-		if o.Code != code {
-			t.Errorf("want %s, got %+v", code, o)
-		}
+	taken := l.send("", "acme/student/1", &schoolv1.ChangeEmail{Email: "4@example.org"})
+	if taken.Code != producer.CodeNotUnique {
+		t.Errorf("got %+v, want %s", taken, producer.CodeNotUnique)
 	}
 
 	// A query that waits for a new command must not be satisfied by an old one.
@@ -107,6 +103,23 @@ func TestIncrementsAreRestored(t *testing.T) {
 			return e.CommandOffset >= o.Position.Offset
 		}) {
 		t.Errorf("the position %s is not new", o.Position)
+	}
+}
+
+// This test cannot use the school, because backups have no digests of the commands of aggregates with personal fields.
+func TestReusedCommandIDIsRejectedAfterRestore(t *testing.T) {
+	t.Parallel()
+	live := newFixture(t, 1, saga.Parts(false))
+	live.startProcessor(t.TempDir())
+	live.send("first", "purse/a", &schoolv1.OpenWallet{})
+	dir := t.TempDir()
+	live.take(dir)
+
+	l := newFixture(t, 1, saga.Parts(false))
+	l.restore(Options{Path: dir})
+	l.startProcessor(t.TempDir())
+	if o := l.send("first", "purse/a", &schoolv1.Transfer{To: "b", Amount: 1}); o.Code != producer.CodeCommandIDReused {
+		t.Errorf("got %+v, want %s", o, producer.CodeCommandIDReused)
 	}
 }
 
