@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/experiments/internal/experiment"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // CheckCommand calls CheckPlan for the plan in a command to an experiment. It returns nil if the command has no plan.
@@ -96,7 +97,7 @@ func CheckPlan(plan *experiment.Plan, types []*aggregates.Type) *event.FieldErro
 }
 
 // NumericFields returns the JSON paths, such as "total.amount", of all fields of a message that can be measured. These
-// are the fields for which IsNumber returns true, except those in lists and maps.
+// are the fields for which IsNumber returns true, except those in fields for which IsExcluded returns true.
 func NumericFields(d protoreflect.MessageDescriptor) []string { return numericFields(d, "", nil) }
 
 // numericFields returns the numeric fields of a nested message. path is the prefix of their paths, and parents are the
@@ -113,7 +114,7 @@ func numericFields(
 	parents = append(slices.Clip(parents), message.FullName())
 	for i := range message.Fields().Len() {
 		field := message.Fields().Get(i)
-		if field.IsList() || field.IsMap() {
+		if IsExcluded(field) {
 			continue
 		}
 
@@ -128,6 +129,12 @@ func numericFields(
 	}
 
 	return out
+}
+
+// IsExcluded reports whether a field, and everything in it, cannot be measured. That is true of lists and maps. It is
+// also true of personal fields, because the sums are stored for each unit, and an erasure does not change them.
+func IsExcluded(f protoreflect.FieldDescriptor) bool {
+	return f.IsList() || f.IsMap() || personal.Is(f)
 }
 
 // IsNumber reports whether the values of a field can be added up. String fields named amount count as numbers,

@@ -14,7 +14,7 @@ import (
 // message. These are the fields that plancheck.NumericFields returns.
 func forEachNumber(message protoreflect.Message, path string, visit func(field, number string)) {
 	message.Range(func(descriptor protoreflect.FieldDescriptor, value protoreflect.Value) bool {
-		if descriptor.IsList() || descriptor.IsMap() {
+		if plancheck.IsExcluded(descriptor) {
 			return true
 		}
 
