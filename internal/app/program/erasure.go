@@ -32,8 +32,9 @@ func erasureSources(types []*aggregates.Type, eventTypes []string) []*aggregates
 	return related
 }
 
-// filterErasures extends a consumer's filter, which may be nil, so that it skips the Forgotten events of aggregate
-// types other than the erasureSources. Such events can be in the same log, if that is a consistency boundary.
+// filterErasures extends a consumer's filter, which may be nil, so that it passes exactly the Forgotten events of the
+// erasureSources. Those of other aggregate types can be in the same log, if that is a consistency boundary. The
+// consumer's filter is not asked, because an erasure lacks the metadata and the principal of the events that it erases.
 func filterErasures(
 	types []*aggregates.Type,
 	eventTypes []string,
@@ -49,8 +50,8 @@ func filterErasures(
 	}
 
 	return func(e *event.Envelope) bool {
-		if e.Type == personal.ForgottenType && !isSource[e.Aggregate] {
-			return false
+		if e.Type == personal.ForgottenType {
+			return isSource[e.Aggregate]
 		}
 
 		return filter == nil || filter(e)

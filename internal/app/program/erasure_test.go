@@ -162,6 +162,22 @@ func TestErasuresComeFromTheConsumersAggregates(t *testing.T) {
 	}
 }
 
+func TestFilterOfProjectionCannotSkipErasures(t *testing.T) {
+	part := projectionOf(project[*hotelv1.Booked](), project[*decider.Forgotten]())
+	part.Projection.Filter = func(e *event.Envelope) bool { return e.Variant != "" }
+	set, err := hotelWith(part)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	_, filter := selectionOf(set)
+	for eventType, want := range map[string]bool{"hotel.v1.Booked": false, personal.ForgottenType: true} {
+		if got := filter(&event.Envelope{Aggregate: "booking", Type: eventType}); got != want {
+			t.Errorf("the filter returns %t for %s, want %t", got, eventType, want)
+		}
+	}
+}
+
 func TestSharedErasuresCannotCauseCommandsOfTenants(t *testing.T) {
 	spec := reactor.Spec{Name: "notes", On: []reactor.Handler{reactTo[*decider.Forgotten]()}}
 	_, err := hotelWith(program.Part{Reactor: &spec})
