@@ -144,8 +144,13 @@ type Ciphertext struct {
 	Data    []byte
 }
 
-// Parse parses a body for which personal.IsEncrypted is true. The only error is ErrAltered.
+// Parse parses an encrypted body. The only error is ErrAltered, which is also the result for a body that is not
+// encrypted.
 func Parse(data []byte) (Body, error) {
+	if !personal.IsEncrypted(data) {
+		return Body{}, ErrAltered
+	}
+
 	data = data[len(personal.EncryptedPrefix):]
 	field, size := protowire.ConsumeBytes(data)
 	var encrypted cqrsflowv1.EncryptedFields

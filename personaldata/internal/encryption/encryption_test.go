@@ -181,3 +181,20 @@ func BenchmarkDecrypt(b *testing.B) {
 		}
 	}
 }
+
+// A client can put unknown fields into a command, and a handler can copy them into an event.
+func TestUnknownFieldDoesNotHideSubject(t *testing.T) {
+	const guestID = 1
+	companion := &hotelv1.Companion{GuestId: "g-2", Name: "SECRET"}
+	companion.ProtoReflect().SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, guestID, protowire.VarintType), 7))
+
+	_, keys, err := encryption.Encrypt(envelopeOf(t, &hotelv1.Booked{Companions: []*hotelv1.Companion{companion}}))
+	require.NoError(t, err)
+	require.Len(t, keys, 1)
+	require.Equal(t, "g-2", keys[0].Subject)
+}
+
+func TestParseClearBody(t *testing.T) {
+	_, err := encryption.Parse(nil)
+	require.ErrorIs(t, err, encryption.ErrAltered)
+}

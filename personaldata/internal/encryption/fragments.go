@@ -22,8 +22,9 @@ type wireField struct {
 	number protowire.Number
 	// index counts the earlier occurrences of the field in the message.
 	index uint32
-	// encoded is the tag and the value. content is the value without its length, if the field has a length.
+	// encoded is the tag and the value. content is the value without its length, if hasLength is true.
 	encoded, content []byte
+	hasLength        bool
 }
 
 // parseFields returns the fields of an encoded message in their order.
@@ -40,6 +41,7 @@ func parseFields(message []byte) ([]wireField, error) {
 		if wireType == protowire.BytesType {
 			_, _, tagSize := protowire.ConsumeTag(message)
 			field.content, _ = protowire.ConsumeBytes(message[tagSize:])
+			field.hasLength = true
 		}
 
 		fields = append(fields, field)
@@ -104,8 +106,9 @@ func (s *splitter) split(message []byte, marks *personal.Marks, path []uint32) (
 func (s *splitter) subjectOf(subject protoreflect.FieldDescriptor, fields []wireField) string {
 	var id []byte
 	for _, field := range fields {
-		if subject != nil && field.number == subject.Number() {
-			id = field.content // as in protobuf, the last occurrence counts
+		// As in protobuf, the last occurrence counts, and an occurrence with another wire type is an unknown field.
+		if subject != nil && field.number == subject.Number() && field.hasLength {
+			id = field.content
 		}
 	}
 
