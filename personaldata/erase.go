@@ -113,14 +113,11 @@ func (s service) preview(ctx context.Context, target erasure.Target, wait time.D
 
 	receipt := newReceipt(target, streams)
 	receipt.Remains = append(receipt.Remains, s.otherScopes(target)...)
-	switch {
-	case !indexed:
-		receipt.Status = StatusPreview
+	receipt.Status = StatusPreview
+	if !indexed {
 		receipt.Pending = append(receipt.Pending, indexIsBehind)
-	case len(streams) == 0:
+	} else if len(streams) == 0 {
 		receipt.Status = StatusNoData
-	default:
-		receipt.Status = StatusPreview
 	}
 
 	return receipt, nil
@@ -205,7 +202,7 @@ func (a *attempt) forget(ctx, waitCtx context.Context) error {
 		return err
 	}
 
-	// The read model may have found further streams with unencrypted events.
+	// The read model may have found further streams, whose events are unencrypted or lack their keys.
 	if a.indexed {
 		if err := a.sendForgets(ctx, waitCtx); err != nil {
 			return err

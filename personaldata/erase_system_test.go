@@ -151,6 +151,34 @@ func TestEraseAcrossRestarts(t *testing.T) {
 	})
 }
 
+func TestEraseWithMissingKey(t *testing.T) {
+	bookings := cqrsflow.Aggregate(hotel.Bookings) // a list would wait for the key
+	s := newErasureSystem(t)
+	ctx := t.Context()
+	s.restart(t, nil, bookings)
+	mustSend(ctx, t, s.App, hotel.Bookings, "b-1", bookingOf("g-1", "Ada"))
+
+	// The keys and the read model return to a time before the booking.
+	s.restart(t, []string{"api"}, bookings)
+	mustExec(t, s.App, `
+		CREATE TABLE public.saved_keys AS TABLE cqrsflow_personal_data.keys;
+		DELETE FROM cqrsflow_personal_data.keys;
+		DELETE FROM cqrsflow_meta.checkpoints WHERE projection = 'personal_data'`)
+	s.restart(t, []string{"api", "project"}, bookings)
+
+	_, err := personaldata.Export(ctx, s.App, "g-1")
+	require.ErrorIs(t, err, event.ErrUnavailable)
+	require.ErrorContains(t, err, "it is not in PostgreSQL")
+
+	receipt := mustErase(shortly(t), t, s.App, "g-1", personaldata.StatusPending)
+	assert.Contains(t, pendingOf(receipt), "stream booking/b-1", "the role command does not run")
+
+	mustExec(t, s.App, `INSERT INTO cqrsflow_personal_data.keys TABLE public.saved_keys`)
+	s.restart(t, nil, bookings)
+	mustErase(ctx, t, s.App, "g-1", personaldata.StatusComplete)
+	assert.Zero(t, liveKeysOf(t, s.App, "g-1"))
+}
+
 func TestEraseUnencryptedEvents(t *testing.T) {
 	applyNoted := decider.Apply(func(*hotelv1.Guest, *hotelv1.Noted) {})
 	unmarked := decider.New[*hotelv1.Guest]("guest", applyNoted,

@@ -110,7 +110,7 @@ func (s service) export(ctx context.Context, target erasure.Target, wait time.Du
 	}
 	history := readstore.NewHistory(s.Store.Pool(), s.Cipher, s.Program.Types...)
 	for _, stream := range streams {
-		if len(stream.Keys) == 0 && stream.Unencrypted == 0 {
+		if len(stream.Keys) == 0 && stream.Unencrypted == 0 && stream.MissingKeys == 0 {
 			continue
 		}
 

@@ -5,8 +5,9 @@
 // checkpoint is in the same database as the keys. If the database is restored to an earlier time, the read model
 // therefore destroys the restored keys again. Applying an event twice changes nothing, so a rebuild is harmless.
 //
-// Events from before a field was marked have no keys. The read model indexes these unencrypted events, so that an
-// erasure finds their streams, too. It reads events without decrypting them, so it never waits for a key.
+// The table of keys is the index of a subject's streams. It lacks the events from before a field was marked, and the
+// events whose keys are missing, for example after the database was restored. The read model indexes both kinds, so
+// that an erasure finds their streams, too. It reads events without decrypting them, so it never waits for a key.
 package erasure
 
 import (
@@ -80,6 +81,7 @@ func (model) Views() map[string]string {
 	return map[string]string{
 		"all_personal_data_forgotten":   "forgotten",
 		"all_personal_data_unencrypted": "unencrypted",
+		"all_personal_data_missing":     "missing",
 		"all_personal_data_marks":       "marks",
 	}
 }
@@ -94,7 +96,8 @@ func (m model) Apply(ctx context.Context, tx pgx.Tx, batch *runner.Batch) error 
 }
 
 func (m model) Queue(_ context.Context, statements *pgx.Batch, batch *runner.Batch, _ pgmodel.Tables) error {
-	var unencrypted unencryptedRows
+	var unencrypted subjectRows
+	var keys keyRows
 	seen := map[eventType]bool{}
 	for i := range batch.Events {
 		e := &batch.Events[i]
@@ -107,27 +110,23 @@ func (m model) Queue(_ context.Context, statements *pgx.Batch, batch *runner.Bat
 		}
 
 		seen[eventType{aggregate: e.Aggregate, name: e.Type}] = true
+		keys.add(&e.Envelope)
 		for _, subject := range m.schema.unencryptedSubjects(e.Envelope) {
 			unencrypted.add(&e.Envelope, subject)
 		}
 	}
 
-	unencrypted.queue(statements)
+	unencrypted.queueUnencrypted(statements)
+	keys.queueMissing(statements, keystore.KeysTable(m.names))
 	m.schema.queueMarks(statements, seen)
 	return nil
 }
 
 // destroySQL is the format of the statement that destroys the keys that the rows f of the table "forgotten" cover. Its
 // arguments are the table of keys, and the table of Forgotten events.
-//
-// The version alone would miss the keys of aborted transactions, and of events that a restored log lacks. The time
-// alone would miss the events of the same command. Both are at least as high for all later events of the stream.
 const destroySQL = `
 	UPDATE %s k SET wrapped = NULL, wrapping_key = NULL, erased_at = f.recorded_time
-	FROM %s f
-	WHERE k.erased_at IS NULL AND (k.stream, k.aggregate, k.tenant) = (f.stream, f.aggregate, f.tenant)
-		AND (f.subject IS NULL OR f.subject = k.subject)
-		AND (k.version < f.version OR k.recorded_time < f.recorded_time)`
+	FROM %s f WHERE ` + keystore.IsCovered
 
 // queueForgotten adds the statements that record a Forgotten event and destroy its keys.
 func (m model) queueForgotten(statements *pgx.Batch, e *event.Envelope) error {
@@ -172,29 +171,4 @@ func ApplyAgain(ctx context.Context, tx pgx.Tx, names pgschema.Names) (destroyed
 
 	tag, err := tx.Exec(ctx, fmt.Sprintf(destroySQL, keystore.KeysTable(names), view))
 	return tag.RowsAffected(), err
-}
-
-// unencryptedRows contains new rows of the table "unencrypted", by column.
-type unencryptedRows struct {
-	tenants, aggregates, streams, subjects []string
-	versions                               []int64
-}
-
-func (r *unencryptedRows) add(e *event.Envelope, subject string) {
-	r.tenants = append(r.tenants, e.Tenant)
-	r.aggregates = append(r.aggregates, e.Aggregate)
-	r.streams = append(r.streams, string(e.Stream))
-	r.subjects = append(r.subjects, subject)
-	r.versions = append(r.versions, int64(e.Version))
-}
-
-func (r *unencryptedRows) queue(statements *pgx.Batch) {
-	if len(r.versions) == 0 {
-		return
-	}
-
-	statements.Queue(`
-		INSERT INTO unencrypted (tenant, aggregate, stream, subject, version)
-		SELECT * FROM unnest($1::text[], $2::text[], $3::text[], $4::text[], $5::bigint[]) ON CONFLICT DO NOTHING`,
-		r.tenants, r.aggregates, r.streams, r.subjects, r.versions)
 }

@@ -32,9 +32,9 @@ type Stream struct {
 	// Keys are the keys that are not erased. ErasedKeys counts the others.
 	Keys       []encryption.KeyID
 	ErasedKeys int
-	// Unencrypted counts the events whose personal fields are clear text in the log. Unforgotten counts those of them
-	// that no Forgotten event follows.
-	Unencrypted, Unforgotten int
+	// Unencrypted counts the events whose personal fields are clear text in the log. MissingKeys counts the keys that
+	// events refer to, but that have no row. Unforgotten counts the events of both kinds that no Forgotten event follows.
+	Unencrypted, MissingKeys, Unforgotten int
 	// ErasedAt is the recorded time of the last Forgotten event that has erased any of this data, or nil.
 	ErasedAt *time.Time
 	// Version, Partition and Offset locate the stream's last Forgotten event for the target. Version is 0 if the read
@@ -67,20 +67,30 @@ func (s Store) Streams(ctx context.Context, target Target) ([]Stream, error) {
 				count(erased_at) AS erased, max(erased_at) AS erased_at
 			FROM `+keystore.KeysTable(s.DB.Names)+` WHERE `+selected+`
 			GROUP BY aggregate, stream
-		), clear_events AS (
-			SELECT aggregate, stream, version, (
+		), keyless AS (
+			SELECT aggregate, stream, version, subject, false AS is_encrypted
+			FROM {views}.all_personal_data_unencrypted WHERE `+selected+`
+			UNION ALL
+			SELECT aggregate, stream, version, subject, true
+			FROM {views}.all_personal_data_missing m WHERE `+selected+`
+				AND NOT EXISTS (SELECT FROM `+keystore.KeysTable(s.DB.Names)+` k WHERE k.id = m.key_id)
+		), keyless_events AS (
+			SELECT e.*, (
 				SELECT min(f.recorded_time) FROM {views}.all_personal_data_forgotten f
-				WHERE (f.stream, f.aggregate, f.tenant) = (u.stream, u.aggregate, u.tenant)
-					AND f.version > u.version AND (f.subject IS NULL OR f.subject = u.subject)) AS forgotten_at
-			FROM {views}.all_personal_data_unencrypted u WHERE `+selected+`
-		), clear_streams AS (
-			SELECT aggregate, stream, count(DISTINCT version) AS events, max(forgotten_at) AS forgotten_at,
+				WHERE (f.stream, f.aggregate, f.tenant) = (e.stream, e.aggregate, $1)
+					AND f.version > e.version AND (f.subject IS NULL OR f.subject = e.subject)) AS forgotten_at
+			FROM keyless e
+		), keyless_streams AS (
+			SELECT aggregate, stream, max(forgotten_at) AS forgotten_at,
+				count(DISTINCT version) FILTER (WHERE NOT is_encrypted) AS unencrypted,
+				count(*) FILTER (WHERE is_encrypted) AS missing,
 				count(DISTINCT version) FILTER (WHERE forgotten_at IS NULL) AS unforgotten
-			FROM clear_events GROUP BY aggregate, stream
+			FROM keyless_events GROUP BY aggregate, stream
 		), streams AS (
-			SELECT * FROM keys FULL JOIN clear_streams USING (aggregate, stream)
+			SELECT * FROM keys FULL JOIN keyless_streams USING (aggregate, stream)
 		)
-		SELECT s.aggregate, s.stream, s.ids, coalesce(s.erased, 0), coalesce(s.events, 0), coalesce(s.unforgotten, 0),
+		SELECT s.aggregate, s.stream, s.ids, coalesce(s.erased, 0),
+			coalesce(s.unencrypted, 0), coalesce(s.missing, 0), coalesce(s.unforgotten, 0),
 			greatest(s.erased_at, s.forgotten_at),
 			coalesce(latest.version, 0), coalesce(latest.partition, 0), coalesce(latest.event_offset, 0)
 		FROM streams s LEFT JOIN LATERAL (

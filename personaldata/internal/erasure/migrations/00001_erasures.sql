@@ -24,6 +24,19 @@ CREATE TABLE unencrypted (
 
 CREATE INDEX unencrypted_subject ON unencrypted (subject, tenant);
 
+-- One row for each key that had no row in the table of keys when its event was applied. The key may have one by now.
+CREATE TABLE missing (
+    key_id    uuid PRIMARY KEY,
+    tenant    text COLLATE "C" NOT NULL,
+    aggregate text COLLATE "C" NOT NULL,
+    stream    text COLLATE "C" NOT NULL,
+    version   bigint NOT NULL,
+    subject   text COLLATE "C" NOT NULL
+);
+
+CREATE INDEX missing_subject ON missing (subject, tenant);
+CREATE INDEX missing_stream ON missing (stream, aggregate, tenant);
+
 -- The personal fields that were looked for in the events of each type. A type has several rows if releases with
 -- different marks have applied its events. digest is a hash of marks, which may be too long for an index.
 CREATE TABLE marks (
