@@ -186,7 +186,8 @@ func BenchmarkDecrypt(b *testing.B) {
 func TestUnknownFieldDoesNotHideSubject(t *testing.T) {
 	const guestID = 1
 	companion := &hotelv1.Companion{GuestId: "g-2", Name: "SECRET"}
-	companion.ProtoReflect().SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, guestID, protowire.VarintType), 7))
+	tag := protowire.AppendTag(nil, guestID, protowire.VarintType)
+	companion.ProtoReflect().SetUnknown(protowire.AppendVarint(tag, 7))
 
 	_, keys, err := encryption.Encrypt(envelopeOf(t, &hotelv1.Booked{Companions: []*hotelv1.Companion{companion}}))
 	require.NoError(t, err)

@@ -33,7 +33,8 @@ type Stream struct {
 	Keys       []encryption.KeyID
 	ErasedKeys int
 	// Unencrypted counts the events whose personal fields are clear text in the log. MissingKeys counts the keys that
-	// events refer to, but that have no row. Unforgotten counts the events of both kinds that no Forgotten event follows.
+	// events refer to, but that have no row. Unforgotten counts the events of both kinds that no Forgotten event
+	// follows.
 	Unencrypted, MissingKeys, Unforgotten int
 	// ErasedAt is the recorded time of the last Forgotten event that has erased any of this data, or nil.
 	ErasedAt *time.Time
