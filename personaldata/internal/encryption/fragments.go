@@ -106,7 +106,7 @@ func (s *splitter) split(message []byte, marks *personal.Marks, path []uint32) (
 func (s *splitter) subjectOf(subject protoreflect.FieldDescriptor, fields []wireField) string {
 	var id []byte
 	for _, field := range fields {
-		// As in protobuf, the last occurrence counts, and one with another wire type is an unknown field.
+		// As in protobuf, the last occurrence counts, and other wire types are unknown fields.
 		if subject != nil && field.number == subject.Number() && field.hasLength {
 			id = field.content
 		}
