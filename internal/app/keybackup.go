@@ -14,7 +14,9 @@ type KeyBackup struct {
 	// Save creates or replaces the key file. It runs after the events have been copied, and fails unless the file has
 	// all their keys. eventsSince returns the events of the new increment, and of the earlier increments that were
 	// taken at or after a time. Save must not change the system, and needs no wrapping key.
-	Save func(ctx context.Context, system BackupSystem, path string, eventsSince func(time.Time) Events) (KeyFile, error)
+	Save func(
+		ctx context.Context, system BackupSystem, path string, eventsSince func(time.Time) Events,
+	) (KeyFile, error)
 	// Verify checks that a key file is intact, and has the keys of all events. It needs no server and no wrapping key.
 	Verify func(ctx context.Context, path string, events Events) (KeyFile, error)
 	// Restore checks that the events of a restore can be decrypted and encrypted, and changes nothing. Under

@@ -215,7 +215,8 @@ func throughHistory(t *testing.T, e event.Envelope) event.Envelope {
 	}))
 
 	ctx := principal.WithTenant(t.Context(), e.Tenant)
-	events, _, err := readstore.NewHistory(store.Pool(), nil, l.Program.Types...).Events(ctx, e.Aggregate, e.Stream, 0, 1)
+	history := readstore.NewHistory(store.Pool(), nil, l.Program.Types...)
+	events, _, err := history.Events(ctx, e.Aggregate, e.Stream, 0, 1)
 	l.must(err)
 	return events[0].Envelope
 }

@@ -139,7 +139,7 @@ func (t *incrementWriter) saveKeys(ctx context.Context) error {
 		return nil
 	}
 	if t.Keys.WithoutFile {
-		t.noteOmission("the keys of personal data (--without-key-file); without them, personal fields cannot be restored")
+		t.noteOmission("the keys of personal data (--without-key-file), which a restore of personal fields needs")
 		return nil
 	}
 

@@ -130,7 +130,8 @@ func (s *system) environ() []string {
 func command(t *testing.T, program string, environ []string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(t.Context(), os.Args[0], args...)
 	isSetting := func(variable string) bool { return strings.HasPrefix(variable, config.EnvPrefix) }
-	cmd.Env = slices.Concat(slices.DeleteFunc(os.Environ(), isSetting), environ, []string{programVariable + "=" + program})
+	inherited := slices.DeleteFunc(os.Environ(), isSetting)
+	cmd.Env = slices.Concat(inherited, environ, []string{programVariable + "=" + program})
 	return cmd
 }
 
@@ -348,7 +349,8 @@ func (s *system) readable(events []event.Envelope, rows []keystore.Row) []string
 		}
 	}
 
-	return slices.DeleteFunc(slices.Clone(people), func(name string) bool { return !bytes.Contains(found, []byte(name)) })
+	isUnreadable := func(name string) bool { return !bytes.Contains(found, []byte(name)) }
+	return slices.DeleteFunc(slices.Clone(people), isUnreadable)
 }
 
 // line returns an event of another store. body is its JSON.

@@ -81,8 +81,8 @@ func (s source) check(ctx context.Context, wrapper *keystore.Wrapper) (ids []enc
 // checkKey checks that a live key can be unwrapped.
 func (s source) checkKey(row *keystore.Row, wrapper *keystore.Wrapper) error {
 	if wrapper == nil || wrapper.Fingerprint(row.WrappingKey) == nil {
-		return fmt.Errorf("%w: the key file %s needs the wrapping key %q, which is not in the setting %s: add that key "+
-			"of the former system%s", event.ErrConfig, s.Path(), row.WrappingKey, keystore.KeysSetting, devHint(row))
+		return fmt.Errorf("%w: the key file %s needs the wrapping key %q, which is not in the setting %s: add that "+
+			"key of the former system%s", event.ErrConfig, s.Path(), row.WrappingKey, keystore.KeysSetting, devHint(row))
 	}
 
 	if !bytes.Equal(wrapper.Fingerprint(row.WrappingKey), s.Fingerprints[row.WrappingKey]) {
@@ -104,8 +104,8 @@ func devHint(row *keystore.Row) string {
 		return ""
 	}
 
-	return ". dev keeps it in its data directory, in identity/personal-data-keys, where --reset deletes it: copy that " +
-		"file to another place, and name the copy with --personal-data-keys-file"
+	return ". dev keeps it in its data directory, in identity/personal-data-keys, where --reset deletes it: copy " +
+		"that file to another place, and name the copy with --personal-data-keys-file"
 }
 
 // prepareTables creates the tables if necessary, and records the wrapping keys.

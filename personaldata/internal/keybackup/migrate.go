@@ -161,9 +161,9 @@ func (m *migration) checkUpcast(encrypted *event.Envelope) error {
 // warnings returns a sentence for each entry of m.unmarked, sorted.
 func (m *migration) warnings() (sentences []string) {
 	for source, events := range m.unmarked {
-		sentences = append(sentences, fmt.Sprintf("Warning: in %d events of the old type %s, the value of the personal "+
-			"field %s does not come from a marked field, so it is not encrypted and cannot be erased. Unless the value "+
-			"is a default, mark the old type's field, and restore again into an empty system.",
+		sentences = append(sentences, fmt.Sprintf("Warning: in %d events of the old type %s, the value of the "+
+			"personal field %s does not come from a marked field, so it is not encrypted and cannot be erased. "+
+			"Unless the value is a default, mark the old type's field, and restore again into an empty system.",
 			events, source.eventType, source.field))
 	}
 

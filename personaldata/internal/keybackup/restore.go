@@ -96,7 +96,8 @@ func (r *restorer) check(ctx context.Context, from app.KeySource) (err error) {
 	}
 
 	return fmt.Errorf("%w: nothing was restored, because %s %s: name the latest key file with --key-file; if these "+
-		"keys are lost, add --accept-lost-keys, and their personal fields read as empty", event.ErrConfig, places, &missing)
+		"keys are lost, add --accept-lost-keys, and their personal fields read as empty",
+		event.ErrConfig, places, &missing)
 }
 
 // checkExistingKeys checks the wrapping keys against the keys that PostgreSQL has kept from a former system.

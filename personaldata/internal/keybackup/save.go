@@ -112,7 +112,8 @@ func (s *successor) checkEvents(ctx context.Context, table *keystore.Reader, eve
 	if missing.count > 0 {
 		return fmt.Errorf("%w: PostgreSQL lacks %s, so the backup could not be restored: check that postgres.url is "+
 			"the system's primary database; if that database was restored to an earlier time, run `cqrsflow "+
-			"personal-data import-keys %s` (docs/runbook/missing-keys.md)", event.ErrCorrupt, &missing, s.described.Path)
+			"personal-data import-keys %s` (docs/runbook/missing-keys.md)",
+			event.ErrCorrupt, &missing, s.described.Path)
 	}
 
 	return nil

@@ -199,7 +199,8 @@ func TestVerify(t *testing.T) {
 
 	// verify has no server and no wrapping key.
 	verify := func(flags ...string) (string, error) {
-		output, err := command(t, "hotel", nil, append([]string{"backup", dir, "--verify"}, flags...)...).CombinedOutput()
+		args := append([]string{"backup", dir, "--verify"}, flags...)
+		output, err := command(t, "hotel", nil, args...).CombinedOutput()
 		return string(output), err
 	}
 

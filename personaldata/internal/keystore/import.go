@@ -129,7 +129,9 @@ func columnsOf(rows []Row) []any {
 		}
 	}
 
-	return []any{ids, versions, recordedTimes, erasedTimes, tenants, aggregates, streams, subjects, wrappingKeys, wrapped}
+	return []any{
+		ids, versions, recordedTimes, erasedTimes, tenants, aggregates, streams, subjects, wrappingKeys, wrapped,
+	}
 }
 
 // Erased returns the keys among ids that have been destroyed.
