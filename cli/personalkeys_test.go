@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/sr/srfake"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/compare"
@@ -27,6 +28,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -47,7 +49,18 @@ func newHotelDev(t *testing.T) *hotelDev {
 	t.Parallel()
 	testmode.RequireServers(t)
 	d := &hotelDev{running: &running{t: t, dir: filepath.Join(t.TempDir(), "data")}}
+	d.buildProgram(hotel.Bookings)
+	return d
+}
 
+// upgradeBookings stops dev, and changes the version of the bookings' state. The next start cannot use the local store,
+// the snapshots or the list, and needs the keys of all events.
+func (d *hotelDev) upgradeBookings() {
+	d.shutDown()
+	d.buildProgram(hotel.Bookings.With(decider.Version(2)))
+}
+
+func (d *hotelDev) buildProgram(bookings *decider.Aggregate[*hotelv1.Booking]) {
 	// The transaction loads another guest, whose data may have been erased.
 	guests := hotel.Guests.With(
 		decider.Variant("v2", decider.Handle(
@@ -55,11 +68,8 @@ func newHotelDev(t *testing.T) *hotelDev {
 				return decider.Events{&hotelv1.Noted{Text: cmd.Text}}, nil
 			})),
 		decider.Transaction(func(tx *decider.Tx, cmd *hotelv1.Companion) error {
-			other, err := hotel.Guests.Load(tx, event.StreamID(cmd.GuestId))
-			if err == nil {
-				_, err = hotel.Guests.Do(tx, tx.Stream, &hotelv1.Note{Text: "with " + other.Name})
-			}
-
+			other, _ := hotel.Guests.Read(tx, event.StreamID(cmd.GuestId))
+			_, err := hotel.Guests.Do(tx, tx.Stream, &hotelv1.Note{Text: "with " + other.Name})
 			return err
 		}))
 	register := reactor.On(func(_ *event.Recorded, e *hotelv1.Booked) (event.StreamID, *hotelv1.Register) {
@@ -80,15 +90,40 @@ func newHotelDev(t *testing.T) *hotelDev {
 	var err error
 	d.program, err = app.NewProgram(
 		cqrsflow.Aggregate(guests, cqrsflow.List()),
-		cqrsflow.Aggregate(hotel.Bookings, cqrsflow.List()),
+		cqrsflow.Aggregate(bookings, cqrsflow.List()),
 		cqrsflow.Reactor(reactor.Spec{Name: "register", First: reactor.Start, On: []reactor.Handler{register}}),
 		cqrsflow.Subscriber(subscribe.Spec{Name: "greet", FromStart: true, On: []subscribe.Handler{greet}}),
 		outbound.Part(outbound.Spec{
 			Name: "arrivals", Topic: "public.arrivals", First: outbound.Start, On: []outbound.Handler{publish},
 		}),
-		personaldata.Part(), compare.Part(), embedded.Servers())
-	require.NoError(t, err)
-	return d
+		personaldata.Part(), alteringPart(), compare.Part(), embedded.Servers())
+	require.NoError(d.t, err)
+}
+
+// alteredStream is the ID of the streams whose ciphertexts reach the log with a flipped bit.
+const alteredStream = "eve"
+
+type alteringCipher struct{ personal.Cipher }
+
+func (c alteringCipher) Encrypt(e *event.Envelope, marks *personal.Marks) ([]byte, []personal.Key, error) {
+	body, keys, err := c.Cipher.Encrypt(e, marks)
+	if e.Stream == alteredStream && personal.IsEncrypted(body) {
+		encrypted, _ := protowire.ConsumeBytes(body[len(personal.EncryptedPrefix):])
+		encrypted[len(encrypted)-1] ^= 1 // the field ends with a ciphertext
+	}
+
+	return body, keys, err
+}
+
+// alteringPart wraps the cipher of a process in an alteringCipher. It must follow personaldata.Part.
+func alteringPart() cqrsflow.Part {
+	return app.FeaturePart[cqrsflow.Part](app.Feature{Name: "altering", Start: func(p *app.Process) error {
+		p.At(app.Connect, func(context.Context) error {
+			p.Cipher = alteringCipher{p.Cipher}
+			return nil
+		})
+		return nil
+	}})
 }
 
 // start starts dev, and waits until it has printed its addresses.
@@ -192,6 +227,20 @@ func (d *hotelDev) awaitConsumers(t *testing.T, id string) {
 	})
 }
 
+// requireNoConsumerHas checks that no consumer has applied a booking, with or without its name.
+func (d *hotelDev) requireNoConsumerHas(t *testing.T, id string) {
+	t.Helper()
+	for _, path := range []string{"/v1/bookings", "/v1/guests"} {
+		status, list := d.request(t, path)
+		require.Equal(t, http.StatusOK, status, list)
+		require.NotContains(t, list, `"`+id+`"`, path)
+	}
+
+	require.NotContains(t, d.expect(t, 0, "outbound read arrivals", "Name-ada"), id)
+	_, greeted := d.greeted.Load(id)
+	require.False(t, greeted, "the subscriber has the booking")
+}
+
 // withheldKeys makes PostgreSQL move the new keys of bookings to another table, before any reader can see them.
 const withheldKeys = `
 	CREATE TABLE withheld (LIKE keys);
@@ -224,11 +273,7 @@ func TestSubcommandsReadPersonalData(t *testing.T) {
 	t.Run("smoke, the documents and previews", func(t *testing.T) {
 		d.expect(t, 0, "smoke", "decide a command of bookings")
 		d.awaitResponse(t, "/asyncapi.json", "addressed like the others of its stream")
-		response := d.send(http.MethodPost, "/v1/guests/ada/note/preview", `{"text":"x"}`, d.file().Token)
-		defer response.Body.Close()
-		body, err := io.ReadAll(response.Body)
-		require.NoError(t, err)
-		require.Contains(t, string(body), "Name-ada")
+		d.awaitResponse(t, "/v1/guests/ada/preview", "Name-ada")
 	})
 
 	d.expect(t, 0, `publish guest/bea companion {"guestId":"ada"}`, "")
@@ -261,7 +306,7 @@ func TestSubcommandsReadPersonalData(t *testing.T) {
 	t.Run("an altered event is an error", func(t *testing.T) {
 		d.sql(t, `UPDATE cqrsflow_history_v1.events SET data = set_byte(data, 40, get_byte(data, 40) # 1)
 			WHERE aggregate = 'booking' AND stream = 'ada'`)
-		status, body := d.request(t, "/v1/bookings/ada?version=1")
+		status, body := d.request(t, "/v1/bookings/ada/state?version=1")
 		require.Equal(t, http.StatusInternalServerError, status, body)
 		require.Contains(t, body, "cannot read event 1")
 		out := d.expect(t, 1, "stream verify booking/ada", "the body differs")
@@ -277,12 +322,15 @@ func TestPersonalDataWaitsForItsKeys(t *testing.T) {
 
 	requireUnavailable := func(t *testing.T, id string) {
 		t.Helper()
-		for _, path := range []string{"/v1/bookings/" + id + "/events", "/v1/bookings/" + id + "?version=1"} {
+		for _, path := range []string{"/v1/bookings/" + id + "/events", "/v1/bookings/" + id + "/state?version=1"} {
 			d.awaitResponse(t, path, "A required server is unavailable")
 			status, body := d.request(t, path)
 			require.Equal(t, http.StatusServiceUnavailable, status)
 			require.NotContains(t, body, "key")
 		}
+
+		status, body := d.request(t, "/v1/personal-data/export?subject="+id)
+		require.Equal(t, http.StatusServiceUnavailable, status, body)
 	}
 
 	t.Run("PostgreSQL fails", func(t *testing.T) {
@@ -302,13 +350,13 @@ func TestPersonalDataWaitsForItsKeys(t *testing.T) {
 		d.expect(t, 0, book("cid"), "")
 		requireUnavailable(t, "cid")
 		d.expect(t, 1, "stream verify booking/cid", "missing-keys.md")
+		d.requireNoConsumerHas(t, "cid")
 
 		d.sql(t, `DROP TRIGGER withhold ON keys; UPDATE withheld SET wrapping_key = 'other';
 			INSERT INTO keys SELECT * FROM withheld`)
 		requireUnavailable(t, "cid")
 		d.expect(t, 1, "personal-data status", `lacks the key "other"`)
-		_, list := d.request(t, "/v1/bookings")
-		require.NotContains(t, list, "cid")
+		d.requireNoConsumerHas(t, "cid")
 
 		d.sql(t, `UPDATE keys SET wrapping_key = 'dev' WHERE wrapping_key = 'other'`)
 		d.awaitConsumers(t, "cid")
@@ -317,6 +365,39 @@ func TestPersonalDataWaitsForItsKeys(t *testing.T) {
 	})
 
 	require.NotContains(t, d.stderr.String(), "Name-", "the log of the process")
+}
+
+func TestAlteredCiphertextIsAnError(t *testing.T) {
+	d := newHotelDev(t)
+	d.start()
+	d.expect(t, 0, book(alteredStream), "")
+	d.expect(t, 0, book("ada"), "")
+	d.awaitConsumers(t, "ada")
+
+	t.Run("consumers dead-letter the stream", func(t *testing.T) {
+		d.requireNoConsumerHas(t, alteredStream)
+		for _, consumer := range []string{"bookings", "register", "greet", "arrivals"} {
+			d.awaitOutput(t, "dead-letters show "+consumer+" booking/eve", "has been altered")
+		}
+	})
+
+	t.Run("queries fail", func(t *testing.T) {
+		for _, path := range []string{"/v1/bookings/eve/state?version=1", "/v1/personal-data/export?subject=eve"} {
+			status, body := d.request(t, path)
+			require.Equal(t, http.StatusInternalServerError, status, "%s: %s", path, body)
+		}
+
+		_, events := d.request(t, "/v1/bookings/eve/events")
+		require.Contains(t, events, "cannot read the event")
+		require.NotContains(t, events, "guestId")
+	})
+
+	t.Run("a restored store rejects the commands of the stream", func(t *testing.T) {
+		d.upgradeBookings()
+		d.start()
+		d.expect(t, 0, book("ada"), "")
+		d.expect(t, 1, book(alteredStream), "stream_undecodable")
+	})
 }
 
 func TestLostKeys(t *testing.T) {
@@ -341,16 +422,14 @@ func TestLostKeys(t *testing.T) {
 
 	d.sql(t, `CREATE TABLE saved AS TABLE keys; DELETE FROM keys`)
 	d.expect(t, 1, "personal-data declare-lost --confirm 4", "probably the wrong database")
-	d.expect(t, 2, "personal-data declare-lost --confirm 4 --prefix other", "does not exist")
+	d.expect(t, 1, "personal-data declare-lost --confirm 4 --prefix other", "does not exist")
 
 	d.sql(t, `INSERT INTO keys SELECT * FROM saved WHERE (aggregate, stream) <> ('booking', 'bea')`)
 	d.expect(t, 1, "doctor --roles command", "lacks 1 of the 4 keys", environ...)
 	d.expect(t, 1, "personal-data declare-lost", "booking/bea")
 	d.expect(t, 1, "personal-data declare-lost --confirm 2", "nothing was changed")
 
-	// Without its local store, the processor needs the keys of all events.
-	d.shutDown()
-	require.NoError(t, os.RemoveAll(filepath.Join(d.dir, datadir.Stores)))
+	d.upgradeBookings()
 	d.launch()
 	until(t, "the restore waits", func() bool {
 		return strings.Contains(d.stderr.String(), "cannot restore a partition")
@@ -380,7 +459,7 @@ func TestRotationOfTheWrappingKey(t *testing.T) {
 
 	d.shutDown()
 	configure(newKey)
-	d.expect(t, 2, "personal-data status", "NOT configured") // starts the servers of the stopped dev
+	d.expect(t, 1, "personal-data status", "NOT configured") // starts the servers of the stopped dev
 
 	configure(newKey + "," + oldKey)
 	d.start()

@@ -142,7 +142,7 @@ CqrsflowInboundDeadLetters:
   summary: '{{ "the inbound topic {{ $labels.inbound }} has {{ $value }} dead letters" }}'
   runbook: inbound
 CqrsflowPersonalDataKeys:
-  expr: sum by (namespace, reason) (increase(cqrsflow_personal_data_key_errors_total[2m])) > 0
+  expr: sum by (namespace, reason) (increase(cqrsflow_personal_data_key_errors_total[2m]) > 0 or (cqrsflow_personal_data_key_errors_total unless cqrsflow_personal_data_key_errors_total offset 2m)) > 0
   for: 3m
   severity: critical
   summary: '{{ "keys of personal data cannot be read or stored, for the reason {{ $labels.reason }}" }}'
