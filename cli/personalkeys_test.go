@@ -273,7 +273,7 @@ func TestSubcommandsReadPersonalData(t *testing.T) {
 	t.Run("smoke, the documents and previews", func(t *testing.T) {
 		d.expect(t, 0, "smoke", "decide a command of bookings")
 		d.awaitResponse(t, "/asyncapi.json", "addressed like the others of its stream")
-		d.awaitResponse(t, "/v1/guests/ada/preview", "Name-ada")
+		d.awaitResponse(t, "/v1/guests/ada/preview", `"accepted":true`)
 	})
 
 	d.expect(t, 0, `publish guest/bea companion {"guestId":"ada"}`, "")
@@ -337,6 +337,7 @@ func TestPersonalDataWaitsForItsKeys(t *testing.T) {
 		d.sql(t, `ALTER TABLE keys RENAME TO away`)
 		d.expect(t, 0, book("bea")+" --wait 0", "")
 		requireUnavailable(t, "ada")
+		d.expect(t, 1, "compare guest", "read the keys of personal data")
 		d.awaitOutput(t, "ready", "their keys cannot be stored")
 		until(t, "a transaction is aborted", func() bool { return strings.Contains(d.stderr.String(), "was aborted") })
 
@@ -420,11 +421,18 @@ func TestLostKeys(t *testing.T) {
 	require.Contains(t, out, "no synchronous standby")
 	d.expect(t, 1, "doctor --roles command", "the role command needs postgres.url", environ[0])
 
-	d.sql(t, `CREATE TABLE saved AS TABLE keys; DELETE FROM keys`)
+	backups := t.TempDir()
+	keyFile := filepath.Join(backups, "hotel.keys")
+	d.expect(t, 0, "backup "+filepath.Join(backups, "events")+" --key-file "+keyFile, "")
+
+	d.sql(t, `DELETE FROM keys`)
 	d.expect(t, 1, "personal-data declare-lost --confirm 4", "probably the wrong database")
 	d.expect(t, 1, "personal-data declare-lost --confirm 4 --prefix other", "does not exist")
 
-	d.sql(t, `INSERT INTO keys SELECT * FROM saved WHERE (aggregate, stream) <> ('booking', 'bea')`)
+	d.expect(t, 0, "personal-data import-keys "+keyFile, "of which 4 were new")
+	d.awaitResponse(t, "/v1/bookings/bea/events", "Name-bea")
+
+	d.sql(t, `DELETE FROM keys WHERE (aggregate, stream) = ('booking', 'bea')`)
 	d.expect(t, 1, "doctor --roles command", "lacks 1 of the 4 keys", environ...)
 	d.expect(t, 1, "personal-data declare-lost", "booking/bea")
 	d.expect(t, 1, "personal-data declare-lost --confirm 2", "nothing was changed")
@@ -443,6 +451,10 @@ func TestLostKeys(t *testing.T) {
 	require.Equal(t, http.StatusOK, status)
 	require.NotContains(t, body, "Name-bea")
 	d.awaitResponse(t, "/v1/bookings/ada/events", "Name-ada")
+
+	// A key that turns up later is live again.
+	d.expect(t, 0, "personal-data import-keys "+keyFile, "of which 1 were new")
+	d.awaitResponse(t, "/v1/bookings/bea/events", "Name-bea")
 }
 
 func TestRotationOfTheWrappingKey(t *testing.T) {
@@ -460,6 +472,11 @@ func TestRotationOfTheWrappingKey(t *testing.T) {
 	d.shutDown()
 	configure(newKey)
 	d.expect(t, 1, "personal-data status", "NOT configured") // starts the servers of the stopped dev
+
+	configure(strings.Replace(newKey, "next:", "dev:", 1))
+	d.launch()
+	require.NotZero(t, d.wait(), "the exit code with a wrong wrapping key")
+	require.Contains(t, d.stderr.String(), "is not the key that this system has used")
 
 	configure(newKey + "," + oldKey)
 	d.start()
