@@ -354,7 +354,7 @@ func TestPersonalDataWaitsForItsKeys(t *testing.T) {
 		d.requireNoConsumerHas(t, "cid")
 
 		d.sql(t, `DROP TRIGGER withhold ON keys; UPDATE withheld SET wrapping_key = 'other';
-			INSERT INTO keys SELECT * FROM withheld`)
+			INSERT INTO wrapping_keys (id, fingerprint) VALUES ('other', 'x'); INSERT INTO keys SELECT * FROM withheld`)
 		requireUnavailable(t, "cid")
 		d.expect(t, 1, "personal-data status", `lacks the key "other"`)
 		d.requireNoConsumerHas(t, "cid")

@@ -21,7 +21,7 @@ type importKeysCmd struct {
 
 // nextStepsAfterImport explains what an operator must do after an import.
 const nextStepsAfterImport = `Keys that are newer than the file may still be missing: personal-data declare-lost lists them.
-Repeat all erasures that were requested while keys were missing, because they could not find these streams.
+Repeat all erasures that were requested while keys were missing, because they may have missed these streams.
 `
 
 // Run does not use withStore, because the tables do not exist yet if the database is new.

@@ -35,7 +35,7 @@ type lostKeys struct {
 // nextStepsAfterLostKeys explains what an operator must do after keys were declared lost.
 const nextStepsAfterLostKeys = `Readers now continue, and get empty fields from these events.
 Current states and rows may still contain the data, but lose it when they are rebuilt.
-Repeat all erasures since the keys went missing, because they could not find these streams.
+Repeat all erasures since the keys went missing, because they may have missed these streams.
 docs/runbook/missing-keys.md explains how to save or erase the remaining data.
 `
 
