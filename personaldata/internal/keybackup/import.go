@@ -82,7 +82,8 @@ func (s source) check(ctx context.Context, wrapper *keystore.Wrapper) (ids []enc
 func (s source) checkKey(row *keystore.Row, wrapper *keystore.Wrapper) error {
 	if wrapper == nil || wrapper.Fingerprint(row.WrappingKey) == nil {
 		return fmt.Errorf("%w: the key file %s needs the wrapping key %q, which is not in the setting %s: add that "+
-			"key of the former system%s", event.ErrConfig, s.Path(), row.WrappingKey, keystore.KeysSetting, devHint(row))
+			"key of the former system%s",
+			event.ErrConfig, s.Path(), row.WrappingKey, keystore.KeysSetting, devHint(row))
 	}
 
 	if !bytes.Equal(wrapper.Fingerprint(row.WrappingKey), s.Fingerprints[row.WrappingKey]) {
