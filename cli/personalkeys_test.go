@@ -281,7 +281,7 @@ func TestSubcommandsReadPersonalData(t *testing.T) {
 	t.Run("compare", func(t *testing.T) {
 		out := d.expect(t, 0, "compare guest --json", `"deterministic": true`)
 		require.Contains(t, out, `"commands": 4`)
-		require.Contains(t, out, "clear text")
+		require.Contains(t, out, "omit the bodies")
 	})
 
 	d.expect(t, 0, `publish guest/ada forget-personal-data {}`, "")

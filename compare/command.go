@@ -59,8 +59,8 @@ func (c *compareCmd) Run(e *subcommand.Env) error {
 	defer release()
 	cfg.Cipher = cipher
 	if cfg.Log.Personal {
-		fmt.Fprintln(e.Stderr, "The examples in this report contain personal data as clear text. "+
-			"An erasure does not reach copies of the report.")
+		fmt.Fprintln(e.Stderr, "The examples in this report omit the bodies of commands and events, "+
+			"because they can contain personal data that has been erased.")
 	}
 
 	bar := progress.New(e.Stderr).Bar("replaying", 0)

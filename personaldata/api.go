@@ -120,8 +120,9 @@ func (s service) parseTarget(ctx context.Context, subject, stream string) (targe
 		target, err = s.subjectTarget(ctx, subject)
 	case subject != "":
 		return target, apicore.Malformed("stream", "cannot be combined with subject")
-	case !isStream:
-		return target, apicore.Malformed("stream", "must be AGGREGATE/ID, such as order/o-1")
+	case !isStream && s.Program.HasPersonalFields():
+		return target, apicore.Malformed("stream",
+			"must be AGGREGATE/ID, where AGGREGATE is one of "+strings.Join(s.personalTypeNames(), ", "))
 	default:
 		param = "stream"
 		target, err = s.streamTarget(ctx, aggregate, event.StreamID(id))

@@ -1,9 +1,11 @@
 package personaldata
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"time"
@@ -34,6 +36,10 @@ func (f *apiFlags) call(env *subcommand.Env, method, path string, query url.Valu
 	err = subcommand.API(settings).Call(ctx, method, path, query, nil, result)
 	if problem, ok := errors.AsType[*subcommand.Problem](err); ok && problem.Code == apicore.CodeNoTenant {
 		return subcommand.UsageError{Err: errors.New("the data belongs to tenants; name one with --tenant")}
+	}
+
+	if err != nil && path == erasePath {
+		return explainUnfinished(ctx, err)
 	}
 
 	return err
@@ -82,6 +88,25 @@ func (c *eraseCmd) Run(env *subcommand.Env) error {
 	}
 
 	return nil
+}
+
+// explainUnfinished adds to the error of a request for an erasure that the erasure may have begun, unless the request
+// was certainly not carried out.
+func explainUnfinished(ctx context.Context, err error) error {
+	const advice = "the erasure may have begun; repeat the command to finish it and to get the receipt"
+	if ctx.Err() != nil { // err is not wrapped, because context.Canceled would be reported as a normal stop
+		return errors.New("interrupted: " + advice)
+	}
+
+	if problem, ok := errors.AsType[*subcommand.Problem](err); ok && problem.Status < http.StatusInternalServerError {
+		return err
+	}
+
+	if netErr, ok := errors.AsType[*net.OpError](err); ok && netErr.Op == "dial" {
+		return err
+	}
+
+	return fmt.Errorf("%s: %w", advice, err)
 }
 
 type exportCmd struct {

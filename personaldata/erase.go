@@ -72,19 +72,9 @@ func (s service) erase(ctx context.Context, target erasure.Target, wait time.Dur
 	log := s.auditLog(ctx, target)
 	log.Info("erasing personal data")
 
-	waitCtx, cancel := context.WithTimeout(ctx, wait)
-	defer cancel()
-	run := s.newAttempt(target)
-	if err := run.forget(ctx, waitCtx); err != nil {
-		return Receipt{}, err
-	}
-
-	if err := run.awaitReadModels(ctx, waitCtx); err != nil {
-		return Receipt{}, err
-	}
-
-	receipt, err := run.receipt(ctx)
+	receipt, err := s.newAttempt(target).run(ctx, wait)
 	if err != nil {
+		log.Warn("an erasure has failed or was interrupted, and must be repeated", "error", err)
 		return Receipt{}, err
 	}
 
@@ -117,7 +107,13 @@ func (s service) preview(ctx context.Context, target erasure.Target, wait time.D
 	if !indexed {
 		receipt.Pending = append(receipt.Pending, indexIsBehind)
 	} else if len(streams) == 0 {
+		remains, err := findRejectedRemainders(ctx, s.Process)
+		if err != nil {
+			return Receipt{}, err
+		}
+
 		receipt.Status = StatusNoData
+		receipt.Remains = append(remains, receipt.Remains...)
 	}
 
 	return receipt, nil
@@ -188,6 +184,21 @@ type sentForget struct {
 
 func (s service) newAttempt(target erasure.Target) *attempt {
 	return &attempt{service: s, target: target, sent: map[streamName]*sentForget{}}
+}
+
+// run erases the target, waits for the read models, and returns the receipt.
+func (a *attempt) run(ctx context.Context, wait time.Duration) (Receipt, error) {
+	waitCtx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	if err := a.forget(ctx, waitCtx); err != nil {
+		return Receipt{}, err
+	}
+
+	if err := a.awaitReadModels(ctx, waitCtx); err != nil {
+		return Receipt{}, err
+	}
+
+	return a.receipt(ctx)
 }
 
 // forget appends a Forgotten event to each stream that needs one, and waits until its keys are destroyed.

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"fmt"
 	"log/slog"
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync"
@@ -169,6 +171,7 @@ func TestEraseWithMissingKey(t *testing.T) {
 	_, err := personaldata.Export(ctx, s.App, "g-1")
 	require.ErrorIs(t, err, event.ErrUnavailable)
 	require.ErrorContains(t, err, "it is not in PostgreSQL")
+	assert.Contains(t, s.logged(), `msg="an export of personal data has failed"`)
 
 	receipt := mustErase(shortly(t), t, s.App, "g-1", personaldata.StatusPending)
 	assert.Contains(t, pendingOf(receipt), "stream booking/b-1", "the role command does not run")
@@ -331,6 +334,8 @@ func TestEraseInApplication(t *testing.T) {
 			{"admin", erase + "stream=stay/http", 403, "tenant_required"},
 			{"acme/admin", erase, 400, "subject"},
 			{"acme/admin", erase + "subject=http&stream=stay/http", 400, "stream"},
+			{"acme/admin", erase + "stream=http", 400, "one of member, stay"},
+			{"acme/admin", "GET /v1/personal-data/preview?subject=nobody", 200, `"place":"commands"`},
 			{"acme/admin", erase + "subject=http&dryRun=true", 400, "dryRun"},
 			{"acme/admin", erase + "subject=http&wait=1h", 400, "wait"},
 			{"globex/admin", erase + "subject=http", 200, `"status":"no_data"`},
@@ -346,7 +351,40 @@ func TestEraseInApplication(t *testing.T) {
 		}
 
 		assert.Contains(t, s.logged(), `msg="erasing personal data" principal=user:acme/admin tenant=acme subject=http`)
+		assert.Contains(t, s.logged(), `principal=user:acme/admin tenant=acme subject=http status=complete streams=1`)
 		assert.Contains(t, s.logged(), `msg="exported personal data" principal=user:acme/officer tenant=acme subject=http`)
+	})
+
+	t.Run("recorded commands and outcomes reveal nothing", func(t *testing.T) {
+		book := func(key, header, value string) *httptest.ResponseRecorder {
+			body := strings.NewReader(`{"guestId": "sent", "contact": {"name": "` + name + `"}}`)
+			r := httptest.NewRequest(http.MethodPost, "/v1/stays/sent/book", body)
+			r.Header.Set("Login", "acme/admin")
+			r.Header.Set("Content-Type", "application/json")
+			r.Header.Set("Idempotency-Key", key)
+			r.Header.Set(header, value)
+			w := httptest.NewRecorder()
+			s.ServeHTTP(w, r)
+			return w
+		}
+		require.Contains(t, book("accepted", "Cqrs-Await", "hotel.v1.Booked").Body.String(), name)
+		require.Contains(t, book("conflict", "If-Match", `"9"`).Body.String(), `"outcome":"conflict"`)
+		mustErase(acme, t, s.App, "sent", personaldata.StatusComplete)
+
+		for _, key := range []string{"accepted", "conflict"} {
+			var body string
+			require.Eventually(t, func() bool { // the history applies outcomes separately from events
+				response := serveAs(s.App, "acme/admin", "GET /v1/stays/sent/commands/"+key+"?content=true")
+				body = response.Body.String()
+				return response.Code == http.StatusOK
+			}, erasureTimeout, erasureTick, "the command %q has no outcome", key)
+			assert.Contains(t, body, `"data":null,"withheld":"The body is not shown`)
+			assert.NotContains(t, body, name)
+		}
+
+		repeated := book("accepted", "Cqrs-Await", "hotel.v1.Booked").Body.String()
+		assert.Contains(t, repeated, `"data":{"guestId":"sent"`)
+		assert.NotContains(t, repeated, name)
 	})
 
 	t.Run("a permission for all commands does not include Forget", func(t *testing.T) {
@@ -416,7 +454,8 @@ func TestEraseInApplication(t *testing.T) {
 			{"erase --stream stay/cli --yes --json", `"status": "complete"`, nil},
 			{"export cli --json", `"streams": []`, new(subcommand.Failed)},
 		} {
-			output, err := runPersonalData(t, parts, step.args+" --tenant acme --token t --server "+server.URL)
+			args := step.args + " --tenant acme --token t --server " + server.URL
+			output, err := runPersonalData(t.Context(), t, parts, args)
 			assert.Contains(t, output, step.output, step.args)
 			if step.err == nil {
 				assert.NoError(t, err, step.args)
@@ -451,8 +490,52 @@ func TestEraseInApplication(t *testing.T) {
 	assert.NotContains(t, s.logged(), name)
 }
 
+func TestEraseCommandWithoutReceipt(t *testing.T) {
+	respondWith := func(status int) http.HandlerFunc {
+		return func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(status)
+			fmt.Fprintf(w, `{"status": %d, "code": "some_code"}`, status)
+		}
+	}
+	die := func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
+	interruptible, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	awaitInterrupt := func(_ http.ResponseWriter, r *http.Request) {
+		interrupt()
+		<-r.Context().Done()
+	}
+
+	for _, test := range []struct {
+		name, flag   string
+		ctx          context.Context
+		handler      http.HandlerFunc
+		mayHaveBegun bool
+	}{
+		{"interrupted", "--yes", interruptible, awaitInterrupt, true},
+		{"the server dies", "--yes", t.Context(), die, true},
+		{"the server fails", "--yes", t.Context(), respondWith(http.StatusServiceUnavailable), true},
+		{"denied", "--yes", t.Context(), respondWith(http.StatusForbidden), false},
+		{"no server", "--yes", t.Context(), nil, false},
+		{"preview", "--dry-run", t.Context(), die, false},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			server := httptest.NewServer(test.handler)
+			defer server.Close()
+			if test.handler == nil {
+				server.Close()
+			}
+
+			args := "erase g-1 --token t --server " + server.URL + " " + test.flag
+			_, err := runPersonalData(test.ctx, t, hotel.Parts(), args)
+			require.Error(t, err)
+			assert.NotErrorIs(t, err, context.Canceled)
+			assert.Equal(t, test.mayHaveBegun, strings.Contains(err.Error(), "may have begun; repeat"), "got %v", err)
+		})
+	}
+}
+
 // runPersonalData runs a subcommand of the group personal-data, and returns its standard output.
-func runPersonalData(t *testing.T, parts []cqrsflow.Part, args string) (string, error) {
+func runPersonalData(ctx context.Context, t *testing.T, parts []cqrsflow.Part, args string) (string, error) {
 	t.Helper()
 	program, err := internalapp.NewProgram(append(parts, personaldata.Part())...)
 	require.NoError(t, err)
@@ -462,6 +545,6 @@ func runPersonalData(t *testing.T, parts []cqrsflow.Part, args string) (string, 
 	require.NoError(t, err)
 
 	var stdout, stderr bytes.Buffer
-	err = parsed.Run(&subcommand.Env{Stdout: &stdout, Stderr: &stderr, Program: program, Ctx: t.Context()})
+	err = parsed.Run(&subcommand.Env{Stdout: &stdout, Stderr: &stderr, Program: program, Ctx: ctx})
 	return stdout.String(), err
 }

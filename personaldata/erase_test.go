@@ -159,6 +159,7 @@ func TestErase(t *testing.T) {
 		}, receipt.Streams)
 		assert.WithinDuration(t, cqrsflowtest.Now(t), receipt.ErasedAt, time.Minute)
 		assert.Subset(t, placesOf(receipt), []string{"commands", "outcomes", "snapshots", "key-file", "postgres-keys"})
+		assert.Contains(t, placesOf(receipt), "postgres-statistics")
 		assert.Zero(t, liveKeysOf(t, app, "erase-1"))
 	})
 
@@ -227,12 +228,43 @@ func TestEraseWithoutData(t *testing.T) {
 	app := sharedApp(t)
 	receipt := mustErase(t.Context(), t, app, "mistyped", personaldata.StatusNoData)
 	assert.Contains(t, receipt.String(), `No personal data of the subject "mistyped" was found`)
+	assert.Equal(t, []string{"commands", "outcomes"}, placesOf(receipt), "the places of rejected commands")
 
 	_, err := personaldata.Erase(t.Context(), app, "")
 	assert.ErrorIs(t, err, event.ErrInvalid)
 
 	_, err = personaldata.EraseStream(t.Context(), app, "boking", "b-1")
 	assert.ErrorContains(t, err, "there are guest, booking")
+}
+
+func TestListsHaveNoStatisticsOfStates(t *testing.T) {
+	app := sharedApp(t)
+	ctx := t.Context()
+	after := mustSend(ctx, t, app, hotel.Bookings, "sampled", bookingOf("sampled", "Ada"))
+	mustList(ctx, t, app, hotel.Bookings, after)
+	mustExec(t, app, `ANALYZE cqrsflow_bookings_v1.states`)
+
+	pool, err := app.Pool(ctx)
+	require.NoError(t, err)
+	var columns []string
+	const sql = `SELECT array_agg(attname::text) FROM pg_stats
+		WHERE schemaname = 'cqrsflow_bookings_v1' AND tablename = 'states'`
+	require.NoError(t, pool.QueryRow(ctx, sql).Scan(&columns))
+	assert.ElementsMatch(t, []string{"id", "tenant", "version", "created_at", "updated_at", "bytes"}, columns)
+}
+
+func TestReceiptTextIsShort(t *testing.T) {
+	receipt := personaldata.Receipt{Streams: make([]personaldata.ErasedStream, 1500)}
+	for range 1000 {
+		receipt.Pending = append(receipt.Pending, personaldata.Pending{Kind: personaldata.PendingStream})
+	}
+
+	otherKind := personaldata.Pending{Kind: personaldata.PendingReadModel, Description: "last"}
+	receipt.Pending = append(receipt.Pending, otherKind)
+	text := receipt.String()
+	assert.Less(t, strings.Count(text, "\n"), 50)
+	assert.Contains(t, text, "and 1480 more; the receipt as JSON (--json) lists all")
+	assert.Contains(t, text, "last\n  and 980 more")
 }
 
 func TestEraseStream(t *testing.T) {

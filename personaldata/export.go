@@ -66,7 +66,7 @@ type ExportedEvent struct {
 
 // Export returns the personal data of a subject in all streams of the tenant in ctx (GDPR, Articles 15 and 20). Without
 // a tenant, it reads the streams that belong to no tenant. The result contains neither the personal fields of other
-// subjects, nor the fields with their IDs.
+// subjects, nor the fields with their IDs. It also lacks the fields of events whose keys an operator has declared lost.
 //
 // The result includes all commands that were accepted before the call, and is never partial. If the read models do not
 // catch up in time, the error wraps query.ErrBehind. If a key is missing, it wraps event.ErrUnavailable. The principal
@@ -93,6 +93,19 @@ func (s service) export(ctx context.Context, target erasure.Target, wait time.Du
 		return SubjectData{}, err
 	}
 
+	log := s.auditLog(ctx, target)
+	data, err := s.collect(ctx, target, wait)
+	if err != nil {
+		log.Warn("an export of personal data has failed", "error", err)
+		return SubjectData{}, err
+	}
+
+	log.Info("exported personal data", "streams", len(data.Streams))
+	return data, nil
+}
+
+// collect implements export, but checks no permission.
+func (s service) collect(ctx context.Context, target erasure.Target, wait time.Duration) (SubjectData, error) {
 	if err := s.awaitExportable(ctx, wait); err != nil {
 		return SubjectData{}, err
 	}
@@ -124,7 +137,6 @@ func (s service) export(ctx context.Context, target erasure.Target, wait time.Du
 		}
 	}
 
-	s.auditLog(ctx, target).Info("exported personal data", "streams", len(data.Streams))
 	return data, nil
 }
 

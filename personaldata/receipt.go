@@ -38,7 +38,8 @@ const (
 	StatusComplete Status = "complete"
 	// StatusPending means that the erasure is not finished. Repeat it to continue, and to get a new receipt.
 	StatusPending Status = "pending"
-	// StatusNoData means that no stream has or had such data. The ID or the tenant may be wrong.
+	// StatusNoData means that no stream has or had such data. The ID or the tenant may be wrong. Rejected
+	// commands are not searched, so the receipt lists the places that can contain them.
 	StatusNoData Status = "no_data"
 	// StatusPreview means that the receipt only lists the streams, and that nothing was erased.
 	StatusPreview Status = "preview"
@@ -122,12 +123,14 @@ func (a *attempt) receipt(ctx context.Context) (Receipt, error) {
 		}
 
 		receipt.Pending = append(receipt.Pending, slices.Concat(a.behind, deadLetters, unencryptedEvents(a.streams))...)
-		if receipt.Remains, err = a.remains(ctx, receipt.ErasedAt); err != nil {
-			return Receipt{}, err
-		}
 	}
 
-	receipt.Remains = append(receipt.Remains, a.otherScopes(a.target)...)
+	remains, err := a.remains(ctx, receipt.ErasedAt)
+	if err != nil {
+		return Receipt{}, err
+	}
+
+	receipt.Remains = slices.Concat(remains, a.otherScopes(a.target))
 	switch {
 	case len(receipt.Pending) > 0:
 		receipt.Status = StatusPending
@@ -159,8 +162,12 @@ func unencryptedEvents(streams []erasure.Stream) []Pending {
 	}}
 }
 
-// remains returns the places in which the data of an attempt's streams can still exist.
+// remains returns the places in which the data of an attempt's target can still exist.
 func (a *attempt) remains(ctx context.Context, erasedAt time.Time) ([]Remainder, error) {
+	if len(a.streams) == 0 {
+		return findRejectedRemainders(ctx, a.Process)
+	}
+
 	var logs []string
 	for _, stream := range a.streams {
 		if address, known := a.addressOf(a.target.Tenant, stream); known && !slices.Contains(logs, address.Log()) {
@@ -256,7 +263,11 @@ func (s service) otherScopes(target erasure.Target) []Remainder {
 	}
 }
 
-// String returns the receipt as several lines of text for people.
+// maxListed limits the streams in the text of a receipt, and the pending steps of each kind.
+const maxListed = 20
+
+// String returns the receipt as several lines of text for people. It lists only the first 20 streams, and the first 20
+// pending steps of each kind.
 func (r Receipt) String() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "%s\n", r.headline())
@@ -268,19 +279,29 @@ func (r Receipt) String() string {
 		text.WriteString("\nStreams:\n")
 	}
 
-	for _, stream := range r.Streams {
+	for _, stream := range r.Streams[:min(len(r.Streams), maxListed)] {
 		fmt.Fprintf(&text, "  %s/%s: keys destroyed %d, keys remaining %d, unencrypted events %d\n",
 			stream.Aggregate, stream.ID, stream.DestroyedKeys, stream.RemainingKeys, stream.UnencryptedEvents)
 	}
 
+	writeOmitted(&text, len(r.Streams)-maxListed)
 	if len(r.Pending) > 0 {
 		text.WriteString("\nPending:\n")
 	}
 
+	listed := map[PendingKind]int{}
+	omitted := 0
 	for _, pending := range r.Pending {
+		if listed[pending.Kind] == maxListed {
+			omitted++
+			continue
+		}
+
+		listed[pending.Kind]++
 		fmt.Fprintf(&text, "  %s\n", pending.Description)
 	}
 
+	writeOmitted(&text, omitted)
 	if len(r.Remains) > 0 {
 		text.WriteString("\nThe data can remain in:\n")
 	}
@@ -295,6 +316,13 @@ func (r Receipt) String() string {
 	}
 
 	return text.String()
+}
+
+// writeOmitted ends a list with the number of its omitted entries, if that number is positive.
+func writeOmitted(text *strings.Builder, omitted int) {
+	if omitted > 0 {
+		fmt.Fprintf(text, "  and %d more; the receipt as JSON (--json) lists all\n", omitted)
+	}
 }
 
 // headline returns a sentence with the target and the status.

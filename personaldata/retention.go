@@ -21,6 +21,7 @@ const (
 	placeVersion        = "projection-version"
 	placeSearchFiles    = "search-index-files"
 	placePostgresFiles  = "postgres-files"
+	placeStatistics     = "postgres-statistics"
 	placeInboundRecords = "inbound-records"
 )
 
@@ -39,7 +40,7 @@ func findRemainders(ctx context.Context, p *app.Process, logs []string, erasedAt
 
 	remainders, err := findTopicRemainders(ctx, p, logs, erasedAt)
 	if err != nil {
-		return nil, fmt.Errorf("read the retention of the topics: %w", err)
+		return nil, err
 	}
 
 	remainders = append(remainders, Remainder{
@@ -62,23 +63,46 @@ func findRemainders(ctx context.Context, p *app.Process, logs []string, erasedAt
 			"until it reuses the space, and in its write-ahead log and its own backups. " +
 			"VACUUM FULL rewrites the files.",
 	})
-	if len(p.Program.Inbounds()) > 0 {
-		remainders = append(remainders, Remainder{
-			Place: placeInboundRecords,
-			Description: "Records of inbound topics that wait or are dead letters are stored unchanged until " +
-				"they are processed or dropped. `cqrsflow dead-letters list` shows them. " +
-				"Backups that were taken in the meantime keep them.",
-		})
-	}
-
-	return remainders, nil
+	remainders = append(remainders, Remainder{
+		Place: placeStatistics,
+		Description: "PostgreSQL's planner statistics (pg_stats) can contain samples of old values from lists and " +
+			"projections. ANALYZE replaces them, unless the table is empty. VACUUM FULL does not.",
+	})
+	return append(remainders, inboundRemainders(p)...), nil
 }
 
-// findTopicRemainders returns one remainder each for the commands, the outcomes and the snapshots of the logs.
+// findRejectedRemainders returns the places that can contain the data of a subject that no stream has, because its
+// commands were not accepted. The dates hold for commands that were sent until now. The errors are those of
+// findRemainders.
+func findRejectedRemainders(ctx context.Context, p *app.Process) ([]Remainder, error) {
+	remainders, err := findTopicRemainders(ctx, p, nil, p.Now().UTC())
+	if err != nil {
+		return nil, err
+	}
+
+	return append(remainders, inboundRemainders(p)...), nil
+}
+
+// inboundRemainders returns the remainder for the stored records of inbound topics, if the program has inbounds.
+func inboundRemainders(p *app.Process) []Remainder {
+	if len(p.Program.Inbounds()) == 0 {
+		return nil
+	}
+
+	return []Remainder{{
+		Place: placeInboundRecords,
+		Description: "Records of inbound topics that wait or are dead letters are stored unchanged until " +
+			"they are processed or dropped. `cqrsflow dead-letters list` shows them. " +
+			"Backups that were taken in the meantime keep them.",
+	}}
+}
+
+// findTopicRemainders returns one remainder each for commands and outcomes, and one for the snapshots of the logs, if
+// there are any logs. The first two also cover all other logs with personal data, which may have rejected commands.
 func findTopicRemainders(ctx context.Context, p *app.Process, logs []string, erasedAt time.Time) ([]Remainder, error) {
 	lifetimes, err := p.Program.Topology(p.Client, p.Settings).Lifetimes(ctx)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("read the retention of the topics: %w", err)
 	}
 
 	if p.Local {
@@ -90,18 +114,25 @@ func findTopicRemainders(ctx context.Context, p *app.Process, logs []string, era
 	}
 
 	var commands, outcomes, snapshots []topology.Lifetime
-	for _, log := range logs {
+	for _, log := range slices.Concat(logs, p.Program.PersonalLogs()) {
 		topics := topology.TopicsOf(p.Settings.General.Prefix, log)
 		commands = append(commands, lifetimes[topics.Commands])
 		outcomes = append(outcomes, lifetimes[topics.Outcomes])
-		snapshots = append(snapshots, lifetimes[topics.Snapshots])
+		if slices.Contains(logs, log) {
+			snapshots = append(snapshots, lifetimes[topics.Snapshots])
+		}
 	}
 
-	return []Remainder{
-		topicRemainder(placeCommands, "Commands stay in Kafka", commands, erasedAt),
+	remainders := []Remainder{
+		topicRemainder(placeCommands, "Commands, including rejected ones, stay in Kafka", commands, erasedAt),
 		topicRemainder(placeOutcomes, "Outcomes, which can include states, stay in Kafka", outcomes, erasedAt),
-		topicRemainder(placeSnapshots, "Old states stay in Kafka's snapshots topics", snapshots, erasedAt),
-	}, nil
+	}
+	if len(snapshots) > 0 {
+		const statement = "Old states stay in Kafka's snapshots topics"
+		remainders = append(remainders, topicRemainder(placeSnapshots, statement, snapshots, erasedAt))
+	}
+
+	return remainders, nil
 }
 
 // topicRemainder returns the remainder for the topics of one kind. statement begins the description.

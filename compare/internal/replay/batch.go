@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"encoding/json"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -267,7 +268,18 @@ func (r *replay) advanceStates(t *task, decisionsEqual bool, controlResult, cand
 }
 
 // newExample describes a command and the decisions of both variants for the report.
+//
+// The example has no bodies if the log has personal data. Commands stay clear text after an erasure, and so would the
+// events that the variants derive from them.
 func (r *replay) newExample(t *task, controlResult, candidateResult *result) Example {
+	render := func(body any) json.RawMessage {
+		if r.cfg.Log.Personal {
+			return nil
+		}
+
+		return asJSON(r.cfg.Type.Codec, body)
+	}
+
 	command := &t.command[control]
 	return Example{
 		Stream:    t.entry.stream,
@@ -276,8 +288,8 @@ func (r *replay) newExample(t *task, controlResult, candidateResult *result) Exa
 		Partition: r.partition,
 		Offset:    t.offset,
 		Time:      command.RecordedTime.Format(time.RFC3339Nano),
-		Command:   asJSON(r.cfg.Type.Codec, t.body),
-		Control:   describeResult(r.cfg.Type.Codec, controlResult),
-		Candidate: describeResult(r.cfg.Type.Codec, candidateResult),
+		Command:   render(t.body),
+		Control:   describeResult(controlResult, render),
+		Candidate: describeResult(candidateResult, render),
 	}
 }

@@ -50,7 +50,7 @@ type Example struct {
 	Partition int32           `json:"partition"`
 	Offset    int64           `json:"offset"`
 	Time      string          `json:"time"` // when it was decided
-	// Command is the body.
+	// Command is the body. It is nil if the log has personal data, and so are the bodies of the events.
 	Command   json.RawMessage `json:"command,omitempty"`
 	Control   ExampleDecision `json:"control"`
 	Candidate ExampleDecision `json:"candidate"`
@@ -113,8 +113,8 @@ func summarizeResult(res *result) string {
 	return strings.Join(types, " + ")
 }
 
-// describeResult converts a result into its form in the report.
-func describeResult(codec aggregates.Codec, res *result) ExampleDecision {
+// describeResult converts a result into its form in the report. render renders the bodies of events.
+func describeResult(res *result, render func(body any) json.RawMessage) ExampleDecision {
 	out := ExampleDecision{Outcome: "rejected", Code: res.code, Message: res.message}
 	switch {
 	case res == &stuckResult:
@@ -129,7 +129,7 @@ func describeResult(codec aggregates.Codec, res *result) ExampleDecision {
 	for i := range res.events {
 		described := ExampleEvent{Type: res.events[i].typ}
 		if i < len(res.bodies) {
-			described.Data = asJSON(codec, res.bodies[i])
+			described.Data = render(res.bodies[i])
 		}
 
 		out.Events = append(out.Events, described)

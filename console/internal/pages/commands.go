@@ -60,6 +60,8 @@ type sentCommand struct {
 	Metadata                       map[string]string
 	Time                           time.Time
 	Data                           json.RawMessage
+	// Withheld is the reason why the API does not show Data. It is empty if Data is shown.
+	Withheld string
 }
 
 // Lines returns the command's body as lines to display.

@@ -31,6 +31,14 @@ import (
 //go:embed states.sql.tmpl
 var migration string
 
+// withoutStatistics keeps ANALYZE from copying states and their words into PostgreSQL's catalog, where they would
+// outlive an erasure. Filters and sorting use the statistics of the expression indexes, which are still collected.
+//
+// It must not be applied to an existing table, because ANALYZE would then never replace the old statistics.
+const withoutStatistics = `
+ALTER TABLE states ALTER state SET STATISTICS 0, ALTER snapshot SET STATISTICS 0, ALTER words SET STATISTICS 0;
+`
+
 // Model is the read model of a list.
 type Model struct{ List *listing.List }
 
@@ -64,6 +72,10 @@ func (m Model) Migrations() fs.FS {
 	}
 
 	text := strings.NewReplacer("{relation definitions}", definitions, "{relation columns}", names).Replace(migration)
+	if m.List.Type.Personal {
+		text += withoutStatistics
+	}
+
 	return fstest.MapFS{"00001_states.sql": {Data: []byte(text)}}
 }
 

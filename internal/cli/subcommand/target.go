@@ -26,7 +26,8 @@ func (e *Env) Target(text string) (*aggregates.Type, event.Address, error) {
 	parts := strings.Split(text, "/")
 	if len(parts) != 2 && len(parts) != 3 {
 		return nil, event.Address{}, UsageError{
-			Err: fmt.Errorf("%q is not a stream; write AGGREGATE/ID, such as order/o-1", text),
+			Err: fmt.Errorf("%q is not a stream; write AGGREGATE/ID, where AGGREGATE is one of %s",
+				text, strings.Join(e.Program.TypeNames(), ", ")),
 		}
 	}
 

@@ -31,6 +31,8 @@ CREATE TABLE records (
     since        timestamptz NOT NULL,
     UNIQUE ("offset", partition, topic_id, inbound)
 );
+-- Records can contain personal data, which must not outlive them in the planner's statistics. No query filters by these columns.
+ALTER TABLE records ALTER key SET STATISTICS 0, ALTER value SET STATISTICS 0, ALTER headers SET STATISTICS 0;
 CREATE INDEX records_waiting ON records (order_key, id) WHERE NOT dead;
 CREATE INDEX records_by_inbound ON records (inbound, dead, id);
 

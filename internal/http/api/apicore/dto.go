@@ -101,7 +101,8 @@ type Sent struct {
 	Principal     string            `json:"principal,omitempty" doc:"The sender of the command." example:"user:u-1"`
 	CorrelationID string            `json:"correlationId,omitempty"`
 	Metadata      map[string]string `json:"metadata,omitempty" doc:"The metadata of the command, as its sender has set it."`
-	Data          json.RawMessage   `json:"data" doc:"The command's body."`
+	Data          json.RawMessage   `json:"data" doc:"The command's body; null if it is withheld."`
+	Withheld      string            `json:"withheld,omitempty" doc:"The reason why the body is not shown. Present if the aggregate or its consistency boundary has personal data."`
 }
 
 // Awaited is an event that followed from a command, in the same stream or in another one.

@@ -6,11 +6,24 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
 // This file removes the parts of outcomes and events that the query service hides from a caller.
+
+// withheldBody is the value of apicore.Sent.Withheld.
+const withheldBody = "The body is not shown, because it can contain personal data that has been erased."
+
+// logHasPersonalData reports whether an aggregate type, or another member of its boundary, has personal fields. The
+// bodies of such commands are never served. They are clear text in Kafka and have no marks, and an erasure does not find
+// rejected commands, so there is no way to tell which bodies contain erased data.
+func (h *Handler) logHasPersonalData(typ *aggregates.Type) bool {
+	return slices.ContainsFunc(h.cfg.Aggregates, func(member *aggregates.Type) bool {
+		return member.Personal && member.Log() == typ.Log()
+	})
+}
 
 // disclosedState renders the state after a recorded command, or null if the caller may not see it.
 func (h *Handler) disclosedState(

@@ -386,6 +386,11 @@ func (h *Handler) readSent(ctx context.Context, call *apicore.Call, outcome even
 		Metadata:      command.Metadata,
 		Data:          apicore.Null,
 	}
+	if h.logHasPersonalData(call.Aggregate) {
+		out.Withheld = withheldBody
+		return out
+	}
+
 	if body, err := call.Aggregate.Codec.DecodeCommand(command.Type, command.ContentType, command.Data); err == nil {
 		if text, err := call.Aggregate.Codec.JSON(body); err == nil {
 			out.Data = text
