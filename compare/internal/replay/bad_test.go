@@ -124,6 +124,16 @@ func TestBadVersions(t *testing.T) {
 			t.Errorf("got the example %+v, want the candidate's panic with its message", e)
 		}
 	})
+	t.Run("examples have no bodies if the log has personal data", func(t *testing.T) {
+		for _, isPersonal := range []bool{false, true} {
+			log := *typ
+			log.Personal = isPersonal
+			e := f.run(&log, candidateOf("panics")).Versions[1].Examples["panic"]
+			if (e.Command == nil) != isPersonal || (e.Control.Events[0].Data == nil) != isPersonal {
+				t.Errorf("got the example %+v with Personal=%t, want bodies only without personal data", e, isPersonal)
+			}
+		}
+	})
 	t.Run("no threshold lets a broken version pass", func(t *testing.T) {
 		for _, tc := range []struct {
 			control, candidate string

@@ -246,6 +246,24 @@ func TestACommandsPage(t *testing.T) {
 	}
 }
 
+func TestPagesOfErasedData(t *testing.T) {
+	b := newFixture(t)
+	b.login()
+	b.api.responses["/v1/orders/o-1/commands/c-1"] = `{"commandId":"c-1","outcome":"accepted","version":1,
+		"sent":{"type":"order.v1.PlaceOrder","time":"2026-05-01T10:00:00Z","data":null,"withheld":"The reason."}}`
+	b.api.responses["/v1/orders/o-1/state"] = `{"version":2,"state":{"id":"o-1","version":2}}`
+	b.api.responses["/v1/orders/o-1/state?version=1"] = `{"version":1,"state":{"id":"o-1","version":1}}`
+	b.api.responses["/v1/orders/o-1/events"] = `{"items":[{"sequence":1},{"sequence":2}]}`
+	for path, want := range map[string]string{
+		"/console/outcomes/order/o-1?command=c-1": "The reason.",
+		"/console/streams/order/o-1":              "All fields of the state are empty.",
+	} {
+		if p := b.get(path); p.status != 200 || !strings.Contains(p.body, want) {
+			t.Errorf("got %d for %s, want 200 and %q in\n%s", p.status, path, want, p.body)
+		}
+	}
+}
+
 // One box finds streams, collections, commands, conversations and words.
 func TestFind(t *testing.T) {
 	b := newFixture(t)
