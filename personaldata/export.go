@@ -68,9 +68,9 @@ type ExportedEvent struct {
 // a tenant, it reads the streams that belong to no tenant. The result contains neither the personal fields of other
 // subjects, nor the fields with their IDs. It also lacks the fields of events whose keys an operator has declared lost.
 //
-// The result includes all commands that were accepted before the call, and is never partial. If the read models do not
-// catch up in time, the error wraps query.ErrBehind. If a key is missing, it wraps event.ErrUnavailable. The principal
-// in ctx needs the permission "personal_data.export". The wait and the other errors are those of [Erase].
+// The result includes all commands that were accepted before the call. If the read models do not catch up in time, the
+// error wraps query.ErrBehind. If a key is missing, it wraps event.ErrUnavailable. The principal in ctx needs the
+// permission "personal_data.export". The wait and the other errors are those of [Erase].
 func Export(ctx context.Context, app *cqrsflow.App, subject string) (SubjectData, error) {
 	s, ctx, err := enter(ctx, app)
 	if err != nil {

@@ -17,8 +17,8 @@ import (
 const withheldBody = "The body is not shown, because it can contain personal data that has been erased."
 
 // logHasPersonalData reports whether an aggregate type, or another member of its boundary, has personal fields. The
-// bodies of such commands are never served. They are clear text in Kafka and have no marks, and an erasure does not find
-// rejected commands, so there is no way to tell which bodies contain erased data.
+// bodies of such commands are never served. They are clear text in Kafka and have no marks, and an erasure does not
+// find rejected commands, so there is no way to tell which bodies contain erased data.
 func (h *Handler) logHasPersonalData(typ *aggregates.Type) bool {
 	return slices.ContainsFunc(h.cfg.Aggregates, func(member *aggregates.Type) bool {
 		return member.Personal && member.Log() == typ.Log()
