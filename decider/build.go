@@ -360,7 +360,7 @@ func (d *definition) buildVariants() []aggregates.Variant {
 		}
 
 		overrides := d.variantHandlers(v)
-		all = append(all, newDispatcher(v.name, slices.Concat(d.commands, overrides)))
+		all = append(all, d.newDispatcher(v.name, slices.Concat(d.commands, overrides)))
 	}
 
 	i := indexOf(cmp.Or(d.defaultVariant, d.baseVariant))
@@ -396,12 +396,13 @@ func (d *definition) variantHandlers(v variant) []handler {
 
 // newDispatcher returns a variant that passes each command to its handler. If a command has several handlers, the last
 // handler is used.
-func newDispatcher(name string, handlers []handler) aggregates.Variant {
+func (d *definition) newDispatcher(name string, handlers []handler) aggregates.Variant {
 	byName := map[protoreflect.FullName]*handler{}
 	for _, h := range handlers {
 		byName[nameOf(h.message)] = &h
 	}
 
+	isPersonal := d.typ.Personal
 	dispatcher := aggregates.Variant{
 		Name:     name,
 		Transact: func(tx *aggregates.Tx, body any) error { return byName[nameOf(body)].transact(tx, body) },
@@ -420,6 +421,12 @@ func newDispatcher(name string, handlers []handler) aggregates.Variant {
 		}
 
 		events, err := h.decide(Command(aggregates.HandlerCommandOf(&c)), state, body)
+		if isPersonal && err == nil {
+			if err := checkSubjects(events); err != nil {
+				return nil, err
+			}
+		}
+
 		erased := make([]any, len(events))
 		for i, e := range events {
 			erased[i] = e

@@ -183,13 +183,13 @@ func TestEraseWithMissingKey(t *testing.T) {
 }
 
 func TestEraseUnencryptedEvents(t *testing.T) {
-	applyNoted := decider.Apply(func(*hotelv1.Guest, *hotelv1.Noted) {})
-	unmarked := decider.New[*hotelv1.Guest]("guest", applyNoted,
-		decider.Handle(func(_ decider.Command, _ *hotelv1.Guest, cmd *hotelv1.Register) (decider.Events, error) {
+	applyNoted := decider.Ignore[*hotelv1.Noted]()
+	unmarked := decider.New[*hotelv1.Contact]("guest", applyNoted,
+		decider.Handle(func(_ decider.Command, _ *hotelv1.Contact, cmd *hotelv1.Register) (decider.Events, error) {
 			return decider.Events{&hotelv1.Contact{Name: cmd.Name}}, nil
 		}),
-		decider.Apply(func(s *hotelv1.Guest, e *hotelv1.Contact) { s.Name = e.Name }))
-	marked := decider.New[*hotelv1.Guest]("guest", applyNoted,
+		decider.Apply(func(s, e *hotelv1.Contact) { s.Name = e.Name }))
+	marked := decider.New[*hotelv1.Guest]("guest", applyNoted, decider.Version(2),
 		decider.Handle(func(_ decider.Command, _ *hotelv1.Guest, cmd *hotelv1.Register) (decider.Events, error) {
 			return decider.Events{&hotelv1.Registered{Name: cmd.Name}}, nil
 		}),

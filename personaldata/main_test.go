@@ -10,5 +10,5 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	cqrsflowtest.Main(m, cqrsflow.Config{}, hotel.Parts(personaldata.Part())...)
+	cqrsflowtest.Main(m, cqrsflow.Config{Authenticate: headerLogin}, hotel.Parts(personaldata.Part())...)
 }

@@ -3,6 +3,8 @@ package personaldata_test
 import (
 	"bytes"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -13,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
+	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -74,7 +77,30 @@ func TestOnlyTheLogIsEncrypted(t *testing.T) {
 func TestPersonalFieldNeedsItsSubject(t *testing.T) {
 	withoutSubject := &hotelv1.Book{Contact: &hotelv1.Contact{Name: "Quirinal"}}
 	_, err := cqrsflowtest.Client(t, hotel.Bookings).Do(t.Context(), "no-subject", withoutSubject)
-	if _, rejected := errors.AsType[*event.Rejection](err); !rejected {
-		t.Errorf("got %v, want a rejection", err)
+	rejection, rejected := errors.AsType[*event.Rejection](err)
+	if !rejected || rejection.Code != producer.CodeInvalidDataSubject {
+		t.Fatalf("got %v, want a rejection with the code %s", err, producer.CodeInvalidDataSubject)
+	}
+
+	const want = "the personal field hotel.v1.Booked.contact is set, but its subject guest_id is empty"
+	if rejection.Message != want {
+		t.Errorf("got the message %q, want %q", rejection.Message, want)
+	}
+}
+
+func TestInvalidSubjectOverHTTP(t *testing.T) {
+	body := `{"guestId": "` + strings.Repeat("Quirinal", 40) + `", "contact": {"name": "Quirinal"}}`
+	request := httptest.NewRequest(http.MethodPost, "/v1/bookings/long-subject/book", strings.NewReader(body))
+	request.Header.Set("Login", "admin")
+	request.Header.Set("Content-Type", "application/json")
+	response := httptest.NewRecorder()
+	sharedApp(t).ServeHTTP(response, request)
+
+	got := response.Body.String()
+	if response.Code != http.StatusUnprocessableEntity || !strings.Contains(got, producer.CodeInvalidDataSubject) {
+		t.Errorf("got %d %s, want 422 with the code %s", response.Code, got, producer.CodeInvalidDataSubject)
+	}
+	if strings.Contains(got, "Quirinal") {
+		t.Errorf("got %s, want no value of the command", got)
 	}
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
-	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
 )
 
@@ -81,7 +81,7 @@ func (s service) subjectTarget(ctx context.Context, subject string) (erasure.Tar
 		return erasure.Target{}, errNoMarks
 	}
 
-	if err := encryption.CheckSubject(subject); err != nil {
+	if err := personal.CheckSubject(subject); err != nil {
 		return erasure.Target{}, err
 	}
 

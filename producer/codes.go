@@ -4,6 +4,9 @@ package producer
 const (
 	// CodeInvalid means that the command violates a rule, such as a validation rule of its schema.
 	CodeInvalid = "invalid_command"
+	// CodeInvalidDataSubject means that an event of the command would have a personal field whose subject's ID is empty
+	// or invalid. The message names both fields.
+	CodeInvalidDataSubject = "invalid_data_subject"
 	// CodeMalformed means that the command's record or body cannot be parsed.
 	CodeMalformed = "malformed_command"
 	// CodeUnknownCommand means that the aggregate has no handler for the command's type.

@@ -35,9 +35,9 @@ type copySearch struct {
 	// handler is a phrase such as "the handler of hotel.v1.Book".
 	handler string
 	// personal contains the personal values of the states and of the new events.
-	personal []leaf
+	personal []personal.Leaf
 	// sent contains the values of the command, and streams the IDs of the streams that the test has chosen.
-	sent    []leaf
+	sent    []personal.Leaf
 	streams []string
 }
 
@@ -52,7 +52,7 @@ func checkCopies(t TB, command proto.Message, changes []streamChange, err error)
 	search := copySearch{
 		t:       t,
 		handler: "the handler of " + schemas.Name(command),
-		sent:    leavesOf(changes[0].id, command),
+		sent:    personal.Leaves(changes[0].id, command),
 		streams: []string{string(changes[0].id)},
 	}
 	for _, change := range changes {
@@ -60,7 +60,7 @@ func checkCopies(t TB, command proto.Message, changes []streamChange, err error)
 			search.streams = append(search.streams, string(change.id))
 		}
 
-		all := leavesOf(change.id, append(slices.Clip(change.events), change.before)...)
+		all := personal.Leaves(change.id, append(slices.Clip(change.events), change.before)...)
 		search.personal = append(search.personal, personalLeaves(all)...)
 	}
 
@@ -77,46 +77,40 @@ func checkCopies(t TB, command proto.Message, changes []streamChange, err error)
 // checkChange searches the new events of a stream, and its ID.
 func (s copySearch) checkChange(change streamChange) {
 	s.t.Helper()
-	for _, e := range change.events {
-		if err := personal.CheckSubjects(e); err != nil {
-			s.t.Fatalf("%s returned an event that cannot be recorded: %v. Set the subject, or reject the command.",
-				s.handler, err)
-		}
-	}
-
 	if source, found := s.find(string(change.id), s.personal); found && len(change.events) > 0 {
 		reportLeak(s.t, change.typ.Name, "the ID of the stream %s/%s contains the value of %s. IDs cannot be erased, "+
-			"so use an ID that reveals nothing.", change.typ.Name, change.id, source.place())
+			"so use an ID that reveals nothing.", change.typ.Name, change.id, source.Place())
 	}
 
-	for _, written := range leavesOf(change.id, change.events...) {
-		if written.marked {
+	for _, written := range personal.Leaves(change.id, change.events...) {
+		if written.Marked {
 			s.checkPersonalField(written)
 			continue
 		}
 
-		if source, found := s.find(written.text(), slices.Concat(s.personal, personalLeaves(s.sent))); found {
-			reportLeak(s.t, written.place(), "%s copies %q from %s into %s, which cannot be erased. Mark that field "+
+		if source, found := s.find(written.Text(), slices.Concat(s.personal, personalLeaves(s.sent))); found {
+			reportLeak(s.t, written.Place(), "%s copies %q from %s into %s, which cannot be erased. Mark that field "+
 				"with (cqrsflow.v1.personal), or store an ID that reveals nothing.",
-				s.handler, source.text(), source.place(), written.place())
+				s.handler, source.Text(), source.Place(), written.Place())
 		}
 	}
 }
 
 // checkPersonalField searches a personal field of a new event for the values of other subjects.
-func (s copySearch) checkPersonalField(written leaf) {
+func (s copySearch) checkPersonalField(written personal.Leaf) {
 	s.t.Helper()
 
 	// Two people can have the same name. If the command contains the text, it was not copied from another person.
-	if s.timesSent(written.text()) > 0 {
+	if s.timesSent(written.Text()) > 0 {
 		return
 	}
 
-	others := slices.DeleteFunc(slices.Clone(s.personal), func(l leaf) bool { return l.subject == written.subject })
-	if source, found := s.find(written.text(), others); found {
-		reportLeak(s.t, written.place(), "%s copies %q from %s of the subject %q into %s of the subject %q, where "+
+	hasSameSubject := func(l personal.Leaf) bool { return l.Subject == written.Subject }
+	others := slices.DeleteFunc(slices.Clone(s.personal), hasSameSubject)
+	if source, found := s.find(written.Text(), others); found {
+		reportLeak(s.t, written.Place(), "%s copies %q from %s of the subject %q into %s of the subject %q, where "+
 			"the erasure of %[4]q does not find it. Give the field the subject %[4]q, or store only that ID.",
-			s.handler, source.text(), source.place(), source.subject, written.place(), written.subject)
+			s.handler, source.Text(), source.Place(), source.Subject, written.Place(), written.Subject)
 	}
 }
 
@@ -133,24 +127,28 @@ func (s copySearch) checkError(typ *aggregates.Type, err error) {
 		}
 	}
 
+	if place == personal.CodeInvalidSubject {
+		return // the message contains only the names of fields
+	}
+
 	// A rejected command has no events that show which of its values are personal. The names of the fields tell.
 	isPersonalName := personalNames(typ)
 	sources := slices.Clone(s.personal)
 	for _, sent := range s.sent {
-		if sent.marked || sent.isBelow(isPersonalName) {
+		if sent.Marked || isBelow(sent, isPersonalName) {
 			sources = append(sources, sent)
 		}
 	}
 
 	if source, found := s.find(text, sources); found {
 		reportLeak(s.t, place, "%s copies %q from %s into the message of %q. Such messages are stored and logged, "+
-			"and cannot be erased, so leave the value out.", s.handler, source.text(), source.place(), place)
+			"and cannot be erased, so leave the value out.", s.handler, source.Text(), source.Place(), place)
 	}
 }
 
 // isBelow reports whether the leaf is in a field of the outermost message that has one of the names.
-func (l leaf) isBelow(names map[protoreflect.Name]bool) bool {
-	outermost := strings.FieldsFunc(l.path, func(r rune) bool { return strings.ContainsRune(".[{", r) })[0]
+func isBelow(l personal.Leaf, names map[protoreflect.Name]bool) bool {
+	outermost := strings.FieldsFunc(l.Path, func(r rune) bool { return strings.ContainsRune(".[{", r) })[0]
 	return names[protoreflect.Name(outermost)]
 }
 
@@ -170,14 +168,14 @@ func personalNames(typ *aggregates.Type) map[protoreflect.Name]bool {
 }
 
 // personalLeaves returns the leaves that are personal.
-func personalLeaves(leaves []leaf) []leaf {
-	return slices.DeleteFunc(slices.Clone(leaves), func(l leaf) bool { return !l.marked })
+func personalLeaves(leaves []personal.Leaf) []personal.Leaf {
+	return slices.DeleteFunc(slices.Clone(leaves), func(l personal.Leaf) bool { return !l.Marked })
 }
 
 // find returns the first source whose text occurs in text as whole words, regardless of case.
-func (s copySearch) find(text string, sources []leaf) (source leaf, found bool) {
+func (s copySearch) find(text string, sources []personal.Leaf) (source personal.Leaf, found bool) {
 	for _, source := range sources {
-		value := source.text()
+		value := source.Text()
 		if utf8.RuneCountInString(value) < minSearchLength || !containsWords(text, value) {
 			continue
 		}
@@ -188,7 +186,7 @@ func (s copySearch) find(text string, sources []leaf) (source leaf, found bool) 
 		}
 	}
 
-	return leaf{}, false
+	return personal.Leaf{}, false
 }
 
 // withoutCoincidences removes the inputs from a text that only resemble a personal value, such as the stream ID "ada"
@@ -196,7 +194,7 @@ func (s copySearch) find(text string, sources []leaf) (source leaf, found bool) 
 func (s copySearch) withoutCoincidences(text, value string) string {
 	inputs := slices.Clone(s.streams)
 	for _, sent := range s.sent {
-		inputs = append(inputs, sent.text())
+		inputs = append(inputs, sent.Text())
 	}
 
 	for _, input := range inputs {
@@ -211,7 +209,7 @@ func (s copySearch) withoutCoincidences(text, value string) string {
 // timesSent returns the number of the command's values that equal a text.
 func (s copySearch) timesSent(text string) (count int) {
 	for _, sent := range s.sent {
-		if sent.text() == text {
+		if sent.Text() == text {
 			count++
 		}
 	}

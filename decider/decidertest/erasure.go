@@ -101,39 +101,52 @@ func (d derivation) checkNothingRemains(t TB, forgotten *decider.Forgotten, eras
 		return
 	}
 
-	erasedLeaves := leavesOf(d.stream, erased)
-	rebuiltLeaves := leavesOf(d.stream, rebuilt)
+	erasedLeaves := personal.Leaves(d.stream, erased)
+	rebuiltLeaves := personal.Leaves(d.stream, rebuilt)
 	differing := slices.Concat(missingIn(rebuiltLeaves, erasedLeaves), missingIn(erasedLeaves, rebuiltLeaves))
 	for _, remaining := range differing {
 		fix := "Mark the field with (cqrsflow.v1.personal), or do not compute it from personal fields."
-		if remaining.marked {
+		if remaining.Marked {
 			fix = fmt.Sprintf("The field belongs to the subject %q. Give it the same subject as the event's field, and "+
-				"keep that subject's ID beside it.", remaining.subject)
+				"keep that subject's ID beside it.", remaining.Subject)
 		}
 
-		reportLeak(t, remaining.place(), "in %s, %s depends on personal data, but %s does not clear it. %s\n"+
+		reportLeak(t, remaining.Place(), "in %s, %s depends on personal data, but %s does not clear it. %s\n"+
 			"(-erased +rebuilt from the erased events):\n%s",
-			d.description, remaining.place(), describe(forgotten), fix, diff(erased, rebuilt))
+			d.description, remaining.Place(), describe(forgotten), fix, diff(erased, rebuilt))
 	}
 }
 
 // checkNothingReturns reports the personal fields that the erased events still fill.
 func (d derivation) checkNothingReturns(t TB, forgotten *decider.Forgotten, rebuilt proto.Message) {
 	t.Helper()
-	for _, returned := range leavesOf(d.stream, rebuilt) {
-		isCovered := forgotten.AllSubjects || returned.subject == forgotten.Subject
-		if returned.marked && isCovered && hasContent(returned) {
-			reportLeak(t, returned.place(), "in %s, the personal field %s gets the value %q even after %s, so the "+
+	for _, returned := range personal.Leaves(d.stream, rebuilt) {
+		isCovered := forgotten.AllSubjects || returned.Subject == forgotten.Subject
+		if returned.Marked && isCovered && hasContent(returned) {
+			reportLeak(t, returned.Place(), "in %s, the personal field %s gets the value %q even after %s, so the "+
 				"value stays in the log. Mark the event's field that it comes from, with the same subject, also in "+
 				"old event types. If the value is a default, do not set it for empty fields.",
-				d.description, returned.place(), returned.value, describe(forgotten))
+				d.description, returned.Place(), returned.Value, describe(forgotten))
 		}
 	}
 }
 
+// missingIn returns the leaves that others does not have, or has with another value.
+func missingIn(others, leaves []personal.Leaf) []personal.Leaf {
+	values := map[string]protoreflect.Value{}
+	for _, other := range others {
+		values[other.Path] = other.Value
+	}
+
+	return slices.DeleteFunc(slices.Clone(leaves), func(l personal.Leaf) bool {
+		value, exists := values[l.Path]
+		return exists && value.Equal(l.Value)
+	})
+}
+
 // hasContent reports whether a leaf is more than the result of copying or joining empty fields.
-func hasContent(l leaf) bool {
-	switch value := l.value.Interface().(type) {
+func hasContent(l personal.Leaf) bool {
+	switch value := l.Value.Interface().(type) {
 	case nil:
 		return false
 	case string:

@@ -304,16 +304,6 @@ func TestHandlersCopyNoPersonalData(t *testing.T) {
 		"ignored rejection": {scenario: func(t TB) {
 			Given(IgnoreLeaks(t, "blocked"), rejectEmail).When(register).ThenRejected("blocked")
 		}},
-		"empty subject": {
-			func(t TB) { Given(t, hotel.Bookings).When(&hotelv1.Book{Contact: book.Contact}) },
-			[]string{"hotel.v1.Booked.contact is set, but its subject guest_id is empty"},
-		},
-		"empty subject in one of several streams": {
-			func(t TB) {
-				NewStreams(t, hotel.Bookings).When(hotel.Bookings, "b", &hotelv1.Book{Contact: book.Contact})
-			},
-			[]string{"its subject guest_id is empty"},
-		},
 		"part of a longer word": {scenario: comment(func(guest) string { return "Canada adapts" })},
 		"short value":           {scenario: whenRegister(&hotelv1.Register{Name: "Al"}, nameAsCountry)},
 		"stream that resembles the name": {
@@ -383,5 +373,33 @@ func TestForgetInScenarios(t *testing.T) {
 			When(guests, "g-2", register).ThenRejected("not_unique").
 			When(guests, "g-1", &hotelv1.Anonymize{}).Then(In(guests, "g-1", decider.Forget(""))).
 			Do(guests, "g-2", register)
+	})
+}
+
+func TestInvalidSubjectIsRejected(t *testing.T) {
+	const code = "invalid_data_subject"
+	contact := &hotelv1.Contact{Name: "Contact"} // also a word in the rejection
+	for name, command := range map[string]*hotelv1.Book{
+		"empty":     {Contact: contact},
+		"too long":  {GuestId: strings.Repeat("g", 257), Contact: contact},
+		"U+0000":    {GuestId: "g\x00", Contact: contact},
+		"in a list": {Companions: []*hotelv1.Companion{{Name: "Charles"}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			Given(t, hotel.Bookings).When(command).ThenRejected(code)
+			NewStreams(t, hotel.Bookings).When(hotel.Bookings, "b", command).ThenRejected(code)
+		})
+	}
+
+	t.Run("without personal data", func(t *testing.T) {
+		Given(t, hotel.Bookings).When(&hotelv1.Book{PriceCents: 1}).Then(&hotelv1.Booked{PriceCents: 1})
+	})
+	t.Run("a transaction cannot ignore the rejection", func(t *testing.T) {
+		bookings := hotel.Bookings.With(decider.Boundary("reception"),
+			decider.Transaction(func(tx *decider.Tx, _ *hotelv1.Note) error {
+				_, _ = hotel.Bookings.Do(tx, tx.Stream, &hotelv1.Book{Contact: contact})
+				return nil
+			}))
+		NewStreams(t, bookings).When(bookings, "b", &hotelv1.Note{}).ThenRejected(code)
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -186,10 +187,12 @@ func (tx *Tx) Do(aggregate string, id event.StreamID, body proto.Message) (*TxSt
 
 	stream.Commanded = true
 	bodies, err := tx.variant(stream.Type).Decide(step, body, stream.State)
-	if _, rejected := errors.AsType[*event.Rejection](err); err != nil && !rejected {
+	switch rejection, rejected := errors.AsType[*event.Rejection](err); {
+	case err != nil && !rejected:
 		return nil, tx.Fail(fmt.Errorf("the step %s: %w", step.Type, err))
-	}
-	if err != nil || len(bodies) == 0 {
+	case rejected && rejection.Code == personal.CodeInvalidSubject: // like any other invalid step
+		return nil, tx.Fail(err)
+	case err != nil || len(bodies) == 0:
 		return stream, err
 	}
 

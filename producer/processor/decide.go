@@ -318,6 +318,8 @@ func (s *step) decide(
 	// The transaction derived an invalid step or stream ID from the command.
 	case rejected && rejection.Code == producer.CodeInvalid && current.transaction:
 		return invalid(rejection.Code, rejection.Message, fieldsOf(rejection))
+	case rejected && rejection.Code == producer.CodeInvalidDataSubject:
+		return invalid(rejection.Code, rejection.Message, fieldsOf(rejection))
 	case rejected:
 		outcome.Kind = event.Rejected
 		outcome.Code = rejection.Code

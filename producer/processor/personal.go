@@ -33,10 +33,6 @@ func (s *step) encrypt(envelope event.Envelope, body any) ([]byte, error) {
 		return envelope.Data, nil
 	}
 
-	if err := personal.CheckSubjects(message); err != nil {
-		return nil, err
-	}
-
 	encrypted, keys, err := s.cipher.Encrypt(&envelope, marks)
 	s.scratch.decision.keys = append(s.scratch.decision.keys, keys...)
 	return encrypted, err

@@ -3,6 +3,8 @@ package program
 import (
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
@@ -93,4 +95,23 @@ func findPersonalField(source *aggregates.Type, eventType string) string {
 	}
 
 	return ""
+}
+
+// checkMarks returns an error if an event handler copies a text between fields whose marks disagree. An erasure would
+// then be reported as complete, although the state or the log still has the text.
+func checkMarks(aggregateType *aggregates.Type) error {
+	if !aggregateType.Personal {
+		return nil
+	}
+
+	apply := func(e proto.Message) proto.Message {
+		return aggregateType.Update(aggregateType.Initial(), e).(proto.Message)
+	}
+	for _, name := range aggregateType.Appended {
+		if err := personal.CheckHandler(aggregateType.Messages[name], apply); err != nil {
+			return configErrorf("the aggregate %s: %w", aggregateType.Name, err)
+		}
+	}
+
+	return nil
 }

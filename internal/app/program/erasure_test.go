@@ -185,3 +185,24 @@ func TestSharedErasuresCannotCauseCommandsOfTenants(t *testing.T) {
 		t.Errorf("got %v, want a configuration error that names the bookings", err)
 	}
 }
+
+func TestMarksOfEventAndStateMustAgree(t *testing.T) {
+	guests := hotel.Guests.With(decider.Apply(func(s *hotelv1.Guest, e *hotelv1.Registered) { s.Country = e.Name }))
+	_, err := program.New(program.Builtins{}, program.Part{Type: aggregates.MustTypeOf(guests)})
+	for _, want := range []string{"aggregate guest", "hotel.v1.Registered.name", "hotel.v1.Guest.country"} {
+		if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want a configuration error with %q", err, want)
+		}
+	}
+}
+
+func TestHandlersWithoutMarksAreNotCalled(t *testing.T) {
+	board := decider.New[*hotelv1.Commented]("board",
+		decider.Handle(func(decider.Command, *hotelv1.Commented, *hotelv1.Note) (decider.Events, error) {
+			return nil, nil
+		}),
+		decider.Apply(func(_, _ *hotelv1.Commented) { t.Error("the event handler was called") }))
+	if _, err := program.New(program.Builtins{}, program.Part{Type: aggregates.MustTypeOf(board)}); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -43,6 +43,12 @@ func resolve(builtins Builtins, types []*aggregates.Type, parts []Part) (Set, er
 		return Set{}, err
 	}
 
+	for _, aggregateType := range types {
+		if err := checkMarks(aggregateType); err != nil {
+			return Set{}, err
+		}
+	}
+
 	for _, name := range builtins.ReservedNames {
 		r.names[name] = "cqrsflow"
 	}

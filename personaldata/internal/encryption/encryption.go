@@ -9,9 +9,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
-	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -22,12 +20,8 @@ import (
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
-const (
-	// KeySize is the length of a data key in bytes, for AES-256.
-	KeySize = 2 * aes.BlockSize
-	// MaxSubject is the maximum length of a subject's ID in bytes.
-	MaxSubject = 256
-)
+// KeySize is the length of a data key in bytes, for AES-256.
+const KeySize = 2 * aes.BlockSize
 
 // KeyID identifies a data key.
 type KeyID = [16]byte
@@ -38,17 +32,6 @@ var nonce = make([]byte, 12)
 
 // ErrAltered means that an encrypted body is not as it was written.
 var ErrAltered = errors.New("the encrypted fields have been altered")
-
-// CheckSubject returns an error that wraps event.ErrInvalid if id cannot identify a subject. The error does not quote
-// the ID, because an invalid ID is often personal data in the wrong field.
-func CheckSubject(id string) error {
-	if id == "" || len(id) > MaxSubject || !utf8.ValidString(id) || strings.ContainsRune(id, 0) {
-		return fmt.Errorf("%w: the ID of a subject must be 1 to %d bytes of UTF-8 without U+0000",
-			event.ErrInvalid, MaxSubject)
-	}
-
-	return nil
-}
 
 // Encrypt implements personal.Cipher.Encrypt.
 func Encrypt(e *event.Envelope, marks *personal.Marks) (body []byte, keys []personal.Key, err error) {
@@ -64,7 +47,7 @@ func Encrypt(e *event.Envelope, marks *personal.Marks) (body []byte, keys []pers
 	var encrypted cqrsflowv1.EncryptedFields
 	digest := digestOf(public, len(parts.subjects))
 	for _, subject := range parts.subjects {
-		if err := CheckSubject(subject); err != nil {
+		if err := personal.CheckSubject(subject); err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", e.Type, err)
 		}
 

@@ -117,7 +117,7 @@ func TestSubjects(t *testing.T) {
 		require.Equal(t, envelope.Data, data)
 	})
 
-	for name, id := range map[string]string{"too long": strings.Repeat("x", encryption.MaxSubject+1), "NUL": "a\x00"} {
+	for name, id := range map[string]string{"too long": strings.Repeat("x", personal.MaxSubject+1), "NUL": "a\x00"} {
 		t.Run(name, func(t *testing.T) {
 			_, _, err := encryption.Encrypt(envelopeOf(t, &hotelv1.Booked{GuestId: id, Contact: &hotelv1.Contact{}}))
 			require.ErrorIs(t, err, event.ErrInvalid)

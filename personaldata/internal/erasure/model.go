@@ -25,7 +25,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
-	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/schemas"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
@@ -137,7 +136,7 @@ func (m model) queueForgotten(statements *pgx.Batch, e *event.Envelope) error {
 
 	var subject *string
 	if !forgotten.AllSubjects {
-		if encryption.CheckSubject(forgotten.Subject) != nil {
+		if personal.CheckSubject(forgotten.Subject) != nil {
 			return nil // no key has such a subject, and PostgreSQL may be unable to store it
 		}
 

@@ -4,6 +4,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
 )
 
@@ -43,7 +44,7 @@ type keyRows struct {
 func (r *keyRows) add(e *event.Envelope) {
 	body, _ := encryption.Parse(e.Data) // a clear or altered body has no subjects
 	for _, ciphertext := range body.Subjects {
-		if encryption.CheckSubject(ciphertext.Subject) == nil { // PostgreSQL may be unable to store an altered subject
+		if personal.CheckSubject(ciphertext.Subject) == nil { // PostgreSQL may be unable to store an altered subject
 			r.ids = append(r.ids, ciphertext.KeyID)
 			r.owners.add(e, ciphertext.Subject)
 		}

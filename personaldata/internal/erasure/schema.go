@@ -118,7 +118,7 @@ func (s schema) unencryptedSubjects(e event.Envelope) (subjects []string) {
 	for _, body := range bodies {
 		personal.Each(body, func(parent protoreflect.Message, mark personal.Mark) {
 			subject := mark.SubjectIn(parent)
-			if encryption.CheckSubject(subject) != nil {
+			if personal.CheckSubject(subject) != nil {
 				subject = string(e.Stream)
 			}
 

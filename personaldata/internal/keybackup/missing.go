@@ -97,7 +97,7 @@ func parseBody(e *event.Envelope) (encryption.Body, error) {
 
 	body, err := encryption.Parse(e.Data)
 	hasInvalidSubject := slices.ContainsFunc(body.Subjects, func(c encryption.Ciphertext) bool {
-		return encryption.CheckSubject(c.Subject) != nil
+		return personal.CheckSubject(c.Subject) != nil
 	})
 	if err != nil || hasInvalidSubject {
 		return body, alteredError(e)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
 	"github.com/cqrsflow/cqrsflow/schemas"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
@@ -44,7 +45,7 @@ func (b *Erasures) Add(e *event.Envelope) error {
 
 	var subject *string
 	if !forgotten.AllSubjects {
-		if encryption.CheckSubject(forgotten.Subject) != nil {
+		if personal.CheckSubject(forgotten.Subject) != nil {
 			return nil // no key has such a subject, and PostgreSQL may be unable to store it
 		}
 

@@ -99,7 +99,7 @@ func ProblemOfRejection(rejection *event.Rejection) *apicore.Problem {
 	case code == producer.CodePermissionDenied, code == producer.CodePrincipalInvalid,
 		code == producer.CodePrincipalExpired:
 		outcome.Kind = event.Denied
-	case code == invalidProblemCode(code):
+	case code == invalidProblemCode(code), code == producer.CodeInvalidDataSubject:
 		outcome.Kind = event.Invalid
 	}
 
