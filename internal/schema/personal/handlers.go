@@ -67,14 +67,14 @@ func isCopy(source, target Leaf) bool {
 func (a appliedSample) checkCopy(source, target Leaf) error {
 	switch {
 	case source.Marked && !target.Marked:
-		return fmt.Errorf("copies the personal field %s into %s, which has no mark, so an erasure would not clear it: %s",
-			source.Place(), target.Place(), markLike(source))
+		return fmt.Errorf("copies the personal field %s into %s, which has no mark, so an erasure would not "+
+			"clear it: %s", source.Place(), target.Place(), markLike(source))
 	case source.Marked && a.changesSubject(source, target):
 		return fmt.Errorf("copies the personal field %s into %s, which has another subject, so an erasure would not "+
 			"clear it: %s", source.Place(), target.Place(), markLike(source))
 	case !source.Marked && target.Marked && !a.isPublic(source) && !a.hasPersonalSource(target.Field):
-		return fmt.Errorf("copies %s, which has no mark, into the personal field %s, so the value would stay in the log "+
-			"after an erasure: mark the event's field with (cqrsflow.v1.personal) and the same subject",
+		return fmt.Errorf("copies %s, which has no mark, into the personal field %s, so the value would stay in the "+
+			"log after an erasure: mark the event's field with (cqrsflow.v1.personal) and the same subject",
 			source.Place(), target.Place())
 	default:
 		return nil

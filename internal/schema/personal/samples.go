@@ -52,7 +52,8 @@ func (f *sampleFiller) fill(message protoreflect.Message, depth int) {
 	fields := message.Descriptor().Fields()
 	for i := range fields.Len() {
 		field := fields.Get(i)
-		if oneof := field.ContainingOneof(); oneof != nil && oneof.Fields().Get(f.choice%oneof.Fields().Len()) != field {
+		oneof := field.ContainingOneof()
+		if oneof != nil && oneof.Fields().Get(f.choice%oneof.Fields().Len()) != field {
 			continue
 		}
 
