@@ -107,7 +107,7 @@ func (d derivation) checkNothingRemains(t TB, forgotten *decider.Forgotten, eras
 	for _, remaining := range differing {
 		fix := "Mark the field with (cqrsflow.v1.personal), or do not compute it from personal fields."
 		if remaining.Marked {
-			fix = fmt.Sprintf("The field belongs to the subject %q. Give it the same subject as the event's field, and "+
+			fix = fmt.Sprintf("The field belongs to the subject %q. Give it the same subject as the event's field, "+
 				"and keep that subject's ID beside it.", remaining.Subject)
 		}
 
