@@ -32,6 +32,8 @@ type Versions struct {
 	listOffsets map[int32]int64
 	// lastSweep is the time of the last search for indexes of former versions.
 	lastSweep time.Time
+	// sweptVersions are the versions that existed at that time.
+	sweptVersions []rebuild.Version
 }
 
 // recorded manages the records of the versions in PostgreSQL.
@@ -134,7 +136,7 @@ func (v *Versions) Versions(ctx context.Context) ([]rebuild.Version, error) {
 		return v.recorded.Versions(ctx)
 	}
 
-	v.sweep(ctx)
+	v.sweep(ctx, versions)
 	return versions, nil
 }
 
@@ -244,10 +246,14 @@ const sweepInterval = 10 * time.Minute
 
 // sweep deletes the indexes of former versions. The name of an index is recorded before the index is created. So an
 // index is unused if Elasticsearch lists it and a later read of the records does not contain it.
-func (v *Versions) sweep(ctx context.Context) {
+//
+// If the versions have changed, sweep does not wait for the interval. The index of a dropped version may contain erased
+// personal data, which receipts no longer mention.
+func (v *Versions) sweep(ctx context.Context, current []rebuild.Version) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if time.Since(v.lastSweep) < sweepInterval {
+	sameNumber := func(a, b rebuild.Version) bool { return a.Number == b.Number }
+	if time.Since(v.lastSweep) < sweepInterval && slices.EqualFunc(current, v.sweptVersions, sameNumber) {
 		return
 	}
 
@@ -277,6 +283,7 @@ func (v *Versions) sweep(ctx context.Context) {
 	}
 
 	v.lastSweep = time.Now()
+	v.sweptVersions = versions
 	for _, name := range existing {
 		if slices.Contains(used, name) {
 			continue

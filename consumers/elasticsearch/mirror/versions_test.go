@@ -153,3 +153,31 @@ func TestUnusedIndexes(t *testing.T) {
 		t.Errorf("%v are left, not %v", server.Names(), want)
 	}
 }
+
+// The index of a dropped version may contain erased personal data, so its deletion does not wait for the next interval.
+func TestIndexIsDeletedWithItsVersion(t *testing.T) {
+	s, server := open(t)
+	want := server.Names()
+	next, _, err := s.Versions.Begin(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if _, err := s.Versions.Prepare(t.Context(), next.Number); err != nil {
+		t.Fatal(err)
+	}
+
+	active(t, s.Versions)
+	if got := server.Names(); len(got) != 2 {
+		t.Fatalf("got the indexes %v, want one for each of the two versions", got)
+	}
+
+	if _, err := s.Versions.Cancel(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+
+	active(t, s.Versions)
+	if got := server.Names(); !slices.Equal(got, want) {
+		t.Errorf("got the indexes %v, want %v", got, want)
+	}
+}
