@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/elastictest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
@@ -349,5 +350,32 @@ func TestNoProgressForAnotherIndex(t *testing.T) {
 
 	if applied(t, s, e) {
 		t.Error("the progress was stored")
+	}
+}
+
+// Once the checkpoint has passed a Forgotten event, no search may find the erased data. Other events need no refresh.
+func TestErasureRefreshesIndex(t *testing.T) {
+	s, server := open(t)
+	s.Put("a", blue("ada"))
+	s.Refresh()
+	before := server.Refreshes()
+
+	s.Apply(s.Event("a", 2, blue("bea")))
+	if got := server.Refreshes() - before; got != 0 {
+		t.Errorf("got %d refreshes after an ordinary event, want 0", got)
+	}
+
+	forgotten := s.Event("a", 3, blue("bea"))
+	if err := s.Rows.Apply(t.Context(), searchtest.Batch(s.Rows, forgotten)); err != nil {
+		t.Fatal(err)
+	}
+
+	forgotten.Type = personal.ForgottenType
+	if err := s.Mirror.Apply(t.Context(), searchtest.Batch(s.Mirror, forgotten)); err != nil {
+		t.Fatal(err)
+	}
+
+	if got := server.Refreshes() - before; got != 1 {
+		t.Errorf("got %d refreshes after a Forgotten event, want 1", got)
 	}
 }

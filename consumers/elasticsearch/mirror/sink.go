@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 const (
@@ -255,8 +256,18 @@ func (s session) mirror(ctx context.Context, batch *runner.Batch, inUse bool) er
 		return err
 	}
 
+	// Searches find replaced documents until the next refresh. The receipt of an erasure relies on the checkpoint, so
+	// erased data must be gone before the checkpoint moves.
+	if inUse && slices.ContainsFunc(batch.Events, isForgotten) {
+		if err := s.index.Client.Refresh(ctx, s.name); err != nil {
+			return err
+		}
+	}
+
 	return rejectEvents(batch, rejected)
 }
+
+func isForgotten(e event.Recorded) bool { return e.Type == personal.ForgottenType }
 
 // rejectEvents rejects all events of the streams whose documents the index has rejected, because each event of a
 // stream would send the same document.
