@@ -15,7 +15,7 @@ jobs:
         # The parts "servers" and "cluster" are missing, because they need start scripts from outside the repository.
         part:
           [release, race, recovery, robustness, takeover, acl, kafka3, three-brokers, broker-faults, late-requests,
-          topics, commit, platforms, clients, browser, long-log]
+          erasure, topics, commit, platforms, clients, browser, long-log]
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
