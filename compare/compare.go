@@ -32,7 +32,7 @@ type Metric struct {
 
 // Part adds the subcommand, for applications that use package cli.
 func Part(metrics ...Metric) cqrsflow.Part {
-	return app.FeaturePart[cqrsflow.Part](app.Feature{Name: "compare", Commands: func(program *app.Program) []app.Command {
+	commands := func(program *app.Program) []app.Command {
 		settings := subcommand.DecryptingSettings(program, "General", "Kafka")
 		return []app.Command{
 			{
@@ -42,7 +42,8 @@ func Part(metrics ...Metric) cqrsflow.Part {
 				Grammar: &compareCmd{Settings: settings, metrics: metrics},
 			},
 		}
-	}})
+	}
+	return app.FeaturePart[cqrsflow.Part](app.Feature{Name: "compare", Commands: commands})
 }
 
 // metricsOf returns the application's metrics of an aggregate type.

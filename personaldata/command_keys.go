@@ -48,7 +48,8 @@ func (f *keyStoreFlags) withStore(
 	}
 	if !server.HasTables {
 		return fmt.Errorf("%w: the table %s does not exist: check %s and %s; if they are right, start the system first",
-			event.ErrConfig, keystore.KeysTable(namesOf(settings)), settings.Name("postgres.url"), settings.Name("prefix"))
+			event.ErrConfig, keystore.KeysTable(namesOf(settings)),
+			settings.Name("postgres.url"), settings.Name("prefix"))
 	}
 
 	return use(settings, store)

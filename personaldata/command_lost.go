@@ -53,7 +53,8 @@ func (c *declareLostCmd) Run(env *subcommand.Env) error {
 			}
 		}
 
-		slices.SortFunc(found.Listed, func(a, b keystore.Reference) int { return a.RecordedTime.Compare(b.RecordedTime) })
+		byTime := func(a, b keystore.Reference) int { return a.RecordedTime.Compare(b.RecordedTime) }
+		slices.SortFunc(found.Listed, byTime)
 		result.Listed = append([]keystore.Reference{}, found.Listed[:min(len(found.Listed), int(c.Show))]...)
 		if err := c.Print(env, result, func(w io.Writer) { c.print(w, result) }); err != nil {
 			return err
@@ -138,7 +139,8 @@ func (c *declareLostCmd) print(w io.Writer, result lostKeys) {
 	fmt.Fprintln(w, "\nSTREAM\tVERSION\tRECORDED\tSUBJECT")
 	for _, key := range result.Listed {
 		stream := path.Join(key.Tenant, key.Aggregate) + "/" + key.Stream
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s\n", stream, key.Version, key.RecordedTime.UTC().Format(time.RFC3339), key.Subject)
+		recorded := key.RecordedTime.UTC().Format(time.RFC3339)
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\n", stream, key.Version, recorded, key.Subject)
 	}
 
 	if unlisted := result.Missing - int64(len(result.Listed)); unlisted > 0 {

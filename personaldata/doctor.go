@@ -75,7 +75,8 @@ func durabilityHints(server keystore.Server) (hints []string) {
 func rotationHints(ctx context.Context, store *keystore.Store) (hints []string) {
 	status, err := store.Status(ctx)
 	if err != nil {
-		return []string{"the keys could not be counted; `cqrsflow personal-data status` has no time limit: " + err.Error()}
+		const hint = "the keys could not be counted; `cqrsflow personal-data status` has no time limit: "
+		return []string{hint + err.Error()}
 	}
 
 	for _, key := range status.WrappingKeys {
@@ -104,10 +105,11 @@ func checkRecentEvents(
 	}
 	defer client.Close()
 
+	hasNoMarks := func(t *aggregates.Type) bool { return !t.Personal }
 	found, err := keyscan.Run(ctx, keyscan.Config{
 		Client:      client,
 		Prefix:      p.Settings.General.Prefix,
-		Logs:        slices.DeleteFunc(slices.Clone(p.Program.Logs), func(t *aggregates.Type) bool { return !t.Personal }),
+		Logs:        slices.DeleteFunc(slices.Clone(p.Program.Logs), hasNoMarks),
 		LastOffsets: recentOffsets,
 		FindMissing: findMissing,
 	})

@@ -49,7 +49,8 @@ func TestPartitionWaitsForKeys(t *testing.T) {
 	require.Empty(t, sink.deadLetters(partition0))
 }
 
-// appendAroundEncrypted appends a clear, an encrypted and another clear event. Only the encrypted one is in partition 0.
+// appendAroundEncrypted appends a clear, an encrypted and another clear event. Only the encrypted one is in
+// partition 0.
 func appendAroundEncrypted(t *testing.T, log *logtest.Log) (streams []event.StreamID) {
 	for _, command := range []logtest.Command{
 		placed(streamIn(log, 1, "before")),

@@ -1,4 +1,5 @@
-// Package ciphertest contains a cipher of personal data for the tests of readers. It needs no keys, and fails on demand.
+// Package ciphertest contains a cipher of personal data for the tests of readers. It needs no keys, and fails on
+// demand.
 package ciphertest
 
 import (

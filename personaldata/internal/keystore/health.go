@@ -36,7 +36,8 @@ type failure struct {
 func newHealth() *Health {
 	counter := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "cqrsflow_personal_data_key_errors_total",
-		Help: "Failed attempts to read or store the keys of personal data, by reason: postgres, missing or wrapping_key.",
+		Help: "Failed attempts to read or store the keys of personal data, " +
+			"by reason: postgres, missing or wrapping_key.",
 	}, []string{"reason"})
 
 	// A series must exist before its first error, or that error would not be an increase.

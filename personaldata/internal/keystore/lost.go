@@ -87,8 +87,8 @@ func (s *Store) FindWrappedBy(
 	ctx context.Context, wrappingKey string, limit int64,
 ) (count int64, first []Reference, err error) {
 	if slices.Contains(s.wrapper.ids, wrappingKey) {
-		return 0, nil, fmt.Errorf("%w: the wrapping key %q is in the setting %s; if it is really lost, replace it there "+
-			"by a new key with a new ID", event.ErrConfig, wrappingKey, KeysSetting)
+		return 0, nil, fmt.Errorf("%w: the wrapping key %q is in the setting %s; if it is really lost, replace it "+
+			"there by a new key with a new ID", event.ErrConfig, wrappingKey, KeysSetting)
 	}
 
 	action := fmt.Sprintf("find the keys that need the wrapping key %q", wrappingKey)

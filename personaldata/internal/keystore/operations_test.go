@@ -203,8 +203,10 @@ func countedReasons(t *testing.T, store *Store) (reasons []string) {
 func TestFaultsLeaveEventsEncrypted(t *testing.T) {
 	const unreachable = "postgres://127.0.0.1:1/hotel"
 	for name, tc := range map[string]struct{ sql, url, wrappingKey, message, reason string }{
-		"PostgreSQL is away":       {url: unreachable, wrappingKey: "old", message: "read the keys", reason: reasonPostgres},
-		"a key is missing":         {sql: `DELETE FROM %s`, wrappingKey: "old", message: "missing-keys.md", reason: reasonMissing},
+		"PostgreSQL is away": {url: unreachable, wrappingKey: "old", message: "read the keys", reason: reasonPostgres},
+		"a key is missing": {
+			sql: `DELETE FROM %s`, wrappingKey: "old", message: "missing-keys.md", reason: reasonMissing,
+		},
 		"no such wrapping key":     {wrappingKey: "new", message: `needs the wrapping key "old"`, reason: reasonWrappingKey},
 		"the wrapping key differs": {wrappingKey: "old!", message: "does not open it", reason: reasonWrappingKey},
 	} {
