@@ -91,7 +91,7 @@ linters:
         2-decider:
           list-mode: strict
           files: ["**/decider/*.go", "!$test"]
-          allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/schemas$, github.com/cqrsflow/cqrsflow/internal/aggregates, github.com/cqrsflow/cqrsflow/internal/schema/prepared, google.golang.org/protobuf]
+          allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/schemas$, github.com/cqrsflow/cqrsflow/internal/aggregates, github.com/cqrsflow/cqrsflow/internal/schema/personal, github.com/cqrsflow/cqrsflow/internal/schema/prepared, github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1, google.golang.org/protobuf]
         2-topology:
           list-mode: strict
           files: ["**/topology/*.go", "!$test"]

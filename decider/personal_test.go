@@ -70,7 +70,8 @@ func TestEncryptedBodiesAreNeitherForgedNorDecoded(t *testing.T) {
 	})
 
 	t.Run("decode", func(t *testing.T) {
-		_, err := codec.DecodeEvent(&event.Envelope{Type: "hotel.v1.Noted", ContentType: "application/protobuf", Data: body})
+		envelope := &event.Envelope{Type: "hotel.v1.Noted", ContentType: "application/protobuf", Data: body}
+		_, err := codec.DecodeEvent(envelope)
 		require.ErrorIs(t, err, event.ErrUndecodable)
 	})
 }

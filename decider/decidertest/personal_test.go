@@ -278,7 +278,7 @@ func TestHandlersCopyNoPersonalData(t *testing.T) {
 			}),
 			[]string{`of the subject "ada" into hotel.v1.Booked.contact of the subject "g-2"`},
 		},
-		"to the same subject": {scenario: whenNote("", func(c decider.Command, s guest, _ string) (proto.Message, error) {
+		"same subject": {scenario: whenNote("", func(c decider.Command, s guest, _ string) (proto.Message, error) {
 			return &hotelv1.Booked{GuestId: string(c.Stream), Contact: &hotelv1.Contact{Name: s.Name}}, nil
 		})},
 		"into the ID of a subject": {

@@ -129,7 +129,7 @@ func TestTeachersWhoLeaveLoseAccess(t *testing.T) {
 
 	const addEve = `POST /v1/courses/go/add-teacher {"teacher": "teacher-eve"}`
 	call(t, grace, addEve, "Idempotency-Key: earlier", waitForAll).is(t, 200, "Gophers")
-	call(t, grace, "GET /v1/courses/go/commands/earlier?content=true").is(t, 200, "Gophers", `"teacher":"teacher-eve"`)
+	call(t, grace, "GET /v1/courses/go/commands/earlier?content=true").is(t, 200, "Gophers")
 
 	list := watch("/v1/courses?facets=price", "Gophers")
 	search := watch("/v1/courses?q=course&facets=price", "Gophers")

@@ -44,8 +44,8 @@ type Protobuf struct {
 // type. The error wraps event.ErrUnknownType.
 func Unhandled(e any) error {
 	if m, ok := e.(proto.Message); ok && schemas.Name(m) == personal.ForgottenType {
-		return fmt.Errorf("%w: there is nothing to forget, because neither the state nor an event of the aggregate has "+
-			"a field with the option (cqrsflow.v1.personal)", event.ErrUnknownType)
+		return fmt.Errorf("%w: there is nothing to forget, because neither the state nor an event of the aggregate "+
+			"has a field with the option (cqrsflow.v1.personal)", event.ErrUnknownType)
 	}
 
 	if m, ok := e.(proto.Message); ok {
@@ -96,7 +96,8 @@ func (c Protobuf) EncodeEvent(buf []byte, body any) (typ, contentType string, da
 	}
 
 	data, err = schemas.AppendMarshal(buf, message)
-	// An event can have unknown fields that were copied from a command. Readers would wait for the key of a forged field.
+	// An event can have unknown fields that were copied from a command. Readers would wait for the key of a forged
+	// field.
 	if err == nil && personal.IsEncrypted(data[len(buf):]) {
 		return "", "", nil, fmt.Errorf("%w: %s has the field 536870911, which is reserved", event.ErrInvalid, typ)
 	}

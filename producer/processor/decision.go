@@ -32,8 +32,8 @@ type decision struct {
 	changes       []change
 	events        []event.Envelope
 	changeIndexes []int
-	// loggedBodies[i] is the body of events[i] as it is written to the log, with its personal fields encrypted. keys are
-	// the keys of these fields.
+	// loggedBodies[i] is the body of events[i] as it is written to the log, with its personal fields encrypted. keys
+	// are the keys of these fields.
 	loggedBodies [][]byte
 	keys         []personal.Key
 	// others are the streams, besides the subject, to which a transaction has sent a step. They are also set after a

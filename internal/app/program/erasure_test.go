@@ -28,7 +28,9 @@ import (
 
 // visitors are in the same boundary as the guests. Only the old type of their event Commented has personal fields.
 var visitors = decider.New[*hotelv1.Guest]("visitor", decider.Boundary("reception"),
-	decider.Handle(func(decider.Command, *hotelv1.Guest, *hotelv1.SignedUp) (decider.Events, error) { return nil, nil }),
+	decider.Handle(func(decider.Command, *hotelv1.Guest, *hotelv1.SignedUp) (decider.Events, error) {
+		return nil, nil
+	}),
 	decider.Ignore[*hotelv1.Commented](),
 	decider.Upcast(func(*hotelv1.Arrived, time.Time) (*hotelv1.Commented, error) { return &hotelv1.Commented{}, nil }))
 

@@ -53,7 +53,8 @@ func sourcesOf(types []*aggregates.Type, eventTypes []string, name string) []*ag
 
 // withEvent returns the aggregate types that have events of the type with that name.
 func withEvent(types []*aggregates.Type, name string) []*aggregates.Type {
-	return slices.DeleteFunc(slices.Clone(types), func(t *aggregates.Type) bool { return len(recordedAs(t, name)) == 0 })
+	lacksEvent := func(t *aggregates.Type) bool { return len(recordedAs(t, name)) == 0 }
+	return slices.DeleteFunc(slices.Clone(types), lacksEvent)
 }
 
 // recordedAs returns the recorded event types of an aggregate type that handlers receive as the type with that name.

@@ -106,8 +106,8 @@ type Config struct {
 }
 
 // ReadPostgres sets the fields that are backed by PostgreSQL and shared by all aggregates: the history, the dead
-// letters and the progress of all read models. Live queries get a quarter of the connections. cipher is nil in a program
-// without personal data.
+// letters and the progress of all read models. Live queries get a quarter of the connections. cipher is nil in a
+// program without personal data.
 func (c *Config) ReadPostgres(pool pgschema.DB, waiter *readstore.Waiter, cipher personal.Cipher) {
 	history := readstore.NewHistory(pool, cipher, c.Aggregates...)
 	c.History = history

@@ -52,8 +52,8 @@ type Cipher interface {
 
 // ErrNoCipher means that a program without the feature personaldata has met an encrypted event. That is normal during
 // the update that adds the feature, so the error wraps event.ErrUnavailable, and readers wait.
-var ErrNoCipher = fmt.Errorf("%w: it has encrypted personal data, which only a program with personaldata.Part() can read",
-	event.ErrUnavailable)
+var ErrNoCipher = fmt.Errorf(
+	"%w: it has encrypted personal data, which only a program with personaldata.Part() can read", event.ErrUnavailable)
 
 // Decrypt calls cipher.Decrypt for the events that are encrypted. cipher is nil in a program without personal data.
 func Decrypt(ctx context.Context, cipher Cipher, events ...*event.Envelope) error {

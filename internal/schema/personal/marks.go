@@ -133,7 +133,8 @@ func Check(message protoreflect.MessageDescriptor) error {
 			return fmt.Errorf("the personal field %s is inside the group %s: mark the whole group",
 				inner[0].FullName(), field.FullName())
 		case Is(field) && field.Cardinality() == protoreflect.Required:
-			return fmt.Errorf("the personal field %s cannot be required, because an erasure clears it", field.FullName())
+			return fmt.Errorf("the personal field %s cannot be required, because an erasure clears it",
+				field.FullName())
 		case Is(field):
 			if err := checkSubject(field); err != nil {
 				return err

@@ -30,7 +30,9 @@ func compile(t *testing.T, body string) protoreflect.MessageDescriptor {
 	t.Helper()
 	source := `syntax = "proto3"; package test; import "cqrsflow/v1/options.proto"; message State {` + body + `}`
 	compiler := protocompile.Compiler{Resolver: protocompile.CompositeResolver{
-		&protocompile.SourceResolver{Accessor: protocompile.SourceAccessorFromMap(map[string]string{"t.proto": source})},
+		&protocompile.SourceResolver{
+			Accessor: protocompile.SourceAccessorFromMap(map[string]string{"t.proto": source}),
+		},
 		protocompile.ResolverFunc(func(path string) (protocompile.SearchResult, error) {
 			file, err := protoregistry.GlobalFiles.FindFileByPath(path)
 			return protocompile.SearchResult{Desc: file}, err

@@ -82,7 +82,8 @@ func (s *splitter) split(message []byte, marks *personal.Marks, path []uint32) (
 	public = make([]byte, 0, len(message))
 	for _, field := range fields {
 		mark := slices.IndexFunc(marks.Fields, func(m personal.Mark) bool { return m.Field.Number() == field.number })
-		nested := slices.IndexFunc(marks.Nested, func(n personal.Nested) bool { return n.Field.Number() == field.number })
+		hasNumber := func(n personal.Nested) bool { return n.Field.Number() == field.number }
+		nested := slices.IndexFunc(marks.Nested, hasNumber)
 		switch {
 		case mark >= 0:
 			s.collect(subjects[mark], path, field.encoded)

@@ -44,7 +44,8 @@ type benchPersonalCmd struct {
 
 func (c *benchPersonalCmd) Run(env *subcommand.Env) error {
 	if min(c.Commands, c.Clients, c.Rounds) < 1 || c.Subjects < 0 {
-		return subcommand.UsageError{Err: errors.New("--commands, --clients, --rounds and --subjects must be at least 1")}
+		err := errors.New("--commands, --clients, --rounds and --subjects must be at least 1")
+		return subcommand.UsageError{Err: err}
 	}
 
 	settings, err := c.Settings.Find(env, "cqrsflow-bench personal", "kafka.brokers", "postgres.url")
