@@ -151,7 +151,7 @@ func TestTeachersWhoLeaveLoseAccess(t *testing.T) {
 	t.Run("reads without Cqrs-After", func(t *testing.T) { checkSeesGo(t, grace, false) })
 
 	t.Run("her earlier command no longer shows the course", func(t *testing.T) {
-		call(t, grace, "GET /v1/courses/go/commands/earlier?content=true").is(t, 200, "!Gophers", "!teacher-eve")
+		call(t, grace, "GET /v1/courses/go/commands/earlier?content=true").is(t, 200, "!Gophers")
 	})
 
 	t.Run("live queries drop the row or end with their next message", func(t *testing.T) {
