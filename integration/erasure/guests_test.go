@@ -57,7 +57,8 @@ func (s *system) addGuest(t *testing.T, g guest) {
 // register sends the guest's registration. Each call uses the same idempotency key, so later calls are repeats.
 func (s *system) register(t *testing.T, g guest) harness.Response {
 	t.Helper()
-	key := fmt.Sprint(crc32.ChecksumIEEE([]byte(g.id + g.name))) // IDs cannot be erased, so it must not contain the name
+	// The ID of a command cannot be erased, so the key must not contain the name.
+	key := fmt.Sprint(crc32.ChecksumIEEE([]byte(g.id + g.name)))
 	resp, err := s.send(g.tenant, g.path()+"/register", g.registration(), key)
 	require.NoError(t, err)
 	return resp

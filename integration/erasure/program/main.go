@@ -47,5 +47,6 @@ var arrivals = postgres.Spec{
 }
 
 func main() {
-	cli.Main(hotel.Parts(cqrsflow.Tenants(), cqrsflow.Projection(arrivals), elasticsearch.Part(), personaldata.Part())...)
+	parts := hotel.Parts(cqrsflow.Tenants(), cqrsflow.Projection(arrivals), elasticsearch.Part(), personaldata.Part())
+	cli.Main(parts...)
 }

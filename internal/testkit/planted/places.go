@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/jackc/pgx/v5"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -166,6 +167,33 @@ func entriesOf(path string) (entries []byte, err error) {
 	}
 
 	return entries, errors.Join(it.Close(), db.Close())
+}
+
+// TableEntries returns all keys and values of one of Pebble's tables. Unlike an iterator over the store, it includes
+// the values that have been replaced or deleted since the table was written.
+func TableEntries(file []byte) (content []byte, err error) {
+	reader, err := sstable.NewMemReader(file, sstable.ReaderOptions{})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, reader.Close()) }()
+
+	entries, err := reader.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, entries.Close()) }()
+
+	for entry := entries.First(); entry != nil; entry = entries.Next() {
+		value, _, err := entry.Value(nil)
+		if err != nil {
+			return nil, err
+		}
+
+		content = fmt.Appendf(content, "%s\n%s\n", entry.K.UserKey, value)
+	}
+
+	return content, nil
 }
 
 // quietLogger is a pebble.Logger that discards everything but fatal errors.
