@@ -160,6 +160,7 @@ func TestErase(t *testing.T) {
 		assert.WithinDuration(t, cqrsflowtest.Now(t), receipt.ErasedAt, time.Minute)
 		assert.Subset(t, placesOf(receipt), []string{"commands", "outcomes", "snapshots", "key-file", "postgres-keys"})
 		assert.Contains(t, placesOf(receipt), "postgres-statistics")
+		assert.Contains(t, placesOf(receipt), "command-digests")
 		assert.Zero(t, liveKeysOf(t, app, "erase-1"))
 	})
 

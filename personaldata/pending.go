@@ -153,7 +153,8 @@ func (a *attempt) findDeadLetters(ctx context.Context) (pending []Pending, err e
 		isLater := stream.Version > 0 && letter.Source == runner.Events && letter.Offset > stream.Offset
 		if isErased && !isLater {
 			add(letter.Projection, stream, "The consumer %s has dead-lettered the stream %s, and may still have its "+
-				"data. Remove the cause, and run `cqrsflow dead-letters retry`.")
+				"data. Remove the cause, and run `cqrsflow dead-letters retry`. If an earlier event can never be "+
+				"applied, `cqrsflow dead-letters drop` skips that event.")
 		}
 	}
 

@@ -271,7 +271,7 @@ const maxListed = 20
 func (r Receipt) String() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "%s\n", r.headline())
-	if !r.ErasedAt.IsZero() {
+	if r.Status == StatusComplete && !r.ErasedAt.IsZero() {
 		fmt.Fprintf(&text, "Erased at %s.\n", r.ErasedAt.Format(time.RFC3339))
 	}
 
@@ -340,7 +340,12 @@ func (r Receipt) headline() string {
 	case StatusComplete:
 		return "The erasure of " + target + " is complete."
 	case StatusNoData:
-		return "No personal data of " + target + " was found, and nothing was erased. Check the ID."
+		advice := "Check the ID."
+		if strings.Contains(r.Subject, "/") {
+			advice = "Check the ID. To erase a stream on the command line, use --stream."
+		}
+
+		return "No personal data of " + target + " was found, and nothing was erased. " + advice
 	case StatusPreview:
 		return "This is a preview of the erasure of " + target + ". Nothing was changed."
 	default:

@@ -18,6 +18,7 @@ const (
 	placeOutcomes       = "outcomes"
 	placeSnapshots      = "snapshots"
 	placeLocalStores    = "local-stores"
+	placeDigests        = "command-digests"
 	placeVersion        = "projection-version"
 	placeSearchFiles    = "search-index-files"
 	placePostgresFiles  = "postgres-files"
@@ -49,6 +50,13 @@ func findRemainders(ctx context.Context, p *app.Process, logs []string, erasedAt
 		Until: erasedAt.Add(2*personal.UnusedStoreAge + backgroundDelay),
 		Description: "The local stores of the role command lose the data within hours if they are in use, and are " +
 			"deleted otherwise. A data directory in which that role no longer runs must be deleted by hand.",
+	})
+
+	remainders = append(remainders, Remainder{
+		Place: placeDigests,
+		Description: "The deduplication window has a digest of each recent command, in local stores and snapshots. A " +
+			"digest reveals no data, but repeating a command's ID confirms a correct guess of the whole command. " +
+			"processor.dedup_age and processor.dedup_count limit the window.",
 	})
 
 	versions, err := findVersionRemainders(ctx, p, logs)

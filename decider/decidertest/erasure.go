@@ -123,9 +123,9 @@ func (d derivation) checkNothingReturns(t TB, forgotten *decider.Forgotten, rebu
 	for _, returned := range personal.Leaves(d.stream, rebuilt) {
 		isCovered := forgotten.AllSubjects || returned.Subject == forgotten.Subject
 		if returned.Marked && isCovered && hasContent(returned) {
-			reportLeak(t, returned.Place(), "in %s, the personal field %s gets the value %q even after %s, so the "+
-				"value stays in the log. Mark the event's field that it comes from, with the same subject, also in "+
-				"old event types. If the value is a default, do not set it for empty fields.",
+			reportLeak(t, returned.Place(), "in %s, the personal field %s gets the value %q even after %s. "+
+				"Mark the event's field that it comes from, also in old event types. If it has a mark, give both "+
+				"fields the same subject. If the value is a default, do not set it for empty fields.",
 				d.description, returned.Place(), returned.Value, describe(forgotten))
 		}
 	}

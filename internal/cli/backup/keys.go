@@ -143,7 +143,7 @@ func (t *incrementWriter) saveKeys(ctx context.Context) error {
 		return nil
 	}
 
-	t.noteOmission("the key file of personal data, and the wrapping keys; a restore needs both")
+	t.noteOmission("the key file and the wrapping keys of personal data, which are kept separately")
 	earlier, err := readManifests(filepath.Dir(t.dir), 0) // again, because begin has removed their lists of files
 	if err != nil {
 		return err
